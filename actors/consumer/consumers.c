@@ -271,7 +271,7 @@ static void consumers_run_one(struct ac_consumer *consumer)
 	ac_stream_run(consumer);
 }
 
-static void consumers_loop(struct rt_thread *worker, struct rt_post *post)
+static void consumers_loop(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ac_consumers *host = RT_CONTAINER(post, struct ac_consumers, post);
 	struct ac_consumer *consumer;
@@ -296,7 +296,7 @@ static void consumers_loop(struct rt_thread *worker, struct rt_post *post)
 	ac_claims_run(host);
 	if (!host->ticking && host->consumer_count + host->waiter_count > 0) {
 		host->ticking = true;
-		rt_timer_start(worker, &host->timer, TICK_MS);
+		rt_timer_start(thread, &host->timer, TICK_MS);
 	}
 }
 
@@ -305,7 +305,7 @@ void ac_consumers_wake(struct ac_consumers *host)
 	if (!host->posted && host->leading) {
 		host->posted = true;
 		host->post = (struct rt_post){.run = consumers_loop};
-		rt_thread_post(host->options.worker, &host->post);
+		rt_thread_post(host->options.thread, &host->post);
 	}
 }
 
@@ -315,10 +315,10 @@ void ac_consumer_wake(struct ac_consumer *consumer)
 	ac_consumers_wake(consumer->host);
 }
 
-static void consumers_tick(struct rt_thread *worker, struct rt_timer *timer)
+static void consumers_tick(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct ac_consumers *host = RT_CONTAINER(timer, struct ac_consumers, timer);
-	uint64_t now = rt_thread_now_ms(worker);
+	uint64_t now = rt_thread_now_ms(thread);
 	host->ticking = false;
 	for (struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers), *next; consumer != NULL;
 		consumer = next) {
@@ -340,7 +340,7 @@ struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options
 {
 	struct ac_consumers *host = RT_MUST(calloc(1, sizeof(*host)));
 	host->options = *options;
-	host->steps_port = (struct ac_steps_port){.worker = options->worker,
+	host->steps_port = (struct ac_steps_port){.thread = options->thread,
 		.submit = options->submit,
 		.answered = options->answered,
 		.arg = options->arg};
@@ -387,6 +387,6 @@ void ac_consumers_leave(struct ac_consumers *host)
 	host->loaded = false;
 	if (host->ticking) {
 		host->ticking = false;
-		rt_timer_stop(host->options.worker, &host->timer);
+		rt_timer_stop(host->options.thread, &host->timer);
 	}
 }

@@ -20,7 +20,7 @@ struct ac_consumers;
 
 struct ac_consumers_options {
 	const struct ac_registry *registry;
-	struct rt_thread *worker; /* of the meta group */
+	struct rt_thread *thread; /* of the meta group */
 	uint32_t shard_count;
 	uint64_t seed; /* of session ids */
 	/* A chain of calls; done of each runs exactly once, on any thread. */

@@ -316,7 +316,7 @@ struct ac_consumers {
 
 static inline uint64_t ac_consumers_now_ms(const struct ac_consumers *host)
 {
-	return rt_thread_now_ms(host->options.worker);
+	return rt_thread_now_ms(host->options.thread);
 }
 
 static inline uint32_t ac_consumer_shard_count(const struct ac_consumer *consumer)

@@ -215,14 +215,14 @@ static void operator_continue_submit(void *arg, struct ac_call *chain)
 	continuing->host->options.submit(continuing->host->options.arg, chain);
 }
 
-static void operator_continue_finish(struct rt_thread *worker, struct rt_post *post)
+static void operator_continue_finish(struct rt_thread *thread, struct rt_post *post)
 {
 	struct operator_continuing *continuing =
 		RT_CONTAINER(post, struct operator_continuing, post);
 	struct ac_consumer *consumer =
 		ac_consumers_find_process(continuing->host, continuing->name);
 	const Troupe__Consumers__Listing nothing = TROUPE__CONSUMERS__LISTING__INIT;
-	(void)worker;
+	(void)thread;
 	if (continuing->call->out.code == TROUPE__CODE__CODE_OK) {
 		(void)ac_consumers_reply(continuing->call, &nothing.base);
 		if (consumer != NULL) {
@@ -239,7 +239,7 @@ static void operator_continue_answered(void *arg, struct ac_call *call)
 	struct operator_continuing *continuing = arg;
 	continuing->call = call;
 	continuing->post.run = operator_continue_finish;
-	rt_thread_post(continuing->port.worker, &continuing->post);
+	rt_thread_post(continuing->port.thread, &continuing->post);
 }
 
 bool ac_consumer_continue(struct ac_waiter *waiter)
@@ -250,7 +250,7 @@ bool ac_consumer_continue(struct ac_waiter *waiter)
 		return true;
 	}
 	struct operator_continuing *continuing = RT_MUST(malloc(sizeof(*continuing)));
-	*continuing = (struct operator_continuing){.port = {.worker = host->options.worker,
+	*continuing = (struct operator_continuing){.port = {.thread = host->options.thread,
 							   .submit = operator_continue_submit,
 							   .answered = operator_continue_answered,
 							   .arg = continuing},

@@ -8,7 +8,7 @@
 struct ac_request {
 	struct ac_call call; /* first */
 	struct rt_post post;
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	struct ac_request **slot; /* NULL: it was cancelled */
 	void (*done)(void *owner, const struct ac_call *call);
 	void *owner;
@@ -21,10 +21,10 @@ struct rt_bytes ac_request_pack(const ProtobufCMessage *message)
 	return rt_bytes_of(bytes, protobuf_c_message_pack(message, bytes));
 }
 
-static void request_back(struct rt_thread *worker, struct rt_post *post)
+static void request_back(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ac_request *request = RT_CONTAINER(post, struct ac_request, post);
-	(void)worker;
+	(void)thread;
 	if (request->slot != NULL) {
 		*request->slot = NULL;
 		request->done(request->owner, &request->call);
@@ -37,7 +37,7 @@ static void request_back(struct rt_thread *worker, struct rt_post *post)
 static void request_answered(struct ac_call *call)
 {
 	struct ac_request *request = (struct ac_request *)call;
-	rt_thread_post(request->worker, &request->post);
+	rt_thread_post(request->thread, &request->post);
 }
 
 static struct rt_bytes request_copy(uint8_t *at, struct rt_bytes bytes)
@@ -56,7 +56,7 @@ void ac_request_send(struct ac_consumers *host, struct ac_request **slot, const 
 					    .deadline_ms = ac_consumers_now_ms(host) + REQUEST_MS,
 					    .done = request_answered},
 			.post.run = request_back,
-			.worker = host->options.worker,
+			.thread = host->options.thread,
 			.slot = slot,
 			.done = done,
 			.owner = owner};

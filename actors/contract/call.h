@@ -50,7 +50,7 @@ struct ac_call {
 		void *principal;
 		void (*done)(struct ac_call *call);
 		bool limited; /* for the door: BUSY is that of such a limit */
-	} guarded;
+	} auth;
 
 	void *span; /* the daemon's, while the call has one */
 

@@ -25,17 +25,17 @@ static struct ac_call *after_end(struct ac_after *after)
 {
 	struct ac_call *call = after->call;
 	TAILQ_REMOVE(&after->shard->afters, after, place);
-	rt_timer_stop(after->shard->host->worker, &after->timer);
+	rt_timer_stop(after->shard->host->thread, &after->timer);
 	free(after);
 	return call;
 }
 
-static void after_time_is_up(struct rt_thread *worker, struct rt_timer *timer)
+static void after_time_is_up(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct ac_after *after = RT_CONTAINER(timer, struct ac_after, timer);
 	struct ac_shard *shard = after->shard;
 	struct ac_call *call = after_end(after);
-	(void)worker;
+	(void)thread;
 	ac_call_fail(call, TROUPE__CODE__CODE_TIMEOUT,
 		"offset %" PRIu64 " of shard %u cannot be seen here yet (committed: %" PRIu64 ")",
 		call->in.after, shard->index, shard->committed);
@@ -44,7 +44,7 @@ static void after_time_is_up(struct rt_thread *worker, struct rt_timer *timer)
 
 bool ac_after_wait(struct ac_shard *shard, struct ac_call *call, bool stale)
 {
-	struct rt_thread *worker = shard->host->worker;
+	struct rt_thread *thread = shard->host->thread;
 	if (is_ripe(shard, call) || call->in.kind == TROUPE__KIND__KIND_COMMAND) {
 		return false;
 	}
@@ -53,12 +53,12 @@ bool ac_after_wait(struct ac_shard *shard, struct ac_call *call, bool stale)
 	after->call = call;
 	after->stale = stale;
 	TAILQ_INSERT_TAIL(&shard->afters, after, place);
-	uint64_t now = rt_thread_now_ms(worker), wait_ms = AC_AFTER_MS;
+	uint64_t now = rt_thread_now_ms(thread), wait_ms = AC_AFTER_MS;
 	if (call->deadline_ms != 0 && call->deadline_ms < now + wait_ms) {
 		wait_ms = call->deadline_ms > now ? call->deadline_ms - now : 0;
 	}
 	rt_timer_init(&after->timer, after_time_is_up);
-	rt_timer_start(worker, &after->timer, wait_ms);
+	rt_timer_start(thread, &after->timer, wait_ms);
 	return true;
 }
 

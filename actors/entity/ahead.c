@@ -41,7 +41,7 @@ static void ahead_of_entity(const struct ac_entity *entity)
 
 static void ahead_of_turn(const struct ac_host *host, const struct ac_entity *entity)
 {
-	rt_actor_prefetch(host->worker, entity->actor);
+	rt_actor_prefetch(host->thread, entity->actor);
 	__builtin_prefetch(entity->state);
 	__builtin_prefetch(entity->use.tqe_prev);
 	if (TAILQ_NEXT(entity, use) != NULL) {

@@ -367,7 +367,7 @@ static void decision_query(struct ac_entity *entity, struct ac_call *call)
 void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_host *host = entity->shard->host;
-	if (call->deadline_ms != 0 && rt_thread_now_ms(host->worker) > call->deadline_ms) {
+	if (call->deadline_ms != 0 && rt_thread_now_ms(host->thread) > call->deadline_ms) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"the deadline passed before it ran; nothing was written");
 		ac_answer(host, call);

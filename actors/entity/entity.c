@@ -67,7 +67,7 @@ static void entity_take(struct ac_entity *entity, struct ac_call *call)
 static void entity_touch(struct ac_entity *entity)
 {
 	struct ac_host *host = entity->shard->host;
-	entity->used_ms = rt_thread_now_ms(host->worker);
+	entity->used_ms = rt_thread_now_ms(host->thread);
 	if (TAILQ_FIRST(&host->uses) != entity) {
 		TAILQ_REMOVE(&host->uses, entity, use);
 		TAILQ_INSERT_HEAD(&host->uses, entity, use);
@@ -90,7 +90,7 @@ static enum rt_turn entity_turn(struct rt_actor *self, struct rt_envelope *env)
 
 void ac_entity_tell(struct ac_entity *entity, struct ac_call *call)
 {
-	rt_err err = rt_thread_tell(entity->shard->host->worker, entity->actor,
+	rt_err err = rt_thread_tell(entity->shard->host->thread, entity->actor,
 		TROUPE__KIND__KIND_COMMAND, &call, sizeof(call));
 	if (err == RT_OK) {
 		entity->queued++;
@@ -169,7 +169,7 @@ struct ac_entity *ac_entity_get(
 	bool here = ac_type_declaration(type) == NULL;
 	void *state = here ? calloc(1, ac_type_aggregate(type)->state_size) : NULL;
 	if (entity == NULL || (here && state == NULL) ||
-		rt_spawn(host->worker, &behaviour, entity, &entity->actor) != RT_OK) {
+		rt_spawn(host->thread, &behaviour, entity, &entity->actor) != RT_OK) {
 		free(entity);
 		free(state);
 		return NULL;
@@ -205,7 +205,7 @@ static void entity_drop_state(struct ac_entity *entity)
 void ac_entity_free(struct ac_entity *entity)
 {
 	struct ac_host *host = entity->shard->host;
-	rt_stop(host->worker, entity->actor);
+	rt_stop(host->thread, entity->actor);
 	entity_drop_state(entity);
 	TAILQ_REMOVE(&host->uses, entity, use);
 	if (entity->status == AC_QUARANTINED) {

@@ -20,7 +20,7 @@ void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
 	} else if (proxy->phase == AC_PROXY_PARKED) {
 		TAILQ_REMOVE(&all->parked, proxy, place);
 		if (TAILQ_EMPTY(&all->parked)) {
-			rt_timer_stop(host->worker, &all->sweep);
+			rt_timer_stop(host->thread, &all->sweep);
 		}
 	}
 	proxy->phase = phase;
@@ -28,7 +28,7 @@ void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase)
 		TAILQ_INSERT_TAIL(&all->due, proxy, place);
 	} else if (phase == AC_PROXY_PARKED) {
 		if (TAILQ_EMPTY(&all->parked)) {
-			rt_timer_start(host->worker, &all->sweep, AC_PROXY_SWEEP_MS);
+			rt_timer_start(host->thread, &all->sweep, AC_PROXY_SWEEP_MS);
 		}
 		TAILQ_INSERT_TAIL(&all->parked, proxy, place);
 	}
@@ -257,7 +257,7 @@ static void proxy_take_own(struct ac_proxy *proxy)
 
 static void proxy_step(struct ac_proxy *proxy)
 {
-	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->worker);
+	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->thread);
 	if (now_ms < proxy->rests_until_ms) {
 		ac_proxy_set_phase(proxy, AC_PROXY_PARKED);
 		return;

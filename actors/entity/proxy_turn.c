@@ -67,7 +67,7 @@ static void turn_give(struct ac_proxy *proxy, struct pr_text *text, uint64_t eve
 	RT_ASSERT(!text->failed);
 	struct ac_turn *turn = RT_MUST(malloc(sizeof(*turn) + text->size));
 	*turn = (struct ac_turn){.post.run = ac_proxy_turn_is_back,
-		.home = host->worker,
+		.home = host->thread,
 		.owner = proxy,
 		.weight = proxy->asked.count + (uint32_t)(events / EVENTS_A_CALL) +
 			  !proxy->asked.count,
@@ -165,7 +165,7 @@ static void turn_put_asks(struct ac_proxy *proxy, struct pr_text *text)
 	size_t end = text->size + TURN_BYTES;
 	struct ac_fit fit;
 	bool moving = false;
-	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->worker);
+	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->thread);
 	while (proxy->calls.count > 0 && proxy->asked.count < most && text->size < end &&
 		turn_may_have(proxy, proxy->calls.first, moving) &&
 		ac_sessions_fatal_ms(proxy->shard->host->proxies.sessions, proxy->seat.type,

@@ -167,7 +167,7 @@ static void proxy_fail_first(struct ac_proxy *proxy, const char *why)
  * holds for every call, and not only for the first. */
 static void proxy_wait(struct ac_proxy *proxy, const char *why, bool all)
 {
-	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->worker);
+	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->thread);
 	if (proxy->shard->host->proxies.closing) {
 		ac_proxy_fail_all(
 			proxy, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
@@ -258,7 +258,7 @@ static bool proxy_is_fatal(struct ac_proxy *proxy)
 {
 	struct ac_call *call = proxy->calls.first;
 	uint64_t left_ms = ac_sessions_fatal_ms(proxy_sessions(proxy), proxy->seat.type, call,
-		rt_thread_now_ms(proxy->shard->host->worker));
+		rt_thread_now_ms(proxy->shard->host->thread));
 	if (left_ms > 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL,
 			"defect in aggregate %s: three workers ended or hung over this call; it is "

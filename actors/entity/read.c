@@ -102,9 +102,9 @@ static void read_finish(struct ps_job *job)
 _Static_assert(offsetof(struct ac_read, load.job.post) == 0, "refused() casts");
 
 /* A full queue of the readers ends in done too, as a post, so that it never runs inside start. */
-static void read_refused(struct rt_thread *worker, struct rt_post *post)
+static void read_refused(struct rt_thread *thread, struct rt_post *post)
 {
-	(void)worker;
+	(void)thread;
 	struct ac_read *read = (struct ac_read *)post; /* The post is the first thing in the job. */
 	read->done(read);
 }
@@ -117,7 +117,7 @@ void ac_read_start(struct ac_read *read, struct ac_host *host)
 	if (err != RT_OK) {
 		read->load.err = rt_errinfo_set(&read->load.info, err, "too many reads wait");
 		read->load.job.post = (struct rt_post){.run = read_refused};
-		rt_thread_post(host->worker, &read->load.job.post);
+		rt_thread_post(host->thread, &read->load.job.post);
 	}
 }
 

@@ -22,12 +22,12 @@ void ac_host_init(struct ac_host *host)
 rt_err ac_host_read(struct ac_host *host, struct ps_job *job)
 {
 	return host->reader == NULL ? RT_E_CLOSED
-				    : ps_reader_submit(host->reader, host->worker, job);
+				    : ps_reader_submit(host->reader, host->thread, job);
 }
 
 const struct ac_time *ac_host_time(struct ac_host *host)
 {
-	uint64_t now_ms = rt_thread_now_ms(host->worker);
+	uint64_t now_ms = rt_thread_now_ms(host->thread);
 	if (host->wall_clock_ms != NULL) {
 		host->time = ac_clocks_time(&host->clocks, host->wall_clock_ms(), now_ms);
 	} else if (host->time.wall_ms == 0 || host->time_asked_ms != now_ms) {
@@ -220,7 +220,7 @@ uint64_t ac_shard_append(
 {
 	struct ac_host *host = shard->host;
 	if (host->round == NULL) {
-		host->round = ps_round_acquire(host->writer, host->worker);
+		host->round = ps_round_acquire(host->writer, host->thread);
 	}
 	struct ps_round *round = host->round;
 	for (uint32_t i = 0; i < head->event_count; i++) {

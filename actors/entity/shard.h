@@ -60,7 +60,7 @@ void ac_proxies_run(struct ac_proxies *proxies);
 
 /* One per worker: what its shards share. */
 struct ac_host {
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	struct ac_codec codec; /* a template names the registry only */
 	struct ps_store *store;
 	struct ps_writer *writer;

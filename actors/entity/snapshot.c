@@ -109,7 +109,7 @@ void ac_snapshot_store(struct ac_entity *entity)
 void ac_shard_hand(struct ac_shard *shard)
 {
 	const struct ac_host *host = shard->host;
-	uint64_t now_ms = rt_thread_now_ms(host->worker);
+	uint64_t now_ms = rt_thread_now_ms(host->thread);
 	uint32_t looks = 0;
 	uint32_t handed = 0;
 	for (struct ac_entity *entity = TAILQ_FIRST(&host->uses);

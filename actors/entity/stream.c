@@ -83,7 +83,7 @@ static struct ac_call *stream_end(struct ac_waiter *waiter)
 {
 	struct ac_call *call = waiter->call;
 	LIST_REMOVE(waiter, place);
-	rt_timer_stop(waiter->shard->host->worker, &waiter->timer);
+	rt_timer_stop(waiter->shard->host->thread, &waiter->timer);
 	ac_read_done(&waiter->read);
 	ac_page_done(&waiter->page);
 	clear_state(waiter);
@@ -162,13 +162,13 @@ static void events_read(struct ac_waiter *waiter)
 		stream_start(waiter);
 	} else {
 		waiter->waiting = true;
-		rt_timer_start(host->worker, &waiter->timer, waiter->wait_ms - waited);
+		rt_timer_start(host->thread, &waiter->timer, waiter->wait_ms - waited);
 	}
 }
 
-static void stream_time_is_up(struct rt_thread *worker, struct rt_timer *timer)
+static void stream_time_is_up(struct rt_thread *thread, struct rt_timer *timer)
 {
-	(void)worker;
+	(void)thread;
 	struct ac_waiter *waiter = RT_CONTAINER(timer, struct ac_waiter, timer);
 	finish_events(waiter);
 }
@@ -419,7 +419,7 @@ static void stream_start(struct ac_waiter *waiter)
 	struct ac_shard *shard = waiter->shard;
 	struct ac_call *call = waiter->call;
 	uint8_t at[PS_PID_MAX];
-	rt_timer_stop(shard->host->worker, &waiter->timer);
+	rt_timer_stop(shard->host->thread, &waiter->timer);
 	waiter->waiting = false;
 	waiter->wake = false;
 	waiter->term = shard->term;

@@ -76,13 +76,13 @@ static void journal_extend(struct ac_journal *journal, enum ac_slot_kind kind, u
 	}
 }
 
-static void journal_take_answer(struct rt_thread *worker, struct rt_post *post)
+static void journal_take_answer(struct rt_thread *thread, struct rt_post *post)
 {
 	struct journal_call *own = (struct journal_call *)RT_CONTAINER(post, struct ac_call, post);
 	struct ac_journal *journal = own->journal;
 	struct ac_slot *slot = ac_journal_slot(journal, own->kind, own->slot);
 	const struct pr_answer *answer = &own->call.out;
-	(void)worker;
+	(void)thread;
 	if (answer->code == TROUPE__CODE__CODE_OK) {
 		slot->entry = pr_guard_unpack_own(
 			&troupe__journal__entry__descriptor, NULL, answer->payload);
@@ -112,7 +112,7 @@ static void journal_take_answer(struct rt_thread *worker, struct rt_post *post)
 static void journal_call_done(struct ac_call *call)
 {
 	call->post = (struct rt_post){.run = journal_take_answer};
-	rt_thread_post(((struct journal_call *)call)->journal->port->worker, &call->post);
+	rt_thread_post(((struct journal_call *)call)->journal->port->thread, &call->post);
 }
 
 /* entry NULL: a read. */
@@ -142,7 +142,7 @@ static void journal_queue(struct ac_journal *journal, enum ac_slot_kind kind, ui
 		.depends_on = rt_bytes_str(entry != NULL ? journal->cause : ""),
 		.settled = entry != NULL,
 		.content = AC_CONTENT_GIVEN};
-	own->call.deadline_ms = rt_thread_now_ms(journal->port->worker) + CALL_MS;
+	own->call.deadline_ms = rt_thread_now_ms(journal->port->thread) + CALL_MS;
 	own->call.done = journal_call_done;
 	ac_calls_add(&journal->queued, &own->call);
 }

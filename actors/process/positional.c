@@ -64,12 +64,12 @@ struct ac_positional {
 struct ac_positional *ac_positional_new(const struct ac_positional_options *options)
 {
 	struct ac_positional *positional = RT_MUST(calloc(1, sizeof(*positional)));
-	uint32_t workers = rt_system_thread_count(options->system);
+	uint32_t threads = rt_system_thread_count(options->system);
 	positional->options = *options;
-	positional->tables = RT_MUST(calloc(workers, sizeof(*positional->tables)));
-	for (uint32_t i = 0; i < workers; i++) {
+	positional->tables = RT_MUST(calloc(threads, sizeof(*positional->tables)));
+	for (uint32_t i = 0; i < threads; i++) {
 		positional->tables[i].port =
-			(struct ac_steps_port){.worker = rt_system_thread(options->system, i),
+			(struct ac_steps_port){.thread = rt_system_thread(options->system, i),
 				.submit = options->submit,
 				.arg = options->arg};
 	}
@@ -285,10 +285,10 @@ static void check_decide(struct check *check, const struct command *command)
 
 static void check_advance(struct ac_journal *journal);
 
-static void check_begin(struct rt_thread *worker, struct rt_post *post)
+static void check_begin(struct rt_thread *thread, struct rt_post *post)
 {
 	struct check *check = RT_CONTAINER(post, struct check, post);
-	(void)worker;
+	(void)thread;
 	check->count = check->waiting.count;
 	check->batch = RT_MUST(calloc(check->count, sizeof(*check->batch)));
 	for (struct command *at = check->batch; at < check->batch + check->count; at++) {
@@ -305,7 +305,7 @@ static void check_schedule(struct check *check, const struct ac_steps_port *port
 	ac_journal_init(
 		&check->journal, port, check->waiting.first->in.command_id.data, check_advance);
 	check->post = (struct rt_post){.run = check_begin};
-	rt_thread_post(port->worker, &check->post);
+	rt_thread_post(port->thread, &check->post);
 }
 
 static void check_advance(struct ac_journal *journal)
@@ -340,10 +340,10 @@ static void check_advance(struct ac_journal *journal)
 }
 
 /* ---- calls ---- */
-static void positional_arrive(struct rt_thread *worker, struct rt_post *post)
+static void positional_arrive(struct rt_thread *thread, struct rt_post *post)
 {
 	struct arrival arrival = *(struct arrival *)post;
-	struct table *table = &arrival.positional->tables[rt_thread_index(worker)];
+	struct table *table = &arrival.positional->tables[rt_thread_index(thread)];
 	const uint8_t *id = arrival.call->in.command_id.data;
 	struct check **bucket = &table->buckets[(rt_hash(id, EVENT_BYTES) >> 32) % BUCKETS];
 	struct check *check = *bucket;

@@ -23,7 +23,7 @@ struct ac_process_step {
 
 struct ac_processes_options {
 	const struct ac_registry *registry;
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	uint32_t shard_count;
 	/* A chain of calls; done of each runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *chain);

@@ -24,7 +24,7 @@
 /* ---- time ---- */
 uint64_t ac_process_now_ms(const struct ac_process_runner *runner)
 {
-	return rt_thread_now_ms(runner->options.worker);
+	return rt_thread_now_ms(runner->options.thread);
 }
 
 void ac_process_soon(struct ac_process_runner *runner)
@@ -32,7 +32,7 @@ void ac_process_soon(struct ac_process_runner *runner)
 	if (!runner->posted && !runner->stopped) {
 		runner->posted = true;
 		runner->post.next = NULL;
-		rt_thread_post(runner->options.worker, &runner->post);
+		rt_thread_post(runner->options.thread, &runner->post);
 	}
 }
 
@@ -42,15 +42,15 @@ static void wake_at(struct ac_process_runner *runner, uint64_t at_ms)
 		uint64_t now = ac_process_now_ms(runner);
 		runner->beat_ms = at_ms;
 		rt_timer_start(
-			runner->options.worker, &runner->beat, at_ms > now ? at_ms - now : 0);
+			runner->options.thread, &runner->beat, at_ms > now ? at_ms - now : 0);
 	}
 }
 
 /* ---- calls ---- */
-static void errand_back(struct rt_thread *worker, struct rt_post *post)
+static void errand_back(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ac_errand *errand = (struct ac_errand *)RT_CONTAINER(post, struct ac_call, post);
-	(void)worker;
+	(void)thread;
 	if (!errand->runner->stopped) {
 		errand->done(errand->runner, errand);
 	}
@@ -63,7 +63,7 @@ void ac_process_post_back(struct ac_process_runner *runner, struct ac_call *call
 	void (*run)(struct rt_thread *, struct rt_post *))
 {
 	call->post = (struct rt_post){.run = run};
-	rt_thread_post(runner->options.worker, &call->post);
+	rt_thread_post(runner->options.thread, &call->post);
 }
 
 static void errand_answered(struct ac_call *call)
@@ -396,10 +396,10 @@ static void process_learn(struct ac_process_runner *runner)
 }
 
 /* ---- turns ---- */
-static void process_work(struct rt_thread *worker, struct rt_post *post)
+static void process_work(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ac_process_runner *runner = (struct ac_process_runner *)post;
-	uint64_t now = rt_thread_now_ms(worker);
+	uint64_t now = rt_thread_now_ms(thread);
 	bool ask = false;
 	bool poll = false;
 	runner->posted = false;
@@ -436,10 +436,10 @@ static void process_work(struct rt_thread *worker, struct rt_post *post)
 	wake_at(runner, runner->late_ms);
 }
 
-static void process_beat(struct rt_thread *worker, struct rt_timer *timer)
+static void process_beat(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct ac_process_runner *runner = RT_CONTAINER(timer, struct ac_process_runner, beat);
-	(void)worker;
+	(void)thread;
 	runner->beat_ms = UINT64_MAX;
 	ac_process_soon(runner);
 }
@@ -505,5 +505,5 @@ void ac_process_runner_leave(struct ac_process_runner *runner, uint32_t shard)
 void ac_process_runner_stop(struct ac_process_runner *runner)
 {
 	runner->stopped = true;
-	rt_timer_stop(runner->options.worker, &runner->beat);
+	rt_timer_stop(runner->options.thread, &runner->beat);
 }

@@ -83,14 +83,14 @@ static void process_repeat_order(struct ac_process_runner *runner, struct ac_ord
 	}
 }
 
-static void order_back(struct rt_thread *worker, struct rt_post *post)
+static void order_back(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ac_order *order = (struct ac_order *)RT_CONTAINER(post, struct ac_call, post);
 	struct ac_deed *deed = order->deed;
 	struct ac_process_runner *runner = deed->owner;
 	uint32_t code = order->call.out.code;
 	struct rt_errinfo info = {0};
-	(void)worker;
+	(void)thread;
 	if (deed->dropped || runner->stopped) {
 		ac_process_let_go(deed);
 		return;

@@ -68,10 +68,10 @@ static void steps_journal_answered(struct ac_journal *journal)
 	steps_advance(RT_CONTAINER(journal, struct ac_steps, journal));
 }
 
-static void steps_posted(struct rt_thread *worker, struct rt_post *post)
+static void steps_posted(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ac_steps *steps = RT_CONTAINER(post, struct ac_steps, post);
-	(void)worker;
+	(void)thread;
 	steps->posted = false;
 	steps_advance(steps);
 }
@@ -82,7 +82,7 @@ static void steps_schedule(struct ac_steps *steps)
 	if (!steps->posted && steps->journal.in_flight == 0) {
 		steps->posted = true;
 		steps->post = (struct rt_post){.run = steps_posted};
-		rt_thread_post(steps->journal.port->worker, &steps->post);
+		rt_thread_post(steps->journal.port->thread, &steps->post);
 	}
 }
 
@@ -269,7 +269,7 @@ static bool steps_add(struct ac_steps *steps, const struct request *request, str
 	struct ac_journal *journal = &steps->journal;
 	const Troupe__Journal__Entry *conflict =
 		steps_is_continued(steps) ? NULL : steps_find_conflict(steps, request->kind, step);
-	uint64_t now_ms = rt_thread_now_ms(journal->port->worker) + 1;
+	uint64_t now_ms = rt_thread_now_ms(journal->port->thread) + 1;
 	uint32_t slot = journal->slots[request->kind].end;
 	/* Unchanged code keeps its numbers, which older nodes have used without a journal. */
 	if (conflict != NULL || (request->number > slot && steps_is_early(steps, request))) {

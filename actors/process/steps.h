@@ -19,7 +19,7 @@ struct ac_steps;
 
 /* How runs reach the node. It outlives them, and every call that they have submitted. */
 struct ac_steps_port {
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	/* A chain of calls; done of each runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *chain);
 	/* Hands back a call of this file's functions, with `out` set. */

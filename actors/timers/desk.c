@@ -16,7 +16,7 @@
 #define WAIT_MAX_MS  30000u
 #define LENT_MS      10000u
 #define SERVED_MS    5000u /* between two polls of a taker */
-#define TAKERS_MAX   256u
+#define SENDERS_MAX  256u
 #define TASKS_MAX    256u
 #define TASKS_BYTES  (256u * 1024u)
 #define TRIES_MAX    256u  /* of a report */
@@ -50,11 +50,11 @@ struct ac_taker {
 	struct ac_skips skips;
 };
 
-static void desk_remove_taker(struct ac_taker *taker)
+static void desk_remove_sender(struct ac_taker *sender)
 {
-	LIST_REMOVE(taker, place);
-	free(taker->skips.items);
-	free(taker);
+	LIST_REMOVE(sender, place);
+	free(sender->skips.items);
+	free(sender);
 }
 
 Troupe__Work__Effect *ac_desk_request(const struct ps_timer *effect, struct rt_arena *arena)
@@ -65,7 +65,7 @@ Troupe__Work__Effect *ac_desk_request(const struct ps_timer *effect, struct rt_a
 
 bool ac_desk_is_served(const struct ac_timers *timers)
 {
-	return !LIST_EMPTY(&timers->takers) ||
+	return !LIST_EMPTY(&timers->senders) ||
 	       (timers->taken_ms != 0 && ac_timers_now_ms(timers) < timers->taken_ms + SERVED_MS);
 }
 
@@ -96,26 +96,26 @@ static void desk_put_task(struct ac_timers *timers, const struct ac_timer *timer
 }
 
 /* One of each destination in turn. */
-static void desk_lend(struct ac_timers *timers, const struct ac_taker *taker, uint64_t time_ms,
+static void desk_lend(struct ac_timers *timers, const struct ac_taker *sender, uint64_t time_ms,
 	struct pr_text *out)
 {
 	struct ac_queue *queue;
 	struct ac_timer *timer;
 	uint32_t count = 0;
 	TAILQ_FOREACH (queue, &timers->held.queues, place) {
-		queue->of_taker = 0;
+		queue->of_sender = 0;
 	}
 	LIST_FOREACH (timer, &timers->held.lent, lent) {
-		timer->queue->of_taker +=
-			timer->taker == taker->id &&
-			!ac_skips_cover_effect(ac_skips_of(taker->skips, timer->queue), timer);
+		timer->queue->of_sender +=
+			timer->sender == sender->id &&
+			!ac_skips_cover_effect(ac_skips_of(sender->skips, timer->queue), timer);
 	}
 	for (uint32_t before = UINT32_MAX; before != count;) {
 		before = count;
 		TAILQ_FOREACH (queue, &timers->held.queues, place) {
 			if (queue->kind != AC_OF_EFFECTS || queue->count == 0 ||
-				queue->of_taker >= taker->most ||
-				!ac_skips_advance(ac_skips_of(taker->skips, queue), &timers->held,
+				queue->of_sender >= sender->most ||
+				!ac_skips_advance(ac_skips_of(sender->skips, queue), &timers->held,
 					queue, time_ms)) {
 				continue;
 			}
@@ -123,8 +123,8 @@ static void desk_lend(struct ac_timers *timers, const struct ac_taker *taker, ui
 				return;
 			}
 			timer = ac_held_take(&timers->held, queue);
-			queue->of_taker++;
-			timer->taker = taker->id;
+			queue->of_sender++;
+			timer->sender = sender->id;
 			timer->at_ms = ac_timers_now_ms(timers) + LENT_MS;
 			desk_put_task(timers, timer, time_ms, out);
 		}
@@ -132,10 +132,10 @@ static void desk_lend(struct ac_timers *timers, const struct ac_taker *taker, ui
 }
 
 /* Clears the text. */
-static void desk_end_poll(struct ac_timers *timers, struct ac_taker *taker, struct pr_text *tasks)
+static void desk_end_poll(struct ac_timers *timers, struct ac_taker *sender, struct pr_text *tasks)
 {
-	struct ac_call *call = taker->call;
-	desk_remove_taker(taker);
+	struct ac_call *call = sender->call;
+	desk_remove_sender(sender);
 	timers->taken_ms = ac_timers_now_ms(timers);
 	pr_text_varint(tasks, TASKS_SHARDS, timers->shard_count);
 	call->out.code = TROUPE__CODE__CODE_OK;
@@ -151,11 +151,11 @@ static void desk_apply_skips(struct ac_timers *timers, uint64_t time_ms)
 	struct ac_queue *queue;
 	TAILQ_FOREACH (queue, &timers->held.queues, place) {
 		bool wanted = false, skipped = false;
-		for (const struct ac_taker *taker = LIST_FIRST(&timers->takers);
-			taker != NULL && queue->kind == AC_OF_EFFECTS;
-			taker = LIST_NEXT(taker, place)) {
-			const struct ac_skips skips = ac_skips_of(taker->skips, queue);
-			if (taker->most == 0 || ac_skips_cover_queue(skips)) {
+		for (const struct ac_taker *sender = LIST_FIRST(&timers->senders);
+			sender != NULL && queue->kind == AC_OF_EFFECTS;
+			sender = LIST_NEXT(sender, place)) {
+			const struct ac_skips skips = ac_skips_of(sender->skips, queue);
+			if (sender->most == 0 || ac_skips_cover_queue(skips)) {
 				skipped = true;
 			} else {
 				wanted = true;
@@ -190,15 +190,15 @@ uint64_t ac_desk_run(struct ac_timers *timers, uint64_t time_ms)
 		}
 	}
 	desk_apply_skips(timers, time_ms);
-	for (struct ac_taker *taker = LIST_FIRST(&timers->takers), *next; taker != NULL;
-		taker = next) {
+	for (struct ac_taker *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
+		sender = next) {
 		struct pr_text tasks = {0};
-		next = LIST_NEXT(taker, place);
-		desk_lend(timers, taker, time_ms, &tasks);
-		if (tasks.size > 0 || taker->until_ms <= now_ms) {
-			desk_end_poll(timers, taker, &tasks);
-		} else if (taker->until_ms < next_ms) {
-			next_ms = taker->until_ms;
+		next = LIST_NEXT(sender, place);
+		desk_lend(timers, sender, time_ms, &tasks);
+		if (tasks.size > 0 || sender->until_ms <= now_ms) {
+			desk_end_poll(timers, sender, &tasks);
+		} else if (sender->until_ms < next_ms) {
+			next_ms = sender->until_ms;
 		}
 	}
 	const struct ac_timer *timer;
@@ -223,7 +223,7 @@ static void desk_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 	for (struct ac_timer *timer = LIST_FIRST(&timers->held.lent), *next; timer != NULL;
 		timer = next) {
 		next = LIST_NEXT(timer, lent);
-		if (timer->taker != take->taker) {
+		if (timer->sender != take->taker) {
 			continue;
 		}
 		timer->at_ms = ac_timers_now_ms(timers) + LENT_MS;
@@ -248,31 +248,31 @@ static bool desk_admit(struct ac_timers *timers, struct ac_call *call, Troupe__T
 			"a Take needs a taker, and waits %u ms at most", WAIT_MAX_MS);
 		return false;
 	}
-	for (struct ac_taker *taker = LIST_FIRST(&timers->takers), *next; taker != NULL;
-		taker = next) {
-		next = LIST_NEXT(taker, place);
-		others += taker->id != take->taker;
-		if (taker->id == take->taker) {
-			desk_end_poll(timers, taker, &(struct pr_text){0});
+	for (struct ac_taker *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
+		sender = next) {
+		next = LIST_NEXT(sender, place);
+		others += sender->id != take->taker;
+		if (sender->id == take->taker) {
+			desk_end_poll(timers, sender, &(struct pr_text){0});
 		}
 	}
-	if (timers->closing || others >= TAKERS_MAX) {
+	if (timers->closing || others >= SENDERS_MAX) {
 		call->out.retry_after_ms = 1000;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
 			timers->closing ? "the node is shutting down" : "too many takers wait");
 		return false;
 	}
 	desk_renew(timers, take);
-	struct ac_taker *taker = RT_MUST(malloc(sizeof(*taker)));
-	*taker = (struct ac_taker){.call = call,
+	struct ac_taker *sender = RT_MUST(malloc(sizeof(*sender)));
+	*sender = (struct ac_taker){.call = call,
 		.id = take->taker,
 		.until_ms = now_ms + take->wait_ms,
 		.most = take->most,
 		.skips = ac_skips_copy(take)};
-	if (call->deadline_ms != 0 && call->deadline_ms < taker->until_ms) {
-		taker->until_ms = call->deadline_ms;
+	if (call->deadline_ms != 0 && call->deadline_ms < sender->until_ms) {
+		sender->until_ms = call->deadline_ms;
 	}
-	LIST_INSERT_HEAD(&timers->takers, taker, place);
+	LIST_INSERT_HEAD(&timers->senders, sender, place);
 	ac_timers_soon(timers);
 	return true;
 }
@@ -290,15 +290,15 @@ void ac_desk_take(struct ac_timers *timers, struct ac_call *call)
 
 void ac_desk_end(struct ac_timers *timers, const char *why)
 {
-	for (struct ac_taker *taker = LIST_FIRST(&timers->takers), *next; taker != NULL;
-		taker = next) {
-		next = LIST_NEXT(taker, place);
+	for (struct ac_taker *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
+		sender = next) {
+		next = LIST_NEXT(sender, place);
 		if (why == NULL) {
-			desk_end_poll(timers, taker, &(struct pr_text){0});
+			desk_end_poll(timers, sender, &(struct pr_text){0});
 			continue;
 		}
-		struct ac_call *call = taker->call;
-		desk_remove_taker(taker);
+		struct ac_call *call = sender->call;
+		desk_remove_sender(sender);
 		ac_hand_back(ac_timers_host(timers), call, TROUPE__CODE__CODE_UNAVAILABLE, why);
 	}
 }

@@ -41,12 +41,12 @@ struct ac_queue {
 	enum ac_queue_kind kind;
 	struct ac_timer **heap; /* those that wait, by at_ms */
 	uint32_t count, cap;
-	uint32_t away, of_taker; /* of_taker: desk.c counts there */
-	struct ps_due front;     /* no row before it is unread */
-	struct ps_due again;     /* none before it has failed and left memory, */
-	uint64_t again_ms;       /* and from then on they are read again */
-	uint64_t retry_ms;       /* no retry in the heap is later */
-	uint32_t rest_ms;        /* for so long they were left alone the last time */
+	uint32_t away, of_sender; /* of_taker: desk.c counts there */
+	struct ps_due front;      /* no row before it is unread */
+	struct ps_due again;      /* none before it has failed and left memory, */
+	uint64_t again_ms;        /* and from then on they are read again */
+	uint64_t retry_ms;        /* no retry in the heap is later */
+	uint32_t rest_ms;         /* for so long they were left alone the last time */
 	/* For effects, set by skips.c. */
 	uint64_t skipped_until_ms; /* no page is read before this time */
 	uint64_t skips_hash;       /* of the skips for which effects were passed over */
@@ -64,15 +64,15 @@ enum ac_timer_state {
 };
 
 struct ac_timer {
-	struct ac_timer *next;       /* of its bucket, or of rows that were read */
-	TAILQ_ENTRY(ac_timer) age;   /* while it is young */
-	LIST_ENTRY(ac_timer) lent;   /* an effect that is away */
-	struct ac_queue *queue;      /* WAITS, AWAY */
-	struct ac_firing *firing;    /* away, and no effect: whose it is once it is replaced */
-	char *error;                 /* why its command failed; NULL: it has not */
-	struct ps_due due;           /* ms 0: it clears the name */
-	uint64_t hash, at_ms, taker; /* at_ms: when it is tried, or its taker's time is over */
-	uint32_t index, failures;    /* index: in the heap */
+	struct ac_timer *next;        /* of its bucket, or of rows that were read */
+	TAILQ_ENTRY(ac_timer) age;    /* while it is young */
+	LIST_ENTRY(ac_timer) lent;    /* an effect that is away */
+	struct ac_queue *queue;       /* WAITS, AWAY */
+	struct ac_firing *firing;     /* away, and no effect: whose it is once it is replaced */
+	char *error;                  /* why its command failed; NULL: it has not */
+	struct ps_due due;            /* ms 0: it clears the name */
+	uint64_t hash, at_ms, sender; /* at_ms: when it is tried, or its taker's time is over */
+	uint32_t index, failures;     /* index: in the heap */
 	enum ac_timer_state state;
 	bool young;
 	struct rt_bytes pid, name, packed;

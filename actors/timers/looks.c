@@ -124,10 +124,10 @@ static void look_is_read(struct ps_job *job)
 	}
 }
 
-static void looks_unbar(struct rt_thread *worker, struct rt_post *post)
+static void looks_unbar(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ac_timers *timers = RT_CONTAINER(post, struct ac_timers, looks.barrier.post);
-	(void)worker;
+	(void)thread;
 	timers->looks.barred = false;
 	ac_timers_soon(timers);
 }
@@ -146,7 +146,7 @@ static struct ac_look *looks_first_ready(struct ac_timers *timers)
 		if (!looks->barred && look->offset <= timers->committed) {
 			looks->barred = true;
 			looks->barrier = (struct ps_barrier){
-				.post.run = looks_unbar, .worker = host->worker};
+				.post.run = looks_unbar, .worker = host->thread};
 			ps_stage_barrier(host->stage, &looks->barrier);
 		}
 	}

@@ -23,7 +23,7 @@ struct sending {
 	struct rt_post back;
 	struct ac_firing firing;
 	struct ac_timers *timers;
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	struct ac_timer *timer;
 	struct ps_timer set;
 	uint64_t time_ms;
@@ -69,11 +69,11 @@ static void sending_end(struct sending *sending, struct rt_bytes why)
 	free(sending);
 }
 
-static void sending_take_answer(struct rt_thread *worker, struct rt_post *post)
+static void sending_take_answer(struct rt_thread *thread, struct rt_post *post)
 {
 	struct sending *sending = RT_CONTAINER(post, struct sending, back);
 	const struct pr_answer *out = &sending->call.out;
-	(void)worker;
+	(void)thread;
 	if (out->code != TROUPE__CODE__CODE_OK && out->code != TROUPE__CODE__CODE_REFUSED) {
 		sending_end(sending, out->error.size > 0 ? out->error : rt_bytes_str("no answer"));
 		return;
@@ -91,7 +91,7 @@ static void sending_answered(struct ac_call *call)
 {
 	struct sending *sending = (struct sending *)call;
 	sending->back = (struct rt_post){.run = sending_take_answer};
-	rt_thread_post(sending->worker, &sending->back);
+	rt_thread_post(sending->thread, &sending->back);
 }
 
 static void sending_send(struct sending *sending)
@@ -198,7 +198,7 @@ void ac_schedule_fire(struct ac_timers *timers, struct ac_timer *timer)
 	struct sending *sending = RT_MUST(malloc(sizeof(*sending)));
 	*sending = (struct sending){.job = {.work = sending_read_rule, .done = sending_has_rule},
 		.timers = timers,
-		.worker = host->worker,
+		.thread = host->thread,
 		.timer = timer,
 		.set = ac_timer_open(timer),
 		.time_ms = time->earliest_ms,

@@ -113,7 +113,7 @@ static int64_t timers_lead_ms(const struct ac_timers *timers)
 	       (int64_t)ac_timers_now_ms(timers);
 }
 
-static void timers_turn_take(struct rt_thread *worker, struct rt_timer *wake)
+static void timers_turn_take(struct rt_thread *thread, struct rt_timer *wake)
 {
 	struct ac_timers *timers = RT_CONTAINER(wake, struct ac_timers, wake);
 	struct timers_turn turn = {
@@ -132,7 +132,7 @@ static void timers_turn_take(struct rt_thread *worker, struct rt_timer *wake)
 			turn.time_ms + timers->looks.rests_until_ms - ac_timers_now_ms(timers));
 	}
 	if (!timers->soon && turn.after_ms != UINT64_MAX) {
-		rt_timer_start(worker, wake, turn.after_ms);
+		rt_timer_start(thread, wake, turn.after_ms);
 	}
 }
 
@@ -140,7 +140,7 @@ void ac_timers_soon(struct ac_timers *timers)
 {
 	if (timers->leading && !timers->soon) {
 		timers->soon = true;
-		rt_timer_start(ac_timers_host(timers)->worker, &timers->wake, 0);
+		rt_timer_start(ac_timers_host(timers)->thread, &timers->wake, 0);
 	}
 }
 
@@ -399,7 +399,7 @@ void ac_timers_leave(struct ac_timers *timers, const char *why)
 	timers->leading = timers->soon = timers->recounts = false;
 	timers->term++;
 	timers->parked = 0;
-	rt_timer_stop(ac_timers_host(timers)->worker, &timers->wake);
+	rt_timer_stop(ac_timers_host(timers)->thread, &timers->wake);
 	ac_held_clear(&timers->held);
 	ac_looks_end(timers, why);
 	ac_desk_end(timers, why);

@@ -99,7 +99,7 @@ struct ac_timers {
 	uint64_t fired, warned_ms;
 	char error[AC_SAID_MAX + 1]; /* of the last that failed */
 
-	LIST_HEAD(, ac_taker) takers;
+	LIST_HEAD(, ac_taker) senders;
 	uint64_t unreported; /* effects with a lower ticket may have had an unrecorded attempt */
 	uint64_t led_ms, taken_ms; /* since when it leads; when a taker was here last, or 0 */
 };
@@ -109,7 +109,7 @@ static inline struct ac_host *ac_timers_host(const struct ac_timers *timers)
 }
 static inline uint64_t ac_timers_now_ms(const struct ac_timers *timers)
 {
-	return rt_thread_now_ms(timers->shard->host->worker);
+	return rt_thread_now_ms(timers->shard->host->thread);
 }
 /* Returns the time by a clock that is more than AC_MISSED_MS ahead of the one that timers fire by, if
  * no majority says which is right. Returns 0 otherwise. */

@@ -37,7 +37,7 @@ static void feed_end(struct sh_feed_request *request)
 	struct sh_feed *feed = request->feed;
 	struct ac_call *call = request->call;
 	LIST_REMOVE(request, at);
-	rt_timer_stop(feed->options.host->worker, &request->timer);
+	rt_timer_stop(feed->options.host->thread, &request->timer);
 	clear_pieces(request);
 	sh_feed_away_done(request);
 	ac_page_done(&request->page);
@@ -114,7 +114,7 @@ bool sh_feed_something_new(const struct sh_feed_request *request)
 void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page)
 {
 	struct sh_feed *feed = request->feed;
-	uint64_t now = rt_thread_now_ms(feed->options.host->worker);
+	uint64_t now = rt_thread_now_ms(feed->options.host->thread);
 	bool news = page->more = sh_feed_something_new(request);
 	bool enough = page->count > 0 || now >= request->deadline_ms || feed->stopped;
 	enum sh_feed_joined joined = request->away != NULL ? sh_feed_join(request, page)
@@ -367,7 +367,7 @@ static const char *feed_read_request(struct sh_feed_request *request)
 			feed->options.shard_count * sizeof(uint64_t));
 	}
 	uint32_t wait_ms = in->wait_ms < WAIT_MAX_MS ? in->wait_ms : WAIT_MAX_MS;
-	request->deadline_ms = rt_thread_now_ms(feed->options.host->worker) + wait_ms;
+	request->deadline_ms = rt_thread_now_ms(feed->options.host->thread) + wait_ms;
 	request->part = request->call->forwarded;
 	request->limit = in->limit;
 	request->sized = in->max_bytes != 0;
@@ -394,10 +394,10 @@ static void go_quiet(struct rt_thread *worker, struct rt_timer *timer)
 
 static void note_interest(struct sh_feed *feed)
 {
-	feed->asked_ms = rt_thread_now_ms(feed->options.host->worker);
+	feed->asked_ms = rt_thread_now_ms(feed->options.host->thread);
 	if (!sh_tails_wanted(feed->options.tails) && !feed->stopped) {
 		sh_tails_want(feed->options.tails, true);
-		rt_timer_start(feed->options.host->worker, &feed->quiet, QUIET_MS);
+		rt_timer_start(feed->options.host->thread, &feed->quiet, QUIET_MS);
 	}
 }
 
@@ -458,8 +458,8 @@ struct sh_feed *sh_feed_open(const struct sh_feed_options *options)
 void sh_feed_stop(struct sh_feed *feed)
 {
 	feed->stopped = true;
-	rt_timer_stop(feed->options.host->worker, &feed->quiet);
-	rt_timer_stop(feed->options.host->worker, &feed->tick);
+	rt_timer_stop(feed->options.host->thread, &feed->quiet);
+	rt_timer_stop(feed->options.host->thread, &feed->tick);
 	for (struct sh_feed_request *request = LIST_FIRST(&feed->requests), *next; request != NULL;
 		request = next) {
 		next = LIST_NEXT(request, at);

@@ -23,7 +23,7 @@
 
 static uint64_t feed_away_now_ms(const struct sh_feed_request *request)
 {
-	return rt_thread_now_ms(request->feed->options.host->worker);
+	return rt_thread_now_ms(request->feed->options.host->thread);
 }
 
 /* ---- what is lacking ---- */
@@ -109,7 +109,7 @@ static void feed_away_gathered(struct sh_feed_request *request)
 	struct sh_feed *feed = request->feed;
 	struct ac_page page;
 	request->away->gathering = false;
-	rt_timer_stop(feed->options.host->worker, &request->timer);
+	rt_timer_stop(feed->options.host->thread, &request->timer);
 	/* Nothing is shown before the whole position is known. The events of other nodes go first
 	 * half of the time, since the page may be full with either. */
 	if (sh_bits_meet(request->away->at_end, request->away->shards) ||
@@ -157,7 +157,7 @@ static void ask_now(struct sh_feed_request *request)
 {
 	if (feed_away_ask(request, 0) && sh_parts_pending(request)) {
 		request->away->gathering = true;
-		rt_timer_start(request->feed->options.host->worker, &request->timer, LATE_MS);
+		rt_timer_start(request->feed->options.host->thread, &request->timer, LATE_MS);
 	} else {
 		feed_away_gathered(request);
 	}
@@ -258,7 +258,7 @@ void sh_feed_seek(struct sh_feed_request *request)
 		}
 	}
 	if (inquiry->count > 0) {
-		feed_away_inquire(feed->options.host->worker, &inquiry->post);
+		feed_away_inquire(feed->options.host->thread, &inquiry->post);
 	} else {
 		free(inquiry);
 		ask_now(request);
@@ -304,7 +304,7 @@ uint64_t sh_feed_poll_others(struct sh_feed_request *request, uint64_t now)
 	struct sh_feed_away *away = request->away;
 	if (sh_bits_meet(away->at_end, away->shards)) {
 		away->resting = true;
-		rt_timer_start(request->feed->options.host->worker, &request->timer, AGAIN_MS);
+		rt_timer_start(request->feed->options.host->thread, &request->timer, AGAIN_MS);
 		return 0;
 	}
 	uint64_t left = request->deadline_ms > now ? request->deadline_ms - now : 0;

@@ -177,7 +177,7 @@ void sh_parts_ask(
 	struct sh_feed_request *request, uint64_t node, const uint64_t *shards, uint32_t wait_ms)
 {
 	struct sh_feed *feed = request->feed;
-	struct rt_thread *worker = feed->options.host->worker;
+	struct rt_thread *worker = feed->options.host->thread;
 	struct sh_feed_away *away = request->away;
 	uint32_t count = feed->options.shard_count;
 	struct sh_feed_part *part = part_new(request, node, shards);
@@ -213,7 +213,7 @@ void sh_parts_ask(
 static void feed_parts_shelve(struct sh_feed *feed, struct sh_feed_part *part)
 {
 	feed->kept_bytes += part->size;
-	part->until_ms = rt_thread_now_ms(feed->options.host->worker) + KEPT_MS;
+	part->until_ms = rt_thread_now_ms(feed->options.host->thread) + KEPT_MS;
 	if (part->code != TROUPE__CODE__CODE_OK || part->page.events == 0 ||
 		feed->kept_bytes > SH_PARTS_BYTES) {
 		feed_parts_drop(feed, part);

@@ -72,7 +72,7 @@ void sh_feed_stop_waiting(struct sh_feed_request *request)
 	}
 	unlink_all(request);
 	request->waiting = false;
-	rt_timer_stop(feed->options.host->worker, &request->timer);
+	rt_timer_stop(feed->options.host->thread, &request->timer);
 	/* Relaxed: a commit that still sees the request counted only posts for nothing. */
 	atomic_fetch_sub_explicit(&feed->waiting, 1, memory_order_relaxed);
 }
@@ -93,7 +93,7 @@ void sh_feed_wait(struct sh_feed_request *request, uint64_t now, uint64_t until)
 	}
 	request->waiting = true;
 	link_up(request);
-	rt_timer_start(feed->options.host->worker, &request->timer, until > now ? until - now : 0);
+	rt_timer_start(feed->options.host->thread, &request->timer, until > now ? until - now : 0);
 }
 
 void sh_feed_time_is_up(struct rt_thread *worker, struct rt_timer *timer)
@@ -254,6 +254,6 @@ void sh_feed_progressed(struct sh_feed *feed)
 	if (atomic_fetch_add_explicit(&feed->waiting, 0, memory_order_acq_rel) > 0 &&
 		!atomic_exchange_explicit(&feed->notified, true, memory_order_acq_rel)) {
 		feed->post.next = NULL; /* No other thread posts it before notified is false. */
-		rt_thread_post(feed->options.host->worker, &feed->post);
+		rt_thread_post(feed->options.host->thread, &feed->post);
 	}
 }

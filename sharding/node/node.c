@@ -241,7 +241,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 	bool coordinates = ac_registry_find(node->registry, rt_bytes_str("cluster")) != NULL;
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		struct sh_region_options region = {
-			.host = {.worker = rt_system_thread(node->system, i),
+			.host = {.thread = rt_system_thread(node->system, i),
 				.codec = {.registry = node->registry},
 				.proxies = {.sessions = node->sessions},
 				.store = node->store,
@@ -305,7 +305,7 @@ static uint64_t consumers_meta_offset(void *arg)
 static void open_consumer_service(struct sh_node *node)
 {
 	const struct ac_consumers_options options = {.registry = node->registry,
-		.worker = rt_system_thread(node->system, node->shard_count % node->worker_count),
+		.thread = rt_system_thread(node->system, node->shard_count % node->worker_count),
 		.shard_count = node->shard_count,
 		.meta_offset = consumers_meta_offset,
 		.seed = sh_node_random(),
@@ -324,7 +324,7 @@ static void open_processes(struct sh_node *node)
 	node->processes = RT_MUST(calloc(node->worker_count, sizeof(struct ac_processes *)));
 	for (uint32_t i = 0; i < node->worker_count; i++) {
 		const struct ac_processes_options options = {.registry = node->registry,
-			.worker = rt_system_thread(node->system, i),
+			.thread = rt_system_thread(node->system, i),
 			.shard_count = node->shard_count,
 			.submit = node_submit,
 			.arg = node};
@@ -450,7 +450,7 @@ static void cut_waits(struct sh_node *node, struct sh_region *region)
 		sh_feed_stop(node->feed);
 		ac_sessions_stop(node->sessions);
 	}
-	ac_processes_stop(node->processes[rt_thread_index(sh_region_host(region)->worker)]);
+	ac_processes_stop(node->processes[rt_thread_index(sh_region_host(region)->thread)]);
 	sh_region_cut_waits(region);
 	sh_node_step_done(node);
 }

@@ -621,7 +621,7 @@ static void node_catalog_tick(struct rt_thread *worker, struct rt_timer *timer)
 
 void sh_catalog_start(struct sh_node *node, struct sh_region *region)
 {
-	if (sh_region_host(region)->worker == node_catalog_worker(node)) {
+	if (sh_region_host(region)->thread == node_catalog_worker(node)) {
 		rt_timer_init(&node->catalog.timer, node_catalog_tick);
 		rt_timer_start(node_catalog_worker(node), &node->catalog.timer, TICK_MS);
 	}

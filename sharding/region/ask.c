@@ -23,10 +23,10 @@ static void region_ask_arm(struct sh_region *region)
 	uint64_t at = sh_coordinator_next_timeout(region->ask.coordinator);
 	uint64_t now_ms = sh_region_now_ms(region);
 	if (at == UINT64_MAX) {
-		rt_timer_stop(region->host.worker, &region->ask.timer);
+		rt_timer_stop(region->host.thread, &region->ask.timer);
 	} else {
 		rt_timer_start(
-			region->host.worker, &region->ask.timer, at > now_ms ? at - now_ms : 1);
+			region->host.thread, &region->ask.timer, at > now_ms ? at - now_ms : 1);
 	}
 }
 
@@ -101,7 +101,7 @@ static rt_err region_ask_entity(void *arg, const char *name, bool command, struc
 /* ---- tables ---- */
 static void region_ask_push_here(struct sh_region *region, struct rt_bytes frame)
 {
-	uint32_t self = rt_thread_index(region->host.worker);
+	uint32_t self = rt_thread_index(region->host.thread);
 	for (uint32_t i = 0; i < region->options.worker_count; i++) {
 		if (i != self) {
 			region->options.to_worker(region->options.arg, i, frame);

@@ -47,7 +47,7 @@ void sh_calls_sweep_soon(struct sh_region *region)
 {
 	if (!region->calls.sweeping) {
 		region->calls.sweeping = true;
-		rt_timer_start(region->host.worker, &region->calls.sweep, SWEEP_MS);
+		rt_timer_start(region->host.thread, &region->calls.sweep, SWEEP_MS);
 	}
 }
 

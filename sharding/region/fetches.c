@@ -84,7 +84,7 @@ static void fetch_done(struct ps_job *job)
 		sh_pace_give(pace, now_ns, read->max_count - fetch->count,
 			fetch->bytes < paid ? paid - fetch->bytes : 0);
 	}
-	sh_pace_felt(pace, rt_thread_clock_ms(region->host.worker) - fetch->begun_ms);
+	sh_pace_felt(pace, rt_thread_clock_ms(region->host.thread) - fetch->begun_ms);
 	region->fetches.pieces = sh_pace_pieces(pace, now_ns, region->fetches.pieces);
 	fetch_end(fetch);
 	fetches_begin(region);
@@ -101,7 +101,7 @@ static bool fetches_may_begin(struct sh_region *region)
 	}
 	uint64_t wait_ns = sh_pace_wait_ns(pace, now_ns);
 	if (fetches->busy == 0 && wait_ns > 0) {
-		rt_timer_start(region->host.worker, &fetches->timer, (wait_ns + 999999) / 1000000);
+		rt_timer_start(region->host.thread, &fetches->timer, (wait_ns + 999999) / 1000000);
 	}
 	return fetches->busy == 0 && wait_ns == 0;
 }
@@ -127,7 +127,7 @@ static void fetches_begin(struct sh_region *region)
 		STAILQ_REMOVE_HEAD(&fetches->waiting, next);
 		fetches->busy++;
 		fetch_pay(region, fetch);
-		fetch->begun_ms = rt_thread_clock_ms(region->host.worker);
+		fetch->begun_ms = rt_thread_clock_ms(region->host.thread);
 		/* Once the job is taken, fetch->err is the reader thread's. */
 		rt_err err = ac_host_read(&region->host, &fetch->job);
 		if (err != RT_OK) {
@@ -157,7 +157,7 @@ rt_err sh_fetches_add(void *arg, const struct sh_replica_read *read)
 	fetch->group = group;
 	fetch->read = *read;
 	STAILQ_INSERT_TAIL(&region->fetches.waiting, fetch, next);
-	rt_timer_start(region->host.worker, &region->fetches.timer, 0);
+	rt_timer_start(region->host.thread, &region->fetches.timer, 0);
 	return RT_OK;
 }
 
@@ -171,7 +171,7 @@ void sh_fetches_open(struct sh_fetches *fetches)
 void sh_fetches_stop(struct sh_region *region)
 {
 	struct sh_fetches *fetches = &region->fetches;
-	rt_timer_stop(region->host.worker, &fetches->timer);
+	rt_timer_stop(region->host.thread, &fetches->timer);
 	while (!STAILQ_EMPTY(&fetches->waiting)) {
 		struct sh_fetch *fetch = STAILQ_FIRST(&fetches->waiting);
 		STAILQ_REMOVE_HEAD(&fetches->waiting, next);

@@ -59,7 +59,7 @@ static uint64_t forwards_id(const struct sh_region *region, uint32_t place)
 {
 	uint64_t generation = region->forwards.slots[place].generation;
 	return generation << (ID_WORKER_BITS + ID_PLACE_BITS) | (uint64_t)place << ID_WORKER_BITS |
-	       rt_thread_index(region->host.worker);
+	       rt_thread_index(region->host.thread);
 }
 
 void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t node)

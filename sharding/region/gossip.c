@@ -46,7 +46,7 @@ static Troupe__Cluster__ClusterTable *gossip_take(struct sh_gossip *gossip, stru
 
 static bool gossip_runs_in(const struct sh_region *region)
 {
-	return region->options.wire != NULL && rt_thread_index(region->host.worker) == 0;
+	return region->options.wire != NULL && rt_thread_index(region->host.thread) == 0;
 }
 
 void sh_gossip_open(struct sh_region *region)

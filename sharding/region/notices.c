@@ -37,10 +37,10 @@ void sh_notices_turn(struct sh_region *region)
 	uint64_t since_ms = sh_outgoing_waits_since(&region->outgoing);
 	notices->lone = false;
 	if (since_ms == UINT64_MAX) {
-		rt_timer_stop(region->host.worker, &notices->timer);
+		rt_timer_stop(region->host.thread, &notices->timer);
 		return;
 	}
 	uint64_t now_ms = sh_region_now_ms(region);
 	uint64_t due_ms = since_ms + WAIT_MS;
-	rt_timer_start(region->host.worker, &notices->timer, due_ms > now_ms ? due_ms - now_ms : 0);
+	rt_timer_start(region->host.thread, &notices->timer, due_ms > now_ms ? due_ms - now_ms : 0);
 }

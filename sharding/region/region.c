@@ -114,7 +114,7 @@ static rt_err region_open_groups(struct sh_region *region, struct rt_errinfo *in
 {
 	const struct sh_region_options *options = &region->options;
 	region->groups = RT_MUST(calloc(sh_region_most_groups(region), sizeof(*region->groups)));
-	for (uint32_t shard = rt_thread_index(options->host.worker); shard <= options->shard_count;
+	for (uint32_t shard = rt_thread_index(options->host.thread); shard <= options->shard_count;
 		shard += options->worker_count) {
 		RT_TRY(region_open_group(region, shard, info));
 	}
@@ -145,8 +145,8 @@ rt_err sh_region_open(
 		sh_region_free(region);
 		return err;
 	}
-	rt_thread_set_data(region->host.worker, region);
-	rt_thread_set_flush_hook(region->host.worker, region_end_turn, region);
+	rt_thread_set_data(region->host.thread, region);
+	rt_thread_set_flush_hook(region->host.thread, region_end_turn, region);
 	*out = region;
 	return RT_OK;
 }
@@ -254,10 +254,10 @@ void sh_region_stop(struct sh_region *region)
 {
 	region_goes_on(region, SH_STOPPED);
 	sh_upkeep_stop(region);
-	rt_timer_stop(region->host.worker, &region->notices.timer);
-	rt_timer_stop(region->host.worker, &region->timeouts.timer);
-	rt_timer_stop(region->host.worker, &region->calls.sweep);
-	rt_timer_stop(region->host.worker, &region->ask.timer);
+	rt_timer_stop(region->host.thread, &region->notices.timer);
+	rt_timer_stop(region->host.thread, &region->timeouts.timer);
+	rt_timer_stop(region->host.thread, &region->calls.sweep);
+	rt_timer_stop(region->host.thread, &region->ask.timer);
 	sh_fetches_stop(region);
 	for (uint32_t i = 0; i < region->count; i++) {
 		ac_shard_done(&region->groups[i].shard);

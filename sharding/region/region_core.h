@@ -517,7 +517,7 @@ static inline struct sh_group *sh_region_group(struct sh_region *region, uint32_
 static inline bool sh_region_owns(const struct sh_region *region, uint32_t shard)
 {
 	return shard <= region->options.shard_count &&
-	       shard % region->options.worker_count == rt_thread_index(region->host.worker);
+	       shard % region->options.worker_count == rt_thread_index(region->host.thread);
 }
 static inline bool sh_region_is_meta(const struct sh_region *region, uint32_t shard)
 {
@@ -554,7 +554,7 @@ static inline bool sh_calls_is_read(const struct ac_call *call)
 }
 static inline uint64_t sh_region_now_ms(const struct sh_region *region)
 {
-	return rt_thread_now_ms(region->host.worker);
+	return rt_thread_now_ms(region->host.thread);
 }
 
 static inline uint64_t sh_region_now_ns(const struct sh_region *region)

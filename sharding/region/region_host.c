@@ -61,7 +61,7 @@ static bool host_confirm(struct ac_host *host, struct ac_shard *shard, struct ac
 	if (sh_raft_members(raft)->members.count == 1) {
 		return true;
 	}
-	uint64_t now_ms = rt_thread_clock_ms(host->worker);
+	uint64_t now_ms = rt_thread_clock_ms(host->thread);
 	if (sh_raft_lease(raft, now_ms)) {
 		return true;
 	}

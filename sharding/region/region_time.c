@@ -33,7 +33,7 @@ static void time_tell(const struct sh_region *region, uint64_t node)
 {
 	const struct sh_wire *wire = region->options.wire;
 	uint8_t frame[1 + TIME_BYTES] = {SH_FRAME_CLOCK};
-	if (wire != NULL && rt_thread_index(region->host.worker) == 0) {
+	if (wire != NULL && rt_thread_index(region->host.thread) == 0) {
 		rt_put_le(frame + 1, rt_clock_wall_ms(), TIME_BYTES);
 		/* Or the next one. */
 		(void)wire->send(wire->arg, node, SH_LANE_CALL, rt_bytes_of(frame, sizeof(frame)));
@@ -77,7 +77,7 @@ void sh_time_link(struct sh_region *region, uint64_t node)
 static void time_heard(struct sh_region *region, uint64_t from, uint64_t wall_ms)
 {
 	ac_clocks_heard(
-		&region->host.clocks, from, wall_ms, rt_thread_clock_ms(region->host.worker));
+		&region->host.clocks, from, wall_ms, rt_thread_clock_ms(region->host.thread));
 	region->host.time.wall_ms = 0;
 }
 

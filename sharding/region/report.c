@@ -90,7 +90,7 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 	if (changed) {
 		sh_report_soon(region);
 	}
-	if (changed && rt_thread_index(region->host.worker) == 0) {
+	if (changed && rt_thread_index(region->host.thread) == 0) {
 		/* So that a node which starts knows whom to look for. After a start, another node may
 		 * relay a table that is older than the stored one. */
 		if (table->version >= region->gossip.version) {
@@ -186,7 +186,7 @@ static void report_fill(struct sh_region *region, struct report_paper *paper)
 	region->options.addresses(region->options.arg, &rpc, &peer);
 	paper->report.replicas = paper->list;
 	paper->report.node = region->options.node;
-	paper->report.worker = rt_thread_index(region->host.worker);
+	paper->report.worker = rt_thread_index(region->host.thread);
 	paper->report.workers = region->options.worker_count;
 	paper->report.version = region->report.table == NULL ? 0 : region->report.table->version;
 	paper->report.instance = region->options.instance;
@@ -243,7 +243,7 @@ static void report_deliver(struct sh_region *region, uint64_t to, struct rt_byte
 		if (wire != NULL) {
 			(void)wire->send(wire->arg, to, SH_LANE_CALL, frame); /* or the next one */
 		}
-	} else if (worker == rt_thread_index(region->host.worker)) {
+	} else if (worker == rt_thread_index(region->host.thread)) {
 		sh_ask_report(region, to, rt_bytes_of(frame.data + 1, frame.size - 1));
 	} else {
 		region->options.to_worker(region->options.arg, worker, frame);

@@ -52,7 +52,7 @@ struct ps_round *sh_rounds_join(struct sh_group *group)
 {
 	struct ac_host *host = &group->region->host;
 	if (host->round == NULL) {
-		host->round = ps_round_acquire(host->writer, host->worker);
+		host->round = ps_round_acquire(host->writer, host->thread);
 	}
 	rounds_note(group);
 	return host->round;

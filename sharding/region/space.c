@@ -9,7 +9,7 @@
 
 static void space_say(struct sh_region *region, bool low)
 {
-	if (rt_thread_index(region->host.worker) != 0) {
+	if (rt_thread_index(region->host.thread) != 0) {
 		return; /* once for the node */
 	}
 	if (low) {

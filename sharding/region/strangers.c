@@ -57,7 +57,7 @@ static void strangers_heard(void *arg, bool sure)
 	struct sh_region *region = arg;
 	region->strangers.sure = sure;
 	region->strangers.post = (struct rt_post){.run = strangers_decide};
-	rt_thread_post(region->host.worker, &region->strangers.post);
+	rt_thread_post(region->host.thread, &region->strangers.post);
 }
 
 static void strangers_ask(struct sh_region *region)

@@ -24,7 +24,7 @@ void sh_timeouts_run(struct sh_region *region)
 	region->timeouts.due = false;
 	/* What peers said while this worker was busy counts first. */
 	if (region->options.drain != NULL) {
-		region->options.drain(region->options.arg, region->host.worker);
+		region->options.drain(region->options.arg, region->host.thread);
 	}
 	uint64_t now_ms = sh_region_now_ms(region);
 	for (uint32_t i = 0; i < region->count && !sh_region_is_dropped(region); i++) {
@@ -54,5 +54,5 @@ void sh_timeouts_set(struct sh_region *region)
 	}
 	timeouts->at_ms = next;
 	uint64_t now_ms = sh_region_now_ms(region);
-	rt_timer_start(region->host.worker, &timeouts->timer, next > now_ms ? next - now_ms : 0);
+	rt_timer_start(region->host.thread, &timeouts->timer, next > now_ms ? next - now_ms : 0);
 }

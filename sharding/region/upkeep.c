@@ -20,7 +20,7 @@ static void upkeep_slow(struct rt_thread *worker, struct rt_timer *timer)
 
 static void upkeep_after(struct sh_region *region, uint32_t ms)
 {
-	struct rt_thread *worker = region->host.worker;
+	struct rt_thread *worker = region->host.thread;
 	rt_timer_start(worker, &region->upkeep.timer, ms);
 	atomic_store_explicit(
 		&region->upkeep.due_ms, rt_thread_now_ms(worker) + ms, memory_order_relaxed);
@@ -59,7 +59,7 @@ void sh_upkeep_open(struct sh_upkeep *upkeep)
 void sh_upkeep_start(struct sh_region *region)
 {
 	sh_space_tick(region);
-	rt_timer_start(region->host.worker, &region->upkeep.slow, SLOW_MS);
+	rt_timer_start(region->host.thread, &region->upkeep.slow, SLOW_MS);
 	upkeep_after(region, SOON_MS);
 }
 
@@ -74,7 +74,7 @@ void sh_upkeep_turn(struct sh_region *region)
 
 void sh_upkeep_stop(struct sh_region *region)
 {
-	rt_timer_stop(region->host.worker, &region->upkeep.slow);
-	rt_timer_stop(region->host.worker, &region->upkeep.timer);
+	rt_timer_stop(region->host.thread, &region->upkeep.slow);
+	rt_timer_stop(region->host.thread, &region->upkeep.timer);
 	region->upkeep.due_ms = 0;
 }

@@ -266,7 +266,7 @@ static void open_region(struct cs_node *node, uint32_t i)
 {
 	struct cs *cs = node->cs;
 	struct sh_region_options options = {
-		.host = {.worker = rt_system_thread(rt_sim_system(node->sim), i),
+		.host = {.thread = rt_system_thread(rt_sim_system(node->sim), i),
 			.codec = {.registry = cs->registry},
 			.store = node->store,
 			.writer = node->writer,
@@ -503,7 +503,7 @@ static void give_all(struct cs_node *node, void (*run)(struct box *, struct sh_r
 
 static void give_feed_stop(struct box *box, struct sh_region *region)
 {
-	if (rt_thread_index(sh_region_host(region)->worker) == 0) {
+	if (rt_thread_index(sh_region_host(region)->thread) == 0) {
 		sh_feed_stop(box->node->feed);
 	}
 }

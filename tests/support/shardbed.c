@@ -104,7 +104,7 @@ void bed_open(struct bed *bed)
 	assert_err(ps_writer_start(bed->host.store, bed->system, &bed->writer, &info), RT_OK);
 	assert_err(ps_indexer_start(bed->host.store, 1, &bed->indexer, &info), RT_OK);
 	assert_err(ps_reader_start(bed->host.store, 1, &bed->reader, &info), RT_OK);
-	bed->host.worker = bed->worker;
+	bed->host.thread = bed->worker;
 	bed->host.codec.registry = bed->registry;
 	bed->host.writer = bed->writer;
 	bed->host.reader = bed->reader;

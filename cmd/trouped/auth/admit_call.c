@@ -98,7 +98,7 @@ static bool admit_rate(const struct td_caller *caller, struct ac_call *call)
 	}
 	ac_call_fail(
 		call, TROUPE__CODE__CODE_BUSY, OVER_RATE, principal->token->name, principal->rate);
-	call->guarded.limited = true;
+	call->auth.limited = true;
 	return false;
 }
 
@@ -145,7 +145,7 @@ static bool admit_enter(struct td_principal *principal, struct ac_call *call)
 	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "the token %s may have %u %s at a time", name,
 		most, reads ? "readers" : "calls under way");
 	admit_leave(principal, &call->in);
-	call->guarded.limited = true;
+	call->auth.limited = true;
 	return false;
 }
 
@@ -161,10 +161,10 @@ static void admit_withhold(const struct td_principal *principal, struct ac_call 
 
 static void admit_done(struct ac_call *call)
 {
-	admit_leave(call->guarded.principal, &call->in);
-	admit_withhold(call->guarded.principal, call);
-	td_redact_answer(call->guarded.principal, call);
-	call->done = call->guarded.done;
+	admit_leave(call->auth.principal, &call->in);
+	admit_withhold(call->auth.principal, call);
+	td_redact_answer(call->auth.principal, call);
+	call->done = call->auth.done;
 	admit_answer(call);
 }
 
@@ -353,7 +353,7 @@ struct ac_call *td_auth_admit(
 	if (ac_consumers_is_call(in)) {
 		admit_name_session_owner(principal, &call->in);
 	}
-	call->guarded.limited = false;
+	call->auth.limited = false;
 	if (!admit_rate(caller, call)) {
 		/* It has its response. */
 	} else if (!td_auth_may(auth, caller, in)) {
@@ -376,8 +376,8 @@ struct ac_call *td_auth_admit(
 		if (principal->calls_max != 0 || in->kind == TROUPE__KIND__KIND_WORK ||
 			(in->kind != TROUPE__KIND__KIND_COMMAND &&
 				td_redact_applies(principal, in))) {
-			call->guarded.principal = principal;
-			call->guarded.done = call->done;
+			call->auth.principal = principal;
+			call->auth.done = call->done;
 			call->done = admit_done;
 		}
 		return call;

@@ -110,7 +110,7 @@ bool td_answer_failed(struct td_request *request)
 		(out->code == TROUPE__CODE__CODE_NOT_FOUND && reads)) {
 		return false;
 	}
-	int status = request->call.guarded.limited ? 429 : answer_status_of(out->code);
+	int status = request->call.auth.limited ? 429 : answer_status_of(out->code);
 	char error[512], field[256];
 	snprintf(error, sizeof(error), "%.*s", (int)out->error.size,
 		out->error.size > 0 ? (const char *)out->error.data : "");

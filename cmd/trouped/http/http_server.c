@@ -208,7 +208,7 @@ void td_http_submit_call(struct td_request *request, bool own)
 	call->owner = request;
 	call->heap = NULL;
 	call->out = (struct pr_answer){0};
-	call->guarded.limited = false;
+	call->auth.limited = false;
 	request->called_ns = own ? 0 : server->now_ns;
 	if (server->stopping) {
 		call->out.retry_after_ms = 1000;

@@ -333,7 +333,7 @@ void td_request_answered(struct td_request *request)
 	}
 	request->state = TD_WORKING;
 	uint32_t code = request->call.out.code;
-	if (request->call.in.kind == TROUPE__KIND__KIND_STATUS && !request->call.guarded.limited &&
+	if (request->call.in.kind == TROUPE__KIND__KIND_STATUS && !request->call.auth.limited &&
 		code != TROUPE__CODE__CODE_UNAUTHENTICATED &&
 		code != TROUPE__CODE__CODE_FORBIDDEN) {
 		request->server->status_asked_ms = 0; /* whatever the node says */

@@ -282,7 +282,7 @@ static void sse_refuse(struct td_request *request)
 		snprintf(why, sizeof(why), "%.*s", (int)request->call.out.error.size,
 			(const char *)request->call.out.error.data);
 		td_sse_respond_retry(request, why);
-		request->limited = request->call.guarded.limited;
+		request->limited = request->call.auth.limited;
 		ac_call_clear(&request->call);
 	} else if (!td_answer_failed(request)) {
 		troupe_http_fail(&request->http, 404, "there is no such feed");
@@ -329,7 +329,7 @@ static void sse_say_why(struct td_request *request)
 	struct pr_text *text = &request->http.text;
 	int status = call->out.code == TROUPE__CODE__CODE_UNAUTHENTICATED ? 401
 		     : call->out.code == TROUPE__CODE__CODE_FORBIDDEN     ? 403
-		     : call->guarded.limited                              ? 429
+		     : call->auth.limited                                 ? 429
 									  : 0;
 	if (status != 0) {
 		pr_text_printf(text, "event: refused\ndata: {\"status\":%d,\"error\":", status);

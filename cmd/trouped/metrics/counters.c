@@ -214,7 +214,7 @@ void td_thread_counters_calls(struct td_thread_counters *thread_counters,
 		do {
 			const struct ac_call *call = &calls[end++];
 			if (call->out.code != TROUPE__CODE__CODE_OK) {
-				counters_error(cell, call->out.code, call->guarded.limited);
+				counters_error(cell, call->out.code, call->auth.limited);
 			}
 		} while (end < count && calls[end].in.kind == in->kind &&
 			 rt_bytes_equal(calls[end].in.type, in->type));

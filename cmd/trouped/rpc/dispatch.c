@@ -36,7 +36,7 @@ static uint32_t dispatch_pause_after(const struct ac_call *call)
 {
 	bool refused = call->out.code == TROUPE__CODE__CODE_UNAUTHENTICATED ||
 		       call->out.code == TROUPE__CODE__CODE_FORBIDDEN;
-	return call->guarded.limited ? LIMITED_PAUSE_MS : refused ? TD_REFUSED_PAUSE_MS : 0;
+	return call->auth.limited ? LIMITED_PAUSE_MS : refused ? TD_REFUSED_PAUSE_MS : 0;
 }
 
 static size_t dispatch_answers_size(struct td_message *message)

@@ -72,7 +72,7 @@ static void receive(struct bed *of, void *arg)
 	RT_ASSERT(size <= sizeof(bytes));
 	ps_record_encode(bytes, &head, other->events);
 	if (host->round == NULL) {
-		host->round = ps_round_acquire(host->writer, host->worker);
+		host->round = ps_round_acquire(host->writer, host->thread);
 	}
 	other->err = ac_versions_record(&host->versions, host->round, host->codec.registry,
 		rt_bytes_of(bytes, size), &info);
@@ -172,7 +172,7 @@ static void add_many(struct bed *of, void *arg)
 	struct ac_host *host = &of->host;
 	const uint32_t *count = arg;
 	if (host->round == NULL) {
-		host->round = ps_round_acquire(host->writer, host->worker);
+		host->round = ps_round_acquire(host->writer, host->thread);
 	}
 	for (uint32_t version = 1; version <= *count; version++) {
 		rt_err err = ac_versions_add(&host->versions, host->round,

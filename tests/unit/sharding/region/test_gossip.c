@@ -61,7 +61,7 @@ static int setup(void **state)
 	memset(&the, 0, sizeof(the));
 	the.world = (struct rt_sim_world){.now_ns = now_ns, .random = &the.random};
 	the.sim = rt_sim_join(&(struct rt_system_options){.threads = 1}, &the.world);
-	the.sender.host.worker = rt_system_thread(rt_sim_system(the.sim), 0);
+	the.sender.host.thread = rt_system_thread(rt_sim_system(the.sim), 0);
 	the.sender.options.wire = &wire;
 	the.receiver = the.sender;
 	the.receiver.options.members = take_members;

@@ -65,7 +65,7 @@ static const char *turn(uint64_t after_ms, const char *words)
 	the.words = words;
 	the.post = (struct rt_post){.run = say};
 	if (words[0] != '\0') {
-		rt_thread_post(the.region.host.worker, &the.post);
+		rt_thread_post(the.region.host.thread, &the.post);
 	}
 	assert_true(rt_sim_drain(the.sim, 100));
 	return the.sent;
@@ -78,10 +78,10 @@ static int setup(void **state)
 	the.now_ms = 1000;
 	the.world = (struct rt_sim_world){.now_ns = now_ns, .random = &the.random};
 	the.sim = rt_sim_join(&(struct rt_system_options){.threads = 1}, &the.world);
-	the.region.host.worker = rt_system_thread(rt_sim_system(the.sim), 0);
+	the.region.host.thread = rt_system_thread(rt_sim_system(the.sim), 0);
 	the.region.outgoing.wire = &wire;
 	sh_notices_open(&the.region.notices);
-	rt_thread_set_flush_hook(the.region.host.worker, end_turn, NULL);
+	rt_thread_set_flush_hook(the.region.host.thread, end_turn, NULL);
 	return 0;
 }
 

@@ -46,7 +46,7 @@ static int setup(void **state)
 	memset(&the, 0, sizeof(the));
 	the.world = (struct rt_sim_world){.now_ns = now_ns, .random = &the.random};
 	the.sim = rt_sim_join(&(struct rt_system_options){.threads = 1}, &the.world);
-	the.candidate.host.worker = rt_system_thread(rt_sim_system(the.sim), 0);
+	the.candidate.host.thread = rt_system_thread(rt_sim_system(the.sim), 0);
 	the.candidate.options.shard_count = the.candidate.options.worker_count = 2;
 	the.voter.outgoing.wire = &wire;
 	the.group.region = &the.voter;
@@ -69,7 +69,7 @@ static void after_counts_from_the_clock_of_the_voter_if_the_own_is_behind(void *
 	sh_region_port.send(&the.group, &vote);
 	sh_outgoing_flush(&the.voter.outgoing);
 	struct ac_time time =
-		ac_clocks_time(&host->clocks, true_ms - HOUR_MS, rt_thread_clock_ms(host->worker));
+		ac_clocks_time(&host->clocks, true_ms - HOUR_MS, rt_thread_clock_ms(host->thread));
 	assert_true(time.latest_ms > true_ms - HOUR_MS / 2);
 }
 
