@@ -3,7 +3,7 @@
 
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
-#include "actors/access/rights.h"
+#include "actors/access/permissions.h"
 #include "proto/token.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"

@@ -26,7 +26,7 @@
 
 #include <sys/queue.h>
 
-#include "actors/access/rights.h"
+#include "actors/access/permissions.h"
 #include "actors/consumer/consumers.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.pb-c.h"

@@ -8,7 +8,7 @@
 #ifndef SHARDING_FIND_FIND_CORE_H
 #define SHARDING_FIND_FIND_CORE_H
 
-#include "actors/access/rights.h"
+#include "actors/access/permissions.h"
 #include "sharding/find/find.h"
 
 /* One of the search, narrowed to the id that is asked for. */

@@ -23,7 +23,7 @@
 
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
-#include "actors/access/rights.h"
+#include "actors/access/permissions.h"
 #include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/auth/fair_share.h"
 #include "proto/troupe.pb-c.h"

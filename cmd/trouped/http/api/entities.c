@@ -3,7 +3,7 @@
 #include <jansson.h>
 #include <string.h>
 
-#include "actors/access/rights.h"
+#include "actors/access/permissions.h"
 #include "cmd/text.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/http_core.h"

@@ -1,4 +1,4 @@
-#include "actors/access/rights.h"
+#include "actors/access/permissions.h"
 
 #include <stdio.h>
 #include <strings.h>

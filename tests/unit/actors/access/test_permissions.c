@@ -1,5 +1,5 @@
 /* Threads: one. */
-#include "actors/access/rights.h"
+#include "actors/access/permissions.h"
 #include "tests/support/test.h"
 
 static void a_right_has_one_spelling(void **unused)

@@ -1,13 +1,13 @@
 /*
- * rights.h - what a token may do, as people write it and as it is looked up.
+ * permissions.h - what a token may do, as people write it and as it is looked up.
  *
  * A right is a verb and what it is about: "command order/eu-* Cancel". A `*` at the end of a part
  * stands for any rest, and a part that is left out is `*`. A role is a word for several rights.
  *
  * Threads: any. Purity: that of an aggregate.
  */
-#ifndef ACTORS_ACCESS_RIGHTS_H
-#define ACTORS_ACCESS_RIGHTS_H
+#ifndef ACTORS_ACCESS_PERMISSIONS_H
+#define ACTORS_ACCESS_PERMISSIONS_H
 
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
