@@ -55,7 +55,7 @@ const char *ac_verb_name(enum ac_verb verb)
 /* ---- words ---- */
 
 /* At most WORDS_MAX, which is one more than any right has. */
-static uint32_t rights_split(struct rt_bytes text, struct rt_bytes out[WORDS_MAX])
+static uint32_t permissions_split(struct rt_bytes text, struct rt_bytes out[WORDS_MAX])
 {
 	uint32_t count = 0;
 	out[0] = out[1] = out[2] = out[3] = rt_bytes_str("");
@@ -71,28 +71,28 @@ static uint32_t rights_split(struct rt_bytes text, struct rt_bytes out[WORDS_MAX
 	return count;
 }
 
-static bool rights_word_is(struct rt_bytes word, const char *name)
+static bool permissions_word_is(struct rt_bytes word, const char *name)
 {
 	return word.size == strlen(name) &&
 	       strncasecmp((const char *)word.data, name, word.size) == 0;
 }
 
-static const struct role *rights_role(struct rt_bytes word)
+static const struct role *permissions_role(struct rt_bytes word)
 {
 	for (size_t i = 0; i < sizeof(roles) / sizeof(roles[0]); i++) {
-		if (rights_word_is(word, roles[i].name)) {
+		if (permissions_word_is(word, roles[i].name)) {
 			return &roles[i];
 		}
 	}
 	return NULL;
 }
 
-static struct ac_right rights_about_all(enum ac_verb verb)
+static struct ac_permission permissions_about_all(enum ac_verb verb)
 {
-	return (struct ac_right){verb, {{.open = true}, {.open = true}, {.open = true}}};
+	return (struct ac_permission){verb, {{.open = true}, {.open = true}, {.open = true}}};
 }
 
-static struct ac_pattern rights_pattern(struct rt_bytes word)
+static struct ac_pattern permissions_pattern(struct rt_bytes word)
 {
 	bool open = word.size > 0 && word.data[word.size - 1] == '*';
 	return (struct ac_pattern){rt_bytes_of(word.data, word.size - open), open};
@@ -100,14 +100,14 @@ static struct ac_pattern rights_pattern(struct rt_bytes word)
 
 /* ---- a right ---- */
 
-static bool rights_is_plain(uint8_t sign)
+static bool permissions_is_plain(uint8_t sign)
 {
 	return (sign >= 'a' && sign <= 'z') || (sign >= 'A' && sign <= 'Z') ||
 	       (sign >= '0' && sign <= '9') || sign == '_' || sign == '-';
 }
 
 /* NULL, or what is wrong with it. */
-static const char *rights_check_part(
+static const char *permissions_check_part(
 	const struct verb *verb, uint32_t index, const struct ac_pattern *part)
 {
 	bool type = verb->typed && index == 0;
@@ -130,7 +130,7 @@ static const char *rights_check_part(
 		if (id && (sign <= ' ' || sign == '|' || sign == 0x7f)) {
 			return "an id has no | and no control characters";
 		}
-		if (!id && !rights_is_plain(sign) && (type || sign != '.')) {
+		if (!id && !permissions_is_plain(sign) && (type || sign != '.')) {
 			return "a type or a name has letters, digits, - and _ only";
 		}
 	}
@@ -138,11 +138,12 @@ static const char *rights_check_part(
 }
 
 /* NULL, or what is wrong with it; out->verb is AC_VERBS if that is the first word. */
-static const char *rights_parse(const struct rt_bytes *words, uint32_t count, struct ac_right *out)
+static const char *permissions_parse(
+	const struct rt_bytes *words, uint32_t count, struct ac_permission *out)
 {
-	*out = rights_about_all(0);
+	*out = permissions_about_all(0);
 	while (out->verb < AC_VERBS &&
-		(count == 0 || !rights_word_is(words[0], verbs[out->verb].name))) {
+		(count == 0 || !permissions_word_is(words[0], verbs[out->verb].name))) {
 		out->verb++;
 	}
 	if (out->verb == AC_VERBS) {
@@ -158,32 +159,32 @@ static const char *rights_parse(const struct rt_bytes *words, uint32_t count, st
 	struct rt_bytes what = words[1];
 	const uint8_t *slash = verb->parts > 1 ? memchr(what.data, '/', what.size) : NULL;
 	size_t first = slash != NULL ? (size_t)(slash - what.data) : what.size;
-	out->parts[0] = rights_pattern(rt_bytes_of(what.data, first));
+	out->parts[0] = permissions_pattern(rt_bytes_of(what.data, first));
 	if (slash != NULL) {
-		out->parts[1] = rights_pattern(rt_bytes_of(slash + 1, what.size - first - 1));
+		out->parts[1] = permissions_pattern(rt_bytes_of(slash + 1, what.size - first - 1));
 	}
 	if (count == 3) {
-		out->parts[2] = rights_pattern(words[2]);
+		out->parts[2] = permissions_pattern(words[2]);
 	}
 	const char *wrong = NULL;
 	for (uint32_t i = 0; wrong == NULL && i < verb->parts; i++) {
-		wrong = rights_check_part(verb, i, &out->parts[i]);
+		wrong = permissions_check_part(verb, i, &out->parts[i]);
 	}
 	return wrong;
 }
 
-void ac_right_print(const struct ac_right *right, char out[AC_RIGHT_TEXT])
+void ac_permission_print(const struct ac_permission *permission, char out[AC_PERMISSION_TEXT])
 {
-	static const char before[AC_RIGHT_PARTS] = {' ', '/', ' '};
-	const struct verb *verb = &verbs[right->verb];
+	static const char before[AC_PERMISSION_PARTS] = {' ', '/', ' '};
+	const struct verb *verb = &verbs[permission->verb];
 	uint32_t parts = verb->parts;
-	if (parts == 3 && ac_pattern_is_all(&right->parts[2])) {
+	if (parts == 3 && ac_pattern_is_all(&permission->parts[2])) {
 		parts--;
 	}
-	size_t at = (size_t)snprintf(out, AC_RIGHT_TEXT, "%s", verb->name);
-	for (uint32_t i = 0; i < parts && at < AC_RIGHT_TEXT; i++) {
-		const struct ac_pattern *part = &right->parts[i];
-		at += (size_t)snprintf(out + at, AC_RIGHT_TEXT - at, "%c%.*s%s", before[i],
+	size_t at = (size_t)snprintf(out, AC_PERMISSION_TEXT, "%s", verb->name);
+	for (uint32_t i = 0; i < parts && at < AC_PERMISSION_TEXT; i++) {
+		const struct ac_pattern *part = &permission->parts[i];
+		at += (size_t)snprintf(out + at, AC_PERMISSION_TEXT - at, "%c%.*s%s", before[i],
 			(int)part->text.size,
 			part->text.size > 0 ? (const char *)part->text.data : "",
 			part->open ? "*" : "");
@@ -191,21 +192,22 @@ void ac_right_print(const struct ac_right *right, char out[AC_RIGHT_TEXT])
 }
 
 /* Types are in lower case, however they were typed. */
-static void rights_lower_type(char *right)
+static void permissions_lower_type(char *permission)
 {
-	for (char *at = right; *at != '\0' && *at != '/'; at++) {
+	for (char *at = permission; *at != '\0' && *at != '/'; at++) {
 		*at = (char)(*at >= 'A' && *at <= 'Z' ? *at | 0x20 : *at);
 	}
 }
 
-rt_err ac_right_clean(const char *typed, char out[AC_RIGHT_TEXT], struct rt_errinfo *info)
+rt_err ac_permission_normalize(
+	const char *typed, char out[AC_PERMISSION_TEXT], struct rt_errinfo *info)
 {
 	struct rt_bytes words[WORDS_MAX];
-	struct ac_right right;
-	uint32_t count = rights_split(rt_bytes_str(typed), words);
-	const struct role *role = count > 0 ? rights_role(words[0]) : NULL;
+	struct ac_permission permission;
+	uint32_t count = permissions_split(rt_bytes_str(typed), words);
+	const struct role *role = count > 0 ? permissions_role(words[0]) : NULL;
 	if (role != NULL && count == 1) {
-		(void)snprintf(out, AC_RIGHT_TEXT, "%s", role->name);
+		(void)snprintf(out, AC_PERMISSION_TEXT, "%s", role->name);
 		return RT_OK;
 	}
 	if (role != NULL) {
@@ -214,8 +216,8 @@ rt_err ac_right_clean(const char *typed, char out[AC_RIGHT_TEXT], struct rt_erri
 			"\"command order/*\", \"query order/*\" or \"feed order\"",
 			role->name);
 	}
-	const char *wrong = rights_parse(words, count, &right);
-	if (right.verb >= AC_MAY_JOIN) {
+	const char *wrong = permissions_parse(words, count, &permission);
+	if (permission.verb >= AC_MAY_JOIN) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"no such right or role; rights begin with command, query, events, feed, "
 			"view, work, projection, process, status, cluster, timers, audit, tokens, "
@@ -224,27 +226,27 @@ rt_err ac_right_clean(const char *typed, char out[AC_RIGHT_TEXT], struct rt_erri
 	}
 	if (wrong != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s; it is written like %s", wrong,
-			verbs[right.verb].example);
+			verbs[permission.verb].example);
 	}
-	ac_right_print(&right, out);
-	if (verbs[right.verb].typed) {
-		rights_lower_type(out);
+	ac_permission_print(&permission, out);
+	if (verbs[permission.verb].typed) {
+		permissions_lower_type(out);
 	}
 	return RT_OK;
 }
 
-uint32_t ac_right_read(const char *stored, struct ac_right out[AC_VERBS])
+uint32_t ac_permission_expand(const char *stored, struct ac_permission out[AC_VERBS])
 {
 	struct rt_bytes words[WORDS_MAX];
-	uint32_t count = rights_split(rt_bytes_str(stored), words);
-	const struct role *role = count == 1 ? rights_role(words[0]) : NULL;
+	uint32_t count = permissions_split(rt_bytes_str(stored), words);
+	const struct role *role = count == 1 ? permissions_role(words[0]) : NULL;
 	if (role == NULL) {
-		return rights_parse(words, count, &out[0]) == NULL;
+		return permissions_parse(words, count, &out[0]) == NULL;
 	}
 	count = 0;
 	for (enum ac_verb verb = 0; verb < AC_VERBS; verb++) {
 		if ((role->verbs >> verb & 1) != 0) {
-			out[count++] = rights_about_all(verb);
+			out[count++] = permissions_about_all(verb);
 		}
 	}
 	return count;

@@ -12,8 +12,8 @@
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
-#define AC_RIGHT_TEXT  320u /* with its NUL */
-#define AC_RIGHT_PARTS 3u
+#define AC_PERMISSION_TEXT  320u /* with its NUL */
+#define AC_PERMISSION_PARTS 3u
 
 enum ac_verb {
 	AC_MAY_COMMAND,    /* type, id, name */
@@ -43,18 +43,18 @@ struct ac_pattern {
 };
 
 /* Its texts are views of what it was read from. */
-struct ac_right {
+struct ac_permission {
 	enum ac_verb verb;
-	struct ac_pattern parts[AC_RIGHT_PARTS];
+	struct ac_pattern parts[AC_PERMISSION_PARTS];
 };
 
 /* A role or a right as it was typed, in the one spelling that is stored. RT_E_INVAL: what is wrong
  * with it, and how it is written. */
-RT_NODISCARD rt_err ac_right_clean(
-	const char *typed, char out[AC_RIGHT_TEXT], struct rt_errinfo *info);
+RT_NODISCARD rt_err ac_permission_normalize(
+	const char *typed, char out[AC_PERMISSION_TEXT], struct rt_errinfo *info);
 /* The rights that a stored text stands for, and how many; 0: one of a later release. */
-uint32_t ac_right_read(const char *stored, struct ac_right out[AC_VERBS]);
-void ac_right_print(const struct ac_right *right, char out[AC_RIGHT_TEXT]);
+uint32_t ac_permission_expand(const char *stored, struct ac_permission out[AC_VERBS]);
+void ac_permission_print(const struct ac_permission *permission, char out[AC_PERMISSION_TEXT]);
 
 static inline bool ac_pattern_covers(const struct ac_pattern *pattern, struct rt_bytes text)
 {

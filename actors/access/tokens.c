@@ -98,7 +98,7 @@ static size_t token_weight(const Troupe__Access__Token *token)
 }
 
 /* Forgets those that have ended, the oldest first, while the table is over its limits. */
-static void tokens_make_room(struct tokens *tokens, uint64_t now_ms)
+static void tokens_evict_ended(struct tokens *tokens, uint64_t now_ms)
 {
 	size_t bytes = 0;
 	size_t count = tokens->count;
@@ -156,14 +156,14 @@ static bool tokens_name(
 			       AC_TOKEN_NAME_MAX, tokens_shown(typed), typed);
 }
 
-struct new_rights {
-	char texts[AC_TOKEN_RIGHTS_MAX][AC_RIGHT_TEXT];
-	char *list[AC_TOKEN_RIGHTS_MAX];
+struct permission_list {
+	char texts[AC_TOKEN_PERMISSIONS_MAX][AC_PERMISSION_TEXT];
+	char *list[AC_TOKEN_PERMISSIONS_MAX];
 	size_t count;
 };
 
-static bool tokens_rights(
-	const Troupe__Access__Add *add, struct new_rights *rights, struct troupe_out *out)
+static bool tokens_read_permissions(
+	const Troupe__Access__Add *add, struct permission_list *rights, struct troupe_out *out)
 {
 	if (add->nodes > 0) {
 		rights->list[rights->count++] =
@@ -173,14 +173,14 @@ static bool tokens_rights(
 			       "an invitation has no rights, and is for %u nodes at most",
 			       AC_INVITATION_NODES);
 	}
-	if (add->n_rights == 0 || add->n_rights > AC_TOKEN_RIGHTS_MAX) {
+	if (add->n_rights == 0 || add->n_rights > AC_TOKEN_PERMISSIONS_MAX) {
 		return troupe_refuse(out, "a token has 1 to %u roles and rights, found %zu",
-			AC_TOKEN_RIGHTS_MAX, add->n_rights);
+			AC_TOKEN_PERMISSIONS_MAX, add->n_rights);
 	}
 	for (size_t i = 0; i < add->n_rights; i++) {
 		struct rt_errinfo info = {0};
 		char *text = rights->texts[rights->count];
-		if (ac_right_clean(add->rights[i], text, &info) != RT_OK) {
+		if (ac_permission_normalize(add->rights[i], text, &info) != RT_OK) {
 			return troupe_refuse(out, "right %zu, \"%.*s\": %s", i + 1,
 				tokens_shown(add->rights[i]), add->rights[i], info.text);
 		}
@@ -194,7 +194,7 @@ static bool tokens_rights(
 	return true;
 }
 
-static bool tokens_have_room(
+static bool tokens_check_capacity(
 	const struct tokens *tokens, const Troupe__Access__Token *token, struct troupe_out *out)
 {
 	size_t count = 1;
@@ -229,8 +229,8 @@ static bool tokens_add(
 {
 	const Troupe__Access__Add *add = (const void *)command->message;
 	char name[AC_TOKEN_NAME_MAX + 1] = "";
-	struct new_rights rights = {.count = 0};
-	if (!tokens_name(add->name, name, out) || !tokens_rights(add, &rights, out)) {
+	struct permission_list rights = {.count = 0};
+	if (!tokens_name(add->name, name, out) || !tokens_read_permissions(add, &rights, out)) {
 		return false;
 	}
 	if (strcmp(name, AC_TOKEN_LOCAL) == 0) {
@@ -260,7 +260,7 @@ static bool tokens_add(
 	token.added_ms = command->time_ms;
 	token.expires_ms = lasts_ms == 0 ? 0 : command->time_ms + lasts_ms;
 	token.nodes = add->nodes;
-	if (!tokens_have_room(tokens, &token, out)) {
+	if (!tokens_check_capacity(tokens, &token, out)) {
 		return false;
 	}
 	troupe_emit(out, &token.base);
@@ -354,7 +354,7 @@ static bool tokens_added(struct tokens *tokens, const struct troupe_event *event
 		return false;
 	}
 	tokens_append(tokens, token);
-	tokens_make_room(tokens, token->added_ms);
+	tokens_evict_ended(tokens, token->added_ms);
 	tokens_changed(tokens, token);
 	return true;
 }

@@ -125,7 +125,7 @@ struct ac_consumer_shard {
 
 struct ac_stream {
 	struct ac_selection selection;
-	struct ac_right *rights; /* of the selection */
+	struct ac_permission *rights; /* of the selection */
 	uint32_t right_count;
 	bool open;
 	struct ac_request *request;

@@ -64,14 +64,14 @@ static void stream_read_rights(struct ac_stream *stream)
 	for (size_t i = 0; i < text.size; i++) {
 		lines += text.data[i] == '\n';
 	}
-	stream->rights = RT_MUST(malloc(lines * sizeof(struct ac_right) + text.size + 1));
+	stream->rights = RT_MUST(malloc(lines * sizeof(struct ac_permission) + text.size + 1));
 	stream->right_count = 0;
 	char *copy = memcpy(stream->rights + lines, text.data, text.size + 1);
 	char *rest = NULL;
 	for (char *line = strtok_r(copy, "\n", &rest); line != NULL;
 		line = strtok_r(NULL, "\n", &rest)) {
-		struct ac_right rights[AC_VERBS];
-		if (ac_right_read(line, rights) == 1 && rights[0].verb == AC_MAY_FEED) {
+		struct ac_permission rights[AC_VERBS];
+		if (ac_permission_expand(line, rights) == 1 && rights[0].verb == AC_MAY_FEED) {
 			stream->rights[stream->right_count++] = rights[0];
 		}
 	}

@@ -351,8 +351,8 @@ static const struct ac_type *registry_find_unlisted(struct rt_bytes name)
 {
 	static const struct ac_type tokens = {
 		.aggregate = &ac_tokens_aggregate, .name_size = sizeof(AC_TOKENS_TYPE) - 1};
-	static const struct ac_type trail = {
-		.aggregate = &ac_trail_aggregate, .name_size = sizeof(AC_TRAIL_TYPE) - 1};
+	static const struct ac_type audit_log = {
+		.aggregate = &ac_audit_log_aggregate, .name_size = sizeof(AC_AUDIT_LOG_TYPE) - 1};
 	static const struct ac_type journal = {
 		.aggregate = &ac_journal_aggregate, .name_size = sizeof(AC_JOURNAL_TYPE) - 1};
 	static const struct ac_type consumers = {.aggregate = &ac_consumer_table_aggregate,
@@ -368,10 +368,10 @@ static const struct ac_type *registry_find_unlisted(struct rt_bytes name)
 	if (rt_bytes_equal(name, rt_bytes_str(AC_JOURNAL_TYPE))) {
 		return &journal;
 	}
-	return rt_bytes_equal(name, rt_bytes_str(AC_CATALOG_TYPE))  ? &ac_catalog_type
-	       : rt_bytes_equal(name, rt_bytes_str(AC_TOKENS_TYPE)) ? &tokens
-	       : rt_bytes_equal(name, rt_bytes_str(AC_TRAIL_TYPE))  ? &trail
-								    : NULL;
+	return rt_bytes_equal(name, rt_bytes_str(AC_CATALOG_TYPE))     ? &ac_catalog_type
+	       : rt_bytes_equal(name, rt_bytes_str(AC_TOKENS_TYPE))    ? &tokens
+	       : rt_bytes_equal(name, rt_bytes_str(AC_AUDIT_LOG_TYPE)) ? &audit_log
+								       : NULL;
 }
 
 const struct ac_type *ac_registry_find(const struct ac_registry *registry, struct rt_bytes name)

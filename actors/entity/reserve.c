@@ -60,9 +60,9 @@ enum ac_reserve_use ac_reserve_use_of(const struct pr_call *in)
 	if (reserve_is(in->type, AC_BACKUPS_TYPE)) {
 		return AC_RESERVE_BACKUPS;
 	}
-	return reserve_is(in->type, CLUSTER_TYPE)    ? AC_RESERVE_OPERATOR
-	       : reserve_is(in->type, AC_TRAIL_TYPE) ? AC_RESERVE_AUDIT
-						     : AC_RESERVE_NONE;
+	return reserve_is(in->type, CLUSTER_TYPE)        ? AC_RESERVE_OPERATOR
+	       : reserve_is(in->type, AC_AUDIT_LOG_TYPE) ? AC_RESERVE_AUDIT
+							 : AC_RESERVE_NONE;
 }
 
 bool ac_reserve_take(struct ac_reserve *reserve, enum ac_reserve_use use, uint64_t payload_bytes)

@@ -40,7 +40,8 @@ static bool recover_access_take(void *arg, uint64_t offset, struct rt_bytes byte
 	if (ps_record_decode(bytes, &record) != RT_OK || record.event_count == 0) {
 		return true;
 	}
-	bool of_trail = rt_bytes_equal(record.pid, rt_bytes_str(AC_TRAIL_TYPE "|" AC_TRAIL_ID));
+	bool of_trail =
+		rt_bytes_equal(record.pid, rt_bytes_str(AC_AUDIT_LOG_TYPE "|" AC_AUDIT_LOG_ID));
 	if (keeping->records == NULL) {
 		keeping->trail_bytes += of_trail ? bytes.size : 0;
 	} else if (of_trail) {

@@ -21,7 +21,7 @@ static bool check_is_cluster(const struct ac_call *call)
 	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_CATALOG_TYPE)) ||
 	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_TOKENS_TYPE)) ||
 	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_BACKUPS_TYPE)) ||
-	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_TRAIL_TYPE));
+	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_AUDIT_LOG_TYPE));
 }
 
 static bool check_names_shard(const struct ac_call *call)

@@ -7,15 +7,16 @@
 
 static void right_goes_round(const char *typed)
 {
-	char stored[AC_RIGHT_TEXT], again[AC_RIGHT_TEXT];
-	struct ac_right rights[AC_VERBS];
+	char stored[AC_PERMISSION_TEXT], again[AC_PERMISSION_TEXT];
+	struct ac_permission rights[AC_VERBS];
 	struct rt_errinfo info = {0};
-	if (ac_right_clean(typed, stored, &info) != RT_OK) {
+	if (ac_permission_normalize(typed, stored, &info) != RT_OK) {
 		RT_ASSERT(info.text[0] != '\0');
 		return;
 	}
-	RT_ASSERT(ac_right_clean(stored, again, &info) == RT_OK && strcmp(stored, again) == 0);
-	RT_ASSERT(ac_right_read(stored, rights) > 0);
+	RT_ASSERT(ac_permission_normalize(stored, again, &info) == RT_OK &&
+		  strcmp(stored, again) == 0);
+	RT_ASSERT(ac_permission_expand(stored, rights) > 0);
 }
 
 static void token_goes_round(struct rt_bytes text)
@@ -44,7 +45,7 @@ static void calls_stay_within_their_right(struct rt_bytes batch)
 		principal = td_principal_new(&auth, &token);
 	}
 	for (struct pr_call call; pr_batch_next(&batch, &call) == 1;) {
-		char lacks[AC_RIGHT_TEXT] = "";
+		char lacks[AC_PERMISSION_TEXT] = "";
 		uint8_t more[TD_FEED_FILTER_BYTES];
 		bool met = td_authorize_call(principal, &call, lacks);
 		RT_ASSERT(met || lacks[0] != '\0');

@@ -60,8 +60,8 @@ static enum tr_exit audit_is_before(const struct tr_options *options, struct tro
 {
 	uint8_t request[24]; /* ReadEvents */
 	const struct troupe_call call = {.kind = TROUPE_EVENTS,
-		.type = AC_TRAIL_TYPE,
-		.id = AC_TRAIL_ID,
+		.type = AC_AUDIT_LOG_TYPE,
+		.id = AC_AUDIT_LOG_ID,
 		.payload = request,
 		.payload_size =
 			(size_t)(pr_number_put(pr_number_put(request, 1, seq), 2, 1) - request),
@@ -123,7 +123,7 @@ enum tr_exit tr_audit(const struct tr_options *options)
 {
 	uint64_t seq = 1;
 	enum tr_exit code = options->from != NULL ? audit_read_from(options, &seq) : TR_DONE;
-	return code == TR_DONE
-		       ? tr_read_events(options, AC_TRAIL_TYPE, AC_TRAIL_ID, seq, audit_add_line)
-		       : code;
+	return code == TR_DONE ? tr_read_events(options, AC_AUDIT_LOG_TYPE, AC_AUDIT_LOG_ID, seq,
+					 audit_add_line)
+			       : code;
 }

@@ -299,8 +299,8 @@ void td_auth_deny(struct td_auth *auth, const struct td_caller *caller, struct a
 	if (principal == NULL || principal->validity != TD_VALID) {
 		call->out = td_principal_denial(principal);
 	} else {
-		char missing[AC_RIGHT_TEXT] = "";
-		char text[AC_RIGHT_TEXT];
+		char missing[AC_PERMISSION_TEXT] = "";
+		char text[AC_PERMISSION_TEXT];
 		(void)td_authorize_call(principal, &call->in, missing);
 		td_audit_sanitize(rt_bytes_str(missing), text, sizeof(text));
 		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN,

@@ -320,9 +320,9 @@ static void audit_gather(struct td_auth *auth, uint64_t now_ms)
 	qsort(refused, note.n_refused, sizeof(void *), audit_compare);
 	note.refused = refused;
 	note.done = done->all;
-	note.n_done = done->count < AC_TRAIL_ENTRIES - note.n_refused
+	note.n_done = done->count < AC_AUDIT_NOTE_ENTRIES_MAX - note.n_refused
 			      ? done->count
-			      : AC_TRAIL_ENTRIES - note.n_refused;
+			      : AC_AUDIT_NOTE_ENTRIES_MAX - note.n_refused;
 	/* A note has to be a payload. */
 	while (note.n_done > 1 && troupe__access__note__get_packed_size(&note) > PR_PAYLOAD_MAX) {
 		note.n_done /= 2;
@@ -343,8 +343,8 @@ bool td_audit_tick(struct td_auth *auth, uint64_t now_ms)
 		audit_gather(auth, now_ms);
 	}
 	if (td_internal_call_is_due(internal, now_ms)) {
-		td_internal_call_send(
-			internal, TROUPE__KIND__KIND_COMMAND, AC_TRAIL_TYPE, AC_TRAIL_ID, "Note");
+		td_internal_call_send(internal, TROUPE__KIND__KIND_COMMAND, AC_AUDIT_LOG_TYPE,
+			AC_AUDIT_LOG_ID, "Note");
 	}
 	return internal->payload.data != NULL;
 }

@@ -44,7 +44,7 @@ struct td_principal {
 	struct td_principal *older;   /* all that there ever were */
 	Troupe__Access__Token *token; /* owned; rights are views of it */
 	struct rt_bytes name;
-	struct ac_right *rights;
+	struct ac_permission *rights;
 	uint32_t right_count;
 	struct rt_bytes feed_rights; /* owned; one a line; empty if they cover every event */
 	uint32_t some, all;   /* a bit for each verb: it has a right with it; about everything */
@@ -173,7 +173,7 @@ void td_caller_address(const struct td_caller *caller, char *out, size_t capacit
 /* ---- authorize.c ---- */
 /* lacks: NULL, or gets what it would take. */
 bool td_authorize_call(const struct td_principal *principal, const struct pr_call *in,
-	char missing[AC_RIGHT_TEXT]);
+	char missing[AC_PERMISSION_TEXT]);
 bool td_authorize_is_public(const struct pr_call *in); /* not even a token */
 bool td_authorize_is_audited(const struct pr_call *in);
 /* The first `count` parts are compared. */
@@ -187,8 +187,8 @@ void td_readers_end(struct td_auth *auth);
 /* ---- feed_filter.c ---- */
 #define TD_FEED_FILTER_BYTES (16u * (2u + PR_TYPE_MAX))
 /* False: it asks for a type or entity of which the holder may see nothing. */
-bool td_feed_filter_allows(
-	const struct td_principal *principal, struct rt_bytes request, char missing[AC_RIGHT_TEXT]);
+bool td_feed_filter_allows(const struct td_principal *principal, struct rt_bytes request,
+	char missing[AC_PERMISSION_TEXT]);
 /* Writes fields to be put behind the request, so that it is not woken for events of other types.
  * Returns their size. */
 size_t td_feed_filter_narrow(const struct td_principal *principal, struct rt_bytes request,

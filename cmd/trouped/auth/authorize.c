@@ -42,7 +42,7 @@ bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb
 {
 	bool covers = td_principal_has(principal->all, verb);
 	for (uint32_t i = 0; !covers && i < principal->right_count; i++) {
-		const struct ac_right *right = &principal->rights[i];
+		const struct ac_permission *right = &principal->rights[i];
 		covers = right->verb == verb;
 		for (uint32_t k = 0; covers && k < count; k++) {
 			covers = ac_pattern_covers(&right->parts[k], parts[k]);
@@ -58,14 +58,14 @@ static bool authorize_permission(
 		return true;
 	}
 	if (check->missing != NULL) {
-		struct ac_right right = {.verb = verb};
-		for (uint32_t i = 0; i < AC_RIGHT_PARTS; i++) {
+		struct ac_permission right = {.verb = verb};
+		for (uint32_t i = 0; i < AC_PERMISSION_PARTS; i++) {
 			right.parts[i].open = i >= count;
 			if (i < count) {
 				right.parts[i].text = parts[i];
 			}
 		}
-		ac_right_print(&right, check->missing);
+		ac_permission_print(&right, check->missing);
 	}
 	return false;
 }
@@ -79,7 +79,7 @@ static bool authorize_verb(const struct check *check, enum ac_verb verb)
 static bool authorize_admin(const struct check *check)
 {
 	if (check->missing != NULL) {
-		(void)snprintf(check->missing, AC_RIGHT_TEXT, "admin");
+		(void)snprintf(check->missing, AC_PERMISSION_TEXT, "admin");
 	}
 	return check->principal->all == (1u << AC_VERBS) - 1;
 }
@@ -112,7 +112,7 @@ static bool authorize_names_process(const struct check *check)
 {
 	const struct pr_call *in = check->in;
 	for (uint32_t i = 0; i < check->principal->right_count; i++) {
-		const struct ac_right *right = &check->principal->rights[i];
+		const struct ac_permission *right = &check->principal->rights[i];
 		if (right->verb == authorize_verb_of(in) && !right->parts[0].open &&
 			text_is(right->parts[0].text, AC_PROGRESS_TYPE) &&
 			ac_pattern_covers(&right->parts[1], in->id) &&
@@ -182,7 +182,7 @@ static const char *authorize_process_in_node(const struct ac_registry *registry,
 }
 
 /* The names of process managers that the right lets its token run; NULL: none. */
-static const struct ac_pattern *authorize_process_pattern(const struct ac_right *right)
+static const struct ac_pattern *authorize_process_pattern(const struct ac_permission *right)
 {
 	bool names_progress = right->verb == AC_MAY_COMMAND && !right->parts[0].open &&
 			      text_is(right->parts[0].text, AC_PROGRESS_TYPE);
@@ -206,8 +206,8 @@ static bool authorize_process_id(const struct check *check, const struct pr_call
 				     : pattern->open || ac_process_key_of(pattern->text) == key);
 	}
 	if (!runs && check->missing != NULL) {
-		(void)snprintf(
-			check->missing, AC_RIGHT_TEXT, "process %s", name != NULL ? name : "*");
+		(void)snprintf(check->missing, AC_PERMISSION_TEXT, "process %s",
+			name != NULL ? name : "*");
 	}
 	return runs;
 }
@@ -408,7 +408,7 @@ static bool authorize_own_entity(const struct check *check)
 	if (text_is(in->type, AC_TOKENS_TYPE)) {
 		return authorize_tokens(check, writes);
 	}
-	if (text_is(in->type, AC_TRAIL_TYPE)) {
+	if (text_is(in->type, AC_AUDIT_LOG_TYPE)) {
 		return authorize_verb(check, writes ? AC_MAY_GATE : AC_MAY_AUDIT);
 	}
 	if (sh_log_is_call(in) || text_is(in->type, AC_BACKUPS_TYPE)) {
@@ -503,8 +503,8 @@ static bool authorize_work(const struct check *check)
 	return met;
 }
 
-bool td_authorize_call(
-	const struct td_principal *principal, const struct pr_call *in, char missing[AC_RIGHT_TEXT])
+bool td_authorize_call(const struct td_principal *principal, const struct pr_call *in,
+	char missing[AC_PERMISSION_TEXT])
 {
 	const struct check check = {principal, in, missing};
 	switch (in->kind) {

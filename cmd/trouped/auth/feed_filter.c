@@ -22,15 +22,16 @@ static bool feed_filter_covers(const struct td_principal *principal, struct rt_b
 				   : 2)) {
 		return true;
 	}
-	const struct ac_right right = {AC_MAY_FEED, {{type, type.size == 0}, {id, id.size == 0}}};
+	const struct ac_permission right = {
+		AC_MAY_FEED, {{type, type.size == 0}, {id, id.size == 0}}};
 	if (missing != NULL) {
-		ac_right_print(&right, missing);
+		ac_permission_print(&right, missing);
 	}
 	return false;
 }
 
-bool td_feed_filter_allows(
-	const struct td_principal *principal, struct rt_bytes request, char missing[AC_RIGHT_TEXT])
+bool td_feed_filter_allows(const struct td_principal *principal, struct rt_bytes request,
+	char missing[AC_PERMISSION_TEXT])
 {
 	struct rt_bytes type = {0};
 	struct rt_bytes id = {0};

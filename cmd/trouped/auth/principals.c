@@ -16,9 +16,9 @@ static void principal_print_feed_rights(struct td_principal *principal)
 {
 	struct pr_text text = {0};
 	for (uint32_t i = 0; i < principal->right_count; i++) {
-		char right[AC_RIGHT_TEXT];
+		char right[AC_PERMISSION_TEXT];
 		if (principal->rights[i].verb == AC_MAY_FEED) {
-			ac_right_print(&principal->rights[i], right);
+			ac_permission_print(&principal->rights[i], right);
 			pr_text_printf(&text, "%s\n", right);
 		}
 	}
@@ -31,8 +31,8 @@ static uint32_t principal_hash_permissions(const struct td_principal *principal)
 {
 	uint64_t sum = 0;
 	for (uint32_t i = 0; i < principal->right_count; i++) {
-		char right[AC_RIGHT_TEXT];
-		ac_right_print(&principal->rights[i], right);
+		char right[AC_PERMISSION_TEXT];
+		ac_permission_print(&principal->rights[i], right);
 		sum += rt_hash(right, strlen(right));
 	}
 	return (uint32_t)sum | 1;
@@ -50,9 +50,9 @@ struct td_principal *td_principal_new(struct td_auth *auth, const Troupe__Access
 	principal->auth = auth;
 	principal->name = rt_bytes_of(principal->token->name, strnlen(token->name, PR_BY_MAX));
 	for (size_t i = 0; i < token->n_rights; i++) {
-		struct ac_right read[AC_VERBS];
-		uint32_t count = ac_right_read(principal->token->rights[i], read);
-		for (const struct ac_right *right = read; right < read + count; right++) {
+		struct ac_permission read[AC_VERBS];
+		uint32_t count = ac_permission_expand(principal->token->rights[i], read);
+		for (const struct ac_permission *right = read; right < read + count; right++) {
 			bool all = ac_pattern_is_all(&right->parts[0]) &&
 				   ac_pattern_is_all(&right->parts[1]) &&
 				   ac_pattern_is_all(&right->parts[2]);
@@ -298,11 +298,11 @@ const char *td_caller_name(const struct td_caller *caller)
 void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, struct pr_text *out)
 {
 	const struct td_principal *principal = caller->principal;
-	struct ac_right all[AC_VERBS];
-	const struct ac_right *rights = principal != NULL ? principal->rights : all;
+	struct ac_permission all[AC_VERBS];
+	const struct ac_permission *rights = principal != NULL ? principal->rights : all;
 	uint32_t count = principal != NULL        ? principal->right_count
 			 : td_auth_required(auth) ? 0
-						  : ac_right_read("admin", all);
+						  : ac_permission_expand("admin", all);
 	pr_text_str(out, "{\"name\":");
 	pr_text_json_string(out, principal != NULL ? principal->name : rt_bytes_str(""));
 	pr_text_printf(
@@ -313,8 +313,8 @@ void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, stru
 	}
 	pr_text_str(out, "],\"may\":[");
 	for (uint32_t i = 0; i < count; i++) {
-		char text[AC_RIGHT_TEXT];
-		ac_right_print(&rights[i], text);
+		char text[AC_PERMISSION_TEXT];
+		ac_permission_print(&rights[i], text);
 		pr_text_str(out, i > 0 ? "," : "");
 		pr_text_json_string(out, rt_bytes_str(text));
 	}

@@ -21,9 +21,9 @@ static void a_right_has_one_spelling(void **unused)
 	};
 	(void)unused;
 	for (size_t i = 0; i < sizeof(same) / sizeof(same[0]); i++) {
-		char text[AC_RIGHT_TEXT];
+		char text[AC_PERMISSION_TEXT];
 		struct rt_errinfo info = {0};
-		assert_err(ac_right_clean(same[i][0], text, &info), RT_OK);
+		assert_err(ac_permission_normalize(same[i][0], text, &info), RT_OK);
 		assert_string_equal(text, same[i][1]);
 	}
 }
@@ -52,9 +52,9 @@ static void what_is_no_right_is_told_why(void **unused)
 	};
 	(void)unused;
 	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
-		char text[AC_RIGHT_TEXT];
+		char text[AC_PERMISSION_TEXT];
 		struct rt_errinfo info = {0};
-		assert_err(ac_right_clean(wrong[i][0], text, &info), RT_E_INVAL);
+		assert_err(ac_permission_normalize(wrong[i][0], text, &info), RT_E_INVAL);
 		if (strstr(info.text, wrong[i][1]) == NULL) {
 			fail_msg("\"%s\": %s", wrong[i][0], info.text);
 		}
@@ -63,9 +63,9 @@ static void what_is_no_right_is_told_why(void **unused)
 
 static void assert_role(const char *role, const char *expected)
 {
-	struct ac_right rights[AC_VERBS];
+	struct ac_permission rights[AC_VERBS];
 	char verbs[200] = "";
-	for (uint32_t i = 0, count = ac_right_read(role, rights); i < count; i++) {
+	for (uint32_t i = 0, count = ac_permission_expand(role, rights); i < count; i++) {
 		strcat(strcat(verbs, i > 0 ? " " : ""), ac_verb_name(rights[i].verb));
 		assert_true(ac_pattern_is_all(&rights[i].parts[0]));
 	}
