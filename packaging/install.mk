@@ -6,12 +6,12 @@ LIB_VERSION := 0
 LIB_BASE    := proto/client/url.c proto/token.c runtime/base/assert.c runtime/base/err.c runtime/base/text.c \
 	runtime/tls/fingerprint.c
 LIB_SRCS    := proto/client/attach.c proto/client/blocking.c proto/client/client.c proto/client/credentials.c \
-	proto/client/flights.c proto/client/nodes.c proto/client/pending.c proto/event_page.c \
-	proto/queue/copy.c proto/queue/delivery.c proto/queue/fetch.c proto/queue/lost.c proto/queue/receiver.c \
+	proto/client/requests.c proto/client/nodes.c proto/client/pending.c proto/event_page.c \
+	proto/queue/copy.c proto/queue/delivery.c proto/queue/fetch.c proto/queue/loss_counter.c proto/queue/receiver.c \
 	proto/queue/sequence.c proto/trace.c proto/utf8.c proto/wire.c runtime/base/arena.c $(LIB_BASE)
 # What needs OpenSSL is a member of its own in libtroupe.a, which troupe.pc asks for by the name of its
-# table (proto/client/lines.h). Programs that are linked without it have no tls+tcp.
-LIB_TLS     := proto/client/credentials.c proto/client/lines.c proto/client/link.c runtime/base/date.c \
+# table (proto/client/connections.h). Programs that are linked without it have no tls+tcp.
+LIB_TLS     := proto/client/credentials.c proto/client/connections.c proto/client/link.c runtime/base/date.c \
 	runtime/base/instant.c $(addprefix runtime/tls/,certificate.c pem.c stream.c tls.c trust.c) $(LIB_BASE)
 LIB_PROTOS  := proto/troupe.proto
 LIB_PLAIN   := $(LIB_SRCS:%.c=$(B)/lib/%.o) $(LIB_PROTOS:%.proto=$(B)/lib/%.pb-c.o)

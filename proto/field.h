@@ -1,6 +1,6 @@
 /*
  * field.h - one protobuf field off the front of a run of bytes, or onto its end; wire.c,
- * event_page.c and guard.c share it, so that they cannot disagree about what a field is.
+ * event_page.c and validate.c share it, so that they cannot disagree about what a field is.
  *
  * Stricter than protobuf asks: no groups, no field number 0, tags and lengths of at most five
  * bytes, varints that fit 64 bits.

@@ -10,7 +10,7 @@
 
 #include <jansson.h>
 
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "proto/wire.h"
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"

@@ -2,11 +2,11 @@
 #include <stdlib.h>
 
 #include "proto/field.h"
-#include "proto/guard.h"
 #include "proto/json.h"
-#include "proto/json_bits.h"
 #include "proto/json_errors.h"
 #include "proto/json_load.h"
+#include "proto/json_scalar.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 #define PATH_MAX_BYTES 192

@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/guard.h"
 #include "proto/json.h"
+#include "proto/validate.h"
 
 #define EXACT_IN_DOUBLE ((uint64_t)1 << 53)
 

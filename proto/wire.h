@@ -26,7 +26,7 @@
 struct pr_call {
 	uint64_t call_id;
 	struct rt_bytes type, id, name, payload, command_id;
-	struct rt_bytes depends_on; /* a position (places.h); empty: none */
+	struct rt_bytes depends_on; /* a position (shard_offsets.h); empty: none */
 	struct rt_bytes position;   /* that a view must have reached; empty: none */
 	struct rt_bytes by;         /* the name of the caller's token; empty: none */
 	uint64_t expected;          /* sequence number + 1; 0: any */

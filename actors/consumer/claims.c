@@ -4,7 +4,7 @@
 
 #include "actors/consumer/consumers_core.h"
 #include "actors/contract/share.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/log.h"
 
 #define REGISTRY_ID   "registry"

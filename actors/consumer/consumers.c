@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/container.h"
 
 #define TICK_MS      50u

@@ -35,7 +35,7 @@
 #include "actors/process/steps.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/event_page.h"
-#include "proto/places.h"
+#include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/random.h"

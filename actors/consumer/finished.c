@@ -8,7 +8,7 @@
 
 #include "actors/consumer/consumers_core.h"
 #include "actors/contract/progress.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 
 #define STUCK_MS 500u
 #define SAVE_MS  1000u /* between two rows of a shard */

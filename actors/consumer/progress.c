@@ -3,7 +3,7 @@
  * Workers that read the feed themselves write that entity too, and operators put skips there, so it is
  * read again every second. Such a worker steps back when it sees offsets that it has not written. */
 #include "actors/consumer/consumers_core.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 
 #define READ_MS    1000u
 #define SAVE_MS    200u

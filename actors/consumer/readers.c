@@ -5,8 +5,8 @@
  * aggregate, so both are released together, or the consumer was rolled back from other declarations.
  * Otherwise the worker gets the event, and a warning. */
 #include "actors/consumer/consumers_core.h"
-#include "proto/guard.h"
 #include "proto/json.h"
+#include "proto/validate.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"

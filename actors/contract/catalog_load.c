@@ -6,7 +6,7 @@
 
 #include "actors/contract/catalog_core.h"
 #include "proto/field.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 #define CATALOG_FIELD 12u        /* of Type */

@@ -2,7 +2,7 @@
 
 #include "actors/contract/blame.h"
 #include "actors/contract/catalog.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 
 #define ARENA_BLOCK (64u * 1024u)
 #define ARENA_LIMIT (16u * 1024u * 1024u)

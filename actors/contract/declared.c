@@ -3,7 +3,7 @@
 
 #include "actors/contract/declared_core.h"
 #include "actors/contract/share.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/memory.h"
 

@@ -2,7 +2,7 @@
  * message_init: protobuf_c_message_unpack then sets the defaults of the fields itself. */
 #include "actors/contract/declared_core.h"
 #include "proto/field.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 
 static const char *const scalars[] = {[PROTOBUF_C_TYPE_INT32] = "int32",
 	[PROTOBUF_C_TYPE_SINT32] = "sint32",

@@ -5,7 +5,7 @@
 #include <strings.h>
 
 #include "actors/contract/plans.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/assert.h"
 

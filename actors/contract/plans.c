@@ -5,8 +5,8 @@
 
 #include "actors/contract/codec.h"
 #include "proto/field.h"
-#include "proto/guard.h"
 #include "proto/json_value.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 

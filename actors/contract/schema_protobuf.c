@@ -2,7 +2,7 @@
  * with its default is not on the wire, so every number that the reader lacks is a loss. */
 #include "actors/contract/schema_core.h"
 #include "proto/field.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 
 static uint32_t walk_wire_of(struct ac_form form)
 {

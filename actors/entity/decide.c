@@ -7,7 +7,7 @@
 #include "actors/contract/timer_calls.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
-#include "proto/places.h"
+#include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"

@@ -5,9 +5,9 @@
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/field.h"
-#include "proto/guard.h"
 #include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 #define LOSSES_MAX 3u

@@ -4,7 +4,7 @@
 
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
-#include "proto/packed.h"
+#include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 

@@ -5,8 +5,8 @@
 #include "actors/contract/module_code.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/read.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 

@@ -2,9 +2,9 @@
 
 #include "actors/contract/blame.h"
 #include "actors/contract/content.h"
-#include "proto/guard.h"
 #include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/log.h"
 
 ProtobufCMessage *ac_payload_read(

@@ -6,7 +6,7 @@
 #include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "proto/wire.h"
 #include "proto/work.pb-c.h"
 

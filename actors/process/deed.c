@@ -12,8 +12,8 @@
 #include "actors/contract/progress.h"
 #include "actors/contract/timer_calls.h"
 #include "persistence/key.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 /* Collects the orders of one run of react or outcome. */

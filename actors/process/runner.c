@@ -5,9 +5,9 @@
 
 #include "actors/contract/progress.h"
 #include "actors/process/runner_core.h"
-#include "proto/guard.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"

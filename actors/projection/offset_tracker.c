@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/places.h"
 #include "proto/position.h"
+#include "proto/shard_offsets.h"
 #include "runtime/base/assert.h"
 
 bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *offsets)

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "actors/timers/timers_core.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 #define LIMIT_USUAL 100u

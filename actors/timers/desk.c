@@ -7,9 +7,9 @@
 #include "actors/entity/reply.h"
 #include "actors/timers/skips.h"
 #include "actors/timers/timers_core.h"
+#include "proto/buffer_fields.h"
 #include "proto/field.h"
-#include "proto/guard.h"
-#include "proto/packed.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 

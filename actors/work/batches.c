@@ -1,5 +1,5 @@
 #include "actors/work/sessions_core.h"
-#include "proto/packed.h"
+#include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -2,7 +2,7 @@
  * worker must not get the load of all others, nor replay every history at once. */
 #include "actors/contract/releases.h"
 #include "actors/work/sessions_core.h"
-#include "proto/packed.h"
+#include "proto/buffer_fields.h"
 #include "runtime/base/clock.h"
 
 #define TURNS_FORGET 3u

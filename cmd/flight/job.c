@@ -5,7 +5,7 @@
 #include "actors/apps/flight/leg.h"
 #include "cmd/flight/report.h"
 #include "cmd/trouped/http/upload.h"
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "runtime/base/log.h"
 
 #define AGAIN_AFTER_MS 500

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/client/now.h"
-#include "proto/guard.h"
+#include "proto/client/monotonic.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 #define PROGRESS_MS 200

@@ -10,7 +10,7 @@
 #include "cmd/flight/job.h"
 #include "cmd/flight/report.h"
 #include "cmd/trouped/http/upload.h"
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/date.h"
 #include "runtime/base/log.h"

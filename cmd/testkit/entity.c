@@ -3,7 +3,7 @@
 
 #include "actors/contract/call.h"
 #include "cmd/testkit/test.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/array.h"
 
 struct tk_entity *tk_entity_of(struct troupe_test *test, const char *type, const char *id)

@@ -4,7 +4,7 @@
 
 #include "actors/contract/rules.h"
 #include "cmd/testkit/test.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 

@@ -7,8 +7,8 @@
 #include "cmd/suggest.h"
 #include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/terminal.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 #define NAMES_MAX 256u

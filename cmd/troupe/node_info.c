@@ -7,8 +7,8 @@
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 
 static void add_names(
 	struct pr_text *line, const char *label, Troupe__MessageType *const *types, size_t count)

@@ -1,7 +1,7 @@
 /*
  * config.h - the settings of trouped: from flags, then a file, then defaults.
  *
- * The file holds `key = value` lines (lines.h) with the names of the flags; lists (rpc, join,
+ * The file holds `key = value` lines (connections.h) with the names of the flags; lists (rpc, join,
  * module and others) may stand more than once. A flag given at all replaces what the file says
  * under that name.
  *

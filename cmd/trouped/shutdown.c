@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "cmd/trouped/assert_handler.h"
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "runtime/base/log.h"
 
 #define STOP_WITHIN_USEC 4700000 /* of the 5 s that a stop may take */

@@ -3,11 +3,11 @@
 #include <sys/random.h>
 #include <troupe/client.h>
 
-#include "proto/client/flights.h"
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "proto/client/relay.h"
+#include "proto/client/requests.h"
 #include "proto/client/thread.h"
-#include "proto/places.h"
+#include "proto/shard_offsets.h"
 #include "proto/utf8.h"
 #include "runtime/base/random.h"
 

@@ -1,5 +1,5 @@
 /*
- * nodes.h - the nodes a client knows, with a REQ socket or a line (lines.h) each: which of them it talks to, and
+ * nodes.h - the nodes a client knows, with a REQ socket or a line (connections.h) each: which of them it talks to, and
  * which are gone, silent or in doubt.
  *
  * A client talks to one node at a time, so that calls arrive in the order in which they were
@@ -28,7 +28,7 @@
 #include <stdint.h>
 #include <troupe/client.h>
 
-#include "proto/client/lines.h"
+#include "proto/client/connections.h"
 #include "proto/client/url.h"
 #include "runtime/base/err.h"
 

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "proto/field.h"
-#include "proto/places.h"
 #include "proto/position.h"
+#include "proto/shard_offsets.h"
 
 #define POSITION_MAX   PR_POSITION_MAX(4096u)
 #define VIEW_MARGIN_MS 50u /* in which the node's word on a view's deadline comes back */

@@ -12,12 +12,12 @@
 #include <troupe/queue.h>
 
 #include "proto/client/attach.h"
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "proto/client/url.h"
 #include "proto/queue/copy.h"
 #include "proto/queue/delivery.h"
 #include "proto/queue/fetch.h"
-#include "proto/queue/lost.h"
+#include "proto/queue/loss_counter.h"
 #include "proto/queue/sequence.h"
 #include "proto/wire.h"
 

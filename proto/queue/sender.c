@@ -12,7 +12,7 @@
 #include <sys/random.h>
 #include <troupe/client.h>
 
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "proto/client/relay.h"
 #include "proto/field.h"
 #include "proto/queue/cursor.h"

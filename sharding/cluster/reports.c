@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 #define REPORT_BYTES   (8u * 1024u * 1024u) /* unpacked */

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/guard.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "sharding/feed/feed_parts.h"

@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "actors/contract/progress.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/find/find_core.h"

@@ -6,7 +6,7 @@
 #include <uv.h>
 
 #include "proto/client/credentials.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/tls/ca.h"
 #include "sharding/cluster/cluster.h"

@@ -7,8 +7,8 @@
 
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/tls/ca.h"
 #include "sharding/cluster/version.h"

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"

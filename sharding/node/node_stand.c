@@ -3,8 +3,8 @@
  * the cluster grants once. */
 #include <stdio.h>
 
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/join.h"

@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "actors/timers/timers.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/node_core.h"

@@ -1,7 +1,7 @@
 /* Calls of workers (docs/workers.md): a hello becomes a session, the others go to theirs. */
-#include "proto/guard.h"
-#include "proto/packed.h"
+#include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "sharding/node/node_core.h"
 

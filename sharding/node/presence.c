@@ -6,7 +6,7 @@
 #include <troupe/client.h>
 #include <uv.h>
 
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 #define ASK_MS 1000u

@@ -6,7 +6,7 @@
 #include "actors/contract/progress.h"
 #include "actors/contract/progress.pb-c.h"
 #include "persistence/record.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

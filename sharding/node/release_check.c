@@ -5,9 +5,9 @@
 #include "actors/contract/codec.h"
 #include "actors/contract/timer_calls.h"
 #include "proto/event_page.h"
-#include "proto/guard.h"
 #include "proto/timers.pb-c.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 

@@ -7,7 +7,7 @@
 
 #include "actors/contract/features.h"
 #include "persistence/files.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/version.h"
 #include "sharding/cluster/version.h"

@@ -2,7 +2,7 @@
 #include "actors/access/access.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/progress.h"
-#include "proto/places.h"
+#include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/hash.h"
 #include "sharding/cluster/cluster.h"

@@ -3,9 +3,9 @@
 #include <inttypes.h>
 #include <sys/resource.h>
 
-#include "proto/guard.h"
-#include "proto/packed.h"
+#include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/cores.h"
 #include "sharding/region/log.pb-c.h"

@@ -2,7 +2,7 @@
  * timers (actors/timers/timers.h). */
 #include <inttypes.h>
 
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 #include "sharding/cluster/cluster.h"

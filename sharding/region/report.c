@@ -3,7 +3,7 @@
 
 #include "persistence/writer.h"
 #include "proto/field.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 #include "sharding/cluster/reports.h"

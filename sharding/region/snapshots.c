@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "sharding/region/region_core.h"
 
 #define STATE_MAX   (64u * 1024u)   /* larger ones would hold up calls */

@@ -2,10 +2,10 @@
  * same values; walks end; the receiver's sorting survives any order of what comes. */
 #include <stdlib.h>
 
-#include "proto/guard.h"
 #include "proto/queue/delivery.h"
 #include "proto/queue/queue.pb-c.h"
 #include "proto/queue/sequence.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 static void sort_event(struct pr_sequence *s, const struct pr_event *event, struct rt_bytes body)

@@ -2,9 +2,9 @@
  * unpacked by protobuf-c with bounded memory. */
 #include <stdlib.h>
 
-#include "proto/guard.h"
-#include "proto/places.h"
+#include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "proto/wire.h"
 #include "runtime/base/assert.h"
 #include "tests/unit/proto/kinds.pb-c.h"

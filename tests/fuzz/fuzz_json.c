@@ -3,8 +3,8 @@
 #include <jansson.h>
 #include <stdlib.h>
 
-#include "proto/guard.h"
 #include "proto/json.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "tests/unit/proto/kinds.pb-c.h"
 

@@ -13,7 +13,7 @@
 #include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/watch.h"
-#include "proto/client/lines.h"
+#include "proto/client/connections.h"
 #include "runtime/base/clock.h"
 
 #define LOOK_MS     20u

@@ -5,7 +5,7 @@
 
 #include "cmd/troupe/access/known_clusters.h"
 #include "cmd/troupe/terminal.h"
-#include "proto/client/lines.h"
+#include "proto/client/connections.h"
 #include "proto/client/link.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -11,7 +11,7 @@
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
 #include "proto/field.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"

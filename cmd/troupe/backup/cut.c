@@ -1,6 +1,6 @@
 #include "cmd/troupe/backup/cut.h"
 
-#include "proto/places.h"
+#include "proto/shard_offsets.h"
 #include "runtime/base/assert.h"
 
 /* An earlier order that is dated so much after a later one was under way beside it. */

@@ -5,7 +5,7 @@
 #include "actors/contract/progress.pb-c.h"
 #include "actors/process/deed.h"
 #include "persistence/events.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/array.h"
 
 bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)

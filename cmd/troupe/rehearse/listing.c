@@ -1,6 +1,6 @@
 #include "cmd/troupe/rehearse/listing.h"
 
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 #include "sharding/find/find.h"

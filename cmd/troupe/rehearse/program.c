@@ -4,8 +4,8 @@
 #include <signal.h>
 #include <troupe/client.h>
 
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 

@@ -5,7 +5,7 @@
 
 #include "actors/contract/catalog.h"
 #include "proto/client/relay.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 

@@ -3,7 +3,7 @@
 #include "actors/contract/timer_calls.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 

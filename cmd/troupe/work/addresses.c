@@ -4,7 +4,7 @@
 
 #include "proto/client/link.h"
 #include "proto/field.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"

@@ -7,7 +7,7 @@
 #include <troupe/client.h>
 
 #include "cmd/troupe/work/fault.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/crash.h"
 
 /* With results of this size each further turn answers its first ask only. */

@@ -6,8 +6,8 @@
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "actors/contract/registry.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/clock.h"
 
 #define QUERY_MS   1000u

@@ -6,7 +6,7 @@
 
 #include "actors/contract/registry.h"
 #include "cmd/trouped/auth/auth_core.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"

@@ -12,7 +12,7 @@
 #include "cmd/text.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 #define HIDDEN    "(hidden)"

@@ -4,7 +4,7 @@
 
 #include "actors/contract/consumer_table.h"
 #include "cmd/trouped/consumers/consumers_core.h"
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -7,7 +7,7 @@
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/effects/memory_shares.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/array.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"

@@ -5,7 +5,7 @@
 
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/effects/effects.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "proto/wire.h"
 #include "runtime/base/array.h"
 #include "runtime/base/container.h"

@@ -136,7 +136,7 @@ static rt_err secrets_read_to(
 	return RT_OK;
 }
 
-/* line->name NULL: that was the last. What lines.h says of a mistake would show the line. */
+/* line->name NULL: that was the last. What connections.h says of a mistake would show the line. */
 static rt_err secrets_read_line(struct cmd_config_file *lines, struct cmd_config_line *line,
 	struct td_secrets **first, struct rt_errinfo *info)
 {

@@ -1,7 +1,7 @@
 /*
  * secrets.h - the file of --effects-secrets: headers and signing keys, each bound to a destination.
  *
- *   to = api.mail.example                  lines as in the file of --config (lines.h)
+ *   to = api.mail.example                  lines as in the file of --config (connections.h)
  *   header = Authorization: Bearer ...
  *   key = whsec_...
  *

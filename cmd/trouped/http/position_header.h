@@ -13,8 +13,8 @@
 #define CMD_TROUPED_HTTP_POSITION_HEADER_H
 
 #include "proto/json.h"
-#include "proto/places.h"
 #include "proto/position.h"
+#include "proto/shard_offsets.h"
 #include "proto/wire.h"
 #include "sharding/shard.h"
 

@@ -55,7 +55,7 @@ struct td_body {
 	struct td_files *files;  /* it goes there instead of into text */
 };
 
-/* position_lookup.c: what X-Position and X-Depends-On say, as places (proto/places.h); empty: nothing. */
+/* position_lookup.c: what X-Position and X-Depends-On say, as places (proto/shard_offsets.h); empty: nothing. */
 struct td_request_positions {
 	struct rt_bytes must_see, depends_on;
 	struct td_position *looking; /* one of them is being looked up */

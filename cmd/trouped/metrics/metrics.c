@@ -7,7 +7,7 @@
 #include "cmd/text.h"
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/metrics/metrics_core.h"
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

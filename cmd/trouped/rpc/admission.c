@@ -3,8 +3,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/budget.h"
 
 #define MIB            ((size_t)1 << 20)

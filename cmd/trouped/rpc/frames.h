@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/bytes.h"
 
 #define TD_GREETING        "\0SP\0\0\x31\0\0" /* what a REP socket says first */

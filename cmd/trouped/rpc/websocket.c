@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "cmd/trouped/rpc/rpc_core.h"
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"

@@ -13,7 +13,7 @@
 #include "actors/contract/catalog.h"
 #include "actors/projection/projections.h"
 #include "cmd/trouped/views/call_pool.h"
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "proto/event_page.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "tests/support/test.h"
 
 static uint64_t seed = 0x9e3779b97f4a7c15u;

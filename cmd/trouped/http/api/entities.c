@@ -7,8 +7,8 @@
 #include "cmd/text.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/http_core.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "sharding/find/find.h"
 

@@ -5,7 +5,7 @@
 #include "actors/contract/declared_core.h"
 #include "actors/contract/features.h"
 #include "actors/contract/releases.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/array.h"
 #include "tests/support/test.h"
 

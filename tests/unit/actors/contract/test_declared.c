@@ -5,7 +5,7 @@
 #include "actors/contract/catalog.h"
 #include "actors/contract/codec.h"
 #include "proto/event_page.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
 

@@ -4,7 +4,7 @@
 #include "actors/contract/declared.h"
 #include "actors/contract/plans.h"
 #include "proto/field.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
 

@@ -5,7 +5,7 @@
 #include "actors/contract/out.h"
 #include "actors/contract/rules.h"
 #include "actors/entity/entity.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/hash.h"
 #include "tests/support/given.h"
 #include "tests/unit/actors/contract/basket.pb-c.h"

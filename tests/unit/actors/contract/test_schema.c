@@ -3,7 +3,7 @@
 
 #include "actors/contract/catalog.h"
 #include "actors/contract/releases.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
 

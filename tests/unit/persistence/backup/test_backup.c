@@ -8,7 +8,7 @@
 #include "persistence/backup/layout.h"
 #include "persistence/files.h"
 #include "persistence/record.h"
-#include "proto/packed.h"
+#include "proto/buffer_fields.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
 

@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "proto/wire.h"
 
 #define NO_ANSWER SIZE_MAX

@@ -8,8 +8,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "proto/wire.h"
 #include "tests/unit/proto/client/fake_node.h"
 

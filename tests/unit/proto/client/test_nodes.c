@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "proto/client/nodes.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "tests/unit/proto/client/fake_node.h"
 
 /* Both orders, often enough that a client begins with each of its nodes. */

@@ -2,9 +2,9 @@
 /* Threads: one. */
 #include <string.h>
 
-#include "proto/guard.h"
 #include "proto/queue/delivery.h"
 #include "proto/queue/queue.pb-c.h"
+#include "proto/validate.h"
 #include "tests/support/test.h"
 
 #define MESSAGE_MAX 8192u

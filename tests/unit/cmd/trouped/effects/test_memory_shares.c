@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "cmd/trouped/effects/memory_shares.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "proto/wire.h"
 #include "tests/support/test.h"
 

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "cmd/trouped/rpc/rpc_server.h"
-#include "proto/guard.h"
 #include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
 #include "proto/wire.h"
 #include "tests/support/test.h"
 #include "tests/unit/cmd/trouped/rpc/fixture.h"

@@ -1,4 +1,4 @@
-#include "proto/queue/lost.h"
+#include "proto/queue/loss_counter.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-#include "proto/places.h"
+#include "proto/shard_offsets.h"
 
 #include "runtime/base/assert.h"
 

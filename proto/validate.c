@@ -1,4 +1,4 @@
-#include "proto/guard.h"
+#include "proto/validate.h"
 
 #include <stdio.h>
 

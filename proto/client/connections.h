@@ -1,5 +1,5 @@
 /*
- * lines.h - a client's connections over TLS, and the thread that keeps them up: for tls+tcp what a
+ * connections.h - a client's connections over TLS, and the thread that keeps them up: for tls+tcp what a
  * REQ socket of nng is for the other URLs.
  *
  * All of it is behind one table, so that a program can be linked with libtroupe.a and without
@@ -10,8 +10,8 @@
  * Memory:   the message of a ride is borrowed until its end, the answer for the callback.
  * Blocking: only stop.
  */
-#ifndef PROTO_CLIENT_LINES_H
-#define PROTO_CLIENT_LINES_H
+#ifndef PROTO_CLIENT_CONNECTIONS_H
+#define PROTO_CLIENT_CONNECTIONS_H
 
 #include "proto/client/credentials.h"
 

@@ -1,5 +1,5 @@
 /*
- * flights.h - the inside of a client: its calls, and the messages that carry them.
+ * requests.h - the inside of a client: its calls, and the messages that carry them.
  *
  * Every accepted call is in the wheel (its deadline or its next try) and, besides, in one of three
  * places:
@@ -14,8 +14,8 @@
  * except nng_aio_cancel, whose callback never runs on the caller's stack. To a node with a line the
  * message is a ride instead, and SENDING lasts until its end.
  */
-#ifndef PROTO_CLIENT_FLIGHTS_H
-#define PROTO_CLIENT_FLIGHTS_H
+#ifndef PROTO_CLIENT_REQUESTS_H
+#define PROTO_CLIENT_REQUESTS_H
 
 #include <nng/nng.h>
 #include <nng/supplemental/util/platform.h>

@@ -1,10 +1,10 @@
 /*
- * now.h - the time by which clients wait: a clock that nobody sets. nng's is the one on the wall,
+ * monotonic.h - the time by which clients wait: a clock that nobody sets. nng's is the one on the wall,
  * so an hour that is set back would be an hour more for each call, and one forward would end them
  * all.
  */
-#ifndef PROTO_CLIENT_NOW_H
-#define PROTO_CLIENT_NOW_H
+#ifndef PROTO_CLIENT_MONOTONIC_H
+#define PROTO_CLIENT_MONOTONIC_H
 
 #include <pthread.h>
 #include <stdint.h>

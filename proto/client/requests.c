@@ -1,10 +1,10 @@
-#include "proto/client/flights.h"
+#include "proto/client/requests.h"
 
 #include <stdlib.h>
 
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "proto/field.h"
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "proto/wire.h"
 #include "runtime/base/random.h"
 

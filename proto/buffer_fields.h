@@ -1,9 +1,9 @@
 /*
- * packed.h - protobuf fields at the end of a growing buffer, for messages that are put together
+ * buffer_fields.h - protobuf fields at the end of a growing buffer, for messages that are put together
  * piece by piece. Field numbers up to 15; as in field.h, zero and empty are not sent.
  */
-#ifndef PROTO_PACKED_H
-#define PROTO_PACKED_H
+#ifndef PROTO_BUFFER_FIELDS_H
+#define PROTO_BUFFER_FIELDS_H
 
 #include "proto/field.h"
 #include "proto/json.h"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/places.h"
+#include "proto/shard_offsets.h"
 #include "tests/support/test.h"
 
 static const char *wrong(const char *text)

@@ -1,5 +1,5 @@
 /*
- * guard.h - looks at bytes before protobuf-c does, which has no limits of its own.
+ * validate.h - looks at bytes before protobuf-c does, which has no limits of its own.
  *
  * A scan driven by the descriptor: depth, number of fields, lengths inside their parent, wire
  * types, UTF-8 of strings (without NUL). Unknown fields pass. What passes can be unpacked in
@@ -8,8 +8,8 @@
  * Threads:  any.
  * Blocking: never. The check allocates nothing.
  */
-#ifndef PROTO_GUARD_H
-#define PROTO_GUARD_H
+#ifndef PROTO_VALIDATE_H
+#define PROTO_VALIDATE_H
 
 #include <protobuf-c/protobuf-c.h>
 

@@ -1,4 +1,4 @@
-#include "proto/json_bits.h"
+#include "proto/json_scalar.h"
 
 #include <errno.h>
 #include <float.h>

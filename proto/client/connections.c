@@ -1,11 +1,11 @@
-#include "proto/client/lines.h"
+#include "proto/client/connections.h"
 
 #include <stdio.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "proto/client/link.h"
-#include "proto/client/now.h"
+#include "proto/client/monotonic.h"
 #include "proto/client/thread.h"
 
 #define PAUSE_MS     20u /* before the next try; doubles */

@@ -1,13 +1,13 @@
 /*
- * places.h - places in the logs of shards, as a command says that it depends on them: a feed's
+ * shard_offsets.h - places in the logs of shards, as a command says that it depends on them: a feed's
  * token (position.h; its marks are passed over) or SHARD:OFFSET,SHARD:OFFSET...
  *
  * Both are read, the second form is written: ascending by shard, no shard twice, offsets from 1.
  * Limits: PR_PLACES_MAX shards, PR_PLACES_BYTES of the written form; what is read is bounded by
  *         PR_PLACES_READ_BYTES, as a token has a dot for shards without an offset too.
  */
-#ifndef PROTO_PLACES_H
-#define PROTO_PLACES_H
+#ifndef PROTO_SHARD_OFFSETS_H
+#define PROTO_SHARD_OFFSETS_H
 
 #include <stdint.h>
 

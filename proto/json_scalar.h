@@ -1,8 +1,8 @@
 /*
- * json_bits.h - numbers, booleans and enums of JSON as the bits that protobuf packs. Pure.
+ * json_scalar.h - numbers, booleans and enums of JSON as the bits that protobuf packs. Pure.
  */
-#ifndef PROTO_JSON_BITS_H
-#define PROTO_JSON_BITS_H
+#ifndef PROTO_JSON_SCALAR_H
+#define PROTO_JSON_SCALAR_H
 
 #include <jansson.h>
 #include <protobuf-c/protobuf-c.h>

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/guard.h"
+#include "proto/validate.h"
 #include "proto/wire.h"
 #include "tests/support/test.h"
 #include "tests/unit/proto/kinds.pb-c.h"

@@ -1,12 +1,12 @@
 /*
- * lost.h - how many messages of each sender never came, told by the numbers that senders give them.
+ * loss_counter.h - how many messages of each sender never came, told by the numbers that senders give them.
  * Pure.
  *
  * Limits:  the last PR_LOST_SENDERS senders are known.
  * Threads: one owner.
  */
-#ifndef PROTO_QUEUE_LOST_H
-#define PROTO_QUEUE_LOST_H
+#ifndef PROTO_QUEUE_LOSS_COUNTER_H
+#define PROTO_QUEUE_LOSS_COUNTER_H
 
 #include "proto/queue/delivery.h"
 
