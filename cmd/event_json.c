@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-void cmd_command_id_add(struct pr_text *line, const void *id, size_t size)
+void cmd_command_id_add(struct pr_buffer *line, const void *id, size_t size)
 {
 	const uint8_t *bytes = id;
 	bool printable = true;
@@ -10,57 +10,57 @@ void cmd_command_id_add(struct pr_text *line, const void *id, size_t size)
 		printable = printable && bytes[i] >= ' ' && bytes[i] < 0x7f;
 	}
 	if (printable) {
-		pr_text_json_string(line, rt_bytes_of(id, size));
+		pr_buffer_json_string(line, rt_bytes_of(id, size));
 		return;
 	}
-	pr_text_str(line, "\"");
+	pr_buffer_str(line, "\"");
 	for (size_t i = 0; i < size; i++) {
-		pr_text_printf(line, "%02x", bytes[i]);
+		pr_buffer_printf(line, "%02x", bytes[i]);
 	}
-	pr_text_str(line, "\"");
+	pr_buffer_str(line, "\"");
 }
 
-static void event_json_add_tags(struct pr_text *line, const struct pr_event *event)
+static void event_json_add_tags(struct pr_buffer *line, const struct pr_event *event)
 {
 	struct rt_bytes cursor = event->tags;
 	struct rt_bytes tag;
 	const char *before = ",\"tags\":[";
 	while (pr_event_next_tag(&cursor, &tag)) {
-		pr_text_str(line, before);
-		pr_text_json_string(line, tag);
+		pr_buffer_str(line, before);
+		pr_buffer_json_string(line, tag);
 		before = ",";
 	}
-	pr_text_str(line, event->tags.size > 0 ? "]" : "");
+	pr_buffer_str(line, event->tags.size > 0 ? "]" : "");
 }
 
-void cmd_event_add(struct pr_text *line, const struct pr_event *event)
+void cmd_event_add(struct pr_buffer *line, const struct pr_event *event)
 {
-	pr_text_str(line, "{\"type\":");
-	pr_text_json_string(line, event->type);
-	pr_text_str(line, ",\"id\":");
-	pr_text_json_string(line, event->id);
-	pr_text_printf(line, ",\"seq\":%" PRIu64 ",\"event\":", event->seq);
-	pr_text_json_string(line, event->manifest);
-	pr_text_printf(line, ",\"version\":%u,\"data\":", event->version);
+	pr_buffer_str(line, "{\"type\":");
+	pr_buffer_json_string(line, event->type);
+	pr_buffer_str(line, ",\"id\":");
+	pr_buffer_json_string(line, event->id);
+	pr_buffer_printf(line, ",\"seq\":%" PRIu64 ",\"event\":", event->seq);
+	pr_buffer_json_string(line, event->manifest);
+	pr_buffer_printf(line, ",\"version\":%u,\"data\":", event->version);
 	if (event->payload.size > 0) {
-		pr_text_add(line, (const char *)event->payload.data, event->payload.size);
+		pr_buffer_add(line, (const char *)event->payload.data, event->payload.size);
 	} else {
-		pr_text_str(line, "{}");
+		pr_buffer_str(line, "{}");
 	}
-	pr_text_printf(line, ",\"timeMs\":%" PRIu64 ",\"commandId\":", event->time_ms);
+	pr_buffer_printf(line, ",\"timeMs\":%" PRIu64 ",\"commandId\":", event->time_ms);
 	cmd_command_id_add(line, event->command_id.data, event->command_id.size);
 	event_json_add_tags(line, event);
 	if (event->depends_on.size > 0) {
-		pr_text_str(line, ",\"dependsOn\":");
-		pr_text_json_string(line, event->depends_on);
+		pr_buffer_str(line, ",\"dependsOn\":");
+		pr_buffer_json_string(line, event->depends_on);
 	}
 	if (event->by.size > 0) {
-		pr_text_str(line, ",\"by\":");
-		pr_text_json_string(line, event->by);
+		pr_buffer_str(line, ",\"by\":");
+		pr_buffer_json_string(line, event->by);
 	}
 	if (event->traceparent.size > 0) {
-		pr_text_str(line, ",\"traceparent\":");
-		pr_text_json_string(line, event->traceparent);
+		pr_buffer_str(line, ",\"traceparent\":");
+		pr_buffer_json_string(line, event->traceparent);
 	}
-	pr_text_printf(line, ",\"shard\":%u,\"offset\":%" PRIu64, event->shard, event->offset);
+	pr_buffer_printf(line, ",\"shard\":%u,\"offset\":%" PRIu64, event->shard, event->offset);
 }

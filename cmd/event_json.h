@@ -8,8 +8,8 @@
 
 /* {"type":...,"offset":n without the closing brace, for fields of the caller's. The payload is JSON
  * text. */
-void cmd_event_add(struct pr_text *out, const struct pr_event *event);
+void cmd_event_add(struct pr_buffer *out, const struct pr_event *event);
 /* Quoted; as text where it is printable, else in hexadecimal. */
-void cmd_command_id_add(struct pr_text *out, const void *id, size_t size);
+void cmd_command_id_add(struct pr_buffer *out, const void *id, size_t size);
 
 #endif

@@ -3,20 +3,20 @@
 #include <inttypes.h>
 #include <jansson.h>
 
-static void timer_json_add_text(struct pr_text *text, const char *name, const char *value)
+static void timer_json_add_text(struct pr_buffer *text, const char *name, const char *value)
 {
-	pr_text_printf(text, ",\"%s\":", name);
-	pr_text_json_string(text, rt_bytes_str(value));
+	pr_buffer_printf(text, ",\"%s\":", name);
+	pr_buffer_json_string(text, rt_bytes_str(value));
 }
 
-static void timer_json_add_number(struct pr_text *text, const char *name, uint64_t value)
+static void timer_json_add_number(struct pr_buffer *text, const char *name, uint64_t value)
 {
-	pr_text_printf(text, ",\"%s\":%" PRIu64, name, value);
+	pr_buffer_printf(text, ",\"%s\":%" PRIu64, name, value);
 }
 
 /* It is not printed anew, so that its numbers keep their digits. One that the node has cut, or
  * cannot read, is text. */
-static void timer_json_add_payload(struct pr_text *text, const char *payload)
+static void timer_json_add_payload(struct pr_buffer *text, const char *payload)
 {
 	json_t *whole = json_loads(payload, JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
 	if (whole == NULL) {
@@ -24,44 +24,44 @@ static void timer_json_add_payload(struct pr_text *text, const char *payload)
 		return;
 	}
 	json_decref(whole);
-	pr_text_str(text, ",\"payload\":");
+	pr_buffer_str(text, ",\"payload\":");
 	for (const char *at = payload; *at != '\0'; at += strspn(at, "\t\r\n")) {
 		size_t size = strcspn(at, "\t\r\n");
-		pr_text_add(text, at, size);
+		pr_buffer_add(text, at, size);
 		at += size;
 	}
 }
 
 static void timer_json_add_texts(
-	struct pr_text *text, const char *name, char *const *values, size_t count)
+	struct pr_buffer *text, const char *name, char *const *values, size_t count)
 {
-	pr_text_printf(text, ",\"%s\":[", name);
+	pr_buffer_printf(text, ",\"%s\":[", name);
 	for (size_t i = 0; i < count; i++) {
-		pr_text_str(text, i > 0 ? "," : "");
-		pr_text_json_string(text, rt_bytes_str(values[i]));
+		pr_buffer_str(text, i > 0 ? "," : "");
+		pr_buffer_json_string(text, rt_bytes_str(values[i]));
 	}
-	pr_text_str(text, "]");
+	pr_buffer_str(text, "]");
 }
 
-static void timer_json_add_schedule(struct pr_text *text, const Troupe__Timers__Item *item)
+static void timer_json_add_schedule(struct pr_buffer *text, const Troupe__Timers__Item *item)
 {
 	timer_json_add_text(text, "rule", item->rule);
 	timer_json_add_text(text, "missed", item->missed);
 	timer_json_add_number(text, "lastMs", item->last_ms);
-	pr_text_str(text, ",\"nextMs\":[");
+	pr_buffer_str(text, ",\"nextMs\":[");
 	for (size_t i = 0; i < item->n_next_ms; i++) {
-		pr_text_printf(text, "%s%" PRIu64, i > 0 ? "," : "", item->next_ms[i]);
+		pr_buffer_printf(text, "%s%" PRIu64, i > 0 ? "," : "", item->next_ms[i]);
 	}
-	pr_text_str(text, "]");
+	pr_buffer_str(text, "]");
 	timer_json_add_texts(text, "nextLocal", item->next_local, item->n_next_local);
 	timer_json_add_texts(text, "warnings", item->warnings, item->n_warnings);
 }
 
 void cmd_timer_json_add(
-	struct pr_text *text, enum cmd_timer_kind kind, const Troupe__Timers__Item *item)
+	struct pr_buffer *text, enum cmd_timer_kind kind, const Troupe__Timers__Item *item)
 {
-	pr_text_str(text, kind == CMD_EFFECTS ? "{\"key\":" : "{\"name\":");
-	pr_text_json_string(text, rt_bytes_str(item->name));
+	pr_buffer_str(text, kind == CMD_EFFECTS ? "{\"key\":" : "{\"name\":");
+	pr_buffer_json_string(text, rt_bytes_str(item->name));
 	timer_json_add_text(text, "entity", item->entity);
 	timer_json_add_text(text, "state", item->state);
 	timer_json_add_number(text, "dueMs", item->due_ms);
@@ -80,5 +80,5 @@ void cmd_timer_json_add(
 	timer_json_add_number(text, "tries", item->tries);
 	timer_json_add_text(text, "error", item->error);
 	timer_json_add_text(text, "by", item->by);
-	pr_text_str(text, "}");
+	pr_buffer_str(text, "}");
 }

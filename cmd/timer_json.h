@@ -15,6 +15,6 @@ enum cmd_timer_kind {
 
 /* Appends an object, in one line, with the fields that its sort has. */
 void cmd_timer_json_add(
-	struct pr_text *text, enum cmd_timer_kind kind, const Troupe__Timers__Item *item);
+	struct pr_buffer *text, enum cmd_timer_kind kind, const Troupe__Timers__Item *item);
 
 #endif

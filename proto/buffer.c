@@ -7,13 +7,13 @@
 
 #define TEXT_LIMIT ((size_t)16 * 1024 * 1024)
 
-void pr_text_clear(struct pr_text *text)
+void pr_buffer_clear(struct pr_buffer *text)
 {
 	free(text->data);
-	*text = (struct pr_text){.limit = text->limit};
+	*text = (struct pr_buffer){.limit = text->limit};
 }
 
-static bool json_text_reserve(struct pr_text *text, size_t more)
+static bool buffer_reserve(struct pr_buffer *text, size_t more)
 {
 	size_t limit = text->limit != 0 ? text->limit : TEXT_LIMIT;
 	if (text->failed || more > limit || text->size > limit - more) {
@@ -37,20 +37,20 @@ static bool json_text_reserve(struct pr_text *text, size_t more)
 	return true;
 }
 
-void pr_text_add(struct pr_text *text, const char *data, size_t size)
+void pr_buffer_add(struct pr_buffer *text, const char *data, size_t size)
 {
-	if (size > 0 && json_text_reserve(text, size)) {
+	if (size > 0 && buffer_reserve(text, size)) {
 		memcpy(text->data + text->size, data, size);
 		text->size += size;
 	}
 }
 
-void pr_text_str(struct pr_text *text, const char *string)
+void pr_buffer_str(struct pr_buffer *text, const char *string)
 {
-	pr_text_add(text, string, strlen(string));
+	pr_buffer_add(text, string, strlen(string));
 }
 
-void pr_text_number(struct pr_text *text, uint64_t number)
+void pr_buffer_number(struct pr_buffer *text, uint64_t number)
 {
 	char digits[20];
 	size_t at = sizeof(digits);
@@ -58,10 +58,10 @@ void pr_text_number(struct pr_text *text, uint64_t number)
 		digits[--at] = (char)('0' + number % 10);
 		number /= 10;
 	} while (number != 0);
-	pr_text_add(text, digits + at, sizeof(digits) - at);
+	pr_buffer_add(text, digits + at, sizeof(digits) - at);
 }
 
-void pr_text_printf(struct pr_text *text, const char *format, ...)
+void pr_buffer_printf(struct pr_buffer *text, const char *format, ...)
 {
 	char small[256];
 	va_list args;
@@ -73,10 +73,10 @@ void pr_text_printf(struct pr_text *text, const char *format, ...)
 		return;
 	}
 	if ((size_t)need < sizeof(small)) {
-		pr_text_add(text, small, (size_t)need);
+		pr_buffer_add(text, small, (size_t)need);
 		return;
 	}
-	if (!json_text_reserve(text, (size_t)need + 1)) {
+	if (!buffer_reserve(text, (size_t)need + 1)) {
 		return;
 	}
 	va_start(args, format);
@@ -85,49 +85,49 @@ void pr_text_printf(struct pr_text *text, const char *format, ...)
 	text->size += (size_t)need;
 }
 
-static bool json_text_plain(uint8_t byte)
+static bool buffer_plain(uint8_t byte)
 {
 	return byte >= 0x20 && byte < 0x7f && byte != '"' && byte != '\\';
 }
 
-static void add_control(struct pr_text *text, uint8_t byte)
+static void add_control(struct pr_buffer *text, uint8_t byte)
 {
 	static const char *const short_forms[0x20] = {
 		['\b'] = "\\b", ['\t'] = "\\t", ['\n'] = "\\n", ['\f'] = "\\f", ['\r'] = "\\r"};
 	if (byte == '"') {
-		pr_text_add(text, "\\\"", 2);
+		pr_buffer_add(text, "\\\"", 2);
 	} else if (byte == '\\') {
-		pr_text_add(text, "\\\\", 2);
+		pr_buffer_add(text, "\\\\", 2);
 	} else if (byte < 0x20 && short_forms[byte] != NULL) {
-		pr_text_add(text, short_forms[byte], 2);
+		pr_buffer_add(text, short_forms[byte], 2);
 	} else {
-		pr_text_printf(text, "\\u%04x", byte);
+		pr_buffer_printf(text, "\\u%04x", byte);
 	}
 }
 
 /* What is no UTF-8 becomes U+FFFD byte by byte: the output is JSON whatever came in. */
-void pr_text_json_string(struct pr_text *text, struct rt_bytes bytes)
+void pr_buffer_json_string(struct pr_buffer *text, struct rt_bytes bytes)
 {
-	pr_text_add(text, "\"", 1);
+	pr_buffer_add(text, "\"", 1);
 	size_t i = 0;
 	while (i < bytes.size) {
 		size_t start = i;
-		while (i < bytes.size && json_text_plain(bytes.data[i])) {
+		while (i < bytes.size && buffer_plain(bytes.data[i])) {
 			i++;
 		}
-		pr_text_add(text, (const char *)bytes.data + start, i - start);
+		pr_buffer_add(text, (const char *)bytes.data + start, i - start);
 		if (i == bytes.size) {
 			break;
 		}
 		size_t length = pr_utf8_length(rt_bytes_of(bytes.data + i, bytes.size - i));
 		if (length > 1) {
-			pr_text_add(text, (const char *)bytes.data + i, length);
+			pr_buffer_add(text, (const char *)bytes.data + i, length);
 		} else if (bytes.data[i] < 0x80) {
 			add_control(text, bytes.data[i]);
 		} else {
-			pr_text_add(text, "\xef\xbf\xbd", 3);
+			pr_buffer_add(text, "\xef\xbf\xbd", 3);
 		}
 		i += length > 1 ? length : 1;
 	}
-	pr_text_add(text, "\"", 1);
+	pr_buffer_add(text, "\"", 1);
 }

@@ -11,15 +11,15 @@
 #include "proto/troupe.pb-c.h"
 
 enum pr_by {
-	PR_BY_NOBODY,  /* There is no such kind. */
-	PR_BY_DOOR,    /* The listener that took the call. */
-	PR_BY_ENTITY,  /* The leader of the entity's shard: the only calls that nodes forward, with
+	PR_BY_NOBODY,   /* There is no such kind. */
+	PR_BY_LISTENER, /* The listener that took the call. */
+	PR_BY_ENTITY,   /* The leader of the entity's shard: the only calls that nodes forward, with
 			* those to the cluster. */
-	PR_BY_FEED,    /* Any node, from the events of all shards. */
-	PR_BY_NODE,    /* The node that was asked, about itself. */
-	PR_BY_CLUSTER, /* The leader of the meta group. */
-	PR_BY_SESSION, /* The node that was asked, for a worker. */
-	PR_BY_VIEWS    /* A node that keeps views. */
+	PR_BY_FEED,     /* Any node, from the events of all shards. */
+	PR_BY_NODE,     /* The node that was asked, about itself. */
+	PR_BY_CLUSTER,  /* The leader of the meta group. */
+	PR_BY_SESSION,  /* The node that was asked, for a worker. */
+	PR_BY_VIEWS     /* A node that keeps views. */
 };
 
 enum pr_waits {

@@ -120,14 +120,14 @@ static rt_err load_json(struct rt_bytes text, json_t **out, struct rt_errinfo *i
 	return rt_errinfo_set(info, RT_E_INVAL, "not JSON: %s at byte %d", why.text, why.position);
 }
 
-struct rt_bytes pr_json_from_utf16(struct rt_bytes text, char *room)
+struct rt_bytes pr_json_from_utf16(struct rt_bytes text, char *capacity)
 {
 	enum rt_text_encoding order = rt_text_encoding(text);
 	size_t size = 0;
-	for (size_t more; (more = rt_text_utf16_next(&text, order, room + size)) > 0;) {
+	for (size_t more; (more = rt_text_utf16_next(&text, order, capacity + size)) > 0;) {
 		size += more;
 	}
-	return rt_bytes_of(room, size);
+	return rt_bytes_of(capacity, size);
 }
 
 rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
@@ -140,7 +140,7 @@ rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
 	if (order == RT_TEXT_NOT_UTF16) {
 		return load_json(text, out, info);
 	}
-	char *copy = malloc(PR_JSON_ROOM(text));
+	char *copy = malloc(PR_JSON_UTF8_CAPACITY(text));
 	if (copy == NULL) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}

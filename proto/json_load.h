@@ -22,8 +22,8 @@
 RT_NODISCARD rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
 /* No deeper than PR_DEPTH_MAX? */
 bool pr_json_is_shallow(struct rt_bytes json);
-/* Text with a mark of UTF-16 as UTF-8, in PR_JSON_ROOM bytes: two become three at most. */
-#define PR_JSON_ROOM(text) ((text).size * 2 + 4)
-struct rt_bytes pr_json_from_utf16(struct rt_bytes text, char *room);
+/* Text with a mark of UTF-16 as UTF-8, in PR_JSON_UTF8_CAPACITY bytes: two become three at most. */
+#define PR_JSON_UTF8_CAPACITY(text) ((text).size * 2 + 4)
+struct rt_bytes pr_json_from_utf16(struct rt_bytes text, char *capacity);
 
 #endif

@@ -12,9 +12,9 @@
 #define PATH_MAX_BYTES 192
 #define NAME_BYTES     128
 
-/* Packed protobuf grows here; a pr_text is a buffer of bytes as good as any. */
+/* Packed protobuf grows here; a pr_buffer is a buffer of bytes as good as any. */
 struct parse {
-	struct pr_text packed;
+	struct pr_buffer packed;
 	struct rt_errinfo *info;
 	char path[PATH_MAX_BYTES];
 	size_t path_size;
@@ -83,8 +83,8 @@ static bool parse_recover(struct parse *parse)
 
 static bool fail_type(struct parse *parse, const char *expected, const json_t *found)
 {
-	char why[PR_JSON_WRONG_MAX];
-	return pr_json_wrong(expected, found, why) || parse_fail(parse, why);
+	char why[PR_JSON_MISMATCH_MAX];
+	return pr_json_mismatch(expected, found, why) || parse_fail(parse, why);
 }
 
 /* ---- packing ------------------------------------------------------------------------------- */
@@ -93,14 +93,14 @@ static void put_varint(struct parse *parse, uint64_t value)
 {
 	uint8_t bytes[10];
 	size_t size = (size_t)(pr_varint_put(bytes, value) - bytes);
-	pr_text_add(&parse->packed, (const char *)bytes, size);
+	pr_buffer_add(&parse->packed, (const char *)bytes, size);
 }
 
 static void put_fixed(struct parse *parse, uint64_t value, unsigned size)
 {
 	uint8_t bytes[8];
 	rt_put_le(bytes, value, size);
-	pr_text_add(&parse->packed, (const char *)bytes, size);
+	pr_buffer_add(&parse->packed, (const char *)bytes, size);
 }
 
 static void put_tag(struct parse *parse, const ProtobufCFieldDescriptor *field, enum pr_wire wire)
@@ -111,7 +111,7 @@ static void put_tag(struct parse *parse, const ProtobufCFieldDescriptor *field, 
 /* Makes room for the length in front of what was packed since `start`. */
 static void put_length_before(struct parse *parse, size_t start)
 {
-	struct pr_text *packed = &parse->packed;
+	struct pr_buffer *packed = &parse->packed;
 	size_t size = packed->size - start;
 	size_t shift = pr_varint_size(size);
 	put_fixed(parse, 0, 8); /* room, taken back below */
@@ -181,8 +181,8 @@ static bool put_base64(struct parse *parse, const json_t *value)
 static bool parse_bits(struct parse *parse, const ProtobufCFieldDescriptor *field,
 	const json_t *value, uint64_t *out)
 {
-	char why[PR_JSON_WRONG_MAX];
-	return pr_json_bits(field, value, out, why) || parse_fail(parse, why);
+	char why[PR_JSON_MISMATCH_MAX];
+	return pr_json_scalar(field, value, out, why) || parse_fail(parse, why);
 }
 
 static void put_bits(struct parse *parse, enum pr_wire wire, uint64_t bits)
@@ -224,13 +224,13 @@ static bool put_run(struct parse *parse, const ProtobufCFieldDescriptor *field, 
 		return parse_fail(parse, "text has a NUL");
 	}
 	put_varint(parse, size);
-	pr_text_add(&parse->packed, text, size);
+	pr_buffer_add(&parse->packed, text, size);
 	return true;
 }
 
 static bool put_items(struct parse *parse, const ProtobufCFieldDescriptor *field, json_t *array)
 {
-	uint32_t wire = pr_guard_wire(field->type);
+	uint32_t wire = pr_wire_type_of(field->type);
 	bool packed = wire != PR_WIRE_BYTES && (field->flags & PROTOBUF_C_FIELD_FLAG_PACKED) != 0;
 	if (packed && json_array_size(array) > 0) {
 		put_tag(parse, field, PR_WIRE_BYTES);
@@ -279,7 +279,7 @@ static bool put_field(struct parse *parse, const ProtobufCFieldDescriptor *field
 		return json_is_array(value) ? put_items(parse, field, value)
 					    : fail_type(parse, "an array", value);
 	}
-	uint32_t wire = pr_guard_wire(field->type);
+	uint32_t wire = pr_wire_type_of(field->type);
 	uint64_t bits = 0;
 	if (wire != PR_WIRE_BYTES && !parse_bits(parse, field, value, &bits)) {
 		return false;
@@ -429,7 +429,7 @@ static rt_err parse_text(struct parse *parse, const ProtobufCMessageDescriptor *
 	json_decref(root);
 	parse->err = parse->reported ? RT_E_INVAL : parse->err;
 	if (parse->err != RT_OK) {
-		pr_text_clear(&parse->packed);
+		pr_buffer_clear(&parse->packed);
 		return parse->err;
 	}
 	if (parse->packed.data == NULL) { /* an empty message, but still the caller's to free */

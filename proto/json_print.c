@@ -7,27 +7,27 @@
 
 #define EXACT_IN_DOUBLE ((uint64_t)1 << 53)
 
-static void print_u64(struct pr_text *out, uint64_t value, bool negative)
+static void print_u64(struct pr_buffer *out, uint64_t value, bool negative)
 {
 	const char *quote = value > EXACT_IN_DOUBLE ? "\"" : "";
-	pr_text_str(out, quote);
-	pr_text_str(out, negative ? "-" : "");
-	pr_text_number(out, value);
-	pr_text_str(out, quote);
+	pr_buffer_str(out, quote);
+	pr_buffer_str(out, negative ? "-" : "");
+	pr_buffer_number(out, value);
+	pr_buffer_str(out, quote);
 }
 
-static void print_i64(struct pr_text *out, int64_t value)
+static void print_i64(struct pr_buffer *out, int64_t value)
 {
 	print_u64(out, value < 0 ? 0 - (uint64_t)value : (uint64_t)value, value < 0);
 }
 
 /* The shortest text that reads back as the same number. */
-static void print_double(struct pr_text *out, double value, int from, int to)
+static void print_double(struct pr_buffer *out, double value, int from, int to)
 {
 	if (!isfinite(value)) {
-		pr_text_str(out, isnan(value) ? "\"NaN\""
-				 : value > 0  ? "\"Infinity\""
-					      : "\"-Infinity\"");
+		pr_buffer_str(out, isnan(value) ? "\"NaN\""
+				   : value > 0  ? "\"Infinity\""
+						: "\"-Infinity\"");
 		return;
 	}
 	char text[40];
@@ -43,14 +43,14 @@ static void print_double(struct pr_text *out, double value, int from, int to)
 			*at = '.';
 		}
 	}
-	pr_text_str(out, text);
+	pr_buffer_str(out, text);
 }
 
-void pr_text_json_base64(struct pr_text *out, struct rt_bytes bytes)
+void pr_buffer_json_base64(struct pr_buffer *out, struct rt_bytes bytes)
 {
 	static const char letters[] =
 		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-	pr_text_add(out, "\"", 1);
+	pr_buffer_add(out, "\"", 1);
 	for (size_t i = 0; i < bytes.size; i += 3) {
 		size_t left = bytes.size - i;
 		uint32_t word = (uint32_t)bytes.data[i] << 16;
@@ -59,30 +59,30 @@ void pr_text_json_base64(struct pr_text *out, struct rt_bytes bytes)
 		char quad[4] = {letters[word >> 18], letters[word >> 12 & 63],
 			left > 1 ? letters[word >> 6 & 63] : '=',
 			left > 2 ? letters[word & 63] : '='};
-		pr_text_add(out, quad, 4);
+		pr_buffer_add(out, quad, 4);
 	}
-	pr_text_add(out, "\"", 1);
+	pr_buffer_add(out, "\"", 1);
 }
 
 static void print_enum(
-	struct pr_text *out, const ProtobufCEnumDescriptor *descriptor, int32_t value)
+	struct pr_buffer *out, const ProtobufCEnumDescriptor *descriptor, int32_t value)
 {
 	const ProtobufCEnumValue *known = protobuf_c_enum_descriptor_get_value(descriptor, value);
 	if (known == NULL) {
 		print_i64(out, value);
 		return;
 	}
-	pr_text_json_string(out, rt_bytes_str(known->name));
+	pr_buffer_json_string(out, rt_bytes_str(known->name));
 }
 
-static void print_json_text(struct pr_text *out, const char *string)
+static void print_json_text(struct pr_buffer *out, const char *string)
 {
-	pr_text_json_string(out, rt_bytes_str(string != NULL ? string : ""));
+	pr_buffer_json_string(out, rt_bytes_str(string != NULL ? string : ""));
 }
 
 /* `at` is where protobuf-c's struct keeps one value of this type. */
 static void print_json_value(
-	struct pr_text *out, const ProtobufCFieldDescriptor *field, const void *at)
+	struct pr_buffer *out, const ProtobufCFieldDescriptor *field, const void *at)
 {
 	switch (field->type) {
 	case PROTOBUF_C_TYPE_INT32:
@@ -110,7 +110,7 @@ static void print_json_value(
 		print_double(out, *(const double *)at, 15, 17);
 		break;
 	case PROTOBUF_C_TYPE_BOOL:
-		pr_text_str(out, *(const protobuf_c_boolean *)at ? "true" : "false");
+		pr_buffer_str(out, *(const protobuf_c_boolean *)at ? "true" : "false");
 		break;
 	case PROTOBUF_C_TYPE_ENUM:
 		print_enum(out, field->descriptor, *(const int32_t *)at);
@@ -120,7 +120,7 @@ static void print_json_value(
 		break;
 	case PROTOBUF_C_TYPE_BYTES: {
 		const ProtobufCBinaryData *bytes = at;
-		pr_text_json_base64(out, rt_bytes_of(bytes->data, bytes->len));
+		pr_buffer_json_base64(out, rt_bytes_of(bytes->data, bytes->len));
 		break;
 	}
 	case PROTOBUF_C_TYPE_MESSAGE:
@@ -152,18 +152,18 @@ size_t pr_value_size(ProtobufCType type)
 }
 
 static void print_array(
-	struct pr_text *out, const ProtobufCFieldDescriptor *field, const char *message)
+	struct pr_buffer *out, const ProtobufCFieldDescriptor *field, const char *message)
 {
 	size_t count = *(const size_t *)(const void *)(message + field->quantifier_offset);
 	const char *items = *(const char *const *)(const void *)(message + field->offset);
-	pr_text_add(out, "[", 1);
+	pr_buffer_add(out, "[", 1);
 	for (size_t i = 0; i < count; i++) {
 		if (i > 0) {
-			pr_text_add(out, ",", 1);
+			pr_buffer_add(out, ",", 1);
 		}
 		print_json_value(out, field, items + i * pr_value_size(field->type));
 	}
-	pr_text_add(out, "]", 1);
+	pr_buffer_add(out, "]", 1);
 }
 
 /* Is there something to write for a field that is not repeated? */
@@ -187,35 +187,35 @@ static bool is_present(const ProtobufCFieldDescriptor *field, const char *messag
 	return *(const protobuf_c_boolean *)quantifier != 0;
 }
 
-void pr_json_print_message(const ProtobufCMessage *message, struct pr_text *out)
+void pr_json_print_message(const ProtobufCMessage *message, struct pr_buffer *out)
 {
 	const char *base = (const char *)message;
 	const ProtobufCMessageDescriptor *descriptor = message->descriptor;
 	bool first = true;
-	pr_text_add(out, "{", 1);
+	pr_buffer_add(out, "{", 1);
 	for (unsigned i = 0; i < descriptor->n_fields && !out->failed; i++) {
 		const ProtobufCFieldDescriptor *field = &descriptor->fields[i];
 		bool repeated = field->label == PROTOBUF_C_LABEL_REPEATED;
 		if (!repeated && !is_present(field, base)) {
 			continue;
 		}
-		pr_text_add(out, ",", first ? 0 : 1);
+		pr_buffer_add(out, ",", first ? 0 : 1);
 		first = false;
-		pr_text_json_string(out, rt_bytes_str(field->name));
-		pr_text_add(out, ":", 1);
+		pr_buffer_json_string(out, rt_bytes_str(field->name));
+		pr_buffer_add(out, ":", 1);
 		if (repeated) {
 			print_array(out, field, base);
 		} else {
 			print_json_value(out, field, base + field->offset);
 		}
 	}
-	pr_text_add(out, "}", 1);
+	pr_buffer_add(out, "}", 1);
 }
 
 rt_err pr_json_print(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes packed,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
-	RT_TRY(pr_guard_check_own(descriptor, packed, info));
+	RT_TRY(pr_validate_large(descriptor, packed, info));
 	ProtobufCMessage *message =
 		protobuf_c_message_unpack(descriptor, NULL, packed.size, packed.data);
 	if (message == NULL) {

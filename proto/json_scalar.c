@@ -10,7 +10,7 @@
 /* 2^53: from here on a decimal may stand for what was written as another number. */
 #define REAL_IS_WHOLE 9007199254740992.0
 
-bool pr_json_wrong(const char *expected, const json_t *found, char *why)
+bool pr_json_mismatch(const char *expected, const json_t *found, char *why)
 {
 	static const char *const names[] = {[JSON_OBJECT] = "an object",
 		[JSON_ARRAY] = "an array",
@@ -27,7 +27,7 @@ bool pr_json_wrong(const char *expected, const json_t *found, char *why)
 	} else {
 		snprintf(text, sizeof(text), "%s", names[json_typeof(found)]);
 	}
-	snprintf(why, PR_JSON_WRONG_MAX, "expected %s, found %s", expected, text);
+	snprintf(why, PR_JSON_MISMATCH_MAX, "expected %s, found %s", expected, text);
 	return false;
 }
 
@@ -86,21 +86,21 @@ static bool bits_of_whole(const json_t *value, const struct range *range, uint64
 		return true;
 	}
 	if (json_is_real(value) && fabs(json_real_value(value)) >= REAL_IS_WHOLE) {
-		snprintf(why, PR_JSON_WRONG_MAX,
+		snprintf(why, PR_JSON_MISMATCH_MAX,
 			"expected an integer, from 2^53 on without a decimal point");
 		return false;
 	}
-	return pr_json_wrong(range->name, value, why);
+	return pr_json_mismatch(range->name, value, why);
 }
 
 static bool bits_of_double(const json_t *value, bool is_float, double *out, char *why)
 {
 	if (!json_is_number(value)) {
-		return pr_json_wrong("a number", value, why);
+		return pr_json_mismatch("a number", value, why);
 	}
 	*out = json_number_value(value);
 	if (!isfinite(*out) || (is_float && fabs(*out) > (double)FLT_MAX)) {
-		return pr_json_wrong("a number in range", value, why);
+		return pr_json_mismatch("a number in range", value, why);
 	}
 	return true;
 }
@@ -115,7 +115,7 @@ static bool bits_of_enum(
 			char expected[96];
 			snprintf(expected, sizeof(expected), "a name of enum %s",
 				descriptor->short_name);
-			return pr_json_wrong(expected, value, why);
+			return pr_json_mismatch(expected, value, why);
 		}
 		*out = (uint64_t)(int64_t)known->value;
 		return true;
@@ -123,7 +123,7 @@ static bool bits_of_enum(
 	return bits_of_whole(value, &range_i32, out, why);
 }
 
-bool pr_json_bits(
+bool pr_json_scalar(
 	const ProtobufCFieldDescriptor *field, const json_t *value, uint64_t *out, char *why)
 {
 	double real = 0;
@@ -167,7 +167,7 @@ bool pr_json_bits(
 		return true;
 	case PROTOBUF_C_TYPE_BOOL:
 		*out = json_is_true(value);
-		return json_is_boolean(value) || pr_json_wrong("true or false", value, why);
+		return json_is_boolean(value) || pr_json_mismatch("true or false", value, why);
 	default:
 		return bits_of_enum(field->descriptor, value, out, why);
 	}

@@ -9,13 +9,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define PR_JSON_WRONG_MAX 128u
+#define PR_JSON_MISMATCH_MAX 128u
 
-/* For fields of any type but text, bytes and messages. False: why, of PR_JSON_WRONG_MAX bytes, says
+/* For fields of any type but text, bytes and messages. False: why, of PR_JSON_MISMATCH_MAX bytes, says
  * "expected an integer, found \"x\"". */
-bool pr_json_bits(
+bool pr_json_scalar(
 	const ProtobufCFieldDescriptor *field, const json_t *value, uint64_t *out, char *why);
 /* Writes such a text. Always false. */
-bool pr_json_wrong(const char *expected, const json_t *found, char *why);
+bool pr_json_mismatch(const char *expected, const json_t *found, char *why);
 
 #endif

@@ -192,7 +192,7 @@ rt_err pr_json_take_object(
 	}
 	if (rt_text_encoding(*text) != RT_TEXT_NOT_UTF16) {
 		*text = pr_json_from_utf16(
-			*text, RT_MUST(rt_arena_alloc(arena, PR_JSON_ROOM(*text))));
+			*text, RT_MUST(rt_arena_alloc(arena, PR_JSON_UTF8_CAPACITY(*text))));
 	}
 	*text = rt_text_trim(rt_text_strip_bom(*text));
 	*text = text->size == 0 ? rt_bytes_str("{}") : *text;

@@ -26,18 +26,19 @@ static char *decimal_put(char *at, uint64_t number)
 }
 
 /* With the comma in front of all but the first. */
-static size_t written_size(const struct pr_places *places)
+static size_t written_size(const struct pr_shard_offsets *shard_offsets)
 {
 	size_t size = 0;
-	for (uint32_t i = 0; i < places->count; i++) {
-		size += (i > 0) + decimal_size(places->at[i].shard) + 1 +
-			decimal_size(places->at[i].offset);
+	for (uint32_t i = 0; i < shard_offsets->count; i++) {
+		size += (i > 0) + decimal_size(shard_offsets->at[i].shard) + 1 +
+			decimal_size(shard_offsets->at[i].offset);
 	}
 	return size;
 }
 
 /* Nothing is said of a shard by offset 0. */
-static const char *places_add(struct pr_places *places, struct pr_place place, uint32_t shard_count)
+static const char *shard_offsets_add(
+	struct pr_shard_offsets *shard_offsets, struct pr_shard_offset place, uint32_t shard_count)
 {
 	if (place.shard >= shard_count) {
 		return "names a shard that is not there";
@@ -45,24 +46,25 @@ static const char *places_add(struct pr_places *places, struct pr_place place, u
 	if (place.offset == 0) {
 		return NULL;
 	}
-	uint32_t at = places->count;
-	while (at > 0 && places->at[at - 1].shard > place.shard) {
+	uint32_t at = shard_offsets->count;
+	while (at > 0 && shard_offsets->at[at - 1].shard > place.shard) {
 		at--;
 	}
-	if (at > 0 && places->at[at - 1].shard == place.shard) {
+	if (at > 0 && shard_offsets->at[at - 1].shard == place.shard) {
 		return "names a shard twice";
 	}
-	if (places->count == PR_PLACES_MAX) {
+	if (shard_offsets->count == PR_SHARD_OFFSETS_MAX) {
 		return "names more than 64 shards";
 	}
-	memmove(&places->at[at + 1], &places->at[at], (places->count - at) * sizeof(places->at[0]));
-	places->at[at] = place;
-	places->count++;
+	memmove(&shard_offsets->at[at + 1], &shard_offsets->at[at],
+		(shard_offsets->count - at) * sizeof(shard_offsets->at[0]));
+	shard_offsets->at[at] = place;
+	shard_offsets->count++;
 	return NULL;
 }
 
 /* Decimal digits off the front of text; false: none, or a number over most. */
-static bool places_take_number(struct rt_bytes *text, uint64_t most, uint64_t *out)
+static bool shard_offsets_take_number(struct rt_bytes *text, uint64_t most, uint64_t *out)
 {
 	size_t size = 0;
 	uint64_t number = 0;
@@ -87,17 +89,19 @@ static bool take_char(struct rt_bytes *text, char wanted)
 	return true;
 }
 
-static const char *parse_list(struct rt_bytes text, uint32_t shard_count, struct pr_places *out)
+static const char *parse_list(
+	struct rt_bytes text, uint32_t shard_count, struct pr_shard_offsets *out)
 {
 	do {
 		uint64_t shard;
 		uint64_t offset;
-		if (!places_take_number(&text, UINT32_MAX, &shard) || !take_char(&text, ':') ||
-			!places_take_number(&text, OFFSET_MAX, &offset)) {
+		if (!shard_offsets_take_number(&text, UINT32_MAX, &shard) ||
+			!take_char(&text, ':') ||
+			!shard_offsets_take_number(&text, OFFSET_MAX, &offset)) {
 			return malformed;
 		}
-		struct pr_place place = {(uint32_t)shard, offset};
-		const char *wrong = places_add(out, place, shard_count);
+		struct pr_shard_offset place = {(uint32_t)shard, offset};
+		const char *wrong = shard_offsets_add(out, place, shard_count);
 		if (wrong != NULL) {
 			return wrong;
 		}
@@ -114,7 +118,7 @@ static int hex_digit(uint8_t byte)
 }
 
 /* Hexadecimal digits off the front; none: 0. */
-static bool places_take_digits(struct rt_bytes *text, uint64_t *out)
+static bool shard_offsets_take_digits(struct rt_bytes *text, uint64_t *out)
 {
 	size_t size = 0;
 	*out = 0;
@@ -129,16 +133,17 @@ static bool places_take_digits(struct rt_bytes *text, uint64_t *out)
 }
 
 /* What follows "f1." or "f2.": the marks of the second form say nothing here. */
-static const char *parse_token(struct rt_bytes text, uint32_t shard_count, struct pr_places *out)
+static const char *parse_token(
+	struct rt_bytes text, uint32_t shard_count, struct pr_shard_offsets *out)
 {
-	struct pr_place place = {0};
+	struct pr_shard_offset place = {0};
 	while (text.size > 0) {
 		uint64_t mark;
-		if (!places_take_digits(&text, &place.offset) ||
-			(take_char(&text, '-') && !places_take_digits(&text, &mark))) {
+		if (!shard_offsets_take_digits(&text, &place.offset) ||
+			(take_char(&text, '-') && !shard_offsets_take_digits(&text, &mark))) {
 			return malformed;
 		}
-		const char *wrong = places_add(out, place, shard_count);
+		const char *wrong = shard_offsets_add(out, place, shard_count);
 		if (wrong != NULL) {
 			return wrong;
 		}
@@ -150,11 +155,12 @@ static const char *parse_token(struct rt_bytes text, uint32_t shard_count, struc
 	return NULL;
 }
 
-const char *pr_places_parse(struct rt_bytes text, uint32_t shard_count, struct pr_places *out)
+const char *pr_shard_offsets_parse(
+	struct rt_bytes text, uint32_t shard_count, struct pr_shard_offsets *out)
 {
 	const char *wrong;
 	out->count = 0;
-	if (text.size > PR_PLACES_READ_BYTES) {
+	if (text.size > PR_SHARD_OFFSETS_READ_BYTES) {
 		return "over 32768 bytes";
 	}
 	if (text.size >= 3 &&
@@ -163,23 +169,24 @@ const char *pr_places_parse(struct rt_bytes text, uint32_t shard_count, struct p
 	} else {
 		wrong = parse_list(text, shard_count, out);
 	}
-	if (wrong == NULL && written_size(out) > PR_PLACES_BYTES) {
+	if (wrong == NULL && written_size(out) > PR_SHARD_OFFSETS_BYTES) {
 		wrong = "over 1024 bytes when written as SHARD:OFFSET,...";
 	}
 	return wrong;
 }
 
-size_t pr_places_print(const struct pr_places *places, char out[PR_PLACES_BYTES])
+size_t pr_shard_offsets_print(
+	const struct pr_shard_offsets *shard_offsets, char out[PR_SHARD_OFFSETS_BYTES])
 {
 	char *at = out;
-	RT_ASSERT(written_size(places) <= PR_PLACES_BYTES);
-	for (uint32_t i = 0; i < places->count; i++) {
+	RT_ASSERT(written_size(shard_offsets) <= PR_SHARD_OFFSETS_BYTES);
+	for (uint32_t i = 0; i < shard_offsets->count; i++) {
 		if (i > 0) {
 			*at++ = ',';
 		}
-		at = decimal_put(at, places->at[i].shard);
+		at = decimal_put(at, shard_offsets->at[i].shard);
 		*at++ = ':';
-		at = decimal_put(at, places->at[i].offset);
+		at = decimal_put(at, shard_offsets->at[i].offset);
 	}
 	return (size_t)(at - out);
 }

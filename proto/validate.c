@@ -13,7 +13,8 @@ struct scan {
 	struct rt_errinfo *info;
 };
 
-static rt_err guard_refuse(const struct scan *scan, rt_err code, const uint8_t *at, const char *why)
+static rt_err validate_fail(
+	const struct scan *scan, rt_err code, const uint8_t *at, const char *why)
 {
 	char path[160] = "";
 	size_t used = 0;
@@ -26,7 +27,7 @@ static rt_err guard_refuse(const struct scan *scan, rt_err code, const uint8_t *
 		path, used > 0 ? ", " : "", (size_t)(at - scan->start), why);
 }
 
-uint32_t pr_guard_wire(ProtobufCType type)
+uint32_t pr_wire_type_of(ProtobufCType type)
 {
 	switch (type) {
 	case PROTOBUF_C_TYPE_FIXED32:
@@ -70,19 +71,19 @@ static rt_err check_field(
 	struct scan *scan, const ProtobufCFieldDescriptor *known, const struct pr_field *field)
 {
 	const uint8_t *at = field->bytes.data;
-	uint32_t wire = pr_guard_wire(known->type);
+	uint32_t wire = pr_wire_type_of(known->type);
 	if (field->wire != wire) {
 		bool packed = known->label == PROTOBUF_C_LABEL_REPEATED &&
 			      field->wire == PR_WIRE_BYTES && wire != PR_WIRE_BYTES;
 		if (!packed) {
-			return guard_refuse(scan, RT_E_PROTO, at, "wrong wire type");
+			return validate_fail(scan, RT_E_PROTO, at, "wrong wire type");
 		}
 		return packed_valid(wire, field->bytes)
 			       ? RT_OK
-			       : guard_refuse(scan, RT_E_PROTO, at, "packed numbers are cut off");
+			       : validate_fail(scan, RT_E_PROTO, at, "packed numbers are cut off");
 	}
 	if (known->type == PROTOBUF_C_TYPE_STRING && !pr_utf8_valid(field->bytes)) {
-		return guard_refuse(scan, RT_E_PROTO, at, "text is not UTF-8 or has a NUL");
+		return validate_fail(scan, RT_E_PROTO, at, "text is not UTF-8 or has a NUL");
 	}
 	if (known->type == PROTOBUF_C_TYPE_MESSAGE) {
 		return check_message(scan, known->descriptor, field->bytes);
@@ -99,7 +100,7 @@ static rt_err check_message(
 	while ((got = pr_field_next(&bytes, &field)) > 0) {
 		const uint8_t *at = field.bytes.data;
 		if (scan->fields_left-- == 0) {
-			return guard_refuse(scan, RT_E_TOOLARGE, at, "too many fields");
+			return validate_fail(scan, RT_E_TOOLARGE, at, "too many fields");
 		}
 		const ProtobufCFieldDescriptor *known =
 			protobuf_c_message_descriptor_get_field(descriptor, field.number);
@@ -107,43 +108,43 @@ static rt_err check_message(
 			continue;
 		}
 		if (scan->depth == PR_DEPTH_MAX) {
-			return guard_refuse(scan, RT_E_TOOLARGE, at, "nested too deeply");
+			return validate_fail(scan, RT_E_TOOLARGE, at, "nested too deeply");
 		}
 		scan->path[scan->depth++] = known;
 		RT_TRY(check_field(scan, known, &field));
 		scan->depth--;
 	}
 	return got == 0 ? RT_OK
-			: guard_refuse(scan, RT_E_PROTO, bytes.data, "malformed or cut off");
+			: validate_fail(scan, RT_E_PROTO, bytes.data, "malformed or cut off");
 }
 
-rt_err pr_guard_check(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes,
+rt_err pr_validate(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes,
 	struct rt_errinfo *info)
 {
 	struct scan scan = {.start = bytes.data, .fields_left = PR_FIELDS_MAX, .info = info};
 	return check_message(&scan, descriptor, bytes);
 }
 
-void *pr_guard_unpack(const ProtobufCMessageDescriptor *descriptor, ProtobufCAllocator *allocator,
-	struct rt_bytes bytes)
+void *pr_validate_unpack(const ProtobufCMessageDescriptor *descriptor,
+	ProtobufCAllocator *allocator, struct rt_bytes bytes)
 {
-	if (pr_guard_check(descriptor, bytes, NULL) != RT_OK) {
+	if (pr_validate(descriptor, bytes, NULL) != RT_OK) {
 		return NULL;
 	}
 	return protobuf_c_message_unpack(descriptor, allocator, bytes.size, bytes.data);
 }
 
-rt_err pr_guard_check_own(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes,
+rt_err pr_validate_large(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes,
 	struct rt_errinfo *info)
 {
 	struct scan scan = {.start = bytes.data, .fields_left = SIZE_MAX, .info = info};
 	return check_message(&scan, descriptor, bytes);
 }
 
-void *pr_guard_unpack_own(const ProtobufCMessageDescriptor *descriptor,
+void *pr_validate_unpack_large(const ProtobufCMessageDescriptor *descriptor,
 	ProtobufCAllocator *allocator, struct rt_bytes bytes)
 {
-	if (pr_guard_check_own(descriptor, bytes, NULL) != RT_OK) {
+	if (pr_validate_large(descriptor, bytes, NULL) != RT_OK) {
 		return NULL;
 	}
 	return protobuf_c_message_unpack(descriptor, allocator, bytes.size, bytes.data);

@@ -22,22 +22,22 @@
 
 /* RT_E_PROTO malformed, RT_E_TOOLARGE depth or field count; the detail (may be NULL) names the
  * field path and the byte position. */
-RT_NODISCARD rt_err pr_guard_check(const ProtobufCMessageDescriptor *descriptor,
-	struct rt_bytes bytes, struct rt_errinfo *info);
+RT_NODISCARD rt_err pr_validate(const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes,
+	struct rt_errinfo *info);
 
 /* The message in bytes that pass the check; NULL: they do not, or there is no memory. Without an
  * allocator the caller frees it with protobuf_c_message_free_unpacked, which takes NULL too. */
-void *pr_guard_unpack(const ProtobufCMessageDescriptor *descriptor, ProtobufCAllocator *allocator,
-	struct rt_bytes bytes);
+void *pr_validate_unpack(const ProtobufCMessageDescriptor *descriptor,
+	ProtobufCAllocator *allocator, struct rt_bytes bytes);
 
 /* The same without the limit on fields, for what an aggregate has packed: events, replies and
  * snapshots were messages in memory once, and what was accepted has to be readable. */
-RT_NODISCARD rt_err pr_guard_check_own(const ProtobufCMessageDescriptor *descriptor,
+RT_NODISCARD rt_err pr_validate_large(const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes bytes, struct rt_errinfo *info);
-void *pr_guard_unpack_own(const ProtobufCMessageDescriptor *descriptor,
+void *pr_validate_unpack_large(const ProtobufCMessageDescriptor *descriptor,
 	ProtobufCAllocator *allocator, struct rt_bytes bytes);
 
 /* How a field of that type is sent: enum pr_wire of field.h. */
-uint32_t pr_guard_wire(ProtobufCType type);
+uint32_t pr_wire_type_of(ProtobufCType type);
 
 #endif

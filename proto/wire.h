@@ -52,7 +52,7 @@ struct pr_answer {
 };
 
 /* Walks a Batch: *cursor starts as the whole message. 1: a call; 0: the end; -1: malformed, stop.
- * Accepts what pr_guard_check accepts for Batch, without its field count (each field costs
+ * Accepts what pr_validate accepts for Batch, without its field count (each field costs
  * nanoseconds and no memory here). The sizes above are the caller's to check, per call, so that one
  * call over a limit gets an answer and the others are served. */
 int pr_batch_next(struct rt_bytes *cursor, struct pr_call *out);

@@ -14,7 +14,7 @@ static uint64_t causes_reached(const struct ac_consumer_shard *shard)
 				       : shard->read;
 }
 
-static bool causes_is_lacking(const struct ac_consumer *consumer, struct pr_place cause)
+static bool causes_is_lacking(const struct ac_consumer *consumer, struct pr_shard_offset cause)
 {
 	return cause.offset > causes_reached(&consumer->shards[cause.shard]);
 }
@@ -34,7 +34,7 @@ static void causes_give_up(const struct ac_consumer *consumer, struct ac_pending
 static bool causes_is_missing(
 	struct ac_consumer *consumer, const struct ac_pending *pending, uint32_t wait_ms)
 {
-	struct pr_place cause = pending->projection.awaited;
+	struct pr_shard_offset cause = pending->projection.awaited;
 	const struct ac_consumer_shard *shard = &consumer->shards[cause.shard];
 	uint64_t due_ms = pending->projection.born_ms + wait_ms;
 	uint64_t now = ac_consumers_now_ms(consumer->host);
@@ -56,7 +56,7 @@ static bool causes_is_missing(
 
 bool ac_causes_met(struct ac_consumer *consumer, struct ac_pending *first, uint32_t wait_ms)
 {
-	struct pr_places causes;
+	struct pr_shard_offsets causes;
 	if (first->event.depends_on.size == 0) {
 		return true;
 	}
@@ -64,8 +64,8 @@ bool ac_causes_met(struct ac_consumer *consumer, struct ac_pending *first, uint3
 		!causes_is_missing(consumer, first, wait_ms)) {
 		return false;
 	}
-	if (pr_places_parse(first->event.depends_on, ac_consumer_shard_count(consumer), &causes) !=
-		NULL) {
+	if (pr_shard_offsets_parse(
+		    first->event.depends_on, ac_consumer_shard_count(consumer), &causes) != NULL) {
 		return true; /* They are of a store with other shards. */
 	}
 	for (uint32_t i = 0; i < causes.count; i++) {
@@ -95,7 +95,7 @@ static struct ac_pending *causes_waiting_in(const struct ac_consumer *consumer, 
 static uint64_t causes_distance(
 	const struct ac_consumer *consumer, const struct ac_pending *pending)
 {
-	struct pr_place cause = pending->projection.awaited;
+	struct pr_shard_offset cause = pending->projection.awaited;
 	return cause.offset - ac_consumer_reached(&consumer->shards[cause.shard]);
 }
 

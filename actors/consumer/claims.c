@@ -31,7 +31,7 @@ Troupe__Consumer__Table *ac_claims_table_of(const struct ac_call *call)
 {
 	uint32_t code = call->out.code;
 	return code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_NOT_FOUND
-		       ? pr_guard_unpack_own(
+		       ? pr_validate_unpack_large(
 				 &troupe__consumer__table__descriptor, NULL, call->out.payload)
 		       : NULL;
 }
@@ -47,7 +47,7 @@ static void claims_loaded(void *owner, const struct ac_call *call)
 	for (size_t i = 0; i < table->n_rows; i++) {
 		const ProtobufCBinaryData *value = &table->rows[i]->value;
 		Troupe__Consumer__Registration *entry =
-			pr_guard_unpack_own(&troupe__consumer__registration__descriptor, NULL,
+			pr_validate_unpack_large(&troupe__consumer__registration__descriptor, NULL,
 				rt_bytes_of(value->data, value->len));
 		if (entry != NULL && entry->n_releases > 0 && entry->n_releases <= UINT8_MAX &&
 			ac_id_is_good(rt_bytes_str(entry->name))) {
@@ -360,17 +360,17 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 
 static void claims_describe(const Troupe__Consumer__Release *release, char out[DESCRIPTION])
 {
-	struct pr_text text = {0};
-	pr_text_printf(&text, "%s (version %u, follows %s",
+	struct pr_buffer text = {0};
+	pr_buffer_printf(&text, "%s (version %u, follows %s",
 		release->source[0] != '\0' ? release->source : "a worker", release->version,
 		release->n_types == 0 ? "all types" : "");
 	for (size_t i = 0; i < release->n_types; i++) {
-		pr_text_printf(&text, "%s%s", i > 0 ? ", " : "", release->types[i]);
+		pr_buffer_printf(&text, "%s%s", i > 0 ? ", " : "", release->types[i]);
 	}
-	pr_text_printf(
+	pr_buffer_printf(
 		&text, "%s%s)", release->tag[0] != '\0' ? " with the tag " : "", release->tag);
 	(void)snprintf(out, DESCRIPTION, "%.*s", (int)text.size, text.data);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void claims_reject(const struct ac_consumer *consumer,

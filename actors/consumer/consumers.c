@@ -73,7 +73,7 @@ bool ac_consumers_fail(struct ac_call *call, uint32_t code, const char *format, 
 bool ac_consumers_reply(struct ac_call *call, const ProtobufCMessage *message)
 {
 	if (call->in.json) {
-		struct pr_text text = {0};
+		struct pr_buffer text = {0};
 		pr_json_print_message(message, &text);
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 	} else {
@@ -191,9 +191,9 @@ static void *consumers_unpack(struct ac_call *call, const ProtobufCMessageDescri
 	struct rt_errinfo info = {0};
 	struct rt_bytes packed = {0};
 	rt_err err = call->in.json ? pr_json_parse(descriptor, call->in.payload, &packed, &info)
-				   : pr_guard_check(descriptor, call->in.payload, &info);
+				   : pr_validate(descriptor, call->in.payload, &info);
 	struct rt_bytes bytes = call->in.json ? packed : call->in.payload;
-	void *message = err == RT_OK ? pr_guard_unpack(descriptor, NULL, bytes) : NULL;
+	void *message = err == RT_OK ? pr_validate_unpack(descriptor, NULL, bytes) : NULL;
 	rt_bytes_free(packed);
 	if (message == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s",

@@ -77,9 +77,9 @@ struct ac_pending {
 			bool newest_only; /* an older release has had it, and done nothing */
 		} process;
 		struct {
-			uint64_t born_ms;        /* Unix; its wait for causes counts from then */
-			uint64_t ignored;        /* a bit for each cause that was given up */
-			struct pr_place awaited; /* the cause that it lacked last */
+			uint64_t born_ms; /* Unix; its wait for causes counts from then */
+			uint64_t ignored; /* a bit for each cause that was given up */
+			struct pr_shard_offset awaited; /* the cause that it lacked last */
 			uint32_t awaited_index;
 			bool park;
 		} projection;
@@ -196,7 +196,7 @@ struct ac_consumer_kind {
 	/* Forgets all about queued events, which the stream drops next, and sets each `origin`. */
 	void (*rewind)(struct ac_consumer *consumer);
 	/* Appends packed deliveries, as fields of a Work. */
-	void (*deliver)(struct ac_consumer_session *session, struct pr_text *work);
+	void (*deliver)(struct ac_consumer_session *session, struct pr_buffer *work);
 	void (*result)(
 		struct ac_consumer_session *session, const Troupe__Consumers__Result *result);
 	/* Takes back what the session has; it ends. */
@@ -277,7 +277,7 @@ struct ac_waiter {
 	struct ac_request *request;
 	uint64_t again_ms, goal;
 	struct ac_consumer_session *session; /* that has its order */
-	struct pr_places *places;            /* that it still waits for */
+	struct pr_shard_offsets *places;     /* that it still waits for */
 };
 
 struct ac_consumers {
@@ -431,7 +431,7 @@ void ac_consumer_assign(struct ac_consumer *consumer);
 /* Answers the polls for which there is work, or whose time is over. */
 void ac_consumer_serve(struct ac_consumer *consumer);
 /* Appends the tag and length of a field, for deliveries. */
-void ac_consumer_work_item(struct pr_text *work, unsigned number, size_t size);
+void ac_consumer_work_item(struct pr_buffer *work, unsigned number, size_t size);
 
 /* ---- stream.c ---- */
 void ac_selection_init(struct ac_selection *selection, char **types, size_t type_count, char *tag,
@@ -478,7 +478,7 @@ void ac_start_free(struct ac_start **start); /* *start is NULL afterwards, and m
 bool ac_consumer_step(struct ac_waiter *waiter);
 bool ac_consumer_record(struct ac_waiter *waiter);
 /* Failed events are due now: those at the place, or all if it is NULL. */
-void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_place *place);
+void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_shard_offset *place);
 /* Drops the events that the progress, just read, shows to be finished elsewhere or skipped. */
 void ac_consumer_process_drop(struct ac_consumer *consumer);
 

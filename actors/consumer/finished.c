@@ -23,7 +23,7 @@ static void finished_entity_of(const struct ac_consumer *consumer, char id[ID_TE
 static void finished_keep(struct ac_consumer *consumer, struct rt_bytes packed)
 {
 	Troupe__Consumer__Finished *row =
-		pr_guard_unpack_own(&troupe__consumer__finished__descriptor, NULL, packed);
+		pr_validate_unpack_large(&troupe__consumer__finished__descriptor, NULL, packed);
 	if (row != NULL && row->shard < ac_consumer_shard_count(consumer) &&
 		strcmp(row->name, consumer->entry->name) == 0) {
 		Troupe__Consumer__Finished *old = consumer->shards[row->shard].finished;

@@ -97,11 +97,11 @@ bool ac_consumer_remove(struct ac_waiter *waiter)
 
 /* The place that the call names or, if it names none, at which the consumer has stopped. Returns
  * false, with the call failed, if there is neither. */
-static bool operator_place_of(
-	const struct ac_waiter *waiter, const struct ac_consumer *consumer, struct pr_place *out)
+static bool operator_place_of(const struct ac_waiter *waiter, const struct ac_consumer *consumer,
+	struct pr_shard_offset *out)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
-	struct pr_places places;
+	struct pr_shard_offsets places;
 	if (ask->position[0] == '\0') {
 		const struct ac_pending *pending =
 			consumer != NULL ? ac_consumer_stopped_at(consumer) : NULL;
@@ -111,10 +111,10 @@ static bool operator_place_of(
 				"SHARD:OFFSET",
 				waiter->name);
 		}
-		*out = (struct pr_place){pending->event.shard, pending->event.offset};
+		*out = (struct pr_shard_offset){pending->event.shard, pending->event.offset};
 		return true;
 	}
-	const char *wrong = pr_places_parse(
+	const char *wrong = pr_shard_offsets_parse(
 		rt_bytes_str(ask->position), waiter->host->options.shard_count, &places);
 	if (wrong != NULL || places.count != 1) {
 		return !ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_BAD_REQUEST,
@@ -125,7 +125,7 @@ static bool operator_place_of(
 }
 
 /* Parks the failing event at the place, or the oldest one. Returns whether there was one. */
-static bool operator_park(struct ac_consumer *consumer, const struct pr_place *place)
+static bool operator_park(struct ac_consumer *consumer, const struct pr_shard_offset *place)
 {
 	struct ac_pending *pending = place != NULL
 					     ? TAILQ_FIRST(&consumer->shards[place->shard].queue)
@@ -144,7 +144,7 @@ static bool operator_skip_in_projection(struct ac_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	bool named = ask->position[0] != '\0', parked = false;
-	struct pr_place place = {0};
+	struct pr_shard_offset place = {0};
 	if (named && !operator_place_of(waiter, NULL, &place)) {
 		return true;
 	}
@@ -186,7 +186,7 @@ bool ac_consumer_skip(struct ac_waiter *waiter)
 		return operator_first(waiter) != NULL ? operator_skip_in_projection(waiter)
 						      : operator_fail_unknown(waiter);
 	}
-	struct pr_place place = {0};
+	struct pr_shard_offset place = {0};
 	if (!operator_place_of(waiter, consumer, &place)) {
 		return true;
 	}
@@ -203,7 +203,7 @@ bool ac_consumer_skip(struct ac_waiter *waiter)
 struct operator_continuing {
 	struct ac_steps_port port;
 	struct ac_consumers *host;
-	struct pr_place place;
+	struct pr_shard_offset place;
 	char name[PR_ID_MAX + 1];
 	struct rt_post post;
 	struct ac_call *call;
@@ -245,7 +245,7 @@ static void operator_continue_answered(void *arg, struct ac_call *call)
 bool ac_consumer_continue(struct ac_waiter *waiter)
 {
 	struct ac_consumers *host = waiter->host;
-	struct pr_place place = {0};
+	struct pr_shard_offset place = {0};
 	if (!operator_place_of(waiter, ac_consumers_find_process(host, waiter->name), &place)) {
 		return true;
 	}

@@ -224,7 +224,7 @@ static void process_fail(struct ac_consumer *consumer, struct ac_pending *pendin
 	}
 }
 
-void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_place *place)
+void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_shard_offset *place)
 {
 	for (struct ac_pending *pending = TAILQ_FIRST(&consumer->process.failed), *next;
 		pending != NULL; pending = next) {
@@ -307,7 +307,7 @@ static uint32_t process_history_of(const struct ac_consumer *consumer, const str
 }
 
 static void process_send(
-	struct ac_consumer_session *session, struct ac_pending *pending, struct pr_text *work)
+	struct ac_consumer_session *session, struct ac_pending *pending, struct pr_buffer *work)
 {
 	struct ac_consumer *consumer = session->consumer;
 	struct ac_consumers *host = consumer->host;
@@ -333,13 +333,13 @@ static void process_send(
 	uint8_t *end = pr_number_put(head, DELIVERY_TICKET, pending->process.ticket);
 	size_t size = (size_t)(pr_item_begin(end, DELIVERY_EVENTS, pending->size) - head);
 	ac_consumer_work_item(work, WORK_DELIVERY, size + pending->size);
-	pr_text_add(work, (const char *)head, size);
-	pr_text_add(work, (const char *)pending->bytes, pending->size);
+	pr_buffer_add(work, (const char *)head, size);
+	pr_buffer_add(work, (const char *)pending->bytes, pending->size);
 }
 
 /* Returns false when the session or the Work is full. */
 static bool process_send_all(
-	struct ac_consumer_session *session, struct ac_pendings *list, struct pr_text *work)
+	struct ac_consumer_session *session, struct ac_pendings *list, struct pr_buffer *work)
 {
 	while (session->flight_count < FLIGHT_MAX && session->flight_bytes < FLIGHT_BYTES &&
 		work->size < AC_CONSUMER_WORK_BYTES) {
@@ -356,7 +356,7 @@ static bool process_send_all(
 	return false;
 }
 
-static void process_deliver(struct ac_consumer_session *session, struct pr_text *work)
+static void process_deliver(struct ac_consumer_session *session, struct pr_buffer *work)
 {
 	struct ac_consumer *consumer = session->consumer;
 	uint32_t count = ac_consumer_shard_count(consumer);

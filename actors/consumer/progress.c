@@ -16,7 +16,8 @@ Troupe__Process__Progress *ac_consumer_progress_of(const struct ac_call *call)
 		call->out.code != TROUPE__CODE__CODE_NOT_FOUND) {
 		return NULL;
 	}
-	return pr_guard_unpack_own(&troupe__process__progress__descriptor, NULL, call->out.payload);
+	return pr_validate_unpack_large(
+		&troupe__process__progress__descriptor, NULL, call->out.payload);
 }
 
 /* `start` counts for a name that has neither progress nor an entry in the registry. */

@@ -73,14 +73,14 @@ static void projection_position_free(struct projection_position position)
 
 static void projection_reject_position(struct ac_consumer *consumer, const char *text)
 {
-	struct pr_text why = {0};
-	pr_text_printf(&why,
+	struct pr_buffer why = {0};
+	pr_buffer_printf(&why,
 		"the stored position is not one of this cluster's feed, so the tables need a "
 		"rebuild: %s",
 		text);
 	ac_consumers_keep_text(&consumer->stream.gone, rt_bytes_of(why.data, why.size));
 	ac_consumers_keep_text(&consumer->error, rt_bytes_of(why.data, why.size));
-	pr_text_clear(&why);
+	pr_buffer_clear(&why);
 }
 
 void ac_consumer_projection_place(
@@ -353,7 +353,7 @@ static char *projection_print(const struct ac_consumer *consumer, bool to)
 	return text;
 }
 
-static void projection_pack(struct ac_consumer_session *session, struct pr_text *work)
+static void projection_pack(struct ac_consumer_session *session, struct pr_buffer *work)
 {
 	struct ac_consumer *consumer = session->consumer;
 	uint32_t count = ac_consumer_shard_count(consumer);
@@ -388,7 +388,7 @@ static void projection_pack(struct ac_consumer_session *session, struct pr_text 
 	}
 	struct rt_bytes packed = ac_request_pack(&delivery.base);
 	ac_consumer_work_item(work, WORK_DELIVERY, packed.size);
-	pr_text_add(work, (const char *)packed.data, packed.size);
+	pr_buffer_add(work, (const char *)packed.data, packed.size);
 	rt_bytes_free(packed);
 	free(delivery.events.data);
 	free(delivery.shards);
@@ -398,7 +398,7 @@ static void projection_pack(struct ac_consumer_session *session, struct pr_text 
 	free(parks);
 }
 
-static void projection_deliver(struct ac_consumer_session *session, struct pr_text *work)
+static void projection_deliver(struct ac_consumer_session *session, struct pr_buffer *work)
 {
 	struct ac_consumer *consumer = session->consumer;
 	uint64_t now = ac_consumers_now_ms(consumer->host);

@@ -41,7 +41,8 @@ static Troupe__Work__Type *readers_parse(
 		    &packed, info) != RT_OK) {
 		return NULL;
 	}
-	Troupe__Work__Type *type = pr_guard_unpack(&troupe__work__type__descriptor, NULL, packed);
+	Troupe__Work__Type *type =
+		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	rt_bytes_free(packed);
 	if (type == NULL) {
 		(void)rt_errinfo_set(info, RT_E_INVAL, "it is no Type");
@@ -181,10 +182,10 @@ static void readers_warn(struct ac_consumer_session *session, const struct ac_me
 	const struct ac_fit *fit)
 {
 	const struct ac_consumer *consumer = session->consumer;
-	struct pr_text text = {0};
-	pr_text_str(&text, "this program ");
+	struct pr_buffer text = {0};
+	pr_buffer_str(&text, "this program ");
 	ac_schema_describe(event, &fit->why, &text);
-	pr_text_printf(&text,
+	pr_buffer_printf(&text,
 		", which release %u of %s writes; if that matters here, update the declaration%s",
 		ac_release_number(fit->writer), ac_type_aggregate(fit->writer)->name,
 		consumer->entry->projection ? " and raise the version" : "");
@@ -192,26 +193,26 @@ static void readers_warn(struct ac_consumer_session *session, const struct ac_me
 	rt_log(RT_LOG_WARN, "consumer", "%s %s, worker %s: %s", consumer->kind->name,
 		consumer->entry->name, session->join->worker, session->warning);
 	session->warned = true;
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void readers_hold_back(struct ac_consumer_session *session, struct ac_pending *pending,
 	const struct ac_message *event, const struct ac_fit *fit)
 {
-	struct pr_text text = {0};
-	pr_text_printf(&text, "worker %.128s ", session->join->worker);
+	struct pr_buffer text = {0};
+	pr_buffer_printf(&text, "worker %.128s ", session->join->worker);
 	ac_schema_describe(event, &fit->why, &text);
-	pr_text_printf(&text, "; start a worker with release %u of %s (troupe release list)",
+	pr_buffer_printf(&text, "; start a worker with release %u of %s (troupe release list)",
 		ac_release_number(fit->writer), ac_type_aggregate(fit->writer)->name);
 	ac_consumers_keep_text(&pending->error, rt_bytes_of(text.data, text.size));
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	if (!session->held_back) {
 		char label[AC_CONSUMER_LABEL];
 		ac_pending_label(pending, label);
-		pr_text_printf(&text, "stops at %u:%llu, %s: %s", pending->event.shard,
+		pr_buffer_printf(&text, "stops at %u:%llu, %s: %s", pending->event.shard,
 			(unsigned long long)pending->event.offset, label, pending->error);
 		ac_consumers_keep_text(&session->warning, rt_bytes_of(text.data, text.size));
-		pr_text_clear(&text);
+		pr_buffer_clear(&text);
 		session->held_back = true;
 	}
 }

@@ -405,24 +405,24 @@ void ac_consumer_assign(struct ac_consumer *consumer)
 
 /* ---- Poll ---- */
 
-void ac_consumer_work_item(struct pr_text *work, unsigned number, size_t size)
+void ac_consumer_work_item(struct pr_buffer *work, unsigned number, size_t size)
 {
 	uint8_t head[PR_EVENT_HEAD];
-	pr_text_add(work, (const char *)head, (size_t)(pr_item_begin(head, number, size) - head));
+	pr_buffer_add(work, (const char *)head, (size_t)(pr_item_begin(head, number, size) - head));
 }
 
 static void session_add_message(
-	struct pr_text *work, unsigned number, const ProtobufCMessage *message)
+	struct pr_buffer *work, unsigned number, const ProtobufCMessage *message)
 {
 	struct rt_bytes packed = ac_request_pack(message);
 	if (number != 0) {
 		ac_consumer_work_item(work, number, packed.size);
 	}
-	pr_text_add(work, (const char *)packed.data, packed.size);
+	pr_buffer_add(work, (const char *)packed.data, packed.size);
 	rt_bytes_free(packed);
 }
 
-static void session_add_order(struct ac_consumer_session *session, struct pr_text *work)
+static void session_add_order(struct ac_consumer_session *session, struct pr_buffer *work)
 {
 	const Troupe__Consumers__Ask *ask = session->order->message;
 	Troupe__Consumers__Order order = TROUPE__CONSUMERS__ORDER__INIT;
@@ -435,7 +435,7 @@ static void session_add_order(struct ac_consumer_session *session, struct pr_tex
 static void session_reply_work(struct ac_consumer_session *session, struct rt_bytes work)
 {
 	if (session->poll->in.json) {
-		struct pr_text text = {.limit = SIZE_MAX / 2};
+		struct pr_buffer text = {.limit = SIZE_MAX / 2};
 		rt_err err = pr_json_print(&troupe__consumers__work__descriptor, work, &text, NULL);
 		RT_ASSERT(err == RT_OK);
 		ac_call_payload_take(session->poll, (uint8_t *)text.data, text.size);
@@ -448,7 +448,7 @@ static void session_reply_work(struct ac_consumer_session *session, struct rt_by
 static void session_serve(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
-	struct pr_text bytes = {.limit = SIZE_MAX / 2};
+	struct pr_buffer bytes = {.limit = SIZE_MAX / 2};
 	Troupe__Consumers__Work work = TROUPE__CONSUMERS__WORK__INIT;
 	if (session->order != NULL && session->order_ticket == 0) {
 		session_add_order(session, &bytes);
@@ -477,7 +477,7 @@ static void session_serve(struct ac_consumer_session *session)
 	if (work.number != 0) {
 		session->work = rt_bytes_of(bytes.data, bytes.size);
 	} else {
-		pr_text_clear(&bytes);
+		pr_buffer_clear(&bytes);
 	}
 }
 

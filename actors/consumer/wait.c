@@ -49,8 +49,8 @@ static void wait_drop_place(struct ac_waiter *waiter, uint32_t index)
 /* ---- consumers ---- */
 
 /* The unfinished event at the place, or NULL. */
-static const struct ac_pending *wait_pending_at(
-	const struct ac_waiter *waiter, const struct ac_consumer *consumer, struct pr_place place)
+static const struct ac_pending *wait_pending_at(const struct ac_waiter *waiter,
+	const struct ac_consumer *consumer, struct pr_shard_offset place)
 {
 	const struct ac_pending *pending = TAILQ_FIRST(&consumer->shards[place.shard].queue);
 	while (pending != NULL && pending->event.offset < place.offset &&
@@ -64,7 +64,7 @@ static void wait_check_queues(struct ac_waiter *waiter, struct ac_consumer *cons
 {
 	/* While deliveries drain, the queues lack what the next release follows. */
 	while (consumer->stream.open && consumer->draining_ms == 0 && waiter->places->count > 0) {
-		struct pr_place place = waiter->places->at[0];
+		struct pr_shard_offset place = waiter->places->at[0];
 		if (place.offset > consumer->shards[place.shard].read) {
 			ac_stream_hurry(consumer);
 			return;
@@ -78,7 +78,7 @@ static void wait_check_queues(struct ac_waiter *waiter, struct ac_consumer *cons
 
 static bool wait_fail_consumer(struct ac_waiter *waiter, struct ac_consumer *consumer)
 {
-	struct pr_place place = waiter->places->at[0];
+	struct pr_shard_offset place = waiter->places->at[0];
 	const struct ac_pending *pending = wait_pending_at(waiter, consumer, place);
 	const char *error = pending != NULL ? pending->error : NULL;
 	char label[AC_CONSUMER_LABEL] = "which it has not read yet";
@@ -115,7 +115,7 @@ static void wait_progress_read(void *owner, const struct ac_call *call)
 				? WAIT_KNOWN
 				: waiter->stage;
 	for (uint32_t i = waiter->places->count; i-- > 0;) {
-		struct pr_place place = waiter->places->at[i];
+		struct pr_shard_offset place = waiter->places->at[i];
 		if (place.shard < progress->n_offsets &&
 			progress->offsets[place.shard] >= place.offset) {
 			wait_drop_place(waiter, i);
@@ -133,7 +133,7 @@ static void wait_progress_read(void *owner, const struct ac_call *call)
 static void wait_probed(void *owner, const struct ac_call *call)
 {
 	struct ac_waiter *waiter = owner;
-	struct pr_place place = waiter->places->at[0];
+	struct pr_shard_offset place = waiter->places->at[0];
 	struct rt_bytes bytes = call->out.payload;
 	struct pr_page page;
 	struct pr_event event;
@@ -156,7 +156,7 @@ static void wait_probed(void *owner, const struct ac_call *call)
 /* Asks whether the first place has an event that the process manager follows. */
 static void wait_probe(struct ac_waiter *waiter, const struct troupe_process *process)
 {
-	struct pr_place place = waiter->places->at[0];
+	struct pr_shard_offset place = waiter->places->at[0];
 	uint32_t count = waiter->host->options.shard_count;
 	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
@@ -209,7 +209,7 @@ static bool wait_begin(struct ac_waiter *waiter)
 	waiter->stage = WAIT_UNKNOWN;
 	const char *wrong = wait->position[0] == '\0'
 				    ? NULL
-				    : pr_places_parse(rt_bytes_str(wait->position),
+				    : pr_shard_offsets_parse(rt_bytes_str(wait->position),
 					      waiter->host->options.shard_count, waiter->places);
 	return wrong == NULL || !ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_BAD_REQUEST,
 					"field position: %s", wrong);

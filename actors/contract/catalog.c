@@ -173,7 +173,8 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 	void *copy = memcpy(RT_MUST(malloc(packed.size)), packed.data, packed.size);
 	struct ac_catalog_entry entry = {.packed = rt_bytes_of(copy, packed.size)};
 	struct rt_errinfo info = {.text = "it is malformed"};
-	Troupe__Work__Type *said = pr_guard_unpack(&troupe__work__type__descriptor, NULL, packed);
+	Troupe__Work__Type *said =
+		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	rt_err err = RT_E_CORRUPT;
 	if (said != NULL && stub != 0) {
 		err = ac_catalog_declare_stub(registry, said, stub, &entry.type, &info);

@@ -62,7 +62,7 @@ RT_NODISCARD rt_err ac_catalog_admit(const struct ac_registry *registry,
 /* Is there capacity to enter a release again, so that it is shown? */
 bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type);
 /* Appends a JSON object with the catalog's size, and with the limit that is nearest. */
-void ac_catalog_status(const struct ac_registry *registry, struct pr_text *out);
+void ac_catalog_status(const struct ac_registry *registry, struct pr_buffer *out);
 
 /* ---- what it says ---- */
 enum ac_catalog_standing {

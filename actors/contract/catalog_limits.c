@@ -232,7 +232,7 @@ static void fullest_note(
 	}
 }
 
-void ac_catalog_status(const struct ac_registry *registry, struct pr_text *out)
+void ac_catalog_status(const struct ac_registry *registry, struct pr_buffer *out)
 {
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	const struct ac_catalog_sums *sums = limits_sum(catalog);
@@ -259,11 +259,12 @@ void ac_catalog_status(const struct ac_registry *registry, struct pr_text *out)
 	}
 	char text[128];
 	snprintf(text, sizeof(text), "%s%.100s", fullest.kind, fullest.name);
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"{\"bytes\":%" PRIu64 ",\"bytesMax\":%" PRIu64 ",\"types\":%" PRIu64
 		",\"typesMax\":%u,\"usedPercent\":%" PRIu64 ",\"fullest\":",
 		sums->bytes, budget, sums->types, AC_DECLARED_MAX, fullest.percent);
 	pthread_mutex_unlock(&catalog->mutex);
-	pr_text_json_string(out, rt_bytes_str(text));
-	pr_text_printf(out, ",\"memoryBytes\":%" PRIu64 "}", ac_registry_declared_bytes(registry));
+	pr_buffer_json_string(out, rt_bytes_str(text));
+	pr_buffer_printf(
+		out, ",\"memoryBytes\":%" PRIu64 "}", ac_registry_declared_bytes(registry));
 }

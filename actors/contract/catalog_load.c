@@ -127,7 +127,7 @@ const struct ac_type *ac_catalog_whole(
 	if (entry < end && entry->stub && entry->whole == NULL) {
 		struct rt_errinfo info = {0};
 		Troupe__Work__Type *said = RT_MUST(
-			pr_guard_unpack(&troupe__work__type__descriptor, NULL, entry->packed));
+			pr_validate_unpack(&troupe__work__type__descriptor, NULL, entry->packed));
 		if (ac_registry_declare(registry, said, &entry->whole, &info) != RT_OK) {
 			entry->whole = NULL;
 		}

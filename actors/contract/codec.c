@@ -31,7 +31,7 @@ static rt_err codec_upcast(struct ac_codec *codec, const struct troupe_event_typ
 		step++;
 	}
 	for (; step != NULL && step->from != NULL; step++) {
-		RT_TRY(pr_guard_check_own(step->from, *payload, info));
+		RT_TRY(pr_validate_large(step->from, *payload, info));
 		ProtobufCMessage *old = protobuf_c_message_unpack(
 			step->from, &codec->allocator, payload->size, payload->data);
 		if (old == NULL) {
@@ -85,7 +85,7 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 			return rt_errinfo_wrap(info, err, "event %.*s", shown, name);
 		}
 	}
-	if (pr_guard_check_own(event->message, payload, info) != RT_OK) {
+	if (pr_validate_large(event->message, payload, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_CORRUPT, "event %.*s", shown, name);
 	}
 	out->message = protobuf_c_message_unpack(
@@ -98,12 +98,12 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 }
 
 rt_err ac_codec_print(struct ac_codec *codec, struct rt_bytes type_name,
-	const struct ps_event *stored, struct pr_text *out, struct rt_errinfo *info)
+	const struct ps_event *stored, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	const struct rt_bytes id = codec->id;
 	codec->id = (struct rt_bytes){0};
 	if (ac_codec_is_json(stored->payload)) {
-		pr_text_add(out, (const char *)stored->payload.data, stored->payload.size);
+		pr_buffer_add(out, (const char *)stored->payload.data, stored->payload.size);
 		return RT_OK;
 	}
 	const struct ac_type *type = ac_registry_known(codec->registry, type_name);

@@ -27,7 +27,7 @@ void ac_codec_done(struct ac_codec *codec);
 RT_NODISCARD rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	const struct ps_event *stored, struct troupe_event *out, struct rt_errinfo *info);
 
-/* As protobuf a '{' would begin a group, which pr_guard_check refuses. */
+/* As protobuf a '{' would begin a group, which pr_validate refuses. */
 static inline bool ac_codec_is_json(struct rt_bytes payload)
 {
 	return payload.size > 0 && payload.data[0] == '{';
@@ -35,6 +35,6 @@ static inline bool ac_codec_is_json(struct rt_bytes payload)
 /* Appends an event as JSON: of an aggregate in the node at its newest version, of workers at the
  * stored one. RT_E_NOTFOUND: neither an aggregate here nor the catalog knows it. */
 RT_NODISCARD rt_err ac_codec_print(struct ac_codec *codec, struct rt_bytes type_name,
-	const struct ps_event *stored, struct pr_text *out, struct rt_errinfo *info);
+	const struct ps_event *stored, struct pr_buffer *out, struct rt_errinfo *info);
 
 #endif

@@ -147,15 +147,15 @@ bool ac_crashes_bar(uint64_t key, uint64_t command, struct rt_errinfo *why)
 	return barring != NULL;
 }
 
-void ac_crashes_complain(struct pr_text *list)
+void ac_crashes_complain(struct pr_buffer *list)
 {
 	pthread_mutex_lock(&crashes_lock);
 	for (const struct ac_crash *at = crashes; at < crashes + crash_count; at++) {
 		if (crashes_find(at->keys[0], 0) == at || crashes_find(at->keys[1], 0) == at) {
 			struct rt_errinfo why = {0};
 			crash_explain(at, &why);
-			pr_text_str(list, list->size == 0 ? "" : ",");
-			pr_text_json_string(list, rt_bytes_str(why.text));
+			pr_buffer_str(list, list->size == 0 ? "" : ",");
+			pr_buffer_json_string(list, rt_bytes_str(why.text));
 		}
 	}
 	pthread_mutex_unlock(&crashes_lock);

@@ -40,6 +40,6 @@ extern _Atomic bool ac_crashes_barring; /* false: no key is barred, so none need
  * has this one; 0: whichever they have. */
 bool ac_crashes_bar(uint64_t key, uint64_t command, struct rt_errinfo *why);
 /* Adds a JSON string for each thing that is barred to a list with commas. */
-void ac_crashes_complain(struct pr_text *list);
+void ac_crashes_complain(struct pr_buffer *list);
 
 #endif

@@ -127,8 +127,7 @@ static rt_err declared_pack(
 	}
 	uint8_t *packed = RT_MUST(rt_arena_alloc(&one->arena, size));
 	one->packed = rt_bytes_of(packed, troupe__work__type__pack(said, packed));
-	return pr_guard_check(said->base.descriptor, one->packed, info) == RT_OK ? RT_OK
-										 : RT_E_INVAL;
+	return pr_validate(said->base.descriptor, one->packed, info) == RT_OK ? RT_OK : RT_E_INVAL;
 }
 
 static rt_err declared_build(

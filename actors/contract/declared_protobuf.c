@@ -129,7 +129,7 @@ static ProtobufCFieldDescriptor descriptors_field(
 	}
 	if (said->repeated) {
 		field.label = PROTOBUF_C_LABEL_REPEATED;
-		field.flags = pr_guard_wire(field.type) != PR_WIRE_BYTES
+		field.flags = pr_wire_type_of(field.type) != PR_WIRE_BYTES
 				      ? PROTOBUF_C_FIELD_FLAG_PACKED
 				      : 0;
 	} else if (said->oneof != 0) {

@@ -160,7 +160,7 @@ static Troupe__AggregateType *describe_type(
 
 /* TypeList of troupe.proto, packed or as JSON text; type NULL: all. */
 static void describe_types(const struct ac_registry *registry, const struct ac_type *type,
-	bool json, struct pr_text *out)
+	bool json, struct pr_buffer *out)
 {
 	struct rt_arena arena;
 	rt_arena_init(&arena, 16u * 1024u, 0);
@@ -182,7 +182,7 @@ static void describe_types(const struct ac_registry *registry, const struct ac_t
 		size_t size = troupe__type_list__get_packed_size(&list);
 		uint8_t *bytes = rt_arena_alloc(&arena, size);
 		troupe__type_list__pack(&list, bytes);
-		pr_text_add(out, (const char *)bytes, size);
+		pr_buffer_add(out, (const char *)bytes, size);
 	}
 	rt_arena_done(&arena);
 }
@@ -198,7 +198,7 @@ void ac_call_no_type(struct ac_call *call, bool sure)
 
 void ac_registry_describe(const struct ac_registry *registry, struct ac_call *call)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	const struct ac_type *type = NULL;
 	if (call->in.type.size > 0) {
 		type = ac_registry_known(registry, call->in.type);
@@ -209,7 +209,7 @@ void ac_registry_describe(const struct ac_registry *registry, struct ac_call *ca
 	}
 	describe_types(registry, type, call->in.json, &text);
 	if (text.failed) {
-		pr_text_clear(&text);
+		pr_buffer_clear(&text);
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"the description of the types is over 16 MiB: ask for one of them");
 		return;

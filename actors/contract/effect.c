@@ -56,7 +56,7 @@ struct rt_bytes ac_effect_pack(const struct troupe_effect *effect)
 struct rt_bytes ac_effect_pack_handling(const struct troupe_effect *effect, const uint32_t *handled)
 {
 	Troupe__Work__Effect all = TROUPE__WORK__EFFECT__INIT;
-	struct pr_text json = {0};
+	struct pr_buffer json = {0};
 	all.method = effect_text(effect->method);
 	all.url = effect_text(effect->url);
 	all.headers = effect_headers(effect, &all.n_headers);
@@ -88,7 +88,7 @@ struct rt_bytes ac_effect_pack_handling(const struct troupe_effect *effect, cons
 	size_t size = troupe__work__effect__pack(&all, packed);
 	free(all.payload.data);
 	free(all.headers);
-	pr_text_clear(&json);
+	pr_buffer_clear(&json);
 	return rt_bytes_of(packed, size);
 }
 
@@ -231,7 +231,7 @@ rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena, struct ps_
 {
 	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, arena};
 	RT_TRY(effect_check_limit("bytes", packed.size, AC_EFFECT_BYTES, info));
-	RT_TRY(pr_guard_check(&troupe__work__effect__descriptor, packed, info));
+	RT_TRY(pr_validate(&troupe__work__effect__descriptor, packed, info));
 	Troupe__Work__Effect *effect =
 		troupe__work__effect__unpack(&allocator, packed.size, packed.data);
 	char *destination = rt_arena_alloc(arena, PS_QUEUE_MAX + 1);

@@ -92,11 +92,11 @@ void troupe_http_view(
 void troupe_http_ask(struct troupe_http *http, const char *view, const char *query,
 	const ProtobufCMessage *parameters)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	pr_json_print_message(parameters, &text);
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	troupe_http_view(http, view, query, text.failed ? NULL : text.data);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 void troupe_http_events(struct troupe_http *http, const char *type, const char *id,
@@ -108,22 +108,22 @@ void troupe_http_events(struct troupe_http *http, const char *type, const char *
 	call_entity(http, AC_EXCHANGE_EVENTS, type, id, "", &read.base);
 }
 
-static void add_said(struct pr_text *json, struct rt_bytes name, const char *value)
+static void add_said(struct pr_buffer *json, struct rt_bytes name, const char *value)
 {
 	if (value != NULL) {
-		pr_text_str(json, json->size > 1 ? "," : "");
-		pr_text_json_string(json, name);
-		pr_text_str(json, ":");
-		pr_text_json_string(json, rt_bytes_str(value));
+		pr_buffer_str(json, json->size > 1 ? "," : "");
+		pr_buffer_json_string(json, name);
+		pr_buffer_str(json, ":");
+		pr_buffer_json_string(json, rt_bytes_str(value));
 	}
 }
 
 void troupe_http_forward(struct troupe_http *http, const char *view, const char *query)
 {
-	struct pr_text json = {0};
+	struct pr_buffer json = {0};
 	const struct troupe_http_field *field = http->route->parameters;
 	const char *name = strchr(http->route->path, '{');
-	pr_text_str(&json, "{");
+	pr_buffer_str(&json, "{");
 	for (size_t i = 0; name != NULL; i++) {
 		size_t size = strcspn(name + 1, "}");
 		add_said(&json, rt_bytes_of(name + 1, size), http->path[i]);
@@ -133,13 +133,13 @@ void troupe_http_forward(struct troupe_http *http, const char *view, const char 
 		add_said(
 			&json, rt_bytes_str(field->name), troupe_http_parameter(http, field->name));
 	}
-	pr_text_add(&json, "}", 2);
+	pr_buffer_add(&json, "}", 2);
 	if (json.failed) {
 		exchange_set_defect(http, "asks a view for too much");
 	} else {
 		troupe_http_view(http, view, query, json.data);
 	}
-	pr_text_clear(&json);
+	pr_buffer_clear(&json);
 }
 
 static bool exchange_is_declared(const struct troupe_http *http, const char *name)
@@ -248,7 +248,7 @@ void troupe_http_respond_text(
 {
 	if (exchange_respond(http, status,
 		    type == NULL ? "application/json" : exchange_copy_of(http, type))) {
-		pr_text_add(&http->text, text, size);
+		pr_buffer_add(&http->text, text, size);
 	}
 }
 
@@ -260,9 +260,9 @@ void troupe_http_fail(struct troupe_http *http, int status, const char *format, 
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
 	if (exchange_respond(http, status, "application/json")) {
-		pr_text_str(&http->text, "{\"error\":");
-		pr_text_json_string(&http->text, rt_bytes_str(text));
-		pr_text_str(&http->text, "}");
+		pr_buffer_str(&http->text, "{\"error\":");
+		pr_buffer_json_string(&http->text, rt_bytes_str(text));
+		pr_buffer_str(&http->text, "}");
 	}
 }
 
@@ -301,7 +301,7 @@ static size_t member_end(struct rt_bytes row, size_t at)
 }
 
 /* Members that are null are left out, as in the JSON of a message. */
-static void exchange_add_row(struct pr_text *text, struct rt_bytes row)
+static void exchange_add_row(struct pr_buffer *text, struct rt_bytes row)
 {
 	static const char none[] = ":null";
 	const size_t size = strlen(none);
@@ -309,12 +309,12 @@ static void exchange_add_row(struct pr_text *text, struct rt_bytes row)
 	for (size_t at = 1, end; at < row.size; at = end + 1) {
 		end = member_end(row, at);
 		if (end - at < size || memcmp(&row.data[end - size], none, size) != 0) {
-			pr_text_str(text, before);
-			pr_text_add(text, (const char *)&row.data[at], end - at);
+			pr_buffer_str(text, before);
+			pr_buffer_add(text, (const char *)&row.data[at], end - at);
 			before = ",";
 		}
 	}
-	pr_text_str(text, before[0] == '{' ? "{}" : "}");
+	pr_buffer_str(text, before[0] == '{' ? "{}" : "}");
 }
 
 void troupe_http_respond_row(
@@ -340,34 +340,34 @@ void troupe_http_respond_rows(
 {
 	struct rt_bytes rows;
 	if (rows_of(http, answer, &rows) && exchange_respond(http, 200, "application/json")) {
-		pr_text_str(&http->text, "{");
-		pr_text_json_string(&http->text, rt_bytes_str(name));
-		pr_text_str(&http->text, ":[");
-		pr_text_add(&http->text, (const char *)rows.data, rows.size);
-		pr_text_str(&http->text, "]}");
+		pr_buffer_str(&http->text, "{");
+		pr_buffer_json_string(&http->text, rt_bytes_str(name));
+		pr_buffer_str(&http->text, ":[");
+		pr_buffer_add(&http->text, (const char *)rows.data, rows.size);
+		pr_buffer_str(&http->text, "]}");
 	}
 }
 
 /* ---- what is wrong with a request ---- */
 static void exchange_add_field(struct troupe_http *http, const char *field, const char *message)
 {
-	pr_text_str(&http->text, "\"field\":");
-	pr_text_json_string(&http->text, rt_bytes_str(field));
-	pr_text_str(&http->text, ",\"message\":");
-	pr_text_json_string(&http->text, rt_bytes_str(message));
+	pr_buffer_str(&http->text, "\"field\":");
+	pr_buffer_json_string(&http->text, rt_bytes_str(field));
+	pr_buffer_str(&http->text, ",\"message\":");
+	pr_buffer_json_string(&http->text, rt_bytes_str(message));
 }
 
 /* The first invalid field stands in "field" and "message", for programs that know of one only. From
  * the second on all of them stand in the list "fields" too, the first one included. */
 void ac_exchange_invalid(struct troupe_http *http, const char *field, const char *message)
 {
-	struct pr_text *text = &http->text;
+	struct pr_buffer *text = &http->text;
 	static const char head[] = "{\"error\":\"validation\",";
 	if (http->invalid == 0 && !exchange_respond(http, 400, "application/json")) {
 		return;
 	}
 	if (http->invalid++ == 0) {
-		pr_text_str(text, head);
+		pr_buffer_str(text, head);
 		exchange_add_field(http, field, message);
 	} else {
 		text->size -= http->invalid == 2 ? 1 : 2; /* without the closing brackets */
@@ -375,15 +375,15 @@ void ac_exchange_invalid(struct troupe_http *http, const char *field, const char
 			size_t size = text->size - strlen(head);
 			const char *first =
 				rt_arena_copy(http->arena, text->data + strlen(head), size);
-			pr_text_str(text, ",\"fields\":[{");
-			pr_text_add(text, first == NULL ? "" : first, first == NULL ? 0 : size);
-			pr_text_str(text, "}");
+			pr_buffer_str(text, ",\"fields\":[{");
+			pr_buffer_add(text, first == NULL ? "" : first, first == NULL ? 0 : size);
+			pr_buffer_str(text, "}");
 		}
-		pr_text_str(text, ",{");
+		pr_buffer_str(text, ",{");
 		exchange_add_field(http, field, message);
-		pr_text_str(text, "}]");
+		pr_buffer_str(text, "}]");
 	}
-	pr_text_str(text, "}");
+	pr_buffer_str(text, "}");
 }
 
 void troupe_http_invalid(struct troupe_http *http, const char *field, const char *format, ...)
@@ -409,11 +409,11 @@ void troupe_http_stream(struct troupe_http *http, const struct troupe_http_feed 
 
 void ac_exchange_event(struct troupe_http *http, const char *name)
 {
-	pr_text_str(&http->text, http->event_open ? "\n" : "");
+	pr_buffer_str(&http->text, http->event_open ? "\n" : "");
 	if (name != NULL) {
-		pr_text_printf(&http->text, "event: %s\n", name);
+		pr_buffer_printf(&http->text, "event: %s\n", name);
 	}
-	pr_text_str(&http->text, "data: ");
+	pr_buffer_str(&http->text, "data: ");
 	http->event_open = true;
 }
 
@@ -421,7 +421,7 @@ void troupe_http_event(struct troupe_http *http, const char *name, const Protobu
 {
 	ac_exchange_event(http, name);
 	pr_json_print_message(data, &http->text);
-	pr_text_str(&http->text, "\n");
+	pr_buffer_str(&http->text, "\n");
 }
 
 /* ---- steps ---- */
@@ -459,5 +459,5 @@ void ac_exchange_step(struct troupe_http *http, const struct troupe_http_request
 
 void ac_exchange_done(struct troupe_http *http)
 {
-	pr_text_clear(&http->text);
+	pr_buffer_clear(&http->text);
 }

@@ -51,7 +51,7 @@ struct troupe_http {
 	/* RESPONSE */
 	int status;
 	const char *content_type;
-	struct pr_text text;
+	struct pr_buffer text;
 	struct ac_exchange_header *headers; /* the newest first */
 	uint32_t invalid;                   /* fields that were said to be */
 

@@ -42,15 +42,15 @@ const char *ac_features_first_version(uint32_t level)
 	return NULL;
 }
 
-void ac_features_add_json(uint32_t level, struct pr_text *text)
+void ac_features_add_json(uint32_t level, struct pr_buffer *text)
 {
 	const char *separator = "";
-	pr_text_printf(text, "\"level\":%u,\"supported\":%u,\"off\":[", level, AC_FEATURE_LEVEL);
+	pr_buffer_printf(text, "\"level\":%u,\"supported\":%u,\"off\":[", level, AC_FEATURE_LEVEL);
 	for (size_t i = 0; i < AC_FEATURES; i++) {
 		if (features[i].level > level) {
-			pr_text_printf(text, "%s\"%s\"", separator, features[i].name);
+			pr_buffer_printf(text, "%s\"%s\"", separator, features[i].name);
 			separator = ",";
 		}
 	}
-	pr_text_str(text, "]");
+	pr_buffer_str(text, "]");
 }

@@ -40,6 +40,6 @@ void ac_features_raise(const struct ac_registry *registry, uint32_t level);
 /* Returns the first version that supports a level from 1 to AC_FEATURE_LEVEL, else NULL. */
 const char *ac_features_first_version(uint32_t level);
 /* Appends the JSON members "level", "supported" and "off" for a cluster at this level. */
-void ac_features_add_json(uint32_t level, struct pr_text *text);
+void ac_features_add_json(uint32_t level, struct pr_buffer *text);
 
 #endif

@@ -39,16 +39,16 @@ static enum fill_kind outcome_kind_of(int type)
 }
 
 /* ---- protobuf: of a field that stands twice the later counts ---- */
-static void outcome_add_varint(struct pr_text *out, uint64_t value)
+static void outcome_add_varint(struct pr_buffer *out, uint64_t value)
 {
 	uint8_t bytes[VARINT_SIZE];
-	pr_text_add(out, (const char *)bytes, (size_t)(pr_varint_put(bytes, value) - bytes));
+	pr_buffer_add(out, (const char *)bytes, (size_t)(pr_varint_put(bytes, value) - bytes));
 }
 
 static void outcome_as_protobuf(const ProtobufCMessageDescriptor *message, struct rt_bytes given,
-	const struct fill *fills, struct pr_text *out)
+	const struct fill *fills, struct pr_buffer *out)
 {
-	pr_text_add(out, (const char *)given.data, given.size);
+	pr_buffer_add(out, (const char *)given.data, given.size);
 	for (const struct fill *fill = fills; fill < fills + FILLS; fill++) {
 		const ProtobufCFieldDescriptor *field = NULL;
 		for (unsigned i = 0; i < message->n_fields; i++) {
@@ -64,7 +64,7 @@ static void outcome_as_protobuf(const ProtobufCMessageDescriptor *message, struc
 		outcome_add_varint(
 			out, (uint64_t)field->id << 3 | (text ? PR_WIRE_BYTES : PR_WIRE_VARINT));
 		outcome_add_varint(out, text ? fill->text.size : fill->number);
-		pr_text_add(out, (const char *)fill->text.data, fill->text.size);
+		pr_buffer_add(out, (const char *)fill->text.data, fill->text.size);
 	}
 }
 
@@ -116,30 +116,30 @@ static bool outcome_is_filled(struct rt_bytes member, const struct fill *fills)
 }
 
 static void outcome_as_json(const Troupe__Work__Shape *shape, struct rt_bytes given,
-	struct fill *fills, struct pr_text *out)
+	struct fill *fills, struct pr_buffer *out)
 {
-	pr_text_str(out, "{");
+	pr_buffer_str(out, "{");
 	for (struct fill *fill = fills; fill < fills + FILLS; fill++) {
 		if (shape != NULL && !outcome_fits(shape, fill)) {
 			fill->kind = FILL_NONE;
 			continue;
 		}
-		pr_text_printf(out, "%s\"%s\":", out->size > 1 ? "," : "", fill->name);
+		pr_buffer_printf(out, "%s\"%s\":", out->size > 1 ? "," : "", fill->name);
 		if (fill->kind == FILL_TEXT) {
-			pr_text_json_string(out, fill->text);
+			pr_buffer_json_string(out, fill->text);
 		} else if (fill->kind == FILL_NUMBER) {
-			pr_text_number(out, fill->number);
+			pr_buffer_number(out, fill->number);
 		} else {
-			pr_text_str(out, fill->number != 0 ? "true" : "false");
+			pr_buffer_str(out, fill->number != 0 ? "true" : "false");
 		}
 	}
 	for (struct rt_bytes member; (member = outcome_next_member(&given)).size > 0;) {
 		if (!outcome_is_filled(member, fills)) {
-			pr_text_str(out, out->size > 1 ? "," : "");
-			pr_text_add(out, (const char *)member.data, member.size);
+			pr_buffer_str(out, out->size > 1 ? "," : "");
+			pr_buffer_add(out, (const char *)member.data, member.size);
 		}
 	}
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 }
 
 struct rt_bytes ac_outcome_payload(const struct ac_type *type, const struct ps_timer *effect,
@@ -157,7 +157,7 @@ struct rt_bytes ac_outcome_payload(const struct ac_type *type, const struct ps_t
 	if (index < 0 || effect->json != (message == NULL)) {
 		return effect->payload;
 	}
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (message != NULL) {
 		outcome_as_protobuf(message, effect->payload, fills, &text);
 	} else {
@@ -168,6 +168,6 @@ struct rt_bytes ac_outcome_payload(const struct ac_type *type, const struct ps_t
 	}
 	struct rt_bytes payload =
 		rt_bytes_of(RT_MUST(rt_arena_copy(arena, text.data, text.size)), text.size);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return payload;
 }

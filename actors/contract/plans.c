@@ -86,7 +86,7 @@ static rt_err plans_check_command(const struct reading *reading, struct ps_timer
 	}
 	return ac_codec_is_json(timer->payload)
 		       ? plans_pack_json(reading, message, &timer->payload)
-		       : pr_guard_check(message, timer->payload, reading->info);
+		       : pr_validate(message, timer->payload, reading->info);
 }
 
 static bool plans_take_timer(

@@ -44,15 +44,15 @@ static struct rt_bytes schema_next_part(struct rt_bytes *rest)
 
 /* Copies JSON text without the members that `kept`, its parsed value, has lost since. Printing `kept`
  * instead would change the digits of numbers. */
-static void schema_copy_kept(struct rt_bytes text, const json_t *kept, struct pr_text *out)
+static void schema_copy_kept(struct rt_bytes text, const json_t *kept, struct pr_buffer *out)
 {
 	if (!json_is_object(kept) && !json_is_array(kept)) {
-		pr_text_add(out, (const char *)text.data, text.size);
+		pr_buffer_add(out, (const char *)text.data, text.size);
 		return;
 	}
 	struct rt_bytes rest = rt_text_trim(rt_bytes_of(text.data + 1, text.size - 2));
 	const char *comma = "";
-	pr_text_add(out, (const char *)text.data, 1);
+	pr_buffer_add(out, (const char *)text.data, 1);
 	for (size_t i = 0; rest.size > 0; i++) {
 		struct rt_bytes part = schema_next_part(&rest);
 		const json_t *value = json_array_get(kept, i);
@@ -68,15 +68,15 @@ static void schema_copy_kept(struct rt_bytes text, const json_t *kept, struct pr
 			}
 		}
 		if (value != NULL) {
-			pr_text_str(out, comma);
-			pr_text_add(out, (const char *)part.data, head);
+			pr_buffer_str(out, comma);
+			pr_buffer_add(out, (const char *)part.data, head);
 			schema_copy_kept(
 				rt_text_trim(rt_bytes_of(part.data + head, part.size - head)),
 				value, out);
 			comma = ",";
 		}
 	}
-	pr_text_add(out, (const char *)text.data + text.size - 1, 1);
+	pr_buffer_add(out, (const char *)text.data + text.size - 1, 1);
 }
 
 /* One message, and where the payload for the reader goes. */
@@ -102,15 +102,15 @@ static bool schema_check_json(struct check *check, struct ac_walk *walk,
 	}
 	bool good = ac_walk_json(walk, reader, writer, object);
 	if (good && walk->changed && check->arena != NULL) {
-		struct pr_text text = {0};
+		struct pr_buffer text = {0};
 		struct rt_bytes plain = check->payload;
 		if (rt_text_encoding(plain) != RT_TEXT_NOT_UTF16) {
-			plain = pr_json_from_utf16(
-				plain, RT_MUST(rt_arena_alloc(check->arena, PR_JSON_ROOM(plain))));
+			plain = pr_json_from_utf16(plain, RT_MUST(rt_arena_alloc(check->arena,
+								  PR_JSON_UTF8_CAPACITY(plain))));
 		}
 		schema_copy_kept(rt_text_trim(rt_text_strip_bom(plain)), object, &text);
 		check->payload = schema_keep(check->arena, text.data, text.size);
-		pr_text_clear(&text);
+		pr_buffer_clear(&text);
 	}
 	json_decref(object);
 	return good;

@@ -84,10 +84,10 @@ bool ac_schema_breaks(const struct ac_type *reader, const struct ac_type *before
 
 /* Appends what the reader does with the message: "it lacks field fee of event Paid". */
 void ac_schema_describe(
-	const struct ac_message *message, const struct ac_misread *why, struct pr_text *out);
+	const struct ac_message *message, const struct ac_misread *why, struct pr_buffer *out);
 /* Appends what the reader's author has to write. language: as in a Hello; empty: each one that the
  * reader may be written in. */
 void ac_schema_advise(const struct ac_type *reader, const struct ac_message *message,
-	const struct ac_misread *why, const char *language, struct pr_text *out);
+	const struct ac_misread *why, const char *language, struct pr_buffer *out);
 
 #endif

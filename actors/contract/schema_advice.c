@@ -7,7 +7,7 @@
 static const char *const kinds[AC_MESSAGE_KINDS] = {"command", "query", "event"};
 
 void ac_schema_describe(
-	const struct ac_message *message, const struct ac_misread *why, struct pr_text *out)
+	const struct ac_message *message, const struct ac_misread *why, struct pr_buffer *out)
 {
 	static const char *const verbs[] = {[AC_MISREAD_UNKNOWN] = "lacks",
 		[AC_MISREAD_MISSING] = "requires",
@@ -15,22 +15,23 @@ void ac_schema_describe(
 		[AC_MISREAD_VALUE] = "lacks a value of",
 		[AC_MISREAD_DEFAULT] = "has another default for"};
 	if (why->cause == AC_MISREAD_NAME) {
-		pr_text_str(out, "has no ");
+		pr_buffer_str(out, "has no ");
 	} else if (why->cause == AC_MISREAD_VERSION) {
-		pr_text_printf(out, "does not read version %u of ", message->version);
+		pr_buffer_printf(out, "does not read version %u of ", message->version);
 	} else if (why->cause == AC_MISREAD_UPCASTER) {
-		pr_text_str(out, "has other fields than its unchanged upcaster makes for ");
+		pr_buffer_str(out, "has other fields than its unchanged upcaster makes for ");
 	} else if (why->path[0] == '\0' || strchr(why->path, '?') != NULL) {
-		pr_text_str(out, "has other fields for ");
+		pr_buffer_str(out, "has other fields for ");
 	} else if (why->value != NULL) {
-		pr_text_printf(out, "lacks the value %.64s of field %s of ", why->value, why->path);
+		pr_buffer_printf(
+			out, "lacks the value %.64s of field %s of ", why->value, why->path);
 	} else {
-		pr_text_printf(out, "%s field %s of ", verbs[why->cause], why->path);
+		pr_buffer_printf(out, "%s field %s of ", verbs[why->cause], why->path);
 	}
-	pr_text_printf(out, "%s %.*s", kinds[message->kind], (int)message->name.size,
+	pr_buffer_printf(out, "%s %.*s", kinds[message->kind], (int)message->name.size,
 		(const char *)message->name.data);
 	if (why->cause == AC_MISREAD_UNKNOWN && why->renamed != NULL) {
-		pr_text_printf(out, " (renamed to %s?)", why->renamed);
+		pr_buffer_printf(out, " (renamed to %s?)", why->renamed);
 	}
 }
 
@@ -45,65 +46,65 @@ struct advice {
 	bool more;         /* the event has other upcasters */
 };
 
-static void advice_python(const struct advice *advice, struct pr_text *out)
+static void advice_python(const struct advice *advice, struct pr_buffer *out)
 {
 	const char *field = advice->field;
 	if (advice->why->cause == AC_MISREAD_NAME) {
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			"@event(name=\"%s\") above the class, if it was renamed; else keep the "
 			"class "
 			"and name it in the hint of evolve",
 			advice->event);
 		return;
 	}
-	pr_text_printf(out, "@event(version=%u, upcast={%s%u: lambda old: ", advice->to,
+	pr_buffer_printf(out, "@event(version=%u, upcast={%s%u: lambda old: ", advice->to,
 		advice->more ? "..., " : "", advice->from);
 	if (advice->renamed != NULL) {
-		pr_text_printf(out, "{\"%s\" if k == \"%s\" else k: v for k, v in old.items()}",
+		pr_buffer_printf(out, "{\"%s\" if k == \"%s\" else k: v for k, v in old.items()}",
 			advice->renamed, field);
 	} else if (advice->removed) {
-		pr_text_printf(out, "{k: v for k, v in old.items() if k != \"%s\"}", field);
+		pr_buffer_printf(out, "{k: v for k, v in old.items() if k != \"%s\"}", field);
 	} else if (advice->why->cause == AC_MISREAD_DEFAULT &&
 		   strchr(advice->why->path, '.') == NULL) {
-		pr_text_printf(out, "{\"%s\": THE_OLD_DEFAULT, **old}", field);
+		pr_buffer_printf(out, "{\"%s\": THE_OLD_DEFAULT, **old}", field);
 	} else if (field[0] != '\0') {
-		pr_text_printf(out, "{**old, \"%s\": THE_NEW_VALUE}", field);
+		pr_buffer_printf(out, "{**old, \"%s\": THE_NEW_VALUE}", field);
 	} else {
-		pr_text_str(out, "THE_NEW_FIELDS");
+		pr_buffer_str(out, "THE_NEW_FIELDS");
 	}
-	pr_text_printf(out, "}) above class %s", advice->event);
+	pr_buffer_printf(out, "}) above class %s", advice->event);
 }
 
-static void advice_typescript(const struct advice *advice, struct pr_text *out)
+static void advice_typescript(const struct advice *advice, struct pr_buffer *out)
 {
 	const char *field = advice->field;
 	if (advice->why->cause == AC_MISREAD_NAME) {
-		pr_text_printf(out, "%s: { THE_OLD_FIELDS } in `events`, and keep it in `evolve`",
+		pr_buffer_printf(out, "%s: { THE_OLD_FIELDS } in `events`, and keep it in `evolve`",
 			advice->event);
 		return;
 	}
-	pr_text_printf(out, "%s: versions({ THE_OLD_FIELDS })%s.next({ THE_NEW_FIELDS }, ",
+	pr_buffer_printf(out, "%s: versions({ THE_OLD_FIELDS })%s.next({ THE_NEW_FIELDS }, ",
 		advice->event, advice->more ? ".next(...)" : "");
 	if (advice->renamed != NULL) {
-		pr_text_printf(out, "({ %s, ...rest }) => ({ ...rest, %s: %s }))", field,
+		pr_buffer_printf(out, "({ %s, ...rest }) => ({ ...rest, %s: %s }))", field,
 			advice->renamed, field);
 	} else if (advice->removed) {
-		pr_text_printf(out, "({ %s, ...rest }) => rest)", field);
+		pr_buffer_printf(out, "({ %s, ...rest }) => rest)", field);
 	} else if (field[0] != '\0' && advice->why->cause != AC_MISREAD_DEFAULT) {
-		pr_text_printf(out, "(old) => ({ ...old, %s: THE_NEW_VALUE }))", field);
+		pr_buffer_printf(out, "(old) => ({ ...old, %s: THE_NEW_VALUE }))", field);
 	} else {
-		pr_text_str(out, "(old) => ({ ...old }))");
+		pr_buffer_str(out, "(old) => ({ ...old }))");
 	}
 }
 
-static void advice_c(const struct advice *advice, struct pr_text *out)
+static void advice_c(const struct advice *advice, struct pr_buffer *out)
 {
 	if (advice->why->cause == AC_MISREAD_NAME) {
-		pr_text_printf(out, "{\"%s\", %u, &ITS_DESCRIPTOR, NULL} in the table of events",
+		pr_buffer_printf(out, "{\"%s\", %u, &ITS_DESCRIPTOR, NULL} in the table of events",
 			advice->event, advice->from);
 		return;
 	}
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"{\"%s\", %u, &NEW_DESCRIPTOR, upcasts} in the table of events, and keep the old "
 		"message for {%u, &OLD_DESCRIPTOR, STEP} in upcasts",
 		advice->event, advice->to, advice->from);
@@ -136,24 +137,24 @@ static void advice_event(const struct ac_type *reader, const struct ac_message *
 }
 
 static void advice_call(
-	const struct ac_message *message, const struct ac_misread *why, struct pr_text *out)
+	const struct ac_message *message, const struct ac_misread *why, struct pr_buffer *out)
 {
 	int size = (int)message->name.size;
 	const char *name = (const char *)message->name.data;
 	if (why->cause == AC_MISREAD_NAME) {
-		pr_text_printf(out, "Keep the command %.*s", size, name);
+		pr_buffer_printf(out, "Keep the command %.*s", size, name);
 	} else if (why->cause == AC_MISREAD_MISSING) {
-		pr_text_printf(out, "Give %s a default", why->path);
+		pr_buffer_printf(out, "Give %s a default", why->path);
 	} else if (why->cause == AC_MISREAD_UNKNOWN) {
-		pr_text_printf(
+		pr_buffer_printf(
 			out, "Keep %s as a field of %.*s, with a default,", why->path, size, name);
 	} else {
-		pr_text_printf(out, "Keep %.*s as it was, beside a new command,", size, name);
+		pr_buffer_printf(out, "Keep %.*s as it was, beside a new command,", size, name);
 	}
 }
 
 void ac_schema_advise(const struct ac_type *reader, const struct ac_message *message,
-	const struct ac_misread *why, const char *language, struct pr_text *out)
+	const struct ac_misread *why, const char *language, struct pr_buffer *out)
 {
 	struct advice advice;
 	if (message->kind != AC_MESSAGE_EVENT) {
@@ -163,20 +164,20 @@ void ac_schema_advise(const struct ac_type *reader, const struct ac_message *mes
 	int index = ac_type_event(reader, message->name);
 	if (why->cause == AC_MISREAD_VERSION &&
 		ac_type_aggregate(reader)->events[index].version < message->version) {
-		pr_text_printf(
+		pr_buffer_printf(
 			out, "Keep version %u of the event and its upcasters", message->version);
 		return;
 	}
 	advice_event(reader, message, why, &advice);
-	pr_text_str(out, "Write ");
+	pr_buffer_str(out, "Write ");
 	if (ac_type_declaration(reader)->protobuf) {
 		advice_c(&advice, out);
 	} else if (strcmp(language, "python") == 0 || strcmp(language, "typescript") == 0) {
 		(language[0] == 'p' ? advice_python : advice_typescript)(&advice, out);
 	} else {
-		pr_text_str(out, "in Python ");
+		pr_buffer_str(out, "in Python ");
 		advice_python(&advice, out);
-		pr_text_str(out, "; in TypeScript ");
+		pr_buffer_str(out, "; in TypeScript ");
 		advice_typescript(&advice, out);
 	}
 }

@@ -12,7 +12,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
-_Static_assert(PS_DEPENDS_MAX >= PR_PLACES_BYTES, "a record holds what a call may name");
+_Static_assert(PS_DEPENDS_MAX >= PR_SHARD_OFFSETS_BYTES, "a record holds what a call may name");
 _Static_assert(PS_EVENTS_MAX >= AC_EMIT_MAX, "a record holds what a decide may emit");
 
 void ac_decision_answer(struct ac_entity *entity, struct ac_call *call)
@@ -83,15 +83,15 @@ static const char *evolve_all(struct ac_entity *entity, const struct ac_call *ca
 
 /* What the command depends on, in the one spelling that is stored. The node has checked the
  * text. */
-static struct rt_bytes depends_on(const struct ac_call *call, char text[PR_PLACES_BYTES])
+static struct rt_bytes depends_on(const struct ac_call *call, char text[PR_SHARD_OFFSETS_BYTES])
 {
-	struct pr_places places;
+	struct pr_shard_offsets places;
 	if (call->in.depends_on.size == 0) {
 		return (struct rt_bytes){0};
 	}
-	const char *wrong = pr_places_parse(call->in.depends_on, UINT32_MAX, &places);
+	const char *wrong = pr_shard_offsets_parse(call->in.depends_on, UINT32_MAX, &places);
 	RT_ASSERT(wrong == NULL);
-	return rt_bytes_of(text, pr_places_print(&places, text));
+	return rt_bytes_of(text, pr_shard_offsets_print(&places, text));
 }
 
 rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, struct rt_bytes plans,
@@ -147,7 +147,7 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 {
 	struct ac_shard *shard = entity->shard;
 	struct ac_host *host = shard->host;
-	char places[PR_PLACES_BYTES];
+	char places[PR_SHARD_OFFSETS_BYTES];
 	uint8_t trace[PR_TRACE_CHARS];
 	struct ps_record head = {.term = shard->term,
 		.kind = PS_KIND_COMMAND,

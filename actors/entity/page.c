@@ -29,13 +29,13 @@ static uint8_t *page_reserve(struct ac_page *page, size_t size)
 }
 
 void ac_page_event_json(struct ac_codec *codec, struct rt_bytes type_name,
-	const struct ps_event *stored, struct pr_text *text)
+	const struct ps_event *stored, struct pr_buffer *text)
 {
 	struct rt_errinfo info = {0};
 	if (ac_codec_print(codec, type_name, stored, text, &info) != RT_OK) {
-		pr_text_str(text, "{\"unreadable\":");
-		pr_text_json_string(text, rt_bytes_str(info.text));
-		pr_text_str(text, "}");
+		pr_buffer_str(text, "{\"unreadable\":");
+		pr_buffer_json_string(text, rt_bytes_str(info.text));
+		pr_buffer_str(text, "}");
 	}
 }
 
@@ -61,12 +61,12 @@ static void page_put(struct ac_page *page, const struct pr_event *event)
 static void put_json(struct ac_page *page, struct ac_codec *codec, struct pr_event *event,
 	const struct ps_event *stored)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	codec->id = event->id;
 	ac_page_event_json(codec, event->type, stored, &text);
 	event->payload = rt_bytes_of(text.data, text.size);
 	page_put(page, event);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	rt_arena_reset(&codec->arena);
 }
 

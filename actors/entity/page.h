@@ -49,7 +49,7 @@ RT_NODISCARD rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec,
 	const struct ac_page_row *row, uint64_t *from_seq);
 /* An event as JSON, or {"unreadable": why}. Uses the codec's arena. */
 void ac_page_event_json(struct ac_codec *codec, struct rt_bytes type_name,
-	const struct ps_event *stored, struct pr_text *text);
+	const struct ps_event *stored, struct pr_buffer *text);
 /* The events of another page behind those of this one. */
 void ac_page_join(struct ac_page *page, const struct ac_page *other);
 /* Likewise so many that are packed already, as field 1 of an EventPage each. */

@@ -76,7 +76,7 @@ static rt_err result_check_payload(const ProtobufCMessageDescriptor *descriptor,
 		return rt_errinfo_set(
 			info, RT_E_TOOLARGE, "%zu bytes, at most %zu", payload->size, most);
 	}
-	return descriptor != NULL ? pr_guard_check(descriptor, *payload, info)
+	return descriptor != NULL ? pr_validate(descriptor, *payload, info)
 				  : pr_json_make_line(payload, info);
 }
 

@@ -36,20 +36,20 @@ struct ac_history {
 	struct ac_proxy *proxy; /* NULL: disowned while a reader has it */
 };
 
-static struct pr_text *turn_begin(struct ac_proxy *proxy)
+static struct pr_buffer *turn_begin(struct ac_proxy *proxy)
 {
-	struct pr_text *text = &proxy->shard->host->proxies.turn;
+	struct pr_buffer *text = &proxy->shard->host->proxies.turn;
 	text->size = 0;
-	pr_text_varint(text, TURN_KEY, proxy->seat.key);
+	pr_buffer_varint(text, TURN_KEY, proxy->seat.key);
 	if (!proxy->begun) {
-		pr_text_bytes(text, TURN_TYPE, proxy->calls.first->in.type);
-		pr_text_bytes(text, TURN_ID, proxy->calls.first->in.id);
+		pr_buffer_bytes(text, TURN_TYPE, proxy->calls.first->in.type);
+		pr_buffer_bytes(text, TURN_ID, proxy->calls.first->in.id);
 	}
-	pr_text_varint(text, TURN_SEQ, proxy->seq);
+	pr_buffer_varint(text, TURN_SEQ, proxy->seq);
 	return text;
 }
 
-static void turn_give(struct ac_proxy *proxy, struct pr_text *text, uint64_t events)
+static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t events)
 {
 	struct ac_host *host = proxy->shard->host;
 	if (proxy->asked.count > 0) {
@@ -58,11 +58,11 @@ static void turn_give(struct ac_proxy *proxy, struct pr_text *text, uint64_t eve
 			call = call->next) {
 			proxy->time_ms = ac_call_time_ms(call, proxy->time_ms);
 		}
-		pr_text_varint(text, TURN_TIME, proxy->time_ms);
+		pr_buffer_varint(text, TURN_TIME, proxy->time_ms);
 	}
 	if (proxy->whole && proxy->entity != NULL &&
 		proxy->entity->aggregate->snapshot_version != 0) {
-		pr_text_varint(text, TURN_SAVE_AT, ac_snapshot_due_at(proxy->entity));
+		pr_buffer_varint(text, TURN_SAVE_AT, ac_snapshot_due_at(proxy->entity));
 	}
 	RT_ASSERT(!text->failed);
 	struct ac_turn *turn = RT_MUST(malloc(sizeof(*turn) + text->size));
@@ -76,7 +76,7 @@ static void turn_give(struct ac_proxy *proxy, struct pr_text *text, uint64_t eve
 		.size = text->size};
 	memcpy(turn->bytes, text->data, text->size);
 	if (text->size > TURN_BYTES) {
-		pr_text_clear(text);
+		pr_buffer_clear(text);
 	}
 	proxy->turn = turn;
 	proxy->phase = AC_PROXY_AWAY;
@@ -85,20 +85,20 @@ static void turn_give(struct ac_proxy *proxy, struct pr_text *text, uint64_t eve
 }
 
 /* ---- calls ---- */
-static void turn_put_ask(struct pr_text *text, const struct ac_shard *shard,
+static void turn_put_ask(struct pr_buffer *text, const struct ac_shard *shard,
 	const struct ac_call *call, struct rt_bytes payload)
 {
 	const struct pr_call *in = &call->in;
 	bool command = in->kind == TROUPE__KIND__KIND_COMMAND;
-	pr_text_item(text, TURN_ASK,
+	pr_buffer_item(text, TURN_ASK,
 		pr_number_size(in->kind) + pr_bytes_size(in->name) + pr_bytes_size(payload) +
 			(command ? pr_bytes_size(in->command_id) + PR_FIXED64_SIZE : 0));
-	pr_text_varint(text, ASK_KIND, in->kind);
-	pr_text_bytes(text, ASK_NAME, in->name);
-	pr_text_bytes(text, ASK_PAYLOAD, payload);
+	pr_buffer_varint(text, ASK_KIND, in->kind);
+	pr_buffer_bytes(text, ASK_NAME, in->name);
+	pr_buffer_bytes(text, ASK_PAYLOAD, payload);
 	if (command) {
-		pr_text_bytes(text, ASK_COMMAND_ID, in->command_id);
-		pr_text_fixed64(text, ASK_RANDOM, ac_decision_random(shard, call));
+		pr_buffer_bytes(text, ASK_COMMAND_ID, in->command_id);
+		pr_buffer_fixed64(text, ASK_RANDOM, ac_decision_random(shard, call));
 	}
 }
 
@@ -158,7 +158,7 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 }
 
 /* The first calls, up to one that the node has to look at when the others are decided. */
-static void turn_put_asks(struct ac_proxy *proxy, struct pr_text *text)
+static void turn_put_asks(struct ac_proxy *proxy, struct pr_buffer *text)
 {
 	struct ac_codec *codec = &proxy->shard->host->codec;
 	uint32_t most = proxy->losses > 0 ? 1 : ac_session_appetite(proxy->seat.session);
@@ -187,7 +187,7 @@ static void turn_put_asks(struct ac_proxy *proxy, struct pr_text *text)
 
 void ac_proxy_ask(struct ac_proxy *proxy)
 {
-	struct pr_text *text = turn_begin(proxy);
+	struct pr_buffer *text = turn_begin(proxy);
 	turn_put_asks(proxy, text);
 	if (proxy->asked.count > 0) {
 		turn_give(proxy, text, 0);
@@ -196,7 +196,7 @@ void ac_proxy_ask(struct ac_proxy *proxy)
 
 /* ---- history ---- */
 /* False: this worker misreads the event, and the entity looks for one that does. */
-static bool turn_put_event(struct ac_proxy *proxy, struct pr_text *text,
+static bool turn_put_event(struct ac_proxy *proxy, struct pr_buffer *text,
 	const struct ps_record *record, const struct ps_event *event)
 {
 	struct rt_arena *arena = &proxy->shard->host->codec.arena;
@@ -209,13 +209,13 @@ static bool turn_put_event(struct ac_proxy *proxy, struct pr_text *text,
 		ac_proxy_misread(proxy, record->pid, &message, &fit);
 		return false;
 	}
-	pr_text_item(text, TURN_EVENT,
+	pr_buffer_item(text, TURN_EVENT,
 		pr_bytes_size(event->manifest) + pr_number_size(event->version) +
 			pr_bytes_size(fit.payload) + pr_number_size(record->time_ms));
-	pr_text_bytes(text, AC_EVENT_NAME, event->manifest);
-	pr_text_varint(text, AC_EVENT_VERSION, event->version);
-	pr_text_bytes(text, AC_EVENT_PAYLOAD, fit.payload);
-	pr_text_varint(text, AC_EVENT_TIME, record->time_ms);
+	pr_buffer_bytes(text, AC_EVENT_NAME, event->manifest);
+	pr_buffer_varint(text, AC_EVENT_VERSION, event->version);
+	pr_buffer_bytes(text, AC_EVENT_PAYLOAD, fit.payload);
+	pr_buffer_varint(text, AC_EVENT_TIME, record->time_ms);
 	if (fit.writer != NULL) {
 		rt_arena_reset(arena);
 	}
@@ -231,7 +231,7 @@ static void history_has_gap(struct ac_proxy *proxy)
 }
 
 /* False: the seat was given up. */
-static bool turn_put_record(struct ac_proxy *proxy, struct pr_text *text, struct rt_bytes bytes)
+static bool turn_put_record(struct ac_proxy *proxy, struct pr_buffer *text, struct rt_bytes bytes)
 {
 	struct ps_record record;
 	struct ps_event event;
@@ -274,8 +274,8 @@ static void history_send(struct ac_proxy *proxy, struct ac_read *read)
 		*snapshot = (struct ps_snapshot){0};
 	}
 	proxy->seq = proxy->begun ? proxy->seq : snapshot->seq;
-	struct pr_text *text = turn_begin(proxy);
-	pr_text_bytes(text, TURN_SNAPSHOT, snapshot->state);
+	struct pr_buffer *text = turn_begin(proxy);
+	pr_buffer_bytes(text, TURN_SNAPSHOT, snapshot->state);
 	uint64_t before = proxy->seq, offset = snapshot->offset;
 	size_t cursor = 0, bytes = 0;
 	struct rt_bytes record;

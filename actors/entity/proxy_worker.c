@@ -51,14 +51,14 @@ static struct ac_need *proxy_add_need(struct ac_proxy *proxy, size_t size)
 
 /* "release 1 lacks field fee of event Paid; start a worker of release 2" */
 static void proxy_describe(const struct ac_type *reader, const struct ac_message *message,
-	const struct ac_fit *fit, struct pr_text *out)
+	const struct ac_fit *fit, struct pr_buffer *out)
 {
 	struct ac_misread why = fit->why;
 	why.renamed = NULL; /* That guess is for whoever writes the next release. */
-	pr_text_printf(out, "release %u ", ac_release_number(reader));
+	pr_buffer_printf(out, "release %u ", ac_release_number(reader));
 	ac_schema_describe(message, &why, out);
 	if (fit->writer != NULL) {
-		pr_text_printf(out, "; start a worker of release %u (troupe release list)",
+		pr_buffer_printf(out, "; start a worker of release %u (troupe release list)",
 			ac_release_number(fit->writer));
 	}
 }
@@ -67,7 +67,7 @@ void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct 
 	const struct ac_fit *fit)
 {
 	struct ac_need *need = proxy_add_need(proxy, event->name.size + event->payload.size);
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	char what[PS_MANIFEST_MAX + 64], unfit[sizeof(what) + 32];
 	need->event = *event;
 	need->event.name.data = memcpy(need->bytes, event->name.data, event->name.size);
@@ -78,13 +78,13 @@ void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct 
 	snprintf(what, sizeof(what), "event %.*s of version %u", (int)event->name.size,
 		(const char *)event->name.data, event->version);
 	if (fit->why.cause == AC_MISREAD_NAME || fit->why.cause == AC_MISREAD_VERSION) {
-		pr_text_printf(&text, "%s, which this entity has: ", what);
+		pr_buffer_printf(&text, "%s, which this entity has: ", what);
 	} else {
-		pr_text_str(&text, "this entity's history without loss: ");
+		pr_buffer_str(&text, "this entity's history without loss: ");
 	}
 	proxy_describe(proxy->seat.type, event, fit, &text);
 	snprintf(need->why, sizeof(need->why), "%.*s", (int)text.size, text.data);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	snprintf(unfit, sizeof(unfit), "it does not read %s", what);
 	ac_session_unfit(proxy->seat.session, pid, unfit);
 	proxy->replays = false; /* The snapshot may be one of the next worker's. */
@@ -202,7 +202,7 @@ static void proxy_without_reader(
 	bool command = call->in.kind == TROUPE__KIND__KIND_COMMAND;
 	const struct ac_message message = {
 		.kind = command ? AC_MESSAGE_COMMAND : AC_MESSAGE_QUERY, .name = call->in.name};
-	struct pr_text why = {0};
+	struct pr_buffer why = {0};
 	if (search->fit.writer == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no %s \"%.*s\"", type,
 			command ? "command" : "query", (int)call->in.name.size,
@@ -210,17 +210,17 @@ static void proxy_without_reader(
 		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), false);
 		return;
 	}
-	pr_text_printf(&why, "no worker of %s reads this call%s: ", type,
+	pr_buffer_printf(&why, "no worker of %s reads this call%s: ", type,
 		search->unread != NULL ? " and the entity's history" : "");
 	proxy_describe(search->reader, &message, &search->fit, &why);
-	pr_text_add(&why, "", 1);
+	pr_buffer_add(&why, "", 1);
 	/* It does not hold up calls that can be served. */
 	if (search->later || proxy->full) {
 		proxy_fail_first(proxy, why.data);
 	} else {
 		proxy_wait(proxy, why.data, false);
 	}
-	pr_text_clear(&why);
+	pr_buffer_clear(&why);
 }
 
 static void proxy_without_worker(struct ac_proxy *proxy, const struct search *search)

@@ -62,7 +62,7 @@ bool ac_restore(struct ac_codec *codec, const struct ac_type *type, struct rt_by
 		return false;
 	}
 	ProtobufCMessage *message =
-		pr_guard_unpack_own(aggregate->snapshot, &codec->allocator, snapshot->state);
+		pr_validate_unpack_large(aggregate->snapshot, &codec->allocator, snapshot->state);
 	ac_blame_entity("restore", aggregate, pid);
 	bool good = message != NULL && aggregate->restore(state, message);
 	rt_crash_leave();

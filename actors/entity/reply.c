@@ -18,7 +18,7 @@ ProtobufCMessage *ac_payload_read(
 		err = pr_json_parse(descriptor, payload, &packed, &info);
 		payload = packed;
 	} else {
-		err = pr_guard_check(descriptor, payload, &info);
+		err = pr_validate(descriptor, payload, &info);
 	}
 	ProtobufCMessage *message = NULL;
 	if (err == RT_OK) {
@@ -107,7 +107,7 @@ bool ac_payload_check(struct ac_codec *codec, struct ac_call *call,
 void ac_reply_put(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes reply, const char *refusal)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (call->in.json && descriptor != NULL &&
 		pr_json_print(descriptor, reply, &text, NULL) == RT_OK) {
 		reply = rt_bytes_of(text.data, text.size);
@@ -117,7 +117,7 @@ void ac_reply_put(struct ac_call *call, const ProtobufCMessageDescriptor *descri
 	} else {
 		ac_call_payload(call, reply);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 void ac_reply_defect(

@@ -35,7 +35,8 @@ static bool reserve_is(struct rt_bytes name, const char *word)
 /* The catalog has one command for what workers declare and what operators drop. */
 static bool reserve_drops_release(struct rt_bytes payload)
 {
-	Troupe__Work__Type *type = pr_guard_unpack(&troupe__work__type__descriptor, NULL, payload);
+	Troupe__Work__Type *type =
+		pr_validate_unpack(&troupe__work__type__descriptor, NULL, payload);
 	if (type == NULL) {
 		return false;
 	}

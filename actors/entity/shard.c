@@ -41,7 +41,7 @@ void ac_host_done(struct ac_host *host)
 {
 	ac_codec_done(&host->codec);
 	ac_out_done(&host->out);
-	pr_text_clear(&host->proxies.turn);
+	pr_buffer_clear(&host->proxies.turn);
 	ac_versions_done(&host->versions);
 	free(host->shards);
 }

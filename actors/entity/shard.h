@@ -50,7 +50,7 @@ struct ac_proxies {
 	struct ac_sessions *sessions; /* the node's; a template names only these */
 	TAILQ_HEAD(ac_proxy_list, ac_proxy) due, parked;
 	struct rt_timer sweep; /* while some are parked */
-	struct pr_text turn;   /* where one is put together */
+	struct pr_buffer turn; /* where one is put together */
 	bool given;            /* turns wait for ac_sessions_flush */
 	bool closing;          /* no call waits for a worker any more */
 };

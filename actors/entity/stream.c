@@ -212,14 +212,14 @@ void ac_stream_cut(struct ac_shard *shard, const char *why)
 
 void ac_stream_show_state(struct ac_call *call, uint64_t seq, struct rt_bytes json)
 {
-	struct pr_text text = {.limit = SIZE_MAX};
-	pr_text_str(&text, "{\"type\":");
-	pr_text_json_string(&text, call->in.type);
-	pr_text_str(&text, ",\"id\":");
-	pr_text_json_string(&text, call->in.id);
-	pr_text_printf(&text, ",\"seq\":%" PRIu64 ",\"state\":", seq);
-	pr_text_add(&text, (const char *)json.data, json.size);
-	pr_text_str(&text, "}");
+	struct pr_buffer text = {.limit = SIZE_MAX};
+	pr_buffer_str(&text, "{\"type\":");
+	pr_buffer_json_string(&text, call->in.type);
+	pr_buffer_str(&text, ",\"id\":");
+	pr_buffer_json_string(&text, call->in.id);
+	pr_buffer_printf(&text, ",\"seq\":%" PRIu64 ",\"state\":", seq);
+	pr_buffer_add(&text, (const char *)json.data, json.size);
+	pr_buffer_str(&text, "}");
 	call->out.code = TROUPE__CODE__CODE_OK;
 	call->out.seq = seq;
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
@@ -244,7 +244,7 @@ static void answer_state(struct ac_waiter *waiter)
 			waiter, TROUPE__CODE__CODE_TOO_LARGE, "the state is too large to be shown");
 		return;
 	}
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	rt_err err = pr_json_print(
 		aggregate->snapshot, ac_out_piece(&host->out, &host->out.reply), &text, NULL);
 	if (err != RT_OK || text.failed) {
@@ -253,7 +253,7 @@ static void answer_state(struct ac_waiter *waiter)
 		ac_stream_show_state(call, waiter->seq, rt_bytes_of(text.data, text.size));
 		stream_finish(waiter);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void answer_query(struct ac_waiter *waiter)
@@ -448,7 +448,7 @@ static const char *read_events_request(struct ac_waiter *waiter)
 {
 	struct rt_bytes payload = waiter->call->in.payload;
 	Troupe__ReadEvents *request =
-		pr_guard_unpack(&troupe__read_events__descriptor, NULL, payload);
+		pr_validate_unpack(&troupe__read_events__descriptor, NULL, payload);
 	if (request == NULL) {
 		return "payload is not a ReadEvents";
 	}
@@ -468,7 +468,7 @@ static const char *read_state_request(struct ac_waiter *waiter)
 	}
 	struct rt_bytes payload = waiter->call->in.payload;
 	Troupe__ReadState *request =
-		pr_guard_unpack(&troupe__read_state__descriptor, NULL, payload);
+		pr_validate_unpack(&troupe__read_state__descriptor, NULL, payload);
 	if (request == NULL) {
 		return "payload is not a ReadState";
 	}

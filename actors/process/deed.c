@@ -333,7 +333,7 @@ static const ProtobufCMessage *deed_reply_of(struct ac_deeds *deeds, const struc
 	if (reply == NULL || (payload.size == 0 && call->out.code != TROUPE__CODE__CODE_OK)) {
 		return NULL;
 	}
-	return pr_guard_unpack_own(reply, &deeds->codec.allocator, payload);
+	return pr_validate_unpack_large(reply, &deeds->codec.allocator, payload);
 }
 
 static rt_err tell_one(struct ac_deeds *deeds, struct ac_deed *deed, const struct ac_order *order,

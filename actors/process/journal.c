@@ -84,7 +84,7 @@ static void journal_take_answer(struct rt_thread *thread, struct rt_post *post)
 	const struct pr_answer *answer = &own->call.out;
 	(void)thread;
 	if (answer->code == TROUPE__CODE__CODE_OK) {
-		slot->entry = pr_guard_unpack_own(
+		slot->entry = pr_validate_unpack_large(
 			&troupe__journal__entry__descriptor, NULL, answer->payload);
 	}
 	if (slot->entry != NULL) {

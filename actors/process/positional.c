@@ -117,7 +117,7 @@ static void positional_note(struct ac_positional *positional, const struct ac_ca
 	uv_mutex_unlock(&positional->mutex);
 }
 
-bool ac_positional_complain(struct ac_positional *positional, bool first, struct pr_text *out)
+bool ac_positional_complain(struct ac_positional *positional, bool first, struct pr_buffer *out)
 {
 	uint64_t now_ms = rt_clock_now_ms();
 	uv_mutex_lock(&positional->mutex);
@@ -125,8 +125,8 @@ bool ac_positional_complain(struct ac_positional *positional, bool first, struct
 		char text[NOTE_TEXT + 32];
 		if (at->until_ms > now_ms) {
 			snprintf(text, sizeof(text), "A process manager is stalled: %s", at->text);
-			pr_text_str(out, first ? "" : ",");
-			pr_text_json_string(out, rt_bytes_str(text));
+			pr_buffer_str(out, first ? "" : ",");
+			pr_buffer_json_string(out, rt_bytes_str(text));
 			first = false;
 		}
 	}

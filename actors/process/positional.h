@@ -40,6 +40,6 @@ bool ac_positional_take(struct ac_positional *positional, struct ac_call *call);
  * command of one becomes UNAVAILABLE, unless its id is one that no entity can have. */
 void ac_positional_review(struct ac_positional *positional, struct ac_call *call);
 /* Adds a sentence for each event whose command was held back lately, as ac_processes_complain. */
-bool ac_positional_complain(struct ac_positional *positional, bool first, struct pr_text *out);
+bool ac_positional_complain(struct ac_positional *positional, bool first, struct pr_buffer *out);
 
 #endif

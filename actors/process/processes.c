@@ -74,17 +74,17 @@ void ac_processes_stop(struct ac_processes *processes)
 	}
 }
 
-void ac_processes_status(struct ac_processes *processes, struct pr_text *out)
+void ac_processes_status(struct ac_processes *processes, struct pr_buffer *out)
 {
-	pr_text_str(out, "[");
+	pr_buffer_str(out, "[");
 	for (uint32_t i = 0; i < processes->count; i++) {
-		pr_text_str(out, i == 0 ? "" : ",");
+		pr_buffer_str(out, i == 0 ? "" : ",");
 		ac_process_runner_status(processes->runners[i], out);
 	}
-	pr_text_str(out, "]");
+	pr_buffer_str(out, "]");
 }
 
-bool ac_processes_complain(const struct ac_processes *processes, bool first, struct pr_text *out)
+bool ac_processes_complain(const struct ac_processes *processes, bool first, struct pr_buffer *out)
 {
 	for (uint32_t i = 0; i < processes->count; i++) {
 		first = ac_process_runner_complain(processes->runners[i], first, out);

@@ -43,9 +43,9 @@ void ac_processes_committed(struct ac_processes *processes, uint32_t shard, uint
 /* Begins nothing any more; what is under way ends. */
 void ac_processes_stop(struct ac_processes *processes);
 /* A JSON array with one object for each. */
-void ac_processes_status(struct ac_processes *processes, struct pr_text *out);
+void ac_processes_status(struct ac_processes *processes, struct pr_buffer *out);
 /* Adds what an operator has to see to, sentences with the command that helps, to the texts of a
  * JSON array; first: nothing stands before them. Returns whether that is still so. */
-bool ac_processes_complain(const struct ac_processes *processes, bool first, struct pr_text *out);
+bool ac_processes_complain(const struct ac_processes *processes, bool first, struct pr_buffer *out);
 
 #endif

@@ -365,7 +365,8 @@ static void process_learnt(struct ac_process_runner *runner, struct ac_errand *e
 	struct rt_bytes payload = call->out.payload;
 	runner->asking = runner->stalled = false;
 	if (call->out.code == TROUPE__CODE__CODE_OK) {
-		progress = pr_guard_unpack(&troupe__process__progress__descriptor, NULL, payload);
+		progress =
+			pr_validate_unpack(&troupe__process__progress__descriptor, NULL, payload);
 	}
 	if (progress != NULL) {
 		learn_partings(runner, progress);

@@ -45,10 +45,10 @@ void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, 
 void ac_process_runner_committed(struct ac_process_runner *runner, uint32_t shard, uint64_t upto);
 void ac_process_runner_leave(struct ac_process_runner *runner, uint32_t shard);
 void ac_process_runner_stop(struct ac_process_runner *runner);
-void ac_process_runner_status(struct ac_process_runner *runner, struct pr_text *out);
+void ac_process_runner_status(struct ac_process_runner *runner, struct pr_buffer *out);
 /* A sentence for each shard in which it stands still, as texts of a JSON array; first: nothing
  * stands before them. Returns whether that is still so. */
 bool ac_process_runner_complain(
-	const struct ac_process_runner *runner, bool first, struct pr_text *out);
+	const struct ac_process_runner *runner, bool first, struct pr_buffer *out);
 
 #endif

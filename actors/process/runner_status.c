@@ -15,7 +15,7 @@ void ac_process_describe(const struct ac_order *order, char *out, size_t size)
 		call->out.error.size > 0 ? (const char *)call->out.error.data : "");
 }
 
-static void add_waiting(const struct ac_process_runner *runner, struct pr_text *out)
+static void add_waiting(const struct ac_process_runner *runner, struct pr_buffer *out)
 {
 	char text[600] = "";
 	const struct ac_order *order = runner->late;
@@ -25,15 +25,15 @@ static void add_waiting(const struct ac_process_runner *runner, struct pr_text *
 	if (order != NULL) {
 		ac_process_describe(order, text, sizeof(text));
 	}
-	pr_text_str(out, ",\"triesAgain\":");
-	pr_text_json_string(out, rt_bytes_str(text));
+	pr_buffer_str(out, ",\"triesAgain\":");
+	pr_buffer_json_string(out, rt_bytes_str(text));
 }
 
 /* Says why the first shard has halted, and names all that have. */
-static void add_halted(const struct ac_process_runner *runner, struct pr_text *out)
+static void add_halted(const struct ac_process_runner *runner, struct pr_buffer *out)
 {
 	char text[600] = "";
-	struct pr_text at = {0};
+	struct pr_buffer at = {0};
 	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
 		const struct ac_place *place = &runner->places[i];
 		if (place->standing != AC_PLACE_HALTED) {
@@ -42,18 +42,18 @@ static void add_halted(const struct ac_process_runner *runner, struct pr_text *o
 		if (text[0] == '\0') {
 			snprintf(text, sizeof(text), "shard %" PRIu32 ": %.500s", i, place->why);
 		}
-		pr_text_printf(&at, "%s\"%" PRIu32 ":%" PRIu64 "\"", at.size == 0 ? "" : ",", i,
+		pr_buffer_printf(&at, "%s\"%" PRIu32 ":%" PRIu64 "\"", at.size == 0 ? "" : ",", i,
 			place->halted);
 	}
-	pr_text_str(out, ",\"halted\":");
-	pr_text_json_string(out, rt_bytes_str(text));
-	pr_text_str(out, ",\"haltedAt\":[");
-	pr_text_add(out, at.data, at.size);
-	pr_text_str(out, "]");
-	pr_text_clear(&at);
+	pr_buffer_str(out, ",\"halted\":");
+	pr_buffer_json_string(out, rt_bytes_str(text));
+	pr_buffer_str(out, ",\"haltedAt\":[");
+	pr_buffer_add(out, at.data, at.size);
+	pr_buffer_str(out, "]");
+	pr_buffer_clear(&at);
 }
 
-void ac_process_runner_status(struct ac_process_runner *runner, struct pr_text *out)
+void ac_process_runner_status(struct ac_process_runner *runner, struct pr_buffer *out)
 {
 	uint64_t oldest_ms = UINT64_MAX;
 	uint32_t led = 0;
@@ -66,20 +66,20 @@ void ac_process_runner_status(struct ac_process_runner *runner, struct pr_text *
 		}
 	}
 	uint64_t wall_ms = rt_clock_wall_ms();
-	pr_text_str(out, "{\"name\":");
-	pr_text_json_string(out, rt_bytes_str(runner->deeds.process->name));
-	pr_text_printf(out,
+	pr_buffer_str(out, "{\"name\":");
+	pr_buffer_json_string(out, rt_bytes_str(runner->deeds.process->name));
+	pr_buffer_printf(out,
 		",\"shards\":%" PRIu32 ",\"events\":%" PRIu64 ",\"orders\":%" PRIu64
 		",\"refused\":%" PRIu64 ",\"underWay\":%" PRIu32 ",\"behindMs\":%" PRIu64,
 		led, runner->events, runner->orders, runner->refused, runner->agenda.count,
 		wall_ms > oldest_ms ? wall_ms - oldest_ms : 0);
 	add_waiting(runner, out);
 	add_halted(runner, out);
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 }
 
 bool ac_process_runner_complain(
-	const struct ac_process_runner *runner, bool first, struct pr_text *out)
+	const struct ac_process_runner *runner, bool first, struct pr_buffer *out)
 {
 	const char *name = runner->deeds.process->name;
 	for (uint32_t i = 0; runner->halted > 0 && i < runner->options.shard_count; i++) {
@@ -93,8 +93,8 @@ bool ac_process_runner_complain(
 			": %.500s. Start the node with a program that can do better, or leave that "
 			"event out: troupe process skip %s %" PRIu32 ":%" PRIu64,
 			name, i, place->why, name, i, place->halted);
-		pr_text_str(out, first ? "" : ",");
-		pr_text_json_string(out, rt_bytes_str(text));
+		pr_buffer_str(out, first ? "" : ",");
+		pr_buffer_json_string(out, rt_bytes_str(text));
 		first = false;
 	}
 	return first;

@@ -306,7 +306,7 @@ static bool steps_add(struct ac_steps *steps, const struct request *request, str
 /* ---- answers ---- */
 static void steps_reply(struct ac_call *call, const Troupe__Consumers__Stepped *stepped)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	call->out.code = TROUPE__CODE__CODE_OK;
 	if (call->in.json) {
 		pr_json_print_message(&stepped->base, &text);

@@ -33,7 +33,7 @@ void ac_projection_apply_done(struct ac_projection_apply *apply)
 	ac_projection_tracker_done(&apply->tracker);
 	free(apply->cause);
 	ac_projection_apply_clear_failures(apply);
-	pr_text_clear(&apply->json);
+	pr_buffer_clear(&apply->json);
 	*apply = (struct ac_projection_apply){0};
 }
 
@@ -73,7 +73,7 @@ static bool apply_add_json(struct ac_projection_apply *apply, struct troupe_view
 		ac_registry_find(apply->codec.registry, type) != NULL) {
 		return true; /* Its aggregate has failed at it already. */
 	}
-	pr_text_clear(&apply->json);
+	pr_buffer_clear(&apply->json);
 	rt_err err = ac_codec_print(&apply->codec, type, &stored, &apply->json, NULL);
 	if (err == RT_E_NOTFOUND && !apply->fetched && apply->cluster != NULL) {
 		if (!ac_catalog_fetch(apply->codec.registry, apply->cluster)) {

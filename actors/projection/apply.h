@@ -41,7 +41,7 @@ struct ac_projection_apply {
 	struct ps_view *view; /* NULL while there is none */
 	struct ac_projection_tracker tracker;
 	struct ac_codec codec;
-	struct pr_text json;           /* scratch: an event of workers */
+	struct pr_buffer json;         /* scratch: an event of workers */
 	struct troupe_client *cluster; /* has the catalog; NULL: it is not asked */
 	bool fetched;                  /* the catalog, since the events at hand were read */
 	uint64_t *cause;               /* scratch: one position */

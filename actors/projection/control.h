@@ -18,7 +18,7 @@ struct ac_projection_action {
 	struct ac_projection_source *source;
 	const char *verb;
 	json_t *args;
-	struct pr_text *out;
+	struct pr_buffer *out;
 };
 /* RT_E_NOTFOUND: no such verb. */
 RT_NODISCARD rt_err ac_projection_action_run(
@@ -26,14 +26,14 @@ RT_NODISCARD rt_err ac_projection_action_run(
 
 /* Appends {"name":...}. */
 void ac_projection_print_status(struct ac_projection_runner *runner,
-	struct ac_projection_source *source, struct pr_text *out);
+	struct ac_projection_source *source, struct pr_buffer *out);
 /* Appends ,"lagEvents":N,"lagMs":N. known false: both null. UINT64_MAX ms: that one is null. */
-void ac_projection_put_lag(struct pr_text *out, bool known, uint64_t events, uint64_t ms);
+void ac_projection_put_lag(struct pr_buffer *out, bool known, uint64_t events, uint64_t ms);
 /* Appends {"name","state","lagEvents","lagMs","caughtUp"} without asking anybody;
  * head[shard_count]: where the feed's end was of late; NULL: not known. Returns the events it is
  * behind by. */
 uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64_t *head,
-	uint32_t shard_count, struct pr_text *out);
+	uint32_t shard_count, struct pr_buffer *out);
 /* Where each shard's first event of that wall time or later comes next: offsets[shard_count]. */
 RT_NODISCARD rt_err ac_projection_position_at(struct ac_projection_source *source,
 	uint32_t shard_count, uint64_t time_ms, uint64_t *offsets, struct rt_errinfo *info);

@@ -45,17 +45,17 @@ const char *ac_model_name(const struct ac_model *model);
 RT_NODISCARD rt_err ac_model_reached(
 	struct ac_model *model, const char *position, struct rt_errinfo *info);
 RT_NODISCARD rt_err ac_model_query(struct ac_model *model,
-	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info);
+	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
 /* The same of a state that the caller has built, without a position. */
 RT_NODISCARD rt_err ac_model_query_state(const struct troupe_model *of, void *state,
-	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info);
+	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
 
 /* In the words of a projection's status, as far as it has them. source: for blocking reads. */
 void ac_model_print_status(
-	struct ac_model *model, struct ac_projection_source *source, struct pr_text *out);
+	struct ac_model *model, struct ac_projection_source *source, struct pr_buffer *out);
 /* Like ac_projection_summary. */
 uint64_t ac_model_summary(
-	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out);
+	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_buffer *out);
 /* Makes the model look at once how far the feed is. */
 void ac_model_nudge(struct ac_model *model);
 uint32_t ac_model_shard_count(struct ac_model *model); /* 0: not known yet */

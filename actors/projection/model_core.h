@@ -45,7 +45,7 @@ struct ac_model {
 };
 
 /* model_query.c, for model_status.c. The first takes the lock, the others need it. */
-void ac_model_add_position(struct ac_model *model, struct pr_text *out);
+void ac_model_add_position(struct ac_model *model, struct pr_buffer *out);
 uint64_t ac_model_lag_ms(const struct ac_model_status *status);
 rt_err ac_model_wait_for(
 	struct ac_model *model, const uint64_t *wants, uint64_t until_ns, struct rt_errinfo *info);

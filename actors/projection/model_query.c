@@ -13,7 +13,7 @@
 #include "runtime/base/crash.h"
 
 struct troupe_text {
-	struct pr_text *text;
+	struct pr_buffer *text;
 	struct ac_model *model;
 };
 
@@ -25,7 +25,7 @@ struct troupe_parameters {
 /* ---- for authors ---- */
 void troupe_text_add(struct troupe_text *out, const char *data, size_t size)
 {
-	pr_text_add(out->text, data, size);
+	pr_buffer_add(out->text, data, size);
 }
 
 void troupe_text_printf(struct troupe_text *out, const char *format, ...)
@@ -37,23 +37,23 @@ void troupe_text_printf(struct troupe_text *out, const char *format, ...)
 	va_end(list);
 	RT_ASSERT(size >= 0);
 	if ((size_t)size < sizeof(small)) {
-		pr_text_add(out->text, small, (size_t)size);
+		pr_buffer_add(out->text, small, (size_t)size);
 		return;
 	}
 	char *large = RT_MUST(malloc((size_t)size + 1));
 	va_start(list, format);
 	(void)vsnprintf(large, (size_t)size + 1, format, list);
 	va_end(list);
-	pr_text_add(out->text, large, (size_t)size);
+	pr_buffer_add(out->text, large, (size_t)size);
 	free(large);
 }
 
 void troupe_text_string(struct troupe_text *out, const char *string)
 {
-	pr_text_json_string(out->text, rt_bytes_str(string));
+	pr_buffer_json_string(out->text, rt_bytes_str(string));
 }
 
-void ac_model_add_position(struct ac_model *model, struct pr_text *out)
+void ac_model_add_position(struct ac_model *model, struct pr_buffer *out)
 {
 	uv_mutex_lock(&model->lock);
 	uint32_t count = model->status.reached == NULL ? 0 : model->status.shard_count;
@@ -63,7 +63,7 @@ void ac_model_add_position(struct ac_model *model, struct pr_text *out)
 		pr_position_print(model->status.reached, count, token);
 	}
 	uv_mutex_unlock(&model->lock);
-	pr_text_json_string(out, rt_bytes_str(token));
+	pr_buffer_json_string(out, rt_bytes_str(token));
 	free(token);
 }
 
@@ -234,7 +234,7 @@ static rt_err find_query(
 }
 
 static rt_err model_query_run(struct ac_model *model, uint32_t query, const json_t *given,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	static const rt_err errors[] = {[TROUPE_MODEL_OK] = RT_OK,
 		[TROUPE_MODEL_NOT_FOUND] = RT_E_NOTFOUND,
@@ -266,7 +266,7 @@ static rt_err model_query_run(struct ac_model *model, uint32_t query, const json
 }
 
 rt_err ac_model_query(struct ac_model *model, const struct ac_projection_query *question,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	struct rt_bytes text = question->parameters;
 	uint64_t until_ns = rt_clock_now_ns() + question->timeout_ms * RT_NS_PER_MS;
@@ -290,7 +290,7 @@ rt_err ac_model_query(struct ac_model *model, const struct ac_projection_query *
 }
 
 rt_err ac_model_query_state(const struct troupe_model *of, void *state,
-	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info)
+	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	uint64_t reached = 0;
 	struct ac_model model = {.options.model = of,

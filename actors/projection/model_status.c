@@ -48,21 +48,21 @@ static const char *model_status_state_of(const struct ac_model_status *status)
 
 /* With the lock; the part that both statuses have. Returns the events it is behind by. */
 static uint64_t model_status_add_common(
-	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out)
+	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_buffer *out)
 {
 	const struct ac_model_status *status = &model->status;
 	bool known = head != NULL && status->reached != NULL && shard_count == status->shard_count;
 	uint64_t events = known ? model_status_behind(status, head, shard_count) : 0;
-	pr_text_str(out, "{\"name\":");
-	pr_text_json_string(out, rt_bytes_str(model->options.model->name));
-	pr_text_printf(out, ",\"state\":\"%s\",\"inMemory\":true", model_status_state_of(status));
+	pr_buffer_str(out, "{\"name\":");
+	pr_buffer_json_string(out, rt_bytes_str(model->options.model->name));
+	pr_buffer_printf(out, ",\"state\":\"%s\",\"inMemory\":true", model_status_state_of(status));
 	ac_projection_put_lag(out, known, events, events > 0 ? ac_model_lag_ms(status) : 0);
-	pr_text_printf(out, ",\"caughtUp\":%s", status->caught_up ? "true" : "false");
+	pr_buffer_printf(out, ",\"caughtUp\":%s", status->caught_up ? "true" : "false");
 	return events;
 }
 
 uint64_t ac_model_summary(
-	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_text *out)
+	struct ac_model *model, const uint64_t *head, uint32_t shard_count, struct pr_buffer *out)
 {
 	uv_mutex_lock(&model->lock);
 	const struct ac_model_status *status = &model->status;
@@ -70,17 +70,17 @@ uint64_t ac_model_summary(
 	for (uint32_t i = 0; status->reached != NULL && i < status->shard_count; i++) {
 		offsets += status->reached[i];
 	}
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		",\"applied\":%" PRIu64 ",\"parked\":0,\"offsets\":%" PRIu64 ",\"error\":",
 		status->applied, offsets);
-	pr_text_json_string(out, rt_bytes_str(status->error));
+	pr_buffer_json_string(out, rt_bytes_str(status->error));
 	uv_mutex_unlock(&model->lock);
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 	return events;
 }
 
 void ac_model_print_status(
-	struct ac_model *model, struct ac_projection_source *source, struct pr_text *out)
+	struct ac_model *model, struct ac_projection_source *source, struct pr_buffer *out)
 {
 	const struct ac_model_status *status = &model->status;
 	uint32_t count = ac_model_shard_count(model);
@@ -92,17 +92,17 @@ void ac_model_print_status(
 	}
 	(void)model_status_add_common(model, head, count, out);
 	double seconds = (double)(rt_clock_now_ns() - status->started_ns) / 1e9;
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		",\"applied\":%" PRIu64
 		",\"eventsPerSecond\":%.1f,\"shards\":%u,\"shardCount\":%u,\"instances\":1",
 		status->applied, (double)status->applied / seconds, count, count);
-	pr_text_str(out, ",\"instance\":");
-	pr_text_json_string(out, rt_bytes_str(model->options.instance));
-	pr_text_str(out, ",\"error\":");
-	pr_text_json_string(out, rt_bytes_str(status->error));
+	pr_buffer_str(out, ",\"instance\":");
+	pr_buffer_json_string(out, rt_bytes_str(model->options.instance));
+	pr_buffer_str(out, ",\"error\":");
+	pr_buffer_json_string(out, rt_bytes_str(status->error));
 	uv_mutex_unlock(&model->lock);
-	pr_text_str(out, ",\"position\":");
+	pr_buffer_str(out, ",\"position\":");
 	ac_model_add_position(model, out);
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 	free(head);
 }

@@ -9,11 +9,11 @@
 
 bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *offsets)
 {
-	struct pr_places places;
+	struct pr_shard_offsets places;
 	if (pr_position_parse(text, offsets, count)) {
 		return true;
 	}
-	if (pr_places_parse(rt_bytes_str(text), count, &places) != NULL) {
+	if (pr_shard_offsets_parse(rt_bytes_str(text), count, &places) != NULL) {
 		return false;
 	}
 	memset(offsets, 0, count * sizeof(*offsets));

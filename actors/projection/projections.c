@@ -239,18 +239,18 @@ static struct ac_model *find_model(const struct ac_projections *projections, con
 	return NULL;
 }
 
-static void projections_list(struct ac_projections *projections, struct pr_text *out)
+static void projections_list(struct ac_projections *projections, struct pr_buffer *out)
 {
-	pr_text_str(out, "{\"projections\":[");
+	pr_buffer_str(out, "{\"projections\":[");
 	for (uint32_t i = 0; i < projections->count; i++) {
-		pr_text_str(out, i == 0 ? "" : ",");
+		pr_buffer_str(out, i == 0 ? "" : ",");
 		ac_projection_print_status(projections->all[i].runner, projections->source, out);
 	}
 	for (uint32_t i = 0; i < projections->model_count; i++) {
-		pr_text_str(out, i + projections->count == 0 ? "" : ",");
+		pr_buffer_str(out, i + projections->count == 0 ? "" : ",");
 		ac_model_print_status(projections->models[i], projections->source, out);
 	}
-	pr_text_str(out, "]}");
+	pr_buffer_str(out, "]}");
 }
 
 static rt_err projections_not_here(
@@ -271,7 +271,7 @@ static rt_err projections_not_here(
 }
 
 static rt_err call_model(struct ac_projections *projections, struct ac_model *model,
-	const char *verb, struct pr_text *out, struct rt_errinfo *info)
+	const char *verb, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	if (strcmp(verb, "status") != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
@@ -284,7 +284,7 @@ static rt_err call_model(struct ac_projections *projections, struct ac_model *mo
 }
 
 rt_err ac_projections_call(struct ac_projections *projections, const char *name,
-	struct rt_bytes json, struct pr_text *out, struct rt_errinfo *info)
+	struct rt_bytes json, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	if (strcmp(name, "list") == 0) {
 		projections_list(projections, out);
@@ -318,7 +318,7 @@ rt_err ac_projections_call(struct ac_projections *projections, const char *name,
 }
 
 rt_err ac_projections_query(struct ac_projections *projections, const char *projection,
-	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info)
+	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	const struct one *one = projections_find(projections, projection);
 	struct ac_model *model = find_model(projections, projection);
@@ -361,22 +361,22 @@ static void projections_nudge(struct ac_projections *projections)
 {
 	for (uint32_t i = 0; i < projections->count; i++) {
 		struct ac_projection_runner *runner = projections->all[i].runner;
-		struct pr_text ignored = {0};
+		struct pr_buffer ignored = {0};
 		if (ac_projection_summary(
 			    runner, projections->head, projections->head_count, &ignored) > 0) {
 			uv_mutex_lock(&runner->lock);
 			ac_projection_runner_nudge(runner);
 			uv_mutex_unlock(&runner->lock);
 		}
-		pr_text_clear(&ignored);
+		pr_buffer_clear(&ignored);
 	}
 	for (uint32_t i = 0; i < projections->model_count; i++) {
-		struct pr_text ignored = {0};
+		struct pr_buffer ignored = {0};
 		if (ac_model_summary(projections->models[i], projections->head,
 			    projections->head_count, &ignored) > 0) {
 			ac_model_nudge(projections->models[i]);
 		}
-		pr_text_clear(&ignored);
+		pr_buffer_clear(&ignored);
 	}
 }
 
@@ -394,22 +394,22 @@ void ac_projections_refresh_head(struct ac_projections *projections)
 	}
 }
 
-uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_text *out)
+uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_buffer *out)
 {
 	uint64_t behind = 0;
-	pr_text_str(out, "[");
+	pr_buffer_str(out, "[");
 	uv_mutex_lock(&projections->lock);
 	for (uint32_t i = 0; i < projections->count; i++) {
-		pr_text_str(out, i == 0 ? "" : ",");
+		pr_buffer_str(out, i == 0 ? "" : ",");
 		behind += ac_projection_summary(projections->all[i].runner, projections->head,
 			projections->head_count, out);
 	}
 	for (uint32_t i = 0; i < projections->model_count; i++) {
-		pr_text_str(out, i + projections->count == 0 ? "" : ",");
+		pr_buffer_str(out, i + projections->count == 0 ? "" : ",");
 		behind += ac_model_summary(
 			projections->models[i], projections->head, projections->head_count, out);
 	}
 	uv_mutex_unlock(&projections->lock);
-	pr_text_str(out, "]");
+	pr_buffer_str(out, "]");
 	return behind;
 }

@@ -53,10 +53,10 @@ void ac_projections_close(struct ac_projections *projections);
  * RT_E_NOTFOUND: no such verb or projection. RT_E_INVAL: info says what of json. RT_E_UNAVAILABLE,
  * RT_E_TIMEOUT, RT_E_AGAIN: not now. RT_E_EXISTS: it is being rebuilt already. */
 RT_NODISCARD rt_err ac_projections_call(struct ac_projections *projections, const char *name,
-	struct rt_bytes json, struct pr_text *out, struct rt_errinfo *info);
+	struct rt_bytes json, struct pr_buffer *out, struct rt_errinfo *info);
 /* See query.h. RT_E_NOTFOUND: no projection of that name runs here. */
 RT_NODISCARD rt_err ac_projections_query(struct ac_projections *projections, const char *projection,
-	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info);
+	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
 /* See query.h. */
 RT_NODISCARD rt_err ac_projections_reached(struct ac_projections *projections,
 	const char *projection, const char *position, struct rt_errinfo *info);
@@ -64,7 +64,7 @@ RT_NODISCARD rt_err ac_projections_reached(struct ac_projections *projections,
 void ac_projections_refresh_head(struct ac_projections *projections);
 /* Appends a short status of each, [{...},...], without asking anybody: as good as what was learnt
  * last. Returns the events that they are behind by, all together. */
-uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_text *out);
+uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_buffer *out);
 /* What the views take on this machine, in SQLite, as measured last. */
 uint64_t ac_projections_disk_bytes(struct ac_projections *projections);
 /* Has every projection been where the feed's end was when it began to run, or does it not run:

@@ -354,7 +354,7 @@ static void query_see(struct ac_projection_runner *runner, struct seen *seen, ui
 }
 
 /* Ends the answer with its position, and with how many events its rows lack. */
-static void query_add_position(struct seen *seen, uint32_t count, struct pr_text *out)
+static void query_add_position(struct seen *seen, uint32_t count, struct pr_buffer *out)
 {
 	const uint64_t *stored = seen->offsets + count;
 	char *token = RT_MUST(malloc(PR_POSITION_MAX(count)));
@@ -362,12 +362,12 @@ static void query_add_position(struct seen *seen, uint32_t count, struct pr_text
 		seen->offsets[i] = seen->offsets[i] > stored[i] ? seen->offsets[i] : stored[i];
 	}
 	pr_position_print(seen->offsets, count, token);
-	pr_text_str(out, "],\"position\":");
-	pr_text_json_string(out, rt_bytes_str(token));
+	pr_buffer_str(out, "],\"position\":");
+	pr_buffer_json_string(out, rt_bytes_str(token));
 	if (seen->parked > 0) {
-		pr_text_printf(out, ",\"parked\":%" PRIu64, seen->parked);
+		pr_buffer_printf(out, ",\"parked\":%" PRIu64, seen->parked);
 	}
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 	free(token);
 }
 
@@ -435,7 +435,7 @@ static rt_err query_verify(const struct asked *asked, const struct ps_view_posit
 	return ours ? RT_OK : query_fail_gone(runner, RT_E_AGAIN, info);
 }
 
-static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct pr_text *out,
+static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct pr_buffer *out,
 	struct rt_errinfo *info)
 {
 	struct ac_projection_queries *queries = asked->queries;
@@ -449,7 +449,7 @@ static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct 
 	query_see(queries->runner, &seen, shard_count);
 	ps_view_reader_report(reader, &at);
 	out->size = 0;
-	pr_text_str(out, "{\"rows\":[");
+	pr_buffer_str(out, "{\"rows\":[");
 	rt_err err = ps_view_query(reader, asked->query->sql, asked->values, asked->count,
 		left_ms(asked->until_ns), ac_rows_add, &rows, NULL, info);
 	ps_view_reader_report(reader, NULL);
@@ -470,7 +470,7 @@ static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct 
 
 /* Another generation has taken its place, or the database is busy: tried again while there is
  * time. */
-static rt_err run_until(const struct asked *asked, struct pr_text *out, struct rt_errinfo *info)
+static rt_err run_until(const struct asked *asked, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	struct ac_projection_runner *runner = asked->queries->runner;
 	uint32_t shard_count = 0;
@@ -489,7 +489,7 @@ static rt_err run_until(const struct asked *asked, struct pr_text *out, struct r
 }
 
 rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
-	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info)
+	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	const struct troupe_projection *projection = queries->runner->options.projection;
 	struct asked asked = {.queries = queries,

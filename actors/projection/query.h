@@ -40,6 +40,6 @@ struct ac_projection_query {
  * position, RT_E_TIMEOUT: the view has not reached the position (info says where it is) or the
  * query took too long, RT_E_TOOLARGE, RT_E_UNAVAILABLE: no database. */
 RT_NODISCARD rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
-	const struct ac_projection_query *question, struct pr_text *out, struct rt_errinfo *info);
+	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
 
 #endif

@@ -82,7 +82,7 @@ rt_err ac_projection_verb_drop(struct ac_projection_runner *runner, struct ac_pr
 	}
 	if (err == RT_OK) {
 		runner->apply.parked -= list.count;
-		pr_text_printf(action->action->out, "{\"dropped\":%zu}", list.count);
+		pr_buffer_printf(action->action->out, "{\"dropped\":%zu}", list.count);
 		ac_projection_runner_publish(runner);
 	}
 	free(list.items);
@@ -169,7 +169,7 @@ rt_err ac_projection_verb_redrive(
 	runner->apply.parked -= applied;
 	ac_projection_runner_publish(runner);
 	if (err == RT_OK) {
-		pr_text_printf(action->action->out, "{\"applied\":%zu,\"failed\":%zu}", applied,
+		pr_buffer_printf(action->action->out, "{\"applied\":%zu,\"failed\":%zu}", applied,
 			list.count - applied);
 	}
 	ac_projection_page_done(&page);
@@ -179,7 +179,7 @@ rt_err ac_projection_verb_redrive(
 
 struct shown {
 	struct ac_projection_runner *runner;
-	struct pr_text *out;
+	struct pr_buffer *out;
 	uint64_t left;
 	bool first;
 };
@@ -190,7 +190,7 @@ static void add_payload(struct shown *shown, const struct ps_view_parked *parked
 	const struct ps_event stored = {.manifest = rt_bytes_str(parked->manifest),
 		.version = parked->version,
 		.payload = rt_bytes_of(parked->payload, parked->payload_size)};
-	pr_text_str(shown->out, ",\"payload\":");
+	pr_buffer_str(shown->out, ",\"payload\":");
 	codec->id = rt_bytes_str(parked->id);
 	ac_page_event_json(codec, rt_bytes_str(parked->type), &stored, shown->out);
 	rt_arena_reset(&codec->arena);
@@ -199,21 +199,21 @@ static void add_payload(struct shown *shown, const struct ps_view_parked *parked
 static bool redrive_show(void *arg, const struct ps_view_parked *parked)
 {
 	struct shown *shown = arg;
-	struct pr_text *out = shown->out;
-	pr_text_printf(out, "%s{\"shard\":%u,\"offset\":%" PRIu64 ",\"index\":%u,\"type\":",
+	struct pr_buffer *out = shown->out;
+	pr_buffer_printf(out, "%s{\"shard\":%u,\"offset\":%" PRIu64 ",\"index\":%u,\"type\":",
 		shown->first ? "" : ",", parked->shard, parked->offset, parked->index);
-	pr_text_json_string(out, rt_bytes_str(parked->type));
-	pr_text_str(out, ",\"id\":");
-	pr_text_json_string(out, rt_bytes_str(parked->id));
-	pr_text_printf(out, ",\"seq\":%" PRIu64 ",\"event\":", parked->seq);
-	pr_text_json_string(out, rt_bytes_str(parked->manifest));
-	pr_text_printf(out,
+	pr_buffer_json_string(out, rt_bytes_str(parked->type));
+	pr_buffer_str(out, ",\"id\":");
+	pr_buffer_json_string(out, rt_bytes_str(parked->id));
+	pr_buffer_printf(out, ",\"seq\":%" PRIu64 ",\"event\":", parked->seq);
+	pr_buffer_json_string(out, rt_bytes_str(parked->manifest));
+	pr_buffer_printf(out,
 		",\"version\":%u,\"timeMs\":%" PRIu64 ",\"attempts\":%u,\"parkedMs\":%" PRIu64
 		",\"error\":",
 		parked->version, parked->time_ms, parked->attempts, parked->parked_ms);
-	pr_text_json_string(out, rt_bytes_str(parked->error));
+	pr_buffer_json_string(out, rt_bytes_str(parked->error));
 	add_payload(shown, parked);
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 	shown->first = false;
 	return --shown->left > 0 && !out->failed;
 }
@@ -229,8 +229,8 @@ rt_err ac_projection_verb_parked(
 		.left = limit < 1 || limit > SHOWN_MAX ? SHOWN : (uint64_t)limit,
 		.first = true};
 	RT_TRY(ac_projection_need_view(runner, &task->info));
-	pr_text_printf(action->out, "{\"count\":%" PRIu64 ",\"parked\":[", runner->apply.parked);
+	pr_buffer_printf(action->out, "{\"count\":%" PRIu64 ",\"parked\":[", runner->apply.parked);
 	rt_err err = ps_view_parked_each(runner->view, redrive_show, &shown, &task->info);
-	pr_text_str(action->out, "]}");
+	pr_buffer_str(action->out, "]}");
 	return err;
 }

@@ -6,31 +6,31 @@
 
 #define EXACT_INTEGER (INT64_C(1) << 53) /* JSON numbers are doubles for many */
 
-static void add_value(struct pr_text *out, const struct troupe_value *value)
+static void add_value(struct pr_buffer *out, const struct troupe_value *value)
 {
 	int64_t integer = value->integer;
 	switch (value->type) {
 	case TROUPE_NULL:
-		pr_text_str(out, "null");
+		pr_buffer_str(out, "null");
 		break;
 	case TROUPE_INTEGER:
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			integer > EXACT_INTEGER || integer < -EXACT_INTEGER ? "\"%" PRId64 "\""
 									    : "%" PRId64,
 			integer);
 		break;
 	case TROUPE_REAL:
 		if (isfinite(value->real)) {
-			pr_text_printf(out, "%.17g", value->real);
+			pr_buffer_printf(out, "%.17g", value->real);
 		} else {
-			pr_text_str(out, "null");
+			pr_buffer_str(out, "null");
 		}
 		break;
 	case TROUPE_TEXT:
-		pr_text_json_string(out, rt_bytes_of(value->bytes.data, value->bytes.size));
+		pr_buffer_json_string(out, rt_bytes_of(value->bytes.data, value->bytes.size));
 		break;
 	case TROUPE_BLOB:
-		pr_text_json_base64(out, rt_bytes_of(value->bytes.data, value->bytes.size));
+		pr_buffer_json_base64(out, rt_bytes_of(value->bytes.data, value->bytes.size));
 		break;
 	}
 }
@@ -38,16 +38,16 @@ static void add_value(struct pr_text *out, const struct troupe_value *value)
 bool ac_rows_add(void *arg, const struct ps_view_row *row)
 {
 	struct ac_rows *rows = arg;
-	struct pr_text *out = rows->out;
-	pr_text_str(out, rows->first ? "{" : ",{");
+	struct pr_buffer *out = rows->out;
+	pr_buffer_str(out, rows->first ? "{" : ",{");
 	rows->first = false;
 	for (size_t i = 0; i < row->count; i++) {
-		pr_text_str(out, i == 0 ? "" : ",");
-		pr_text_json_string(out, rt_bytes_str(row->names[i]));
-		pr_text_str(out, ":");
+		pr_buffer_str(out, i == 0 ? "" : ",");
+		pr_buffer_json_string(out, rt_bytes_str(row->names[i]));
+		pr_buffer_str(out, ":");
 		add_value(out, &row->values[i]);
 	}
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 	return !out->failed;
 }
 

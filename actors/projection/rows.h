@@ -10,7 +10,7 @@ const struct troupe_view_query *ac_rows_query(
 	const struct troupe_projection *projection, const char *name, struct rt_errinfo *info);
 
 struct ac_rows {
-	struct pr_text *out;
+	struct pr_buffer *out;
 	bool first;
 };
 /* For ps_view_query, with a struct ac_rows: objects with commas between them. */

@@ -121,13 +121,13 @@ static bool status_lag(struct ac_projection_runner *runner, struct ac_projection
 	return known && !view->status.gone; /* which may have turned out meanwhile */
 }
 
-static void add_text(struct pr_text *out, const char *name, const char *text)
+static void add_text(struct pr_buffer *out, const char *name, const char *text)
 {
-	pr_text_printf(out, ",\"%s\":", name);
-	pr_text_json_string(out, rt_bytes_str(text));
+	pr_buffer_printf(out, ",\"%s\":", name);
+	pr_buffer_json_string(out, rt_bytes_str(text));
 }
 
-static void status_add_position(struct pr_text *out, const struct status_copy *view)
+static void status_add_position(struct pr_buffer *out, const struct status_copy *view)
 {
 	char *token = RT_MUST(malloc(PR_POSITION_MAX(view->count + 1)));
 	pr_position_print(view->at, view->count, token);
@@ -136,10 +136,10 @@ static void status_add_position(struct pr_text *out, const struct status_copy *v
 }
 
 /* The slot that the view has in its database, and what it takes there. */
-static void status_add_storage(struct pr_text *out, const struct ac_projection_status *status)
+static void status_add_storage(struct pr_buffer *out, const struct ac_projection_status *status)
 {
 	const struct ps_view_sizes *sizes = &status->sizes;
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		",\"bytes\":%" PRIu64 ",\"oldBytes\":%" PRIu64 ",\"rebuildBytes\":%" PRIu64
 		",\"otherBytes\":%" PRIu64 ",\"slot\":%u",
 		sizes->live, sizes->old, sizes->building, sizes->others, status->slot);
@@ -159,7 +159,7 @@ static const char *status_state_of(const struct ac_projection_status *status)
 }
 
 /* How far the builder is, or how the last rebuild ended. */
-static void add_rebuild(struct pr_text *out, struct ac_projection_runner *runner,
+static void add_rebuild(struct pr_buffer *out, struct ac_projection_runner *runner,
 	struct ac_projection_source *source)
 {
 	struct status_copy view = {0};
@@ -185,30 +185,30 @@ static void add_rebuild(struct pr_text *out, struct ac_projection_runner *runner
 	double passed_s = (double)(rt_clock_now_ns() - own->started_ns) / 1e9;
 	double per_s = passed_s > 0 ? (double)sum / passed_s : 0;
 	uint64_t ms = per_s > 0 ? (uint64_t)((double)events / per_s * 1000) : 0;
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		",\"rebuild\":{\"generation\":%" PRIu64 ",\"state\":\"%s\",\"done\":%" PRIu64
 		",\"left\":%" PRIu64 ",\"applied\":%" PRIu64
 		",\"eventsPerSecond\":%.0f,\"leftMs\":%" PRIu64,
 		own->generation, status_state_of(own), sum, events, own->applied, status_rate(own),
 		ms);
 	add_text(out, "error", own->error);
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 	status_copy_done(&view);
 }
 
-void ac_projection_put_lag(struct pr_text *out, bool known, uint64_t events, uint64_t ms)
+void ac_projection_put_lag(struct pr_buffer *out, bool known, uint64_t events, uint64_t ms)
 {
 	if (!known) {
-		pr_text_str(out, ",\"lagEvents\":null,\"lagMs\":null");
+		pr_buffer_str(out, ",\"lagEvents\":null,\"lagMs\":null");
 	} else if (ms == UINT64_MAX) {
-		pr_text_printf(out, ",\"lagEvents\":%" PRIu64 ",\"lagMs\":null", events);
+		pr_buffer_printf(out, ",\"lagEvents\":%" PRIu64 ",\"lagMs\":null", events);
 	} else {
-		pr_text_printf(out, ",\"lagEvents\":%" PRIu64 ",\"lagMs\":%" PRIu64, events, ms);
+		pr_buffer_printf(out, ",\"lagEvents\":%" PRIu64 ",\"lagMs\":%" PRIu64, events, ms);
 	}
 }
 
 uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64_t *head,
-	uint32_t shard_count, struct pr_text *out)
+	uint32_t shard_count, struct pr_buffer *out)
 {
 	struct status_copy view;
 	status_copy_take(runner, &view);
@@ -217,13 +217,13 @@ uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64
 		     view.count == shard_count && !status->gone;
 	uint64_t events = known ? status_behind(&view, head) : 0;
 	uint64_t now = rt_clock_wall_ms();
-	pr_text_str(out, "{\"name\":");
-	pr_text_json_string(out, rt_bytes_str(runner->options.projection->name));
+	pr_buffer_str(out, "{\"name\":");
+	pr_buffer_json_string(out, rt_bytes_str(runner->options.projection->name));
 	add_text(out, "state", status_state_of(status));
 	uint64_t since = events > 0 && now > status->oldest_ms ? status->oldest_ms : now;
 	bool dated = events == 0 || status->oldest_ms != 0;
 	ac_projection_put_lag(out, known, events, dated ? now - since : UINT64_MAX);
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		",\"caughtUp\":%s,\"applied\":%" PRIu64 ",\"parked\":%" PRIu64
 		",\"offsets\":%" PRIu64 ",\"heldShards\":%u,\"rebuilding\":%s",
 		status->caught_up ? "true" : "false", status->applied, status->parked,
@@ -231,13 +231,13 @@ uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64
 	add_text(out, "error", status->error);
 	add_text(out, "waits", status->held);
 	status_add_storage(out, status);
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 	status_copy_done(&view);
 	return events;
 }
 
 void ac_projection_print_status(struct ac_projection_runner *runner,
-	struct ac_projection_source *source, struct pr_text *out)
+	struct ac_projection_source *source, struct pr_buffer *out)
 {
 	struct status_copy view;
 	uint64_t events = 0;
@@ -246,17 +246,17 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 	bool known = status_lag(runner, source, &view, &events, &ms) &&
 		     view.status.state != AC_PROJECTION_STARTING;
 	const struct ac_projection_status *status = &view.status;
-	pr_text_str(out, "{\"name\":");
-	pr_text_json_string(out, rt_bytes_str(runner->options.projection->name));
-	pr_text_printf(out, ",\"version\":%u,\"generation\":%" PRIu64,
+	pr_buffer_str(out, "{\"name\":");
+	pr_buffer_json_string(out, rt_bytes_str(runner->options.projection->name));
+	pr_buffer_printf(out, ",\"version\":%u,\"generation\":%" PRIu64,
 		runner->options.projection->version, status->generation);
 	add_text(out, "state", status_state_of(status));
 	add_text(out, "instance", runner->options.instance);
-	pr_text_printf(out, ",\"instances\":%u,\"shards\":%u,\"shardCount\":%u", status->instances,
-		status->mine, status->shard_count);
+	pr_buffer_printf(out, ",\"instances\":%u,\"shards\":%u,\"shardCount\":%u",
+		status->instances, status->mine, status->shard_count);
 	status_add_position(out, &view);
 	ac_projection_put_lag(out, known, events, ms);
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		",\"caughtUp\":%s,\"applied\":%" PRIu64
 		",\"eventsPerSecond\":%.1f,\"batches\":%" PRIu64 ",\"duplicates\":%" PRIu64
 		",\"parked\":%" PRIu64 ",\"heldShards\":%u",
@@ -268,6 +268,6 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 					  : status->query);
 	status_add_storage(out, status);
 	add_rebuild(out, runner, source);
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 	status_copy_done(&view);
 }

@@ -31,9 +31,9 @@ void *ac_ask_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *desc
 	struct rt_errinfo info = {0};
 	struct rt_bytes packed = {0};
 	rt_err err = call->in.json ? pr_json_parse(descriptor, call->in.payload, &packed, &info)
-				   : pr_guard_check(descriptor, call->in.payload, &info);
+				   : pr_validate(descriptor, call->in.payload, &info);
 	void *message = err != RT_OK ? NULL
-				     : pr_guard_unpack(descriptor, NULL,
+				     : pr_validate_unpack(descriptor, NULL,
 					       call->in.json ? packed : call->in.payload);
 	rt_bytes_free(packed);
 	if (message == NULL) {

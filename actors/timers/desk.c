@@ -60,7 +60,7 @@ static void desk_remove_sender(struct ac_taker *sender)
 Troupe__Work__Effect *ac_desk_request(const struct ps_timer *effect, struct rt_arena *arena)
 {
 	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, arena};
-	return pr_guard_unpack(&troupe__work__effect__descriptor, &allocator, effect->what);
+	return pr_validate_unpack(&troupe__work__effect__descriptor, &allocator, effect->what);
 }
 
 bool ac_desk_is_served(const struct ac_timers *timers)
@@ -71,7 +71,7 @@ bool ac_desk_is_served(const struct ac_timers *timers)
 
 /* ---- out ---- */
 static void desk_put_task(struct ac_timers *timers, const struct ac_timer *timer, uint64_t time_ms,
-	struct pr_text *out)
+	struct pr_buffer *out)
 {
 	struct rt_arena *arena = &ac_timers_host(timers)->codec.arena;
 	const struct ps_timer effect = ac_timer_open(timer);
@@ -79,25 +79,25 @@ static void desk_put_task(struct ac_timers *timers, const struct ac_timer *timer
 	uint64_t end_ms = effect.since_ms + (request != NULL ? request->within_ms : 0);
 	uint64_t left_ms = end_ms > time_ms ? end_ms - time_ms : 0;
 	struct rt_bytes entity = rt_bytes_str(ac_timers_entity(effect.to, arena));
-	pr_text_item(out, TASKS_TASK,
+	pr_buffer_item(out, TASKS_TASK,
 		pr_number_size(timer->due.ticket) + pr_bytes_size(effect.name) +
 			pr_bytes_size(entity) + pr_bytes_size(effect.queue) +
 			pr_bytes_size(effect.what) + pr_number_size(effect.tries) +
 			pr_number_size(left_ms) + pr_bytes_size(effect.traceparent));
-	pr_text_varint(out, TASK_TICKET, timer->due.ticket);
-	pr_text_bytes(out, TASK_KEY, effect.name);
-	pr_text_bytes(out, TASK_ENTITY, entity);
-	pr_text_bytes(out, TASK_DESTINATION, effect.queue);
-	pr_text_bytes(out, TASK_EFFECT, effect.what);
-	pr_text_varint(out, TASK_TRIES, effect.tries);
-	pr_text_varint(out, TASK_LEFT, left_ms);
-	pr_text_bytes(out, TASK_TRACE, effect.traceparent);
+	pr_buffer_varint(out, TASK_TICKET, timer->due.ticket);
+	pr_buffer_bytes(out, TASK_KEY, effect.name);
+	pr_buffer_bytes(out, TASK_ENTITY, entity);
+	pr_buffer_bytes(out, TASK_DESTINATION, effect.queue);
+	pr_buffer_bytes(out, TASK_EFFECT, effect.what);
+	pr_buffer_varint(out, TASK_TRIES, effect.tries);
+	pr_buffer_varint(out, TASK_LEFT, left_ms);
+	pr_buffer_bytes(out, TASK_TRACE, effect.traceparent);
 	rt_arena_reset(arena);
 }
 
 /* One of each destination in turn. */
 static void desk_lend(struct ac_timers *timers, const struct ac_taker *sender, uint64_t time_ms,
-	struct pr_text *out)
+	struct pr_buffer *out)
 {
 	struct ac_queue *queue;
 	struct ac_timer *timer;
@@ -132,16 +132,17 @@ static void desk_lend(struct ac_timers *timers, const struct ac_taker *sender, u
 }
 
 /* Clears the text. */
-static void desk_end_poll(struct ac_timers *timers, struct ac_taker *sender, struct pr_text *tasks)
+static void desk_end_poll(
+	struct ac_timers *timers, struct ac_taker *sender, struct pr_buffer *tasks)
 {
 	struct ac_call *call = sender->call;
 	desk_remove_sender(sender);
 	timers->taken_ms = ac_timers_now_ms(timers);
-	pr_text_varint(tasks, TASKS_SHARDS, timers->shard_count);
+	pr_buffer_varint(tasks, TASKS_SHARDS, timers->shard_count);
 	call->out.code = TROUPE__CODE__CODE_OK;
 	ac_reply_put(call, &troupe__timers__tasks__descriptor,
 		rt_bytes_of(tasks->data, tasks->size), NULL);
-	pr_text_clear(tasks);
+	pr_buffer_clear(tasks);
 	ac_answer(ac_timers_host(timers), call);
 }
 
@@ -192,7 +193,7 @@ uint64_t ac_desk_run(struct ac_timers *timers, uint64_t time_ms)
 	desk_apply_skips(timers, time_ms);
 	for (struct ac_taker *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
 		sender = next) {
-		struct pr_text tasks = {0};
+		struct pr_buffer tasks = {0};
 		next = LIST_NEXT(sender, place);
 		desk_lend(timers, sender, time_ms, &tasks);
 		if (tasks.size > 0 || sender->until_ms <= now_ms) {
@@ -253,7 +254,7 @@ static bool desk_admit(struct ac_timers *timers, struct ac_call *call, Troupe__T
 		next = LIST_NEXT(sender, place);
 		others += sender->id != take->taker;
 		if (sender->id == take->taker) {
-			desk_end_poll(timers, sender, &(struct pr_text){0});
+			desk_end_poll(timers, sender, &(struct pr_buffer){0});
 		}
 	}
 	if (timers->closing || others >= SENDERS_MAX) {
@@ -294,7 +295,7 @@ void ac_desk_end(struct ac_timers *timers, const char *why)
 		sender = next) {
 		next = LIST_NEXT(sender, place);
 		if (why == NULL) {
-			desk_end_poll(timers, sender, &(struct pr_text){0});
+			desk_end_poll(timers, sender, &(struct pr_buffer){0});
 			continue;
 		}
 		struct ac_call *call = sender->call;

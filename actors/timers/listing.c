@@ -45,7 +45,7 @@ static char *listing_payload(
 	struct ac_look *look, const struct ps_timer *timer, struct rt_bytes pid)
 {
 	struct rt_bytes name, id;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (timer->json) {
 		return timer->payload.size > 0 ? listing_text(look, timer->payload)
 					       : listing_word(look, "{}");
@@ -57,7 +57,7 @@ static char *listing_payload(
 		index < 0 ? NULL : ac_type_aggregate(type)->commands[index].message;
 	bool good = message != NULL && pr_json_print(message, timer->payload, &text, NULL) == RT_OK;
 	char *shown = listing_text(look, rt_bytes_of(text.data, good ? text.size : 0));
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return shown;
 }
 

@@ -46,7 +46,7 @@ static void batches_post(struct ac_turns *turns, enum ac_turn_fate fate)
 static void batch_end(struct ac_batch *batch, enum ac_turn_fate fate)
 {
 	batches_post(&batch->turns, fate);
-	pr_text_clear(&batch->pieces);
+	pr_buffer_clear(&batch->pieces);
 	free(batch);
 }
 
@@ -78,14 +78,14 @@ uint32_t ac_session_appetite(const struct ac_session *session)
 	return atomic_load_explicit(&session->appetite, memory_order_relaxed);
 }
 
-static void batch_begin(struct ac_session *session, struct pr_text *message, uint64_t now_ms)
+static void batch_begin(struct ac_session *session, struct pr_buffer *message, uint64_t now_ms)
 {
 	struct ac_batch *batch = RT_MUST(malloc(sizeof(*batch)));
 	*batch = (struct ac_batch){
 		.number = ++session->last_batch, .sent_ms = now_ms, .pieces.limit = RESULTS_MAX};
 	STAILQ_INIT(&batch->turns);
 	STAILQ_INSERT_TAIL(&session->batches, batch, place);
-	pr_text_varint(message, TURNS_BATCH, batch->number);
+	pr_buffer_varint(message, TURNS_BATCH, batch->number);
 	struct ac_turn *turn, *next = STAILQ_FIRST(&session->queue);
 	do {
 		turn = next;
@@ -93,7 +93,7 @@ static void batch_begin(struct ac_session *session, struct pr_text *message, uin
 		STAILQ_INSERT_TAIL(&batch->turns, turn, place);
 		batch->count++;
 		batch->weight += turn->weight;
-		pr_text_bytes(message, TURNS_TURN, rt_bytes_of(turn->bytes, turn->size));
+		pr_buffer_bytes(message, TURNS_TURN, rt_bytes_of(turn->bytes, turn->size));
 		next = STAILQ_FIRST(&session->queue);
 	} while (next != NULL && !turn->alone && !next->alone && message->size < BATCH_BYTES &&
 		 batch->weight + next->weight <= ac_session_appetite(session));
@@ -105,7 +105,7 @@ void ac_batches_send(struct ac_session *session, uint64_t now_ms)
 	while (session->polls.count > 0 &&
 		(!STAILQ_EMPTY(&session->queue) || !session->knows_nodes ||
 			session->polls.first->held_until_ms <= now_ms)) {
-		struct pr_text message = {.limit = SIZE_MAX};
+		struct pr_buffer message = {.limit = SIZE_MAX};
 		if (STAILQ_EMPTY(&session->batches)) {
 			session->owes_since_ms = now_ms;
 			session->busy_since_ms = now_ms;
@@ -113,11 +113,11 @@ void ac_batches_send(struct ac_session *session, uint64_t now_ms)
 		if (!STAILQ_EMPTY(&session->queue)) {
 			batch_begin(session, &message, now_ms);
 		}
-		pr_text_add(&message, session->forget.data, session->forget.size);
-		pr_text_clear(&session->forget);
+		pr_buffer_add(&message, session->forget.data, session->forget.size);
+		pr_buffer_clear(&session->forget);
 		if (!session->knows_nodes) {
 			session->knows_nodes = true;
-			pr_text_add(&message, sessions->nodes.data, sessions->nodes.size);
+			pr_buffer_add(&message, sessions->nodes.data, sessions->nodes.size);
 		}
 		RT_ASSERT(!message.failed);
 		struct ac_call *poll = ac_calls_take(&session->polls);
@@ -183,7 +183,7 @@ static const char *batch_take(struct ac_session *session, const struct work *wor
 	}
 	struct rt_bytes results = work->results;
 	if (work->more || batch->pieces.size > 0) {
-		pr_text_add(&batch->pieces, (const char *)results.data, results.size);
+		pr_buffer_add(&batch->pieces, (const char *)results.data, results.size);
 		results = rt_bytes_of(batch->pieces.data, batch->pieces.size);
 	}
 	if (batch->pieces.failed) {

@@ -175,7 +175,7 @@ void ac_seat_release(struct ac_seat *seat)
 	uv_mutex_lock(&sessions->mutex);
 	if (!session->ended) {
 		/* What the text has no room for, the worker drops by its own budget. */
-		pr_text_varint(&session->forget, TURNS_FORGET, seat->key);
+		pr_buffer_varint(&session->forget, TURNS_FORGET, seat->key);
 	}
 	session->seats--;
 	ac_session_free_if_unused(session);

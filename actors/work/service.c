@@ -150,7 +150,7 @@ static uint32_t service_count_workers(
 }
 
 static void service_print_releases(const struct ac_sessions *sessions,
-	const struct ac_release *release, uint32_t most, struct pr_text *out)
+	const struct ac_release *release, uint32_t most, struct pr_buffer *out)
 {
 	uint32_t shown = 0;
 	for (; release != NULL; release = release->older) {
@@ -160,51 +160,51 @@ static void service_print_releases(const struct ac_sessions *sessions,
 		if (release->dropped || (shown >= most && workers == 0)) {
 			continue;
 		}
-		pr_text_printf(out, "%s{\"release\":%u,\"label\":", shown++ > 0 ? "," : "",
+		pr_buffer_printf(out, "%s{\"release\":%u,\"label\":", shown++ > 0 ? "," : "",
 			release->number);
-		pr_text_json_string(out, rt_bytes_str(declared->label));
-		pr_text_str(out, ",\"code\":");
-		pr_text_json_string(out, rt_bytes_str(declared->code));
-		pr_text_printf(out, ",\"firstSeenMs\":%" PRIu64 ",\"workers\":%u}",
+		pr_buffer_json_string(out, rt_bytes_str(declared->label));
+		pr_buffer_str(out, ",\"code\":");
+		pr_buffer_json_string(out, rt_bytes_str(declared->code));
+		pr_buffer_printf(out, ",\"firstSeenMs\":%" PRIu64 ",\"workers\":%u}",
 			release->checked_ms, workers);
 	}
 }
 
-static void service_print(struct ac_sessions *sessions, const char *name, struct pr_text *out)
+static void service_print(struct ac_sessions *sessions, const char *name, struct pr_buffer *out)
 {
 	const struct ac_service *service = service_of(sessions, rt_bytes_str(name));
 	uint32_t workers = service_count_workers(sessions, name, NULL);
 	uint64_t now_ms = rt_clock_now_ms();
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"{\"name\":\"%s\",\"workers\":%u,\"withoutWorkerMs\":%" PRIu64
 		",\"waitingCalls\":%u,"
 		"\"unservedCalls\":%" PRIu64 ",\"lastUnservedAgoMs\":%" PRIu64 ",\"lastUnserved\":",
 		name, workers, workers > 0 ? 0 : now_ms - service->served_ms, service->waiting,
 		service->unserved, service->unserved > 0 ? now_ms - service->unserved_ms : 0);
-	pr_text_json_string(out, rt_bytes_str(service->unserved_why));
-	pr_text_printf(out, ",\"defects\":%" PRIu64 ",\"lastDefect\":", service->defects);
-	pr_text_json_string(out, rt_bytes_str(service->defect_why));
+	pr_buffer_json_string(out, rt_bytes_str(service->unserved_why));
+	pr_buffer_printf(out, ",\"defects\":%" PRIu64 ",\"lastDefect\":", service->defects);
+	pr_buffer_json_string(out, rt_bytes_str(service->defect_why));
 }
 
 void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *registry, bool all,
-	struct pr_text *out)
+	struct pr_buffer *out)
 {
 	const char *comma = "";
-	pr_text_str(out, "[");
+	pr_buffer_str(out, "[");
 	for (uint32_t i = 0; i < ac_registry_published_count(registry); i++) {
 		const char *name = ac_type_aggregate(ac_registry_published_at(registry, i))->name;
 		if (ac_release_current(registry, rt_bytes_str(name)) == NULL) {
 			continue;
 		}
-		pr_text_str(out, comma);
+		pr_buffer_str(out, comma);
 		comma = ",";
 		uv_mutex_lock(&sessions->mutex);
 		service_print(sessions, name, out);
-		pr_text_str(out, ",\"releases\":[");
+		pr_buffer_str(out, ",\"releases\":[");
 		service_print_releases(sessions, ac_release_newest(registry, rt_bytes_str(name)),
 			all ? UINT32_MAX : RELEASES_SHOWN, out);
 		ac_sessions_unlock(sessions);
-		pr_text_str(out, "]}");
+		pr_buffer_str(out, "]}");
 	}
-	pr_text_str(out, "]");
+	pr_buffer_str(out, "]");
 }

@@ -26,7 +26,7 @@ void ac_sessions_unlock(struct ac_sessions *sessions)
 void ac_session_free_if_unused(struct ac_session *session)
 {
 	if (session->ended && session->seats == 0) {
-		pr_text_clear(&session->forget);
+		pr_buffer_clear(&session->forget);
 		free(session->unfit_why);
 		free(session->name);
 		free(session->by);
@@ -144,7 +144,7 @@ void ac_sessions_free(struct ac_sessions *sessions)
 {
 	if (sessions != NULL) {
 		RT_ASSERT(sessions->count == 0);
-		pr_text_clear(&sessions->nodes);
+		pr_buffer_clear(&sessions->nodes);
 		ac_services_free(sessions);
 		uv_mutex_destroy(&sessions->mutex);
 		free(sessions);
@@ -229,8 +229,8 @@ void ac_sessions_set_nodes(struct ac_sessions *sessions, struct rt_bytes packed)
 	struct ac_session *session;
 	uv_mutex_lock(&sessions->mutex);
 	if (!rt_bytes_equal(packed, rt_bytes_of(sessions->nodes.data, sessions->nodes.size))) {
-		pr_text_clear(&sessions->nodes);
-		pr_text_add(&sessions->nodes, (const char *)packed.data, packed.size);
+		pr_buffer_clear(&sessions->nodes);
+		pr_buffer_add(&sessions->nodes, (const char *)packed.data, packed.size);
 		TAILQ_FOREACH (session, &sessions->all, place) {
 			session->knows_nodes = false;
 		}
@@ -256,39 +256,39 @@ void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const cha
 	}
 }
 
-static void session_status(const struct ac_session *session, struct pr_text *out)
+static void session_status(const struct ac_session *session, struct pr_buffer *out)
 {
-	pr_text_str(out, "{\"name\":");
-	pr_text_json_string(out, rt_bytes_str(session->name));
-	pr_text_str(out, ",\"types\":[");
+	pr_buffer_str(out, "{\"name\":");
+	pr_buffer_json_string(out, rt_bytes_str(session->name));
+	pr_buffer_str(out, ",\"types\":[");
 	for (size_t i = 0; i < session->type_count; i++) {
-		pr_text_printf(out, "%s\"%s\"", i == 0 ? "" : ",",
+		pr_buffer_printf(out, "%s\"%s\"", i == 0 ? "" : ",",
 			ac_type_aggregate(session->types[i].type)->name);
 	}
-	pr_text_str(out, "],\"releases\":{");
+	pr_buffer_str(out, "],\"releases\":{");
 	for (size_t i = 0; i < session->type_count; i++) {
 		const struct ac_type *type = session->types[i].type;
-		pr_text_printf(out, "%s\"%s\":%u", i == 0 ? "" : ",", ac_type_aggregate(type)->name,
-			ac_release_number(type));
+		pr_buffer_printf(out, "%s\"%s\":%u", i == 0 ? "" : ",",
+			ac_type_aggregate(type)->name, ac_release_number(type));
 	}
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"},\"connectedMs\":%" PRIu64 ",\"entities\":%" PRIu64 ",\"turns\":%" PRIu64
 		",\"unfit\":%" PRIu64 ",\"lastUnfit\":",
 		rt_clock_now_ms() - session->begun_ms, session->seats, session->turns,
 		session->unfit);
-	pr_text_json_string(out, rt_bytes_str(session->unfit > 0 ? session->unfit_why : ""));
-	pr_text_str(out, "}");
+	pr_buffer_json_string(out, rt_bytes_str(session->unfit > 0 ? session->unfit_why : ""));
+	pr_buffer_str(out, "}");
 }
 
-void ac_sessions_status(struct ac_sessions *sessions, struct pr_text *out)
+void ac_sessions_status(struct ac_sessions *sessions, struct pr_buffer *out)
 {
 	const struct ac_session *session;
-	pr_text_str(out, "[");
+	pr_buffer_str(out, "[");
 	uv_mutex_lock(&sessions->mutex);
 	TAILQ_FOREACH (session, &sessions->all, place) {
-		pr_text_str(out, session == TAILQ_FIRST(&sessions->all) ? "" : ",");
+		pr_buffer_str(out, session == TAILQ_FIRST(&sessions->all) ? "" : ",");
 		session_status(session, out);
 	}
 	ac_sessions_unlock(sessions);
-	pr_text_str(out, "]");
+	pr_buffer_str(out, "]");
 }

@@ -76,12 +76,12 @@ void ac_sessions_hung_up(struct ac_sessions *sessions, uint64_t connection);
 /* packed: a Turns that has only `nodes`; copied. */
 void ac_sessions_set_nodes(struct ac_sessions *sessions, struct rt_bytes packed);
 /* Adds a JSON array with an object for each session. */
-void ac_sessions_status(struct ac_sessions *sessions, struct pr_text *out);
+void ac_sessions_status(struct ac_sessions *sessions, struct pr_buffer *out);
 
 /* Adds a JSON array with an object for each type of workers; unless `all`, with its newest releases
  * and those that have workers. */
 void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *registry, bool all,
-	struct pr_text *out);
+	struct pr_buffer *out);
 
 /* ---- for entities ---- */
 /* A session whose type of that name fits, with a new key for a state in it: of the newest release

@@ -27,7 +27,7 @@ struct ac_batch {
 	uint64_t number, sent_ms;
 	struct ac_turns turns;
 	uint32_t count, weight;
-	struct pr_text pieces; /* of its results, so far */
+	struct pr_buffer pieces; /* of its results, so far */
 };
 
 struct ac_session {
@@ -50,8 +50,8 @@ struct ac_session {
 	struct ac_calls polls;           /* wait for turns, until their held_until_ms */
 	STAILQ_HEAD(, ac_batch) batches; /* with the worker, the oldest first */
 	uint64_t last_batch;
-	uint64_t owes_since_ms; /* the results of the oldest batch or, without one, a poll */
-	struct pr_text forget;  /* packed fields of the next Turns */
+	uint64_t owes_since_ms;  /* the results of the oldest batch or, without one, a poll */
+	struct pr_buffer forget; /* packed fields of the next Turns */
 	bool knows_nodes;
 
 	uint64_t begun_ms, turns, unfit;
@@ -85,7 +85,7 @@ struct ac_sessions {
 	TAILQ_HEAD(, ac_session) all;
 	uint32_t count;
 	uint64_t choices;
-	struct pr_text nodes;
+	struct pr_buffer nodes;
 	struct ac_calls answered; /* are done when the lock is given up */
 	bool stopped;
 	struct ac_service *services;

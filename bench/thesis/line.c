@@ -27,7 +27,7 @@ static struct {
 	double cpu_s; /* when it began to count */
 	struct rt_hist all, of_second;
 	uint64_t failed, failed_before; /* it began to count */
-	struct pr_text failure;         /* the first, as JSON */
+	struct pr_buffer failure;       /* the first, as JSON */
 } run;
 
 static double cpu_seconds(void)
@@ -72,7 +72,7 @@ static void line_end(struct line *line, unsigned status)
 {
 	line->asks = false;
 	run.asking--;
-	pr_text_add(&line->body, "", 1);
+	pr_buffer_add(&line->body, "", 1);
 	line->body.size--;
 	line_answered(line, status);
 }
@@ -82,7 +82,7 @@ static void line_break(struct line *line, const char *why)
 	line_close(line);
 	if (line->asks) {
 		line->body.size = 0;
-		pr_text_str(&line->body, why);
+		pr_buffer_str(&line->body, why);
 		line_end(line, 0);
 	}
 }
@@ -105,19 +105,19 @@ static bool line_connect(struct line *line)
 void line_ask(
 	struct line *line, const char *method, const char *path, const char *body, uint64_t due_ns)
 {
-	static struct pr_text text;
+	static struct pr_buffer text;
 	text.size = 0;
-	pr_text_str(&text, method);
-	pr_text_str(&text, " ");
-	pr_text_str(&text, path);
-	pr_text_str(&text, " HTTP/1.1\r\nHost: 127.0.0.1\r\n");
+	pr_buffer_str(&text, method);
+	pr_buffer_str(&text, " ");
+	pr_buffer_str(&text, path);
+	pr_buffer_str(&text, " HTTP/1.1\r\nHost: 127.0.0.1\r\n");
 	if (body != NULL) {
-		pr_text_str(&text, "Content-Type: application/json\r\nContent-Length: ");
-		pr_text_number(&text, strlen(body));
-		pr_text_str(&text, "\r\n");
+		pr_buffer_str(&text, "Content-Type: application/json\r\nContent-Length: ");
+		pr_buffer_number(&text, strlen(body));
+		pr_buffer_str(&text, "\r\n");
 	}
-	pr_text_str(&text, "\r\n");
-	pr_text_str(&text, body != NULL ? body : "");
+	pr_buffer_str(&text, "\r\n");
+	pr_buffer_str(&text, body != NULL ? body : "");
 	line->asks = true;
 	line->answered = false;
 	line->due_ns = due_ns;
@@ -131,7 +131,7 @@ void line_ask(
 
 static int line_on_body(http_parser *parser, const char *at, size_t size)
 {
-	pr_text_add(&((struct line *)parser->data)->body, at, size);
+	pr_buffer_add(&((struct line *)parser->data)->body, at, size);
 	return 0;
 }
 
@@ -184,7 +184,7 @@ void line_note_bad(const struct line *line, unsigned status)
 	*(line->due_ns >= run.from_ns ? &run.failed : &run.failed_before) += 1;
 	if (run.failure.size == 0) {
 		snprintf(text, sizeof(text), "%u %s", status, line->body.data);
-		pr_text_json_string(&run.failure, rt_bytes_str(text));
+		pr_buffer_json_string(&run.failure, rt_bytes_str(text));
 	}
 }
 
@@ -238,7 +238,7 @@ void lines_wait(uint64_t until_ns)
 
 void lines_report(void)
 {
-	pr_text_str(&run.failure, run.failure.size == 0 ? "null" : "");
+	pr_buffer_str(&run.failure, run.failure.size == 0 ? "null" : "");
 	printf("{\"requests\":%" PRIu64 ",\"failed\":%" PRIu64 ",\"failed_before\":%" PRIu64
 	       ",\"first_failure\":%.*s,\"seconds\":%.3f,\"generator_cpu_s\":%.3f",
 		run.all.count + run.failed, run.failed, run.failed_before, (int)run.failure.size,

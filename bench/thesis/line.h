@@ -21,7 +21,7 @@ struct line {
 	bool asks, answered;
 	uint64_t due_ns; /* its latency counts from here */
 	http_parser parser;
-	struct pr_text body; /* with a zero behind it */
+	struct pr_buffer body; /* with a zero behind it */
 };
 
 /* Called once for each request; it may ask again. Without an answer the body says why. */

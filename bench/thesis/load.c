@@ -146,7 +146,7 @@ static void run_writes(uint32_t count, uint32_t first, uint32_t step_users, doub
 
 /* ---- reading: requests come when they are due, whatever became of the others ---- */
 static const char *const checks[CHECKS] = {"continuity", "ground-time", "designators"};
-static struct pr_text pages[CHECKS];
+static struct pr_buffer pages[CHECKS];
 static uint8_t *asked; /* of each line: the check */
 static struct {
 	struct line *free[READ_LINES];
@@ -164,7 +164,7 @@ static void read_pages(const char *folder)
 			exit(2);
 		}
 		for (size_t got; (got = fread(bytes, 1, sizeof(bytes), file)) > 0;) {
-			pr_text_add(&pages[i], bytes, got);
+			pr_buffer_add(&pages[i], bytes, got);
 		}
 		fclose(file);
 	}
@@ -172,7 +172,7 @@ static void read_pages(const char *folder)
 
 static void reader_answered(struct line *line, unsigned status)
 {
-	const struct pr_text *page = &pages[asked[line - lines]];
+	const struct pr_buffer *page = &pages[asked[line - lines]];
 	uint32_t node = (uint32_t)(line - lines) % nodes;
 	if (status == 200 && line->body.size > page->size &&
 		memcmp(line->body.data, page->data, page->size) == 0) {

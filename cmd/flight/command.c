@@ -61,22 +61,22 @@ static void print_diagnostics(const struct tr_options *options, const struct ld_
 	for (uint32_t i = 0; i < plan->kinds.count; i++) {
 		const struct ld_kind *kind = &plan->kinds.list[i];
 		const struct flight_diagnostic *d = &kind->first;
-		struct pr_text text = {0};
-		pr_text_printf(&text, "%s:%u:",
+		struct pr_buffer text = {0};
+		pr_buffer_printf(&text, "%s:%u:",
 			ld_plan_of_assignment(d->code) ? options->load.assign : options->words[0],
 			d->line);
 		if (d->column > 0) {
-			pr_text_printf(&text, "%u:", d->column);
+			pr_buffer_printf(&text, "%u:", d->column);
 		}
-		pr_text_printf(&text, " %s: %s: ",
+		pr_buffer_printf(&text, " %s: %s: ",
 			flight_code_severity(d->code) == FLIGHT_WARNING ? "warning" : "error",
 			flight_code_name(d->code));
 		ld_kind_print(&text, kind);
-		struct pr_text plain = {0};
+		struct pr_buffer plain = {0};
 		tr_escape_add(&plain, rt_bytes_of(text.data, text.size));
 		fprintf(stderr, "%.*s\n", (int)plain.size, plain.data);
-		pr_text_clear(&plain);
-		pr_text_clear(&text);
+		pr_buffer_clear(&plain);
+		pr_buffer_clear(&text);
 	}
 	if (plan->kinds.others > 0) {
 		fprintf(stderr, "... and %u more of other kinds\n", plan->kinds.others);
@@ -96,10 +96,10 @@ static void ssim_load_print_summary(const struct tr_options *options, const stru
 	const struct ld_counters *counters, const char *state)
 {
 	if (options->json) {
-		struct pr_text line = {0};
+		struct pr_buffer line = {0};
 		ld_report(&line, state, plan, counters, NULL);
 		tr_print_line(&line);
-		pr_text_clear(&line);
+		pr_buffer_clear(&line);
 		return;
 	}
 	const struct {

@@ -41,36 +41,36 @@ bool ld_kind_found(const struct flight_diagnostic *diagnostic)
 	       (diagnostic->code == FLIGHT_E_ASSIGNMENT_ROW && diagnostic->name != NULL);
 }
 
-void ld_kind_message(struct pr_text *out, const struct flight_diagnostic *diagnostic)
+void ld_kind_message(struct pr_buffer *out, const struct flight_diagnostic *diagnostic)
 {
 	if (diagnostic->name != NULL) {
-		pr_text_printf(out, "column %s: ", diagnostic->name);
+		pr_buffer_printf(out, "column %s: ", diagnostic->name);
 	}
 	if (diagnostic->expected != NULL) {
-		pr_text_printf(out, "expected %s", diagnostic->expected);
+		pr_buffer_printf(out, "expected %s", diagnostic->expected);
 	} else {
-		pr_text_str(out, flight_code_text(diagnostic->code));
+		pr_buffer_str(out, flight_code_text(diagnostic->code));
 	}
 }
 
-void ld_kind_print(struct pr_text *out, const struct ld_kind *kind)
+void ld_kind_print(struct pr_buffer *out, const struct ld_kind *kind)
 {
 	ld_kind_message(out, &kind->first);
 	if (ld_kind_found(&kind->first)) {
-		pr_text_printf(out, kind->first.expected != NULL ? ", found \"%s\"" : ": \"%s\"",
+		pr_buffer_printf(out, kind->first.expected != NULL ? ", found \"%s\"" : ": \"%s\"",
 			kind->first.found);
 	}
 	uint32_t again = kind->count - 1;
 	uint32_t named = again < LD_LINES_MAX ? again : LD_LINES_MAX;
 	for (uint32_t i = 0; i < named; i++) {
-		pr_text_printf(out, "%s%u",
+		pr_buffer_printf(out, "%s%u",
 			i == 0 ? (again == 1 ? " (also in line " : " (also in lines ")
 			: i + 1 == named && named == again ? " and "
 							   : ", ",
 			kind->lines[i]);
 	}
 	if (again > named) {
-		pr_text_printf(out, " and %u more", again - named);
+		pr_buffer_printf(out, " and %u more", again - named);
 	}
-	pr_text_str(out, again > 0 ? ")" : "");
+	pr_buffer_str(out, again > 0 ? ")" : "");
 }

@@ -31,8 +31,8 @@ void ld_kinds_add(struct ld_kinds *kinds, const struct flight_diagnostic *diagno
 /* Does it help to say what was found? An empty cell does, a column that is not there does not. */
 bool ld_kind_found(const struct flight_diagnostic *diagnostic);
 /* What is wrong, without place and code: "column std: expected a time like 0700". */
-void ld_kind_message(struct pr_text *out, const struct flight_diagnostic *diagnostic);
+void ld_kind_message(struct pr_buffer *out, const struct flight_diagnostic *diagnostic);
 /* Likewise with what was found and where else: `...: "7am" (also in lines 4 and 5)`. */
-void ld_kind_print(struct pr_text *out, const struct ld_kind *kind);
+void ld_kind_print(struct pr_buffer *out, const struct ld_kind *kind);
 
 #endif

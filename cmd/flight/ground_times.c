@@ -96,16 +96,17 @@ static rt_err minima_take_row(struct ld_minima *minima, struct ld_names *names,
 /* All that is wrong, each kind once. */
 static rt_err tell_faults(const struct ld_kinds *kinds, struct rt_errinfo *info)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	for (uint32_t i = 0; i < kinds->count && i < KINDS_TOLD; i++) {
-		pr_text_printf(&text, "%sline %u, ", i > 0 ? "; " : "", kinds->list[i].first.line);
+		pr_buffer_printf(
+			&text, "%sline %u, ", i > 0 ? "; " : "", kinds->list[i].first.line);
 		ld_kind_print(&text, &kinds->list[i]);
 	}
 	if (kinds->count > KINDS_TOLD) {
-		pr_text_str(&text, "; and more");
+		pr_buffer_str(&text, "; and more");
 	}
 	rt_err err = rt_errinfo_set(info, RT_E_INVAL, "%.*s", (int)text.size, text.data);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return err;
 }
 

@@ -38,21 +38,21 @@ static struct troupe_client *job_open_client(const struct td_job *job, char erro
 
 /* ---- answers -------------------------------------------------------------------------------- */
 
-static void job_respond(struct td_job *job, int status, struct pr_text *json)
+static void job_respond(struct td_job *job, int status, struct pr_buffer *json)
 {
 	if (job->later != NULL) {
 		td_upload_respond(job->later, status, json->data, json->size);
 		job->later = NULL;
 	}
-	pr_text_clear(json);
+	pr_buffer_clear(json);
 }
 
 void td_job_fail(struct td_job *job, int status, const char *text)
 {
-	struct pr_text json = {0};
-	pr_text_str(&json, "{\"error\":");
-	pr_text_json_string(&json, rt_bytes_str(text));
-	pr_text_str(&json, "}");
+	struct pr_buffer json = {0};
+	pr_buffer_str(&json, "{\"error\":");
+	pr_buffer_json_string(&json, rt_bytes_str(text));
+	pr_buffer_str(&json, "}");
 	job_respond(job, status, &json);
 }
 
@@ -93,13 +93,13 @@ static bool may_repeat(int code)
 static void job_finish(struct td_job *job, const struct ld_plan *plan, int code, const char *error)
 {
 	struct rt_errinfo info = {0};
-	struct pr_text report = {0};
+	struct pr_buffer report = {0};
 	ld_report(&report, code == TROUPE_OK ? "done" : "failed", plan, &job->counters,
 		code == TROUPE_OK ? NULL : error);
 	if (ld_dir_finish(&job->load_dir, &report, &info) != RT_OK) {
 		rt_log(RT_LOG_ERROR, "loads", "%s: no report: %s", job->id, info.text);
 	}
-	pr_text_clear(&report);
+	pr_buffer_clear(&report);
 }
 
 /* Again from the beginning whenever the cluster could not be reached: nothing is done twice. */
@@ -132,14 +132,14 @@ static void job_execute(struct td_job *job, const struct ld_plan *plan)
 }
 
 /* The first thing that keeps the files from being loaded. */
-static void write_cause(struct pr_text *out, const struct ld_plan *plan)
+static void write_cause(struct pr_buffer *out, const struct ld_plan *plan)
 {
 	const struct ld_kind *kind = plan->kinds.list;
 	while (kind + 1 < plan->kinds.list + plan->kinds.count &&
 		flight_code_severity(kind->first.code) == FLIGHT_WARNING) {
 		kind++;
 	}
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"%s, line %u: ", ld_plan_of_assignment(kind->first.code) ? "assignment" : "ssim",
 		kind->first.line);
 	ld_kind_print(out, kind);
@@ -149,16 +149,16 @@ static void write_cause(struct pr_text *out, const struct ld_plan *plan)
 static bool job_promise(struct td_job *job, const struct ld_plan *plan)
 {
 	struct rt_errinfo info = {0};
-	struct pr_text json = {0};
+	struct pr_buffer json = {0};
 	if (!ld_plan_good(plan, job->settings.lenient)) {
-		struct pr_text cause = {0};
+		struct pr_buffer cause = {0};
 		write_cause(&cause, plan);
-		pr_text_str(&json, "{\"error\":");
-		pr_text_json_string(&json, rt_bytes_of(cause.data, cause.size));
-		pr_text_clear(&cause);
-		pr_text_str(&json, ",\"diagnostics\":");
+		pr_buffer_str(&json, "{\"error\":");
+		pr_buffer_json_string(&json, rt_bytes_of(cause.data, cause.size));
+		pr_buffer_clear(&cause);
+		pr_buffer_str(&json, ",\"diagnostics\":");
 		ld_report_diagnostics(&json, plan);
-		pr_text_str(&json, "}");
+		pr_buffer_str(&json, "}");
 		job_respond(job, 422, &json);
 		return false;
 	}
@@ -171,8 +171,8 @@ static bool job_promise(struct td_job *job, const struct ld_plan *plan)
 
 static void respond_promised(struct td_job *job)
 {
-	struct pr_text json = {0};
-	pr_text_printf(&json, "{\"loadId\":\"%s\"}", job->id);
+	struct pr_buffer json = {0};
+	pr_buffer_printf(&json, "{\"loadId\":\"%s\"}", job->id);
 	job_respond(job, 202, &json);
 }
 
@@ -196,11 +196,11 @@ static void resume_load(struct td_job *job, const struct ld_files *files)
 	struct rt_errinfo info = {0};
 	struct ld_plan *plan = NULL;
 	if (ld_plan_make(files, &plan, &info) == RT_OK && plan->row_count == 0) {
-		struct pr_text cause = {0};
+		struct pr_buffer cause = {0};
 		write_cause(&cause, plan);
-		pr_text_add(&cause, "", 1);
+		pr_buffer_add(&cause, "", 1);
 		job_finish(job, plan, TROUPE_REFUSED, cause.failed ? "out of memory" : cause.data);
-		pr_text_clear(&cause);
+		pr_buffer_clear(&cause);
 	} else if (plan != NULL) {
 		show_plan(job, plan);
 		job_execute(job, plan);
@@ -277,8 +277,8 @@ void td_job_minima(struct td_job *job)
 				  : ld_minima_set(minima, client, &job->jobs->stopping, error);
 	troupe_client_close(client);
 	if (code == TROUPE_OK) {
-		struct pr_text json = {0};
-		pr_text_printf(&json, "{\"set\":%u}", ld_minima_count(minima));
+		struct pr_buffer json = {0};
+		pr_buffer_printf(&json, "{\"set\":%u}", ld_minima_count(minima));
 		job_respond(job, 200, &json);
 	} else {
 		td_job_fail(job,

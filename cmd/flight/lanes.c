@@ -100,6 +100,6 @@ int ld_lanes_run(const struct ld_lanes *lanes, char error[LD_TEXT_BYTES])
 void *ld_answer_unpack(
 	const struct troupe_answer *answer, const ProtobufCMessageDescriptor *descriptor)
 {
-	return pr_guard_unpack(
+	return pr_validate_unpack(
 		descriptor, NULL, rt_bytes_of(answer->payload, answer->payload_size));
 }

@@ -78,7 +78,7 @@ static rt_err write_whole(const struct ld_dir *load_dir, const char *name, const
 	return sync_directory(load_dir->path, info);
 }
 
-static rt_err read_whole(const struct ld_dir *load_dir, const char *name, struct pr_text *out)
+static rt_err read_whole(const struct ld_dir *load_dir, const char *name, struct pr_buffer *out)
 {
 	char piece[4096];
 	char path[LD_PATH_MAX];
@@ -89,7 +89,7 @@ static rt_err read_whole(const struct ld_dir *load_dir, const char *name, struct
 	}
 	ssize_t size;
 	while ((size = read(fd, piece, sizeof(piece))) > 0) {
-		pr_text_add(out, piece, (size_t)size);
+		pr_buffer_add(out, piece, (size_t)size);
 	}
 	close(fd);
 	return size == 0 ? RT_OK : RT_E_IO;
@@ -115,12 +115,12 @@ static void hash_content(int schedule_fd, int assignment_fd, char out[CONTENT_CH
 bool ld_dir_same(const struct ld_dir *load_dir, int schedule_fd, int assignment_fd)
 {
 	char content[CONTENT_CHARS];
-	struct pr_text kept = {0};
+	struct pr_buffer kept = {0};
 	bool known = read_whole(load_dir, "content", &kept) == RT_OK && kept.size > 0;
 	hash_content(schedule_fd, assignment_fd, content);
 	bool same =
 		!known || rt_bytes_equal(rt_bytes_of(kept.data, kept.size), rt_bytes_str(content));
-	pr_text_clear(&kept);
+	pr_buffer_clear(&kept);
 	return same;
 }
 
@@ -169,23 +169,23 @@ rt_err ld_dir_commit(
 
 rt_err ld_dir_read_settings(const struct ld_dir *load_dir, struct ld_settings *out)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	rt_err err = read_whole(load_dir, "order", &text);
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	const char *blank = err == RT_OK && !text.failed ? strchr(text.data, ' ') : NULL;
 	if (blank == NULL) {
-		pr_text_clear(&text);
+		pr_buffer_clear(&text);
 		return RT_E_NOTFOUND;
 	}
 	*out = (struct ld_settings){.lenient = text.data[0] == 'l', .horizon = FLIGHT_OPEN};
 	(void)rt_date_parse(blank + 1, &out->horizon);
 	const char *second = strchr(blank, '\n');
 	snprintf(out->by, sizeof(out->by), "%s", second == NULL ? "" : second + 1);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return RT_OK;
 }
 
-rt_err ld_dir_report(const struct ld_dir *load_dir, struct pr_text *out)
+rt_err ld_dir_report(const struct ld_dir *load_dir, struct pr_buffer *out)
 {
 	return read_whole(load_dir, "report", out);
 }
@@ -201,7 +201,7 @@ static void dir_remove_files(const struct ld_dir *load_dir)
 }
 
 rt_err ld_dir_finish(
-	const struct ld_dir *load_dir, const struct pr_text *report, struct rt_errinfo *info)
+	const struct ld_dir *load_dir, const struct pr_buffer *report, struct rt_errinfo *info)
 {
 	RT_TRY(write_whole(load_dir, "report", report->data, report->size, info));
 	dir_remove_files(load_dir);

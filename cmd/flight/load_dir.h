@@ -41,11 +41,11 @@ RT_NODISCARD rt_err ld_dir_commit(
 	const struct ld_dir *load_dir, const struct ld_settings *settings, struct rt_errinfo *info);
 /* Writes the report and removes the rest. */
 RT_NODISCARD rt_err ld_dir_finish(
-	const struct ld_dir *load_dir, const struct pr_text *report, struct rt_errinfo *info);
+	const struct ld_dir *load_dir, const struct pr_buffer *report, struct rt_errinfo *info);
 void ld_dir_remove(const struct ld_dir *load_dir);
 
 /* RT_E_NOTFOUND: there is none. */
 RT_NODISCARD rt_err ld_dir_read_settings(const struct ld_dir *load_dir, struct ld_settings *out);
-RT_NODISCARD rt_err ld_dir_report(const struct ld_dir *load_dir, struct pr_text *out);
+RT_NODISCARD rt_err ld_dir_report(const struct ld_dir *load_dir, struct pr_buffer *out);
 
 #endif

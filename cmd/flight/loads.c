@@ -207,7 +207,7 @@ static void take_airplanes(void *arg, struct td_upload *upload)
 }
 
 /* False: it is not under way. */
-static bool report_running(struct td_loads *loads, const char *id, struct pr_text *out)
+static bool report_running(struct td_loads *loads, const char *id, struct pr_buffer *out)
 {
 	bool found = false;
 	pthread_mutex_lock(&loads->shared.lock);
@@ -226,7 +226,7 @@ static bool report_running(struct td_loads *loads, const char *id, struct pr_tex
 static void take_status(void *arg, struct td_upload *upload)
 {
 	struct td_loads *loads = arg;
-	struct pr_text json = {0};
+	struct pr_buffer json = {0};
 	struct ld_dir load_dir;
 	uint8_t uuid[LD_ID_BYTES];
 	const char *id = upload->request->path[0];
@@ -240,7 +240,7 @@ static void take_status(void *arg, struct td_upload *upload)
 	} else {
 		troupe_http_fail(upload->http, 404, "no such load on this node");
 	}
-	pr_text_clear(&json);
+	pr_buffer_clear(&json);
 }
 
 const struct td_upload_route *const *td_loads_routes(const struct td_loads *loads)
@@ -291,12 +291,12 @@ static void make_routes(struct td_loads *loads)
 /* A folder without an order was never promised. id: TD_JOB_ID_CHARS with the NUL. */
 static void loads_resume(struct td_loads *loads, const char *id)
 {
-	struct pr_text report = {0};
+	struct pr_buffer report = {0};
 	struct td_job *job = new_job(loads);
 	memcpy(job->id, id, TD_JOB_ID_CHARS);
 	ld_dir_init(&job->load_dir, loads->dir, id);
 	bool over = ld_dir_report(&job->load_dir, &report) == RT_OK;
-	pr_text_clear(&report);
+	pr_buffer_clear(&report);
 	if (!over && ld_dir_read_settings(&job->load_dir, &job->settings) != RT_OK) {
 		ld_dir_remove(&job->load_dir);
 		over = true;

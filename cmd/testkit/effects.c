@@ -13,12 +13,12 @@ static const Troupe__Work__Effect *effect_unpack(struct troupe_test *test, struc
 static const char *effect_show_body(struct troupe_test *test, const Troupe__Work__Effect *effect)
 {
 	struct rt_bytes body = rt_bytes_of(effect->body.data, effect->body.len);
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (body.size == 0 || (memchr(body.data, 0, body.size) == NULL && pr_utf8_valid(body))) {
 		return tk_copy(test, body);
 	}
-	pr_text_str(&text, "base64 ");
-	pr_text_json_base64(&text, body);
+	pr_buffer_str(&text, "base64 ");
+	pr_buffer_json_base64(&text, body);
 	return tk_take(test, &text);
 }
 

@@ -275,16 +275,17 @@ static const char *entity_ask_shown(const struct entity_ask *ask, struct tk_stat
 {
 	struct troupe_test *test = ask->entity->test;
 	const struct troupe_out *out = &test->out;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	entity_ask_once(ask, state);
-	pr_text_printf(&text, "%s%s", out->refused ? "refused: " : "accepted", out->refusal);
+	pr_buffer_printf(&text, "%s%s", out->refused ? "refused: " : "accepted", out->refusal);
 	for (uint32_t i = 0; i < out->event_count + out->has_reply; i++) {
 		bool is_reply = i == out->event_count;
 		const struct ac_piece *piece = is_reply ? &out->reply : &out->events[i];
 		const ProtobufCMessageDescriptor *type =
 			is_reply ? ask->gives : out->aggregate->events[piece->index].message;
-		pr_text_str(&text, is_reply ? ", reply " : ", ");
-		pr_text_str(&text, tk_show(test, tk_unpack(test, type, ac_out_piece(out, piece))));
+		pr_buffer_str(&text, is_reply ? ", reply " : ", ");
+		pr_buffer_str(
+			&text, tk_show(test, tk_unpack(test, type, ac_out_piece(out, piece))));
 	}
 	tk_plans_show(ask->entity, entity_ask_plans(ask), &text);
 	return tk_take(test, &text);
@@ -350,7 +351,7 @@ rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 	const struct entity_ask ask = entity_ask_of(test, call);
 	const struct troupe_out *made = &test->out;
 	struct tk_entity *entity = ask.entity;
-	RT_TRY(pr_guard_check(ask.takes, call->payload, info));
+	RT_TRY(pr_validate(ask.takes, call->payload, info));
 	if (call->is_query && entity->seq == 0) {
 		*out = (struct troupe_http_answer){
 			.error = tk_format(test, "%s/%s has no events", call->type, call->id)};

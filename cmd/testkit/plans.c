@@ -38,18 +38,18 @@ struct rt_bytes tk_plans_read(struct tk_entity *entity, const char *who, struct 
 	return plans;
 }
 
-void tk_plans_show(struct tk_entity *entity, struct rt_bytes plans, struct pr_text *out)
+void tk_plans_show(struct tk_entity *entity, struct rt_bytes plans, struct pr_buffer *out)
 {
 	struct ps_timer plan;
 	struct rt_bytes packed;
 	while (ps_timers_next(&plans, &packed, &plan)) {
 		if (!plan_is_effect(&plan)) {
-			pr_text_printf(out, ", %s", tk_timer_show(entity, &plan));
+			pr_buffer_printf(out, ", %s", tk_timer_show(entity, &plan));
 			continue;
 		}
-		pr_text_printf(out, ", effect %s", tk_effect_show(entity->test, plan.what));
+		pr_buffer_printf(out, ", effect %s", tk_effect_show(entity->test, plan.what));
 		if (plan.command.size > 0) {
-			pr_text_printf(out, " for %s", tk_plan_show_command(entity, &plan));
+			pr_buffer_printf(out, " for %s", tk_plan_show_command(entity, &plan));
 		}
 	}
 }

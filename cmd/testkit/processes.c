@@ -56,12 +56,12 @@ static struct ps_timer order_as_effect(struct troupe_test *test, const struct ac
 static const char *order_show_effect(struct troupe_test *test, const struct ac_call *order)
 {
 	const struct ps_timer effect = order_as_effect(test, order);
-	struct pr_text text = {0};
-	pr_text_printf(&text, "%s/%s effect %s", tk_copy(test, order->in.type),
+	struct pr_buffer text = {0};
+	pr_buffer_printf(&text, "%s/%s effect %s", tk_copy(test, order->in.type),
 		tk_copy(test, order->in.id), tk_effect_show(test, effect.what));
 	if (effect.command.size > 0) {
-		pr_text_printf(&text, " for %s: ", tk_copy(test, effect.command));
-		pr_text_json_base64(&text, effect.payload);
+		pr_buffer_printf(&text, " for %s: ", tk_copy(test, effect.command));
+		pr_buffer_json_base64(&text, effect.payload);
 	}
 	return tk_take(test, &text);
 }
@@ -88,9 +88,9 @@ static const char *order_show(
 		}
 		descriptor = ac_type_aggregate(type)->commands[index].message;
 	}
-	struct pr_text bytes = {0};
+	struct pr_buffer bytes = {0};
 	if (descriptor == NULL) {
-		pr_text_json_base64(&bytes, call.payload);
+		pr_buffer_json_base64(&bytes, call.payload);
 	}
 	return tk_format(test, "%s/%s %s: %s", call.type, call.id, call.name,
 		descriptor == NULL ? tk_take(test, &bytes)

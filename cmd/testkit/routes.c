@@ -143,14 +143,14 @@ static void request_show_events(struct troupe_test *test, struct troupe_http *ht
 		i++) {
 		const struct ac_projection_event *event = &test->log[i].stored;
 		if (test->log[i].entity == entity && event->seq >= read->from_seq) {
-			pr_text_printf(&http->text,
+			pr_buffer_printf(&http->text,
 				"%s{\"seq\":%" PRIu64 ",\"event\":\"%s\",\"data\":",
 				count++ > 0 ? "," : "", event->seq, event->manifest);
 			pr_json_print_message(tk_event_read(entity, event).message, &http->text);
-			pr_text_str(&http->text, "}");
+			pr_buffer_str(&http->text, "}");
 		}
 	}
-	pr_text_str(&http->text, "]");
+	pr_buffer_str(&http->text, "]");
 }
 
 static void request_step(struct troupe_test *test, struct troupe_http_request *request)

@@ -185,7 +185,7 @@ struct tk_state *tk_state_restored(struct tk_entity *entity)
 		return NULL;
 	}
 	struct rt_bytes saved = state_save(entity->state, &entity->test->codec.scratch);
-	if (pr_guard_check_own(aggregate->snapshot, saved, &info) == RT_E_PROTO) {
+	if (pr_validate_large(aggregate->snapshot, saved, &info) == RT_E_PROTO) {
 		tk_fail("the snapshot of %s cannot be read: %s", aggregate->name, info.text);
 	}
 	struct tk_state *state = tk_state_new(entity);

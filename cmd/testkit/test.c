@@ -88,13 +88,13 @@ const char *tk_copy(struct troupe_test *test, struct rt_bytes bytes)
 	return bytes.size == 0 ? "" : RT_MUST(rt_arena_copy(&test->arena, bytes.data, bytes.size));
 }
 
-const char *tk_take(struct troupe_test *test, struct pr_text *text)
+const char *tk_take(struct troupe_test *test, struct pr_buffer *text)
 {
 	if (text->failed) {
 		tk_fail("more than 16 MiB of text to compare");
 	}
 	const char *copy = tk_copy(test, rt_bytes_of(text->data, text->size));
-	pr_text_clear(text);
+	pr_buffer_clear(text);
 	return copy;
 }
 
@@ -138,11 +138,11 @@ void tk_out_check(const struct troupe_out *out)
 
 const char *tk_show(struct troupe_test *test, const ProtobufCMessage *message)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (message == NULL) {
 		return "nothing";
 	}
-	pr_text_printf(&text, "%s ", message->descriptor->name);
+	pr_buffer_printf(&text, "%s ", message->descriptor->name);
 	pr_json_print_message(tk_unpack(test, message->descriptor, tk_pack(test, message)), &text);
 	return tk_take(test, &text);
 }

@@ -90,9 +90,9 @@ void tk_expect(const char *what, const char *expected, const char *found);
 /* By value where both are JSON. */
 void tk_expect_json(const char *what, const char *expected, const char *found);
 void tk_begin_when(struct troupe_test *test);
-void *tk_alloc(struct troupe_test *test, size_t size);                /* zeroes */
-const char *tk_copy(struct troupe_test *test, struct rt_bytes bytes); /* ends with NUL */
-const char *tk_take(struct troupe_test *test, struct pr_text *text);  /* and clears it */
+void *tk_alloc(struct troupe_test *test, size_t size);                 /* zeroes */
+const char *tk_copy(struct troupe_test *test, struct rt_bytes bytes);  /* ends with NUL */
+const char *tk_take(struct troupe_test *test, struct pr_buffer *text); /* and clears it */
 const char *tk_format(struct troupe_test *test, const char *format, ...) RT_PRINTF(2, 3);
 struct rt_bytes tk_pack(struct troupe_test *test, const ProtobufCMessage *message);
 const ProtobufCMessage *tk_unpack(struct troupe_test *test,
@@ -132,7 +132,7 @@ RT_NODISCARD rt_err tk_entity_call(struct troupe_test *test, const struct tk_cal
 /* plans.c. Plans are timers and effects, as a record has them. */
 /* From those of an Outcome, by the node's checks. who: is blamed. */
 struct rt_bytes tk_plans_read(struct tk_entity *entity, const char *who, struct rt_bytes outcome);
-void tk_plans_show(struct tk_entity *entity, struct rt_bytes plans, struct pr_text *out);
+void tk_plans_show(struct tk_entity *entity, struct rt_bytes plans, struct pr_buffer *out);
 const char *tk_plan_show_command(struct tk_entity *entity, const struct ps_timer *plan);
 /* As those of the next record. */
 void tk_plans_keep(struct tk_entity *entity, struct rt_bytes plans);

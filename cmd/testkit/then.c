@@ -38,15 +38,15 @@ const ProtobufCMessage *troupe_test_event(struct troupe_test *test, size_t index
 }
 
 static void then_add_event(
-	struct troupe_test *test, struct pr_text *text, const ProtobufCMessage *event)
+	struct troupe_test *test, struct pr_buffer *text, const ProtobufCMessage *event)
 {
-	pr_text_str(text, text->size > 0 ? ", " : "");
-	pr_text_str(text, tk_show(test, event));
+	pr_buffer_str(text, text->size > 0 ? ", " : "");
+	pr_buffer_str(text, tk_show(test, event));
 }
 
 static const char *then_result(struct troupe_test *test)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	const ProtobufCMessage *event;
 	if (troupe_test_refusal(test) != NULL) {
 		return tk_format(test, "refused: %s", test->answer.error);
@@ -59,7 +59,7 @@ static const char *then_result(struct troupe_test *test)
 
 void troupe_then_events(struct troupe_test *test, const ProtobufCMessage *const *events)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	for (; *events != NULL; events++) {
 		then_add_event(test, &text, *events);
 	}
@@ -96,13 +96,13 @@ void troupe_then_reply(struct troupe_test *test, const ProtobufCMessage *reply)
 void troupe_then_tags(struct troupe_test *test, const char *tags)
 {
 	const struct tk_entity *entity = tk_entity_chosen(test);
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (entity->end == 0) {
 		tk_fail("%s/%s has no events", entity->aggregate->name, entity->id);
 	}
 	const struct ac_projection_event *event = &test->log[entity->end - 1].stored;
 	for (size_t i = 0; i < event->tag_count; i++) {
-		pr_text_printf(&text, "%s%s", i > 0 ? " " : "", event->tags[i]);
+		pr_buffer_printf(&text, "%s%s", i > 0 ? " " : "", event->tags[i]);
 	}
 	tk_expect("other tags", tags, tk_take(test, &text));
 }

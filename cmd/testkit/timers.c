@@ -15,10 +15,10 @@ static const char *timer_show_length(struct troupe_test *test, uint64_t ms)
 		uint64_t ms;
 	} units[] = {{"d", TROUPE_DAYS(1)}, {"h", TROUPE_HOURS(1)}, {"m", TROUPE_MINUTES(1)},
 		{"s", TROUPE_SECONDS(1)}, {"ms", 1}};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	for (size_t i = 0; ms > 0; ms %= units[i++].ms) {
 		if (ms >= units[i].ms) {
-			pr_text_printf(&text, "%s%" PRIu64 "%s", text.size > 0 ? " " : "",
+			pr_buffer_printf(&text, "%s%" PRIu64 "%s", text.size > 0 ? " " : "",
 				ms / units[i].ms, units[i].name);
 		}
 	}
@@ -145,12 +145,12 @@ void troupe_when_time_passes(struct troupe_test *test, uint64_t ms)
 static const char *timer_show_found(struct tk_entity *entity, const char *name)
 {
 	const struct tk_plan *plan = name == NULL ? NULL : timer_find(entity, rt_bytes_str(name));
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (plan != NULL) {
 		return tk_timer_show(entity, &plan->timer);
 	}
 	TAILQ_FOREACH (plan, &entity->timers, of_entity) {
-		pr_text_printf(&text, "%s%s", text.size > 0 ? "; " : "",
+		pr_buffer_printf(&text, "%s%s", text.size > 0 ? "; " : "",
 			tk_timer_show(entity, &plan->timer));
 	}
 	return text.size == 0 ? "no timer" : tk_take(entity->test, &text);

@@ -19,7 +19,7 @@ struct view_question {
 	const char *sql;
 	struct troupe_value values[AC_PROJECTION_PARAMETERS];
 	size_t value_count;
-	struct pr_text rows;
+	struct pr_buffer rows;
 };
 
 struct troupe_view_event tk_view_event(
@@ -139,7 +139,7 @@ static rt_err question_to_model(struct troupe_test *test, const struct troupe_mo
 {
 	const struct ac_projection_query question = {
 		.query = call->name, .parameters = call->payload, .position = ""};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	void *state = RT_MUST(model->open());
 	for (size_t i = 0; i < test->log_count; i++) {
 		if (ac_projection_event_is(&test->log[i].stored, model->types, NULL)) {

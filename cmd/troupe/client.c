@@ -131,7 +131,7 @@ static void cli_call_suggest(const struct tr_options *options, struct troupe_cli
 	struct troupe_answer answer;
 	out[0] = '\0';
 	if (troupe_client_call(client, &types, &answer) == TROUPE_OK) {
-		Troupe__TypeList *list = pr_guard_unpack(&troupe__type_list__descriptor, NULL,
+		Troupe__TypeList *list = pr_validate_unpack(&troupe__type_list__descriptor, NULL,
 			rt_bytes_of(answer.payload, answer.payload_size));
 		const char *near = list != NULL ? nearest_in(list, call) : NULL;
 		if (near != NULL) {
@@ -220,7 +220,7 @@ enum tr_exit tr_check_after(const struct tr_options *options, const struct troup
 	return TR_USAGE;
 }
 
-bool tr_print_text(struct pr_text *text)
+bool tr_print_text(struct pr_buffer *text)
 {
 	bool written = text->size == 0 || fwrite(text->data, 1, text->size, stdout) == text->size;
 	bool good = !text->failed && written && fflush(stdout) == 0;
@@ -228,9 +228,9 @@ bool tr_print_text(struct pr_text *text)
 	return good;
 }
 
-bool tr_print_line(struct pr_text *line)
+bool tr_print_line(struct pr_buffer *line)
 {
-	pr_text_str(line, "\n");
+	pr_buffer_str(line, "\n");
 	return !line->failed && tr_print_text(line);
 }
 

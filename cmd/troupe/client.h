@@ -47,14 +47,14 @@ enum tr_exit tr_send_command(const struct tr_options *options, const char *type,
 
 /* Prints an entity's events as `add` words them, with --limit and --follow. Payloads are JSON. */
 typedef void tr_event_fn(
-	const struct tr_options *options, const struct pr_event *event, struct pr_text *line);
+	const struct tr_options *options, const struct pr_event *event, struct pr_buffer *line);
 enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
 	uint64_t from_seq, tr_event_fn *add);
 
 /* Prints the text and empties it. False: nobody reads standard output any more. */
-bool tr_print_text(struct pr_text *text);
+bool tr_print_text(struct pr_buffer *text);
 /* The same with a line end behind it. */
-bool tr_print_line(struct pr_text *line);
+bool tr_print_line(struct pr_buffer *line);
 /* Prints the payload as a line. */
 void tr_print_payload(const struct troupe_answer *answer);
 

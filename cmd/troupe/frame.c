@@ -8,7 +8,7 @@
 #define TO_LINE_END "\033[K"
 #define TO_THE_END  "\033[J"
 
-static size_t count_lines(const struct pr_text *text)
+static size_t count_lines(const struct pr_buffer *text)
 {
 	size_t count = 0;
 	for (size_t i = 0; i < text->size; i++) {
@@ -17,29 +17,29 @@ static size_t count_lines(const struct pr_text *text)
 	return count;
 }
 
-static void add_lines(const struct pr_text *text, size_t most, struct pr_text *out)
+static void add_lines(const struct pr_buffer *text, size_t most, struct pr_buffer *out)
 {
 	for (size_t at = 0; at < text->size && most > 0; most--) {
 		const char *line = text->data + at;
 		const char *end = memchr(line, '\n', text->size - at);
 		size_t size = end != NULL ? (size_t)(end - line) : text->size - at;
 		tr_escape_add(out, rt_bytes_of(line, size));
-		pr_text_str(out, TO_LINE_END "\r\n");
+		pr_buffer_str(out, TO_LINE_END "\r\n");
 		at += size + 1;
 	}
 }
 
-void tr_frame_add(const struct pr_text *content, const struct pr_text *error, size_t rows,
-	struct pr_text *out)
+void tr_frame_add(const struct pr_buffer *content, const struct pr_buffer *error, size_t rows,
+	struct pr_buffer *out)
 {
 	size_t below = count_lines(error) + 2; /* how many more, and where the cursor rests */
 	size_t capacity = rows > below ? rows - below : 1;
 	size_t lines = count_lines(content);
-	pr_text_str(out, HOME);
+	pr_buffer_str(out, HOME);
 	add_lines(content, capacity, out);
 	if (lines > capacity) {
-		pr_text_printf(out, "... %zu more lines" TO_LINE_END "\r\n", lines - capacity);
+		pr_buffer_printf(out, "... %zu more lines" TO_LINE_END "\r\n", lines - capacity);
 	}
 	add_lines(error, count_lines(error), out);
-	pr_text_str(out, TO_THE_END);
+	pr_buffer_str(out, TO_THE_END);
 }

@@ -10,7 +10,7 @@
 #include "proto/json.h"
 
 /* picture may be empty; trouble is shown below it. */
-void tr_frame_add(const struct pr_text *content, const struct pr_text *error, size_t rows,
-	struct pr_text *out);
+void tr_frame_add(const struct pr_buffer *content, const struct pr_buffer *error, size_t rows,
+	struct pr_buffer *out);
 
 #endif

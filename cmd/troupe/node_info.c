@@ -11,74 +11,74 @@
 #include "proto/validate.h"
 
 static void add_names(
-	struct pr_text *line, const char *label, Troupe__MessageType *const *types, size_t count)
+	struct pr_buffer *line, const char *label, Troupe__MessageType *const *types, size_t count)
 {
-	pr_text_printf(line, ",\"%s\":[", label);
+	pr_buffer_printf(line, ",\"%s\":[", label);
 	for (size_t i = 0; i < count; i++) {
-		pr_text_str(line, i > 0 ? "," : "");
-		pr_text_json_string(line, rt_bytes_str(types[i]->name));
+		pr_buffer_str(line, i > 0 ? "," : "");
+		pr_buffer_json_string(line, rt_bytes_str(types[i]->name));
 	}
-	pr_text_str(line, "]");
+	pr_buffer_str(line, "]");
 }
 
 static void add_fields(
-	struct pr_text *line, const char *label, Troupe__FieldType *const *fields, size_t count)
+	struct pr_buffer *line, const char *label, Troupe__FieldType *const *fields, size_t count)
 {
-	pr_text_printf(line, ",\"%s\":{", label);
+	pr_buffer_printf(line, ",\"%s\":{", label);
 	for (size_t i = 0; i < count; i++) {
-		pr_text_str(line, i > 0 ? "," : "");
-		pr_text_json_string(line, rt_bytes_str(fields[i]->name));
+		pr_buffer_str(line, i > 0 ? "," : "");
+		pr_buffer_json_string(line, rt_bytes_str(fields[i]->name));
 		char type[512];
 		snprintf(type, sizeof(type), "%s%s%s%s%s", fields[i]->optional ? "optional " : "",
 			fields[i]->repeated ? "repeated " : "", fields[i]->map ? "map of " : "",
 			fields[i]->type, fields[i]->nullable ? " or null" : "");
-		pr_text_str(line, ":");
-		pr_text_json_string(line, rt_bytes_str(type));
+		pr_buffer_str(line, ":");
+		pr_buffer_json_string(line, rt_bytes_str(type));
 	}
-	pr_text_str(line, "}");
+	pr_buffer_str(line, "}");
 }
 
 static void add_messages(
-	struct pr_text *line, const char *label, Troupe__MessageType *const *types, size_t count)
+	struct pr_buffer *line, const char *label, Troupe__MessageType *const *types, size_t count)
 {
-	pr_text_printf(line, ",\"%s\":[", label);
+	pr_buffer_printf(line, ",\"%s\":[", label);
 	for (size_t i = 0; i < count; i++) {
 		const Troupe__MessageType *type = types[i];
-		pr_text_str(line, i > 0 ? ",{\"name\":" : "{\"name\":");
-		pr_text_json_string(line, rt_bytes_str(type->name));
+		pr_buffer_str(line, i > 0 ? ",{\"name\":" : "{\"name\":");
+		pr_buffer_json_string(line, rt_bytes_str(type->name));
 		if (type->version > 0) {
-			pr_text_printf(line, ",\"version\":%u", type->version);
+			pr_buffer_printf(line, ",\"version\":%u", type->version);
 		}
 		add_fields(line, "fields", type->fields, type->n_fields);
 		if (type->reply[0] != '\0') {
 			add_fields(line, "reply", type->reply_fields, type->n_reply_fields);
 		}
-		pr_text_str(line, "}");
+		pr_buffer_str(line, "}");
 	}
-	pr_text_str(line, "]");
+	pr_buffer_str(line, "]");
 }
 
 static void print_type(const Troupe__AggregateType *type, bool all)
 {
-	struct pr_text line = {0};
-	void (*add)(struct pr_text *, const char *, Troupe__MessageType *const *, size_t) =
+	struct pr_buffer line = {0};
+	void (*add)(struct pr_buffer *, const char *, Troupe__MessageType *const *, size_t) =
 		all ? add_messages : add_names;
-	pr_text_str(&line, "{\"type\":");
-	pr_text_json_string(&line, rt_bytes_str(type->name));
+	pr_buffer_str(&line, "{\"type\":");
+	pr_buffer_json_string(&line, rt_bytes_str(type->name));
 	if (type->workers) {
-		pr_text_printf(&line, ",\"workers\":\"%s\"", type->json ? "json" : "protobuf");
+		pr_buffer_printf(&line, ",\"workers\":\"%s\"", type->json ? "json" : "protobuf");
 	}
 	add(&line, "commands", type->commands, type->n_commands);
 	add(&line, "queries", type->queries, type->n_queries);
 	add(&line, "events", type->events, type->n_events);
-	pr_text_str(&line, "}");
+	pr_buffer_str(&line, "}");
 	tr_print_line(&line);
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 }
 
 static enum tr_exit cli_node_print_types(const struct troupe_answer *answer, bool all)
 {
-	Troupe__TypeList *list = pr_guard_unpack(&troupe__type_list__descriptor, NULL,
+	Troupe__TypeList *list = pr_validate_unpack(&troupe__type_list__descriptor, NULL,
 		rt_bytes_of(answer->payload, answer->payload_size));
 	if (list == NULL) {
 		fprintf(stderr, "troupe: the node's answer cannot be read\n");
@@ -114,7 +114,7 @@ enum tr_exit tr_describe(const struct tr_options *options)
 }
 
 /* The command behind the last colon gets a line of its own, so that it can be pasted. */
-static void cli_node_add_sentence(struct pr_text *out, const char *sentence)
+static void cli_node_add_sentence(struct pr_buffer *out, const char *sentence)
 {
 	const char *colon = NULL;
 	for (const char *at = sentence; (at = strstr(at, ": ")) != NULL; at++) {
@@ -123,10 +123,10 @@ static void cli_node_add_sentence(struct pr_text *out, const char *sentence)
 	size_t size = colon != NULL ? (size_t)(colon - sentence) + 1 : strlen(sentence);
 	tr_escape_add(out, rt_bytes_of(sentence, size));
 	if (colon != NULL) {
-		pr_text_str(out, "\n    ");
+		pr_buffer_str(out, "\n    ");
 		tr_escape_add(out, rt_bytes_str(colon + 2));
 	}
-	pr_text_str(out, "\n\n");
+	pr_buffer_str(out, "\n\n");
 }
 
 /* The numbers would push them off the screen. False: all is well. */
@@ -134,17 +134,17 @@ static bool cli_node_print_attention(const struct troupe_answer *answer)
 {
 	json_t *status = json_loadb(answer->payload, answer->payload_size, JSON_ALLOW_NUL, NULL);
 	const json_t *attention = json_object_get(status, "attention");
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	for (size_t i = 0; i < json_array_size(attention); i++) {
 		const char *sentence = json_string_value(json_array_get(attention, i));
 		cli_node_add_sentence(&text, sentence != NULL ? sentence : "");
 	}
 	bool any = text.size > 0;
 	if (any) {
-		pr_text_str(&text, "The node's numbers: troupe status --json\n");
+		pr_buffer_str(&text, "The node's numbers: troupe status --json\n");
 		tr_print_text(&text);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	json_decref(status);
 	return any;
 }
@@ -156,10 +156,10 @@ enum tr_exit tr_status(const struct tr_options *options)
 	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	bool terminal = isatty(STDOUT_FILENO) == 1 && !options->json;
 	if (code == TR_DONE && !(terminal && cli_node_print_attention(&answer))) {
-		struct pr_text line = {0}; /* It has the errors of users' programs. */
+		struct pr_buffer line = {0}; /* It has the errors of users' programs. */
 		tr_escape_add(&line, rt_bytes_of(answer.payload, answer.payload_size));
 		tr_print_line(&line);
-		pr_text_clear(&line);
+		pr_buffer_clear(&line);
 	}
 	troupe_answer_free(&answer);
 	return code;

@@ -101,12 +101,12 @@ static struct cell cli_process_cell(const json_t *object, const char *name)
 	return cell;
 }
 
-static void cli_process_add_line(const char *label, const char *text, struct pr_text *out)
+static void cli_process_add_line(const char *label, const char *text, struct pr_buffer *out)
 {
 	if (text[0] != '\0') {
-		pr_text_str(out, label);
+		pr_buffer_str(out, label);
 		tr_escape_add(out, rt_bytes_str(text));
-		pr_text_str(out, "\n");
+		pr_buffer_str(out, "\n");
 	}
 }
 
@@ -117,7 +117,7 @@ static bool cli_process_is_in_workers(const json_t *consumer)
 }
 
 /* The error of one that does not run is in its sentence below the table. */
-static void cli_process_add_workers(const json_t *consumers, struct pr_text *out)
+static void cli_process_add_workers(const json_t *consumers, struct pr_buffer *out)
 {
 	for (size_t i = 0; i < json_array_size(consumers); i++) {
 		const json_t *one = json_array_get(consumers, i);
@@ -125,7 +125,7 @@ static void cli_process_add_workers(const json_t *consumers, struct pr_text *out
 		if (!cli_process_is_in_workers(one)) {
 			continue;
 		}
-		pr_text_printf(out, LINE, cmd_text_of(one, "name"), state,
+		pr_buffer_printf(out, LINE, cmd_text_of(one, "name"), state,
 			cli_process_cell(one, "done").text, cli_process_cell(one, "commands").text,
 			"-", cli_process_cell(one, "inFlight").text,
 			cli_process_cell(one, "lagMs").text,
@@ -138,7 +138,7 @@ static void cli_process_add_workers(const json_t *consumers, struct pr_text *out
 }
 
 static rt_err cli_process_add_table(const struct tr_options *options, struct rt_bytes json,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	struct rows rows;
 	size_t i;
@@ -147,12 +147,12 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 	if (!cli_process_read_rows(json, &rows)) {
 		return rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read");
 	}
-	pr_text_printf(out, LINE, "PROCESS", "STATE", "EVENTS", "ORDERS", "REFUSED", "UNDER WAY",
+	pr_buffer_printf(out, LINE, "PROCESS", "STATE", "EVENTS", "ORDERS", "REFUSED", "UNDER WAY",
 		"BEHIND MS", "SHARDS");
 	cli_process_add_workers(json_object_get(rows.status, "consumers"), out);
 	for (i = 0; i < rows.count; i++) {
 		const struct row *row = &rows.at[i];
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			"%-16s %-9s %10" JSON_INTEGER_FORMAT " %10" JSON_INTEGER_FORMAT
 			" %8" JSON_INTEGER_FORMAT " %10" JSON_INTEGER_FORMAT
 			" %10" JSON_INTEGER_FORMAT " %7" JSON_INTEGER_FORMAT "\n",
@@ -162,8 +162,8 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 	}
 	if (json_object_get(rows.status, "consumers") == NULL &&
 		json_array_size(json_object_get(rows.status, "sessions")) > 0) {
-		pr_text_str(out, "Those in workers are not listed: see their logs, and troupe "
-				 "state process/NAME.\n");
+		pr_buffer_str(out, "Those in workers are not listed: see their logs, and troupe "
+				   "state process/NAME.\n");
 	}
 	/* A node of an earlier release has only the sentences. */
 	const json_t *troubles = json_object_get(rows.status, "troubles");
@@ -173,7 +173,7 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 		if (json_is_string(sentence) &&
 			(troubles == NULL || strcmp(kind, "process_stopped") == 0)) {
 			tr_escape_add(out, rt_bytes_str(json_string_value(sentence)));
-			pr_text_str(out, "\n");
+			pr_buffer_str(out, "\n");
 		}
 	}
 	json_decref(rows.status);
@@ -334,18 +334,18 @@ static enum tr_exit cli_process_order_workers(
 		.json = true,
 		.expected = -1};
 	struct troupe_answer answer;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE) {
 		/* As for a process manager in the nodes, the answer is a line of JSON. */
-		pr_text_str(&text, "{\"process\":");
-		pr_text_json_string(&text, rt_bytes_str(options->words[0]));
-		pr_text_printf(&text, ",\"done\":\"%s\"}", verb);
+		pr_buffer_str(&text, "{\"process\":");
+		pr_buffer_json_string(&text, rt_bytes_str(options->words[0]));
+		pr_buffer_printf(&text, ",\"done\":\"%s\"}", verb);
 		tr_print_line(&text);
 	} else if (code == TR_REFUSED) {
 		tr_print_refusal(answer.error);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	troupe_answer_free(&answer);
 	return code;
 }

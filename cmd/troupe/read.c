@@ -31,20 +31,20 @@ struct reading {
 /* The position stands on a page's last event: a reader that goes on from its newest position
  * misses nothing. */
 static void cli_read_add_json(
-	const struct pr_event *event, const struct pr_page *ends, struct pr_text *line)
+	const struct pr_event *event, const struct pr_page *ends, struct pr_buffer *line)
 {
 	cmd_event_add(line, event);
 	if (ends != NULL) {
-		pr_text_str(line, ",\"position\":");
-		pr_text_json_string(line, ends->position);
+		pr_buffer_str(line, ",\"position\":");
+		pr_buffer_json_string(line, ends->position);
 	}
-	pr_text_str(line, "}");
+	pr_buffer_str(line, "}");
 }
 
 /* False: the page is malformed. */
 static bool print_page(struct reading *reading, struct rt_bytes body, const struct pr_page *page)
 {
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	struct pr_event event;
 	int got = 1;
 	for (uint32_t i = 0; i < page->events && !reading->stop && reading->left > 0; i++) {
@@ -61,7 +61,7 @@ static bool print_page(struct reading *reading, struct rt_bytes body, const stru
 		reading->stop = !tr_print_line(&line);
 		reading->left -= reading->left == UINT64_MAX ? 0 : 1;
 	}
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 	return got == 1;
 }
 

@@ -13,7 +13,7 @@
 #define CODE_SHOWN 12
 
 static enum tr_exit release_ask(const struct tr_options *options, const char *name,
-	const struct pr_text *json, struct troupe_answer *out)
+	const struct pr_buffer *json, struct troupe_answer *out)
 {
 	const struct troupe_call call = {.kind = json != NULL ? TROUPE_COMMAND : TROUPE_QUERY,
 		.type = AC_CATALOG_TYPE,
@@ -27,7 +27,7 @@ static enum tr_exit release_ask(const struct tr_options *options, const char *na
 }
 
 /* Names, labels and digests have no control characters: the node has checked that. */
-static void release_add_row(const char *type, const json_t *release, struct pr_text *out)
+static void release_add_row(const char *type, const json_t *release, struct pr_buffer *out)
 {
 	char seen[RT_INSTANT_CHARS] = "-";
 	json_int_t seen_ms = json_integer_value(json_object_get(release, "firstSeenMs"));
@@ -35,7 +35,7 @@ static void release_add_row(const char *type, const json_t *release, struct pr_t
 	if (seen_ms > 0) {
 		rt_instant_print((uint64_t)seen_ms, seen);
 	}
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"%-20s %7" JSON_INTEGER_FORMAT " %7" JSON_INTEGER_FORMAT "  %-24s  %-*.*s  %s\n",
 		type, json_integer_value(json_object_get(release, "release")),
 		json_integer_value(json_object_get(release, "workers")), seen, CODE_SHOWN,
@@ -52,8 +52,8 @@ enum tr_exit tr_release_list(const struct tr_options *options)
 		json_t *listing =
 			json_loadb((const char *)answer.payload, answer.payload_size, 0, NULL);
 		const json_t *types = json_object_get(listing, "types");
-		struct pr_text table = {0};
-		pr_text_printf(&table, "%-20s %7s %7s  %-24s  %-*s  %s\n", "TYPE", "RELEASE",
+		struct pr_buffer table = {0};
+		pr_buffer_printf(&table, "%-20s %7s %7s  %-24s  %-*s  %s\n", "TYPE", "RELEASE",
 			"WORKERS", "FIRST SEEN", CODE_SHOWN, "CODE", "LABEL");
 		for (size_t i = 0; i < json_array_size(types); i++) {
 			const json_t *type = json_array_get(types, i),
@@ -71,7 +71,7 @@ enum tr_exit tr_release_list(const struct tr_options *options)
 }
 
 /* "3" or "1-17". False: it is neither. */
-static bool release_add_range(const char *word, struct pr_text *json)
+static bool release_add_range(const char *word, struct pr_buffer *json)
 {
 	char *end = NULL;
 	unsigned long first = word[0] >= '1' && word[0] <= '9' ? strtoul(word, &end, 10) : 0,
@@ -79,25 +79,25 @@ static bool release_add_range(const char *word, struct pr_text *json)
 	if (first > 0 && end[0] == '-' && end[1] >= '1' && end[1] <= '9') {
 		last = strtoul(end + 1, &end, 10);
 	}
-	pr_text_printf(json, ",\"first\":%lu,\"last\":%lu", first, last);
+	pr_buffer_printf(json, ",\"first\":%lu,\"last\":%lu", first, last);
 	return first > 0 && *end == '\0' && first <= last && last <= UINT32_MAX;
 }
 
 enum tr_exit tr_release_drop(const struct tr_options *options)
 {
-	struct pr_text json = {0};
+	struct pr_buffer json = {0};
 	struct troupe_answer answer;
-	pr_text_printf(&json, "{\"force\":%s,\"type\":", options->force ? "true" : "false");
-	pr_text_json_string(&json, rt_bytes_str(options->words[0]));
+	pr_buffer_printf(&json, "{\"force\":%s,\"type\":", options->force ? "true" : "false");
+	pr_buffer_json_string(&json, rt_bytes_str(options->words[0]));
 	if (options->word_count > 1 && !release_add_range(options->words[1], &json)) {
 		fprintf(stderr,
 			"troupe: expected the number of a release, or a range such as 1-17; found "
 			"\"%s\"\n",
 			options->words[1]);
-		pr_text_clear(&json);
+		pr_buffer_clear(&json);
 		return TR_USAGE;
 	}
-	pr_text_str(&json, "}");
+	pr_buffer_str(&json, "}");
 	enum tr_exit exit = release_ask(options, AC_CATALOG_DROP, &json, &answer);
 	if (exit == TR_DONE) {
 		tr_print_payload(&answer);
@@ -105,6 +105,6 @@ enum tr_exit tr_release_drop(const struct tr_options *options)
 		tr_terminal_error("%s", answer.error);
 	}
 	troupe_answer_free(&answer);
-	pr_text_clear(&json);
+	pr_buffer_clear(&json);
 	return exit;
 }

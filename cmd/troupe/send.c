@@ -46,40 +46,40 @@ static void send_make_id(char out[MADE_ID_BYTES])
 	}
 }
 
-static void add_reply(struct pr_text *line, const struct troupe_answer *answer)
+static void add_reply(struct pr_buffer *line, const struct troupe_answer *answer)
 {
 	if (answer->payload_size > 0) {
-		pr_text_str(line, ",\"reply\":");
-		pr_text_add(line, answer->payload, answer->payload_size);
+		pr_buffer_str(line, ",\"reply\":");
+		pr_buffer_add(line, answer->payload, answer->payload_size);
 	}
 }
 
 static void send_print(const struct troupe_call *call, const struct troupe_answer *answer)
 {
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	if (answer->code == TROUPE_OK) {
-		pr_text_printf(&line,
+		pr_buffer_printf(&line,
 			"{\"ok\":true,\"seq\":%" PRIu64
 			",\"events\":%u,\"shard\":%u,\"offset\":%" PRIu64,
 			answer->seq, answer->events, answer->shard, answer->offset);
 	} else if (answer->code == TROUPE_CONFLICT) {
-		pr_text_printf(&line,
+		pr_buffer_printf(&line,
 			"{\"conflict\":true,\"seq\":%" PRIu64 ",\"expected\":%" PRId64, answer->seq,
 			call->expected);
 	} else {
-		pr_text_str(&line, "{\"refused\":");
-		pr_text_json_string(&line, rt_bytes_str(answer->error));
-		pr_text_printf(&line, ",\"seq\":%" PRIu64, answer->seq);
+		pr_buffer_str(&line, "{\"refused\":");
+		pr_buffer_json_string(&line, rt_bytes_str(answer->error));
+		pr_buffer_printf(&line, ",\"seq\":%" PRIu64, answer->seq);
 	}
-	pr_text_str(&line, ",\"commandId\":");
+	pr_buffer_str(&line, ",\"commandId\":");
 	cmd_command_id_add(&line, call->command_id, call->command_id_size);
 	if (answer->repeated) {
-		pr_text_str(&line, ",\"repeated\":true");
+		pr_buffer_str(&line, ",\"repeated\":true");
 	}
 	add_reply(&line, answer);
-	pr_text_str(&line, "}");
+	pr_buffer_str(&line, "}");
 	tr_print_line(&line);
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 }
 
 static bool outcome_is_open(int code)
@@ -128,11 +128,11 @@ enum tr_exit tr_send_command(const struct tr_options *options, const char *type,
 }
 
 /* With --stale or --after the line says which node and shard answered. */
-static void add_where(
-	struct pr_text *line, const struct tr_options *options, const struct troupe_answer *answer)
+static void add_where(struct pr_buffer *line, const struct tr_options *options,
+	const struct troupe_answer *answer)
 {
 	if ((options->stale || options->after.offset > 0) && answer->node > 0) {
-		pr_text_printf(
+		pr_buffer_printf(
 			line, ",\"node\":%" PRIu64 ",\"shard\":%u", answer->node, answer->shard);
 	}
 }
@@ -151,23 +151,23 @@ static enum tr_exit send_query(const struct tr_options *options, const char *typ
 		.stale = options->stale,
 		.after = options->after.offset};
 	struct troupe_answer answer;
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE) {
-		pr_text_printf(&line, "{\"seq\":%" PRIu64, answer.seq);
+		pr_buffer_printf(&line, "{\"seq\":%" PRIu64, answer.seq);
 	} else if (code == TR_REFUSED) {
-		pr_text_str(&line, "{\"refused\":");
-		pr_text_json_string(&line, rt_bytes_str(answer.error));
-		pr_text_printf(&line, ",\"seq\":%" PRIu64, answer.seq);
+		pr_buffer_str(&line, "{\"refused\":");
+		pr_buffer_json_string(&line, rt_bytes_str(answer.error));
+		pr_buffer_printf(&line, ",\"seq\":%" PRIu64, answer.seq);
 	}
 	if (code == TR_DONE || code == TR_REFUSED) {
 		add_where(&line, options, &answer);
 		add_reply(&line, &answer);
-		pr_text_str(&line, "}");
+		pr_buffer_str(&line, "}");
 		code = tr_check_after(options, &answer) == TR_DONE ? code : TR_USAGE;
 		tr_print_line(&line);
 	}
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 	troupe_answer_free(&answer);
 	return code;
 }

@@ -9,7 +9,7 @@
 
 struct filter {
 	FILE *to;
-	struct pr_text out;
+	struct pr_buffer out;
 	uint8_t character[4]; /* the bytes so far of one that is not ASCII; a write may end in it */
 	size_t size;
 	bool in_string, after_backslash; /* if the line is JSON */
@@ -39,10 +39,10 @@ static void filter_add_high_byte(struct filter *filter, uint8_t byte)
 static void filter_add_control(struct filter *filter, uint8_t byte)
 {
 	if (byte == '\n') {
-		pr_text_str(&filter->out, "\n");
+		pr_buffer_str(&filter->out, "\n");
 		filter->in_string = false;
 	} else if ((byte == '\t' || byte == '\r') && !filter->in_string) {
-		pr_text_str(&filter->out, " ");
+		pr_buffer_str(&filter->out, " ");
 	} else {
 		tr_escape_add(&filter->out, rt_bytes_of(&byte, 1));
 	}
@@ -59,7 +59,7 @@ static size_t filter_add_ascii(struct filter *filter, const char *data, size_t s
 		}
 		filter->after_backslash = data[count] == '\\' && !filter->after_backslash;
 	}
-	pr_text_add(&filter->out, data, count);
+	pr_buffer_add(&filter->out, data, count);
 	return count;
 }
 
@@ -91,7 +91,7 @@ static ssize_t filter_write(void *arg, const char *data, size_t size)
 static int filter_close(void *arg)
 {
 	struct filter *filter = arg;
-	pr_text_clear(&filter->out);
+	pr_buffer_clear(&filter->out);
 	free(filter);
 	return 0;
 }
@@ -127,16 +127,16 @@ bool tr_terminal_control(FILE *stream, struct rt_bytes sequences)
 static RT_PRINTF(3, 0) void terminal_print_line(
 	const char *before, const char *after, const char *format, va_list args)
 {
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	char *text = NULL;
 	RT_ASSERT(vasprintf(&text, format, args) >= 0);
-	pr_text_str(&line, before);
+	pr_buffer_str(&line, before);
 	tr_escape_add(&line, rt_bytes_str(text));
-	pr_text_str(&line, after);
+	pr_buffer_str(&line, after);
 	if (!line.failed) {
 		(void)tr_terminal_control(stderr, rt_bytes_of(line.data, line.size));
 	}
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 	free(text);
 }
 

@@ -49,7 +49,7 @@ static char *parameters_of(const struct tr_options *options)
 
 /* Rows of a view line by line; what a model in memory answers as it is. */
 static rt_err cli_view_add_answer(const struct tr_options *options, struct rt_bytes json,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	(void)info;
 	json_t *root = json_loadb((const char *)json.data, json.size, 0, NULL);
@@ -57,14 +57,14 @@ static rt_err cli_view_add_answer(const struct tr_options *options, struct rt_by
 	if (!json_is_array(rows)) {
 		const char *text = (const char *)json.data;
 		bool ended = json.size > 0 && text[json.size - 1] == '\n';
-		pr_text_add(out, text, json.size);
-		pr_text_str(out, ended ? "" : "\n");
+		pr_buffer_add(out, text, json.size);
+		pr_buffer_str(out, ended ? "" : "\n");
 	}
 	for (size_t i = 0; i < json_array_size(rows); i++) {
 		char *row =
 			json_dumps(json_array_get(rows, i), JSON_COMPACT | JSON_REAL_PRECISION(17));
-		pr_text_str(out, row != NULL ? row : "");
-		pr_text_str(out, "\n");
+		pr_buffer_str(out, row != NULL ? row : "");
+		pr_buffer_str(out, "\n");
 		free(row);
 	}
 	json_int_t parked = json_integer_value(json_object_get(root, "parked"));

@@ -13,11 +13,11 @@
 
 /* One answer as JSON or as text. */
 static bool watch_add_answer(const struct tr_options *options, const struct tr_watch *watch,
-	const struct troupe_answer *answer, struct pr_text *out, struct rt_errinfo *info)
+	const struct troupe_answer *answer, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	if (options->json) {
-		pr_text_add(out, answer->payload, answer->payload_size);
-		pr_text_str(out, "\n");
+		pr_buffer_add(out, answer->payload, answer->payload_size);
+		pr_buffer_str(out, "\n");
 		return true;
 	}
 	return watch->add(options, rt_bytes_of(answer->payload, answer->payload_size), out, info) ==
@@ -26,18 +26,18 @@ static bool watch_add_answer(const struct tr_options *options, const struct tr_w
 
 void tr_print_refusal(const char *reason)
 {
-	struct pr_text text = {0};
-	pr_text_str(&text, "troupe: refused: ");
+	struct pr_buffer text = {0};
+	pr_buffer_str(&text, "troupe: refused: ");
 	tr_escape_add(&text, rt_bytes_str(reason));
 	fprintf(stderr, "%.*s\n", (int)text.size, text.data);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static enum tr_exit show_once(const struct tr_options *options, const struct tr_watch *watch)
 {
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	enum tr_exit code = tr_client_call_once(options, &watch->call, &answer);
 	if (code == TR_DONE && !watch_add_answer(options, watch, &answer, &text, &info)) {
 		fprintf(stderr, "troupe: %s\n", info.text);
@@ -48,7 +48,7 @@ static enum tr_exit show_once(const struct tr_options *options, const struct tr_
 	} else if (code == TR_REFUSED) {
 		tr_print_refusal(answer.error);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	troupe_answer_free(&answer);
 	return code;
 }
@@ -98,47 +98,47 @@ void tr_pause_ms(uint32_t ms)
 
 /* Asks once; the picture, or below the last one what is wrong. False: the token is refused. */
 static bool watch_look(const struct tr_options *options, struct troupe_client *client,
-	const struct tr_watch *watch, struct pr_text *picture, struct pr_text *trouble)
+	const struct tr_watch *watch, struct pr_buffer *picture, struct pr_buffer *trouble)
 {
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
-	struct pr_text fresh = {0};
+	struct pr_buffer fresh = {0};
 	trouble->size = 0;
 	int code = troupe_client_call(client, &watch->call, &answer);
 	if (tr_exit_of(code) == TR_DENIED) {
 		tr_client_denied(code, answer.error);
 	} else if (code != TROUPE_OK) {
-		pr_text_printf(trouble, "no answer from %s: %s%s%s\n", options->url,
+		pr_buffer_printf(trouble, "no answer from %s: %s%s%s\n", options->url,
 			troupe_code_name(code), answer.error[0] != '\0' ? ": " : "", answer.error);
 	} else if (!watch_add_answer(options, watch, &answer, &fresh, &info)) {
-		pr_text_printf(trouble, "%s\n", info.text);
+		pr_buffer_printf(trouble, "%s\n", info.text);
 	} else {
-		pr_text_clear(picture);
+		pr_buffer_clear(picture);
 		*picture = fresh;
-		fresh = (struct pr_text){0};
+		fresh = (struct pr_buffer){0};
 	}
-	pr_text_clear(&fresh);
+	pr_buffer_clear(&fresh);
 	troupe_answer_free(&answer);
 	return tr_exit_of(code) != TR_DENIED;
 }
 
 /* One picture: over the last one on a terminal, behind it elsewhere. */
 static bool watch_show(const struct tr_options *options, bool terminal,
-	const struct pr_text *picture, const struct pr_text *trouble)
+	const struct pr_buffer *picture, const struct pr_buffer *trouble)
 {
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	if (terminal) {
 		tr_frame_add(picture, trouble, terminal_rows(), &out);
 	} else if (trouble->size == 0) {
-		pr_text_add(&out, picture->data, picture->size);
-		pr_text_str(&out, options->json ? "" : "\n");
+		pr_buffer_add(&out, picture->data, picture->size);
+		pr_buffer_str(&out, options->json ? "" : "\n");
 	} else {
 		fprintf(stderr, "troupe: %.*s", (int)trouble->size, trouble->data);
 	}
 	bool good = terminal ? !out.failed &&
 				       tr_terminal_control(stdout, rt_bytes_of(out.data, out.size))
 			     : tr_print_text(&out);
-	pr_text_clear(&out);
+	pr_buffer_clear(&out);
 	return good;
 }
 
@@ -149,7 +149,7 @@ static enum tr_exit show_for_ever(const struct tr_options *options, const struct
 		return TR_USAGE;
 	}
 	bool terminal = isatty(STDOUT_FILENO) == 1 && !options->json;
-	struct pr_text picture = {0}, trouble = {0};
+	struct pr_buffer picture = {0}, trouble = {0};
 	watch_catch_leaving(terminal);
 	if (terminal) {
 		(void)tr_terminal_control(stdout, rt_bytes_str(HIDE_CURSOR "\033[2J"));
@@ -162,8 +162,8 @@ static enum tr_exit show_for_ever(const struct tr_options *options, const struct
 	if (terminal) {
 		(void)tr_terminal_control(stdout, rt_bytes_str(SHOW_CURSOR));
 	}
-	pr_text_clear(&picture);
-	pr_text_clear(&trouble);
+	pr_buffer_clear(&picture);
+	pr_buffer_clear(&trouble);
 	troupe_client_close(client);
 	return admitted ? TR_DONE /* nobody reads on */ : TR_DENIED;
 }

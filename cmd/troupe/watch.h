@@ -13,7 +13,7 @@
 
 /* Adds the payload of an answer as text for people. An error: it cannot be read, info says why. */
 typedef rt_err tr_watch_add(const struct tr_options *options, struct rt_bytes json,
-	struct pr_text *out, struct rt_errinfo *info);
+	struct pr_buffer *out, struct rt_errinfo *info);
 
 struct tr_watch {
 	struct troupe_call call;

@@ -164,13 +164,13 @@ static void dispatch_view_call(void *arg, struct ac_call *call)
 	}
 }
 
-static void views_status(void *arg, struct pr_text *out)
+static void views_status(void *arg, struct pr_buffer *out)
 {
 	const struct server *server = arg;
 	if (server->views != NULL) {
 		td_views_status(server->views, out);
 	} else {
-		pr_text_str(out, "[]");
+		pr_buffer_str(out, "[]");
 	}
 }
 
@@ -188,7 +188,7 @@ static bool have_views_settled(void *arg)
 	return td_views_caught_up(((struct server *)arg)->views, &behind);
 }
 
-static void memory_status(void *arg, struct pr_text *fields)
+static void memory_status(void *arg, struct pr_buffer *fields)
 {
 	td_memory_budget_status(&((struct server *)arg)->budget, fields);
 }

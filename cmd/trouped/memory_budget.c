@@ -100,19 +100,19 @@ void td_memory_budget_check(const struct td_memory_budget *budget)
 	}
 }
 
-void td_memory_budget_status(const struct td_memory_budget *budget, struct pr_text *fields)
+void td_memory_budget_status(const struct td_memory_budget *budget, struct pr_buffer *fields)
 {
 	uint64_t parts[BUDGET_PARTS];
 	size_t resident = 0;
 	(void)uv_resident_set_memory(&resident);
 	budget_divide(budget, parts);
-	pr_text_printf(fields,
+	pr_buffer_printf(fields,
 		"\"memory\":{\"residentBytes\":%zu,\"budgetBytes\":%" PRIu64
 		",\"limitBytes\":%" PRIu64 ",\"budgets\":{",
 		resident, td_memory_budget_sum(budget), rt_memory_limit());
 	for (size_t i = 0; i < BUDGET_PARTS; i++) {
-		pr_text_printf(fields, "%s\"%s\":%" PRIu64, i == 0 ? "" : ",", names[i],
+		pr_buffer_printf(fields, "%s\"%s\":%" PRIu64, i == 0 ? "" : ",", names[i],
 			parts[i] < INT64_MAX ? parts[i] : INT64_MAX);
 	}
-	pr_text_str(fields, "}},");
+	pr_buffer_str(fields, "}},");
 }

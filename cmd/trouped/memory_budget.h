@@ -23,6 +23,6 @@ uint64_t td_memory_budget_sum(const struct td_memory_budget *budget);
 /* Warns if the sum is over the limit. */
 void td_memory_budget_check(const struct td_memory_budget *budget);
 /* Appends "memory":{...} and a comma. */
-void td_memory_budget_status(const struct td_memory_budget *budget, struct pr_text *fields);
+void td_memory_budget_status(const struct td_memory_budget *budget, struct pr_buffer *fields);
 
 #endif

@@ -13,7 +13,7 @@ static bool hooks_answer(void *arg, struct ac_call *call)
 	return cert_hooks.answer(cert_hooks.arg, call);
 }
 
-static void hooks_status(void *arg, struct pr_text *fields, struct pr_text *attention)
+static void hooks_status(void *arg, struct pr_buffer *fields, struct pr_buffer *attention)
 {
 	struct td_node_hooks *hooks = arg;
 	struct sh_node_desk cert_hooks = td_certs_hooks(hooks->certs);
@@ -34,17 +34,17 @@ static void hooks_follow(void *arg, struct ac_call *call)
 
 static void hooks_respond_status(struct td_node_hooks *hooks, struct ac_call *call)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	uint64_t behind = 0;
 	bool views = hooks->views != NULL, effects = hooks->effects != NULL;
-	pr_text_str(&text, "{");
+	pr_buffer_str(&text, "{");
 	sh_version_add_json(&text);
-	pr_text_printf(&text, "\"roles\":[%s%s%s],\"instance\":", views ? "\"view\"" : "",
+	pr_buffer_printf(&text, "\"roles\":[%s%s%s],\"instance\":", views ? "\"view\"" : "",
 		views && effects ? "," : "", effects ? "\"effects\"" : "");
-	pr_text_json_string(&text, rt_bytes_str(hooks->instance));
-	pr_text_str(&text, ",\"commandsAt\":");
-	pr_text_json_string(&text, rt_bytes_str(hooks->elsewhere));
-	pr_text_printf(&text, ",\"ready\":%s,",
+	pr_buffer_json_string(&text, rt_bytes_str(hooks->instance));
+	pr_buffer_str(&text, ",\"commandsAt\":");
+	pr_buffer_json_string(&text, rt_bytes_str(hooks->elsewhere));
+	pr_buffer_printf(&text, ",\"ready\":%s,",
 		!views || td_views_caught_up(hooks->views, &behind) ? "true" : "false");
 	td_traces_status(hooks->traces, &text);
 	td_effects_status(hooks->effects, &text);

@@ -44,7 +44,7 @@ static void banner_print_types(const struct td_banner *banner, FILE *to)
 
 static void print_store(const struct td_banner *banner, FILE *to)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	sh_node_status(banner->node, &text);
 	json_t *status = json_loadb(text.data != NULL ? text.data : "", text.size, 0, NULL);
 	const json_t *store = json_object_get(status, "store");
@@ -55,7 +55,7 @@ static void print_store(const struct td_banner *banner, FILE *to)
 	fprintf(to, "  shards        %zu\n", json_array_size(json_object_get(status, "shards")));
 	free(path);
 	json_decref(status);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void print_memory(const struct td_banner *banner, FILE *to)

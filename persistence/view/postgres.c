@@ -210,18 +210,18 @@ static rt_err postgres_check(struct ps_view *view, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-static void list_moved(const struct ps_view *view, struct pr_text *shards, struct pr_text *offsets,
-	struct pr_text *marks)
+static void list_moved(const struct ps_view *view, struct pr_buffer *shards,
+	struct pr_buffer *offsets, struct pr_buffer *marks)
 {
 	for (uint32_t i = 0; i < view->moved_count; i++) {
 		uint32_t shard = view->moved[i];
-		pr_text_printf(shards, "%c%u", i == 0 ? '{' : ',', shard);
-		pr_text_printf(offsets, "%c%" PRIu64, i == 0 ? '{' : ',', view->advanced[shard]);
-		pr_text_printf(marks, "%c%" PRId64, i == 0 ? '{' : ',', view->marks[shard]);
+		pr_buffer_printf(shards, "%c%u", i == 0 ? '{' : ',', shard);
+		pr_buffer_printf(offsets, "%c%" PRIu64, i == 0 ? '{' : ',', view->advanced[shard]);
+		pr_buffer_printf(marks, "%c%" PRId64, i == 0 ? '{' : ',', view->marks[shard]);
 	}
-	pr_text_add(shards, "}", 1);
-	pr_text_add(offsets, "}", 1);
-	pr_text_add(marks, "}", 1);
+	pr_buffer_add(shards, "}", 1);
+	pr_buffer_add(offsets, "}", 1);
+	pr_buffer_add(marks, "}", 1);
 }
 
 static const char advance_text[] =
@@ -235,9 +235,9 @@ static const char advance_text[] =
 
 static rt_err postgres_advance(struct ps_view *view, struct rt_errinfo *info)
 {
-	struct pr_text shards = {0};
-	struct pr_text offsets = {0};
-	struct pr_text marks = {0};
+	struct pr_buffer shards = {0};
+	struct pr_buffer offsets = {0};
+	struct pr_buffer marks = {0};
 	char version[16];
 	list_moved(view, &shards, &offsets, &marks);
 	snprintf(version, sizeof(version), "%u", view->projection->version);
@@ -250,9 +250,9 @@ static rt_err postgres_advance(struct ps_view *view, struct rt_errinfo *info)
 		.parameters = values,
 		.count = sizeof(values) / sizeof(values[0])};
 	rt_err err = ps_sql_run(view->sql, &query, info);
-	pr_text_clear(&shards);
-	pr_text_clear(&offsets);
-	pr_text_clear(&marks);
+	pr_buffer_clear(&shards);
+	pr_buffer_clear(&offsets);
+	pr_buffer_clear(&marks);
 	if (err == RT_E_INVAL) { /* the schema is gone: the generation was dropped */
 		view->sql->ops->rollback(view->sql);
 		rt_err why = postgres_check(view, info);

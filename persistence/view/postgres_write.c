@@ -8,15 +8,15 @@
 #define BYTES_MAX   ((size_t)1 << 30)
 #define PIECE_BYTES ((size_t)64 << 10) /* of a COPY */
 
-static void postgres_bulk_put_u32(struct pr_text *out, uint32_t value)
+static void postgres_bulk_put_u32(struct pr_buffer *out, uint32_t value)
 {
 	value = __builtin_bswap32(value);
-	pr_text_add(out, (const char *)&value, sizeof(value));
+	pr_buffer_add(out, (const char *)&value, sizeof(value));
 }
 
 /* array_recv of the server: dimensions, has nulls, type of the elements; size and first index of
  * the dimension. */
-static void put_head(struct pr_text *out, enum troupe_value_type type, size_t count)
+static void put_head(struct pr_buffer *out, enum troupe_value_type type, size_t count)
 {
 	postgres_bulk_put_u32(out, 1);
 	postgres_bulk_put_u32(out, 1);
@@ -25,21 +25,21 @@ static void put_head(struct pr_text *out, enum troupe_value_type type, size_t co
 	postgres_bulk_put_u32(out, 1);
 }
 
-static void put_value(struct pr_text *out, const struct troupe_value *value)
+static void put_value(struct pr_buffer *out, const struct troupe_value *value)
 {
 	uint64_t word = 0;
 	int length = 0;
 	const char *bytes = ps_postgres_encode(value, &word, &length);
 	postgres_bulk_put_u32(out, bytes == NULL ? UINT32_MAX : (uint32_t)length);
 	if (bytes != NULL) {
-		pr_text_add(out, bytes, (size_t)length);
+		pr_buffer_add(out, bytes, (size_t)length);
 	}
 }
 
-static void put_column(struct pr_text *out, const struct ps_view_table *table, uint32_t column,
+static void put_column(struct pr_buffer *out, const struct ps_view_table *table, uint32_t column,
 	struct ps_fold_row *const *rows, size_t count)
 {
-	*out = (struct pr_text){.limit = BYTES_MAX};
+	*out = (struct pr_buffer){.limit = BYTES_MAX};
 	put_head(out, table->declared->columns[column].type, count);
 	for (size_t i = 0; i < count; i++) {
 		put_value(out, &rows[i]->values[column]);
@@ -47,7 +47,7 @@ static void put_column(struct pr_text *out, const struct ps_view_table *table, u
 }
 
 static rt_err postgres_bulk_send_some(struct ps_sql *sql, const struct ps_view_table *table,
-	enum ps_write how, struct pr_text *arrays, uint32_t columns, struct rt_errinfo *info)
+	enum ps_write how, struct pr_buffer *arrays, uint32_t columns, struct rt_errinfo *info)
 {
 	Oid types[COLUMNS_MAX];
 	const char *values[COLUMNS_MAX];
@@ -65,10 +65,10 @@ static rt_err postgres_bulk_send_some(struct ps_sql *sql, const struct ps_view_t
 }
 
 static void postgres_bulk_put_row(
-	struct pr_text *out, const struct troupe_value *values, uint32_t columns)
+	struct pr_buffer *out, const struct troupe_value *values, uint32_t columns)
 {
 	uint16_t count = __builtin_bswap16((uint16_t)columns);
-	pr_text_add(out, (const char *)&count, sizeof(count));
+	pr_buffer_add(out, (const char *)&count, sizeof(count));
 	for (uint32_t i = 0; i < columns; i++) {
 		put_value(out, &values[i]);
 	}
@@ -81,9 +81,9 @@ static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_fold_row
 	/* Signature, no flags, no extension; the end is a row of -1 columns. */
 	static const char head[19] = "PGCOPY\n\377\r\n";
 	static const char tail[2] = "\377\377";
-	struct pr_text piece = {.limit = BYTES_MAX};
+	struct pr_buffer piece = {.limit = BYTES_MAX};
 	rt_err err = RT_OK;
-	pr_text_add(&piece, head, sizeof(head));
+	pr_buffer_add(&piece, head, sizeof(head));
 	for (size_t i = 0; i < count && err == RT_OK; i++) {
 		postgres_bulk_put_row(&piece, rows[i]->values, columns);
 		if (piece.size >= PIECE_BYTES) {
@@ -91,14 +91,14 @@ static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_fold_row
 			piece.size = 0;
 		}
 	}
-	pr_text_add(&piece, tail, sizeof(tail));
+	pr_buffer_add(&piece, tail, sizeof(tail));
 	if (err == RT_OK) {
 		err = ps_postgres_copy_data(sql, piece.data, piece.size, info);
 	}
 	if (err == RT_OK) {
 		err = ps_postgres_copy_end(sql, piece.failed ? "out of memory" : NULL, info);
 	}
-	pr_text_clear(&piece);
+	pr_buffer_clear(&piece);
 	return err;
 }
 
@@ -106,7 +106,7 @@ static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_fold_row
 rt_err ps_postgres_write(struct ps_sql *sql, const struct ps_view_table *table, enum ps_write how,
 	struct ps_fold_row *const *rows, size_t count, struct rt_errinfo *info)
 {
-	struct pr_text arrays[COLUMNS_MAX];
+	struct pr_buffer arrays[COLUMNS_MAX];
 	uint32_t columns = how == PS_WRITE_DELETE ? table->key_count : table->column_count;
 	struct ps_sql_query query = {.text = table->write[how]};
 	rt_err err = RT_OK;
@@ -125,7 +125,7 @@ rt_err ps_postgres_write(struct ps_sql *sql, const struct ps_view_table *table, 
 			err = postgres_bulk_send_some(sql, table, how, arrays, columns, info);
 		}
 		for (uint32_t column = 0; column < columns; column++) {
-			pr_text_clear(&arrays[column]);
+			pr_buffer_clear(&arrays[column]);
 		}
 	}
 	return err == RT_OK && count > 0 ? ps_postgres_take(sql, &query, info) : err;

@@ -24,18 +24,18 @@ static const char *const array_words[5] = {[TROUPE_INTEGER] = "bigint[]",
 	[TROUPE_BLOB] = "bytea[]"};
 
 /* The text as a string that the caller frees; clears it. */
-static char *schema_take(struct pr_text *text)
+static char *schema_take(struct pr_buffer *text)
 {
-	pr_text_add(text, "", 1);
+	pr_buffer_add(text, "", 1);
 	RT_ASSERT(!text->failed);
 	char *data = text->data;
-	*text = (struct pr_text){0};
+	*text = (struct pr_buffer){0};
 	return data;
 }
 
 char *ps_schema_expand(enum ps_dialect dialect, const char *text)
 {
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	const struct {
 		const char *name, *word;
 	} words[] = {{"{integer}", type_words[dialect][TROUPE_INTEGER]},
@@ -50,193 +50,193 @@ char *ps_schema_expand(enum ps_dialect dialect, const char *text)
 			i++;
 		}
 		if (i < count) {
-			pr_text_str(&out, words[i].word);
+			pr_buffer_str(&out, words[i].word);
 			text += strlen(words[i].name);
 		} else {
-			pr_text_add(&out, text++, 1);
+			pr_buffer_add(&out, text++, 1);
 		}
 	}
 	return schema_take(&out);
 }
 
 /* "a", "b": the names of the first count columns. */
-static void schema_list(struct pr_text *out, const struct ps_view_table *table, uint32_t count)
+static void schema_list(struct pr_buffer *out, const struct ps_view_table *table, uint32_t count)
 {
 	for (uint32_t i = 0; i < count; i++) {
-		pr_text_printf(
+		pr_buffer_printf(
 			out, "%s\"%s\"", i == 0 ? "" : ", ", table->declared->columns[i].name);
 	}
 }
 
 static void create_table(
-	struct pr_text *out, enum ps_dialect dialect, const struct ps_view_table *table)
+	struct pr_buffer *out, enum ps_dialect dialect, const struct ps_view_table *table)
 {
 	const struct troupe_column *columns = table->declared->columns;
-	pr_text_printf(out, "CREATE TABLE \"%s\" (", table->declared->name);
+	pr_buffer_printf(out, "CREATE TABLE \"%s\" (", table->declared->name);
 	for (uint32_t i = 0; i < table->column_count; i++) {
-		pr_text_printf(out, "\"%s\" %s%s, ", columns[i].name,
+		pr_buffer_printf(out, "\"%s\" %s%s, ", columns[i].name,
 			type_words[dialect][columns[i].type],
 			columns[i].rule == TROUPE_KEY ? " NOT NULL" : "");
 	}
-	pr_text_str(out, "PRIMARY KEY (");
+	pr_buffer_str(out, "PRIMARY KEY (");
 	schema_list(out, table, table->key_count);
 	/* Room on each page lets PostgreSQL put a changed row beside the old one, without its
 	 * indexes. */
-	pr_text_str(out, dialect == PS_SQLITE ? ")) STRICT;\n" : ")) WITH (fillfactor = 80);\n");
+	pr_buffer_str(out, dialect == PS_SQLITE ? ")) STRICT;\n" : ")) WITH (fillfactor = 80);\n");
 }
 
-static void index_columns(struct pr_text *out, const char *columns)
+static void index_columns(struct pr_buffer *out, const char *columns)
 {
 	while (*columns != '\0') {
 		size_t length = strcspn(columns, ", ");
-		pr_text_str(out, "\"");
-		pr_text_add(out, columns, length);
-		pr_text_str(out, "\"");
+		pr_buffer_str(out, "\"");
+		pr_buffer_add(out, columns, length);
+		pr_buffer_str(out, "\"");
 		columns += length;
 		columns += strspn(columns, ", ");
-		pr_text_str(out, *columns == '\0' ? "" : ", ");
+		pr_buffer_str(out, *columns == '\0' ? "" : ", ");
 	}
 }
 
-static void create_indexes(struct pr_text *out, const struct ps_view_table *table)
+static void create_indexes(struct pr_buffer *out, const struct ps_view_table *table)
 {
 	const char *const *indexes = table->declared->indexes;
 	for (uint32_t i = 0; indexes != NULL && indexes[i] != NULL; i++) {
 		const char *name = table->declared->name;
-		pr_text_printf(out, "CREATE INDEX \"%s__%u\" ON \"%s\" (", name, i + 1, name);
+		pr_buffer_printf(out, "CREATE INDEX \"%s__%u\" ON \"%s\" (", name, i + 1, name);
 		index_columns(out, indexes[i]);
-		pr_text_str(out, ");\n");
+		pr_buffer_str(out, ");\n");
 	}
 }
 
 /* What the column becomes when the row is there: t is the table, excluded the new row. */
 static void schema_rule(
-	struct pr_text *out, const char *t, const struct troupe_column *column, bool whole)
+	struct pr_buffer *out, const char *t, const struct troupe_column *column, bool whole)
 {
 	const char *c = column->name;
 	enum troupe_rule how = whole ? TROUPE_SET : column->rule;
-	pr_text_printf(out, "\"%s\" = ", c);
+	pr_buffer_printf(out, "\"%s\" = ", c);
 	switch (how) {
 	case TROUPE_ADD:
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			"CASE WHEN excluded.\"%s\" IS NULL THEN \"%s\".\"%s\" "
 			"ELSE coalesce(\"%s\".\"%s\", 0) + excluded.\"%s\" END",
 			c, t, c, t, c, c);
 		break;
 	case TROUPE_KEEP:
-		pr_text_printf(out, "coalesce(\"%s\".\"%s\", excluded.\"%s\")", t, c, c);
+		pr_buffer_printf(out, "coalesce(\"%s\".\"%s\", excluded.\"%s\")", t, c, c);
 		break;
 	case TROUPE_MAX:
 	case TROUPE_MIN:
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			"CASE WHEN \"%s\".\"%s\" IS NULL OR excluded.\"%s\" %s \"%s\".\"%s\" "
 			"THEN excluded.\"%s\" ELSE \"%s\".\"%s\" END",
 			t, c, c, how == TROUPE_MAX ? ">" : "<", t, c, c, t, c);
 		break;
 	default:
-		pr_text_printf(out, "excluded.\"%s\"", c);
+		pr_buffer_printf(out, "excluded.\"%s\"", c);
 	}
 }
 
-static void schema_source(struct pr_text *out, enum ps_dialect dialect,
+static void schema_source(struct pr_buffer *out, enum ps_dialect dialect,
 	const struct ps_view_table *table, uint32_t count)
 {
-	pr_text_str(out, dialect == PS_SQLITE ? "VALUES (" : "SELECT * FROM unnest(");
+	pr_buffer_str(out, dialect == PS_SQLITE ? "VALUES (" : "SELECT * FROM unnest(");
 	for (uint32_t i = 0; i < count; i++) {
-		pr_text_str(out, i == 0 ? "" : ", ");
+		pr_buffer_str(out, i == 0 ? "" : ", ");
 		if (dialect == PS_SQLITE) {
-			pr_text_printf(out, "?%u", i + 1);
+			pr_buffer_printf(out, "?%u", i + 1);
 		} else {
-			pr_text_printf(out, "$%u::%s", i + 1,
+			pr_buffer_printf(out, "$%u::%s", i + 1,
 				array_words[table->declared->columns[i].type]);
 		}
 	}
-	pr_text_str(out, ")");
+	pr_buffer_str(out, ")");
 }
 
-static void schema_into(struct pr_text *out, const char *verb, const struct ps_view_table *table)
+static void schema_into(struct pr_buffer *out, const char *verb, const struct ps_view_table *table)
 {
-	pr_text_printf(out, "%s \"%s\" (", verb, table->declared->name);
+	pr_buffer_printf(out, "%s \"%s\" (", verb, table->declared->name);
 	schema_list(out, table, table->column_count);
-	pr_text_str(out, ") ");
+	pr_buffer_str(out, ") ");
 }
 
 static char *schema_insert(enum ps_dialect dialect, const struct ps_view_table *table)
 {
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	schema_into(&out, dialect == PS_SQLITE ? "INSERT INTO" : "COPY", table);
 	if (dialect == PS_SQLITE) {
 		schema_source(&out, dialect, table, table->column_count);
 	} else {
-		pr_text_str(&out, "FROM STDIN (FORMAT binary)");
+		pr_buffer_str(&out, "FROM STDIN (FORMAT binary)");
 	}
 	return schema_take(&out);
 }
 
 static char *schema_upsert(enum ps_dialect dialect, const struct ps_view_table *table, bool whole)
 {
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	const char *name = table->declared->name;
 	schema_into(&out, "INSERT INTO", table);
 	schema_source(&out, dialect, table, table->column_count);
-	pr_text_str(&out, " ON CONFLICT (");
+	pr_buffer_str(&out, " ON CONFLICT (");
 	schema_list(&out, table, table->key_count);
-	pr_text_str(&out,
+	pr_buffer_str(&out,
 		table->column_count == table->key_count ? ") DO NOTHING" : ") DO UPDATE SET ");
 	for (uint32_t i = table->key_count; i < table->column_count; i++) {
-		pr_text_str(&out, i == table->key_count ? "" : ", ");
+		pr_buffer_str(&out, i == table->key_count ? "" : ", ");
 		schema_rule(&out, name, &table->declared->columns[i], whole);
 	}
 	return schema_take(&out);
 }
 
-static void where_key(struct pr_text *out, const struct ps_view_table *table, const char *form)
+static void where_key(struct pr_buffer *out, const struct ps_view_table *table, const char *form)
 {
 	for (uint32_t i = 0; i < table->key_count; i++) {
-		pr_text_printf(out, "%s\"%s\".\"%s\" = ", i == 0 ? " WHERE " : " AND ",
+		pr_buffer_printf(out, "%s\"%s\".\"%s\" = ", i == 0 ? " WHERE " : " AND ",
 			table->declared->name, table->declared->columns[i].name);
-		pr_text_printf(out, "%s%u", form, i + 1);
+		pr_buffer_printf(out, "%s%u", form, i + 1);
 	}
 }
 
 static char *schema_delete_rows(enum ps_dialect dialect, const struct ps_view_table *table)
 {
-	struct pr_text out = {0};
-	pr_text_printf(&out, "DELETE FROM \"%s\"", table->declared->name);
+	struct pr_buffer out = {0};
+	pr_buffer_printf(&out, "DELETE FROM \"%s\"", table->declared->name);
 	if (dialect == PS_SQLITE) {
 		where_key(&out, table, "?");
 		return schema_take(&out);
 	}
-	pr_text_str(&out, " USING (");
+	pr_buffer_str(&out, " USING (");
 	schema_source(&out, dialect, table, table->key_count);
-	pr_text_str(&out, ") AS gone(");
+	pr_buffer_str(&out, ") AS gone(");
 	for (uint32_t i = 0; i < table->key_count; i++) {
-		pr_text_printf(&out, "%sk%u", i == 0 ? "" : ", ", i + 1);
+		pr_buffer_printf(&out, "%sk%u", i == 0 ? "" : ", ", i + 1);
 	}
-	pr_text_str(&out, ")");
+	pr_buffer_str(&out, ")");
 	where_key(&out, table, "gone.k");
 	return schema_take(&out);
 }
 
 static char *select_rows(enum ps_dialect dialect, const struct ps_view_table *table, bool by_key)
 {
-	struct pr_text out = {0};
-	pr_text_str(&out, "SELECT ");
+	struct pr_buffer out = {0};
+	pr_buffer_str(&out, "SELECT ");
 	schema_list(&out, table, table->column_count);
-	pr_text_printf(&out, " FROM \"%s\"", table->declared->name);
+	pr_buffer_printf(&out, " FROM \"%s\"", table->declared->name);
 	if (by_key) {
 		where_key(&out, table, "$");
-		pr_text_str(&out, dialect == PS_POSTGRES ? " FOR UPDATE" : "");
+		pr_buffer_str(&out, dialect == PS_POSTGRES ? " FOR UPDATE" : "");
 	} else {
-		pr_text_str(&out, " LIMIT 0");
+		pr_buffer_str(&out, " LIMIT 0");
 	}
 	return schema_take(&out);
 }
 
 static char *clear_rows(const struct ps_view_table *table)
 {
-	struct pr_text out = {0};
-	pr_text_printf(&out, "DELETE FROM \"%s\"", table->declared->name);
+	struct pr_buffer out = {0};
+	pr_buffer_printf(&out, "DELETE FROM \"%s\"", table->declared->name);
 	return schema_take(&out);
 }
 
@@ -264,8 +264,8 @@ void ps_schema_init(struct ps_view_schema *schema, enum ps_dialect dialect,
 {
 	static const struct troupe_table none[] = {{0}};
 	const struct troupe_table *tables = projection->tables != NULL ? projection->tables : none;
-	struct pr_text create = {0};
-	struct pr_text indexes = {0};
+	struct pr_buffer create = {0};
+	struct pr_buffer indexes = {0};
 	*schema = (struct ps_view_schema){.dialect = dialect};
 	while (tables[schema->table_count].name != NULL) {
 		schema->table_count++;

@@ -38,11 +38,11 @@ static void *keep_time(void *arg)
 static void client_kicked(void *arg)
 {
 	struct troupe_client *client = arg;
-	struct pr_chores chores = {0};
+	struct pr_deferred deferred = {0};
 	atomic_store(&client->kicked, false);
 	pthread_mutex_lock(&client->lock);
-	pr_client_pump(client, &chores);
-	pr_client_leave(client, &chores);
+	pr_client_pump(client, &deferred);
+	pr_client_unlock(client, &deferred);
 }
 
 /* Runs inside nng: takes no lock, and leaves the work to an aio. */
@@ -65,9 +65,9 @@ static int client_open(struct troupe_client *client, const struct troupe_client_
 	client->id_salt[0] = seeds[0];
 	client->id_salt[1] = seeds[1];
 	client->random = seeds[2];
-	client->flight_count = options->in_flight == 0 ? 2 : options->in_flight;
-	client->flight_count =
-		client->flight_count < PR_FLIGHTS_MAX ? client->flight_count : PR_FLIGHTS_MAX;
+	client->request_count = options->in_flight == 0 ? 2 : options->in_flight;
+	client->request_count =
+		client->request_count < PR_REQUESTS_MAX ? client->request_count : PR_REQUESTS_MAX;
 	client->queue_max = options->queue == 0 ? 65536 : options->queue;
 	client->timeout_ms = options->timeout_ms == 0 ? 10000 : options->timeout_ms;
 	client->wheel.tick = pr_now_ms() / PR_WHEEL_TICK_MS;
@@ -80,7 +80,7 @@ static int client_open(struct troupe_client *client, const struct troupe_client_
 	if (result != 0) {
 		return result;
 	}
-	return pr_client_open_flights(client, options);
+	return pr_client_open_requests(client, options);
 }
 
 static bool client_connect(struct troupe_client *client, const char *urls,
@@ -149,11 +149,12 @@ static void stop_clock(struct troupe_client *client)
 static bool is_owed(const struct troupe_client *client, bool lingers)
 {
 	bool owed = false;
-	for (uint32_t i = 0; i < PR_FLIGHTS_ALL; i++) {
-		const struct pr_flight *flight = &client->flights[i];
-		owed = owed || (flight->state != PR_FLIGHT_IDLE &&
-				       (lingers ? flight->node->line == NULL : !flight->slow) &&
-				       pr_node_connected(flight->node));
+	for (uint32_t i = 0; i < PR_REQUESTS_ALL; i++) {
+		const struct pr_request *request = &client->requests[i];
+		owed = owed ||
+		       (request->state != PR_REQUEST_IDLE &&
+			       (lingers ? request->node->connection == NULL : !request->slow) &&
+			       pr_node_connected(request->node));
 	}
 	return owed;
 }
@@ -176,8 +177,8 @@ static void client_drain(struct troupe_client *client)
 static bool is_delivering(const struct troupe_client *client)
 {
 	bool any = false;
-	for (uint32_t i = 0; i < PR_FLIGHTS_ALL; i++) {
-		any = any || client->flights[i].state == PR_FLIGHT_DELIVERING;
+	for (uint32_t i = 0; i < PR_REQUESTS_ALL; i++) {
+		any = any || client->requests[i].state == PR_REQUEST_DELIVERING;
 	}
 	return any;
 }
@@ -205,16 +206,16 @@ static void client_end(struct troupe_client *client)
 {
 	client_stop(client->kick);
 	pr_nodes_stop(&client->nodes);
-	for (uint32_t i = 0; i < PR_FLIGHTS_ALL; i++) {
-		client_stop(client->flights[i].aio);
-		nng_aio_free(client->flights[i].aio); /* NULL is fine */
+	for (uint32_t i = 0; i < PR_REQUESTS_ALL; i++) {
+		client_stop(client->requests[i].aio);
+		nng_aio_free(client->requests[i].aio); /* NULL is fine */
 	}
 	/* Only now: nng 1.5.2 frees a socket under a thread that is still leaving nng_ctx_send, and
 	 * under its own that ends an aio whose time is up, for which only nng_aio_free waits. */
 	pr_nodes_close(&client->nodes);
 	nng_aio_free(client->kick); /* pipes that end have called it until now */
-	for (uint32_t i = 0; i < PR_FLIGHTS_ALL; i++) {
-		free(client->flights[i].calls);
+	for (uint32_t i = 0; i < PR_REQUESTS_ALL; i++) {
+		free(client->requests[i].calls);
 	}
 	pthread_cond_destroy(&client->clock_wake);
 	pthread_mutex_destroy(&client->lock);
@@ -282,7 +283,7 @@ static int client_accept(struct troupe_client *client, struct pr_pending *pendin
 	pending->arg = arg;
 	pending->deadline_ms = pr_now_ms() + (timeout_ms != 0 ? timeout_ms : client->timeout_ms);
 
-	struct pr_chores chores = {0};
+	struct pr_deferred deferred = {0};
 	pthread_mutex_lock(&client->lock);
 	if (client->closing || client->wheel.count - client->in_flight >= client->queue_max) {
 		int code = client->closing ? TROUPE_E_CLOSED : TROUPE_BUSY;
@@ -291,10 +292,10 @@ static int client_accept(struct troupe_client *client, struct pr_pending *pendin
 		return code;
 	}
 	pr_client_enqueue(client, pending);
-	if (!pr_client_delivers(client)) {
-		pr_client_pump(client, &chores);
+	if (!pr_client_in_callback(client)) {
+		pr_client_pump(client, &deferred);
 	}
-	pr_client_leave(client, &chores);
+	pr_client_unlock(client, &deferred);
 	return TROUPE_OK;
 }
 
@@ -333,7 +334,7 @@ static void client_relay(struct troupe_client *client, const struct pr_call *cal
 	if (!pr_utf8_valid(call->type) || !pr_utf8_valid(call->id) || !pr_utf8_valid(call->name)) {
 		own.code = TROUPE_BAD_REQUEST;
 		own.error = "type, id and name must be UTF-8";
-	} else if (pr_call_size(call) > PR_PAYLOAD_MAX + PR_PLACES_BYTES) {
+	} else if (pr_call_size(call) > PR_PAYLOAD_MAX + PR_SHARD_OFFSETS_BYTES) {
 		own.code = TROUPE_TOO_LARGE;
 		own.error = "the call is over 256 KiB";
 	} else {
@@ -361,10 +362,10 @@ void pr_client_relay_batched(
 	client_relay(client, call, false, 0, done, arg);
 }
 
-void pr_client_distrust(struct troupe_client *client, char *out, size_t size)
+void pr_client_trust_error(struct troupe_client *client, char *out, size_t size)
 {
 	pthread_mutex_lock(&client->lock);
-	if (!pr_nodes_trouble(&client->nodes, out, size)) {
+	if (!pr_nodes_error(&client->nodes, out, size)) {
 		out[0] = '\0';
 	}
 	pthread_mutex_unlock(&client->lock);

@@ -13,316 +13,331 @@
 #define GREETING_MS  5000u /* from the look-up to the node's first word */
 #define LOOK_MS      2u    /* between looks at a look-up */
 
-enum line_stage { /* RESTS -> PAUSES -> CALLS -> STANDS; from the last two back to PAUSES */
-	LINE_RESTS,
-	LINE_PAUSES,
-	LINE_CALLS,
-	LINE_STANDS
+enum connection_stage { /* RESTS -> PAUSES -> CALLS -> STANDS; from the last two back to PAUSES */
+	CONNECTION_IDLE,
+	CONNECTION_BACKOFF,
+	CONNECTION_DIALING,
+	CONNECTION_UP
 };
 
-struct pr_line {
-	struct pr_lines *lines;
+struct pr_connection {
+	struct pr_connections *connections;
 	char url[PR_URL_MAX], host[PR_HOST_MAX];
-	pr_line_fn *changed;
+	pr_connection_fn *changed;
 	void *arg;
 
-	enum line_stage stage;
+	enum connection_stage stage;
 	uint64_t due_ms; /* PAUSES: of the next try; CALLS: of its end */
 	uint32_t pause_ms;
-	struct pr_link link;   /* Only the thread reads, opens and closes it. */
-	struct pr_ride *rides; /* in the order in which they came */
-	uint32_t request;      /* the last one */
-	char trouble[256];
-	bool hopeless;
+	struct pr_link link;           /* Only the thread reads, opens and closes it. */
+	struct pr_exchange *exchanges; /* in the order in which they came */
+	uint32_t request_id;           /* the last one */
+	char last_error[256];
+	bool permanent;
 };
 
-struct pr_lines {
+struct pr_connections {
 	struct rt_tls *tls;
 	struct pr_trust_file ca_file;
-	int bell; /* wakes the thread */
+	int wake_fd; /* wakes the thread */
 	pthread_t thread;
 	bool started;
 
 	pthread_mutex_t lock;
 	bool stopping;
 	uint32_t count;
-	struct pr_line all[PR_LINES_MAX];
+	struct pr_connection all[PR_CONNECTIONS_MAX];
 };
 
-static void lines_ring(struct pr_lines *lines)
+static void connections_wake(struct pr_connections *connections)
 {
-	(void)eventfd_write(lines->bell, 1);
+	(void)eventfd_write(connections->wake_fd, 1);
 }
 
 /* Lock held. A ride is given to the link only when all before it have left: one that is cancelled
  * and sent again cannot pile up behind a node that does not read. */
-static void line_flush(struct pr_line *line)
+static void connection_flush(struct pr_connection *connection)
 {
-	if (line->stage != LINE_STANDS || line->link.out.size > 0) {
+	if (connection->stage != CONNECTION_UP || connection->link.out.size > 0) {
 		return;
 	}
-	for (struct pr_ride *ride = line->rides; ride != NULL; ride = ride->next) {
-		if (ride->request != 0 || ride->cancelled) {
+	for (struct pr_exchange *exchange = connection->exchanges; exchange != NULL;
+		exchange = exchange->next) {
+		if (exchange->request_id != 0 || exchange->cancelled) {
 			continue;
 		}
-		line->request = line->request % PR_LINK_REQUEST_MAX + 1;
-		uint8_t *at = pr_link_add(&line->link, line->request, ride->message.size);
+		connection->request_id = connection->request_id % PR_LINK_REQUEST_MAX + 1;
+		uint8_t *at = pr_link_add(
+			&connection->link, connection->request_id, exchange->message.size);
 		if (at != NULL) {
-			memcpy(at, ride->message.data, ride->message.size);
-			ride->request = line->request;
+			memcpy(at, exchange->message.data, exchange->message.size);
+			exchange->request_id = connection->request_id;
 		}
 	}
-	pr_link_flush(&line->link);
+	pr_link_flush(&connection->link);
 }
 
 /* ---- the thread; its functions hold the lock at both ends, and not over a callback ---- */
 
-static void line_end_ride(
-	struct pr_line *line, struct pr_ride **place, enum pr_ride_end end, struct rt_bytes answer)
+static void connection_end_exchange(struct pr_connection *connection, struct pr_exchange **place,
+	enum pr_exchange_end end, struct rt_bytes answer)
 {
-	struct pr_ride *ride = *place;
-	*place = ride->next;
-	pthread_mutex_unlock(&line->lines->lock);
-	ride->done(ride->arg, end, answer);
-	pthread_mutex_lock(&line->lines->lock);
+	struct pr_exchange *exchange = *place;
+	*place = exchange->next;
+	pthread_mutex_unlock(&connection->connections->lock);
+	exchange->done(exchange->arg, end, answer);
+	pthread_mutex_lock(&connection->connections->lock);
 }
 
 /* Ends the rides to which no answer will come. Others only add to the list, at its end. */
-static void line_sweep(struct pr_line *line)
+static void connection_sweep(struct pr_connection *connection)
 {
-	bool stands = line->stage == LINE_STANDS;
-	for (struct pr_ride **place = &line->rides; *place != NULL;) {
-		const struct pr_ride *ride = *place;
-		if (stands && !ride->cancelled) {
+	bool stands = connection->stage == CONNECTION_UP;
+	for (struct pr_exchange **place = &connection->exchanges; *place != NULL;) {
+		const struct pr_exchange *exchange = *place;
+		if (stands && !exchange->cancelled) {
 			place = &(*place)->next;
 			continue;
 		}
-		enum pr_ride_end sent = stands ? PR_RIDE_CANCELLED : PR_RIDE_BROKE;
-		line_end_ride(line, place, ride->request != 0 ? sent : PR_RIDE_UNSENT,
+		enum pr_exchange_end sent = stands ? PR_EXCHANGE_CANCELLED : PR_EXCHANGE_BROKE;
+		connection_end_exchange(connection, place,
+			exchange->request_id != 0 ? sent : PR_EXCHANGE_UNSENT,
 			(struct rt_bytes){0});
 	}
 }
 
-static void line_tell(struct pr_line *line, bool connected)
+static void connection_notify(struct pr_connection *connection, bool connected)
 {
-	pthread_mutex_unlock(&line->lines->lock);
-	line->changed(line->arg, connected);
-	pthread_mutex_lock(&line->lines->lock);
+	pthread_mutex_unlock(&connection->connections->lock);
+	connection->changed(connection->arg, connected);
+	pthread_mutex_lock(&connection->connections->lock);
 }
 
-static void line_drop(struct pr_line *line, const char *why, uint64_t now_ms)
+static void connection_drop(struct pr_connection *connection, const char *why, uint64_t now_ms)
 {
-	bool stood = line->stage == LINE_STANDS;
-	snprintf(line->trouble, sizeof(line->trouble), "%s", why);
-	line->hopeless =
-		line->link.hopeless && !pr_link_trust_again(&line->link, &line->lines->ca_file);
-	pr_link_close(&line->link);
-	line->stage = LINE_PAUSES;
-	line->pause_ms = stood || line->pause_ms == 0 ? PAUSE_MS : 2 * line->pause_ms;
-	line->pause_ms = line->pause_ms < PAUSE_MAX_MS ? line->pause_ms : PAUSE_MAX_MS;
+	bool stood = connection->stage == CONNECTION_UP;
+	snprintf(connection->last_error, sizeof(connection->last_error), "%s", why);
+	connection->permanent =
+		connection->link.permanent &&
+		!pr_link_reload_trust(&connection->link, &connection->connections->ca_file);
+	pr_link_close(&connection->link);
+	connection->stage = CONNECTION_BACKOFF;
+	connection->pause_ms =
+		stood || connection->pause_ms == 0 ? PAUSE_MS : 2 * connection->pause_ms;
+	connection->pause_ms =
+		connection->pause_ms < PAUSE_MAX_MS ? connection->pause_ms : PAUSE_MAX_MS;
 	/* By chance, so that the clients of a node do not all come back at once. */
-	line->due_ms =
-		now_ms + line->pause_ms / 2 + (now_ms + (uint64_t)gettid()) % (line->pause_ms / 2);
+	connection->due_ms = now_ms + connection->pause_ms / 2 +
+			     (now_ms + (uint64_t)gettid()) % (connection->pause_ms / 2);
 	if (stood) {
-		line_tell(line, false);
+		connection_notify(connection, false);
 	}
 }
 
-static void line_listen(struct pr_line *line, short allowed)
+static void connection_listen(struct pr_connection *connection, short allowed)
 {
 	struct rt_bytes answer;
-	uint32_t request;
-	pr_link_move(&line->link, allowed);
-	while (pr_link_next(&line->link, &request, &answer)) {
-		struct pr_ride **place = &line->rides;
-		while (*place != NULL && (request == 0 || (*place)->request != request)) {
+	uint32_t request_id;
+	pr_link_process(&connection->link, allowed);
+	while (pr_link_next(&connection->link, &request_id, &answer)) {
+		struct pr_exchange **place = &connection->exchanges;
+		while (*place != NULL && (request_id == 0 || (*place)->request_id != request_id)) {
 			place = &(*place)->next;
 		}
 		if (*place != NULL) {
-			line_end_ride(line, place, PR_RIDE_ANSWERED, answer);
+			connection_end_exchange(connection, place, PR_EXCHANGE_ANSWERED, answer);
 		}
 	}
-	if (line->stage == LINE_CALLS && line->link.greeted && line->link.broken == NULL) {
-		line->stage = LINE_STANDS;
-		line->trouble[0] = '\0';
-		line->hopeless = false;
-		line_tell(line, true);
+	if (connection->stage == CONNECTION_DIALING && connection->link.greeted &&
+		connection->link.broken == NULL) {
+		connection->stage = CONNECTION_UP;
+		connection->last_error[0] = '\0';
+		connection->permanent = false;
+		connection_notify(connection, true);
 	}
 }
 
 /* Does what is due, and returns when something is next. */
-static uint64_t line_tend(struct pr_line *line, uint64_t now_ms)
+static uint64_t connection_run_due(struct pr_connection *connection, uint64_t now_ms)
 {
-	if (line->stage == LINE_PAUSES && line->due_ms <= now_ms) {
-		line->stage = LINE_CALLS;
-		line->due_ms = now_ms + GREETING_MS;
-		pr_link_open(&line->link, line->url, line->lines->tls, line->host);
+	if (connection->stage == CONNECTION_BACKOFF && connection->due_ms <= now_ms) {
+		connection->stage = CONNECTION_DIALING;
+		connection->due_ms = now_ms + GREETING_MS;
+		pr_link_open(&connection->link, connection->url, connection->connections->tls,
+			connection->host);
 	}
-	line_flush(line);
-	if (line->link.broken != NULL) {
-		line_drop(line, line->link.broken, now_ms);
-	} else if (line->stage == LINE_CALLS && line->due_ms <= now_ms) {
-		line_drop(line, "no greeting of a node within 5 s", now_ms);
+	connection_flush(connection);
+	if (connection->link.broken != NULL) {
+		connection_drop(connection, connection->link.broken, now_ms);
+	} else if (connection->stage == CONNECTION_DIALING && connection->due_ms <= now_ms) {
+		connection_drop(connection, "no greeting of a node within 5 s", now_ms);
 	}
-	line_sweep(line);
-	if (line->stage == LINE_RESTS || line->stage == LINE_STANDS) {
+	connection_sweep(connection);
+	if (connection->stage == CONNECTION_IDLE || connection->stage == CONNECTION_UP) {
 		return UINT64_MAX;
 	}
-	bool looks = line->stage == LINE_CALLS && line->link.lookup != NULL;
-	return looks ? now_ms + LOOK_MS : line->due_ms;
+	bool looks = connection->stage == CONNECTION_DIALING && connection->link.lookup != NULL;
+	return looks ? now_ms + LOOK_MS : connection->due_ms;
 }
 
 /* What others change while the lock is left, they ring for. */
-static void lines_turn(struct pr_lines *lines)
+static void connections_turn(struct pr_connections *connections)
 {
-	struct pollfd wishes[PR_LINES_MAX + 1];
-	const uint32_t count = lines->count;
+	struct pollfd fds[PR_CONNECTIONS_MAX + 1];
+	const uint32_t count = connections->count;
 	uint64_t now_ms = pr_now_ms(), next_ms = UINT64_MAX;
 	for (uint32_t i = 0; i < count; i++) {
-		uint64_t due_ms = line_tend(&lines->all[i], now_ms);
+		uint64_t due_ms = connection_run_due(&connections->all[i], now_ms);
 		next_ms = due_ms < next_ms ? due_ms : next_ms;
-		wishes[i] = pr_link_wish(&lines->all[i].link);
+		fds[i] = pr_link_pollfd(&connections->all[i].link);
 	}
-	wishes[count] = (struct pollfd){.fd = lines->bell, .events = POLLIN};
-	pthread_mutex_unlock(&lines->lock);
+	fds[count] = (struct pollfd){.fd = connections->wake_fd, .events = POLLIN};
+	pthread_mutex_unlock(&connections->lock);
 	int wait_ms = next_ms > now_ms ? (int)(next_ms - now_ms) : 0;
-	(void)poll(wishes, count + 1, next_ms == UINT64_MAX ? -1 : wait_ms);
-	if (wishes[count].revents != 0) {
+	(void)poll(fds, count + 1, next_ms == UINT64_MAX ? -1 : wait_ms);
+	if (fds[count].revents != 0) {
 		eventfd_t rings;
-		(void)eventfd_read(lines->bell, &rings);
+		(void)eventfd_read(connections->wake_fd, &rings);
 	}
-	pthread_mutex_lock(&lines->lock);
+	pthread_mutex_lock(&connections->lock);
 	for (uint32_t i = 0; i < count; i++) {
-		if (lines->all[i].stage >= LINE_CALLS) {
-			line_listen(&lines->all[i], wishes[i].revents);
+		if (connections->all[i].stage >= CONNECTION_DIALING) {
+			connection_listen(&connections->all[i], fds[i].revents);
 		}
 	}
 }
 
-static void *lines_run(void *arg)
+static void *connections_run(void *arg)
 {
-	struct pr_lines *lines = arg;
-	pthread_mutex_lock(&lines->lock);
-	while (!lines->stopping) {
-		lines_turn(lines);
+	struct pr_connections *connections = arg;
+	pthread_mutex_lock(&connections->lock);
+	while (!connections->stopping) {
+		connections_turn(connections);
 	}
-	pthread_mutex_unlock(&lines->lock);
+	pthread_mutex_unlock(&connections->lock);
 	return NULL;
 }
 
 /* ---- the table ---- */
 
-static void line_dial(struct pr_line *line)
+static void connection_dial(struct pr_connection *connection)
 {
-	pthread_mutex_lock(&line->lines->lock);
-	line->stage = line->stage == LINE_RESTS ? LINE_PAUSES : line->stage;
-	pthread_mutex_unlock(&line->lines->lock);
-	lines_ring(line->lines);
+	pthread_mutex_lock(&connection->connections->lock);
+	connection->stage =
+		connection->stage == CONNECTION_IDLE ? CONNECTION_BACKOFF : connection->stage;
+	pthread_mutex_unlock(&connection->connections->lock);
+	connections_wake(connection->connections);
 }
 
 /* The caller's thread writes: that spares each message a wake-up. */
-static void line_send(struct pr_line *line, struct pr_ride *ride, struct rt_bytes message)
+static void connection_send(
+	struct pr_connection *connection, struct pr_exchange *exchange, struct rt_bytes message)
 {
-	struct pr_lines *lines = line->lines;
-	pthread_mutex_lock(&lines->lock);
-	struct pr_ride **place = &line->rides;
+	struct pr_connections *connections = connection->connections;
+	pthread_mutex_lock(&connections->lock);
+	struct pr_exchange **place = &connection->exchanges;
 	while (*place != NULL) {
 		place = &(*place)->next;
 	}
-	*ride = (struct pr_ride){.done = ride->done, .arg = ride->arg, .message = message};
-	*place = ride;
-	line_flush(line);
-	bool gone = ride->request != 0 && line->link.out.size == 0 && line->link.broken == NULL;
-	pthread_mutex_unlock(&lines->lock);
+	*exchange = (struct pr_exchange){
+		.done = exchange->done, .arg = exchange->arg, .message = message};
+	*place = exchange;
+	connection_flush(connection);
+	bool gone = exchange->request_id != 0 && connection->link.out.size == 0 &&
+		    connection->link.broken == NULL;
+	pthread_mutex_unlock(&connections->lock);
 	if (!gone) {
-		lines_ring(lines);
+		connections_wake(connections);
 	}
 }
 
-static void line_cancel(struct pr_line *line, struct pr_ride *ride)
+static void connection_cancel(struct pr_connection *connection, struct pr_exchange *exchange)
 {
-	pthread_mutex_lock(&line->lines->lock);
-	for (struct pr_ride *at = line->rides; at != NULL; at = at->next) {
-		at->cancelled = at->cancelled || at == ride;
+	pthread_mutex_lock(&connection->connections->lock);
+	for (struct pr_exchange *at = connection->exchanges; at != NULL; at = at->next) {
+		at->cancelled = at->cancelled || at == exchange;
 	}
-	pthread_mutex_unlock(&line->lines->lock);
-	lines_ring(line->lines);
+	pthread_mutex_unlock(&connection->connections->lock);
+	connections_wake(connection->connections);
 }
 
-static bool line_trouble(struct pr_line *line, char *out, size_t size)
+static bool connection_last_error(struct pr_connection *connection, char *out, size_t size)
 {
-	pthread_mutex_lock(&line->lines->lock);
-	snprintf(out, size, "%s", line->trouble);
-	bool hopeless = line->hopeless;
-	pthread_mutex_unlock(&line->lines->lock);
-	return hopeless;
+	pthread_mutex_lock(&connection->connections->lock);
+	snprintf(out, size, "%s", connection->last_error);
+	bool permanent = connection->permanent;
+	pthread_mutex_unlock(&connection->connections->lock);
+	return permanent;
 }
 
-static struct pr_line *lines_add(
-	struct pr_lines *lines, const char *url, const char *host, pr_line_fn *changed, void *arg)
+static struct pr_connection *connections_add(struct pr_connections *connections, const char *url,
+	const char *host, pr_connection_fn *changed, void *arg)
 {
-	pthread_mutex_lock(&lines->lock);
-	struct pr_line *line = &lines->all[lines->count++];
-	*line = (struct pr_line){.lines = lines, .changed = changed, .arg = arg, .link.fd = -1};
-	snprintf(line->url, sizeof(line->url), "%s", url);
-	snprintf(line->host, sizeof(line->host), "%s", host);
-	pthread_mutex_unlock(&lines->lock);
-	return line;
+	pthread_mutex_lock(&connections->lock);
+	struct pr_connection *connection = &connections->all[connections->count++];
+	*connection = (struct pr_connection){
+		.connections = connections, .changed = changed, .arg = arg, .link.fd = -1};
+	snprintf(connection->url, sizeof(connection->url), "%s", url);
+	snprintf(connection->host, sizeof(connection->host), "%s", host);
+	pthread_mutex_unlock(&connections->lock);
+	return connection;
 }
 
-static void lines_stop(struct pr_lines *lines)
+static void connections_stop(struct pr_connections *connections)
 {
-	pthread_mutex_lock(&lines->lock);
-	lines->stopping = true;
-	pthread_mutex_unlock(&lines->lock);
-	if (lines->started) {
-		lines_ring(lines);
-		pthread_join(lines->thread, NULL);
+	pthread_mutex_lock(&connections->lock);
+	connections->stopping = true;
+	pthread_mutex_unlock(&connections->lock);
+	if (connections->started) {
+		connections_wake(connections);
+		pthread_join(connections->thread, NULL);
 	}
-	pthread_mutex_lock(&lines->lock);
-	for (uint32_t i = 0; i < lines->count; i++) {
-		lines->all[i].stage = LINE_RESTS;
-		pr_link_done(&lines->all[i].link);
-		line_sweep(&lines->all[i]);
+	pthread_mutex_lock(&connections->lock);
+	for (uint32_t i = 0; i < connections->count; i++) {
+		connections->all[i].stage = CONNECTION_IDLE;
+		pr_link_done(&connections->all[i].link);
+		connection_sweep(&connections->all[i]);
 	}
-	pthread_mutex_unlock(&lines->lock);
+	pthread_mutex_unlock(&connections->lock);
 }
 
-static void lines_free(struct pr_lines *lines)
+static void connections_free(struct pr_connections *connections)
 {
-	if (lines->bell >= 0) {
-		close(lines->bell);
+	if (connections->wake_fd >= 0) {
+		close(connections->wake_fd);
 	}
-	rt_tls_free(lines->tls);
-	pthread_mutex_destroy(&lines->lock);
-	free(lines);
+	rt_tls_free(connections->tls);
+	pthread_mutex_destroy(&connections->lock);
+	free(connections);
 }
 
-static struct pr_lines *lines_open(const struct pr_trust *trust, struct rt_errinfo *info)
+static struct pr_connections *connections_open(
+	const struct pr_trust *trust, struct rt_errinfo *info)
 {
-	struct pr_lines *lines = calloc(1, sizeof(*lines));
+	struct pr_connections *connections = calloc(1, sizeof(*connections));
 	rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory, files or threads");
-	if (lines == NULL) {
+	if (connections == NULL) {
 		return NULL;
 	}
-	pthread_mutex_init(&lines->lock, NULL);
-	lines->bell = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-	lines->ca_file = trust->file;
-	lines->tls = pr_link_trust(trust, info);
-	lines->started = lines->bell >= 0 && lines->tls != NULL &&
-			 pr_thread_start(&lines->thread, "troupe:tls", lines_run, lines);
-	if (!lines->started) {
-		lines_free(lines);
+	pthread_mutex_init(&connections->lock, NULL);
+	connections->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+	connections->ca_file = trust->file;
+	connections->tls = pr_link_trust(trust, info);
+	connections->started =
+		connections->wake_fd >= 0 && connections->tls != NULL &&
+		pr_thread_start(&connections->thread, "troupe:tls", connections_run, connections);
+	if (!connections->started) {
+		connections_free(connections);
 		return NULL;
 	}
-	return lines;
+	return connections;
 }
 
-const struct pr_carrier troupe_tls = {.open = lines_open,
-	.add = lines_add,
-	.dial = line_dial,
-	.send = line_send,
-	.cancel = line_cancel,
-	.trouble = line_trouble,
-	.stop = lines_stop,
-	.free = lines_free};
+const struct pr_tls_ops troupe_tls = {.open = connections_open,
+	.add = connections_add,
+	.dial = connection_dial,
+	.send = connection_send,
+	.cancel = connection_cancel,
+	.last_error = connection_last_error,
+	.stop = connections_stop,
+	.free = connections_free};

@@ -15,50 +15,51 @@
 
 #include "proto/client/credentials.h"
 
-#define PR_LINES_MAX 16u
+#define PR_CONNECTIONS_MAX 16u
 
-struct pr_lines;
-struct pr_line;
+struct pr_connections;
+struct pr_connection;
 
-enum pr_ride_end {
-	PR_RIDE_ANSWERED,
-	PR_RIDE_UNSENT,
-	PR_RIDE_CANCELLED, /* when it was sent already */
-	PR_RIDE_BROKE      /* likewise */
+enum pr_exchange_end {
+	PR_EXCHANGE_ANSWERED,
+	PR_EXCHANGE_UNSENT,
+	PR_EXCHANGE_CANCELLED, /* when it was sent already */
+	PR_EXCHANGE_BROKE      /* likewise */
 };
 
 /* A message and its answer. */
-struct pr_ride {
-	void (*done)(void *arg, enum pr_ride_end end, struct rt_bytes answer);
+struct pr_exchange {
+	void (*done)(void *arg, enum pr_exchange_end end, struct rt_bytes answer);
 	void *arg;
 
 	/* The line's. */
-	struct pr_ride *next;
+	struct pr_exchange *next;
 	struct rt_bytes message;
-	uint32_t request; /* 0: not sent yet */
+	uint32_t request_id; /* 0: not sent yet */
 	bool cancelled;
 };
 
-typedef void pr_line_fn(void *arg, bool connected);
+typedef void pr_connection_fn(void *arg, bool connected);
 
-struct pr_carrier {
+struct pr_tls_ops {
 	/* NULL: info says why. */
-	struct pr_lines *(*open)(const struct pr_trust *trust, struct rt_errinfo *info);
+	struct pr_connections *(*open)(const struct pr_trust *trust, struct rt_errinfo *info);
 	/* host: that the certificate has to be for. Nothing happens before dial. */
-	struct pr_line *(*add)(struct pr_lines *lines, const char *url, const char *host,
-		pr_line_fn *changed, void *arg);
-	void (*dial)(struct pr_line *line);
+	struct pr_connection *(*add)(struct pr_connections *connections, const char *url,
+		const char *host, pr_connection_fn *changed, void *arg);
+	void (*dial)(struct pr_connection *connection);
 	/* ride->done runs once. */
-	void (*send)(struct pr_line *line, struct pr_ride *ride, struct rt_bytes message);
+	void (*send)(struct pr_connection *connection, struct pr_exchange *exchange,
+		struct rt_bytes message);
 	/* Harmless when it is not under way. */
-	void (*cancel)(struct pr_line *line, struct pr_ride *ride);
+	void (*cancel)(struct pr_connection *connection, struct pr_exchange *exchange);
 	/* Why the last try to connect failed, "" if it did not. True: waiting will not help. */
-	bool (*trouble)(struct pr_line *line, char *out, size_t size);
+	bool (*last_error)(struct pr_connection *connection, char *out, size_t size);
 	/* Ends all rides. No send may follow, and no callback does. */
-	void (*stop)(struct pr_lines *lines);
-	void (*free)(struct pr_lines *lines);
+	void (*stop)(struct pr_connections *connections);
+	void (*free)(struct pr_connections *connections);
 };
 
-extern const struct pr_carrier troupe_tls;
+extern const struct pr_tls_ops troupe_tls;
 
 #endif

@@ -41,11 +41,11 @@ static rt_err link_set_trust(
 	return rt_tls_set(tls, &settings, info);
 }
 
-bool pr_link_trust_again(const struct pr_link *link, struct pr_trust_file *file)
+bool pr_link_reload_trust(const struct pr_link *link, struct pr_trust_file *file)
 {
 	struct rt_errinfo info = {0};
 	struct pr_trust trust;
-	if (link->tls == NULL || !link->hopeless || file->path[0] == '\0') {
+	if (link->tls == NULL || !link->permanent || file->path[0] == '\0') {
 		return false;
 	}
 	/* A file that is missing or half written leaves the trust as it is. */
@@ -70,11 +70,11 @@ struct rt_tls *pr_link_trust(const struct pr_trust *trust, struct rt_errinfo *in
 	return tls;
 }
 
-static void link_break(struct pr_link *link, const char *why, bool hopeless)
+static void link_break(struct pr_link *link, const char *why, bool permanent)
 {
 	if (link->broken == NULL) {
 		link->broken = why;
-		link->hopeless = hopeless;
+		link->permanent = permanent;
 	}
 }
 
@@ -86,7 +86,7 @@ static void link_note_errno(struct pr_link *link)
 }
 
 /* The end, with room for so many bytes behind it. NULL: the link is broken for lack of memory. */
-static uint8_t *link_room(struct pr_link *link, struct pr_link_bytes *bytes, size_t more)
+static uint8_t *link_reserve(struct pr_link *link, struct pr_link_bytes *bytes, size_t more)
 {
 	if (bytes->size == 0 && bytes->cap > KEPT_BYTES) {
 		free(bytes->data);
@@ -182,7 +182,7 @@ void pr_link_open(struct pr_link *link, const char *url, struct rt_tls *tls, con
 	} else {
 		pr_url_host(url, link->host);
 	}
-	uint8_t *at = link_room(link, &link->out, GREETING_BYTES);
+	uint8_t *at = link_reserve(link, &link->out, GREETING_BYTES);
 	if (at != NULL) {
 		memcpy(at, "\0SP\0\0\x30\0\0", GREETING_BYTES);
 		link->out.size = GREETING_BYTES;
@@ -222,7 +222,7 @@ void pr_link_done(struct pr_link *link)
 }
 
 /* ---- bytes ---- */
-struct pollfd pr_link_wish(const struct pr_link *link)
+struct pollfd pr_link_pollfd(const struct pr_link *link)
 {
 	bool writes = link->out.size > 0;
 	if (link->stream != NULL && !link->connected) {
@@ -266,7 +266,7 @@ static void link_send_rest(struct pr_link *link)
 static bool link_receive_some(struct pr_link *link)
 {
 	struct pr_link_bytes *in = &link->in;
-	uint8_t *at = link_room(link, in, READ_BYTES);
+	uint8_t *at = link_reserve(link, in, READ_BYTES);
 	if (at == NULL) {
 		return false;
 	}
@@ -314,7 +314,7 @@ static bool link_shake_hands(struct pr_link *link)
 	return done > 0;
 }
 
-void pr_link_move(struct pr_link *link, short allowed)
+void pr_link_process(struct pr_link *link, short allowed)
 {
 	if (link->lookup != NULL && gai_error(&link->lookup->call) != EAI_INPROGRESS) {
 		link_found(link, gai_error(&link->lookup->call));
@@ -338,18 +338,18 @@ void pr_link_move(struct pr_link *link, short allowed)
 }
 
 /* ---- messages ---- */
-uint8_t *pr_link_add(struct pr_link *link, uint32_t request, size_t size)
+uint8_t *pr_link_add(struct pr_link *link, uint32_t request_id, size_t size)
 {
-	const uint64_t length = htobe64(sizeof(request) + size);
-	const size_t head = link->ipc + sizeof(length) + sizeof(request);
-	uint8_t *at = link->broken == NULL ? link_room(link, &link->out, head + size) : NULL;
+	const uint64_t length = htobe64(sizeof(request_id) + size);
+	const size_t head = link->ipc + sizeof(length) + sizeof(request_id);
+	uint8_t *at = link->broken == NULL ? link_reserve(link, &link->out, head + size) : NULL;
 	if (at == NULL) {
 		return NULL;
 	}
-	request = htobe32(request | LAST_REQUEST);
+	request_id = htobe32(request_id | LAST_REQUEST);
 	at[0] = 1; /* of ipc */
 	memcpy(at + link->ipc, &length, sizeof(length));
-	memcpy(at + link->ipc + sizeof(length), &request, sizeof(request));
+	memcpy(at + link->ipc + sizeof(length), &request_id, sizeof(request_id));
 	link->out.size += head + size;
 	return at + head;
 }
@@ -361,11 +361,11 @@ void pr_link_flush(struct pr_link *link)
 	}
 }
 
-bool pr_link_next(struct pr_link *link, uint32_t *out_request, struct rt_bytes *out)
+bool pr_link_next(struct pr_link *link, uint32_t *out_request_id, struct rt_bytes *out)
 {
 	struct pr_link_bytes *in = &link->in;
 	uint64_t size;
-	uint32_t request;
+	uint32_t request_id;
 	const size_t head = sizeof(size) + link->ipc;
 	if (!link->greeted && in->size >= GREETING_BYTES) {
 		link->greeted = memcmp(in->data, "\0SP\0\0\x31\0\0", GREETING_BYTES) == 0;
@@ -380,16 +380,16 @@ bool pr_link_next(struct pr_link *link, uint32_t *out_request, struct rt_bytes *
 	const uint8_t *at = in->data + in->done + head;
 	memcpy(&size, at - sizeof(size), sizeof(size));
 	size = be64toh(size);
-	if (size < sizeof(request) || size > MESSAGE_MAX) {
+	if (size < sizeof(request_id) || size > MESSAGE_MAX) {
 		link_break(link, "its answer cannot be read", false);
 		return false;
 	}
 	if (in->size - in->done - head < size) {
 		return false;
 	}
-	memcpy(&request, at, sizeof(request));
-	*out_request = be32toh(request) & ~LAST_REQUEST;
-	*out = rt_bytes_of(at + sizeof(request), size - sizeof(request));
+	memcpy(&request_id, at, sizeof(request_id));
+	*out_request_id = be32toh(request_id) & ~LAST_REQUEST;
+	*out = rt_bytes_of(at + sizeof(request_id), size - sizeof(request_id));
 	in->done += head + size;
 	return true;
 }

@@ -43,7 +43,7 @@ static inline struct timespec pr_wait_until(uint64_t ms)
 }
 
 /* The next pause after one that was in vain: 10 ms, doubling, at most 1 s. */
-static inline uint64_t pr_longer_pause_ms(uint64_t pause_ms)
+static inline uint64_t pr_next_backoff_ms(uint64_t pause_ms)
 {
 	return pause_ms == 0 ? 10 : pause_ms < 500 ? pause_ms * 2 : 1000;
 }

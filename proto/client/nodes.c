@@ -27,8 +27,8 @@
 #define REDIAL_TICKS_MAX 3200u
 
 /* Longer than an election, so that few calls are sent twice when a leader is lost. */
-#define PATIENCE_MS      2000u
-#define PATIENCE_DOUBLED 3u
+#define ATTEMPT_MS      2000u
+#define ATTEMPT_DOUBLED 3u
 
 bool pr_node_connected(const struct pr_node *node)
 {
@@ -41,9 +41,9 @@ static bool nodes_usable(const struct pr_node *node)
 	       (node->nodes->count == 1 || (!node->silent && node->doubt_ticks == 0));
 }
 
-bool pr_nodes_trouble(const struct pr_nodes *nodes, char *out, size_t size)
+bool pr_nodes_error(const struct pr_nodes *nodes, char *out, size_t size)
 {
-	uint32_t all = 0, hopeless = 0; /* a bit for each URL that was given */
+	uint32_t all = 0, permanent = 0; /* a bit for each URL that was given */
 	out[0] = '\0';
 	for (uint32_t i = 0; i < nodes->count; i++) {
 		const struct pr_node *node = &nodes->all[i];
@@ -52,35 +52,35 @@ bool pr_nodes_trouble(const struct pr_nodes *nodes, char *out, size_t size)
 			out[0] = '\0';
 			return false;
 		}
-		bool lasts =
-			node->line != NULL && nodes->carrier->trouble(node->line, why, sizeof(why));
-		if (why[0] != '\0' && hopeless == 0 && (lasts || out[0] == '\0')) {
+		bool lasts = node->connection != NULL &&
+			     nodes->tls_ops->last_error(node->connection, why, sizeof(why));
+		if (why[0] != '\0' && permanent == 0 && (lasts || out[0] == '\0')) {
 			snprintf(out, size, "%.200s%s: %s", nodes->all[node->given].url,
 				lasts ? PR_NOT_TRUSTED : "", why);
 		}
 		all |= 1u << node->given;
-		hopeless |= (uint32_t)lasts << node->given;
+		permanent |= (uint32_t)lasts << node->given;
 	}
-	return hopeless == all;
+	return permanent == all;
 }
 
 /* ---- which one ----------------------------------------------------------------------------- */
 
 /* False: all of them are dialled, and nothing new is to be expected. */
-static bool dial_next(struct pr_nodes *nodes, struct pr_errands *errands)
+static bool dial_next(struct pr_nodes *nodes, struct pr_node_actions *actions)
 {
 	for (uint32_t i = 0; i < nodes->count && nodes->dial_ticks == 0; i++) {
 		struct pr_node *node = &nodes->all[(nodes->current + i) % nodes->count];
 		if (!node->dialled) {
 			node->dialled = true;
 			nodes->dial_ticks = DIAL_TICKS;
-			errands->dial = node;
+			actions->dial = node;
 		}
 	}
 	return nodes->dial_ticks > 0;
 }
 
-struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_errands *errands)
+struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_node_actions *actions)
 {
 	for (uint32_t i = 0; i < nodes->count; i++) {
 		struct pr_node *node = &nodes->all[(nodes->current + i) % nodes->count];
@@ -91,11 +91,12 @@ struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_errands *errands
 			return node;
 		}
 	}
-	(void)dial_next(nodes, errands);
+	(void)dial_next(nodes, actions);
 	return NULL;
 }
 
-void pr_nodes_leave(struct pr_nodes *nodes, struct pr_node *node, struct pr_errands *errands)
+void pr_nodes_fail_over(
+	struct pr_nodes *nodes, struct pr_node *node, struct pr_node_actions *actions)
 {
 	if (node->index != nodes->current) {
 		return; /* another message's fate has moved the client on already */
@@ -104,32 +105,32 @@ void pr_nodes_leave(struct pr_nodes *nodes, struct pr_node *node, struct pr_erra
 		struct pr_node *other = &nodes->all[(nodes->current + i) % nodes->count];
 		if (nodes_usable(other)) {
 			/* That one may be of no more use, so one more joins the round. */
-			(void)dial_next(nodes, errands);
+			(void)dial_next(nodes, actions);
 			nodes->current = other->index;
 			return;
 		}
 	}
-	if (dial_next(nodes, errands)) {
+	if (dial_next(nodes, actions)) {
 		node->doubt_ticks = DOUBT_TICKS; /* so that the new one is asked first */
 	}
 }
 
-uint32_t pr_nodes_patience_ms(const struct pr_nodes *nodes, uint32_t tries)
+uint32_t pr_nodes_attempt_timeout_ms(const struct pr_nodes *nodes, uint32_t tries)
 {
-	uint32_t doublings = tries < PATIENCE_DOUBLED ? tries : PATIENCE_DOUBLED;
-	return nodes->count == 1 ? UINT32_MAX : PATIENCE_MS << doublings;
+	uint32_t doublings = tries < ATTEMPT_DOUBLED ? tries : ATTEMPT_DOUBLED;
+	return nodes->count == 1 ? UINT32_MAX : ATTEMPT_MS << doublings;
 }
 
-void pr_node_owes(struct pr_node *node, bool soon)
+void pr_node_request_sent(struct pr_node *node, bool soon)
 {
-	node->owes++;
-	node->owes_soon += soon;
+	node->outstanding++;
+	node->outstanding_fast += soon;
 }
 
-void pr_node_settled(struct pr_node *node, bool soon)
+void pr_node_request_ended(struct pr_node *node, bool soon)
 {
-	node->owes--;
-	node->owes_soon -= soon;
+	node->outstanding--;
+	node->outstanding_fast -= soon;
 }
 
 void pr_node_heard(struct pr_node *node)
@@ -145,20 +146,20 @@ void pr_node_broke(struct pr_node *node)
 
 /* ---- silence ------------------------------------------------------------------------------- */
 
-static void nodes_ask(struct pr_node *node, struct pr_errands *errands)
+static void nodes_ask(struct pr_node *node, struct pr_node_actions *actions)
 {
 	if (node->ping == PR_PING_IDLE && pr_node_connected(node)) {
 		node->ping = PR_PING_SENDING;
-		node->errand = errands->ping;
-		errands->ping = node;
+		node->ping_next = actions->ping;
+		actions->ping = node;
 	}
 }
 
-static void nodes_judge(struct pr_node *node, uint64_t now_ms, struct pr_errands *errands)
+static void nodes_judge(struct pr_node *node, uint64_t now_ms, struct pr_node_actions *actions)
 {
 	bool again = node->silent_at_ms != 0 && now_ms - node->silent_at_ms < SILENT_AGAIN_MS;
 	if (node->silent || node->quiet >= QUIET_PING) {
-		nodes_ask(node, errands);
+		nodes_ask(node, actions);
 	}
 	if (!node->silent && node->quiet >= QUIET_SILENT << (again ? node->doublings : 0)) {
 		node->silent = true;
@@ -170,26 +171,26 @@ static void nodes_judge(struct pr_node *node, uint64_t now_ms, struct pr_errands
 }
 
 /* Each time twice as long: a connection may take its time. */
-static void look_at_dialer(struct pr_node *node, struct pr_errands *errands)
+static void look_at_dialer(struct pr_node *node, struct pr_node_actions *actions)
 {
-	if (!node->dialled || node->line != NULL || pr_node_connected(node)) {
+	if (!node->dialled || node->connection != NULL || pr_node_connected(node)) {
 		node->apart_ticks = node->redial_ticks = 0;
 		return;
 	}
 	uint32_t most = node->redial_ticks == 0 ? REDIAL_TICKS : node->redial_ticks;
-	if (++node->apart_ticks >= most && errands->dial == NULL) {
+	if (++node->apart_ticks >= most && actions->dial == NULL) {
 		node->apart_ticks = 0;
 		node->redial_ticks = most * 2 < REDIAL_TICKS_MAX ? most * 2 : REDIAL_TICKS_MAX;
-		errands->dial = node;
-		errands->anew = true;
+		actions->dial = node;
+		actions->anew = true;
 	}
 }
 
-void pr_nodes_tick(struct pr_nodes *nodes, uint64_t now_ms, struct pr_errands *errands)
+void pr_nodes_tick(struct pr_nodes *nodes, uint64_t now_ms, struct pr_node_actions *actions)
 {
 	nodes->dial_ticks -= nodes->dial_ticks > 0;
 	for (uint32_t i = 0; i < nodes->count; i++) {
-		look_at_dialer(&nodes->all[i], errands);
+		look_at_dialer(&nodes->all[i], actions);
 	}
 	if (nodes->count == 1) {
 		return;
@@ -201,8 +202,9 @@ void pr_nodes_tick(struct pr_nodes *nodes, uint64_t now_ms, struct pr_errands *e
 			pr_node_heard(node); /* a new connection is a proof of life */
 			continue;
 		}
-		node->quiet = node->owes == 0 ? 0 : node->quiet + 1 + (node->owes_soon > 0);
-		nodes_judge(node, now_ms, errands);
+		node->quiet =
+			node->outstanding == 0 ? 0 : node->quiet + 1 + (node->outstanding_fast > 0);
+		nodes_judge(node, now_ms, actions);
 	}
 }
 
@@ -230,13 +232,13 @@ static void ping_done(void *arg)
 	}
 }
 
-static void ping_rode(void *arg, enum pr_ride_end end, struct rt_bytes answer)
+static void ping_exchange_done(void *arg, enum pr_exchange_end end, struct rt_bytes answer)
 {
 	struct pr_node *node = arg;
 	(void)answer;
 	pthread_mutex_lock(node->nodes->lock);
 	node->ping = PR_PING_IDLE;
-	if (end == PR_RIDE_ANSWERED) {
+	if (end == PR_EXCHANGE_ANSWERED) {
 		pr_node_heard(node);
 	}
 	pthread_mutex_unlock(node->nodes->lock);
@@ -247,9 +249,9 @@ static void send_ping(struct pr_node *node)
 {
 	static const uint8_t ping[] = {0x0a, 4, 0x08, 1, 0x40, 7}; /* one call: id 1, kind PING */
 	nng_msg *message;
-	if (node->line != NULL) {
-		node->nodes->carrier->send(
-			node->line, &node->ping_ride, rt_bytes_of(ping, sizeof(ping)));
+	if (node->connection != NULL) {
+		node->nodes->tls_ops->send(
+			node->connection, &node->ping_exchange, rt_bytes_of(ping, sizeof(ping)));
 		return;
 	}
 	if (nng_msg_alloc(&message, sizeof(ping)) != 0) {
@@ -275,8 +277,8 @@ static int make_dialer(const struct pr_node *node, nng_dialer *out)
 static void nodes_dial(struct pr_node *node, bool anew)
 {
 	nng_dialer other;
-	if (node->line != NULL) {
-		node->nodes->carrier->dial(node->line);
+	if (node->connection != NULL) {
+		node->nodes->tls_ops->dial(node->connection);
 		return;
 	}
 	anew = anew && make_dialer(node, &other) == 0;
@@ -291,14 +293,15 @@ static void nodes_dial(struct pr_node *node, bool anew)
 	(void)nng_dialer_start(dialer, NNG_FLAG_NONBLOCK);
 }
 
-void pr_errands_run(struct pr_errands *errands)
+void pr_node_actions_run(struct pr_node_actions *actions)
 {
-	if (errands->dial != NULL) {
-		nodes_dial(errands->dial, errands->anew);
+	if (actions->dial != NULL) {
+		nodes_dial(actions->dial, actions->anew);
 	}
-	while (errands->ping != NULL) {
-		struct pr_node *node = errands->ping;
-		errands->ping = node->errand; /* before the send: its callback may use it again */
+	while (actions->ping != NULL) {
+		struct pr_node *node = actions->ping;
+		actions->ping =
+			node->ping_next; /* before the send: its callback may use it again */
 		send_ping(node);
 	}
 }
@@ -352,8 +355,9 @@ static bool add_node(
 	if (pr_url_is_tls(url)) {
 		char host[PR_HOST_MAX];
 		pr_url_host(nodes->all[given].url, host);
-		node->ping_ride = (struct pr_ride){.done = ping_rode, .arg = node};
-		node->line = nodes->carrier->add(nodes->lines, url, host, node_changed, node);
+		node->ping_exchange = (struct pr_exchange){.done = ping_exchange_done, .arg = node};
+		node->connection =
+			nodes->tls_ops->add(nodes->connections, url, host, node_changed, node);
 		return true;
 	}
 	int result = open_node(node);
@@ -379,19 +383,20 @@ static bool add_addresses(struct pr_nodes *nodes, uint32_t given, char *why, siz
 	return added;
 }
 
-static rt_err nodes_open_lines(struct pr_nodes *nodes, const char *ca, struct rt_errinfo *info)
+static rt_err nodes_open_connections(
+	struct pr_nodes *nodes, const char *ca, struct rt_errinfo *info)
 {
 	struct pr_trust trust;
-	nodes->carrier = &troupe_tls;
-	if (nodes->carrier == NULL) {
+	nodes->tls_ops = &troupe_tls;
+	if (nodes->tls_ops == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"tls+tcp: this program was linked without TLS; beside libtroupe.a it needs "
 			"-Wl,-u,troupe_tls -lssl -lcrypto");
 	}
 	RT_TRY(pr_trust_init(&trust, ca, "the authority", info));
-	nodes->lines = nodes->carrier->open(&trust, info);
+	nodes->connections = nodes->tls_ops->open(&trust, info);
 	pr_trust_done(&trust);
-	return nodes->lines != NULL ? RT_OK : RT_E_INVAL;
+	return nodes->connections != NULL ? RT_OK : RT_E_INVAL;
 }
 
 static bool nodes_prepare(struct pr_nodes *nodes, const char *url,
@@ -399,8 +404,8 @@ static bool nodes_prepare(struct pr_nodes *nodes, const char *url,
 {
 	struct rt_errinfo info = {0};
 	rt_err err =
-		pr_url_is_tls(url) && nodes->lines == NULL
-			? nodes_open_lines(nodes, credentials->ca, &info)
+		pr_url_is_tls(url) && nodes->connections == NULL
+			? nodes_open_connections(nodes, credentials->ca, &info)
 			: pr_credentials_check_url(credentials->token, credentials->ca, url, &info);
 	if (err != RT_OK) {
 		snprintf(why, why_size, "%s", info.text);
@@ -433,16 +438,16 @@ bool pr_nodes_open(struct pr_nodes *nodes, const char *urls,
 	}
 	RT_ASSERT(nodes->count > 0);
 	nodes->current = (uint32_t)(random % nodes->count);
-	struct pr_errands errands = {0};
-	(void)dial_next(nodes, &errands);
-	pr_errands_run(&errands);
+	struct pr_node_actions actions = {0};
+	(void)dial_next(nodes, &actions);
+	pr_node_actions_run(&actions);
 	return true;
 }
 
 void pr_nodes_stop(struct pr_nodes *nodes)
 {
-	if (nodes->lines != NULL) {
-		nodes->carrier->stop(nodes->lines);
+	if (nodes->connections != NULL) {
+		nodes->tls_ops->stop(nodes->connections);
 	}
 	for (uint32_t i = 0; i < nodes->count; i++) {
 		if (nodes->all[i].ping_aio != NULL) {
@@ -457,7 +462,7 @@ void pr_nodes_close(struct pr_nodes *nodes)
 	for (uint32_t i = 0; i < nodes->count; i++) {
 		nng_close(nodes->all[i].socket); /* nng refuses one that was never opened */
 	}
-	if (nodes->lines != NULL) {
-		nodes->carrier->free(nodes->lines);
+	if (nodes->connections != NULL) {
+		nodes->tls_ops->free(nodes->connections);
 	}
 }

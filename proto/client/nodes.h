@@ -32,7 +32,7 @@
 #include "proto/client/url.h"
 #include "runtime/base/err.h"
 
-#define PR_NODES_MAX PR_LINES_MAX
+#define PR_NODES_MAX PR_CONNECTIONS_MAX
 
 enum pr_ping { /* IDLE -> SENDING -> RECEIVING -> IDLE, moved on by the callback of its aio */
 	PR_PING_IDLE,
@@ -45,28 +45,28 @@ struct pr_nodes;
 struct pr_node {
 	struct pr_nodes *nodes;
 	uint32_t index;
-	uint32_t given;       /* the index of the URL whose name it is an address of, or its own */
-	struct pr_line *line; /* of tls+tcp, in place of socket, dialer and aio */
+	uint32_t given; /* the index of the URL whose name it is an address of, or its own */
+	struct pr_connection *connection; /* of tls+tcp, in place of socket, dialer and aio */
 	nng_socket socket;
 	nng_dialer dialer;
 	atomic_int pipes; /* written by nng's threads, or the line's; above 0: connected */
 
 	char url[PR_URL_MAX];
 	bool dialled;
-	uint32_t apart_ticks;   /* since it was dialled without success */
-	uint32_t redial_ticks;  /* how many are too many; 0: see there */
-	bool silent;            /* a ping was not answered, and still is not */
-	uint32_t owes;          /* messages that it has not answered */
-	uint32_t owes_soon;     /* of these, the ones that wait for no event */
-	uint32_t quiet;         /* how long it has said nothing while it owed something */
-	uint32_t doublings;     /* of its patience, when it is found silent again and again */
-	uint64_t silent_at_ms;  /* when it was last found silent; 0: never */
-	uint32_t doubt_ticks;   /* others go first: its connection broke, or one is dialled */
-	struct pr_node *errand; /* the next to be pinged */
+	uint32_t apart_ticks;      /* since it was dialled without success */
+	uint32_t redial_ticks;     /* how many are too many; 0: see there */
+	bool silent;               /* a ping was not answered, and still is not */
+	uint32_t outstanding;      /* messages that it has not answered */
+	uint32_t outstanding_fast; /* of these, the ones that wait for no event */
+	uint32_t quiet;            /* how long it has said nothing while it owed something */
+	uint32_t doublings;        /* of its patience, when it is found silent again and again */
+	uint64_t silent_at_ms;     /* when it was last found silent; 0: never */
+	uint32_t doubt_ticks;      /* others go first: its connection broke, or one is dialled */
+	struct pr_node *ping_next; /* the next to be pinged */
 	enum pr_ping ping;
 	nng_ctx ping_context;
 	nng_aio *ping_aio;
-	struct pr_ride ping_ride;
+	struct pr_exchange ping_exchange;
 };
 
 struct pr_nodes {
@@ -74,14 +74,14 @@ struct pr_nodes {
 	uint32_t count, current;
 	uint32_t dial_ticks; /* until the next one may be dialled */
 	pthread_mutex_t *lock;
-	const struct pr_carrier *carrier; /* both NULL without a tls+tcp URL */
-	struct pr_lines *lines;
+	const struct pr_tls_ops *tls_ops; /* both NULL without a tls+tcp URL */
+	struct pr_connections *connections;
 	void (*wake)(void *arg); /* something may be possible now; takes no lock, may run in nng */
 	void *arg;
 };
 
 /* What is to be done once the lock is left. */
-struct pr_errands {
+struct pr_node_actions {
 	struct pr_node *dial, *ping;
 	bool anew; /* dial: with another dialer in place of the one that gets nowhere */
 };
@@ -97,23 +97,24 @@ void pr_nodes_close(struct pr_nodes *nodes);
 
 bool pr_node_connected(const struct pr_node *node);
 /* While no node is connected: what a line says why, else "". True: waiting helps with no URL. */
-bool pr_nodes_trouble(const struct pr_nodes *nodes, char *out, size_t size);
+bool pr_nodes_error(const struct pr_nodes *nodes, char *out, size_t size);
 /* The node to send to; NULL: none can be used now, and the errands may help. */
-struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_errands *errands);
+struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_node_actions *actions);
 /* The node did not serve what it was asked, while others might. */
-void pr_nodes_leave(struct pr_nodes *nodes, struct pr_node *node, struct pr_errands *errands);
+void pr_nodes_fail_over(
+	struct pr_nodes *nodes, struct pr_node *node, struct pr_node_actions *actions);
 /* What a try gets when there are other nodes to ask, after so many earlier ones; UINT32_MAX: all
  * the time there is. The node is told, and says by then that it has not begun. */
-uint32_t pr_nodes_patience_ms(const struct pr_nodes *nodes, uint32_t tries);
+uint32_t pr_nodes_attempt_timeout_ms(const struct pr_nodes *nodes, uint32_t tries);
 /* A message goes to the node; it was answered, or the client has given it up. */
-void pr_node_owes(struct pr_node *node, bool soon);
-void pr_node_settled(struct pr_node *node, bool soon);
+void pr_node_request_sent(struct pr_node *node, bool soon);
+void pr_node_request_ended(struct pr_node *node, bool soon);
 void pr_node_heard(struct pr_node *node);
 /* The connection broke under a message. nng reports the pipe's end only later. */
 void pr_node_broke(struct pr_node *node);
 /* Once per tick of the clock while anything is outstanding. */
-void pr_nodes_tick(struct pr_nodes *nodes, uint64_t now_ms, struct pr_errands *errands);
+void pr_nodes_tick(struct pr_nodes *nodes, uint64_t now_ms, struct pr_node_actions *actions);
 
-void pr_errands_run(struct pr_errands *errands);
+void pr_node_actions_run(struct pr_node_actions *actions);
 
 #endif

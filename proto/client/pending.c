@@ -26,7 +26,7 @@ int pr_pending_check(const struct troupe_call *call)
 	if ((unsigned)call->kind > TROUPE_VIEW || too_long(call->type, PR_TYPE_MAX) ||
 		too_long(call->id, PR_ID_MAX) || too_long(call->name, PR_NAME_MAX) ||
 		call->command_id_size > PR_COMMAND_ID_MAX ||
-		too_long(call->depends_on, PR_PLACES_READ_BYTES) ||
+		too_long(call->depends_on, PR_SHARD_OFFSETS_READ_BYTES) ||
 		too_long(call->position, POSITION_MAX)) {
 		return TROUPE_BAD_REQUEST;
 	}
@@ -138,25 +138,26 @@ void pr_pending_refused(struct pr_pending *pending, const struct pr_answer *view
 	}
 }
 
-void pr_pending_finish_expired(struct pr_pending *pending, const char *trouble)
+void pr_pending_finish_expired(struct pr_pending *pending, const char *connect_error)
 {
 	char text[512];
 	if (pending->attempts == 0) {
 		pr_pending_finish_own(pending, TROUPE_E_CONNECT,
-			trouble[0] != '\0' ? trouble
-					   : "not sent before the deadline: no connection, or "
-					     "earlier calls are not "
-					     "answered");
-	} else if (pending->outcome_known && pending->flight == NULL && pending->last_code != 0) {
+			connect_error[0] != '\0'
+				? connect_error
+				: "not sent before the deadline: no connection, or "
+				  "earlier calls are not "
+				  "answered");
+	} else if (pending->outcome_known && pending->request == NULL && pending->last_code != 0) {
 		bool said = pending->last_error != NULL;
 		snprintf(text, sizeof(text), "the node was %s until the deadline%s%s%s%s",
 			pending->last_code == TROUPE_BUSY ? "busy" : "unavailable",
 			said ? ": " : "", said ? pending->last_error : "",
-			trouble[0] != '\0' ? "; " : "", trouble);
+			connect_error[0] != '\0' ? "; " : "", connect_error);
 		pr_pending_finish_own(pending, pending->last_code, text);
 	} else {
 		snprintf(text, sizeof(text), "no answer before the deadline%s%s",
-			trouble[0] != '\0' ? "; " : "", trouble);
+			connect_error[0] != '\0' ? "; " : "", connect_error);
 		pr_pending_finish_own(pending, TROUPE_TIMEOUT, text);
 	}
 }

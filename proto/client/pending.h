@@ -19,13 +19,13 @@
 
 #define PR_PENDING_OVERHEAD 26u /* tag, length, call id, time limit and "settled" */
 
-struct pr_flight;
+struct pr_request;
 
 struct pr_pending {
 	struct pr_pending *queue_next, *queue_prev;
 	struct pr_pending *wheel_next, **wheel_link; /* wheel_link NULL: not in the wheel */
-	struct pr_flight *flight;                    /* NULL: waits */
-	uint32_t flight_index;
+	struct pr_request *request;                  /* NULL: waits */
+	uint32_t request_index;
 	uint64_t due_ms;      /* when the wheel hands it out */
 	uint64_t deadline_ms; /* by pr_now_ms */
 	troupe_answer_fn *done;
@@ -72,7 +72,7 @@ uint8_t *pr_pending_put(uint8_t *at, const struct pr_pending *pending, uint32_t 
 void pr_pending_finish_answered(struct pr_pending *pending, const struct pr_answer *view);
 void pr_pending_finish_own(struct pr_pending *pending, int code, const char *error);
 /* trouble: why there is no connection; "": not known. */
-void pr_pending_finish_expired(struct pr_pending *pending, const char *trouble);
+void pr_pending_finish_expired(struct pr_pending *pending, const char *connect_error);
 
 /* Remembers how a try ended that is to be followed by another. */
 void pr_pending_refused(struct pr_pending *pending, const struct pr_answer *view);

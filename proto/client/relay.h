@@ -21,6 +21,6 @@ void pr_client_relay_batched(struct troupe_client *client, const struct pr_call 
 
 /* Copies why none of the client's nodes is trusted, or "". A call that was sent before tells that only
  * at its deadline, which for a long poll is far off. */
-void pr_client_distrust(struct troupe_client *client, char *out, size_t size);
+void pr_client_trust_error(struct troupe_client *client, char *out, size_t size);
 
 #endif

@@ -5,7 +5,7 @@
  * places:
  *
  *	queue     waits for a flight to be free
- *	flight    is in a message that was sent or is being sent; flight->calls[flight_index]
+ *	flight    is in a message that was sent or is being sent; flight->calls[request_index]
  *	(neither) backs off before the next try, or is being delivered by the thread that holds it
  *
  * A flight is one message at a time, on a REQ context of the node it goes to: IDLE -> SENDING ->
@@ -26,39 +26,39 @@
 #include "proto/client/nodes.h"
 #include "proto/client/pending.h"
 
-#define PR_FLIGHTS_MAX  64u
-#define PR_FLIGHTS_SLOW 8u
-#define PR_FLIGHTS_ALL  (PR_FLIGHTS_MAX + PR_FLIGHTS_SLOW)
+#define PR_REQUESTS_MAX  64u
+#define PR_REQUESTS_SLOW 8u
+#define PR_REQUESTS_ALL  (PR_REQUESTS_MAX + PR_REQUESTS_SLOW)
 
-enum pr_flight_state {
-	PR_FLIGHT_IDLE,
-	PR_FLIGHT_SENDING,
-	PR_FLIGHT_RECEIVING,
-	PR_FLIGHT_DELIVERING
+enum pr_request_state {
+	PR_REQUEST_IDLE,
+	PR_REQUEST_SENDING,
+	PR_REQUEST_RECEIVING,
+	PR_REQUEST_DELIVERING
 };
 
-struct pr_flight {
+struct pr_request {
 	struct troupe_client *client;
 	struct pr_node *node; /* where the message goes; set while the flight is not idle */
 	nng_ctx contexts[PR_NODES_MAX];
 	bool opened[PR_NODES_MAX];
 	nng_aio *aio;
-	struct pr_ride ride;
-	enum pr_flight_state state;
+	struct pr_exchange exchange;
+	enum pr_request_state state;
 	bool slow;
 	uint32_t limit; /* calls */
 	uint32_t count; /* of calls, answered ones included */
 	uint32_t live;
 	uint64_t last_deadline_ms;
-	uint32_t ticks_left;       /* until the client gives the node up */
-	nng_msg *message;          /* built, not yet given to nng; or that rides */
-	struct pr_flight *go_next; /* list of flights to send */
+	uint32_t ticks_left;        /* until the client gives the node up */
+	nng_msg *message;           /* built, not yet given to nng; or that rides */
+	struct pr_request *go_next; /* list of flights to send */
 	struct pr_pending **calls;
 };
 
 struct troupe_client {
 	/* Set at creation. */
-	uint32_t queue_max, timeout_ms, flight_count;
+	uint32_t queue_max, timeout_ms, request_count;
 	uint64_t id_salt[2];
 	char token[PR_SHOWN_TOKEN_MAX]; /* "": none */
 	struct pr_trace trace;          /* of calls that name none */
@@ -80,32 +80,32 @@ struct troupe_client {
 	struct pr_nodes nodes;
 	uint32_t in_flight; /* calls; the others in the wheel wait */
 	uint64_t random;
-	struct pr_flight flights[PR_FLIGHTS_ALL];
+	struct pr_request requests[PR_REQUESTS_ALL];
 };
 
 /* What is to be done after the lock is left. */
-struct pr_chores {
-	struct pr_flight *go;
-	struct pr_errands errands;
+struct pr_deferred {
+	struct pr_request *go;
+	struct pr_node_actions actions;
 	bool tick;
 };
 
 /* 0, or an error of nng. */
-int pr_client_open_flights(
+int pr_client_open_requests(
 	struct troupe_client *client, const struct troupe_client_options *options);
 
 /* Lock held. The call waits for a flight, until its deadline. */
 void pr_client_enqueue(struct troupe_client *client, struct pr_pending *pending);
 /* Lock held. Gives waiting calls to idle flights. */
-void pr_client_pump(struct troupe_client *client, struct pr_chores *chores);
+void pr_client_pump(struct troupe_client *client, struct pr_deferred *deferred);
 /* Unlocks and does what was found to do. */
-void pr_client_leave(struct troupe_client *client, struct pr_chores *chores);
+void pr_client_unlock(struct troupe_client *client, struct pr_deferred *deferred);
 /* Lock held at both ends, not in between. Ends the calls whose time is up, and so on. */
 void pr_client_tick(struct troupe_client *client);
 /* Lock held. Takes the call out of the wheel, the queue and its flight. An answer that still comes
  * is ignored. */
 void pr_client_withdraw(struct troupe_client *client, struct pr_pending *pending);
 /* Is it a callback of the client's that runs on this thread? */
-bool pr_client_delivers(const struct troupe_client *client);
+bool pr_client_in_callback(const struct troupe_client *client);
 
 #endif

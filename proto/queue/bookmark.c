@@ -120,16 +120,16 @@ const char *pr_bookmark_before(const struct pr_bookmark *b)
 }
 
 /* The new name lasts when its folder does. Some file systems cannot say so, and need not. */
-static void sync_folder(const char *path)
+static void bookmark_sync_dir(const char *path)
 {
 	const char *slash = strrchr(path, '/');
-	char *folder = slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
-	int fd = folder == NULL ? -1 : open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	char *dir = slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
+	int fd = dir == NULL ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd >= 0) {
 		(void)fsync(fd);
 		close(fd);
 	}
-	free(folder);
+	free(dir);
 }
 
 /* Synced before it takes the old one's place: after a power cut one of them is there, whole. */
@@ -152,7 +152,7 @@ static rt_err bookmark_save(const struct pr_bookmark *b)
 	if (!good || rename(b->path_new, b->path) != 0) {
 		return RT_E_IO;
 	}
-	sync_folder(b->path);
+	bookmark_sync_dir(b->path);
 	return RT_OK;
 }
 

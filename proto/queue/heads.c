@@ -43,7 +43,7 @@ void pr_heads_done(struct pr_heads *h)
 	*h = (struct pr_heads){.slots = NULL};
 }
 
-uint32_t pr_heads_room(const struct pr_heads *h)
+uint32_t pr_heads_space(const struct pr_heads *h)
 {
 	return h->entities_max - h->count + h->quiet.count;
 }

@@ -8,7 +8,7 @@
  * because what the old one had in its buffers may be lost.
  *
  * Memory:  entities_max entities; the longest quiet one makes room. Those that were not announced
- *          to the end are never forgotten: pr_heads_room says how many more fit, and the sender
+ *          to the end are never forgotten: pr_heads_space says how many more fit, and the sender
  *          reads no further events than that.
  * Threads: one owner.
  */
@@ -42,7 +42,7 @@ struct pr_heads {
 
 void pr_heads_init(struct pr_heads *h, uint32_t entities_max, uint32_t interval_ms);
 void pr_heads_done(struct pr_heads *h);
-uint32_t pr_heads_room(const struct pr_heads *h);
+uint32_t pr_heads_space(const struct pr_heads *h);
 /* An event of this entity was sent. False: no room. */
 bool pr_heads_note(struct pr_heads *h, struct rt_bytes type, struct rt_bytes id, uint64_t seq,
 	uint64_t now_ms);

@@ -51,7 +51,7 @@ struct troupe_queue {
 	struct rt_arena arena; /* of the batch */
 	struct troupe_queue_event *batch;
 	uint32_t batch_count;
-	struct pr_lost lost;
+	struct pr_loss_counter lost;
 	uint64_t hold_ms, backoff_ms; /* no reads before */
 	struct troupe_queue_stats stats;
 };
@@ -131,9 +131,9 @@ static bool wait_inbox(
 static bool receiver_load(struct troupe_queue *q, const char *type, const char *id, uint64_t *seq)
 {
 	q->stats.loads++;
-	for (uint64_t pause = pr_longer_pause_ms(0);
+	for (uint64_t pause = pr_next_backoff_ms(0);
 		!q->options.load(q->options.arg, type, id, seq);
-		pause = pr_longer_pause_ms(pause)) {
+		pause = pr_next_backoff_ms(pause)) {
 		if (!receiver_pause_ms(q, pause)) {
 			return false;
 		}
@@ -200,7 +200,7 @@ static void receiver_flush(struct troupe_queue *q)
 		if (taken == TROUPE_QUEUE_RELOAD) {
 			receiver_reload(q);
 		}
-		pause = pr_longer_pause_ms(pause);
+		pause = pr_next_backoff_ms(pause);
 		receiver_pause_ms(q, pause);
 	}
 	q->batch_count = 0;
@@ -274,7 +274,7 @@ static bool is_final(int code)
 static void hold_fetches(struct troupe_queue *q)
 {
 	q->stats.fetches_failed++;
-	q->backoff_ms = pr_longer_pause_ms(q->backoff_ms);
+	q->backoff_ms = pr_next_backoff_ms(q->backoff_ms);
 	q->hold_ms = pr_now_ms() + q->backoff_ms;
 }
 
@@ -298,7 +298,7 @@ static void start_fetches(struct troupe_queue *q)
 {
 	uint64_t from;
 	uint32_t limit;
-	while (q->sequence.under_way < q->options.fetches && pr_now_ms() >= q->hold_ms) {
+	while (q->sequence.in_flight < q->options.fetches && pr_now_ms() >= q->hold_ms) {
 		struct pr_entity *e = pr_sequence_fetch(&q->sequence, &from, &limit);
 		if (e == NULL) {
 			break;
@@ -380,7 +380,7 @@ static void receiver_take_message(struct troupe_queue *q, nng_msg *msg)
 		return;
 	}
 	if (delivery.number > 0) {
-		q->stats.messages_lost += pr_lost_before(&q->lost, &delivery);
+		q->stats.messages_lost += pr_loss_counter_update(&q->lost, &delivery);
 	}
 	if (delivery.events > 0) {
 		take_events(q, message);

@@ -228,7 +228,7 @@ static size_t sender_put_request(const struct pr_sender *s, uint8_t *at)
 static void sender_read_on(struct pr_sender *s)
 {
 	if (s->reading || s->stats.failed != RT_OK || pr_now_ms() < s->next_read_ms ||
-		pr_heads_room(&s->heads) < s->page) {
+		pr_heads_space(&s->heads) < s->page) {
 		return;
 	}
 	size_t room = strlen(s->cursor.position) + strlen(s->type) + strlen(s->tag) + 64;
@@ -263,14 +263,14 @@ static void sender_take_answer(struct pr_sender *s, int code, struct rt_bytes an
 		s->stats.denied = code;
 		sender_stop(s, RT_E_INVAL, answer);
 	} else {
-		s->pause_ms = pr_longer_pause_ms(s->pause_ms);
+		s->pause_ms = pr_next_backoff_ms(s->pause_ms);
 		s->next_read_ms = pr_now_ms() + s->pause_ms;
 	}
 }
 
 /* ---- heads --------------------------------------------------------------------------------- */
 
-static bool sender_has_room(const struct pr_sender *s)
+static bool sender_has_space(const struct pr_sender *s)
 {
 	return s->push.bytes + MESSAGE_SOFT <= s->push.bytes_max;
 }
@@ -299,8 +299,8 @@ static bool announce_some(struct pr_sender *s, uint64_t now)
 static void sender_announce(struct pr_sender *s)
 {
 	uint64_t now = pr_now_ms();
-	bool wanted = !s->cursor.replays || pr_heads_room(&s->heads) < s->page;
-	while (wanted && pr_heads_due_ms(&s->heads) <= now && sender_has_room(s) &&
+	bool wanted = !s->cursor.replays || pr_heads_space(&s->heads) < s->page;
+	while (wanted && pr_heads_due_ms(&s->heads) <= now && sender_has_space(s) &&
 		announce_some(s, now)) {
 	}
 }
@@ -311,7 +311,7 @@ static uint64_t turn_ms(const struct pr_sender *s)
 {
 	uint64_t now = pr_now_ms(), until = now + TURN_MS;
 	uint64_t due = pr_heads_due_ms(&s->heads);
-	if (!s->cursor.replays && sender_has_room(s) && due < until) {
+	if (!s->cursor.replays && sender_has_space(s) && due < until) {
 		until = due;
 	}
 	if (!s->reading && s->next_read_ms > now && s->next_read_ms < until) {
@@ -350,7 +350,7 @@ static void sender_turn(struct pr_sender *s, const struct news *news)
 	}
 	if (!news->answered || news->code != TROUPE_OK) {
 		char why[sizeof(s->stats.distrust)];
-		pr_client_distrust(s->client, why, sizeof(why));
+		pr_client_trust_error(s->client, why, sizeof(why));
 		/* The reason stays until a read succeeds, also during the next try. */
 		if (why[0] != '\0') {
 			snprintf(s->stats.distrust, sizeof(s->stats.distrust), "%s", why);

@@ -77,7 +77,7 @@ static void want_remove(struct pr_sequence *s, struct pr_entity *e)
 }
 
 /* Every way in and out of a gap ends here. */
-static void sequence_settle(struct pr_sequence *s, struct pr_entity *e)
+static void sequence_update_wanted(struct pr_sequence *s, struct pr_entity *e)
 {
 	RT_ASSERT(e->head >= e->current);
 	bool missing = e->head > e->current;
@@ -86,7 +86,7 @@ static void sequence_settle(struct pr_sequence *s, struct pr_entity *e)
 	} else if (!missing && e->fetching == PR_FETCH_WANTED) {
 		want_remove(s, e); /* what was late came by itself */
 	}
-	e->in_vain = missing ? e->in_vain : 0;
+	e->empty_fetches = missing ? e->empty_fetches : 0;
 }
 
 /* ---- the table ----------------------------------------------------------------------------- */
@@ -126,7 +126,7 @@ static void sequence_drop(struct pr_sequence *s, struct pr_entity *e)
 	free(e);
 }
 
-static bool sequence_make_room(struct pr_sequence *s)
+static bool sequence_evict(struct pr_sequence *s)
 {
 	for (uint32_t i = 0; s->entities >= s->entities_max && i < EVICT_TRIES; i++) {
 		struct pr_entity *e = TAILQ_FIRST(&s->ages);
@@ -152,8 +152,7 @@ struct pr_entity *pr_sequence_add(
 	struct pr_sequence *s, struct rt_bytes type, struct rt_bytes id, uint64_t current)
 {
 	struct pr_entity *e = NULL;
-	if (!sequence_make_room(s) ||
-		(e = calloc(1, sizeof(*e) + type.size + id.size + 2)) == NULL) {
+	if (!sequence_evict(s) || (e = calloc(1, sizeof(*e) + type.size + id.size + 2)) == NULL) {
 		return NULL;
 	}
 	memcpy(e->type, type.data, type.size);
@@ -229,13 +228,13 @@ enum pr_verdict pr_sequence_event(struct pr_sequence *s, struct pr_entity *e, ui
 	if (seq == e->current + 1) {
 		e->current = seq;
 		if (e->stash == NULL) {
-			sequence_settle(s, e);
+			sequence_update_wanted(s, e);
 		}
 		return PR_NEXT;
 	}
 	s->counts.gaps += complete;
 	sequence_stash(s, e, seq, body);
-	sequence_settle(s, e);
+	sequence_update_wanted(s, e);
 	return PR_GAP;
 }
 
@@ -247,7 +246,7 @@ void pr_sequence_head(struct pr_sequence *s, struct pr_entity *e, uint64_t seq, 
 	sequence_touch(s, e, now_ms);
 	s->counts.tails += e->head == e->current;
 	raise_head(e, seq);
-	sequence_settle(s, e);
+	sequence_update_wanted(s, e);
 }
 
 struct pr_stashed *pr_sequence_unstash(struct pr_sequence *s, struct pr_entity *e)
@@ -261,7 +260,7 @@ struct pr_stashed *pr_sequence_unstash(struct pr_sequence *s, struct pr_entity *
 		item = stash_pop(s, e);
 		e->current = item->seq;
 	}
-	sequence_settle(s, e);
+	sequence_update_wanted(s, e);
 	return item;
 }
 
@@ -269,7 +268,7 @@ void pr_sequence_set(struct pr_sequence *s, struct pr_entity *e, uint64_t curren
 {
 	e->current = current;
 	raise_head(e, current);
-	sequence_settle(s, e);
+	sequence_update_wanted(s, e);
 }
 
 /* ---- fetching ------------------------------------------------------------------------------ */
@@ -281,8 +280,8 @@ struct pr_entity *pr_sequence_fetch(struct pr_sequence *s, uint64_t *from, uint3
 		return NULL;
 	}
 	want_remove(s, e);
-	e->fetching = PR_FETCH_UNDER_WAY;
-	s->under_way++;
+	e->fetching = PR_FETCH_IN_FLIGHT;
+	s->in_flight++;
 	uint64_t to = e->stash != NULL ? e->stash->seq - 1 : e->head;
 	uint64_t count = to > e->current ? to - e->current : 1;
 	*from = e->current + 1;
@@ -293,15 +292,15 @@ struct pr_entity *pr_sequence_fetch(struct pr_sequence *s, uint64_t *from, uint3
 void pr_sequence_fetched(
 	struct pr_sequence *s, struct pr_entity *e, bool answered, uint32_t brought)
 {
-	RT_ASSERT(e->fetching == PR_FETCH_UNDER_WAY);
-	s->under_way--;
+	RT_ASSERT(e->fetching == PR_FETCH_IN_FLIGHT);
+	s->in_flight--;
 	e->fetching = PR_FETCH_NONE;
-	e->in_vain = brought > 0 ? 0 : e->in_vain + answered;
-	if (e->in_vain >= PR_FETCH_GIVE_UP && e->head > e->current) {
+	e->empty_fetches = brought > 0 ? 0 : e->empty_fetches + answered;
+	if (e->empty_fetches >= PR_FETCH_GIVE_UP && e->head > e->current) {
 		/* A sender announced events that the node does not have. */
 		s->counts.given_up++;
 		drop_stash(s, e);
 		e->head = e->current;
 	}
-	sequence_settle(s, e);
+	sequence_update_wanted(s, e);
 }

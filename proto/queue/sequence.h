@@ -35,7 +35,7 @@ enum pr_verdict {
 enum pr_fetching {
 	PR_FETCH_NONE,
 	PR_FETCH_WANTED,
-	PR_FETCH_UNDER_WAY
+	PR_FETCH_IN_FLIGHT
 };
 
 struct pr_stashed {
@@ -54,7 +54,7 @@ struct pr_entity {
 	uint64_t touched_ms;
 	struct pr_stashed *stash, *stash_last; /* ascending, all beyond current + 1 between calls */
 	uint32_t stashed;
-	uint32_t in_vain;
+	uint32_t empty_fetches;
 	enum pr_fetching fetching;
 	const char *id;
 	char type[]; /* and the id, each with a zero byte */
@@ -76,7 +76,7 @@ struct pr_sequence {
 	size_t stash_bytes, stash_bytes_max;
 	TAILQ_HEAD(, pr_entity) ages;  /* all, the one that was longest quiet first */
 	TAILQ_HEAD(, pr_entity) wants; /* those with gaps, in the order of waiting */
-	uint32_t wanted, under_way;
+	uint32_t wanted, in_flight;
 	struct pr_sequence_counts counts;
 };
 

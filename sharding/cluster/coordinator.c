@@ -189,7 +189,7 @@ static void coordinator_found(struct sh_coordinator *coordinator)
 static void take_state(struct sh_coordinator *coordinator, uint64_t seq, struct rt_bytes payload)
 {
 	Troupe__Cluster__ClusterState *state =
-		pr_guard_unpack(&troupe__cluster__cluster_state__descriptor, NULL, payload);
+		pr_validate_unpack(&troupe__cluster__cluster_state__descriptor, NULL, payload);
 	if (state == NULL || !sh_cluster_valid(state) ||
 		(coordinator->state != NULL &&
 			state->shard_count != coordinator->state->shard_count) ||

@@ -64,6 +64,6 @@ uint64_t sh_coordinator_next_timeout(
 /* The JSON of "troupe cluster status". RT_E_FENCED: not awake here. RT_E_AGAIN: awake, but the
  * entity has not answered yet. */
 RT_NODISCARD rt_err sh_coordinator_status(
-	const struct sh_coordinator *coordinator, uint64_t now_ms, struct pr_text *out);
+	const struct sh_coordinator *coordinator, uint64_t now_ms, struct pr_buffer *out);
 
 #endif

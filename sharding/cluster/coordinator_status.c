@@ -5,18 +5,18 @@
 
 static const char *const states[] = {"up", "draining", "dead", "left"};
 
-static void coordinator_status_print_text(struct pr_text *out, const char *name, const char *text)
+static void coordinator_status_print_text(struct pr_buffer *out, const char *name, const char *text)
 {
-	pr_text_printf(out, ",\"%s\":", name);
-	pr_text_json_string(out, rt_bytes_str(text));
+	pr_buffer_printf(out, ",\"%s\":", name);
+	pr_buffer_json_string(out, rt_bytes_str(text));
 }
 
-static void print_build(const Troupe__Cluster__Build *build, struct pr_text *out)
+static void print_build(const Troupe__Cluster__Build *build, struct pr_buffer *out)
 {
 	if (build != NULL && build->version[0] != '\0') {
 		coordinator_status_print_text(out, "version", build->version);
 		coordinator_status_print_text(out, "commit", build->commit);
-		pr_text_printf(out, ",\"storeFormat\":%" PRIu32 ",\"featureLevel\":%" PRIu32,
+		pr_buffer_printf(out, ",\"storeFormat\":%" PRIu32 ",\"featureLevel\":%" PRIu32,
 			build->store_format, build->feature_level);
 	}
 }
@@ -35,24 +35,24 @@ static bool holds_features_back(const struct sh_coordinator *coordinator, uint64
 }
 
 static void print_features(
-	const struct sh_coordinator *coordinator, uint64_t now_ms, struct pr_text *out)
+	const struct sh_coordinator *coordinator, uint64_t now_ms, struct pr_buffer *out)
 {
 	const Troupe__Cluster__ClusterState *state = coordinator->state;
 	const char *separator = "";
-	pr_text_str(out, "\"features\":{");
+	pr_buffer_str(out, "\"features\":{");
 	ac_features_add_json(state->feature_level, out);
-	pr_text_str(out, ",\"heldBackBy\":[");
+	pr_buffer_str(out, ",\"heldBackBy\":[");
 	for (size_t i = 0; i < state->n_members; i++) {
 		if (holds_features_back(coordinator, now_ms, state->members[i])) {
-			pr_text_printf(out, "%s%" PRIu64, separator, state->members[i]->node);
+			pr_buffer_printf(out, "%s%" PRIu64, separator, state->members[i]->node);
 			separator = ",";
 		}
 	}
-	pr_text_str(out, "]}");
+	pr_buffer_str(out, "]}");
 }
 
 static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms,
-	const Troupe__Cluster__Member *member, struct pr_text *out)
+	const Troupe__Cluster__Member *member, struct pr_buffer *out)
 {
 	const struct sh_reports *reports = &coordinator->reports;
 	const struct sh_seen_node *seen = sh_reports_node(reports, member->node);
@@ -63,7 +63,7 @@ static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms
 		replicas += sh_members_find(&reports->groups[i].actual, member->node) >= 0;
 		leaders += sh_reports_leader(reports, i, now_ms) == member->node;
 	}
-	pr_text_printf(out, "{\"node\":%" PRIu64, member->node);
+	pr_buffer_printf(out, "{\"node\":%" PRIu64, member->node);
 	coordinator_status_print_text(out, "name", member->name);
 	coordinator_status_print_text(out, "rpc", member->rpc);
 	coordinator_status_print_text(out, "peer", member->peer);
@@ -75,7 +75,7 @@ static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms
 	if (member->authority[0] != '\0') {
 		coordinator_status_print_text(out, "authority", member->authority);
 	}
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		",\"reachable\":%s,\"heardMs\":%" PRIu64 ",\"replicas\":%" PRIu32
 		",\"leaders\":%" PRIu32 ",\"spaceLow\":%s}",
 		heard ? "true" : "false",
@@ -85,49 +85,49 @@ static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms
 
 /* led: the leader's report is current. Otherwise nobody knows when a replica was heard. */
 static void print_replicas(
-	const struct sh_seen_group *seen, bool led, uint64_t now_ms, struct pr_text *out)
+	const struct sh_seen_group *seen, bool led, uint64_t now_ms, struct pr_buffer *out)
 {
 	for (uint32_t i = 0; i < seen->actual.count; i++) {
 		uint64_t node = seen->actual.node[i];
 		uint64_t lag = node == seen->led_by || seen->match[i] > seen->last
 				       ? 0
 				       : seen->last - seen->match[i];
-		pr_text_printf(out, "%s{\"node\":%" PRIu64 ",\"voter\":%s,\"lag\":%" PRIu64,
+		pr_buffer_printf(out, "%s{\"node\":%" PRIu64 ",\"voter\":%s,\"lag\":%" PRIu64,
 			i > 0 ? "," : "", node,
 			(seen->actual.voters >> i & 1) != 0 ? "true" : "false", lag);
 		if (led) {
 			uint64_t age_ms = now_ms > seen->led_at_ms ? now_ms - seen->led_at_ms : 0;
-			pr_text_printf(
+			pr_buffer_printf(
 				out, ",\"heardMs\":%" PRIu64 "}", age_ms + seen->silent_ms[i]);
 		} else {
-			pr_text_str(out, ",\"heardMs\":null}");
+			pr_buffer_str(out, ",\"heardMs\":null}");
 		}
 	}
 }
 
 static void print_group(const struct sh_coordinator *coordinator, uint64_t now_ms, uint32_t index,
-	struct pr_text *out)
+	struct pr_buffer *out)
 {
 	const struct sh_seen_group *seen = &coordinator->reports.groups[index];
 	struct sh_alloc_group group;
 	sh_coordinator_group(coordinator, index, now_ms, &group);
-	pr_text_printf(out, "{\"shard\":%" PRIu32 ",\"name\":", index);
+	pr_buffer_printf(out, "{\"shard\":%" PRIu32 ",\"name\":", index);
 	if (index + 1 == coordinator->group_count) {
-		pr_text_str(out, "\"meta\"");
+		pr_buffer_str(out, "\"meta\"");
 	} else {
-		pr_text_printf(out, "\"%" PRIu32 "\"", index);
+		pr_buffer_printf(out, "\"%" PRIu32 "\"", index);
 	}
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		",\"leader\":%" PRIu64 ",\"term\":%" PRIu64 ",\"commit\":%" PRIu64
 		",\"replicas\":[",
 		sh_reports_leader(&coordinator->reports, index, now_ms), seen->term, seen->commit);
 	print_replicas(
 		seen, sh_reports_led(&coordinator->reports, index, now_ms) != 0, now_ms, out);
-	pr_text_str(out, "],\"target\":[");
+	pr_buffer_str(out, "],\"target\":[");
 	for (uint32_t i = 0; i < group.target.count; i++) {
-		pr_text_printf(out, "%s%" PRIu64, i > 0 ? "," : "", group.target.node[i]);
+		pr_buffer_printf(out, "%s%" PRIu64, i > 0 ? "," : "", group.target.node[i]);
 	}
-	pr_text_printf(out, "],\"preferred\":%" PRIu64 ",\"pinned\":%s,\"moving\":%s}",
+	pr_buffer_printf(out, "],\"preferred\":%" PRIu64 ",\"pinned\":%s,\"moving\":%s}",
 		group.target.preferred, group.target.pinned ? "true" : "false",
 		sh_alloc_settled(&group) ? "false" : "true");
 }
@@ -144,7 +144,7 @@ static uint32_t count_moves(const struct sh_coordinator *coordinator, uint64_t n
 }
 
 rt_err sh_coordinator_status(
-	const struct sh_coordinator *coordinator, uint64_t now_ms, struct pr_text *out)
+	const struct sh_coordinator *coordinator, uint64_t now_ms, struct pr_buffer *out)
 {
 	const Troupe__Cluster__ClusterState *state = coordinator->state;
 	if (!coordinator->awake) {
@@ -153,9 +153,9 @@ rt_err sh_coordinator_status(
 	if (state == NULL) {
 		return RT_E_AGAIN;
 	}
-	pr_text_str(out, "{\"cluster\":");
-	pr_text_json_string(out, rt_bytes_str(state->cluster));
-	pr_text_printf(out,
+	pr_buffer_str(out, "{\"cluster\":");
+	pr_buffer_json_string(out, rt_bytes_str(state->cluster));
+	pr_buffer_printf(out,
 		",\"version\":%" PRIu64 ",\"coordinator\":%" PRIu64 ",\"term\":%" PRIu64
 		",\"replication\":%" PRIu32 ",\"shards\":%" PRIu32 ",\"movesMax\":%" PRIu32
 		",\"deadAfterMs\":%" PRIu32 ",\"moves\":%" PRIu32 ",\"nodes\":[",
@@ -163,16 +163,16 @@ rt_err sh_coordinator_status(
 		state->replication, state->shard_count, state->moves_max, state->dead_after_ms,
 		count_moves(coordinator, now_ms));
 	for (size_t i = 0; i < state->n_members; i++) {
-		pr_text_str(out, i > 0 ? "," : "");
+		pr_buffer_str(out, i > 0 ? "," : "");
 		print_node(coordinator, now_ms, state->members[i], out);
 	}
-	pr_text_str(out, "],\"groups\":[");
+	pr_buffer_str(out, "],\"groups\":[");
 	for (uint32_t i = 0; i < coordinator->group_count; i++) {
-		pr_text_str(out, i > 0 ? "," : "");
+		pr_buffer_str(out, i > 0 ? "," : "");
 		print_group(coordinator, now_ms, i, out);
 	}
-	pr_text_str(out, "],");
+	pr_buffer_str(out, "],");
 	print_features(coordinator, now_ms, out);
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 	return out->failed ? RT_E_TOOLARGE : RT_OK;
 }

@@ -250,7 +250,7 @@ static rt_err reports_unpack(struct sh_reports *reports, const Troupe__Cluster__
 	uint64_t from, struct rt_bytes bytes, Troupe__Cluster__NodeReport **out)
 {
 	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, &reports->arena};
-	if (pr_guard_check(&troupe__cluster__node_report__descriptor, bytes, NULL) != RT_OK) {
+	if (pr_validate(&troupe__cluster__node_report__descriptor, bytes, NULL) != RT_OK) {
 		return RT_E_PROTO;
 	}
 	*out = troupe__cluster__node_report__unpack(&allocator, bytes.size, bytes.data);

@@ -7,9 +7,9 @@
 #include "persistence/store.h"
 #include "runtime/base/version.h"
 
-void sh_version_add_json(struct pr_text *text)
+void sh_version_add_json(struct pr_buffer *text)
 {
-	pr_text_printf(text, "\"version\":\"%s\",\"commit\":\"%s\",\"storeFormat\":%u,",
+	pr_buffer_printf(text, "\"version\":\"%s\",\"commit\":\"%s\",\"storeFormat\":%u,",
 		rt_version(), rt_version_commit(), PS_STORE_FORMAT);
 }
 

@@ -22,7 +22,7 @@
 #define SH_UPGRADED_EVENT "NeedsTroupe0.8.0OrLater"
 
 /* Appends the JSON members "version", "commit" and "storeFormat", each with its comma. */
-void sh_version_add_json(struct pr_text *text);
+void sh_version_add_json(struct pr_buffer *text);
 /* Prints the line of --version to standard output. */
 void sh_version_print(const char *program);
 

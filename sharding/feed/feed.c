@@ -348,7 +348,7 @@ static const char *feed_read_request(struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;
 	struct rt_bytes payload = request->call->in.payload;
-	Troupe__ReadFeed *in = pr_guard_unpack(&troupe__read_feed__descriptor, NULL, payload);
+	Troupe__ReadFeed *in = pr_validate_unpack(&troupe__read_feed__descriptor, NULL, payload);
 	if (in == NULL) {
 		return "payload is not a ReadFeed";
 	}

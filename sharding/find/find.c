@@ -38,7 +38,7 @@ static bool find_check(struct ac_call *call, const Troupe__Find__Search *search)
 Troupe__Find__Search *sh_find_read(struct ac_call *call)
 {
 	Troupe__Find__Search *search =
-		pr_guard_unpack(&troupe__find__search__descriptor, NULL, call->in.payload);
+		pr_validate_unpack(&troupe__find__search__descriptor, NULL, call->in.payload);
 	if (search == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field payload: is no search");
 		return NULL;

@@ -46,7 +46,7 @@ struct sh_words {
 	uint8_t texts[SH_WORDS_BYTES];
 	struct kind kinds[KINDS];
 	struct buffer folded, plain;
-	struct pr_text json;
+	struct pr_buffer json;
 };
 
 static uint8_t *words_room(struct buffer *buffer, size_t size)
@@ -228,7 +228,7 @@ void sh_words_free(struct sh_words *words)
 	if (words != NULL) {
 		free(words->folded.data);
 		free(words->plain.data);
-		pr_text_clear(&words->json);
+		pr_buffer_clear(&words->json);
 		free(words);
 	}
 }

@@ -32,7 +32,7 @@ struct sh_joining {
 static Troupe__Cluster__Joined *read_entered(struct sh_joining *joining, struct rt_bytes bytes)
 {
 	Troupe__Cluster__Entered *entered =
-		pr_guard_unpack(&troupe__cluster__entered__descriptor, NULL, bytes);
+		pr_validate_unpack(&troupe__cluster__entered__descriptor, NULL, bytes);
 	if (entered == NULL) {
 		return NULL;
 	}
@@ -49,7 +49,7 @@ static rt_err read_reply(struct sh_joining *joining, const struct troupe_answer 
 	Troupe__Cluster__Joined *joined =
 		joining->enters
 			? read_entered(joining, bytes)
-			: pr_guard_unpack(&troupe__cluster__joined__descriptor, NULL, bytes);
+			: pr_validate_unpack(&troupe__cluster__joined__descriptor, NULL, bytes);
 	if (joined == NULL || joined->node == 0 || strlen(joined->cluster) != 32 ||
 		joined->shard_count == 0) {
 		troupe__cluster__joined__free_unpacked(joined, NULL);

@@ -54,7 +54,7 @@ struct sh_node_keys {
 struct sh_node_desk {
 	bool (*answer)(void *arg, struct ac_call *call); /* a CLUSTER call; false: not this one */
 	/* Appends fields, each with a comma behind it, and complaints as strings of a list. */
-	void (*status)(void *arg, struct pr_text *fields, struct pr_text *attention);
+	void (*status)(void *arg, struct pr_buffer *fields, struct pr_buffer *attention);
 	/* Is shown each call that enters the node here, and may put itself in front of its done. */
 	void (*follow)(void *arg, struct ac_call *call);
 	void *arg;
@@ -142,8 +142,8 @@ void sh_node_hung_up(struct sh_node *node, uint64_t connection);
 
 /* JSON object for people and scrapers: store, shards, entities, scheduler, quarantined entities.
  * Waits for each worker in turn, so never on a worker. out is overwritten. */
-void sh_node_status(struct sh_node *node, struct pr_text *out);
+void sh_node_status(struct sh_node *node, struct pr_buffer *out);
 /* The same without "workers", and without waiting for any. Only while it serves (sh_node_shut). */
-void sh_node_glance(struct sh_node *node, struct pr_text *out);
+void sh_node_glance(struct sh_node *node, struct pr_buffer *out);
 
 #endif

@@ -60,12 +60,12 @@ void sh_node_presence(struct sh_node *node, struct ac_call *call)
 
 static void node_door_status(const struct sh_node *node, struct ac_call *call, const char *why)
 {
-	struct pr_text text = {0};
-	pr_text_str(&text, "{");
+	struct pr_buffer text = {0};
+	pr_buffer_str(&text, "{");
 	sh_version_add_json(&text);
-	pr_text_str(&text, "\"serving\":false,\"why\":");
-	pr_text_json_string(&text, rt_bytes_str(why));
-	pr_text_str(&text, atomic_load(&node->door.stranded) ? ",\"stranded\":true}" : "}");
+	pr_buffer_str(&text, "\"serving\":false,\"why\":");
+	pr_buffer_json_string(&text, rt_bytes_str(why));
+	pr_buffer_str(&text, atomic_load(&node->door.stranded) ? ",\"stranded\":true}" : "}");
 	call->out.code = TROUPE__CODE__CODE_OK;
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }

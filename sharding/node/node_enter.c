@@ -92,7 +92,7 @@ static void entry_joined(struct ac_call *step)
 	}
 	Troupe__Cluster__Entered entered = TROUPE__CLUSTER__ENTERED__INIT;
 	entered.joined =
-		pr_guard_unpack(&troupe__cluster__joined__descriptor, NULL, step->out.payload);
+		pr_validate_unpack(&troupe__cluster__joined__descriptor, NULL, step->out.payload);
 	entered.authority = entry->authority;
 	uint8_t *packed = RT_MUST(malloc(troupe__cluster__entered__get_packed_size(&entered) + 1));
 	entry->call->out.code = TROUPE__CODE__CODE_OK;
@@ -149,7 +149,7 @@ static void entry_looked(struct ac_call *step)
 	if (entry_failed(entry)) {
 		return;
 	}
-	Troupe__Cluster__ClusterState *state = pr_guard_unpack(
+	Troupe__Cluster__ClusterState *state = pr_validate_unpack(
 		&troupe__cluster__cluster_state__descriptor, NULL, step->out.payload);
 	const Troupe__Cluster__Member *self =
 		state == NULL ? NULL : sh_cluster_node(state, entry->node->self.node);
@@ -210,7 +210,8 @@ void sh_node_answer_enter(struct sh_node *node, struct ac_call *call)
 	uint32_t code = 0;
 	entry->node = node;
 	entry->call = call;
-	entry->said = pr_guard_unpack(&troupe__cluster__enter__descriptor, NULL, call->in.payload);
+	entry->said =
+		pr_validate_unpack(&troupe__cluster__enter__descriptor, NULL, call->in.payload);
 	const char *why = entry_check(entry, &code);
 	if (why != NULL) {
 		entry_fail(entry, code, rt_bytes_str(why));

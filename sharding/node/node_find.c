@@ -158,7 +158,8 @@ static void part_take_answer(struct rt_thread *worker, struct rt_post *post)
 	const struct pr_answer *out = &part->call.out;
 	(void)worker;
 	if (out->code == TROUPE__CODE__CODE_OK) {
-		part->found = pr_guard_unpack(&troupe__find__found__descriptor, NULL, out->payload);
+		part->found =
+			pr_validate_unpack(&troupe__find__found__descriptor, NULL, out->payload);
 	}
 	if (part->found == NULL) {
 		struct rt_bytes why = out->code == TROUPE__CODE__CODE_NOT_FOUND

@@ -17,7 +17,7 @@ struct hash_walk {
 	struct ps_log_hash got;
 	rt_err err;
 	struct rt_errinfo info;
-	struct pr_text text;
+	struct pr_buffer text;
 	bool some;
 };
 
@@ -28,11 +28,11 @@ static void hash_end(struct hash_walk *walk)
 	struct sh_node *node = walk->node;
 	struct ac_call *call = walk->call;
 	if (walk->err == RT_OK) {
-		pr_text_str(&walk->text, "]}");
+		pr_buffer_str(&walk->text, "]}");
 		call->out.code = TROUPE__CODE__CODE_OK;
 		ac_call_payload_take(call, (uint8_t *)walk->text.data, walk->text.size);
 	} else {
-		pr_text_clear(&walk->text);
+		pr_buffer_clear(&walk->text);
 		bool wrong = walk->err == RT_E_INVAL;
 		call->out.retry_after_ms = wrong ? 0 : 100;
 		ac_call_fail(call,
@@ -60,7 +60,7 @@ static void hash_done(struct ps_job *job)
 		return;
 	}
 	if (walk->got.last >= walk->got.first) {
-		pr_text_printf(&walk->text,
+		pr_buffer_printf(&walk->text,
 			"%s{\"shard\":%u,\"first\":%" PRIu64 ",\"upto\":%" PRIu64
 			",\"hash\":\"%016" PRIx64 "\"}",
 			walk->some ? "," : "", walk->group, walk->got.first, walk->got.last,
@@ -135,7 +135,7 @@ static void hash_begin(struct rt_thread *worker, struct rt_post *post)
 		hash_end(walk);
 		return;
 	}
-	pr_text_printf(&walk->text, "{\"node\":%" PRIu64 ",\"shards\":[", walk->node->self.node);
+	pr_buffer_printf(&walk->text, "{\"node\":%" PRIu64 ",\"shards\":[", walk->node->self.node);
 	hash_next(walk);
 }
 

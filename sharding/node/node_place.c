@@ -69,17 +69,17 @@ static rt_err write_members(
 {
 	Troupe__Cluster__ClusterState state = TROUPE__CLUSTER__CLUSTER_STATE__INIT;
 	Troupe__Cluster__ClusterTable table = TROUPE__CLUSTER__CLUSTER_TABLE__INIT;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	state.members = joined->members;
 	state.n_members = joined->n_members;
 	state.feature_level = joined->feature_level;
 	state.needed_version = joined->needed_version;
 	table.state = &state;
 	pr_json_print_message(&table.base, &text);
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	rt_err err = text.failed ? rt_errinfo_set(info, RT_E_NOMEM, "no memory for the members")
 				 : ps_file_write(dir, MEMBERS, text.data, info);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return err;
 }
 
@@ -197,7 +197,7 @@ static void read_table(struct sh_node *node)
 		return;
 	}
 	Troupe__Cluster__ClusterTable *table =
-		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
+		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
 	if (table != NULL && table->state != NULL) {
 		sh_peers_nodes(node->place.peers, table->state);
 	}

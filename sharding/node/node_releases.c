@@ -34,7 +34,7 @@ static void request_end(struct request *request)
 	free(request);
 }
 
-static void request_answer(struct request *request, struct pr_text *json)
+static void request_answer(struct request *request, struct pr_buffer *json)
 {
 	ac_call_payload_take(request->call, (uint8_t *)json->data, json->size);
 	request_end(request);
@@ -109,8 +109,8 @@ static void request_go_on(struct request *request)
 		}
 	}
 	if (request->next == NULL) {
-		struct pr_text json = {0};
-		pr_text_printf(&json, "{\"dropped\":%u}", request->dropped);
+		struct pr_buffer json = {0};
+		pr_buffer_printf(&json, "{\"dropped\":%u}", request->dropped);
 		request_answer(request, &json);
 		return;
 	}
@@ -172,10 +172,10 @@ static void request_refreshed(void *arg, bool sure)
 	struct request *request = arg;
 	struct sh_node *node = request->node;
 	if (request->call->in.kind != TROUPE__KIND__KIND_COMMAND) {
-		struct pr_text json = {0};
-		pr_text_str(&json, "{\"types\":");
+		struct pr_buffer json = {0};
+		pr_buffer_str(&json, "{\"types\":");
 		ac_sessions_types(node->sessions, node->registry, true, &json);
-		pr_text_str(&json, "}");
+		pr_buffer_str(&json, "}");
 		request_answer(request, &json);
 		return;
 	}

@@ -45,7 +45,7 @@ static Troupe__Cluster__ClusterState *stand_state(struct sh_node *node, uint64_t
 	Troupe__Cluster__ClusterState *state =
 		out->code != TROUPE__CODE__CODE_OK
 			? NULL
-			: pr_guard_unpack(
+			: pr_validate_unpack(
 				  &troupe__cluster__cluster_state__descriptor, NULL, out->payload);
 	*out_seq = out->seq;
 	ac_call_clear(&question.call);

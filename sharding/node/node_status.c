@@ -17,21 +17,21 @@ struct status_walk {
 	struct sh_node *node;
 	struct ac_call *call; /* to be answered; NULL: sh_node_status waits */
 	uv_sem_t made;
-	struct pr_text text;
-	struct pr_text attention; /* what an operator has to see to; comes first in the text */
-	uint32_t next;            /* worker */
+	struct pr_buffer text;
+	struct pr_buffer attention; /* what an operator has to see to; comes first in the text */
+	uint32_t next;              /* worker */
 };
 
 #define NUMBER(text, name, value) \
-	pr_text_printf((text), "\"" name "\":%" PRIu64 ",", (uint64_t)(value))
+	pr_buffer_printf((text), "\"" name "\":%" PRIu64 ",", (uint64_t)(value))
 
-static void add_store(struct pr_text *text, const struct sh_node *node)
+static void add_store(struct pr_buffer *text, const struct sh_node *node)
 {
 	struct ps_store_stats stats;
 	ps_store_stats(node->store, &stats);
-	pr_text_str(text, "\"store\":{\"id\":");
-	pr_text_json_string(text, rt_bytes_str(ps_store_id(node->store)));
-	pr_text_str(text, ",");
+	pr_buffer_str(text, "\"store\":{\"id\":");
+	pr_buffer_json_string(text, rt_bytes_str(ps_store_id(node->store)));
+	pr_buffer_str(text, ",");
 	NUMBER(text, "diskBytes", stats.disk_bytes);
 	NUMBER(text, "freeBytes", stats.free_space_bytes);
 	NUMBER(text, "lowBytes", stats.reserve_bytes);
@@ -39,49 +39,49 @@ static void add_store(struct pr_text *text, const struct sh_node *node)
 	NUMBER(text, "blockCacheBytes", stats.block_cache_bytes);
 	NUMBER(text, "syncs", stats.syncs);
 	NUMBER(text, "syncNs", stats.sync_times.sum_ns);
-	pr_text_str(text, "\"syncSteps\":[");
+	pr_buffer_str(text, "\"syncSteps\":[");
 	for (uint32_t i = 0; i < RT_LATENCY_BUCKETS; i++) {
-		pr_text_str(text, i == 0 ? "" : ",");
-		pr_text_number(text, stats.sync_times.steps[i]);
+		pr_buffer_str(text, i == 0 ? "" : ",");
+		pr_buffer_number(text, stats.sync_times.steps[i]);
 	}
-	pr_text_str(text, "],");
+	pr_buffer_str(text, "],");
 	NUMBER(text, "syncingMs", stats.syncing_ms);
 	NUMBER(text, "records", stats.appended_records);
 	NUMBER(text, "recordBytes", stats.appended_bytes);
 	NUMBER(text, "indexBacklog", ps_indexer_backlog(node->indexer));
-	pr_text_printf(text,
+	pr_buffer_printf(text,
 		"\"spaceLow\":%s,\"failed\":%s,\"failure\":", stats.space_low ? "true" : "false",
 		stats.failed ? "true" : "false");
-	pr_text_json_string(text, rt_bytes_str(stats.failure));
-	pr_text_str(text, "}");
+	pr_buffer_json_string(text, rt_bytes_str(stats.failure));
+	pr_buffer_str(text, "}");
 }
 
-static void add_shards(struct pr_text *text, const struct sh_node *node)
+static void add_shards(struct pr_buffer *text, const struct sh_node *node)
 {
 	uint64_t sum = 0;
-	pr_text_str(text, ",\"shards\":[");
+	pr_buffer_str(text, ",\"shards\":[");
 	for (uint32_t i = 0; i < node->shard_count; i++) {
 		uint64_t offset = atomic_load_explicit(&node->committed[i], memory_order_relaxed);
 		sum += offset;
-		pr_text_printf(text, "%s%" PRIu64, i == 0 ? "" : ",", offset);
+		pr_buffer_printf(text, "%s%" PRIu64, i == 0 ? "" : ",", offset);
 	}
-	pr_text_str(text, "],");
+	pr_buffer_str(text, "],");
 	NUMBER(text, "offsets", sum);
 	NUMBER(text, "metaOffset", atomic_load(&node->committed[node->shard_count]));
 }
 
-static void add_feeds(struct pr_text *text, const struct sh_feed *feed)
+static void add_feeds(struct pr_buffer *text, const struct sh_feed *feed)
 {
 	struct sh_feed_stats stats;
 	sh_feed_stats(feed, &stats);
-	pr_text_printf(text,
+	pr_buffer_printf(text,
 		"\"feeds\":{\"waiting\":%" PRIu64 ",\"reads\":%" PRIu64 ",\"spotPages\":%" PRIu64
 		",\"threadPages\":%" PRIu64 ",\"woken\":%" PRIu64 "}",
 		stats.waiting, stats.reads, stats.spot, stats.threads, stats.woken);
 }
 
 static void add_worker(
-	struct pr_text *text, struct sh_region *region, struct ac_processes *processes)
+	struct pr_buffer *text, struct sh_region *region, struct ac_processes *processes)
 {
 	struct ac_counters *c = &sh_region_host(region)->count;
 	const struct {
@@ -92,34 +92,34 @@ static void add_worker(
 		{"repeated", &c->repeated}, {"events", &c->events}, {"recoveries", &c->recoveries},
 		{"takenOver", &c->taken_over}, {"passivated", &c->passivated},
 		{"snapshots", &c->snapshots}, {"idLookups", &c->id_lookups}};
-	pr_text_str(text, "{");
+	pr_buffer_str(text, "{");
 	for (size_t i = 0; i < sizeof(counters) / sizeof(counters[0]); i++) {
-		pr_text_printf(text, "\"%s\":%" PRIu64 ",", counters[i].name,
+		pr_buffer_printf(text, "\"%s\":%" PRIu64 ",", counters[i].name,
 			atomic_load_explicit(counters[i].value, memory_order_relaxed));
 	}
 	NUMBER(text, "leaderless", sh_region_unknown(region));
 	sh_region_status(region, text);
-	pr_text_str(text, ",\"quarantined\":");
+	pr_buffer_str(text, ",\"quarantined\":");
 	sh_region_quarantined(region, text);
-	pr_text_str(text, ",\"timers\":");
+	pr_buffer_str(text, ",\"timers\":");
 	sh_region_timers(region, text);
-	pr_text_str(text, ",\"processes\":");
+	pr_buffer_str(text, ",\"processes\":");
 	ac_processes_status(processes, text);
-	pr_text_str(text, "}");
+	pr_buffer_str(text, "}");
 }
 
 static void put_attention(struct status_walk *walk)
 {
 	if (walk->attention.size > 0) {
-		struct pr_text all = {0};
-		pr_text_str(&all, "{\"attention\":[");
-		pr_text_add(&all, walk->attention.data, walk->attention.size);
-		pr_text_str(&all, "],");
-		pr_text_add(&all, walk->text.data + 1, walk->text.size - 1);
-		pr_text_clear(&walk->text);
+		struct pr_buffer all = {0};
+		pr_buffer_str(&all, "{\"attention\":[");
+		pr_buffer_add(&all, walk->attention.data, walk->attention.size);
+		pr_buffer_str(&all, "],");
+		pr_buffer_add(&all, walk->text.data + 1, walk->text.size - 1);
+		pr_buffer_clear(&walk->text);
 		walk->text = all;
 	}
-	pr_text_clear(&walk->attention);
+	pr_buffer_clear(&walk->attention);
 }
 
 static void status_end(struct status_walk *walk)
@@ -141,10 +141,10 @@ static void status_visit(struct rt_thread *worker, struct rt_post *post)
 	struct sh_node *node = walk->node;
 	struct sh_region *region = node->regions[rt_thread_index(worker)];
 	if (walk->next == 0) {
-		pr_text_str(&walk->text, ",");
+		pr_buffer_str(&walk->text, ",");
 		sh_region_nodes(region, &walk->text);
 	}
-	pr_text_str(&walk->text, walk->next == 0 ? "\"workers\":[" : ",");
+	pr_buffer_str(&walk->text, walk->next == 0 ? "\"workers\":[" : ",");
 	add_worker(&walk->text, region, node->processes[rt_thread_index(worker)]);
 	(void)ac_processes_complain(node->processes[rt_thread_index(worker)],
 		walk->attention.size == 0, &walk->attention);
@@ -153,7 +153,7 @@ static void status_visit(struct rt_thread *worker, struct rt_post *post)
 		rt_thread_post(rt_system_thread(node->system, walk->next), post);
 		return;
 	}
-	pr_text_str(&walk->text, "]}");
+	pr_buffer_str(&walk->text, "]}");
 	(void)ac_positional_complain(node->positional, walk->attention.size == 0, &walk->attention);
 	put_attention(walk);
 	status_end(walk);
@@ -173,32 +173,32 @@ static uint64_t status_silent_ms(const struct sh_node *node)
 static void status_glance(struct status_walk *walk)
 {
 	struct sh_node *node = walk->node;
-	struct pr_text *text = &walk->text;
+	struct pr_buffer *text = &walk->text;
 	ac_crashes_complain(&walk->attention);
-	pr_text_str(text, "{");
+	pr_buffer_str(text, "{");
 	sh_version_add_json(text);
-	pr_text_printf(text, "\"cluster\":\"%s\",", node->self.cluster);
+	pr_buffer_printf(text, "\"cluster\":\"%s\",", node->self.cluster);
 	NUMBER(text, "node", node->self.node);
-	pr_text_str(text, "\"features\":{");
+	pr_buffer_str(text, "\"features\":{");
 	ac_features_add_json(ac_features_level(node->registry), text);
-	pr_text_str(text, "},\"otherVersions\":");
+	pr_buffer_str(text, "},\"otherVersions\":");
 	sh_peers_add_versions(node->place.peers, text);
-	pr_text_str(text, ",");
+	pr_buffer_str(text, ",");
 	NUMBER(text, "uptimeMs", (rt_clock_now_ns() - node->opened_ns) / 1000000);
 	NUMBER(text, "callsUnderWay", atomic_load(&node->calls));
 	NUMBER(text, "silentMs", status_silent_ms(node));
-	pr_text_printf(text, "\"serving\":%s,", atomic_load(&node->failed) ? "false" : "true");
+	pr_buffer_printf(text, "\"serving\":%s,", atomic_load(&node->failed) ? "false" : "true");
 	if (node->options.desk.status != NULL) {
 		node->options.desk.status(node->options.desk.arg, text, &walk->attention);
 	}
 	add_store(text, node);
 	add_shards(text, node);
 	add_feeds(text, node->feed);
-	pr_text_str(text, ",\"sessions\":");
+	pr_buffer_str(text, ",\"sessions\":");
 	ac_sessions_status(node->sessions, text);
-	pr_text_str(text, ",\"catalog\":");
+	pr_buffer_str(text, ",\"catalog\":");
 	ac_catalog_status(node->registry, text);
-	pr_text_str(text, ",\"workerTypes\":");
+	pr_buffer_str(text, ",\"workerTypes\":");
 	ac_sessions_types(node->sessions, node->registry, false, text);
 }
 
@@ -209,11 +209,11 @@ static void status_begin(struct status_walk *walk)
 	rt_thread_post(rt_system_thread(walk->node->system, 0), &walk->post);
 }
 
-void sh_node_glance(struct sh_node *node, struct pr_text *out)
+void sh_node_glance(struct sh_node *node, struct pr_buffer *out)
 {
 	struct status_walk walk = {.node = node};
 	status_glance(&walk);
-	pr_text_str(&walk.text, "}");
+	pr_buffer_str(&walk.text, "}");
 	put_attention(&walk);
 	*out = walk.text;
 }
@@ -231,7 +231,7 @@ void sh_node_answer_status(struct sh_node *node, struct ac_call *call)
 	status_end(walk);
 }
 
-void sh_node_status(struct sh_node *node, struct pr_text *out)
+void sh_node_status(struct sh_node *node, struct pr_buffer *out)
 {
 	struct status_walk walk = {.node = node};
 	uv_sem_init(&walk.made, 0);

@@ -46,8 +46,8 @@ static void share_read(struct share *share)
 {
 	const struct pr_answer *out = &share->call.out;
 	if (out->code == TROUPE__CODE__CODE_OK) {
-		share->listing =
-			pr_guard_unpack(&troupe__timers__listing__descriptor, NULL, out->payload);
+		share->listing = pr_validate_unpack(
+			&troupe__timers__listing__descriptor, NULL, out->payload);
 	}
 	if (share->listing != NULL) {
 		return;

@@ -48,7 +48,7 @@ static void greeting_welcome(const struct greeting *greeting)
 	} else if (err != RT_OK) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
 	} else if (call->in.json) {
-		struct pr_text text = {0};
+		struct pr_buffer text = {0};
 		pr_json_print_message(&welcome.base, &text);
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 	} else {
@@ -89,7 +89,7 @@ static rt_err greeting_unpack(struct greeting *greeting, struct rt_errinfo *info
 		RT_TRY(pr_json_parse(descriptor, payload, &packed, info));
 		payload = packed;
 	}
-	rt_err err = pr_guard_check(descriptor, payload, info);
+	rt_err err = pr_validate(descriptor, payload, info);
 	if (err == RT_OK) {
 		greeting->hello = troupe__work__hello__unpack(NULL, payload.size, payload.data);
 	}
@@ -205,18 +205,18 @@ void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterSt
 		NODE_NUMBER = 1,
 		NODE_URL = 2
 	};
-	struct pr_text packed = {0};
+	struct pr_buffer packed = {0};
 	for (size_t i = 0; i < state->n_members; i++) {
 		const Troupe__Cluster__Member *member = state->members[i];
 		struct rt_bytes url = rt_bytes_str(member->rpc);
 		if (member->state != SH_NODE_LEFT && url.size > 0) {
-			pr_text_item(&packed, TURNS_NODES,
+			pr_buffer_item(&packed, TURNS_NODES,
 				pr_number_size(member->node) + pr_bytes_size(url));
-			pr_text_varint(&packed, NODE_NUMBER, member->node);
-			pr_text_bytes(&packed, NODE_URL, url);
+			pr_buffer_varint(&packed, NODE_NUMBER, member->node);
+			pr_buffer_bytes(&packed, NODE_URL, url);
 		}
 	}
 	RT_ASSERT(!packed.failed);
 	ac_sessions_set_nodes(node->sessions, rt_bytes_of(packed.data, packed.size));
-	pr_text_clear(&packed);
+	pr_buffer_clear(&packed);
 }

@@ -500,10 +500,10 @@ void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url)
 	}
 }
 
-void sh_peers_add_versions(struct sh_peers *peers, struct pr_text *text)
+void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text)
 {
 	const char *separator = "";
-	pr_text_str(text, "[");
+	pr_buffer_str(text, "[");
 	if (peers != NULL) {
 		uv_mutex_lock(&peers->lock);
 		for (uint32_t i = 0; i < peers->known_count; i++) {
@@ -511,14 +511,14 @@ void sh_peers_add_versions(struct sh_peers *peers, struct pr_text *text)
 			const char *version = peers_version_of(known);
 			if (!known->left && known->node != peers->options.self.node &&
 				version[0] != '\0' && strcmp(version, rt_version()) != 0) {
-				pr_text_printf(text, "%s{\"node\":%llu,\"version\":\"%s\"}",
+				pr_buffer_printf(text, "%s{\"node\":%llu,\"version\":\"%s\"}",
 					separator, (unsigned long long)known->node, version);
 				separator = ",";
 			}
 		}
 		uv_mutex_unlock(&peers->lock);
 	}
-	pr_text_str(text, "]");
+	pr_buffer_str(text, "]");
 }
 
 /* ---- wire ---- */

@@ -50,7 +50,7 @@ void sh_peers_free(struct sh_peers *peers); /* after the system is freed; NULL i
  * features. */
 void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState *state);
 /* Appends a JSON array of the members that are known to run another version. NULL peers: []. */
-void sh_peers_add_versions(struct sh_peers *peers, struct pr_text *text);
+void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text);
 /* The node says that it is at this URL: dials it there unless it is connected. */
 void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url);
 /* On a worker: frames of consensus that still wait go to its region now. */

@@ -29,7 +29,7 @@ struct sh_presences {
 static bool read_answer(struct rt_bytes bytes, struct sh_presence *out)
 {
 	Troupe__Cluster__Presence *said =
-		pr_guard_unpack(&troupe__cluster__presence__descriptor, NULL, bytes);
+		pr_validate_unpack(&troupe__cluster__presence__descriptor, NULL, bytes);
 	if (said == NULL) {
 		return false;
 	}

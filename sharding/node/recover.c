@@ -120,7 +120,7 @@ static bool recover_find_upgrade(void *arg, uint64_t offset, struct rt_bytes byt
 	while (ps_record_next_event(&record.events, &event)) {
 		if (rt_bytes_equal(event.manifest, rt_bytes_str(SH_UPGRADED_EVENT))) {
 			Troupe__Cluster__ClusterUpgraded *upgraded =
-				pr_guard_unpack(&troupe__cluster__cluster_upgraded__descriptor,
+				pr_validate_unpack(&troupe__cluster__cluster_upgraded__descriptor,
 					NULL, event.payload);
 			if (upgraded != NULL && upgraded->feature_level > AC_FEATURE_LEVEL) {
 				sh_version_explain(

@@ -77,7 +77,7 @@ static struct sh_place_of *recover_places_find(struct sh_places *places, struct 
 static void take_reached(uint64_t *offsets, uint32_t shard_count, struct rt_bytes payload)
 {
 	Troupe__Process__Reached *reached =
-		pr_guard_unpack(&troupe__process__reached__descriptor, NULL, payload);
+		pr_validate_unpack(&troupe__process__reached__descriptor, NULL, payload);
 	for (size_t i = 0; reached != NULL && i < reached->n_shards && i < reached->n_offsets;
 		i++) {
 		uint32_t shard = reached->shards[i];
@@ -228,7 +228,7 @@ static bool is_still_to_skip(
 	const struct sh_places *places, const struct sh_place_of *place, struct rt_bytes payload)
 {
 	Troupe__Process__Skipped *skip =
-		pr_guard_unpack(&troupe__process__skipped__descriptor, NULL, payload);
+		pr_validate_unpack(&troupe__process__skipped__descriptor, NULL, payload);
 	bool ahead = skip != NULL && skip->shard < places->shard_count &&
 		     skip->offset > place->offsets[skip->shard] &&
 		     skip->offset <= places->last[skip->shard];

@@ -37,14 +37,14 @@ struct search {
 	bool events[MESSAGES_MAX];
 	char *commands[MESSAGES_MAX];
 	size_t event_count, command_count;
-	struct pr_text text;
+	struct pr_buffer text;
 };
 
 static void search_end(struct search *search, enum sh_check_result result)
 {
-	pr_text_add(&search->text, "", 1);
+	pr_buffer_add(&search->text, "", 1);
 	search->check.done(search->check.arg, result, search->text.data);
-	pr_text_clear(&search->text);
+	pr_buffer_clear(&search->text);
 	ac_call_clear(&search->call);
 	free(search->payload);
 	free(search);
@@ -52,7 +52,7 @@ static void search_end(struct search *search, enum sh_check_result result)
 
 static void search_fail(struct search *search, struct rt_bytes why)
 {
-	pr_text_add(&search->text, (const char *)why.data, why.size);
+	pr_buffer_add(&search->text, (const char *)why.data, why.size);
 	search_end(search, SH_CHECK_FAILED);
 }
 
@@ -80,7 +80,7 @@ static void search_list(struct search *search, char *after)
 		return;
 	}
 	if (rt_clock_now_ms() > search->end_ms) {
-		pr_text_printf(&search->text,
+		pr_buffer_printf(&search->text,
 			"has changed or removed the command %s, and there are too many timers to "
 			"rule out "
 			"that one still sends it. Keep it as it was, beside a new command",
@@ -116,13 +116,13 @@ static bool search_item(struct search *search, const Troupe__Timers__Item *item)
 		return false;
 	}
 	ac_schema_describe(&message, &why, &search->text);
-	pr_text_printf(&search->text, ", so it cannot read the pending %s %s of %s",
+	pr_buffer_printf(&search->text, ", so it cannot read the pending %s %s of %s",
 		listings[search->listing].noun, item->name, item->entity);
 	if (search->check.language != NULL) {
-		pr_text_str(&search->text, ". ");
+		pr_buffer_str(&search->text, ". ");
 		ac_schema_advise(search->check.reader, &message, &why, search->check.language,
 			&search->text);
-		pr_text_printf(&search->text, " %s", listings[search->listing].cure);
+		pr_buffer_printf(&search->text, " %s", listings[search->listing].cure);
 	}
 	return true;
 }
@@ -133,7 +133,7 @@ static void search_listed(struct ac_call *call)
 	Troupe__Timers__Listing *listing =
 		call->out.code != TROUPE__CODE__CODE_OK
 			? NULL
-			: pr_guard_unpack(
+			: pr_validate_unpack(
 				  &troupe__timers__listing__descriptor, NULL, call->out.payload);
 	bool found = false;
 	for (size_t i = 0; listing != NULL && !found && i < listing->n_items; i++) {
@@ -184,13 +184,13 @@ static bool search_event(struct search *search, const struct pr_event *event)
 			return false;
 		}
 		ac_schema_describe(&message, &why, &search->text);
-		pr_text_printf(&search->text, ", so it would misread stored event %" PRIu64 " of ",
-			event->seq);
+		pr_buffer_printf(&search->text,
+			", so it would misread stored event %" PRIu64 " of ", event->seq);
 	}
-	pr_text_printf(&search->text, "%s/%.*s", search->declared->name, (int)event->id.size,
+	pr_buffer_printf(&search->text, "%s/%.*s", search->declared->name, (int)event->id.size,
 		(const char *)event->id.data);
 	if (check->goal == SH_CHECK_MISREAD && check->language != NULL) {
-		pr_text_str(&search->text, ". ");
+		pr_buffer_str(&search->text, ". ");
 		ac_schema_advise(check->reader, &message, &why, check->language, &search->text);
 	}
 	return true;
@@ -202,7 +202,7 @@ static void search_give_up(struct search *search)
 	const struct sh_check *check = &search->check;
 	uint32_t index = 0;
 	if (check->goal == SH_CHECK_ANY) {
-		pr_text_str(&search->text, "maybe: there are too many events to rule that out");
+		pr_buffer_str(&search->text, "maybe: there are too many events to rule that out");
 		search_end(search, SH_CHECK_FOUND);
 		return;
 	}
@@ -217,10 +217,10 @@ static void search_give_up(struct search *search)
 							? AC_MISREAD_NAME
 							: AC_MISREAD_TYPE};
 	ac_schema_describe(&message, &why, &search->text);
-	pr_text_str(&search->text,
+	pr_buffer_str(&search->text,
 		", and there are too many events to rule out that it would misread one");
 	if (check->language != NULL) {
-		pr_text_str(&search->text, ". ");
+		pr_buffer_str(&search->text, ". ");
 		ac_schema_advise(check->reader, &message, &why, check->language, &search->text);
 	}
 	search_end(search, SH_CHECK_FOUND);

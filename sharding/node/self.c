@@ -120,7 +120,7 @@ rt_err sh_self_feature_level(struct ps_store *store, uint32_t *out, struct rt_er
 		return RT_OK;
 	}
 	Troupe__Cluster__ClusterTable *table =
-		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
+		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
 	rt_err err = RT_OK;
 	if (table != NULL && table->state != NULL) {
 		*out = table->state->feature_level;

@@ -186,7 +186,7 @@ void sh_ask_answered(struct sh_region *region, const struct ac_call *call)
 
 void sh_ask_call(struct sh_region *region, struct ac_call *call)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	uint64_t now_ms = sh_region_now_ms(region);
 	if (!rt_bytes_equal(call->in.name, rt_bytes_str("status"))) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
@@ -195,7 +195,7 @@ void sh_ask_call(struct sh_region *region, struct ac_call *call)
 	} else if (region->ask.coordinator == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "this node is in no cluster");
 	} else if (sh_coordinator_status(region->ask.coordinator, now_ms, &text) != RT_OK) {
-		pr_text_clear(&text);
+		pr_buffer_clear(&text);
 		call->out.retry_after_ms = RETRY_MS;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the coordinator is starting");
 	} else {

@@ -48,14 +48,14 @@ void sh_region_address(struct ac_call *call, uint32_t shard_count)
 /* What is wrong with the position that a command depends on, or NULL. */
 static const char *check_depends(const struct ac_call *call, uint32_t shard_count)
 {
-	struct pr_places places;
+	struct pr_shard_offsets places;
 	if (call->in.depends_on.size == 0) {
 		return NULL;
 	}
 	if (call->in.kind != TROUPE__KIND__KIND_COMMAND) {
 		return "commands only";
 	}
-	return pr_places_parse(call->in.depends_on, shard_count, &places);
+	return pr_shard_offsets_parse(call->in.depends_on, shard_count, &places);
 }
 
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call)

@@ -35,7 +35,7 @@ static void gossip_remember(struct sh_gossip *gossip, uint64_t version, struct r
 static Troupe__Cluster__ClusterTable *gossip_take(struct sh_gossip *gossip, struct rt_bytes packed)
 {
 	Troupe__Cluster__ClusterTable *table =
-		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, packed);
+		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, packed);
 	if (table == NULL || table->state == NULL || table->version <= gossip->version) {
 		troupe__cluster__cluster_table__free_unpacked(table, NULL);
 		return NULL;

@@ -21,7 +21,7 @@ struct log_read {
 	struct sh_region *region;
 	struct ac_call *call;
 	struct ps_span span;
-	struct pr_text page;
+	struct pr_buffer page;
 	rt_err err;
 	struct rt_errinfo info;
 };
@@ -64,9 +64,9 @@ static void log_answer_end(struct sh_group *group, struct ac_call *call)
 
 static bool log_add_record(void *arg, uint64_t offset, struct rt_bytes record)
 {
-	struct pr_text *page = arg;
+	struct pr_buffer *page = arg;
 	(void)offset;
-	pr_text_bytes(page, PAGE_RECORDS, record);
+	pr_buffer_bytes(page, PAGE_RECORDS, record);
 	return page->size < PAGE_BYTES && !page->failed;
 }
 
@@ -92,8 +92,8 @@ static void log_read_page(struct ps_job *job, struct ps_store *store)
 	uint64_t took_us = log_cpu_us(RUSAGE_THREAD) - began_us;
 	uint64_t own_us = atomic_fetch_add(&pages_us, took_us) + took_us;
 	cores = cores != 0 ? cores : rt_cores();
-	pr_text_varint(&read->page, PAGE_BUSY, log_cpu_us(RUSAGE_SELF) / cores);
-	pr_text_varint(&read->page, PAGE_PAGES, own_us / cores);
+	pr_buffer_varint(&read->page, PAGE_BUSY, log_cpu_us(RUSAGE_SELF) / cores);
+	pr_buffer_varint(&read->page, PAGE_PAGES, own_us / cores);
 	read->err = read->page.failed ? RT_E_NOMEM : read->err;
 }
 
@@ -105,7 +105,7 @@ static void log_page_is_read(struct ps_job *job)
 		call->out.code = TROUPE__CODE__CODE_OK;
 		ac_call_payload_take(call, (uint8_t *)read->page.data, read->page.size);
 	} else {
-		pr_text_clear(&read->page);
+		pr_buffer_clear(&read->page);
 		call->out.retry_after_ms = SH_BUSY_MS;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"node %" PRIu64 " cannot read shard %u: %s", read->region->options.node,
@@ -137,7 +137,7 @@ static void log_read_span(
 static bool log_span_of(const struct ac_call *call, struct ps_span *out)
 {
 	Troupe__Log__Read *read =
-		pr_guard_unpack(&troupe__log__read__descriptor, NULL, call->in.payload);
+		pr_validate_unpack(&troupe__log__read__descriptor, NULL, call->in.payload);
 	bool good = read != NULL && read->from > 0 && read->from <= read->upto;
 	if (good) {
 		*out = (struct ps_span){call->shard, read->from, read->upto, PAGE_BYTES};

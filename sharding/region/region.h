@@ -126,9 +126,9 @@ void sh_region_cut_waits(struct sh_region *region);
 void sh_region_stop(struct sh_region *region);
 struct ac_host *sh_region_host(struct sh_region *region); /* counters: any thread */
 /* Entities that were quarantined, as a JSON array. */
-void sh_region_quarantined(struct sh_region *region, struct pr_text *out);
+void sh_region_quarantined(struct sh_region *region, struct pr_buffer *out);
 /* How the timers of the shards that it leads stand, as a JSON object. */
-void sh_region_timers(const struct sh_region *region, struct pr_text *out);
+void sh_region_timers(const struct sh_region *region, struct pr_buffer *out);
 /* For status pages and the simulator's checks; NULL: not of this worker. */
 const struct sh_replica *sh_region_replica(const struct sh_region *region, uint32_t shard);
 bool sh_region_serves(const struct sh_region *region, uint32_t shard);
@@ -136,10 +136,10 @@ bool sh_region_serves(const struct sh_region *region, uint32_t shard);
 uint32_t sh_region_unknown(const struct sh_region *region);
 /* Appends "groups":{...},"followers":[...]: how the groups of this worker stand, and the peers in those
  * that it leads. */
-void sh_region_status(const struct sh_region *region, struct pr_text *out);
+void sh_region_status(const struct sh_region *region, struct pr_buffer *out);
 /* Appends "replication":N,"nodes":[...] and a comma: the others, by the table that is known here.
  * Nothing before there is one. */
-void sh_region_nodes(const struct sh_region *region, struct pr_text *out);
+void sh_region_nodes(const struct sh_region *region, struct pr_buffer *out);
 /* How long its worker is overdue at a timer that fires four times a second. Any thread. */
 uint64_t sh_region_silent_ms(const struct sh_region *region, uint64_t now_ms);
 

@@ -17,18 +17,18 @@ uint32_t sh_region_unknown(const struct sh_region *region)
 	return unknown;
 }
 
-void sh_region_quarantined(struct sh_region *region, struct pr_text *out)
+void sh_region_quarantined(struct sh_region *region, struct pr_buffer *out)
 {
-	pr_text_str(out, "[");
+	pr_buffer_str(out, "[");
 	const struct ac_entity *first = LIST_FIRST(&region->host.quarantined), *e;
 	LIST_FOREACH (e, &region->host.quarantined, quarantine) {
-		pr_text_str(out, e == first ? "{\"entity\":" : ",{\"entity\":");
-		pr_text_json_string(out, ac_entity_pid(e));
-		pr_text_str(out, ",\"reason\":");
-		pr_text_json_string(out, rt_bytes_str(e->reason));
-		pr_text_str(out, "}");
+		pr_buffer_str(out, e == first ? "{\"entity\":" : ",{\"entity\":");
+		pr_buffer_json_string(out, ac_entity_pid(e));
+		pr_buffer_str(out, ",\"reason\":");
+		pr_buffer_json_string(out, rt_bytes_str(e->reason));
+		pr_buffer_str(out, "}");
 	}
-	pr_text_str(out, "]");
+	pr_buffer_str(out, "]");
 }
 
 /* ---- groups ---- */
@@ -97,7 +97,7 @@ static uint32_t region_status_copies_wanted(const struct sh_region *region)
 	return nodes < state->replication ? nodes : state->replication;
 }
 
-void sh_region_status(const struct sh_region *region, struct pr_text *out)
+void sh_region_status(const struct sh_region *region, struct pr_buffer *out)
 {
 	struct followers followers = {0};
 	uint32_t led = 0, under = 0, unreadable = 0, wanted = region_status_copies_wanted(region);
@@ -109,7 +109,7 @@ void sh_region_status(const struct sh_region *region, struct pr_text *out)
 			under += region_status_look(group, &followers) < wanted;
 		}
 	}
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"\"groups\":{\"count\":%" PRIu32 ",\"led\":%" PRIu32 ",\"underReplicated\":%" PRIu32
 		",\"unreadable\":%" PRIu32 ",\"held\":%" PRIu32 ",\"commits\":%" PRIu64
 		",\"elections\":%" PRIu64 ",\"handOvers\":%" PRIu64 ",\"handOversFailed\":%" PRIu64
@@ -119,18 +119,18 @@ void sh_region_status(const struct sh_region *region, struct pr_text *out)
 		region->counts.hand_overs_failed);
 	for (uint32_t i = 0; i < followers.count; i++) {
 		const struct follower *follower = &followers.all[i];
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			"%s{\"node\":%" PRIu64 ",\"lagRecords\":%" PRIu64
 			",\"voterLagRecords\":%" PRIu64 ",\"silentMs\":%" PRIu64
 			",\"behindShards\":%" PRIu32 "}",
 			i == 0 ? "" : ",", follower->node, follower->lag_records,
 			follower->voter_lag_records, follower->silent_ms, follower->behind_shards);
 	}
-	pr_text_str(out, "]");
+	pr_buffer_str(out, "]");
 }
 
 /* ---- nodes ---- */
-void sh_region_nodes(const struct sh_region *region, struct pr_text *out)
+void sh_region_nodes(const struct sh_region *region, struct pr_buffer *out)
 {
 	if (region->report.table == NULL) {
 		return;
@@ -138,20 +138,20 @@ void sh_region_nodes(const struct sh_region *region, struct pr_text *out)
 	const Troupe__Cluster__ClusterState *state = region->report.table->state;
 	const struct sh_wire *wire = region->options.wire;
 	const char *before = "";
-	pr_text_printf(out, "\"replication\":%" PRIu32 ",\"nodes\":[", state->replication);
+	pr_buffer_printf(out, "\"replication\":%" PRIu32 ",\"nodes\":[", state->replication);
 	for (size_t i = 0; i < state->n_members; i++) {
 		const Troupe__Cluster__Member *member = state->members[i];
 		if (member->state == SH_NODE_LEFT || member->node == region->options.node) {
 			continue;
 		}
-		pr_text_printf(out, "%s{\"node\":%" PRIu64 ",\"name\":", before, member->node);
-		pr_text_json_string(out, rt_bytes_str(member->name));
-		pr_text_printf(out, ",\"state\":\"%s\",\"linked\":%s}",
+		pr_buffer_printf(out, "%s{\"node\":%" PRIu64 ",\"name\":", before, member->node);
+		pr_buffer_json_string(out, rt_bytes_str(member->name));
+		pr_buffer_printf(out, ",\"state\":\"%s\",\"linked\":%s}",
 			member->state == SH_NODE_DEAD       ? "dead"
 			: member->state == SH_NODE_DRAINING ? "draining"
 							    : "up",
 			wire != NULL && wire->up(wire->arg, member->node) ? "true" : "false");
 		before = ",";
 	}
-	pr_text_str(out, "],");
+	pr_buffer_str(out, "],");
 }

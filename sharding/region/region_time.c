@@ -48,7 +48,7 @@ bool sh_time_has_peers(struct ps_store *store)
 		return false;
 	}
 	Troupe__Cluster__ClusterTable *table =
-		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
+		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
 	for (size_t i = 0; table != NULL && table->state != NULL && i < table->state->n_members;
 		i++) {
 		living += table->state->members[i]->state != SH_NODE_LEFT;
@@ -118,7 +118,7 @@ void sh_time_tick(struct sh_region *region)
 	}
 }
 
-void sh_region_timers(const struct sh_region *region, struct pr_text *out)
+void sh_region_timers(const struct sh_region *region, struct pr_buffer *out)
 {
 	struct ac_timers_status sum = {0};
 	for (uint32_t i = 0; i < region->count; i++) {
@@ -126,11 +126,11 @@ void sh_region_timers(const struct sh_region *region, struct pr_text *out)
 			ac_timers_status(region->groups[i].shard.timers, &sum);
 		}
 	}
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"{\"fired\":%" PRIu64 ",\"failing\":%" PRIu64 ",\"lateMs\":%" PRIu64
 		",\"inMemory\":%" PRIu64 ",\"parked\":%" PRIu32 ",\"unsent\":%" PRIu32
 		",\"error\":",
 		sum.fired, sum.failing, sum.late_ms, sum.in_memory, sum.parked, sum.unsent);
-	pr_text_json_string(out, rt_bytes_str(sum.error != NULL ? sum.error : ""));
-	pr_text_str(out, "}");
+	pr_buffer_json_string(out, rt_bytes_str(sum.error != NULL ? sum.error : ""));
+	pr_buffer_str(out, "}");
 }

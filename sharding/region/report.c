@@ -73,7 +73,7 @@ void sh_region_keep(struct sh_region *region, struct rt_bytes key, struct rt_byt
 void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 {
 	Troupe__Cluster__ClusterTable *table =
-		pr_guard_unpack(&troupe__cluster__cluster_table__descriptor, NULL, packed);
+		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, packed);
 	if (table == NULL || !report_makes_sense(region, table) ||
 		!report_is_newer(region, table)) {
 		troupe__cluster__cluster_table__free_unpacked(table, NULL);

@@ -122,7 +122,7 @@ static void snapshots_take(struct sh_region *region, const Troupe__Cluster__Enti
 void sh_snapshots_frame(struct sh_region *region, struct rt_bytes body)
 {
 	const ProtobufCMessageDescriptor *type = &troupe__cluster__entity_snapshots__descriptor;
-	Troupe__Cluster__EntitySnapshots *message = pr_guard_unpack(type, NULL, body);
+	Troupe__Cluster__EntitySnapshots *message = pr_validate_unpack(type, NULL, body);
 	for (size_t i = 0; message != NULL && i < message->n_list; i++) {
 		snapshots_take(region, message->list[i]);
 	}

@@ -61,7 +61,7 @@ static void check_delivery(struct rt_bytes bytes)
 	if (!pr_delivery_read(bytes, &read)) {
 		return;
 	}
-	rt_err guard = pr_guard_check(&troupe__queue__delivery__descriptor, bytes, NULL);
+	rt_err guard = pr_validate(&troupe__queue__delivery__descriptor, bytes, NULL);
 	RT_ASSERT(guard == RT_OK || guard == RT_E_TOOLARGE);
 	if (guard == RT_OK) {
 		Troupe__Queue__Delivery *message =

@@ -45,12 +45,12 @@ static bool unpacks(const ProtobufCMessageDescriptor *type, struct rt_bytes byte
 /* What is read is written, and that is read as the same. */
 static void places_agree(struct rt_bytes text)
 {
-	struct pr_places places;
-	struct pr_places again;
-	char out[PR_PLACES_BYTES];
-	if (pr_places_parse(text, 64, &places) == NULL && places.count > 0) {
-		size_t size = pr_places_print(&places, out);
-		RT_ASSERT(pr_places_parse(rt_bytes_of(out, size), 64, &again) == NULL);
+	struct pr_shard_offsets places;
+	struct pr_shard_offsets again;
+	char out[PR_SHARD_OFFSETS_BYTES];
+	if (pr_shard_offsets_parse(text, 64, &places) == NULL && places.count > 0) {
+		size_t size = pr_shard_offsets_print(&places, out);
+		RT_ASSERT(pr_shard_offsets_parse(rt_bytes_of(out, size), 64, &again) == NULL);
 		RT_ASSERT(again.count == places.count);
 		for (uint32_t i = 0; i < places.count; i++) {
 			RT_ASSERT(again.at[i].shard == places.at[i].shard &&
@@ -98,7 +98,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	size_t type = data[0] % (sizeof(types) / sizeof(types[0]));
 	struct rt_bytes bytes = rt_bytes_of(data + 1, size - 1);
 	struct rt_errinfo info;
-	rt_err guard = pr_guard_check(types[type], bytes, &info);
+	rt_err guard = pr_validate(types[type], bytes, &info);
 	RT_ASSERT(guard == RT_OK || guard == RT_E_PROTO || guard == RT_E_TOOLARGE);
 	RT_ASSERT(guard != RT_OK || unpacks(types[type], bytes));
 	if (guard != RT_E_TOOLARGE) {

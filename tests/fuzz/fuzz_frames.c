@@ -32,7 +32,7 @@ static void check_batch(struct rt_bytes body)
 		  (pr_batch_count(body, &counted, &(struct rt_bytes){0}) && counted == calls));
 	if (body.size <= 2 * PR_FIELDS_MAX) {
 		RT_ASSERT((got == 0) ==
-			  (pr_guard_check(&troupe__batch__descriptor, body, NULL) == RT_OK));
+			  (pr_validate(&troupe__batch__descriptor, body, NULL) == RT_OK));
 	}
 }
 

@@ -18,25 +18,25 @@ static void text_goes_round(const ProtobufCMessageDescriptor *type, struct rt_by
 		RT_ASSERT(err == RT_E_INVAL && info.text[0] != '\0');
 		return;
 	}
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	RT_ASSERT(pr_json_print(type, packed, &text, &info) == RT_OK);
 	RT_ASSERT(pr_json_parse(type, rt_bytes_of(text.data, text.size), &again, &info) == RT_OK);
 	RT_ASSERT(rt_bytes_equal(packed, again));
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	free((void *)(uintptr_t)packed.data);
 	free((void *)(uintptr_t)again.data);
 }
 
 static void bytes_print_as_json(const ProtobufCMessageDescriptor *type, struct rt_bytes bytes)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (pr_json_print(type, bytes, &text, NULL) == RT_OK) {
 		json_t *root = json_loadb(
 			text.data, text.size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
 		RT_ASSERT(root != NULL);
 		json_decref(root);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -59,7 +59,7 @@ static uint32_t run_ask(const char *name, bool command, struct rt_bytes payload,
 		index++;
 		assert_non_null(aggregate->commands[index].name);
 	}
-	assert_err(pr_guard_check(aggregate->commands[index].message, payload, NULL), RT_OK);
+	assert_err(pr_validate(aggregate->commands[index].message, payload, NULL), RT_OK);
 	ProtobufCMessage *message = protobuf_c_message_unpack(
 		aggregate->commands[index].message, NULL, payload.size, payload.data);
 	assert_non_null(message);
@@ -132,7 +132,7 @@ static void port_push(void *arg, uint64_t id, struct rt_bytes bytes)
 	struct bed_node *node = &bed.nodes[id];
 	(void)arg;
 	assert_in_range(id, 1, BED_NODES);
-	assert_err(pr_guard_check(&troupe__cluster__cluster_table__descriptor, bytes, NULL), RT_OK);
+	assert_err(pr_validate(&troupe__cluster__cluster_table__descriptor, bytes, NULL), RT_OK);
 	node->pushes++;
 	node->pushed_at = bed.now;
 	if (!node->runs || bed.deaf == id) {

@@ -110,7 +110,7 @@ void readbed_done(struct readbed *bed)
 	stop_listening(bed);
 	ac_registry_free(bed->registry);
 	t_node_remove(&bed->node);
-	pr_text_clear(&bed->text);
+	pr_buffer_clear(&bed->text);
 	uv_cond_destroy(&bed->moved);
 	uv_mutex_destroy(&bed->lock);
 }
@@ -212,11 +212,11 @@ void readbed_at_end(struct readbed *bed, char *out, size_t size)
 
 static rt_err ended(struct readbed *bed, rt_err err)
 {
-	pr_text_add(&bed->text, "", 1);
+	pr_buffer_add(&bed->text, "", 1);
 	if (err != RT_OK) {
 		bed->text.size = 0;
-		pr_text_str(&bed->text, bed->info.text);
-		pr_text_add(&bed->text, "", 1);
+		pr_buffer_str(&bed->text, bed->info.text);
+		pr_buffer_add(&bed->text, "", 1);
 	}
 	return err;
 }

@@ -17,8 +17,8 @@ struct readbed {
 	struct ac_registry *registry; /* with the projections */
 	struct ac_projections *projections;
 	char views[80], view_url[256], feed_url[96];
-	char position[32];   /* of the last command: shard:offset */
-	struct pr_text text; /* of the last answer, ends with a zero byte */
+	char position[32];     /* of the last command: shard:offset */
+	struct pr_buffer text; /* of the last answer, ends with a zero byte */
 	struct rt_errinfo info;
 	uv_mutex_t lock;
 	uv_cond_t moved; /* a view has got on */

@@ -72,22 +72,22 @@ static const struct troupe_view_query queries[] = {
 	{0}};
 
 /* ---- rows ---- */
-static void browser_add_tags(const struct troupe_view_event *event, struct pr_text *out)
+static void browser_add_tags(const struct troupe_view_event *event, struct pr_buffer *out)
 {
 	for (size_t i = 0; i < event->tag_count; i++) {
-		pr_text_str(out, i == 0 ? "" : ",");
-		pr_text_str(out, event->tags[i]);
+		pr_buffer_str(out, i == 0 ? "" : ",");
+		pr_buffer_str(out, event->tags[i]);
 	}
 }
 
-static struct troupe_value browser_text_of(const struct pr_text *text)
+static struct troupe_value browser_text_of(const struct pr_buffer *text)
 {
 	struct troupe_value none = {.type = TROUPE_NULL};
 	return text->size == 0 ? none : troupe_bytes(TROUPE_TEXT, text->data, text->size);
 }
 
-static bool browser_put_event(const struct troupe_view_event *event, const struct pr_text *tags,
-	const struct pr_text *payload, struct troupe_tx *tx)
+static bool browser_put_event(const struct troupe_view_event *event, const struct pr_buffer *tags,
+	const struct pr_buffer *payload, struct troupe_tx *tx)
 {
 	const struct troupe_value none = {.type = TROUPE_NULL};
 	const struct troupe_value row[] = {troupe_integer(event->shard),
@@ -117,19 +117,19 @@ static bool put_tags(const struct troupe_view_event *event, struct troupe_tx *tx
 
 static bool browser_project(const struct troupe_view_event *event, struct troupe_tx *tx)
 {
-	struct pr_text tags = {0};
-	struct pr_text payload = {0};
+	struct pr_buffer tags = {0};
+	struct pr_buffer payload = {0};
 	browser_add_tags(event, &tags);
 	if (event->message != NULL) {
 		pr_json_print_message(event->message, &payload);
 	} else {
-		pr_text_add(&payload, event->json, event->json_size);
+		pr_buffer_add(&payload, event->json, event->json_size);
 	}
 	bool good = tags.failed || payload.failed
 			    ? troupe_tx_fail(tx, "the payload is too large as JSON")
 			    : browser_put_event(event, &tags, &payload, tx) && put_tags(event, tx);
-	pr_text_clear(&tags);
-	pr_text_clear(&payload);
+	pr_buffer_clear(&tags);
+	pr_buffer_clear(&payload);
 	return good;
 }
 

@@ -12,33 +12,33 @@
 #include "runtime/base/clock.h"
 
 static void audit_add_field(
-	const json_t *entry, const char *name, const char *before, struct pr_text *line)
+	const json_t *entry, const char *name, const char *before, struct pr_buffer *line)
 {
 	const char *text = cmd_text_of(entry, name);
 	if (text[0] != '\0') {
-		pr_text_str(line, before);
+		pr_buffer_str(line, before);
 		tr_escape_add(line, rt_bytes_str(text));
 	}
 }
 
 /* The outcome stands before all that a stranger can word. */
 static void audit_add_line(
-	const struct tr_options *options, const struct pr_event *event, struct pr_text *line)
+	const struct tr_options *options, const struct pr_event *event, struct pr_buffer *line)
 {
 	char time[RT_INSTANT_CHARS];
 	if (options->json) {
-		struct pr_text json = {0};
+		struct pr_buffer json = {0};
 		cmd_event_add(&json, event);
-		pr_text_str(&json, "}");
+		pr_buffer_str(&json, "}");
 		tr_escape_add(line, rt_bytes_of(json.data, json.size));
-		pr_text_clear(&json);
+		pr_buffer_clear(&json);
 		return;
 	}
 	json_t *entry = json_loadb(
 		(const char *)event->payload.data, event->payload.size, JSON_ALLOW_NUL, NULL);
 	const json_int_t at_ms = json_integer_value(json_object_get(entry, "at_ms"));
 	const json_int_t times = json_integer_value(json_object_get(entry, "times"));
-	pr_text_printf(line, "%" PRIu64 "  %s  %-7s  %s", event->seq,
+	pr_buffer_printf(line, "%" PRIu64 "  %s  %-7s  %s", event->seq,
 		tr_date_format(at_ms > 0 ? (uint64_t)at_ms : event->time_ms, time),
 		rt_bytes_equal(event->manifest, rt_bytes_str("Refused")) ? "refused" : "done",
 		cmd_text_of(entry, "token")[0] == '\0' ? "(no token)" : "");
@@ -46,7 +46,7 @@ static void audit_add_line(
 	audit_add_field(entry, "from", " from ", line);
 	audit_add_field(entry, "node", " at ", line);
 	if (times > 1) {
-		pr_text_printf(line, ", %" JSON_INTEGER_FORMAT " times", times);
+		pr_buffer_printf(line, ", %" JSON_INTEGER_FORMAT " times", times);
 	}
 	audit_add_field(entry, "what", ": ", line);
 	audit_add_field(entry, "detail", " ", line);

@@ -20,15 +20,15 @@ static size_t escape_first(struct rt_bytes text, uint32_t *out)
 	return size;
 }
 
-void tr_escape_add(struct pr_text *out, struct rt_bytes text)
+void tr_escape_add(struct pr_buffer *out, struct rt_bytes text)
 {
 	while (text.size > 0) {
 		uint32_t code = REPLACEMENT;
 		size_t size = escape_first(text, &code);
 		if (size > 0 && rt_is_printable(code)) {
-			pr_text_add(out, (const char *)text.data, size);
+			pr_buffer_add(out, (const char *)text.data, size);
 		} else {
-			pr_text_printf(out, "\\u%04x", code);
+			pr_buffer_printf(out, "\\u%04x", code);
 		}
 		size += size == 0;
 		text = rt_bytes_of(text.data + size, text.size - size);

@@ -8,6 +8,6 @@
 
 /* Control characters, line ends and marks that turn the direction of writing become \uXXXX, and
  * what is not UTF-8 \ufffd. A line of JSON keeps its meaning. */
-void tr_escape_add(struct pr_text *out, struct rt_bytes text);
+void tr_escape_add(struct pr_buffer *out, struct rt_bytes text);
 
 #endif

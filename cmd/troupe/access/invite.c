@@ -54,7 +54,7 @@ enum tr_exit tr_cluster_authority(const struct tr_options *options)
 	return code;
 }
 
-static enum tr_exit invite_find_nodes(const struct tr_options *options, struct pr_text *urls)
+static enum tr_exit invite_find_nodes(const struct tr_options *options, struct pr_buffer *urls)
 {
 	struct tr_topology view;
 	json_decref(tr_token_ask_members(options));
@@ -104,7 +104,7 @@ static enum tr_exit invite_issue(const struct tr_options *options, uint32_t node
 
 enum tr_exit tr_cluster_invite(const struct tr_options *options)
 {
-	struct pr_text urls = {0};
+	struct pr_buffer urls = {0};
 	char *pem = NULL, fingerprint[RT_TLS_FINGERPRINT];
 	uint32_t nodes = 1;
 	uint64_t lasts_ms = 0;
@@ -125,6 +125,6 @@ enum tr_exit tr_cluster_invite(const struct tr_options *options)
 	code = code == TR_DONE ? invite_issue(options, nodes, lasts_ms, urls.data, fingerprint)
 			       : code;
 	free(pem);
-	pr_text_clear(&urls);
+	pr_buffer_clear(&urls);
 	return code;
 }

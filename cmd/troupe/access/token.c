@@ -27,10 +27,10 @@ static enum tr_exit token_ask(
 	enum tr_exit code = tr_client_call_once(options, call, &answer);
 	*out = code == TR_DONE ? json_loadb(answer.payload, answer.payload_size, 0, NULL) : NULL;
 	if (code == TR_REFUSED) {
-		struct pr_text line = {0};
+		struct pr_buffer line = {0};
 		tr_escape_add(&line, rt_bytes_str(answer.error));
 		fprintf(stderr, "troupe: %.*s\n", (int)line.size, line.data);
-		pr_text_clear(&line);
+		pr_buffer_clear(&line);
 	} else if (call->kind == TROUPE_COMMAND &&
 		   (answer.code == TROUPE_UNKNOWN || answer.code == TROUPE_TIMEOUT)) {
 		fprintf(stderr,
@@ -42,7 +42,7 @@ static enum tr_exit token_ask(
 
 /* Takes the text. */
 static enum tr_exit token_call(const struct tr_options *options, enum troupe_kind kind,
-	const char *name, struct pr_text *json, json_t **out)
+	const char *name, struct pr_buffer *json, json_t **out)
 {
 	const struct troupe_call call = {.kind = kind,
 		.type = AC_TOKENS_TYPE,
@@ -53,7 +53,7 @@ static enum tr_exit token_call(const struct tr_options *options, enum troupe_kin
 		.json = true,
 		.expected = -1};
 	enum tr_exit code = token_ask(options, &call, out);
-	pr_text_clear(json);
+	pr_buffer_clear(json);
 	return code;
 }
 
@@ -62,11 +62,11 @@ static uint64_t token_number(const json_t *object, const char *name)
 	return (uint64_t)json_integer_value(json_object_get(object, name));
 }
 
-static void token_add_rights(const json_t *permissions, struct pr_text *out)
+static void token_add_rights(const json_t *permissions, struct pr_buffer *out)
 {
 	for (size_t i = 0; i < json_array_size(permissions); i++) {
 		const char *right = json_string_value(json_array_get(permissions, i));
-		pr_text_str(out, i > 0 ? ", " : "");
+		pr_buffer_str(out, i > 0 ? ", " : "");
 		tr_escape_add(out, rt_bytes_str(right != NULL ? right : "?"));
 	}
 }
@@ -75,17 +75,17 @@ static void token_add_rights(const json_t *permissions, struct pr_text *out)
 enum tr_exit tr_token_issue(const struct tr_options *options, const char *name, const char *fields,
 	char out[PR_TOKEN_CHARS + 1], json_t **out_reply)
 {
-	struct pr_text json = {0};
+	struct pr_buffer json = {0};
 	uint8_t hash[PR_TOKEN_HASH_BYTES];
 	tr_endpoint_protect_secrets();
 	pr_token_make(out);
 	pr_token_hash(out, hash);
-	pr_text_str(&json, "{\"name\":");
-	pr_text_json_string(&json, rt_bytes_str(name));
-	pr_text_str(&json, ",\"hash\":");
-	pr_text_json_base64(&json, rt_bytes_of(hash, sizeof(hash)));
-	pr_text_str(&json, fields);
-	pr_text_str(&json, "}");
+	pr_buffer_str(&json, "{\"name\":");
+	pr_buffer_json_string(&json, rt_bytes_str(name));
+	pr_buffer_str(&json, ",\"hash\":");
+	pr_buffer_json_base64(&json, rt_bytes_of(hash, sizeof(hash)));
+	pr_buffer_str(&json, fields);
+	pr_buffer_str(&json, "}");
 	return token_call(options, TROUPE_COMMAND, "Add", &json, out_reply);
 }
 
@@ -127,11 +127,12 @@ json_t *tr_token_ask_members(const struct tr_options *options)
 	}
 }
 
-bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_text *out)
+bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_buffer *out)
 {
 	const json_t *nodes = json_object_get(status, "nodes");
-	struct pr_text urls = {0};
-	for (size_t i = 0, count = 0; i < json_array_size(nodes) && count < PR_LINES_MAX; i++) {
+	struct pr_buffer urls = {0};
+	for (size_t i = 0, count = 0; i < json_array_size(nodes) && count < PR_CONNECTIONS_MAX;
+		i++) {
 		const json_t *node = json_array_get(nodes, i);
 		char url[PR_URL_MAX];
 		snprintf(url, sizeof(url), "%s", cmd_text_of(node, "rpc"));
@@ -142,16 +143,16 @@ bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_text 
 			url[strspn(url, URL_LETTERS)] == '\0' &&
 			(which == TR_URLS_ALL || pr_url_is_tls(url)) &&
 			(which != TR_URLS_TLS_REMOTE || !pr_url_is_local(url))) {
-			pr_text_printf(&urls, "%s%s", count++ > 0 ? "," : "", url);
+			pr_buffer_printf(&urls, "%s%s", count++ > 0 ? "," : "", url);
 		}
 	}
 	bool any = urls.size > 0;
 	if (any) {
 		const char *quote = memchr(urls.data, '[', urls.size) != NULL ? "'" : "";
-		pr_text_printf(out, "%s%.*s%s", quote, (int)urls.size, urls.data, quote);
-		pr_text_add(out, "", 1);
+		pr_buffer_printf(out, "%s%.*s%s", quote, (int)urls.size, urls.data, quote);
+		pr_buffer_add(out, "", 1);
 	}
-	pr_text_clear(&urls);
+	pr_buffer_clear(&urls);
 	return any;
 }
 
@@ -178,26 +179,26 @@ bool tr_token_read_expiry(const char *text, uint64_t *out_ms)
 	return true;
 }
 
-static void token_put_rights(const struct tr_options *options, struct pr_text *out)
+static void token_put_rights(const struct tr_options *options, struct pr_buffer *out)
 {
 	const char *comma = "";
-	pr_text_str(out, ",\"rights\":[");
+	pr_buffer_str(out, ",\"rights\":[");
 	for (uint32_t i = 0; i < options->token.roles.count; i++) {
 		for (const char *at = options->token.roles.at[i]; at != NULL; comma = ",") {
 			size_t size = strcspn(at, ",");
-			pr_text_str(out, comma);
-			pr_text_json_string(out, rt_bytes_of(at, size));
+			pr_buffer_str(out, comma);
+			pr_buffer_json_string(out, rt_bytes_of(at, size));
 			at = at[size] == ',' ? at + size + 1 : NULL;
 		}
 	}
 	for (uint32_t i = 0; i < options->token.permissions.count; i++, comma = ",") {
-		pr_text_str(out, comma);
-		pr_text_json_string(out, rt_bytes_str(options->token.permissions.at[i]));
+		pr_buffer_str(out, comma);
+		pr_buffer_json_string(out, rt_bytes_str(options->token.permissions.at[i]));
 	}
-	pr_text_str(out, "]");
+	pr_buffer_str(out, "]");
 }
 
-static bool token_put_fields(const struct tr_options *options, struct pr_text *out)
+static bool token_put_fields(const struct tr_options *options, struct pr_buffer *out)
 {
 	static const char *const flags[] = {"rate", "calls", "readers"};
 	const char *const given[] = {
@@ -225,45 +226,45 @@ static bool token_put_fields(const struct tr_options *options, struct pr_text *o
 		return false;
 	}
 	token_put_rights(options, out);
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		",\"limits\":{\"rate\":%u,\"calls\":%u,\"readers\":%u},\"lasts_ms\":%" PRIu64,
 		limits[0], limits[1], limits[2], lasts_ms);
-	pr_text_add(out, "", 1);
+	pr_buffer_add(out, "", 1);
 	return true;
 }
 
 static void token_explain(const struct tr_options *options, const json_t *token)
 {
-	struct pr_text text = {0}, urls = {0};
+	struct pr_buffer text = {0}, urls = {0};
 	char time[RT_INSTANT_CHARS];
 	json_t *status = tr_token_ask_members(options);
 	json_t *authority = tr_cluster_try(options, "authority", "");
 	const char *fingerprint = cmd_text_of(authority, "fingerprint");
 	bool named = tr_token_add_urls(
 		status, fingerprint[0] != '\0' ? TR_URLS_TLS : TR_URLS_ALL, &urls);
-	pr_text_str(&text, "troupe: token ");
+	pr_buffer_str(&text, "troupe: token ");
 	tr_escape_add(&text, rt_bytes_str(cmd_text_of(token, "name")));
-	pr_text_str(&text, " (");
+	pr_buffer_str(&text, " (");
 	token_add_rights(json_object_get(token, "rights"), &text);
-	pr_text_printf(&text,
+	pr_buffer_printf(&text,
 		"), expires %s. It is shown only this once. Where it is used:\n"
 		"  export TROUPE_TOKEN=<the token> TROUPE_URL=%s",
 		tr_date_format(token_number(token, "expires_ms"), time),
 		named                                ? urls.data
 		: tr_endpoint_is_local(options->url) ? "<a node>"
 						     : options->url);
-	pr_text_str(&text, fingerprint[0] != '\0' ? " TROUPE_CA=" : "");
+	pr_buffer_str(&text, fingerprint[0] != '\0' ? " TROUPE_CA=" : "");
 	tr_escape_add(&text, rt_bytes_str(fingerprint));
 	fprintf(stderr, "%.*s\n", (int)text.size, text.data);
-	pr_text_clear(&text);
-	pr_text_clear(&urls);
+	pr_buffer_clear(&text);
+	pr_buffer_clear(&urls);
 	json_decref(status);
 	json_decref(authority);
 }
 
 enum tr_exit tr_token_add(const struct tr_options *options)
 {
-	struct pr_text fields = {0};
+	struct pr_buffer fields = {0};
 	char token[PR_TOKEN_CHARS + 1];
 	json_t *reply = NULL;
 	enum tr_exit code =
@@ -277,17 +278,17 @@ enum tr_exit tr_token_add(const struct tr_options *options)
 		token_explain(options, reply);
 	}
 	json_decref(reply);
-	pr_text_clear(&fields);
+	pr_buffer_clear(&fields);
 	return code;
 }
 
 enum tr_exit tr_token_revoke(const struct tr_options *options)
 {
-	struct pr_text json = {0};
+	struct pr_buffer json = {0};
 	json_t *reply = NULL;
-	pr_text_str(&json, "{\"name\":");
-	pr_text_json_string(&json, rt_bytes_str(options->words[0]));
-	pr_text_str(&json, "}");
+	pr_buffer_str(&json, "{\"name\":");
+	pr_buffer_json_string(&json, rt_bytes_str(options->words[0]));
+	pr_buffer_str(&json, "}");
 	enum tr_exit code = token_call(options, TROUPE_COMMAND, "Revoke", &json, &reply);
 	if (code == TR_DONE) {
 		fprintf(stderr, "troupe: %s is revoked\n", options->words[0]);
@@ -310,30 +311,30 @@ static const char *token_state(const json_t *token)
 	return expires_ms != 0 && expires_ms <= rt_clock_wall_ms() ? "expired" : "valid";
 }
 
-static void token_add_row(const json_t *token, int width, struct pr_text *out)
+static void token_add_row(const json_t *token, int width, struct pr_buffer *out)
 {
 	static const char *const limits[] = {"rate", "calls", "readers"};
 	char expires[RT_INSTANT_CHARS], used[RT_INSTANT_CHARS];
 	const size_t begin = out->size;
 	tr_escape_add(out, rt_bytes_str(cmd_text_of(token, "name")));
-	pr_text_printf(out, "%*s  %-7s  %-20s  %-20s  ", width - (int)(out->size - begin), "",
+	pr_buffer_printf(out, "%*s  %-7s  %-20s  %-20s  ", width - (int)(out->size - begin), "",
 		token_state(token), tr_date_format(token_number(token, "expires_ms"), expires),
 		tr_date_format(token_number(token, "used_ms"), used));
 	token_add_rights(json_object_get(token, "rights"), out);
 	if (token_number(token, "nodes") > 0) {
-		pr_text_printf(out, ", an invitation: %zu of %" PRIu64 " joined",
+		pr_buffer_printf(out, ", an invitation: %zu of %" PRIu64 " joined",
 			json_array_size(json_object_get(token, "keys")),
 			token_number(token, "nodes"));
 	}
 	for (size_t i = 0; i < 3; i++) {
 		uint64_t limit = token_number(json_object_get(token, "limits"), limits[i]);
 		if (limit > 0) {
-			pr_text_printf(out, "; %s %" PRIu64, limits[i], limit);
+			pr_buffer_printf(out, "; %s %" PRIu64, limits[i], limit);
 		}
 	}
 }
 
-static void token_add_json(const json_t *token, struct pr_text *out)
+static void token_add_json(const json_t *token, struct pr_buffer *out)
 {
 	static const char *const times[][2] = {{"added_ms", "addedMs"}, {"expires_ms", "expiresMs"},
 		{"revoked_ms", "revokedMs"}, {"used_ms", "usedMs"}};
@@ -353,7 +354,7 @@ static void token_add_json(const json_t *token, struct pr_text *out)
 
 enum tr_exit tr_token_list(const struct tr_options *options)
 {
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	json_t *reply = NULL;
 	enum tr_exit code = token_call(options, TROUPE_QUERY, "List", &line, &reply);
 	const json_t *tokens = json_object_get(reply, "tokens");
@@ -374,37 +375,38 @@ enum tr_exit tr_token_list(const struct tr_options *options)
 		}
 		tr_print_line(&line);
 	}
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 	json_decref(reply);
 	return code;
 }
 
 /* ---- whoami ---- */
-static void token_add_caller(const json_t *caller, struct pr_text *out)
+static void token_add_caller(const json_t *caller, struct pr_buffer *out)
 {
 	char time[RT_INSTANT_CHARS];
 	const char *name = cmd_text_of(caller, "name");
 	const json_t *permissions = json_object_get(caller, "rights"),
 		     *may = json_object_get(caller, "may");
 	if (name[0] == '\0') {
-		pr_text_str(out, "nobody: this node asks for no token, and lets you do everything");
+		pr_buffer_str(
+			out, "nobody: this node asks for no token, and lets you do everything");
 		return;
 	}
 	tr_escape_add(out, rt_bytes_str(name));
-	pr_text_str(out, "\nrights:  ");
+	pr_buffer_str(out, "\nrights:  ");
 	token_add_rights(permissions, out);
 	if (!json_equal(permissions, may)) {
-		pr_text_str(out, "\nthat is: ");
+		pr_buffer_str(out, "\nthat is: ");
 		token_add_rights(may, out);
 	}
-	pr_text_printf(
+	pr_buffer_printf(
 		out, "\nexpires: %s", tr_date_format(token_number(caller, "expiresMs"), time));
 }
 
 enum tr_exit tr_whoami(const struct tr_options *options)
 {
 	const struct troupe_call call = tr_cluster_call("caller", "");
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	json_t *caller = NULL;
 	enum tr_exit code = token_ask(options, &call, &caller);
 	if (code == TR_DONE && cmd_text_of(caller, "name")[0] == '\0' &&
@@ -422,7 +424,7 @@ enum tr_exit tr_whoami(const struct tr_options *options)
 	if (code == TR_DONE) {
 		tr_print_line(&line);
 	}
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 	json_decref(caller);
 	return code;
 }

@@ -30,6 +30,6 @@ enum tr_urls {
 };
 /* Of the members that are up in a cluster's status, with commas, as a word for a shell, and a NUL.
  * False: there is none. */
-bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_text *out);
+bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_buffer *out);
 
 #endif

@@ -24,19 +24,19 @@ struct trust_node {
 
 /* A handshake with each node, until one is through. */
 struct trust_visit {
-	struct trust_node nodes[PR_LINES_MAX];
+	struct trust_node nodes[PR_CONNECTIONS_MAX];
 	uint32_t count;
 	const char *trusted; /* the URL at which that happened; NULL: none */
 	const char *url;     /* of the failure that says most; NULL: none */
 	char why[RT_ERRINFO_TEXT];
-	bool hopeless, unknown;            /* unknown: nobody who is trusted has signed */
+	bool permanent, unknown;           /* unknown: nobody who is trusted has signed */
 	struct rt_certificate_info signer; /* then: who has, if that was sent along */
 };
 
 /* What is wrong with a URL, the client says. */
 static void trust_list_nodes(struct trust_visit *visit, const char *urls)
 {
-	while (urls != NULL && visit->count < PR_LINES_MAX) {
+	while (urls != NULL && visit->count < PR_CONNECTIONS_MAX) {
 		char *url = visit->nodes[visit->count].url, why[PR_URL_MAX];
 		size_t size = strcspn(urls, ",");
 		visit->count += pr_url_read(rt_bytes_of(urls, size), url, why, sizeof(why)) &&
@@ -48,11 +48,11 @@ static void trust_list_nodes(struct trust_visit *visit, const char *urls)
 static void trust_note_failure(struct trust_visit *visit, const struct trust_node *node)
 {
 	const struct pr_link *link = &node->link;
-	if (visit->hopeless) {
+	if (visit->permanent) {
 		return;
 	}
 	visit->url = node->url;
-	visit->hopeless = link->hopeless;
+	visit->permanent = link->permanent;
 	snprintf(visit->why, sizeof(visit->why), "%s", link->broken);
 	visit->unknown = link->stream != NULL && rt_tls_end(link->stream) == RT_TLS_UNTRUSTED;
 	char *pem = visit->unknown ? rt_tls_peer_ca(link->stream) : NULL;
@@ -74,14 +74,14 @@ static void trust_move_node(
 	if (!node->open) {
 		return;
 	}
-	pr_link_move(&node->link, allowed);
+	pr_link_process(&node->link, allowed);
 	(void)pr_link_next(&node->link, &request, &message);
 	if (node->link.greeted) {
 		visit->trusted = node->url;
 	} else if (node->link.broken != NULL) {
 		trust_note_failure(visit, node);
 		bool last = node->link.tries == 0; /* of the addresses of its name */
-		node->failed = node->failed || last || node->link.hopeless;
+		node->failed = node->failed || last || node->link.permanent;
 		node->again_ms = rt_clock_now_ms() + (last ? AGAIN_MS : 0);
 		node->open = false;
 		pr_link_close(&node->link);
@@ -91,18 +91,18 @@ static void trust_move_node(
 /* wait_ms: for a node that says anything at all; 0: no need to. */
 static void trust_handshake(struct trust_visit *visit, struct rt_tls *tls, uint64_t wait_ms)
 {
-	struct pollfd wishes[PR_LINES_MAX] = {0};
+	struct pollfd wishes[PR_CONNECTIONS_MAX] = {0};
 	const uint64_t begun_ms = rt_clock_now_ms();
 	for (;;) {
 		bool all_failed = true;
 		for (uint32_t i = 0; i < visit->count; i++) {
 			struct trust_node *node = &visit->nodes[i];
 			trust_move_node(visit, node, tls, wishes[i].revents);
-			wishes[i] = pr_link_wish(&node->link);
+			wishes[i] = pr_link_pollfd(&node->link);
 			all_failed = all_failed && node->failed;
 		}
 		uint64_t spent_ms = rt_clock_now_ms() - begun_ms;
-		bool waits = wait_ms > 0 && !visit->hopeless;
+		bool waits = wait_ms > 0 && !visit->permanent;
 		if (visit->trusted != NULL ||
 			(waits ? spent_ms >= wait_ms : all_failed || spent_ms >= OTHERS_MS)) {
 			return;
@@ -122,7 +122,7 @@ static bool trust_visit_nodes(
 		return false;
 	}
 	visit->trusted = visit->url = NULL;
-	visit->hopeless = visit->unknown = false;
+	visit->permanent = visit->unknown = false;
 	for (uint32_t i = 0; i < visit->count; i++) {
 		struct trust_node *node = &visit->nodes[i];
 		node->link = (struct pr_link){.fd = -1};
@@ -139,11 +139,10 @@ static bool trust_visit_nodes(
 
 static enum tr_exit trust_give_up(const struct trust_visit *visit, const char *urls)
 {
-	tr_terminal_error("%s%s%s: %s",
-		visit->hopeless ? "" : "no node answered: ", visit->url != NULL ? visit->url : urls,
-		visit->hopeless ? PR_NOT_TRUSTED : "",
+	tr_terminal_error("%s%s%s: %s", visit->permanent ? "" : "no node answered: ",
+		visit->url != NULL ? visit->url : urls, visit->permanent ? PR_NOT_TRUSTED : "",
 		visit->url != NULL ? visit->why : "no word within --timeout");
-	return visit->hopeless ? TR_DENIED : TR_UNAVAILABLE;
+	return visit->permanent ? TR_DENIED : TR_UNAVAILABLE;
 }
 
 /* ---- an authority that is not known ---- */
@@ -241,7 +240,7 @@ static enum tr_exit trust_verify(
 	if (!trust_visit_nodes(visit, trust, pinned ? 0 : options->timeout_ms)) {
 		return TR_USAGE;
 	}
-	if (visit->trusted != NULL || (pinned && !visit->hopeless)) {
+	if (visit->trusted != NULL || (pinned && !visit->permanent)) {
 		return TR_DONE;
 	}
 	if (!visit->unknown || given) {

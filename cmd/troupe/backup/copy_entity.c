@@ -182,21 +182,21 @@ static enum tr_exit copying_read(struct copying *copying, struct ps_backup *back
 
 static void copying_print(const struct copying *copying)
 {
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	char time[RT_INSTANT_CHARS];
 	rt_instant_print(copying->time_ms, time);
 	if (copying->options->json) {
-		pr_text_str(&line, "{\"ok\":true,\"entity\":");
-		pr_text_json_string(&line, rt_bytes_str(copying_target(copying)));
-		pr_text_printf(&line, ",\"seq\":%" PRIu64 ",\"timeMs\":%" PRIu64 "}",
+		pr_buffer_str(&line, "{\"ok\":true,\"entity\":");
+		pr_buffer_json_string(&line, rt_bytes_str(copying_target(copying)));
+		pr_buffer_printf(&line, ",\"seq\":%" PRIu64 ",\"timeMs\":%" PRIu64 "}",
 			copying->events, copying->time_ms);
 	} else {
-		pr_text_printf(&line, "%s has the %" PRIu64 " events that %s had at %s",
+		pr_buffer_printf(&line, "%s has the %" PRIu64 " events that %s had at %s",
 			copying_target(copying), copying->events, copying->options->backup.only,
 			time);
 	}
 	(void)tr_print_line(&line);
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 }
 
 /* All is read before anything is written: damage must not leave half a copy. */

@@ -96,7 +96,7 @@ static void backup_job_hear_end(void *arg, uint32_t log, const struct troupe_ans
 	Troupe__Log__End *end =
 		answer->code != TROUPE_OK
 			? NULL
-			: pr_guard_unpack(&troupe__log__end__descriptor, NULL,
+			: pr_validate_unpack(&troupe__log__end__descriptor, NULL,
 				  rt_bytes_of(answer->payload, answer->payload_size));
 	if (end != NULL && backup_job->shards == 0 && end->shards > 0 &&
 		end->shards <= SH_SHARDS_MAX) {

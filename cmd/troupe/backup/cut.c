@@ -54,14 +54,14 @@ static void walk_want_causes(struct walk *walk, const struct tr_stored *stored)
 {
 	const struct tr_cut *cut = walk->cut;
 	const struct ps_backup_part *part = &cut->backup->parts[walk->part];
-	struct pr_places places;
-	if (stored->record.depends_on.size == 0 ||
-		pr_places_parse(stored->record.depends_on, cut_shards(cut), &places) != NULL) {
+	struct pr_shard_offsets places;
+	if (stored->record.depends_on.size == 0 || pr_shard_offsets_parse(stored->record.depends_on,
+							   cut_shards(cut), &places) != NULL) {
 		return;
 	}
 	part += stored->offset > part->ends[stored->shard].second_asked &&
 		walk->part < cut_last_part(cut);
-	for (const struct pr_place *at = places.at; at < places.at + places.count; at++) {
+	for (const struct pr_shard_offset *at = places.at; at < places.at + places.count; at++) {
 		if (at->offset <= part->ends[at->shard].offset) {
 			walk_want(walk, at->shard, at->offset);
 		}

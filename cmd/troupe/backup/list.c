@@ -41,30 +41,30 @@ void tr_backup_warn_of_parents(const char *path)
 	}
 }
 
-void tr_backup_add_position(struct pr_text *text, const uint64_t *offsets, uint32_t shard_count)
+void tr_backup_add_position(struct pr_buffer *text, const uint64_t *offsets, uint32_t shard_count)
 {
 	char *position = RT_MUST(malloc(PR_POSITION_MAX(shard_count)));
 	pr_position_print(offsets, shard_count, position);
-	pr_text_json_string(text, rt_bytes_str(position));
+	pr_buffer_json_string(text, rt_bytes_str(position));
 	free(position);
 }
 
 static void list_add_json(
-	struct pr_text *line, const struct ps_backup *backup, const struct ps_backup_part *part)
+	struct pr_buffer *line, const struct ps_backup *backup, const struct ps_backup_part *part)
 {
 	uint32_t shards = backup->log_count - 1;
 	uint64_t *offsets = RT_MUST(calloc(shards, sizeof(*offsets)));
 	for (uint32_t i = 0; i < shards; i++) {
 		offsets[i] = part->ends[i].first_asked;
 	}
-	pr_text_printf(line,
+	pr_buffer_printf(line,
 		"{\"backup\":%u,\"timeMs\":%" PRIu64 ",\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
 		",\"cluster\":\"%s\",\"shards\":%u,\"file\":",
 		part->number, part->time_ms, part->records, part->bytes, backup->cluster, shards);
-	pr_text_json_string(line, rt_bytes_str(part->path));
-	pr_text_str(line, ",\"position\":");
+	pr_buffer_json_string(line, rt_bytes_str(part->path));
+	pr_buffer_str(line, ",\"position\":");
 	tr_backup_add_position(line, offsets, shards);
-	pr_text_str(line, "}");
+	pr_buffer_str(line, "}");
 	free(offsets);
 }
 
@@ -72,17 +72,17 @@ void tr_backup_print(
 	const struct tr_options *options, const struct ps_backup *backup, uint32_t index)
 {
 	const struct ps_backup_part *part = &backup->parts[index];
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	char time[RT_INSTANT_CHARS];
 	rt_instant_print(part->time_ms, time);
 	if (options->json) {
 		list_add_json(&line, backup, part);
 	} else {
-		pr_text_printf(&line, "backup %u  %s  %" PRIu64 " new records  %.1f MB  %s",
+		pr_buffer_printf(&line, "backup %u  %s  %" PRIu64 " new records  %.1f MB  %s",
 			part->number, time, part->records, (double)part->bytes / 1e6, part->path);
 	}
 	(void)tr_print_line(&line);
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 }
 
 static void list_say_unfinished(const struct ps_backup *backup)

@@ -14,7 +14,7 @@
 void tr_backup_print(
 	const struct tr_options *options, const struct ps_backup *backup, uint32_t index);
 /* Appends a feed's position, in quotes. */
-void tr_backup_add_position(struct pr_text *text, const uint64_t *offsets, uint32_t shard_count);
+void tr_backup_add_position(struct pr_buffer *text, const uint64_t *offsets, uint32_t shard_count);
 /* Says what went wrong, unless err is RT_OK. */
 enum tr_exit tr_backup_end(rt_err err, const struct rt_errinfo *info);
 /* The absolute path of a backup, in `out` or the word itself. NULL: the word means another place,

@@ -94,7 +94,7 @@ static struct rt_bytes orders_lower(const struct tr_orders *orders, uint32_t key
 	struct rt_bytes payload, struct rt_arena *arena)
 {
 	Troupe__Process__Reached *reached =
-		pr_guard_unpack(&troupe__process__reached__descriptor, NULL, payload);
+		pr_validate_unpack(&troupe__process__reached__descriptor, NULL, payload);
 	if (orders == NULL || reached == NULL) {
 		troupe__process__reached__free_unpacked(reached, NULL);
 		return rt_bytes_str("");

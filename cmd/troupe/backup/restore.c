@@ -178,34 +178,34 @@ static rt_err restoring_run(struct restoring *restoring)
 static void restoring_print(const struct tr_options *options, const struct restoring *restoring)
 {
 	const struct tr_cut *cut = &restoring->cut;
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	char time[RT_INSTANT_CHARS];
 	rt_instant_print(cut->point->time_ms, time);
 	if (options->json) {
-		pr_text_printf(&line,
+		pr_buffer_printf(&line,
 			"{\"ok\":true,\"cluster\":\"%s\",\"shards\":%u,\"backup\":%u,\"records\":"
 			"%" PRIu64 ",\"causes\":%" PRIu64 ",\"position\":",
 			restoring->recovered.cluster, cut->backup->log_count - 1, cut->part + 1,
 			restoring->records, cut->causes);
 		tr_backup_add_position(&line, cut->ends, cut->backup->log_count - 1);
-		pr_text_str(&line, "}");
+		pr_buffer_str(&line, "}");
 	} else {
-		pr_text_printf(&line, "%s has %" PRIu64 " records, as they were at %s",
+		pr_buffer_printf(&line, "%s has %" PRIu64 " records, as they were at %s",
 			restoring->dir, restoring->records,
 			cut->point->time_ms != 0 ? time : "that position");
 		if (cut->causes > 0) {
-			pr_text_printf(&line,
+			pr_buffer_printf(&line,
 				"\n%" PRIu64 " of them are later: others rest on them",
 				cut->causes);
 		}
-		pr_text_printf(&line,
+		pr_buffer_printf(&line,
 			"\nIt is node 1 of the new cluster %s. Start trouped with this --data; "
 			"further "
 			"nodes join with empty folders.",
 			restoring->recovered.cluster);
 	}
 	(void)tr_print_line(&line);
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 }
 
 /* As after sudo. To change it here would have root act in a folder that another user may alter. */

@@ -163,18 +163,18 @@ static bool point_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
 }
 
 /* The last moment at which none of these shards had gone further. */
-static rt_err point_read_places(struct ps_backup *backup, const struct pr_places *places,
+static rt_err point_read_places(struct ps_backup *backup, const struct pr_shard_offsets *places,
 	struct tr_point *out, struct rt_errinfo *info)
 {
 	uint64_t time_ms = backup->parts[backup->part_count - 1].time_ms;
-	for (const struct pr_place *at = places->at; at < places->at + places->count; at++) {
+	for (const struct pr_shard_offset *at = places->at; at < places->at + places->count; at++) {
 		const struct ps_backup_span next = {
 			.log = at->shard, .from = at->offset + 1, .last = backup->part_count - 1};
 		RT_TRY(point_check_place(backup, at->shard, at->offset, info));
 		RT_TRY(ps_backup_read(backup, &next, point_take_time, &time_ms, info));
 	}
 	point_set_time(backup, time_ms, out);
-	for (const struct pr_place *at = places->at; at < places->at + places->count; at++) {
+	for (const struct pr_shard_offset *at = places->at; at < places->at + places->count; at++) {
 		out->least[at->shard] = out->most[at->shard] = at->offset;
 	}
 	return RT_OK;
@@ -184,7 +184,7 @@ static rt_err point_parse(
 	struct ps_backup *backup, const char *text, struct tr_point *out, struct rt_errinfo *info)
 {
 	uint32_t shards = backup->log_count - 1;
-	struct pr_places places;
+	struct pr_shard_offsets places;
 	uint64_t number = 0;
 	bool is_number = cmd_text_number(text, &number) && number > 0;
 	if (is_number && number < TR_TIMES_FROM_MS) {
@@ -202,7 +202,7 @@ static rt_err point_parse(
 		return RT_OK;
 	}
 	memset(out->marks, 0, shards * sizeof(*out->marks));
-	if (text[0] != 'f' && pr_places_parse(rt_bytes_str(text), shards, &places) == NULL &&
+	if (text[0] != 'f' && pr_shard_offsets_parse(rt_bytes_str(text), shards, &places) == NULL &&
 		places.count > 0) {
 		return point_read_places(backup, &places, out, info);
 	}

@@ -19,15 +19,15 @@ static enum tr_exit bench_refuse(const char *why)
 
 static void bench_print_comparison(const struct tr_options *options, json_t *comparison)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (options->json) {
 		json_dumpf(comparison, stdout, JSON_COMPACT | JSON_REAL_PRECISION(9));
-		pr_text_str(&text, "\n");
+		pr_buffer_str(&text, "\n");
 	} else {
 		tr_compare_table(comparison, &text);
 	}
 	tr_print_text(&text);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	json_decref(comparison);
 }
 
@@ -65,11 +65,11 @@ static void bench_warn(const struct tr_options *options, const struct tr_result 
 			all->dropped, (double)options->timeout_ms / 1000);
 	}
 	if (all->codes[TROUPE_OK] == 0 && all->codes[TROUPE_REFUSED] > 0) {
-		struct pr_text why = {0};
+		struct pr_buffer why = {0};
 		tr_format_escaped(all->refusal, &why);
 		fprintf(stderr, "troupe: no call was done (%.*s); is a --setup missing?\n",
 			(int)why.size, why.size > 0 ? why.data : "");
-		pr_text_clear(&why);
+		pr_buffer_clear(&why);
 	}
 }
 
@@ -77,7 +77,7 @@ static void bench_warn(const struct tr_options *options, const struct tr_result 
 static void bench_print(const struct tr_options *options, const struct tr_plan *plan,
 	const struct tr_result *result)
 {
-	struct pr_text table = {0}, json = {0};
+	struct pr_buffer table = {0}, json = {0};
 	tr_result_table(plan, result, &table);
 	if (options->bench.table) {
 		tr_print_text(&table);
@@ -88,8 +88,8 @@ static void bench_print(const struct tr_options *options, const struct tr_plan *
 			fprintf(stderr, "\n%.*s", (int)table.size, table.data);
 		}
 	}
-	pr_text_clear(&table);
-	pr_text_clear(&json);
+	pr_buffer_clear(&table);
+	pr_buffer_clear(&json);
 	bench_warn(options, result);
 }
 

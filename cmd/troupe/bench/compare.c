@@ -88,7 +88,7 @@ rt_err tr_compare_parse(struct rt_bytes text, json_t **out, struct rt_errinfo *i
 {
 	char *buffer = NULL;
 	if (rt_text_encoding(text) != RT_TEXT_NOT_UTF16) {
-		buffer = RT_MUST(malloc(PR_JSON_ROOM(text)));
+		buffer = RT_MUST(malloc(PR_JSON_UTF8_CAPACITY(text)));
 		text = pr_json_from_utf16(text, buffer);
 	}
 	json_t *results = RT_MUST(json_array());
@@ -237,7 +237,7 @@ json_t *tr_compare(const json_t *a, const json_t *b)
 
 /* ---- for people ---- */
 
-static void compare_row(const json_t *row, struct pr_text *out)
+static void compare_row(const json_t *row, struct pr_buffer *out)
 {
 	const struct figure *f = figures;
 	while (strcmp(f->name, cmd_text_of(row, "name")) != 0) {
@@ -247,42 +247,42 @@ static void compare_row(const json_t *row, struct pr_text *out)
 	const json_t *ratio = json_object_get(row, "ratio"), *clear = json_object_get(row, "clear");
 	double a = json_number_value(json_object_get(row, "a"));
 	double b = json_number_value(json_object_get(row, "b"));
-	pr_text_printf(out, "  %-10s %10s %10s", f->label, show(a).text, show(b).text);
+	pr_buffer_printf(out, "  %-10s %10s %10s", f->label, show(a).text, show(b).text);
 	if (ratio != NULL) {
-		pr_text_printf(out, " %7.2fx", json_number_value(ratio));
+		pr_buffer_printf(out, " %7.2fx", json_number_value(ratio));
 	}
 	if (clear != NULL) {
 		bool better = f == figures ? b > a : b < a;
-		pr_text_printf(out, "%*s%s", ratio != NULL ? 2 : 11, "",
+		pr_buffer_printf(out, "%*s%s", ratio != NULL ? 2 : 11, "",
 			json_is_false(clear) ? "within the spread"
 			: better             ? "better"
 					     : "worse");
 	}
-	pr_text_str(out, "\n");
+	pr_buffer_str(out, "\n");
 }
 
-void tr_compare_table(const json_t *comparison, struct pr_text *out)
+void tr_compare_table(const json_t *comparison, struct pr_buffer *out)
 {
 	const json_t *rows = json_object_get(comparison, "figures");
 	const json_t *differs = json_object_get(comparison, "differs");
 	const json_t *runs = json_object_get(comparison, "runs");
 	const char *last = "";
-	pr_text_printf(out, "%-12s %10s %10s %8s\n", "all", "A", "B", "B/A");
+	pr_buffer_printf(out, "%-12s %10s %10s %8s\n", "all", "A", "B", "B/A");
 	for (size_t i = 0; i < json_array_size(rows); i++) {
 		const char *of = cmd_text_of(json_array_get(rows, i), "of");
 		if (strcmp(of, last) != 0) {
 			tr_format_escaped(of, out);
-			pr_text_str(out, "\n");
+			pr_buffer_str(out, "\n");
 			last = of;
 		}
 		compare_row(json_array_get(rows, i), out);
 	}
 	json_int_t a = json_integer_value(json_array_get(runs, 0));
 	json_int_t b = json_integer_value(json_array_get(runs, 1));
-	pr_text_printf(out, "\nmedians of %lld and %lld runs%s\n", a, b,
+	pr_buffer_printf(out, "\nmedians of %lld and %lld runs%s\n", a, b,
 		a < CLEAR_RUNS || b < CLEAR_RUNS ? "; three of each tell a change from noise" : "");
 	for (size_t i = 0; i < json_array_size(differs); i++) {
-		pr_text_printf(out, "%s%s%s", i == 0 ? "the loads differ in: " : ", ",
+		pr_buffer_printf(out, "%s%s%s", i == 0 ? "the loads differ in: " : ", ",
 			json_string_value(json_array_get(differs, i)),
 			i + 1 == json_array_size(differs) ? "\n" : "");
 	}

@@ -21,6 +21,6 @@ RT_NODISCARD rt_err tr_compare_read(const char *path, json_t **out, struct rt_er
 
 /* {"runs":[A,B],"differs":[settings],"figures":[{"of","name","a","b","ratio","clear"}]} */
 json_t *tr_compare(const json_t *a, const json_t *b);
-void tr_compare_table(const json_t *comparison, struct pr_text *out);
+void tr_compare_table(const json_t *comparison, struct pr_buffer *out);
 
 #endif

@@ -128,7 +128,7 @@ rt_err tr_mix_prepare(struct tr_mix *mix, uint32_t entities, struct rt_errinfo *
 	for (uint32_t i = 0; i < mix->load.count; i++) {
 		mix->weights += mix->load.at[i].weight;
 	}
-	pr_text_json_string(&mix->escaped_prefix, rt_bytes_str(mix->prefix));
+	pr_buffer_json_string(&mix->escaped_prefix, rt_bytes_str(mix->prefix));
 	if (mix->escaped_prefix.failed || mix->escaped_prefix.size - 2 > PR_ID_MAX) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "--prefix: over %u bytes as JSON text", PR_ID_MAX);
@@ -182,5 +182,5 @@ void tr_mix_done(struct tr_mix *mix)
 {
 	tr_operations_done(&mix->setup);
 	tr_operations_done(&mix->load);
-	pr_text_clear(&mix->escaped_prefix);
+	pr_buffer_clear(&mix->escaped_prefix);
 }

@@ -42,7 +42,7 @@ struct tr_mix {
 	/* Set by tr_mix_prepare. */
 	double weights;
 	size_t size_max; /* of payloads with placeholders */
-	struct pr_text escaped_prefix;
+	struct pr_buffer escaped_prefix;
 	uint8_t deposit[TR_DEPOSIT_MAX + 32];
 };
 

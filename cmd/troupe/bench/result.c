@@ -64,18 +64,18 @@ static void result_label(const struct tr_mix *mix, uint32_t index, char out[LABE
 
 /* ---- JSON ---- */
 
-static void result_json_text(const char *name, const char *text, struct pr_text *out)
+static void result_json_text(const char *name, const char *text, struct pr_buffer *out)
 {
-	pr_text_printf(out, "\"%s\":", name);
-	pr_text_json_string(out, rt_bytes_str(text));
-	pr_text_str(out, ",");
+	pr_buffer_printf(out, "\"%s\":", name);
+	pr_buffer_json_string(out, rt_bytes_str(text));
+	pr_buffer_str(out, ",");
 }
 
 static void result_json_counters(
-	const struct tr_counters *counters, double seconds, struct pr_text *out)
+	const struct tr_counters *counters, double seconds, struct pr_buffer *out)
 {
 	const struct rt_hist *h = &counters->latency;
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"\"seconds\":%.3f,\"perSecond\":%.0f,\"p50Us\":%.0f,\"p90Us\":%.0f,\"p99Us\":%.0f,"
 		"\"p999Us\":%.0f,\"maxUs\":%.0f,\"meanUs\":%.0f,",
 		seconds, result_rate(counters, seconds), result_us(h, 50), result_us(h, 90),
@@ -84,7 +84,7 @@ static void result_json_counters(
 	if (counters->codes[TROUPE_REFUSED] > 0) {
 		result_json_text("firstRefusal", counters->refusal, out);
 	}
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"\"calls\":%" PRIu64 ",\"refused\":%" PRIu64 ",\"failed\":%" PRIu64
 		",\"dropped\":%" PRIu64 ",\"retried\":%" PRIu64 ",\"outcomes\":{",
 		h->count, counters->codes[TROUPE_REFUSED], tr_counters_failed(counters),
@@ -92,21 +92,22 @@ static void result_json_counters(
 	const char *comma = "";
 	for (int code = 0; code < TR_CODES; code++) {
 		if (counters->codes[code] > 0) {
-			pr_text_printf(out, "%s\"%s\":%" PRIu64, comma, troupe_code_name(code),
+			pr_buffer_printf(out, "%s\"%s\":%" PRIu64, comma, troupe_code_name(code),
 				counters->codes[code]);
 			comma = ",";
 		}
 	}
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 }
 
-static void result_json_plan(const struct tr_plan *plan, struct pr_text *out)
+static void result_json_plan(const struct tr_plan *plan, struct pr_buffer *out)
 {
 	char keys[64];
 	tr_keys_print(&plan->mix.keys, keys, sizeof(keys));
-	pr_text_printf(out, "\"callers\":%u,\"entities\":%u,", plan->callers, plan->mix.keys.count);
+	pr_buffer_printf(
+		out, "\"callers\":%u,\"entities\":%u,", plan->callers, plan->mix.keys.count);
 	if (!plan->mix.load.at[0].json) {
-		pr_text_printf(out, "\"payload\":%zu,", plan->mix.load.at[0].payload.text.size);
+		pr_buffer_printf(out, "\"payload\":%zu,", plan->mix.load.at[0].payload.text.size);
 	}
 	result_json_text("model", plan->open ? "open" : "closed", out);
 	if (plan->open) {
@@ -114,11 +115,12 @@ static void result_json_plan(const struct tr_plan *plan, struct pr_text *out)
 	}
 	result_json_text("type", plan->mix.type, out);
 	result_json_text("keys", keys, out);
-	pr_text_printf(out, "\"seed\":%" PRIu64 ",\"connections\":%u,\"warmUpSeconds\":%g,",
+	pr_buffer_printf(out, "\"seed\":%" PRIu64 ",\"connections\":%u,\"warmUpSeconds\":%g,",
 		plan->mix.seed, plan->connections, (double)plan->stages.at[0].end_ns / 1e9);
 }
 
-void tr_result_json(const struct tr_plan *plan, const struct tr_result *result, struct pr_text *out)
+void tr_result_json(
+	const struct tr_plan *plan, const struct tr_result *result, struct pr_buffer *out)
 {
 	const struct tr_operations *load = &plan->mix.load;
 	double seconds = (double)result->elapsed_ns / 1e9;
@@ -126,35 +128,36 @@ void tr_result_json(const struct tr_plan *plan, const struct tr_result *result, 
 	for (uint32_t i = 0; i < load->count; i++) {
 		done[load->at[i].kind == TROUPE_QUERY] += result->operations[i].codes[TROUPE_OK];
 	}
-	pr_text_printf(out, "{\"commands\":%" PRIu64 ",\"queries\":%" PRIu64 ",", done[0], done[1]);
+	pr_buffer_printf(
+		out, "{\"commands\":%" PRIu64 ",\"queries\":%" PRIu64 ",", done[0], done[1]);
 	result_json_counters(&result->all, seconds, out);
-	pr_text_printf(out, ",\"clientCpuUs\":%.2f,%s",
+	pr_buffer_printf(out, ",\"clientCpuUs\":%.2f,%s",
 		result->cpu_us / fmax(1, (double)result->all.latency.count),
 		result->interrupted ? "\"interrupted\":true," : "");
 	if (plan->open) {
-		pr_text_printf(out, "\"serviceP50Us\":%.0f,\"serviceP99Us\":%.0f,",
+		pr_buffer_printf(out, "\"serviceP50Us\":%.0f,\"serviceP99Us\":%.0f,",
 			result_us(&result->service, 50), result_us(&result->service, 99));
 	}
 	result_json_plan(plan, out);
-	pr_text_str(out, "\"operations\":[");
+	pr_buffer_str(out, "\"operations\":[");
 	for (uint32_t i = 0; i < load->count; i++) {
 		char label[LABEL_BYTES];
 		result_label(&plan->mix, i, label);
-		pr_text_str(out, i > 0 ? "},{" : "{");
+		pr_buffer_str(out, i > 0 ? "},{" : "{");
 		result_json_text("name", label, out);
 		result_json_text(
 			"kind", load->at[i].kind == TROUPE_QUERY ? "query" : "command", out);
-		pr_text_printf(out, "\"weight\":%g,", load->at[i].weight);
+		pr_buffer_printf(out, "\"weight\":%g,", load->at[i].weight);
 		result_json_counters(&result->operations[i], seconds, out);
 	}
-	pr_text_str(out, "}],\"stages\":[");
+	pr_buffer_str(out, "}],\"stages\":[");
 	for (uint32_t i = 1; i < plan->stages.count; i++) {
-		pr_text_printf(out, "%s{\"from\":%.10g,\"to\":%.10g,", i > 1 ? "}," : "",
+		pr_buffer_printf(out, "%s{\"from\":%.10g,\"to\":%.10g,", i > 1 ? "}," : "",
 			plan->stages.at[i].from, plan->stages.at[i].to);
 		result_json_counters(
 			&result->stages[i], result_stage_seconds(plan, result, i), out);
 	}
-	pr_text_str(out, "}]}");
+	pr_buffer_str(out, "}]}");
 }
 
 /* ---- for people ---- */
@@ -190,27 +193,27 @@ struct tr_formatted tr_format_time(double us)
 	return figure;
 }
 
-void tr_format_escaped(const char *text, struct pr_text *out)
+void tr_format_escaped(const char *text, struct pr_buffer *out)
 {
 	for (const char *at = text; *at != '\0'; at++) {
 		bool c1 = (uint8_t)at[0] == 0xc2 && ((uint8_t)at[1] & 0xe0) == 0x80;
-		pr_text_add(out, c1 || (uint8_t)*at < ' ' || *at == 0x7f ? "?" : at, 1);
+		pr_buffer_add(out, c1 || (uint8_t)*at < ' ' || *at == 0x7f ? "?" : at, 1);
 		at += c1 ? 1 : 0;
 	}
 }
 
-static void result_failures(const char *name, uint64_t count, struct pr_text *out)
+static void result_failures(const char *name, uint64_t count, struct pr_buffer *out)
 {
 	if (count > 0) {
-		pr_text_printf(out, "  %s %s", name, tr_format_count((double)count).text);
+		pr_buffer_printf(out, "  %s %s", name, tr_format_count((double)count).text);
 	}
 }
 
-void tr_counters_line(const struct tr_counters *counters, double seconds, struct pr_text *out)
+void tr_counters_line(const struct tr_counters *counters, double seconds, struct pr_buffer *out)
 {
-	pr_text_printf(out, "%8s/s", tr_format_count(round(result_rate(counters, seconds))).text);
+	pr_buffer_printf(out, "%8s/s", tr_format_count(round(result_rate(counters, seconds))).text);
 	if (counters->latency.count > 0) {
-		pr_text_printf(out, "  p50 %7s  p99 %7s",
+		pr_buffer_printf(out, "  p50 %7s  p99 %7s",
 			tr_format_time(result_us(&counters->latency, 50)).text,
 			tr_format_time(result_us(&counters->latency, 99)).text);
 	}
@@ -220,22 +223,22 @@ void tr_counters_line(const struct tr_counters *counters, double seconds, struct
 }
 
 static void result_row(const char *label, int width, const struct tr_counters *counters,
-	double seconds, struct pr_text *out)
+	double seconds, struct pr_buffer *out)
 {
 	static const double percents[] = {50, 90, 99, 99.9, 100};
-	pr_text_printf(out, "%-*s %10s %9s", width, label,
+	pr_buffer_printf(out, "%-*s %10s %9s", width, label,
 		tr_format_count((double)counters->latency.count).text,
 		tr_format_count(result_rate(counters, seconds)).text);
 	for (size_t i = 0; i < sizeof(percents) / sizeof(percents[0]); i++) {
 		struct tr_formatted time =
 			tr_format_time(result_us(&counters->latency, percents[i]));
-		pr_text_printf(out, " %8s", counters->latency.count > 0 ? time.text : "-");
+		pr_buffer_printf(out, " %8s", counters->latency.count > 0 ? time.text : "-");
 	}
 	for (int code = TROUPE_OK + 1; code < TR_CODES; code++) {
 		result_failures(troupe_code_name(code), counters->codes[code], out);
 	}
 	result_failures("dropped", counters->dropped, out);
-	pr_text_str(out, "\n");
+	pr_buffer_str(out, "\n");
 }
 
 static void result_stage_label(const struct tr_plan *plan, uint32_t index, char out[LABEL_BYTES])
@@ -248,31 +251,31 @@ static void result_stage_label(const struct tr_plan *plan, uint32_t index, char 
 }
 
 static void result_foot(
-	const struct tr_plan *plan, const struct tr_result *result, struct pr_text *out)
+	const struct tr_plan *plan, const struct tr_result *result, struct pr_buffer *out)
 {
 	char keys[64];
 	tr_keys_print(&plan->mix.keys, keys, sizeof(keys));
-	pr_text_printf(out, "\n%s model, %.1f s%s, %s entities (%s), seed %" PRIu64 "\n",
+	pr_buffer_printf(out, "\n%s model, %.1f s%s, %s entities (%s), seed %" PRIu64 "\n",
 		plan->open ? "open" : "closed", (double)result->elapsed_ns / 1e9,
 		result->interrupted ? " (interrupted)" : "",
 		tr_format_count(plan->mix.keys.count).text, keys, plan->mix.seed);
 	if (plan->open) {
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			"latency counts from when a call was due; from sending: p50 %s, p99 %s\n",
 			tr_format_time(result_us(&result->service, 50)).text,
 			tr_format_time(result_us(&result->service, 99)).text);
 	}
 	for (uint32_t i = 0; i < plan->mix.load.count; i++) {
 		if (result->operations[i].codes[TROUPE_REFUSED] > 0) {
-			pr_text_printf(out, "first refusal of %s: ", plan->mix.load.at[i].name);
+			pr_buffer_printf(out, "first refusal of %s: ", plan->mix.load.at[i].name);
 			tr_format_escaped(result->operations[i].refusal, out);
-			pr_text_str(out, "\n");
+			pr_buffer_str(out, "\n");
 		}
 	}
 }
 
 void tr_result_table(
-	const struct tr_plan *plan, const struct tr_result *result, struct pr_text *out)
+	const struct tr_plan *plan, const struct tr_result *result, struct pr_buffer *out)
 {
 	char labels[TR_OPERATIONS_MAX + TR_STAGES_MAX][LABEL_BYTES];
 	uint32_t operations = plan->mix.load.count;
@@ -287,7 +290,7 @@ void tr_result_table(
 		}
 		width = (int)strlen(labels[i]) > width ? (int)strlen(labels[i]) : width;
 	}
-	pr_text_printf(out, "%-*s %10s %9s %8s %8s %8s %8s %8s\n", width, "", "calls", "done/s",
+	pr_buffer_printf(out, "%-*s %10s %9s %8s %8s %8s %8s %8s\n", width, "", "calls", "done/s",
 		"p50", "p90", "p99", "p99.9", "max");
 	for (uint32_t i = 0; i < operations; i++) {
 		result_row(labels[i], width, &result->operations[i], seconds, out);
@@ -296,7 +299,7 @@ void tr_result_table(
 		result_row("all", width, &result->all, seconds, out);
 	}
 	for (uint32_t i = operations, stage = 1; i < rows; i++, stage++) {
-		pr_text_str(out, stage == 1 ? "\n" : "");
+		pr_buffer_str(out, stage == 1 ? "\n" : "");
 		result_row(labels[i], width, &result->stages[stage],
 			result_stage_seconds(plan, result, stage), out);
 	}

@@ -36,13 +36,13 @@ void tr_counters_add(
 	struct tr_counters *counters, const struct troupe_answer *answer, uint64_t latency_ns);
 uint64_t tr_counters_failed(const struct tr_counters *counters); /* neither done nor refused */
 /* "8,210/s  p50 1.20 ms  p99 ...", of so many seconds. */
-void tr_counters_line(const struct tr_counters *counters, double seconds, struct pr_text *out);
+void tr_counters_line(const struct tr_counters *counters, double seconds, struct pr_buffer *out);
 
 /* One line, without its end. */
 void tr_result_json(
-	const struct tr_plan *plan, const struct tr_result *result, struct pr_text *out);
+	const struct tr_plan *plan, const struct tr_result *result, struct pr_buffer *out);
 void tr_result_table(
-	const struct tr_plan *plan, const struct tr_result *result, struct pr_text *out);
+	const struct tr_plan *plan, const struct tr_result *result, struct pr_buffer *out);
 
 /* For people: "12,345", and "870 us", "1.25 ms" or "3.10 s". */
 struct tr_formatted {
@@ -51,6 +51,6 @@ struct tr_formatted {
 struct tr_formatted tr_format_count(double count);
 struct tr_formatted tr_format_time(double us);
 /* Text of others, so that a terminal shows it and does not obey it. */
-void tr_format_escaped(const char *text, struct pr_text *out);
+void tr_format_escaped(const char *text, struct pr_buffer *out);
 
 #endif

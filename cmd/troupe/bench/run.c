@@ -209,27 +209,27 @@ static void run_send(struct caller *caller)
 
 /* ---- the calling thread; it holds the lock unless it sends, prints or sleeps ---- */
 
-static void run_progress_text(const struct run *run, uint64_t now, struct pr_text *line)
+static void run_progress_text(const struct run *run, uint64_t now, struct pr_buffer *line)
 {
 	const struct tr_stages *stages = &run->plan->stages;
-	pr_text_printf(line, "%6.1f s ", (double)now / 1e9);
+	pr_buffer_printf(line, "%6.1f s ", (double)now / 1e9);
 	if (run->setup) {
 		uint32_t entities = run->plan->mix.keys.count;
 		uint64_t left = run->end_number - run->next_number + run->under_way;
-		pr_text_printf(line, "set-up %3.0f%%", 100 - 100.0 * (double)left / entities);
+		pr_buffer_printf(line, "set-up %3.0f%%", 100 - 100.0 * (double)left / entities);
 	} else {
-		pr_text_printf(line, "%s%7s%s", now < stages->at[0].end_ns ? "warm-up " : "",
+		pr_buffer_printf(line, "%s%7s%s", now < stages->at[0].end_ns ? "warm-up " : "",
 			tr_format_count(ceil(tr_stages_level(stages, now))).text,
 			run->plan->open ? "/s due" : " callers");
 	}
 	tr_counters_line(&run->recent, (double)(now - run->told_ns) / 1e9, line);
 	if (run_due(run) < now - (now < TICK_NS ? now : TICK_NS)) {
-		pr_text_printf(line, "  behind %s",
+		pr_buffer_printf(line, "  behind %s",
 			tr_format_time((double)(now - run_due(run)) / 1e3).text);
 	}
 }
 
-static void run_print_progress(const struct pr_text *line, bool stays)
+static void run_print_progress(const struct pr_buffer *line, bool stays)
 {
 	struct winsize terminal = {0};
 	size_t size = line->size;
@@ -252,13 +252,13 @@ static void run_tell(struct run *run, uint64_t now)
 		now - run->told_ns < (stays ? run->plan->progress_ns : LIVE_NS)) {
 		return;
 	}
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	run_progress_text(run, now, &line);
 	memset(&run->recent, 0, sizeof(run->recent));
 	run->told_ns = now;
 	pthread_mutex_unlock(&run->lock);
 	run_print_progress(&line, stays);
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 	pthread_mutex_lock(&run->lock);
 }
 

@@ -72,7 +72,7 @@ static json_t *admin_learn_versions(const struct tr_options *options, struct tr_
 }
 
 static rt_err admin_add_table(const struct tr_options *options, struct rt_bytes json,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	struct tr_topology topology;
 	RT_TRY(tr_topology_read(json, &topology, info));

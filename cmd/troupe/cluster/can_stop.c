@@ -17,7 +17,7 @@ struct stop_check {
 	struct troupe_client *client;
 	uint64_t deadline_ms;
 	char name[80]; /* of the node, for messages */
-	struct pr_text reasons;
+	struct pr_buffer reasons;
 	bool hopeless;   /* only an operator can change the answer */
 	bool unanswered; /* the last request for the status failed */
 };
@@ -34,10 +34,10 @@ static enum tr_exit stop_check_fetch(struct stop_check *check, struct tr_topolog
 	check->unanswered = code == TR_UNAVAILABLE;
 	if (check->unanswered && rt_clock_now_ms() < check->deadline_ms) {
 		check->reasons.size = 0;
-		pr_text_printf(&check->reasons,
+		pr_buffer_printf(&check->reasons,
 			"  the cluster does not answer: %s: ", troupe_code_name(answer.code));
 		tr_escape_add(&check->reasons, rt_bytes_str(answer.error));
-		pr_text_str(&check->reasons, "\n");
+		pr_buffer_str(&check->reasons, "\n");
 		code = TR_REFUSED;
 	} else if (code != TR_DONE) {
 		code = tr_client_report(check->options, check->client, &call, &answer);
@@ -143,7 +143,7 @@ enum tr_exit tr_cluster_can_stop(const struct tr_options *options)
 		stop_check_say(&check, "may not be stopped");
 		code = check.unanswered ? TR_UNAVAILABLE : code;
 	}
-	pr_text_clear(&check.reasons);
+	pr_buffer_clear(&check.reasons);
 	troupe_client_close(check.client);
 	return code;
 }

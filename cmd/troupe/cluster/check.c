@@ -82,13 +82,13 @@ static void ask_all(struct check *check)
  * question: an answer must not move them. */
 static bool ask_again(struct check *check)
 {
-	struct pr_text *questions = RT_MUST(calloc(check->count + 1, sizeof(*questions)));
+	struct pr_buffer *questions = RT_MUST(calloc(check->count + 1, sizeof(*questions)));
 	bool *needed = RT_MUST(calloc(check->count + 1, sizeof(*needed)));
 	bool good = true;
 	for (size_t i = 0; i < check->count; i++) {
 		needed[i] =
 			tr_hashes_question(check->all, check->count, &check->all[i], &questions[i]);
-		pr_text_add(&questions[i], "", 1);
+		pr_buffer_add(&questions[i], "", 1);
 	}
 	for (size_t i = 0; good && i < check->count; i++) {
 		const struct tr_member *member =
@@ -96,7 +96,7 @@ static bool ask_again(struct check *check)
 		good = !needed[i] || check_ask(check, member, questions[i].data, &check->all[i]);
 	}
 	for (size_t i = 0; i < check->count; i++) {
-		pr_text_clear(&questions[i]);
+		pr_buffer_clear(&questions[i]);
 	}
 	free(questions);
 	free(needed);
@@ -116,37 +116,37 @@ static uint64_t missing_at(const struct check *check, const struct tr_group *gro
 }
 
 static void check_add_json(
-	const struct check *check, const struct tr_group *group, bool equal, struct pr_text *line)
+	const struct check *check, const struct tr_group *group, bool equal, struct pr_buffer *line)
 {
-	pr_text_printf(line, "{\"shard\":%" PRIu32 ",\"name\":\"%s\",\"equal\":%s,\"replicas\":[",
+	pr_buffer_printf(line, "{\"shard\":%" PRIu32 ",\"name\":\"%s\",\"equal\":%s,\"replicas\":[",
 		group->shard, group->name, equal ? "true" : "false");
 	const char *comma = "";
 	for (size_t i = 0; i < check->count; i++) {
 		const struct tr_hash *hash = &check->all[i].of[group->shard];
 		if (hash->there) {
-			pr_text_printf(line,
+			pr_buffer_printf(line,
 				"%s{\"node\":%" PRIu64 ",\"first\":%" PRIu64 ",\"upto\":%" PRIu64
 				",\"hash\":",
 				comma, check->all[i].node, hash->first, hash->upto);
-			pr_text_json_string(line, rt_bytes_str(hash->hash));
-			pr_text_str(line, "}");
+			pr_buffer_json_string(line, rt_bytes_str(hash->hash));
+			pr_buffer_str(line, "}");
 			comma = ",";
 		}
 	}
-	pr_text_str(line, "]}");
+	pr_buffer_str(line, "]}");
 }
 
 static void check_add_replicas(
-	const struct check *check, const struct tr_group *group, bool equal, struct pr_text *line)
+	const struct check *check, const struct tr_group *group, bool equal, struct pr_buffer *line)
 {
 	const struct tr_hash *last = NULL;
 	const char *comma = " on ";
 	for (size_t i = 0; i < check->count; i++) {
 		const struct tr_hash *hash = &check->all[i].of[group->shard];
 		if (hash->there) {
-			pr_text_printf(line, "%s%" PRIu64, comma, check->all[i].node);
+			pr_buffer_printf(line, "%s%" PRIu64, comma, check->all[i].node);
 			if (!equal) {
-				pr_text_printf(line, " (%" PRIu64 " to %" PRIu64 ": %s)",
+				pr_buffer_printf(line, " (%" PRIu64 " to %" PRIu64 ": %s)",
 					hash->first, hash->upto, hash->hash);
 			}
 			comma = ", ";
@@ -154,28 +154,29 @@ static void check_add_replicas(
 		}
 	}
 	if (equal && last != NULL) {
-		pr_text_printf(line, ": %" PRIu64 " to %" PRIu64 ", %s", last->first, last->upto,
+		pr_buffer_printf(line, ": %" PRIu64 " to %" PRIu64 ", %s", last->first, last->upto,
 			last->hash);
 	}
 }
 
 static void check_report(struct check *check, const struct tr_group *group)
 {
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	uint64_t missing = missing_at(check, group);
 	bool equal = missing == 0 && tr_hashes_equal(check->all, check->count, group->shard);
 	check->differing += equal ? 0 : 1;
 	if (check->options->json) {
 		check_add_json(check, group, equal, &line);
 	} else {
-		pr_text_printf(&line, "shard %-5s  %-7s", group->name, equal ? "equal" : "DIFFERS");
+		pr_buffer_printf(
+			&line, "shard %-5s  %-7s", group->name, equal ? "equal" : "DIFFERS");
 		check_add_replicas(check, group, equal, &line);
 		if (missing != 0) {
-			pr_text_printf(&line, "; nothing on %" PRIu64, missing);
+			pr_buffer_printf(&line, "; nothing on %" PRIu64, missing);
 		}
 	}
 	tr_print_line(&line);
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 }
 
 static enum tr_exit check_compare(struct check *check)

@@ -89,21 +89,21 @@ static uint64_t hashes_common(const struct tr_hashes *all, size_t count, size_t 
 	return least == UINT64_MAX ? 0 : least;
 }
 
-bool tr_hashes_question(
-	const struct tr_hashes *all, size_t count, const struct tr_hashes *of, struct pr_text *out)
+bool tr_hashes_question(const struct tr_hashes *all, size_t count, const struct tr_hashes *of,
+	struct pr_buffer *out)
 {
 	size_t asked = 0;
-	pr_text_str(out, "{\"upto\":[");
+	pr_buffer_str(out, "{\"upto\":[");
 	for (size_t shard = 0; shard < of->count; shard++) {
 		uint64_t common = hashes_common(all, count, shard);
 		if (of->of[shard].there && of->of[shard].upto > common) {
-			pr_text_printf(out, "%s{\"shard\":%zu,\"upto\":%" PRIu64 "}",
+			pr_buffer_printf(out, "%s{\"shard\":%zu,\"upto\":%" PRIu64 "}",
 				asked > 0 ? "," : "", shard, common);
 			of->of[shard].asked = true;
 			asked++;
 		}
 	}
-	pr_text_str(out, "]}");
+	pr_buffer_str(out, "]}");
 	return asked > 0;
 }
 

@@ -43,8 +43,8 @@ RT_NODISCARD rt_err tr_hashes_read(
 
 /* The question for a node's hashes up to the common ends, of the shards where it is longer:
  * {"upto":[{"shard":,"upto":},...]}. False: there is nothing to ask. */
-bool tr_hashes_question(
-	const struct tr_hashes *all, size_t count, const struct tr_hashes *of, struct pr_text *out);
+bool tr_hashes_question(const struct tr_hashes *all, size_t count, const struct tr_hashes *of,
+	struct pr_buffer *out);
 /* All replicas of the shard have the same range and hash; true also if there is none. */
 bool tr_hashes_equal(const struct tr_hashes *all, size_t count, size_t shard);
 

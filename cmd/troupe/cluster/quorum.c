@@ -107,7 +107,7 @@ static size_t quorum_count(const struct tr_quorum_evidence *evidence, const stru
 }
 
 static void quorum_explain_replica(const struct tr_quorum_evidence *evidence,
-	const struct tr_group *group, const struct tr_member *member, struct pr_text *out)
+	const struct tr_group *group, const struct tr_member *member, struct pr_buffer *out)
 {
 	static const char *const words[] = {[REPLICA_MISSING] = "has no replica yet",
 		[REPLICA_UNREACHABLE] = "is unreachable",
@@ -117,20 +117,20 @@ static void quorum_explain_replica(const struct tr_quorum_evidence *evidence,
 	char name[80];
 	tr_table_member(member, name, sizeof(name));
 	if (state == REPLICA_BEHIND) {
-		pr_text_printf(out, "; %s is %" PRIu64 " records behind", name,
+		pr_buffer_printf(out, "; %s is %" PRIu64 " records behind", name,
 			tr_group_replica(group, member->node)->lag);
 	} else if (state != REPLICA_CAUGHT_UP) {
-		pr_text_printf(out, "; %s %s", name, words[state]);
+		pr_buffer_printf(out, "; %s %s", name, words[state]);
 	}
 }
 
 /* Returns false, and appends the reason, if the group has no majority without that node. */
 static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
-	const struct tr_group *group, const struct tr_member *stopped, struct pr_text *reason)
+	const struct tr_group *group, const struct tr_member *stopped, struct pr_buffer *reason)
 {
 	const struct tr_topology *topology = evidence->later;
 	if (!quorum_is_reported(group)) {
-		pr_text_str(reason, "no leader has reported");
+		pr_buffer_str(reason, "no leader has reported");
 		return false;
 	}
 	for (enum membership which = 0; which < MEMBERSHIPS; which++) {
@@ -140,7 +140,7 @@ static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
 		}
 		char name[80];
 		tr_table_member(stopped, name, sizeof(name));
-		pr_text_printf(reason,
+		pr_buffer_printf(reason,
 			"without %s, %zu of %zu replicas are caught up and %zu are needed%s", name,
 			left, all, all / 2 + 1, which != MEMBERS_VOTERS ? " during its move" : "");
 		for (size_t i = 0; i < topology->member_count; i++) {
@@ -150,7 +150,7 @@ static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
 			}
 		}
 		if (all < 3 && which == MEMBERS_VOTERS) {
-			pr_text_str(reason, "; a group needs three replicas to spare one");
+			pr_buffer_str(reason, "; a group needs three replicas to spare one");
 		}
 		return false;
 	}
@@ -158,16 +158,16 @@ static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
 }
 
 bool tr_quorum_survives(
-	const struct tr_quorum_evidence *evidence, uint64_t node, struct pr_text *reasons)
+	const struct tr_quorum_evidence *evidence, uint64_t node, struct pr_buffer *reasons)
 {
 	const struct tr_topology *topology = evidence->later;
 	size_t failed = 0;
 	if (topology->group_count != topology->shards + 1 || topology->member_count == 0) {
-		pr_text_str(reasons, "  the coordinator does not know all groups yet\n");
+		pr_buffer_str(reasons, "  the coordinator does not know all groups yet\n");
 		return false;
 	}
 	for (size_t g = 0; g < topology->group_count; g++) {
-		struct pr_text reason = {0};
+		struct pr_buffer reason = {0};
 		bool survives = true;
 		for (size_t i = 0; survives && i < topology->member_count; i++) {
 			const struct tr_member *member = &topology->members[i];
@@ -177,19 +177,19 @@ bool tr_quorum_survives(
 						     member, &reason);
 		}
 		if (!survives && failed++ < REASONS_MAX) {
-			pr_text_printf(reasons, "  shard %s: %.*s\n", topology->groups[g].name,
+			pr_buffer_printf(reasons, "  shard %s: %.*s\n", topology->groups[g].name,
 				(int)reason.size, reason.data);
 		}
-		pr_text_clear(&reason);
+		pr_buffer_clear(&reason);
 	}
 	if (failed > REASONS_MAX) {
-		pr_text_printf(reasons, "  and %zu more\n", failed - REASONS_MAX);
+		pr_buffer_printf(reasons, "  and %zu more\n", failed - REASONS_MAX);
 	}
 	return failed == 0;
 }
 
 bool tr_quorum_survives_name(
-	const struct tr_quorum_evidence *evidence, const char *name, struct pr_text *reasons)
+	const struct tr_quorum_evidence *evidence, const char *name, struct pr_buffer *reasons)
 {
 	const struct tr_topology *topology = evidence->later;
 	for (size_t i = topology->member_count; i-- > 0;) {

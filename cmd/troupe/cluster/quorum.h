@@ -26,10 +26,10 @@ struct tr_quorum_evidence {
 /* Returns true if the node may be stopped; node 0 stands for any one node. Otherwise appends an
  * indented line for each reason to `reasons`. */
 bool tr_quorum_survives(
-	const struct tr_quorum_evidence *evidence, uint64_t node, struct pr_text *reasons);
+	const struct tr_quorum_evidence *evidence, uint64_t node, struct pr_buffer *reasons);
 /* The same for every member of that name. A node that has joined again with an empty directory
  * shares its name with its dead predecessor, and a "yes" for that one says nothing of it. */
 bool tr_quorum_survives_name(
-	const struct tr_quorum_evidence *evidence, const char *name, struct pr_text *reasons);
+	const struct tr_quorum_evidence *evidence, const char *name, struct pr_buffer *reasons);
 
 #endif

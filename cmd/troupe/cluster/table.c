@@ -9,7 +9,7 @@
 #define SILENT_MS         2000u
 #define VERSION_CHARS     48u
 
-static void add_age(uint64_t ms, struct pr_text *out)
+static void add_age(uint64_t ms, struct pr_buffer *out)
 {
 	double seconds = (double)ms / 1000;
 	char text[32];
@@ -22,7 +22,7 @@ static void add_age(uint64_t ms, struct pr_text *out)
 	} else {
 		snprintf(text, sizeof(text), "%.0f h", seconds / 3600);
 	}
-	pr_text_printf(out, "%8s", text);
+	pr_buffer_printf(out, "%8s", text);
 }
 
 void tr_table_member(const struct tr_member *member, char *out, size_t capacity)
@@ -36,16 +36,17 @@ void tr_table_member(const struct tr_member *member, char *out, size_t capacity)
 
 /* ---- the head ---- */
 
-static void add_head(const struct tr_topology *topology, struct pr_text *out)
+static void add_head(const struct tr_topology *topology, struct pr_buffer *out)
 {
 	const struct tr_member *coordinator = tr_topology_member(topology, topology->coordinator);
 	char name[80] = "none";
 	if (coordinator != NULL) {
 		tr_table_member(coordinator, name, sizeof(name));
 	}
-	pr_text_printf(out, "cluster %s, version %" PRIu64 "; coordinator %s in term %" PRIu64 "\n",
+	pr_buffer_printf(out,
+		"cluster %s, version %" PRIu64 "; coordinator %s in term %" PRIu64 "\n",
 		topology->cluster, topology->version, name, topology->term);
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"%" PRIu64 " shards and the meta group, %" PRIu64 " replicas of each; %" PRIu64
 		" moves at a time; a node is dead after %" PRIu64 " s\n\n",
 		topology->shards, topology->replication, topology->moves_max,
@@ -94,15 +95,15 @@ static int version_width(const struct tr_topology *topology)
 	return width;
 }
 
-static void add_members(const struct tr_topology *topology, struct pr_text *out)
+static void add_members(const struct tr_topology *topology, struct pr_buffer *out)
 {
 	int width = name_width(topology), versions = version_width(topology);
-	pr_text_printf(out, "%5s  %-*s  %-8s  %-11s  %8s  %7s  %-9s  %8s  %8s  %-*s  %s\n", "NODE",
-		width, "NAME", "STATE", "ROLE", "REPLICAS", "LEADERS", "REACHABLE", "HEARD",
+	pr_buffer_printf(out, "%5s  %-*s  %-8s  %-11s  %8s  %7s  %-9s  %8s  %8s  %-*s  %s\n",
+		"NODE", width, "NAME", "STATE", "ROLE", "REPLICAS", "LEADERS", "REACHABLE", "HEARD",
 		"BEHIND", versions, "VERSION", "RPC");
 	for (size_t i = 0; i < topology->member_count; i++) {
 		const struct tr_member *member = &topology->members[i];
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			"%5" PRIu64 "  %-*.*s  %-8s  %-11s  %8" PRIu64 "  %7" PRIu64 "  %-9s  ",
 			member->node, width, width, member->name[0] != '\0' ? member->name : "-",
 			member->space_low && tr_member_is(member, "up") ? "no space"
@@ -114,10 +115,10 @@ static void add_members(const struct tr_topology *topology, struct pr_text *out)
 		add_age(member->heard_ms, out);
 		char version[VERSION_CHARS];
 		(void)member_version(member, version);
-		pr_text_printf(out, "  %8" PRIu64 "  %-*s  %s\n",
+		pr_buffer_printf(out, "  %8" PRIu64 "  %-*s  %s\n",
 			member_lag(topology, member->node), versions, version, member->rpc);
 	}
-	pr_text_str(out, "\n");
+	pr_buffer_str(out, "\n");
 }
 
 /* ---- all shards in a few lines ---- */
@@ -176,7 +177,7 @@ static size_t cluster_table_count_groups(const struct tr_topology *topology, gro
 }
 
 /* "0, 4-7, meta"; beyond RANGES_MAX ranges the rest is a number. */
-static void add_ranges(const struct tr_topology *topology, group_test *test, struct pr_text *out)
+static void add_ranges(const struct tr_topology *topology, group_test *test, struct pr_buffer *out)
 {
 	size_t ranges = 0, shown = 0;
 	for (size_t i = 0; i < topology->group_count && ranges < RANGES_MAX; i++) {
@@ -187,9 +188,9 @@ static void add_ranges(const struct tr_topology *topology, group_test *test, str
 		if (end == i) {
 			continue;
 		}
-		pr_text_printf(out, "%s%s", ranges > 0 ? ", " : "", topology->groups[i].name);
+		pr_buffer_printf(out, "%s%s", ranges > 0 ? ", " : "", topology->groups[i].name);
 		if (end - i > 1) {
-			pr_text_printf(out, "-%s", topology->groups[end - 1].name);
+			pr_buffer_printf(out, "-%s", topology->groups[end - 1].name);
 		}
 		ranges++;
 		shown += end - i;
@@ -197,21 +198,21 @@ static void add_ranges(const struct tr_topology *topology, group_test *test, str
 	}
 	size_t more = cluster_table_count_groups(topology, test) - shown;
 	if (more > 0) {
-		pr_text_printf(out, " and %zu more", more);
+		pr_buffer_printf(out, " and %zu more", more);
 	}
 }
 
 static void add_those(const struct tr_topology *topology, const char *label, group_test *test,
-	struct pr_text *out)
+	struct pr_buffer *out)
 {
 	if (cluster_table_count_groups(topology, test) > 0) {
-		pr_text_printf(out, "  %-18s  ", label);
+		pr_buffer_printf(out, "  %-18s  ", label);
 		add_ranges(topology, test, out);
-		pr_text_str(out, "\n");
+		pr_buffer_str(out, "\n");
 	}
 }
 
-static void add_members_behind(const struct tr_topology *topology, struct pr_text *out)
+static void add_members_behind(const struct tr_topology *topology, struct pr_buffer *out)
 {
 	for (size_t i = 0; i < topology->member_count; i++) {
 		const struct tr_member *member = &topology->members[i];
@@ -224,16 +225,16 @@ static void add_members_behind(const struct tr_topology *topology, struct pr_tex
 		}
 		if (groups > 0) {
 			tr_table_member(member, name, sizeof(name));
-			pr_text_printf(out, "%s is behind in %zu group%s, by %" PRIu64 " records\n",
-				name, groups, groups == 1 ? "" : "s",
-				member_lag(topology, member->node));
+			pr_buffer_printf(out,
+				"%s is behind in %zu group%s, by %" PRIu64 " records\n", name,
+				groups, groups == 1 ? "" : "s", member_lag(topology, member->node));
 		}
 	}
 }
 
-static void add_summary(const struct tr_topology *topology, struct pr_text *out)
+static void add_summary(const struct tr_topology *topology, struct pr_buffer *out)
 {
-	pr_text_printf(out, "%zu groups: %zu led, %zu with all replicas, %zu moving%s\n",
+	pr_buffer_printf(out, "%zu groups: %zu led, %zu with all replicas, %zu moving%s\n",
 		topology->group_count,
 		topology->group_count - cluster_table_count_groups(topology, is_unled),
 		topology->group_count - cluster_table_count_groups(topology, is_short),
@@ -250,80 +251,80 @@ static void add_summary(const struct tr_topology *topology, struct pr_text *out)
 /* ---- a line for each ---- */
 
 static void cluster_table_add_replicas(
-	const struct tr_topology *topology, const struct tr_group *group, struct pr_text *out)
+	const struct tr_topology *topology, const struct tr_group *group, struct pr_buffer *out)
 {
 	size_t begin = out->size;
 	for (size_t i = 0; i < group->replica_count; i++) {
 		const struct tr_replica *replica = &group->replicas[i];
 		const struct tr_member *member = tr_topology_member(topology, replica->node);
-		pr_text_printf(out, "%s%" PRIu64 "%s%s", i > 0 ? " " : "", replica->node,
+		pr_buffer_printf(out, "%s%" PRIu64 "%s%s", i > 0 ? " " : "", replica->node,
 			replica->voter ? "" : "*", member != NULL && member->reachable ? "" : "!");
 		if (replica->lag > 0) {
-			pr_text_printf(out, "-%" PRIu64, replica->lag);
+			pr_buffer_printf(out, "-%" PRIu64, replica->lag);
 		}
 	}
 	size_t size = out->size - begin;
-	pr_text_printf(out, "%*s", size < 20 ? (int)(20 - size) : 0, "");
+	pr_buffer_printf(out, "%*s", size < 20 ? (int)(20 - size) : 0, "");
 }
 
-static void add_target(const struct tr_group *group, struct pr_text *out)
+static void add_target(const struct tr_group *group, struct pr_buffer *out)
 {
 	size_t begin = out->size;
 	for (size_t i = 0; i < group->target_count; i++) {
-		pr_text_printf(out, "%s%" PRIu64, i > 0 ? " " : "", group->target[i]);
+		pr_buffer_printf(out, "%s%" PRIu64, i > 0 ? " " : "", group->target[i]);
 	}
 	size_t size = out->size - begin;
-	pr_text_printf(out, "%*s", size < 11 ? (int)(11 - size) : 0, "");
+	pr_buffer_printf(out, "%*s", size < 11 ? (int)(11 - size) : 0, "");
 }
 
 /* What its leader still has to do: "+4 -1 vote 3 lead 2". */
-static void add_pending(const struct tr_group *group, struct pr_text *out)
+static void add_pending(const struct tr_group *group, struct pr_buffer *out)
 {
 	const char *blank = "";
 	for (size_t i = 0; i < group->target_count; i++) {
 		const struct tr_replica *replica = tr_group_replica(group, group->target[i]);
 		if (replica == NULL || !replica->voter) {
-			pr_text_printf(out, "%s%s%" PRIu64, blank, replica == NULL ? "+" : "vote ",
-				group->target[i]);
+			pr_buffer_printf(out, "%s%s%" PRIu64, blank,
+				replica == NULL ? "+" : "vote ", group->target[i]);
 			blank = " ";
 		}
 	}
 	for (size_t i = 0; i < group->replica_count; i++) {
 		if (!tr_group_targets(group, group->replicas[i].node)) {
-			pr_text_printf(out, "%s-%" PRIu64, blank, group->replicas[i].node);
+			pr_buffer_printf(out, "%s-%" PRIu64, blank, group->replicas[i].node);
 			blank = " ";
 		}
 	}
 	if (group->preferred != 0 && group->preferred != group->leader) {
-		pr_text_printf(out, "%slead %" PRIu64, blank, group->preferred);
+		pr_buffer_printf(out, "%slead %" PRIu64, blank, group->preferred);
 		blank = " ";
 	}
-	pr_text_str(out, blank[0] != '\0' ? "\n" : group->moving ? "ending\n" : "-\n");
+	pr_buffer_str(out, blank[0] != '\0' ? "\n" : group->moving ? "ending\n" : "-\n");
 }
 
-static void add_groups(const struct tr_topology *topology, struct pr_text *out)
+static void add_groups(const struct tr_topology *topology, struct pr_buffer *out)
 {
-	pr_text_printf(out, "\n%5s  %6s  %6s  %12s  %-20s  %-11s  %s\n", "SHARD", "LEADER", "TERM",
-		"COMMIT", "REPLICAS", "TARGET", "PENDING");
+	pr_buffer_printf(out, "\n%5s  %6s  %6s  %12s  %-20s  %-11s  %s\n", "SHARD", "LEADER",
+		"TERM", "COMMIT", "REPLICAS", "TARGET", "PENDING");
 	for (size_t i = 0; i < topology->group_count; i++) {
 		const struct tr_group *group = &topology->groups[i];
 		char leader[24] = "-";
 		if (group->leader != 0) {
 			snprintf(leader, sizeof(leader), "%" PRIu64, group->leader);
 		}
-		pr_text_printf(out, "%5s  %6s  %6" PRIu64 "  %12" PRIu64 "  ", group->name, leader,
-			group->term, group->commit);
+		pr_buffer_printf(out, "%5s  %6s  %6" PRIu64 "  %12" PRIu64 "  ", group->name,
+			leader, group->term, group->commit);
 		cluster_table_add_replicas(topology, group, out);
-		pr_text_str(out, "  ");
+		pr_buffer_str(out, "  ");
 		add_target(group, out);
-		pr_text_str(out, "  ");
+		pr_buffer_str(out, "  ");
 		add_pending(group, out);
 	}
-	pr_text_str(out, "replicas: 2*: without a vote yet; 2!: not reachable; 2-40: 40 records "
-			 "behind\n");
+	pr_buffer_str(out, "replicas: 2*: without a vote yet; 2!: not reachable; 2-40: 40 records "
+			   "behind\n");
 }
 
-static void add_features(const struct tr_topology *topology, struct pr_text *out)
+static void add_features(const struct tr_topology *topology, struct pr_buffer *out)
 {
 	const json_t *features = json_object_get(topology->root, "features");
 	const json_t *off = json_object_get(features, "off");
@@ -333,18 +334,18 @@ static void add_features(const struct tr_topology *topology, struct pr_text *out
 	}
 	for (size_t i = 0; i < json_array_size(off); i++) {
 		const char *name = json_string_value(json_array_get(off, i));
-		pr_text_printf(
+		pr_buffer_printf(
 			out, "%s%s", i == 0 ? "features off: " : ", ", name != NULL ? name : "");
 	}
 	for (size_t i = 0; i < json_array_size(held_by); i++) {
-		pr_text_printf(out, "%s%lld", i == 0 ? "; held back by node " : ", ",
+		pr_buffer_printf(out, "%s%lld", i == 0 ? "; held back by node " : ", ",
 			(long long)json_integer_value(json_array_get(held_by, i)));
 	}
-	pr_text_str(out,
+	pr_buffer_str(out,
 		json_array_size(held_by) > 0 ? "\n" : "; troupe cluster upgrade turns them on\n");
 }
 
-void tr_table_add(const struct tr_topology *topology, bool groups, struct pr_text *out)
+void tr_table_add(const struct tr_topology *topology, bool groups, struct pr_buffer *out)
 {
 	add_head(topology, out);
 	add_members(topology, out);

@@ -9,7 +9,7 @@
 #include "proto/json.h"
 
 /* The whole picture; with a line for each group when asked. */
-void tr_table_add(const struct tr_topology *topology, bool groups, struct pr_text *out);
+void tr_table_add(const struct tr_topology *topology, bool groups, struct pr_buffer *out);
 
 /* "n1", or "node 1" for one without a name. */
 void tr_table_member(const struct tr_member *member, char *out, size_t capacity);

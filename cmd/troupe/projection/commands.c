@@ -19,7 +19,7 @@ static enum tr_exit cli_projection_show(
 }
 
 static rt_err cli_projection_add_models(const struct tr_options *options, struct rt_bytes json,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	(void)options;
 	struct tr_model_list models;
@@ -35,7 +35,7 @@ enum tr_exit tr_projection_list(const struct tr_options *options)
 }
 
 static rt_err cli_projection_add_details(const struct tr_options *options, struct rt_bytes json,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	(void)options;
 	struct tr_model_list models;
@@ -68,11 +68,11 @@ enum tr_exit tr_projection_drop_old(const struct tr_options *options)
 }
 
 static rt_err cli_projection_add_removed(const struct tr_options *options, struct rt_bytes json,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	(void)json;
 	(void)info;
-	pr_text_printf(
+	pr_buffer_printf(
 		out, "%s is removed; its tables stay in their database\n", options->words[0]);
 	return RT_OK;
 }
@@ -105,7 +105,7 @@ enum tr_exit tr_projection_reset(const struct tr_options *options)
 
 /* ---- parked events ---- */
 static rt_err cli_projection_add_parked(const struct tr_options *options, struct rt_bytes json,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	(void)options;
 	return tr_parked_table(json, out, info);
@@ -122,7 +122,7 @@ enum tr_exit tr_projection_parked(const struct tr_options *options)
 
 /* "applied 3, failed 1" */
 static rt_err add_counts(const struct tr_options *options, struct rt_bytes json,
-	struct pr_text *out, struct rt_errinfo *info)
+	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	(void)options;
 	const char *name;
@@ -134,10 +134,10 @@ static rt_err add_counts(const struct tr_options *options, struct rt_bytes json,
 	}
 	json_object_foreach(counts, name, value)
 	{
-		pr_text_printf(out, "%s%s %" JSON_INTEGER_FORMAT, out->size > 0 ? ", " : "", name,
+		pr_buffer_printf(out, "%s%s %" JSON_INTEGER_FORMAT, out->size > 0 ? ", " : "", name,
 			json_integer_value(value));
 	}
-	pr_text_str(out, "\n");
+	pr_buffer_str(out, "\n");
 	json_decref(counts);
 	return RT_OK;
 }

@@ -59,7 +59,7 @@ static bool cli_rebuild_is_live(const struct waiting *waiting, const struct tr_m
 
 static void cli_rebuild_say(const struct waiting *waiting, const struct tr_rebuild *rebuild)
 {
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	if (waiting->terminal) {
 		tr_projection_bar(rebuild, BAR, &line);
 		tr_terminal_progress("%.*s", (int)line.size, line.data);
@@ -69,7 +69,7 @@ static void cli_rebuild_say(const struct waiting *waiting, const struct tr_rebui
 			"%s: %.*s", waiting->options->words[0], (int)line.size, line.data);
 	}
 	fflush(stderr);
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 }
 
 static enum tr_exit cli_rebuild_ended(

@@ -53,25 +53,25 @@ static struct digits projection_table_span(uint64_t ms)
 }
 
 /* Words behind a label, broken between them at the width of the table. */
-static void add_wrapped(const char *label, const char *words, struct pr_text *out)
+static void add_wrapped(const char *label, const char *words, struct pr_buffer *out)
 {
 	size_t column = strlen(label);
 	size_t indent = column;
-	pr_text_str(out, label);
+	pr_buffer_str(out, label);
 	for (bool first = true; words[0] != '\0'; first = false) {
 		size_t size = strcspn(words, " \n");
 		if (!first && column + 1 + size > TR_TABLE_COLUMNS) {
-			pr_text_printf(out, "\n%*s", (int)indent, "");
+			pr_buffer_printf(out, "\n%*s", (int)indent, "");
 			column = indent;
 		} else if (!first) {
-			pr_text_str(out, " ");
+			pr_buffer_str(out, " ");
 			column++;
 		}
 		tr_escape_add(out, rt_bytes_of(words, size));
 		column += size;
 		words += size + strspn(words + size, " \n");
 	}
-	pr_text_str(out, "\n");
+	pr_buffer_str(out, "\n");
 }
 
 /* ---- a rebuild ---- */
@@ -81,40 +81,40 @@ static double projection_table_percent(const struct tr_rebuild *rebuild)
 	return all > 0 ? 100.0 * (double)rebuild->done / all : 0;
 }
 
-void tr_projection_progress(const struct tr_rebuild *rebuild, struct pr_text *out)
+void tr_projection_progress(const struct tr_rebuild *rebuild, struct pr_buffer *out)
 {
-	pr_text_printf(out, "%.1f %%, %s of %s events", projection_table_percent(rebuild),
+	pr_buffer_printf(out, "%.1f %%, %s of %s events", projection_table_percent(rebuild),
 		projection_table_with_commas(rebuild->done).text,
 		projection_table_with_commas(rebuild->done + rebuild->left).text);
 	if (rebuild->rate_known) {
-		pr_text_printf(out, ", %s/s",
+		pr_buffer_printf(out, ", %s/s",
 			projection_table_with_commas(projection_table_whole(rebuild->rate)).text);
 	}
 	if (rebuild->left > 0 && rebuild->left_ms > 0) {
-		pr_text_printf(out, ", %s left", projection_table_span(rebuild->left_ms).text);
+		pr_buffer_printf(out, ", %s left", projection_table_span(rebuild->left_ms).text);
 	}
 }
 
-void tr_projection_bar(const struct tr_rebuild *rebuild, uint32_t width, struct pr_text *out)
+void tr_projection_bar(const struct tr_rebuild *rebuild, uint32_t width, struct pr_buffer *out)
 {
 	uint32_t full = (uint32_t)(projection_table_percent(rebuild) * width / 100.0);
-	pr_text_str(out, "[");
+	pr_buffer_str(out, "[");
 	for (uint32_t i = 0; i < width; i++) {
-		pr_text_str(out, i < full ? "#" : ".");
+		pr_buffer_str(out, i < full ? "#" : ".");
 	}
-	pr_text_str(out, "] ");
+	pr_buffer_str(out, "] ");
 	tr_projection_progress(rebuild, out);
 }
 
 /* ---- how they stand ---- */
-static void add_below(const struct tr_model_status *model, struct pr_text *out)
+static void add_below(const struct tr_model_status *model, struct pr_buffer *out)
 {
 	const struct tr_rebuild *rebuild = &model->rebuild;
 	if (model->database[0] != '\0') {
 		add_wrapped("  in workers, for ", model->database, out);
 	}
 	if (model->slot > 0) {
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			"  stored as %s@%" PRIu64 ", beside the view of another cluster\n",
 			model->name, model->slot);
 	}
@@ -128,10 +128,10 @@ static void add_below(const struct tr_model_status *model, struct pr_text *out)
 			model->error, out);
 	}
 	if (rebuild->runs) {
-		pr_text_printf(out, "  rebuild: generation %" PRIu64 " %s, ", rebuild->generation,
+		pr_buffer_printf(out, "  rebuild: generation %" PRIu64 " %s, ", rebuild->generation,
 			rebuild->state);
 		tr_projection_progress(rebuild, out);
-		pr_text_str(out, "\n");
+		pr_buffer_str(out, "\n");
 	}
 	if (rebuild->runs && rebuild->error[0] != '\0') {
 		add_wrapped("  rebuild: ", rebuild->error, out);
@@ -142,11 +142,11 @@ static void add_below(const struct tr_model_status *model, struct pr_text *out)
 }
 
 static void projection_table_add_line(
-	const struct tr_model_status *model, int name, int state, struct pr_text *out)
+	const struct tr_model_status *model, int name, int state, struct pr_buffer *out)
 {
 	char shards[32];
 	snprintf(shards, sizeof(shards), "%" PRIu64 "/%" PRIu64, model->shards, model->shard_count);
-	pr_text_printf(out, "%-*s  %-*s  %12s  %10s  %9s  %7s  %9s  %3" PRIu64 "\n", name,
+	pr_buffer_printf(out, "%-*s  %-*s  %12s  %10s  %9s  %7s  %9s  %3" PRIu64 "\n", name,
 		model->name, state, model->state,
 		model->lag_known ? projection_table_with_commas(model->lag_events).text : "?",
 		model->lag_known ? projection_table_with_commas(model->lag_ms).text : "?",
@@ -164,34 +164,34 @@ static int width_of(int width, const char *word, int most)
 	return size > width ? size : width;
 }
 
-void tr_projection_table(const struct tr_model_list *models, struct pr_text *out)
+void tr_projection_table(const struct tr_model_list *models, struct pr_buffer *out)
 {
 	int name = (int)strlen("PROJECTION"), state = (int)strlen("running");
 	if (models->count == 0) {
-		pr_text_str(out, "no projections run there\n");
+		pr_buffer_str(out, "no projections run there\n");
 		return;
 	}
 	for (size_t i = 0; i < models->count; i++) {
 		name = width_of(name, models->items[i].name, NAME_WIDTH_MAX);
 		state = width_of(state, models->items[i].state, NAME_WIDTH_MAX);
 	}
-	pr_text_printf(out, "%-*s  %-*s  %12s  %10s  %9s  %7s  %9s  %3s\n", name, "PROJECTION",
+	pr_buffer_printf(out, "%-*s  %-*s  %12s  %10s  %9s  %7s  %9s  %3s\n", name, "PROJECTION",
 		state, "STATE", "LAG EVENTS", "LAG MS", "EVENTS/S", "PARKED", "SHARDS", "GEN");
 	for (size_t i = 0; i < models->count; i++) {
 		projection_table_add_line(&models->items[i], name, state, out);
 	}
 }
 
-static void projection_table_add_size(const char *what, uint64_t bytes, struct pr_text *out)
+static void projection_table_add_size(const char *what, uint64_t bytes, struct pr_buffer *out)
 {
 	if (bytes > 0) {
-		pr_text_printf(out, "  %-12s%.1f MiB\n", what, (double)bytes / (1 << 20));
+		pr_buffer_printf(out, "  %-12s%.1f MiB\n", what, (double)bytes / (1 << 20));
 	}
 }
 
-static void projection_table_add_own(const struct tr_model_status *model, struct pr_text *out)
+static void projection_table_add_own(const struct tr_model_status *model, struct pr_buffer *out)
 {
-	pr_text_printf(out,
+	pr_buffer_printf(out,
 		"  rate        %s events/s; %s since the process began\n"
 		"  parked      %s\n"
 		"  generation  %" PRIu64 "\n"
@@ -206,42 +206,42 @@ static void projection_table_add_own(const struct tr_model_status *model, struct
 	projection_table_add_size("other slots", model->other_bytes, out);
 }
 
-static void projection_table_add_workers(const struct tr_model_status *model, struct pr_text *out)
+static void projection_table_add_workers(const struct tr_model_status *model, struct pr_buffer *out)
 {
-	pr_text_printf(out, "  applied     %s\n  parked      %s\n  generation  %" PRIu64 "\n",
+	pr_buffer_printf(out, "  applied     %s\n  parked      %s\n  generation  %" PRIu64 "\n",
 		projection_table_with_commas(model->applied).text,
 		projection_table_with_commas(model->parked).text, model->generation);
 	tr_owners_add(model->owners, "  worker      ", out);
 }
 
-void tr_owners_add(const json_t *owners, const char *label, struct pr_text *out)
+void tr_owners_add(const json_t *owners, const char *label, struct pr_buffer *out)
 {
 	for (size_t i = 0; i < json_array_size(owners); i++) {
 		const json_t *owner = json_array_get(owners, i);
 		json_int_t shards = json_integer_value(json_object_get(owner, "shards"));
-		pr_text_str(out, label);
+		pr_buffer_str(out, label);
 		tr_escape_add(out, rt_bytes_str(cmd_text_of(owner, "worker")));
-		pr_text_str(out, cmd_text_of(owner, "label")[0] != '\0' ? ", release " : "");
+		pr_buffer_str(out, cmd_text_of(owner, "label")[0] != '\0' ? ", release " : "");
 		tr_escape_add(out, rt_bytes_str(cmd_text_of(owner, "label")));
 		if (shards > 0) {
-			pr_text_printf(out, ", %" JSON_INTEGER_FORMAT " shard%s\n", shards,
+			pr_buffer_printf(out, ", %" JSON_INTEGER_FORMAT " shard%s\n", shards,
 				shards == 1 ? "" : "s");
 		} else {
-			pr_text_str(out, ", stands by\n");
+			pr_buffer_str(out, ", stands by\n");
 		}
 	}
 }
 
-void tr_projection_details(const struct tr_model_status *model, struct pr_text *out)
+void tr_projection_details(const struct tr_model_status *model, struct pr_buffer *out)
 {
-	pr_text_printf(out, "%s, version %" PRIu64 "\n  state       %s%s\n  lag         ",
+	pr_buffer_printf(out, "%s, version %" PRIu64 "\n  state       %s%s\n  lag         ",
 		model->name, model->version, model->state, model->caught_up ? "" : ", catching up");
 	if (model->lag_known) {
-		pr_text_printf(out, "%s events, %s ms\n",
+		pr_buffer_printf(out, "%s events, %s ms\n",
 			projection_table_with_commas(model->lag_events).text,
 			projection_table_with_commas(model->lag_ms).text);
 	} else {
-		pr_text_str(out, "unknown\n");
+		pr_buffer_str(out, "unknown\n");
 	}
 	if (model->in_workers) {
 		projection_table_add_workers(model, out);
@@ -249,10 +249,10 @@ void tr_projection_details(const struct tr_model_status *model, struct pr_text *
 		projection_table_add_own(model, out);
 	}
 	if (model->rebuild.last[0] != '\0') {
-		pr_text_printf(out, "  rebuilt     %.200s\n", model->rebuild.last);
+		pr_buffer_printf(out, "  rebuilt     %.200s\n", model->rebuild.last);
 	}
 	add_below(model, out);
-	pr_text_printf(out, "  position    %s\n", model->position);
+	pr_buffer_printf(out, "  position    %s\n", model->position);
 }
 
 /* ---- parked events ---- */
@@ -261,32 +261,32 @@ static uint64_t projection_table_number(const json_t *object, const char *name)
 	return (uint64_t)json_integer_value(json_object_get(object, name));
 }
 
-static void projection_table_add_parked(const json_t *event, struct pr_text *out)
+static void projection_table_add_parked(const json_t *event, struct pr_buffer *out)
 {
 	char time[RT_INSTANT_CHARS];
 	uint64_t attempts = projection_table_number(event, "attempts");
 	rt_instant_print(projection_table_number(event, "timeMs"), time);
-	struct pr_text line = {0};
-	pr_text_printf(&line, "%" PRIu64 ":%" PRIu64 ":%" PRIu64 "  %s/%s  %" PRIu64 "  %s  %s",
+	struct pr_buffer line = {0};
+	pr_buffer_printf(&line, "%" PRIu64 ":%" PRIu64 ":%" PRIu64 "  %s/%s  %" PRIu64 "  %s  %s",
 		projection_table_number(event, "shard"), projection_table_number(event, "offset"),
 		projection_table_number(event, "index"), cmd_text_of(event, "type"),
 		cmd_text_of(event, "id"), projection_table_number(event, "seq"),
 		cmd_text_of(event, "event"), time);
 	tr_escape_add(out, rt_bytes_of(line.data, line.size));
-	pr_text_clear(&line);
-	pr_text_printf(out, "\n  tried %" PRIu64 " time%s: ", attempts, attempts == 1 ? "" : "s");
+	pr_buffer_clear(&line);
+	pr_buffer_printf(out, "\n  tried %" PRIu64 " time%s: ", attempts, attempts == 1 ? "" : "s");
 	add_wrapped("", cmd_text_of(event, "error"), out);
 	char *payload =
 		json_dumps(json_object_get(event, "payload"), JSON_COMPACT | JSON_ENCODE_ANY);
 	if (payload != NULL) {
-		pr_text_str(out, "  ");
+		pr_buffer_str(out, "  ");
 		tr_escape_add(out, rt_bytes_of(payload, strnlen(payload, TR_TABLE_COLUMNS - 6)));
-		pr_text_str(out, strlen(payload) > TR_TABLE_COLUMNS - 6 ? "...\n" : "\n");
+		pr_buffer_str(out, strlen(payload) > TR_TABLE_COLUMNS - 6 ? "...\n" : "\n");
 	}
 	free(payload);
 }
 
-rt_err tr_parked_table(struct rt_bytes json, struct pr_text *out, struct rt_errinfo *info)
+rt_err tr_parked_table(struct rt_bytes json, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	json_t *root = json_loadb((const char *)json.data, json.size, JSON_ALLOW_NUL, NULL);
 	const json_t *list = json_object_get(root, "parked");
@@ -300,9 +300,9 @@ rt_err tr_parked_table(struct rt_bytes json, struct pr_text *out, struct rt_erri
 	}
 	uint64_t count = projection_table_number(root, "count");
 	if (count > shown) {
-		pr_text_printf(out, "... %" PRIu64 " more; --limit shows more\n", count - shown);
+		pr_buffer_printf(out, "... %" PRIu64 " more; --limit shows more\n", count - shown);
 	} else if (shown == 0) {
-		pr_text_str(out, "no event is parked\n");
+		pr_buffer_str(out, "no event is parked\n");
 	}
 	json_decref(root);
 	return RT_OK;

@@ -21,7 +21,7 @@ struct step {
 struct walk {
 	struct tr_comparer *comparer;
 	const char *id;
-	struct pr_text text;
+	struct pr_buffer text;
 	struct tr_difference *out;
 	bool differs;
 };
@@ -43,19 +43,19 @@ void tr_comparer_done(struct tr_comparer *comparer)
 /* ---- places ---- */
 
 /* NOLINTNEXTLINE(misc-no-recursion): as deep as jansson parses */
-static void step_print(const struct step *step, bool exact, struct pr_text *out)
+static void step_print(const struct step *step, bool exact, struct pr_buffer *out)
 {
 	if (step == NULL) {
 		return;
 	}
 	step_print(step->parent, exact, out);
 	if (step->key != NULL) {
-		pr_text_str(out, step->parent != NULL ? "." : "");
-		pr_text_str(out, exact || step->is_field ? step->key : "*");
+		pr_buffer_str(out, step->parent != NULL ? "." : "");
+		pr_buffer_str(out, exact || step->is_field ? step->key : "*");
 	} else if (exact) {
-		pr_text_printf(out, "[%zu]", step->index);
+		pr_buffer_printf(out, "[%zu]", step->index);
 	} else {
-		pr_text_str(out, "[]");
+		pr_buffer_str(out, "[]");
 	}
 }
 
@@ -64,7 +64,7 @@ static const char *walk_path(struct walk *walk, const struct step *step, bool ex
 {
 	walk->text.size = 0;
 	step_print(step, exact, &walk->text);
-	pr_text_add(&walk->text, "", 1);
+	pr_buffer_add(&walk->text, "", 1);
 	return walk->text.failed ? "" : walk->text.data;
 }
 
@@ -278,6 +278,6 @@ enum tr_verdict tr_comparer_compare(struct tr_comparer *comparer, const char *id
 	}
 	json_decref(old);
 	json_decref(new);
-	pr_text_clear(&walk.text);
+	pr_buffer_clear(&walk.text);
 	return walk.differs ? TR_DIFFERENT : loaded || identical ? TR_SAME : TR_NO_JSON;
 }

@@ -9,7 +9,7 @@ static void listing_answered(struct tr_request *request)
 {
 	struct tr_listing *listing = RT_CONTAINER(request, struct tr_listing, request);
 	if (request->code == TROUPE_OK) {
-		listing->found = pr_guard_unpack(
+		listing->found = pr_validate_unpack(
 			&troupe__find__found__descriptor, NULL, tr_request_answer(request));
 		request->code = listing->found != NULL ? TROUPE_OK : TROUPE_E_PROTOCOL;
 	}

@@ -187,7 +187,7 @@ static Troupe__Work__Hello *hello_read(const struct pr_call *call, struct rt_err
 				  info) != RT_OK) {
 		return NULL;
 	}
-	Troupe__Work__Hello *hello = pr_guard_unpack(
+	Troupe__Work__Hello *hello = pr_validate_unpack(
 		&troupe__work__hello__descriptor, NULL, call->json ? packed : call->payload);
 	rt_bytes_free(packed);
 	if (hello == NULL || hello->n_types == 0 || hello->n_types > AC_TYPES_MAX) {
@@ -265,7 +265,7 @@ static bool program_take_work(struct tr_program *program, struct tr_peer *peer, 
 {
 	const bool bye = rt_bytes_equal(call->name, rt_bytes_str("bye"));
 	Troupe__Work__Work *work =
-		pr_guard_unpack(&troupe__work__work__descriptor, NULL, call->payload);
+		pr_validate_unpack(&troupe__work__work__descriptor, NULL, call->payload);
 	bool known = work != NULL && peer == program->peer && work->session == program->session;
 	bool waits = known && !bye && !work->more && program->poll_count < TR_POLLS;
 	*out = (struct pr_answer){.call_id = call->call_id};

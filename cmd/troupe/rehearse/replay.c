@@ -125,7 +125,7 @@ static void replay_report_loss(
 	struct tr_replay *replay, const struct ac_message *message, const struct ac_misread *why)
 {
 	struct tr_replayer *replayer = replay->replayer;
-	struct pr_text text = {0}, advice = {0};
+	struct pr_buffer text = {0}, advice = {0};
 	ac_schema_advise(replayer->plan.types[TR_NEW], message, why,
 		replayer->rehearsal->programs[TR_NEW].hello->language, &advice);
 	ac_schema_describe(message, why, &text);
@@ -134,8 +134,8 @@ static void replay_report_loss(
 		tr_report_type(&replayer->rehearsal->report, false, replayer->plan.name, "%.*s",
 			(int)advice.size, advice.data);
 	}
-	pr_text_clear(&text);
-	pr_text_clear(&advice);
+	pr_buffer_clear(&text);
+	pr_buffer_clear(&advice);
 }
 
 /* Does what a node does before it gives an event to a worker; that may change the payload.

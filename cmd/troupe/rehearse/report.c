@@ -29,7 +29,7 @@ void tr_report_start_clock(struct tr_report *report)
 
 void tr_report_done(struct tr_report *report)
 {
-	pr_text_clear(&report->line);
+	pr_buffer_clear(&report->line);
 }
 
 /* ---- progress ---- */
@@ -88,24 +88,24 @@ void tr_report_progress(struct tr_report *report, const char *type)
 /* ---- lines ---- */
 static void report_print(struct tr_report *report)
 {
-	struct pr_text plain = {0};
+	struct pr_buffer plain = {0};
 	tr_report_clear_progress(report);
 	tr_escape_add(&plain, rt_bytes_of(report->line.data, report->line.size));
 	(void)tr_print_line(&plain);
-	pr_text_clear(&plain);
+	pr_buffer_clear(&plain);
 	report->line.size = 0;
 }
 
 static void report_add_text(struct tr_report *report, const char *key, struct rt_bytes text)
 {
-	pr_text_printf(&report->line, ",\"%s\":", key);
-	pr_text_json_string(&report->line, text);
+	pr_buffer_printf(&report->line, ",\"%s\":", key);
+	pr_buffer_json_string(&report->line, text);
 }
 
 static void report_begin_json(
 	struct tr_report *report, const char *kind, const char *type, const char *id)
 {
-	pr_text_printf(&report->line, "{\"kind\":\"%s\",\"type\":\"%s\"", kind, type);
+	pr_buffer_printf(&report->line, "{\"kind\":\"%s\",\"type\":\"%s\"", kind, type);
 	if (id != NULL) {
 		report_add_text(report, "id", rt_bytes_str(id));
 	}
@@ -114,10 +114,10 @@ static void report_begin_json(
 static void report_add_event(struct tr_report *report, const struct tr_event_ref *event)
 {
 	if (report->json) {
-		pr_text_printf(&report->line, "\"seq\":%" PRIu64, event->seq);
+		pr_buffer_printf(&report->line, "\"seq\":%" PRIu64, event->seq);
 		report_add_text(report, "event", rt_bytes_str(event->name));
 	} else {
-		pr_text_printf(&report->line, "event %" PRIu64 " (%s)", event->seq, event->name);
+		pr_buffer_printf(&report->line, "event %" PRIu64 " (%s)", event->seq, event->name);
 	}
 }
 
@@ -137,14 +137,15 @@ void tr_report_unreadable(struct tr_report *report, const char *type, const char
 	error = error_without_seq(error, event->seq);
 	if (report->json) {
 		report_begin_json(report, "unreadable", type, id);
-		pr_text_str(&report->line, ",");
+		pr_buffer_str(&report->line, ",");
 		report_add_event(report, event);
 		report_add_text(report, "error", error);
-		pr_text_str(&report->line, "}");
+		pr_buffer_str(&report->line, "}");
 	} else {
-		pr_text_printf(&report->line, "%s/%s cannot be read at ", type, id);
+		pr_buffer_printf(&report->line, "%s/%s cannot be read at ", type, id);
 		report_add_event(report, event);
-		pr_text_printf(&report->line, ": %.*s", (int)error.size, (const char *)error.data);
+		pr_buffer_printf(
+			&report->line, ": %.*s", (int)error.size, (const char *)error.data);
 	}
 	report_print(report);
 }
@@ -159,7 +160,7 @@ static void report_add_divergence(struct tr_report *report, const struct tr_dive
 		report_add_text(report, "old", rt_bytes_str(old));
 		report_add_text(report, "new", rt_bytes_str(new));
 	} else {
-		pr_text_printf(&report->line, ": %s was %s, and would be %s",
+		pr_buffer_printf(&report->line, ": %s was %s, and would be %s",
 			difference->path[0] != '\0' ? difference->path : "the state",
 			old[0] != '\0' ? old : "absent", new[0] != '\0' ? new : "absent");
 	}
@@ -170,17 +171,17 @@ void tr_report_different(struct tr_report *report, const char *type, const char 
 {
 	if (report->json) {
 		report_begin_json(report, "different", type, id);
-		pr_text_printf(&report->line, ",\"exact\":%s,", exact ? "true" : "false");
+		pr_buffer_printf(&report->line, ",\"exact\":%s,", exact ? "true" : "false");
 		report_add_divergence(report, first);
-		pr_text_str(&report->line, ",\"last\":{");
+		pr_buffer_str(&report->line, ",\"last\":{");
 		report_add_divergence(report, last);
-		pr_text_str(&report->line, "}}");
+		pr_buffer_str(&report->line, "}}");
 	} else {
-		pr_text_printf(&report->line, "%s/%s differs %s ", type, id,
+		pr_buffer_printf(&report->line, "%s/%s differs %s ", type, id,
 			exact ? "from" : "at or before");
 		report_add_divergence(report, first);
 		if (last->event.seq != first->event.seq) {
-			pr_text_str(&report->line, "; after the last, ");
+			pr_buffer_str(&report->line, "; after the last, ");
 			report_add_divergence(report, last);
 		}
 	}
@@ -216,9 +217,9 @@ void tr_report_type(
 	if (report->json) {
 		report_begin_json(report, finding ? "type" : "note", type, NULL);
 		report_add_text(report, "text", rt_bytes_str(text));
-		pr_text_str(&report->line, "}");
+		pr_buffer_str(&report->line, "}");
 	} else {
-		pr_text_printf(&report->line, "%s%s: %s", finding ? "" : "note: ", type, text);
+		pr_buffer_printf(&report->line, "%s%s: %s", finding ? "" : "note: ", type, text);
 	}
 	report_print(report);
 }
@@ -251,9 +252,9 @@ void tr_report_summary(struct tr_report *report, bool complete, uint64_t unliste
 {
 	const struct tr_totals *totals = &report->totals;
 	const uint64_t ms = rt_clock_now_ms() - report->begun_ms;
-	struct pr_text *line = &report->line;
+	struct pr_buffer *line = &report->line;
 	if (report->json) {
-		pr_text_printf(line,
+		pr_buffer_printf(line,
 			"{\"kind\":\"summary\",\"ok\":%s,\"complete\":%s,\"entities\":%" PRIu64
 			",\"events\":%" PRIu64 ",\"same\":%" PRIu64 ",\"different\":%" PRIu64
 			",\"unreadable\":%" PRIu64 ",\"notCompared\":%" PRIu64
@@ -264,20 +265,20 @@ void tr_report_summary(struct tr_report *report, bool complete, uint64_t unliste
 		report_print(report);
 		return;
 	}
-	pr_text_printf(line,
+	pr_buffer_printf(line,
 		"%s%" PRIu64 " entities, %" PRIu64 " events in %.1f s: %" PRIu64 " cannot be read",
 		complete ? "" : "incomplete: ", totals->entities, totals->events, (double)ms / 1000,
 		totals->unreadable);
 	if (totals->same + totals->different > 0) {
-		pr_text_printf(line, ", %" PRIu64 " differ, %" PRIu64 " are the same",
+		pr_buffer_printf(line, ", %" PRIu64 " differ, %" PRIu64 " are the same",
 			totals->different, totals->same);
 	}
 	if (totals->not_compared > 0) {
-		pr_text_printf(
+		pr_buffer_printf(
 			line, ", %" PRIu64 " are read but not compared", totals->not_compared);
 	}
 	if (unlisted > 0) {
-		pr_text_printf(line, "; %" PRIu64 " are not listed (--limit)", unlisted);
+		pr_buffer_printf(line, "; %" PRIu64 " are not listed (--limit)", unlisted);
 	}
 	report_print(report);
 }

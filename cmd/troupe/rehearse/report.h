@@ -32,7 +32,7 @@ struct tr_report {
 	struct tr_totals totals;
 	uint64_t notes[TR_NOTES_MAX]; /* hashes of those that were printed */
 	uint32_t note_count;
-	struct pr_text line;
+	struct pr_buffer line;
 };
 
 void tr_report_init(struct tr_report *report, bool json);

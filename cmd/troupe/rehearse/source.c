@@ -127,7 +127,7 @@ static enum tr_exit source_learn(struct tr_source *source, const struct tr_optio
 			(uint32_t)json_array_size(json_object_get(source->status, "shards"));
 		source->commands = status_commands(source->status);
 		source->status_ms = rt_clock_now_ms();
-		source->types = pr_guard_unpack(&troupe__type_list__descriptor, NULL,
+		source->types = pr_validate_unpack(&troupe__type_list__descriptor, NULL,
 			rt_bytes_of(types.payload, types.payload_size));
 	}
 	troupe_answer_free(&status);

@@ -185,7 +185,7 @@ static bool schedule_read_payload(struct tr_timer_rpc *rpc, const char *word)
 	if (read.data == NULL) {
 		return false;
 	}
-	char *buffer = RT_MUST(malloc(PR_JSON_ROOM(read)));
+	char *buffer = RT_MUST(malloc(PR_JSON_UTF8_CAPACITY(read)));
 	if (rt_text_encoding(read) != RT_TEXT_NOT_UTF16) {
 		text = pr_json_from_utf16(read, buffer);
 	}
@@ -234,7 +234,7 @@ enum tr_exit tr_schedule_list(const struct tr_options *options)
 }
 
 /* Appends "Mon 2027-01-04T09:00:00+01:00 Europe/Berlin" as a column. A stored rule ends with its zone. */
-static void schedule_add_local(struct pr_text *line, const char *local, const char *rule)
+static void schedule_add_local(struct pr_buffer *line, const char *local, const char *rule)
 {
 	static const char *const weekdays[] = {"Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"};
 	const char *zone = strrchr(rule, ' ');
@@ -242,7 +242,7 @@ static void schedule_add_local(struct pr_text *line, const char *local, const ch
 	if (zone == NULL || strlen(local) < RT_DATE_CHARS || !rt_date_parse(local, &day)) {
 		return;
 	}
-	pr_text_printf(line, "%*s%s ",
+	pr_buffer_printf(line, "%*s%s ",
 		line->size < MOMENT_CHARS ? (int)(MOMENT_CHARS - line->size) : 2, "",
 		weekdays[rt_date_weekday(day) - 1]);
 	tr_escape_add(line, rt_bytes_str(local));
@@ -251,7 +251,7 @@ static void schedule_add_local(struct pr_text *line, const char *local, const ch
 
 static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_ms)
 {
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	if (strcmp(item->state, "paused") == 0) {
 		fprintf(stderr, "troupe: it is paused; these would be its times\n");
 	}
@@ -262,7 +262,7 @@ static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_
 		}
 		(void)tr_print_line(&line);
 	}
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 }
 
 static enum tr_exit schedule_next(struct tr_timer_rpc *rpc)

@@ -22,10 +22,10 @@ enum tr_exit tr_timer_rpc_done(struct tr_timer_rpc *rpc, enum tr_exit code)
 
 static const char *rpc_plain(struct tr_timer_rpc *rpc, const char *text)
 {
-	struct pr_text plain = {0};
+	struct pr_buffer plain = {0};
 	tr_escape_add(&plain, rt_bytes_str(cmd_text_field(text)));
 	const char *copy = RT_MUST(rt_arena_copy(&rpc->words, plain.data, plain.size));
-	pr_text_clear(&plain);
+	pr_buffer_clear(&plain);
 	return copy;
 }
 
@@ -100,7 +100,7 @@ enum tr_exit tr_timer_rpc_call(struct tr_timer_rpc *rpc, enum troupe_kind kind, 
 	answer.code = troupe_client_call(rpc->client, &call, &answer);
 	if (answer.code != TROUPE_OK) {
 		code = rpc_explain(rpc, kind, &answer);
-	} else if ((*out = pr_guard_unpack_own(&troupe__timers__listing__descriptor, NULL,
+	} else if ((*out = pr_validate_unpack_large(&troupe__timers__listing__descriptor, NULL,
 			    rt_bytes_of(answer.payload, answer.payload_size))) == NULL) {
 		fprintf(stderr, "troupe: the answer cannot be read\n");
 		code = TR_UNAVAILABLE;

@@ -17,7 +17,7 @@ static const char *const heads[][TR_COLUMNS_MAX + 1] = {
 /* ---- cells ---- */
 
 /* Rounded, in the largest unit of which it has two. */
-static void timetable_add_distance(struct pr_text *out, uint64_t ms, uint64_t now_ms)
+static void timetable_add_distance(struct pr_buffer *out, uint64_t ms, uint64_t now_ms)
 {
 	static const struct {
 		const char *name;
@@ -31,30 +31,30 @@ static void timetable_add_distance(struct pr_text *out, uint64_t ms, uint64_t no
 	}
 	uint64_t count = apart_ms / units[i].ms + (apart_ms % units[i].ms >= units[i].ms / 2);
 	if (count == 0) {
-		pr_text_str(out, "now");
+		pr_buffer_str(out, "now");
 	} else {
-		pr_text_printf(out, "%s%" PRIu64 " %s%s", ms > now_ms ? "in " : "", count,
+		pr_buffer_printf(out, "%s%" PRIu64 " %s%s", ms > now_ms ? "in " : "", count,
 			units[i].name, ms > now_ms ? "" : " ago");
 	}
 }
 
-void tr_timetable_add_time(struct pr_text *out, uint64_t ms, uint64_t now_ms)
+void tr_timetable_add_time(struct pr_buffer *out, uint64_t ms, uint64_t now_ms)
 {
 	char time[RT_INSTANT_CHARS];
 	if (ms == 0) {
-		pr_text_str(out, "-");
+		pr_buffer_str(out, "-");
 		return;
 	}
-	pr_text_printf(out, "%s  ", tr_date_format(ms, time));
+	pr_buffer_printf(out, "%s  ", tr_date_format(ms, time));
 	timetable_add_distance(out, ms, now_ms);
 }
 
-static void timetable_add_plain(struct pr_text *out, const char *text)
+static void timetable_add_plain(struct pr_buffer *out, const char *text)
 {
 	tr_escape_add(out, rt_bytes_str(text));
 }
 
-static void timetable_add_command(struct pr_text *out, const Troupe__Timers__Item *item)
+static void timetable_add_command(struct pr_buffer *out, const Troupe__Timers__Item *item)
 {
 	size_t size = strnlen(item->payload, PAYLOAD_SHOWN);
 	while (size > 0 && (item->payload[size] & 0xc0) == 0x80) {
@@ -62,14 +62,14 @@ static void timetable_add_command(struct pr_text *out, const Troupe__Timers__Ite
 	}
 	timetable_add_plain(out, item->command);
 	if (size > 0 && strcmp(item->payload, "{}") != 0) {
-		pr_text_str(out, " ");
+		pr_buffer_str(out, " ");
 		tr_escape_add(out, rt_bytes_of(item->payload, size));
-		pr_text_str(out, item->payload[size] != '\0' ? "..." : "");
+		pr_buffer_str(out, item->payload[size] != '\0' ? "..." : "");
 	}
 }
 
 static void timetable_fill_timer(
-	struct pr_text *cell, const Troupe__Timers__Item *item, uint64_t now_ms)
+	struct pr_buffer *cell, const Troupe__Timers__Item *item, uint64_t now_ms)
 {
 	tr_timetable_add_time(cell++, item->due_ms, now_ms);
 	timetable_add_plain(cell++, item->entity);
@@ -79,13 +79,13 @@ static void timetable_fill_timer(
 }
 
 static void timetable_fill_schedule(
-	struct pr_text *cell, const Troupe__Timers__Item *item, uint64_t now_ms)
+	struct pr_buffer *cell, const Troupe__Timers__Item *item, uint64_t now_ms)
 {
 	timetable_add_plain(cell++, item->name);
 	timetable_add_plain(cell++, item->state);
 	tr_timetable_add_time(cell++, item->due_ms, now_ms);
 	if (item->last_ms == 0) {
-		pr_text_str(cell++, "never");
+		pr_buffer_str(cell++, "never");
 	} else {
 		timetable_add_distance(cell++, item->last_ms, now_ms);
 	}
@@ -96,21 +96,21 @@ static void timetable_fill_schedule(
 }
 
 static void timetable_fill_effect(
-	struct pr_text *cell, const Troupe__Timers__Item *item, uint64_t now_ms)
+	struct pr_buffer *cell, const Troupe__Timers__Item *item, uint64_t now_ms)
 {
 	timetable_add_plain(cell++, item->name);
 	timetable_add_plain(cell++, item->state);
 	tr_timetable_add_time(cell++, item->due_ms, now_ms);
-	pr_text_number(cell++, item->tries);
+	pr_buffer_number(cell++, item->tries);
 	timetable_add_plain(cell++, item->entity);
 	timetable_add_plain(cell, item->method);
-	pr_text_str(cell, " ");
+	pr_buffer_str(cell, " ");
 	timetable_add_plain(cell, item->url);
 }
 
 /* ---- lines ---- */
 
-static size_t timetable_width_of(const struct pr_text *cell)
+static size_t timetable_width_of(const struct pr_buffer *cell)
 {
 	size_t width = 0;
 	for (size_t i = 0; i < cell->size; i++) {
@@ -121,44 +121,44 @@ static size_t timetable_width_of(const struct pr_text *cell)
 
 /* item NULL: the heads. out NULL: it is only measured. */
 static void timetable_add_row(struct tr_timetable *table, const Troupe__Timers__Item *item,
-	uint64_t now_ms, struct pr_text *out)
+	uint64_t now_ms, struct pr_buffer *out)
 {
-	static void (*const fill[])(struct pr_text *, const Troupe__Timers__Item *, uint64_t) = {
+	static void (*const fill[])(struct pr_buffer *, const Troupe__Timers__Item *, uint64_t) = {
 		timetable_fill_timer, timetable_fill_schedule, timetable_fill_effect};
 	const char *const *head = heads[table->kind];
-	struct pr_text cells[TR_COLUMNS_MAX] = {{0}};
+	struct pr_buffer cells[TR_COLUMNS_MAX] = {{0}};
 	if (item != NULL) {
 		fill[table->kind](cells, item, now_ms);
 	}
 	for (size_t i = 0; head[i] != NULL; i++) {
-		pr_text_str(&cells[i], item == NULL ? head[i] : "");
+		pr_buffer_str(&cells[i], item == NULL ? head[i] : "");
 		size_t width = timetable_width_of(&cells[i]);
 		table->widths[i] = width > table->widths[i] ? width : table->widths[i];
 		if (out != NULL) {
-			pr_text_add(out, cells[i].data, cells[i].size);
-			pr_text_printf(out, "%*s",
+			pr_buffer_add(out, cells[i].data, cells[i].size);
+			pr_buffer_printf(out, "%*s",
 				head[i + 1] != NULL ? (int)(table->widths[i] - width + 2) : 0, "");
 		}
-		pr_text_clear(&cells[i]);
+		pr_buffer_clear(&cells[i]);
 	}
 	if (out != NULL && item != NULL && item->error[0] != '\0') {
-		pr_text_str(out, "\n  ");
+		pr_buffer_str(out, "\n  ");
 		timetable_add_plain(out, item->error);
 	}
 }
 
 static void timetable_add_json(
-	enum cmd_timer_kind kind, const Troupe__Timers__Item *item, struct pr_text *out)
+	enum cmd_timer_kind kind, const Troupe__Timers__Item *item, struct pr_buffer *out)
 {
-	struct pr_text json = {0};
+	struct pr_buffer json = {0};
 	cmd_timer_json_add(&json, kind, item);
 	tr_escape_add(out, rt_bytes_of(json.data, json.size));
-	pr_text_clear(&json);
+	pr_buffer_clear(&json);
 }
 
 bool tr_timetable_print(struct tr_timetable *table, const Troupe__Timers__Listing *listing)
 {
-	struct pr_text line = {0};
+	struct pr_buffer line = {0};
 	bool read = true;
 	for (size_t i = 0; !table->json && i < listing->n_items; i++) {
 		timetable_add_row(table, listing->items[i], listing->now_ms, NULL);
@@ -176,6 +176,6 @@ bool tr_timetable_print(struct tr_timetable *table, const Troupe__Timers__Listin
 		}
 		read = tr_print_line(&line);
 	}
-	pr_text_clear(&line);
+	pr_buffer_clear(&line);
 	return read;
 }

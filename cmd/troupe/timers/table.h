@@ -21,6 +21,6 @@ struct tr_timetable {
 /* False: nobody reads standard output any more. */
 bool tr_timetable_print(struct tr_timetable *table, const Troupe__Timers__Listing *listing);
 /* Appends "2027-01-31T12:00:00Z  in 3 d", or "... 5 min ago". */
-void tr_timetable_add_time(struct pr_text *out, uint64_t ms, uint64_t now_ms);
+void tr_timetable_add_time(struct pr_buffer *out, uint64_t ms, uint64_t now_ms);
 
 #endif

@@ -83,7 +83,7 @@ static uint32_t addresses_named(
 	while (count < TR_ADDRESSES_MAX && pr_item_next(&turns, TURNS_NODES, &body) > 0) {
 		struct rt_errinfo info = {.text = "its address is malformed"};
 		Troupe__Work__Node *node =
-			pr_guard_unpack(&troupe__work__node__descriptor, NULL, body);
+			pr_validate_unpack(&troupe__work__node__descriptor, NULL, body);
 		if (node != NULL &&
 			addresses_follow(addresses, node->url, out[count].url, &info) == RT_OK) {
 			out[count++].node = node->node;

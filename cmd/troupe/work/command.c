@@ -114,7 +114,7 @@ static rt_err work_read_credentials(struct tr_work *work, struct rt_errinfo *inf
 }
 
 static void work_declare(
-	struct tr_work *work, const struct tr_options *options, struct pr_text *said)
+	struct tr_work *work, const struct tr_options *options, struct pr_buffer *said)
 {
 	char name[NAME_BYTES + 1], host[HOST_NAME_MAX + 1] = "";
 	const char *file = basename(options->work.modules.at[0]);
@@ -130,7 +130,7 @@ static void work_declare(
 		const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
 		if (aggregate != &ac_progress_aggregate) {
 			tr_hello_add(&work->hello, type, work->label);
-			pr_text_printf(said, ", aggregate %s", aggregate->name);
+			pr_buffer_printf(said, ", aggregate %s", aggregate->name);
 			work->type_count++;
 		}
 	}
@@ -176,7 +176,7 @@ static rt_err work_add_process(
 }
 
 static rt_err work_load(struct tr_work *work, const struct tr_options *options,
-	struct pr_text *said, struct rt_errinfo *info)
+	struct pr_buffer *said, struct rt_errinfo *info)
 {
 	for (uint32_t i = 0; i < options->work.modules.count; i++) {
 		char path[PATH_MAX];
@@ -194,7 +194,7 @@ static rt_err work_load(struct tr_work *work, const struct tr_options *options,
 		const struct troupe_process *const *process = application->processes;
 		for (; !work->rehearsal && process != NULL && *process != NULL; process++) {
 			RT_TRY(work_add_process(work, *process, info));
-			pr_text_printf(said, ", process manager %s", (*process)->name);
+			pr_buffer_printf(said, ", process manager %s", (*process)->name);
 		}
 		shows = shows || application->models != NULL || application->routes != NULL;
 	}
@@ -308,7 +308,7 @@ enum tr_exit tr_work(const struct tr_options *options)
 {
 	struct tr_work work = {.registry = ac_registry_new(), .parent = getpid()};
 	struct rt_errinfo info = {0};
-	struct pr_text said = {0};
+	struct pr_buffer said = {0};
 	enum tr_exit code = TR_USAGE;
 	work.shared = mmap(NULL, sizeof(*work.shared), PROT_READ | PROT_WRITE,
 		MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -322,7 +322,7 @@ enum tr_exit tr_work(const struct tr_options *options)
 	} else {
 		fprintf(stderr, "troupe: %s\n", info.text);
 	}
-	pr_text_clear(&said);
+	pr_buffer_clear(&said);
 	free(work.hello.data);
 	free(work.processes);
 	rt_tls_free(work.tls);

@@ -250,7 +250,7 @@ char *tr_hello_print_type(const struct tr_buffer *hello, const char *name)
 {
 	Troupe__Work__Hello *all =
 		RT_MUST(troupe__work__hello__unpack(NULL, hello->size, hello->data));
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	for (size_t i = 0; i < all->n_types; i++) {
 		const Troupe__Work__Type *type = all->types[i];
 		if (strcmp(type->name, name) == 0) {
@@ -265,6 +265,6 @@ char *tr_hello_print_type(const struct tr_buffer *hello, const char *name)
 	}
 	troupe__work__hello__free_unpacked(all, NULL);
 	char *json = text.size > 0 ? RT_MUST(strndup(text.data, text.size)) : NULL;
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return json;
 }

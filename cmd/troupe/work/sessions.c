@@ -82,14 +82,14 @@ static void session_close(struct session *session, const char *why)
 {
 	struct sessions *all = session->all;
 	bool had_states = session->stage >= WORKING;
-	bool distrusted = session->link.hopeless && session->link.tls != NULL;
+	bool distrusted = session->link.permanent && session->link.tls != NULL;
 	bool news = session->pause_ms == 0 || (distrusted && !session->distrusted);
 	session->distrusted = distrusted;
 	session->stage = CLOSED;
 	if (tr_fault_text() != NULL) {
 		return; /* The heap is left alone. */
 	}
-	if (pr_link_trust_again(&session->link, &all->ca_file)) {
+	if (pr_link_reload_trust(&session->link, &all->ca_file)) {
 		rt_log(RT_LOG_INFO, "work", "%s has changed, and is trusted as it is now",
 			all->ca_file.path);
 	} else if (why != NULL && news && all->leave_ms == 0) {
@@ -213,12 +213,12 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 	 * workers. So the worker gives up only if all that it was given reject it from the start,
 	 * or will not have its token. */
 	struct sessions *all = session->all;
-	bool hopeless = session->rejected = true;
+	bool permanent = session->rejected = true;
 	for (uint32_t i = 0; i < all->addresses->given; i++) {
-		hopeless = hopeless && all->at[i].rejected &&
-			   (denied || all->addresses->at[i].node == 0);
+		permanent = permanent && all->at[i].rejected &&
+			    (denied || all->addresses->at[i].node == 0);
 	}
-	if (hopeless) {
+	if (permanent) {
 		all->exit_code = denied ? TR_DENIED : TR_USAGE;
 		sessions_leave(all);
 	}
@@ -228,7 +228,7 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 static void session_welcomed(struct session *session, struct rt_bytes payload)
 {
 	Troupe__Work__Welcome *welcome =
-		pr_guard_unpack(&troupe__work__welcome__descriptor, NULL, payload);
+		pr_validate_unpack(&troupe__work__welcome__descriptor, NULL, payload);
 	if (welcome == NULL) {
 		session_close(session, "its welcome cannot be read");
 		return;
@@ -300,7 +300,7 @@ static void session_listen(struct session *session, short allowed)
 	struct pr_answer answer;
 	struct rt_bytes answers;
 	uint32_t request;
-	pr_link_move(&session->link, allowed);
+	pr_link_process(&session->link, allowed);
 	while (session->stage != CLOSED && pr_link_next(&session->link, &request, &answers)) {
 		if (pr_answers_next(&answers, &answer) != 1) {
 			session_close(session, "its answer cannot be read");
@@ -370,7 +370,7 @@ static bool sessions_step(struct sessions *all, int signals)
 		uint64_t due_ms = session_tend(session);
 		next_ms = due_ms < next_ms ? due_ms : next_ms;
 		open = open || session->stage != CLOSED;
-		wishes[i] = session->stage != CLOSED ? pr_link_wish(&session->link)
+		wishes[i] = session->stage != CLOSED ? pr_link_pollfd(&session->link)
 						     : (struct pollfd){.fd = -1};
 	}
 	if (all->leave_ms != 0 && (!open || all->leave_ms <= all->now_ms)) {

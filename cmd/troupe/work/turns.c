@@ -125,7 +125,7 @@ static bool turn_restore(struct turn *turn)
 	if (aggregate->restore == NULL) {
 		return false;
 	}
-	ProtobufCMessage *message = pr_guard_unpack_own(
+	ProtobufCMessage *message = pr_validate_unpack_large(
 		aggregate->snapshot, &turn->turns->codec.allocator, turn->at[TURN_SNAPSHOT].bytes);
 	turn_enter(turn, "restore", (struct rt_bytes){0});
 	bool good = message != NULL && aggregate->restore(turn->state->data, message);
@@ -231,10 +231,10 @@ static ProtobufCMessage *turn_payload(
 {
 	struct rt_bytes payload = ask->at[ASK_PAYLOAD].bytes;
 	ProtobufCMessage *message =
-		pr_guard_unpack(descriptor, &turn->turns->codec.allocator, payload);
+		pr_validate_unpack(descriptor, &turn->turns->codec.allocator, payload);
 	if (message == NULL) {
 		struct rt_errinfo info = {0};
-		if (pr_guard_check(descriptor, payload, &info) == RT_OK) {
+		if (pr_validate(descriptor, payload, &info) == RT_OK) {
 			rt_errinfo_set(&info, RT_E_PROTO, "payload is not a %s", descriptor->name);
 		}
 		turn_fail(turn, TROUPE_BAD_REQUEST, info.text);
@@ -368,7 +368,7 @@ static const char *turn_save(struct turn *turn, struct rt_bytes *out_state)
 static const char *turn_show(struct turn *turn)
 {
 	struct rt_bytes state = {0};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (turn->aggregate->save == NULL) {
 		turn_fail(turn, TROUPE_BAD_REQUEST,
 			"this aggregate has no snapshot message, so its state cannot be shown");
@@ -381,7 +381,7 @@ static const char *turn_show(struct turn *turn)
 		defect = "the state cannot be shown";
 	}
 	tr_buffer_item(turn->results, OUTCOME_REPLY, rt_bytes_of(text.data, text.size));
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return defect;
 }
 

@@ -44,27 +44,27 @@ void td_alert_list_add_all(struct td_alert_list *list, const struct td_alert_lis
 }
 
 void td_alert_list_print(
-	const struct td_alert_list *list, bool bare, uint32_t most, struct pr_text *out)
+	const struct td_alert_list *list, bool bare, uint32_t most, struct pr_buffer *out)
 {
 	const char *comma = "";
-	pr_text_str(out, "[");
+	pr_buffer_str(out, "[");
 	for (uint32_t kind = 0; kind < TD_ALERT_KINDS; kind++) {
 		for (uint32_t i = 0, left = most; i < list->count && left > 0; i++) {
 			if (list->items[i].kind != kind) {
 				continue;
 			}
-			pr_text_str(out, comma);
+			pr_buffer_str(out, comma);
 			if (!bare) {
-				pr_text_printf(
+				pr_buffer_printf(
 					out, "{\"kind\":\"%s\",\"text\":", td_alert_kinds[kind]);
 			}
-			pr_text_json_string(out, rt_bytes_str(list->items[i].text));
-			pr_text_str(out, bare ? "" : "}");
+			pr_buffer_json_string(out, rt_bytes_str(list->items[i].text));
+			pr_buffer_str(out, bare ? "" : "}");
 			comma = ",";
 			left--;
 		}
 	}
-	pr_text_str(out, "]");
+	pr_buffer_str(out, "]");
 }
 
 void td_alert_list_read(struct td_alert_list *list, const json_t *items)

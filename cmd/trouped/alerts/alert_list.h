@@ -32,7 +32,7 @@ void td_alert_list_add_all(struct td_alert_list *list, const struct td_alert_lis
 /* Appends [{"kind":,"text":},...], the gravest first, and at most `most` of a kind; bare: only the
  * sentences. */
 void td_alert_list_print(
-	const struct td_alert_list *list, bool bare, uint32_t most, struct pr_text *out);
+	const struct td_alert_list *list, bool bare, uint32_t most, struct pr_buffer *out);
 /* Of such a list. Kinds of a later release are left out. */
 void td_alert_list_read(struct td_alert_list *list, const json_t *items);
 void td_alert_list_clear(struct td_alert_list *list);

@@ -49,7 +49,7 @@ struct td_alerts {
 	struct td_alert_subject subject;
 	struct td_alert_list instant,
 		lasting; /* at the last look; the second with those of other nodes */
-	struct pr_text peers;
+	struct pr_buffer peers;
 	/* Not these. */
 	enum alerts_question question;
 	bool stopping;
@@ -63,11 +63,11 @@ static json_t *alerts_parse(const void *text, size_t size)
 static void alerts_add_projections(const struct td_alerts *alerts, json_t *status)
 {
 	if (alerts->options.projections != NULL && json_object_get(status, "projections") == NULL) {
-		struct pr_text text = {0};
+		struct pr_buffer text = {0};
 		alerts->options.projections(alerts->options.arg, &text);
 		(void)json_object_set_new(
 			status, "projections", alerts_parse(text.data, text.size));
-		pr_text_clear(&text);
+		pr_buffer_clear(&text);
 	}
 }
 
@@ -91,20 +91,20 @@ static struct rt_bytes alerts_fields(struct rt_bytes status)
 
 /* Appends "consumers":[...] and a comma. */
 static void alerts_add_consumers(struct td_consumers *consumers, const json_t *status,
-	struct td_alert_list *all, struct pr_text *fields)
+	struct td_alert_list *all, struct pr_buffer *fields)
 {
 	json_t *list = td_consumers_list(consumers, status);
 	char *text = RT_MUST(json_dumps(list, JSON_COMPACT));
 	td_worker_rules_check_consumers(list, all);
-	pr_text_str(fields, "\"consumers\":");
-	pr_text_str(fields, text);
-	pr_text_str(fields, ",");
+	pr_buffer_str(fields, "\"consumers\":");
+	pr_buffer_str(fields, text);
+	pr_buffer_str(fields, ",");
 	free(text);
 	json_decref(list);
 }
 
-static void alerts_gather(
-	struct td_alerts *alerts, json_t *status, struct td_alert_list *all, struct pr_text *fields)
+static void alerts_gather(struct td_alerts *alerts, json_t *status, struct td_alert_list *all,
+	struct pr_buffer *fields)
 {
 	alerts_add_projections(alerts, status);
 	uv_mutex_lock(&alerts->lock);
@@ -115,7 +115,7 @@ static void alerts_gather(
 		td_instant_rules_check(status, &alerts->subject, all);
 	}
 	td_alert_list_add_all(all, &alerts->lasting);
-	pr_text_add(fields, alerts->peers.data, alerts->peers.size);
+	pr_buffer_add(fields, alerts->peers.data, alerts->peers.size);
 	uv_mutex_unlock(&alerts->lock);
 	td_last_backup_print(&alerts->last_backup, fields);
 	if (alerts->options.consumers != NULL) {
@@ -123,14 +123,15 @@ static void alerts_gather(
 	}
 }
 
-void td_alerts_add_to_status(struct td_alerts *alerts, struct rt_bytes status, struct pr_text *out)
+void td_alerts_add_to_status(
+	struct td_alerts *alerts, struct rt_bytes status, struct pr_buffer *out)
 {
 	static const struct td_alert_subject nobody = {.data = {"."}};
 	struct td_alert_list all = {0};
-	struct pr_text added = {0};
+	struct pr_buffer added = {0};
 	json_t *parsed = alerts_parse(status.data, status.size);
 	if (json_object_size(parsed) == 0) {
-		pr_text_add(out, (const char *)status.data, status.size);
+		pr_buffer_add(out, (const char *)status.data, status.size);
 		json_decref(parsed);
 		return;
 	}
@@ -139,17 +140,17 @@ void td_alerts_add_to_status(struct td_alerts *alerts, struct rt_bytes status, s
 	} else {
 		td_instant_rules_check(parsed, &nobody, &all);
 	}
-	pr_text_str(out, all.count > 0 ? ATTENTION : "{");
+	pr_buffer_str(out, all.count > 0 ? ATTENTION : "{");
 	if (all.count > 0) {
 		td_alert_list_print(&all, true, UINT32_MAX, out);
-		pr_text_str(out, ",\"troubles\":");
+		pr_buffer_str(out, ",\"troubles\":");
 		td_alert_list_print(&all, false, UINT32_MAX, out);
-		pr_text_str(out, ",");
+		pr_buffer_str(out, ",");
 	}
 	struct rt_bytes fields = alerts_fields(status);
-	pr_text_add(out, added.data, added.size);
-	pr_text_add(out, (const char *)fields.data, fields.size);
-	pr_text_clear(&added);
+	pr_buffer_add(out, added.data, added.size);
+	pr_buffer_add(out, (const char *)fields.data, fields.size);
+	pr_buffer_clear(&added);
 	td_alert_list_clear(&all);
 	json_decref(parsed);
 }
@@ -197,12 +198,12 @@ static bool alerts_transition(
 
 static json_t *alerts_status_alone(const struct td_alerts_options *options)
 {
-	struct pr_text text = {0};
-	pr_text_str(&text, "{");
+	struct pr_buffer text = {0};
+	pr_buffer_str(&text, "{");
 	options->memory(options->arg, &text);
-	pr_text_str(&text, "\"roles\":[\"view\"]}");
+	pr_buffer_str(&text, "\"roles\":[\"view\"]}");
 	json_t *status = alerts_parse(text.data, text.size);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return status;
 }
 
@@ -230,10 +231,10 @@ static json_t *alerts_status(struct td_alerts *alerts)
 		ac_call_clear(call);
 	}
 	if (status == NULL) {
-		struct pr_text text = {0};
+		struct pr_buffer text = {0};
 		sh_node_glance(node, &text);
 		status = alerts_parse(text.data, text.size);
-		pr_text_clear(&text);
+		pr_buffer_clear(&text);
 	}
 	return status;
 }
@@ -258,10 +259,10 @@ static void alerts_receive_gossip(struct td_alerts *alerts, const json_t *status
 static void alerts_send_gossip(struct td_alerts *alerts, bool leaving)
 {
 	if (alerts->peer_rules.count > 0) {
-		struct pr_text text = {0};
+		struct pr_buffer text = {0};
 		td_peer_rules_print_gossip(&alerts->peer_rules, &alerts->own, leaving, &text);
 		sh_bulletin_post(alerts->options.node, rt_bytes_of(text.data, text.size));
-		pr_text_clear(&text);
+		pr_buffer_clear(&text);
 	}
 }
 
@@ -291,7 +292,7 @@ static void alerts_publish(
 	uv_mutex_lock(&alerts->lock);
 	td_alert_list_clear(&alerts->instant);
 	td_alert_list_clear(&alerts->lasting);
-	pr_text_clear(&alerts->peers);
+	pr_buffer_clear(&alerts->peers);
 	alerts->instant = instant;
 	alerts->lasting = lasting;
 	td_peer_rules_print(&alerts->peer_rules, &alerts->peers);
@@ -419,7 +420,7 @@ void td_alerts_free(struct td_alerts *alerts)
 	td_alert_list_clear(&alerts->own);
 	td_alert_list_clear(&alerts->instant);
 	td_alert_list_clear(&alerts->lasting);
-	pr_text_clear(&alerts->peers);
+	pr_buffer_clear(&alerts->peers);
 	uv_cond_destroy(&alerts->changed);
 	uv_mutex_destroy(&alerts->lock);
 	free(alerts);

@@ -46,9 +46,9 @@ struct td_alerts_options {
 	const char *data;               /* its folder; borrowed until start */
 	struct td_consumers *consumers; /* refreshed at each look; NULL: none */
 	/* Appends the "projections" of STATUS; NULL: without the view role. */
-	void (*projections)(void *arg, struct pr_text *out);
+	void (*projections)(void *arg, struct pr_buffer *out);
 	/* Without a node: appends the "memory" of STATUS and a comma. */
-	void (*memory)(void *arg, struct pr_text *fields);
+	void (*memory)(void *arg, struct pr_buffer *fields);
 	/* Calls that were turned away as BUSY for want of room, since the start. */
 	uint64_t (*busy)(void *arg);
 	void *arg;
@@ -67,7 +67,8 @@ void td_alerts_free(struct td_alerts *alerts);
  * "troubles":[{"kind":,"text":},...]; neither if all is well. Behind them, in a cluster,
  * "peers":[{"node":,"name":,"linked":,"clockOffsetMs":},...], and "consumers":[...] (consumers.h). `status` may lack "workers" and
  * "projections". troubles NULL: only what this one status shows. */
-void td_alerts_add_to_status(struct td_alerts *alerts, struct rt_bytes status, struct pr_text *out);
+void td_alerts_add_to_status(
+	struct td_alerts *alerts, struct rt_bytes status, struct pr_buffer *out);
 
 /* How long a worker thread had been silent at the last look. troubles NULL: 0. */
 uint64_t td_alerts_silent_ms(const struct td_alerts *alerts);

@@ -29,7 +29,7 @@ static void last_backup_answered(struct ac_call *call)
 	bool missing = answer->code == TROUPE__CODE__CODE_NOT_FOUND;
 	Troupe__Access__Backup *backup =
 		answer->code == TROUPE__CODE__CODE_OK
-			? pr_guard_unpack(
+			? pr_validate_unpack(
 				  &troupe__access__backup__descriptor, NULL, answer->payload)
 			: NULL;
 	if (backup != NULL || (missing && !last_backup_is_unknown_type(answer))) {
@@ -62,10 +62,10 @@ void td_last_backup_refresh(struct td_last_backup *last, struct sh_node *node, u
 	sh_node_submit(node, &last->call);
 }
 
-void td_last_backup_print(const struct td_last_backup *last, struct pr_text *fields)
+void td_last_backup_print(const struct td_last_backup *last, struct pr_buffer *fields)
 {
 	if (last->known) {
-		pr_text_printf(
+		pr_buffer_printf(
 			fields, "\"backup\":{\"lastMs\":%" PRIu64 "},", (uint64_t)last->time_ms);
 	}
 }

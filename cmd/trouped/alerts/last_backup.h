@@ -27,6 +27,6 @@ struct td_last_backup {
 void td_last_backup_refresh(
 	struct td_last_backup *last, struct sh_node *node, uint64_t meta_offset);
 /* Appends "backup":{"lastMs":...} and a comma; nothing while the time is not known. */
-void td_last_backup_print(const struct td_last_backup *last, struct pr_text *fields);
+void td_last_backup_print(const struct td_last_backup *last, struct pr_buffer *fields);
 
 #endif

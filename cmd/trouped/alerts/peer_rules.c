@@ -266,44 +266,44 @@ void td_peer_rules_check(struct td_peer_rules *peers, const struct td_alert_subj
 /* ---- what is said of them ---- */
 
 void td_peer_rules_print_gossip(const struct td_peer_rules *peers, const struct td_alert_list *own,
-	bool leaving, struct pr_text *out)
+	bool leaving, struct pr_buffer *out)
 {
 	const char *comma = "";
-	pr_text_printf(out, "{\"leaving\":%s,\"troubles\":", leaving ? "true" : "false");
+	pr_buffer_printf(out, "{\"leaving\":%s,\"troubles\":", leaving ? "true" : "false");
 	td_alert_list_print(own, false, TOLD_OF_A_KIND, out);
-	pr_text_str(out, ",\"down\":[");
+	pr_buffer_str(out, ",\"down\":[");
 	for (uint32_t i = 0; i < peers->count; i++) {
 		if (peers->all[i].down) {
-			pr_text_printf(out, "%s%" PRIu64, comma, peers->all[i].node);
+			pr_buffer_printf(out, "%s%" PRIu64, comma, peers->all[i].node);
 			comma = ",";
 		}
 	}
-	pr_text_str(out, "],\"ahead\":{");
+	pr_buffer_str(out, "],\"ahead\":{");
 	comma = "";
 	for (uint32_t i = 0; i < peers->count; i++) {
 		const struct td_peer_health *one = &peers->all[i];
 		if (peer_health_says(one, "ahead") != NULL) {
-			pr_text_printf(
+			pr_buffer_printf(
 				out, "%s\"%" PRIu64 "\":%" PRId64, comma, one->node, one->ahead_ms);
 			comma = ",";
 		}
 	}
-	pr_text_str(out, "}}");
+	pr_buffer_str(out, "}}");
 }
 
-void td_peer_rules_print(const struct td_peer_rules *peers, struct pr_text *out)
+void td_peer_rules_print(const struct td_peer_rules *peers, struct pr_buffer *out)
 {
 	for (uint32_t i = 0; i < peers->count; i++) {
 		const struct td_peer_health *one = &peers->all[i];
 		int64_t ms = 0;
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			"%s{\"node\":%" PRIu64 ",\"name\":", i == 0 ? "\"peers\":[" : ",",
 			one->node);
-		pr_text_json_string(out, rt_bytes_str(one->name));
-		pr_text_printf(out, ",\"linked\":%s", one->linked ? "true" : "false");
+		pr_buffer_json_string(out, rt_bytes_str(one->name));
+		pr_buffer_printf(out, ",\"linked\":%s", one->linked ? "true" : "false");
 		if (peer_health_offset(one, peers->self, &ms)) {
-			pr_text_printf(out, ",\"clockOffsetMs\":%" PRId64, ms);
+			pr_buffer_printf(out, ",\"clockOffsetMs\":%" PRId64, ms);
 		}
-		pr_text_str(out, i + 1 < peers->count ? "}" : "}],");
+		pr_buffer_str(out, i + 1 < peers->count ? "}" : "}],");
 	}
 }

@@ -45,9 +45,9 @@ void td_peer_rules_check_lag(
 
 /* Appends this node's bulletin. */
 void td_peer_rules_print_gossip(const struct td_peer_rules *peers, const struct td_alert_list *own,
-	bool leaving, struct pr_text *out);
+	bool leaving, struct pr_buffer *out);
 /* Appends "peers":[...] and a comma; nothing for a node alone. */
-void td_peer_rules_print(const struct td_peer_rules *peers, struct pr_text *out);
+void td_peer_rules_print(const struct td_peer_rules *peers, struct pr_buffer *out);
 void td_peer_rules_done(struct td_peer_rules *peers);
 
 #endif

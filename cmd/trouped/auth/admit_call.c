@@ -359,7 +359,7 @@ struct ac_call *td_auth_admit(
 	} else if (!td_auth_may(auth, caller, in)) {
 		td_auth_deny(auth, caller, call);
 	} else if (admit_asks_who_calls(in)) {
-		struct pr_text text = {0};
+		struct pr_buffer text = {0};
 		td_auth_describe(auth, caller, &text);
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 	} else if (principal == NULL || in->kind == TROUPE__KIND__KIND_PING) {

@@ -109,7 +109,7 @@ static const ProtobufCMessageDescriptor *audit_message_of(const struct pr_call *
 }
 
 /* An order about timers or consumers has few of the fields of its message. */
-static void audit_drop_defaults(struct pr_text *text)
+static void audit_drop_defaults(struct pr_buffer *text)
 {
 	json_t *fields = json_loadb(text->data, text->size, 0, NULL), *value;
 	const char *name;
@@ -124,7 +124,7 @@ static void audit_drop_defaults(struct pr_text *text)
 	char *shorter = json_dumps(fields, JSON_COMPACT);
 	if (shorter != NULL) {
 		text->size = 0;
-		pr_text_str(text, shorter);
+		pr_buffer_str(text, shorter);
 	}
 	free(shorter);
 	json_decref(fields);
@@ -138,7 +138,7 @@ static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 	const ProtobufCMessageDescriptor *message = audit_message_of(in);
 	bool adds = message == &troupe__access__add__descriptor;
 	struct rt_bytes said = adds ? call->out.payload : in->payload;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	struct rt_errinfo info = {0};
 	if (in->kind == TROUPE__KIND__KIND_CLUSTER ||
 		message == &troupe__cluster__join__descriptor ||
@@ -154,7 +154,7 @@ static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 		said = rt_bytes_of(text.data, printed ? text.size : 0);
 	}
 	td_audit_sanitize(said, out, DETAIL_TEXT);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 /* ---- entries that wait ---- */

@@ -51,7 +51,7 @@ static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answe
 	}
 	Troupe__Access__Tokens *tokens =
 		answer->code == TROUPE__CODE__CODE_OK
-			? pr_guard_unpack_own(
+			? pr_validate_unpack_large(
 				  &troupe__access__tokens__descriptor, NULL, answer->payload)
 			: NULL;
 	if (tokens == NULL) {

@@ -77,7 +77,7 @@ bool td_caller_is_loopback(const struct td_caller *caller);
 const char *td_caller_name(const struct td_caller *caller);
 /* Appends {"name":...,"required":...,"rights":[...],"may":[...],"expiresMs":...}: `may` has roles
  * spelled out. */
-void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, struct pr_text *out);
+void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, struct pr_buffer *out);
 
 /* ---- what ---- */
 /* `in`, `done`, `owner` and `deadline_ms` of the call are set. Returns what is to be submitted in
@@ -98,12 +98,12 @@ void td_auth_deny(struct td_auth *auth, const struct td_caller *caller, struct a
 bool td_auth_may(struct td_auth *auth, const struct td_caller *caller, const struct pr_call *in);
 /* Replaces the users' text in a node's whole STATUS that the caller has no permission for. Calls that
  * were admitted are redacted by the guard; a STATUS is not, since its listener adds to it. */
-void td_auth_redact_status(const struct td_caller *caller, struct pr_text *status);
+void td_auth_redact_status(const struct td_caller *caller, struct pr_buffer *status);
 /* May the caller be told why this process manager has stopped? */
 bool td_auth_may_see_process(const struct td_caller *caller, const char *name);
 /* Appends "tokens":{"expiresMs":...,"expiringSoon":[...]} and a comma; nothing while this node has no
  * copy of the tokens. */
-void td_auth_status(struct td_auth *auth, struct pr_text *fields);
+void td_auth_status(struct td_auth *auth, struct pr_buffer *fields);
 /* A refusal that admit has not seen goes into the trail. Texts are copied, and cut. */
 void td_auth_audit_denial(struct td_auth *auth, const struct td_caller *caller, const char *what,
 	const struct pr_answer *refusal);

@@ -240,8 +240,8 @@ static void *authorize_parse(const struct pr_call *in, const ProtobufCMessageDes
 	rt_err err = in->json ? pr_json_parse(message, in->payload, &parsed, &info) : RT_OK;
 	struct rt_bytes packed = in->json ? parsed : in->payload;
 	RT_ASSERT(err != RT_E_NOMEM);
-	void *ask = err == RT_OK && pr_guard_check(message, packed, NULL) == RT_OK
-			    ? RT_MUST(pr_guard_unpack(message, NULL, packed))
+	void *ask = err == RT_OK && pr_validate(message, packed, NULL) == RT_OK
+			    ? RT_MUST(pr_validate_unpack(message, NULL, packed))
 			    : NULL;
 	rt_bytes_free(parsed);
 	return ask;

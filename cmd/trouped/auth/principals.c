@@ -14,12 +14,12 @@
 
 static void principal_print_feed_rights(struct td_principal *principal)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	for (uint32_t i = 0; i < principal->right_count; i++) {
 		char right[AC_PERMISSION_TEXT];
 		if (principal->rights[i].verb == AC_MAY_FEED) {
 			ac_permission_print(&principal->rights[i], right);
-			pr_text_printf(&text, "%s\n", right);
+			pr_buffer_printf(&text, "%s\n", right);
 		}
 	}
 	RT_ASSERT(!text.failed);
@@ -256,7 +256,7 @@ static bool principal_needs_notice(const struct td_principal *principal, uint64_
 	       td_principals_named(principal->auth, principal->name)->validity != TD_VALID;
 }
 
-void td_auth_status(struct td_auth *auth, struct pr_text *fields)
+void td_auth_status(struct td_auth *auth, struct pr_buffer *fields)
 {
 	uint64_t wall_ms = rt_clock_wall_ms(), next_ms = 0;
 	uint32_t notices = 0;
@@ -268,7 +268,7 @@ void td_auth_status(struct td_auth *auth, struct pr_text *fields)
 		uv_mutex_unlock(&auth->lock);
 		return;
 	}
-	pr_text_str(fields, "\"tokens\":{\"expiringSoon\":[");
+	pr_buffer_str(fields, "\"tokens\":{\"expiringSoon\":[");
 	for (size_t i = 0; i < auth->tokens.count; i++) {
 		const struct td_principal *principal = auth->tokens.by_hash[i];
 		uint64_t expires_ms = principal->token->expires_ms;
@@ -280,14 +280,14 @@ void td_auth_status(struct td_auth *auth, struct pr_text *fields)
 			next_ms = expires_ms;
 		}
 		if (notices < NOTICES_MAX && principal_needs_notice(principal, wall_ms)) {
-			pr_text_str(fields, notices++ > 0 ? ",{\"name\":" : "{\"name\":");
-			pr_text_json_string(fields, principal->name);
-			pr_text_printf(fields, ",\"expiresMs\":%" PRIu64 ",\"expired\":%s}",
+			pr_buffer_str(fields, notices++ > 0 ? ",{\"name\":" : "{\"name\":");
+			pr_buffer_json_string(fields, principal->name);
+			pr_buffer_printf(fields, ",\"expiresMs\":%" PRIu64 ",\"expired\":%s}",
 				expires_ms, expires_ms > wall_ms ? "false" : "true");
 		}
 	}
 	uv_mutex_unlock(&auth->lock);
-	pr_text_printf(fields, "],\"expiresMs\":%" PRIu64 "},", next_ms);
+	pr_buffer_printf(fields, "],\"expiresMs\":%" PRIu64 "},", next_ms);
 }
 
 const char *td_caller_name(const struct td_caller *caller)
@@ -295,7 +295,7 @@ const char *td_caller_name(const struct td_caller *caller)
 	return caller->principal != NULL ? caller->principal->token->name : NULL;
 }
 
-void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, struct pr_text *out)
+void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, struct pr_buffer *out)
 {
 	const struct td_principal *principal = caller->principal;
 	struct ac_permission all[AC_VERBS];
@@ -303,21 +303,21 @@ void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, stru
 	uint32_t count = principal != NULL        ? principal->right_count
 			 : td_auth_required(auth) ? 0
 						  : ac_permission_expand("admin", all);
-	pr_text_str(out, "{\"name\":");
-	pr_text_json_string(out, principal != NULL ? principal->name : rt_bytes_str(""));
-	pr_text_printf(
+	pr_buffer_str(out, "{\"name\":");
+	pr_buffer_json_string(out, principal != NULL ? principal->name : rt_bytes_str(""));
+	pr_buffer_printf(
 		out, ",\"required\":%s,\"rights\":[", td_auth_required(auth) ? "true" : "false");
 	for (size_t i = 0; principal != NULL && i < principal->token->n_rights; i++) {
-		pr_text_str(out, i > 0 ? "," : "");
-		pr_text_json_string(out, rt_bytes_str(principal->token->rights[i]));
+		pr_buffer_str(out, i > 0 ? "," : "");
+		pr_buffer_json_string(out, rt_bytes_str(principal->token->rights[i]));
 	}
-	pr_text_str(out, "],\"may\":[");
+	pr_buffer_str(out, "],\"may\":[");
 	for (uint32_t i = 0; i < count; i++) {
 		char text[AC_PERMISSION_TEXT];
 		ac_permission_print(&rights[i], text);
-		pr_text_str(out, i > 0 ? "," : "");
-		pr_text_json_string(out, rt_bytes_str(text));
+		pr_buffer_str(out, i > 0 ? "," : "");
+		pr_buffer_json_string(out, rt_bytes_str(text));
 	}
-	pr_text_printf(out, "],\"expiresMs\":%" PRIu64 "}",
+	pr_buffer_printf(out, "],\"expiresMs\":%" PRIu64 "}",
 		principal != NULL ? principal->token->expires_ms : 0);
 }

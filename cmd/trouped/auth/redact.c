@@ -212,7 +212,7 @@ static void redact_alerts(const struct td_principal *principal, const json_t *gi
 
 /* A text that is not JSON becomes {}. */
 static void redact_json(
-	const struct td_principal *principal, struct rt_bytes text, struct pr_text *out)
+	const struct td_principal *principal, struct rt_bytes text, struct pr_buffer *out)
 {
 	json_t *root = json_loadb((const char *)text.data, text.size, JSON_ALLOW_NUL, NULL);
 	json_t *given = json_deep_copy(json_object_get(root, "troubles"));
@@ -223,7 +223,7 @@ static void redact_json(
 		redact_alerts(principal, given, root);
 	}
 	char *printed = json_dumps(root, JSON_COMPACT | JSON_REAL_PRECISION(15));
-	pr_text_str(out, printed != NULL ? printed : "{}");
+	pr_buffer_str(out, printed != NULL ? printed : "{}");
 	free(printed);
 	json_decref(given);
 	json_decref(root);
@@ -257,8 +257,8 @@ static void redact_consumer(Troupe__Consumers__Consumer *consumer)
 
 static void redact_listing(const struct td_principal *principal, struct ac_call *call)
 {
-	Troupe__Consumers__Listing *listing =
-		pr_guard_unpack(&troupe__consumers__listing__descriptor, NULL, call->out.payload);
+	Troupe__Consumers__Listing *listing = pr_validate_unpack(
+		&troupe__consumers__listing__descriptor, NULL, call->out.payload);
 	if (listing == NULL) {
 		ac_call_fail(
 			call, TROUPE__CODE__CODE_INTERNAL, "the list of consumers cannot be read");
@@ -305,7 +305,7 @@ bool td_redact_applies(const struct td_principal *principal, const struct pr_cal
 void td_redact_answer(const struct td_principal *principal, struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (call->out.code != TROUPE__CODE__CODE_OK || !td_redact_applies(principal, in)) {
 		return;
 	}
@@ -318,12 +318,12 @@ void td_redact_answer(const struct td_principal *principal, struct ac_call *call
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }
 
-void td_auth_redact_status(const struct td_caller *caller, struct pr_text *status)
+void td_auth_redact_status(const struct td_caller *caller, struct pr_buffer *status)
 {
 	if (!redact_is_admin(caller->principal) && !status->failed) {
-		struct pr_text redacted = {0};
+		struct pr_buffer redacted = {0};
 		redact_json(caller->principal, rt_bytes_of(status->data, status->size), &redacted);
-		pr_text_clear(status);
+		pr_buffer_clear(status);
 		*status = redacted;
 	}
 }

@@ -8,7 +8,7 @@
 
 #define RETRY_MS 500u
 
-static void cert_rpc_respond(struct ac_call *call, struct pr_text *text)
+static void cert_rpc_respond(struct ac_call *call, struct pr_buffer *text)
 {
 	call->out.code = TROUPE__CODE__CODE_OK;
 	ac_call_payload_take(call, (uint8_t *)text->data, text->size);
@@ -22,23 +22,23 @@ static void cert_rpc_not_yet(struct ac_call *call)
 }
 
 /* Under the lock. */
-static void cert_rpc_describe(const struct td_certs *certs, struct pr_text *text)
+static void cert_rpc_describe(const struct td_certs *certs, struct pr_buffer *text)
 {
-	pr_text_printf(text, "{\"fingerprint\":\"%s\",\"expiresMs\":%" PRIu64,
+	pr_buffer_printf(text, "{\"fingerprint\":\"%s\",\"expiresMs\":%" PRIu64,
 		certs->active.fingerprint, td_certs_expires_ms(certs));
 }
 
 static void cert_rpc_authority(struct td_certs *certs, struct ac_call *call)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	uv_mutex_lock(&certs->lock);
 	if (certs->active.ca == NULL) {
 		cert_rpc_not_yet(call);
 	} else {
 		cert_rpc_describe(certs, &text);
-		pr_text_str(&text, ",\"pem\":");
-		pr_text_json_string(&text, rt_bytes_str(certs->active.ca));
-		pr_text_str(&text, "}");
+		pr_buffer_str(&text, ",\"pem\":");
+		pr_buffer_json_string(&text, rt_bytes_str(certs->active.ca));
+		pr_buffer_str(&text, "}");
 		cert_rpc_respond(call, &text);
 	}
 	uv_mutex_unlock(&certs->lock);
@@ -76,10 +76,11 @@ static void cert_rpc_sign(const struct td_certs *certs, const char *authority, s
 	} else if (rt_ca_sign(authority, &order, &chain, &info) != RT_OK) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
 	} else {
-		struct pr_text text = {0};
-		pr_text_printf(&text, "{\"lifetimeMs\":%" PRIu64 ",\"chain\":", order.lifetime_ms);
-		pr_text_json_string(&text, rt_bytes_str(chain));
-		pr_text_str(&text, "}");
+		struct pr_buffer text = {0};
+		pr_buffer_printf(
+			&text, "{\"lifetimeMs\":%" PRIu64 ",\"chain\":", order.lifetime_ms);
+		pr_buffer_json_string(&text, rt_bytes_str(chain));
+		pr_buffer_str(&text, "}");
 		cert_rpc_respond(call, &text);
 	}
 	rt_secret_free(chain);
@@ -119,31 +120,31 @@ static bool cert_rpc_answer(void *arg, struct ac_call *call)
 }
 
 /* Under the lock. */
-static void cert_rpc_describe_expiry(const struct td_certs *certs, struct pr_text *fields)
+static void cert_rpc_describe_expiry(const struct td_certs *certs, struct pr_buffer *fields)
 {
 	char name[160] = "the certificate of this node";
 	if (certs->active.issuer.until_ms < certs->active.until_ms) {
 		snprintf(name, sizeof(name), "the authority '%s'", certs->active.issuer.name);
 	}
-	pr_text_str(fields, ",\"expiring\":");
-	pr_text_json_string(fields, rt_bytes_str(certs->active.ca != NULL ? name : ""));
-	pr_text_str(fields, ",\"renewalError\":");
-	pr_text_json_string(fields, rt_bytes_str(certs->renewal_error));
+	pr_buffer_str(fields, ",\"expiring\":");
+	pr_buffer_json_string(fields, rt_bytes_str(certs->active.ca != NULL ? name : ""));
+	pr_buffer_str(fields, ",\"renewalError\":");
+	pr_buffer_json_string(fields, rt_bytes_str(certs->renewal_error));
 }
 
-static void cert_rpc_status(void *arg, struct pr_text *fields, struct pr_text *attention)
+static void cert_rpc_status(void *arg, struct pr_buffer *fields, struct pr_buffer *attention)
 {
 	struct td_certs *certs = arg;
 	char warning[TD_CERTS_WARNING];
 	uv_mutex_lock(&certs->lock);
-	pr_text_str(fields, "\"tls\":");
+	pr_buffer_str(fields, "\"tls\":");
 	cert_rpc_describe(certs, fields);
 	cert_rpc_describe_expiry(certs, fields);
-	pr_text_printf(
+	pr_buffer_printf(
 		fields, ",\"lenient\":%s},", certs->config->security.lenient ? "true" : "false");
 	if (td_certs_warning(certs, warning, sizeof(warning))) {
-		pr_text_str(attention, attention->size > 0 ? "," : "");
-		pr_text_json_string(attention, rt_bytes_str(warning));
+		pr_buffer_str(attention, attention->size > 0 ? "," : "");
+		pr_buffer_json_string(attention, rt_bytes_str(warning));
 	}
 	if (certs->renewal_error[0] != '\0') {
 		snprintf(warning, sizeof(warning),
@@ -153,8 +154,8 @@ static void cert_rpc_status(void *arg, struct pr_text *fields, struct pr_text *a
 			"journalctl -u "
 			"trouped -g module=tls",
 			certs->renewal_error);
-		pr_text_str(attention, attention->size > 0 ? "," : "");
-		pr_text_json_string(attention, rt_bytes_str(warning));
+		pr_buffer_str(attention, attention->size > 0 ? "," : "");
+		pr_buffer_json_string(attention, rt_bytes_str(warning));
 	}
 	uv_mutex_unlock(&certs->lock);
 }
@@ -183,21 +184,21 @@ void td_certs_dispatch(struct td_certs *certs, struct ac_call *call,
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
 	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		struct ac_call rest = {.in = call->in, .done = cert_rpc_answered};
-		struct pr_text text = {0}, fields = {0}, attention = {0};
+		struct pr_buffer text = {0}, fields = {0}, attention = {0};
 		take(arg, &rest);
-		pr_text_str(&text, "{");
+		pr_buffer_str(&text, "{");
 		cert_rpc_status(certs, &fields, &attention);
 		if (attention.size > 0) {
-			pr_text_printf(&text, "\"attention\":[%.*s],", (int)attention.size,
+			pr_buffer_printf(&text, "\"attention\":[%.*s],", (int)attention.size,
 				attention.data);
 		}
-		pr_text_add(&text, fields.data, fields.size);
+		pr_buffer_add(&text, fields.data, fields.size);
 		RT_ASSERT(rest.out.payload.size > 1);
-		pr_text_add(
+		pr_buffer_add(
 			&text, (const char *)rest.out.payload.data + 1, rest.out.payload.size - 1);
 		cert_rpc_respond(call, &text);
-		pr_text_clear(&fields);
-		pr_text_clear(&attention);
+		pr_buffer_clear(&fields);
+		pr_buffer_clear(&attention);
 		ac_call_clear(&rest);
 	} else if (!cert_rpc_answer(certs, call)) {
 		take(arg, call);

@@ -132,15 +132,15 @@ rt_err td_cluster_ca_adopt(struct td_certs *certs, const char *authority, struct
 
 static char *cluster_ca_request(const struct td_certs *certs, const char *key)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	char *public_key = rt_key_public(key);
-	pr_text_str(&text, "{\"key\":");
-	pr_text_json_string(&text, rt_bytes_str(public_key));
+	pr_buffer_str(&text, "{\"key\":");
+	pr_buffer_json_string(&text, rt_bytes_str(public_key));
 	for (uint32_t i = 0; i < certs->names.count; i++) {
-		pr_text_str(&text, i == 0 ? ",\"names\":[" : ",");
-		pr_text_json_string(&text, rt_bytes_str(certs->names.at[i]));
+		pr_buffer_str(&text, i == 0 ? ",\"names\":[" : ",");
+		pr_buffer_json_string(&text, rt_bytes_str(certs->names.at[i]));
 	}
-	pr_text_add(&text, "]}", 3);
+	pr_buffer_add(&text, "]}", 3);
 	rt_secret_free(public_key);
 	RT_ASSERT(!text.failed);
 	return text.data;

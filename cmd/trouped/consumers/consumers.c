@@ -207,14 +207,14 @@ void td_consumers_refresh(struct td_consumers *consumers)
 
 json_t *td_consumers_of_workers(struct td_consumers *consumers)
 {
-	struct pr_text listing = {0};
+	struct pr_buffer listing = {0};
 	pthread_mutex_lock(&consumers->lock);
-	pr_text_add(&listing, (const char *)consumers->listing.data, consumers->listing.size);
+	pr_buffer_add(&listing, (const char *)consumers->listing.data, consumers->listing.size);
 	bool stale = rt_clock_now_ms() - consumers->asked_ms > STALE_MS;
 	uint64_t fed_by = consumers->fed_by;
 	pthread_mutex_unlock(&consumers->lock);
 	json_t *list = td_consumers_read(rt_bytes_of(listing.data, listing.size), fed_by, stale);
-	pr_text_clear(&listing);
+	pr_buffer_clear(&listing);
 	return list;
 }
 

@@ -173,7 +173,7 @@ static bool verbs_workers_have(struct td_consumers *consumers, const char *name,
 
 static bool verbs_views_have(const struct td_consumers *consumers, const char *name)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	bool have = false;
 	if (consumers->options.views != NULL) {
 		td_views_status(consumers->options.views, &text);
@@ -183,7 +183,7 @@ static bool verbs_views_have(const struct td_consumers *consumers, const char *n
 		have = have || strcmp(cmd_text_of(json_array_get(views, i), "name"), name) == 0;
 	}
 	json_decref(views);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return have;
 }
 

@@ -46,7 +46,7 @@ struct hop {
 	struct td_ip barred_ip;
 	bool exposed; /* secrets would have crossed the internet in the clear */
 	size_t head_bytes, body_bytes;
-	struct pr_text body;
+	struct pr_buffer body;
 	char why[CURL_ERROR_SIZE];
 };
 
@@ -91,7 +91,7 @@ static void attempt_hop_done(struct hop *hop)
 {
 	curl_url_cleanup(hop->url);
 	curl_slist_free_all(hop->headers);
-	pr_text_clear(&hop->body);
+	pr_buffer_clear(&hop->body);
 }
 
 bool td_attempt_is_allowed(const struct td_allowlist *allow, const Troupe__Timers__Task *task,
@@ -252,7 +252,7 @@ static size_t attempt_take_body(char *data, size_t one, size_t size, void *arg)
 {
 	struct hop *hop = arg;
 	size_t space = BODY_UNDECODED - hop->body.size;
-	pr_text_add(&hop->body, data, size < space ? size : space);
+	pr_buffer_add(&hop->body, data, size < space ? size : space);
 	hop->body_bytes += one * size;
 	return hop->body_bytes <= BODY_READ ? size : 0;
 }
@@ -471,7 +471,7 @@ static bool attempt_judge_answer(struct td_attempt *attempt)
 
 static void attempt_keep_body(struct td_attempt *attempt)
 {
-	const struct pr_text *body = &attempt->hop.body;
+	const struct pr_buffer *body = &attempt->hop.body;
 	const char *type = NULL;
 	bool cut = attempt->hop.body_bytes > body->size;
 	char text[BODY_KEPT];

@@ -188,7 +188,7 @@ void td_effects_free(struct td_effects *effects)
 	curl_global_cleanup();
 }
 
-void td_effects_status(struct td_effects *effects, struct pr_text *fields)
+void td_effects_status(struct td_effects *effects, struct pr_buffer *fields)
 {
 	if (effects != NULL) {
 		td_effect_stats_print(&effects->stats, fields);

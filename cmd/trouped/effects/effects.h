@@ -42,6 +42,6 @@ RT_NODISCARD rt_err td_effects_start(
 void td_effects_stop(struct td_effects *effects);
 void td_effects_free(struct td_effects *effects);
 /* Appends the field `effects` of a STATUS, with a comma behind it. */
-void td_effects_status(struct td_effects *effects, struct pr_text *fields);
+void td_effects_status(struct td_effects *effects, struct pr_buffer *fields);
 
 #endif

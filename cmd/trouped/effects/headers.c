@@ -109,25 +109,25 @@ static void headers_add_own(const struct td_headers *headers, struct curl_slist 
 }
 
 static void headers_sign(
-	const struct td_headers *headers, const struct td_secret *secret, struct pr_text *out)
+	const struct td_headers *headers, const struct td_secret *secret, struct pr_buffer *out)
 {
 	char between[24];
 	uint8_t mac[RT_HMAC_BYTES];
-	struct pr_text quoted = {0};
+	struct pr_buffer quoted = {0};
 	snprintf(between, sizeof(between), ".%" PRIu64 ".", headers->now_s);
 	const struct rt_bytes parts[] = {
 		rt_bytes_str(headers->task->key), rt_bytes_str(between), headers->body};
 	rt_hmac(rt_bytes_of(secret->key, secret->key_size), parts, 3, mac);
-	pr_text_json_base64(&quoted, rt_bytes_of(mac, sizeof(mac)));
+	pr_buffer_json_base64(&quoted, rt_bytes_of(mac, sizeof(mac)));
 	RT_ASSERT(!quoted.failed);
-	pr_text_printf(out, " v1,%.*s", (int)quoted.size - 2, quoted.data + 1);
-	pr_text_clear(&quoted);
+	pr_buffer_printf(out, " v1,%.*s", (int)quoted.size - 2, quoted.data + 1);
+	pr_buffer_clear(&quoted);
 }
 
 static void headers_add_secrets(const struct td_headers *headers, struct curl_slist **list)
 {
 	const struct td_secrets *secrets = headers->secrets;
-	struct pr_text signatures = {0};
+	struct pr_buffer signatures = {0};
 	for (uint32_t i = 0; secrets != NULL && i < secrets->count; i++) {
 		if (secrets->items[i].key_size > 0) {
 			headers_sign(headers, &secrets->items[i], &signatures);
@@ -138,7 +138,7 @@ static void headers_add_secrets(const struct td_headers *headers, struct curl_sl
 	if (signatures.size > 0) {
 		headers_add(list, "webhook-signature:%.*s", (int)signatures.size, signatures.data);
 	}
-	pr_text_clear(&signatures);
+	pr_buffer_clear(&signatures);
 }
 
 struct curl_slist *td_headers_new(const struct td_headers *headers)

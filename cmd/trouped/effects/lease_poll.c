@@ -316,9 +316,10 @@ static void lease_poll_on_tasks(void *arg, const struct pr_answer *answer)
 	static const char garbled[] = "the answer to Take cannot be read";
 	struct td_polled_shard *shard = arg;
 	Troupe__Timers__Tasks *tasks =
-		answer->code == TROUPE_OK ? pr_guard_unpack_own(&troupe__timers__tasks__descriptor,
-						    NULL, answer->payload)
-					  : NULL;
+		answer->code == TROUPE_OK
+			? pr_validate_unpack_large(
+				  &troupe__timers__tasks__descriptor, NULL, answer->payload)
+			: NULL;
 	const struct pr_answer unread = {.code = TROUPE_INTERNAL, .error = rt_bytes_str(garbled)};
 	lease_poll_note(
 		shard, &shard->take, answer->code == TROUPE_OK && tasks == NULL ? &unread : answer);

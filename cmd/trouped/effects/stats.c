@@ -88,37 +88,37 @@ void td_effect_stats_note_memory(struct td_effect_stats *stats, bool full)
 	uv_mutex_unlock(&stats->lock);
 }
 
-static void effect_stats_print_row(const struct td_stats_row *row, struct pr_text *out)
+static void effect_stats_print_row(const struct td_stats_row *row, struct pr_buffer *out)
 {
-	pr_text_str(out, "{\"destination\":");
-	pr_text_json_string(out, rt_bytes_str(row->destination));
-	pr_text_printf(out, ",\"underWay\":%u,\"held\":%u,\"breaker\":\"%s\"", row->now.in_flight,
+	pr_buffer_str(out, "{\"destination\":");
+	pr_buffer_json_string(out, rt_bytes_str(row->destination));
+	pr_buffer_printf(out, ",\"underWay\":%u,\"held\":%u,\"breaker\":\"%s\"", row->now.in_flight,
 		row->now.held, row->now.open ? "open" : "closed");
-	pr_text_printf(out, ",\"waitingForCapacity\":%u", row->now.blocked);
+	pr_buffer_printf(out, ",\"waitingForCapacity\":%u", row->now.blocked);
 	for (uint32_t i = 0; i < TD_VERDICTS; i++) {
-		pr_text_printf(out, ",\"%s\":%" PRIu64, verdicts[i], row->verdicts[i]);
+		pr_buffer_printf(out, ",\"%s\":%" PRIu64, verdicts[i], row->verdicts[i]);
 	}
-	pr_text_str(out, ",\"lastError\":");
-	pr_text_json_string(out, rt_bytes_str(row->error));
-	pr_text_printf(out, ",\"lastErrorMs\":%" PRIu64 "}", row->error_ms);
+	pr_buffer_str(out, ",\"lastError\":");
+	pr_buffer_json_string(out, rt_bytes_str(row->error));
+	pr_buffer_printf(out, ",\"lastErrorMs\":%" PRIu64 "}", row->error_ms);
 }
 
 /* Those with an open breaker first, then those with work. */
-static void effect_stats_print_rows(const struct td_effect_stats *stats, struct pr_text *out)
+static void effect_stats_print_rows(const struct td_effect_stats *stats, struct pr_buffer *out)
 {
 	uint32_t shown = 0;
 	for (int rank = 0; rank < 3; rank++) {
 		for (const struct td_stats_row *row = stats->rows;
 			row != NULL && shown < ROWS_SHOWN; row = row->next) {
 			if ((row->now.open ? 0 : row->now.held > 0 ? 1 : 2) == rank) {
-				pr_text_str(out, shown++ > 0 ? "," : "");
+				pr_buffer_str(out, shown++ > 0 ? "," : "");
 				effect_stats_print_row(row, out);
 			}
 		}
 	}
 }
 
-void td_effect_stats_print(struct td_effect_stats *stats, struct pr_text *fields)
+void td_effect_stats_print(struct td_effect_stats *stats, struct pr_buffer *fields)
 {
 	uint32_t in_flight = 0, held = 0, open = 0, blocked = 0;
 	uv_mutex_lock(&stats->lock);
@@ -130,24 +130,24 @@ void td_effect_stats_print(struct td_effect_stats *stats, struct pr_text *fields
 		blocked += row->now.blocked;
 		bytes += row->now.bytes;
 	}
-	pr_text_printf(fields, "\"effects\":{\"underWay\":%u,\"held\":%u,\"breakersOpen\":%u,",
+	pr_buffer_printf(fields, "\"effects\":{\"underWay\":%u,\"held\":%u,\"breakersOpen\":%u,",
 		in_flight, held, open);
-	pr_text_printf(fields,
+	pr_buffer_printf(fields,
 		"\"heldBytes\":%" PRIu64 ",\"memoryFull\":%s,\"waitingForCapacity\":%u,"
 		"\"tries\":[",
 		bytes, stats->memory_full ? "true" : "false", blocked);
 	for (uint32_t i = 0; i < TD_VERDICTS; i++) {
-		pr_text_printf(fields, "%s{\"verdict\":\"%s\",\"count\":%" PRIu64 "}",
+		pr_buffer_printf(fields, "%s{\"verdict\":\"%s\",\"count\":%" PRIu64 "}",
 			i > 0 ? "," : "", verdicts[i], stats->verdicts[i]);
 	}
-	pr_text_str(fields, "],\"error\":");
-	pr_text_json_string(fields, rt_bytes_str(stats->leaders.text));
-	pr_text_str(fields, ",\"secretsError\":");
-	pr_text_json_string(fields, rt_bytes_str(stats->secrets.text));
-	pr_text_str(fields, ",\"secretsWarning\":");
-	pr_text_json_string(fields, rt_bytes_str(stats->secrets_warning.text));
-	pr_text_str(fields, ",\"destinations\":[");
+	pr_buffer_str(fields, "],\"error\":");
+	pr_buffer_json_string(fields, rt_bytes_str(stats->leaders.text));
+	pr_buffer_str(fields, ",\"secretsError\":");
+	pr_buffer_json_string(fields, rt_bytes_str(stats->secrets.text));
+	pr_buffer_str(fields, ",\"secretsWarning\":");
+	pr_buffer_json_string(fields, rt_bytes_str(stats->secrets_warning.text));
+	pr_buffer_str(fields, ",\"destinations\":[");
 	effect_stats_print_rows(stats, fields);
-	pr_text_str(fields, "]},");
+	pr_buffer_str(fields, "]},");
 	uv_mutex_unlock(&stats->lock);
 }

@@ -54,6 +54,6 @@ void td_effect_stats_note_secrets(
 void td_effect_stats_note_memory(struct td_effect_stats *stats, bool full);
 
 /* Appends the field, with a comma behind it. */
-void td_effect_stats_print(struct td_effect_stats *stats, struct pr_text *fields);
+void td_effect_stats_print(struct td_effect_stats *stats, struct pr_buffer *fields);
 
 #endif

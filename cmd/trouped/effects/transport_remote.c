@@ -128,7 +128,7 @@ static void remote_on_time(uv_timer_t *timer);
 
 static void remote_watch(struct conn *conn)
 {
-	const struct pollfd wish = pr_link_wish(&conn->link);
+	const struct pollfd wish = pr_link_pollfd(&conn->link);
 	if (conn->poll == NULL && wish.fd >= 0) {
 		conn->poll = RT_MUST(malloc(sizeof(*conn->poll)));
 		int failed = uv_poll_init_socket(conn->remote->loop, conn->poll, wish.fd);
@@ -152,13 +152,13 @@ static void remote_pump(struct conn *conn, short allowed)
 {
 	uint32_t request = 0;
 	struct rt_bytes message;
-	pr_link_move(&conn->link, allowed);
+	pr_link_process(&conn->link, allowed);
 	while (pr_link_next(&conn->link, &request, &message)) {
 		remote_deliver(conn, request, message);
 	}
 	pr_link_flush(&conn->link);
 	if (conn->link.broken != NULL) {
-		(void)pr_link_trust_again(&conn->link, &conn->remote->ca_file);
+		(void)pr_link_reload_trust(&conn->link, &conn->remote->ca_file);
 		remote_give_up(conn, conn->link.broken);
 	} else if (allowed == 0 && remote_deadline_ms(conn) <= rt_clock_now_ms()) {
 		remote_give_up(conn, "it does not answer");

@@ -294,20 +294,20 @@ static bool login_is_secure(const struct td_request *request)
 
 void td_login_show(struct td_request *request)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	td_auth_describe(request->server->options.auth, &request->identity.caller, &text);
 	text.size--; /* its bracket */
 	if (request->identity.refusal != NULL) {
-		pr_text_str(&text, ",\"refusal\":");
-		pr_text_json_string(&text, rt_bytes_str(request->identity.refusal));
+		pr_buffer_str(&text, ",\"refusal\":");
+		pr_buffer_json_string(&text, rt_bytes_str(request->identity.refusal));
 	}
-	pr_text_str(&text, ",\"routes\":");
+	pr_buffer_str(&text, ",\"routes\":");
 	uint32_t absent = td_pages_have_examples(request->server) ? 0 : TD_GROUP_EXAMPLES;
 	td_groups_print(request->server->groups & ~absent, &text);
-	pr_text_str(&text, "}");
+	pr_buffer_str(&text, "}");
 	troupe_http_header(&request->http, "Cache-Control", "no-store");
 	troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 void td_login_begin(struct td_request *request)

@@ -96,7 +96,7 @@ static void body_keep(struct td_request *request, const char *data, size_t size)
 	} else {
 		request->server->body_bytes += size;
 		request->body.held += size;
-		pr_text_add(&request->body.text, data, size);
+		pr_buffer_add(&request->body.text, data, size);
 	}
 }
 

@@ -65,7 +65,7 @@ bool td_http_conn_open(struct td_http_server *server, int fd, struct td_http_con
 static void http_conn_forget_out(struct td_http_conn *conn)
 {
 	conn->server->unsent_bytes -= conn->out.size;
-	pr_text_clear(&conn->out);
+	pr_buffer_clear(&conn->out);
 	conn->sent = 0;
 }
 
@@ -161,7 +161,7 @@ void td_http_conn_send(struct td_http_conn *conn, struct iovec *parts, size_t co
 		size_t gone = skip < parts[i].iov_len ? skip : parts[i].iov_len;
 		skip -= gone;
 		if (gone < parts[i].iov_len) {
-			pr_text_add(&conn->out, (const char *)parts[i].iov_base + gone,
+			pr_buffer_add(&conn->out, (const char *)parts[i].iov_base + gone,
 				parts[i].iov_len - gone);
 		}
 	}
@@ -253,12 +253,12 @@ static size_t http_conn_take(struct td_http_conn *conn, const char *data, size_t
 
 void td_http_conn_continue(struct td_http_conn *conn)
 {
-	struct pr_text *in = &conn->in;
+	struct pr_buffer *in = &conn->in;
 	if (in->size > 0) {
 		conn->taken += http_conn_take(conn, in->data + conn->taken, in->size - conn->taken);
 	}
 	if (in->size > 0 && (conn->taken == in->size || conn->state == TD_CONN_LINGERING)) {
-		pr_text_clear(in);
+		pr_buffer_clear(in);
 		conn->taken = 0;
 	}
 	http_conn_watch(conn, http_conn_wants_input(conn) || (conn->events & EPOLLIN) != 0);
@@ -284,7 +284,7 @@ static ssize_t http_conn_get(struct td_http_conn *conn, char *into, size_t room)
 
 static void http_conn_read(struct td_http_conn *conn)
 {
-	struct pr_text *in = &conn->in;
+	struct pr_buffer *in = &conn->in;
 	char *data = conn->server->read_buffer;
 	ssize_t got = http_conn_get(conn, data,
 		conn->stranger.origin != NULL ? UNTRUSTED_READ_BYTES
@@ -306,7 +306,7 @@ static void http_conn_read(struct td_http_conn *conn)
 		memmove(in->data, in->data + conn->taken, in->size);
 		conn->taken = 0;
 	}
-	pr_text_add(in, data + taken, (size_t)got - taken);
+	pr_buffer_add(in, data + taken, (size_t)got - taken);
 	if (in->failed) {
 		td_http_conn_close(conn);
 	}
@@ -450,7 +450,7 @@ uint64_t td_http_conn_sweep(struct td_http_server *server)
 			td_request_disconnected(conn->request);
 		}
 		td_share_release(conn->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
-		pr_text_clear(&conn->in);
+		pr_buffer_clear(&conn->in);
 		free(conn);
 		conn = after;
 	}

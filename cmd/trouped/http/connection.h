@@ -70,7 +70,7 @@ struct td_http_conn {
 	uint64_t linger_until_ms;                    /* while it goes on sending */
 	uint64_t limited_ms;                         /* it was last told to wait; 0: never */
 	uint64_t began_ms, last_read_ms, body_bytes; /* it, or its body, began; was last heard of */
-	struct pr_text in, out;
+	struct pr_buffer in, out;
 	size_t taken, looked, sent; /* of in; of its rest for the header's end; of out */
 };
 

@@ -146,14 +146,14 @@ bool td_cors_admit_write(struct td_request *request)
 	       cors_reject(request);
 }
 
-void td_cors_add_headers(const struct td_request *request, struct pr_text *out)
+void td_cors_add_headers(const struct td_request *request, struct pr_buffer *out)
 {
 	if (request->server->options.origins.origin_count > 0) {
-		pr_text_str(out, "Vary: Origin\r\n");
+		pr_buffer_str(out, "Vary: Origin\r\n");
 	}
 	if (request->cors.allowed != NULL) {
-		pr_text_str(out, "Access-Control-Allow-Origin: ");
-		pr_text_str(out, request->cors.allowed);
-		pr_text_str(out, "\r\nAccess-Control-Expose-Headers: " EXPOSED "\r\n");
+		pr_buffer_str(out, "Access-Control-Allow-Origin: ");
+		pr_buffer_str(out, request->cors.allowed);
+		pr_buffer_str(out, "\r\nAccess-Control-Expose-Headers: " EXPOSED "\r\n");
 	}
 }

@@ -11,7 +11,7 @@
 
 #include <stdbool.h>
 
-struct pr_text;
+struct pr_buffer;
 struct td_request;
 
 struct td_cors {
@@ -28,6 +28,6 @@ bool td_cors_admit(struct td_request *request);
  * having responded with 403, if a foreign page writes. */
 bool td_cors_admit_write(struct td_request *request);
 /* Appends the CORS headers that every response has. */
-void td_cors_add_headers(const struct td_request *request, struct pr_text *out);
+void td_cors_add_headers(const struct td_request *request, struct pr_buffer *out);
 
 #endif

@@ -61,7 +61,7 @@ struct td_http_server {
 	} ready_cache[3]; /* health.c: the last, by the role that was asked for */
 	bool stopping, closing;
 	struct td_sse_cursor *sse_cursor; /* sse.c */
-	struct pr_text head_text;         /* the header of a response */
+	struct pr_buffer head_text;       /* the header of a response */
 	uint64_t date_s;
 	char date[48]; /* its line */
 	char read_buffer[65536];

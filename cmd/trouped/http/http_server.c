@@ -457,7 +457,7 @@ void td_http_server_close(struct td_http_server *server)
 	troupe_client_close(server->elsewhere);
 	free(server->idempotency);
 	free(server->sse_cursor);
-	pr_text_clear(&server->head_text);
+	pr_buffer_clear(&server->head_text);
 	td_router_free(server->router);
 	ac_codec_done(&server->codec);
 	free(server);

@@ -24,13 +24,13 @@ static void http_metrics_status(void *arg, struct ac_call *call)
 	}
 }
 
-static void http_metrics_views(void *arg, struct pr_text *out)
+static void http_metrics_views(void *arg, struct pr_buffer *out)
 {
 	const struct td_view_hooks *views = &((struct td_http_server *)arg)->options.views;
 	if (views->status != NULL) {
 		views->status(views->arg, out);
 	} else {
-		pr_text_str(out, "[]");
+		pr_buffer_str(out, "[]");
 	}
 }
 

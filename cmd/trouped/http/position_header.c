@@ -14,25 +14,26 @@ static bool xposition_is_plain(uint8_t byte)
 	return byte > ' ' && byte < 0x7f && strchr("%,:\"\\", byte) == NULL;
 }
 
-static void xposition_add_name(struct pr_text *out, struct rt_bytes name)
+static void xposition_add_name(struct pr_buffer *out, struct rt_bytes name)
 {
 	for (size_t i = 0; i < name.size; i++) {
 		if (xposition_is_plain(name.data[i])) {
-			pr_text_add(out, (const char *)&name.data[i], 1);
+			pr_buffer_add(out, (const char *)&name.data[i], 1);
 		} else {
-			pr_text_printf(out, "%%%02X", name.data[i]);
+			pr_buffer_printf(out, "%%%02X", name.data[i]);
 		}
 	}
 }
 
-void td_position_write(struct pr_text *out, struct rt_bytes type, struct rt_bytes id, uint64_t seq)
+void td_position_write(
+	struct pr_buffer *out, struct rt_bytes type, struct rt_bytes id, uint64_t seq)
 {
-	pr_text_str(out, out->size > 0 ? "," : "");
+	pr_buffer_str(out, out->size > 0 ? "," : "");
 	xposition_add_name(out, type);
-	pr_text_str(out, "|");
+	pr_buffer_str(out, "|");
 	xposition_add_name(out, id);
-	pr_text_str(out, ":");
-	pr_text_number(out, seq);
+	pr_buffer_str(out, ":");
+	pr_buffer_number(out, seq);
 }
 
 /* ---- read ---- */
@@ -42,7 +43,7 @@ void td_position_begin(struct td_position *position, const char *text)
 	position->rest = rt_bytes_str(text);
 }
 
-static void xposition_add(struct td_position *position, struct pr_place place, uint32_t mark)
+static void xposition_add(struct td_position *position, struct pr_shard_offset place, uint32_t mark)
 {
 	if (position->offsets[place.shard] < place.offset) {
 		position->offsets[place.shard] = place.offset;
@@ -50,7 +51,7 @@ static void xposition_add(struct td_position *position, struct pr_place place, u
 	}
 }
 
-void td_position_add(struct td_position *position, struct pr_place place)
+void td_position_add(struct td_position *position, struct pr_shard_offset place)
 {
 	xposition_add(position, place, 0);
 }
@@ -156,15 +157,15 @@ static bool add_token(struct td_position *position, struct rt_bytes item)
 		return false;
 	}
 	for (uint32_t i = 0; i < SH_SHARDS_MAX; i++) {
-		xposition_add(position, (struct pr_place){i, offsets[i]}, marks[i]);
+		xposition_add(position, (struct pr_shard_offset){i, offsets[i]}, marks[i]);
 	}
 	return true;
 }
 
 static bool add_place(struct td_position *position, struct rt_bytes item)
 {
-	struct pr_places positions;
-	if (pr_places_parse(item, SH_SHARDS_MAX, &positions) != NULL) {
+	struct pr_shard_offsets positions;
+	if (pr_shard_offsets_parse(item, SH_SHARDS_MAX, &positions) != NULL) {
 		return false;
 	}
 	for (uint32_t i = 0; i < positions.count; i++) {

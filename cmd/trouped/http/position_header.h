@@ -37,9 +37,10 @@ enum td_position_read {
 
 void td_position_begin(struct td_position *position, const char *text);
 enum td_position_read td_position_next(struct td_position *position);
-void td_position_add(struct td_position *position, struct pr_place place);
+void td_position_add(struct td_position *position, struct pr_shard_offset place);
 
 /* TYPE|ID:SEQ, behind a comma where there is something already. */
-void td_position_write(struct pr_text *out, struct rt_bytes type, struct rt_bytes id, uint64_t seq);
+void td_position_write(
+	struct pr_buffer *out, struct rt_bytes type, struct rt_bytes id, uint64_t seq);
 
 #endif

@@ -125,7 +125,7 @@ void td_lookup_answered(struct td_request *request)
 	bool found = request->call.out.code == TROUPE__CODE__CODE_OK &&
 		     pr_page_next(&page, &event) == 1 && event.seq == position->seq;
 	if (found) {
-		td_position_add(position, (struct pr_place){event.shard, event.offset});
+		td_position_add(position, (struct pr_shard_offset){event.shard, event.offset});
 	} else if (!request->positions.blind) {
 		troupe_http_fail(&request->http, 504, "there is no event %llu of %.*s|%.*s yet",
 			(unsigned long long)position->seq, (int)position->type.size,

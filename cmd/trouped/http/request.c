@@ -21,11 +21,11 @@
 /* ---- life ---- */
 void td_request_reset(struct td_request *request)
 {
-	struct pr_text *const texts[] = {
+	struct pr_buffer *const texts[] = {
 		&request->body.text, &request->http.text, &request->written};
 	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
 		if (texts[i]->cap > TD_TEXT_KEPT) {
-			pr_text_clear(texts[i]);
+			pr_buffer_clear(texts[i]);
 		}
 		texts[i]->size = 0;
 		texts[i]->failed = false;
@@ -39,8 +39,8 @@ void td_request_free(struct td_request *request)
 {
 	td_sse_free(request);
 	td_body_free(request);
-	pr_text_clear(&request->body.text);
-	pr_text_clear(&request->written);
+	pr_buffer_clear(&request->body.text);
+	pr_buffer_clear(&request->written);
 	ac_exchange_done(&request->http);
 	rt_arena_done(&request->arena);
 	free(request);
@@ -449,7 +449,7 @@ static struct td_request *request_new(struct td_http_conn *conn)
 		.uuid = request->uuid,
 		.time_ms = rt_clock_wall_ms(),
 		.keep = request->keep};
-	struct pr_text text = request->http.text;
+	struct pr_buffer text = request->http.text;
 	request->http = (struct troupe_http){.text = text,
 		.arena = &request->arena,
 		.parameter = td_parameters_find,

@@ -44,7 +44,7 @@ enum td_request_state {
 
 /* body.c */
 struct td_body {
-	struct pr_text text;
+	struct pr_buffer text;
 	size_t held; /* of gateway->body_bytes */
 	struct td_principal
 		*owner;          /* the token whose share `held` and `files` count for, or NULL */
@@ -93,9 +93,9 @@ struct td_request {
 	uint64_t content; /* a hash of what was sent; 0: nothing, or the entity will look at it */
 	uint32_t kind; /* of the call that a native handle wants, where http.want does not say it */
 	bool json;     /* its payload and answer are JSON */
-	bool shows_events;      /* the answer is a page that becomes the response */
-	struct pr_text written; /* positions of its commands, for X-Position */
-	uint64_t parked;        /* events that the view lacks which answered it */
+	bool shows_events;        /* the answer is a page that becomes the response */
+	struct pr_buffer written; /* positions of its commands, for X-Position */
+	uint64_t parked;          /* events that the view lacks which answered it */
 
 	bool limited;          /* the response says that a limit of the token is reached */
 	bool head_sent;        /* the header of the response is sent */

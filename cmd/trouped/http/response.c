@@ -10,12 +10,12 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 
-static void response_add(struct pr_text *head_text, const char *name, const char *value)
+static void response_add(struct pr_buffer *head_text, const char *name, const char *value)
 {
-	pr_text_str(head_text, name);
-	pr_text_add(head_text, ": ", 2);
-	pr_text_str(head_text, value);
-	pr_text_add(head_text, "\r\n", 2);
+	pr_buffer_str(head_text, name);
+	pr_buffer_add(head_text, ": ", 2);
+	pr_buffer_str(head_text, value);
+	pr_buffer_add(head_text, "\r\n", 2);
 }
 
 static const char *response_date(struct td_http_server *server)
@@ -32,7 +32,7 @@ static const char *response_date(struct td_http_server *server)
 
 /* What a client can build on: that this happened before, and at which sequence number an entity was
  * seen, which If-Match takes. */
-static void response_add_validators(struct td_request *request, struct pr_text *head_text)
+static void response_add_validators(struct td_request *request, struct pr_buffer *head_text)
 {
 	const struct td_preconditions *preconditions = &request->preconditions;
 	const struct troupe_http_answer *answer = &request->in.answer;
@@ -49,13 +49,13 @@ static void response_add_validators(struct td_request *request, struct pr_text *
 }
 
 /* Where the response ends is not for a route to say. */
-static void response_add_given(struct td_request *request, struct pr_text *head_text)
+static void response_add_given(struct td_request *request, struct pr_buffer *head_text)
 {
 	const struct ac_exchange_header *header = request->http.headers;
 	bool dated = false, is_private = request->identity.by_cookie;
 	if (is_private) { /* caches know Authorization, not cookies; other pages may embed nothing */
 		response_add(head_text, "Cross-Origin-Resource-Policy", "same-origin");
-		pr_text_str(
+		pr_buffer_str(
 			head_text, request->stream == NULL ? "Cache-Control: no-store\r\n" : "");
 	}
 	for (; header != NULL; header = header->next) {
@@ -79,7 +79,7 @@ static void response_add_given(struct td_request *request, struct pr_text *head_
 }
 
 /* False: no content may follow. */
-static bool response_head(struct td_request *request, struct pr_text *head_text)
+static bool response_head(struct td_request *request, struct pr_buffer *head_text)
 {
 	const struct troupe_http *http = &request->http;
 	struct td_http_conn *conn = request->conn;
@@ -89,42 +89,42 @@ static bool response_head(struct td_request *request, struct pr_text *head_text)
 								  : 500;
 	bool empty = status == 204 || status == 304;
 	td_http_metrics_count_response(request, status);
-	pr_text_str(head_text, "HTTP/1.1 ");
-	pr_text_number(head_text, (uint64_t)status);
-	pr_text_str(head_text, " ");
-	pr_text_str(head_text, http_status_str((enum http_status)status));
-	pr_text_str(head_text, "\r\n");
+	pr_buffer_str(head_text, "HTTP/1.1 ");
+	pr_buffer_number(head_text, (uint64_t)status);
+	pr_buffer_str(head_text, " ");
+	pr_buffer_str(head_text, http_status_str((enum http_status)status));
+	pr_buffer_str(head_text, "\r\n");
 	response_add_given(request, head_text);
 	td_cors_add_headers(request, head_text);
 	if (request->stream != NULL) {
-		pr_text_str(head_text,
+		pr_buffer_str(head_text,
 			"Content-Type: text/event-stream\r\nCache-Control: no-store\r\n"
 			"X-Accel-Buffering: no\r\n"); /* for nginx */
-		pr_text_str(head_text, head->http10 ? "" : "Transfer-Encoding: chunked\r\n");
+		pr_buffer_str(head_text, head->http10 ? "" : "Transfer-Encoding: chunked\r\n");
 	} else if (http->content_type != NULL && strpbrk(http->content_type, "\r\n") == NULL) {
 		response_add(head_text, "Content-Type", http->content_type);
 	}
 	if (request->stream == NULL && !empty) {
-		pr_text_str(head_text, "Content-Length: ");
-		pr_text_number(head_text, http->text.size);
-		pr_text_str(head_text, "\r\n");
+		pr_buffer_str(head_text, "Content-Length: ");
+		pr_buffer_number(head_text, http->text.size);
+		pr_buffer_str(head_text, "\r\n");
 	}
 	if (request->written.size > 0) {
-		pr_text_str(head_text, "X-Position: ");
-		pr_text_add(head_text, request->written.data, request->written.size);
-		pr_text_str(head_text, "\r\n");
+		pr_buffer_str(head_text, "X-Position: ");
+		pr_buffer_add(head_text, request->written.data, request->written.size);
+		pr_buffer_str(head_text, "\r\n");
 	}
 	if (request->parked > 0) {
-		pr_text_printf(head_text, "X-Parked: %" PRIu64 "\r\n", request->parked);
+		pr_buffer_printf(head_text, "X-Parked: %" PRIu64 "\r\n", request->parked);
 	}
 	response_add_validators(request, head_text);
 	conn->close_after = conn->close_after || head->closes || request->server->stopping ||
 			    (head->http10 && request->stream != NULL);
 	conn->lingers =
 		conn->close_after && (!head->closes || !head->complete || head->error != NULL);
-	pr_text_str(head_text, conn->close_after ? "Connection: close\r\n\r\n"
-			       : head->http10    ? "Connection: Keep-Alive\r\n\r\n"
-						 : "\r\n");
+	pr_buffer_str(head_text, conn->close_after ? "Connection: close\r\n\r\n"
+				 : head->http10    ? "Connection: Keep-Alive\r\n\r\n"
+						   : "\r\n");
 	return !empty && !request->is_head;
 }
 
@@ -145,8 +145,8 @@ static void response_note_key(struct td_request *request)
 void td_response_send(struct td_request *request)
 {
 	struct td_http_conn *conn = request->conn;
-	struct pr_text *head_text = &request->server->head_text;
-	struct pr_text *text = &request->http.text;
+	struct pr_buffer *head_text = &request->server->head_text;
+	struct pr_buffer *text = &request->http.text;
 	request->state = TD_ANSWERED;
 	response_note_key(request);
 	if (conn == NULL) {
@@ -165,12 +165,12 @@ void td_response_send(struct td_request *request)
 	static char tail[] = "\r\n0\r\n\r\n";
 	struct iovec parts[3] = {{0}, {text->data, size}, {tail + (size > 0 ? 0 : 2), 0}};
 	if (chunks && size > 0) {
-		pr_text_printf(head_text, "%zx\r\n", size);
+		pr_buffer_printf(head_text, "%zx\r\n", size);
 		parts[2].iov_len = 2;
 	}
 	parts[2].iov_len += chunks && last ? 5 : 0;
 	bool joined = !chunks && size <= TD_TEXT_KEPT; /* a copy costs less than a second part */
-	pr_text_add(head_text, text->data, joined ? size : 0);
+	pr_buffer_add(head_text, text->data, joined ? size : 0);
 	parts[0] = (struct iovec){head_text->data, head_text->size};
 	request->head_sent = true;
 	if (head_text->failed) {
@@ -180,7 +180,7 @@ void td_response_send(struct td_request *request)
 	if (last) {
 		td_request_end(request);
 	} else if (text->cap > TD_TEXT_KEPT) {
-		pr_text_clear(text);
+		pr_buffer_clear(text);
 	}
 	td_http_conn_sent(conn);
 }

@@ -40,15 +40,15 @@ rt_err td_groups_read(const char *const *words, uint32_t *out, struct rt_errinfo
 	return RT_OK;
 }
 
-void td_groups_print(uint32_t groups, struct pr_text *out)
+void td_groups_print(uint32_t groups, struct pr_buffer *out)
 {
 	const char *before = "";
-	pr_text_str(out, "[");
+	pr_buffer_str(out, "[");
 	for (uint32_t i = 0; names[i] != NULL; i++) {
 		if ((groups >> i & 1) != 0) {
-			pr_text_printf(out, "%s\"%s\"", before, names[i]);
+			pr_buffer_printf(out, "%s\"%s\"", before, names[i]);
 			before = ",";
 		}
 	}
-	pr_text_str(out, "]");
+	pr_buffer_str(out, "]");
 }

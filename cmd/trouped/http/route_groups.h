@@ -20,6 +20,6 @@ enum td_group {
 RT_NODISCARD rt_err td_groups_read(
 	const char *const *words, uint32_t *out, struct rt_errinfo *info);
 /* Their names, as a list of JSON. */
-void td_groups_print(uint32_t groups, struct pr_text *out);
+void td_groups_print(uint32_t groups, struct pr_buffer *out);
 
 #endif

@@ -165,15 +165,15 @@ static void show_as_json(struct td_request *request, const struct pr_event *even
 {
 	ac_exchange_event(&request->http, NULL);
 	cmd_event_add(&request->http.text, event);
-	pr_text_str(&request->http.text, "}\n");
+	pr_buffer_str(&request->http.text, "}\n");
 }
 
 static void put_id(struct td_request *request, const char *position)
 {
 	struct troupe_http *http = &request->http;
-	pr_text_str(&http->text, "id: ");
-	pr_text_str(&http->text, position);
-	pr_text_str(&http->text, "\n\n");
+	pr_buffer_str(&http->text, "id: ");
+	pr_buffer_str(&http->text, position);
+	pr_buffer_str(&http->text, "\n\n");
 	http->event_open = false;
 	request->stream->owes_id = false;
 	request->stream->id_ms = rt_clock_now_ms();
@@ -212,9 +212,9 @@ static void say_caught_up(struct td_request *request)
 	struct td_sse *stream = request->stream;
 	if (!stream->caught_up) {
 		stream->caught_up = true;
-		pr_text_str(&request->http.text, ": caught up\n\n");
+		pr_buffer_str(&request->http.text, ": caught up\n\n");
 		if (request->announces) {
-			pr_text_str(&request->http.text, "event: caught-up\ndata: {}\n");
+			pr_buffer_str(&request->http.text, "event: caught-up\ndata: {}\n");
 			put_id(request, stream->position);
 		}
 	}
@@ -303,7 +303,7 @@ static void sse_begin(struct td_request *request)
 		move_to(stream, page.position);
 	}
 	stream->begun = true;
-	pr_text_str(&request->http.text, "retry: 1000\n");
+	pr_buffer_str(&request->http.text, "retry: 1000\n");
 	put_id(request, stream->position);
 	if (from_now || (!page.more && pr_page_next(&rest, &event) == 0)) {
 		say_caught_up(request);
@@ -318,7 +318,7 @@ static void say_alive(struct td_request *request)
 	if (rt_clock_now_ms() - stream->id_ms >= STREAM_WAIT_MS) {
 		put_id(request, stream->position);
 	} else {
-		pr_text_str(&request->http.text, ":\n\n");
+		pr_buffer_str(&request->http.text, ":\n\n");
 	}
 }
 
@@ -326,15 +326,15 @@ static void say_alive(struct td_request *request)
 static void sse_say_why(struct td_request *request)
 {
 	const struct ac_call *call = &request->call;
-	struct pr_text *text = &request->http.text;
+	struct pr_buffer *text = &request->http.text;
 	int status = call->out.code == TROUPE__CODE__CODE_UNAUTHENTICATED ? 401
 		     : call->out.code == TROUPE__CODE__CODE_FORBIDDEN     ? 403
 		     : call->auth.limited                                 ? 429
 									  : 0;
 	if (status != 0) {
-		pr_text_printf(text, "event: refused\ndata: {\"status\":%d,\"error\":", status);
-		pr_text_json_string(text, call->out.error);
-		pr_text_str(text, "}\n\n");
+		pr_buffer_printf(text, "event: refused\ndata: {\"status\":%d,\"error\":", status);
+		pr_buffer_json_string(text, call->out.error);
+		pr_buffer_str(text, "}\n\n");
 	}
 }
 

@@ -69,11 +69,11 @@ void td_exposition_family(
 	static const char *const units[] = {"_seconds", "_bytes"};
 	size_t size = strlen(name) - (out->open ? strlen(suffixes[type]) : 0);
 	out->name = name;
-	pr_text_printf(&out->text, "# HELP %.*s %s\n# TYPE %.*s %s\n", (int)size, name, help,
+	pr_buffer_printf(&out->text, "# HELP %.*s %s\n# TYPE %.*s %s\n", (int)size, name, help,
 		(int)size, name, types[type == TD_INFO && !out->open ? TD_GAUGE : type]);
 	for (size_t i = 0; out->open && i < sizeof(units) / sizeof(units[0]); i++) {
 		if (exposition_ends_with(name, size, units[i])) {
-			pr_text_printf(
+			pr_buffer_printf(
 				&out->text, "# UNIT %.*s %s\n", (int)size, name, units[i] + 1);
 		}
 	}
@@ -81,25 +81,25 @@ void td_exposition_family(
 
 void td_exposition_label(struct td_exposition *out, const char *name, const char *value)
 {
-	struct pr_text *labels = &out->labels;
-	pr_text_printf(labels, "%s%s=\"", labels->size > 0 ? "," : "", name);
+	struct pr_buffer *labels = &out->labels;
+	pr_buffer_printf(labels, "%s%s=\"", labels->size > 0 ? "," : "", name);
 	for (; *value != '\0'; value++) {
-		pr_text_str(labels, strchr("\\\"\n", *value) != NULL ? "\\" : "");
-		pr_text_add(labels, *value == '\n' ? "n" : value, 1);
+		pr_buffer_str(labels, strchr("\\\"\n", *value) != NULL ? "\\" : "");
+		pr_buffer_add(labels, *value == '\n' ? "n" : value, 1);
 	}
-	pr_text_str(labels, "\"");
+	pr_buffer_str(labels, "\"");
 }
 
 static void exposition_sample(struct td_exposition *out, const char *suffix, double value)
 {
-	pr_text_str(&out->text, out->name);
-	pr_text_str(&out->text, suffix);
+	pr_buffer_str(&out->text, out->name);
+	pr_buffer_str(&out->text, suffix);
 	if (out->labels.size > 0) {
-		pr_text_str(&out->text, "{");
-		pr_text_add(&out->text, out->labels.data, out->labels.size);
-		pr_text_str(&out->text, "}");
+		pr_buffer_str(&out->text, "{");
+		pr_buffer_add(&out->text, out->labels.data, out->labels.size);
+		pr_buffer_str(&out->text, "}");
 	}
-	pr_text_printf(&out->text, " %.15g\n", value);
+	pr_buffer_printf(&out->text, " %.15g\n", value);
 }
 
 void td_exposition_value(struct td_exposition *out, double value)
@@ -134,7 +134,7 @@ void td_exposition_histogram(struct td_exposition *out, const struct rt_latency_
 
 void td_exposition_end(struct td_exposition *out)
 {
-	pr_text_str(&out->text, out->open ? "# EOF\n" : "");
+	pr_buffer_str(&out->text, out->open ? "# EOF\n" : "");
 	out->text.failed |= out->labels.failed;
-	pr_text_clear(&out->labels);
+	pr_buffer_clear(&out->labels);
 }

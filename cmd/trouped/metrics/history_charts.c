@@ -122,18 +122,18 @@ void td_charts_take(struct td_charts *charts, const struct td_metrics_sample *sa
 	charts->due_ms += (missed + 1) * TD_CHART_STEP_MS;
 }
 
-static void charts_print_value(double value, bool first, struct pr_text *out)
+static void charts_print_value(double value, bool first, struct pr_buffer *out)
 {
-	pr_text_str(out, first ? "" : ",");
+	pr_buffer_str(out, first ? "" : ",");
 	if (isnan(value)) {
-		pr_text_str(out, "null");
+		pr_buffer_str(out, "null");
 	} else {
-		pr_text_printf(out, "%.15g", round(value * 1000) / 1000);
+		pr_buffer_printf(out, "%.15g", round(value * 1000) / 1000);
 	}
 }
 
 void td_charts_print(const struct td_charts *charts, const struct td_metrics_sample *sample,
-	const struct td_totals *totals, struct pr_text *out)
+	const struct td_totals *totals, struct pr_buffer *out)
 {
 	const struct td_charts_base now = charts_base_of(sample, totals);
 	bool runs = charts->steps == 0 || now.at_ms - charts->base.at_ms >= YOUNG_MS;
@@ -141,10 +141,10 @@ void td_charts_print(const struct td_charts *charts, const struct td_metrics_sam
 		 first = end > TD_CHART_STEPS ? end - TD_CHART_STEPS : 0;
 	double running[CHARTS];
 	charts_measure(&charts->base, &now, sample, running);
-	pr_text_printf(out, "{\"stepMs\":%u,\"endMs\":%" PRIu64 ",\"series\":[", TD_CHART_STEP_MS,
+	pr_buffer_printf(out, "{\"stepMs\":%u,\"endMs\":%" PRIu64 ",\"series\":[", TD_CHART_STEP_MS,
 		sample->wall_ms + charts->due_ms - now.at_ms - (runs ? 0 : TD_CHART_STEP_MS));
 	for (uint32_t chart = 0; chart < CHARTS; chart++) {
-		pr_text_printf(out,
+		pr_buffer_printf(out,
 			"%s{\"name\":\"%s\",\"title\":\"%s\",\"unit\":\"%s\",\"values\":[",
 			chart == 0 ? "" : ",", abouts[chart].name, abouts[chart].title,
 			abouts[chart].unit);
@@ -154,7 +154,7 @@ void td_charts_print(const struct td_charts *charts, const struct td_metrics_sam
 						       : charts->values[step % TD_CHART_STEPS];
 			charts_print_value(values[chart], step == first, out);
 		}
-		pr_text_str(out, "]}");
+		pr_buffer_str(out, "]}");
 	}
-	pr_text_str(out, "]}");
+	pr_buffer_str(out, "]}");
 }

@@ -92,14 +92,14 @@ static json_t *metrics_ask_node(struct td_metrics *metrics)
 /* All that is known without the workers. Calls wait while the node opens its store. */
 static json_t *metrics_partial_status(struct sh_node *node)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	char why[1];
 	if (sh_node_shut(node, why, sizeof(why))) {
 		return json_pack("{s:b}", "serving", false);
 	}
 	sh_node_glance(node, &text);
 	json_t *status = metrics_parse(text.data, text.size);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return status;
 }
 
@@ -130,11 +130,11 @@ static json_t *metrics_status(struct td_metrics *metrics)
 static json_t *metrics_add_alerts(struct td_alerts *alerts, json_t *status)
 {
 	char *text = RT_MUST(json_dumps(status, JSON_COMPACT));
-	struct pr_text told = {0};
+	struct pr_buffer told = {0};
 	td_alerts_add_to_status(alerts, rt_bytes_str(text), &told);
 	json_t *with = metrics_parse(told.data, told.size);
 	free(text);
-	pr_text_clear(&told);
+	pr_buffer_clear(&told);
 	json_decref(with != NULL ? status : NULL);
 	return with != NULL ? with : status;
 }
@@ -179,12 +179,12 @@ static struct td_metrics_sample metrics_read(struct td_metrics *metrics)
 	const struct td_metrics_options *options = &metrics->options;
 	struct td_metrics_sample sample = {
 		.status = metrics_status(metrics), .started_ms = metrics->started_ms};
-	struct pr_text views = {0};
+	struct pr_buffer views = {0};
 	sample.status = sample.status != NULL ? sample.status : RT_MUST(json_object());
 	options->views(options->arg, &views);
 	(void)json_object_set_new(
 		sample.status, "projections", metrics_parse(views.data, views.size));
-	pr_text_clear(&views);
+	pr_buffer_clear(&views);
 	sample.status = metrics_add_alerts(options->alerts, sample.status);
 	metrics_add_consumers(sample.status);
 	options->server_stats(options->arg, &sample.server_stats);
@@ -195,7 +195,7 @@ static struct td_metrics_sample metrics_read(struct td_metrics *metrics)
 }
 
 /* ---- answers ---- */
-static void metrics_answer(struct ac_calls *calls, struct pr_text *text)
+static void metrics_answer(struct ac_calls *calls, struct pr_buffer *text)
 {
 	for (struct ac_call *call; (call = ac_calls_take(calls)) != NULL;) {
 		if (text->failed) {
@@ -206,7 +206,7 @@ static void metrics_answer(struct ac_calls *calls, struct pr_text *text)
 		}
 		call->done(call);
 	}
-	pr_text_clear(text);
+	pr_buffer_clear(text);
 }
 
 /* One reading serves all who have waited for it. */

@@ -30,7 +30,7 @@ struct td_metrics_options {
 	struct td_alerts *alerts;
 	/* On their thread, and none of them blocks. */
 	void (*status)(void *arg, struct ac_call *call); /* answers a STATUS, on any thread */
-	void (*views)(void *arg, struct pr_text *out);   /* appends a JSON array */
+	void (*views)(void *arg, struct pr_buffer *out); /* appends a JSON array */
 	void (*server_stats)(void *arg, struct td_server_stats *out);
 	void *arg;
 	const struct td_counters *all_counters[2]; /* the second may be NULL */

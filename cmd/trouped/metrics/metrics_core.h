@@ -25,10 +25,10 @@ enum td_metric_type {
 	TD_INFO /* its name ends with _info */
 };
 struct td_exposition {
-	struct pr_text text;
-	bool open;             /* OpenMetrics 1.0; else the text 0.0.4 of Prometheus */
-	const char *name;      /* of the family that is being written */
-	struct pr_text labels; /* of the next samples */
+	struct pr_buffer text;
+	bool open;               /* OpenMetrics 1.0; else the text 0.0.4 of Prometheus */
+	const char *name;        /* of the family that is being written */
+	struct pr_buffer labels; /* of the next samples */
 };
 /* name: as its samples have it. help: without backslashes, quotes and line ends. */
 void td_exposition_family(
@@ -99,6 +99,6 @@ void td_charts_take(struct td_charts *charts, const struct td_metrics_sample *sa
 	const struct td_totals *totals);
 /* As /v1/history has it. The last values are of the step that still runs. */
 void td_charts_print(const struct td_charts *charts, const struct td_metrics_sample *sample,
-	const struct td_totals *totals, struct pr_text *out);
+	const struct td_totals *totals, struct pr_buffer *out);
 
 #endif

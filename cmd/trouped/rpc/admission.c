@@ -67,7 +67,7 @@ bool td_admission_reject_malformed(const struct td_incoming *request, uint32_t c
 			&info, RT_E_TOOLARGE, "a message holds at most %u bytes", PR_FRAME_MAX);
 	} else {
 		info.text[0] = '\0';
-		err = pr_guard_check(&troupe__batch__descriptor, request->body, &info);
+		err = pr_validate(&troupe__batch__descriptor, request->body, &info);
 	}
 	if (err == RT_OK && count > PR_CALLS_MAX) {
 		err = rt_errinfo_set(

@@ -142,9 +142,9 @@ static void dispatch_add_stats(
 	struct td_rpc_server_stats stats;
 	td_rpc_server_stats(
 		server->options.beside != NULL ? server->options.beside : server, &stats);
-	struct pr_text text = {0};
-	pr_text_add(&text, (const char *)node.data, node.size - 1);
-	pr_text_printf(&text,
+	struct pr_buffer text = {0};
+	pr_buffer_add(&text, (const char *)node.data, node.size - 1);
+	pr_buffer_printf(&text,
 		",\"rpc\":{\"connections\":%u,\"connectionsMax\":%u,\"messagesUnderWay\":%u,"
 		"\"messages\":%llu,\"calls\":%llu,\"malformed\":%llu,\"busy\":%llu,"
 		"\"refusedConnections\":%llu,\"sendFailures\":%llu}",
@@ -154,16 +154,16 @@ static void dispatch_add_stats(
 		(unsigned long long)stats.refused_connections,
 		(unsigned long long)stats.send_failures);
 	if (server->options.views.status != NULL) {
-		pr_text_str(&text, ",\"projections\":");
+		pr_buffer_str(&text, ",\"projections\":");
 		server->options.views.status(server->options.views.arg, &text);
 	}
-	pr_text_str(&text, "}");
-	struct pr_text told = {.failed = text.failed};
+	pr_buffer_str(&text, "}");
+	struct pr_buffer told = {.failed = text.failed};
 	td_alerts_add_to_status(server->options.alerts, rt_bytes_of(text.data, text.size), &told);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	td_auth_redact_status(caller, &told);
 	if (told.failed) {
-		pr_text_clear(&told);
+		pr_buffer_clear(&told);
 		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL, "the status is too large");
 		call->out.payload = (struct rt_bytes){0};
 	} else {
@@ -184,7 +184,7 @@ static void dispatch_status_done(struct ac_call *call)
 static bool dispatch_answer_at_once(struct td_message *message, struct ac_call *call)
 {
 	const struct pr_kind *kind = pr_kind_of(call->in.kind);
-	if (kind->by == PR_BY_DOOR) {
+	if (kind->by == PR_BY_LISTENER) {
 		return true;
 	}
 	if (kind->by == PR_BY_NOBODY) {

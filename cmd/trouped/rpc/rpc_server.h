@@ -33,8 +33,8 @@ struct td_rpc_server;
 
 /* Answers calls about projections and views, and on a node without commands all but PING. */
 struct td_view_hooks {
-	void (*take)(void *arg, struct ac_call *call);  /* never blocks; NULL: nobody */
-	void (*status)(void *arg, struct pr_text *out); /* appends a JSON array; never blocks;
+	void (*take)(void *arg, struct ac_call *call);    /* never blocks; NULL: nobody */
+	void (*status)(void *arg, struct pr_buffer *out); /* appends a JSON array; never blocks;
 							   NULL: no views */
 	void *arg;
 };

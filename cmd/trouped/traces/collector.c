@@ -181,7 +181,7 @@ static void collector_header(struct td_collector *collector, const char *key, co
 /* Each key stands once: the first to be said counts. */
 static void collector_resource(struct td_collector *collector, const char *key, const char *value)
 {
-	struct pr_text *resource = &collector->resource;
+	struct pr_buffer *resource = &collector->resource;
 	char field[TD_OTLP_KEY + 4];
 	int size = snprintf(field, sizeof(field), "\n%c%.*s\x12", (int)strnlen(key, TD_OTLP_KEY),
 		(int)TD_OTLP_KEY, key);
@@ -296,8 +296,8 @@ void td_collector_done(struct td_collector *collector)
 		curl_free(collector->shown);
 		curl_global_cleanup();
 	}
-	pr_text_clear(&collector->resource);
-	pr_text_clear(&collector->request);
+	pr_buffer_clear(&collector->resource);
+	pr_buffer_clear(&collector->request);
 }
 
 /* ---- sending ---- */
@@ -367,7 +367,7 @@ static rt_err collector_judge_response(struct td_collector *collector)
 
 rt_err td_collector_post(struct td_collector *collector, struct rt_bytes spans)
 {
-	struct pr_text *request = &collector->request;
+	struct pr_buffer *request = &collector->request;
 	collector->retry_after_ms = 0;
 	collector->starved = false;
 	request->size = 0;

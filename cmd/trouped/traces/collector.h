@@ -17,7 +17,7 @@ struct td_collector {
 	CURL *easy;
 	struct curl_slist *headers;
 	char *shown; /* the URL without its query, for the log */
-	struct pr_text resource, request;
+	struct pr_buffer resource, request;
 	char why[CURL_ERROR_SIZE];   /* the last post failed */
 	uint32_t retry_after_ms;     /* as the last response asked */
 	bool grpc_port;              /* the URL has the port on which collectors take gRPC */

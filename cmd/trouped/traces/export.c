@@ -179,13 +179,13 @@ void td_traces_close(struct td_traces *traces)
 	free(traces);
 }
 
-void td_traces_status(struct td_traces *traces, struct pr_text *fields)
+void td_traces_status(struct td_traces *traces, struct pr_buffer *fields)
 {
 	if (traces == NULL) {
 		return;
 	}
 	uv_mutex_lock(&traces->lock);
-	pr_text_printf(fields,
+	pr_buffer_printf(fields,
 		"\"traces\":{\"sent\":%" PRIu64 ",\"dropped\":%" PRIu64 ",\"failing\":%s},",
 		traces->sent, traces->dropped, traces->failing ? "true" : "false");
 	uv_mutex_unlock(&traces->lock);

@@ -121,20 +121,20 @@ struct rt_bytes td_otlp_first_spans(struct rt_bytes spans, size_t max_bytes, uin
 	return rt_bytes_of(spans.data, size);
 }
 
-void td_otlp_resource_add(struct pr_text *resource, const struct td_attribute *attribute)
+void td_otlp_resource_add(struct pr_buffer *resource, const struct td_attribute *attribute)
 {
 	uint8_t buffer[TD_OTLP_KEY + TD_OTLP_TEXT + 4 * HEAD_BYTES];
 	uint8_t *end = otlp_attribute(buffer, RESOURCE_ATTRIBUTE, attribute);
-	pr_text_add(resource, (const char *)buffer, (size_t)(end - buffer));
+	pr_buffer_add(resource, (const char *)buffer, (size_t)(end - buffer));
 }
 
-static void otlp_begin(struct pr_text *out, unsigned number, size_t size)
+static void otlp_begin(struct pr_buffer *out, unsigned number, size_t size)
 {
 	uint8_t head[HEAD_BYTES];
-	pr_text_add(out, (const char *)head, (size_t)(pr_item_begin(head, number, size) - head));
+	pr_buffer_add(out, (const char *)head, (size_t)(pr_item_begin(head, number, size) - head));
 }
 
-void td_otlp_request(struct pr_text *out, struct rt_bytes resource, struct rt_bytes spans)
+void td_otlp_request(struct pr_buffer *out, struct rt_bytes resource, struct rt_bytes spans)
 {
 	uint8_t scope[32];
 	uint8_t *end = pr_bytes_put(scope + HEAD_BYTES, SCOPE_NAME, rt_bytes_str("troupe"));
@@ -143,8 +143,8 @@ void td_otlp_request(struct pr_text *out, struct rt_bytes resource, struct rt_by
 	otlp_begin(out, REQUEST_RESOURCE_SPANS,
 		pr_bytes_size(resource) + 1 + pr_varint_size(size) + size);
 	otlp_begin(out, RESOURCE_SPANS_RESOURCE, resource.size);
-	pr_text_add(out, (const char *)resource.data, resource.size);
+	pr_buffer_add(out, (const char *)resource.data, resource.size);
 	otlp_begin(out, RESOURCE_SPANS_SCOPE_SPANS, size);
-	pr_text_add(out, (const char *)scope, scope_size);
-	pr_text_add(out, (const char *)spans.data, spans.size);
+	pr_buffer_add(out, (const char *)scope, scope_size);
+	pr_buffer_add(out, (const char *)spans.data, spans.size);
 }

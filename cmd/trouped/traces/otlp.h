@@ -42,8 +42,8 @@ struct rt_bytes td_otlp_span(const struct td_otlp_span *span, uint8_t buffer[TD_
 /* Returns the first of these spans: as many as fit into max_bytes, but at least one. */
 struct rt_bytes td_otlp_first_spans(struct rt_bytes spans, size_t max_bytes, uint32_t *out_count);
 /* Appends a field of Resource. */
-void td_otlp_resource_add(struct pr_text *resource, const struct td_attribute *attribute);
+void td_otlp_resource_add(struct pr_buffer *resource, const struct td_attribute *attribute);
 /* Appends a whole request. */
-void td_otlp_request(struct pr_text *out, struct rt_bytes resource, struct rt_bytes spans);
+void td_otlp_request(struct pr_buffer *out, struct rt_bytes resource, struct rt_bytes spans);
 
 #endif

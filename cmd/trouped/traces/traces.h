@@ -32,7 +32,7 @@ RT_NODISCARD rt_err td_traces_open(
 /* After the last span has ended. NULL is a no-op. */
 void td_traces_close(struct td_traces *traces);
 /* Appends "traces":{...} and a comma. NULL: nothing. */
-void td_traces_status(struct td_traces *traces, struct pr_text *fields);
+void td_traces_status(struct td_traces *traces, struct pr_buffer *fields);
 
 struct td_span {
 	struct pr_trace trace; /* as it came, or began here */

@@ -82,15 +82,15 @@ static void views_fail(struct ac_call *call, rt_err err, const struct rt_errinfo
 }
 
 static void views_answer(
-	struct ac_call *call, rt_err err, struct pr_text *text, const struct rt_errinfo *info)
+	struct ac_call *call, rt_err err, struct pr_buffer *text, const struct rt_errinfo *info)
 {
 	if (err == RT_OK && text->failed) {
-		pr_text_clear(text);
+		pr_buffer_clear(text);
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE, "the answer is too large");
 	} else if (err == RT_OK) {
 		ac_call_payload_take(call, (uint8_t *)text->data, text->size);
 	} else {
-		pr_text_clear(text);
+		pr_buffer_clear(text);
 		views_fail(call, err, info);
 	}
 }
@@ -137,7 +137,7 @@ static enum td_served views_serve_action(void *arg, struct ac_call *call, bool l
 	}
 	struct word verb = views_word_of(call->in.name);
 	struct rt_errinfo info = {0};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	rt_err err = ac_projections_call(projections, verb.text, call->in.payload, &text, &info);
 	views_answer(call, err, &text, &info);
 	return TD_SERVED;
@@ -175,7 +175,7 @@ static enum td_served views_serve_query(void *arg, struct ac_call *call, bool la
 	struct ac_projections *projections = atomic_load(&views->serving);
 	struct word name = views_word_of(call->in.type), query = views_word_of(call->in.name);
 	struct rt_errinfo info = {0};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	rt_err err = views_check_position(projections, name.text, call, &info);
 	if (err == RT_E_AGAIN && !late) {
 		return TD_LATER;
@@ -236,18 +236,18 @@ static void *views_poll_head(void *arg)
 	return NULL;
 }
 
-void td_views_status(struct td_views *views, struct pr_text *out)
+void td_views_status(struct td_views *views, struct pr_buffer *out)
 {
 	pthread_mutex_lock(&views->lock);
 	if (views->projections != NULL) {
 		(void)ac_projections_summary(views->projections, out);
 	} else {
-		pr_text_str(out, "[]");
+		pr_buffer_str(out, "[]");
 	}
 	pthread_mutex_unlock(&views->lock);
 }
 
-void td_views_add_bytes(struct td_views *views, struct pr_text *fields)
+void td_views_add_bytes(struct td_views *views, struct pr_buffer *fields)
 {
 	if (views == NULL) {
 		return;
@@ -256,12 +256,12 @@ void td_views_add_bytes(struct td_views *views, struct pr_text *fields)
 	uint64_t bytes =
 		views->projections != NULL ? ac_projections_disk_bytes(views->projections) : 0;
 	pthread_mutex_unlock(&views->lock);
-	pr_text_printf(fields, "\"viewBytes\":%" PRIu64 ",", bytes);
+	pr_buffer_printf(fields, "\"viewBytes\":%" PRIu64 ",", bytes);
 }
 
 bool td_views_caught_up(struct td_views *views, uint64_t *out_behind)
 {
-	struct pr_text ignored = {0};
+	struct pr_buffer ignored = {0};
 	bool caught_up = false;
 	*out_behind = 0;
 	pthread_mutex_lock(&views->lock);
@@ -270,7 +270,7 @@ bool td_views_caught_up(struct td_views *views, uint64_t *out_behind)
 		caught_up = ac_projections_caught_up(views->projections);
 	}
 	pthread_mutex_unlock(&views->lock);
-	pr_text_clear(&ignored);
+	pr_buffer_clear(&ignored);
 	return caught_up;
 }
 

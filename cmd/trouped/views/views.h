@@ -43,9 +43,9 @@ void td_views_free(struct td_views *views); /* stops; NULL is a no-op */
 /* Answers the call, now or later on another thread. */
 void td_views_submit(struct td_views *views, struct ac_call *call);
 /* Appends [{"name":...},...]. */
-void td_views_status(struct td_views *views, struct pr_text *out);
+void td_views_status(struct td_views *views, struct pr_buffer *out);
 /* Appends "viewBytes":N and a comma: what the views take on this machine. NULL appends nothing. */
-void td_views_add_bytes(struct td_views *views, struct pr_text *fields);
+void td_views_add_bytes(struct td_views *views, struct pr_buffer *fields);
 /* Has every projection that is not paused or stopped been where the events ended when it started?
  * *out_behind: events. */
 bool td_views_caught_up(struct td_views *views, uint64_t *out_behind);

@@ -193,8 +193,7 @@ static void refuses_what_protobuf_refuses(void **state)
 			events += got == 1;
 		}
 		bytes = rt_bytes_of(s.packed, size);
-		bool guarded =
-			pr_guard_check(&troupe__event_page__descriptor, bytes, NULL) == RT_OK;
+		bool guarded = pr_validate(&troupe__event_page__descriptor, bytes, NULL) == RT_OK;
 		assert_true(guarded == (got == 0));
 		if (guarded) {
 			Troupe__EventPage *same = troupe__event_page__unpack(NULL, size, s.packed);

@@ -21,7 +21,7 @@ static ProtobufCMessage *parse(const ProtobufCMessageDescriptor *descriptor, con
 	if (err != RT_OK) {
 		fail_msg("%s: %s", json, info.text);
 	}
-	assert_err(pr_guard_check(descriptor, packed, NULL), RT_OK);
+	assert_err(pr_validate(descriptor, packed, NULL), RT_OK);
 	ProtobufCMessage *message =
 		protobuf_c_message_unpack(descriptor, NULL, packed.size, packed.data);
 	assert_non_null(message);
@@ -42,12 +42,12 @@ static void assert_refused(
 
 static void assert_prints(ProtobufCMessage *message, const char *json)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	pr_json_print_message(message, &text);
 	assert_false(text.failed);
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	assert_string_equal(text.data, json);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 /* json -> packed -> json. */
@@ -130,13 +130,13 @@ static void prints_numbers_that_read_back(void **state)
 		Kinds__All m = KINDS__ALL__INIT;
 		m.n_doubles = 1;
 		m.doubles = (double[]){values[i]};
-		struct pr_text text = {0};
+		struct pr_buffer text = {0};
 		pr_json_print_message(&m.base, &text);
-		pr_text_add(&text, "", 1);
+		pr_buffer_add(&text, "", 1);
 		Kinds__All *back = (Kinds__All *)parse(all, text.data);
 		assert_memory_equal(&back->doubles[0], &values[i], sizeof(double));
 		kinds__all__free_unpacked(back, NULL);
-		pr_text_clear(&text);
+		pr_buffer_clear(&text);
 	}
 }
 
@@ -263,49 +263,49 @@ static void proto2_presence_is_kept(void **state)
 static void print_guards_the_bytes(void **state)
 {
 	(void)state;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	struct rt_errinfo info;
 	assert_err(pr_json_print(pair, rt_bytes_of("\x0a\x05x", 3), &text, &info), RT_E_PROTO);
 	assert_int_equal(text.size, 0);
 	assert_err(pr_json_print(pair, rt_bytes_of("\x0a\x01x\x10\x07", 5), &text, &info), RT_OK);
 	assert_memory_equal(text.data, "{\"key\":\"x\",\"value\":7}", text.size);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	text.limit = 10;
 	assert_err(pr_json_print(pair, rt_bytes_of("\x0a\x01x", 3), &text, &info), RT_E_TOOLARGE);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void strings_are_always_json(void **state)
 {
 	(void)state;
-	struct pr_text text = {0};
-	pr_text_json_string(&text, rt_bytes_of("a\xff\xc3\xa9\x00\xc3", 6));
-	pr_text_printf(&text, "%s", "");
-	pr_text_add(&text, "", 1);
+	struct pr_buffer text = {0};
+	pr_buffer_json_string(&text, rt_bytes_of("a\xff\xc3\xa9\x00\xc3", 6));
+	pr_buffer_printf(&text, "%s", "");
+	pr_buffer_add(&text, "", 1);
 	assert_string_equal(text.data, "\"a\xef\xbf\xbd\xc3\xa9\\u0000\xef\xbf\xbd\"");
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void text_grows_up_to_its_limit(void **state)
 {
 	(void)state;
-	struct pr_text text = {.limit = 1000};
+	struct pr_buffer text = {.limit = 1000};
 	for (int i = 0; i < 50; i++) {
-		pr_text_printf(&text, "%-20d", i);
+		pr_buffer_printf(&text, "%-20d", i);
 	}
 	assert_false(text.failed);
 	assert_int_equal(text.size, 1000);
-	pr_text_str(&text, "x");
+	pr_buffer_str(&text, "x");
 	assert_true(text.failed);
 	assert_int_equal(text.size, 1000);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	assert_false(text.failed);
 	char big[400];
 	memset(big, 'x', sizeof(big) - 1);
 	big[sizeof(big) - 1] = '\0';
-	pr_text_printf(&text, "<%s>", big);
+	pr_buffer_printf(&text, "<%s>", big);
 	assert_int_equal(text.size, 401);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 int main(void)

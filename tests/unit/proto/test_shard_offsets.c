@@ -8,16 +8,16 @@
 
 static const char *wrong(const char *text)
 {
-	struct pr_places places;
-	return pr_places_parse(rt_bytes_str(text), 64, &places);
+	struct pr_shard_offsets places;
+	return pr_shard_offsets_parse(rt_bytes_str(text), 64, &places);
 }
 
 static void assert_written(const char *text, const char *expected)
 {
-	struct pr_places places;
-	char out[PR_PLACES_BYTES + 1];
-	assert_null(pr_places_parse(rt_bytes_str(text), 64, &places));
-	out[pr_places_print(&places, out)] = '\0';
+	struct pr_shard_offsets places;
+	char out[PR_SHARD_OFFSETS_BYTES + 1];
+	assert_null(pr_shard_offsets_parse(rt_bytes_str(text), 64, &places));
+	out[pr_shard_offsets_print(&places, out)] = '\0';
 	assert_string_equal(out, expected);
 }
 
@@ -75,32 +75,34 @@ static void refuses_a_shard_twice_or_one_that_is_not_there(void **state)
 static void refuses_more_than_64_shards_and_more_than_a_kibibyte(void **state)
 {
 	(void)state;
-	struct pr_places places;
+	struct pr_shard_offsets places;
 	char text[4096];
-	char out[PR_PLACES_BYTES];
+	char out[PR_SHARD_OFFSETS_BYTES];
 	size_t size = 0;
 	for (unsigned i = 0; i < 64; i++) {
 		size += (size_t)sprintf(text + size, "%s%u:123456789012", i > 0 ? "," : "", i);
 	}
-	assert_null(pr_places_parse(rt_bytes_of(text, size), 100, &places));
+	assert_null(pr_shard_offsets_parse(rt_bytes_of(text, size), 100, &places));
 	assert_int_equal(places.count, 64);
-	assert_int_equal(pr_places_print(&places, out), size);
+	assert_int_equal(pr_shard_offsets_print(&places, out), size);
 	size += (size_t)sprintf(text + size, ",99:1");
-	assert_non_null(strstr(pr_places_parse(rt_bytes_of(text, size), 100, &places), "64"));
+	assert_non_null(
+		strstr(pr_shard_offsets_parse(rt_bytes_of(text, size), 100, &places), "64"));
 	size = 0;
 	for (unsigned i = 0; i < 64; i++) {
 		size += (size_t)sprintf(
 			text + size, "%s%u:1234567890123456", i > 0 ? "," : "", i + 1000);
 	}
-	assert_non_null(strstr(pr_places_parse(rt_bytes_of(text, size), 2000, &places), "1024"));
-	char *dots = malloc(PR_PLACES_READ_BYTES + 1);
+	assert_non_null(
+		strstr(pr_shard_offsets_parse(rt_bytes_of(text, size), 2000, &places), "1024"));
+	char *dots = malloc(PR_SHARD_OFFSETS_READ_BYTES + 1);
 	assert_non_null(dots);
-	memset(dots, '.', PR_PLACES_READ_BYTES + 1);
+	memset(dots, '.', PR_SHARD_OFFSETS_READ_BYTES + 1);
 	memcpy(dots, "f1.", 3);
-	struct rt_bytes most = rt_bytes_of(dots, PR_PLACES_READ_BYTES);
-	assert_null(pr_places_parse(most, 65536, &places));
+	struct rt_bytes most = rt_bytes_of(dots, PR_SHARD_OFFSETS_READ_BYTES);
+	assert_null(pr_shard_offsets_parse(most, 65536, &places));
 	most.size++;
-	assert_non_null(strstr(pr_places_parse(most, 65536, &places), "32768"));
+	assert_non_null(strstr(pr_shard_offsets_parse(most, 65536, &places), "32768"));
 	free(dots);
 }
 

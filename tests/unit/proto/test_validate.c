@@ -29,11 +29,11 @@ static void refuses_a_nesting_bomb(void **state)
 	(void)state;
 	static uint8_t buffer[64 * 1024];
 	struct rt_errinfo info;
-	assert_err(pr_guard_check(node, chain(buffer, sizeof(buffer), PR_DEPTH_MAX), NULL), RT_OK);
-	assert_err(pr_guard_check(node, chain(buffer, sizeof(buffer), PR_DEPTH_MAX + 1), &info),
+	assert_err(pr_validate(node, chain(buffer, sizeof(buffer), PR_DEPTH_MAX), NULL), RT_OK);
+	assert_err(pr_validate(node, chain(buffer, sizeof(buffer), PR_DEPTH_MAX + 1), &info),
 		RT_E_TOOLARGE);
 	assert_non_null(strstr(info.text, "nested too deeply"));
-	assert_err(pr_guard_check(node, chain(buffer, sizeof(buffer), 15000), NULL), RT_E_TOOLARGE);
+	assert_err(pr_validate(node, chain(buffer, sizeof(buffer), 15000), NULL), RT_E_TOOLARGE);
 }
 
 /* protobuf-c alone would take both. */
@@ -42,11 +42,12 @@ static void unpacks_only_what_passes(void **state)
 	(void)state;
 	uint8_t buffer[256];
 	Kinds__Node *root =
-		pr_guard_unpack(node, NULL, chain(buffer, sizeof(buffer), PR_DEPTH_MAX));
+		pr_validate_unpack(node, NULL, chain(buffer, sizeof(buffer), PR_DEPTH_MAX));
 	assert_non_null(root);
 	assert_non_null(root->child);
 	kinds__node__free_unpacked(root, NULL);
-	assert_null(pr_guard_unpack(node, NULL, chain(buffer, sizeof(buffer), PR_DEPTH_MAX + 1)));
+	assert_null(
+		pr_validate_unpack(node, NULL, chain(buffer, sizeof(buffer), PR_DEPTH_MAX + 1)));
 }
 
 static void refuses_a_megabyte_of_empty_messages(void **state)
@@ -58,9 +59,9 @@ static void refuses_a_megabyte_of_empty_messages(void **state)
 		bytes[i] = 0x12;
 		bytes[i + 1] = 0;
 	}
-	assert_err(pr_guard_check(node, rt_bytes_of(bytes, size), NULL), RT_E_TOOLARGE);
+	assert_err(pr_validate(node, rt_bytes_of(bytes, size), NULL), RT_E_TOOLARGE);
 	size_t most = (size_t)PR_FIELDS_MAX * 2;
-	assert_err(pr_guard_check(node, rt_bytes_of(bytes, most), NULL), RT_OK);
+	assert_err(pr_validate(node, rt_bytes_of(bytes, most), NULL), RT_OK);
 	free(bytes);
 }
 
@@ -79,14 +80,14 @@ static void counts_fields_across_levels(void **state)
 		}
 	}
 	size_t size = (size_t)(at - bytes);
-	assert_err(pr_guard_check(node, rt_bytes_of(bytes, size), NULL), RT_E_TOOLARGE);
-	assert_err(pr_guard_check(node, rt_bytes_of(bytes, size / 2), NULL), RT_OK);
+	assert_err(pr_validate(node, rt_bytes_of(bytes, size), NULL), RT_E_TOOLARGE);
+	assert_err(pr_validate(node, rt_bytes_of(bytes, size / 2), NULL), RT_OK);
 }
 
 static void assert_refused(const char *bytes, size_t size, const char *text)
 {
 	struct rt_errinfo info = {0};
-	assert_err(pr_guard_check(all, rt_bytes_of(bytes, size), &info), RT_E_PROTO);
+	assert_err(pr_validate(all, rt_bytes_of(bytes, size), &info), RT_E_PROTO);
 	if (strstr(info.text, text) == NULL) {
 		fail_msg("\"%s\" is not in \"%s\"", text, info.text);
 	}
@@ -109,7 +110,7 @@ static void packed_and_unpacked_are_both_allowed(void **state)
 	/* numbers (18) packed, packed_numbers (21) unpacked, doubles (22) packed. */
 	static const char good[] = "\x92\x01\x03\x01\xff\x7f\xa8\x01\x02\xb2\x01\x08"
 				   "12345678";
-	assert_err(pr_guard_check(all, rt_bytes_of(good, sizeof(good) - 1), NULL), RT_OK);
+	assert_err(pr_validate(all, rt_bytes_of(good, sizeof(good) - 1), NULL), RT_OK);
 	Kinds__All *message = kinds__all__unpack(NULL, sizeof(good) - 1, (const uint8_t *)good);
 	assert_non_null(message);
 	assert_int_equal(message->n_numbers, 2);
@@ -137,7 +138,7 @@ static void what_passes_can_be_unpacked(void **state)
 			seed = seed * 6364136223846793005u + 1442695040888963407u;
 			bytes[i] = tags[seed >> 60];
 		}
-		if (pr_guard_check(all, rt_bytes_of(bytes, size), NULL) == RT_OK) {
+		if (pr_validate(all, rt_bytes_of(bytes, size), NULL) == RT_OK) {
 			Kinds__All *message = kinds__all__unpack(NULL, size, bytes);
 			assert_non_null(message);
 			kinds__all__free_unpacked(message, NULL);

@@ -256,7 +256,7 @@ static int walk(struct rt_bytes bytes, const Troupe__Batch *batch)
 static void assert_all_agree(const uint8_t *data, size_t size)
 {
 	struct rt_bytes bytes = rt_bytes_of(data, size);
-	rt_err guard = pr_guard_check(&troupe__batch__descriptor, bytes, NULL);
+	rt_err guard = pr_validate(&troupe__batch__descriptor, bytes, NULL);
 	assert_true(guard == RT_OK || guard == RT_E_PROTO);
 	assert_int_equal(guard == RT_OK, walk(bytes, NULL) >= 0);
 	if (guard == RT_OK) {
@@ -347,7 +347,7 @@ static void refuses_what_is_no_field(void **state)
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++) {
 		struct rt_bytes bytes = rt_bytes_of(bad[i].bytes, bad[i].size);
 		assert_int_equal(walk(bytes, NULL), -1);
-		assert_err(pr_guard_check(&troupe__batch__descriptor, bytes, NULL), RT_E_PROTO);
+		assert_err(pr_validate(&troupe__batch__descriptor, bytes, NULL), RT_E_PROTO);
 	}
 }
 

@@ -43,13 +43,13 @@ void td_v1_state(struct td_request *request)
 /* ---- the search ---- */
 static char *entities_scope(struct rt_arena *arena, struct ac_pattern type, struct ac_pattern id)
 {
-	struct pr_text text = {0};
-	pr_text_add(&text, (const char *)type.text.data, type.text.size);
-	pr_text_str(&text, type.open ? "*/" : "/");
-	pr_text_add(&text, (const char *)id.text.data, id.text.size);
-	pr_text_str(&text, id.open ? "*" : "");
+	struct pr_buffer text = {0};
+	pr_buffer_add(&text, (const char *)type.text.data, type.text.size);
+	pr_buffer_str(&text, type.open ? "*/" : "/");
+	pr_buffer_add(&text, (const char *)id.text.data, id.text.size);
+	pr_buffer_str(&text, id.open ? "*" : "");
 	char *scope = RT_MUST(rt_arena_copy(arena, text.data, text.size));
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return scope;
 }
 
@@ -60,7 +60,7 @@ static void entities_add_scopes(
 {
 	const struct ac_pattern asked = {rt_bytes_str(type), type[0] == '\0'};
 	const struct ac_pattern all = {rt_bytes_str(""), true};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	td_auth_describe(request->server->options.auth, &request->identity.caller, &text);
 	json_t *caller = json_loadb(text.data, text.size, 0, NULL);
 	const json_t *may = json_object_get(caller, "may");
@@ -79,7 +79,7 @@ static void entities_add_scopes(
 		search->scopes[search->n_scopes++] = entities_scope(&request->arena, asked, all);
 	}
 	json_decref(caller);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 /* Without the blanks around it; "": it is not given. */
@@ -94,56 +94,56 @@ static char *entities_parameter(struct td_request *request, const char *name)
 	return RT_MUST(rt_arena_copy(&request->arena, text, size));
 }
 
-static void entities_add_hit(struct pr_text *text, const Troupe__Find__Hit *hit)
+static void entities_add_hit(struct pr_buffer *text, const Troupe__Find__Hit *hit)
 {
-	pr_text_str(text, "{\"type\":");
-	pr_text_json_string(text, rt_bytes_str(hit->type));
-	pr_text_str(text, ",\"id\":");
-	pr_text_json_string(text, rt_bytes_str(hit->id));
+	pr_buffer_str(text, "{\"type\":");
+	pr_buffer_json_string(text, rt_bytes_str(hit->type));
+	pr_buffer_str(text, ",\"id\":");
+	pr_buffer_json_string(text, rt_bytes_str(hit->id));
 	if (hit->seq > 0) {
-		pr_text_printf(text,
+		pr_buffer_printf(text,
 			",\"seq\":%" PRIu64 ",\"timeMs\":%" PRIu64 ",\"event\":", hit->seq,
 			hit->time_ms);
-		pr_text_json_string(text, rt_bytes_str(hit->event));
-		pr_text_str(text, ",\"excerpt\":");
-		pr_text_json_string(text, rt_bytes_str(hit->excerpt));
+		pr_buffer_json_string(text, rt_bytes_str(hit->event));
+		pr_buffer_str(text, ",\"excerpt\":");
+		pr_buffer_json_string(text, rt_bytes_str(hit->excerpt));
 	}
-	pr_text_str(text, "}");
+	pr_buffer_str(text, "}");
 }
 
 static void entities_respond(struct td_request *request, const Troupe__Find__Found *found)
 {
-	struct pr_text text = {0};
-	pr_text_str(&text, "{\"found\":[");
+	struct pr_buffer text = {0};
+	pr_buffer_str(&text, "{\"found\":[");
 	for (size_t i = 0; i < found->n_hits; i++) {
-		pr_text_str(&text, i > 0 ? ",\n" : "");
+		pr_buffer_str(&text, i > 0 ? ",\n" : "");
 		entities_add_hit(&text, found->hits[i]);
 	}
-	pr_text_str(&text, "],\"missed\":[");
+	pr_buffer_str(&text, "],\"missed\":[");
 	for (size_t i = 0; i < found->n_missed; i++) {
-		pr_text_str(&text, i > 0 ? "," : "");
+		pr_buffer_str(&text, i > 0 ? "," : "");
 		pr_json_print_message(&found->missed[i]->base, &text);
 	}
-	pr_text_printf(&text, "],\"more\":%s", found->more ? "true" : "false");
+	pr_buffer_printf(&text, "],\"more\":%s", found->more ? "true" : "false");
 	if (found->more) {
-		pr_text_str(&text, ",\"next\":");
-		pr_text_json_string(&text, rt_bytes_str(found->next));
+		pr_buffer_str(&text, ",\"next\":");
+		pr_buffer_json_string(&text, rt_bytes_str(found->next));
 	}
 	if (entities_parameter(request, "text")[0] != '\0') {
-		pr_text_printf(&text,
+		pr_buffer_printf(&text,
 			",\"looked\":%" PRIu64 ",\"left\":%" PRIu64 ",\"backToMs\":%" PRIu64,
 			found->looked, found->left, found->back_to_ms);
 	}
-	pr_text_str(&text, "}");
+	pr_buffer_str(&text, "}");
 	troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void entities_take_answer(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, &request->arena};
-	const Troupe__Find__Found *found = pr_guard_unpack(&troupe__find__found__descriptor,
+	const Troupe__Find__Found *found = pr_validate_unpack(&troupe__find__found__descriptor,
 		&allocator, rt_bytes_of(answer->json, answer->json_size));
 	if (!answer->found || found == NULL) {
 		troupe_http_fail(&request->http, 503, "the node that has the events cannot search");

@@ -125,7 +125,7 @@ static bool health_is_stalled(const char *state)
 static bool health_fail_stalled(struct td_request *request)
 {
 	const struct td_view_hooks *views = &request->server->options.views;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (views->status == NULL) {
 		return false;
 	}
@@ -144,7 +144,7 @@ static bool health_fail_stalled(struct td_request *request)
 		}
 	}
 	json_decref(list);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return stalled;
 }
 

@@ -79,7 +79,7 @@ static const char schema_of_schedules[] =
 struct document {
 	const struct ac_registry *registry;
 	struct rt_arena *arena;
-	struct pr_text text;
+	struct pr_buffer text;
 	struct td_schemas schemas;
 	bool guarded; /* tokens are required */
 };
@@ -90,48 +90,48 @@ static bool openapi_reads(const struct troupe_route *route)
 }
 
 /* POST /accounts/{id}/deposits: postAccountsByIdDeposits */
-static void add_operation_id(struct pr_text *out, const struct troupe_route *route)
+static void add_operation_id(struct pr_buffer *out, const struct troupe_route *route)
 {
-	pr_text_str(out, ",\"operationId\":\"");
+	pr_buffer_str(out, ",\"operationId\":\"");
 	for (const char *at = route->method; *at != '\0'; at++) {
 		char lower = (char)tolower(*at);
-		pr_text_add(out, &lower, 1);
+		pr_buffer_add(out, &lower, 1);
 	}
 	bool begins = false;
 	for (const char *at = route->path; *at != '\0'; at++) {
 		if (*at == '{') {
-			pr_text_str(out, "By");
+			pr_buffer_str(out, "By");
 		}
 		if (!isalnum((unsigned char)*at)) {
 			begins = true;
 			continue;
 		}
 		char letter = begins ? (char)toupper(*at) : *at;
-		pr_text_add(out, &letter, 1);
+		pr_buffer_add(out, &letter, 1);
 		begins = false;
 	}
-	pr_text_str(out, "\"");
+	pr_buffer_str(out, "\"");
 }
 
 static void openapi_add_parameter(
-	struct pr_text *out, const char *name, size_t size, const char *in, const char *about)
+	struct pr_buffer *out, const char *name, size_t size, const char *in, const char *about)
 {
-	pr_text_str(out, "{\"name\":");
-	pr_text_json_string(out, rt_bytes_of(name, size));
-	pr_text_printf(out, ",\"in\":\"%s\",\"required\":%s,\"schema\":{\"type\":\"string\"}", in,
+	pr_buffer_str(out, "{\"name\":");
+	pr_buffer_json_string(out, rt_bytes_of(name, size));
+	pr_buffer_printf(out, ",\"in\":\"%s\",\"required\":%s,\"schema\":{\"type\":\"string\"}", in,
 		in[0] == 'p' ? "true" : "false");
 	if (about != NULL) {
-		pr_text_str(out, ",\"description\":");
-		pr_text_json_string(out, rt_bytes_str(about));
+		pr_buffer_str(out, ",\"description\":");
+		pr_buffer_json_string(out, rt_bytes_str(about));
 	}
-	pr_text_str(out, "},");
+	pr_buffer_str(out, "},");
 }
 
 /* path: as the document has it; that of the route may call its parts otherwise. */
-static void add_parameters(struct pr_text *out, const struct td_route *at, const char *path)
+static void add_parameters(struct pr_buffer *out, const struct td_route *at, const char *path)
 {
 	const struct troupe_route *route = at->route;
-	pr_text_str(out, ",\"parameters\":[");
+	pr_buffer_str(out, ",\"parameters\":[");
 	for (const char *name = strchr(path, '{'); name != NULL; name = strchr(name + 1, '{')) {
 		openapi_add_parameter(out, name + 1, strcspn(name + 1, "}"), "path", NULL);
 	}
@@ -140,7 +140,7 @@ static void add_parameters(struct pr_text *out, const struct td_route *at, const
 		openapi_add_parameter(out, field->name, strlen(field->name), "query", field->about);
 	}
 	if (at->builtin != NULL && at->builtin->any_parameters && strchr(path, '{') != NULL) {
-		pr_text_str(out,
+		pr_buffer_str(out,
 			"{\"name\":\"fields\",\"in\":\"query\",\"style\":\"form\",\"explode\":true,"
 			"\"schema\":{\"type\":\"object\",\"additionalProperties\":{\"type\":"
 			"\"string\"}}},");
@@ -148,35 +148,37 @@ static void add_parameters(struct pr_text *out, const struct td_route *at, const
 	bool orders = at->builtin != NULL && !openapi_reads(route) && !at->builtin->takes_fields;
 	if (orders) { /* of operators, which are carried out each time */
 		out->size -= out->data[out->size - 1] == ',' ? 1 : 0;
-		pr_text_str(out, "]");
+		pr_buffer_str(out, "]");
 		return;
 	}
-	pr_text_str(out, openapi_reads(route) ? HEADER("X-Position") "]"
-					      : HEADER("Idempotency-Key") "," HEADER(
-							"If-Match") "," HEADER("X-Depends-On") "]");
+	pr_buffer_str(out, openapi_reads(route)
+				   ? HEADER("X-Position") "]"
+				   : HEADER("Idempotency-Key") "," HEADER("If-Match") "," HEADER(
+					     "X-Depends-On") "]");
 }
 
-static void add_files(struct pr_text *out, const char *const *part)
+static void add_files(struct pr_buffer *out, const char *const *part)
 {
 	static const char file[] = "{\"type\":\"string\",\"format\":\"binary\"}";
 	if (part == NULL) {
-		pr_text_printf(
+		pr_buffer_printf(
 			out, "\"content\":{\"application/octet-stream\":{\"schema\":%s}}", file);
 		return;
 	}
-	pr_text_str(out, "\"content\":{\"multipart/form-data\":{\"schema\":{\"type\":\"object\"");
+	pr_buffer_str(out, "\"content\":{\"multipart/form-data\":{\"schema\":{\"type\":\"object\"");
 	for (uint32_t i = 0; part[i] != NULL; i++) {
-		pr_text_printf(out, "%s\"%s\"", i == 0 ? ",\"required\":[" : ",", part[i]);
+		pr_buffer_printf(out, "%s\"%s\"", i == 0 ? ",\"required\":[" : ",", part[i]);
 	}
 	for (uint32_t i = 0; part[i] != NULL; i++) {
-		pr_text_printf(
+		pr_buffer_printf(
 			out, "%s\"%s\":%s", i == 0 ? "],\"properties\":{" : ",", part[i], file);
 	}
-	pr_text_str(out, "}}}}");
+	pr_buffer_str(out, "}}}}");
 }
 
 /* The fields that a refusal names, as bits. */
-static uint64_t fields_of(const ProtobufCMessageDescriptor *message, const struct pr_text *refusal)
+static uint64_t fields_of(
+	const ProtobufCMessageDescriptor *message, const struct pr_buffer *refusal)
 {
 	json_t *json = json_loadb(refusal->data, refusal->size, 0, NULL);
 	json_t *list = json_object_get(json, "fields");
@@ -229,79 +231,79 @@ static uint64_t missed_by(struct rt_arena *arena, const struct troupe_route *rou
 
 static void add_body(struct document *document, const struct td_route *at)
 {
-	struct pr_text *out = &document->text;
+	struct pr_buffer *out = &document->text;
 	bool files = at->upload != NULL && at->upload->bytes_max > 0;
 	bool any = at->builtin != NULL && at->builtin->takes_fields;
 	const char *takes = at->builtin != NULL ? at->builtin->takes : NULL;
 	if (at->route->body == NULL && !files && !any && takes == NULL) {
 		return;
 	}
-	pr_text_str(out, ",\"requestBody\":{\"required\":true,");
+	pr_buffer_str(out, ",\"requestBody\":{\"required\":true,");
 	if (files) {
 		add_files(out, at->upload->parts);
 	} else if (takes != NULL) {
-		pr_text_printf(out, CONTENT(REF("%s")), takes);
+		pr_buffer_printf(out, CONTENT(REF("%s")), takes);
 	} else if (any) {
-		pr_text_str(out, CONTENT("{\"type\":\"object\"}"));
+		pr_buffer_str(out, CONTENT("{\"type\":\"object\"}"));
 	} else {
-		pr_text_str(out, "\"content\":{\"application/json\":{\"schema\":");
+		pr_buffer_str(out, "\"content\":{\"application/json\":{\"schema\":");
 		td_schemas_refer(&document->schemas, at->route->body, TD_SCHEMA_SENT, out);
 		td_schemas_require(
 			&document->schemas, at->route->body, missed_by(document->arena, at->route));
-		pr_text_str(out, "}}");
+		pr_buffer_str(out, "}}");
 	}
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 }
 
 static void add_responses(struct document *document, const struct td_route *at)
 {
-	struct pr_text *out = &document->text;
-	pr_text_str(out, ",\"responses\":{\"2XX\":{\"description\":\"Done.\"");
+	struct pr_buffer *out = &document->text;
+	pr_buffer_str(out, ",\"responses\":{\"2XX\":{\"description\":\"Done.\"");
 	if (at->route->response != NULL) {
-		pr_text_str(out, ",\"content\":{\"application/json\":{\"schema\":");
+		pr_buffer_str(out, ",\"content\":{\"application/json\":{\"schema\":");
 		td_schemas_refer(&document->schemas, at->route->response, TD_SCHEMA_ANSWERED, out);
-		pr_text_str(out, "}}");
+		pr_buffer_str(out, "}}");
 	} else if (at->builtin != NULL && at->builtin->gives != NULL) {
-		pr_text_printf(out, "," CONTENT(REF("%s")), at->builtin->gives);
+		pr_buffer_printf(out, "," CONTENT(REF("%s")), at->builtin->gives);
 	} else if (at->builtin != NULL && at->builtin->handle == td_http_metrics_serve) {
-		pr_text_str(
+		pr_buffer_str(
 			out, ",\"content\":{\"text/plain\":{\"schema\":{\"type\":\"string\"}}}");
 	} else if (openapi_reads(at->route)) {
-		pr_text_str(out, "," CONTENT("{}"));
+		pr_buffer_str(out, "," CONTENT("{}"));
 	}
 	bool open =
 		at->builtin != NULL && at->builtin->open && at->builtin->handle != td_login_begin;
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 	for (size_t i = 0; document->guarded && !open && td_openapi_auth_statuses[i] != NULL; i++) {
-		pr_text_printf(out, ",\"%s\":{\"$ref\":\"#/components/responses/%s\"}",
+		pr_buffer_printf(out, ",\"%s\":{\"$ref\":\"#/components/responses/%s\"}",
 			td_openapi_auth_statuses[i], td_openapi_auth_statuses[i]);
 	}
-	pr_text_str(out, ",\"4XX\":{\"$ref\":\"#/components/responses/Refused\"},"
-			 "\"5XX\":{\"$ref\":\"#/components/responses/Failed\"}}");
-	pr_text_str(out, document->guarded && open ? ",\"security\":[]" : "");
+	pr_buffer_str(out, ",\"4XX\":{\"$ref\":\"#/components/responses/Refused\"},"
+			   "\"5XX\":{\"$ref\":\"#/components/responses/Failed\"}}");
+	pr_buffer_str(out, document->guarded && open ? ",\"security\":[]" : "");
 }
 
 static void add_route(struct document *document, const struct td_route *at, const char *path)
 {
-	struct pr_text *out = &document->text;
+	struct pr_buffer *out = &document->text;
 	const struct troupe_route *route = at->route;
 	char method[8] = "";
 	for (size_t i = 0; route->method[i] != '\0' && i + 1 < sizeof(method); i++) {
 		method[i] = (char)tolower(route->method[i]);
 	}
-	pr_text_printf(out, "\"%s\":{\"tags\":[", method);
-	pr_text_json_string(
+	pr_buffer_printf(out, "\"%s\":{\"tags\":[", method);
+	pr_buffer_json_string(
 		out, rt_bytes_str(at->application != NULL ? at->application : "troupe"));
-	pr_text_str(out, "],\"summary\":");
-	pr_text_json_string(out, rt_bytes_str(route->about != NULL ? route->about : ""));
+	pr_buffer_str(out, "],\"summary\":");
+	pr_buffer_json_string(out, rt_bytes_str(route->about != NULL ? route->about : ""));
 	if (td_openapi_is_example(document->registry, at->application)) {
-		pr_text_str(out, ",\"x-troupe-source\":\"example\"");
+		pr_buffer_str(out, ",\"x-troupe-source\":\"example\"");
 	}
 	add_operation_id(out, route);
 	add_parameters(out, at, path);
 	add_body(document, at);
 	add_responses(document, at);
-	pr_text_str(out, "}");
+	pr_buffer_str(out, "}");
 }
 
 /* ---- all of them ---- */
@@ -323,14 +325,14 @@ void td_openapi_show(struct td_request *request)
 	struct document document = {.registry = request->server->options.registry,
 		.arena = &request->arena,
 		.guarded = td_auth_required(request->server->options.auth)};
-	struct pr_text *text = &document.text;
+	struct pr_buffer *text = &document.text;
 	const char *path = "";
-	struct pr_text typed = {0};
+	struct pr_buffer typed = {0};
 	bool general = (request->server->groups & TD_GROUP_V1) != 0;
 	if (td_v1_fetch_types(request, general ? "" : NULL)) {
 		return;
 	}
-	pr_text_printf(text,
+	pr_buffer_printf(text,
 		"{\"openapi\":\"3.0.3\",\"info\":{\"title\":\"Troupe\",\"version\":\"%s\"},"
 		"\"servers\":[{\"url\":\"/\"}],\"security\":[%s],\"paths\":{",
 		rt_version(), document.guarded ? "{\"token\":[]}" : "");
@@ -338,32 +340,32 @@ void td_openapi_show(struct td_request *request)
 	for (uint32_t i = 0; i < td_router_count(router); i++) {
 		const struct td_route *route = td_router_at(router, i);
 		if (i > 0 && is_same_path(td_router_at(router, i - 1), route)) {
-			pr_text_str(text, ",");
+			pr_buffer_str(text, ",");
 		} else {
 			path = route->route->path;
-			pr_text_str(text, i > 0 ? "},\n" : "\n");
-			pr_text_json_string(text, rt_bytes_str(path));
-			pr_text_str(text, ":{");
+			pr_buffer_str(text, i > 0 ? "},\n" : "\n");
+			pr_buffer_json_string(text, rt_bytes_str(path));
+			pr_buffer_str(text, ":{");
 		}
 		add_route(&document, route, path);
 	}
-	pr_text_str(text, "}");
+	pr_buffer_str(text, "}");
 	if (general) {
 		td_openapi_print_aggregates(
 			request->server->options.registry, router, document.guarded, text, &typed);
 	}
-	pr_text_printf(text, "},\n\"components\":{%s%s%s},\"schemas\":{\n", parameters, responses,
+	pr_buffer_printf(text, "},\n\"components\":{%s%s%s},\"schemas\":{\n", parameters, responses,
 		document.guarded ? guarded : "");
 	td_schemas_print(&document.schemas, text);
-	pr_text_str(text, schema_of_schedules);
-	pr_text_str(text, schemas_of_all);
-	pr_text_add(text, typed.data, typed.size);
-	pr_text_str(text, "}}}\n");
+	pr_buffer_str(text, schema_of_schedules);
+	pr_buffer_str(text, schemas_of_all);
+	pr_buffer_add(text, typed.data, typed.size);
+	pr_buffer_str(text, "}}}\n");
 	if (text->failed || typed.failed) {
 		troupe_http_fail(&request->http, 500, "the document would be over 16 MiB");
 	} else {
 		troupe_http_respond_text(&request->http, 200, NULL, text->data, text->size);
 	}
-	pr_text_clear(&typed);
-	pr_text_clear(text);
+	pr_buffer_clear(&typed);
+	pr_buffer_clear(text);
 }

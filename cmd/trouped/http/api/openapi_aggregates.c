@@ -462,14 +462,14 @@ static void openapi_type_add_calls(struct typed *typed)
 /* ---- all types ---- */
 static int openapi_type_write(const char *data, size_t size, void *out)
 {
-	pr_text_add(out, data, size);
+	pr_buffer_add(out, data, size);
 	return 0;
 }
 
-static void openapi_type_move_members(json_t *object, struct pr_text *out)
+static void openapi_type_move_members(json_t *object, struct pr_buffer *out)
 {
 	if (json_object_size(object) > 0) {
-		pr_text_str(out, ",\n");
+		pr_buffer_str(out, ",\n");
 		json_dump_callback(object, openapi_type_write, out, JSON_COMPACT | JSON_EMBED);
 	}
 	json_decref(object);
@@ -504,7 +504,7 @@ static const char *openapi_type_source(
 }
 
 void td_openapi_print_aggregates(const struct ac_registry *registry, const struct td_router *router,
-	bool guarded, struct pr_text *paths, struct pr_text *schemas)
+	bool guarded, struct pr_buffer *paths, struct pr_buffer *schemas)
 {
 	struct typed typed = {.router = router, .guarded = guarded, .taken = json_object()};
 	for (uint32_t i = 0; !paths->failed && !schemas->failed &&

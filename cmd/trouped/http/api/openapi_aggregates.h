@@ -18,7 +18,7 @@ extern const char *const td_openapi_auth_statuses[];
 
 /* Appends members of "paths" and of "schemas", with a comma before each. */
 void td_openapi_print_aggregates(const struct ac_registry *registry, const struct td_router *router,
-	bool guarded, struct pr_text *paths, struct pr_text *schemas);
+	bool guarded, struct pr_buffer *paths, struct pr_buffer *schemas);
 /* Is the application of that name one of the examples? NULL is none. */
 bool td_openapi_is_example(const struct ac_registry *registry, const char *application);
 

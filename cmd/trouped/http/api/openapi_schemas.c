@@ -7,7 +7,8 @@
 /* ---- names ---- */
 
 /* Messages of two modules may have the same name; the later one has a number behind it. */
-static void schemas_add_name(const struct td_schemas *schemas, uint32_t index, struct pr_text *out)
+static void schemas_add_name(
+	const struct td_schemas *schemas, uint32_t index, struct pr_buffer *out)
 {
 	const char *name = schemas->at[index].message->name;
 	uint32_t same = 1;
@@ -18,17 +19,17 @@ static void schemas_add_name(const struct td_schemas *schemas, uint32_t index, s
 											      : 0;
 		sent = sent || other == schemas->at[index].message;
 	}
-	pr_text_str(out, name);
+	pr_buffer_str(out, name);
 	if (same > 1) {
-		pr_text_printf(out, ".%u", same);
+		pr_buffer_printf(out, ".%u", same);
 	}
-	pr_text_str(out, !sent                                      ? ""
-			 : schemas->at[index].use == TD_SCHEMA_SENT ? ".Sent"
-								    : ".Answered");
+	pr_buffer_str(out, !sent                                      ? ""
+			   : schemas->at[index].use == TD_SCHEMA_SENT ? ".Sent"
+								      : ".Answered");
 }
 
 void td_schemas_refer(struct td_schemas *schemas, const ProtobufCMessageDescriptor *message,
-	enum td_schema_use use, struct pr_text *out)
+	enum td_schema_use use, struct pr_buffer *out)
 {
 	uint32_t at = 0;
 	while (at < schemas->count &&
@@ -36,7 +37,7 @@ void td_schemas_refer(struct td_schemas *schemas, const ProtobufCMessageDescript
 		at++;
 	}
 	if (at == TD_SCHEMAS_MAX) {
-		pr_text_str(out, "{\"type\":\"object\"}");
+		pr_buffer_str(out, "{\"type\":\"object\"}");
 		return;
 	}
 	if (at == schemas->count) {
@@ -44,9 +45,9 @@ void td_schemas_refer(struct td_schemas *schemas, const ProtobufCMessageDescript
 		schemas->at[at].use = use;
 		schemas->count++;
 	}
-	pr_text_str(out, "{\"$ref\":\"#/components/schemas/");
+	pr_buffer_str(out, "{\"$ref\":\"#/components/schemas/");
 	schemas_add_name(schemas, at, out);
-	pr_text_str(out, "\"}");
+	pr_buffer_str(out, "\"}");
 }
 
 void td_schemas_require(
@@ -62,14 +63,14 @@ void td_schemas_require(
 }
 
 /* ---- fields ---- */
-static void add_enum(struct pr_text *out, const ProtobufCEnumDescriptor *type, bool nullable)
+static void add_enum(struct pr_buffer *out, const ProtobufCEnumDescriptor *type, bool nullable)
 {
-	pr_text_str(out, "{\"type\":\"string\",\"enum\":[");
+	pr_buffer_str(out, "{\"type\":\"string\",\"enum\":[");
 	for (unsigned i = 0; i < type->n_values; i++) {
-		pr_text_str(out, i > 0 ? "," : "");
-		pr_text_json_string(out, rt_bytes_str(type->values[i].name));
+		pr_buffer_str(out, i > 0 ? "," : "");
+		pr_buffer_json_string(out, rt_bytes_str(type->values[i].name));
 	}
-	pr_text_str(out, nullable ? ",null],\"nullable\":true}" : "]}");
+	pr_buffer_str(out, nullable ? ",null],\"nullable\":true}" : "]}");
 }
 
 const char *td_schemas_scalar(ProtobufCType type, enum td_schema_use use)
@@ -99,7 +100,7 @@ const char *td_schemas_scalar(ProtobufCType type, enum td_schema_use use)
 }
 
 static void add_type(struct td_schemas *schemas, const ProtobufCFieldDescriptor *field,
-	enum td_schema_use use, struct pr_text *out)
+	enum td_schema_use use, struct pr_buffer *out)
 {
 	bool nullable = use == TD_SCHEMA_ANSWERED && field->label != PROTOBUF_C_LABEL_REQUIRED &&
 			field->label != PROTOBUF_C_LABEL_REPEATED;
@@ -113,53 +114,53 @@ static void add_type(struct td_schemas *schemas, const ProtobufCFieldDescriptor 
 	}
 	const char *type = td_schemas_scalar(field->type, use);
 	if (!nullable) {
-		pr_text_str(out, type);
+		pr_buffer_str(out, type);
 	} else if (strcmp(type, ANSWERED_INTEGER) == 0) {
-		pr_text_str(out, "{\"$ref\":\"#/components/schemas/NullableInteger64\"}");
+		pr_buffer_str(out, "{\"$ref\":\"#/components/schemas/NullableInteger64\"}");
 	} else {
-		pr_text_printf(out, "%.*s,\"nullable\":true}", (int)strlen(type) - 1, type);
+		pr_buffer_printf(out, "%.*s,\"nullable\":true}", (int)strlen(type) - 1, type);
 	}
 }
 
 static void add_properties(struct td_schemas *schemas, const ProtobufCMessageDescriptor *message,
-	enum td_schema_use use, struct pr_text *out)
+	enum td_schema_use use, struct pr_buffer *out)
 {
 	for (unsigned i = 0; i < message->n_fields; i++) {
 		const ProtobufCFieldDescriptor *field = &message->fields[i];
 		bool list = field->label == PROTOBUF_C_LABEL_REPEATED;
-		pr_text_str(out, i == 0 ? ",\"properties\":{" : ",");
-		pr_text_json_string(out, rt_bytes_str(field->name));
-		pr_text_str(out, list ? ":{\"type\":\"array\",\"items\":" : ":");
+		pr_buffer_str(out, i == 0 ? ",\"properties\":{" : ",");
+		pr_buffer_json_string(out, rt_bytes_str(field->name));
+		pr_buffer_str(out, list ? ":{\"type\":\"array\",\"items\":" : ":");
 		add_type(schemas, field, use, out);
-		pr_text_str(out, list ? "}" : "");
+		pr_buffer_str(out, list ? "}" : "");
 	}
-	pr_text_str(out, message->n_fields > 0 ? "}" : "");
+	pr_buffer_str(out, message->n_fields > 0 ? "}" : "");
 }
 
 static void add_required(
-	const ProtobufCMessageDescriptor *message, uint64_t missed, struct pr_text *out)
+	const ProtobufCMessageDescriptor *message, uint64_t missed, struct pr_buffer *out)
 {
 	const char *before = ",\"required\":[";
 	for (unsigned i = 0; i < message->n_fields; i++) {
 		if (message->fields[i].label == PROTOBUF_C_LABEL_REQUIRED ||
 			(i < 64 && (missed >> i & 1) != 0)) {
-			pr_text_str(out, before);
-			pr_text_json_string(out, rt_bytes_str(message->fields[i].name));
+			pr_buffer_str(out, before);
+			pr_buffer_json_string(out, rt_bytes_str(message->fields[i].name));
 			before = ",";
 		}
 	}
-	pr_text_str(out, before[1] == '\0' ? "]" : "");
+	pr_buffer_str(out, before[1] == '\0' ? "]" : "");
 }
 
 /* Messages within messages come behind those that have them. */
-void td_schemas_print(struct td_schemas *schemas, struct pr_text *out)
+void td_schemas_print(struct td_schemas *schemas, struct pr_buffer *out)
 {
 	for (uint32_t i = 0; i < schemas->count; i++) {
-		pr_text_str(out, "\"");
+		pr_buffer_str(out, "\"");
 		schemas_add_name(schemas, i, out);
-		pr_text_str(out, "\":{\"type\":\"object\"");
+		pr_buffer_str(out, "\":{\"type\":\"object\"");
 		add_required(schemas->at[i].message, schemas->at[i].missed, out);
 		add_properties(schemas, schemas->at[i].message, schemas->at[i].use, out);
-		pr_text_str(out, "},\n");
+		pr_buffer_str(out, "},\n");
 	}
 }

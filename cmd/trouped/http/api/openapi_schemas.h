@@ -37,12 +37,12 @@ struct td_schemas {
 const char *td_schemas_scalar(ProtobufCType type, enum td_schema_use use);
 /* {"$ref":...}; what it refers to is in the components from now on. */
 void td_schemas_refer(struct td_schemas *schemas, const ProtobufCMessageDescriptor *message,
-	enum td_schema_use use, struct pr_text *out);
+	enum td_schema_use use, struct pr_buffer *out);
 /* Of what was referred to as sent: fields that a route misses when they are not there. Several
  * routes may take the message: only what all of them miss is required. */
 void td_schemas_require(
 	struct td_schemas *schemas, const ProtobufCMessageDescriptor *message, uint64_t missed);
 /* Members of "schemas", with a comma behind each. */
-void td_schemas_print(struct td_schemas *schemas, struct pr_text *out);
+void td_schemas_print(struct td_schemas *schemas, struct pr_buffer *out);
 
 #endif

@@ -18,29 +18,29 @@
 
 /* ---- the answer ---- */
 
-static void timers_print(struct pr_text *text, const struct td_request *request,
+static void timers_print(struct pr_buffer *text, const struct td_request *request,
 	enum cmd_timer_kind sort, const Troupe__Timers__Listing *listing)
 {
 	static const char *const names[] = {"timers", "schedules", "effects"};
-	pr_text_printf(text, "{\"%s\":[", names[sort]);
+	pr_buffer_printf(text, "{\"%s\":[", names[sort]);
 	for (size_t i = 0; i < listing->n_items; i++) {
-		pr_text_str(text, i > 0 ? ",\n" : "");
+		pr_buffer_str(text, i > 0 ? ",\n" : "");
 		cmd_timer_json_add(text, sort, listing->items[i]);
 	}
-	pr_text_str(text, "],\"missed\":[");
+	pr_buffer_str(text, "],\"missed\":[");
 	for (size_t i = 0; i < listing->n_missed; i++) {
-		pr_text_str(text, i > 0 ? "," : "");
+		pr_buffer_str(text, i > 0 ? "," : "");
 		pr_json_print_message(&listing->missed[i]->base, text);
 	}
-	pr_text_printf(text, "],\"nowMs\":%" PRIu64 ",\"more\":%s", listing->now_ms,
+	pr_buffer_printf(text, "],\"nowMs\":%" PRIu64 ",\"more\":%s", listing->now_ms,
 		listing->more ? "true" : "false");
 	if (request->call.in.kind == TROUPE__KIND__KIND_COMMAND) {
-		pr_text_printf(text, ",\"changed\":%" PRIu64, listing->changed);
+		pr_buffer_printf(text, ",\"changed\":%" PRIu64, listing->changed);
 	} else if (listing->more) {
-		pr_text_str(text, ",\"next\":");
-		pr_text_json_string(text, rt_bytes_str(listing->next));
+		pr_buffer_str(text, ",\"next\":");
+		pr_buffer_json_string(text, rt_bytes_str(listing->next));
 	}
-	pr_text_str(text, "}");
+	pr_buffer_str(text, "}");
 }
 
 /* False: it is the first step. */
@@ -54,9 +54,10 @@ static bool timers_respond(struct td_request *request, enum cmd_timer_kind sort)
 		troupe_http_fail(&request->http, answer->refused ? 422 : 404, "%s", answer->error);
 		return true;
 	}
-	struct pr_text text = {0};
-	Troupe__Timers__Listing *listing = pr_guard_unpack_own(&troupe__timers__listing__descriptor,
-		NULL, rt_bytes_of(answer->json, answer->json_size));
+	struct pr_buffer text = {0};
+	Troupe__Timers__Listing *listing =
+		pr_validate_unpack_large(&troupe__timers__listing__descriptor, NULL,
+			rt_bytes_of(answer->json, answer->json_size));
 	if (listing != NULL) {
 		timers_print(&text, request, sort, listing);
 	}
@@ -65,7 +66,7 @@ static bool timers_respond(struct td_request *request, enum cmd_timer_kind sort)
 	} else {
 		troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	troupe__timers__listing__free_unpacked(listing, NULL);
 	return true;
 }

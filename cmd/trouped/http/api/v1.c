@@ -16,30 +16,30 @@
 #define WAIT_MAX_MS 25000u
 
 /* ---- what there is ---- */
-static void v1_respond(struct td_request *request, int status, struct pr_text *text)
+static void v1_respond(struct td_request *request, int status, struct pr_buffer *text)
 {
 	troupe_http_respond_text(&request->http, status, NULL, text->data, text->size);
-	pr_text_clear(text);
+	pr_buffer_clear(text);
 }
 
-static void v1_add_json(struct pr_text *text, const struct troupe_http_answer *answer)
+static void v1_add_json(struct pr_buffer *text, const struct troupe_http_answer *answer)
 {
 	if (answer->json_size > 0) {
-		pr_text_add(text, answer->json, answer->json_size);
+		pr_buffer_add(text, answer->json, answer->json_size);
 	} else {
-		pr_text_str(text, "{}");
+		pr_buffer_str(text, "{}");
 	}
 }
 
 /* 422 {"error":...,"reply":{...}} */
 static void v1_respond_refused(struct td_request *request)
 {
-	struct pr_text text = {0};
-	pr_text_str(&text, "{\"error\":");
-	pr_text_json_string(&text, rt_bytes_str(request->in.answer.error));
-	pr_text_str(&text, ",\"reply\":");
+	struct pr_buffer text = {0};
+	pr_buffer_str(&text, "{\"error\":");
+	pr_buffer_json_string(&text, rt_bytes_str(request->in.answer.error));
+	pr_buffer_str(&text, ",\"reply\":");
 	v1_add_json(&text, &request->in.answer);
-	pr_text_str(&text, "}");
+	pr_buffer_str(&text, "}");
 	v1_respond(request, 422, &text);
 }
 
@@ -74,11 +74,11 @@ void td_v1_command(struct td_request *request)
 		v1_respond_refused(request);
 		return;
 	}
-	struct pr_text text = {0};
-	pr_text_printf(&text, "{\"sequenceNr\":%" PRIu64 ",\"events\":%u,\"reply\":", answer->seq,
+	struct pr_buffer text = {0};
+	pr_buffer_printf(&text, "{\"sequenceNr\":%" PRIu64 ",\"events\":%u,\"reply\":", answer->seq,
 		answer->events);
 	v1_add_json(&text, answer);
-	pr_text_str(&text, "}");
+	pr_buffer_str(&text, "}");
 	v1_respond(request, 200, &text);
 }
 
@@ -87,7 +87,7 @@ struct fields {
 	struct td_request *request;
 	const struct ac_type *type; /* that has the query; NULL: all are text */
 	int query;
-	struct pr_text *text;
+	struct pr_buffer *text;
 };
 
 static bool v1_is_declared_text(const Troupe__Work__Type *said, int query, const char *name)
@@ -144,13 +144,13 @@ static bool v1_add_field(struct fields *fields, const char *name, const char *va
 		ac_exchange_invalid(&fields->request->http, "", "the parameters are malformed");
 		return false;
 	}
-	pr_text_str(fields->text, fields->text->size > 1 ? "," : "");
-	pr_text_json_string(fields->text, rt_bytes_str(name));
-	pr_text_str(fields->text, ":");
+	pr_buffer_str(fields->text, fields->text->size > 1 ? "," : "");
+	pr_buffer_json_string(fields->text, rt_bytes_str(name));
+	pr_buffer_str(fields->text, ":");
 	if (v1_is_text(fields, name) || !v1_is_json(fields, value)) {
-		pr_text_json_string(fields->text, rt_bytes_str(value));
+		pr_buffer_json_string(fields->text, rt_bytes_str(value));
 	} else {
-		pr_text_str(fields->text, value);
+		pr_buffer_str(fields->text, value);
 	}
 	return true;
 }
@@ -159,16 +159,16 @@ static bool v1_add_field(struct fields *fields, const char *name, const char *va
 static const char *parameters_as_json(
 	struct td_request *request, const struct ac_type *type, int query)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	struct fields fields = {.request = request, .type = type, .query = query, .text = &text};
-	pr_text_str(&text, "{");
+	pr_buffer_str(&text, "{");
 	const struct td_field *each = request->head.parameters;
 	while (each != NULL && v1_add_field(&fields, each->name, each->value)) {
 		each = each->next;
 	}
-	pr_text_str(&text, "}");
+	pr_buffer_str(&text, "}");
 	const char *json = rt_arena_copy(&request->arena, text.data, text.size);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return request->http.want == AC_EXCHANGE_NOTHING ? json : NULL;
 }
 
@@ -264,18 +264,18 @@ static void v1_ask(struct td_request *request, uint32_t kind, const char *type, 
 }
 
 /* {"events":[...],...} of an EventPage; false: malformed. */
-static bool add_events(struct pr_text *text, struct rt_bytes body)
+static bool add_events(struct pr_buffer *text, struct rt_bytes body)
 {
 	struct pr_event event;
 	int got;
 	const char *before = "{\"events\":[";
 	while ((got = pr_page_next(&body, &event)) == 1) {
-		pr_text_str(text, before);
+		pr_buffer_str(text, before);
 		cmd_event_add(text, &event);
-		pr_text_str(text, "}");
+		pr_buffer_str(text, "}");
 		before = ",\n";
 	}
-	pr_text_str(text, before[0] == '{' ? "{\"events\":[]" : "]");
+	pr_buffer_str(text, before[0] == '{' ? "{\"events\":[]" : "]");
 	return got == 0;
 }
 
@@ -284,22 +284,22 @@ void td_v1_page(struct td_request *request)
 	const struct troupe_http_answer *answer = &request->in.answer;
 	struct rt_bytes body = rt_bytes_of(answer->json, answer->json_size);
 	struct pr_page page;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (!answer->found) {
 		troupe_http_fail(&request->http, 404, "%s", answer->error);
 	} else if (!pr_page_read(body, &page) || !add_events(&text, body)) {
 		troupe_http_fail(&request->http, 500, "the events cannot be read");
 	} else {
 		if (page.position.size > 0) {
-			pr_text_str(&text, ",\"position\":");
-			pr_text_json_string(&text, page.position);
+			pr_buffer_str(&text, ",\"position\":");
+			pr_buffer_json_string(&text, page.position);
 		} else {
-			pr_text_printf(&text, ",\"next\":%" PRIu64, page.next_seq);
+			pr_buffer_printf(&text, ",\"next\":%" PRIu64, page.next_seq);
 		}
-		pr_text_printf(&text, ",\"more\":%s}", page.more ? "true" : "false");
+		pr_buffer_printf(&text, ",\"more\":%s}", page.more ? "true" : "false");
 		troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 void td_v1_events(struct td_request *request)
@@ -426,18 +426,18 @@ void td_v1_status(struct td_request *request)
 		v1_ask(request, TROUPE__KIND__KIND_STATUS, "", "", NULL);
 		return;
 	}
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	bool adds = views->status != NULL && answer->json_size > 2;
-	pr_text_add(&text, answer->json, answer->json_size - (adds ? 1 : 0));
+	pr_buffer_add(&text, answer->json, answer->json_size - (adds ? 1 : 0));
 	if (adds) {
-		pr_text_str(&text, ",\"projections\":");
+		pr_buffer_str(&text, ",\"projections\":");
 		views->status(views->arg, &text);
-		pr_text_str(&text, "}");
+		pr_buffer_str(&text, "}");
 	}
-	struct pr_text told = {0};
+	struct pr_buffer told = {0};
 	td_alerts_add_to_status(
 		request->server->options.alerts, rt_bytes_of(text.data, text.size), &told);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	td_auth_redact_status(&request->identity.caller, &told);
 	v1_respond(request, 200, &told);
 }

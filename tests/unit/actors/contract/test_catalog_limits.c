@@ -21,22 +21,22 @@ static struct {
 /* A release of a type with protobuf: its event has the field f<number>, beside so many others. */
 static struct rt_bytes pack(const char *name, unsigned number, unsigned fields, const char *entry)
 {
-	struct pr_text json = {0};
+	struct pr_buffer json = {0};
 	struct rt_bytes packed = {0};
-	pr_text_printf(&json,
+	pr_buffer_printf(&json,
 		"{\"name\":\"%s\",\"protobuf\":true,\"events\":[{\"name\":\"E%u\",\"message\":"
 		"\"M\"}],"
 		"\"catalog\":%s,\"messages\":[{\"name\":\"M\",\"fields\":[",
 		name, number, entry);
 	for (unsigned i = 0; i < fields; i++) {
-		pr_text_printf(
+		pr_buffer_printf(
 			&json, "{\"name\":\"x%u\",\"type\":\"bool\",\"number\":%u},", i, i + 2);
 	}
-	pr_text_printf(&json, "{\"name\":\"f%u\",\"type\":\"int32\",\"number\":1}]}]}", number);
+	pr_buffer_printf(&json, "{\"name\":\"f%u\",\"type\":\"int32\",\"number\":1}]}]}", number);
 	assert_err(pr_json_parse(&troupe__work__type__descriptor, rt_bytes_of(json.data, json.size),
 			   &packed, &info),
 		RT_OK);
-	pr_text_clear(&json);
+	pr_buffer_clear(&json);
 	return packed;
 }
 
@@ -49,7 +49,8 @@ static void append(struct rt_bytes packed)
 
 static rt_err hold(const char *by, struct rt_bytes packed, const struct ac_type **out)
 {
-	Troupe__Work__Type *said = pr_guard_unpack(&troupe__work__type__descriptor, NULL, packed);
+	Troupe__Work__Type *said =
+		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	rt_err err = ac_registry_hold(registry, said, rt_bytes_str(by), out, &info);
 	troupe__work__type__free_unpacked(said, NULL);
 	return err;
@@ -95,11 +96,11 @@ static void assert_has(const char *text, const char *part)
 
 static void assert_status_has(const char *part)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	ac_catalog_status(registry, &text);
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	assert_has(text.data, part);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static unsigned fill_type(const char *by, const char *name)

@@ -50,7 +50,8 @@ static struct rt_bytes pack(const ProtobufCMessageDescriptor *descriptor, const 
 static const struct ac_type *declare_packed(struct rt_bytes packed)
 {
 	const struct ac_type *type = NULL;
-	Troupe__Work__Type *said = pr_guard_unpack(&troupe__work__type__descriptor, NULL, packed);
+	Troupe__Work__Type *said =
+		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	bool good = said != NULL && ac_registry_declare(registry, said, &type, &info) == RT_OK;
 	troupe__work__type__free_unpacked(said, NULL);
 	return good ? type : NULL;
@@ -71,11 +72,11 @@ static void enter(const char *text)
 	rt_bytes_free(packed);
 }
 
-static void assert_json(struct pr_text *text, const char *expected)
+static void assert_json(struct pr_buffer *text, const char *expected)
 {
-	pr_text_add(text, "", 1);
+	pr_buffer_add(text, "", 1);
 	assert_string_equal(text->data, quoted(expected));
-	pr_text_clear(text);
+	pr_buffer_clear(text);
 }
 
 #define FIELDS(fields) \
@@ -168,11 +169,11 @@ static void descriptors_read_and_write_protobuf(void **state)
 		ac_type_aggregate(declare(rich))->commands[0].message;
 	struct rt_bytes packed = pack(descriptor, sample);
 	assert_true(rt_bytes_equal(packed, rt_bytes_of(wire, sizeof(wire))));
-	ProtobufCMessage *message = pr_guard_unpack(descriptor, NULL, packed);
+	ProtobufCMessage *message = pr_validate_unpack(descriptor, NULL, packed);
 	uint8_t again[256];
 	assert_true(rt_bytes_equal(
 		packed, rt_bytes_of(again, protobuf_c_message_pack(message, again))));
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	pr_json_print_message(message, &text);
 	assert_json(&text,
 		"{'text':'a','n':-2,'kinds':['A','B'],'maybe':'',"
@@ -208,7 +209,7 @@ static void events_that_were_ever_declared_stay_readable(void **state)
 {
 	(void)state;
 	struct ac_codec codec;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	struct ps_event stored = {
 		.manifest = rt_bytes_str("E"), .payload = rt_bytes_str("\x08\x07")};
 	enter(PROGRAM("E", "1", "a"));
@@ -257,8 +258,8 @@ static struct rt_bytes mutate(struct rt_random *random, struct rt_bytes from, ui
 static bool says_the_same_when_packed_again(
 	const ProtobufCMessageDescriptor *descriptor, struct rt_bytes bytes)
 {
-	ProtobufCMessage *message = pr_guard_unpack(descriptor, NULL, bytes);
-	struct pr_text before = {0}, after = {0};
+	ProtobufCMessage *message = pr_validate_unpack(descriptor, NULL, bytes);
+	struct pr_buffer before = {0}, after = {0};
 	uint8_t again[1024];
 	if (message == NULL) {
 		return false;
@@ -268,8 +269,8 @@ static bool says_the_same_when_packed_again(
 		rt_bytes_of(again, protobuf_c_message_pack(message, again)), &after, &info));
 	assert_true(rt_bytes_equal(
 		rt_bytes_of(before.data, before.size), rt_bytes_of(after.data, after.size)));
-	pr_text_clear(&before);
-	pr_text_clear(&after);
+	pr_buffer_clear(&before);
+	pr_buffer_clear(&after);
 	protobuf_c_message_free_unpacked(message, NULL);
 	return true;
 }

@@ -34,7 +34,7 @@ static int set_up(void **state)
 		assert_err(pr_json_parse(&troupe__work__type__descriptor, rt_bytes_str(text),
 				   &packed, &info),
 			RT_OK);
-		void *type = pr_guard_unpack(&troupe__work__type__descriptor, NULL, packed);
+		void *type = pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 		assert_err(ac_registry_declare(registry, type, &types[i], &info), RT_OK);
 		protobuf_c_message_free_unpacked(type, NULL);
 		rt_bytes_free(packed);
@@ -168,13 +168,13 @@ static void an_outcome_fills_the_fields_of_its_names_and_types(void **state)
 		"\"ok\":[1,2]} }");
 	effect = (struct ps_timer){
 		.command = effect.command, .payload = rt_bytes_str("\x12\x01x\x1a\x01y")};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	assert_err(pr_json_print(ac_type_aggregate(types[1])->commands[0].message,
 			   ac_outcome_payload(types[1], &effect, &outcome, &arena), &text, &info),
 		RT_OK);
 	assert_text(rt_bytes_of(text.data, text.size),
 		"{\"ok\":true,\"status\":\"x\",\"body\":\"a\\\"b\",\"tries\":3}");
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 /* A worker's bytes are not trusted: what passes is a record that every follower reads. */

@@ -293,7 +293,7 @@ static void what_was_stored_is_read_however_many_fields_it_has(void **unused)
 	void *state = calloc(1, made->state_size);
 	made->init(state, "b");
 	assert_true(ac_restore(&codec, type, rt_bytes_str("basket|b"), state, &snapshot));
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	assert_err(pr_json_print(made->snapshot, snapshot.state, &text, NULL), RT_OK);
 	assert_in_range(text.size, 3 * WORDS, 3 * WORDS + 200);
 	for (uint32_t version = 1; version <= 2; version++) {
@@ -303,7 +303,7 @@ static void what_was_stored_is_read_however_many_fields_it_has(void **unused)
 		assert_err(ac_codec_read(&codec, type, &stored, &(struct troupe_event){0}, NULL),
 			RT_OK);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	made->done(state);
 	free(state);
 	ac_codec_done(&codec);

@@ -70,7 +70,8 @@ static const struct ac_type *release(enum entry entry, const char *fields, const
 		fields);
 	assert_err(
 		pr_json_parse(&troupe__work__type__descriptor, json(text), &packed, &info), RT_OK);
-	Troupe__Work__Type *said = pr_guard_unpack(&troupe__work__type__descriptor, NULL, packed);
+	Troupe__Work__Type *said =
+		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	assert_err(ac_registry_declare(registry, said, &type, &info), RT_OK);
 	if (entry != NOT_ENTERED) {
 		assert_true(
@@ -98,12 +99,12 @@ static const char *verdict(
 {
 	const struct ac_message message = event(payload);
 	struct ac_misread why;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	if (ac_schema_breaks(reader, before, &message, &why)) {
 		ac_schema_describe(&message, &why, &text);
 	}
 	const char *said = rt_arena_copy(&arena, text.data, text.size);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return said;
 }
 

@@ -264,11 +264,11 @@ static void wait_passivated(struct t_node *t)
 {
 	bool gone = false;
 	while (!gone) {
-		struct pr_text status = {0};
+		struct pr_buffer status = {0};
 		sh_node_status(t->node, &status);
-		pr_text_add(&status, "", 1);
+		pr_buffer_add(&status, "", 1);
 		gone = strstr(status.data, "\"passivated\":1") != NULL;
-		pr_text_clear(&status);
+		pr_buffer_clear(&status);
 	}
 }
 
@@ -287,11 +287,11 @@ static void an_entity_whose_events_are_too_new_is_quarantined_alone(void **state
 	assert_int_equal(add(&t, "{\"amount\":1}"), TROUPE__CODE__CODE_QUARANTINED);
 	assert_int_equal(
 		t_call(&t, COMMAND, "probe/q", "Add", "{\"amount\":1}", text, sizeof(text)), 0);
-	struct pr_text status = {0};
+	struct pr_buffer status = {0};
 	sh_node_status(t.node, &status);
-	pr_text_add(&status, "", 1);
+	pr_buffer_add(&status, "", 1);
 	assert_non_null(strstr(status.data, "{\"entity\":\"probe|p\",\"reason\":\"event Added"));
-	pr_text_clear(&status);
+	pr_buffer_clear(&status);
 	t_node_remove(&t);
 }
 

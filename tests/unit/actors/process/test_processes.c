@@ -216,15 +216,15 @@ static void follows_in_order_and_once_over_restarts(void **state)
 /* Of the process manager, since the node was opened. */
 static long long events_seen(struct t_node *t)
 {
-	struct pr_text status = {0};
+	struct pr_buffer status = {0};
 	sh_node_status(t->node, &status);
-	pr_text_add(&status, "", 1);
+	pr_buffer_add(&status, "", 1);
 	const char *at = strstr(status.data, "\"processes\":[");
 	assert_non_null(at);
 	at = strstr(at, "\"events\":");
 	assert_non_null(at);
 	long long events = atoll(at + 9);
-	pr_text_clear(&status);
+	pr_buffer_clear(&status);
 	return events;
 }
 
@@ -290,13 +290,13 @@ static void an_event_may_order_a_thousand(void **state)
 	t_node_remove(&t);
 }
 
-static void wait_status(struct t_node *t, const char *wanted, struct pr_text *status)
+static void wait_status(struct t_node *t, const char *wanted, struct pr_buffer *status)
 {
 	uint64_t until = uv_hrtime() + WAIT_NS;
 	do {
-		pr_text_clear(status);
+		pr_buffer_clear(status);
 		sh_node_status(t->node, status);
-		pr_text_add(status, "", 1);
+		pr_buffer_add(status, "", 1);
 	} while (strstr(status->data, wanted) == NULL && uv_hrtime() < until);
 	if (strstr(status->data, wanted) == NULL) {
 		print_error("no %s in %s\n", wanted, status->data);
@@ -305,7 +305,7 @@ static void wait_status(struct t_node *t, const char *wanted, struct pr_text *st
 }
 
 /* Where the shard stands still: SHARD:OFFSET as text. */
-static void read_place(const struct pr_text *status, uint32_t *shard, unsigned long long *offset)
+static void read_place(const struct pr_buffer *status, uint32_t *shard, unsigned long long *offset)
 {
 	const char *at = strstr(status->data, "\"haltedAt\":[\"");
 	assert_non_null(at);
@@ -316,7 +316,7 @@ static void one_that_stands_still_is_told_to_skip(void **state)
 {
 	(void)state;
 	struct t_node t;
-	struct pr_text status = {0};
+	struct pr_buffer status = {0};
 	uint32_t shard = 0;
 	unsigned long long offset = 0;
 	char skip[64];
@@ -343,7 +343,7 @@ static void one_that_stands_still_is_told_to_skip(void **state)
 	must(&t, "account/p", "Deposit", "{\"amount\":5}");
 	wait_balance(&t, "account/to-p", 12);
 	wait_status(&t, "\"halted\":\"\",\"haltedAt\":[]", &status);
-	pr_text_clear(&status);
+	pr_buffer_clear(&status);
 	t_node_remove(&t);
 }
 

@@ -228,7 +228,7 @@ struct asker {
 static void ask_on(void *arg)
 {
 	struct asker *asker = arg;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	struct rt_errinfo info;
 	const struct ac_projection_query question = {
 		.query = "totals", .position = "", .timeout_ms = 30000};
@@ -238,13 +238,13 @@ static void ask_on(void *arg)
 		long long sum = 0;
 		rt_err err = ac_projections_query(
 			asker->bed->projections, "bank", &question, &text, &info);
-		pr_text_add(&text, "", 1);
+		pr_buffer_add(&text, "", 1);
 		int read = sscanf(text.data, "{\"accounts\":%lld,\"deposits\":%lld,\"sum\":%lld",
 			&accounts, &deposits, &sum);
 		asker->wrong += err != RT_OK || read != 3 || sum != deposits * 3;
 		asker->asked++;
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void answers_between_events(void **state)

@@ -395,7 +395,7 @@ struct watcher {
 static void watch(void *arg)
 {
 	struct watcher *watcher = arg;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	const struct ac_projection_query question = {
 		.query = "all", .position = "", .timeout_ms = 5000};
 	while (!atomic_load(&watcher->stop)) {
@@ -403,7 +403,7 @@ static void watch(void *arg)
 		text.size = 0;
 		rt_err err = ac_projections_query(
 			watcher->bed->projections, "sums", &question, &text, &info);
-		pr_text_add(&text, "", 1);
+		pr_buffer_add(&text, "", 1);
 		const char *at = err == RT_OK ? strstr(text.data, "\"events\":") : NULL;
 		int64_t events = at == NULL ? -1 : strtoll(at + 9, NULL, 10);
 		watcher->failures += at == NULL;
@@ -411,7 +411,7 @@ static void watch(void *arg)
 		watcher->last = at != NULL ? events : watcher->last;
 		watcher->questions++;
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void rebuilds_while_events_arrive(void **state)

@@ -22,11 +22,11 @@ static void a_date_is_its_first_moment_in_utc(void **state)
 
 static void no_control_character_reaches_the_terminal(void **state)
 {
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	uint64_t seed = 24;
 	(void)state;
 	tr_escape_add(&out, rt_bytes_str("é€😀\033[2J\n\x7f\xc2\x9b\xe2\x80\xae\xff!"));
-	pr_text_add(&out, "", 1);
+	pr_buffer_add(&out, "", 1);
 	assert_string_equal(out.data, "é€😀\\u001b[2J\\u000a\\u007f\\u009b\\u202e\\ufffd!");
 	for (int i = 0; i < 50000; i++) {
 		uint64_t bytes = rt_random_splitmix(&seed);
@@ -39,7 +39,7 @@ static void no_control_character_reaches_the_terminal(void **state)
 				    (text[k] != 0xc2 || text[k + 1] >= 0xa0));
 		}
 	}
-	pr_text_clear(&out);
+	pr_buffer_clear(&out);
 }
 
 static void an_invitation_names_the_nodes_that_others_reach_as_one_word(void **state)
@@ -51,11 +51,11 @@ static void an_invitation_names_the_nodes_that_others_reach_as_one_word(void **s
 			   "{\"state\":\"up\",\"rpc\":\"tls+tcp://$(x).invalid:1\"},"
 			   "{\"state\":\"up\",\"rpc\":\"tls+tcp://[2001:db8::1]:1\"}]}",
 			0, NULL);
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	(void)state;
 	assert_true(tr_token_add_urls(status, TR_URLS_TLS_REMOTE, &out));
 	assert_string_equal(out.data, "'tls+tcp://lenient.invalid:1,tls+tcp://[2001:db8::1]:1'");
-	pr_text_clear(&out);
+	pr_buffer_clear(&out);
 	json_decref(status);
 }
 

@@ -220,7 +220,7 @@ static int answers_in(const char *bytes, size_t size, size_t step)
 	struct pr_link link = {.fd = pair[0]};
 	for (size_t at = 0; at < size && link.broken == NULL; at += step) {
 		assert_true(write(pair[1], bytes + at, step < size - at ? step : size - at) > 0);
-		pr_link_move(&link, POLLIN);
+		pr_link_process(&link, POLLIN);
 		while (pr_link_next(&link, &request, &body)) {
 			count += request == 9 && pr_answers_next(&body, &answer) == 1 &&
 				 answer.code == 5;

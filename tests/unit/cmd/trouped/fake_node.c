@@ -133,10 +133,10 @@ bool sh_node_started(const struct sh_node *node)
 }
 
 /* Metrics and troubles are tested with real nodes. These keep the linker from taking one. */
-void sh_node_glance(struct sh_node *node, struct pr_text *out)
+void sh_node_glance(struct sh_node *node, struct pr_buffer *out)
 {
 	(void)node;
-	*out = (struct pr_text){0};
+	*out = (struct pr_buffer){0};
 }
 
 void sh_bulletin_post(struct sh_node *node, struct rt_bytes text)

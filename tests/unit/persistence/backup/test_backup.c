@@ -44,17 +44,17 @@ static int remove_bed(void **state)
 /* A record says in its time where it belongs. */
 static void add_records(struct ps_backup *backup, uint32_t log, uint64_t from, uint64_t upto)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	for (uint64_t offset = from; offset <= upto; offset++) {
 		const struct ps_record record = {
 			.term = 1, .kind = PS_KIND_NOOP, .time_ms = log * 1000 + offset};
 		uint8_t bytes[32];
-		pr_text_bytes(&text, PS_PART_RECORD,
+		pr_buffer_bytes(&text, PS_PART_RECORD,
 			rt_bytes_of(
 				bytes, (size_t)(ps_record_encode(bytes, &record, NULL) - bytes)));
 	}
 	assert_err(ps_backup_add(backup, log, rt_bytes_of(text.data, text.size), NULL), RT_OK);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 /* Logs 0 and 2 get ten records, in two blocks each. Log 1 stays empty. */

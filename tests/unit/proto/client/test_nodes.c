@@ -449,7 +449,7 @@ static void connect_node(struct pr_nodes *nodes, uint32_t index)
 static uint32_t ticks_until_silent(struct pr_nodes *nodes, struct pr_node *node, uint64_t now)
 {
 	uint32_t ticks = 0;
-	struct pr_errands errands = {0};
+	struct pr_node_actions errands = {0};
 	while (!node->silent) {
 		pr_nodes_tick(nodes, now, &errands);
 		ticks++;
@@ -465,12 +465,12 @@ static void a_quiet_node_is_pinged_first_and_silent_later(void **state)
 	bench_init(&nodes, 2);
 	connect_node(&nodes, 0);
 	struct pr_node *node = &nodes.all[0];
-	struct pr_errands errands = {0};
+	struct pr_node_actions errands = {0};
 	for (int i = 0; i < 1000; i++) { /* it owes nothing */
 		pr_nodes_tick(&nodes, 5, &errands);
 	}
 	assert_null(errands.ping);
-	pr_node_owes(node, true);
+	pr_node_request_sent(node, true);
 	uint32_t ticks = 0;
 	while (errands.ping == NULL) {
 		pr_nodes_tick(&nodes, 5, &errands);
@@ -484,8 +484,8 @@ static void a_quiet_node_is_pinged_first_and_silent_later(void **state)
 	assert_ptr_equal(errands.dial, &nodes.all[1]);
 	pr_node_heard(node);
 	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), node);
-	pr_node_settled(node, true);
-	pr_node_owes(node, false);
+	pr_node_request_ended(node, true);
+	pr_node_request_sent(node, false);
 	assert_int_equal(ticks_until_silent(&nodes, node, 100000), 200); /* only feeds wait */
 }
 
@@ -496,7 +496,7 @@ static void a_node_found_silent_again_gets_more_time(void **state)
 	bench_init(&nodes, 2);
 	connect_node(&nodes, 0);
 	struct pr_node *node = &nodes.all[0];
-	pr_node_owes(node, true);
+	pr_node_request_sent(node, true);
 	static const uint64_t nows[] = {1000, 2000, 60000, 119999, 179000, 300000, 300001};
 	static const uint32_t ticks[] = {100, 200, 400, 800, 800, 100, 200};
 	for (size_t i = 0; i < sizeof(nows) / sizeof(nows[0]); i++) {
@@ -513,7 +513,7 @@ static void a_dialer_that_gets_nowhere_is_replaced(void **state)
 	nodes.all[0].dialled = true;
 	static const uint32_t waits[] = {200, 400, 800, 1600, 3200, 3200};
 	for (size_t i = 0; i < sizeof(waits) / sizeof(waits[0]); i++) {
-		struct pr_errands errands = {0};
+		struct pr_node_actions errands = {0};
 		uint32_t ticks = 0;
 		for (; errands.dial == NULL; ticks++) {
 			assert_false(errands.anew);
@@ -522,7 +522,7 @@ static void a_dialer_that_gets_nowhere_is_replaced(void **state)
 		assert_true(errands.anew);
 		assert_int_equal(ticks, waits[i]);
 	}
-	struct pr_errands errands = {0};
+	struct pr_node_actions errands = {0};
 	connect_node(&nodes, 0);
 	for (int i = 0; i < 10000; i++) {
 		pr_nodes_tick(&nodes, 5, &errands);
@@ -538,17 +538,17 @@ static void nodes_are_dialled_one_after_the_other_and_once(void **state)
 	nodes.current = 1;
 	static const uint32_t order[] = {1, 2, 0};
 	for (int i = 0; i < 3; i++) {
-		struct pr_errands errands = {0};
+		struct pr_node_actions errands = {0};
 		assert_null(pr_nodes_pick(&nodes, &errands));
 		assert_ptr_equal(errands.dial, &nodes.all[order[i]]);
 		for (int tick = 0; tick < 3; tick++) {
-			errands = (struct pr_errands){0};
+			errands = (struct pr_node_actions){0};
 			assert_null(pr_nodes_pick(&nodes, &errands));
 			assert_null(errands.dial);
 			pr_nodes_tick(&nodes, 1, &errands);
 		}
 	}
-	struct pr_errands errands = {0};
+	struct pr_node_actions errands = {0};
 	assert_null(pr_nodes_pick(&nodes, &errands));
 	assert_null(errands.dial);
 	connect_node(&nodes, 0);
@@ -562,7 +562,7 @@ static void the_next_node_is_dialled_at_once_when_a_connection_breaks(void **sta
 	(void)state;
 	struct pr_nodes nodes;
 	bench_init(&nodes, 2);
-	struct pr_errands errands = {0};
+	struct pr_node_actions errands = {0};
 	assert_null(pr_nodes_pick(&nodes, &errands));
 	assert_ptr_equal(errands.dial, &nodes.all[0]);
 	connect_node(&nodes, 0);
@@ -580,21 +580,21 @@ static void a_node_is_left_for_one_that_is_there_or_may_be(void **state)
 	connect_node(&nodes, 0);
 	struct pr_node *first = &nodes.all[0];
 	struct pr_node *second = &nodes.all[1];
-	struct pr_errands errands = {0};
-	pr_nodes_leave(&nodes, first, &errands);
+	struct pr_node_actions errands = {0};
+	pr_nodes_fail_over(&nodes, first, &errands);
 	assert_ptr_equal(errands.dial, second);
 	assert_null(pr_nodes_pick(&nodes, &errands)); /* a moment for the new one */
 	connect_node(&nodes, 1);
 	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), second);
-	pr_nodes_leave(&nodes, first, &errands); /* an older message: the client is elsewhere */
+	pr_nodes_fail_over(&nodes, first, &errands); /* an older message: the client is elsewhere */
 	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), second);
 	for (int i = 0; i < 10; i++) {
 		pr_nodes_tick(&nodes, 1, &errands);
 	}
-	pr_nodes_leave(&nodes, second, &errands);
+	pr_nodes_fail_over(&nodes, second, &errands);
 	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), first);
 	atomic_store(&second->pipes, 0);
-	pr_nodes_leave(&nodes, first, &errands); /* nowhere to go */
+	pr_nodes_fail_over(&nodes, first, &errands); /* nowhere to go */
 	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), first);
 }
 
@@ -603,15 +603,15 @@ static void two_nodes_that_serve_nothing_do_not_hide_a_third(void **state)
 {
 	(void)state;
 	struct pr_nodes nodes;
-	struct pr_errands errands = {0};
+	struct pr_node_actions errands = {0};
 	bench_init(&nodes, 3);
 	connect_node(&nodes, 0);
 	connect_node(&nodes, 1);
-	pr_nodes_leave(&nodes, &nodes.all[0], &errands);
+	pr_nodes_fail_over(&nodes, &nodes.all[0], &errands);
 	assert_ptr_equal(errands.dial, &nodes.all[2]);
 	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), &nodes.all[1]);
 	connect_node(&nodes, 2);
-	pr_nodes_leave(&nodes, &nodes.all[1], &errands);
+	pr_nodes_fail_over(&nodes, &nodes.all[1], &errands);
 	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), &nodes.all[2]);
 }
 
@@ -622,10 +622,10 @@ static void with_one_url_nothing_is_held_against_a_node(void **state)
 	bench_init(&nodes, 1);
 	connect_node(&nodes, 0);
 	struct pr_node *node = &nodes.all[0];
-	struct pr_errands errands = {0};
-	pr_node_owes(node, true);
+	struct pr_node_actions errands = {0};
+	pr_node_request_sent(node, true);
 	pr_node_broke(node);
-	pr_nodes_leave(&nodes, node, &errands);
+	pr_nodes_fail_over(&nodes, node, &errands);
 	for (int i = 0; i < 10000; i++) {
 		pr_nodes_tick(&nodes, 1, &errands);
 	}

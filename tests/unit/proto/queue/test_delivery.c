@@ -127,7 +127,7 @@ static void refuses_what_is_cut_off_or_flipped_as_the_guard_does(void **state)
 	uint8_t room[MESSAGE_MAX], copy[MESSAGE_MAX];
 	struct rt_bytes message = a_delivery(room);
 	for (size_t size = 0; size < message.size; size++) {
-		bool guard = pr_guard_check(&troupe__queue__delivery__descriptor,
+		bool guard = pr_validate(&troupe__queue__delivery__descriptor,
 				     rt_bytes_of(room, size), NULL) == RT_OK;
 		assert_true(!reads(rt_bytes_of(room, size)) || guard);
 	}
@@ -135,8 +135,8 @@ static void refuses_what_is_cut_off_or_flipped_as_the_guard_does(void **state)
 		memcpy(copy, room, message.size);
 		copy[bit / 8] ^= (uint8_t)(1u << bit % 8);
 		struct rt_bytes flipped = rt_bytes_of(copy, message.size);
-		bool guard = pr_guard_check(&troupe__queue__delivery__descriptor, flipped, NULL) ==
-			     RT_OK;
+		bool guard =
+			pr_validate(&troupe__queue__delivery__descriptor, flipped, NULL) == RT_OK;
 		assert_true(!reads(flipped) || guard);
 	}
 }

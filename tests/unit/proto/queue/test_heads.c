@@ -90,15 +90,15 @@ static void forgets_nobody_who_was_not_announced_to_the_end(void **state)
 	pr_heads_init(&h, 2, INTERVAL);
 	assert_true(note(&h, "a", 1, 0));
 	assert_true(note(&h, "b", 1, 0));
-	assert_int_equal(pr_heads_room(&h), 0);
+	assert_int_equal(pr_heads_space(&h), 0);
 	assert_false(note(&h, "c", 1, 0));
 	assert_true(note(&h, "a", 2, 0));
 	for (uint64_t now = 0; now < 5000; now += 100) {
 		due(&h, now);
 	}
-	assert_int_equal(pr_heads_room(&h), 2);
+	assert_int_equal(pr_heads_space(&h), 2);
 	assert_true(note(&h, "c", 1, 5000));
-	assert_int_equal(pr_heads_room(&h), 1);
+	assert_int_equal(pr_heads_space(&h), 1);
 	assert_string_equal(due(&h, 5200), "c1 ");
 	pr_heads_done(&h);
 }

@@ -157,7 +157,7 @@ static void settle(struct world *w)
 	assert_memory_equal(w->taken, w->exists, sizeof(w->taken));
 	assert_int_equal(w->s.stash_bytes, 0);
 	assert_int_equal(w->s.wanted, 0);
-	assert_int_equal(w->s.under_way, 0);
+	assert_int_equal(w->s.in_flight, 0);
 }
 
 /* ---- directed ------------------------------------------------------------------------------ */

@@ -10,7 +10,7 @@
 
 static json_t *status(uint64_t id)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	json_error_t error;
 	assert_err(sh_coordinator_status(bed.nodes[id].coordinator, bed.now, &text), RT_OK);
 	json_t *json = json_loadb(text.data, text.size, 0, &error);
@@ -18,7 +18,7 @@ static json_t *status(uint64_t id)
 		print_message("%s\n%.*s\n", error.text, (int)text.size, text.data);
 	}
 	assert_non_null(json);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	return json;
 }
 
@@ -540,7 +540,7 @@ static void nothing_awake_is_nothing_known(void **unused)
 {
 	(void)unused;
 	bed_nodes(2);
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	uint64_t id = bed.groups[BED_META].leader == 1 ? 2 : 1;
 	struct sh_coordinator *asleep = bed.nodes[id].coordinator;
 	assert_err(sh_coordinator_status(asleep, bed.now, &text), RT_E_FENCED);
@@ -554,7 +554,7 @@ static void nothing_awake_is_nothing_known(void **unused)
 	sh_coordinator_lead(asleep, bed.now, 99);
 	assert_err(sh_coordinator_status(asleep, bed.now, &text), RT_E_AGAIN);
 	sh_coordinator_follow(asleep);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 	bed_end();
 }
 

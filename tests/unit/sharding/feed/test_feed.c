@@ -51,23 +51,23 @@ static void send_ask(struct t_node *t, struct ask *ask, const Troupe__ReadFeed *
 /* Every worker is passed: after this, requests that wait are in their lists. */
 static void let_it_wait(struct t_node *t)
 {
-	struct pr_text status = {0};
+	struct pr_buffer status = {0};
 	sh_node_status(t->node, &status);
-	pr_text_clear(&status);
+	pr_buffer_clear(&status);
 }
 
 /* Of the node's feeds so far. */
 static uint64_t number(struct t_node *t, const char *name)
 {
-	struct pr_text status = {0};
+	struct pr_buffer status = {0};
 	sh_node_status(t->node, &status);
-	pr_text_add(&status, "", 1);
+	pr_buffer_add(&status, "", 1);
 	const char *feeds = strstr(status.data, "\"feeds\":");
 	assert_non_null(feeds);
 	const char *at = strstr(feeds, name);
 	assert_non_null(at);
 	uint64_t value = strtoull(at + strlen(name) + 2, NULL, 10);
-	pr_text_clear(&status);
+	pr_buffer_clear(&status);
 	return value;
 }
 

@@ -348,14 +348,14 @@ static void passivates_within_its_budget(void **state)
 		assert_int_equal(t_call(&t, QUERY, paths[i], "Balance", "", text, sizeof(text)), 0);
 		assert_string_equal(text, "{\"balance\":7}");
 	}
-	struct pr_text status = {0};
+	struct pr_buffer status = {0};
 	sh_node_status(t.node, &status);
-	pr_text_add(&status, "", 1);
+	pr_buffer_add(&status, "", 1);
 	const char *bytes = strstr(status.data, "\"entityBytes\":");
 	assert_non_null(bytes);
 	assert_true(strtoull(bytes + 14, NULL, 10) <= 256 * 1024);
 	assert_null(strstr(status.data, "\"passivated\":0,"));
-	pr_text_clear(&status);
+	pr_buffer_clear(&status);
 	free(calls);
 	free(paths);
 	t_node_remove(&t);
@@ -412,9 +412,9 @@ static void a_waiting_feed_hears_of_the_next_event(void **state)
 		c.call.in = (struct pr_call){
 			.kind = TROUPE__KIND__KIND_FEED, .payload = rt_bytes_of(bytes, size)};
 		sh_node_submit(t.node, &c.call);
-		struct pr_text status = {0}; /* passes every worker, so the request has arrived */
+		struct pr_buffer status = {0}; /* passes every worker, so the request has arrived */
 		sh_node_status(t.node, &status);
-		pr_text_clear(&status);
+		pr_buffer_clear(&status);
 		char path[32];
 		snprintf(path, sizeof(path), "account/w%d", round);
 		assert_int_equal(command(&t, path, "Open", ""), 0);

@@ -14,12 +14,12 @@ static json_t *side(struct rt_bytes text)
 }
 
 /* Takes both. The text is to be cleared. */
-static struct pr_text table(json_t *a, json_t *b)
+static struct pr_buffer table(json_t *a, json_t *b)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	json_t *comparison = tr_compare(a, b);
 	tr_compare_table(comparison, &text);
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	json_decref(comparison);
 	json_decref(a);
 	json_decref(b);
@@ -28,9 +28,9 @@ static struct pr_text table(json_t *a, json_t *b)
 
 static void assert_table(const char *a, const char *b, const char *expected)
 {
-	struct pr_text text = table(side(rt_bytes_str(a)), side(rt_bytes_str(b)));
+	struct pr_buffer text = table(side(rt_bytes_str(a)), side(rt_bytes_str(b)));
 	assert_string_equal(text.data, expected);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void a_change_is_clear_only_beyond_the_spread(void **state)
@@ -99,9 +99,9 @@ static void damaged_results_are_compared_or_refused(void **state)
 			letters[rt_random_below(&random, sizeof(letters) - 1)];
 		json_t *a = NULL;
 		if (tr_compare_parse(rt_bytes_str(copy), &a, &info) == RT_OK) {
-			struct pr_text shown = table(a, side(rt_bytes_str(text)));
+			struct pr_buffer shown = table(a, side(rt_bytes_str(text)));
 			assert_non_null(strstr(shown.data, "medians of"));
-			pr_text_clear(&shown);
+			pr_buffer_clear(&shown);
 			good++;
 		}
 	}

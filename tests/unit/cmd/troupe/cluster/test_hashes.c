@@ -37,14 +37,14 @@ static void answer(size_t node, const char *json)
 
 static void assert_asks(size_t node, const char *expected)
 {
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	bool asks = tr_hashes_question(all, NODES, &all[node - 1], &text);
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	assert_int_equal(asks, expected != NULL);
 	if (expected != NULL) {
 		assert_string_equal(text.data, expected);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void asks_longer_replicas_again_for_the_common_part(void **state)

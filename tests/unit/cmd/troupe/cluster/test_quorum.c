@@ -49,14 +49,14 @@ static void cluster_of(size_t replicas)
 static void assert_verdict(uint64_t node, const char *reason)
 {
 	const struct tr_quorum_evidence evidence = {&earlier.view, &later.view, elapsed_ms};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	bool survives = tr_quorum_survives(&evidence, node, &text);
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	if (survives != (reason == NULL) || (reason != NULL && strstr(text.data, reason) == NULL)) {
 		fail_msg("node %d: expected \"%s\", found \"%s\"", (int)node,
 			reason != NULL ? reason : "", text.data);
 	}
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void only_the_node_that_is_behind_may_be_stopped(void **state)
@@ -77,7 +77,7 @@ static void a_name_stands_for_the_node_that_has_joined_again_too(void **state)
 	(void)state;
 	cluster_of(3);
 	const struct tr_quorum_evidence evidence = {&earlier.view, &later.view, elapsed_ms};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	later.members[1].name = later.members[3].name = "n2";
 	later.members[1].state = "dead";
 	later.members[1].reachable = false;
@@ -86,7 +86,7 @@ static void a_name_stands_for_the_node_that_has_joined_again_too(void **state)
 	later.replicas[2].lag = 1;
 	assert_verdict(2, NULL);
 	assert_false(tr_quorum_survives_name(&evidence, "n2", &text));
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void records_in_flight_are_no_lag(void **state)

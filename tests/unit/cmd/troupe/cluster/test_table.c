@@ -74,10 +74,10 @@ static char *render(const char *json, bool groups)
 {
 	struct tr_topology view;
 	struct rt_errinfo info = {0};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	assert_err(tr_topology_read(rt_bytes_str(json), &view, &info), RT_OK);
 	tr_table_add(&view, groups, &text);
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	tr_topology_done(&view);
 	assert_false(text.failed);
 	return text.data;
@@ -104,46 +104,46 @@ static void shows_each_shard_with_what_is_left_to_do(void **state)
 static void counts_what_it_does_not_list(void **state)
 {
 	(void)state;
-	struct pr_text json = {0};
-	pr_text_str(&json,
+	struct pr_buffer json = {0};
+	pr_buffer_str(&json,
 		"{\"cluster\":\"0\",\"version\":1,\"coordinator\":0,\"term\":0,"
 		"\"replication\":1,\"shards\":40,\"movesMax\":1,\"deadAfterMs\":1,\"moves\":0,"
 		"\"nodes\":[],\"groups\":[");
 	for (int i = 0; i < 40; i++) {
-		pr_text_printf(&json,
+		pr_buffer_printf(&json,
 			"%s{\"shard\":%d,\"name\":\"%d\",\"leader\":%d,\"term\":0,\"commit\":0,"
 			"\"replicas\":[],\"target\":[],\"preferred\":0,\"moving\":false}",
 			i > 0 ? "," : "", i, i, i % 2);
 	}
-	pr_text_str(&json, "]}");
-	pr_text_add(&json, "", 1);
+	pr_buffer_str(&json, "]}");
+	pr_buffer_add(&json, "", 1);
 	char *text = render(json.data, false);
 	assert_non_null(strstr(text, "coordinator none in term 0\n"));
 	assert_non_null(
 		strstr(text, "  without a leader    0, 2, 4, 6, 8, 10, 12, 14 and 12 more\n"));
 	assert_non_null(strstr(text, "  short of replicas   0-39\n"));
 	free(text);
-	pr_text_clear(&json);
+	pr_buffer_clear(&json);
 }
 
 static void a_frame_overwrites_and_clears_only_the_rest(void **state)
 {
 	(void)state;
-	struct pr_text picture = {0}, trouble = {0}, out = {0};
-	pr_text_str(&picture, "one\ntwo\nthree\nfour\n");
+	struct pr_buffer picture = {0}, trouble = {0}, out = {0};
+	pr_buffer_str(&picture, "one\ntwo\nthree\nfour\n");
 	tr_frame_add(&picture, &trouble, 24, &out);
-	pr_text_add(&out, "", 1);
+	pr_buffer_add(&out, "", 1);
 	assert_string_equal(
 		out.data, "\033[Hone\033[K\r\ntwo\033[K\r\nthree\033[K\r\nfour\033[K\r\n\033[J");
 	out.size = 0;
-	pr_text_str(&trouble, "no status\n");
+	pr_buffer_str(&trouble, "no status\n");
 	tr_frame_add(&picture, &trouble, 5, &out);
-	pr_text_add(&out, "", 1);
+	pr_buffer_add(&out, "", 1);
 	assert_string_equal(out.data, "\033[Hone\033[K\r\ntwo\033[K\r\n... 2 more lines\033[K\r\n"
 				      "no status\033[K\r\n\033[J");
-	pr_text_clear(&picture);
-	pr_text_clear(&trouble);
-	pr_text_clear(&out);
+	pr_buffer_clear(&picture);
+	pr_buffer_clear(&trouble);
+	pr_buffer_clear(&out);
 }
 
 int main(void)

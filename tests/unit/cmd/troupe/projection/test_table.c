@@ -20,10 +20,10 @@ static char *render(const char *json)
 {
 	struct tr_model_list models;
 	struct rt_errinfo info = {0};
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	assert_err(tr_model_list_read(rt_bytes_str(json), &models, &info), RT_OK);
 	tr_projection_table(&models, &out);
-	pr_text_add(&out, "", 1);
+	pr_buffer_add(&out, "", 1);
 	tr_model_list_done(&models);
 	return out.data;
 }
@@ -83,7 +83,7 @@ static void what_is_no_status_is_refused(void **state)
 	struct rt_errinfo info = {0};
 	assert_err(tr_model_list_read(rt_bytes_str("{}"), &models, &info), RT_E_PROTO);
 	assert_err(tr_model_list_read(rt_bytes_str("x"), &models, &info), RT_E_PROTO);
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	assert_err(tr_parked_table(rt_bytes_str("{}"), &out, &info), RT_E_PROTO);
 }
 
@@ -94,23 +94,23 @@ static void a_bar_fills(void **state)
 		.done = 500, .left = 500, .rate = 10, .rate_known = true, .left_ms = 50000};
 	const struct tr_rebuild none = {.done = 0, .left = 0};
 	const struct tr_rebuild all = {.done = 1000, .left = 0, .rate = 1, .rate_known = true};
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	tr_projection_bar(&half, 10, &out);
-	pr_text_str(&out, "\n");
+	pr_buffer_str(&out, "\n");
 	tr_projection_bar(&none, 4, &out);
-	pr_text_str(&out, "\n");
+	pr_buffer_str(&out, "\n");
 	tr_projection_bar(&all, 4, &out);
-	pr_text_add(&out, "", 1);
+	pr_buffer_add(&out, "", 1);
 	assert_string_equal(out.data, "[#####.....] 50.0 %, 500 of 1,000 events, 10/s, 50 s left\n"
 				      "[....] 0.0 %, 0 of 0 events\n"
 				      "[####] 100.0 %, 1,000 of 1,000 events, 1/s");
-	pr_text_clear(&out);
+	pr_buffer_clear(&out);
 }
 
 static void parked_events_name_their_place(void **state)
 {
 	(void)state;
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	struct rt_errinfo info = {0};
 	assert_err(tr_parked_table(
 			   rt_bytes_str("{\"count\":3,\"parked\":[{\"shard\":5,\"offset\":77,"
@@ -120,12 +120,12 @@ static void parked_events_name_their_place(void **state)
 					"\"payload\":{\"x\":1}}]}"),
 			   &out, &info),
 		RT_OK);
-	pr_text_add(&out, "", 1);
+	pr_buffer_add(&out, "", 1);
 	assert_string_equal(out.data, "5:77:1  account/a/b  9  Opened  1970-01-01T00:00:00.000Z\n"
 				      "  tried 1 time: no sum\n"
 				      "  {\"x\":1}\n"
 				      "... 2 more; --limit shows more\n");
-	pr_text_clear(&out);
+	pr_buffer_clear(&out);
 }
 
 int main(void)

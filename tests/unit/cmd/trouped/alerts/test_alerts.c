@@ -51,11 +51,11 @@ static void expect(enum td_alert_kind kind, const char *words)
 static void expect_told(const char *status, const char *wanted)
 {
 	char *in = quoted(strdup(status)), *good = quoted(strdup(wanted));
-	struct pr_text out = {0};
+	struct pr_buffer out = {0};
 	td_alerts_add_to_status(NULL, rt_bytes_str(in), &out);
-	pr_text_add(&out, "", 1);
+	pr_buffer_add(&out, "", 1);
 	assert_string_equal(out.data, good);
-	pr_text_clear(&out);
+	pr_buffer_clear(&out);
 	free(in);
 	free(good);
 }

@@ -20,18 +20,18 @@ static const char *const markers[] = {
 	"TIMER", "ALERT", "FIELD", "ENTITY", "DEFECT", "VIEW", "PROCESS", "OTHER"};
 
 /* The caller frees the text, which ends with a NUL. */
-static struct pr_text redacted(const char *given, const char *right)
+static struct pr_buffer redacted(const char *given, const char *right)
 {
 	struct td_auth *auth = calloc(1, sizeof(*auth));
 	char *rights[] = {(char *)(uintptr_t) "status", (char *)(uintptr_t)right};
 	Troupe__Access__Token token = TROUPE__ACCESS__TOKEN__INIT;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	token.rights = rights;
 	token.n_rights = 2;
-	pr_text_str(&text, given);
+	pr_buffer_str(&text, given);
 	td_auth_redact_status(
 		&(struct td_caller){.principal = td_principal_new(auth, &token)}, &text);
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	td_principals_free(auth);
 	free(auth);
 	return text;
@@ -39,7 +39,7 @@ static struct pr_text redacted(const char *given, const char *right)
 
 static void assert_sees(const char *right, const char *expected)
 {
-	struct pr_text text = redacted(status, right);
+	struct pr_buffer text = redacted(status, right);
 	for (size_t i = 0; i < sizeof(markers) / sizeof(markers[0]); i++) {
 		if ((strstr(text.data, markers[i]) != NULL) !=
 			(strstr(expected, markers[i]) != NULL)) {
@@ -50,7 +50,7 @@ static void assert_sees(const char *right, const char *expected)
 	assert_non_null(strstr(text.data, "\"version\":\"1.2.3\""));
 	assert_non_null(
 		strstr(text.data, "{\"id\":\"00ff\",\"failure\":\"\"},\"workers\":[{\"events\":7"));
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void each_permission_opens_its_own_section_and_what_is_new_is_closed(void **unused)
@@ -70,9 +70,9 @@ static void each_permission_opens_its_own_section_and_what_is_new_is_closed(void
 static void what_cannot_be_parsed_is_not_shown(void **unused)
 {
 	(void)unused;
-	struct pr_text text = redacted("{\"error\":\"SECRET", "status");
+	struct pr_buffer text = redacted("{\"error\":\"SECRET", "status");
 	assert_string_equal(text.data, "{}");
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 int main(void)

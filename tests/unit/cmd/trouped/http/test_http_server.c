@@ -272,11 +272,11 @@ static void *count_json_allocation(size_t size)
 static void parses_a_body_with_many_wrong_fields_once(void **state)
 {
 	(void)state;
-	struct pr_text body = {0};
+	struct pr_buffer body = {0};
 	for (int i = 0; i < 1000; i++) {
-		pr_text_printf(&body, "%s\"f%d\":1", i == 0 ? "{" : ",", i);
+		pr_buffer_printf(&body, "%s\"f%d\":1", i == 0 ? "{" : ",", i);
 	}
-	pr_text_str(&body, "}");
+	pr_buffer_str(&body, "}");
 	json_allocations = 0;
 	json_decref(json_loadb(body.data, body.size, 0, NULL));
 	size_t one_parse = atomic_exchange(&json_allocations, 0);
@@ -284,7 +284,7 @@ static void parses_a_body_with_many_wrong_fields_once(void **state)
 	assert_non_null(strstr(response, "HTTP/1.1 400 "));
 	assert_non_null(strstr(response, "\"f14\""));
 	assert_in_range(json_allocations, one_parse, 2 * one_parse - 1);
-	pr_text_clear(&body);
+	pr_buffer_clear(&body);
 }
 
 static void answers_what_is_under_way_before_it_closes(void **state)

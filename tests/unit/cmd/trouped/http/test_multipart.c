@@ -9,17 +9,17 @@
 
 #define TYPE "multipart/form-data; boundary=bb"
 
-static struct pr_text seen;
+static struct pr_buffer seen;
 
 static bool on_part(void *arg, const char *name, const char *filename)
 {
-	pr_text_printf(arg, "<%s|%s>", name, filename);
+	pr_buffer_printf(arg, "<%s|%s>", name, filename);
 	return true;
 }
 
 static bool on_content(void *arg, const char *data, size_t size)
 {
-	pr_text_add(arg, data, size);
+	pr_buffer_add(arg, data, size);
 	return true;
 }
 
@@ -36,7 +36,7 @@ static const char *parts_of(const char *type, const char *body, size_t step)
 			return "malformed";
 		}
 	}
-	pr_text_add(&seen, "", 1);
+	pr_buffer_add(&seen, "", 1);
 	return td_multipart_complete(&form) ? seen.data : "cut off";
 }
 
@@ -123,6 +123,6 @@ int main(void)
 		cmocka_unit_test(gives_back_content_that_looks_like_boundaries),
 	};
 	int failed = cmocka_run_group_tests(tests, NULL, NULL);
-	pr_text_clear(&seen);
+	pr_buffer_clear(&seen);
 	return failed;
 }

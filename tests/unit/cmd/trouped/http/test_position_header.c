@@ -34,7 +34,7 @@ static void names_an_event_by_its_entity(void **state)
 	(void)state;
 	assert_int_equal(first("account|a:b|c:7"), TD_POSITION_EVENT);
 	assert_event("account", "a:b|c", 7); /* the node refuses such an id */
-	td_position_add(&position, (struct pr_place){3, 9});
+	td_position_add(&position, (struct pr_shard_offset){3, 9});
 	assert_int_equal(td_position_next(&position), TD_POSITION_END);
 	assert_places("f1....9");
 }
@@ -43,7 +43,7 @@ static void takes_lists_of_all_forms(void **state)
 {
 	(void)state;
 	assert_int_equal(first("5:2, f1..4...6 ,account|x:1,5:1"), TD_POSITION_EVENT);
-	td_position_add(&position, (struct pr_place){1, 3});
+	td_position_add(&position, (struct pr_shard_offset){1, 3});
 	assert_int_equal(td_position_next(&position), TD_POSITION_END);
 	assert_places("f1..4...6.2"); /* the highest of each shard */
 }
@@ -66,11 +66,11 @@ static const char *const ids[] = {"Smith,Ann", "a:1,5", "52:30,13:24", "Zo\xc3\x
 static void carries_every_id_in_ascii(void **state)
 {
 	(void)state;
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	for (size_t i = 0; i < sizeof(ids) / sizeof(ids[0]); i++) {
 		td_position_write(&text, rt_bytes_str("account"), rt_bytes_str(ids[i]), i + 1);
 	}
-	pr_text_add(&text, "", 1);
+	pr_buffer_add(&text, "", 1);
 	for (const char *at = text.data; *at != '\0'; at++) {
 		assert_true(*at > ' ' && *at < 0x7f);
 	}
@@ -80,7 +80,7 @@ static void carries_every_id_in_ascii(void **state)
 		assert_event("account", ids[i], i + 1);
 	}
 	assert_int_equal(td_position_next(&position), TD_POSITION_END);
-	pr_text_clear(&text);
+	pr_buffer_clear(&text);
 }
 
 static void reads_ids_that_were_written_as_they_are(void **state)

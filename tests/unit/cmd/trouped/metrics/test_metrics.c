@@ -39,15 +39,15 @@ static void any_header_that_does_not_name_a_type_gets_text(void **state)
 		",", ";", " ", "\t", "q=", "0", "1", ".", "nan", "text/html", "application", "\""};
 	uint64_t seed = 25;
 	for (int round = 0; round < 5000; round++) {
-		struct pr_text header = {0};
+		struct pr_buffer header = {0};
 		for (uint64_t n = rt_random_splitmix(&seed) % 12; n > 0; n--) {
-			pr_text_str(&header, pieces[rt_random_splitmix(&seed) % 12]);
+			pr_buffer_str(&header, pieces[rt_random_splitmix(&seed) % 12]);
 		}
 		char *noise = strndup(header.size > 0 ? header.data : "", header.size);
 		assert_int_equal(td_metrics_form_of(noise), TD_METRICS_TEXT);
-		pr_text_add(&header, ",application/openmetrics-text", 30);
+		pr_buffer_add(&header, ",application/openmetrics-text", 30);
 		assert_int_equal(td_metrics_form_of(header.data), TD_METRICS_OPEN);
-		pr_text_clear(&header);
+		pr_buffer_clear(&header);
 		free(noise);
 	}
 }
@@ -68,7 +68,7 @@ static void a_label_stays_text(void **state)
 	td_exposition_value(&out, 1798251722.564);
 	td_exposition_end(&out);
 	assert_has(&out, "\nx{a=\"\\\"} 1\\n\\\\\"} 1798251722.564\n");
-	pr_text_clear(&out.text);
+	pr_buffer_clear(&out.text);
 }
 
 static void a_duration_at_a_bound_belongs_below_it(void **state)
@@ -90,7 +90,7 @@ static void a_duration_at_a_bound_belongs_below_it(void **state)
 	td_exposition_end(&out);
 	assert_has(&out, "\nx_bucket{le=\"0.0001\"} 1\nx_bucket{le=\"0.00025\"} 7\n");
 	assert_has(&out, "\nx_bucket{le=\"10.0\"} 91\nx_bucket{le=\"+Inf\"} 93\nx_count 93\n");
-	pr_text_clear(&out.text);
+	pr_buffer_clear(&out.text);
 }
 
 static void *count_calls(void *counters)
@@ -166,13 +166,13 @@ static void look(uint64_t after_ms, bool prints)
 {
 	const struct td_metrics_sample reading = {
 		.at_ms = BEGIN_MS + after_ms, .wall_ms = WALL_MS + after_ms, .status = status};
-	struct pr_text text = {0};
+	struct pr_buffer text = {0};
 	td_charts_take(&charts, &reading, &totals);
 	if (prints) {
 		td_charts_print(&charts, &reading, &totals, &text);
 		json_decref(hour);
 		hour = json_loadb(text.data, text.size, 0, NULL);
-		pr_text_clear(&text);
+		pr_buffer_clear(&text);
 	}
 }
 

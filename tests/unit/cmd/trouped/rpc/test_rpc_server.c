@@ -187,10 +187,10 @@ static void take_for_views(void *arg, struct ac_call *call)
 	call->done(call);
 }
 
-static void say_how_views_stand(void *arg, struct pr_text *out)
+static void say_how_views_stand(void *arg, struct pr_buffer *out)
 {
 	(void)arg;
-	pr_text_str(out, "[7]");
+	pr_buffer_str(out, "[7]");
 }
 
 static void expect_payload(nng_socket socket, const char *part)
