@@ -36,7 +36,7 @@ struct pr_call {
 	bool settled; /* commands: what is decided is kept, be it a refusal */
 	bool made; /* the command id, for this call: it is sent again only until it is answered */
 	uint32_t content; /* commands: what a repeat is known by; 0: name and payload */
-	/* Commands between nodes: actors/contract/sender.h. The guard replaces what a client says. */
+	/* Commands between nodes: actors/contract/command_sender.h. The guard replaces what a client says. */
 	uint32_t permissions;
 	uint64_t fingerprint;
 	struct pr_trace trace;

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/share.h"
+#include "actors/contract/fair_share.h"
 #include "proto/validate.h"
 #include "runtime/base/log.h"
 

@@ -1,6 +1,6 @@
 /* Sessions of workers: Join, Poll and Report, their leases, and who gets the events of which shard. */
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/share.h"
+#include "actors/contract/fair_share.h"
 #include "persistence/record.h"
 #include "proto/field.h"
 #include "runtime/base/clock.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/copy.h"
+#include "actors/contract/copy_command.h"
 #include "proto/field.h"
 #include "proto/position.h"
 #include "runtime/base/clock.h"

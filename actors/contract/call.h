@@ -62,7 +62,7 @@ struct ac_call {
 	uint8_t moves;            /* how often the node it was forwarded to named another one */
 	uint32_t shard;
 	uint32_t feed_reads; /* of a feed read: how many its message has; they share a limit */
-	uint32_t content;    /* of a command, once its payload was checked: content.h */
+	uint32_t content;    /* of a command, once its payload was checked: content_hash.h */
 	uint8_t *heap;       /* answer bytes that do not fit the inline space */
 	uint8_t inline_[AC_ANSWER_INLINE];
 	uint8_t made_id[16]; /* command id made by the node */

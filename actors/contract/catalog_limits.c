@@ -4,9 +4,9 @@
 #include <stdio.h>
 
 #include "actors/contract/catalog_core.h"
+#include "actors/contract/fair_share.h"
 #include "actors/contract/features.h"
 #include "actors/contract/releases.h"
-#include "actors/contract/share.h"
 #include "runtime/base/assert.h"
 
 #define TYPE_PARTS  8u    /* a type's share is one of so many parts of the budget */

@@ -1,7 +1,7 @@
 #include "actors/contract/codec.h"
 
-#include "actors/contract/blame.h"
 #include "actors/contract/catalog.h"
+#include "actors/contract/crash_blame.h"
 #include "proto/validate.h"
 
 #define ARENA_BLOCK (64u * 1024u)

@@ -1,7 +1,7 @@
 /*
  * crashes.h - notes of the crashes of a cluster's nodes, and what they bar.
  *
- * A note has keys that stand for what was being done (blame.h). A key is barred once two notes of a
+ * A note has keys that stand for what was being done (crash_blame.h). A key is barred once two notes of a
  * build that is loaded here have it. Notes never change and the newest are kept, so nodes that pass
  * them on in any order come to the same list.
  *

@@ -2,7 +2,7 @@
 #include <stdatomic.h>
 
 #include "actors/contract/declared_core.h"
-#include "actors/contract/share.h"
+#include "actors/contract/fair_share.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/memory.h"

@@ -26,7 +26,7 @@ RT_NODISCARD rt_err ac_registry_declare(const struct ac_registry *registry,
 	const Troupe__Work__Type *declaration, const struct ac_type **out, struct rt_errinfo *info);
 /* The same for a declaration that a caller has only sent. The type is freed with the last
  * ac_registry_release, unless ac_registry_declare has returned it meanwhile. by: the caller's token,
- * or empty. RT_E_FULL: such types take the token's share of memory (share.h). */
+ * or empty. RT_E_FULL: such types take the token's share of memory (fair_share.h). */
 RT_NODISCARD rt_err ac_registry_hold(const struct ac_registry *registry,
 	const Troupe__Work__Type *declaration, struct rt_bytes by, const struct ac_type **out,
 	struct rt_errinfo *info);

@@ -56,7 +56,7 @@ struct rt_bytes ac_effect_pack_handling(
 RT_NODISCARD rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena,
 	struct ps_timer *out, struct rt_errinfo *info);
 
-/* ---- outcome.c ---- */
+/* ---- effect_outcome.c ---- */
 struct ac_outcome {
 	bool ok;
 	uint32_t status, tries;

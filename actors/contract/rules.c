@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/heap.h"
+#include "actors/contract/state_heap.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 

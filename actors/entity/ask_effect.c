@@ -1,5 +1,5 @@
 /* The command by which a process manager gives an entity an effect: actors/contract/timer_calls.h. */
-#include "actors/contract/content.h"
+#include "actors/contract/content_hash.h"
 #include "actors/contract/plans.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"

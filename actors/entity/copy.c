@@ -1,8 +1,7 @@
-/* An entity takes events that another one had: actors/contract/copy.h. */
-#include "actors/contract/copy.h"
-
+/* An entity takes events that another one had: actors/contract/copy_command.h. */
 #include <stdio.h>
 
+#include "actors/contract/copy_command.h"
 #include "actors/entity/entity.h"
 #include "persistence/events.h"
 #include "proto/troupe.pb-c.h"

@@ -1,8 +1,8 @@
 #include <inttypes.h>
 
-#include "actors/contract/blame.h"
-#include "actors/contract/content.h"
-#include "actors/contract/copy.h"
+#include "actors/contract/content_hash.h"
+#include "actors/contract/copy_command.h"
+#include "actors/contract/crash_blame.h"
 #include "actors/contract/plans.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/entity/proxy.h"

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "actors/contract/copy.h"
+#include "actors/contract/copy_command.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

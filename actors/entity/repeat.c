@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/content.h"
+#include "actors/contract/command_sender.h"
+#include "actors/contract/content_hash.h"
 #include "actors/contract/declared.h"
-#include "actors/contract/sender.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"

@@ -1,7 +1,7 @@
 #include "actors/entity/reply.h"
 
-#include "actors/contract/blame.h"
-#include "actors/contract/content.h"
+#include "actors/contract/content_hash.h"
+#include "actors/contract/crash_blame.h"
 #include "proto/json_value.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"

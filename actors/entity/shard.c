@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "actors/contract/blame.h"
+#include "actors/contract/crash_blame.h"
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"

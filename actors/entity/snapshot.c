@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/blame.h"
+#include "actors/contract/crash_blame.h"
 #include "actors/contract/module_code.h"
 #include "actors/entity/entity.h"
 #include "runtime/base/log.h"

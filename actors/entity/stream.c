@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/blame.h"
+#include "actors/contract/crash_blame.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/page.h"
 #include "actors/entity/proxy.h"

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/blame.h"
-#include "actors/contract/content.h"
-#include "actors/contract/copy.h"
+#include "actors/contract/content_hash.h"
+#include "actors/contract/copy_command.h"
+#include "actors/contract/crash_blame.h"
 #include "actors/contract/plans.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/timer_calls.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/content.h"
+#include "actors/contract/content_hash.h"
 #include "actors/contract/journal_type.h"
 #include "persistence/key.h"
 #include "proto/troupe.pb-c.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/content.h"
+#include "actors/contract/content_hash.h"
 #include "actors/contract/journal_type.h"
 #include "actors/process/journal.h"
 #include "actors/process/runner_core.h"

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "actors/contract/content.h"
+#include "actors/contract/content_hash.h"
 #include "actors/timers/timers_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"

@@ -1,7 +1,7 @@
 #include <inttypes.h>
 
+#include "actors/contract/fair_share.h"
 #include "actors/contract/releases.h"
-#include "actors/contract/share.h"
 #include "actors/work/sessions_core.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

@@ -2,7 +2,7 @@
  * their shard, in one chain for each worker. */
 #include <string.h>
 
-#include "actors/contract/blame.h"
+#include "actors/contract/crash_blame.h"
 #include "proto/call_kinds.h"
 #include "runtime/base/container.h"
 #include "runtime/base/random.h"

@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "actors/contract/copy.h"
+#include "actors/contract/copy_command.h"
 #include "persistence/record.h"
 
 rt_err sh_ages_time_of(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t *out_ms,

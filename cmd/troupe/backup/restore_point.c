@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "actors/contract/copy.h"
+#include "actors/contract/copy_command.h"
 #include "cmd/text.h"
 #include "cmd/troupe/options.h"
 #include "proto/position.h"

@@ -3,9 +3,9 @@
  * when its token ends, wherever in the cluster the copy waits; that is thrown away when it comes. */
 #include <stdio.h>
 
+#include "actors/contract/command_sender.h"
 #include "actors/contract/consumer_table.h"
-#include "actors/contract/content.h"
-#include "actors/contract/sender.h"
+#include "actors/contract/content_hash.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/process/positional.h"
 #include "cmd/trouped/auth/auth_core.h"

@@ -5,7 +5,7 @@
 
 #include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.h"
-#include "actors/contract/copy.h"
+#include "actors/contract/copy_command.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/registry.h"
 #include "actors/contract/timer_calls.h"

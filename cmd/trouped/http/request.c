@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "actors/contract/consumer_table.h"
-#include "actors/contract/content.h"
+#include "actors/contract/content_hash.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/body.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/blame.h"
+#include "actors/contract/crash_blame.h"
 #include "cmd/event_json.h"
 #include "cmd/text.h"
 #include "cmd/trouped/http/http_core.h"

@@ -1,8 +1,8 @@
-#include "actors/contract/blame.h"
+#include "actors/contract/crash_blame.h"
 
 #include <string.h>
 
-#include "actors/contract/content.h"
+#include "actors/contract/content_hash.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/build_id.h"
 #include "runtime/base/clock.h"

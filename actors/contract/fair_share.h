@@ -1,12 +1,12 @@
 /*
- * share.h - how tokens divide a capacity that they all draw on, such as the catalog or the sessions.
+ * fair_share.h - how tokens divide a capacity that they all draw on, such as the catalog or the sessions.
  *
  * A token may take more while it holds less than three times what is free. So one token gets three
  * quarters at most, the next one three quarters of the rest, and so on; many tokens with little
  * each can still use nearly all of it.
  */
-#ifndef ACTORS_CONTRACT_SHARE_H
-#define ACTORS_CONTRACT_SHARE_H
+#ifndef ACTORS_CONTRACT_FAIR_SHARE_H
+#define ACTORS_CONTRACT_FAIR_SHARE_H
 
 #include <stdint.h>
 

@@ -1,5 +1,5 @@
 /*
- * blame.h - what is to blame if a function of an application ends the process, and the refusal of
+ * crash_blame.h - what is to blame if a function of an application ends the process, and the refusal of
  *           what has done so twice (crashes.h).
  *
  * Call ac_blame_call, _entity, _replay, _event or _upcast before the function `what`, and
@@ -8,8 +8,8 @@
  * Threads: any; what is being done is a thread's own.
  * Memory:  arguments are borrowed until rt_crash_leave.
  */
-#ifndef ACTORS_CONTRACT_BLAME_H
-#define ACTORS_CONTRACT_BLAME_H
+#ifndef ACTORS_CONTRACT_CRASH_BLAME_H
+#define ACTORS_CONTRACT_CRASH_BLAME_H
 
 #include <troupe/application.h>
 

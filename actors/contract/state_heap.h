@@ -1,12 +1,12 @@
 /*
- * heap.h - the memory of a state that is a protobuf message: taken in pieces, and given back by
+ * state_heap.h - the memory of a state that is a protobuf message: taken in pieces, and given back by
  * copying what the message still reaches.
  *
  * Threads: one at a time.
  * Memory:  from troupe_alloc, so it counts for the entity. All zero is an empty heap.
  */
-#ifndef ACTORS_CONTRACT_HEAP_H
-#define ACTORS_CONTRACT_HEAP_H
+#ifndef ACTORS_CONTRACT_STATE_HEAP_H
+#define ACTORS_CONTRACT_STATE_HEAP_H
 
 #include <troupe/aggregate.h>
 

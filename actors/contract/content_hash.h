@@ -1,13 +1,13 @@
 /*
- * content.h - a number that stands for what a command says.
+ * content_hash.h - a number that stands for what a command says.
  *
  * It is kept with the command's id, so that the same id with another command is told from a repeat.
  * The same fields with the same values give the same number, however a client writes them: as JSON
  * or protobuf, in any order, with defaults or without, known to this version or not. What a call
  * says beside its payload (deadline, expected version, what it depends on) is no content.
  */
-#ifndef ACTORS_CONTRACT_CONTENT_H
-#define ACTORS_CONTRACT_CONTENT_H
+#ifndef ACTORS_CONTRACT_CONTENT_HASH_H
+#define ACTORS_CONTRACT_CONTENT_HASH_H
 
 #include <protobuf-c/protobuf-c.h>
 

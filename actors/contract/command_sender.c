@@ -1,6 +1,6 @@
-#include "actors/contract/sender.h"
+#include "actors/contract/command_sender.h"
 
-#include "actors/contract/content.h"
+#include "actors/contract/content_hash.h"
 #include "runtime/base/hash.h"
 
 #define PROCESS_ID_BYTES 16u

@@ -1,12 +1,12 @@
 /*
- * copy.h - the command by which an entity gets the history of another one (troupe restore --only).
+ * copy_command.h - the command by which an entity gets the history of another one (troupe restore --only).
  *
  * Its payload is a stored record (persistence/record.h), whose events are appended with the time
  * that they had. They have happened before: process managers know them by their `by`, which no
  * token can be called, and leave them alone. The answer of such a record is when it was copied.
  */
-#ifndef ACTORS_CONTRACT_COPY_H
-#define ACTORS_CONTRACT_COPY_H
+#ifndef ACTORS_CONTRACT_COPY_COMMAND_H
+#define ACTORS_CONTRACT_COPY_COMMAND_H
 
 #include "runtime/base/bytes.h"
 

@@ -1,4 +1,4 @@
-#include "actors/contract/heap.h"
+#include "actors/contract/state_heap.h"
 
 #include <string.h>
 

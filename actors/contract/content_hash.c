@@ -1,4 +1,4 @@
-#include "actors/contract/content.h"
+#include "actors/contract/content_hash.h"
 
 #include "proto/field.h"
 #include "runtime/base/assert.h"

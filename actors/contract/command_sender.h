@@ -1,5 +1,5 @@
 /*
- * sender.h - whose a command id is.
+ * command_sender.h - whose a command id is.
  *
  * Callers choose their ids freely, and the node derives its own from positions and times, so two
  * senders may bring the same id to one entity. Each of them then has a command of its own. A call
@@ -8,8 +8,8 @@
  *
  * Threads: any.
  */
-#ifndef ACTORS_CONTRACT_SENDER_H
-#define ACTORS_CONTRACT_SENDER_H
+#ifndef ACTORS_CONTRACT_COMMAND_SENDER_H
+#define ACTORS_CONTRACT_COMMAND_SENDER_H
 
 #include "persistence/record.h"
 #include "proto/wire.h"
@@ -24,7 +24,7 @@ enum ac_sender_match {
 	AC_SENDER_OTHER   /* the record is another sender's, and does not concern the call */
 };
 /* Compares a call with a record that has its entity and command id. content: the call's, as
- * content.h computes it; 0: it cannot be computed, since the aggregate has no such command. */
+ * content_hash.h computes it; 0: it cannot be computed, since the aggregate has no such command. */
 enum ac_sender_match ac_sender_compare(
 	const struct pr_call *in, uint32_t content, const struct ps_record *record);
 
