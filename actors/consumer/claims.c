@@ -320,7 +320,7 @@ static bool claims_is_over_share(const struct ac_consumer *consumer)
 {
 	struct usage usage = claims_usage(consumer->host, consumer->entry->by);
 	return usage.own_bytes > 0 &&
-	       usage.own_bytes >= ac_share_of(usage.own_bytes, usage.bytes, NEW_BYTES_MAX);
+	       usage.own_bytes >= ac_fair_share(usage.own_bytes, usage.bytes, NEW_BYTES_MAX);
 }
 
 uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers__Join *join)
@@ -400,8 +400,8 @@ static bool claims_admit_new(const struct ac_consumers *host,
 			key->name, host->consumer_count);
 	}
 	if (usage.own_count >=
-			ac_share_of(usage.own_count, host->consumer_count, AC_CONSUMERS_MAX) ||
-		usage.own_bytes >= ac_share_of(usage.own_bytes, usage.bytes, NEW_BYTES_MAX)) {
+			ac_fair_share(usage.own_count, host->consumer_count, AC_CONSUMERS_MAX) ||
+		usage.own_bytes >= ac_fair_share(usage.own_bytes, usage.bytes, NEW_BYTES_MAX)) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"cannot add \"%s\": the token %s has registered %llu consumers, which is "
 			"its "

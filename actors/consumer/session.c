@@ -208,7 +208,7 @@ static bool join_has_capacity(const struct ac_consumer *consumer, struct rt_byte
 		own += rt_bytes_equal(session->by, by);
 	}
 	return own < AC_CONSUMER_TOKEN_SESSIONS &&
-	       own < ac_share_of(own, consumer->session_count, AC_CONSUMER_SESSIONS_MAX);
+	       own < ac_fair_share(own, consumer->session_count, AC_CONSUMER_SESSIONS_MAX);
 }
 
 static bool join_has_writer(const struct ac_consumer *consumer)

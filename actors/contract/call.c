@@ -73,7 +73,7 @@ void ac_call_move_answer(struct ac_call *to, struct ac_call *from)
 }
 
 /* Room for an answer's bytes, instead of what the call held until now. */
-static uint8_t *call_room(struct ac_call *call, size_t size)
+static uint8_t *call_reserve(struct ac_call *call, size_t size)
 {
 	ac_call_clear(call);
 	if (size <= AC_ANSWER_INLINE) {
@@ -94,7 +94,7 @@ void ac_call_fail(struct ac_call *call, uint32_t code, const char *format, ...)
 	if (size >= sizeof(text)) {
 		size = sizeof(text) - 1;
 	}
-	uint8_t *at = call_room(call, size);
+	uint8_t *at = call_reserve(call, size);
 	memcpy(at, text, size);
 	call->out.code = code;
 	call->out.payload = (struct rt_bytes){0};
@@ -105,7 +105,7 @@ void ac_call_refuse(
 	struct ac_call *call, uint32_t code, const char *reason, struct rt_bytes payload)
 {
 	size_t size = strlen(reason);
-	uint8_t *at = call_room(call, size + payload.size);
+	uint8_t *at = call_reserve(call, size + payload.size);
 	memcpy(at, reason, size);
 	if (payload.size > 0) {
 		memcpy(at + size, payload.data, payload.size);
@@ -117,7 +117,7 @@ void ac_call_refuse(
 
 void ac_call_payload(struct ac_call *call, struct rt_bytes payload)
 {
-	uint8_t *at = call_room(call, payload.size);
+	uint8_t *at = call_reserve(call, payload.size);
 	if (payload.size > 0) {
 		memcpy(at, payload.data, payload.size);
 	}

@@ -88,7 +88,7 @@ static bool catalog_is_namesake(const struct ac_catalog_entry *entry, const stru
 	       strcmp(entry->type->aggregate->name, type->aggregate->name) == 0;
 }
 
-static enum ac_catalog_standing catalog_standing(const struct ac_catalog *catalog,
+static enum ac_catalog_state catalog_state(const struct ac_catalog *catalog,
 	const struct ac_type *type, const struct ac_type **out_shown)
 {
 	const struct ac_type *shown = NULL;
@@ -108,21 +108,21 @@ static enum ac_catalog_standing catalog_standing(const struct ac_catalog *catalo
 	return shown == type ? AC_CATALOG_SHOWN : entered ? AC_CATALOG_ENTERED : AC_CATALOG_CHANGED;
 }
 
-enum ac_catalog_standing ac_catalog_standing_of(
+enum ac_catalog_state ac_catalog_state_of(
 	const struct ac_registry *registry, const struct ac_type *type, uint64_t *out_count)
 {
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	const struct ac_type *shown;
-	enum ac_catalog_standing standing = catalog_standing(catalog, type, &shown);
+	enum ac_catalog_state state = catalog_state(catalog, type, &shown);
 	*out_count = catalog->count;
 	pthread_mutex_unlock(&catalog->mutex);
-	return standing;
+	return state;
 }
 
 static bool catalog_is_to_show(const struct ac_catalog *catalog, const struct ac_type *type)
 {
 	const struct ac_type *shown;
-	if (catalog_standing(catalog, type, &shown) != AC_CATALOG_CHANGED) {
+	if (catalog_state(catalog, type, &shown) != AC_CATALOG_CHANGED) {
 		return true;
 	}
 	for (const struct troupe_event_type *event = type->aggregate->events; event->name != NULL;
@@ -141,7 +141,7 @@ static void catalog_drop(
 {
 	const struct ac_type *shown;
 	struct ac_catalog_entry *last = NULL;
-	bool was_shown = catalog_standing(catalog, type, &shown) == AC_CATALOG_SHOWN;
+	bool was_shown = catalog_state(catalog, type, &shown) == AC_CATALOG_SHOWN;
 	for (struct ac_catalog_entry *entry = catalog->entries;
 		entry < catalog->entries + catalog->count; entry++) {
 		if (entry->type == type) {
@@ -173,17 +173,17 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 	void *copy = memcpy(RT_MUST(malloc(packed.size)), packed.data, packed.size);
 	struct ac_catalog_entry entry = {.packed = rt_bytes_of(copy, packed.size)};
 	struct rt_errinfo info = {.text = "it is malformed"};
-	Troupe__Work__Type *said =
+	Troupe__Work__Type *declared =
 		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	rt_err err = RT_E_CORRUPT;
-	if (said != NULL && stub != 0) {
-		err = ac_catalog_declare_stub(registry, said, stub, &entry.type, &info);
+	if (declared != NULL && stub != 0) {
+		err = ac_catalog_declare_stub(registry, declared, stub, &entry.type, &info);
 		entry.stub = err == RT_OK;
 	}
-	if (said != NULL && !entry.stub) {
-		err = ac_registry_declare(registry, said, &entry.type, &info);
+	if (declared != NULL && !entry.stub) {
+		err = ac_registry_declare(registry, declared, &entry.type, &info);
 	}
-	entry.dropped = err == RT_OK && said->catalog != NULL && said->catalog->dropped;
+	entry.dropped = err == RT_OK && declared->catalog != NULL && declared->catalog->dropped;
 	if (entry.dropped) {
 		catalog_drop(registry, catalog, entry.type);
 	} else if (err == RT_OK && catalog_is_to_show(catalog, entry.type)) {
@@ -195,10 +195,10 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 	}
 	if (err == RT_OK) {
 		const struct ac_release *known = ac_release_of(entry.type);
-		ac_catalog_weigh(registry, &entry, known != NULL && !known->dropped);
-		ac_releases_enter(registry, entry.type, said->catalog, catalog->count + 1);
-		const char *by = said->catalog != NULL && said->catalog->by[0] != '\0'
-					 ? said->catalog->by
+		ac_catalog_measure_entry(registry, &entry, known != NULL && !known->dropped);
+		ac_releases_enter(registry, entry.type, declared->catalog, catalog->count + 1);
+		const char *by = declared->catalog != NULL && declared->catalog->by[0] != '\0'
+					 ? declared->catalog->by
 					 : ac_catalog_first_token(catalog, entry.type);
 		if (by != NULL) {
 			entry.by = RT_MUST(strdup(by));
@@ -206,7 +206,7 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 	}
 	free(catalog->sums);
 	catalog->sums = NULL;
-	troupe__work__type__free_unpacked(said, NULL);
+	troupe__work__type__free_unpacked(declared, NULL);
 	RT_ARRAY_GROW(catalog->entries, catalog->cap, catalog->count + 1);
 	catalog->entries[catalog->count++] = entry;
 }
@@ -341,7 +341,7 @@ const ProtobufCMessageDescriptor *ac_catalog_message(const struct ac_registry *r
 		if (ac_type_reads(each, manifest, version, &index, NULL) != RT_OK) {
 			continue;
 		}
-		each = ac_catalog_whole(registry, each);
+		each = ac_catalog_resolve_stub(registry, each);
 		if (each != NULL) {
 			const struct troupe_event_type *event = &each->aggregate->events[index];
 			return version == event->version

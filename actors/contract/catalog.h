@@ -65,7 +65,7 @@ bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_t
 void ac_catalog_status(const struct ac_registry *registry, struct pr_buffer *out);
 
 /* ---- what it says ---- */
-enum ac_catalog_standing {
+enum ac_catalog_state {
 	AC_CATALOG_SHOWN,
 	AC_CATALOG_ENTERED, /* but another declaration of its name is shown */
 	AC_CATALOG_CHANGED, /* only others of its name are there */
@@ -73,7 +73,7 @@ enum ac_catalog_standing {
 	AC_CATALOG_FIRST    /* of its name */
 };
 /* *out_count: the entries that this rests on. */
-enum ac_catalog_standing ac_catalog_standing_of(
+enum ac_catalog_state ac_catalog_state_of(
 	const struct ac_registry *registry, const struct ac_type *type, uint64_t *out_count);
 /* Walks `type` and then the other declarations of its name and encoding that are not dropped, the
  * newest first. *cursor starts as 0. NULL: the end. */

@@ -46,16 +46,16 @@ const char *ac_catalog_first_token(const struct ac_catalog *catalog, const struc
 /* ---- catalog_load.c ---- */
 /* Like ac_registry_declare, for a stub of `said`. The number tells stubs apart. */
 RT_NODISCARD rt_err ac_catalog_declare_stub(const struct ac_registry *registry,
-	const Troupe__Work__Type *said, uint64_t number, const struct ac_type **out,
+	const Troupe__Work__Type *declared, uint64_t number, const struct ac_type **out,
 	struct rt_errinfo *info);
 /* Returns the whole declaration if `type` is a stub, else `type`. NULL: the copy no longer has it.
  * May take the lock. */
-const struct ac_type *ac_catalog_whole(
+const struct ac_type *ac_catalog_resolve_stub(
 	const struct ac_registry *registry, const struct ac_type *type);
 
 /* ---- catalog_limits.c ---- */
 /* Sets `bytes` and `name_index`. repeat: the entry's release was there already. */
-void ac_catalog_weigh(
+void ac_catalog_measure_entry(
 	const struct ac_registry *registry, struct ac_catalog_entry *entry, bool repeat);
 
 #endif

@@ -75,7 +75,7 @@ static const struct ac_catalog_sums *limits_sum(struct ac_catalog *catalog)
 	return catalog->sums = sums;
 }
 
-void ac_catalog_weigh(
+void ac_catalog_measure_entry(
 	const struct ac_registry *registry, struct ac_catalog_entry *entry, bool repeat)
 {
 	entry->bytes = limits_entry_bytes(entry->type, repeat);
@@ -120,8 +120,8 @@ static rt_err limits_admit_token(const struct ac_catalog_sums *sums, uint64_t bu
 	size_t at = limits_find_token(sums, by);
 	const struct token_sum token =
 		at < sums->token_count ? sums->tokens[at] : (struct token_sum){0};
-	uint64_t bytes = ac_share_of(token.bytes, sums->bytes, budget);
-	uint64_t types = ac_share_of(token.types, sums->types, AC_DECLARED_MAX);
+	uint64_t bytes = ac_fair_share(token.bytes, sums->bytes, budget);
+	uint64_t types = ac_fair_share(token.types, sums->types, AC_DECLARED_MAX);
 	if (token.bytes + demand->bytes > bytes) {
 		return rt_errinfo_set(info, RT_E_FULL,
 			"the releases of token %.*s would take %" PRIu64
@@ -210,7 +210,7 @@ bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_t
 	size_t at = by != NULL ? limits_find_token(sums, rt_bytes_str(by)) : sums->token_count;
 	if (may && at < sums->token_count) {
 		uint64_t held = sums->tokens[at].bytes;
-		may = held < ac_share_of(held, sums->bytes, ac_declared_budget(registry));
+		may = held < ac_fair_share(held, sums->bytes, ac_declared_budget(registry));
 	}
 	pthread_mutex_unlock(&catalog->mutex);
 	return may;
@@ -251,10 +251,10 @@ void ac_catalog_status(const struct ac_registry *registry, struct pr_buffer *out
 	}
 	for (const struct token_sum *token = sums->tokens; token < sums->tokens + sums->token_count;
 		token++) {
-		fullest_note(&fullest, token->bytes, ac_share_of(token->bytes, sums->bytes, budget),
-			"token ", token->name);
+		fullest_note(&fullest, token->bytes,
+			ac_fair_share(token->bytes, sums->bytes, budget), "token ", token->name);
 		fullest_note(&fullest, token->types,
-			ac_share_of(token->types, sums->types, AC_DECLARED_MAX), "token ",
+			ac_fair_share(token->types, sums->types, AC_DECLARED_MAX), "token ",
 			token->name);
 	}
 	char text[128];

@@ -79,8 +79,9 @@ void ac_catalog_load(
 	free(parts);
 }
 
-rt_err ac_catalog_declare_stub(const struct ac_registry *registry, const Troupe__Work__Type *said,
-	uint64_t number, const struct ac_type **out, struct rt_errinfo *info)
+rt_err ac_catalog_declare_stub(const struct ac_registry *registry,
+	const Troupe__Work__Type *declared, uint64_t number, const struct ac_type **out,
+	struct rt_errinfo *info)
 {
 	static char shape_name[] = "Dropped";
 	char code[32];
@@ -90,17 +91,18 @@ rt_err ac_catalog_declare_stub(const struct ac_registry *registry, const Troupe_
 	rt_arena_init(&arena, 0, 0);
 	snprintf(code, sizeof(code), STUB_CODE "%" PRIu64, number);
 	shape.name = shape_name;
-	stub.name = said->name;
-	stub.protobuf = said->protobuf;
-	stub.snapshot_version = said->snapshot_version;
+	stub.name = declared->name;
+	stub.protobuf = declared->protobuf;
+	stub.snapshot_version = declared->snapshot_version;
 	stub.code = code;
 	stub.messages = &shapes;
 	stub.n_messages = 1;
-	stub.n_events = said->n_events;
-	stub.events = ac_declared_table(&arena, said->n_events, sizeof(Troupe__Work__EventType *));
-	for (size_t i = 0; i < said->n_events; i++) {
+	stub.n_events = declared->n_events;
+	stub.events =
+		ac_declared_table(&arena, declared->n_events, sizeof(Troupe__Work__EventType *));
+	for (size_t i = 0; i < declared->n_events; i++) {
 		Troupe__Work__EventType *event = ac_declared_table(&arena, 0, sizeof(*event));
-		*event = *said->events[i];
+		*event = *declared->events[i];
 		event->message = shape_name;
 		event->older = ac_declared_table(&arena, event->n_older, sizeof(char *));
 		for (size_t k = 0; k < event->n_older; k++) {
@@ -113,7 +115,7 @@ rt_err ac_catalog_declare_stub(const struct ac_registry *registry, const Troupe_
 	return err;
 }
 
-const struct ac_type *ac_catalog_whole(
+const struct ac_type *ac_catalog_resolve_stub(
 	const struct ac_registry *registry, const struct ac_type *type)
 {
 	if (strncmp(type->declaration->code, STUB_CODE, sizeof(STUB_CODE) - 1) != 0) {
@@ -126,12 +128,12 @@ const struct ac_type *ac_catalog_whole(
 	}
 	if (entry < end && entry->stub && entry->whole == NULL) {
 		struct rt_errinfo info = {0};
-		Troupe__Work__Type *said = RT_MUST(
+		Troupe__Work__Type *declared = RT_MUST(
 			pr_validate_unpack(&troupe__work__type__descriptor, NULL, entry->packed));
-		if (ac_registry_declare(registry, said, &entry->whole, &info) != RT_OK) {
+		if (ac_registry_declare(registry, declared, &entry->whole, &info) != RT_OK) {
 			entry->whole = NULL;
 		}
-		troupe__work__type__free_unpacked(said, NULL);
+		troupe__work__type__free_unpacked(declared, NULL);
 	}
 	type = entry == end ? NULL : entry->stub ? entry->whole : type;
 	pthread_mutex_unlock(&catalog->mutex);

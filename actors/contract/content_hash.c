@@ -47,11 +47,11 @@ uint32_t ac_content_of(
 	if (!plain && call->content == 0) {
 		size_t size = protobuf_c_message_get_packed_size(message);
 		/* Many empty messages with many fields may have filled the arena. */
-		uint8_t *room = rt_arena_alloc(arena, size);
-		uint8_t *packed = room != NULL ? room : RT_MUST(malloc(size + 1));
+		uint8_t *space = rt_arena_alloc(arena, size);
+		uint8_t *packed = space != NULL ? space : RT_MUST(malloc(size + 1));
 		size = protobuf_c_message_pack(message, packed);
 		sum = sum_of(rt_bytes_of(packed, size), &plain);
-		free(room != NULL ? NULL : packed);
+		free(space != NULL ? NULL : packed);
 	}
 	return ac_content_of_hash(call, sum);
 }

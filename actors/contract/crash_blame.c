@@ -16,7 +16,7 @@ static _Thread_local struct {
 	const struct ps_event *stored;
 	const struct troupe_view_event *event;
 	uint64_t seq;
-} scene;
+} context;
 static void (*_Atomic reporter)(struct ac_crash *crash);
 
 /* ---- keys; they are stored, and compared between nodes ---- */
@@ -67,7 +67,7 @@ static void blame_report(const struct rt_crash_text *text, struct ac_crash *cras
 	void (*report)(struct ac_crash *) = reporter;
 	if (report != NULL) {
 		crash->time_ms = rt_clock_wall_ms();
-		crash->build = rt_build_id_at(scene.name);
+		crash->build = rt_build_id_at(context.name);
 		memcpy(crash->text, text->data, text->size);
 		report(crash);
 	}
@@ -75,14 +75,15 @@ static void blame_report(const struct rt_crash_text *text, struct ac_crash *cras
 
 static void witness_call(struct rt_crash_text *text)
 {
-	const struct pr_call *call = scene.call;
+	const struct pr_call *call = context.call;
 	rt_crash_add(text, " of ", call->type);
 	rt_crash_add(text, "/", call->id);
 	rt_crash_add(text, ", ", call->name);
 	if (call->kind == TROUPE__KIND__KIND_COMMAND) {
 		rt_crash_add_id(text, ", command id ", call->command_id);
 	}
-	struct ac_crash crash = {.keys = {blame_call_key(call), blame_request_key(call, scene.seq)},
+	struct ac_crash crash = {
+		.keys = {blame_call_key(call), blame_request_key(call, context.seq)},
 		.command = rt_hash(call->command_id.data, call->command_id.size)};
 	blame_report(text, &crash);
 }
@@ -93,18 +94,18 @@ static void witness_entity(struct rt_crash_text *text)
 	ac_pid_split(rt_crash_context.entity, &type, &id);
 	rt_crash_add(text, " of ", type);
 	rt_crash_add(text, "/", id);
-	if (scene.record != NULL) {
-		rt_crash_add_number(text, ", event ", scene.seq);
-		rt_crash_add(text, " ", scene.stored->manifest);
-		rt_crash_add_id(text, ", command id ", scene.record->command_id);
+	if (context.record != NULL) {
+		rt_crash_add_number(text, ", event ", context.seq);
+		rt_crash_add(text, " ", context.stored->manifest);
+		rt_crash_add_id(text, ", command id ", context.record->command_id);
 	}
 	blame_report(text, &(struct ac_crash){.keys = {blame_key(0, type, id)}});
 }
 
 static void witness_event(struct rt_crash_text *text)
 {
-	const struct troupe_view_event *event = scene.event;
-	rt_crash_add(text, " of ", rt_bytes_str(scene.name));
+	const struct troupe_view_event *event = context.event;
+	rt_crash_add(text, " of ", rt_bytes_str(context.name));
 	rt_crash_add(text, " for ", rt_bytes_str(event->type));
 	rt_crash_add(text, "/", rt_bytes_str(event->id));
 	rt_crash_add_number(text, ", event ", event->seq);
@@ -112,17 +113,17 @@ static void witness_event(struct rt_crash_text *text)
 	rt_crash_add_id(text, event->command_id_size > 0 ? ", command id " : "",
 		rt_bytes_of(event->command_id, event->command_id_size));
 	struct ac_crash crash = {
-		.keys = {blame_event_key(rt_crash_context.what, scene.name, event)}};
+		.keys = {blame_event_key(rt_crash_context.what, context.name, event)}};
 	blame_report(text, &crash);
 }
 
 static void witness_upcast(struct rt_crash_text *text)
 {
-	rt_crash_add(text, " of ", rt_bytes_str(scene.name));
+	rt_crash_add(text, " of ", rt_bytes_str(context.name));
 	rt_crash_add(text, "/", rt_crash_context.entity);
-	rt_crash_add(text, ", event ", scene.stored->manifest);
-	rt_crash_add_number(text, " of version ", scene.stored->version);
-	struct ac_crash crash = {.keys = {blame_upcast_key(scene.name, scene.stored)}};
+	rt_crash_add(text, ", event ", context.stored->manifest);
+	rt_crash_add_number(text, " of version ", context.stored->version);
+	struct ac_crash crash = {.keys = {blame_upcast_key(context.name, context.stored)}};
 	blame_report(text, &crash);
 }
 
@@ -131,7 +132,7 @@ static void witness_upcast(struct rt_crash_text *text)
 static void blame_begin(const char *what, const char *name, struct rt_bytes whose,
 	void (*witness)(struct rt_crash_text *text))
 {
-	scene.name = name;
+	context.name = name;
 	rt_crash_enter(what, whose, (struct rt_bytes){0});
 	rt_crash_context.describe = witness;
 }
@@ -139,34 +140,35 @@ static void blame_begin(const char *what, const char *name, struct rt_bytes whos
 void ac_blame_call(const char *what, const struct troupe_aggregate *aggregate,
 	const struct pr_call *call, uint64_t seq)
 {
-	scene.call = call;
-	scene.seq = seq;
+	context.call = call;
+	context.seq = seq;
 	blame_begin(what, aggregate->name, call->id, witness_call);
 }
 
 void ac_blame_entity(
 	const char *what, const struct troupe_aggregate *aggregate, struct rt_bytes pid)
 {
-	scene.record = NULL;
+	context.record = NULL;
 	blame_begin(what, aggregate->name, pid, witness_entity);
 }
 
 void ac_blame_replay(const struct troupe_aggregate *aggregate, const struct ps_record *record,
 	const struct ps_event *stored, uint64_t seq)
 {
-	scene.record = record;
-	scene.stored = stored;
-	scene.seq = seq;
+	context.record = record;
+	context.stored = stored;
+	context.seq = seq;
 	blame_begin("evolve", aggregate->name, record->pid, witness_entity);
 }
 
 rt_err ac_blame_event(const char *what, const char *reader, const struct troupe_view_event *event,
 	struct rt_errinfo *info)
 {
-	if (ac_crashes_barring && ac_crashes_bar(blame_event_key(what, reader, event), 0, info)) {
+	if (ac_crashes_any_quarantined &&
+		ac_crashes_is_quarantined(blame_event_key(what, reader, event), 0, info)) {
 		return RT_E_INVAL;
 	}
-	scene.event = event;
+	context.event = event;
 	blame_begin(what, reader, rt_bytes_str(reader), witness_event);
 	rt_crash_context.message = rt_bytes_str(event->id);
 	return RT_OK;
@@ -175,11 +177,11 @@ rt_err ac_blame_event(const char *what, const char *reader, const struct troupe_
 rt_err ac_blame_upcast(const struct troupe_aggregate *aggregate, struct rt_bytes id,
 	const struct ps_event *stored, struct rt_errinfo *info)
 {
-	if (ac_crashes_barring &&
-		ac_crashes_bar(blame_upcast_key(aggregate->name, stored), 0, info)) {
+	if (ac_crashes_any_quarantined &&
+		ac_crashes_is_quarantined(blame_upcast_key(aggregate->name, stored), 0, info)) {
 		return RT_E_INVAL;
 	}
-	scene.stored = stored;
+	context.stored = stored;
 	blame_begin("an upcaster", aggregate->name, id, witness_upcast);
 	return RT_OK;
 }
@@ -189,7 +191,7 @@ rt_err ac_blame_upcast(const struct troupe_aggregate *aggregate, struct rt_bytes
 static bool blame_fail(struct ac_call *call, uint64_t key, uint64_t command)
 {
 	struct rt_errinfo why;
-	if (!ac_crashes_bar(key, command, &why)) {
+	if (!ac_crashes_is_quarantined(key, command, &why)) {
 		return false;
 	}
 	ac_call_fail(call, TROUPE__CODE__CODE_QUARANTINED, "%s", why.text);
@@ -199,7 +201,7 @@ static bool blame_fail(struct ac_call *call, uint64_t key, uint64_t command)
 bool ac_blame_refuses(struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
-	if (!ac_crashes_barring || in->kind == TROUPE__KIND__KIND_EVENTS) {
+	if (!ac_crashes_any_quarantined || in->kind == TROUPE__KIND__KIND_EVENTS) {
 		return false;
 	}
 	bool may_repeat = in->kind == TROUPE__KIND__KIND_COMMAND && (!in->made || in->settled);
@@ -210,7 +212,7 @@ bool ac_blame_refuses(struct ac_call *call)
 
 bool ac_blame_refuses_decision(struct ac_call *call, uint64_t seq)
 {
-	return ac_crashes_barring &&
+	return ac_crashes_any_quarantined &&
 	       (blame_fail(call, blame_call_key(&call->in), 0) ||
 		       blame_fail(call, blame_request_key(&call->in, seq), 0));
 }

@@ -13,7 +13,7 @@
 
 _Static_assert(TEXT_AT + RT_CRASH_TEXT == AC_CRASH_BYTES, "the size of a note is stored and sent");
 
-_Atomic bool ac_crashes_barring;
+_Atomic bool ac_crashes_any_quarantined;
 static _Atomic bool suspects[SUSPECTS]; /* by key; spares nearly all other keys the lock */
 static pthread_mutex_t crashes_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct ac_crash crashes[AC_CRASHES_MAX]; /* the newest first */
@@ -99,7 +99,7 @@ static bool crashes_take(const struct ac_crash *crash)
 		const struct ac_crash *barring = crashes_find(crash->keys[i], 0);
 		if (barring != NULL) {
 			suspects[crash->keys[i] % SUSPECTS] = true;
-			ac_crashes_barring = true;
+			ac_crashes_any_quarantined = true;
 			crash_explain(barring, &why);
 		}
 	}
@@ -110,7 +110,7 @@ static bool crashes_take(const struct ac_crash *crash)
 	return news;
 }
 
-bool ac_crashes_learn(struct rt_bytes notes)
+bool ac_crashes_merge(struct rt_bytes notes)
 {
 	bool news = false;
 	for (size_t at = 0; at + AC_CRASH_BYTES <= notes.size; at += AC_CRASH_BYTES) {
@@ -133,7 +133,7 @@ size_t ac_crashes_encode(uint8_t out[AC_CRASHES_MAX * AC_CRASH_BYTES])
 	return size;
 }
 
-bool ac_crashes_bar(uint64_t key, uint64_t command, struct rt_errinfo *why)
+bool ac_crashes_is_quarantined(uint64_t key, uint64_t command, struct rt_errinfo *why)
 {
 	if (key == 0 || !suspects[key % SUSPECTS]) {
 		return false;
@@ -147,7 +147,7 @@ bool ac_crashes_bar(uint64_t key, uint64_t command, struct rt_errinfo *why)
 	return barring != NULL;
 }
 
-void ac_crashes_complain(struct pr_buffer *list)
+void ac_crashes_add_alerts(struct pr_buffer *list)
 {
 	pthread_mutex_lock(&crashes_lock);
 	for (const struct ac_crash *at = crashes; at < crashes + crash_count; at++) {

@@ -31,15 +31,16 @@ struct ac_crash {
 /* Async-signal-safe. */
 void ac_crash_encode(const struct ac_crash *crash, uint8_t out[AC_CRASH_BYTES]);
 /* Takes encoded notes, one behind the other. True: the list has changed. */
-bool ac_crashes_learn(struct rt_bytes notes);
+bool ac_crashes_merge(struct rt_bytes notes);
 /* Returns the size. */
 size_t ac_crashes_encode(uint8_t out[AC_CRASHES_MAX * AC_CRASH_BYTES]);
 
-extern _Atomic bool ac_crashes_barring; /* false: no key is barred, so none need be worked out */
+extern _Atomic bool
+	ac_crashes_any_quarantined; /* false: no key is barred, so none need be worked out */
 /* True: the key is barred; `why` says what happened and what to do. command: only if one of its notes
  * has this one; 0: whichever they have. */
-bool ac_crashes_bar(uint64_t key, uint64_t command, struct rt_errinfo *why);
+bool ac_crashes_is_quarantined(uint64_t key, uint64_t command, struct rt_errinfo *why);
 /* Adds a JSON string for each thing that is barred to a list with commas. */
-void ac_crashes_complain(struct pr_buffer *list);
+void ac_crashes_add_alerts(struct pr_buffer *list);
 
 #endif

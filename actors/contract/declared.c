@@ -179,7 +179,7 @@ static bool declared_may_hold(const struct ac_declared *declared, struct rt_byte
 		all += bytes;
 		own += rt_bytes_equal(each->by, by) ? bytes : 0;
 	}
-	return by.size > 0 ? own < ac_share_of(own, all, declared->budget_bytes)
+	return by.size > 0 ? own < ac_fair_share(own, all, declared->budget_bytes)
 			   : all < declared->budget_bytes;
 }
 

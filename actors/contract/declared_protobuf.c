@@ -76,16 +76,16 @@ static void descriptors_range_add(ProtobufCIntRange *ranges, unsigned *count, in
 }
 
 static void descriptors_enum(
-	struct rt_arena *arena, const Troupe__Work__Enum *said, ProtobufCEnumDescriptor *out)
+	struct rt_arena *arena, const Troupe__Work__Enum *declared, ProtobufCEnumDescriptor *out)
 {
-	unsigned count = (unsigned)said->n_values;
+	unsigned count = (unsigned)declared->n_values;
 	struct numbered *order = ac_declared_table(arena, count, sizeof(*order));
 	ProtobufCEnumValue *values = ac_declared_table(arena, count, sizeof(*values));
 	ProtobufCEnumValueIndex *names = ac_declared_table(arena, count, sizeof(*names));
 	ProtobufCIntRange *ranges = ac_declared_table(arena, count, sizeof(*ranges));
 	*out = (ProtobufCEnumDescriptor){.magic = PROTOBUF_C__ENUM_DESCRIPTOR_MAGIC,
-		.name = said->name,
-		.short_name = descriptors_short_name(said->name),
+		.name = declared->name,
+		.short_name = descriptors_short_name(declared->name),
 		.c_name = "",
 		.package_name = "",
 		.values = values,
@@ -93,7 +93,7 @@ static void descriptors_enum(
 		.values_by_name = names,
 		.value_ranges = ranges};
 	for (unsigned i = 0; i < count; i++) {
-		order[i] = (struct numbered){said->values[i], said->numbers[i], i};
+		order[i] = (struct numbered){declared->values[i], declared->numbers[i], i};
 	}
 	qsort(order, count, sizeof(*order), descriptors_by_number);
 	for (unsigned i = 0; i < count; i++) {
@@ -111,13 +111,13 @@ static void descriptors_enum(
 }
 
 static ProtobufCFieldDescriptor descriptors_field(
-	const struct descriptors *all, const Troupe__Work__Field *said)
+	const struct descriptors *all, const Troupe__Work__Field *declared)
 {
-	ProtobufCFieldDescriptor field = {.name = said->name,
-		.id = said->number,
-		.label = said->optional ? PROTOBUF_C_LABEL_OPTIONAL : PROTOBUF_C_LABEL_NONE};
-	int scalar = ac_declared_scalar(said->type);
-	int shape = ac_declared_shape(all->type, said->type);
+	ProtobufCFieldDescriptor field = {.name = declared->name,
+		.id = declared->number,
+		.label = declared->optional ? PROTOBUF_C_LABEL_OPTIONAL : PROTOBUF_C_LABEL_NONE};
+	int scalar = ac_declared_scalar(declared->type);
+	int shape = ac_declared_shape(all->type, declared->type);
 	if (scalar >= 0) {
 		field.type = (ProtobufCType)scalar;
 	} else if (shape >= 0) {
@@ -125,16 +125,16 @@ static ProtobufCFieldDescriptor descriptors_field(
 		field.descriptor = &all->messages[shape];
 	} else {
 		field.type = PROTOBUF_C_TYPE_ENUM;
-		field.descriptor = &all->enums[ac_declared_enum(all->type, said->type)];
+		field.descriptor = &all->enums[ac_declared_enum(all->type, declared->type)];
 	}
-	if (said->repeated) {
+	if (declared->repeated) {
 		field.label = PROTOBUF_C_LABEL_REPEATED;
 		field.flags = pr_wire_type_of(field.type) != PR_WIRE_BYTES
 				      ? PROTOBUF_C_FIELD_FLAG_PACKED
 				      : 0;
-	} else if (said->oneof != 0) {
+	} else if (declared->oneof != 0) {
 		field.flags = PROTOBUF_C_FIELD_FLAG_ONEOF;
-	} else if (field.type == PROTOBUF_C_TYPE_STRING && !said->optional) {
+	} else if (field.type == PROTOBUF_C_TYPE_STRING && !declared->optional) {
 		field.default_value = protobuf_c_empty_string;
 	}
 	return field;
@@ -156,18 +156,18 @@ static void descriptors_place(ProtobufCFieldDescriptor *field, size_t *size)
 							       : sizeof(uint64_t);
 }
 
-static void descriptors_message(const struct descriptors *all, const Troupe__Work__Shape *said,
+static void descriptors_message(const struct descriptors *all, const Troupe__Work__Shape *declared,
 	ProtobufCMessageDescriptor *out)
 {
-	unsigned count = (unsigned)said->n_fields;
+	unsigned count = (unsigned)declared->n_fields;
 	struct numbered *order = ac_declared_table(all->arena, count, sizeof(*order));
 	ProtobufCFieldDescriptor *fields = ac_declared_table(all->arena, count, sizeof(*fields));
 	unsigned *names = ac_declared_table(all->arena, count, sizeof(*names));
 	uint32_t *oneofs = ac_declared_table(all->arena, count, sizeof(*oneofs));
 	ProtobufCIntRange *ranges = ac_declared_table(all->arena, count, sizeof(*ranges));
 	*out = (ProtobufCMessageDescriptor){.magic = PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
-		.name = said->name,
-		.short_name = descriptors_short_name(said->name),
+		.name = declared->name,
+		.short_name = descriptors_short_name(declared->name),
 		.c_name = "",
 		.package_name = "",
 		.sizeof_message = sizeof(ProtobufCMessage),
@@ -176,13 +176,13 @@ static void descriptors_message(const struct descriptors *all, const Troupe__Wor
 		.fields_sorted_by_name = names,
 		.field_ranges = ranges};
 	for (unsigned i = 0; i < count; i++) {
-		order[i] =
-			(struct numbered){said->fields[i]->name, (int)said->fields[i]->number, i};
+		order[i] = (struct numbered){
+			declared->fields[i]->name, (int)declared->fields[i]->number, i};
 	}
 	qsort(order, count, sizeof(*order), descriptors_by_number);
 	for (unsigned i = 0; i < count; i++) {
-		fields[i] = descriptors_field(all, said->fields[order[i].index]);
-		oneofs[i] = said->fields[order[i].index]->oneof;
+		fields[i] = descriptors_field(all, declared->fields[order[i].index]);
+		oneofs[i] = declared->fields[order[i].index]->oneof;
 		unsigned first = oneofs[i] == 0 ? i : 0;
 		while (oneofs[first] != oneofs[i]) {
 			first++;

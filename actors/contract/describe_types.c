@@ -74,14 +74,14 @@ static Troupe__MessageType *describe_message(struct rt_arena *arena, const char 
 }
 
 /* ---- what workers say in JSON ---- */
-static size_t describe_shape(struct rt_arena *arena, const Troupe__Work__Type *said,
+static size_t describe_shape(struct rt_arena *arena, const Troupe__Work__Type *declared,
 	const char *name, Troupe__FieldType ***out)
 {
-	int index = ac_declared_shape(said, name);
-	size_t count = index < 0 ? 0 : said->messages[index]->n_fields;
+	int index = ac_declared_shape(declared, name);
+	size_t count = index < 0 ? 0 : declared->messages[index]->n_fields;
 	Troupe__FieldType **fields = rt_arena_alloc(arena, (count + 1) * sizeof(*fields));
 	for (size_t i = 0; i < count; i++) {
-		const Troupe__Work__Field *field = said->messages[index]->fields[i];
+		const Troupe__Work__Field *field = declared->messages[index]->fields[i];
 		fields[i] = rt_arena_alloc(arena, sizeof(**fields));
 		troupe__field_type__init(fields[i]);
 		fields[i]->name = field->name;
@@ -95,13 +95,14 @@ static size_t describe_shape(struct rt_arena *arena, const Troupe__Work__Type *s
 	return count;
 }
 
-static void describe_signatures(struct rt_arena *arena, const Troupe__Work__Type *said,
+static void describe_signatures(struct rt_arena *arena, const Troupe__Work__Type *declared,
 	Troupe__Work__Signature *const *table, size_t count, Troupe__MessageType **out)
 {
 	for (size_t i = 0; i < count; i++) {
-		out[i]->n_fields = describe_shape(arena, said, table[i]->message, &out[i]->fields);
+		out[i]->n_fields =
+			describe_shape(arena, declared, table[i]->message, &out[i]->fields);
 		out[i]->n_reply_fields =
-			describe_shape(arena, said, table[i]->reply, &out[i]->reply_fields);
+			describe_shape(arena, declared, table[i]->reply, &out[i]->reply_fields);
 		out[i]->reply = table[i]->reply;
 	}
 }
@@ -110,12 +111,12 @@ static void describe_signatures(struct rt_arena *arena, const Troupe__Work__Type
 static Troupe__MessageType *describe_event(struct rt_arena *arena, struct ac_catalog_event of)
 {
 	const struct troupe_event_type *event = &ac_type_aggregate(of.type)->events[of.index];
-	const Troupe__Work__Type *said = ac_type_declaration(of.type);
+	const Troupe__Work__Type *declared = ac_type_declaration(of.type);
 	Troupe__MessageType *out = describe_message(arena, event->name, event->message, NULL);
 	out->version = event->version;
 	if (event->message == NULL) {
-		out->n_fields =
-			describe_shape(arena, said, said->events[of.index]->message, &out->fields);
+		out->n_fields = describe_shape(
+			arena, declared, declared->events[of.index]->message, &out->fields);
 	}
 	return out;
 }
@@ -127,13 +128,13 @@ static Troupe__AggregateType *describe_type(
 		TABLE_MAX = 256
 	};
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
-	const Troupe__Work__Type *said = ac_type_declaration(type);
+	const Troupe__Work__Type *declared = ac_type_declaration(type);
 	struct ac_catalog_event events[AC_CATALOG_EVENTS];
 	Troupe__AggregateType *out = rt_arena_alloc(arena, sizeof(*out));
 	troupe__aggregate_type__init(out);
 	out->name = (char *)(uintptr_t)aggregate->name;
-	out->workers = said != NULL;
-	out->json = said != NULL && !said->protobuf;
+	out->workers = declared != NULL;
+	out->json = declared != NULL && !declared->protobuf;
 	out->commands = rt_arena_alloc(arena, TABLE_MAX * sizeof(*out->commands));
 	out->queries = rt_arena_alloc(arena, TABLE_MAX * sizeof(*out->queries));
 	for (const struct troupe_command_type *c = aggregate->commands;
@@ -146,9 +147,11 @@ static Troupe__AggregateType *describe_type(
 		out->queries[out->n_queries++] =
 			describe_message(arena, q->name, q->message, q->reply);
 	}
-	if (said != NULL && !said->protobuf) {
-		describe_signatures(arena, said, said->commands, out->n_commands, out->commands);
-		describe_signatures(arena, said, said->queries, out->n_queries, out->queries);
+	if (declared != NULL && !declared->protobuf) {
+		describe_signatures(
+			arena, declared, declared->commands, out->n_commands, out->commands);
+		describe_signatures(
+			arena, declared, declared->queries, out->n_queries, out->queries);
 	}
 	out->n_events = ac_catalog_events(registry, type, events);
 	out->events = rt_arena_alloc(arena, (out->n_events + 1) * sizeof(*out->events));

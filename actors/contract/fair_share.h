@@ -12,7 +12,7 @@
 
 /* Returns the most that a token may hold while the others keep what they have. `used` includes
  * `held`. The token may take more if `held` is less. */
-static inline uint64_t ac_share_of(uint64_t held, uint64_t used, uint64_t capacity)
+static inline uint64_t ac_fair_share(uint64_t held, uint64_t used, uint64_t capacity)
 {
 	uint64_t others = used - held;
 	return others < capacity ? ((capacity - others) * 3 + 3) / 4 : 0;

@@ -11,7 +11,7 @@
 #define ITEM_HEAD 6u /* tag and length */
 
 /* Room for an item of the Outcome. NULL: a defect. */
-static uint8_t *out_plan_room(struct troupe_out *out, unsigned field, size_t size)
+static uint8_t *out_plan_reserve(struct troupe_out *out, unsigned field, size_t size)
 {
 	if (out->plans_size + size > AC_OUT_BYTES) {
 		ac_out_defect(out, "more output than a record may hold", "timers and effects");
@@ -46,8 +46,8 @@ static void out_plan_timer(struct troupe_out *out, Troupe__Work__Timer *timer, c
 			RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
 		timer->payload.len = protobuf_c_message_pack(message, timer->payload.data);
 	}
-	uint8_t *at =
-		out_plan_room(out, AC_OUTCOME_TIMER, troupe__work__timer__get_packed_size(timer));
+	uint8_t *at = out_plan_reserve(
+		out, AC_OUTCOME_TIMER, troupe__work__timer__get_packed_size(timer));
 	if (at != NULL) {
 		troupe__work__timer__pack(timer, at);
 	}
@@ -96,7 +96,7 @@ void troupe_effect_handling(
 {
 	out_check_message(out, effect->command, effect->message);
 	struct rt_bytes packed = ac_effect_pack_handling(effect, handled);
-	uint8_t *at = out_plan_room(out, AC_OUTCOME_EFFECT, packed.size);
+	uint8_t *at = out_plan_reserve(out, AC_OUTCOME_EFFECT, packed.size);
 	if (at != NULL) {
 		memcpy(at, packed.data, packed.size);
 	}

@@ -42,7 +42,7 @@ static int plans_shown(struct rt_bytes text)
 	return text.size <= 2 * AC_TIMER_NAME_MAX && pr_utf8_valid(text) ? (int)text.size : 0;
 }
 
-static rt_err plans_no_room(const struct reading *reading)
+static rt_err plans_too_large(const struct reading *reading)
 {
 	return rt_errinfo_set(reading->info, RT_E_TOOLARGE, "more than a record may hold");
 }
@@ -56,7 +56,7 @@ static rt_err plans_pack_json(const struct reading *reading,
 	*payload =
 		rt_bytes_of(rt_arena_copy(reading->arena, packed.data, packed.size), packed.size);
 	rt_bytes_free(packed);
-	return payload->data == NULL ? plans_no_room(reading) : RT_OK;
+	return payload->data == NULL ? plans_too_large(reading) : RT_OK;
 }
 
 /* What is wrong is found now, and not in three days. */
@@ -175,7 +175,7 @@ static rt_err plans_read_effect(
 	timer->traceparent = planning->traceparent;
 	timer->due_ms = planning->time_ms + (planning->time_ms == 0);
 	timer->since_ms = planning->after_ms;
-	return timer->name.data == NULL ? plans_no_room(reading) : RT_OK;
+	return timer->name.data == NULL ? plans_too_large(reading) : RT_OK;
 }
 
 /* The next timer or effect. 1: one; 0: the end; -1: malformed. */
@@ -233,7 +233,7 @@ rt_err ac_plans_read(const struct ac_planning *planning, struct rt_bytes outcome
 	}
 	struct ps_timer *timers = rt_arena_alloc(arena, count * sizeof(*timers));
 	if (timers == NULL) {
-		return plans_no_room(&reading);
+		return plans_too_large(&reading);
 	}
 	for (; plans_next(&outcome, &field) == 1; reading.index++) {
 		struct ps_timer *timer = &timers[reading.index];

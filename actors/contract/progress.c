@@ -25,35 +25,36 @@ struct progress {
 	uint32_t count;
 	struct skip *skips; /* beyond the offsets */
 	uint32_t skip_count;
-	struct parting {
+	struct fork_point {
 		uint64_t *offsets;
 		size_t count;
-	} * partings;
-	uint32_t parting_count;
+	} * fork_points;
+	uint32_t fork_count;
 };
 
 static void progress_done(void *state)
 {
 	struct progress *progress = state;
-	for (uint32_t i = 0; i < progress->parting_count; i++) {
-		troupe_free(progress->partings[i].offsets);
+	for (uint32_t i = 0; i < progress->fork_count; i++) {
+		troupe_free(progress->fork_points[i].offsets);
 	}
-	troupe_free(progress->partings);
+	troupe_free(progress->fork_points);
 	troupe_free(progress->offsets);
 	troupe_free(progress->skips);
 }
 
-static void progress_add_parting(struct progress *progress, const Troupe__Process__Parted *parted)
+static void progress_add_fork_point(
+	struct progress *progress, const Troupe__Process__Parted *parted)
 {
 	size_t size = parted->n_offsets * sizeof(uint64_t);
 	uint64_t *offsets = troupe_alloc(size + 1);
 	if (size > 0) {
 		memcpy(offsets, parted->offsets, size);
 	}
-	progress->partings = troupe_realloc(
-		progress->partings, (progress->parting_count + 1) * sizeof(*progress->partings));
-	progress->partings[progress->parting_count++] =
-		(struct parting){offsets, parted->n_offsets};
+	progress->fork_points = troupe_realloc(
+		progress->fork_points, (progress->fork_count + 1) * sizeof(*progress->fork_points));
+	progress->fork_points[progress->fork_count++] =
+		(struct fork_point){offsets, parted->n_offsets};
 }
 
 static uint64_t offset_of(const struct progress *progress, uint32_t shard)
@@ -175,7 +176,7 @@ static bool progress_evolve(void *state, const struct troupe_event *event)
 		return true;
 	}
 	if (event->message->descriptor == &troupe__process__parted__descriptor) {
-		progress_add_parting(progress, (const void *)event->message);
+		progress_add_fork_point(progress, (const void *)event->message);
 		return true;
 	}
 	if (!is_place_list(reached->n_shards, reached->n_offsets, reached->shards)) {
@@ -206,18 +207,18 @@ static void progress_save(const void *state, struct troupe_out *out)
 		skips[i].offset = progress->skips[i].offset;
 		saved.skipped[saved.n_skipped++] = &skips[i];
 	}
-	Troupe__Process__Parted *partings =
-		troupe_alloc(progress->parting_count * sizeof(*partings) + 1);
-	saved.parted = troupe_alloc(progress->parting_count * sizeof(*saved.parted) + 1);
-	for (uint32_t i = 0; i < progress->parting_count; i++) {
-		troupe__process__parted__init(&partings[i]);
-		partings[i].offsets = progress->partings[i].offsets;
-		partings[i].n_offsets = progress->partings[i].count;
-		saved.parted[saved.n_parted++] = &partings[i];
+	Troupe__Process__Parted *fork_points =
+		troupe_alloc(progress->fork_count * sizeof(*fork_points) + 1);
+	saved.parted = troupe_alloc(progress->fork_count * sizeof(*saved.parted) + 1);
+	for (uint32_t i = 0; i < progress->fork_count; i++) {
+		troupe__process__parted__init(&fork_points[i]);
+		fork_points[i].offsets = progress->fork_points[i].offsets;
+		fork_points[i].n_offsets = progress->fork_points[i].count;
+		saved.parted[saved.n_parted++] = &fork_points[i];
 	}
 	troupe_reply(out, &saved.base);
 	troupe_free(saved.parted);
-	troupe_free(partings);
+	troupe_free(fork_points);
 	troupe_free(saved.skipped);
 	troupe_free(skips);
 }
@@ -244,7 +245,7 @@ static bool progress_restore(void *state, const ProtobufCMessage *snapshot)
 		add_skip(state, saved->skipped[i]->shard, saved->skipped[i]->offset);
 	}
 	for (size_t i = 0; i < saved->n_parted; i++) {
-		progress_add_parting(state, saved->parted[i]);
+		progress_add_fork_point(state, saved->parted[i]);
 	}
 	return true;
 }

@@ -316,11 +316,11 @@ rt_err ac_registry_add_all(struct ac_registry *registry, const char *from,
 
 bool ac_registry_keep(struct ac_registry *registry, void *module)
 {
-	bool room = registry->module_count < AC_TYPES_MAX;
-	if (room) {
+	bool space = registry->module_count < AC_TYPES_MAX;
+	if (space) {
 		registry->modules[registry->module_count++] = module;
 	}
-	return room;
+	return space;
 }
 
 rt_err ac_registry_add_application(struct ac_registry *registry,

@@ -11,7 +11,7 @@ struct lineage {
 };
 
 struct release {
-	struct ac_release said; /* first */
+	struct ac_release base; /* first */
 	struct lineage *lineage;
 	struct release *next; /* of all, to free them */
 	struct release *twin; /* the first one with the same messages, which may be this one */
@@ -27,9 +27,9 @@ struct ac_releases {
 	struct lineage lineages[AC_PUBLISHED_MAX]; /* by the index of the published name */
 };
 
-static struct release *release_of(const struct ac_release *said)
+static struct release *release_of(const struct ac_release *base)
 {
-	return (struct release *)(uintptr_t)said;
+	return (struct release *)(uintptr_t)base;
 }
 
 const struct ac_release *ac_release_of(const struct ac_type *type)
@@ -84,19 +84,19 @@ bool ac_release_all_dropped(const struct ac_registry *registry, const struct ac_
 static bool release_is_comparable(const struct release *one, const struct release *other)
 {
 	return one->twin != other->twin &&
-	       one->said.type->declaration->protobuf == other->said.type->declaration->protobuf;
+	       one->base.type->declaration->protobuf == other->base.type->declaration->protobuf;
 }
 
 /* Must the reader keep what the writer wrote? */
 static bool release_counts(const struct release *writer, const struct release *reader)
 {
-	if (writer->said.dropped || !release_is_comparable(writer, reader)) {
+	if (writer->base.dropped || !release_is_comparable(writer, reader)) {
 		return false;
 	}
-	if (writer->said.checked_ms != 0) {
+	if (writer->base.checked_ms != 0) {
 		return true;
 	}
-	return reader->said.checked_ms != 0 ? writer == writer->lineage->last_unchecked
+	return reader->base.checked_ms != 0 ? writer == writer->lineage->last_unchecked
 					    : writer->unchecked_entry > reader->unchecked_entry;
 }
 
@@ -105,10 +105,10 @@ static void release_find_writer(
 	const struct release *reader, const struct ac_message *message, struct ac_fit *out)
 {
 	for (const struct release *each = reader->lineage->newest;
-		each != NULL && out->writer == NULL; each = release_of(each->said.older)) {
+		each != NULL && out->writer == NULL; each = release_of(each->base.older)) {
 		if (release_counts(each, reader) &&
-			ac_schema_index(each->said.type, message->kind, message->name) >= 0) {
-			out->writer = each->said.type;
+			ac_schema_index(each->base.type, message->kind, message->name) >= 0) {
+			out->writer = each->base.type;
 		}
 	}
 }
@@ -147,13 +147,13 @@ bool ac_release_reads(const struct ac_type *type, const struct ac_message *messa
 		return true;
 	}
 	for (const struct release *each = reader->lineage->newest;
-		each != NULL && !(fits && each == reader); each = release_of(each->said.older)) {
+		each != NULL && !(fits && each == reader); each = release_of(each->base.older)) {
 		if (each->twin == tried || !release_counts(each, reader)) {
 			continue;
 		}
 		tried = each->twin;
-		if (ac_schema_fits(each->said.type, message, &out->why)) {
-			out->writer = each->said.type;
+		if (ac_schema_fits(each->base.type, message, &out->why)) {
+			out->writer = each->base.type;
 			if (!ac_schema_reads(
 				    type, out->writer, message, arena, &out->payload, &out->why)) {
 				return false;
@@ -166,9 +166,9 @@ bool ac_release_reads(const struct ac_type *type, const struct ac_message *messa
 /* ---- what a consumer reads ---- */
 static bool event_reader_heeds(const struct ac_event_reader *reader, const struct release *writer)
 {
-	return !writer->said.dropped &&
-	       writer->said.type->declaration->protobuf == reader->type->declaration->protobuf &&
-	       (writer->said.checked_ms != 0 || writer == writer->lineage->last_unchecked);
+	return !writer->base.dropped &&
+	       writer->base.type->declaration->protobuf == reader->type->declaration->protobuf &&
+	       (writer->base.checked_ms != 0 || writer == writer->lineage->last_unchecked);
 }
 
 static void event_reader_compare(struct ac_event_reader *reader, const struct ac_type *writer)
@@ -275,9 +275,9 @@ bool ac_release_takes_snapshot(const struct ac_type *type, uint32_t version)
 		return true;
 	}
 	for (const struct release *each = reader != NULL ? reader->lineage->newest : NULL;
-		each != NULL; each = release_of(each->said.older)) {
+		each != NULL; each = release_of(each->base.older)) {
 		if (each->snapshot_version == version) {
-			return release_extends(type, each->said.type);
+			return release_extends(type, each->base.type);
 		}
 	}
 	return false;
@@ -304,7 +304,7 @@ void ac_releases_forget(struct ac_releases *releases)
 	for (struct release *release = releases->all; release != NULL; release = release->next) {
 		release->lineage->newest = NULL;
 		release->lineage->last_unchecked = NULL;
-		atomic_store(release->said.type->release, NULL);
+		atomic_store(release->base.type->release, NULL);
 	}
 }
 
@@ -334,7 +334,7 @@ static uint64_t release_hash_messages(const Troupe__Work__Type *declared)
 
 static void release_compare(struct release *reader, const struct ac_type *writer)
 {
-	const struct ac_type *type = reader->said.type;
+	const struct ac_type *type = reader->base.type;
 	for (enum ac_message_kind kind = 0; kind < AC_MESSAGE_KINDS; kind++) {
 		for (uint32_t i = 0; i < ac_schema_count(type, kind); i++) {
 			int index = ac_schema_index(
@@ -351,29 +351,29 @@ static struct release *release_add(struct ac_releases *releases, struct lineage 
 	const struct ac_type *type, uint64_t checked_ms)
 {
 	struct release *older = lineage->newest, *release = RT_MUST(calloc(1, sizeof(*release)));
-	release->said.type = type;
-	release->said.older = (const struct ac_release *)older;
-	release->said.number = older != NULL ? older->said.number + 1 : 1;
-	release->said.checked_ms = checked_ms;
+	release->base.type = type;
+	release->base.older = (const struct ac_release *)older;
+	release->base.number = older != NULL ? older->base.number + 1 : 1;
+	release->base.checked_ms = checked_ms;
 	release->lineage = lineage;
 	release->messages_hash = release_hash_messages(type->declaration);
 	release->snapshot_version = ac_release_snapshot_version(type);
 	release->twin = release;
-	for (struct release *each = older; each != NULL; each = release_of(each->said.older)) {
+	for (struct release *each = older; each != NULL; each = release_of(each->base.older)) {
 		release->twin =
 			each->messages_hash == release->messages_hash ? each->twin : release->twin;
 	}
 	for (struct release *each = older; release->twin == release && each != NULL;
-		each = release_of(each->said.older)) {
+		each = release_of(each->base.older)) {
 		if (each->twin == each && release_is_comparable(each, release)) {
 			release_compare(each, type);
-			release_compare(release, each->said.type);
+			release_compare(release, each->base.type);
 		}
 	}
 	release->next = releases->all;
 	releases->all = release;
 	lineage->newest = release;
-	atomic_store(type->release, &release->said);
+	atomic_store(type->release, &release->base);
 	return release;
 }
 
@@ -384,14 +384,14 @@ void ac_releases_enter(const struct ac_registry *registry, const struct ac_type 
 	struct release *release = release_of(ac_release_of(type));
 	if (entry != NULL && entry->dropped) {
 		if (release != NULL) {
-			release->said.dropped = true;
+			release->base.dropped = true;
 		}
 		return;
 	}
 	if (lineage == NULL) {
 		return;
 	}
-	if (release == NULL || release->said.dropped) {
+	if (release == NULL || release->base.dropped) {
 		release = release_add(ac_catalog_releases(registry), lineage, type,
 			entry != NULL ? entry->time_ms : 0);
 	}

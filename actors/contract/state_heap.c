@@ -41,9 +41,9 @@ void *ac_heap_alloc(struct ac_heap *heap, size_t size)
 	struct ac_heap_block *block = heap->block;
 	size = (size + 7) & ~(size_t)7;
 	if (block == NULL || block->size - block->used < size) {
-		size_t room = size + SLACK_BYTES + heap->used_bytes / 8;
-		block = troupe_realloc(NULL, sizeof(*block) + room);
-		*block = (struct ac_heap_block){.next = heap->block, .size = room};
+		size_t capacity = size + SLACK_BYTES + heap->used_bytes / 8;
+		block = troupe_realloc(NULL, sizeof(*block) + capacity);
+		*block = (struct ac_heap_block){.next = heap->block, .size = capacity};
 		heap->block = block;
 	}
 	heap->used_bytes += size;

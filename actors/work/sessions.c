@@ -191,7 +191,7 @@ static rt_err sessions_admit(
 		own += rt_bytes_equal(rt_bytes_str(session->by), by);
 	}
 	if (own < AC_SESSIONS_PER_TOKEN &&
-		own < ac_share_of(own, sessions->count, AC_SESSIONS_MAX)) {
+		own < ac_fair_share(own, sessions->count, AC_SESSIONS_MAX)) {
 		return RT_OK;
 	}
 	if (by.size == 0 || own == 0) {

@@ -98,7 +98,7 @@ void sh_last_words_heard(struct rt_bytes notes)
 {
 	if (words.dying) {
 		words.receipts += memmem(notes.data, notes.size, words.own, AC_CRASH_BYTES) != NULL;
-	} else if (words.path[0] != '\0' && ac_crashes_learn(notes)) {
+	} else if (words.path[0] != '\0' && ac_crashes_merge(notes)) {
 		words.unsaved = true;
 		(void)sem_post(&words.wake);
 	}
@@ -125,7 +125,7 @@ void sh_last_words_open(const char *dir, uint64_t instance)
 	size_t size = fread(notes, 1, sizeof(notes), file);
 	(void)fclose(file);
 	/* At once: the next crash overwrites the note of the last one. */
-	if (ac_crashes_learn(rt_bytes_of(notes, size))) {
+	if (ac_crashes_merge(rt_bytes_of(notes, size))) {
 		words_save(rt_bytes_of(notes, ac_crashes_encode(notes)));
 	}
 }

@@ -348,8 +348,8 @@ static bool catalog_job_check_shown(struct catalog_job *job, const struct ac_rel
 }
 
 /* False: nothing has to be checked. */
-static bool catalog_job_check_current(struct catalog_job *job, const struct ac_release *current,
-	enum ac_catalog_standing standing)
+static bool catalog_job_check_current(
+	struct catalog_job *job, const struct ac_release *current, enum ac_catalog_state standing)
 {
 	bool follows = standing == AC_CATALOG_CHANGED && current != NULL &&
 		       ac_type_declaration(current->type)->protobuf ==
@@ -360,7 +360,7 @@ static bool catalog_job_check_current(struct catalog_job *job, const struct ac_r
 
 /* The first type is not entered yet. Returns true if it has passed its checks; else the job goes on
  * elsewhere, or has ended. */
-static bool catalog_job_admit(struct catalog_job *job, enum ac_catalog_standing standing)
+static bool catalog_job_admit(struct catalog_job *job, enum ac_catalog_state standing)
 {
 	const struct ac_type *type = job->types[0];
 	const struct sh_slow_check *slow = &job->node->catalog.check;
@@ -390,11 +390,11 @@ static bool catalog_job_admit(struct catalog_job *job, enum ac_catalog_standing 
 }
 
 /* Passes the types that are entered, and says how the next one stands. */
-static enum ac_catalog_standing catalog_job_advance(struct catalog_job *job)
+static enum ac_catalog_state catalog_job_advance(struct catalog_job *job)
 {
 	for (; job->count > 0; job->count--, job->types++) {
-		enum ac_catalog_standing standing =
-			ac_catalog_standing_of(job->node->registry, job->types[0], &job->entries);
+		enum ac_catalog_state standing =
+			ac_catalog_state_of(job->node->registry, job->types[0], &job->entries);
 		if (standing != AC_CATALOG_SHOWN && standing != AC_CATALOG_ENTERED) {
 			return standing;
 		}
@@ -438,7 +438,7 @@ static void catalog_job_declare(struct catalog_job *job)
 		return;
 	}
 	for (;;) {
-		enum ac_catalog_standing standing = catalog_job_advance(job);
+		enum ac_catalog_state standing = catalog_job_advance(job);
 		if (job->count == 0 && (job->hello == NULL || job->writing)) {
 			catalog_job_end(job, TROUPE__CODE__CODE_OK, "");
 			return;
@@ -472,8 +472,8 @@ static void catalog_job_declare(struct catalog_job *job)
 static bool catalog_job_is_entered(
 	struct catalog_job *job, const struct ac_type *type, bool or_shown)
 {
-	enum ac_catalog_standing standing =
-		ac_catalog_standing_of(job->node->registry, type, &job->entries);
+	enum ac_catalog_state standing =
+		ac_catalog_state_of(job->node->registry, type, &job->entries);
 	return standing == AC_CATALOG_ENTERED || (or_shown && standing == AC_CATALOG_SHOWN);
 }
 

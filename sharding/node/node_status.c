@@ -174,7 +174,7 @@ static void status_glance(struct status_walk *walk)
 {
 	struct sh_node *node = walk->node;
 	struct pr_buffer *text = &walk->text;
-	ac_crashes_complain(&walk->attention);
+	ac_crashes_add_alerts(&walk->attention);
 	pr_buffer_str(text, "{");
 	sh_version_add_json(text);
 	pr_buffer_printf(text, "\"cluster\":\"%s\",", node->self.cluster);

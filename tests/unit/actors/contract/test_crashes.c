@@ -21,21 +21,21 @@ static void counts_a_note_once(void **state)
 {
 	(void)state;
 	struct rt_bytes first = noted(1, 0);
-	assert_true(ac_crashes_learn(first));
-	assert_false(ac_crashes_learn(first));
-	assert_false(ac_crashes_bar(1, 0, NULL));
-	assert_true(ac_crashes_learn(noted(1, 0)));
-	assert_true(ac_crashes_bar(1, 0, NULL));
+	assert_true(ac_crashes_merge(first));
+	assert_false(ac_crashes_merge(first));
+	assert_false(ac_crashes_is_quarantined(1, 0, NULL));
+	assert_true(ac_crashes_merge(noted(1, 0)));
+	assert_true(ac_crashes_is_quarantined(1, 0, NULL));
 }
 
 static void bars_the_wider_key_after_two_entities(void **state)
 {
 	(void)state;
-	assert_true(ac_crashes_learn(noted(2, 4)));
-	assert_true(ac_crashes_learn(noted(2, 4)));
-	assert_false(ac_crashes_bar(4, 0, NULL));
-	assert_true(ac_crashes_learn(noted(3, 4)));
-	assert_true(ac_crashes_bar(4, 0, NULL));
+	assert_true(ac_crashes_merge(noted(2, 4)));
+	assert_true(ac_crashes_merge(noted(2, 4)));
+	assert_false(ac_crashes_is_quarantined(4, 0, NULL));
+	assert_true(ac_crashes_merge(noted(3, 4)));
+	assert_true(ac_crashes_is_quarantined(4, 0, NULL));
 }
 
 static void ignores_a_note_that_is_cut_or_damaged(void **state)
@@ -44,9 +44,9 @@ static void ignores_a_note_that_is_cut_or_damaged(void **state)
 	uint64_t seed = 1;
 	for (size_t i = 0; i < AC_CRASH_BYTES; i++) {
 		struct rt_bytes whole = noted(5, 0);
-		assert_false(ac_crashes_learn(rt_bytes_of(note, i)));
+		assert_false(ac_crashes_merge(rt_bytes_of(note, i)));
 		note[i] ^= (uint8_t)(1 + rt_random_splitmix(&seed) % 255);
-		assert_false(ac_crashes_learn(whole));
+		assert_false(ac_crashes_merge(whole));
 	}
 }
 
@@ -60,12 +60,12 @@ static void keeps_the_newest_in_whatever_order_they_come(void **state)
 		memcpy(all[i - 1], noted(100 + i, 0).data, AC_CRASH_BYTES);
 	}
 	for (size_t i = 0; i < count; i++) {
-		(void)ac_crashes_learn(rt_bytes_of(all[i * 77 % count], AC_CRASH_BYTES));
+		(void)ac_crashes_merge(rt_bytes_of(all[i * 77 % count], AC_CRASH_BYTES));
 	}
 	assert_int_equal(ac_crashes_encode(kept), sizeof(kept));
 	assert_memory_equal(kept, all, sizeof(kept));
 	/* Else nodes would pass them on for ever. */
-	assert_false(ac_crashes_learn(rt_bytes_of(all, sizeof(all))));
+	assert_false(ac_crashes_merge(rt_bytes_of(all, sizeof(all))));
 }
 
 int main(void)
