@@ -15,7 +15,7 @@
 #include "persistence/table.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
-#include "sharding/replica/mark.h"
+#include "sharding/replica/restart_mark.h"
 
 #define DEPOSIT_CENTS 100u
 #define FILE_RECORDS  1000000u /* of the log in one table file */

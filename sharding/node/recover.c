@@ -15,9 +15,9 @@
 #include "sharding/node/catalog_rows.h"
 #include "sharding/node/recover_access.h"
 #include "sharding/node/recover_places.h"
-#include "sharding/replica/mark.h"
-#include "sharding/replica/own.h"
+#include "sharding/replica/control_record.h"
 #include "sharding/replica/replica.h"
+#include "sharding/replica/restart_mark.h"
 
 /* One log: what is there, and the rows that make it this node's alone. */
 struct group {

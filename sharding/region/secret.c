@@ -6,8 +6,8 @@
  * of the log, so it finds the same term even if releases took turns during an upgrade. */
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
+#include "sharding/replica/control_record.h"
 #include "sharding/replica/history.h"
-#include "sharding/replica/own.h"
 
 #define OFFSETS_END (UINT64_C(1) << 48)
 

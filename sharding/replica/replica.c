@@ -110,7 +110,7 @@ static rt_err maybe_lead(struct sh_replica *replica)
 	return sh_replica_mark(replica) == RT_OK ? RT_OK : sh_replica_end(replica);
 }
 
-/* A peer that lacks more than a piece is sent it from the log (outbox.c), so no more need be kept,
+/* A peer that lacks more than a piece is sent it from the log (sender.c), so no more need be kept,
  * unless such a peer is about to need it, or the owner itself has not taken it yet. Many records go
  * at once: they lie together. */
 static void trim_cache(struct sh_replica *replica)

@@ -65,7 +65,7 @@ struct sh_replica_port {
 	/* The message and its records are borrowed for the call. Delivery may fail. */
 	void (*send)(void *arg, const struct sh_message *message);
 	/* ---- the owner ---- */
-	/* Returns two words for the first record of a term (own.h). May be NULL. */
+	/* Returns two words for the first record of a term (control_record.h). May be NULL. */
 	const uint64_t *(*secret)(void *arg);
 	/* Leads from now on; the log ends at last, all of it committed. */
 	void (*lead)(void *arg, uint64_t term, uint64_t last);

@@ -4,9 +4,9 @@
  *   replica.c         inputs, outputs of the core, what follows from them
  *   replica_write.c   entries and rows on their way to the disk
  *   restore.c         from the rows and the log on disk to a core, and back to nothing
- *   outbox.c          messages that wait for a durable term and vote; records for peers
+ *   sender.c          messages that wait for a durable term and vote; records for peers
  *   install.c         fetching a shard from a peer, and being fetched from
- *   reads.c           linearizable reads that wait for a round
+ *   read_index.c           linearizable reads that wait for a round
  *
  * Failure: every function that returns an rt_err may end the replica: RT_E_CLOSED, and
  *          sh_replica_end was called.
@@ -15,8 +15,8 @@
 #define SHARDING_REPLICA_REPLICA_CORE_H
 
 #include "sharding/replica/cache.h"
-#include "sharding/replica/mark.h"
 #include "sharding/replica/replica.h"
+#include "sharding/replica/restart_mark.h"
 
 #define SH_STORES 8u
 
@@ -45,7 +45,7 @@ struct sh_replica_disk {
 	uint8_t store_head, store_count;
 };
 
-/* Messages that wait until term and vote are durable: outbox.c. */
+/* Messages that wait until term and vote are durable: sender.c. */
 struct sh_parked_message {
 	uint64_t hard; /* leaves when this write is durable */
 	struct sh_raft_message head;
@@ -57,7 +57,7 @@ struct sh_parked {
 
 /* Linearizable reads, in three groups one behind the other: [0, confirmed) wait until their index is
  * durable here, [confirmed, asked) for the round under way, [asked, count) for the next one. A round
- * confirms only reads that came before it began: reads.c. */
+ * confirms only reads that came before it began: read_index.c. */
 struct sh_read {
 	void *ticket;
 	uint64_t index;
@@ -132,7 +132,7 @@ void sh_replica_forget(struct sh_replica *replica);
 /* Deletes the log, and writes a mark that says so. */
 RT_NODISCARD rt_err sh_replica_wipe(struct sh_replica *replica);
 
-/* ---- outbox.c ---- */
+/* ---- sender.c ---- */
 RT_NODISCARD rt_err sh_outbox_send(struct sh_replica *replica, const struct sh_raft_message *head);
 /* FETCH and CHUNK, which the core knows nothing of. While term and vote are not durable the message
  * is dropped, as if it was lost on the way. */
@@ -165,7 +165,7 @@ bool sh_install_serves(const struct sh_replica *replica);
 void sh_install_free(struct sh_replica *replica);
 uint64_t sh_install_memory(const struct sh_replica *replica);
 
-/* ---- reads.c ---- */
+/* ---- read_index.c ---- */
 RT_NODISCARD rt_err sh_reads_add(struct sh_replica *replica, void *ticket);
 RT_NODISCARD rt_err sh_reads_settle(struct sh_replica *replica);
 /* Answers all reads that wait with this code. */

@@ -1,6 +1,6 @@
 /* What a replica writes: entries of the log and the two rows beside it; and what of that is durable. */
 #include "runtime/base/hash.h"
-#include "sharding/replica/own.h"
+#include "sharding/replica/control_record.h"
 #include "sharding/replica/replica_core.h"
 
 #define QUIET_MS 2000u /* without entries for so long, and nothing outstanding: idle */

@@ -20,7 +20,7 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 #include "sharding/transport/socket.h"
-#include "sharding/transport/transport_parts.h"
+#include "sharding/transport/transport_core.h"
 
 #define SILENCE_MS       2000u
 #define QUEUE_BYTES      (rt_budget(RT_BUDGET_PEERS) / 6) /* two peers, three lanes */

@@ -8,7 +8,7 @@
 
 #include "runtime/base/assert.h"
 #include "sharding/transport/socket.h"
-#include "sharding/transport/transport_parts.h"
+#include "sharding/transport/transport_core.h"
 
 /* ---- a try ---- */
 

@@ -5,7 +5,7 @@
 
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
-#include "sharding/transport/transport_parts.h"
+#include "sharding/transport/transport_core.h"
 
 #define EVENTS 128 /* two lanes of 64 nodes */
 #define PASSES 64u /* 8 MiB of each inlet: more than a socket holds */

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "proto/wire.h"
-#include "sharding/replica/mark.h"
 #include "sharding/replica/replica.h"
+#include "sharding/replica/restart_mark.h"
 #include "tests/fuzz/script.h"
 #include "tests/support/floor.h"
 

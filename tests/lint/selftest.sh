@@ -62,7 +62,7 @@ border actors/entity entity.h '' actors/projection runner.h
 border actors/projection runner.h '' actors/process processes.h
 border sharding/raft raft.h raft_core.h sharding/replica replica.h
 border sharding/replica replica.h replica_core.h sharding/transport transport.h
-border sharding/transport transport.h transport_parts.h sharding/cluster cluster.h
+border sharding/transport transport.h transport_core.h sharding/cluster cluster.h
 border sharding/cluster coordinator.h coordinator_core.h sharding/region region.h
 border sharding/region region.h region_core.h sharding/feed feed.h
 border sharding/feed feed.h feed_core.h sharding/node node.h

@@ -21,7 +21,7 @@
 #include "runtime/base/instant.h"
 #include "sharding/node/node.h"
 #include "sharding/node/recover.h"
-#include "sharding/replica/mark.h"
+#include "sharding/replica/restart_mark.h"
 
 #define BESIDE    "restoring"
 #define SAY_EVERY (1u << 20) /* records */

@@ -9,8 +9,8 @@
 #include "sharding/node/recover.h"
 #include "sharding/node/recover_access.h"
 #include "sharding/node/recover_places.h"
-#include "sharding/replica/mark.h"
-#include "sharding/replica/own.h"
+#include "sharding/replica/control_record.h"
+#include "sharding/replica/restart_mark.h"
 #include "tests/support/nodecall.h"
 #include "tests/support/test.h"
 

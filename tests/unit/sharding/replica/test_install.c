@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "persistence/record.h"
-#include "sharding/replica/mark.h"
+#include "sharding/replica/restart_mark.h"
 #include "tests/support/floor.h"
 #include "tests/support/replicabed.h"
 

@@ -1,8 +1,8 @@
 /* The host of the core: what leaves when, what is told when, what is remembered. */
 #include <stdlib.h>
 
-#include "sharding/replica/mark.h"
 #include "sharding/replica/replica.h"
+#include "sharding/replica/restart_mark.h"
 #include "tests/support/replicabed.h"
 
 static const struct sh_raft *raft_of(const struct replicabed *bed)

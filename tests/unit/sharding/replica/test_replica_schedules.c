@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "persistence/record.h"
-#include "sharding/replica/mark.h"
+#include "sharding/replica/restart_mark.h"
 #include "tests/support/floor.h"
 #include "tests/support/replicabed.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "runtime/base/clock.h"
-#include "sharding/transport/transport_parts.h"
+#include "sharding/transport/transport_core.h"
 #include "tests/support/test.h"
 #include "tests/support/transportbed.h"
 

@@ -4,7 +4,7 @@
 #include <sys/uio.h>
 
 #include "runtime/base/assert.h"
-#include "sharding/transport/transport_parts.h"
+#include "sharding/transport/transport_core.h"
 
 #define CHUNK_BYTES (64u * 1024u)
 #define PIECES      8u /* written at once */

@@ -11,7 +11,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/transport/socket.h"
-#include "sharding/transport/transport_parts.h"
+#include "sharding/transport/transport_core.h"
 
 /* A handshake of TLS costs a caller nothing and the keeper a millisecond, during which no frame is
  * read. So callers get a share of its time, and beyond it they are turned away. Those from addresses

@@ -7,7 +7,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "sharding/transport/socket.h"
-#include "sharding/transport/transport_parts.h"
+#include "sharding/transport/transport_core.h"
 
 #define READ_BYTES  (128u * 1024u)
 #define LARGE_BYTES 4096u /* the rest of such a frame is read into its own memory */

@@ -1,14 +1,14 @@
 /*
- * transport_parts.h - what the transport is made of; only its own files include this.
+ * transport_core.h - what the transport is made of; only its own files include this.
  *
  *   outlet    a connection that this node dialled, on one lane               transport_dial.c
- *             and the frames that it sends                                   transport_out.c
- *   inlet     a connection that another node dialled                         transport_hello.c
- *             and the frames that it receives                                transport_in.c
- *   gate      which nodes may connect, and the words of a refusal            transport_gate.c
+ *             and the frames that it sends                                   transport_send.c
+ *   inlet     a connection that another node dialled                         transport_accept.c
+ *             and the frames that it receives                                transport_recv.c
+ *   gate      which nodes may connect, and the words of a refusal            transport_auth.c
  *   remote    a node: three outlets, at most three inlets                    transport.c
  *   watch     a socket that the keeper waits for                             transport.c
- *             and its bytes, plain or by TLS                                 transport_bytes.c
+ *             and its bytes, plain or by TLS                                 transport_io.c
  *   intake    the inlets of consensus and calls: others may wait for them    transport_intake.c
  *
  * Threads: one thread per transport, the keeper, waits for all sockets. It dials, greets, judges,
@@ -21,8 +21,8 @@
  *          epoll gave. So an event of a socket that was closed meanwhile still finds its watch, and
  *          sees there that it is closed.
  */
-#ifndef SHARDING_TRANSPORT_TRANSPORT_PARTS_H
-#define SHARDING_TRANSPORT_TRANSPORT_PARTS_H
+#ifndef SHARDING_TRANSPORT_TRANSPORT_CORE_H
+#define SHARDING_TRANSPORT_TRANSPORT_CORE_H
 
 #include <uv.h>
 
@@ -197,7 +197,7 @@ void sh_remote_update(struct sh_remote *remote, const char *why);
 void sh_transport_log(struct sh_transport *transport, uint64_t node, uint64_t period_ms,
 	const char *fmt, ...) RT_PRINTF(4, 5);
 
-/* ---- transport_bytes.c ---- */
+/* ---- transport_io.c ---- */
 /* All: 0 is "not now"; below 0 the end, and *why is good until the watch is closed. */
 ssize_t sh_watch_read(
 	struct sh_watch *watch, const struct iovec *parts, size_t count, const char **why);
@@ -216,7 +216,7 @@ bool sh_intake_open(struct sh_transport *transport);
 void sh_intake_help(struct sh_transport *transport, uint64_t now);
 void sh_intake_step(struct sh_transport *transport, uint64_t now);
 
-/* ---- transport_gate.c ---- */
+/* ---- transport_auth.c ---- */
 /* Reads on in a handshake, into a buffer of SH_HANDSHAKE_MAX bytes. RT_E_AGAIN: not all of it came
  * yet. RT_E_IO: the connection ended, and *why says how. Else what sh_handshake_decode says; an
  * identity that is not proven is left out. */
@@ -233,7 +233,7 @@ bool sh_gate_hello(struct sh_transport *transport, const struct sh_handshake *he
 bool sh_gate_welcome(const struct sh_remote *remote, const struct sh_handshake *welcome, char *why);
 void sh_gate_clone(const struct sh_inlet *old, const struct sh_handshake *hello, char *why);
 
-/* ---- transport_out.c ---- */
+/* ---- transport_send.c ---- */
 RT_NODISCARD rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame);
 void sh_outlet_ping(struct sh_outlet *outlet);
 /* The socket takes bytes again. */
@@ -250,13 +250,13 @@ void sh_outlet_hang_up(struct sh_outlet *outlet);
 /* The node is there, or has another URL: the next try does not wait, and is the first again. */
 void sh_outlet_retry_now(struct sh_outlet *outlet);
 
-/* ---- transport_in.c ---- */
+/* ---- transport_recv.c ---- */
 /* Of one that was welcomed: from now on frames are read. */
 void sh_inlet_stand(struct sh_inlet *inlet, uint64_t now);
 void sh_inlet_receive(struct sh_inlet *inlet, uint64_t now);
 void sh_inlet_tend(struct sh_inlet *inlet, uint64_t now);
 
-/* ---- transport_hello.c ---- */
+/* ---- transport_accept.c ---- */
 /* Owns the socket. */
 void sh_inlet_accept(struct sh_transport *transport, int fd, uint64_t now);
 void sh_inlet_step(struct sh_inlet *inlet, uint64_t now);

@@ -1,7 +1,7 @@
 #include <stdlib.h>
 
 #include "runtime/base/hash.h"
-#include "sharding/replica/mark.h"
+#include "sharding/replica/restart_mark.h"
 #include "tests/support/test.h"
 
 static struct sh_members three(uint64_t a)

@@ -1,4 +1,4 @@
-#include "sharding/replica/own.h"
+#include "sharding/replica/control_record.h"
 
 #include "persistence/record.h"
 #include "runtime/base/assert.h"

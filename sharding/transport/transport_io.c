@@ -3,7 +3,7 @@
 #include <sys/socket.h>
 
 #include "sharding/transport/socket.h"
-#include "sharding/transport/transport_parts.h"
+#include "sharding/transport/transport_core.h"
 
 static ssize_t bytes_unseal(
 	struct sh_watch *watch, const struct iovec *parts, size_t count, const char **why)

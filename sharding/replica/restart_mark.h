@@ -1,5 +1,5 @@
 /*
- * mark.h - the row "raft" + shard in the meta family: what of a replica is not in its log.
+ * restart_mark.h - the row "raft" + shard in the meta family: what of a replica is not in its log.
  *
  * A mark saves reading the whole log at a start: it has the terms and the sets of members from the
  * floor up to an index that was committed and durable. Little endian:
@@ -13,8 +13,8 @@
  *
  * Limits: bytes from a disk are never trusted: whatever is not what encode writes is RT_E_CORRUPT.
  */
-#ifndef SHARDING_REPLICA_MARK_H
-#define SHARDING_REPLICA_MARK_H
+#ifndef SHARDING_REPLICA_RESTART_MARK_H
+#define SHARDING_REPLICA_RESTART_MARK_H
 
 #include "sharding/raft/raft.h"
 

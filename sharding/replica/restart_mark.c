@@ -1,4 +1,4 @@
-#include "sharding/replica/mark.h"
+#include "sharding/replica/restart_mark.h"
 
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /*
- * own.h - records that a replica writes itself: the first of a term, and sets of members.
+ * control_record.h - records that a replica writes itself: the first of a term, and sets of members.
  */
-#ifndef SHARDING_REPLICA_OWN_H
-#define SHARDING_REPLICA_OWN_H
+#ifndef SHARDING_REPLICA_CONTROL_RECORD_H
+#define SHARDING_REPLICA_CONTROL_RECORD_H
 
 #include "runtime/base/bytes.h"
 #include "sharding/raft/members.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "runtime/base/assert.h"
-#include "sharding/transport/transport_parts.h"
+#include "sharding/transport/transport_core.h"
 
 #define REASON_BYTES 512u
 
