@@ -35,7 +35,7 @@ bool sh_placement_equal(const struct sh_placement *a, const struct sh_placement 
 	return same_replicas(a, b) && a->preferred == b->preferred && a->pinned == b->pinned;
 }
 
-bool sh_alloc_settled(const struct sh_alloc_group *group)
+bool sh_alloc_converged(const struct sh_alloc_group *group)
 {
 	const struct sh_placement *target = &group->target;
 	return group->actual.count == target->count &&
@@ -124,16 +124,16 @@ static uint32_t nth_group(const struct sh_allocation *in, uint32_t i)
 	return i == 0 ? in->group_count - 1 : i - 1;
 }
 
-static bool is_settled(const struct sh_alloc_group *group)
+static bool is_converged(const struct sh_alloc_group *group)
 {
-	return group->leader != 0 && sh_alloc_settled(group);
+	return group->leader != 0 && sh_alloc_converged(group);
 }
 
 /* ---- preferred leaders ---- */
 
 /* If the preferred node of a group is not usable, one that is and leads the fewest groups takes its
  * place. */
-static void mend_preferred(struct plan *plan, struct sh_placement *placement)
+static void fix_preferred(struct plan *plan, struct sh_placement *placement)
 {
 	uint32_t best = NOWHERE;
 	if (sh_placement_has(placement, placement->preferred) &&
@@ -204,7 +204,7 @@ static uint32_t fewest_leads(const struct plan *plan)
 }
 
 /* Hands groups on along the shortest chain from `first` that evens leaders out, if there is one. */
-static bool hand_on(struct plan *plan, uint32_t first)
+static bool shift_leaders(struct plan *plan, uint32_t first)
 {
 	struct chain chain = {.head = 0, .tail = 1};
 	uint32_t last = NOWHERE;
@@ -238,7 +238,7 @@ static void spread_leaders(struct plan *plan)
 	while (again) {
 		again = false;
 		for (uint32_t i = 0; i < plan->in->node_count; i++) {
-			again = hand_on(plan, i) || again;
+			again = shift_leaders(plan, i) || again;
 		}
 	}
 }
@@ -413,15 +413,15 @@ static void repair_all(struct plan *plan)
 		if (same_replicas(next, target)) {
 			continue;
 		}
-		if (is_settled(&in->groups[g]) && plan->budget == 0) {
+		if (is_converged(&in->groups[g]) && plan->budget == 0) {
 			count_load(plan, next, -1);
 			memcpy(next->node, target->node, sizeof(next->node));
 			next->count = target->count;
 			count_load(plan, next, 1);
 			continue;
 		}
-		plan->budget -= is_settled(&in->groups[g]) ? 1 : 0;
-		mend_preferred(plan, next);
+		plan->budget -= is_converged(&in->groups[g]) ? 1 : 0;
+		fix_preferred(plan, next);
 	}
 }
 
@@ -437,7 +437,7 @@ static uint32_t group_to_swap(const struct plan *plan, uint32_t from, uint32_t t
 		uint32_t g = nth_group(in, i);
 		const struct sh_placement *placement = &plan->next[g];
 		bool leads = placement->preferred == old;
-		if (!is_settled(&in->groups[g]) ||
+		if (!is_converged(&in->groups[g]) ||
 			!same_replicas(placement, &in->groups[g].target) ||
 			!sh_placement_has(placement, old) ||
 			sh_placement_has(placement, in->nodes[to].node) ||
@@ -457,7 +457,7 @@ static void allocate_swap(struct plan *plan, uint32_t g, uint32_t from, uint32_t
 	struct sh_placement *placement = &plan->next[g];
 	allocate_take_out(placement, plan->in->nodes[from].node);
 	allocate_put(placement, plan->in->nodes[to].node);
-	mend_preferred(plan, placement);
+	fix_preferred(plan, placement);
 	plan->load[from]--;
 	plan->load[to]++;
 	plan->budget--;
@@ -500,13 +500,13 @@ static void allocate_plan(const struct sh_allocation *in, struct sh_placement *n
 	}
 	plan.wanted = plan.usable < in->replication ? plan.usable : in->replication;
 	for (uint32_t g = 0; g < in->group_count; g++) {
-		bool moving = !is_settled(&in->groups[g]) && !in->groups[g].lost;
+		bool moving = !is_converged(&in->groups[g]) && !in->groups[g].lost;
 		plan.budget -= moving && plan.budget > 0 ? 1 : 0;
 		count_load(&plan, &next[g], 1);
 		count_lead(&plan, &next[g], 1);
 	}
 	for (uint32_t g = 0; g < in->group_count; g++) {
-		mend_preferred(&plan, &next[g]);
+		fix_preferred(&plan, &next[g]);
 	}
 	repair_all(&plan);
 	while (plan.budget > 0 && even_out_once(&plan)) {

@@ -59,6 +59,6 @@ uint32_t sh_allocate(const struct sh_allocation *in, struct sh_placement *next);
 bool sh_placement_equal(const struct sh_placement *a, const struct sh_placement *b);
 bool sh_placement_has(const struct sh_placement *placement, uint64_t node);
 /* The group's members are those of its target, and all of them vote. */
-bool sh_alloc_settled(const struct sh_alloc_group *group);
+bool sh_alloc_converged(const struct sh_alloc_group *group);
 
 #endif

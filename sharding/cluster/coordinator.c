@@ -50,7 +50,7 @@ static void coordinator_forget(struct sh_coordinator *coordinator)
 	drop_buffers(coordinator);
 	coordinator->awake = false;
 	coordinator->version = 0;
-	coordinator->query = coordinator->command = (struct sh_ask){0};
+	coordinator->query = coordinator->command = (struct sh_pending_call){0};
 	coordinator->told_count = 0;
 }
 
@@ -77,7 +77,7 @@ static rt_err make_buffers(struct sh_coordinator *coordinator, uint32_t count)
 
 /* ---- what is heard ---- */
 
-bool sh_coordinator_hears(const struct sh_coordinator *coordinator, uint64_t node)
+bool sh_coordinator_reaches(const struct sh_coordinator *coordinator, uint64_t node)
 {
 	return node == coordinator->options.node ||
 	       sh_reports_reachable(&coordinator->reports, node, coordinator->now);
@@ -114,7 +114,7 @@ void sh_coordinator_group(const struct sh_coordinator *coordinator, uint32_t gro
 
 /* ---- asking the entity ---- */
 
-static rt_err coordinator_ask(struct sh_coordinator *coordinator, struct sh_ask *slot,
+static rt_err coordinator_ask(struct sh_coordinator *coordinator, struct sh_pending_call *slot,
 	const char *name, const ProtobufCMessage *message, uint64_t expected)
 {
 	const struct sh_coordinator_port *port = coordinator->options.port;
@@ -125,14 +125,15 @@ static rt_err coordinator_ask(struct sh_coordinator *coordinator, struct sh_ask 
 		return RT_E_NOMEM;
 	}
 	protobuf_c_message_pack(message, packed);
-	*slot = (struct sh_ask){.ticket = ++coordinator->tickets, .at_ms = coordinator->now};
+	*slot = (struct sh_pending_call){
+		.ticket = ++coordinator->tickets, .at_ms = coordinator->now};
 	coordinator->asking = true;
 	rt_err err = port->ask(port->arg, name, slot == &coordinator->command,
 		rt_bytes_of(packed, size), expected, slot->ticket);
 	coordinator->asking = false;
 	free(packed);
 	if (err != RT_OK) {
-		*slot = (struct sh_ask){0};
+		*slot = (struct sh_pending_call){0};
 	}
 	return err;
 }
@@ -248,15 +249,15 @@ void sh_coordinator_answer(struct sh_coordinator *coordinator, uint64_t now_ms, 
 	if (coordinator->asking) {
 		/* The port answers from inside of ask, against its promise. The answer is not
 		 * taken, or asking and answering would never end. */
-		coordinator->query = coordinator->command = (struct sh_ask){0};
+		coordinator->query = coordinator->command = (struct sh_pending_call){0};
 		coordinator->stale = true;
 		return;
 	}
 	if (ticket == coordinator->query.ticket) {
-		coordinator->query = (struct sh_ask){0};
+		coordinator->query = (struct sh_pending_call){0};
 		answered_query(coordinator, code, seq, payload);
 	} else if (ticket == coordinator->command.ticket) {
-		coordinator->command = (struct sh_ask){0};
+		coordinator->command = (struct sh_pending_call){0};
 		answered_command(coordinator, code, seq);
 	}
 }
@@ -308,15 +309,15 @@ void sh_coordinator_changed(struct sh_coordinator *coordinator)
 	ask_state(coordinator);
 }
 
-static void forget_lost(struct sh_coordinator *coordinator, struct sh_ask *slot)
+static void forget_lost(struct sh_coordinator *coordinator, struct sh_pending_call *slot)
 {
 	if (slot->ticket != 0 && coordinator->now >= slot->at_ms + ASK_LOST_MS) {
-		*slot = (struct sh_ask){0};
+		*slot = (struct sh_pending_call){0};
 		coordinator->stale = true;
 	}
 }
 
-static void coordinator_look(struct sh_coordinator *coordinator)
+static void coordinator_step(struct sh_coordinator *coordinator)
 {
 	uint64_t pause = coordinator->now - coordinator->ticked;
 	if (pause > SH_REACH_MS + TICK_MS) {
@@ -342,7 +343,7 @@ void sh_coordinator_tick(struct sh_coordinator *coordinator, uint64_t now_ms)
 		return;
 	}
 	if (coordinator->now >= coordinator->tick_at) {
-		coordinator_look(coordinator);
+		coordinator_step(coordinator);
 	} else if (coordinator->now >= coordinator->push_at) {
 		sh_coordinator_push(coordinator);
 	}

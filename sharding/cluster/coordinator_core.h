@@ -15,13 +15,13 @@
 #include "sharding/cluster/reports.h"
 
 /* A question to the entity that is not answered yet. */
-struct sh_ask {
+struct sh_pending_call {
 	uint64_t ticket; /* 0: none */
 	uint64_t at_ms;
 };
 
 /* The newest table that a node was sent. */
-struct sh_told {
+struct sh_pushed_table {
 	uint64_t node, at_ms, version, routes;
 	bool left; /* it has just left the cluster, and the next table says so */
 };
@@ -37,13 +37,13 @@ struct sh_coordinator {
 	uint64_t version;                     /* of the state */
 	bool stale;                           /* there is a newer one: ask for it */
 	uint64_t asked_ms, hold_ms;           /* no command before that */
-	struct sh_ask query, command;
+	struct sh_pending_call query, command;
 	bool asking; /* inside of port->ask */
 	uint64_t tickets;
 	const char *doing; /* name of the command */
 
 	struct sh_reports reports; /* from the first state on */
-	struct sh_told told[SH_CLUSTER_KNOWN_MAX];
+	struct sh_pushed_table told[SH_CLUSTER_KNOWN_MAX];
 	uint32_t told_count;
 
 	/* For one plan at a time; group_count each. */
@@ -54,7 +54,7 @@ struct sh_coordinator {
 
 /* ---- coordinator.c ---- */
 /* Whether the node is reachable; this one always is. */
-bool sh_coordinator_hears(const struct sh_coordinator *coordinator, uint64_t node);
+bool sh_coordinator_reaches(const struct sh_coordinator *coordinator, uint64_t node);
 /* Since the node's last report, or since this coordinator could have heard one. */
 uint64_t sh_coordinator_silent_ms(
 	const struct sh_coordinator *coordinator, uint64_t node, uint64_t now_ms);

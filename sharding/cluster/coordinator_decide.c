@@ -16,7 +16,7 @@ static bool decide_is_replaced(
 		const struct sh_seen_node *seen = &coordinator->reports.nodes[i];
 		if (seen->node > member->node && member->peer[0] != '\0' &&
 			strcmp(seen->peer, member->peer) == 0 &&
-			sh_coordinator_hears(coordinator, seen->node)) {
+			sh_coordinator_reaches(coordinator, seen->node)) {
 			return true;
 		}
 	}
@@ -29,7 +29,7 @@ static bool decide_alive(
 {
 	Troupe__Cluster__SetAlive message = TROUPE__CLUSTER__SET_ALIVE__INIT;
 	uint64_t silent = sh_coordinator_silent_ms(coordinator, member->node, coordinator->now);
-	bool heard = sh_coordinator_hears(coordinator, member->node);
+	bool heard = sh_coordinator_reaches(coordinator, member->node);
 	bool dead = member->state == SH_NODE_DEAD;
 	bool last = member->state == SH_NODE_UP && up == 1;
 	message.node = member->node;
@@ -139,7 +139,7 @@ static bool decide_knows_enough(const struct sh_coordinator *coordinator)
 	}
 	for (size_t i = 0; i < state->n_members; i++) {
 		if (state->members[i]->state == SH_NODE_UP &&
-			!sh_coordinator_hears(coordinator, state->members[i]->node)) {
+			!sh_coordinator_reaches(coordinator, state->members[i]->node)) {
 			return false;
 		}
 	}
@@ -158,7 +158,7 @@ static uint32_t decide_list_nodes(
 				.usable = decide_is_draining(member)      ? SH_NODE_GONE
 					  : member->state == SH_NODE_DEAD ? SH_NODE_AWAY
 									  : SH_NODE_USABLE,
-				.reachable = sh_coordinator_hears(coordinator, member->node)};
+				.reachable = sh_coordinator_reaches(coordinator, member->node)};
 		}
 	}
 	return count;

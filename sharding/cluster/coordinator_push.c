@@ -7,7 +7,7 @@
 
 #define PUSH_AGAIN_MS 500u /* to a node whose report says that it did not get it */
 
-static struct sh_told *push_told(struct sh_coordinator *coordinator, uint64_t node)
+static struct sh_pushed_table *push_told(struct sh_coordinator *coordinator, uint64_t node)
 {
 	uint32_t at = 0;
 	while (at < coordinator->told_count && coordinator->told[at].node != node) {
@@ -23,12 +23,13 @@ static struct sh_told *push_told(struct sh_coordinator *coordinator, uint64_t no
 		} else {
 			coordinator->told_count++;
 		}
-		coordinator->told[at] = (struct sh_told){.node = node};
+		coordinator->told[at] = (struct sh_pushed_table){.node = node};
 	}
 	return &coordinator->told[at];
 }
 
-static bool push_is_behind(const struct sh_coordinator *coordinator, const struct sh_told *told)
+static bool push_is_behind(
+	const struct sh_coordinator *coordinator, const struct sh_pushed_table *told)
 {
 	const struct sh_seen_node *seen = sh_reports_node(&coordinator->reports, told->node);
 	return seen != NULL && seen->version < coordinator->version && seen->at_ms >= told->at_ms &&
@@ -36,7 +37,7 @@ static bool push_is_behind(const struct sh_coordinator *coordinator, const struc
 }
 
 static bool push_is_due(const struct sh_coordinator *coordinator,
-	const Troupe__Cluster__Member *member, const struct sh_told *told)
+	const Troupe__Cluster__Member *member, const struct sh_pushed_table *told)
 {
 	if (member->state == SH_NODE_LEFT) {
 		return told->left || push_is_behind(coordinator, told);
@@ -104,7 +105,7 @@ void sh_coordinator_push(struct sh_coordinator *coordinator)
 	}
 	coordinator->pushed = coordinator->now;
 	for (uint32_t i = 0; i < count; i++) {
-		*push_told(coordinator, due[i]) = (struct sh_told){.node = due[i],
+		*push_told(coordinator, due[i]) = (struct sh_pushed_table){.node = due[i],
 			.at_ms = coordinator->now,
 			.version = coordinator->version,
 			.routes = coordinator->reports.routes};

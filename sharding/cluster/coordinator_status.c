@@ -129,7 +129,7 @@ static void print_group(const struct sh_coordinator *coordinator, uint64_t now_m
 	}
 	pr_buffer_printf(out, "],\"preferred\":%" PRIu64 ",\"pinned\":%s,\"moving\":%s}",
 		group.target.preferred, group.target.pinned ? "true" : "false",
-		sh_alloc_settled(&group) ? "false" : "true");
+		sh_alloc_converged(&group) ? "false" : "true");
 }
 
 static uint32_t count_moves(const struct sh_coordinator *coordinator, uint64_t now_ms)
@@ -138,7 +138,7 @@ static uint32_t count_moves(const struct sh_coordinator *coordinator, uint64_t n
 	for (uint32_t i = 0; i < coordinator->group_count; i++) {
 		struct sh_alloc_group group;
 		sh_coordinator_group(coordinator, i, now_ms, &group);
-		count += !sh_alloc_settled(&group);
+		count += !sh_alloc_converged(&group);
 	}
 	return count;
 }

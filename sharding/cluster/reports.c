@@ -57,7 +57,7 @@ Troupe__Cluster__Build sh_reports_build(const struct sh_seen_node *seen)
 	return build;
 }
 
-uint64_t sh_reports_whom(uint64_t self, uint64_t named, uint64_t leader)
+uint64_t sh_reports_recipient(uint64_t self, uint64_t named, uint64_t leader)
 {
 	/* If the table names the node itself, it is of when this node was the coordinator. Another
 	 * node may have a newer one. */

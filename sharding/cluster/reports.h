@@ -66,7 +66,7 @@ RT_NODISCARD rt_err sh_reports_take(struct sh_reports *reports,
 
 /* To which node `self` reports; 0: to all. leader: of the meta group, as far as `self` knows, else
  * 0. named: the coordinator in its newest table. */
-uint64_t sh_reports_whom(uint64_t self, uint64_t named, uint64_t leader);
+uint64_t sh_reports_recipient(uint64_t self, uint64_t named, uint64_t leader);
 
 /* NULL: never heard. */
 struct sh_seen_node *sh_reports_node(const struct sh_reports *reports, uint64_t node);

@@ -150,7 +150,7 @@ static void newcomer_describe(struct sh_presences *others, char *out, size_t roo
 		const char *url = sh_presences_get(others, i, &heard);
 		const char *what = heard.kind == SH_PRESENCE_NONE ? heard.why : words[heard.kind];
 		const char *plain = url + (strncmp(url, "tls+", 4) == 0 ? 4 : 0);
-		if (heard.kind == SH_PRESENCE_NONE && sh_socket_try(plain, why, sizeof(why))) {
+		if (heard.kind == SH_PRESENCE_NONE && sh_socket_probe(plain, why, sizeof(why))) {
 			what = why;
 		}
 		int size = snprintf(out + at, room - at, "%s%s: %s", i == 0 ? "" : "; ", url, what);

@@ -39,7 +39,7 @@ void sh_node_leave_place(struct sh_node *node)
 	sh_presences_close(node->place.seeking);
 	if (node->place.socket >= 0) {
 		(void)close(node->place.socket);
-		sh_socket_forget(node->place.listens);
+		sh_socket_unlink(node->place.listens);
 	}
 }
 
@@ -270,12 +270,14 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 		.socket = &place->socket,
 		.rpc = atomic_load_explicit(&node->rpc, memory_order_acquire),
 		.advertise = cluster->advertise,
-		.safety = {.tls = keys->tls, .identity = keys->identity, .lenient = keys->lenient},
+		.security = {.tls = keys->tls,
+			.identity = keys->identity,
+			.lenient = keys->lenient},
 		.system = node->system,
 		.shard_count = node->shard_count,
 		.refused = peers_refused,
 		.left = peers_left,
-		.stranger = node_place_stranger,
+		.foreign = node_place_stranger,
 		.arg = node};
 	RT_TRY(sh_peers_open(&options, &place->peers, info));
 	place->coordinator.peer = sh_peers_url(place->peers);

@@ -301,8 +301,8 @@ static void dial_later(struct sh_peers *peers, uint64_t node, const char *url)
 static bool peers_is_it(
 	const struct sh_peers *peers, const struct known *known, const char *identity)
 {
-	const struct sh_safety *safety = &peers->options.safety;
-	bool strict = safety->tls != NULL && !safety->lenient;
+	const struct sh_security *security = &peers->options.security;
+	bool strict = security->tls != NULL && !security->lenient;
 	return identity[0] == '\0' || known->identity[0] == '\0'
 		       ? !strict
 		       : strcmp(known->identity, identity) == 0;
@@ -411,13 +411,13 @@ static void peers_on_refused(void *arg, uint64_t node, const char *why)
 static void on_stranger(void *arg, const struct sh_identity *who, uint64_t target)
 {
 	struct sh_peers *peers = arg;
-	const struct sh_stranger stranger = {
+	const struct sh_stranger foreign = {
 		.cluster = who->cluster, .rpc = who->rpc, .node = who->node, .wanted = target};
 	uv_mutex_lock(&peers->lock);
 	bool alone = peers->known_count <= 1; /* this node itself */
 	uv_mutex_unlock(&peers->lock);
 	if (alone) {
-		peers->options.stranger(peers->options.arg, &stranger);
+		peers->options.foreign(peers->options.arg, &foreign);
 	}
 }
 
@@ -427,7 +427,7 @@ static const struct sh_transport_port port = {
 	.known = on_known,
 	.refused = peers_on_refused,
 	.believed = on_believed,
-	.stranger = on_stranger,
+	.foreign = on_stranger,
 };
 
 /* True: it is to be dialled at this URL; "": hang up. */
@@ -602,7 +602,7 @@ rt_err sh_peers_open(
 	peers->wire = (struct sh_wire){.send = wire_send, .up = wire_up, .arg = peers};
 	struct sh_transport_options transport = {.listen = options->listen,
 		.socket = options->socket,
-		.safety = options->safety,
+		.security = options->security,
 		.port = &port,
 		.arg = peers,
 		.self = {.node = options->self.node,

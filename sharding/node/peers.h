@@ -28,13 +28,13 @@ struct sh_peers_options {
 	const char *listen, *advertise; /* see node.h */
 	const char *rpc;                /* URL for clients; NULL: not known yet */
 	int *socket;                    /* see transport.h */
-	struct sh_safety safety;        /* likewise */
+	struct sh_security security;    /* likewise */
 	struct rt_system *system;
 	uint32_t shard_count;
 	void (*refused)(void *arg, const char *why); /* all nodes refuse this one */
 	void (*left)(void *arg);                     /* this node has left the cluster */
 	/* A stranger calls while this node knows no others. */
-	void (*stranger)(void *arg, const struct sh_stranger *who);
+	void (*foreign)(void *arg, const struct sh_stranger *who);
 	void *arg;
 };
 

@@ -27,7 +27,7 @@ struct group {
 	bool whole; /* as far as is known here: this node is a voter */
 	bool alone; /* and the only one */
 	uint8_t hard_key[SH_KEY_BYTES], mark_key[SH_KEY_BYTES], hard[SH_HARD_BYTES];
-	uint8_t record[SH_OWN_BYTES];
+	uint8_t record[SH_CONTROL_BYTES];
 	struct rt_bytes mark; /* malloc'd */
 };
 
@@ -183,10 +183,10 @@ static rt_err recover_take_over(struct recovery *recovery, struct group *group, 
 		recover_begin_anew(recovery, group);
 	}
 	if (group->last > 0) {
-		const struct sh_own own = {.term = group->term,
+		const struct sh_control_record own = {.term = group->term,
 			.time_ms = rt_clock_wall_ms(),
 			.members = &mark.base.members};
-		size_t size = sh_own_encode(&own, group->record);
+		size_t size = sh_control_encode(&own, group->record);
 		recover_put_row(recovery, &(struct ps_log_row){.shard = group->number,
 						  .offset = group->last + 1,
 						  .record = rt_bytes_of(group->record, size)});

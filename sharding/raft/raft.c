@@ -50,14 +50,14 @@ struct sh_raft_message *sh_core_send(struct sh_raft *raft, enum sh_message_type 
 	return message;
 }
 
-void sh_core_say_hard(struct sh_raft *raft)
+void sh_core_emit_hard(struct sh_raft *raft)
 {
 	struct sh_out *out = sh_core_emit(raft, SH_OUT_HARD);
 	out->hard.term = raft->term;
 	out->hard.vote = raft->vote;
 }
 
-void sh_core_say_role(struct sh_raft *raft)
+void sh_core_emit_role(struct sh_raft *raft)
 {
 	struct sh_out *out = sh_core_emit(raft, SH_OUT_ROLE);
 	out->role.role = raft->role;
@@ -93,7 +93,7 @@ rt_err sh_raft_init(struct sh_raft *raft, const struct sh_raft_settings *setting
 	raft->random = set->seed;
 	raft->term = restore->term;
 	raft->vote = restore->vote;
-	raft->bar = restore->bar;
+	raft->vote_floor = restore->vote_floor;
 	if (restore->floor_term > raft->term) {
 		/* An install may bring entries of a term this node never took part in. */
 		raft->term = restore->floor_term;
@@ -133,7 +133,7 @@ rt_err sh_raft_start(struct sh_raft *raft, uint64_t now)
 	raft->contact = raft->now;
 	/* The last message of a leader may have given it a lease [D 6.4.1]. */
 	raft->had_contact = raft->term > 0;
-	sh_core_arm(raft);
+	sh_core_reset_election(raft);
 	/* A leader that has taken itself out may live, with a lease this node gave it, until that
 	 * is known to be committed [D 6.4.1]. */
 	const struct sh_raft_set *set = sh_raft_members(raft);
@@ -141,7 +141,7 @@ rt_err sh_raft_start(struct sh_raft *raft, uint64_t now)
 		sh_core_votes(raft, raft->settings.node)) {
 		sh_core_campaign(raft, false);
 	} else {
-		sh_core_say_role(raft);
+		sh_core_emit_role(raft);
 	}
 	return RT_OK;
 }
@@ -196,7 +196,7 @@ void sh_core_enter_term(struct sh_raft *raft, uint64_t term, uint64_t vote)
 	raft->vote = vote;
 	raft->verified = raft->commit;
 	raft->echo.round = raft->echo.stamp = 0;
-	sh_core_say_hard(raft);
+	sh_core_emit_hard(raft);
 }
 
 void sh_core_follow(struct sh_raft *raft, uint64_t term, uint64_t vote, uint64_t leader)
@@ -215,9 +215,9 @@ void sh_core_follow(struct sh_raft *raft, uint64_t term, uint64_t vote, uint64_t
 	raft->granted = 0;
 	raft->lead.transferee = 0;
 	if (led) {
-		sh_core_arm(raft);
+		sh_core_reset_election(raft);
 	}
-	sh_core_say_role(raft);
+	sh_core_emit_role(raft);
 }
 
 /* ---- messages ---- */
@@ -246,7 +246,7 @@ static uint32_t raft_changes(const struct sh_raft_message *m, const struct sh_ra
 }
 
 /* False: no leader, follower or candidate that keeps to the protocol says this. */
-static bool raft_makes_sense(const struct sh_raft *raft, const struct sh_raft_message *m,
+static bool raft_message_valid(const struct sh_raft *raft, const struct sh_raft_message *m,
 	const struct sh_raft_entry *entries)
 {
 	if (m->type == 0 || m->type >= SH_MSG_FETCH || m->to != raft->settings.node ||
@@ -259,7 +259,7 @@ static bool raft_makes_sense(const struct sh_raft *raft, const struct sh_raft_me
 	if (m->type != SH_MSG_APPEND) {
 		return m->count == 0;
 	}
-	if (m->count > 0 && (m->flags & SH_FLAG_TELL) != 0) {
+	if (m->count > 0 && (m->flags & SH_FLAG_NOTIFY) != 0) {
 		return false;
 	}
 	/* Two leaders of one term cannot be. */
@@ -290,7 +290,7 @@ static bool brings_term(const struct sh_raft *raft, const struct sh_raft_message
 rt_err sh_raft_recv(struct sh_raft *raft, uint64_t now, const struct sh_raft_message *message,
 	const struct sh_raft_entry *entries)
 {
-	if (!raft_makes_sense(raft, message, entries)) {
+	if (!raft_message_valid(raft, message, entries)) {
 		return RT_E_PROTO;
 	}
 	if (raft->removed) {
@@ -353,12 +353,12 @@ rt_err sh_raft_stored(struct sh_raft *raft, uint64_t index, uint64_t generation)
 	return RT_OK;
 }
 
-void sh_raft_listens(struct sh_raft *raft, bool listens)
+void sh_raft_set_listens(struct sh_raft *raft, bool listens)
 {
 	raft->listens = listens;
 }
 
-void sh_raft_behind(struct sh_raft *raft, bool behind)
+void sh_raft_set_behind(struct sh_raft *raft, bool behind)
 {
 	raft->behind = behind;
 }

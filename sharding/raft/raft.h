@@ -49,9 +49,9 @@ enum sh_message_flag {
 	SH_FLAG_GRANTED = 4,  /* VOTE_RESULT */
 	SH_FLAG_TRANSFER = 8, /* VOTE: the leader itself asked for this election */
 	SH_FLAG_LAST = 16,    /* CHUNK: the install is complete with it */
-	SH_FLAG_BEHIND = 32,  /* APPEND_RESULT: see sh_raft_behind */
-	SH_FLAG_LISTENS = 64, /* APPEND_RESULT: see sh_raft_listens */
-	SH_FLAG_TELL = 128,   /* APPEND without entries: only says commit; no answer if it fits */
+	SH_FLAG_BEHIND = 32,  /* APPEND_RESULT: see sh_raft_set_behind */
+	SH_FLAG_LISTENS = 64, /* APPEND_RESULT: see sh_raft_set_listens */
+	SH_FLAG_NOTIFY = 128, /* APPEND without entries: only says commit; no answer if it fits */
 	SH_FLAGS = 255
 };
 
@@ -172,16 +172,16 @@ struct sh_raft_peer { /* What a leader knows of one member. */
 	uint64_t group_end[SH_INFLIGHT_GROUPS]; /* last index of each full group in flight */
 	uint8_t group_count, group_messages;    /* full groups; messages in the open one */
 	uint8_t state;
-	bool probing;  /* PROBE: one is under way */
-	bool offered;  /* an offer is in the output queue */
-	bool held;     /* its records are not at hand (sh_raft_resume) */
-	bool behind;   /* says its last answer; see sh_raft_behind */
-	bool listens;  /* likewise; see sh_raft_listens */
-	uint64_t told; /* newest commit in an append to it */
+	bool probing;         /* PROBE: one is under way */
+	bool offered;         /* an offer is in the output queue */
+	bool held;            /* its records are not at hand (sh_raft_resume) */
+	bool behind;          /* says its last answer; see sh_raft_set_behind */
+	bool listens;         /* likewise; see sh_raft_set_listens */
+	uint64_t commit_sent; /* newest commit in an append to it */
 };
 
 /* A place in a log: no other history has another entry there under that term. */
-struct sh_raft_place {
+struct sh_raft_entry_id {
 	uint64_t index, term;
 };
 
@@ -229,14 +229,14 @@ struct sh_raft {
 	uint64_t verified; /* equal to the log of this term's leader up to here */
 	/* End of a log that this node had and forgot, removed or to be installed anew. Majorities
 	 * may have counted on it, so votes are given as if it were here still. */
-	struct sh_raft_place bar;
+	struct sh_raft_entry_id vote_floor;
 	uint64_t generation; /* of truncations */
 	struct sh_raft_changes changes;
 
 	uint64_t now;
 	uint64_t contact; /* last message of a leader; votes are refused for an election timeout */
 	bool had_contact;
-	bool behind, listens; /* see sh_raft_behind, sh_raft_listens */
+	bool behind, listens; /* see sh_raft_set_behind, sh_raft_set_listens */
 	uint64_t deadline;    /* follower, candidate: campaign then */
 	struct {
 		uint64_t round, stamp;
@@ -250,10 +250,10 @@ struct sh_raft {
 struct sh_raft_restore {
 	uint64_t term, vote;
 	uint64_t floor, floor_term;
-	uint64_t set_index;        /* of the members in force at the floor */
-	struct sh_members members; /* count 0: knows none, waits to be added */
-	uint64_t commit;           /* known to be committed, at least the floor */
-	struct sh_raft_place bar;  /* as it was */
+	uint64_t set_index;                 /* of the members in force at the floor */
+	struct sh_members members;          /* count 0: knows none, waits to be added */
+	uint64_t commit;                    /* known to be committed, at least the floor */
+	struct sh_raft_entry_id vote_floor; /* as it was */
 };
 /* Restores a member's log up to the floor. Then come the entries above it in order
  * (sh_raft_restore_entries), then sh_raft_start. A new shard has term 0, floor 0 and its first
@@ -300,10 +300,10 @@ RT_NODISCARD rt_err sh_raft_installed(
 void sh_raft_applied(struct sh_raft *raft, uint64_t index);
 /* This node has much to take over of what is committed before it could serve. Its answers say so,
  * and leaders do not hand over to it: clients would have to wait. */
-void sh_raft_behind(struct sh_raft *raft, bool behind);
+void sh_raft_set_behind(struct sh_raft *raft, bool behind);
 /* A reader of events waits at this node for commits. Its answers say so, and a leader without
  * entries to send tells it of commits at once, not with the next heartbeat. */
-void sh_raft_listens(struct sh_raft *raft, bool listens);
+void sh_raft_set_listens(struct sh_raft *raft, bool listens);
 /* Forgets terms and sets up to floor, or as far as commit, stored, applied and installs under way
  * allow. */
 void sh_raft_compact(struct sh_raft *raft, uint64_t floor);
@@ -330,13 +330,13 @@ RT_NODISCARD rt_err sh_raft_read_begin(
 /* RT_OK: a quorum confirmed the round. RT_E_AGAIN: not yet. RT_E_FENCED: leadership was lost. */
 RT_NODISCARD rt_err sh_raft_read_ok(const struct sh_raft *raft, const struct sh_raft_read *read);
 /* A quorum confirmed a round that began within half an election timeout: reads need no round. */
-bool sh_raft_lease(const struct sh_raft *raft, uint64_t now);
+bool sh_raft_has_lease(const struct sh_raft *raft, uint64_t now);
 
 /* ---- looking ---- */
 /* Term of an entry at or above the floor, 0: not known here. */
 uint64_t sh_raft_term_at(const struct sh_raft *raft, uint64_t index);
 /* An offset from which on all entries up to index are of one term; UINT64_MAX: there are none. */
-uint64_t sh_raft_since(const struct sh_raft *raft, uint64_t index);
+uint64_t sh_raft_term_start(const struct sh_raft *raft, uint64_t index);
 /* The members in use (appended, committed or not). */
 const struct sh_raft_set *sh_raft_members(const struct sh_raft *raft);
 /* The set in force at an index at or above the floor. */

@@ -22,14 +22,14 @@ rt_err sh_core_begin(struct sh_raft *raft, uint64_t now, uint32_t changes);
 struct sh_out *sh_core_emit(struct sh_raft *raft, enum sh_out_kind kind);
 /* A message to a node, its term and sender filled in. */
 struct sh_raft_message *sh_core_send(struct sh_raft *raft, enum sh_message_type type, uint64_t to);
-void sh_core_say_hard(struct sh_raft *raft); /* term and vote as they are now */
-void sh_core_say_role(struct sh_raft *raft);
+void sh_core_emit_hard(struct sh_raft *raft); /* term and vote as they are now */
+void sh_core_emit_role(struct sh_raft *raft);
 
 void sh_core_enter_term(struct sh_raft *raft, uint64_t term, uint64_t vote);
 /* Becomes a follower, in a newer term perhaps, whose vote is given [D 3.3]. */
 void sh_core_follow(struct sh_raft *raft, uint64_t term, uint64_t vote, uint64_t leader);
 /* Sets the time of the next campaign. */
-void sh_core_arm(struct sh_raft *raft);
+void sh_core_reset_election(struct sh_raft *raft);
 bool sh_core_may_campaign(const struct sh_raft *raft);
 void sh_core_campaign(struct sh_raft *raft, bool pre);
 void sh_core_lead(struct sh_raft *raft);
@@ -44,14 +44,14 @@ rt_err sh_core_log_init(struct sh_raft *raft, const struct sh_raft_restore *rest
 rt_err sh_core_log_reserve(struct sh_raft *raft, uint32_t changes);
 void sh_core_log_push(
 	struct sh_raft *raft, uint32_t count, uint64_t term, const struct sh_members *members);
-void sh_core_log_cut(struct sh_raft *raft, uint64_t from);
+void sh_core_log_truncate(struct sh_raft *raft, uint64_t from);
 void sh_core_log_reset(
 	struct sh_raft *raft, uint64_t floor, uint64_t term, const struct sh_raft_set *set);
 /* A log that ended there, or in what the leader has at that place, is about to go. */
-void sh_core_raise_bar(struct sh_raft *raft, uint64_t term, uint64_t index);
+void sh_core_raise_vote_floor(struct sh_raft *raft, uint64_t term, uint64_t index);
 bool sh_core_at_least(uint64_t term, uint64_t index, uint64_t than_term, uint64_t than_index);
 uint64_t sh_core_run_first(const struct sh_raft *raft, uint64_t index);
-void sh_core_say_members(struct sh_raft *raft, const struct sh_raft_set *set, bool committed);
+void sh_core_emit_members(struct sh_raft *raft, const struct sh_raft_set *set, bool committed);
 void sh_core_commit(struct sh_raft *raft, uint64_t index);
 /* ---- raft_peers.c: of a leader ---- */
 static inline int sh_core_member_count(const struct sh_raft *raft)
@@ -71,12 +71,12 @@ void sh_core_peers_sync(struct sh_raft *raft);
 /* At each heartbeat: what was lost on the way is sent again. */
 void sh_core_peers_retry(struct sh_raft *raft);
 /* After a commit: peers that listen hear of it. */
-void sh_core_peers_tell(struct sh_raft *raft);
+void sh_core_peers_notify(struct sh_raft *raft);
 void sh_core_offer_all(struct sh_raft *raft);
 /* A heartbeat to every peer, whose answers confirm that this node led when the round began. */
 void sh_core_start_round(struct sh_raft *raft);
 /* Asks the peer that leadership is to go to for an election, once it has the whole log. */
-void sh_core_hand_over(struct sh_raft *raft, const struct sh_raft_peer *peer);
+void sh_core_try_transfer(struct sh_raft *raft, const struct sh_raft_peer *peer);
 
 /* One function per message. */
 void sh_core_on_vote(struct sh_raft *raft, const struct sh_raft_message *m);
@@ -84,9 +84,9 @@ void sh_core_on_vote_result(struct sh_raft *raft, const struct sh_raft_message *
 void sh_core_on_timeout_now(struct sh_raft *raft, const struct sh_raft_message *m);
 void sh_core_on_removed(struct sh_raft *raft, const struct sh_raft_message *m);
 enum sh_core_fit {
-	SH_CORE_FITS,  /* from the skip'th on the entries are new */
-	SH_CORE_PARTS, /* the entry before the first is another one here, or missing */
-	SH_CORE_UNDOES /* a new entry would replace a committed one */
+	SH_CORE_FITS,     /* from the skip'th on the entries are new */
+	SH_CORE_MISMATCH, /* the entry before the first is another one here, or missing */
+	SH_CORE_UNDOES    /* a new entry would replace a committed one */
 };
 enum sh_core_fit sh_core_fits(const struct sh_raft *raft, const struct sh_raft_message *m,
 	const struct sh_raft_entry *entries, uint32_t *out_skip);

@@ -53,7 +53,7 @@ static bool demotion_in_log(const struct sh_raft *raft)
 static bool up_to_date(const struct sh_raft *raft, uint64_t term, uint64_t index)
 {
 	return sh_core_at_least(term, index, sh_raft_term_at(raft, raft->last), raft->last) &&
-	       sh_core_at_least(term, index, raft->bar.term, raft->bar.index);
+	       sh_core_at_least(term, index, raft->vote_floor.term, raft->vote_floor.index);
 }
 
 /* Voters stand for election, if their log is as good as any that they had before. So does a member
@@ -81,7 +81,7 @@ static bool may_ask(const struct sh_raft *raft)
 
 /* The delay grows with a voter's rank, turned by the shard, so that voters stand one after the
  * other and leaders spread; the random part is smaller than the step between two ranks. */
-void sh_core_arm(struct sh_raft *raft)
+void sh_core_reset_election(struct sh_raft *raft)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
 	uint32_t voters = sh_members_voter_count(members);
@@ -157,13 +157,13 @@ static void become_candidate(struct sh_raft *raft, bool pre)
 	if (!pre) {
 		sh_core_enter_term(raft, raft->term + 1, raft->settings.node);
 	}
-	sh_core_say_role(raft);
+	sh_core_emit_role(raft);
 }
 
 /* Stands for election: first asks whether it would be elected [D 9.6], then for votes [D 3.4]. */
 void sh_core_campaign(struct sh_raft *raft, bool pre)
 {
-	sh_core_arm(raft);
+	sh_core_reset_election(raft);
 	bool removal_committed =
 		removal_in_log(raft) && sh_raft_members(raft)->index <= raft->commit;
 	bool may = pre ? may_ask(raft) : sh_core_may_campaign(raft);
@@ -243,11 +243,11 @@ void sh_core_on_vote(struct sh_raft *raft, const struct sh_raft_message *m)
 		sh_core_follow(raft, m->term, granted ? m->from : 0, 0);
 	} else if (granted && raft->vote == 0) {
 		raft->vote = m->from;
-		sh_core_say_hard(raft);
+		sh_core_emit_hard(raft);
 	}
 	if (granted) {
 		sh_core_follow(raft, raft->term, 0, raft->leader);
-		sh_core_arm(raft);
+		sh_core_reset_election(raft);
 	}
 	answer_vote(raft, m, raft->term, granted);
 }
@@ -314,6 +314,6 @@ void sh_core_on_removed(struct sh_raft *raft, const struct sh_raft_message *m)
 	}
 	sh_core_follow(raft, raft->term, 0, 0);
 	raft->removed = true;
-	sh_core_raise_bar(raft, sh_raft_term_at(raft, raft->last), raft->last);
+	sh_core_raise_vote_floor(raft, sh_raft_term_at(raft, raft->last), raft->last);
 	sh_core_emit(raft, SH_OUT_REMOVED)->removed = m->index;
 }

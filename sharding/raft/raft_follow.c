@@ -7,7 +7,7 @@ static void follower_hear(struct sh_raft *raft, const struct sh_raft_message *m)
 	sh_core_follow(raft, m->term, 0, m->from);
 	raft->contact = raft->now;
 	raft->had_contact = true;
-	sh_core_arm(raft);
+	sh_core_reset_election(raft);
 	raft->echo.round = m->round > raft->echo.round ? m->round : raft->echo.round;
 	raft->echo.stamp = m->stamp > raft->echo.stamp ? m->stamp : raft->echo.stamp;
 }
@@ -56,7 +56,7 @@ static void follower_take(struct sh_raft *raft, const struct sh_raft_message *m,
 	const uint64_t set_index = sh_raft_members(raft)->index;
 	const uint64_t generation = raft->generation;
 	if (truncate) {
-		sh_core_log_cut(raft, from);
+		sh_core_log_truncate(raft, from);
 	}
 	for (uint32_t i = skip; i < m->count; i++) {
 		sh_core_log_push(raft, 1, entries[i].term, entries[i].members);
@@ -71,7 +71,7 @@ static void follower_take(struct sh_raft *raft, const struct sh_raft_message *m,
 	out->append.truncate = truncate;
 	const struct sh_raft_set *set = sh_raft_members(raft);
 	if (set->index != set_index || (raft->generation != generation && set->index >= from)) {
-		sh_core_say_members(raft, set, false);
+		sh_core_emit_members(raft, set, false);
 	}
 }
 
@@ -88,7 +88,7 @@ enum sh_core_fit sh_core_fits(const struct sh_raft *raft, const struct sh_raft_m
 			return SH_CORE_UNDOES;
 		}
 	} else if (m->index > raft->last || sh_raft_term_at(raft, m->index) != m->log_term) {
-		return SH_CORE_PARTS;
+		return SH_CORE_MISMATCH;
 	}
 	while (skip < m->count && m->index + 1 + skip <= raft->last &&
 		sh_raft_term_at(raft, m->index + 1 + skip) == entries[skip].term) {
@@ -127,7 +127,7 @@ void sh_core_on_append(
 	uint32_t skip = 0;
 	enum sh_core_fit fit = sh_core_fits(raft, m, entries, &skip);
 	RT_ASSERT(fit != SH_CORE_UNDOES); /* sh_raft_recv looked. */
-	if (fit == SH_CORE_PARTS) {
+	if (fit == SH_CORE_MISMATCH) {
 		follower_reject(raft, m);
 		return;
 	}
@@ -138,7 +138,7 @@ void sh_core_on_append(
 	end = end > raft->floor ? end : raft->floor;
 	raft->verified = end > raft->verified ? end : raft->verified;
 	sh_core_commit(raft, m->commit < raft->verified ? m->commit : raft->verified);
-	if (skip == m->count && (m->flags & SH_FLAG_TELL) == 0) {
+	if (skip == m->count && (m->flags & SH_FLAG_NOTIFY) == 0) {
 		sh_core_acknowledge(raft);
 	}
 }
@@ -146,13 +146,13 @@ void sh_core_on_append(
 /* The whole log goes, and the bar remembers its end. What it has in common with the leader's ends
  * below the leader's floor, and the rest is not committed: so the bar need not be above that
  * floor. */
-static void follower_forget(struct sh_raft *raft, const struct sh_raft_message *m)
+static void follower_drop_log(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	uint64_t term = sh_raft_term_at(raft, raft->last);
 	if (sh_core_at_least(term, raft->last, m->log_term, m->index)) {
-		sh_core_raise_bar(raft, m->log_term, m->index);
+		sh_core_raise_vote_floor(raft, m->log_term, m->index);
 	} else {
-		sh_core_raise_bar(raft, term, raft->last);
+		sh_core_raise_vote_floor(raft, term, raft->last);
 	}
 }
 
@@ -178,7 +178,7 @@ void sh_core_on_install(struct sh_raft *raft, const struct sh_raft_message *m)
 		return;
 	}
 	if (!raft->install.running) {
-		follower_forget(raft, m);
+		follower_drop_log(raft, m);
 		raft->install.target = raft->commit > m->index ? raft->commit : m->index;
 		sh_core_log_reset(raft, 0, 0, &(struct sh_raft_set){0});
 		raft->commit = raft->stored = raft->applied = raft->verified = 0;
@@ -203,8 +203,8 @@ rt_err sh_raft_installed(
 	if (term > raft->term) {
 		sh_core_follow(raft, term, 0, 0);
 	}
-	sh_core_say_members(raft, sh_raft_members(raft), true);
-	sh_core_arm(raft);
+	sh_core_emit_members(raft, sh_raft_members(raft), true);
+	sh_core_reset_election(raft);
 	sh_core_acknowledge(raft);
 	return RT_OK;
 }

@@ -35,7 +35,7 @@ void sh_core_lead(struct sh_raft *raft)
 	raft->lead.beat_at = next_beat(raft);
 	raft->lead.quorum_at = raft->now + raft->settings.election_ms;
 	sh_core_peers_reset(raft);
-	sh_core_say_role(raft);
+	sh_core_emit_role(raft);
 	sh_core_log_push(raft, 1, raft->term, NULL);
 	raft->lead.noop = raft->last;
 	append_own(raft, 1, SH_FROM_NOOP);
@@ -132,7 +132,7 @@ void sh_core_advance(struct sh_raft *raft)
 	uint64_t before = raft->commit;
 	sh_core_commit(raft, index);
 	tell_removed_member(raft, before);
-	sh_core_peers_tell(raft);
+	sh_core_peers_notify(raft);
 	const struct sh_raft_set *set = sh_raft_members(raft);
 	if (set->index > raft->commit || sh_core_votes(raft, raft->settings.node)) {
 		return;
@@ -144,7 +144,7 @@ void sh_core_advance(struct sh_raft *raft)
 	sh_core_follow(raft, raft->term, 0, 0);
 	if (removed) {
 		raft->removed = true;
-		sh_core_raise_bar(raft, raft->term, raft->last);
+		sh_core_raise_vote_floor(raft, raft->term, raft->last);
 		sh_core_emit(raft, SH_OUT_REMOVED)->removed = at;
 	}
 }
@@ -226,7 +226,7 @@ rt_err sh_raft_propose_members(
 	*out_index = raft->last;
 	sh_core_peers_sync(raft);
 	append_own(raft, 1, SH_FROM_MEMBERS);
-	sh_core_say_members(raft, sh_raft_members(raft), false);
+	sh_core_emit_members(raft, sh_raft_members(raft), false);
 	sh_core_offer_all(raft);
 	return RT_OK;
 }
@@ -245,7 +245,7 @@ rt_err sh_raft_transfer(struct sh_raft *raft, uint64_t now, uint64_t node)
 	raft->lead.lease_ended = true;
 	raft->lead.transferee = node;
 	raft->lead.transfer_until = raft->now + raft->settings.election_ms;
-	sh_core_hand_over(raft, sh_core_peer(raft, node));
+	sh_core_try_transfer(raft, sh_core_peer(raft, node));
 	return RT_OK;
 }
 
@@ -279,7 +279,7 @@ rt_err sh_raft_read_ok(const struct sh_raft *raft, const struct sh_raft_read *re
 
 /* Voters refuse other candidates for an election timeout after a leader's message. Half of it
  * leaves room for clocks that run at different speeds [D 6.4.1]. */
-bool sh_raft_lease(const struct sh_raft *raft, uint64_t now)
+bool sh_raft_has_lease(const struct sh_raft *raft, uint64_t now)
 {
 	if (raft->role != SH_LEADER || raft->commit < raft->lead.noop || raft->lead.lease_ended) {
 		return false;

@@ -60,11 +60,11 @@ bool sh_core_at_least(uint64_t term, uint64_t index, uint64_t than_term, uint64_
 	return term > than_term || (term == than_term && index >= than_index);
 }
 
-void sh_core_raise_bar(struct sh_raft *raft, uint64_t term, uint64_t index)
+void sh_core_raise_vote_floor(struct sh_raft *raft, uint64_t term, uint64_t index)
 {
-	if (sh_core_at_least(term, index, raft->bar.term, raft->bar.index)) {
-		raft->bar.term = term;
-		raft->bar.index = index;
+	if (sh_core_at_least(term, index, raft->vote_floor.term, raft->vote_floor.index)) {
+		raft->vote_floor.term = term;
+		raft->vote_floor.index = index;
 	}
 }
 
@@ -82,7 +82,7 @@ uint64_t sh_raft_term_at(const struct sh_raft *raft, uint64_t index)
 	return index < raft->floor || index > raft->last ? 0 : run_at(raft, index)->term;
 }
 
-uint64_t sh_raft_since(const struct sh_raft *raft, uint64_t index)
+uint64_t sh_raft_term_start(const struct sh_raft *raft, uint64_t index)
 {
 	uint64_t first = index == 0 ? 0 : run_at(raft, index)->first;
 	return first == 0 ? UINT64_MAX : first;
@@ -128,7 +128,7 @@ void sh_core_log_push(
 
 /* Removes from..last. The newest set that stays is in force again; there is one, at the floor
  * [D 4.1]. */
-void sh_core_log_cut(struct sh_raft *raft, uint64_t from)
+void sh_core_log_truncate(struct sh_raft *raft, uint64_t from)
 {
 	RT_ASSERT(from > raft->commit && from > raft->floor && from <= raft->last);
 	while (raft->changes.runs[raft->changes.run_count - 1].first >= from) {
@@ -143,7 +143,7 @@ void sh_core_log_cut(struct sh_raft *raft, uint64_t from)
 	raft->generation++;
 }
 
-void sh_core_say_members(struct sh_raft *raft, const struct sh_raft_set *set, bool committed)
+void sh_core_emit_members(struct sh_raft *raft, const struct sh_raft_set *set, bool committed)
 {
 	struct sh_out *out = sh_core_emit(raft, SH_OUT_MEMBERS);
 	out->members.index = set->index;
@@ -163,13 +163,13 @@ void sh_core_commit(struct sh_raft *raft, uint64_t index)
 	sh_core_emit(raft, SH_OUT_COMMIT)->commit = index;
 	for (uint32_t i = 0; i < raft->changes.set_count; i++) {
 		if (raft->changes.sets[i].index > before && raft->changes.sets[i].index <= index) {
-			sh_core_say_members(raft, &raft->changes.sets[i], true);
+			sh_core_emit_members(raft, &raft->changes.sets[i], true);
 		}
 	}
 }
 
 /* A peer is being sent the log up to the floor or beyond: the floor must not move away from it. */
-static bool installs_under_way(const struct sh_raft *raft)
+static bool installs_in_progress(const struct sh_raft *raft)
 {
 	for (int i = 0; raft->role == SH_LEADER && i < sh_raft_members(raft)->members.count; i++) {
 		const struct sh_raft_peer *peer = &raft->lead.peers[i];
@@ -186,7 +186,7 @@ void sh_raft_compact(struct sh_raft *raft, uint64_t floor)
 	floor = floor < raft->commit ? floor : raft->commit;
 	floor = floor < raft->stored ? floor : raft->stored;
 	floor = floor < raft->applied ? floor : raft->applied;
-	if (floor <= raft->floor || installs_under_way(raft)) {
+	if (floor <= raft->floor || installs_in_progress(raft)) {
 		return;
 	}
 	uint32_t run = (uint32_t)(run_at(raft, floor) - raft->changes.runs);

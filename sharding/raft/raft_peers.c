@@ -91,24 +91,24 @@ static struct sh_raft_message *send_append(
 	append->count = count;
 	append->round = raft->round;
 	append->stamp = raft->round_at;
-	peer->told = raft->commit;
+	peer->commit_sent = raft->commit;
 	return append;
 }
 
-/* A peer that listens (sh_raft_listens) hears of commits at once, not with the next heartbeat. If
+/* A peer that listens (sh_raft_set_listens) hears of commits at once, not with the next heartbeat. If
  * entries are on their way to it, those say it. */
-static void peer_tell(struct sh_raft *raft, struct sh_raft_peer *peer)
+static void peer_notify(struct sh_raft *raft, struct sh_raft_peer *peer)
 {
 	if (peer->listens && peer->state == SH_PEER_PIPELINE && !peer->offered &&
-		peer->next > raft->last && peer->told < raft->commit) {
-		send_append(raft, peer, raft->last, 0)->flags = SH_FLAG_TELL;
+		peer->next > raft->last && peer->commit_sent < raft->commit) {
+		send_append(raft, peer, raft->last, 0)->flags = SH_FLAG_NOTIFY;
 	}
 }
 
-void sh_core_peers_tell(struct sh_raft *raft)
+void sh_core_peers_notify(struct sh_raft *raft)
 {
 	for (int i = 0; i < sh_core_member_count(raft); i++) {
-		peer_tell(raft, &raft->lead.peers[i]);
+		peer_notify(raft, &raft->lead.peers[i]);
 	}
 }
 
@@ -126,7 +126,7 @@ static void peer_offer(struct sh_raft *raft, struct sh_raft_peer *peer)
 	}
 	bool busy = peer->state == SH_PEER_PROBE ? peer->probing : window_full(peer);
 	if (busy || peer->next > raft->last) {
-		peer_tell(raft, peer);
+		peer_notify(raft, peer);
 		return;
 	}
 	uint64_t count = peer->state == SH_PEER_PROBE ? 1 : raft->last + 1 - peer->next;
@@ -264,7 +264,7 @@ void sh_core_peers_retry(struct sh_raft *raft)
 }
 
 /* ---- results ---- */
-void sh_core_hand_over(struct sh_raft *raft, const struct sh_raft_peer *peer)
+void sh_core_try_transfer(struct sh_raft *raft, const struct sh_raft_peer *peer)
 {
 	if (raft->lead.transferee == peer->node && peer->match == raft->last) {
 		sh_core_send(raft, SH_MSG_TIMEOUT_NOW, peer->node);
@@ -334,7 +334,7 @@ rt_err sh_core_on_append_result(struct sh_raft *raft, const struct sh_raft_messa
 	on_match(raft, peer, m->index);
 	if (raft->role == SH_LEADER) {
 		peer_offer(raft, peer);
-		sh_core_hand_over(raft, peer);
+		sh_core_try_transfer(raft, peer);
 	}
 	return RT_OK;
 }

@@ -79,7 +79,7 @@ void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t nod
 	copy.call_id = forwards_id(region, place);
 	copy.timeout_ms = deadline > now ? (uint32_t)(deadline - now) : 1;
 	size_t size = pr_call_size(&copy);
-	uint8_t *at = sh_outgoing_room(&region->outgoing, node, SH_OUTGOING_CALLS, size);
+	uint8_t *at = sh_outgoing_alloc(&region->outgoing, node, SH_OUTGOING_CALLS, size);
 	if (at == NULL) {
 		sh_calls_hold(group, call);
 		return;

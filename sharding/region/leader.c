@@ -101,7 +101,7 @@ static bool leader_is_over(const struct sh_group *group, uint64_t offset)
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
 	return group->serve.state == SH_SERVING && sh_raft_leads(raft) && offset > raft->last &&
 	       (sh_raft_members(raft)->members.count == 1 ||
-		       sh_raft_lease(raft, rt_thread_clock_ms(group->region->host.thread)));
+		       sh_raft_has_lease(raft, rt_thread_clock_ms(group->region->host.thread)));
 }
 
 void sh_region_place(struct sh_region *region, struct sh_place *place)

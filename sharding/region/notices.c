@@ -1,4 +1,4 @@
-/* Notices of commits for peers that listen (sh_raft_listens). A frame of their own would wake every
+/* Notices of commits for peers that listen (sh_raft_set_listens). A frame of their own would wake every
  * follower twice for each batch of commands, so while commits follow each other closely they go with
  * the next append or acknowledgement for that node. */
 #include "runtime/base/container.h"
@@ -11,7 +11,7 @@ static void notices_due(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, notices.timer);
 	(void)worker;
-	sh_outgoing_hurry(&region->outgoing);
+	sh_outgoing_mark_due(&region->outgoing);
 }
 
 void sh_notices_open(struct sh_notices *notices)
@@ -27,8 +27,8 @@ uint8_t *sh_notices_room(struct sh_region *region, uint64_t node, size_t size)
 		notices->lone = true;
 	}
 	notices->busy_until_ms = now_ms + QUIET_MS;
-	return notices->lone ? sh_outgoing_room(&region->outgoing, node, SH_OUTGOING_RAFT, size)
-			     : sh_outgoing_room_aboard(&region->outgoing, node, size, now_ms);
+	return notices->lone ? sh_outgoing_alloc(&region->outgoing, node, SH_OUTGOING_RAFT, size)
+			     : sh_outgoing_piggyback(&region->outgoing, node, size, now_ms);
 }
 
 void sh_notices_turn(struct sh_region *region)

@@ -102,7 +102,7 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 		group->shard.timers =
 			ac_timers_open(&group->shard, options->shard_count, &sh_time_port);
 	}
-	sh_replica_behind(
+	sh_replica_set_behind(
 		group->replica, group->serve.staged < sh_replica_raft(group->replica)->last);
 	if (sh_replica_removed(group->replica)) {
 		sh_renew_removed(group);

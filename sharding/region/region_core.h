@@ -152,7 +152,7 @@ struct sh_notices {
 	bool lone;              /* those of this turn do not */
 };
 void sh_notices_open(struct sh_notices *notices);
-/* Like sh_outgoing_room. */
+/* Like sh_outgoing_alloc. */
 uint8_t *sh_notices_room(struct sh_region *region, uint64_t node, size_t size);
 /* After the frames of a turn left. */
 void sh_notices_turn(struct sh_region *region);

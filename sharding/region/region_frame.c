@@ -33,7 +33,8 @@ static void frame_messages(struct sh_region *region, uint64_t from, struct rt_by
 			struct sh_group *group = sh_region_group(region, message.shard);
 			sh_renew_heard(group);
 			/* Feeds would learn of a commit by the next heartbeat. */
-			sh_replica_listens(group->replica, sh_tails_wanted(region->options.tails));
+			sh_replica_set_listens(
+				group->replica, sh_tails_wanted(region->options.tails));
 			sh_region_took(group, sh_replica_recv(group->replica,
 						      sh_region_now_ms(region), &message));
 		}
@@ -182,7 +183,7 @@ void sh_region_link(struct sh_region *region, uint64_t node, bool up)
 		}
 		if (up) {
 			sh_time_link(region, node);
-			sh_outgoing_hurry(&region->outgoing);
+			sh_outgoing_mark_due(&region->outgoing);
 		}
 	}
 }

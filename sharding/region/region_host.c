@@ -62,11 +62,11 @@ static bool host_confirm(struct ac_host *host, struct ac_shard *shard, struct ac
 		return true;
 	}
 	uint64_t now_ms = rt_thread_clock_ms(host->thread);
-	if (sh_raft_lease(raft, now_ms)) {
+	if (sh_raft_has_lease(raft, now_ms)) {
 		return true;
 	}
 	region->readable = NULL;
-	rt_err err = sh_replica_linearize(group->replica, now_ms, call);
+	rt_err err = sh_replica_read_index(group->replica, now_ms, call);
 	sh_timeouts_changed(group);
 	if (err != RT_OK && region->readable != call) {
 		host_withdraw(host, call);

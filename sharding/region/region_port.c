@@ -93,9 +93,9 @@ static void port_send(void *arg, const struct sh_message *message)
 		message = &stamped;
 	}
 	size_t size = sh_message_size(message);
-	uint8_t *at = (head->flags & SH_FLAG_TELL) != 0
+	uint8_t *at = (head->flags & SH_FLAG_NOTIFY) != 0
 			      ? sh_notices_room(region, head->to, size)
-			      : sh_outgoing_room(&region->outgoing, head->to, kind, size);
+			      : sh_outgoing_alloc(&region->outgoing, head->to, kind, size);
 	if (at != NULL) { /* Else it is lost on the way. */
 		sh_message_encode(at, message);
 	}

@@ -19,7 +19,7 @@ static void remote_done(struct ac_call *call)
 	struct remote *remote = (struct remote *)call;
 	struct sh_region *region = remote->region;
 	size_t size = pr_answer_size(&call->out);
-	uint8_t *at = sh_outgoing_room(&region->outgoing, remote->from, SH_OUTGOING_ANSWERS, size);
+	uint8_t *at = sh_outgoing_alloc(&region->outgoing, remote->from, SH_OUTGOING_ANSWERS, size);
 	if (at != NULL) {
 		pr_answer_put(at, &call->out);
 	}

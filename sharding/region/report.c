@@ -230,7 +230,7 @@ static uint64_t report_coordinator(const struct sh_region *region)
 	uint64_t node = region->report.table == NULL ? 0 : region->report.table->coordinator;
 	if (sh_region_owns(region, meta)) {
 		const struct sh_group *group = &region->groups[meta / region->options.worker_count];
-		node = sh_reports_whom(region->options.node, node, sh_leader_of(group));
+		node = sh_reports_recipient(region->options.node, node, sh_leader_of(group));
 	}
 	return report_is_up(region, node) ? node : 0;
 }

@@ -20,7 +20,7 @@ static bool secret_probe(struct sh_secret *secret, struct ps_store *store, uint6
 		sh_history_first_record(store, secret->shard, offset, &bytes, &info) != RT_OK) {
 		return true;
 	}
-	bool has = sh_own_secret(bytes, secret->words);
+	bool has = sh_control_secret(bytes, secret->words);
 	secret->found = secret->found || has;
 	rt_bytes_free(bytes);
 	return has;

@@ -28,8 +28,8 @@ void sh_serve_tell(struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
 	const struct sh_serve *serve = &group->serve;
-	sh_replica_behind(group->replica, serve->catching || serve->unread[0] != '\0' ||
-						  region->fills.told || region->space.cramped);
+	sh_replica_set_behind(group->replica, serve->catching || serve->unread[0] != '\0' ||
+						      region->fills.told || region->space.cramped);
 }
 
 /* ---- records that are not in memory ---- */
@@ -265,7 +265,7 @@ static void serve_publish(struct sh_group *group, uint64_t upto)
 	group->serve.committed = upto;
 	/* A thread that sees the commit sees this `since`, or a newer one (history.c). */
 	atomic_store_explicit(&region->options.since[shard],
-		sh_raft_since(sh_replica_raft(group->replica), upto), memory_order_release);
+		sh_raft_term_start(sh_replica_raft(group->replica), upto), memory_order_release);
 	/* Before the answers leave: a client that got one finds its events in the feed of another
 	 * worker. */
 	atomic_store_explicit(&region->options.committed[shard], upto, memory_order_release);

@@ -65,7 +65,7 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 			continue;
 		}
 		/* One behind the other they are one message. */
-		uint8_t *at = sh_outgoing_room(
+		uint8_t *at = sh_outgoing_alloc(
 			&region->outgoing, set->node[i], SH_OUTGOING_SNAPSHOTS, size);
 		if (at != NULL) {
 			troupe__cluster__entity_snapshots__pack(&message, at);

@@ -6,7 +6,7 @@
 #define SECRET_BYTES 16u
 #define SALT_BYTES   8u
 
-size_t sh_own_encode(const struct sh_own *own, uint8_t out[SH_OWN_BYTES])
+size_t sh_control_encode(const struct sh_control_record *own, uint8_t out[SH_CONTROL_BYTES])
 {
 	uint8_t set[SH_MEMBERS_BYTES];
 	/* The salt stands last, so that it hides the secret in the record's mark. */
@@ -24,12 +24,12 @@ size_t sh_own_encode(const struct sh_own *own, uint8_t out[SH_OWN_BYTES])
 		record.answer = rt_bytes_of(set, sh_members_encode(own->members, set));
 	}
 	size_t size = ps_record_size(&record, NULL);
-	RT_ASSERT(size <= SH_OWN_BYTES);
+	RT_ASSERT(size <= SH_CONTROL_BYTES);
 	ps_record_encode(out, &record, NULL);
 	return size;
 }
 
-bool sh_own_secret(struct rt_bytes record, uint64_t out[2])
+bool sh_control_secret(struct rt_bytes record, uint64_t out[2])
 {
 	struct ps_record first;
 	if (ps_record_decode(record, &first) != RT_OK || first.kind != PS_KIND_NOOP ||

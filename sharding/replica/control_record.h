@@ -7,9 +7,9 @@
 #include "runtime/base/bytes.h"
 #include "sharding/raft/members.h"
 
-#define SH_OWN_BYTES 160u
+#define SH_CONTROL_BYTES 160u
 
-struct sh_own {
+struct sh_control_record {
 	uint64_t term, time_ms;
 	uint64_t salt; /* random: no other history has this first record of a term (history.h) */
 	/* Two words for the first record of a term (region/secret.c), or NULL. */
@@ -18,8 +18,8 @@ struct sh_own {
 };
 
 /* Returns the size. */
-size_t sh_own_encode(const struct sh_own *own, uint8_t out[SH_OWN_BYTES]);
+size_t sh_control_encode(const struct sh_control_record *own, uint8_t out[SH_CONTROL_BYTES]);
 /* False, and `out` is unchanged: the record begins no term, or holds no secret. */
-bool sh_own_secret(struct rt_bytes record, uint64_t out[2]);
+bool sh_control_secret(struct rt_bytes record, uint64_t out[2]);
 
 #endif

@@ -25,21 +25,21 @@ enum install_state {
 
 struct sh_install {
 	enum install_state state;
-	uint64_t source;   /* node */
-	uint64_t target;   /* known to be committed up to here: less is not enough */
-	uint64_t first;    /* of the log that comes */
-	uint64_t next;     /* index to ask for, 0: from the source's first */
-	uint64_t term;     /* of the newest record that came */
-	uint64_t question; /* a chunk gives it back; late answers are known by it */
+	uint64_t source;     /* node */
+	uint64_t target;     /* known to be committed up to here: less is not enough */
+	uint64_t first;      /* of the log that comes */
+	uint64_t next;       /* index to ask for, 0: from the source's first */
+	uint64_t term;       /* of the newest record that came */
+	uint64_t request_id; /* a chunk gives it back; late answers are known by it */
 	uint64_t retry_at;
 	uint64_t written; /* goes on when this write is durable */
 	uint64_t end_term;
 	struct sh_raft_set set; /* FINISHING: in force at the end */
 };
 
-struct sh_serve { /* One peer that fetches from here. */
-	struct sh_serve *next;
-	uint64_t node, question, asked_at;
+struct sh_install_peer { /* One peer that fetches from here. */
+	struct sh_install_peer *next;
+	uint64_t node, request_id, asked_at;
 	uint64_t from, upto;
 	void *ticket; /* of the read under way */
 };
@@ -55,9 +55,9 @@ static void install_ask(struct sh_replica *replica)
 			.term = replica->raft.term,
 			.index = in->next,
 			.commit = in->next > in->target ? in->next - 1 : in->target,
-			.round = in->question}};
+			.round = in->request_id}};
 	in->retry_at = replica->now + replica->raft.settings.election_ms / 2;
-	sh_outbox_send_now(replica, &fetch);
+	sh_sender_send_now(replica, &fetch);
 }
 
 static void ask_next(struct sh_replica *replica)
@@ -66,7 +66,7 @@ static void ask_next(struct sh_replica *replica)
 	in->state = FETCHING;
 	/* Differs from all questions of this install, by the number of writes, and of earlier ones,
 	 * by the time. */
-	in->question = replica->now << 20 | (replica->disk.written & 0xfffff);
+	in->request_id = replica->now << 20 | (replica->disk.written & 0xfffff);
 	install_ask(replica);
 }
 
@@ -111,7 +111,7 @@ static rt_err install_finish(struct sh_replica *replica)
 	free(in);
 	replica->install = NULL;
 	replica->installs++;
-	replica->told = end;
+	replica->applied = end;
 	replica->marked = end;
 	sh_raft_applied(&replica->raft, end);
 	replica->port->installed(replica->arg, first, end);
@@ -209,7 +209,7 @@ rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *mes
 	const struct sh_install *in = replica->install;
 	const struct sh_raft_message *head = &message->head;
 	if (in == NULL || in->state != FETCHING || head->from != in->source ||
-		head->round != in->question) {
+		head->round != in->request_id) {
 		return RT_OK;
 	}
 	/* The chunk starts the log anew: it is the first one, or the source's log lost its front
@@ -228,7 +228,7 @@ rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *mes
 }
 
 /* ---- source ---- */
-static void send_chunk(struct sh_replica *replica, const struct sh_serve *serve,
+static void send_chunk(struct sh_replica *replica, const struct sh_install_peer *serve,
 	const struct rt_bytes *records, uint32_t count)
 {
 	const struct sh_raft *raft = &replica->raft;
@@ -242,7 +242,7 @@ static void send_chunk(struct sh_replica *replica, const struct sh_serve *serve,
 			.term = raft->term,
 			.index = serve->from,
 			.hint = replica->port->first(replica->arg),
-			.round = serve->question}};
+			.round = serve->request_id}};
 	/* Only a chunk that reaches the floor can be the last: the terms below are not known any
 	 * more. */
 	if (end >= serve->upto && end >= raft->floor &&
@@ -251,13 +251,13 @@ static void send_chunk(struct sh_replica *replica, const struct sh_serve *serve,
 		chunk.head.log_term = sh_raft_term_at(raft, end);
 		chunk.set = *sh_raft_members_at(raft, end);
 	}
-	sh_outbox_send_now(replica, &chunk);
+	sh_sender_send_now(replica, &chunk);
 }
 
-static struct sh_serve *serve_of(struct sh_replica *replica, uint64_t node)
+static struct sh_install_peer *serve_of(struct sh_replica *replica, uint64_t node)
 {
 	uint32_t count = 0;
-	struct sh_serve *serve = replica->serves;
+	struct sh_install_peer *serve = replica->serves;
 	for (; serve != NULL && serve->node != node; count++) {
 		serve = serve->next;
 	}
@@ -278,8 +278,8 @@ static struct sh_serve *serve_of(struct sh_replica *replica, uint64_t node)
 static uint64_t may_send(const struct sh_replica *replica, const struct sh_raft_message *fetch)
 {
 	const struct sh_raft *raft = &replica->raft;
-	if (!sh_raft_leads(raft) || fetch->commit <= replica->told) {
-		return replica->told;
+	if (!sh_raft_leads(raft) || fetch->commit <= replica->applied) {
+		return replica->applied;
 	}
 	return fetch->commit < raft->stored ? fetch->commit : raft->stored;
 }
@@ -290,13 +290,13 @@ void sh_install_fetch(struct sh_replica *replica, const struct sh_raft_message *
 	if (replica->install != NULL || upto == 0 || fetch->index > upto + 1) {
 		return;
 	}
-	struct sh_serve *serve = serve_of(replica, fetch->from);
+	struct sh_install_peer *serve = serve_of(replica, fetch->from);
 	if (serve == NULL || serve->ticket != NULL) {
 		return; /* the peer asks again */
 	}
 	uint64_t first = replica->port->first(replica->arg);
 	serve->asked_at = replica->now;
-	serve->question = fetch->round;
+	serve->request_id = fetch->round;
 	serve->from = fetch->index < first ? first : fetch->index;
 	serve->upto = upto;
 	if (serve->from > serve->upto) {
@@ -309,7 +309,7 @@ void sh_install_fetch(struct sh_replica *replica, const struct sh_raft_message *
 rt_err sh_install_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count)
 {
-	struct sh_serve *serve = replica->serves;
+	struct sh_install_peer *serve = replica->serves;
 	while (serve != NULL && serve->ticket != ticket) {
 		serve = serve->next;
 	}
@@ -328,7 +328,7 @@ static bool still_there(const struct sh_replica *replica, uint64_t heard_at)
 	return replica->now - heard_at < HOLD_ELECTIONS * replica->raft.settings.election_ms;
 }
 
-static bool still_fetches(const struct sh_replica *replica, const struct sh_serve *serve)
+static bool still_fetches(const struct sh_replica *replica, const struct sh_install_peer *serve)
 {
 	return serve->ticket != NULL || still_there(replica, serve->asked_at);
 }
@@ -336,7 +336,8 @@ static bool still_fetches(const struct sh_replica *replica, const struct sh_serv
 bool sh_install_serves(const struct sh_replica *replica)
 {
 	const struct sh_raft *raft = &replica->raft;
-	for (const struct sh_serve *serve = replica->serves; serve != NULL; serve = serve->next) {
+	for (const struct sh_install_peer *serve = replica->serves; serve != NULL;
+		serve = serve->next) {
 		if (still_fetches(replica, serve)) {
 			return true;
 		}
@@ -354,8 +355,8 @@ bool sh_install_serves(const struct sh_replica *replica)
 void sh_install_tick(struct sh_replica *replica)
 {
 	const struct sh_install *in = replica->install;
-	for (struct sh_serve **at = &replica->serves; *at != NULL;) {
-		struct sh_serve *serve = *at;
+	for (struct sh_install_peer **at = &replica->serves; *at != NULL;) {
+		struct sh_install_peer *serve = *at;
 		if (still_fetches(replica, serve)) {
 			at = &serve->next;
 		} else {
@@ -379,7 +380,7 @@ void sh_install_free(struct sh_replica *replica)
 	free(replica->install);
 	replica->install = NULL;
 	while (replica->serves != NULL) {
-		struct sh_serve *serve = replica->serves;
+		struct sh_install_peer *serve = replica->serves;
 		replica->serves = serve->next;
 		free(serve);
 	}
@@ -388,7 +389,8 @@ void sh_install_free(struct sh_replica *replica)
 uint64_t sh_install_memory(const struct sh_replica *replica)
 {
 	uint64_t bytes = replica->install == NULL ? 0 : sizeof(struct sh_install);
-	for (const struct sh_serve *serve = replica->serves; serve != NULL; serve = serve->next) {
+	for (const struct sh_install_peer *serve = replica->serves; serve != NULL;
+		serve = serve->next) {
 		bytes += sizeof(*serve);
 	}
 	return bytes;

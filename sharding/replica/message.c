@@ -36,7 +36,7 @@ struct parts {
 };
 
 static const uint8_t flags_of[SH_MSG_TYPES] = {
-	[SH_MSG_APPEND] = SH_FLAG_TELL,
+	[SH_MSG_APPEND] = SH_FLAG_NOTIFY,
 	[SH_MSG_APPEND_RESULT] = SH_FLAG_REJECT | SH_FLAG_BEHIND | SH_FLAG_LISTENS,
 	[SH_MSG_VOTE] = SH_FLAG_PRE | SH_FLAG_TRANSFER,
 	[SH_MSG_VOTE_RESULT] = SH_FLAG_PRE | SH_FLAG_GRANTED | SH_FLAG_TRANSFER,
@@ -203,7 +203,7 @@ static bool message_take_set(const struct parts *parts, struct sh_raft_set *set)
 	       set->members.voters != 0;
 }
 
-static bool message_makes_sense(const struct parts *parts)
+static bool message_valid(const struct parts *parts)
 {
 	uint64_t type = parts->number[F_TYPE];
 	if (type < SH_MSG_APPEND || type >= SH_MSG_TYPES ||
@@ -243,7 +243,7 @@ rt_err sh_message_decode(struct rt_bytes *frame, struct sh_message *out, struct 
 	const uint8_t *at = pr_varint_get(frame->data, end, &size);
 	if (at == NULL || size > (uint64_t)(end - at) ||
 		!message_take_fields(rt_bytes_of(at, (size_t)size), &parts) ||
-		!message_makes_sense(&parts) || !message_take_set(&parts, &set)) {
+		!message_valid(&parts) || !message_take_set(&parts, &set)) {
 		return RT_E_PROTO;
 	}
 	at += size;

@@ -16,9 +16,9 @@ static void add_confirmed(struct sh_reads *reads, struct sh_read read)
 
 rt_err sh_reads_add(struct sh_replica *replica, void *ticket)
 {
-	bool lease = sh_raft_lease(&replica->raft, replica->now);
+	bool lease = sh_raft_has_lease(&replica->raft, replica->now);
 	uint64_t index = replica->raft.commit;
-	if (lease && index <= replica->told) {
+	if (lease && index <= replica->applied) {
 		replica->port->readable(replica->arg, ticket, RT_OK, index);
 		return RT_OK;
 	}
@@ -70,7 +70,7 @@ static void reads_answer(struct sh_replica *replica)
 {
 	struct sh_reads *reads = &replica->reads;
 	uint32_t done = 0;
-	while (done < reads->confirmed && reads->items[done].index <= replica->told) {
+	while (done < reads->confirmed && reads->items[done].index <= replica->applied) {
 		replica->port->readable(
 			replica->arg, reads->items[done].ticket, RT_OK, reads->items[done].index);
 		done++;
@@ -86,7 +86,7 @@ static void reads_answer(struct sh_replica *replica)
 	}
 }
 
-rt_err sh_reads_settle(struct sh_replica *replica)
+rt_err sh_reads_advance(struct sh_replica *replica)
 {
 	bool changed = true;
 	while (replica->reads.count > 0 && changed) {

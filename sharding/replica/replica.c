@@ -12,8 +12,8 @@
 rt_err sh_replica_end(struct sh_replica *replica)
 {
 	struct sh_out out;
-	if (replica->life != SH_REPLICA_ENDED) {
-		replica->life = SH_REPLICA_ENDED;
+	if (replica->state != SH_REPLICA_ENDED) {
+		replica->state = SH_REPLICA_ENDED;
 		replica->led = false;
 		while (sh_out_next(replica->queue, &out)) {
 			/* Replicas of a thread share the queue: nothing of this one may stay in
@@ -29,13 +29,13 @@ rt_err sh_replica_end(struct sh_replica *replica)
 static void on_role(struct sh_replica *replica, const struct sh_out *out)
 {
 	if (out->role.role == SH_LEADER) {
-		replica->leader_told = out->role.leader;
+		replica->known_leader = out->role.leader;
 		return; /* port->lead: when the first entry of the term is committed and durable */
 	}
-	bool changed = replica->led || out->role.leader != replica->leader_told;
+	bool changed = replica->led || out->role.leader != replica->known_leader;
 	replica->led = false;
-	replica->leader_told = out->role.leader;
-	sh_outbox_follow(replica);
+	replica->known_leader = out->role.leader;
+	sh_sender_follow(replica);
 	sh_reads_end(replica, RT_E_FENCED);
 	if (changed) {
 		replica->port->follow(replica->arg, out->role.term, out->role.leader);
@@ -47,7 +47,7 @@ static rt_err on_removed(struct sh_replica *replica)
 	struct sh_mark mark = {.state = SH_MARK_REMOVED};
 	rt_err err = sh_replica_write_mark(replica, &mark);
 	replica->disk.tombstone = replica->disk.written;
-	replica->life = SH_REPLICA_REMOVED; /* The core said before that it follows nobody. */
+	replica->state = SH_REPLICA_REMOVED; /* The core said before that it follows nobody. */
 	return err;
 }
 
@@ -62,7 +62,7 @@ static rt_err on_output(struct sh_replica *replica, const struct sh_out *out)
 	case SH_OUT_INSTALL:
 		return sh_install_begin(replica, out->install.source);
 	case SH_OUT_SEND:
-		return sh_outbox_send(replica, &out->send);
+		return sh_sender_send(replica, &out->send);
 	case SH_OUT_COMMIT:
 		return RT_OK; /* settle */
 	case SH_OUT_MEMBERS:
@@ -97,14 +97,14 @@ rt_err sh_replica_pump(struct sh_replica *replica, rt_err err)
 static rt_err maybe_lead(struct sh_replica *replica)
 {
 	const struct sh_raft *raft = &replica->raft;
-	if (replica->led || !sh_raft_leads(raft) || replica->told < raft->lead.noop) {
+	if (replica->led || !sh_raft_leads(raft) || replica->applied < raft->lead.noop) {
 		return RT_OK;
 	}
 	replica->led = true;
 	replica->port->lead(replica->arg, raft->term, raft->last);
 	/* A start reads all records behind the mark. If there are many, the mark is written now, in
 	 * a batch of its own. */
-	if (replica->told - replica->marked < replica->mark_every / 4) {
+	if (replica->applied - replica->marked < replica->mark_every / 4) {
 		return RT_OK;
 	}
 	return sh_replica_mark(replica) == RT_OK ? RT_OK : sh_replica_end(replica);
@@ -118,18 +118,18 @@ static void trim_cache(struct sh_replica *replica)
 	struct sh_cache *cache = &replica->cache;
 	bool alone = sh_raft_members(&replica->raft)->members.count < 2;
 	uint64_t most = alone ? 0 : replica->cache_bytes;
-	bool surplus = cache->first + 2 * SH_PIECE_RECORDS <= replica->told &&
+	bool surplus = cache->first + 2 * SH_PIECE_RECORDS <= replica->applied &&
 		       !replica->raft.behind && replica->lags == NULL;
-	while (surplus && cache->count > 0 && cache->first + SH_PIECE_RECORDS <= replica->told) {
+	while (surplus && cache->count > 0 && cache->first + SH_PIECE_RECORDS <= replica->applied) {
 		sh_cache_drop(cache);
 	}
-	while (cache->count > 0 && cache->first <= replica->told && cache->memory > most) {
+	while (cache->count > 0 && cache->first <= replica->applied && cache->memory > most) {
 		sh_cache_drop(cache);
 	}
 }
 
 /* Terms and sets of members below the floor are forgotten; the log below it stays. */
-static void trim_story(struct sh_replica *replica)
+static void trim_terms(struct sh_replica *replica)
 {
 	struct sh_raft *raft = &replica->raft;
 	uint64_t floor = 0;
@@ -141,30 +141,30 @@ static void trim_story(struct sh_replica *replica)
 		raft->changes.sets[raft->changes.set_count - SETS_MAX / 2].index > floor) {
 		floor = raft->changes.sets[raft->changes.set_count - SETS_MAX / 2].index;
 	}
-	floor = floor > replica->told ? replica->told : floor;
+	floor = floor > replica->applied ? replica->applied : floor;
 	if (floor > raft->floor && !sh_install_serves(replica)) {
 		sh_raft_compact(raft, floor);
 	}
 }
 
-static rt_err replica_settle(struct sh_replica *replica, rt_err err)
+static rt_err replica_advance(struct sh_replica *replica, rt_err err)
 {
 	const struct sh_raft *raft = &replica->raft;
 	if (err != RT_OK || sh_replica_inert(replica)) {
 		return err;
 	}
 	uint64_t upto = raft->commit < raft->stored ? raft->commit : raft->stored;
-	if (upto > replica->told && replica->install == NULL) {
-		replica->told = upto;
+	if (upto > replica->applied && replica->install == NULL) {
+		replica->applied = upto;
 		replica->port->committed(replica->arg, upto);
 		sh_raft_applied(&replica->raft, upto);
 	}
 	err = maybe_lead(replica);
 	if (err == RT_OK) {
-		err = sh_reads_settle(replica);
+		err = sh_reads_advance(replica);
 	}
 	trim_cache(replica);
-	trim_story(replica);
+	trim_terms(replica);
 	return err;
 }
 
@@ -172,20 +172,20 @@ static rt_err replica_settle(struct sh_replica *replica, rt_err err)
 static rt_err replica_enter(struct sh_replica *replica, uint64_t now_ms)
 {
 	replica->now = now_ms > replica->now ? now_ms : replica->now;
-	return replica->life == SH_REPLICA_ENDED ? RT_E_CLOSED : RT_OK;
+	return replica->state == SH_REPLICA_ENDED ? RT_E_CLOSED : RT_OK;
 }
 
 /* ---- inputs ---- */
 rt_err sh_replica_start(struct sh_replica *replica, uint64_t now_ms)
 {
 	rt_err err = replica_enter(replica, now_ms);
-	enum sh_replica_life opened = replica->life;
+	enum sh_replica_state opened = replica->state;
 	RT_ASSERT(opened != SH_REPLICA_RUNS);
 	if (err != RT_OK || opened == SH_REPLICA_REMOVED) {
 		return err;
 	}
-	replica->life = SH_REPLICA_RUNS;
-	if (opened == SH_REPLICA_CUT_OFF) {
+	replica->state = SH_REPLICA_RUNS;
+	if (opened == SH_REPLICA_INTERRUPTED) {
 		err = sh_replica_wipe(replica);
 	} else if (opened == SH_REPLICA_NEW) {
 		err = sh_replica_mark(replica);
@@ -193,13 +193,13 @@ rt_err sh_replica_start(struct sh_replica *replica, uint64_t now_ms)
 	if (err == RT_OK) {
 		err = sh_raft_start(&replica->raft, replica->now);
 	}
-	return err == RT_OK ? replica_settle(replica, sh_replica_pump(replica, RT_OK))
+	return err == RT_OK ? replica_advance(replica, sh_replica_pump(replica, RT_OK))
 			    : sh_replica_end(replica);
 }
 
 static uint64_t quiet_due(const struct sh_replica *replica)
 {
-	bool settled = replica->told == replica->raft.last && replica->cache.memory > 0;
+	bool settled = replica->applied == replica->raft.last && replica->cache.memory > 0;
 	return settled ? replica->quiet_at : UINT64_MAX;
 }
 
@@ -215,7 +215,7 @@ rt_err sh_replica_tick(struct sh_replica *replica, uint64_t now_ms)
 	sh_install_tick(replica);
 	RT_TRY(sh_replica_stored(replica)); /* again, if there was no memory the last time */
 	RT_TRY(sh_replica_pump(replica, sh_raft_tick(&replica->raft, replica->now)));
-	return replica_settle(replica, sh_outbox_resume(replica));
+	return replica_advance(replica, sh_sender_resume(replica));
 }
 
 uint64_t sh_replica_next_timeout(const struct sh_replica *replica)
@@ -316,7 +316,7 @@ rt_err sh_replica_recv(
 	}
 	rt_err err = replica_dispatch(replica, message);
 	replica->refused += err == RT_E_PROTO;
-	return replica_settle(replica, err);
+	return replica_advance(replica, err);
 }
 
 rt_err sh_replica_propose(struct sh_replica *replica, const struct rt_bytes *records,
@@ -324,7 +324,7 @@ rt_err sh_replica_propose(struct sh_replica *replica, const struct rt_bytes *rec
 {
 	RT_ASSERT(count > 0);
 	size_t bytes = 0;
-	if (replica->life == SH_REPLICA_ENDED) {
+	if (replica->state == SH_REPLICA_ENDED) {
 		return RT_E_CLOSED;
 	}
 	if (!replica->led) {
@@ -337,19 +337,19 @@ rt_err sh_replica_propose(struct sh_replica *replica, const struct rt_bytes *rec
 	replica->records = records;
 	rt_err err = sh_replica_pump(replica, sh_raft_propose(&replica->raft, count, out_first));
 	replica->records = NULL;
-	return replica_settle(replica, err);
+	return replica_advance(replica, err);
 }
 
 rt_err sh_replica_propose_members(
 	struct sh_replica *replica, const struct sh_members *members, uint64_t *out_index)
 {
 	if (sh_replica_inert(replica)) {
-		return replica->life == SH_REPLICA_ENDED ? RT_E_CLOSED : RT_E_FENCED;
+		return replica->state == SH_REPLICA_ENDED ? RT_E_CLOSED : RT_E_FENCED;
 	}
 	if (sh_raft_leads(&replica->raft) && !replica->led) {
 		return RT_E_AGAIN;
 	}
-	return replica_settle(
+	return replica_advance(
 		replica, sh_replica_pump(replica,
 				 sh_raft_propose_members(&replica->raft, members, out_index)));
 }
@@ -361,17 +361,17 @@ rt_err sh_replica_transfer(struct sh_replica *replica, uint64_t now_ms, uint64_t
 		return RT_E_FENCED;
 	}
 	rt_err err = sh_raft_transfer(&replica->raft, replica->now, node);
-	return replica_settle(replica, sh_replica_pump(replica, err));
+	return replica_advance(replica, sh_replica_pump(replica, err));
 }
 
-void sh_replica_behind(struct sh_replica *replica, bool behind)
+void sh_replica_set_behind(struct sh_replica *replica, bool behind)
 {
-	sh_raft_behind(&replica->raft, behind);
+	sh_raft_set_behind(&replica->raft, behind);
 }
 
-void sh_replica_listens(struct sh_replica *replica, bool listens)
+void sh_replica_set_listens(struct sh_replica *replica, bool listens)
 {
-	sh_raft_listens(&replica->raft, listens);
+	sh_raft_set_listens(&replica->raft, listens);
 }
 
 rt_err sh_replica_ask_removed(struct sh_replica *replica, uint64_t now_ms, uint64_t node)
@@ -381,10 +381,10 @@ rt_err sh_replica_ask_removed(struct sh_replica *replica, uint64_t now_ms, uint6
 		return RT_OK;
 	}
 	rt_err err = sh_raft_ask_removed(&replica->raft, replica->now, node);
-	return replica_settle(replica, sh_replica_pump(replica, err));
+	return replica_advance(replica, sh_replica_pump(replica, err));
 }
 
-rt_err sh_replica_linearize(struct sh_replica *replica, uint64_t now_ms, void *ticket)
+rt_err sh_replica_read_index(struct sh_replica *replica, uint64_t now_ms, void *ticket)
 {
 	RT_TRY(replica_enter(replica, now_ms));
 	if (sh_replica_inert(replica) || !sh_raft_leads(&replica->raft)) {
@@ -393,7 +393,7 @@ rt_err sh_replica_linearize(struct sh_replica *replica, uint64_t now_ms, void *t
 	if (!replica->led) {
 		return RT_E_AGAIN;
 	}
-	return replica_settle(replica, sh_reads_add(replica, ticket));
+	return replica_advance(replica, sh_reads_add(replica, ticket));
 }
 
 /* ---- completions ---- */
@@ -402,7 +402,7 @@ uint64_t sh_replica_written(const struct sh_replica *replica)
 	return replica->disk.written;
 }
 
-static void replica_buried(struct sh_replica *replica)
+static void replica_end_removal(struct sh_replica *replica)
 {
 	struct sh_raft_set set = *sh_raft_members(&replica->raft);
 	sh_members_remove(&set.members, replica->raft.settings.node);
@@ -419,16 +419,16 @@ rt_err sh_replica_durable(struct sh_replica *replica, uint64_t now_ms, uint64_t 
 		return RT_OK;
 	}
 	replica->disk.durable = written;
-	if (replica->life == SH_REPLICA_REMOVED) {
+	if (replica->state == SH_REPLICA_REMOVED) {
 		if (replica->disk.tombstone != 0 && replica->disk.tombstone <= written) {
-			replica_buried(replica);
+			replica_end_removal(replica);
 		}
 		return RT_OK;
 	}
-	sh_outbox_unpark(replica);
-	RT_TRY(sh_outbox_resume(replica));
+	sh_sender_unpark(replica);
+	RT_TRY(sh_sender_resume(replica));
 	RT_TRY(sh_replica_stored(replica));
-	return replica_settle(replica, sh_install_durable(replica));
+	return replica_advance(replica, sh_install_durable(replica));
 }
 
 void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t upto, bool several)
@@ -446,12 +446,12 @@ rt_err sh_replica_read_done(struct sh_replica *replica, uint64_t now_ms, void *t
 	const struct rt_bytes *records, uint32_t count)
 {
 	RT_TRY(replica_enter(replica, now_ms));
-	rt_err done = sh_outbox_read_done(replica, ticket, err, records, count);
+	rt_err done = sh_sender_read_done(replica, ticket, err, records, count);
 	if (done == RT_E_NOTFOUND) {
 		done = sh_install_read_done(replica, ticket, err, records, count);
 	}
 	/* NOTFOUND: the read was begun before the replica was renewed, and nobody waits for it. */
-	return replica_settle(replica, done == RT_E_NOTFOUND ? RT_OK : done);
+	return replica_advance(replica, done == RT_E_NOTFOUND ? RT_OK : done);
 }
 
 void sh_replica_fail(struct sh_replica *replica)
@@ -463,7 +463,7 @@ void sh_replica_fail(struct sh_replica *replica)
 rt_err sh_replica_renew(struct sh_replica *replica, uint64_t now_ms)
 {
 	RT_TRY(replica_enter(replica, now_ms));
-	if (replica->life != SH_REPLICA_REMOVED || replica->disk.tombstone != 0) {
+	if (replica->state != SH_REPLICA_REMOVED || replica->disk.tombstone != 0) {
 		return RT_E_INVAL;
 	}
 	struct sh_raft old = replica->raft;
@@ -480,22 +480,22 @@ rt_err sh_replica_renew(struct sh_replica *replica, uint64_t now_ms)
 	if (err != RT_OK) {
 		return sh_replica_end(replica);
 	}
-	replica->life = SH_REPLICA_RUNS;
-	replica->told = 0;
-	replica->leader_told = 0;
-	return replica_settle(replica, sh_replica_pump(replica, RT_OK));
+	replica->state = SH_REPLICA_RUNS;
+	replica->applied = 0;
+	replica->known_leader = 0;
+	return replica_advance(replica, sh_replica_pump(replica, RT_OK));
 }
 
 bool sh_replica_removed(const struct sh_replica *replica)
 {
-	return replica->life == SH_REPLICA_REMOVED;
+	return replica->state == SH_REPLICA_REMOVED;
 }
 
 bool sh_replica_alone(const struct sh_replica *replica)
 {
 	const struct sh_raft *raft = &replica->raft;
 	const struct sh_raft_set *set = sh_raft_members(raft);
-	return replica->life != SH_REPLICA_REMOVED && set->members.count == 1 &&
+	return replica->state != SH_REPLICA_REMOVED && set->members.count == 1 &&
 	       set->members.node[0] == raft->settings.node &&
 	       sh_raft_next_timeout(raft) != UINT64_MAX;
 }
@@ -518,7 +518,7 @@ void sh_replica_stats(const struct sh_replica *replica, struct sh_replica_stats 
 		.memory_bytes = sizeof(*replica) +
 				raft->changes.run_cap * sizeof(*raft->changes.runs) +
 				raft->changes.set_cap * sizeof(*raft->changes.sets) +
-				replica->cache.memory + sh_outbox_memory(replica) +
+				replica->cache.memory + sh_sender_memory(replica) +
 				sh_install_memory(replica) +
 				replica->reads.cap * sizeof(*replica->reads.items),
 		.refused = replica->refused,

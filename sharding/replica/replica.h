@@ -77,7 +77,7 @@ struct sh_replica_port {
 	void (*installed)(void *arg, uint64_t first, uint64_t last);
 	/* A set of members is committed; found to be removed: self is not in it. */
 	void (*members)(void *arg, const struct sh_raft_set *set, bool removed);
-	/* The answer to sh_replica_linearize. RT_OK: serve from a state that has applied index. Any
+	/* The answer to sh_replica_read_index. RT_OK: serve from a state that has applied index. Any
 	 * other code: ask again. */
 	void (*readable)(void *arg, void *ticket, rt_err err, uint64_t index);
 };
@@ -118,15 +118,17 @@ RT_NODISCARD rt_err sh_replica_propose(struct sh_replica *replica, const struct 
 RT_NODISCARD rt_err sh_replica_propose_members(
 	struct sh_replica *replica, const struct sh_members *members, uint64_t *out_index);
 RT_NODISCARD rt_err sh_replica_transfer(struct sh_replica *replica, uint64_t now_ms, uint64_t node);
-void sh_replica_behind(struct sh_replica *replica, bool behind);   /* See sh_raft_behind. */
-void sh_replica_listens(struct sh_replica *replica, bool listens); /* See sh_raft_listens. */
+void sh_replica_set_behind(struct sh_replica *replica, bool behind); /* See sh_raft_set_behind. */
+void sh_replica_set_listens(
+	struct sh_replica *replica, bool listens); /* See sh_raft_set_listens. */
 /* See sh_raft_ask_removed. */
 RT_NODISCARD rt_err sh_replica_ask_removed(
 	struct sh_replica *replica, uint64_t now_ms, uint64_t node);
 /* Asks from which state a query may be answered. RT_OK: port->readable says it, maybe from inside
  * the call. RT_E_FENCED: does not lead. RT_E_AGAIN: leads, but its first entry is not committed and
  * durable yet. RT_E_FULL: too many wait. */
-RT_NODISCARD rt_err sh_replica_linearize(struct sh_replica *replica, uint64_t now_ms, void *ticket);
+RT_NODISCARD rt_err sh_replica_read_index(
+	struct sh_replica *replica, uint64_t now_ms, void *ticket);
 
 /* Number of the newest write. The owner remembers it when it submits a batch, and gives it to
  * sh_replica_durable when the batch is synced. */

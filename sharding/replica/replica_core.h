@@ -21,13 +21,13 @@
 #define SH_STORES 8u
 
 struct sh_lag;
-struct sh_serve;
+struct sh_install_peer;
 struct sh_install;
 
-enum sh_replica_life {
-	SH_REPLICA_NEW,     /* opened, has no row yet: the start writes one */
-	SH_REPLICA_CUT_OFF, /* opened after a crash during an install: the start deletes the log */
-	SH_REPLICA_OPENED,  /* opened as it was */
+enum sh_replica_state {
+	SH_REPLICA_NEW,         /* opened, has no row yet: the start writes one */
+	SH_REPLICA_INTERRUPTED, /* opened after a crash during an install: the start deletes the log */
+	SH_REPLICA_OPENED,      /* opened as it was */
 	SH_REPLICA_RUNS,
 	SH_REPLICA_REMOVED, /* no member any more; takes part in nothing */
 	SH_REPLICA_ENDED    /* a write failed */
@@ -79,20 +79,20 @@ struct sh_replica {
 	uint32_t shard, cache_bytes, mark_every, runs_max; /* see sh_replica_options */
 
 	uint64_t now;
-	enum sh_replica_life life;
+	enum sh_replica_state state;
 	bool led; /* port->lead was called in this term */
 	struct sh_replica_disk disk;
-	uint64_t told;        /* committed and durable up to here, as the owner knows */
-	uint64_t marked;      /* index of the newest mark */
-	uint64_t quiet_at;    /* an idle replica gives its cache back then */
-	uint64_t leader_told; /* the leader that the owner knows */
-	uintptr_t ticket;     /* of the newest read */
+	uint64_t applied;      /* committed and durable up to here, as the owner knows */
+	uint64_t marked;       /* index of the newest mark */
+	uint64_t quiet_at;     /* an idle replica gives its cache back then */
+	uint64_t known_leader; /* the leader that the owner knows */
+	uintptr_t ticket;      /* of the newest read */
 
 	const struct rt_bytes *records; /* of the message or proposal being handled */
 	struct sh_cache cache;
 	struct sh_parked parked;
 	struct sh_lag *lags;
-	struct sh_serve *serves;
+	struct sh_install_peer *serves;
 	struct sh_install *install;
 	struct sh_reads reads;
 	uint64_t refused, installs; /* see sh_replica_stats */
@@ -105,7 +105,7 @@ rt_err sh_replica_end(struct sh_replica *replica);
 RT_NODISCARD rt_err sh_replica_pump(struct sh_replica *replica, rt_err err);
 static inline bool sh_replica_inert(const struct sh_replica *replica)
 {
-	return replica->life != SH_REPLICA_RUNS;
+	return replica->state != SH_REPLICA_RUNS;
 }
 /* Begins to read records from..upto for a peer, a piece of them at most. Returns the ticket that the
  * answer will have, NULL: not now. A ticket is a number, not a pointer: an answer that comes after
@@ -133,21 +133,21 @@ void sh_replica_forget(struct sh_replica *replica);
 RT_NODISCARD rt_err sh_replica_wipe(struct sh_replica *replica);
 
 /* ---- sender.c ---- */
-RT_NODISCARD rt_err sh_outbox_send(struct sh_replica *replica, const struct sh_raft_message *head);
+RT_NODISCARD rt_err sh_sender_send(struct sh_replica *replica, const struct sh_raft_message *head);
 /* FETCH and CHUNK, which the core knows nothing of. While term and vote are not durable the message
  * is dropped, as if it was lost on the way. */
-void sh_outbox_send_now(struct sh_replica *replica, const struct sh_message *message);
+void sh_sender_send_now(struct sh_replica *replica, const struct sh_message *message);
 /* After writes became durable: sends the messages that waited for that. */
-void sh_outbox_unpark(struct sh_replica *replica);
+void sh_sender_unpark(struct sh_replica *replica);
 /* Tries peers again whose records were not at hand. */
-RT_NODISCARD rt_err sh_outbox_resume(struct sh_replica *replica);
+RT_NODISCARD rt_err sh_sender_resume(struct sh_replica *replica);
 /* RT_E_NOTFOUND: not a ticket of a peer that lags behind. */
-RT_NODISCARD rt_err sh_outbox_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
+RT_NODISCARD rt_err sh_sender_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count);
 /* This node does not lead any more: frees records that were read for peers. */
-void sh_outbox_follow(struct sh_replica *replica);
-void sh_outbox_free(struct sh_replica *replica);
-uint64_t sh_outbox_memory(const struct sh_replica *replica);
+void sh_sender_follow(struct sh_replica *replica);
+void sh_sender_free(struct sh_replica *replica);
+uint64_t sh_sender_memory(const struct sh_replica *replica);
 
 /* ---- install.c ---- */
 /* Fetches the shard from this node. If an install is under way, it goes on from there. */
@@ -167,7 +167,7 @@ uint64_t sh_install_memory(const struct sh_replica *replica);
 
 /* ---- read_index.c ---- */
 RT_NODISCARD rt_err sh_reads_add(struct sh_replica *replica, void *ticket);
-RT_NODISCARD rt_err sh_reads_settle(struct sh_replica *replica);
+RT_NODISCARD rt_err sh_reads_advance(struct sh_replica *replica);
 /* Answers all reads that wait with this code. */
 void sh_reads_end(struct sh_replica *replica, rt_err err);
 

@@ -17,7 +17,7 @@ rt_err sh_replica_write_mark(struct sh_replica *replica, const struct sh_mark *m
 	uint8_t key[SH_KEY_BYTES];
 	struct sh_write write = {.kind = SH_WRITE_META, .key = sh_mark_key(replica->shard, key)};
 	struct sh_mark row = *mark;
-	row.bar = replica->raft.bar;
+	row.vote_floor = replica->raft.vote_floor;
 	RT_TRY(sh_mark_encode(&row, &write.bytes));
 	rt_err err = sh_replica_write(replica, &write);
 	rt_bytes_free(write.bytes);
@@ -27,7 +27,8 @@ rt_err sh_replica_write_mark(struct sh_replica *replica, const struct sh_mark *m
 rt_err sh_replica_mark(struct sh_replica *replica)
 {
 	struct sh_mark mark;
-	uint64_t index = replica->told > replica->raft.floor ? replica->told : replica->raft.floor;
+	uint64_t index =
+		replica->applied > replica->raft.floor ? replica->applied : replica->raft.floor;
 	sh_mark_of(&replica->raft, index, &mark);
 	RT_TRY(sh_replica_write_mark(replica, &mark));
 	replica->marked = index;
@@ -66,17 +67,17 @@ static rt_err write_entry(struct sh_replica *replica, uint64_t index, struct rt_
 	return RT_OK;
 }
 
-static rt_err write_own(
+static rt_err write_control(
 	struct sh_replica *replica, uint64_t index, uint64_t term, const struct sh_members *members)
 {
-	uint8_t bytes[SH_OWN_BYTES];
-	const struct sh_own own = {.term = term,
+	uint8_t bytes[SH_CONTROL_BYTES];
+	const struct sh_control_record own = {.term = term,
 		.time_ms = replica->now,
 		.salt = rt_hash_mix(replica->raft.settings.seed + index),
 		.secret =
 			replica->port->secret != NULL ? replica->port->secret(replica->arg) : NULL,
 		.members = members};
-	size_t size = sh_own_encode(&own, bytes);
+	size_t size = sh_control_encode(&own, bytes);
 	RT_TRY(sh_cache_reserve(&replica->cache, 1, size));
 	return write_entry(replica, index, rt_bytes_of(bytes, size));
 }
@@ -106,7 +107,7 @@ rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out)
 	case SH_FROM_NOOP:
 	case SH_FROM_MEMBERS:
 		if (err == RT_OK) {
-			err = write_own(replica, from, out->append.term,
+			err = write_control(replica, from, out->append.term,
 				out->append.source == SH_FROM_NOOP
 					? NULL
 					: &sh_raft_members(&replica->raft)->members);
@@ -116,7 +117,7 @@ rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out)
 	remember_store(replica, from + out->append.count - 1, out->append.generation);
 	replica->quiet_at = replica->now + QUIET_MS;
 	/* The batch is written anyway, so a mark costs little now. */
-	if (err == RT_OK && replica->told >= replica->marked + replica->mark_every) {
+	if (err == RT_OK && replica->applied >= replica->marked + replica->mark_every) {
 		err = sh_replica_mark(replica);
 	}
 	return err;

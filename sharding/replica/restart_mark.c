@@ -95,8 +95,8 @@ rt_err sh_mark_encode(const struct sh_mark *mark, struct rt_bytes *out)
 	at = rt_put_le(at, mark->floor, 8);
 	at = rt_put_le(at, mark->floor_term, 8);
 	at = rt_put_le(at, mark->mark, 8);
-	at = rt_put_le(at, mark->bar.index, 8);
-	at = rt_put_le(at, mark->bar.term, 8);
+	at = rt_put_le(at, mark->vote_floor.index, 8);
+	at = rt_put_le(at, mark->vote_floor.term, 8);
 	at = rt_put_le(at, mark->set_count, 2);
 	at = rt_put_le(at, mark->run_count, 2);
 	at = put_set(at, &mark->base);
@@ -177,7 +177,7 @@ static bool head_ok(struct rt_bytes bytes, struct sh_mark *out)
 		.floor = rt_get_le(bytes.data + 2, 8),
 		.floor_term = rt_get_le(bytes.data + 10, 8),
 		.mark = rt_get_le(bytes.data + 18, 8),
-		.bar = {rt_get_le(bytes.data + 26, 8), rt_get_le(bytes.data + 34, 8)},
+		.vote_floor = {rt_get_le(bytes.data + 26, 8), rt_get_le(bytes.data + 34, 8)},
 		.set_count = (uint32_t)rt_get_le(bytes.data + 42, 2),
 		.run_count = (uint32_t)rt_get_le(bytes.data + 44, 2)};
 	return out->floor <= out->mark && (out->floor == 0) == (out->floor_term == 0);

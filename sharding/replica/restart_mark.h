@@ -28,8 +28,8 @@ enum sh_mark_state {
 struct sh_mark {
 	enum sh_mark_state state;
 	uint64_t floor, floor_term;
-	uint64_t mark;            /* at least the floor */
-	struct sh_raft_place bar; /* see struct sh_raft */
+	uint64_t mark;                      /* at least the floor */
+	struct sh_raft_entry_id vote_floor; /* see struct sh_raft */
 	struct sh_raft_set base;
 	const struct sh_raft_set *sets; /* floor < index <= mark, ascending */
 	const struct sh_raft_run *runs; /* floor < first <= mark, ascending, as are the terms */

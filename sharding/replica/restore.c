@@ -192,8 +192,10 @@ static rt_err restore_read_log(
 rt_err sh_replica_blank(struct sh_replica *replica, const struct sh_raft *old)
 {
 	struct sh_raft_settings settings = old->settings;
-	struct sh_raft_restore restore = {
-		.term = old->term, .vote = old->vote, .members = replica->first, .bar = old->bar};
+	struct sh_raft_restore restore = {.term = old->term,
+		.vote = old->vote,
+		.members = replica->first,
+		.vote_floor = old->vote_floor};
 	return sh_raft_init(&replica->raft, &settings, &restore, replica->queue);
 }
 
@@ -208,7 +210,7 @@ static rt_err restore_normal(struct sh_replica *replica, const struct sh_mark *m
 		.set_index = mark->base.index,
 		.members = mark->base.members,
 		.commit = mark->mark,
-		.bar = mark->bar};
+		.vote_floor = mark->vote_floor};
 	rt_err err = sh_raft_init(&replica->raft, &settings, &restore, replica->queue);
 	if (err == RT_OK) {
 		err = give_marked(replica, mark);
@@ -221,9 +223,9 @@ static rt_err restore_normal(struct sh_replica *replica, const struct sh_mark *m
 	return restore_read_log(replica, mark, info);
 }
 
-static const enum sh_replica_life life_of[SH_MARK_STATES] = {
+static const enum sh_replica_state state_of[SH_MARK_STATES] = {
 	[SH_MARK_NORMAL] = SH_REPLICA_OPENED,
-	[SH_MARK_INSTALLING] = SH_REPLICA_CUT_OFF,
+	[SH_MARK_INSTALLING] = SH_REPLICA_INTERRUPTED,
 	[SH_MARK_REMOVED] = SH_REPLICA_REMOVED,
 };
 
@@ -236,12 +238,14 @@ static rt_err restore_replica(
 	bool found = false;
 	RT_TRY(read_hard(replica, &term, &vote, info));
 	RT_TRY(read_mark(replica, &mark, &found, info));
-	replica->life = found ? life_of[mark.state] : SH_REPLICA_NEW;
+	replica->state = found ? state_of[mark.state] : SH_REPLICA_NEW;
 	if (mark.base.index == 0) {
 		replica->first = mark.base.members;
 	}
-	struct sh_raft kept = {
-		.settings = replica->raft.settings, .term = term, .vote = vote, .bar = mark.bar};
+	struct sh_raft kept = {.settings = replica->raft.settings,
+		.term = term,
+		.vote = vote,
+		.vote_floor = mark.vote_floor};
 	rt_err err = mark.state == SH_MARK_NORMAL ? restore_normal(replica, &mark, term, vote, info)
 						  : sh_replica_blank(replica, &kept);
 	sh_mark_clear(&mark);
@@ -285,7 +289,7 @@ rt_err sh_replica_wipe(struct sh_replica *replica)
 
 void sh_replica_forget(struct sh_replica *replica)
 {
-	sh_outbox_free(replica);
+	sh_sender_free(replica);
 	sh_install_free(replica);
 	sh_cache_clear(&replica->cache);
 	replica->disk.store_count = 0;

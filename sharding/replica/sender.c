@@ -15,14 +15,14 @@ struct sh_lag {
 	uint64_t first; /* index of records[0] */
 	struct rt_bytes *records;
 	uint32_t count;
-	void *ticket;  /* of the read under way */
-	uint64_t told; /* when that began */
+	void *ticket;     /* of the read under way */
+	uint64_t applied; /* when that began */
 	/* It lacks less than a piece of that. What came meanwhile it gets from memory, however much
 	 * it is: under load more than a piece comes during every read. */
 	bool near;
 };
 
-static void outbox_send(struct sh_replica *replica, const struct sh_raft_message *head,
+static void sender_send(struct sh_replica *replica, const struct sh_raft_message *head,
 	const struct rt_bytes *records)
 {
 	struct sh_message message = {.head = *head, .shard = replica->shard, .records = records};
@@ -52,7 +52,7 @@ static void forget_older(struct sh_parked *parked, const struct sh_raft_message 
 }
 
 /* Without memory, or over the limit, the message is dropped, as if it was lost on the way. */
-static void outbox_park(struct sh_replica *replica, const struct sh_raft_message *head)
+static void sender_park(struct sh_replica *replica, const struct sh_raft_message *head)
 {
 	struct sh_parked *parked = &replica->parked;
 	forget_older(parked, head);
@@ -69,12 +69,12 @@ static void parked_free(struct sh_parked *parked)
 	*parked = (struct sh_parked){0};
 }
 
-void sh_outbox_unpark(struct sh_replica *replica)
+void sh_sender_unpark(struct sh_replica *replica)
 {
 	struct sh_parked *parked = &replica->parked;
 	uint32_t done = 0;
 	while (done < parked->count && parked->items[done].hard <= replica->disk.durable) {
-		outbox_send(replica, &parked->items[done++].head, NULL);
+		sender_send(replica, &parked->items[done++].head, NULL);
 	}
 	parked->count -= done;
 	if (parked->count == 0) {
@@ -104,7 +104,7 @@ static void empty_lag(struct sh_lag *lag)
 
 /* Frees lags that hold nothing and wait for nothing, and those of nodes that are no members any
  * more. */
-static void outbox_sweep(struct sh_replica *replica)
+static void sender_sweep(struct sh_replica *replica)
 {
 	const struct sh_members *members = &sh_raft_members(&replica->raft)->members;
 	for (struct sh_lag **at = &replica->lags; *at != NULL;) {
@@ -125,7 +125,7 @@ static void outbox_sweep(struct sh_replica *replica)
  * disk busy with it while new commands wait there. */
 static bool is_far_behind(const struct sh_replica *replica, uint64_t from)
 {
-	return replica->told >= from + SH_PIECE_RECORDS;
+	return replica->applied >= from + SH_PIECE_RECORDS;
 }
 
 static void read_for(struct sh_replica *replica, uint64_t node, uint64_t from, uint64_t upto)
@@ -145,21 +145,21 @@ static void read_for(struct sh_replica *replica, uint64_t node, uint64_t from, u
 	}
 	empty_lag(lag);
 	if (is_far_behind(replica, from)) {
-		upto = replica->told < upto ? replica->told : upto;
+		upto = replica->applied < upto ? replica->applied : upto;
 	} else if (replica->cache.count > 0 && replica->cache.first > from &&
 		   replica->cache.first <= upto) {
 		upto = replica->cache.first - 1;
 	}
 	lag->first = from;
-	lag->told = replica->told;
+	lag->applied = replica->applied;
 	lag->near = false;
 	lag->ticket = sh_replica_read_log(replica, from, upto, true);
-	outbox_sweep(replica);
+	sender_sweep(replica);
 }
 
 /* How many of the records the log still has there, by their terms: they may have been cut off since
  * they were read. */
-static uint32_t still_true(const struct sh_replica *replica, uint64_t first,
+static uint32_t count_unchanged(const struct sh_replica *replica, uint64_t first,
 	const struct rt_bytes *records, uint32_t count)
 {
 	uint32_t i = 0;
@@ -191,7 +191,7 @@ static struct rt_bytes *copy_records(const struct rt_bytes *records, uint32_t co
 	return copy;
 }
 
-rt_err sh_outbox_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
+rt_err sh_sender_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count)
 {
 	struct sh_lag *lag = replica->lags;
@@ -204,14 +204,14 @@ rt_err sh_outbox_read_done(struct sh_replica *replica, const void *ticket, rt_er
 	lag->ticket = NULL;
 	uint64_t node = lag->node;
 	if (err == RT_OK && sh_raft_leads(&replica->raft) && !sh_replica_inert(replica)) {
-		count = still_true(replica, lag->first, records, count);
+		count = count_unchanged(replica, lag->first, records, count);
 		lag->records = count == 0 ? NULL : copy_records(records, count);
 		lag->count = lag->records == NULL ? 0 : count;
 		lag->near =
-			lag->count > 0 && lag->first + lag->count + SH_PIECE_RECORDS > lag->told;
+			lag->count > 0 && lag->first + lag->count + SH_PIECE_RECORDS > lag->applied;
 	}
 	bool some = lag->count > 0;
-	outbox_sweep(replica);
+	sender_sweep(replica);
 	/* Without a result the next tick tries again. */
 	return some ? sh_replica_pump(replica, sh_raft_resume(&replica->raft, node)) : RT_OK;
 }
@@ -228,10 +228,10 @@ static bool record_for(const struct sh_replica *replica, const struct sh_lag *la
 		return false;
 	}
 	*out = lag->records[index - lag->first];
-	return still_true(replica, index, out, 1) == 1;
+	return count_unchanged(replica, index, out, 1) == 1;
 }
 
-static uint32_t outbox_fill(const struct sh_replica *replica, const struct sh_raft_message *offer,
+static uint32_t sender_fill(const struct sh_replica *replica, const struct sh_raft_message *offer,
 	struct rt_bytes records[SH_MESSAGE_RECORDS])
 {
 	const struct sh_lag *lag = find_lag(replica, offer->to);
@@ -248,13 +248,13 @@ static uint32_t outbox_fill(const struct sh_replica *replica, const struct sh_ra
 	return n;
 }
 
-static void outbox_used(struct sh_replica *replica, uint64_t node, uint64_t last)
+static void sender_used(struct sh_replica *replica, uint64_t node, uint64_t last)
 {
 	struct sh_lag *lag = find_lag(replica, node);
 	if (lag != NULL && lag->ticket == NULL && last + 1 >= lag->first + lag->count) {
-		lag->near = lag->near && last < replica->told;
+		lag->near = lag->near && last < replica->applied;
 		empty_lag(lag);
-		outbox_sweep(replica);
+		sender_sweep(replica);
 	}
 }
 
@@ -265,7 +265,7 @@ static rt_err send_offer(struct sh_replica *replica, const struct sh_raft_messag
 	struct rt_bytes records[SH_MESSAGE_RECORDS];
 	uint32_t n = 0;
 	if (!must_wait(replica)) {
-		n = outbox_fill(replica, offer, records);
+		n = sender_fill(replica, offer, records);
 		if (n == 0) {
 			read_for(replica, offer->to, offer->index + 1, offer->index + offer->count);
 		}
@@ -273,39 +273,39 @@ static rt_err send_offer(struct sh_replica *replica, const struct sh_raft_messag
 	if (n > 0) {
 		struct sh_raft_message head = *offer;
 		head.count = n;
-		outbox_send(replica, &head, records);
-		outbox_used(replica, offer->to, offer->index + n);
+		sender_send(replica, &head, records);
+		sender_used(replica, offer->to, offer->index + n);
 	}
 	return sh_raft_sent(&replica->raft, offer->to, n);
 }
 
-rt_err sh_outbox_send(struct sh_replica *replica, const struct sh_raft_message *head)
+rt_err sh_sender_send(struct sh_replica *replica, const struct sh_raft_message *head)
 {
 	if (head->type == SH_MSG_APPEND && head->count > 0) {
 		return send_offer(replica, head);
 	}
 	if (must_wait(replica)) {
-		outbox_park(replica, head);
+		sender_park(replica, head);
 	} else {
-		outbox_send(replica, head, NULL);
+		sender_send(replica, head, NULL);
 	}
 	return RT_OK;
 }
 
-void sh_outbox_send_now(struct sh_replica *replica, const struct sh_message *message)
+void sh_sender_send_now(struct sh_replica *replica, const struct sh_message *message)
 {
 	if (!must_wait(replica)) {
 		replica->port->send(replica->arg, message);
 	}
 }
 
-rt_err sh_outbox_resume(struct sh_replica *replica)
+rt_err sh_sender_resume(struct sh_replica *replica)
 {
 	const struct sh_raft *raft = &replica->raft;
 	if (must_wait(replica)) {
 		return RT_OK;
 	}
-	outbox_sweep(replica);
+	sender_sweep(replica);
 	for (uint32_t i = 0; sh_raft_leads(raft) && i < sh_raft_members(raft)->members.count; i++) {
 		const struct sh_raft_peer *peer = &raft->lead.peers[i];
 		const struct sh_lag *lag = peer->held ? find_lag(replica, peer->node) : NULL;
@@ -317,17 +317,17 @@ rt_err sh_outbox_resume(struct sh_replica *replica)
 	return RT_OK;
 }
 
-void sh_outbox_follow(struct sh_replica *replica)
+void sh_sender_follow(struct sh_replica *replica)
 {
 	for (struct sh_lag *lag = replica->lags; lag != NULL; lag = lag->next) {
 		lag->near = false;
 		empty_lag(lag);
 	}
-	outbox_sweep(replica);
+	sender_sweep(replica);
 }
 
 /* ---- life ---- */
-void sh_outbox_free(struct sh_replica *replica)
+void sh_sender_free(struct sh_replica *replica)
 {
 	parked_free(&replica->parked);
 	while (replica->lags != NULL) {
@@ -338,7 +338,7 @@ void sh_outbox_free(struct sh_replica *replica)
 	}
 }
 
-uint64_t sh_outbox_memory(const struct sh_replica *replica)
+uint64_t sh_sender_memory(const struct sh_replica *replica)
 {
 	uint64_t bytes = replica->parked.cap * sizeof(*replica->parked.items);
 	for (const struct sh_lag *lag = replica->lags; lag != NULL; lag = lag->next) {

@@ -60,9 +60,9 @@ static bool is_url(const char *url)
 	return url != NULL && strlen(url) <= SH_URL_MAX && handshake_is_name(url, strlen(url));
 }
 
-static bool handshake_ends(const char *text, size_t room)
+static bool handshake_ends(const char *text, size_t capacity)
 {
-	return memchr(text, '\0', room) != NULL;
+	return memchr(text, '\0', capacity) != NULL;
 }
 
 bool sh_identity_valid(const struct sh_identity *who)
@@ -149,10 +149,10 @@ static bool handshake_take_fields(struct rt_bytes body, struct parts *parts)
 }
 
 /* false: it is too long, or holds what does not belong; out is empty then. */
-static bool handshake_text_of(struct rt_bytes bytes, char *out, size_t room)
+static bool handshake_text_of(struct rt_bytes bytes, char *out, size_t capacity)
 {
 	out[0] = '\0';
-	if (bytes.size >= room || !handshake_is_name((const char *)bytes.data, bytes.size)) {
+	if (bytes.size >= capacity || !handshake_is_name((const char *)bytes.data, bytes.size)) {
 		return false;
 	}
 	memcpy(out, bytes.data, bytes.size);
@@ -238,7 +238,7 @@ rt_err sh_handshake_decode(struct rt_bytes whole, struct sh_handshake *out)
 	}
 	struct rt_bytes body =
 		rt_bytes_of(whole.data + SH_HANDSHAKE_HEAD, size - SH_HANDSHAKE_HEAD);
-	*out = (struct sh_handshake){.kind = (enum sh_greeting)whole.data[4]};
+	*out = (struct sh_handshake){.kind = (enum sh_handshake_kind)whole.data[4]};
 	if (!handshake_take_fields(body, &parts) || parts.number[F_VERSION_MIN] == 0 ||
 		parts.number[F_VERSION_MAX] > UINT32_MAX ||
 		parts.number[F_VERSION_MIN] > parts.number[F_VERSION_MAX]) {

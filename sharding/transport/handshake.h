@@ -30,14 +30,14 @@
 #define SH_REFUSAL_OTHER "this is cluster "
 #define SH_REFUSAL_NEW   "this node has no data"
 
-enum sh_greeting {
+enum sh_handshake_kind {
 	SH_HELLO = 1,
 	SH_WELCOME,
 	SH_REFUSAL
 };
 
 struct sh_handshake {
-	enum sh_greeting kind;
+	enum sh_handshake_kind kind;
 	uint32_t version_min; /* welcome: both are the one that is spoken from now on */
 	uint32_t version_max;
 	enum sh_lane lane;             /* hello */

@@ -96,7 +96,7 @@ static uint8_t *outgoing_extend(struct gathered *frame, size_t size)
 	return frame->bytes + frame->size - size;
 }
 
-uint8_t *sh_outgoing_room(
+uint8_t *sh_outgoing_alloc(
 	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size)
 {
 	struct gathered *frame = outgoing_reserve(out, node, kind, size);
@@ -111,8 +111,7 @@ uint8_t *sh_outgoing_room(
 	return outgoing_extend(frame, size);
 }
 
-uint8_t *sh_outgoing_room_aboard(
-	struct sh_outgoing *out, uint64_t node, size_t size, uint64_t now_ms)
+uint8_t *sh_outgoing_piggyback(struct sh_outgoing *out, uint64_t node, size_t size, uint64_t now_ms)
 {
 	struct gathered *frame = outgoing_reserve(out, node, SH_OUTGOING_RAFT, size);
 	if (frame == NULL) {
@@ -136,7 +135,7 @@ uint64_t sh_outgoing_waits_since(const struct sh_outgoing *out)
 	return since_ms;
 }
 
-void sh_outgoing_hurry(struct sh_outgoing *out)
+void sh_outgoing_mark_due(struct sh_outgoing *out)
 {
 	for (uint32_t i = 0; i < out->count; i++) {
 		struct gathered *frame = &out->peers[i].frame[SH_OUTGOING_RAFT];

@@ -2,7 +2,7 @@
  * outgoing.h - what one worker says to other nodes in a turn: one frame per node and kind.
  *
  * Threads: the worker's.
- * Memory:  nothing is copied twice: the caller writes straight into the frame (sh_outgoing_room).
+ * Memory:  nothing is copied twice: the caller writes straight into the frame (sh_outgoing_alloc).
  * Limits:  SH_FRAME_MAX bytes a frame; a fuller one is sent before the turn ends. Answers that the
  *          wire does not take stay, up to SH_ANSWERS_KEPT bytes for a node, and go with the next.
  */
@@ -51,16 +51,16 @@ struct sh_outgoing {
 };
 
 /* Room for size bytes behind what is there already. NULL: no memory, or too large for a frame. */
-uint8_t *sh_outgoing_room(
+uint8_t *sh_outgoing_alloc(
 	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size);
 /* The same in a frame of consensus, for a message that is no reason to send one: it leaves with the
- * next that is, or after sh_outgoing_hurry. */
-uint8_t *sh_outgoing_room_aboard(
+ * next that is, or after sh_outgoing_mark_due. */
+uint8_t *sh_outgoing_piggyback(
 	struct sh_outgoing *out, uint64_t node, size_t size, uint64_t now_ms);
 /* The time of the oldest that waits so; UINT64_MAX: none does. */
 uint64_t sh_outgoing_waits_since(const struct sh_outgoing *out);
 /* What waits, and answers that were kept, go with the next flush. */
-void sh_outgoing_hurry(struct sh_outgoing *out);
+void sh_outgoing_mark_due(struct sh_outgoing *out);
 /* Sends what was gathered. */
 void sh_outgoing_flush(struct sh_outgoing *out);
 void sh_outgoing_done(struct sh_outgoing *out);

@@ -122,7 +122,7 @@ static bool socket_find(const char *url, int flags, uint32_t turn, struct sh_add
 	return true;
 }
 
-bool sh_place_find(const char *url, struct sh_address *out)
+bool sh_address_parse(const char *url, struct sh_address *out)
 {
 	return socket_find(url, AI_NUMERICHOST, 0, out);
 }
@@ -144,7 +144,7 @@ static void *socket_look_up(void *arg)
 	return NULL;
 }
 
-int sh_place_ask(const char *url, uint32_t turn)
+int sh_address_resolve(const char *url, uint32_t turn)
 {
 	int pair[2];
 	pthread_t thread;
@@ -199,14 +199,14 @@ int sh_socket_dial(const struct sh_address *place)
 	return fd;
 }
 
-bool sh_socket_try(const char *url, char *why, size_t room)
+bool sh_socket_probe(const char *url, char *why, size_t capacity)
 {
 	struct sh_address place;
 	int code = 0;
 	socklen_t size = sizeof(code);
 	(void)socket_find(url, 0, 0, &place);
 	if (place.why != NULL) {
-		(void)snprintf(why, room, "%s", place.why);
+		(void)snprintf(why, capacity, "%s", place.why);
 		return true;
 	}
 	int fd = sh_socket_dial(&place);
@@ -219,7 +219,7 @@ bool sh_socket_try(const char *url, char *why, size_t room)
 	if (fd >= 0) {
 		(void)close(fd);
 	}
-	(void)snprintf(why, room, "%s", sh_socket_error(code));
+	(void)snprintf(why, capacity, "%s", sh_socket_error(code));
 	return code != 0;
 }
 
@@ -256,11 +256,11 @@ static int socket_listen_at(const struct sh_address *place)
 }
 
 /* The same URL, with the port that was taken. */
-static void say_bound(int fd, const char *url, char *out, size_t room)
+static void say_bound(int fd, const char *url, char *out, size_t capacity)
 {
 	struct sockaddr_storage address = {0};
 	socklen_t size = sizeof(address);
-	(void)snprintf(out, room, "%s", url);
+	(void)snprintf(out, capacity, "%s", url);
 	if (getsockname(fd, (struct sockaddr *)&address, &size) != 0 ||
 		address.ss_family == AF_UNIX) {
 		return;
@@ -271,11 +271,11 @@ static void say_bound(int fd, const char *url, char *out, size_t room)
 	const char *colon = strrchr(url, ':');
 	bool has_port = colon[1] != '/' && strchr(colon, ']') == NULL;
 	int before = (int)(has_port ? (size_t)(colon - url) : strlen(url));
-	(void)snprintf(out, room, "%.*s:%u", before, url, port);
+	(void)snprintf(out, capacity, "%.*s:%u", before, url, port);
 }
 
 rt_err sh_socket_listen(
-	const char *url, char *bound, size_t room, int *out, struct rt_errinfo *info)
+	const char *url, char *bound, size_t capacity, int *out, struct rt_errinfo *info)
 {
 	struct sh_address place;
 	(void)socket_find(url, AI_PASSIVE, 0, &place);
@@ -286,12 +286,12 @@ rt_err sh_socket_listen(
 			: errno == EADDRNOTAVAIL ? "this machine has no such address"
 						 : sh_socket_error(errno));
 	}
-	say_bound(fd, url, bound, room);
+	say_bound(fd, url, bound, capacity);
 	*out = fd;
 	return RT_OK;
 }
 
-void sh_socket_forget(const char *url)
+void sh_socket_unlink(const char *url)
 {
 	const char *path = socket_after(url, "ipc://");
 	if (path != NULL) {
@@ -299,18 +299,18 @@ void sh_socket_forget(const char *url)
 	}
 }
 
-void sh_socket_peer(int fd, char *out, size_t room)
+void sh_socket_peer(int fd, char *out, size_t capacity)
 {
 	struct sockaddr_storage address = {0};
 	socklen_t size = sizeof(address);
 	const void *at = &address;
 	int result = UV_EINVAL;
 	if (getpeername(fd, (struct sockaddr *)&address, &size) == 0) {
-		result = address.ss_family == AF_INET    ? uv_ip4_name(at, out, room)
-			 : address.ss_family == AF_INET6 ? uv_ip6_name(at, out, room)
+		result = address.ss_family == AF_INET    ? uv_ip4_name(at, out, capacity)
+			 : address.ss_family == AF_INET6 ? uv_ip6_name(at, out, capacity)
 							 : UV_EINVAL;
 	}
 	if (result != 0) {
-		(void)snprintf(out, room, "a local process");
+		(void)snprintf(out, capacity, "a local process");
 	}
 }

@@ -80,7 +80,7 @@ void sh_watch_close(struct sh_watch *watch)
 /* ---- log ---- */
 
 /* Two texts may share a place; then both are said more often. */
-static bool said_lately(
+static bool logged_recently(
 	struct sh_transport *transport, uint64_t node, const char *text, uint64_t period_ms)
 {
 	uint64_t hash = rt_hash(text, strlen(text)) ^ rt_hash_mix(node);
@@ -101,7 +101,7 @@ void sh_transport_log(
 	va_start(list, fmt);
 	(void)vsnprintf(text, sizeof(text), fmt, list);
 	va_end(list);
-	if (said_lately(transport, node, text, period_ms)) {
+	if (logged_recently(transport, node, text, period_ms)) {
 		return;
 	}
 	if (node == 0) {
@@ -133,7 +133,7 @@ static struct sh_remote *transport_find(const struct sh_transport *transport, ui
 static void remote_free(struct sh_remote *remote)
 {
 	for (uint32_t i = 0; i < SH_LANES; i++) {
-		sh_outlet_done(&remote->outlet[i]);
+		sh_outbound_done(&remote->outbound[i]);
 	}
 	free(remote);
 }
@@ -153,7 +153,7 @@ static struct sh_remote *find_or_make(struct sh_transport *transport, uint64_t n
 	remote->transport = transport;
 	remote->node = node;
 	for (uint32_t i = 0; i < SH_LANES; i++) {
-		sh_outlet_init(&remote->outlet[i], remote, (enum sh_lane)i);
+		sh_outbound_init(&remote->outbound[i], remote, (enum sh_lane)i);
 	}
 	uint32_t at = transport_slot_of(node);
 	while (atomic_load(&transport->slots[at]) != NULL) {
@@ -176,15 +176,16 @@ struct sh_remote *sh_transport_remote(struct sh_transport *transport, uint64_t n
 	return remote;
 }
 
-static bool transport_stands(const struct sh_remote *remote, enum sh_lane lane)
+static bool transport_lane_is_open(const struct sh_remote *remote, enum sh_lane lane)
 {
-	return remote->outlet[lane].state == SH_LINE_STANDS;
+	return remote->outbound[lane].state == SH_DIAL_OPEN;
 }
 
 void sh_remote_update(struct sh_remote *remote, const char *why)
 {
 	const struct sh_transport_options *options = &remote->transport->options;
-	bool up = transport_stands(remote, SH_LANE_RAFT) && transport_stands(remote, SH_LANE_CALL);
+	bool up = transport_lane_is_open(remote, SH_LANE_RAFT) &&
+		  transport_lane_is_open(remote, SH_LANE_CALL);
 	if (atomic_load(&remote->up) == up) {
 		return;
 	}
@@ -213,13 +214,13 @@ static void transport_redirect(struct sh_remote *remote)
 		return;
 	}
 	for (uint32_t i = 0; i < SH_LANES; i++) {
-		sh_outlet_hang_up(&remote->outlet[i]);
-		sh_outlet_retry_now(&remote->outlet[i]);
+		sh_outbound_close(&remote->outbound[i]);
+		sh_outbound_retry_now(&remote->outbound[i]);
 	}
 	sh_remote_update(remote, url[0] == '\0' ? NULL : "it has another URL now");
 	memcpy(remote->dialled, url, sizeof(url));
-	if (url[0] == '\0' && remote->inlet[SH_LANE_RAFT] != NULL) {
-		sh_inlet_close(remote->inlet[SH_LANE_RAFT]);
+	if (url[0] == '\0' && remote->inbound[SH_LANE_RAFT] != NULL) {
+		sh_inbound_close(remote->inbound[SH_LANE_RAFT]);
 	}
 }
 
@@ -242,7 +243,7 @@ static void on_accept(struct sh_watch *watch, uint32_t events, uint64_t now)
 	int fd = accept4(watch->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 	transport->changed = true;
 	if (fd >= 0) {
-		sh_inlet_accept(transport, fd, now);
+		sh_inbound_accept(transport, fd, now);
 	} else if (errno != EAGAIN && errno != EINTR && errno != ECONNABORTED) {
 		sh_transport_log(transport, 0, SH_NOTE_MS, "accepting on %s: %s", transport->url,
 			sh_socket_error(errno));
@@ -264,14 +265,14 @@ static void accept_again(struct sh_transport *transport, uint64_t now)
 
 static void transport_sweep(struct sh_transport *transport)
 {
-	struct sh_inlet **at = &transport->inlets;
+	struct sh_inbound **at = &transport->inlets;
 	while (*at != NULL) {
-		struct sh_inlet *inlet = *at;
-		if (inlet->state == SH_INLET_DEAD) {
-			*at = inlet->next;
-			sh_inlet_release(inlet);
+		struct sh_inbound *inbound = *at;
+		if (inbound->state == SH_INBOUND_DEAD) {
+			*at = inbound->next;
+			sh_inbound_release(inbound);
 		} else {
-			at = &inlet->next;
+			at = &inbound->next;
 		}
 	}
 	transport->inlets_tail = at;
@@ -282,20 +283,20 @@ static void transport_step(struct sh_transport *transport, uint64_t now)
 	transport->due = NEVER;
 	accept_again(transport, now);
 	sh_intake_step(transport, now);
-	for (struct sh_inlet *at = transport->inlets; at != NULL; at = at->next) {
-		sh_inlet_step(at, now);
+	for (struct sh_inbound *at = transport->inlets; at != NULL; at = at->next) {
+		sh_inbound_step(at, now);
 	}
 	transport_sweep(transport);
 	uint32_t count = atomic_load(&transport->count);
 	for (uint32_t i = 0; i < count; i++) {
 		transport_redirect(transport->remotes[i]);
 		for (uint32_t lane = 0; lane < SH_LANES; lane++) {
-			sh_outlet_step(&transport->remotes[i]->outlet[lane], now);
+			sh_outbound_step(&transport->remotes[i]->outbound[lane], now);
 		}
 	}
 }
 
-static int transport_patience(const struct sh_transport *transport, uint64_t now)
+static int transport_timeout_ms(const struct sh_transport *transport, uint64_t now)
 {
 	if (transport->due == NEVER) {
 		return -1;
@@ -307,27 +308,27 @@ static int transport_patience(const struct sh_transport *transport, uint64_t now
 static void hang_up_all(struct sh_transport *transport)
 {
 	sh_watch_close(&transport->listener);
-	sh_socket_forget(transport->url);
+	sh_socket_unlink(transport->url);
 	for (uint32_t i = 0; i < atomic_load(&transport->count); i++) {
 		struct sh_remote *remote = transport->remotes[i];
 		for (uint32_t lane = 0; lane < SH_LANES; lane++) {
-			sh_outlet_hang_up(&remote->outlet[lane]);
+			sh_outbound_close(&remote->outbound[lane]);
 		}
 		sh_remote_update(remote, NULL);
 	}
-	for (struct sh_inlet *at = transport->inlets; at != NULL; at = at->next) {
-		sh_inlet_close(at);
+	for (struct sh_inbound *at = transport->inlets; at != NULL; at = at->next) {
+		sh_inbound_close(at);
 	}
 	transport_sweep(transport);
 }
 
-static void transport_keep(void *arg)
+static void transport_run(void *arg)
 {
 	struct sh_transport *transport = arg;
 	struct epoll_event events[EVENTS];
 	uint64_t now = rt_clock_now_ms();
 	(void)prctl(PR_SET_NAME, "sh-transport");
-	uv_mutex_lock(&transport->keeping);
+	uv_mutex_lock(&transport->io_lock);
 	transport->changed = true;
 	while (!atomic_load(&transport->stopping)) {
 		/* After frames alone there is nothing else to look at. */
@@ -335,10 +336,10 @@ static void transport_keep(void *arg)
 			transport->changed = false;
 			transport_step(transport, now);
 		}
-		int patience = transport_patience(transport, now);
-		uv_mutex_unlock(&transport->keeping);
-		int count = epoll_wait(transport->epoll, events, EVENTS, patience);
-		uv_mutex_lock(&transport->keeping);
+		int timeout_ms = transport_timeout_ms(transport, now);
+		uv_mutex_unlock(&transport->io_lock);
+		int count = epoll_wait(transport->epoll, events, EVENTS, timeout_ms);
+		uv_mutex_lock(&transport->io_lock);
 		now = rt_clock_now_ms();
 		sh_intake_help(transport, now);
 		for (int i = 0; i < count; i++) {
@@ -349,7 +350,7 @@ static void transport_keep(void *arg)
 		}
 	}
 	hang_up_all(transport);
-	uv_mutex_unlock(&transport->keeping);
+	uv_mutex_unlock(&transport->io_lock);
 }
 
 /* ---- open and close ---- */
@@ -412,7 +413,7 @@ static void transport_dismantle(struct sh_transport *transport)
 	}
 	if (transport->listener.fd >= 0) {
 		sh_watch_close(&transport->listener);
-		sh_socket_forget(transport->url);
+		sh_socket_unlink(transport->url);
 	}
 	sh_watch_close(&transport->waker);
 	sh_watch_close(&transport->intake.watch);
@@ -421,7 +422,7 @@ static void transport_dismantle(struct sh_transport *transport)
 	}
 	free((void *)(uintptr_t)transport->options.self.rpc);
 	free((void *)(uintptr_t)transport->options.self.peer);
-	uv_mutex_destroy(&transport->keeping);
+	uv_mutex_destroy(&transport->io_lock);
 	uv_mutex_destroy(&transport->lock);
 	free(transport);
 }
@@ -431,7 +432,7 @@ static rt_err transport_build(struct sh_transport *transport,
 {
 	RT_TRY(listen_on(transport, options->listen, options->socket, info));
 	RT_TRY(take_options(transport, options, info));
-	if (uv_thread_create(&transport->keeper, transport_keep, transport) != 0) {
+	if (uv_thread_create(&transport->io_thread, transport_run, transport) != 0) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "open transport: no thread");
 	}
 	return RT_OK;
@@ -446,7 +447,7 @@ rt_err sh_transport_open(const struct sh_transport_options *options, struct sh_t
 	}
 	transport->inlets_tail = &transport->inlets;
 	uv_mutex_init(&transport->lock);
-	uv_mutex_init(&transport->keeping);
+	uv_mutex_init(&transport->io_lock);
 	transport->epoll = -1;
 	transport->intake.watch.fd = -1;
 	transport->listener = (struct sh_watch){.ready = on_accept, .fd = -1};
@@ -467,7 +468,7 @@ void sh_transport_close(struct sh_transport *transport)
 	}
 	atomic_store(&transport->stopping, true);
 	sh_transport_wake(transport);
-	(void)uv_thread_join(&transport->keeper);
+	(void)uv_thread_join(&transport->io_thread);
 	transport_dismantle(transport);
 }
 
@@ -510,7 +511,7 @@ rt_err sh_transport_send(
 		return RT_E_TOOLARGE;
 	}
 	struct sh_remote *remote = transport_find(transport, node);
-	return remote == NULL ? RT_E_CLOSED : sh_outlet_send(&remote->outlet[lane], frame);
+	return remote == NULL ? RT_E_CLOSED : sh_outbound_send(&remote->outbound[lane], frame);
 }
 
 bool sh_transport_up(const struct sh_transport *transport, uint64_t node)

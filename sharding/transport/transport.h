@@ -48,7 +48,7 @@ struct sh_identity {
 };
 
 /* All zero: plain. Borrowed until close. */
-struct sh_safety {
+struct sh_security {
 	struct rt_tls *tls;
 	const struct rt_identity *identity;
 	bool lenient; /* takes plain connections too, and dials them where TLS fails */
@@ -73,7 +73,7 @@ struct sh_transport_port {
 	/* Does the cluster have a node with this key? Asked about the other side of each new
 	 * connection. Its URLs are what it says of itself, valid during the call. False: `why` says
 	 * the reason in words. */
-	bool (*known)(void *arg, const struct sh_identity *who, char *why, size_t room);
+	bool (*known)(void *arg, const struct sh_identity *who, char *why, size_t capacity);
 	/* A peer refused this node: it is of another cluster, does not know this one, or is connected
 	 * to another process that runs as this node. */
 	void (*refused)(void *arg, uint64_t node, const char *why);
@@ -81,7 +81,7 @@ struct sh_transport_port {
 	 * logged. NULL: yes. */
 	bool (*believed)(void *arg, uint64_t node, const char *identity);
 	/* A node of another cluster takes this one for a node of its own. May be NULL. */
-	void (*stranger)(void *arg, const struct sh_identity *who, uint64_t target);
+	void (*foreign)(void *arg, const struct sh_identity *who, uint64_t target);
 };
 
 struct sh_transport_options {
@@ -92,7 +92,7 @@ struct sh_transport_options {
 	uint32_t retry_ms;    /* until a node that could not be reached is dialled again; 0: 20 */
 	uint64_t queue_bytes; /* per peer and lane; 0: 64 MiB */
 	uint64_t unreleased_bytes; /* per connection; 0: 32 MiB */
-	struct sh_safety safety;
+	struct sh_security security;
 	const struct sh_transport_port *port;
 	void *arg;
 };

@@ -20,44 +20,44 @@
 #define STEP_NS_MAX      (5u * RT_NS_PER_MS)
 #define CALLERS_AHEAD_NS (1000u * RT_NS_PER_MS) /* of the time that makes up for what they cost */
 
-void sh_inlet_release(struct sh_inlet *inlet)
+void sh_inbound_release(struct sh_inbound *inbound)
 {
-	if (atomic_fetch_sub(&inlet->references, 1) == 1) {
-		uv_mutex_destroy(&inlet->lock);
-		free(inlet);
+	if (atomic_fetch_sub(&inbound->references, 1) == 1) {
+		uv_mutex_destroy(&inbound->lock);
+		free(inbound);
 	}
 }
 
 /* What only an open connection needs. */
-static void inlet_strip(struct sh_inlet *inlet)
+static void inbound_strip(struct sh_inbound *inbound)
 {
-	sh_watch_close(&inlet->watch);
-	free(inlet->buffer);
-	free(inlet->hello);
-	free(inlet->big);
-	inlet->buffer = NULL;
-	inlet->hello = NULL;
-	inlet->big = NULL;
+	sh_watch_close(&inbound->watch);
+	free(inbound->buffer);
+	free(inbound->hello);
+	free(inbound->big);
+	inbound->buffer = NULL;
+	inbound->hello = NULL;
+	inbound->big = NULL;
 }
 
-static bool inlet_build(struct sh_inlet *inlet)
+static bool inbound_build(struct sh_inbound *inbound)
 {
-	inlet->buffer = malloc(SH_HANDSHAKE_MAX);
-	inlet->hello = calloc(1, sizeof(*inlet->hello));
-	return inlet->buffer != NULL && inlet->hello != NULL;
+	inbound->buffer = malloc(SH_HANDSHAKE_MAX);
+	inbound->hello = calloc(1, sizeof(*inbound->hello));
+	return inbound->buffer != NULL && inbound->hello != NULL;
 }
 
-static bool inlet_unfinished(const struct sh_inlet *inlet)
+static bool inbound_unfinished(const struct sh_inbound *inbound)
 {
-	return inlet->state != SH_INLET_STANDS && inlet->state != SH_INLET_DEAD;
+	return inbound->state != SH_INBOUND_OPEN && inbound->state != SH_INBOUND_DEAD;
 }
 
-static bool inlet_is_familiar(const struct sh_inlet *inlet)
+static bool inbound_is_known(const struct sh_inbound *inbound)
 {
-	const struct sh_transport *transport = inlet->transport;
+	const struct sh_transport *transport = inbound->transport;
 	for (uint32_t i = 0; i < atomic_load(&transport->count); i++) {
 		const struct sh_remote *remote = transport->remotes[i];
-		if (remote->dialled[0] != '\0' && strcmp(remote->address, inlet->address) == 0) {
+		if (remote->dialled[0] != '\0' && strcmp(remote->address, inbound->address) == 0) {
 			return true;
 		}
 	}
@@ -66,310 +66,316 @@ static bool inlet_is_familiar(const struct sh_inlet *inlet)
 
 /* The oldest connection that has not finished its handshake makes room: honest nodes need an instant
  * for it. Those from their addresses go last. */
-static void inlet_make_room(struct sh_transport *transport)
+static void inbound_make_room(struct sh_transport *transport)
 {
-	struct sh_inlet *oldest = NULL;
-	for (struct sh_inlet *at = transport->inlets;
-		at != NULL && (oldest == NULL || oldest->familiar); at = at->next) {
-		if (inlet_unfinished(at) && (oldest == NULL || !at->familiar)) {
+	struct sh_inbound *oldest = NULL;
+	for (struct sh_inbound *at = transport->inlets;
+		at != NULL && (oldest == NULL || oldest->known_address); at = at->next) {
+		if (inbound_unfinished(at) && (oldest == NULL || !at->known_address)) {
 			oldest = at;
 		}
 	}
 	RT_ASSERT(oldest != NULL);
-	sh_inlet_close(oldest);
+	sh_inbound_close(oldest);
 }
 
-static void inlet_on_ready(struct sh_watch *watch, uint32_t events, uint64_t now);
+static void inbound_on_ready(struct sh_watch *watch, uint32_t events, uint64_t now);
 
-void sh_inlet_accept(struct sh_transport *transport, int fd, uint64_t now)
+void sh_inbound_accept(struct sh_transport *transport, int fd, uint64_t now)
 {
-	struct sh_inlet *inlet = calloc(1, sizeof(*inlet));
-	if (inlet == NULL || uv_mutex_init(&inlet->lock) != 0) {
+	struct sh_inbound *inbound = calloc(1, sizeof(*inbound));
+	if (inbound == NULL || uv_mutex_init(&inbound->lock) != 0) {
 		(void)close(fd);
-		free(inlet);
+		free(inbound);
 		return;
 	}
-	inlet->watch = (struct sh_watch){.ready = inlet_on_ready, .fd = -1};
-	inlet->transport = transport;
-	inlet->state = transport->options.safety.tls != NULL ? SH_INLET_FIRST : SH_INLET_HELLO;
-	atomic_init(&inlet->references, 1);
-	if (!sh_watch_open(transport, &inlet->watch, fd, EPOLLIN) || !inlet_build(inlet)) {
-		inlet_strip(inlet);
-		sh_inlet_release(inlet);
+	inbound->watch = (struct sh_watch){.ready = inbound_on_ready, .fd = -1};
+	inbound->transport = transport;
+	inbound->state =
+		transport->options.security.tls != NULL ? SH_INBOUND_FIRST : SH_INBOUND_HELLO;
+	atomic_init(&inbound->references, 1);
+	if (!sh_watch_open(transport, &inbound->watch, fd, EPOLLIN) || !inbound_build(inbound)) {
+		inbound_strip(inbound);
+		sh_inbound_release(inbound);
 		return;
 	}
 	if (transport->unfinished == SH_UNFINISHED_MAX) {
-		inlet_make_room(transport);
+		inbound_make_room(transport);
 	}
 	transport->unfinished++;
-	*transport->inlets_tail = inlet;
-	transport->inlets_tail = &inlet->next;
-	sh_socket_peer(fd, inlet->address, sizeof(inlet->address));
-	inlet->familiar = inlet_is_familiar(inlet);
-	inlet->deadline = now + SH_HANDSHAKE_MS;
+	*transport->inlets_tail = inbound;
+	transport->inlets_tail = &inbound->next;
+	sh_socket_peer(fd, inbound->address, sizeof(inbound->address));
+	inbound->known_address = inbound_is_known(inbound);
+	inbound->deadline = now + SH_HANDSHAKE_MS;
 }
 
 /* Only the RAFT lane shows whether the node lives, so the others close with it. */
-static void inlet_part(struct sh_inlet *inlet)
+static void inbound_detach(struct sh_inbound *inbound)
 {
-	struct sh_remote *remote = inlet->remote;
+	struct sh_remote *remote = inbound->remote;
 	enum sh_lane lane = SH_LANE_RAFT;
-	inlet->remote = NULL;
-	while (remote->inlet[lane] != inlet) {
+	inbound->remote = NULL;
+	while (remote->inbound[lane] != inbound) {
 		lane++;
 		RT_ASSERT(lane < SH_LANES);
 	}
-	remote->inlet[lane] = NULL;
+	remote->inbound[lane] = NULL;
 	for (uint32_t i = 0; lane == SH_LANE_RAFT && i < SH_LANES; i++) {
-		if (remote->inlet[i] != NULL) {
-			sh_inlet_close(remote->inlet[i]);
+		if (remote->inbound[i] != NULL) {
+			sh_inbound_close(remote->inbound[i]);
 		}
 	}
 }
 
 /* Frames that are not released yet keep the memory of the inlet, not its connection. */
-void sh_inlet_close(struct sh_inlet *inlet)
+void sh_inbound_close(struct sh_inbound *inbound)
 {
-	if (inlet->state == SH_INLET_DEAD) {
+	if (inbound->state == SH_INBOUND_DEAD) {
 		return;
 	}
-	if (inlet_unfinished(inlet)) {
-		inlet->transport->unfinished--;
+	if (inbound_unfinished(inbound)) {
+		inbound->transport->unfinished--;
 	}
-	inlet->state = SH_INLET_DEAD;
-	uv_mutex_lock(&inlet->lock);
-	inlet->closed = true;
-	uv_mutex_unlock(&inlet->lock);
-	inlet->transport->changed = true;
-	inlet_strip(inlet);
-	if (inlet->remote != NULL) {
-		inlet_part(inlet);
+	inbound->state = SH_INBOUND_DEAD;
+	uv_mutex_lock(&inbound->lock);
+	inbound->closed = true;
+	uv_mutex_unlock(&inbound->lock);
+	inbound->transport->changed = true;
+	inbound_strip(inbound);
+	if (inbound->remote != NULL) {
+		inbound_detach(inbound);
 	}
 }
 
 /* The socket stays open until the other side closes it: closing it first could discard the refusal
  * before it was read. */
-static void inlet_refuse(struct sh_inlet *inlet, const char *why)
+static void inbound_refuse(struct sh_inbound *inbound, const char *why)
 {
-	struct sh_transport *transport = inlet->transport;
+	struct sh_transport *transport = inbound->transport;
 	struct sh_handshake words = {
 		.kind = SH_REFUSAL, .version_min = SH_VERSION_MIN, .version_max = SH_VERSION_MAX};
-	sh_transport_log(transport, inlet->hello->who.node, SH_NOTE_MS, "refused %s: %s",
-		inlet->address, why);
+	sh_transport_log(transport, inbound->hello->who.node, SH_NOTE_MS, "refused %s: %s",
+		inbound->address, why);
 	(void)snprintf(words.text, sizeof(words.text), "%s", why);
-	inlet->state = SH_INLET_REFUSING;
-	if (!sh_gate_say(transport, &inlet->watch, &words) ||
-		!sh_watch_want(transport, &inlet->watch, EPOLLIN)) {
-		sh_inlet_close(inlet);
+	inbound->state = SH_INBOUND_REFUSING;
+	if (!sh_auth_send(transport, &inbound->watch, &words) ||
+		!sh_watch_want(transport, &inbound->watch, EPOLLIN)) {
+		sh_inbound_close(inbound);
 	}
 }
 
-static void inlet_welcome(struct sh_inlet *inlet, struct sh_remote *remote, uint64_t now)
+static void inbound_welcome(struct sh_inbound *inbound, struct sh_remote *remote, uint64_t now)
 {
-	struct sh_transport *transport = inlet->transport;
-	const struct sh_handshake *hello = inlet->hello;
+	struct sh_transport *transport = inbound->transport;
+	const struct sh_handshake *hello = inbound->hello;
 	struct sh_handshake words = {.kind = SH_WELCOME, .who = transport->options.self};
 	uint32_t version =
 		hello->version_max < SH_VERSION_MAX ? hello->version_max : SH_VERSION_MAX;
 	words.version_min = version;
 	words.version_max = version;
 	/* The old connection ends before the new one begins. */
-	struct sh_inlet *old = remote->inlet[hello->lane];
+	struct sh_inbound *old = remote->inbound[hello->lane];
 	if (old != NULL) {
-		sh_inlet_close(old);
+		sh_inbound_close(old);
 	}
 	transport->unfinished--;
 	transport->changed = true;
-	inlet->state = SH_INLET_STANDS;
-	inlet->remote = remote;
-	remote->inlet[hello->lane] = inlet;
+	inbound->state = SH_INBOUND_OPEN;
+	inbound->remote = remote;
+	remote->inbound[hello->lane] = inbound;
 	if (hello->who.incarnation > remote->incarnation) {
 		remote->incarnation = hello->who.incarnation;
 	}
 	if (hello->lane == SH_LANE_RAFT) {
 		/* The node is there, and this one's answers go over the connection that this one
 		 * dials. */
-		sh_outlet_retry_now(&remote->outlet[SH_LANE_RAFT]);
+		sh_outbound_retry_now(&remote->outbound[SH_LANE_RAFT]);
 	}
-	if (sh_gate_say(transport, &inlet->watch, &words)) {
-		sh_inlet_stand(inlet, now);
+	if (sh_auth_send(transport, &inbound->watch, &words)) {
+		sh_inbound_open(inbound, now);
 	} else {
-		sh_inlet_close(inlet);
+		sh_inbound_close(inbound);
 	}
 }
 
 /* Another process was connected as the same node when this one said hello. If that process is heard
  * after the hello, it lives, and this one is refused. If it closes, or is silent for long enough,
  * it is gone. */
-static void judge_clone(struct sh_inlet *inlet, struct sh_remote *remote, uint64_t now)
+static void accept_check_duplicate(
+	struct sh_inbound *inbound, struct sh_remote *remote, uint64_t now)
 {
-	struct sh_transport *transport = inlet->transport;
-	const struct sh_inlet *old = remote->inlet[SH_LANE_RAFT];
-	if (old == NULL || old->hello->who.instance == inlet->hello->who.instance) {
-		inlet_welcome(inlet, remote, now);
+	struct sh_transport *transport = inbound->transport;
+	const struct sh_inbound *old = remote->inbound[SH_LANE_RAFT];
+	if (old == NULL || old->hello->who.instance == inbound->hello->who.instance) {
+		inbound_welcome(inbound, remote, now);
 		return;
 	}
 	uint64_t heard = old->heard;
-	if (heard > inlet->greeted) {
+	if (heard > inbound->greeted) {
 		char why[SH_REFUSAL_MAX + 1];
-		sh_gate_clone(old, inlet->hello, why);
-		inlet_refuse(inlet, why);
+		sh_auth_duplicate(old, inbound->hello, why);
+		inbound_refuse(inbound, why);
 	} else if (now >= heard + transport->silence) {
-		inlet_welcome(inlet, remote, now);
+		inbound_welcome(inbound, remote, now);
 	} else {
-		inlet->state = SH_INLET_HELD;
-		inlet->deadline = heard + transport->silence + SH_HANDSHAKE_MS;
-		(void)sh_watch_want(transport, &inlet->watch, 0);
+		inbound->state = SH_INBOUND_HELD;
+		inbound->deadline = heard + transport->silence + SH_HANDSHAKE_MS;
+		(void)sh_watch_want(transport, &inbound->watch, 0);
 		/* Nothing tells this inlet when the other process is heard, so it looks again
 		 * soon. */
 		sh_transport_note_due(transport, now + 10);
 	}
 }
 
-static void inlet_judge(struct sh_inlet *inlet, uint64_t now)
+static void inbound_authorize(struct sh_inbound *inbound, uint64_t now)
 {
-	struct sh_transport *transport = inlet->transport;
-	const struct sh_handshake *hello = inlet->hello;
+	struct sh_transport *transport = inbound->transport;
+	const struct sh_handshake *hello = inbound->hello;
 	char why[SH_REFUSAL_MAX + 1];
-	if (!sh_gate_hello(transport, hello, why)) {
-		inlet_refuse(inlet, why);
+	if (!sh_auth_hello(transport, hello, why)) {
+		inbound_refuse(inbound, why);
 		return;
 	}
 	struct sh_remote *remote = sh_transport_remote(transport, hello->who.node);
 	if (remote == NULL) {
-		sh_inlet_close(inlet);
+		sh_inbound_close(inbound);
 		return;
 	}
 	if (hello->lane == SH_LANE_RAFT) {
-		judge_clone(inlet, remote, now);
+		accept_check_duplicate(inbound, remote, now);
 		return;
 	}
-	const struct sh_inlet *raft = remote->inlet[SH_LANE_RAFT];
+	const struct sh_inbound *raft = remote->inbound[SH_LANE_RAFT];
 	if (raft == NULL || raft->hello->who.instance != hello->who.instance) {
 		/* The node's RAFT lane just broke; the node will see that too, and dial all lanes
 		 * anew. */
-		sh_inlet_close(inlet);
+		sh_inbound_close(inbound);
 		return;
 	}
-	inlet_welcome(inlet, remote, now);
+	inbound_welcome(inbound, remote, now);
 }
 
-static void close_stranger(struct sh_inlet *inlet, const char *why)
+static void inbound_reject(struct sh_inbound *inbound, const char *why)
 {
-	sh_transport_log(inlet->transport, 0, SH_NOTE_MS, "closed a connection from %s: %s",
-		inlet->address, why);
-	sh_inlet_close(inlet);
+	sh_transport_log(inbound->transport, 0, SH_NOTE_MS, "closed a connection from %s: %s",
+		inbound->address, why);
+	sh_inbound_close(inbound);
 }
 
-static void hear_hello(struct sh_inlet *inlet, uint64_t now)
+static void accept_read_hello(struct sh_inbound *inbound, uint64_t now)
 {
 	char words[SH_REFUSAL_MAX + 1];
 	const char *why = "it said no hello of a node";
-	rt_err err = sh_gate_recv(&inlet->watch, inlet->buffer, &inlet->have, inlet->hello, &why);
+	rt_err err = sh_auth_recv(
+		&inbound->watch, inbound->buffer, &inbound->have, inbound->hello, &why);
 	if (err == RT_E_AGAIN) {
 		return;
 	}
-	inlet->have = 0;
-	inlet->greeted = now;
+	inbound->have = 0;
+	inbound->greeted = now;
 	if (err == RT_E_VERSION) {
-		(void)sh_gate_version(inlet->transport, inlet->hello, words);
-		inlet_refuse(inlet, words);
-	} else if (err != RT_OK || inlet->hello->kind != SH_HELLO) {
-		close_stranger(inlet, why);
-	} else if (inlet->watch.tls == NULL && sh_gate_is_strict(inlet->transport)) {
-		inlet_refuse(inlet, "this node speaks only TLS with other nodes, and the caller "
-				    "has none or no certificate yet");
+		(void)sh_auth_version(inbound->transport, inbound->hello, words);
+		inbound_refuse(inbound, words);
+	} else if (err != RT_OK || inbound->hello->kind != SH_HELLO) {
+		inbound_reject(inbound, why);
+	} else if (inbound->watch.tls == NULL && sh_auth_is_strict(inbound->transport)) {
+		inbound_refuse(inbound,
+			"this node speaks only TLS with other nodes, and the caller "
+			"has none or no certificate yet");
 	} else {
-		inlet_judge(inlet, now);
+		inbound_authorize(inbound, now);
 	}
 }
 
 /* Of a plain caller a strict node hears the hello too, so that it can be told why it is refused. */
-static void hear_first(struct sh_inlet *inlet)
+static void accept_first_byte(struct sh_inbound *inbound)
 {
 	uint8_t first = 0;
 	int on = 1;
-	ssize_t got = recv(inlet->watch.fd, &first, 1, MSG_PEEK);
+	ssize_t got = recv(inbound->watch.fd, &first, 1, MSG_PEEK);
 	if (got < 0 && (errno == EAGAIN || errno == EINTR)) {
 		return;
 	}
-	inlet->state = SH_INLET_HELLO;
+	inbound->state = SH_INBOUND_HELLO;
 	if (first != RT_TLS_FIRST_BYTE) {
 		return;
 	}
-	if (inlet->transport->earned_ns[inlet->familiar] > rt_clock_now_ns() + CALLERS_AHEAD_NS) {
-		close_stranger(inlet, "too many call at a time");
+	if (inbound->transport->tls_debt_ns[inbound->known_address] >
+		rt_clock_now_ns() + CALLERS_AHEAD_NS) {
+		inbound_reject(inbound, "too many call at a time");
 		return;
 	}
 	/* A welcome is not to wait until the last words of TLS are acknowledged. */
-	(void)setsockopt(inlet->watch.fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
-	inlet->state = SH_INLET_SECURING;
-	inlet->watch.tls =
-		rt_tls_accept(inlet->transport->options.safety.tls, inlet->watch.fd, true);
-	if (inlet->watch.tls == NULL) {
-		close_stranger(inlet, "this node has no certificate yet");
+	(void)setsockopt(inbound->watch.fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+	inbound->state = SH_INBOUND_TLS;
+	inbound->watch.tls =
+		rt_tls_accept(inbound->transport->options.security.tls, inbound->watch.fd, true);
+	if (inbound->watch.tls == NULL) {
+		inbound_reject(inbound, "this node has no certificate yet");
 	}
 }
 
-static void hear_tls(struct sh_inlet *inlet)
+static void accept_tls(struct sh_inbound *inbound)
 {
 	const char *why = NULL;
-	int done = sh_watch_secure(inlet->transport, &inlet->watch, &why);
+	int done = sh_watch_secure(inbound->transport, &inbound->watch, &why);
 	if (done < 0) {
-		close_stranger(inlet, why);
+		inbound_reject(inbound, why);
 	} else if (done > 0) {
-		inlet->state = SH_INLET_HELLO;
+		inbound->state = SH_INBOUND_HELLO;
 	}
 }
 
-static void inlet_greet(struct sh_inlet *inlet, uint64_t now)
+static void inbound_greet(struct sh_inbound *inbound, uint64_t now)
 {
 	uint64_t began_ns = rt_clock_now_ns();
-	if (inlet->state == SH_INLET_FIRST) {
-		hear_first(inlet);
+	if (inbound->state == SH_INBOUND_FIRST) {
+		accept_first_byte(inbound);
 	}
-	bool costs = inlet->watch.tls != NULL;
-	if (inlet->state == SH_INLET_SECURING) {
-		hear_tls(inlet);
+	bool costs = inbound->watch.tls != NULL;
+	if (inbound->state == SH_INBOUND_TLS) {
+		accept_tls(inbound);
 	}
-	if (inlet->state == SH_INLET_HELLO) {
-		hear_hello(inlet, now);
+	if (inbound->state == SH_INBOUND_HELLO) {
+		accept_read_hello(inbound, now);
 	}
 	if (costs) {
-		uint64_t *earned_ns = &inlet->transport->earned_ns[inlet->familiar];
+		uint64_t *tls_debt_ns = &inbound->transport->tls_debt_ns[inbound->known_address];
 		uint64_t cost_ns = rt_clock_now_ns() - began_ns;
 		/* More is a wait for a core, or a process that was stopped. */
 		cost_ns = cost_ns < STEP_NS_MAX ? cost_ns : STEP_NS_MAX;
-		*earned_ns =
-			(*earned_ns > began_ns ? *earned_ns : began_ns) + CALLERS_SHARE * cost_ns;
+		*tls_debt_ns = (*tls_debt_ns > began_ns ? *tls_debt_ns : began_ns) +
+			       CALLERS_SHARE * cost_ns;
 	}
 }
 
-static void inlet_on_ready(struct sh_watch *watch, uint32_t events, uint64_t now)
+static void inbound_on_ready(struct sh_watch *watch, uint32_t events, uint64_t now)
 {
-	struct sh_inlet *inlet = (struct sh_inlet *)(void *)watch;
+	struct sh_inbound *inbound = (struct sh_inbound *)(void *)watch;
 	(void)events;
-	if (inlet->state == SH_INLET_STANDS) {
-		sh_inlet_receive(inlet, now);
-	} else if (inlet->state <= SH_INLET_HELLO) {
-		inlet_greet(inlet, now);
+	if (inbound->state == SH_INBOUND_OPEN) {
+		sh_inbound_receive(inbound, now);
+	} else if (inbound->state <= SH_INBOUND_HELLO) {
+		inbound_greet(inbound, now);
 	} else {
-		sh_inlet_close(inlet); /* the node that was refused has hung up */
+		sh_inbound_close(inbound); /* the node that was refused has hung up */
 	}
 }
 
-void sh_inlet_step(struct sh_inlet *inlet, uint64_t now)
+void sh_inbound_step(struct sh_inbound *inbound, uint64_t now)
 {
-	if (inlet->state == SH_INLET_HELD) {
-		inlet_judge(inlet, now); /* all of it: the node may have been removed meanwhile */
+	if (inbound->state == SH_INBOUND_HELD) {
+		inbound_authorize(
+			inbound, now); /* all of it: the node may have been removed meanwhile */
 	}
-	if (inlet->state == SH_INLET_STANDS) {
-		sh_inlet_tend(inlet, now);
-	} else if (inlet->state <= SH_INLET_HELLO && now >= inlet->deadline) {
-		close_stranger(inlet, "it said no hello in time");
-	} else if (inlet_unfinished(inlet) && now >= inlet->deadline) {
-		sh_inlet_close(inlet);
-	} else if (inlet_unfinished(inlet)) {
-		sh_transport_note_due(inlet->transport, inlet->deadline);
+	if (inbound->state == SH_INBOUND_OPEN) {
+		sh_inbound_tick(inbound, now);
+	} else if (inbound->state <= SH_INBOUND_HELLO && now >= inbound->deadline) {
+		inbound_reject(inbound, "it said no hello in time");
+	} else if (inbound_unfinished(inbound) && now >= inbound->deadline) {
+		sh_inbound_close(inbound);
+	} else if (inbound_unfinished(inbound)) {
+		sh_transport_note_due(inbound->transport, inbound->deadline);
 	}
 }

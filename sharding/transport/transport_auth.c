@@ -13,15 +13,15 @@ static const char *const purposes[] = {[SH_HELLO] = "troupe node hello",
 	[SH_WELCOME] = "troupe node welcome",
 	[SH_REFUSAL] = "troupe node refusal"};
 
-bool sh_gate_is_strict(const struct sh_transport *transport)
+bool sh_auth_is_strict(const struct sh_transport *transport)
 {
-	return transport->options.safety.tls != NULL && !transport->options.safety.lenient;
+	return transport->options.security.tls != NULL && !transport->options.security.lenient;
 }
 
-bool sh_gate_say(
+bool sh_auth_send(
 	const struct sh_transport *transport, struct sh_watch *watch, struct sh_handshake *words)
 {
-	const struct rt_identity *identity = transport->options.safety.identity;
+	const struct rt_identity *identity = transport->options.security.identity;
 	uint8_t binding[RT_TLS_BINDING_BYTES];
 	uint8_t buffer[SH_HANDSHAKE_MAX];
 	if (watch->tls != NULL && rt_tls_binding(watch->tls, binding)) {
@@ -33,7 +33,7 @@ bool sh_gate_say(
 	return sh_watch_write(watch, &whole, 1) == whole.iov_len;
 }
 
-static bool gate_is_proven(struct sh_watch *watch, const struct sh_handshake *words)
+static bool auth_is_proven(struct sh_watch *watch, const struct sh_handshake *words)
 {
 	uint8_t binding[RT_TLS_BINDING_BYTES];
 	return watch->tls != NULL && rt_tls_binding(watch->tls, binding) &&
@@ -41,11 +41,11 @@ static bool gate_is_proven(struct sh_watch *watch, const struct sh_handshake *wo
 		       rt_bytes_of(binding, sizeof(binding)), words->proof);
 }
 
-rt_err sh_gate_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have, struct sh_handshake *out,
+rt_err sh_auth_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have, struct sh_handshake *out,
 	const char **why)
 {
-	const struct iovec room = {buffer + *have, SH_HANDSHAKE_MAX - *have};
-	ssize_t got = sh_watch_read(watch, &room, 1, why);
+	const struct iovec capacity = {buffer + *have, SH_HANDSHAKE_MAX - *have};
+	ssize_t got = sh_watch_read(watch, &capacity, 1, why);
 	if (got <= 0) {
 		return got == 0 ? RT_E_AGAIN : RT_E_IO;
 	}
@@ -58,14 +58,14 @@ rt_err sh_gate_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have, struc
 		return RT_E_AGAIN;
 	}
 	rt_err err = sh_handshake_decode(rt_bytes_of(buffer, *have), out);
-	if (err != RT_OK || !gate_is_proven(watch, out)) {
+	if (err != RT_OK || !auth_is_proven(watch, out)) {
 		out->who.identity[0] = '\0';
 	}
 	return err;
 }
 
 /* Where it can be found: a node that serves no clients yet names no URL for them. */
-static const char *gate_place_of(const struct sh_identity *who)
+static const char *auth_place_of(const struct sh_identity *who)
 {
 	if (who->rpc != NULL && who->rpc[0] != '\0') {
 		return who->rpc;
@@ -75,7 +75,7 @@ static const char *gate_place_of(const struct sh_identity *who)
 
 /* Says the reason, then which node refuses which. Always false. */
 RT_PRINTF(4, 5)
-static bool gate_refuse(struct sh_transport *transport, const struct sh_identity *whom, char *why,
+static bool auth_refuse(struct sh_transport *transport, const struct sh_identity *whom, char *why,
 	const char *format, ...)
 {
 	const struct sh_identity *self = &transport->options.self;
@@ -86,43 +86,43 @@ static bool gate_refuse(struct sh_transport *transport, const struct sh_identity
 	va_end(args);
 	(void)snprintf(why, SH_REFUSAL_MAX + 1,
 		"%s (node %" PRIu64 " at %s refuses node %" PRIu64 " at %s)", reason, self->node,
-		gate_place_of(self), whom->node, gate_place_of(whom));
+		auth_place_of(self), whom->node, auth_place_of(whom));
 	return false;
 }
 
-bool sh_gate_version(struct sh_transport *transport, const struct sh_handshake *hello, char *why)
+bool sh_auth_version(struct sh_transport *transport, const struct sh_handshake *hello, char *why)
 {
-	return gate_refuse(transport, &hello->who, why,
+	return auth_refuse(transport, &hello->who, why,
 		"this node speaks versions %u to %u of the protocol between nodes, not %u to %u",
 		SH_VERSION_MIN, SH_VERSION_MAX, hello->version_min, hello->version_max);
 }
 
-static bool gate_running(struct sh_transport *transport, const struct sh_identity *old,
+static bool auth_running(struct sh_transport *transport, const struct sh_identity *old,
 	const struct sh_identity *new, char *why)
 {
-	return gate_refuse(transport, new, why,
+	return auth_refuse(transport, new, why,
 		"node %" PRIu64 " is already running as another process (instance %016" PRIx64
 		", %s; this one is instance %016" PRIx64 ")",
-		old->node, old->instance, gate_place_of(old), new->instance);
+		old->node, old->instance, auth_place_of(old), new->instance);
 }
 
-static bool gate_check_who(struct sh_transport *transport, const struct sh_identity *who, char *why)
+static bool auth_check_who(struct sh_transport *transport, const struct sh_identity *who, char *why)
 {
 	char reason[REASON_BYTES] = "";
-	if (sh_gate_is_strict(transport) && who->identity[0] == '\0') {
-		return gate_refuse(transport, who, why, "it has not proven an identity");
+	if (sh_auth_is_strict(transport) && who->identity[0] == '\0') {
+		return auth_refuse(transport, who, why, "it has not proven an identity");
 	}
 	if (!transport->options.port->known(transport->options.arg, who, reason, sizeof(reason))) {
 		reason[sizeof(reason) - 1] = '\0';
 		if (reason[0] != '\0') {
-			return gate_refuse(transport, who, why, "%s", reason);
+			return auth_refuse(transport, who, why, "%s", reason);
 		}
-		return gate_refuse(
+		return auth_refuse(
 			transport, who, why, "node %" PRIu64 " is not known here", who->node);
 	}
 	const struct sh_remote *remote = sh_transport_remote(transport, who->node);
 	if (remote != NULL && who->incarnation < remote->incarnation) {
-		return gate_refuse(transport, who, why,
+		return auth_refuse(transport, who, why,
 			"an old copy of the data of node %" PRIu64 ": incarnation %" PRIu64
 			", but %" PRIu64 " was here already",
 			who->node, who->incarnation, remote->incarnation);
@@ -130,52 +130,52 @@ static bool gate_check_who(struct sh_transport *transport, const struct sh_ident
 	return true;
 }
 
-bool sh_gate_hello(struct sh_transport *transport, const struct sh_handshake *hello, char *why)
+bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *hello, char *why)
 {
 	const struct sh_transport_port *port = transport->options.port;
 	const struct sh_identity *self = &transport->options.self;
 	const struct sh_identity *who = &hello->who;
 	if (strcmp(self->cluster, who->cluster) != 0) {
 		/* Nothing proves what it says of another cluster. */
-		if (port->stranger != NULL && !sh_gate_is_strict(transport)) {
-			port->stranger(transport->options.arg, who, hello->target);
+		if (port->foreign != NULL && !sh_auth_is_strict(transport)) {
+			port->foreign(transport->options.arg, who, hello->target);
 		}
-		return gate_refuse(transport, who, why, SH_REFUSAL_OTHER "%s, not %s",
+		return auth_refuse(transport, who, why, SH_REFUSAL_OTHER "%s, not %s",
 			self->cluster, who->cluster);
 	}
 	if (hello->target != self->node) {
-		return gate_refuse(transport, who, why,
+		return auth_refuse(transport, who, why,
 			"you wanted node %" PRIu64 ", this is node %" PRIu64, hello->target,
 			self->node);
 	}
 	if (who->node == self->node) {
-		return gate_running(transport, self, who, why);
+		return auth_running(transport, self, who, why);
 	}
-	return gate_check_who(transport, who, why);
+	return auth_check_who(transport, who, why);
 }
 
-bool sh_gate_welcome(const struct sh_remote *remote, const struct sh_handshake *welcome, char *why)
+bool sh_auth_welcome(const struct sh_remote *remote, const struct sh_handshake *welcome, char *why)
 {
 	struct sh_transport *transport = remote->transport;
 	const struct sh_identity *self = &transport->options.self;
 	const struct sh_identity *who = &welcome->who;
 	if (welcome->version_min != welcome->version_max || welcome->version_min < SH_VERSION_MIN ||
 		welcome->version_min > SH_VERSION_MAX) {
-		return sh_gate_version(transport, welcome, why);
+		return sh_auth_version(transport, welcome, why);
 	}
 	if (strcmp(self->cluster, who->cluster) != 0) {
-		return gate_refuse(transport, who, why, "it is of cluster %s, not %s", who->cluster,
+		return auth_refuse(transport, who, why, "it is of cluster %s, not %s", who->cluster,
 			self->cluster);
 	}
 	if (who->node != remote->node) {
-		return gate_refuse(transport, who, why,
+		return auth_refuse(transport, who, why,
 			"wanted node %" PRIu64 ", found node %" PRIu64, remote->node, who->node);
 	}
-	return gate_check_who(transport, who, why);
+	return auth_check_who(transport, who, why);
 }
 
-void sh_gate_clone(const struct sh_inlet *old, const struct sh_handshake *hello, char *why)
+void sh_auth_duplicate(const struct sh_inbound *old, const struct sh_handshake *hello, char *why)
 {
 	RT_ASSERT(old->hello->who.instance != hello->who.instance);
-	(void)gate_running(old->transport, &old->hello->who, &hello->who, why);
+	(void)auth_running(old->transport, &old->hello->who, &hello->who, why);
 }

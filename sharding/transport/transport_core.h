@@ -51,71 +51,71 @@ struct sh_watch {
 /* Frames, each with its length, whole ones only. */
 struct sh_chunk {
 	struct sh_chunk *next;
-	size_t room, used;
+	size_t capacity, used;
 	uint8_t data[];
 };
 
-enum sh_line_state {
-	SH_LINE_NONE,
-	SH_LINE_LOOKING, /* its name is looked up */
-	SH_LINE_DIALLING,
-	SH_LINE_SECURING,
-	SH_LINE_ASKING, /* said hello, waits for the answer */
-	SH_LINE_STANDS
+enum sh_dial_state {
+	SH_DIAL_IDLE,
+	SH_DIAL_RESOLVING, /* its name is looked up */
+	SH_DIAL_CONNECTING,
+	SH_DIAL_TLS,
+	SH_DIAL_HELLO_SENT, /* said hello, waits for the answer */
+	SH_DIAL_OPEN
 };
 
-struct sh_outlet {
+struct sh_outbound {
 	struct sh_watch watch; /* first, so that it leads back here */
 	struct sh_remote *remote;
 	enum sh_lane lane;
-	enum sh_line_state state;
+	enum sh_dial_state state;
 	uint32_t turn; /* which address of a name */
 	bool plain;    /* lenient, and TLS has failed: for one try */
 	uint64_t next_at, backoff;
-	uint64_t began, deadline;      /* of the try */
-	uint64_t heard, pinged, stood; /* ms */
-	size_t have;                   /* of the answer */
+	uint64_t began, deadline;       /* of the try */
+	uint64_t heard, pinged, opened; /* ms */
+	size_t have;                    /* of the answer */
 	uint8_t buffer[SH_HANDSHAKE_MAX];
 
-	uv_mutex_t sealing; /* of watch.tls while it stands: senders write, the keeper reads */
+	uv_mutex_t tls_lock; /* of watch.tls while it stands: senders write, the keeper reads */
 
 	uv_mutex_t lock;               /* of what follows */
-	bool standing;                 /* takes frames */
+	bool is_open;                  /* takes frames */
 	struct sh_chunk *queue, *last; /* waits */
 	struct sh_chunk *spare;
 	uint64_t queued; /* bytes, with those in flight */
 	bool sending, ping;
-	bool left;                  /* what is in flight is the keeper's now */
-	_Atomic uint32_t launching; /* senders that are writing */
+	bool left;                /* what is in flight is the keeper's now */
+	_Atomic uint32_t writers; /* senders that are writing */
 
 	/* Of the thread that set `sending`; of the keeper when that thread left the rest to it. */
 	struct sh_chunk *flight;
 	size_t flown; /* bytes of its first chunk */
 };
 
-enum sh_inlet_state {
-	SH_INLET_FIRST, /* its first byte says whether TLS follows */
-	SH_INLET_SECURING,
-	SH_INLET_HELLO,
-	SH_INLET_HELD,     /* waits: another process that runs as that node may be alive */
-	SH_INLET_REFUSING, /* the other side was told, and is to hang up */
-	SH_INLET_STANDS,
-	SH_INLET_DEAD
+enum sh_inbound_state {
+	SH_INBOUND_FIRST, /* its first byte says whether TLS follows */
+	SH_INBOUND_TLS,
+	SH_INBOUND_HELLO,
+	SH_INBOUND_HELD,     /* waits: another process that runs as that node may be alive */
+	SH_INBOUND_REFUSING, /* the other side was told, and is to hang up */
+	SH_INBOUND_OPEN,
+	SH_INBOUND_DEAD
 };
 
 struct sh_box;
 
-struct sh_inlet {
-	struct sh_watch watch; /* first, so that it leads back here */
-	struct sh_inlet *next; /* in the order they were accepted */
+struct sh_inbound {
+	struct sh_watch watch;   /* first, so that it leads back here */
+	struct sh_inbound *next; /* in the order they were accepted */
 	struct sh_transport *transport;
 	struct sh_remote *remote; /* while it stands */
-	enum sh_inlet_state state;
+	enum sh_inbound_state state;
 	uint64_t deadline, greeted; /* ms */
 	uint64_t heard, ponged;     /* ms */
 	struct sh_handshake *hello;
 	char address[64];
-	bool familiar; /* a node was reached at that address */
+	bool known_address; /* a node was reached at that address */
 	uint8_t *buffer;
 	size_t have;        /* of the buffer */
 	struct sh_box *big; /* a frame that is read into directly */
@@ -137,8 +137,8 @@ struct sh_remote {
 	bool url_changed;             /* transport->lock; since the keeper looked */
 	char dialled[SH_URL_MAX + 1]; /* empty: hung up */
 	char address[64];             /* where that led last */
-	struct sh_outlet outlet[SH_LANES];
-	struct sh_inlet *inlet[SH_LANES];
+	struct sh_outbound outbound[SH_LANES];
+	struct sh_inbound *inbound[SH_LANES];
 	uint64_t instance;    /* the process our RAFT lane goes to */
 	uint64_t incarnation; /* highest seen */
 	_Atomic bool up;
@@ -162,16 +162,16 @@ struct sh_transport {
 	struct sh_watch listener, waker;
 	struct sh_intake intake;
 	uint64_t accept_at; /* after a failure; 0: accepts */
-	/* When the time that the TLS of callers has cost is made up for; by sh_inlet.familiar. */
-	uint64_t earned_ns[2];
-	struct sh_inlet *inlets, **inlets_tail;
+	/* When the time that the TLS of callers has cost is made up for; by sh_inbound.familiar. */
+	uint64_t tls_debt_ns[2];
+	struct sh_inbound *inlets, **inlets_tail;
 	uint32_t unfinished;
 	bool changed; /* something other than frames happened: the keeper looks at everything */
 	uint64_t due; /* when the keeper has something to do by itself */
 	struct sh_note notes[SH_NOTES];
 
-	uv_thread_t keeper;
-	uv_mutex_t keeping;
+	uv_thread_t io_thread;
+	uv_mutex_t io_lock;
 	_Atomic bool stopping;
 	uv_mutex_t lock; /* of the URLs of remotes, and of making one */
 
@@ -220,48 +220,48 @@ void sh_intake_step(struct sh_transport *transport, uint64_t now);
 /* Reads on in a handshake, into a buffer of SH_HANDSHAKE_MAX bytes. RT_E_AGAIN: not all of it came
  * yet. RT_E_IO: the connection ended, and *why says how. Else what sh_handshake_decode says; an
  * identity that is not proven is left out. */
-RT_NODISCARD rt_err sh_gate_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have,
+RT_NODISCARD rt_err sh_auth_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have,
 	struct sh_handshake *out, const char **why);
 /* Adds the proof, and sends: a fresh connection takes 4 KiB at once. False: this one did not. */
-bool sh_gate_say(
+bool sh_auth_send(
 	const struct sh_transport *transport, struct sh_watch *watch, struct sh_handshake *words);
-bool sh_gate_is_strict(const struct sh_transport *transport);
+bool sh_auth_is_strict(const struct sh_transport *transport);
 /* True: welcome. False: why says the reason, both sides named. */
-bool sh_gate_version(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
+bool sh_auth_version(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
 /* Calls port->known. */
-bool sh_gate_hello(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
-bool sh_gate_welcome(const struct sh_remote *remote, const struct sh_handshake *welcome, char *why);
-void sh_gate_clone(const struct sh_inlet *old, const struct sh_handshake *hello, char *why);
+bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
+bool sh_auth_welcome(const struct sh_remote *remote, const struct sh_handshake *welcome, char *why);
+void sh_auth_duplicate(const struct sh_inbound *old, const struct sh_handshake *hello, char *why);
 
 /* ---- transport_send.c ---- */
-RT_NODISCARD rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame);
-void sh_outlet_ping(struct sh_outlet *outlet);
+RT_NODISCARD rt_err sh_outbound_send(struct sh_outbound *outbound, struct rt_bytes frame);
+void sh_outbound_ping(struct sh_outbound *outbound);
 /* The socket takes bytes again. */
-void sh_outlet_go_on(struct sh_outlet *outlet);
+void sh_outbound_writable(struct sh_outbound *outbound);
 /* Frees what was not sent. No thread sends any more. */
-void sh_outlet_drop(struct sh_outlet *outlet);
+void sh_outbound_drop(struct sh_outbound *outbound);
 
 /* ---- transport_dial.c ---- */
-void sh_outlet_init(struct sh_outlet *outlet, struct sh_remote *remote, enum sh_lane lane);
-void sh_outlet_done(struct sh_outlet *outlet);
-void sh_outlet_step(struct sh_outlet *outlet, uint64_t now);
+void sh_outbound_init(struct sh_outbound *outbound, struct sh_remote *remote, enum sh_lane lane);
+void sh_outbound_done(struct sh_outbound *outbound);
+void sh_outbound_step(struct sh_outbound *outbound, uint64_t now);
 /* Also what is still dialling. */
-void sh_outlet_hang_up(struct sh_outlet *outlet);
+void sh_outbound_close(struct sh_outbound *outbound);
 /* The node is there, or has another URL: the next try does not wait, and is the first again. */
-void sh_outlet_retry_now(struct sh_outlet *outlet);
+void sh_outbound_retry_now(struct sh_outbound *outbound);
 
 /* ---- transport_recv.c ---- */
 /* Of one that was welcomed: from now on frames are read. */
-void sh_inlet_stand(struct sh_inlet *inlet, uint64_t now);
-void sh_inlet_receive(struct sh_inlet *inlet, uint64_t now);
-void sh_inlet_tend(struct sh_inlet *inlet, uint64_t now);
+void sh_inbound_open(struct sh_inbound *inbound, uint64_t now);
+void sh_inbound_receive(struct sh_inbound *inbound, uint64_t now);
+void sh_inbound_tick(struct sh_inbound *inbound, uint64_t now);
 
 /* ---- transport_accept.c ---- */
 /* Owns the socket. */
-void sh_inlet_accept(struct sh_transport *transport, int fd, uint64_t now);
-void sh_inlet_step(struct sh_inlet *inlet, uint64_t now);
-void sh_inlet_close(struct sh_inlet *inlet);
+void sh_inbound_accept(struct sh_transport *transport, int fd, uint64_t now);
+void sh_inbound_step(struct sh_inbound *inbound, uint64_t now);
+void sh_inbound_close(struct sh_inbound *inbound);
 /* After it is closed. */
-void sh_inlet_release(struct sh_inlet *inlet);
+void sh_inbound_release(struct sh_inbound *inbound);
 
 #endif

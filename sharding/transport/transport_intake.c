@@ -77,10 +77,10 @@ void sh_transport_recall(struct sh_transport *transport)
 
 void sh_transport_take(struct sh_transport *transport)
 {
-	uv_mutex_lock(&transport->keeping);
+	uv_mutex_lock(&transport->io_lock);
 	intake_read(transport, rt_clock_now_ms());
 	bool changed = transport->changed;
-	uv_mutex_unlock(&transport->keeping);
+	uv_mutex_unlock(&transport->io_lock);
 	if (changed) {
 		sh_transport_wake(transport);
 	}

@@ -11,11 +11,11 @@
 
 /* ---- frames that wait ---- */
 
-static struct sh_chunk *chunk_new(size_t room)
+static struct sh_chunk *chunk_new(size_t capacity)
 {
-	struct sh_chunk *chunk = malloc(sizeof(*chunk) + room);
+	struct sh_chunk *chunk = malloc(sizeof(*chunk) + capacity);
 	if (chunk != NULL) {
-		*chunk = (struct sh_chunk){.room = room};
+		*chunk = (struct sh_chunk){.capacity = capacity};
 	}
 	return chunk;
 }
@@ -23,47 +23,47 @@ static struct sh_chunk *chunk_new(size_t room)
 static void chunk_put(struct sh_chunk *chunk, struct rt_bytes frame)
 {
 	uint8_t *at = chunk->data + chunk->used;
-	RT_ASSERT(SH_LENGTH + frame.size <= chunk->room - chunk->used);
+	RT_ASSERT(SH_LENGTH + frame.size <= chunk->capacity - chunk->used);
 	memcpy(rt_put_le(at, frame.size, SH_LENGTH), frame.data, frame.size);
 	chunk->used += SH_LENGTH + frame.size;
 }
 
-static void queue_link(struct sh_outlet *outlet, struct sh_chunk *chunk)
+static void queue_link(struct sh_outbound *outbound, struct sh_chunk *chunk)
 {
-	*(outlet->last == NULL ? &outlet->queue : &outlet->last->next) = chunk;
-	outlet->last = chunk;
+	*(outbound->last == NULL ? &outbound->queue : &outbound->last->next) = chunk;
+	outbound->last = chunk;
 }
 
 /* own: a chunk that the frame is in already, because it is large. */
-static rt_err queue_put(struct sh_outlet *outlet, struct rt_bytes frame, struct sh_chunk *own)
+static rt_err queue_put(struct sh_outbound *outbound, struct rt_bytes frame, struct sh_chunk *own)
 {
-	const struct sh_transport *transport = outlet->remote->transport;
+	const struct sh_transport *transport = outbound->remote->transport;
 	size_t need = SH_LENGTH + frame.size;
 	/* One frame always fits, whatever the limit. */
-	if (outlet->queued != 0 && outlet->queued + need > transport->options.queue_bytes) {
+	if (outbound->queued != 0 && outbound->queued + need > transport->options.queue_bytes) {
 		return RT_E_FULL;
 	}
 	if (own != NULL) {
-		queue_link(outlet, own);
-		outlet->queued += need;
+		queue_link(outbound, own);
+		outbound->queued += need;
 		return RT_OK;
 	}
-	struct sh_chunk *last = outlet->last;
-	if (last == NULL || last->room - last->used < need) {
-		last = outlet->spare != NULL ? outlet->spare : chunk_new(CHUNK_BYTES);
+	struct sh_chunk *last = outbound->last;
+	if (last == NULL || last->capacity - last->used < need) {
+		last = outbound->spare != NULL ? outbound->spare : chunk_new(CHUNK_BYTES);
 		if (last == NULL) {
 			return RT_E_NOMEM;
 		}
-		outlet->spare = NULL;
-		queue_link(outlet, last);
+		outbound->spare = NULL;
+		queue_link(outbound, last);
 	}
 	chunk_put(last, frame);
-	outlet->queued += need;
+	outbound->queued += need;
 	return RT_OK;
 }
 
 /* Frames end where chunks end, so that a ping may stand between two. */
-static void flight_ping(struct sh_outlet *outlet)
+static void flight_ping(struct sh_outbound *outbound)
 {
 	struct sh_chunk *ping = chunk_new(SH_LENGTH);
 	if (ping == NULL) {
@@ -71,64 +71,64 @@ static void flight_ping(struct sh_outlet *outlet)
 	}
 	memset(ping->data, 0, SH_LENGTH);
 	ping->used = SH_LENGTH;
-	struct sh_chunk **at = outlet->flown == 0 ? &outlet->flight : &outlet->flight->next;
+	struct sh_chunk **at = outbound->flown == 0 ? &outbound->flight : &outbound->flight->next;
 	ping->next = *at;
 	*at = ping;
-	outlet->queued += SH_LENGTH;
-	outlet->ping = false;
+	outbound->queued += SH_LENGTH;
+	outbound->ping = false;
 }
 
 /* Called by the thread that sends, under the lock. False: nothing is left to send. */
-static bool flight_load(struct sh_outlet *outlet)
+static bool flight_load(struct sh_outbound *outbound)
 {
-	if (outlet->flight == NULL) {
-		outlet->flight = outlet->queue;
-		outlet->flown = 0;
-		outlet->queue = NULL;
-		outlet->last = NULL;
+	if (outbound->flight == NULL) {
+		outbound->flight = outbound->queue;
+		outbound->flown = 0;
+		outbound->queue = NULL;
+		outbound->last = NULL;
 	}
-	if (outlet->ping) {
-		flight_ping(outlet);
+	if (outbound->ping) {
+		flight_ping(outbound);
 	}
-	outlet->sending = outlet->flight != NULL;
-	return outlet->sending;
+	outbound->sending = outbound->flight != NULL;
+	return outbound->sending;
 }
 
 /* Called by the thread that sends, without the lock. 0: the socket takes no more, or is broken.
  * TLS gets one chunk at a time: it may have sealed what it has not taken, and no ping must get in
  * front of that. */
-static size_t flight_write(struct sh_outlet *outlet)
+static size_t flight_write(struct sh_outbound *outbound)
 {
 	struct iovec iov[PIECES];
 	size_t count = 0;
-	size_t most = outlet->watch.tls != NULL ? 1 : PIECES;
-	size_t flown = outlet->flown;
-	for (struct sh_chunk *at = outlet->flight; at != NULL && count < most; at = at->next) {
+	size_t most = outbound->watch.tls != NULL ? 1 : PIECES;
+	size_t flown = outbound->flown;
+	for (struct sh_chunk *at = outbound->flight; at != NULL && count < most; at = at->next) {
 		iov[count++] = (struct iovec){at->data + flown, at->used - flown};
 		flown = 0;
 	}
 	RT_ASSERT(count > 0);
-	uv_mutex_lock(&outlet->sealing);
-	size_t size = sh_watch_write(&outlet->watch, iov, count);
-	uv_mutex_unlock(&outlet->sealing);
+	uv_mutex_lock(&outbound->tls_lock);
+	size_t size = sh_watch_write(&outbound->watch, iov, count);
+	uv_mutex_unlock(&outbound->tls_lock);
 	return size;
 }
 
 /* Returns chunks that left whole; the caller frees them. */
-static struct sh_chunk *flight_land(struct sh_outlet *outlet, size_t size)
+static struct sh_chunk *flight_advance(struct sh_outbound *outbound, size_t size)
 {
 	struct sh_chunk *landed = NULL;
 	while (size > 0) {
-		struct sh_chunk *chunk = outlet->flight;
+		struct sh_chunk *chunk = outbound->flight;
 		RT_ASSERT(chunk != NULL);
-		size_t left = chunk->used - outlet->flown;
+		size_t left = chunk->used - outbound->flown;
 		if (size < left) {
-			outlet->flown += size;
+			outbound->flown += size;
 			break;
 		}
 		size -= left;
-		outlet->flown = 0;
-		outlet->flight = chunk->next;
+		outbound->flown = 0;
+		outbound->flight = chunk->next;
 		chunk->next = landed;
 		landed = chunk;
 	}
@@ -145,33 +145,33 @@ static void chunks_free(struct sh_chunk *chunk)
 }
 
 /* Under the lock: one of the usual size stays for the next frame. */
-static struct sh_chunk *spare_keep(struct sh_outlet *outlet, struct sh_chunk *landed)
+static struct sh_chunk *spare_keep(struct sh_outbound *outbound, struct sh_chunk *landed)
 {
-	if (landed == NULL || outlet->spare != NULL || landed->room != CHUNK_BYTES) {
+	if (landed == NULL || outbound->spare != NULL || landed->capacity != CHUNK_BYTES) {
 		return landed;
 	}
 	struct sh_chunk *rest = landed->next;
-	*landed = (struct sh_chunk){.room = CHUNK_BYTES};
-	outlet->spare = landed;
+	*landed = (struct sh_chunk){.capacity = CHUNK_BYTES};
+	outbound->spare = landed;
 	return rest;
 }
 
 /* Called by the thread that set `sending`, until nothing waits. False: the socket takes no more. */
-static bool outlet_fly(struct sh_outlet *outlet)
+static bool outbound_flush(struct sh_outbound *outbound)
 {
 	bool more = true;
 	while (more) {
-		size_t size = flight_write(outlet);
+		size_t size = flight_write(outbound);
 		if (size == 0) {
 			return false;
 		}
-		struct sh_chunk *landed = flight_land(outlet, size);
-		uv_mutex_lock(&outlet->lock);
-		RT_ASSERT(outlet->queued >= size);
-		outlet->queued -= size;
-		landed = spare_keep(outlet, landed);
-		more = flight_load(outlet);
-		uv_mutex_unlock(&outlet->lock);
+		struct sh_chunk *landed = flight_advance(outbound, size);
+		uv_mutex_lock(&outbound->lock);
+		RT_ASSERT(outbound->queued >= size);
+		outbound->queued -= size;
+		landed = spare_keep(outbound, landed);
+		more = flight_load(outbound);
+		uv_mutex_unlock(&outbound->lock);
 		chunks_free(landed);
 	}
 	return true;
@@ -179,18 +179,18 @@ static bool outlet_fly(struct sh_outlet *outlet)
 
 /* Any thread. What the socket does not take is left to the keeper, which also finds out whether the
  * connection broke. */
-static void outlet_launch(struct sh_outlet *outlet)
+static void outbound_write(struct sh_outbound *outbound)
 {
-	if (outlet_fly(outlet)) {
+	if (outbound_flush(outbound)) {
 		return;
 	}
-	uv_mutex_lock(&outlet->lock);
-	outlet->left = true;
-	uv_mutex_unlock(&outlet->lock);
-	(void)sh_watch_want(outlet->remote->transport, &outlet->watch, EPOLLIN | EPOLLOUT);
+	uv_mutex_lock(&outbound->lock);
+	outbound->left = true;
+	uv_mutex_unlock(&outbound->lock);
+	(void)sh_watch_want(outbound->remote->transport, &outbound->watch, EPOLLIN | EPOLLOUT);
 }
 
-rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame)
+rt_err sh_outbound_send(struct sh_outbound *outbound, struct rt_bytes frame)
 {
 	struct sh_chunk *own = NULL;
 	if (SH_LENGTH + frame.size > CHUNK_BYTES) {
@@ -200,16 +200,16 @@ rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame)
 		}
 		chunk_put(own, frame);
 	}
-	uv_mutex_lock(&outlet->lock);
-	rt_err err = outlet->standing ? queue_put(outlet, frame, own) : RT_E_CLOSED;
-	bool start = err == RT_OK && !outlet->sending && flight_load(outlet);
+	uv_mutex_lock(&outbound->lock);
+	rt_err err = outbound->is_open ? queue_put(outbound, frame, own) : RT_E_CLOSED;
+	bool start = err == RT_OK && !outbound->sending && flight_load(outbound);
 	if (start) {
-		atomic_fetch_add(&outlet->launching, 1);
+		atomic_fetch_add(&outbound->writers, 1);
 	}
-	uv_mutex_unlock(&outlet->lock);
+	uv_mutex_unlock(&outbound->lock);
 	if (start) {
-		outlet_launch(outlet);
-		atomic_fetch_sub(&outlet->launching, 1);
+		outbound_write(outbound);
+		atomic_fetch_sub(&outbound->writers, 1);
 	}
 	if (err != RT_OK) {
 		free(own);
@@ -217,40 +217,40 @@ rt_err sh_outlet_send(struct sh_outlet *outlet, struct rt_bytes frame)
 	return err;
 }
 
-void sh_outlet_drop(struct sh_outlet *outlet)
+void sh_outbound_drop(struct sh_outbound *outbound)
 {
-	chunks_free(outlet->flight);
-	chunks_free(outlet->queue);
-	outlet->flight = NULL;
-	outlet->queue = NULL;
-	outlet->last = NULL;
-	outlet->queued = 0;
-	outlet->flown = 0;
-	outlet->sending = false;
-	outlet->left = false;
-	outlet->ping = false;
+	chunks_free(outbound->flight);
+	chunks_free(outbound->queue);
+	outbound->flight = NULL;
+	outbound->queue = NULL;
+	outbound->last = NULL;
+	outbound->queued = 0;
+	outbound->flown = 0;
+	outbound->sending = false;
+	outbound->left = false;
+	outbound->ping = false;
 }
 
-void sh_outlet_ping(struct sh_outlet *outlet)
+void sh_outbound_ping(struct sh_outbound *outbound)
 {
-	uv_mutex_lock(&outlet->lock);
-	outlet->ping = true;
-	bool start = !outlet->sending && flight_load(outlet);
-	uv_mutex_unlock(&outlet->lock);
+	uv_mutex_lock(&outbound->lock);
+	outbound->ping = true;
+	bool start = !outbound->sending && flight_load(outbound);
+	uv_mutex_unlock(&outbound->lock);
 	if (start) {
-		outlet_launch(outlet);
+		outbound_write(outbound);
 	}
 }
 
 /* It stops waiting for room before it writes: afterwards another thread may have begun to send. */
-void sh_outlet_go_on(struct sh_outlet *outlet)
+void sh_outbound_writable(struct sh_outbound *outbound)
 {
-	uv_mutex_lock(&outlet->lock);
-	bool left = outlet->left;
-	outlet->left = false;
-	uv_mutex_unlock(&outlet->lock);
-	(void)sh_watch_want(outlet->remote->transport, &outlet->watch, EPOLLIN);
+	uv_mutex_lock(&outbound->lock);
+	bool left = outbound->left;
+	outbound->left = false;
+	uv_mutex_unlock(&outbound->lock);
+	(void)sh_watch_want(outbound->remote->transport, &outbound->watch, EPOLLIN);
 	if (left) {
-		outlet_launch(outlet);
+		outbound_write(outbound);
 	}
 }

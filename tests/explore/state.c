@@ -66,7 +66,7 @@ static void check_reads(struct ex_world *world)
 	}
 	for (uint32_t i = 0; world->scenario->one_clock && i < world->scenario->nodes; i++) {
 		const struct ex_node *node = &world->node[i];
-		if (sh_raft_lease(&node->raft, node->clock) &&
+		if (sh_raft_has_lease(&node->raft, node->clock) &&
 			node->raft.commit < world->answered) {
 			ex_fail(world, "node %u reads at %u by its lease, answered before was %u",
 				i + 1, (unsigned)node->raft.commit, world->answered);
@@ -211,8 +211,8 @@ static void put_node(struct bytes *b, const struct ex_world *world, uint32_t at)
 	put(b, (uint64_t)raft->role | (uint64_t)raft->install.running << 2 |
 			(uint64_t)raft->removed << 3);
 	put(b, raft->install.source);
-	put(b, raft->bar.term);
-	put(b, raft->bar.index);
+	put(b, raft->vote_floor.term);
+	put(b, raft->vote_floor.index);
 	put(b, raft->granted);
 	put(b, raft->floor);
 	put(b, raft->last);

@@ -308,8 +308,8 @@ static void act_one(struct ex_world *world, uint32_t at, const struct sh_out *ou
 		break;
 	case SH_OUT_INSTALL:
 		write = new_write(world, node, EX_WRITE_INSTALLING);
-		write->term = (uint8_t)node->raft.bar.term;
-		write->from = (uint8_t)node->raft.bar.index;
+		write->term = (uint8_t)node->raft.vote_floor.term;
+		write->from = (uint8_t)node->raft.vote_floor.index;
 		node->size = 0;
 		memset(node->log, 0, sizeof(node->log));
 		break;
@@ -460,8 +460,8 @@ static rt_err restore(struct ex_world *world, uint32_t at)
 		.floor_term = disk->log[disk->floor].term,
 		.set_index = index,
 		.commit = disk->floor,
-		.bar.index = disk->bar_index,
-		.bar.term = disk->bar_term};
+		.vote_floor.index = disk->bar_index,
+		.vote_floor.term = disk->bar_term};
 	if (last > 0) {
 		from.members = sets[last - 1];
 	} else if (!disk->blank && sh_members_find(&sets[0], at + 1) >= 0) {
@@ -504,8 +504,8 @@ void ex_renew(struct ex_world *world, uint32_t at)
 	const struct sh_raft *raft = &world->node[at].raft;
 	world->node[at].disk = (struct ex_disk){.term = (uint8_t)raft->term,
 		.vote = (uint8_t)raft->vote,
-		.bar_term = (uint8_t)raft->bar.term,
-		.bar_index = (uint8_t)raft->bar.index,
+		.bar_term = (uint8_t)raft->vote_floor.term,
+		.bar_index = (uint8_t)raft->vote_floor.index,
 		.blank = true};
 	ex_restart(world, at);
 }

@@ -276,7 +276,7 @@ static void look(struct rig *rig, struct rt_bytes *script)
 		read.round -= script_byte(script) % 2;
 		RT_MAYBE(sh_raft_read_ok(&rig->raft, &read) == RT_OK);
 	}
-	RT_MAYBE(sh_raft_lease(&rig->raft, rig->now));
+	RT_MAYBE(sh_raft_has_lease(&rig->raft, rig->now));
 }
 
 static void wish(struct rig *rig, struct rt_bytes *script)

@@ -447,7 +447,7 @@ static void wish(struct rig *rig, struct rt_bytes *script)
 		settle(rig, floor_move(rig->replica, script_near(script, rig->committed), &index));
 		return;
 	case 4:
-		settle(rig, sh_replica_linearize(rig->replica, rig->now, rig));
+		settle(rig, sh_replica_read_index(rig->replica, rig->now, rig));
 		return;
 	case 5:
 		rig->lazy = byte / 8 % 4 == 0;

@@ -362,11 +362,11 @@ void sim_load_read(struct sim *sim)
 	}
 	uint64_t now = sim_clock(sim, r->node);
 	*ticket = (struct sim_ticket){.used = true,
-		.lease = sh_raft_lease(sh_replica_raft(r->replica), now),
+		.lease = sh_raft_has_lease(sh_replica_raft(r->replica), now),
 		.need = sim->truth[r->group].told,
 		.begun = sim->now};
 	SIM_TRACE(sim, "n%u g%u begins read %td", r->node->id, r->group + 1, ticket - r->tickets);
-	rt_err err = sh_replica_linearize(r->replica, now, ticket);
+	rt_err err = sh_replica_read_index(r->replica, now, ticket);
 	refused(r, err, 1u << RT_E_FULL | 1u << RT_E_FENCED | 1u << RT_E_AGAIN, "linearize");
 	ticket->used = ticket->used && err == RT_OK;
 	sim_turn_end(sim, r->node);

@@ -92,7 +92,7 @@ static void receive(struct sim *sim, struct sim_node *node, const struct sh_mess
 	sim_trace_message(sim, "recv", message);
 	RT_ASSERT(message->shard >= 1 && message->shard <= sim->shape.groups);
 	struct sim_replica *r = &node->replicas[message->shard - 1];
-	sh_replica_listens(r->replica, (node->id + message->shard) % 2 == 0);
+	sh_replica_set_listens(r->replica, (node->id + message->shard) % 2 == 0);
 	sim_took(r, sh_replica_recv(r->replica, sim_clock(sim, node), message), "recv");
 }
 

@@ -12,7 +12,7 @@
 RT_NODISCARD static inline rt_err floor_move(
 	struct sh_replica *replica, uint64_t upto, uint64_t *out_floor)
 {
-	if (replica->life == SH_REPLICA_ENDED) {
+	if (replica->state == SH_REPLICA_ENDED) {
 		return RT_E_CLOSED;
 	}
 	if (sh_replica_inert(replica) || replica->install != NULL) {
@@ -20,7 +20,7 @@ RT_NODISCARD static inline rt_err floor_move(
 	}
 	*out_floor = 0;
 	if (!sh_install_serves(replica)) {
-		upto = upto < replica->told ? upto : replica->told;
+		upto = upto < replica->applied ? upto : replica->applied;
 		sh_raft_compact(&replica->raft, upto);
 		*out_floor = upto < replica->raft.floor ? upto : replica->raft.floor;
 	}

@@ -338,8 +338,8 @@ static void on_hard(struct bed_node *node, const struct sh_out *out)
 static void on_install(struct bed_node *node, const struct sh_out *out)
 {
 	struct bed_write *write = bed_disk_write(node, BED_INSTALLING);
-	write->from = node->raft.bar.index;
-	write->term = node->raft.bar.term;
+	write->from = node->raft.vote_floor.index;
+	write->term = node->raft.vote_floor.term;
 	node->fetch_from = out->install.source;
 	node->fetch_due = node->bed->now + 4 * node->bed->net_ms;
 	node->log.last = node->committed = 0;
@@ -495,8 +495,8 @@ static void start(struct bed_node *node)
 		.set_index = disk->set.index,
 		.members = disk->set.members,
 		.commit = disk->floor,
-		.bar.index = disk->bar_index,
-		.bar.term = disk->bar_term};
+		.vote_floor.index = disk->bar_index,
+		.vote_floor.term = disk->bar_term};
 	log_copy(&node->log, &disk->log, disk->log.last);
 	node->base = disk->base;
 	node->sets = true;

@@ -88,7 +88,7 @@ static uint32_t moving(void)
 {
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < w.group_count; i++) {
-		count += !sh_alloc_settled(&w.groups[i]) && !w.groups[i].lost;
+		count += !sh_alloc_converged(&w.groups[i]) && !w.groups[i].lost;
 	}
 	return count;
 }
@@ -543,7 +543,7 @@ static void a_move_whose_node_died_goes_where_the_data_is(void **unused)
 	plan();
 	assert_true(load_of(3) > load_of(5));
 	assert_true(sh_placement_has(&w.groups[0].target, 3));
-	assert_true(sh_alloc_settled(&w.groups[0]));
+	assert_true(sh_alloc_converged(&w.groups[0]));
 }
 
 /* A node may be lost without a group losing its quorum for good. */

@@ -182,11 +182,11 @@ static void refuses_strangers_and_lies(void **unused)
 static void who_coordinated_once_reports_to_everybody(void **unused)
 {
 	(void)unused;
-	assert_int_equal(sh_reports_whom(1, 2, 3), 3);
-	assert_int_equal(sh_reports_whom(1, 2, 0), 2);
-	assert_int_equal(sh_reports_whom(1, 1, 1), 1);
-	assert_int_equal(sh_reports_whom(1, 1, 0), 0);
-	assert_int_equal(sh_reports_whom(1, 0, 0), 0);
+	assert_int_equal(sh_reports_recipient(1, 2, 3), 3);
+	assert_int_equal(sh_reports_recipient(1, 2, 0), 2);
+	assert_int_equal(sh_reports_recipient(1, 1, 1), 1);
+	assert_int_equal(sh_reports_recipient(1, 1, 0), 0);
+	assert_int_equal(sh_reports_recipient(1, 0, 0), 0);
 }
 
 static void keeps_an_address_of_the_greatest_length_and_refuses_more(void **unused)

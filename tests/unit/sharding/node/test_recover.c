@@ -82,10 +82,11 @@ static void a_vote_that_was_lost_is_done_without(void **state)
 	(void)state;
 	struct ps_store *store = given_data();
 	struct sh_members both = {.node = {1, 2}, .count = 2, .voters = 3};
-	uint8_t record[SH_OWN_BYTES];
+	uint8_t record[SH_CONTROL_BYTES];
 	for (uint32_t i = 0; i < SHARDS; i++) {
-		size_t size = sh_own_encode(
-			&(struct sh_own){.term = term_of(store, i), .time_ms = 1, .members = &both},
+		size_t size = sh_control_encode(
+			&(struct sh_control_record){
+				.term = term_of(store, i), .time_ms = 1, .members = &both},
 			record);
 		struct ps_log_row row = {.shard = i,
 			.offset = ps_store_last_offset(store, i) + 1,

@@ -71,7 +71,8 @@ static void a_node_that_forgot_its_log_votes_as_if_it_had_it(void **state)
 {
 	(void)state;
 	struct one one;
-	open_one(&one, &(struct sh_raft_restore){.term = 3, .bar.index = 10, .bar.term = 2});
+	open_one(&one,
+		&(struct sh_raft_restore){.term = 3, .vote_floor.index = 10, .vote_floor.term = 2});
 	start_one(&one);
 	assert_false(votes_for(&one, 4, 9, 2));
 	assert_false(votes_for(&one, 5, 100, 1));
@@ -117,8 +118,10 @@ static void a_node_below_what_it_forgot_does_not_stand(void **state)
 {
 	(void)state;
 	struct one one;
-	struct sh_raft_restore restore = {
-		.term = 2, .members = members_of(3, 7), .bar.index = 4, .bar.term = 1};
+	struct sh_raft_restore restore = {.term = 2,
+		.members = members_of(3, 7),
+		.vote_floor.index = 4,
+		.vote_floor.term = 1};
 	open_one(&one, &restore);
 	assert_err(sh_raft_restore_entries(&one.raft, 3, 1, NULL), RT_OK);
 	start_one(&one);

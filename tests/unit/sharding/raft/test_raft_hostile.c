@@ -45,7 +45,7 @@ static void messages_that_are_none_are_refused(void **state)
 		assert_err(say(bed, m, NULL), RT_E_PROTO);
 	}
 	m = from_leader(SH_MSG_APPEND);
-	m.flags = SH_FLAG_TELL;
+	m.flags = SH_FLAG_NOTIFY;
 	m.count = 1;
 	assert_err(say(bed, m, &(struct bed_entry){.term = 1}), RT_E_PROTO);
 	m = from_leader(SH_MSG_APPEND);

@@ -19,7 +19,7 @@ static rt_err is_ok(struct bed *bed, uint64_t node, const struct sh_raft_read *r
 
 static bool lease(struct bed *bed, uint64_t node)
 {
-	return sh_raft_lease(bed_raft(bed, node), bed->now);
+	return sh_raft_has_lease(bed_raft(bed, node), bed->now);
 }
 
 static void a_read_waits_for_a_round_that_began_after_it(void **state)

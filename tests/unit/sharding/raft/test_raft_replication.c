@@ -34,11 +34,11 @@ static void an_acknowledgement_says_whether_its_replica_is_behind(void **state)
 	struct bed *bed = bed_new("1 2 3");
 	bed_elect(bed, 1);
 	bed_settle(bed);
-	sh_raft_behind(bed_raft(bed, 2), true);
+	sh_raft_set_behind(bed_raft(bed, 2), true);
 	bed_run(bed, 150); /* a heartbeat */
 	assert_true(bed_peer(bed, 1, 2)->behind);
 	assert_false(bed_peer(bed, 1, 3)->behind);
-	sh_raft_behind(bed_raft(bed, 2), false);
+	sh_raft_set_behind(bed_raft(bed, 2), false);
 	bed_run(bed, 150);
 	assert_false(bed_peer(bed, 1, 2)->behind);
 	bed_free(bed);
@@ -50,7 +50,7 @@ static struct bed *bed_with_a_listener(void)
 	struct bed *bed = bed_new("1 2 3");
 	bed_elect(bed, 1);
 	bed_settle(bed);
-	sh_raft_listens(bed_raft(bed, 2), true);
+	sh_raft_set_listens(bed_raft(bed, 2), true);
 	bed_run(bed, 150); /* a heartbeat */
 	assert_true(bed_peer(bed, 1, 2)->listens);
 	assert_false(bed_peer(bed, 1, 3)->listens);
@@ -70,7 +70,7 @@ static void a_listener_hears_of_a_commit_at_once(void **state)
 	assert_int_equal(bed->sent[SH_MSG_APPEND_RESULT], acks + 2);
 	bed_run(bed, 150);
 	assert_int_equal(bed_commit(bed, 3), 4);
-	sh_raft_listens(bed_raft(bed, 2), false);
+	sh_raft_set_listens(bed_raft(bed, 2), false);
 	bed_run(bed, 150);
 	bed_write(bed, 1, 1);
 	assert_int_equal(bed_commit(bed, 2), 4);

@@ -703,7 +703,7 @@ static void a_removed_replica_leaves_a_tombstone_and_can_be_renewed(void **state
 	assert_err(replicabed_give(pair.target, 1, vote, NULL), RT_OK);
 	assert_err(sh_replica_tick(pair.target->replica, pair.target->now + 9000), RT_OK);
 	assert_err(sh_replica_propose_members(pair.target->replica, &voters, &index), RT_E_FENCED);
-	assert_err(sh_replica_linearize(pair.target->replica, 0, NULL), RT_E_FENCED);
+	assert_err(sh_replica_read_index(pair.target->replica, 0, NULL), RT_E_FENCED);
 	assert_null(pair.target->sent);
 	assert_int_equal(pair.target->op_count, ops);
 	/* Added again. */

@@ -15,7 +15,7 @@ static void *ticket(uintptr_t i)
 
 static rt_err ask(struct replicabed *bed, uintptr_t i)
 {
-	return sh_replica_linearize(bed->replica, bed->now, ticket(i));
+	return sh_replica_read_index(bed->replica, bed->now, ticket(i));
 }
 
 /* A leader whose lease ran out, but that is still heard. */
@@ -26,7 +26,7 @@ static struct replicabed *without_lease(void)
 	replicabed_ack(bed, 3, 1);
 	replicabed_sync(bed);
 	bed->now += 600;
-	assert_false(sh_raft_lease(raft_of(bed), bed->now));
+	assert_false(sh_raft_has_lease(raft_of(bed), bed->now));
 	replicabed_forget(bed);
 	return bed;
 }
@@ -47,7 +47,7 @@ static void a_lease_answers_at_once(void **state)
 	struct replicabed *bed = replicabed_leader("1 2 3");
 	(void)state;
 	replicabed_ack(bed, 2, 1);
-	assert_true(sh_raft_lease(raft_of(bed), bed->now));
+	assert_true(sh_raft_has_lease(raft_of(bed), bed->now));
 	assert_err(ask(bed, 1), RT_OK);
 	assert_int_equal(bed->readable_count, 1);
 	assert_ptr_equal(bed->readable_ticket, ticket(1));
@@ -101,7 +101,7 @@ static void an_answer_waits_until_its_index_is_durable_here(void **state)
 	replicabed_ack(bed, 2, index);
 	replicabed_ack(bed, 3, index);
 	assert_int_equal(raft_of(bed)->commit, index);
-	assert_true(sh_raft_lease(raft_of(bed), bed->now));
+	assert_true(sh_raft_has_lease(raft_of(bed), bed->now));
 	assert_err(ask(bed, 1), RT_OK);
 	assert_int_equal(bed->readable_count, 0);
 	replicabed_sync(bed);
@@ -124,12 +124,12 @@ static void waiters_of_all_kinds_are_answered_once(void **state)
 		bed, 3, index); /* that of 2, which was asked for before index was committed */
 	assert_int_equal(bed->readable_count, 2);
 	assert_int_equal(raft_of(bed)->commit, index);
-	assert_true(sh_raft_lease(raft_of(bed), bed->now));
+	assert_true(sh_raft_has_lease(raft_of(bed), bed->now));
 	assert_err(ask(bed, 3), RT_OK);
 	bed->now += 600;
 	assert_err(ask(bed, 4), RT_OK); /* a round */
 	replicabed_ack(bed, 2, index);
-	assert_true(sh_raft_lease(raft_of(bed), bed->now));
+	assert_true(sh_raft_has_lease(raft_of(bed), bed->now));
 	bed->now += 600;
 	assert_err(ask(bed, 5), RT_OK); /* a round */
 	assert_err(ask(bed, 6), RT_OK); /* the next one */
@@ -139,7 +139,7 @@ static void waiters_of_all_kinds_are_answered_once(void **state)
 		.round = raft_of(bed)->round - 1, /* gives a lease, not the round */
 		.stamp = bed->now};
 	assert_err(replicabed_give(bed, 3, ack, NULL), RT_OK);
-	assert_true(sh_raft_lease(raft_of(bed), bed->now));
+	assert_true(sh_raft_has_lease(raft_of(bed), bed->now));
 	assert_err(ask(bed, 7), RT_OK); /* the lease */
 	assert_int_equal(bed->readable_count, 2);
 	replicabed_sync(bed);

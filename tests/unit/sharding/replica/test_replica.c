@@ -275,7 +275,7 @@ static void leads_when_the_first_entry_is_committed_and_durable(void **state)
 	}
 	assert_true(raft_of(bed)->role == SH_LEADER);
 	assert_err(replicabed_try_propose(bed, 1, 1, &index), RT_E_FENCED);
-	assert_err(sh_replica_linearize(bed->replica, bed->now, bed), RT_E_AGAIN);
+	assert_err(sh_replica_read_index(bed->replica, bed->now, bed), RT_E_AGAIN);
 	replicabed_ack(bed, 2, 1);
 	replicabed_ack(bed, 3, 1);
 	assert_int_equal(raft_of(bed)->commit, 1);
@@ -465,13 +465,13 @@ static void the_cache_keeps_a_piece_unless_the_owner_is_behind(void **state)
 	replicabed_open(bed);
 	replicabed_start(bed);
 	replicabed_sync(bed);
-	sh_replica_behind(bed->replica, true);
+	sh_replica_set_behind(bed->replica, true);
 	for (uint32_t i = 0; i < 2 * SH_PIECE_RECORDS; i++) {
 		(void)replicabed_propose(bed, 10);
 	}
 	replicabed_sync(bed);
 	assert_true(sh_replica_record(bed->replica, 2, &record));
-	sh_replica_behind(bed->replica, false);
+	sh_replica_set_behind(bed->replica, false);
 	last = replicabed_propose(bed, 10);
 	replicabed_sync(bed);
 	assert_false(sh_replica_record(bed->replica, last - SH_PIECE_RECORDS - 1, &record));

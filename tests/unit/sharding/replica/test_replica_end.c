@@ -40,7 +40,7 @@ static void assert_silent(struct replicabed *bed)
 	assert_err(replicabed_try_propose(bed, 1, 1, &out), RT_E_CLOSED);
 	assert_err(sh_replica_propose_members(bed->replica, &members, &out), RT_E_CLOSED);
 	assert_err(sh_replica_transfer(bed->replica, bed->now, 2), RT_E_CLOSED);
-	assert_err(sh_replica_linearize(bed->replica, bed->now, NULL), RT_E_CLOSED);
+	assert_err(sh_replica_read_index(bed->replica, bed->now, NULL), RT_E_CLOSED);
 	assert_err(sh_replica_durable(bed->replica, bed->now, sh_replica_written(bed->replica)),
 		RT_E_CLOSED);
 	assert_err(sh_replica_read_done(bed->replica, bed->now, NULL, RT_OK, NULL, 0), RT_E_CLOSED);
@@ -68,7 +68,7 @@ static void waiting_reads_learn_of_the_end(void **state)
 	struct replicabed *bed = replicabed_leader("1 2 3");
 	(void)state;
 	replicabed_wait(bed, 600); /* the lease is over */
-	assert_err(sh_replica_linearize(bed->replica, bed->now, bed), RT_OK);
+	assert_err(sh_replica_read_index(bed->replica, bed->now, bed), RT_OK);
 	assert_int_equal(bed->readable_count, 0);
 	sh_replica_fail(bed->replica);
 	assert_int_equal(bed->readable_count, 1);

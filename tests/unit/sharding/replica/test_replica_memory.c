@@ -90,7 +90,7 @@ static void write_some(struct group *group, int count)
 			rt_err err = replicabed_try_propose(leader, 3, 7000, &first);
 			assert_true(err == RT_OK || hit || err == RT_E_AGAIN);
 			replicabed_inside = true;
-			err = sh_replica_linearize(leader->replica, leader->now, leader);
+			err = sh_replica_read_index(leader->replica, leader->now, leader);
 			replicabed_inside = false;
 			assert_true(err == RT_OK || hit || err == RT_E_AGAIN);
 		}

@@ -89,8 +89,8 @@ static void a_member_again_is_not_alone(void **state)
 	replicabed_crash(bed);
 	struct replicabed_row *row = row_of(bed, "raft");
 	assert_err(sh_mark_decode(row->bytes, &mark), RT_OK);
-	mark.bar.index = 100;
-	mark.bar.term = 9;
+	mark.vote_floor.index = 100;
+	mark.vote_floor.term = 9;
 	assert_err(sh_mark_encode(&mark, &bytes), RT_OK);
 	row->bytes = bytes; /* the old ones are the write's */
 	sh_mark_clear(&mark);

@@ -104,7 +104,7 @@ static void who_is_far_behind_is_read_for_what_is_in_memory_too(void **state)
 	struct replicabed *bed = replicabed_leader("1 2 3");
 	struct rt_bytes record;
 	(void)state;
-	sh_replica_behind(bed->replica, true); /* so it keeps them all */
+	sh_replica_set_behind(bed->replica, true); /* so it keeps them all */
 	for (uint32_t i = 0; i < 3 * SH_PIECE_RECORDS; i++) {
 		replicabed_ack(bed, 2, replicabed_propose(bed, 10));
 		replicabed_sync(bed);

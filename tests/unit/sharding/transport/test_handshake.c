@@ -176,7 +176,7 @@ static void a_head_that_is_none_is_refused(void **state)
 }
 
 /* Fields behind the head, as protobuf writes them. */
-static size_t whole(uint8_t *out, enum sh_greeting kind, const char *body, size_t size)
+static size_t whole(uint8_t *out, enum sh_handshake_kind kind, const char *body, size_t size)
 {
 	memcpy(out, "TRPN", 4);
 	out[4] = (uint8_t)kind;
@@ -212,7 +212,7 @@ static void an_identity_comes_with_its_proof_or_not_at_all(void **state)
 	(void)state;
 	uint8_t bytes[SH_HANDSHAKE_MAX];
 	struct sh_handshake heard;
-	for (enum sh_greeting kind = SH_HELLO; kind <= SH_REFUSAL; kind++) {
+	for (enum sh_handshake_kind kind = SH_HELLO; kind <= SH_REFUSAL; kind++) {
 		struct sh_handshake said = hello();
 		said.kind = kind;
 		said.text[0] = 'x';

@@ -53,7 +53,7 @@ static int teardown(void **state)
 
 static void say(enum sh_outgoing_kind kind, const char *text, size_t size)
 {
-	uint8_t *at = sh_outgoing_room(&the.out, 2, kind, size);
+	uint8_t *at = sh_outgoing_alloc(&the.out, 2, kind, size);
 	assert_non_null(at);
 	memset(at, text[0], size);
 }
@@ -81,7 +81,7 @@ static void calls_that_are_not_taken_are_lost_at_once(void **state)
 	sh_outgoing_flush(&the.out);
 	assert_int_equal(the.lost, 1);
 	the.takes = RT_OK;
-	sh_outgoing_hurry(&the.out);
+	sh_outgoing_mark_due(&the.out);
 	sh_outgoing_flush(&the.out);
 	assert_int_equal(the.sent, 0);
 }
@@ -96,14 +96,14 @@ static void answers_wait_for_a_connection(void **state)
 	sh_outgoing_flush(&the.out);
 	assert_int_equal(the.lost, 0);
 	the.takes = RT_OK;
-	sh_outgoing_hurry(&the.out);
+	sh_outgoing_mark_due(&the.out);
 	sh_outgoing_flush(&the.out);
 	assert_int_equal(the.sent, 1);
 	assert_memory_equal(the.bytes,
 		"\x02"
 		"ab",
 		3);
-	sh_outgoing_hurry(&the.out);
+	sh_outgoing_mark_due(&the.out);
 	sh_outgoing_flush(&the.out);
 	assert_int_equal(the.sent, 1);
 }

@@ -53,8 +53,8 @@ static void pair_prepare(bool lenient, struct rt_tls *second)
 	bed_log_begin();
 	bed_prepare(&one, 1);
 	bed_prepare(&two, 2);
-	one.options.safety = (struct sh_safety){trusted, identities[0], lenient};
-	two.options.safety = (struct sh_safety){second, identities[1], second == unset};
+	one.options.security = (struct sh_security){trusted, identities[0], lenient};
+	two.options.security = (struct sh_security){second, identities[1], second == unset};
 }
 
 static void pair_start(void)
@@ -155,7 +155,7 @@ static void a_strict_node_talks_to_no_other_kind(void **state)
 static struct rt_tls_stream *secured(int *fd)
 {
 	struct sh_address place;
-	assert_true(sh_place_find(sh_transport_url(one.transport), &place));
+	assert_true(sh_address_parse(sh_transport_url(one.transport), &place));
 	*fd = socket(AF_INET, SOCK_STREAM, 0);
 	assert_int_equal(connect(*fd, (struct sockaddr *)&place.address, place.size), 0);
 	struct rt_tls_stream *stream = rt_tls_connect(trusted, *fd, NULL);
@@ -168,7 +168,7 @@ static struct rt_tls_stream *secured(int *fd)
 }
 
 /* Says hello as node 2, with a proof that `signer` has made for the connection `of`. */
-static enum sh_greeting greet(struct rt_tls_stream *stream, struct rt_tls_stream *of,
+static enum sh_handshake_kind greet(struct rt_tls_stream *stream, struct rt_tls_stream *of,
 	const struct rt_identity *signer, const char *purpose)
 {
 	uint8_t binding[RT_TLS_BINDING_BYTES];
