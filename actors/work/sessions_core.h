@@ -2,8 +2,8 @@
  * sessions_core.h - what the sources of sessions.h share.
  *
  *   sessions.c  how sessions begin and end
- *   seats.c     which one an entity gets
- *   service.c   how each type is served, for the status; calls that end workers
+ *   assignment.c     which one an entity gets
+ *   type_status.c   how each type is served, for the status; calls that end workers
  *   batches.c   turns go out with a poll, and their results come with the next
  */
 #ifndef ACTORS_WORK_SESSIONS_CORE_H
@@ -105,11 +105,11 @@ void ac_session_end(struct ac_session *session, bool failed, const char *why);
 
 void ac_session_free_if_unused(struct ac_session *session); /* under the lock */
 
-/* ---- seats.c ---- */
+/* ---- assignment.c ---- */
 /* Under the lock: the session has begun or ended. */
 void ac_seats_rank(struct ac_sessions *sessions, struct ac_session *changed);
 
-/* ---- service.c ---- */
+/* ---- type_status.c ---- */
 void ac_services_part(const struct ac_session *session); /* under the lock: it has ended */
 void ac_services_free(struct ac_sessions *sessions);
 
