@@ -75,7 +75,7 @@ static bool proxy_is_committed(const struct ac_proxy *proxy)
 
 void ac_proxy_committed(struct ac_proxy *proxy)
 {
-	if (proxy->phase == AC_PROXY_PARKED && proxy->seat.session != NULL &&
+	if (proxy->phase == AC_PROXY_PARKED && proxy->assignment.session != NULL &&
 		proxy->waiting_count == 0 && proxy_is_committed(proxy)) {
 		ac_proxy_set_phase(proxy, AC_PROXY_DUE);
 	}
@@ -101,7 +101,7 @@ void ac_proxy_unask(struct ac_proxy *proxy)
 	}
 }
 
-void ac_proxy_unseat(struct ac_proxy *proxy)
+void ac_proxy_unassign(struct ac_proxy *proxy)
 {
 	if (proxy->turn != NULL) {
 		proxy->turn->owner = NULL;
@@ -109,22 +109,22 @@ void ac_proxy_unseat(struct ac_proxy *proxy)
 	}
 	ac_proxy_end_read(proxy);
 	ac_proxy_unask(proxy);
-	ac_seat_release(&proxy->seat);
+	ac_assignment_release(&proxy->assignment);
 	proxy->begun = proxy->whole = proxy->outrun = false;
 	ac_proxy_set_phase(proxy, AC_PROXY_IDLE);
 }
 
-void ac_proxy_reseat(struct ac_proxy *proxy)
+void ac_proxy_restart_state(struct ac_proxy *proxy)
 {
-	struct ac_seat seat = ac_seat_beside(&proxy->seat);
-	ac_proxy_unseat(proxy);
-	proxy->seat = seat;
+	struct ac_assignment assignment = ac_assignment_sibling(&proxy->assignment);
+	ac_proxy_unassign(proxy);
+	proxy->assignment = assignment;
 }
 
 void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped)
 {
 	struct ac_call *call;
-	ac_proxy_unseat(proxy);
+	ac_proxy_unassign(proxy);
 	ac_proxy_count_waiting(proxy, 0, NULL);
 	while ((call = ac_calls_take(&proxy->calls)) != NULL) {
 		ac_calls_drop(dropped, call, TROUPE__CODE__CODE_UNAVAILABLE);
@@ -136,7 +136,7 @@ void ac_proxy_free(struct ac_proxy *proxy)
 	if (proxy == NULL) {
 		return;
 	}
-	ac_proxy_unseat(proxy);
+	ac_proxy_unassign(proxy);
 	ac_proxy_count_waiting(proxy, 0, NULL);
 	ac_proxy_forget_needs(proxy);
 	free(proxy);
@@ -195,7 +195,7 @@ void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call)
 void ac_proxy_fail_all(struct ac_proxy *proxy, uint32_t code, const char *why)
 {
 	struct ac_call *call;
-	ac_proxy_unseat(proxy);
+	ac_proxy_unassign(proxy);
 	while ((call = ac_calls_take(&proxy->calls)) != NULL) {
 		ac_call_fail(call, code, "%s", why);
 		ac_proxy_answer(proxy, call, false);
@@ -262,7 +262,7 @@ static void proxy_step(struct ac_proxy *proxy)
 		ac_proxy_set_phase(proxy, AC_PROXY_PARKED);
 		return;
 	}
-	if (!ac_proxy_take_seat(proxy)) {
+	if (!ac_proxy_assign(proxy)) {
 		return;
 	}
 	uint32_t count = proxy->calls.count;
@@ -273,7 +273,7 @@ static void proxy_step(struct ac_proxy *proxy)
 	}
 	bool own = ac_entity_is_own_command(proxy->calls.first);
 	if (proxy->outrun && !own) {
-		ac_proxy_reseat(proxy);
+		ac_proxy_restart_state(proxy);
 	} else if (proxy->whole && ac_proxy_passes(proxy, proxy->calls.first)) {
 		(own ? proxy_take_own : ac_proxy_ask)(proxy);
 	} else if (proxy->whole) {

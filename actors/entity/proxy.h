@@ -64,7 +64,7 @@ struct ac_proxy {
 	uint8_t losses;          /* workers that ended over the first call */
 	uint64_t rests_until_ms; /* before its last try */
 
-	struct ac_seat seat;
+	struct ac_assignment assignment;
 	uint64_t seq;               /* of the worker's state, with the history that is away */
 	struct ac_history *history; /* while it is read and sent, page by page */
 	struct ac_turn *turn;
@@ -101,9 +101,9 @@ void ac_proxy_enter(struct ac_proxy *proxy);
 void ac_proxy_leave(struct ac_proxy *proxy);
 void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase);
 /* The worker's state is not used again; calls that were asked will be asked anew. */
-void ac_proxy_unseat(struct ac_proxy *proxy);
+void ac_proxy_unassign(struct ac_proxy *proxy);
 /* The same, but the entity stays with its worker. */
-void ac_proxy_reseat(struct ac_proxy *proxy);
+void ac_proxy_restart_state(struct ac_proxy *proxy);
 void ac_proxy_unask(struct ac_proxy *proxy);
 /* A call that was taken off its lists. rests: the answer rests on the state. */
 void ac_proxy_answer(struct ac_proxy *proxy, struct ac_call *call, bool rests);
@@ -120,7 +120,7 @@ void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call);
 /* proxy_worker.c */
 /* True: it has a seat with a worker that can take the first call. False: it is parked, or calls have
  * failed. */
-bool ac_proxy_take_seat(struct ac_proxy *proxy);
+bool ac_proxy_assign(struct ac_proxy *proxy);
 /* As ac_release_reads, for any kind of call. */
 bool ac_proxy_reads(const struct ac_type *type, const struct ac_call *call, struct rt_arena *arena,
 	struct ac_fit *out);

@@ -107,9 +107,10 @@ static rt_err result_read_event(struct ac_proxy *proxy, struct rt_bytes packed,
 	}
 	struct rt_bytes name = fields.at[AC_EVENT_NAME].bytes;
 	uint64_t version = fields.at[AC_EVENT_VERSION].value;
-	int index =
-		name.size > 0 && pr_utf8_valid(name) ? ac_type_event(proxy->seat.type, name) : -1;
-	const struct troupe_event_type *types = ac_type_aggregate(proxy->seat.type)->events;
+	int index = name.size > 0 && pr_utf8_valid(name)
+			    ? ac_type_event(proxy->assignment.type, name)
+			    : -1;
+	const struct troupe_event_type *types = ac_type_aggregate(proxy->assignment.type)->events;
 	if (index < 0 || (version != 0 && version != types[index].version)) {
 		char shown[PR_NAME_MAX + 4];
 		return rt_errinfo_set(info, RT_E_INVAL, "event \"%s\" was not declared%s",
@@ -157,10 +158,11 @@ static rt_err result_read_reply(const struct ac_proxy *proxy, const struct ac_ca
 {
 	struct troupe_command_type signature;
 	bool state = call->in.kind == TROUPE__KIND__KIND_STATE;
-	(void)ac_proxy_signature(proxy->seat.type, call, &signature);
+	(void)ac_proxy_signature(proxy->assignment.type, call, &signature);
 	decision->size = state ? 0 : decision->reply.size;
 	decision->reply_type = decision->reply.data != NULL ? signature.reply : NULL;
-	bool opaque = ac_type_declaration(proxy->seat.type)->protobuf && signature.reply == NULL;
+	bool opaque =
+		ac_type_declaration(proxy->assignment.type)->protobuf && signature.reply == NULL;
 	if (state ? decision->refusal != NULL : decision->reply.size == 0 || opaque) {
 		return RT_OK;
 	}
@@ -225,7 +227,7 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 			ac_proxy_answer_malformed(proxy, call);
 			return RT_OK;
 		}
-		ac_session_defect(proxy->seat.session, call);
+		ac_session_defect(proxy->assignment.session, call);
 		ac_proxy_answer(proxy, call, false);
 		return RT_OK;
 	}
@@ -252,12 +254,12 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 /* The first call fails; the others are asked again, of a state that is made anew. */
 static void result_defect(struct ac_proxy *proxy, const char *what)
 {
-	const struct troupe_aggregate *aggregate = ac_type_aggregate(proxy->seat.type);
+	const struct troupe_aggregate *aggregate = ac_type_aggregate(proxy->assignment.type);
 	ac_proxy_unask(proxy);
 	if (proxy->calls.count > 0) {
-		ac_session_defect(proxy->seat.session, proxy->calls.first);
+		ac_session_defect(proxy->assignment.session, proxy->calls.first);
 	}
-	ac_proxy_unseat(proxy);
+	ac_proxy_unassign(proxy);
 	struct ac_call *call = ac_calls_take(&proxy->calls);
 	if (call != NULL) {
 		ac_reply_defect(call, aggregate, what);
@@ -276,7 +278,7 @@ static void result_take_outcomes(struct ac_proxy *proxy, struct rt_bytes result)
 		proxy->full = false;
 		if (ac_decision_is_outdated(call)) {
 			/* The worker has applied what it decided, so its state is of no use. */
-			ac_proxy_unseat(proxy);
+			ac_proxy_unassign(proxy);
 			ac_proxy_answer(proxy, call, false);
 		} else if (result_take_outcome(proxy, call, packed, &info) != RT_OK) {
 			ac_calls_add_first(&proxy->asked, call);
@@ -295,7 +297,8 @@ static void result_broken(struct ac_proxy *proxy, struct rt_bytes said)
 	result_text(said, why, sizeof(why));
 	ac_proxy_unask(proxy);
 	if (proxy->calls.count > 0) {
-		ac_session_unfit(proxy->seat.session, ac_call_pid(proxy->calls.first, pid), why);
+		ac_session_unfit(
+			proxy->assignment.session, ac_call_pid(proxy->calls.first, pid), why);
 	}
 	ac_proxy_broken(proxy, why);
 }
@@ -311,7 +314,7 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 		result_defect(proxy, "a new state cannot be missing");
 	} else if (fields.at[RESULT_MISSING].value != 0) {
 		proxy->replays = proxy->replays || !proxy->begun;
-		ac_proxy_reseat(proxy);
+		ac_proxy_restart_state(proxy);
 	} else if (fields.count[RESULT_OUTCOME] > proxy->asked.count ||
 		   (fields.count[RESULT_OUTCOME] == 0 && proxy->asked.count > 0)) {
 		result_defect(
@@ -322,7 +325,7 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 		if (fields.count[RESULT_SNAPSHOT] > 0 && proxy->whole && proxy->entity != NULL) {
 			proxy->replays = false;
 			ac_snapshot_keep(proxy->entity, fields.at[RESULT_SNAPSHOT].bytes,
-				ac_release_snapshot_version(proxy->seat.type));
+				ac_release_snapshot_version(proxy->assignment.type));
 		}
 	}
 }
@@ -334,7 +337,7 @@ static void result_lost(struct ac_proxy *proxy, uint64_t now_ms)
 		ac_proxy_unask(proxy);
 		if (proxy->calls.count > 0 && proxy->calls.first->in.settled) {
 			ac_sessions_note_fatal(proxy->shard->host->proxies.sessions,
-				proxy->seat.type, proxy->calls.first);
+				proxy->assignment.type, proxy->calls.first);
 		}
 		result_defect(
 			proxy, "three workers ended or hung over this call; nothing was written");
@@ -345,7 +348,7 @@ static void result_lost(struct ac_proxy *proxy, uint64_t now_ms)
 	if (proxy->losses == LOSSES_MAX - 1) {
 		proxy->rests_until_ms = now_ms + AC_POLL_MS + AC_POLL_MS / 5;
 	}
-	ac_proxy_unseat(proxy);
+	ac_proxy_unassign(proxy);
 }
 
 void ac_proxy_turn_is_back(struct rt_thread *thread, struct rt_post *post)
@@ -355,12 +358,12 @@ void ac_proxy_turn_is_back(struct rt_thread *thread, struct rt_post *post)
 	if (proxy != NULL) {
 		proxy->turn = NULL;
 		ac_proxy_enter(proxy);
-		if (turn->fate == AC_TURN_DONE) {
+		if (turn->outcome == AC_TURN_DONE) {
 			result_take(proxy, rt_bytes_of(turn->result, turn->result_size));
-		} else if (turn->fate == AC_TURN_LOST) {
+		} else if (turn->outcome == AC_TURN_LOST) {
 			result_lost(proxy, rt_thread_now_ms(thread));
 		} else {
-			ac_proxy_unseat(proxy);
+			ac_proxy_unassign(proxy);
 		}
 		ac_proxy_leave(proxy);
 	}

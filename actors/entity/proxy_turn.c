@@ -40,7 +40,7 @@ static struct pr_buffer *turn_begin(struct ac_proxy *proxy)
 {
 	struct pr_buffer *text = &proxy->shard->host->proxies.turn;
 	text->size = 0;
-	pr_buffer_varint(text, TURN_KEY, proxy->seat.key);
+	pr_buffer_varint(text, TURN_KEY, proxy->assignment.key);
 	if (!proxy->begun) {
 		pr_buffer_bytes(text, TURN_TYPE, proxy->calls.first->in.type);
 		pr_buffer_bytes(text, TURN_ID, proxy->calls.first->in.id);
@@ -81,7 +81,7 @@ static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t e
 	proxy->turn = turn;
 	proxy->phase = AC_PROXY_AWAY;
 	host->proxies.given = true;
-	ac_session_give(proxy->seat.session, turn);
+	ac_session_enqueue(proxy->assignment.session, turn);
 }
 
 /* ---- calls ---- */
@@ -133,7 +133,7 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 {
 	struct troupe_command_type signature;
 	(void)ac_proxy_signature(
-		fit->writer != NULL ? fit->writer : proxy->seat.type, call, &signature);
+		fit->writer != NULL ? fit->writer : proxy->assignment.type, call, &signature);
 	if (!ac_payload_check(&proxy->shard->host->codec, call, signature.message, out)) {
 		return false;
 	}
@@ -161,16 +161,16 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 static void turn_put_asks(struct ac_proxy *proxy, struct pr_buffer *text)
 {
 	struct ac_codec *codec = &proxy->shard->host->codec;
-	uint32_t most = proxy->losses > 0 ? 1 : ac_session_appetite(proxy->seat.session);
+	uint32_t most = proxy->losses > 0 ? 1 : ac_session_batch_limit(proxy->assignment.session);
 	size_t end = text->size + TURN_BYTES;
 	struct ac_fit fit;
 	bool moving = false;
 	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->thread);
 	while (proxy->calls.count > 0 && proxy->asked.count < most && text->size < end &&
 		turn_may_have(proxy, proxy->calls.first, moving) &&
-		ac_sessions_fatal_ms(proxy->shard->host->proxies.sessions, proxy->seat.type,
+		ac_sessions_fatal_ms(proxy->shard->host->proxies.sessions, proxy->assignment.type,
 			proxy->calls.first, now_ms) == 0 &&
-		ac_proxy_reads(proxy->seat.type, proxy->calls.first, &codec->arena, &fit)) {
+		ac_proxy_reads(proxy->assignment.type, proxy->calls.first, &codec->arena, &fit)) {
 		struct ac_call *call = ac_calls_take(&proxy->calls);
 		struct rt_bytes payload = {0};
 		if (call->in.kind == TROUPE__KIND__KIND_STATE ||
@@ -205,7 +205,7 @@ static bool turn_put_event(struct ac_proxy *proxy, struct pr_buffer *text,
 		.payload = event->payload,
 		.version = event->version};
 	struct ac_fit fit;
-	if (!ac_release_reads(proxy->seat.type, &message, arena, &fit)) {
+	if (!ac_release_reads(proxy->assignment.type, &message, arena, &fit)) {
 		ac_proxy_misread(proxy, record->pid, &message, &fit);
 		return false;
 	}
@@ -322,8 +322,8 @@ static void history_page_read(struct ac_read *read)
 		struct rt_errinfo info = read->load.info;
 		(void)rt_errinfo_wrap(&info, read->load.err, "entity cannot be read");
 		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_UNAVAILABLE, info.text);
-	} else if (read->load.has_snapshot &&
-		   !ac_release_takes_snapshot(proxy->seat.type, read->load.snapshot.version)) {
+	} else if (read->load.has_snapshot && !ac_release_takes_snapshot(proxy->assignment.type,
+						      read->load.snapshot.version)) {
 		proxy->phase = AC_PROXY_READING;
 		ac_read_from(read, proxy->shard->host, 1);
 	} else {
@@ -349,7 +349,7 @@ void ac_proxy_read(struct ac_proxy *proxy)
 	history->read.load.max_bytes = PAGE_BYTES;
 	history->read.load.upto_seq = proxy->upto_seq;
 	history->read.load.want_snapshot =
-		!proxy->replays && ac_type_aggregate(proxy->seat.type)->snapshot_version != 0;
+		!proxy->replays && ac_type_aggregate(proxy->assignment.type)->snapshot_version != 0;
 	ac_read_start(&history->read, proxy->shard->host);
 }
 

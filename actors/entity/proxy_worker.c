@@ -82,21 +82,21 @@ void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct 
 	} else {
 		pr_buffer_str(&text, "this entity's history without loss: ");
 	}
-	proxy_describe(proxy->seat.type, event, fit, &text);
+	proxy_describe(proxy->assignment.type, event, fit, &text);
 	snprintf(need->why, sizeof(need->why), "%.*s", (int)text.size, text.data);
 	pr_buffer_clear(&text);
 	snprintf(unfit, sizeof(unfit), "it does not read %s", what);
-	ac_session_unfit(proxy->seat.session, pid, unfit);
+	ac_session_unfit(proxy->assignment.session, pid, unfit);
 	proxy->replays = false; /* The snapshot may be one of the next worker's. */
-	ac_proxy_unseat(proxy);
+	ac_proxy_unassign(proxy);
 }
 
 void ac_proxy_broken(struct ac_proxy *proxy, const char *why)
 {
 	struct ac_need *need = proxy_add_need(proxy, 0);
-	need->broken = proxy->seat.type;
+	need->broken = proxy->assignment.type;
 	snprintf(need->why, sizeof(need->why), "%s", why);
-	ac_proxy_unseat(proxy);
+	ac_proxy_unassign(proxy);
 }
 
 void ac_proxy_forget_needs(struct ac_proxy *proxy)
@@ -248,7 +248,7 @@ static void proxy_without_worker(struct ac_proxy *proxy, const struct search *se
 		snprintf(why, sizeof(why), "no worker serves %s%s%s", name,
 			search->unread != NULL ? " that reads " : "",
 			search->unread != NULL ? search->unread->why : "");
-		ac_proxy_unseat(proxy);
+		ac_proxy_unassign(proxy);
 		proxy_wait(proxy, why, true);
 	}
 }
@@ -257,42 +257,43 @@ static void proxy_without_worker(struct ac_proxy *proxy, const struct search *se
 static bool proxy_is_fatal(struct ac_proxy *proxy)
 {
 	struct ac_call *call = proxy->calls.first;
-	uint64_t left_ms = ac_sessions_fatal_ms(proxy_sessions(proxy), proxy->seat.type, call,
+	uint64_t left_ms = ac_sessions_fatal_ms(proxy_sessions(proxy), proxy->assignment.type, call,
 		rt_thread_now_ms(proxy->shard->host->thread));
 	if (left_ms > 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL,
 			"defect in aggregate %s: three workers ended or hung over this call; it is "
 			"tried again "
 			"by a new release, or in %" PRIu64 " s",
-			ac_type_aggregate(proxy->seat.type)->name, left_ms / 1000 + 1);
+			ac_type_aggregate(proxy->assignment.type)->name, left_ms / 1000 + 1);
 		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), false);
 	}
 	return left_ms > 0;
 }
 
-bool ac_proxy_take_seat(struct ac_proxy *proxy)
+bool ac_proxy_assign(struct ac_proxy *proxy)
 {
 	struct search search = {.proxy = proxy, .call = proxy->calls.first};
-	struct ac_seat seat = {0};
-	if (proxy->seat.session == NULL || ac_session_has_ended(proxy->seat.session) ||
-		!proxy_fits(&search, proxy->seat.type)) {
-		seat = ac_sessions_choose(
+	struct ac_assignment assignment = {0};
+	if (proxy->assignment.session == NULL || ac_session_has_ended(proxy->assignment.session) ||
+		!proxy_fits(&search, proxy->assignment.type)) {
+		assignment = ac_sessions_choose(
 			proxy_sessions(proxy), search.call->in.type, proxy_fits, &search);
-		if (seat.session == NULL) {
+		if (assignment.session == NULL) {
 			proxy_without_worker(proxy, &search);
 			return false;
 		}
-	} else if (proxy->history == NULL && ac_session_is_outranked(proxy->seat.session)) {
-		seat = ac_seat_newer(&proxy->seat, proxy->seq, proxy_fits, &search);
+	} else if (proxy->history == NULL && ac_session_is_outranked(proxy->assignment.session)) {
+		assignment =
+			ac_assignment_upgrade(&proxy->assignment, proxy->seq, proxy_fits, &search);
 	}
 	proxy->orphaned_ms = 0;
-	if (seat.session != NULL) {
-		ac_proxy_unseat(proxy);
-		proxy->seat = seat;
+	if (assignment.session != NULL) {
+		ac_proxy_unassign(proxy);
+		proxy->assignment = assignment;
 	}
-	if (seat.session != NULL && proxy->entity != NULL) {
-		proxy->entity->type = seat.type;
-		proxy->entity->aggregate = ac_type_aggregate(seat.type);
+	if (assignment.session != NULL && proxy->entity != NULL) {
+		proxy->entity->type = assignment.type;
+		proxy->entity->aggregate = ac_type_aggregate(assignment.type);
 	}
 	return !proxy_is_fatal(proxy);
 }

@@ -10,7 +10,7 @@
 #define LOADED_TURNS 320u /* of `recent_turns`: about 200 a second */
 #define MOVE_EVENTS  50u  /* behind the snapshot of an entity, about */
 
-static struct ac_served *seats_served(struct ac_session *session, struct rt_bytes type)
+static struct ac_served *assignment_served(struct ac_session *session, struct rt_bytes type)
 {
 	for (size_t i = 0; i < session->type_count; i++) {
 		const char *name = ac_type_aggregate(session->types[i].type)->name;
@@ -21,12 +21,12 @@ static struct ac_served *seats_served(struct ac_session *session, struct rt_byte
 	return NULL;
 }
 
-static bool seats_is_outranked(const struct ac_session *session, struct ac_session *other)
+static bool assignment_is_outranked(const struct ac_session *session, struct ac_session *other)
 {
 	for (size_t i = 0; i < session->type_count; i++) {
 		const struct ac_type *type = session->types[i].type;
 		const struct ac_served *served =
-			seats_served(other, rt_bytes_str(ac_type_aggregate(type)->name));
+			assignment_served(other, rt_bytes_str(ac_type_aggregate(type)->name));
 		if (served != NULL && ac_release_number(served->type) > ac_release_number(type)) {
 			return true;
 		}
@@ -34,15 +34,15 @@ static bool seats_is_outranked(const struct ac_session *session, struct ac_sessi
 	return false;
 }
 
-void ac_seats_rank(struct ac_sessions *sessions, struct ac_session *changed)
+void ac_sessions_rank(struct ac_sessions *sessions, struct ac_session *changed)
 {
 	struct ac_session *session, *other;
 	TAILQ_FOREACH (session, &sessions->all, place) {
 		bool outranked = !changed->ended &&
-				 (session->outranked || seats_is_outranked(session, changed));
+				 (session->outranked || assignment_is_outranked(session, changed));
 		if (session == changed || (changed->ended && session->outranked)) {
 			TAILQ_FOREACH (other, &sessions->all, place) {
-				outranked = outranked || seats_is_outranked(session, other);
+				outranked = outranked || assignment_is_outranked(session, other);
 			}
 		}
 		session->outranked = outranked;
@@ -54,17 +54,18 @@ bool ac_session_is_outranked(const struct ac_session *session)
 	return atomic_load_explicit(&session->outranked, memory_order_relaxed);
 }
 
-static bool seats_is_busy(const struct ac_session *session, uint64_t now_ms)
+static bool assignment_is_busy(const struct ac_session *session, uint64_t now_ms)
 {
 	return !STAILQ_EMPTY(&session->batches) && now_ms > session->busy_since_ms + BUSY_MS;
 }
 
 /* May the worker of a newer release have an entity that the older one can serve too? */
-static bool seats_has_capacity(const struct ac_session *newer, const struct ac_session *older)
+static bool assignment_has_capacity(const struct ac_session *newer, const struct ac_session *older)
 {
 	uint64_t now_ms = rt_clock_now_ms();
-	if (seats_is_busy(newer, now_ms) || seats_is_busy(older, now_ms)) {
-		return seats_is_busy(older, now_ms) && newer->seats < older->seats &&
+	if (assignment_is_busy(newer, now_ms) || assignment_is_busy(older, now_ms)) {
+		return assignment_is_busy(older, now_ms) &&
+		       newer->assignments < older->assignments &&
 		       newer->replayed < AC_REPLAY_BUDGET;
 	}
 	return older->recent_turns + newer->recent_turns < LOADED_TURNS ||
@@ -85,13 +86,13 @@ struct search {
 
 /* Of the releases above one number and below another, the newest that fits; of its workers the one
  * that was chosen longest ago. */
-static struct candidate seats_find(
+static struct candidate assignment_find(
 	struct ac_sessions *sessions, const struct search *search, int64_t above, int64_t below)
 {
 	struct candidate best = {0};
 	struct ac_session *session;
 	TAILQ_FOREACH (session, &sessions->all, place) {
-		struct ac_served *served = seats_served(session, search->type);
+		struct ac_served *served = assignment_served(session, search->type);
 		uint32_t release = served != NULL ? ac_release_number(served->type) : 0;
 		if (served == NULL || release <= above || release >= below) {
 			continue;
@@ -106,68 +107,69 @@ static struct candidate seats_find(
 	return best;
 }
 
-static struct ac_seat seats_assign(struct candidate candidate)
+static struct ac_assignment assignment_assign(struct candidate candidate)
 {
 	struct ac_session *session = candidate.session;
 	if (session == NULL) {
-		return (struct ac_seat){0};
+		return (struct ac_assignment){0};
 	}
 	candidate.served->chosen = ++session->sessions->choices;
-	session->seats++;
-	return (struct ac_seat){session, candidate.served->type, ++session->last_key};
+	session->assignments++;
+	return (struct ac_assignment){session, candidate.served->type, ++session->last_key};
 }
 
-struct ac_seat ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes type,
+struct ac_assignment ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes type,
 	bool (*fits)(void *arg, const struct ac_type *type), void *arg)
 {
 	const struct search search = {type, fits, arg};
 	uv_mutex_lock(&sessions->mutex);
-	struct candidate best = seats_find(sessions, &search, -1, INT64_MAX), older = {0};
+	struct candidate best = assignment_find(sessions, &search, -1, INT64_MAX), older = {0};
 	if (best.release > 1) {
-		older = seats_find(sessions, &search, -1, best.release);
+		older = assignment_find(sessions, &search, -1, best.release);
 	}
-	if (older.session != NULL && seats_has_capacity(best.session, older.session)) {
+	if (older.session != NULL && assignment_has_capacity(best.session, older.session)) {
 		best.session->replayed += MOVE_EVENTS; /* Many may come before a history is read. */
 	} else if (older.session != NULL) {
 		best = older;
 	}
-	struct ac_seat seat = seats_assign(best);
+	struct ac_assignment assignment = assignment_assign(best);
 	ac_sessions_unlock(sessions);
-	return seat;
+	return assignment;
 }
 
-struct ac_seat ac_seat_newer(const struct ac_seat *seat, uint64_t events,
+struct ac_assignment ac_assignment_upgrade(const struct ac_assignment *assignment, uint64_t events,
 	bool (*fits)(void *arg, const struct ac_type *type), void *arg)
 {
-	const struct search search = {rt_bytes_str(ac_type_aggregate(seat->type)->name), fits, arg};
-	struct ac_sessions *sessions = seat->session->sessions;
-	struct ac_seat newer = {0};
+	const struct search search = {
+		rt_bytes_str(ac_type_aggregate(assignment->type)->name), fits, arg};
+	struct ac_sessions *sessions = assignment->session->sessions;
+	struct ac_assignment newer = {0};
 	uv_mutex_lock(&sessions->mutex);
 	struct candidate best =
-		seats_find(sessions, &search, ac_release_number(seat->type), INT64_MAX);
-	if (best.session != NULL && seats_has_capacity(best.session, seat->session)) {
-		newer = seats_assign(best);
+		assignment_find(sessions, &search, ac_release_number(assignment->type), INT64_MAX);
+	if (best.session != NULL && assignment_has_capacity(best.session, assignment->session)) {
+		newer = assignment_assign(best);
 		bool restores = ac_release_takes_snapshot(
-			newer.type, ac_release_snapshot_version(seat->type));
+			newer.type, ac_release_snapshot_version(assignment->type));
 		best.session->replayed += restores ? MOVE_EVENTS : events;
 	}
 	ac_sessions_unlock(sessions);
 	return newer;
 }
 
-struct ac_seat ac_seat_beside(const struct ac_seat *seat)
+struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignment)
 {
-	struct ac_seat other = *seat;
-	uv_mutex_lock(&seat->session->sessions->mutex);
-	other.key = ++seat->session->last_key;
-	seat->session->seats++;
-	ac_sessions_unlock(seat->session->sessions);
+	struct ac_assignment other = *assignment;
+	uv_mutex_lock(&assignment->session->sessions->mutex);
+	other.key = ++assignment->session->last_key;
+	assignment->session->assignments++;
+	ac_sessions_unlock(assignment->session->sessions);
 	return other;
 }
 
-void ac_seat_release(struct ac_seat *seat)
+void ac_assignment_release(struct ac_assignment *assignment)
 {
-	struct ac_session *session = seat->session;
+	struct ac_session *session = assignment->session;
 	if (session == NULL) {
 		return;
 	}
@@ -175,10 +177,10 @@ void ac_seat_release(struct ac_seat *seat)
 	uv_mutex_lock(&sessions->mutex);
 	if (!session->ended) {
 		/* What the text has no room for, the worker drops by its own budget. */
-		pr_buffer_varint(&session->forget, TURNS_FORGET, seat->key);
+		pr_buffer_varint(&session->forget, TURNS_FORGET, assignment->key);
 	}
-	session->seats--;
+	session->assignments--;
 	ac_session_free_if_unused(session);
 	ac_sessions_unlock(sessions);
-	*seat = (struct ac_seat){0};
+	*assignment = (struct ac_assignment){0};
 }

@@ -4,10 +4,10 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define POLLS_MAX    2u
-#define APPETITE_MAX 256u
-#define BATCH_BYTES  (2u * 1024u * 1024u) /* the turn that reaches it is the last */
-#define RESULTS_MAX  (256u * 1024u * 1024u)
+#define POLLS_MAX       2u
+#define BATCH_LIMIT_MAX 256u
+#define BATCH_BYTES     (2u * 1024u * 1024u) /* the turn that reaches it is the last */
+#define RESULTS_MAX     (256u * 1024u * 1024u)
 
 /* Fields of work.proto. */
 enum {
@@ -28,12 +28,13 @@ struct work {
 
 /* ---- turns go home ---- */
 /* Neighbours of one thread go as one chain, so that it is woken once. */
-static void batches_post(struct ac_turns *turns, enum ac_turn_fate fate)
+static void batches_post(struct ac_turns *turns, enum ac_turn_outcome outcome)
 {
 	struct ac_turn *first = STAILQ_FIRST(turns);
 	for (struct ac_turn *turn = first, *next; turn != NULL; turn = next) {
 		next = STAILQ_NEXT(turn, place);
-		turn->fate = fate == AC_TURN_DONE && turn->result == NULL ? AC_TURN_RETURNED : fate;
+		turn->outcome = outcome == AC_TURN_DONE && turn->result == NULL ? AC_TURN_RETURNED
+										: outcome;
 		turn->post.next = next != NULL && next->home == turn->home ? &next->post : NULL;
 		if (turn->post.next == NULL) {
 			rt_thread_post(first->home, &first->post);
@@ -43,9 +44,9 @@ static void batches_post(struct ac_turns *turns, enum ac_turn_fate fate)
 	STAILQ_INIT(turns);
 }
 
-static void batch_end(struct ac_batch *batch, enum ac_turn_fate fate)
+static void batch_end(struct ac_batch *batch, enum ac_turn_outcome outcome)
 {
-	batches_post(&batch->turns, fate);
+	batches_post(&batch->turns, outcome);
 	pr_buffer_clear(&batch->pieces);
 	free(batch);
 }
@@ -62,7 +63,7 @@ void ac_batches_return(struct ac_session *session, bool failed)
 }
 
 /* ---- turns go out ---- */
-void ac_session_give(struct ac_session *session, struct ac_turn *turn)
+void ac_session_enqueue(struct ac_session *session, struct ac_turn *turn)
 {
 	uv_mutex_lock(&session->sessions->mutex);
 	STAILQ_INSERT_TAIL(&session->queue, turn, place);
@@ -73,9 +74,9 @@ void ac_session_give(struct ac_session *session, struct ac_turn *turn)
 	ac_sessions_unlock(session->sessions);
 }
 
-uint32_t ac_session_appetite(const struct ac_session *session)
+uint32_t ac_session_batch_limit(const struct ac_session *session)
 {
-	return atomic_load_explicit(&session->appetite, memory_order_relaxed);
+	return atomic_load_explicit(&session->batch_limit, memory_order_relaxed);
 }
 
 static void batch_begin(struct ac_session *session, struct pr_buffer *message, uint64_t now_ms)
@@ -96,7 +97,7 @@ static void batch_begin(struct ac_session *session, struct pr_buffer *message, u
 		pr_buffer_bytes(message, TURNS_TURN, rt_bytes_of(turn->bytes, turn->size));
 		next = STAILQ_FIRST(&session->queue);
 	} while (next != NULL && !turn->alone && !next->alone && message->size < BATCH_BYTES &&
-		 batch->weight + next->weight <= ac_session_appetite(session));
+		 batch->weight + next->weight <= ac_session_batch_limit(session));
 }
 
 void ac_batches_send(struct ac_session *session, uint64_t now_ms)
@@ -142,14 +143,14 @@ void ac_sessions_flush(struct ac_sessions *sessions)
  * fraction of the patience. */
 static void batch_adapt(struct ac_session *session, const struct ac_batch *batch, uint64_t now_ms)
 {
-	uint32_t appetite = ac_session_appetite(session);
+	uint32_t batch_limit = ac_session_batch_limit(session);
 	uint64_t took_ms = now_ms - batch->sent_ms;
 	if (took_ms > session->patience_ms / 8) {
-		appetite = ((batch->weight < appetite ? batch->weight : appetite) + 1) / 2;
-	} else if (took_ms < session->patience_ms / 32 && batch->weight * 2 > appetite) {
-		appetite = appetite * 2 < APPETITE_MAX ? appetite * 2 : APPETITE_MAX;
+		batch_limit = ((batch->weight < batch_limit ? batch->weight : batch_limit) + 1) / 2;
+	} else if (took_ms < session->patience_ms / 32 && batch->weight * 2 > batch_limit) {
+		batch_limit = batch_limit * 2 < BATCH_LIMIT_MAX ? batch_limit * 2 : BATCH_LIMIT_MAX;
 	}
-	atomic_store_explicit(&session->appetite, appetite, memory_order_relaxed);
+	atomic_store_explicit(&session->batch_limit, batch_limit, memory_order_relaxed);
 }
 
 /* False: they are malformed, none, or more than the turns. */

@@ -25,7 +25,7 @@ void ac_sessions_unlock(struct ac_sessions *sessions)
 /* ---- the end of a session ---- */
 void ac_session_free_if_unused(struct ac_session *session)
 {
-	if (session->ended && session->seats == 0) {
+	if (session->ended && session->assignments == 0) {
 		pr_buffer_clear(&session->forget);
 		free(session->unfit_why);
 		free(session->name);
@@ -43,8 +43,8 @@ void ac_session_end(struct ac_session *session, bool failed, const char *why)
 	session->ended = true;
 	TAILQ_REMOVE(&sessions->all, session, place);
 	sessions->count--;
-	ac_seats_rank(sessions, session);
-	ac_services_part(session);
+	ac_sessions_rank(sessions, session);
+	ac_type_status_session_ended(session);
 	ac_batches_return(session, failed);
 	while ((poll = ac_calls_take(&session->polls)) != NULL) {
 		ac_call_fail(poll, TROUPE__CODE__CODE_NOT_FOUND, "the session has ended: %s", why);
@@ -145,7 +145,7 @@ void ac_sessions_free(struct ac_sessions *sessions)
 	if (sessions != NULL) {
 		RT_ASSERT(sessions->count == 0);
 		pr_buffer_clear(&sessions->nodes);
-		ac_services_free(sessions);
+		ac_type_status_free_all(sessions);
 		uv_mutex_destroy(&sessions->mutex);
 		free(sessions);
 	}
@@ -162,7 +162,7 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 	session->by = RT_MUST(strndup(
 		options->by.size > 0 ? (const char *)options->by.data : "", options->by.size));
 	session->patience_ms = options->patience_ms;
-	session->appetite = AC_APPETITE_FIRST;
+	session->batch_limit = AC_BATCH_LIMIT_INITIAL;
 	session->begun_ms = session->owes_since_ms = rt_clock_now_ms();
 	STAILQ_INIT(&session->queue);
 	STAILQ_INIT(&session->batches);
@@ -172,7 +172,7 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 	}
 	TAILQ_INSERT_TAIL(&sessions->all, session, place);
 	sessions->count++;
-	ac_seats_rank(sessions, session);
+	ac_sessions_rank(sessions, session);
 	if (!sessions->ticking) {
 		sessions->ticking = true;
 		sessions->start = (struct rt_post){.run = sessions_start_ticking};
@@ -274,7 +274,7 @@ static void session_status(const struct ac_session *session, struct pr_buffer *o
 	pr_buffer_printf(out,
 		"},\"connectedMs\":%" PRIu64 ",\"entities\":%" PRIu64 ",\"turns\":%" PRIu64
 		",\"unfit\":%" PRIu64 ",\"lastUnfit\":",
-		rt_clock_now_ms() - session->begun_ms, session->seats, session->turns,
+		rt_clock_now_ms() - session->begun_ms, session->assignments, session->turns,
 		session->unfit);
 	pr_buffer_json_string(out, rt_bytes_str(session->unfit > 0 ? session->unfit_why : ""));
 	pr_buffer_str(out, "}");

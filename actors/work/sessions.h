@@ -25,7 +25,7 @@
 struct ac_sessions;
 struct ac_session;
 
-enum ac_turn_fate {
+enum ac_turn_outcome {
 	AC_TURN_DONE,
 	AC_TURN_RETURNED, /* The worker did not come to it. */
 	AC_TURN_LOST      /* The worker ended or fell silent over the batch that it was in. */
@@ -39,7 +39,7 @@ struct ac_turn {
 	uint32_t events; /* of the history */
 	bool alone;      /* in a batch of its own */
 
-	enum ac_turn_fate fate;
+	enum ac_turn_outcome outcome;
 	uint8_t *result; /* a packed Result, malloc'd, or NULL */
 	size_t result_size;
 
@@ -87,25 +87,25 @@ void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *r
 /* A session whose type of that name fits, with a new key for a state in it: of the newest release
  * unless its worker is overloaded, and there the one that was chosen longest ago. `fits` runs under
  * the lock, and for each release at least once if it always says no. */
-struct ac_seat {
+struct ac_assignment {
 	struct ac_session *session; /* NULL: there is none */
 	const struct ac_type *type;
 	uint64_t key;
 };
-struct ac_seat ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes type,
+struct ac_assignment ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes type,
 	bool (*fits)(void *arg, const struct ac_type *type), void *arg);
 /* Is a worker of a newer release connected, for any of its types? Takes no lock. */
 bool ac_session_is_outranked(const struct ac_session *session);
 /* A seat at a newer release that fits and has capacity, or an empty one. events: of the entity. */
-struct ac_seat ac_seat_newer(const struct ac_seat *seat, uint64_t events,
+struct ac_assignment ac_assignment_upgrade(const struct ac_assignment *assignment, uint64_t events,
 	bool (*fits)(void *arg, const struct ac_type *type), void *arg);
 /* Another one in the same session. */
-struct ac_seat ac_seat_beside(const struct ac_seat *seat);
+struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignment);
 /* The worker is told to forget the state. The seat is empty then. */
-void ac_seat_release(struct ac_seat *seat);
+void ac_assignment_release(struct ac_assignment *assignment);
 bool ac_session_has_ended(const struct ac_session *session);
 /* The weight of a batch that this worker gets through well within its patience. */
-uint32_t ac_session_appetite(const struct ac_session *session);
+uint32_t ac_session_batch_limit(const struct ac_session *session);
 /* An entity cannot be served by this worker: counted, and shown in the status. */
 void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const char *why);
 /* For the status: so many calls more, or fewer, wait for a worker that can take them. why may be NULL. */
@@ -122,7 +122,7 @@ void ac_sessions_note_fatal(
 uint64_t ac_sessions_fatal_ms(struct ac_sessions *sessions, const struct ac_type *type,
 	const struct ac_call *call, uint64_t now_ms);
 /* The turn leaves with the next poll that comes, or at ac_sessions_flush with one that waits. */
-void ac_session_give(struct ac_session *session, struct ac_turn *turn);
+void ac_session_enqueue(struct ac_session *session, struct ac_turn *turn);
 void ac_sessions_flush(struct ac_sessions *sessions);
 
 #endif

@@ -13,11 +13,11 @@
 
 #include "actors/work/sessions.h"
 
-#define AC_APPETITE_FIRST 8u
+#define AC_BATCH_LIMIT_INITIAL 8u
 /* Events of history that the workers of newer releases get in a tick of 50 ms, while an older one could
  * serve the load. A move counts twice, when it is decided and when it is sent: so 20,000 a second. */
-#define AC_REPLAY_BUDGET  2000u
-#define AC_FATAL_MAX      1024u
+#define AC_REPLAY_BUDGET       2000u
+#define AC_FATAL_MAX           1024u
 
 STAILQ_HEAD(ac_turns, ac_turn);
 
@@ -38,8 +38,8 @@ struct ac_session {
 	char *by; /* its token; empty: none */
 	uint32_t patience_ms;
 	_Atomic bool ended;
-	_Atomic uint32_t appetite;
-	uint64_t seats, last_key;
+	_Atomic uint32_t batch_limit;
+	uint64_t assignments, last_key;
 	_Atomic bool outranked; /* another session has a newer release of one of its types */
 	uint64_t busy_since_ms; /* it has had a batch all the time */
 	uint64_t replayed; /* events of history, less its share of AC_REPLAY_BUDGET for each tick */
@@ -64,8 +64,8 @@ struct ac_session {
 };
 
 /* Of one type's name. */
-struct ac_service {
-	struct ac_service *next;
+struct ac_type_status {
+	struct ac_type_status *next;
 	uint64_t served_ms; /* when its last worker left, or it was first looked at */
 	uint32_t waiting;   /* calls */
 	uint64_t unserved, unserved_ms, defects;
@@ -88,7 +88,7 @@ struct ac_sessions {
 	struct pr_buffer nodes;
 	struct ac_calls answered; /* are done when the lock is given up */
 	bool stopped;
-	struct ac_service *services;
+	struct ac_type_status *type_statuses;
 	struct ac_fatal_call *fatal;     /* AC_FATAL_MAX of them, or NULL */
 	_Atomic uint64_t fatal_until_ms; /* the latest of theirs */
 
@@ -107,11 +107,12 @@ void ac_session_free_if_unused(struct ac_session *session); /* under the lock */
 
 /* ---- assignment.c ---- */
 /* Under the lock: the session has begun or ended. */
-void ac_seats_rank(struct ac_sessions *sessions, struct ac_session *changed);
+void ac_sessions_rank(struct ac_sessions *sessions, struct ac_session *changed);
 
 /* ---- type_status.c ---- */
-void ac_services_part(const struct ac_session *session); /* under the lock: it has ended */
-void ac_services_free(struct ac_sessions *sessions);
+void ac_type_status_session_ended(
+	const struct ac_session *session); /* under the lock: it has ended */
+void ac_type_status_free_all(struct ac_sessions *sessions);
 
 /* ---- batches.c ---- */
 /* Under the lock: answers the polls for which there are turns, and those whose time is up. */

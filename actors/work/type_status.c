@@ -8,42 +8,43 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
-#define RELEASES_SHOWN 16u    /* of a type in the status, beside those that have workers */
-#define REST_MS        60000u /* after a call has ended three workers; it doubles */
-#define REST_DOUBLINGS 6u
+#define RELEASES_SHOWN    16u    /* of a type in the status, beside those that have workers */
+#define BACKOFF_MS        60000u /* after a call has ended three workers; it doubles */
+#define BACKOFF_DOUBLINGS 6u
 
 /* Under the lock. There is one for each published name at most. */
-static struct ac_service *service_of(struct ac_sessions *sessions, struct rt_bytes type)
+static struct ac_type_status *type_status_of(struct ac_sessions *sessions, struct rt_bytes type)
 {
-	struct ac_service *service = sessions->services;
-	while (service != NULL && !rt_bytes_equal(rt_bytes_str(service->type), type)) {
-		service = service->next;
+	struct ac_type_status *status = sessions->type_statuses;
+	while (status != NULL && !rt_bytes_equal(rt_bytes_str(status->type), type)) {
+		status = status->next;
 	}
-	if (service == NULL) {
-		service = RT_MUST(calloc(1, sizeof(*service) + type.size + 1));
-		memcpy(service->type, type.data, type.size);
-		service->served_ms = rt_clock_now_ms();
-		service->next = sessions->services;
-		sessions->services = service;
+	if (status == NULL) {
+		status = RT_MUST(calloc(1, sizeof(*status) + type.size + 1));
+		memcpy(status->type, type.data, type.size);
+		status->served_ms = rt_clock_now_ms();
+		status->next = sessions->type_statuses;
+		sessions->type_statuses = status;
 	}
-	return service;
+	return status;
 }
 
-void ac_services_free(struct ac_sessions *sessions)
+void ac_type_status_free_all(struct ac_sessions *sessions)
 {
-	while (sessions->services != NULL) {
-		struct ac_service *service = sessions->services;
-		sessions->services = service->next;
-		free(service);
+	while (sessions->type_statuses != NULL) {
+		struct ac_type_status *status = sessions->type_statuses;
+		sessions->type_statuses = status->next;
+		free(status);
 	}
 	free(sessions->fatal);
 }
 
-void ac_services_part(const struct ac_session *session)
+void ac_type_status_session_ended(const struct ac_session *session)
 {
 	for (size_t i = 0; i < session->type_count; i++) {
 		const char *name = ac_type_aggregate(session->types[i].type)->name;
-		service_of(session->sessions, rt_bytes_str(name))->served_ms = rt_clock_now_ms();
+		type_status_of(session->sessions, rt_bytes_str(name))->served_ms =
+			rt_clock_now_ms();
 	}
 }
 
@@ -51,11 +52,11 @@ void ac_sessions_waiting(
 	struct ac_sessions *sessions, const struct ac_type *type, int32_t more, const char *why)
 {
 	uv_mutex_lock(&sessions->mutex);
-	struct ac_service *service =
-		service_of(sessions, rt_bytes_str(ac_type_aggregate(type)->name));
-	service->waiting += (uint32_t)more;
+	struct ac_type_status *status =
+		type_status_of(sessions, rt_bytes_str(ac_type_aggregate(type)->name));
+	status->waiting += (uint32_t)more;
 	if (why != NULL) {
-		snprintf(service->unserved_why, sizeof(service->unserved_why), "%s", why);
+		snprintf(status->unserved_why, sizeof(status->unserved_why), "%s", why);
 	}
 	ac_sessions_unlock(sessions);
 }
@@ -63,10 +64,10 @@ void ac_sessions_waiting(
 void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, const char *why)
 {
 	uv_mutex_lock(&sessions->mutex);
-	struct ac_service *service = service_of(sessions, type);
-	service->unserved++;
-	service->unserved_ms = rt_clock_now_ms();
-	snprintf(service->unserved_why, sizeof(service->unserved_why), "%s", why);
+	struct ac_type_status *status = type_status_of(sessions, type);
+	status->unserved++;
+	status->unserved_ms = rt_clock_now_ms();
+	snprintf(status->unserved_why, sizeof(status->unserved_why), "%s", why);
 	ac_sessions_unlock(sessions);
 }
 
@@ -74,15 +75,15 @@ void ac_session_defect(struct ac_session *session, const struct ac_call *call)
 {
 	struct rt_bytes name = call->in.name.size > 0 ? call->in.name : rt_bytes_str("the state");
 	uv_mutex_lock(&session->sessions->mutex);
-	struct ac_service *service = service_of(session->sessions, call->in.type);
-	service->defects++;
-	snprintf(service->defect_why, sizeof(service->defect_why), "%.*s failed in worker %s",
+	struct ac_type_status *status = type_status_of(session->sessions, call->in.type);
+	status->defects++;
+	snprintf(status->defect_why, sizeof(status->defect_why), "%.*s failed in worker %s",
 		(int)name.size, (const char *)name.data, session->name);
 	ac_sessions_unlock(session->sessions);
 }
 
 /* ---- calls that end workers ---- */
-static uint64_t service_key_of(const struct ac_call *call)
+static uint64_t type_status_key_of(const struct ac_call *call)
 {
 	return rt_hash_mix(
 		call->hash + rt_hash(call->in.command_id.data, call->in.command_id.size));
@@ -91,7 +92,7 @@ static uint64_t service_key_of(const struct ac_call *call)
 void ac_sessions_note_fatal(
 	struct ac_sessions *sessions, const struct ac_type *type, const struct ac_call *call)
 {
-	uint64_t key = service_key_of(call);
+	uint64_t key = type_status_key_of(call);
 	uv_mutex_lock(&sessions->mutex);
 	if (sessions->fatal == NULL) {
 		sessions->fatal = RT_MUST(calloc(AC_FATAL_MAX, sizeof(*sessions->fatal)));
@@ -104,8 +105,9 @@ void ac_sessions_note_fatal(
 				: fatal;
 	}
 	uint32_t before = fatal->key == key && fatal->type == type ? fatal->count : 0;
-	uint64_t rest_ms = (uint64_t)REST_MS << (before < REST_DOUBLINGS ? before : REST_DOUBLINGS);
-	*fatal = (struct ac_fatal_call){key, rt_clock_now_ms() + rest_ms, type, before + 1};
+	uint64_t backoff_ms = (uint64_t)BACKOFF_MS
+			      << (before < BACKOFF_DOUBLINGS ? before : BACKOFF_DOUBLINGS);
+	*fatal = (struct ac_fatal_call){key, rt_clock_now_ms() + backoff_ms, type, before + 1};
 	if (fatal->until_ms > sessions->fatal_until_ms) {
 		sessions->fatal_until_ms = fatal->until_ms;
 	}
@@ -120,7 +122,7 @@ uint64_t ac_sessions_fatal_ms(struct ac_sessions *sessions, const struct ac_type
 		atomic_load_explicit(&sessions->fatal_until_ms, memory_order_relaxed) <= now_ms) {
 		return 0;
 	}
-	uint64_t key = service_key_of(call);
+	uint64_t key = type_status_key_of(call);
 	uv_mutex_lock(&sessions->mutex);
 	for (const struct ac_fatal_call *each = sessions->fatal;
 		each < sessions->fatal + AC_FATAL_MAX; each++) {
@@ -134,7 +136,7 @@ uint64_t ac_sessions_fatal_ms(struct ac_sessions *sessions, const struct ac_type
 
 /* ---- the status ---- */
 /* Under the lock. release NULL: of any release with that name. */
-static uint32_t service_count_workers(
+static uint32_t type_status_count_workers(
 	const struct ac_sessions *sessions, const char *name, const struct ac_release *release)
 {
 	const struct ac_session *session;
@@ -149,14 +151,14 @@ static uint32_t service_count_workers(
 	return count;
 }
 
-static void service_print_releases(const struct ac_sessions *sessions,
+static void type_status_print_releases(const struct ac_sessions *sessions,
 	const struct ac_release *release, uint32_t most, struct pr_buffer *out)
 {
 	uint32_t shown = 0;
 	for (; release != NULL; release = release->older) {
 		const Troupe__Work__Type *declared = ac_type_declaration(release->type);
 		uint32_t workers =
-			release->dropped ? 0 : service_count_workers(sessions, "", release);
+			release->dropped ? 0 : type_status_count_workers(sessions, "", release);
 		if (release->dropped || (shown >= most && workers == 0)) {
 			continue;
 		}
@@ -170,20 +172,20 @@ static void service_print_releases(const struct ac_sessions *sessions,
 	}
 }
 
-static void service_print(struct ac_sessions *sessions, const char *name, struct pr_buffer *out)
+static void type_status_print(struct ac_sessions *sessions, const char *name, struct pr_buffer *out)
 {
-	const struct ac_service *service = service_of(sessions, rt_bytes_str(name));
-	uint32_t workers = service_count_workers(sessions, name, NULL);
+	const struct ac_type_status *status = type_status_of(sessions, rt_bytes_str(name));
+	uint32_t workers = type_status_count_workers(sessions, name, NULL);
 	uint64_t now_ms = rt_clock_now_ms();
 	pr_buffer_printf(out,
 		"{\"name\":\"%s\",\"workers\":%u,\"withoutWorkerMs\":%" PRIu64
 		",\"waitingCalls\":%u,"
 		"\"unservedCalls\":%" PRIu64 ",\"lastUnservedAgoMs\":%" PRIu64 ",\"lastUnserved\":",
-		name, workers, workers > 0 ? 0 : now_ms - service->served_ms, service->waiting,
-		service->unserved, service->unserved > 0 ? now_ms - service->unserved_ms : 0);
-	pr_buffer_json_string(out, rt_bytes_str(service->unserved_why));
-	pr_buffer_printf(out, ",\"defects\":%" PRIu64 ",\"lastDefect\":", service->defects);
-	pr_buffer_json_string(out, rt_bytes_str(service->defect_why));
+		name, workers, workers > 0 ? 0 : now_ms - status->served_ms, status->waiting,
+		status->unserved, status->unserved > 0 ? now_ms - status->unserved_ms : 0);
+	pr_buffer_json_string(out, rt_bytes_str(status->unserved_why));
+	pr_buffer_printf(out, ",\"defects\":%" PRIu64 ",\"lastDefect\":", status->defects);
+	pr_buffer_json_string(out, rt_bytes_str(status->defect_why));
 }
 
 void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *registry, bool all,
@@ -199,9 +201,10 @@ void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *r
 		pr_buffer_str(out, comma);
 		comma = ",";
 		uv_mutex_lock(&sessions->mutex);
-		service_print(sessions, name, out);
+		type_status_print(sessions, name, out);
 		pr_buffer_str(out, ",\"releases\":[");
-		service_print_releases(sessions, ac_release_newest(registry, rt_bytes_str(name)),
+		type_status_print_releases(sessions,
+			ac_release_newest(registry, rt_bytes_str(name)),
 			all ? UINT32_MAX : RELEASES_SHOWN, out);
 		ac_sessions_unlock(sessions);
 		pr_buffer_str(out, "]}");
