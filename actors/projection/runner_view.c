@@ -208,7 +208,8 @@ static bool runner_view_open(struct ac_projection_runner *runner)
 }
 
 /* Pause and the like reach all instances through the view. */
-static rt_err read_settings(struct ac_projection_runner *runner, struct rt_errinfo *info)
+static rt_err runner_view_read_settings(
+	struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
 	bool gone, pause;
 	char *held = NULL;
@@ -262,7 +263,7 @@ rt_err ac_projection_runner_restart(struct ac_projection_runner *runner, struct 
 	RT_TRY(ps_view_begin(runner->view, info));
 	ps_view_rollback(runner->view);
 	if (runner->live == NULL) {
-		RT_TRY(read_settings(runner, info));
+		RT_TRY(runner_view_read_settings(runner, info));
 	}
 	if (runner->share.leaving) {
 		memset(runner->share.mine, 0, runner->shard_count * sizeof(*runner->share.mine));
@@ -302,7 +303,7 @@ void ac_projection_runner_heartbeat(struct ac_projection_runner *runner)
 	struct rt_errinfo info = {0};
 	uint32_t instances = 1;
 	bool was_out = runner->share.leaving;
-	rt_err err = runner->live == NULL ? read_settings(runner, &info) : RT_OK;
+	rt_err err = runner->live == NULL ? runner_view_read_settings(runner, &info) : RT_OK;
 	if (err == RT_OK && !runner->share.leaving && !was_out) {
 		err = ps_view_share(
 			runner->view, SHARE_TTL_MS, runner->share.mine, &instances, &info);

@@ -62,7 +62,7 @@ struct server {
 	struct td_auth *auth;
 	struct td_alerts *alerts;
 	struct rt_hostnames own_names; /* the hosts in its addresses */
-	struct td_rpc_server *listener;
+	struct td_rpc_server *rpc_server;
 	struct td_local_socket *local;       /* NULL: an open node */
 	struct td_http_server *gateway;      /* NULL: no HTTP */
 	struct td_loads *loads;              /* likewise */
@@ -196,7 +196,7 @@ static void memory_status(void *arg, struct pr_buffer *fields)
 static uint64_t count_busy(void *arg)
 {
 	const struct server *server = arg;
-	return td_counters_busy(td_rpc_server_counters(server->listener)) +
+	return td_counters_busy(td_rpc_server_counters(server->rpc_server)) +
 	       (server->gateway != NULL ? td_http_server_busy(server->gateway) : 0);
 }
 
@@ -234,7 +234,7 @@ static rt_err open_auth(struct server *server, struct rt_errinfo *info)
 static void own_url(const struct server *server, char out[URLS_MAX])
 {
 	td_address_local(server->local != NULL ? td_local_socket_url(server->local)
-					       : td_rpc_server_url(server->listener, 0),
+					       : td_rpc_server_url(server->rpc_server, 0),
 		out, URLS_MAX);
 }
 
@@ -267,11 +267,11 @@ static rt_err open_listener(struct server *server, struct rt_errinfo *info)
 		.descriptors_wanted = td_memory_budget_http_connections(&server->config),
 	};
 	struct td_rpc_server_stats stats;
-	RT_TRY(td_rpc_server_open(&options, &server->listener, info));
-	td_rpc_server_stats(server->listener, &stats);
+	RT_TRY(td_rpc_server_open(&options, &server->rpc_server, info));
+	td_rpc_server_stats(server->rpc_server, &stats);
 	atomic_store(&server->budget.connections, stats.connections_max);
 	return td_local_socket_open(
-		&server->config, &options, server->listener, &server->local, info);
+		&server->config, &options, server->rpc_server, &server->local, info);
 }
 
 static rt_err open_gateway(struct server *server, struct rt_errinfo *info)
@@ -293,7 +293,7 @@ static rt_err open_gateway(struct server *server, struct rt_errinfo *info)
 		.any_port = server->config.http_any_port,
 		.registry = server->registry,
 		.node = server->node,
-		.listener = server->listener,
+		.rpc_server = server->rpc_server,
 		.views = {.take = view_hooks(server).take,
 			.status = server->views != NULL ? views_status : NULL,
 			.arg = server},
@@ -303,7 +303,7 @@ static rt_err open_gateway(struct server *server, struct rt_errinfo *info)
 		.lenient = server->config.security.lenient,
 		.origins = origins_of(server),
 		.routes = server->config.routes.count > 0 ? server->routes : NULL,
-		.settled = server->views != NULL ? have_views_settled : NULL,
+		.caught_up = server->views != NULL ? have_views_settled : NULL,
 		.spool_dir = server->config.data,
 		.elsewhere = server->node == NULL ? server->feed : NULL,
 		.uploads = server->loads != NULL ? td_loads_routes(server->loads) : NULL,
@@ -467,12 +467,12 @@ static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 	RT_TRY(open_listener(server, info));
 	RT_TRY(open_gateway(server, info));
 	char url[URLS_MAX];
-	td_address_advertised(config, td_rpc_server_url(server->listener, 0), url, sizeof(url));
+	td_address_advertised(config, td_rpc_server_url(server->rpc_server, 0), url, sizeof(url));
 	if (config->writes) {
 		sh_node_advertise(server->node, url);
 		RT_TRY(sh_node_start(server->node, info));
 		atomic_store(&server->budget.shards, sh_node_shard_count(server->node));
-		td_rpc_server_use_threads(server->listener, sh_node_workers(server->node));
+		td_rpc_server_use_threads(server->rpc_server, sh_node_workers(server->node));
 		td_certs_attach(server->certs, server->node);
 	} else if (!config->security.lenient) {
 		RT_TRY(wait_for_certificate(server, info));
@@ -541,8 +541,8 @@ static void daemon_stop(struct server *server)
 	if (server->views != NULL) {
 		td_views_stop(server->views); /* they read events through the listener */
 	}
-	if (server->listener != NULL) {
-		td_rpc_server_stop(server->listener);
+	if (server->rpc_server != NULL) {
+		td_rpc_server_stop(server->rpc_server);
 	}
 	if (server->gateway != NULL) {
 		td_http_server_stop(server->gateway);
@@ -555,13 +555,13 @@ static void daemon_stop(struct server *server)
 	if (answered) {
 		td_http_server_close(server->gateway);
 		td_local_socket_close(server->local);
-		td_rpc_server_close(server->listener);
+		td_rpc_server_close(server->rpc_server);
 	}
 	sh_node_close(server->node);
 	if (!answered) {
 		td_http_server_close(server->gateway);
 		td_local_socket_close(server->local);
-		td_rpc_server_close(server->listener);
+		td_rpc_server_close(server->rpc_server);
 	}
 	td_loads_close(server->loads);
 	td_alerts_free(server->alerts);
@@ -578,7 +578,7 @@ static int daemon_serve(struct server *server)
 {
 	struct td_banner banner = {.config = &server->config,
 		.registry = server->registry,
-		.listener = server->listener,
+		.rpc_server = server->rpc_server,
 		.http = server->gateway != NULL ? td_http_server_url(server->gateway) : NULL,
 		.budget_bytes = td_memory_budget_sum(&server->budget),
 		.feed = server->feed,

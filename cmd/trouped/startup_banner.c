@@ -199,7 +199,7 @@ static void print_next(const struct td_banner *banner, FILE *to)
 
 static void print_try(const struct td_banner *banner, FILE *to)
 {
-	const char *url = td_rpc_server_url(banner->listener, 0);
+	const char *url = td_rpc_server_url(banner->rpc_server, 0);
 	url += banner->config->security.lenient && strncmp(url, "tls+", 4) == 0 ? 4 : 0;
 	const struct troupe_aggregate *first = first_type(banner->registry);
 	char option[600] = "";
@@ -249,7 +249,7 @@ void td_banner_print(const struct td_banner *banner, FILE *to)
 	}
 	for (size_t i = 0; i < banner->config->rpc.count; i++) {
 		fprintf(to, "  %-12s  %s\n", i == 0 ? "serves" : "",
-			td_rpc_server_url(banner->listener, i));
+			td_rpc_server_url(banner->rpc_server, i));
 	}
 	if (banner->http != NULL) {
 		fprintf(to, "  %-12s  %s\n", "", banner->http);
@@ -265,7 +265,7 @@ void td_banner_print(const struct td_banner *banner, FILE *to)
 		print_try(banner, to);
 	}
 	fprintf(to, "Stop it with Ctrl-C or SIGTERM.\n");
-	fprintf(to, "ready %s\n", td_rpc_server_url(banner->listener, 0));
+	fprintf(to, "ready %s\n", td_rpc_server_url(banner->rpc_server, 0));
 	fflush(to);
 }
 

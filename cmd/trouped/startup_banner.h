@@ -15,7 +15,7 @@
 struct td_banner {
 	const struct td_config *config;
 	const struct ac_registry *registry;
-	const struct td_rpc_server *listener;
+	const struct td_rpc_server *rpc_server;
 	struct td_certs *certs;         /* NULL: no TLS */
 	const char *http;               /* URL; NULL: not served */
 	struct sh_node *node;           /* NULL: without the write role */

@@ -53,7 +53,7 @@ static void request_keep_listing(const struct request *request)
 }
 
 /* Runs on any thread, that of a shard too, so it only copies. */
-static void request_done(struct ac_call *call)
+static void consumers_request_done(struct ac_call *call)
 {
 	struct request *request = (struct request *)call;
 	struct td_consumers *consumers = request->consumers;
@@ -89,7 +89,7 @@ static struct request *consumers_request_new(struct td_consumers *consumers, con
 			.payload = rt_bytes_str(request->json),
 			.json = true};
 	request->call.deadline_ms = deadline_ms;
-	request->call.done = request_done;
+	request->call.done = consumers_request_done;
 	return request;
 }
 
@@ -110,7 +110,7 @@ static void request_returned(void *arg, const struct troupe_answer *answer)
 			answer->error, rt_bytes_of(answer->payload, answer->payload_size));
 	}
 	call->out.node = answer->node;
-	request_done(call);
+	consumers_request_done(call);
 }
 
 /* False: it has failed at once, and its done does not run. */
@@ -200,7 +200,7 @@ void td_consumers_refresh(struct td_consumers *consumers)
 			consumers, "all", "List", "{}", rt_clock_now_ms() + REFRESH_MS);
 		request->refreshes = true;
 		if (!request_send(request)) {
-			request_done(&request->call);
+			consumers_request_done(&request->call);
 		}
 	}
 }

@@ -179,9 +179,9 @@ void td_http_admission_set_trusted(struct td_http_conn *conn, bool known)
 {
 	struct td_http_admission *admission = &conn->server->admission;
 	if (known) {
-		rt_handshake_queue_leave(&admission->crowd, &conn->stranger);
-	} else if (conn->stranger.origin == NULL && conn->state != TD_CONN_CLOSED) {
-		rt_handshake_queue_join(&admission->crowd, &conn->stranger, conn->fd);
+		rt_handshake_queue_leave(&admission->handshakes, &conn->unauth);
+	} else if (conn->unauth.origin == NULL && conn->state != TD_CONN_CLOSED) {
+		rt_handshake_queue_join(&admission->handshakes, &conn->unauth, conn->fd);
 	}
 }
 
@@ -289,11 +289,11 @@ static int http_admission_evict_untrusted(struct td_http_admission *admission, i
 {
 	bool has_room = fd < admission->fd_ceiling && http_admission_has_slot(admission);
 	while (!has_room) {
-		struct rt_unauth_conn *stranger = rt_handshake_queue_victim(&admission->crowd);
-		if (stranger == NULL) {
+		struct rt_unauth_conn *unauth = rt_handshake_queue_victim(&admission->handshakes);
+		if (unauth == NULL) {
 			return fd;
 		}
-		struct td_http_conn *conn = RT_CONTAINER(stranger, struct td_http_conn, stranger);
+		struct td_http_conn *conn = RT_CONTAINER(unauth, struct td_http_conn, unauth);
 		has_room = conn->slot == TD_SLOT_REQUESTS;
 		td_http_conn_close(conn);
 	}

@@ -24,8 +24,8 @@ struct td_http_admission {
 	uint64_t descriptors;
 	uint32_t taken[TD_SLOT_KINDS], most[TD_SLOT_KINDS];
 	struct td_http_conn_list overflow;
-	struct rt_handshake_queue crowd; /* the strangers */
-	uint64_t paused_until_ms;        /* nothing can be accepted; 0: it can */
+	struct rt_handshake_queue handshakes; /* the strangers */
+	uint64_t paused_until_ms;             /* nothing can be accepted; 0: it can */
 };
 
 /* Sets the limits, listens and writes gateway->url. RT_E_INVAL: no address. RT_E_IO. */

@@ -159,12 +159,12 @@ static void http_auth_reject_text(struct td_request *request, uint32_t code, con
 	http_auth_reject(request, &refusal);
 }
 
-void td_http_auth_forbid(struct td_request *request, const char *right)
+void td_http_auth_forbid(struct td_request *request, const char *permission)
 {
 	char text[400];
 	const char *name = td_caller_name(&request->identity.caller);
 	snprintf(text, sizeof(text), "the token %s lacks the right \"%s\"",
-		name == NULL ? "" : name, right);
+		name == NULL ? "" : name, permission);
 	http_auth_reject_text(request, TROUPE__CODE__CODE_FORBIDDEN, text);
 }
 

@@ -38,7 +38,7 @@ bool td_http_authenticate(struct td_request *request);
 bool td_http_auth_may(const struct td_request *request, uint32_t kind, const char *type,
 	const char *id, const char *name);
 /* 403, in the trail too; `right` is the one that is missing. */
-void td_http_auth_forbid(struct td_request *request, const char *right);
+void td_http_auth_forbid(struct td_request *request, const char *permission);
 /* 401 and 403 with WWW-Authenticate. */
 void td_http_auth_challenge(struct td_request *request, int status);
 /* A header as the route of an application gets it: without tokens. */

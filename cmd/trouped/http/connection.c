@@ -86,7 +86,7 @@ void td_http_conn_close(struct td_http_conn *conn)
 
 static bool http_conn_wants_input(const struct td_http_conn *conn)
 {
-	return (conn->state <= TD_CONN_BODY && !conn->stranger.queued) ||
+	return (conn->state <= TD_CONN_BODY && !conn->unauth.queued) ||
 	       conn->state == TD_CONN_LINGERING;
 }
 
@@ -224,8 +224,8 @@ static size_t http_conn_take_header(struct td_http_conn *conn, const char *data,
 	if (data[0] == '\r' || data[0] == '\n') {
 		return 1; /* behind a body, of some clients */
 	}
-	if (conn->served_once && conn->stranger.origin != NULL) {
-		rt_handshake_queue_push(&conn->server->admission.crowd, &conn->stranger);
+	if (conn->served_once && conn->unauth.origin != NULL) {
+		rt_handshake_queue_push(&conn->server->admission.handshakes, &conn->unauth);
 		return 0;
 	}
 	size_t taken = td_parser_head_size(data, size, conn->looked);
@@ -287,8 +287,8 @@ static void http_conn_read(struct td_http_conn *conn)
 	struct pr_buffer *in = &conn->in;
 	char *data = conn->server->read_buffer;
 	ssize_t got = http_conn_get(conn, data,
-		conn->stranger.origin != NULL ? UNTRUSTED_READ_BYTES
-					      : sizeof(conn->server->read_buffer));
+		conn->unauth.origin != NULL ? UNTRUSTED_READ_BYTES
+					    : sizeof(conn->server->read_buffer));
 	if (got < 0) {
 		td_http_conn_close(conn);
 	}
@@ -315,12 +315,13 @@ static void http_conn_read(struct td_http_conn *conn)
 /* ---- handshakes ---- */
 static void http_conn_handshake(struct td_http_conn *conn)
 {
-	struct rt_unauth_conn *stranger = &conn->stranger;
-	struct rt_handshake_queue *crowd = &conn->server->admission.crowd;
+	struct rt_unauth_conn *unauth = &conn->unauth;
+	struct rt_handshake_queue *handshakes = &conn->server->admission.handshakes;
 	if (conn->tls == NULL) {
-		struct rt_unauth_conn *other = rt_handshake_queue_set_open(crowd, stranger, true);
+		struct rt_unauth_conn *other =
+			rt_handshake_queue_set_open(handshakes, unauth, true);
 		if (other != NULL) {
-			td_http_conn_close(RT_CONTAINER(other, struct td_http_conn, stranger));
+			td_http_conn_close(RT_CONTAINER(other, struct td_http_conn, unauth));
 		}
 		conn->tls = rt_tls_accept(conn->server->options.tls, conn->fd, false);
 	}
@@ -330,16 +331,16 @@ static void http_conn_handshake(struct td_http_conn *conn)
 	} else if (done == 0) {
 		http_conn_set_events(conn, rt_tls_wants_write(conn->tls) ? EPOLLOUT : EPOLLIN);
 	} else {
-		(void)rt_handshake_queue_set_open(crowd, stranger, false);
+		(void)rt_handshake_queue_set_open(handshakes, unauth, false);
 		td_http_conn_set_state(conn, TD_CONN_IDLE);
 		td_http_admission_set_trusted(conn, !td_auth_required(conn->server->options.auth));
 		td_http_conn_ready(conn, EPOLLIN);
 	}
 }
 
-void td_http_conn_serve_queued(struct rt_unauth_conn *stranger)
+void td_http_conn_serve_queued(struct rt_unauth_conn *unauth)
 {
-	struct td_http_conn *conn = RT_CONTAINER(stranger, struct td_http_conn, stranger);
+	struct td_http_conn *conn = RT_CONTAINER(unauth, struct td_http_conn, unauth);
 	conn->served_once = false;
 	if (conn->state == TD_CONN_HANDSHAKE) {
 		http_conn_handshake(conn);
@@ -365,7 +366,7 @@ static void http_conn_queue_handshake(struct td_http_conn *conn, uint32_t events
 	if ((events & (EPOLLERR | EPOLLHUP)) != 0) {
 		td_http_conn_close(conn);
 	} else {
-		rt_handshake_queue_push(&conn->server->admission.crowd, &conn->stranger);
+		rt_handshake_queue_push(&conn->server->admission.handshakes, &conn->unauth);
 		http_conn_set_events(conn, 0);
 	}
 }

@@ -51,7 +51,7 @@ enum td_slot_kind {
 struct td_http_conn {
 	TAILQ_ENTRY(td_http_conn) link;     /* in its state, by since_ms */
 	TAILQ_ENTRY(td_http_conn) overflow; /* those without a seat, by began_ms */
-	struct rt_unauth_conn stranger;
+	struct rt_unauth_conn unauth;
 	struct td_http_server *server;
 	struct td_request *request; /* NULL: between two */
 	struct rt_tls_stream *tls;  /* NULL: plain, or not begun */
@@ -82,7 +82,7 @@ RT_NODISCARD bool td_http_conn_open(
 /* What epoll says of it. */
 void td_http_conn_ready(struct td_http_conn *conn, uint32_t events);
 /* Its turn in the crowd: one step of its handshake, or one request. */
-void td_http_conn_serve_queued(struct rt_unauth_conn *stranger);
+void td_http_conn_serve_queued(struct rt_unauth_conn *unauth);
 void td_http_conn_set_state(struct td_http_conn *conn, enum td_http_conn_state state);
 /* Copies what the kernel does not take at once. A failure closes it. */
 void td_http_conn_send(struct td_http_conn *conn, struct iovec *parts, size_t count);

@@ -94,7 +94,7 @@ static int http_server_poll(struct td_http_server *server, uint64_t until_ms)
 {
 	struct epoll_event events[EVENTS];
 	int wait_ms = until_ms == UINT64_MAX ? -1 : (int)(until_ms - server->now_ms);
-	wait_ms = server->answered != NULL || !TAILQ_EMPTY(&server->admission.crowd.waiting)
+	wait_ms = server->answered != NULL || !TAILQ_EMPTY(&server->admission.handshakes.waiting)
 			  ? 0
 			  : wait_ms;
 	atomic_store(&server->sleeps, wait_ms != 0);
@@ -121,15 +121,15 @@ static int http_server_poll(struct td_http_server *server, uint64_t until_ms)
  * clients, and a flood of them delays a request by little. */
 static void http_server_serve_handshakes(struct td_http_server *server)
 {
-	struct rt_handshake_queue *crowd = &server->admission.crowd;
-	if (TAILQ_EMPTY(&crowd->waiting)) {
+	struct rt_handshake_queue *handshakes = &server->admission.handshakes;
+	if (TAILQ_EMPTY(&handshakes->waiting)) {
 		return;
 	}
 	uint64_t now_ns = rt_clock_now_ns();
 	uint64_t share_ns = now_ns - server->now_ms * RT_NS_PER_MS;
 	uint64_t until_ns =
 		now_ns + (share_ns < HANDSHAKE_QUEUE_NS ? share_ns : HANDSHAKE_QUEUE_NS);
-	while (rt_handshake_queue_serve(crowd) && rt_clock_now_ns() < until_ns) {
+	while (rt_handshake_queue_serve(handshakes) && rt_clock_now_ns() < until_ns) {
 	}
 }
 
@@ -367,7 +367,7 @@ rt_err td_http_server_open(const struct td_http_server_options *options,
 	server->chain_end = &server->chain;
 	server->epoll = server->wake = server->admission.fd = server->admission.spare = -1;
 	TAILQ_INIT(&server->admission.overflow);
-	rt_handshake_queue_init(&server->admission.crowd, NULL, td_http_conn_serve_queued);
+	rt_handshake_queue_init(&server->admission.handshakes, NULL, td_http_conn_serve_queued);
 	for (enum td_http_conn_state state = 0; state < TD_CONN_STATES; state++) {
 		TAILQ_INIT(&server->conns[state]);
 	}

@@ -25,18 +25,18 @@ struct td_http_server_options {
 	const char *address; /* HOST:PORT; port 0: any */
 	bool any_port;       /* the port is in use: takes another one and says so */
 	const struct ac_registry *registry;
-	struct sh_node *node;                 /* NULL: all calls go to views */
-	const struct td_rpc_server *listener; /* the other door, for /metrics; NULL: none */
+	struct sh_node *node;                   /* NULL: all calls go to views */
+	const struct td_rpc_server *rpc_server; /* the other door, for /metrics; NULL: none */
 	struct td_view_hooks views;
 	struct td_auth *auth;
-	struct td_traces *traces;   /* NULL: no spans are made */
-	struct td_alerts *alerts;   /* NULL: only those that a status itself shows */
-	struct rt_tls *tls;         /* NULL: plain HTTP */
-	bool lenient;               /* plain HTTP beside TLS */
-	struct td_origins origins;  /* the host names and web origins that are allowed */
-	const char *const *routes;  /* groups that are served, ending with NULL; NULL: all */
-	bool (*settled)(void *arg); /* have the views caught up? arg: of views; NULL: no views */
-	const char *elsewhere;      /* URLs of nodes that have the events, without a node here */
+	struct td_traces *traces;     /* NULL: no spans are made */
+	struct td_alerts *alerts;     /* NULL: only those that a status itself shows */
+	struct rt_tls *tls;           /* NULL: plain HTTP */
+	bool lenient;                 /* plain HTTP beside TLS */
+	struct td_origins origins;    /* the host names and web origins that are allowed */
+	const char *const *routes;    /* groups that are served, ending with NULL; NULL: all */
+	bool (*caught_up)(void *arg); /* have the views caught up? arg: of views; NULL: no views */
+	const char *elsewhere;        /* URLs of nodes that have the events, without a node here */
 	const struct td_upload_route *const *uploads; /* ends with NULL; NULL: none */
 	bool applications_only;   /* no other routes but /health and /openapi.json, and no pages */
 	const char *spool_dir;    /* for files that are sent; NULL: /tmp */

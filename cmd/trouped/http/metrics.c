@@ -39,8 +39,8 @@ static void http_metrics_connections(void *arg, struct td_server_stats *out)
 	const struct td_http_server *server = arg;
 	const struct td_http_metrics *metrics = &server->metrics;
 	struct td_rpc_server_stats rpc = {0};
-	if (server->options.listener != NULL) {
-		td_rpc_server_stats(server->options.listener, &rpc);
+	if (server->options.rpc_server != NULL) {
+		td_rpc_server_stats(server->options.rpc_server, &rpc);
 	}
 	*out = (struct td_server_stats){
 		.rpc = {rpc.connections, rpc.connections_max, rpc.refused_connections},
@@ -79,7 +79,8 @@ rt_err td_http_metrics_open(struct td_http_server *server, struct rt_errinfo *in
 		.server_stats = http_metrics_connections,
 		.arg = server,
 		.all_counters = {metrics->counters,
-			given->listener != NULL ? td_rpc_server_counters(given->listener) : NULL}};
+			given->rpc_server != NULL ? td_rpc_server_counters(given->rpc_server)
+						  : NULL}};
 	return (server->groups & TD_GROUP_OPERATIONS) == 0
 		       ? RT_OK
 		       : td_metrics_open(&options, &metrics->metrics, info);

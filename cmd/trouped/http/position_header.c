@@ -69,7 +69,7 @@ static struct rt_bytes without_blanks(struct rt_bytes item)
 }
 
 /* Where the digits begin that follow the last colon; size: there is none. */
-static size_t number_at(struct rt_bytes item)
+static size_t xposition_number_at(struct rt_bytes item)
 {
 	size_t at = item.size;
 	while (at > 0 && item.data[at - 1] >= '0' && item.data[at - 1] <= '9') {
@@ -89,7 +89,7 @@ static size_t item_size(struct rt_bytes text)
 		if (text.data[i] == ',') {
 			struct rt_bytes last =
 				without_blanks(rt_bytes_of(text.data + begin, i - begin));
-			if (!entity || number_at(last) < last.size) {
+			if (!entity || xposition_number_at(last) < last.size) {
 				return i;
 			}
 			begin = i + 1;
@@ -126,7 +126,7 @@ static bool read_name(struct rt_bytes text, char *out, size_t room, struct rt_by
 
 static bool read_event(struct td_position *position, struct rt_bytes item, size_t bar)
 {
-	size_t digits = number_at(item);
+	size_t digits = xposition_number_at(item);
 	size_t size = item.size - digits;
 	if (size == 0 || size > 18 || digits < bar + 2) {
 		return false;

@@ -33,11 +33,11 @@ static void lookup_ask(struct td_request *request, bool rests)
 	const struct td_position *position = request->positions.looking;
 	request->positions.blind = !lookup_may_know(request, position);
 	if (request->positions.blind && rests) {
-		char right[PR_TYPE_MAX + PR_ID_MAX + 16];
-		snprintf(right, sizeof(right), "events %.*s/%.*s", (int)position->type.size,
-			(const char *)position->type.data, (int)position->id.size,
-			(const char *)position->id.data);
-		td_http_auth_forbid(request, right);
+		char permission[PR_TYPE_MAX + PR_ID_MAX + 16];
+		snprintf(permission, sizeof(permission), "events %.*s/%.*s",
+			(int)position->type.size, (const char *)position->type.data,
+			(int)position->id.size, (const char *)position->id.data);
+		td_http_auth_forbid(request, permission);
 		return;
 	}
 	if (++request->positions.lookups % LOOKUPS_PER_CALL == 0) {

@@ -46,7 +46,7 @@ void td_request_free(struct td_request *request)
 	free(request);
 }
 
-static const char *request_header(void *arg, const char *name)
+static const char *request_get_header(void *arg, const char *name)
 {
 	return td_http_auth_redacted_header(arg, name);
 }
@@ -228,7 +228,7 @@ static void request_forbid_system_calls(struct troupe_http *http)
 	}
 }
 
-static void request_step(struct td_request *request)
+static void request_run_step(struct td_request *request)
 {
 	const struct td_route *route = request->match.route;
 	struct troupe_http *http = &request->http;
@@ -285,7 +285,7 @@ static void request_step(struct td_request *request)
 static void begin_steps(struct td_request *request)
 {
 	if (request->http.want == AC_EXCHANGE_NOTHING && !td_lookup(request)) {
-		request_step(request);
+		request_run_step(request);
 	}
 	if (request->http.want == AC_EXCHANGE_RESPONSE) {
 		request->state = TD_ANSWERED;
@@ -356,7 +356,7 @@ void td_request_answered(struct td_request *request)
 			td_answer_decode(request);
 		}
 		request->in.step++;
-		request_step(request);
+		request_run_step(request);
 	}
 	struct td_http_conn *conn = request->conn;
 	if (request->state == TD_ANSWERED) {
@@ -453,7 +453,7 @@ static struct td_request *request_new(struct td_http_conn *conn)
 	request->http = (struct troupe_http){.text = text,
 		.arena = &request->arena,
 		.parameter = td_parameters_find,
-		.header = request_header,
+		.header = request_get_header,
 		.arg = request};
 	memset(request->keep, 0, sizeof(request->keep));
 	return request;

@@ -134,9 +134,9 @@ bool td_files_allowed(struct td_request *request)
 		route != NULL && route->upload != NULL ? route->upload->commands : NULL;
 	for (; type != NULL && *type != NULL; type++) {
 		if (!td_http_auth_may(request, TROUPE__KIND__KIND_COMMAND, *type, "*", "*")) {
-			char right[PR_TYPE_MAX + 16];
-			snprintf(right, sizeof(right), "command %s/*", *type);
-			td_http_auth_forbid(request, right);
+			char permission[PR_TYPE_MAX + 16];
+			snprintf(permission, sizeof(permission), "command %s/*", *type);
+			td_http_auth_forbid(request, permission);
 			return false;
 		}
 	}

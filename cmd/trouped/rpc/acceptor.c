@@ -73,10 +73,11 @@ static bool acceptor_evict_unauthenticated(const struct td_peer *peer)
 {
 	const struct td_acceptor *acceptor = &peer->server->acceptor;
 	return td_auth_required(peer->server->options.auth) &&
-	       (td_unauthenticated_evict(peer,
-			acceptor->crowd.count > acceptor->overflow_count + acceptor->overflow_max
-				? 0
-				: GRACE_MS) ||
+	       (td_unauthenticated_evict(
+			peer, acceptor->handshakes.count >
+					      acceptor->overflow_count + acceptor->overflow_max
+				      ? 0
+				      : GRACE_MS) ||
 		       td_ws_evict(peer->server->ws, peer, GRACE_MS));
 }
 
@@ -224,7 +225,7 @@ static void acceptor_on_readable(uv_poll_t *poll, int status, int events)
 		return;
 	}
 	/* The kernel's queue knows no turns, so nobody is left to wait there for others' handshakes. */
-	uint32_t most = TAILQ_EMPTY(&server->acceptor.crowd.waiting) ? ACCEPTS : 8 * ACCEPTS;
+	uint32_t most = TAILQ_EMPTY(&server->acceptor.handshakes.waiting) ? ACCEPTS : 8 * ACCEPTS;
 	for (uint32_t i = 1; i < most && !acceptor_overflow_full(&server->acceptor); i++) {
 		int fd = acceptor_accept(port);
 		if (fd < 0) {
@@ -249,7 +250,7 @@ rt_err td_acceptor_start(struct td_rpc_server *server, struct rt_errinfo *info)
 	const struct td_rpc_server_options *options = &server->options;
 	acceptor->uses_handshake_queue = options->beside == NULL &&
 					 (options->tls != NULL || td_auth_required(options->auth));
-	rt_handshake_queue_init(&acceptor->crowd, rt_thread_loop(server->accept_loop->thread),
+	rt_handshake_queue_init(&acceptor->handshakes, rt_thread_loop(server->accept_loop->thread),
 		td_unauthenticated_serve);
 	for (uint32_t i = 0; i < acceptor->socket_count; i++) {
 		struct td_listen_socket *port = &acceptor->sockets[i];

@@ -121,7 +121,7 @@ static void connection_close_socket(struct td_connection *connection)
 	} else {
 		connection_leave_overflow(connection);
 	}
-	rt_handshake_queue_leave(&server->acceptor.crowd, &connection->stranger);
+	rt_handshake_queue_leave(&server->acceptor.handshakes, &connection->unauth);
 	td_socket_io_close(&connection->sock);
 }
 
@@ -191,7 +191,7 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events);
 
 static bool connection_reads(const struct td_connection *connection)
 {
-	return !connection->stranger.queued && !connection->paused &&
+	return !connection->unauth.queued && !connection->paused &&
 	       !(connection->sock.blocked &&
 		       td_socket_io_unsent(&connection->sock) > OUTPUT_BACKPRESSURE_BYTES);
 }
@@ -286,13 +286,13 @@ static uint8_t *connection_reserve(
 /* Who has shown a good token leaves the crowd; one that queues there does after its turn. */
 static void connection_check_trusted(struct td_connection *connection)
 {
-	if (connection->peer.trusted && !connection->stranger.queued) {
+	if (connection->peer.trusted && !connection->unauth.queued) {
 		rt_handshake_queue_leave(
-			&connection->peer.server->acceptor.crowd, &connection->stranger);
+			&connection->peer.server->acceptor.handshakes, &connection->unauth);
 	}
 }
 
-static void connection_send(struct td_peer *peer, const struct td_reply_route *route)
+static void connection_send_answer(struct td_peer *peer, const struct td_reply_route *route)
 {
 	struct td_connection *connection = RT_CONTAINER(peer, struct td_connection, peer);
 	struct td_io_loop *loop = connection_loop(connection);
@@ -379,7 +379,7 @@ static bool connection_may_move(const struct td_connection *connection)
 {
 	const struct td_rpc_server *server = connection->peer.server;
 	return connection_loop(connection) == server->accept_loop && server->loop_count > 0 &&
-	       connection->peer.admitted && connection->stranger.origin == NULL &&
+	       connection->peer.admitted && connection->unauth.origin == NULL &&
 	       !atomic_load(&server->stopping);
 }
 
@@ -453,8 +453,8 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 	}
 	bool readable = connection->state == CONNECTION_SERVED && connection_reads(connection) &&
 			((events & UV_READABLE) != 0 || td_socket_io_has_input(&connection->sock));
-	if (readable && connection->stranger.origin != NULL) {
-		rt_handshake_queue_push(&loop->server->acceptor.crowd, &connection->stranger);
+	if (readable && connection->unauth.origin != NULL) {
+		rt_handshake_queue_push(&loop->server->acceptor.handshakes, &connection->unauth);
 		connection_update(connection);
 	} else if (readable) {
 		td_connection_receive(connection);
@@ -471,7 +471,7 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 void td_connection_open(struct td_rpc_server *server, int fd, const struct td_listen_socket *port)
 {
 	static const struct td_peer_ops ops = {.reserve = connection_reserve,
-		.send = connection_send,
+		.send = connection_send_answer,
 		.pause_reads = connection_pause_reads};
 	struct td_io_loop *accept_loop = server->accept_loop;
 	struct td_connection *connection = calloc(1, sizeof(*connection));
@@ -498,7 +498,7 @@ void td_connection_open(struct td_rpc_server *server, int fd, const struct td_li
 		server->acceptor.overflow_count++;
 	}
 	if (server->acceptor.uses_handshake_queue) {
-		rt_handshake_queue_join(&server->acceptor.crowd, &connection->stranger, fd);
+		rt_handshake_queue_join(&server->acceptor.handshakes, &connection->unauth, fd);
 	}
 	atomic_fetch_add(&accept_loop->count, 1);
 	connection_arrive(accept_loop->thread, &connection->arrival);

@@ -19,8 +19,7 @@ struct td_connection {
 	enum connection_state state;
 	struct td_socket_io sock;
 	bool needs_tls;
-	struct rt_unauth_conn
-		stranger; /* in the lobby's crowd until it is known, if there is one */
+	struct rt_unauth_conn unauth; /* in the lobby's crowd until it is known, if there is one */
 	uv_poll_t poll;
 	int events; /* that it waits for */
 	struct rt_post arrival;

@@ -108,7 +108,7 @@ struct td_acceptor {
 	uint32_t overflow_count, overflow_max;
 	int descriptor_max;        /* those above are left to the store and the cluster */
 	bool uses_handshake_queue; /* there is TLS or a need of tokens: connections begin in the crowd */
-	struct rt_handshake_queue crowd;
+	struct rt_handshake_queue handshakes;
 	struct rt_timer pause;
 	uint64_t last_id;
 	uint64_t warned_ms;
@@ -181,7 +181,7 @@ bool td_io_loop_has_unsent(const struct td_io_loop *loop);
 void td_io_loop_close_all(struct td_io_loop *loop);
 
 /* ---- unauthenticated.c; in the lobby ---- */
-void td_unauthenticated_serve(struct rt_unauth_conn *stranger); /* its turn in the crowd */
+void td_unauthenticated_serve(struct rt_unauth_conn *unauth); /* its turn in the crowd */
 /* Closes the oldest guest, unless that came less than so long ago. False: none was closed. */
 bool td_overflow_evict(struct td_io_loop *accept_loop, uint64_t age_ms);
 /* Likewise the one that the crowd can spare best, for the sake of another. */

@@ -2,17 +2,17 @@
 #include "cmd/trouped/rpc/connection.h"
 #include "runtime/base/container.h"
 
-static struct td_connection *unauthenticated_connection(struct rt_unauth_conn *stranger)
+static struct td_connection *unauthenticated_connection(struct rt_unauth_conn *unauth)
 {
-	return RT_CONTAINER(stranger, struct td_connection, stranger);
+	return RT_CONTAINER(unauth, struct td_connection, unauth);
 }
 
-void td_unauthenticated_serve(struct rt_unauth_conn *stranger)
+void td_unauthenticated_serve(struct rt_unauth_conn *unauth)
 {
-	struct td_connection *connection = unauthenticated_connection(stranger);
+	struct td_connection *connection = unauthenticated_connection(unauth);
 	td_connection_receive(connection);
 	struct rt_unauth_conn *other =
-		rt_handshake_queue_set_open(&connection->peer.server->acceptor.crowd, stranger,
+		rt_handshake_queue_set_open(&connection->peer.server->acceptor.handshakes, unauth,
 			td_socket_io_in_handshake(&connection->sock));
 	if (other != NULL) {
 		td_connection_close(unauthenticated_connection(other));
@@ -34,7 +34,7 @@ bool td_overflow_evict(struct td_io_loop *accept_loop, uint64_t age_ms)
 bool td_unauthenticated_evict(const struct td_peer *favoured, uint64_t age_ms)
 {
 	struct td_rpc_server *server = favoured->server;
-	struct rt_unauth_conn *spare = rt_handshake_queue_victim(&server->acceptor.crowd);
+	struct rt_unauth_conn *spare = rt_handshake_queue_victim(&server->acceptor.handshakes);
 	if (spare == NULL || &unauthenticated_connection(spare)->peer == favoured ||
 		unauthenticated_connection(spare)->accepted_ms + age_ms >
 			rt_thread_now_ms(server->accept_loop->thread)) {

@@ -67,12 +67,13 @@ static void entities_add_scopes(
 	search->scopes = RT_MUST(
 		rt_arena_alloc(&request->arena, (json_array_size(may) + 1) * sizeof(char *)));
 	for (size_t i = 0; i < json_array_size(may); i++) {
-		struct ac_permission right[AC_VERBS];
-		if (ac_permission_expand(json_string_value(json_array_get(may, i)), right) == 1 &&
-			right->verb == AC_MAY_EVENTS &&
-			(asked.open || ac_pattern_covers(&right->parts[0], asked.text))) {
+		struct ac_permission permission[AC_VERBS];
+		if (ac_permission_expand(json_string_value(json_array_get(may, i)), permission) ==
+				1 &&
+			permission->verb == AC_MAY_EVENTS &&
+			(asked.open || ac_pattern_covers(&permission->parts[0], asked.text))) {
 			search->scopes[search->n_scopes++] = entities_scope(&request->arena,
-				asked.open ? right->parts[0] : asked, right->parts[1]);
+				asked.open ? permission->parts[0] : asked, permission->parts[1]);
 		}
 	}
 	if (search->n_scopes == 0) {

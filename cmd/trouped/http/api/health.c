@@ -187,7 +187,7 @@ static void health_evaluate(struct td_request *request, bool writes, bool views)
 		health_unavailable(request, "a worker does not answer");
 	} else if (health_fail_leaderless(request, status)) {
 		/* Nothing else counts then. */
-	} else if (views && options->settled != NULL && !options->settled(options->views.arg)) {
+	} else if (views && options->caught_up != NULL && !options->caught_up(options->views.arg)) {
 		health_unavailable(request, "the views have not caught up");
 	} else if (!(writes && (health_fail_disk_full(request, status) ||
 				       health_fail_halted(request, status))) &&
