@@ -2,8 +2,8 @@
  * feed_core.h - what the sources of feeds (feed.h) share. Nobody else includes it.
  *
  *   feed.c       requests: what they ask for, which thread reads for them, answers
- *   feed_away.c  shards that this node lacks: where they are, and what happens without them
- *   feed_past.c  whether a position is in this store's history; marks for new positions
+ *   feed_remote.c  shards that this node lacks: where they are, and what happens without them
+ *   feed_history.c  whether a position is in this store's history; marks for new positions
  *   feed_read.c  from tails and logs to pages
  *   feed_wait.c  requests that wait, and commits that wake them
  *
@@ -151,7 +151,7 @@ void sh_feed_read_on(struct sh_feed_request *request);     /* its position was c
 /* The page is read. Answers with it if it has events or time is up; else reads on, or waits. */
 void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page);
 
-/* ---- feed_past.c ---- */
+/* ---- feed_history.c ---- */
 /* Goes on if the request's position is in this store's history; else the request fails. */
 void sh_feed_check(struct sh_feed_request *request);
 /* Sends the page once the marks of its position are known. */
@@ -159,7 +159,7 @@ void sh_feed_mark(struct sh_feed_request *request);
 /* Fails the request: its position in this shard is not in this store's history. */
 void sh_feed_gone(struct sh_feed_request *request, uint32_t shard);
 
-/* ---- feed_away.c ---- */
+/* ---- feed_remote.c ---- */
 /* The request wants a shard that is not here, or whose log is shorter here than its position. */
 void sh_feed_lack(struct sh_feed_request *request, uint32_t shard);
 /* All shards that are lacking are known: reads them at other nodes, then goes on. */

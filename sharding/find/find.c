@@ -7,7 +7,7 @@
 #include "runtime/base/assert.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/find/find_core.h"
-#include "sharding/find/words.h"
+#include "sharding/find/word_match.h"
 
 #define HITS_USUAL 20u
 

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "sharding/find/find_core.h"
-#include "sharding/find/words.h"
+#include "sharding/find/word_match.h"
 
 #define WINDOW_FIRST 64u
 #define WINDOW_GROWS 8u

@@ -5,7 +5,7 @@
 #include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
-#include "sharding/node/last_words.h"
+#include "sharding/node/crash_log.h"
 #include "sharding/node/node_core.h"
 #include "sharding/shard.h"
 

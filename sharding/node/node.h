@@ -4,7 +4,7 @@
  *
  * Threads:  open and close from one thread that is no worker; submit and status from any.
  * Blocking: start replays and indexes what a crash left, with progress in the log; without data it
- *           waits for a cluster (newcomer.h). close answers the calls under way, flushes and stops:
+ *           waits for a cluster (bootstrap.h). close answers the calls under way, flushes and stops:
  *           about two seconds, plus the disk.
  */
 #ifndef SHARDING_NODE_NODE_H

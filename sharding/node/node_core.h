@@ -5,12 +5,12 @@
  *   node_calls.c   calls of listeners: checked, admitted, on their way to a worker
  *   node_catalog.c what workers say of their types, kept in the cluster
  *   node_releases.c what operators ask about that
- *   node_door.c    calls that come while the node does not serve; who it is; whether it is ready
- *   node_enter.c   newcomers with an invitation
+ *   node_admission.c    calls that come while the node does not serve; who it is; whether it is ready
+ *   node_invitation.c   newcomers with an invitation
  *   node_features.c the feature gate
- *   node_stand.c   what the cluster records of its own keys
- *   node_place.c   its place among other nodes: how it gets there, and where the others are
- *   newcomer.c     without data: how it comes into a cluster (newcomer.h)
+ *   node_identity.c   what the cluster records of its own keys
+ *   node_membership.c   its place among other nodes: how it gets there, and where the others are
+ *   bootstrap.c     without data: how it comes into a cluster (bootstrap.h)
  *   node_work.c    calls of workers, the programs that run aggregates
  *   node_status.c  what it says of itself
  *   node_hash.c    the content of its replicas as numbers
@@ -45,7 +45,7 @@ struct sh_door {
 	_Atomic int state; /* enum sh_door_state */
 	char why[1024];    /* it is shut */
 	struct ac_call *waiting, **waiting_end;
-	_Atomic bool stranded; /* an operator has to decide something: newcomer.h */
+	_Atomic bool stranded; /* an operator has to decide something: bootstrap.h */
 };
 
 /* Among other nodes. */
@@ -157,7 +157,7 @@ void sh_catalog_start(struct sh_node *node, struct sh_region *region); /* on eac
 bool sh_node_is_releases(const struct ac_call *call);
 void sh_node_answer_releases(struct sh_node *node, struct ac_call *call); /* an admitted call */
 
-/* ---- node_door.c ---- */
+/* ---- node_admission.c ---- */
 /* Calls that waited are submitted if the door opens, and told why if it shuts. */
 void sh_node_door_set(struct sh_node *node, enum sh_door_state state, const char *why);
 /* Takes a chain of calls that comes while the door is not open. */
@@ -168,7 +168,7 @@ void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1]);
 bool sh_node_is_presence(const struct ac_call *call);
 void sh_node_presence(struct sh_node *node, struct ac_call *call);
 
-/* ---- node_enter.c ---- */
+/* ---- node_invitation.c ---- */
 /* Answers an admitted CLUSTER "enter". */
 void sh_node_answer_enter(struct sh_node *node, struct ac_call *call);
 
@@ -178,7 +178,7 @@ RT_NODISCARD rt_err sh_node_open_features(struct sh_node *node, struct rt_errinf
 /* On worker 0, with each new table. */
 void sh_node_take_features(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
-/* ---- node_place.c ---- */
+/* ---- node_membership.c ---- */
 /* Listens for other nodes, before there is anything to say to them. */
 RT_NODISCARD rt_err sh_node_take_place(struct sh_node *node, struct rt_errinfo *info);
 /* Opens the store, which a new node has only once it knows its cluster. */

@@ -11,7 +11,7 @@
 #include "runtime/base/log.h"
 #include "runtime/base/version.h"
 #include "sharding/cluster/version.h"
-#include "sharding/node/last_words.h"
+#include "sharding/node/crash_log.h"
 #include "sharding/region/region.h"
 #include "sharding/transport/handshake.h"
 #include "sharding/transport/outgoing.h"

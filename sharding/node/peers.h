@@ -10,7 +10,7 @@
 #include "proto/json.h"
 #include "runtime/sched/thread.h"
 #include "sharding/cluster/cluster.pb-c.h"
-#include "sharding/node/bulletins.h"
+#include "sharding/node/health_gossip.h"
 #include "sharding/node/self.h"
 #include "sharding/transport/transport.h"
 

@@ -14,7 +14,7 @@
 #include "sharding/cluster/version.h"
 #include "sharding/node/catalog_rows.h"
 #include "sharding/node/recover_access.h"
-#include "sharding/node/recover_places.h"
+#include "sharding/node/recover_positions.h"
 #include "sharding/replica/control_record.h"
 #include "sharding/replica/replica.h"
 #include "sharding/replica/restart_mark.h"

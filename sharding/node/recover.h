@@ -7,7 +7,7 @@
  * every group, and node 1 of a new cluster. That cluster refuses nodes with data of the old one, so
  * none that comes back after all can disagree; they join anew with empty folders. What workers
  * declared is kept. If the node has the meta group's log, so are tokens, the audit trail and the
- * places of process managers (recover_places.h).
+ * places of process managers (recover_positions.h).
  *
  * Lost is what other nodes acknowledged before this one had it.
  *

@@ -1,6 +1,6 @@
 /*
  * recover_ages.h - how old the records of logs are, for setting process managers back
- * (recover_places.h). Times are those in the records: of the clocks of whoever led.
+ * (recover_positions.h). Times are those in the records: of the clocks of whoever led.
  *
  * last: the end of each shard's log; 0: it begins empty.
  */

@@ -30,7 +30,7 @@ struct sh_group;
 struct sh_region;
 struct sh_forward;
 
-/* ---- strangers.c: calls for a type that is not known here yet ---- */
+/* ---- unknown_types.c: calls for a type that is not known here yet ---- */
 struct sh_strangers {
 	struct ac_calls asked, next; /* came before the read that is under way, and since */
 	uint32_t published;          /* types, when the calls were last looked at */
@@ -72,7 +72,7 @@ void sh_calls_sweep_soon(struct sh_region *region);
 /* Answers everything that waits. */
 void sh_calls_end(struct sh_region *region, const char *why);
 
-/* ---- forwards.c: calls that went to the node which leads their shard ---- */
+/* ---- forwarding.c: calls that went to the node which leads their shard ---- */
 struct sh_forwards {
 	struct sh_forward *slots;
 	uint32_t cap, count, free;
@@ -95,10 +95,10 @@ void sh_forwards_cut_waits(struct sh_region *region);
 void sh_forwards_end(struct sh_region *region, const char *why);
 void sh_forwards_done(struct sh_forwards *forwards);
 
-/* ---- remote.c: calls that another node forwarded ---- */
+/* ---- remote_calls.c: calls that another node forwarded ---- */
 void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes batch);
 
-/* ---- leader.c: which node leads a group ---- */
+/* ---- leader_lookup.c: which node leads a group ---- */
 struct sh_leader {
 	uint64_t node;  /* said to lead; 0: not known. A member knows it from its replica */
 	uint64_t term;  /* as told from outside; never newer than the term in which `node` led */
@@ -124,7 +124,7 @@ void sh_region_host_init(struct sh_region *region);
 /* port->readable: an answer that waited for it may leave, or is made anew. */
 void sh_region_readable(void *arg, void *ticket, rt_err err, uint64_t index);
 
-/* ---- rounds.c: what the groups write in one turn ---- */
+/* ---- write_rounds.c: what the groups write in one turn ---- */
 struct sh_rounds {
 	struct sh_flight *open; /* of this turn's round, host.round; NULL: nothing was written */
 	struct sh_flight *kept; /* to be used again */
@@ -145,7 +145,7 @@ void sh_rounds_done(struct sh_rounds *rounds);
 /* ---- region_port.c: what a replica asks of its region; arg is the group ---- */
 extern const struct sh_replica_port sh_region_port;
 
-/* ---- notices.c: commits, for peers that listen ---- */
+/* ---- commit_notices.c: commits, for peers that listen ---- */
 struct sh_notices {
 	struct rt_timer timer;
 	uint64_t busy_until_ms; /* one that comes before waits for a frame */
@@ -203,7 +203,7 @@ void sh_serve_cannot_read(struct sh_group *group, const char *why);
 /* At the end of each turn: feeds hear of new commits. */
 void sh_serve_turn(struct sh_region *region);
 
-/* ---- secret.c: the secret behind the `random` of commands ---- */
+/* ---- shard_secret.c: the secret behind the `random` of commands ---- */
 struct sh_secret {
 	struct ps_job job;
 	uint32_t shard;
@@ -228,7 +228,7 @@ struct sh_message sh_time_stamp_vote(const struct sh_message *vote);
 void sh_time_read_vote(struct sh_region *region, const struct sh_message *vote);
 void sh_time_tick(struct sh_region *region); /* once a second */
 
-/* ---- fills.c: known command ids, read for one shard after the other ---- */
+/* ---- dedupe_warmup.c: known command ids, read for one shard after the other ---- */
 struct sh_fills {
 	uint32_t next; /* group */
 	bool busy;
@@ -255,7 +255,7 @@ const struct ps_snapshot *sh_snapshots_known(
 void sh_snapshots_tick(struct sh_region *region);
 void sh_snapshots_drop(struct sh_group *group);
 
-/* ---- hand_over.c: leadership of a group goes to another node ---- */
+/* ---- leader_transfer.c: leadership of a group goes to another node ---- */
 struct sh_hand_over {
 	uint64_t to;             /* once nothing of the shard is under way; 0: nowhere */
 	uint64_t until_ms;       /* given up then; also of the last one */
@@ -318,7 +318,7 @@ void sh_timeouts_run(struct sh_region *region);
 /* Sets the timer for those that changed in this turn. */
 void sh_timeouts_set(struct sh_region *region);
 
-/* ---- fetches.c: records for peers that are behind ---- */
+/* ---- log_fetches.c: records for peers that are behind ---- */
 struct sh_fetches {
 	STAILQ_HEAD(, sh_fetch) waiting; /* for their time */
 	uint32_t busy;
@@ -330,7 +330,7 @@ void sh_fetches_open(struct sh_fetches *fetches);
 void sh_fetches_stop(struct sh_region *region);
 rt_err sh_fetches_add(void *arg, const struct sh_replica_read *read); /* arg: the group */
 
-/* ---- renew.c: logs of removed replicas ---- */
+/* ---- replica_reset.c: logs of removed replicas ---- */
 struct sh_renewal {
 	struct ps_erase erase; /* of groups with renew set */
 	bool busy;
@@ -353,7 +353,7 @@ void sh_upkeep_start(struct sh_region *region);
 void sh_upkeep_turn(struct sh_region *region); /* at the end of each turn */
 void sh_upkeep_stop(struct sh_region *region);
 
-/* ---- space.c: a disk that is nearly full ---- */
+/* ---- disk_space.c: a disk that is nearly full ---- */
 struct sh_space {
 	bool cramped; /* space is low, or was a moment ago: other nodes are to lead */
 	uint64_t roomy_at_ms;
@@ -384,7 +384,7 @@ void sh_report_relay(struct sh_region *region, uint64_t from, struct rt_bytes re
 const Troupe__Cluster__Placement *sh_report_target(const struct sh_region *region, uint32_t shard);
 void sh_report_done(struct sh_region *region);
 
-/* ---- gossip.c: the members, from node to node while there is no coordinator ---- */
+/* ---- member_gossip.c: the members, from node to node while there is no coordinator ---- */
 struct sh_gossip {
 	struct rt_bytes frame; /* with the newest table; malloc'd */
 	uint64_t version;      /* of that table; 0: there is none */
@@ -398,7 +398,7 @@ void sh_gossip_table(struct sh_region *region, uint64_t version, struct rt_bytes
 void sh_gossip_frame(struct sh_region *region, struct rt_bytes packed);
 void sh_gossip_tick(struct sh_region *region, uint64_t now_ms);
 
-/* ---- ask.c: the coordinator, on the worker that owns the meta group ---- */
+/* ---- region_coordinator.c: the coordinator, on the worker that owns the meta group ---- */
 struct sh_ask {
 	struct sh_coordinator *coordinator; /* NULL: on another worker */
 	struct sh_coordinator_port port;
@@ -421,10 +421,10 @@ struct sh_group {
 	struct sh_replica *replica;
 	struct sh_region *region;
 	bool starts_node;     /* region.c: the node waits until it has a leader */
-	bool in_round;        /* rounds.c: has writes in the open one */
+	bool in_round;        /* write_rounds.c: has writes in the open one */
 	bool timeout_changed; /* timeouts.c: maybe, in this turn */
-	bool renew;           /* renew.c: the replica was removed, and begins anew some time */
-	bool renew_now;       /* renew.c: and a peer spoke to it since */
+	bool renew;     /* replica_reset.c: the replica was removed, and begins anew some time */
+	bool renew_now; /* replica_reset.c: and a peer spoke to it since */
 	struct sh_group *next_changed; /* timeouts.c */
 	struct sh_serve serve;
 	struct sh_secret secret;
@@ -470,14 +470,14 @@ struct sh_region {
 	struct sh_gossip gossip;
 	struct sh_calls calls;
 	struct sh_forwards forwards;
-	uint32_t remote_count; /* remote.c: calls under way */
+	uint32_t remote_count; /* remote_calls.c: calls under way */
 	bool progressed;       /* serve.c: more is committed, in this turn */
 	const void *readable;  /* region_host.c: the newest read that was told its fate */
 
 	/* ---- for the status, since the start ---- */
 	struct {
 		uint64_t commits, elections;            /* serve.c */
-		uint64_t hand_overs, hand_overs_failed; /* hand_over.c */
+		uint64_t hand_overs, hand_overs_failed; /* leader_transfer.c */
 	} counts;
 
 	/* ---- now and then ---- */

@@ -3,7 +3,7 @@
  *   committed --in memory--> staged for the indexer
  *             --from before the start, or installed--> catch-up reads them from the disk
  *   leads     --all staged--> serves
- *             --cannot read it all (unread)--> gives leadership away (hand_over.c)
+ *             --cannot read it all (unread)--> gives leadership away (leader_transfer.c)
  *
  * What is staged and not indexed yet is remembered by the shard (actors/entity/unindexed.h). */
 #include <stdio.h>

@@ -12,7 +12,7 @@
 struct sh_control_record {
 	uint64_t term, time_ms;
 	uint64_t salt; /* random: no other history has this first record of a term (history.h) */
-	/* Two words for the first record of a term (region/secret.c), or NULL. */
+	/* Two words for the first record of a term (region/shard_secret.c), or NULL. */
 	const uint64_t *secret;
 	const struct sh_members *members; /* NULL: the first record of a term */
 };

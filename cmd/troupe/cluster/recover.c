@@ -7,7 +7,7 @@
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "persistence/files.h"
-#include "sharding/node/newcomer.h"
+#include "sharding/node/bootstrap.h"
 
 static void cli_recover_print(const struct sh_recovered *done)
 {

@@ -10,7 +10,7 @@
 #define CMD_TROUPED_ALERTS_PEER_RULES_H
 
 #include "cmd/trouped/alerts/alert_list.h"
-#include "sharding/node/bulletins.h"
+#include "sharding/node/health_gossip.h"
 
 #define TD_PEER_RULES_MAX 64u
 

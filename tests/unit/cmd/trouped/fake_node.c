@@ -6,7 +6,7 @@
 
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
-#include "sharding/node/bulletins.h"
+#include "sharding/node/health_gossip.h"
 
 struct sh_node {
 	pthread_mutex_t lock;

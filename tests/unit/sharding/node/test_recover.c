@@ -8,7 +8,7 @@
 #include "proto/troupe.pb-c.h"
 #include "sharding/node/recover.h"
 #include "sharding/node/recover_access.h"
-#include "sharding/node/recover_places.h"
+#include "sharding/node/recover_positions.h"
 #include "sharding/replica/control_record.h"
 #include "sharding/replica/restart_mark.h"
 #include "tests/support/nodecall.h"

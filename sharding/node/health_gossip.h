@@ -1,13 +1,13 @@
 /*
- * bulletins.h - what nodes tell each other of how they are, so that any of them can tell an operator.
+ * health_gossip.h - what nodes tell each other of how they are, so that any of them can tell an operator.
  * It needs no majority. Only the newest of each node is kept, any may be lost, and nodes of earlier
  * releases send none and ignore them.
  *
  * Threads: any, from sh_node_start until sh_node_close.
  * Limits:  one of more than SH_BULLETIN_BYTES is neither sent nor kept.
  */
-#ifndef SHARDING_NODE_BULLETINS_H
-#define SHARDING_NODE_BULLETINS_H
+#ifndef SHARDING_NODE_HEALTH_GOSSIP_H
+#define SHARDING_NODE_HEALTH_GOSSIP_H
 
 #include "runtime/base/bytes.h"
 #include "sharding/cluster/cluster.h"

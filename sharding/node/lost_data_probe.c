@@ -1,4 +1,4 @@
-#include "sharding/node/doorbell.h"
+#include "sharding/node/lost_data_probe.h"
 
 #include <netinet/in.h>
 #include <poll.h>

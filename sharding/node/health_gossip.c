@@ -1,4 +1,4 @@
-#include "sharding/node/bulletins.h"
+#include "sharding/node/health_gossip.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Which node a region takes for the leader of a group, when messages come out of order. The replica
- * is a real one that is no member; of the region there is only what leader.c looks at. */
+ * is a real one that is no member; of the region there is only what leader_lookup.c looks at. */
 #include <string.h>
 
 #include "sharding/region/region_core.h"

@@ -1,4 +1,4 @@
-#include "sharding/node/newcomer.h"
+#include "sharding/node/bootstrap.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -7,8 +7,8 @@
 #include "persistence/files.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
-#include "sharding/node/doorbell.h"
 #include "sharding/node/join.h"
+#include "sharding/node/lost_data_probe.h"
 #include "sharding/node/node_core.h"
 #include "sharding/node/presence.h"
 #include "sharding/transport/socket.h"

@@ -1,5 +1,5 @@
 /*
- * newcomer.h - how a node without data comes into a cluster: it joins one, or founds one.
+ * bootstrap.h - how a node without data comes into a cluster: it joins one, or founds one.
  *
  * Without `join` it founds one, unless nodes of another cluster call it as one of theirs: then it
  * has lost its data, and would be a second cluster beside the first. It is *stranded*: it waits for
@@ -11,8 +11,8 @@
  *
  * Blocking: all of it; the node's `stopped` is called often.
  */
-#ifndef SHARDING_NODE_NEWCOMER_H
-#define SHARDING_NODE_NEWCOMER_H
+#ifndef SHARDING_NODE_BOOTSTRAP_H
+#define SHARDING_NODE_BOOTSTRAP_H
 
 #include "runtime/base/err.h"
 #include "sharding/cluster/cluster.pb-c.h"

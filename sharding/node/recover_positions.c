@@ -1,4 +1,4 @@
-#include "sharding/node/recover_places.h"
+#include "sharding/node/recover_positions.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /*
- * doorbell.h - hears whether nodes of another cluster call a node that has no data.
+ * lost_data_probe.h - hears whether nodes of another cluster call a node that has no data.
  *
  * If they do, it most likely lost its data: they dial the address of a node of theirs as long as it
  * belongs to their cluster, about every SH_RETRY_MS * SH_RETRY_TIMES when it refuses connections.
@@ -7,8 +7,8 @@
  *
  * Threads: one.
  */
-#ifndef SHARDING_NODE_DOORBELL_H
-#define SHARDING_NODE_DOORBELL_H
+#ifndef SHARDING_NODE_LOST_DATA_PROBE_H
+#define SHARDING_NODE_LOST_DATA_PROBE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-#include "sharding/node/last_words.h"
+#include "sharding/node/crash_log.h"
 
 #include <fcntl.h>
 #include <limits.h>

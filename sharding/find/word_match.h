@@ -1,5 +1,5 @@
 /*
- * words.h - whether an event says some words.
+ * word_match.h - whether an event says some words.
  *
  * Blanks part the words, quotes keep them together, and letter case does not count. An event says a
  * word if that is a part of its name or of a text in its data, or is a whole number or boolean there.
@@ -11,8 +11,8 @@
  * Threads: one at a time.
  * Limits:  SH_WORDS_MAX words of SH_WORDS_BYTES together.
  */
-#ifndef SHARDING_FIND_WORDS_H
-#define SHARDING_FIND_WORDS_H
+#ifndef SHARDING_FIND_WORD_MATCH_H
+#define SHARDING_FIND_WORD_MATCH_H
 
 #include "actors/contract/codec.h"
 

@@ -1,4 +1,4 @@
-#include "sharding/find/words.h"
+#include "sharding/find/word_match.h"
 
 #include <errno.h>
 #include <locale.h>

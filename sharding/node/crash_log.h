@@ -1,5 +1,5 @@
 /*
- * last_words.h - keeps the notes of crashes (crashes.h) in DIR/crashes, and passes them on.
+ * crash_log.h - keeps the notes of crashes (crashes.h) in DIR/crashes, and passes them on.
  *
  * A process that an application ends writes its note to the file, and waits a moment until the other
  * nodes have it. A node sends its whole list to all others when the list changes or one of them
@@ -10,8 +10,8 @@
  *          may. One node of a process opens it; for others all the rest does nothing.
  * Failure: a note that is lost costs one more crash, and nothing else.
  */
-#ifndef SHARDING_NODE_LAST_WORDS_H
-#define SHARDING_NODE_LAST_WORDS_H
+#ifndef SHARDING_NODE_CRASH_LOG_H
+#define SHARDING_NODE_CRASH_LOG_H
 
 #include "sharding/node/peers.h"
 

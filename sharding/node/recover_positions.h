@@ -1,5 +1,5 @@
 /*
- * recover_places.h - keeps how far process managers are (actors/contract/progress.h) when a node's
+ * recover_positions.h - keeps how far process managers are (actors/contract/progress.h) when a node's
  * data is recovered. It stands in the log of the meta group, which is begun anew.
  *
  * A place says that the orders for all events before it were carried out, in other shards. A replica
@@ -13,8 +13,8 @@
  *
  * Memory: what is found is malloc'd.
  */
-#ifndef SHARDING_NODE_RECOVER_PLACES_H
-#define SHARDING_NODE_RECOVER_PLACES_H
+#ifndef SHARDING_NODE_RECOVER_POSITIONS_H
+#define SHARDING_NODE_RECOVER_POSITIONS_H
 
 #include "persistence/store.h"
 
