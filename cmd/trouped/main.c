@@ -131,8 +131,8 @@ static rt_err make_node(struct server *server, struct rt_errinfo *info)
 			.left = td_shutdown_on_left,
 			.refused = td_shutdown_on_refused},
 		.keys = td_certs_for_node(server->certs),
-		.desk = td_node_hooks_table(&server->hooks),
-		.last_words = true,
+		.hooks = td_node_hooks_table(&server->hooks),
+		.crash_log = true,
 		.failed = td_shutdown_on_storage_failure,
 	};
 	return sh_node_new(&options, server->registry, &server->node, info);
@@ -147,7 +147,7 @@ static void dispatch_view_call(void *arg, struct ac_call *call)
 		td_traces_follow(server->traces, call);
 	}
 	call->out.call_id = call->in.call_id;
-	if (server->node != NULL && sh_node_shut(server->node, why, sizeof(why))) {
+	if (server->node != NULL && sh_node_unavailable(server->node, why, sizeof(why))) {
 		call->out.retry_after_ms = SEEK_MS;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
 		call->done(call);
@@ -472,7 +472,7 @@ static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 		sh_node_advertise(server->node, url);
 		RT_TRY(sh_node_start(server->node, info));
 		atomic_store(&server->budget.shards, sh_node_shard_count(server->node));
-		td_rpc_server_use_threads(server->rpc_server, sh_node_workers(server->node));
+		td_rpc_server_use_threads(server->rpc_server, sh_node_threads(server->node));
 		td_certs_attach(server->certs, server->node);
 	} else if (!config->security.lenient) {
 		RT_TRY(wait_for_certificate(server, info));
@@ -489,7 +489,7 @@ static void wait_until_led(struct server *server)
 	bool ready = sh_node_wait_ready(server->node, 0);
 	for (; !ready && left_ms > 0 && !td_shutdown_requested(NULL); left_ms -= READY_STEP_MS) {
 		if (left_ms % SEEK_MS == 0) {
-			(void)sh_node_seek(server->node);
+			(void)sh_node_find_peers(server->node);
 		}
 		ready = sh_node_wait_ready(server->node, READY_STEP_MS);
 	}
@@ -535,7 +535,7 @@ static void daemon_stop(struct server *server)
 		td_certs_leave(server->certs);
 	}
 	if (server->node != NULL) {
-		sh_node_hand_over(server->node);
+		sh_node_transfer_leaders(server->node);
 	}
 	td_consumers_stop(server->consumers);
 	if (server->views != NULL) {
@@ -595,7 +595,8 @@ static int daemon_serve(struct server *server)
 	}
 	td_banner_print(&banner, stdout);
 	/* The other nodes may have new addresses: it asks for them until it has found its cluster. */
-	while (server->node != NULL && !sh_node_seek(server->node) && td_shutdown_sleep(SEEK_MS)) {
+	while (server->node != NULL && !sh_node_find_peers(server->node) &&
+		td_shutdown_sleep(SEEK_MS)) {
 	}
 	return td_shutdown_await();
 }

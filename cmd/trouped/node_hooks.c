@@ -9,14 +9,14 @@
 
 static bool hooks_answer(void *arg, struct ac_call *call)
 {
-	struct sh_node_desk cert_hooks = td_certs_hooks(((struct td_node_hooks *)arg)->certs);
+	struct sh_node_hooks cert_hooks = td_certs_hooks(((struct td_node_hooks *)arg)->certs);
 	return cert_hooks.answer(cert_hooks.arg, call);
 }
 
 static void hooks_status(void *arg, struct pr_buffer *fields, struct pr_buffer *attention)
 {
 	struct td_node_hooks *hooks = arg;
-	struct sh_node_desk cert_hooks = td_certs_hooks(hooks->certs);
+	struct sh_node_hooks cert_hooks = td_certs_hooks(hooks->certs);
 	if (cert_hooks.status != NULL) {
 		cert_hooks.status(cert_hooks.arg, fields, attention);
 	}
@@ -81,9 +81,9 @@ static void hooks_dispatch_without_node(void *arg, struct ac_call *call)
 	call->done(call);
 }
 
-struct sh_node_desk td_node_hooks_table(struct td_node_hooks *hooks)
+struct sh_node_hooks td_node_hooks_table(struct td_node_hooks *hooks)
 {
-	return (struct sh_node_desk){.answer = hooks_answer,
+	return (struct sh_node_hooks){.answer = hooks_answer,
 		.status = hooks_status,
 		.follow = hooks->traces != NULL ? hooks_follow : NULL,
 		.arg = hooks};

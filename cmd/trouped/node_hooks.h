@@ -24,7 +24,7 @@ struct td_node_hooks {
 	struct td_auth *auth; /* set before the first call is taken */
 };
 
-struct sh_node_desk td_node_hooks_table(struct td_node_hooks *hooks);
+struct sh_node_hooks td_node_hooks_table(struct td_node_hooks *hooks);
 /* Any call, where there is no node. */
 void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call);
 

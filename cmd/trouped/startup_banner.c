@@ -63,7 +63,7 @@ static void print_memory(const struct td_banner *banner, FILE *to)
 	fprintf(to, "  memory        budgets of %" PRIu64 " MiB in all, of %" PRIu64 " MiB",
 		banner->budget_bytes >> 20, rt_memory_limit() >> 20);
 	if (banner->node != NULL) {
-		uint32_t workers = rt_system_thread_count(sh_node_workers(banner->node));
+		uint32_t workers = rt_system_thread_count(sh_node_threads(banner->node));
 		fprintf(to, "; %u worker thread%s", workers, workers == 1 ? "" : "s");
 	}
 	fputc('\n', to);

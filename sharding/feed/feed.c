@@ -39,13 +39,13 @@ static void feed_end(struct sh_feed_request *request)
 	LIST_REMOVE(request, at);
 	rt_timer_stop(feed->options.host->thread, &request->timer);
 	clear_pieces(request);
-	sh_feed_away_done(request);
+	sh_feed_remote_done(request);
 	ac_page_done(&request->page);
 	sh_filter_done(&request->filter);
 	free(request->position);
 	free(request->marks);
 	free(request->marked_at);
-	free(request->past.places);
+	free(request->mark_read.places);
 	free(request->links);
 	free(request);
 	ac_answer(feed->options.host, call);
@@ -99,7 +99,7 @@ static bool feed_has_news(const struct sh_feed_request *request, uint32_t shard)
 	       sh_feed_committed(request->feed, shard) > request->position[shard];
 }
 
-bool sh_feed_something_new(const struct sh_feed_request *request)
+bool sh_feed_has_new(const struct sh_feed_request *request)
 {
 	uint32_t shards = request->feed->options.shard_count;
 	uint32_t shard = 0;
@@ -115,28 +115,28 @@ void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page)
 {
 	struct sh_feed *feed = request->feed;
 	uint64_t now = rt_thread_now_ms(feed->options.host->thread);
-	bool news = page->more = sh_feed_something_new(request);
+	bool news = page->more = sh_feed_has_new(request);
 	bool enough = page->count > 0 || now >= request->deadline_ms || feed->stopped;
-	enum sh_feed_joined joined = request->away != NULL ? sh_feed_join(request, page)
-				     : enough              ? SH_FEED_FULL
-							   : SH_FEED_HUNGRY;
+	enum sh_feed_joined joined = request->remote != NULL ? sh_feed_join(request, page)
+				     : enough                ? SH_FEED_FULL
+							     : SH_FEED_EMPTY;
 	if (joined == SH_FEED_FULL) {
 		feed_finish(request, page);
 	}
-	if (joined != SH_FEED_HUNGRY) {
+	if (joined != SH_FEED_EMPTY) {
 		return;
 	}
 	ac_page_done(page);
 	clear_pieces(request);
 	uint64_t until = request->deadline_ms;
-	if (request->away != NULL) {
+	if (request->remote != NULL) {
 		until = sh_feed_poll_others(request, now);
 	}
 	if (until == 0) {
 		return;
 	}
 	if (news) {
-		sh_feed_go_on_later(request);
+		sh_feed_continue_later(request);
 	} else {
 		sh_feed_wait(request, now, until);
 	}
@@ -299,7 +299,7 @@ void sh_feed_read_on(struct sh_feed_request *request)
 	sh_feed_was_read(request, &piece.page);
 }
 
-void sh_feed_go_on(struct sh_feed_request *request)
+void sh_feed_continue(struct sh_feed_request *request)
 {
 	if (request->unsure) {
 		sh_feed_check(request);
@@ -308,10 +308,10 @@ void sh_feed_go_on(struct sh_feed_request *request)
 	}
 }
 
-void sh_feed_go_on_later(struct sh_feed_request *request)
+void sh_feed_continue_later(struct sh_feed_request *request)
 {
 	request->later = true;
-	sh_feed_go_on(request);
+	sh_feed_continue(request);
 }
 
 /* ---- calls ---- */
@@ -352,7 +352,7 @@ static const char *feed_read_request(struct sh_feed_request *request)
 	if (in == NULL) {
 		return "payload is not a ReadFeed";
 	}
-	const char *wrong = sh_filter_read(&request->filter, in, feed->options.shard_count);
+	const char *wrong = sh_filter_parse(&request->filter, in, feed->options.shard_count);
 	request->marked = in->marked;
 	if (in->marked || strncmp(in->position, "f2.", 3) == 0) {
 		request->marks =
@@ -448,10 +448,10 @@ struct sh_feed *sh_feed_open(const struct sh_feed_options *options)
 	feed->part_ids = rt_hash_mix(options->instance);
 	rt_timer_init(&feed->quiet, go_quiet);
 	rt_timer_init(&feed->tick, sh_parts_tick);
-	const struct sh_history_options past = {.shard_count = options->shard_count,
+	const struct sh_history_options mark_read = {.shard_count = options->shard_count,
 		.committed = options->committed,
 		.since = options->since};
-	feed->history = sh_history_new(&past);
+	feed->history = sh_history_new(&mark_read);
 	return feed;
 }
 
@@ -466,8 +466,8 @@ void sh_feed_stop(struct sh_feed *feed)
 		if (request->waiting) {
 			sh_feed_stop_waiting(request);
 			sh_feed_finish_empty(request);
-		} else if (request->away != NULL) {
-			sh_feed_away_stop(request);
+		} else if (request->remote != NULL) {
+			sh_feed_remote_stop(request);
 		}
 	}
 }

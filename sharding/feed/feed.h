@@ -30,7 +30,7 @@
 #define SH_FEED_MESSAGE_BYTES (24u * 1024u * 1024u)
 
 struct sh_feed;
-struct sh_place;
+struct sh_location;
 
 struct sh_feed_options {
 	struct ac_host *host; /* of worker 0 */
@@ -44,7 +44,7 @@ struct sh_feed_options {
 	const struct sh_wire *wire;
 	uint64_t instance; /* random, of this process */
 	/* On the worker that owns the shard: finds a node that has it (region.h). */
-	void (*place)(struct rt_thread *worker, struct sh_place *place);
+	void (*place)(struct rt_thread *worker, struct sh_location *place);
 	_Atomic uint64_t *calls; /* under way on the node: reads for other nodes count too */
 };
 

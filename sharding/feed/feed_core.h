@@ -24,7 +24,7 @@
 #define SH_FEED_PIECES     4u
 #define SH_FEED_PART_LISTS 256u
 
-struct sh_feed_away;
+struct sh_feed_remote;
 struct sh_feed_part;
 struct sh_feed_request;
 
@@ -35,7 +35,7 @@ struct sh_feed_piece {
 	struct ac_page page;
 	struct ac_codec *codec; /* for JSON */
 	struct ps_store *store; /* NULL: from memory only */
-	uint32_t looks;         /* records so far */
+	uint32_t scanned;       /* records so far */
 	rt_err err;
 	struct rt_errinfo info;
 };
@@ -59,8 +59,8 @@ struct sh_feed_request {
 	bool marked; /* the answer has marks */
 	bool unsure; /* some of its shards are not here: this is checked again before each read */
 	bool part;   /* it is read for another node: no third one is asked */
-	struct sh_feed_away *away; /* shards that are not here; NULL: there never were any */
-	struct sh_history_read past;
+	struct sh_feed_remote *remote; /* shards that are not here; NULL: there never were any */
+	struct sh_history_read mark_read;
 	struct ac_page page; /* the answer, while its marks are read */
 	uint32_t limit, max_bytes;
 	bool sized; /* max_bytes was asked for */
@@ -143,11 +143,11 @@ void sh_feed_finish_empty(struct sh_feed_request *request);
 void sh_feed_send(struct sh_feed_request *request); /* request->page */
 void sh_feed_fail(struct sh_feed_request *request, uint32_t code, const char *format, ...)
 	RT_PRINTF(3, 4);
-bool sh_feed_something_new(const struct sh_feed_request *request);
+bool sh_feed_has_new(const struct sh_feed_request *request);
 /* Reads new events, and answers or waits. */
-void sh_feed_go_on(struct sh_feed_request *request);
-void sh_feed_go_on_later(struct sh_feed_request *request); /* by reader threads */
-void sh_feed_read_on(struct sh_feed_request *request);     /* its position was checked */
+void sh_feed_continue(struct sh_feed_request *request);
+void sh_feed_continue_later(struct sh_feed_request *request); /* by reader threads */
+void sh_feed_read_on(struct sh_feed_request *request);        /* its position was checked */
 /* The page is read. Answers with it if it has events or time is up; else reads on, or waits. */
 void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page);
 
@@ -157,28 +157,28 @@ void sh_feed_check(struct sh_feed_request *request);
 /* Sends the page once the marks of its position are known. */
 void sh_feed_mark(struct sh_feed_request *request);
 /* Fails the request: its position in this shard is not in this store's history. */
-void sh_feed_gone(struct sh_feed_request *request, uint32_t shard);
+void sh_feed_fail_gone(struct sh_feed_request *request, uint32_t shard);
 
 /* ---- feed_remote.c ---- */
 /* The request wants a shard that is not here, or whose log is shorter here than its position. */
-void sh_feed_lack(struct sh_feed_request *request, uint32_t shard);
+void sh_feed_note_remote(struct sh_feed_request *request, uint32_t shard);
 /* All shards that are lacking are known: reads them at other nodes, then goes on. */
-void sh_feed_seek(struct sh_feed_request *request);
+void sh_feed_read_remote(struct sh_feed_request *request);
 /* Another node has answered. */
 void sh_feed_part_came(struct sh_feed_request *request);
 enum sh_feed_joined {
-	SH_FEED_FULL,   /* the page is the answer */
-	SH_FEED_HUNGRY, /* there are no events yet */
-	SH_FEED_FAILED  /* the request is gone */
+	SH_FEED_FULL,  /* the page is the answer */
+	SH_FEED_EMPTY, /* there are no events yet */
+	SH_FEED_FAILED /* the request is gone */
 };
 /* Adds events that other nodes sent. page->more: there are new ones here. */
 enum sh_feed_joined sh_feed_join(struct sh_feed_request *request, struct ac_page *page);
 /* Before the request waits: asks other nodes to wait too. Returns until when it waits; 0: it does
  * not, as its timer runs already. */
 uint64_t sh_feed_poll_others(struct sh_feed_request *request, uint64_t now);
-void sh_feed_away_time(struct sh_feed_request *request); /* its timer has run out */
-void sh_feed_away_stop(struct sh_feed_request *request); /* the feed stops */
-void sh_feed_away_done(struct sh_feed_request *request);
+void sh_feed_remote_timeout(struct sh_feed_request *request); /* its timer has run out */
+void sh_feed_remote_stop(struct sh_feed_request *request);    /* the feed stops */
+void sh_feed_remote_done(struct sh_feed_request *request);
 
 /* ---- feed_wait.c ---- */
 /* Waits until an event is committed that the request wants, or until its time is up. */

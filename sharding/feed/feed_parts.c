@@ -57,7 +57,7 @@ static void feed_parts_drop(struct sh_feed *feed, struct sh_feed_part *part)
 	}
 	*at = part->next;
 	if (part->request != NULL) {
-		sh_bits_leave(part->request->away->asked, part->shards);
+		sh_bits_subtract(part->request->remote->asked, part->shards);
 	} else {
 		feed->kept_bytes -= part->size;
 	}
@@ -69,7 +69,7 @@ static void feed_parts_drop(struct sh_feed *feed, struct sh_feed_part *part)
 static struct rt_bytes reader_of(const struct sh_feed_request *request)
 {
 	static char none[] = "";
-	Troupe__ReadFeed same = *request->away->in;
+	Troupe__ReadFeed same = *request->remote->in;
 	same.position = none;
 	same.wait_ms = 0;
 	same.n_shards = 0;
@@ -83,8 +83,9 @@ static struct rt_bytes reader_of(const struct sh_feed_request *request)
 void sh_parts_begin(struct sh_feed_request *request)
 {
 	struct rt_bytes reader = reader_of(request);
-	request->away->reader = reader;
-	request->away->parts = feed_parts_list_of(request->feed, rt_hash(reader.data, reader.size));
+	request->remote->reader = reader;
+	request->remote->parts =
+		feed_parts_list_of(request->feed, rt_hash(reader.data, reader.size));
 }
 
 /* The request's first part in the list, from `part` on. */
@@ -99,7 +100,7 @@ static struct sh_feed_part *feed_parts_own(
 
 static struct sh_feed_part *first_of(const struct sh_feed_request *request)
 {
-	return feed_parts_own(request, *request->away->parts);
+	return feed_parts_own(request, *request->remote->parts);
 }
 
 static struct sh_feed_part *part_new(
@@ -116,10 +117,10 @@ static struct sh_feed_part *part_new(
 	part->reader = reader_of(request);
 	/* An answer finds the part by its id, a request by the reader's hash: so the id is made to
 	 * lead to the same list. */
-	struct sh_feed_part **list = request->away->parts;
+	struct sh_feed_part **list = request->remote->parts;
 	part->id = ++feed->part_ids * SH_FEED_PART_LISTS + (uint64_t)(list - feed->parts);
 	memcpy(part->shards, shards, sizeof(part->shards));
-	sh_bits_join(request->away->asked, shards);
+	sh_bits_union(request->remote->asked, shards);
 	part->next = *list;
 	*list = part;
 	feed->part_count++;
@@ -134,7 +135,7 @@ static rt_err send_read(struct sh_feed_request *request, struct sh_feed_part *pa
 	const struct sh_feed *feed = request->feed;
 	const struct sh_wire *wire = feed->options.wire;
 	uint32_t shards[SH_SHARDS_MAX];
-	Troupe__ReadFeed read = *request->away->in;
+	Troupe__ReadFeed read = *request->remote->in;
 	read.n_shards = 0;
 	read.shards = shards;
 	for (uint32_t i = 0; i < feed->options.shard_count; i++) {
@@ -178,12 +179,12 @@ void sh_parts_ask(
 {
 	struct sh_feed *feed = request->feed;
 	struct rt_thread *worker = feed->options.host->thread;
-	struct sh_feed_away *away = request->away;
+	struct sh_feed_remote *remote = request->remote;
 	uint32_t count = feed->options.shard_count;
 	struct sh_feed_part *part = part_new(request, node, shards);
 	char *position = RT_MUST(malloc(PR_POSITION_MAX(count)));
 	part->waits = wait_ms > 0;
-	part->behind = sh_bits_meet(shards, away->more);
+	part->behind = sh_bits_overlap(shards, remote->more);
 	part->until_ms = rt_thread_now_ms(worker) + wait_ms + ANSWER_MS;
 	for (uint32_t i = 0; i < count; i++) {
 		if (sh_bits_has(shards, i)) {
@@ -193,7 +194,7 @@ void sh_parts_ask(
 	}
 	pr_position_print_marked(
 		part->from, request->marks == NULL ? NULL : part->marks, count, position);
-	if (sh_bits_meet(shards, away->at_end)) {
+	if (sh_bits_overlap(shards, remote->at_end)) {
 		snprintf(position, PR_POSITION_MAX(count), "end");
 	}
 	rt_err err = feed->part_count > SH_PARTS_MAX ? RT_E_FULL
@@ -224,7 +225,7 @@ void sh_parts_leave(struct sh_feed_request *request)
 {
 	for (struct sh_feed_part *part = first_of(request), *next; part != NULL; part = next) {
 		next = feed_parts_own(request, part->next);
-		sh_bits_leave(request->away->asked, part->shards);
+		sh_bits_subtract(request->remote->asked, part->shards);
 		part->request = NULL;
 		if (part->answered) {
 			feed_parts_shelve(request->feed, part);
@@ -245,30 +246,30 @@ static bool stands_there(const struct sh_feed_request *request, const struct sh_
 
 static bool feed_parts_fits(const struct sh_feed_request *request, const struct sh_feed_part *part)
 {
-	const struct sh_feed_away *away = request->away;
+	const struct sh_feed_remote *remote = request->remote;
 	for (uint32_t i = 0; i < SH_BITS; i++) {
-		uint64_t open = away->shards[i] & ~away->asked[i] & ~away->at_end[i];
+		uint64_t open = remote->shards[i] & ~remote->asked[i] & ~remote->at_end[i];
 		if ((part->shards[i] & ~open) != 0) {
 			return false;
 		}
 	}
-	return rt_bytes_equal(part->reader, away->reader) && stands_there(request, part);
+	return rt_bytes_equal(part->reader, remote->reader) && stands_there(request, part);
 }
 
 void sh_parts_adopt(struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;
-	struct sh_feed_away *away = request->away;
-	for (struct sh_feed_part *part = *away->parts; part != NULL; part = part->next) {
+	struct sh_feed_remote *remote = request->remote;
+	for (struct sh_feed_part *part = *remote->parts; part != NULL; part = part->next) {
 		if (part->request == NULL && feed_parts_fits(request, part)) {
 			part->request = request;
 			feed->kept_bytes -= part->size;
-			sh_bits_join(away->asked, part->shards);
+			sh_bits_union(remote->asked, part->shards);
 			if (part->waits) { /* If there were events, they would have come. */
-				sh_bits_join(away->clear, part->shards);
+				sh_bits_union(remote->clear, part->shards);
 			}
 			if (part->behind) {
-				sh_bits_join(away->more, part->shards);
+				sh_bits_union(remote->more, part->shards);
 			}
 		}
 	}
@@ -399,7 +400,7 @@ bool sh_parts_pending(const struct sh_feed_request *request)
 	return part != NULL;
 }
 
-bool sh_parts_bring(const struct sh_feed_request *request)
+bool sh_parts_have_events(const struct sh_feed_request *request)
 {
 	struct sh_feed_part *part = first_of(request);
 	while (part != NULL && (!part->answered || part->page.events == 0)) {
@@ -424,7 +425,7 @@ static size_t events_size(const struct sh_feed_part *part)
 static bool feed_parts_add(
 	struct sh_feed_request *request, struct sh_feed_part *part, struct ac_page *page)
 {
-	struct sh_feed_away *away = request->away;
+	struct sh_feed_remote *remote = request->remote;
 	uint32_t limit = request->limit != 0 ? request->limit
 			 : request->sized    ? UINT32_MAX
 					     : AC_PAGE_EVENTS;
@@ -442,23 +443,23 @@ static bool feed_parts_add(
 			sh_feed_set_mark(request, i, part->marks[i]);
 		}
 	}
-	sh_bits_leave(away->at_end, part->shards);
-	sh_bits_join(away->clear, part->shards);
-	sh_bits_leave(away->more, part->shards);
+	sh_bits_subtract(remote->at_end, part->shards);
+	sh_bits_union(remote->clear, part->shards);
+	sh_bits_subtract(remote->more, part->shards);
 	if (part->page.more) {
-		sh_bits_join(away->more, part->shards);
+		sh_bits_union(remote->more, part->shards);
 	}
 	return true;
 }
 
 static void take_failure(struct sh_feed_request *request, const struct sh_feed_part *part)
 {
-	struct sh_feed_away *away = request->away;
-	snprintf(away->why, sizeof(away->why), "node %llu: %s", (unsigned long long)part->node,
+	struct sh_feed_remote *remote = request->remote;
+	snprintf(remote->why, sizeof(remote->why), "node %llu: %s", (unsigned long long)part->node,
 		(const char *)part->bytes);
 	forget_route(request->feed, part);
-	sh_bits_leave(away->clear, part->shards);
-	sh_bits_leave(away->placed, part->shards);
+	sh_bits_subtract(remote->clear, part->shards);
+	sh_bits_subtract(remote->placed, part->shards);
 }
 
 /* A part whose node says that the position is not in the store's history; NULL: none. */
@@ -488,7 +489,7 @@ bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page)
 			take_failure(request, part);
 		} else if (!stands_there(request, part)) {
 			/* These events were read here meanwhile. */
-			sh_bits_leave(request->away->clear, part->shards);
+			sh_bits_subtract(request->remote->clear, part->shards);
 		} else if (!feed_parts_add(request, part, page)) {
 			page->more = true; /* The part stays for the next page. */
 			continue;

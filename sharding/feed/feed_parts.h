@@ -20,23 +20,23 @@
 #define SH_PARTS_MAX   16384u
 #define SH_PARTS_BYTES rt_budget(RT_BUDGET_PAGES)
 
-static inline void sh_bits_drop(uint64_t *bits, uint32_t shard)
+static inline void sh_bits_remove(uint64_t *bits, uint32_t shard)
 {
 	bits[shard / 64] &= ~(UINT64_C(1) << shard % 64);
 }
-static inline void sh_bits_join(uint64_t *bits, const uint64_t *others)
+static inline void sh_bits_union(uint64_t *bits, const uint64_t *others)
 {
 	for (uint32_t i = 0; i < SH_BITS; i++) {
 		bits[i] |= others[i];
 	}
 }
-static inline void sh_bits_leave(uint64_t *bits, const uint64_t *others)
+static inline void sh_bits_subtract(uint64_t *bits, const uint64_t *others)
 {
 	for (uint32_t i = 0; i < SH_BITS; i++) {
 		bits[i] &= ~others[i];
 	}
 }
-static inline bool sh_bits_meet(const uint64_t *bits, const uint64_t *others)
+static inline bool sh_bits_overlap(const uint64_t *bits, const uint64_t *others)
 {
 	uint64_t both = 0;
 	for (uint32_t i = 0; i < SH_BITS; i++) {
@@ -46,7 +46,7 @@ static inline bool sh_bits_meet(const uint64_t *bits, const uint64_t *others)
 }
 
 /* Of a request that wants shards which are not here. One bit for each shard. */
-struct sh_feed_away {
+struct sh_feed_remote {
 	Troupe__ReadFeed *in;
 	struct rt_bytes reader;      /* malloc'd: what is asked for, without places and time */
 	struct sh_feed_part **parts; /* the list of feed->parts that has this reader's */
@@ -73,7 +73,7 @@ void sh_parts_adopt(struct sh_feed_request *request);
 /* Some parts were asked for the events of this moment, and have not come. */
 bool sh_parts_pending(const struct sh_feed_request *request);
 /* Some have events. */
-bool sh_parts_bring(const struct sh_feed_request *request);
+bool sh_parts_have_events(const struct sh_feed_request *request);
 /* Puts the parts that have come into the page, as far as it has room. False: the request has
  * failed. */
 bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page);

@@ -1,7 +1,7 @@
 /* Reads records from memory (tails) and from logs into pages. */
 #include "sharding/feed/feed_core.h"
 
-#define LOOKS_MAX 32768u /* records that one piece looks at, wanted or not */
+#define SCAN_MAX 32768u /* records that one piece looks at, wanted or not */
 
 struct shard_read {
 	struct sh_feed_piece *piece;
@@ -13,7 +13,7 @@ static bool has_enough(const struct shard_read *read)
 {
 	const struct sh_feed_piece *piece = read->piece;
 	return ac_page_full(&piece->page) || piece->page.size >= read->stop ||
-	       piece->looks >= LOOKS_MAX || piece->err != RT_OK;
+	       piece->scanned >= SCAN_MAX || piece->err != RT_OK;
 }
 
 static rt_err feed_read_add_record(struct shard_read *read, uint64_t offset, struct rt_bytes bytes)
@@ -22,7 +22,7 @@ static rt_err feed_read_add_record(struct shard_read *read, uint64_t offset, str
 	const struct sh_filter *filter = &piece->request->filter;
 	struct ps_record record;
 	RT_TRY(ps_record_begin(bytes, &record));
-	if (!sh_filter_takes(filter, &record)) {
+	if (!sh_filter_matches(filter, &record)) {
 		return RT_OK;
 	}
 	struct ac_page_row row = {
@@ -36,7 +36,7 @@ static bool feed_read_take_record(void *arg, uint64_t offset, struct rt_bytes by
 {
 	struct shard_read *read = arg;
 	struct sh_feed_piece *piece = read->piece;
-	piece->looks++;
+	piece->scanned++;
 	piece->err = feed_read_add_record(read, offset, bytes);
 	if (piece->err != RT_OK) {
 		piece->err = rt_errinfo_set(&piece->info, piece->err,
@@ -53,7 +53,7 @@ static bool read_tail(struct shard_read *read, uint64_t upto)
 {
 	struct sh_feed_piece *piece = read->piece;
 	struct sh_tail_view view;
-	if (!sh_tails_take(piece->request->feed->options.tails, read->shard,
+	if (!sh_tails_acquire(piece->request->feed->options.tails, read->shard,
 		    piece->request->position[read->shard] + 1, upto, read->stop - piece->page.size,
 		    &view)) {
 		return false;
@@ -62,7 +62,7 @@ static bool read_tail(struct shard_read *read, uint64_t upto)
 		i < view.count && feed_read_take_record(read, view.from + i, view.records[i].bytes);
 		i++) {
 	}
-	sh_tails_give(&view);
+	sh_tails_release(&view);
 	return true;
 }
 
@@ -104,7 +104,7 @@ void sh_feed_read(struct sh_feed_piece *piece)
 {
 	struct sh_feed_request *request = piece->request;
 	uint32_t shards = request->feed->options.shard_count;
-	while (piece->err == RT_OK && piece->looks < LOOKS_MAX && !ac_page_full(&piece->page)) {
+	while (piece->err == RT_OK && piece->scanned < SCAN_MAX && !ac_page_full(&piece->page)) {
 		/* Relaxed: it only gives each number once. */
 		uint32_t at = atomic_fetch_add_explicit(&request->cursor, 1, memory_order_relaxed);
 		if (at >= shards) {

@@ -21,7 +21,7 @@
 #define PATIENCE_MS 3000u /* a request waits at least so long for such a shard */
 #define POLL_MS     5000u /* a long poll at another node; then the next one begins */
 
-static uint64_t feed_away_now_ms(const struct sh_feed_request *request)
+static uint64_t feed_remote_now_ms(const struct sh_feed_request *request)
 {
 	return rt_thread_now_ms(request->feed->options.host->thread);
 }
@@ -29,9 +29,9 @@ static uint64_t feed_away_now_ms(const struct sh_feed_request *request)
 /* ---- what is lacking ---- */
 
 /* The request fails before its caller gives up, if the caller said when. */
-static uint64_t feed_away_patience(const struct sh_feed_request *request)
+static uint64_t feed_remote_deadline(const struct sh_feed_request *request)
 {
-	uint64_t until = feed_away_now_ms(request) + PATIENCE_MS;
+	uint64_t until = feed_remote_now_ms(request) + PATIENCE_MS;
 	uint64_t given_up = request->call->deadline_ms;
 	if (given_up != 0 && until + AGAIN_MS > given_up) {
 		until = given_up > AGAIN_MS ? given_up - AGAIN_MS : 0;
@@ -39,62 +39,62 @@ static uint64_t feed_away_patience(const struct sh_feed_request *request)
 	return until < request->deadline_ms ? request->deadline_ms : until;
 }
 
-static struct sh_feed_away *away_new(const struct sh_feed_request *request)
+static struct sh_feed_remote *remote_new(const struct sh_feed_request *request)
 {
 	struct rt_bytes payload = request->call->in.payload;
-	struct sh_feed_away *away = RT_MUST(calloc(1, sizeof(*away)));
-	away->until_ms = feed_away_patience(request);
-	away->in = RT_MUST(troupe__read_feed__unpack(NULL, payload.size, payload.data));
-	return away;
+	struct sh_feed_remote *remote = RT_MUST(calloc(1, sizeof(*remote)));
+	remote->until_ms = feed_remote_deadline(request);
+	remote->in = RT_MUST(troupe__read_feed__unpack(NULL, payload.size, payload.data));
+	return remote;
 }
 
-void sh_feed_lack(struct sh_feed_request *request, uint32_t shard)
+void sh_feed_note_remote(struct sh_feed_request *request, uint32_t shard)
 {
 	bool here = sh_feed_committed(request->feed, shard) > 0;
-	if (request->away == NULL) {
-		request->away = away_new(request);
+	if (request->remote == NULL) {
+		request->remote = remote_new(request);
 		sh_parts_begin(request);
 	}
-	struct sh_feed_away *away = request->away;
+	struct sh_feed_remote *remote = request->remote;
 	request->unsure = true;
-	if (here && sh_bits_has(away->stay, shard)) {
+	if (here && sh_bits_has(remote->stay, shard)) {
 		return;
 	}
-	sh_bits_add(away->shards, shard);
-	if (request->position[shard] == 0 && strcmp(away->in->position, "end") == 0) {
-		sh_bits_add(away->at_end, shard);
+	sh_bits_add(remote->shards, shard);
+	if (request->position[shard] == 0 && strcmp(remote->in->position, "end") == 0) {
+		sh_bits_add(remote->at_end, shard);
 	}
 }
 
-void sh_feed_away_done(struct sh_feed_request *request)
+void sh_feed_remote_done(struct sh_feed_request *request)
 {
-	struct sh_feed_away *away = request->away;
-	if (away != NULL) {
+	struct sh_feed_remote *remote = request->remote;
+	if (remote != NULL) {
 		sh_parts_leave(request);
-		troupe__read_feed__free_unpacked(away->in, NULL);
-		rt_bytes_free(away->reader);
-		free(away);
-		request->away = NULL;
+		troupe__read_feed__free_unpacked(remote->in, NULL);
+		rt_bytes_free(remote->reader);
+		free(remote);
+		request->remote = NULL;
 	}
 }
 
 /* The first shard of which it is not known whether it has events; shard_count: there is none. */
 static uint32_t first_unclear(const struct sh_feed_request *request)
 {
-	const struct sh_feed_away *away = request->away;
+	const struct sh_feed_remote *remote = request->remote;
 	uint32_t shards = request->feed->options.shard_count;
 	uint32_t i = 0;
 	while (i < shards &&
-		(!sh_bits_has(away->shards, i) ||
-			(sh_bits_has(away->clear, i) && !sh_bits_has(away->at_end, i)))) {
+		(!sh_bits_has(remote->shards, i) ||
+			(sh_bits_has(remote->clear, i) && !sh_bits_has(remote->at_end, i)))) {
 		i++;
 	}
 	return i;
 }
 
-static void feed_away_fail(struct sh_feed_request *request, uint32_t shard)
+static void feed_remote_fail(struct sh_feed_request *request, uint32_t shard)
 {
-	const char *why = request->away->why;
+	const char *why = request->remote->why;
 	request->call->out.retry_after_ms = 100;
 	sh_feed_fail(request, TROUPE__CODE__CODE_UNAVAILABLE,
 		request->part ? "shard %u is not held by this node (now)%s%s"
@@ -104,16 +104,16 @@ static void feed_away_fail(struct sh_feed_request *request, uint32_t shard)
 
 /* ---- reading at other nodes ---- */
 
-static void feed_away_gathered(struct sh_feed_request *request)
+static void feed_remote_gathered(struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;
 	struct ac_page page;
-	request->away->gathering = false;
+	request->remote->gathering = false;
 	rt_timer_stop(feed->options.host->thread, &request->timer);
 	/* Nothing is shown before the whole position is known. The events of other nodes go first
 	 * half of the time, since the page may be full with either. */
-	if (sh_bits_meet(request->away->at_end, request->away->shards) ||
-		(sh_parts_bring(request) && rt_hash_mix(feed->turn++) % 2 == 0)) {
+	if (sh_bits_overlap(request->remote->at_end, request->remote->shards) ||
+		(sh_parts_have_events(request) && rt_hash_mix(feed->turn++) % 2 == 0)) {
 		ac_page_init(&page, false, 0);
 		sh_feed_was_read(request, &page);
 	} else {
@@ -123,15 +123,15 @@ static void feed_away_gathered(struct sh_feed_request *request)
 
 static bool is_open(const struct sh_feed_request *request, uint32_t shard, bool clear)
 {
-	const struct sh_feed_away *away = request->away;
-	return sh_bits_has(away->shards, shard) && !sh_bits_has(away->asked, shard) &&
-	       (!clear || sh_bits_has(away->clear, shard)) && request->feed->routes[shard] != 0;
+	const struct sh_feed_remote *remote = request->remote;
+	return sh_bits_has(remote->shards, shard) && !sh_bits_has(remote->asked, shard) &&
+	       (!clear || sh_bits_has(remote->clear, shard)) && request->feed->routes[shard] != 0;
 }
 
 /* Asks the other nodes, each once, for the shards that were not asked for yet. With wait_ms, only
  * for those that are known to have nothing now. What is read for another node asks nobody. False:
  * there was no such shard. */
-static bool feed_away_ask(struct sh_feed_request *request, uint32_t wait_ms)
+static bool feed_remote_ask(struct sh_feed_request *request, uint32_t wait_ms)
 {
 	struct sh_feed *feed = request->feed;
 	uint32_t count = feed->options.shard_count;
@@ -155,75 +155,75 @@ static bool feed_away_ask(struct sh_feed_request *request, uint32_t wait_ms)
 
 static void ask_now(struct sh_feed_request *request)
 {
-	if (feed_away_ask(request, 0) && sh_parts_pending(request)) {
-		request->away->gathering = true;
+	if (feed_remote_ask(request, 0) && sh_parts_pending(request)) {
+		request->remote->gathering = true;
 		rt_timer_start(request->feed->options.host->thread, &request->timer, LATE_MS);
 	} else {
-		feed_away_gathered(request);
+		feed_remote_gathered(request);
 	}
 }
 
 /* ---- where the shards are ---- */
 
 /* Goes from worker to worker: each knows the leaders of its own shards. */
-struct inquiry {
+struct lookup {
 	struct rt_post post; /* first */
 	struct sh_feed_request *request;
 	uint32_t worker, count;
-	struct sh_place places[];
+	struct sh_location places[];
 };
 
 /* False: the request has failed. */
-static bool feed_away_take_place(struct sh_feed_request *request, const struct sh_place *place)
+static bool feed_remote_take_place(struct sh_feed_request *request, const struct sh_location *place)
 {
-	struct sh_feed_away *away = request->away;
-	if (place->over) {
-		sh_feed_gone(request, place->shard);
+	struct sh_feed_remote *remote = request->remote;
+	if (place->past_end) {
+		sh_feed_fail_gone(request, place->shard);
 		return false;
 	}
 	if (!request->part) {
 		request->feed->routes[place->shard] = place->node;
 	}
 	if (place->here && (request->part || place->node == 0)) {
-		sh_bits_add(away->stay, place->shard); /* The log here will get there. */
-		sh_bits_drop(away->shards, place->shard);
+		sh_bits_add(remote->stay, place->shard); /* The log here will get there. */
+		sh_bits_remove(remote->shards, place->shard);
 	} else if (request->part) {
-		feed_away_fail(request, place->shard);
+		feed_remote_fail(request, place->shard);
 		return false;
 	}
 	return true;
 }
 
-static void feed_away_inquired(struct inquiry *inquiry)
+static void feed_remote_inquired(struct lookup *lookup)
 {
-	struct sh_feed_request *request = inquiry->request;
+	struct sh_feed_request *request = lookup->request;
 	uint32_t i = 0;
-	while (i < inquiry->count && feed_away_take_place(request, &inquiry->places[i])) {
+	while (i < lookup->count && feed_remote_take_place(request, &lookup->places[i])) {
 		i++;
 	}
-	if (i == inquiry->count) {
+	if (i == lookup->count) {
 		ask_now(request);
 	}
-	free(inquiry);
+	free(lookup);
 }
 
-static void feed_away_inquire(struct rt_thread *worker, struct rt_post *post)
+static void feed_remote_inquire(struct rt_thread *worker, struct rt_post *post)
 {
-	struct inquiry *inquiry = (struct inquiry *)post;
+	struct lookup *lookup = (struct lookup *)post;
 	struct rt_system *system = rt_thread_system(worker);
 	uint32_t workers = rt_system_thread_count(system);
-	if (inquiry->worker == workers) { /* back on the first one */
-		feed_away_inquired(inquiry);
+	if (lookup->worker == workers) { /* back on the first one */
+		feed_remote_inquired(lookup);
 		return;
 	}
-	for (uint32_t i = 0; i < inquiry->count; i++) {
-		if (inquiry->places[i].shard % workers == inquiry->worker) {
-			inquiry->request->feed->options.place(worker, &inquiry->places[i]);
+	for (uint32_t i = 0; i < lookup->count; i++) {
+		if (lookup->places[i].shard % workers == lookup->worker) {
+			lookup->request->feed->options.place(worker, &lookup->places[i]);
 		}
 	}
-	inquiry->worker++;
+	lookup->worker++;
 	post->next = NULL;
-	rt_thread_post(rt_system_thread(system, inquiry->worker % workers), post);
+	rt_thread_post(rt_system_thread(system, lookup->worker % workers), post);
 }
 
 /* If the position is ahead of the log here, only the leader knows more. If the shard is not here,
@@ -231,36 +231,36 @@ static void feed_away_inquire(struct rt_thread *worker, struct rt_post *post)
  * that each believe the other has a shard would ask each other for ever. */
 static bool has_to_be_placed(const struct sh_feed_request *request, uint32_t shard, bool here)
 {
-	const struct sh_feed_away *away = request->away;
-	return sh_bits_has(away->shards, shard) && !sh_bits_has(away->asked, shard) &&
-	       (here ? !sh_bits_has(away->placed, shard)
+	const struct sh_feed_remote *remote = request->remote;
+	return sh_bits_has(remote->shards, shard) && !sh_bits_has(remote->asked, shard) &&
+	       (here ? !sh_bits_has(remote->placed, shard)
 		     : request->part || request->feed->routes[shard] == 0);
 }
 
-void sh_feed_seek(struct sh_feed_request *request)
+void sh_feed_read_remote(struct sh_feed_request *request)
 {
 	struct sh_feed *feed = request->feed;
-	struct sh_feed_away *away = request->away;
+	struct sh_feed_remote *remote = request->remote;
 	uint32_t shards = feed->options.shard_count;
 	sh_parts_adopt(request);
-	struct inquiry *inquiry =
-		RT_MUST(calloc(1, sizeof(*inquiry) + shards * sizeof(struct sh_place)));
-	inquiry->post.run = feed_away_inquire;
-	inquiry->request = request;
+	struct lookup *lookup =
+		RT_MUST(calloc(1, sizeof(*lookup) + shards * sizeof(struct sh_location)));
+	lookup->post.run = feed_remote_inquire;
+	lookup->request = request;
 	for (uint32_t i = 0; i < shards; i++) {
 		bool here = sh_feed_committed(feed, i) > 0;
 		if (has_to_be_placed(request, i, here)) {
-			inquiry->places[inquiry->count++] = (struct sh_place){.shard = i,
+			lookup->places[lookup->count++] = (struct sh_location){.shard = i,
 				.offset = request->position[i],
 				.here = here,
-				.but = feed->refused[i]};
-			sh_bits_add(away->placed, i);
+				.exclude = feed->refused[i]};
+			sh_bits_add(remote->placed, i);
 		}
 	}
-	if (inquiry->count > 0) {
-		feed_away_inquire(feed->options.host->thread, &inquiry->post);
+	if (lookup->count > 0) {
+		feed_remote_inquire(feed->options.host->thread, &lookup->post);
 	} else {
-		free(inquiry);
+		free(lookup);
 		ask_now(request);
 	}
 }
@@ -272,62 +272,62 @@ void sh_feed_part_came(struct sh_feed_request *request)
 	if (request->waiting) {
 		sh_feed_stop_waiting(request);
 		sh_feed_check(request);
-	} else if (request->away->gathering && !sh_parts_pending(request)) {
-		feed_away_gathered(request);
+	} else if (request->remote->gathering && !sh_parts_pending(request)) {
+		feed_remote_gathered(request);
 	}
 }
 
 enum sh_feed_joined sh_feed_join(struct sh_feed_request *request, struct ac_page *page)
 {
 	struct sh_feed *feed = request->feed;
-	struct sh_feed_away *away = request->away;
-	uint64_t now = feed_away_now_ms(request);
+	struct sh_feed_remote *remote = request->remote;
+	uint64_t now = feed_remote_now_ms(request);
 	if (!sh_parts_take(request, page)) {
 		return SH_FEED_FAILED;
 	}
 	uint32_t unclear = first_unclear(request);
 	bool all = unclear == feed->options.shard_count;
-	page->more = page->more || !all || sh_bits_meet(away->more, away->shards);
+	page->more = page->more || !all || sh_bits_overlap(remote->more, remote->shards);
 	if (page->count > 0 || (all && (now >= request->deadline_ms || feed->stopped))) {
 		return SH_FEED_FULL;
 	}
-	if (!all && (now >= away->until_ms || feed->stopped)) {
+	if (!all && (now >= remote->until_ms || feed->stopped)) {
 		ac_page_done(page);
-		feed_away_fail(request, unclear);
+		feed_remote_fail(request, unclear);
 		return SH_FEED_FAILED;
 	}
-	return SH_FEED_HUNGRY;
+	return SH_FEED_EMPTY;
 }
 
 uint64_t sh_feed_poll_others(struct sh_feed_request *request, uint64_t now)
 {
-	struct sh_feed_away *away = request->away;
-	if (sh_bits_meet(away->at_end, away->shards)) {
-		away->resting = true;
+	struct sh_feed_remote *remote = request->remote;
+	if (sh_bits_overlap(remote->at_end, remote->shards)) {
+		remote->resting = true;
 		rt_timer_start(request->feed->options.host->thread, &request->timer, AGAIN_MS);
 		return 0;
 	}
 	uint64_t left = request->deadline_ms > now ? request->deadline_ms - now : 0;
 	if (left > 0) {
-		(void)feed_away_ask(request, left < POLL_MS ? (uint32_t)left : POLL_MS);
+		(void)feed_remote_ask(request, left < POLL_MS ? (uint32_t)left : POLL_MS);
 	}
 	return first_unclear(request) == request->feed->options.shard_count ? request->deadline_ms
 									    : now + AGAIN_MS;
 }
 
-void sh_feed_away_time(struct sh_feed_request *request)
+void sh_feed_remote_timeout(struct sh_feed_request *request)
 {
-	request->away->resting = false;
-	if (request->away->gathering) {
-		feed_away_gathered(request);
+	request->remote->resting = false;
+	if (request->remote->gathering) {
+		feed_remote_gathered(request);
 	} else {
 		sh_feed_check(request);
 	}
 }
 
-void sh_feed_away_stop(struct sh_feed_request *request)
+void sh_feed_remote_stop(struct sh_feed_request *request)
 {
-	if (request->away->gathering || request->away->resting) {
+	if (request->remote->gathering || request->remote->resting) {
 		sh_feed_fail(request, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
 	}
 }

@@ -86,9 +86,9 @@ void sh_feed_wait(struct sh_feed_request *request, uint64_t now, uint64_t until)
 	for (uint32_t i = 0; others == 0 && i < feed->options.shard_count; i++) {
 		feed->seen[i] = sh_feed_committed(feed, i); /* No request waited for these. */
 	}
-	if (sh_feed_something_new(request)) {
+	if (sh_feed_has_new(request)) {
 		atomic_fetch_sub_explicit(&feed->waiting, 1, memory_order_relaxed);
-		sh_feed_go_on_later(request);
+		sh_feed_continue_later(request);
 		return;
 	}
 	request->waiting = true;
@@ -103,8 +103,8 @@ void sh_feed_time_is_up(struct rt_thread *worker, struct rt_timer *timer)
 	if (request->waiting) {
 		sh_feed_stop_waiting(request);
 	}
-	if (request->away != NULL) {
-		sh_feed_away_time(request);
+	if (request->remote != NULL) {
+		sh_feed_remote_timeout(request);
 	} else {
 		sh_feed_finish_empty(request);
 	}
@@ -112,7 +112,7 @@ void sh_feed_time_is_up(struct rt_thread *worker, struct rt_timer *timer)
 
 /* ---- commits ---- */
 
-struct look {
+struct scan {
 	struct sh_feed *feed;
 	uint32_t shard;
 	uint64_t offset;
@@ -120,69 +120,69 @@ struct look {
 	struct sh_feed_request *woken; /* requests that are to read now */
 };
 
-static void feed_wait_wake(struct look *look, struct sh_feed_request *request)
+static void feed_wait_wake(struct scan *scan, struct sh_feed_request *request)
 {
 	sh_feed_stop_waiting(request);
-	ac_count(&look->feed->woken, 1);
-	request->next_woken = look->woken;
-	look->woken = request;
+	ac_count(&scan->feed->woken, 1);
+	request->next_woken = scan->woken;
+	scan->woken = request;
 }
 
-static bool is_for(const struct look *look, const struct sh_feed_request *request)
+static bool is_for(const struct scan *scan, const struct sh_feed_request *request)
 {
 	const struct sh_filter *filter = &request->filter;
-	return sh_filter_has(filter, look->shard) &&
-	       look->offset > request->position[look->shard] &&
-	       sh_filter_takes(filter, &look->record) &&
-	       (filter->tag.size == 0 || sh_filter_tagged(filter, &look->record));
+	return sh_filter_has(filter, scan->shard) &&
+	       scan->offset > request->position[scan->shard] &&
+	       sh_filter_matches(filter, &scan->record) &&
+	       (filter->tag.size == 0 || sh_filter_tagged(filter, &scan->record));
 }
 
-static void wake_list(struct look *look, const struct sh_feed_links *list)
+static void wake_list(struct scan *scan, const struct sh_feed_links *list)
 {
 	for (struct sh_feed_link *link = LIST_FIRST(list), *next; link != NULL; link = next) {
 		next = LIST_NEXT(link, at);
-		if (is_for(look, link->request)) {
-			feed_wait_wake(look, link->request);
+		if (is_for(scan, link->request)) {
+			feed_wait_wake(scan, link->request);
 		}
 	}
 }
 
-static void wake_tags(struct look *look)
+static void wake_tags(struct scan *scan)
 {
-	struct rt_bytes events = look->record.events;
+	struct rt_bytes events = scan->record.events;
 	struct rt_bytes tag;
 	for (struct ps_event event; ps_record_next_event(&events, &event);) {
 		while (ps_record_next_tag(&event.tags, &tag)) {
-			wake_list(look, feed_wait_list_of(look->feed, tag));
+			wake_list(scan, feed_wait_list_of(scan->feed, tag));
 		}
 	}
 }
 
 /* The record was checked before it was written, so it can be read. */
-static void look_at(struct look *look, struct rt_bytes bytes)
+static void scan_record(struct scan *scan, struct rt_bytes bytes)
 {
-	struct sh_feed *feed = look->feed;
+	struct sh_feed *feed = scan->feed;
 	struct rt_bytes pid;
-	rt_err err = feed->tag_count > 0 ? ps_record_decode(bytes, &look->record)
-					 : ps_record_peek(bytes, &look->record);
+	rt_err err = feed->tag_count > 0 ? ps_record_decode(bytes, &scan->record)
+					 : ps_record_peek(bytes, &scan->record);
 	RT_ASSERT(err == RT_OK);
-	if (look->record.kind != PS_KIND_COMMAND) {
+	if (scan->record.kind != PS_KIND_COMMAND) {
 		return;
 	}
-	wake_list(look, &feed->everywhere);
-	wake_list(look, &feed->by_shard[look->shard]);
+	wake_list(scan, &feed->everywhere);
+	wake_list(scan, &feed->by_shard[scan->shard]);
 	if (feed->keyed_count == 0) {
 		return;
 	}
-	pid = look->record.pid;
-	wake_list(look, feed_wait_list_of(feed, pid));
+	pid = scan->record.pid;
+	wake_list(scan, feed_wait_list_of(feed, pid));
 	const uint8_t *bar = memchr(pid.data, '|', pid.size);
 	if (bar != NULL) {
-		wake_list(look,
+		wake_list(scan,
 			feed_wait_list_of(feed, rt_bytes_of(pid.data, (size_t)(bar - pid.data))));
 	}
 	if (feed->tag_count > 0) {
-		wake_tags(look);
+		wake_tags(scan);
 	}
 }
 
@@ -193,34 +193,34 @@ static bool feed_wait_anybody(const struct sh_feed *feed, uint32_t shard)
 }
 
 /* The records are not in memory any more: every request that may want one reads the log. */
-static void wake_all_of(struct look *look)
+static void wake_all_of(struct scan *scan)
 {
 	struct sh_feed_request *request;
-	LIST_FOREACH (request, &look->feed->requests, at) {
-		if (request->waiting && sh_filter_has(&request->filter, look->shard)) {
+	LIST_FOREACH (request, &scan->feed->requests, at) {
+		if (request->waiting && sh_filter_has(&request->filter, scan->shard)) {
 			request->unsure = true;
-			feed_wait_wake(look, request);
+			feed_wait_wake(scan, request);
 		}
 	}
 }
 
-static void look_through(struct look *look, uint64_t upto)
+static void scan_shard(struct scan *scan, uint64_t upto)
 {
-	struct sh_feed *feed = look->feed;
-	uint64_t *seen = &feed->seen[look->shard];
-	while (*seen < upto && feed_wait_anybody(feed, look->shard)) {
+	struct sh_feed *feed = scan->feed;
+	uint64_t *seen = &feed->seen[scan->shard];
+	while (*seen < upto && feed_wait_anybody(feed, scan->shard)) {
 		struct sh_tail_view view;
-		if (!sh_tails_take(
-			    feed->options.tails, look->shard, *seen + 1, upto, SIZE_MAX, &view)) {
-			wake_all_of(look);
+		if (!sh_tails_acquire(
+			    feed->options.tails, scan->shard, *seen + 1, upto, SIZE_MAX, &view)) {
+			wake_all_of(scan);
 			break;
 		}
-		for (uint32_t i = 0; i < view.count && feed_wait_anybody(feed, look->shard); i++) {
-			look->offset = view.from + i;
-			look_at(look, view.records[i].bytes);
-			*seen = look->offset;
+		for (uint32_t i = 0; i < view.count && feed_wait_anybody(feed, scan->shard); i++) {
+			scan->offset = view.from + i;
+			scan_record(scan, view.records[i].bytes);
+			*seen = scan->offset;
 		}
-		sh_tails_give(&view);
+		sh_tails_release(&view);
 	}
 	*seen = upto;
 }
@@ -228,22 +228,22 @@ static void look_through(struct look *look, uint64_t upto)
 void sh_feed_committed_more(struct rt_thread *worker, struct rt_post *post)
 {
 	(void)worker;
-	struct look look = {.feed = RT_CONTAINER(post, struct sh_feed, post)};
-	struct sh_feed *feed = look.feed;
+	struct scan scan = {.feed = RT_CONTAINER(post, struct sh_feed, post)};
+	struct sh_feed *feed = scan.feed;
 	/* Acquire: all commits are seen whose workers found the post under way already. */
 	(void)atomic_exchange_explicit(&feed->notified, false, memory_order_acq_rel);
-	for (; look.shard < feed->options.shard_count; look.shard++) {
-		uint64_t upto = sh_feed_committed(feed, look.shard);
-		if (upto < feed->seen[look.shard]) {
-			feed->seen[look.shard] = upto;
-			wake_all_of(&look); /* The log was replaced, or the shard has left. */
-		} else if (upto > feed->seen[look.shard]) {
-			look_through(&look, upto);
+	for (; scan.shard < feed->options.shard_count; scan.shard++) {
+		uint64_t upto = sh_feed_committed(feed, scan.shard);
+		if (upto < feed->seen[scan.shard]) {
+			feed->seen[scan.shard] = upto;
+			wake_all_of(&scan); /* The log was replaced, or the shard has left. */
+		} else if (upto > feed->seen[scan.shard]) {
+			scan_shard(&scan, upto);
 		}
 	}
-	for (struct sh_feed_request *request = look.woken, *next; request != NULL; request = next) {
+	for (struct sh_feed_request *request = scan.woken, *next; request != NULL; request = next) {
 		next = request->next_woken;
-		sh_feed_go_on(request);
+		sh_feed_continue(request);
 	}
 }
 

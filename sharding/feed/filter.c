@@ -78,7 +78,7 @@ static const char *read_types(struct sh_filter *filter, const Troupe__ReadFeed *
 	return NULL;
 }
 
-const char *sh_filter_read(
+const char *sh_filter_parse(
 	struct sh_filter *filter, const Troupe__ReadFeed *request, uint32_t shard_count)
 {
 	RT_ASSERT(shard_count <= SH_SHARDS_MAX);
@@ -129,7 +129,7 @@ static bool has_one_of(struct rt_bytes pid, const struct sh_filter *filter)
 	return i < filter->type_count;
 }
 
-bool sh_filter_takes(const struct sh_filter *filter, const struct ps_record *record)
+bool sh_filter_matches(const struct sh_filter *filter, const struct ps_record *record)
 {
 	if (record->kind != PS_KIND_COMMAND) {
 		return false;

@@ -38,7 +38,7 @@ struct sh_filter {
 };
 
 /* NULL, or what is wrong with the request. sh_filter_done in both cases. */
-const char *sh_filter_read(
+const char *sh_filter_parse(
 	struct sh_filter *filter, const Troupe__ReadFeed *request, uint32_t shard_count);
 void sh_filter_done(struct sh_filter *filter);
 
@@ -47,7 +47,7 @@ static inline bool sh_filter_has(const struct sh_filter *filter, uint32_t shard)
 	return sh_bits_has(filter->shards, shard);
 }
 /* False: no event of the record is wanted. Tags are not looked at. */
-bool sh_filter_takes(const struct sh_filter *filter, const struct ps_record *record);
+bool sh_filter_matches(const struct sh_filter *filter, const struct ps_record *record);
 /* Whether an event of the record has the tag. */
 bool sh_filter_tagged(const struct sh_filter *filter, const struct ps_record *record);
 

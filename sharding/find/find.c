@@ -88,7 +88,7 @@ static struct ac_pattern find_pattern(const char *text, size_t size)
 	return (struct ac_pattern){rt_bytes_of(text, size - open), open};
 }
 
-static void find_read_scopes(struct sh_finding *finding)
+static void find_read_scopes(struct sh_find_job *finding)
 {
 	const Troupe__Find__Search *search = finding->search;
 	const struct ac_pattern asked = {rt_bytes_str(search->id), true};
@@ -111,19 +111,19 @@ static void find_read_scopes(struct sh_finding *finding)
 }
 
 /* No * of a right stands for these. */
-bool sh_find_is_own(struct rt_bytes type)
+bool sh_find_is_internal(struct rt_bytes type)
 {
 	return type.size == 0 || type.data[0] == '$' || memchr(type.data, '.', type.size) != NULL ||
 	       rt_bytes_equal(type, rt_bytes_str(SH_CLUSTER_TYPE)) ||
 	       rt_bytes_equal(type, rt_bytes_str(AC_PROGRESS_TYPE));
 }
 
-bool sh_find_covers(const struct sh_finding *finding, struct rt_bytes type, struct rt_bytes id)
+bool sh_find_covers(const struct sh_find_job *finding, struct rt_bytes type, struct rt_bytes id)
 {
 	for (size_t i = 0; i < finding->scope_count; i++) {
 		const struct sh_find_scope *scope = &finding->scopes[i];
 		if (ac_pattern_covers(&scope->id, id) && ac_pattern_covers(&scope->type, type)) {
-			return !sh_find_is_own(type);
+			return !sh_find_is_internal(type);
 		}
 	}
 	return false;
@@ -132,7 +132,7 @@ bool sh_find_covers(const struct sh_finding *finding, struct rt_bytes type, stru
 /* ---- the job ---- */
 static void find_work(struct ps_job *job, struct ps_store *store)
 {
-	struct sh_finding *finding = (struct sh_finding *)job;
+	struct sh_find_job *finding = (struct sh_find_job *)job;
 	if (finding->scope_count > 0) {
 		finding->err = finding->search->text[0] == '\0' ? sh_find_ids(finding, store)
 								: sh_find_text(finding, store);
@@ -141,7 +141,7 @@ static void find_work(struct ps_job *job, struct ps_store *store)
 
 static void find_done(struct ps_job *job)
 {
-	struct sh_finding *finding = (struct sh_finding *)job;
+	struct sh_find_job *finding = (struct sh_find_job *)job;
 	if (finding->err == RT_OK) {
 		sh_find_answer(finding->call, &finding->found);
 	} else {
@@ -166,9 +166,9 @@ void sh_find_shard(struct ac_host *host, uint64_t committed, struct ac_call *cal
 		done(host, call);
 		return;
 	}
-	struct sh_finding *finding = RT_MUST(malloc(sizeof(*finding)));
+	struct sh_find_job *finding = RT_MUST(malloc(sizeof(*finding)));
 	*finding =
-		(struct sh_finding){.job = {.work = find_work, .done = find_done, .patient = true},
+		(struct sh_find_job){.job = {.work = find_work, .done = find_done, .patient = true},
 			.host = host,
 			.call = call,
 			.done = done,

@@ -16,7 +16,7 @@ struct sh_find_scope {
 	struct ac_pattern type, id;
 };
 
-struct sh_finding {
+struct sh_find_job {
 	struct ps_job job; /* first */
 	struct ac_host *host;
 	struct ac_call *call;
@@ -35,12 +35,12 @@ struct sh_finding {
 	struct rt_errinfo info;
 };
 
-bool sh_find_is_own(struct rt_bytes type);
-bool sh_find_covers(const struct sh_finding *finding, struct rt_bytes type, struct rt_bytes id);
+bool sh_find_is_internal(struct rt_bytes type);
+bool sh_find_covers(const struct sh_find_job *finding, struct rt_bytes type, struct rt_bytes id);
 /* texts: type, id, event, excerpt; copied. */
 Troupe__Find__Hit *sh_find_hit_new(const struct rt_bytes texts[4]);
 
-RT_NODISCARD rt_err sh_find_ids(struct sh_finding *finding, struct ps_store *store);
-RT_NODISCARD rt_err sh_find_text(struct sh_finding *finding, struct ps_store *store);
+RT_NODISCARD rt_err sh_find_ids(struct sh_find_job *finding, struct ps_store *store);
+RT_NODISCARD rt_err sh_find_text(struct sh_find_job *finding, struct ps_store *store);
 
 #endif

@@ -21,14 +21,14 @@ static int ids_compare(struct rt_bytes type, struct rt_bytes id, const Troupe__F
 }
 
 struct listing {
-	struct sh_finding *finding;
+	struct sh_find_job *finding;
 	Troupe__Find__Hit *after;
 };
 
 /* False: there are enough that come before it. */
 static bool ids_add(struct listing *listing, struct rt_bytes type, struct rt_bytes id)
 {
-	struct sh_finding *finding = listing->finding;
+	struct sh_find_job *finding = listing->finding;
 	size_t most = finding->search->limit + 1;
 	size_t at = finding->found.n_hits;
 	int order = 1;
@@ -74,7 +74,7 @@ static void ids_of_scope(struct listing *listing, struct ps_ids *ids,
 
 static rt_err ids_of_index(struct listing *listing, struct ps_store *store)
 {
-	struct sh_finding *finding = listing->finding;
+	struct sh_find_job *finding = listing->finding;
 	struct ps_ids *ids = ps_ids_open(store, finding->shard);
 	uint8_t pid[PS_PID_MAX];
 	struct rt_bytes type, id;
@@ -86,7 +86,7 @@ static rt_err ids_of_index(struct listing *listing, struct ps_store *store)
 		}
 		memcpy(pid, at.data, type.size + 1);
 		type.data = pid;
-		for (size_t i = 0; i < finding->scope_count && !sh_find_is_own(type); i++) {
+		for (size_t i = 0; i < finding->scope_count && !sh_find_is_internal(type); i++) {
 			if (ac_pattern_covers(&finding->scopes[i].type, type)) {
 				ids_of_scope(listing, ids, &finding->scopes[i], pid, type.size);
 			}
@@ -117,7 +117,7 @@ static bool ids_of_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return true;
 }
 
-rt_err sh_find_ids(struct sh_finding *finding, struct ps_store *store)
+rt_err sh_find_ids(struct sh_find_job *finding, struct ps_store *store)
 {
 	const char *after = finding->search->after;
 	size_t type_size = strcspn(after, "/");

@@ -10,7 +10,7 @@
 #define WINDOW_GROWS 8u
 
 struct scan {
-	struct sh_finding *finding;
+	struct sh_find_job *finding;
 	struct sh_words *words;
 	struct ac_codec codec;
 	size_t bytes;       /* of all windows */
@@ -72,7 +72,7 @@ static bool text_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 /* The hits of a window that is through join the others, the newest first. */
 static void text_take_hits(struct scan *scan, bool through)
 {
-	struct sh_finding *finding = scan->finding;
+	struct sh_find_job *finding = scan->finding;
 	for (size_t i = 1; i <= scan->hit_count && i <= scan->room; i++) {
 		Troupe__Find__Hit **hit = &scan->ring[(scan->hit_count - i) % scan->room];
 		if (through) {
@@ -87,7 +87,7 @@ static void text_take_hits(struct scan *scan, bool through)
 /* So many records up to found.left, which moves back if all of them were read. */
 static rt_err text_window(struct scan *scan, struct ps_store *store, uint64_t count)
 {
-	struct sh_finding *finding = scan->finding;
+	struct sh_find_job *finding = scan->finding;
 	Troupe__Find__Found *found = &finding->found;
 	const struct ps_span span = {
 		finding->shard, found->left - count + 1, found->left, count * 128};
@@ -130,7 +130,7 @@ static rt_err text_windows(struct scan *scan, struct ps_store *store, uint64_t l
 	return RT_OK;
 }
 
-rt_err sh_find_text(struct sh_finding *finding, struct ps_store *store)
+rt_err sh_find_text(struct sh_find_job *finding, struct ps_store *store)
 {
 	const Troupe__Find__Search *search = finding->search;
 	Troupe__Find__Found *found = &finding->found;

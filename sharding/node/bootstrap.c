@@ -18,21 +18,21 @@
 #define SAY_MS   10000u
 #define WHY_MAX  1024u
 
-static bool newcomer_stopped(const struct sh_node *node)
+static bool bootstrap_stopped(const struct sh_node *node)
 {
 	const struct sh_node_options *options = &node->options;
 	return options->cluster.stopped != NULL && options->cluster.stopped(options->arg);
 }
 
 /* Callers of the node are told why it waits. */
-static void newcomer_wait(struct sh_node *node, const char *why, bool stranded)
+static void bootstrap_wait(struct sh_node *node, const char *why, bool stranded)
 {
-	atomic_store(&node->door.stranded, stranded);
-	sh_node_door_set(node, SH_DOOR_SHUT, why);
+	atomic_store(&node->admission.stranded, stranded);
+	sh_admission_set(node, SH_ADMISSION_CLOSED, why);
 }
 
 /* Nodes of an old cluster may know the port where this one listens. */
-static bool newcomer_knows_port(const struct sh_node *node)
+static bool bootstrap_knows_port(const struct sh_node *node)
 {
 	const struct sh_node_cluster *cluster = &node->options.cluster;
 	return cluster->advertise != NULL ||
@@ -41,18 +41,18 @@ static bool newcomer_knows_port(const struct sh_node *node)
 
 /* Nothing proves who rings, so nobody is heard. Neither does a second cluster begin unnoticed: it
  * knows none of the tokens of the first. */
-static int newcomer_doorbell(const struct sh_node *node)
+static int bootstrap_probe_socket(const struct sh_node *node)
 {
 	const struct sh_node_keys *keys = &node->options.keys;
 	return keys->tls != NULL && !keys->lenient ? -1 : node->place.socket;
 }
 
 /* Nodes that call meanwhile are told that this one is new. */
-static void newcomer_pause(struct sh_node *node)
+static void bootstrap_pause(struct sh_node *node)
 {
 	struct sh_handshake caller;
-	if (newcomer_doorbell(node) >= 0) {
-		(void)sh_doorbell_wait(node->place.socket, LOOK_MS, &caller);
+	if (bootstrap_probe_socket(node) >= 0) {
+		(void)sh_probe_wait(node->place.socket, LOOK_MS, &caller);
 	} else {
 		uv_sleep(LOOK_MS);
 	}
@@ -60,11 +60,11 @@ static void newcomer_pause(struct sh_node *node)
 
 /* ---- taken for a node of another cluster ---- */
 
-void sh_newcomer_explain(
-	const char *dir, const struct sh_stranger *who, bool founded, char *out, size_t room)
+void sh_bootstrap_explain(const char *dir, const struct sh_foreign_node *who, bool founded,
+	char *out, size_t capacity)
 {
 	const char *url = who->rpc != NULL && who->rpc[0] != '\0' ? who->rpc : "URL";
-	(void)snprintf(out, room,
+	(void)snprintf(out, capacity,
 		"node %llu of cluster %s calls this node as its node %llu, but there is no data of "
 		"that in %s: is it lost? Nothing is served here, so that no second cluster begins; "
 		"to be in that one again, %sstart with --join %s",
@@ -72,7 +72,7 @@ void sh_newcomer_explain(
 		founded ? "move the folder away and " : "", url);
 }
 
-rt_err sh_newcomer_strand(struct sh_node *node, const char *why)
+rt_err sh_bootstrap_strand(struct sh_node *node, const char *why)
 {
 	char reason[WHY_MAX] =
 		"nothing is served, and the file " SH_STRANDED ", which says why, cannot be read";
@@ -80,39 +80,39 @@ rt_err sh_newcomer_strand(struct sh_node *node, const char *why)
 		(void)sh_self_read_file(node->options.dir, SH_STRANDED, reason, sizeof(reason));
 		why = reason;
 	}
-	newcomer_wait(node, why, true);
+	bootstrap_wait(node, why, true);
 	rt_log(RT_LOG_ERROR, "node", "%s", why);
 	rt_log(RT_LOG_ERROR, "node",
 		"to have a cluster beside it instead, let that one forget this address (troupe "
 		"cluster remove), remove the file " SH_STRANDED " in %s, and start again",
 		node->options.dir);
-	while (!newcomer_stopped(node)) {
-		newcomer_pause(node);
+	while (!bootstrap_stopped(node)) {
+		bootstrap_pause(node);
 	}
 	return RT_E_CLOSED;
 }
 
-static rt_err newcomer_found(struct sh_node *node, struct rt_errinfo *info)
+static rt_err bootstrap_found(struct sh_node *node, struct rt_errinfo *info)
 {
 	struct sh_handshake caller;
 	char why[WHY_MAX];
 	if (sh_self_read_file(node->options.dir, SH_STRANDED, why, sizeof(why))) {
-		return sh_newcomer_strand(node, why);
+		return sh_bootstrap_strand(node, why);
 	}
-	int socket = newcomer_doorbell(node);
+	int socket = bootstrap_probe_socket(node);
 	uint32_t patience =
-		socket < 0 ? 0 : sh_doorbell_patience_ms(socket, newcomer_knows_port(node));
-	if (patience == 0 || !sh_doorbell_wait(socket, patience, &caller)) {
+		socket < 0 ? 0 : sh_probe_duration_ms(socket, bootstrap_knows_port(node));
+	if (patience == 0 || !sh_probe_wait(socket, patience, &caller)) {
 		return RT_OK;
 	}
-	const struct sh_stranger who = {.cluster = caller.who.cluster,
+	const struct sh_foreign_node who = {.cluster = caller.who.cluster,
 		.rpc = caller.rpc,
 		.node = caller.who.node,
 		.wanted = caller.target};
-	sh_newcomer_explain(node->options.dir, &who, false, why, sizeof(why));
+	sh_bootstrap_explain(node->options.dir, &who, false, why, sizeof(why));
 	RT_TRY(ps_dir_make(node->options.dir, info));
 	RT_TRY(ps_file_write(node->options.dir, SH_STRANDED, why, info));
-	return sh_newcomer_strand(node, why);
+	return sh_bootstrap_strand(node, why);
 }
 
 /* ---- joining ---- */
@@ -137,14 +137,14 @@ static bool is_to_found(struct sh_node *node, struct sh_presences *others)
 	return all;
 }
 
-static void newcomer_describe(struct sh_presences *others, char *out, size_t room)
+static void bootstrap_describe(struct sh_presences *others, char *out, size_t capacity)
 {
 	static const char *const words[] = {[SH_PRESENCE_NEW] = "is new as well",
 		[SH_PRESENCE_JOINED] = "is a member and waits for a majority of its cluster",
 		[SH_PRESENCE_OLD] = "is a member"};
 	size_t at = 0;
 	out[0] = '\0';
-	for (uint32_t i = 0; i < sh_presences_count(others) && at < room; i++) {
+	for (uint32_t i = 0; i < sh_presences_count(others) && at < capacity; i++) {
 		struct sh_presence heard;
 		char why[256];
 		const char *url = sh_presences_get(others, i, &heard);
@@ -153,19 +153,20 @@ static void newcomer_describe(struct sh_presences *others, char *out, size_t roo
 		if (heard.kind == SH_PRESENCE_NONE && sh_socket_probe(plain, why, sizeof(why))) {
 			what = why;
 		}
-		int size = snprintf(out + at, room - at, "%s%s: %s", i == 0 ? "" : "; ", url, what);
+		int size = snprintf(
+			out + at, capacity - at, "%s%s: %s", i == 0 ? "" : "; ", url, what);
 		at += size > 0 ? (size_t)size : 0;
 	}
 }
 
-static void newcomer_say(struct sh_node *node, struct sh_presences *others)
+static void bootstrap_say(struct sh_node *node, struct sh_presences *others)
 {
 	char list[WHY_MAX - 128];
 	char why[WHY_MAX];
-	newcomer_describe(others, list, sizeof(list));
+	bootstrap_describe(others, list, sizeof(list));
 	(void)snprintf(
 		why, sizeof(why), "this node has no data and waits to join a cluster: %s", list);
-	newcomer_wait(node, why, false);
+	bootstrap_wait(node, why, false);
 	rt_log(RT_LOG_WARN, "node", "not in a cluster yet: %s", list);
 }
 
@@ -176,9 +177,9 @@ static rt_err wait_to_join(struct sh_node *node, struct sh_joining *joining,
 	uint64_t round_at = began;
 	uint64_t say_at = began + 1000;
 	rt_err err = RT_E_AGAIN;
-	while ((err = sh_joining_look(joining, joined, info)) == RT_E_AGAIN) {
+	while ((err = sh_joining_poll(joining, joined, info)) == RT_E_AGAIN) {
 		uint64_t now = rt_clock_now_ms();
-		if (newcomer_stopped(node)) {
+		if (bootstrap_stopped(node)) {
 			return RT_E_CLOSED;
 		}
 		if (is_to_found(node, others)) {
@@ -190,25 +191,25 @@ static rt_err wait_to_join(struct sh_node *node, struct sh_joining *joining,
 		}
 		if (now >= say_at) {
 			say_at = now + SAY_MS;
-			newcomer_say(node, others);
+			bootstrap_say(node, others);
 		}
-		newcomer_pause(node);
+		bootstrap_pause(node);
 	}
 	return err;
 }
 
-rt_err sh_newcomer_arrive(
+rt_err sh_bootstrap_run(
 	struct sh_node *node, Troupe__Cluster__Joined **joined, struct rt_errinfo *info)
 {
 	*joined = NULL;
 	const char *join = node->options.cluster.join;
 	const char *name = node->options.cluster.name;
 	if (join == NULL) {
-		return newcomer_found(node, info);
+		return bootstrap_found(node, info);
 	}
 	struct sh_joining *joining = NULL;
 	struct sh_presences *others = NULL;
-	newcomer_wait(node, "this node has no data and is joining a cluster", false);
+	bootstrap_wait(node, "this node has no data and is joining a cluster", false);
 	rt_err err = sh_presences_open(join, node->options.keys.ca, &others, info);
 	if (err == RT_OK) {
 		const struct sh_joiner who = {.urls = join,
@@ -222,5 +223,5 @@ rt_err sh_newcomer_arrive(
 	}
 	sh_joining_end(joining);
 	sh_presences_close(others);
-	return err == RT_OK && *joined == NULL ? newcomer_found(node, info) : err;
+	return err == RT_OK && *joined == NULL ? bootstrap_found(node, info) : err;
 }

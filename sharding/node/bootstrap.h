@@ -24,14 +24,14 @@ struct sh_node;
 
 /* RT_OK: *joined has what the cluster said, freed with protobuf-c; NULL: this node founds one.
  * RT_E_CLOSED: stopped. RT_E_INVAL: refused, and why. */
-RT_NODISCARD rt_err sh_newcomer_arrive(
+RT_NODISCARD rt_err sh_bootstrap_run(
 	struct sh_node *node, Troupe__Cluster__Joined **joined, struct rt_errinfo *info);
 /* Waits until it is stopped: RT_E_CLOSED. why: NULL for what the file in the folder says. */
-RT_NODISCARD rt_err sh_newcomer_strand(struct sh_node *node, const char *why);
+RT_NODISCARD rt_err sh_bootstrap_strand(struct sh_node *node, const char *why);
 
 /* Writes down what happened, and what can be done, when a node of another cluster calls this one as
  * one of theirs. founded: this node has founded a cluster since; else it has no data. */
-void sh_newcomer_explain(
-	const char *dir, const struct sh_stranger *who, bool founded, char *out, size_t room);
+void sh_bootstrap_explain(const char *dir, const struct sh_foreign_node *who, bool founded,
+	char *out, size_t capacity);
 
 #endif

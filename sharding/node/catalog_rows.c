@@ -57,7 +57,7 @@ static void catalog_rows_keep(void *arg, uint64_t seq, struct rt_bytes entry)
 	uint8_t key[sizeof(prefix) + 8];
 	memcpy(key, prefix, sizeof(prefix));
 	ps_put_u64(key + sizeof(prefix), seq);
-	sh_region_keep(arg, rt_bytes_of(key, sizeof(key)), entry);
+	sh_region_put_meta(arg, rt_bytes_of(key, sizeof(key)), entry);
 }
 
 void sh_catalog_rows_save(struct sh_region *region, const struct ac_registry *registry)

@@ -32,12 +32,12 @@ static struct {
 	uint8_t own[AC_CRASH_BYTES];     /* the note of this process, */
 	_Atomic bool dying;              /* once this is set */
 	_Atomic uint32_t told, receipts; /* nodes that it was sent to, and came back from */
-} words;
+} crash_log;
 
 /* Async-signal-safe. */
-static bool words_write(struct rt_bytes notes, off_t at, int flags)
+static bool crash_log_write(struct rt_bytes notes, off_t at, int flags)
 {
-	int fd = open(words.path, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0600);
+	int fd = open(crash_log.path, O_WRONLY | O_CREAT | O_CLOEXEC | flags, 0600);
 	if (fd < 0) {
 		return false;
 	}
@@ -45,80 +45,81 @@ static bool words_write(struct rt_bytes notes, off_t at, int flags)
 	return close(fd) == 0 && whole;
 }
 
-static void words_save(struct rt_bytes list)
+static void crash_log_save(struct rt_bytes list)
 {
-	if (!words_write(list, LIST_AT, O_DSYNC)) {
-		rt_log(RT_LOG_WARN, "crash", "%s cannot be written: %m", words.path);
+	if (!crash_log_write(list, LIST_AT, O_DSYNC)) {
+		rt_log(RT_LOG_WARN, "crash", "%s cannot be written: %m", crash_log.path);
 	}
 }
 
 /* In the signal handler. No sync: the system outlives the process, and the next start syncs. */
-static void words_say(struct ac_crash *crash)
+static void crash_log_record(struct ac_crash *crash)
 {
-	crash->instance = words.instance;
-	ac_crash_encode(crash, words.own);
-	(void)words_write(rt_bytes_of(words.own, sizeof(words.own)), OWN_AT, 0);
-	words.told = UINT32_MAX;
-	words.dying = true;
-	(void)sem_post(&words.wake);
+	crash->instance = crash_log.instance;
+	ac_crash_encode(crash, crash_log.own);
+	(void)crash_log_write(rt_bytes_of(crash_log.own, sizeof(crash_log.own)), OWN_AT, 0);
+	crash_log.told = UINT32_MAX;
+	crash_log.dying = true;
+	(void)sem_post(&crash_log.wake);
 	uint64_t end_ms = rt_clock_now_ms() + RECEIPTS_MS;
-	while (words.receipts < words.told && rt_clock_now_ms() < end_ms) {
+	while (crash_log.receipts < crash_log.told && rt_clock_now_ms() < end_ms) {
 		(void)poll(NULL, 0, 1);
 	}
 }
 
-static void words_pass_on(void)
+static void crash_log_broadcast(void)
 {
 	uint8_t frame[1 + LIST_BYTES + AC_CRASH_BYTES] = {SH_FRAME_CRASHES};
-	bool unsaved = atomic_exchange(&words.unsaved, false);
+	bool unsaved = atomic_exchange(&crash_log.unsaved, false);
 	size_t size = ac_crashes_encode(frame + 1);
-	if (words.dying) {
-		sh_peers_recall(words.peers); /* for the receipts */
-		memcpy(frame + 1 + size, words.own, AC_CRASH_BYTES);
-		words.told = sh_peers_send_all(
-			words.peers, rt_bytes_of(frame, 1 + size + AC_CRASH_BYTES));
+	if (crash_log.dying) {
+		sh_peers_recall(crash_log.peers); /* for the receipts */
+		memcpy(frame + 1 + size, crash_log.own, AC_CRASH_BYTES);
+		crash_log.told = sh_peers_send_all(
+			crash_log.peers, rt_bytes_of(frame, 1 + size + AC_CRASH_BYTES));
 	} else if (size > 0) {
-		(void)sh_peers_send_all(words.peers, rt_bytes_of(frame, 1 + size));
+		(void)sh_peers_send_all(crash_log.peers, rt_bytes_of(frame, 1 + size));
 	}
 	if (unsaved) {
-		words_save(rt_bytes_of(frame + 1, size));
+		crash_log_save(rt_bytes_of(frame + 1, size));
 	}
 }
 
-static void words_run(void *arg)
+static void crash_log_run(void *arg)
 {
 	(void)arg;
-	while (!words.stopping) {
-		(void)sem_wait(&words.wake);
-		words_pass_on();
+	while (!crash_log.stopping) {
+		(void)sem_wait(&crash_log.wake);
+		crash_log_broadcast();
 	}
 }
 
-void sh_last_words_heard(struct rt_bytes notes)
+void sh_crash_log_heard(struct rt_bytes notes)
 {
-	if (words.dying) {
-		words.receipts += memmem(notes.data, notes.size, words.own, AC_CRASH_BYTES) != NULL;
-	} else if (words.path[0] != '\0' && ac_crashes_merge(notes)) {
-		words.unsaved = true;
-		(void)sem_post(&words.wake);
+	if (crash_log.dying) {
+		crash_log.receipts +=
+			memmem(notes.data, notes.size, crash_log.own, AC_CRASH_BYTES) != NULL;
+	} else if (crash_log.path[0] != '\0' && ac_crashes_merge(notes)) {
+		crash_log.unsaved = true;
+		(void)sem_post(&crash_log.wake);
 	}
 }
 
-void sh_last_words_connected(void)
+void sh_crash_log_connected(void)
 {
-	if (words.path[0] != '\0') {
-		(void)sem_post(&words.wake);
+	if (crash_log.path[0] != '\0') {
+		(void)sem_post(&crash_log.wake);
 	}
 }
 
-void sh_last_words_open(const char *dir, uint64_t instance)
+void sh_crash_log_open(const char *dir, uint64_t instance)
 {
 	uint8_t notes[LIST_AT + LIST_BYTES];
 	rt_build_ids_load();
-	snprintf(words.path, sizeof(words.path), "%s/crashes", dir);
-	words.instance = instance;
-	(void)sem_init(&words.wake, 0, 0);
-	FILE *file = fopen(words.path, "re");
+	snprintf(crash_log.path, sizeof(crash_log.path), "%s/crashes", dir);
+	crash_log.instance = instance;
+	(void)sem_init(&crash_log.wake, 0, 0);
+	FILE *file = fopen(crash_log.path, "re");
 	if (file == NULL) {
 		return;
 	}
@@ -126,30 +127,30 @@ void sh_last_words_open(const char *dir, uint64_t instance)
 	(void)fclose(file);
 	/* At once: the next crash overwrites the note of the last one. */
 	if (ac_crashes_merge(rt_bytes_of(notes, size))) {
-		words_save(rt_bytes_of(notes, ac_crashes_encode(notes)));
+		crash_log_save(rt_bytes_of(notes, ac_crashes_encode(notes)));
 	}
 }
 
-rt_err sh_last_words_start(struct sh_peers *peers, struct rt_errinfo *info)
+rt_err sh_crash_log_start(struct sh_peers *peers, struct rt_errinfo *info)
 {
-	if (words.path[0] == '\0') {
+	if (crash_log.path[0] == '\0') {
 		return RT_OK;
 	}
-	words.peers = peers;
-	words.running = uv_thread_create(&words.thread, words_run, NULL) == 0;
-	if (!words.running) {
+	crash_log.peers = peers;
+	crash_log.running = uv_thread_create(&crash_log.thread, crash_log_run, NULL) == 0;
+	if (!crash_log.running) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "no thread for the notes of crashes");
 	}
-	ac_blame_report_to(words_say);
+	ac_blame_report_to(crash_log_record);
 	return RT_OK;
 }
 
-void sh_last_words_stop(void)
+void sh_crash_log_stop(void)
 {
-	if (words.running) {
-		words.running = false;
-		words.stopping = true;
-		(void)sem_post(&words.wake);
-		(void)uv_thread_join(&words.thread);
+	if (crash_log.running) {
+		crash_log.running = false;
+		crash_log.stopping = true;
+		(void)sem_post(&crash_log.wake);
+		(void)uv_thread_join(&crash_log.thread);
 	}
 }

@@ -16,13 +16,13 @@
 #include "sharding/node/peers.h"
 
 /* Reads the file. When the modules are loaded and the store is open, before the peers are. */
-void sh_last_words_open(const char *dir, uint64_t instance);
+void sh_crash_log_open(const char *dir, uint64_t instance);
 /* Before workers run. peers NULL: a node alone. */
-RT_NODISCARD rt_err sh_last_words_start(struct sh_peers *peers, struct rt_errinfo *info);
-void sh_last_words_stop(void); /* before the peers are closed */
+RT_NODISCARD rt_err sh_crash_log_start(struct sh_peers *peers, struct rt_errinfo *info);
+void sh_crash_log_stop(void); /* before the peers are closed */
 
 /* From the transport: the body of a frame SH_FRAME_CRASHES has come; a node is connected. */
-void sh_last_words_heard(struct rt_bytes notes);
-void sh_last_words_connected(void);
+void sh_crash_log_heard(struct rt_bytes notes);
+void sh_crash_log_connected(void);
 
 #endif

@@ -11,26 +11,26 @@
 #define TIME_BYTES 6u /* of the wall clock in ms, little endian, behind the frame's kind */
 #define HEAD_BYTES (1u + TIME_BYTES)
 
-void sh_bulletin_post(struct sh_node *node, struct rt_bytes text)
+void sh_health_post(struct sh_node *node, struct rt_bytes text)
 {
-	if (text.size == 0 || text.size > SH_BULLETIN_BYTES) {
+	if (text.size == 0 || text.size > SH_HEALTH_BYTES) {
 		return;
 	}
 	uint8_t *frame = RT_MUST(malloc(HEAD_BYTES + text.size));
-	frame[0] = SH_FRAME_BULLETIN;
+	frame[0] = SH_FRAME_HEALTH;
 	memcpy(rt_put_le(frame + 1, rt_clock_wall_ms(), TIME_BYTES), text.data, text.size);
 	(void)sh_peers_send_all(node->place.peers, rt_bytes_of(frame, HEAD_BYTES + text.size));
 	free(frame);
 }
 
-uint32_t sh_bulletins_take(struct sh_node *node, struct sh_bulletin *out, uint32_t room)
+uint32_t sh_health_take(struct sh_node *node, struct sh_health *out, uint32_t capacity)
 {
-	return node->place.peers == NULL ? 0 : sh_peers_bulletins(node->place.peers, out, room);
+	return node->place.peers == NULL ? 0 : sh_peers_health(node->place.peers, out, capacity);
 }
 
-void sh_bulletin_keep(struct sh_bulletin *kept, struct rt_bytes frame)
+void sh_health_keep(struct sh_health *kept, struct rt_bytes frame)
 {
-	if (frame.size <= HEAD_BYTES || frame.size - HEAD_BYTES > SH_BULLETIN_BYTES) {
+	if (frame.size <= HEAD_BYTES || frame.size - HEAD_BYTES > SH_HEALTH_BYTES) {
 		return;
 	}
 	size_t size = frame.size - HEAD_BYTES;

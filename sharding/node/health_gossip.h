@@ -4,7 +4,7 @@
  * releases send none and ignore them.
  *
  * Threads: any, from sh_node_start until sh_node_close.
- * Limits:  one of more than SH_BULLETIN_BYTES is neither sent nor kept.
+ * Limits:  one of more than SH_HEALTH_BYTES is neither sent nor kept.
  */
 #ifndef SHARDING_NODE_HEALTH_GOSSIP_H
 #define SHARDING_NODE_HEALTH_GOSSIP_H
@@ -12,12 +12,12 @@
 #include "runtime/base/bytes.h"
 #include "sharding/cluster/cluster.h"
 
-#define SH_BULLETIN_BYTES (256u * 1024u)
+#define SH_HEALTH_BYTES (256u * 1024u)
 
 struct sh_node;
 
 /* A node that has not left, by the newest table that this one has kept. */
-struct sh_bulletin {
+struct sh_health {
 	uint64_t node;
 	char name[SH_CLUSTER_NAME_MAX + 1];
 	bool linked, dead;
@@ -28,10 +28,10 @@ struct sh_bulletin {
 };
 
 /* To every node that is connected. */
-void sh_bulletin_post(struct sh_node *node, struct rt_bytes text);
+void sh_health_post(struct sh_node *node, struct rt_bytes text);
 /* Of all nodes, this one too; returns how many. */
-uint32_t sh_bulletins_take(struct sh_node *node, struct sh_bulletin *out, uint32_t room);
-/* For peers.c: a frame SH_FRAME_BULLETIN has come, and replaces what is kept. */
-void sh_bulletin_keep(struct sh_bulletin *kept, struct rt_bytes frame);
+uint32_t sh_health_take(struct sh_node *node, struct sh_health *out, uint32_t capacity);
+/* For peers.c: a frame SH_FRAME_HEALTH has come, and replaces what is kept. */
+void sh_health_keep(struct sh_health *kept, struct rt_bytes frame);
 
 #endif

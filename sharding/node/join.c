@@ -160,7 +160,7 @@ rt_err sh_joining_begin(
 	return RT_OK;
 }
 
-rt_err sh_joining_look(
+rt_err sh_joining_poll(
 	struct sh_joining *joining, Troupe__Cluster__Joined **out, struct rt_errinfo *info)
 {
 	uv_mutex_lock(&joining->lock);

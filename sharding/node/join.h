@@ -27,7 +27,7 @@ RT_NODISCARD rt_err sh_joining_begin(
 	const struct sh_joiner *who, struct sh_joining **out, struct rt_errinfo *info);
 /* RT_E_AGAIN: no answer yet. RT_OK: *out is freed with protobuf-c, and an authority that came with it
  * was given to the keys. RT_E_INVAL: refused, and why. */
-RT_NODISCARD rt_err sh_joining_look(
+RT_NODISCARD rt_err sh_joining_poll(
 	struct sh_joining *joining, Troupe__Cluster__Joined **out, struct rt_errinfo *info);
 void sh_joining_end(struct sh_joining *joining); /* NULL is a no-op */
 

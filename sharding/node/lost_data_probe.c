@@ -13,18 +13,18 @@
 #define NEAR_MS  (2u * SH_RETRY_MS * SH_RETRY_TIMES)
 #define FAR_MS   (SH_CONNECT_MS + NEAR_MS) /* the machine may have been down, too */
 
-static bool doorbell_readable(int fd, uint32_t for_ms)
+static bool probe_readable(int fd, uint32_t for_ms)
 {
 	struct pollfd poller = {.fd = fd, .events = POLLIN};
 	return poll(&poller, 1, (int)for_ms) > 0;
 }
 
-static bool doorbell_hear(int fd, struct sh_handshake *out)
+static bool probe_hear(int fd, struct sh_handshake *out)
 {
 	uint8_t buffer[SH_HANDSHAKE_MAX];
 	size_t have = 0;
 	size_t size = SH_HANDSHAKE_HEAD;
-	while (have < size && doorbell_readable(fd, HELLO_MS)) {
+	while (have < size && probe_readable(fd, HELLO_MS)) {
 		ssize_t got = recv(fd, buffer + have, size - have, 0);
 		if (got <= 0) {
 			return false;
@@ -42,7 +42,7 @@ static bool doorbell_hear(int fd, struct sh_handshake *out)
 }
 
 /* Waits until the other side has read the refusal and hangs up: closing first could discard it. */
-static void doorbell_refuse(int fd)
+static void probe_refuse(int fd)
 {
 	static const struct sh_handshake words = {.kind = SH_REFUSAL,
 		.version_min = SH_VERSION_MIN,
@@ -51,31 +51,31 @@ static void doorbell_refuse(int fd)
 	uint8_t buffer[SH_HANDSHAKE_MAX];
 	size_t size = sh_handshake_encode(&words, buffer);
 	if (send(fd, buffer, size, MSG_NOSIGNAL) == (ssize_t)size) {
-		(void)doorbell_readable(fd, HELLO_MS);
+		(void)probe_readable(fd, HELLO_MS);
 	}
 }
 
-bool sh_doorbell_wait(int socket, uint32_t for_ms, struct sh_handshake *out)
+bool sh_probe_wait(int socket, uint32_t for_ms, struct sh_handshake *out)
 {
 	uint64_t end = rt_clock_now_ms() + for_ms;
 	bool called = false;
 	for (uint64_t now = end - for_ms; !called && now <= end; now = rt_clock_now_ms()) {
-		int fd = doorbell_readable(socket, (uint32_t)(end - now))
+		int fd = probe_readable(socket, (uint32_t)(end - now))
 				 ? accept4(socket, NULL, NULL, SOCK_CLOEXEC)
 				 : -1;
 		if (fd < 0) {
 			continue;
 		}
-		called = doorbell_hear(fd, out);
+		called = probe_hear(fd, out);
 		if (called) {
-			doorbell_refuse(fd);
+			probe_refuse(fd);
 		}
 		(void)close(fd);
 	}
 	return called;
 }
 
-uint32_t sh_doorbell_patience_ms(int socket, bool known_port)
+uint32_t sh_probe_duration_ms(int socket, bool known_port)
 {
 	struct sockaddr_storage address = {0};
 	struct sockaddr_in inet;

@@ -16,9 +16,9 @@
 #include "sharding/transport/handshake.h"
 
 /* Listens at the socket for so long. True: a node of another cluster called; out is its hello. */
-bool sh_doorbell_wait(int socket, uint32_t for_ms, struct sh_handshake *out);
+bool sh_probe_wait(int socket, uint32_t for_ms, struct sh_handshake *out);
 /* How long it takes until such nodes have called, if there are any. 0 if the port was just chosen:
  * nobody can know it. Nodes on the same machine need less time than others. */
-uint32_t sh_doorbell_patience_ms(int socket, bool known_port);
+uint32_t sh_probe_duration_ms(int socket, bool known_port);
 
 #endif

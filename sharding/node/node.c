@@ -11,7 +11,7 @@
 
 #define MIB              (1024u * 1024u)
 #define CLOSE_WAIT_NS    (2000u * RT_NS_PER_MS)
-#define HAND_OVER_MS     1000u
+#define TRANSFER_MS      1000u
 #define READERS          2u
 #define MEMORY_DEFAULT   (256u * MIB)
 #define IDLE_DEFAULT     120000u
@@ -40,12 +40,12 @@ static void run_step(struct rt_thread *worker, struct rt_post *post)
 	step->run(step->node, rt_thread_data(worker));
 }
 
-void sh_node_on_workers(
+void sh_node_on_threads(
 	struct sh_node *node, void (*run)(struct sh_node *node, struct sh_region *region))
 {
-	struct step steps[SH_WORKERS_MAX];
-	node->regions_busy = node->worker_count;
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	struct step steps[SH_THREADS_MAX];
+	node->regions_busy = node->thread_count;
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		steps[i] = (struct step){.post = {.run = run_step}, .node = node, .run = run};
 		rt_thread_post(rt_system_thread(node->system, i), &steps[i].post);
 	}
@@ -95,7 +95,7 @@ static void store_failed(void *arg, rt_err err)
 	struct ps_store_stats stats;
 	ps_store_stats(node->store, &stats);
 	rt_log(RT_LOG_ERROR, "node", "the store failed (%s): %s", rt_err_text(err), stats.failure);
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		struct rt_post *post = RT_MUST(calloc(1, sizeof(*post)));
 		*post = (struct rt_post){.run = drop_region};
 		rt_thread_post(rt_system_thread(node->system, i), post);
@@ -125,9 +125,9 @@ static void feed_frame(void *arg, uint64_t node, struct rt_bytes frame)
 	}
 }
 
-static void node_place(struct rt_thread *worker, struct sh_place *asked)
+static void node_locate(struct rt_thread *worker, struct sh_location *asked)
 {
-	sh_region_place(rt_thread_data(worker), asked);
+	sh_region_locate(rt_thread_data(worker), asked);
 }
 
 /* ---- the cluster ---- */
@@ -171,7 +171,7 @@ static void run_inner(struct rt_thread *worker, struct rt_post *post)
 	free(inner);
 }
 
-static void to_worker(void *arg, uint32_t worker, struct rt_bytes frame)
+static void to_thread(void *arg, uint32_t worker, struct rt_bytes frame)
 {
 	struct sh_node *node = arg;
 	struct inner *inner = malloc(sizeof(*inner) + frame.size);
@@ -201,7 +201,7 @@ static void open_feed(struct sh_node *node)
 		.tails = node->tails,
 		.wire = sh_peers_wire(node->place.peers),
 		.instance = sh_peers_instance(node->place.peers),
-		.place = node_place,
+		.place = node_locate,
 		.calls = &node->calls};
 	node->feed = sh_feed_open(&options);
 }
@@ -232,14 +232,14 @@ uint64_t sh_node_replica_bytes(uint32_t shard_count)
 static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 {
 	const struct sh_node_options *o = &node->options;
-	node->regions = RT_MUST(calloc(node->worker_count, sizeof(struct sh_region *)));
+	node->regions = RT_MUST(calloc(node->thread_count, sizeof(struct sh_region *)));
 	node->committed = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->committed)));
 	node->since = RT_MUST(calloc(node->shard_count + 1u, sizeof(*node->since)));
 	node->tails = sh_tails_new(node->shard_count);
 	ac_filter_fit(node->shard_count);
 	uint64_t cache_bytes = sh_node_replica_bytes(node->shard_count) / node->shard_count;
 	bool coordinates = ac_registry_find(node->registry, rt_bytes_str("cluster")) != NULL;
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		struct sh_region_options region = {
 			.host = {.thread = rt_system_thread(node->system, i),
 				.codec = {.registry = node->registry},
@@ -248,13 +248,13 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 				.writer = node->writer,
 				.reader = node->reader,
 				.stage = ps_indexer_stage(node->indexer, i),
-				.memory_max = o->entity_memory_bytes / node->worker_count,
+				.memory_max = o->entity_memory_bytes / node->thread_count,
 				.passivate_after_ms = o->passivate_after_ms,
 				.snapshot_every = o->snapshot_every,
 				.answered = node_answered,
 				.owner = node},
 			.shard_count = node->shard_count,
-			.worker_count = node->worker_count,
+			.thread_count = node->thread_count,
 			.committed = node->committed,
 			.since = node->since,
 			.calls = &node->calls,
@@ -262,7 +262,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.cache_bytes = (uint32_t)cache_bytes,
 			.tails = node->tails,
 			.processes = node->processes[i],
-			.consumers = i == node->shard_count % node->worker_count ? node->consumers
+			.consumers = i == node->shard_count % node->thread_count ? node->consumers
 										 : NULL,
 			.node = node->self.node,
 			.founder = node->self.founder,
@@ -276,7 +276,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.addresses = node_addresses,
 			.failed = store_failed,
 			.progressed = node_progressed,
-			.to_worker = to_worker,
+			.to_thread = to_thread,
 			.feed = i == 0 ? feed_frame : NULL,
 			.drain = node->place.peers == NULL ? NULL : drain_peers,
 			.table = sh_node_take_table,
@@ -293,7 +293,7 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 static void consumers_answered(void *arg, struct ac_call *call)
 {
 	struct sh_node *node = arg;
-	ac_answer(sh_region_host(node->regions[node->shard_count % node->worker_count]), call);
+	ac_answer(sh_region_host(node->regions[node->shard_count % node->thread_count]), call);
 }
 
 static uint64_t consumers_meta_offset(void *arg)
@@ -305,7 +305,7 @@ static uint64_t consumers_meta_offset(void *arg)
 static void open_consumer_service(struct sh_node *node)
 {
 	const struct ac_consumers_options options = {.registry = node->registry,
-		.thread = rt_system_thread(node->system, node->shard_count % node->worker_count),
+		.thread = rt_system_thread(node->system, node->shard_count % node->thread_count),
 		.shard_count = node->shard_count,
 		.meta_offset = consumers_meta_offset,
 		.seed = sh_node_random(),
@@ -321,8 +321,8 @@ static void open_processes(struct sh_node *node)
 		.submit = node_submit,
 		.checked = sh_node_take_checked,
 		.arg = node});
-	node->processes = RT_MUST(calloc(node->worker_count, sizeof(struct ac_processes *)));
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	node->processes = RT_MUST(calloc(node->thread_count, sizeof(struct ac_processes *)));
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		const struct ac_processes_options options = {.registry = node->registry,
 			.thread = rt_system_thread(node->system, i),
 			.shard_count = node->shard_count,
@@ -345,11 +345,11 @@ static rt_err open_threads(struct sh_node *node, struct rt_errinfo *info)
 	 * the writer and the threads of connections want the core. */
 	struct rt_system_options system = {.threads = o->workers, .spin_us = RT_SPIN_NONE};
 	RT_TRY(rt_system_new(&system, &node->system, info));
-	node->worker_count = rt_system_thread_count(node->system);
-	if (node->worker_count > SH_WORKERS_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "more than %u workers", SH_WORKERS_MAX);
+	node->thread_count = rt_system_thread_count(node->system);
+	if (node->thread_count > SH_THREADS_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "more than %u workers", SH_THREADS_MAX);
 	}
-	RT_TRY(ps_indexer_start(node->store, node->worker_count, &node->indexer, info));
+	RT_TRY(ps_indexer_start(node->store, node->thread_count, &node->indexer, info));
 	RT_TRY(ps_writer_start(node->store, node->system, &node->writer, info));
 	return ps_reader_start(node->store, READERS, &node->reader, info);
 }
@@ -359,8 +359,8 @@ static rt_err open_parts(struct sh_node *node, struct rt_errinfo *info)
 	RT_TRY(sh_node_open_store(node, info));
 	node->shard_count = ps_store_shard_count(node->store);
 	RT_TRY(open_threads(node, info));
-	if (node->options.last_words) {
-		sh_last_words_open(node->options.dir, sh_node_random());
+	if (node->options.crash_log) {
+		sh_crash_log_open(node->options.dir, sh_node_random());
 	}
 	return sh_node_open_peers(node, info);
 }
@@ -385,13 +385,13 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 	node->registry = registry;
 	node->opened_ns = rt_clock_now_ns();
 	node->place.socket = -1;
-	node->door.waiting_end = &node->door.waiting;
-	atomic_store(&node->door.state, SH_DOOR_OPENING);
+	node->admission.waiting_end = &node->admission.waiting;
+	atomic_store(&node->admission.state, SH_ADMISSION_QUEUE);
 	node_set_defaults(&node->options);
 	uv_mutex_init(&node->mutex);
 	sh_check_queue_init(&node->catalog.checks);
 	uv_cond_init(&node->changed);
-	rt_err err = sh_node_take_place(node, info);
+	rt_err err = sh_node_listen(node, info);
 	if (err != RT_OK) {
 		sh_node_close(node);
 		return err;
@@ -404,17 +404,17 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 {
 	RT_TRY(open_parts(node, info));
 	node->sessions = ac_sessions_new(rt_system_thread(node->system, 0));
-	RT_TRY(sh_last_words_start(node->place.peers, info));
+	RT_TRY(sh_crash_log_start(node->place.peers, info));
 	open_processes(node);
 	open_consumer_service(node);
 	RT_TRY(open_regions(node, info));
 	RT_TRY(rt_system_start(node->system, info));
 	node->running = true;
-	sh_node_on_workers(node, start_region);
+	sh_node_on_threads(node, start_region);
 	if (node->failed) {
 		return rt_errinfo_set(info, RT_E_IO, "the first write to the store failed");
 	}
-	sh_node_door_set(node, SH_DOOR_OPEN, "");
+	sh_admission_set(node, SH_ADMISSION_OPEN, "");
 	return RT_OK;
 }
 
@@ -424,16 +424,16 @@ static void drop_rest(struct sh_node *node, struct sh_region *region)
 	sh_node_step_done(node);
 }
 
-static void node_hand_over(struct sh_node *node, struct sh_region *region)
+static void node_transfer_leaders(struct sh_node *node, struct sh_region *region)
 {
-	sh_region_hand_over(region, HAND_OVER_MS, sh_node_step_done, node);
+	sh_region_transfer(region, TRANSFER_MS, sh_node_step_done, node);
 }
 
-void sh_node_hand_over(struct sh_node *node)
+void sh_node_transfer_leaders(struct sh_node *node)
 {
-	if (node != NULL && node->running && !node->failed && !node->handed) {
-		node->handed = true;
-		sh_node_on_workers(node, node_hand_over);
+	if (node != NULL && node->running && !node->failed && !node->transferred) {
+		node->transferred = true;
+		sh_node_on_threads(node, node_transfer_leaders);
 	}
 }
 
@@ -444,27 +444,27 @@ static void stop_region(struct sh_node *node, struct sh_region *region)
 }
 
 /* Ends long polls, so that they do not hold up the close. */
-static void cut_waits(struct sh_node *node, struct sh_region *region)
+static void end_polls(struct sh_node *node, struct sh_region *region)
 {
 	if (region == node->regions[0]) {
 		sh_feed_stop(node->feed);
 		ac_sessions_stop(node->sessions);
 	}
 	ac_processes_stop(node->processes[rt_thread_index(sh_region_host(region)->thread)]);
-	sh_region_cut_waits(region);
+	sh_region_end_polls(region);
 	sh_node_step_done(node);
 }
 
 bool sh_node_drain(struct sh_node *node)
 {
-	sh_node_hand_over(node);
-	if (node != NULL && atomic_load(&node->door.state) != SH_DOOR_OPEN) {
-		sh_node_door_set(node, SH_DOOR_SHUT, "the node is shutting down");
+	sh_node_transfer_leaders(node);
+	if (node != NULL && atomic_load(&node->admission.state) != SH_ADMISSION_OPEN) {
+		sh_admission_set(node, SH_ADMISSION_CLOSED, "the node is shutting down");
 	}
 	if (node == NULL || atomic_exchange(&node->closing, true) || !node->running) {
 		return true;
 	}
-	sh_node_on_workers(node, cut_waits);
+	sh_node_on_threads(node, end_polls);
 	uint64_t end = rt_clock_now_ns() + CLOSE_WAIT_NS;
 	uv_mutex_lock(&node->mutex);
 	while (atomic_load(&node->calls) > 0 && rt_clock_now_ns() < end) {
@@ -486,25 +486,25 @@ void sh_node_close(struct sh_node *node)
 	(void)sh_node_drain(node);
 	/* Other nodes go on sending: the regions must be silent before the writer can end. */
 	if (node->running) {
-		sh_node_on_workers(node, drop_rest);
+		sh_node_on_threads(node, drop_rest);
 	}
 	ps_writer_stop(node->writer);
 	ps_reader_stop(node->reader);
 	if (node->running) {
-		sh_node_on_workers(node, stop_region);
+		sh_node_on_threads(node, stop_region);
 	}
 	ps_indexer_stop(node->indexer);
 	if (node->running) {
 		rt_system_stop(node->system);
 	}
-	sh_last_words_stop();
+	sh_crash_log_stop();
 	sh_peers_close(node->place.peers);
-	for (uint32_t i = 0; node->regions != NULL && i < node->worker_count; i++) {
+	for (uint32_t i = 0; node->regions != NULL && i < node->thread_count; i++) {
 		sh_region_free(node->regions[i]);
 	}
 	sh_feed_free(node->feed);
 	rt_system_free(node->system);
-	for (uint32_t i = 0; node->processes != NULL && i < node->worker_count; i++) {
+	for (uint32_t i = 0; node->processes != NULL && i < node->thread_count; i++) {
 		ac_processes_free(node->processes[i]);
 	}
 	free(node->processes);
@@ -514,7 +514,7 @@ void sh_node_close(struct sh_node *node)
 	sh_peers_free(node->place.peers);
 	sh_tails_free(node->tails);
 	ps_store_close(node->store);
-	sh_node_leave_place(node);
+	sh_node_unlisten(node);
 	free(atomic_load(&node->rpc));
 	free(node->regions);
 	free(node->committed);

@@ -51,7 +51,7 @@ struct sh_node_keys {
 };
 
 /* What the daemon says in the node's place. Each may be NULL; any thread. */
-struct sh_node_desk {
+struct sh_node_hooks {
 	bool (*answer)(void *arg, struct ac_call *call); /* a CLUSTER call; false: not this one */
 	/* Appends fields, each with a comma behind it, and complaints as strings of a list. */
 	void (*status)(void *arg, struct pr_buffer *fields, struct pr_buffer *attention);
@@ -70,10 +70,10 @@ struct sh_node_options {
 	uint32_t snapshot_every;      /* events; 0: 50 */
 	uint64_t journal_bytes;       /* that move into RocksDB at a time; 0: the store's own */
 	uint64_t reserve_bytes;       /* of the disk; 0: the store's own */
-	bool last_words;              /* keeps notes of crashes; the only node of its process */
+	bool crash_log;               /* keeps notes of crashes; the only node of its process */
 	struct sh_node_cluster cluster;
 	struct sh_node_keys keys;
-	struct sh_node_desk desk;
+	struct sh_node_hooks hooks;
 	void (*failed)(void *arg, const char *why); /* a write or sync failed: any thread, once */
 	void *arg;
 };
@@ -85,7 +85,7 @@ RT_NODISCARD rt_err sh_node_new(const struct sh_node_options *options,
 	const struct ac_registry *registry, struct sh_node **out, struct rt_errinfo *info);
 RT_NODISCARD rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info);
 /* Its worker threads, from start to close. */
-struct rt_system *sh_node_workers(const struct sh_node *node);
+struct rt_system *sh_node_threads(const struct sh_node *node);
 uint32_t sh_node_shard_count(const struct sh_node *node); /* likewise */
 /* The most that a node of so many shards takes for filters of command ids, and for the records that
  * it keeps for followers. */
@@ -96,11 +96,11 @@ uint64_t sh_node_replica_bytes(uint32_t shard_count);
 bool sh_node_started(const struct sh_node *node);
 /* The node does not serve now: why says what it waits for, or what an operator has to decide. Any
  * thread. */
-bool sh_node_shut(struct sh_node *node, char *why, size_t room);
+bool sh_node_unavailable(struct sh_node *node, char *why, size_t capacity);
 /* Three steps to the end. Each does those before it, if they were not done. hand_over: other nodes
  * take over leadership, while calls are still served. drain: calls under way are answered, new ones
  * are refused. close: everything stops. NULL is a no-op. */
-void sh_node_hand_over(struct sh_node *node);
+void sh_node_transfer_leaders(struct sh_node *node);
 bool sh_node_drain(struct sh_node *node); /* false: some calls are answered by close only */
 void sh_node_close(struct sh_node *node);
 
@@ -116,17 +116,17 @@ bool sh_node_wait_ready(struct sh_node *node, uint32_t timeout_ms);
 /* All nodes may have new addresses since this one was stopped: asks the URLs of `join` who is
  * there, until a table of the cluster has come. Call it every second or so until it returns true.
  * The same thread as start. */
-bool sh_node_seek(struct sh_node *node);
+bool sh_node_find_peers(struct sh_node *node);
 
-enum sh_standing {
-	SH_STANDING_AGAIN, /* not yet; info says why, if there is something to say */
-	SH_STANDING_GOOD,
-	SH_STANDING_MAKE /* this node, and no other, is to make the authority */
+enum sh_identity_step {
+	SH_IDENTITY_RETRY, /* not yet; info says why, if there is something to say */
+	SH_IDENTITY_DONE,
+	SH_IDENTITY_MAKE_CA /* this node, and no other, is to make the authority */
 };
 /* A node with keys has the cluster record its identity, and which authority it holds. If it shares
  * and has none (NULL), it asks a member for it. After start and before drain, one thread at a time
  * and no worker; takes a second at most. */
-enum sh_standing sh_node_stand(
+enum sh_identity_step sh_node_sync_identity(
 	struct sh_node *node, const char *fingerprint, struct rt_errinfo *info);
 /* The folder holds no node, and none has begun to join from it. */
 bool sh_node_is_blank(const char *dir);
@@ -143,7 +143,7 @@ void sh_node_hung_up(struct sh_node *node, uint64_t connection);
 /* JSON object for people and scrapers: store, shards, entities, scheduler, quarantined entities.
  * Waits for each worker in turn, so never on a worker. out is overwritten. */
 void sh_node_status(struct sh_node *node, struct pr_buffer *out);
-/* The same without "workers", and without waiting for any. Only while it serves (sh_node_shut). */
-void sh_node_glance(struct sh_node *node, struct pr_buffer *out);
+/* The same without "workers", and without waiting for any. Only while it serves (sh_node_unavailable). */
+void sh_node_status_brief(struct sh_node *node, struct pr_buffer *out);
 
 #endif

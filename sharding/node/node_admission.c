@@ -30,7 +30,7 @@ void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1])
 }
 
 /* Under the node's mutex. A node without data has no number. */
-static void node_door_presence(struct sh_node *node, struct ac_call *call)
+static void admission_presence(struct sh_node *node, struct ac_call *call)
 {
 	char alias[SH_ID_CHARS + 1];
 	Troupe__Cluster__Presence presence = TROUPE__CLUSTER__PRESENCE__INIT;
@@ -52,30 +52,30 @@ static void node_door_presence(struct sh_node *node, struct ac_call *call)
 void sh_node_presence(struct sh_node *node, struct ac_call *call)
 {
 	uv_mutex_lock(&node->mutex);
-	node_door_presence(node, call);
+	admission_presence(node, call);
 	uv_mutex_unlock(&node->mutex);
 }
 
 /* ---- the door ---- */
 
-static void node_door_status(const struct sh_node *node, struct ac_call *call, const char *why)
+static void admission_status(const struct sh_node *node, struct ac_call *call, const char *why)
 {
 	struct pr_buffer text = {0};
 	pr_buffer_str(&text, "{");
 	sh_version_add_json(&text);
 	pr_buffer_str(&text, "\"serving\":false,\"why\":");
 	pr_buffer_json_string(&text, rt_bytes_str(why));
-	pr_buffer_str(&text, atomic_load(&node->door.stranded) ? ",\"stranded\":true}" : "}");
+	pr_buffer_str(&text, atomic_load(&node->admission.stranded) ? ",\"stranded\":true}" : "}");
 	call->out.code = TROUPE__CODE__CODE_OK;
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }
 
-static void node_door_answer(struct sh_node *node, struct ac_call *call, const char *why)
+static void admission_answer(struct sh_node *node, struct ac_call *call, const char *why)
 {
 	if (sh_node_is_presence(call)) {
 		sh_node_presence(node, call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
-		node_door_status(node, call, why);
+		admission_status(node, call, why);
 	} else {
 		call->out.retry_after_ms = RETRY_MS;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
@@ -83,31 +83,31 @@ static void node_door_answer(struct sh_node *node, struct ac_call *call, const c
 	sh_node_return(call);
 }
 
-void sh_node_door_set(struct sh_node *node, enum sh_door_state state, const char *why)
+void sh_admission_set(struct sh_node *node, enum sh_admission_state state, const char *why)
 {
-	struct sh_door *door = &node->door;
+	struct sh_admission *admission = &node->admission;
 	struct ac_call *chain = NULL;
 	uv_mutex_lock(&node->mutex);
-	snprintf(door->why, sizeof(door->why), "%s", why);
-	if (state != SH_DOOR_OPENING) {
-		chain = door->waiting;
-		door->waiting = NULL;
-		door->waiting_end = &door->waiting;
+	snprintf(admission->why, sizeof(admission->why), "%s", why);
+	if (state != SH_ADMISSION_QUEUE) {
+		chain = admission->waiting;
+		admission->waiting = NULL;
+		admission->waiting_end = &admission->waiting;
 	}
-	atomic_store_explicit(&door->state, state, memory_order_release);
+	atomic_store_explicit(&admission->state, state, memory_order_release);
 	uv_mutex_unlock(&node->mutex);
-	if (state == SH_DOOR_OPEN && chain != NULL) {
+	if (state == SH_ADMISSION_OPEN && chain != NULL) {
 		sh_node_submit(node, chain);
 		return;
 	}
 	for (struct ac_call *next; chain != NULL; chain = next) {
 		next = chain->next;
 		chain->next = NULL;
-		node_door_answer(node, chain, why);
+		admission_answer(node, chain, why);
 	}
 }
 
-struct rt_system *sh_node_workers(const struct sh_node *node)
+struct rt_system *sh_node_threads(const struct sh_node *node)
 {
 	RT_ASSERT(node->running);
 	return node->system;
@@ -115,53 +115,54 @@ struct rt_system *sh_node_workers(const struct sh_node *node)
 
 bool sh_node_started(const struct sh_node *node)
 {
-	return atomic_load(&node->door.state) != SH_DOOR_OPENING &&
-	       !atomic_load(&node->door.stranded);
+	return atomic_load(&node->admission.state) != SH_ADMISSION_QUEUE &&
+	       !atomic_load(&node->admission.stranded);
 }
 
-bool sh_node_shut(struct sh_node *node, char *why, size_t room)
+bool sh_node_unavailable(struct sh_node *node, char *why, size_t capacity)
 {
 	uv_mutex_lock(&node->mutex);
-	bool shut = atomic_load_explicit(&node->door.state, memory_order_relaxed) != SH_DOOR_OPEN;
-	snprintf(why, room, "%s", node->door.why);
+	bool shut = atomic_load_explicit(&node->admission.state, memory_order_relaxed) !=
+		    SH_ADMISSION_OPEN;
+	snprintf(why, capacity, "%s", node->admission.why);
 	uv_mutex_unlock(&node->mutex);
 	return shut;
 }
 
 /* False: the door is open by now. */
-static bool node_door_take(struct sh_node *node, struct ac_call *call)
+static bool admission_take_one(struct sh_node *node, struct ac_call *call)
 {
-	struct sh_door *door = &node->door;
-	char why[sizeof(door->why)];
+	struct sh_admission *admission = &node->admission;
+	char why[sizeof(admission->why)];
 	uv_mutex_lock(&node->mutex);
-	int state = atomic_load_explicit(&door->state, memory_order_relaxed);
-	memcpy(why, door->why, sizeof(why));
-	if (state == SH_DOOR_OPENING) {
-		*door->waiting_end = call;
-		door->waiting_end = &call->next;
+	int state = atomic_load_explicit(&admission->state, memory_order_relaxed);
+	memcpy(why, admission->why, sizeof(why));
+	if (state == SH_ADMISSION_QUEUE) {
+		*admission->waiting_end = call;
+		admission->waiting_end = &call->next;
 	}
 	/* Once the mutex is free, a newcomer may open its store, and learn who it is. */
-	bool told = state == SH_DOOR_SHUT && sh_node_is_presence(call);
+	bool told = state == SH_ADMISSION_CLOSED && sh_node_is_presence(call);
 	if (told) {
-		node_door_presence(node, call);
+		admission_presence(node, call);
 	}
 	uv_mutex_unlock(&node->mutex);
 	if (told) {
 		sh_node_return(call);
-	} else if (state == SH_DOOR_SHUT) {
-		node_door_answer(node, call, why);
+	} else if (state == SH_ADMISSION_CLOSED) {
+		admission_answer(node, call, why);
 	}
-	return state != SH_DOOR_OPEN;
+	return state != SH_ADMISSION_OPEN;
 }
 
-void sh_node_door_take(struct sh_node *node, struct ac_call *chain)
+void sh_admission_take(struct sh_node *node, struct ac_call *chain)
 {
 	for (struct ac_call *next; chain != NULL; chain = next) {
 		next = chain->next;
 		chain->next = NULL;
 		chain->heap = NULL;
 		chain->out = (struct pr_answer){0};
-		if (!node_door_take(node, chain)) {
+		if (!admission_take_one(node, chain)) {
 			sh_node_submit(node, chain);
 		}
 	}
@@ -169,27 +170,28 @@ void sh_node_door_take(struct sh_node *node, struct ac_call *chain)
 
 /* ---- whether it is ready ---- */
 
-static void node_door_count(struct sh_node *node, struct sh_region *region)
+static void admission_count(struct sh_node *node, struct sh_region *region)
 {
-	atomic_fetch_add(&node->leaderless, sh_region_unknown(region));
+	atomic_fetch_add(&node->leaderless, sh_region_leaderless(region));
 	sh_node_step_done(node);
 }
 
 /* Every group has a leader that is known here. */
-static bool node_door_ready(struct sh_node *node)
+static bool admission_ready(struct sh_node *node)
 {
-	if (atomic_load_explicit(&node->door.state, memory_order_acquire) != SH_DOOR_OPEN) {
+	if (atomic_load_explicit(&node->admission.state, memory_order_acquire) !=
+		SH_ADMISSION_OPEN) {
 		return false;
 	}
 	atomic_store(&node->leaderless, 0);
-	sh_node_on_workers(node, node_door_count);
+	sh_node_on_threads(node, admission_count);
 	return atomic_load(&node->leaderless) == 0;
 }
 
 bool sh_node_wait_ready(struct sh_node *node, uint32_t timeout_ms)
 {
 	uint64_t end = rt_clock_now_ns() + timeout_ms * RT_NS_PER_MS;
-	while (!node_door_ready(node)) {
+	while (!admission_ready(node)) {
 		if (rt_clock_now_ns() >= end) {
 			return false;
 		}

@@ -73,9 +73,9 @@ static bool answer_at_once(struct sh_node *node, struct ac_call *call)
 		sh_node_presence(node, call);
 		return true;
 	}
-	const struct sh_node_desk *desk = &node->options.desk;
-	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER && desk->answer != NULL) {
-		return desk->answer(desk->arg, call);
+	const struct sh_node_hooks *hooks = &node->options.hooks;
+	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER && hooks->answer != NULL) {
+		return hooks->answer(hooks->arg, call);
 	}
 	return call->in.kind == TROUPE__KIND__KIND_PING;
 }
@@ -102,7 +102,7 @@ void sh_node_take_checked(void *node, struct ac_call *call)
 	}
 	call->post = (struct rt_post){.run = take_chain};
 	rt_thread_post(
-		rt_system_thread(self->system, call->shard % self->worker_count), &call->post);
+		rt_system_thread(self->system, call->shard % self->thread_count), &call->post);
 }
 
 static void take_feed(struct rt_thread *worker, struct rt_post *post)
@@ -170,20 +170,21 @@ static uint32_t count_feeds(const struct ac_call *chain)
 void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 {
 	/* Acquire: a thread that finds the door open sees the whole node. */
-	if (atomic_load_explicit(&node->door.state, memory_order_acquire) != SH_DOOR_OPEN) {
-		sh_node_door_take(node, chain);
+	if (atomic_load_explicit(&node->admission.state, memory_order_acquire) !=
+		SH_ADMISSION_OPEN) {
+		sh_admission_take(node, chain);
 		return;
 	}
-	const struct sh_node_desk *desk = &node->options.desk;
+	const struct sh_node_hooks *hooks = &node->options.hooks;
 	uint32_t feeds = count_feeds(chain);
-	struct ac_call *first[SH_WORKERS_MAX] = {0}, *last[SH_WORKERS_MAX];
+	struct ac_call *first[SH_THREADS_MAX] = {0}, *last[SH_THREADS_MAX];
 	for (struct ac_call *call = chain, *next; call != NULL; call = next) {
 		next = call->next;
 		call->next = NULL;
 		call->heap = NULL;
 		call->out = (struct pr_answer){0};
-		if (desk->follow != NULL) {
-			desk->follow(desk->arg, call);
+		if (hooks->follow != NULL) {
+			hooks->follow(hooks->arg, call);
 		}
 		if (answer_at_once(node, call) || !node_calls_admit(node, call)) {
 			sh_node_return(call);
@@ -206,7 +207,7 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 		if (call->in.settled && ac_positional_take(node->positional, call)) {
 			continue;
 		}
-		uint32_t worker = call->shard % node->worker_count;
+		uint32_t worker = call->shard % node->thread_count;
 		if (first[worker] == NULL) {
 			first[worker] = call;
 		} else {
@@ -214,7 +215,7 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 		}
 		last[worker] = call;
 	}
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		if (first[i] != NULL) {
 			first[i]->post = (struct rt_post){.run = take_chain};
 			rt_thread_post(rt_system_thread(node->system, i), &first[i]->post);

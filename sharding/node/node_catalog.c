@@ -64,7 +64,7 @@ static void catalog_job_read(struct catalog_job *job);
 
 static struct rt_thread *node_catalog_worker(struct sh_node *node)
 {
-	return rt_system_thread(node->system, node->shard_count % node->worker_count);
+	return rt_system_thread(node->system, node->shard_count % node->thread_count);
 }
 
 /* ---- the workers of a type that are connected here ---- */

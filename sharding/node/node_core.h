@@ -32,24 +32,24 @@
 #include "sharding/node/self.h"
 #include "sharding/region/region.h"
 
-#define SH_WORKERS_MAX 64u
+#define SH_THREADS_MAX 64u
 
-enum sh_door_state {
-	SH_DOOR_OPEN,
-	SH_DOOR_OPENING, /* calls wait */
-	SH_DOOR_SHUT     /* calls are told why */
+enum sh_admission_state {
+	SH_ADMISSION_OPEN,
+	SH_ADMISSION_QUEUE, /* calls wait */
+	SH_ADMISSION_CLOSED /* calls are told why */
 };
 
 /* Where calls arrive. Changed under the node's mutex. */
-struct sh_door {
-	_Atomic int state; /* enum sh_door_state */
+struct sh_admission {
+	_Atomic int state; /* enum sh_admission_state */
 	char why[1024];    /* it is shut */
 	struct ac_call *waiting, **waiting_end;
 	_Atomic bool stranded; /* an operator has to decide something: bootstrap.h */
 };
 
 /* Among other nodes. */
-struct sh_node_place {
+struct sh_membership {
 	struct sh_peers *peers; /* NULL: a node alone */
 	int socket;             /* where the others reach it; below 0: none, or the transport's */
 	char listens[256];      /* URL of it */
@@ -89,8 +89,8 @@ struct sh_node {
 	uint64_t opened_ns;
 	struct sh_self self;
 	_Atomic(char *) rpc; /* URL for clients; never freed before the end */
-	struct sh_door door;
-	struct sh_node_place place;
+	struct sh_admission admission;
+	struct sh_membership place;
 	struct sh_catalog catalog;
 
 	struct ps_store *store;
@@ -98,7 +98,7 @@ struct sh_node {
 	struct ps_indexer *indexer;
 	struct ps_reader *reader;
 	struct rt_system *system;
-	uint32_t shard_count, worker_count;
+	uint32_t shard_count, thread_count;
 	struct sh_region **regions;      /* of each worker, */
 	struct ac_processes **processes; /* likewise */
 	struct ac_positional *positional;
@@ -115,13 +115,13 @@ struct sh_node {
 	_Atomic uint32_t leaderless; /* groups, while sh_node_wait_ready counts them */
 	struct sh_pace pace;
 	_Atomic bool closing, failed;
-	bool running, handed;
+	bool running, transferred;
 };
 
 /* ---- node.c ---- */
 /* Runs a step on every worker, and waits until each of them has called sh_node_step_done. One
  * thread at a time, and no worker. */
-void sh_node_on_workers(
+void sh_node_on_threads(
 	struct sh_node *node, void (*run)(struct sh_node *node, struct sh_region *region));
 void sh_node_step_done(void *node);
 /* A call that was admitted is done: its listener gets it back. */
@@ -159,9 +159,9 @@ void sh_node_answer_releases(struct sh_node *node, struct ac_call *call); /* an 
 
 /* ---- node_admission.c ---- */
 /* Calls that waited are submitted if the door opens, and told why if it shuts. */
-void sh_node_door_set(struct sh_node *node, enum sh_door_state state, const char *why);
+void sh_admission_set(struct sh_node *node, enum sh_admission_state state, const char *why);
 /* Takes a chain of calls that comes while the door is not open. */
-void sh_node_door_take(struct sh_node *node, struct ac_call *chain);
+void sh_admission_take(struct sh_node *node, struct ac_call *chain);
 /* What others know it by while it has no data. */
 void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1]);
 /* The question of presence.h, which a node answers in any state. */
@@ -180,7 +180,7 @@ void sh_node_take_features(struct sh_node *node, const Troupe__Cluster__ClusterS
 
 /* ---- node_membership.c ---- */
 /* Listens for other nodes, before there is anything to say to them. */
-RT_NODISCARD rt_err sh_node_take_place(struct sh_node *node, struct rt_errinfo *info);
+RT_NODISCARD rt_err sh_node_listen(struct sh_node *node, struct rt_errinfo *info);
 /* Opens the store, which a new node has only once it knows its cluster. */
 RT_NODISCARD rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info);
 RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info);
@@ -188,7 +188,7 @@ RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *
 void sh_node_take_table(void *node, const void *table, struct rt_bytes packed);
 /* Lets the members of a ClusterState connect, and dials them: `members` of region.h. */
 void sh_node_take_members(void *node, const void *state);
-void sh_node_leave_place(struct sh_node *node); /* closes what the peers do not own */
+void sh_node_unlisten(struct sh_node *node); /* closes what the peers do not own */
 
 /* ---- node_work.c ---- */
 /* Workers learn which nodes there are. */

@@ -25,7 +25,7 @@ rt_err sh_node_open_features(struct sh_node *node, struct rt_errinfo *info)
 static void features_mark_store(struct sh_node *node)
 {
 	uint8_t key[AC_VERSIONS_KEY_BYTES];
-	sh_region_keep(node->regions[0],
+	sh_region_put_meta(node->regions[0],
 		ac_versions_key(
 			key, rt_bytes_str(SH_CLUSTER_TYPE), rt_bytes_str(SH_UPGRADED_EVENT), 1),
 		rt_bytes_of("", 1));

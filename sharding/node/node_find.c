@@ -103,14 +103,14 @@ static void step_move_back(struct step *step, Troupe__Find__Found *all)
 static void step_answer(struct step *step)
 {
 	uint32_t shards = step->node->shard_count;
-	size_t room = PR_POSITION_MAX(shards) + PS_PID_MAX;
+	size_t capacity = PR_POSITION_MAX(shards) + PS_PID_MAX;
 	Troupe__Find__Hit *hits[SH_FIND_HITS];
 	Troupe__Find__Missed *missed[SH_SHARDS_MAX];
 	Troupe__Find__Found all = TROUPE__FIND__FOUND__INIT;
 	struct part *first;
 	all.hits = hits;
 	all.missed = missed;
-	all.next = RT_MUST(calloc(1, room));
+	all.next = RT_MUST(calloc(1, capacity));
 	all.back_to_ms = step_horizon(step);
 	while ((first = step_first(step)) != NULL && all.n_hits < step->search->limit &&
 		part_head(first)->time_ms >= all.back_to_ms) {
@@ -128,7 +128,7 @@ static void step_answer(struct step *step)
 		}
 	} else if (first != NULL && all.n_hits > 0) {
 		all.more = true;
-		(void)snprintf(all.next, room, "%s/%s", hits[all.n_hits - 1]->type,
+		(void)snprintf(all.next, capacity, "%s/%s", hits[all.n_hits - 1]->type,
 			hits[all.n_hits - 1]->id);
 	}
 	sh_find_answer(step->call, &all);

@@ -18,17 +18,17 @@ struct question {
 	uv_sem_t answered;
 };
 
-static void stand_answered(struct ac_call *call)
+static void identity_answered(struct ac_call *call)
 {
 	uv_sem_post(&((struct question *)call)->answered);
 }
 
 /* The answer is in the call: ac_call_clear. */
-static void stand_ask(struct sh_node *node, struct question *question, struct pr_call in)
+static void identity_call(struct sh_node *node, struct question *question, struct pr_call in)
 {
 	in.type = in.id = rt_bytes_str(SH_CLUSTER_TYPE);
 	question->call = (struct ac_call){
-		.in = in, .done = stand_answered, .deadline_ms = rt_clock_now_ms() + ASK_MS};
+		.in = in, .done = identity_answered, .deadline_ms = rt_clock_now_ms() + ASK_MS};
 	uv_sem_init(&question->answered, 0);
 	sh_node_submit(node, &question->call);
 	uv_sem_wait(&question->answered);
@@ -36,11 +36,11 @@ static void stand_ask(struct sh_node *node, struct question *question, struct pr
 }
 
 /* NULL: the cluster does not say it now. */
-static Troupe__Cluster__ClusterState *stand_state(struct sh_node *node, uint64_t *out_seq)
+static Troupe__Cluster__ClusterState *identity_read_state(struct sh_node *node, uint64_t *out_seq)
 {
 	struct question question;
 	const struct pr_answer *out = &question.call.out;
-	stand_ask(node, &question,
+	identity_call(node, &question,
 		(struct pr_call){.kind = TROUPE__KIND__KIND_QUERY, .name = rt_bytes_str("State")});
 	Troupe__Cluster__ClusterState *state =
 		out->code != TROUPE__CODE__CODE_OK
@@ -52,26 +52,26 @@ static Troupe__Cluster__ClusterState *stand_state(struct sh_node *node, uint64_t
 	return state;
 }
 
-static char *stand_rpc(struct sh_node *node)
+static char *identity_rpc_url(struct sh_node *node)
 {
 	char *rpc = atomic_load(&node->rpc);
 	return rpc != NULL ? rpc : (char *)(uintptr_t) "";
 }
 
 /* With its addresses, which an invitation names as soon as the node says that it is ready. */
-static void stand_announce(struct sh_node *node, const Troupe__Cluster__Member *self, uint64_t seq,
-	const char *authority, struct rt_errinfo *info)
+static void identity_announce(struct sh_node *node, const Troupe__Cluster__Member *self,
+	uint64_t seq, const char *authority, struct rt_errinfo *info)
 {
 	struct question question;
 	const struct pr_answer *out = &question.call.out;
 	Troupe__Cluster__Announce news = TROUPE__CLUSTER__ANNOUNCE__INIT;
 	news.node = self->node;
-	news.rpc = stand_rpc(node);
+	news.rpc = identity_rpc_url(node);
 	news.peer = (char *)(uintptr_t)sh_peers_url(node->place.peers);
 	news.identity = (char *)(uintptr_t)rt_identity_public(node->options.keys.identity);
 	news.authority = (char *)(uintptr_t)authority;
 	uint8_t *packed = RT_MUST(malloc(troupe__cluster__announce__get_packed_size(&news)));
-	stand_ask(node, &question,
+	identity_call(node, &question,
 		(struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
 			.name = rt_bytes_str("Announce"),
 			.expected = seq + 1,
@@ -89,7 +89,7 @@ static void stand_announce(struct sh_node *node, const Troupe__Cluster__Member *
 }
 
 /* By TLS, though a lenient node advertises a plain URL. */
-static void stand_fetch(
+static void identity_fetch_ca(
 	struct sh_node *node, const Troupe__Cluster__Member *holder, struct rt_errinfo *info)
 {
 	char url[SH_CLUSTER_URL_MAX + 8];
@@ -107,7 +107,7 @@ static void stand_fetch(
 	rt_err err = sh_joining_begin(&who, &joining, info);
 	for (uint32_t ms = 0; err == RT_OK && joined == NULL; ms += LOOK_MS) {
 		uv_sleep(LOOK_MS);
-		err = sh_joining_look(joining, &joined, info);
+		err = sh_joining_poll(joining, &joined, info);
 		err = err == RT_E_AGAIN && ms < 2 * ASK_MS ? RT_OK : err;
 	}
 	if (err == RT_E_AGAIN) {
@@ -122,7 +122,7 @@ static void stand_fetch(
 }
 
 /* Another member that has the authority, any of them; else one that is to make it; else NULL. */
-static const Troupe__Cluster__Member *stand_holder(
+static const Troupe__Cluster__Member *identity_ca_holder(
 	const Troupe__Cluster__ClusterState *state, uint64_t self)
 {
 	const Troupe__Cluster__Member *maker = NULL;
@@ -142,49 +142,50 @@ static const Troupe__Cluster__Member *stand_holder(
 	return maker;
 }
 
-static enum sh_standing stand_by(struct sh_node *node, const Troupe__Cluster__ClusterState *state,
-	uint64_t seq, const char *fingerprint, struct rt_errinfo *info)
+static enum sh_identity_step identity_step(struct sh_node *node,
+	const Troupe__Cluster__ClusterState *state, uint64_t seq, const char *fingerprint,
+	struct rt_errinfo *info)
 {
 	const struct sh_node_keys *keys = &node->options.keys;
 	const Troupe__Cluster__Member *self = sh_cluster_node(state, node->self.node);
 	if (self == NULL || self->state == SH_NODE_LEFT) {
-		return SH_STANDING_AGAIN;
+		return SH_IDENTITY_RETRY;
 	}
-	const Troupe__Cluster__Member *holder = stand_holder(state, self->node);
+	const Troupe__Cluster__Member *holder = identity_ca_holder(state, self->node);
 	bool lacks = keys->shares && fingerprint == NULL;
 	const char *authority = lacks && holder == NULL  ? SH_CLUSTER_CLAIMED
 				: keys->shares && !lacks ? fingerprint
 							 : "";
 	if (strcmp(self->identity, rt_identity_public(keys->identity)) != 0 ||
-		strcmp(self->rpc, stand_rpc(node)) != 0 ||
+		strcmp(self->rpc, identity_rpc_url(node)) != 0 ||
 		(authority[0] != '\0' && strcmp(self->authority, authority) != 0)) {
-		stand_announce(node, self, seq, authority, info);
-		return SH_STANDING_AGAIN;
+		identity_announce(node, self, seq, authority, info);
+		return SH_IDENTITY_RETRY;
 	}
 	if (!lacks || holder == NULL) {
-		return lacks ? SH_STANDING_MAKE : SH_STANDING_GOOD;
+		return lacks ? SH_IDENTITY_MAKE_CA : SH_IDENTITY_DONE;
 	}
 	if (strcmp(holder->authority, SH_CLUSTER_CLAIMED) == 0) {
 		rt_errinfo_set(info, RT_E_AGAIN, "node %llu is to make the authority",
 			(unsigned long long)holder->node);
 	} else {
-		stand_fetch(node, holder, info);
+		identity_fetch_ca(node, holder, info);
 	}
-	return SH_STANDING_AGAIN;
+	return SH_IDENTITY_RETRY;
 }
 
-enum sh_standing sh_node_stand(
+enum sh_identity_step sh_node_sync_identity(
 	struct sh_node *node, const char *fingerprint, struct rt_errinfo *info)
 {
 	uint64_t seq = 0;
 	*info = (struct rt_errinfo){0};
-	Troupe__Cluster__ClusterState *state = stand_state(node, &seq);
-	enum sh_standing standing = SH_STANDING_AGAIN;
+	Troupe__Cluster__ClusterState *state = identity_read_state(node, &seq);
+	enum sh_identity_step step = SH_IDENTITY_RETRY;
 	if (state != NULL) {
-		standing = stand_by(node, state, seq, fingerprint, info);
+		step = identity_step(node, state, seq, fingerprint, info);
 	} else {
 		rt_errinfo_set(info, RT_E_UNAVAILABLE, "the cluster does not answer");
 	}
 	troupe__cluster__cluster_state__free_unpacked(state, NULL);
-	return standing;
+	return step;
 }

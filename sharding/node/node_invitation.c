@@ -17,7 +17,7 @@
 
 #define RETRY_MS 200u
 
-struct entry {
+struct invite {
 	struct ac_call step; /* first */
 	struct sh_node *node;
 	struct ac_call *call;
@@ -27,115 +27,118 @@ struct entry {
 };
 
 /* The call has its answer. */
-static void entry_end(struct entry *entry)
+static void invite_end(struct invite *invite)
 {
-	struct sh_node *node = entry->node;
-	struct ac_call *call = entry->call;
-	troupe__cluster__enter__free_unpacked(entry->said, NULL);
-	rt_secret_free(entry->authority);
-	ac_call_clear(&entry->step);
-	free(entry->payload);
-	free(entry);
+	struct sh_node *node = invite->node;
+	struct ac_call *call = invite->call;
+	troupe__cluster__enter__free_unpacked(invite->said, NULL);
+	rt_secret_free(invite->authority);
+	ac_call_clear(&invite->step);
+	free(invite->payload);
+	free(invite);
 	sh_node_answered(node, call);
 }
 
-static void entry_fail(struct entry *entry, uint32_t code, struct rt_bytes why)
+static void invite_fail(struct invite *invite, uint32_t code, struct rt_bytes why)
 {
-	entry->call->out.retry_after_ms = code == TROUPE__CODE__CODE_UNAVAILABLE ? RETRY_MS : 0;
-	ac_call_fail(entry->call, code, "%.*s", (int)why.size,
+	invite->call->out.retry_after_ms = code == TROUPE__CODE__CODE_UNAVAILABLE ? RETRY_MS : 0;
+	ac_call_fail(invite->call, code, "%.*s", (int)why.size,
 		why.size > 0 ? (const char *)why.data : "");
-	entry_end(entry);
+	invite_end(invite);
 }
 
 /* True: the last step did not succeed, and that was the answer. */
-static bool entry_failed(struct entry *entry)
+static bool invite_failed(struct invite *invite)
 {
-	const struct pr_answer *out = &entry->step.out;
+	const struct pr_answer *out = &invite->step.out;
 	if (out->code == TROUPE__CODE__CODE_OK) {
 		return false;
 	}
-	entry_fail(entry,
+	invite_fail(invite,
 		out->code == TROUPE__CODE__CODE_REFUSED ? out->code
 							: TROUPE__CODE__CODE_UNAVAILABLE,
 		out->error);
 	return true;
 }
 
-static void entry_ask(struct entry *entry, struct pr_call in, const ProtobufCMessage *message,
+static void invite_ask(struct invite *invite, struct pr_call in, const ProtobufCMessage *message,
 	void (*done)(struct ac_call *step))
 {
-	free(entry->payload);
-	entry->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
-	in.payload = rt_bytes_of(entry->payload, protobuf_c_message_pack(message, entry->payload));
-	in.by = entry->call->in.by;
-	ac_call_clear(&entry->step);
-	entry->step =
-		(struct ac_call){.in = in, .done = done, .deadline_ms = entry->call->deadline_ms};
-	sh_node_submit(entry->node, &entry->step);
+	free(invite->payload);
+	invite->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
+	in.payload =
+		rt_bytes_of(invite->payload, protobuf_c_message_pack(message, invite->payload));
+	in.by = invite->call->in.by;
+	ac_call_clear(&invite->step);
+	invite->step =
+		(struct ac_call){.in = in, .done = done, .deadline_ms = invite->call->deadline_ms};
+	sh_node_submit(invite->node, &invite->step);
 }
 
-static void entry_ask_cluster(struct entry *entry, uint32_t kind, const char *name,
+static void invite_ask_cluster(struct invite *invite, uint32_t kind, const char *name,
 	const ProtobufCMessage *message, void (*done)(struct ac_call *step))
 {
 	const struct pr_call in = {.kind = kind,
 		.type = rt_bytes_str(SH_CLUSTER_TYPE),
 		.id = rt_bytes_str(SH_CLUSTER_TYPE),
 		.name = rt_bytes_str(name)};
-	entry_ask(entry, in, message, done);
+	invite_ask(invite, in, message, done);
 }
 
-static void entry_joined(struct ac_call *step)
+static void invite_joined(struct ac_call *step)
 {
-	struct entry *entry = (struct entry *)step;
-	if (entry_failed(entry)) {
+	struct invite *invite = (struct invite *)step;
+	if (invite_failed(invite)) {
 		return;
 	}
 	Troupe__Cluster__Entered entered = TROUPE__CLUSTER__ENTERED__INIT;
 	entered.joined =
 		pr_validate_unpack(&troupe__cluster__joined__descriptor, NULL, step->out.payload);
-	entered.authority = entry->authority;
+	entered.authority = invite->authority;
 	uint8_t *packed = RT_MUST(malloc(troupe__cluster__entered__get_packed_size(&entered) + 1));
-	entry->call->out.code = TROUPE__CODE__CODE_OK;
-	ac_call_payload_take(entry->call, packed, troupe__cluster__entered__pack(&entered, packed));
+	invite->call->out.code = TROUPE__CODE__CODE_OK;
+	ac_call_payload_take(
+		invite->call, packed, troupe__cluster__entered__pack(&entered, packed));
 	troupe__cluster__joined__free_unpacked(entered.joined, NULL);
-	entry_end(entry);
+	invite_end(invite);
 }
 
-static void entry_join(struct ac_call *step)
+static void invite_join(struct ac_call *step)
 {
-	struct entry *entry = (struct entry *)step;
-	if (entry_failed(entry)) {
+	struct invite *invite = (struct invite *)step;
+	if (invite_failed(invite)) {
 		return;
 	}
 	Troupe__Cluster__Join join = TROUPE__CLUSTER__JOIN__INIT;
-	join.key = entry->said->key;
-	join.name = entry->said->name;
-	join.identity = entry->said->identity;
-	join.build = entry->said->build;
-	entry_ask_cluster(entry, TROUPE__KIND__KIND_COMMAND, "Join", &join.base, entry_joined);
+	join.key = invite->said->key;
+	join.name = invite->said->name;
+	join.identity = invite->said->identity;
+	join.build = invite->said->build;
+	invite_ask_cluster(invite, TROUPE__KIND__KIND_COMMAND, "Join", &join.base, invite_joined);
 }
 
-static void entry_redeem(struct entry *entry)
+static void invite_redeem(struct invite *invite)
 {
 	char name[PR_NAME_MAX + 1];
 	char key[RT_IDENTITY_CHARS + SH_ID_CHARS + 1];
-	struct rt_bytes by = entry->call->in.by;
+	struct rt_bytes by = invite->call->in.by;
 	Troupe__Access__Redeem redeem = TROUPE__ACCESS__REDEEM__INIT;
 	snprintf(name, sizeof(name), "%.*s", (int)by.size, (const char *)by.data);
-	snprintf(key, sizeof(key), "%s%s", entry->said->identity, entry->said->key);
+	snprintf(key, sizeof(key), "%s%s", invite->said->identity, invite->said->key);
 	redeem.name = name;
 	redeem.key = key;
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_COMMAND,
 		.type = rt_bytes_str(AC_TOKENS_TYPE),
 		.id = rt_bytes_str(AC_TOKENS_ID),
 		.name = rt_bytes_str("Redeem")};
-	entry_ask(entry, in, &redeem.base, entry_join);
+	invite_ask(invite, in, &redeem.base, invite_join);
 }
 
-static bool entry_is_member(const struct entry *entry, const Troupe__Cluster__ClusterState *state)
+static bool invite_is_member(
+	const struct invite *invite, const Troupe__Cluster__ClusterState *state)
 {
 	for (size_t i = 0; i < state->n_members; i++) {
-		if (strcmp(state->members[i]->identity, entry->said->identity) == 0) {
+		if (strcmp(state->members[i]->identity, invite->said->identity) == 0) {
 			return true;
 		}
 	}
@@ -143,45 +146,45 @@ static bool entry_is_member(const struct entry *entry, const Troupe__Cluster__Cl
 }
 
 /* A newcomer believes only members whose identity it is told, so this one has to have one. */
-static void entry_looked(struct ac_call *step)
+static void invite_looked(struct ac_call *step)
 {
-	struct entry *entry = (struct entry *)step;
-	if (entry_failed(entry)) {
+	struct invite *invite = (struct invite *)step;
+	if (invite_failed(invite)) {
 		return;
 	}
 	Troupe__Cluster__ClusterState *state = pr_validate_unpack(
 		&troupe__cluster__cluster_state__descriptor, NULL, step->out.payload);
 	const Troupe__Cluster__Member *self =
-		state == NULL ? NULL : sh_cluster_node(state, entry->node->self.node);
+		state == NULL ? NULL : sh_cluster_node(state, invite->node->self.node);
 	bool stands = self != NULL && self->identity[0] != '\0';
-	bool member = stands && entry_is_member(entry, state);
+	bool member = stands && invite_is_member(invite, state);
 	/* Join would refuse the node too, but only after its invitation is used up. */
 	char mismatch[SH_MISMATCH_BYTES] = "";
-	if (stands && sh_build_level(entry->said->build) < state->feature_level) {
+	if (stands && sh_build_level(invite->said->build) < state->feature_level) {
 		sh_version_explain(
-			state->needed_version, sh_build_version(entry->said->build), mismatch);
+			state->needed_version, sh_build_version(invite->said->build), mismatch);
 	}
 	troupe__cluster__cluster_state__free_unpacked(state, NULL);
 	if (mismatch[0] != '\0') {
-		entry_fail(entry, TROUPE__CODE__CODE_REFUSED, rt_bytes_str(mismatch));
+		invite_fail(invite, TROUPE__CODE__CODE_REFUSED, rt_bytes_str(mismatch));
 	} else if (!stands) {
-		entry_fail(entry, TROUPE__CODE__CODE_UNAVAILABLE,
+		invite_fail(invite, TROUPE__CODE__CODE_UNAVAILABLE,
 			rt_bytes_str("the cluster has not recorded the identity of this node yet"));
-	} else if (entry->call->in.by.size > 0) {
-		entry_redeem(entry);
+	} else if (invite->call->in.by.size > 0) {
+		invite_redeem(invite);
 	} else if (member) {
-		entry_join(step);
+		invite_join(step);
 	} else {
-		entry_fail(entry, TROUPE__CODE__CODE_FORBIDDEN,
+		invite_fail(invite, TROUPE__CODE__CODE_FORBIDDEN,
 			rt_bytes_str("who is no member needs an invitation"));
 	}
 }
 
 /* What can be refused without the cluster; before the invitation is used up. */
-static const char *entry_check(struct entry *entry, uint32_t *code)
+static const char *invite_check(struct invite *invite, uint32_t *code)
 {
-	const struct sh_node_keys *keys = &entry->node->options.keys;
-	const Troupe__Cluster__Enter *said = entry->said;
+	const struct sh_node_keys *keys = &invite->node->options.keys;
+	const Troupe__Cluster__Enter *said = invite->said;
 	*code = TROUPE__CODE__CODE_BAD_REQUEST;
 	if (said == NULL || strlen(said->key) != SH_ID_CHARS ||
 		!rt_identity_verify(
@@ -197,7 +200,7 @@ static const char *entry_check(struct entry *entry, uint32_t *code)
 		       "--tls-key and --tls-ca";
 	}
 	*code = TROUPE__CODE__CODE_UNAVAILABLE;
-	if (said->wants_authority && (entry->authority = keys->authority(keys->arg)) == NULL) {
+	if (said->wants_authority && (invite->authority = keys->authority(keys->arg)) == NULL) {
 		return "this node has not got the authority yet";
 	}
 	return NULL;
@@ -206,17 +209,17 @@ static const char *entry_check(struct entry *entry, uint32_t *code)
 void sh_node_answer_enter(struct sh_node *node, struct ac_call *call)
 {
 	Troupe__Cluster__Nothing nothing = TROUPE__CLUSTER__NOTHING__INIT;
-	struct entry *entry = RT_MUST(calloc(1, sizeof(*entry)));
+	struct invite *invite = RT_MUST(calloc(1, sizeof(*invite)));
 	uint32_t code = 0;
-	entry->node = node;
-	entry->call = call;
-	entry->said =
+	invite->node = node;
+	invite->call = call;
+	invite->said =
 		pr_validate_unpack(&troupe__cluster__enter__descriptor, NULL, call->in.payload);
-	const char *why = entry_check(entry, &code);
+	const char *why = invite_check(invite, &code);
 	if (why != NULL) {
-		entry_fail(entry, code, rt_bytes_str(why));
+		invite_fail(invite, code, rt_bytes_str(why));
 	} else {
-		entry_ask_cluster(
-			entry, TROUPE__KIND__KIND_QUERY, "State", &nothing.base, entry_looked);
+		invite_ask_cluster(
+			invite, TROUPE__KIND__KIND_QUERY, "State", &nothing.base, invite_looked);
 	}
 }

@@ -18,23 +18,23 @@
 #include "sharding/transport/socket.h"
 
 #define FRESH_NS (600u * UINT64_C(1000000000)) /* for so long a cluster counts as just founded */
-#define ROUNDS   3u                            /* of questions in sh_node_seek, at least */
+#define ROUNDS   3u                            /* of questions in sh_node_find_peers, at least */
 #define MEMBERS \
 	"members" /* file with the first table of a node that has joined, until its store has it */
 #define MEMBERS_BYTES (256u * 1024u)
 
 /* ---- the address ---- */
 
-rt_err sh_node_take_place(struct sh_node *node, struct rt_errinfo *info)
+rt_err sh_node_listen(struct sh_node *node, struct rt_errinfo *info)
 {
-	struct sh_node_place *place = &node->place;
+	struct sh_membership *place = &node->place;
 	const char *listen = node->options.cluster.listen;
 	return listen == NULL ? RT_OK
 			      : sh_socket_listen(listen, place->listens, sizeof(place->listens),
 					&place->socket, info);
 }
 
-void sh_node_leave_place(struct sh_node *node)
+void sh_node_unlisten(struct sh_node *node)
 {
 	sh_presences_close(node->place.seeking);
 	if (node->place.socket >= 0) {
@@ -45,7 +45,7 @@ void sh_node_leave_place(struct sh_node *node)
 
 /* ---- the store ---- */
 
-static bool place_has(const char *dir, const char *name)
+static bool membership_file_exists(const char *dir, const char *name)
 {
 	char *path = ps_path(dir, name);
 	bool there = ps_exists(path);
@@ -55,12 +55,12 @@ static bool place_has(const char *dir, const char *name)
 
 bool sh_node_has_data(const char *dir)
 {
-	return place_has(dir, "db");
+	return membership_file_exists(dir, "db");
 }
 
 bool sh_node_is_blank(const char *dir)
 {
-	return !sh_node_has_data(dir) && !place_has(dir, SH_JOINING);
+	return !sh_node_has_data(dir) && !membership_file_exists(dir, SH_JOINING);
 }
 
 /* A node that knows no members lets none of them in, and so would never get a table. */
@@ -132,8 +132,8 @@ static rt_err make_store(
 		RT_TRY(sh_self_join_key(store->dir, node->self.key, info));
 		rt_log(RT_LOG_INFO, "node", "joining the cluster at %s", join);
 	}
-	RT_TRY(sh_newcomer_arrive(node, &joined, info));
-	sh_node_door_set(node, SH_DOOR_OPENING, "the node opens its store");
+	RT_TRY(sh_bootstrap_run(node, &joined, info));
+	sh_admission_set(node, SH_ADMISSION_QUEUE, "the node opens its store");
 	store->create = true;
 	rt_err err = joined == NULL ? ps_store_open(store, &node->store, info)
 				    : make_joined(node, store, joined, info);
@@ -170,8 +170,8 @@ rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 		.leave_tail = true};
 	rt_err err = ps_store_open(&store, &node->store, info);
 	bool absent = err == RT_E_NOTFOUND && o->create;
-	if (err == RT_OK && place_has(o->dir, SH_STRANDED)) {
-		return sh_newcomer_strand(node, NULL);
+	if (err == RT_OK && membership_file_exists(o->dir, SH_STRANDED)) {
+		return sh_bootstrap_strand(node, NULL);
 	}
 	if (absent) {
 		err = make_store(node, &store, info);
@@ -224,19 +224,19 @@ static void peers_left(void *arg)
 /* A node of another cluster calls. If this one founded its cluster moments ago and is alone in it,
  * it most likely had data of the other one before, and stops serving. If it is older, it only has
  * an address that a node of the other cluster had once. */
-static void node_place_stranger(void *arg, const struct sh_stranger *who)
+static void membership_on_foreign(void *arg, const struct sh_foreign_node *who)
 {
 	struct sh_node *node = arg;
-	char why[sizeof(node->door.why)];
+	char why[sizeof(node->admission.why)];
 	struct rt_errinfo info = {0};
 	uint64_t age_ns = rt_clock_now_ns() - node->opened_ns;
 	if (!node->self.founder || node->self.incarnation != 1 || age_ns > FRESH_NS ||
-		atomic_load(&node->door.state) == SH_DOOR_SHUT) {
+		atomic_load(&node->admission.state) == SH_ADMISSION_CLOSED) {
 		return;
 	}
-	sh_newcomer_explain(node->options.dir, who, true, why, sizeof(why));
-	atomic_store(&node->door.stranded, true);
-	sh_node_door_set(node, SH_DOOR_SHUT, why);
+	sh_bootstrap_explain(node->options.dir, who, true, why, sizeof(why));
+	atomic_store(&node->admission.stranded, true);
+	sh_admission_set(node, SH_ADMISSION_CLOSED, why);
 	rt_log(RT_LOG_ERROR, "node", "%s", why);
 	if (ps_file_write(node->options.dir, SH_STRANDED, why, &info) != RT_OK) {
 		rt_log(RT_LOG_ERROR, "node", "%s", info.text);
@@ -247,7 +247,7 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 {
 	const struct sh_node_cluster *cluster = &node->options.cluster;
 	const struct sh_node_keys *keys = &node->options.keys;
-	struct sh_node_place *place = &node->place;
+	struct sh_membership *place = &node->place;
 	snprintf(
 		place->name, sizeof(place->name), "%s", cluster->name == NULL ? "" : cluster->name);
 	if (place->name[0] == '\0') {
@@ -277,7 +277,7 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 		.shard_count = node->shard_count,
 		.refused = peers_refused,
 		.left = peers_left,
-		.foreign = node_place_stranger,
+		.foreign = membership_on_foreign,
 		.arg = node};
 	RT_TRY(sh_peers_open(&options, &place->peers, info));
 	place->coordinator.peer = sh_peers_url(place->peers);
@@ -328,10 +328,10 @@ static void take_presence(struct sh_node *node, const char *url, const struct sh
 	}
 }
 
-bool sh_node_seek(struct sh_node *node)
+bool sh_node_find_peers(struct sh_node *node)
 {
 	const char *join = node->options.cluster.join;
-	struct sh_node_place *place = &node->place;
+	struct sh_membership *place = &node->place;
 	bool found = atomic_load_explicit(&place->heard, memory_order_relaxed);
 	if (join == NULL || place->peers == NULL || (found && place->rounds >= ROUNDS)) {
 		sh_presences_close(place->seeking);

@@ -80,7 +80,7 @@ static void add_feeds(struct pr_buffer *text, const struct sh_feed *feed)
 		stats.waiting, stats.reads, stats.spot, stats.threads, stats.woken);
 }
 
-static void add_worker(
+static void add_thread(
 	struct pr_buffer *text, struct sh_region *region, struct ac_processes *processes)
 {
 	struct ac_counters *c = &sh_region_host(region)->count;
@@ -97,7 +97,7 @@ static void add_worker(
 		pr_buffer_printf(text, "\"%s\":%" PRIu64 ",", counters[i].name,
 			atomic_load_explicit(counters[i].value, memory_order_relaxed));
 	}
-	NUMBER(text, "leaderless", sh_region_unknown(region));
+	NUMBER(text, "leaderless", sh_region_leaderless(region));
 	sh_region_status(region, text);
 	pr_buffer_str(text, ",\"quarantined\":");
 	sh_region_quarantined(region, text);
@@ -145,10 +145,10 @@ static void status_visit(struct rt_thread *worker, struct rt_post *post)
 		sh_region_nodes(region, &walk->text);
 	}
 	pr_buffer_str(&walk->text, walk->next == 0 ? "\"workers\":[" : ",");
-	add_worker(&walk->text, region, node->processes[rt_thread_index(worker)]);
+	add_thread(&walk->text, region, node->processes[rt_thread_index(worker)]);
 	(void)ac_processes_complain(node->processes[rt_thread_index(worker)],
 		walk->attention.size == 0, &walk->attention);
-	if (++walk->next < node->worker_count) {
+	if (++walk->next < node->thread_count) {
 		post->next = NULL;
 		rt_thread_post(rt_system_thread(node->system, walk->next), post);
 		return;
@@ -162,15 +162,15 @@ static void status_visit(struct rt_thread *worker, struct rt_post *post)
 static uint64_t status_silent_ms(const struct sh_node *node)
 {
 	uint64_t most = 0, now_ms = rt_clock_now_ms();
-	for (uint32_t i = 0; i < node->worker_count; i++) {
-		uint64_t ms = sh_region_silent_ms(node->regions[i], now_ms);
+	for (uint32_t i = 0; i < node->thread_count; i++) {
+		uint64_t ms = sh_region_stall_ms(node->regions[i], now_ms);
 		most = ms > most ? ms : most;
 	}
 	return most;
 }
 
 /* All that any thread may look at. The object stays open. */
-static void status_glance(struct status_walk *walk)
+static void status_add_brief(struct status_walk *walk)
 {
 	struct sh_node *node = walk->node;
 	struct pr_buffer *text = &walk->text;
@@ -188,8 +188,8 @@ static void status_glance(struct status_walk *walk)
 	NUMBER(text, "callsUnderWay", atomic_load(&node->calls));
 	NUMBER(text, "silentMs", status_silent_ms(node));
 	pr_buffer_printf(text, "\"serving\":%s,", atomic_load(&node->failed) ? "false" : "true");
-	if (node->options.desk.status != NULL) {
-		node->options.desk.status(node->options.desk.arg, text, &walk->attention);
+	if (node->options.hooks.status != NULL) {
+		node->options.hooks.status(node->options.hooks.arg, text, &walk->attention);
 	}
 	add_store(text, node);
 	add_shards(text, node);
@@ -204,15 +204,15 @@ static void status_glance(struct status_walk *walk)
 
 static void status_begin(struct status_walk *walk)
 {
-	status_glance(walk);
+	status_add_brief(walk);
 	walk->post.run = status_visit;
 	rt_thread_post(rt_system_thread(walk->node->system, 0), &walk->post);
 }
 
-void sh_node_glance(struct sh_node *node, struct pr_buffer *out)
+void sh_node_status_brief(struct sh_node *node, struct pr_buffer *out)
 {
 	struct status_walk walk = {.node = node};
-	status_glance(&walk);
+	status_add_brief(&walk);
 	pr_buffer_str(&walk.text, "}");
 	put_attention(&walk);
 	*out = walk.text;
@@ -227,7 +227,7 @@ void sh_node_answer_status(struct sh_node *node, struct ac_call *call)
 		status_begin(walk);
 		return;
 	}
-	sh_node_glance(node, &walk->text);
+	sh_node_status_brief(node, &walk->text);
 	status_end(walk);
 }
 

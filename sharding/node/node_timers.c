@@ -11,21 +11,21 @@
 
 #define PATIENCE_MS 6000u
 
-struct share {
+struct part {
 	struct ac_call call; /* first */
-	struct canvass *canvass;
+	struct fanout *fanout;
 	Troupe__Timers__Listing *listing; /* NULL: the shard has none to give */
 	Troupe__Timers__Missed missed;
 	size_t taken; /* of its items */
 	char id[12];
 };
 
-struct canvass {
+struct fanout {
 	struct sh_node *node;
 	struct ac_call *call;
 	Troupe__Timers__Ask *ask;
 	uint8_t *payload;
-	struct share *shares;
+	struct part *shares;
 	uint32_t count;
 	_Atomic uint32_t left;
 };
@@ -36,124 +36,121 @@ bool sh_node_is_timers(const struct ac_call *call)
 	       rt_bytes_equal(call->in.id, rt_bytes_str(AC_TIMERS_ALL));
 }
 
-static bool share_error_begins(const struct share *share, const char *prefix)
+static bool share_error_begins(const struct part *part, const char *prefix)
 {
-	const struct rt_bytes error = share->call.out.error;
+	const struct rt_bytes error = part->call.out.error;
 	return error.size >= strlen(prefix) && memcmp(error.data, prefix, strlen(prefix)) == 0;
 }
 
-static void share_read(struct share *share)
+static void share_read(struct part *part)
 {
-	const struct pr_answer *out = &share->call.out;
+	const struct pr_answer *out = &part->call.out;
 	if (out->code == TROUPE__CODE__CODE_OK) {
-		share->listing = pr_validate_unpack(
+		part->listing = pr_validate_unpack(
 			&troupe__timers__listing__descriptor, NULL, out->payload);
 	}
-	if (share->listing != NULL) {
+	if (part->listing != NULL) {
 		return;
 	}
 	if (out->error.size == 0) {
-		ac_call_fail(
-			&share->call, TROUPE__CODE__CODE_INTERNAL, "the answer cannot be read");
-	} else if (share_error_begins(share, AC_NO_TYPE) ||
-		   share_error_begins(share, "field state: expected") ||
-		   share_error_begins(share, "field entity: expected") ||
-		   share_error_begins(share, "field name: expected")) {
+		ac_call_fail(&part->call, TROUPE__CODE__CODE_INTERNAL, "the answer cannot be read");
+	} else if (share_error_begins(part, AC_NO_TYPE) ||
+		   share_error_begins(part, "field state: expected") ||
+		   share_error_begins(part, "field entity: expected") ||
+		   share_error_begins(part, "field name: expected")) {
 		/* This node has checked the fields, so only an older leader refuses one. */
-		ac_call_fail(&share->call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"the leader of shard %u is of an older release", share->missed.shard);
+		ac_call_fail(&part->call, TROUPE__CODE__CODE_UNAVAILABLE,
+			"the leader of shard %u is of an older release", part->missed.shard);
 	}
-	share->missed.why = RT_MUST(strndup((const char *)out->error.data, out->error.size));
+	part->missed.why = RT_MUST(strndup((const char *)out->error.data, out->error.size));
 }
 
 /* The share whose next item is the first. NULL: none, or a shard may have an earlier one than it
  * gave. */
-static struct share *canvass_first(const struct canvass *canvass)
+static struct part *fanout_first(const struct fanout *fanout)
 {
-	struct share *first = NULL;
-	for (struct share *share = canvass->shares; share < canvass->shares + canvass->count;
-		share++) {
-		const Troupe__Timers__Listing *listing = share->listing;
-		if (listing != NULL && share->taken == listing->n_items && listing->more) {
+	struct part *first = NULL;
+	for (struct part *part = fanout->shares; part < fanout->shares + fanout->count; part++) {
+		const Troupe__Timers__Listing *listing = part->listing;
+		if (listing != NULL && part->taken == listing->n_items && listing->more) {
 			return NULL;
 		}
-		if (listing != NULL && share->taken < listing->n_items &&
+		if (listing != NULL && part->taken < listing->n_items &&
 			(first == NULL ||
-				strcmp(listing->items[share->taken]->place,
+				strcmp(listing->items[part->taken]->place,
 					first->listing->items[first->taken]->place) < 0)) {
-			first = share;
+			first = part;
 		}
 	}
 	return first;
 }
 
-static void canvass_add_up(const struct canvass *canvass, Troupe__Timers__Listing *all)
+static void fanout_add_up(const struct fanout *fanout, Troupe__Timers__Listing *all)
 {
-	for (struct share *first;
-		all->n_items < canvass->ask->limit && (first = canvass_first(canvass)) != NULL;) {
+	for (struct part *first;
+		all->n_items < fanout->ask->limit && (first = fanout_first(fanout)) != NULL;) {
 		all->items[all->n_items++] = first->listing->items[first->taken++];
 	}
-	for (struct share *share = canvass->shares; share < canvass->shares + canvass->count;
-		share++) {
-		const Troupe__Timers__Listing *listing = share->listing;
+	for (struct part *part = fanout->shares; part < fanout->shares + fanout->count; part++) {
+		const Troupe__Timers__Listing *listing = part->listing;
 		if (listing == NULL) {
-			all->missed[all->n_missed++] = &share->missed;
+			all->missed[all->n_missed++] = &part->missed;
 			continue;
 		}
-		all->more = all->more || listing->more || share->taken < listing->n_items;
+		all->more = all->more || listing->more || part->taken < listing->n_items;
 		all->changed += listing->changed;
 		all->now_ms = listing->now_ms > all->now_ms ? listing->now_ms : all->now_ms;
 	}
 }
 
-static void canvass_answer(const struct canvass *canvass)
+static void fanout_answer(const struct fanout *fanout)
 {
-	struct ac_call *call = canvass->call;
+	struct ac_call *call = fanout->call;
 	Troupe__Timers__Missed *missed[SH_SHARDS_MAX];
 	Troupe__Timers__Listing all = TROUPE__TIMERS__LISTING__INIT;
-	all.items = RT_MUST(calloc(canvass->ask->limit, sizeof(Troupe__Timers__Item *)));
+	all.items = RT_MUST(calloc(fanout->ask->limit, sizeof(Troupe__Timers__Item *)));
 	all.missed = missed;
-	canvass_add_up(canvass, &all);
-	if (all.n_missed == canvass->count) {
-		call->out.retry_after_ms = canvass->shares[0].call.out.retry_after_ms;
-		ac_call_fail(call, canvass->shares[0].call.out.code, "%s",
-			canvass->shares[0].missed.why);
-	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && canvass->ask->key[0] != '\0' &&
+	fanout_add_up(fanout, &all);
+	if (all.n_missed == fanout->count) {
+		call->out.retry_after_ms = fanout->shares[0].call.out.retry_after_ms;
+		ac_call_fail(
+			call, fanout->shares[0].call.out.code, "%s", fanout->shares[0].missed.why);
+	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && fanout->ask->key[0] != '\0' &&
 		   all.changed + all.n_missed == 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
 			"there is no %seffect with the key %s",
 			rt_bytes_equal(call->in.name, rt_bytes_str("Retry")) ? "parked " : "",
-			canvass->ask->key);
+			fanout->ask->key);
 	} else {
-		ac_timers_answer(call, &all, canvass->ask->limit);
+		ac_timers_answer(call, &all, fanout->ask->limit);
 	}
 	free(all.items);
 }
 
 static void share_answered(struct ac_call *call)
 {
-	struct canvass *canvass = ((struct share *)call)->canvass;
+	struct fanout *fanout = ((struct part *)call)->fanout;
 	/* The last one sees the answers of all others. */
-	if (atomic_fetch_sub_explicit(&canvass->left, 1, memory_order_acq_rel) > 1) {
+	if (atomic_fetch_sub_explicit(&fanout->left, 1, memory_order_acq_rel) > 1) {
 		return;
 	}
-	for (uint32_t i = 0; i < canvass->count; i++) {
-		share_read(&canvass->shares[i]);
+	for (uint32_t i = 0; i < fanout->count; i++) {
+		share_read(&fanout->shares[i]);
 	}
-	canvass_answer(canvass);
-	for (uint32_t i = 0; i < canvass->count; i++) {
-		troupe__timers__listing__free_unpacked(canvass->shares[i].listing, NULL);
-		free(canvass->shares[i].missed.why);
-		ac_call_clear(&canvass->shares[i].call);
+	fanout_answer(fanout);
+	for (uint32_t i = 0; i < fanout->count; i++) {
+		troupe__timers__listing__free_unpacked(fanout->shares[i].listing, NULL);
+		free(fanout->shares[i].missed.why);
+		ac_call_clear(&fanout->shares[i].call);
 	}
-	troupe__timers__ask__free_unpacked(canvass->ask, NULL);
-	free(canvass->payload);
-	free(canvass->shares);
-	sh_node_answered(canvass->node, canvass->call);
-	free(canvass);
+	troupe__timers__ask__free_unpacked(fanout->ask, NULL);
+	free(fanout->payload);
+	free(fanout->shares);
+	sh_node_answered(fanout->node, fanout->call);
+	free(fanout);
 }
 
-static uint32_t canvass_shard_of(const struct sh_node *node, const char *entity)
+static uint32_t fanout_shard_of(const struct sh_node *node, const char *entity)
 {
 	size_t size = strcspn(entity, "/");
 	struct ac_call call = {
@@ -163,7 +160,7 @@ static uint32_t canvass_shard_of(const struct sh_node *node, const char *entity)
 }
 
 /* Would a leader older than 0.8.0 accept this, and ignore or misread a filter? */
-static bool canvass_has_new_filters(const struct pr_call *in, const Troupe__Timers__Ask *ask)
+static bool fanout_has_new_filters(const struct pr_call *in, const Troupe__Timers__Ask *ask)
 {
 	if (rt_bytes_equal(in->name, rt_bytes_str("Clear"))) {
 		return ask->all;
@@ -173,39 +170,38 @@ static bool canvass_has_new_filters(const struct pr_call *in, const Troupe__Time
 		       (ask->name[0] != '\0' && ask->entity[0] == '\0'));
 }
 
-static void canvass_send(struct canvass *canvass, uint32_t first)
+static void fanout_send(struct fanout *fanout, uint32_t first)
 {
-	const struct pr_call *in = &canvass->call->in;
+	const struct pr_call *in = &fanout->call->in;
 	char any[] = AC_TIMERS_ANY_STATE;
-	Troupe__Timers__Ask ask = *canvass->ask;
-	if (ask.state[0] == '\0' && canvass_has_new_filters(in, &ask)) {
+	Troupe__Timers__Ask ask = *fanout->ask;
+	if (ask.state[0] == '\0' && fanout_has_new_filters(in, &ask)) {
 		ask.state = any;
 	}
-	size_t size = canvass->count * sizeof(*canvass->shares);
-	canvass->shares = memset(RT_MUST(aligned_alloc(_Alignof(struct share), size)), 0, size);
-	canvass->payload = RT_MUST(malloc(troupe__timers__ask__get_packed_size(&ask) + 1));
-	size = troupe__timers__ask__pack(&ask, canvass->payload);
-	for (uint32_t i = 0; i < canvass->count; i++) {
-		struct share *share = &canvass->shares[i];
-		share->canvass = canvass;
-		troupe__timers__missed__init(&share->missed);
-		share->missed.shard = first + i;
-		share->missed.why = NULL;
-		(void)snprintf(share->id, sizeof(share->id), "%u", first + i);
-		share->call =
-			(struct ac_call){.next = i + 1 < canvass->count ? &share[1].call : NULL,
-				.in = {.kind = in->kind,
-					.type = in->type,
-					.id = rt_bytes_str(share->id),
-					.name = in->name,
-					.payload = rt_bytes_of(canvass->payload, size),
-					.command_id = in->command_id,
-					.by = in->by,
-					.trace.maker = PR_TRACE_NODE},
-				.deadline_ms = rt_clock_now_ms() + PATIENCE_MS,
-				.done = share_answered};
+	size_t size = fanout->count * sizeof(*fanout->shares);
+	fanout->shares = memset(RT_MUST(aligned_alloc(_Alignof(struct part), size)), 0, size);
+	fanout->payload = RT_MUST(malloc(troupe__timers__ask__get_packed_size(&ask) + 1));
+	size = troupe__timers__ask__pack(&ask, fanout->payload);
+	for (uint32_t i = 0; i < fanout->count; i++) {
+		struct part *part = &fanout->shares[i];
+		part->fanout = fanout;
+		troupe__timers__missed__init(&part->missed);
+		part->missed.shard = first + i;
+		part->missed.why = NULL;
+		(void)snprintf(part->id, sizeof(part->id), "%u", first + i);
+		part->call = (struct ac_call){.next = i + 1 < fanout->count ? &part[1].call : NULL,
+			.in = {.kind = in->kind,
+				.type = in->type,
+				.id = rt_bytes_str(part->id),
+				.name = in->name,
+				.payload = rt_bytes_of(fanout->payload, size),
+				.command_id = in->command_id,
+				.by = in->by,
+				.trace.maker = PR_TRACE_NODE},
+			.deadline_ms = rt_clock_now_ms() + PATIENCE_MS,
+			.done = share_answered};
 	}
-	sh_node_submit(canvass->node, &canvass->shares[0].call);
+	sh_node_submit(fanout->node, &fanout->shares[0].call);
 }
 
 void sh_node_answer_timers(struct sh_node *node, struct ac_call *call)
@@ -217,10 +213,10 @@ void sh_node_answer_timers(struct sh_node *node, struct ac_call *call)
 		return;
 	}
 	uint32_t count = reach == AC_REACH_ALL ? node->shard_count : 1;
-	struct canvass *canvass = RT_MUST(malloc(sizeof(*canvass)));
-	*canvass = (struct canvass){
+	struct fanout *fanout = RT_MUST(malloc(sizeof(*fanout)));
+	*fanout = (struct fanout){
 		.node = node, .call = call, .ask = ask, .count = count, .left = count};
-	canvass_send(canvass, reach == AC_REACH_ENTITY      ? canvass_shard_of(node, ask->entity)
-			      : reach == AC_REACH_SCHEDULES ? AC_SCHEDULES_SHARD
-							    : 0);
+	fanout_send(fanout, reach == AC_REACH_ENTITY      ? fanout_shard_of(node, ask->entity)
+			    : reach == AC_REACH_SCHEDULES ? AC_SCHEDULES_SHARD
+							  : 0);
 }

@@ -165,7 +165,8 @@ static void greeting_begin(struct sh_node *node, struct ac_call *call, uint64_t 
 /* Acquire: a thread that finds the door open sees the whole node. */
 static bool node_takes_workers(const struct sh_node *node)
 {
-	return atomic_load_explicit(&node->door.state, memory_order_acquire) == SH_DOOR_OPEN &&
+	return atomic_load_explicit(&node->admission.state, memory_order_acquire) ==
+		       SH_ADMISSION_OPEN &&
 	       !atomic_load(&node->closing);
 }
 

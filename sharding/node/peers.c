@@ -33,24 +33,24 @@ struct known {
 	char version[SH_BUILD_TEXT_MAX + 1];  /* by the newest table; empty: it has none */
 	uint32_t feature_level;               /* of its last handshake, if `greeted` */
 	bool greeted, hung_up, left, up;
-	struct sh_bulletin bulletin; /* owns its text */
+	struct sh_health health; /* owns its text */
 };
 
-struct parcel;
+struct delivery;
 
 /* Frames of consensus for one worker. They do not wait behind other posts: the region empties this
  * list before it looks at the clock. */
 struct inbox {
 	struct rt_post post; /* first */
 	uv_mutex_t lock;
-	struct parcel *first, **last;
+	struct delivery *first, **last;
 	bool posted;
 };
 
 struct sh_peers {
 	struct sh_peers_options options;
 	struct inbox *inboxes; /* by worker */
-	uint32_t worker_count;
+	uint32_t thread_count;
 	struct sh_transport *transport;
 	uv_poll_t intake; /* of the only worker; closed with its loop */
 	bool lent;
@@ -82,35 +82,35 @@ static struct known *peers_find(const struct sh_peers *peers, uint64_t node)
 /* ---- to the workers ---- */
 
 /* A frame on its way to one worker. */
-struct parcel {
-	struct rt_post post; /* first */
-	struct parcel *next; /* in the inbox */
+struct delivery {
+	struct rt_post post;   /* first */
+	struct delivery *next; /* in the inbox */
 	struct sh_peers *peers;
 	struct sh_frame *frame;
 };
 
 static void peers_deliver(struct rt_thread *worker, struct rt_post *post)
 {
-	struct parcel *parcel = (struct parcel *)post;
-	struct sh_frame *frame = parcel->frame;
-	if (!atomic_load_explicit(&parcel->peers->closed, memory_order_acquire)) {
+	struct delivery *delivery = (struct delivery *)post;
+	struct sh_frame *frame = delivery->frame;
+	if (!atomic_load_explicit(&delivery->peers->closed, memory_order_acquire)) {
 		sh_region_frame(rt_thread_data(worker), frame->from, frame->lane, frame->bytes);
 	}
 	sh_frame_release(frame);
-	free(parcel);
+	free(delivery);
 }
 
 static void peers_empty(struct inbox *inbox, struct rt_thread *worker, bool by_post)
 {
 	uv_mutex_lock(&inbox->lock);
-	struct parcel *parcel = inbox->first;
+	struct delivery *delivery = inbox->first;
 	inbox->first = NULL;
 	inbox->last = &inbox->first;
 	inbox->posted = inbox->posted && !by_post;
 	uv_mutex_unlock(&inbox->lock);
-	for (struct parcel *next; parcel != NULL; parcel = next) {
-		next = parcel->next;
-		peers_deliver(worker, &parcel->post);
+	for (struct delivery *next; delivery != NULL; delivery = next) {
+		next = delivery->next;
+		peers_deliver(worker, &delivery->post);
 	}
 }
 
@@ -131,7 +131,7 @@ static void on_intake(uv_poll_t *poll, int status, int events)
  * all the same, and wait whenever that one is busy. */
 static void peers_borrow(struct sh_peers *peers)
 {
-	if (peers->worker_count > 1) {
+	if (peers->thread_count > 1) {
 		return;
 	}
 	uv_loop_t *loop = rt_thread_loop(rt_system_thread(peers->options.system, 0));
@@ -159,11 +159,11 @@ void sh_peers_drain(struct sh_peers *peers, struct rt_thread *worker)
 	peers_empty(&peers->inboxes[rt_thread_index(worker)], worker, false);
 }
 
-static void peers_put(struct inbox *inbox, struct rt_thread *worker, struct parcel *parcel)
+static void peers_put(struct inbox *inbox, struct rt_thread *worker, struct delivery *delivery)
 {
 	uv_mutex_lock(&inbox->lock);
-	*inbox->last = parcel;
-	inbox->last = &parcel->next;
+	*inbox->last = delivery;
+	inbox->last = &delivery->next;
 	bool post = !inbox->posted;
 	inbox->posted = true;
 	uv_mutex_unlock(&inbox->lock);
@@ -177,43 +177,43 @@ static void on_receive(void *arg, struct sh_frame *frame)
 {
 	struct sh_peers *peers = arg;
 	struct rt_system *system = peers->options.system;
-	uint32_t count = peers->worker_count;
+	uint32_t count = peers->thread_count;
 	if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_CRASHES) {
-		sh_last_words_heard(rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
+		sh_crash_log_heard(rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
 		sh_frame_release(frame);
 		return;
 	}
-	if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_BULLETIN) {
+	if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_HEALTH) {
 		uv_mutex_lock(&peers->lock);
 		struct known *known = peers_find(peers, frame->from);
 		if (known != NULL) {
-			sh_bulletin_keep(&known->bulletin, frame->bytes);
+			sh_health_keep(&known->health, frame->bytes);
 		}
 		uv_mutex_unlock(&peers->lock);
 		sh_frame_release(frame);
 		return;
 	}
-	uint64_t workers = sh_region_frame_workers(
+	uint64_t workers = sh_region_frame_threads(
 		frame->lane, frame->bytes, peers->options.shard_count, count);
 	sh_frame_hold(frame, (uint32_t)__builtin_popcountll(workers));
 	for (uint32_t i = 0; i < count; i++) {
 		if ((workers >> i & 1) == 0) {
 			continue;
 		}
-		struct parcel *parcel = RT_MUST(malloc(sizeof(*parcel)));
-		*parcel =
-			(struct parcel){.post.run = peers_deliver, .peers = peers, .frame = frame};
+		struct delivery *delivery = RT_MUST(malloc(sizeof(*delivery)));
+		*delivery = (struct delivery){
+			.post.run = peers_deliver, .peers = peers, .frame = frame};
 		if (frame->lane == SH_LANE_RAFT) {
-			peers_put(&peers->inboxes[i], rt_system_thread(system, i), parcel);
+			peers_put(&peers->inboxes[i], rt_system_thread(system, i), delivery);
 		} else {
-			rt_thread_post(rt_system_thread(system, i), &parcel->post);
+			rt_thread_post(rt_system_thread(system, i), &delivery->post);
 		}
 	}
 	sh_frame_release(frame);
 }
 
 /* A node is connected, or no longer. */
-struct news {
+struct link_event {
 	struct rt_post post; /* first */
 	struct sh_peers *peers;
 	uint64_t node;
@@ -222,11 +222,11 @@ struct news {
 
 static void peers_tell(struct rt_thread *worker, struct rt_post *post)
 {
-	struct news *news = (struct news *)post;
-	if (!atomic_load_explicit(&news->peers->closed, memory_order_acquire)) {
-		sh_region_link(rt_thread_data(worker), news->node, news->up);
+	struct link_event *link_event = (struct link_event *)post;
+	if (!atomic_load_explicit(&link_event->peers->closed, memory_order_acquire)) {
+		sh_region_link(rt_thread_data(worker), link_event->node, link_event->up);
 	}
-	free(news);
+	free(link_event);
 }
 
 static void on_changed(void *arg, uint64_t node, bool up)
@@ -245,13 +245,13 @@ static void on_changed(void *arg, uint64_t node, bool up)
 	peers->refused_since_ms = up ? 0 : peers->refused_since_ms;
 	uv_mutex_unlock(&peers->lock);
 	if (up) {
-		sh_last_words_connected();
+		sh_crash_log_connected();
 	}
-	for (uint32_t i = 0; i < peers->worker_count; i++) {
-		struct news *news = RT_MUST(malloc(sizeof(*news)));
-		*news = (struct news){
+	for (uint32_t i = 0; i < peers->thread_count; i++) {
+		struct link_event *link_event = RT_MUST(malloc(sizeof(*link_event)));
+		*link_event = (struct link_event){
 			.post.run = peers_tell, .peers = peers, .node = node, .up = up};
-		rt_thread_post(rt_system_thread(system, i), &news->post);
+		rt_thread_post(rt_system_thread(system, i), &link_event->post);
 	}
 }
 
@@ -334,7 +334,7 @@ static const char *peers_version_of(const struct known *known)
 	return known->version;
 }
 
-static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t room)
+static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t capacity)
 {
 	struct sh_peers *peers = arg;
 	bool good = false;
@@ -342,16 +342,16 @@ static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t
 	uv_mutex_lock(&peers->lock);
 	struct known *known = peers_find(peers, who->node);
 	if (known == NULL) {
-		snprintf(why, room, "node %llu is not known as a member here (yet)",
+		snprintf(why, capacity, "node %llu is not known as a member here (yet)",
 			(unsigned long long)who->node);
 	} else if (known->left) {
-		snprintf(why, room, "node %llu " LEFT_WORDS, (unsigned long long)who->node);
+		snprintf(why, capacity, "node %llu " LEFT_WORDS, (unsigned long long)who->node);
 	} else if (strcmp(known->key, who->key) != 0) {
-		snprintf(why, room,
+		snprintf(why, capacity,
 			"node %llu has other data than the member of that number: its key differs",
 			(unsigned long long)who->node);
 	} else if (!peers_is_it(peers, known, who->identity)) {
-		snprintf(why, room, "node %llu %s", (unsigned long long)who->node,
+		snprintf(why, capacity, "node %llu %s", (unsigned long long)who->node,
 			known->identity[0] != '\0'
 				? "has another identity than the member of that number"
 				: "has no identity in the cluster's table: that is recorded while "
@@ -361,7 +361,7 @@ static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t
 		const char *last = ac_features_first_version(who->feature_level);
 		sh_version_explain(
 			peers->needed_version, last != NULL ? last : sh_build_version(NULL), text);
-		snprintf(why, room, "%s", text);
+		snprintf(why, capacity, "%s", text);
 	} else {
 		good = true;
 		/* Unless the node is connected: then a copy of it may say so. */
@@ -408,10 +408,10 @@ static void peers_on_refused(void *arg, uint64_t node, const char *why)
 	}
 }
 
-static void on_stranger(void *arg, const struct sh_identity *who, uint64_t target)
+static void on_foreign(void *arg, const struct sh_identity *who, uint64_t target)
 {
 	struct sh_peers *peers = arg;
-	const struct sh_stranger foreign = {
+	const struct sh_foreign_node foreign = {
 		.cluster = who->cluster, .rpc = who->rpc, .node = who->node, .wanted = target};
 	uv_mutex_lock(&peers->lock);
 	bool alone = peers->known_count <= 1; /* this node itself */
@@ -427,7 +427,7 @@ static const struct sh_transport_port port = {
 	.known = on_known,
 	.refused = peers_on_refused,
 	.believed = on_believed,
-	.foreign = on_stranger,
+	.foreign = on_foreign,
 };
 
 /* True: it is to be dialled at this URL; "": hang up. */
@@ -438,11 +438,11 @@ static bool peers_take_node(
 	if (known == NULL) {
 		RT_ARRAY_GROW(peers->known, peers->known_cap, peers->known_count + 1);
 		known = &peers->known[peers->known_count++];
-		*known = (struct known){.node = member->node, .bulletin.node = member->node};
+		*known = (struct known){.node = member->node, .health.node = member->node};
 	}
 	snprintf(known->key, sizeof(known->key), "%s", member->key);
-	snprintf(known->bulletin.name, sizeof(known->bulletin.name), "%s", member->name);
-	known->bulletin.dead = member->state == TROUPE__CLUSTER__NODE_STATE__NODE_DEAD;
+	snprintf(known->health.name, sizeof(known->health.name), "%s", member->name);
+	known->health.dead = member->state == TROUPE__CLUSTER__NODE_STATE__NODE_DEAD;
 	snprintf(known->version, sizeof(known->version), "%s",
 		member->build != NULL ? member->build->version : "");
 	/* Both are for good, also if a table comes that is older, or of an earlier release. */
@@ -549,16 +549,16 @@ uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame)
 	return count;
 }
 
-uint32_t sh_peers_bulletins(struct sh_peers *peers, struct sh_bulletin *out, uint32_t room)
+uint32_t sh_peers_health(struct sh_peers *peers, struct sh_health *out, uint32_t capacity)
 {
 	uint32_t count = 0;
 	uv_mutex_lock(&peers->lock);
-	for (uint32_t i = 0; i < peers->known_count && count < room; i++) {
+	for (uint32_t i = 0; i < peers->known_count && count < capacity; i++) {
 		struct known *known = &peers->known[i];
 		if (!known->left) {
-			out[count] = known->bulletin;
+			out[count] = known->health;
 			out[count++].linked = known->up;
-			known->bulletin.text = (struct rt_bytes){0};
+			known->health.text = (struct rt_bytes){0};
 		}
 	}
 	uv_mutex_unlock(&peers->lock);
@@ -588,9 +588,9 @@ rt_err sh_peers_open(
 	struct sh_peers *peers = RT_MUST(calloc(1, sizeof(*peers)));
 	peers->options = *options;
 	uv_mutex_init(&peers->lock);
-	peers->worker_count = rt_system_thread_count(options->system);
-	peers->inboxes = RT_MUST(calloc(peers->worker_count, sizeof(*peers->inboxes)));
-	for (uint32_t i = 0; i < peers->worker_count; i++) {
+	peers->thread_count = rt_system_thread_count(options->system);
+	peers->inboxes = RT_MUST(calloc(peers->thread_count, sizeof(*peers->inboxes)));
+	for (uint32_t i = 0; i < peers->thread_count; i++) {
 		struct inbox *inbox = &peers->inboxes[i];
 		*inbox = (struct inbox){.post.run = empty_by_post};
 		inbox->last = &inbox->first;
@@ -641,12 +641,12 @@ void sh_peers_close(struct sh_peers *peers)
 void sh_peers_free(struct sh_peers *peers)
 {
 	if (peers != NULL) {
-		for (uint32_t i = 0; i < peers->worker_count; i++) {
+		for (uint32_t i = 0; i < peers->thread_count; i++) {
 			peers_empty(&peers->inboxes[i], NULL, false);
 			uv_mutex_destroy(&peers->inboxes[i].lock);
 		}
 		for (uint32_t i = 0; i < peers->known_count; i++) {
-			rt_bytes_free(peers->known[i].bulletin.text);
+			rt_bytes_free(peers->known[i].health.text);
 		}
 		free(peers->inboxes);
 		uv_mutex_destroy(&peers->lock);

@@ -17,7 +17,7 @@
 struct sh_peers;
 
 /* A node of another cluster that calls this one as a node of its own. Borrowed. */
-struct sh_stranger {
+struct sh_foreign_node {
 	const char *cluster, *rpc;
 	uint64_t node;   /* its number there */
 	uint64_t wanted; /* the number of the node that it calls */
@@ -34,7 +34,7 @@ struct sh_peers_options {
 	void (*refused)(void *arg, const char *why); /* all nodes refuse this one */
 	void (*left)(void *arg);                     /* this node has left the cluster */
 	/* A stranger calls while this node knows no others. */
-	void (*foreign)(void *arg, const struct sh_stranger *who);
+	void (*foreign)(void *arg, const struct sh_foreign_node *who);
 	void *arg;
 };
 
@@ -59,8 +59,8 @@ void sh_peers_drain(struct sh_peers *peers, struct rt_thread *worker);
 void sh_peers_recall(struct sh_peers *peers);
 /* On the CALL lane, to every node that is connected; returns to how many. NULL peers: 0. */
 uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame);
-/* See sh_bulletins_take. */
-uint32_t sh_peers_bulletins(struct sh_peers *peers, struct sh_bulletin *out, uint32_t room);
+/* See sh_health_take. */
+uint32_t sh_peers_health(struct sh_peers *peers, struct sh_health *out, uint32_t capacity);
 /* NULL peers: NULL, and 0. */
 const struct sh_wire *sh_peers_wire(const struct sh_peers *peers);
 uint64_t sh_peers_instance(const struct sh_peers *peers);

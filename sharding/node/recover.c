@@ -39,7 +39,7 @@ struct recovery {
 	struct ps_meta_row *meta;
 	uint32_t group_count, row_count, meta_count;
 	uint64_t *last; /* of each shard's log as it is kept */
-	struct sh_places places;
+	struct sh_positions positions;
 	struct rt_bytes *kept; /* records of the meta group's log as it will be */
 	uint32_t kept_count;
 };
@@ -201,28 +201,28 @@ static rt_err recover_take_over(struct recovery *recovery, struct group *group, 
 	return err;
 }
 
-static rt_err keep_places(struct recovery *recovery, struct rt_errinfo *info)
+static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 {
 	uint32_t shards = recovery->group_count - 1;
-	struct sh_places *places = &recovery->places;
+	struct sh_positions *positions = &recovery->positions;
 	/* The other half is for the commands that come before the repeats. */
-	*places = (struct sh_places){.last = recovery->last, .window = PS_DEDUPE_WINDOW / 2};
+	*positions = (struct sh_positions){.last = recovery->last, .window = PS_DEDUPE_WINDOW / 2};
 	for (uint32_t i = 0; i < shards; i++) {
 		recovery->last[i] = recovery->groups[i].last;
-		places->replicated = places->replicated || !recovery->groups[i].alone;
+		positions->replicated = positions->replicated || !recovery->groups[i].alone;
 	}
-	RT_TRY(sh_places_read(recovery->store, places, info));
+	RT_TRY(sh_positions_read(recovery->store, positions, info));
 	struct sh_catalog_records catalog = {.term = recovery->groups[shards].term};
 	RT_TRY(sh_catalog_rows_records(recovery->store, &catalog, info));
 	rt_err err = sh_access_records(recovery->store, SH_TRAIL_KEPT_BYTES, &catalog, info);
-	size_t kept = (size_t)catalog.count + places->count + 1;
+	size_t kept = (size_t)catalog.count + positions->count + 1;
 	recovery->kept = RT_MUST(realloc(catalog.at, kept * sizeof(*recovery->kept)));
 	recovery->kept_count = catalog.count;
 	/* One for each log, and those that are kept of the meta group's. */
 	recovery->rows = RT_MUST(calloc(recovery->group_count + kept, sizeof(*recovery->rows)));
-	for (uint32_t i = 0; i < places->count; i++) {
+	for (uint32_t i = 0; i < positions->count; i++) {
 		recovery->kept[recovery->kept_count++] =
-			sh_places_record(places, i, recovery->groups[shards].term);
+			sh_positions_record(positions, i, recovery->groups[shards].term);
 	}
 	return err;
 }
@@ -231,7 +231,7 @@ static rt_err recover_write_all(struct recovery *recovery, struct rt_errinfo *in
 {
 	uint8_t self[SH_SELF_BYTES];
 	uint32_t cluster = recovery->group_count - 1;
-	RT_TRY(keep_places(recovery, info));
+	RT_TRY(keep_positions(recovery, info));
 	for (uint32_t i = 0; i < recovery->group_count; i++) {
 		struct group *group = &recovery->groups[i];
 		if (recover_take_over(recovery, group, group->last == 0 || i == cluster) != RT_OK) {
@@ -254,7 +254,7 @@ static void recover_done(struct recovery *recovery)
 	for (uint32_t i = 0; i < recovery->kept_count; i++) {
 		rt_bytes_free(recovery->kept[i]);
 	}
-	sh_places_done(&recovery->places);
+	sh_positions_done(&recovery->positions);
 	free(recovery->kept);
 	free(recovery->last);
 	free(recovery->groups);

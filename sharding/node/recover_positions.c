@@ -22,21 +22,21 @@ struct payloads {
 	uint32_t count, cap;
 };
 
-struct sh_place_of {
+struct sh_manager_position {
 	struct rt_bytes pid;
 	uint64_t *offsets; /* of each shard */
 	uint64_t *sure;    /* likewise, before the time of doubt */
-	struct payloads skips, partings;
+	struct payloads skips, fork_points;
 };
 
 /* One pass over the log. */
 struct reading {
-	struct sh_places *places;
+	struct sh_positions *positions;
 	uint64_t doubt_ms;  /* the second pass takes the places before it; 0: this is the first */
 	uint64_t newest_ms; /* of the last record */
 };
 
-static struct rt_bytes recover_places_copy(struct rt_bytes bytes)
+static struct rt_bytes positions_copy(struct rt_bytes bytes)
 {
 	uint8_t *copy = RT_MUST(malloc(bytes.size + 1));
 	if (bytes.size > 0) {
@@ -45,13 +45,13 @@ static struct rt_bytes recover_places_copy(struct rt_bytes bytes)
 	return rt_bytes_of(copy, bytes.size);
 }
 
-static void recover_places_keep(struct payloads *list, struct rt_bytes payload)
+static void positions_keep(struct payloads *list, struct rt_bytes payload)
 {
 	RT_ARRAY_GROW(list->at, list->cap, list->count + 1);
-	list->at[list->count++] = recover_places_copy(payload);
+	list->at[list->count++] = positions_copy(payload);
 }
 
-static void recover_places_drop(struct payloads *list)
+static void positions_drop(struct payloads *list)
 {
 	for (uint32_t i = 0; i < list->count; i++) {
 		rt_bytes_free(list->at[i]);
@@ -60,18 +60,19 @@ static void recover_places_drop(struct payloads *list)
 }
 
 /* ---- what the log says ---- */
-static struct sh_place_of *recover_places_find(struct sh_places *places, struct rt_bytes pid)
+static struct sh_manager_position *positions_find(
+	struct sh_positions *positions, struct rt_bytes pid)
 {
-	for (uint32_t i = 0; i < places->count; i++) {
-		if (rt_bytes_equal(places->at[i].pid, pid)) {
-			return &places->at[i];
+	for (uint32_t i = 0; i < positions->count; i++) {
+		if (rt_bytes_equal(positions->at[i].pid, pid)) {
+			return &positions->at[i];
 		}
 	}
-	RT_ARRAY_GROW(places->at, places->cap, places->count + 1);
-	places->at[places->count] = (struct sh_place_of){.pid = recover_places_copy(pid),
-		.offsets = RT_MUST(calloc(places->shard_count, sizeof(uint64_t))),
-		.sure = RT_MUST(calloc(places->shard_count, sizeof(uint64_t)))};
-	return &places->at[places->count++];
+	RT_ARRAY_GROW(positions->at, positions->cap, positions->count + 1);
+	positions->at[positions->count] = (struct sh_manager_position){.pid = positions_copy(pid),
+		.offsets = RT_MUST(calloc(positions->shard_count, sizeof(uint64_t))),
+		.sure = RT_MUST(calloc(positions->shard_count, sizeof(uint64_t)))};
+	return &positions->at[positions->count++];
 }
 
 static void take_reached(uint64_t *offsets, uint32_t shard_count, struct rt_bytes payload)
@@ -88,7 +89,7 @@ static void take_reached(uint64_t *offsets, uint32_t shard_count, struct rt_byte
 	troupe__process__reached__free_unpacked(reached, NULL);
 }
 
-static bool recover_places_take_record(void *arg, uint64_t offset, struct rt_bytes bytes)
+static bool positions_take_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct reading *reading = arg;
 	struct ps_record record;
@@ -105,45 +106,45 @@ static bool recover_places_take_record(void *arg, uint64_t offset, struct rt_byt
 	if (!first_pass && record.time_ms >= reading->doubt_ms && record.event_count == 1) {
 		return true;
 	}
-	struct sh_place_of *place = recover_places_find(reading->places, record.pid);
+	struct sh_manager_position *position = positions_find(reading->positions, record.pid);
 	reading->newest_ms = record.time_ms;
 	while (ps_record_next_event(&record.events, &event)) {
 		if (rt_bytes_equal(event.manifest, rt_bytes_str(REACHED))) {
-			take_reached(first_pass ? place->offsets : place->sure,
-				reading->places->shard_count, event.payload);
+			take_reached(first_pass ? position->offsets : position->sure,
+				reading->positions->shard_count, event.payload);
 		} else if (first_pass && rt_bytes_equal(event.manifest, rt_bytes_str(SKIPPED))) {
-			recover_places_keep(&place->skips, event.payload);
+			positions_keep(&position->skips, event.payload);
 		} else if (first_pass && rt_bytes_equal(event.manifest, rt_bytes_str(PARTED))) {
-			recover_places_keep(&place->partings, event.payload);
+			positions_keep(&position->fork_points, event.payload);
 		}
 	}
 	return true;
 }
 
-static rt_err recover_places_pass(
+static rt_err positions_pass(
 	struct ps_store *store, struct reading *reading, struct rt_errinfo *info)
 {
-	uint32_t log = reading->places->shard_count;
+	uint32_t log = reading->positions->shard_count;
 	uint64_t first = ps_store_first_offset(store, log);
 	uint64_t last = ps_store_last_offset(store, log);
 	return last == 0 || first > last ? RT_OK
 					 : ps_store_read(store, log, first, last,
-						   recover_places_take_record, reading, info);
+						   positions_take_record, reading, info);
 }
 
 /* ---- where to go on ---- */
 /* Others will have the offsets of events that are lost. *whole_ms: no later than the end of a log
  * that has lost some. One that begins empty has lost its entities too, so nothing is ordered anew
  * for its sake. */
-static rt_err recover_places_end_at_logs(struct ps_store *store, struct sh_places *places,
+static rt_err positions_end_at_logs(struct ps_store *store, struct sh_positions *positions,
 	uint64_t *whole_ms, struct rt_errinfo *info)
 {
-	for (uint32_t shard = 0; shard < places->shard_count; shard++) {
-		uint64_t last = places->last[shard];
+	for (uint32_t shard = 0; shard < positions->shard_count; shard++) {
+		uint64_t last = positions->last[shard];
 		uint64_t end_ms = UINT64_MAX;
 		bool beyond = false;
-		for (uint32_t i = 0; i < places->count; i++) {
-			uint64_t *offset = &places->at[i].offsets[shard];
+		for (uint32_t i = 0; i < positions->count; i++) {
+			uint64_t *offset = &positions->at[i].offsets[shard];
 			beyond = beyond || *offset > last;
 			*offset = *offset < last ? *offset : last;
 		}
@@ -155,119 +156,126 @@ static rt_err recover_places_end_at_logs(struct ps_store *store, struct sh_place
 	return RT_OK;
 }
 
-static void recover_places_go_back(
-	struct sh_place_of *place, uint32_t shard_count, const uint64_t *remembered)
+static void positions_go_back(
+	struct sh_manager_position *position, uint32_t shard_count, const uint64_t *remembered)
 {
 	for (uint32_t i = 0; i < shard_count; i++) {
-		uint64_t offset = place->sure[i] > remembered[i] ? place->sure[i] : remembered[i];
-		place->offsets[i] = offset < place->offsets[i] ? offset : place->offsets[i];
+		uint64_t offset =
+			position->sure[i] > remembered[i] ? position->sure[i] : remembered[i];
+		position->offsets[i] =
+			offset < position->offsets[i] ? offset : position->offsets[i];
 	}
 }
 
-rt_err sh_places_read(struct ps_store *store, struct sh_places *places, struct rt_errinfo *info)
+rt_err sh_positions_read(
+	struct ps_store *store, struct sh_positions *positions, struct rt_errinfo *info)
 {
-	struct reading reading = {.places = places};
-	places->shard_count = ps_store_shard_count(store);
-	RT_TRY(recover_places_pass(store, &reading, info));
+	struct reading reading = {.positions = positions};
+	positions->shard_count = ps_store_shard_count(store);
+	RT_TRY(positions_pass(store, &reading, info));
 	uint64_t whole_ms = reading.newest_ms;
-	RT_TRY(recover_places_end_at_logs(store, places, &whole_ms, info));
-	if (!places->replicated || places->count == 0) {
+	RT_TRY(positions_end_at_logs(store, positions, &whole_ms, info));
+	if (!positions->replicated || positions->count == 0) {
 		return RT_OK;
 	}
-	reading.doubt_ms = whole_ms > SH_PLACES_DOUBT_MS ? whole_ms - SH_PLACES_DOUBT_MS : 1;
-	RT_TRY(recover_places_pass(store, &reading, info));
-	uint64_t *remembered = RT_MUST(calloc(places->shard_count, sizeof(*remembered)));
-	rt_err err = sh_ages_remembered(store, places->last, places->window, remembered, info);
-	for (uint32_t i = 0; err == RT_OK && i < places->count; i++) {
-		recover_places_go_back(&places->at[i], places->shard_count, remembered);
+	reading.doubt_ms =
+		whole_ms > SH_POSITIONS_MARGIN_MS ? whole_ms - SH_POSITIONS_MARGIN_MS : 1;
+	RT_TRY(positions_pass(store, &reading, info));
+	uint64_t *remembered = RT_MUST(calloc(positions->shard_count, sizeof(*remembered)));
+	rt_err err =
+		sh_ages_remembered(store, positions->last, positions->window, remembered, info);
+	for (uint32_t i = 0; err == RT_OK && i < positions->count; i++) {
+		positions_go_back(&positions->at[i], positions->shard_count, remembered);
 	}
 	free(remembered);
 	return err;
 }
 
-void sh_places_done(struct sh_places *places)
+void sh_positions_done(struct sh_positions *positions)
 {
-	for (uint32_t i = 0; i < places->count; i++) {
-		rt_bytes_free(places->at[i].pid);
-		free(places->at[i].offsets);
-		free(places->at[i].sure);
-		recover_places_drop(&places->at[i].skips);
-		recover_places_drop(&places->at[i].partings);
+	for (uint32_t i = 0; i < positions->count; i++) {
+		rt_bytes_free(positions->at[i].pid);
+		free(positions->at[i].offsets);
+		free(positions->at[i].sure);
+		positions_drop(&positions->at[i].skips);
+		positions_drop(&positions->at[i].fork_points);
 	}
-	free(places->at);
-	*places = (struct sh_places){0};
+	free(positions->at);
+	*positions = (struct sh_positions){0};
 }
 
 /* ---- the new record ---- */
-static struct rt_bytes recover_places_pack(const ProtobufCMessage *message)
+static struct rt_bytes positions_pack(const ProtobufCMessage *message)
 {
 	size_t size = protobuf_c_message_get_packed_size(message);
 	uint8_t *bytes = RT_MUST(malloc(size + 1));
 	return rt_bytes_of(bytes, protobuf_c_message_pack(message, bytes));
 }
 
-static struct rt_bytes pack_reached(const struct sh_places *places, const struct sh_place_of *place)
+static struct rt_bytes pack_reached(
+	const struct sh_positions *positions, const struct sh_manager_position *position)
 {
 	Troupe__Process__Reached reached = TROUPE__PROCESS__REACHED__INIT;
-	reached.shards = RT_MUST(calloc(places->shard_count, sizeof(*reached.shards)));
-	reached.offsets = RT_MUST(calloc(places->shard_count, sizeof(*reached.offsets)));
-	for (uint32_t i = 0; i < places->shard_count; i++) {
-		if (place->offsets[i] > 0) {
+	reached.shards = RT_MUST(calloc(positions->shard_count, sizeof(*reached.shards)));
+	reached.offsets = RT_MUST(calloc(positions->shard_count, sizeof(*reached.offsets)));
+	for (uint32_t i = 0; i < positions->shard_count; i++) {
+		if (position->offsets[i] > 0) {
 			reached.shards[reached.n_shards++] = i;
-			reached.offsets[reached.n_offsets++] = place->offsets[i];
+			reached.offsets[reached.n_offsets++] = position->offsets[i];
 		}
 	}
-	struct rt_bytes packed = recover_places_pack(&reached.base);
+	struct rt_bytes packed = positions_pack(&reached.base);
 	free(reached.shards);
 	free(reached.offsets);
 	return packed;
 }
 
 /* Not one that is lost: another event will stand there. */
-static bool is_still_to_skip(
-	const struct sh_places *places, const struct sh_place_of *place, struct rt_bytes payload)
+static bool is_still_to_skip(const struct sh_positions *positions,
+	const struct sh_manager_position *position, struct rt_bytes payload)
 {
 	Troupe__Process__Skipped *skip =
 		pr_validate_unpack(&troupe__process__skipped__descriptor, NULL, payload);
-	bool ahead = skip != NULL && skip->shard < places->shard_count &&
-		     skip->offset > place->offsets[skip->shard] &&
-		     skip->offset <= places->last[skip->shard];
+	bool ahead = skip != NULL && skip->shard < positions->shard_count &&
+		     skip->offset > position->offsets[skip->shard] &&
+		     skip->offset <= positions->last[skip->shard];
 	troupe__process__skipped__free_unpacked(skip, NULL);
 	return ahead;
 }
 
-static struct ps_event_out recover_places_event(const char *manifest, struct rt_bytes payload)
+static struct ps_event_out positions_event(const char *manifest, struct rt_bytes payload)
 {
 	return (struct ps_event_out){
 		.manifest = rt_bytes_str(manifest), .version = 1, .payload = payload};
 }
 
-struct rt_bytes sh_places_record(const struct sh_places *places, uint32_t index, uint64_t term)
+struct rt_bytes sh_positions_record(
+	const struct sh_positions *positions, uint32_t index, uint64_t term)
 {
-	const struct sh_place_of *place = &places->at[index];
+	const struct sh_manager_position *position = &positions->at[index];
 	Troupe__Process__Parted parted = TROUPE__PROCESS__PARTED__INIT;
-	parted.offsets = (uint64_t *)(uintptr_t)places->last;
-	parted.n_offsets = places->shard_count;
-	struct rt_bytes now = recover_places_pack(&parted.base);
-	struct rt_bytes reached = pack_reached(places, place);
-	struct ps_event_out *events =
-		RT_MUST(calloc(2u + place->partings.count + place->skips.count, sizeof(*events)));
+	parted.offsets = (uint64_t *)(uintptr_t)positions->last;
+	parted.n_offsets = positions->shard_count;
+	struct rt_bytes now = positions_pack(&parted.base);
+	struct rt_bytes reached = pack_reached(positions, position);
+	struct ps_event_out *events = RT_MUST(
+		calloc(2u + position->fork_points.count + position->skips.count, sizeof(*events)));
 	uint32_t count = 0;
-	events[count++] = recover_places_event(REACHED, reached);
-	for (uint32_t i = 0; i < place->partings.count; i++) {
-		events[count++] = recover_places_event(PARTED, place->partings.at[i]);
+	events[count++] = positions_event(REACHED, reached);
+	for (uint32_t i = 0; i < position->fork_points.count; i++) {
+		events[count++] = positions_event(PARTED, position->fork_points.at[i]);
 	}
-	events[count++] = recover_places_event(PARTED, now);
+	events[count++] = positions_event(PARTED, now);
 	/* At one for which a record has no room the manager stops again, and says so. */
-	for (uint32_t i = 0; i < place->skips.count && count < PS_EVENTS_MAX; i++) {
-		if (is_still_to_skip(places, place, place->skips.at[i])) {
-			events[count++] = recover_places_event(SKIPPED, place->skips.at[i]);
+	for (uint32_t i = 0; i < position->skips.count && count < PS_EVENTS_MAX; i++) {
+		if (is_still_to_skip(positions, position, position->skips.at[i])) {
+			events[count++] = positions_event(SKIPPED, position->skips.at[i]);
 		}
 	}
 	const struct ps_record record = {.term = term,
 		.kind = PS_KIND_COMMAND,
 		.time_ms = rt_clock_wall_ms(),
-		.pid = place->pid,
+		.pid = position->pid,
 		.first_seq = 1,
 		.event_count = count};
 	uint8_t *bytes = RT_MUST(malloc(ps_record_size(&record, events)));

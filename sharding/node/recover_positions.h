@@ -19,23 +19,24 @@
 #include "persistence/store.h"
 
 /* By how much replicas may lag unnoticed, and clocks differ. */
-#define SH_PLACES_DOUBT_MS 5000u
+#define SH_POSITIONS_MARGIN_MS 5000u
 
-struct sh_place_of;
-struct sh_places {
-	const uint64_t *last;   /* in: the end of each shard's log; 0: it begins empty */
-	bool replicated;        /* in: other nodes may have had more */
-	uint64_t window;        /* in: a repeat is recognised among so many records of a shard */
-	struct sh_place_of *at; /* one for each process manager */
+struct sh_manager_position;
+struct sh_positions {
+	const uint64_t *last; /* in: the end of each shard's log; 0: it begins empty */
+	bool replicated;      /* in: other nodes may have had more */
+	uint64_t window;      /* in: a repeat is recognised among so many records of a shard */
+	struct sh_manager_position *at; /* one for each process manager */
 	uint32_t count, cap, shard_count;
 };
 
 /* Finds where each of them is to go on. */
-RT_NODISCARD rt_err sh_places_read(
-	struct ps_store *store, struct sh_places *places, struct rt_errinfo *info);
-void sh_places_done(struct sh_places *places);
+RT_NODISCARD rt_err sh_positions_read(
+	struct ps_store *store, struct sh_positions *positions, struct rt_errinfo *info);
+void sh_positions_done(struct sh_positions *positions);
 /* A record of one of them for the begin of a log, with the events that it is still to skip;
  * malloc'd. */
-struct rt_bytes sh_places_record(const struct sh_places *places, uint32_t index, uint64_t term);
+struct rt_bytes sh_positions_record(
+	const struct sh_positions *positions, uint32_t index, uint64_t term);
 
 #endif

@@ -28,7 +28,7 @@ void sh_self_random(char out[SH_ID_CHARS + 1])
 	out[SH_ID_CHARS] = '\0';
 }
 
-bool sh_self_read_file(const char *dir, const char *name, char *out, size_t room)
+bool sh_self_read_file(const char *dir, const char *name, char *out, size_t capacity)
 {
 	char *path = ps_path(dir, name);
 	FILE *file = fopen(path, "re");
@@ -36,7 +36,7 @@ bool sh_self_read_file(const char *dir, const char *name, char *out, size_t room
 	if (file == NULL) {
 		return false;
 	}
-	out[fread(out, 1, room - 1, file)] = '\0';
+	out[fread(out, 1, capacity - 1, file)] = '\0';
 	(void)fclose(file);
 	return true;
 }

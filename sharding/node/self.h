@@ -29,7 +29,7 @@ void sh_self_encode(const struct sh_self *self, uint8_t out[SH_SELF_BYTES]);
 /* 32 random hexadecimal digits. */
 void sh_self_random(char out[SH_ID_CHARS + 1]);
 /* The text of a small file in the node's folder, cut to fit. False: it cannot be opened. */
-bool sh_self_read_file(const char *dir, const char *name, char *out, size_t room);
+bool sh_self_read_file(const char *dir, const char *name, char *out, size_t capacity);
 /* The key to join with. Until the node's store is made it stands in a file of its folder, so that a
  * node that is killed meanwhile asks again as the member it may be already. */
 RT_NODISCARD rt_err sh_self_join_key(

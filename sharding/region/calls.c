@@ -16,12 +16,12 @@
 #include "sharding/region/log_calls.h"
 #include "sharding/region/region_core.h"
 
-#define HELD_SHARD_MAX  1024u
-#define HELD_REGION_MAX 16384u
-#define HELD_MS         5000u /* without a leader */
-#define SWEEP_MS        20u
-#define PATIENCE_MS     10000u /* of a call that names no time */
-#define STUCK_MS        500u
+#define HELD_SHARD_MAX     1024u
+#define HELD_REGION_MAX    16384u
+#define HELD_MS            5000u /* without a leader */
+#define SWEEP_MS           20u
+#define DEFAULT_TIMEOUT_MS 10000u /* of a call that names no time */
+#define STUCK_MS           500u
 
 static void calls_append(struct sh_call_list *list, struct ac_call *call)
 {
@@ -40,7 +40,8 @@ static struct ac_call *calls_take(struct sh_call_list *list)
 
 uint64_t sh_calls_deadline(const struct sh_region *region, const struct ac_call *call)
 {
-	return call->deadline_ms != 0 ? call->deadline_ms : sh_region_now_ms(region) + PATIENCE_MS;
+	return call->deadline_ms != 0 ? call->deadline_ms
+				      : sh_region_now_ms(region) + DEFAULT_TIMEOUT_MS;
 }
 
 void sh_calls_sweep_soon(struct sh_region *region)
@@ -132,7 +133,7 @@ static void calls_timers(struct sh_group *group, struct ac_call *call)
 static void calls_serve(struct sh_group *group, struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
-		sh_ask_call(group->region, call);
+		sh_coord_call(group->region, call);
 	} else if (sh_find_is_call(&call->in)) {
 		calls_find(group, call);
 	} else if (ac_timers_is_call(&call->in)) {
@@ -147,8 +148,8 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 /* This node leads and cannot read what a newer one wrote, and there is none to pass it on to. */
 static bool calls_are_stuck(const struct sh_group *group)
 {
-	return group->serve.state == SH_PREPARING && group->serve.unread[0] != '\0' &&
-	       !sh_hand_over_is_possible(group);
+	return group->serve.state == SH_PREPARING && group->serve.unreadable_why[0] != '\0' &&
+	       !sh_transfer_is_possible(group);
 }
 
 static void calls_stuck(struct sh_group *group, struct ac_call *call)
@@ -156,17 +157,17 @@ static void calls_stuck(struct sh_group *group, struct ac_call *call)
 	call->out.retry_after_ms = STUCK_MS;
 	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
 		"shard %u is led by a node that cannot read all of it (%s); nothing was written",
-		group->shard.index, group->serve.unread);
+		group->shard.index, group->serve.unreadable_why);
 	sh_calls_answer(group->region, call);
 }
 
 /* This node is about to serve the shard, or handed it over and is about to hear which one does. */
 static bool calls_may_wait(const struct sh_group *group)
 {
-	return group->serve.state == SH_PREPARING || group->hand_over.to != 0 ||
+	return group->serve.state == SH_PREPARING || group->transfer.to != 0 ||
 	       sh_raft_leads(sh_replica_raft(group->replica)) ||
 	       (sh_leader_of(group) == 0 &&
-		       sh_region_now_ms(group->region) < group->hand_over.until_ms);
+		       sh_region_now_ms(group->region) < group->transfer.until_ms);
 }
 
 /* From another node, and this one does not serve the shard either. */
@@ -191,17 +192,17 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 	} else if (sh_log_is_call(&call->in) && sh_log_take(group, call)) {
 		/* It was taken. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
-		   group->serve.unread[0] == '\0' && !sh_find_is_call(&call->in) &&
+		   group->serve.unreadable_why[0] == '\0' && !sh_find_is_call(&call->in) &&
 		   !ac_timers_is_call(&call->in) && !ac_consumers_is_call(&call->in)) {
 		ac_shard_read(&group->shard, call);
-	} else if (group->serve.state == SH_SERVING && group->hand_over.to == 0) {
+	} else if (group->serve.state == SH_SERVING && group->transfer.to == 0) {
 		calls_serve(group, call);
 	} else if (calls_are_stuck(group)) {
 		calls_stuck(group, call);
 	} else if (call->forwarded) {
 		calls_not_here(group, call);
 	} else {
-		uint64_t node = sh_leader_whom(group);
+		uint64_t node = sh_leader_target(group);
 		if (node != 0) {
 			sh_forwards_send(group, call, node);
 		} else {
@@ -215,7 +216,7 @@ void sh_region_call(struct sh_region *region, struct ac_call *call)
 	call->forwarded = false;
 	call->firing = NULL;
 	call->held_until_ms = 0;
-	sh_strangers_admit(region, call);
+	sh_unknown_types_admit(region, call);
 }
 
 void sh_calls_again(struct sh_region *region, struct ac_call *call)
@@ -241,7 +242,7 @@ static bool calls_are_cut_off(const struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
 	return region->life >= SH_CLOSING && region->report.up_count == 0 &&
-	       group->serve.state == SH_ASLEEP;
+	       group->serve.state == SH_NOT_LEADING;
 }
 
 static void calls_sweep_held(struct sh_group *group, uint64_t now)

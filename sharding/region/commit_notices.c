@@ -19,7 +19,7 @@ void sh_notices_open(struct sh_notices *notices)
 	rt_timer_init(&notices->timer, notices_due);
 }
 
-uint8_t *sh_notices_room(struct sh_region *region, uint64_t node, size_t size)
+uint8_t *sh_notices_alloc(struct sh_region *region, uint64_t node, size_t size)
 {
 	struct sh_notices *notices = &region->notices;
 	uint64_t now_ms = sh_region_now_ms(region);

@@ -4,8 +4,8 @@
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 
-#define MIB      (1024u * 1024u)
-#define ROOMY_MS 10000u /* leadership does not go back and forth at the limit */
+#define MIB         (1024u * 1024u)
+#define RECOVERY_MS 10000u /* leadership does not go back and forth at the limit */
 
 static void space_say(struct sh_region *region, bool low)
 {
@@ -36,21 +36,21 @@ void sh_space_tick(struct sh_region *region)
 {
 	uint64_t now_ms = sh_region_now_ms(region);
 	bool low = ps_store_space_low(region->host.store);
-	bool cramped = low || (region->space.cramped && now_ms < region->space.roomy_at_ms);
+	bool scarce = low || (region->space.scarce && now_ms < region->space.scarce_until_ms);
 	if (low) {
 		space_measure(region);
-		region->space.roomy_at_ms = now_ms + ROOMY_MS;
+		region->space.scarce_until_ms = now_ms + RECOVERY_MS;
 	}
 	if (low != region->host.read_only) {
 		region->host.read_only = low;
 		ac_reserve_reset(&region->host.reserve);
 		space_say(region, low);
 	}
-	if (cramped != region->space.cramped) {
-		region->space.cramped = cramped;
+	if (scarce != region->space.scarce) {
+		region->space.scarce = scarce;
 		sh_report_soon(region);
 		for (uint32_t i = 0; i < region->count; i++) {
-			sh_serve_tell(&region->groups[i]);
+			sh_serve_set_behind(&region->groups[i]);
 		}
 	}
 }

@@ -11,7 +11,7 @@
 #define MOVES_MAX    2u /* at once; then by the clock: two nodes may point at each other */
 
 /* Number of a forwarded call: worker, place, generation. An answer finds its call by it. */
-#define ID_WORKER_BITS 6u
+#define ID_THREAD_BITS 6u
 #define ID_PLACE_BITS  20u
 
 struct sh_forward {
@@ -58,7 +58,7 @@ static struct ac_call *forwards_take(struct sh_forwards *forwards, uint32_t plac
 static uint64_t forwards_id(const struct sh_region *region, uint32_t place)
 {
 	uint64_t generation = region->forwards.slots[place].generation;
-	return generation << (ID_WORKER_BITS + ID_PLACE_BITS) | (uint64_t)place << ID_WORKER_BITS |
+	return generation << (ID_THREAD_BITS + ID_PLACE_BITS) | (uint64_t)place << ID_THREAD_BITS |
 	       rt_thread_index(region->host.thread);
 }
 
@@ -154,7 +154,7 @@ static void forwards_moved(struct sh_region *region, struct ac_call *call, uint6
 {
 	struct sh_group *group = sh_region_group(region, call->shard);
 	if (answer->node != 0) {
-		sh_leader_told(group, answer->node, answer->seq);
+		sh_leader_hint(group, answer->node, answer->seq);
 	}
 	sh_leader_moved(group, from, answer->node, answer->seq);
 	uint64_t leader = sh_leader_of(group);
@@ -170,7 +170,7 @@ static void forwards_moved(struct sh_region *region, struct ac_call *call, uint6
 static struct ac_call *forwards_find(struct sh_region *region, uint64_t from, uint64_t call_id)
 {
 	struct sh_forwards *forwards = &region->forwards;
-	uint32_t place = (uint32_t)(call_id >> ID_WORKER_BITS) & ((1u << ID_PLACE_BITS) - 1);
+	uint32_t place = (uint32_t)(call_id >> ID_THREAD_BITS) & ((1u << ID_PLACE_BITS) - 1);
 	if (place >= forwards->cap || forwards->slots[place].call == NULL ||
 		forwards->slots[place].node != from || forwards_id(region, place) != call_id) {
 		return NULL;
@@ -190,7 +190,7 @@ void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_byte
 			forwards_moved(region, call, from, &got);
 		} else {
 			forwards_copy_answer(call, &got);
-			sh_strangers_answered(region, call, from);
+			sh_unknown_types_answered(region, call, from);
 			sh_calls_answer(region, call);
 		}
 	}
@@ -220,7 +220,7 @@ void sh_forwards_sweep(struct sh_region *region, uint64_t now_ms)
 	}
 }
 
-void sh_forwards_cut_waits(struct sh_region *region)
+void sh_forwards_end_polls(struct sh_region *region)
 {
 	for (uint32_t i = 0; i < region->forwards.cap; i++) {
 		const struct ac_call *call = region->forwards.slots[i].call;

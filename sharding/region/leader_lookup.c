@@ -46,7 +46,7 @@ static uint64_t leader_guess(struct sh_group *group)
 	return 0;
 }
 
-uint64_t sh_leader_whom(struct sh_group *group)
+uint64_t sh_leader_target(struct sh_group *group)
 {
 	const struct sh_wire *wire = group->region->options.wire;
 	if (wire == NULL) {
@@ -61,7 +61,7 @@ uint64_t sh_leader_whom(struct sh_group *group)
 
 /* ---- what is heard ---- */
 /* A late message may name the leader of an older term. The term then goes back with the node.
- * Otherwise that node would pass for the leader of the newer term, and sh_leader_told would ignore
+ * Otherwise that node would pass for the leader of the newer term, and sh_leader_hint would ignore
  * the real one until the next election. */
 void sh_leader_set(struct sh_group *group, uint64_t node, uint64_t term)
 {
@@ -79,7 +79,7 @@ void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node, uint6
 }
 
 /* A term has one leader: the same term again is news only to a node that forgot it. */
-void sh_leader_told(struct sh_group *group, uint64_t node, uint64_t term)
+void sh_leader_hint(struct sh_group *group, uint64_t node, uint64_t term)
 {
 	struct sh_leader *leader = &group->leader;
 	if (term < leader->term || leader_is_heard(group, term)) {
@@ -104,15 +104,15 @@ static bool leader_is_over(const struct sh_group *group, uint64_t offset)
 		       sh_raft_has_lease(raft, rt_thread_clock_ms(group->region->host.thread)));
 }
 
-void sh_region_place(struct sh_region *region, struct sh_place *place)
+void sh_region_locate(struct sh_region *region, struct sh_location *place)
 {
 	struct sh_group *group = sh_region_group(region, place->shard);
 	/* A node that was removed while it fetched the shard has a log that will never grow. */
 	place->here = place->here && sh_group_is_member(group);
-	place->node = sh_leader_whom(group);
-	place->node = place->node == place->but ? 0 : place->node;
+	place->node = sh_leader_target(group);
+	place->node = place->node == place->exclude ? 0 : place->node;
 	if (place->node == 0 && !place->here && region->options.wire != NULL) {
 		place->node = leader_guess(group);
 	}
-	place->over = leader_is_over(group, place->offset);
+	place->past_end = leader_is_over(group, place->offset);
 }

@@ -3,14 +3,14 @@
  * replica is asked to pass it on; held calls then follow the leader. */
 #include "sharding/region/region_core.h"
 
-#define HANDS_FEW     2u
-#define HANDS_SHARE   64u
-#define QUIET_MS      5000u /* after one that failed */
-#define SETTLE_MS     3000u /* after one that brought leadership here */
-#define NEAR_ENTRIES  1000u
-#define READY_ENTRIES 64u
+#define TRANSFERS_MIN       2u
+#define GROUPS_PER_TRANSFER 64u
+#define QUIET_MS            5000u /* after one that failed */
+#define HOLD_OFF_MS         3000u /* after one that brought leadership here */
+#define NEAR_ENTRIES        1000u
+#define READY_ENTRIES       64u
 
-static bool hand_over_is_near(const struct sh_raft *raft, uint64_t node)
+static bool transfer_is_near(const struct sh_raft *raft, uint64_t node)
 {
 	int at = sh_members_find(&sh_raft_members(raft)->members, node);
 	return at >= 0 && node != raft->settings.node &&
@@ -21,23 +21,22 @@ static bool hand_over_is_near(const struct sh_raft *raft, uint64_t node)
 
 /* Calls would not wait for this node: it has what is committed, took it over, and answers without
  * delay. */
-static bool hand_over_is_ready(const struct sh_raft *raft, uint64_t node)
+static bool transfer_is_ready(const struct sh_raft *raft, uint64_t node)
 {
 	int at = sh_members_find(&sh_raft_members(raft)->members, node);
-	return hand_over_is_near(raft, node) && !raft->lead.peers[at].behind &&
+	return transfer_is_near(raft, node) && !raft->lead.peers[at].behind &&
 	       raft->lead.peers[at].match + READY_ENTRIES >= raft->commit &&
 	       raft->now - raft->lead.peers[at].heard_at <= 2 * raft->settings.heartbeat_ms;
 }
 
 /* The voter that has most of the log, of those that could serve at once or of all; 0: none. */
-static uint64_t hand_over_best(const struct sh_raft *raft, bool behind_too)
+static uint64_t transfer_best(const struct sh_raft *raft, bool behind_too)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
 	uint64_t best = 0;
 	uint64_t most = 0;
 	for (int i = 0; i < members->count; i++) {
-		if (hand_over_is_near(raft, members->node[i]) &&
-			raft->lead.peers[i].match >= most &&
+		if (transfer_is_near(raft, members->node[i]) && raft->lead.peers[i].match >= most &&
 			(behind_too || !raft->lead.peers[i].behind)) {
 			most = raft->lead.peers[i].match;
 			best = members->node[i];
@@ -47,148 +46,151 @@ static uint64_t hand_over_best(const struct sh_raft *raft, bool behind_too)
 }
 
 /* The node that should lead, or any if this one is to go; 0: none is ready. */
-static uint64_t hand_over_ready(
+static uint64_t transfer_ready(
 	const struct sh_raft *raft, const Troupe__Cluster__Placement *target, bool stays)
 {
 	const struct sh_members *members = &sh_raft_members(raft)->members;
-	if (hand_over_is_ready(raft, target->preferred)) {
+	if (transfer_is_ready(raft, target->preferred)) {
 		return target->preferred;
 	}
 	for (int i = 0; !stays && i < members->count; i++) {
-		if (hand_over_is_ready(raft, members->node[i])) {
+		if (transfer_is_ready(raft, members->node[i])) {
 			return members->node[i];
 		}
 	}
 	return 0;
 }
 
-uint32_t sh_hand_overs_most(uint32_t groups)
+uint32_t sh_transfers_max(uint32_t groups)
 {
-	return HANDS_FEW + groups / HANDS_SHARE;
+	return TRANSFERS_MIN + groups / GROUPS_PER_TRANSFER;
 }
 
-static bool hand_over_may_begin(const struct sh_region *region)
+static bool transfer_may_begin(const struct sh_region *region)
 {
-	return region->hand_overs.count < sh_hand_overs_most(region->count);
+	return region->transfers.count < sh_transfers_max(region->count);
 }
 
-bool sh_hand_over_is_possible(const struct sh_group *group)
+bool sh_transfer_is_possible(const struct sh_group *group)
 {
-	return hand_over_best(sh_replica_raft(group->replica), false) != 0;
+	return transfer_best(sh_replica_raft(group->replica), false) != 0;
 }
 
-static void hand_over_begin(struct sh_group *group, uint64_t node, uint64_t now_ms)
+static void transfer_begin(struct sh_group *group, uint64_t node, uint64_t now_ms)
 {
-	struct sh_hand_over *hand_over = &group->hand_over;
-	if (hand_over->to == 0) {
-		group->region->hand_overs.count++;
+	struct sh_transfer *transfer = &group->transfer;
+	if (transfer->to == 0) {
+		group->region->transfers.count++;
 	}
 	sh_upkeep_soon(group->region);
-	hand_over->to = node;
-	hand_over->asked = false;
-	hand_over->until_ms = now_ms + sh_replica_raft(group->replica)->settings.election_ms;
+	transfer->to = node;
+	transfer->asked = false;
+	transfer->until_ms = now_ms + sh_replica_raft(group->replica)->settings.election_ms;
 }
 
-static void hand_over_forget(struct sh_group *group)
+static void transfer_forget(struct sh_group *group)
 {
-	if (group->hand_over.to != 0) {
-		group->region->hand_overs.count--;
-		group->hand_over.to = 0;
-		group->hand_over.asked = false;
+	if (group->transfer.to != 0) {
+		group->region->transfers.count--;
+		group->transfer.to = 0;
+		group->transfer.asked = false;
 	}
 }
 
-void sh_hand_over_end(struct sh_group *group)
+void sh_transfer_end(struct sh_group *group)
 {
-	group->region->counts.hand_overs +=
-		group->hand_over.asked && !sh_raft_leads(sh_replica_raft(group->replica));
-	hand_over_forget(group);
+	group->region->counts.transfers +=
+		group->transfer.asked && !sh_raft_leads(sh_replica_raft(group->replica));
+	transfer_forget(group);
 }
 
 /* heir: 0: no node is ready, and it is tried again soon. */
-static void hand_over_try(struct sh_group *group, uint64_t heir, bool at_once, uint64_t now_ms)
+static void transfer_try(
+	struct sh_group *group, uint64_t transfer_target, bool at_once, uint64_t now_ms)
 {
-	bool calm = at_once || now_ms >= group->hand_over.quiet_until_ms;
+	bool calm = at_once || now_ms >= group->transfer.quiet_until_ms;
 	sh_upkeep_soon(group->region);
-	if (heir != 0 && calm && hand_over_may_begin(group->region)) {
-		hand_over_begin(group, heir, now_ms);
+	if (transfer_target != 0 && calm && transfer_may_begin(group->region)) {
+		transfer_begin(group, transfer_target, now_ms);
 	}
 }
 
-void sh_hand_over_away(struct sh_group *group, uint64_t now_ms)
+void sh_transfer_away(struct sh_group *group, uint64_t now_ms)
 {
-	uint64_t heir = hand_over_best(sh_replica_raft(group->replica), false);
-	hand_over_try(group, heir, false, now_ms);
+	uint64_t transfer_target = transfer_best(sh_replica_raft(group->replica), false);
+	transfer_try(group, transfer_target, false, now_ms);
 }
 
-void sh_hand_over_prefer(struct sh_group *group, const Troupe__Cluster__Placement *target,
+void sh_transfer_prefer(struct sh_group *group, const Troupe__Cluster__Placement *target,
 	bool stays, uint64_t now_ms)
 {
-	uint64_t heir = hand_over_ready(sh_replica_raft(group->replica), target, stays);
-	hand_over_try(group, heir, !stays, now_ms);
+	uint64_t transfer_target = transfer_ready(sh_replica_raft(group->replica), target, stays);
+	transfer_try(group, transfer_target, !stays, now_ms);
 }
 
-void sh_hand_over_settle(struct sh_group *group)
+void sh_transfer_hold_off(struct sh_group *group)
 {
 	/* The node that led before may still be there, and be the preferred one. */
-	group->hand_over.quiet_until_ms = sh_region_now_ms(group->region) + SETTLE_MS;
+	group->transfer.quiet_until_ms = sh_region_now_ms(group->region) + HOLD_OFF_MS;
 }
 
 /* ---- hand-overs under way ---- */
-static void hand_over_give_up(struct sh_group *group, uint64_t now_ms)
+static void transfer_give_up(struct sh_group *group, uint64_t now_ms)
 {
-	group->hand_over.quiet_until_ms = now_ms + QUIET_MS;
-	group->region->counts.hand_overs_failed++;
-	hand_over_forget(group);
+	group->transfer.quiet_until_ms = now_ms + QUIET_MS;
+	group->region->counts.transfers_failed++;
+	transfer_forget(group);
 	sh_calls_wake(group);
 }
 
-static void hand_over_advance(struct sh_group *group, uint64_t now_ms)
+static void transfer_advance(struct sh_group *group, uint64_t now_ms)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
-	struct sh_hand_over *hand_over = &group->hand_over;
+	struct sh_transfer *transfer = &group->transfer;
 	bool quiet = group->shard.pending_count == 0 && group->shard.entry_count == 0 &&
 		     raft->commit == raft->last;
-	if (!hand_over->asked && quiet) {
-		hand_over->asked = true;
+	if (!transfer->asked && quiet) {
+		transfer->asked = true;
 		ac_shard_hand(&group->shard);
-		rt_err err = sh_replica_transfer(group->replica, now_ms, hand_over->to);
-		sh_region_took(group, err);
+		rt_err err = sh_replica_transfer(group->replica, now_ms, transfer->to);
+		sh_region_check(group, err);
 		if (err != RT_OK) {
-			hand_over_give_up(group, now_ms);
+			transfer_give_up(group, now_ms);
 		}
-	} else if (now_ms >= hand_over->until_ms ||
-		   (hand_over->asked && raft->lead.transferee == 0)) {
-		hand_over_give_up(group, now_ms);
+	} else if (now_ms >= transfer->until_ms ||
+		   (transfer->asked && raft->lead.transferee == 0)) {
+		transfer_give_up(group, now_ms);
 	}
 }
 
-static bool hand_over_is_due(const struct sh_group *group)
+static bool transfer_is_due(const struct sh_group *group)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
-	return sh_raft_leads(raft) && hand_over_best(raft, true) != 0;
+	return sh_raft_leads(raft) && transfer_best(raft, true) != 0;
 }
 
 /* Leadership of everything is to leave this node. Goes on behind the one that began last, so that
  * one which fails again and again does not keep the others here. */
-static void hand_overs_leave(struct sh_region *region, uint64_t now_ms)
+static void transfers_leave(struct sh_region *region, uint64_t now_ms)
 {
-	struct sh_hand_overs *all = &region->hand_overs;
+	struct sh_transfers *all = &region->transfers;
 	bool some = false;
 	uint32_t from = all->next;
 	for (uint32_t i = 0; i < region->count && now_ms < all->until_ms; i++) {
 		uint32_t at = (from + i) % region->count;
 		struct sh_group *group = &region->groups[at];
-		if (!hand_over_is_due(group)) {
+		if (!transfer_is_due(group)) {
 			continue;
 		}
 		some = true;
-		bool idle = group->serve.state == SH_SERVING || group->serve.unread[0] != '\0';
-		if (idle && group->hand_over.to == 0 && hand_over_may_begin(region)) {
+		bool idle =
+			group->serve.state == SH_SERVING || group->serve.unreadable_why[0] != '\0';
+		if (idle && group->transfer.to == 0 && transfer_may_begin(region)) {
 			const struct sh_raft *raft = sh_replica_raft(group->replica);
-			uint64_t heir = hand_over_best(raft, false);
-			hand_over_begin(
-				group, heir != 0 ? heir : hand_over_best(raft, true), now_ms);
+			uint64_t transfer_target = transfer_best(raft, false);
+			transfer_begin(group,
+				transfer_target != 0 ? transfer_target : transfer_best(raft, true),
+				now_ms);
 			all->next = at + 1;
 		}
 	}
@@ -199,22 +201,22 @@ static void hand_overs_leave(struct sh_region *region, uint64_t now_ms)
 	}
 }
 
-void sh_hand_overs_turn(struct sh_region *region, uint64_t now_ms)
+void sh_transfers_turn(struct sh_region *region, uint64_t now_ms)
 {
-	if (region->hand_overs.done != NULL) {
-		hand_overs_leave(region, now_ms);
+	if (region->transfers.done != NULL) {
+		transfers_leave(region, now_ms);
 	}
-	for (uint32_t i = 0; region->hand_overs.count > 0 && i < region->count; i++) {
-		if (region->groups[i].hand_over.to != 0) {
-			hand_over_advance(&region->groups[i], now_ms);
+	for (uint32_t i = 0; region->transfers.count > 0 && i < region->count; i++) {
+		if (region->groups[i].transfer.to != 0) {
+			transfer_advance(&region->groups[i], now_ms);
 		}
 	}
 }
 
-void sh_region_hand_over(
+void sh_region_transfer(
 	struct sh_region *region, uint32_t timeout_ms, void (*done)(void *arg), void *arg)
 {
-	struct sh_hand_overs *all = &region->hand_overs;
+	struct sh_transfers *all = &region->transfers;
 	all->done = done;
 	all->arg = arg;
 	all->until_ms = sh_region_now_ms(region) + timeout_ms;

@@ -150,7 +150,7 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 {
 	struct sh_region *region = group->region;
 	struct ps_span span = {0};
-	bool serves = group->serve.state == SH_SERVING && group->hand_over.to == 0;
+	bool serves = group->serve.state == SH_SERVING && group->transfer.to == 0;
 	bool ends = rt_bytes_equal(call->in.name, rt_bytes_str(SH_LOG_END));
 	bool reads = rt_bytes_equal(call->in.name, rt_bytes_str(SH_LOG_READ));
 	call->out.shard = call->shard;

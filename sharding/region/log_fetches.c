@@ -80,11 +80,11 @@ static void fetch_done(struct ps_job *job)
 	region->fetches.busy--;
 	if (fetch->paid) {
 		size_t paid = read->max_bytes;
-		sh_pace_took(pace, now_ns, 0, fetch->bytes > paid ? fetch->bytes - paid : 0);
-		sh_pace_give(pace, now_ns, read->max_count - fetch->count,
+		sh_pace_charge(pace, now_ns, 0, fetch->bytes > paid ? fetch->bytes - paid : 0);
+		sh_pace_refund(pace, now_ns, read->max_count - fetch->count,
 			fetch->bytes < paid ? paid - fetch->bytes : 0);
 	}
-	sh_pace_felt(pace, rt_thread_clock_ms(region->host.thread) - fetch->begun_ms);
+	sh_pace_observe(pace, rt_thread_clock_ms(region->host.thread) - fetch->begun_ms);
 	region->fetches.pieces = sh_pace_pieces(pace, now_ns, region->fetches.pieces);
 	fetch_end(fetch);
 	fetches_begin(region);
@@ -116,7 +116,7 @@ static void fetch_pay(struct sh_region *region, struct sh_fetch *fetch)
 		read->max_count *= region->fetches.pieces;
 		read->max_bytes *= region->fetches.pieces;
 	}
-	sh_pace_took(region->options.pace, now_ns, read->max_count, read->max_bytes);
+	sh_pace_charge(region->options.pace, now_ns, read->max_count, read->max_bytes);
 }
 
 static void fetches_begin(struct sh_region *region)

@@ -79,7 +79,7 @@ void sh_gossip_frame(struct sh_region *region, struct rt_bytes packed)
 	Troupe__Cluster__ClusterTable *table =
 		gossip_runs_in(region) ? gossip_take(&region->gossip, packed) : NULL;
 	if (table != NULL) {
-		sh_region_keep(region, rt_bytes_str("table"), packed);
+		sh_region_put_meta(region, rt_bytes_str("table"), packed);
 		region->options.members(region->options.arg, table->state);
 		troupe__cluster__cluster_table__free_unpacked(table, NULL);
 	}

@@ -42,7 +42,7 @@ static inline uint64_t sh_pace_cost_ns(const struct sh_pace *pace, uint32_t reco
 
 /* A piece took so long from the wish to the records at hand. Workers may miss what another one
  * wrote. */
-static inline void sh_pace_felt(struct sh_pace *pace, uint64_t took_ms)
+static inline void sh_pace_observe(struct sh_pace *pace, uint64_t took_ms)
 {
 	uint32_t spare = atomic_load_explicit(&pace->spare, memory_order_relaxed);
 	uint32_t more = spare + (256u + spare) / 64u;
@@ -53,7 +53,7 @@ static inline void sh_pace_felt(struct sh_pace *pace, uint64_t took_ms)
 }
 
 /* So much more may be read. */
-static inline void sh_pace_give(
+static inline void sh_pace_refund(
 	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
 {
 	uint64_t cost_ns = sh_pace_cost_ns(pace, records, bytes);
@@ -67,11 +67,11 @@ static inline void sh_pace_give(
 }
 
 /* Commands wrote so much: as much more, and an eighth, may be read for peers that are behind. */
-static inline void sh_pace_busy(
+static inline void sh_pace_credit(
 	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
 {
 	size_t cost = (size_t)records * SH_PACE_RECORD + bytes;
-	sh_pace_give(pace, now_ns, 0, cost + cost / 8);
+	sh_pace_refund(pace, now_ns, 0, cost + cost / 8);
 	atomic_store_explicit(&pace->busy_ns, now_ns, memory_order_relaxed);
 }
 
@@ -102,7 +102,7 @@ static inline uint32_t sh_pace_pieces(struct sh_pace *pace, uint64_t now_ns, uin
 }
 
 /* So much is read. */
-static inline void sh_pace_took(
+static inline void sh_pace_charge(
 	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
 {
 	uint64_t cost_ns = sh_pace_cost_ns(pace, records, bytes);

@@ -18,19 +18,19 @@ static bool reconcile_may_go(const struct sh_members *set, uint32_t alive, int a
 bool sh_reconcile_next(const Troupe__Cluster__Placement *target, uint64_t self, uint32_t alive,
 	struct sh_members *set)
 {
-	uint32_t strangers = 0;
+	uint32_t surplus = 0;
 	for (int i = 0; i < set->count; i++) {
-		strangers += !sh_cluster_holds(target, set->node[i]);
+		surplus += !sh_cluster_holds(target, set->node[i]);
 	}
-	bool room = set->count + MEMBERS_SPARE <= SH_MEMBERS_MAX;
-	for (size_t i = 0; (room || strangers == 0) && i < target->n_replicas; i++) {
+	bool has_space = set->count + MEMBERS_SPARE <= SH_MEMBERS_MAX;
+	for (size_t i = 0; (has_space || surplus == 0) && i < target->n_replicas; i++) {
 		uint64_t node = target->replicas[i];
 		int at = sh_members_find(set, node);
 		if (at < 0 || (set->voters >> at & 1) == 0) {
 			return sh_members_put(set, node, at >= 0) == RT_OK;
 		}
 	}
-	for (int i = 0; strangers > 0 && i < set->count; i++) {
+	for (int i = 0; surplus > 0 && i < set->count; i++) {
 		if (set->node[i] != self && !sh_cluster_holds(target, set->node[i]) &&
 			reconcile_may_go(set, alive, i)) {
 			sh_members_remove(set, set->node[i]);
@@ -69,7 +69,7 @@ static void reconcile_change(struct sh_group *group, const struct sh_members *ne
 		sh_report_soon(group->region);
 	}
 	/* RT_E_AGAIN: a change is under way, or the node that is to vote is not ready. */
-	sh_region_took(group, err);
+	sh_region_check(group, err);
 }
 
 static void reconcile_step(
@@ -85,7 +85,7 @@ static void reconcile_step(
 	}
 	bool stays = sh_cluster_holds(target, region->options.node);
 	if (!stays || target->preferred != region->options.node) {
-		sh_hand_over_prefer(group, target, stays, now_ms);
+		sh_transfer_prefer(group, target, stays, now_ms);
 	}
 }
 
@@ -104,7 +104,7 @@ static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 		if (lost) {
 			sh_upkeep_soon(group->region);
 		}
-		sh_region_took(group, sh_replica_ask_removed(group->replica, now_ms, leader));
+		sh_region_check(group, sh_replica_ask_removed(group->replica, now_ms, leader));
 	}
 }
 
@@ -112,10 +112,10 @@ static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 static bool reconcile_is_unfit(const struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
-	return group->hand_over.to == 0 &&
-	       ((group->serve.state == SH_PREPARING && group->serve.unread[0] != '\0') ||
-		       (group->serve.state == SH_SERVING && region->space.cramped &&
-			       region->hand_overs.done == NULL && sh_hand_over_is_possible(group)));
+	return group->transfer.to == 0 &&
+	       ((group->serve.state == SH_PREPARING && group->serve.unreadable_why[0] != '\0') ||
+		       (group->serve.state == SH_SERVING && region->space.scarce &&
+			       region->transfers.done == NULL && sh_transfer_is_possible(group)));
 }
 
 void sh_reconcile(struct sh_region *region, uint64_t now_ms)
@@ -125,12 +125,12 @@ void sh_reconcile(struct sh_region *region, uint64_t now_ms)
 		const Troupe__Cluster__Placement *target =
 			sh_report_target(region, group->shard.index);
 		if (reconcile_is_unfit(group)) {
-			sh_hand_over_away(group, now_ms);
-		} else if (group->serve.state == SH_SERVING && group->hand_over.to == 0 &&
+			sh_transfer_away(group, now_ms);
+		} else if (group->serve.state == SH_SERVING && group->transfer.to == 0 &&
 			   target != NULL && target->n_replicas > 0 &&
-			   region->hand_overs.done == NULL) {
+			   region->transfers.done == NULL) {
 			reconcile_step(group, target, now_ms);
-		} else if (group->serve.state == SH_ASLEEP) {
+		} else if (group->serve.state == SH_NOT_LEADING) {
 			reconcile_ask_leader(group, now_ms);
 		}
 	}

@@ -17,14 +17,14 @@ void sh_region_fail(struct sh_region *region, rt_err err)
 }
 
 /* Short memory is like a lost message. */
-void sh_region_took(struct sh_group *group, rt_err err)
+void sh_region_check(struct sh_group *group, rt_err err)
 {
 	struct sh_region *region = group->region;
 	sh_timeouts_changed(group);
 	if (err == RT_E_CLOSED) {
 		sh_region_fail(region, err);
 	} else if (err == RT_E_PROTO) {
-		sh_region_nonsense(region);
+		sh_region_bad_message(region);
 	}
 }
 
@@ -35,7 +35,7 @@ static void region_serve(struct sh_region *region)
 	sh_calls_turn(region);
 	sh_rounds_submit(region);
 	if (!sh_region_is_dropped(region)) {
-		sh_hand_overs_turn(region, sh_region_now_ms(region));
+		sh_transfers_turn(region, sh_region_now_ms(region));
 	}
 	sh_rounds_submit(region); /* What the hand-over wrote. */
 }
@@ -105,7 +105,7 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 	sh_replica_set_behind(
 		group->replica, group->serve.staged < sh_replica_raft(group->replica)->last);
 	if (sh_replica_removed(group->replica)) {
-		sh_renew_removed(group);
+		sh_reset_removed(group);
 	}
 	return RT_OK;
 }
@@ -115,7 +115,7 @@ static rt_err region_open_groups(struct sh_region *region, struct rt_errinfo *in
 	const struct sh_region_options *options = &region->options;
 	region->groups = RT_MUST(calloc(sh_region_most_groups(region), sizeof(*region->groups)));
 	for (uint32_t shard = rt_thread_index(options->host.thread); shard <= options->shard_count;
-		shard += options->worker_count) {
+		shard += options->thread_count) {
 		RT_TRY(region_open_group(region, shard, info));
 	}
 	return RT_OK;
@@ -139,7 +139,7 @@ rt_err sh_region_open(
 	ac_host_init(&region->host);
 	rt_err err = region_open_groups(region, info);
 	if (err == RT_OK) {
-		err = sh_ask_open(region);
+		err = sh_coord_open(region);
 	}
 	if (err != RT_OK) {
 		sh_region_free(region);
@@ -166,14 +166,14 @@ void sh_region_free(struct sh_region *region)
 	sh_forwards_done(&region->forwards);
 	sh_report_done(region);
 	sh_gossip_done(region);
-	sh_ask_done(region);
+	sh_coord_done(region);
 	free(region->groups);
 	sh_out_queue_done(&region->outs);
 	ac_host_done(&region->host);
 	free(region);
 }
 
-static void region_goes_on(struct sh_region *region, enum sh_life life)
+static void region_goes_on(struct sh_region *region, enum sh_region_state life)
 {
 	region->life = region->life < life ? life : region->life;
 }
@@ -182,7 +182,7 @@ static void region_started_one(struct sh_region *region)
 {
 	if (--region->starting == 0) {
 		region_goes_on(region, SH_RUNNING);
-		sh_fills_next(region); /* of the groups that began to serve before */
+		sh_warmup_next(region); /* of the groups that began to serve before */
 		region->started(region->started_arg);
 	}
 }
@@ -218,7 +218,7 @@ void sh_region_start(struct sh_region *region, void (*done)(void *arg), void *ar
 	region_started_one(region);
 }
 
-void sh_region_cut_waits(struct sh_region *region)
+void sh_region_end_polls(struct sh_region *region)
 {
 	region_goes_on(region, SH_CLOSING);
 	region->host.proxies.closing = true;
@@ -231,7 +231,7 @@ void sh_region_cut_waits(struct sh_region *region)
 	if (region->options.consumers != NULL) {
 		ac_consumers_leave(region->options.consumers);
 	}
-	sh_forwards_cut_waits(region);
+	sh_forwards_end_polls(region);
 }
 
 void sh_region_drop(struct sh_region *region, const char *why)
@@ -276,12 +276,12 @@ struct ac_host *sh_region_host(struct sh_region *region)
 const struct sh_replica *sh_region_replica(const struct sh_region *region, uint32_t shard)
 {
 	return sh_region_owns(region, shard)
-		       ? region->groups[shard / region->options.worker_count].replica
+		       ? region->groups[shard / region->options.thread_count].replica
 		       : NULL;
 }
 
 bool sh_region_serves(const struct sh_region *region, uint32_t shard)
 {
 	return sh_region_owns(region, shard) &&
-	       region->groups[shard / region->options.worker_count].serve.state == SH_SERVING;
+	       region->groups[shard / region->options.thread_count].serve.state == SH_SERVING;
 }

@@ -32,7 +32,7 @@ struct sh_region;
 
 struct sh_region_options {
 	struct ac_host host; /* template: worker, registry, store, writer, ... */
-	uint32_t shard_count, worker_count;
+	uint32_t shard_count, thread_count;
 	_Atomic uint64_t *committed; /* of every group of the node; the region writes its own */
 	/* Likewise, an offset from which on all committed records are of one term (history.h). */
 	_Atomic uint64_t *since;
@@ -61,7 +61,7 @@ struct sh_region_options {
 	/* Something was committed in this turn. */
 	void (*progressed)(void *arg);
 	/* A frame of the CALL lane for another worker of this node (copied). */
-	void (*to_worker)(void *arg, uint32_t worker, struct rt_bytes frame);
+	void (*to_thread)(void *arg, uint32_t worker, struct rt_bytes frame);
 	/* Before time is given to replicas: messages of peers that wait for this worker come now,
 	 * through sh_region_frame. NULL: none wait. */
 	void (*drain)(void *arg, struct rt_thread *worker);
@@ -95,33 +95,33 @@ bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, st
 /* Fills hash and shard from type and id: what the cluster keeps for itself is in the meta group. */
 void sh_region_address(struct ac_call *call, uint32_t shard_count);
 /* Where a feed that stands at an offset which is not here (yet) finds the shard. */
-struct sh_place {
+struct sh_location {
 	uint32_t shard; /* of this worker */
 	uint64_t offset;
-	bool here;     /* a beginning of it is here, and grows: only the leader knows more */
-	uint64_t but;  /* a node that could not say; 0: none */
-	uint64_t node; /* out: the node to ask; 0: none is known, or can be reached */
-	bool over;     /* out: this node leads, and no log of the group was ever that long */
+	bool here;        /* a beginning of it is here, and grows: only the leader knows more */
+	uint64_t exclude; /* a node that could not say; 0: none */
+	uint64_t node;    /* out: the node to ask; 0: none is known, or can be reached */
+	bool past_end;    /* out: this node leads, and no log of the group was ever that long */
 };
-void sh_region_place(struct sh_region *region, struct sh_place *place);
+void sh_region_locate(struct sh_region *region, struct sh_location *place);
 /* A frame from a node (borrowed); what is not for this worker is skipped. */
 void sh_region_frame(
 	struct sh_region *region, uint64_t from, enum sh_lane lane, struct rt_bytes frame);
-/* Bit w: worker w has something in the frame; never none. worker_count up to 64. */
-uint64_t sh_region_frame_workers(
-	enum sh_lane lane, struct rt_bytes frame, uint32_t shard_count, uint32_t worker_count);
+/* Bit w: worker w has something in the frame; never none. thread_count up to 64. */
+uint64_t sh_region_frame_threads(
+	enum sh_lane lane, struct rt_bytes frame, uint32_t shard_count, uint32_t thread_count);
 /* A node can be reached, or no longer. */
 void sh_region_link(struct sh_region *region, uint64_t node, bool up);
 /* Leadership of every group goes to another voter; done once none is left here or after
  * timeout_ms. */
-void sh_region_hand_over(
+void sh_region_transfer(
 	struct sh_region *region, uint32_t timeout_ms, void (*done)(void *arg), void *arg);
 /* A row of the store's `meta` (copied) goes with the next round. Nobody is told when. */
-void sh_region_keep(struct sh_region *region, struct rt_bytes key, struct rt_bytes value);
+void sh_region_put_meta(struct sh_region *region, struct rt_bytes key, struct rt_bytes value);
 /* Stops serving: what waits is answered, nothing is read or written any more. */
 void sh_region_drop(struct sh_region *region, const char *why);
 /* Ends long polls and background reads; everything else goes on. */
-void sh_region_cut_waits(struct sh_region *region);
+void sh_region_end_polls(struct sh_region *region);
 /* Frees entities. After sh_region_drop, when no read is under way any more. */
 void sh_region_stop(struct sh_region *region);
 struct ac_host *sh_region_host(struct sh_region *region); /* counters: any thread */
@@ -133,7 +133,7 @@ void sh_region_timers(const struct sh_region *region, struct pr_buffer *out);
 const struct sh_replica *sh_region_replica(const struct sh_region *region, uint32_t shard);
 bool sh_region_serves(const struct sh_region *region, uint32_t shard);
 /* Groups of this worker whose leader is not known. */
-uint32_t sh_region_unknown(const struct sh_region *region);
+uint32_t sh_region_leaderless(const struct sh_region *region);
 /* Appends "groups":{...},"followers":[...]: how the groups of this worker stand, and the peers in those
  * that it leads. */
 void sh_region_status(const struct sh_region *region, struct pr_buffer *out);
@@ -141,6 +141,6 @@ void sh_region_status(const struct sh_region *region, struct pr_buffer *out);
  * Nothing before there is one. */
 void sh_region_nodes(const struct sh_region *region, struct pr_buffer *out);
 /* How long its worker is overdue at a timer that fires four times a second. Any thread. */
-uint64_t sh_region_silent_ms(const struct sh_region *region, uint64_t now_ms);
+uint64_t sh_region_stall_ms(const struct sh_region *region, uint64_t now_ms);
 
 #endif

@@ -18,7 +18,7 @@ struct ask {
 	uint8_t payload[];
 };
 
-static void region_ask_arm(struct sh_region *region)
+static void region_coord_arm(struct sh_region *region)
 {
 	uint64_t at = sh_coordinator_next_timeout(region->ask.coordinator);
 	uint64_t now_ms = sh_region_now_ms(region);
@@ -30,12 +30,12 @@ static void region_ask_arm(struct sh_region *region)
 	}
 }
 
-static void region_ask_coordinate(struct rt_thread *worker, struct rt_timer *timer)
+static void region_coord_coordinate(struct rt_thread *worker, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, ask.timer);
 	if (!sh_region_is_dropped(region)) {
 		sh_coordinator_tick(region->ask.coordinator, rt_thread_now_ms(worker));
-		region_ask_arm(region);
+		region_coord_arm(region);
 	}
 }
 
@@ -49,7 +49,7 @@ static void ask_done(struct ac_call *call)
 	ac_call_clear(call);
 	free(ask);
 	if (region->life != SH_STOPPED) {
-		region_ask_arm(region);
+		region_coord_arm(region);
 	}
 }
 
@@ -74,8 +74,8 @@ static struct ask *ask_new(struct sh_region *region, const char *name, struct rt
 }
 
 /* NOLINTNEXTLINE(readability-function-size): the port's shape */
-static rt_err region_ask_entity(void *arg, const char *name, bool command, struct rt_bytes payload,
-	uint64_t expected, uint64_t ticket)
+static rt_err region_coord_entity(void *arg, const char *name, bool command,
+	struct rt_bytes payload, uint64_t expected, uint64_t ticket)
 {
 	struct sh_region *region = arg;
 	uint32_t meta = region->options.shard_count;
@@ -99,18 +99,18 @@ static rt_err region_ask_entity(void *arg, const char *name, bool command, struc
 }
 
 /* ---- tables ---- */
-static void region_ask_push_here(struct sh_region *region, struct rt_bytes frame)
+static void region_coord_push_here(struct sh_region *region, struct rt_bytes frame)
 {
 	uint32_t self = rt_thread_index(region->host.thread);
-	for (uint32_t i = 0; i < region->options.worker_count; i++) {
+	for (uint32_t i = 0; i < region->options.thread_count; i++) {
 		if (i != self) {
-			region->options.to_worker(region->options.arg, i, frame);
+			region->options.to_thread(region->options.arg, i, frame);
 		}
 	}
 	sh_region_frame(region, region->options.node, SH_LANE_CALL, frame);
 }
 
-static void region_ask_push(void *arg, uint64_t node, struct rt_bytes table)
+static void region_coord_push(void *arg, uint64_t node, struct rt_bytes table)
 {
 	struct sh_region *region = arg;
 	const struct sh_wire *wire = region->options.wire;
@@ -122,7 +122,7 @@ static void region_ask_push(void *arg, uint64_t node, struct rt_bytes table)
 	memcpy(bytes + 1, table.data, table.size);
 	struct rt_bytes frame = rt_bytes_of(bytes, table.size + 1);
 	if (node == region->options.node) {
-		region_ask_push_here(region, frame);
+		region_coord_push_here(region, frame);
 	} else if (wire != NULL) {
 		(void)wire->send(wire->arg, node, SH_LANE_CALL, frame);
 	}
@@ -130,15 +130,15 @@ static void region_ask_push(void *arg, uint64_t node, struct rt_bytes table)
 }
 
 /* ---- what happens to it ---- */
-rt_err sh_ask_open(struct sh_region *region)
+rt_err sh_coord_open(struct sh_region *region)
 {
 	const struct sh_coordinator_options *options = region->options.coordinator;
-	rt_timer_init(&region->ask.timer, region_ask_coordinate);
+	rt_timer_init(&region->ask.timer, region_coord_coordinate);
 	if (options == NULL || !sh_region_owns(region, region->options.shard_count)) {
 		return RT_OK;
 	}
 	region->ask.port = (struct sh_coordinator_port){
-		.ask = region_ask_entity, .push = region_ask_push, .arg = region};
+		.ask = region_coord_entity, .push = region_coord_push, .arg = region};
 	struct sh_coordinator_options full = *options;
 	full.port = &region->ask.port;
 	full.node = region->options.node;
@@ -146,45 +146,45 @@ rt_err sh_ask_open(struct sh_region *region)
 	return sh_coordinator_new(&full, &region->ask.coordinator);
 }
 
-void sh_ask_lead(struct sh_group *group)
+void sh_coord_lead(struct sh_group *group)
 {
 	struct sh_region *region = group->region;
 	if (region->ask.coordinator != NULL) {
 		sh_coordinator_lead(
 			region->ask.coordinator, sh_region_now_ms(region), group->serve.term);
 		sh_report_soon(region);
-		region_ask_arm(region);
+		region_coord_arm(region);
 	}
 }
 
-void sh_ask_follow(struct sh_group *group)
+void sh_coord_follow(struct sh_group *group)
 {
 	struct sh_region *region = group->region;
 	if (region->ask.coordinator != NULL) {
 		sh_coordinator_follow(region->ask.coordinator);
-		region_ask_arm(region);
+		region_coord_arm(region);
 	}
 }
 
-void sh_ask_report(struct sh_region *region, uint64_t from, struct rt_bytes report)
+void sh_coord_report(struct sh_region *region, uint64_t from, struct rt_bytes report)
 {
 	if (region->ask.coordinator != NULL && region->life != SH_STOPPED) {
 		sh_coordinator_report(
 			region->ask.coordinator, sh_region_now_ms(region), from, report);
-		region_ask_arm(region);
+		region_coord_arm(region);
 	}
 }
 
-void sh_ask_answered(struct sh_region *region, const struct ac_call *call)
+void sh_coord_answered(struct sh_region *region, const struct ac_call *call)
 {
 	if (region->ask.coordinator != NULL && call->shard == region->options.shard_count &&
 		call->out.events > 0 && call->done != ask_done) {
 		sh_coordinator_changed(region->ask.coordinator);
-		region_ask_arm(region);
+		region_coord_arm(region);
 	}
 }
 
-void sh_ask_call(struct sh_region *region, struct ac_call *call)
+void sh_coord_call(struct sh_region *region, struct ac_call *call)
 {
 	struct pr_buffer text = {0};
 	uint64_t now_ms = sh_region_now_ms(region);
@@ -205,7 +205,7 @@ void sh_ask_call(struct sh_region *region, struct ac_call *call)
 	sh_calls_answer(region, call);
 }
 
-void sh_ask_done(struct sh_region *region)
+void sh_coord_done(struct sh_region *region)
 {
 	sh_coordinator_free(region->ask.coordinator);
 	region->ask.coordinator = NULL;

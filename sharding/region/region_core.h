@@ -31,7 +31,7 @@ struct sh_region;
 struct sh_forward;
 
 /* ---- unknown_types.c: calls for a type that is not known here yet ---- */
-struct sh_strangers {
+struct sh_unknown_types {
 	struct ac_calls asked, next; /* came before the read that is under way, and since */
 	uint32_t published;          /* types, when the calls were last looked at */
 	bool asking;
@@ -39,9 +39,9 @@ struct sh_strangers {
 	struct rt_post post;
 };
 /* A call that comes into the region: routed, at once if its type is known. */
-void sh_strangers_admit(struct sh_region *region, struct ac_call *call);
+void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call);
 /* Another node answered a call: its NOT_FOUND for a type of workers becomes UNAVAILABLE. */
-void sh_strangers_answered(const struct sh_region *region, struct ac_call *call, uint64_t from);
+void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *call, uint64_t from);
 
 /* ---- calls.c: the way of a call ---- */
 struct sh_call_list {
@@ -91,7 +91,7 @@ void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_byte
 void sh_forwards_broken(struct sh_region *region, uint64_t node);
 void sh_forwards_sweep(struct sh_region *region, uint64_t now_ms);
 /* The node stops, and does not wait for long polls for effects and of consumers. */
-void sh_forwards_cut_waits(struct sh_region *region);
+void sh_forwards_end_polls(struct sh_region *region);
 void sh_forwards_end(struct sh_region *region, const char *why);
 void sh_forwards_done(struct sh_forwards *forwards);
 
@@ -111,13 +111,13 @@ bool sh_group_is_member(const struct sh_group *group);
 uint64_t sh_leader_of(const struct sh_group *group);
 uint64_t sh_leader_term(const struct sh_group *group);
 /* The node that a call is to be sent to; 0: none, or this one. */
-uint64_t sh_leader_whom(struct sh_group *group);
+uint64_t sh_leader_target(struct sh_group *group);
 /* The replica of this node says that `node` leads `term`. Node 0: nobody is known to lead. */
 void sh_leader_set(struct sh_group *group, uint64_t node, uint64_t term);
 /* Does the same, but only if `from` was believed to lead. */
 void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term);
 /* Another node says so. */
-void sh_leader_told(struct sh_group *group, uint64_t node, uint64_t term);
+void sh_leader_hint(struct sh_group *group, uint64_t node, uint64_t term);
 
 /* ---- region_host.c: what entities say to their region ---- */
 void sh_region_host_init(struct sh_region *region);
@@ -126,8 +126,9 @@ void sh_region_readable(void *arg, void *ticket, rt_err err, uint64_t index);
 
 /* ---- write_rounds.c: what the groups write in one turn ---- */
 struct sh_rounds {
-	struct sh_flight *open; /* of this turn's round, host.round; NULL: nothing was written */
-	struct sh_flight *kept; /* to be used again */
+	struct sh_round_writes
+		*open; /* of this turn's round, host.round; NULL: nothing was written */
+	struct sh_round_writes *kept; /* to be used again */
 	uint32_t kept_count;
 	struct rt_bytes *views; /* records being proposed */
 	uint32_t view_cap;
@@ -153,14 +154,14 @@ struct sh_notices {
 };
 void sh_notices_open(struct sh_notices *notices);
 /* Like sh_outgoing_alloc. */
-uint8_t *sh_notices_room(struct sh_region *region, uint64_t node, size_t size);
+uint8_t *sh_notices_alloc(struct sh_region *region, uint64_t node, size_t size);
 /* After the frames of a turn left. */
 void sh_notices_turn(struct sh_region *region);
 
 /* ---- serve.c: from committed records to a group that serves ---- */
 enum sh_serving {
-	SH_ASLEEP,    /* another node leads, or none is known to */
-	SH_PREPARING, /* leads; entities cannot be read before the index has all of the log */
+	SH_NOT_LEADING, /* another node leads, or none is known to */
+	SH_PREPARING,   /* leads; entities cannot be read before the index has all of the log */
 	SH_SERVING
 };
 
@@ -170,20 +171,20 @@ struct sh_serve {
 	uint64_t committed; /* and durable here */
 	uint64_t staged;    /* the indexer has, or had at open, everything up to here */
 	struct ps_catchup catchup;
-	bool catching;        /* records that are not in memory are read for the indexer */
-	uint64_t heir_term;   /* in which it has campaigned because the leader asked it to */
-	uint32_t fills;       /* reasons so far to read the known command ids anew */
-	uint32_t catch_fills; /* as it was when catch-up began */
+	bool catching;          /* records that are not in memory are read for the indexer */
+	uint64_t transfer_term; /* in which it has campaigned because the leader asked it to */
+	uint32_t warmup;        /* reasons so far to read the known command ids anew */
+	uint32_t catch_warmup;  /* as it was when catch-up began */
 	/* Why this node cannot read all of the log, which a newer one wrote: it keeps the copy,
 	 * does not serve it and gives leadership away. Empty: it can. */
-	char unread[SH_UNREAD_CHARS];
+	char unreadable_why[SH_UNREAD_CHARS];
 };
 void sh_serve_open(struct sh_group *group);
 /* Tells the leader of the group whether this node could take over and serve at once. */
-void sh_serve_tell(struct sh_group *group);
-static inline void sh_serve_inherits(struct sh_serve *serve, uint64_t term)
+void sh_serve_set_behind(struct sh_group *group);
+static inline void sh_serve_note_transfer(struct sh_serve *serve, uint64_t term)
 {
-	serve->heir_term = term;
+	serve->transfer_term = term;
 }
 void sh_serve_lead(struct sh_group *group, uint64_t term);
 void sh_serve_follow(struct sh_group *group, uint64_t term, uint64_t leader, const char *why);
@@ -229,15 +230,15 @@ void sh_time_read_vote(struct sh_region *region, const struct sh_message *vote);
 void sh_time_tick(struct sh_region *region); /* once a second */
 
 /* ---- dedupe_warmup.c: known command ids, read for one shard after the other ---- */
-struct sh_fills {
+struct sh_warmup {
 	uint32_t next; /* group */
 	bool busy;
-	bool told; /* peers know that some are still to be filled (sh_serve_tell) */
+	bool told; /* peers know that some are still to be filled (sh_serve_set_behind) */
 };
-void sh_fills_next(struct sh_region *region);
-static inline void sh_fills_restart(struct sh_fills *fills)
+void sh_warmup_next(struct sh_region *region);
+static inline void sh_warmup_restart(struct sh_warmup *warmup)
 {
-	fills->next = 0;
+	warmup->next = 0;
 }
 
 /* ---- snapshots.c: snapshots of entities for nodes that may lead next ---- */
@@ -256,13 +257,13 @@ void sh_snapshots_tick(struct sh_region *region);
 void sh_snapshots_drop(struct sh_group *group);
 
 /* ---- leader_transfer.c: leadership of a group goes to another node ---- */
-struct sh_hand_over {
+struct sh_transfer {
 	uint64_t to;             /* once nothing of the shard is under way; 0: nowhere */
 	uint64_t until_ms;       /* given up then; also of the last one */
 	bool asked;              /* the replica is to pass it on */
 	uint64_t quiet_until_ms; /* none that only a preference asks for before */
 };
-struct sh_hand_overs {
+struct sh_transfers {
 	uint32_t count; /* under way */
 	/* Leadership of everything is to leave this node; NULL: it is not. */
 	void (*done)(void *arg);
@@ -273,20 +274,20 @@ struct sh_hand_overs {
 /* How many at a time for a worker with so many groups. Each takes two syncs of two nodes, and then
  * the entities are read anew: of many at once everyone waits for all. But a node that stops has a
  * second for all of them. */
-uint32_t sh_hand_overs_most(uint32_t groups);
+uint32_t sh_transfers_max(uint32_t groups);
 /* Another node could take over and serve at once. */
-bool sh_hand_over_is_possible(const struct sh_group *group);
+bool sh_transfer_is_possible(const struct sh_group *group);
 /* To any node that could. */
-void sh_hand_over_away(struct sh_group *group, uint64_t now_ms);
+void sh_transfer_away(struct sh_group *group, uint64_t now_ms);
 /* To the node that the target prefers, or to any if this one is not to stay in the group. */
-void sh_hand_over_prefer(struct sh_group *group, const Troupe__Cluster__Placement *target,
+void sh_transfer_prefer(struct sh_group *group, const Troupe__Cluster__Placement *target,
 	bool stays, uint64_t now_ms);
 /* The group begins to serve here. */
-void sh_hand_over_settle(struct sh_group *group);
+void sh_transfer_hold_off(struct sh_group *group);
 /* The group is not served here any more. */
-void sh_hand_over_end(struct sh_group *group);
+void sh_transfer_end(struct sh_group *group);
 /* At the end of each turn: those that can go on, or are over. */
-void sh_hand_overs_turn(struct sh_region *region, uint64_t now_ms);
+void sh_transfers_turn(struct sh_region *region, uint64_t now_ms);
 
 /* ---- reconcile.c: the members of groups that this node leads ---- */
 void sh_reconcile(struct sh_region *region, uint64_t now_ms);
@@ -301,7 +302,7 @@ struct sh_frames {
 	uint64_t refused, said_ms;
 };
 /* A peer's message makes no sense: counted, and said now and then. */
-void sh_region_nonsense(struct sh_region *region);
+void sh_region_bad_message(struct sh_region *region);
 /* A frame did not leave. arg: the region. */
 void sh_region_lost(void *arg, uint64_t node, enum sh_outgoing_kind kind);
 
@@ -331,14 +332,14 @@ void sh_fetches_stop(struct sh_region *region);
 rt_err sh_fetches_add(void *arg, const struct sh_replica_read *read); /* arg: the group */
 
 /* ---- replica_reset.c: logs of removed replicas ---- */
-struct sh_renewal {
+struct sh_resets {
 	struct ps_erase erase; /* of groups with renew set */
 	bool busy;
 	uint64_t begun_ms;
 };
 /* The replica of the group was removed: it begins anew some time. */
-void sh_renew_removed(struct sh_group *group);
-void sh_renew(struct sh_region *region, uint64_t now_ms);
+void sh_reset_removed(struct sh_group *group);
+void sh_reset_tick(struct sh_region *region, uint64_t now_ms);
 
 /* ---- upkeep.c: what is looked at now and then ---- */
 struct sh_upkeep {
@@ -355,8 +356,8 @@ void sh_upkeep_stop(struct sh_region *region);
 
 /* ---- disk_space.c: a disk that is nearly full ---- */
 struct sh_space {
-	bool cramped; /* space is low, or was a moment ago: other nodes are to lead */
-	uint64_t roomy_at_ms;
+	bool scarce; /* space is low, or was a moment ago: other nodes are to lead */
+	uint64_t scarce_until_ms;
 };
 /* Looks how much is free: below the limit this node takes no commands, and what it leads goes to
  * others that have room. */
@@ -399,21 +400,21 @@ void sh_gossip_frame(struct sh_region *region, struct rt_bytes packed);
 void sh_gossip_tick(struct sh_region *region, uint64_t now_ms);
 
 /* ---- region_coordinator.c: the coordinator, on the worker that owns the meta group ---- */
-struct sh_ask {
+struct sh_coord {
 	struct sh_coordinator *coordinator; /* NULL: on another worker */
 	struct sh_coordinator_port port;
 	struct rt_timer timer;
 	uint64_t count;
 };
-RT_NODISCARD rt_err sh_ask_open(struct sh_region *region);
-void sh_ask_lead(struct sh_group *group);
-void sh_ask_follow(struct sh_group *group);
-void sh_ask_report(struct sh_region *region, uint64_t from, struct rt_bytes report);
+RT_NODISCARD rt_err sh_coord_open(struct sh_region *region);
+void sh_coord_lead(struct sh_group *group);
+void sh_coord_follow(struct sh_group *group);
+void sh_coord_report(struct sh_region *region, uint64_t from, struct rt_bytes report);
 /* A call of kind CLUSTER at the leader of the meta group. */
-void sh_ask_call(struct sh_region *region, struct ac_call *call);
+void sh_coord_call(struct sh_region *region, struct ac_call *call);
 /* An answer leaves: it may have changed the cluster. */
-void sh_ask_answered(struct sh_region *region, const struct ac_call *call);
-void sh_ask_done(struct sh_region *region);
+void sh_coord_answered(struct sh_region *region, const struct ac_call *call);
+void sh_coord_done(struct sh_region *region);
 
 /* One group of a worker: a shard, or the cluster's own. */
 struct sh_group {
@@ -423,12 +424,12 @@ struct sh_group {
 	bool starts_node;     /* region.c: the node waits until it has a leader */
 	bool in_round;        /* write_rounds.c: has writes in the open one */
 	bool timeout_changed; /* timeouts.c: maybe, in this turn */
-	bool renew;     /* replica_reset.c: the replica was removed, and begins anew some time */
-	bool renew_now; /* replica_reset.c: and a peer spoke to it since */
+	bool reset;     /* replica_reset.c: the replica was removed, and begins anew some time */
+	bool reset_now; /* replica_reset.c: and a peer spoke to it since */
 	struct sh_group *next_changed; /* timeouts.c */
 	struct sh_serve serve;
 	struct sh_secret secret;
-	struct sh_hand_over hand_over;
+	struct sh_transfer transfer;
 	struct sh_leader leader;
 	struct { /* report.c: the commit at two moments, half a second apart */
 		uint64_t older, newer, at_ms;
@@ -438,7 +439,7 @@ struct sh_group {
 };
 
 /* A region goes on from one to a later one only. */
-enum sh_life {
+enum sh_region_state {
 	SH_STARTING, /* until the groups of which this node is the only member serve */
 	SH_RUNNING,
 	SH_CLOSING, /* the node stops: long polls end */
@@ -449,11 +450,11 @@ enum sh_life {
 struct sh_region {
 	struct ac_host host; /* first, so that a host leads back here */
 	struct sh_region_options options;
-	struct sh_group *groups; /* by shard / worker_count */
+	struct sh_group *groups; /* by shard / thread_count */
 	uint32_t count;
 
 	/* ---- region.c ---- */
-	enum sh_life life;
+	enum sh_region_state life;
 	uint32_t starting; /* groups that must be led before the node serves */
 	void (*started)(void *arg);
 	void *started_arg;
@@ -466,7 +467,7 @@ struct sh_region {
 	struct sh_timeouts timeouts;
 	struct sh_rounds rounds;
 	struct sh_frames frames;
-	struct sh_strangers strangers;
+	struct sh_unknown_types unknown_types;
 	struct sh_gossip gossip;
 	struct sh_calls calls;
 	struct sh_forwards forwards;
@@ -476,26 +477,26 @@ struct sh_region {
 
 	/* ---- for the status, since the start ---- */
 	struct {
-		uint64_t commits, elections;            /* serve.c */
-		uint64_t hand_overs, hand_overs_failed; /* leader_transfer.c */
+		uint64_t commits, elections;          /* serve.c */
+		uint64_t transfers, transfers_failed; /* leader_transfer.c */
 	} counts;
 
 	/* ---- now and then ---- */
 	struct sh_upkeep upkeep;
 	struct sh_fetches fetches;
-	struct sh_fills fills;
-	struct sh_renewal renewal;
-	struct sh_hand_overs hand_overs;
+	struct sh_warmup warmup;
+	struct sh_resets resets;
+	struct sh_transfers transfers;
 	struct sh_report report;
 	struct sh_space space;
-	struct sh_ask ask;
+	struct sh_coord ask;
 	size_t snapshot_bytes; /* snapshots.c: of all groups */
 };
 
 /* How many groups a worker can have. */
 static inline uint32_t sh_region_most_groups(const struct sh_region *region)
 {
-	return region->options.shard_count / region->options.worker_count + 1;
+	return region->options.shard_count / region->options.thread_count + 1;
 }
 /* After an input to the replica of the group: it may want time sooner now. */
 static inline void sh_timeouts_changed(struct sh_group *group)
@@ -512,12 +513,12 @@ static inline bool sh_region_is_dropped(const struct sh_region *region)
 }
 static inline struct sh_group *sh_region_group(struct sh_region *region, uint32_t shard)
 {
-	return &region->groups[shard / region->options.worker_count];
+	return &region->groups[shard / region->options.thread_count];
 }
 static inline bool sh_region_owns(const struct sh_region *region, uint32_t shard)
 {
 	return shard <= region->options.shard_count &&
-	       shard % region->options.worker_count == rt_thread_index(region->host.thread);
+	       shard % region->options.thread_count == rt_thread_index(region->host.thread);
 }
 static inline bool sh_region_is_meta(const struct sh_region *region, uint32_t shard)
 {
@@ -529,9 +530,9 @@ static inline void sh_upkeep_soon(struct sh_region *region)
 	region->upkeep.wanted = true;
 }
 /* A peer speaks to the replica: if it was removed it is to be a member again. */
-static inline void sh_renew_heard(struct sh_group *group)
+static inline void sh_reset_heard(struct sh_group *group)
 {
-	group->renew_now = group->renew;
+	group->reset_now = group->reset;
 }
 /* There is news for the coordinator. */
 static inline void sh_report_soon(struct sh_region *region)
@@ -568,6 +569,6 @@ void sh_region_led(struct sh_group *group);
 /* A write failed: the node is told, and the region dropped. */
 void sh_region_fail(struct sh_region *region, rt_err err);
 /* After any input to a replica: looks at the result. */
-void sh_region_took(struct sh_group *group, rt_err err);
+void sh_region_check(struct sh_group *group, rt_err err);
 
 #endif

@@ -6,7 +6,7 @@
 #define SHARD_FIELD 3u    /* of a peer message */
 #define REFUSED_MS  5000u /* between two lines about messages that make no sense */
 
-void sh_region_nonsense(struct sh_region *region)
+void sh_region_bad_message(struct sh_region *region)
 {
 	uint64_t now = sh_region_now_ms(region);
 	region->frames.refused++;
@@ -23,7 +23,7 @@ static void frame_messages(struct sh_region *region, uint64_t from, struct rt_by
 	while (frame.size > 0 && !sh_region_is_dropped(region)) {
 		if (sh_message_decode(&frame, &message, region->frames.records) != RT_OK ||
 			message.head.from != from) {
-			sh_region_nonsense(region);
+			sh_region_bad_message(region);
 			return;
 		}
 		if (message.head.type == SH_MSG_VOTE_RESULT) {
@@ -31,12 +31,12 @@ static void frame_messages(struct sh_region *region, uint64_t from, struct rt_by
 		}
 		if (sh_region_owns(region, message.shard)) {
 			struct sh_group *group = sh_region_group(region, message.shard);
-			sh_renew_heard(group);
+			sh_reset_heard(group);
 			/* Feeds would learn of a commit by the next heartbeat. */
 			sh_replica_set_listens(
 				group->replica, sh_tails_wanted(region->options.tails));
-			sh_region_took(group, sh_replica_recv(group->replica,
-						      sh_region_now_ms(region), &message));
+			sh_region_check(group, sh_replica_recv(group->replica,
+						       sh_region_now_ms(region), &message));
 		}
 	}
 }
@@ -64,7 +64,7 @@ void sh_region_frame(
 		return;
 	case SH_FRAME_REPORT:
 		sh_report_relay(region, from, body);
-		sh_ask_report(region, from, body);
+		sh_coord_report(region, from, body);
 		return;
 	case SH_FRAME_MEMBERS:
 		sh_gossip_frame(region, body);
@@ -108,21 +108,21 @@ static bool frame_next_shard(struct rt_bytes *frame, uint32_t *out)
 	return true;
 }
 
-static uint64_t frame_call_workers(
-	struct rt_bytes body, uint32_t shard_count, uint32_t worker_count)
+static uint64_t frame_call_threads(
+	struct rt_bytes body, uint32_t shard_count, uint32_t thread_count)
 {
 	struct ac_call call = {0};
 	uint64_t workers = 0;
 	while (pr_batch_next(&body, &call.in) == 1) {
 		if (sh_calls_has_address(&call.in)) {
 			sh_region_address(&call, shard_count);
-			workers |= UINT64_C(1) << call.shard % worker_count;
+			workers |= UINT64_C(1) << call.shard % thread_count;
 		}
 	}
 	return workers;
 }
 
-static uint64_t frame_answer_workers(struct rt_bytes body)
+static uint64_t frame_answer_threads(struct rt_bytes body)
 {
 	struct pr_answer got;
 	uint64_t workers = 0;
@@ -132,25 +132,25 @@ static uint64_t frame_answer_workers(struct rt_bytes body)
 	return workers;
 }
 
-static uint64_t frame_workers(enum sh_lane lane, struct rt_bytes frame, uint32_t shard_count,
-	uint32_t worker_count, uint64_t all)
+static uint64_t frame_threads(enum sh_lane lane, struct rt_bytes frame, uint32_t shard_count,
+	uint32_t thread_count, uint64_t all)
 {
 	uint64_t workers = 0;
 	uint32_t shard;
 	if (lane != SH_LANE_CALL) {
 		while (frame.size > 0 && frame_next_shard(&frame, &shard)) {
-			workers |= UINT64_C(1) << shard % worker_count;
+			workers |= UINT64_C(1) << shard % thread_count;
 		}
 		return workers;
 	}
 	struct rt_bytes body = rt_bytes_of(frame.data + 1, frame.size - 1);
 	switch (frame.data[0]) {
 	case SH_FRAME_CALLS:
-		return frame_call_workers(body, shard_count, worker_count);
+		return frame_call_threads(body, shard_count, thread_count);
 	case SH_FRAME_ANSWERS:
-		return frame_answer_workers(body) & all;
+		return frame_answer_threads(body) & all;
 	case SH_FRAME_REPORT:
-		return UINT64_C(1) << shard_count % worker_count;
+		return UINT64_C(1) << shard_count % thread_count;
 	case SH_FRAME_FEED:
 	case SH_FRAME_PAGES:
 	case SH_FRAME_MEMBERS:
@@ -162,14 +162,14 @@ static uint64_t frame_workers(enum sh_lane lane, struct rt_bytes frame, uint32_t
 
 /* What cannot be read, and answers to a process of this node that had more workers, go to the first
  * one: it takes them as they come. */
-uint64_t sh_region_frame_workers(
-	enum sh_lane lane, struct rt_bytes frame, uint32_t shard_count, uint32_t worker_count)
+uint64_t sh_region_frame_threads(
+	enum sh_lane lane, struct rt_bytes frame, uint32_t shard_count, uint32_t thread_count)
 {
-	uint64_t all = worker_count == 64 ? UINT64_MAX : (UINT64_C(1) << worker_count) - 1;
-	if (worker_count == 1 || frame.size == 0) {
+	uint64_t all = thread_count == 64 ? UINT64_MAX : (UINT64_C(1) << thread_count) - 1;
+	if (thread_count == 1 || frame.size == 0) {
 		return all;
 	}
-	uint64_t workers = frame_workers(lane, frame, shard_count, worker_count, all);
+	uint64_t workers = frame_threads(lane, frame, shard_count, thread_count, all);
 	return workers == 0 ? 1 : workers;
 }
 

@@ -47,7 +47,7 @@ static void host_answered(struct ac_host *host, struct ac_call *call)
 	if (region->report.several && call->out.node == 0) {
 		call->out.node = region->options.node;
 	}
-	sh_ask_answered(region, call);
+	sh_coord_answered(region, call);
 	region->options.host.answered(host, call);
 }
 

@@ -85,7 +85,7 @@ static void port_send(void *arg, const struct sh_message *message)
 	enum sh_outgoing_kind kind =
 		head->type == SH_MSG_CHUNK ? SH_OUTGOING_BULK : SH_OUTGOING_RAFT;
 	if (head->type == SH_MSG_VOTE && (head->flags & SH_FLAG_TRANSFER) != 0) {
-		sh_serve_inherits(&group->serve, head->term);
+		sh_serve_note_transfer(&group->serve, head->term);
 	}
 	struct sh_message stamped;
 	if (head->type == SH_MSG_VOTE_RESULT) {
@@ -94,7 +94,7 @@ static void port_send(void *arg, const struct sh_message *message)
 	}
 	size_t size = sh_message_size(message);
 	uint8_t *at = (head->flags & SH_FLAG_NOTIFY) != 0
-			      ? sh_notices_room(region, head->to, size)
+			      ? sh_notices_alloc(region, head->to, size)
 			      : sh_outgoing_alloc(&region->outgoing, head->to, kind, size);
 	if (at != NULL) { /* Else it is lost on the way. */
 		sh_message_encode(at, message);
@@ -133,7 +133,7 @@ static void port_members(void *arg, const struct sh_raft_set *set, bool removed)
 	(void)set;
 	sh_report_soon(group->region);
 	if (removed) {
-		sh_renew_removed(group);
+		sh_reset_removed(group);
 		sh_serve_removed(group);
 	}
 }

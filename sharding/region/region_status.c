@@ -5,7 +5,7 @@
 #include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
 
-uint32_t sh_region_unknown(const struct sh_region *region)
+uint32_t sh_region_leaderless(const struct sh_region *region)
 {
 	uint32_t unknown = 0;
 	for (uint32_t i = 0; i < region->count; i++) {
@@ -103,7 +103,7 @@ void sh_region_status(const struct sh_region *region, struct pr_buffer *out)
 	uint32_t led = 0, under = 0, unreadable = 0, wanted = region_status_copies_wanted(region);
 	for (uint32_t i = 0; i < region->count; i++) {
 		const struct sh_group *group = &region->groups[i];
-		unreadable += group->serve.unread[0] != '\0';
+		unreadable += group->serve.unreadable_why[0] != '\0';
 		if (sh_raft_leads(sh_replica_raft(group->replica))) {
 			led++;
 			under += region_status_look(group, &followers) < wanted;
@@ -115,8 +115,8 @@ void sh_region_status(const struct sh_region *region, struct pr_buffer *out)
 		",\"elections\":%" PRIu64 ",\"handOvers\":%" PRIu64 ",\"handOversFailed\":%" PRIu64
 		"},\"followers\":[",
 		region->count, led, under, unreadable, region->calls.held_count,
-		region->counts.commits, region->counts.elections, region->counts.hand_overs,
-		region->counts.hand_overs_failed);
+		region->counts.commits, region->counts.elections, region->counts.transfers,
+		region->counts.transfers_failed);
 	for (uint32_t i = 0; i < followers.count; i++) {
 		const struct follower *follower = &followers.all[i];
 		pr_buffer_printf(out,

@@ -17,7 +17,7 @@ static const struct sh_group *time_group_of(const struct ac_shard *shard)
 
 static bool time_is_open(const struct ac_shard *shard)
 {
-	return time_group_of(shard)->hand_over.to == 0;
+	return time_group_of(shard)->transfer.to == 0;
 }
 
 static void time_submit(const struct ac_shard *shard, struct ac_call *call)

@@ -107,6 +107,6 @@ void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes ba
 	}
 	ac_host_expect(&region->host, calls.first);
 	for (struct ac_call *call; (call = ac_calls_take(&calls)) != NULL;) {
-		sh_strangers_admit(region, call);
+		sh_unknown_types_admit(region, call);
 	}
 }

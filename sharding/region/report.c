@@ -21,7 +21,7 @@ static bool report_is_newer(
 	       (table->term == now->term && table->version >= now->version);
 }
 
-static bool report_makes_sense(
+static bool report_table_valid(
 	const struct sh_region *region, const Troupe__Cluster__ClusterTable *table)
 {
 	return table->state != NULL && table->state->shard_count == region->options.shard_count &&
@@ -34,12 +34,12 @@ static void report_take_routes(struct sh_region *region)
 	for (size_t i = 0; i < table->n_routes; i++) {
 		const Troupe__Cluster__Route *route = table->routes[i];
 		if (sh_region_owns(region, route->shard)) {
-			sh_leader_told(
+			sh_leader_hint(
 				sh_region_group(region, route->shard), route->leader, route->term);
 		}
 	}
 	if (sh_region_owns(region, region->options.shard_count)) {
-		sh_leader_told(sh_region_group(region, region->options.shard_count),
+		sh_leader_hint(sh_region_group(region, region->options.shard_count),
 			table->coordinator, table->term);
 	}
 }
@@ -58,7 +58,7 @@ static void report_look_at_nodes(struct sh_region *region)
 	region->report.several = living > 1;
 }
 
-void sh_region_keep(struct sh_region *region, struct rt_bytes key, struct rt_bytes value)
+void sh_region_put_meta(struct sh_region *region, struct rt_bytes key, struct rt_bytes value)
 {
 	if (sh_region_is_dropped(region)) {
 		return;
@@ -74,7 +74,7 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 {
 	Troupe__Cluster__ClusterTable *table =
 		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, packed);
-	if (table == NULL || !report_makes_sense(region, table) ||
+	if (table == NULL || !report_table_valid(region, table) ||
 		!report_is_newer(region, table)) {
 		troupe__cluster__cluster_table__free_unpacked(table, NULL);
 		return;
@@ -94,7 +94,7 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 		/* So that a node which starts knows whom to look for. After a start, another node may
 		 * relay a table that is older than the stored one. */
 		if (table->version >= region->gossip.version) {
-			sh_region_keep(region, rt_bytes_str("table"), packed);
+			sh_region_put_meta(region, rt_bytes_str("table"), packed);
 		}
 		region->options.table(region->options.arg, table, packed);
 	}
@@ -115,7 +115,7 @@ void sh_report_done(struct sh_region *region)
 }
 
 /* ---- reports ---- */
-struct report_paper {
+struct report_buffer {
 	Troupe__Cluster__NodeReport report;
 	Troupe__Cluster__ReplicaReport **list; /* its replicas, each in an entry */
 	struct report_entry {
@@ -169,33 +169,33 @@ static bool report_describe(const struct sh_group *group, struct report_entry *e
 	return true;
 }
 
-static void report_fill(struct sh_region *region, struct report_paper *paper)
+static void report_fill(struct sh_region *region, struct report_buffer *buffer)
 {
 	uint32_t count = region->count;
-	troupe__cluster__node_report__init(&paper->report);
-	paper->list = RT_MUST(calloc(count + 1u, sizeof(*paper->list)));
-	paper->entries = RT_MUST(calloc(count + 1u, sizeof(*paper->entries)));
+	troupe__cluster__node_report__init(&buffer->report);
+	buffer->list = RT_MUST(calloc(count + 1u, sizeof(*buffer->list)));
+	buffer->entries = RT_MUST(calloc(count + 1u, sizeof(*buffer->entries)));
 	for (uint32_t i = 0; i < count; i++) {
-		struct report_entry *entry = &paper->entries[paper->report.n_replicas];
+		struct report_entry *entry = &buffer->entries[buffer->report.n_replicas];
 		if (report_describe(&region->groups[i], entry)) {
-			paper->list[paper->report.n_replicas++] = &entry->replica;
+			buffer->list[buffer->report.n_replicas++] = &entry->replica;
 		}
 	}
 	const char *rpc = "";
 	const char *peer = "";
 	region->options.addresses(region->options.arg, &rpc, &peer);
-	paper->report.replicas = paper->list;
-	paper->report.node = region->options.node;
-	paper->report.worker = rt_thread_index(region->host.thread);
-	paper->report.workers = region->options.worker_count;
-	paper->report.version = region->report.table == NULL ? 0 : region->report.table->version;
-	paper->report.instance = region->options.instance;
-	paper->report.space_low = region->host.read_only;
+	buffer->report.replicas = buffer->list;
+	buffer->report.node = region->options.node;
+	buffer->report.worker = rt_thread_index(region->host.thread);
+	buffer->report.workers = region->options.thread_count;
+	buffer->report.version = region->report.table == NULL ? 0 : region->report.table->version;
+	buffer->report.instance = region->options.instance;
+	buffer->report.space_low = region->host.read_only;
 	if (region->options.coordinator != NULL) {
-		paper->report.build = region->options.coordinator->build;
+		buffer->report.build = region->options.coordinator->build;
 	}
-	paper->report.rpc = (char *)(uintptr_t)rpc; /* protobuf-c only reads it */
-	paper->report.peer = (char *)(uintptr_t)peer;
+	buffer->report.rpc = (char *)(uintptr_t)rpc; /* protobuf-c only reads it */
+	buffer->report.peer = (char *)(uintptr_t)peer;
 }
 
 static bool report_is_up(const struct sh_region *region, uint64_t node)
@@ -229,7 +229,7 @@ static uint64_t report_coordinator(const struct sh_region *region)
 	uint32_t meta = region->options.shard_count;
 	uint64_t node = region->report.table == NULL ? 0 : region->report.table->coordinator;
 	if (sh_region_owns(region, meta)) {
-		const struct sh_group *group = &region->groups[meta / region->options.worker_count];
+		const struct sh_group *group = &region->groups[meta / region->options.thread_count];
 		node = sh_reports_recipient(region->options.node, node, sh_leader_of(group));
 	}
 	return report_is_up(region, node) ? node : 0;
@@ -237,16 +237,16 @@ static uint64_t report_coordinator(const struct sh_region *region)
 
 static void report_deliver(struct sh_region *region, uint64_t to, struct rt_bytes frame)
 {
-	uint32_t worker = region->options.shard_count % region->options.worker_count;
+	uint32_t worker = region->options.shard_count % region->options.thread_count;
 	if (to != region->options.node) {
 		const struct sh_wire *wire = region->options.wire;
 		if (wire != NULL) {
 			(void)wire->send(wire->arg, to, SH_LANE_CALL, frame); /* or the next one */
 		}
 	} else if (worker == rt_thread_index(region->host.thread)) {
-		sh_ask_report(region, to, rt_bytes_of(frame.data + 1, frame.size - 1));
+		sh_coord_report(region, to, rt_bytes_of(frame.data + 1, frame.size - 1));
 	} else {
-		region->options.to_worker(region->options.arg, worker, frame);
+		region->options.to_thread(region->options.arg, worker, frame);
 	}
 }
 
@@ -289,12 +289,12 @@ void sh_report_tick(struct sh_region *region, uint64_t now_ms)
 		region->report.at_ms = now_ms + REPORT_MS;
 		report_note_commits(region, now_ms);
 		sh_gossip_tick(region, now_ms);
-		struct report_paper paper;
-		report_fill(region, &paper);
+		struct report_buffer buffer;
+		report_fill(region, &buffer);
 		report_send(
-			region, report_coordinator(region), SH_FRAME_REPORT, &paper.report.base);
-		free(paper.list);
-		free(paper.entries);
+			region, report_coordinator(region), SH_FRAME_REPORT, &buffer.report.base);
+		free(buffer.list);
+		free(buffer.entries);
 	}
 }
 

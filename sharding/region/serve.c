@@ -24,12 +24,12 @@ void sh_serve_open(struct sh_group *group)
 
 /* Not while it catches up or cannot read the log. While filters are filled the node reads all it
  * has, and what it led would wait for that; without room on its disk it would refuse commands. */
-void sh_serve_tell(struct sh_group *group)
+void sh_serve_set_behind(struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
 	const struct sh_serve *serve = &group->serve;
-	sh_replica_set_behind(group->replica, serve->catching || serve->unread[0] != '\0' ||
-						      region->fills.told || region->space.cramped);
+	sh_replica_set_behind(group->replica, serve->catching || serve->unreadable_why[0] != '\0' ||
+						      region->warmup.told || region->space.scarce);
 }
 
 /* ---- records that are not in memory ---- */
@@ -42,14 +42,14 @@ static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 	if (sh_region_is_dropped(region)) {
 		return;
 	}
-	if (serve->fills != serve->catch_fills) {
+	if (serve->warmup != serve->catch_warmup) {
 		/* The log was replaced; the writer may not have come to it yet. */
 		err = RT_E_FENCED;
 	}
 	if (err == RT_OK) {
 		serve->staged = catchup->upto;
-		serve->fills++;
-		sh_fills_restart(&region->fills);
+		serve->warmup++;
+		sh_warmup_restart(&region->warmup);
 	} else if (err != RT_E_FENCED && err != RT_E_CLOSED) {
 		rt_log(RT_LOG_ERROR, "region", "shard %u: %s", group->shard.index,
 			catchup->scan.info.text);
@@ -61,7 +61,7 @@ static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 		ac_shard_committed(&group->shard, serve->staged);
 	}
 	sh_serve_prepare(group);
-	sh_fills_next(region);
+	sh_warmup_next(region);
 }
 
 static void serve_catch_up(struct sh_group *group)
@@ -73,9 +73,9 @@ static void serve_catch_up(struct sh_group *group)
 		return; /* The node stops. */
 	}
 	group->shard.dedupe.complete = false;
-	serve->catch_fills = ++serve->fills;
+	serve->catch_warmup = ++serve->warmup;
 	serve->catching = true;
-	sh_serve_tell(group);
+	sh_serve_set_behind(group);
 	serve->catchup = (struct ps_catchup){.store = host->store,
 		.reader = host->reader,
 		.stage = host->stage,
@@ -136,14 +136,14 @@ static void serve_stage(struct sh_group *group)
 			ac_processes_record(processes, group->shard.index, serve->staged, &record);
 		}
 	}
-	sh_serve_tell(group);
+	sh_serve_set_behind(group);
 }
 
 void sh_serve_cannot_read(struct sh_group *group, const char *why)
 {
-	char *unread = group->serve.unread;
-	if (unread[0] == '\0') {
-		snprintf(unread, SH_UNREAD_CHARS, "%.*s", (int)SH_UNREAD_CHARS - 1, why);
+	char *unreadable_why = group->serve.unreadable_why;
+	if (unreadable_why[0] == '\0') {
+		snprintf(unreadable_why, SH_UNREAD_CHARS, "%.*s", (int)SH_UNREAD_CHARS - 1, why);
 		rt_log(RT_LOG_ERROR, "region",
 			"shard %u holds what this node cannot read (%s): it keeps the copy and "
 			"does not serve the shard; start it with the newer module",
@@ -157,11 +157,11 @@ static void serve_begin(struct sh_group *group)
 	struct sh_region *region = group->region;
 	group->serve.state = SH_SERVING;
 	sh_leader_set(group, region->options.node, group->serve.term);
-	sh_hand_over_settle(group);
+	sh_transfer_hold_off(group);
 	ac_shard_lead(&group->shard, group->serve.term, group->serve.staged);
 	sh_report_soon(region);
 	if (sh_region_is_meta(region, group->shard.index)) {
-		sh_ask_lead(group);
+		sh_coord_lead(group);
 	} else {
 		ac_timers_lead(group->shard.timers);
 	}
@@ -174,8 +174,8 @@ static void serve_begin(struct sh_group *group)
 	sh_calls_wake(group);
 	sh_region_led(group);
 	if (!group->shard.dedupe.complete) {
-		sh_fills_restart(&region->fills);
-		sh_fills_next(region);
+		sh_warmup_restart(&region->warmup);
+		sh_warmup_next(region);
 	}
 }
 
@@ -186,7 +186,7 @@ void sh_serve_prepare(struct sh_group *group)
 	const struct sh_serve *serve = &group->serve;
 	if (serve->state == SH_PREPARING && !serve->catching && !sh_region_is_dropped(region) &&
 		raft->lead.transferee == 0 && serve->staged >= raft->last &&
-		serve->unread[0] == '\0' && sh_secret_is_ready(group)) {
+		serve->unreadable_why[0] == '\0' && sh_secret_is_ready(group)) {
 		serve_begin(group);
 	}
 }
@@ -196,7 +196,7 @@ void sh_serve_lead(struct sh_group *group, uint64_t term)
 	const struct sh_members *members =
 		&sh_raft_members(sh_replica_raft(group->replica))->members;
 	group->region->counts.elections +=
-		term != group->serve.heir_term && sh_members_voter_count(members) > 1;
+		term != group->serve.transfer_term && sh_members_voter_count(members) > 1;
 	group->serve.state = SH_PREPARING;
 	group->serve.term = term;
 	sh_leader_set(group, group->region->options.node, term);
@@ -219,7 +219,7 @@ static void serve_stop(struct sh_group *group, const char *why)
 		/* What was proposed may be committed yet; what waits in the open round will not. */
 		serve_drop_shard(shard, why, ac_shard_proposed(shard));
 		if (sh_region_is_meta(group->region, shard->index)) {
-			sh_ask_follow(group);
+			sh_coord_follow(group);
 		}
 		if (serve_consumers(group) != NULL) {
 			ac_consumers_leave(serve_consumers(group));
@@ -228,13 +228,13 @@ static void serve_stop(struct sh_group *group, const char *why)
 			ac_processes_leave(serve_processes(group), group->shard.index);
 		}
 	}
-	sh_hand_over_end(group);
+	sh_transfer_end(group);
 }
 
 void sh_serve_follow(struct sh_group *group, uint64_t term, uint64_t leader, const char *why)
 {
 	serve_stop(group, why);
-	group->serve.state = SH_ASLEEP;
+	group->serve.state = SH_NOT_LEADING;
 	/* That nobody leads as far as the replica knows does not make what others said untrue. */
 	if (leader == 0) {
 		sh_leader_moved(group, group->region->options.node, 0, 0);
@@ -251,8 +251,8 @@ void sh_serve_refused(struct sh_group *group, const char *why)
 	serve_stop(group, why);
 	/* It still leads, as far as it knows, and serves again if nobody takes over. */
 	group->serve.state =
-		sh_raft_leads(sh_replica_raft(group->replica)) ? SH_PREPARING : SH_ASLEEP;
-	if (group->serve.state == SH_ASLEEP) {
+		sh_raft_leads(sh_replica_raft(group->replica)) ? SH_PREPARING : SH_NOT_LEADING;
+	if (group->serve.state == SH_NOT_LEADING) {
 		sh_leader_set(group, 0, 0);
 	}
 }
@@ -301,8 +301,8 @@ void sh_serve_wiped(struct sh_group *group, uint64_t first)
 {
 	RT_ASSERT(group->serve.state != SH_SERVING);
 	group->serve.staged = first - 1;
-	group->serve.fills++;
-	group->serve.unread[0] = '\0';
+	group->serve.warmup++;
+	group->serve.unreadable_why[0] = '\0';
 	serve_publish(group, first - 1);
 	if (!sh_region_is_meta(group->region, group->shard.index)) {
 		sh_tails_clear(group->region->options.tails, group->shard.index);
@@ -315,7 +315,7 @@ void sh_serve_removed(struct sh_group *group)
 {
 	serve_stop(group, "this node no longer has the shard; the outcome is unknown, repeat "
 			  "with the same command id");
-	group->serve.state = SH_ASLEEP;
+	group->serve.state = SH_NOT_LEADING;
 	sh_serve_wiped(group, 1);
 }
 
@@ -333,7 +333,7 @@ void sh_serve_drop(struct sh_group *group, const char *why)
 		ac_consumers_leave(serve_consumers(group));
 	}
 	serve_drop_shard(&group->shard, why, UINT64_MAX);
-	group->serve.state = SH_ASLEEP;
+	group->serve.state = SH_NOT_LEADING;
 }
 
 void sh_serve_turn(struct sh_region *region)

@@ -41,9 +41,9 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 	struct sh_region *region = (struct sh_region *)(void *)host;
 	const struct sh_group *group = sh_region_group(region, shard->index);
 	const struct sh_members *set = &sh_raft_members(sh_replica_raft(group->replica))->members;
-	uint64_t heir = group->hand_over.to;
+	uint64_t transfer_target = group->transfer.to;
 	if (set->count < 2 || snapshot->state.size > STATE_MAX ||
-		(heir == 0 && !snapshots_is_due(region, snapshot->seq))) {
+		(transfer_target == 0 && !snapshots_is_due(region, snapshot->seq))) {
 		return;
 	}
 	Troupe__Cluster__EntitySnapshot one = TROUPE__CLUSTER__ENTITY_SNAPSHOT__INIT;
@@ -52,7 +52,7 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 	one.seq = snapshot->seq;
 	one.offset = snapshot->offset;
 	one.version = snapshot->version;
-	one.handed = heir != 0;
+	one.handed = transfer_target != 0;
 	one.state = (ProtobufCBinaryData){
 		snapshot->state.size, (uint8_t *)(uintptr_t)snapshot->state.data};
 	Troupe__Cluster__EntitySnapshot *list[] = {&one};
@@ -61,7 +61,8 @@ void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_b
 	message.list = list;
 	size_t size = troupe__cluster__entity_snapshots__get_packed_size(&message);
 	for (int i = 0; i < set->count; i++) {
-		if (set->node[i] == region->options.node || (heir != 0 && set->node[i] != heir)) {
+		if (set->node[i] == region->options.node ||
+			(transfer_target != 0 && set->node[i] != transfer_target)) {
 			continue;
 		}
 		/* One behind the other they are one message. */

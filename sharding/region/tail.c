@@ -153,7 +153,7 @@ static void tail_take(struct tail *tail, uint64_t upto, size_t max_bytes, struct
 	}
 }
 
-bool sh_tails_take(struct sh_tails *tails, uint32_t shard, uint64_t from, uint64_t upto,
+bool sh_tails_acquire(struct sh_tails *tails, uint32_t shard, uint64_t from, uint64_t upto,
 	size_t max_bytes, struct sh_tail_view *out)
 {
 	struct tail *tail = tail_of(tails, shard);
@@ -167,7 +167,7 @@ bool sh_tails_take(struct sh_tails *tails, uint32_t shard, uint64_t from, uint64
 	return out->count > 0;
 }
 
-void sh_tails_give(struct sh_tail_view *view)
+void sh_tails_release(struct sh_tail_view *view)
 {
 	for (uint32_t i = 0; i < view->count; i++) {
 		sh_chunk_drop(view->records[i].chunk);

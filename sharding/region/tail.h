@@ -41,9 +41,9 @@ struct sh_tail_view {
 };
 /* Records from, from + 1, ... upto at most, until their bytes reach max_bytes. False: from is not
  * here. True: at least one; give them back. */
-bool sh_tails_take(struct sh_tails *tails, uint32_t shard, uint64_t from, uint64_t upto,
+bool sh_tails_acquire(struct sh_tails *tails, uint32_t shard, uint64_t from, uint64_t upto,
 	size_t max_bytes, struct sh_tail_view *out);
-void sh_tails_give(struct sh_tail_view *view);
+void sh_tails_release(struct sh_tail_view *view);
 bool sh_tails_has(struct sh_tails *tails, uint32_t shard, uint64_t offset);
 /* Bytes of the records from..upto; false: not all of them are here, or they are more than most. */
 bool sh_tails_bytes(struct sh_tails *tails, uint32_t shard, uint64_t from, uint64_t upto,

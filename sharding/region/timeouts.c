@@ -31,7 +31,7 @@ void sh_timeouts_run(struct sh_region *region)
 		struct sh_group *group = &region->groups[i];
 		sh_timeouts_changed(group);
 		if (sh_replica_next_timeout(group->replica) <= now_ms) {
-			sh_region_took(group, sh_replica_tick(group->replica, now_ms));
+			sh_region_check(group, sh_replica_tick(group->replica, now_ms));
 			sh_serve_prepare(group);
 		}
 	}

@@ -6,9 +6,9 @@
 #include "sharding/region/log_calls.h"
 #include "sharding/region/region_core.h"
 
-static void strangers_ask(struct sh_region *region);
+static void unknown_types_ask(struct sh_region *region);
 
-static bool strangers_is_known(const struct sh_region *region, const struct ac_call *call)
+static bool unknown_types_is_known(const struct sh_region *region, const struct ac_call *call)
 {
 	return ac_registry_known(region->host.codec.registry, call->in.type) != NULL ||
 	       sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
@@ -16,13 +16,13 @@ static bool strangers_is_known(const struct sh_region *region, const struct ac_c
 }
 
 /* Those whose type was published meanwhile go on, in their order. */
-static void strangers_release(struct sh_region *region)
+static void unknown_types_release(struct sh_region *region)
 {
-	struct sh_strangers *strangers = &region->strangers;
+	struct sh_unknown_types *unknown_types = &region->unknown_types;
 	const struct ac_registry *registry = region->host.codec.registry;
-	struct ac_calls *lists[] = {&strangers->asked, &strangers->next};
+	struct ac_calls *lists[] = {&unknown_types->asked, &unknown_types->next};
 	uint32_t published = ac_registry_published_count(registry);
-	for (size_t i = 0; i < 2 && published != strangers->published; i++) {
+	for (size_t i = 0; i < 2 && published != unknown_types->published; i++) {
 		for (uint32_t left = lists[i]->count; left > 0; left--) {
 			struct ac_call *call = ac_calls_take(lists[i]);
 			/* Not one that is published during this walk: its first calls are passed. */
@@ -33,62 +33,62 @@ static void strangers_release(struct sh_region *region)
 			}
 		}
 	}
-	strangers->published = published;
+	unknown_types->published = published;
 }
 
-static void strangers_decide(struct rt_thread *worker, struct rt_post *post)
+static void unknown_types_decide(struct rt_thread *worker, struct rt_post *post)
 {
-	struct sh_region *region = RT_CONTAINER(post, struct sh_region, strangers.post);
-	struct sh_strangers *strangers = &region->strangers;
+	struct sh_region *region = RT_CONTAINER(post, struct sh_region, unknown_types.post);
+	struct sh_unknown_types *unknown_types = &region->unknown_types;
 	struct ac_call *call;
 	(void)worker;
-	strangers_release(region);
-	while ((call = ac_calls_take(&strangers->asked)) != NULL) {
-		ac_call_no_type(call, strangers->sure);
+	unknown_types_release(region);
+	while ((call = ac_calls_take(&unknown_types->asked)) != NULL) {
+		ac_call_no_type(call, unknown_types->sure);
 		sh_calls_answer(region, call);
 	}
-	strangers->asking = false;
-	strangers_ask(region);
+	unknown_types->asking = false;
+	unknown_types_ask(region);
 }
 
 /* Any thread. */
-static void strangers_heard(void *arg, bool sure)
+static void unknown_types_heard(void *arg, bool sure)
 {
 	struct sh_region *region = arg;
-	region->strangers.sure = sure;
-	region->strangers.post = (struct rt_post){.run = strangers_decide};
-	rt_thread_post(region->host.thread, &region->strangers.post);
+	region->unknown_types.sure = sure;
+	region->unknown_types.post = (struct rt_post){.run = unknown_types_decide};
+	rt_thread_post(region->host.thread, &region->unknown_types.post);
 }
 
-static void strangers_ask(struct sh_region *region)
+static void unknown_types_ask(struct sh_region *region)
 {
-	struct sh_strangers *strangers = &region->strangers;
-	if (!strangers->asking && strangers->next.count > 0) {
-		strangers->asking = true;
-		strangers->asked = strangers->next;
-		strangers->next = (struct ac_calls){0};
-		region->options.catalog(region->options.arg, strangers_heard, region);
+	struct sh_unknown_types *unknown_types = &region->unknown_types;
+	if (!unknown_types->asking && unknown_types->next.count > 0) {
+		unknown_types->asking = true;
+		unknown_types->asked = unknown_types->next;
+		unknown_types->next = (struct ac_calls){0};
+		region->options.catalog(region->options.arg, unknown_types_heard, region);
 	}
 }
 
-void sh_strangers_admit(struct sh_region *region, struct ac_call *call)
+void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call)
 {
-	struct sh_strangers *strangers = &region->strangers;
-	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER || strangers_is_known(region, call)) {
-		if (strangers->asking) {
-			strangers_release(region);
+	struct sh_unknown_types *unknown_types = &region->unknown_types;
+	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER || unknown_types_is_known(region, call)) {
+		if (unknown_types->asking) {
+			unknown_types_release(region);
 		}
 		sh_calls_route(region, call);
 	} else if (region->options.catalog == NULL || region->life >= SH_CLOSING) {
 		ac_call_no_type(call, region->options.catalog == NULL);
 		sh_calls_answer(region, call);
 	} else {
-		ac_calls_add(&strangers->next, call);
-		strangers_ask(region);
+		ac_calls_add(&unknown_types->next, call);
+		unknown_types_ask(region);
 	}
 }
 
-void sh_strangers_answered(const struct sh_region *region, struct ac_call *call, uint64_t from)
+void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *call, uint64_t from)
 {
 	const size_t size = sizeof(AC_NO_TYPE) - 1;
 	if (call->out.code != TROUPE__CODE__CODE_NOT_FOUND || call->out.error.size < size ||

@@ -26,7 +26,7 @@ static void upkeep_after(struct sh_region *region, uint32_t ms)
 		&region->upkeep.due_ms, rt_thread_now_ms(worker) + ms, memory_order_relaxed);
 }
 
-uint64_t sh_region_silent_ms(const struct sh_region *region, uint64_t now_ms)
+uint64_t sh_region_stall_ms(const struct sh_region *region, uint64_t now_ms)
 {
 	uint64_t due_ms = atomic_load_explicit(&region->upkeep.due_ms, memory_order_relaxed);
 	return due_ms != 0 && now_ms > due_ms ? now_ms - due_ms : 0;
@@ -41,9 +41,9 @@ static void upkeep_run(struct rt_thread *worker, struct rt_timer *timer)
 		upkeep->due_ms = 0;
 		return;
 	}
-	upkeep->wanted = region->hand_overs.count > 0;
+	upkeep->wanted = region->transfers.count > 0;
 	sh_secret_tick(region);
-	sh_renew(region, now_ms);
+	sh_reset_tick(region, now_ms);
 	sh_reconcile(region, now_ms);
 	sh_report_tick(region, now_ms);
 	upkeep->soon = upkeep->wanted;

@@ -6,11 +6,11 @@
 #include "runtime/base/array.h"
 #include "sharding/region/region_core.h"
 
-#define FLIGHTS_KEPT 16u
+#define WRITES_KEPT 16u
 
-struct sh_flight {
+struct sh_round_writes {
 	struct sh_region *region;
-	struct sh_flight *next;
+	struct sh_round_writes *next;
 	uint32_t count;
 	struct {
 		struct sh_group *group;
@@ -19,20 +19,20 @@ struct sh_flight {
 };
 
 /* ---- writes of this turn ---- */
-static void rounds_open_flight(struct sh_region *region)
+static void rounds_open_writes(struct sh_region *region)
 {
 	struct sh_rounds *rounds = &region->rounds;
-	struct sh_flight *flight = rounds->kept;
-	if (flight != NULL) {
-		rounds->kept = flight->next;
+	struct sh_round_writes *writes = rounds->kept;
+	if (writes != NULL) {
+		rounds->kept = writes->next;
 		rounds->kept_count--;
 	} else {
 		size_t most = sh_region_most_groups(region);
-		flight = RT_MUST(malloc(sizeof(*flight) + most * sizeof(flight->part[0])));
+		writes = RT_MUST(malloc(sizeof(*writes) + most * sizeof(writes->part[0])));
 	}
-	flight->region = region;
-	flight->count = 0;
-	rounds->open = flight;
+	writes->region = region;
+	writes->count = 0;
+	rounds->open = writes;
 }
 
 static void rounds_note(struct sh_group *group)
@@ -42,7 +42,7 @@ static void rounds_note(struct sh_group *group)
 		return;
 	}
 	if (rounds->open == NULL) {
-		rounds_open_flight(group->region);
+		rounds_open_writes(group->region);
 	}
 	rounds->open->part[rounds->open->count++].group = group;
 	group->in_round = true;
@@ -59,43 +59,43 @@ struct ps_round *sh_rounds_join(struct sh_group *group)
 }
 
 /* Notes the newest write of each replica in the round. NULL: nothing was written. */
-static struct sh_flight *rounds_close_flight(struct sh_rounds *rounds)
+static struct sh_round_writes *rounds_close_writes(struct sh_rounds *rounds)
 {
-	struct sh_flight *flight = rounds->open;
-	for (uint32_t i = 0; flight != NULL && i < flight->count; i++) {
-		struct sh_group *group = flight->part[i].group;
-		flight->part[i].written = sh_replica_written(group->replica);
+	struct sh_round_writes *writes = rounds->open;
+	for (uint32_t i = 0; writes != NULL && i < writes->count; i++) {
+		struct sh_group *group = writes->part[i].group;
+		writes->part[i].written = sh_replica_written(group->replica);
 		group->in_round = false;
 	}
 	rounds->open = NULL;
-	return flight;
+	return writes;
 }
 
-static void rounds_keep(struct sh_rounds *rounds, struct sh_flight *flight)
+static void rounds_keep(struct sh_rounds *rounds, struct sh_round_writes *writes)
 {
-	if (rounds->kept_count == FLIGHTS_KEPT) {
-		free(flight);
+	if (rounds->kept_count == WRITES_KEPT) {
+		free(writes);
 		return;
 	}
-	flight->next = rounds->kept;
-	rounds->kept = flight;
+	writes->next = rounds->kept;
+	rounds->kept = writes;
 	rounds->kept_count++;
 }
 
 static void rounds_durable(struct ps_round *round, rt_err err)
 {
-	struct sh_flight *flight = round->arg;
-	struct sh_region *region = flight->region;
+	struct sh_round_writes *writes = round->arg;
+	struct sh_region *region = writes->region;
 	ps_round_release(round);
 	uint64_t now_ms = sh_region_now_ms(region);
-	for (uint32_t i = 0; i < flight->count && err == RT_OK && !sh_region_is_dropped(region);
+	for (uint32_t i = 0; i < writes->count && err == RT_OK && !sh_region_is_dropped(region);
 		i++) {
-		struct sh_group *group = flight->part[i].group;
-		err = sh_replica_durable(group->replica, now_ms, flight->part[i].written);
+		struct sh_group *group = writes->part[i].group;
+		err = sh_replica_durable(group->replica, now_ms, writes->part[i].written);
 		err = err == RT_E_NOMEM ? RT_OK : err;
 		sh_timeouts_changed(group);
 	}
-	rounds_keep(&region->rounds, flight);
+	rounds_keep(&region->rounds, writes);
 	if (err != RT_OK || sh_region_is_dropped(region)) {
 		sh_region_fail(region, err);
 	}
@@ -181,7 +181,7 @@ static rt_err rounds_propose_all(struct sh_region *region)
 		sh_timeouts_changed(sh_region_group(region, shard->index));
 	}
 	if (rounds->records > 0) {
-		sh_pace_busy(region->options.pace, sh_region_now_ns(region), rounds->records,
+		sh_pace_credit(region->options.pace, sh_region_now_ns(region), rounds->records,
 			rounds->bytes);
 	}
 	rounds->records = 0;
@@ -201,15 +201,15 @@ void sh_rounds_submit(struct sh_region *region)
 		sh_region_fail(region, err);
 		return;
 	}
-	struct sh_flight *flight = rounds_close_flight(&region->rounds);
+	struct sh_round_writes *writes = rounds_close_writes(&region->rounds);
 	struct ps_round *round = host->round;
 	host->round = NULL;
-	if (flight == NULL) {
+	if (writes == NULL) {
 		ps_round_release(round);
 		return;
 	}
 	round->done = rounds_durable;
-	round->arg = flight;
+	round->arg = writes;
 	ps_writer_submit(host->writer, round);
 }
 
@@ -218,8 +218,8 @@ void sh_rounds_done(struct sh_rounds *rounds)
 	free(rounds->open);
 	free(rounds->views);
 	while (rounds->kept != NULL) {
-		struct sh_flight *flight = rounds->kept;
-		rounds->kept = flight->next;
-		free(flight);
+		struct sh_round_writes *writes = rounds->kept;
+		rounds->kept = writes->next;
+		free(writes);
 	}
 }

@@ -460,7 +460,7 @@ void sh_replica_fail(struct sh_replica *replica)
 }
 
 /* ---- rarely ---- */
-rt_err sh_replica_renew(struct sh_replica *replica, uint64_t now_ms)
+rt_err sh_replica_reset(struct sh_replica *replica, uint64_t now_ms)
 {
 	RT_TRY(replica_enter(replica, now_ms));
 	if (replica->state != SH_REPLICA_REMOVED || replica->disk.tombstone != 0) {

@@ -143,7 +143,7 @@ void sh_replica_fail(struct sh_replica *replica);
 
 /* A removed replica is to be a member again: forgets everything but term and vote. RT_E_INVAL: it
  * is not removed. */
-RT_NODISCARD rt_err sh_replica_renew(struct sh_replica *replica, uint64_t now_ms);
+RT_NODISCARD rt_err sh_replica_reset(struct sh_replica *replica, uint64_t now_ms);
 /* It was removed from the group, and takes part in nothing. */
 bool sh_replica_removed(const struct sh_replica *replica);
 /* Its node is the only member and will lead without anybody's vote. False for a node that was

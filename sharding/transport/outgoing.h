@@ -32,7 +32,7 @@ enum sh_frame_kind {
 	SH_FRAME_FEED,      /* troupe.Batch of ReadFeeds, for what the node has itself */
 	SH_FRAME_PAGES,     /* troupe.Answers to them */
 	SH_FRAME_CRASHES,   /* notes of crashes: crash_log.h */
-	SH_FRAME_BULLETIN,  /* how a node is: health_gossip.h */
+	SH_FRAME_HEALTH,    /* how a node is: health_gossip.h */
 	SH_FRAME_CLOCK,     /* its time: region_time.c */
 	SH_FRAME_MEMBERS    /* troupe.cluster.ClusterTable, for its members only: member_gossip.c */
 };

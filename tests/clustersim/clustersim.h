@@ -192,7 +192,7 @@ struct cs_node {
 	struct ps_indexer *indexer;
 	struct ps_reader *reader;
 	struct sh_region *regions[CS_WORKERS];
-	uint32_t worker_count;
+	uint32_t thread_count;
 	/* By group, since the checks ask for each of them after every turn. */
 	const struct sh_region *region_of[CS_GROUPS];
 	const struct sh_replica *replicas[CS_GROUPS];

@@ -92,11 +92,11 @@ static void give_frame(struct box *box, struct sh_region *region)
 void cs_node_frame(struct cs_node *node, const struct cs_frame *frame)
 {
 	struct rt_bytes bytes = rt_bytes_of(frame->bytes, frame->size);
-	uint64_t workers = sh_region_frame_workers(
-		frame->lane, bytes, node->cs->shape.shards, node->worker_count);
+	uint64_t workers = sh_region_frame_threads(
+		frame->lane, bytes, node->cs->shape.shards, node->thread_count);
 	CS_CHECK(
 		node->cs, workers != 0, "n%u: a frame of n%u is for nobody", node->id, frame->from);
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		if ((workers >> i & 1) != 0) {
 			struct box *box = box_new(node, give_frame, bytes);
 			box->from = frame->from;
@@ -113,7 +113,7 @@ static void give_link(struct box *box, struct sh_region *region)
 
 void cs_node_link(struct cs_node *node, uint32_t to, bool up)
 {
-	for (uint32_t i = 0; node->up && i < node->worker_count; i++) {
+	for (uint32_t i = 0; node->up && i < node->thread_count; i++) {
 		struct box *box = box_new(node, give_link, (struct rt_bytes){0});
 		box->from = to;
 		box->up = up;
@@ -132,7 +132,7 @@ void cs_node_call(struct cs_node *node, struct ac_call *call)
 	node->calls++;
 	struct box *box = box_new(node, give_call, (struct rt_bytes){0});
 	box->call = call;
-	post(box, call->shard % node->worker_count);
+	post(box, call->shard % node->thread_count);
 }
 
 static void give_feed(struct box *box, struct sh_region *region)
@@ -182,7 +182,7 @@ static void progressed(void *arg)
 	uint32_t shard = node->looked++ % node->cs->shape.shards;
 	uint64_t upto = node->committed[shard];
 	uint64_t from = upto > 3 ? upto - 3 : 1;
-	if (!sh_tails_take(node->tails, shard, from, upto, SIZE_MAX, &view)) {
+	if (!sh_tails_acquire(node->tails, shard, from, upto, SIZE_MAX, &view)) {
 		return;
 	}
 	for (uint32_t i = 0; i < view.count; i++) {
@@ -193,7 +193,7 @@ static void progressed(void *arg)
 			(unsigned long long)(from + i));
 		rt_bytes_free(stored);
 	}
-	sh_tails_give(&view);
+	sh_tails_release(&view);
 }
 
 static void feed_frame(void *arg, uint64_t from, struct rt_bytes frame)
@@ -206,7 +206,7 @@ static void feed_frame(void *arg, uint64_t from, struct rt_bytes frame)
 	}
 }
 
-static void to_worker(void *arg, uint32_t worker, struct rt_bytes frame)
+static void to_thread(void *arg, uint32_t worker, struct rt_bytes frame)
 {
 	struct cs_node *node = arg;
 	struct box *box = box_new(node, give_frame, frame);
@@ -278,7 +278,7 @@ static void open_region(struct cs_node *node, uint32_t i)
 			.answered = answered,
 			.owner = node},
 		.shard_count = cs->shape.shards,
-		.worker_count = node->worker_count,
+		.thread_count = node->thread_count,
 		.committed = node->committed,
 		.since = node->since,
 		.calls = &node->calls,
@@ -297,7 +297,7 @@ static void open_region(struct cs_node *node, uint32_t i)
 		.addresses = addresses,
 		.failed = failed,
 		.progressed = progressed,
-		.to_worker = to_worker,
+		.to_thread = to_thread,
 		.feed = i == 0 ? feed_frame : NULL,
 		.table = take_table,
 		.members = take_members,
@@ -308,9 +308,9 @@ static void open_region(struct cs_node *node, uint32_t i)
 	CS_CHECK(cs, err == RT_OK, "n%u cannot open: %s", node->id, info.text);
 }
 
-static void place(struct rt_thread *worker, struct sh_place *asked)
+static void place(struct rt_thread *worker, struct sh_location *asked)
 {
-	sh_region_place(rt_thread_data(worker), asked);
+	sh_region_locate(rt_thread_data(worker), asked);
 }
 
 static void open_feed(struct cs_node *node)
@@ -335,14 +335,14 @@ static void open_parts(struct cs_node *node)
 	memset(node->since, 0, sizeof(node->since));
 	struct rt_errinfo info = {0};
 	/* Another process may have been given another number of them. */
-	node->worker_count = 1 + (uint32_t)cs_below(cs, cs->shape.workers);
+	node->thread_count = 1 + (uint32_t)cs_below(cs, cs->shape.workers);
 	atomic_store(&node->pace.paid_ns, 0);
 	atomic_store(&node->pace.busy_ns, 0);
-	RT_ASSERT(node->worker_count <= CS_WORKERS);
+	RT_ASSERT(node->thread_count <= CS_WORKERS);
 	/* Shards share their room: as one of 1,024 it is full within minutes of a day. */
 	node->tails = sh_tails_new(cs->day.minutes > 0 ? 1024 : cs->shape.shards);
 	struct rt_system_options system = {
-		.threads = node->worker_count, .mailbox_cap = cs->shape.mailbox};
+		.threads = node->thread_count, .mailbox_cap = cs->shape.mailbox};
 	struct ps_store_options store = {.dir = node->name,
 		.create = true,
 		.shard_count = cs->shape.shards,
@@ -351,7 +351,7 @@ static void open_parts(struct cs_node *node)
 	node->sim = rt_sim_join(&system, &node->world);
 	rt_err err = ps_store_open(&store, &node->store, &info);
 	CS_CHECK(cs, err == RT_OK, "n%u cannot open its store: %s", node->id, info.text);
-	err = ps_indexer_start(node->store, node->worker_count, &node->indexer, &info);
+	err = ps_indexer_start(node->store, node->thread_count, &node->indexer, &info);
 	RT_ASSERT(err == RT_OK);
 	err = ps_writer_start(node->store, rt_sim_system(node->sim), &node->writer, &info);
 	RT_ASSERT(err == RT_OK);
@@ -425,17 +425,17 @@ void cs_node_start(struct cs_node *node)
 	CS_TRACE(cs, "n%u starts, its clock is %" PRIu64, node->id, cs_node_clock_ns(node));
 	cs_clock_node = node;
 	open_parts(node);
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		open_region(node, i);
 	}
 	for (uint32_t group = 0; group < cs_groups(cs); group++) {
-		node->region_of[group] = node->regions[group % node->worker_count];
+		node->region_of[group] = node->regions[group % node->thread_count];
 		node->replicas[group] = sh_region_replica(node->region_of[group], group);
 	}
 	open_feed(node);
 	cs_check_opened(node);
-	node->starting = node->worker_count;
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	node->starting = node->thread_count;
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		post(box_new(node, give_start, (struct rt_bytes){0}), i);
 	}
 	cs_net_started(node);
@@ -494,7 +494,7 @@ static void give_stop(struct box *box, struct sh_region *region)
 
 static void give_all(struct cs_node *node, void (*run)(struct box *, struct sh_region *))
 {
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		post(box_new(node, run, (struct rt_bytes){0}), i);
 	}
 	bool settled = rt_sim_drain(node->sim, SETTLE_MAX);
@@ -517,7 +517,7 @@ static void take_apart(struct cs_node *node)
 	ps_reader_stop(node->reader);
 	ps_writer_stop(node->writer);
 	ps_indexer_stop(node->indexer);
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		sh_region_free(node->regions[i]);
 		node->regions[i] = NULL;
 	}
@@ -554,8 +554,8 @@ static void handed(void *arg)
 
 static void give_hand_over(struct box *box, struct sh_region *region)
 {
-	sh_region_cut_waits(region);
-	sh_region_hand_over(region, LEAVE_MS, handed, box->node);
+	sh_region_end_polls(region);
+	sh_region_transfer(region, LEAVE_MS, handed, box->node);
 }
 
 void cs_node_leave(struct cs_node *node)
@@ -566,8 +566,8 @@ void cs_node_leave(struct cs_node *node)
 	CS_TRACE(node->cs, "n%u is asked to stop", node->id);
 	node->cs->stats->leaves++;
 	node->leaving = true;
-	node->handing = node->worker_count;
-	for (uint32_t i = 0; i < node->worker_count; i++) {
+	node->handing = node->thread_count;
+	for (uint32_t i = 0; i < node->thread_count; i++) {
 		post(box_new(node, give_hand_over, (struct rt_bytes){0}), i);
 	}
 }

@@ -49,7 +49,7 @@ void cs_wall_note_drift(struct cs_node *node)
 	}
 	int64_t gained_ms = (int64_t)(cs->now / 1000 * (node->clock_ppm - MILLION) / MILLION);
 	int64_t right_ms = (int64_t)cs_true_ms(cs) - (int64_t)(cs_node_clock_ns(node) / MILLION);
-	for (uint32_t worker = 0; worker < node->worker_count; worker++) {
+	for (uint32_t worker = 0; worker < node->thread_count; worker++) {
 		const struct ac_clocks *clocks = &sh_region_host(node->regions[worker])->clocks;
 		for (uint32_t i = 0; i < clocks->count; i++) {
 			const struct ac_reading *reading = &clocks->readings[i];
@@ -99,7 +99,7 @@ void cs_wall_jump(struct cs *cs, struct cs_node *node)
 void cs_wall_leads_alone(struct cs_node *node, uint32_t group)
 {
 	struct cs *cs = node->cs;
-	const struct ac_host *host = sh_region_host(node->regions[group % node->worker_count]);
+	const struct ac_host *host = sh_region_host(node->regions[group % node->thread_count]);
 	bool waits = node->wall_offset_ms > 0 && cs->now < node->waits_until;
 	cs->wall.doubted |= node->wall_offset_ms != 0 && host->clocks.count == 0 && !waits;
 }

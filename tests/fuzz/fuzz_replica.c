@@ -453,7 +453,7 @@ static void wish(struct rig *rig, struct rt_bytes *script)
 		rig->lazy = byte / 8 % 4 == 0;
 		return;
 	case 6:
-		settle(rig, sh_replica_renew(rig->replica, rig->now));
+		settle(rig, sh_replica_reset(rig->replica, rig->now));
 		return;
 	default:
 		rig_close(rig);

@@ -134,7 +134,7 @@ void sim_load_propose(struct sim *sim)
 static void renew(struct sim_replica *r)
 {
 	struct sim *sim = r->sim;
-	rt_err err = sh_replica_renew(r->replica, sim_clock(sim, r->node));
+	rt_err err = sh_replica_reset(r->replica, sim_clock(sim, r->node));
 	SIM_TRACE(sim, "n%u g%u is renewed: %s", r->node->id, r->group + 1, rt_err_name(err));
 	if (err != RT_OK) { /* RT_E_INVAL: it is not durable yet that it was removed. */
 		refused(r, err, 1u << RT_E_INVAL, "renew");

@@ -18,7 +18,7 @@ static void listen_for_calls(struct readbed *bed)
 	const struct td_rpc_server_options options = {
 		.urls = urls, .url_count = 1, .node = bed->node.node};
 	assert_err(td_rpc_server_open(&options, &bed->listener, &bed->info), RT_OK);
-	td_rpc_server_use_threads(bed->listener, sh_node_workers(bed->node.node));
+	td_rpc_server_use_threads(bed->listener, sh_node_threads(bed->node.node));
 }
 
 static void stop_listening(struct readbed *bed)

@@ -232,7 +232,7 @@ static json_t *alerts_status(struct td_alerts *alerts)
 	}
 	if (status == NULL) {
 		struct pr_buffer text = {0};
-		sh_node_glance(node, &text);
+		sh_node_status_brief(node, &text);
 		status = alerts_parse(text.data, text.size);
 		pr_buffer_clear(&text);
 	}
@@ -241,10 +241,9 @@ static json_t *alerts_status(struct td_alerts *alerts)
 
 static void alerts_receive_gossip(struct td_alerts *alerts, const json_t *status)
 {
-	struct sh_bulletin bulletins[TD_PEER_RULES_MAX + 1];
+	struct sh_health bulletins[TD_PEER_RULES_MAX + 1];
 	struct sh_node *node = alerts->options.node;
-	uint32_t count =
-		node == NULL ? 0 : sh_bulletins_take(node, bulletins, TD_PEER_RULES_MAX + 1);
+	uint32_t count = node == NULL ? 0 : sh_health_take(node, bulletins, TD_PEER_RULES_MAX + 1);
 	uv_mutex_lock(&alerts->lock);
 	if (json_object_get(status, "node") != NULL) {
 		alerts->subject.node = td_count_of(status, "node");
@@ -261,7 +260,7 @@ static void alerts_send_gossip(struct td_alerts *alerts, bool leaving)
 	if (alerts->peer_rules.count > 0) {
 		struct pr_buffer text = {0};
 		td_peer_rules_print_gossip(&alerts->peer_rules, &alerts->own, leaving, &text);
-		sh_bulletin_post(alerts->options.node, rt_bytes_of(text.data, text.size));
+		sh_health_post(alerts->options.node, rt_bytes_of(text.data, text.size));
 		pr_buffer_clear(&text);
 	}
 }

@@ -30,7 +30,7 @@ static struct td_peer_health *peer_rules_find(struct td_peer_rules *peers, uint6
 	return NULL;
 }
 
-static void peer_health_hear(struct td_peer_health *peer, const struct sh_bulletin *bulletin)
+static void peer_health_hear(struct td_peer_health *peer, const struct sh_health *bulletin)
 {
 	json_t *gossip = bulletin->text.size == 0 ? NULL
 						  : json_loadb((const char *)bulletin->text.data,
@@ -47,8 +47,8 @@ static void peer_health_hear(struct td_peer_health *peer, const struct sh_bullet
 }
 
 /* Its name, unless that could be taken for another node, a number or an option. */
-static void peer_rules_word(const struct sh_bulletin *all, uint32_t count,
-	const struct sh_bulletin *one, char out[TD_NODE_ARG_BYTES])
+static void peer_rules_word(const struct sh_health *all, uint32_t count,
+	const struct sh_health *one, char out[TD_NODE_ARG_BYTES])
 {
 	struct td_shell_word word;
 	td_shell_quote(one->name, &word);
@@ -79,13 +79,13 @@ static void peer_rules_describe(const struct td_peer_rules *peers, struct td_ale
 	}
 }
 
-void td_peer_rules_update(struct td_peer_rules *peers, const struct sh_bulletin *bulletins,
+void td_peer_rules_update(struct td_peer_rules *peers, const struct sh_health *bulletins,
 	uint32_t count, struct td_alert_subject *subject)
 {
 	struct td_peer_rules before = *peers;
 	peers->self = subject->node;
 	peers->count = 0;
-	for (const struct sh_bulletin *one = bulletins; one < bulletins + count; one++) {
+	for (const struct sh_health *one = bulletins; one < bulletins + count; one++) {
 		if (one->node == subject->node) {
 			memcpy(subject->name, one->name, sizeof(one->name));
 			peer_rules_word(bulletins, count, one, subject->word);

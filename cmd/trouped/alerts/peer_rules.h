@@ -32,9 +32,9 @@ struct td_peer_rules {
 	struct td_peer_health all[TD_PEER_RULES_MAX];
 };
 
-/* A look begins here. Takes all that sh_bulletins_take gave, which stays the caller's,
+/* A look begins here. Takes all that sh_health_take gave, which stays the caller's,
  * and says in the subject, whose `node` is set, who this node is among the others. */
-void td_peer_rules_update(struct td_peer_rules *peers, const struct sh_bulletin *bulletins,
+void td_peer_rules_update(struct td_peer_rules *peers, const struct sh_health *bulletins,
 	uint32_t count, struct td_alert_subject *subject);
 /* What they say, which are down, and the clocks. */
 void td_peer_rules_check(struct td_peer_rules *peers, const struct td_alert_subject *subject,

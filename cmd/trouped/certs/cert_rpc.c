@@ -160,9 +160,9 @@ static void cert_rpc_status(void *arg, struct pr_buffer *fields, struct pr_buffe
 	uv_mutex_unlock(&certs->lock);
 }
 
-struct sh_node_desk td_certs_hooks(struct td_certs *certs)
+struct sh_node_hooks td_certs_hooks(struct td_certs *certs)
 {
-	return (struct sh_node_desk){.answer = cert_rpc_answer,
+	return (struct sh_node_hooks){.answer = cert_rpc_answer,
 		.status = certs == NULL ? NULL : cert_rpc_status,
 		.arg = certs};
 }

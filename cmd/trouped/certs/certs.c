@@ -333,12 +333,13 @@ static void certs_announce(
 	bool holds = certs->authority != NULL && certs->active.ca != NULL;
 	memcpy(fingerprint, certs->active.fingerprint, sizeof(fingerprint));
 	uv_mutex_unlock(&certs->lock);
-	enum sh_standing standing = sh_node_stand(node, holds ? fingerprint : NULL, &info);
-	if (standing == SH_STANDING_MAKE) {
+	enum sh_identity_step standing =
+		sh_node_sync_identity(node, holds ? fingerprint : NULL, &info);
+	if (standing == SH_IDENTITY_MAKE_CA) {
 		(void)certs_receive_authority(certs, NULL, &info);
 	}
 	uv_mutex_lock(&certs->lock);
-	certs->announced = standing == SH_STANDING_GOOD;
+	certs->announced = standing == SH_IDENTITY_DONE;
 	uv_mutex_unlock(&certs->lock);
 	certs_set_error(certs, &info);
 	if (info.code != RT_OK && !quiet && strcmp(reported->text, info.text) != 0) {

@@ -22,7 +22,7 @@ RT_NODISCARD rt_err td_certs_open(const struct td_config *config, const char *fe
 struct rt_tls *td_certs_tls(const struct td_certs *certs);
 struct sh_node_keys td_certs_for_node(struct td_certs *certs);
 /* Answers CLUSTER "authority" and "certify", and says "tls" in STATUS. */
-struct sh_node_desk td_certs_hooks(struct td_certs *certs);
+struct sh_node_hooks td_certs_hooks(struct td_certs *certs);
 /* The same for a node of the view role alone: `take` answers all that is not about the keys, and
  * STATUS from inside. */
 void td_certs_dispatch(struct td_certs *certs, struct ac_call *call,

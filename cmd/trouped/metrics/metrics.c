@@ -94,10 +94,10 @@ static json_t *metrics_partial_status(struct sh_node *node)
 {
 	struct pr_buffer text = {0};
 	char why[1];
-	if (sh_node_shut(node, why, sizeof(why))) {
+	if (sh_node_unavailable(node, why, sizeof(why))) {
 		return json_pack("{s:b}", "serving", false);
 	}
-	sh_node_glance(node, &text);
+	sh_node_status_brief(node, &text);
 	json_t *status = metrics_parse(text.data, text.size);
 	pr_buffer_clear(&text);
 	return status;

@@ -39,7 +39,7 @@ static bool health_fail_not_open(struct td_request *request)
 {
 	struct sh_node *node = request->server->options.node;
 	char why[1024];
-	bool shut = node != NULL && sh_node_shut(node, why, sizeof(why));
+	bool shut = node != NULL && sh_node_unavailable(node, why, sizeof(why));
 	if (shut) {
 		health_unavailable(request, why);
 	}

@@ -51,7 +51,7 @@ bool td_v1_fetch_types(struct td_request *request, const char *type)
 		request->in.step -= request->call.in.kind == TROUPE__KIND__KIND_TYPES ? 1 : 0;
 		return false;
 	}
-	if (type == NULL || (node != NULL && sh_node_shut(node, why, sizeof(why)))) {
+	if (type == NULL || (node != NULL && sh_node_unavailable(node, why, sizeof(why)))) {
 		return false;
 	}
 	troupe_http_query(&request->http, type, "", "", NULL);

@@ -118,7 +118,7 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 	pthread_mutex_unlock(&node->lock);
 }
 
-bool sh_node_shut(struct sh_node *node, char *why, size_t room)
+bool sh_node_unavailable(struct sh_node *node, char *why, size_t room)
 {
 	(void)node;
 	(void)why;
@@ -133,18 +133,18 @@ bool sh_node_started(const struct sh_node *node)
 }
 
 /* Metrics and troubles are tested with real nodes. These keep the linker from taking one. */
-void sh_node_glance(struct sh_node *node, struct pr_buffer *out)
+void sh_node_status_brief(struct sh_node *node, struct pr_buffer *out)
 {
 	(void)node;
 	*out = (struct pr_buffer){0};
 }
 
-void sh_bulletin_post(struct sh_node *node, struct rt_bytes text)
+void sh_health_post(struct sh_node *node, struct rt_bytes text)
 {
 	(void)node, (void)text;
 }
 
-uint32_t sh_bulletins_take(struct sh_node *node, struct sh_bulletin *out, uint32_t room)
+uint32_t sh_health_take(struct sh_node *node, struct sh_health *out, uint32_t room)
 {
 	(void)node, (void)out, (void)room;
 	return 0;

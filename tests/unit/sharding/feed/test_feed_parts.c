@@ -123,13 +123,13 @@ static rt_err send_frame(void *arg, uint64_t node, enum sh_lane lane, struct rt_
 }
 
 /* Names a desk that has the shard; another one if the first failed to read it. */
-static void place(struct rt_thread *worker, struct sh_place *asked)
+static void place(struct rt_thread *worker, struct sh_location *asked)
 {
 	(void)worker;
 	for (uint32_t i = 1; i < DESKS; i++) {
 		const struct desk *desk = &bed.desks[i];
 		if ((desk->held >> asked->shard & 1) != 0 && !desk->cut && asked->node == 0 &&
-			desk->number != asked->but) {
+			desk->number != asked->exclude) {
 			asked->node = desk->number;
 		}
 	}

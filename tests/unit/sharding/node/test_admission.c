@@ -24,7 +24,7 @@ static uint32_t answer_of_a_shut_door(uint32_t kind, const char *name, bool come
 		sh_node_submit(node, &call);
 		assert_int_equal(done, 0);
 	}
-	sh_node_door_set(node, SH_DOOR_SHUT, "it waits to join");
+	sh_admission_set(node, SH_ADMISSION_CLOSED, "it waits to join");
 	if (!comes_before) {
 		sh_node_submit(node, &call);
 	}

@@ -13,7 +13,7 @@ static rt_err join(const char *says, unsigned *out_messages)
 	const struct sh_joiner who = {.urls = server->url, .key = "k", .name = "n2"};
 	assert_err(sh_joining_begin(&who, &joining, &info), RT_OK);
 	rt_err err;
-	while ((err = sh_joining_look(joining, &joined, &info)) == RT_E_AGAIN) {
+	while ((err = sh_joining_poll(joining, &joined, &info)) == RT_E_AGAIN) {
 	}
 	*out_messages = server_messages(server);
 	sh_joining_end(joining);

@@ -59,12 +59,12 @@ static void calls_wait_for_the_store(void **state)
 	t_node_close(&t);
 	assert_int_equal(sh_node_new(&t.options, t.registry, &t.node, &info), RT_OK);
 	t_submit(&t, &early, COMMAND, "account/a", "Open", "");
-	assert_true(sh_node_shut(t.node, why, sizeof(why)));
+	assert_true(sh_node_unavailable(t.node, why, sizeof(why)));
 	assert_false(sh_node_started(t.node));
 	assert_int_equal(sh_node_start(t.node, &info), RT_OK);
 	assert_int_equal(t_wait(&early), TROUPE__CODE__CODE_OK);
 	t_end(&early);
-	assert_false(sh_node_shut(t.node, why, sizeof(why)));
+	assert_false(sh_node_unavailable(t.node, why, sizeof(why)));
 	t_node_remove(&t);
 }
 

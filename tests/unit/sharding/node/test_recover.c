@@ -239,14 +239,14 @@ static struct ps_store *given_steps(void)
 }
 
 static void then_places_are(
-	struct ps_store *store, struct sh_places places, const uint64_t *expected)
+	struct ps_store *store, struct sh_positions places, const uint64_t *expected)
 {
 	struct ps_record record;
 	struct ps_event event;
 	uint64_t offsets[SHARDS] = {0};
-	assert_err(sh_places_read(store, &places, NULL), RT_OK);
+	assert_err(sh_positions_read(store, &places, NULL), RT_OK);
 	assert_int_equal(places.count, 1);
-	struct rt_bytes bytes = sh_places_record(&places, 0, 2);
+	struct rt_bytes bytes = sh_positions_record(&places, 0, 2);
 	assert_err(ps_record_decode(bytes, &record), RT_OK);
 	assert_true(ps_record_next_event(&record.events, &event));
 	Troupe__Process__Reached *reached =
@@ -257,7 +257,7 @@ static void then_places_are(
 	assert_memory_equal(offsets, expected, sizeof(offsets));
 	troupe__process__reached__free_unpacked(reached, NULL);
 	rt_bytes_free(bytes);
-	sh_places_done(&places);
+	sh_positions_done(&places);
 }
 
 static void they_go_back_to_where_all_logs_have_their_orders(void **state)
@@ -279,7 +279,7 @@ static void they_go_back_to_where_all_logs_have_their_orders(void **state)
 	};
 	struct ps_store *store = given_steps();
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-		struct sh_places places = {.last = cases[i].last,
+		struct sh_positions places = {.last = cases[i].last,
 			.replicated = cases[i].replicated,
 			.window = cases[i].window};
 		then_places_are(store, places, cases[i].expected);
@@ -298,7 +298,8 @@ static void they_go_back_no_further_than_the_last_recovery(void **state)
 	t_node_close(&t);
 	struct ps_store *store = open_store();
 	const uint64_t last[SHARDS] = {1, 1, 1, 1};
-	then_places_are(store, (struct sh_places){.last = last, .replicated = true, .window = 100},
+	then_places_are(store,
+		(struct sh_positions){.last = last, .replicated = true, .window = 100},
 		(const uint64_t[SHARDS]){1});
 	ps_store_close(store);
 	end(&(struct sh_recovered){0});

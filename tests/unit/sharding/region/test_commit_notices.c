@@ -49,7 +49,7 @@ static void say(struct rt_thread *worker, struct rt_post *post)
 	(void)post;
 	for (const char *at = the.words; at[0] != '\0'; at += 2) {
 		uint64_t node = (uint64_t)(at[1] - '0');
-		uint8_t *room = at[0] == 'n' ? sh_notices_room(&the.region, node, 1)
+		uint8_t *room = at[0] == 'n' ? sh_notices_alloc(&the.region, node, 1)
 					     : sh_outgoing_alloc(&the.region.outgoing, node,
 						       SH_OUTGOING_RAFT, 1);
 		*room = (uint8_t)at[0];

@@ -23,7 +23,7 @@ static size_t answers(const uint64_t *ids, size_t count)
 
 static uint64_t workers(enum sh_lane lane, size_t size, uint32_t count)
 {
-	return sh_region_frame_workers(lane, rt_bytes_of(frame, size), SHARDS, count);
+	return sh_region_frame_threads(lane, rt_bytes_of(frame, size), SHARDS, count);
 }
 
 static void answers_go_to_who_asked(void **state)

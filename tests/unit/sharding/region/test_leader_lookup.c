@@ -26,7 +26,7 @@ static int setup(void **state)
 	the.region.options.node = SELF;
 	the.group.region = &the.region;
 	the.group.replica = the.bed->replica;
-	sh_leader_told(&the.group, NEW, 10);
+	sh_leader_hint(&the.group, NEW, 10);
 	return 0;
 }
 
@@ -41,7 +41,7 @@ static void a_table_corrects_a_late_append_of_the_old_leader(void **state)
 {
 	(void)state;
 	sh_leader_set(&the.group, OLD, 9);
-	sh_leader_told(&the.group, NEW, 10);
+	sh_leader_hint(&the.group, NEW, 10);
 	assert_int_equal(sh_leader_of(&the.group), NEW);
 }
 
@@ -49,7 +49,7 @@ static void a_table_corrects_a_late_redirect_to_the_old_leader(void **state)
 {
 	(void)state;
 	sh_leader_moved(&the.group, NEW, OLD, 9);
-	sh_leader_told(&the.group, NEW, 10);
+	sh_leader_hint(&the.group, NEW, 10);
 	assert_int_equal(sh_leader_of(&the.group), NEW);
 }
 
@@ -65,7 +65,7 @@ static void an_old_table_is_ignored_after_the_connection_to_the_leader_broke(voi
 {
 	(void)state;
 	sh_leader_moved(&the.group, NEW, 0, 0);
-	sh_leader_told(&the.group, OLD, 9);
+	sh_leader_hint(&the.group, OLD, 9);
 	assert_int_equal(sh_leader_of(&the.group), 0);
 }
 

@@ -14,10 +14,10 @@ static uint32_t small_pieces(struct sh_pace *pace, uint64_t from, uint64_t ns, u
 	uint32_t count = 0;
 	for (uint64_t now = from; now < from + ns; now += step) {
 		if (busy) {
-			sh_pace_busy(pace, now, 0, 0);
+			sh_pace_credit(pace, now, 0, 0);
 		}
 		for (uint32_t i = 0; i < 1000 && sh_pace_wait_ns(pace, now) == 0; i++) {
-			sh_pace_took(pace, now, records, PIECE);
+			sh_pace_charge(pace, now, records, PIECE);
 			count++;
 		}
 	}
@@ -59,9 +59,9 @@ static void who_is_behind_gains_on_the_commands(void **state)
 		struct sh_pace pace = {0};
 		uint32_t count = 0;
 		for (uint64_t now = 7 * SECOND; now < 17 * SECOND; now += 10 * MS) {
-			sh_pace_busy(&pace, now, 0, loads[i] * PIECE / 100);
+			sh_pace_credit(&pace, now, 0, loads[i] * PIECE / 100);
 			for (uint32_t k = 0; k < 1000 && sh_pace_wait_ns(&pace, now) == 0; k++) {
-				sh_pace_took(&pace, now, 0, PIECE);
+				sh_pace_charge(&pace, now, 0, PIECE);
 				count++;
 			}
 		}
@@ -77,13 +77,13 @@ static void who_waits_gains_on_the_commands(void **state)
 	uint32_t count = 0;
 	uint64_t next = 7 * SECOND;
 	for (uint64_t now = next; now < 17 * SECOND; now += MS) {
-		sh_pace_busy(&pace, now, 0, PIECE / 5); /* 200 pieces a second */
+		sh_pace_credit(&pace, now, 0, PIECE / 5); /* 200 pieces a second */
 		if (now < next) {
 			continue;
 		}
 		uint64_t wait_ns = sh_pace_wait_ns(&pace, now);
 		if (wait_ns == 0) {
-			sh_pace_took(&pace, now, 0, PIECE);
+			sh_pace_charge(&pace, now, 0, PIECE);
 			count++;
 		}
 		next = now + (wait_ns + MS - 1) / MS * MS;
@@ -97,7 +97,7 @@ static void nothing_is_saved_up(void **state)
 	(void)state;
 	struct sh_pace pace = {0};
 	for (uint64_t now = 7 * SECOND; now < 17 * SECOND; now += 10 * MS) {
-		sh_pace_busy(&pace, now, 100, 10 * PIECE);
+		sh_pace_credit(&pace, now, 100, 10 * PIECE);
 	}
 	assert_in_range(pieces(&pace, 17 * SECOND, 10 * SECOND, 10 * MS, true), 315, 330);
 }
@@ -120,8 +120,8 @@ static void pieces_follow_each_other_evenly(void **state)
 	struct sh_pace pace = {0};
 	uint64_t now = 7 * SECOND;
 	for (uint32_t i = 0; i < 100; i++) {
-		sh_pace_busy(&pace, now, 0, 0);
-		sh_pace_took(&pace, now, 0, PIECE);
+		sh_pace_credit(&pace, now, 0, 0);
+		sh_pace_charge(&pace, now, 0, PIECE);
 		uint64_t wait_ns = whole_wait_ns(&pace, now);
 		if (i < SH_PACE_LATE_NS / (31 * MS)) {
 			assert_int_equal(wait_ns, 0);
@@ -137,7 +137,7 @@ static void pieces_follow_each_other_evenly(void **state)
 static uint32_t pieces_after(struct sh_pace *pace, uint32_t count, uint64_t took_ms)
 {
 	for (uint32_t i = 0; i < count; i++) {
-		sh_pace_felt(pace, took_ms);
+		sh_pace_observe(pace, took_ms);
 	}
 	atomic_store(&pace->paid_ns, 0);
 	return pieces(pace, 7 * SECOND, 10 * SECOND, 15 * MS, true);
@@ -159,9 +159,9 @@ static void an_idle_node_reads_without_a_limit(void **state)
 	(void)state;
 	struct sh_pace pace = {0};
 	assert_int_equal(pieces(&pace, 7 * SECOND, SECOND, 100 * MS, false), 10 * 1000);
-	sh_pace_busy(&pace, 8 * SECOND, 0, 0);
+	sh_pace_credit(&pace, 8 * SECOND, 0, 0);
 	assert_int_equal(sh_pace_wait_ns(&pace, 8 * SECOND), 0);
-	sh_pace_took(&pace, 8 * SECOND, 0, 100 * PIECE);
+	sh_pace_charge(&pace, 8 * SECOND, 0, 100 * PIECE);
 	assert_in_range(pace.paid_ns, 11 * SECOND, 12 * SECOND);
 	assert_int_equal(sh_pace_wait_ns(&pace, 8 * SECOND), SH_PACE_WAIT_NS);
 	assert_false(sh_pace_is_idle(&pace, 9 * SECOND));
@@ -177,10 +177,10 @@ static void reads_grow_until_they_outrun_the_commands(void **state)
 	uint32_t size = 1, count = 0;
 	uint64_t done = 0;
 	for (uint64_t now = 7 * SECOND; now < 17 * SECOND; now += MS) {
-		sh_pace_busy(&pace, now, 0, PIECE / 4);
+		sh_pace_credit(&pace, now, 0, PIECE / 4);
 		size = now == done ? sh_pace_pieces(&pace, now, size) : size;
 		if (now >= done && sh_pace_wait_ns(&pace, now) == 0) {
-			sh_pace_took(&pace, now, 0, (size_t)size * PIECE);
+			sh_pace_charge(&pace, now, 0, (size_t)size * PIECE);
 			count += size;
 			done = now + 20 * MS;
 		}

@@ -74,10 +74,10 @@ static void the_dead_go_before_the_living(void **state)
 static void few_shards_are_handed_over_at_a_time(void **state)
 {
 	(void)state;
-	assert_in_range(sh_hand_overs_most(1), 1, 2);
-	assert_in_range(sh_hand_overs_most(65), 2, 4);
+	assert_in_range(sh_transfers_max(1), 1, 2);
+	assert_in_range(sh_transfers_max(65), 2, 4);
 	for (uint32_t members = 1; members <= 65536; members *= 2) {
-		assert_true(members / sh_hand_overs_most(members) < 64);
+		assert_true(members / sh_transfers_max(members) < 64);
 	}
 }
 

@@ -1,6 +1,6 @@
 /* A replica that the group has left behind gives up its log, whatever that log says about it: else
  * feeds at its node would wait at a log that never grows. Two real replicas; of the region around
- * the second one, only what sh_reconcile and sh_region_place look at. */
+ * the second one, only what sh_reconcile and sh_region_locate look at. */
 #include <string.h>
 
 #include "sharding/region/region_core.h"
@@ -55,11 +55,11 @@ static int setup(void **state)
 	the.other = replicabed_new(2, "");
 	start_other();
 	the.region.options = (struct sh_region_options){
-		.shard_count = 1, .worker_count = 1, .node = 2, .wire = &wire};
+		.shard_count = 1, .thread_count = 1, .node = 2, .wire = &wire};
 	the.region.groups = &the.group;
 	the.region.count = 1;
 	the.group.region = &the.region;
-	the.group.serve.state = SH_ASLEEP;
+	the.group.serve.state = SH_NOT_LEADING;
 	the.group.leader = (struct sh_leader){.node = 1, .term = raft_of(the.leader)->term};
 	return 0;
 }
@@ -139,10 +139,10 @@ static void remove_during_an_install(void)
 	assert_false(the.other->removed);
 }
 
-static struct sh_place place_of_a_feed_ahead(void)
+static struct sh_location place_of_a_feed_ahead(void)
 {
-	struct sh_place place = {.offset = the.other->committed + 1, .here = true, .but = 1};
-	sh_region_place(&the.region, &place);
+	struct sh_location place = {.offset = the.other->committed + 1, .here = true, .exclude = 1};
+	sh_region_locate(&the.region, &place);
 	return place;
 }
 

@@ -51,7 +51,7 @@ static void assert_is(const struct sh_tail_view *view)
 
 static uint32_t take(uint64_t from, uint64_t upto, size_t max_bytes, struct sh_tail_view *view)
 {
-	if (!sh_tails_take(tails, 1, from, upto, max_bytes, view)) {
+	if (!sh_tails_acquire(tails, 1, from, upto, max_bytes, view)) {
 		return 0;
 	}
 	assert_int_equal(view->from, from);
@@ -70,12 +70,12 @@ static void has_what_was_committed(void **state)
 	assert_int_equal(take(49, 299, SIZE_MAX, &view), 0);
 	assert_int_equal(take(300, 400, SIZE_MAX, &view), 0);
 	assert_int_equal(take(50, 400, SIZE_MAX, &view), 250);
-	sh_tails_give(&view);
+	sh_tails_release(&view);
 	assert_int_equal(take(100, 110, SIZE_MAX, &view), 11);
-	sh_tails_give(&view);
+	sh_tails_release(&view);
 	assert_int_equal(take(100, 299, 1, &view), 1);
-	sh_tails_give(&view);
-	assert_false(sh_tails_take(tails, 0, 100, 299, 1, &view));
+	sh_tails_release(&view);
+	assert_false(sh_tails_acquire(tails, 0, 100, 299, 1, &view));
 	end();
 }
 
@@ -97,7 +97,7 @@ static void what_is_taken_stays(void **state)
 	sh_tails_clear(tails, 1);
 	sh_cache_clear(&cache);
 	assert_is(&view);
-	sh_tails_give(&view);
+	sh_tails_release(&view);
 	end();
 }
 
@@ -121,7 +121,7 @@ static void keeps_to_its_bytes(void **state)
 	assert_true(sh_tails_bytes(tails, 1, first, 200000, SIZE_MAX, &bytes));
 	assert_in_range(bytes, 400u * 1024u, 1024u * 1024u);
 	assert_int_equal(take(first, first, SIZE_MAX, &view), 1);
-	sh_tails_give(&view);
+	sh_tails_release(&view);
 	end();
 }
 
@@ -138,12 +138,12 @@ static void a_gap_makes_it_begin_anew(void **state)
 	assert_int_equal(take(1, 6, SIZE_MAX, &view), 0);
 	assert_int_equal(take(2, 6, SIZE_MAX, &view), 0);
 	assert_int_equal(take(5, 6, SIZE_MAX, &view), 2);
-	sh_tails_give(&view);
+	sh_tails_release(&view);
 	sh_cache_clear(&cache);
 	commit(3); /* the log was replaced by a shorter one */
 	assert_int_equal(take(5, 6, SIZE_MAX, &view), 0);
 	assert_int_equal(take(3, 6, SIZE_MAX, &view), 1);
-	sh_tails_give(&view);
+	sh_tails_release(&view);
 	end();
 }
 
@@ -169,7 +169,7 @@ static void a_cut_spares_what_is_shared(void **state)
 		sh_cache_cut(&cache, at + 3);
 		uint64_t from = at > 200 ? at - 200 : 1;
 		assert_int_equal(take(from, at + 2, SIZE_MAX, &view), at + 3 - from);
-		sh_tails_give(&view);
+		sh_tails_release(&view);
 	}
 	end();
 }
@@ -190,7 +190,7 @@ static void sharing_costs_no_chunk_each(void **state)
 		chunks += view.records[i].chunk != view.records[i - 1].chunk;
 	}
 	assert_true(chunks < 4);
-	sh_tails_give(&view);
+	sh_tails_release(&view);
 	end();
 }
 

@@ -47,7 +47,7 @@ static int setup(void **state)
 	the.world = (struct rt_sim_world){.now_ns = now_ns, .random = &the.random};
 	the.sim = rt_sim_join(&(struct rt_system_options){.threads = 1}, &the.world);
 	the.candidate.host.thread = rt_system_thread(rt_sim_system(the.sim), 0);
-	the.candidate.options.shard_count = the.candidate.options.worker_count = 2;
+	the.candidate.options.shard_count = the.candidate.options.thread_count = 2;
 	the.voter.outgoing.wire = &wire;
 	the.group.region = &the.voter;
 	return 0;

@@ -667,7 +667,7 @@ static void a_removed_replica_leaves_a_tombstone_and_can_be_renewed(void **state
 	assert_err(sh_replica_propose_members(pair.source->replica, &voters, &index), RT_OK);
 	pass_time(&pair, 500);
 	assert_same(&pair);
-	assert_err(sh_replica_renew(pair.target->replica, pair.target->now), RT_E_INVAL);
+	assert_err(sh_replica_reset(pair.target->replica, pair.target->now), RT_E_INVAL);
 	/* The voter is cut off, removed meanwhile by the leader that needs its answer no more. */
 	assert_err(sh_replica_propose_members(pair.source->replica, &alone, &index), RT_OK);
 	replicabed_forget(pair.source);
@@ -690,7 +690,7 @@ static void a_removed_replica_leaves_a_tombstone_and_can_be_renewed(void **state
 	}
 	assert_true(sh_replica_removed(pair.target->replica));
 	assert_false(pair.target->removed); /* said when it is for good */
-	assert_err(sh_replica_renew(pair.target->replica, pair.target->now), RT_E_INVAL);
+	assert_err(sh_replica_reset(pair.target->replica, pair.target->now), RT_E_INVAL);
 	replicabed_sync(pair.target);
 	assert_true(pair.target->removed);
 	assert_int_equal(sh_members_find(&pair.target->members.members, 2), -1);
@@ -708,7 +708,7 @@ static void a_removed_replica_leaves_a_tombstone_and_can_be_renewed(void **state
 	assert_int_equal(pair.target->op_count, ops);
 	/* Added again. */
 	uint64_t term = raft_of(pair.target)->term;
-	assert_err(sh_replica_renew(pair.target->replica, pair.target->now + 9000), RT_OK);
+	assert_err(sh_replica_reset(pair.target->replica, pair.target->now + 9000), RT_OK);
 	pair.target->now += 9000;
 	assert_int_equal(raft_of(pair.target)->term, term);
 	assert_int_equal(pair.target->first, pair.target->end);

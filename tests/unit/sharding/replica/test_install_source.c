@@ -64,7 +64,7 @@ static void an_answer_of_before_a_renewal_meets_nobody(void **state)
 	replicabed_ack(bed, 3, index);
 	replicabed_sync(bed);
 	assert_true(bed->removed);
-	assert_err(sh_replica_renew(bed->replica, bed->now), RT_OK);
+	assert_err(sh_replica_reset(bed->replica, bed->now), RT_OK);
 	replicabed_sync(bed);
 	bed->committed = 0;
 	assert_err(replicabed_give(bed, 2, append, records), RT_OK);

@@ -44,7 +44,7 @@ static void assert_silent(struct replicabed *bed)
 	assert_err(sh_replica_durable(bed->replica, bed->now, sh_replica_written(bed->replica)),
 		RT_E_CLOSED);
 	assert_err(sh_replica_read_done(bed->replica, bed->now, NULL, RT_OK, NULL, 0), RT_E_CLOSED);
-	assert_err(sh_replica_renew(bed->replica, bed->now), RT_E_CLOSED);
+	assert_err(sh_replica_reset(bed->replica, bed->now), RT_E_CLOSED);
 	assert_true(sh_replica_next_timeout(bed->replica) == UINT64_MAX);
 	assert_null(bed->sent);
 	assert_int_equal(bed->op_count, ops);
@@ -142,7 +142,7 @@ static void rare_writes_end_it_too(void **state)
 		replicabed_sync(bed);
 		assert_true(bed->removed);
 		bed->write_fails = n;
-		assert_err(sh_replica_renew(bed->replica, bed->now), RT_E_CLOSED);
+		assert_err(sh_replica_reset(bed->replica, bed->now), RT_E_CLOSED);
 		assert_silent(bed);
 		replicabed_free(bed);
 	}

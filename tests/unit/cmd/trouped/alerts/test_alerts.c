@@ -232,7 +232,7 @@ struct news {
 static uint32_t hear(struct news n2, struct news n3)
 {
 	const struct news news[] = {n2, n3};
-	struct sh_bulletin all[] = {
+	struct sh_health all[] = {
 		{.node = 2, .name = "n2"}, {.node = 3, .name = "n3"}, {.node = 1, .name = "n1"}};
 	for (size_t i = 0; i < 2; i++) {
 		all[i].linked = news[i].text != NULL;
@@ -274,7 +274,7 @@ static void a_node_that_may_be_back_soon_has_a_minute(void **state)
 /* A machine that has lost its disk comes back under its name, as another member. */
 static void a_command_cannot_be_taken_for_another_node(void **state)
 {
-	const struct sh_bulletin all[] = {{.node = 1, .name = "2"},
+	const struct sh_health all[] = {{.node = 1, .name = "2"},
 		{.node = 2, .name = "db", .linked = true}, {.node = 3, .name = "db", .dead = true}};
 	(void)state;
 	td_peer_rules_update(&neighbours, all, 3, &subject);
