@@ -10,9 +10,9 @@
 #include <unistd.h>
 
 #include "bench/store.h"
+#include "persistence/checkpoint.h"
 #include "persistence/db.h"
 #include "persistence/indexer.h"
-#include "persistence/settle.h"
 #include "persistence/writer.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hist.h"

@@ -4,7 +4,7 @@
 #include <sys/resource.h>
 
 #include "persistence/background.h"
-#include "persistence/older.h"
+#include "persistence/legacy_format.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 
@@ -45,7 +45,7 @@ static const char *const family_names[PS_FAMILIES] = {
 static const char *const family_options[PS_FAMILIES] = {
 	[PS_TIMERS] = COMMON "write_buffer_size=4194304;memtable_whole_key_filtering=true;"
 			     "memtable_prefix_bloom_size_ratio=0.02",
-	/* Files are moved in at the last level and stay there (settle.h). Only what an older format
+	/* Files are moved in at the last level and stay there (checkpoint.h). Only what an older format
 	 * left, or an erasure of that, stands above it, and is merged down at once: into files of one
 	 * shard each. Level 1 of ZSTD keeps a twentieth more bytes than the usual 3 and takes less
 	 * CPU. */

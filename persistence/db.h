@@ -15,10 +15,10 @@
 #include <stdatomic.h>
 #include <uv.h>
 
-#include "persistence/crew.h"
 #include "persistence/journal.h"
 #include "persistence/key.h"
 #include "persistence/meta.h"
+#include "persistence/read_pool.h"
 #include "persistence/store.h"
 #include "persistence/tail.h"
 
@@ -89,7 +89,7 @@ struct ps_writing {
 	uint32_t *dirty; /* the journal's lock: shards written since the last sync */
 };
 
-/* How the journal is kept short: settle.h. */
+/* How the journal is kept short: checkpoint.h. */
 struct ps_settling {
 	uint64_t most;          /* bytes at a time, if there is room on the disk */
 	_Atomic uint64_t bytes; /* at a time, as there is room */

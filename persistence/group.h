@@ -34,7 +34,7 @@ enum ps_run_flags {
 	PS_RUN = 1,       /* always */
 	PS_RUN_WIPE = 2,  /* the log begins anew, at `from` */
 	PS_RUN_ERASE = 4, /* and RocksDB may have rows of the old one, which have to go */
-	PS_RUN_VOID = 8,  /* rows that RocksDB has from `from` on have to go (older.h) */
+	PS_RUN_VOID = 8,  /* rows that RocksDB has from `from` on have to go (legacy_format.h) */
 };
 struct ps_run {
 	uint32_t shard, flags;

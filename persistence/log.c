@@ -1,9 +1,9 @@
 /* What changes a shard's log: batches of records, cuts and wipes, and the sync.
  *
  * A batch is first reduced to its outcome, one run for each shard. That is one group of the journal. */
+#include "persistence/checkpoint.h"
 #include "persistence/log_rows.h"
 #include "persistence/reader.h"
-#include "persistence/settle.h"
 #include "runtime/base/clock.h"
 
 struct ps_change {

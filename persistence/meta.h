@@ -30,7 +30,7 @@ void ps_meta_take_new(struct ps_store *store, rocksdb_writebatch_t *batch);
 
 /* This module's own rows begin with a NUL. These hold a number for each shard. */
 #define PS_META_FLOOR "\0floor" /* the first offset of its log */
-#define PS_META_WIPE  "\0wipe " /* older.h */
+#define PS_META_WIPE  "\0wipe " /* legacy_format.h */
 #define PS_META_SHARD 8u        /* bytes of such a key */
 struct rt_bytes ps_meta_key(uint8_t out[PS_META_SHARD], const char name[6], uint32_t shard);
 void ps_meta_put_number(

@@ -1,16 +1,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "persistence/checkpoint.h"
 #include "persistence/chunk.h"
 #include "persistence/db.h"
 #include "persistence/files.h"
 #include "persistence/footer.h"
 #include "persistence/indexer.h"
-#include "persistence/older.h"
+#include "persistence/legacy_format.h"
 #include "persistence/replay.h"
-#include "persistence/settle.h"
 #include "persistence/timer_write.h"
-#include "persistence/torn.h"
+#include "persistence/torn_write.h"
 #include "runtime/base/arena.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"

@@ -1,7 +1,7 @@
 #include "persistence/replay.h"
 
+#include "persistence/checkpoint.h"
 #include "persistence/log_rows.h"
-#include "persistence/settle.h"
 
 #define ERASE_NONE UINT64_MAX
 #define ERASE_ALL  0u

@@ -1,7 +1,7 @@
 #include <sys/statvfs.h>
 
+#include "persistence/checkpoint.h"
 #include "persistence/db.h"
-#include "persistence/settle.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"

@@ -3,7 +3,7 @@
  * log, index, dedupe, tags, timers, snapshots, meta.
  *
  * A shard's log is the replicated log, the event store and the feed at once: records (record.h) at
- * offsets. The newest are in the journal, the others in RocksDB (settle.h); a reader sees no
+ * offsets. The newest are in the journal, the others in RocksDB (checkpoint.h); a reader sees no
  * difference. They are readable before they are durable, so whoever reads near the end passes the
  * committed offset it may see as a limit.
  *

@@ -2,7 +2,7 @@
  * tail.h - the records of a shard that are in the journal and not yet in RocksDB: where each is.
  * Private to this module.
  *
- * Memory:  eight bytes a record; the journal's limit is theirs (settle.h).
+ * Memory:  eight bytes a record; the journal's limit is theirs (checkpoint.h).
  * Threads: under the store's `tails`.
  */
 #ifndef PERSISTENCE_TAIL_H

@@ -15,7 +15,7 @@
  * Memory:     a round belongs to the worker until submit and again from done on; record bytes stay
  *             where they are until release.
  * Limits:     when the index backlog is over its bound the writer waits for the indexer, and when
- *             the journal is full for the settler (settle.h), whose thread it starts and stops.
+ *             the journal is full for the settler (checkpoint.h), whose thread it starts and stops.
  */
 #ifndef PERSISTENCE_WRITER_H
 #define PERSISTENCE_WRITER_H

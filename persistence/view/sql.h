@@ -8,8 +8,8 @@
 #ifndef PERSISTENCE_VIEW_SQL_H
 #define PERSISTENCE_VIEW_SQL_H
 
-#include "persistence/view/fold.h"
 #include "persistence/view/view.h"
+#include "persistence/view/write_set.h"
 
 struct ps_sql;
 

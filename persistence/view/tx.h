@@ -5,7 +5,7 @@
 #ifndef PERSISTENCE_VIEW_TX_H
 #define PERSISTENCE_VIEW_TX_H
 
-#include "persistence/view/fold.h"
+#include "persistence/view/write_set.h"
 
 #define PS_TX_FAILURE 512
 

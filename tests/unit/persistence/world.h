@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "persistence/checkpoint.h"
 #include "persistence/db.h"
 #include "persistence/record.h"
-#include "persistence/settle.h"
 #include "persistence/store.h"
 #include "tests/support/test.h"
 

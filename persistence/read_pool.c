@@ -1,4 +1,4 @@
-#include "persistence/crew.h"
+#include "persistence/read_pool.h"
 
 #include <rocksdb/c.h>
 #include <sys/prctl.h>

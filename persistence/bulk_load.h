@@ -1,11 +1,11 @@
 /*
- * fill.h - makes a new store of committed records, without a node: as a restore does.
+ * bulk_load.h - makes a new store of committed records, without a node: as a restore does.
  *
  * Threads: one; the store has no writer.
  * Memory:  some MiB of records at a time, however many there are.
  */
-#ifndef PERSISTENCE_FILL_H
-#define PERSISTENCE_FILL_H
+#ifndef PERSISTENCE_BULK_LOAD_H
+#define PERSISTENCE_BULK_LOAD_H
 
 #include "persistence/store.h"
 

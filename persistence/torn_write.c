@@ -1,4 +1,4 @@
-#include "persistence/torn.h"
+#include "persistence/torn_write.h"
 
 #include <fcntl.h>
 #include <stdint.h>

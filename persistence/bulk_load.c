@@ -1,6 +1,6 @@
-#include "persistence/fill.h"
+#include "persistence/bulk_load.h"
 
-#include "persistence/settle.h"
+#include "persistence/checkpoint.h"
 #include "runtime/base/arena.h"
 #include "runtime/base/array.h"
 

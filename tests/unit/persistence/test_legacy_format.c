@@ -2,7 +2,7 @@
 /* Threads: one. */
 #include <dlfcn.h>
 
-#include "tests/unit/persistence/older.h"
+#include "tests/unit/persistence/legacy_format.h"
 
 /* Stands before the library's: a crash at each step of the way is a flush or a deletion that fails. */
 static int steps_left = -1; /* -1: none fails */

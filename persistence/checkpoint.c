@@ -1,4 +1,4 @@
-#include "persistence/settle.h"
+#include "persistence/checkpoint.h"
 
 #include <stdio.h>
 

@@ -1,8 +1,8 @@
-/* The thread that takes the steps of settle.h, and when the writer wakes it or waits for it. */
+/* The thread that takes the steps of checkpoint.h, and when the writer wakes it or waits for it. */
 #include <sys/prctl.h>
 
 #include "persistence/background.h"
-#include "persistence/settle.h"
+#include "persistence/checkpoint.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 

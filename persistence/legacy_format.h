@@ -1,5 +1,5 @@
 /*
- * older.h - stores of formats 1 and 2, which have no journal. Private to this module.
+ * legacy_format.h - stores of formats 1 and 2, which have no journal. Private to this module.
  *
  * There all records are in RocksDB, also those that may still be cut; a row says when a wipe was
  * not finished; and the file HIGHWATER says how far each log was synced, since RocksDB cannot see
@@ -9,8 +9,8 @@
  *        caller then writes the new format number, and the replay deletes their rows. A crash before
  *        that number leaves the old store, one after it the new.
  */
-#ifndef PERSISTENCE_OLDER_H
-#define PERSISTENCE_OLDER_H
+#ifndef PERSISTENCE_LEGACY_FORMAT_H
+#define PERSISTENCE_LEGACY_FORMAT_H
 
 #include "persistence/db.h"
 

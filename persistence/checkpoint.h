@@ -1,5 +1,5 @@
 /*
- * settle.h - committed records move from the journal into RocksDB, and the journal's oldest
+ * checkpoint.h - committed records move from the journal into RocksDB, and the journal's oldest
  * segments are used again. Private to this module.
  *
  * A pass is due whenever the journal has grown by so many bytes (ps_store_options.journal_bytes,
@@ -15,8 +15,8 @@
  * Failure: a disk without room is tried again later, and the writer does not wait meanwhile: the
  *          node refuses commands already. Anything else fails the store.
  */
-#ifndef PERSISTENCE_SETTLE_H
-#define PERSISTENCE_SETTLE_H
+#ifndef PERSISTENCE_CHECKPOINT_H
+#define PERSISTENCE_CHECKPOINT_H
 
 #include "persistence/db.h"
 

@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "tests/unit/persistence/older.h"
+#include "tests/unit/persistence/legacy_format.h"
 
 /* First file of the copy that matches and has data. */
 static void find_file(const char *copy, const char *pattern, char path[200])

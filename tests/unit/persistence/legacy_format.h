@@ -1,8 +1,8 @@
 /*
- * older.h - stores of formats 1 and 2, made row by row. tests/compat has those that releases wrote.
+ * legacy_format.h - stores of formats 1 and 2, made row by row. tests/compat has those that releases wrote.
  */
-#ifndef TESTS_UNIT_PERSISTENCE_OLDER_H
-#define TESTS_UNIT_PERSISTENCE_OLDER_H
+#ifndef TESTS_UNIT_PERSISTENCE_LEGACY_FORMAT_H
+#define TESTS_UNIT_PERSISTENCE_LEGACY_FORMAT_H
 
 #include "tests/unit/persistence/world.h"
 

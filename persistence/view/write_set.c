@@ -1,4 +1,4 @@
-#include "persistence/view/fold.h"
+#include "persistence/view/write_set.h"
 
 #include <math.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /*
- * fold.h - the rows that a transaction changes, folded in memory: one per table and key, written
+ * write_set.h - the rows that a transaction changes, folded in memory: one per table and key, written
  * once at the end. Private to this folder.
  *
  * A row is known as far as the transaction needed to: MERGE holds what is to be merged into the
@@ -13,8 +13,8 @@
  * Memory: values are copied into an arena, which is given back whole by reset.
  * Limits: PS_FOLD_BYTES of one transaction.
  */
-#ifndef PERSISTENCE_VIEW_FOLD_H
-#define PERSISTENCE_VIEW_FOLD_H
+#ifndef PERSISTENCE_VIEW_WRITE_SET_H
+#define PERSISTENCE_VIEW_WRITE_SET_H
 
 #include "persistence/view/schema.h"
 #include "runtime/base/arena.h"

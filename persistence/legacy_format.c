@@ -1,4 +1,4 @@
-#include "persistence/older.h"
+#include "persistence/legacy_format.h"
 
 #include <errno.h>
 #include <fcntl.h>

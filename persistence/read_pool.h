@@ -1,12 +1,12 @@
 /*
- * crew.h - a few threads that wait for the disk side by side, for one who has many small reads to
+ * read_pool.h - a few threads that wait for the disk side by side, for one who has many small reads to
  * do. RocksDB as packaged does those of one call one after the other. Private to this module.
  *
  * Threads: any may call run, several at a time. The crew's are started when it is first needed;
  *          if none can be, the caller does all parts itself.
  */
-#ifndef PERSISTENCE_CREW_H
-#define PERSISTENCE_CREW_H
+#ifndef PERSISTENCE_READ_POOL_H
+#define PERSISTENCE_READ_POOL_H
 
 #include <stdbool.h>
 #include <stddef.h>

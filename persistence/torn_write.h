@@ -1,5 +1,5 @@
 /*
- * torn.h - the end of a log file that a power cut left half-written.
+ * torn_write.h - the end of a log file that a power cut left half-written.
  *
  * A file system may make a file longer before all its new pages are there: the missing ones read as
  * zeros, and the last record, which nobody synced, has a wrong checksum. RocksDB 7.8.3 refuses to
@@ -8,8 +8,8 @@
  *
  * Blocking: reads the files. Used only after an open failed. Private to this module.
  */
-#ifndef PERSISTENCE_TORN_H
-#define PERSISTENCE_TORN_H
+#ifndef PERSISTENCE_TORN_WRITE_H
+#define PERSISTENCE_TORN_WRITE_H
 
 #include <stdbool.h>
 
