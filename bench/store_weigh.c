@@ -46,7 +46,7 @@ struct bench_weight bench_weigh(const char *dir)
 		bench_fail("weigh", "there is no libzstd");
 	}
 	*(void **)&scale.compress = dlsym(library, "ZSTD_compress");
-	const struct ps_store_options options = {.dir = dir, .look_only = true};
+	const struct ps_store_options options = {.dir = dir, .read_only = true};
 	bench_check("open", ps_store_open(&options, &store, &info), &info);
 	for (uint32_t shard = 0; shard < ps_store_shard_count(store); shard++) {
 		weight.records += ps_store_last_offset(store, shard);

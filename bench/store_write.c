@@ -186,7 +186,7 @@ static void settle(struct ps_store *store)
 	static const char *const names[] = {"rocksdb.compaction-pending",
 		"rocksdb.num-running-compactions", "rocksdb.num-running-flushes",
 		"rocksdb.mem-table-flush-pending"};
-	bench_check("settle", ps_settle_step(store, true, NULL, NULL), NULL);
+	bench_check("settle", ps_checkpoint_step(store, true, NULL, NULL), NULL);
 	for (int family = 0; family < PS_FAMILIES; family++) {
 		bench_check("flush", ps_db_flush(store, (enum ps_family)family, NULL), NULL);
 	}

@@ -6,22 +6,22 @@
 
 #define BATCH_BYTES (4u * 1024u * 1024u)
 
-struct ps_fill {
+struct ps_bulk_load {
 	struct ps_store *store;
 	struct rt_arena records;
 	struct ps_log_row *rows; /* of one log */
 	size_t count, cap;
 };
 
-struct ps_fill *ps_fill_new(struct ps_store *store)
+struct ps_bulk_load *ps_bulk_load_new(struct ps_store *store)
 {
-	struct ps_fill *fill = RT_MUST(calloc(1, sizeof(*fill)));
+	struct ps_bulk_load *fill = RT_MUST(calloc(1, sizeof(*fill)));
 	fill->store = store;
 	rt_arena_init(&fill->records, BATCH_BYTES / 4, 0);
 	return fill;
 }
 
-void ps_fill_free(struct ps_fill *fill)
+void ps_bulk_load_free(struct ps_bulk_load *fill)
 {
 	if (fill != NULL) {
 		rt_arena_done(&fill->records);
@@ -30,21 +30,21 @@ void ps_fill_free(struct ps_fill *fill)
 	}
 }
 
-rt_err ps_fill_flush(struct ps_fill *fill, struct rt_errinfo *info)
+rt_err ps_bulk_load_flush(struct ps_bulk_load *fill, struct rt_errinfo *info)
 {
 	RT_TRY(ps_store_append(fill->store, fill->rows, fill->count, NULL, 0, info));
 	fill->count = 0;
 	rt_arena_reset(&fill->records);
 	RT_TRY(ps_store_sync(fill->store, info));
-	return ps_settle_step(fill->store, false, NULL, info);
+	return ps_checkpoint_step(fill->store, false, NULL, info);
 }
 
-rt_err ps_fill_add(
-	struct ps_fill *fill, uint32_t log, struct rt_bytes record, struct rt_errinfo *info)
+rt_err ps_bulk_load_add(
+	struct ps_bulk_load *fill, uint32_t log, struct rt_bytes record, struct rt_errinfo *info)
 {
 	if (fill->count > 0 &&
 		(fill->rows[0].shard != log || fill->records.used_bytes >= BATCH_BYTES)) {
-		RT_TRY(ps_fill_flush(fill, info));
+		RT_TRY(ps_bulk_load_flush(fill, info));
 	}
 	RT_ARRAY_GROW(fill->rows, fill->cap, fill->count + 1);
 	fill->rows[fill->count] = (struct ps_log_row){.shard = log,

@@ -9,15 +9,15 @@
 
 #include "persistence/store.h"
 
-struct ps_fill;
+struct ps_bulk_load;
 
 /* store: opened with leave_tail, and borrowed. Its next open without that indexes the records. */
-struct ps_fill *ps_fill_new(struct ps_store *store);
-void ps_fill_free(struct ps_fill *fill); /* NULL is a no-op */
+struct ps_bulk_load *ps_bulk_load_new(struct ps_store *store);
+void ps_bulk_load_free(struct ps_bulk_load *fill); /* NULL is a no-op */
 /* The next record of a log, copied. */
-RT_NODISCARD rt_err ps_fill_add(
-	struct ps_fill *fill, uint32_t log, struct rt_bytes record, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_bulk_load_add(
+	struct ps_bulk_load *fill, uint32_t log, struct rt_bytes record, struct rt_errinfo *info);
 /* All that were added can be read, and are durable. */
-RT_NODISCARD rt_err ps_fill_flush(struct ps_fill *fill, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_bulk_load_flush(struct ps_bulk_load *fill, struct rt_errinfo *info);
 
 #endif

@@ -98,11 +98,11 @@ void ps_catchup_start(struct ps_catchup *catchup)
 	RT_ASSERT(catchup->done != NULL && catchup->shard < catchup->store->log_count);
 	catchup->err = RT_OK;
 	catchup->wipes = catchup->store->shards[catchup->shard].wipes_done;
-	catchup->scan =
-		(struct ps_scan){.job = {.patient = true, .work = page_work, .done = page_done},
-			.shard = catchup->shard,
-			.from = ps_store_index_watermark(catchup->store, catchup->shard) + 1,
-			.upto = catchup->upto};
+	catchup->scan = (struct ps_scan){
+		.job = {.low_priority = true, .work = page_work, .done = page_done},
+		.shard = catchup->shard,
+		.from = ps_store_index_watermark(catchup->store, catchup->shard) + 1,
+		.upto = catchup->upto};
 	if (catchup->scan.from > catchup->upto) {
 		catchup_end(catchup, RT_OK);
 	} else {

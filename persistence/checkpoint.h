@@ -22,23 +22,24 @@
 
 /* Makes spares, and a pass if one is due or forced. A forced one makes files of short tails too.
  * stop: ends a pass early when it becomes true; may be NULL. RT_E_NOSPACE: try again later. */
-RT_NODISCARD rt_err ps_settle_step(
+RT_NODISCARD rt_err ps_checkpoint_step(
 	struct ps_store *store, bool force, const _Atomic bool *stop, struct rt_errinfo *info);
 /* Gives RocksDB the meta rows and erasures so far, durably. */
-RT_NODISCARD rt_err ps_settle_save(struct ps_store *store, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo *info);
 /* At open: what was saved last. */
-RT_NODISCARD rt_err ps_settle_load(
+RT_NODISCARD rt_err ps_checkpoint_load(
 	struct ps_store *store, struct ps_start *out, struct rt_errinfo *info);
 
 /* ---- the thread ---- */
-struct ps_settler;
-struct ps_settler *ps_settler_start(struct ps_store *store); /* NULL: there is no thread */
-void ps_settler_stop(struct ps_settler *settler);            /* NULL is a no-op */
+struct ps_checkpointer;
+struct ps_checkpointer *ps_checkpointer_start(
+	struct ps_store *store);                                 /* NULL: there is no thread */
+void ps_checkpointer_stop(struct ps_checkpointer *checkpointer); /* NULL is a no-op */
 /* After an append of so many bytes. took_spare: it began a segment. */
-void ps_settle_note(struct ps_store *store, uint64_t bytes, bool took_spare);
+void ps_checkpoint_note(struct ps_store *store, uint64_t bytes, bool took_spare);
 /* Whether the writer has to wait; the store's `room` says when to look again. */
-bool ps_settle_is_behind(const struct ps_store *store);
+bool ps_checkpoint_is_behind(const struct ps_store *store);
 /* So many bytes of the disk may still be used. */
-void ps_settle_fit(struct ps_store *store, uint64_t room);
+void ps_checkpoint_fit(struct ps_store *store, uint64_t space);
 
 #endif

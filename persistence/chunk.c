@@ -115,7 +115,7 @@ void ps_chunk_free(struct ps_chunk *chunk)
 	free(chunk);
 }
 
-static bool chunk_room(struct ps_chunk *chunk)
+static bool chunk_reserve(struct ps_chunk *chunk)
 {
 	size_t cap = chunk->cap; /* that of both: they hold the same */
 	return RT_ARRAY_RESERVE(chunk->items, cap, chunk->count + 1) &&
@@ -159,7 +159,7 @@ rt_err ps_chunk_add(struct ps_chunk *chunk, const struct ps_staged *staged)
 	}
 	RT_ASSERT(staged->offset > chunk->last[staged->shard]);
 	if (staged->pid_size > 0) {
-		if (!chunk_room(chunk)) {
+		if (!chunk_reserve(chunk)) {
 			return RT_E_NOMEM;
 		}
 		chunk->items[chunk->count++] = staged;

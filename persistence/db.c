@@ -157,7 +157,7 @@ rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info
 		/* Release: a thread that sees `failed` may read the text under the lock. */
 		atomic_store_explicit(&store->failed, true, memory_order_release);
 	}
-	uv_cond_broadcast(&store->room);
+	uv_cond_broadcast(&store->space);
 	uv_mutex_unlock(&store->lock);
 	return code;
 }
@@ -298,8 +298,8 @@ static rt_err make_options(
 	}
 	rocksdb_options_set_max_open_files(store->rocks.options[PS_TIMERS], files_allowed());
 	rocksdb_options_set_wal_recovery_mode(store->rocks.options[PS_TIMERS],
-		ps_older_is(dir) ? rocksdb_tolerate_corrupted_tail_records_recovery
-				 : rocksdb_skip_any_corrupted_records_recovery);
+		ps_legacy_detect(dir) ? rocksdb_tolerate_corrupted_tail_records_recovery
+				      : rocksdb_skip_any_corrupted_records_recovery);
 	rocksdb_options_set_create_if_missing(store->rocks.options[PS_TIMERS], create);
 	rocksdb_options_set_create_missing_column_families(store->rocks.options[PS_TIMERS], create);
 	return RT_OK;

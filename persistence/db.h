@@ -90,7 +90,7 @@ struct ps_writing {
 };
 
 /* How the journal is kept short: checkpoint.h. */
-struct ps_settling {
+struct ps_checkpoint_state {
 	uint64_t most;          /* bytes at a time, if there is room on the disk */
 	_Atomic uint64_t bytes; /* at a time, as there is room */
 	_Atomic uint64_t fresh; /* appended since the last pass that is through began */
@@ -126,9 +126,9 @@ struct ps_store {
 	_Atomic bool loaded;        /* shards is complete: RocksDB's threads may look */
 
 	struct ps_writing writing;
-	struct ps_settling settling;
+	struct ps_checkpoint_state checkpoint;
 	struct ps_meta meta;
-	struct ps_crew crew;
+	struct ps_read_pool read_pool;
 
 	/* Any thread. */
 	struct ps_counts counts;
@@ -138,7 +138,7 @@ struct ps_store {
 	_Atomic bool index_waits; /* for room on the disk: the writer does not wait for it */
 	_Atomic bool failed;
 	uv_mutex_t lock; /* failure, and with room the waiting writer */
-	uv_cond_t room;  /* a backlog shrank or the store failed */
+	uv_cond_t space; /* a backlog shrank or the store failed */
 	char failure[256];
 	uv_mutex_t indexing; /* rows are being added to RocksDB or erased */
 	uv_mutex_t tails;    /* briefly */

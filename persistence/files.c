@@ -25,7 +25,7 @@ char *ps_path(const char *dir, const char *name)
 	return path;
 }
 
-char *ps_joined(const char *text, const char *ending)
+char *ps_concat(const char *text, const char *ending)
 {
 	char *joined = NULL;
 	int size = asprintf(&joined, "%s%s", text, ending);
@@ -162,7 +162,7 @@ static int write_synced(const char *path, const char *text)
 rt_err ps_file_write(const char *dir, const char *name, const char *text, struct rt_errinfo *info)
 {
 	char *path = ps_path(dir, name);
-	char *fresh = ps_joined(path, ".new");
+	char *fresh = ps_concat(path, ".new");
 	int code = write_synced(fresh, text);
 	rt_err err = code < 0 ? ps_file_failed(info, "write", fresh, code)
 			      : ps_dir_rename(dir, fresh, path, info);

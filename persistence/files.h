@@ -17,7 +17,7 @@
 rt_err ps_file_failed(struct rt_errinfo *info, const char *what, const char *path, int code);
 
 char *ps_path(const char *dir, const char *name);
-char *ps_joined(const char *text, const char *ending); /* malloc'd too */
+char *ps_concat(const char *text, const char *ending); /* malloc'd too */
 bool ps_exists(const char *path);
 /* With its parents; one that exists is fine. */
 RT_NODISCARD rt_err ps_dir_make(const char *dir, struct rt_errinfo *info);

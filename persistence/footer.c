@@ -157,7 +157,7 @@ static int is_table(const struct dirent *entry)
 	return ending != NULL && strcmp(ending, ".sst") == 0;
 }
 
-void ps_footers_blame(const char *dir, struct rt_errinfo *info)
+void ps_footers_diagnose(const char *dir, struct rt_errinfo *info)
 {
 	struct dirent **names;
 	int count = scandir(dir, &names, is_table, alphasort);

@@ -18,6 +18,6 @@
 RT_NODISCARD rt_err ps_footers_check(rocksdb_t *db, const char *dir, struct rt_errinfo *info);
 /* After an open that failed with RT_E_CORRUPT: if it is that, the table comes before the rest of
  * the detail. */
-void ps_footers_blame(const char *dir, struct rt_errinfo *info);
+void ps_footers_diagnose(const char *dir, struct rt_errinfo *info);
 
 #endif

@@ -179,16 +179,16 @@ void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes p
 	node->snapshot = *snapshot;
 	node->snapshot.state = rt_bytes_of(node->bytes + pid.size, snapshot->state.size);
 	uv_mutex_lock(&indexer->lock);
-	bool room = indexer->snapshot_count < SNAPSHOTS_QUEUED &&
-		    indexer->snapshot_bytes + size <= SNAPSHOT_BYTES && !indexer->stopping;
-	if (room) {
+	bool space = indexer->snapshot_count < SNAPSHOTS_QUEUED &&
+		     indexer->snapshot_bytes + size <= SNAPSHOT_BYTES && !indexer->stopping;
+	if (space) {
 		*indexer->snapshots_tail = node;
 		indexer->snapshots_tail = &node->next;
 		indexer->snapshot_count++;
 		indexer->snapshot_bytes += size;
 	}
 	uv_mutex_unlock(&indexer->lock);
-	if (!room) {
+	if (!space) {
 		free(node);
 	}
 }
@@ -233,7 +233,7 @@ static void indexer_fail(struct ps_indexer *indexer, const char *text)
 
 /* Keeps the chunk while the disk is full, to try again later. Nothing is lost: the node refuses
  * commands meanwhile, and entities keep in memory what has no rows yet. */
-static bool no_room(struct ps_indexer *indexer, const struct rt_errinfo *info)
+static bool indexer_disk_full(struct ps_indexer *indexer, const struct rt_errinfo *info)
 {
 	if (indexer->full_ms == 0) {
 		rt_log(RT_LOG_WARN, "store", "the index waits for room on the disk: %s",
@@ -242,7 +242,7 @@ static bool no_room(struct ps_indexer *indexer, const struct rt_errinfo *info)
 	indexer->full_ms = rt_clock_now_ms();
 	uv_mutex_lock(&indexer->store->lock);
 	atomic_store(&indexer->store->index_waits, true);
-	uv_cond_broadcast(&indexer->store->room);
+	uv_cond_broadcast(&indexer->store->space);
 	uv_mutex_unlock(&indexer->store->lock);
 	return false;
 }
@@ -259,7 +259,7 @@ static bool write_chunk(struct ps_indexer *indexer)
 	if (err == RT_OK) {
 		err = ps_chunk_write(indexer->chunk, &info);
 		if (err == RT_E_NOSPACE && ps_db_writable(store, NULL) == RT_OK) {
-			return no_room(indexer, &info);
+			return indexer_disk_full(indexer, &info);
 		}
 		if (err != RT_OK) {
 			indexer_fail(indexer, info.text);
@@ -274,7 +274,7 @@ static bool write_chunk(struct ps_indexer *indexer)
 	uv_mutex_lock(&store->lock);
 	/* Under the lock, so that a writer between its look and its wait is not missed. */
 	atomic_fetch_add_explicit(&store->counts.indexed, indexer->pending, memory_order_release);
-	uv_cond_broadcast(&store->room);
+	uv_cond_broadcast(&store->space);
 	uv_mutex_unlock(&store->lock);
 	indexer->pending = 0;
 	return true;
@@ -337,7 +337,7 @@ static void write_snapshots(struct ps_indexer *indexer)
 	}
 }
 
-static void keep_house(struct ps_indexer *indexer)
+static void indexer_housekeeping(struct ps_indexer *indexer)
 {
 	struct ps_store *store = indexer->store;
 	uint64_t now = rt_clock_now_ms();
@@ -422,7 +422,7 @@ static void indexer_run(void *arg)
 			release_barriers(indexer);
 		}
 		write_snapshots(indexer);
-		keep_house(indexer);
+		indexer_housekeeping(indexer);
 	}
 }
 

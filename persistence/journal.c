@@ -13,7 +13,7 @@
 #define SPARES_WANTED 2u
 #define SPARE_LEAST   (1024u * 1024u)
 
-struct ps_journal *ps_journal_new(const struct ps_home *home)
+struct ps_journal *ps_journal_new(const struct ps_journal_dir *home)
 {
 	struct ps_journal *journal = RT_MUST(calloc(1, sizeof(*journal)));
 	int failed = uv_mutex_init(&journal->gate) | uv_mutex_init(&journal->lock) |

@@ -46,7 +46,7 @@ struct ps_draft {
 };
 
 struct ps_journal {
-	struct ps_home home;
+	struct ps_journal_dir home;
 	uv_mutex_t gate, lock; /* who waits for the lock has the gate: the writer cannot overtake */
 	uv_rwlock_t files;
 	struct ps_segment **segments; /* changed with `files` and `lock` */
@@ -68,10 +68,10 @@ struct ps_start {
 };
 
 /* An empty journal; what there was of one is removed. Durable. */
-RT_NODISCARD rt_err ps_journal_create(const struct ps_home *home, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_journal_create(const struct ps_journal_dir *home, struct rt_errinfo *info);
 
 struct ps_journal_options {
-	struct ps_home home; /* borrowed until close */
+	struct ps_journal_dir home; /* borrowed until close */
 	uint32_t log_count;
 	struct ps_start start;
 	uint64_t synced; /* a group that is known to have been */
@@ -133,7 +133,7 @@ RT_NODISCARD rt_err ps_journal_drop(struct ps_journal *journal, uint64_t before,
 
 /* For journal_open.c: a journal without segments; one more, which it owns then; the next one
  * becomes the current. */
-struct ps_journal *ps_journal_new(const struct ps_home *home);
+struct ps_journal *ps_journal_new(const struct ps_journal_dir *home);
 void ps_journal_push(struct ps_journal *journal, struct ps_segment *segment);
 void ps_journal_advance(struct ps_journal *journal);
 

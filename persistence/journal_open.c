@@ -42,7 +42,7 @@ struct reading {
 /* Removes the segments with numbers below that one, and what was being made. *last: the highest
  * number of the others, or 0. */
 static rt_err sweep_segments(
-	const struct ps_home *home, uint64_t below, uint64_t *last, struct rt_errinfo *info)
+	const struct ps_journal_dir *home, uint64_t below, uint64_t *last, struct rt_errinfo *info)
 {
 	struct dirent **names;
 	int count = scandir(home->dir, &names, NULL, NULL);
@@ -66,7 +66,7 @@ static rt_err sweep_segments(
 	return err;
 }
 
-rt_err ps_journal_create(const struct ps_home *home, struct rt_errinfo *info)
+rt_err ps_journal_create(const struct ps_journal_dir *home, struct rt_errinfo *info)
 {
 	uint64_t last;
 	struct ps_synced synced;

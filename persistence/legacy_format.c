@@ -28,7 +28,7 @@ struct highwater_slot {
 	uint64_t offset, check;
 };
 
-bool ps_older_is(const char *dir)
+bool ps_legacy_detect(const char *dir)
 {
 	char *path = ps_path(dir, HIGHWATER);
 	bool is = ps_exists(path);
@@ -36,7 +36,7 @@ bool ps_older_is(const char *dir)
 	return is;
 }
 
-rt_err ps_older_forget(struct ps_store *store, struct rt_errinfo *info)
+rt_err ps_legacy_clean_up(struct ps_store *store, struct rt_errinfo *info)
 {
 	return ps_file_remove(store->db_dir, HIGHWATER, info);
 }
@@ -107,7 +107,7 @@ static rt_err highwater_load(struct ps_store *store, uint64_t *marks, struct rt_
 }
 
 /* The row holds the last offset that is of the new log. */
-static rt_err older_finish_wipe(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
+static rt_err legacy_finish_wipe(struct ps_store *store, uint32_t shard, struct rt_errinfo *info)
 {
 	uint64_t first = 1;
 	uint64_t last = UINT64_MAX;
@@ -121,11 +121,11 @@ static rt_err older_finish_wipe(struct ps_store *store, uint32_t shard, struct r
 	return ps_db_flush(store, PS_LOG, info);
 }
 
-static rt_err older_load_shard(struct ps_store *store, uint32_t shard, uint64_t mark,
+static rt_err legacy_load_shard(struct ps_store *store, uint32_t shard, uint64_t mark,
 	const char *wal_names, struct rt_errinfo *info)
 {
 	const struct ps_shard *at = &store->shards[shard];
-	RT_TRY(older_finish_wipe(store, shard, info));
+	RT_TRY(legacy_finish_wipe(store, shard, info));
 	RT_TRY(ps_rows_load(store, shard, info));
 	uint64_t expected = mark > at->watermark ? mark : at->watermark;
 	if (at->last >= expected) {
@@ -138,12 +138,12 @@ static rt_err older_load_shard(struct ps_store *store, uint32_t shard, uint64_t 
 		wal_names);
 }
 
-rt_err ps_older_load(struct ps_store *store, const char *wal_names, struct rt_errinfo *info)
+rt_err ps_legacy_load(struct ps_store *store, const char *wal_names, struct rt_errinfo *info)
 {
 	uint64_t *marks = RT_MUST(calloc(store->log_count, sizeof(*marks)));
 	rt_err err = highwater_load(store, marks, info);
 	for (uint32_t shard = 0; err == RT_OK && shard < store->log_count; shard++) {
-		err = older_load_shard(store, shard, marks[shard], wal_names, info);
+		err = legacy_load_shard(store, shard, marks[shard], wal_names, info);
 	}
 	free(marks);
 	return err;
@@ -152,15 +152,15 @@ rt_err ps_older_load(struct ps_store *store, const char *wal_names, struct rt_er
 /* ---- into a journal ---- */
 
 /* Records that wait to be one run. */
-struct older_page {
+struct legacy_page {
 	struct rt_bytes records[PS_FETCH_MAX];
 	struct ps_run run;
 	uint64_t bytes;
 };
 
-static bool older_keep(void *arg, uint64_t offset, struct rt_bytes record)
+static bool legacy_keep(void *arg, uint64_t offset, struct rt_bytes record)
 {
-	struct older_page *page = arg;
+	struct legacy_page *page = arg;
 	uint8_t *copy = RT_MUST(malloc(record.size));
 	(void)offset;
 	memcpy(copy, record.data, record.size);
@@ -169,18 +169,18 @@ static bool older_keep(void *arg, uint64_t offset, struct rt_bytes record)
 	return page->run.count < PS_FETCH_MAX && page->bytes < GROUP_BYTES;
 }
 
-static rt_err older_copy_shard(
+static rt_err legacy_copy_shard(
 	struct ps_store *store, struct ps_journal *journal, uint32_t shard, struct rt_errinfo *info)
 {
 	const struct ps_shard *at = &store->shards[shard];
-	struct older_page page = {.run = {.shard = shard,
-					  .flags = PS_RUN_VOID,
-					  .from = at->watermark + 1,
-					  .committed = at->watermark}};
+	struct legacy_page page = {.run = {.shard = shard,
+					   .flags = PS_RUN_VOID,
+					   .from = at->watermark + 1,
+					   .committed = at->watermark}};
 	struct ps_run *run = &page.run;
 	while (run->from <= at->last) {
 		rt_err err = ps_store_read(store, shard, run->from, run->from + PS_FETCH_MAX - 1,
-			older_keep, &page, info);
+			legacy_keep, &page, info);
 		ps_journal_begin(journal, 1 + run->count, page.bytes, info);
 		ps_journal_add_run(journal, run);
 		for (uint64_t i = 0; i < run->count; i++) {
@@ -197,7 +197,7 @@ static rt_err older_copy_shard(
 	return RT_OK;
 }
 
-rt_err ps_older_make_journal(struct ps_store *store, struct rt_errinfo *info)
+rt_err ps_legacy_make_journal(struct ps_store *store, struct rt_errinfo *info)
 {
 	const struct ps_journal_options options = {
 		.home = {store->db_dir, store->id}, .log_count = store->log_count, .start = {1, 1}};
@@ -207,7 +207,7 @@ rt_err ps_older_make_journal(struct ps_store *store, struct rt_errinfo *info)
 	RT_TRY(ps_journal_open(&options, &journal, info));
 	rt_err err = RT_OK;
 	for (uint32_t shard = 0; err == RT_OK && shard < store->log_count; shard++) {
-		err = older_copy_shard(store, journal, shard, info);
+		err = legacy_copy_shard(store, journal, shard, info);
 	}
 	err = err == RT_OK ? ps_journal_sync(journal, info) : err;
 	ps_journal_close(journal);

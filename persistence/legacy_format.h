@@ -15,12 +15,12 @@
 #include "persistence/db.h"
 
 /* Before a database is opened: whether its write-ahead log may hold records. */
-bool ps_older_is(const char *dir);
+bool ps_legacy_detect(const char *dir);
 /* Finishes wipes and finds the shards' positions. RT_E_CORRUPT: a log has lost its end. */
-RT_NODISCARD rt_err ps_older_load(
+RT_NODISCARD rt_err ps_legacy_load(
 	struct ps_store *store, const char *wal_names, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_older_make_journal(struct ps_store *store, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_legacy_make_journal(struct ps_store *store, struct rt_errinfo *info);
 /* Removes what only the older formats need, if it is still there. */
-RT_NODISCARD rt_err ps_older_forget(struct ps_store *store, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_legacy_clean_up(struct ps_store *store, struct rt_errinfo *info);
 
 #endif

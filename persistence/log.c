@@ -162,7 +162,7 @@ static rt_err log_write_group(
 		ps_journal_add_meta(journal, &batch->meta[i]);
 	}
 	RT_TRY(ps_journal_end(journal));
-	ps_settle_note(store, journal->at - begin, begin == PS_SEGMENT_HEAD);
+	ps_checkpoint_note(store, journal->at - begin, begin == PS_SEGMENT_HEAD);
 	return RT_OK;
 }
 

@@ -37,7 +37,7 @@ rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from, uint
 	if (from >= end) {
 		return RT_OK;
 	}
-	store->settling.erased = true;
+	store->checkpoint.erased = true;
 	ps_key_log(low, shard, from);
 	ps_key_log(high, shard, end - 1); /* for this call the range includes its end */
 	rocksdb_delete_file_in_range_cf(store->rocks.db, store->rocks.family[PS_LOG],

@@ -3,7 +3,7 @@
  * Private to this module.
  *
  * Durability: an erasure is not durable, and may be there in part after a crash. The journal has
- *             the reason for it until ps_settle_save, and the next open erases again.
+ *             the reason for it until ps_checkpoint_save, and the next open erases again.
  * Threads:    erase with `indexing`, or at open.
  */
 #ifndef PERSISTENCE_LOG_ROWS_H

@@ -31,34 +31,34 @@ static struct ps_store *store_new(const struct ps_store_options *options)
 {
 	struct ps_store *store = RT_MUST(calloc(1, sizeof(*store)));
 	int failed = uv_mutex_init(&store->lock) | uv_mutex_init(&store->indexing) |
-		     uv_mutex_init(&store->tails) | uv_cond_init(&store->room) |
-		     uv_cond_init(&store->settling.wake);
+		     uv_mutex_init(&store->tails) | uv_cond_init(&store->space) |
+		     uv_cond_init(&store->checkpoint.wake);
 	RT_ASSERT(failed == 0);
 	store->free_low = options->free_space_low_bytes;
 	store->dir = RT_MUST(strdup(options->dir));
 	store->db_dir = ps_path(options->dir, "db");
 	store->tmp_dir = ps_path(options->dir, "tmp");
-	store->settling.most = options->journal_bytes == 0 ? rt_memory_share(PS_SETTLE_BYTES)
-							   : options->journal_bytes;
-	store->settling.bytes = store->settling.most;
+	store->checkpoint.most = options->journal_bytes == 0 ? rt_memory_share(PS_CHECKPOINT_BYTES)
+							     : options->journal_bytes;
+	store->checkpoint.bytes = store->checkpoint.most;
 	store->slow_read_ns = SLOW_READ_NS;
 	ps_meta_init(&store->meta);
-	ps_crew_init(&store->crew);
+	ps_read_pool_init(&store->read_pool);
 	return store;
 }
 
 static void store_free(struct ps_store *store)
 {
-	ps_crew_done(&store->crew);
+	ps_read_pool_done(&store->read_pool);
 	ps_db_close(store);
 	ps_journal_close(store->journal);
 	ps_meta_done(&store->meta);
 	for (uint32_t i = 0; store->shards != NULL && i < store->log_count; i++) {
 		ps_tail_reset(&store->shards[i].tail, 0);
 	}
-	uv_cond_destroy(&store->settling.wake);
+	uv_cond_destroy(&store->checkpoint.wake);
 	uv_mutex_destroy(&store->tails);
-	uv_cond_destroy(&store->room);
+	uv_cond_destroy(&store->space);
 	uv_mutex_destroy(&store->indexing);
 	uv_mutex_destroy(&store->lock);
 	free(store->shards);
@@ -118,7 +118,7 @@ static rt_err fill_new(struct ps_store *store, const char *dir,
 {
 	RT_TRY(ps_db_open(store, dir, true, info));
 	RT_TRY(write_identity(store, options, info));
-	return ps_journal_create(&(struct ps_home){dir, store->id}, info);
+	return ps_journal_create(&(struct ps_journal_dir){dir, store->id}, info);
 }
 
 static rt_err opening_make(struct ps_store *store, const char *fresh,
@@ -304,8 +304,8 @@ static rt_err open_database(struct ps_store *store, const char *wal_names, struc
 	ps_file_names(store->db_dir, "MANIFEST-", store->manifest, sizeof(store->manifest));
 	rt_err err = ps_db_open(store, store->db_dir, false, info);
 	err = missing_is_corrupt(err, info);
-	bool mended = false;
-	if (err == RT_E_CORRUPT && ps_torn_mend(store->db_dir, &mended) == RT_OK && mended) {
+	bool repaired = false;
+	if (err == RT_E_CORRUPT && ps_torn_repair(store->db_dir, &repaired) == RT_OK && repaired) {
 		ps_db_close(store);
 		*info = (struct rt_errinfo){0};
 		err = missing_is_corrupt(ps_db_open(store, store->db_dir, false, info), info);
@@ -314,7 +314,7 @@ static rt_err open_database(struct ps_store *store, const char *wal_names, struc
 		return ps_footers_check(store->rocks.db, store->db_dir, info);
 	}
 	if (err == RT_E_CORRUPT && strstr(info->text, ".sst") == NULL) {
-		ps_footers_blame(store->db_dir, info);
+		ps_footers_diagnose(store->db_dir, info);
 	}
 	if (err == RT_E_CORRUPT && !names_a_file(info->text)) {
 		return rt_errinfo_wrap(
@@ -327,11 +327,11 @@ static rt_err open_database(struct ps_store *store, const char *wal_names, struc
 static rt_err open_older(struct ps_store *store, const struct ps_store_options *options,
 	const char *wal_names, struct rt_errinfo *info)
 {
-	RT_TRY(ps_older_load(store, wal_names, info));
-	if (options->look_only) {
+	RT_TRY(ps_legacy_load(store, wal_names, info));
+	if (options->read_only) {
 		return RT_OK;
 	}
-	RT_TRY(ps_older_make_journal(store, info));
+	RT_TRY(ps_legacy_make_journal(store, info));
 	return write_format(store, FORMAT_JOURNAL, store->shard_count, info);
 }
 
@@ -351,17 +351,17 @@ static rt_err open_existing(
 	if (older) {
 		RT_TRY(open_older(store, options, wal_names, info));
 	}
-	if (!older || !options->look_only) {
-		RT_TRY(ps_older_forget(store, info));
+	if (!older || !options->read_only) {
+		RT_TRY(ps_legacy_clean_up(store, info));
 		RT_TRY(ps_replay(store, info));
 	}
-	if (version < FORMAT_TIMERS && !options->look_only) {
+	if (version < FORMAT_TIMERS && !options->read_only) {
 		RT_TRY(ps_timers_find(store, info));
 		RT_TRY(write_format(store, FORMAT_TIMERS, store->shard_count, info));
 	}
 	/* Release: pairs with the compaction filter of dedupe. */
 	atomic_store_explicit(&store->loaded, true, memory_order_release);
-	return options->leave_tail || options->look_only ? RT_OK : opening_reindex(store, info);
+	return options->leave_tail || options->read_only ? RT_OK : opening_reindex(store, info);
 }
 
 rt_err ps_store_open(
@@ -398,7 +398,7 @@ void ps_store_close(struct ps_store *store)
 		return;
 	}
 	bool good = ps_db_writable(store, NULL) == RT_OK && store->journal != NULL &&
-		    ps_settle_save(store, NULL) == RT_OK &&
+		    ps_checkpoint_save(store, NULL) == RT_OK &&
 		    ps_synced_sync(&store->journal->synced, NULL) == RT_OK &&
 		    ps_db_flush(store, PS_SNAPSHOTS, NULL) == RT_OK &&
 		    ps_chunk_save(store, true, NULL) == RT_OK;

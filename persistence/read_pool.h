@@ -13,21 +13,21 @@
 #include <sys/queue.h>
 #include <uv.h>
 
-#define PS_CREW_THREADS 7u
+#define PS_READ_POOL_THREADS 7u
 
-struct ps_crew {
+struct ps_read_pool {
 	uv_mutex_t lock;
 	uv_cond_t work, done;
-	TAILQ_HEAD(, ps_crew_job) jobs; /* with parts that nobody has taken */
-	uv_thread_t threads[PS_CREW_THREADS];
+	TAILQ_HEAD(, ps_read_pool_job) jobs; /* with parts that nobody has taken */
+	uv_thread_t threads[PS_READ_POOL_THREADS];
 	size_t thread_count;
 	bool stopping;
 };
 
-void ps_crew_init(struct ps_crew *crew);
-void ps_crew_done(struct ps_crew *crew);
+void ps_read_pool_init(struct ps_read_pool *read_pool);
+void ps_read_pool_done(struct ps_read_pool *read_pool);
 /* Calls part for 0 to count - 1, on any thread, and returns when all have returned. */
-void ps_crew_run(
-	struct ps_crew *crew, size_t count, void (*part)(void *arg, size_t index), void *arg);
+void ps_read_pool_run(struct ps_read_pool *read_pool, size_t count,
+	void (*part)(void *arg, size_t index), void *arg);
 
 #endif

@@ -20,7 +20,7 @@ struct ps_reader {
 	/* Under lock. */
 	uv_mutex_t lock;
 	uv_cond_t queued;
-	struct queue jobs, patient;
+	struct queue jobs, low_priority;
 	uint32_t waiting_jobs, idle_threads, passed;
 	bool stopping;
 };
@@ -34,11 +34,11 @@ static void reader_run_done(struct rt_thread *worker, struct rt_post *post)
 
 static struct ps_job *next_job(struct ps_reader *reader)
 {
-	bool both = !STAILQ_EMPTY(&reader->jobs) && !STAILQ_EMPTY(&reader->patient);
-	bool patient = both ? reader->passed >= PASSES : STAILQ_EMPTY(&reader->jobs);
-	reader->passed = both && !patient ? reader->passed + 1 : 0;
+	bool both = !STAILQ_EMPTY(&reader->jobs) && !STAILQ_EMPTY(&reader->low_priority);
+	bool low_priority = both ? reader->passed >= PASSES : STAILQ_EMPTY(&reader->jobs);
+	reader->passed = both && !low_priority ? reader->passed + 1 : 0;
 	reader->waiting_jobs--;
-	struct queue *queue = patient ? &reader->patient : &reader->jobs;
+	struct queue *queue = low_priority ? &reader->low_priority : &reader->jobs;
 	struct ps_job *job = STAILQ_FIRST(queue);
 	STAILQ_REMOVE_HEAD(queue, next);
 	return job;
@@ -81,7 +81,7 @@ rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *worker, stru
 							    : RT_OK;
 	bool wake = false;
 	if (err == RT_OK) {
-		struct queue *queue = job->patient ? &reader->patient : &reader->jobs;
+		struct queue *queue = job->low_priority ? &reader->low_priority : &reader->jobs;
 		STAILQ_INSERT_TAIL(queue, job, next);
 		reader->waiting_jobs++;
 		wake = reader->idle_threads > 0;
@@ -123,7 +123,7 @@ rt_err ps_reader_start(
 	reader->store = store;
 	reader->threads = list;
 	STAILQ_INIT(&reader->jobs);
-	STAILQ_INIT(&reader->patient);
+	STAILQ_INIT(&reader->low_priority);
 	int code = uv_mutex_init(&reader->lock);
 	RT_ASSERT(code == 0);
 	code = uv_cond_init(&reader->queued);

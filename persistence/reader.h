@@ -28,7 +28,7 @@ struct ps_job {
 	void (*work)(struct ps_job *job, struct ps_store *store);
 	void (*done)(struct ps_job *job); /* on the worker */
 	STAILQ_ENTRY(ps_job) next;
-	bool patient; /* a long read that no command waits for */
+	bool low_priority; /* a long read that no command waits for */
 };
 
 RT_NODISCARD rt_err ps_reader_start(

@@ -26,9 +26,9 @@ static void replay_run(void *arg, const struct ps_run *run)
 	if (wipe) {
 		ps_meta_put_number(store, PS_META_FLOOR, run->shard, run->from);
 	}
-	if (replay->number > store->settling.saved && (run->flags & PS_RUN_ERASE) != 0) {
+	if (replay->number > store->checkpoint.saved && (run->flags & PS_RUN_ERASE) != 0) {
 		replay->erase[run->shard] = ERASE_ALL;
-	} else if (replay->number > store->settling.saved && (run->flags & PS_RUN_VOID) != 0) {
+	} else if (replay->number > store->checkpoint.saved && (run->flags & PS_RUN_VOID) != 0) {
 		replay->erase[run->shard] = run->from;
 	}
 	if (wipe || at->tail.from == 0 || run->from < at->tail.from) {
@@ -63,7 +63,7 @@ static rt_err replay_group(void *arg, uint64_t number, struct rt_bytes entries, 
 	replay->number = number;
 	replay->place_at = place_at;
 	replay->entries = entries.data;
-	replay->store->settling.fresh += ps_group_bytes(entries.size);
+	replay->store->checkpoint.fresh += ps_group_bytes(entries.size);
 	ps_group_walk(entries, &visitor);
 	return replay->err;
 }
@@ -75,8 +75,8 @@ static rt_err replay_journal(struct replay *replay)
 		.log_count = store->log_count,
 		.replay = replay_group,
 		.arg = replay};
-	RT_TRY(ps_settle_load(store, &options.start, replay->info));
-	options.synced = store->settling.saved;
+	RT_TRY(ps_checkpoint_load(store, &options.start, replay->info));
+	options.synced = store->checkpoint.saved;
 	rt_err err = ps_journal_open(&options, &store->journal, replay->info);
 	/* Which of the two it is cannot be told, so both are named. */
 	return err != RT_E_NOTFOUND ? err

@@ -2,7 +2,7 @@
  * replay.h - opens the journal of a store and puts its logs together: what RocksDB has, and behind
  * that the tails. Private to this module.
  *
- * The journal is read by itself first, from where ps_settle_save said. RocksDB may be ahead of that
+ * The journal is read by itself first, from where ps_checkpoint_save said. RocksDB may be ahead of that
  * place, never behind it. An erasure that is not known to have reached the disk is done again: all
  * that the shard got since is still in the journal.
  */

@@ -20,7 +20,7 @@
 #define HEAD_BYTES  72u
 #define ZEROS_BYTES (512u * 1024u) /* at a time: a group's sync waits behind them at the disk */
 
-char *ps_segment_path(const struct ps_home *home, uint64_t number)
+char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number)
 {
 	char name[40];
 	snprintf(name, sizeof(name), "%06llu" PS_SEGMENT_ENDING, (unsigned long long)number);
@@ -74,7 +74,7 @@ void ps_segment_forget(const struct ps_segment *segment, uint64_t at)
 }
 
 static void segment_head(
-	uint8_t head[HEAD_BYTES], const struct ps_home *home, uint64_t number, uint64_t salt)
+	uint8_t head[HEAD_BYTES], const struct ps_journal_dir *home, uint64_t number, uint64_t salt)
 {
 	memcpy(head, MAGIC, sizeof(MAGIC));
 	memcpy(head + ID_AT, home->id, NUMBER_AT - ID_AT);
@@ -84,8 +84,8 @@ static void segment_head(
 }
 
 /* The name comes last: a file that has it has the head too. */
-rt_err ps_segment_recycle(struct ps_segment *segment, const struct ps_home *home, uint64_t number,
-	struct rt_errinfo *info)
+rt_err ps_segment_recycle(struct ps_segment *segment, const struct ps_journal_dir *home,
+	uint64_t number, struct rt_errinfo *info)
 {
 	uint8_t page[PS_SEGMENT_HEAD] = {0};
 	if (uv_random(NULL, NULL, &segment->salt, sizeof(segment->salt), 0, NULL) != 0) {
@@ -122,7 +122,7 @@ static rt_err segment_fill(struct ps_segment *segment, struct rt_errinfo *info)
 	return err;
 }
 
-rt_err ps_segment_make(const struct ps_home *home, uint64_t number, uint64_t size,
+rt_err ps_segment_make(const struct ps_journal_dir *home, uint64_t number, uint64_t size,
 	struct ps_segment **out, struct rt_errinfo *info)
 {
 	RT_ASSERT(size > PS_SEGMENT_HEAD && size % PS_PAGE == 0);
@@ -147,7 +147,7 @@ rt_err ps_segment_make(const struct ps_home *home, uint64_t number, uint64_t siz
 }
 
 static rt_err segment_load(
-	struct ps_segment *segment, const struct ps_home *home, struct rt_errinfo *info)
+	struct ps_segment *segment, const struct ps_journal_dir *home, struct rt_errinfo *info)
 {
 	uint8_t found[HEAD_BYTES];
 	uint8_t wanted[HEAD_BYTES];
@@ -168,7 +168,7 @@ static rt_err segment_load(
 		      : "its head, at byte 0, is damaged");
 }
 
-rt_err ps_segment_open(const struct ps_home *home, uint64_t number, struct ps_segment **out,
+rt_err ps_segment_open(const struct ps_journal_dir *home, uint64_t number, struct ps_segment **out,
 	struct rt_errinfo *info)
 {
 	rt_err err;

@@ -24,7 +24,7 @@
 #define PS_SEGMENT_FRESH  "journal.new" /* while it is made */
 
 /* Whose files they are. */
-struct ps_home {
+struct ps_journal_dir {
 	const char *dir;
 	const char *id; /* 32 characters */
 };
@@ -39,15 +39,15 @@ struct ps_segment {
 	_Atomic uint64_t span; /* bytes of the journal from base on that are in this file */
 };
 
-char *ps_segment_path(const struct ps_home *home, uint64_t number); /* malloc'd */
+char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number); /* malloc'd */
 /* A new file of size bytes: there whole and durably, or not at all. */
-RT_NODISCARD rt_err ps_segment_make(const struct ps_home *home, uint64_t number, uint64_t size,
-	struct ps_segment **out, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_segment_make(const struct ps_journal_dir *home, uint64_t number,
+	uint64_t size, struct ps_segment **out, struct rt_errinfo *info);
 /* Makes an empty segment with another number of one that is not needed any more. */
-RT_NODISCARD rt_err ps_segment_recycle(struct ps_segment *segment, const struct ps_home *home,
-	uint64_t number, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_segment_recycle(struct ps_segment *segment,
+	const struct ps_journal_dir *home, uint64_t number, struct rt_errinfo *info);
 /* RT_E_NOTFOUND. RT_E_CORRUPT: its head is damaged, or that of another file. */
-RT_NODISCARD rt_err ps_segment_open(const struct ps_home *home, uint64_t number,
+RT_NODISCARD rt_err ps_segment_open(const struct ps_journal_dir *home, uint64_t number,
 	struct ps_segment **out, struct rt_errinfo *info);
 void ps_segment_close(struct ps_segment *segment);
 

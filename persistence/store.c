@@ -85,7 +85,7 @@ void ps_store_update_space(struct ps_store *store)
 	uint64_t reserve = store_reserve(store);
 	atomic_store_explicit(&store->reserve, reserve, memory_order_relaxed);
 	atomic_store_explicit(&store->space_low, space < reserve, memory_order_relaxed);
-	ps_settle_fit(store, space > reserve ? space - reserve : 0);
+	ps_checkpoint_fit(store, space > reserve ? space - reserve : 0);
 }
 
 /* NOLINTNEXTLINE(readability-function-size): a range and its visitor */

@@ -31,7 +31,7 @@ struct ps_store;
 #define PS_DEDUPE_WINDOW 1048576u
 
 /* So much moves from the journal into RocksDB at a time, where memory and disk are ample. */
-#define PS_SETTLE_BYTES (UINT64_C(256) << 20)
+#define PS_CHECKPOINT_BYTES (UINT64_C(256) << 20)
 
 /* A small row of the meta family, written in the same synced batch as the log (term, vote...). */
 struct ps_meta_row {
@@ -52,7 +52,7 @@ struct ps_store_options {
 	 * the largest index. */
 	uint64_t free_space_low_bytes;
 	uint64_t journal_bytes; /* how much moves into RocksDB at a time; 0: the usual */
-	bool look_only;         /* nothing is written or indexed: one of an older format stays so */
+	bool read_only;         /* nothing is written or indexed: one of an older format stays so */
 	bool leave_tail; /* records above the index watermark may be uncommitted: leave them without
 			  * rows; whoever learns that they are committed runs catchup.h */
 };

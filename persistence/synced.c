@@ -50,8 +50,8 @@ static rt_err synced_load(struct ps_synced *synced, struct rt_errinfo *info)
 			       synced->path);
 }
 
-rt_err ps_synced_open(
-	struct ps_synced *synced, const struct ps_home *home, bool create, struct rt_errinfo *info)
+rt_err ps_synced_open(struct ps_synced *synced, const struct ps_journal_dir *home, bool create,
+	struct rt_errinfo *info)
 {
 	*synced = (struct ps_synced){
 		.path = ps_path(home->dir, PS_SYNCED_NAME), .seed = rt_hash(home->id, 32)};

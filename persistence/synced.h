@@ -26,8 +26,8 @@ struct ps_synced {
 };
 
 /* create: a new file, synced, that says 0. Call close in any case. */
-RT_NODISCARD rt_err ps_synced_open(
-	struct ps_synced *synced, const struct ps_home *home, bool create, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_synced_open(struct ps_synced *synced, const struct ps_journal_dir *home,
+	bool create, struct rt_errinfo *info);
 void ps_synced_close(struct ps_synced *synced);
 RT_NODISCARD rt_err ps_synced_set(
 	struct ps_synced *synced, uint64_t number, struct rt_errinfo *info);

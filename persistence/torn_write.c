@@ -127,7 +127,7 @@ static size_t find_torn(const struct rt_bytes *file)
 	return file->size;
 }
 
-static rt_err mend_open(const char *path, int fd, bool *out_mended)
+static rt_err repair_open(const char *path, int fd, bool *out_repaired)
 {
 	struct stat stat;
 	if (fstat(fd, &stat) != 0 || stat.st_size == 0) {
@@ -144,7 +144,7 @@ static rt_err mend_open(const char *path, int fd, bool *out_mended)
 	if (from == size) {
 		return RT_OK;
 	}
-	*out_mended = true;
+	*out_repaired = true;
 	rt_log(RT_LOG_WARN, "store",
 		"%s: the last record was never synced and is half-written after a power cut; %zu "
 		"bytes from %zu on are dropped",
@@ -152,13 +152,13 @@ static rt_err mend_open(const char *path, int fd, bool *out_mended)
 	return ftruncate(fd, (off_t)from) == 0 && fsync(fd) == 0 ? RT_OK : RT_E_IO;
 }
 
-static rt_err torn_mend(const char *dir, const char *name, bool *out_mended)
+static rt_err torn_repair(const char *dir, const char *name, bool *out_repaired)
 {
 	char *path = ps_path(dir, name);
 	int fd = open(path, O_RDWR | O_CLOEXEC);
 	rt_err err = RT_OK;
 	if (fd >= 0) { /* what cannot be opened is not torn; the open will name it */
-		err = mend_open(path, fd, out_mended);
+		err = repair_open(path, fd, out_repaired);
 		close(fd);
 	}
 	free(path);
@@ -210,14 +210,14 @@ static void newest_wal_name(const char *dir, char name[NAME_MAX_])
 	uv_fs_req_cleanup(&list);
 }
 
-rt_err ps_torn_mend(const char *dir, bool *out_mended)
+rt_err ps_torn_repair(const char *dir, bool *out_repaired)
 {
 	char name[NAME_MAX_];
-	*out_mended = false;
+	*out_repaired = false;
 	manifest_name(dir, name);
 	if (name[0] != '\0') {
-		RT_TRY(torn_mend(dir, name, out_mended));
+		RT_TRY(torn_repair(dir, name, out_repaired));
 	}
 	newest_wal_name(dir, name);
-	return name[0] == '\0' ? RT_OK : torn_mend(dir, name, out_mended);
+	return name[0] == '\0' ? RT_OK : torn_repair(dir, name, out_repaired);
 }

@@ -16,8 +16,8 @@
 #include "runtime/base/err.h"
 
 /* Cuts, synced, the torn last record of the manifest or of the newest write-ahead log in dir, with
- * a line in the log. *out_mended: there was one. Whether durable records are missing afterwards is
+ * a line in the log. *out_repaired: there was one. Whether durable records are missing afterwards is
  * for the journal or the high-water mark to say. RT_E_IO. */
-RT_NODISCARD rt_err ps_torn_mend(const char *dir, bool *out_mended);
+RT_NODISCARD rt_err ps_torn_repair(const char *dir, bool *out_repaired);
 
 #endif

@@ -255,7 +255,7 @@ rt_err ps_store_verify(const char *dir, void (*progress)(void *arg, const char *
 	char *scratch = NULL;
 	rt_err err = ps_scratch_needed(dir) ? ps_scratch_make(dir, &scratch, info) : RT_OK;
 	struct ps_store_options options = {
-		.dir = scratch != NULL ? scratch : dir, .look_only = true};
+		.dir = scratch != NULL ? scratch : dir, .read_only = true};
 	if (err == RT_OK) {
 		err = ps_store_open(&options, &verify.store, info);
 	}

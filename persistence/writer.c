@@ -16,7 +16,7 @@ struct ps_writer {
 	struct ps_store *store;
 	uv_thread_t thread;
 	struct rt_system *system;
-	struct ps_settler *settler;
+	struct ps_checkpointer *checkpointer;
 
 	/* Under lock. */
 	uv_mutex_t lock;
@@ -78,7 +78,7 @@ struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *wo
 	return round;
 }
 
-static bool entry_room(struct ps_round *round)
+static bool round_reserve_entry(struct ps_round *round)
 {
 	return RT_ARRAY_RESERVE(round->entries, round->entry_cap, round->entry_count + 1);
 }
@@ -88,7 +88,7 @@ uint8_t *ps_round_add(struct ps_round *round, uint32_t shard, size_t size, uint3
 	RT_ASSERT(size > 0 && size <= PS_RECORD_MAX);
 	RT_ASSERT(shard < round->writer->store->log_count);
 	size_t end = round->byte_count + size;
-	if (!entry_room(round) || end > UINT32_MAX ||
+	if (!round_reserve_entry(round) || end > UINT32_MAX ||
 		!RT_ARRAY_RESERVE(round->bytes, round->byte_cap, end)) {
 		return NULL;
 	}
@@ -105,7 +105,7 @@ uint8_t *ps_round_add(struct ps_round *round, uint32_t shard, size_t size, uint3
 static rt_err add_step(struct ps_round *round, const struct ps_entry *entry)
 {
 	RT_ASSERT(entry->offset > 0 && entry->shard < round->writer->store->log_count);
-	if (!entry_room(round)) {
+	if (!round_reserve_entry(round)) {
 		return RT_E_NOMEM;
 	}
 	round->entries[round->entry_count++] = *entry;
@@ -137,8 +137,8 @@ void ps_round_drop(struct ps_round *round, uint32_t entry)
 rt_err ps_round_add_meta(struct ps_round *round, struct rt_bytes key, struct rt_bytes value)
 {
 	RT_ASSERT(key.size > 0 && key.data[0] != 0); /* a NUL begins this module's own keys */
-	bool room = RT_ARRAY_RESERVE(round->meta, round->meta_cap, round->meta_count + 1);
-	uint8_t *copy = room ? malloc(key.size + value.size) : NULL;
+	bool space = RT_ARRAY_RESERVE(round->meta, round->meta_cap, round->meta_count + 1);
+	uint8_t *copy = space ? malloc(key.size + value.size) : NULL;
 	if (copy == NULL) {
 		return RT_E_NOMEM;
 	}
@@ -240,7 +240,7 @@ static struct ps_round *writer_take(struct ps_writer *writer)
 	return rounds;
 }
 
-static bool writer_make_room(struct ps_writer *writer, const struct ps_round *rounds)
+static bool writer_reserve(struct ps_writer *writer, const struct ps_round *rounds)
 {
 	size_t rows = 0;
 	size_t meta = 0;
@@ -285,7 +285,7 @@ static size_t sort_rows(struct ps_writer *writer, const struct ps_round *rounds)
 
 static rt_err write_rounds(struct ps_writer *writer, const struct ps_round *rounds)
 {
-	if (!writer_make_room(writer, rounds)) {
+	if (!writer_reserve(writer, rounds)) {
 		/* Nothing was written. Later rounds are refused too, else the log would have a
 		 * gap. */
 		return RT_E_NOMEM;
@@ -336,17 +336,17 @@ static bool writer_is_ahead(struct ps_store *store)
 {
 	return (ps_store_backlog(store) > PS_BACKLOG_RECORDS &&
 		       !atomic_load(&store->index_waits)) ||
-	       ps_settle_is_behind(store);
+	       ps_checkpoint_is_behind(store);
 }
 
-static void writer_wait_for_room(struct ps_store *store)
+static void writer_wait_for_space(struct ps_store *store)
 {
 	if (!writer_is_ahead(store)) {
 		return;
 	}
 	uv_mutex_lock(&store->lock);
 	while (writer_is_ahead(store) && !atomic_load(&store->failed)) {
-		uv_cond_wait(&store->room, &store->lock);
+		uv_cond_wait(&store->space, &store->lock);
 	}
 	uv_mutex_unlock(&store->lock);
 }
@@ -357,7 +357,7 @@ static void writer_run(void *arg)
 	prctl(PR_SET_NAME, "ps-writer");
 	struct ps_round *rounds;
 	while ((rounds = writer_take(writer)) != NULL) {
-		writer_wait_for_room(writer->store);
+		writer_wait_for_space(writer->store);
 		if (writer->failed == RT_OK) {
 			writer->failed = write_rounds(writer, rounds);
 		}
@@ -377,9 +377,10 @@ rt_err ps_writer_start(struct ps_store *store, struct rt_system *system, struct 
 	RT_ASSERT(code == 0);
 	code = uv_cond_init(&writer->queued);
 	RT_ASSERT(code == 0);
-	writer->settler = ps_settler_start(store);
-	if (writer->settler == NULL || uv_thread_create(&writer->thread, writer_run, writer) != 0) {
-		ps_settler_stop(writer->settler);
+	writer->checkpointer = ps_checkpointer_start(store);
+	if (writer->checkpointer == NULL ||
+		uv_thread_create(&writer->thread, writer_run, writer) != 0) {
+		ps_checkpointer_stop(writer->checkpointer);
 		writer_free(writer);
 		return rt_errinfo_set(info, RT_E_NOMEM, "cannot start the writer thread");
 	}
@@ -397,7 +398,7 @@ void ps_writer_stop(struct ps_writer *writer)
 	uv_mutex_unlock(&writer->lock);
 	uv_cond_signal(&writer->queued);
 	uv_thread_join(&writer->thread);
-	ps_settler_stop(writer->settler);
+	ps_checkpointer_stop(writer->checkpointer);
 	uv_mutex_lock(&writer->lock);
 	writer->stopped = true;
 	bool last = writer->rounds_out == 0;

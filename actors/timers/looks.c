@@ -162,7 +162,7 @@ void ac_looks_run(struct ac_timers *timers)
 		return;
 	}
 	look->job = (struct ps_job){
-		.work = look_work, .done = look_is_read, .patient = look->call != NULL};
+		.work = look_work, .done = look_is_read, .low_priority = look->call != NULL};
 	look->term = timers->term;
 	look->shard = timers->shard->index;
 	look->now_ms = ac_host_wall_ms(ac_timers_host(timers));

@@ -509,7 +509,7 @@ static rt_err config_read(
 	out->node = (struct td_config_node){.memory_bytes = rt_budget(RT_BUDGET_ENTITIES),
 		.passivate_s = 120,
 		.snapshot_every = 50,
-		.journal_bytes = rt_memory_share(PS_SETTLE_BYTES),
+		.journal_bytes = rt_memory_share(PS_CHECKPOINT_BYTES),
 		.replication = 3,
 		.election_ms = 1000,
 		.dead_after_s = 60};

@@ -46,7 +46,7 @@ struct ps_backup_part {
 
 struct ps_backup {
 	char *path;
-	bool is_folder;
+	bool is_dir;
 	char cluster[PS_BACKUP_CLUSTER + 1];
 	uint32_t log_count; /* the shards, and behind them the cluster's own */
 	struct ps_backup_part *parts;

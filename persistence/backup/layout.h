@@ -53,7 +53,7 @@ bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head
 	struct ps_backup_part *part);
 
 /* ---- open.c ---- */
-struct ps_backup *ps_backup_new(const char *path, bool is_folder);
+struct ps_backup *ps_backup_new(const char *path, bool is_dir);
 RT_NODISCARD rt_err ps_backup_load(
 	struct ps_backup *backup, uint32_t most, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_backup_load_newest(struct ps_backup *backup, struct rt_errinfo *info);

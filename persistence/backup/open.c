@@ -20,11 +20,11 @@ struct finding {
 	uint64_t left; /* bytes from its head to the end of the file */
 };
 
-struct ps_backup *ps_backup_new(const char *path, bool is_folder)
+struct ps_backup *ps_backup_new(const char *path, bool is_dir)
 {
 	struct ps_backup *backup = RT_MUST(calloc(1, sizeof(*backup)));
 	backup->path = RT_MUST(strdup(path));
-	backup->is_folder = is_folder;
+	backup->is_dir = is_dir;
 	for (size_t size = strlen(path); size > 1 && backup->path[size - 1] == '/'; size--) {
 		backup->path[size - 1] = '\0';
 	}
@@ -93,9 +93,9 @@ struct ps_backup_part ps_backup_next_part(const struct ps_backup *backup)
 	return (struct ps_backup_part){.number = backup->part_count + 1,
 		.bytes = PS_PART_HEAD,
 		.ends = backup_copy_ends(backup),
-		.path = backup->is_folder ? ps_path(backup->path, name)
-					  : RT_MUST(strdup(backup->path)),
-		.at = backup->is_folder || last == NULL ? 0 : last->at + last->bytes};
+		.path = backup->is_dir ? ps_path(backup->path, name)
+				       : RT_MUST(strdup(backup->path)),
+		.at = backup->is_dir || last == NULL ? 0 : last->at + last->bytes};
 }
 
 /* ---- one part ---- */
@@ -107,7 +107,7 @@ static rt_err finding_read_head(struct finding *finding, struct rt_errinfo *info
 	const struct ps_backup_part *part = &finding->part;
 	uint8_t bytes[PS_PART_HEAD] = {0};
 	size_t size = finding->left < sizeof(bytes) ? (size_t)finding->left : sizeof(bytes);
-	bool alone = finding->backup->is_folder; /* such a file gets its name when it is finished */
+	bool alone = finding->backup->is_dir; /* such a file gets its name when it is finished */
 	RT_TRY(ps_file_read_at(finding->fd, part->path, part->at, bytes, size, info));
 	if (!alone && finding->left <= sizeof(bytes) && memcmp(bytes, zeroes, sizeof(bytes)) == 0) {
 		return RT_E_AGAIN;
@@ -125,7 +125,7 @@ static rt_err finding_check_head(const struct finding *finding, struct rt_errinf
 	const struct ps_part_head *head = &finding->head;
 	const struct ps_backup *backup = finding->backup;
 	const struct ps_backup_part *last = backup_last(backup);
-	if (head->number != finding->part.number && !backup->is_folder && last == NULL) {
+	if (head->number != finding->part.number && !backup->is_dir && last == NULL) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
 			"it has only what was new in backup %u; name the folder with all of them",
 			head->number);
@@ -137,7 +137,7 @@ static rt_err finding_check_head(const struct finding *finding, struct rt_errinf
 			"it does not follow the one before: it is number %u of cluster %s",
 			head->number, head->cluster);
 	}
-	if (head->size > finding->left || (backup->is_folder && head->size < finding->left)) {
+	if (head->size > finding->left || (backup->is_dir && head->size < finding->left)) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
 			"it has %" PRIu64 " bytes instead of %" PRIu64, finding->left, head->size);
 	}
@@ -197,7 +197,7 @@ static rt_err backup_find_part(struct ps_backup *backup, struct rt_errinfo *info
 	finding.fd = open(part->path, O_RDONLY | O_CLOEXEC);
 	if (finding.fd < 0 || fstat(finding.fd, &file) != 0) {
 		err = errno == ENOENT ? err : ps_file_failed(info, "open", part->path, -errno);
-	} else if ((uint64_t)file.st_size > part->at || backup->is_folder) {
+	} else if ((uint64_t)file.st_size > part->at || backup->is_dir) {
 		finding.left = (uint64_t)file.st_size - part->at;
 		err = finding_read(&finding, info);
 		backup->unfinished = err == RT_E_AGAIN;
@@ -245,7 +245,7 @@ static rt_err backup_count_files(struct ps_backup *backup, uint64_t *out, struct
 rt_err ps_backup_load(struct ps_backup *backup, uint32_t most, struct rt_errinfo *info)
 {
 	uint64_t highest = 0;
-	rt_err err = backup->is_folder ? backup_count_files(backup, &highest, info) : RT_OK;
+	rt_err err = backup->is_dir ? backup_count_files(backup, &highest, info) : RT_OK;
 	while (err == RT_OK && backup->part_count < most) {
 		err = backup_find_part(backup, info);
 	}

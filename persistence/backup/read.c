@@ -26,7 +26,7 @@ static rt_err block_open_file(
 {
 	struct ps_backup_files *files = backup->files;
 	RT_ASSERT(files->next.path == NULL);
-	if (files->fd >= 0 && (files->part == part->number || !backup->is_folder)) {
+	if (files->fd >= 0 && (files->part == part->number || !backup->is_dir)) {
 		return RT_OK;
 	}
 	if (files->fd >= 0) {

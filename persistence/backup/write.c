@@ -26,24 +26,23 @@ static bool writing_names_a_file(const char *path)
 }
 
 /* malloc'd. */
-static char *writing_folder_of(const struct ps_backup *backup)
+static char *writing_dir_of(const struct ps_backup *backup)
 {
 	const char *slash = strrchr(backup->path, '/');
-	return RT_MUST(backup->is_folder ? strdup(backup->path)
-		       : slash == NULL   ? strdup(".")
+	return RT_MUST(backup->is_dir  ? strdup(backup->path)
+		       : slash == NULL ? strdup(".")
 				       : strndup(backup->path, (size_t)(slash - backup->path) + 1));
 }
 
 static rt_err writing_lock(struct ps_backup *backup, struct rt_errinfo *info)
 {
 	struct ps_backup_files *files = backup->files;
-	char *folder = writing_folder_of(backup);
-	rt_err err = ps_dir_make(folder, info);
-	free(folder);
+	char *dir = writing_dir_of(backup);
+	rt_err err = ps_dir_make(dir, info);
+	free(dir);
 	RT_TRY(err);
 	/* NFS locks only what is open for writing, so a folder has a file for that. */
-	char *path =
-		backup->is_folder ? ps_path(backup->path, "lock") : ps_joined(backup->path, "");
+	char *path = backup->is_dir ? ps_path(backup->path, "lock") : ps_concat(backup->path, "");
 	files->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (files->lock < 0 || flock(files->lock, LOCK_EX | LOCK_NB) != 0) {
 		err = errno == EWOULDBLOCK
@@ -132,7 +131,7 @@ rt_err ps_backup_begin(
 	files->next = ps_backup_next_part(backup);
 	files->packer = files->packer != NULL ? files->packer : RT_MUST(ZSTD_createCCtx());
 	char *path =
-		backup->is_folder ? ps_path(backup->path, UNFINISHED) : ps_joined(backup->path, "");
+		backup->is_dir ? ps_path(backup->path, UNFINISHED) : ps_concat(backup->path, "");
 	files->fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	rt_err err = files->fd >= 0 && ftruncate(files->fd, (off_t)files->next.at) == 0
 			     ? ps_file_sync(files->fd, path, info)
@@ -149,7 +148,7 @@ void ps_backup_give_up(struct ps_backup *backup)
 		return;
 	}
 	/* What stays if this fails is not finished, and so counts as absent. */
-	bool gone = backup->is_folder
+	bool gone = backup->is_dir
 			    ? ps_file_remove(backup->path, UNFINISHED, NULL) == RT_OK
 			    : files->fd >= 0 && ftruncate(files->fd, (off_t)files->next.at) == 0;
 	RT_MAYBE(gone);
@@ -212,13 +211,12 @@ rt_err ps_backup_add(
 
 static rt_err writing_name(const struct ps_backup *backup, struct rt_errinfo *info)
 {
-	char *folder = writing_folder_of(backup);
-	char *unfinished = ps_path(folder, UNFINISHED);
-	rt_err err = backup->is_folder
-			     ? ps_dir_rename(folder, unfinished, backup->files->next.path, info)
-			     : ps_dir_sync(folder, info);
+	char *dir = writing_dir_of(backup);
+	char *unfinished = ps_path(dir, UNFINISHED);
+	rt_err err = backup->is_dir ? ps_dir_rename(dir, unfinished, backup->files->next.path, info)
+				    : ps_dir_sync(dir, info);
 	free(unfinished);
-	free(folder);
+	free(dir);
 	return err;
 }
 

@@ -144,7 +144,7 @@ rt_err ps_meta_carry(const struct ps_settings_place *from, const struct ps_setti
 rt_err ps_view_connect(struct ps_view *view, struct rt_errinfo *info);
 /* Of a write: RT_E_INVAL is for what stands in the rows alone; what else the database refuses is
  * its own trouble, RT_E_UNAVAILABLE. */
-rt_err ps_view_blame(const struct ps_view *view, rt_err err);
+rt_err ps_view_classify_error(const struct ps_view *view, rt_err err);
 /* The database's transaction is open from here on. */
 rt_err ps_view_enter(struct ps_view *view, struct rt_errinfo *info);
 

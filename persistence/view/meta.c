@@ -70,7 +70,7 @@ rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info)
 			2, info));
 	}
 	if (building) {
-		ps_fold_watch(&view->tx.fold);
+		ps_write_set_watch(&view->tx.write_set);
 	}
 	return RT_OK;
 }

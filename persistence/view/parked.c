@@ -30,7 +30,7 @@ rt_err ps_view_park(
 		.parameters = values,
 		.count = sizeof(values) / sizeof(values[0])};
 	RT_TRY(ps_view_enter(view, info));
-	return ps_view_blame(view, ps_sql_run(view->sql, &query, info));
+	return ps_view_classify_error(view, ps_sql_run(view->sql, &query, info));
 }
 
 rt_err ps_view_unpark(struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t index)

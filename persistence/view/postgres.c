@@ -184,7 +184,7 @@ static rt_err postgres_reopen(struct ps_view *view, struct rt_errinfo *info)
 {
 	rt_err err = connect_for(view, info);
 	/* Another builder may have had the lock meanwhile, and written rows. */
-	ps_fold_unwatch(&view->tx.fold);
+	ps_write_set_unwatch(&view->tx.write_set);
 	if (err == RT_OK && view->phase != PS_PHASE_LIVE) {
 		err = lock_build(view, info);
 	}

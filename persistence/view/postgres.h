@@ -61,6 +61,6 @@ rt_err ps_catalog_enter(struct ps_sql *sql, const char *projection, uint64_t gen
 
 /* In ps_sql_ops. */
 rt_err ps_postgres_write(struct ps_sql *sql, const struct ps_view_table *table, enum ps_write how,
-	struct ps_fold_row *const *rows, size_t count, struct rt_errinfo *info);
+	struct ps_write_set_row *const *rows, size_t count, struct rt_errinfo *info);
 
 #endif

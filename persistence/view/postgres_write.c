@@ -37,7 +37,7 @@ static void put_value(struct pr_buffer *out, const struct troupe_value *value)
 }
 
 static void put_column(struct pr_buffer *out, const struct ps_view_table *table, uint32_t column,
-	struct ps_fold_row *const *rows, size_t count)
+	struct ps_write_set_row *const *rows, size_t count)
 {
 	*out = (struct pr_buffer){.limit = BYTES_MAX};
 	put_head(out, table->declared->columns[column].type, count);
@@ -75,7 +75,7 @@ static void postgres_bulk_put_row(
 }
 
 /* A COPY that was begun has to be ended, so what went wrong is told at the end. */
-static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_fold_row *const *rows,
+static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_write_set_row *const *rows,
 	size_t count, struct rt_errinfo *info)
 {
 	/* Signature, no flags, no extension; the end is a row of -1 columns. */
@@ -104,7 +104,7 @@ static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_fold_row
 
 /* The next arrays are made while the server works on the ones before. */
 rt_err ps_postgres_write(struct ps_sql *sql, const struct ps_view_table *table, enum ps_write how,
-	struct ps_fold_row *const *rows, size_t count, struct rt_errinfo *info)
+	struct ps_write_set_row *const *rows, size_t count, struct rt_errinfo *info)
 {
 	struct pr_buffer arrays[COLUMNS_MAX];
 	uint32_t columns = how == PS_WRITE_DELETE ? table->key_count : table->column_count;

@@ -172,7 +172,7 @@ static rt_err view_query_explain(
 	for (; at != NULL && at->name != NULL && asked.count < PARAMETERS_MAX; at++) {
 		values[asked.count++] = samples[at->type];
 	}
-	char *sql = ps_joined("EXPLAIN ", query->sql);
+	char *sql = ps_concat("EXPLAIN ", query->sql);
 	asked.text = sql;
 	rt_err err = query_reads(query->sql)
 			     ? ps_sql_run(view->sql, &asked, info)

@@ -278,7 +278,7 @@ void ps_schema_init(struct ps_view_schema *schema, enum ps_dialect dialect,
 	}
 	schema->create = schema_take(&create);
 	schema->indexes = schema_take(&indexes);
-	schema->declaration = ps_joined(schema->create, schema->indexes);
+	schema->declaration = ps_concat(schema->create, schema->indexes);
 }
 
 void ps_schema_done(struct ps_view_schema *schema)

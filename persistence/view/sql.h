@@ -31,7 +31,7 @@ struct ps_sql_ops {
 	/* Statements with semicolons, without parameters and rows. */
 	rt_err (*script)(struct ps_sql *sql, const char *text, struct rt_errinfo *info);
 	rt_err (*write)(struct ps_sql *sql, const struct ps_view_table *table, enum ps_write how,
-		struct ps_fold_row *const *rows, size_t count, struct rt_errinfo *info);
+		struct ps_write_set_row *const *rows, size_t count, struct rt_errinfo *info);
 	void (*rollback)(struct ps_sql *sql); /* fine when nothing is open */
 	void (*close)(struct ps_sql *sql);
 };

@@ -428,7 +428,7 @@ static rt_err sqlite_snapshot(
 	reader->empty = false;
 	RT_TRY(sqlite_follow(reader, info));
 	RT_TRY(ps_sql_script(reader->sql, "BEGIN", info));
-	ps_sqlite_guard(reader->sql, rt_clock_now_ns() + (uint64_t)timeout_ms * 1000000u + 1);
+	ps_sqlite_restrict(reader->sql, rt_clock_now_ns() + (uint64_t)timeout_ms * 1000000u + 1);
 	return RT_OK;
 }
 
@@ -443,7 +443,7 @@ static rt_err sqlite_in_use(
 static void sqlite_release_reader(struct ps_view_reader *reader)
 {
 	if (reader->sql != NULL) {
-		ps_sqlite_guard(reader->sql, 0);
+		ps_sqlite_restrict(reader->sql, 0);
 		reader->sql->ops->rollback(reader->sql);
 		if (reader->sql->lost) {
 			ps_sql_close(&reader->sql);

@@ -20,7 +20,7 @@ rt_err ps_sqlite_open(
 	const char *path, enum ps_sqlite_mode mode, struct ps_sql **out, struct rt_errinfo *info);
 /* Only single statements that read are let through, and not beyond the deadline (rt_clock_now_ns);
  * 0: everything again. */
-void ps_sqlite_guard(struct ps_sql *sql, uint64_t deadline_ns);
+void ps_sqlite_restrict(struct ps_sql *sql, uint64_t deadline_ns);
 
 /* ---- DIR/NAME ---- */
 /* view-<n>.db is complete; build-<n>.db is one that nobody can use but its builder. CURRENT names

@@ -124,7 +124,7 @@ rt_err ps_view_file_remove(
 	char *path = ps_view_file(dir, kind, generation);
 	rt_err err = RT_OK;
 	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]) && err == RT_OK; i++) {
-		char *one = ps_joined(path, ends[i]);
+		char *one = ps_concat(path, ends[i]);
 		if (unlink(one) != 0 && errno != ENOENT) {
 			err = ps_file_failed(info, "remove", one, -errno);
 		}
@@ -291,7 +291,7 @@ static rt_err sqlite_files_measure(void *arg, const char *kind, uint64_t number)
 	char *path = ps_view_file(measure->dir, kind, number);
 	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
 		struct stat file;
-		char *one = ps_joined(path, ends[i]);
+		char *one = ps_concat(path, ends[i]);
 		*sum += stat(one, &file) == 0 ? (uint64_t)file.st_size : 0;
 		free(one);
 	}

@@ -295,7 +295,8 @@ static rt_err sqlite_sql_write_row(struct sqlite *sqlite, sqlite3_stmt *stmt,
 }
 
 static rt_err sqlite_sql_write_rows(struct ps_sql *sql, const struct ps_view_table *table,
-	enum ps_write how, struct ps_fold_row *const *rows, size_t count, struct rt_errinfo *info)
+	enum ps_write how, struct ps_write_set_row *const *rows, size_t count,
+	struct rt_errinfo *info)
 {
 	struct sqlite *sqlite = sqlite_sql_from(sql);
 	sqlite3_stmt *stmt;
@@ -359,7 +360,7 @@ static int sqlite_sql_late(void *arg)
 	return sqlite->guarded && rt_clock_now_ns() > sqlite->deadline_ns;
 }
 
-void ps_sqlite_guard(struct ps_sql *sql, uint64_t deadline_ns)
+void ps_sqlite_restrict(struct ps_sql *sql, uint64_t deadline_ns)
 {
 	struct sqlite *sqlite = sqlite_sql_from(sql);
 	sqlite->guarded = deadline_ns != 0;
@@ -407,7 +408,7 @@ static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 static bool log_left(const char *path)
 {
 	uv_fs_t req;
-	char *log = ps_joined(path, "-wal");
+	char *log = ps_concat(path, "-wal");
 	bool left = uv_fs_stat(NULL, &req, log, NULL) == 0 && req.statbuf.st_size > 0;
 	uv_fs_req_cleanup(&req);
 	free(log);

@@ -26,7 +26,7 @@ bool troupe_tx_fail(struct troupe_tx *tx, const char *format, ...)
 static bool no_memory(struct troupe_tx *tx)
 {
 	troupe_tx_fail(
-		tx, "out of memory, or the transaction is over %zu MiB", PS_FOLD_BYTES >> 20);
+		tx, "out of memory, or the transaction is over %zu MiB", PS_WRITE_SET_BYTES >> 20);
 	tx->unavailable = true;
 	return false;
 }
@@ -75,11 +75,11 @@ static const struct ps_view_table *tx_checked(
 	return table;
 }
 
-static struct ps_fold_row *tx_row_of(
+static struct ps_write_set_row *tx_row_of(
 	struct troupe_tx *tx, uint32_t table, const struct troupe_value *key)
 {
-	struct ps_fold_row *row = ps_fold_row(&tx->fold, table, key);
-	if (row == NULL || !ps_fold_save(&tx->fold, table, row)) {
+	struct ps_write_set_row *row = ps_write_set_row(&tx->write_set, table, key);
+	if (row == NULL || !ps_write_set_save(&tx->write_set, table, row)) {
 		no_memory(tx);
 		return NULL;
 	}
@@ -93,12 +93,12 @@ static bool tx_merge(struct troupe_tx *tx, const struct ps_view_table *table,
 	for (uint32_t i = table->key_count; i < table->column_count; i++) {
 		const struct troupe_column *column = &table->declared->columns[i];
 		const void *before = values[i].type >= TROUPE_TEXT ? values[i].bytes.data : NULL;
-		if (ps_fold_merge(column->rule, &values[i], next[i]) != RT_OK) {
+		if (ps_write_set_merge(column->rule, &values[i], next[i]) != RT_OK) {
 			return troupe_tx_fail(tx, "table %s: column %s: the sum overflows",
 				table->declared->name, column->name);
 		}
 		bool taken = values[i].type >= TROUPE_TEXT && values[i].bytes.data != before;
-		if (taken && !ps_fold_keep(&tx->fold, &values[i])) {
+		if (taken && !ps_write_set_keep(&tx->write_set, &values[i])) {
 			return no_memory(tx);
 		}
 	}
@@ -106,11 +106,11 @@ static bool tx_merge(struct troupe_tx *tx, const struct ps_view_table *table,
 }
 
 static bool tx_replace(struct troupe_tx *tx, const struct ps_view_table *table,
-	struct ps_fold_row *row, const struct troupe_value *values)
+	struct ps_write_set_row *row, const struct troupe_value *values)
 {
 	for (uint32_t i = table->key_count; i < table->column_count; i++) {
 		row->values[i] = values[i];
-		if (!ps_fold_keep(&tx->fold, &row->values[i])) {
+		if (!ps_write_set_keep(&tx->write_set, &row->values[i])) {
 			return no_memory(tx);
 		}
 	}
@@ -120,7 +120,7 @@ static bool tx_replace(struct troupe_tx *tx, const struct ps_view_table *table,
 bool troupe_tx_put(struct troupe_tx *tx, uint32_t index, const struct troupe_value *values)
 {
 	const struct ps_view_table *table = tx_checked(tx, index, values, false);
-	struct ps_fold_row *row = table == NULL ? NULL : tx_row_of(tx, index, values);
+	struct ps_write_set_row *row = table == NULL ? NULL : tx_row_of(tx, index, values);
 	if (row == NULL) {
 		return false;
 	}
@@ -140,7 +140,7 @@ bool troupe_tx_put(struct troupe_tx *tx, uint32_t index, const struct troupe_val
 bool troupe_tx_delete(struct troupe_tx *tx, uint32_t index, const struct troupe_value *key)
 {
 	const struct ps_view_table *table = tx_checked(tx, index, key, true);
-	struct ps_fold_row *row = table == NULL ? NULL : tx_row_of(tx, index, key);
+	struct ps_write_set_row *row = table == NULL ? NULL : tx_row_of(tx, index, key);
 	if (row == NULL) {
 		return false;
 	}
@@ -150,7 +150,7 @@ bool troupe_tx_delete(struct troupe_tx *tx, uint32_t index, const struct troupe_
 }
 
 /* The database's row, into the fold's: what was put in this transaction is merged into it. */
-static bool tx_look_up(struct troupe_tx *tx, uint32_t index, struct ps_fold_row *row)
+static bool tx_look_up(struct troupe_tx *tx, uint32_t index, struct ps_write_set_row *row)
 {
 	const struct ps_view_table *table = &tx->schema->tables[index];
 	struct troupe_value stored[64] = {{0}};
@@ -183,7 +183,7 @@ int troupe_tx_get(struct troupe_tx *tx, uint32_t index, const struct troupe_valu
 	struct troupe_value *out_row)
 {
 	const struct ps_view_table *table = tx_checked(tx, index, key, true);
-	struct ps_fold_row *row = table == NULL ? NULL : tx_row_of(tx, index, key);
+	struct ps_write_set_row *row = table == NULL ? NULL : tx_row_of(tx, index, key);
 	if (row == NULL) {
 		return -1;
 	}

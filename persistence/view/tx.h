@@ -10,7 +10,7 @@
 #define PS_TX_FAILURE 512
 
 struct troupe_tx {
-	struct ps_fold fold;
+	struct ps_write_set write_set;
 	const struct ps_view_schema *schema;
 	/* Reads the row of a key: fills values (kept in the fold) and sets *out_found. */
 	rt_err (*load)(void *arg, uint32_t table, const struct troupe_value *key,

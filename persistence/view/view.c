@@ -57,7 +57,7 @@ static struct ps_view *view_make(
 	view->moved = RT_MUST(calloc(options->shard_count, sizeof(*view->moved)));
 	ps_schema_init(&view->schema, backend->dialect, options->projection);
 	view->tx = (struct troupe_tx){.schema = &view->schema, .load = view_load, .arg = view};
-	ps_fold_init(&view->tx.fold, &view->schema);
+	ps_write_set_init(&view->tx.write_set, &view->schema);
 	return view;
 }
 
@@ -125,7 +125,7 @@ void ps_view_close(struct ps_view *view)
 	}
 	ps_view_rollback(view);
 	view->backend->close(view);
-	ps_fold_done(&view->tx.fold);
+	ps_write_set_done(&view->tx.write_set);
 	ps_schema_done(&view->schema);
 	free(view->advanced);
 	free(view->marks);
@@ -171,7 +171,7 @@ rt_err ps_view_begin(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_ASSERT(!view->begun);
 	RT_TRY(view_usable(view, info));
-	ps_fold_reset(&view->tx.fold);
+	ps_write_set_reset(&view->tx.write_set);
 	ps_view_mark(view);
 	view->begun = true;
 	return RT_OK;
@@ -194,14 +194,14 @@ bool ps_view_unavailable(const struct ps_view *view)
 
 void ps_view_mark(struct ps_view *view)
 {
-	ps_fold_mark(&view->tx.fold);
+	ps_write_set_mark(&view->tx.write_set);
 	view->tx.failed = view->tx.unavailable = false;
 	view->tx.failure[0] = '\0';
 }
 
 void ps_view_undo(struct ps_view *view)
 {
-	ps_fold_undo(&view->tx.fold);
+	ps_write_set_undo(&view->tx.write_set);
 	view->tx.failed = false; /* the text stays for ps_view_failure */
 }
 
@@ -246,8 +246,8 @@ static bool view_take_row(void *arg, const struct ps_view_row *row)
 	wanted->found = wanted->kept = true;
 	for (uint32_t i = 0; i < wanted->count; i++) {
 		wanted->values[i] = row->values[i];
-		wanted->kept =
-			wanted->kept && ps_fold_keep(&wanted->view->tx.fold, &wanted->values[i]);
+		wanted->kept = wanted->kept &&
+			       ps_write_set_keep(&wanted->view->tx.write_set, &wanted->values[i]);
 	}
 	return true;
 }
@@ -287,7 +287,8 @@ static rt_err write_table(struct ps_view *view, uint32_t index, struct rt_errinf
 	rt_err err = RT_OK;
 	for (uint32_t how = 0; how < PS_WRITES && err == RT_OK; how++) {
 		size_t count;
-		struct ps_fold_row **rows = ps_fold_rows(&view->tx.fold, index, how, &count);
+		struct ps_write_set_row **rows =
+			ps_write_set_rows(&view->tx.write_set, index, how, &count);
 		if (count == SIZE_MAX) {
 			return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 		}
@@ -302,7 +303,7 @@ static rt_err write_table(struct ps_view *view, uint32_t index, struct rt_errinf
 	return err == RT_OK ? RT_OK : tell_table(table, err, info);
 }
 
-rt_err ps_view_blame(const struct ps_view *view, rt_err err)
+rt_err ps_view_classify_error(const struct ps_view *view, rt_err err)
 {
 	return err == RT_E_INVAL && view->sql->blameless ? RT_E_UNAVAILABLE : err;
 }
@@ -343,7 +344,7 @@ rt_err ps_view_commit(struct ps_view *view, struct rt_errinfo *info)
 	if (view->in_db) {
 		err = ps_sql_end(view->sql, err, info);
 	}
-	err = failed ? err : ps_view_blame(view, err);
+	err = failed ? err : ps_view_classify_error(view, err);
 	view_end(view);
 	return err == RT_OK ? RT_OK
 			    : rt_errinfo_wrap(info, err, "view of %s", view->projection->name);
@@ -408,7 +409,7 @@ rt_err ps_view_seal(struct ps_view *view, struct rt_errinfo *info)
 	RT_TRY(view_usable(view, info));
 	RT_TRY(view->backend->seal(view, info));
 	view->phase = PS_PHASE_SEALED;
-	ps_fold_unwatch(&view->tx.fold);
+	ps_write_set_unwatch(&view->tx.write_set);
 	return RT_OK;
 }
 

@@ -12,30 +12,30 @@
 #define BLOCK_BYTES ((size_t)256 * 1024)
 #define SEEN_BITS   21u /* of 2^n words; up to ten million keys few are taken for seen wrongly */
 
-void ps_fold_init(struct ps_fold *fold, const struct ps_view_schema *schema)
+void ps_write_set_init(struct ps_write_set *write_set, const struct ps_view_schema *schema)
 {
-	*fold = (struct ps_fold){.table_count = schema->table_count, .mark = 1};
-	rt_arena_init(&fold->arena, BLOCK_BYTES, PS_FOLD_BYTES);
-	fold->tables = RT_MUST(calloc(schema->table_count + 1, sizeof(*fold->tables)));
+	*write_set = (struct ps_write_set){.table_count = schema->table_count, .mark = 1};
+	rt_arena_init(&write_set->arena, BLOCK_BYTES, PS_WRITE_SET_BYTES);
+	write_set->tables = RT_MUST(calloc(schema->table_count + 1, sizeof(*write_set->tables)));
 	for (uint32_t i = 0; i < schema->table_count; i++) {
-		fold->tables[i].table = &schema->tables[i];
+		write_set->tables[i].table = &schema->tables[i];
 	}
 }
 
-void ps_fold_done(struct ps_fold *fold)
+void ps_write_set_done(struct ps_write_set *write_set)
 {
-	for (uint32_t i = 0; i < fold->table_count; i++) {
-		free(fold->tables[i].slots);
+	for (uint32_t i = 0; i < write_set->table_count; i++) {
+		free(write_set->tables[i].slots);
 	}
-	free(fold->tables);
-	free(fold->undo);
-	free(fold->undo_values);
-	ps_fold_unwatch(fold);
-	rt_arena_done(&fold->arena);
-	*fold = (struct ps_fold){0};
+	free(write_set->tables);
+	free(write_set->undo);
+	free(write_set->undo_values);
+	ps_write_set_unwatch(write_set);
+	rt_arena_done(&write_set->arena);
+	*write_set = (struct ps_write_set){0};
 }
 
-static void table_reset(struct ps_fold_table *table)
+static void table_reset(struct ps_write_set_table *table)
 {
 	if (table->slot_count > SLOTS_KEPT) {
 		free(table->slots);
@@ -43,64 +43,64 @@ static void table_reset(struct ps_fold_table *table)
 		table->slot_count = 0;
 	}
 	if (table->row_count > 0 && table->slots != NULL) {
-		memset(table->slots, 0, table->slot_count * sizeof(struct ps_fold_row *));
+		memset(table->slots, 0, table->slot_count * sizeof(struct ps_write_set_row *));
 	}
 	table->row_count = 0;
 }
 
-void ps_fold_reset(struct ps_fold *fold)
+void ps_write_set_reset(struct ps_write_set *write_set)
 {
-	for (uint32_t i = 0; i < fold->table_count; i++) {
-		table_reset(&fold->tables[i]);
+	for (uint32_t i = 0; i < write_set->table_count; i++) {
+		table_reset(&write_set->tables[i]);
 	}
-	rt_arena_reset(&fold->arena);
-	ps_fold_mark(fold);
+	rt_arena_reset(&write_set->arena);
+	ps_write_set_mark(write_set);
 }
 
-void ps_fold_mark(struct ps_fold *fold)
+void ps_write_set_mark(struct ps_write_set *write_set)
 {
-	fold->mark++;
-	fold->undo_count = 0;
-	fold->undo_value_count = 0;
+	write_set->mark++;
+	write_set->undo_count = 0;
+	write_set->undo_value_count = 0;
 }
 
-void ps_fold_undo(struct ps_fold *fold)
+void ps_write_set_undo(struct ps_write_set *write_set)
 {
-	while (fold->undo_count > 0) {
-		const struct ps_undo *undo = &fold->undo[--fold->undo_count];
+	while (write_set->undo_count > 0) {
+		const struct ps_undo *undo = &write_set->undo[--write_set->undo_count];
 		undo->row->state = undo->state;
 		undo->row->dirty = undo->dirty;
-		memcpy(undo->row->values, fold->undo_values + undo->values,
+		memcpy(undo->row->values, write_set->undo_values + undo->values,
 			undo->column_count * sizeof(struct troupe_value));
 	}
-	ps_fold_mark(fold);
+	ps_write_set_mark(write_set);
 }
 
-bool ps_fold_save(struct ps_fold *fold, uint32_t table, struct ps_fold_row *row)
+bool ps_write_set_save(struct ps_write_set *write_set, uint32_t table, struct ps_write_set_row *row)
 {
-	uint32_t columns = fold->tables[table].table->column_count;
-	if (row->saved == fold->mark) {
+	uint32_t columns = write_set->tables[table].table->column_count;
+	if (row->saved == write_set->mark) {
 		return true;
 	}
-	if (!RT_ARRAY_RESERVE(fold->undo, fold->undo_cap, fold->undo_count + 1) ||
-		!RT_ARRAY_RESERVE(fold->undo_values, fold->undo_value_cap,
-			fold->undo_value_count + columns)) {
+	if (!RT_ARRAY_RESERVE(write_set->undo, write_set->undo_cap, write_set->undo_count + 1) ||
+		!RT_ARRAY_RESERVE(write_set->undo_values, write_set->undo_value_cap,
+			write_set->undo_value_count + columns)) {
 		return false;
 	}
-	fold->undo[fold->undo_count++] = (struct ps_undo){.row = row,
+	write_set->undo[write_set->undo_count++] = (struct ps_undo){.row = row,
 		.column_count = columns,
 		.state = row->state,
 		.dirty = row->dirty,
-		.values = fold->undo_value_count};
-	memcpy(fold->undo_values + fold->undo_value_count, row->values,
+		.values = write_set->undo_value_count};
+	memcpy(write_set->undo_values + write_set->undo_value_count, row->values,
 		columns * sizeof(struct troupe_value));
-	fold->undo_value_count += columns;
-	row->saved = fold->mark;
+	write_set->undo_value_count += columns;
+	row->saved = write_set->mark;
 	return true;
 }
 
 /* ---- the hash table ---- */
-static uint64_t fold_hash_key(const struct troupe_value *key, uint32_t count)
+static uint64_t write_set_hash_key(const struct troupe_value *key, uint32_t count)
 {
 	uint64_t hash = 0;
 	for (uint32_t i = 0; i < count; i++) {
@@ -133,26 +133,27 @@ static int compare_key(const struct troupe_value *a, const struct troupe_value *
 }
 
 /* ---- keys that were seen ---- */
-void ps_fold_watch(struct ps_fold *fold)
+void ps_write_set_watch(struct ps_write_set *write_set)
 {
-	ps_fold_unwatch(fold); /* the tables may have been made twice: a commit can fail */
-	fold->seen = RT_MUST(calloc((size_t)1 << SEEN_BITS, sizeof(*fold->seen)));
+	ps_write_set_unwatch(
+		write_set); /* the tables may have been made twice: a commit can fail */
+	write_set->seen = RT_MUST(calloc((size_t)1 << SEEN_BITS, sizeof(*write_set->seen)));
 }
 
-void ps_fold_unwatch(struct ps_fold *fold)
+void ps_write_set_unwatch(struct ps_write_set *write_set)
 {
-	free(fold->seen);
-	fold->seen = NULL;
+	free(write_set->seen);
+	write_set->seen = NULL;
 }
 
 /* A Bloom filter whose bits for one key are in one word. */
-static bool fold_is_fresh(struct ps_fold *fold, uint32_t table, uint64_t hash)
+static bool write_set_is_fresh(struct ps_write_set *write_set, uint32_t table, uint64_t hash)
 {
-	if (fold->seen == NULL) {
+	if (write_set->seen == NULL) {
 		return false;
 	}
 	hash = rt_hash_mix(hash + table);
-	uint64_t *word = &fold->seen[hash >> (64 - SEEN_BITS)];
+	uint64_t *word = &write_set->seen[hash >> (64 - SEEN_BITS)];
 	uint64_t bits = UINT64_C(1) << (hash & 63) | UINT64_C(1) << (hash >> 6 & 63) |
 			UINT64_C(1) << (hash >> 12 & 63);
 	bool fresh = (*word & bits) != bits;
@@ -162,12 +163,12 @@ static bool fold_is_fresh(struct ps_fold *fold, uint32_t table, uint64_t hash)
 
 /* ---- rows ---- */
 /* The slot of the row, or the free one where it belongs. */
-static struct ps_fold_row **fold_slot_of(
-	const struct ps_fold_table *table, uint64_t hash, const struct troupe_value *key)
+static struct ps_write_set_row **write_set_slot_of(
+	const struct ps_write_set_table *table, uint64_t hash, const struct troupe_value *key)
 {
 	size_t at = hash & (table->slot_count - 1);
 	for (;; at = (at + 1) & (table->slot_count - 1)) {
-		struct ps_fold_row *row = table->slots[at];
+		struct ps_write_set_row *row = table->slots[at];
 		if (row == NULL || (row->hash == hash && compare_key(row->values, key,
 								 table->table->key_count) == 0)) {
 			return &table->slots[at];
@@ -175,21 +176,21 @@ static struct ps_fold_row **fold_slot_of(
 	}
 }
 
-static bool fold_grow(struct ps_fold_table *table)
+static bool write_set_grow(struct ps_write_set_table *table)
 {
 	if (table->row_count * 2 < table->slot_count) {
 		return true;
 	}
-	struct ps_fold_table bigger = *table;
+	struct ps_write_set_table bigger = *table;
 	bigger.slot_count = table->slot_count == 0 ? SLOTS_FIRST : table->slot_count * 2;
-	bigger.slots = calloc(bigger.slot_count, sizeof(struct ps_fold_row *));
+	bigger.slots = calloc(bigger.slot_count, sizeof(struct ps_write_set_row *));
 	if (bigger.slots == NULL) {
 		return false;
 	}
 	for (size_t i = 0; i < table->slot_count; i++) {
-		struct ps_fold_row *row = table->slots[i];
+		struct ps_write_set_row *row = table->slots[i];
 		if (row != NULL) {
-			*fold_slot_of(&bigger, row->hash, row->values) = row;
+			*write_set_slot_of(&bigger, row->hash, row->values) = row;
 		}
 	}
 	free(table->slots);
@@ -197,50 +198,50 @@ static bool fold_grow(struct ps_fold_table *table)
 	return true;
 }
 
-bool ps_fold_keep(struct ps_fold *fold, struct troupe_value *value)
+bool ps_write_set_keep(struct ps_write_set *write_set, struct troupe_value *value)
 {
 	if (value->type == TROUPE_TEXT || value->type == TROUPE_BLOB) {
 		value->bytes.data =
-			rt_arena_copy(&fold->arena, value->bytes.data, value->bytes.size);
+			rt_arena_copy(&write_set->arena, value->bytes.data, value->bytes.size);
 		return value->bytes.data != NULL;
 	}
 	return true;
 }
 
-static struct ps_fold_row *make_row(
-	struct ps_fold *fold, const struct ps_view_table *table, const struct troupe_value *key)
+static struct ps_write_set_row *make_row(struct ps_write_set *write_set,
+	const struct ps_view_table *table, const struct troupe_value *key)
 {
-	struct ps_fold_row *row = rt_arena_alloc(
-		&fold->arena, sizeof(*row) + table->column_count * sizeof(struct troupe_value));
+	struct ps_write_set_row *row = rt_arena_alloc(&write_set->arena,
+		sizeof(*row) + table->column_count * sizeof(struct troupe_value));
 	if (row == NULL) {
 		return NULL;
 	}
 	memset(row, 0, sizeof(*row) + table->column_count * sizeof(struct troupe_value));
 	for (uint32_t i = 0; i < table->key_count; i++) {
 		row->values[i] = key[i];
-		if (!ps_fold_keep(fold, &row->values[i])) {
+		if (!ps_write_set_keep(write_set, &row->values[i])) {
 			return NULL;
 		}
 	}
 	return row;
 }
 
-struct ps_fold_row *ps_fold_row(
-	struct ps_fold *fold, uint32_t table, const struct troupe_value *key)
+struct ps_write_set_row *ps_write_set_row(
+	struct ps_write_set *write_set, uint32_t table, const struct troupe_value *key)
 {
-	struct ps_fold_table *in = &fold->tables[table];
-	if (!fold_grow(in)) {
+	struct ps_write_set_table *in = &write_set->tables[table];
+	if (!write_set_grow(in)) {
 		return NULL;
 	}
-	uint64_t hash = fold_hash_key(key, in->table->key_count);
-	struct ps_fold_row **slot = fold_slot_of(in, hash, key);
+	uint64_t hash = write_set_hash_key(key, in->table->key_count);
+	struct ps_write_set_row **slot = write_set_slot_of(in, hash, key);
 	if (*slot == NULL) {
-		struct ps_fold_row *row = make_row(fold, in->table, key);
+		struct ps_write_set_row *row = make_row(write_set, in->table, key);
 		if (row == NULL) {
 			return NULL;
 		}
 		row->hash = hash;
-		row->fresh = fold_is_fresh(fold, table, hash);
+		row->fresh = write_set_is_fresh(write_set, table, hash);
 		*slot = row;
 		in->row_count++;
 	}
@@ -248,7 +249,7 @@ struct ps_fold_row *ps_fold_row(
 }
 
 /* ---- rules ---- */
-static rt_err fold_add(struct troupe_value *at, struct troupe_value next)
+static rt_err write_set_add(struct troupe_value *at, struct troupe_value next)
 {
 	RT_ASSERT(at->type == next.type);
 	if (at->type == TROUPE_INTEGER) {
@@ -266,12 +267,12 @@ static rt_err fold_add(struct troupe_value *at, struct troupe_value next)
 	return RT_OK;
 }
 
-static bool fold_larger(const struct troupe_value *a, const struct troupe_value *b)
+static bool write_set_larger(const struct troupe_value *a, const struct troupe_value *b)
 {
 	return a->type == TROUPE_INTEGER ? a->integer > b->integer : a->real > b->real;
 }
 
-rt_err ps_fold_merge(enum troupe_rule rule, struct troupe_value *at, struct troupe_value next)
+rt_err ps_write_set_merge(enum troupe_rule rule, struct troupe_value *at, struct troupe_value next)
 {
 	if (rule == TROUPE_SET || at->type == TROUPE_NULL) {
 		*at = next;
@@ -281,9 +282,9 @@ rt_err ps_fold_merge(enum troupe_rule rule, struct troupe_value *at, struct trou
 		return RT_OK;
 	}
 	if (rule == TROUPE_ADD) {
-		return fold_add(at, next);
+		return write_set_add(at, next);
 	}
-	if (rule == TROUPE_MAX ? fold_larger(&next, at) : fold_larger(at, &next)) {
+	if (rule == TROUPE_MAX ? write_set_larger(&next, at) : write_set_larger(at, &next)) {
 		*at = next;
 	}
 	return RT_OK;
@@ -291,7 +292,7 @@ rt_err ps_fold_merge(enum troupe_rule rule, struct troupe_value *at, struct trou
 
 /* ---- what is to be written ---- */
 /* How a row is to be written; PS_WRITES: not at all. */
-static enum ps_write way_of(const struct ps_fold_row *row)
+static enum ps_write way_of(const struct ps_write_set_row *row)
 {
 	switch (row->state) {
 	case PS_ROW_MERGE:
@@ -314,21 +315,21 @@ static enum ps_write way_of(const struct ps_fold_row *row)
 
 static int by_key(const void *left, const void *right, void *key_count)
 {
-	const struct ps_fold_row *const *a = left;
-	const struct ps_fold_row *const *b = right;
+	const struct ps_write_set_row *const *a = left;
+	const struct ps_write_set_row *const *b = right;
 	return compare_key((*a)->values, (*b)->values, *(uint32_t *)key_count);
 }
 
-struct ps_fold_row **ps_fold_rows(
-	const struct ps_fold *fold, uint32_t table, enum ps_write how, size_t *out_count)
+struct ps_write_set_row **ps_write_set_rows(
+	const struct ps_write_set *write_set, uint32_t table, enum ps_write how, size_t *out_count)
 {
-	const struct ps_fold_table *in = &fold->tables[table];
+	const struct ps_write_set_table *in = &write_set->tables[table];
 	uint32_t key_count = in->table->key_count;
 	*out_count = 0;
 	if (in->row_count == 0) {
 		return NULL;
 	}
-	struct ps_fold_row **rows = malloc(in->row_count * sizeof(struct ps_fold_row *));
+	struct ps_write_set_row **rows = malloc(in->row_count * sizeof(struct ps_write_set_row *));
 	if (rows == NULL) {
 		*out_count = SIZE_MAX;
 		return NULL;
@@ -340,6 +341,6 @@ struct ps_fold_row **ps_fold_rows(
 	}
 	/* Neighbours in the tree are written one after the other, and two instances lock rows in
 	 * the same order. */
-	qsort_r(rows, *out_count, sizeof(struct ps_fold_row *), by_key, &key_count);
+	qsort_r(rows, *out_count, sizeof(struct ps_write_set_row *), by_key, &key_count);
 	return rows;
 }

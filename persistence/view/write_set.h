@@ -11,7 +11,7 @@
  *    +-----get---------|-----there is one-+-- there is none ------+ (from every state by delete)
  *
  * Memory: values are copied into an arena, which is given back whole by reset.
- * Limits: PS_FOLD_BYTES of one transaction.
+ * Limits: PS_WRITE_SET_BYTES of one transaction.
  */
 #ifndef PERSISTENCE_VIEW_WRITE_SET_H
 #define PERSISTENCE_VIEW_WRITE_SET_H
@@ -20,7 +20,7 @@
 #include "runtime/base/arena.h"
 #include "runtime/base/err.h"
 
-#define PS_FOLD_BYTES ((size_t)256 << 20)
+#define PS_WRITE_SET_BYTES ((size_t)256 << 20)
 
 enum ps_row_state {
 	PS_ROW_NONE,
@@ -29,7 +29,7 @@ enum ps_row_state {
 	PS_ROW_GONE
 };
 
-struct ps_fold_row {
+struct ps_write_set_row {
 	uint64_t hash;
 	uint64_t saved; /* the mark in which an undo was noted for it */
 	enum ps_row_state state;
@@ -38,23 +38,23 @@ struct ps_fold_row {
 	struct troupe_value values[];
 };
 
-struct ps_fold_table {
+struct ps_write_set_table {
 	const struct ps_view_table *table;
-	struct ps_fold_row **slots; /* open addressing, at most half full */
+	struct ps_write_set_row **slots; /* open addressing, at most half full */
 	size_t slot_count, row_count;
 };
 
 struct ps_undo {
-	struct ps_fold_row *row;
+	struct ps_write_set_row *row;
 	uint32_t column_count;
 	enum ps_row_state state;
 	bool dirty;
 	size_t values; /* index in undo_values of the first one */
 };
 
-struct ps_fold {
+struct ps_write_set {
 	struct rt_arena arena;
-	struct ps_fold_table *tables;
+	struct ps_write_set_table *tables;
 	uint32_t table_count;
 	uint64_t mark;
 	struct ps_undo *undo;
@@ -64,32 +64,33 @@ struct ps_fold {
 	uint64_t *seen; /* keys that the tables may have; NULL: any */
 };
 
-void ps_fold_init(struct ps_fold *fold, const struct ps_view_schema *schema);
-void ps_fold_done(struct ps_fold *fold);
-void ps_fold_reset(struct ps_fold *fold);
+void ps_write_set_init(struct ps_write_set *write_set, const struct ps_view_schema *schema);
+void ps_write_set_done(struct ps_write_set *write_set);
+void ps_write_set_reset(struct ps_write_set *write_set);
 /* The tables are empty and nobody else writes them: from here on it is remembered which keys they
  * may have, and a row of any other is known to be fresh. */
-void ps_fold_watch(struct ps_fold *fold);
-void ps_fold_unwatch(struct ps_fold *fold);
+void ps_write_set_watch(struct ps_write_set *write_set);
+void ps_write_set_unwatch(struct ps_write_set *write_set);
 /* What changes from here on is taken back by undo. */
-void ps_fold_mark(struct ps_fold *fold);
-void ps_fold_undo(struct ps_fold *fold);
+void ps_write_set_mark(struct ps_write_set *write_set);
+void ps_write_set_undo(struct ps_write_set *write_set);
 
 /* The row of a key, made with state NONE when there is none. NULL: out of memory or over the
  * limit. */
-struct ps_fold_row *ps_fold_row(
-	struct ps_fold *fold, uint32_t table, const struct troupe_value *key);
+struct ps_write_set_row *ps_write_set_row(
+	struct ps_write_set *write_set, uint32_t table, const struct troupe_value *key);
 /* Before a row is changed; false: out of memory. */
-bool ps_fold_save(struct ps_fold *fold, uint32_t table, struct ps_fold_row *row);
+bool ps_write_set_save(
+	struct ps_write_set *write_set, uint32_t table, struct ps_write_set_row *row);
 /* Copies the value for as long as the fold lasts; false: out of memory or over the limit. */
-bool ps_fold_keep(struct ps_fold *fold, struct troupe_value *value);
+bool ps_write_set_keep(struct ps_write_set *write_set, struct troupe_value *value);
 
 /* *at becomes what the rule makes of it and next. RT_E_TOOLARGE: a sum overflows. */
-rt_err ps_fold_merge(enum troupe_rule rule, struct troupe_value *at, struct troupe_value next);
+rt_err ps_write_set_merge(enum troupe_rule rule, struct troupe_value *at, struct troupe_value next);
 
 /* Rows to be written that way, ordered by key, malloc'd. NULL with *out_count 0: none, or
  * out of memory (*out_count SIZE_MAX). */
-struct ps_fold_row **ps_fold_rows(
-	const struct ps_fold *fold, uint32_t table, enum ps_write how, size_t *out_count);
+struct ps_write_set_row **ps_write_set_rows(
+	const struct ps_write_set *write_set, uint32_t table, enum ps_write how, size_t *out_count);
 
 #endif

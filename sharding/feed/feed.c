@@ -236,7 +236,7 @@ static void read_by_threads(struct sh_feed_request *request)
 {
 	struct ac_host *host = request->feed->options.host;
 	uint32_t count = pieces_for(request);
-	bool patient = !keeps_up(request);
+	bool low_priority = !keeps_up(request);
 	request->pieces = RT_MUST(calloc(count, sizeof(*request->pieces)));
 	begin_read(request);
 	ac_count(&request->feed->threads, 1);
@@ -247,7 +247,7 @@ static void read_by_threads(struct sh_feed_request *request)
 	request->piece_count = count;
 	for (uint32_t i = 0; i < count; i++) {
 		init_piece(&request->pieces[i], request, count);
-		request->pieces[i].job.patient = patient;
+		request->pieces[i].job.low_priority = low_priority;
 	}
 	for (uint32_t i = 0; i < count; i++) {
 		/* The first piece reads everything if there is no room for the others. */

@@ -167,16 +167,16 @@ void sh_find_shard(struct ac_host *host, uint64_t committed, struct ac_call *cal
 		return;
 	}
 	struct sh_find_job *finding = RT_MUST(malloc(sizeof(*finding)));
-	*finding =
-		(struct sh_find_job){.job = {.work = find_work, .done = find_done, .patient = true},
-			.host = host,
-			.call = call,
-			.done = done,
-			.registry = host->codec.registry,
-			.shard = call->shard,
-			.committed = committed,
-			.search = search,
-			.found = TROUPE__FIND__FOUND__INIT};
+	*finding = (struct sh_find_job){
+		.job = {.work = find_work, .done = find_done, .low_priority = true},
+		.host = host,
+		.call = call,
+		.done = done,
+		.registry = host->codec.registry,
+		.shard = call->shard,
+		.committed = committed,
+		.search = search,
+		.found = TROUPE__FIND__FOUND__INIT};
 	finding->found.hits = finding->hits;
 	find_read_scopes(finding);
 	/* Once the job is taken, finding->err is the reader thread's. */

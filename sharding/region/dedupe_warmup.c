@@ -55,7 +55,7 @@ static void warmup_start(struct sh_region *region, struct sh_group *group)
 {
 	struct sh_warmup_job *warmup_job = RT_MUST(calloc(1, sizeof(*warmup_job)));
 	warmup_job->job =
-		(struct ps_job){.work = warmup_work, .done = warmup_done, .patient = true};
+		(struct ps_job){.work = warmup_work, .done = warmup_done, .low_priority = true};
 	warmup_job->group = group;
 	warmup_job->warmup = group->serve.warmup;
 	region->warmup.busy = ac_host_read(&region->host, &warmup_job->job) == RT_OK;

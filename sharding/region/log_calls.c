@@ -121,7 +121,7 @@ static void log_read_span(
 {
 	struct log_read *read = RT_MUST(malloc(sizeof(*read)));
 	*read = (struct log_read){
-		.job = {.work = log_read_page, .done = log_page_is_read, .patient = true},
+		.job = {.work = log_read_page, .done = log_page_is_read, .low_priority = true},
 		.region = region,
 		.call = call,
 		.span = *span};

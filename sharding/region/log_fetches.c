@@ -153,7 +153,7 @@ rt_err sh_fetches_add(void *arg, const struct sh_replica_read *read)
 	}
 	RT_ASSERT(read->max_count <= SH_PIECE_RECORDS);
 	struct sh_fetch *fetch = RT_MUST(calloc(1, sizeof(*fetch)));
-	fetch->job = (struct ps_job){.work = fetch_work, .done = fetch_done, .patient = true};
+	fetch->job = (struct ps_job){.work = fetch_work, .done = fetch_done, .low_priority = true};
 	fetch->group = group;
 	fetch->read = *read;
 	STAILQ_INSERT_TAIL(&region->fetches.waiting, fetch, next);

@@ -31,7 +31,7 @@ struct restoring {
 	char *beside;
 	struct tr_cut cut;
 	struct ps_store *store;
-	struct ps_fill *fill;
+	struct ps_bulk_load *fill;
 	struct ac_versions versions;
 	struct rt_arena arena;
 	uint64_t *terms; /* of each log's last record */
@@ -51,7 +51,7 @@ static rt_err restoring_take(void *arg, const struct tr_stored *stored, struct r
 		(void)tr_terminal_control(stderr, rt_bytes_str("\r"));
 	}
 	RT_TRY(ac_versions_store(&restoring->versions, restoring->store, &stored->record, info));
-	return ps_fill_add(restoring->fill, stored->shard, stored->bytes, info);
+	return ps_bulk_load_add(restoring->fill, stored->shard, stored->bytes, info);
 }
 
 /* All of it, whatever the moment: a token that was revoked stays so, and the trail keeps what led to
@@ -68,7 +68,7 @@ static bool restoring_take_own(void *arg, uint64_t offset, struct rt_bytes bytes
 		restoring->terms[own] = stored.record.term;
 		bytes = tr_orders_rewind_progress(
 			known ? &cut->orders : NULL, &stored, &restoring->arena);
-		restoring->err = ps_fill_add(restoring->fill, own, bytes, restoring->info);
+		restoring->err = ps_bulk_load_add(restoring->fill, own, bytes, restoring->info);
 		rt_arena_reset(&restoring->arena);
 	}
 	return restoring->err == RT_OK;
@@ -102,7 +102,7 @@ static rt_err restoring_fill(struct restoring *restoring)
 	RT_TRY(tr_cut_make(&restoring->cut, info));
 	RT_TRY(ps_backup_read(backup, &own, restoring_take_own, restoring, info));
 	RT_TRY(restoring->err);
-	RT_TRY(ps_fill_flush(restoring->fill, info));
+	RT_TRY(ps_bulk_load_flush(restoring->fill, info));
 	for (uint32_t log = 0; log < backup->log_count; log++) {
 		RT_TRY(restoring_mark(restoring, log));
 	}
@@ -116,9 +116,9 @@ static rt_err restoring_make(struct restoring *restoring)
 		.shard_count = restoring->cut.backup->log_count - 1,
 		.leave_tail = true};
 	RT_TRY(ps_store_open(&options, &restoring->store, restoring->info));
-	restoring->fill = ps_fill_new(restoring->store);
+	restoring->fill = ps_bulk_load_new(restoring->store);
 	rt_err err = restoring_fill(restoring);
-	ps_fill_free(restoring->fill);
+	ps_bulk_load_free(restoring->fill);
 	ps_store_close(restoring->store);
 	RT_TRY(err);
 	options.leave_tail = false;

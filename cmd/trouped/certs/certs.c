@@ -97,7 +97,7 @@ rt_err td_certs_save(
 {
 	RT_TRY(ps_dir_make(certs->dir, info));
 	char *path = ps_path(certs->dir, name);
-	char *fresh = ps_joined(path, ".new");
+	char *fresh = ps_concat(path, ".new");
 	rt_err err = certs_write(fresh, text, strcmp(name, TD_CERTS_CA) == 0 ? 0644 : 0600, info);
 	if (err == RT_OK) {
 		err = ps_dir_rename(certs->dir, fresh, path, info);

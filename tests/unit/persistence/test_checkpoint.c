@@ -68,7 +68,7 @@ static void work(struct world *world, uint32_t shard, uint32_t count)
 	assert_err(world_append(world, shard, count), RT_OK);
 	assert_err(ps_store_sync(world->store, NULL), RT_OK);
 	world_commit(world, shard, world->offset[shard]);
-	assert_err(ps_settle_step(world->store, false, NULL, NULL), RT_OK);
+	assert_err(ps_checkpoint_step(world->store, false, NULL, NULL), RT_OK);
 }
 
 static void then_all_is_there(struct world *world)
@@ -113,7 +113,7 @@ static void each_shard_gets_a_file_at_the_last_level(void **state)
 		for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
 			world_commit(world, shard, world->offset[shard] - shard);
 		}
-		assert_err(ps_settle_step(world->store, false, NULL, NULL), RT_OK);
+		assert_err(ps_checkpoint_step(world->store, false, NULL, NULL), RT_OK);
 		assert_int_equal(files_at_the_bottom(world), pass * (int)WORLD_LOGS);
 		for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
 			assert_int_equal(
@@ -274,30 +274,30 @@ static void the_writer_waits_for_a_pass_but_not_for_room(void **state)
 {
 	struct world *world = *state;
 	struct ps_store *store = world->store;
-	while (!ps_settle_is_behind(store)) {
+	while (!ps_checkpoint_is_behind(store)) {
 		assert_err(world_append(world, 0, 1), RT_OK);
 	}
 	assert_in_range(store->journal->at, 2 * PASS_BYTES, 2 * PASS_BYTES + 2 * PS_PAGE);
 	world_little_room(world);
-	struct ps_settler *settler = ps_settler_start(store);
+	struct ps_checkpointer *settler = ps_checkpointer_start(store);
 	uv_mutex_lock(&store->lock);
-	while (ps_settle_is_behind(store)) {
-		uv_cond_wait(&store->room, &store->lock);
+	while (ps_checkpoint_is_behind(store)) {
+		uv_cond_wait(&store->space, &store->lock);
 	}
 	uv_mutex_unlock(&store->lock);
-	ps_settler_stop(settler);
-	assert_true(store->settling.waits);
-	assert_true(store->settling.fresh >= 2 * PASS_BYTES);
+	ps_checkpointer_stop(settler);
+	assert_true(store->checkpoint.waits);
+	assert_true(store->checkpoint.fresh >= 2 * PASS_BYTES);
 }
 
 static void a_disk_with_little_room_has_a_short_journal(void **state)
 {
 	struct world *world = *state;
-	world->store->settling.most = PS_SETTLE_BYTES;
-	ps_settle_fit(world->store, UINT64_C(100) << 30);
-	assert_int_equal(world->store->settling.bytes, PS_SETTLE_BYTES);
-	ps_settle_fit(world->store, 80 << 20);
-	assert_int_equal(world->store->settling.bytes, 10 << 20);
+	world->store->checkpoint.most = PS_CHECKPOINT_BYTES;
+	ps_checkpoint_fit(world->store, UINT64_C(100) << 30);
+	assert_int_equal(world->store->checkpoint.bytes, PS_CHECKPOINT_BYTES);
+	ps_checkpoint_fit(world->store, 80 << 20);
+	assert_int_equal(world->store->checkpoint.bytes, 10 << 20);
 }
 
 /* ---- all at once ---- */
@@ -335,11 +335,11 @@ static void a_reader_misses_nothing_while_records_move(void **state)
 	struct world *world = *state;
 	struct ps_store *store = world->store;
 	struct watcher watcher = {.store = store};
-	struct ps_settler *settler = ps_settler_start(store);
+	struct ps_checkpointer *settler = ps_checkpointer_start(store);
 	assert_int_equal(uv_thread_create(&watcher.thread, watch, &watcher), 0);
 	assert_err(world_append(world, 1, 5), RT_OK);
 	for (int turn = 0; turn < 300; turn++) {
-		while (ps_settle_is_behind(store)) {
+		while (ps_checkpoint_is_behind(store)) {
 			sched_yield();
 		}
 		assert_err(world_append(world, 0, 20), RT_OK);
@@ -348,7 +348,7 @@ static void a_reader_misses_nothing_while_records_move(void **state)
 	}
 	watcher.stop = true;
 	uv_thread_join(&watcher.thread);
-	ps_settler_stop(settler);
+	ps_checkpointer_stop(settler);
 	assert_int_equal(watcher.wrong, 0);
 	assert_true(watcher.reads > 0 && files_at_the_bottom(world) > 3);
 	crash_and_open(world);
@@ -379,13 +379,13 @@ static void from_a_slow_disk_records_are_read_side_by_side(void **state)
 	struct watcher watchers[2] = {{.store = world->store}, {.store = world->store}};
 	world->store->slow_read_ns = UINT32_MAX;
 	load_entities(&watchers[0]);
-	assert_int_equal(world->store->crew.thread_count, 0);
+	assert_int_equal(world->store->read_pool.thread_count, 0);
 	world->store->slow_read_ns = 0;
 	assert_int_equal(uv_thread_create(&watchers[1].thread, load_entities, &watchers[1]), 0);
 	load_entities(&watchers[0]);
 	uv_thread_join(&watchers[1].thread);
 	assert_int_equal(watchers[0].wrong + watchers[1].wrong, 0);
-	assert_int_equal(world->store->crew.thread_count, PS_CREW_THREADS);
+	assert_int_equal(world->store->read_pool.thread_count, PS_READ_POOL_THREADS);
 }
 
 struct cutting {

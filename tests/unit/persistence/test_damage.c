@@ -98,9 +98,9 @@ static void make(struct world *world, bool clean)
 			{rt_bytes_str("large"), {filling, 1}},
 			{rt_bytes_str("next"), {filling, 4096}}};
 		need(ps_store_append(world->store, NULL, 0, rows, 2, NULL) == RT_OK);
-		need(ps_settle_step(world->store, false, NULL, NULL) == RT_OK);
+		need(ps_checkpoint_step(world->store, false, NULL, NULL) == RT_OK);
 		need(ps_store_append(world->store, NULL, 0, rows + 2, 1, NULL) == RT_OK);
-		need(ps_settle_step(world->store, true, NULL, NULL) == RT_OK);
+		need(ps_checkpoint_step(world->store, true, NULL, NULL) == RT_OK);
 		need(world->store->journal->segments[0]->number == 2);
 		static uint8_t state[6000];
 		struct ps_snapshot snapshot = {1, 1, 1, {state, sizeof(state)}};

@@ -295,7 +295,7 @@ static void settle_under(struct world *world, const char *file, int code, rt_err
 		world_commit(world, shard, 40);
 	}
 	arm(file, code, true, true);
-	assert_err(ps_settle_step(world->store, true, NULL, NULL), expected);
+	assert_err(ps_checkpoint_step(world->store, true, NULL, NULL), expected);
 	assert_true(atomic_load(&fault_hits) > 0);
 	disarm();
 	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
@@ -332,7 +332,7 @@ static void what_meets_a_full_disk_first_tells_the_others(void **state)
 		.seq = 5000, .offset = 1, .state = rt_bytes_str("state")};
 	world->store->free_low = UINT64_MAX;
 	arm("journal.new", ENOSPC, true, true);
-	assert_err(ps_settle_step(world->store, false, NULL, NULL), RT_E_NOSPACE);
+	assert_err(ps_checkpoint_step(world->store, false, NULL, NULL), RT_E_NOSPACE);
 	assert_true(atomic_exchange(&world->store->space_low, false));
 	disarm();
 	arm(".log", ENOSPC, true, true);

@@ -13,7 +13,7 @@
 /* Each group has one record of shard 0, whose offset is the group's number. */
 struct bed {
 	struct world *world; /* for its folder */
-	struct ps_home home;
+	struct ps_journal_dir home;
 	struct ps_journal *journal;
 	struct ps_start start;
 	struct rt_errinfo info;
@@ -224,7 +224,7 @@ static void a_segment_of_another_store_is_refused(void **state)
 {
 	struct bed *bed = *state;
 	struct ps_segment *segment;
-	const struct ps_home other = {bed->home.dir, "ffffffffffffffffffffffffffffffff"};
+	const struct ps_journal_dir other = {bed->home.dir, "ffffffffffffffffffffffffffffffff"};
 	assert_err(ps_segment_make(&other, 2, SMALL, &segment, NULL), RT_OK);
 	ps_segment_close(segment);
 	assert_err(reopen(bed), RT_E_CORRUPT);
@@ -332,7 +332,7 @@ static int setup(void **state)
 	struct bed *bed = calloc(1, sizeof(*bed));
 	assert_non_null(bed);
 	bed->world = world_new();
-	bed->home = (struct ps_home){bed->world->dir, ID};
+	bed->home = (struct ps_journal_dir){bed->world->dir, ID};
 	bed->start = (struct ps_start){1, 1};
 	assert_err(ps_journal_create(&bed->home, NULL), RT_OK);
 	assert_err(reopen(bed), RT_OK);

@@ -158,7 +158,7 @@ static void who_verifies_leaves_it_as_it_is(void **state)
 	end_older(world, RECORDS);
 	assert_err(ps_store_verify(world->dir, NULL, NULL, &report, NULL), RT_OK);
 	assert_int_equal(report.records, RECORDS * WORLD_LOGS);
-	const struct ps_store_options look = {.dir = world->dir, .look_only = true};
+	const struct ps_store_options look = {.dir = world->dir, .read_only = true};
 	assert_err(ps_store_open(&look, &world->store, NULL), RT_OK);
 	assert_int_equal(version(world), 1);
 }

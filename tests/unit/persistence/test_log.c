@@ -541,8 +541,8 @@ static void any_order_of_changes_and_restarts(void **state)
 			} else if (then <= 2) {
 				check_crashed(book);
 			} else {
-				assert_err(
-					ps_settle_step(book->world->store, then == 3, NULL, NULL),
+				assert_err(ps_checkpoint_step(
+						   book->world->store, then == 3, NULL, NULL),
 					RT_OK);
 			}
 			check(book);

@@ -58,7 +58,7 @@ static void run(const char *names, const char *expected)
 	uv_sem_wait(&blocked);
 	for (size_t i = 0; i < count; i++) {
 		jobs[i] = (struct job){.job = {.work = work, .done = done}, .name = names[i]};
-		jobs[i].job.patient = names[i] >= 'A' && names[i] <= 'Z';
+		jobs[i].job.low_priority = names[i] >= 'A' && names[i] <= 'Z';
 		assert_err(ps_reader_submit(reader, worker, &jobs[i].job), RT_OK);
 	}
 	uv_sem_post(&go);

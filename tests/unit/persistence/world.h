@@ -65,7 +65,7 @@ static inline void world_little_room(struct world *world)
 static inline void world_settle(struct world *world)
 {
 	struct rt_errinfo info = {0};
-	rt_err err = ps_settle_step(world->store, true, NULL, &info);
+	rt_err err = ps_checkpoint_step(world->store, true, NULL, &info);
 	if (err != RT_OK) {
 		fail_msg("settle: %s: %s", rt_err_name(err), info.text);
 	}
