@@ -128,10 +128,10 @@ void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);
 /* A command that every entity takes, and that the node carries out by itself: these two. */
 bool ac_entity_is_own_command(const struct ac_call *call);
 void ac_entity_take_own(struct ac_entity *entity, struct ac_call *call);
-/* copy.c: writes the events of a command AC_COPY_COMMAND, or answers why not. Its id is new, and the
+/* copy_command.c: writes the events of a command AC_COPY_COMMAND, or answers why not. Its id is new, and the
  * entity is where the call expects it. */
 void ac_copy_take(struct ac_entity *entity, struct ac_call *call);
-/* ask_effect.c: the same for a command AC_EFFECT_COMMAND. */
+/* effect_command.c: the same for a command AC_EFFECT_COMMAND. */
 void ac_ask_effect_take(struct ac_entity *entity, struct ac_call *call);
 
 /* stream.c: reads of an entity's stream that go to the store; on a shard that does not lead, of its

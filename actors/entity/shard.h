@@ -20,9 +20,9 @@
 #include "actors/contract/codec.h"
 #include "actors/entity/clocks.h"
 #include "actors/entity/dedupe.h"
-#include "actors/entity/reserve.h"
+#include "actors/entity/disk_reserve.h"
+#include "actors/entity/event_versions.h"
 #include "actors/entity/unindexed.h"
-#include "actors/entity/versions.h"
 #include "persistence/indexer.h"
 #include "persistence/reader.h"
 #include "persistence/writer.h"
@@ -241,7 +241,7 @@ static inline void ac_calls_drop(struct ac_calls *dropped, struct ac_call *call,
 	ac_calls_add(dropped, call);
 }
 
-/* after.c: True: the call waits and will be handled again. */
+/* offset_wait.c: True: the call waits and will be handled again. */
 bool ac_after_wait(struct ac_shard *shard, struct ac_call *call, bool stale);
 void ac_after_wake(struct ac_shard *shard);
 void ac_after_drop(struct ac_shard *shard, struct ac_calls *dropped);

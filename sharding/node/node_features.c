@@ -1,7 +1,7 @@
 /* The node's side of the feature gate (cluster/version.h): it learns the cluster's level from the
  * tables, keeps the level in its store, and does not run if it supports less. */
 #include "actors/contract/features.h"
-#include "actors/entity/versions.h"
+#include "actors/entity/event_versions.h"
 #include "runtime/base/log.h"
 #include "runtime/base/version.h"
 #include "sharding/cluster/version.h"

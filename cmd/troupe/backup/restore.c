@@ -7,7 +7,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "actors/entity/versions.h"
+#include "actors/entity/event_versions.h"
 #include "cmd/path.h"
 #include "cmd/troupe/backup/copy_entity.h"
 #include "cmd/troupe/backup/cut.h"

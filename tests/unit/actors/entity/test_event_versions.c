@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/entity/versions.h"
+#include "actors/entity/event_versions.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "tests/support/shardbed.h"

@@ -1,5 +1,5 @@
 /*
- * reserve.h - what may still be written while disk space is low.
+ * disk_reserve.h - what may still be written while disk space is low.
  *
  * Commands of the business are refused then. The cluster's own records may use the disk's reserve, so
  * that operators can add a node, revoke a token or stop a schedule. Each purpose has a budget of its
@@ -8,8 +8,8 @@
  *
  * Threads: the worker that owns the host.
  */
-#ifndef ACTORS_ENTITY_RESERVE_H
-#define ACTORS_ENTITY_RESERVE_H
+#ifndef ACTORS_ENTITY_DISK_RESERVE_H
+#define ACTORS_ENTITY_DISK_RESERVE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-#include "actors/entity/versions.h"
+#include "actors/entity/event_versions.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-#include "actors/entity/reserve.h"
+#include "actors/entity/disk_reserve.h"
 
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /*
- * versions.h - which versions of which event types the logs of a node have held.
+ * event_versions.h - which versions of which event types the logs of a node have held.
  *
  * A row of the meta family for each aggregate type, event type and version, written in the batch of
  * the first such event that a worker writes after a start, so that it is durable no later than the
@@ -9,8 +9,8 @@
  *
  * Threads: one of them per worker; check before the workers run.
  */
-#ifndef ACTORS_ENTITY_VERSIONS_H
-#define ACTORS_ENTITY_VERSIONS_H
+#ifndef ACTORS_ENTITY_EVENT_VERSIONS_H
+#define ACTORS_ENTITY_EVENT_VERSIONS_H
 
 #include "actors/contract/registry.h"
 #include "persistence/record.h"
