@@ -1,7 +1,8 @@
 /* An entity takes events that another one had: actors/contract/copy_command.h. */
+#include "actors/contract/copy_command.h"
+
 #include <stdio.h>
 
-#include "actors/contract/copy_command.h"
 #include "actors/entity/entity.h"
 #include "persistence/events.h"
 #include "proto/troupe.pb-c.h"
@@ -58,7 +59,7 @@ static rt_err copy_write(struct ac_entity *entity, struct ac_call *call,
 	return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_TOOLARGE, "%s", wrong);
 }
 
-void ac_copy_take(struct ac_entity *entity, struct ac_call *call)
+void ac_copy_command_handle(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ps_record record;
 	struct rt_errinfo info = {0};
@@ -76,6 +77,6 @@ void ac_copy_take(struct ac_entity *entity, struct ac_call *call)
 	ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
 	ac_answer(entity->shard->host, call);
 	if (evolves) {
-		ac_entity_settle(entity);
+		ac_entity_update(entity);
 	}
 }

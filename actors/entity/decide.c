@@ -247,7 +247,7 @@ static void decision_apply(struct ac_entity *entity, struct ac_call *call, const
 	}
 	entity->reload = true; /* The state may be ahead of the log. */
 	decision_defect(entity, call, wrong);
-	ac_entity_settle(entity);
+	ac_entity_update(entity);
 }
 
 /* Does what the aggregate has said in the host's `out`. */
@@ -283,22 +283,23 @@ static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
 	}
 }
 
-bool ac_entity_is_own_command(const struct ac_call *call)
+bool ac_entity_is_builtin_command(const struct ac_call *call)
 {
 	return call->in.kind == TROUPE__KIND__KIND_COMMAND &&
 	       (ac_copy_is_command(call->in.name) || ac_effect_is_command(call->in.name));
 }
 
-void ac_entity_take_own(struct ac_entity *entity, struct ac_call *call)
+void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call)
 {
-	(ac_copy_is_command(call->in.name) ? ac_copy_take : ac_ask_effect_take)(entity, call);
+	(ac_copy_is_command(call->in.name) ? ac_copy_command_handle : ac_effect_command_handle)(
+		entity, call);
 }
 
 static void decision_make(struct ac_entity *entity, struct ac_call *call, const struct ac_key *key)
 {
 	struct ac_host *host = entity->shard->host;
 	int index = ac_type_command(entity->type, call->in.name);
-	if (index < 0 && !ac_entity_is_own_command(call)) {
+	if (index < 0 && !ac_entity_is_builtin_command(call)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no command \"%.*s\"",
 			entity->aggregate->name, (int)call->in.name.size,
 			(const char *)call->in.name.data);
@@ -311,7 +312,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 		return;
 	}
 	if (index < 0) {
-		ac_entity_take_own(entity, call);
+		ac_entity_handle_builtin(entity, call);
 		return;
 	}
 	const struct troupe_command_type *type = &entity->aggregate->commands[index];
@@ -374,7 +375,7 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		return;
 	}
 	call->out.code = TROUPE__CODE__CODE_OK;
-	if (entity->proxy != NULL && !ac_proxy_has_room(entity->proxy, call)) {
+	if (entity->proxy != NULL && !ac_proxy_has_capacity(entity->proxy, call)) {
 		ac_calls_add_first(&entity->waiting, call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_QUERY) {
 		decision_query(entity, call);

@@ -157,7 +157,7 @@ static uint32_t dedupe_place(const struct ac_dedupe *dedupe, const uint8_t key[A
 	return at;
 }
 
-void ac_dedupe_expect(const struct ac_dedupe *dedupe, const struct ac_key *key)
+void ac_dedupe_prefetch(const struct ac_dedupe *dedupe, const struct ac_key *key)
 {
 	if (dedupe->slots != NULL) {
 		uint32_t next = (dedupe->order_head + dedupe->order_count) & dedupe->order_mask;

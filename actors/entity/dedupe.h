@@ -73,7 +73,7 @@ enum ac_seen {
 void ac_dedupe_init(struct ac_dedupe *dedupe, uint64_t window);
 void ac_dedupe_done(struct ac_dedupe *dedupe);
 /* The key is looked for and added soon: has the processor fetch what that touches. */
-void ac_dedupe_expect(const struct ac_dedupe *dedupe, const struct ac_key *key);
+void ac_dedupe_prefetch(const struct ac_dedupe *dedupe, const struct ac_key *key);
 /* *out_offset is set for AC_SEEN_RECENT only. */
 enum ac_seen ac_dedupe_find(
 	const struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t *out_offset);

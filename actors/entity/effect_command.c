@@ -10,7 +10,7 @@
 
 #define ITEM_HEAD 6u /* tag and length */
 
-static rt_err ask_effect_write(struct ac_entity *entity, struct ac_call *call,
+static rt_err effect_command_write(struct ac_entity *entity, struct ac_call *call,
 	struct rt_bytes effect, struct rt_errinfo *info)
 {
 	struct ac_host *host = entity->shard->host;
@@ -26,13 +26,13 @@ static rt_err ask_effect_write(struct ac_entity *entity, struct ac_call *call,
 	return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_TOOLARGE, "%s", wrong);
 }
 
-void ac_ask_effect_take(struct ac_entity *entity, struct ac_call *call)
+void ac_effect_command_handle(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_host *host = entity->shard->host;
 	struct rt_errinfo info = {0};
 	struct rt_bytes effect;
 	if (ac_payload_check(&host->codec, call, &troupe__work__effect__descriptor, &effect)) {
-		if (ask_effect_write(entity, call, effect, &info) == RT_OK) {
+		if (effect_command_write(entity, call, effect, &info) == RT_OK) {
 			return;
 		}
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);

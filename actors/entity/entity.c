@@ -83,7 +83,7 @@ static enum rt_turn entity_turn(struct rt_actor *self, struct rt_envelope *env)
 	entity_take(entity, call);
 	entity->queued--; /* Not earlier: the call may drop the shard, which frees idle entities. */
 	if (entity->leaving) {
-		ac_entity_settle(entity);
+		ac_entity_update(entity);
 	}
 	return RT_DONE;
 }
@@ -265,7 +265,7 @@ static void load_again(struct ac_entity *entity)
 	ac_entity_load(entity);
 }
 
-void ac_entity_settle(struct ac_entity *entity)
+void ac_entity_update(struct ac_entity *entity)
 {
 	if (entity->leaving) {
 		go_if_idle(entity);
@@ -291,7 +291,7 @@ void ac_entity_resume(struct ac_entity *entity)
 		entity_take(entity, call);
 	}
 	entity->pending--;
-	ac_entity_settle(entity);
+	ac_entity_update(entity);
 }
 
 void ac_entity_quarantine(struct ac_entity *entity, const char *format, ...)

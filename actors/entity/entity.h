@@ -69,7 +69,7 @@ void ac_entity_free(struct ac_entity *entity); /* whatever its state; its calls 
 /* Takes it out of its shard, which was dropped; its waiting calls were taken. It may be freed. */
 void ac_entity_leave(struct ac_entity *entity);
 /* After one of its pending entries is gone. An entity that leaves may be gone then. */
-void ac_entity_settle(struct ac_entity *entity);
+void ac_entity_update(struct ac_entity *entity);
 /* Ready; takes what waited, and settles. */
 void ac_entity_resume(struct ac_entity *entity);
 void ac_entity_quarantine(struct ac_entity *entity, const char *format, ...) RT_PRINTF(2, 3);
@@ -126,13 +126,13 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);
 
 /* A command that every entity takes, and that the node carries out by itself: these two. */
-bool ac_entity_is_own_command(const struct ac_call *call);
-void ac_entity_take_own(struct ac_entity *entity, struct ac_call *call);
+bool ac_entity_is_builtin_command(const struct ac_call *call);
+void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call);
 /* copy_command.c: writes the events of a command AC_COPY_COMMAND, or answers why not. Its id is new, and the
  * entity is where the call expects it. */
-void ac_copy_take(struct ac_entity *entity, struct ac_call *call);
+void ac_copy_command_handle(struct ac_entity *entity, struct ac_call *call);
 /* effect_command.c: the same for a command AC_EFFECT_COMMAND. */
-void ac_ask_effect_take(struct ac_entity *entity, struct ac_call *call);
+void ac_effect_command_handle(struct ac_entity *entity, struct ac_call *call);
 
 /* stream.c: reads of an entity's stream that go to the store; on a shard that does not lead, of its
  * state too. */

@@ -209,7 +209,7 @@ struct check {
 	const struct ac_registry *registry;
 	struct rt_errinfo *info;
 	rt_err err;
-	char stranger[PS_PID_MAX + 1]; /* the last type that no aggregate was found for */
+	char unknown_type[PS_PID_MAX + 1]; /* the last type that no aggregate was found for */
 };
 
 /* Takes the part up to the next NUL off the key. False: there is no NUL. */
@@ -224,20 +224,20 @@ static bool take_part(struct rt_bytes *key, struct rt_bytes *out)
 	return true;
 }
 
-static void tell_stranger(struct check *check, struct rt_bytes type)
+static void versions_warn_unknown_type(struct check *check, struct rt_bytes type)
 {
-	if (rt_bytes_equal(rt_bytes_str(check->stranger), type)) {
+	if (rt_bytes_equal(rt_bytes_str(check->unknown_type), type)) {
 		return;
 	}
-	snprintf(check->stranger, sizeof(check->stranger), "%.*s", (int)type.size,
+	snprintf(check->unknown_type, sizeof(check->unknown_type), "%.*s", (int)type.size,
 		(const char *)type.data);
 	rt_log(RT_LOG_WARN, "node",
 		"events of aggregate %s may be stored here, and no module that is loaded has it, "
 		"nor has a worker declared it: they are kept and copied, and cannot be read",
-		check->stranger);
+		check->unknown_type);
 }
 
-static bool versions_look(void *arg, struct rt_bytes key, struct rt_bytes value)
+static bool versions_check_row(void *arg, struct rt_bytes key, struct rt_bytes value)
 {
 	struct check *check = arg;
 	struct rt_bytes event;
@@ -252,7 +252,7 @@ static bool versions_look(void *arg, struct rt_bytes key, struct rt_bytes value)
 	name.version = ps_get_u32(key.data);
 	if (ac_registry_known(check->registry, name.type) == NULL) {
 		ac_registry_note_stored(check->registry, name.type);
-		tell_stranger(check, name.type);
+		versions_warn_unknown_type(check, name.type);
 	} else {
 		check->err = versions_readable(check->registry, &name, check->info);
 	}
@@ -264,7 +264,7 @@ rt_err ac_versions_check(
 {
 	struct check check = {.registry = registry, .info = info};
 	rt_err err = ps_store_meta_scan(
-		store, rt_bytes_of(prefix, sizeof(prefix)), versions_look, &check, info);
+		store, rt_bytes_of(prefix, sizeof(prefix)), versions_check_row, &check, info);
 	err = err == RT_OK ? check.err : err;
 	return err == RT_E_VERSION
 		       ? rt_errinfo_wrap(info, err,

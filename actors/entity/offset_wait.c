@@ -7,34 +7,34 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 
-struct ac_after {
+struct ac_offset_wait {
 	struct ac_shard *shard;
 	struct ac_call *call;
 	bool stale; /* came by ac_shard_read */
 	struct rt_timer timer;
-	TAILQ_ENTRY(ac_after) place;
+	TAILQ_ENTRY(ac_offset_wait) place;
 };
 
-static bool is_ripe(const struct ac_shard *shard, const struct ac_call *call)
+static bool offset_wait_is_over(const struct ac_shard *shard, const struct ac_call *call)
 {
 	return call->in.after <= shard->committed;
 }
 
 /* Ends the wait. The call is the caller's. */
-static struct ac_call *after_end(struct ac_after *after)
+static struct ac_call *offset_wait_end(struct ac_offset_wait *after)
 {
 	struct ac_call *call = after->call;
-	TAILQ_REMOVE(&after->shard->afters, after, place);
+	TAILQ_REMOVE(&after->shard->offset_waits, after, place);
 	rt_timer_stop(after->shard->host->thread, &after->timer);
 	free(after);
 	return call;
 }
 
-static void after_time_is_up(struct rt_thread *thread, struct rt_timer *timer)
+static void offset_wait_time_is_up(struct rt_thread *thread, struct rt_timer *timer)
 {
-	struct ac_after *after = RT_CONTAINER(timer, struct ac_after, timer);
+	struct ac_offset_wait *after = RT_CONTAINER(timer, struct ac_offset_wait, timer);
 	struct ac_shard *shard = after->shard;
-	struct ac_call *call = after_end(after);
+	struct ac_call *call = offset_wait_end(after);
 	(void)thread;
 	ac_call_fail(call, TROUPE__CODE__CODE_TIMEOUT,
 		"offset %" PRIu64 " of shard %u cannot be seen here yet (committed: %" PRIu64 ")",
@@ -42,38 +42,38 @@ static void after_time_is_up(struct rt_thread *thread, struct rt_timer *timer)
 	ac_answer(shard->host, call);
 }
 
-bool ac_after_wait(struct ac_shard *shard, struct ac_call *call, bool stale)
+bool ac_offset_wait_begin(struct ac_shard *shard, struct ac_call *call, bool stale)
 {
 	struct rt_thread *thread = shard->host->thread;
-	if (is_ripe(shard, call) || call->in.kind == TROUPE__KIND__KIND_COMMAND) {
+	if (offset_wait_is_over(shard, call) || call->in.kind == TROUPE__KIND__KIND_COMMAND) {
 		return false;
 	}
-	struct ac_after *after = RT_MUST(calloc(1, sizeof(*after)));
+	struct ac_offset_wait *after = RT_MUST(calloc(1, sizeof(*after)));
 	after->shard = shard;
 	after->call = call;
 	after->stale = stale;
-	TAILQ_INSERT_TAIL(&shard->afters, after, place);
-	uint64_t now = rt_thread_now_ms(thread), wait_ms = AC_AFTER_MS;
+	TAILQ_INSERT_TAIL(&shard->offset_waits, after, place);
+	uint64_t now = rt_thread_now_ms(thread), wait_ms = AC_OFFSET_WAIT_MS;
 	if (call->deadline_ms != 0 && call->deadline_ms < now + wait_ms) {
 		wait_ms = call->deadline_ms > now ? call->deadline_ms - now : 0;
 	}
-	rt_timer_init(&after->timer, after_time_is_up);
+	rt_timer_init(&after->timer, offset_wait_time_is_up);
 	rt_timer_start(thread, &after->timer, wait_ms);
 	return true;
 }
 
 /* All calls that need not wait any more leave the list before the first is handled, since handling
  * one may change the list. */
-void ac_after_wake(struct ac_shard *shard)
+void ac_offset_wait_wake(struct ac_shard *shard)
 {
 	struct ac_calls stale = {0}, fresh = {0};
 	struct ac_call *call;
-	for (struct ac_after *after = TAILQ_FIRST(&shard->afters), *next; after != NULL;
+	for (struct ac_offset_wait *after = TAILQ_FIRST(&shard->offset_waits), *next; after != NULL;
 		after = next) {
 		next = TAILQ_NEXT(after, place);
-		if (is_ripe(shard, after->call)) {
+		if (offset_wait_is_over(shard, after->call)) {
 			struct ac_calls *ripe = after->stale ? &stale : &fresh;
-			ac_calls_add(ripe, after_end(after));
+			ac_calls_add(ripe, offset_wait_end(after));
 		}
 	}
 	while ((call = ac_calls_take(&stale)) != NULL) {
@@ -84,11 +84,11 @@ void ac_after_wake(struct ac_shard *shard)
 	}
 }
 
-void ac_after_drop(struct ac_shard *shard, struct ac_calls *dropped)
+void ac_offset_wait_drop(struct ac_shard *shard, struct ac_calls *dropped)
 {
-	for (struct ac_after *after = TAILQ_FIRST(&shard->afters), *next; after != NULL;
+	for (struct ac_offset_wait *after = TAILQ_FIRST(&shard->offset_waits), *next; after != NULL;
 		after = next) {
 		next = TAILQ_NEXT(after, place);
-		ac_calls_drop(dropped, after_end(after), TROUPE__CODE__CODE_UNAVAILABLE);
+		ac_calls_drop(dropped, offset_wait_end(after), TROUPE__CODE__CODE_UNAVAILABLE);
 	}
 }

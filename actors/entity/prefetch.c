@@ -7,31 +7,31 @@
 
 #define CALLS 32u /* of one step: what was asked for first has come by its end */
 
-struct ahead {
+struct prefetch {
 	const struct ac_entities *bucket;
 	const struct ac_entity *entity;
 	uint64_t hash;
 };
 
 /* False: the call leads to no entity that is here. */
-static bool ahead_of_shard(
-	const struct ac_host *host, const struct ac_call *call, struct ahead *out)
+static bool prefetch_of_shard(
+	const struct ac_host *host, const struct ac_call *call, struct prefetch *out)
 {
 	const struct ac_shard *shard =
 		call->shard < host->shard_cap ? host->shards[call->shard] : NULL;
 	if (shard == NULL || !shard->leading || shard->table == NULL) {
 		return false;
 	}
-	*out = (struct ahead){.bucket = ac_shard_bucket(shard, call->hash), .hash = call->hash};
+	*out = (struct prefetch){.bucket = ac_shard_bucket(shard, call->hash), .hash = call->hash};
 	__builtin_prefetch(out->bucket);
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND) {
 		struct ac_key key = ac_key_of(call->hash, call->in.command_id);
-		ac_dedupe_expect(&shard->dedupe, &key);
+		ac_dedupe_prefetch(&shard->dedupe, &key);
 	}
 	return true;
 }
 
-static void ahead_of_entity(const struct ac_entity *entity)
+static void prefetch_of_entity(const struct ac_entity *entity)
 {
 	for (size_t at = 0; entity != NULL && at < sizeof(*entity) + RT_CACHELINE;
 		at += RT_CACHELINE) {
@@ -39,7 +39,7 @@ static void ahead_of_entity(const struct ac_entity *entity)
 	}
 }
 
-static void ahead_of_turn(const struct ac_host *host, const struct ac_entity *entity)
+static void prefetch_of_turn(const struct ac_host *host, const struct ac_entity *entity)
 {
 	rt_actor_prefetch(host->thread, entity->actor);
 	__builtin_prefetch(entity->state);
@@ -50,36 +50,36 @@ static void ahead_of_turn(const struct ac_host *host, const struct ac_entity *en
 }
 
 /* Those that are not the first in their bucket are looked at again. */
-static uint32_t ahead_step(const struct ac_host *host, struct ahead *all, uint32_t count)
+static uint32_t prefetch_step(const struct ac_host *host, struct prefetch *all, uint32_t count)
 {
 	uint32_t left = 0;
 	for (uint32_t i = 0; i < count; i++) {
 		const struct ac_entity *entity = all[i].entity;
 		if (entity != NULL && entity->hash == all[i].hash) {
-			ahead_of_turn(host, entity);
+			prefetch_of_turn(host, entity);
 		} else if (entity != NULL) {
-			all[left] = (struct ahead){
+			all[left] = (struct prefetch){
 				.entity = LIST_NEXT(entity, place), .hash = all[i].hash};
-			ahead_of_entity(all[left++].entity);
+			prefetch_of_entity(all[left++].entity);
 		}
 	}
 	return left;
 }
 
-void ac_host_expect(const struct ac_host *host, const struct ac_call *chain)
+void ac_host_prefetch(const struct ac_host *host, const struct ac_call *chain)
 {
-	struct ahead all[CALLS];
+	struct prefetch all[CALLS];
 	while (chain != NULL) {
 		uint32_t count = 0;
 		for (; chain != NULL && count < CALLS; chain = chain->next) {
-			count += ahead_of_shard(host, chain, &all[count]);
+			count += prefetch_of_shard(host, chain, &all[count]);
 		}
 		for (uint32_t i = 0; i < count; i++) {
 			all[i].entity = LIST_FIRST(all[i].bucket);
-			ahead_of_entity(all[i].entity);
+			prefetch_of_entity(all[i].entity);
 		}
 		while (count > 0) {
-			count = ahead_step(host, all, count);
+			count = prefetch_step(host, all, count);
 		}
 	}
 }

@@ -144,7 +144,7 @@ void ac_proxy_free(struct ac_proxy *proxy)
 
 /* ---- calls ---- */
 /* The shard knows a command id only once it is decided, so its repeat has to wait for that. */
-bool ac_proxy_has_room(struct ac_proxy *proxy, const struct ac_call *call)
+bool ac_proxy_has_capacity(struct ac_proxy *proxy, const struct ac_call *call)
 {
 	struct rt_bytes id = call->in.command_id;
 	proxy->full = proxy->calls.count == CALLS_MAX;
@@ -163,10 +163,10 @@ void ac_proxy_add(struct ac_proxy *proxy, struct ac_call *call)
 	}
 }
 
-void ac_proxy_answer(struct ac_proxy *proxy, struct ac_call *call, bool rests)
+void ac_proxy_answer(struct ac_proxy *proxy, struct ac_call *call, bool needs_commit)
 {
 	proxy->full = false;
-	if (proxy->entity != NULL && rests) {
+	if (proxy->entity != NULL && needs_commit) {
 		ac_decision_answer(proxy->entity, call);
 	} else if (proxy->entity != NULL) {
 		ac_answer(proxy->shard->host, call);
@@ -243,7 +243,7 @@ bool ac_proxy_signature(
 		out->message = index < 0 ? NULL : aggregate->queries[index].message;
 		out->reply = index < 0 ? NULL : aggregate->queries[index].reply;
 	}
-	return index >= 0 || ac_entity_is_own_command(call);
+	return index >= 0 || ac_entity_is_builtin_command(call);
 }
 
 /* ---- what comes next ---- */
@@ -251,14 +251,14 @@ static void proxy_take_own(struct ac_proxy *proxy)
 {
 	proxy->full = false;
 	proxy->outrun = proxy->outrun || ac_copy_is_command(proxy->calls.first->in.name);
-	ac_entity_take_own(proxy->entity, ac_calls_take(&proxy->calls));
+	ac_entity_handle_builtin(proxy->entity, ac_calls_take(&proxy->calls));
 	proxy->seq = proxy->entity->seq;
 }
 
 static void proxy_step(struct ac_proxy *proxy)
 {
 	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->thread);
-	if (now_ms < proxy->rests_until_ms) {
+	if (now_ms < proxy->backoff_until_ms) {
 		ac_proxy_set_phase(proxy, AC_PROXY_PARKED);
 		return;
 	}
@@ -271,7 +271,7 @@ static void proxy_step(struct ac_proxy *proxy)
 	if (proxy->calls.count < count) {
 		return; /* Another call may be the first. */
 	}
-	bool own = ac_entity_is_own_command(proxy->calls.first);
+	bool own = ac_entity_is_builtin_command(proxy->calls.first);
 	if (proxy->outrun && !own) {
 		ac_proxy_restart_state(proxy);
 	} else if (proxy->whole && ac_proxy_passes(proxy, proxy->calls.first)) {

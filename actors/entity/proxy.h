@@ -32,7 +32,7 @@ enum ac_proxy_phase {
 	AC_PROXY_DUE,
 	AC_PROXY_PARKED,
 	AC_PROXY_READING,
-	AC_PROXY_AWAY
+	AC_PROXY_IN_FLIGHT
 };
 
 /* Fields of an Event of work.proto. */
@@ -61,8 +61,8 @@ struct ac_proxy {
 	uint64_t orphaned_ms;        /* since when there is no worker; 0: there is one */
 	uint32_t waiting_count;      /* of its calls, which the status counts as waiting for one */
 	const struct ac_type *waiting_type;
-	uint8_t losses;          /* workers that ended over the first call */
-	uint64_t rests_until_ms; /* before its last try */
+	uint8_t losses;            /* workers that ended over the first call */
+	uint64_t backoff_until_ms; /* before its last try */
 
 	struct ac_assignment assignment;
 	uint64_t seq;               /* of the worker's state, with the history that is away */
@@ -84,10 +84,10 @@ void ac_proxy_free(struct ac_proxy *proxy); /* forgets its calls; NULL is a no-o
 /* False: calls wait in the entity, which is resumed when that changes. */
 static inline bool ac_proxy_is_open(const struct ac_proxy *proxy)
 {
-	return proxy->phase != AC_PROXY_AWAY && !proxy->full;
+	return proxy->phase != AC_PROXY_IN_FLIGHT && !proxy->full;
 }
 /* False: not before its other calls are decided, and it is not open any more. */
-bool ac_proxy_has_room(struct ac_proxy *proxy, const struct ac_call *call);
+bool ac_proxy_has_capacity(struct ac_proxy *proxy, const struct ac_call *call);
 void ac_proxy_add(struct ac_proxy *proxy, struct ac_call *call);
 /* Records of its entity were committed. */
 void ac_proxy_committed(struct ac_proxy *proxy);
@@ -106,7 +106,7 @@ void ac_proxy_unassign(struct ac_proxy *proxy);
 void ac_proxy_restart_state(struct ac_proxy *proxy);
 void ac_proxy_unask(struct ac_proxy *proxy);
 /* A call that was taken off its lists. rests: the answer rests on the state. */
-void ac_proxy_answer(struct ac_proxy *proxy, struct ac_call *call, bool rests);
+void ac_proxy_answer(struct ac_proxy *proxy, struct ac_call *call, bool needs_commit);
 void ac_proxy_fail_all(struct ac_proxy *proxy, uint32_t code, const char *why);
 /* False: the call has failed on the sequence number alone, and is to be answered. */
 bool ac_proxy_passes(const struct ac_proxy *proxy, struct ac_call *call);

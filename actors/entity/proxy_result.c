@@ -54,10 +54,10 @@ static bool result_read_fields(struct rt_bytes packed, uint32_t number, struct f
 }
 
 /* As much as fits, in whole characters; '?' for a byte that is none. */
-static const char *result_text(struct rt_bytes said, char *out, size_t room)
+static const char *result_text(struct rt_bytes said, char *out, size_t capacity)
 {
 	size_t size = 0;
-	while (size < said.size && size + 4 < room) {
+	while (size < said.size && size + 4 < capacity) {
 		size_t length = pr_utf8_length(rt_bytes_of(said.data + size, said.size - size));
 		memcpy(out + size, length == 0 ? (const uint8_t *)"?" : said.data + size,
 			length + !length);
@@ -346,7 +346,7 @@ static void result_lost(struct ac_proxy *proxy, uint64_t now_ms)
 	/* Many workers may be killed at once, through no fault of a call. The last try waits until
 	 * the polls that they left are gone. */
 	if (proxy->losses == LOSSES_MAX - 1) {
-		proxy->rests_until_ms = now_ms + AC_POLL_MS + AC_POLL_MS / 5;
+		proxy->backoff_until_ms = now_ms + AC_POLL_MS + AC_POLL_MS / 5;
 	}
 	ac_proxy_unassign(proxy);
 }

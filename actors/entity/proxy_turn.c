@@ -79,7 +79,7 @@ static void turn_give(struct ac_proxy *proxy, struct pr_buffer *text, uint64_t e
 		pr_buffer_clear(text);
 	}
 	proxy->turn = turn;
-	proxy->phase = AC_PROXY_AWAY;
+	proxy->phase = AC_PROXY_IN_FLIGHT;
 	host->proxies.given = true;
 	ac_session_enqueue(proxy->assignment.session, turn);
 }
@@ -107,7 +107,7 @@ static void turn_put_ask(struct pr_buffer *text, const struct ac_shard *shard,
 static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *call, bool moving)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_COMMAND) {
-		return !ac_entity_is_own_command(call) &&
+		return !ac_entity_is_builtin_command(call) &&
 		       (call->firing == NULL || !call->firing->over) &&
 		       (call->in.expected == 0 || (!moving && call->in.expected - 1 == proxy->seq));
 	}

@@ -29,7 +29,7 @@ bool ac_proxy_reads(const struct ac_type *type, const struct ac_call *call, stru
 {
 	bool command = call->in.kind == TROUPE__KIND__KIND_COMMAND;
 	if ((!command && call->in.kind != TROUPE__KIND__KIND_QUERY) ||
-		ac_entity_is_own_command(call)) {
+		ac_entity_is_builtin_command(call)) {
 		out->writer = NULL;
 		return true;
 	}

@@ -123,7 +123,7 @@ static void recovery_give_up(struct recovery *recovery)
 	entity->status = AC_READY;
 	entity->reload = true; /* Nobody may use this state until the entity is freed. */
 	if (!ac_entity_passivate(entity)) {
-		ac_entity_settle(entity);
+		ac_entity_update(entity);
 	}
 }
 
@@ -146,7 +146,7 @@ static void page_read(struct ac_read *read)
 		ac_read_done(read);
 		free(recovery);
 		entity->status = AC_READY;
-		ac_entity_settle(entity);
+		ac_entity_update(entity);
 		return;
 	}
 	if (read->load.err != RT_OK) {

@@ -110,7 +110,7 @@ static void repeat_resume(struct ac_entity *entity)
 	if (entity->status == AC_PAUSED && !entity->leaving) {
 		ac_entity_resume(entity);
 	} else {
-		ac_entity_settle(entity);
+		ac_entity_update(entity);
 	}
 }
 
@@ -159,7 +159,7 @@ static void repeat_looked_up(struct ps_job *job)
 	free(repeat);
 	entity->pending--;
 	if (reading) {
-		ac_entity_settle(entity);
+		ac_entity_update(entity);
 	} else {
 		repeat_resume(entity);
 	}

@@ -76,7 +76,7 @@ void ac_shard_init(struct ac_shard *shard, struct ac_host *host, uint32_t index)
 {
 	*shard = (struct ac_shard){.host = host, .index = index};
 	shard->first_entry = shard->last_entry = UINT32_MAX;
-	TAILQ_INIT(&shard->afters);
+	TAILQ_INIT(&shard->offset_waits);
 	ac_dedupe_init(&shard->dedupe, PS_DEDUPE_WINDOW);
 	uint32_t had = host->shard_cap;
 	RT_ARRAY_GROW(host->shards, host->shard_cap, (size_t)index + 1);
@@ -88,7 +88,7 @@ void ac_shard_init(struct ac_shard *shard, struct ac_host *host, uint32_t index)
 
 void ac_shard_done(struct ac_shard *shard)
 {
-	RT_ASSERT(TAILQ_EMPTY(&shard->afters) && shard->pending_count == 0);
+	RT_ASSERT(TAILQ_EMPTY(&shard->offset_waits) && shard->pending_count == 0);
 	for (uint32_t i = 0; shard->table != NULL && i <= shard->table_mask; i++) {
 		while (!LIST_EMPTY(&shard->table[i])) {
 			ac_entity_free(LIST_FIRST(&shard->table[i]));
@@ -117,7 +117,7 @@ void ac_shard_lead(struct ac_shard *shard, uint64_t term, uint64_t tail)
 	shard->committed = tail;
 	shard->noted = tail;
 	shard->leading = true;
-	ac_after_wake(shard);
+	ac_offset_wait_wake(shard);
 }
 
 void ac_answer(struct ac_host *host, struct ac_call *call)
@@ -171,7 +171,7 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 		ac_answer(host, call);
 		return;
 	}
-	if (call->in.after > shard->committed && ac_after_wait(shard, call, false)) {
+	if (call->in.after > shard->committed && ac_offset_wait_begin(shard, call, false)) {
 		return;
 	}
 	const struct ac_type *type = ac_registry_known(host->codec.registry, call->in.type);
@@ -208,7 +208,7 @@ void ac_shard_read(struct ac_shard *shard, struct ac_call *call)
 	} else if (!is_stream_call(call) && call->in.kind != TROUPE__KIND__KIND_QUERY) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field stale: reads only");
 		ac_answer(host, call);
-	} else if (!ac_after_wait(shard, call, true)) {
+	} else if (!ac_offset_wait_begin(shard, call, true)) {
 		const struct ac_type *type = ac_registry_known(host->codec.registry, call->in.type);
 		RT_ASSERT(type != NULL); /* sh_calls_check */
 		ac_stream_call(shard, type, call);
@@ -341,10 +341,10 @@ void ac_shard_commit(struct ac_shard *shard, uint64_t upto)
 			break;
 		}
 		entity->pending--; /* Not earlier: confirm may drop the shard. */
-		ac_entity_settle(entity);
+		ac_entity_update(entity);
 	}
 	forget_indexed(shard);
-	ac_after_wake(shard);
+	ac_offset_wait_wake(shard);
 }
 
 /* ---- the end of leadership ---- */
@@ -401,7 +401,7 @@ void ac_shard_drop(struct ac_shard *shard, const char *why, uint64_t kept_upto)
 	shard->leading = false;
 	drop_pending(shard, &dropped, kept_upto, &unknown);
 	ac_stream_drop(shard, &dropped);
-	ac_after_drop(shard, &dropped);
+	ac_offset_wait_drop(shard, &dropped);
 	drop_entities(shard, &dropped);
 	ac_dedupe_cut(&shard->dedupe, shard->committed + 1);
 	/* The calls leave last: whatever their owners do then finds nothing of the lost state. */
@@ -436,7 +436,7 @@ void ac_shard_committed(struct ac_shard *shard, uint64_t upto)
 {
 	RT_ASSERT(!shard->leading && upto >= shard->committed);
 	shard->committed = upto;
-	ac_after_wake(shard);
+	ac_offset_wait_wake(shard);
 }
 
 void ac_shard_reset(struct ac_shard *shard)
@@ -444,7 +444,7 @@ void ac_shard_reset(struct ac_shard *shard)
 	RT_ASSERT(!shard->leading && shard->entity_count == 0);
 	/* The offset that a read waits for may never come: this node may have left the group. */
 	struct ac_calls dropped = {0};
-	ac_after_drop(shard, &dropped);
+	ac_offset_wait_drop(shard, &dropped);
 	ac_dedupe_reset(&shard->dedupe);
 	ac_unindexed_clear(&shard->unindexed);
 	shard->resets++;

@@ -32,7 +32,7 @@ struct ac_entity;
 struct ac_shard;
 struct ac_timers;
 
-TAILQ_HEAD(ac_afters, ac_after);
+TAILQ_HEAD(ac_offset_waits, ac_offset_wait);
 TAILQ_HEAD(ac_uses, ac_entity);
 LIST_HEAD(ac_entities, ac_entity);
 LIST_HEAD(ac_waiters, ac_waiter);
@@ -153,7 +153,7 @@ struct ac_shard {
 	struct ac_dedupe dedupe;
 	struct ac_unindexed unindexed;
 	struct ac_waiters waiters; /* long polls on one entity's stream, and other reads of it */
-	struct ac_afters afters;   /* reads that wait for an offset to be committed */
+	struct ac_offset_waits offset_waits; /* reads that wait for an offset to be committed */
 };
 
 /* Hands a job to the readers. RT_E_FULL; RT_E_CLOSED once the node stops. */
@@ -167,7 +167,7 @@ static inline uint64_t ac_host_wall_ms(struct ac_host *host)
 }
 /* These calls (ac_call.next), with their hash and shard, come next: has the processor fetch what
  * they will touch. */
-void ac_host_expect(const struct ac_host *host, const struct ac_call *chain);
+void ac_host_prefetch(const struct ac_host *host, const struct ac_call *chain);
 /* Passivates by budget (at the end of a turn) and by idle time (now and then). */
 void ac_host_trim(struct ac_host *host);
 void ac_host_trim_idle(struct ac_host *host, uint64_t now_ms);
@@ -181,14 +181,14 @@ void ac_shard_lead(struct ac_shard *shard, uint64_t term, uint64_t tail);
 
 /* A command, a query, a state or a stream request for an entity of this shard. Always answered.
  * A read with in.after waits until that offset is committed, up to the call's deadline or
- * AC_AFTER_MS, then TIMEOUT. */
+ * AC_OFFSET_WAIT_MS, then TIMEOUT. */
 void ac_shard_call(struct ac_shard *shard, struct ac_call *call);
 /* A query, a state or a stream request from the store alone, whoever leads: what is committed here,
  * in.after included, waited for as above. Nothing of it stays in memory. A stream
  * request does not wait for events. On a shard that leads it is ac_shard_call, and a call that says
  * in.stale is answered without host->confirm. Always answered. */
 void ac_shard_read(struct ac_shard *shard, struct ac_call *call);
-#define AC_AFTER_MS 5000u
+#define AC_OFFSET_WAIT_MS 5000u
 /* Puts a record into the open round; 0 when memory is short. For entities and for the replica. */
 uint64_t ac_shard_append(
 	struct ac_shard *shard, const struct ps_record *head, const struct ps_event_out *events);
@@ -206,7 +206,7 @@ static inline uint64_t ac_shard_proposed(const struct ac_shard *shard)
 void ac_shard_commit(struct ac_shard *shard, uint64_t upto);
 /* Before leadership goes to another node, with everything committed: takes and stores a snapshot of
  * each entity that was used lately, so that the next leader need not read their events. */
-void ac_shard_hand(struct ac_shard *shard);
+void ac_shard_snapshot_hot(struct ac_shard *shard);
 /* Leadership or the store was lost. Commands with a record at or below kept_upto, whose fate is
  * open, are answered UNKNOWN; those above it were surely not written (ac_shard_proposed: the open
  * round is taken back; UINT64_MAX: nothing is sure) and are handed to host->moved with everything
@@ -242,9 +242,9 @@ static inline void ac_calls_drop(struct ac_calls *dropped, struct ac_call *call,
 }
 
 /* offset_wait.c: True: the call waits and will be handled again. */
-bool ac_after_wait(struct ac_shard *shard, struct ac_call *call, bool stale);
-void ac_after_wake(struct ac_shard *shard);
-void ac_after_drop(struct ac_shard *shard, struct ac_calls *dropped);
+bool ac_offset_wait_begin(struct ac_shard *shard, struct ac_call *call, bool stale);
+void ac_offset_wait_wake(struct ac_shard *shard);
+void ac_offset_wait_drop(struct ac_shard *shard, struct ac_calls *dropped);
 
 static inline void ac_count(_Atomic uint64_t *counter, uint64_t n)
 {

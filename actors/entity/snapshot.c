@@ -9,9 +9,9 @@
 
 /* When a shard is handed to another node: entities used in this time are likely to be used
  * there. */
-#define HAND_USED_MS 1000u
-#define HAND_MAX     256u  /* entities of a shard */
-#define HAND_LOOKS   4096u /* the worker's hottest, of all its shards */
+#define HOT_USED_MS  1000u
+#define HOT_MAX      256u  /* entities of a shard */
+#define HOT_SCAN_MAX 4096u /* the worker's hottest, of all its shards */
 
 /* False: this state cannot be saved. */
 static bool snapshot_encode(struct ac_entity *entity)
@@ -106,16 +106,16 @@ void ac_snapshot_store(struct ac_entity *entity)
 	*snapshot = (struct ps_snapshot){0};
 }
 
-void ac_shard_hand(struct ac_shard *shard)
+void ac_shard_snapshot_hot(struct ac_shard *shard)
 {
 	const struct ac_host *host = shard->host;
 	uint64_t now_ms = rt_thread_now_ms(host->thread);
-	uint32_t looks = 0;
+	uint32_t scanned = 0;
 	uint32_t handed = 0;
 	for (struct ac_entity *entity = TAILQ_FIRST(&host->uses);
-		entity != NULL && looks < HAND_LOOKS && handed < HAND_MAX &&
-		entity->used_ms + HAND_USED_MS >= now_ms;
-		entity = TAILQ_NEXT(entity, use), looks++) {
+		entity != NULL && scanned < HOT_SCAN_MAX && handed < HOT_MAX &&
+		entity->used_ms + HOT_USED_MS >= now_ms;
+		entity = TAILQ_NEXT(entity, use), scanned++) {
 		if (entity->shard == shard && entity->status == AC_READY && !entity->reload &&
 			entity->aggregate->save != NULL && entity->last_offset != 0 &&
 			entity->snapshots.taken.state.data == NULL) {

@@ -139,22 +139,22 @@ static void events_read(struct ac_waiter *waiter)
 	size_t cursor = 0;
 	uint64_t offset;
 	struct rt_bytes record;
-	bool room = true;
-	while (room && ac_read_next(read, &cursor, &offset, &record)) {
+	bool has_space = true;
+	while (has_space && ac_read_next(read, &cursor, &offset, &record)) {
 		struct ps_record head;
 		if (ps_record_decode(record, &head) != RT_OK) {
 			continue; /* The reader checked it. */
 		}
 		struct ac_page_row row = {
 			.shard = waiter->shard->index, .offset = offset, .record = &head};
-		room = ac_page_add(&waiter->page, &host->codec, &row, &waiter->page.next_seq) ==
-		       RT_OK;
+		has_space = ac_page_add(&waiter->page, &host->codec, &row,
+				    &waiter->page.next_seq) == RT_OK;
 	}
-	if (room && read->load.more) {
+	if (has_space && read->load.more) {
 		ac_read_from(read, waiter->shard->host, read->load.next_seq);
 		return;
 	}
-	waiter->page.more = !room;
+	waiter->page.more = !has_space;
 	uint64_t waited = rt_clock_now_ms() - waiter->started_ms;
 	if (waiter->page.count > 0 || waited >= waiter->wait_ms || waiter->stale) {
 		finish_events(waiter);
@@ -203,7 +203,7 @@ void ac_stream_cut(struct ac_shard *shard, const char *why)
 	struct ac_calls dropped = {0};
 	struct ac_call *call;
 	ac_stream_drop(shard, &dropped);
-	ac_after_drop(shard, &dropped);
+	ac_offset_wait_drop(shard, &dropped);
 	while ((call = ac_calls_take(&dropped)) != NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
 		ac_answer(shard->host, call);

@@ -84,7 +84,7 @@ static void take_chain(struct rt_thread *worker, struct rt_post *post)
 {
 	struct sh_region *region = rt_thread_data(worker);
 	struct ac_call *call = RT_CONTAINER(post, struct ac_call, post);
-	ac_host_expect(sh_region_host(region), call);
+	ac_host_prefetch(sh_region_host(region), call);
 	while (call != NULL) {
 		struct ac_call *next = call->next;
 		call->next = NULL;

@@ -151,7 +151,7 @@ static void transfer_advance(struct sh_group *group, uint64_t now_ms)
 		     raft->commit == raft->last;
 	if (!transfer->asked && quiet) {
 		transfer->asked = true;
-		ac_shard_hand(&group->shard);
+		ac_shard_snapshot_hot(&group->shard);
 		rt_err err = sh_replica_transfer(group->replica, now_ms, transfer->to);
 		sh_region_check(group, err);
 		if (err != RT_OK) {

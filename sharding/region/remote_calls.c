@@ -105,7 +105,7 @@ void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes ba
 			sh_calls_answer(region, call);
 		}
 	}
-	ac_host_expect(&region->host, calls.first);
+	ac_host_prefetch(&region->host, calls.first);
 	for (struct ac_call *call; (call = ac_calls_take(&calls)) != NULL;) {
 		sh_unknown_types_admit(region, call);
 	}

@@ -80,7 +80,7 @@ static void hand(struct bed *of, void *arg)
 {
 	(void)arg;
 	TAILQ_LAST(&of->host.uses, ac_uses)->used_ms = 0;
-	ac_shard_hand(&of->shard);
+	ac_shard_snapshot_hot(&of->shard);
 }
 
 static void lead_anew(const char *known_as)
