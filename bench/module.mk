@@ -1,11 +1,8 @@
-# The tables of docs/benchmarks.md. Programs of ours are in BENCHES and release builds; the peers'
-# programs are built from the Debian packages that are there and left out otherwise.
+# The programs behind the tables of docs/benchmarks.md. They are listed in BENCHES, and are measured
+# as release builds.
 
 BENCHES += bench/floor
 bench/floor_SRCS := bench/floor.c
-
-BENCHES += bench/actors
-bench/actors_SRCS := bench/actors.c
 
 # The event store alone, and stores in bulk.
 BENCHES += bench/store
@@ -44,32 +41,19 @@ tools: $(B)/bench/account.so
 
 -include bench/thesis/module.mk
 
-# ---- peers ----
-PEERS := $(if $(wildcard /usr/include/caf/all.hpp),build/bench/caf) \
-         $(if $(shell command -v erlc),build/bench/actors.beam)
-
-build/bench/caf: bench/peers/caf.cpp
-	@echo '  CXX    $@'
-	@mkdir -p $(@D)
-	$(Q)g++ -std=c++17 -O2 -w -o $@ $< -lcaf_core -lpthread
-build/bench/actors.beam: bench/peers/actors.erl
-	@echo '  ERLC   $@'
-	@mkdir -p $(@D)
-	$(Q)erlc -o $(@D) $<
-
 # BENCH_ROUNDS=3  BENCH_ONLY=row[,row]: rows whose name contains one of the words
 # BENCH_DIR=/var/tmp: where the stores are put; it must be on the disk that is meant
 # BENCH_BEFORE=COMMIT, or a tree that is built: rows of nodes beside that build
 # BENCH_PAGE=yes: the rows that were measured go into docs/benchmarks.md and README.md
 # BENCH_SECONDS=2 of a run  BENCH_WAIT=0  BENCH_LIMIT=2400  BENCH_THREADS=1  PEKKO_WARM=120: see bench/run.py
 bench:
-	$(Q)$(MAKE) --no-print-directory --silent V=release all typescript $(BENCHES:%=build/release/%) $(PEERS) \
+	$(Q)$(MAKE) --no-print-directory --silent V=release all typescript $(BENCHES:%=build/release/%) \
 	  build/release/bench/account.so
 	$(Q)$(PYTHON) bench/run.py
 
 # BENCH=rpc.many: a row or probe of the tables, as a flame graph in build/profile. Rows of nodes need few programs.
 profiled = $(if $(filter rpc.% cluster.%,$(BENCH)),build/release/bench/rpc,\
-	typescript $(BENCHES:%=build/release/%) $(PEERS) build/release/bench/account.so)
+	typescript $(BENCHES:%=build/release/%) build/release/bench/account.so)
 .PHONY: profile
 profile:
 	$(Q)$(PYTHON) bench/flame.py --check

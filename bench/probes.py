@@ -22,7 +22,6 @@ from peers.redis import Redis, missing as redis_missing
 from restate import Restate
 from secured import Pair
 
-PEERS = "build/bench"
 SECONDS = float(os.environ.get("BENCH_SECONDS", "2"))
 QUOTA = 0.4  # of a core: three nodes and a client fit on two
 
@@ -68,21 +67,6 @@ class Probes:
         if not self.before:
             raise Absent("no build to compare with: make bench BENCH_BEFORE=COMMIT")
         return self._server("before", lambda: Probes(self.seconds, self.before)).run(rest)
-
-    # ---- local messages ----
-    def _actors(self, rest):
-        return json_lines([f"{self.build}/bench/actors", *rest.split(".")])[-1]
-
-    def _caf(self, rest):
-        if not os.path.exists(f"{PEERS}/caf"):
-            raise Absent("CAF: not installed, apt-get install libcaf-dev")
-        return json_lines([f"{PEERS}/caf", rest])[-1]
-
-    def _erlang(self, rest):
-        if not shutil.which("erl") or not os.path.exists(f"{PEERS}/actors.beam"):
-            raise Absent("Erlang: not installed, apt-get install erlang-base")
-        return json_lines(["erl", "+S", "2:2", "+P", "2000000", "-noshell", "-pa", PEERS,
-                           "-run", "actors", "main", rest, "-s", "init", "stop"])[-1]
 
     # ---- durable commands ----
     def _redis(self, rest):

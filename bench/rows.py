@@ -41,32 +41,8 @@ def _before(name: str, ours: tuple[str, str], unit: str, **bounds: float) -> Row
     return Row(name, "", ours, ("before." + ours[0], ours[1]), unit=unit, peer_name="before", **bounds)
 
 
-def _messages():
-    rows = []
-    for bench, text, places in (
-            ("spread", "4 senders to 10,000 actors", [("", 10)]),
-            ("fanin", "10 senders to one actor", [("", 8)]),
-            ("pingpong", "16 pairs, ping-pong", [("local", 6), ("hash", 6), ("split", 3)]),
-            ("ask", "16 pairs, ask and wait", [("local", 6), ("hash", 6), ("split", 3)]),
-            ("spawn", "spawn + message + quit", [("", 50)])):
-        for place, least in places:
-            name = f"local.{bench}" + (f".{place}" if place else "")
-            where = {"local": ", co-located", "hash": ", hashed", "split": ", split over workers"}
-            mine = (f"actors.{bench}" + (f".{place}" if place else ""), "value")
-            for peer, bound in (("caf", least), ("erlang", None)):
-                rows.append(Row(name, text + where.get(place, ""), mine, (f"{peer}.{bench}", "value"),
-                                least=bound, unit="M/s", peer_name=peer))
-    return rows
-
-
-def _memory():
-    mine = ("actors.mem", "value")
-    return [
-        Row("local.mem", "idle actor without its state", mine, most=160, unit="B"),
-        Row("local.mem", "", mine, ("caf.mem", "value"), unit="B", peer_name="caf"),
-        Row("local.mem", "", mine, ("erlang.mem", "value"), unit="B", peer_name="erlang"),
-        Row("idle.cpu", "idle daemon, of one core", ("node.idle", "value"), most=0.1, unit="%"),
-    ]
+def _idle() -> list[Row]:
+    return [Row("idle.cpu", "idle daemon, of one core", ("node.idle", "value"), most=0.1, unit="%")]
 
 
 def _commands():
@@ -240,7 +216,7 @@ def _workers() -> list[Row]:
         Row("workers.wake", "100,000 events, first command", ("workers.wake", "value"), most=50, unit="ms")]
 
 
-ROWS = _messages() + _memory() + _commands() + _http() + _workers() + _storage() + _replication() + _clusters() + \
+ROWS = _idle() + _commands() + _http() + _workers() + _storage() + _replication() + _clusters() + \
     _safety() + _schedules()
 
 

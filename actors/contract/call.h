@@ -14,7 +14,7 @@
 
 #include "proto/wire.h"
 #include "runtime/base/bytes.h"
-#include "runtime/sched/thread.h"
+#include "runtime/sched/mailbox.h"
 
 #define AC_ANSWER_INLINE 48u
 
@@ -55,6 +55,7 @@ struct ac_call {
 	void *span; /* the daemon's, while the call has one */
 
 	/* Private to actors/ and sharding/. */
+	struct rt_message mailbox_link; /* links the call into its entity's mailbox */
 	uint64_t hash;
 	struct ac_firing *firing; /* NULL: of no timer */
 	uint64_t held_until_ms;   /* waits for a leader until then; 0: has not waited yet */

@@ -9,27 +9,11 @@
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
-#define ACTOR_BYTES 160u /* what the scheduler keeps for it */
-
-static enum rt_turn entity_turn(struct rt_actor *self, struct rt_envelope *env);
-static rt_err entity_started(struct rt_actor *self, void *arg);
-
-/* A failed turn leaves the entity as it is: one command failed, and its caller was told. */
-static const struct rt_behaviour behaviour = {
-	.name = "entity",
-	.turn = entity_turn,
-	.started = entity_started,
-	.state_size = sizeof(struct ac_entity *),
-	.mailbox_cap = AC_WAITING_MAX,
-};
-
-static rt_err entity_started(struct rt_actor *self, void *arg)
-{
-	*(struct ac_entity **)rt_actor_state(self) = arg;
-	return RT_OK;
-}
+/* An allowance for each entity's share of the hash table and for the allocator's overhead. */
+#define OVERHEAD_BYTES 120u
 
 static void wait_for_state(struct ac_entity *entity, struct ac_call *call)
 {
@@ -74,25 +58,22 @@ static void entity_touch(struct ac_entity *entity)
 	}
 }
 
-static enum rt_turn entity_turn(struct rt_actor *self, struct rt_envelope *env)
+static void entity_on_message(struct rt_mailbox *mailbox, struct rt_message *message)
 {
-	struct ac_entity *entity = *(struct ac_entity **)rt_actor_state(self);
-	struct ac_call *call;
-	memcpy(&call, env->body.bytes, sizeof(call));
+	struct ac_entity *entity = RT_CONTAINER(mailbox, struct ac_entity, mailbox);
+	struct ac_call *call = RT_CONTAINER(message, struct ac_call, mailbox_link);
 	entity_touch(entity);
 	entity_take(entity, call);
 	entity->queued--; /* Not earlier: the call may drop the shard, which frees idle entities. */
 	if (entity->leaving) {
 		ac_entity_update(entity);
 	}
-	return RT_DONE;
 }
 
 void ac_entity_tell(struct ac_entity *entity, struct ac_call *call)
 {
-	rt_err err = rt_thread_tell(entity->shard->host->thread, entity->actor,
-		TROUPE__KIND__KIND_COMMAND, &call, sizeof(call));
-	if (err == RT_OK) {
+	struct rt_thread *thread = entity->shard->host->thread;
+	if (rt_mailbox_push(thread, &entity->mailbox, &call->mailbox_link) == RT_OK) {
 		entity->queued++;
 		return;
 	}
@@ -151,9 +132,11 @@ static void entity_fill(struct ac_entity *entity, struct ac_shard *shard,
 	entity->type = type;
 	entity->aggregate = aggregate;
 	entity->hash = call->hash;
+	rt_mailbox_init(&entity->mailbox, AC_WAITING_MAX, entity_on_message);
 	entity->status = AC_LOADING;
 	entity->pid_size = (uint16_t)ac_call_pid(call, entity->pid).size;
-	entity->memory = sizeof(*entity) + entity->pid_size + ACTOR_BYTES + aggregate->state_size;
+	entity->memory =
+		sizeof(*entity) + entity->pid_size + OVERHEAD_BYTES + aggregate->state_size;
 }
 
 struct ac_entity *ac_entity_get(
@@ -168,8 +151,7 @@ struct ac_entity *ac_entity_get(
 	struct ac_entity *entity = calloc(1, sizeof(*entity) + pid_size + 1);
 	bool here = ac_type_declaration(type) == NULL;
 	void *state = here ? calloc(1, ac_type_aggregate(type)->state_size) : NULL;
-	if (entity == NULL || (here && state == NULL) ||
-		rt_spawn(host->thread, &behaviour, entity, &entity->actor) != RT_OK) {
+	if (entity == NULL || (here && state == NULL)) {
 		free(entity);
 		free(state);
 		return NULL;
@@ -205,7 +187,7 @@ static void entity_drop_state(struct ac_entity *entity)
 void ac_entity_free(struct ac_entity *entity)
 {
 	struct ac_host *host = entity->shard->host;
-	rt_stop(host->thread, entity->actor);
+	rt_mailbox_done(host->thread, &entity->mailbox);
 	entity_drop_state(entity);
 	TAILQ_REMOVE(&host->uses, entity, use);
 	if (entity->status == AC_QUARANTINED) {

@@ -41,7 +41,7 @@ struct ac_entity {
 	LIST_ENTRY(ac_entity) quarantine;
 	uint64_t hash;
 	uint64_t used_ms;
-	struct rt_ref actor;
+	struct rt_mailbox mailbox;
 	enum ac_entity_state status;
 	bool reload;      /* its state is not what the log says: load it again once nothing pends */
 	bool leaving;     /* its shard was dropped: calls are handed back */

@@ -39,9 +39,8 @@ static void prefetch_of_entity(const struct ac_entity *entity)
 	}
 }
 
-static void prefetch_of_turn(const struct ac_host *host, const struct ac_entity *entity)
+static void prefetch_of_turn(const struct ac_entity *entity)
 {
-	rt_actor_prefetch(host->thread, entity->actor);
 	__builtin_prefetch(entity->state);
 	__builtin_prefetch(entity->use.tqe_prev);
 	if (TAILQ_NEXT(entity, use) != NULL) {
@@ -50,13 +49,13 @@ static void prefetch_of_turn(const struct ac_host *host, const struct ac_entity 
 }
 
 /* Those that are not the first in their bucket are looked at again. */
-static uint32_t prefetch_step(const struct ac_host *host, struct prefetch *all, uint32_t count)
+static uint32_t prefetch_step(struct prefetch *all, uint32_t count)
 {
 	uint32_t left = 0;
 	for (uint32_t i = 0; i < count; i++) {
 		const struct ac_entity *entity = all[i].entity;
 		if (entity != NULL && entity->hash == all[i].hash) {
-			prefetch_of_turn(host, entity);
+			prefetch_of_turn(entity);
 		} else if (entity != NULL) {
 			all[left] = (struct prefetch){
 				.entity = LIST_NEXT(entity, place), .hash = all[i].hash};
@@ -79,7 +78,7 @@ void ac_host_prefetch(const struct ac_host *host, const struct ac_call *chain)
 			prefetch_of_entity(all[i].entity);
 		}
 		while (count > 0) {
-			count = prefetch_step(host, all, count);
+			count = prefetch_step(all, count);
 		}
 	}
 }

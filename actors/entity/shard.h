@@ -26,7 +26,7 @@
 #include "persistence/indexer.h"
 #include "persistence/reader.h"
 #include "persistence/writer.h"
-#include "runtime/sched/actor.h"
+#include "runtime/sched/mailbox.h"
 
 struct ac_entity;
 struct ac_shard;

@@ -1,9 +1,10 @@
+/* post.c - the lock-free queue through which any thread hands callbacks to an rt_thread. */
 #include "runtime/sched/core.h"
 
 void rt_thread_post(struct rt_thread *thread, struct rt_post *post)
 {
 	RT_ASSERT(post != NULL);
-	/* The list is newest first, so a chain goes in backwards. */
+	/* The list is newest first, so the chain is reversed before it is pushed. */
 	struct rt_post *newest = NULL;
 	struct rt_post *oldest = post;
 	while (post != NULL) {
@@ -19,14 +20,12 @@ void rt_thread_post(struct rt_thread *thread, struct rt_post *post)
 		oldest->next = old;
 	} while (!atomic_compare_exchange_weak_explicit(&thread->posts, &old, newest,
 		memory_order_release, memory_order_relaxed)); /* pairs with rt_posts_take */
-	if (rt_call_ring(&thread->call, RT_CALL_POST)) {
-		thread->system->ports.wake(thread->system->ports.arg, thread);
-	}
+	rt_loop_notify(thread);
 }
 
 void rt_posts_take(struct rt_thread *thread)
 {
-	/* Acquire pairs with the release in push: what the poster wrote is ours. */
+	/* The acquire pairs with the release in rt_thread_post, and shows the poster's writes. */
 	struct rt_post *post = atomic_exchange_explicit(&thread->posts, NULL, memory_order_acquire);
 	if (post == NULL) {
 		return;
@@ -53,9 +52,9 @@ bool rt_posts_run(struct rt_thread *thread, uint32_t most)
 	while (thread->run.posts_first != NULL && count < most) {
 		struct rt_post *post = thread->run.posts_first;
 		thread->run.posts_first = post->next;
-		post->next = NULL; /* posted again, it must not take this list along */
+		post->next = NULL; /* Otherwise posting it again would post this whole list. */
 		count++;
-		post->run(thread, post); /* the post may be gone afterwards */
+		post->run(thread, post); /* This may free the post. */
 	}
 	return count > 0;
 }

@@ -1,3 +1,4 @@
+/* sim.c - drives simulated threads in an order that a seed decides. Only tests use this file. */
 #include "runtime/sched/sim.h"
 
 #include <stdlib.h>
@@ -6,7 +7,7 @@
 
 struct rt_sim {
 	struct rt_sim_world world;
-	struct rt_random random; /* alone: the world's */
+	struct rt_random random; /* the world's random source, if the world is not shared */
 	struct rt_system *system;
 	uint64_t now_ns;
 };
@@ -16,17 +17,10 @@ static uint64_t sim_now_ns(void *arg)
 	return ((struct rt_sim *)arg)->now_ns;
 }
 
-static void sim_wake(void *arg, struct rt_thread *thread)
-{
-	(void)arg;
-	(void)thread; /* every worker has its turn anyway */
-}
-
 static void sim_build(struct rt_sim *sim, const struct rt_system_options *options)
 {
-	const struct rt_ports ports = {
-		.now_ns = sim->world.now_ns, .wake = sim_wake, .arg = sim->world.arg};
-	sim->system = rt_system_build(options, &ports);
+	sim->system = rt_system_build(
+		options, (struct rt_time_source){sim->world.now_ns, sim->world.arg});
 	for (uint32_t i = 0; i < sim->system->thread_count; i++) {
 		sim->system->threads[i]->chaos = sim->world.random;
 	}
@@ -69,7 +63,7 @@ uint64_t rt_sim_next_ms(const struct rt_sim *sim)
 	uint64_t next_ms = UINT64_MAX;
 	for (uint32_t i = 0; i < sim->system->thread_count; i++) {
 		const struct rt_thread *thread = sim->system->threads[i];
-		if (!rt_slice_is_idle(thread) || rt_slice_is_stuck(thread)) {
+		if (!rt_slice_is_idle(thread)) {
 			return rt_sim_now_ms(sim);
 		}
 		uint64_t due_ms = rt_timers_next_ms(thread);
@@ -98,7 +92,7 @@ bool rt_sim_step(struct rt_sim *sim)
 		return false;
 	}
 	if (next_ms > rt_sim_now_ms(sim)) {
-		sim->now_ns = next_ms * 1000000; /* all are idle: the clock jumps to the timer */
+		sim->now_ns = next_ms * 1000000; /* All threads are idle until that timer. */
 	}
 	sim->now_ns += rt_random_below(&sim->random, 50000);
 	uint32_t next = rt_random_below(&sim->random, sim->system->thread_count);
@@ -119,13 +113,4 @@ bool rt_sim_run(struct rt_sim *sim, uint64_t most_steps)
 uint64_t rt_sim_now_ms(const struct rt_sim *sim)
 {
 	return sim->world.now_ns(sim->world.arg) / 1000000;
-}
-
-uint64_t rt_sim_trace(const struct rt_sim *sim)
-{
-	uint64_t trace = 0;
-	for (uint32_t i = 0; i < sim->system->thread_count; i++) {
-		trace = trace * 31 + sim->system->threads[i]->trace;
-	}
-	return trace;
 }

@@ -1,4 +1,8 @@
-/* A pairing heap: intrusive, starts in O(1), stops in O(log n) amortised, and never allocates. */
+/*
+ * timer.c - the timers of one thread, in an intrusive pairing heap.
+ *
+ * Starting a timer takes O(1), stopping one takes O(log n) amortised, and nothing is allocated.
+ */
 #include "runtime/sched/core.h"
 
 enum {
@@ -11,7 +15,7 @@ static bool timer_before(const struct rt_timer *a, const struct rt_timer *b)
 	return a->due_ms != b->due_ms ? a->due_ms < b->due_ms : a->order < b->order;
 }
 
-/* Two roots without siblings become one. */
+/* Merges two heaps whose roots have no siblings, and returns the new root. */
 static struct rt_timer *timer_meld(struct rt_timer *a, struct rt_timer *b)
 {
 	if (a == NULL || b == NULL) {
@@ -113,7 +117,7 @@ uint64_t rt_timers_next_ms(const struct rt_thread *thread)
 
 bool rt_timers_fire(struct rt_thread *thread)
 {
-	/* A timer that starts itself again at once has its turn in the next round. */
+	/* A timer that restarts itself with a delay of 0 fires again only in the next round. */
 	uint64_t end = thread->timers.order;
 	bool any = false;
 	while (thread->timers.first != NULL && thread->timers.first->due_ms <= thread->run.now_ms &&

@@ -1,3 +1,4 @@
+/* wake.c - wakes a libuv loop through an eventfd. */
 #include "runtime/sched/wake.h"
 
 #include <errno.h>
@@ -44,7 +45,7 @@ static void on_closed(uv_handle_t *handle)
 {
 	struct rt_wake *wake = handle->data;
 	close(wake->fd);
-	wake->fd = -1; /* a late send fails instead of writing into another file */
+	wake->fd = -1; /* A late send then fails instead of writing into another file. */
 }
 
 void rt_wake_close(struct rt_wake *wake)

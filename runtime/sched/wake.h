@@ -1,10 +1,11 @@
 /*
- * wake.h - how another thread wakes a libuv loop.
+ * wake.h - lets another thread wake a libuv loop.
  *
- * uv_async_t does that too, but the woken thread spins until the sender is back from the kernel.
- * Where both share a core that is for ever: 50 us, and a tenth of a worker's time under load.
+ * uv_async_t does the same, but there the woken thread spins until the sender has returned from the
+ * kernel. If both threads share a core, that takes 50 us, or a tenth of a thread's time under load.
  *
- * Threads: send from any until close; the rest on the loop's thread, or while that does not run.
+ * Threads: any thread may call rt_wake_send until rt_wake_close. The other functions are called on
+ *          the loop's thread, or while the loop does not run.
  */
 #ifndef RUNTIME_SCHED_WAKE_H
 #define RUNTIME_SCHED_WAKE_H
@@ -18,10 +19,12 @@ struct rt_wake {
 	void *arg;
 };
 
-/* woken runs on the loop, once for one or several sends. 0, or an error of libuv. */
+/* Registers with the loop, which will call `woken` once for one or several calls of rt_wake_send.
+ * Returns 0, or a libuv error code. */
 int rt_wake_open(struct rt_wake *wake, uv_loop_t *loop, void (*woken)(void *arg), void *arg);
 void rt_wake_send(struct rt_wake *wake);
-/* The loop has to run once more. Nothing to do where open failed. */
+/* Starts to close the handle; the loop must run once more to finish closing it. Does nothing if
+ * rt_wake_open failed. */
 void rt_wake_close(struct rt_wake *wake);
 
 #endif

@@ -343,7 +343,7 @@ static rt_err open_threads(struct sh_node *node, struct rt_errinfo *info)
 	const struct sh_node_options *o = &node->options;
 	/* A worker waits for clients and for the disk, which take longer than a spin pays for, and
 	 * the writer and the threads of connections want the core. */
-	struct rt_system_options system = {.threads = o->workers, .spin_us = RT_SPIN_NONE};
+	struct rt_system_options system = {.threads = o->workers};
 	RT_TRY(rt_system_new(&system, &node->system, info));
 	node->thread_count = rt_system_thread_count(node->system);
 	if (node->thread_count > SH_THREADS_MAX) {

@@ -305,7 +305,7 @@ struct cs_shape { /* The character of a seed. Times in microseconds, shares in p
 	uint32_t nodes, replication, shards, workers, clients, entities, readers;
 	uint64_t every[CS_EV_KINDS];
 	uint32_t election_ms, heartbeat_ms, mark_every, cache_bytes, dead_after_ms;
-	uint32_t snapshot_every, passivate_ms, mailbox;
+	uint32_t snapshot_every, passivate_ms;
 	/* network */
 	uint32_t delay_min, delay_max, late, late_max; /* late: percent */
 	uint32_t break_ppm;                            /* a frame breaks its connection */

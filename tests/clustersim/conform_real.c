@@ -37,7 +37,7 @@ void conform_bed_open(struct conform_bed *bed, bool leave_tail)
 {
 	struct inside *in = bed->inside;
 	struct rt_errinfo info = {0};
-	struct rt_system_options system = {.threads = 1, .spin_us = RT_SPIN_NONE};
+	struct rt_system_options system = {.threads = 1};
 	struct ps_store_options options = {.dir = in->dir,
 		.create = true,
 		.shard_count = CONFORM_SHARDS - 1, /* and the cluster's own log */

@@ -37,7 +37,6 @@ void cs_day_shape(struct cs *cs)
 		.dead_after_ms = 60000,
 		.snapshot_every = 50,
 		.passivate_ms = 10000,
-		.mailbox = 1024,
 		.delay_min = 50,
 		.delay_max = 500,
 		.silence_us = 2000000,

@@ -341,8 +341,7 @@ static void open_parts(struct cs_node *node)
 	RT_ASSERT(node->thread_count <= CS_WORKERS);
 	/* Shards share their room: as one of 1,024 it is full within minutes of a day. */
 	node->tails = sh_tails_new(cs->day.minutes > 0 ? 1024 : cs->shape.shards);
-	struct rt_system_options system = {
-		.threads = node->thread_count, .mailbox_cap = cs->shape.mailbox};
+	struct rt_system_options system = {.threads = node->thread_count};
 	struct ps_store_options store = {.dir = node->name,
 		.create = true,
 		.shard_count = cs->shape.shards,

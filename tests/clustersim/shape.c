@@ -27,7 +27,7 @@ static void any_cluster(struct cs *cs, struct cs_shape *shape)
 	shape->dead_after_ms = PICK(2000, 5000, 20000);
 	shape->snapshot_every = PICK(3, 10, 50);
 	shape->passivate_ms = PICK(20, 200, 2000, 100000);
-	shape->mailbox = PICK(2, 8, 1024);
+	(void)cs_below(cs, 3); /* Unused, but without this draw every seed would be another run. */
 }
 
 static void any_network(struct cs *cs, struct cs_shape *shape)
@@ -219,7 +219,6 @@ static void bad_network(struct cs *cs, struct cs_shape *shape)
 static void small_rooms(struct cs *cs, struct cs_shape *shape)
 {
 	shape->name = "small mailboxes, slow and failing disks";
-	shape->mailbox = 2;
 	shape->clients = 8;
 	shape->entities = PICK(1, 2);
 	shape->think_max = 500;

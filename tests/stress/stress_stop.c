@@ -1,13 +1,13 @@
-/* Systems that are stopped while outside threads post, timers fire and actors talk: every
+/* Systems that are stopped while outside threads post, timers fire and mailboxes are busy: every
  * post runs exactly once, in order per thread, and nothing leaks. */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "runtime/sched/actor.h"
+#include "runtime/sched/mailbox.h"
 
 #define ROUNDS  30u
-#define WORKERS 2u
+#define THREADS 2u
 #define OUTSIDE 3u
 #define POSTS   400u
 
@@ -33,14 +33,14 @@ struct number {
 struct outside {
 	uv_thread_t thread;
 	struct rt_system *system;
-	uint32_t last[WORKERS]; /* the worker's */
+	uint32_t last[THREADS]; /* each belongs to that rt_thread */
 	struct number numbers[POSTS];
 };
 
-static void run_number(struct rt_thread *worker, struct rt_post *post)
+static void run_number(struct rt_thread *thread, struct rt_post *post)
 {
 	struct number *number = (struct number *)post;
-	uint32_t *last = &number->owner->last[rt_thread_index(worker)];
+	uint32_t *last = &number->owner->last[rt_thread_index(thread)];
 	check(number->seq > *last, "posts of one thread out of order");
 	*last = number->seq;
 	number->runs++;
@@ -53,67 +53,54 @@ static void outside_main(void *arg)
 		struct number *number = &outside->numbers[i];
 		*number = (struct number){
 			.post = {.run = run_number}, .owner = outside, .seq = i + 1};
-		struct rt_thread *worker = rt_system_thread(outside->system, i / 10 % WORKERS);
-		rt_thread_post(worker, &number->post);
+		struct rt_thread *thread = rt_system_thread(outside->system, i / 10 % THREADS);
+		rt_thread_post(thread, &number->post);
 		if (i == POSTS / 2) {
 			atomic_fetch_add(&go_on, 1);
 		}
 	}
 }
 
-enum {
-	BALL = 1
-};
+static struct rt_mailbox mailbox;
+static unsigned messages_left;
 
-/* Never ends by itself. */
-static enum rt_turn turn(struct rt_actor *self, struct rt_envelope *env)
+static void push_again(struct rt_mailbox *own, struct rt_message *message)
 {
-	uint64_t *left = rt_actor_state(self);
-	if (++*left > 2000) {
-		return RT_DONE;
+	if (--messages_left > 0) {
+		check(rt_mailbox_push(rt_thread_self(), own, message) == RT_OK, "full");
 	}
-	return rt_tell(self, env->from, BALL, NULL, 0) == RT_OK ? RT_DONE : RT_AGAIN;
 }
 
-static const struct rt_behaviour player = {
-	.name = "player", .turn = turn, .state_size = sizeof(uint64_t)};
-
-static void again(struct rt_thread *worker, struct rt_timer *timer)
+static void again(struct rt_thread *thread, struct rt_timer *timer)
 {
-	rt_timer_start(worker, timer, 0);
+	rt_timer_start(thread, timer, 0);
 }
 
-static void start_timer(struct rt_thread *worker, struct rt_post *post)
+static void start_timer(struct rt_thread *thread, struct rt_post *post)
 {
 	struct rt_timer *timer = (struct rt_timer *)(void *)(post + 1);
 	rt_timer_init(timer, again);
-	rt_timer_start(worker, timer, 0);
+	rt_timer_start(thread, timer, 0);
 }
 
 static struct outside outside[OUTSIDE];
 
 static void round_of(unsigned round)
 {
-	struct rt_system_options options = {
-		.threads = WORKERS, .spin_us = round % 2 != 0 ? RT_SPIN_NONE : 5};
+	struct rt_system_options options = {.threads = THREADS};
 	struct rt_system *system = NULL;
 	struct rt_errinfo info;
 	check(rt_system_new(&options, &system, &info) == RT_OK, "new");
-	struct rt_ref ref[2];
-	for (uint32_t i = 0; i < 2; i++) {
-		check(rt_spawn(rt_system_thread(system, i), &player, NULL, &ref[i]) == RT_OK,
-			"spawn");
-	}
-	struct rt_envelope *env = rt_envelope_new(rt_system_thread(system, 0), BALL);
-	env->from = ref[0];
-	env->to = ref[1];
-	check(rt_send(rt_system_thread(system, 0), env) == RT_OK, "send");
+	static struct rt_message message;
+	messages_left = 4000;
+	rt_mailbox_init(&mailbox, 1, push_again);
+	check(rt_mailbox_push(rt_system_thread(system, 1), &mailbox, &message) == RT_OK, "full");
 	static struct {
 		struct rt_post post;
 		struct rt_timer timer;
 	} ticking;
 	ticking.post = (struct rt_post){.run = start_timer};
-	if (round % 10 == 0) { /* such a worker is never idle: stop waits and gives up */
+	if (round % 10 == 0) { /* such a thread is never idle: stop waits and gives up */
 		rt_thread_post(rt_system_thread(system, 0), &ticking.post);
 	}
 	check(rt_system_start(system, &info) == RT_OK, "start");

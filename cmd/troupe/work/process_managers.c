@@ -263,7 +263,7 @@ static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_
 
 int tr_process_managers_run(const struct tr_work *work)
 {
-	const struct rt_system_options one = {.threads = 1, .spin_us = RT_SPIN_NONE};
+	const struct rt_system_options one = {.threads = 1};
 	struct consumer *consumers = RT_MUST(calloc(work->process_count, sizeof(*consumers)));
 	struct rt_post watch = {.run = managers_watch};
 	struct rt_system *system = NULL;

@@ -82,7 +82,7 @@ static char *rpc_server_dialable(const char *url, int port)
 
 static rt_err rpc_server_set_up(struct td_rpc_server *server, struct rt_errinfo *info)
 {
-	const struct rt_system_options one = {.threads = 1, .spin_us = RT_SPIN_NONE};
+	const struct rt_system_options one = {.threads = 1};
 	RT_TRY(rt_system_new(&one, &server->own, info));
 	server->accept_loop = RT_MUST(calloc(1, sizeof(*server->accept_loop)));
 	td_io_loop_init(server->accept_loop, server, rt_system_thread(server->own, 0));

@@ -10,10 +10,10 @@ static uint64_t due[TIMERS], order[TIMERS]; /* due 0: not running */
 static uint64_t orders, fired, wrong;
 static bool again;
 
-static void fire(struct rt_thread *worker, struct rt_timer *timer)
+static void fire(struct rt_thread *thread, struct rt_timer *timer)
 {
 	size_t i = (size_t)(timer - timers);
-	uint64_t now = rt_thread_now_ms(worker);
+	uint64_t now = rt_thread_now_ms(thread);
 	wrong += due[i] == 0 || due[i] > now;
 	for (size_t k = 0; k < TIMERS; k++) {
 		bool before = due[k] != 0 &&
@@ -23,7 +23,7 @@ static void fire(struct rt_thread *worker, struct rt_timer *timer)
 	due[i] = 0;
 	fired++;
 	if (again && i % 4 == 0) {
-		rt_timer_start(worker, timer, i % 3); /* 0: at once, but in the next round */
+		rt_timer_start(thread, timer, i % 3); /* 0: at once, but in the next round */
 		due[i] = now + i % 3;
 		order[i] = orders++;
 	}
@@ -37,7 +37,7 @@ static void agrees_with_a_plain_list(void **state)
 		rt_random_seed(&random, seed);
 		struct rt_system_options options = {.threads = 1};
 		struct rt_sim *sim = rt_sim_new(&options, seed);
-		struct rt_thread *worker = rt_system_thread(rt_sim_system(sim), 0);
+		struct rt_thread *thread = rt_system_thread(rt_sim_system(sim), 0);
 		fired = wrong = orders = 0;
 		again = true;
 		for (size_t i = 0; i < TIMERS; i++) {
@@ -49,11 +49,11 @@ static void agrees_with_a_plain_list(void **state)
 			uint32_t what = rt_random_below(&random, 8);
 			if (what < 4) {
 				uint64_t after = 1 + rt_random_below(&random, 50);
-				rt_timer_start(worker, &timers[i], after);
-				due[i] = rt_thread_now_ms(worker) + after;
+				rt_timer_start(thread, &timers[i], after);
+				due[i] = rt_thread_now_ms(thread) + after;
 				order[i] = orders++;
 			} else if (what < 6) {
-				rt_timer_stop(worker, &timers[i]);
+				rt_timer_stop(thread, &timers[i]);
 				due[i] = 0;
 			} else {
 				rt_sim_step(sim);

@@ -15,7 +15,7 @@ struct fixture rpc_fixture_open(struct td_rpc_server_options options)
 	options.node = fixture.node;
 	struct rt_errinfo info = {0};
 	assert_err(td_rpc_server_open(&options, &fixture.listener, &info), RT_OK);
-	const struct rt_system_options two = {.threads = 2, .spin_us = RT_SPIN_NONE};
+	const struct rt_system_options two = {.threads = 2};
 	assert_err(rt_system_new(&two, &fixture.workers, &info), RT_OK);
 	assert_err(rt_system_start(fixture.workers, &info), RT_OK);
 	td_rpc_server_use_threads(fixture.listener, fixture.workers);
