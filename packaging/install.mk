@@ -72,7 +72,7 @@ DOC_PAGES   := README.md ARCHITECTURE.md CHANGELOG.md $(wildcard docs/*.md)
 DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's|](\.\./proto/\(queue/\)\{0,1\}|](../../troupe/|g' \
 	-e 's,](\.\./\(actors/access\|packaging\|persistence\)/,](../../troupe/,g' \
 	-e 's,](\.\./\(README\|ARCHITECTURE\|CHANGELOG\),](\1,g' -e 's,\[\([^]]*\)](\.\./\(tests/[^)]*\)),\1 (\2 in the source),g'
-DOC_FILES   := LICENSE $(wildcard docs/*.png)
+DOC_FILES   := LICENSE $(wildcard docs/*.png docs/*.svg)
 SHOP_FILES  := $(filter-out %.pb-c.c %.pb-c.h,$(wildcard docs/shop/*.html \
 	$(addprefix docs/shop/*/,Makefile *.c *.h *.proto *.py *.ts *.json *.java)))
 DOC_TREES   := actors/apps/account/account.c $(patsubst docs/%,%,\
