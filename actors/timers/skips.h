@@ -11,7 +11,7 @@
 #ifndef ACTORS_TIMERS_SKIPS_H
 #define ACTORS_TIMERS_SKIPS_H
 
-#include "actors/timers/held.h"
+#include "actors/timers/cache.h"
 #include "proto/timers.pb-c.h"
 
 struct ac_skip {

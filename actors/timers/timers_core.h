@@ -2,15 +2,15 @@
  * timers_core.h - what the sources of this room share. Nobody else includes it.
  *
  *   timers.c    life, and what is to be done next       fire.c      timers become commands
- *   held.c      what is in memory                       schedule.c  schedules do
- *   looks.c     reads of the store, one at a time       desk.c      effects go to takers and back
- *   ask.c       what operators say, checked             edits.c, listing.c   is done
+ *   cache.c      what is in memory                       schedule.c  schedules do
+ *   scans.c     reads of the store, one at a time       leases.c      effects go to takers and back
+ *   admin_request.c       what operators say, checked             edits.c, listing.c   is done
  */
 #ifndef ACTORS_TIMERS_TIMERS_CORE_H
 #define ACTORS_TIMERS_TIMERS_CORE_H
 
 #include "actors/contract/plans.h"
-#include "actors/timers/held.h"
+#include "actors/timers/cache.h"
 #include "actors/timers/timers.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/work.pb-c.h"
@@ -21,7 +21,7 @@
 #define AC_MISSED_MS     60000u /* a run of a schedule that is later than this was missed */
 #define AC_SAID_MAX      400u   /* bytes of an error that is kept */
 
-/* ---- looks.c ---- */
+/* ---- scans.c ---- */
 struct ac_look {
 	struct ps_job job; /* first */
 	struct ac_timers *timers;
@@ -153,7 +153,7 @@ void ac_schedule_fire(struct ac_timers *timers, struct ac_timer *timer);
 rt_err ac_schedule_rule(const struct ps_timer *schedule, struct rt_rule **out,
 	struct rt_errinfo *info); /* blocks */
 
-/* ---- desk.c ---- */
+/* ---- leases.c ---- */
 void ac_desk_take(struct ac_timers *timers, struct ac_call *call);
 void ac_desk_report(struct ac_timers *timers, struct ac_call *call);
 /* Hands out what is due. Returns in how many milliseconds it wants to run again, or UINT64_MAX. */
@@ -168,7 +168,7 @@ Troupe__Work__Effect *ac_desk_request(const struct ps_timer *effect, struct rt_a
 void ac_desk_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	const struct ps_timer *becomes, const struct ac_outcome *outcome);
 
-/* ---- ask.c ---- */
+/* ---- admin_request.c ---- */
 enum ac_ask_verb {
 	AC_ASK_TIMERS,
 	AC_ASK_EFFECTS,

@@ -25,7 +25,7 @@
 #define CS_HOUR_MS   UINT64_C(3600000)
 #define CS_DAY_MS    (24 * CS_HOUR_MS)
 
-/* ---- errand.c: a call that goes to any node, and again until its answer says something ---- */
+/* ---- service_call.c: a call that goes to any node, and again until its answer says something ---- */
 struct cs_errand {
 	const char *type, *id, *name;    /* id is copied, the others are constants */
 	const ProtobufCMessage *message; /* copied */
@@ -139,7 +139,7 @@ void cs_rings_record(struct cs *cs, uint32_t alarm, uint64_t offset, const struc
 const char *cs_rings_lacks(const struct cs *cs, uint64_t by_ms);
 uint64_t cs_rings_last_due_ms(const struct cs *cs); /* 0: none is set */
 
-/* ---- takers.c ---- */
+/* ---- senders.c ---- */
 void cs_takers_start(struct cs *cs);
 
 /* ---- effects.c: the check of effects, and their operator ---- */

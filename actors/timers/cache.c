@@ -1,4 +1,4 @@
-#include "actors/timers/held.h"
+#include "actors/timers/cache.h"
 
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"

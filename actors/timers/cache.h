@@ -1,5 +1,5 @@
 /*
- * held.h - the timers of a shard that are in memory: by name, by age, and in their queues by time.
+ * cache.h - the timers of a shard that are in memory: by name, by age, and in their queues by time.
  *
  * Every timer that is set is here, or on disk at or behind the `front` or `again` of its queue. One
  * that is here is never older than its row, so a row counts only if its name is not here. To keep
@@ -11,8 +11,8 @@
  *
  * Threads: one.
  */
-#ifndef ACTORS_TIMERS_HELD_H
-#define ACTORS_TIMERS_HELD_H
+#ifndef ACTORS_TIMERS_CACHE_H
+#define ACTORS_TIMERS_CACHE_H
 
 #include <sys/queue.h>
 
@@ -41,7 +41,7 @@ struct ac_queue {
 	enum ac_queue_kind kind;
 	struct ac_timer **heap; /* those that wait, by at_ms */
 	uint32_t count, cap;
-	uint32_t away, of_sender; /* of_taker: desk.c counts there */
+	uint32_t away, of_sender; /* of_taker: leases.c counts there */
 	struct ps_due front;      /* no row before it is unread */
 	struct ps_due again;      /* none before it has failed and left memory, */
 	uint64_t again_ms;        /* and from then on they are read again */
