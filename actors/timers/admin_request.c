@@ -86,7 +86,7 @@ static void ask_tidy(char *text)
 static bool ask_refuse(
 	struct ac_call *call, const char *field, const char *expected, const char *found)
 {
-	struct rt_bytes shown = ac_timers_cut(rt_bytes_str(found), SHOWN);
+	struct rt_bytes shown = ac_timers_truncate(rt_bytes_str(found), SHOWN);
 	ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field %s: expected %s, found \"%.*s\"",
 		field, expected, (int)shown.size, found);
 	return false;
@@ -176,7 +176,7 @@ Troupe__Timers__Ask *ac_timers_read_ask(struct ac_call *call, enum ac_timers_rea
 {
 	enum ac_ask_verb verb = ac_ask_verb_of(&call->in);
 	if (verb == AC_ASK_VERBS) {
-		struct rt_bytes name = ac_timers_cut(call->in.name, SHOWN);
+		struct rt_bytes name = ac_timers_truncate(call->in.name, SHOWN);
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
 			AC_TIMERS_TYPE " has no %s \"%.*s\"",
 			call->in.kind == TROUPE__KIND__KIND_COMMAND ? "command" : "query",

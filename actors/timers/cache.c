@@ -10,10 +10,10 @@ enum ac_queue_kind ac_queue_kind_of(struct rt_bytes name)
 	return name.size == 0                                           ? AC_OF_TIMERS
 	       : name.data[0] != '$'                                    ? AC_OF_EFFECTS
 	       : rt_bytes_equal(name, rt_bytes_str(AC_QUEUE_SCHEDULES)) ? AC_OF_SCHEDULES
-									: AC_OF_RESTING;
+									: AC_OF_INACTIVE;
 }
 
-static uint64_t held_hash(struct rt_bytes pid, struct rt_bytes name)
+static uint64_t cache_hash(struct rt_bytes pid, struct rt_bytes name)
 {
 	return rt_hash_mix(rt_hash(pid.data, pid.size)) + rt_hash(name.data, name.size);
 }
@@ -24,7 +24,7 @@ struct ac_timer *ac_timer_new(const struct ps_timer_row *row)
 	struct ac_timer *timer = RT_MUST(malloc(sizeof(*timer) + pid.size + row->packed.size));
 	uint8_t *packed = timer->bytes + pid.size;
 	*timer = (struct ac_timer){.due = {row->timer.due_ms, row->ticket},
-		.hash = held_hash(pid, name),
+		.hash = cache_hash(pid, name),
 		.at_ms = row->timer.due_ms,
 		.pid = rt_bytes_of(timer->bytes, pid.size),
 		.name = rt_bytes_of(packed + (name.data - row->packed.data), name.size),
@@ -34,7 +34,7 @@ struct ac_timer *ac_timer_new(const struct ps_timer_row *row)
 	return timer;
 }
 
-struct ps_timer ac_timer_open(const struct ac_timer *timer)
+struct ps_timer ac_timer_decode(const struct ac_timer *timer)
 {
 	struct ps_timer open;
 	bool good = ps_timer_decode(timer->packed, &open);
@@ -51,7 +51,7 @@ static bool heap_before(const struct ac_timer *a, const struct ac_timer *b)
 }
 
 /* Puts the timer where it belongs, from a free place. */
-static void heap_settle(struct ac_queue *queue, uint32_t at, struct ac_timer *timer)
+static void heap_sift(struct ac_queue *queue, uint32_t at, struct ac_timer *timer)
 {
 	struct ac_timer **heap = queue->heap;
 	for (; at > 0 && heap_before(timer, heap[(at - 1) / 2]); at = (at - 1) / 2) {
@@ -74,42 +74,42 @@ static void heap_add(struct ac_queue *queue, struct ac_timer *timer)
 {
 	RT_ARRAY_GROW(queue->heap, queue->cap, queue->count + 1);
 	timer->queue = queue;
-	timer->state = AC_TIMER_WAITS;
-	heap_settle(queue, queue->count++, timer);
+	timer->state = AC_TIMER_WAITING;
+	heap_sift(queue, queue->count++, timer);
 }
 
 static void heap_remove(struct ac_queue *queue, const struct ac_timer *timer)
 {
 	RT_ASSERT(queue->heap[timer->index] == timer);
 	if (timer->index < --queue->count) {
-		heap_settle(queue, timer->index, queue->heap[queue->count]);
+		heap_sift(queue, timer->index, queue->heap[queue->count]);
 	}
 }
 
-struct ac_timer *ac_held_take(struct ac_held *held, struct ac_queue *queue)
+struct ac_timer *ac_timer_cache_take(struct ac_timer_cache *cache, struct ac_queue *queue)
 {
 	struct ac_timer *timer = queue->heap[0];
 	heap_remove(queue, timer);
-	timer->state = AC_TIMER_AWAY;
-	queue->away++;
+	timer->state = AC_TIMER_IN_FLIGHT;
+	queue->in_flight++;
 	if (queue->kind == AC_OF_EFFECTS) {
-		LIST_INSERT_HEAD(&held->lent, timer, lent);
+		LIST_INSERT_HEAD(&cache->leased, timer, leased);
 	}
 	return timer;
 }
 
-static void held_end_away(struct ac_timer *timer)
+static void cache_end_flight(struct ac_timer *timer)
 {
-	timer->queue->away--;
+	timer->queue->in_flight--;
 	if (timer->queue->kind == AC_OF_EFFECTS) {
-		LIST_REMOVE(timer, lent);
+		LIST_REMOVE(timer, leased);
 	}
 }
 
-void ac_held_return(struct ac_timer *timer, uint64_t at_ms)
+void ac_timer_cache_return(struct ac_timer *timer, uint64_t at_ms)
 {
-	RT_ASSERT(timer->state == AC_TIMER_AWAY && timer->firing == NULL);
-	held_end_away(timer);
+	RT_ASSERT(timer->state == AC_TIMER_IN_FLIGHT && timer->firing == NULL);
+	cache_end_flight(timer);
 	timer->at_ms = at_ms;
 	if (at_ms > timer->due.ms && at_ms > timer->queue->retry_ms) {
 		timer->queue->retry_ms = at_ms;
@@ -132,15 +132,15 @@ void ac_queue_limit_backoffs(struct ac_queue *queue, uint64_t time_ms)
 	for (uint32_t i = 0; i < count; i++) {
 		struct ac_timer *timer = queue->heap[i];
 		timer->at_ms = timer->due.ms;
-		heap_settle(queue, queue->count++, timer);
+		heap_sift(queue, queue->count++, timer);
 	}
 }
 
 /* ---- queues ---- */
-struct ac_queue *ac_held_queue(struct ac_held *held, struct rt_bytes name)
+struct ac_queue *ac_timer_cache_queue(struct ac_timer_cache *cache, struct rt_bytes name)
 {
 	struct ac_queue *queue;
-	TAILQ_FOREACH (queue, &held->queues, place) {
+	TAILQ_FOREACH (queue, &cache->queues, place) {
 		if (rt_bytes_equal(queue->name, name)) {
 			return queue;
 		}
@@ -153,11 +153,11 @@ struct ac_queue *ac_held_queue(struct ac_held *held, struct rt_bytes name)
 	if (name.size > 0) {
 		memcpy(queue->bytes, name.data, name.size);
 	}
-	TAILQ_INSERT_TAIL(&held->queues, queue, place);
+	TAILQ_INSERT_TAIL(&cache->queues, queue, place);
 	return queue;
 }
 
-void ac_held_tidy(struct ac_held *held, struct ac_queue *queue)
+void ac_timer_cache_tidy(struct ac_timer_cache *cache, struct ac_queue *queue)
 {
 	if (queue->count > 0) {
 		return;
@@ -165,33 +165,34 @@ void ac_held_tidy(struct ac_held *held, struct ac_queue *queue)
 	free(queue->heap);
 	queue->heap = NULL;
 	queue->cap = 0;
-	if (queue->away == 0 && queue->front.ms == UINT64_MAX && queue->again.ms == UINT64_MAX) {
-		TAILQ_REMOVE(&held->queues, queue, place);
+	if (queue->in_flight == 0 && queue->front.ms == UINT64_MAX &&
+		queue->again.ms == UINT64_MAX) {
+		TAILQ_REMOVE(&cache->queues, queue, place);
 		free(queue);
 	}
 }
 
 /* ---- by name ---- */
-static void held_resize(struct ac_held *held, uint32_t size)
+static void cache_resize(struct ac_timer_cache *cache, uint32_t size)
 {
 	struct ac_timer **buckets = RT_MUST(calloc(size, sizeof(struct ac_timer *)));
-	for (uint32_t i = 0; held->buckets != NULL && i <= held->mask; i++) {
-		for (struct ac_timer *timer = held->buckets[i], *next; timer != NULL;
+	for (uint32_t i = 0; cache->buckets != NULL && i <= cache->mask; i++) {
+		for (struct ac_timer *timer = cache->buckets[i], *next; timer != NULL;
 			timer = next) {
 			next = timer->next;
 			timer->next = buckets[timer->hash & (size - 1)];
 			buckets[timer->hash & (size - 1)] = timer;
 		}
 	}
-	free(held->buckets);
-	held->buckets = buckets;
-	held->mask = size - 1;
+	free(cache->buckets);
+	cache->buckets = buckets;
+	cache->mask = size - 1;
 }
 
-static struct ac_timer *held_lookup(
-	const struct ac_held *held, uint64_t hash, struct rt_bytes pid, struct rt_bytes name)
+static struct ac_timer *cache_lookup(const struct ac_timer_cache *cache, uint64_t hash,
+	struct rt_bytes pid, struct rt_bytes name)
 {
-	struct ac_timer *timer = held->buckets == NULL ? NULL : held->buckets[hash & held->mask];
+	struct ac_timer *timer = cache->buckets == NULL ? NULL : cache->buckets[hash & cache->mask];
 	while (timer != NULL && (timer->hash != hash || !rt_bytes_equal(timer->name, name) ||
 					!rt_bytes_equal(timer->pid, pid))) {
 		timer = timer->next;
@@ -199,46 +200,47 @@ static struct ac_timer *held_lookup(
 	return timer;
 }
 
-struct ac_timer *ac_held_find(const struct ac_held *held, struct rt_bytes pid, struct rt_bytes name)
+struct ac_timer *ac_timer_cache_find(
+	const struct ac_timer_cache *cache, struct rt_bytes pid, struct rt_bytes name)
 {
-	return held_lookup(held, held_hash(pid, name), pid, name);
+	return cache_lookup(cache, cache_hash(pid, name), pid, name);
 }
 
-static void held_link(struct ac_held *held, struct ac_timer *timer)
+static void cache_link(struct ac_timer_cache *cache, struct ac_timer *timer)
 {
-	if (held->buckets == NULL || held->count > held->mask) {
-		held_resize(held, held->buckets == NULL ? BUCKETS_LEAST : 2 * (held->mask + 1));
+	if (cache->buckets == NULL || cache->count > cache->mask) {
+		cache_resize(cache, cache->buckets == NULL ? BUCKETS_LEAST : 2 * (cache->mask + 1));
 	}
-	timer->next = held->buckets[timer->hash & held->mask];
-	held->buckets[timer->hash & held->mask] = timer;
-	held->count++;
+	timer->next = cache->buckets[timer->hash & cache->mask];
+	cache->buckets[timer->hash & cache->mask] = timer;
+	cache->count++;
 }
 
-static void held_end_youth(struct ac_held *held, struct ac_timer *timer)
+static void cache_mark_indexed(struct ac_timer_cache *cache, struct ac_timer *timer)
 {
-	held->open = held->open == timer ? TAILQ_NEXT(timer, age) : held->open;
-	TAILQ_REMOVE(&held->young, timer, age);
-	timer->young = false;
+	cache->open = cache->open == timer ? TAILQ_NEXT(timer, age) : cache->open;
+	TAILQ_REMOVE(&cache->unindexed, timer, age);
+	timer->unindexed = false;
 }
 
-void ac_held_remove(struct ac_held *held, struct ac_timer *timer)
+void ac_timer_cache_remove(struct ac_timer_cache *cache, struct ac_timer *timer)
 {
-	struct ac_timer **link = &held->buckets[timer->hash & held->mask];
+	struct ac_timer **link = &cache->buckets[timer->hash & cache->mask];
 	while (*link != timer) {
 		link = &(*link)->next;
 	}
 	*link = timer->next;
-	held->count--;
-	held->failing -= timer->error != NULL;
+	cache->count--;
+	cache->failing -= timer->error != NULL;
 	free(timer->error);
 	timer->error = NULL;
-	if (timer->young) {
-		held_end_youth(held, timer);
+	if (timer->unindexed) {
+		cache_mark_indexed(cache, timer);
 	}
-	if (timer->state == AC_TIMER_WAITS) {
+	if (timer->state == AC_TIMER_WAITING) {
 		heap_remove(timer->queue, timer);
-	} else if (timer->state == AC_TIMER_AWAY) {
-		held_end_away(timer);
+	} else if (timer->state == AC_TIMER_IN_FLIGHT) {
+		cache_end_flight(timer);
 	}
 	if (timer->firing == NULL) {
 		free(timer);
@@ -249,92 +251,94 @@ void ac_held_remove(struct ac_held *held, struct ac_timer *timer)
 	timer->queue = NULL;
 }
 
-void ac_held_put(struct ac_held *held, struct ac_timer *timer)
+void ac_timer_cache_put(struct ac_timer_cache *cache, struct ac_timer *timer)
 {
-	struct ac_timer *before = held_lookup(held, timer->hash, timer->pid, timer->name);
+	struct ac_timer *before = cache_lookup(cache, timer->hash, timer->pid, timer->name);
 	if (before != NULL) {
-		ac_held_remove(held, before);
+		ac_timer_cache_remove(cache, before);
 	}
-	held_link(held, timer);
-	timer->state = AC_TIMER_OPEN;
-	timer->young = true;
-	TAILQ_INSERT_TAIL(&held->young, timer, age);
-	held->open = held->open != NULL ? held->open : timer;
+	cache_link(cache, timer);
+	timer->state = AC_TIMER_UNCOMMITTED;
+	timer->unindexed = true;
+	TAILQ_INSERT_TAIL(&cache->unindexed, timer, age);
+	cache->open = cache->open != NULL ? cache->open : timer;
 }
 
-void ac_held_load(struct ac_held *held, struct ac_queue *queue, struct ac_timer *timer)
+void ac_timer_cache_load(
+	struct ac_timer_cache *cache, struct ac_queue *queue, struct ac_timer *timer)
 {
-	if (held_lookup(held, timer->hash, timer->pid, timer->name) != NULL) {
+	if (cache_lookup(cache, timer->hash, timer->pid, timer->name) != NULL) {
 		free(timer);
 		return;
 	}
-	held_link(held, timer);
+	cache_link(cache, timer);
 	heap_add(queue, timer);
 }
 
 /* ---- by age ---- */
-void ac_held_commit(struct ac_held *held, uint64_t upto)
+void ac_timer_cache_commit(struct ac_timer_cache *cache, uint64_t upto)
 {
-	for (; held->open != NULL && ps_ticket_offset(held->open->due.ticket) <= upto;
-		held->open = TAILQ_NEXT(held->open, age)) {
-		struct ac_timer *timer = held->open;
-		timer->state = AC_TIMER_RESTS;
+	for (; cache->open != NULL && ps_ticket_offset(cache->open->due.ticket) <= upto;
+		cache->open = TAILQ_NEXT(cache->open, age)) {
+		struct ac_timer *timer = cache->open;
+		timer->state = AC_TIMER_INACTIVE;
 		if (timer->due.ms == 0) {
 			continue;
 		}
-		struct rt_bytes queue = ac_timer_open(timer).queue;
-		if (ac_queue_kind_of(queue) != AC_OF_RESTING) {
-			heap_add(ac_held_queue(held, queue), timer);
+		struct rt_bytes queue = ac_timer_decode(timer).queue;
+		if (ac_queue_kind_of(queue) != AC_OF_INACTIVE) {
+			heap_add(ac_timer_cache_queue(cache, queue), timer);
 		}
 	}
 }
 
-void ac_held_age(struct ac_held *held, uint64_t watermark, uint64_t keep_ms, uint32_t most)
+void ac_timer_cache_evict(
+	struct ac_timer_cache *cache, uint64_t watermark, uint64_t keep_ms, uint32_t most)
 {
-	for (struct ac_timer *timer = TAILQ_FIRST(&held->young), *next;
-		timer != NULL && timer != held->open &&
+	for (struct ac_timer *timer = TAILQ_FIRST(&cache->unindexed), *next;
+		timer != NULL && timer != cache->open &&
 		ps_ticket_offset(timer->due.ticket) <= watermark;
 		timer = next) {
 		struct ac_queue *queue = timer->queue;
 		next = TAILQ_NEXT(timer, age);
-		held_end_youth(held, timer);
-		if (timer->state == AC_TIMER_RESTS) {
-			ac_held_remove(held, timer);
-		} else if (timer->state == AC_TIMER_WAITS && timer->error == NULL &&
+		cache_mark_indexed(cache, timer);
+		if (timer->state == AC_TIMER_INACTIVE) {
+			ac_timer_cache_remove(cache, timer);
+		} else if (timer->state == AC_TIMER_WAITING && timer->error == NULL &&
 			   (timer->due.ms > keep_ms || queue->count > most)) {
 			queue->front =
 				ps_due_before(timer->due, queue->front) ? timer->due : queue->front;
-			ac_held_remove(held, timer);
+			ac_timer_cache_remove(cache, timer);
 		}
 	}
-	if (held->count == 0) {
-		free(held->buckets);
-		held->buckets = NULL;
+	if (cache->count == 0) {
+		free(cache->buckets);
+		cache->buckets = NULL;
 	}
 }
 
-void ac_held_init(struct ac_held *held)
+void ac_timer_cache_init(struct ac_timer_cache *cache)
 {
-	*held = (struct ac_held){0};
-	TAILQ_INIT(&held->young);
-	TAILQ_INIT(&held->queues);
+	*cache = (struct ac_timer_cache){0};
+	TAILQ_INIT(&cache->unindexed);
+	TAILQ_INIT(&cache->queues);
 }
 
-void ac_held_clear(struct ac_held *held)
+void ac_timer_cache_clear(struct ac_timer_cache *cache)
 {
-	for (uint32_t i = 0; held->buckets != NULL && i <= held->mask; i++) {
-		for (struct ac_timer *timer = held->buckets[i], *next; timer != NULL;
+	for (uint32_t i = 0; cache->buckets != NULL && i <= cache->mask; i++) {
+		for (struct ac_timer *timer = cache->buckets[i], *next; timer != NULL;
 			timer = next) {
 			next = timer->next;
-			ac_held_remove(held, timer);
+			ac_timer_cache_remove(cache, timer);
 		}
 	}
-	for (struct ac_queue *queue = TAILQ_FIRST(&held->queues), *next; queue != NULL;
+	for (struct ac_queue *queue = TAILQ_FIRST(&cache->queues), *next; queue != NULL;
 		queue = next) {
 		next = TAILQ_NEXT(queue, place);
 		free(queue->heap);
 		free(queue);
 	}
-	free(held->buckets);
-	ac_held_init(held);
+	free(cache->buckets);
+	ac_timer_cache_init(cache);
 }

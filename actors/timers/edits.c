@@ -6,7 +6,7 @@
 
 static bool edits_visit_one(void *arg, const struct ps_timer_row *row)
 {
-	(void)ac_look_keep(arg, row);
+	(void)ac_scan_keep(arg, row);
 	return false;
 }
 
@@ -19,53 +19,53 @@ static rt_err edits_read_named(
 }
 
 const struct ac_timer *ac_edits_current(
-	const struct ac_look *look, struct rt_bytes pid, struct rt_bytes name)
+	const struct ac_scan *scan, struct rt_bytes pid, struct rt_bytes name)
 {
-	const struct ac_timer *timer = ac_held_find(&look->timers->held, pid, name);
+	const struct ac_timer *timer = ac_timer_cache_find(&scan->timers->cache, pid, name);
 	if (timer != NULL) {
 		return timer->due.ms != 0 ? timer : NULL;
 	}
-	return look->rows != NULL && rt_bytes_equal(look->rows->name, name) ? look->rows : NULL;
+	return scan->rows != NULL && rt_bytes_equal(scan->rows->name, name) ? scan->rows : NULL;
 }
 
-void ac_edits_answer(struct ac_look *look, uint64_t changed, Troupe__Timers__Item *item)
+void ac_edits_answer(struct ac_scan *scan, uint64_t changed, Troupe__Timers__Item *item)
 {
 	Troupe__Timers__Listing listing = TROUPE__TIMERS__LISTING__INIT;
 	listing.items = &item;
 	listing.n_items = item != NULL;
-	listing.more = look->more;
-	listing.now_ms = look->now_ms;
+	listing.more = scan->more;
+	listing.now_ms = scan->now_ms;
 	listing.changed = changed;
-	ac_timers_answer(look->call, &listing, 1);
-	ac_timers_answer_later(look->timers, look->call);
+	ac_timers_answer(scan->call, &listing, 1);
+	ac_timers_answer_later(scan->timers, scan->call);
 }
 
 /* ---- a timer ---- */
-static rt_err edits_read_timer(struct ac_look *look, struct ps_timer_walk *walk)
+static rt_err edits_read_timer(struct ac_scan *scan, struct ps_timer_walk *walk)
 {
 	uint8_t pid[PS_PID_MAX];
-	return edits_read_named(walk, ac_ask_pid(look->ask, pid), rt_bytes_str(look->ask->name));
+	return edits_read_named(walk, ac_ask_pid(scan->ask, pid), rt_bytes_str(scan->ask->name));
 }
 
-static void edits_clear(struct ac_look *look)
+static void edits_clear(struct ac_scan *scan)
 {
 	uint8_t pid[PS_PID_MAX];
 	const struct ps_timer none = {
-		.pid = ac_ask_pid(look->ask, pid), .name = rt_bytes_str(look->ask->name)};
-	if (ac_edits_current(look, none.pid, none.name) == NULL) {
-		ac_call_fail(look->call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no timer \"%s\"",
-			look->ask->entity, look->ask->name);
-	} else if (ac_timers_may_write(look->timers, look->call)) {
-		ac_timers_write(look->timers, &none, 1);
-		ac_edits_answer(look, 1, NULL);
+		.pid = ac_ask_pid(scan->ask, pid), .name = rt_bytes_str(scan->ask->name)};
+	if (ac_edits_current(scan, none.pid, none.name) == NULL) {
+		ac_call_fail(scan->call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no timer \"%s\"",
+			scan->ask->entity, scan->ask->name);
+	} else if (ac_timers_may_write(scan->timers, scan->call)) {
+		ac_timers_write(scan->timers, &none, 1);
+		ac_edits_answer(scan, 1, NULL);
 		return;
 	}
-	ac_timers_answer_later(look->timers, look->call);
+	ac_timers_answer_later(scan->timers, scan->call);
 }
 
 /* ---- many timers ---- */
 struct clearing {
-	struct ac_look *look;
+	struct ac_scan *scan;
 	bool by_due;  /* the order of the rows */
 	bool untried; /* some that are due may still turn out to fail */
 };
@@ -75,44 +75,45 @@ struct clearing {
 static bool edits_visit_selected(void *arg, const struct ps_timer_row *row)
 {
 	struct clearing *clearing = arg;
-	struct ac_look *look = clearing->look;
-	const enum ac_selected selected = ac_selection_judge(look, row);
-	const bool spared = row->timer.name.data[0] == '$' && look->ask->name[0] == '\0' &&
-			    look->failures == NULL;
+	struct ac_scan *scan = clearing->scan;
+	const enum ac_selected selected = ac_selection_judge(scan, row);
+	const bool spared = row->timer.name.data[0] == '$' && scan->ask->name[0] == '\0' &&
+			    scan->failures == NULL;
 	clearing->untried = clearing->untried || selected == AC_SELECTED_UNTRIED;
 	if (selected == AC_SELECTED_YES && !spared && row->timer.queue.size == 0) {
-		return ac_look_keep(look, row);
+		return ac_scan_keep(scan, row);
 	}
 	return selected != AC_SELECTED_TOO_LATE || !clearing->by_due;
 }
 
-static rt_err edits_read_selected(struct ac_look *look, struct ps_timer_walk *walk)
+static rt_err edits_read_selected(struct ac_scan *scan, struct ps_timer_walk *walk)
 {
 	uint8_t pid[PS_PID_MAX];
-	struct clearing clearing = {.look = look, .by_due = look->ask->entity[0] == '\0'};
+	struct clearing clearing = {.scan = scan, .by_due = scan->ask->entity[0] == '\0'};
 	struct ps_timer_walk own = *walk;
 	own.visit = edits_visit_selected;
 	own.arg = &clearing;
-	look->most = EDITS_MAX;
+	scan->most = EDITS_MAX;
 	rt_err err = clearing.by_due
 			     ? ps_timers_due(&own, (struct rt_bytes){0}, (struct ps_due){0})
-			     : ps_timers_named(&own, ac_ask_pid(look->ask, pid), rt_bytes_str(""));
-	look->more = look->more || clearing.untried;
+			     : ps_timers_named(&own, ac_ask_pid(scan->ask, pid), rt_bytes_str(""));
+	scan->more = scan->more || clearing.untried;
 	return err;
 }
 
-static void edits_clear_selected(struct ac_look *look)
+static void edits_clear_selected(struct ac_scan *scan)
 {
-	struct ac_timers *timers = look->timers;
-	if (!ac_timers_may_write(timers, look->call)) {
-		ac_answer(ac_timers_host(timers), look->call);
+	struct ac_timers *timers = scan->timers;
+	if (!ac_timers_may_write(timers, scan->call)) {
+		ac_answer(ac_timers_host(timers), scan->call);
 		return;
 	}
-	struct ps_timer *ends = RT_MUST(calloc(look->count + 1, sizeof(*ends)));
+	struct ps_timer *ends = RT_MUST(calloc(scan->count + 1, sizeof(*ends)));
 	uint32_t count = 0;
-	for (const struct ac_timer *row = look->rows; row != NULL; row = row->next) {
+	for (const struct ac_timer *row = scan->rows; row != NULL; row = row->next) {
 		/* One that has fired or was set anew since its row was written is left alone. */
-		const struct ac_timer *newer = ac_held_find(&timers->held, row->pid, row->name);
+		const struct ac_timer *newer =
+			ac_timer_cache_find(&timers->cache, row->pid, row->name);
 		if (newer == NULL || newer->due.ticket == row->due.ticket) {
 			ends[count++] = (struct ps_timer){.pid = row->pid, .name = row->name};
 		}
@@ -121,27 +122,27 @@ static void edits_clear_selected(struct ac_look *look)
 		ac_timers_write(timers, ends, count);
 	}
 	free(ends);
-	ac_edits_answer(look, count, NULL);
+	ac_edits_answer(scan, count, NULL);
 }
 
 /* ---- effects ---- */
 static bool edits_visit_parked(void *arg, const struct ps_timer_row *row)
 {
-	struct ac_look *look = arg;
-	if (look->ask->until_ms != 0 && row->timer.due_ms > look->ask->until_ms) {
+	struct ac_scan *scan = arg;
+	if (scan->ask->until_ms != 0 && row->timer.due_ms > scan->ask->until_ms) {
 		return false;
 	}
-	rt_arena_reset(&look->arena);
-	return !ac_ask_covers(look->ask, &row->timer, &look->arena) || ac_look_keep(look, row);
+	rt_arena_reset(&scan->arena);
+	return !ac_ask_covers(scan->ask, &row->timer, &scan->arena) || ac_scan_keep(scan, row);
 }
 
-static rt_err edits_read_effects(struct ac_look *look, struct ps_timer_walk *walk)
+static rt_err edits_read_effects(struct ac_scan *scan, struct ps_timer_walk *walk)
 {
-	if (look->ask->key[0] != '\0') {
+	if (scan->ask->key[0] != '\0') {
 		return edits_read_named(
-			walk, rt_bytes_str(AC_EFFECTS_PID), rt_bytes_str(look->ask->key));
+			walk, rt_bytes_str(AC_EFFECTS_PID), rt_bytes_str(scan->ask->key));
 	}
-	look->most = EDITS_MAX;
+	scan->most = EDITS_MAX;
 	walk->visit = edits_visit_parked;
 	return ps_timers_due(walk, rt_bytes_str(AC_QUEUE_PARKED), (struct ps_due){0});
 }
@@ -163,58 +164,58 @@ static bool edits_retry(struct ac_timers *timers, struct ps_timer *effect)
 }
 
 /* True: it is written. */
-static bool edits_change(struct ac_look *look, const struct ac_timer *timer)
+static bool edits_change(struct ac_scan *scan, const struct ac_timer *timer)
 {
-	struct ps_timer effect = ac_timer_open(timer);
+	struct ps_timer effect = ac_timer_decode(timer);
 	const struct ps_timer none = {.pid = effect.pid, .name = effect.name};
-	bool parked = ac_queue_kind_of(effect.queue) == AC_OF_RESTING;
-	if (ac_ask_verb_of(&look->call->in) == AC_ASK_RETRY) {
-		return parked && edits_retry(look->timers, &effect);
+	bool parked = ac_queue_kind_of(effect.queue) == AC_OF_INACTIVE;
+	if (ac_ask_verb_of(&scan->call->in) == AC_ASK_RETRY) {
+		return parked && edits_retry(scan->timers, &effect);
 	}
 	if (parked) {
-		ac_timers_write(look->timers, &none, 1);
+		ac_timers_write(scan->timers, &none, 1);
 	} else {
-		ac_desk_conclude(look->timers, &effect, &none,
+		ac_leases_conclude(scan->timers, &effect, &none,
 			&(struct ac_outcome){.tries = effect.tries,
 				.error = rt_bytes_str("dropped by an operator")});
 	}
 	return true;
 }
 
-static void edits_change_effects(struct ac_look *look)
+static void edits_change_effects(struct ac_scan *scan)
 {
-	struct ac_timers *timers = look->timers;
+	struct ac_timers *timers = scan->timers;
 	const struct rt_bytes pid = rt_bytes_str(AC_EFFECTS_PID);
 	uint64_t changed = 0;
-	if (!ac_timers_may_write(timers, look->call)) {
-		ac_answer(ac_timers_host(timers), look->call);
+	if (!ac_timers_may_write(timers, scan->call)) {
+		ac_answer(ac_timers_host(timers), scan->call);
 		return;
 	}
-	if (look->ask->key[0] != '\0') {
+	if (scan->ask->key[0] != '\0') {
 		const struct ac_timer *timer =
-			ac_edits_current(look, pid, rt_bytes_str(look->ask->key));
-		changed = timer != NULL && edits_change(look, timer);
+			ac_edits_current(scan, pid, rt_bytes_str(scan->ask->key));
+		changed = timer != NULL && edits_change(scan, timer);
 	}
-	for (const struct ac_timer *row = look->rows; row != NULL && look->ask->key[0] == '\0';
+	for (const struct ac_timer *row = scan->rows; row != NULL && scan->ask->key[0] == '\0';
 		row = row->next) {
-		const struct ac_timer *newer = ac_held_find(&timers->held, pid, row->name);
+		const struct ac_timer *newer = ac_timer_cache_find(&timers->cache, pid, row->name);
 		if (newer == NULL || newer->due.ticket == row->due.ticket) {
-			changed += edits_change(look, row);
+			changed += edits_change(scan, row);
 		}
 	}
 	timers->recounts = timers->recounts || changed > 0;
-	ac_edits_answer(look, changed, NULL);
+	ac_edits_answer(scan, changed, NULL);
 }
 
-void ac_edits_begin(struct ac_look *look)
+void ac_edits_begin(struct ac_scan *scan)
 {
-	bool clears = ac_ask_verb_of(&look->call->in) == AC_ASK_CLEAR;
-	if (clears && look->ask->all) {
-		ac_selection_begin(look);
-		look->read = edits_read_selected;
-		look->done = edits_clear_selected;
+	bool clears = ac_ask_verb_of(&scan->call->in) == AC_ASK_CLEAR;
+	if (clears && scan->ask->all) {
+		ac_selection_begin(scan);
+		scan->read = edits_read_selected;
+		scan->done = edits_clear_selected;
 		return;
 	}
-	look->read = clears ? edits_read_timer : edits_read_effects;
-	look->done = clears ? edits_clear : edits_change_effects;
+	scan->read = clears ? edits_read_timer : edits_read_effects;
+	scan->done = clears ? edits_clear : edits_change_effects;
 }

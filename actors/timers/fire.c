@@ -10,10 +10,10 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
-#define AGAIN_MS      50u  /* doubles */
-#define FAILING_MAX   256u /* of a shard in memory */
-#define FAILURES_SAID 6u   /* about 3 s */
-#define CALL_MS       30000u
+#define AGAIN_MS        50u  /* doubles */
+#define FAILING_MAX     256u /* of a shard in memory */
+#define FAILURES_LOGGED 6u   /* about 3 s */
+#define CALL_MS         30000u
 
 struct firing {
 	struct ac_call call; /* first */
@@ -28,22 +28,22 @@ static void fire_put_off(struct ac_timers *timers, struct ac_timer *timer, uint6
 {
 	struct ac_queue *queue = timer->queue;
 	if (queue->again.ms == UINT64_MAX) {
-		uint32_t rest_ms =
-			time_ms > queue->again_ms + AC_BACKOFF_MAX_MS ? 0 : 2 * queue->rest_ms;
-		queue->rest_ms = rest_ms == 0                  ? AGAIN_MS
-				 : rest_ms < AC_BACKOFF_MAX_MS ? rest_ms
-							       : AC_BACKOFF_MAX_MS;
-		queue->again_ms = time_ms + queue->rest_ms;
+		uint32_t backoff_ms =
+			time_ms > queue->again_ms + AC_BACKOFF_MAX_MS ? 0 : 2 * queue->backoff_ms;
+		queue->backoff_ms = backoff_ms == 0                  ? AGAIN_MS
+				    : backoff_ms < AC_BACKOFF_MAX_MS ? backoff_ms
+								     : AC_BACKOFF_MAX_MS;
+		queue->again_ms = time_ms + queue->backoff_ms;
 	}
 	queue->again = ps_due_before(timer->due, queue->again) ? timer->due : queue->again;
-	ac_held_remove(&timers->held, timer);
+	ac_timer_cache_remove(&timers->cache, timer);
 }
 
 static void fire_say_why(
 	struct ac_timers *timers, const struct ac_timer *timer, struct rt_bytes why)
 {
 	struct rt_bytes type, id;
-	char text[PS_PID_MAX + PS_TIMER_NAME_MAX + AC_SAID_MAX + 16];
+	char text[PS_PID_MAX + PS_TIMER_NAME_MAX + AC_TIMER_ERROR_MAX + 16];
 	ac_pid_split(timer->pid, &type, &id);
 	if (timer->queue->kind == AC_OF_SCHEDULES) {
 		snprintf(text, sizeof(text), "schedule %.*s: %.*s", (int)timer->name.size,
@@ -54,10 +54,10 @@ static void fire_say_why(
 			(int)timer->name.size, (const char *)timer->name.data, (int)why.size,
 			(const char *)why.data);
 	}
-	size_t size = ac_timers_cut(rt_bytes_str(text), AC_SAID_MAX).size;
+	size_t size = ac_timers_truncate(rt_bytes_str(text), AC_TIMER_ERROR_MAX).size;
 	memcpy(timers->error, text, size);
 	timers->error[size] = '\0';
-	if (timer->failures == FAILURES_SAID && ac_timers_may_warn(timers)) {
+	if (timer->failures == FAILURES_LOGGED && ac_timers_may_warn(timers)) {
 		rt_log(RT_LOG_WARN, "timers", "tried again and again: %s", timers->error);
 	}
 }
@@ -65,28 +65,29 @@ static void fire_say_why(
 void ac_fire_failed(struct ac_timers *timers, struct ac_timer *timer, struct rt_bytes why)
 {
 	uint64_t time_ms = ac_host_time(ac_timers_host(timers))->earliest_ms;
-	if (timer->error == NULL && timers->held.failing >= FAILING_MAX && !timer->young) {
+	if (timer->error == NULL && timers->cache.failing >= FAILING_MAX && !timer->unindexed) {
 		fire_put_off(timers, timer, time_ms);
 		return;
 	}
-	why = why.size > 0 ? ac_timers_cut(why, AC_SAID_MAX) : rt_bytes_str("no reason is given");
-	timers->held.failing += timer->error == NULL;
+	why = why.size > 0 ? ac_timers_truncate(why, AC_TIMER_ERROR_MAX)
+			   : rt_bytes_str("no reason is given");
+	timers->cache.failing += timer->error == NULL;
 	free(timer->error);
 	timer->error = RT_MUST(strndup((const char *)why.data, why.size));
 	uint32_t wait_ms = AGAIN_MS << (timer->failures < 8 ? timer->failures : 8);
 	timer->failures++;
 	fire_say_why(timers, timer, why);
-	if (timers->held.failing > FAILING_MAX && !timer->young) {
+	if (timers->cache.failing > FAILING_MAX && !timer->unindexed) {
 		fire_put_off(timers, timer, time_ms);
 		return;
 	}
 	time_ms += wait_ms < AC_BACKOFF_MAX_MS ? wait_ms : AC_BACKOFF_MAX_MS;
-	ac_held_return(timer, time_ms > timer->due.ms ? time_ms : timer->due.ms);
+	ac_timer_cache_return(timer, time_ms > timer->due.ms ? time_ms : timer->due.ms);
 }
 
 bool ac_fire_is_back(struct ac_timers *timers, struct ac_timer *timer)
 {
-	ac_timers_soon(timers);
+	ac_timers_wake(timers);
 	timer->firing = NULL;
 	if (timer->state != AC_TIMER_REPLACED) {
 		return true;
@@ -129,7 +130,7 @@ static bool fire_is_served(const struct ac_host *host, struct rt_bytes name)
 
 void ac_fire_timer(struct ac_timers *timers, struct ac_timer *timer)
 {
-	const struct ps_timer set = ac_timer_open(timer);
+	const struct ps_timer set = ac_timer_decode(timer);
 	struct rt_bytes type, id;
 	ac_pid_split(timer->pid, &type, &id);
 	if (!fire_is_served(ac_timers_host(timers), type)) {

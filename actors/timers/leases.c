@@ -14,7 +14,7 @@
 #include "runtime/base/hash.h"
 
 #define WAIT_MAX_MS  30000u
-#define LENT_MS      10000u
+#define LEASE_MS     10000u
 #define SERVED_MS    5000u /* between two polls of a taker */
 #define SENDERS_MAX  256u
 #define TASKS_MAX    256u
@@ -42,40 +42,40 @@ enum {
 };
 
 /* A Take that waits. */
-struct ac_taker {
-	LIST_ENTRY(ac_taker) place;
+struct ac_effect_sender {
+	LIST_ENTRY(ac_effect_sender) place;
 	struct ac_call *call;
 	uint64_t id, until_ms;
 	uint32_t most;
 	struct ac_skips skips;
 };
 
-static void desk_remove_sender(struct ac_taker *sender)
+static void leases_remove_sender(struct ac_effect_sender *sender)
 {
 	LIST_REMOVE(sender, place);
 	free(sender->skips.items);
 	free(sender);
 }
 
-Troupe__Work__Effect *ac_desk_request(const struct ps_timer *effect, struct rt_arena *arena)
+Troupe__Work__Effect *ac_leases_unpack_effect(const struct ps_timer *effect, struct rt_arena *arena)
 {
 	ProtobufCAllocator allocator = {rt_arena_alloc_for, rt_arena_free_for, arena};
 	return pr_validate_unpack(&troupe__work__effect__descriptor, &allocator, effect->what);
 }
 
-bool ac_desk_is_served(const struct ac_timers *timers)
+bool ac_leases_have_sender(const struct ac_timers *timers)
 {
 	return !LIST_EMPTY(&timers->senders) ||
 	       (timers->taken_ms != 0 && ac_timers_now_ms(timers) < timers->taken_ms + SERVED_MS);
 }
 
 /* ---- out ---- */
-static void desk_put_task(struct ac_timers *timers, const struct ac_timer *timer, uint64_t time_ms,
-	struct pr_buffer *out)
+static void leases_put_task(struct ac_timers *timers, const struct ac_timer *timer,
+	uint64_t time_ms, struct pr_buffer *out)
 {
 	struct rt_arena *arena = &ac_timers_host(timers)->codec.arena;
-	const struct ps_timer effect = ac_timer_open(timer);
-	const Troupe__Work__Effect *request = ac_desk_request(&effect, arena);
+	const struct ps_timer effect = ac_timer_decode(timer);
+	const Troupe__Work__Effect *request = ac_leases_unpack_effect(&effect, arena);
 	uint64_t end_ms = effect.since_ms + (request != NULL ? request->within_ms : 0);
 	uint64_t left_ms = end_ms > time_ms ? end_ms - time_ms : 0;
 	struct rt_bytes entity = rt_bytes_str(ac_timers_entity(effect.to, arena));
@@ -96,47 +96,47 @@ static void desk_put_task(struct ac_timers *timers, const struct ac_timer *timer
 }
 
 /* One of each destination in turn. */
-static void desk_lend(struct ac_timers *timers, const struct ac_taker *sender, uint64_t time_ms,
-	struct pr_buffer *out)
+static void leases_grant(struct ac_timers *timers, const struct ac_effect_sender *sender,
+	uint64_t time_ms, struct pr_buffer *out)
 {
 	struct ac_queue *queue;
 	struct ac_timer *timer;
 	uint32_t count = 0;
-	TAILQ_FOREACH (queue, &timers->held.queues, place) {
+	TAILQ_FOREACH (queue, &timers->cache.queues, place) {
 		queue->of_sender = 0;
 	}
-	LIST_FOREACH (timer, &timers->held.lent, lent) {
+	LIST_FOREACH (timer, &timers->cache.leased, leased) {
 		timer->queue->of_sender +=
 			timer->sender == sender->id &&
 			!ac_skips_cover_effect(ac_skips_of(sender->skips, timer->queue), timer);
 	}
 	for (uint32_t before = UINT32_MAX; before != count;) {
 		before = count;
-		TAILQ_FOREACH (queue, &timers->held.queues, place) {
+		TAILQ_FOREACH (queue, &timers->cache.queues, place) {
 			if (queue->kind != AC_OF_EFFECTS || queue->count == 0 ||
 				queue->of_sender >= sender->most ||
-				!ac_skips_advance(ac_skips_of(sender->skips, queue), &timers->held,
+				!ac_skips_advance(ac_skips_of(sender->skips, queue), &timers->cache,
 					queue, time_ms)) {
 				continue;
 			}
 			if (count++ == TASKS_MAX || out->size >= TASKS_BYTES) {
 				return;
 			}
-			timer = ac_held_take(&timers->held, queue);
+			timer = ac_timer_cache_take(&timers->cache, queue);
 			queue->of_sender++;
 			timer->sender = sender->id;
-			timer->at_ms = ac_timers_now_ms(timers) + LENT_MS;
-			desk_put_task(timers, timer, time_ms, out);
+			timer->at_ms = ac_timers_now_ms(timers) + LEASE_MS;
+			leases_put_task(timers, timer, time_ms, out);
 		}
 	}
 }
 
 /* Clears the text. */
-static void desk_end_poll(
-	struct ac_timers *timers, struct ac_taker *sender, struct pr_buffer *tasks)
+static void leases_end_poll(
+	struct ac_timers *timers, struct ac_effect_sender *sender, struct pr_buffer *tasks)
 {
 	struct ac_call *call = sender->call;
-	desk_remove_sender(sender);
+	leases_remove_sender(sender);
 	timers->taken_ms = ac_timers_now_ms(timers);
 	pr_buffer_varint(tasks, TASKS_SHARDS, timers->shard_count);
 	call->out.code = TROUPE__CODE__CODE_OK;
@@ -147,12 +147,12 @@ static void desk_end_poll(
 }
 
 /* Keeps in memory only the queues that a waiting taker wants. */
-static void desk_apply_skips(struct ac_timers *timers, uint64_t time_ms)
+static void leases_apply_skips(struct ac_timers *timers, uint64_t time_ms)
 {
 	struct ac_queue *queue;
-	TAILQ_FOREACH (queue, &timers->held.queues, place) {
+	TAILQ_FOREACH (queue, &timers->cache.queues, place) {
 		bool wanted = false, skipped = false;
-		for (const struct ac_taker *sender = LIST_FIRST(&timers->senders);
+		for (const struct ac_effect_sender *sender = LIST_FIRST(&timers->senders);
 			sender != NULL && queue->kind == AC_OF_EFFECTS;
 			sender = LIST_NEXT(sender, place)) {
 			const struct ac_skips skips = ac_skips_of(sender->skips, queue);
@@ -165,82 +165,82 @@ static void desk_apply_skips(struct ac_timers *timers, uint64_t time_ms)
 		}
 		if (wanted) {
 			queue->skipped_until_ms = 0;
-		} else if (skipped && !timers->looks.reading) {
-			ac_skips_unload(&timers->held, queue, time_ms);
+		} else if (skipped && !timers->scans.reading) {
+			ac_skips_unload(&timers->cache, queue, time_ms);
 		}
 	}
 }
 
 /* The effect's taker is gone, and may have sent it. */
-static void desk_note_unreported(struct ac_timers *timers, const struct ac_timer *timer)
+static void leases_note_unreported(struct ac_timers *timers, const struct ac_timer *timer)
 {
 	if (timer->due.ticket >= timers->unreported) {
 		timers->unreported = timer->due.ticket + 1;
 	}
 }
 
-uint64_t ac_desk_run(struct ac_timers *timers, uint64_t time_ms)
+uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms)
 {
 	uint64_t now_ms = ac_timers_now_ms(timers), next_ms = UINT64_MAX;
-	for (struct ac_timer *timer = LIST_FIRST(&timers->held.lent), *next; timer != NULL;
+	for (struct ac_timer *timer = LIST_FIRST(&timers->cache.leased), *next; timer != NULL;
 		timer = next) {
-		next = LIST_NEXT(timer, lent);
+		next = LIST_NEXT(timer, leased);
 		if (timer->at_ms <= now_ms) {
-			desk_note_unreported(timers, timer);
-			ac_held_return(timer, timer->due.ms);
+			leases_note_unreported(timers, timer);
+			ac_timer_cache_return(timer, timer->due.ms);
 		}
 	}
-	desk_apply_skips(timers, time_ms);
-	for (struct ac_taker *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
+	leases_apply_skips(timers, time_ms);
+	for (struct ac_effect_sender *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
 		sender = next) {
 		struct pr_buffer tasks = {0};
 		next = LIST_NEXT(sender, place);
-		desk_lend(timers, sender, time_ms, &tasks);
+		leases_grant(timers, sender, time_ms, &tasks);
 		if (tasks.size > 0 || sender->until_ms <= now_ms) {
-			desk_end_poll(timers, sender, &tasks);
+			leases_end_poll(timers, sender, &tasks);
 		} else if (sender->until_ms < next_ms) {
 			next_ms = sender->until_ms;
 		}
 	}
 	const struct ac_timer *timer;
-	LIST_FOREACH (timer, &timers->held.lent, lent) {
+	LIST_FOREACH (timer, &timers->cache.leased, leased) {
 		next_ms = timer->at_ms < next_ms ? timer->at_ms : next_ms;
 	}
 	return next_ms == UINT64_MAX ? next_ms : next_ms - now_ms;
 }
 
-static int desk_compare_tickets(const void *left, const void *right)
+static int leases_compare_tickets(const void *left, const void *right)
 {
 	const uint64_t *a = left, *b = right;
 	return (*a > *b) - (*a < *b);
 }
 
 /* What the taker does not name was lent in an answer that it never got. */
-static void desk_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
+static void leases_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 {
 	if (take->n_holds > 1) {
-		qsort(take->holds, take->n_holds, sizeof(*take->holds), desk_compare_tickets);
+		qsort(take->holds, take->n_holds, sizeof(*take->holds), leases_compare_tickets);
 	}
-	for (struct ac_timer *timer = LIST_FIRST(&timers->held.lent), *next; timer != NULL;
+	for (struct ac_timer *timer = LIST_FIRST(&timers->cache.leased), *next; timer != NULL;
 		timer = next) {
-		next = LIST_NEXT(timer, lent);
+		next = LIST_NEXT(timer, leased);
 		if (timer->sender != take->taker) {
 			continue;
 		}
-		timer->at_ms = ac_timers_now_ms(timers) + LENT_MS;
+		timer->at_ms = ac_timers_now_ms(timers) + LEASE_MS;
 		if (take->most == 0 && take->wait_ms == 0) { /* The taker is shutting down. */
-			desk_note_unreported(timers, timer);
+			leases_note_unreported(timers, timer);
 		}
 		if (take->n_holds == 0 ||
 			bsearch(&timer->due.ticket, take->holds, take->n_holds,
-				sizeof(*take->holds), desk_compare_tickets) == NULL) {
-			ac_held_return(timer, timer->due.ms);
+				sizeof(*take->holds), leases_compare_tickets) == NULL) {
+			ac_timer_cache_return(timer, timer->due.ms);
 		}
 	}
 }
 
 /* False: the call has failed. */
-static bool desk_admit(struct ac_timers *timers, struct ac_call *call, Troupe__Timers__Take *take)
+static bool leases_admit(struct ac_timers *timers, struct ac_call *call, Troupe__Timers__Take *take)
 {
 	uint64_t now_ms = ac_timers_now_ms(timers);
 	uint32_t others = 0;
@@ -249,12 +249,12 @@ static bool desk_admit(struct ac_timers *timers, struct ac_call *call, Troupe__T
 			"a Take needs a taker, and waits %u ms at most", WAIT_MAX_MS);
 		return false;
 	}
-	for (struct ac_taker *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
+	for (struct ac_effect_sender *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
 		sender = next) {
 		next = LIST_NEXT(sender, place);
 		others += sender->id != take->taker;
 		if (sender->id == take->taker) {
-			desk_end_poll(timers, sender, &(struct pr_buffer){0});
+			leases_end_poll(timers, sender, &(struct pr_buffer){0});
 		}
 	}
 	if (timers->closing || others >= SENDERS_MAX) {
@@ -263,9 +263,9 @@ static bool desk_admit(struct ac_timers *timers, struct ac_call *call, Troupe__T
 			timers->closing ? "the node is shutting down" : "too many takers wait");
 		return false;
 	}
-	desk_renew(timers, take);
-	struct ac_taker *sender = RT_MUST(malloc(sizeof(*sender)));
-	*sender = (struct ac_taker){.call = call,
+	leases_renew(timers, take);
+	struct ac_effect_sender *sender = RT_MUST(malloc(sizeof(*sender)));
+	*sender = (struct ac_effect_sender){.call = call,
 		.id = take->taker,
 		.until_ms = now_ms + take->wait_ms,
 		.most = take->most,
@@ -274,38 +274,38 @@ static bool desk_admit(struct ac_timers *timers, struct ac_call *call, Troupe__T
 		sender->until_ms = call->deadline_ms;
 	}
 	LIST_INSERT_HEAD(&timers->senders, sender, place);
-	ac_timers_soon(timers);
+	ac_timers_wake(timers);
 	return true;
 }
 
-void ac_desk_take(struct ac_timers *timers, struct ac_call *call)
+void ac_leases_take(struct ac_timers *timers, struct ac_call *call)
 {
 	struct ac_host *host = ac_timers_host(timers);
 	void *take = ac_payload_read(&host->codec, call, &troupe__timers__take__descriptor);
-	bool waits = take != NULL && desk_admit(timers, call, take);
+	bool waits = take != NULL && leases_admit(timers, call, take);
 	rt_arena_reset(&host->codec.arena);
 	if (!waits) {
 		ac_answer(host, call);
 	}
 }
 
-void ac_desk_end(struct ac_timers *timers, const char *why)
+void ac_leases_end(struct ac_timers *timers, const char *why)
 {
-	for (struct ac_taker *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
+	for (struct ac_effect_sender *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
 		sender = next) {
 		next = LIST_NEXT(sender, place);
 		if (why == NULL) {
-			desk_end_poll(timers, sender, &(struct pr_buffer){0});
+			leases_end_poll(timers, sender, &(struct pr_buffer){0});
 			continue;
 		}
 		struct ac_call *call = sender->call;
-		desk_remove_sender(sender);
+		leases_remove_sender(sender);
 		ac_hand_back(ac_timers_host(timers), call, TROUPE__CODE__CODE_UNAVAILABLE, why);
 	}
 }
 
 /* ---- back ---- */
-void ac_desk_conclude(struct ac_timers *timers, const struct ps_timer *effect,
+void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	const struct ps_timer *becomes, const struct ac_outcome *outcome)
 {
 	struct ac_host *host = ac_timers_host(timers);
@@ -330,7 +330,7 @@ void ac_desk_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 }
 
 /* Chance keeps effects that failed together from coming back together. */
-static uint64_t desk_pause_ms(const struct ps_timer *effect, uint64_t asked_ms)
+static uint64_t leases_backoff_ms(const struct ps_timer *effect, uint64_t asked_ms)
 {
 	uint64_t pause_ms = (uint64_t)PAUSE_MS << (effect->tries <= 10 ? effect->tries - 1 : 10);
 	pause_ms = pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS;
@@ -342,28 +342,28 @@ static uint64_t desk_pause_ms(const struct ps_timer *effect, uint64_t asked_ms)
 }
 
 /* True: it is to be tried again, and has the time of that. */
-static bool desk_goes_on(
-	struct ac_timers *timers, struct ps_timer *effect, const Troupe__Timers__Try *try)
+static bool leases_schedule_retry(
+	struct ac_timers *timers, struct ps_timer *effect, const Troupe__Timers__Try *attempt)
 {
 	struct ac_host *host = ac_timers_host(timers);
-	const Troupe__Work__Effect *request = ac_desk_request(effect, &host->codec.arena);
-	if (try->verdict != TROUPE__TIMERS__VERDICT__VERDICT_AGAIN || request == NULL ||
+	const Troupe__Work__Effect *request = ac_leases_unpack_effect(effect, &host->codec.arena);
+	if (attempt->verdict != TROUPE__TIMERS__VERDICT__VERDICT_AGAIN || request == NULL ||
 		(request->tries != 0 && effect->tries >= request->tries)) {
 		return false;
 	}
 	/* Where clocks differ it is neither tried too soon nor given up too soon. */
 	const struct ac_time *time = ac_host_time(host);
-	uint64_t pause_ms = desk_pause_ms(effect, try->retry_after_ms);
+	uint64_t pause_ms = leases_backoff_ms(effect, attempt->retry_after_ms);
 	effect->due_ms = time->latest_ms + pause_ms;
 	return ac_timers_due_now(timers) + pause_ms <= effect->since_ms + request->within_ms;
 }
 
 /* Is the status a "no" that the effect's command handles? */
-static bool desk_is_handled(
+static bool leases_is_handled(
 	struct ac_timers *timers, const struct ps_timer *effect, uint32_t status)
 {
 	const Troupe__Work__Effect *request =
-		ac_desk_request(effect, &ac_timers_host(timers)->codec.arena);
+		ac_leases_unpack_effect(effect, &ac_timers_host(timers)->codec.arena);
 	for (size_t i = 0; request != NULL && i < request->n_handled; i++) {
 		if (request->handled[i] == status) {
 			return true;
@@ -374,42 +374,42 @@ static bool desk_is_handled(
 
 /* True if the receiver may still be working on the request: it was sent, and no response came, or
  * a gateway says that none came. A status of 3xx is that of a redirect before the failure. */
-static bool desk_is_unanswered(const Troupe__Timers__Try *try)
+static bool leases_is_unanswered(const Troupe__Timers__Try *attempt)
 {
-	return try->verdict == TROUPE__TIMERS__VERDICT__VERDICT_AGAIN && !try->not_sent &&
-	       (try->status < 400 || try->status == 502 || try->status == 504);
+	return attempt->verdict == TROUPE__TIMERS__VERDICT__VERDICT_AGAIN && !attempt->not_sent &&
+	       (attempt->status < 400 || attempt->status == 502 || attempt->status == 504);
 }
 
 /* A receiver answers 409 while it works on an earlier request with the same Idempotency-Key. Returns
  * true if this response may mean that, and keeps count in effect->conflict_retries. */
-static bool desk_may_be_in_progress(const struct ac_timers *timers, const struct ac_timer *timer,
-	const Troupe__Timers__Try *try, struct ps_timer *effect)
+static bool leases_may_be_in_progress(const struct ac_timers *timers, const struct ac_timer *timer,
+	const Troupe__Timers__Try *attempt, struct ps_timer *effect)
 {
-	if (timer->due.ticket < timers->unreported || desk_is_unanswered(try)) {
+	if (timer->due.ticket < timers->unreported || leases_is_unanswered(attempt)) {
 		effect->conflict_retries = CONFLICT_RETRIES;
 	}
-	if (try->status != STATUS_CONFLICT ||
-		try->verdict != TROUPE__TIMERS__VERDICT__VERDICT_FAILED ||
+	if (attempt->status != STATUS_CONFLICT ||
+		attempt->verdict != TROUPE__TIMERS__VERDICT__VERDICT_FAILED ||
 		effect->conflict_retries == 0) {
 		return false;
 	}
-	effect->conflict_retries -= try->retry_after_ms == 0;
+	effect->conflict_retries -= attempt->retry_after_ms == 0;
 	return true;
 }
 
-static void desk_write_try(
+static void leases_write_attempt(
 	struct ac_timers *timers, const struct ac_timer *timer, const Troupe__Timers__Try *reported)
 {
 	Troupe__Timers__Try judged = *reported;
-	const Troupe__Timers__Try *try = &judged;
-	const struct ps_timer effect = ac_timer_open(timer);
+	const Troupe__Timers__Try *attempt = &judged;
+	const struct ps_timer effect = ac_timer_decode(timer);
 	struct ps_timer becomes = effect;
-	bool in_progress = desk_may_be_in_progress(timers, timer, try, &becomes);
-	judged.verdict = in_progress ? TROUPE__TIMERS__VERDICT__VERDICT_AGAIN : try->verdict;
-	bool untried = try->verdict == TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED;
-	struct rt_bytes said = ac_timers_cut(rt_bytes_str(try->error), AC_SAID_MAX);
-	struct rt_bytes before = ac_timers_cut(effect.error, untried ? AC_SAID_MAX : 0);
-	char error[2 * AC_SAID_MAX + 16];
+	bool in_progress = leases_may_be_in_progress(timers, timer, attempt, &becomes);
+	judged.verdict = in_progress ? TROUPE__TIMERS__VERDICT__VERDICT_AGAIN : attempt->verdict;
+	bool untried = attempt->verdict == TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED;
+	struct rt_bytes said = ac_timers_truncate(rt_bytes_str(attempt->error), AC_TIMER_ERROR_MAX);
+	struct rt_bytes before = ac_timers_truncate(effect.error, untried ? AC_TIMER_ERROR_MAX : 0);
+	char error[2 * AC_TIMER_ERROR_MAX + 16];
 	snprintf(error, sizeof(error), "%.*s%s%.*s", (int)said.size, (const char *)said.data,
 		in_progress       ? "; an earlier attempt got no response and may still succeed"
 		: before.size > 0 ? "; before that: "
@@ -418,13 +418,14 @@ static void desk_write_try(
 	becomes.tries += !untried;
 	becomes.error = rt_bytes_str(error);
 	const struct ac_outcome outcome = {
-		.ok = try->verdict == TROUPE__TIMERS__VERDICT__VERDICT_DONE,
-		.status = try->status,
+		.ok = attempt->verdict == TROUPE__TIMERS__VERDICT__VERDICT_DONE,
+		.status = attempt->status,
 		.tries = becomes.tries,
-		.body = ac_timers_cut(rt_bytes_str(try->body), AC_ANSWER_BODY_MAX),
+		.body = ac_timers_truncate(rt_bytes_str(attempt->body), AC_ANSWER_BODY_MAX),
 		.error = becomes.error};
-	bool over = outcome.ok || (!in_progress && desk_is_handled(timers, &effect, try->status));
-	if (!over && desk_goes_on(timers, &becomes, try)) {
+	bool over =
+		outcome.ok || (!in_progress && leases_is_handled(timers, &effect, attempt->status));
+	if (!over && leases_schedule_retry(timers, &becomes, attempt)) {
 		ac_timers_write(timers, &becomes, 1);
 		return;
 	}
@@ -433,30 +434,30 @@ static void desk_write_try(
 	if (over) {
 		becomes = (struct ps_timer){.name = effect.name, .pid = effect.pid};
 	}
-	ac_desk_conclude(timers, &effect, &becomes, &outcome);
+	ac_leases_conclude(timers, &effect, &becomes, &outcome);
 }
 
-static void desk_take_report(struct ac_timers *timers, const Troupe__Timers__Report *report)
+static void leases_take_report(struct ac_timers *timers, const Troupe__Timers__Report *report)
 {
 	for (size_t i = 0; i < report->n_tries; i++) {
-		const struct ac_timer *timer = LIST_FIRST(&timers->held.lent);
+		const struct ac_timer *timer = LIST_FIRST(&timers->cache.leased);
 		while (timer != NULL && timer->due.ticket != report->tries[i]->ticket) {
-			timer = LIST_NEXT(timer, lent);
+			timer = LIST_NEXT(timer, leased);
 		}
 		if (timer != NULL) {
-			desk_write_try(timers, timer, report->tries[i]);
+			leases_write_attempt(timers, timer, report->tries[i]);
 		}
 	}
 }
 
-void ac_desk_report(struct ac_timers *timers, struct ac_call *call)
+void ac_leases_report(struct ac_timers *timers, struct ac_call *call)
 {
 	Troupe__Timers__Report *report = ac_ask_unpack(call, &troupe__timers__report__descriptor);
 	if (report != NULL && report->n_tries > TRIES_MAX) {
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE, "field tries: has %zu, at most %u",
 			report->n_tries, TRIES_MAX);
 	} else if (report != NULL && ac_timers_may_write(timers, call)) {
-		desk_take_report(timers, report);
+		leases_take_report(timers, report);
 		troupe__timers__report__free_unpacked(report, NULL);
 		call->out.code = TROUPE__CODE__CODE_OK;
 		ac_timers_answer_later(timers, call);

@@ -18,7 +18,7 @@
 #define NOBODY_SENDS  "no node sends effects: start one with --effects-allow HOST"
 
 struct gathering {
-	struct ac_look *look;
+	struct ac_scan *scan;
 	const struct ps_timer_walk *walk;
 	Troupe__Timers__Item **items; /* room for twice the limit, and two */
 	uint32_t count;
@@ -29,134 +29,134 @@ struct gathering {
 	rt_err err;
 };
 
-static char *listing_text(struct ac_look *look, struct rt_bytes text)
+static char *listing_text(struct ac_scan *scan, struct rt_bytes text)
 {
-	text = ac_timers_cut(text, PAYLOAD_SHOWN);
-	return RT_MUST(rt_arena_copy(&look->arena, text.data, text.size));
+	text = ac_timers_truncate(text, PAYLOAD_SHOWN);
+	return RT_MUST(rt_arena_copy(&scan->arena, text.data, text.size));
 }
 
-static char *listing_word(struct ac_look *look, const char *word)
+static char *listing_word(struct ac_scan *scan, const char *word)
 {
-	return listing_text(look, rt_bytes_str(word));
+	return listing_text(scan, rt_bytes_str(word));
 }
 
 /* ---- an item ---- */
 static char *listing_payload(
-	struct ac_look *look, const struct ps_timer *timer, struct rt_bytes pid)
+	struct ac_scan *scan, const struct ps_timer *timer, struct rt_bytes pid)
 {
 	struct rt_bytes name, id;
 	struct pr_buffer text = {0};
 	if (timer->json) {
-		return timer->payload.size > 0 ? listing_text(look, timer->payload)
-					       : listing_word(look, "{}");
+		return timer->payload.size > 0 ? listing_text(scan, timer->payload)
+					       : listing_word(scan, "{}");
 	}
 	ac_pid_split(pid, &name, &id);
-	const struct ac_type *type = ac_registry_known(look->registry, name);
+	const struct ac_type *type = ac_registry_known(scan->registry, name);
 	int index = type == NULL ? -1 : ac_type_command(type, timer->command);
 	const ProtobufCMessageDescriptor *message =
 		index < 0 ? NULL : ac_type_aggregate(type)->commands[index].message;
 	bool good = message != NULL && pr_json_print(message, timer->payload, &text, NULL) == RT_OK;
-	char *shown = listing_text(look, rt_bytes_of(text.data, good ? text.size : 0));
+	char *shown = listing_text(scan, rt_bytes_of(text.data, good ? text.size : 0));
 	pr_buffer_clear(&text);
 	return shown;
 }
 
 static void listing_fill_effect(
-	struct ac_look *look, const struct ps_timer *effect, Troupe__Timers__Item *item)
+	struct ac_scan *scan, const struct ps_timer *effect, Troupe__Timers__Item *item)
 {
 	struct rt_arena arena;
 	struct ps_timer read = {0};
 	rt_arena_init(&arena, 0, 0);
-	const Troupe__Work__Effect *request = ac_desk_request(effect, &arena);
+	const Troupe__Work__Effect *request = ac_leases_unpack_effect(effect, &arena);
 	if (request != NULL &&
 		ac_effect_read(effect->what, &arena, &read, &(struct rt_errinfo){0}) == RT_OK) {
-		item->method = listing_word(look, request->method);
-		item->url = listing_word(look, request->url);
-		item->destination = listing_text(look, read.queue);
+		item->method = listing_word(scan, request->method);
+		item->url = listing_word(scan, request->url);
+		item->destination = listing_text(scan, read.queue);
 	}
 	rt_arena_done(&arena);
 	item->asked_ms = effect->since_ms;
-	if (ac_queue_kind_of(effect->queue) == AC_OF_RESTING) {
-		item->state = listing_word(look, "parked");
+	if (ac_queue_kind_of(effect->queue) == AC_OF_INACTIVE) {
+		item->state = listing_word(scan, "parked");
 	}
 }
 
-void ac_listing_warn(struct ac_look *look, Troupe__Timers__Item *item, const char *sentence)
+void ac_listing_warn(struct ac_scan *scan, Troupe__Timers__Item *item, const char *sentence)
 {
 	if (item->warnings == NULL) {
 		item->warnings =
-			RT_MUST(rt_arena_alloc(&look->arena, WARNINGS_MAX * sizeof(char *)));
+			RT_MUST(rt_arena_alloc(&scan->arena, WARNINGS_MAX * sizeof(char *)));
 	}
 	if (item->n_warnings < WARNINGS_MAX) {
-		item->warnings[item->n_warnings++] = listing_word(look, sentence);
+		item->warnings[item->n_warnings++] = listing_word(scan, sentence);
 	}
 }
 
 static void listing_fill_schedule(
-	struct ac_look *look, const struct ps_timer *schedule, Troupe__Timers__Item *item)
+	struct ac_scan *scan, const struct ps_timer *schedule, Troupe__Timers__Item *item)
 {
 	struct rt_errinfo info = {0};
 	struct rt_rule *rule = NULL;
-	item->rule = listing_text(look, schedule->what);
-	item->missed = listing_word(look, schedule->skips ? "skip" : "once");
+	item->rule = listing_text(scan, schedule->what);
+	item->missed = listing_word(scan, schedule->skips ? "skip" : "once");
 	item->last_ms = schedule->since_ms;
 	if (ac_schedule_rule(schedule, &rule, &info) != RT_OK) {
-		item->error = listing_word(look, info.text);
+		item->error = listing_word(scan, info.text);
 		return;
 	}
-	bool paused = ac_queue_kind_of(schedule->queue) == AC_OF_RESTING;
-	uint64_t next_ms = paused ? rt_rule_next(rule, look->now_ms) : schedule->due_ms;
-	item->next_ms = RT_MUST(rt_arena_alloc(&look->arena, look->ask->times * sizeof(next_ms)));
-	item->next_local = RT_MUST(rt_arena_alloc(&look->arena, look->ask->times * sizeof(char *)));
-	while (next_ms != 0 && item->n_next_ms < look->ask->times) {
+	bool paused = ac_queue_kind_of(schedule->queue) == AC_OF_INACTIVE;
+	uint64_t next_ms = paused ? rt_rule_next(rule, scan->now_ms) : schedule->due_ms;
+	item->next_ms = RT_MUST(rt_arena_alloc(&scan->arena, scan->ask->times * sizeof(next_ms)));
+	item->next_local = RT_MUST(rt_arena_alloc(&scan->arena, scan->ask->times * sizeof(char *)));
+	while (next_ms != 0 && item->n_next_ms < scan->ask->times) {
 		char local[RT_RULE_LOCAL_CHARS];
 		if (rt_rule_local(rule, next_ms, local)) {
-			item->next_local[item->n_next_local++] = listing_word(look, local);
+			item->next_local[item->n_next_local++] = listing_word(scan, local);
 		}
 		item->next_ms[item->n_next_ms++] = next_ms;
-		next_ms = rt_rule_next(rule, next_ms > look->now_ms ? next_ms : look->now_ms);
+		next_ms = rt_rule_next(rule, next_ms > scan->now_ms ? next_ms : scan->now_ms);
 	}
 	for (uint32_t i = 0; i < RT_RULE_WARNINGS; i++) {
 		const char *warning = rt_rule_warning(rule, i);
 		if (warning != NULL) {
-			ac_listing_warn(look, item, warning);
+			ac_listing_warn(scan, item, warning);
 		}
 	}
 	rt_rule_free(rule);
 }
 
-void ac_listing_pause(struct ac_look *look, Troupe__Timers__Item *item)
+void ac_listing_pause(struct ac_scan *scan, Troupe__Timers__Item *item)
 {
-	item->state = listing_word(look, "paused");
+	item->state = listing_word(scan, "paused");
 	item->due_ms = 0;
 }
 
-Troupe__Timers__Item *ac_listing_item(struct ac_look *look, const struct ps_timer *timer)
+Troupe__Timers__Item *ac_listing_item(struct ac_scan *scan, const struct ps_timer *timer)
 {
-	Troupe__Timers__Item *item = RT_MUST(rt_arena_alloc(&look->arena, sizeof(*item)));
+	Troupe__Timers__Item *item = RT_MUST(rt_arena_alloc(&scan->arena, sizeof(*item)));
 	struct rt_bytes pid = timer->to.size > 0 ? timer->to : timer->pid;
 	troupe__timers__item__init(item);
-	item->entity = ac_timers_entity(pid, &look->arena);
-	item->place = item->name = listing_text(look, timer->name);
+	item->entity = ac_timers_entity(pid, &scan->arena);
+	item->place = item->name = listing_text(scan, timer->name);
 	item->due_ms = timer->due_ms;
-	item->state = listing_word(look, "waiting");
-	item->command = listing_text(look, timer->command);
+	item->state = listing_word(scan, "waiting");
+	item->command = listing_text(scan, timer->command);
 	item->tries = timer->tries;
-	item->error = listing_text(look, timer->error);
-	item->by = listing_text(look, timer->by);
+	item->error = listing_text(scan, timer->error);
+	item->by = listing_text(scan, timer->by);
 	if (rt_bytes_equal(timer->pid, rt_bytes_str(AC_EFFECTS_PID))) {
-		listing_fill_effect(look, timer, item);
-		if (look->ask->type[0] != '\0') {
-			item->payload = listing_payload(look, timer, pid);
+		listing_fill_effect(scan, timer, item);
+		if (scan->ask->type[0] != '\0') {
+			item->payload = listing_payload(scan, timer, pid);
 		}
 		return item;
 	}
-	item->payload = listing_payload(look, timer, pid);
+	item->payload = listing_payload(scan, timer, pid);
 	if (timer->to.size > 0) {
-		listing_fill_schedule(look, timer, item);
+		listing_fill_schedule(scan, timer, item);
 	}
-	if (ac_queue_kind_of(timer->queue) == AC_OF_RESTING) {
-		ac_listing_pause(look, item);
+	if (ac_queue_kind_of(timer->queue) == AC_OF_INACTIVE) {
+		ac_listing_pause(scan, item);
 	}
 	return item;
 }
@@ -171,7 +171,7 @@ static int listing_compare(const void *left, const void *right)
 /* One more than the limit shows that there are more. */
 static void gathering_trim(struct gathering *gathering)
 {
-	uint32_t most = gathering->look->ask->limit + 1;
+	uint32_t most = gathering->scan->ask->limit + 1;
 	qsort(gathering->items, gathering->count, sizeof(Troupe__Timers__Item *), listing_compare);
 	if (gathering->count >= most) {
 		gathering->count = most;
@@ -182,10 +182,10 @@ static void gathering_trim(struct gathering *gathering)
 static Troupe__Timers__Item *gathering_add(
 	struct gathering *gathering, const struct ps_timer *timer)
 {
-	struct ac_look *look = gathering->look;
-	Troupe__Timers__Item *item = ac_listing_item(look, timer);
-	if (look->failures != NULL) { /* Also one that has left memory, and its error with it. */
-		item->state = listing_word(look, "failing");
+	struct ac_scan *scan = gathering->scan;
+	Troupe__Timers__Item *item = ac_listing_item(scan, timer);
+	if (scan->failures != NULL) { /* Also one that has left memory, and its error with it. */
+		item->state = listing_word(scan, "failing");
 	}
 	gathering->items[gathering->count++] = item;
 	return item;
@@ -194,8 +194,8 @@ static Troupe__Timers__Item *gathering_add(
 static bool gathering_visit_named(void *arg, const struct ps_timer_row *row)
 {
 	struct gathering *gathering = arg;
-	struct ac_look *look = gathering->look;
-	const Troupe__Timers__Ask *ask = look->ask;
+	struct ac_scan *scan = gathering->scan;
+	const Troupe__Timers__Ask *ask = scan->ask;
 	struct rt_bytes name = row->timer.name;
 	const char *only = ask->key[0] != '\0' ? ask->key : ask->name;
 	if (only[0] != '\0' && !rt_bytes_equal(name, rt_bytes_str(only))) {
@@ -203,7 +203,7 @@ static bool gathering_visit_named(void *arg, const struct ps_timer_row *row)
 	}
 	if (!rt_bytes_equal(name, rt_bytes_str(ask->after)) &&
 		memchr(name.data, AC_RUN_MARK, name.size) == NULL &&
-		ac_selection_judge(look, row) == AC_SELECTED_YES) {
+		ac_selection_judge(scan, row) == AC_SELECTED_YES) {
 		(void)gathering_add(gathering, &row->timer);
 	}
 	return gathering->count <= ask->limit;
@@ -212,16 +212,16 @@ static bool gathering_visit_named(void *arg, const struct ps_timer_row *row)
 static bool gathering_visit_due(void *arg, const struct ps_timer_row *row)
 {
 	struct gathering *gathering = arg;
-	struct ac_look *look = gathering->look;
-	const Troupe__Timers__Ask *ask = look->ask;
+	struct ac_scan *scan = gathering->scan;
+	const Troupe__Timers__Ask *ask = scan->ask;
 	uint64_t due_ms = row->timer.due_ms;
 	char place[PLACE_CHARS + 1];
-	const enum ac_selected selected = ac_selection_judge(look, row);
+	const enum ac_selected selected = ac_selection_judge(scan, row);
 	if (selected != AC_SELECTED_YES) {
 		return selected != AC_SELECTED_TOO_LATE;
 	}
 	snprintf(place, sizeof(place), "%016" PRIx64 "%016" PRIx64 "%04x", due_ms, row->ticket,
-		(uint16_t)look->shard);
+		(uint16_t)scan->shard);
 	if (gathering->beyond != NULL && strcmp(place, gathering->beyond) >= 0) {
 		return false;
 	}
@@ -233,14 +233,14 @@ static bool gathering_visit_due(void *arg, const struct ps_timer_row *row)
 	if (gathering->count == 2 * ask->limit + 2) {
 		gathering_trim(gathering);
 	}
-	gathering_add(gathering, &row->timer)->place = listing_word(look, place);
+	gathering_add(gathering, &row->timer)->place = listing_word(scan, place);
 	return ++gathering->of_queue <= ask->limit;
 }
 
 static bool gathering_visit_front(void *arg, const struct ps_timer_row *row)
 {
 	struct gathering *gathering = arg;
-	const Troupe__Timers__Ask *ask = gathering->look->ask;
+	const Troupe__Timers__Ask *ask = gathering->scan->ask;
 	struct rt_bytes queue = row->timer.queue;
 	Troupe__Timers__Ask destination = TROUPE__TIMERS__ASK__INIT;
 	destination.destination = ask->destination;
@@ -261,13 +261,13 @@ static bool gathering_visit_front(void *arg, const struct ps_timer_row *row)
 
 static rt_err gathering_read_from(struct gathering *gathering)
 {
-	const char *after = gathering->look->ask->after;
+	const char *after = gathering->scan->ask->after;
 	char digits[17] = "";
 	if (after[0] == '\0') {
 		return RT_OK;
 	}
 	if (strlen(after) != PLACE_CHARS || strspn(after, "0123456789abcdef") != PLACE_CHARS) {
-		return rt_errinfo_set(&gathering->look->info, RT_E_INVAL,
+		return rt_errinfo_set(&gathering->scan->info, RT_E_INVAL,
 			"field after: expected `next` of this listing");
 	}
 	gathering->from.ms = strtoull(memcpy(digits, after, 16), NULL, 16);
@@ -277,8 +277,8 @@ static rt_err gathering_read_from(struct gathering *gathering)
 
 static rt_err gathering_walk(struct gathering *gathering, struct ps_timer_walk *walk)
 {
-	const Troupe__Timers__Ask *ask = gathering->look->ask;
-	enum ac_ask_verb verb = ac_ask_verb_of(&gathering->look->call->in);
+	const Troupe__Timers__Ask *ask = gathering->scan->ask;
+	enum ac_ask_verb verb = ac_ask_verb_of(&gathering->scan->call->in);
 	struct rt_bytes from = rt_bytes_str(ask->name[0] != '\0' ? ask->name : ask->after);
 	uint8_t pid[PS_PID_MAX];
 	walk->visit = gathering_visit_named;
@@ -301,43 +301,43 @@ static rt_err gathering_walk(struct gathering *gathering, struct ps_timer_walk *
 	return gathering->err;
 }
 
-static rt_err listing_read(struct ac_look *look, struct ps_timer_walk *walk)
+static rt_err listing_read(struct ac_scan *scan, struct ps_timer_walk *walk)
 {
-	size_t room = (2 * (size_t)look->ask->limit + 2) * sizeof(Troupe__Timers__Item *);
+	size_t size = (2 * (size_t)scan->ask->limit + 2) * sizeof(Troupe__Timers__Item *);
 	struct gathering gathering = {
-		.look = look, .walk = walk, .items = RT_MUST(rt_arena_alloc(&look->arena, room))};
+		.scan = scan, .walk = walk, .items = RT_MUST(rt_arena_alloc(&scan->arena, size))};
 	rt_arena_init(&gathering.scratch, 0, 0);
 	walk->arg = &gathering;
 	rt_err err = gathering_walk(&gathering, walk);
-	walk->arg = look;
+	walk->arg = scan;
 	rt_arena_done(&gathering.scratch);
 	gathering_trim(&gathering);
-	look->result = gathering.items;
-	look->count = gathering.count;
+	scan->result = gathering.items;
+	scan->count = gathering.count;
 	return err;
 }
 
 /* ---- on the worker ---- */
-static void listing_tell_state(struct ac_look *look, Troupe__Timers__Item *item)
+static void listing_tell_state(struct ac_scan *scan, Troupe__Timers__Item *item)
 {
 	uint8_t at[PS_PID_MAX];
 	Troupe__Timers__Ask of = {.entity = item->entity};
-	enum ac_ask_verb verb = ac_ask_verb_of(&look->call->in);
+	enum ac_ask_verb verb = ac_ask_verb_of(&scan->call->in);
 	struct rt_bytes pid = verb == AC_ASK_TIMERS    ? ac_ask_pid(&of, at)
 			      : verb == AC_ASK_EFFECTS ? rt_bytes_str(AC_EFFECTS_PID)
 						       : rt_bytes_str(AC_SCHEDULES_PID);
 	const struct ac_timer *timer =
-		ac_held_find(&look->timers->held, pid, rt_bytes_str(item->name));
+		ac_timer_cache_find(&scan->timers->cache, pid, rt_bytes_str(item->name));
 	if (timer != NULL && timer->error != NULL) {
-		item->state = listing_word(look, "failing");
-		item->error = listing_word(look, timer->error);
+		item->state = listing_word(scan, "failing");
+		item->error = listing_word(scan, timer->error);
 		item->tries = timer->failures;
 	} else if (verb != AC_ASK_EFFECTS || strcmp(item->state, "waiting") != 0) {
 		return;
-	} else if (timer != NULL && timer->state == AC_TIMER_AWAY) {
-		item->state = listing_word(look, "sending");
-	} else if (!ac_desk_is_served(look->timers)) {
-		item->error = listing_word(look, NOBODY_SENDS);
+	} else if (timer != NULL && timer->state == AC_TIMER_IN_FLIGHT) {
+		item->state = listing_word(scan, "sending");
+	} else if (!ac_leases_have_sender(scan->timers)) {
+		item->error = listing_word(scan, NOBODY_SENDS);
 	}
 }
 
@@ -364,22 +364,22 @@ void ac_timers_answer(struct ac_call *call, Troupe__Timers__Listing *listing, ui
 	free(packed);
 }
 
-static void listing_done(struct ac_look *look)
+static void listing_done(struct ac_scan *scan)
 {
 	Troupe__Timers__Listing listing = TROUPE__TIMERS__LISTING__INIT;
-	listing.items = look->result;
-	listing.n_items = look->count;
-	listing.now_ms = look->now_ms;
+	listing.items = scan->result;
+	listing.n_items = scan->count;
+	listing.now_ms = scan->now_ms;
 	for (size_t i = 0; i < listing.n_items; i++) {
-		listing_tell_state(look, listing.items[i]);
+		listing_tell_state(scan, listing.items[i]);
 	}
-	ac_timers_answer(look->call, &listing, look->ask->limit);
-	ac_shard_answer(look->timers->shard, look->call);
+	ac_timers_answer(scan->call, &listing, scan->ask->limit);
+	ac_shard_answer(scan->timers->shard, scan->call);
 }
 
-void ac_listing_begin(struct ac_look *look)
+void ac_listing_begin(struct ac_scan *scan)
 {
-	ac_selection_begin(look);
-	look->read = listing_read;
-	look->done = listing_done;
+	ac_selection_begin(scan);
+	scan->read = listing_read;
+	scan->done = listing_done;
 }

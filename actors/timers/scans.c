@@ -7,8 +7,8 @@
 
 #define PAGE_TIMERS  256u
 #define PAGE_EFFECTS 32u
-#define LOOK_BYTES   (256u * 1024u)
-#define REST_MS      200u
+#define SCAN_BYTES   (256u * 1024u)
+#define BACKOFF_MS   200u
 
 struct page {
 	struct rt_bytes queue;
@@ -16,185 +16,185 @@ struct page {
 	uint64_t until_ms;
 };
 
-struct ac_look *ac_look_new(
+struct ac_scan *ac_scan_new(
 	struct ac_timers *timers, struct ac_call *call, Troupe__Timers__Ask *ask)
 {
-	struct ac_look *look = RT_MUST(malloc(sizeof(*look)));
-	*look = (struct ac_look){.timers = timers,
+	struct ac_scan *scan = RT_MUST(malloc(sizeof(*scan)));
+	*scan = (struct ac_scan){.timers = timers,
 		.offset = timers->committed,
-		.rows_end = &look->rows,
+		.rows_end = &scan->rows,
 		.most = UINT32_MAX,
 		.call = call,
 		.ask = ask};
-	rt_arena_init(&look->arena, 0, 0);
-	return look;
+	rt_arena_init(&scan->arena, 0, 0);
+	return scan;
 }
 
-static void look_forget_rows(struct ac_look *look)
+static void scan_forget_rows(struct ac_scan *scan)
 {
-	for (struct ac_timer *row = look->rows, *next; row != NULL; row = next) {
+	for (struct ac_timer *row = scan->rows, *next; row != NULL; row = next) {
 		next = row->next;
 		free(row);
 	}
-	look->rows = NULL;
-	look->rows_end = &look->rows;
-	look->count = 0;
-	look->size = 0;
-	look->more = false;
+	scan->rows = NULL;
+	scan->rows_end = &scan->rows;
+	scan->count = 0;
+	scan->size = 0;
+	scan->more = false;
 }
 
-void ac_look_free(struct ac_look *look)
+void ac_scan_free(struct ac_scan *scan)
 {
-	look_forget_rows(look);
-	troupe__timers__ask__free_unpacked(look->ask, NULL);
-	rt_arena_done(&look->arena);
-	free(look);
+	scan_forget_rows(scan);
+	troupe__timers__ask__free_unpacked(scan->ask, NULL);
+	rt_arena_done(&scan->arena);
+	free(scan);
 }
 
-bool ac_look_keep(void *arg, const struct ps_timer_row *row)
+bool ac_scan_keep(void *arg, const struct ps_timer_row *row)
 {
-	struct ac_look *look = arg;
-	look->more = look->count == look->most || look->size >= LOOK_BYTES;
-	if (!look->more) {
-		*look->rows_end = ac_timer_new(row);
-		look->rows_end = &(*look->rows_end)->next;
-		look->count++;
-		look->size += row->packed.size;
+	struct ac_scan *scan = arg;
+	scan->more = scan->count == scan->most || scan->size >= SCAN_BYTES;
+	if (!scan->more) {
+		*scan->rows_end = ac_timer_new(row);
+		scan->rows_end = &(*scan->rows_end)->next;
+		scan->count++;
+		scan->size += row->packed.size;
 	}
-	return !look->more;
+	return !scan->more;
 }
 
-void ac_looks_add(struct ac_look *look)
+void ac_scans_add(struct ac_scan *scan)
 {
-	TAILQ_INSERT_TAIL(&look->timers->looks.waiting, look, place);
-	ac_timers_soon(look->timers);
+	TAILQ_INSERT_TAIL(&scan->timers->scans.waiting, scan, place);
+	ac_timers_wake(scan->timers);
 }
 
 /* ---- one after the other ---- */
-static void look_work(struct ps_job *job, struct ps_store *store)
+static void scan_work(struct ps_job *job, struct ps_store *store)
 {
-	struct ac_look *look = (struct ac_look *)job;
-	struct ps_timer_walk walk = {store, look->shard, ac_look_keep, look, &look->info};
-	look->err = look->read(look, &walk);
+	struct ac_scan *scan = (struct ac_scan *)job;
+	struct ps_timer_walk walk = {store, scan->shard, ac_scan_keep, scan, &scan->info};
+	scan->err = scan->read(scan, &walk);
 }
 
-static void look_fail(struct ac_look *look)
+static void scan_fail(struct ac_scan *scan)
 {
-	struct ac_timers *timers = look->timers;
-	if (look->call != NULL) {
-		bool typed = look->err == RT_E_INVAL || look->err == RT_E_NOTFOUND;
-		ac_call_fail(look->call,
+	struct ac_timers *timers = scan->timers;
+	if (scan->call != NULL) {
+		bool typed = scan->err == RT_E_INVAL || scan->err == RT_E_NOTFOUND;
+		ac_call_fail(scan->call,
 			typed ? TROUPE__CODE__CODE_BAD_REQUEST : TROUPE__CODE__CODE_UNAVAILABLE,
-			"%s", look->info.text);
-		ac_answer(ac_timers_host(timers), look->call);
-		ac_look_free(look);
+			"%s", scan->info.text);
+		ac_answer(ac_timers_host(timers), scan->call);
+		ac_scan_free(scan);
 		return;
 	}
 	if (ac_timers_may_warn(timers)) {
 		rt_log(RT_LOG_ERROR, "timers", "shard %u: timers cannot be read: %s",
-			timers->shard->index, look->info.text);
+			timers->shard->index, scan->info.text);
 	}
-	timers->looks.rests_until_ms = ac_timers_now_ms(timers) + REST_MS;
-	look_forget_rows(look);
-	ac_looks_add(look);
+	timers->scans.backoff_until_ms = ac_timers_now_ms(timers) + BACKOFF_MS;
+	scan_forget_rows(scan);
+	ac_scans_add(scan);
 }
 
-static void look_hand_back(struct ac_look *look, const char *why)
+static void scan_hand_back(struct ac_scan *scan, const char *why)
 {
-	if (look->call != NULL) {
-		ac_hand_back(ac_timers_host(look->timers), look->call,
+	if (scan->call != NULL) {
+		ac_hand_back(ac_timers_host(scan->timers), scan->call,
 			TROUPE__CODE__CODE_UNAVAILABLE, why);
 	}
-	ac_look_free(look);
+	ac_scan_free(scan);
 }
 
-static void look_is_read(struct ps_job *job)
+static void scan_is_read(struct ps_job *job)
 {
-	struct ac_look *look = (struct ac_look *)job;
-	struct ac_timers *timers = look->timers;
-	timers->looks.reading = false;
-	ac_timers_soon(timers);
-	if (look->term != timers->term) {
-		look_hand_back(look, "the shard is no longer served here");
-	} else if (look->err != RT_OK) {
-		look_fail(look);
+	struct ac_scan *scan = (struct ac_scan *)job;
+	struct ac_timers *timers = scan->timers;
+	timers->scans.reading = false;
+	ac_timers_wake(timers);
+	if (scan->term != timers->term) {
+		scan_hand_back(scan, "the shard is no longer served here");
+	} else if (scan->err != RT_OK) {
+		scan_fail(scan);
 	} else {
-		look->done(look);
-		ac_look_free(look);
+		scan->done(scan);
+		ac_scan_free(scan);
 	}
 }
 
-static void looks_unbar(struct rt_thread *thread, struct rt_post *post)
+static void scans_unbar(struct rt_thread *thread, struct rt_post *post)
 {
-	struct ac_timers *timers = RT_CONTAINER(post, struct ac_timers, looks.barrier.post);
+	struct ac_timers *timers = RT_CONTAINER(post, struct ac_timers, scans.barrier.post);
 	(void)thread;
-	timers->looks.barred = false;
-	ac_timers_soon(timers);
+	timers->scans.barred = false;
+	ac_timers_wake(timers);
 }
 
 /* A page needs no newer rows than the survey had, so it does not wait behind a look that does. */
-static struct ac_look *looks_first_ready(struct ac_timers *timers)
+static struct ac_scan *scans_first_ready(struct ac_timers *timers)
 {
-	struct ac_looks *looks = &timers->looks;
+	struct ac_scans *scans = &timers->scans;
 	struct ac_host *host = ac_timers_host(timers);
 	uint64_t watermark = ps_store_index_watermark(host->store, timers->shard->index);
-	struct ac_look *look;
-	TAILQ_FOREACH (look, &looks->waiting, place) {
-		if (look->offset <= watermark) {
-			return look;
+	struct ac_scan *scan;
+	TAILQ_FOREACH (scan, &scans->waiting, place) {
+		if (scan->offset <= watermark) {
+			return scan;
 		}
-		if (!looks->barred && look->offset <= timers->committed) {
-			looks->barred = true;
-			looks->barrier = (struct ps_barrier){
-				.post.run = looks_unbar, .worker = host->thread};
-			ps_stage_barrier(host->stage, &looks->barrier);
+		if (!scans->barred && scan->offset <= timers->committed) {
+			scans->barred = true;
+			scans->barrier = (struct ps_barrier){
+				.post.run = scans_unbar, .worker = host->thread};
+			ps_stage_barrier(host->stage, &scans->barrier);
 		}
 	}
 	return NULL;
 }
 
-void ac_looks_run(struct ac_timers *timers)
+void ac_scans_run(struct ac_timers *timers)
 {
-	struct ac_looks *looks = &timers->looks;
-	struct ac_look *look;
-	if (looks->reading || looks->rests_until_ms > ac_timers_now_ms(timers) ||
-		(look = looks_first_ready(timers)) == NULL) {
+	struct ac_scans *scans = &timers->scans;
+	struct ac_scan *scan;
+	if (scans->reading || scans->backoff_until_ms > ac_timers_now_ms(timers) ||
+		(scan = scans_first_ready(timers)) == NULL) {
 		return;
 	}
-	look->job = (struct ps_job){
-		.work = look_work, .done = look_is_read, .low_priority = look->call != NULL};
-	look->term = timers->term;
-	look->shard = timers->shard->index;
-	look->now_ms = ac_host_wall_ms(ac_timers_host(timers));
-	look->registry = ac_timers_host(timers)->codec.registry;
-	if (look->begin != NULL) {
-		look->begin(look);
+	scan->job = (struct ps_job){
+		.work = scan_work, .done = scan_is_read, .low_priority = scan->call != NULL};
+	scan->term = timers->term;
+	scan->shard = timers->shard->index;
+	scan->now_ms = ac_host_wall_ms(ac_timers_host(timers));
+	scan->registry = ac_timers_host(timers)->codec.registry;
+	if (scan->begin != NULL) {
+		scan->begin(scan);
 	}
-	if (ac_host_read(ac_timers_host(timers), &look->job) == RT_OK) {
-		TAILQ_REMOVE(&looks->waiting, look, place);
-		looks->reading = true;
+	if (ac_host_read(ac_timers_host(timers), &scan->job) == RT_OK) {
+		TAILQ_REMOVE(&scans->waiting, scan, place);
+		scans->reading = true;
 	} else {
-		looks->rests_until_ms = ac_timers_now_ms(timers) + REST_MS;
+		scans->backoff_until_ms = ac_timers_now_ms(timers) + BACKOFF_MS;
 	}
 }
 
-void ac_looks_end(struct ac_timers *timers, const char *why)
+void ac_scans_end(struct ac_timers *timers, const char *why)
 {
-	struct ac_looks *looks = &timers->looks;
-	struct ac_look *look = TAILQ_FIRST(&looks->waiting);
-	TAILQ_INIT(&looks->waiting);
-	looks->pages = looks->pages && why == NULL;
-	for (struct ac_look *next; look != NULL; look = next) {
-		next = TAILQ_NEXT(look, place);
+	struct ac_scans *scans = &timers->scans;
+	struct ac_scan *scan = TAILQ_FIRST(&scans->waiting);
+	TAILQ_INIT(&scans->waiting);
+	scans->pages = scans->pages && why == NULL;
+	for (struct ac_scan *next; scan != NULL; scan = next) {
+		next = TAILQ_NEXT(scan, place);
 		if (why != NULL) {
-			look_hand_back(look, why);
-		} else if (look->call != NULL && look->call->deadline_ms != 0 &&
-			   look->call->deadline_ms < ac_timers_now_ms(timers)) {
-			look->err = rt_errinfo_set(&look->info, RT_E_AGAIN,
+			scan_hand_back(scan, why);
+		} else if (scan->call != NULL && scan->call->deadline_ms != 0 &&
+			   scan->call->deadline_ms < ac_timers_now_ms(timers)) {
+			scan->err = rt_errinfo_set(&scan->info, RT_E_AGAIN,
 				"the index did not catch up in time; nothing was written");
-			look_fail(look);
+			scan_fail(scan);
 		} else {
-			TAILQ_INSERT_TAIL(&looks->waiting, look, place);
+			TAILQ_INSERT_TAIL(&scans->waiting, scan, place);
 		}
 	}
 }
@@ -208,28 +208,28 @@ struct front {
 
 static bool survey_visit(void *arg, const struct ps_timer_row *row)
 {
-	struct ac_look *look = arg;
+	struct ac_scan *scan = arg;
 	struct rt_bytes queue = row->timer.queue;
-	struct front *front = RT_MUST(rt_arena_alloc(&look->arena, sizeof(*front)));
-	queue.data = RT_MUST(rt_arena_copy(&look->arena, queue.data, queue.size));
-	*front = (struct front){look->result, queue, {row->timer.due_ms, row->ticket}};
-	look->result = front;
+	struct front *front = RT_MUST(rt_arena_alloc(&scan->arena, sizeof(*front)));
+	queue.data = RT_MUST(rt_arena_copy(&scan->arena, queue.data, queue.size));
+	*front = (struct front){scan->result, queue, {row->timer.due_ms, row->ticket}};
+	scan->result = front;
 	return true;
 }
 
-static rt_err survey_read(struct ac_look *look, struct ps_timer_walk *walk)
+static rt_err survey_read(struct ac_scan *scan, struct ps_timer_walk *walk)
 {
-	look->result = NULL;
-	rt_arena_reset(&look->arena);
+	scan->result = NULL;
+	rt_arena_reset(&scan->arena);
 	walk->visit = survey_visit;
 	return ps_timers_fronts(walk);
 }
 
-static void survey_note_parked(struct ac_look *look)
+static void survey_note_parked(struct ac_scan *scan)
 {
-	struct ac_timers *timers = look->timers;
-	timers->parked = timers->parked > look->offset ? timers->parked : 0;
-	for (const struct front *front = look->result; front != NULL; front = front->next) {
+	struct ac_timers *timers = scan->timers;
+	timers->parked = timers->parked > scan->offset ? timers->parked : 0;
+	for (const struct front *front = scan->result; front != NULL; front = front->next) {
 		if (timers->parked == 0 &&
 			rt_bytes_equal(front->queue, rt_bytes_str(AC_QUEUE_PARKED))) {
 			timers->parked = ps_ticket_offset(front->due.ticket);
@@ -237,87 +237,88 @@ static void survey_note_parked(struct ac_look *look)
 	}
 }
 
-static void looks_take_survey(struct ac_look *look)
+static void scans_take_survey(struct ac_scan *scan)
 {
-	survey_note_parked(look);
-	for (const struct front *front = look->result; front != NULL; front = front->next) {
-		if (ac_queue_kind_of(front->queue) != AC_OF_RESTING) {
-			struct ac_queue *queue = ac_held_queue(&look->timers->held, front->queue);
+	survey_note_parked(scan);
+	for (const struct front *front = scan->result; front != NULL; front = front->next) {
+		if (ac_queue_kind_of(front->queue) != AC_OF_INACTIVE) {
+			struct ac_queue *queue =
+				ac_timer_cache_queue(&scan->timers->cache, front->queue);
 			queue->front =
 				ps_due_before(front->due, queue->front) ? front->due : queue->front;
 		}
 	}
 }
 
-void ac_looks_survey(struct ac_timers *timers)
+void ac_scans_survey(struct ac_timers *timers)
 {
-	struct ac_look *look = ac_look_new(timers, NULL, NULL);
-	look->read = survey_read;
-	look->done = looks_take_survey;
-	ac_looks_add(look);
+	struct ac_scan *scan = ac_scan_new(timers, NULL, NULL);
+	scan->read = survey_read;
+	scan->done = scans_take_survey;
+	ac_scans_add(scan);
 }
 
-void ac_looks_recount(struct ac_timers *timers)
+void ac_scans_recount(struct ac_timers *timers)
 {
-	struct ac_look *look = ac_look_new(timers, NULL, NULL);
-	look->read = survey_read;
-	look->done = survey_note_parked;
-	ac_looks_add(look);
+	struct ac_scan *scan = ac_scan_new(timers, NULL, NULL);
+	scan->read = survey_read;
+	scan->done = survey_note_parked;
+	ac_scans_add(scan);
 }
 
 /* ---- a page of one ---- */
-static bool looks_visit_page(void *arg, const struct ps_timer_row *row)
+static bool scans_visit_page(void *arg, const struct ps_timer_row *row)
 {
-	struct ac_look *look = arg;
-	struct page *page = look->result;
-	bool kept = row->timer.due_ms <= page->until_ms && ac_look_keep(look, row);
+	struct ac_scan *scan = arg;
+	struct page *page = scan->result;
+	bool kept = row->timer.due_ms <= page->until_ms && ac_scan_keep(scan, row);
 	page->next = kept ? AC_NOWHERE : (struct ps_due){row->timer.due_ms, row->ticket};
 	return kept;
 }
 
-static rt_err looks_read_page(struct ac_look *look, struct ps_timer_walk *walk)
+static rt_err scans_read_page(struct ac_scan *scan, struct ps_timer_walk *walk)
 {
-	struct page *page = look->result;
+	struct page *page = scan->result;
 	page->next = AC_NOWHERE;
-	walk->visit = looks_visit_page;
+	walk->visit = scans_visit_page;
 	return ps_timers_due(walk, page->queue, page->from);
 }
 
 /* The front may have moved since the page was asked for; it does not while that is read. */
-static void looks_begin_page(struct ac_look *look)
+static void scans_begin_page(struct ac_scan *scan)
 {
-	struct page *page = look->result;
-	page->from = ac_held_queue(&look->timers->held, page->queue)->front;
+	struct page *page = scan->result;
+	page->from = ac_timer_cache_queue(&scan->timers->cache, page->queue)->front;
 }
 
-static void looks_take_page(struct ac_look *look)
+static void scans_take_page(struct ac_scan *scan)
 {
-	struct ac_held *held = &look->timers->held;
-	const struct page *page = look->result;
-	struct ac_queue *queue = ac_held_queue(held, page->queue);
-	look->timers->looks.pages = false;
+	struct ac_timer_cache *cache = &scan->timers->cache;
+	const struct page *page = scan->result;
+	struct ac_queue *queue = ac_timer_cache_queue(cache, page->queue);
+	scan->timers->scans.pages = false;
 	queue->front = page->next;
-	for (struct ac_timer *row; (row = look->rows) != NULL;) {
-		look->rows = row->next;
-		ac_held_load(held, queue, row);
+	for (struct ac_timer *row; (row = scan->rows) != NULL;) {
+		scan->rows = row->next;
+		ac_timer_cache_load(cache, queue, row);
 	}
 	/* The others come first the next time. */
-	TAILQ_REMOVE(&held->queues, queue, place);
-	TAILQ_INSERT_TAIL(&held->queues, queue, place);
+	TAILQ_REMOVE(&cache->queues, queue, place);
+	TAILQ_INSERT_TAIL(&cache->queues, queue, place);
 }
 
-void ac_looks_page(struct ac_timers *timers, const struct ac_queue *queue, uint64_t until_ms)
+void ac_scans_page(struct ac_timers *timers, const struct ac_queue *queue, uint64_t until_ms)
 {
-	struct ac_look *look = ac_look_new(timers, NULL, NULL);
-	struct page *page = RT_MUST(rt_arena_alloc(&look->arena, sizeof(*page)));
-	const void *name = RT_MUST(rt_arena_copy(&look->arena, queue->name.data, queue->name.size));
+	struct ac_scan *scan = ac_scan_new(timers, NULL, NULL);
+	struct page *page = RT_MUST(rt_arena_alloc(&scan->arena, sizeof(*page)));
+	const void *name = RT_MUST(rt_arena_copy(&scan->arena, queue->name.data, queue->name.size));
 	*page = (struct page){.queue = rt_bytes_of(name, queue->name.size), .until_ms = until_ms};
-	look->result = page;
-	look->offset = timers->inherited;
-	look->most = queue->kind == AC_OF_EFFECTS ? PAGE_EFFECTS : PAGE_TIMERS;
-	look->begin = looks_begin_page;
-	look->read = looks_read_page;
-	look->done = looks_take_page;
-	timers->looks.pages = true;
-	TAILQ_INSERT_TAIL(&timers->looks.waiting, look, place);
+	scan->result = page;
+	scan->offset = timers->inherited;
+	scan->most = queue->kind == AC_OF_EFFECTS ? PAGE_EFFECTS : PAGE_TIMERS;
+	scan->begin = scans_begin_page;
+	scan->read = scans_read_page;
+	scan->done = scans_take_page;
+	timers->scans.pages = true;
+	TAILQ_INSERT_TAIL(&timers->scans.waiting, scan, place);
 }

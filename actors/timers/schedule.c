@@ -79,7 +79,7 @@ static void sending_take_answer(struct rt_thread *thread, struct rt_post *post)
 		return;
 	}
 	sending->timers->fired += !out->repeated;
-	sending->set.error = ac_timers_cut(out->error, AC_SAID_MAX);
+	sending->set.error = ac_timers_truncate(out->error, AC_TIMER_ERROR_MAX);
 	sending->set.since_ms = out->repeated ? sending->set.due_ms : sending->time_ms;
 	/* A repeat was sent before the outage, and does not stand for what was missed since. */
 	sending->set.due_ms = out->repeated ? sending->following_ms : sending->next_ms;
@@ -155,7 +155,7 @@ static bool sending_defer(struct sending *sending, bool late)
 	}
 	timers->sendings--;
 	if (ac_fire_is_back(timers, sending->timer)) {
-		ac_held_return(sending->timer, sending->time_ms + DEFER_STEP_MS);
+		ac_timer_cache_return(sending->timer, sending->time_ms + DEFER_STEP_MS);
 	}
 	free(sending);
 	return true;
@@ -200,7 +200,7 @@ void ac_schedule_fire(struct ac_timers *timers, struct ac_timer *timer)
 		.timers = timers,
 		.thread = host->thread,
 		.timer = timer,
-		.set = ac_timer_open(timer),
+		.set = ac_timer_decode(timer),
 		.time_ms = time->earliest_ms,
 		.ahead_ms = ac_timers_ahead_ms(time)};
 	timer->firing = &sending->firing;

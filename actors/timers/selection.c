@@ -25,23 +25,23 @@ static int selection_compare(const void *left, const void *right)
 	return (a->ticket > b->ticket) - (a->ticket < b->ticket);
 }
 
-static void selection_note_failures(struct ac_look *look)
+static void selection_note_failures(struct ac_scan *scan)
 {
-	const struct ac_held *held = &look->timers->held;
-	const uint64_t time_ms = ac_timers_due_now(look->timers), until_ms = look->ask->until_ms;
-	struct ac_failures *failures = RT_MUST(rt_arena_alloc(&look->arena, sizeof(*failures)));
+	const struct ac_timer_cache *cache = &scan->timers->cache;
+	const uint64_t time_ms = ac_timers_due_now(scan->timers), until_ms = scan->ask->until_ms;
+	struct ac_failures *failures = RT_MUST(rt_arena_alloc(&scan->arena, sizeof(*failures)));
 	const struct ac_queue *queue;
-	*failures = (struct ac_failures){.known = RT_MUST(rt_arena_alloc(&look->arena,
-						 (held->count + 1) * sizeof(struct known))),
+	*failures = (struct ac_failures){.known = RT_MUST(rt_arena_alloc(&scan->arena,
+						 (cache->count + 1) * sizeof(struct known))),
 		.due_ms = until_ms != 0 && until_ms < time_ms ? until_ms : time_ms};
-	TAILQ_FOREACH (queue, &held->queues, place) {
+	TAILQ_FOREACH (queue, &cache->queues, place) {
 		if (queue->kind == AC_OF_TIMERS) {
 			failures->from = queue->again;
 			failures->to = queue->front;
 		}
 	}
-	for (uint32_t i = 0; held->buckets != NULL && i <= held->mask; i++) {
-		for (const struct ac_timer *timer = held->buckets[i]; timer != NULL;
+	for (uint32_t i = 0; cache->buckets != NULL && i <= cache->mask; i++) {
+		for (const struct ac_timer *timer = cache->buckets[i]; timer != NULL;
 			timer = timer->next) {
 			if (timer->due.ms != 0 && timer->due.ms <= failures->due_ms) {
 				failures->known[failures->count++] =
@@ -49,13 +49,13 @@ static void selection_note_failures(struct ac_look *look)
 			}
 		}
 	}
-	look->failures = failures;
+	scan->failures = failures;
 }
 
-void ac_selection_begin(struct ac_look *look)
+void ac_selection_begin(struct ac_scan *scan)
 {
-	if (strcmp(look->ask->state, "failing") == 0) {
-		look->begin = selection_note_failures;
+	if (strcmp(scan->ask->state, "failing") == 0) {
+		scan->begin = selection_note_failures;
 	}
 }
 
@@ -73,14 +73,14 @@ static bool selection_has_failed(struct ac_failures *failures, const struct ps_t
 		       : !ps_due_before(due, failures->from) && ps_due_before(due, failures->to);
 }
 
-enum ac_selected ac_selection_judge(struct ac_look *look, const struct ps_timer_row *row)
+enum ac_selected ac_selection_judge(struct ac_scan *scan, const struct ps_timer_row *row)
 {
-	const Troupe__Timers__Ask *ask = look->ask;
+	const Troupe__Timers__Ask *ask = scan->ask;
 	const struct ps_timer *timer = &row->timer;
 	struct rt_bytes type, id;
-	if ((look->failures != NULL && timer->due_ms > look->failures->due_ms) ||
-		(ask->within_ms != 0 && timer->due_ms > look->now_ms &&
-			timer->due_ms - look->now_ms > ask->within_ms)) {
+	if ((scan->failures != NULL && timer->due_ms > scan->failures->due_ms) ||
+		(ask->within_ms != 0 && timer->due_ms > scan->now_ms &&
+			timer->due_ms - scan->now_ms > ask->within_ms)) {
 		return AC_SELECTED_TOO_LATE;
 	}
 	ac_pid_split(timer->to.size > 0 ? timer->to : timer->pid, &type, &id);
@@ -92,7 +92,7 @@ enum ac_selected ac_selection_judge(struct ac_look *look, const struct ps_timer_
 		(ask->name[0] != '\0' && !rt_bytes_equal(timer->name, rt_bytes_str(ask->name)))) {
 		return AC_SELECTED_NO;
 	}
-	return look->failures == NULL || selection_has_failed(look->failures, row)
+	return scan->failures == NULL || selection_has_failed(scan->failures, row)
 		       ? AC_SELECTED_YES
 		       : AC_SELECTED_UNTRIED;
 }

@@ -24,7 +24,7 @@ struct effect_facts {
 /* Reads only the fields that are needed: unpacking would copy the body. */
 static struct effect_facts skips_read_effect(const struct ac_timer *timer)
 {
-	struct ps_timer effect = ac_timer_open(timer);
+	struct ps_timer effect = ac_timer_decode(timer);
 	struct effect_facts facts = {rt_bytes_str(""), effect.since_ms, effect.since_ms};
 	for (struct pr_field field; pr_field_next(&effect.what, &field) == 1;) {
 		if (field.number == EFFECT_URL) {
@@ -132,12 +132,12 @@ static uint64_t skips_hash(struct ac_skips skips)
 
 /* The queue is read again when the effect expires, so that it is parked. Effects that have waited
  * long may be parked up to a minute late: else a backlog that expires would be read all the time. */
-static void skips_pass_over(struct ac_held *held, struct ac_timer *timer,
+static void skips_pass_over(struct ac_timer_cache *cache, struct ac_timer *timer,
 	const struct effect_facts *facts, uint64_t time_ms)
 {
 	struct ac_queue *queue = timer->queue;
-	if (timer->young) { /* It has no row yet, so it must stay in memory. */
-		ac_held_return(ac_held_take(held, queue), time_ms + RECHECK_MS);
+	if (timer->unindexed) { /* It has no row yet, so it must stay in memory. */
+		ac_timer_cache_return(ac_timer_cache_take(cache, queue), time_ms + RECHECK_MS);
 		return;
 	}
 	uint64_t late_ms = time_ms > facts->since_ms ? (time_ms - facts->since_ms) / 8 : 0;
@@ -149,11 +149,11 @@ static void skips_pass_over(struct ac_held *held, struct ac_timer *timer,
 		queue->again_ms = again_ms;
 	}
 	queue->again = ps_due_before(timer->due, queue->again) ? timer->due : queue->again;
-	ac_held_remove(held, timer);
+	ac_timer_cache_remove(cache, timer);
 }
 
-bool ac_skips_advance(
-	struct ac_skips skips, struct ac_held *held, struct ac_queue *queue, uint64_t time_ms)
+bool ac_skips_advance(struct ac_skips skips, struct ac_timer_cache *cache, struct ac_queue *queue,
+	uint64_t time_ms)
 {
 	for (struct ac_timer *first;
 		(first = ac_queue_first(queue)) != NULL && first->at_ms <= time_ms;) {
@@ -171,7 +171,7 @@ bool ac_skips_advance(
 		if (queue->again.ms == UINT64_MAX) {
 			queue->skips_hash = skips_hash(skips);
 		}
-		skips_pass_over(held, first, &facts, time_ms);
+		skips_pass_over(cache, first, &facts, time_ms);
 	}
 	return false;
 }
@@ -185,7 +185,7 @@ void ac_skips_review(struct ac_skips skips, struct ac_queue *queue, uint64_t tim
 	}
 }
 
-void ac_skips_unload(struct ac_held *held, struct ac_queue *queue, uint64_t time_ms)
+void ac_skips_unload(struct ac_timer_cache *cache, struct ac_queue *queue, uint64_t time_ms)
 {
 	const struct ac_timer *first = ac_queue_first(queue);
 	if (first == NULL) {
@@ -201,10 +201,10 @@ void ac_skips_unload(struct ac_held *held, struct ac_queue *queue, uint64_t time
 	/* A removal reorders the heap. An effect that is missed for that goes in the next turn. */
 	for (uint32_t i = queue->count; i-- > 0;) {
 		struct ac_timer *timer = queue->heap[i];
-		if (!timer->young) {
+		if (!timer->unindexed) {
 			queue->front =
 				ps_due_before(timer->due, queue->front) ? timer->due : queue->front;
-			ac_held_remove(held, timer);
+			ac_timer_cache_remove(cache, timer);
 		}
 	}
 }

@@ -34,12 +34,12 @@ struct ac_skips ac_skips_of(struct ac_skips all, const struct ac_queue *queue);
 bool ac_skips_cover_queue(struct ac_skips skips);
 bool ac_skips_cover_effect(struct ac_skips skips, const struct ac_timer *effect);
 /* Passes over skipped effects. Returns true if the queue's first effect may be handed out now. */
-bool ac_skips_advance(
-	struct ac_skips skips, struct ac_held *held, struct ac_queue *queue, uint64_t time_ms);
+bool ac_skips_advance(struct ac_skips skips, struct ac_timer_cache *cache, struct ac_queue *queue,
+	uint64_t time_ms);
 /* Schedules a new read of the effects that were passed over, if the skips have changed since. */
 void ac_skips_review(struct ac_skips skips, struct ac_queue *queue, uint64_t time_ms);
 /* Removes a queue's effects from memory until the first one expires. No page of the shard may be
  * being read. */
-void ac_skips_unload(struct ac_held *held, struct ac_queue *queue, uint64_t time_ms);
+void ac_skips_unload(struct ac_timer_cache *cache, struct ac_queue *queue, uint64_t time_ms);
 
 #endif

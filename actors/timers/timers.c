@@ -42,11 +42,11 @@ static void timers_fire_due(struct timers_turn *turn, struct ac_queue *queue)
 			return;
 		}
 		if (step == STEPS) {
-			ac_timers_soon(timers);
+			ac_timers_wake(timers);
 			return;
 		}
 		(schedules ? ac_schedule_fire : ac_fire_timer)(
-			timers, ac_held_take(&timers->held, queue));
+			timers, ac_timer_cache_take(&timers->cache, queue));
 	}
 }
 
@@ -56,7 +56,7 @@ static void timers_read_ahead(struct timers_turn *turn, struct ac_queue *queue)
 	struct ac_timers *timers = turn->timers;
 	const struct ac_timer *first = ac_queue_first(queue);
 	bool effects = queue->kind == AC_OF_EFFECTS;
-	if (queue->again.ms != UINT64_MAX && !timers->looks.pages &&
+	if (queue->again.ms != UINT64_MAX && !timers->scans.pages &&
 		queue->front.ms > turn->time_ms && queue->again_ms <= turn->time_ms) {
 		queue->front = queue->again;
 		queue->again = AC_NOWHERE;
@@ -65,34 +65,34 @@ static void timers_read_ahead(struct timers_turn *turn, struct ac_queue *queue)
 		timers_wake_at(turn, queue->again_ms);
 	}
 	if (queue->front.ms == UINT64_MAX || queue->skipped_until_ms > turn->time_ms ||
-		(effects && !ac_desk_is_served(timers))) {
+		(effects && !ac_leases_have_sender(timers))) {
 		return;
 	}
 	if (queue->front.ms > turn->time_ms + AC_AHEAD_MS / 2) {
 		timers_wake_at(turn, queue->front.ms - AC_AHEAD_MS / 2);
-	} else if (!timers->looks.pages && (queue->count < (effects ? FEW_EFFECTS : FEW) ||
+	} else if (!timers->scans.pages && (queue->count < (effects ? FEW_EFFECTS : FEW) ||
 						   queue->front.ms < first->at_ms)) {
-		ac_looks_page(timers, queue, turn->time_ms + AC_AHEAD_MS);
+		ac_scans_page(timers, queue, turn->time_ms + AC_AHEAD_MS);
 	}
 }
 
 static void timers_age(struct ac_timers *timers)
 {
 	struct ac_host *host = ac_timers_host(timers);
-	if (!timers->looks.reading) {
-		ac_held_age(&timers->held,
+	if (!timers->scans.reading) {
+		ac_timer_cache_evict(&timers->cache,
 			ps_store_index_watermark(host->store, timers->shard->index),
 			ac_host_time(host)->earliest_ms + AC_AHEAD_MS, KEPT);
 	}
 }
 
-/* What is due and cannot go on waits for something that calls ac_timers_soon. */
+/* What is due and cannot go on waits for something that calls ac_timers_wake. */
 static void timers_turn_queues(struct timers_turn *turn)
 {
 	struct ac_timers *timers = turn->timers;
-	uint64_t desk_ms = ac_desk_run(timers, turn->time_ms);
-	turn->after_ms = desk_ms < turn->after_ms ? desk_ms : turn->after_ms;
-	for (struct ac_queue *queue = TAILQ_FIRST(&timers->held.queues), *next; queue != NULL;
+	uint64_t leases_ms = ac_leases_run(timers, turn->time_ms);
+	turn->after_ms = leases_ms < turn->after_ms ? leases_ms : turn->after_ms;
+	for (struct ac_queue *queue = TAILQ_FIRST(&timers->cache.queues), *next; queue != NULL;
 		queue = next) {
 		next = TAILQ_NEXT(queue, place);
 		ac_queue_limit_backoffs(queue, turn->time_ms);
@@ -103,7 +103,7 @@ static void timers_turn_queues(struct timers_turn *turn)
 		if (queue->count > 0) {
 			timers_wake_at(turn, ac_queue_first(queue)->at_ms);
 		}
-		ac_held_tidy(&timers->held, queue);
+		ac_timer_cache_tidy(&timers->cache, queue);
 	}
 }
 
@@ -126,17 +126,17 @@ static void timers_turn_take(struct rt_thread *thread, struct rt_timer *wake)
 	} else if (!timers->closing) {
 		timers_turn_queues(&turn);
 	}
-	ac_looks_run(timers);
-	if (timers->looks.rests_until_ms > ac_timers_now_ms(timers)) {
+	ac_scans_run(timers);
+	if (timers->scans.backoff_until_ms > ac_timers_now_ms(timers)) {
 		timers_wake_at(&turn,
-			turn.time_ms + timers->looks.rests_until_ms - ac_timers_now_ms(timers));
+			turn.time_ms + timers->scans.backoff_until_ms - ac_timers_now_ms(timers));
 	}
 	if (!timers->soon && turn.after_ms != UINT64_MAX) {
 		rt_timer_start(thread, wake, turn.after_ms);
 	}
 }
 
-void ac_timers_soon(struct ac_timers *timers)
+void ac_timers_wake(struct ac_timers *timers)
 {
 	if (timers->leading && !timers->soon) {
 		timers->soon = true;
@@ -149,15 +149,15 @@ void ac_timers_tick(struct ac_timers *timers)
 	if (!timers->leading) {
 		return;
 	}
-	ac_looks_end(timers, NULL);
+	ac_scans_end(timers, NULL);
 	const struct ac_time *time = ac_host_time(ac_timers_host(timers));
 	if (time->earliest_ms == 0 || ac_timers_ahead_ms(time) == 0) {
 		timers->agreed_ms = ac_timers_now_ms(timers);
 	}
-	if (!TAILQ_EMPTY(&timers->held.young) ||
-		(!TAILQ_EMPTY(&timers->held.queues) &&
+	if (!TAILQ_EMPTY(&timers->cache.unindexed) ||
+		(!TAILQ_EMPTY(&timers->cache.queues) &&
 			llabs(timers_lead_ms(timers) - timers->lead_ms) > STEP_MS)) {
-		ac_timers_soon(timers);
+		ac_timers_wake(timers);
 	}
 }
 
@@ -172,7 +172,7 @@ void ac_timers_note(struct ac_shard *shard, uint64_t offset, const struct ps_rec
 		i++) {
 		row.ticket = ps_ticket(offset, i);
 		row.timer.pid = row.timer.pid.size > 0 ? row.timer.pid : record->pid;
-		ac_held_put(&timers->held, ac_timer_new(&row));
+		ac_timer_cache_put(&timers->cache, ac_timer_new(&row));
 		if (rt_bytes_equal(row.timer.queue, rt_bytes_str(AC_QUEUE_PARKED))) {
 			timers->parked = offset;
 		}
@@ -184,12 +184,12 @@ void ac_timers_committed(struct ac_timers *timers, uint64_t upto)
 	uint64_t last = timers->shard->timers_offset;
 	if (timers->committed < last) {
 		timers->committed = upto < last ? upto : last;
-		ac_held_commit(&timers->held, upto);
-		ac_timers_soon(timers);
+		ac_timer_cache_commit(&timers->cache, upto);
+		ac_timers_wake(timers);
 	}
 	if (timers->recounts && timers->committed == last) {
 		timers->recounts = false;
-		ac_looks_recount(timers);
+		ac_scans_recount(timers);
 	}
 }
 
@@ -276,7 +276,7 @@ char *ac_timers_entity(struct rt_bytes pid, struct rt_arena *arena)
 	return entity;
 }
 
-struct rt_bytes ac_timers_cut(struct rt_bytes text, size_t most)
+struct rt_bytes ac_timers_truncate(struct rt_bytes text, size_t most)
 {
 	size_t size = 0;
 	for (size_t length; size < text.size; size += length) {
@@ -302,16 +302,16 @@ static bool timers_take_ask(struct ac_timers *timers, struct ac_call *call)
 	if (ask == NULL) {
 		return false;
 	}
-	struct ac_look *look = ac_look_new(timers, call, ask);
+	struct ac_scan *scan = ac_scan_new(timers, call, ask);
 	if (call->in.kind == TROUPE__KIND__KIND_QUERY) {
-		ac_listing_begin(look);
+		ac_listing_begin(scan);
 	} else if (reach != AC_REACH_SCHEDULES) {
-		ac_edits_begin(look);
-	} else if (!ac_schedule_edits_begin(look)) {
-		ac_look_free(look);
+		ac_edits_begin(scan);
+	} else if (!ac_schedule_edits_begin(scan)) {
+		ac_scan_free(scan);
 		return false;
 	}
-	ac_looks_add(look);
+	ac_scans_add(scan);
 	return true;
 }
 
@@ -319,9 +319,9 @@ void ac_timers_call(struct ac_timers *timers, struct ac_call *call)
 {
 	call->out.shard = timers->shard->index;
 	if (timers_is(call, TROUPE__KIND__KIND_QUERY, "Take")) {
-		ac_desk_take(timers, call);
+		ac_leases_take(timers, call);
 	} else if (timers_is(call, TROUPE__KIND__KIND_COMMAND, "Report")) {
-		ac_desk_report(timers, call);
+		ac_leases_report(timers, call);
 	} else if (!timers_take_ask(timers, call)) {
 		ac_answer(ac_timers_host(timers), call);
 	}
@@ -333,22 +333,22 @@ void ac_timers_status(struct ac_timers *timers, struct ac_timers_status *sum)
 	bool unsent = false;
 	const struct ac_queue *queue;
 	sum->fired += timers->fired;
-	sum->failing += timers->held.failing;
-	sum->in_memory += timers->held.count;
+	sum->failing += timers->cache.failing;
+	sum->in_memory += timers->cache.count;
 	sum->parked += timers->parked != 0;
-	sum->error = timers->held.failing > 0 ? timers->error : sum->error;
-	TAILQ_FOREACH (queue, &timers->held.queues, place) {
+	sum->error = timers->cache.failing > 0 ? timers->error : sum->error;
+	TAILQ_FOREACH (queue, &timers->cache.queues, place) {
 		const struct ac_timer *first = ac_queue_first(queue);
 		uint64_t due_ms = first != NULL && first->at_ms < queue->front.ms ? first->at_ms
 										  : queue->front.ms;
 		uint64_t late_ms = due_ms < time_ms ? time_ms - due_ms : 0;
 		if (queue->kind == AC_OF_EFFECTS) {
 			unsent |= due_ms <= time_ms;
-		} else if (late_ms > sum->late_ms && timers->held.failing == 0) {
+		} else if (late_ms > sum->late_ms && timers->cache.failing == 0) {
 			sum->late_ms = late_ms;
 		}
 	}
-	sum->unsent += unsent && !ac_desk_is_served(timers) &&
+	sum->unsent += unsent && !ac_leases_have_sender(timers) &&
 		       ac_timers_now_ms(timers) >= timers->led_ms + UNSERVED_MS;
 }
 
@@ -364,8 +364,8 @@ struct ac_timers *ac_timers_open(
 		.firings_most = share < FIRINGS_LEAST  ? FIRINGS_LEAST
 				: share > FIRINGS_MOST ? FIRINGS_MOST
 						       : share};
-	ac_held_init(&timers->held);
-	TAILQ_INIT(&timers->looks.waiting);
+	ac_timer_cache_init(&timers->cache);
+	TAILQ_INIT(&timers->scans.waiting);
 	rt_timer_init(&timers->wake, timers_turn_take);
 	return timers;
 }
@@ -388,7 +388,7 @@ void ac_timers_lead(struct ac_timers *timers)
 	shard->timers_offset =
 		shard->timers_offset < shard->tail ? shard->timers_offset : shard->tail;
 	timers->inherited = timers->committed = shard->timers_offset;
-	ac_looks_survey(timers);
+	ac_scans_survey(timers);
 }
 
 void ac_timers_leave(struct ac_timers *timers, const char *why)
@@ -400,13 +400,13 @@ void ac_timers_leave(struct ac_timers *timers, const char *why)
 	timers->term++;
 	timers->parked = 0;
 	rt_timer_stop(ac_timers_host(timers)->thread, &timers->wake);
-	ac_held_clear(&timers->held);
-	ac_looks_end(timers, why);
-	ac_desk_end(timers, why);
+	ac_timer_cache_clear(&timers->cache);
+	ac_scans_end(timers, why);
+	ac_leases_end(timers, why);
 }
 
 void ac_timers_close(struct ac_timers *timers)
 {
 	timers->closing = true;
-	ac_desk_end(timers, NULL);
+	ac_leases_end(timers, NULL);
 }

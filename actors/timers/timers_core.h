@@ -15,27 +15,27 @@
 #include "proto/troupe.pb-c.h"
 #include "proto/work.pb-c.h"
 
-#define AC_SCHEDULES_PID "$timers|schedules"
-#define AC_RUN_MARK      ' '   /* behind a schedule's name: an extra run of it, which has no rule */
-#define AC_AHEAD_MS      2000u /* so long before its time a timer is read */
-#define AC_MISSED_MS     60000u /* a run of a schedule that is later than this was missed */
-#define AC_SAID_MAX      400u   /* bytes of an error that is kept */
+#define AC_SCHEDULES_PID   "$timers|schedules"
+#define AC_RUN_MARK        ' ' /* behind a schedule's name: an extra run of it, which has no rule */
+#define AC_AHEAD_MS        2000u  /* so long before its time a timer is read */
+#define AC_MISSED_MS       60000u /* a run of a schedule that is later than this was missed */
+#define AC_TIMER_ERROR_MAX 400u   /* bytes of an error that is kept */
 
 /* ---- scans.c ---- */
-struct ac_look {
+struct ac_scan {
 	struct ps_job job; /* first */
 	struct ac_timers *timers;
-	TAILQ_ENTRY(ac_look) place;
+	TAILQ_ENTRY(ac_scan) place;
 	uint64_t offset; /* the rows it reads are of the log up to here at least */
 	uint64_t now_ms; /* wall */
 	uint32_t term;   /* timers->term when it began */
 	uint32_t shard;
 	const struct ac_registry *registry;
-	void (*begin)(struct ac_look *look); /* on the worker, just before; may be NULL */
+	void (*begin)(struct ac_scan *scan); /* on the worker, just before; may be NULL */
 	/* On a reader thread; walk.arg is the look, and its visitor keeps every row. */
-	rt_err (*read)(struct ac_look *look, struct ps_timer_walk *walk);
+	rt_err (*read)(struct ac_scan *scan, struct ps_timer_walk *walk);
 	/* On the worker, if all went well and the node still leads; before the look is freed. */
-	void (*done)(struct ac_look *look);
+	void (*done)(struct ac_scan *scan);
 	rt_err err;
 	struct rt_errinfo info;
 	struct rt_arena arena;
@@ -51,28 +51,28 @@ struct ac_look {
 	struct ac_failures
 		*failures; /* selection.c, in the arena; NULL: the state does not matter */
 };
-struct ac_looks {
-	TAILQ_HEAD(, ac_look) waiting;
+struct ac_scans {
+	TAILQ_HEAD(, ac_scan) waiting;
 	struct ps_barrier barrier;
-	bool reading, barred;    /* a job, and the barrier, are under way */
-	bool pages;              /* a look for a page waits or is under way */
-	uint64_t rests_until_ms; /* after a read that failed */
+	bool reading, barred;      /* a job, and the barrier, are under way */
+	bool pages;                /* a look for a page waits or is under way */
+	uint64_t backoff_until_ms; /* after a read that failed */
 };
-struct ac_look *ac_look_new(
+struct ac_scan *ac_scan_new(
 	struct ac_timers *timers, struct ac_call *call, Troupe__Timers__Ask *ask);
-void ac_look_free(struct ac_look *look);
+void ac_scan_free(struct ac_scan *scan);
 /* A visitor; false once the look has enough. */
-bool ac_look_keep(void *look, const struct ps_timer_row *row);
-void ac_looks_add(struct ac_look *look);
+bool ac_scan_keep(void *scan, const struct ps_timer_row *row);
+void ac_scans_add(struct ac_scan *scan);
 /* Finds the queues that the store has. */
-void ac_looks_survey(struct ac_timers *timers);
+void ac_scans_survey(struct ac_timers *timers);
 /* Finds out whether effects are still parked. */
-void ac_looks_recount(struct ac_timers *timers);
+void ac_scans_recount(struct ac_timers *timers);
 /* Reads from the front of the queue what is due by then. */
-void ac_looks_page(struct ac_timers *timers, const struct ac_queue *queue, uint64_t until_ms);
-void ac_looks_run(struct ac_timers *timers);
+void ac_scans_page(struct ac_timers *timers, const struct ac_queue *queue, uint64_t until_ms);
+void ac_scans_run(struct ac_timers *timers);
 /* Calls that have waited beyond their deadline; why not NULL: all looks, and they are handed back. */
-void ac_looks_end(struct ac_timers *timers, const char *why);
+void ac_scans_end(struct ac_timers *timers, const char *why);
 
 /* ---- timers.c ---- */
 struct ac_timers {
@@ -82,8 +82,8 @@ struct ac_timers {
 	uint32_t term; /* counts leaderships */
 	bool leading, closing;
 
-	struct ac_held held;
-	struct ac_looks looks;
+	struct ac_timer_cache cache;
+	struct ac_scans scans;
 	uint64_t inherited; /* the last record with timers of the leaders before */
 	uint64_t committed; /* the last that is committed */
 	uint64_t parked;    /* 0: no effect is; else not before this offset one was */
@@ -97,9 +97,9 @@ struct ac_timers {
 	uint32_t firings, firings_most; /* under way, of earlier terms too */
 	uint32_t sendings;              /* of schedules, likewise */
 	uint64_t fired, warned_ms;
-	char error[AC_SAID_MAX + 1]; /* of the last that failed */
+	char error[AC_TIMER_ERROR_MAX + 1]; /* of the last that failed */
 
-	LIST_HEAD(, ac_taker) senders;
+	LIST_HEAD(, ac_effect_sender) senders;
 	uint64_t unreported; /* effects with a lower ticket may have had an unrecorded attempt */
 	uint64_t led_ms, taken_ms; /* since when it leads; when a taker was here last, or 0 */
 };
@@ -121,7 +121,7 @@ static inline uint64_t ac_timers_ahead_ms(const struct ac_time *time)
 	return time->latest_ms > time->earliest_ms + AC_MISSED_MS ? time->latest_ms : 0;
 }
 /* Something may have to be done. */
-void ac_timers_soon(struct ac_timers *timers);
+void ac_timers_wake(struct ac_timers *timers);
 /* False: the call, if there is one, has failed: records are not taken now. */
 bool ac_timers_may_write(const struct ac_timers *timers, struct ac_call *call);
 /* A record of no entity. Timers that it replaces are freed, and the arena is reset. */
@@ -138,7 +138,7 @@ bool ac_timers_may_warn(struct ac_timers *timers);
 /* TYPE/ID of a persistence id, in the arena. */
 char *ac_timers_entity(struct rt_bytes pid, struct rt_arena *arena);
 /* At most so many bytes, in whole characters. */
-struct rt_bytes ac_timers_cut(struct rt_bytes text, size_t most);
+struct rt_bytes ac_timers_truncate(struct rt_bytes text, size_t most);
 
 /* ---- fire.c ---- */
 void ac_fire_timer(struct ac_timers *timers, struct ac_timer *timer);
@@ -154,18 +154,19 @@ rt_err ac_schedule_rule(const struct ps_timer *schedule, struct rt_rule **out,
 	struct rt_errinfo *info); /* blocks */
 
 /* ---- leases.c ---- */
-void ac_desk_take(struct ac_timers *timers, struct ac_call *call);
-void ac_desk_report(struct ac_timers *timers, struct ac_call *call);
+void ac_leases_take(struct ac_timers *timers, struct ac_call *call);
+void ac_leases_report(struct ac_timers *timers, struct ac_call *call);
 /* Hands out what is due. Returns in how many milliseconds it wants to run again, or UINT64_MAX. */
-uint64_t ac_desk_run(struct ac_timers *timers, uint64_t time_ms);
+uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms);
 /* A node with the role effects has asked lately. */
-bool ac_desk_is_served(const struct ac_timers *timers);
+bool ac_leases_have_sender(const struct ac_timers *timers);
 /* why NULL: the polls are answered; else handed back. */
-void ac_desk_end(struct ac_timers *timers, const char *why);
+void ac_leases_end(struct ac_timers *timers, const char *why);
 /* In the arena; NULL: it cannot be read. */
-Troupe__Work__Effect *ac_desk_request(const struct ps_timer *effect, struct rt_arena *arena);
+Troupe__Work__Effect *ac_leases_unpack_effect(
+	const struct ps_timer *effect, struct rt_arena *arena);
 /* Writes what the effect becomes, and a timer with its outcome. */
-void ac_desk_conclude(struct ac_timers *timers, const struct ps_timer *effect,
+void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	const struct ps_timer *becomes, const struct ac_outcome *outcome);
 
 /* ---- admin_request.c ---- */
@@ -199,24 +200,24 @@ enum ac_selected {
 	AC_SELECTED_TOO_LATE /* no, and neither is any that is due later */
 };
 /* Before the look is added. */
-void ac_selection_begin(struct ac_look *look);
+void ac_selection_begin(struct ac_scan *scan);
 /* By the fields type, commands, name, state and within_ms. On the reader's thread. */
-enum ac_selected ac_selection_judge(struct ac_look *look, const struct ps_timer_row *row);
+enum ac_selected ac_selection_judge(struct ac_scan *scan, const struct ps_timer_row *row);
 
 /* ---- listing.c, edits.c, schedule_edits.c: they fill in read and done ---- */
-void ac_listing_begin(struct ac_look *look);
+void ac_listing_begin(struct ac_scan *scan);
 /* In the look's arena; on any thread. */
-Troupe__Timers__Item *ac_listing_item(struct ac_look *look, const struct ps_timer *timer);
+Troupe__Timers__Item *ac_listing_item(struct ac_scan *scan, const struct ps_timer *timer);
 /* Appends a sentence to the warnings of a schedule's item. */
-void ac_listing_warn(struct ac_look *look, Troupe__Timers__Item *item, const char *sentence);
-void ac_listing_pause(struct ac_look *look, Troupe__Timers__Item *item);
-void ac_edits_begin(struct ac_look *look);
+void ac_listing_warn(struct ac_scan *scan, Troupe__Timers__Item *item, const char *sentence);
+void ac_listing_pause(struct ac_scan *scan, Troupe__Timers__Item *item);
+void ac_edits_begin(struct ac_scan *scan);
 /* What the name stands for by now, of which the look may have a row; NULL: nothing. */
 const struct ac_timer *ac_edits_current(
-	const struct ac_look *look, struct rt_bytes pid, struct rt_bytes name);
+	const struct ac_scan *scan, struct rt_bytes pid, struct rt_bytes name);
 /* item may be NULL. */
-void ac_edits_answer(struct ac_look *look, uint64_t changed, Troupe__Timers__Item *item);
+void ac_edits_answer(struct ac_scan *scan, uint64_t changed, Troupe__Timers__Item *item);
 /* False: the call has failed. */
-bool ac_schedule_edits_begin(struct ac_look *look);
+bool ac_schedule_edits_begin(struct ac_scan *scan);
 
 #endif

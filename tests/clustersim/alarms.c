@@ -23,10 +23,10 @@ static uint32_t alarms_order(struct cs *cs, uint32_t alarm)
 }
 
 static void alarms_answered(
-	struct cs *cs, const struct cs_errand *errand, const struct cs_answer *answer)
+	struct cs *cs, const struct cs_service_call *service_call, const struct cs_answer *answer)
 {
 	CS_CHECK(cs, answer->code == TROUPE__CODE__CODE_OK, "%s %u is answered code %u: %s",
-		errand->name, errand->what, answer->code, answer->error);
+		service_call->name, service_call->what, answer->code, answer->error);
 	cs->timed->asking--;
 }
 
@@ -36,12 +36,12 @@ static void alarms_send(
 	char id[16];
 	snprintf(id, sizeof(id), "a%u", cs_timed_order(cs, mark)->alarm);
 	cs->timed->asking++;
-	cs_errand_send(cs, &(struct cs_errand){.type = "alarm",
-				   .id = id,
-				   .name = name,
-				   .message = message,
-				   .answered = alarms_answered,
-				   .what = mark});
+	cs_service_call_send(cs, &(struct cs_service_call){.type = "alarm",
+					 .id = id,
+					 .name = name,
+					 .message = message,
+					 .answered = alarms_answered,
+					 .what = mark});
 }
 
 /* At once, soon, beyond what a leader keeps in memory, or after days. */

@@ -43,53 +43,53 @@
 #define CS_S(n)  ((uint64_t)(n)*UINT64_C(1000000))
 
 /* ---- what is counted ---- */
-#define CS_STATS(X)    \
-	X(seeds)       \
-	X(virtual_ms)  \
-	X(events)      \
-	X(slices)      \
-	X(frames)      \
-	X(lost)        \
-	X(breaks)      \
-	X(partitions)  \
-	X(crashes)     \
-	X(restarts)    \
-	X(leaves)      \
-	X(pauses)      \
-	X(jumps)       \
-	X(joins)       \
-	X(drains)      \
-	X(removes)     \
-	X(moves)       \
-	X(installs)    \
-	X(elections)   \
-	X(commits)     \
-	X(calls)       \
-	X(answers)     \
-	X(commands)    \
-	X(refusals)    \
-	X(conflicts)   \
-	X(repeats)     \
-	X(reads)       \
-	X(stale)       \
-	X(pages)       \
-	X(shown)       \
-	X(retries)     \
-	X(unknown)     \
-	X(busy)        \
-	X(given_up)    \
-	X(leaps)       \
-	X(timers)      \
-	X(replaced)    \
-	X(cleared)     \
-	X(cleared_due) \
-	X(rings)       \
-	X(effects)     \
-	X(tasks)       \
-	X(parked)      \
-	X(retried)     \
-	X(dropped)     \
-	X(takers_died) \
+#define CS_STATS(X)     \
+	X(seeds)        \
+	X(virtual_ms)   \
+	X(events)       \
+	X(slices)       \
+	X(frames)       \
+	X(lost)         \
+	X(breaks)       \
+	X(partitions)   \
+	X(crashes)      \
+	X(restarts)     \
+	X(leaves)       \
+	X(pauses)       \
+	X(jumps)        \
+	X(joins)        \
+	X(drains)       \
+	X(removes)      \
+	X(moves)        \
+	X(installs)     \
+	X(elections)    \
+	X(commits)      \
+	X(calls)        \
+	X(answers)      \
+	X(commands)     \
+	X(refusals)     \
+	X(conflicts)    \
+	X(repeats)      \
+	X(reads)        \
+	X(stale)        \
+	X(pages)        \
+	X(shown)        \
+	X(retries)      \
+	X(unknown)      \
+	X(busy)         \
+	X(given_up)     \
+	X(leaps)        \
+	X(timers)       \
+	X(replaced)     \
+	X(cleared)      \
+	X(cleared_due)  \
+	X(rings)        \
+	X(effects)      \
+	X(tasks)        \
+	X(parked)       \
+	X(retried)      \
+	X(dropped)      \
+	X(senders_died) \
 	X(scheduled)
 struct cs_stats {
 #define X(name) uint64_t name;
@@ -320,8 +320,8 @@ struct cs_shape { /* The character of a seed. Times in microseconds, shares in p
 	uint32_t client_loss, think_max, timeout_min, timeout_max, double_send, reads, stale_reads,
 		repeats, expecting, deadlines, gives_up;
 	/* timers, effects and schedules */
-	uint32_t alarms;                          /* entities; 0: there is none of all this */
-	uint32_t alarm_think_max, taker_life_max; /* 0: takers do not die */
+	uint32_t alarms;                           /* entities; 0: there is none of all this */
+	uint32_t alarm_think_max, sender_life_max; /* 0: takers do not die */
 	uint32_t bursts, burst; /* how many, and of how many timers for each alarm */
 	uint32_t outages;    /* percent of the failures of all power that last for hours or days */
 	uint32_t crash_ring; /* percent of rings that its leader does not outlive */

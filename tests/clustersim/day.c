@@ -58,7 +58,7 @@ void cs_day_shape(struct cs *cs)
 		.deadlines = 50,
 		.alarms = CS_ALARMS,
 		.alarm_think_max = 30000000,
-		.taker_life_max = 600000000,
+		.sender_life_max = 600000000,
 		.effects = true,
 		.schedules = true};
 	cs->lasts = cs->day.minutes * MINUTE;

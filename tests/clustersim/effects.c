@@ -180,17 +180,18 @@ void cs_effects_answered(struct cs *cs, const Alarm__Answered *outcome)
 
 /* ---- the operator ---- */
 static void effects_changed(
-	struct cs *cs, const struct cs_errand *errand, const struct cs_answer *answer)
+	struct cs *cs, const struct cs_service_call *service_call, const struct cs_answer *answer)
 {
-	struct cs_effect *effect = &cs_timed_order(cs, errand->who)->effects[errand->what];
-	bool retry = strcmp(errand->name, "Retry") == 0;
+	struct cs_effect *effect =
+		&cs_timed_order(cs, service_call->who)->effects[service_call->what];
+	bool retry = strcmp(service_call->name, "Retry") == 0;
 	cs->timed->asking--;
 	if (answer->code == TROUPE__CODE__CODE_TIMEOUT) {
 		effect->unsure = true;
 		return;
 	}
 	CS_CHECK(cs, answer->code == TROUPE__CODE__CODE_OK, "%s of %s is answered code %u: %s",
-		errand->name, effect->key, answer->code, answer->error);
+		service_call->name, effect->key, answer->code, answer->error);
 	Troupe__Timers__Listing *listing =
 		CS_UNPACK(cs, troupe__timers__listing, rt_bytes_of(answer->payload, answer->size));
 	bool found = listing->changed > 0;
@@ -222,8 +223,8 @@ static void effects_operate(struct cs *cs, uint32_t mark, uint32_t round)
 	effect->retries += retry;
 	effect->drops += !retry;
 	cs->timed->asking++;
-	cs_errand_send(
-		cs, &(struct cs_errand){.type = "$timers",
+	cs_service_call_send(
+		cs, &(struct cs_service_call){.type = "$timers",
 			    .id = id,
 			    .name = retry ? "Retry" : "Drop",
 			    .message = TROUPE_MESSAGE(troupe__timers__ask, .key = effect->key),

@@ -11,9 +11,9 @@
 #define MISSED_MS 60000u /* docs/timers.md */
 
 static void schedules_added(
-	struct cs *cs, const struct cs_errand *errand, const struct cs_answer *answer)
+	struct cs *cs, const struct cs_service_call *service_call, const struct cs_answer *answer)
 {
-	struct cs_schedule *schedule = &cs->timed->schedules[errand->what];
+	struct cs_schedule *schedule = &cs->timed->schedules[service_call->what];
 	CS_CHECK(cs, answer->code == TROUPE__CODE__CODE_OK, "'%s' is answered code %u: %s",
 		schedule->rule, answer->code, answer->error);
 	schedule->added_ms = cs_true_ms(cs);
@@ -31,15 +31,16 @@ void cs_schedules_add(struct cs *cs, const char *rule, uint64_t every_ms, bool s
 	snprintf(name, sizeof(name), "s%u", number);
 	snprintf(payload, sizeof(payload), "{\"mark\": %u}", number);
 	cs->timed->asking++;
-	cs_errand_send(cs, &(struct cs_errand){.type = "$timers",
-				   .id = "0",
-				   .name = "Add",
-				   .message = TROUPE_MESSAGE(troupe__timers__ask, .name = name,
-					   .rule = CS_TEXT(rule), .entity = CS_TEXT("alarm/s"),
-					   .command = CS_TEXT("Ring"), .payload = payload,
-					   .missed = CS_TEXT(skips ? "skip" : "once")),
-				   .answered = schedules_added,
-				   .what = number});
+	cs_service_call_send(
+		cs, &(struct cs_service_call){.type = "$timers",
+			    .id = "0",
+			    .name = "Add",
+			    .message = TROUPE_MESSAGE(troupe__timers__ask, .name = name,
+				    .rule = CS_TEXT(rule), .entity = CS_TEXT("alarm/s"),
+				    .command = CS_TEXT("Ring"), .payload = payload,
+				    .missed = CS_TEXT(skips ? "skip" : "once")),
+			    .answered = schedules_added,
+			    .what = number});
 }
 
 static void schedules_begin(struct cs *cs, struct cs_event *event)

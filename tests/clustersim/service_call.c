@@ -8,7 +8,7 @@
 
 struct cs_journey {
 	struct cs_journey *next;
-	struct cs_errand errand;
+	struct cs_service_call service_call;
 	uint32_t number;
 	char id[24];
 	size_t size;
@@ -23,7 +23,7 @@ struct letter {
 	uint8_t payload[];
 };
 
-static struct cs_journey **errand_find(struct cs *cs, uint32_t number)
+static struct cs_journey **service_call_find(struct cs *cs, uint32_t number)
 {
 	struct cs_journey **at = &cs->timed->journeys;
 	while (*at != NULL && (*at)->number != number) {
@@ -32,45 +32,45 @@ static struct cs_journey **errand_find(struct cs *cs, uint32_t number)
 	return at;
 }
 
-static uint64_t errand_arrival(struct cs *cs)
+static uint64_t service_call_arrival(struct cs *cs)
 {
 	uint64_t delay = cs_between(cs, cs->shape.delay_min, cs->shape.delay_max);
 	bool late = !cs->healed && cs_chance(cs, cs->shape.late);
 	return cs->now + delay + (late ? cs_below(cs, cs->shape.late_max) : 0);
 }
 
-static void errand_end(struct cs *cs, struct cs_journey **at, const struct cs_answer *answer)
+static void service_call_end(struct cs *cs, struct cs_journey **at, const struct cs_answer *answer)
 {
 	struct cs_journey *journey = *at;
 	*at = journey->next;
-	journey->errand.answered(cs, &journey->errand, answer);
+	journey->service_call.answered(cs, &journey->service_call, answer);
 	free(journey);
 }
 
-static void errand_try(struct cs *cs, struct cs_journey *journey);
+static void service_call_try(struct cs *cs, struct cs_journey *journey);
 
 /* Of these events `node` is the number of the journey, `boot` that of the sending. */
-static void errand_again(struct cs *cs, struct cs_event *event)
+static void service_call_again(struct cs *cs, struct cs_event *event)
 {
-	struct cs_journey **at = errand_find(cs, event->node);
-	if (*at == NULL || (*at)->errand.sendings != event->boot) {
+	struct cs_journey **at = service_call_find(cs, event->node);
+	if (*at == NULL || (*at)->service_call.sendings != event->boot) {
 		return;
 	}
-	if ((*at)->errand.once) {
-		errand_end(cs, at, &(struct cs_answer){.code = TROUPE__CODE__CODE_TIMEOUT});
+	if ((*at)->service_call.once) {
+		service_call_end(cs, at, &(struct cs_answer){.code = TROUPE__CODE__CODE_TIMEOUT});
 	} else {
-		errand_try(cs, *at);
+		service_call_try(cs, *at);
 	}
 }
 
-static void errand_answer(struct cs *cs, struct cs_event *event)
+static void service_call_answer(struct cs *cs, struct cs_event *event)
 {
 	const struct cs_answer *answer = event->data;
-	struct cs_journey **at = errand_find(cs, event->node);
+	struct cs_journey **at = service_call_find(cs, event->node);
 	if (*at == NULL) {
 		return;
 	}
-	CS_TRACE(cs, "errand %u %s is answered code %u %s", event->node, (*at)->errand.name,
+	CS_TRACE(cs, "errand %u %s is answered code %u %s", event->node, (*at)->service_call.name,
 		answer->code, answer->error);
 	switch (answer->code) {
 	case TROUPE__CODE__CODE_BUSY:
@@ -78,15 +78,16 @@ static void errand_answer(struct cs *cs, struct cs_event *event)
 	case TROUPE__CODE__CODE_UNKNOWN:
 	case TROUPE__CODE__CODE_TIMEOUT:
 		cs_at(cs, cs->now + CS_MS(answer->retry_after_ms + 5) + cs_below(cs, CS_MS(100)),
-			(struct cs_event){
-				.run = errand_again, .node = event->node, .boot = event->boot});
+			(struct cs_event){.run = service_call_again,
+				.node = event->node,
+				.boot = event->boot});
 		break;
 	default:
-		errand_end(cs, at, answer);
+		service_call_end(cs, at, answer);
 	}
 }
 
-static void errand_done(struct ac_call *call)
+static void service_call_done(struct ac_call *call)
 {
 	struct letter *letter = (struct letter *)call;
 	struct cs *cs = letter->cs;
@@ -101,8 +102,8 @@ static void errand_done(struct ac_call *call)
 		if (answer->size > 0) {
 			memcpy(answer->payload, out->payload.data, answer->size);
 		}
-		cs_at(cs, errand_arrival(cs),
-			(struct cs_event){.run = errand_answer,
+		cs_at(cs, service_call_arrival(cs),
+			(struct cs_event){.run = service_call_answer,
 				.node = letter->number,
 				.boot = letter->sending,
 				.data = answer});
@@ -111,7 +112,7 @@ static void errand_done(struct ac_call *call)
 	free(letter);
 }
 
-static void errand_arrive(struct cs *cs, struct cs_event *event)
+static void service_call_arrive(struct cs *cs, struct cs_event *event)
 {
 	struct letter *letter = event->data;
 	struct cs_node *node = &cs->nodes[letter->node];
@@ -124,73 +125,76 @@ static void errand_arrive(struct cs *cs, struct cs_event *event)
 static struct letter *letter_new(
 	struct cs *cs, const struct cs_journey *journey, const struct cs_node *to)
 {
-	const struct cs_errand *errand = &journey->errand;
+	const struct cs_service_call *service_call = &journey->service_call;
 	struct letter *letter = RT_MUST(calloc(1, sizeof(*letter) + journey->size));
-	*letter = (struct letter){.call.done = errand_done,
+	*letter = (struct letter){.call.done = service_call_done,
 		.cs = cs,
 		.number = journey->number,
-		.sending = errand->sendings,
+		.sending = service_call->sendings,
 		.node = to->id,
 		.boot = to->boot};
 	memcpy(letter->payload, journey->payload, journey->size);
 	memcpy(letter->id, journey->id, sizeof(letter->id));
-	if (!errand->query) {
+	if (!service_call->query) {
 		snprintf(letter->command_id, sizeof(letter->command_id), "errand-%u",
 			journey->number);
 	}
-	letter->call.in = (struct pr_call){.type = rt_bytes_str(errand->type),
+	letter->call.in = (struct pr_call){.type = rt_bytes_str(service_call->type),
 		.id = rt_bytes_str(letter->id),
-		.name = rt_bytes_str(errand->name),
+		.name = rt_bytes_str(service_call->name),
 		.payload = rt_bytes_of(letter->payload, journey->size),
 		.command_id = rt_bytes_str(letter->command_id),
-		.kind = errand->query ? TROUPE__KIND__KIND_QUERY : TROUPE__KIND__KIND_COMMAND};
+		.kind = service_call->query ? TROUPE__KIND__KIND_QUERY
+					    : TROUPE__KIND__KIND_COMMAND};
 	return letter;
 }
 
-static void errand_try(struct cs *cs, struct cs_journey *journey)
+static void service_call_try(struct cs *cs, struct cs_journey *journey)
 {
 	const struct cs_node *to = cs_any_node(cs);
-	struct cs_errand *errand = &journey->errand;
+	struct cs_service_call *service_call = &journey->service_call;
 	uint64_t patience = cs_between(cs, cs->shape.timeout_min, cs->shape.timeout_max);
-	errand->sendings++;
+	service_call->sendings++;
 	if (to != NULL && to->drained) { /* It would have ended, and refuse the connection. */
 		patience = CS_MS(1);
 	} else if (to != NULL && cs_net_reaches(cs, to->id)) {
-		CS_TRACE(cs, "errand %u %s %s/%s goes to n%u", journey->number, errand->name,
-			errand->type, errand->id, to->id);
-		cs_at(cs, errand_arrival(cs),
+		CS_TRACE(cs, "errand %u %s %s/%s goes to n%u", journey->number, service_call->name,
+			service_call->type, service_call->id, to->id);
+		cs_at(cs, service_call_arrival(cs),
 			(struct cs_event){
-				.run = errand_arrive, .data = letter_new(cs, journey, to)});
-		patience += CS_MS(errand->wait_ms);
+				.run = service_call_arrive, .data = letter_new(cs, journey, to)});
+		patience += CS_MS(service_call->wait_ms);
 	}
 	cs_at(cs, cs->now + patience,
-		(struct cs_event){
-			.run = errand_again, .node = journey->number, .boot = errand->sendings});
+		(struct cs_event){.run = service_call_again,
+			.node = journey->number,
+			.boot = service_call->sendings});
 }
 
-void cs_errand_send(struct cs *cs, const struct cs_errand *errand)
+void cs_service_call_send(struct cs *cs, const struct cs_service_call *service_call)
 {
-	size_t size = protobuf_c_message_get_packed_size(errand->message);
+	size_t size = protobuf_c_message_get_packed_size(service_call->message);
 	struct cs_journey *journey = RT_MUST(calloc(1, sizeof(*journey) + size));
-	journey->size = protobuf_c_message_pack(errand->message, journey->payload);
-	snprintf(journey->id, sizeof(journey->id), "%s", errand->id);
-	journey->errand = *errand;
-	journey->errand.id = journey->id;
-	journey->errand.message = NULL;
-	journey->errand.sent_ms = cs_true_ms(cs);
+	journey->size = protobuf_c_message_pack(service_call->message, journey->payload);
+	snprintf(journey->id, sizeof(journey->id), "%s", service_call->id);
+	journey->service_call = *service_call;
+	journey->service_call.id = journey->id;
+	journey->service_call.message = NULL;
+	journey->service_call.sent_ms = cs_true_ms(cs);
 	journey->number = ++cs->timed->journey_count;
 	journey->next = cs->timed->journeys;
 	cs->timed->journeys = journey;
-	errand_try(cs, journey);
+	service_call_try(cs, journey);
 }
 
-void cs_errand_forget(struct cs *cs,
-	void (*answered)(struct cs *, const struct cs_errand *, const struct cs_answer *),
+void cs_service_call_forget(struct cs *cs,
+	void (*answered)(struct cs *, const struct cs_service_call *, const struct cs_answer *),
 	uint32_t who)
 {
 	for (struct cs_journey **at = &cs->timed->journeys; *at != NULL;) {
 		struct cs_journey *journey = *at;
-		if (journey->errand.answered == answered && journey->errand.who == who) {
+		if (journey->service_call.answered == answered &&
+			journey->service_call.who == who) {
 			*at = journey->next;
 			free(journey);
 		} else {
@@ -199,7 +203,7 @@ void cs_errand_forget(struct cs *cs,
 	}
 }
 
-void cs_errand_done(struct cs *cs)
+void cs_service_call_done(struct cs *cs)
 {
 	while (cs->timed->journeys != NULL) {
 		struct cs_journey *journey = cs->timed->journeys;

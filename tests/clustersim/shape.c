@@ -104,7 +104,7 @@ static void any_timers(struct cs *cs, struct cs_shape *shape)
 {
 	shape->alarms = PICK(0, 1, 2, 4);
 	shape->alarm_think_max = PICK(100000, 400000);
-	shape->taker_life_max = PICK(0, 0, 10000000);
+	shape->sender_life_max = PICK(0, 0, 10000000);
 	shape->bursts = PICK(0, 0, 2);
 	shape->burst = PICK(10, 60);
 	shape->outages = PICK(0, 50);
@@ -123,7 +123,7 @@ static void calm(struct cs *cs, struct cs_shape *shape)
 	}
 	shape->break_ppm = shape->drop = shape->twice = shape->late = 0;
 	shape->crash_lead = shape->crash_install = shape->client_loss = 0;
-	shape->taker_life_max = shape->crash_ring = 0;
+	shape->sender_life_max = shape->crash_ring = 0;
 	shape->calm = true;
 	shape->nodes = PICK(3, 4, 5);
 	shape->every[CS_EV_MOVE] = PICK(0, 150000, 500000);

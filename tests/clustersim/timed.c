@@ -45,7 +45,7 @@ void cs_timed_start(struct cs *cs)
 		cs_alarms_start(cs);
 	}
 	if (cs->shape.alarms > 0 && cs->shape.effects) {
-		cs_takers_start(cs);
+		cs_senders_start(cs);
 		cs_effects_start(cs);
 	}
 	if (cs->shape.alarms > 0 && cs->shape.schedules) {
@@ -124,7 +124,7 @@ void cs_timed_check(struct cs *cs)
 
 void cs_timed_done(struct cs *cs)
 {
-	cs_errand_done(cs);
+	cs_service_call_done(cs);
 	free(cs->timed->orders);
 	free(cs->timed);
 }

@@ -19,31 +19,31 @@
 #define CS_BURST     1000u /* of those that are set together: n0... */
 #define CS_ROUNDS    4u    /* rings of a timer that repeats */
 #define CS_TRIES     8u    /* of an effect, whose pauses are checked */
-#define CS_TAKERS    2u
+#define CS_SENDERS   2u
 #define CS_HOLDS     64u
 #define CS_SCHEDULES 8u
 #define CS_HOUR_MS   UINT64_C(3600000)
 #define CS_DAY_MS    (24 * CS_HOUR_MS)
 
 /* ---- service_call.c: a call that goes to any node, and again until its answer says something ---- */
-struct cs_errand {
+struct cs_service_call {
 	const char *type, *id, *name;    /* id is copied, the others are constants */
 	const ProtobufCMessage *message; /* copied */
 	bool query;
 	bool once;        /* it is not sent again: silence is TIMEOUT */
 	uint32_t wait_ms; /* that it asks the node for */
-	void (*answered)(
-		struct cs *cs, const struct cs_errand *errand, const struct cs_answer *answer);
+	void (*answered)(struct cs *cs, const struct cs_service_call *service_call,
+		const struct cs_answer *answer);
 	uint32_t who, what; /* the sender's */
 	uint32_t sendings;  /* so far */
 	uint64_t sent_ms;   /* first */
 };
-void cs_errand_send(struct cs *cs, const struct cs_errand *errand);
+void cs_service_call_send(struct cs *cs, const struct cs_service_call *service_call);
 /* Who sent these is gone: they are not sent again, and nobody is told. */
-void cs_errand_forget(struct cs *cs,
-	void (*answered)(struct cs *, const struct cs_errand *, const struct cs_answer *),
+void cs_service_call_forget(struct cs *cs,
+	void (*answered)(struct cs *, const struct cs_service_call *, const struct cs_answer *),
 	uint32_t who);
-void cs_errand_done(struct cs *cs);
+void cs_service_call_done(struct cs *cs);
 
 struct cs_effect {
 	char key[64];
@@ -85,7 +85,7 @@ struct cs_hold {
 	uint32_t shard, mark, round, tries;
 	bool timed_out;
 };
-struct cs_taker {
+struct cs_sender {
 	uint64_t id; /* 0: it is dead */
 	uint32_t most;
 	struct cs_hold holds[CS_HOLDS]; /* ticket 0: free */
@@ -110,7 +110,7 @@ struct cs_timed {
 	uint32_t bursts;
 	uint32_t shard[CS_ALARMS];
 	struct cs_timer timers[CS_ALARMS][CS_NAMES + CS_BURST];
-	struct cs_taker takers[CS_TAKERS];
+	struct cs_sender senders[CS_SENDERS];
 	struct cs_schedule schedules[CS_SCHEDULES];
 	uint32_t schedule_count;
 };
@@ -140,7 +140,7 @@ const char *cs_rings_lacks(const struct cs *cs, uint64_t by_ms);
 uint64_t cs_rings_last_due_ms(const struct cs *cs); /* 0: none is set */
 
 /* ---- senders.c ---- */
-void cs_takers_start(struct cs *cs);
+void cs_senders_start(struct cs *cs);
 
 /* ---- effects.c: the check of effects, and their operator ---- */
 void cs_effects_start(struct cs *cs);
