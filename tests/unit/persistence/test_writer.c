@@ -264,7 +264,7 @@ static void a_backlog_of_the_index_holds_the_writer(void **state)
 	assert_int_equal(atomic_load(&store->counts.syncs), 0);
 	uv_mutex_lock(&store->lock);
 	atomic_fetch_add(&store->counts.indexed, PS_BACKLOG_RECORDS + 1);
-	uv_cond_broadcast(&store->room);
+	uv_cond_broadcast(&store->space);
 	uv_mutex_unlock(&store->lock);
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		uv_sem_wait(&node->finished);
@@ -464,7 +464,7 @@ static void rounds_cut_and_wipe_in_the_order_of_their_submits(void **state)
 	}
 	uv_mutex_lock(&store->lock);
 	atomic_fetch_add(&store->counts.indexed, PS_BACKLOG_RECORDS + 1);
-	uv_cond_broadcast(&store->room);
+	uv_cond_broadcast(&store->space);
 	uv_mutex_unlock(&store->lock);
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		uv_sem_wait(&node->finished);
