@@ -1,13 +1,13 @@
 /*
  * runner_core.h - what the files of a process manager's runner share: runner.c follows the events,
- * runner_orders.c sees to what they order, runner_halt.c stops and skips, runner_status.c tells.
+ * runner_commands.c sees to what they order, runner_halt.c stops and skips, runner_status.c tells.
  */
 #ifndef ACTORS_PROCESS_RUNNER_CORE_H
 #define ACTORS_PROCESS_RUNNER_CORE_H
 
 #include "actors/contract/progress.pb-c.h"
-#include "actors/process/agenda.h"
-#include "actors/process/committed.h"
+#include "actors/process/committed_events.h"
+#include "actors/process/job_queue.h"
 #include "actors/process/runner.h"
 
 enum ac_standing {
@@ -80,7 +80,7 @@ void ac_process_post_back(struct ac_process_runner *runner, struct ac_call *call
 	void (*run)(struct rt_thread *, struct rt_post *));
 void ac_process_moved(struct ac_process_runner *runner);
 
-/* ---- runner_orders.c ---- */
+/* ---- runner_commands.c ---- */
 void ac_process_own(struct ac_process_runner *runner, struct ac_deed *deed);
 void ac_process_order_answered(struct ac_call *call);
 /* Moves orders whose time has come to those that are sent next. */

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "actors/contract/progress.h"
-#include "actors/process/deed.h"
+#include "actors/process/job.h"
 #include "actors/process/journal.h"
 #include "proto/json.h"
 #include "proto/troupe.pb-c.h"

@@ -3,7 +3,7 @@
 #include "actors/contract/call.h"
 #include "actors/contract/plans.h"
 #include "actors/contract/timer_calls.h"
-#include "actors/process/deed.h"
+#include "actors/process/job.h"
 #include "cmd/testkit/test.h"
 #include "proto/field.h"
 #include "proto/troupe.pb-c.h"

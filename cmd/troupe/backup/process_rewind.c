@@ -3,7 +3,7 @@
 #include "actors/contract/journal_type.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/progress.pb-c.h"
-#include "actors/process/deed.h"
+#include "actors/process/job.h"
 #include "persistence/events.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"

@@ -12,7 +12,7 @@
 #include <stdatomic.h>
 #include <troupe/client.h>
 
-#include "actors/process/deed.h"
+#include "actors/process/job.h"
 #include "proto/consumers.pb-c.h"
 
 struct tr_deliveries {

@@ -1,4 +1,4 @@
-#include "actors/process/deed.h"
+#include "actors/process/job.h"
 
 #include <inttypes.h>
 #include <stdio.h>

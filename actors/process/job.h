@@ -1,5 +1,5 @@
 /*
- * deed.h - an event that a process manager sees to, the commands it orders, and their outcomes.
+ * job.h - an event that a process manager sees to, the commands it orders, and their outcomes.
  *
  * Nothing is sent from here: new orders are put into a chain for the owner. An order's command id
  * follows from the event's place in the log, from how often that log went on otherwise before it
@@ -10,8 +10,8 @@
  * Memory:  a deed owns a copy of its event, and its orders. An event that orders nothing becomes no
  *          deed.
  */
-#ifndef ACTORS_PROCESS_DEED_H
-#define ACTORS_PROCESS_DEED_H
+#ifndef ACTORS_PROCESS_JOB_H
+#define ACTORS_PROCESS_JOB_H
 
 #include <sys/queue.h>
 #include <troupe/process.h>

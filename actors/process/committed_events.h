@@ -1,5 +1,5 @@
 /*
- * committed.h - the events of a record that is being committed, as the feed would show them.
+ * committed_events.h - the events of a record that is being committed, as the feed would show them.
  *
  * So a process manager that has seen to everything before the record needs no feed.
  *
@@ -7,8 +7,8 @@
  * Memory:  an event lives until the next one is asked for; texts are copies, the payload is the
  *          record's.
  */
-#ifndef ACTORS_PROCESS_COMMITTED_H
-#define ACTORS_PROCESS_COMMITTED_H
+#ifndef ACTORS_PROCESS_COMMITTED_EVENTS_H
+#define ACTORS_PROCESS_COMMITTED_EVENTS_H
 
 #include <troupe/process.h>
 

@@ -1,4 +1,4 @@
-#include "actors/process/agenda.h"
+#include "actors/process/job_queue.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -4,7 +4,7 @@
 
 #include "actors/apps/account/account.h"
 #include "actors/apps/account/account.pb-c.h"
-#include "actors/process/deed.h"
+#include "actors/process/job.h"
 #include "proto/troupe.pb-c.h"
 #include "tests/support/test.h"
 

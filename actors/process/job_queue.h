@@ -1,5 +1,5 @@
 /*
- * agenda.h - the deeds of one process manager that are under way.
+ * job_queue.h - the deeds of one process manager that are under way.
  *
  * Those of a shard stand in the log's order. Of each entity the newest is known: a later one waits
  * for it.
@@ -7,10 +7,10 @@
  * Threads: one at a time.
  * Memory:  deeds stay the owner's.
  */
-#ifndef ACTORS_PROCESS_AGENDA_H
-#define ACTORS_PROCESS_AGENDA_H
+#ifndef ACTORS_PROCESS_JOB_QUEUE_H
+#define ACTORS_PROCESS_JOB_QUEUE_H
 
-#include "actors/process/deed.h"
+#include "actors/process/job.h"
 
 #define AC_AGENDA_BUCKETS 1024u
 

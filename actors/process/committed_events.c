@@ -1,4 +1,4 @@
-#include "actors/process/committed.h"
+#include "actors/process/committed_events.h"
 
 #include <string.h>
 
