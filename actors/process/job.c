@@ -18,25 +18,25 @@
 
 /* Collects the orders of one run of react or outcome. */
 struct troupe_orders {
-	struct ac_deeds *deeds;
+	struct ac_jobs *jobs;
 	const struct ac_projection_event *event;
-	struct ac_deed *deed; /* NULL: nothing was ordered so far */
+	struct ac_job *job; /* NULL: nothing was ordered so far */
 	const char *defect;
 };
 
-void ac_deeds_init(struct ac_deeds *deeds, const struct troupe_process *process,
+void ac_jobs_init(struct ac_jobs *jobs, const struct troupe_process *process,
 	const struct ac_registry *registry, void (*answered)(struct ac_call *call))
 {
-	*deeds = (struct ac_deeds){
+	*jobs = (struct ac_jobs){
 		.process = process, .key = ac_process_key(process->name), .answered = answered};
-	deeds->is_built_in = ac_registry_module_of(process) == NULL;
-	ac_codec_init(&deeds->codec, registry);
+	jobs->is_built_in = ac_registry_module_of(process) == NULL;
+	ac_codec_init(&jobs->codec, registry);
 }
 
-void ac_deeds_done(struct ac_deeds *deeds)
+void ac_jobs_done(struct ac_jobs *jobs)
 {
-	ac_codec_done(&deeds->codec);
-	free(deeds->partings);
+	ac_codec_done(&jobs->codec);
+	free(jobs->fork_points);
 }
 
 /* ---- a copy of an event ---- */
@@ -45,7 +45,7 @@ static size_t text_size(const char *text)
 	return strlen(text) + 1;
 }
 
-static void *deed_put(uint8_t **at, const void *from, size_t size)
+static void *job_put(uint8_t **at, const void *from, size_t size)
 {
 	uint8_t *to = *at;
 	if (size > 0) {
@@ -57,15 +57,15 @@ static void *deed_put(uint8_t **at, const void *from, size_t size)
 
 static const char *put_text(uint8_t **at, const char *text)
 {
-	return deed_put(at, text, text_size(text));
+	return job_put(at, text, text_size(text));
 }
 
-static struct rt_bytes deed_put_bytes(uint8_t **at, struct rt_bytes bytes)
+static struct rt_bytes job_put_bytes(uint8_t **at, struct rt_bytes bytes)
 {
-	return rt_bytes_of(deed_put(at, bytes.data, bytes.size), bytes.size);
+	return rt_bytes_of(job_put(at, bytes.data, bytes.size), bytes.size);
 }
 
-struct ac_deed *ac_deed_new(const struct ac_projection_event *event)
+struct ac_job *ac_job_new(const struct ac_projection_event *event)
 {
 	size_t tags = event->tag_count * sizeof(char *);
 	const char *by = event->by != NULL ? event->by : "";
@@ -74,58 +74,58 @@ struct ac_deed *ac_deed_new(const struct ac_projection_event *event)
 	for (size_t i = 0; i < event->tag_count; i++) {
 		size += text_size(event->tags[i]);
 	}
-	struct ac_deed *deed = RT_MUST(calloc(1, sizeof(*deed) + size));
-	uint8_t *at = (uint8_t *)(deed->tags + event->tag_count);
-	deed->event = *event;
-	deed->event.type = put_text(&at, event->type);
-	deed->event.id = put_text(&at, event->id);
-	deed->event.manifest = put_text(&at, event->manifest);
-	deed->event.depends_on = "";
-	deed->event.by = put_text(&at, by);
-	deed->event.traceparent = "";
-	deed->trace.maker = PR_TRACE_PROCESS;
+	struct ac_job *job = RT_MUST(calloc(1, sizeof(*job) + size));
+	uint8_t *at = (uint8_t *)(job->tags + event->tag_count);
+	job->event = *event;
+	job->event.type = put_text(&at, event->type);
+	job->event.id = put_text(&at, event->id);
+	job->event.manifest = put_text(&at, event->manifest);
+	job->event.depends_on = "";
+	job->event.by = put_text(&at, by);
+	job->event.traceparent = "";
+	job->trace.maker = PR_TRACE_PROCESS;
 	if (event->traceparent != NULL && event->traceparent[0] != '\0') {
-		(void)pr_trace_read(rt_bytes_str(event->traceparent), &deed->trace);
+		(void)pr_trace_read(rt_bytes_str(event->traceparent), &job->trace);
 	}
-	deed->event.payload = deed_put_bytes(&at, event->payload);
-	deed->event.command_id = deed_put_bytes(&at, event->command_id);
+	job->event.payload = job_put_bytes(&at, event->payload);
+	job->event.command_id = job_put_bytes(&at, event->command_id);
 	for (size_t i = 0; i < event->tag_count; i++) {
-		deed->tags[i] = put_text(&at, event->tags[i]);
+		job->tags[i] = put_text(&at, event->tags[i]);
 	}
-	deed->event.tags = deed->tags;
-	deed->orders_end = &deed->orders;
-	return deed;
+	job->event.tags = job->tags;
+	job->orders_end = &job->orders;
+	return job;
 }
 
-static void free_order(struct ac_order *order)
+static void job_free_command(struct ac_job_command *cmd)
 {
-	order->home->open--;
-	ac_call_clear(&order->call);
-	free(order);
+	cmd->home->open--;
+	ac_call_clear(&cmd->call);
+	free(cmd);
 }
 
-void ac_deed_free(struct ac_deed *deed)
+void ac_job_free(struct ac_job *job)
 {
-	for (struct ac_order *order = deed->orders, *next; order != NULL; order = next) {
-		next = order->next;
-		free_order(order);
+	for (struct ac_job_command *cmd = job->orders, *next; cmd != NULL; cmd = next) {
+		next = cmd->next;
+		job_free_command(cmd);
 	}
-	free(deed);
+	free(job);
 }
 
 /* ---- orders ---- */
-static uint32_t history_of(const struct ac_deeds *deeds, const struct ac_projection_event *event)
+static uint32_t history_of(const struct ac_jobs *jobs, const struct ac_projection_event *event)
 {
 	uint32_t count = 0;
-	for (uint32_t i = 0; i < deeds->parting_count; i++) {
-		size_t at = (size_t)i * deeds->shard_count + event->shard;
-		count += event->shard < deeds->shard_count && event->offset > deeds->partings[at];
+	for (uint32_t i = 0; i < jobs->fork_count; i++) {
+		size_t at = (size_t)i * jobs->shard_count + event->shard;
+		count += event->shard < jobs->shard_count && event->offset > jobs->fork_points[at];
 	}
 	return count;
 }
 
-void ac_order_id(const struct ac_process_step *event, uint32_t number, uint32_t history,
-	uint8_t out[AC_ORDER_ID])
+void ac_job_command_id(const struct ac_process_step *event, uint32_t number, uint32_t history,
+	uint8_t out[AC_JOB_COMMAND_ID_BYTES])
 {
 	uint8_t offset[8];
 	ps_put_u64(offset, event->offset);
@@ -136,32 +136,32 @@ void ac_order_id(const struct ac_process_step *event, uint32_t number, uint32_t 
 	out[15] = (uint8_t)(number >> 8 | history << 2);
 }
 
-uint32_t ac_order_number(struct rt_bytes command_id)
+uint32_t ac_job_command_number(struct rt_bytes command_id)
 {
 	return command_id.data[14] | (command_id.data[15] & 3u) << 8;
 }
 
-bool ac_order_is_decided(const struct pr_call *order, uint32_t code)
+bool ac_job_command_is_decided(const struct pr_call *cmd, uint32_t code)
 {
 	return code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_REFUSED ||
-	       (code == TROUPE__CODE__CODE_BAD_REQUEST && !ac_id_is_good(order->id));
+	       (code == TROUPE__CODE__CODE_BAD_REQUEST && !ac_id_is_good(cmd->id));
 }
 
-static void deed_make_id(const struct ac_deeds *deeds, const struct ac_deed *deed, uint8_t *out)
+static void job_make_id(const struct ac_jobs *jobs, const struct ac_job *job, uint8_t *out)
 {
-	const struct ac_process_step event = {.offset = deed->event.offset,
-		.shard = deed->event.shard,
-		.index = deed->event.index,
-		.key = deeds->key};
-	ac_order_id(&event, deed->count, history_of(deeds, &deed->event), out);
+	const struct ac_process_step event = {.offset = job->event.offset,
+		.shard = job->event.shard,
+		.index = job->event.index,
+		.key = jobs->key};
+	ac_job_command_id(&event, job->count, history_of(jobs, &job->event), out);
 }
 
-bool ac_order_is(
+bool ac_job_command_parse_id(
 	struct rt_bytes command_id, struct rt_bytes depends_on, struct ac_process_step *out)
 {
 	const uint8_t *id = command_id.data;
-	char cause[AC_ORDER_CAUSE];
-	if (command_id.size != AC_ORDER_ID || depends_on.size == 0) {
+	char cause[AC_JOB_CAUSE_CHARS];
+	if (command_id.size != AC_JOB_COMMAND_ID_BYTES || depends_on.size == 0) {
 		return false;
 	}
 	*out = (struct ac_process_step){.offset = ps_get_u64(id + 4) & ((UINT64_C(1) << 48) - 1),
@@ -172,159 +172,159 @@ bool ac_order_is(
 	return rt_bytes_equal(depends_on, rt_bytes_str(cause));
 }
 
-static const char *deed_check(const struct troupe_orders *orders, const char *type, const char *id,
+static const char *job_check(const struct troupe_orders *orders, const char *type, const char *id,
 	const char *command, const void *message)
 {
 	if (type == NULL || id == NULL || command == NULL || message == NULL) {
 		return "an order needs type, id, command and message";
 	}
-	return orders->deed != NULL && orders->deed->count == AC_ORDERS_MAX
+	return orders->job != NULL && orders->job->count == AC_JOB_COMMANDS_MAX
 		       ? "more than 1000 orders for one event"
 		       : NULL;
 }
 
 /* Returns the room for its payload of so many bytes. */
-static uint8_t *deed_order(struct troupe_orders *orders, uint32_t tag, const char *type,
+static uint8_t *job_add_command(struct troupe_orders *orders, uint32_t tag, const char *type,
 	const char *id, const char *command, size_t payload)
 {
-	if (orders->deed == NULL) {
-		orders->deed = ac_deed_new(orders->event);
+	if (orders->job == NULL) {
+		orders->job = ac_job_new(orders->event);
 	}
-	struct ac_deed *deed = orders->deed;
+	struct ac_job *job = orders->job;
 	size_t names = strlen(type) + strlen(id) + strlen(command);
-	struct ac_order *order = RT_MUST(calloc(1, sizeof(*order) + names + payload));
-	uint8_t *at = order->bytes;
-	deed_make_id(orders->deeds, deed, order->id);
-	int cause = snprintf(order->cause, sizeof(order->cause), "%" PRIu32 ":%" PRIu64,
-		deed->event.shard, deed->event.offset);
-	order->home = orders->deeds;
-	order->home->open++;
-	order->deed = deed;
-	order->tag = tag;
-	order->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
-		.type = deed_put_bytes(&at, rt_bytes_str(type)),
-		.id = deed_put_bytes(&at, rt_bytes_str(id)),
-		.name = deed_put_bytes(&at, rt_bytes_str(command)),
-		.payload = rt_bytes_of(order->bytes + names, payload),
-		.command_id = rt_bytes_of(order->id, sizeof(order->id)),
-		.depends_on = rt_bytes_of((const uint8_t *)order->cause, (size_t)cause),
-		.by = rt_bytes_str(deed->event.by),
-		.trace = deed->trace,
+	struct ac_job_command *cmd = RT_MUST(calloc(1, sizeof(*cmd) + names + payload));
+	uint8_t *at = cmd->bytes;
+	job_make_id(orders->jobs, job, cmd->id);
+	int cause = snprintf(cmd->cause, sizeof(cmd->cause), "%" PRIu32 ":%" PRIu64,
+		job->event.shard, job->event.offset);
+	cmd->home = orders->jobs;
+	cmd->home->open++;
+	cmd->job = job;
+	cmd->tag = tag;
+	cmd->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
+		.type = job_put_bytes(&at, rt_bytes_str(type)),
+		.id = job_put_bytes(&at, rt_bytes_str(id)),
+		.name = job_put_bytes(&at, rt_bytes_str(command)),
+		.payload = rt_bytes_of(cmd->bytes + names, payload),
+		.command_id = rt_bytes_of(cmd->id, sizeof(cmd->id)),
+		.depends_on = rt_bytes_of((const uint8_t *)cmd->cause, (size_t)cause),
+		.by = rt_bytes_str(job->event.by),
+		.trace = job->trace,
 		.settled = true,
 		.content = AC_CONTENT_GIVEN}; /* An upgrade may fill the command in another way. */
-	order->call.done = orders->deeds->answered;
-	deed->count++;
-	*deed->orders_end = order;
-	deed->orders_end = &order->next;
-	return order->bytes + names;
+	cmd->call.done = orders->jobs->answered;
+	job->count++;
+	*job->orders_end = cmd;
+	job->orders_end = &cmd->next;
+	return cmd->bytes + names;
 }
 
 /* NOLINTNEXTLINE(readability-function-size): the contract's shape */
 void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, const char *id,
 	const char *command, const ProtobufCMessage *message)
 {
-	const char *wrong = deed_check(orders, type, id, command, message);
+	const char *wrong = job_check(orders, type, id, command, message);
 	if (wrong != NULL) {
 		orders->defect = wrong;
 		return;
 	}
 	size_t size = protobuf_c_message_get_packed_size(message);
-	protobuf_c_message_pack(message, deed_order(orders, tag, type, id, command, size));
+	protobuf_c_message_pack(message, job_add_command(orders, tag, type, id, command, size));
 }
 
 void troupe_order_effect(struct troupe_orders *orders, uint32_t tag, const char *type,
 	const char *id, const struct troupe_effect *effect)
 {
-	const char *wrong = deed_check(orders, type, id, AC_EFFECT_COMMAND, effect);
+	const char *wrong = job_check(orders, type, id, AC_EFFECT_COMMAND, effect);
 	if (wrong != NULL) {
 		orders->defect = wrong;
 		return;
 	}
 	struct rt_bytes packed = ac_effect_pack(effect);
-	memcpy(deed_order(orders, tag, type, id, AC_EFFECT_COMMAND, packed.size), packed.data,
+	memcpy(job_add_command(orders, tag, type, id, AC_EFFECT_COMMAND, packed.size), packed.data,
 		packed.size);
 	rt_bytes_free(packed);
 }
 
 /* ---- the author's functions ---- */
-static rt_err view_of(struct ac_deeds *deeds, const struct ac_projection_event *event,
+static rt_err view_of(struct ac_jobs *jobs, const struct ac_projection_event *event,
 	uint32_t outcome, struct troupe_view_event *out, struct rt_errinfo *info)
 {
 	const struct ac_process_step step = {
-		event->offset, event->shard, event->index, deeds->key, outcome};
-	const char *why = deeds->forbid != NULL ? deeds->forbid(&step) : NULL;
+		event->offset, event->shard, event->index, jobs->key, outcome};
+	const char *why = jobs->forbid != NULL ? jobs->forbid(&step) : NULL;
 	rt_err err = why != NULL ? rt_errinfo_set(info, RT_E_INVAL, "%s", why)
-				 : ac_projection_event_read(&deeds->codec, event, out, info);
+				 : ac_projection_event_read(&jobs->codec, event, out, info);
 	if (err == RT_OK) {
 		return RT_OK;
 	}
-	rt_arena_reset(&deeds->codec.arena);
+	rt_arena_reset(&jobs->codec.arena);
 	return rt_errinfo_wrap(
 		info, err, "%s/%s event %" PRIu64, event->type, event->id, event->seq);
 }
 
-static rt_err deed_blame(struct ac_deeds *deeds, const char *what,
+static rt_err job_blame(struct ac_jobs *jobs, const char *what,
 	const struct troupe_view_event *event, struct rt_errinfo *info)
 {
-	rt_err err = ac_blame_event(what, deeds->process->name, event, info);
+	rt_err err = ac_blame_event(what, jobs->process->name, event, info);
 	if (err != RT_OK) {
-		rt_arena_reset(&deeds->codec.arena);
+		rt_arena_reset(&jobs->codec.arena);
 	}
 	return err;
 }
 
 /* The orders of this run are to be sent, or are taken back after a defect. */
 static rt_err end_run(
-	struct troupe_orders *orders, struct ac_order **first, struct rt_errinfo *info)
+	struct troupe_orders *orders, struct ac_job_command **first, struct rt_errinfo *info)
 {
-	struct ac_deeds *deeds = orders->deeds;
+	struct ac_jobs *jobs = orders->jobs;
 	const struct ac_projection_event *event = orders->event;
-	rt_arena_reset(&deeds->codec.arena);
-	for (struct ac_order *order = *first, *next; order != NULL; order = next) {
-		next = order->next;
+	rt_arena_reset(&jobs->codec.arena);
+	for (struct ac_job_command *cmd = *first, *next; cmd != NULL; cmd = next) {
+		next = cmd->next;
 		if (orders->defect != NULL) {
-			free_order(order);
+			job_free_command(cmd);
 			continue;
 		}
-		ac_calls_add(&deeds->fresh, &order->call);
-		order->deed->away++;
+		ac_calls_add(&jobs->fresh, &cmd->call);
+		cmd->job->in_flight++;
 	}
 	if (orders->defect == NULL) {
 		return RT_OK;
 	}
 	*first = NULL;
-	orders->deed->orders_end = first;
+	orders->job->orders_end = first;
 	return rt_errinfo_set(info, RT_E_INVAL, "%s/%s event %" PRIu64 " (%s): %s", event->type,
 		event->id, event->seq, event->manifest, orders->defect);
 }
 
-rt_err ac_deed_react(struct ac_deeds *deeds, const struct ac_projection_event *event,
-	struct ac_deed **deed, struct rt_errinfo *info)
+rt_err ac_job_react(struct ac_jobs *jobs, const struct ac_projection_event *event,
+	struct ac_job **job, struct rt_errinfo *info)
 {
 	struct troupe_view_event view;
-	struct troupe_orders orders = {.deeds = deeds, .event = event, .deed = *deed};
+	struct troupe_orders orders = {.jobs = jobs, .event = event, .job = *job};
 	if (event->by != NULL && ac_copy_is_by(rt_bytes_str(event->by))) {
 		return RT_OK;
 	}
-	RT_TRY(view_of(deeds, event, 0, &view, info));
-	RT_TRY(deed_blame(deeds, "react", &view, info));
-	deeds->process->react(&view, &orders);
+	RT_TRY(view_of(jobs, event, 0, &view, info));
+	RT_TRY(job_blame(jobs, "react", &view, info));
+	jobs->process->react(&view, &orders);
 	rt_crash_leave();
-	if (orders.deed == NULL && orders.defect != NULL) {
-		orders.deed = ac_deed_new(event);
+	if (orders.job == NULL && orders.defect != NULL) {
+		orders.job = ac_job_new(event);
 	}
-	*deed = orders.deed;
-	if (orders.deed == NULL) {
-		rt_arena_reset(&deeds->codec.arena);
+	*job = orders.job;
+	if (orders.job == NULL) {
+		rt_arena_reset(&jobs->codec.arena);
 		return RT_OK;
 	}
-	return end_run(&orders, &orders.deed->orders, info);
+	return end_run(&orders, &orders.job->orders, info);
 }
 
 /* The reply as a message in the codec's arena. NULL: there is none, or it cannot be read here. */
-static const ProtobufCMessage *deed_reply_of(struct ac_deeds *deeds, const struct ac_call *call)
+static const ProtobufCMessage *job_reply_of(struct ac_jobs *jobs, const struct ac_call *call)
 {
-	const struct ac_type *type = ac_registry_find(deeds->codec.registry, call->in.type);
+	const struct ac_type *type = ac_registry_find(jobs->codec.registry, call->in.type);
 	int index = type == NULL ? -1 : ac_type_command(type, call->in.name);
 	const ProtobufCMessageDescriptor *reply =
 		index < 0 ? NULL : ac_type_aggregate(type)->commands[index].reply;
@@ -333,45 +333,45 @@ static const ProtobufCMessage *deed_reply_of(struct ac_deeds *deeds, const struc
 	if (reply == NULL || (payload.size == 0 && call->out.code != TROUPE__CODE__CODE_OK)) {
 		return NULL;
 	}
-	return pr_validate_unpack_large(reply, &deeds->codec.allocator, payload);
+	return pr_validate_unpack_large(reply, &jobs->codec.allocator, payload);
 }
 
-static rt_err tell_one(struct ac_deeds *deeds, struct ac_deed *deed, const struct ac_order *order,
+static rt_err tell_one(struct ac_jobs *jobs, struct ac_job *job, const struct ac_job_command *cmd,
 	struct rt_errinfo *info)
 {
 	struct troupe_view_event view;
-	struct troupe_orders orders = {.deeds = deeds, .event = &deed->event, .deed = deed};
-	const struct ac_call *call = &order->call;
-	struct ac_order **first = deed->orders_end;
+	struct troupe_orders orders = {.jobs = jobs, .event = &job->event, .job = job};
+	const struct ac_call *call = &cmd->call;
+	struct ac_job_command **first = job->orders_end;
 	char why[512];
-	if (deeds->process->outcome == NULL) {
+	if (jobs->process->outcome == NULL) {
 		return RT_OK;
 	}
-	RT_TRY(view_of(deeds, &deed->event, deed->told + 1, &view, info));
+	RT_TRY(view_of(jobs, &job->event, job->told + 1, &view, info));
 	snprintf(why, sizeof(why), "%.*s", (int)call->out.error.size,
 		call->out.error.size > 0 ? (const char *)call->out.error.data : "");
-	const struct troupe_outcome outcome = {.tag = order->tag,
+	const struct troupe_outcome outcome = {.tag = cmd->tag,
 		.refused = call->out.code != TROUPE__CODE__CODE_OK,
 		.error = why,
-		.reply = deed_reply_of(deeds, call),
+		.reply = job_reply_of(jobs, call),
 		.seq = call->out.seq};
-	RT_TRY(deed_blame(deeds, "outcome", &view, info));
-	deeds->process->outcome(&view, &outcome, &orders);
+	RT_TRY(job_blame(jobs, "outcome", &view, info));
+	jobs->process->outcome(&view, &outcome, &orders);
 	rt_crash_leave();
 	return end_run(&orders, first, info);
 }
 
-rt_err ac_deed_tell(struct ac_deeds *deeds, struct ac_deed *deed, struct rt_errinfo *info)
+rt_err ac_job_deliver_outcomes(struct ac_jobs *jobs, struct ac_job *job, struct rt_errinfo *info)
 {
-	while (deed->orders != NULL && deed->orders->over) {
-		struct ac_order *order = deed->orders;
-		RT_TRY(tell_one(deeds, deed, order, info));
-		deed->told++;
-		deed->orders = order->next;
-		if (deed->orders == NULL) {
-			deed->orders_end = &deed->orders;
+	while (job->orders != NULL && job->orders->over) {
+		struct ac_job_command *cmd = job->orders;
+		RT_TRY(tell_one(jobs, job, cmd, info));
+		job->told++;
+		job->orders = cmd->next;
+		if (job->orders == NULL) {
+			job->orders_end = &job->orders;
 		}
-		free_order(order);
+		job_free_command(cmd);
 	}
 	return RT_OK;
 }

@@ -6,31 +6,31 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
-void ac_agenda_init(struct ac_agenda *agenda, uint32_t shard_count)
+void ac_job_queue_init(struct ac_job_queue *job_queue, uint32_t shard_count)
 {
-	*agenda = (struct ac_agenda){0};
-	agenda->shards = RT_MUST(calloc(shard_count, sizeof(*agenda->shards)));
+	*job_queue = (struct ac_job_queue){0};
+	job_queue->shards = RT_MUST(calloc(shard_count, sizeof(*job_queue->shards)));
 	for (uint32_t i = 0; i < shard_count; i++) {
-		TAILQ_INIT(&agenda->shards[i].list);
+		TAILQ_INIT(&job_queue->shards[i].list);
 	}
 }
 
-void ac_agenda_done(struct ac_agenda *agenda)
+void ac_job_queue_done(struct ac_job_queue *job_queue)
 {
-	free(agenda->shards);
-	agenda->shards = NULL;
+	free(job_queue->shards);
+	job_queue->shards = NULL;
 }
 
-static uint64_t agenda_hash_of(const struct ac_projection_event *event)
+static uint64_t job_queue_hash_of(const struct ac_projection_event *event)
 {
 	return rt_hash(event->id, strlen(event->id)) ^ rt_hash(event->type, strlen(event->type));
 }
 
 /* Where the newest deed of the entity is, or would be. */
-static struct ac_deed **agenda_find(
-	struct ac_agenda *agenda, const struct ac_projection_event *event, uint64_t hash)
+static struct ac_job **job_queue_find(
+	struct ac_job_queue *job_queue, const struct ac_projection_event *event, uint64_t hash)
 {
-	struct ac_deed **slot = &agenda->newest[hash % AC_AGENDA_BUCKETS];
+	struct ac_job **slot = &job_queue->newest[hash % AC_JOB_QUEUE_BUCKETS];
 	while (*slot != NULL &&
 		((*slot)->hash != hash || strcmp((*slot)->event.id, event->id) != 0 ||
 			strcmp((*slot)->event.type, event->type) != 0)) {
@@ -39,41 +39,42 @@ static struct ac_deed **agenda_find(
 	return slot;
 }
 
-struct ac_deed *ac_agenda_newest(struct ac_agenda *agenda, const struct ac_projection_event *event)
+struct ac_job *ac_job_queue_newest(
+	struct ac_job_queue *job_queue, const struct ac_projection_event *event)
 {
-	return *agenda_find(agenda, event, agenda_hash_of(event));
+	return *job_queue_find(job_queue, event, job_queue_hash_of(event));
 }
 
-static size_t size_of(const struct ac_deed *deed)
+static size_t size_of(const struct ac_job *job)
 {
-	return sizeof(*deed) + deed->event.payload.size;
+	return sizeof(*job) + job->event.payload.size;
 }
 
-void ac_agenda_add(struct ac_agenda *agenda, struct ac_deed *deed)
+void ac_job_queue_add(struct ac_job_queue *job_queue, struct ac_job *job)
 {
-	struct ac_agenda_shard *shard = &agenda->shards[deed->event.shard];
-	deed->hash = agenda_hash_of(&deed->event);
-	struct ac_deed **newest = agenda_find(agenda, &deed->event, deed->hash);
+	struct ac_job_queue_shard *shard = &job_queue->shards[job->event.shard];
+	job->hash = job_queue_hash_of(&job->event);
+	struct ac_job **newest = job_queue_find(job_queue, &job->event, job->hash);
 	if (*newest != NULL) {
-		(*newest)->after = deed;
-		deed->bucket = (*newest)->bucket;
+		(*newest)->after = job;
+		job->bucket = (*newest)->bucket;
 	}
-	*newest = deed;
-	TAILQ_INSERT_TAIL(&shard->list, deed, place);
+	*newest = job;
+	TAILQ_INSERT_TAIL(&shard->list, job, place);
 	shard->count++;
-	shard->bytes += size_of(deed);
-	agenda->count++;
+	shard->bytes += size_of(job);
+	job_queue->count++;
 }
 
-void ac_agenda_remove(struct ac_agenda *agenda, struct ac_deed *deed)
+void ac_job_queue_remove(struct ac_job_queue *job_queue, struct ac_job *job)
 {
-	struct ac_agenda_shard *shard = &agenda->shards[deed->event.shard];
-	TAILQ_REMOVE(&shard->list, deed, place);
+	struct ac_job_queue_shard *shard = &job_queue->shards[job->event.shard];
+	TAILQ_REMOVE(&shard->list, job, place);
 	shard->count--;
-	shard->bytes -= size_of(deed);
-	agenda->count--;
-	struct ac_deed **newest = agenda_find(agenda, &deed->event, deed->hash);
-	if (*newest == deed) {
-		*newest = deed->bucket;
+	shard->bytes -= size_of(job);
+	job_queue->count--;
+	struct ac_job **newest = job_queue_find(job_queue, &job->event, job->hash);
+	if (*newest == job) {
+		*newest = job->bucket;
 	}
 }

@@ -12,28 +12,29 @@
 
 #include "actors/process/job.h"
 
-#define AC_AGENDA_BUCKETS 1024u
+#define AC_JOB_QUEUE_BUCKETS 1024u
 
-struct ac_agenda_shard {
-	TAILQ_HEAD(, ac_deed) list;
+struct ac_job_queue_shard {
+	TAILQ_HEAD(, ac_job) list;
 	uint32_t count;
 	size_t bytes;
 };
 
-struct ac_agenda {
-	struct ac_agenda_shard *shards;
+struct ac_job_queue {
+	struct ac_job_queue_shard *shards;
 	uint32_t count; /* of all shards */
-	struct ac_deed *newest[AC_AGENDA_BUCKETS];
+	struct ac_job *newest[AC_JOB_QUEUE_BUCKETS];
 };
 
-void ac_agenda_init(struct ac_agenda *agenda, uint32_t shard_count);
-void ac_agenda_done(struct ac_agenda *agenda);
+void ac_job_queue_init(struct ac_job_queue *job_queue, uint32_t shard_count);
+void ac_job_queue_done(struct ac_job_queue *job_queue);
 
 /* Of the entity whose event this is; NULL: none of its deeds is under way. */
-struct ac_deed *ac_agenda_newest(struct ac_agenda *agenda, const struct ac_projection_event *event);
+struct ac_job *ac_job_queue_newest(
+	struct ac_job_queue *job_queue, const struct ac_projection_event *event);
 
 /* Behind the others of its shard and of its entity. */
-void ac_agenda_add(struct ac_agenda *agenda, struct ac_deed *deed);
-void ac_agenda_remove(struct ac_agenda *agenda, struct ac_deed *deed);
+void ac_job_queue_add(struct ac_job_queue *job_queue, struct ac_job *job);
+void ac_job_queue_remove(struct ac_job_queue *job_queue, struct ac_job *job);
 
 #endif

@@ -89,10 +89,11 @@ void ac_positional_free(struct ac_positional *positional)
 
 /* ---- what operators see ---- */
 /* The process manager in this node that has sent the call, or NULL. */
-static const struct ac_deeds *positional_sender(const struct ac_call *call)
+static const struct ac_jobs *positional_sender(const struct ac_call *call)
 {
-	return call->done == ac_process_order_answered ? ((const struct ac_order *)call)->home
-						       : NULL;
+	return call->done == ac_process_command_answered
+		       ? ((const struct ac_job_command *)call)->home
+		       : NULL;
 }
 
 /* Keeps the error of the call for the status. If all notes are in use, those say enough. */
@@ -117,7 +118,7 @@ static void positional_note(struct ac_positional *positional, const struct ac_ca
 	uv_mutex_unlock(&positional->mutex);
 }
 
-bool ac_positional_complain(struct ac_positional *positional, bool first, struct pr_buffer *out)
+bool ac_positional_add_alerts(struct ac_positional *positional, bool first, struct pr_buffer *out)
 {
 	uint64_t now_ms = rt_clock_now_ms();
 	uv_mutex_lock(&positional->mutex);
@@ -134,20 +135,20 @@ bool ac_positional_complain(struct ac_positional *positional, bool first, struct
 	return first;
 }
 
-bool ac_positional_is_order(const struct pr_call *in)
+bool ac_positional_is_process_command(const struct pr_call *in)
 {
 	struct ac_process_step event;
 	return in->settled && in->content == AC_CONTENT_GIVEN &&
 	       in->kind == TROUPE__KIND__KIND_COMMAND &&
 	       !rt_bytes_equal(in->type, rt_bytes_str(AC_JOURNAL_TYPE)) &&
-	       ac_order_is(in->command_id, in->depends_on, &event);
+	       ac_job_command_parse_id(in->command_id, in->depends_on, &event);
 }
 
 void ac_positional_review(struct ac_positional *positional, struct ac_call *call)
 {
 	if ((call->out.code != TROUPE__CODE__CODE_BAD_REQUEST &&
 		    call->out.code != TROUPE__CODE__CODE_TOO_LARGE) ||
-		!ac_positional_is_order(&call->in) || !ac_id_is_good(call->in.id)) {
+		!ac_positional_is_process_command(&call->in) || !ac_id_is_good(call->in.id)) {
 		return;
 	}
 	char command[AC_ENTRY_TEXT];
@@ -242,7 +243,7 @@ static void check_write(struct check *check)
 static void check_hold_back(struct check *check, const struct command *command, int shifted)
 {
 	const Troupe__Journal__Entry *entry = check_entry(check, command->number);
-	const struct ac_deeds *sender = positional_sender(command->call);
+	const struct ac_jobs *sender = positional_sender(command->call);
 	char now[AC_ENTRY_TEXT], before[AC_ENTRY_TEXT];
 	ac_entry_describe(command->entry, entry, now);
 	if (entry != NULL) {
@@ -294,7 +295,7 @@ static void check_begin(struct rt_thread *thread, struct rt_post *post)
 	for (struct command *at = check->batch; at < check->batch + check->count; at++) {
 		at->call = ac_calls_take(&check->waiting);
 		at->entry = ac_entry_new(&at->call->in);
-		at->number = ac_order_number(at->call->in.command_id);
+		at->number = ac_job_command_number(at->call->in.command_id);
 	}
 	check_advance(&check->journal);
 }
@@ -366,8 +367,9 @@ static void positional_arrive(struct rt_thread *thread, struct rt_post *post)
 
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call)
 {
-	const struct ac_deeds *sender = call->in.settled ? positional_sender(call) : NULL;
-	if ((sender != NULL && sender->is_built_in) || !ac_positional_is_order(&call->in)) {
+	const struct ac_jobs *sender = call->in.settled ? positional_sender(call) : NULL;
+	if ((sender != NULL && sender->is_built_in) ||
+		!ac_positional_is_process_command(&call->in)) {
 		return false;
 	}
 	struct rt_system *system = positional->options.system;

@@ -33,13 +33,13 @@ struct ac_positional *ac_positional_new(const struct ac_positional_options *opti
 void ac_positional_free(struct ac_positional *positional);
 
 /* Is it a command with the id and the cause that a process manager gives? */
-bool ac_positional_is_order(const struct pr_call *in);
+bool ac_positional_is_process_command(const struct pr_call *in);
 /* False: the call needs no check, and is not taken. */
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call);
 /* For each answer. A process manager takes BAD_REQUEST and TOO_LARGE for a refusal, so a malformed
  * command of one becomes UNAVAILABLE, unless its id is one that no entity can have. */
 void ac_positional_review(struct ac_positional *positional, struct ac_call *call);
-/* Adds a sentence for each event whose command was held back lately, as ac_processes_complain. */
-bool ac_positional_complain(struct ac_positional *positional, bool first, struct pr_buffer *out);
+/* Adds a sentence for each event whose command was held back lately, as ac_processes_add_alerts. */
+bool ac_positional_add_alerts(struct ac_positional *positional, bool first, struct pr_buffer *out);
 
 #endif

@@ -84,10 +84,11 @@ void ac_processes_status(struct ac_processes *processes, struct pr_buffer *out)
 	pr_buffer_str(out, "]");
 }
 
-bool ac_processes_complain(const struct ac_processes *processes, bool first, struct pr_buffer *out)
+bool ac_processes_add_alerts(
+	const struct ac_processes *processes, bool first, struct pr_buffer *out)
 {
 	for (uint32_t i = 0; i < processes->count; i++) {
-		first = ac_process_runner_complain(processes->runners[i], first, out);
+		first = ac_process_runner_add_alerts(processes->runners[i], first, out);
 	}
 	return first;
 }

@@ -46,6 +46,7 @@ void ac_processes_stop(struct ac_processes *processes);
 void ac_processes_status(struct ac_processes *processes, struct pr_buffer *out);
 /* Adds what an operator has to see to, sentences with the command that helps, to the texts of a
  * JSON array; first: nothing stands before them. Returns whether that is still so. */
-bool ac_processes_complain(const struct ac_processes *processes, bool first, struct pr_buffer *out);
+bool ac_processes_add_alerts(
+	const struct ac_processes *processes, bool first, struct pr_buffer *out);
 
 #endif

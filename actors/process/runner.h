@@ -15,7 +15,7 @@
  * Order:   events of one entity one after the other, each when all that the one before it ordered
  *          is over. Those of different entities at the same time.
  * Limits:  AC_PROCESS_WINDOW events or AC_PROCESS_BYTES of a shard under way, AC_PROCESS_ALL of all
- *          shards, and one page more: clients need the node's calls too. AC_PROCESS_ORDERS, and
+ *          shards, and one page more: clients need the node's calls too. AC_PROCESS_COMMANDS, and
  *          those of one event more.
  * Failure: an order without an answer that decides it is sent again, for ever, with the same id.
  *          What cannot be read, or breaks the rules of the contract, stops its shard here: said in
@@ -27,10 +27,10 @@
 
 #include "actors/process/processes.h"
 
-#define AC_PROCESS_WINDOW 256u
-#define AC_PROCESS_ALL    8192u
-#define AC_PROCESS_BYTES  (1024u * 1024u)
-#define AC_PROCESS_ORDERS 8192u /* about 512 bytes each, and what they say */
+#define AC_PROCESS_WINDOW   256u
+#define AC_PROCESS_ALL      8192u
+#define AC_PROCESS_BYTES    (1024u * 1024u)
+#define AC_PROCESS_COMMANDS 8192u /* about 512 bytes each, and what they say */
 
 struct ac_process_runner;
 
@@ -48,7 +48,7 @@ void ac_process_runner_stop(struct ac_process_runner *runner);
 void ac_process_runner_status(struct ac_process_runner *runner, struct pr_buffer *out);
 /* A sentence for each shard in which it stands still, as texts of a JSON array; first: nothing
  * stands before them. Returns whether that is still so. */
-bool ac_process_runner_complain(
+bool ac_process_runner_add_alerts(
 	const struct ac_process_runner *runner, bool first, struct pr_buffer *out);
 
 #endif

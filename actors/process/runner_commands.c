@@ -4,142 +4,144 @@
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
-#define ORDER_MS     10000u
-#define AGAIN_MS     20u /* doubles */
-#define AGAIN_MAX_MS 1000u
-#define TRIES_SAID   8u /* about 3 s */
+#define COMMAND_TIMEOUT_MS 10000u
+#define AGAIN_MS           20u /* doubles */
+#define AGAIN_MAX_MS       1000u
+#define TRIES_LOGGED       8u /* about 3 s */
 
-void ac_process_own(struct ac_process_runner *runner, struct ac_deed *deed)
+void ac_process_add_job(struct ac_process_runner *runner, struct ac_job *job)
 {
-	deed->owner = runner;
-	ac_agenda_add(&runner->agenda, deed);
+	job->owner = runner;
+	ac_job_queue_add(&runner->job_queue, job);
 }
 
 /* Sees to the deed. If it orders nothing it is over, and the next one of the same entity
  * follows. */
-static void process_begin_deed(struct ac_process_runner *runner, struct ac_deed *deed)
+static void process_begin_job(struct ac_process_runner *runner, struct ac_job *job)
 {
-	while (deed != NULL) {
+	while (job != NULL) {
 		struct rt_errinfo info = {0};
 		runner->events++;
-		if (ac_deed_react(&runner->deeds, &deed->event, &deed, &info) != RT_OK &&
-			!ac_process_is_skipped(runner, &deed->event, &info)) {
-			ac_process_halt(runner, &deed->event, &info);
+		if (ac_job_react(&runner->jobs, &job->event, &job, &info) != RT_OK &&
+			!ac_process_is_skipped(runner, &job->event, &info)) {
+			ac_process_halt(runner, &job->event, &info);
 			return;
 		}
-		if (deed->orders != NULL) {
+		if (job->orders != NULL) {
 			return;
 		}
-		struct ac_deed *after = deed->after;
-		ac_agenda_remove(&runner->agenda, deed);
-		ac_deed_free(deed);
-		deed = after;
+		struct ac_job *after = job->after;
+		ac_job_queue_remove(&runner->job_queue, job);
+		ac_job_free(job);
+		job = after;
 	}
 }
 
-static void process_end_deed(struct ac_process_runner *runner, struct ac_deed *deed)
+static void process_end_job(struct ac_process_runner *runner, struct ac_job *job)
 {
-	struct ac_deed *after = deed->after;
-	ac_agenda_remove(&runner->agenda, deed);
-	ac_deed_free(deed);
+	struct ac_job *after = job->after;
+	ac_job_queue_remove(&runner->job_queue, job);
+	ac_job_free(job);
 	ac_process_moved(runner);
-	process_begin_deed(runner, after);
+	process_begin_job(runner, after);
 }
 
 /* ---- orders ---- */
-void ac_process_let_go(struct ac_deed *deed)
+void ac_process_release_job(struct ac_job *job)
 {
-	if (--deed->away == 0 && deed->dropped) {
-		ac_deed_free(deed);
+	if (--job->in_flight == 0 && job->dropped) {
+		ac_job_free(job);
 	}
 }
 
 /* For an order that is not decided. True: it has failed for long, and its event is to be skipped. */
-static bool process_gives_up(struct ac_process_runner *runner, const struct ac_order *order)
+static bool process_gives_up(struct ac_process_runner *runner, const struct ac_job_command *cmd)
 {
 	struct rt_errinfo info = {0};
-	if (order->tries < TRIES_SAID) {
+	if (cmd->tries < TRIES_LOGGED) {
 		return false;
 	}
 	runner->stalled = true;
-	ac_process_describe(order, info.text, sizeof(info.text));
-	return ac_process_is_skipped(runner, &order->deed->event, &info);
+	ac_process_describe(cmd, info.text, sizeof(info.text));
+	return ac_process_is_skipped(runner, &cmd->job->event, &info);
 }
 
-static void process_repeat_order(struct ac_process_runner *runner, struct ac_order *order)
+static void process_retry_command(struct ac_process_runner *runner, struct ac_job_command *cmd)
 {
-	uint32_t wait = AGAIN_MS << (order->tries < 6 ? order->tries : 6);
+	uint32_t wait = AGAIN_MS << (cmd->tries < 6 ? cmd->tries : 6);
 	wait = wait < AGAIN_MAX_MS ? wait : AGAIN_MAX_MS;
-	wait = wait > order->call.out.retry_after_ms ? wait : order->call.out.retry_after_ms;
-	order->due_ms = ac_process_now_ms(runner) + wait;
-	order->next_late = runner->late;
-	runner->late_ms = order->due_ms < runner->late_ms ? order->due_ms : runner->late_ms;
-	runner->late = order;
-	if (++order->tries == TRIES_SAID) {
+	wait = wait > cmd->call.out.retry_after_ms ? wait : cmd->call.out.retry_after_ms;
+	cmd->due_ms = ac_process_now_ms(runner) + wait;
+	cmd->next_retry = runner->retries;
+	runner->retry_ms = cmd->due_ms < runner->retry_ms ? cmd->due_ms : runner->retry_ms;
+	runner->retries = cmd;
+	if (++cmd->tries == TRIES_LOGGED) {
 		char text[600];
-		ac_process_describe(order, text, sizeof(text));
+		ac_process_describe(cmd, text, sizeof(text));
 		rt_log(RT_LOG_WARN, "process", "%s tries again and again: %s",
-			runner->deeds.process->name, text);
+			runner->jobs.process->name, text);
 	}
 }
 
-static void order_back(struct rt_thread *thread, struct rt_post *post)
+static void process_command_done(struct rt_thread *thread, struct rt_post *post)
 {
-	struct ac_order *order = (struct ac_order *)RT_CONTAINER(post, struct ac_call, post);
-	struct ac_deed *deed = order->deed;
-	struct ac_process_runner *runner = deed->owner;
-	uint32_t code = order->call.out.code;
+	struct ac_job_command *cmd =
+		(struct ac_job_command *)RT_CONTAINER(post, struct ac_call, post);
+	struct ac_job *job = cmd->job;
+	struct ac_process_runner *runner = job->owner;
+	uint32_t code = cmd->call.out.code;
 	struct rt_errinfo info = {0};
 	(void)thread;
-	if (deed->dropped || runner->stopped) {
-		ac_process_let_go(deed);
+	if (job->dropped || runner->stopped) {
+		ac_process_release_job(job);
 		return;
 	}
-	if (!ac_order_is_decided(&order->call.in, code)) {
-		if (!process_gives_up(runner, order)) {
-			process_repeat_order(runner, order);
-			ac_process_soon(runner);
+	if (!ac_job_command_is_decided(&cmd->call.in, code)) {
+		if (!process_gives_up(runner, cmd)) {
+			process_retry_command(runner, cmd);
+			ac_process_wake(runner);
 			return;
 		}
-		deed->unheard = true;
+		job->abandoned = true;
 	}
-	deed->away--;
-	order->over = true;
+	job->in_flight--;
+	cmd->over = true;
 	runner->orders++;
 	runner->refused += code != TROUPE__CODE__CODE_OK;
-	if (!deed->unheard && ac_deed_tell(&runner->deeds, deed, &info) != RT_OK) {
-		deed->unheard = ac_process_is_skipped(runner, &deed->event, &info);
-		if (!deed->unheard) {
-			ac_process_halt(runner, &deed->event, &info);
+	if (!job->abandoned && ac_job_deliver_outcomes(&runner->jobs, job, &info) != RT_OK) {
+		job->abandoned = ac_process_is_skipped(runner, &job->event, &info);
+		if (!job->abandoned) {
+			ac_process_halt(runner, &job->event, &info);
 		}
 	}
-	if (deed->unheard ? deed->away == 0 : deed->orders == NULL) {
-		process_end_deed(runner, deed);
+	if (job->abandoned ? job->in_flight == 0 : job->orders == NULL) {
+		process_end_job(runner, job);
 	}
-	ac_process_soon(runner);
+	ac_process_wake(runner);
 }
 
-void ac_process_order_answered(struct ac_call *call)
+void ac_process_command_answered(struct ac_call *call)
 {
-	ac_process_post_back(((struct ac_order *)call)->deed->owner, call, order_back);
+	ac_process_post_back(
+		((struct ac_job_command *)call)->job->owner, call, process_command_done);
 }
 
-void ac_process_take_late(struct ac_process_runner *runner)
+void ac_process_take_due_retries(struct ac_process_runner *runner)
 {
-	struct ac_order **slot = &runner->late;
+	struct ac_job_command **slot = &runner->retries;
 	uint64_t now = ac_process_now_ms(runner);
-	runner->late_ms = UINT64_MAX;
+	runner->retry_ms = UINT64_MAX;
 	while (*slot != NULL) {
-		struct ac_order *order = *slot;
-		if (order->due_ms > now && !order->deed->dropped) {
-			runner->late_ms =
-				order->due_ms < runner->late_ms ? order->due_ms : runner->late_ms;
-			slot = &order->next_late;
+		struct ac_job_command *cmd = *slot;
+		if (cmd->due_ms > now && !cmd->job->dropped) {
+			runner->retry_ms =
+				cmd->due_ms < runner->retry_ms ? cmd->due_ms : runner->retry_ms;
+			slot = &cmd->next_retry;
 			continue;
 		}
-		*slot = order->next_late;
-		ac_call_clear(&order->call);
-		ac_calls_add(&runner->deeds.fresh, &order->call);
+		*slot = cmd->next_retry;
+		ac_call_clear(&cmd->call);
+		ac_calls_add(&runner->jobs.fresh, &cmd->call);
 	}
 }
 
@@ -147,10 +149,10 @@ void ac_process_send_out(struct ac_process_runner *runner)
 {
 	struct ac_calls due = {0};
 	struct ac_call *call;
-	uint64_t deadline = ac_process_now_ms(runner) + ORDER_MS;
-	while ((call = ac_calls_take(&runner->deeds.fresh)) != NULL) {
-		if (((struct ac_order *)call)->deed->dropped) {
-			ac_process_let_go(((struct ac_order *)call)->deed);
+	uint64_t deadline = ac_process_now_ms(runner) + COMMAND_TIMEOUT_MS;
+	while ((call = ac_calls_take(&runner->jobs.fresh)) != NULL) {
+		if (((struct ac_job_command *)call)->job->dropped) {
+			ac_process_release_job(((struct ac_job_command *)call)->job);
 			continue;
 		}
 		call->deadline_ms = deadline;
@@ -161,14 +163,14 @@ void ac_process_send_out(struct ac_process_runner *runner)
 	}
 }
 
-void ac_process_drop_all(struct ac_process_runner *runner, struct ac_place *place)
+void ac_process_drop_all(struct ac_process_runner *runner, struct ac_shard_cursor *cursor)
 {
-	while (!TAILQ_EMPTY(&place->deeds->list)) {
-		struct ac_deed *deed = TAILQ_FIRST(&place->deeds->list);
-		ac_agenda_remove(&runner->agenda, deed);
-		deed->dropped = true;
-		if (deed->away == 0) {
-			ac_deed_free(deed);
+	while (!TAILQ_EMPTY(&cursor->jobs->list)) {
+		struct ac_job *job = TAILQ_FIRST(&cursor->jobs->list);
+		ac_job_queue_remove(&runner->job_queue, job);
+		job->dropped = true;
+		if (job->in_flight == 0) {
+			ac_job_free(job);
 		}
 	}
 }

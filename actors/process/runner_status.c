@@ -5,25 +5,25 @@
 #include "actors/process/runner_core.h"
 #include "runtime/base/clock.h"
 
-void ac_process_describe(const struct ac_order *order, char *out, size_t size)
+void ac_process_describe(const struct ac_job_command *cmd, char *out, size_t size)
 {
-	const struct ac_call *call = &order->call;
+	const struct ac_call *call = &cmd->call;
 	snprintf(out, size, "%.*s for %.*s/%.*s, ordered by %s: %.*s", (int)call->in.name.size,
 		(const char *)call->in.name.data, (int)call->in.type.size,
 		(const char *)call->in.type.data, (int)call->in.id.size,
-		(const char *)call->in.id.data, order->cause, (int)call->out.error.size,
+		(const char *)call->in.id.data, cmd->cause, (int)call->out.error.size,
 		call->out.error.size > 0 ? (const char *)call->out.error.data : "");
 }
 
 static void add_waiting(const struct ac_process_runner *runner, struct pr_buffer *out)
 {
 	char text[600] = "";
-	const struct ac_order *order = runner->late;
-	while (order != NULL && order->tries < 3) {
-		order = order->next_late;
+	const struct ac_job_command *cmd = runner->retries;
+	while (cmd != NULL && cmd->tries < 3) {
+		cmd = cmd->next_retry;
 	}
-	if (order != NULL) {
-		ac_process_describe(order, text, sizeof(text));
+	if (cmd != NULL) {
+		ac_process_describe(cmd, text, sizeof(text));
 	}
 	pr_buffer_str(out, ",\"triesAgain\":");
 	pr_buffer_json_string(out, rt_bytes_str(text));
@@ -35,15 +35,15 @@ static void add_halted(const struct ac_process_runner *runner, struct pr_buffer 
 	char text[600] = "";
 	struct pr_buffer at = {0};
 	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
-		const struct ac_place *place = &runner->places[i];
-		if (place->standing != AC_PLACE_HALTED) {
+		const struct ac_shard_cursor *cursor = &runner->cursors[i];
+		if (cursor->state != AC_CURSOR_HALTED) {
 			continue;
 		}
 		if (text[0] == '\0') {
-			snprintf(text, sizeof(text), "shard %" PRIu32 ": %.500s", i, place->why);
+			snprintf(text, sizeof(text), "shard %" PRIu32 ": %.500s", i, cursor->why);
 		}
 		pr_buffer_printf(&at, "%s\"%" PRIu32 ":%" PRIu64 "\"", at.size == 0 ? "" : ",", i,
-			place->halted);
+			cursor->halted);
 	}
 	pr_buffer_str(out, ",\"halted\":");
 	pr_buffer_json_string(out, rt_bytes_str(text));
@@ -58,41 +58,41 @@ void ac_process_runner_status(struct ac_process_runner *runner, struct pr_buffer
 	uint64_t oldest_ms = UINT64_MAX;
 	uint32_t led = 0;
 	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
-		const struct ac_place *place = &runner->places[i];
-		led += place->standing != AC_PLACE_AWAY;
-		const struct ac_deed *first = TAILQ_FIRST(&place->deeds->list);
+		const struct ac_shard_cursor *cursor = &runner->cursors[i];
+		led += cursor->state != AC_CURSOR_NOT_LEADING;
+		const struct ac_job *first = TAILQ_FIRST(&cursor->jobs->list);
 		if (first != NULL && first->event.time_ms < oldest_ms) {
 			oldest_ms = first->event.time_ms;
 		}
 	}
 	uint64_t wall_ms = rt_clock_wall_ms();
 	pr_buffer_str(out, "{\"name\":");
-	pr_buffer_json_string(out, rt_bytes_str(runner->deeds.process->name));
+	pr_buffer_json_string(out, rt_bytes_str(runner->jobs.process->name));
 	pr_buffer_printf(out,
 		",\"shards\":%" PRIu32 ",\"events\":%" PRIu64 ",\"orders\":%" PRIu64
 		",\"refused\":%" PRIu64 ",\"underWay\":%" PRIu32 ",\"behindMs\":%" PRIu64,
-		led, runner->events, runner->orders, runner->refused, runner->agenda.count,
+		led, runner->events, runner->orders, runner->refused, runner->job_queue.count,
 		wall_ms > oldest_ms ? wall_ms - oldest_ms : 0);
 	add_waiting(runner, out);
 	add_halted(runner, out);
 	pr_buffer_str(out, "}");
 }
 
-bool ac_process_runner_complain(
+bool ac_process_runner_add_alerts(
 	const struct ac_process_runner *runner, bool first, struct pr_buffer *out)
 {
-	const char *name = runner->deeds.process->name;
+	const char *name = runner->jobs.process->name;
 	for (uint32_t i = 0; runner->halted > 0 && i < runner->options.shard_count; i++) {
-		const struct ac_place *place = &runner->places[i];
+		const struct ac_shard_cursor *cursor = &runner->cursors[i];
 		char text[800];
-		if (place->standing != AC_PLACE_HALTED) {
+		if (cursor->state != AC_CURSOR_HALTED) {
 			continue;
 		}
 		snprintf(text, sizeof(text),
 			"The process manager %s stands still in shard %" PRIu32
 			": %.500s. Start the node with a program that can do better, or leave that "
 			"event out: troupe process skip %s %" PRIu32 ":%" PRIu64,
-			name, i, place->why, name, i, place->halted);
+			name, i, cursor->why, name, i, cursor->halted);
 		pr_buffer_str(out, first ? "" : ",");
 		pr_buffer_json_string(out, rt_bytes_str(text));
 		first = false;

@@ -93,8 +93,8 @@ struct ac_steps *ac_steps_new(const struct ac_steps_port *port, const struct ac_
 		.index = event->index,
 		.key = ac_process_key(event->process)};
 	struct ac_steps *steps = RT_MUST(calloc(1, sizeof(*steps)));
-	uint8_t id[AC_ORDER_ID];
-	ac_order_id(&place, 0, event->history, id);
+	uint8_t id[AC_JOB_COMMAND_ID_BYTES];
+	ac_job_command_id(&place, 0, event->history, id);
 	ac_journal_init(&steps->journal, port, id, steps_journal_answered);
 	snprintf(steps->process, sizeof(steps->process), "%s", event->process);
 	steps->time_ms = event->time_ms;
@@ -453,7 +453,7 @@ static struct request *steps_add_request(struct ac_steps *steps, struct ac_call 
 {
 	struct request *request = RT_MUST(calloc(1, sizeof(*request) + result_size));
 	*request = (struct request){.call = call, .kind = kind, .number = number};
-	if (number >= AC_ORDERS_MAX) {
+	if (number >= AC_JOB_COMMANDS_MAX) {
 		request->malformed = "field number: a run has 1000 commands and 1000 steps at most";
 	} else if (steps->request_count >= REQUESTS_MAX) {
 		request->malformed = "over 4096 calls wait for one delivery";
@@ -554,8 +554,8 @@ void ac_steps_continue(
 		.shard = event->shard,
 		.key = ac_process_key(event->process)};
 	struct continuing *continuing = RT_MUST(malloc(sizeof(*continuing)));
-	uint8_t id[AC_ORDER_ID];
-	ac_order_id(&place, 0, 0, id);
+	uint8_t id[AC_JOB_COMMAND_ID_BYTES];
+	ac_job_command_id(&place, 0, 0, id);
 	ac_journal_init(&continuing->journal, port, id, steps_continued);
 	continuing->call = call;
 	ac_journal_write(&continuing->journal, AC_SLOT_CONTINUE, 0, NULL);

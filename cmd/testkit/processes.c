@@ -14,8 +14,8 @@
 struct tk_processes {
 	size_t event, process; /* what is looked at next */
 	bool is_open;
-	struct ac_deeds deeds[RUNS];
-	struct ac_deed *deed[RUNS]; /* NULL: nothing was ordered */
+	struct ac_jobs jobs[RUNS];
+	struct ac_job *job[RUNS]; /* NULL: nothing was ordered */
 };
 
 void tk_processes_free(struct tk_processes *processes)
@@ -24,11 +24,11 @@ void tk_processes_free(struct tk_processes *processes)
 		return;
 	}
 	for (int run = 0; run < RUNS; run++) {
-		if (processes->deed[run] != NULL) {
-			ac_deed_free(processes->deed[run]);
+		if (processes->job[run] != NULL) {
+			ac_job_free(processes->job[run]);
 		}
-		processes->deed[run] = NULL;
-		ac_deeds_done(&processes->deeds[run]);
+		processes->job[run] = NULL;
+		ac_jobs_done(&processes->jobs[run]);
 	}
 	processes->is_open = false;
 }
@@ -99,12 +99,12 @@ static const char *order_show(
 
 static void orders_compare_runs(struct troupe_test *test)
 {
-	struct ac_deeds *deeds = test->processes->deeds;
-	while (deeds[0].fresh.count + deeds[1].fresh.count > 0) {
+	struct ac_jobs *jobs = test->processes->jobs;
+	while (jobs[0].fresh.count + jobs[1].fresh.count > 0) {
 		tk_expect(tk_format(test, "%s orders something else the second time",
-				  deeds->process->name),
-			order_show(test, ac_calls_take(&deeds[0].fresh), NULL),
-			order_show(test, ac_calls_take(&deeds[1].fresh), NULL));
+				  jobs->process->name),
+			order_show(test, ac_calls_take(&jobs[0].fresh), NULL),
+			order_show(test, ac_calls_take(&jobs[1].fresh), NULL));
 	}
 }
 
@@ -120,8 +120,8 @@ static void orders_react(struct troupe_test *test, const struct troupe_process *
 	tk_processes_free(all);
 	all->is_open = true;
 	for (int run = 0; run < RUNS; run++) {
-		ac_deeds_init(&all->deeds[run], process, test->registry, NULL);
-		tk_must(ac_deed_react(&all->deeds[run], &event->stored, &all->deed[run], &info),
+		ac_jobs_init(&all->jobs[run], process, test->registry, NULL);
+		tk_must(ac_job_react(&all->jobs[run], &event->stored, &all->job[run], &info),
 			&info);
 	}
 	orders_compare_runs(test);
@@ -138,7 +138,7 @@ static const struct ac_call *orders_first(struct troupe_test *test)
 		test->processes = tk_alloc(test, sizeof(*test->processes));
 	}
 	struct tk_processes *all = test->processes;
-	while (all->deed[0] == NULL || all->deed[0]->orders == NULL) {
+	while (all->job[0] == NULL || all->job[0]->orders == NULL) {
 		if (list[all->process] == NULL) {
 			all->process = 0;
 			all->event++;
@@ -148,7 +148,7 @@ static const struct ac_call *orders_first(struct troupe_test *test)
 		}
 		orders_react(test, list[all->process++], &test->log[all->event]);
 	}
-	return &all->deed[0]->orders->call;
+	return &all->job[0]->orders->call;
 }
 
 static void orders_end_first(struct troupe_test *test, const struct troupe_outcome *outcome)
@@ -156,7 +156,7 @@ static void orders_end_first(struct troupe_test *test, const struct troupe_outco
 	struct tk_processes *all = test->processes;
 	struct rt_errinfo info = {0};
 	for (int run = 0; run < RUNS; run++) {
-		struct ac_order *order = all->deed[run]->orders;
+		struct ac_job_command *order = all->job[run]->orders;
 		order->over = true;
 		order->call.out =
 			(struct pr_answer){.code = outcome->refused ? TROUPE__CODE__CODE_REFUSED
@@ -165,7 +165,7 @@ static void orders_end_first(struct troupe_test *test, const struct troupe_outco
 				.payload = outcome->reply == NULL ? rt_bytes_str("")
 								  : tk_pack(test, outcome->reply),
 				.seq = outcome->seq};
-		tk_must(ac_deed_tell(&all->deeds[run], all->deed[run], &info), &info);
+		tk_must(ac_job_deliver_outcomes(&all->jobs[run], all->job[run], &info), &info);
 	}
 	orders_compare_runs(test);
 }

@@ -146,7 +146,7 @@ static void status_visit(struct rt_thread *worker, struct rt_post *post)
 	}
 	pr_buffer_str(&walk->text, walk->next == 0 ? "\"workers\":[" : ",");
 	add_thread(&walk->text, region, node->processes[rt_thread_index(worker)]);
-	(void)ac_processes_complain(node->processes[rt_thread_index(worker)],
+	(void)ac_processes_add_alerts(node->processes[rt_thread_index(worker)],
 		walk->attention.size == 0, &walk->attention);
 	if (++walk->next < node->thread_count) {
 		post->next = NULL;
@@ -154,7 +154,8 @@ static void status_visit(struct rt_thread *worker, struct rt_post *post)
 		return;
 	}
 	pr_buffer_str(&walk->text, "]}");
-	(void)ac_positional_complain(node->positional, walk->attention.size == 0, &walk->attention);
+	(void)ac_positional_add_alerts(
+		node->positional, walk->attention.size == 0, &walk->attention);
 	put_attention(walk);
 	status_end(walk);
 }

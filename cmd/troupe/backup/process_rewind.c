@@ -13,14 +13,14 @@ bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 	*out = (struct tr_order){.shard = stored->shard,
 		.offset = stored->offset,
 		.time_ms = stored->record.time_ms};
-	if (stored->record.permissions != 0 ||
-		!ac_order_is(stored->record.command_id, stored->record.depends_on, &out->event)) {
+	if (stored->record.permissions != 0 || !ac_job_command_parse_id(stored->record.command_id,
+						       stored->record.depends_on, &out->event)) {
 		return false;
 	}
 	/* The journal's entry for a command has the same id, and comes just before the command. */
 	struct rt_bytes type, id;
 	ac_pid_split(stored->record.pid, &type, &id);
-	out->number = 2 * ac_order_number(stored->record.command_id) +
+	out->number = 2 * ac_job_command_number(stored->record.command_id) +
 		      !rt_bytes_equal(type, rt_bytes_str(AC_JOURNAL_TYPE));
 	return true;
 }

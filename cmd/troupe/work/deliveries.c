@@ -19,9 +19,9 @@ struct delivery {
 	struct tr_deliveries *home;
 	uint64_t session, ticket, offset;
 	uint32_t shard;
-	struct ac_deed *deed; /* NULL: nothing was ordered */
-	uint32_t orders;      /* in flight */
-	bool failed;          /* nothing more is sent */
+	struct ac_job *job; /* NULL: nothing was ordered */
+	uint32_t orders;    /* in flight */
+	bool failed;        /* nothing more is sent */
 	struct rt_errinfo why;
 };
 
@@ -30,9 +30,9 @@ struct request {
 	struct rt_post post; /* first */
 	struct rt_timer retry;
 	struct delivery *delivery;
-	struct ac_order *order; /* NULL: the report */
-	uint32_t number;        /* of the order, in the run */
-	struct ac_call call;    /* for the answer */
+	struct ac_job_command *order; /* NULL: the report */
+	uint32_t number;              /* of the order, in the run */
+	struct ac_call call;          /* for the answer */
 	void (*answered)(struct request *request);
 };
 
@@ -92,7 +92,7 @@ static void request_retry(struct rt_thread *worker, struct rt_timer *timer)
 	(request->order != NULL ? delivery_step : delivery_report)(request);
 }
 
-static struct request *delivery_request_new(struct delivery *delivery, struct ac_order *order)
+static struct request *delivery_request_new(struct delivery *delivery, struct ac_job_command *order)
 {
 	struct request *request = RT_MUST(calloc(1, sizeof(*request)));
 	request->delivery = delivery;
@@ -192,15 +192,15 @@ static void delivery_advance(struct delivery *delivery)
 	while ((call = ac_calls_take(&delivery->home->runner.fresh)) != NULL) {
 		if (!delivery->failed) {
 			struct request *request =
-				delivery_request_new(delivery, (struct ac_order *)call);
-			request->number = ac_order_number(call->in.command_id);
+				delivery_request_new(delivery, (struct ac_job_command *)call);
+			request->number = ac_job_command_number(call->in.command_id);
 			delivery->orders++;
 			delivery_step(request);
 		}
 	}
 	if (delivery->orders == 0) {
-		if (delivery->deed != NULL) {
-			ac_deed_free(delivery->deed);
+		if (delivery->job != NULL) {
+			ac_job_free(delivery->job);
 		}
 		delivery_report(delivery_request_new(delivery, NULL));
 	}
@@ -249,17 +249,17 @@ static void delivery_retry_or_fail(struct request *request, bool is_final)
 static void delivery_ordered(struct request *request)
 {
 	struct delivery *delivery = request->delivery;
-	struct ac_order *order = request->order;
+	struct ac_job_command *order = request->order;
 	uint32_t code = request->call.out.code;
-	if (!ac_order_is_decided(&order->call.in, code)) {
+	if (!ac_job_command_is_decided(&order->call.in, code)) {
 		delivery_retry_or_fail(
 			request, code == TROUPE_BAD_REQUEST || code == TROUPE_TOO_LARGE);
 		return;
 	}
 	ac_call_move_answer(&order->call, &request->call);
 	order->over = true;
-	if (!delivery->failed &&
-		ac_deed_tell(&delivery->home->runner, delivery->deed, &delivery->why) != RT_OK) {
+	if (!delivery->failed && ac_job_deliver_outcomes(&delivery->home->runner, delivery->job,
+					 &delivery->why) != RT_OK) {
 		delivery_fail(delivery);
 	}
 	delivery_end_order(request);
@@ -267,7 +267,7 @@ static void delivery_ordered(struct request *request)
 
 static void delivery_stepped(struct request *request)
 {
-	struct ac_order *order = request->order;
+	struct ac_job_command *order = request->order;
 	const struct pr_answer *out = &request->call.out;
 	Troupe__Consumers__Stepped *stepped =
 		out->code == TROUPE_OK ? troupe__consumers__stepped__unpack(
@@ -333,8 +333,8 @@ static void delivery_begin(const struct arrival *arrival, const Troupe__Consumer
 	} else if (delivery_is_followed(arrival->home->runner.process, page.events[0].type)) {
 		delivery->shard = page.events[0].shard;
 		delivery->offset = page.events[0].offset;
-		err = ac_deed_react(
-			&arrival->home->runner, &page.events[0], &delivery->deed, &delivery->why);
+		err = ac_job_react(
+			&arrival->home->runner, &page.events[0], &delivery->job, &delivery->why);
 	}
 	if (err != RT_OK) {
 		delivery_fail(delivery);

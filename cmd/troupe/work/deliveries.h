@@ -16,7 +16,7 @@
 #include "proto/consumers.pb-c.h"
 
 struct tr_deliveries {
-	struct ac_deeds runner;
+	struct ac_jobs runner;
 	struct rt_thread *worker;
 	struct troupe_client *client;
 	_Atomic uint64_t session; /* deliveries of any other are given up */

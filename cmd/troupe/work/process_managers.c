@@ -251,7 +251,7 @@ static void consumer_leave(struct consumer *consumer)
 static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_thread *worker)
 {
 	const struct tr_work *work = managers.work;
-	ac_deeds_init(&consumer->deliveries.runner, work->processes[index], work->registry, NULL);
+	ac_jobs_init(&consumer->deliveries.runner, work->processes[index], work->registry, NULL);
 	consumer->deliveries.runner.forbid = managers_forbid;
 	consumer->deliveries.worker = worker;
 	consumer->deliveries.client = managers_connect(&work->shared->addresses);

@@ -337,7 +337,7 @@ static void admit_mark_sender(const struct td_principal *principal, struct pr_ca
 	in->fingerprint = 0;
 	if (in->kind == TROUPE__KIND__KIND_COMMAND &&
 		(principal != NULL || in->content == AC_CONTENT_GIVEN) &&
-		!ac_positional_is_order(in)) {
+		!ac_positional_is_process_command(in)) {
 		ac_sender_mark(
 			in, principal != NULL ? principal->permissions : NO_TOKEN_PERMISSIONS);
 	}

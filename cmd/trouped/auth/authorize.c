@@ -221,7 +221,7 @@ static bool authorize_application_entity(const struct check *check, const struct
 	if (ac_copy_is_command(in->name)) {
 		return authorize_admin(check);
 	}
-	if (in->command_id.data != NULL && ac_positional_is_order(in) &&
+	if (in->command_id.data != NULL && ac_positional_is_process_command(in) &&
 		!authorize_process_id(check, in)) {
 		return false;
 	}
@@ -424,7 +424,7 @@ static bool authorize_entity(const struct check *check)
 	if (!authorize_is_own_type(in->type)) {
 		return authorize_application_entity(check, in);
 	}
-	if (ac_positional_is_order(in) && !authorize_process_id(check, in)) {
+	if (ac_positional_is_process_command(in) && !authorize_process_id(check, in)) {
 		return false;
 	}
 	return ac_copy_is_command(in->name) || ac_effect_is_command(in->name)

@@ -9,7 +9,7 @@
 #include "tests/support/test.h"
 
 static struct ac_registry *registry;
-static struct ac_deeds deeds;
+static struct ac_jobs jobs;
 static char told[16]; /* tags, in the order in which outcomes came */
 static uint32_t wanted;
 
@@ -66,7 +66,7 @@ static int setup(void **state)
 	(void)state;
 	registry = ac_registry_new();
 	assert_err(ac_registry_add(registry, &account_aggregate, NULL), RT_OK);
-	ac_deeds_init(&deeds, &process, registry, answered);
+	ac_jobs_init(&jobs, &process, registry, answered);
 	told[0] = '\0';
 	return 0;
 }
@@ -74,70 +74,70 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	(void)state;
-	ac_deeds_done(&deeds);
+	ac_jobs_done(&jobs);
 	ac_registry_free(registry);
 	return 0;
 }
 
 /* Takes the orders that are to be sent; how many. */
-static uint32_t take(struct ac_order *out[AC_ORDERS_MAX])
+static uint32_t take(struct ac_job_command *out[AC_JOB_COMMANDS_MAX])
 {
 	uint32_t count = 0;
 	struct ac_call *call;
-	while ((call = ac_calls_take(&deeds.fresh)) != NULL) {
-		out[count++] = (struct ac_order *)call;
+	while ((call = ac_calls_take(&jobs.fresh)) != NULL) {
+		out[count++] = (struct ac_job_command *)call;
 	}
 	return count;
 }
 
-static void answer(struct ac_deed *deed, struct ac_order *which)
+static void answer(struct ac_job *job, struct ac_job_command *which)
 {
 	which->call.out.code = which->tag == 1 ? TROUPE__CODE__CODE_REFUSED : TROUPE__CODE__CODE_OK;
 	which->over = true;
-	deed->away--;
-	assert_err(ac_deed_tell(&deeds, deed, NULL), RT_OK);
+	job->in_flight--;
+	assert_err(ac_job_deliver_outcomes(&jobs, job, NULL), RT_OK);
 }
 
 /* The ids of all six orders, of which the first three are answered as `turns` says. */
-static void play(const uint32_t turns[3], uint8_t ids[6][AC_ORDER_ID])
+static void play(const uint32_t turns[3], uint8_t ids[6][AC_JOB_COMMAND_ID_BYTES])
 {
-	struct ac_order *orders[AC_ORDERS_MAX], *more[AC_ORDERS_MAX];
-	struct ac_deed *deed = NULL;
+	struct ac_job_command *orders[AC_JOB_COMMANDS_MAX], *more[AC_JOB_COMMANDS_MAX];
+	struct ac_job *job = NULL;
 	uint32_t count = 0;
 	wanted = 3;
 	told[0] = '\0';
-	assert_err(ac_deed_react(&deeds, &opened, &deed, NULL), RT_OK);
+	assert_err(ac_job_react(&jobs, &opened, &job, NULL), RT_OK);
 	assert_int_equal(take(orders), 3);
 	for (uint32_t i = 0; i < 3; i++) {
-		memcpy(ids[i], orders[i]->id, AC_ORDER_ID);
+		memcpy(ids[i], orders[i]->id, AC_JOB_COMMAND_ID_BYTES);
 		assert_string_equal(orders[i]->cause, "3:17");
 		assert_true(orders[i]->call.in.settled);
 		assert_int_not_equal(orders[i]->call.in.content, 0); /* whatever it says */
 	}
 	for (uint32_t i = 0; i < 3; i++) {
-		answer(deed, orders[turns[i]]);
+		answer(job, orders[turns[i]]);
 	}
 	assert_string_equal(told, "012");
 	count = take(more);
 	assert_int_equal(count, 3);
 	for (uint32_t i = 0; i < count; i++) {
 		assert_int_equal(more[i]->tag, i + 5);
-		memcpy(ids[3 + i], more[i]->id, AC_ORDER_ID);
-		answer(deed, more[i]);
+		memcpy(ids[3 + i], more[i]->id, AC_JOB_COMMAND_ID_BYTES);
+		answer(job, more[i]);
 	}
-	assert_null(deed->orders);
-	ac_deed_free(deed);
+	assert_null(job->orders);
+	ac_job_free(job);
 }
 
 static void numbers_do_not_depend_on_who_answers_first(void **state)
 {
 	(void)state;
-	uint8_t ids[2][6][AC_ORDER_ID];
+	uint8_t ids[2][6][AC_JOB_COMMAND_ID_BYTES];
 	play((const uint32_t[]){0, 1, 2}, ids[0]);
 	play((const uint32_t[]){2, 1, 0}, ids[1]);
 	assert_memory_equal(ids[0], ids[1], sizeof(ids[0]));
 	for (uint32_t i = 1; i < 6; i++) {
-		assert_memory_not_equal(ids[0][i - 1], ids[0][i], AC_ORDER_ID);
+		assert_memory_not_equal(ids[0][i - 1], ids[0][i], AC_JOB_COMMAND_ID_BYTES);
 	}
 }
 
@@ -146,42 +146,42 @@ static void numbers_do_not_depend_on_who_answers_first(void **state)
 static void a_log_that_went_on_otherwise_has_other_ids(void **state)
 {
 	(void)state;
-	uint8_t ids[3][6][AC_ORDER_ID];
+	uint8_t ids[3][6][AC_JOB_COMMAND_ID_BYTES];
 	play((const uint32_t[]){0, 1, 2}, ids[0]);
-	deeds.shard_count = 4;
-	deeds.parting_count = 1;
-	deeds.partings = calloc(4, sizeof(*deeds.partings));
-	assert_non_null(deeds.partings);
-	deeds.partings[3] = 17; /* the event stands there: it was kept */
+	jobs.shard_count = 4;
+	jobs.fork_count = 1;
+	jobs.fork_points = calloc(4, sizeof(*jobs.fork_points));
+	assert_non_null(jobs.fork_points);
+	jobs.fork_points[3] = 17; /* the event stands there: it was kept */
 	play((const uint32_t[]){0, 1, 2}, ids[1]);
 	assert_memory_equal(ids[0], ids[1], sizeof(ids[0]));
-	deeds.partings[3] = 16;
+	jobs.fork_points[3] = 16;
 	play((const uint32_t[]){0, 1, 2}, ids[2]);
 	for (uint32_t i = 0; i < 6; i++) {
-		assert_memory_not_equal(ids[0][i], ids[2][i], AC_ORDER_ID);
+		assert_memory_not_equal(ids[0][i], ids[2][i], AC_JOB_COMMAND_ID_BYTES);
 	}
 }
 
-static void an_event_without_orders_is_no_deed(void **state)
+static void an_event_without_orders_is_no_job(void **state)
 {
 	(void)state;
-	struct ac_deed *deed = NULL;
+	struct ac_job *job = NULL;
 	wanted = 0;
-	assert_err(ac_deed_react(&deeds, &opened, &deed, NULL), RT_OK);
-	assert_null(deed);
+	assert_err(ac_job_react(&jobs, &opened, &job, NULL), RT_OK);
+	assert_null(job);
 }
 
 static void orders_nothing_when_it_orders_too_much(void **state)
 {
 	(void)state;
-	struct ac_deed *deed = NULL;
+	struct ac_job *job = NULL;
 	struct rt_errinfo info = {0};
-	wanted = AC_ORDERS_MAX + 1;
-	assert_err(ac_deed_react(&deeds, &opened, &deed, &info), RT_E_INVAL);
+	wanted = AC_JOB_COMMANDS_MAX + 1;
+	assert_err(ac_job_react(&jobs, &opened, &job, &info), RT_E_INVAL);
 	assert_string_equal(info.text,
 		"account/a event 1 (AccountOpened): more than 1000 orders for one event");
-	assert_int_equal(deeds.fresh.count, 0);
-	ac_deed_free(deed);
+	assert_int_equal(jobs.fresh.count, 0);
+	ac_job_free(job);
 }
 
 int main(void)
@@ -191,8 +191,7 @@ int main(void)
 			numbers_do_not_depend_on_who_answers_first, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_log_that_went_on_otherwise_has_other_ids, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-			an_event_without_orders_is_no_deed, setup, teardown),
+		cmocka_unit_test_setup_teardown(an_event_without_orders_is_no_job, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			orders_nothing_when_it_orders_too_much, setup, teardown),
 	};
