@@ -72,8 +72,18 @@ static void loop_arm_wakeup(struct rt_thread *thread)
 		&thread->loop.wakeup, loop_on_wakeup, next_ms > now_ms ? next_ms - now_ms : 0, 0);
 }
 
+static bool loop_must_exit(const struct rt_thread *thread)
+{
+	return atomic_load_explicit(&thread->system->stopping, memory_order_relaxed) ==
+	       RT_STOP_EXIT;
+}
+
 static void loop_park(struct rt_thread *thread)
 {
+	/* The last slice may have consumed the notification of rt_system_stop. No other will come. */
+	if (loop_must_exit(thread)) {
+		return;
+	}
 	loop_arm_wakeup(thread);
 	/* The epoch is raised before the thread is marked as parked, so that rt_system_stop can tell
 	 * one long sleep from two sleeps with work in between. */
@@ -96,7 +106,7 @@ static void loop_park(struct rt_thread *thread)
 static void loop_on_idle(uv_idle_t *handle)
 {
 	struct rt_thread *thread = handle->data;
-	if (atomic_load_explicit(&thread->system->stopping, memory_order_relaxed) == RT_STOP_EXIT) {
+	if (loop_must_exit(thread)) {
 		(void)uv_idle_stop(&thread->loop.idle);
 		uv_stop(&thread->loop.uv);
 		return;

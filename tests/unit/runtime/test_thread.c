@@ -93,6 +93,61 @@ static void the_hook_ends_some_rounds_at_once(void **state)
 	rt_system_free(system);
 }
 
+/* ---- stopping ---- */
+
+uint64_t __real_uv_hrtime(void);
+uint64_t __wrap_uv_hrtime(void);
+int __real_uv_thread_join(uv_thread_t *handle);
+int __wrap_uv_thread_join(uv_thread_t *handle);
+
+static bool racing; /* only changed while no rt_thread runs */
+static uv_sem_t in_post, joining;
+
+/* In the race a thread's slice never runs out of time, and rt_system_stop never waits for idleness. */
+uint64_t __wrap_uv_hrtime(void)
+{
+	static uint64_t now_ns;
+	if (!racing) {
+		return __real_uv_hrtime();
+	}
+	return rt_thread_self() != NULL ? 0 : (now_ns += UINT64_C(10000000000));
+}
+
+int __wrap_uv_thread_join(uv_thread_t *handle)
+{
+	if (racing) {
+		uv_sem_post(&joining);
+	}
+	return __real_uv_thread_join(handle);
+}
+
+static void wait_for_the_join(struct rt_thread *thread, struct rt_post *post)
+{
+	(void)thread;
+	(void)post;
+	uv_sem_post(&in_post);
+	uv_sem_wait(&joining);
+}
+
+/* A thread that parked after such a slice would never be woken, and the join would hang. */
+static void a_thread_exits_if_the_request_arrives_during_a_slice(void **state)
+{
+	(void)state;
+	struct rt_system *system = new_system((struct rt_system_options){.threads = 1});
+	struct rt_post post = {.run = wait_for_the_join};
+	uv_sem_init(&in_post, 0);
+	uv_sem_init(&joining, 0);
+	racing = true;
+	rt_thread_post(rt_system_thread(system, 0), &post);
+	start(system);
+	uv_sem_wait(&in_post);
+	rt_system_stop(system);
+	racing = false;
+	rt_system_free(system);
+	uv_sem_destroy(&in_post);
+	uv_sem_destroy(&joining);
+}
+
 /* ---- timers ---- */
 
 #define TIMERS 500
@@ -235,6 +290,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(runs_posts_in_order_and_chains_whole),
 		cmocka_unit_test(the_hook_ends_some_rounds_at_once),
+		cmocka_unit_test(a_thread_exits_if_the_request_arrives_during_a_slice),
 		cmocka_unit_test(fires_timers_once_and_in_order),
 		cmocka_unit_test(stop_waits_until_the_mailboxes_are_empty),
 		cmocka_unit_test(a_push_from_a_descriptor_callback_unparks_the_thread),
