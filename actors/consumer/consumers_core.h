@@ -6,8 +6,8 @@
  *   claims.c      the registry: who has a name, the order of releases, loading and saving
  *   session.c     Join, Poll and Report; leases; which worker gets which shard
  *   stream.c      reads the feed ahead into a queue for each shard
- *   readers.c     keeps an event from a release that would misread it
- *   start.c       finds the position of "now" or of a time
+ *   event_readers.c     keeps an event from a release that would misread it
+ *   start_position.c       finds the position of "now" or of a time
  *   process.c     delivers events to process managers
  *   progress.c    a process manager's entity process/NAME
  *   finished.c    the events that it has finished behind one that is stuck
@@ -150,7 +150,7 @@ struct ac_consumer_session {
 	struct ac_selection selection;
 	uint32_t release; /* its number */
 
-	/* readers.c */
+	/* event_readers.c */
 	struct ac_event_reader
 		*readers; /* one for each of join->reads; without a type: unchecked */
 	uint64_t reads_hash;
@@ -311,7 +311,7 @@ struct ac_consumers {
 		uint64_t reading,
 			known; /* meta offsets: of that request, and that the copy includes */
 		uint64_t retry_ms;
-	} catalog; /* readers.c */
+	} catalog; /* event_readers.c */
 };
 
 static inline uint64_t ac_consumers_now_ms(const struct ac_consumers *host)
@@ -452,7 +452,7 @@ void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offse
 /* "order/17 event 3 (Placed)" */
 void ac_pending_label(const struct ac_pending *pending, char out[AC_CONSUMER_LABEL]);
 
-/* ---- readers.c ---- */
+/* ---- event_readers.c ---- */
 /* Sets `reads` and `ignored` of the Join's release. The caller frees `ignored`. */
 void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__Release *release);
 /* Returns false, with the call failed, if a declaration cannot be parsed. */
@@ -467,7 +467,7 @@ bool ac_readers_admit(struct ac_consumer_session *session, struct ac_pending *pe
 /* The name of a type whose events the session's release may misread after a rollback, or NULL. */
 const char *ac_readers_outdated_type(struct ac_consumer_session *session);
 
-/* ---- start.c ---- */
+/* ---- start_position.c ---- */
 /* Looks for the position before the first events of that time; 0: for the end of the feed. */
 struct ac_start *ac_start_new(struct ac_consumer *consumer, uint64_t time_ms);
 /* Goes on, and wakes the consumer after each read. Returns an offset for each shard, or NULL. */
