@@ -19,10 +19,10 @@ static bool causes_is_lacking(const struct ac_consumer *consumer, struct pr_shar
 	return cause.offset > causes_reached(&consumer->shards[cause.shard]);
 }
 
-static void causes_give_up(const struct ac_consumer *consumer, struct ac_pending *pending)
+static void causes_give_up(const struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	char label[AC_CONSUMER_LABEL];
-	ac_pending_label(pending, label);
+	ac_queued_event_label(pending, label);
 	rt_log(RT_LOG_WARN, "consumer", "projection %s gets %s without its missing cause %u:%llu",
 		consumer->entry->name, label, pending->projection.awaited.shard,
 		(unsigned long long)pending->projection.awaited.offset);
@@ -32,7 +32,7 @@ static void causes_give_up(const struct ac_consumer *consumer, struct ac_pending
 
 /* Has the awaited cause been looked for long enough? If it was not read yet, that is seen to. */
 static bool causes_is_missing(
-	struct ac_consumer *consumer, const struct ac_pending *pending, uint32_t wait_ms)
+	struct ac_consumer *consumer, const struct ac_queued_event *pending, uint32_t wait_ms)
 {
 	struct pr_shard_offset cause = pending->projection.awaited;
 	const struct ac_consumer_shard *shard = &consumer->shards[cause.shard];
@@ -54,7 +54,7 @@ static bool causes_is_missing(
 	return false;
 }
 
-bool ac_causes_met(struct ac_consumer *consumer, struct ac_pending *first, uint32_t wait_ms)
+bool ac_causes_met(struct ac_consumer *consumer, struct ac_queued_event *first, uint32_t wait_ms)
 {
 	struct pr_shard_offsets causes;
 	if (first->event.depends_on.size == 0) {
@@ -85,15 +85,15 @@ bool ac_causes_met(struct ac_consumer *consumer, struct ac_pending *first, uint3
 }
 
 /* The shard's first event, if it waits for a cause. */
-static struct ac_pending *causes_waiting_in(const struct ac_consumer *consumer, uint32_t shard)
+static struct ac_queued_event *causes_waiting_in(const struct ac_consumer *consumer, uint32_t shard)
 {
-	struct ac_pending *first = TAILQ_FIRST(&consumer->shards[shard].queue);
+	struct ac_queued_event *first = TAILQ_FIRST(&consumer->shards[shard].queue);
 	return first != NULL && causes_is_lacking(consumer, first->projection.awaited) ? first
 										       : NULL;
 }
 
 static uint64_t causes_distance(
-	const struct ac_consumer *consumer, const struct ac_pending *pending)
+	const struct ac_consumer *consumer, const struct ac_queued_event *pending)
 {
 	struct pr_shard_offset cause = pending->projection.awaited;
 	return cause.offset - ac_consumer_reached(&consumer->shards[cause.shard]);
@@ -101,9 +101,9 @@ static uint64_t causes_distance(
 
 /* A command in the cycle has named its own future. That is the oldest one; within one millisecond, the
  * one whose cause is furthest ahead. */
-static void causes_break(const struct ac_consumer *consumer, struct ac_pending *start)
+static void causes_break(const struct ac_consumer *consumer, struct ac_queued_event *start)
 {
-	struct ac_pending *oldest = start, *pending = start;
+	struct ac_queued_event *oldest = start, *pending = start;
 	while ((pending = causes_waiting_in(consumer, pending->projection.awaited.shard)) !=
 		start) {
 		if (pending->event.time_ms < oldest->event.time_ms ||
@@ -130,7 +130,7 @@ void ac_causes_break_cycles(struct ac_consumer *consumer)
 	/* Each shard waits for at most one other, so a walk that meets its own trail is a cycle. */
 	for (uint32_t walk = 1; walk <= count; walk++) {
 		uint32_t at = walk - 1;
-		struct ac_pending *pending;
+		struct ac_queued_event *pending;
 		while ((pending = causes_waiting_in(consumer, at)) != NULL &&
 			consumer->shards[at].visit == 0) {
 			consumer->shards[at].visit = walk;

@@ -16,7 +16,7 @@ struct ac_consumer_verb {
 	const char *name;
 	uint32_t kind;
 	const ProtobufCMessageDescriptor *payload;
-	bool (*handle)(struct ac_waiter *waiter);
+	bool (*handle)(struct ac_consumer_waiter *waiter);
 };
 
 #define QUERY   TROUPE__KIND__KIND_QUERY
@@ -34,7 +34,7 @@ static const struct ac_consumer_verb verbs[] = {
 	{"Skip", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_skip},
 	{"Continue", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_continue},
 	{"Remove", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_remove},
-	{"Order", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_order}};
+	{"Order", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_action}};
 
 /* ---- answers and texts ---- */
 
@@ -147,10 +147,10 @@ struct ac_consumer *ac_consumers_find_process(struct ac_consumers *host, const c
 
 /* ---- calls ---- */
 
-static void waiter_finish(struct ac_waiter *waiter)
+static void waiter_finish(struct ac_consumer_waiter *waiter)
 {
 	if (waiter->session != NULL) {
-		waiter->session->order = NULL;
+		waiter->session->action = NULL;
 	}
 	ac_request_cancel(&waiter->request);
 	if (waiter->call != NULL) {
@@ -162,7 +162,7 @@ static void waiter_finish(struct ac_waiter *waiter)
 }
 
 /* A command that has begun may still take effect. */
-static void waiter_give_up(struct ac_waiter *waiter, const char *why)
+static void waiter_give_up(struct ac_consumer_waiter *waiter, const char *why)
 {
 	bool begun = waiter->verb->kind == COMMAND && waiter->stage > 0;
 	(void)ac_consumers_fail(waiter->call,
@@ -171,7 +171,7 @@ static void waiter_give_up(struct ac_waiter *waiter, const char *why)
 }
 
 /* Returns false while the call has to wait. */
-static bool waiter_try(struct ac_waiter *waiter)
+static bool waiter_try(struct ac_consumer_waiter *waiter)
 {
 	if (waiter->finished || (waiter->host->loaded && waiter->verb->handle(waiter))) {
 		return true;
@@ -179,7 +179,7 @@ static bool waiter_try(struct ac_waiter *waiter)
 	if (ac_consumers_now_ms(waiter->host) < waiter->deadline_ms) {
 		return false;
 	}
-	waiter_give_up(waiter, waiter->verb->handle == ac_consumer_order
+	waiter_give_up(waiter, waiter->verb->handle == ac_consumer_action
 				       ? "no worker has answered in time"
 				       : "the cluster has not answered in time");
 	return true;
@@ -234,8 +234,8 @@ void ac_consumers_call(struct ac_consumers *host, struct ac_call *call)
 		return;
 	}
 	uint64_t now = ac_consumers_now_ms(host);
-	struct ac_waiter *waiter = RT_MUST(malloc(sizeof(*waiter)));
-	*waiter = (struct ac_waiter){.call = call,
+	struct ac_consumer_waiter *waiter = RT_MUST(malloc(sizeof(*waiter)));
+	*waiter = (struct ac_consumer_waiter){.call = call,
 		.verb = verb,
 		.message = message,
 		.host = host,
@@ -284,7 +284,7 @@ static void consumers_loop(struct rt_thread *thread, struct rt_post *post)
 			consumers_run_one(consumer);
 		}
 	}
-	for (struct ac_waiter *waiter = TAILQ_FIRST(&host->waiters), *next; waiter != NULL;
+	for (struct ac_consumer_waiter *waiter = TAILQ_FIRST(&host->waiters), *next; waiter != NULL;
 		waiter = next) {
 		next = TAILQ_NEXT(waiter, in_host);
 		if (waiter_try(waiter)) {
@@ -366,7 +366,7 @@ void ac_consumers_lead(struct ac_consumers *host)
 void ac_consumers_leave(struct ac_consumers *host)
 {
 	host->leading = false;
-	for (struct ac_waiter *waiter = TAILQ_FIRST(&host->waiters), *next; waiter != NULL;
+	for (struct ac_consumer_waiter *waiter = TAILQ_FIRST(&host->waiters), *next; waiter != NULL;
 		waiter = next) {
 		next = TAILQ_NEXT(waiter, in_host);
 		if (!waiter->finished) {

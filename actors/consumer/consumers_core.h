@@ -18,7 +18,7 @@
  *   operator.c    Pause, Resume, Skip, Continue, Remove and Order
  *
  * Nothing here chains callbacks. An input changes state and calls ac_consumer_wake; the loop then
- * does whatever that state allows. A call that cannot be answered yet waits as a struct ac_waiter,
+ * does whatever that state allows. A call that cannot be answered yet waits as a struct ac_consumer_waiter,
  * and its handler runs again after each pass of the loop.
  */
 #ifndef ACTORS_CONSUMER_CONSUMERS_CORE_H
@@ -53,8 +53,8 @@ struct ac_request;
 struct ac_start;
 
 /* An event that was read and is not finished. */
-struct ac_pending {
-	TAILQ_ENTRY(ac_pending) in_shard;
+struct ac_queued_event {
+	TAILQ_ENTRY(ac_queued_event) in_shard;
 	struct pr_event event; /* views of `bytes` */
 	uint64_t serial;       /* counts the events of its shard */
 	uint32_t size;
@@ -65,10 +65,10 @@ struct ac_pending {
 	uint64_t since_ms; /* of its first delivery; 0: none so far */
 	union {
 		struct {
-			TAILQ_ENTRY(ac_pending) in_list;
-			struct ac_pendings *list;            /* that it is in; NULL: none */
-			struct ac_pending *bucket;           /* of the last event of each entity */
-			struct ac_pending *successor;        /* the next event of its entity */
+			TAILQ_ENTRY(ac_queued_event) in_list;
+			struct ac_queued_events *list;       /* that it is in; NULL: none */
+			struct ac_queued_event *bucket;      /* of the last event of each entity */
+			struct ac_queued_event *successor;   /* the next event of its entity */
 			struct ac_consumer_session *session; /* while it is in flight */
 			struct ac_steps *steps;              /* likewise */
 			uint64_t ticket, hash;
@@ -86,18 +86,18 @@ struct ac_pending {
 	};
 	uint8_t bytes[]; /* as an item of an EventPage */
 };
-TAILQ_HEAD(ac_pendings, ac_pending);
+TAILQ_HEAD(ac_queued_events, ac_queued_event);
 
 /* Which events a worker follows and may read, and their encoding. Owns its bytes. */
 struct ac_selection {
-	struct rt_bytes filter; /* the fields types and tag of a ReadFeed */
-	struct rt_bytes rights; /* consumers.h */
+	struct rt_bytes filter;      /* the fields types and tag of a ReadFeed */
+	struct rt_bytes permissions; /* consumers.h */
 	bool json;
 };
 
 struct ac_consumer_shard {
 	/* stream.c */
-	struct ac_pendings queue;
+	struct ac_queued_events queue;
 	uint64_t read;         /* all events up to here are queued or finished */
 	uint64_t serial;       /* of the next event */
 	uint64_t exhausted_ms; /* Unix: a read that began then found the end of the log */
@@ -107,7 +107,7 @@ struct ac_consumer_shard {
 	uint64_t stored; /* in process/NAME, or in the projection's database */
 	uint64_t origin; /* the stream begins here after a rewind */
 
-	struct ac_pendings ready; /* process.c: events that may be delivered */
+	struct ac_queued_events ready; /* process.c: events that may be delivered */
 
 	/* finished.c */
 	Troupe__Consumer__Finished *finished;
@@ -116,7 +116,7 @@ struct ac_consumer_shard {
 
 	/* projection.c */
 	struct ac_consumer_session *busy; /* whose delivery includes it */
-	struct ac_pending *cursor;        /* while that is built: the first event not in it */
+	struct ac_queued_event *cursor;   /* while that is built: the first event not in it */
 	bool building;
 	uint64_t to, goal;
 	uint32_t stored_mark, to_mark;
@@ -125,8 +125,8 @@ struct ac_consumer_shard {
 
 struct ac_stream {
 	struct ac_selection selection;
-	struct ac_permission *rights; /* of the selection */
-	uint32_t right_count;
+	struct ac_permission *permissions; /* of the selection */
+	uint32_t permission_count;
 	bool open;
 	struct ac_request *request;
 	bool long_poll;
@@ -163,17 +163,17 @@ struct ac_consumer_session {
 	uint64_t poll_until_ms, lease_until_ms;
 	struct rt_bytes work; /* the last Work with a number, until a Poll confirms it */
 	uint64_t number;
-	struct ac_waiter *order;
-	uint64_t order_ticket; /* 0: the order was not sent yet */
-	uint32_t share;        /* among consumer->owners, from 1; 0: it stands by */
-	uint32_t turn;         /* the shard with which its next Work begins */
+	struct ac_consumer_waiter *action;
+	uint64_t action_ticket; /* 0: the order was not sent yet */
+	uint32_t share;         /* among consumer->owners, from 1; 0: it stands by */
+	uint32_t turn;          /* the shard with which its next Work begins */
 
 	/* Events in flight: a process manager's by ticket, with gaps; a projection's in order. */
-	struct ac_pending **flight;
+	struct ac_queued_event **flight;
 	size_t flight_count, flight_cap, flight_bytes;
 
 	/* process.c */
-	struct ac_pendings retries; /* failed events that this worker is to try */
+	struct ac_queued_events retries; /* failed events that this worker is to try */
 	uint32_t next_slot;
 
 	/* projection.c */
@@ -192,7 +192,7 @@ struct ac_consumer_kind {
 	/* Does what is due, apart from deliveries. */
 	void (*run)(struct ac_consumer *consumer);
 	/* The stream has queued an event. */
-	void (*added)(struct ac_consumer *consumer, struct ac_pending *pending);
+	void (*added)(struct ac_consumer *consumer, struct ac_queued_event *pending);
 	/* Forgets all about queued events, which the stream drops next, and sets each `origin`. */
 	void (*rewind)(struct ac_consumer *consumer);
 	/* Appends packed deliveries, as fields of a Work. */
@@ -240,8 +240,8 @@ struct ac_consumer {
 	struct {
 		Troupe__Process__Progress *progress; /* as last read */
 		struct ac_request *request;          /* reads or writes it */
-		struct ac_pending **entities;        /* the last event of each, by hash */
-		struct ac_pendings failed;           /* that wait for their retry */
+		struct ac_queued_event **entities;   /* the last event of each, by hash */
+		struct ac_queued_events failed;      /* that wait for their retry */
 		uint64_t retry_ms;                   /* the first of them is due then */
 		uint64_t read_ms, save_ms;           /* neither happens before */
 		uint64_t foreign_ms; /* when a worker without a session last saved progress */
@@ -263,8 +263,8 @@ struct ac_consumer {
 };
 
 /* A call that is not answered yet. */
-struct ac_waiter {
-	TAILQ_ENTRY(ac_waiter) in_host;
+struct ac_consumer_waiter {
+	TAILQ_ENTRY(ac_consumer_waiter) in_host;
 	struct ac_call *call; /* NULL: the handler has passed it on */
 	const struct ac_consumer_verb *verb;
 	void *message; /* the payload; NULL: the handler has taken it */
@@ -294,7 +294,7 @@ struct ac_consumers {
 
 	TAILQ_HEAD(, ac_consumer) consumers;
 	uint32_t consumer_count;
-	TAILQ_HEAD(, ac_waiter) waiters;
+	TAILQ_HEAD(, ac_consumer_waiter) waiters;
 	uint32_t waiter_count;
 	uint64_t queued_bytes;   /* of all streams */
 	uint64_t tickets, calls; /* so far */
@@ -324,7 +324,7 @@ static inline uint32_t ac_consumer_shard_count(const struct ac_consumer *consume
 	return consumer->host->options.shard_count;
 }
 
-static inline void ac_consumer_hear(struct ac_consumer *consumer)
+static inline void ac_consumer_touch(struct ac_consumer *consumer)
 {
 	consumer->heard = consumer->host->calls;
 	consumer->heard_ms = ac_consumers_now_ms(consumer->host);
@@ -339,7 +339,7 @@ static inline bool ac_consumer_is_listed(const struct ac_consumer *consumer)
 /* Every event of the shard up to this offset is finished. */
 static inline uint64_t ac_consumer_reached(const struct ac_consumer_shard *shard)
 {
-	const struct ac_pending *first = TAILQ_FIRST(&shard->queue);
+	const struct ac_queued_event *first = TAILQ_FIRST(&shard->queue);
 	return first != NULL ? first->event.offset - 1 : shard->read;
 }
 
@@ -417,11 +417,12 @@ void ac_claims_forget_replaced(struct ac_consumer *consumer);
 
 /* ---- session.c ---- */
 /* Handlers of calls, here and below, return false while the call has to wait. */
-bool ac_consumer_join(struct ac_waiter *waiter);
-bool ac_consumer_poll(struct ac_waiter *waiter);
-bool ac_consumer_report(struct ac_waiter *waiter);
+bool ac_consumer_join(struct ac_consumer_waiter *waiter);
+bool ac_consumer_poll(struct ac_consumer_waiter *waiter);
+bool ac_consumer_report(struct ac_consumer_waiter *waiter);
 /* NULL: it has ended or is not this caller's, and the call has failed. */
-struct ac_consumer_session *ac_consumer_session_find(struct ac_waiter *waiter, uint64_t id);
+struct ac_consumer_session *ac_consumer_session_find(
+	struct ac_consumer_waiter *waiter, uint64_t id);
 void ac_consumer_session_end(struct ac_consumer_session *session, const char *why);
 /* Is a of a newer release than b? */
 bool ac_consumer_session_is_newer(
@@ -435,7 +436,7 @@ void ac_consumer_work_item(struct pr_buffer *work, unsigned number, size_t size)
 
 /* ---- stream.c ---- */
 void ac_selection_init(struct ac_selection *selection, char **types, size_t type_count, char *tag,
-	struct rt_bytes rights, bool json);
+	struct rt_bytes permissions, bool json);
 void ac_selection_done(struct ac_selection *selection);
 bool ac_selection_equal(const struct ac_selection *a, const struct ac_selection *b);
 /* Begins at the `origin` of each shard. The stream is closed. */
@@ -446,11 +447,11 @@ void ac_stream_close(struct ac_consumer *consumer);
 void ac_stream_run(struct ac_consumer *consumer);
 /* Someone waits for `read` to move: the next read is soon, and does not wait for an event. */
 void ac_stream_hurry(struct ac_consumer *consumer);
-void ac_stream_remove(struct ac_consumer *consumer, struct ac_pending *pending);
+void ac_stream_remove(struct ac_consumer *consumer, struct ac_queued_event *pending);
 /* Events up to the offset are not queued from now on. */
 void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offset, uint32_t mark);
 /* "order/17 event 3 (Placed)" */
-void ac_pending_label(const struct ac_pending *pending, char out[AC_CONSUMER_LABEL]);
+void ac_queued_event_label(const struct ac_queued_event *pending, char out[AC_CONSUMER_LABEL]);
 
 /* ---- event_readers.c ---- */
 /* Sets `reads` and `ignored` of the Join's release. The caller frees `ignored`. */
@@ -463,7 +464,7 @@ void ac_readers_done(struct ac_consumer_session *session);
  * wakes the consumer afterwards. */
 bool ac_readers_are_ready(struct ac_consumer *consumer);
 /* False: the session must not get the event. pending->error says why. */
-bool ac_readers_admit(struct ac_consumer_session *session, struct ac_pending *pending);
+bool ac_readers_admit(struct ac_consumer_session *session, struct ac_queued_event *pending);
 /* The name of a type whose events the session's release may misread after a rollback, or NULL. */
 const char *ac_readers_outdated_type(struct ac_consumer_session *session);
 
@@ -475,8 +476,8 @@ const uint64_t *ac_start_run(struct ac_start *start);
 void ac_start_free(struct ac_start **start); /* *start is NULL afterwards, and may be before */
 
 /* ---- process.c ---- */
-bool ac_consumer_step(struct ac_waiter *waiter);
-bool ac_consumer_record(struct ac_waiter *waiter);
+bool ac_consumer_step(struct ac_consumer_waiter *waiter);
+bool ac_consumer_record(struct ac_consumer_waiter *waiter);
 /* Failed events are due now: those at the place, or all if it is NULL. */
 void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_shard_offset *place);
 /* Drops the events that the progress, just read, shows to be finished elsewhere or skipped. */
@@ -497,20 +498,20 @@ bool ac_finished_has(const struct ac_consumer *consumer, const struct pr_event *
 
 /* ---- projection.c ---- */
 /* The tables are at this position, says a worker with this Join. */
-void ac_consumer_projection_place(
+void ac_consumer_projection_set_position(
 	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position);
 /* The failing event is parked with its next delivery. */
-void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_pending *pending);
+void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_event *pending);
 
 /* ---- causes.c ---- */
 /* Are the causes of the record that begins with this event applied, or in the delivery that is being
  * built? Gives up those that do not exist after wait_ms. */
-bool ac_causes_met(struct ac_consumer *consumer, struct ac_pending *first, uint32_t wait_ms);
+bool ac_causes_met(struct ac_consumer *consumer, struct ac_queued_event *first, uint32_t wait_ms);
 /* If shards wait for each other in a circle, the oldest event in it gives up its cause. */
 void ac_causes_break_cycles(struct ac_consumer *consumer);
 
 /* ---- wait.c ---- */
-bool ac_consumer_wait(struct ac_waiter *waiter);
+bool ac_consumer_wait(struct ac_consumer_waiter *waiter);
 /* The process manager of that name that the nodes run themselves, or NULL. */
 const struct troupe_process *ac_consumers_in_node(
 	const struct ac_consumers *host, const char *name);
@@ -518,20 +519,21 @@ const struct troupe_process *ac_consumers_in_node(
 /* ---- listing.c ---- */
 void ac_consumer_update_state(struct ac_consumer *consumer);
 /* The oldest event that fails or, if none does, that stalls. NULL: there is none. */
-struct ac_pending *ac_consumer_stopped_at(const struct ac_consumer *consumer);
+struct ac_queued_event *ac_consumer_stopped_at(const struct ac_consumer *consumer);
 /* Answers with the consumers of the call's name and kind. */
-bool ac_consumer_list(struct ac_waiter *waiter);
-bool ac_consumer_is_asked(const struct ac_consumer *consumer, const struct ac_waiter *waiter);
+bool ac_consumer_list(struct ac_consumer_waiter *waiter);
+bool ac_consumer_is_asked(
+	const struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter);
 
 /* ---- operator.c ---- */
-bool ac_consumer_pause(struct ac_waiter *waiter);
-bool ac_consumer_resume(struct ac_waiter *waiter);
-bool ac_consumer_skip(struct ac_waiter *waiter);
-bool ac_consumer_continue(struct ac_waiter *waiter);
-bool ac_consumer_remove(struct ac_waiter *waiter);
-bool ac_consumer_order(struct ac_waiter *waiter);
+bool ac_consumer_pause(struct ac_consumer_waiter *waiter);
+bool ac_consumer_resume(struct ac_consumer_waiter *waiter);
+bool ac_consumer_skip(struct ac_consumer_waiter *waiter);
+bool ac_consumer_continue(struct ac_consumer_waiter *waiter);
+bool ac_consumer_remove(struct ac_consumer_waiter *waiter);
+bool ac_consumer_action(struct ac_consumer_waiter *waiter);
 /* The session's order has this result; NULL: the session ends without one. */
-void ac_consumer_order_end(
+void ac_consumer_action_end(
 	struct ac_consumer_session *session, const Troupe__Consumers__Result *result);
 
 #endif

@@ -196,7 +196,7 @@ static void readers_warn(struct ac_consumer_session *session, const struct ac_me
 	pr_buffer_clear(&text);
 }
 
-static void readers_hold_back(struct ac_consumer_session *session, struct ac_pending *pending,
+static void readers_hold_back(struct ac_consumer_session *session, struct ac_queued_event *pending,
 	const struct ac_message *event, const struct ac_fit *fit)
 {
 	struct pr_buffer text = {0};
@@ -208,7 +208,7 @@ static void readers_hold_back(struct ac_consumer_session *session, struct ac_pen
 	pr_buffer_clear(&text);
 	if (!session->held_back) {
 		char label[AC_CONSUMER_LABEL];
-		ac_pending_label(pending, label);
+		ac_queued_event_label(pending, label);
 		pr_buffer_printf(&text, "stops at %u:%llu, %s: %s", pending->event.shard,
 			(unsigned long long)pending->event.offset, label, pending->error);
 		ac_consumers_keep_text(&session->warning, rt_bytes_of(text.data, text.size));
@@ -223,7 +223,7 @@ static bool readers_is_of(const struct ac_event_reader *reader, struct rt_bytes 
 	       rt_bytes_equal(rt_bytes_str(ac_type_aggregate(reader->type)->name), type);
 }
 
-bool ac_readers_admit(struct ac_consumer_session *session, struct ac_pending *pending)
+bool ac_readers_admit(struct ac_consumer_session *session, struct ac_queued_event *pending)
 {
 	const Troupe__Consumers__Join *join = session->join;
 	size_t index = 0;

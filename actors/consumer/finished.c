@@ -86,7 +86,7 @@ static void finished_saved(void *owner, const struct ac_call *call)
 static void finished_put(struct ac_consumer *consumer, uint32_t index)
 {
 	struct ac_consumer_shard *shard = &consumer->shards[index];
-	const struct ac_pending *pending = TAILQ_FIRST(&shard->queue);
+	const struct ac_queued_event *pending = TAILQ_FIRST(&shard->queue);
 	Troupe__Consumer__Finished finished = TROUPE__CONSUMER__FINISHED__INIT;
 	finished.name = consumer->entry->name;
 	finished.shard = index;
@@ -116,7 +116,7 @@ void ac_finished_save(struct ac_consumer *consumer)
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		struct ac_consumer_shard *shard = &consumer->shards[i];
-		const struct ac_pending *first = TAILQ_FIRST(&shard->queue);
+		const struct ac_queued_event *first = TAILQ_FIRST(&shard->queue);
 		/* Until the stream is past the old row, a new one would know less. */
 		if (shard->overtaken && first != NULL && first->since_ms != 0 &&
 			now >= first->since_ms + STUCK_MS && now >= shard->finished_ms &&

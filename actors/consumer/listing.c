@@ -9,18 +9,19 @@
 #define ALL        "all"
 #define PLACE_TEXT 32u
 
-static bool listing_stalls(const struct ac_consumer *consumer, const struct ac_pending *pending)
+static bool listing_stalls(
+	const struct ac_consumer *consumer, const struct ac_queued_event *pending)
 {
 	return pending != NULL && pending->since_ms != 0 &&
 	       ac_consumers_now_ms(consumer->host) - pending->since_ms >= AC_CONSUMER_STALL_MS;
 }
 
 /* Of the first events of the shards, the one whose delivery began longest ago, if that stalls. */
-static struct ac_pending *listing_stalled_event(const struct ac_consumer *consumer)
+static struct ac_queued_event *listing_stalled_event(const struct ac_consumer *consumer)
 {
-	struct ac_pending *oldest = NULL;
+	struct ac_queued_event *oldest = NULL;
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
-		struct ac_pending *first = TAILQ_FIRST(&consumer->shards[i].queue);
+		struct ac_queued_event *first = TAILQ_FIRST(&consumer->shards[i].queue);
 		if (listing_stalls(consumer, first) &&
 			(oldest == NULL || first->since_ms < oldest->since_ms)) {
 			oldest = first;
@@ -29,11 +30,11 @@ static struct ac_pending *listing_stalled_event(const struct ac_consumer *consum
 	return oldest;
 }
 
-struct ac_pending *ac_consumer_stopped_at(const struct ac_consumer *consumer)
+struct ac_queued_event *ac_consumer_stopped_at(const struct ac_consumer *consumer)
 {
-	struct ac_pending *oldest = NULL;
+	struct ac_queued_event *oldest = NULL;
 	for (uint32_t i = 0; consumer->failing > 0 && i < ac_consumer_shard_count(consumer); i++) {
-		struct ac_pending *pending = TAILQ_FIRST(&consumer->shards[i].queue);
+		struct ac_queued_event *pending = TAILQ_FIRST(&consumer->shards[i].queue);
 		while (pending != NULL &&
 			(pending->failures == 0 ||
 				(consumer->entry->projection && pending->projection.park))) {
@@ -51,7 +52,7 @@ static uint64_t listing_lag_ms(const struct ac_consumer *consumer)
 {
 	uint64_t now = rt_clock_wall_ms(), oldest = now;
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
-		const struct ac_pending *first = TAILQ_FIRST(&consumer->shards[i].queue);
+		const struct ac_queued_event *first = TAILQ_FIRST(&consumer->shards[i].queue);
 		oldest = first != NULL && first->event.time_ms < oldest ? first->event.time_ms
 									: oldest;
 	}
@@ -159,14 +160,14 @@ static char *listing_position(const struct ac_consumer *consumer, struct rt_aren
 static void listing_add_stop(const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out,
 	struct rt_arena *arena)
 {
-	const struct ac_pending *pending = ac_consumer_stopped_at(consumer);
+	const struct ac_queued_event *pending = ac_consumer_stopped_at(consumer);
 	out->error = consumer->error != NULL ? consumer->error : out->error;
 	if (pending != NULL) {
 		out->stopped_at = listing_alloc(arena, PLACE_TEXT);
 		out->stopped_event = listing_alloc(arena, AC_CONSUMER_LABEL);
 		(void)snprintf(out->stopped_at, PLACE_TEXT, "%u:%llu", pending->event.shard,
 			(unsigned long long)pending->event.offset);
-		ac_pending_label(pending, out->stopped_event);
+		ac_queued_event_label(pending, out->stopped_event);
 		out->differs = !consumer->entry->projection && pending->process.differs;
 		out->error = pending->error != NULL ? pending->error : out->error;
 	}
@@ -203,7 +204,8 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 	return out;
 }
 
-bool ac_consumer_is_asked(const struct ac_consumer *consumer, const struct ac_waiter *waiter)
+bool ac_consumer_is_asked(
+	const struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	bool all =
@@ -214,7 +216,7 @@ bool ac_consumer_is_asked(const struct ac_consumer *consumer, const struct ac_wa
 	       (ask->database[0] == '\0' || strcmp(ask->database, consumer->entry->database) == 0);
 }
 
-bool ac_consumer_list(struct ac_waiter *waiter)
+bool ac_consumer_list(struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumers *host = waiter->host;
 	Troupe__Consumers__Consumer *all[AC_CONSUMERS_MAX];

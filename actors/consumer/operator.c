@@ -4,7 +4,7 @@
 
 /* The first consumer that the call names, from `consumer` on; NULL: there is none. */
 static struct ac_consumer *operator_next(
-	const struct ac_waiter *waiter, struct ac_consumer *consumer)
+	const struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
 	while (consumer != NULL && !ac_consumer_is_asked(consumer, waiter)) {
 		consumer = TAILQ_NEXT(consumer, in_host);
@@ -12,18 +12,18 @@ static struct ac_consumer *operator_next(
 	return consumer;
 }
 
-static struct ac_consumer *operator_first(const struct ac_waiter *waiter)
+static struct ac_consumer *operator_first(const struct ac_consumer_waiter *waiter)
 {
 	return operator_next(waiter, TAILQ_FIRST(&waiter->host->consumers));
 }
 
 static struct ac_consumer *operator_after(
-	const struct ac_waiter *waiter, struct ac_consumer *consumer)
+	const struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
 	return operator_next(waiter, TAILQ_NEXT(consumer, in_host));
 }
 
-static bool operator_fail_unknown(const struct ac_waiter *waiter)
+static bool operator_fail_unknown(const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
@@ -34,7 +34,7 @@ static bool operator_fail_unknown(const struct ac_waiter *waiter)
 		waiter->name, ask->database[0] != '\0' ? " of the database " : "", ask->database);
 }
 
-static bool operator_list_when_saved(struct ac_waiter *waiter)
+static bool operator_list_when_saved(struct ac_consumer_waiter *waiter)
 {
 	waiter->stage = 1;
 	return ac_claims_are_saved(waiter->host) && ac_consumer_list(waiter);
@@ -42,7 +42,7 @@ static bool operator_list_when_saved(struct ac_waiter *waiter)
 
 /* ---- Pause, Resume and Remove ---- */
 
-static bool operator_set_paused(struct ac_waiter *waiter, bool paused)
+static bool operator_set_paused(struct ac_consumer_waiter *waiter, bool paused)
 {
 	struct ac_consumer *consumer = operator_first(waiter);
 	if (waiter->stage == 0 && consumer == NULL) {
@@ -58,17 +58,17 @@ static bool operator_set_paused(struct ac_waiter *waiter, bool paused)
 	return operator_list_when_saved(waiter);
 }
 
-bool ac_consumer_pause(struct ac_waiter *waiter)
+bool ac_consumer_pause(struct ac_consumer_waiter *waiter)
 {
 	return operator_set_paused(waiter, true);
 }
 
-bool ac_consumer_resume(struct ac_waiter *waiter)
+bool ac_consumer_resume(struct ac_consumer_waiter *waiter)
 {
 	return operator_set_paused(waiter, false);
 }
 
-bool ac_consumer_remove(struct ac_waiter *waiter)
+bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 {
 	const struct ac_consumer_session *session = NULL;
 	bool removed = waiter->stage > 0;
@@ -97,13 +97,13 @@ bool ac_consumer_remove(struct ac_waiter *waiter)
 
 /* The place that the call names or, if it names none, at which the consumer has stopped. Returns
  * false, with the call failed, if there is neither. */
-static bool operator_place_of(const struct ac_waiter *waiter, const struct ac_consumer *consumer,
-	struct pr_shard_offset *out)
+static bool operator_place_of(const struct ac_consumer_waiter *waiter,
+	const struct ac_consumer *consumer, struct pr_shard_offset *out)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct pr_shard_offsets places;
 	if (ask->position[0] == '\0') {
-		const struct ac_pending *pending =
+		const struct ac_queued_event *pending =
 			consumer != NULL ? ac_consumer_stopped_at(consumer) : NULL;
 		if (pending == NULL) {
 			return !ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
@@ -127,9 +127,9 @@ static bool operator_place_of(const struct ac_waiter *waiter, const struct ac_co
 /* Parks the failing event at the place, or the oldest one. Returns whether there was one. */
 static bool operator_park(struct ac_consumer *consumer, const struct pr_shard_offset *place)
 {
-	struct ac_pending *pending = place != NULL
-					     ? TAILQ_FIRST(&consumer->shards[place->shard].queue)
-					     : ac_consumer_stopped_at(consumer);
+	struct ac_queued_event *pending =
+		place != NULL ? TAILQ_FIRST(&consumer->shards[place->shard].queue)
+			      : ac_consumer_stopped_at(consumer);
 	for (; pending != NULL; pending = TAILQ_NEXT(pending, in_shard)) {
 		if (pending->failures > 0 && !pending->projection.park &&
 			(place == NULL || pending->event.offset == place->offset)) {
@@ -140,7 +140,7 @@ static bool operator_park(struct ac_consumer *consumer, const struct pr_shard_of
 	return false;
 }
 
-static bool operator_skip_in_projection(struct ac_waiter *waiter)
+static bool operator_skip_in_projection(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	bool named = ask->position[0] != '\0', parked = false;
@@ -160,7 +160,7 @@ static bool operator_skip_in_projection(struct ac_waiter *waiter)
 
 static void operator_skipped(void *owner, const struct ac_call *call)
 {
-	struct ac_waiter *waiter = owner;
+	struct ac_consumer_waiter *waiter = owner;
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
 	if (call->out.code != TROUPE__CODE__CODE_OK) {
 		waiter->finished = ac_consumers_fail(waiter->call, call->out.code, "%.*s",
@@ -172,7 +172,7 @@ static void operator_skipped(void *owner, const struct ac_call *call)
 	ac_consumers_wake(waiter->host);
 }
 
-bool ac_consumer_skip(struct ac_waiter *waiter)
+bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
@@ -242,7 +242,7 @@ static void operator_continue_answered(void *arg, struct ac_call *call)
 	rt_thread_post(continuing->port.thread, &continuing->post);
 }
 
-bool ac_consumer_continue(struct ac_waiter *waiter)
+bool ac_consumer_continue(struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumers *host = waiter->host;
 	struct pr_shard_offset place = {0};
@@ -284,7 +284,7 @@ static bool operator_is_better(
 }
 
 /* Returns NULL, with the call failed, unless the call names one database that has workers. */
-static struct ac_consumer_session *operator_choose(const struct ac_waiter *waiter)
+static struct ac_consumer_session *operator_choose(const struct ac_consumer_waiter *waiter)
 {
 	struct ac_consumer_session *session, *best = NULL;
 	bool known = false;
@@ -319,7 +319,7 @@ static struct ac_consumer_session *operator_choose(const struct ac_waiter *waite
 	return best;
 }
 
-bool ac_consumer_order(struct ac_waiter *waiter)
+bool ac_consumer_action(struct ac_consumer_waiter *waiter)
 {
 	if (waiter->session != NULL) {
 		return false;
@@ -337,20 +337,20 @@ bool ac_consumer_order(struct ac_waiter *waiter)
 			"events or fields; start a worker of that release (troupe release list)",
 			session->join->worker, type);
 	}
-	if (session != NULL && session->order == NULL) {
+	if (session != NULL && session->action == NULL) {
 		waiter->stage = 1;
 		waiter->session = session;
-		session->order = waiter;
-		session->order_ticket = 0;
+		session->action = waiter;
+		session->action_ticket = 0;
 		ac_consumer_wake(session->consumer);
 	}
 	return session == NULL;
 }
 
-void ac_consumer_order_end(
+void ac_consumer_action_end(
 	struct ac_consumer_session *session, const Troupe__Consumers__Result *result)
 {
-	struct ac_waiter *waiter = session->order;
+	struct ac_consumer_waiter *waiter = session->action;
 	if (waiter == NULL ||
 		(result != NULL && result->status == TROUPE__CONSUMERS__STATUS__STATUS_RETRYING)) {
 		return;
@@ -363,11 +363,11 @@ void ac_consumer_order_end(
 	} else if (result != NULL) {
 		waiter->finished = ac_consumers_fail(
 			waiter->call, TROUPE__CODE__CODE_REFUSED, "%s", result->error);
-	} else if (session->order_ticket != 0) {
+	} else if (session->action_ticket != 0) {
 		waiter->finished = ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_UNKNOWN,
 			"the worker %s has left before it answered", session->join->worker);
 	}
 	waiter->session = NULL;
-	session->order = NULL;
-	session->order_ticket = 0;
+	session->action = NULL;
+	session->action_ticket = 0;
 }

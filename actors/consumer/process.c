@@ -25,7 +25,7 @@ enum {
 /* ---- lists ---- */
 
 /* list: NULL takes the event out of the one that it is in. */
-static void process_move(struct ac_pending *pending, struct ac_pendings *list)
+static void process_move(struct ac_queued_event *pending, struct ac_queued_events *list)
 {
 	if (pending->process.list != NULL) {
 		TAILQ_REMOVE(pending->process.list, pending, process.in_list);
@@ -36,17 +36,18 @@ static void process_move(struct ac_pending *pending, struct ac_pendings *list)
 	}
 }
 
-static void process_make_ready(struct ac_consumer *consumer, struct ac_pending *pending)
+static void process_make_ready(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	pending->process.blocked = false;
 	process_move(pending, &consumer->shards[pending->event.shard].ready);
 }
 
 /* Where the last queued event of this event's entity is linked, or would be. */
-static struct ac_pending **process_entity_of(
-	struct ac_consumer *consumer, const struct ac_pending *pending)
+static struct ac_queued_event **process_entity_of(
+	struct ac_consumer *consumer, const struct ac_queued_event *pending)
 {
-	struct ac_pending **link = &consumer->process.entities[pending->process.hash % BUCKETS];
+	struct ac_queued_event **link =
+		&consumer->process.entities[pending->process.hash % BUCKETS];
 	while (*link != NULL &&
 		((*link)->process.hash != pending->process.hash ||
 			!rt_bytes_equal((*link)->event.id, pending->event.id) ||
@@ -56,13 +57,14 @@ static struct ac_pending **process_entity_of(
 	return link;
 }
 
-static void process_added(struct ac_consumer *consumer, struct ac_pending *pending)
+static void process_added(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	if (consumer->process.entities == NULL) {
-		consumer->process.entities = RT_MUST(calloc(BUCKETS, sizeof(struct ac_pending *)));
+		consumer->process.entities =
+			RT_MUST(calloc(BUCKETS, sizeof(struct ac_queued_event *)));
 	}
 	pending->process.hash = rt_hash(pending->event.id.data, pending->event.id.size);
-	struct ac_pending **link = process_entity_of(consumer, pending);
+	struct ac_queued_event **link = process_entity_of(consumer, pending);
 	if (*link != NULL) {
 		(*link)->process.successor = pending;
 		pending->process.bucket = (*link)->process.bucket;
@@ -74,7 +76,7 @@ static void process_added(struct ac_consumer *consumer, struct ac_pending *pendi
 }
 
 /* Ends the event's delivery, if it is in flight. */
-static void process_land(struct ac_pending *pending)
+static void process_land(struct ac_queued_event *pending)
 {
 	struct ac_consumer_session *session = pending->process.session;
 	if (session != NULL) {
@@ -89,7 +91,7 @@ static void process_land(struct ac_pending *pending)
 }
 
 /* The event is the first of its entity. */
-static void process_remove(struct ac_consumer *consumer, struct ac_pending *pending)
+static void process_remove(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	process_land(pending);
 	process_move(pending, NULL);
@@ -103,7 +105,7 @@ static void process_remove(struct ac_consumer *consumer, struct ac_pending *pend
 }
 
 /* The same, and the progress is to be saved. */
-static void process_finish(struct ac_consumer *consumer, struct ac_pending *pending)
+static void process_finish(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	struct ac_consumer_shard *shard = &consumer->shards[pending->event.shard];
 	shard->overtaken = shard->overtaken || TAILQ_FIRST(&shard->queue) != pending;
@@ -115,7 +117,7 @@ static void process_release(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
 	for (uint32_t i = 0; session->flight_count > 0; i++) {
-		struct ac_pending *pending = session->flight[i];
+		struct ac_queued_event *pending = session->flight[i];
 		if (pending != NULL) {
 			process_land(pending);
 			process_make_ready(consumer, pending);
@@ -150,7 +152,8 @@ static void process_rewind(struct ac_consumer *consumer)
 /* ---- failures ---- */
 
 /* An event that is not in trouble runs, even if an operator has asked to skip it. */
-static bool process_is_skipped(const struct ac_consumer *consumer, const struct ac_pending *pending)
+static bool process_is_skipped(
+	const struct ac_consumer *consumer, const struct ac_queued_event *pending)
 {
 	const Troupe__Process__Progress *progress = consumer->process.progress;
 	uint64_t now = ac_consumers_now_ms(consumer->host);
@@ -162,7 +165,7 @@ static bool process_is_skipped(const struct ac_consumer *consumer, const struct 
 		if (progress->skipped[i]->shard == pending->event.shard &&
 			progress->skipped[i]->offset == pending->event.offset) {
 			char label[AC_CONSUMER_LABEL];
-			ac_pending_label(pending, label);
+			ac_queued_event_label(pending, label);
 			rt_log(RT_LOG_WARN, "consumer", "%s skips %u:%llu, %s",
 				consumer->entry->name, pending->event.shard,
 				(unsigned long long)pending->event.offset, label);
@@ -177,7 +180,7 @@ void ac_consumer_process_drop(struct ac_consumer *consumer)
 	bool skips = consumer->process.progress->n_skipped > 0;
 	for (uint32_t i = 0; consumer->stream.open && i < ac_consumer_shard_count(consumer); i++) {
 		struct ac_consumer_shard *shard = &consumer->shards[i];
-		for (struct ac_pending *pending = TAILQ_FIRST(&shard->queue), *next;
+		for (struct ac_queued_event *pending = TAILQ_FIRST(&shard->queue), *next;
 			pending != NULL && (skips || pending->event.offset <= shard->stored);
 			pending = next) {
 			next = TAILQ_NEXT(pending, in_shard);
@@ -198,7 +201,7 @@ void ac_consumer_process_drop(struct ac_consumer *consumer)
 }
 
 /* logs: not for an event that waits for another release, as some do in every deploy. */
-static void process_fail(struct ac_consumer *consumer, struct ac_pending *pending, bool logs)
+static void process_fail(struct ac_consumer *consumer, struct ac_queued_event *pending, bool logs)
 {
 	const char *name = consumer->entry->name;
 	unsigned long long offset = pending->event.offset;
@@ -208,7 +211,7 @@ static void process_fail(struct ac_consumer *consumer, struct ac_pending *pendin
 	}
 	if (pending->failures++ == 0 && ++consumer->failing <= LOGGED_MAX && logs) {
 		char label[AC_CONSUMER_LABEL];
-		ac_pending_label(pending, label);
+		ac_queued_event_label(pending, label);
 		rt_log(RT_LOG_ERROR, "consumer",
 			"%s stops at %u:%llu, %s: %s; troupe process skip %s %u:%llu leaves that "
 			"event out",
@@ -226,7 +229,7 @@ static void process_fail(struct ac_consumer *consumer, struct ac_pending *pendin
 
 void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_shard_offset *place)
 {
-	for (struct ac_pending *pending = TAILQ_FIRST(&consumer->process.failed), *next;
+	for (struct ac_queued_event *pending = TAILQ_FIRST(&consumer->process.failed), *next;
 		pending != NULL; pending = next) {
 		next = TAILQ_NEXT(pending, process.in_list);
 		if (place == NULL || (place->shard == pending->event.shard &&
@@ -264,7 +267,7 @@ static void process_retry_due(struct ac_consumer *consumer)
 	uint32_t count = process_older_releases(consumer, older);
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	consumer->process.retry_ms = UINT64_MAX;
-	for (struct ac_pending *pending = TAILQ_FIRST(&consumer->process.failed), *next;
+	for (struct ac_queued_event *pending = TAILQ_FIRST(&consumer->process.failed), *next;
 		pending != NULL; pending = next) {
 		next = TAILQ_NEXT(pending, process.in_list);
 		uint32_t turn = pending->process.newest_only ? 0 : pending->failures % (count + 1);
@@ -306,8 +309,8 @@ static uint32_t process_history_of(const struct ac_consumer *consumer, const str
 	return history;
 }
 
-static void process_send(
-	struct ac_consumer_session *session, struct ac_pending *pending, struct pr_buffer *work)
+static void process_send(struct ac_consumer_session *session, struct ac_queued_event *pending,
+	struct pr_buffer *work)
 {
 	struct ac_consumer *consumer = session->consumer;
 	struct ac_consumers *host = consumer->host;
@@ -339,11 +342,11 @@ static void process_send(
 
 /* Returns false when the session or the Work is full. */
 static bool process_send_all(
-	struct ac_consumer_session *session, struct ac_pendings *list, struct pr_buffer *work)
+	struct ac_consumer_session *session, struct ac_queued_events *list, struct pr_buffer *work)
 {
 	while (session->flight_count < FLIGHT_MAX && session->flight_bytes < FLIGHT_BYTES &&
 		work->size < AC_CONSUMER_WORK_BYTES) {
-		struct ac_pending *pending = TAILQ_FIRST(list);
+		struct ac_queued_event *pending = TAILQ_FIRST(list);
 		if (pending == NULL) {
 			return true;
 		}
@@ -361,31 +364,31 @@ static void process_deliver(struct ac_consumer_session *session, struct pr_buffe
 	struct ac_consumer *consumer = session->consumer;
 	uint32_t count = ac_consumer_shard_count(consumer);
 	if (session->flight == NULL) {
-		session->flight = RT_MUST(calloc(FLIGHT_MAX, sizeof(struct ac_pending *)));
+		session->flight = RT_MUST(calloc(FLIGHT_MAX, sizeof(struct ac_queued_event *)));
 	}
-	bool room = process_send_all(session, &session->retries, work);
-	for (uint32_t i = 0; room && i < count; i++) {
+	bool capacity = process_send_all(session, &session->retries, work);
+	for (uint32_t i = 0; capacity && i < count; i++) {
 		session->turn = (session->turn + 1) % count;
-		room = !ac_consumer_session_owns(session, session->turn) ||
-		       process_send_all(session, &consumer->shards[session->turn].ready, work);
+		capacity = !ac_consumer_session_owns(session, session->turn) ||
+			   process_send_all(session, &consumer->shards[session->turn].ready, work);
 	}
 }
 
 /* NULL: the ticket is of no event in flight at that session. */
-static struct ac_pending *process_in_flight(
+static struct ac_queued_event *process_in_flight(
 	const struct ac_consumer_session *session, uint64_t ticket)
 {
 	if (session->consumer->entry->projection || session->flight == NULL) {
 		return NULL;
 	}
-	struct ac_pending *pending = session->flight[ticket % FLIGHT_MAX];
+	struct ac_queued_event *pending = session->flight[ticket % FLIGHT_MAX];
 	return pending != NULL && pending->process.ticket == ticket ? pending : NULL;
 }
 
 /* An older release that sends nothing for an event at which the newest one fails may just not know the
  * event. Taking that for success would lose what the newest one is to do. */
 static bool process_was_ignored(
-	const struct ac_consumer_session *session, const struct ac_pending *pending)
+	const struct ac_consumer_session *session, const struct ac_queued_event *pending)
 {
 	const struct ac_consumer *consumer = session->consumer;
 	return pending->failures > 0 && !pending->process.differs && consumer->owner_count > 0 &&
@@ -397,7 +400,7 @@ static void process_result(
 	struct ac_consumer_session *session, const Troupe__Consumers__Result *result)
 {
 	struct ac_consumer *consumer = session->consumer;
-	struct ac_pending *pending = process_in_flight(session, result->ticket);
+	struct ac_queued_event *pending = process_in_flight(session, result->ticket);
 	if (pending == NULL) {
 		return;
 	}
@@ -435,10 +438,11 @@ const struct ac_consumer_kind ac_consumer_process = {.name = "process",
 /* ---- Step and Record ---- */
 
 /* Returns NULL, with the call failed, unless the delivery is in flight. */
-static struct ac_steps *process_steps_of(struct ac_waiter *waiter, uint64_t id, uint64_t ticket)
+static struct ac_steps *process_steps_of(
+	struct ac_consumer_waiter *waiter, uint64_t id, uint64_t ticket)
 {
 	const struct ac_consumer_session *session = ac_consumer_session_find(waiter, id);
-	const struct ac_pending *pending =
+	const struct ac_queued_event *pending =
 		session != NULL ? process_in_flight(session, ticket) : NULL;
 	if (session != NULL && pending == NULL) {
 		(void)ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
@@ -448,7 +452,7 @@ static struct ac_steps *process_steps_of(struct ac_waiter *waiter, uint64_t id, 
 	return pending != NULL ? pending->process.steps : NULL;
 }
 
-bool ac_consumer_step(struct ac_waiter *waiter)
+bool ac_consumer_step(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Step *step = waiter->message;
 	struct ac_steps *steps = process_steps_of(waiter, step->session, step->ticket);
@@ -459,7 +463,7 @@ bool ac_consumer_step(struct ac_waiter *waiter)
 	return true;
 }
 
-bool ac_consumer_record(struct ac_waiter *waiter)
+bool ac_consumer_record(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Record *record = waiter->message;
 	struct ac_steps *steps = process_steps_of(waiter, record->session, record->ticket);

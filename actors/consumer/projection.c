@@ -83,7 +83,7 @@ static void projection_reject_position(struct ac_consumer *consumer, const char 
 	pr_buffer_clear(&why);
 }
 
-void ac_consumer_projection_place(
+void ac_consumer_projection_set_position(
 	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position)
 {
 	uint32_t count = ac_consumer_shard_count(consumer);
@@ -115,7 +115,7 @@ void ac_consumer_projection_place(
 	projection_position_free(found);
 }
 
-static bool projection_is_failing(const struct ac_pending *pending)
+static bool projection_is_failing(const struct ac_queued_event *pending)
 {
 	return pending->failures > 0 && !pending->projection.park;
 }
@@ -125,7 +125,7 @@ static void projection_store(
 	struct ac_consumer *consumer, uint32_t index, uint64_t offset, uint32_t mark)
 {
 	struct ac_consumer_shard *shard = &consumer->shards[index];
-	for (struct ac_pending *pending = TAILQ_FIRST(&shard->queue), *next;
+	for (struct ac_queued_event *pending = TAILQ_FIRST(&shard->queue), *next;
 		pending != NULL && pending->event.offset <= offset; pending = next) {
 		next = TAILQ_NEXT(pending, in_shard);
 		consumer->failing -= projection_is_failing(pending);
@@ -181,7 +181,7 @@ static void projection_run(struct ac_consumer *consumer)
 		ac_consumer_wake(consumer);
 	}
 	for (uint32_t i = 0; consumer->joined && i < count; i++) {
-		struct ac_pending *pending = TAILQ_FIRST(&consumer->shards[i].queue);
+		struct ac_queued_event *pending = TAILQ_FIRST(&consumer->shards[i].queue);
 		for (; pending != NULL && consumer->failing > 0;
 			pending = TAILQ_NEXT(pending, in_shard)) {
 			pending->due_ms = 0;
@@ -198,7 +198,7 @@ static void projection_run(struct ac_consumer *consumer)
 	ac_causes_break_cycles(consumer);
 }
 
-static void projection_added(struct ac_consumer *consumer, struct ac_pending *pending)
+static void projection_added(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	(void)consumer;
 	if (pending->event.depends_on.size > 0) {
@@ -211,9 +211,9 @@ static void projection_added(struct ac_consumer *consumer, struct ac_pending *pe
 /* ---- building a delivery ---- */
 
 /* The failing event of the record that begins with `first`, or NULL. */
-static const struct ac_pending *projection_failing_in(const struct ac_pending *first)
+static const struct ac_queued_event *projection_failing_in(const struct ac_queued_event *first)
 {
-	for (const struct ac_pending *pending = first;
+	for (const struct ac_queued_event *pending = first;
 		pending != NULL && pending->event.offset == first->event.offset;
 		pending = TAILQ_NEXT(pending, in_shard)) {
 		if (projection_is_failing(pending)) {
@@ -223,7 +223,7 @@ static const struct ac_pending *projection_failing_in(const struct ac_pending *f
 	return NULL;
 }
 
-static void projection_count_failure(struct ac_consumer *consumer, struct ac_pending *pending)
+static void projection_count_failure(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	consumer->failing += pending->failures++ == 0;
 	pending->due_ms = ac_consumers_now_ms(consumer->host) +
@@ -232,9 +232,9 @@ static void projection_count_failure(struct ac_consumer *consumer, struct ac_pen
 
 /* May the session get the record that begins with `first`? An event that it would misread stops the
  * projection and is not parked, since another release reads it. */
-static bool projection_admits(struct ac_consumer_session *session, struct ac_pending *first)
+static bool projection_admits(struct ac_consumer_session *session, struct ac_queued_event *first)
 {
-	for (struct ac_pending *pending = first;
+	for (struct ac_queued_event *pending = first;
 		pending != NULL && pending->event.offset == first->event.offset;
 		pending = TAILQ_NEXT(pending, in_shard)) {
 		if (!pending->projection.park && !ac_readers_admit(session, pending)) {
@@ -252,7 +252,7 @@ static void projection_take_record(
 	uint64_t offset = shard->cursor->event.offset;
 	uint64_t now = ac_consumers_now_ms(session->consumer->host);
 	while (shard->cursor != NULL && shard->cursor->event.offset == offset) {
-		struct ac_pending *pending = shard->cursor;
+		struct ac_queued_event *pending = shard->cursor;
 		RT_ARRAY_GROW(session->flight, session->flight_cap, session->flight_count + 1);
 		session->flight[session->flight_count++] = pending;
 		session->flight_bytes += pending->size;
@@ -268,7 +268,7 @@ static bool projection_take_retry(struct ac_consumer_session *session)
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	for (uint32_t i = 0; consumer->failing > 0 && i < ac_consumer_shard_count(consumer); i++) {
 		struct ac_consumer_shard *shard = &consumer->shards[i];
-		const struct ac_pending *failing =
+		const struct ac_queued_event *failing =
 			shard->building ? projection_failing_in(shard->cursor) : NULL;
 		if (failing != NULL && failing->due_ms <= now && !session->retried &&
 			projection_admits(session, shard->cursor)) {
@@ -279,7 +279,7 @@ static bool projection_take_retry(struct ac_consumer_session *session)
 	return false;
 }
 
-static bool projection_has_room(const struct ac_consumer_session *session)
+static bool projection_has_capacity(const struct ac_consumer_session *session)
 {
 	return session->flight_count < EVENTS_MAX && session->flight_bytes < AC_CONSUMER_WORK_BYTES;
 }
@@ -289,10 +289,11 @@ static void projection_take_events(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
 	uint32_t count = ac_consumer_shard_count(consumer);
-	for (uint32_t idle = 0; idle < count && projection_has_room(session); idle++) {
+	for (uint32_t idle = 0; idle < count && projection_has_capacity(session); idle++) {
 		session->turn = (session->turn + 1) % count;
 		struct ac_consumer_shard *shard = &consumer->shards[session->turn];
-		while (shard->building && shard->cursor != NULL && projection_has_room(session) &&
+		while (shard->building && shard->cursor != NULL &&
+			projection_has_capacity(session) &&
 			(consumer->failing == 0 || projection_failing_in(shard->cursor) == NULL) &&
 			projection_admits(session, shard->cursor)) {
 			projection_take_record(session, shard);
@@ -374,7 +375,7 @@ static void projection_pack(struct ac_consumer_session *session, struct pr_buffe
 	}
 	delivery.events.data = RT_MUST(malloc(session->flight_bytes + 1));
 	for (size_t i = 0; i < session->flight_count; i++) {
-		const struct ac_pending *pending = session->flight[i];
+		const struct ac_queued_event *pending = session->flight[i];
 		memcpy(delivery.events.data + delivery.events.len, pending->bytes, pending->size);
 		delivery.events.len += pending->size;
 		if (pending->projection.park) {
@@ -425,10 +426,10 @@ static void projection_deliver(struct ac_consumer_session *session, struct pr_bu
 
 /* ---- results ---- */
 
-void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_pending *pending)
+void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	char label[AC_CONSUMER_LABEL];
-	ac_pending_label(pending, label);
+	ac_queued_event_label(pending, label);
 	rt_log(RT_LOG_WARN, "consumer", "projection %s parks %u:%llu, %s: %s",
 		consumer->entry->name, pending->event.shard,
 		(unsigned long long)pending->event.offset, label, pending->error);
@@ -438,7 +439,7 @@ void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_pending
 }
 
 static void projection_event_failed(
-	struct ac_consumer_session *session, struct ac_pending *pending, const char *error)
+	struct ac_consumer_session *session, struct ac_queued_event *pending, const char *error)
 {
 	struct ac_consumer *consumer = session->consumer;
 	ac_consumers_keep_text(&pending->error, rt_bytes_str(error));
@@ -447,7 +448,7 @@ static void projection_event_failed(
 		ac_consumer_projection_park(consumer, pending);
 	} else if (pending->failures == ATTEMPTS) {
 		char label[AC_CONSUMER_LABEL];
-		ac_pending_label(pending, label);
+		ac_queued_event_label(pending, label);
 		rt_log(RT_LOG_ERROR, "consumer",
 			"projection %s stops at %u:%llu, %s: %s; troupe projection skip %s parks "
 			"that "
@@ -484,7 +485,7 @@ static void projection_stale(struct ac_consumer_session *session, const char *po
 	if (!differs) {
 		projection_back_off(session);
 	} else if (!ahead) {
-		ac_consumer_projection_place(consumer, session->join, position);
+		ac_consumer_projection_set_position(consumer, session->join, position);
 	}
 	for (uint32_t i = 0; ahead && i < count; i++) {
 		if (consumer->shards[i].busy == session) {

@@ -49,7 +49,7 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 		(void)session_fail_ended(session->poll);
 		session_answer_poll(session);
 	}
-	ac_consumer_order_end(session, NULL);
+	ac_consumer_action_end(session, NULL);
 	TAILQ_REMOVE(&consumer->sessions, session, in_consumer);
 	consumer->session_count--;
 	consumer->kind->release(session);
@@ -71,7 +71,8 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 }
 
 /* A name may have several consumers: a process manager, and the tables of a projection. */
-static struct ac_consumer_session *session_lookup(const struct ac_waiter *waiter, uint64_t id)
+static struct ac_consumer_session *session_lookup(
+	const struct ac_consumer_waiter *waiter, uint64_t id)
 {
 	const struct ac_consumer *consumer;
 	struct ac_consumer_session *session;
@@ -86,13 +87,13 @@ static struct ac_consumer_session *session_lookup(const struct ac_waiter *waiter
 	return NULL;
 }
 
-struct ac_consumer_session *ac_consumer_session_find(struct ac_waiter *waiter, uint64_t id)
+struct ac_consumer_session *ac_consumer_session_find(struct ac_consumer_waiter *waiter, uint64_t id)
 {
 	struct ac_consumer_session *session = session_lookup(waiter, id);
 	if (session == NULL) {
 		(void)session_fail_ended(waiter->call);
 	} else {
-		ac_consumer_hear(session->consumer);
+		ac_consumer_touch(session->consumer);
 	}
 	return session;
 }
@@ -176,7 +177,7 @@ static bool join_check(Troupe__Consumers__Join *join, struct ac_call *call)
 }
 
 static struct ac_consumer_session *session_new(
-	struct ac_consumer *consumer, struct ac_waiter *waiter, uint32_t release)
+	struct ac_consumer *consumer, struct ac_consumer_waiter *waiter, uint32_t release)
 {
 	const struct pr_call *in = &waiter->call->in;
 	Troupe__Consumers__Join *join = waiter->message;
@@ -222,7 +223,7 @@ static bool join_has_writer(const struct ac_consumer *consumer)
 
 /* Returns false while the consumer's first position is not known. Beside other workers the position in
  * a Join may be outdated already; if it is not, the first delivery is STALE. */
-static bool join_is_positioned(struct ac_consumer *consumer, struct ac_waiter *waiter)
+static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Join *join = waiter->message;
 	if (!consumer->entry->projection) {
@@ -233,7 +234,7 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_waiter *w
 	if ((waiter->stage == 1 || unplaced) && join->problem[0] == '\0' && !join->outdated) {
 		consumer->parked = join->parked;
 		if (unplaced || !join_has_writer(consumer) || consumer->stream.gone != NULL) {
-			ac_consumer_projection_place(consumer, join, join->position);
+			ac_consumer_projection_set_position(consumer, join, join->position);
 		}
 	}
 	waiter->stage = 2;
@@ -242,7 +243,7 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_waiter *w
 
 /* A Join is answered when its start is fixed and its claim is durable. So every event after the answer
  * reaches a consumer that starts now. */
-bool ac_consumer_join(struct ac_waiter *waiter)
+bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 {
 	struct ac_call *call = waiter->call;
 	Troupe__Consumers__Join *join = waiter->message;
@@ -260,7 +261,7 @@ bool ac_consumer_join(struct ac_waiter *waiter)
 	if (consumer == NULL) {
 		return true;
 	}
-	ac_consumer_hear(consumer);
+	ac_consumer_touch(consumer);
 	consumer->joining = true;
 	if (!join_has_capacity(consumer, call->in.by)) {
 		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BUSY, "%s has %u workers already",
@@ -422,14 +423,14 @@ static void session_add_message(
 	rt_bytes_free(packed);
 }
 
-static void session_add_order(struct ac_consumer_session *session, struct pr_buffer *work)
+static void session_add_action(struct ac_consumer_session *session, struct pr_buffer *work)
 {
-	const Troupe__Consumers__Ask *ask = session->order->message;
-	Troupe__Consumers__Order order = TROUPE__CONSUMERS__ORDER__INIT;
-	order.ticket = session->order_ticket = ++session->consumer->host->tickets;
-	order.verb = ask->verb;
-	order.arguments = ask->arguments;
-	session_add_message(work, WORK_ORDER, &order.base);
+	const Troupe__Consumers__Ask *ask = session->action->message;
+	Troupe__Consumers__Order action = TROUPE__CONSUMERS__ORDER__INIT;
+	action.ticket = session->action_ticket = ++session->consumer->host->tickets;
+	action.verb = ask->verb;
+	action.arguments = ask->arguments;
+	session_add_message(work, WORK_ORDER, &action.base);
 }
 
 static void session_reply_work(struct ac_consumer_session *session, struct rt_bytes work)
@@ -450,8 +451,8 @@ static void session_serve(struct ac_consumer_session *session)
 	struct ac_consumer *consumer = session->consumer;
 	struct pr_buffer bytes = {.limit = SIZE_MAX / 2};
 	Troupe__Consumers__Work work = TROUPE__CONSUMERS__WORK__INIT;
-	if (session->order != NULL && session->order_ticket == 0) {
-		session_add_order(session, &bytes);
+	if (session->action != NULL && session->action_ticket == 0) {
+		session_add_action(session, &bytes);
 	}
 	if (consumer->stream.open && consumer->stream.gone == NULL && !consumer->entry->paused &&
 		consumer->draining_ms == 0 && !session->leaving && ac_readers_are_ready(consumer)) {
@@ -491,14 +492,14 @@ void ac_consumer_serve(struct ac_consumer *consumer)
 	}
 }
 
-bool ac_consumer_poll(struct ac_waiter *waiter)
+bool ac_consumer_poll(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Poll *poll = waiter->message;
 	struct ac_consumer_session *session = ac_consumer_session_find(waiter, poll->session);
 	if (session == NULL) {
 		return true;
 	}
-	if (!rt_bytes_equal(session->selection.rights, waiter->call->in.position)) {
+	if (!rt_bytes_equal(session->selection.permissions, waiter->call->in.position)) {
 		return session_fail_ended(waiter->call); /* Another token has the name now. */
 	}
 	if (session->poll != NULL) {
@@ -523,14 +524,14 @@ bool ac_consumer_poll(struct ac_waiter *waiter)
 /* ---- Report ---- */
 
 /* A worker that leaves is answered when what it has finished is saved. */
-static bool report_is_saved(const struct ac_waiter *waiter)
+static bool report_is_saved(const struct ac_consumer_waiter *waiter)
 {
 	const struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
 	return consumer == NULL || consumer->process.saved >= waiter->goal ||
 	       ac_consumers_now_ms(waiter->host) >= waiter->began_ms + LEAVE_MS;
 }
 
-bool ac_consumer_report(struct ac_waiter *waiter)
+bool ac_consumer_report(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Report *report = waiter->message;
 	if (waiter->stage > 0) {
@@ -543,8 +544,8 @@ bool ac_consumer_report(struct ac_waiter *waiter)
 	struct ac_consumer *consumer = session->consumer;
 	for (size_t i = 0; i < report->n_results; i++) {
 		const Troupe__Consumers__Result *result = report->results[i];
-		if (session->order_ticket != 0 && result->ticket == session->order_ticket) {
-			ac_consumer_order_end(session, result);
+		if (session->action_ticket != 0 && result->ticket == session->action_ticket) {
+			ac_consumer_action_end(session, result);
 		} else {
 			consumer->kind->result(session, result);
 		}

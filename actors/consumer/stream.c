@@ -33,55 +33,56 @@ static struct rt_bytes selection_copy(struct rt_bytes bytes)
 }
 
 void ac_selection_init(struct ac_selection *selection, char **types, size_t type_count, char *tag,
-	struct rt_bytes rights, bool json)
+	struct rt_bytes permissions, bool json)
 {
 	Troupe__ReadFeed filter = TROUPE__READ_FEED__INIT;
 	filter.types = types;
 	filter.n_types = type_count;
 	filter.tag = tag;
-	*selection =
-		(struct ac_selection){ac_request_pack(&filter.base), selection_copy(rights), json};
+	*selection = (struct ac_selection){
+		ac_request_pack(&filter.base), selection_copy(permissions), json};
 }
 
 void ac_selection_done(struct ac_selection *selection)
 {
 	rt_bytes_free(selection->filter);
-	rt_bytes_free(selection->rights);
+	rt_bytes_free(selection->permissions);
 	*selection = (struct ac_selection){0};
 }
 
 bool ac_selection_equal(const struct ac_selection *a, const struct ac_selection *b)
 {
 	return a->json == b->json && rt_bytes_equal(a->filter, b->filter) &&
-	       rt_bytes_equal(a->rights, b->rights);
+	       rt_bytes_equal(a->permissions, b->permissions);
 }
 
 /* The rights are views of a copy of their text, which lies behind them. */
-static void stream_read_rights(struct ac_stream *stream)
+static void stream_read_permissions(struct ac_stream *stream)
 {
-	struct rt_bytes text = stream->selection.rights;
+	struct rt_bytes text = stream->selection.permissions;
 	size_t lines = 1;
 	for (size_t i = 0; i < text.size; i++) {
 		lines += text.data[i] == '\n';
 	}
-	stream->rights = RT_MUST(malloc(lines * sizeof(struct ac_permission) + text.size + 1));
-	stream->right_count = 0;
-	char *copy = memcpy(stream->rights + lines, text.data, text.size + 1);
+	stream->permissions = RT_MUST(malloc(lines * sizeof(struct ac_permission) + text.size + 1));
+	stream->permission_count = 0;
+	char *copy = memcpy(stream->permissions + lines, text.data, text.size + 1);
 	char *rest = NULL;
 	for (char *line = strtok_r(copy, "\n", &rest); line != NULL;
 		line = strtok_r(NULL, "\n", &rest)) {
-		struct ac_permission rights[AC_VERBS];
-		if (ac_permission_expand(line, rights) == 1 && rights[0].verb == AC_MAY_FEED) {
-			stream->rights[stream->right_count++] = rights[0];
+		struct ac_permission permissions[AC_VERBS];
+		if (ac_permission_expand(line, permissions) == 1 &&
+			permissions[0].verb == AC_MAY_FEED) {
+			stream->permissions[stream->permission_count++] = permissions[0];
 		}
 	}
 }
 
 static bool stream_may_read(const struct ac_stream *stream, const struct pr_event *event)
 {
-	bool may = stream->selection.rights.size == 0;
-	for (uint32_t i = 0; !may && i < stream->right_count; i++) {
-		const struct ac_pattern *parts = stream->rights[i].parts;
+	bool may = stream->selection.permissions.size == 0;
+	for (uint32_t i = 0; !may && i < stream->permission_count; i++) {
+		const struct ac_pattern *parts = stream->permissions[i].parts;
 		may = ac_pattern_covers(&parts[0], event->type) &&
 		      ac_pattern_covers(&parts[1], event->id);
 	}
@@ -90,7 +91,7 @@ static bool stream_may_read(const struct ac_stream *stream, const struct pr_even
 
 /* ---- queues ---- */
 
-void ac_pending_label(const struct ac_pending *pending, char out[AC_CONSUMER_LABEL])
+void ac_queued_event_label(const struct ac_queued_event *pending, char out[AC_CONSUMER_LABEL])
 {
 	const struct pr_event *event = &pending->event;
 	(void)snprintf(out, AC_CONSUMER_LABEL, "%.*s/%.*s event %llu (%.*s)", (int)event->type.size,
@@ -99,7 +100,7 @@ void ac_pending_label(const struct ac_pending *pending, char out[AC_CONSUMER_LAB
 		(const char *)event->manifest.data);
 }
 
-void ac_stream_remove(struct ac_consumer *consumer, struct ac_pending *pending)
+void ac_stream_remove(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	TAILQ_REMOVE(&consumer->shards[pending->event.shard].queue, pending, in_shard);
 	consumer->stream.count--;
@@ -130,7 +131,7 @@ static bool stream_wants(const struct ac_consumer *consumer, const struct pr_eve
 static void stream_add(
 	struct ac_consumer *consumer, struct rt_bytes item, size_t body_size, const uint32_t *marks)
 {
-	struct ac_pending *pending = RT_MUST(malloc(sizeof(*pending) + item.size));
+	struct ac_queued_event *pending = RT_MUST(malloc(sizeof(*pending) + item.size));
 	memset(pending, 0, sizeof(*pending));
 	memcpy(pending->bytes, item.data, item.size);
 	struct rt_bytes body = rt_bytes_of(pending->bytes + item.size - body_size, body_size);
@@ -220,10 +221,10 @@ static bool stream_is_within_budget(const struct ac_consumer *consumer)
 	return consumer->stream.bytes < STREAM_BYTES && consumer->host->queued_bytes < HOST_BYTES;
 }
 
-static bool stream_has_room(const struct ac_consumer *consumer, uint32_t index)
+static bool stream_has_capacity(const struct ac_consumer *consumer, uint32_t index)
 {
 	const struct ac_consumer_shard *shard = &consumer->shards[index];
-	const struct ac_pending *first = TAILQ_FIRST(&shard->queue);
+	const struct ac_queued_event *first = TAILQ_FIRST(&shard->queue);
 	return first == NULL ||
 	       (shard->serial - first->serial < SPAN_MAX && stream_is_within_budget(consumer));
 }
@@ -257,7 +258,7 @@ static void stream_read(struct ac_consumer *consumer)
 	for (uint32_t i = 0; i < count; i++) {
 		struct ac_consumer_shard *shard = &consumer->shards[i];
 		shard->reading = (stream->only == 0 || stream->only == i + 1) &&
-				 stream_has_room(consumer, i);
+				 stream_has_capacity(consumer, i);
 		if (shard->reading) {
 			request.shards[request.n_shards++] = i;
 			offsets[i] = shard->read;
@@ -285,7 +286,7 @@ static bool stream_misses_a_shard(const struct ac_consumer *consumer)
 {
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		if ((consumer->stream.request == NULL || !consumer->shards[i].reading) &&
-			stream_has_room(consumer, i)) {
+			stream_has_capacity(consumer, i)) {
 			return true;
 		}
 	}
@@ -328,9 +329,9 @@ void ac_stream_open(struct ac_consumer *consumer, const struct ac_selection *sel
 	free(stream->gone);
 	*stream = (struct ac_stream){.open = true,
 		.hurry = true,
-		.selection = {selection_copy(selection->filter), selection_copy(selection->rights),
-			selection->json}};
-	stream_read_rights(stream);
+		.selection = {selection_copy(selection->filter),
+			selection_copy(selection->permissions), selection->json}};
+	stream_read_permissions(stream);
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		struct ac_consumer_shard *shard = &consumer->shards[i];
 		shard->read = shard->origin;
@@ -347,7 +348,8 @@ void ac_stream_close(struct ac_consumer *consumer)
 	}
 	consumer->kind->rewind(consumer);
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
-		for (struct ac_pending *pending = TAILQ_FIRST(&consumer->shards[i].queue), *next;
+		for (struct ac_queued_event *pending = TAILQ_FIRST(&consumer->shards[i].queue),
+					    *next;
 			pending != NULL; pending = next) {
 			next = TAILQ_NEXT(pending, in_shard);
 			ac_stream_remove(consumer, pending);
@@ -356,7 +358,7 @@ void ac_stream_close(struct ac_consumer *consumer)
 	consumer->failing = 0;
 	ac_request_cancel(&stream->request);
 	ac_selection_done(&stream->selection);
-	free(stream->rights);
+	free(stream->permissions);
 	free(stream->gone);
 	*stream = (struct ac_stream){0};
 }

@@ -35,13 +35,13 @@ const struct troupe_process *ac_consumers_in_node(const struct ac_consumers *hos
 }
 
 /* A position of the feed stands for all events before it too. */
-static bool wait_is_for_all_before(const struct ac_waiter *waiter)
+static bool wait_is_for_all_before(const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Wait *wait = waiter->message;
 	return wait->position[0] == 'f';
 }
 
-static void wait_drop_place(struct ac_waiter *waiter, uint32_t index)
+static void wait_drop_place(struct ac_consumer_waiter *waiter, uint32_t index)
 {
 	waiter->places->at[index] = waiter->places->at[--waiter->places->count];
 }
@@ -49,10 +49,10 @@ static void wait_drop_place(struct ac_waiter *waiter, uint32_t index)
 /* ---- consumers ---- */
 
 /* The unfinished event at the place, or NULL. */
-static const struct ac_pending *wait_pending_at(const struct ac_waiter *waiter,
+static const struct ac_queued_event *wait_pending_at(const struct ac_consumer_waiter *waiter,
 	const struct ac_consumer *consumer, struct pr_shard_offset place)
 {
-	const struct ac_pending *pending = TAILQ_FIRST(&consumer->shards[place.shard].queue);
+	const struct ac_queued_event *pending = TAILQ_FIRST(&consumer->shards[place.shard].queue);
 	while (pending != NULL && pending->event.offset < place.offset &&
 		!wait_is_for_all_before(waiter)) {
 		pending = TAILQ_NEXT(pending, in_shard);
@@ -60,7 +60,7 @@ static const struct ac_pending *wait_pending_at(const struct ac_waiter *waiter,
 	return pending != NULL && pending->event.offset <= place.offset ? pending : NULL;
 }
 
-static void wait_check_queues(struct ac_waiter *waiter, struct ac_consumer *consumer)
+static void wait_check_queues(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
 	/* While deliveries drain, the queues lack what the next release follows. */
 	while (consumer->stream.open && consumer->draining_ms == 0 && waiter->places->count > 0) {
@@ -76,14 +76,14 @@ static void wait_check_queues(struct ac_waiter *waiter, struct ac_consumer *cons
 	}
 }
 
-static bool wait_fail_consumer(struct ac_waiter *waiter, struct ac_consumer *consumer)
+static bool wait_fail_consumer(struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
 {
 	struct pr_shard_offset place = waiter->places->at[0];
-	const struct ac_pending *pending = wait_pending_at(waiter, consumer, place);
+	const struct ac_queued_event *pending = wait_pending_at(waiter, consumer, place);
 	const char *error = pending != NULL ? pending->error : NULL;
 	char label[AC_CONSUMER_LABEL] = "which it has not read yet";
 	if (pending != NULL) {
-		ac_pending_label(pending, label);
+		ac_queued_event_label(pending, label);
 	}
 	ac_consumer_update_state(consumer);
 	if (rt_bytes_equal(waiter->call->in.position, rt_bytes_str(AC_CONSUMERS_NO_DETAILS))) {
@@ -106,7 +106,7 @@ static bool wait_fail_consumer(struct ac_waiter *waiter, struct ac_consumer *con
 
 static void wait_progress_read(void *owner, const struct ac_call *call)
 {
-	struct ac_waiter *waiter = owner;
+	struct ac_consumer_waiter *waiter = owner;
 	Troupe__Process__Progress *progress = ac_consumer_progress_of(call);
 	if (progress == NULL) {
 		return;
@@ -132,7 +132,7 @@ static void wait_progress_read(void *owner, const struct ac_call *call)
 
 static void wait_probed(void *owner, const struct ac_call *call)
 {
-	struct ac_waiter *waiter = owner;
+	struct ac_consumer_waiter *waiter = owner;
 	struct pr_shard_offset place = waiter->places->at[0];
 	struct rt_bytes bytes = call->out.payload;
 	struct pr_page page;
@@ -154,7 +154,7 @@ static void wait_probed(void *owner, const struct ac_call *call)
 }
 
 /* Asks whether the first place has an event that the process manager follows. */
-static void wait_probe(struct ac_waiter *waiter, const struct troupe_process *process)
+static void wait_probe(struct ac_consumer_waiter *waiter, const struct troupe_process *process)
 {
 	struct pr_shard_offset place = waiter->places->at[0];
 	uint32_t count = waiter->host->options.shard_count;
@@ -178,7 +178,7 @@ static void wait_probe(struct ac_waiter *waiter, const struct troupe_process *pr
 	free(offsets);
 }
 
-static void wait_check_progress(struct ac_waiter *waiter)
+static void wait_check_progress(struct ac_consumer_waiter *waiter)
 {
 	const struct troupe_process *process = ac_consumers_in_node(waiter->host, waiter->name);
 	uint64_t now = ac_consumers_now_ms(waiter->host);
@@ -199,7 +199,7 @@ static void wait_check_progress(struct ac_waiter *waiter)
 
 /* ---- the call ---- */
 
-static bool wait_begin(struct ac_waiter *waiter)
+static bool wait_begin(struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Wait *wait = waiter->message;
 	uint32_t wait_ms = wait->wait_ms != 0 ? wait->wait_ms : WAIT_MS;
@@ -215,7 +215,7 @@ static bool wait_begin(struct ac_waiter *waiter)
 					"field position: %s", wrong);
 }
 
-bool ac_consumer_wait(struct ac_waiter *waiter)
+bool ac_consumer_wait(struct ac_consumer_waiter *waiter)
 {
 	if (waiter->stage == WAIT_NEW && !wait_begin(waiter)) {
 		return true;
