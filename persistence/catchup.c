@@ -5,17 +5,17 @@
 #include "runtime/base/container.h"
 
 static void wait_then(
-	struct ps_catchup *catchup, void (*run)(struct rt_thread *worker, struct rt_post *post))
+	struct ps_catchup *catchup, void (*run)(struct rt_thread *thread, struct rt_post *post))
 {
 	catchup->barrier.post.run = run;
-	catchup->barrier.worker = catchup->worker;
+	catchup->barrier.thread = catchup->thread;
 	ps_stage_barrier(catchup->stage, &catchup->barrier);
 }
 
-static void catchup_finish(struct rt_thread *worker, struct rt_post *post)
+static void catchup_finish(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ps_catchup *catchup = RT_CONTAINER(post, struct ps_catchup, barrier.post);
-	(void)worker;
+	(void)thread;
 	catchup->done(catchup, catchup->err);
 }
 
@@ -25,7 +25,7 @@ static void catchup_end(struct ps_catchup *catchup, rt_err err)
 	wait_then(catchup, catchup_finish);
 }
 
-static void catchup_read_page(struct rt_thread *worker, struct rt_post *post);
+static void catchup_read_page(struct rt_thread *thread, struct rt_post *post);
 
 /* A record without rows moves the watermark over what the page skipped. */
 static void stage_page(struct ps_catchup *catchup)
@@ -71,7 +71,7 @@ static void page_done(struct ps_job *job)
 	} else if (ps_store_backlog(catchup->store) >= PS_CHUNK_RECORDS) {
 		wait_then(catchup, catchup_read_page);
 	} else {
-		catchup_read_page(catchup->worker, &catchup->barrier.post);
+		catchup_read_page(catchup->thread, &catchup->barrier.post);
 	}
 }
 
@@ -80,12 +80,12 @@ static void page_work(struct ps_job *job, struct ps_store *store)
 	ps_scan_run(RT_CONTAINER(job, struct ps_scan, job), store);
 }
 
-static void catchup_read_page(struct rt_thread *worker, struct rt_post *post)
+static void catchup_read_page(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ps_catchup *catchup = RT_CONTAINER(post, struct ps_catchup, barrier.post);
 	rt_err err = catchup->stopped
 			     ? RT_E_CLOSED
-			     : ps_reader_submit(catchup->reader, worker, &catchup->scan.job);
+			     : ps_reader_submit(catchup->reader, thread, &catchup->scan.job);
 	if (err == RT_E_FULL) {
 		wait_then(catchup, catchup_read_page);
 	} else if (err != RT_OK) {
@@ -106,6 +106,6 @@ void ps_catchup_start(struct ps_catchup *catchup)
 	if (catchup->scan.from > catchup->upto) {
 		catchup_end(catchup, RT_OK);
 	} else {
-		catchup_read_page(catchup->worker, &catchup->barrier.post);
+		catchup_read_page(catchup->thread, &catchup->barrier.post);
 	}
 }

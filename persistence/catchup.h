@@ -24,7 +24,7 @@ struct ps_catchup {
 	struct ps_store *store;
 	struct ps_reader *reader;
 	struct ps_stage *stage; /* the worker's */
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	uint32_t shard;
 	uint64_t upto; /* committed */
 	/* RT_E_FENCED: the shard was wiped meanwhile. RT_E_CORRUPT: see scan.info. Never from

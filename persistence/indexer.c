@@ -103,10 +103,10 @@ static struct block *block_new(struct ps_indexer *indexer, size_t size)
 	return block;
 }
 
-struct ps_stage *ps_indexer_stage(struct ps_indexer *indexer, uint32_t worker)
+struct ps_stage *ps_indexer_stage(struct ps_indexer *indexer, uint32_t thread)
 {
-	RT_ASSERT(worker < indexer->stage_count);
-	return &indexer->stages[worker];
+	RT_ASSERT(thread < indexer->stage_count);
+	return &indexer->stages[thread];
 }
 
 uint64_t ps_indexer_backlog(const struct ps_indexer *indexer)
@@ -385,7 +385,7 @@ static void release_barriers(struct ps_indexer *indexer)
 		struct ps_barrier *barrier = indexer->waiting;
 		indexer->waiting = barrier->next; /* posted, it is the worker's */
 		barrier->post.next = NULL;
-		rt_thread_post(barrier->worker, &barrier->post);
+		rt_thread_post(barrier->thread, &barrier->post);
 	}
 }
 
@@ -449,9 +449,9 @@ static void indexer_free(struct ps_indexer *indexer)
 }
 
 rt_err ps_indexer_start(
-	struct ps_store *store, uint32_t workers, struct ps_indexer **out, struct rt_errinfo *info)
+	struct ps_store *store, uint32_t threads, struct ps_indexer **out, struct rt_errinfo *info)
 {
-	RT_ASSERT(workers > 0);
+	RT_ASSERT(threads > 0);
 	struct ps_indexer *indexer = RT_MUST(calloc(1, sizeof(*indexer)));
 	int code = uv_mutex_init(&indexer->lock);
 	RT_ASSERT(code == 0);
@@ -461,10 +461,10 @@ rt_err ps_indexer_start(
 	indexer->kept_ms = rt_clock_now_ms();
 	indexer->snapshots_tail = &indexer->snapshots;
 	indexer->chunk = ps_chunk_new(store);
-	indexer->stages = RT_MUST(aligned_alloc(RT_CACHELINE, workers * sizeof(*indexer->stages)));
-	memset(indexer->stages, 0, workers * sizeof(*indexer->stages));
-	indexer->stage_count = workers;
-	for (uint32_t i = 0; i < workers; i++) {
+	indexer->stages = RT_MUST(aligned_alloc(RT_CACHELINE, threads * sizeof(*indexer->stages)));
+	memset(indexer->stages, 0, threads * sizeof(*indexer->stages));
+	indexer->stage_count = threads;
+	for (uint32_t i = 0; i < threads; i++) {
 		struct ps_stage *stage = &indexer->stages[i];
 		stage->indexer = indexer;
 		stage->head = stage->tail = block_new(indexer, 0);

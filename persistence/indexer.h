@@ -25,10 +25,10 @@ struct ps_indexer;
 struct ps_stage; /* one per worker */
 
 RT_NODISCARD rt_err ps_indexer_start(
-	struct ps_store *store, uint32_t workers, struct ps_indexer **out, struct rt_errinfo *info);
+	struct ps_store *store, uint32_t threads, struct ps_indexer **out, struct rt_errinfo *info);
 /* Writes everything staged, moves the watermark, stops. NULL is a no-op. */
 void ps_indexer_stop(struct ps_indexer *indexer);
-struct ps_stage *ps_indexer_stage(struct ps_indexer *indexer, uint32_t worker);
+struct ps_stage *ps_indexer_stage(struct ps_indexer *indexer, uint32_t thread);
 uint64_t ps_indexer_backlog(const struct ps_indexer *indexer);
 
 /* A committed record. Non-command kinds only move the watermark. What is staged before the worker
@@ -43,7 +43,7 @@ void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes p
  * would read an index with holes. */
 struct ps_barrier {
 	struct rt_post post;
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	struct ps_barrier *next;
 };
 void ps_stage_barrier(struct ps_stage *stage, struct ps_barrier *barrier);

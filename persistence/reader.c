@@ -25,10 +25,10 @@ struct ps_reader {
 	bool stopping;
 };
 
-static void reader_run_done(struct rt_thread *worker, struct rt_post *post)
+static void reader_run_done(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ps_job *job = (struct ps_job *)(void *)post; /* post is the first member */
-	(void)worker;
+	(void)thread;
 	job->done(job);
 }
 
@@ -65,14 +65,14 @@ static void reader_run(void *arg)
 	struct ps_job *job;
 	while ((job = reader_take(reader)) != NULL) {
 		job->work(job, reader->store);
-		rt_thread_post(job->worker, &job->post);
+		rt_thread_post(job->thread, &job->post);
 	}
 }
 
-rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *worker, struct ps_job *job)
+rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *thread, struct ps_job *job)
 {
 	RT_ASSERT(job->work != NULL && job->done != NULL);
-	job->worker = worker;
+	job->thread = thread;
 	job->post.run = reader_run_done;
 	job->post.next = NULL;
 	uv_mutex_lock(&reader->lock);

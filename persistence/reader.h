@@ -24,7 +24,7 @@ struct ps_reader;
 
 struct ps_job {
 	struct rt_post post;
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	void (*work)(struct ps_job *job, struct ps_store *store);
 	void (*done)(struct ps_job *job); /* on the worker */
 	STAILQ_ENTRY(ps_job) next;
@@ -36,7 +36,7 @@ RT_NODISCARD rt_err ps_reader_start(
 void ps_reader_stop(struct ps_reader *reader); /* finishes queued jobs; NULL is a no-op */
 uint32_t ps_reader_threads(const struct ps_reader *reader);
 RT_NODISCARD rt_err ps_reader_submit(
-	struct ps_reader *reader, struct rt_thread *worker, struct ps_job *job);
+	struct ps_reader *reader, struct rt_thread *thread, struct ps_job *job);
 
 /* Loads an entity: the newest snapshot with seq <= upto_seq (when want_snapshot), then the records
  * after it, in pages of about max_bytes. Call again with from_seq = next_seq while `more`. */

@@ -60,7 +60,7 @@ static void writer_free(struct ps_writer *writer)
 
 /* ---- rounds, on workers ---- */
 
-struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *worker)
+struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *thread)
 {
 	uv_mutex_lock(&writer->lock);
 	struct ps_round *round = writer->idle;
@@ -73,7 +73,7 @@ struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *wo
 	writer->rounds_out++;
 	uv_mutex_unlock(&writer->lock);
 	round->writer = writer;
-	round->worker = worker;
+	round->thread = thread;
 	round->next = NULL;
 	return round;
 }
@@ -196,10 +196,10 @@ static void writer_count_wipes(const struct ps_round *round)
 	}
 }
 
-static void writer_run_done(struct rt_thread *worker, struct rt_post *post)
+static void writer_run_done(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ps_round *round = (struct ps_round *)(void *)post; /* post is the first member */
-	(void)worker;
+	(void)thread;
 	if (round->wipes && round->result == RT_OK) {
 		writer_count_wipes(round);
 	}
@@ -306,13 +306,13 @@ static rt_err write_rounds(struct ps_writer *writer, const struct ps_round *roun
 static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err err)
 {
 	for (uint32_t i = 0; rounds != NULL && i < rt_system_thread_count(writer->system); i++) {
-		struct rt_thread *worker = rt_system_thread(writer->system, i);
+		struct rt_thread *thread = rt_system_thread(writer->system, i);
 		struct rt_post *first = NULL;
 		struct rt_post **last = &first;
 		struct ps_round *rest = NULL;
 		struct ps_round **tail = &rest;
 		for (struct ps_round *round = rounds; round != NULL; round = round->next) {
-			if (round->worker == worker) {
+			if (round->thread == thread) {
 				round->result = err;
 				round->post.next = NULL;
 				*last = &round->post;
@@ -325,7 +325,7 @@ static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err 
 		*tail = NULL;
 		rounds = rest;
 		if (first != NULL) {
-			rt_thread_post(worker, first);
+			rt_thread_post(thread, first);
 		}
 	}
 	RT_ASSERT(rounds == NULL); /* every round belongs to a worker of this system */

@@ -38,7 +38,7 @@ struct ps_entry {
 struct ps_round {
 	struct rt_post post; /* how it comes back; the writer's until done */
 	struct ps_writer *writer;
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	struct ps_entry *entries;
 	uint32_t entry_count;
 	uint8_t *bytes;
@@ -62,7 +62,7 @@ RT_NODISCARD rt_err ps_writer_start(struct ps_store *store, struct rt_system *sy
 void ps_writer_stop(struct ps_writer *writer);
 
 /* An empty round, recycled when possible. */
-struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *worker);
+struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *thread);
 /* Room for size bytes at the end of the round's buffer (it may move), and the entry that takes
  * them: returns the entry's index and where to write. The caller links `next` and sets `offset`. */
 uint8_t *ps_round_add(struct ps_round *round, uint32_t shard, size_t size, uint32_t *out_entry);

@@ -146,7 +146,7 @@ static struct ac_scan *scans_first_ready(struct ac_timers *timers)
 		if (!scans->barred && scan->offset <= timers->committed) {
 			scans->barred = true;
 			scans->barrier = (struct ps_barrier){
-				.post.run = scans_unbar, .worker = host->thread};
+				.post.run = scans_unbar, .thread = host->thread};
 			ps_stage_barrier(host->stage, &scans->barrier);
 		}
 	}

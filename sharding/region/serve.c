@@ -79,7 +79,7 @@ static void serve_catch_up(struct sh_group *group)
 	serve->catchup = (struct ps_catchup){.store = host->store,
 		.reader = host->reader,
 		.stage = host->stage,
-		.worker = host->thread,
+		.thread = host->thread,
 		.shard = group->shard.index,
 		.upto = serve->committed,
 		.done = serve_caught_up,

@@ -236,7 +236,7 @@ static void wait_for_rows(struct run *run)
 {
 	for (int i = 0; i < 2; i++) { /* Snapshots come after the first one. */
 		struct barrier barrier = {
-			.barrier = {.post = {.run = barrier_done}, .worker = run->bed->worker}};
+			.barrier = {.post = {.run = barrier_done}, .thread = run->bed->worker}};
 		ps_stage_barrier(run->bed->stage, &barrier.barrier);
 		conform_bed_wait(run->bed, &barrier.done);
 	}
@@ -350,7 +350,7 @@ static void do_catchup(struct run *run)
 		struct ps_catchup catchup = {.store = run->bed->store,
 			.reader = run->bed->reader,
 			.stage = run->bed->stage,
-			.worker = run->bed->worker,
+			.thread = run->bed->worker,
 			.shard = shard,
 			.upto = upto,
 			.done = catchup_done,

@@ -235,7 +235,7 @@ void mem_indexer_run(struct ps_indexer *indexer)
 		struct ps_barrier *barrier = indexer->barriers;
 		indexer->barriers = barrier->next;
 		barrier->post.next = NULL;
-		rt_thread_post(barrier->worker, &barrier->post);
+		rt_thread_post(barrier->thread, &barrier->post);
 	}
 }
 

@@ -27,7 +27,7 @@ void mem_reader_run(struct ps_reader *reader, struct ps_job *job)
 	if (job->post.run == run_done) {
 		job->work(job, &store->base);
 	}
-	rt_thread_post(job->worker, &job->post);
+	rt_thread_post(job->thread, &job->post);
 }
 
 rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *worker, struct ps_job *job)
@@ -42,7 +42,7 @@ rt_err ps_reader_submit(struct ps_reader *reader, struct rt_thread *worker, stru
 	if (mem_chance(disk, shape->full_reads)) {
 		return RT_E_FULL;
 	}
-	job->worker = worker;
+	job->thread = worker;
 	job->post = (struct rt_post){.run = run_done};
 	uint64_t at = mem_now_us(disk) + mem_between(disk, shape->read_min, shape->read_max);
 	if (mem_chance(disk, shape->slow_reads)) {

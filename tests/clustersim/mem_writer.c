@@ -46,7 +46,7 @@ struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *wo
 	}
 	writer->rounds_out++;
 	round->writer = writer;
-	round->worker = worker;
+	round->thread = worker;
 	round->next = NULL;
 	return round;
 }
@@ -156,9 +156,9 @@ static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err 
 		round->result = err;
 		round->post.next = NULL;
 		if (writer->store->crashed) {
-			rt_thread_post(round->worker, &round->post);
+			rt_thread_post(round->thread, &round->post);
 		} else {
-			mem_news(writer->store, round->worker, &round->post);
+			mem_news(writer->store, round->thread, &round->post);
 		}
 	}
 }

@@ -319,7 +319,7 @@ static void indexed(struct rt_thread *worker, struct rt_post *post)
 static void ask_index(struct bed *bed, void *arg)
 {
 	struct barrier *barrier = arg;
-	barrier->barrier.worker = bed->worker;
+	barrier->barrier.thread = bed->worker;
 	barrier->barrier.post.run = indexed;
 	ps_stage_barrier(bed->host.stage, &barrier->barrier);
 }

@@ -91,7 +91,7 @@ static void begin(struct rt_thread *worker, struct rt_post *post)
 	node->catchup.store = node->world->store;
 	node->catchup.reader = node->reader;
 	node->catchup.stage = ps_indexer_stage(node->indexer, 0);
-	node->catchup.worker = worker;
+	node->catchup.thread = worker;
 	node->catchup.done = caught_up;
 	node->catchup.arg = node;
 	node->done = false;
