@@ -47,7 +47,7 @@ static void wake_at(struct ac_process_runner *runner, uint64_t at_ms)
 }
 
 /* ---- calls ---- */
-static void internal_call_done(struct rt_thread *thread, struct rt_post *post)
+static void process_call_done(struct rt_thread *thread, struct rt_post *post)
 {
 	struct ac_internal_call *internal =
 		(struct ac_internal_call *)RT_CONTAINER(post, struct ac_call, post);
@@ -67,13 +67,13 @@ void ac_process_post_back(struct ac_process_runner *runner, struct ac_call *call
 	rt_thread_post(runner->options.thread, &call->post);
 }
 
-static void internal_call_answered(struct ac_call *call)
+static void process_call_answered(struct ac_call *call)
 {
-	ac_process_post_back(((struct ac_internal_call *)call)->runner, call, internal_call_done);
+	ac_process_post_back(((struct ac_internal_call *)call)->runner, call, process_call_done);
 }
 
 /* Sends errand->call with the message as its payload; NULL: without one. */
-static void internal_call_send(struct ac_process_runner *runner, struct ac_internal_call *internal,
+static void process_call_send(struct ac_process_runner *runner, struct ac_internal_call *internal,
 	const ProtobufCMessage *message)
 {
 	if (message != NULL) {
@@ -83,7 +83,7 @@ static void internal_call_send(struct ac_process_runner *runner, struct ac_inter
 		internal->call.in.payload = rt_bytes_of(internal->payload, size);
 	}
 	internal->runner = runner;
-	internal->call.done = internal_call_answered;
+	internal->call.done = process_call_answered;
 	runner->options.submit(runner->options.arg, &internal->call);
 }
 
@@ -96,7 +96,7 @@ static void ask_progress(struct ac_process_runner *runner, struct ac_internal_ca
 		.id = rt_bytes_str(runner->jobs.process->name),
 		.name = rt_bytes_str(name)};
 	internal->call.deadline_ms = ac_process_now_ms(runner) + ASK_MS;
-	internal_call_send(runner, internal, message);
+	process_call_send(runner, internal, message);
 }
 
 /* ---- how far it is ---- */
@@ -306,7 +306,7 @@ static void poll_feed(struct ac_process_runner *runner)
 	}
 	poll->internal.done = process_polled;
 	poll->internal.call.in.kind = TROUPE__KIND__KIND_FEED;
-	internal_call_send(runner, &poll->internal, &request.base);
+	process_call_send(runner, &poll->internal, &request.base);
 	free(wanted);
 	free(position);
 }

@@ -151,7 +151,7 @@ def lanes(args):
         Lane("directed", sorted(glob.glob("tests/unit/sharding/raft/test_raft_*.c")), 20),
         Lane("replica", [source for source in sorted(glob.glob("tests/unit/sharding/**/test_*.c", recursive=True))
                       if not re.search(NOT_REPLICA, source)], 60),
-        Lane("actors", ["tests/unit/actors/entity/test_%s.c" % name for name in ("after", "dedupe", "shard", "shard_story", "unindexed")],
+        Lane("actors", ["tests/unit/actors/entity/test_%s.c" % name for name in ("offset_wait", "dedupe", "shard", "shard_story", "unindexed")],
              30),
     ]
     if not args.few and os.path.exists("tests/sim/main.c"):
