@@ -1,3 +1,5 @@
+/* consumers.c - sends calls to $consumers, through the local node or a client, and caches its list
+ * of consumers. */
 #include <stdlib.h>
 #include <string.h>
 #include <troupe/client.h>

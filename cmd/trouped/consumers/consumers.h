@@ -1,13 +1,13 @@
 /*
- * consumers.h - what operators see of everything that follows the feed, and the verbs of
- * `troupe projection` for the projections of workers.
+ * consumers.h - reports the status of all consumers of the feed (process managers and projections),
+ * and executes `troupe projection` for the projections that run in workers.
  *
- * The meta group's leader feeds the consumers of workers (proto/consumers.proto). Each node keeps a
- * copy of that leader's list, so that a status never waits for another node.
+ * The leader of the meta group feeds the consumers that run in workers (proto/consumers.proto).
+ * Each node caches that leader's list of consumers, so that a status never waits for another node.
  *
- * Threads:  open, stop and free from one thread; the others from any.
- * Order:    stop before the node drains; free after the node is closed.
- * Blocking: only stop, until the verbs that are being served have noticed it.
+ * Threads:  call open, stop and free from one thread; the other functions from any.
+ * Order:    call stop before the node drains, and free after the node is closed.
+ * Blocking: only stop blocks, until the verbs in progress have noticed it.
  */
 #ifndef CMD_TROUPED_CONSUMERS_CONSUMERS_H
 #define CMD_TROUPED_CONSUMERS_CONSUMERS_H
@@ -19,33 +19,41 @@
 struct td_consumers;
 
 struct td_consumers_options {
-	const struct ac_registry *registry; /* outlives it */
-	struct td_views *views;             /* NULL: without the view role */
-	/* Gives a call to this process's node. NULL: there is none, and `elsewhere` is asked. */
+	const struct ac_registry *registry; /* must outlive the consumers */
+	/* This node's projections; NULL if it lacks the view role. */
+	struct td_views *views;
+	/* Submits a call to this process's node. NULL if the process has no node; calls then go to
+	 * the URLs in `elsewhere`. */
 	void (*submit)(void *node, struct ac_call *call);
 	void *node;
-	const char *elsewhere; /* URLs with commas */
+	/* The URLs of nodes with the write role, separated by commas. */
+	const char *elsewhere;
 };
 
 RT_NODISCARD rt_err td_consumers_open(const struct td_consumers_options *options,
 	struct td_consumers **out, struct rt_errinfo *info);
-/* NULL is a no-op for both. */
+/* td_consumers_stop ends the verbs in progress and rejects later ones; td_consumers_free also frees
+ * the object. Both accept NULL. */
 void td_consumers_stop(struct td_consumers *consumers);
 void td_consumers_free(struct td_consumers *consumers);
 
-/* Asks for a new copy of the list, unless such a request is in flight. Call it every second. */
+/* Requests a fresh list of consumers from the meta group's leader for the cache, unless such a
+ * request is in flight. Call it every second. */
 void td_consumers_refresh(struct td_consumers *consumers);
-/* Returns the "consumers" of STATUS (docs/operate.md), which the caller owns: those of workers from
- * the copy, then those that `status` has in "workers" and "projections". */
+/* Returns the "consumers" array of the node's status (docs/operate.md); the caller owns it. The
+ * array has the consumers of workers, from the cache, followed by the node's own, which are read
+ * from "workers" and "projections" in `status`. */
 json_t *td_consumers_list(struct td_consumers *consumers, const json_t *status);
-/* Returns the projections of workers in such a list, as the verb "status" shows them: one for each
- * name and database, with the generation that is being built as its "rebuild". name NULL: all. */
+/* Selects the projections of workers from a result of td_consumers_list, in the form that the verb
+ * "status" shows: one entry for each name and database, with the generation being built under
+ * "rebuild". A NULL name selects all. The caller owns the result. */
 json_t *td_consumers_projections(const json_t *list, const char *name);
 
-/* Answers a call of KIND_PROJECTION, now or later on another thread. What is not about a projection
- * of workers goes to the views. */
+/* Serves a call of KIND_PROJECTION, usually later and on another thread. A call that is not about a
+ * worker's projection is passed on to the node's views. */
 void td_consumers_submit(struct td_consumers *consumers, struct ac_call *call);
-/* Fails a call that needs the view role, so that a client tries another node. Does not run done. */
+/* Sets UNAVAILABLE as the response to a call that needs the view role, so that the client tries
+ * another node. Does not run the call's `done`. */
 void td_consumers_fail_without_views(struct ac_call *call);
 
 #endif

@@ -1,5 +1,6 @@
-/* The verbs of `troupe projection` (projections.h), for the projections of workers and those of this
- * node alike. A worker's projection hides one in the node that has the same name. */
+/* projection_verbs.c - executes the verbs of `troupe projection` (actors/projection/projections.h)
+ * for the projections of workers, and passes the others on to the node's views. A worker's
+ * projection hides a projection of the same name in the node. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,11 +1,11 @@
 /*
- * http_server.h - the HTTP door: routes of all applications, those that every aggregate and view has,
- * and what operators ask for.
+ * http_server.h - the HTTP server. It serves the routes of all applications, the generic routes of
+ * every aggregate and view, the routes for operators, and the web pages.
  *
- * Threads:  open, stop and close from one thread. Everything else happens on the gateway's own
- *           thread, which runs one loop; answers of the node are handed to it in batches.
- * Limits:   TD_CONNECTIONS_MAX, and below; docs/http.md names what a client sees of them.
- * Blocking: close waits for the calls under way; the node must still answer them or have done so.
+ * Threads:  call open, stop and close from one thread. Everything else runs in one event loop on
+ *           the server's own thread, which receives the node's responses in batches.
+ * Limits:   TD_CONNECTIONS_MAX and the options below; docs/http.md says how a client sees them.
+ * Blocking: close waits for the calls in flight, so the node must still complete them.
  */
 #ifndef CMD_TROUPED_HTTP_HTTP_SERVER_H
 #define CMD_TROUPED_HTTP_HTTP_SERVER_H
@@ -15,49 +15,77 @@
 #include "runtime/base/err.h"
 #include "sharding/node/node.h"
 
-#define TD_CONNECTIONS_MAX 10000u /* and half as many streams besides */
+/* The default limit on connections. Half as many event streams are allowed in addition. */
+#define TD_CONNECTIONS_MAX 10000u
 
 struct td_http_server;
 struct td_traces;
-struct td_upload_route; /* upload.h */
+/* Defined in upload.h. */
+struct td_upload_route;
 
 struct td_http_server_options {
-	const char *address; /* HOST:PORT; port 0: any */
-	bool any_port;       /* the port is in use: takes another one and says so */
+	const char *address; /* HOST:PORT to listen on; port 0 picks a free port. */
+	/* If true and the port is in use, the server logs a warning and listens on a free port. */
+	bool any_port;
 	const struct ac_registry *registry;
-	struct sh_node *node;                   /* NULL: all calls go to views */
-	const struct td_rpc_server *rpc_server; /* the other door, for /metrics; NULL: none */
+	/* The node that executes the calls. If NULL, calls go to `elsewhere` or to `views`. */
+	struct sh_node *node;
+	/* The RPC server, whose statistics /metrics includes. May be NULL. */
+	const struct td_rpc_server *rpc_server;
 	struct td_view_hooks views;
 	struct td_auth *auth;
-	struct td_traces *traces;     /* NULL: no spans are made */
-	struct td_alerts *alerts;     /* NULL: only those that a status itself shows */
-	struct rt_tls *tls;           /* NULL: plain HTTP */
-	bool lenient;                 /* plain HTTP beside TLS */
-	struct td_origins origins;    /* the host names and web origins that are allowed */
-	const char *const *routes;    /* groups that are served, ending with NULL; NULL: all */
-	bool (*caught_up)(void *arg); /* have the views caught up? arg: of views; NULL: no views */
-	const char *elsewhere;        /* URLs of nodes that have the events, without a node here */
-	const struct td_upload_route *const *uploads; /* ends with NULL; NULL: none */
-	bool applications_only;   /* no other routes but /health and /openapi.json, and no pages */
-	const char *spool_dir;    /* for files that are sent; NULL: /tmp */
-	uint32_t requests_max;    /* under way, besides streams; 0: as many as connections */
-	uint32_t connections_max; /* 0: TD_CONNECTIONS_MAX. Fewer where descriptors are few */
+	/* Receives a span for each request. NULL disables tracing. */
+	struct td_traces *traces;
+	/* The alerts to add to status responses. If NULL, a status lists only the alerts that
+	 * follow from its own fields. */
+	struct td_alerts *alerts;
+	struct rt_tls *tls; /* The TLS context, or NULL for plain HTTP. */
+	/* If true, plain HTTP is accepted on the same port as TLS. */
+	bool lenient;
+	/* The host names and web origins that requests may name. */
+	struct td_origins origins;
+	/* The route groups to serve (the words of --routes), as a NULL-terminated list. NULL serves
+	 * all. */
+	const char *const *routes;
+	/* Returns true if the views have caught up; /health/ready calls it with views.arg. NULL if
+	 * the node runs no views. */
+	bool (*caught_up)(void *arg);
+	/* If `node` is NULL: the URLs of the nodes that store the events, to which reads are
+	 * forwarded. */
+	const char *elsewhere;
+	/* The routes that accept file uploads, as a NULL-terminated list. May be NULL. */
+	const struct td_upload_route *const *uploads;
+	/* If true, only the routes of applications, /health and /openapi.json are served, and no
+	 * web pages. */
+	bool applications_only;
+	const char *spool_dir; /* The directory for uploaded files. NULL means /tmp. */
+	/* The most requests in flight, not counting event streams. 0 means as many as the
+	 * connection limit. */
+	uint32_t requests_max;
+	/* The most connections; 0 means TD_CONNECTIONS_MAX. The server lowers it if file
+	 * descriptors are scarce. */
+	uint32_t connections_max;
 };
 
-/* RT_E_INVAL: not an address, no such group, or two routes that are the same. RT_E_IO: cannot listen there. */
+/* Listens on options->address and starts the server's thread. Returns RT_E_INVAL for a malformed
+ * address, an unknown route group or an invalid route, RT_E_EXISTS if two routes collide, or
+ * RT_E_IO if it cannot listen. */
 RT_NODISCARD rt_err td_http_server_open(const struct td_http_server_options *options,
 	struct td_http_server **out, struct rt_errinfo *info);
-/* "http://127.0.0.1:7480", or https, with the port that was bound. Valid until close. */
+/* Returns the server's base URL with the port that was bound, such as "http://127.0.0.1:7480". The
+ * string is valid until close. */
 const char *td_http_server_url(const struct td_http_server *server);
-/* group: a word of --routes. */
+/* Returns true if the server serves the route group `group`, which is a word of --routes. */
 bool td_http_server_serves(const struct td_http_server *server, const char *group);
-/* Calls, requests and connections for which the node had no room, since open. Any thread. */
+/* Returns how many calls, requests and connections were rejected for lack of capacity since the
+ * server was opened. Any thread may call it. */
 uint64_t td_http_server_busy(const struct td_http_server *server);
 
-/* No call reaches the node once this has returned: new ones are answered 503. Calls under way go
- * on. Idempotent. */
+/* Stops passing calls to the node. Once it has returned, new calls get 503. Calls in flight
+ * continue. Idempotent. */
 void td_http_server_stop(struct td_http_server *server);
-/* Stops, waits until everything under way is answered, closes and frees. NULL is a no-op. */
+/* Stops the server, waits until all requests in flight have their responses, then closes all
+ * connections and frees the server. NULL is a no-op. */
 void td_http_server_close(struct td_http_server *server);
 
 #endif

@@ -1,10 +1,11 @@
 /*
- * router.h - which route a request is for.
+ * router.h - finds the route for the method and path of an HTTP request.
  *
- * A path is its segments; {name} stands for any one that is not empty. Where several routes fit,
- * the one with a word where the others have a {name} wins, from the left.
+ * Paths are matched segment by segment; {name} matches any non-empty segment. If several routes
+ * match, the one with a literal segment where the others have a {name} wins, comparing from the
+ * left.
  *
- * Threads: filled before requests come, read afterwards.
+ * Threads: add all routes before the first request; the router is read-only afterwards.
  */
 #ifndef CMD_TROUPED_HTTP_ROUTER_H
 #define CMD_TROUPED_HTTP_ROUTER_H
@@ -14,35 +15,55 @@
 #include "runtime/base/arena.h"
 #include "runtime/base/err.h"
 
-#define TD_PATH_NAMES    8u  /* {name}s of a path */
-#define TD_PATH_SEGMENTS 16u /* longer ones are nobody's */
+/* The most {name} placeholders in the path of a route. */
+#define TD_PATH_NAMES    8u
+/* The most segments in a path. A longer path matches no route. */
+#define TD_PATH_SEGMENTS 16u
 
 struct td_request;
 struct td_upload_route;
 
-/* A route of the gateway itself: what it does not get from an aggregate, or passes on as JSON. */
+/* A route that the HTTP server implements itself, unlike the routes of applications. Its handler
+ * either needs no aggregate or passes JSON through. */
 struct td_builtin_route {
-	struct troupe_route route; /* handle is NULL */
-	/* As a route's handle: once with step 0, and again after each call. */
+	/* Method, path and documentation. Its `handle` is NULL; the handler below is used
+	 * instead. */
+	struct troupe_route route;
+	/* The handler. Like an application's handler it runs once with step 0, and again after each
+	 * call that it makes has completed. */
 	void (*handle)(struct td_request *request);
-	const char *gives;   /* its answer's schema, in openapi.c; NULL: anything */
-	const char *takes;   /* likewise of its body; NULL: none, or takes_fields */
-	bool any_parameters; /* the aggregate or view checks them, or they are ignored */
-	bool takes_fields;   /* of a command, as JSON */
-	uint8_t group;       /* enum td_group */
-	bool open;           /* needs no token */
-	bool yields; /* to the same route of an application, which may be older than this one */
+	/* The name of the response's schema in api/openapi.c, or NULL for any JSON. */
+	const char *gives;
+	/* The name of the request body's schema in api/openapi.c. NULL if the route has no body or
+	 * sets takes_fields. */
+	const char *takes;
+	/* Undeclared query parameters are allowed: the aggregate or view checks them, or they are
+	 * ignored. */
+	bool any_parameters;
+	/* The request body is a JSON object with the fields of a command. */
+	bool takes_fields;
+	/* The enum td_group by which --routes enables this route. */
+	uint8_t group;
+	bool open; /* The route can be called without a token. */
+	/* If an application defines the same route, the application's is served and this one is
+	 * left out: the application may predate this route. */
+	bool yields;
 };
 
-extern const struct td_builtin_route td_builtin_routes[]; /* ends with a method that is NULL */
+/* All built-in routes. The array ends with an entry whose method is NULL. */
+extern const struct td_builtin_route td_builtin_routes[];
 
 struct td_route {
-	/* Given. Where native and upload are NULL the route has a handle. */
-	const char *application; /* NULL: the gateway's own */
+	/* The caller of td_router_add fills the next four fields. If `builtin` and `upload` are
+	 * both NULL, route->handle serves the requests. */
+	/* The name of the application that defines the route, or NULL for a route of the server
+	 * itself. */
+	const char *application;
 	const struct troupe_route *route;
 	const struct td_builtin_route *builtin;
 	const struct td_upload_route *upload;
-	/* Its path taken apart; a segment that is {name} is NULL. */
+	/* The path split at its slashes, filled by td_router_add. A {name} placeholder is stored as
+	 * NULL. */
 	const char *segments[TD_PATH_SEGMENTS];
 	uint32_t segment_count;
 };
@@ -51,29 +72,35 @@ struct td_router;
 struct td_router *td_router_new(void);
 void td_router_free(struct td_router *router);
 
-/* RT_E_INVAL: no path or method of this kind. RT_E_EXISTS: a request could be for either. What it
- * points to outlives the router. */
+/* Adds a copy of *given; what it points to must outlive the router. Returns RT_E_INVAL if its
+ * method or path is invalid, RT_E_EXISTS if another route matches the same requests, or RT_E_NOMEM
+ * if the table is full. */
 RT_NODISCARD rt_err td_router_add(
 	struct td_router *router, const struct td_route *given, struct rt_errinfo *info);
 
 struct td_route_match {
-	const struct td_route *route; /* NULL: none */
+	const struct td_route *route; /* the matching route, or NULL */
 	const char *path[TD_PATH_NAMES];
-	bool malformed; /* the path itself */
-	char allow[48]; /* methods that the path has; "": there is no such path */
+	bool malformed; /* The request's path could not be decoded. */
+	/* The methods that this path supports, as the value of an Allow header. Empty if no route
+	 * has this path. */
+	char allow[48];
 };
-/* path: as it came, without what stands behind the ?. What stood for names is decoded into the
- * arena. HEAD is GET here. */
+/* Finds the route for a request and fills *out. `path` is still percent-encoded and has no query
+ * string. The values of the {name} placeholders are decoded into the arena. HEAD matches the GET
+ * routes. */
 void td_router_find(const struct td_router *router, const char *method, const char *path,
 	struct rt_arena *arena, struct td_route_match *out);
 
 uint32_t td_router_count(const struct td_router *router);
 const struct td_route *td_router_at(const struct td_router *router, uint32_t index);
 
-/* The byte that %XX at the beginning of the text stands for; -1: there is none. */
+/* Returns the byte that the escape %XX at the start of `text` encodes, or -1 if `text` does not
+ * start with such an escape. */
 int td_decode_byte(const char *text, size_t size);
-/* Decodes %XX (and + as a blank where plus is set) into the arena; NULL: malformed, a zero byte,
- * not UTF-8, or no memory. */
+/* Percent-decodes `text` into a string in the arena; if `plus` is true, + becomes a space. Returns
+ * NULL if an escape is malformed, the result contains a zero byte or is not UTF-8, or memory runs
+ * out. */
 const char *td_decode(struct rt_arena *arena, const char *text, size_t size, bool plus);
 
 #endif

@@ -1,14 +1,14 @@
 /*
- * upload.h - routes of the daemon itself that take files, or whose answer takes a while.
+ * upload.h - HTTP routes of the daemon that receive files, or that respond asynchronously.
  *
- * The body is written to files as it comes, one for each part of a multipart/form-data body, else
- * one for all of it, so that it costs no memory however large it is. The files have no names: what
- * nobody keeps is gone with the request.
+ * The request body is written to temporary files as it arrives, so its size costs no memory. Each
+ * part of a multipart/form-data body gets one file; any other body gets a single file. The files
+ * are anonymous: a file that the handler does not keep is deleted with the request.
  *
- * Threads: take runs on the gateway's thread and must not block: work goes to a thread of the
- *          taker's, which responds by td_upload_respond.
- * Limits:  bytes_max for the body, TD_UPLOAD_PARTS files, TD_UPLOADS_MAX requests with files at
- *          once; what is over them is answered 413, 400 and 503.
+ * Threads: the route's `take` runs on the HTTP server's thread and must not block. It passes slow
+ *          work to another thread, which responds with td_upload_respond.
+ * Limits:  a body over bytes_max gets 413, more than TD_UPLOAD_PARTS files get 400, and more than
+ *          TD_UPLOADS_MAX concurrent uploads get 503.
  */
 #ifndef CMD_TROUPED_HTTP_UPLOAD_H
 #define CMD_TROUPED_HTTP_UPLOAD_H
@@ -19,40 +19,52 @@
 #define TD_UPLOADS_MAX  8u
 
 struct td_upload_part {
-	const char *name;     /* of the form's field; "": the body is no form */
-	const char *filename; /* as the client calls it; "": it did not say */
-	int fd;               /* readable and writable, at its beginning; -1: taken */
+	/* The name of the form field; "" if the body is not a multipart form. */
+	const char *name;
+	/* The file name that the client sent; "" if it sent none. */
+	const char *filename;
+	/* The temporary file, open for reading and writing at offset 0. -1 after td_upload_keep. */
+	int fd;
 	uint64_t size;
 };
 
-/* Borrowed for the call of take. */
+/* A completely received upload, as passed to the route's `take`. It is valid only during that
+ * call. */
 struct td_upload {
-	const struct troupe_http_request *request; /* path, uuid and time of it */
-	struct troupe_http *http;                  /* troupe_http_respond and its kin */
+	const struct troupe_http_request *request; /* The request's path values, UUID and time. */
+	/* The exchange to respond through, with troupe_http_respond and related functions. */
+	struct troupe_http *http;
 	struct td_upload_part *parts;
 	uint32_t part_count;
-	const char *token; /* the caller's, clean; "": none. troupe_http_caller has its name */
+	/* The caller's token in normalized form, or "" if there is none. troupe_http_caller returns
+	 * the token's name. */
+	const char *token;
 };
 
 struct td_upload_route {
-	struct troupe_route route; /* its body and handle are NULL */
-	uint64_t bytes_max;        /* of the body; 0: it takes none */
-	/* Names of the files of a form, ends with NULL; NULL: one file, not in a form. For the
-	 * OpenAPI document. */
+	/* Method, path and documentation. Its `body` and `handle` are NULL. */
+	struct troupe_route route;
+	/* The largest request body; 0 if the route accepts no body. */
+	uint64_t bytes_max;
+	/* The field names of the files that the multipart form must have, as a NULL-terminated
+	 * list, for the OpenAPI document. NULL if the route takes a single file. */
 	const char *const *parts;
-	/* Aggregates that the caller must be allowed to command, every entity of them; ends with
-	 * NULL. Looked at before a byte is kept. */
+	/* A NULL-terminated list of aggregate types. The caller needs the permission to send
+	 * commands to every entity of each type, which is checked before any of the body is
+	 * stored. */
 	const char *const *commands;
-	/* Responds through upload->http, or calls td_upload_later. */
+	/* Handles the upload. It either responds through upload->http, or calls td_upload_later to
+	 * respond asynchronously. */
 	void (*take)(void *arg, struct td_upload *upload);
 	void *arg;
 };
 
-/* The file is the caller's from here on, to be closed; -1: it was taken. */
+/* Takes ownership of the part's file, and returns its descriptor, which the caller must close.
+ * Returns -1 if the file was taken before. */
 int td_upload_keep(struct td_upload_part *part);
 
-/* The response comes later, from any thread, by exactly one call of respond. The gateway does not
- * close before. */
+/* A deferred response. After td_upload_later, exactly one call of td_upload_respond must follow,
+ * from any thread. The HTTP server does not finish closing before that call. */
 struct td_upload_later;
 struct td_upload_later *td_upload_later(struct td_upload *upload);
 void td_upload_respond(struct td_upload_later *later, int status, const char *json, size_t size);

@@ -1,6 +1,11 @@
-/* Accepts connections. One too many is accepted as well, as a guest: it is answered BUSY, and
- * admitted once there is a place. Guests have few places of their own, and the oldest gives its
- * place to the next. Where tokens are needed, a place is one's own only once a good one was shown. */
+/*
+ * acceptor.c - accepts RPC connections and enforces the connection limit.
+ *
+ * A connection over the limit is accepted too, as an overflow connection: its calls get BUSY, and
+ * it is admitted once a slot is free. Overflow connections have a small limit of their own, at
+ * which the oldest is closed. Where tokens are required, a connection may be evicted until it has
+ * shown a valid token.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/resource.h>

@@ -1,3 +1,5 @@
+/* admission.c - checks each RPC message against the limits of the node, of its connection and of
+ * its token, and writes the rejections. */
 #include "cmd/trouped/rpc/admission.h"
 
 #include <stdarg.h>

@@ -1,5 +1,6 @@
-/* A connection over tcp or ipc, on the loop of its hall. All that has come is read at once, and all
- * answers of a turn are written at once. An idle one has no buffer. */
+/* connection.c - serves a TCP or IPC connection on its I/O loop: reading, writing, disconnecting
+ * stalled clients, and moving between loops. All responses of one loop iteration are written
+ * together. An idle connection has no buffer. */
 #include "cmd/trouped/rpc/connection.h"
 
 #include <stdlib.h>

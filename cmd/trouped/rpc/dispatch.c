@@ -1,5 +1,6 @@
-/* The way of one message: it is taken apart into its calls, each call is answered here or handed
- * on, and one message with all answers goes back. */
+/* dispatch.c - the path of one RPC message: it is parsed into calls and authenticated, each call is
+ * completed here or submitted to the node or the views, and one message with all responses is sent
+ * back. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,3 +1,5 @@
+/* frames.c - decodes requests from the byte stream of nng's SP protocol, and writes the frame
+ * headers of responses. */
 #include "cmd/trouped/rpc/frames.h"
 
 #include <stdlib.h>

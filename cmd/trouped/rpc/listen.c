@@ -1,5 +1,5 @@
-/* The sockets that the listener listens on. URLs are read by nng, so that a node and its clients
- * mean the same by one. */
+/* listen.c - opens the listening TCP and Unix sockets of the RPC server. nng parses the URLs, so
+ * that a node and its clients interpret them alike. */
 #include <ctype.h>
 #include <errno.h>
 #include <netdb.h>

@@ -1,3 +1,5 @@
+/* origins.c - matches Host and Origin headers against --allowed-hosts and --allowed-origins, and
+ * validates these settings. */
 #include "cmd/trouped/rpc/origins.h"
 
 #include <arpa/inet.h>

@@ -1,9 +1,9 @@
 /*
- * origins.h - which host names and web origins a node answers to, over HTTP and WebSocket.
+ * origins.h - which host names and web origins a node accepts, over HTTP and WebSocket.
  *
- * A browser sends requests for any page to any address, loopback included. Origin tells which page
- * asks. Host reveals DNS rebinding: a site that points its own name at the node counts as the
- * node's origin, but the browser still sends that name.
+ * A browser lets any page send requests to any address, loopback included. The Origin header names
+ * the page that sent a request. The Host header reveals DNS rebinding: a site that points its own
+ * name at the node counts as same-origin, but the browser still sends that name as Host.
  *
  * Threads: any; the settings do not change once the node runs.
  */
@@ -17,30 +17,39 @@
 
 struct rt_hostnames;
 
-/* All strings are borrowed. A zeroed struct stands for the defaults. */
+/* The allowed host names and web origins. All strings are borrowed. A zeroed struct selects the
+ * defaults. */
 struct td_origins {
-	char *const *hosts, *const *origins; /* --allowed-hosts and --allowed-origins, normalized */
+	/* The entries of --allowed-hosts and --allowed-origins, normalized by td_origins_parse_host
+	 * and td_origins_parse_origin. */
+	char *const *hosts, *const *origins;
 	size_t host_count, origin_count;
-	const struct rt_hostnames *own; /* the names in the node's own addresses, or NULL */
+	/* The host names in the node's own addresses, which are always allowed. May be NULL. */
+	const struct rt_hostnames *own;
 };
 
-/* What is known about the sender of a request. */
+/* The facts about the sender of a request that decide how strictly its Host header is checked. */
 struct td_sender {
-	bool browser;  /* its headers show that it is a browser */
-	bool loopback; /* it connected from a loopback address */
-	bool verified; /* rebinding gains nothing: tokens are required, or TLS checked the name */
+	bool browser;  /* The request's headers show that a browser sent it. */
+	bool loopback; /* the sender connected from a loopback address */
+	/* DNS rebinding would gain nothing, because tokens are required or TLS has verified the
+	 * host name. */
+	bool verified;
 };
 
-/* `host` is the value of a Host header, with or without a port. */
+/* Returns true if this sender may address the node as `host`, which is the value of a Host header,
+ * with or without a port. */
 bool td_origins_allow_host(
 	const struct td_origins *settings, const char *host, struct td_sender sender);
-/* Returns the entry of --allowed-origins that matches (`origin` itself, or "*"), or NULL. */
+/* Checks `origin` against --allowed-origins. Returns "*" if the wildcard allows it, `origin` itself
+ * if it is listed, or NULL if it is not allowed. */
 const char *td_origins_find(const struct td_origins *settings, const char *origin);
-/* Tells whether `origin` has the host and port of the Host header `host`, which may be NULL. */
+/* Returns true if `origin` has the same host and port as the Host header `host`. Returns false if
+ * `host` is NULL. */
 bool td_origins_same(const char *origin, const char *host);
 
-/* Check one lower-case entry of a setting, and normalize it in place. RT_E_INVAL: it would never
- * match, and `info` says what to write. */
+/* Validate one lower-case entry of --allowed-hosts or --allowed-origins, and normalize it in place.
+ * Both return RT_E_INVAL if the entry could never match; `info` then shows the expected form. */
 RT_NODISCARD rt_err td_origins_parse_host(char *entry, struct rt_errinfo *info);
 RT_NODISCARD rt_err td_origins_parse_origin(char *entry, struct rt_errinfo *info);
 

@@ -1,3 +1,5 @@
+/* rpc_server.c - opens, stops and closes the RPC server and its I/O loops, and reports its
+ * statistics. */
 #include "cmd/trouped/rpc/rpc_server.h"
 
 #include <stdio.h>

@@ -1,3 +1,5 @@
+/* socket_io.c - non-blocking reads and buffered writes on a connection's socket. Detects TLS by the
+ * client's first byte. */
 #include "cmd/trouped/rpc/socket_io.h"
 
 #include <errno.h>

@@ -1,4 +1,5 @@
-/* Connections in the lobby that nobody knows yet: their turns, and who goes when room is short. */
+/* unauthenticated.c - serves the connections in the handshake queue, and evicts unauthenticated or
+ * overflow connections when slots run out. Runs on the accept loop. */
 #include "cmd/trouped/rpc/connection.h"
 #include "runtime/base/container.h"
 

@@ -1,3 +1,5 @@
+/* url.c - validates and classifies the URLs to listen on: loopback or not, TLS or not, served by
+ * nng or by this server. */
 #include <nng/nng.h>
 #include <string.h>
 #include <strings.h>

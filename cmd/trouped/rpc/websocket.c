@@ -1,5 +1,5 @@
-/* Clients of ws, whose handshake and frames are nng's business. Its threads only post what happens
- * to the lobby, where these clients stay. */
+/* websocket.c - serves RPC clients over ws://. nng does the WebSocket handshake and framing. Its
+ * threads only post events to the accept loop, where these clients stay. */
 #include <errno.h>
 #include <nng/nng.h>
 #include <nng/protocol/reqrep0/rep.h>

@@ -1,3 +1,5 @@
+/* call_pool.c - a pool of threads with a queue of calls that are ready to run and a list of calls
+ * that wait to be retried. */
 #include "cmd/trouped/views/call_pool.h"
 
 #include <pthread.h>

@@ -1,16 +1,16 @@
 /*
- * call_pool.h - calls that may block (views, projections) are served by threads of their own, so that
- * neither nng's threads nor workers wait for a database.
+ * call_pool.h - a thread pool for calls that may block, such as queries of views, so that no
+ * network or shard thread waits for a database.
  *
- * A call that cannot be answered yet, because its view is behind the position it names, waits here
- * without a thread. It is looked at again when somebody says that something has changed, every
- * TD_CALL_POOL_RETRY_MS as well (another process may write the view), and at its deadline.
+ * A call that cannot be served yet, for example because its view has not reached the requested
+ * position, waits in the pool without occupying a thread. It is retried on
+ * td_call_pool_retry_waiting, every TD_CALL_POOL_RETRY_MS (another process may write the view), and
+ * at its deadline.
  *
- * Threads:  any may call take and look_again; calls are done on the desk's threads, or at once by
- *           take.
- * Limits:   calls_max; what is over it is answered BUSY.
- * Blocking: stop waits for calls being served; those that wait are answered UNAVAILABLE, and so are
- *           those that come later.
+ * Threads:  any thread may call submit and retry_waiting. A call's `done` runs on a pool thread, or
+ *           inside submit if the call is rejected.
+ * Limits:   a call beyond calls_max gets BUSY.
+ * Blocking: stop waits for the calls being served. Waiting calls and later calls get UNAVAILABLE.
  */
 #ifndef CMD_TROUPED_VIEWS_CALL_POOL_H
 #define CMD_TROUPED_VIEWS_CALL_POOL_H
@@ -25,13 +25,18 @@ struct td_call_pool;
 enum td_served {
 	TD_SERVED,
 	TD_LATER,
-	TD_PASSED_ON /* somebody else answers it and runs its done */
+	/* The call was handed to another component, which fills its response and runs its
+	 * `done`. */
+	TD_PASSED_ON
 };
 
 struct td_call_pool_options {
 	uint32_t threads;
-	uint32_t calls_max; /* waiting and being served; 0: 1,024 */
-	/* Fills call->out. TD_LATER: not yet; never when `late`, its deadline has passed. */
+	/* The most calls that may be queued or running at once; 0 means 1,024. */
+	uint32_t calls_max;
+	/* Serves one call on a pool thread. Fills call->out and returns TD_SERVED, or returns
+	 * TD_LATER to be retried. `late` is true if the call's deadline has passed; TD_LATER is not
+	 * allowed then. */
 	enum td_served (*serve)(void *arg, struct ac_call *call, bool late);
 	void *arg;
 };
@@ -39,10 +44,11 @@ struct td_call_pool_options {
 RT_NODISCARD rt_err td_call_pool_open(const struct td_call_pool_options *options,
 	struct td_call_pool **out, struct rt_errinfo *info);
 void td_call_pool_submit(struct td_call_pool *pool, struct ac_call *call);
-/* Something has changed that calls may wait for. */
+/* Retries all waiting calls now. Call it when something has changed that they may be waiting
+ * for. */
 void td_call_pool_retry_waiting(struct td_call_pool *pool);
 void td_call_pool_stop(struct td_call_pool *pool);
-void td_call_pool_close(
-	struct td_call_pool *pool); /* stops; nobody takes any more; NULL is a no-op */
+/* Stops the pool and frees it. No thread may submit calls any more. NULL is a no-op. */
+void td_call_pool_close(struct td_call_pool *pool);
 
 #endif

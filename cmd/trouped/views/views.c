@@ -1,3 +1,6 @@
+/* views.c - connects calls to actors/projection through two thread pools, one for queries and one
+ * for operator actions. A further thread polls the feed's end, so that a status can show the lag
+ * without blocking. */
 #include "cmd/trouped/views/views.h"
 
 #include <inttypes.h>

@@ -1,14 +1,15 @@
 /*
- * views.h - the projections of a node, and the calls about them: KIND_PROJECTION, KIND_VIEW, and on
- * a node without commands KIND_TYPES.
+ * views.h - runs the projections of a node, and serves the calls about them: KIND_PROJECTION
+ * (operator actions), KIND_VIEW (queries) and, on a node without the write role, KIND_TYPES.
  *
- * Two desks serve them, so that a projection that takes long to pause holds up no question, and
- * questions that take long hold up no pause.
+ * Queries and actions have separate thread pools, so a slow pause delays no query and slow queries
+ * delay no pause.
  *
- * Threads:  new, start, stop, free from one thread; the others from any.
- * Order:    new, then the listener, then start (it reads events through the listener); stop while
- *           the listener still answers those reads; free when it is closed.
- * Blocking: start and stop; take and status never.
+ * Threads:  call new, start, stop and free from one thread; the other functions from any.
+ * Order:    call new, open the RPC server, then call start, because projections read events through
+ *           that server. Call stop while the server still serves those reads, and free after it is
+ *           closed.
+ * Blocking: start and stop block; submit and status never do.
  */
 #ifndef CMD_TROUPED_VIEWS_VIEWS_H
 #define CMD_TROUPED_VIEWS_VIEWS_H
@@ -20,34 +21,41 @@
 struct td_views;
 
 struct td_views_options {
-	const struct ac_registry *registry; /* outlives it */
+	const struct ac_registry *registry; /* must outlive the views */
 	const char *view_url;
-	const char *data;         /* the node's data directory */
-	uint64_t reserve_bytes;   /* of the disk */
-	const char *const *names; /* of projections, ends with NULL; NULL: all */
-	const char *instance;     /* unique among the processes that share the views */
-	const char *elsewhere;    /* nodes with commands, where this one has none; NULL: it has */
+	const char *data; /* the node's data directory */
+	/* The disk space that is to stay free (--disk-reserve). */
+	uint64_t reserve_bytes;
+	/* The projections to run, as a NULL-terminated list of names. NULL runs all. */
+	const char *const *names;
+	/* This process's name, which must be unique among the processes that share the views. */
+	const char *instance;
+	/* The URLs of nodes with the write role, if this node lacks that role. NULL otherwise. */
+	const char *elsewhere;
 };
 
 RT_NODISCARD rt_err td_views_new(
 	const struct td_views_options *options, struct td_views **out, struct rt_errinfo *info);
-/* Opens the projections; until then calls are told to come again. RT_E_NOTFOUND: no projection of
- * one of the names. */
+/* Opens the projections, which read their events from feed_url. Calls that arrive earlier wait, up
+ * to their deadline. Returns RT_E_NOTFOUND if options.names names an unknown projection. */
 RT_NODISCARD rt_err td_views_start(
 	struct td_views *views, const char *feed_url, struct rt_errinfo *info);
-/* Ends the projections, after what they have under way; waiting calls are answered, later ones
- * refused. */
+/* Stops the projections after they have committed their open transactions. Waiting calls and later
+ * calls get UNAVAILABLE. */
 void td_views_stop(struct td_views *views);
-void td_views_free(struct td_views *views); /* stops; NULL is a no-op */
+/* Stops the views if necessary, and frees them. NULL is a no-op. */
+void td_views_free(struct td_views *views);
 
-/* Answers the call, now or later on another thread. */
+/* Queues the call for a thread pool. Its `done` runs later on another thread, or at once if the
+ * call is rejected. */
 void td_views_submit(struct td_views *views, struct ac_call *call);
-/* Appends [{"name":...},...]. */
+/* Appends a short status of each projection to `out`, as the JSON array [{"name":...},...]. */
 void td_views_status(struct td_views *views, struct pr_buffer *out);
-/* Appends "viewBytes":N and a comma: what the views take on this machine. NULL appends nothing. */
+/* Appends the JSON member "viewBytes":N and a comma, where N is the disk space that the views use
+ * on this machine. Appends nothing if `views` is NULL. */
 void td_views_add_bytes(struct td_views *views, struct pr_buffer *fields);
-/* Has every projection that is not paused or stopped been where the events ended when it started?
- * *out_behind: events. */
+/* Returns true if every projection that is not paused or stopped has reached the position where the
+ * feed ended when the projection started. Sets *out_behind to the total lag in events. */
 bool td_views_caught_up(struct td_views *views, uint64_t *out_behind);
 
 #endif
