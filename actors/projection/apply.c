@@ -1,3 +1,5 @@
+/* apply.c - applies the records of a page to a view in transactions, and retries, parks or holds
+ * back the records that cannot be applied. */
 #include "actors/projection/apply.h"
 
 #include <stdio.h>

@@ -1,3 +1,5 @@
+/* control.c - the operator's verbs for one projection: pause, resume, skip, reset, rebuild and the
+ * others. Each runs as a task on the runner's thread. */
 #include <stdlib.h>
 #include <string.h>
 

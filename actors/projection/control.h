@@ -1,7 +1,8 @@
 /*
- * control.h - what the verbs of projections.h do, and how a projection stands, as JSON.
+ * control.h - executes the operator's verbs listed in projections.h on one projection, and prints
+ * the projection's status as JSON.
  *
- * Threads: any that may block.
+ * Threads: any thread that may block.
  */
 #ifndef ACTORS_PROJECTION_CONTROL_H
 #define ACTORS_PROJECTION_CONTROL_H
@@ -11,30 +12,35 @@
 #include "actors/projection/runner.h"
 #include "proto/json.h"
 
-/* A question to one projection. */
+/* An operator's verb for one projection, with its arguments and the buffer for its result. */
 struct ac_projection_action {
 	struct ac_projection_runner *runner;
-	/* For calls to the feed on the caller's thread, with a client that is not the runner's. */
+	/* For blocking reads of the feed on the caller's thread. It has a client separate from the
+	 * runner's. */
 	struct ac_projection_source *source;
 	const char *verb;
 	json_t *args;
 	struct pr_buffer *out;
 };
-/* RT_E_NOTFOUND: no such verb. */
+/* Executes the verb and appends its JSON result to action->out. Returns RT_E_NOTFOUND for an
+ * unknown verb; projections.h lists the other errors. */
 RT_NODISCARD rt_err ac_projection_action_run(
 	const struct ac_projection_action *action, struct rt_errinfo *info);
 
-/* Appends {"name":...}. */
+/* Appends the projection's full status as a JSON object. Reads the feed through `source` to measure
+ * the lag. */
 void ac_projection_print_status(struct ac_projection_runner *runner,
 	struct ac_projection_source *source, struct pr_buffer *out);
-/* Appends ,"lagEvents":N,"lagMs":N. known false: both null. UINT64_MAX ms: that one is null. */
+/* Appends the JSON members ,"lagEvents":N,"lagMs":N. Both are null if `known` is false; lagMs alone
+ * is null if ms is UINT64_MAX. */
 void ac_projection_put_lag(struct pr_buffer *out, bool known, uint64_t events, uint64_t ms);
-/* Appends {"name","state","lagEvents","lagMs","caughtUp"} without asking anybody;
- * head[shard_count]: where the feed's end was of late; NULL: not known. Returns the events it is
- * behind by. */
+/* Appends a short status ({"name","state","lagEvents","lagMs","caughtUp",...}) without making any
+ * call. `head` is a recent position of the feed's end with shard_count offsets, or NULL if that is
+ * not known. Returns the lag in events. */
 uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64_t *head,
 	uint32_t shard_count, struct pr_buffer *out);
-/* Where each shard's first event of that wall time or later comes next: offsets[shard_count]. */
+/* Converts a wall-clock time to a position. Fills offsets[0..shard_count) so that reading
+ * continues, in each shard, with the first event at or after time_ms. */
 RT_NODISCARD rt_err ac_projection_position_at(struct ac_projection_source *source,
 	uint32_t shard_count, uint64_t time_ms, uint64_t *offsets, struct rt_errinfo *info);
 

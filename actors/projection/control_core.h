@@ -1,18 +1,20 @@
-/* control_core.h - what the files of the verbs share: control.c has the table and most of them,
- * redrive.c those about parked events. All run on the runner's thread. */
+/* control_core.h - declarations shared by the implementations of the operator's verbs. control.c
+ * has the table and most verbs, redrive.c those about parked events. All run on the runner's
+ * thread. */
 #ifndef ACTORS_PROJECTION_CONTROL_CORE_H
 #define ACTORS_PROJECTION_CONTROL_CORE_H
 
 #include "actors/projection/control.h"
 
 struct ac_projection_verb_task {
-	struct ac_projection_task task; /* first */
+	struct ac_projection_task task; /* must be the first member */
 	const struct ac_projection_action *action;
-	uint64_t *offsets; /* reset */
-	bool clear;        /* reset: the tables too */
+	uint64_t *offsets; /* for reset: the position to continue from */
+	bool clear;        /* for reset: also empty the tables */
 };
 
-/* RT_E_AGAIN: the view is not open yet. RT_E_UNAVAILABLE: it cannot be opened; info says why. */
+/* Returns RT_OK if the runner's view is open, RT_E_AGAIN if it is still being opened, or
+ * RT_E_UNAVAILABLE, with the reason in `info`, if it cannot be opened. */
 RT_NODISCARD rt_err ac_projection_need_view(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
 

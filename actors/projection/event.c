@@ -1,3 +1,5 @@
+/* event.c - filters the events of a feed page by type and tag, and decodes them for application
+ * code. */
 #include "actors/projection/event.h"
 
 #include <string.h>

@@ -1,8 +1,10 @@
 /*
- * event.h - an event of a page as authors of projections and process managers see it.
+ * event.h - filters and decodes an event of a feed page into the form that projections and process
+ * managers receive.
  *
- * Threads: one at a time for each codec.
- * Memory:  the message lies in the codec's arena until that is reset; the rest is the page's.
+ * Threads: one thread at a time for each codec.
+ * Memory:  the decoded message lives in the codec's arena until that is reset; all else points into
+ *          the page.
  */
 #ifndef ACTORS_PROJECTION_EVENT_H
 #define ACTORS_PROJECTION_EVENT_H
@@ -12,11 +14,13 @@
 #include "actors/contract/codec.h"
 #include "actors/projection/page.h"
 
-/* Of one of the types (ends with NULL; NULL: any), with the tag (NULL: any). */
+/* Returns true if the event's aggregate type is in `types` (a NULL-terminated list) and the event
+ * has `tag`. NULL for either matches every event. */
 bool ac_projection_event_is(
 	const struct ac_projection_event *event, const char *const *types, const char *tag);
-/* Without a message when there is an error. RT_E_VERSION: it is newer than this program, or of a
- * type that is not known here. */
+/* Decodes the event into *out. On an error *out is still filled, but its message is NULL. Returns
+ * RT_E_VERSION if the event's version is newer than this program knows, or its aggregate type is
+ * not loaded here. */
 RT_NODISCARD rt_err ac_projection_event_read(struct ac_codec *codec,
 	const struct ac_projection_event *event, struct troupe_view_event *out,
 	struct rt_errinfo *info);

@@ -1,3 +1,5 @@
+/* feed_source.c - sends ReadFeed requests through the client library, as long polls or blocking
+ * reads, and keeps their responses. */
 #include "actors/projection/feed_source.h"
 
 #include <jansson.h>

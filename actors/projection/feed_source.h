@@ -1,17 +1,19 @@
 /*
- * feed_source.h - pages of the feed for one runner.
+ * feed_source.h - reads pages of the feed from the nodes, for one runner or read model.
  *
- * One long poll is under way, and its answer is kept until it is taken. Beside it there may be one
- * question that does not wait. The poll goes on meanwhile: if it were given up, the client library
- * would keep its place until it ends.
+ * The source has two lanes. In the POLL lane one long poll is in flight, whose response is kept
+ * until the owner takes it. The PEEK lane has at most one request that does not wait for events.
+ * The poll continues meanwhile, because an abandoned poll would occupy its slot in the client
+ * library until it ends.
  *
- * Positions go with the marks of their histories, and come with them. A node that is older than
- * marks is asked again without them.
+ * Requests and responses carry positions with their marks, which identify the history of each shard
+ * (proto/position.h). If a node is too old to know marks, the request is repeated without them.
  *
- * Threads:  ask, drop and take_code with the owner's lock held, on the owner's thread; answers come
- *           on threads of the client library, which take the lock and signal the bell.
- * Memory:   at most one answer of each is kept. That of a poll that was dropped is freed.
- * Blocking: open and close (waits for callbacks), and the questions at the end of this file.
+ * Threads:  call request, drop and take_code on the owner's thread with the owner's lock held.
+ *           Responses arrive on threads of the client library, which take that lock and signal
+ *           `wakeup`.
+ * Memory:   each lane keeps at most one response. The response to a dropped request is freed.
+ * Blocking: open, close (which waits for callbacks), and the reads at the end of this file.
  */
 #ifndef ACTORS_PROJECTION_FEED_SOURCE_H
 #define ACTORS_PROJECTION_FEED_SOURCE_H
@@ -33,63 +35,78 @@ enum ac_projection_lane {
 	AC_PROJECTION_LANES
 };
 
-/* lock and bell are the owner's: the bell is signalled when an answer is there. */
+/* Opens a client for the nodes at `url`. `lock` and `wakeup` belong to the owner; `wakeup` is
+ * signalled when a response has arrived. */
 RT_NODISCARD rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *wakeup,
 	struct ac_projection_source **out, struct rt_errinfo *info);
-void ac_projection_source_close(struct ac_projection_source *source); /* without the lock */
+/* Closes the client and frees the source. Call it without the owner's lock. */
+void ac_projection_source_close(struct ac_projection_source *source);
 struct troupe_client *ac_projection_source_client(const struct ac_projection_source *source);
 
 struct ac_projection_feed_request {
-	const uint64_t *position; /* NULL: the end */
-	const uint32_t *marks;    /* of the position; NULL: not known, or of no interest */
+	/* The offsets after which to read, one for each shard. NULL means the feed's current
+	 * end. */
+	const uint64_t *position;
+	/* The history marks of `position`, or NULL if they are unknown or not to be checked. */
+	const uint32_t *marks;
 	uint32_t shard_count;
-	const bool *shards;       /* those that are wanted; NULL: all */
-	const char *type, *tag;   /* NULL: all */
-	const char *const *types; /* likewise, several; ends with NULL */
+	/* One flag for each shard, true to read that shard. NULL reads all shards. */
+	const bool *shards;
+	/* Read only events of this aggregate type, and with this tag. NULL disables the filter. */
+	const char *type, *tag;
+	/* Read only events of these aggregate types (a NULL-terminated list). NULL disables the
+	 * filter. */
+	const char *const *types;
 	uint32_t limit, wait_ms, max_bytes;
-	uint32_t timeout_ms; /* of a blocking read, beyond wait_ms; 0: 5,000 */
+	/* The timeout of a blocking read, in addition to wait_ms. 0 means 5,000. */
+	uint32_t timeout_ms;
 };
-/* With the lock. Drops the one before it. */
+/* Sends a request in the lane, and drops the lane's previous request or response. The caller holds
+ * the owner's lock. */
 void ac_projection_source_request(struct ac_projection_source *source, enum ac_projection_lane lane,
 	const struct ac_projection_feed_request *ask);
-void ac_projection_source_drop(struct ac_projection_source *source); /* both lanes */
-/* Is a poll under way, or an answer there? */
+/* Drops the requests and responses of both lanes. The caller holds the owner's lock. */
+void ac_projection_source_drop(struct ac_projection_source *source);
+/* Returns true if the lane has a request in flight or a response that has not been taken. */
 bool ac_projection_source_busy(
 	const struct ac_projection_source *source, enum ac_projection_lane lane);
 bool ac_projection_source_answered(
 	const struct ac_projection_source *source, enum ac_projection_lane lane);
-/* The first lane that has an answer. LANES: none has. */
+/* Returns the first lane that has a response, or AC_PROJECTION_LANES if none has. */
 enum ac_projection_lane ac_projection_source_ready(const struct ac_projection_source *source);
-/* Throws the answer away, and returns its code. Needs answered. */
+/* Discards the lane's response and returns its client code (TROUPE_OK or an error). The lane must
+ * have a response. */
 int ac_projection_source_take_code(
 	struct ac_projection_source *source, enum ac_projection_lane lane);
 
-/* Without the lock; needs answered. Takes the answer as a page of the feed: fills *page, its upto
- * and marks. TROUPE_GONE: the feed does not have what was asked from. error holds the words of
- * other codes. */
+/* Moves the lane's response into *page, including page->upto and page->marks. The lane must have
+ * a response, and the caller must not hold the lock. Returns a client code: TROUPE_OK,
+ * TROUPE_GONE if the requested position is not in the feed's history, or another error, which
+ * `error` describes. */
 int ac_projection_source_take_page(struct ac_projection_source *source,
 	enum ac_projection_lane lane, uint32_t shard_count, struct ac_projection_page *page,
 	char error[320]);
 
-/* Without the lock, blocking: reads one page at once. Whatever it returns, *out is to be freed with
- * troupe_answer_free. */
+/* Reads one page, blocking, and returns a client code. Call it without the lock. Free *out with
+ * troupe_answer_free whatever the result is. */
 int ac_projection_source_read(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, struct troupe_answer *out);
-/* The same into *page. RT_E_UNAVAILABLE: the feed did not answer; RT_E_NOMEM. RT_E_PROTO: the page
- * cannot be read, which info does not say. */
+/* Reads one page into *page, blocking. Returns RT_E_UNAVAILABLE if the feed did not respond with a
+ * page, RT_E_NOMEM, or RT_E_PROTO if the page is malformed; RT_E_PROTO does not set `info`. */
 RT_NODISCARD rt_err ac_projection_source_fetch(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, struct ac_projection_page *page,
 	struct rt_errinfo *info);
-/* What "end" means now: offsets[shard_count]. */
+/* Fetches the position of the feed's current end into offsets[0..shard_count). Blocks. */
 RT_NODISCARD rt_err ac_projection_source_end(struct ac_projection_source *source,
 	uint32_t shard_count, uint64_t *offsets, struct rt_errinfo *info);
-/* The same, malloc'd. NULL: the feed cannot be asked, or shard_count is 0. */
+/* Returns the position of the feed's current end as a malloc'd array of offsets. Returns NULL if
+ * the feed cannot be reached or shard_count is 0. Blocks. */
 uint64_t *ac_projection_source_head(
 	struct ac_projection_source *source, uint32_t shard_count, struct rt_errinfo *info);
-/* The id of the cluster; "" if its nodes are too old to tell. */
+/* Fetches the cluster's id into `out`; it is "" if the node is too old to report one. Blocks. */
 RT_NODISCARD rt_err ac_projection_source_cluster(struct ac_projection_source *source,
 	char out[AC_PROJECTION_ID_MAX], struct rt_errinfo *info);
-/* How many shards the cluster has. */
+/* Fetches the cluster's number of shards into *out. Blocks. */
 RT_NODISCARD rt_err ac_projection_source_shards(
 	struct ac_projection_source *source, uint32_t *out, struct rt_errinfo *info);
 

@@ -1,3 +1,5 @@
+/* model.c - the life cycle of an in-memory read model, and its thread, which follows the feed and
+ * applies the events. */
 #include "actors/projection/model.h"
 
 #include <stdio.h>

@@ -1,16 +1,18 @@
-/* model_core.h - what the files of a model share: model.c follows the feed, model_query.c answers. */
+/* model_core.h - the private state of a read model. model.c follows the feed, model_query.c runs
+ * queries, and model_status.c prints the status. */
 #ifndef ACTORS_PROJECTION_MODEL_CORE_H
 #define ACTORS_PROJECTION_MODEL_CORE_H
 
 #include "actors/projection/model.h"
 
-/* What others see of it; under its lock. */
+/* The part of a model's state that other threads read. Guarded by model->lock. */
 struct ac_model_status {
 	bool stopped, feed_waits, caught_up;
-	bool more; /* the feed had more than was applied */
+	bool more; /* the feed had more events after the last page */
 	char error[512];
 	uint32_t shard_count;
-	uint64_t *reached; /* position; NULL while the shards are not known */
+	/* The position reached; NULL until the number of shards is known. */
+	uint64_t *reached;
 	uint64_t applied, newest_ms;
 	uint64_t started_ns;
 };
@@ -20,31 +22,33 @@ struct ac_model {
 	struct ac_projection_source *source;
 	uv_thread_t thread;
 
-	/* A thread holds the gate while it waits for state_lock. So new questions queue behind the
-	 * model's thread, and questions without end do not hold it back. Before `lock` where both
-	 * are taken. */
+	/* A thread holds the gate while it waits for state_lock. New queries therefore queue behind
+	 * the model's thread, and a stream of queries cannot starve it. Take the gate before `lock`
+	 * if both are needed. */
 	uv_mutex_t gate;
 	uv_rwlock_t state_lock;
 	void *state;
 
 	uv_mutex_t lock;
-	uv_cond_t wakeup;  /* the thread waits for it */
-	uv_cond_t changed; /* others wait: it has got on */
+	uv_cond_t wakeup;  /* wakes the model's thread */
+	uv_cond_t changed; /* signalled when the model has advanced */
 	bool closing, nudged;
 	struct ac_model_status status;
 
-	/* The thread's. */
+	/* Only the model's thread uses the remaining fields. */
 	struct ac_codec codec;
 	struct ac_projection_page page;
-	uint64_t *at;    /* applied; events at or below it are repeats */
-	uint64_t *next;  /* where to ask from */
-	uint32_t *marks; /* of next */
-	uint64_t *head;  /* the feed's end when it began */
+	/* The offsets applied; events at or below them are duplicates. */
+	uint64_t *at;
+	uint64_t *next;  /* the position to request the next page from */
+	uint32_t *marks; /* the history marks of `next` */
+	uint64_t *head;  /* the feed's end when the model started */
 	uint32_t backoff_ms;
 	uint64_t retry_ns;
 };
 
-/* model_query.c, for model_status.c. The first takes the lock, the others need it. */
+/* Defined in model_query.c for model_status.c. The first function takes model->lock; the caller of
+ * the other two must hold it. */
 void ac_model_add_position(struct ac_model *model, struct pr_buffer *out);
 uint64_t ac_model_lag_ms(const struct ac_model_status *status);
 rt_err ac_model_wait_for(

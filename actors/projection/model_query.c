@@ -1,4 +1,5 @@
-/* Questions to a model. */
+/* model_query.c - runs queries on a read model, after waiting for a position if one is named. Also
+ * implements the troupe_text and troupe_parameter functions that the model's code calls. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-/* How a model stands. */
+/* model_status.c - reports the state and the lag of a read model as JSON. */
 #include <inttypes.h>
 #include <stdlib.h>
 

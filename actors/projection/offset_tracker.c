@@ -1,3 +1,5 @@
+/* offset_tracker.c - the applied and committed offsets of a projection in each shard, and the
+ * shards that are held back for dependencies. */
 #include "actors/projection/offset_tracker.h"
 
 #include <stdlib.h>

@@ -1,15 +1,17 @@
 /*
- * offset_tracker.h - how far one instance of a projection is in each shard. Pure.
+ * offset_tracker.h - tracks the offset that one instance of a projection has reached in each shard.
+ * It does no I/O.
  *
- * It also knows which shards are held back because an event there has causes that the view does not
- * have yet.
+ * It also tracks holds: a shard is held back while its next record depends on events that the view
+ * does not have yet.
  *
- * applied >= stored always: what is between them is in the open transaction, or was passed over by
- * the filter since the last one. A page is of use for a shard when it goes on where the shard is:
- * one that was asked for before the shard was held back, or given away, is not.
+ * Always applied >= stored. The records between the two are in the open transaction, or were
+ * filtered out since the last commit. A page is usable for a shard only if it continues where the
+ * shard is; it is not if it was requested before the shard was held back or given to another
+ * instance.
  *
  * Threads: one.
- * Memory:  50 bytes a shard, and a position for each shard that was ever held back.
+ * Memory:  50 bytes for each shard, and a position for each shard that was ever held back.
  */
 #ifndef ACTORS_PROJECTION_OFFSET_TRACKER_H
 #define ACTORS_PROJECTION_OFFSET_TRACKER_H
@@ -21,73 +23,89 @@
 
 struct ac_projection_hold {
 	bool held;
-	uint64_t offset;  /* of the record that waits */
-	uint64_t ignored; /* of a record that goes on without its causes, by the operator's word */
+	uint64_t offset; /* the offset of the record that waits */
+	/* The offset of a record that the operator has allowed to proceed without the events it
+	 * depends on. */
+	uint64_t ignored;
 	uint64_t since_ns;
-	uint64_t *wants; /* a position */
+	uint64_t *wants; /* the position that the record depends on */
 };
 
 struct ac_projection_tracker {
 	uint32_t count;
 	bool *mine;
-	uint64_t *applied; /* everything up to there is in the view, the transaction, or filtered */
-	uint64_t *begun;   /* applied when the open transaction began */
-	uint64_t *stored;  /* as the database has it */
-	uint32_t *marks;   /* of the histories that applied is of (position.h); 0: not known */
-	uint32_t *marked;  /* as the database has them */
-	uint64_t *others;  /* the database's offsets of shards that are not mine, as last read */
+	/* For each shard, the offset up to which all records are in the view, in the open
+	 * transaction, or filtered out. */
+	uint64_t *applied;
+	/* The value of `applied` when the open transaction began. */
+	uint64_t *begun;
+	uint64_t *stored; /* the offsets committed in the database */
+	/* The history marks of `applied` (proto/position.h); 0 if not known. */
+	uint32_t *marks;
+	uint32_t *marked; /* the marks committed in the database */
+	/* The committed offsets of the shards that other instances write, as last read. */
+	uint64_t *others;
 	struct ac_projection_hold *holds;
-	uint32_t held; /* shards */
+	uint32_t held; /* the number of shards held back */
 };
 
-/* offsets[count] from a feed's token or SHARD:OFFSET,... False: it is neither. */
+/* Parses a feed's position token, or a list SHARD:OFFSET,..., into offsets[0..count). Returns false
+ * if the text is neither. */
 bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *offsets);
 
 void ac_projection_tracker_init(struct ac_projection_tracker *tracker, uint32_t count);
 void ac_projection_tracker_done(struct ac_projection_tracker *tracker);
 
-/* From the database's offsets and marks (or NULL) and the shards given; nothing is held. */
+/* Resets the tracker to the database's offsets and marks (which may be NULL), and lifts all holds.
+ * `mine` flags the shards that this instance writes. */
 void ac_projection_tracker_restart(struct ac_projection_tracker *tracker, const uint64_t *offsets,
 	const uint32_t *marks, const bool *mine);
-/* Before a page is applied; marks: of its end. Where they differ from those of its beginning the
- * history of what lies between is not known. */
+/* Updates the history marks before a page is applied; `marks` are those of the page's end. Where
+ * they differ from the marks at its start, the history of the offsets in between is unknown. */
 void ac_projection_tracker_mark(struct ac_projection_tracker *tracker, const uint64_t *from,
 	const uint64_t *upto, const uint32_t *marks);
 void ac_projection_tracker_begin(struct ac_projection_tracker *tracker);
-/* The transaction is gone: back to where it began. Holds are lifted, they come again. */
+/* Returns to the offsets at which the transaction began, after a rollback. Lifts all holds; they
+ * recur when the records are applied again. */
 void ac_projection_tracker_rewind(struct ac_projection_tracker *tracker);
 
-/* May records of the shard in a page that goes on after from[shard] be applied? */
+/* Returns true if this shard's records may be applied from a page that was requested at position
+ * `from`: the shard belongs to this instance, is not held back, and the page leaves no gap. */
 static inline bool ac_projection_tracker_usable(
 	const struct ac_projection_tracker *tracker, const uint64_t *from, uint32_t shard)
 {
 	return tracker->mine[shard] && !tracker->holds[shard].held &&
 	       from[shard] <= tracker->applied[shard];
 }
-/* The end of a page: what it has of each shard of use was applied or filtered. marks: of upto, or
- * NULL. */
+/* Advances every shard for which the page was usable to the page's end `upto`, once its records are
+ * applied or filtered out. `marks` are those of `upto`, or NULL. */
 void ac_projection_tracker_page_done(struct ac_projection_tracker *tracker, const uint64_t *from,
 	const uint64_t *upto, const uint32_t *marks);
-/* Where to ask from, while the page (from, upto; NULL: none) is still to be applied. */
+/* Computes in `out` the position from which to request the next page, assuming that the page from
+ * `from` to `upto` will be applied. `from` is NULL if no page is pending. */
 void ac_projection_tracker_next(const struct ac_projection_tracker *tracker, const uint64_t *from,
 	const uint64_t *upto, uint64_t *out);
 
-/* Is everything of the position in the view, but of the shard itself, where order sees to it? */
+/* Returns true if the view has all events up to position `wants` in every shard other than `shard`,
+ * where the log's order already guarantees it. */
 bool ac_projection_tracker_met(
 	const struct ac_projection_tracker *tracker, uint32_t shard, const uint64_t *wants);
-/* Holds the shard back at the record, the next one of use in it; copies wants. */
+/* Holds the shard back at the record at `offset`, which is its next one, until the view has reached
+ * position `wants`. Copies `wants`. */
 void ac_projection_tracker_hold(struct ac_projection_tracker *tracker, uint32_t shard,
 	uint64_t offset, const uint64_t *wants, uint64_t now_ns);
-/* Lifts what is met; how many. */
+/* Lifts the holds whose dependencies are now in the view. Returns how many were lifted. */
 uint32_t ac_projection_tracker_release(struct ac_projection_tracker *tracker);
-/* Lifts all holds for good, whatever their records wait for; how many. */
+/* Lifts all holds, and lets their records proceed without their dependencies. Returns how many were
+ * lifted. */
 uint32_t ac_projection_tracker_ignore(struct ac_projection_tracker *tracker);
-/* Is some hold waiting for a shard of another instance? */
+/* Returns true if some hold waits for a shard that another instance writes. */
 bool ac_projection_tracker_waits_for_others(const struct ac_projection_tracker *tracker);
-/* Has the database something else of that shard, or of any? */
+/* ac_projection_tracker_moved returns true if the shard's offset or mark differs from what the
+ * database has; ac_projection_tracker_dirty returns true if that holds for any shard. */
 bool ac_projection_tracker_moved(const struct ac_projection_tracker *tracker, uint32_t shard);
 bool ac_projection_tracker_dirty(const struct ac_projection_tracker *tracker);
-/* Now it has the same. */
+/* Records that the current offsets and marks have been committed to the database. */
 void ac_projection_tracker_store(struct ac_projection_tracker *tracker);
 
 #endif

@@ -1,3 +1,5 @@
+/* owner.c - prints and parses the owner of a view, and decides from it whether a slot of the
+ * database belongs to this cluster. */
 #include "actors/projection/owner.h"
 
 #include <inttypes.h>

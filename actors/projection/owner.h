@@ -1,13 +1,15 @@
 /*
- * owner.h - which cluster a generation of a view belongs to.
+ * owner.h - decides which cluster a generation of a view belongs to.
  *
- * A cluster id alone cannot tell: a copy of a data directory has the id of its original. So the owner
- * of a generation is a cluster id and the end of that cluster's feed, with the marks of its terms
- * (proto/position.h). The feed of every other history refuses that position. Each start of a cluster
- * begins new terms, so an owner whose marks are those of this feed's end is this running cluster.
+ * A generation is one build of a view's tables, and a slot is one of the places for a view in its
+ * database (runner_slot.c). The cluster id alone cannot identify the owner, because a copy of a
+ * data directory has the id of its original. So the owner is a cluster id together with the end of
+ * that cluster's feed, including the marks of its Raft terms (proto/position.h). The feed of any
+ * other history rejects that position. Each start of a cluster begins new terms, so an owner with
+ * the same marks as this feed's end is this running cluster.
  *
  * Threads:  any.
- * Blocking: the functions with a source ask the feed.
+ * Blocking: the functions that take a source read the feed.
  */
 #ifndef ACTORS_PROJECTION_OWNER_H
 #define ACTORS_PROJECTION_OWNER_H
@@ -16,51 +18,66 @@
 #include "persistence/view/view.h"
 
 struct ac_projection_owner {
-	char cluster[AC_PROJECTION_ID_MAX]; /* "": not known */
-	uint64_t home; /* of the node that stored it: host and data directory */
+	char cluster[AC_PROJECTION_ID_MAX]; /* The cluster id; "" if not known. */
+	/* A hash of the host name and data directory of the node that stored this owner. */
+	uint64_t home;
 	uint32_t shard_count;
-	uint64_t *offsets; /* the feed's end */
+	/* The position of the feed's end, one offset for each shard. */
+	uint64_t *offsets;
 	uint32_t *marks;
 };
 
 void ac_projection_owner_init(struct ac_projection_owner *owner, uint32_t shard_count);
-void ac_projection_owner_done(struct ac_projection_owner *owner); /* fine when all is zero */
-/* Sets offsets and marks to the feed's end. timeout_ms 0: the usual. */
+/* Frees the owner's arrays. A zeroed struct is allowed. */
+void ac_projection_owner_done(struct ac_projection_owner *owner);
+/* Sets the owner's offsets and marks to the feed's current end. A timeout_ms of 0 selects the
+ * source's default. */
 RT_NODISCARD rt_err ac_projection_owner_fetch(struct ac_projection_owner *owner,
 	struct ac_projection_source *source, uint32_t timeout_ms, struct rt_errinfo *info);
-/* "CLUSTER HOME POSITION", malloc'd. */
+/* Returns the owner as the malloc'd text "CLUSTER HOME POSITION", in which the view stores it. */
 char *ac_projection_owner_print(const struct ac_projection_owner *owner);
-/* False: the text is empty or malformed, or its position has another number of shards. The cluster
- * and the home are set as far as they can be read. */
+/* Parses the text of ac_projection_owner_print. Returns false if it is empty or malformed, or if
+ * its position has another number of shards; cluster and home are still set as far as they could be
+ * read. */
 bool ac_projection_owner_parse(struct ac_projection_owner *owner, const char *text);
-/* Is every shard of these marks in the term that it has at the owner? */
+/* Returns true if `marks` equal the owner's marks, which means that every shard is in the same Raft
+ * term. */
 bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, const uint32_t *marks);
 
-/* *out: the position is in the feed's history. RT_E_UNAVAILABLE: the feed cannot tell now. */
+/* Asks the feed whether a position is part of its history, and stores the result in *out. Returns
+ * RT_E_UNAVAILABLE if the feed cannot tell now. */
 RT_NODISCARD rt_err ac_projection_feed_has(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *position, bool *out, struct rt_errinfo *info);
 
-/* What a slot is to this node. */
+/* Whose view a slot of the database holds, from this node's point of view. */
 enum ac_projection_verdict {
 	AC_SLOT_EMPTY,
 	AC_SLOT_OURS,
-	/* It would be ours or abandoned, but has a writer that has not shown to be of this cluster. */
+	/* The slot would be OURS or ABANDONED, but it has an active writer that has not proved to
+	 * belong to this cluster. */
 	AC_SLOT_UNPROVEN,
-	/* Of another history, and left behind: this node's store has replaced the one that filled it. */
+	/* The slot holds a view of another history that nobody uses: this node's store has replaced
+	 * the store that the view was built from. */
 	AC_SLOT_ABANDONED,
 	AC_SLOT_FOREIGN
 };
 
 struct ac_projection_slot_check {
 	enum ac_projection_verdict verdict;
-	bool proven;       /* this running cluster has claimed it or writes it */
-	bool claimed;      /* it has an owner; releases before owners stored none */
-	bool rows_foreign; /* its offsets are not in this history */
-	uint64_t recency;  /* the sum of the owner's offsets, which grows from claim to claim */
-	char cluster[AC_PROJECTION_ID_MAX]; /* of its owner; "": not known */
+	/* This running cluster has claimed the slot or writes to it. */
+	bool proven;
+	bool claimed; /* The slot has an owner. Older releases stored none. */
+	/* The offsets of the slot's view are not in this cluster's history. */
+	bool rows_foreign;
+	/* The sum of the owner's offsets. It grows with each claim, so it orders claims by time. */
+	uint64_t recency;
+	/* The cluster id of the slot's owner; "" if not known. */
+	char cluster[AC_PROJECTION_ID_MAX];
 };
 
-/* self has the feed's end of a moment ago. is_private: the view lies in the node's data directory. */
+/* Decides whose view the probed slot holds, asking the feed as necessary, and fills *out. `self`
+ * describes this cluster and has a recent end of its feed. is_private is true if the view is stored
+ * in the node's data directory. */
 RT_NODISCARD rt_err ac_projection_owner_check_slot(const struct ac_projection_owner *self,
 	bool is_private, struct ac_projection_source *source, const struct ps_view_probe *probe,
 	struct ac_projection_slot_check *out, struct rt_errinfo *info);

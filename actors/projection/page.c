@@ -1,3 +1,4 @@
+/* page.c - parses an EventPage in place into an array of events. */
 #include "actors/projection/page.h"
 
 #include <stdlib.h>

@@ -1,11 +1,12 @@
 /*
- * page.h - a page of the feed as a table of events.
+ * page.h - a page of the feed, parsed into an array of events.
  *
- * Nothing is allocated for an event or a field of one. Strings stay where they lie and end with a
- * zero byte, written over the tag of the next field, which was read by then. So a page is taken
- * apart once, and its bytes are of no other use afterwards.
+ * Parsing allocates nothing for individual events or fields. Strings stay in the page's bytes, and
+ * each is terminated by overwriting the protobuf tag of the next field, which has been read by
+ * then. So a page can be parsed only once, and its bytes are unusable afterwards.
  *
- * Memory:  the page owns its bytes and tables; the tables grow and stay for the next page.
+ * Memory: the page owns its bytes and arrays. The arrays grow as needed and are reused for the next
+ *         page.
  */
 #ifndef ACTORS_PROJECTION_PAGE_H
 #define ACTORS_PROJECTION_PAGE_H
@@ -14,27 +15,35 @@
 
 struct ac_projection_event {
 	const char *type, *id, *manifest;
-	const char *depends_on;  /* "": nothing */
-	const char *by;          /* "" or NULL: no token */
-	const char *traceparent; /* "" or NULL: none */
+	/* The position that the event's command depends on; "" if none. */
+	const char *depends_on;
+	/* The name of the token that sent the command; "" or NULL if there was none. */
+	const char *by;
+	/* The W3C traceparent of the command; "" or NULL if there was none. */
+	const char *traceparent;
 	const char *const *tags;
 	size_t tag_count;
 	struct rt_bytes payload, command_id;
 	uint64_t seq, offset, time_ms;
 	uint32_t shard, version;
-	uint32_t index; /* among the events of its record */
+	/* The event's index among the events of its record (one command's events). */
+	uint32_t index;
 };
 
 struct ac_projection_page {
 	struct ac_projection_event *events;
 	size_t count;
-	const char *position; /* "" when it has none */
+	/* The position token of the page's end; "" if the page has none. */
+	const char *position;
 	bool more;
-	/* Set by the runner or model that applies the page. */
-	uint64_t *from, *upto; /* positions */
-	uint32_t *marks;       /* of upto */
-	size_t at;             /* next event */
-	bool again;            /* a second walk, for shards that were held back */
+	/* The runner or model that applies the page sets the next five fields. */
+	/* The positions at which the page starts and ends, as arrays of offsets. */
+	uint64_t *from, *upto;
+	uint32_t *marks; /* the history marks of `upto` */
+	size_t at;       /* index of the next event to apply */
+	/* The events are being visited a second time, for shards that were held back, so duplicates
+	 * are not counted. */
+	bool again;
 
 	uint8_t *bytes;
 	size_t event_cap;
@@ -42,11 +51,12 @@ struct ac_projection_page {
 	size_t tag_count, tag_cap;
 };
 
-/* Moves the bytes in (malloc'd, room for one more byte behind size) and takes them apart.
- * RT_E_PROTO (it is empty then), RT_E_NOMEM. A zeroed struct is an empty page. */
+/* Parses `bytes` into the page, which takes ownership of them. They must be malloc'd, with space
+ * for one more byte after `size`. A zeroed struct is a valid empty page. Returns RT_E_PROTO if the
+ * bytes are malformed, which leaves the page empty, or RT_E_NOMEM. */
 RT_NODISCARD rt_err ac_projection_page_read(
 	struct ac_projection_page *page, uint8_t *bytes, size_t size);
-/* False: an event is of a shard that a cluster of so many does not have. */
+/* Returns false if some event's shard number is shard_count or higher. */
 bool ac_projection_page_fits(const struct ac_projection_page *page, uint32_t shard_count);
 void ac_projection_page_done(struct ac_projection_page *page);
 

@@ -1,3 +1,5 @@
+/* poison.c - counts the failures of records in a projection, and remembers which events were given
+ * up. */
 #include "actors/projection/poison.h"
 
 #include <stdio.h>

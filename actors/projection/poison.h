@@ -1,8 +1,9 @@
 /*
- * poison.h - the records that failed in a projection, and which of their events are given up.
+ * poison.h - tracks poison records: the records whose events failed in a projection, and which of
+ * those events were given up and are to be parked.
  *
- * One record is tried at a time. If another one fails meanwhile, the first is kept with the events
- * that were given up in it, until it comes again.
+ * One record is retried at a time. If another record fails meanwhile, the first is remembered with
+ * its given-up events until it is applied again.
  *
  * Threads: one at a time.
  */
@@ -13,7 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define AC_PROJECTION_WHOLE_RECORD UINT32_MAX /* in the place of an event's index */
+/* Used instead of an event's index if the failure concerns the whole record. */
+#define AC_PROJECTION_WHOLE_RECORD UINT32_MAX
 
 struct ac_projection_given_up {
 	uint32_t index, attempts;
@@ -22,7 +24,8 @@ struct ac_projection_given_up {
 
 struct ac_projection_poison {
 	bool set;
-	uint32_t shard, index; /* index: of the event that failed last */
+	/* The record's shard, and the index of its event that failed last. */
+	uint32_t shard, index;
 	uint64_t offset;
 	uint32_t attempts;
 	char error[256];
@@ -30,31 +33,35 @@ struct ac_projection_poison {
 	size_t given_up_count, given_up_cap;
 };
 
-struct ac_projection_poisons { /* all zero: no record has failed */
+/* The failed records of one projection. A zeroed struct means that no record has failed. */
+struct ac_projection_poisons {
 	struct ac_projection_poison now;
-	struct ac_projection_poison *earlier; /* each with events given up */
+	/* Records that failed before `now`; each has events that were given up. */
+	struct ac_projection_poison *earlier;
 	size_t earlier_count, earlier_cap;
 };
 
-/* Is it the record that failed last? */
+/* Returns true if this is the record that failed last. */
 static inline bool ac_projection_poisons_is(
 	const struct ac_projection_poisons *poisons, uint32_t shard, uint64_t offset)
 {
 	return poisons->now.set && poisons->now.shard == shard && poisons->now.offset == offset;
 }
-/* One more failure of the record, at this event. Returns how often that event has failed. */
+/* Counts one failure of the record at the event `index`. Returns how many times in a row that event
+ * has failed. */
 uint32_t ac_projection_poisons_failed(struct ac_projection_poisons *poisons, uint32_t shard,
 	uint64_t offset, uint32_t index, const char *error);
-/* Gives up the event that failed last. */
+/* Gives up the event that failed last, so that it is parked when its record is applied again. */
 void ac_projection_poisons_give_up(struct ac_projection_poisons *poisons);
-/* Why the event of the record is given up; NULL: it is not. */
+/* Returns the attempts and the error of an event that was given up. Returns NULL if the event was
+ * not given up, or its record is not the current one. */
 const struct ac_projection_given_up *ac_projection_poisons_find(
 	const struct ac_projection_poisons *poisons, uint32_t shard, uint64_t offset,
 	uint32_t index);
-/* The record is about to be tried: if it failed earlier, it is the current one again. */
+/* Makes the record the current one again if it failed earlier. Call it before applying a record. */
 void ac_projection_poisons_recall(
 	struct ac_projection_poisons *poisons, uint32_t shard, uint64_t offset);
-/* The current record is through. */
+/* Forgets the current record, after it has been committed. */
 void ac_projection_poisons_solved(struct ac_projection_poisons *poisons);
 void ac_projection_poisons_clear(struct ac_projection_poisons *poisons);
 

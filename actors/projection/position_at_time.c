@@ -1,5 +1,6 @@
-/* Finds the place of a time in the feed. Times grow within a shard, unless a clock was set back.
- * Then the first event of that time or later counts, and all events behind it come too. */
+/* position_at_time.c - searches the feed for the position of a wall-clock time. Timestamps grow
+ * within a shard unless a clock was set back. In that case the first event at or after the time
+ * counts, and all later events are included whatever their timestamps. */
 #include <stdlib.h>
 
 #include "actors/projection/control.h"

@@ -1,3 +1,5 @@
+/* projections.c - opens and closes the runners and read models of a process, and routes verbs and
+ * queries to them by name. */
 #include "actors/projection/projections.h"
 
 #include <stdio.h>

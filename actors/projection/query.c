@@ -1,3 +1,5 @@
+/* query.c - runs the queries of a view on a pool of database readers. It waits for a requested
+ * position, and verifies that the rows come from this cluster's history. */
 #include "actors/projection/query.h"
 
 #include <inttypes.h>

@@ -1,11 +1,13 @@
 /*
- * query.h - named queries of one view, by many threads at once, which may wait for a position.
+ * query.h - runs the named SQL queries of one view, from many threads at once. A query may wait
+ * until the view has reached a position (read-your-writes).
  *
- * A caller that waits is woken when the runner here commits. For shards that another instance
- * writes it looks into the view again, at growing intervals.
+ * A waiting caller is woken when the local runner commits. For shards that another instance writes,
+ * the caller polls the database with backoff.
  *
- * Threads: any; the caller blocks, at most until its time is up.
- * Limits:  AC_PROJECTION_READERS at once, others queue; an answer of AC_PROJECTION_RESULT_MAX bytes.
+ * Threads: any; the caller blocks, at most until its timeout.
+ * Limits:  AC_PROJECTION_READERS queries run at once and the others queue. A result has at most
+ *          AC_PROJECTION_RESULT_MAX bytes.
  */
 #ifndef ACTORS_PROJECTION_QUERY_H
 #define ACTORS_PROJECTION_QUERY_H
@@ -19,26 +21,32 @@
 struct ac_projection_queries;
 
 struct ac_projection_queries *ac_projection_queries_open(struct ac_projection_runner *runner);
-/* When nobody asks any more. */
+/* Closes the database readers and frees the object. No query may be in progress. */
 void ac_projection_queries_close(struct ac_projection_queries *queries);
-/* Closes idle readers. A file that one of them has open keeps its disk space although it is dropped. */
+/* Closes the idle database readers. The file of a dropped generation keeps its disk space as long
+ * as a reader has it open. */
 void ac_projection_queries_trim(struct ac_projection_queries *queries);
 
-/* Is the view there already? RT_E_AGAIN: no, and info says where it is, or that it is starting.
- * Blocks for a look into the database only, where other instances write. "": it has started.
- * RT_E_INVAL: no position. */
+/* Checks whether the view has reached `position`; "" only checks that the projection has started.
+ * Blocks only to read the offsets of shards that other instances write. Returns RT_OK if so,
+ * RT_E_INVAL for a malformed position, or RT_E_AGAIN if not yet; `info` then says where the view is
+ * or that it is starting. */
 RT_NODISCARD rt_err ac_projection_queries_reached(
 	struct ac_projection_queries *queries, const char *position, struct rt_errinfo *info);
 
 struct ac_projection_query {
 	const char *query;
-	struct rt_bytes parameters; /* a JSON object; empty: none */
-	const char *position;       /* a token, or "shard:offset" of a command's answer; "": any */
+	/* The query's parameters as a JSON object; empty if there are none. */
+	struct rt_bytes parameters;
+	/* The position that the view must reach first: a feed's token, or the "shard:offset" of a
+	 * command's response. "" does not wait. */
+	const char *position;
 	uint32_t timeout_ms;
 };
-/* {"rows":[...],"position":"..."}. RT_E_NOTFOUND: no such query, RT_E_INVAL: its parameters or
- * position, RT_E_TIMEOUT: the view has not reached the position (info says where it is) or the
- * query took too long, RT_E_TOOLARGE, RT_E_UNAVAILABLE: no database. */
+/* Runs the query and writes {"rows":[...],"position":"..."} to `out`. Returns RT_E_NOTFOUND for an
+ * unknown query, RT_E_INVAL for bad parameters or a malformed position, RT_E_TIMEOUT if the query
+ * took too long or the view did not reach the position (`info` says where it is), RT_E_TOOLARGE if
+ * the result is too large, or RT_E_UNAVAILABLE if the database cannot be used. */
 RT_NODISCARD rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info);
 

@@ -1,3 +1,5 @@
+/* query_parameters.c - checks the JSON parameters of a query against its declaration, and converts
+ * them to SQL values. */
 #include "actors/projection/query_parameters.h"
 
 #include <errno.h>

@@ -1,8 +1,9 @@
 /*
- * query_parameters.h - the parameters of a question to a view, as values that the database takes.
+ * query_parameters.h - converts the JSON parameters of a view's query to the values that are bound
+ * to its SQL.
  *
  * Threads: any.
- * Memory:  what the values point to lives in `given` and `fallbacks`.
+ * Memory:  the values point into `given` and `fallbacks`.
  */
 #ifndef ACTORS_PROJECTION_QUERY_PARAMETERS_H
 #define ACTORS_PROJECTION_QUERY_PARAMETERS_H
@@ -14,8 +15,10 @@
 
 #define AC_PROJECTION_PARAMETERS 32u
 
-/* values[AC_PROJECTION_PARAMETERS]. fallbacks: an array. RT_E_INVAL: info names the parameter and
- * what was expected. */
+/* Fills `values`, which has space for AC_PROJECTION_PARAMETERS entries, from the JSON object
+ * `given`, in the order in which the query declares its parameters. Default values that are used
+ * are appended to the JSON array `fallbacks`, which keeps them alive. Returns RT_E_INVAL if a
+ * parameter is unknown, missing or of the wrong type; `info` names it. */
 RT_NODISCARD rt_err ac_projection_parameters(const struct troupe_view_query *query, json_t *given,
 	json_t *fallbacks, struct troupe_value *values, size_t *out_count, struct rt_errinfo *info);
 

@@ -1,9 +1,12 @@
-/* A builder's way from the beginning to being the live view:
+/*
+ * rebuild.c - rebuilds a view beside the live one, and swaps it in.
  *
- *   copy (full speed) -> sealed -> nearly there: the live one is held -> its offsets are reached
- *   -> swap -> the live runner reopens, now on the new generation, and goes on
+ * The builder replays the feed at full speed and seals its generation. Near the feed's end it holds
+ * the live runner, catches up with the live view's offsets, and swaps the generations. The live
+ * runner then reopens the view on the new generation and continues.
  *
- * Whatever fails before the swap leaves the live view as it was. */
+ * A failure before the swap leaves the live view as it was.
+ */
 #include <stdio.h>
 #include <stdlib.h>
 

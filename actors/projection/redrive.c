@@ -1,4 +1,4 @@
-/* The events of a projection that are parked: shown, dropped, or tried again. */
+/* redrive.c - lists, drops and retries the parked events (dead letters) of a projection. */
 #include <inttypes.h>
 #include <stdlib.h>
 

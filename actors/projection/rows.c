@@ -1,3 +1,4 @@
+/* rows.c - looks up the queries of a view by name, and prints result rows as JSON objects. */
 #include "actors/projection/rows.h"
 
 #include <inttypes.h>

@@ -1,11 +1,13 @@
-/* rows.h - the declared queries of a view, and their rows as JSON. Threads: any. */
+/* rows.h - looks up the declared queries of a view, and prints their rows as JSON. Any thread may
+ * call these functions. */
 #ifndef ACTORS_PROJECTION_ROWS_H
 #define ACTORS_PROJECTION_ROWS_H
 
 #include "persistence/view/view.h"
 #include "proto/json.h"
 
-/* NULL: there is none of this name, and info names those that there are. */
+/* Returns the projection's query of this name. Returns NULL if there is none; `info` then lists the
+ * queries that exist. */
 const struct troupe_view_query *ac_rows_query(
 	const struct troupe_projection *projection, const char *name, struct rt_errinfo *info);
 
@@ -13,7 +15,8 @@ struct ac_rows {
 	struct pr_buffer *out;
 	bool first;
 };
-/* For ps_view_query, with a struct ac_rows: objects with commas between them. */
+/* The row callback for ps_view_query; `arg` is a struct ac_rows. Appends the row as a JSON object,
+ * after a comma unless it is the first. Returns false if the output buffer has failed. */
 bool ac_rows_add(void *arg, const struct ps_view_row *row);
 
 #endif

@@ -1,3 +1,5 @@
+/* runner.c - the thread of a projection: its main loop, its published status, its handling of
+ * failures, and the tasks that other threads send it. */
 #include "actors/projection/runner.h"
 
 #include <stdio.h>

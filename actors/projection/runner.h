@@ -1,26 +1,31 @@
 /*
- * runner.h - one instance of a projection: a thread that long-polls the feed from where the view
- * is, applies pages, and commits. Or, as a builder, one that fills a new generation beside the live
- * one from the beginning and puts it in its place.
+ * runner.h - one instance of a projection: a thread that long-polls the feed from the view's
+ * position, applies the pages, and commits.
  *
- * Batches adapt: while the next page is there already, the transaction goes on, up to a number of
- * events and an age; when nothing waits, it is committed. So one event alone is committed at once.
+ * The live runner writes the generation of the view that serves queries. A builder is a second
+ * runner that fills a new generation from the first event and then swaps it in.
  *
- *   starting -> running <-> paused       Waiting for the feed or the database is no state of its
- *                 |  ^                   own: it runs, but for the time being it cannot.
+ * The batch size adapts to the load. While the next page has already arrived, the transaction stays
+ * open, up to a number of events and an age. When nothing is waiting it is committed, so a single
+ * event is committed at once.
+ *
+ *   starting -> running <-> paused
+ *                 |  ^
  *                 v  |
- *               stopped                  At an event, or a view of another version.
+ *               stopped     (at an event, or because the view is of another version)
  *
- * From each of them to gone, when the feed says that it does not have what the view has: the store
- * was put back from a copy, recovered or made anew. Then a builder replaces the view, as it does
- * one of another version, and nobody is answered from the old one.
+ * Waiting for the feed or the database is not a separate state.
  *
- * A view that another cluster owns is left alone: the runner keeps its own in another slot of the
- * database (runner_slot.c).
+ * Each of these states changes to gone if the feed reports that the view's position is not in its
+ * history: the store was restored from a backup, recovered or recreated. A builder then replaces
+ * the view, as it does a view of another version, and no query is served from the old view.
  *
- * Threads:  open, close, tell, nudge, look from any thread; the rest is the runner's. tell runs a
- *           function on the runner's thread, between transactions.
- * Blocking: everything may; nothing here is for workers.
+ * A view that another cluster owns is left alone: the runner keeps its own view in another slot of
+ * the database (runner_slot.c).
+ *
+ * Threads:  any thread may call open, stop, close, run_task, shards and nudge. The other functions
+ *           belong to the runner's thread, on which run_task runs a function between transactions.
+ * Blocking: any function may block; never call one on a shard thread.
  */
 #ifndef ACTORS_PROJECTION_RUNNER_H
 #define ACTORS_PROJECTION_RUNNER_H
@@ -41,52 +46,82 @@ enum ac_projection_state {
 	AC_PROJECTION_STARTING,
 	AC_PROJECTION_RUNNING,
 	AC_PROJECTION_PAUSED,
-	AC_PROJECTION_HELD, /* for a moment, while a new generation takes over */
+	/* The live runner briefly stops writing while a new generation takes over. */
+	AC_PROJECTION_HELD,
 	AC_PROJECTION_STOPPED,
-	AC_PROJECTION_OUTDATED, /* the view is of an older version: only a rebuild helps */
-	AC_PROJECTION_GONE,     /* the store has another history: it is built anew */
-	AC_PROJECTION_ENDED     /* a builder whose work is done, or in vain */
+	/* The view is of an older version of the projection and must be rebuilt. */
+	AC_PROJECTION_OUTDATED,
+	/* The view was built from another history than the store's, and is being rebuilt. */
+	AC_PROJECTION_GONE,
+	/* The thread has ended: a builder has finished or failed, or the runner was stopped. */
+	AC_PROJECTION_ENDED
 };
 
 struct ac_projection_options {
 	const struct ac_registry *registry;
 	const struct troupe_projection *projection;
-	const char *view_url, *feed_url, *instance; /* borrowed for its life */
-	uint32_t shard_count;                       /* 0: the feed's node is asked */
-	uint64_t instead_of;                        /* a builder's: the generation it replaces */
-	uint32_t slot;                              /* a builder's: where it builds */
-	/* For blocking calls from any thread: the runner's own client may be busy with long polls. */
+	/* The database's URL, the URLs of the nodes with the feed, and this process's name. All
+	 * must outlive the runner. */
+	const char *view_url, *feed_url, *instance;
+	/* The cluster's number of shards; 0 to ask the node that serves the feed. */
+	uint32_t shard_count;
+	uint64_t instead_of; /* For a builder: the generation that it replaces. */
+	/* For a builder: the slot of the database that it builds in. */
+	uint32_t slot;
+	/* A second source for blocking reads from any thread, because the runner's own client may
+	 * be busy with long polls. */
 	struct ac_projection_source *control;
-	uint64_t reserve_bytes; /* of the disk; a backlog is not written into its last half */
-	bool takes_over;        /* a builder's: that slot is another cluster's */
-	uint64_t home;          /* a hash of this node's host and data directory */
-	bool is_private;        /* the view lies in that directory */
-	/* The view has got on. Called on the runner's thread, without a lock. NULL: nobody asks. */
+	/* The reserve of free space on the view's disk. A backlog of events is not applied while
+	 * less than half of it is free. */
+	uint64_t reserve_bytes;
+	/* For a builder: its slot currently belongs to another cluster. */
+	bool takes_over;
+	/* A hash of this node's host name and data directory. */
+	uint64_t home;
+	/* True if the view is stored inside the node's data directory. */
+	bool is_private;
+	/* Called on the runner's thread, with no lock held, whenever the view has advanced. May be
+	 * NULL. */
 	void (*moved)(void *arg);
 	void *arg;
 };
 
-/* What others see of a runner; written by it, under its lock. */
+/* The part of a runner's state that other threads read. The runner writes it with its lock held. */
 struct ac_projection_status {
 	enum ac_projection_state state;
-	bool feed_waits, database_waits; /* it waits for the feed, for the database */
-	char error[512];                 /* the last one; "": none since it went on */
-	char held[256];    /* a shard that waits too long for what its command depends on */
-	char query[256];   /* what is wrong with a query of the view; "": nothing */
-	char rebuild[224]; /* how the last rebuild ended */
+	/* True while the feed, or the database, is failing and the runner retries. */
+	bool feed_waits, database_waits;
+	char error[512]; /* The last error; "" once the runner has recovered. */
+	/* Describes a shard that has waited too long for events that its next record depends on;
+	 * else "". */
+	char held[256];
+	/* The error in one of the view's declared queries; "" if all are valid. */
+	char query[256];
+	/* The outcome of the last rebuild: "done", "failed: ...", or "". */
+	char rebuild[224];
 	uint32_t shard_count, mine, instances, held_shards;
 	uint64_t generation;
-	uint64_t applied, batches, duplicates; /* since the process began */
-	uint64_t parked;                       /* events that are parked now */
-	uint64_t oldest_ms; /* wall time of the oldest event not applied that it knows; 0: none */
+	/* Events applied, transactions committed and duplicates skipped since the process
+	 * started. */
+	uint64_t applied, batches, duplicates;
+	uint64_t parked; /* the number of events currently parked */
+	/* The wall-clock time of the oldest event known to be unapplied; 0 if there is none. */
+	uint64_t oldest_ms;
 	uint64_t started_ns;
-	uint64_t sample_ns, sample_applied, before_ns, before_applied; /* for the rate */
-	bool caught_up; /* has been where the feed's end was when it began to run, or went on */
-	bool gone;      /* the live generation is of another history */
-	bool confirmed; /* the feed has said that it has what the view has */
-	bool placed;    /* it has found its slot, and opened the view there */
+	/* The last two samples of `applied`, for computing events per second. */
+	uint64_t sample_ns, sample_applied, before_ns, before_applied;
+	/* The view has reached the position where the feed ended when the runner started or last
+	 * resumed. */
+	bool caught_up;
+	/* The live generation was built from another history than the store's. */
+	bool gone;
+	/* The feed has confirmed that the view's position is in its history. */
+	bool confirmed;
+	/* The runner has chosen its slot of the database and opened the view there. */
+	bool placed;
 	uint32_t slot;
-	char neighbor[AC_PROJECTION_ID_MAX]; /* the cluster that has slot 0, if known */
+	/* The id of the cluster that owns slot 0; "" if not known. */
+	char neighbor[AC_PROJECTION_ID_MAX];
 	struct ps_view_sizes sizes;
 };
 
@@ -102,87 +137,115 @@ struct ac_projection_task {
 /* ---- guarded by the runner's lock ---- */
 struct ac_projection_task_queue {
 	TAILQ_HEAD(, ac_projection_task) queue;
-	_Atomic bool attention; /* mail or closing: looked at between records, without the lock */
+	/* True if a task is queued or the runner is closing. The runner reads it between records
+	 * without the lock. */
+	_Atomic bool attention;
 };
 
-/* What queries see, at least. NULL while the number of shards is not known. */
+/* The runner's progress as published to queries, which see at least this much. The arrays are NULL
+ * until the number of shards is known. */
 struct ac_projection_published {
-	uint64_t *offsets; /* of shards that are mine */
+	/* The committed offsets; valid for the shards that this instance writes. */
+	uint64_t *offsets;
 	bool *mine;
-	uint32_t *terms; /* marks of the feed's end: whatever has them is of this history */
-	struct ac_projection_owner
-		verified; /* offsets and marks that the feed has given or confirmed */
+	/* The marks (Raft terms) of the feed's end. An offset with such a mark is in this
+	 * history. */
+	uint32_t *terms;
+	/* Offsets and marks that the feed has sent or confirmed, which queries need not verify
+	 * again. */
+	struct ac_projection_owner verified;
 };
 
-/* What a live runner knows of its builder, which its thread makes and frees. */
+/* A live runner's link to its builder. The live runner's thread creates and frees the builder. */
 struct ac_projection_rebuild {
 	struct ac_projection_runner *builder;
-	bool ended; /* the builder asks for nothing any more and can be joined */
-	/* The thread's, without the lock. */
-	bool swapped_back; /* or begun once: an outdated view is not built by itself any more */
-	uint64_t after_ns; /* not before: the next build of a view of another history */
+	/* The builder will send no more tasks to the live runner, and its thread can be joined. */
+	bool ended;
+	/* Only the runner's thread uses the next two fields, without the lock. */
+	/* The view was swapped back, or an automatic rebuild has been started once. An outdated
+	 * view is then not rebuilt automatically. */
+	bool swapped_back;
+	/* The earliest time for the next automatic rebuild of a view of another history. */
+	uint64_t after_ns;
 };
 
-/* ---- the thread's ---- */
-/* runner_feed.c: pages from the feed. */
+/* ---- used only by the runner's thread ---- */
+/* The state of reading pages from the feed (runner_feed.c). */
 struct ac_projection_feed_state {
 	struct ac_projection_source *source;
 	struct ac_projection_page page;
-	bool has_page; /* page is not applied yet */
-	bool more;     /* the feed had more than the last page */
-	bool peeked;   /* a page that was peeked at may come again with the poll */
+	bool has_page; /* `page` is not fully applied yet */
+	bool more;     /* the feed had more events after the last page */
+	/* The last page came from the PEEK lane, so the long poll may deliver its events again. */
+	bool peeked;
 	uint64_t *asked_from[AC_PROJECTION_LANES];
-	uint64_t *head; /* the feed's end when it began to run, or went on */
+	/* The feed's end when the runner started or last resumed. */
+	uint64_t *head;
 	bool head_known;
 	uint32_t backoff_ms;
 	uint64_t retry_ns;
-	uint64_t others_ns; /* not before: the next look at what other instances have stored */
+	/* The earliest time to read the offsets of other instances again. */
+	uint64_t others_ns;
 	uint32_t others_wait_ms;
 };
 
-/* runner_view.c: which shards are this instance's. */
+/* How this instance shares the shards with other instances of the projection (runner_view.c). */
 struct ac_projection_sharing {
 	bool *mine;
-	bool excludes; /* others were told to keep out */
-	bool leaving;  /* this one was */
+	/* This instance has told the others to give up their shards. */
+	bool excludes;
+	/* Another instance has told this one to give up its shards. */
+	bool leaving;
 	uint64_t renew_ns;
 };
 
-/* runner_slot.c: which slot is this cluster's. */
+/* Which slot of the database holds this cluster's view (runner_slot.c). */
 struct ac_projection_slot_state {
 	struct ac_projection_owner self;
-	char *stored;         /* the owner of the open generation, as last verified */
-	bool must_build;      /* the slot was chosen although it lacks this history's rows */
-	uint64_t unproven_ns; /* since when it waits for a slot's writer to show its cluster */
+	/* The owner stored in the open generation, as last verified. */
+	char *stored;
+	/* The chosen slot lacks the rows of this history, so the view must be built first. */
+	bool must_build;
+	/* When the runner began to wait for a slot's writer to prove its cluster; 0 if it is not
+	 * waiting. */
+	uint64_t unproven_ns;
 	uint64_t renew_ns, measure_ns;
-	_Atomic uint32_t slot; /* any thread may read it */
-	_Atomic bool suspect;  /* set by a query that found rows of another history */
+	_Atomic uint32_t slot; /* The chosen slot. Any thread may read it. */
+	/* Set by a query that found rows of another history, so that the runner chooses its slot
+	 * again. */
+	_Atomic bool suspect;
 };
 
-/* rebuild.c: a builder on its way to being the live view. */
+/* A builder's progress in replacing the live view (rebuild.c). */
 struct ac_projection_takeover {
 	bool sealed, live_held;
-	uint64_t *target; /* the live one's offsets, once that is held; else NULL */
-	uint32_t *marks;  /* likewise */
-	bool known;       /* the feed was asked whether it has them */
-	bool gone;        /* and has not: there is nothing to wait for */
+	/* The live view's offsets, which the builder must reach. NULL until the builder first tries
+	 * to hold the live runner. */
+	uint64_t *target;
+	uint32_t *marks; /* the history marks of `target` */
+	/* The feed has been asked whether `target` is in its history. */
+	bool known;
+	/* `target` is not in the feed's history, so the builder need not reach it. */
+	bool gone;
 };
 
 struct ac_projection_runner {
 	struct ac_projection_options options; /* set at creation */
-	struct ac_projection_runner *live;    /* of a builder: whom it replaces */
+	/* For a builder, the live runner whose view it replaces. NULL for a live runner. */
+	struct ac_projection_runner *live;
 	uv_thread_t thread;
 
 	uv_mutex_t lock;
-	uv_cond_t wakeup;  /* the runner waits for it */
-	uv_cond_t changed; /* others wait: something was published, or mail is done */
+	uv_cond_t wakeup; /* wakes the runner's thread */
+	/* Signalled when the runner has published progress or finished a task. */
+	uv_cond_t changed;
 	bool closing, nudged;
 	struct ac_projection_task_queue task;
 	struct ac_projection_status status;
 	struct ac_projection_published published;
 	struct ac_projection_rebuild rebuild;
 
-	/* The thread's. */
+	/* Only the runner's thread uses the remaining fields. */
 	enum ac_projection_state state;
 	uint32_t shard_count;
 	struct ac_projection_feed_state feed;
@@ -191,35 +254,42 @@ struct ac_projection_runner {
 	struct ac_projection_slot_state slot_state;
 	struct ac_projection_takeover takeover;
 	struct ps_view *view;
-	bool outdated;     /* the view is of another version: it is not written */
-	bool restart;      /* offsets and shares are to be read anew */
-	uint64_t *offsets; /* as the view has them */
-	uint32_t *marks;   /* of offsets, and of what is asked from */
+	/* The view is of another version of the projection, and is not written. */
+	bool outdated;
+	/* The offsets and this instance's shards must be read from the database again. */
+	bool restart;
+	uint64_t *offsets; /* the offsets stored in the view */
+	/* The history marks of `offsets`; also used for the position of a feed request. */
+	uint32_t *marks;
 	uint32_t backoff_ms;
 	uint64_t retry_ns, stored_ns;
-	uint64_t watch_ns; /* not before: the next look at the history */
+	/* The earliest time at which an idle runner checks the view's history again. */
+	uint64_t watch_ns;
 };
 
 RT_NODISCARD rt_err ac_projection_runner_open(const struct ac_projection_options *options,
 	struct ac_projection_runner *live, struct ac_projection_runner **out,
 	struct rt_errinfo *info);
-/* Tells it to end; does not wait. */
+/* Asks the runner's thread to end, without waiting for it. */
 void ac_projection_runner_stop(struct ac_projection_runner *runner);
-void ac_projection_runner_close(struct ac_projection_runner *runner); /* NULL is a no-op */
+/* Stops the runner, joins its thread and frees it. NULL is a no-op. */
+void ac_projection_runner_close(struct ac_projection_runner *runner);
 
-/* Runs the mail on the runner's thread and waits for it. RT_E_CLOSED, RT_E_TIMEOUT: it did not run.
- * Else what run returned, and left in info. */
+/* Runs task->run on the runner's thread between transactions, and waits for it. Returns its result,
+ * with the details in task->info. Returns RT_E_CLOSED if the runner is closing, or RT_E_TIMEOUT if
+ * the task did not start in time; the task has not run then. */
 RT_NODISCARD rt_err ac_projection_runner_run_task(
 	struct ac_projection_runner *runner, struct ac_projection_task *task);
-/* How many shards there are, which a runner learns from the feed's node when it starts. RT_E_AGAIN:
- * not known by then. */
+/* Waits, at most until until_ns, for the runner to learn the cluster's number of shards, and stores
+ * it in *out. Returns RT_E_AGAIN if the number is still unknown. */
 RT_NODISCARD rt_err ac_projection_runner_shards(struct ac_projection_runner *runner,
 	uint64_t until_ns, uint32_t *out, struct rt_errinfo *info);
-/* With the lock, for a caller that waits for a position: an idle runner looks at once how far the
- * feed is. */
+/* Makes an idle runner read the feed now, for a caller that waits for a position. The caller holds
+ * the runner's lock. */
 void ac_projection_runner_nudge(struct ac_projection_runner *runner);
 
-/* A wait that doubles each time, from least_ms up to most_ms. */
+/* Returns the next delay of an exponential backoff: least_ms if last_ms is 0, else twice last_ms,
+ * but at most most_ms. */
 static inline uint32_t ac_projection_backoff(uint32_t last_ms, uint32_t least_ms, uint32_t most_ms)
 {
 	uint32_t next_ms = last_ms == 0 ? least_ms : last_ms * 2;
@@ -227,102 +297,121 @@ static inline uint32_t ac_projection_backoff(uint32_t last_ms, uint32_t least_ms
 }
 
 /* ---- on the runner's thread ---- */
-/* Commits the open transaction, outside of pages. False: it failed, and the runner has seen to
- * it. */
+/* Commits the open transaction and publishes the progress. Returns false if the commit failed; the
+ * failure has been handled then. */
 bool ac_projection_runner_commit(struct ac_projection_runner *runner);
 void ac_projection_runner_drop_page(struct ac_projection_runner *runner);
-/* Reads offsets and shares anew from the database. */
+/* Reads the view's offsets and settings, and this instance's share of the shards, from the database
+ * again. */
 RT_NODISCARD rt_err ac_projection_runner_restart(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
-/* Closes the view; it is opened again in the next turn. */
+/* Closes the view, so that the runner's next iteration opens it again. */
 void ac_projection_runner_reopen(struct ac_projection_runner *runner);
 void ac_projection_runner_set_state(
 	struct ac_projection_runner *runner, enum ac_projection_state state, const char *error);
 void ac_projection_runner_publish(struct ac_projection_runner *runner);
-/* Sees to what a transaction ended with. True: it is committed, or goes on. */
+/* Acts on the result of applying a page or committing: stops, reopens or backs off as necessary.
+ * Returns true if the transaction was committed or can continue. */
 bool ac_projection_runner_handle_result(
 	struct ac_projection_runner *runner, enum ac_projection_result end);
-/* The database failed: drops what was open, waits, longer each time, and reads offsets anew. */
+/* Handles a database error: drops the open transaction and the page, and schedules a retry with
+ * backoff, at which the offsets are read again. */
 void ac_projection_runner_database_failed(struct ac_projection_runner *runner, const char *error);
-/* The feed failed: it is asked again after a while, longer each time. */
+/* Handles a failed read of the feed: records the error and schedules a retry with backoff. */
 void ac_projection_runner_feed_failed(struct ac_projection_runner *runner, const char *error);
-/* The database (or else the feed) answers again. */
+/* Records that the database (if `database` is true) or the feed (if false) works again. */
 void ac_projection_runner_recovered(struct ac_projection_runner *runner, bool database);
-/* Another instance has taken shards of this one, or another generation is live: opens the view
- * anew. */
+/* Handles being fenced: another instance has taken shards of this one, or another generation has
+ * become live. The view is reopened after a backoff. */
 void ac_projection_runner_fenced(struct ac_projection_runner *runner);
-/* The runner stood still: it has not caught up until it reaches the feed's end of now. */
+/* Clears caught_up after a pause or an outage. It is set again when the runner reaches the feed's
+ * current end. */
 void ac_projection_runner_fell_behind(struct ac_projection_runner *runner);
-/* Waits for the time, for mail, and with for_answer for a page or a nudge. */
+/* Sleeps until until_ns, or until a task arrives, the builder ends or the runner closes. If
+ * for_answer is true, a response of the feed or a nudge ends the sleep too. */
 void ac_projection_runner_wait(
 	struct ac_projection_runner *runner, uint64_t until_ns, bool for_answer);
 
 /* ---- runner_view.c ---- */
-/* From other threads too, once ac_projection_runner_shards has told them the number of shards. */
+/* Returns the options for opening the runner's view. Other threads may call it once
+ * ac_projection_runner_shards has succeeded for them. */
 struct ps_view_options ac_projection_runner_view_options(const struct ac_projection_runner *runner);
-/* True: the view is open and the offsets are those of the database. */
+/* Opens the view and loads its offsets, if necessary. Returns true if the view is open and the
+ * runner has the database's offsets. */
 bool ac_projection_runner_prepare(struct ac_projection_runner *runner);
-/* Says in the view that this instance lives, and reads what others have set there. */
+/* When due, renews this instance's lease on its shards in the database, and reads the settings
+ * (such as pause) that other instances may have changed. */
 void ac_projection_runner_heartbeat(struct ac_projection_runner *runner);
-/* Is the transaction to be committed now although more might come? */
+/* Returns true if the transaction must be committed now although more events are waiting: it is too
+ * large or too old, or a task or heartbeat is due. */
 bool ac_projection_runner_is_full(void *runner);
 
-/* ---- runner_slot.c, of a live runner ---- */
-/* Chooses the slot to open. False: not now, and the runner has been told when to try again. */
+/* ---- runner_slot.c; for a live runner ---- */
+/* Chooses the slot of the database in which to open the view. Returns false if none can be chosen
+ * now; a retry is then scheduled, or the runner has stopped. */
 bool ac_projection_runner_choose_slot(struct ac_projection_runner *runner);
-/* Stores this cluster as the owner of the generation that was just opened. False: as above. */
+/* Stores this cluster as the owner of the generation that was just opened. Returns false if that
+ * failed; the view is then closed and a retry is scheduled. */
 bool ac_projection_runner_claim(struct ac_projection_runner *runner);
-/* Now and then: renews the claim, notices another owner, and measures the view. False: the view was
- * closed. */
+/* When due, renews this cluster's claim on the view, checks for another owner, and measures the
+ * view's size. Returns false if the view was closed or its transaction failed. */
 bool ac_projection_runner_keep_slot(struct ac_projection_runner *runner);
-/* Renews the claim at once. False: the owner has changed or the database fails, and the view was
- * closed. */
+/* Renews this cluster's claim on the view now. Returns false, having closed the view, if the owner
+ * has changed or the database failed. */
 bool ac_projection_runner_reclaim(struct ac_projection_runner *runner);
 void ac_projection_runner_measure(struct ac_projection_runner *runner);
-/* RT_E_EXISTS: another cluster writes slot 0. */
+/* Checks that this cluster may take over slot 0. Returns RT_E_EXISTS if another cluster is still
+ * writing there. */
 RT_NODISCARD rt_err ac_projection_runner_may_take_over(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
-/* Stores this cluster as the owner of a generation that is about to be live. */
+/* Stores this cluster as the owner of the newly built generation, just before it becomes live. */
 RT_NODISCARD rt_err ac_projection_runner_claim_built(
 	struct ac_projection_runner *runner, struct ps_view *built, struct rt_errinfo *info);
-/* Drops the slots above 0 that no instance uses. */
+/* Drops the views in the slots above 0 that no instance is using. */
 RT_NODISCARD rt_err ac_projection_runner_drop_slots(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
 
 /* ---- runner_feed.c ---- */
-/* Applies one page, or waits for one. */
+/* Applies the next page of the feed, or waits for one to arrive. */
 void ac_projection_runner_work(struct ac_projection_runner *runner);
 
 /* ---- runner_history.c ---- */
-/* The feed does not have the events that the view has: the view is to be built anew. */
+/* Handles the feed's report that the view's position is not in its history. A live view is marked
+ * as gone, so that it is rebuilt; a builder starts over. */
 void ac_projection_runner_gone(struct ac_projection_runner *runner);
-/* The feed has the events that the view has. */
+/* Records that the feed has confirmed the view's position as part of its history, and wakes the
+ * queries that wait for that. */
 void ac_projection_runner_confirm(struct ac_projection_runner *runner);
-/* Does what the view's setting "gone" says, which any instance may have written. */
+/* Enters or leaves the state GONE according to the view's setting "gone", which any instance may
+ * have written. */
 void ac_projection_runner_set_gone(struct ac_projection_runner *runner, bool gone);
-/* Waits while the runner applies nothing, and asks the feed now and then whether it has the events
- * that the view has. */
+/* Sleeps, at most until until_ns, while the runner applies nothing. Periodically asks the feed
+ * whether the view's position is still in its history. */
 void ac_projection_runner_watch(struct ac_projection_runner *runner, uint64_t until_ns);
-/* Starts a builder if the view is of another history or of an older version. */
+/* Starts a builder if the view is of another history or of an older version of the projection. */
 void ac_projection_runner_auto_rebuild(struct ac_projection_runner *runner);
 
-/* ---- rebuild.c, of a builder ---- */
-/* Goes one step towards being the live view, when the feed has little or nothing more. */
+/* ---- rebuild.c; for a builder ---- */
+/* Takes the builder's next step towards replacing the live view: seal, hold the live runner, swap.
+ * Call it when the builder is at or near the feed's end. */
 void ac_projection_runner_build_step(struct ac_projection_runner *runner);
-/* The build or its thread ends: the live runner goes on if it was held. */
+/* Releases the live runner if this builder holds it. Call it when the build or the builder's thread
+ * ends. */
 void ac_projection_runner_build_end(struct ac_projection_runner *runner);
-/* The last thing that its thread does: the live runner may free it. */
+/* Tells the live runner that it may free this builder. It is the last action of the builder's
+ * thread. */
 void ac_projection_runner_build_over(struct ac_projection_runner *runner);
 
-/* ---- rebuild.c, of a live runner ---- */
-/* Starts a builder in that slot: the runner's own, or 0 to take that over. RT_E_EXISTS: there is a
- * builder. */
+/* ---- rebuild.c; for a live runner ---- */
+/* Starts a builder in `slot`, which is the runner's own slot, or 0 to take that slot over from
+ * another cluster. Returns RT_E_EXISTS if a builder is already running. */
 RT_NODISCARD rt_err ac_projection_runner_build(
 	struct ac_projection_runner *runner, uint32_t slot, struct rt_errinfo *info);
-/* Frees a builder that is over. */
+/* Frees the builder if it has ended, and records the outcome of the rebuild in the status. */
 void ac_projection_runner_reap(struct ac_projection_runner *runner);
-/* Makes this instance the only one that writes: others are told through the view to give up their
- * shards. RT_E_AGAIN: they have not yet, ask again. include undoes it. */
+/* Makes this instance the view's only writer, by a setting that tells the other instances to give
+ * up their shards. Returns RT_E_AGAIN if they have not done so yet; call it again then.
+ * ac_projection_runner_include undoes it. */
 RT_NODISCARD rt_err ac_projection_runner_exclude(
 	struct ac_projection_runner *runner, struct rt_errinfo *info);
 void ac_projection_runner_include(struct ac_projection_runner *runner);

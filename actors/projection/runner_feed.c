@@ -1,4 +1,5 @@
-/* A runner and its feed: asking, applying pages, shards that wait for causes. */
+/* runner_feed.c - the runner's use of the feed: requests pages, applies them, decides when to
+ * commit, and watches the shards that are held back for dependencies. */
 #include <stdio.h>
 #include <string.h>
 

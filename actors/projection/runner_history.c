@@ -1,6 +1,6 @@
-/* Whether the view of a runner is of the store's history. A store that was put back from a copy,
- * recovered or made anew has other events at the same offsets than the one that the view was filled
- * from. The feed tells by the marks of positions, and then the view is built anew. */
+/* runner_history.c - detects that a view was built from another history than the store's. A store
+ * that was restored from a backup, recovered or recreated has different events at the same offsets.
+ * The feed recognizes this by the marks in a position, and the view is then rebuilt. */
 #include <string.h>
 
 #include "actors/projection/runner.h"

@@ -1,8 +1,12 @@
-/* Which slot of its database a runner uses. Slot 0 is the usual one, and the one that programs with
- * their own SQL read. A cluster that finds another's view there, as a trial restore with production's
- * --view does, writes nothing into it and builds its own in a free slot. Nothing tells a lost cluster
- * from a stopped one, so slot 0 changes hands only when an operator says take-over, or when a node
- * finds the view of the store that it had before (owner.h). */
+/*
+ * runner_slot.c - chooses and claims the slot of the database in which a runner keeps its view.
+ *
+ * Slot 0 is the usual one, and the one that programs with their own SQL read. A cluster that finds
+ * another cluster's view there (for example a trial restore with production's --view) does not
+ * write to it, and builds its own view in a free slot. A lost cluster cannot be told from a stopped
+ * one, so slot 0 changes its owner only when an operator runs take-over, or when a node finds the
+ * view of its own previous store (owner.h).
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* A runner and its view: opening, what others decided about it, which shards are its own. */
+/* runner_view.c - the runner's use of its view: opens it, reads the settings that all instances
+ * share, and leases this instance's share of the shards. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

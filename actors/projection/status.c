@@ -1,3 +1,5 @@
+/* status.c - reports the state, position, lag and size of a projection, and the progress of its
+ * rebuild, as JSON. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
