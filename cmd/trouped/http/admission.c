@@ -1,3 +1,5 @@
+/* admission.c - listens for HTTP connections, accepts them, and rejects or evicts those over the
+ * limits. */
 #include "cmd/trouped/http/admission.h"
 
 #include <errno.h>

@@ -1,3 +1,5 @@
+/* authentication.c - finds and checks the token of an HTTP request, hides tokens from applications,
+ * and implements signing in and out with a cookie. */
 #include "cmd/trouped/http/authentication.h"
 
 #include <stdio.h>

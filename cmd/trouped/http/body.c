@@ -1,3 +1,4 @@
+/* body.c - buffers and decompresses request bodies within their size and memory limits. */
 #include "cmd/trouped/http/body.h"
 
 #include <inttypes.h>

@@ -1,39 +1,45 @@
 /*
- * body.h - what to do with the body of a request: keep it, unpack it, or write it to files.
+ * body.h - receives the body of a request: buffers it, decompresses it, or writes it to files.
  *
- * Threads: the gateway's.
- * Limits:  TD_BODY_MAX after unpacking, so that few bytes cannot become many; the route's own for
- *          files.
+ * Threads: the HTTP server's thread.
+ * Limits:  TD_BODY_MAX bytes after decompression, against compression bombs. An upload route sets
+ *          its own limit.
  */
 #ifndef CMD_TROUPED_HTTP_BODY_H
 #define CMD_TROUPED_HTTP_BODY_H
 
 #include "cmd/trouped/http/request.h"
 
-/* The most that the route takes, as it is sent. */
+/* Returns the largest body that the request's route accepts, in bytes as sent. */
 uint64_t td_body_limit(const struct td_request *request);
-/* 413 with both sizes; sent 0: more than the limit, how much is not known. */
+/* Responds with 413 and both sizes, unless there is a response already. `sent` is 0 if the body's
+ * size is not known. */
 void td_body_too_large(struct td_request *request, uint64_t sent, uint64_t limit);
-/* The header is there and the route is found. What cannot be taken is answered in the end. */
+/* Prepares to receive the body, once the header is parsed and the route is found. If the body is
+ * unacceptable, the error response is sent after the body has been read. */
 void td_body_begin(struct td_request *request);
-/* False: the response is made and must be sent now, since the rest of the body may have no end. */
+/* Consumes a piece of the body. Returns false if an error response must be sent now, because the
+ * rest of the body may be endless. */
 RT_NODISCARD bool td_body_feed(struct td_request *request, const char *data, size_t size);
 void td_body_end(struct td_request *request);
 void td_body_free(struct td_request *request);
 
-/* json_body.c: the body as the message that the route wants. False: answered with what is wrong. */
+/* Parses the JSON body into the protobuf message that the route declares. Returns false if it is
+ * invalid; the response then names the errors. */
 RT_NODISCARD bool td_json_body_read(struct td_request *request);
-/* Of a Content-Type; NULL: it was not given. */
+/* Returns true if `type`, the value of Content-Type, denotes JSON or is NULL. */
 bool td_content_type_is_json(const char *type);
 
-/* upload.c: the body as files, and the route that takes them. */
-/* A new file in a folder; -1 and errno. flags: O_TMPFILE, for one without a name. Some file systems
- * do not have those (overlayfs, NFS; 0 does as if this was one): then *out_path is its name, to be
- * removed at the end. A route that keeps the file has given it another name by then. */
+/* ---- upload.c: bodies that are written to files ---- */
+/* Creates a temporary file in `dir`. Returns its descriptor, or -1 with errno set. `flags` is
+ * O_TMPFILE for an anonymous file. Where the file system lacks those (overlayfs, NFS; flags of 0
+ * simulate that), the file gets a name, and *out_path is set to the path to remove at the end. A
+ * route that keeps the file has given it another name by then. */
 int td_files_open(const char *dir, int flags, char **out_path);
-/* Removes those that a crash has left. */
+/* Removes the named upload files that a crash has left in `dir`. */
 void td_files_sweep(const char *dir);
-/* False: the caller lacks a right that the route needs, and the response says so. */
+/* Returns false, and responds with 403, if the caller lacks a permission that the upload route
+ * requires. */
 RT_NODISCARD bool td_files_allowed(struct td_request *request);
 void td_files_begin(struct td_request *request);
 void td_files_feed(struct td_request *request, const char *data, size_t size);

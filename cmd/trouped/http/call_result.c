@@ -1,4 +1,5 @@
-/* What the node answered, as a response or as what a handle is given. */
+/* call_result.c - converts the node's response to a call into an HTTP error response, or into the
+ * input for the handler's next step. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

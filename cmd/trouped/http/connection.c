@@ -1,3 +1,5 @@
+/* connection.c - the I/O of one HTTP connection: reading, writing, the TLS handshake, and
+ * timeouts. */
 #include "cmd/trouped/http/connection.h"
 
 #include <errno.h>

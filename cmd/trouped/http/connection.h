@@ -1,17 +1,18 @@
 /*
- * connection.h - one connection: its bytes in both directions, and how long each step may take.
+ * connection.h - one HTTP connection: its input and output, and the timeout of each state.
  *
- *   IDLE --> HEADER --> BODY --> WAITING --> READING --> IDLE, or LINGERING --> CLOSED
- *    | ^                            ^-----------' a stream
+ *   IDLE --> HEADER --> BODY --> WAITING --> SENDING --> IDLE, or LINGERING --> CLOSED
+ *    | ^                            ^-----------' an event stream
  *    v |
- *  SHAKING, if its first byte is that of TLS
+ *  HANDSHAKE, if the first byte starts a TLS record
  *
- * One request at a time: the next is not looked at before the response has gone to the kernel. A
- * request that comes in one piece and whose response fits costs one recv and one send.
+ * Requests are served one at a time: a pipelined request is not parsed until the previous response
+ * has been handed to the kernel. A request that arrives in one piece and whose response fits the
+ * socket's buffer costs one recv and one send.
  *
- * Threads: the gateway's.
- * Memory:  the struct; bytes only while a header is not whole, requests stand in line, or the
- *          client does not read. A closed one is freed at the end of the turn.
+ * Threads: the HTTP server's thread.
+ * Memory:  buffers exist only while a header is incomplete, requests are pipelined, or the client
+ *          does not read. A closed connection is freed at the end of the loop iteration.
  */
 #ifndef CMD_TROUPED_HTTP_CONNECTION_H
 #define CMD_TROUPED_HTTP_CONNECTION_H
@@ -29,73 +30,93 @@ struct td_request;
 
 enum td_http_conn_state {
 	TD_CONN_IDLE,
-	TD_CONN_HEADER, /* some of one has come */
+	TD_CONN_HEADER, /* part of a request header has arrived */
 	TD_CONN_BODY,
-	TD_CONN_WAITING,   /* for us */
-	TD_CONN_SENDING,   /* the response */
-	TD_CONN_LINGERING, /* what still comes would reset the connection, and the response */
-	TD_CONN_THROTTLED, /* its refusal is made, and held back */
+	TD_CONN_WAITING, /* the server is working on the request */
+	TD_CONN_SENDING, /* the client has yet to read the response */
+	/* Input is read and discarded before closing, because unread input would reset the
+	 * connection and destroy the response. */
+	TD_CONN_LINGERING,
+	/* A rate limit response is ready but is being delayed. */
+	TD_CONN_THROTTLED,
 	TD_CONN_HANDSHAKE,
 	TD_CONN_CLOSED,
 	TD_CONN_STATES
 };
 
-/* What it is counted as. */
+/* The limit that a connection is counted against. */
 enum td_slot_kind {
 	TD_SLOT_REQUESTS,
-	TD_SLOT_STREAM,   /* while it follows events, or waits for them */
-	TD_SLOT_OVERFLOW, /* one too many: it is told so */
+	TD_SLOT_STREAM,   /* It streams events or long-polls for them. */
+	TD_SLOT_OVERFLOW, /* It is over the limit and will be rejected. */
 	TD_SLOT_KINDS
 };
 
 struct td_http_conn {
-	TAILQ_ENTRY(td_http_conn) link;     /* in its state, by since_ms */
-	TAILQ_ENTRY(td_http_conn) overflow; /* those without a seat, by began_ms */
+	TAILQ_ENTRY(td_http_conn) link; /* In the list of its state, ordered by since_ms. */
+	/* In the list of overflow connections, ordered by began_ms. */
+	TAILQ_ENTRY(td_http_conn) overflow;
 	struct rt_unauth_conn unauth;
 	struct td_http_server *server;
-	struct td_request *request; /* NULL: between two */
-	struct rt_tls_stream *tls;  /* NULL: plain, or not begun */
+	struct td_request *request; /* NULL between requests */
+	struct rt_tls_stream *tls;  /* NULL if plaintext or before the handshake */
 	struct td_auth_state auth_state;
-	struct td_principal *owner; /* the token whose share the connection counts for, or NULL */
+	/* The token whose fair share the connection counts against, or NULL. */
+	struct td_principal *owner;
 	int fd;
-	uint32_t events; /* that epoll is asked for */
+	uint32_t events; /* the events registered with epoll */
 	enum td_http_conn_state state;
 	enum td_slot_kind slot;
-	bool close_after;      /* with this response */
-	bool lingers;          /* then */
-	bool protocol_unknown; /* its first byte will say whether it speaks TLS */
-	bool unread;           /* TLS has more for us, or has to write before it reads */
-	bool served_once;      /* as a stranger: its next request waits for another */
+	bool close_after; /* close after the current response */
+	bool lingers;     /* enter TD_CONN_LINGERING before closing */
+	/* No byte has arrived yet; the first one shows whether the client speaks TLS. */
+	bool protocol_unknown;
+	/* TLS has buffered input, or must write before it can read. */
+	bool unread;
+	/* The connection has had its turn. If it is untrusted, its next request waits in the
+	 * handshake queue. */
+	bool served_once;
 	uint64_t since_ms;
-	uint64_t linger_until_ms;                    /* while it goes on sending */
-	uint64_t limited_ms;                         /* it was last told to wait; 0: never */
-	uint64_t began_ms, last_read_ms, body_bytes; /* it, or its body, began; was last heard of */
+	/* The latest end of lingering, for a client that keeps sending. */
+	uint64_t linger_until_ms;
+	uint64_t limited_ms; /* When the client last hit a rate limit; 0 if never. */
+	/* When the connection, or its current body, began; when it last sent data; and the bytes of
+	 * that body so far. */
+	uint64_t began_ms, last_read_ms, body_bytes;
 	struct pr_buffer in, out;
-	size_t taken, looked, sent; /* of in; of its rest for the header's end; of out */
+	/* The bytes of `in` consumed; the bytes after those already searched for the header's end;
+	 * the bytes of `out` sent. */
+	size_t taken, looked, sent;
 };
 
 TAILQ_HEAD(td_http_conn_list, td_http_conn);
 
-/* False: epoll does not take it. */
+/* Creates a connection for fd and registers it with epoll. Returns false if epoll_ctl fails. */
 RT_NODISCARD bool td_http_conn_open(
 	struct td_http_server *server, int fd, struct td_http_conn **out);
-/* What epoll says of it. */
+/* Handles the epoll events of the connection. */
 void td_http_conn_ready(struct td_http_conn *conn, uint32_t events);
-/* Its turn in the crowd: one step of its handshake, or one request. */
+/* Serves a connection whose turn in the handshake queue has come: one step of its TLS handshake, or
+ * one request. */
 void td_http_conn_serve_queued(struct rt_unauth_conn *unauth);
 void td_http_conn_set_state(struct td_http_conn *conn, enum td_http_conn_state state);
-/* Copies what the kernel does not take at once. A failure closes it. */
+/* Sends the parts, and buffers what the kernel does not accept at once. An error closes the
+ * connection. */
 void td_http_conn_send(struct td_http_conn *conn, struct iovec *parts, size_t count);
-/* The response, or a page of a stream, was given to send. */
+/* Advances the connection's state after a response, or a page of an event stream, was passed to
+ * td_http_conn_send. */
 void td_http_conn_sent(struct td_http_conn *conn);
-/* It is to be told to wait. True: it was a moment ago, and has not; so it is told late, by
- * td_response_send once more, and takes little from the others. */
+/* Call it before sending a rate limit response. Returns true if the client got one less than a
+ * second ago and did not wait. The response is then delayed and sent by a later td_response_send,
+ * so that the client costs the others little. */
 bool td_http_conn_throttle(struct td_http_conn *conn);
-/* After an answer of the node: takes up requests that stand in line. */
+/* Processes the pipelined input, and updates the epoll registration. Call it after a call has
+ * completed. */
 void td_http_conn_continue(struct td_http_conn *conn);
 void td_http_conn_close(struct td_http_conn *conn);
 
-/* Closes those whose time is up and frees the closed. When to call again; UINT64_MAX: never. */
+/* Closes the connections that have timed out, and frees the closed ones. Returns the time in ms at
+ * which to call it again, or UINT64_MAX if no timeout is pending. */
 uint64_t td_http_conn_sweep(struct td_http_server *server);
 
 #endif

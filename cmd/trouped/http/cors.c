@@ -1,3 +1,5 @@
+/* cors.c - checks the Host and Origin headers of a request, responds to CORS preflights, and adds
+ * the CORS response headers. */
 #include "cmd/trouped/http/cors.h"
 
 #include <string.h>

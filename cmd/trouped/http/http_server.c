@@ -1,3 +1,5 @@
+/* http_server.c - the HTTP server's event loop and life cycle, the registration of its routes, and
+ * the hand-over of calls to and from the node. */
 #include "cmd/trouped/http/http_server.h"
 
 #include <pthread.h>

@@ -1,3 +1,5 @@
+/* idempotency_cache.c - a direct-mapped hash table from Idempotency-Keys to hashes of their
+ * requests' content. */
 #include "cmd/trouped/http/idempotency_cache.h"
 
 #include <stdlib.h>

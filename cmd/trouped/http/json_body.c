@@ -1,4 +1,5 @@
-/* The body as the message that the route wants, or all that is wrong with it. */
+/* json_body.c - parses a JSON request body into the protobuf message that its route declares, or
+ * reports the invalid fields. */
 #include <string.h>
 #include <strings.h>
 

@@ -1,3 +1,4 @@
+/* metrics.c - counts HTTP connections, calls and responses, and serves /metrics and /v1/history. */
 #include "cmd/trouped/http/metrics.h"
 
 #include "cmd/trouped/http/http_core.h"

@@ -1,7 +1,7 @@
 /*
- * metrics.h - the gateway's part of the metrics: what it counts, /metrics and /v1/history.
+ * metrics.h - the HTTP server's counters, and the handlers of /metrics and /v1/history.
  *
- * Threads: the gateway's; open, stop and close that of td_http_server_open.
+ * Threads: the HTTP server's thread; open, stop and close run on the thread that opens the server.
  */
 #ifndef CMD_TROUPED_HTTP_METRICS_H
 #define CMD_TROUPED_HTTP_METRICS_H
@@ -16,24 +16,28 @@ struct td_request;
 struct td_http_metrics {
 	struct td_counters *counters;
 	struct td_thread_counters *thread_counters;
-	struct td_metrics *metrics; /* NULL: its routes are not served */
-	/* For other threads. */
-	_Atomic uint64_t connections, streams; /* at the end of the last turn */
+	struct td_metrics *metrics; /* NULL if /metrics is not served */
+	/* Other threads read the remaining fields. */
+	_Atomic uint64_t connections, streams; /* as of the last loop iteration */
 	_Atomic uint64_t refused_connections;
-	_Atomic uint64_t unrouted; /* requests for which there was no room */
+	/* Requests that got 503 for lack of capacity before they were routed. */
+	_Atomic uint64_t unrouted;
 };
 
-/* When the routes and the seats are there. */
+/* Creates the counters and, if /metrics is served, the metrics. Call it after the routes and the
+ * connection limits are set up. */
 RT_NODISCARD rt_err td_http_metrics_open(struct td_http_server *server, struct rt_errinfo *info);
-void td_http_metrics_stop(struct td_http_server *server); /* the node is not read any more */
+/* Stops reading metrics from the node. */
+void td_http_metrics_stop(struct td_http_server *server);
 void td_http_metrics_close(struct td_http_server *server);
 
-void td_http_metrics_publish(struct td_http_server *server); /* at its end */
+/* Publishes the counts of connections and streams. Call it at the end of each loop iteration. */
+void td_http_metrics_publish(struct td_http_server *server);
 void td_http_metrics_count_call(struct td_request *request);
-/* Only the first time counts. */
+/* Counts the request's response and its latency. Further calls for the same request do nothing. */
 void td_http_metrics_count_response(struct td_request *request, int status);
 
-/* Handles. */
+/* The handlers of /metrics and /v1/history. */
 void td_http_metrics_serve(struct td_request *request);
 void td_http_metrics_serve_history(struct td_request *request);
 

@@ -1,3 +1,4 @@
+/* multipart.c - splits a multipart/form-data body into its parts as the bytes arrive. */
 #include "cmd/trouped/http/multipart.h"
 
 #include <stdio.h>

@@ -1,3 +1,5 @@
+/* pages.c - embeds the files of web/ in the program, and serves them with an ETag and a content
+ * security policy. */
 #include "cmd/trouped/http/pages.h"
 
 #include <stdio.h>

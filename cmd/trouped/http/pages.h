@@ -1,17 +1,17 @@
 /*
- * pages.h - files that are served as they are: those in pages/, compiled into the program.
+ * pages.h - serves the static files of the web UI, which are compiled into the program from web/.
  *
- * pages/x.html is at /x.html and at /x, web/index.html at /. To add one, put it there. They have
- * an ETag, and nothing else is asked for by a browser that has them.
+ * web/x.html is served at /x.html and at /x, and web/index.html at /. To add a file, put it into
+ * web/. Responses have an ETag, so that a browser with a current copy gets 304.
  */
 #ifndef CMD_TROUPED_HTTP_PAGES_H
 #define CMD_TROUPED_HTTP_PAGES_H
 
 #include "cmd/trouped/http/request.h"
 
-/* True: there is one at the path, and it is the response. */
+/* Returns true, and sets the response, if there is a static file for `path`. */
 bool td_pages_show(struct td_request *request, const char *path);
-/* False with --examples no. */
+/* Returns true if the example applications are loaded; false with --examples no. */
 bool td_pages_have_examples(const struct td_http_server *server);
 
 #endif

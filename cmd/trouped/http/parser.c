@@ -1,3 +1,5 @@
+/* parser.c - parses HTTP/1 requests with http-parser, and rejects those that another program could
+ * interpret differently. */
 #include "cmd/trouped/http/parser.h"
 
 #include <stdio.h>

@@ -1,17 +1,16 @@
 /*
- * parser.h - reads one request: its line and headers, and where its body ends.
+ * parser.h - parses one HTTP/1 request: its request line, its headers, and the framing of its body.
  *
- * http-parser does the reading; this adds the strict look that it does not take. Two programs that
- * read one request differently (a proxy and this server, say) can be made to take part of it for
- * another one. So a request is refused when its length is said twice or in two ways, when it names
- * no host or several, and when a line of its header or around a chunk is continued, or ends with
- * anything but CR LF.
+ * The library http-parser does the parsing; this file adds strict checks against request smuggling,
+ * in which a proxy and this server disagree about where a request ends. A request is rejected if it
+ * states its length twice or in two ways, if it has no Host or several, or if a line of its header
+ * or chunk framing is folded or ends with anything but CR LF.
  *
- * Several lines of a header that is a list are joined. A header that the node reads as one value is
- * rejected if its lines differ.
+ * Several lines of a list-valued header are joined. A header that the node reads as a single value
+ * is rejected if its lines differ.
  *
  * Threads: any.
- * Memory:  all texts are copies in the arena.
+ * Memory:  all strings are copies in the arena.
  */
 #ifndef CMD_TROUPED_HTTP_PARSER_H
 #define CMD_TROUPED_HTTP_PARSER_H
@@ -22,8 +21,10 @@
 #include "runtime/base/arena.h"
 #include "runtime/base/bytes.h"
 
-#define TD_HEADER_MAX     8192u  /* bytes, besides positions */
-#define TD_HEAD_MAX       32768u /* with those of 1,024 shards */
+/* The limit on the headers' bytes, not counting the values of headers that hold positions. */
+#define TD_HEADER_MAX     8192u
+/* The limit on the request line and all headers, large enough for positions of 1,024 shards. */
+#define TD_HEAD_MAX       32768u
 #define TD_PARAMETERS_MAX 256u
 
 /* The headers that the node reads itself, except Authorization, Cookie and traceparent. */
@@ -36,7 +37,8 @@ enum td_header {
 	TD_HEADER_CONTENT_TYPE,
 	TD_HEADER_IDEMPOTENCY_KEY,
 	TD_HEADER_LAST_EVENT_ID,
-	TD_HEADER_ACCEPT, /* the first of the lists */
+	/* This and the following headers are lists, whose lines are joined. */
+	TD_HEADER_ACCEPT,
 	TD_HEADER_USER_AGENT,
 	TD_HEADER_CORS_HEADERS,
 	TD_HEADER_CONTENT_ENCODING,
@@ -49,46 +51,59 @@ enum td_header {
 };
 
 struct td_field {
-	char *name, *value; /* value NULL: a parameter without = */
+	char *name, *value; /* `value` is NULL for a query parameter without "=". */
 	struct td_field *next;
 };
 
 struct td_parser {
-	const char *error; /* NULL: nothing. Else what follows cannot be read */
-	int status;        /* to say so with */
+	/* Why the request is malformed, or NULL. After an error the rest of the connection's input
+	 * cannot be parsed. */
+	const char *error;
+	int status; /* the HTTP status for `error` */
 
 	const char *method;
-	char *path;                            /* escaped, as it came */
-	struct td_field *headers, *parameters; /* in their order; parameters are escaped too */
-	const char *known[TD_HEADERS];         /* their values; NULL: absent */
+	char *path; /* as received, still percent-encoded */
+	/* The headers and the query parameters in the order received. Parameters are still
+	 * percent-encoded. */
+	struct td_field *headers, *parameters;
+	/* The values of the headers in enum td_header; NULL if absent. */
+	const char *known[TD_HEADERS];
 	uint64_t content_length;
 	bool chunked;
-	bool http10;   /* HTTP/1.0 */
-	bool closes;   /* the client has no request behind this one */
-	bool expects;  /* 100 Continue, before it sends the body */
-	bool complete; /* the body has ended */
+	bool http10; /* the request is HTTP/1.0 */
+	/* The client will send no further request (no keep-alive). */
+	bool closes;
+	/* The client waits for "100 Continue" before it sends the body. */
+	bool expects;
+	bool complete; /* the whole body has been parsed */
 
 	http_parser parser;
-	uint64_t left; /* of the body, or of the chunk */
-	char wanted;   /* the next byte around a chunk; 0: any but LF */
+	uint64_t left; /* bytes left in the body or in the current chunk */
+	/* The byte that must come next in the chunk framing; 0 allows any byte but LF. */
+	char wanted;
 };
 
-/* How many of these bytes are line and headers; 0: more have to come. `looked` of them were given
- * before. What is too long, or begins like no request, ends where it is. */
+/* Returns the size of the request line and headers at the start of `bytes`, or 0 if they are
+ * incomplete. The first `looked` bytes were searched by an earlier call. For input that is too long
+ * or cannot start a request it returns a size at once, and td_parser_read_head then reports the
+ * error. */
 size_t td_parser_head_size(const char *bytes, size_t size, size_t looked);
-/* Of what td_parser_head_size has found. */
+/* Parses the request line and headers that td_parser_head_size has delimited. Sets head->error if
+ * they are malformed. */
 void td_parser_read_head(
 	struct td_parser *head, struct rt_arena *arena, const char *bytes, size_t size);
-/* While it is neither whole nor wrong: takes some of the bytes and says how many. *out_piece: those
- * of them that are content. */
+/* Parses some of the body, and returns how many bytes it consumed. *out_piece is the content among
+ * them, without chunk framing. Call it only while the request is neither complete nor in error. */
 size_t td_parser_read_body(
 	struct td_parser *head, const char *bytes, size_t size, struct rt_bytes *out_piece);
-/* Without scheme and host: proxies may send the whole URL where others send the path. */
+/* Returns the request's path. Strips the scheme and host if the client sent an absolute URL, as
+ * proxies may. */
 const char *td_parser_path(const struct td_parser *head);
-/* Joins the values of all fields of that name, leaving out empty ones. NULL: there is no such field. */
+/* Joins the non-empty values of all fields of that name into a string in the arena. Returns NULL if
+ * there is no such field. */
 const char *td_fields_join(const struct td_field *fields, const char *name, const char *separator,
 	struct rt_arena *arena);
-/* Of the first of that name, in any letter case; NULL: there is none. */
+/* Returns the value of the first field of that name, ignoring case, or NULL if there is none. */
 const char *td_fields_find(const struct td_field *fields, const char *name);
 
 #endif

@@ -1,3 +1,4 @@
+/* position_header.c - parses and writes the values of the headers X-Position and X-Depends-On. */
 #include "cmd/trouped/http/position_header.h"
 
 #include <string.h>

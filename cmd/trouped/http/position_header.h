@@ -1,10 +1,12 @@
 /*
- * position_header.h - what X-Position and X-Depends-On say: events that a request has to see, or rests on.
+ * position_header.h - parses and writes the headers X-Position (events that a read must see) and
+ * X-Depends-On (events that a command depends on).
  *
- * A list with commas of TYPE|ID:SEQ (as writes answer it), SHARD:OFFSET, and tokens of feeds. The
- * first form names an event by its entity; where it stands in its shard is looked up, one after the
- * other, and added by the reader of this. What would end an item or is no ASCII is written as %XX.
- * Read as well is what was written before that was so: ids as they are, commas included.
+ * The value is a comma-separated list of TYPE|ID:SEQ (as the responses to writes have it),
+ * SHARD:OFFSET, and position tokens of the feed. The first form names an event by its entity; the
+ * caller looks up its shard and offset, one event at a time, and adds them. Delimiters and
+ * non-ASCII bytes are written as %XX. The parser also accepts the unescaped ids, commas included,
+ * that older releases wrote.
  *
  * Memory:  the text is borrowed.
  * Threads: any.
@@ -19,19 +21,23 @@
 #include "sharding/shard.h"
 
 struct td_position {
-	uint64_t offsets[SH_SHARDS_MAX]; /* the highest that was named of each shard */
-	uint32_t marks[SH_SHARDS_MAX];   /* of the history it is in; 0: not said */
-	struct rt_bytes rest;            /* of the text */
-	uint32_t tokens;                 /* of feeds so far; each costs a pass over all shards */
-	/* The event to look up. */
+	uint64_t offsets[SH_SHARDS_MAX]; /* The highest offset named so far in each shard. */
+	/* The history marks of those offsets; 0 if not given. */
+	uint32_t marks[SH_SHARDS_MAX];
+	struct rt_bytes rest; /* the text that is not parsed yet */
+	/* The feed tokens parsed so far. They are limited because each costs a pass over all
+	 * shards. */
+	uint32_t tokens;
+	/* The event to look up after TD_POSITION_EVENT. */
 	struct rt_bytes type, id;
 	uint64_t seq;
-	char name[PR_TYPE_MAX + PR_ID_MAX + 2]; /* where type and id stand */
+	char name[PR_TYPE_MAX + PR_ID_MAX + 2]; /* The storage of `type` and `id`. */
 };
 
 enum td_position_read {
 	TD_POSITION_END,
-	TD_POSITION_EVENT, /* look it up, add its place, go on */
+	/* Look up the event, pass its shard and offset to td_position_add, and continue. */
+	TD_POSITION_EVENT,
 	TD_POSITION_MALFORMED
 };
 
@@ -39,7 +45,7 @@ void td_position_begin(struct td_position *position, const char *text);
 enum td_position_read td_position_next(struct td_position *position);
 void td_position_add(struct td_position *position, struct pr_shard_offset place);
 
-/* TYPE|ID:SEQ, behind a comma where there is something already. */
+/* Appends TYPE|ID:SEQ to `out`, after a comma unless `out` is empty. */
 void td_position_write(
 	struct pr_buffer *out, struct rt_bytes type, struct rt_bytes id, uint64_t seq);
 

@@ -1,9 +1,13 @@
-/* Where the events stand that a request has to see (X-Position) or rests on (X-Depends-On).
+/*
+ * position_lookup.c - looks up the shard and offset of the events that X-Position and X-Depends-On
+ * name by entity.
  *
- * The gateway looks them up on its own word. That an event is there says how many its entity has,
- * which only one with a right to that entity may learn. For others the lookup is blind: an event
- * that a write was answered with is there at once, and one that is not is passed over. What a
- * command rests on is stored and cannot be passed over, so there the right is needed. */
+ * The server makes these lookups with its own permissions. That an event exists reveals how many
+ * events its entity has, which only a caller with a permission for that entity may learn. For other
+ * callers the lookup is blind: it does not wait, and ignores a missing event (an event from the
+ * response to a write is found at once). A command's dependencies are stored and cannot be ignored,
+ * so X-Depends-On needs the permission.
+ */
 #include <stdio.h>
 #include <string.h>
 

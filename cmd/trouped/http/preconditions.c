@@ -1,3 +1,5 @@
+/* preconditions.c - derives a request's command id from its Idempotency-Key, and its expected
+ * sequence number from If-Match and If-None-Match. */
 #include "cmd/trouped/http/preconditions.h"
 
 #include <stdio.h>

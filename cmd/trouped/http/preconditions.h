@@ -1,8 +1,9 @@
 /*
- * preconditions.h - on which terms a request is to be carried out: what makes it the same as an earlier one
- * (Idempotency-Key), and how the entity of its first command has to stand (If-Match, If-None-Match).
+ * preconditions.h - the conditional headers of a request. Idempotency-Key identifies a retry of an
+ * earlier request. If-Match and If-None-Match give optimistic concurrency control on the entity of
+ * the request's first command.
  *
- * Threads: the gateway's.
+ * Threads: the HTTP server's thread.
  */
 #ifndef CMD_TROUPED_HTTP_PRECONDITIONS_H
 #define CMD_TROUPED_HTTP_PRECONDITIONS_H
@@ -15,26 +16,31 @@
 struct td_request;
 
 struct td_preconditions {
-	bool writes;    /* the method is neither GET nor HEAD */
-	bool keyed;     /* there is an Idempotency-Key */
-	bool differs;   /* and it came with another content before */
-	bool exists;    /* If-Match: * */
-	bool is_new;    /* If-None-Match: * */
-	uint32_t count; /* If-Match: one of these sequence numbers; 0: any */
+	bool writes;  /* the method is neither GET nor HEAD */
+	bool keyed;   /* the request is a write with an Idempotency-Key */
+	bool differs; /* That key was used before with different content. */
+	bool exists;  /* If-Match: * */
+	bool is_new;  /* If-None-Match: * */
+	/* The number of sequence numbers that If-Match lists; 0 if it lists none. */
+	uint32_t count;
 	uint64_t versions[TD_VERSIONS_MAX];
-	bool asked;        /* the first command was sent */
-	uint32_t done;     /* commands that were accepted, */
-	uint32_t repeated; /* and those of them that had been before */
+	bool asked;    /* the request's first command has been sent */
+	uint32_t done; /* the request's commands that were accepted */
+	/* Of those, the ones that were duplicates of earlier commands. */
+	uint32_t repeated;
 };
 
-/* Reads the headers, and makes the request's uuid and command id. What is malformed is answered. */
+/* Parses the conditional headers, and sets the request's UUID and command id. Responds with 400 if
+ * a header is malformed. */
 void td_preconditions_read(struct td_request *request, const char *method, const char *path);
-/* True: answered with 400, since nothing that the route writes has a sequence number. */
+/* Returns true, and responds with 400, if the request has If-Match or If-None-Match but the route
+ * writes nothing that has a sequence number. */
 bool td_preconditions_reject_unsupported(struct td_request *request);
-/* What the first command expects: sequence number + 1; 0: nothing. */
+/* Returns the `expected` field for the request's first command: the required sequence number plus
+ * 1, or 0 if any is allowed. */
 uint64_t td_preconditions_expected(const struct td_preconditions *preconditions);
-/* The first command met another sequence number. True: the terms allow that one too; then *expected
- * is what to try again with. */
+/* Call it when the first command failed because the entity is at sequence number `seq`. Returns
+ * true if If-Match allows that number too; *expected is then the value to retry with. */
 bool td_preconditions_allow(
 	const struct td_preconditions *preconditions, uint64_t seq, uint64_t *expected);
 

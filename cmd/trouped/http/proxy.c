@@ -1,3 +1,4 @@
+/* proxy.c - forwards reads through the client library to the nodes that store the events. */
 #include "cmd/trouped/http/proxy.h"
 
 #include <stdio.h>

@@ -1,4 +1,5 @@
-/* The query parameters of a request. There are at most TD_PARAMETERS_MAX. */
+/* query_parameters.c - decodes and validates the query parameters of a request. There are at most
+ * TD_PARAMETERS_MAX. */
 #include <string.h>
 #include <strings.h>
 

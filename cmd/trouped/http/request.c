@@ -1,3 +1,5 @@
+/* request.c - drives one HTTP request through admission, routing, authentication, its body, and the
+ * steps of its handler. */
 #include "cmd/trouped/http/request.h"
 
 #include <stdio.h>

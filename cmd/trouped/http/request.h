@@ -1,12 +1,15 @@
 /*
- * request.h - one HTTP request on its way: its body, the steps of its route, its response.
+ * request.h - the life cycle of one HTTP request: its body, the steps of its handler, and its
+ * response.
  *
- *   READING --body is whole--> WORKING --call--> CALLING --answer--> WORKING ... --> ANSWERED
+ *   READING --body complete--> WORKING --call--> CALLING --result--> WORKING ... --> ANSWERED
  *
- * While CALLING its connection is neither read nor timed, and the request outlives it.
+ * While a request is CALLING, its connection is not read and has no timeout, and the request stays
+ * alive even if the connection closes.
  *
- * Threads: the gateway's; `call` is the node's while CALLING.
- * Memory:  all that lives as long as the request lies in its arena. Requests are used again.
+ * Threads: the HTTP server's thread; `call` belongs to the node while the request is CALLING.
+ * Memory:  everything that lives as long as the request is in its arena. Request structs are
+ *          reused.
  */
 #ifndef CMD_TROUPED_HTTP_REQUEST_H
 #define CMD_TROUPED_HTTP_REQUEST_H
@@ -22,11 +25,14 @@
 #include "cmd/trouped/http/router.h"
 #include "cmd/trouped/http/tracing.h"
 
-#define TD_BODY_MAX         (512u * 1024u)       /* JSON */
-#define TD_DRAIN_MAX        (8u * 1024u * 1024u) /* of a body that is too large, to be able to say so */
-#define TD_DEADLINE_MS      30000u               /* of one call */
-#define TD_POSITION_WAIT_MS 2000u                /* for what X-Position names */
-#define TD_TEXT_KEPT        4096u                /* a buffer up to there stays with the request */
+#define TD_BODY_MAX         (512u * 1024u) /* the largest JSON body */
+/* How much of an oversized body is read and discarded, so that the client can receive the 413. */
+#define TD_DRAIN_MAX        (8u * 1024u * 1024u)
+#define TD_DEADLINE_MS      30000u /* the timeout of one call */
+/* How long a request waits for the events that X-Position names. */
+#define TD_POSITION_WAIT_MS 2000u
+/* Buffers up to this size are kept when a request struct is reused. */
+#define TD_TEXT_KEPT        4096u
 #define TD_UUID_CHARS       37u
 
 struct td_http_conn;
@@ -42,40 +48,50 @@ enum td_request_state {
 	TD_ANSWERED
 };
 
-/* body.c */
+/* The body of a request as it is received (body.c). */
 struct td_body {
 	struct pr_buffer text;
-	size_t held; /* of gateway->body_bytes */
-	struct td_principal
-		*owner;          /* the token whose share `held` and `files` count for, or NULL */
-	uint64_t size;           /* that came, kept or not */
-	struct z_stream_s *gzip; /* unpacks it; NULL: nothing to unpack */
-	bool unpacked;           /* to the end of a member */
-	bool too_large;          /* what comes is counted and not kept */
-	struct td_files *files;  /* it goes there instead of into text */
+	size_t held; /* this body's part of server->body_bytes */
+	/* The token whose fair share `held` and `files` count against, or NULL. */
+	struct td_principal *owner;
+	uint64_t size; /* bytes received, whether kept or not */
+	/* The decompressor; NULL if the body is not compressed. */
+	struct z_stream_s *gzip;
+	/* The decompressor has reached the end of a gzip member. */
+	bool unpacked;
+	bool too_large; /* Further bytes are counted but discarded. */
+	/* If not NULL, the body goes to these files instead of `text`. */
+	struct td_files *files;
 };
 
-/* position_lookup.c: what X-Position and X-Depends-On say, as places (proto/shard_offsets.h); empty: nothing. */
+/* The positions that X-Position and X-Depends-On name, resolved by position_lookup.c. Each is empty
+ * if its header is absent. */
 struct td_request_positions {
 	struct rt_bytes must_see, depends_on;
-	struct td_position *looking; /* one of them is being looked up */
-	bool blind;                  /* the caller must not learn whether that event is there */
-	uint32_t lookups;            /* made so far */
-	bool seeks_end; /* where the feed ends is being asked: the view has to be there */
+	struct td_position *looking; /* The header being resolved, or NULL. */
+	/* The caller may not learn whether the event being looked up exists. */
+	bool blind;
+	uint32_t lookups; /* the number of events looked up so far */
+	/* The call in flight asks for the feed's end, which the view must then reach. */
+	bool seeks_end;
 };
 
 struct td_request {
-	struct td_request *next; /* idle ones */
+	struct td_request *next; /* in the free list */
 	struct td_http_server *server;
-	struct td_http_conn *conn; /* NULL: it has left */
+	struct td_http_conn *conn; /* NULL once the client has disconnected */
 	enum td_request_state state;
-	bool waits;                        /* for events: it is counted as a stream */
-	struct td_principal *stream_owner; /* the token whose share that counts for, or NULL */
+	/* The request waits for events and is counted as a stream. */
+	bool waits;
+	/* The token whose fair share the stream counts against, or NULL. */
+	struct td_principal *stream_owner;
 
-	uint64_t began_ns, called_ns; /* the turns of its header and its last call; 0: counted */
+	/* When the header arrived and when the last call was made, for the metrics; 0 once
+	 * counted. */
+	uint64_t began_ns, called_ns;
 
 	struct td_parser head;
-	const char *path; /* escaped, without scheme and host */
+	const char *path; /* percent-encoded, without scheme and host */
 	struct td_route_match match;
 	struct td_http_identity identity;
 	struct td_cors cors;
@@ -83,54 +99,70 @@ struct td_request {
 	struct td_body body;
 
 	struct troupe_http http;
-	struct troupe_http_request in; /* what the handle is given */
+	struct troupe_http_request in; /* the input of the route's handler */
 	_Alignas(max_align_t) uint8_t keep[TROUPE_HTTP_KEEP];
 	char uuid[TD_UUID_CHARS];
-	uint8_t command_id[17]; /* the uuid's bytes, and the step */
+	/* The 16 bytes of the UUID, followed by the handler's step. */
+	uint8_t command_id[17];
 
 	struct ac_call call;
 	struct td_preconditions preconditions;
-	uint64_t content; /* a hash of what was sent; 0: nothing, or the entity will look at it */
-	uint32_t kind; /* of the call that a native handle wants, where http.want does not say it */
-	bool json;     /* its payload and answer are JSON */
-	bool shows_events;        /* the answer is a page that becomes the response */
-	struct pr_buffer written; /* positions of its commands, for X-Position */
-	uint64_t parked;          /* events that the view lacks which answered it */
+	/* A hash of the request's content, to detect a reused Idempotency-Key. 0 if there is none,
+	 * or if the entity checks it. */
+	uint64_t content;
+	/* The kind of call that a built-in handler wants, where http.want does not determine it. */
+	uint32_t kind;
+	bool json; /* the call's payload and response are JSON */
+	/* The call returns a page of events, which becomes the response. */
+	bool shows_events;
+	/* The positions of the request's commands, for the X-Position response header. */
+	struct pr_buffer written;
+	/* The number of parked events that the queried view lacks, for X-Parked. */
+	uint64_t parked;
 
-	bool limited;          /* the response says that a limit of the token is reached */
-	bool head_sent;        /* the header of the response is sent */
-	bool is_head;          /* HEAD: no content */
-	bool announces;        /* an event says when the stream has caught up */
-	const char *from;      /* where a stream begins; NULL: now */
-	struct td_sse *stream; /* the response follows the feed; NULL: it does not */
+	/* The response reports that a limit of the token was reached. */
+	bool limited;
+	bool head_sent; /* the response header has been sent */
+	bool is_head;   /* a HEAD request: the response has no body */
+	/* The stream sends a "caught-up" event when it reaches the feed's end. */
+	bool announces;
+	/* The position at which a stream starts; NULL for the feed's end. */
+	const char *from;
+	/* The state of a server-sent event stream, or NULL for an ordinary response. */
+	struct td_sse *stream;
 
 	struct td_request_positions positions;
 	struct td_request_trace tracing;
 };
 
-/* A header has come, as td_parser_head_size found it. */
+/* Starts a request from its request line and headers, as delimited by td_parser_head_size. */
 void td_request_begin(struct td_http_conn *conn, const char *data, size_t size);
-/* Some of what follows it; says how much. */
+/* Consumes bytes of the request's body, and returns how many were used. */
 size_t td_request_feed_body(struct td_request *request, const char *data, size_t size);
-/* Its client is freed. */
+/* Detaches the request from its connection, which is being freed. The request ends now, or when its
+ * call completes. */
 void td_request_disconnected(struct td_request *request);
-/* Nothing more is to be said. */
+/* Finishes the request, and returns its struct for reuse. */
 void td_request_end(struct td_request *request);
-/* From here on it is counted as a stream. False: there are too many, and the response says so. */
+/* Counts the request against the limit on streams from now on. Returns false, and sets a response,
+ * if that limit is reached. `follows` is true for server-sent events, false for a long poll. */
 RT_NODISCARD bool td_request_count_as_stream(struct td_request *request, bool follows);
-/* The call is back: the next step. */
+/* Runs the request's next step after its call has completed. */
 void td_request_answered(struct td_request *request);
-/* Forgets everything but memory that can be used again; free gives that back too. */
+/* td_request_reset clears the request but keeps its small buffers for reuse; td_request_free frees
+ * everything. */
 void td_request_reset(struct td_request *request);
 void td_request_free(struct td_request *request);
 
-/* Hands request->call, whose `in` is filled, to the node. */
+/* Submits request->call, whose `in` the caller has filled, with a deadline of within_ms from
+ * now. */
 void td_request_call(struct td_request *request, uint32_t within_ms);
-/* The same on the gateway's own word: the caller is shown nothing of the answer. */
+/* Like td_request_call, but with the server's own permissions. The response must not be shown to
+ * the client. */
 void td_request_call_internal(struct td_request *request, uint32_t within_ms);
-/* Responds so, unless there is a response already. */
+/* Sets an error response, unless the request already has a response. */
 void td_request_fail(struct td_request *request, int status, const char *text);
-/* Tells whether the client asks for server-sent events. */
+/* Returns true if the client asks for server-sent events. */
 bool td_request_wants_sse(const struct td_request *request);
 
 /* ---- query_parameters.c ---- */
@@ -140,30 +172,35 @@ const char *td_parameters_find(void *arg, const char *name);
 void td_parameters_check(struct td_request *request);
 
 /* ---- response.c ---- */
-/* Sends what was responded, or the stream's page. The request may have ended afterwards. */
+/* Sends the response, or the next page of an event stream. The request may have ended when this
+ * returns. */
 void td_response_send(struct td_request *request);
-/* The client has taken a page of its stream. */
+/* Continues an event stream after the client has read the last page. */
 void td_response_continue(struct td_request *request);
 
 /* ---- position_lookup.c ---- */
-/* Before the first step: finds out where the events stand that the headers name. True: a call is
- * under way, or the response is made. */
+/* Resolves X-Position and X-Depends-On before the handler's first step. Returns true if a lookup is
+ * in flight or an error response is set, and false once both headers are resolved. */
 bool td_lookup(struct td_request *request);
 void td_lookup_answered(struct td_request *request);
-/* Asks where the feed ends; the answer is what the view has to see. */
+/* Asks for the feed's end, which becomes the position that the view must reach before it is
+ * queried. */
 void td_lookup_end(struct td_request *request);
 void td_lookup_end_answered(struct td_request *request);
 
 /* ---- call_result.c ---- */
-/* True: no business rule gave this answer, and it has become the response. */
+/* Returns true, and sets the HTTP error response, if the call failed for a technical reason.
+ * Returns false for success, a business refusal, or a read that found nothing. */
 bool td_answer_failed(struct td_request *request);
-/* The response to a refusal of the guard. */
+/* Sets the response (such as 401, 403 or 429) for a rejection by the auth module. */
 void td_answer_refuse(struct td_request *request, const struct pr_answer *refusal);
-/* 400 from "field amount: expected ...", whose field it tells. */
+/* Responds with 400 from an error text like "field amount: expected ...", and copies the field's
+ * name to out_field. */
 void td_answer_invalid(struct td_request *request, const char *text, char *out_field, size_t room);
-/* 422: the Idempotency-Key was used before, with another content. */
+/* Responds with 422, because the Idempotency-Key was used before with different content. */
 void td_answer_reused(struct td_request *request);
-/* Makes request->in.answer of the call's. */
+/* Converts the response of the completed call to request->in.answer, for the handler's next
+ * step. */
 void td_answer_decode(struct td_request *request);
 
 #endif

@@ -1,4 +1,5 @@
-/* A response as bytes: its header, and its content whole or in chunks. */
+/* response.c - serializes a response: its status line, its headers, and its body, whole or in
+ * chunks. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,3 +1,4 @@
+/* route_groups.c - parses and prints the names of the route groups in --routes. */
 #include "cmd/trouped/http/route_groups.h"
 
 #include <string.h>

@@ -1,6 +1,4 @@
-/*
- * route_groups.h - the groups of routes that --routes chooses from.
- */
+/* route_groups.h - the groups of HTTP routes that --routes selects. */
 #ifndef CMD_TROUPED_HTTP_ROUTE_GROUPS_H
 #define CMD_TROUPED_HTTP_ROUTE_GROUPS_H
 
@@ -8,7 +6,7 @@
 
 enum td_group {
 	TD_GROUP_ALWAYS = 0,
-	TD_GROUP_APPLICATION = 1, /* of modules */
+	TD_GROUP_APPLICATION = 1, /* the routes of loaded modules */
 	TD_GROUP_V1 = 2,
 	TD_GROUP_OPERATIONS = 4,
 	TD_GROUP_PAGES = 8,
@@ -16,10 +14,11 @@ enum td_group {
 	TD_GROUPS_ALL = 31
 };
 
-/* words: end with NULL; NULL: all. RT_E_INVAL names the word that is none, and the choices. */
+/* Converts a NULL-terminated list of group names to a set of enum td_group bits; a NULL list
+ * selects all. Returns RT_E_INVAL for an unknown name, and `info` then lists the valid ones. */
 RT_NODISCARD rt_err td_groups_read(
 	const char *const *words, uint32_t *out, struct rt_errinfo *info);
-/* Their names, as a list of JSON. */
+/* Appends the names of the groups as a JSON array. */
 void td_groups_print(uint32_t groups, struct pr_buffer *out);
 
 #endif

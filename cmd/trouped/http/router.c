@@ -1,3 +1,4 @@
+/* router.c - the sorted table of routes, the matching of paths against it, and percent-decoding. */
 #include "cmd/trouped/http/router.h"
 
 #include <stdio.h>

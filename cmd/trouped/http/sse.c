@@ -1,3 +1,4 @@
+/* sse.c - long-polls the feed for a client, and formats its pages as server-sent events. */
 #include "cmd/trouped/http/sse.h"
 
 #include <stdio.h>

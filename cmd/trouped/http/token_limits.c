@@ -1,3 +1,5 @@
+/* token_limits.c - enforces a token's connection share, rate limit and command permission before a
+ * request's body is read. */
 #include "cmd/trouped/http/token_limits.h"
 
 #include <stdio.h>

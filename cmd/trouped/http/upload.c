@@ -1,3 +1,5 @@
+/* upload.c - writes uploaded request bodies to temporary files, and runs the routes that receive
+ * them. */
 #include "cmd/trouped/http/upload.h"
 
 #include <dirent.h>

@@ -1,3 +1,5 @@
+/* builtin_routes.c - the table of the daemon's own HTTP routes, with their parameters and
+ * descriptions. */
 #include "cmd/trouped/http/api/builtin_routes.h"
 
 #include "cmd/trouped/http/metrics.h"

@@ -1,26 +1,31 @@
 /*
- * builtin_routes.h - handles of the routes that no application has to write: every aggregate and view by
- * its name (v1.c), what the routes are (openapi.c), and how this node is.
+ * builtin_routes.h - the handlers of the routes that the daemon provides itself: the generic /v1
+ * routes of aggregates and views, the operator's routes, health checks and /openapi.json.
+ * builtin_routes.c maps paths to them.
  *
- * Threads: the gateway's.
+ * Threads: the HTTP server's thread.
  */
 #ifndef CMD_TROUPED_HTTP_API_BUILTIN_ROUTES_H
 #define CMD_TROUPED_HTTP_API_BUILTIN_ROUTES_H
 
 #include "cmd/trouped/http/request.h"
 
-/* First in a handle that needs what workers have declared of a type, maybe at another node ("": of
- * all; NULL: enough is known). True: the cluster is asked, and the handle runs again from step 0. */
+/* Refreshes what workers have declared about `type`, possibly at another node; "" refreshes all
+ * types and NULL none. Call it first in a handler. Returns true if it has made a call; the handler
+ * must then return, and runs again from step 0. */
 bool td_v1_fetch_types(struct td_request *request, const char *type);
-/* A misspelt type would be one without events. NULL and "" are all; other nodes may know more. */
+/* Returns false if `type` is certainly not an aggregate type, so that a misspelt type is not taken
+ * for one without events. Returns true for NULL and "", which mean all types, and on a node that
+ * forwards its reads. */
 bool td_v1_is_type(struct td_request *request, const char *type);
-/* A parameter; 0: it is not given. False: it is something else, and the response says so. */
+/* Parse the query parameter `name` as a number up to `most`, or as a time. The result is 0 if the
+ * parameter is absent. Both return false, and respond with 400, if it is malformed. */
 bool td_v1_number(struct td_request *request, const char *name, uint64_t most, uint64_t *out);
 bool td_v1_time(struct td_request *request, const char *name, uint64_t *out_ms);
 void td_v1_command(struct td_request *request);
 void td_v1_query(struct td_request *request);
 void td_v1_events(struct td_request *request);
-/* The answer is an EventPage with JSON: it becomes the response. */
+/* Turns the call's result, an EventPage with JSON payloads, into the HTTP response. */
 void td_v1_page(struct td_request *request);
 void td_v1_feed(struct td_request *request);
 void td_v1_view(struct td_request *request);
@@ -38,7 +43,8 @@ void td_projections_pause(struct td_request *request);
 void td_projections_resume(struct td_request *request);
 void td_projections_rebuild(struct td_request *request);
 void td_projections_rebuild_all(struct td_request *request);
-/* These answer as the verbs of projections.h do. An order's verb is the end of its path. */
+/* The remaining handlers respond with the JSON of the verbs in actors/projection/projections.h. An
+ * action's verb is the last segment of its path. */
 void td_projections_status(struct td_request *request);
 void td_projections_parked(struct td_request *request);
 void td_projections_action(struct td_request *request);
@@ -49,7 +55,8 @@ void td_projections_parked_action(struct td_request *request);
 void td_processes_action(struct td_request *request);
 
 /* ---- timers.c ---- */
-/* Lists and orders: the call of timers.proto is named like the end of the path. */
+/* These handlers list or change timers, schedules and effects. The last segment of the path names
+ * the call in timers.proto. */
 void td_timers_serve(struct td_request *request);
 void td_timers_serve_schedules(struct td_request *request);
 void td_timers_serve_effects(struct td_request *request);

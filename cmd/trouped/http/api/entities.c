@@ -1,4 +1,5 @@
-/* Which entities there are, and how one of them stood. */
+/* entities.c - the routes that read an entity's current or past state (/v1/{type}/{id}) and that
+ * search for entities (/v1/find). */
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>

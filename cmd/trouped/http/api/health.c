@@ -1,8 +1,12 @@
-/* What balancers and those who start processes ask: /health/started, /health/live, /health/ready.
+/*
+ * health.c - the probes for load balancers and process supervisors: /health/started, /health/live
+ * and /health/ready.
  *
- * Whether a node can be of use is known by its workers. One that is kept busy for ever by a defect
- * of an aggregate does not answer: from the first question that nobody answered on the clock runs,
- * and no other one waits for it. It is noticed without any question too (alerts.h). */
+ * Readiness depends on the status of the shard threads. A thread that is stuck in a defective
+ * aggregate never responds. So the silence is timed from the first unanswered status call, and once
+ * it has lasted too long, probes fail without making a call. The alerts (alerts/alerts.h) detect
+ * such a thread without any probe.
+ */
 #include <jansson.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
-/* What the routes are: /openapi.json, written from the tables that requests are routed by. The page
- * /routes shows it to people; tests/interop/clients.py makes clients of it. */
+/* openapi.c - generates /openapi.json from the same tables by which requests are routed. The page
+ * /routes displays the document, and tests/interop/clients.py generates clients from it. */
 #include <ctype.h>
 #include <jansson.h>
 #include <string.h>

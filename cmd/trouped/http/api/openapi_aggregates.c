@@ -1,3 +1,5 @@
+/* openapi_aggregates.c - generates the OpenAPI paths and schemas of every aggregate's commands,
+ * queries and events, from protobuf descriptors or from the declarations of workers. */
 #include "cmd/trouped/http/api/openapi_aggregates.h"
 
 #include <ctype.h>

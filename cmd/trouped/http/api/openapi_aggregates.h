@@ -1,9 +1,11 @@
 /*
- * openapi_aggregates.h - the part of the OpenAPI document that follows from the aggregates, those in the node
- * and those of workers alike: a path under /v1 for each command and query, and schemas.
+ * openapi_aggregates.h - generates the part of the OpenAPI document that describes aggregates,
+ * whether they run in the node or in workers: a path under /v1 for each command and query, and
+ * their schemas.
  *
- * Schemas are named v1.TYPE.MESSAGE and v1.TYPE.event.EVENT. They are not those of openapi_schemas.h: /v1
- * answers no null, and what workers declare must not move the names of applications' routes.
+ * The schemas are named v1.TYPE.MESSAGE and v1.TYPE.event.EVENT. They are separate from those of
+ * openapi_schemas.h, because /v1 does not respond with null, and because the declarations of
+ * workers must not change the schema names of applications' routes.
  *
  * Threads: any.
  */
@@ -13,13 +15,15 @@
 #include "actors/contract/registry.h"
 #include "cmd/trouped/http/router.h"
 
-/* Statuses of a node that requires tokens, and the names of their responses; ends with NULL. */
+/* The extra HTTP statuses of a node that requires tokens, as a NULL-terminated list. They are also
+ * the names of their responses in the document. */
 extern const char *const td_openapi_auth_statuses[];
 
-/* Appends members of "paths" and of "schemas", with a comma before each. */
+/* Appends the members for the document's "paths" and "schemas" objects, each preceded by a comma.
+ * `guarded` is true if the node requires tokens. */
 void td_openapi_print_aggregates(const struct ac_registry *registry, const struct td_router *router,
 	bool guarded, struct pr_buffer *paths, struct pr_buffer *schemas);
-/* Is the application of that name one of the examples? NULL is none. */
+/* Returns true if the named application is one of the built-in examples. Returns false for NULL. */
 bool td_openapi_is_example(const struct ac_registry *registry, const char *application);
 
 #endif

@@ -1,3 +1,5 @@
+/* openapi_schemas.c - converts the protobuf descriptors of applications' routes to JSON schemas for
+ * the OpenAPI document. */
 #include "cmd/trouped/http/api/openapi_schemas.h"
 
 #include <string.h>

@@ -1,12 +1,13 @@
 /*
- * openapi_schemas.h - JSON schemas of protobuf messages, for the components of the OpenAPI document.
+ * openapi_schemas.h - generates the JSON schemas of protobuf messages for the components of the
+ * OpenAPI document.
  *
- * A message that is sent and one that is answered differ: whole numbers of 64 bits may be sent as
- * numbers, and are answered as text where a number would be rounded in a browser; what is not
- * required may be null in an answer. So a message that is both has two schemas.
+ * A message has different schemas in a request and in a response. 64-bit integers may be sent as
+ * numbers, but are returned as strings where a browser would round them, and optional fields may be
+ * null in a response.
  *
  * Threads: any.
- * Limits:  TD_SCHEMAS_MAX messages; what is over them is any object.
+ * Limits:  TD_SCHEMAS_MAX messages; further ones are described as any object.
  */
 #ifndef CMD_TROUPED_HTTP_API_OPENAPI_SCHEMAS_H
 #define CMD_TROUPED_HTTP_API_OPENAPI_SCHEMAS_H
@@ -27,22 +28,25 @@ struct td_schemas {
 	struct {
 		const ProtobufCMessageDescriptor *message;
 		enum td_schema_use use;
-		bool looked;     /* at what is missed */
-		uint64_t missed; /* a bit for each field, besides those that are required */
+		/* `missed` has been set for at least one route. */
+		bool looked;
+		/* A bit for each field that the routes require although the message does not. */
+		uint64_t missed;
 	} at[TD_SCHEMAS_MAX];
 	uint32_t count;
 };
 
-/* Of any type but messages and enums, as JSON text. */
+/* Returns the JSON schema, as text, of a protobuf type other than a message or an enum. */
 const char *td_schemas_scalar(ProtobufCType type, enum td_schema_use use);
-/* {"$ref":...}; what it refers to is in the components from now on. */
+/* Appends {"$ref":...} for the message, and adds its schema to the document's components. */
 void td_schemas_refer(struct td_schemas *schemas, const ProtobufCMessageDescriptor *message,
 	enum td_schema_use use, struct pr_buffer *out);
-/* Of what was referred to as sent: fields that a route misses when they are not there. Several
- * routes may take the message: only what all of them miss is required. */
+/* Records the fields of a request message, one bit each, without which a route rejects the
+ * request. If several routes take the message, only the fields that all of them need are marked
+ * as required. */
 void td_schemas_require(
 	struct td_schemas *schemas, const ProtobufCMessageDescriptor *message, uint64_t missed);
-/* Members of "schemas", with a comma behind each. */
+/* Appends the members of the "schemas" object, each followed by a comma. */
 void td_schemas_print(struct td_schemas *schemas, struct pr_buffer *out);
 
 #endif

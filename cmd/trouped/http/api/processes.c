@@ -1,4 +1,5 @@
-/* What `troupe process` does to the process managers of workers, for programs that speak HTTP. */
+/* processes.c - the routes that control the process managers (sagas) of workers: `troupe process`
+ * over HTTP. */
 #include <ctype.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
-/* How the read models of this node stand, and orders to them: what `troupe projection` does, for
- * programs that speak HTTP. */
+/* projections.c - the routes that show and control projections and read models: `troupe projection`
+ * over HTTP. */
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>

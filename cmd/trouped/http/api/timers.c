@@ -1,5 +1,6 @@
-/* Timers, schedules and effects: what `troupe timers`, `schedule` and `effects` do, for programs that
- * speak HTTP. Names are parameters, since a longer path is that of an entity of a type "schedules". */
+/* timers.c - the routes for timers, schedules and effects: `troupe timers`, `troupe schedule` and
+ * `troupe effects` over HTTP. Names are passed as query parameters, because a longer path would
+ * address an entity of a type called "schedules". */
 #include <inttypes.h>
 #include <strings.h>
 

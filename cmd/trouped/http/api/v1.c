@@ -1,5 +1,6 @@
-/* Routes for whatever is loaded: commands, queries, events and views by their names. Payloads stay
- * JSON all the way to the entity. */
+/* v1.c - the generic /v1 routes: commands, queries, events and views of whatever is loaded, by
+ * name, and the status of the node and the cluster. Payloads stay JSON all the way to the
+ * entity. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
