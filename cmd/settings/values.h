@@ -7,7 +7,19 @@
 #ifndef CMD_SETTINGS_VALUES_H
 #define CMD_SETTINGS_VALUES_H
 
-#include "cmd/trouped/config.h"
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "runtime/base/err.h"
+#include "runtime/base/log.h"
+
+#define CMD_LIST_MAX 16u
+
+struct cmd_list {
+	char *items[CMD_LIST_MAX];
+	size_t count;
+};
 
 struct cmd_value_range {
 	bool bytes; /* K, M or G may stand behind the number */

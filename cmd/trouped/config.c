@@ -36,140 +36,183 @@ enum kind {
 	SWITCH /* yes or no in the file, without a value on the command line */
 };
 
+enum usage {
+	ANYWHERE,  /* on the command line or in the file */
+	FLAG_ONLY, /* on the command line only */
+	OLD_NAME   /* another name for the setting in the row above; --print-config leaves it out */
+};
+
 struct setting {
 	const char *name;
 	enum kind kind;
-	bool flag_only;
+	enum usage usage;
 	size_t at;
 	uint64_t min, max;
 	const char *value, *help;
 };
 
 #define AT(field) offsetof(struct td_config, field)
+/* In the order of --help. */
 static const struct setting settings[] = {
-	{"data", TEXT, false, AT(data), 0, 0, "DIR", "where the store is (default: ./troupe-data)"},
-	{"rpc", LIST, false, AT(rpc), 0, 0, "URL",
-		"where clients call: tcp, tls+tcp, ws or ipc URL (default: tcp://127.0.0.1:7470); "
-		"repeat for more"},
-	{"http", TEXT, false, AT(http), 0, 0, "HOST:PORT",
-		"where HTTP is served, or none (default: rpc's host, its port + 10)"},
-	{"connections", NUMBER, false, AT(connections), 0, 10000000, "N",
-		"clients of rpc at a time; one more is answered BUSY (default: 0, meaning what "
-		"memory and "
-		"ulimit -n allow)"},
-	{"http-connections", NUMBER, false, AT(http_connections), 0, 10000000, "N",
-		"clients of HTTP at a time; one more is answered 503 (default: 0, meaning 10000, "
-		"if memory "
-		"allows)"},
-	{"module", LIST, false, AT(modules), 0, 0, "FILE",
-		"shared object with aggregates and projections, loaded at start; repeat for more"},
-	{"examples", YES_NO, false, AT(examples), 0, 0, "yes|no",
-		"run the applications that are built in as examples (default: yes)"},
-	{"general-routes", YES_NO, false, AT(general_routes), 0, 0, "yes|no",
-		"HTTP for every aggregate and view, for operators and the pages; no: only the "
-		"routes of applications, /health and /openapi.json (default: yes)"},
-	{"routes", WORDS, false, AT(routes), 0, 0, "GROUP,...",
-		"serve only these over HTTP: application, v1, operations, pages, examples "
-		"(default: all)"},
-	{"workers", NUMBER, false, AT(node.workers), 0, 256, "N",
-		"worker threads (default: 0, meaning cores - 1)"},
-	{"shards", NUMBER, false, AT(node.shards), 0, 4096, "N",
-		"shards of a new cluster, fixed for its life (default: 0, meaning 64)"},
-	{"memory", BYTES, false, AT(node.memory_bytes), 1, UINT64_MAX, "BYTES",
-		"budget of all entities in memory, with K, M or G (default: 256M; an eighth of "
-		"less than 2G)"},
-	{"passivate", SECONDS, false, AT(node.passivate_s), 1, 4000000, "DURATION",
-		"an entity idle that long leaves memory (default: 120s)"},
-	{"snapshot-every", NUMBER, false, AT(node.snapshot_every), 1, 1000000, "N",
-		"events of an entity between snapshots (default: 50)"},
-	{"journal", BYTES, false, AT(node.journal_bytes), 64u << 10, UINT64_C(4) << 30, "BYTES",
-		"how much moves from the journal into the store's tables at a time (default: "
-		"256M)"},
-	{"disk-reserve", BYTES, false, AT(node.reserve_bytes), 16u << 20, UINT64_C(1) << 44,
+	{"module", LIST, ANYWHERE, AT(modules), 0, 0, "FILE",
+		"load a shared object with aggregates and projections at startup; repeatable"},
+	{"examples", YES_NO, ANYWHERE, AT(examples), 0, 0, "yes|no",
+		"run the built-in example applications (default: yes)"},
+	{"roles", WORDS, ANYWHERE, AT(roles), 0, 0, "ROLE,...",
+		"what this node does: write (serve commands), view (run projections), effects "
+		"(send HTTP requests) (default: write; also view if --view, --projection or "
+		"--feed is set; also effects if --effects-allow is set)"},
+
+	{"data", TEXT, ANYWHERE, AT(data), 0, 0, "DIR", "data directory (default: ./troupe-data)"},
+	{"create", YES_NO, ANYWHERE, AT(create), 0, 0, "yes|no",
+		"create the store if it does not exist (default: yes)"},
+	{"snapshot-every", NUMBER, ANYWHERE, AT(node.snapshot_every), 1, 1000000, "N",
+		"snapshot an entity every N events (default: 50)"},
+	{"journal", BYTES, ANYWHERE, AT(node.journal_bytes), 64u << 10, UINT64_C(4) << 30, "BYTES",
+		"journal bytes that one checkpoint moves into the store (default: 256M)"},
+	{"disk-reserve", BYTES, ANYWHERE, AT(node.reserve_bytes), 16u << 20, UINT64_C(1) << 44,
 		"BYTES",
-		"with less free disk space the node takes only operators' commands (default: 256M "
-		"plus the size of the largest index)"},
-	{"create", YES_NO, false, AT(create), 0, 0, "yes|no",
-		"make the store when there is none (default: yes)"},
-	{"join", COMMAS, false, AT(join), 0, 0, "URL,...",
-		"be a node of the cluster whose members serve clients there; repeat for more"},
-	{"name", TEXT, false, AT(name), 0, 0, "NAME", "what people call this node"},
-	{"cluster", TEXT, false, AT(cluster), 0, 0, "URL",
-		"where other nodes call: tcp or ipc URL (default: rpc's host, its port + 1)"},
-	{"advertise-rpc", TEXT, false, AT(advertise_rpc), 0, 0, "URL",
-		"what clients are told to call (default: what was bound)"},
-	{"advertise-cluster", TEXT, false, AT(advertise_cluster), 0, 0, "URL",
-		"what other nodes are told to call (default: what was bound)"},
-	{"replication", NUMBER, false, AT(node.replication), 1, 5, "N",
-		"nodes that hold each shard of a new cluster (default: 3)"},
-	{"election-ms", MILLIS, false, AT(node.election_ms), 10, 60000, "DURATION",
-		"a leader unheard so long is replaced; the same on all nodes (default: 1s)"},
-	{"heartbeat-ms", MILLIS, false, AT(node.heartbeat_ms), 1, 30000, "DURATION",
-		"between two signs of life of a leader (default: a fifth of election-ms)"},
-	{"dead-after", SECONDS, false, AT(node.dead_after_s), 1, 86400, "DURATION",
-		"a node of a new cluster unheard so long is replaced (default: 60s)"},
-	{"roles", WORDS, false, AT(roles), 0, 0, "ROLE,...",
-		"write: serve commands; view: run projections; effects: make HTTP requests "
-		"(default: write; view with --view, --projection or --feed; effects with "
-		"--effects-allow)"},
-	{"view", TEXT, false, AT(view), 0, 0, "URL",
-		"where views are kept: sqlite:DIR or postgresql://... (default: "
-		"sqlite:DATA/views)"},
-	{"projection", WORDS, false, AT(projections), 0, 0, "NAME",
-		"run this one only, or none; repeat for more (default: all)"},
-	{"feed", COMMAS, false, AT(feed), 0, 0, "URL,...",
-		"nodes that projections read events from, and that a node without the write role "
-		"takes effects from (default: this one)"},
-	{"effects-allow", LIST, false, AT(effects.allow), 0, 0, "HOST[:PORT],...",
-		"where effects may go: names, *.DOMAIN, addresses, networks; without a port 80 and "
-		"443 (default: nowhere)"},
-	{"effects-secrets", TEXT, false, AT(effects.secrets), 0, 0, "FILE",
-		"headers and signing keys for the destinations of effects"},
-	{"effects-ca", TEXT, false, AT(effects.authorities), 0, 0, "FILE",
-		"authorities that destinations of effects are trusted by (PEM; default: the "
-		"system's)"},
-	{"effects-limit", NUMBER, false, AT(effects.limit), 1, 256, "N",
-		"requests that this node has under way to one destination (default: 16)"},
-	{"log-level", LEVEL, false, AT(log_level), 0, 0, "LEVEL",
-		"debug, info, warn, error or off (default: info)"},
-	{"otlp", TEXT, false, AT(otlp), 0, 0, "URL",
-		"send spans of traces to this collector, by OTLP over HTTP: http://HOST:4318"},
-	{"otlp-sample", NUMBER, false, AT(otlp_sample), 0, 1000000000, "N",
-		"one in so many requests without a traceparent begins a trace (default: 0, for "
-		"none)"},
-	{"tls", TEXT, false, AT(security.tls), 0, 0, "auto",
-		"encrypt, with certificates that the cluster makes and renews itself"},
-	{"tls-name", WORDS, false, AT(security.names), 0, 0, "HOST,...",
-		"other hosts that such a certificate is for, as of a load balancer"},
-	{"tls-lifetime", SECONDS, false, AT(security.lifetime_s), 3, 398u * 86400, "DURATION",
-		"of such a certificate; it is renewed after two thirds (default: 90d)"},
-	{"tls-cert", TEXT, false, AT(security.certificate), 0, 0, "FILE",
-		"encrypt, with this certificate and its chain (PEM)"},
-	{"tls-key", TEXT, false, AT(security.key), 0, 0, "FILE",
-		"the key of that certificate (PEM)"},
-	{"tls-ca", TEXT, false, AT(security.authorities), 0, 0, "FILE",
-		"the authorities of other nodes' certificates (PEM)"},
-	{"invite", TEXT, false, AT(security.invite), 0, 0, "INVITATION",
-		"what lets this node join, as troupe cluster invite prints it (TROUPE_INVITE)"},
-	{"tokens", TEXT, false, AT(security.tokens), 0, 0, "required|optional",
-		"whether callers need a token (default: required with TLS)"},
-	{"allowed-hosts", WORDS, false, AT(allowed_hosts), 0, 0, "HOST,...",
-		"names that HTTP and ws answer to, besides localhost, addresses and the node's "
-		"own; "
-		"*.DOMAIN or * (default: any if tokens are required)"},
-	{"allowed-origins", WORDS, false, AT(allowed_origins), 0, 0, "ORIGIN,...",
-		"web pages that may call this node and get CORS, such as http://localhost:5173 "
+		"with less free disk space, accept only operators' commands (default: 256M plus "
+		"the size of the largest index)"},
+
+	{"threads", NUMBER, ANYWHERE, AT(node.threads), 0, 256, "N",
+		"threads that run the shards (default: 0, meaning cores - 1)"},
+	{"workers", NUMBER, OLD_NAME, AT(node.threads), 0, 256, "N", "old name of --threads"},
+	{"memory", BYTES, ANYWHERE, AT(node.memory_bytes), 1, UINT64_MAX, "BYTES",
+		"memory budget for loaded entities, with K, M or G (default: 256M, or an eighth "
+		"of the available memory if that is below 2G)"},
+	{"passivate", SECONDS, ANYWHERE, AT(node.passivate_s), 1, 4000000, "DURATION",
+		"unload an entity after it has been idle this long (default: 120s)"},
+
+	{"rpc", LIST, ANYWHERE, AT(rpc), 0, 0, "URL",
+		"listen for RPC clients on this tcp, tls+tcp, ws or ipc URL; repeatable "
+		"(default: tcp://127.0.0.1:7470)"},
+	{"http", TEXT, ANYWHERE, AT(http), 0, 0, "HOST:PORT",
+		"listen for HTTP on this address, or none (default: the host of --rpc and its "
+		"port + 10)"},
+	{"advertise-rpc", TEXT, ANYWHERE, AT(advertise_rpc), 0, 0, "URL",
+		"RPC address that clients are told to connect to, if it differs from the listen "
+		"address (default: the address of --rpc)"},
+	{"connections", NUMBER, ANYWHERE, AT(connections), 0, 10000000, "N",
+		"maximum number of RPC connections; further clients get BUSY (default: 0, "
+		"meaning as many as memory and ulimit -n allow)"},
+	{"http-connections", NUMBER, ANYWHERE, AT(http_connections), 0, 10000000, "N",
+		"maximum number of HTTP connections; further clients get 503 (default: 0, "
+		"meaning 10000 if memory allows)"},
+	{"routes", WORDS, ANYWHERE, AT(routes), 0, 0, "GROUP,...",
+		"serve only these groups of HTTP routes: application, v1, operations, pages, "
+		"examples (default: all)"},
+	{"general-routes", YES_NO, ANYWHERE, AT(general_routes), 0, 0, "yes|no",
+		"serve the generic HTTP API and the web UI; with no, serve only the "
+		"applications' routes, /health and /openapi.json (default: yes)"},
+
+	{"join", COMMAS, ANYWHERE, AT(join), 0, 0, "URL,...",
+		"join the cluster of the nodes at these RPC URLs; repeatable"},
+	{"name", TEXT, ANYWHERE, AT(name), 0, 0, "NAME",
+		"name of this node in commands and messages (default: n and the node's number)"},
+	{"cluster", TEXT, ANYWHERE, AT(cluster), 0, 0, "URL",
+		"listen for other nodes on this tcp or ipc URL (default: the host of --rpc and "
+		"its port + 1)"},
+	{"advertise-cluster", TEXT, ANYWHERE, AT(advertise_cluster), 0, 0, "URL",
+		"address that other nodes are told to connect to, if it differs from the listen "
+		"address (default: the address of --cluster)"},
+	{"shards", NUMBER, ANYWHERE, AT(node.shards), 0, 4096, "N",
+		"number of shards of a new cluster; it cannot be changed later (default: 0, "
+		"meaning 64)"},
+	{"replication", NUMBER, ANYWHERE, AT(node.replication), 1, 5, "N",
+		"replicas of each shard in a new cluster (default: 3)"},
+	{"dead-after", SECONDS, ANYWHERE, AT(node.dead_after_s), 1, 86400, "DURATION",
+		"in a new cluster, move a node's replicas to other nodes once it has been "
+		"unreachable this long (default: 60s)"},
+	{"election-ms", MILLIS, ANYWHERE, AT(node.election_ms), 10, 60000, "DURATION",
+		"Raft election timeout; use the same on all nodes (default: 1s)"},
+	{"heartbeat-ms", MILLIS, ANYWHERE, AT(node.heartbeat_ms), 1, 30000, "DURATION",
+		"Raft heartbeat interval (default: a fifth of --election-ms)"},
+
+	{"tls", TEXT, ANYWHERE, AT(security.tls), 0, 0, "auto",
+		"enable TLS with certificates that the cluster's own CA issues and renews "
+		"(default: no TLS)"},
+	{"tls-name", WORDS, ANYWHERE, AT(security.names), 0, 0, "HOST,...",
+		"additional host names for the certificate of --tls auto, such as that of a load "
+		"balancer"},
+	{"tls-lifetime", SECONDS, ANYWHERE, AT(security.lifetime_s), 3, 398u * 86400, "DURATION",
+		"lifetime of the certificate of --tls auto, which is renewed after two thirds of "
+		"it (default: 90d)"},
+	{"tls-cert", TEXT, ANYWHERE, AT(security.certificate), 0, 0, "FILE",
+		"enable TLS with this PEM certificate and its chain"},
+	{"tls-key", TEXT, ANYWHERE, AT(security.key), 0, 0, "FILE",
+		"PEM private key for --tls-cert (default: in the same file)"},
+	{"tls-ca", TEXT, ANYWHERE, AT(security.authorities), 0, 0, "FILE",
+		"PEM file of the CAs that verify other nodes' certificates (default: the top of "
+		"the chain in --tls-cert)"},
+	{"invite", TEXT, ANYWHERE, AT(security.invite), 0, 0, "INVITATION",
+		"invitation that lets this node join, as printed by troupe cluster invite "
+		"(default: $TROUPE_INVITE)"},
+	{"tokens", TEXT, ANYWHERE, AT(security.tokens), 0, 0, "required|optional",
+		"whether clients must send an access token (default: required with TLS, "
+		"otherwise optional)"},
+	{"allowed-hosts", WORDS, ANYWHERE, AT(allowed_hosts), 0, 0, "HOST,...",
+		"Host headers to accept over HTTP and ws besides localhost, IP addresses and the "
+		"node's own names; *.DOMAIN and * are wildcards (default: any if tokens are "
+		"required)"},
+	{"allowed-origins", WORDS, ANYWHERE, AT(allowed_origins), 0, 0, "ORIGIN,...",
+		"web origins that may call this node (CORS), such as http://localhost:5173 "
 		"(default: none)"},
-	{"insecure-listen-anywhere", SWITCH, false, AT(listen_anywhere), 0, 0, NULL,
-		"let other machines call without encryption or a token"},
-	{"config", TEXT, true, AT(file), 0, 0, "FILE", "read settings from a file; flags win"},
-	{"print-config", SWITCH, true, AT(print_config), 0, 0, NULL,
-		"print the settings as a file, and end"},
-	{"help", SWITCH, true, AT(help), 0, 0, NULL, "print this, and end"},
-	{"version", SWITCH, true, AT(version), 0, 0, NULL, "print the version, and end"},
+	{"insecure-listen-anywhere", SWITCH, ANYWHERE, AT(listen_anywhere), 0, 0, NULL,
+		"let other machines connect without TLS or a token"},
+
+	{"view", TEXT, ANYWHERE, AT(view), 0, 0, "URL",
+		"database for views: sqlite:DIR or postgresql://... (default: sqlite:DATA/views)"},
+	{"projection", WORDS, ANYWHERE, AT(projections), 0, 0, "NAME",
+		"run only this projection, or none; repeatable (default: all)"},
+	{"feed", COMMAS, ANYWHERE, AT(feed), 0, 0, "URL,...",
+		"RPC URLs of the nodes that projections read events from; a node without the "
+		"write role also leases effects there (default: this node)"},
+
+	{"effects-allow", LIST, ANYWHERE, AT(effects.allow), 0, 0, "HOST[:PORT],...",
+		"hosts that effects may send HTTP requests to: names, *.DOMAIN, IP addresses or "
+		"networks; ports 80 and 443 unless a port is given (default: none)"},
+	{"effects-secrets", TEXT, ANYWHERE, AT(effects.secrets), 0, 0, "FILE",
+		"file with secret headers and signing keys for each destination"},
+	{"effects-ca", TEXT, ANYWHERE, AT(effects.authorities), 0, 0, "FILE",
+		"PEM file of the CAs that verify destinations (default: the system's)"},
+	{"effects-limit", NUMBER, ANYWHERE, AT(effects.limit), 1, 256, "N",
+		"maximum requests in flight from this node to one destination (default: 16)"},
+
+	{"log-level", LEVEL, ANYWHERE, AT(log_level), 0, 0, "LEVEL",
+		"debug, info, warn, error or off (default: info)"},
+	{"otlp", TEXT, ANYWHERE, AT(otlp), 0, 0, "URL",
+		"export trace spans to this OTLP/HTTP collector, such as http://HOST:4318 "
+		"(default: no export)"},
+	{"otlp-sample", NUMBER, ANYWHERE, AT(otlp_sample), 0, 1000000000, "N",
+		"start a trace for one in N requests that have no traceparent (default: 0, "
+		"meaning never)"},
+
+	{"config", TEXT, FLAG_ONLY, AT(file), 0, 0, "FILE",
+		"read settings from a file; options on the command line override it"},
+	{"print-config", SWITCH, FLAG_ONLY, AT(print_config), 0, 0, NULL,
+		"print the effective settings in the file's format, and exit"},
+	{"help", SWITCH, FLAG_ONLY, AT(help), 0, 0, NULL, "print this help and exit"},
+	{"version", SWITCH, FLAG_ONLY, AT(version), 0, 0, NULL, "print the version and exit"},
 };
 #undef AT
 #define SETTING_COUNT (sizeof(settings) / sizeof(settings[0]))
+
+/* The headings of --help, each with the first setting under it. */
+static const struct {
+	const char *title, *first;
+} groups[] = {
+	{"Applications", "module"},
+	{"Storage", "data"},
+	{"Resources", "threads"},
+	{"Network", "rpc"},
+	{"Cluster", "join"},
+	{"Security and TLS", "tls"},
+	{"Views", "view"},
+	{"Effects", "effects-allow"},
+	{"Observability", "log-level"},
+	{"General", "config"},
+};
 
 static const struct setting *config_find(const char *name, size_t size)
 {
@@ -188,7 +231,7 @@ static void config_suggest(const char *name, bool in_file, char *out, size_t cap
 	const char *names[SETTING_COUNT + 1];
 	size_t count = 0;
 	for (size_t i = 0; i < SETTING_COUNT; i++) {
-		if (!in_file || !settings[i].flag_only) {
+		if (!in_file || settings[i].usage != FLAG_ONLY) {
 			names[count++] = settings[i].name;
 		}
 	}
@@ -379,7 +422,7 @@ static rt_err apply_line(struct td_config *config, struct cmd_config_file *lines
 	struct cmd_config_line *line, struct seen *seen, struct rt_errinfo *info)
 {
 	const struct setting *setting = config_find(line->name, strlen(line->name));
-	if (setting == NULL || setting->flag_only) {
+	if (setting == NULL || setting->usage == FLAG_ONLY) {
 		char hint[80];
 		config_suggest(line->name, true, hint, sizeof(hint));
 		return rt_errinfo_set(
@@ -388,7 +431,7 @@ static rt_err apply_line(struct td_config *config, struct cmd_config_file *lines
 	if (trim_value(setting, lines, line, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL, "%s", setting->name);
 	}
-	struct seen *before = &seen[setting - settings];
+	struct seen *before = &seen[setting - settings - (setting->usage == OLD_NAME ? 1 : 0)];
 	if (!is_list(setting) && before->line > 0 && strcmp(before->value, line->value) != 0) {
 		char shown[64];
 		cmd_value_redact_view_url(before->value, shown, sizeof(shown));
@@ -600,7 +643,7 @@ static void config_print_value(const struct setting *setting, const void *field,
 void td_config_print(const struct td_config *config, FILE *to)
 {
 	for (size_t i = 0; i < SETTING_COUNT; i++) {
-		if (!settings[i].flag_only) {
+		if (settings[i].usage == ANYWHERE) {
 			fprintf(to, "# %s\n", settings[i].help);
 			config_print_value(&settings[i], (const char *)config + settings[i].at, to);
 		}
@@ -609,19 +652,22 @@ void td_config_print(const struct td_config *config, FILE *to)
 
 void td_config_help(FILE *to)
 {
-	fprintf(to, "Usage: trouped [OPTION]...\n"
-		    "Runs one Troupe node: event-sourced aggregates with their store, in this "
-		    "process;\n"
-		    "alone, or with --join as one of a cluster; and projections, which keep views "
-		    "of\nall events for queries.\n"
-		    "\n");
+	fputs("Usage: trouped [OPTION]...\n"
+	      "Runs one Troupe node, which stores event-sourced aggregates and serves their\n"
+	      "commands, queries and views. It runs alone, or in a cluster with --join.\n",
+		to);
 	for (size_t i = 0; i < SETTING_COUNT; i++) {
+		for (size_t k = 0; k < sizeof(groups) / sizeof(groups[0]); k++) {
+			if (strcmp(groups[k].first, settings[i].name) == 0) {
+				fprintf(to, "\n%s:\n", groups[k].title);
+			}
+		}
 		cmd_option_help(to, 30, settings[i].name, settings[i].value, settings[i].help);
 	}
-	fprintf(to, "\n" CMD_DURATION_HELP
-		    "The file of --config holds `name = value` lines with the same names.\n"
-		    "Nodes of one machine take over sooner with --election-ms 300ms.\n"
-		    "Ends with 0 after SIGTERM or SIGINT, 2 when a setting is wrong, 70 when "
-		    "storage failed,\n"
-		    "1 when it cannot start for another reason.\n");
+	fputs("\n" CMD_DURATION_HELP
+	      "The file of --config has `name = value` lines with the names of these options.\n"
+	      "If all nodes run on one machine, --election-ms 300ms gives faster failover.\n"
+	      "Exit status: 0 after SIGTERM or SIGINT, 2 for an invalid setting, 70 if storage\n"
+	      "failed, 1 if the node cannot start for another reason.\n",
+		to);
 }

@@ -15,21 +15,15 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cmd/settings/values.h"
 #include "proto/token.h"
 #include "runtime/base/err.h"
 #include "runtime/base/log.h"
 #include "runtime/tls/tls.h"
 
-#define CMD_LIST_MAX 16u
-
-struct cmd_list {
-	char *items[CMD_LIST_MAX];
-	size_t count;
-};
-
 /* Numbers that the node is given as they are. */
 struct td_config_node {
-	uint64_t workers, shards; /* 0: the node's own */
+	uint64_t threads, shards; /* 0: the node's own */
 	uint64_t memory_bytes, passivate_s, snapshot_every, journal_bytes, reserve_bytes;
 	uint64_t replication, election_ms, heartbeat_ms, dead_after_s;
 };

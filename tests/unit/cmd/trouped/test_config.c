@@ -86,7 +86,7 @@ static void a_flag_wins_over_the_file_and_the_file_over_the_default(void **state
 	assert_err(READ("--workers", "5", "--config", path, "--module", "y.so", "--module=z.so"),
 		RT_OK);
 	assert_string_equal(config.data, "/from/file");
-	assert_int_equal(config.node.workers, 5);
+	assert_int_equal(config.node.threads, 5);
 	assert_int_equal(config.node.memory_bytes, 2ull << 30);
 	assert_int_equal(config.rpc.count, 2);
 	assert_string_equal(config.rpc.items[1], "ipc:///tmp/a b");
@@ -112,7 +112,7 @@ static void reads_a_file_however_it_was_saved(void **state)
 		write_file(files[i]);
 		assert_err(READ("--config", path), RT_OK);
 		assert_string_equal(config.data, "./store");
-		assert_int_equal(config.node.workers, 3);
+		assert_int_equal(config.node.threads, 3);
 	}
 	write_bytes("\xff\xfe"
 		    "d\0a\0t\0a\0=\0\xe9\0",
@@ -339,7 +339,7 @@ static void what_stands_around_a_value_is_no_part_of_it(void **state)
 	assert_string_equal(config.data, "./store");
 	assert_string_equal(config.join.items[0], "tcp://a:1");
 	assert_string_equal(config.join.items[1], "tcp://b:2");
-	assert_int_equal(config.node.workers, 3);
+	assert_int_equal(config.node.threads, 3);
 }
 
 static void joins_any_of_several_members(void **state)
@@ -522,6 +522,63 @@ static void prints_what_reads_back_the_same(void **state)
 	free(second);
 }
 
+static void threads_has_the_old_name_workers(void **state)
+{
+	(void)state;
+	assert_err(READ("--threads", "2"), RT_OK);
+	assert_int_equal(config.node.threads, 2);
+	assert_err(READ("--workers", "3"), RT_OK);
+	assert_int_equal(config.node.threads, 3);
+
+	write_file("threads = 4\n");
+	assert_err(READ("--config", path), RT_OK);
+	assert_int_equal(config.node.threads, 4);
+	assert_err(READ("--config", path, "--workers", "5"), RT_OK);
+	assert_int_equal(config.node.threads, 5);
+	write_file("workers = 4\n");
+	assert_err(READ("--threads", "6", "--config", path), RT_OK);
+	assert_int_equal(config.node.threads, 6);
+
+	char *printed = NULL;
+	size_t size = 0;
+	FILE *to = open_memstream(&printed, &size);
+	td_config_print(&config, to);
+	fclose(to);
+	assert_non_null(strstr(printed, "\nthreads = 6\n"));
+	assert_null(strstr(printed, "workers ="));
+	free(printed);
+
+	write_file("threads = 4\nworkers = 5\n");
+	assert_err(READ("--config", path), RT_E_INVAL);
+	assert_says("workers: line 1 says \"4\" already");
+}
+
+static void the_help_is_grouped_and_fits_100_columns(void **state)
+{
+	(void)state;
+	static const char *const in_order[] = {"\nApplications:\n", "\n  --module ", "\nStorage:\n",
+		"\n  --data ", "\nResources:\n", "\n  --threads ", "\n  --workers ",
+		"(default: 120s)", "\nNetwork:\n", "\n  --rpc ", "\nCluster:\n", "\n  --join ",
+		"\nSecurity and TLS:\n", "\n  --tls ", "\nViews:\n", "\n  --view ", "\nEffects:\n",
+		"\n  --effects-allow ", "\nObservability:\n", "\n  --log-level ", "\nGeneral:\n",
+		"\n  --help "};
+	char *help = NULL;
+	size_t size = 0;
+	FILE *to = open_memstream(&help, &size);
+	td_config_help(to);
+	fclose(to);
+	for (const char *line = help; *line != '\0'; line += strcspn(line, "\n") + 1) {
+		assert_in_range(strcspn(line, "\n"), 0, 100);
+	}
+	const char *rest = help;
+	for (size_t i = 0; i < sizeof(in_order) / sizeof(in_order[0]); i++) {
+		const char *found = strstr(rest, in_order[i]);
+		assert_string_equal(found != NULL ? in_order[i] : "(missing)", in_order[i]);
+		rest = found != NULL ? found : rest;
+	}
+	free(help);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -547,6 +604,8 @@ int main(void)
 		cmocka_unit_test(no_password_is_shown),
 		cmocka_unit_test(a_password_keeps_what_looks_like_a_comment),
 		cmocka_unit_test(prints_what_reads_back_the_same),
+		cmocka_unit_test(threads_has_the_old_name_workers),
+		cmocka_unit_test(the_help_is_grouped_and_fits_100_columns),
 	};
 	return cmocka_run_group_tests(tests, make_file, remove_file);
 }
