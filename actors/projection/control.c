@@ -172,7 +172,7 @@ static rt_err reset_position(const struct ac_projection_action *action, uint32_t
 }
 
 /* ---- generations ---- */
-/* Notes in the view that a rebuild is under way, so that it is taken up again after a restart. */
+/* Notes in the view that a rebuild is in progress, so that it is resumed after a restart. */
 static void note_rebuild(struct ac_projection_runner *runner, const char *value)
 {
 	struct rt_errinfo info = {0};

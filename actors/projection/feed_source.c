@@ -30,7 +30,7 @@ struct ac_projection_source {
 	struct lane lanes[AC_PROJECTION_LANES];
 };
 
-/* A request that is under way. */
+/* A request in flight. */
 struct flight {
 	struct ac_projection_source *source;
 	struct lane *lane;

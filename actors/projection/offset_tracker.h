@@ -101,8 +101,8 @@ uint32_t ac_projection_tracker_release(struct ac_projection_tracker *tracker);
 uint32_t ac_projection_tracker_ignore(struct ac_projection_tracker *tracker);
 /* Returns true if some hold waits for a shard that another instance writes. */
 bool ac_projection_tracker_waits_for_others(const struct ac_projection_tracker *tracker);
-/* ac_projection_tracker_moved returns true if the shard's offset or mark differs from what the
- * database has; ac_projection_tracker_dirty returns true if that holds for any shard. */
+/* ac_projection_tracker_moved returns true if this instance has an offset or mark of the shard that
+ * is not committed yet; ac_projection_tracker_dirty returns true if that holds for any shard. */
 bool ac_projection_tracker_moved(const struct ac_projection_tracker *tracker, uint32_t shard);
 bool ac_projection_tracker_dirty(const struct ac_projection_tracker *tracker);
 /* Records that the current offsets and marks have been committed to the database. */

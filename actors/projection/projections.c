@@ -21,8 +21,8 @@ struct ac_projections {
 	uint32_t count;
 	struct ac_model *models[AC_PROJECTIONS_MAX];
 	uint32_t model_count;
-	/* For questions on callers' threads. Lock and bell are for its polls, of which there
-	 * are none. */
+	/* For blocking reads on the callers' threads. The source needs a lock and a condition
+	 * variable for polls, although it makes none here. */
 	struct ac_projection_source *source;
 	uv_mutex_t lock;
 	uv_cond_t wakeup;

@@ -89,7 +89,7 @@ void ac_projection_runner_set_state(
 	uv_mutex_unlock(&runner->lock);
 }
 
-/* ---- trouble ---- */
+/* ---- failures ---- */
 static uint64_t runner_next_retry_ns(uint32_t *backoff_ms)
 {
 	*backoff_ms = ac_projection_backoff(*backoff_ms, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
@@ -268,7 +268,7 @@ void ac_projection_runner_nudge(struct ac_projection_runner *runner)
 	}
 }
 
-/* ---- mail ---- */
+/* ---- tasks ---- */
 static struct ac_projection_task *runner_next_task(struct ac_projection_runner *runner)
 {
 	struct ac_projection_task *task = TAILQ_FIRST(&runner->task.queue);
@@ -296,7 +296,7 @@ static void runner_serve_tasks(struct ac_projection_runner *runner)
 	uv_mutex_unlock(&runner->lock);
 }
 
-/* The thread ends: fails the mail that it did not serve. */
+/* Fails the tasks that are still queued when the thread ends. */
 static void runner_fail_tasks(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);

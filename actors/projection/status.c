@@ -14,7 +14,7 @@
 static const char *const state_names[] = {
 	"starting", "running", "paused", "held", "stopped", "outdated", "another history", "ended"};
 
-/* A copy of a runner's standing and offsets. */
+/* A copy of a runner's status and offsets. */
 struct status_copy {
 	struct ac_projection_status status;
 	uint64_t *at;

@@ -99,7 +99,7 @@ static void request_returned(void *arg, const struct troupe_answer *answer)
 {
 	struct ac_call *call = arg;
 	if (answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN) {
-		/* The caller's token is good: it is this process's own that lacks the right. */
+		/* The caller's token is valid: this process's own token lacks the permission. */
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"this node's own token may not do that (%s); ask a node with the write "
 			"role",

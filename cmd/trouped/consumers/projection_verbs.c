@@ -200,7 +200,7 @@ enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late)
 {
 	struct td_consumers *consumers = arg;
 	enum td_served served = TD_SERVED;
-	/* The name is read as the guard has read it. */
+	/* Parses the name exactly as the authorization did. */
 	json_t *args = verbs_parse(call->in.payload, JSON_REJECT_DUPLICATES);
 	const char *name = json_string_value(json_object_get(args, "projection"));
 	if (late) {

@@ -149,7 +149,7 @@ void td_http_admission_close(struct td_http_server *server)
 	admission->paused_until_ms = 0;
 }
 
-/* ---- seats ---- */
+/* ---- slots ---- */
 static void http_admission_take(struct td_http_conn *conn, enum td_slot_kind slot)
 {
 	struct td_http_admission *admission = &conn->server->admission;
@@ -248,7 +248,7 @@ static void http_admission_refuse(struct td_http_server *server, int fd, struct 
 	(void)!recv(fd, server->read_buffer, sizeof(server->read_buffer), 0);
 }
 
-/* The one who has stood longest gets a seat, or goes. */
+/* Gives the oldest overflow connection a slot if one is free, and closes it otherwise. */
 static void http_admission_evict_overflow(struct td_http_server *server)
 {
 	struct td_http_conn *conn = TAILQ_FIRST(&server->admission.overflow);
@@ -286,7 +286,9 @@ static bool http_admission_refuse_next(struct td_http_server *server)
 	return told;
 }
 
-/* The descriptor to go on with: the stranger's, if the new one is among the store's. */
+/* Evicts untrusted connections until there is a slot for the new connection fd. Returns the
+ * descriptor to use for it: a lower one that was freed, if fd is among those reserved for the
+ * store. */
 static int http_admission_evict_untrusted(struct td_http_admission *admission, int fd)
 {
 	bool has_room = fd < admission->fd_ceiling && http_admission_has_slot(admission);

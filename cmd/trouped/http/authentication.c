@@ -140,7 +140,8 @@ void td_http_auth_challenge(struct td_request *request, int status)
 			: "Bearer realm=\"troupe\"");
 }
 
-/* The trail names the route, not what was sent: a path may hold anything, a token too. */
+/* The audit log gets the route's pattern, not the path as sent, which may contain anything, even a
+ * token. */
 static void http_auth_reject(struct td_request *request, const struct pr_answer *refusal)
 {
 	const struct td_route *route = request->match.route;
@@ -218,7 +219,8 @@ static bool http_auth_check_token(struct td_request *request, struct pr_answer *
 	return identity->awaits;
 }
 
-/* A page that is told that nobody is signed in forgets its cookie: not so for a passing trouble. */
+/* Returns true if a login route must report this authentication error. A page that is told that
+ * nobody is signed in discards its cookie, which must not happen for a transient failure. */
 static bool login_reports_error(const struct td_builtin_route *builtin, uint32_t code)
 {
 	return code != TROUPE__CODE__CODE_OK &&

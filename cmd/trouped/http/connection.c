@@ -19,7 +19,7 @@
 #define RETRY_MS             1000u  /* the least that Retry-After can say */
 #define UNTRUSTED_READ_BYTES 4096u  /* of one read */
 #define LINGER_MS            10000u /* at most, for a client that sends its whole body before it reads */
-#define ENDING_MS            1000u /* of each step, once the gateway closes */
+#define ENDING_MS            1000u /* the timeout of each state during shutdown */
 
 /* The same for all of a state, so its list is in the order in which their time is up. */
 static const uint32_t limits_ms[TD_CONN_STATES] = {

@@ -119,8 +119,8 @@ static int http_server_poll(struct td_http_server *server, uint64_t until_ms)
 	return count;
 }
 
-/* Strangers get as long as the rest of the turn has had, within bounds: a busy node still takes new
- * clients, and a flood of them delays a request by little. */
+/* Serves the handshake queue for as long as the rest of this loop iteration took, up to a limit. So
+ * a busy node still accepts new clients, and a flood of them delays requests only a little. */
 static void http_server_serve_handshakes(struct td_http_server *server)
 {
 	struct rt_handshake_queue *handshakes = &server->admission.handshakes;
@@ -150,8 +150,8 @@ static void http_server_run(void *arg)
 		http_server_submit(server);
 		http_server_check_shutdown(server);
 		until_ms = td_http_conn_sweep(server);
-		http_server_submit(
-			server); /* what stood in line behind a refusal that was held back */
+		/* Submits the requests that were pipelined behind a delayed rate limit response. */
+		http_server_submit(server);
 		until_ms = admission_ms < until_ms ? admission_ms : until_ms;
 		td_http_metrics_publish(server);
 	}
@@ -165,7 +165,7 @@ static void http_server_wake(struct td_http_server *server)
 
 /* ---- calls ---- */
 
-/* Any thread. The one that finds the list empty wakes the gateway, if that sleeps. */
+/* Runs on any thread. The thread that finds the list empty wakes the loop if it is sleeping. */
 static void http_server_finished(struct ac_call *call)
 {
 	struct td_http_server *server = ((struct td_request *)call->owner)->server;

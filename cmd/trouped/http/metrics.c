@@ -7,7 +7,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/latency.h"
 
-/* Routes of the tally; those of the router follow. */
+/* The first route indexes of the counters; the router's routes follow. */
 enum {
 	NO_ROUTE,
 	PAGE,

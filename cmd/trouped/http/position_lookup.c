@@ -115,7 +115,8 @@ bool td_lookup(struct td_request *request)
 	const struct td_builtin_route *builtin = request->match.route->builtin;
 	if (builtin != NULL && builtin->open &&
 		!td_http_auth_may(request, TROUPE__KIND__KIND_TYPES, "", "", "")) {
-		return false; /* a stranger makes no work */
+		/* No lookups for unauthenticated callers. */
+		return false;
 	}
 	return lookup_begin(request, "X-Position", &request->positions.must_see) ||
 	       lookup_begin(request, "X-Depends-On", &request->positions.depends_on);

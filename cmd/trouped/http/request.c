@@ -170,8 +170,9 @@ void td_request_call_internal(struct td_request *request, uint32_t within_ms)
 	td_http_submit_call(request, true);
 }
 
-/* A handle words its commands on what it has read by then, so it is the request that is known
- * again. Of natives the body is the command: 0. */
+/* Returns the fingerprint by which a retry is recognized. An application's handler may build its
+ * commands from what it has read, so the fingerprint is that of the request. For a built-in route
+ * the body is the command, and the result is 0. */
 static uint32_t content_of(const struct td_request *request)
 {
 	return request->match.route->builtin != NULL
@@ -312,7 +313,7 @@ static bool request_retry_if_match(struct td_request *request)
 
 static void request_admit(struct td_request *request);
 
-/* The guard knows now whether its token is a new one. */
+/* Resumes a request after its token has been looked up. */
 static void request_awaited(struct td_request *request)
 {
 	struct td_http_conn *conn = request->conn;

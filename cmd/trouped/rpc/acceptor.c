@@ -20,8 +20,11 @@
 
 #define ACCEPTS         32u /* before those that are here have their turn */
 #define OVERFLOW_MAX    1024u
-#define GRACE_MS        100u /* in which a guest can ask and be told */
-#define EVICTIONS_MAX   4u   /* for one place; a guest that goes leaves none */
+/* How long a new connection is safe from eviction, so that it can send a message and get a
+ * response. */
+#define GRACE_MS        100u
+/* The most evictions for one slot. Evicting an overflow connection frees no slot. */
+#define EVICTIONS_MAX   4u
 #define PAUSE_MS        10u
 #define WARN_EVERY_MS   60000u
 #define DESCRIPTORS_MAX (1u << 24)
@@ -73,7 +76,8 @@ static bool acceptor_has_descriptors(const struct td_acceptor *acceptor)
 	return fd >= 0 && fd < acceptor->descriptor_max;
 }
 
-/* While they are few, each has the time to show a token: else newcomers would oust each other. */
+/* Closes one unauthenticated connection to free a slot for peer. While there are few of them, each
+ * gets GRACE_MS to send its token; otherwise new clients would keep evicting each other. */
 static bool acceptor_evict_unauthenticated(const struct td_peer *peer)
 {
 	const struct td_acceptor *acceptor = &peer->server->acceptor;

@@ -41,7 +41,7 @@ bool td_connection_flush(struct td_connection *connection)
 	return size >= 0;
 }
 
-/* ---- leaving a hall, for good or for another ---- */
+/* ---- leaving an I/O loop, to close or to move ---- */
 
 static void connection_hold(struct td_connection *connection, size_t bytes)
 {
@@ -151,7 +151,7 @@ static void connection_cut_off(struct td_connection *connection, const char *why
 	td_connection_close(connection);
 }
 
-/* A hall may have more than its share while the others leave theirs unused. */
+/* A loop may exceed its share of the memory while the other loops leave theirs unused. */
 static bool io_loop_holds_too_much(const struct td_io_loop *loop)
 {
 	const struct td_rpc_server *server = loop->server;
@@ -245,7 +245,7 @@ static void io_loop_on_stall_timer(struct rt_thread *thread, struct rt_timer *ti
 	struct td_connection *first;
 	while ((first = TAILQ_FIRST(&loop->stalled)) != NULL &&
 		connection_is_overdue(first, now_ms)) {
-		/* It may be this thread that stood still. */
+		/* Polls once more, in case this thread stalled and not the client. */
 		connection_on_poll(&first->poll, 0, first->events);
 		if (connection_is_overdue(first, now_ms)) {
 			connection_cut_off(first, "the rest of the message did not come in time");
@@ -284,7 +284,8 @@ static uint8_t *connection_reserve(
 	return at;
 }
 
-/* Who has shown a good token leaves the crowd; one that queues there does after its turn. */
+/* Removes a trusted connection from the handshake queue. If it is waiting there, that happens after
+ * its turn. */
 static void connection_check_trusted(struct td_connection *connection)
 {
 	if (connection->peer.trusted && !connection->unauth.queued) {
@@ -425,7 +426,7 @@ void td_connection_receive(struct td_connection *connection)
 		(void)td_connection_flush(connection);
 		td_connection_close(connection);
 	} else if (requests > 0 && connection_may_move(connection)) {
-		/* What the lobby has answered does not wait for a worker. */
+		/* Responses from the accept loop need not wait for the shard thread. */
 		(void)td_connection_flush(connection);
 		connection_leave(connection, CONNECTION_MOVING, connection_on_left);
 	} else {
@@ -505,7 +506,7 @@ void td_connection_open(struct td_rpc_server *server, int fd, const struct td_li
 	connection_arrive(accept_loop->thread, &connection->arrival);
 }
 
-/* ---- all of a hall ---- */
+/* ---- all connections of an I/O loop ---- */
 
 void td_io_loop_init(
 	struct td_io_loop *loop, struct td_rpc_server *server, struct rt_thread *thread)

@@ -14,9 +14,11 @@
 #define ANSWERS_MAX        (32u << 20) /* of one message */
 #define DEADLINE_MS        30000u      /* of a call that names none */
 #define DEADLINE_MAX_MS    (10u * 60u * 1000u)
-#define LIMITED_PAUSE_MS   50u         /* of a connection that is over its token's limit */
-#define AUTH_PENDING_MAX   16u         /* messages of a connection that wait for the guard, */
-#define AUTH_PENDING_BYTES (32u << 20) /* and of all */
+#define LIMITED_PAUSE_MS   50u /* of a connection that is over its token's limit */
+/* The most messages of one connection that may wait for a token lookup. */
+#define AUTH_PENDING_MAX   16u
+/* The most bytes of such messages on all connections. */
+#define AUTH_PENDING_BYTES (32u << 20)
 
 static void dispatch_count(_Atomic uint64_t *counter, uint64_t by)
 {
@@ -96,8 +98,8 @@ static void dispatch_answer(struct td_message *message)
 	atomic_fetch_sub(&server->active, 1); /* Last: until then close waits. */
 }
 
-/* To the thread of its peer. While `posting` is counted the hall that was read stays, and so does the
- * listener. */
+/* Posts the message to the thread of its peer. Counting `posting` keeps the server, and the loop
+ * that was read, alive meanwhile. */
 static void dispatch_post(
 	struct td_message *message, void (*run)(struct rt_thread *, struct rt_post *))
 {
@@ -132,7 +134,7 @@ static void dispatch_call_done(struct ac_call *call)
 	dispatch_unref(call->owner, 1);
 }
 
-/* Adds the numbers of the listener to those of the node, and what is wrong in front. */
+/* Adds the RPC server's statistics, the views and the alerts to the node's status. */
 static void dispatch_add_stats(
 	struct td_rpc_server *server, const struct td_caller *caller, struct ac_call *call)
 {
@@ -399,8 +401,9 @@ void td_dispatch_message(
 	struct td_incoming request = {.peer = peer, .route = route, .body = body};
 	uint32_t count = 0;
 	dispatch_count(&peer->server->messages, 1);
-	/* What is taken apart passes the guard too, unless it has too many fields, of two bytes at
-	 * least. So the guard looks only at large messages, and finds the words for bad ones. */
+	/* A body that the batch parser accepts is valid unless it has too many fields, and each
+	 * field takes at least two bytes. So the full validation runs only for large messages, and
+	 * to describe what is wrong with malformed ones. */
 	bool plain = pr_batch_count(body, &count, &request.token) && count <= PR_CALLS_MAX &&
 		     body.size <= (size_t)2 * PR_FIELDS_MAX;
 	if (!plain && td_admission_reject_malformed(&request, count)) {

@@ -15,7 +15,7 @@
 #define SEND_WITHIN_MS 250u /* the last answers, at close */
 #define LINGER_MS      20u
 
-/* ---- steps in a hall ---- */
+/* ---- running a step on an I/O loop ---- */
 
 struct loop_step {
 	struct rt_post post;
@@ -35,7 +35,7 @@ static void rpc_server_run_step(struct rt_thread *thread, struct rt_post *post)
 	uv_sem_post(&step->done);
 }
 
-/* Runs a function on the hall's thread, after all that was posted there, and waits for it. */
+/* Runs a function on the loop's thread, after everything posted there before, and waits for it. */
 static void rpc_server_step(
 	struct td_io_loop *loop, void (*run)(struct td_io_loop *, void *), void *arg)
 {
@@ -166,8 +166,8 @@ static void rpc_server_evacuate(struct td_io_loop *loop, void *arg)
 	td_io_loop_evacuate(loop);
 }
 
-/* After its step a hall has seen `stopping`. So nothing moves out of the lobby after the first one,
- * and what has moved arrives before the step of its hall. */
+/* A loop has seen `stopping` once its step has run. So no connection leaves the accept loop after
+ * the first step, and one that has left arrives before the step of its new loop. */
 void td_rpc_server_stop(struct td_rpc_server *server)
 {
 	if (atomic_exchange(&server->stopping, true)) {

@@ -89,7 +89,8 @@ static ssize_t socket_io_write(const struct td_socket_io *sock, struct rt_bytes 
 ssize_t td_socket_io_flush(struct td_socket_io *sock)
 {
 	size_t unsent = td_socket_io_unsent(sock);
-	/* A handshake goes on by reads, for which strangers queue, unless it waits to write. */
+	/* A handshake advances on reads, which wait in the handshake queue, unless it is blocked on
+	 * a write. */
 	if (unsent == 0 || sock->offer != NULL ||
 		(td_socket_io_in_handshake(sock) && !sock->blocked)) {
 		return 0;

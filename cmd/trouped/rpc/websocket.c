@@ -56,7 +56,7 @@ struct td_ws {
 	_Atomic uint32_t unsent;    /* answers */
 	_Atomic uint64_t warned_ms; /* when a rejected page was last logged */
 
-	/* The lobby's. */
+	/* Only the accept loop uses the remaining fields. */
 	LIST_HEAD(, ws_client) clients[BUCKETS];
 	struct ws_exchange *all, *idle;
 	uint32_t receiving;

@@ -91,7 +91,7 @@ static void call_pool_retry_if_due(struct td_call_pool *pool)
 	}
 }
 
-/* With the lock. NULL: the desk closes. */
+/* Waits for the next call, with the lock held. Returns NULL if the pool is closing. */
 static struct ac_call *call_pool_next_call(struct td_call_pool *pool)
 {
 	call_pool_retry_if_due(pool);
@@ -205,7 +205,8 @@ void td_call_pool_stop(struct td_call_pool *pool)
 		pthread_join(pool->threads[i], NULL);
 	}
 	pool->thread_count = 0;
-	/* Projections still run, and tell the desk when they have moved. */
+	/* The lock is needed because projections still run, and notify the pool when they
+	 * advance. */
 	pthread_mutex_lock(&pool->lock);
 	list_move(&pool->waiting, &pool->ready);
 	while (pool->ready.first != NULL) {

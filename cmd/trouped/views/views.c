@@ -33,7 +33,7 @@ struct td_views {
 	struct td_views_options options;
 	struct td_call_pool *queries, *actions;
 	struct troupe_client *cluster; /* for the catalog; NULL: this process has a node */
-	/* Set by start, before the desks are told of it; the desks' threads only. */
+	/* Set by start before it wakes the pools. Only the pools' threads read it. */
 	_Atomic(struct ac_projections *) serving;
 
 	pthread_mutex_t lock;
@@ -111,7 +111,7 @@ static struct word views_word_of(struct rt_bytes bytes)
 	return word;
 }
 
-/* ---- the desk of orders ---- */
+/* ---- the pool for actions ---- */
 static void views_describe(struct td_views *views, struct ac_call *call, bool late)
 {
 	bool sure = !late && ac_catalog_fetch(views->options.registry, views->cluster);
@@ -146,7 +146,7 @@ static enum td_served views_serve_action(void *arg, struct ac_call *call, bool l
 	return TD_SERVED;
 }
 
-/* ---- the desk of questions ---- */
+/* ---- the pool for queries ---- */
 
 /* Until the deadline; at least a moment, because a question that waited gets its chance. */
 static uint32_t time_left_ms(const struct ac_call *call)

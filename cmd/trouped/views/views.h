@@ -34,6 +34,8 @@ struct td_views_options {
 	const char *elsewhere;
 };
 
+/* Starts the thread pools, but no projection yet. Returns RT_E_INVAL if options->elsewhere is
+ * malformed, or RT_E_NOMEM. */
 RT_NODISCARD rt_err td_views_new(
 	const struct td_views_options *options, struct td_views **out, struct rt_errinfo *info);
 /* Opens the projections, which read their events from feed_url. Calls that arrive earlier wait, up

@@ -54,8 +54,8 @@ static char *entities_scope(struct rt_arena *arena, struct ac_pattern type, stru
 	return scope;
 }
 
-/* All of the type whose events the caller may read. If there are none, all of it: the guard then
- * names the right that is missing. */
+/* Limits the search to the entities of the type whose events the caller may read. If there are
+ * none, it asks for the whole type, so that the authorization names the missing permission. */
 static void entities_add_scopes(
 	struct td_request *request, const char *type, Troupe__Find__Search *search)
 {

@@ -37,8 +37,8 @@ static void health_unavailable(struct td_request *request, const char *why)
 	troupe_http_fail(&request->http, 503, "%s", why);
 }
 
-/* The node has no data yet, or opens its store, which may take minutes: it has no workers to
- * ask. */
+/* Responds with 503 while the node has no data yet or is opening its store, which may take minutes.
+ * It has no shard threads to ask then. */
 static bool health_fail_not_open(struct td_request *request)
 {
 	struct sh_node *node = request->server->options.node;
@@ -94,7 +94,8 @@ void td_health_live(struct td_request *request)
 
 /* ---- ready ---- */
 
-/* A node whose process manager has stopped is not ready: its orders are missing. */
+/* A node whose process manager has stopped is not ready, because that manager's commands are not
+ * sent. */
 static bool health_fail_halted(struct td_request *request, const json_t *status)
 {
 	size_t i, j;
@@ -152,7 +153,8 @@ static bool health_fail_stalled(struct td_request *request)
 	return stalled;
 }
 
-/* As the workers said with the rest: to ask them here would wait for one that is stuck. */
+/* Reads the count from the shard threads' status: asking them again here would block on a stuck
+ * thread. */
 static bool health_fail_leaderless(struct td_request *request, const json_t *status)
 {
 	size_t i;
@@ -201,7 +203,8 @@ static void health_evaluate(struct td_request *request, bool writes, bool views)
 	json_decref(status);
 }
 
-/* Anybody may ask, so asking often must not keep the workers busy. */
+/* The probe needs no token, so frequent probes get a cached result and cannot keep the shard
+ * threads busy. */
 static bool health_respond_cached(struct td_request *request, const struct td_ready_cache *last)
 {
 	const struct td_http_server *server = request->server;
@@ -231,10 +234,11 @@ void td_health_ready(struct td_request *request)
 		health_evaluate(request, writes, views);
 		*cached = (struct td_ready_cache){server->now_ms, request->http.status == 200};
 	} else if (health_fail_not_open(request) || health_respond_cached(request, cached)) {
-		/* No worker is asked. */
+		/* The response is set without a status call. */
 	} else if (!td_auth_ready(server->options.auth)) {
 		health_unavailable(request, "the cluster's tokens are not known here");
-		return; /* which everybody is told, since nobody can show a right now */
+		/* Everybody gets this reason, because no token can be checked now. */
+		return;
 	} else if (silent_ms(server) > SILENT_MS) {
 		health_unavailable(request, "a worker does not answer");
 	} else {

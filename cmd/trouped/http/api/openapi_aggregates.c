@@ -227,7 +227,7 @@ static json_t *openapi_type_json_item(
 	return schema;
 }
 
-/* Fields nest no deeper than PR_DEPTH_MAX, since the declaration has passed the guard. */
+/* Fields nest no deeper than PR_DEPTH_MAX, because the declaration has been validated. */
 static json_t *openapi_type_json_schema(
 	struct typed *typed, const Troupe__Work__Type *said, const Troupe__Work__Field *field)
 {

@@ -53,7 +53,8 @@ void td_processes_action(struct td_request *request)
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const char *name = request->in.path[0];
 	const char *verb = strrchr(request->match.route->route->path, '/') + 1;
-	/* Without the right, which Continue needs as well, the guard is to refuse the command. */
+	/* Without the permission, which Continue needs too, the lookup is skipped and the
+	 * authorization rejects the command. */
 	bool looks =
 		strcmp(verb, "skip") == 0 && td_http_auth_may(request, TROUPE__KIND__KIND_COMMAND,
 						     AC_CONSUMERS_TYPE, name, "Continue");

@@ -127,7 +127,7 @@ void td_projections_consumers(struct td_request *request)
 	respond_list(request, consumer_of);
 }
 
-/* ---- orders ---- */
+/* ---- actions ---- */
 static void projections_action_one(struct td_request *request, const char *verb, int status)
 {
 	if (request->in.step == 0) {

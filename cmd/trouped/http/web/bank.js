@@ -1,4 +1,4 @@
-// Accounts, what is booked on them, and transfers, which are on their way for a moment.
+// The bank example: accounts, their bookings, and transfers in progress.
 import {ask, at, attempt, count, el, follow, showList, soon, time} from "/common.js";
 import {may} from "/session.js";
 

@@ -1,5 +1,6 @@
-// What all pages share: asking the node, making elements, following what happens. A page's own
-// script runs only when somebody is signed in who may see it, or nobody has to be.
+// Shared by all pages: requests to the node, building DOM elements, and following event streams. A
+// page's own script runs only if a user with the permission to see it is signed in, or if the node
+// requires no token.
 import {forget, may, recheck, serves, session, signIn} from "/session.js";
 
 // Events that this page knows of. Every answer has to include them, so what was just written or

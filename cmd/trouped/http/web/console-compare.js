@@ -1,4 +1,4 @@
-// One state as a table of its values, or two of them side by side.
+// Shows an entity's state as a table of values, or two states side by side.
 import {count, el} from "/common.js";
 import {button, isObject} from "/console-parts.js";
 

@@ -1,4 +1,5 @@
-// Cards for the consumers of a status, with the buttons that help those of workers.
+// The console's cards for the consumers in a status, with the actions for those that run in
+// workers.
 import {count, el, showList} from "/common.js";
 import {may} from "/session.js";
 import {badge, button, confirmed, facts, lasting, link, pathOf, plural, post, redraw} from "/console-parts.js";

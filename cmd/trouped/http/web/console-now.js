@@ -1,4 +1,4 @@
-// How things stand: this node, all nodes, the last hour, the shards.
+// The console's overview: the status of this node and of all nodes, the last hour, and the shards.
 import {count, el} from "/common.js";
 import {chart} from "/console-chart.js";
 import {inWorkers, isRunning} from "/console-consumers.js";

@@ -1,4 +1,5 @@
-// What the views of the console share: asking the node, URLs, figures, and asking before a deed.
+// Shared by the console's views: requests to the node, URLs, number formatting, and confirmation of
+// actions.
 import {Refusal, count, el} from "/common.js";
 import {may, recheck, serves} from "/session.js";
 

@@ -1,4 +1,5 @@
-// The process managers of workers and of this node, and leaving out an event that one has stopped at.
+// The console's view of the process managers of workers and of this node; it can skip the event at
+// which one has stopped.
 import {count, el, showList} from "/common.js";
 import {may, serves} from "/session.js";
 import {inWorkers, showConsumers} from "/console-consumers.js";

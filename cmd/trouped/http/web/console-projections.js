@@ -1,4 +1,5 @@
-// The projections of workers and of this node, and one of them with its orders and its parked events.
+// The console's list of the projections of workers and of this node, and the page of one projection
+// with its actions and parked events.
 import {count, el, showList} from "/common.js";
 import {may} from "/session.js";
 import {details, inWorkers, isRunning, lagOf, stoppedAt} from "/console-consumers.js";

@@ -1,4 +1,4 @@
-// The console: which view a URL stands for, and above each of them what needs attention.
+// The console's router: maps a URL to a view, and shows the active alerts above it.
 import {at, el, showList, time} from "/common.js";
 import {may, serves} from "/session.js";
 import {every, getPrintable, link, mayLook, node, plural} from "/console-parts.js";

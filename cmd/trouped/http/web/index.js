@@ -1,4 +1,4 @@
-// What this node is and how it stands, asked again every other second.
+// The start page: what this node is and its status, refreshed every two seconds.
 import {ask, at, count, el, mayRead, showWhatIsThere, time} from "/common.js";
 import {may, serves, session} from "/session.js";
 

@@ -1,4 +1,4 @@
-// Notes: each subject once. A second note with it is refused, and what was typed stays.
+// The notes example. Subjects are unique: a duplicate is refused, and the form keeps its input.
 import {ask, at, attempt, el, follow, showList, soon} from "/common.js";
 import {may} from "/session.js";
 

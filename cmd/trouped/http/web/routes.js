@@ -1,4 +1,4 @@
-// All routes, application by application, from what the node tells programs about them.
+// Lists all HTTP routes, grouped by application, from /openapi.json.
 import {ask, at, el, mayRead, showWhatIsThere} from "/common.js";
 import {may} from "/session.js";
 

@@ -1,4 +1,4 @@
-// Who is signed in, and what they may do. The token lies in a cookie that no script can read.
+// Signing in: who is signed in, and their permissions. The token is kept in an HttpOnly cookie.
 
 const PATH = "/.troupe/session";
 const ANYBODY = {name: null, required: false, routes: ["application", "v1", "operations", "pages", "examples"]};

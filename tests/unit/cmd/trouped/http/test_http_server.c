@@ -1,5 +1,5 @@
-/* The gateway with a node that answers what it is told: files that are sent, answers that come
- * late, a stop in the middle. */
+/* test_http_server.c - the HTTP server in front of a fake node: uploads, deferred responses, and a
+ * stop in the middle of a request. */
 #include <arpa/inet.h>
 #include <jansson.h>
 #include <pthread.h>
@@ -22,7 +22,8 @@ static struct td_http_server *server;
 static struct ac_registry *registry;
 
 /* ---- a route that takes files ---- */
-static char seen[512]; /* what it was given, by the gateway's thread and before the response */
+/* What the route was given; written by the server's thread before the response. */
+static char seen[512];
 
 static void describe(struct td_upload *upload)
 {

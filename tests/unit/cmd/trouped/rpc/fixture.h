@@ -1,4 +1,5 @@
-/* fixture.h - a listener with two workers in front of a node that echoes, and nng as its client. */
+/* fixture.h - an RPC server with two shard threads in front of a node that echoes, and nng as its
+ * client. */
 #ifndef TESTS_UNIT_CMD_TROUPED_RPC_FIXTURE_H
 #define TESTS_UNIT_CMD_TROUPED_RPC_FIXTURE_H
 
@@ -24,7 +25,8 @@ struct fixture {
 
 /* At the one URL of the options, or else at a free port. */
 struct fixture rpc_fixture_open(struct td_rpc_server_options options);
-void rpc_fixture_stop(struct fixture *fixture); /* the listener, and the workers are gone */
+/* Stops the server, and frees the shard threads. */
+void rpc_fixture_stop(struct fixture *fixture);
 void rpc_fixture_close(struct fixture *fixture);
 struct td_rpc_server_stats rpc_fixture_stats(const struct fixture *fixture);
 

@@ -425,7 +425,7 @@ static void admits_a_guest_once_there_is_a_place(void **state)
 static void silent_guests_do_not_keep_the_next_from_being_told(void **state)
 {
 	(void)state;
-	allow_files(256); /* nine guests */
+	allow_files(256); /* nine overflow connections */
 	struct fixture fixture =
 		rpc_fixture_open((struct td_rpc_server_options){.connections_max = 1});
 	int fds[30];
@@ -481,8 +481,8 @@ static void says_so_when_others_have_taken_all_descriptors(void **state)
 	rpc_fixture_close(&fixture);
 }
 
-/* bench/disconnects.py in small: every second client breaks off, at each byte of a message in turn, before
- * and after it has moved to a worker, with a goodbye and with a reset. */
+/* A small version of bench/disconnects.py: every second client disconnects, at each byte of a
+ * message in turn, before and after it has moved to a shard thread, gracefully and with a reset. */
 static void a_crowd_of_which_half_break_off_leaves_nothing_behind(void **state)
 {
 	(void)state;

@@ -35,7 +35,7 @@ static void expect_echoes(const char *url)
 	nng_close(socket);
 }
 
-/* host: what is dialled, with the port that was taken; NULL: what the listener says. */
+/* Connects to `host` with the port that was bound, or to the server's own URL if host is NULL. */
 static void expect_served(const char *url, const char *host)
 {
 	char other[80];

@@ -1,4 +1,4 @@
-/* The listener with TLS: called by nng, whose TLS is mbedTLS, and by hand. */
+/* test_socket_io.c - the RPC server with TLS, called by nng (whose TLS is mbedTLS) and by hand. */
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
 #include <nng/nng.h>
@@ -175,8 +175,8 @@ static void plain_clients_are_served_where_that_is_allowed(void **state)
 	}
 }
 
-/* The first is answered in the lobby, and the end of the last is in no socket any more when the
- * connection comes to a worker. */
+/* The first message is served in the accept loop, and the end of the last has already left the
+ * socket when the connection reaches a shard thread. */
 static void input_that_tls_has_taken_moves_along(void **state)
 {
 	(void)state;
