@@ -1,4 +1,7 @@
-/* The built-in account alone as a module: for `troupe work`, or `trouped --examples no`. */
+/*
+ * account_module.c - packages the built-in account as a module, for `troupe work` or `trouped
+ * --examples no`.
+ */
 #include "actors/apps/account/account.h"
 
 static const struct troupe_aggregate *const aggregates[] = {&account_aggregate, NULL};

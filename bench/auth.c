@@ -1,14 +1,14 @@
 /*
- * auth.c - what it costs to check a token: identify, admit, and the answer's way back.
+ * auth.c - measures the cost of checking a token: authentication, authorization and the response.
  *
- * usage: guard [SECONDS]    of each figure; 0.2
+ * usage: auth [SECONDS]    how long each figure is measured (default: 0.2)
  *
- * The guard is the real one, over a cluster that answers with a table of 1,000 tokens. Each figure is
- * nanoseconds of the thread's CPU a command, with nothing taken off. One JSON line:
- *   batched   64 commands a message, with a token that has three rights
- *   value     one command a message
- *   limited   the same with a limit on its rate and on its calls under way
- *   changing  each message has another token than the one before, as from a proxy
+ * The node's real access control runs against a stub cluster with 1,000 tokens. Each figure is the
+ * thread's CPU time for one command, in nanoseconds, with nothing subtracted. One JSON line has:
+ *   batched   64 commands in each message, with a token that has three permissions
+ *   value     one command in each message
+ *   limited   like `value`, with a rate limit and a limit on calls in flight
+ *   changing  each message has a different token than the previous one, as from a proxy
  */
 #include "cmd/trouped/auth/auth.h"
 

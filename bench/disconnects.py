@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A crowd at the door: foreign clients, of which half break off in the middle of messages.
+"""Many plain TCP clients, half of which disconnect in the middle of messages.
 
     bench/disconnects.py [--clients 10000] [--seconds 600] [--rate 1000] [--breaks 1000]
 

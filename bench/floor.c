@@ -1,12 +1,11 @@
 /*
- * floor.c - what the machine itself takes: a synced append, and a round trip through libnng.
+ * floor.c - measures the machine's own latency: a synced append, and a round trip through libnng.
  *
  * usage: floor sync DIR SECONDS    256-byte appends to a growing file, fdatasync after each
- *        floor echo SECONDS        one caller, REQ to REP over TCP loopback, each in its own
- * process
+ *        floor echo SECONDS        REQ to REP over TCP loopback, between two processes
  *
- * The two medians together are the least that a durable command of one caller can take. One JSON
- * line each.
+ * The sum of the two medians is the lower bound for a single caller's durable command. Each mode
+ * prints one JSON line.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,6 @@
-/* raft.h - what the parts of bench/raft share: made-up records, whole groups in memory, output. */
+/*
+ * raft.h - shared by the files of bench/raft: synthetic records, Raft groups in memory, and output.
+ */
 #ifndef BENCH_RAFT_H
 #define BENCH_RAFT_H
 

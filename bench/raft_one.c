@@ -1,10 +1,12 @@
 /*
- * raft_one.c - one voter on a real store against the same records written straight.
+ * raft_one.c - compares a Raft group of one voter, on a real store, with writing the same records
+ * directly.
  *
- * One worker, one round under way, in spells that alternate: written straight into shard 0; through
- * a replica with one voter into shard 1. A record is made once and copied into the round by both.
- * A pair of neighbouring spells gives one ratio and one difference; what is printed are medians
- * over the pairs. The time of a round ends when its owner knows: done, or port->committed.
+ * One thread keeps one write round in flight, and alternates between two phases: writing directly
+ * into shard 0, and writing through a replica with one voter into shard 1. A record is built once,
+ * and both phases copy it into the round. Each pair of adjacent phases gives one ratio and one
+ * difference, and the medians over all pairs are printed. A round's time ends when its owner is
+ * told: by `done`, or by port->committed.
  */
 #include <errno.h>
 #include <semaphore.h>

@@ -1,4 +1,7 @@
-/* raft_step.c - what a record and a message cost in memory: core alone, codec alone, all of it. */
+/*
+ * raft_step.c - measures the CPU time of a record and of a message without I/O: in the Raft core,
+ * in the codec, and in both with the replica around them.
+ */
 #include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,12 +1,11 @@
 /*
- * rpc.c - durable commands a second against a running node: callers that each wait for an answer,
- * then ask again.
+ * rpc.c - measures durable commands a second against a running node, with closed-loop callers.
  *
- * Deposits of 128 bytes to accounts opened by this run; every answer is counted per account and the
- * sequence numbers must come out gapless, so no figure stands on lost or doubled commands. The last
- * JSON line says commands/s, latency, CPU of server and client per command. Lines before it say
- * when the measured time begins and ends, for who watches the nodes meanwhile, and what was
- * answered in each stretch of it.
+ * Callers deposit 128 bytes into accounts that this run has opened. Responses are counted for each
+ * account, and its sequence numbers must have no gap, so lost or duplicated commands fail the run.
+ * The last JSON line has commands a second, latency, and the CPU time of server and client for each
+ * command. Earlier lines mark the start and end of the measurement, for programs that watch the
+ * nodes meanwhile, and count the responses of each interval.
  */
 #include "bench/rpc.h"
 

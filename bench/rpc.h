@@ -1,9 +1,9 @@
 /*
- * rpc.h - callers that deposit money over the wire, and two ways to send what they say.
+ * rpc.h - shared by the files of bench/rpc: callers that deposit money, and their two transports.
  *
- * Threads: a caller has one call under way, so one thread at a time touches it; what they count
- *          together is locked or atomic.
- * Memory:  all of it lives until the program ends.
+ * Threads: a caller has one call in flight, so only one thread at a time touches it. Shared
+ *          counters are locked or atomic.
+ * Memory:  nothing is freed before the program ends.
  */
 #ifndef BENCH_RPC_H
 #define BENCH_RPC_H

@@ -1,3 +1,6 @@
+/*
+ * rpc_transport.c - the two transports of bench/rpc: the C client library, and plain nng contexts.
+ */
 #include <nng/nng.h>
 #include <nng/protocol/reqrep0/req.h>
 #include <stdlib.h>

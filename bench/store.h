@@ -1,4 +1,4 @@
-/* store.h - what the parts of bench/store share: its options, its made-up records, its output. */
+/* store.h - shared by the files of bench/store: options, synthetic records and output. */
 #ifndef BENCH_STORE_H
 #define BENCH_STORE_H
 

@@ -1,4 +1,4 @@
-/* store_read.c - entities and feeds read back, from a cold and from a warm machine. */
+/* store_read.c - measures reading entities and feeds back, with cold and with warm caches. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>

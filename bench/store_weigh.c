@@ -1,5 +1,9 @@
-/* store_weigh.c - what records are worth by themselves: the newest of one shard, in the order of its
- * log, with zstd at level 3 in blocks of 128 KiB. The library is the one RocksDB stands on. */
+/*
+ * store_weigh.c - measures how well records compress on their own, as the baseline for disk usage.
+ *
+ * The newest records of one shard are compressed in log order, in blocks of 128 KiB, at level 3 of
+ * the zstd library that RocksDB uses.
+ */
 #include <dlfcn.h>
 
 #include "bench/store.h"

@@ -1,4 +1,7 @@
-/* store_write.c - raw appends, then the same groups through writer and indexer. */
+/*
+ * store_write.c - measures raw appends, and then the same groups through the writer and the
+ * indexer.
+ */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

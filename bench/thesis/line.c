@@ -1,3 +1,4 @@
+/* line.c - the HTTP client of the thesis benchmark's load generator, and its statistics. */
 #include "bench/thesis/line.h"
 
 #include <arpa/inet.h>

@@ -1,3 +1,4 @@
+/* arena.c - a bump allocator over a list of blocks from malloc. */
 #include "runtime/base/arena.h"
 
 #include <stdbool.h>
@@ -12,7 +13,7 @@
 
 struct rt_arena_block {
 	struct rt_arena_block *older;
-	size_t size; /* behind this header */
+	size_t size; /* usable bytes after this header */
 };
 
 _Static_assert(sizeof(struct rt_arena_block) % ALIGN == 0, "pieces start aligned");
@@ -68,8 +69,8 @@ void rt_arena_reset(struct rt_arena *arena)
 	}
 }
 
-/* A piece bigger than a block gets one of its own, placed behind the current block so that the
- * rest of that one stays in use. */
+/* Allocates from a new block. A large allocation gets a block of its own, which is linked after the
+ * current block so that the rest of the current block stays in use. */
 static void *alloc_block(struct rt_arena *arena, size_t size)
 {
 	bool own = size > arena->block_bytes / 4 && arena->block != NULL;

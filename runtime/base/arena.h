@@ -1,10 +1,11 @@
 /*
- * arena.h - bump allocator: many small pieces, all given back at once.
+ * arena.h - a bump allocator for many small allocations that are all freed at once.
  *
- * Threads: one owner at a time.
- * Memory:  pieces stay where they are until reset or done; 16-byte aligned, not zeroed.
- * Limits:  limit_bytes over all pieces since the last reset; over it alloc returns NULL, so a
- *          hostile message cannot make the decoder take more.
+ * Threads: one thread uses an arena at a time.
+ * Memory:  an allocation stays valid until rt_arena_reset or rt_arena_done. It is aligned to 16
+ *          bytes and not zeroed.
+ * Limits:  limit_bytes bounds the sum of all allocations since the last reset. Beyond it
+ *          rt_arena_alloc returns NULL, so a hostile message cannot make a decoder use more.
  */
 #ifndef RUNTIME_BASE_ARENA_H
 #define RUNTIME_BASE_ARENA_H
@@ -16,24 +17,29 @@
 struct rt_arena_block;
 
 struct rt_arena {
-	struct rt_arena_block *block; /* newest first */
+	struct rt_arena_block *block; /* the list of blocks, starting with the current one */
 	char *at, *end;
 	size_t used_bytes, limit_bytes;
 	size_t block_bytes;
 };
 
-/* Allocates nothing yet. block_bytes 0: 16 KiB; limit_bytes 0: no limit. */
+/* Initializes an arena without allocating. A block_bytes of 0 selects blocks of 16 KiB, and a
+ * limit_bytes of 0 means no limit. */
 void rt_arena_init(struct rt_arena *arena, size_t block_bytes, size_t limit_bytes);
 void rt_arena_done(struct rt_arena *arena);
-/* Gives everything back but one ordinary block, which the next round starts in. */
+/* Frees all allocations, but keeps one block of the normal size for later allocations. */
 void rt_arena_reset(struct rt_arena *arena);
-/* NULL: over the limit or out of memory. A size of 0 gives a pointer that may not be read. */
+/* Allocates `size` bytes. Returns NULL if that would exceed the limit or memory runs out. The
+ * pointer that is returned for a size of 0 must not be read. */
 RT_NODISCARD void *rt_arena_alloc(struct rt_arena *arena, size_t size);
-/* A copy with a zero byte behind it that size does not count. */
+/* Copies `size` bytes into the arena and appends a NUL byte, which `size` does not include. Returns
+ * NULL like rt_arena_alloc. */
 RT_NODISCARD void *rt_arena_copy(struct rt_arena *arena, const void *data, size_t size);
 
-/* In the shape of ProtobufCAllocator: {rt_arena_alloc_for, rt_arena_free_for, &arena}. */
+/* These two adapt an arena to ProtobufCAllocator: {rt_arena_alloc_for, rt_arena_free_for,
+ * &arena}. */
 void *rt_arena_alloc_for(void *arena, size_t size);
-void rt_arena_free_for(void *arena, void *piece); /* does nothing */
+/* Does nothing, since an arena frees all of its allocations together. */
+void rt_arena_free_for(void *arena, void *piece);
 
 #endif

@@ -1,3 +1,4 @@
+/* array.c - reallocates the arrays of array.h. */
 #include "runtime/base/array.h"
 
 #include <stdlib.h>

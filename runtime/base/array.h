@@ -1,13 +1,13 @@
 /*
- * array.h - arrays that grow.
+ * array.h - macros that grow a dynamic array, which is a pointer, a count and a capacity.
  *
  *     struct part *parts; uint32_t part_count, part_cap;     (or both size_t; all zero at first)
  *
  *     RT_ARRAY_GROW(list->parts, list->part_cap, list->part_count + 1);
  *     list->parts[list->part_count++] = part;
  *
- * Memory: the capacity at least doubles; free() releases the array. Which of the two to take says
- *         assert.h: GROW for small arrays, RESERVE where the size comes from outside.
+ * Memory: each growth at least doubles the capacity, and free() releases the array. Use GROW for
+ *         small arrays, and RESERVE where outside input decides the size (see assert.h).
  */
 #ifndef RUNTIME_BASE_ARRAY_H
 #define RUNTIME_BASE_ARRAY_H
@@ -18,14 +18,15 @@
 
 #include "runtime/base/assert.h"
 
-/* True: there is room for `wanted` items. False: there is no memory, and nothing has changed. */
+/* Grows the array, if necessary, to a capacity of at least `wanted` items. Returns false, and
+ * changes nothing, if memory runs out. */
 #define RT_ARRAY_RESERVE(items, cap, wanted) \
 	((wanted) <= (cap) || array_reserve(cap)(&(items), sizeof(*(items)), &(cap), (wanted)))
 
-/* The same; without memory the process stops. */
+/* Grows the array like RT_ARRAY_RESERVE, but aborts the process if memory runs out. */
 #define RT_ARRAY_GROW(items, cap, wanted) RT_ASSERT(RT_ARRAY_RESERVE(items, cap, wanted))
 
-/* For the macros. `items` points to the array's pointer. */
+/* The implementation of the macros above. `items` is the address of the array's pointer. */
 #define array_reserve(cap) \
 	_Generic((cap), uint32_t : rt_array_reserve_u32, size_t : rt_array_reserve_size)
 RT_NODISCARD bool rt_array_reserve_u32(void *items, size_t item_size, uint32_t *cap, size_t wanted);

@@ -1,3 +1,4 @@
+/* assert.c - prints a failed assertion and aborts. */
 #include "runtime/base/assert.h"
 
 #include <stdio.h>

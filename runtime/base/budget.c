@@ -1,3 +1,7 @@
+/*
+ * budget.c - the table of memory budgets: for each its fraction of the limit, minimum and usual
+ * size.
+ */
 #include "runtime/base/budget.h"
 
 #include <pthread.h>
@@ -5,9 +9,11 @@
 #include "runtime/base/memory.h"
 
 #define MIB       (UINT64_C(1) << 20)
-#define PARTS     512u /* of the limit: each is a MiB on the smallest machine that is promised */
-#define PARTS_ALL 480u /* the rest is for read models, and for the kernel's copies of files */
-#define PARTS_MAX 120u /* of connections, on a large machine */
+/* The limit is divided into this many parts, of 1 MiB each on the smallest supported machine. */
+#define PARTS     512u
+/* The parts that budgets may use. The rest is for read models and the kernel's page cache. */
+#define PARTS_ALL 480u
+#define PARTS_MAX 120u /* the most parts that connections get on a large machine */
 
 static const struct {
 	uint32_t parts, least_mib, usual_mib;

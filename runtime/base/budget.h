@@ -1,9 +1,10 @@
 /*
- * budget.h - how the memory of a node is divided: every buffer that grows with load has a line here.
+ * budget.h - divides a node's memory among all buffers that grow with load.
  *
- * A budget has its usual size where memory is ample, and else a fixed part of the limit (memory.h).
- * The parts add up to less than the whole from 384 MiB on; connections get what is left. Who owns a
- * buffer keeps it to its budget: by dropping the coldest, by waiting, or by answering BUSY.
+ * If memory is ample, each budget has its usual size; otherwise it is a fixed fraction of the
+ * process's memory limit (memory.h). With a limit of 384 MiB or more the budgets add up to less
+ * than the limit, and connections get what is left. The owner of a buffer enforces its budget, by
+ * evicting the coldest entries, by waiting, or by responding with BUSY.
  *
  * Threads: any.
  */
@@ -13,35 +14,41 @@
 #include <stdint.h>
 
 enum rt_budget {
-	RT_BUDGET_PROGRAM, /* code, stacks, small buffers, what the allocator keeps */
+	RT_BUDGET_PROGRAM, /* code, stacks, small buffers and the allocator's overhead */
 	RT_BUDGET_ENTITIES,
-	RT_BUDGET_BLOCKS,    /* the store's cache */
-	RT_BUDGET_MEMTABLES, /* of all families */
-	RT_BUDGET_UNINDEXED, /* records that wait for the indexer, and their places in the journal */
-	RT_BUDGET_SNAPSHOTS, /* that wait to be written */
-	RT_BUDGET_IDS,       /* filters of command ids; at most 2 MiB a shard are of use */
-	RT_BUDGET_REPLICAS,  /* records for followers; at most 1 MiB a shard is of use */
-	RT_BUDGET_PEERS,     /* frames that wait for two other nodes */
-	RT_BUDGET_TAILS,     /* newest records, for feeds */
-	RT_BUDGET_PAGES,     /* of feeds, that no request has taken over */
-	RT_BUDGET_VIEWS,     /* all of SQLite */
-	RT_BUDGET_BATCHES,   /* events that projections have not written yet */
-	RT_BUDGET_CALLS,     /* under way, at RT_BUDGET_CALL_BYTES each */
-	RT_BUDGET_MESSAGES,  /* their bytes: half for clients, half beyond that for workers */
-	RT_BUDGET_HELD,      /* unfinished messages and unread answers */
-	RT_BUDGET_HTTP,      /* half for bodies, half for unread responses */
+	RT_BUDGET_BLOCKS,    /* RocksDB's block cache */
+	RT_BUDGET_MEMTABLES, /* RocksDB's memtables, of all column families together */
+	/* Records that wait for the indexer, and the table of their locations in the journal. */
+	RT_BUDGET_UNINDEXED,
+	RT_BUDGET_SNAPSHOTS, /* snapshots that wait to be written */
+	/* Filters that detect repeated command ids. A shard can use at most 2 MiB. */
+	RT_BUDGET_IDS,
+	/* Records that are cached for sending to followers. A shard can use at most 1 MiB. */
+	RT_BUDGET_REPLICAS,
+	RT_BUDGET_PEERS,   /* frames that wait to be sent, for two peer nodes */
+	RT_BUDGET_TAILS,   /* the newest records, which are cached for feeds */
+	RT_BUDGET_PAGES,   /* pages of feeds that no request has taken over */
+	RT_BUDGET_VIEWS,   /* all memory that SQLite uses for views */
+	RT_BUDGET_BATCHES, /* events that projections have not written yet */
+	RT_BUDGET_CALLS,   /* calls in flight, counted as RT_BUDGET_CALL_BYTES each */
+	/* The payloads of calls in flight. Clients may use half; the other half is kept for
+	 * workers. */
+	RT_BUDGET_MESSAGES,
+	RT_BUDGET_HELD, /* partly received messages, and unread responses */
+	RT_BUDGET_HTTP, /* half for request bodies, half for unread responses */
 	RT_BUDGET_CONNECTIONS,
 	RT_BUDGETS
 };
 
 #define RT_BUDGET_CALL_BYTES       512u
-/* Of an idle connection, with the kernel's part. */
+/* The memory that is counted for an idle connection, including the kernel's share. */
 #define RT_BUDGET_CONNECTION_BYTES (5u * 1024u)
 #define RT_BUDGET_TLS_BYTES        (20u * 1024u)
 
-/* Bytes, where the process may have so many. */
+/* Returns the size of a budget in bytes, for a process that may use `limit` bytes. */
 uint64_t rt_budget_under(enum rt_budget budget, uint64_t limit);
-/* The same under this process's limit. Cheap. */
+/* Returns the size of a budget in bytes under this process's memory limit. The sizes are computed
+ * once, so the call is cheap. */
 uint64_t rt_budget(enum rt_budget budget);
 
 #endif

@@ -1,3 +1,4 @@
+/* build_id.c - reads the build ids of the loaded ELF objects with dl_iterate_phdr. */
 #include "runtime/base/build_id.h"
 
 #include <errno.h>
@@ -15,7 +16,7 @@ static struct loaded {
 } * loaded;
 static uint32_t loaded_count, loaded_cap;
 
-/* 0: these notes have no build id. */
+/* Returns a hash of the GNU build id in these ELF notes, or 0 if they have none. */
 static uint64_t build_of_notes(const uint8_t *notes, size_t size, size_t align)
 {
 	ElfW(Nhdr) note;

@@ -1,18 +1,22 @@
 /*
- * build_id.h - which build the program and each of its shared objects is.
+ * build_id.h - identifies the build of the running program and of each shared object that it has
+ * loaded.
  *
- * Threads: rt_build_ids_load once, when all are loaded; the rest afterwards, also in a signal handler.
+ * Threads: call rt_build_ids_load once, after all shared objects are loaded. After that the other
+ *          functions may be called from any thread, and from a signal handler.
  */
 #ifndef RUNTIME_BASE_BUILD_ID_H
 #define RUNTIME_BASE_BUILD_ID_H
 
 #include <stdint.h>
 
+/* Records the address range, build id and file name of every loaded object. */
 void rt_build_ids_load(void);
-/* Of the file that is mapped at this address: a hash of its build id, or without one of all its
- * bytes. 0: no file is. */
+/* Returns the build id of the file that is mapped at `address`: a hash of its GNU build id, or of
+ * the whole file if it has no such id. Returns 0 if no file is mapped there. */
 uint64_t rt_build_id_at(const void *address);
-/* The name of its file, without the folder. NULL: that build is not loaded. */
+/* Returns the name, without the directory, of the file with this build id, or NULL if no such file
+ * is loaded. */
 const char *rt_build_id_file_name(uint64_t build);
 
 #endif

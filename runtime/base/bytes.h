@@ -1,8 +1,8 @@
 /*
- * bytes.h - a run of bytes, and numbers in it.
+ * bytes.h - a slice of bytes (pointer and size), and little-endian integers.
  *
- * Memory: borrowed, unless a comment says that it is owned. Whoever hands one out says until when
- *         it may be read.
+ * Memory: a struct rt_bytes borrows its data, unless a comment says that it owns the data. A
+ *         function that returns one documents how long the data stays valid.
  */
 #ifndef RUNTIME_BASE_BYTES_H
 #define RUNTIME_BASE_BYTES_H
@@ -33,13 +33,13 @@ static inline bool rt_bytes_equal(struct rt_bytes a, struct rt_bytes b)
 	return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
-/* For bytes that the caller owns, from malloc. */
+/* Frees the data of a slice that the caller owns and that came from malloc. */
 static inline void rt_bytes_free(struct rt_bytes owned)
 {
 	free((void *)(uintptr_t)owned.data);
 }
 
-/* Writes the low `size` bytes of a number, the lowest first. Returns the place behind them. */
+/* Writes the low `size` bytes of `value` in little-endian order. Returns the address after them. */
 static inline uint8_t *rt_put_le(uint8_t *at, uint64_t value, unsigned size)
 {
 	for (unsigned i = 0; i < size; i++) {
@@ -48,7 +48,7 @@ static inline uint8_t *rt_put_le(uint8_t *at, uint64_t value, unsigned size)
 	return at;
 }
 
-/* Reads what rt_put_le wrote. */
+/* Reads a little-endian integer of `size` bytes. */
 static inline uint64_t rt_get_le(const uint8_t *at, unsigned size)
 {
 	uint64_t value = 0;

@@ -1,3 +1,4 @@
+/* cgroup.c - finds the process's cgroups and walks up through their ancestors. */
 #include "runtime/base/cgroup.h"
 
 #include <limits.h>
@@ -39,7 +40,7 @@ static uint64_t cgroup_min_of_ancestors(
 	return least;
 }
 
-/* "4:cpu,cpuacct:/a" */
+/* Returns true if a line such as "4:cpu,cpuacct:/a" lists the controller. */
 static bool has_controller(const char *line, const char *controller)
 {
 	size_t size = strlen(controller);

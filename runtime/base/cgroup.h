@@ -1,8 +1,8 @@
 /*
- * cgroup.h - what the control groups of a process allow it (containers, limits of systemd).
+ * cgroup.h - reads the resource limits of the process's cgroups (set by containers or systemd).
  *
- * A group is limited by those above it too. Within a container the path may be the one outside of
- * it; then the container's own group is the topmost that can be seen.
+ * The limits of a cgroup's ancestors apply too. Inside a container, /proc/self/cgroup may show the
+ * host's path; the container's own cgroup is then the topmost one that is visible.
  *
  * Threads: any.
  */
@@ -11,15 +11,17 @@
 
 #include <stdint.h>
 
-/* What one group allows; version 2: one tree for all controllers. UINT64_MAX: all. */
+/* Returns the limit of the one cgroup in `dir`, or UINT64_MAX if it has none. `version` is the
+ * cgroup version, 1 or 2; version 2 has one tree for all controllers. */
 typedef uint64_t rt_cgroup_limit(const char *dir, int version);
 
-/* The least limit of the groups that a file like /proc/self/cgroup names, below a folder like
- * /sys/fs/cgroup; controller: "memory", "cpu". UINT64_MAX: none. */
+/* Returns the smallest limit of the process's cgroups and their ancestors, or UINT64_MAX if none
+ * has a limit. `groups` is a file like /proc/self/cgroup, `mount` a directory like /sys/fs/cgroup,
+ * and `controller` is "memory" or "cpu". */
 uint64_t rt_cgroup_min_limit(
 	const char *groups, const char *mount, const char *controller, rt_cgroup_limit *limit);
 
-/* The first line of folder/file; "": there is none. */
+/* Reads the first line of dir/file into `out`, which becomes "" if the file cannot be read. */
 void rt_cgroup_read(const char *dir, const char *file, char out[64]);
 
 #endif

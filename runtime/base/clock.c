@@ -1,3 +1,4 @@
+/* clock.c - reads the monotonic clock. */
 #include "runtime/base/clock.h"
 
 #include <time.h>
@@ -6,7 +7,7 @@ uint64_t rt_clock_now_ns(void)
 {
 #ifdef CLOCK_BOOTTIME
 	struct timespec now;
-	/* CLOCK_MONOTONIC stands still in a suspended machine, and with it every lease. */
+	/* CLOCK_MONOTONIC stops while the machine is suspended, which would extend every lease. */
 	if (clock_gettime(CLOCK_BOOTTIME, &now) == 0) {
 		return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
 	}

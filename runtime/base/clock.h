@@ -1,5 +1,7 @@
 /*
- * clock.h - the two clocks. Code that is simulated gets its time handed in and never calls these.
+ * clock.h - the monotonic clock and the wall clock.
+ *
+ * Code that runs in a simulator is handed the time by its caller, and never calls these functions.
  */
 #ifndef RUNTIME_BASE_CLOCK_H
 #define RUNTIME_BASE_CLOCK_H
@@ -9,8 +11,9 @@
 
 #define RT_NS_PER_MS UINT64_C(1000000)
 
-/* Monotonic, for durations and deadlines. Its zero means nothing. It goes on while the machine
- * sleeps: to others a node that slept was as silent as one that stood still. */
+/* Returns monotonic nanoseconds since an arbitrary origin, for durations and deadlines. The clock
+ * keeps running while the machine is suspended, because other nodes cannot tell a suspended node
+ * from a stalled one. */
 uint64_t rt_clock_now_ns(void);
 
 static inline uint64_t rt_clock_now_ms(void)
@@ -18,7 +21,8 @@ static inline uint64_t rt_clock_now_ms(void)
 	return rt_clock_now_ns() / RT_NS_PER_MS;
 }
 
-/* Milliseconds since 1970 UTC; can jump. For people and records, never for deadlines. */
+/* Returns milliseconds since 1970 UTC. This clock can jump, so use it for display and for
+ * timestamps in records, never for deadlines. */
 static inline uint64_t rt_clock_wall_ms(void)
 {
 	uv_timeval64_t now = {0};

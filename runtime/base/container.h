@@ -1,4 +1,4 @@
-/* container.h - from an embedded member back to the struct that holds it. */
+/* container.h - finds a struct from a pointer to one of its members (container_of). */
 #ifndef RUNTIME_BASE_CONTAINER_H
 #define RUNTIME_BASE_CONTAINER_H
 

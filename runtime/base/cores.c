@@ -1,3 +1,4 @@
+/* cores.c - reads the CPU quota of cgroups, versions 1 and 2. */
 #include "runtime/base/cores.h"
 
 #include <stdio.h>
@@ -6,7 +7,8 @@
 
 #include "runtime/base/cgroup.h"
 
-/* Microseconds of processor time in each period: "50000 100000", or "max 100000". */
+/* Returns the quota of one cgroup in cores. The kernel gives microseconds of CPU time and the
+ * length of the period: "50000 100000", or "max 100000" without a quota. */
 static uint64_t cores_limit_of(const char *dir, int version)
 {
 	char quota[64], period[64] = "";

@@ -1,8 +1,8 @@
 /*
- * cores.h - how many threads of this process can run at a time.
+ * cores.h - counts the CPU cores that this process can use at a time.
  *
- * The least of the cores that it may run on and of the time that its control groups allow it,
- * rounded up: with half a core (--cpus 0.5) one.
+ * The count is the smaller of the cores that the process may run on and of the CPU quota of its
+ * cgroups, rounded up: `--cpus 0.5` gives 1.
  *
  * Threads: any.
  */
@@ -11,8 +11,10 @@
 
 #include <stdint.h>
 
-uint32_t rt_cores(void); /* at least 1 */
-/* What the groups allow; see rt_cgroup_min_limit. UINT64_MAX: all. */
+/* Returns the number of usable cores, which is at least 1. */
+uint32_t rt_cores(void);
+/* Returns the CPU quota of the cgroups in cores, rounded up, or UINT64_MAX if there is no quota.
+ * See rt_cgroup_min_limit for the parameters. */
 uint64_t rt_cores_of_cgroups(const char *groups, const char *mount);
 
 #endif

@@ -1,3 +1,4 @@
+/* crash.c - the handlers of fatal signals and of exit() that write the crash line. */
 #include "runtime/base/crash.h"
 
 #include <signal.h>
@@ -67,8 +68,9 @@ void rt_crash_add_context(struct rt_crash_text *text, struct rt_crash_context co
 	}
 }
 
-/* The log formats and writes here, which a handler may do only because nothing comes after it. If
- * it hangs, for a lock that the dying thread holds, the alarm ends the process. */
+/* Logs the crash and ends the process. rt_log is not async-signal-safe, which is acceptable only
+ * because nothing runs afterwards. If rt_log hangs on a lock that the dying thread holds, the alarm
+ * ends the process. */
 static void crash_end(struct rt_crash_text *text, struct rt_crash_context context, int number)
 {
 	static atomic_flag ending = ATOMIC_FLAG_INIT;
@@ -100,7 +102,8 @@ static void on_fault(int number, siginfo_t *info, void *context)
 	crash_end(&text, sent ? nothing : rt_crash_context, number);
 }
 
-/* Not with the status that was asked for: a supervisor would take 0 for a good end. */
+/* Turns an exit() in application code into SIGABRT, because a supervisor would take an exit status
+ * of 0 for a clean shutdown. */
 static void crash_on_exit(void *arg)
 {
 	(void)arg;

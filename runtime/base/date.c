@@ -1,3 +1,4 @@
+/* date.c - arithmetic on Gregorian dates. */
 #include "runtime/base/date.h"
 
 /* H. Hinnant, "chrono-compatible low-level date algorithms": years begin in March, so that the leap

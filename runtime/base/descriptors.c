@@ -1,3 +1,4 @@
+/* descriptors.c - computes the store's reserve of file descriptors from RLIMIT_NOFILE. */
 #include "runtime/base/descriptors.h"
 
 #include <errno.h>

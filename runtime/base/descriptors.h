@@ -1,8 +1,8 @@
 /*
- * descriptors.h - the file descriptors that are reserved for the store.
+ * descriptors.h - reserves file descriptors for the store.
  *
- * The kernel hands out the lowest free descriptor. So the highest ones stay free for the store as
- * long as every other part closes a socket whose number is at or above the ceiling.
+ * The kernel hands out the lowest free descriptor. The highest descriptors therefore stay free for
+ * the store, as long as all other code closes any socket whose number is at or above the ceiling.
  *
  * Threads: any.
  */
@@ -13,11 +13,13 @@
 
 /* Returns how many descriptors the process may have (ulimit -n). */
 int rt_descriptors_limit(void);
-/* Returns the limit less the reserve: an eighth, from 128 to 4,096, but at most half. */
+/* Returns the first descriptor number that is reserved for the store. The reserve is an eighth of
+ * the limit, between 128 and 4,096, but never more than half of the limit. */
 int rt_descriptors_ceiling(void);
 /* Returns true if the lowest free descriptor is at least `count` below the ceiling. */
 bool rt_descriptors_available(int count);
-/* Like socket(2), with close-on-exec, but fails with EMFILE rather than use the reserve. */
+/* Creates a socket like socket(2), with close-on-exec. Fails with EMFILE instead of using a
+ * descriptor that is reserved for the store. */
 int rt_descriptors_socket(int family, int type, int protocol);
 
 #endif

@@ -1,3 +1,4 @@
+/* duration.c - the parser and formatter of durations, and the table of units. */
 #include "runtime/base/duration.h"
 
 #include <ctype.h>

@@ -1,3 +1,4 @@
+/* err.c - the names of error codes, and the formatting of error messages. */
 #include "runtime/base/err.h"
 
 #include <stdarg.h>
@@ -23,7 +24,7 @@ const char *rt_err_text(rt_err err)
 	return (unsigned)err < RT_ERR_COUNT ? errors[err].text : "unknown error";
 }
 
-/* Calls elsewhere; here the functions themselves are meant. */
+/* The analyzer's macros are for callers; this file defines the functions themselves. */
 #undef rt_errinfo_set
 #undef rt_errinfo_wrap
 

@@ -1,12 +1,13 @@
 /*
- * err.h - the one error type, and the optional detail that travels with it.
+ * err.h - the error code of all operational failures, and an optional message that goes with it.
  *
- * A function that can fail returns rt_err; RT_OK is 0. Results go out through pointers named
- * `out` or `out_*`, untouched on failure. Cold paths (open, recover, configure, admin) also take a
- * struct rt_errinfo * last, which may be NULL; hot paths never do.
+ * A function that can fail returns an rt_err; RT_OK is 0. Results are returned through pointers
+ * named `out` or `out_*`, which stay untouched on failure. Cold paths (open, recover, configure,
+ * administer) also take a struct rt_errinfo * as their last parameter, which may be NULL. Hot paths
+ * never take one.
  *
- * Not errors: a command that a business rule refuses (an answer, see <troupe/aggregate.h>) and a
- * broken invariant (RT_ASSERT, which stops the process).
+ * Two things are not an rt_err: a command that a business rule refuses, which is a normal response
+ * (see <troupe/aggregate.h>), and a broken invariant, for which RT_ASSERT aborts the process.
  */
 #ifndef RUNTIME_BASE_ERR_H
 #define RUNTIME_BASE_ERR_H
@@ -15,7 +16,7 @@
 
 #include "runtime/base/annot.h"
 
-/* X(name, text) */
+/* The list of all error codes, as an X macro with the parameters (name, description). */
 #define RT_ERR_LIST(X)                                                   \
 	X(OK, "success")                                                 \
 	X(E_NOMEM, "out of memory or over a configured limit")           \
@@ -43,9 +44,9 @@ typedef enum rt_err {
 	RT_ERR_COUNT
 } rt_err;
 
-/* Returns the error of `call` from the function that it stands in. Only where that function holds
- * nothing that it has to release. It has one block, like the `if` that it replaces: clang-tidy
- * counts blocks of a macro as nesting of the function. */
+/* Evaluates `call`, and returns its error from the enclosing function if it fails. Use the macro
+ * only where that function holds nothing that it must release. The `if` has no braces because
+ * clang-tidy counts each block of a macro as nesting in the function. */
 /* NOLINTBEGIN(readability-braces-around-statements) */
 #define RT_TRY(call)                            \
 	do {                                    \
@@ -59,19 +60,25 @@ typedef enum rt_err {
 
 struct rt_errinfo {
 	rt_err code;
-	char text[RT_ERRINFO_TEXT]; /* Outermost first: "open store: shard 12: short record". */
+	/* The message, with the outermost context first: "open store: shard 12: short record". */
+	char text[RT_ERRINFO_TEXT];
 };
 
+/* Returns the name of the constant, such as "RT_E_FULL". */
 const char *rt_err_name(rt_err err);
+/* Returns a short description of the error, such as "queue or buffer is full". */
 const char *rt_err_text(rt_err err);
 
-/* Sets code and text, if there is an info; returns code, for `return rt_errinfo_set(...)`. */
+/* Stores the code and a formatted message in *info, unless info is NULL. Returns `code`, so that a
+ * caller can write `return rt_errinfo_set(...)`. */
 rt_err rt_errinfo_set(struct rt_errinfo *info, rt_err code, const char *fmt, ...) RT_PRINTF(3, 4);
-/* Puts "what: " in front of the text that a deeper call left. */
+/* Adds context to the message that a deeper call left in *info: prepends the formatted text and ":
+ * ". Stores and returns `code`. info may be NULL. */
 rt_err rt_errinfo_wrap(struct rt_errinfo *info, rt_err code, const char *fmt, ...) RT_PRINTF(3, 4);
 
 #ifdef __clang_analyzer__
-/* It looks at one file at a time and would consider that these return RT_OK. */
+/* The analyzer sees one file at a time. Without these macros it would assume that the two functions
+ * can return RT_OK for any code. */
 static inline rt_err rt_errinfo_returns(rt_err code, rt_err same)
 {
 	(void)same;

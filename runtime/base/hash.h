@@ -1,11 +1,12 @@
 /*
- * hash.h - the stable 64-bit hash of persistence ids and other keys.
+ * hash.h - the stable 64-bit hash of persistence ids and other keys, and a keyed hash.
  *
- * MurmurHash64A (Austin Appleby, public domain) with seed 0, words read little-endian on every
- * machine. Which shard an entity lives in is computed from this number and shards are on disk:
- * the function must never change. Test vectors are in tests/unit/runtime/test_base.c.
+ * rt_hash is MurmurHash64A (Austin Appleby, public domain) with seed 0, and reads words
+ * little-endian on every machine. It must never change, because it decides the shard of an entity
+ * and shards are stored on disk. Test vectors are in tests/unit/runtime/test_base.c.
  *
- * Not for untrusted keys in an unbounded table: somebody can make them collide. rt_hash_keyed is.
+ * An attacker can make keys collide under rt_hash. Use rt_hash_keyed for untrusted keys in a table
+ * without a bound.
  */
 #ifndef RUNTIME_BASE_HASH_H
 #define RUNTIME_BASE_HASH_H
@@ -24,7 +25,8 @@ static inline uint64_t rt_hash_word(const uint8_t *bytes)
 	return word;
 }
 
-/* A bijection that spreads every bit of x over the result; for numbers used as keys. */
+/* Hashes an integer key. The function is a bijection that spreads every bit of x over the
+ * result. */
 static inline uint64_t rt_hash_mix(uint64_t x)
 {
 	x ^= x >> 33;
@@ -75,8 +77,8 @@ static inline void rt_hash_rounds(uint64_t v[4], int rounds)
 	}
 }
 
-/* SipHash-2-4 (Aumasson and Bernstein): who does not know the secret cannot make keys collide. For
- * tables in memory; it differs from one to the next. */
+/* Computes SipHash-2-4 (Aumasson and Bernstein). An attacker who does not know `secret` cannot make
+ * keys collide. Use it for tables in memory, each of which has its own secret. */
 static inline uint64_t rt_hash_keyed(const uint64_t secret[2], const void *data, size_t size)
 {
 	const uint8_t *at = data;

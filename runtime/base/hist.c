@@ -1,3 +1,4 @@
+/* hist.c - a histogram with log-linear buckets. */
 #include "runtime/base/hist.h"
 
 #include <string.h>
@@ -6,7 +7,8 @@
 
 #define SUB (UINT64_C(1) << RT_HIST_SUB_BITS)
 
-/* Below SUB a bucket is a value; above, the top six bits of the value name it. */
+/* Each value below SUB has a bucket of its own. The bucket of a larger value is chosen by its
+ * magnitude and its top six bits. */
 static unsigned bucket_of(uint64_t value)
 {
 	if (value < SUB) {

@@ -1,3 +1,4 @@
+/* instant.c - the parser and formatter of RFC 3339 timestamps. */
 #include "runtime/base/instant.h"
 
 #include <stdio.h>
@@ -8,7 +9,7 @@
 #define DAY_MS  INT64_C(86400000)
 #define LAST_MS UINT64_C(253402300799999) /* of the year 9999 */
 
-/* count digits off the front; -1: others stand there. */
+/* Consumes `count` digits and returns their value, or returns -1 if they are not all digits. */
 static int instant_take_digits(const char **at, size_t count)
 {
 	int number = rt_date_digits(*at, count);

@@ -1,8 +1,11 @@
 /*
- * latency.h - how long things took, in the steps that scrapers and people know: six a decade from
- * 100 us to 10 s, of which every second one is 1, 2.5 or 5 of its decade.
+ * latency.h - a latency histogram with fixed buckets, for metrics.
  *
- * Threads: one adds at a time, without a locked instruction; any may read meanwhile.
+ * There are six buckets for each power of ten from 100 us to 10 s. Every second bound is 1, 2.5 or
+ * 5 times a power of ten, which are the bounds that dashboards commonly use.
+ *
+ * Threads: only one thread may add at a time, so adding needs no locked instruction. Any thread may
+ *          read meanwhile.
  */
 #ifndef RUNTIME_BASE_LATENCY_H
 #define RUNTIME_BASE_LATENCY_H
@@ -10,18 +13,19 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-#define RT_LATENCY_BUCKETS 32u /* the last has no end */
+#define RT_LATENCY_BUCKETS 32u /* the last bucket has no upper bound */
 
-/* Relaxed everywhere: nothing else is concluded from a count. */
+/* The live histogram: the sum of all durations, and a count for each bucket. All accesses are
+ * relaxed, since no other data depends on a count. */
 struct rt_latency {
 	_Atomic uint64_t sum_ns, steps[RT_LATENCY_BUCKETS];
 };
-/* What was read of one or several. */
+/* A plain copy of one histogram, or the sum of several. */
 struct rt_latency_snapshot {
 	uint64_t count, sum_ns, steps[RT_LATENCY_BUCKETS];
 };
 
-/* The longest duration that belongs to a step. */
+/* Returns the inclusive upper bound of the bucket with index `step`, in nanoseconds. */
 static inline uint64_t rt_latency_bucket_max_ns(uint32_t step)
 {
 #define RT_DECADE(ns) (ns) * 10, (ns)*16, (ns)*25, (ns)*35, (ns)*50, (ns)*70
@@ -33,14 +37,14 @@ static inline uint64_t rt_latency_bucket_max_ns(uint32_t step)
 	return ends[step];
 }
 
-/* For a counter that one thread writes. */
+/* Adds to a counter without a locked instruction. Only one thread may write the counter. */
 static inline void rt_count(_Atomic uint64_t *counter, uint64_t by)
 {
 	atomic_store_explicit(counter, atomic_load_explicit(counter, memory_order_relaxed) + by,
 		memory_order_relaxed);
 }
 
-/* So many things took so long each. */
+/* Records `count` operations that each took `ns` nanoseconds. */
 static inline void rt_latency_add(struct rt_latency *latency, uint64_t ns, uint64_t count)
 {
 	uint32_t step = 0;
@@ -51,7 +55,7 @@ static inline void rt_latency_add(struct rt_latency *latency, uint64_t ns, uint6
 	rt_count(&latency->sum_ns, ns * count);
 }
 
-/* Adds them to what `sum` has. */
+/* Adds the histogram's current counts to *sum, which the caller has initialized. */
 static inline void rt_latency_snapshot(
 	const struct rt_latency *latency, struct rt_latency_snapshot *sum)
 {

@@ -1,3 +1,4 @@
+/* log.c - formats and escapes log lines. */
 #include "runtime/base/log.h"
 
 #include <stdarg.h>

@@ -1,3 +1,4 @@
+/* memory.c - reads the memory limit from the machine and from cgroups. */
 #include "runtime/base/memory.h"
 
 #include <pthread.h>

@@ -1,8 +1,8 @@
 /*
- * memory.h - how much memory this process may use, and buffers that fit into it.
+ * memory.h - finds how much memory this process may use, and scales buffer sizes to fit.
  *
- * The limit is the least of the machine's memory and what the control groups of the process allow
- * (containers, MemoryMax of systemd; versions 1 and 2).
+ * The limit is the smaller of the machine's memory and the limits of the process's cgroups, version
+ * 1 or 2 (set by containers or by systemd's MemoryMax).
  *
  * Threads: any.
  */
@@ -11,18 +11,21 @@
 
 #include <stdint.h>
 
-/* From here on buffers have their usual sizes; below they are smaller in proportion. */
+/* With at least this much memory, buffers have their usual sizes. With less they shrink in
+ * proportion. */
 #define RT_MEMORY_AMPLE (UINT64_C(2) << 30)
 
-/* Bytes; looked up once. */
+/* Returns the process's memory limit in bytes. The limit is read once and cached. */
 uint64_t rt_memory_limit(void);
-/* What a buffer of usual bytes takes where so much memory is allowed. */
+/* Returns the size that a buffer of normally `usual` bytes gets under a memory limit of `limit`
+ * bytes. */
 uint64_t rt_memory_scale(uint64_t usual, uint64_t limit);
-/* The same under this process's limit. */
+/* Returns the size that a buffer of normally `usual` bytes gets under this process's memory
+ * limit. */
 uint64_t rt_memory_share(uint64_t usual);
 
-/* The least limit of the groups that a file like /proc/self/cgroup names, below a folder like
- * /sys/fs/cgroup; UINT64_MAX: none. */
+/* Returns the smallest memory limit, in bytes, of the process's cgroups, or UINT64_MAX if there is
+ * none. `groups` is a file like /proc/self/cgroup, and `mount` a directory like /sys/fs/cgroup. */
 uint64_t rt_memory_of_cgroups(const char *groups, const char *mount);
 
 #endif

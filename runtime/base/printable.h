@@ -1,5 +1,5 @@
 /*
- * printable.h - which characters may be written to a terminal or a log as they are.
+ * printable.h - tells which Unicode characters are safe to write unescaped to a terminal or a log.
  */
 #ifndef RUNTIME_BASE_PRINTABLE_H
 #define RUNTIME_BASE_PRINTABLE_H
@@ -7,8 +7,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* False for C0 and C1 controls, DEL, the separators of lines and paragraphs, and the controls of
- * bidirectional text, which reorder what stands around them. */
+/* Returns false if the code point must be escaped: a C0 or C1 control, DEL, a line or paragraph
+ * separator, or a bidirectional control, which reorders the text around it. */
 static inline bool rt_is_printable(uint32_t code)
 {
 	return code >= 0x20 && (code < 0x7f || code >= 0xa0) && code != 0x61c && code != 0x200e &&

@@ -1,8 +1,9 @@
 /*
- * random.h - seeded pseudo-random numbers for simulation, jitter and load; never for secrets.
+ * random.h - seeded pseudo-random numbers for simulation, jitter and load generation, never for
+ * secrets.
  *
- * splitmix64 seeds and is good for single numbers; xoshiro256** (Blackman, Vigna) is the generator.
- * The same seed gives the same numbers on every machine and in every version.
+ * The generator is xoshiro256** (Blackman, Vigna). splitmix64 seeds it, and also serves where only
+ * a single number is needed. A seed gives the same numbers on every machine and in every version.
  */
 #ifndef RUNTIME_BASE_RANDOM_H
 #define RUNTIME_BASE_RANDOM_H
@@ -47,7 +48,8 @@ static inline uint64_t rt_random_next(struct rt_random *random)
 	return result;
 }
 
-/* Even over [0, bound); 0 when bound is 0. Lemire's multiplication; its bias is below 2^-32. */
+/* Returns a uniformly distributed number in [0, bound), or 0 if bound is 0. It uses Lemire's
+ * multiplication, whose bias is below 2^-32. */
 static inline uint32_t rt_random_below(struct rt_random *random, uint32_t bound)
 {
 	return (uint32_t)(((rt_random_next(random) >> 32) * bound) >> 32);

@@ -1,3 +1,4 @@
+/* scan.c - matches words and builds "expected ..., found ..." errors. */
 #include "runtime/base/scan.h"
 
 #include <ctype.h>

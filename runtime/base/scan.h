@@ -1,7 +1,8 @@
 /*
- * scan.h - reads a line that somebody typed, from the front.
+ * scan.h - helpers for parsers that consume a typed line from left to right.
  *
- * Memory: a result lies within the text that was given. Threads: any.
+ * Threads: any.
+ * Memory:  a returned slice points into the text that was passed in.
  */
 #ifndef RUNTIME_BASE_SCAN_H
 #define RUNTIME_BASE_SCAN_H
@@ -9,11 +10,13 @@
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
-/* Takes the word if it stands first, in either letter case. */
+/* Consumes `word`, in either letter case, and the whitespace after it from the start of *text.
+ * Returns false, and consumes nothing, if the text does not start with that whole word. */
 bool rt_scan_word(struct rt_bytes *text, const char *word);
-/* The error: expected `what`, found "text". */
+/* Returns RT_E_INVAL, and sets info to the message: expected `what`, found "text". At most 60 bytes
+ * of the text are quoted. */
 rt_err rt_scan_expected(const char *what, struct rt_bytes text, struct rt_errinfo *info);
-/* Without its first `size` bytes, and without blanks at both ends. */
+/* Returns the text after its first `size` bytes, without whitespace at either end. */
 struct rt_bytes rt_scan_advance(struct rt_bytes text, size_t size);
 
 #endif

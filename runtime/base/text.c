@@ -1,3 +1,4 @@
+/* text.c - Unicode whitespace, byte order marks and UTF-16. */
 #include "runtime/base/text.h"
 
 #define DOS_END 0x1a
@@ -18,9 +19,9 @@ struct rt_bytes rt_text_strip_bom(struct rt_bytes file)
 	return rt_bytes_of(file.data + first, file.size - first);
 }
 
-/* ---- blanks -------------------------------------------------------------------------------- */
+/* ---- whitespace ---- */
 
-/* All blanks of Unicode, and those without width. */
+/* Recognises Unicode's spaces, including those of zero width. */
 size_t rt_text_space_size(struct rt_bytes text)
 {
 	if (text.size == 0 || text.data[0] < 0x80) {
@@ -56,7 +57,7 @@ struct rt_bytes rt_text_trim(struct rt_bytes text)
 	return text;
 }
 
-/* ---- UTF-16 -------------------------------------------------------------------------------- */
+/* ---- UTF-16 ---- */
 
 enum rt_text_encoding rt_text_encoding(struct rt_bytes file)
 {

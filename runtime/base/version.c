@@ -1,3 +1,4 @@
+/* version.c - returns the version and the commit that the build compiled in. */
 #include "runtime/base/version.h"
 
 #include <stddef.h>

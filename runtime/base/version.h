@@ -9,10 +9,11 @@
 #ifndef RT_VERSION_H
 #define RT_VERSION_H
 
-/* Returns "MAJOR.MINOR.PATCH": VERSION of the Makefile. */
+/* Returns the version as "MAJOR.MINOR.PATCH", which is VERSION in the Makefile. */
 const char *rt_version(void);
 
-/* Returns the abbreviated hash, with "-dirty" if tracked files had changes, or "unknown". */
+/* Returns the abbreviated commit hash, followed by "-dirty" if tracked files had changes, or
+ * "unknown" in a program that is linked without the commit. */
 const char *rt_version_commit(void);
 
 #endif

@@ -1,3 +1,4 @@
+/* cron_field.c - the lists, ranges, steps and names of a cron field. */
 #include "runtime/calendar/cron_field.h"
 
 #include <ctype.h>
@@ -29,7 +30,8 @@ struct cron_field_range {
 	int first, last, step;
 };
 
-/* Leaves what stands before the first mark in *text. False: there is no mark. */
+/* Splits *text at the first `mark`: *text keeps the part before it, and *out_behind gets the part
+ * after it. Returns false if there is no such character. */
 static bool cron_field_split(struct rt_bytes *text, char mark, struct rt_bytes *out_behind)
 {
 	const uint8_t *at = memchr(text->data, mark, text->size);
@@ -47,7 +49,7 @@ static bool cron_field_is(struct rt_bytes text, const char *word)
 	return rt_scan_word(&text, word) && text.size == 0;
 }
 
-/* -1: not one of up to four digits. */
+/* Returns the value of a number of one to four digits, or -1 for any other text. */
 static int cron_field_number(struct rt_bytes text)
 {
 	int number = text.size > 0 && text.size <= 4 ? 0 : -1;
@@ -57,7 +59,7 @@ static int cron_field_number(struct rt_bytes text)
 	return number;
 }
 
-/* A number, or a name from its third letter on; -1: neither. */
+/* Returns the value of a number, or of a name shortened to at least three letters, or -1. */
 static int cron_field_value(const struct cron_field_kind *kind, struct rt_bytes text)
 {
 	for (int i = 0; kind->names != NULL && text.size >= 3 && i < kind->count; i++) {

@@ -1,3 +1,7 @@
+/*
+ * interval.c - parses "every ..." rules, and suggests a calendar rule where the user probably meant
+ * one.
+ */
 #include "runtime/calendar/interval.h"
 
 #include <ctype.h>
@@ -41,7 +45,7 @@ static struct term interval_term(const char *at)
 	return term;
 }
 
-/* Does `kind` with these words make a rule? Then *out has it. */
+/* Returns true, and fills *out, if `kind` followed by these words is a valid rule. */
 static bool interval_reads_as(const char *kind, const char *words, struct rt_parsed_rule *out)
 {
 	char text[2 * RT_RULE_MAX];

@@ -1,3 +1,4 @@
+/* normalize.c - cleans up the whitespace, dashes, quotes, comments and filler words of a rule. */
 #include "runtime/calendar/normalize.h"
 
 #include <ctype.h>

@@ -1,3 +1,6 @@
+/*
+ * parse.c - the parser of daily, weekly, monthly and cron rules. interval.c parses "every" rules.
+ */
 #include "runtime/calendar/parse.h"
 
 #include <ctype.h>
@@ -22,7 +25,7 @@ struct rule_parser_line {
 	char *rest;
 };
 
-/* Empty at the end. */
+/* Consumes and returns the next word, or returns "" at the end of the line. */
 static const char *rule_parser_take(struct rule_parser_line *line)
 {
 	const char *word = line->rest;
@@ -67,7 +70,7 @@ static rt_err rule_parser_refuse_time(const char *word, struct rt_errinfo *info)
 		word, info);
 }
 
-/* Behind the words that phrase->text has. */
+/* Parses a time of day into the pattern, and appends its canonical form to parsed->text. */
 static rt_err rule_parser_read_time(
 	const char *word, struct rt_parsed_rule *parsed, struct rt_errinfo *info)
 {

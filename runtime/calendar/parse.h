@@ -1,5 +1,7 @@
 /*
- * parse.h - what the words of a rule say. Pure: the zone is only a name here.
+ * parse.h - parses the text of a schedule rule.
+ *
+ * The parser is pure: it keeps the time zone as a name and does not load it.
  */
 #ifndef RUNTIME_CALENDAR_PARSE_H
 #define RUNTIME_CALENDAR_PARSE_H
@@ -10,15 +12,20 @@
 #define RT_WARNING_CHARS 280u
 
 struct rt_parsed_rule {
-	uint64_t every_ms; /* 0: pattern and zone count */
+	/* The interval of an "every" rule, or 0 for a calendar rule, which uses `pattern` and
+	 * `zone`. */
+	uint64_t every_ms;
 	struct rt_pattern pattern;
-	bool any_hour; /* the hour of a cron rule begins with a star */
+	bool any_hour; /* true if the hour field of a cron rule begins with a star */
 	char zone[RT_RULE_MAX + 1];
-	char text[RT_RULE_MAX + 16];    /* in the one spelling, without the zone */
-	char warning[RT_WARNING_CHARS]; /* about the times; empty: none */
+	/* The rule in its canonical form, without the zone. */
+	char text[RT_RULE_MAX + 16];
+	/* A warning that the times are probably not the intended ones, or "" if there is none. */
+	char warning[RT_WARNING_CHARS];
 };
 
-/* RT_E_INVAL: info names the place, what was expected and what was found. */
+/* Parses a rule into *out. Returns RT_E_INVAL if the text is malformed; info then names the faulty
+ * part, what was expected and what was found. */
 RT_NODISCARD rt_err rt_parse_rule_text(
 	const char *text, struct rt_parsed_rule *out, struct rt_errinfo *info);
 

@@ -1,3 +1,4 @@
+/* pattern.c - finds the next local time that matches a cron pattern. */
 #include "runtime/calendar/pattern.h"
 
 #include "runtime/base/date.h"
@@ -5,13 +6,14 @@
 
 #define END_DAY 2932897 /* 10000-01-01 */
 
-/* The least number of the set from `from` on; -1: none. */
+/* Returns the smallest member of the set that is at least `from`, or -1 if there is none. */
 static int pattern_least(uint64_t set, int from)
 {
 	return set >> from != 0 ? from + __builtin_ctzll(set >> from) : -1;
 }
 
-/* Seconds of a day; -1: none is left. */
+/* Returns the first matching second of the day at or after from_s, or -1 if the day has none
+ * left. */
 static int pattern_first_time(const struct rt_pattern *pattern, int from_s)
 {
 	const int from_minute = (from_s - pattern->second + 59) / 60;
@@ -39,7 +41,8 @@ static uint64_t pattern_days(const struct rt_pattern *pattern, int32_t first, in
 	       ((UINT64_C(2) << length) - 2);
 }
 
-/* Days since 1970; END_DAY: none. */
+/* Returns the first matching day at or after `from`, in days since 1970, or END_DAY if there is
+ * none. */
 static int32_t pattern_first_day(const struct rt_pattern *pattern, int32_t from)
 {
 	while (from < END_DAY) {

@@ -1,3 +1,4 @@
+/* posix_tz.c - the parser of POSIX TZ rules, and the computation of their yearly transitions. */
 #include "runtime/calendar/posix_tz.h"
 
 #include <ctype.h>
@@ -60,7 +61,7 @@ static bool posix_tz_take_time(struct rt_bytes *text, int32_t hours_max, int32_t
 	return good;
 }
 
-/* POSIX counts to the west. */
+/* Parses a UTC offset and negates it, because POSIX offsets are positive west of UTC. */
 static bool posix_tz_take_offset(struct rt_bytes *text, struct rt_posix_tz_season *season)
 {
 	int32_t west_s;

@@ -1,3 +1,7 @@
+/*
+ * rule.c - combines a parsed rule with its time zone, and finds the next firing time across changes
+ * of daylight saving time.
+ */
 #include "runtime/calendar/rule.h"
 
 #include <stdio.h>
@@ -91,7 +95,7 @@ bool rt_rule_local(const struct rt_rule *rule, uint64_t ms, char out[RT_RULE_LOC
 	return true;
 }
 
-/* The first moment from from_s on at which the zone's clocks show a reading of the pattern. */
+/* Returns the first time at or after from_s at which the local time matches the pattern. */
 static int64_t rule_first_shown(const struct rt_rule *rule, int64_t from_s)
 {
 	while (from_s < END_S) {
@@ -108,7 +112,8 @@ static int64_t rule_first_shown(const struct rt_rule *rule, int64_t from_s)
 	return END_S;
 }
 
-/* The latest reading that the zone's clocks have shown up to time_s. */
+/* Returns the latest local time that the zone has reached up to time_s, even if its clocks were set
+ * back since. */
 static int64_t rule_latest_reading(const struct rt_rule *rule, int64_t time_s)
 {
 	int64_t latest_s = INT64_MIN;
@@ -122,8 +127,9 @@ static int64_t rule_latest_reading(const struct rt_rule *rule, int64_t time_s)
 	}
 }
 
-/* The first moment from from_s on at which the zone's clocks reach or pass a reading of the pattern
- * that they have not reached before. That covers both the gap and the hour that comes twice. */
+/* Returns the first time at or after from_s at which the zone reaches or skips a matching local
+ * time for the first time. The rule thus fires once both when an hour is skipped and when an hour
+ * is repeated. */
 static int64_t rule_first_reached(const struct rt_rule *rule, int64_t from_s)
 {
 	const int64_t wall_s =

@@ -1,10 +1,12 @@
 /*
- * rule.h - when a schedule fires: "every 15m", "daily 02:30 Europe/Berlin", a cron expression.
- * docs/timers.md has the spellings, and what happens in the nights when clocks are changed.
+ * rule.h - parses the rule of a schedule and computes when the schedule fires next.
  *
- * Threads:  any; a rule does not change once it is read.
- * Blocking: parse reads the zone's file of the system ($TZDIR, or /usr/share/zoneinfo), so not on a
- *           worker. Nothing else here does I/O or looks at a clock.
+ * A rule is "every 15m", "daily 02:30 Europe/Berlin", a cron expression or the like. docs/timers.md
+ * has the syntax, and says what happens when daylight saving time begins or ends.
+ *
+ * Threads:  any; a rule is immutable once it is parsed.
+ * Blocking: rt_rule_parse reads the zone's file from $TZDIR or /usr/share/zoneinfo, so it must not
+ *           run on a shard thread. No other function does I/O or reads a clock.
  */
 #ifndef RUNTIME_CALENDAR_RULE_H
 #define RUNTIME_CALENDAR_RULE_H
@@ -14,27 +16,32 @@
 
 #include "runtime/base/err.h"
 
-#define RT_RULE_MAX 200u /* bytes of its text */
+#define RT_RULE_MAX 200u /* the longest text of a rule, in bytes */
 
 struct rt_rule;
 
-/* RT_E_INVAL: info names the place, what was expected and what was found; also of a rule that never
- * fires. RT_E_NOTFOUND: the system has no such zone. RT_E_CORRUPT, RT_E_VERSION, RT_E_IO: the
- * zone's file is of no use, and info says why. */
+/* Parses a rule and loads its time zone. Returns RT_E_INVAL if the text is malformed or the rule
+ * would never fire; info then names the faulty part, what was expected and what was found. Returns
+ * RT_E_NOTFOUND if the system has no such zone, and RT_E_CORRUPT, RT_E_VERSION or RT_E_IO if the
+ * zone's file is unusable. */
 RT_NODISCARD rt_err rt_rule_parse(const char *text, struct rt_rule **out, struct rt_errinfo *info);
-void rt_rule_free(struct rt_rule *rule); /* NULL is a no-op */
-/* The one spelling that is stored; it is read as the same rule. Lasts as long as the rule. */
+void rt_rule_free(struct rt_rule *rule); /* does nothing if rule is NULL */
+/* Returns the canonical text of the rule, which is the form that is stored and which parses to the
+ * same rule. The text is valid until the rule is freed. */
 const char *rt_rule_text(const struct rt_rule *rule);
-/* Returns a sentence on why the rule, as it was typed, probably means something other than intended;
- * NULL from the last index on. Lasts as long as the rule. */
+/* The largest number of warnings that one rule can have. */
 #define RT_RULE_WARNINGS 2u
+/* Returns the warning with this index, or NULL if there are no more. A warning is a sentence on why
+ * the rule, as it was typed, probably does not mean what was intended. The sentence is valid until
+ * the rule is freed. */
 const char *rt_rule_warning(const struct rt_rule *rule, uint32_t index);
-/* Writes the time as the clocks of the rule's zone show it: 2027-01-04T09:00:00+01:00.
- * False: the rule has no zone but UTC, and nothing is written. */
+/* The size of the buffer for rt_rule_local. */
 #define RT_RULE_LOCAL_CHARS 32u
+/* Formats Unix milliseconds as local time in the rule's zone: 2027-01-04T09:00:00+01:00. Returns
+ * false, and writes nothing, if the rule is in UTC or has no zone. */
 bool rt_rule_local(const struct rt_rule *rule, uint64_t ms, char out[RT_RULE_LOCAL_CHARS]);
-/* The first time of the rule that is later than after_ms, both in Unix milliseconds. 0: there is none
- * before the year 10000. */
+/* Returns the first time after after_ms at which the rule fires, or 0 if there is none before the
+ * year 10000. Both times are Unix milliseconds. */
 uint64_t rt_rule_next(const struct rt_rule *rule, uint64_t after_ms);
 
 #endif

@@ -1,3 +1,4 @@
+/* tzif.c - validates a TZif file and looks up UTC offsets in it. */
 #include "runtime/calendar/tzif.h"
 
 #define HEAD_BYTES 44u

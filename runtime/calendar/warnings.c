@@ -1,3 +1,4 @@
+/* warnings.c - detects common mistakes in cron fields, lists of days and zone names. */
 #include "runtime/calendar/warnings.h"
 
 #include <stdio.h>

@@ -1,7 +1,8 @@
 /*
- * warnings.h - warnings about valid rules that probably mean something other than their author thinks.
+ * warnings.h - warns about valid rules that probably do not mean what their author intended.
  *
- * Each function writes one sentence to `out`, or leaves it as it is. Pure.
+ * Each function writes one sentence to `out` if it has a warning, and otherwise leaves `out`
+ * unchanged. The functions are pure.
  */
 #ifndef RUNTIME_CALENDAR_WARNINGS_H
 #define RUNTIME_CALENDAR_WARNINGS_H
@@ -9,10 +10,11 @@
 #include "runtime/calendar/cron_field.h"
 #include "runtime/calendar/parse.h"
 
-/* words: the fields as they were typed. */
+/* Checks a cron rule. `words` are its five fields as the user typed them. */
 void rt_rule_warn_cron(const char *const words[RT_CRON_FIELDS], const struct rt_pattern *pattern,
 	char out[RT_WARNING_CHARS]);
-/* For the days of a weekly or monthly rule: as typed, and the set that they were read as. */
+/* Checks the days of a weekly or monthly rule. `word` is what the user typed, and `set` is what it
+ * was parsed to. */
 void rt_rule_warn_days(
 	enum rt_cron_field field, const char *word, uint64_t set, char out[RT_WARNING_CHARS]);
 void rt_rule_warn_zone(const char *name, char out[RT_WARNING_CHARS]);

@@ -1,3 +1,4 @@
+/* zone.c - finds and reads a zone's file, ignoring the letter case of its name. */
 #include "runtime/calendar/zone.h"
 
 #include <dirent.h>
@@ -14,7 +15,8 @@
 #define FILE_MAX     (1 << 20) /* real ones have 4 KB at most */
 #define LETTERS      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
-/* Without a point, and without a slash in front, no name leads out of the folder. */
+/* Validates a zone name. A name has no dot and no leading slash, so it cannot lead out of the zone
+ * directory. */
 static rt_err zone_check_name(const char *name, struct rt_errinfo *info)
 {
 	const struct rt_bytes all = rt_bytes_str(name);
@@ -36,7 +38,7 @@ static rt_err zone_check_name(const char *name, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* Gives `part` the letter case of the folder's entry, if there is one. */
+/* Changes `part` to the letter case of the directory's matching entry, if there is one. */
 static void zone_spell(int dir, char *part)
 {
 	struct dirent **entries = NULL;
@@ -50,7 +52,7 @@ static void zone_spell(int dir, char *part)
 	free(entries);
 }
 
-/* Closes the folder. Below 0: minus errno. */
+/* Opens the entry `part` and closes `dir`. Returns the new descriptor, or a negated errno. */
 static int zone_descend(int dir, char *part)
 {
 	const int flags = O_RDONLY | O_CLOEXEC | O_NONBLOCK;
@@ -64,7 +66,8 @@ static int zone_descend(int dir, char *part)
 	return fd;
 }
 
-/* Below 0: minus errno. */
+/* Opens the zone's file and corrects the letter case of `name`. Returns the descriptor, or a
+ * negated errno. */
 static int zone_find(const char *dir, char *name)
 {
 	int fd = open(dir, O_RDONLY | O_CLOEXEC | O_DIRECTORY);

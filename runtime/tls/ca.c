@@ -1,3 +1,4 @@
+/* ca.c - generates keys and a CA, and issues certificates, with OpenSSL. */
 #include "runtime/tls/ca.h"
 
 #include <arpa/inet.h>
@@ -13,7 +14,7 @@
 #define CA_LIFETIME_MS (UINT64_C(20) * 365 * 86400000)
 #define SERIAL_BITS    127
 
-/* What fails only without memory. */
+/* Asserts the success of an OpenSSL call that can fail only for lack of memory. */
 static void ca_must(int result)
 {
 	RT_ASSERT(result > 0);
@@ -21,7 +22,7 @@ static void ca_must(int result)
 
 /* ---- names ---- */
 
-/* Of how many bytes the address is; 0: it is none. */
+/* Parses an IP address. Returns its size in bytes, or 0 if `host` is not an address. */
 static int names_address(const char *host, uint8_t out[16])
 {
 	if (inet_pton(AF_INET, host, out) == 1) {
@@ -107,7 +108,8 @@ static char *pem_written(BIO *writer)
 	return text;
 }
 
-/* Frees the reader. What it left in the thread's errors would be taken for those of a stream. */
+/* Frees the reader and clears the thread's OpenSSL errors, which a TLS stream would otherwise take
+ * for its own. */
 static void pem_read_done(BIO *reader)
 {
 	BIO_free(reader);
@@ -157,7 +159,8 @@ char *rt_key_generate(void)
 	return pem_written(writer);
 }
 
-/* The subject has digits of chance, so that a store of trust can hold those of several clusters. */
+/* Creates an unsigned certificate. The subject ends in random digits, so that one trust store can
+ * hold the CAs of several clusters. */
 static X509 *certificate_new(EVP_PKEY *key, const char *what, uint64_t now_ms, uint64_t lifetime_ms)
 {
 	X509 *certificate = RT_MUST(X509_new());
@@ -221,7 +224,7 @@ static void signer_done(struct signer *signer)
 	ERR_clear_error();
 }
 
-/* signer_done in any case. */
+/* Parses a CA's key and certificate. The caller must call signer_done even after a failure. */
 static rt_err signer_init(struct signer *signer, const char *pem, struct rt_errinfo *info)
 {
 	*signer = (struct signer){pem_key(pem, false), pem_first(pem)};
@@ -256,7 +259,8 @@ static void names_push(GENERAL_NAMES *all, int kind, const void *data, int size)
 	ca_must(sk_GENERAL_NAME_push(all, name));
 }
 
-/* An address stands there as a name too: mbedTLS 2 compares nothing else. */
+/* Adds the subject alternative names. An IP address is also listed as a DNS name, since mbedTLS 2
+ * compares only those. */
 static void ca_add_alt_names(X509 *certificate, const struct rt_hostnames *names)
 {
 	GENERAL_NAMES *all = RT_MUST(GENERAL_NAMES_new());

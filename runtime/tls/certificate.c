@@ -1,4 +1,8 @@
-/* What a certificate says, in texts that may be printed: a stranger wrote them. */
+/*
+ * certificate.c - inspects certificates: fingerprint, names, validity and issuers.
+ *
+ * An untrusted peer may have written a certificate, so its texts are reduced to printable ASCII.
+ */
 #include <arpa/inet.h>
 #include <openssl/err.h>
 #include <stdio.h>

@@ -1,4 +1,8 @@
-/* Fingerprints as people type them. Apart from certificate.c, since clients link it without OpenSSL. */
+/*
+ * fingerprint.c - parses certificate fingerprints as users type them.
+ *
+ * This file is separate from certificate.c because clients link it without OpenSSL.
+ */
 #include <ctype.h>
 #include <strings.h>
 

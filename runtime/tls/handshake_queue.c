@@ -1,3 +1,4 @@
+/* handshake_queue.c - schedules unauthenticated connections round-robin by source address. */
 #include "runtime/tls/handshake_queue.h"
 
 #include <netinet/in.h>

@@ -1,14 +1,17 @@
 /*
- * handshake_queue.h - the connections of one loop that have not shown who they are.
+ * handshake_queue.h - a fair queue for the unauthenticated connections of one event loop.
  *
- * A handshake costs a server half a millisecond and its caller nothing, and a loop that served all
- * that are readable would stand still for seconds. So strangers queue, and one is served in each
- * iteration of the loop. Addresses take turns. Of one address the latest is served first, so that a
- * backlog does not delay who comes after it; one that has had RT_HANDSHAKE_STEPS goes to the end.
+ * A TLS handshake costs the server half a millisecond and the client nothing, so a loop that served
+ * every readable connection at once could stall for seconds. Unauthenticated connections are
+ * therefore queued, and one of them is served in each iteration of the loop. Source addresses are
+ * served round-robin. Within one address the newest connection goes first, so that a backlog does
+ * not delay later clients; a connection that has been served RT_HANDSHAKE_STEPS times goes last.
  *
- * Threads:  that of the loop.
- * Memory:   both structs are the caller's. A stranger is zeroed before it joins.
- * Limits:   RT_HANDSHAKES_MAX are open at a time; who waits for its first turn has none yet.
+ * Threads: the loop's thread.
+ * Memory:  the caller owns the queue and each struct rt_unauth_conn, and zeroes the latter before
+ *          it joins.
+ * Limits:  at most RT_HANDSHAKES_MAX handshakes are open at a time. A connection that waits to be
+ *          served for the first time has no open handshake yet.
  */
 #ifndef RUNTIME_TLS_HANDSHAKE_QUEUE_H
 #define RUNTIME_TLS_HANDSHAKE_QUEUE_H
@@ -18,26 +21,33 @@
 #include <sys/queue.h>
 #include <uv.h>
 
+/* A connection that has been served this many times loses its priority within its origin. */
 #define RT_HANDSHAKE_STEPS   8u
 #define RT_HANDSHAKES_MAX    1024u
-#define RT_HANDSHAKE_ORIGINS 256u /* addresses, of IPv6 their first half, are hashed to so many */
+/* Source addresses (for IPv6 the /64 prefix) are hashed into this many buckets, called origins. */
+#define RT_HANDSHAKE_ORIGINS 256u
 
+/* The queue's state for one unauthenticated connection, which the connection embeds. */
 struct rt_unauth_conn {
 	TAILQ_ENTRY(rt_unauth_conn) in_all, in_handshaking, in_queue;
-	struct rt_origin *origin; /* NULL: not in the crowd */
+	/* NULL if the connection has not joined the queue, or has left it. */
+	struct rt_origin *origin;
 	uint8_t steps;
 	bool handshaking, queued;
 };
 
+/* The connections whose source addresses hash to one bucket. */
 struct rt_origin {
-	TAILQ_HEAD(rt_unauth_conns, rt_unauth_conn)
-	all, handshaking, queue; /* the first two oldest first */
+	/* All connections and those with an open handshake, both oldest first, and those that wait
+	 * to be served. */
+	TAILQ_HEAD(rt_unauth_conns, rt_unauth_conn) all, handshaking, queue;
 	TAILQ_ENTRY(rt_origin) in_waiting;
 	uint32_t count, handshaking_count;
 };
 
 struct rt_handshake_queue {
-	uv_idle_t idle; /* active while somebody queues; the caller closes it with its loop */
+	/* Active while a connection waits. The caller closes this handle together with its loop. */
+	uv_idle_t idle;
 	void (*serve)(struct rt_unauth_conn *conn);
 	uint64_t secret[2];
 	uint32_t count, handshaking_count;
@@ -45,20 +55,25 @@ struct rt_handshake_queue {
 	struct rt_origin origins[RT_HANDSHAKE_ORIGINS];
 };
 
-/* Without a loop the caller calls rt_handshake_queue_serve while somebody is `waiting`. */
+/* Initializes the queue. `loop` may be NULL; the caller must then call rt_handshake_queue_serve
+ * itself while the list `waiting` is not empty. */
 void rt_handshake_queue_init(
 	struct rt_handshake_queue *queue, uv_loop_t *loop, void (*serve)(struct rt_unauth_conn *));
+/* Starts to track a new connection, under the peer address of its socket `fd`. */
 void rt_handshake_queue_join(struct rt_handshake_queue *queue, struct rt_unauth_conn *conn, int fd);
-/* It is known now, or gone. Idempotent. */
+/* Stops tracking a connection that has authenticated or was closed. A second call does nothing. */
 void rt_handshake_queue_leave(struct rt_handshake_queue *queue, struct rt_unauth_conn *conn);
-/* It has something to read: `serve` will be called. Do not poll it for input while it is `queued`. */
+/* Queues a connection that has input, so that `serve` will be called for it. Do not poll the
+ * connection for input while its `queued` is true. */
 void rt_handshake_queue_push(struct rt_handshake_queue *queue, struct rt_unauth_conn *conn);
-bool rt_handshake_queue_serve(
-	struct rt_handshake_queue *queue); /* the next; false: nobody queues */
-/* Says whether its handshake is open. Returns another one that has to be closed for it, or NULL. */
+/* Calls `serve` for the next connection. Returns false if no connection waits. */
+bool rt_handshake_queue_serve(struct rt_handshake_queue *queue);
+/* Records whether the connection has an open handshake. Returns another connection that the caller
+ * must close to stay within RT_HANDSHAKES_MAX, or NULL. */
 struct rt_unauth_conn *rt_handshake_queue_set_open(
 	struct rt_handshake_queue *queue, struct rt_unauth_conn *conn, bool open);
-/* Who is to go when places run short: the oldest of the address that has most. NULL: nobody is here. */
+/* Returns the connection to evict when slots run short: the oldest one from the origin that has the
+ * most connections. Returns NULL if no connection is tracked. */
 struct rt_unauth_conn *rt_handshake_queue_victim(struct rt_handshake_queue *queue);
 
 #endif

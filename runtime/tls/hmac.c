@@ -1,3 +1,4 @@
+/* hmac.c - HMAC-SHA256 with OpenSSL. */
 #include "runtime/tls/hmac.h"
 
 #include <openssl/core_names.h>

@@ -1,3 +1,4 @@
+/* identity.c - Ed25519 keys and signatures with OpenSSL. */
 #include "runtime/tls/identity.h"
 
 #include <openssl/err.h>

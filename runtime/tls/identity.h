@@ -1,33 +1,36 @@
 /*
- * identity.h - the key by which a node proves which one it is: Ed25519.
+ * identity.h - the Ed25519 key with which a node proves which cluster member it is.
  *
- * A certificate says that somebody belongs to an authority. Which member it is, and whether it
- * still is one, says this key, whose public half the cluster keeps. What is signed begins with its
- * purpose, so that a signature is good for nothing else.
+ * A certificate only shows that the CA has accepted its holder. The identity key, whose public half
+ * the cluster stores, shows which member the holder is and whether it is still a member. Every
+ * signed message begins with its purpose, so that a signature cannot be reused for another purpose.
  *
  * Threads: any.
- * Memory:  out of memory stops the process.
+ * Memory:  the process aborts if memory runs out.
  */
 #ifndef RUNTIME_TLS_IDENTITY_H
 #define RUNTIME_TLS_IDENTITY_H
 
 #include "runtime/base/bytes.h"
 
-#define RT_IDENTITY_CHARS  64u  /* the public half, in small hexadecimal digits */
-#define RT_SIGNATURE_CHARS 128u /* a signature, likewise */
+#define RT_IDENTITY_CHARS  64u  /* length of a public key in lower-case hexadecimal */
+#define RT_SIGNATURE_CHARS 128u /* length of a signature in lower-case hexadecimal */
 
 struct rt_identity;
 
-/* A new key as PEM: rt_secret_free. */
+/* Generates a private key and returns it as PEM. Free the result with rt_secret_free. */
 char *rt_identity_generate(void);
-/* NULL: the text holds no such key. */
+/* Loads a private key from PEM. Returns NULL if the text contains no Ed25519 private key. */
 struct rt_identity *rt_identity_new(const char *pem);
-void rt_identity_free(struct rt_identity *identity); /* NULL is a no-op */
+void rt_identity_free(struct rt_identity *identity); /* does nothing if identity is NULL */
+/* Returns the public key in hexadecimal. The text is valid until the identity is freed. */
 const char *rt_identity_public(const struct rt_identity *identity);
 
+/* Signs `purpose` and `what` together, and writes the signature in hexadecimal. */
 void rt_identity_sign(const struct rt_identity *identity, const char *purpose, struct rt_bytes what,
 	char out[RT_SIGNATURE_CHARS + 1]);
-/* public and proof may be any texts. */
+/* Returns true if `proof` is a signature of `purpose` and `what` by the key `public`. Both `public`
+ * and `proof` may be untrusted text; if either is malformed, the result is false. */
 bool rt_identity_verify(
 	const char *public, const char *purpose, struct rt_bytes what, const char *proof);
 

@@ -1,5 +1,10 @@
-/* Finds the blocks of a PEM file however it was saved or pasted; OpenSSL reads what is in them. Its
- * own reader takes no indented line, skips what is damaged and asks the terminal for passwords. */
+/*
+ * pem.c - a lenient reader of PEM and DER files.
+ *
+ * This code finds the PEM blocks however the file was saved or pasted, and OpenSSL parses their
+ * content. OpenSSL's own reader rejects indented lines, silently skips damaged blocks and asks the
+ * terminal for passwords.
+ */
 #include <openssl/err.h>
 #include <openssl/pkcs12.h>
 
@@ -13,7 +18,7 @@
 struct pem {
 	char *text; /* UTF-8 */
 	uint8_t *der;
-	size_t capacity; /* of each */
+	size_t capacity; /* of both `text` and `der` */
 	const char *at;
 	/* Of the block that was found last. */
 	char label[48];

@@ -1,8 +1,11 @@
 /*
- * OpenSSL reaches the socket through a BIO of ours, which takes every write whole and keeps what the
- * socket does not. So SSL_write never has to be repeated, and a stream may be read while a write
- * waits, which SSL_get_error(3) forbids otherwise. The caller is told that its bytes are taken once
- * their records have left; until then it keeps coming back, and nothing is left lying here.
+ * stream.c - one TLS connection on a non-blocking socket: handshake, reads and writes.
+ *
+ * OpenSSL reaches the socket through a custom BIO, which accepts every write in full and buffers
+ * what the socket does not take. So SSL_write never has to be repeated, and a stream can be read
+ * while a write is pending, which SSL_get_error(3) otherwise forbids. Bytes are reported as written
+ * only once their records have reached the socket. Until then the caller keeps calling, so no data
+ * is left behind in the buffer.
  */
 #include <errno.h>
 #include <openssl/err.h>
@@ -12,12 +15,14 @@
 #include "runtime/tls/tls_core.h"
 
 #define RECORD_BYTES     16384u
-/* What is sealed for one system call, and asked for in one. */
+/* The most bytes that are encrypted for one system call, or requested in one. */
 #define BATCH_BYTES      (4 * RECORD_BYTES)
-/* More waits only for one who asks for alerts and reads none. */
+/* The limit of unsent bytes. Only a peer that provokes alerts and never reads them can exceed
+ * it. */
 #define UNSENT_BYTES     (2 * BATCH_BYTES)
 #define INPUT_BYTES      (BATCH_BYTES + 1024)
-/* New keys, tickets and alerts after the handshake: so many, and one more for each BATCH_BYTES. */
+/* The key updates, tickets and alerts that are allowed after the handshake. One more is allowed for
+ * each BATCH_BYTES of data. */
 #define CONTROL_MESSAGES 32u
 #define HELLO_HEAD_BYTES 9 /* of the first record, and of the message in it */
 
@@ -306,7 +311,8 @@ static void stream_stopped(struct rt_tls_stream *stream, int result)
 		rt_trust_explain(&stream->trust);
 		stream->failed = stream->read_ended = true;
 	}
-	/* One who keeps sending what gives the caller nothing does not keep the thread. */
+	/* The budget keeps a peer that sends only records without data from occupying the
+	 * thread. */
 	stream->has_input = stream->budget == 0 && !stream->drained;
 }
 

@@ -1,5 +1,10 @@
-/* A context of OpenSSL is not changed once it is in use (openssl-threads(7)): rt_tls_set makes a new
- * one, and each SSL keeps the one that it was made from alive. */
+/*
+ * tls.c - builds the OpenSSL context for a configuration: ciphers, own certificate chain and
+ * trusted CAs.
+ *
+ * A context must not change once it is in use (openssl-threads(7)). So rt_tls_set creates a new
+ * context, and each SSL object keeps alive the context that it was created from.
+ */
 #include <openssl/err.h>
 #include <pthread.h>
 #if defined(__aarch64__)
@@ -12,7 +17,8 @@
 #define CHACHA_12      "ECDHE+CHACHA20"
 #define AES_13         "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384"
 #define CHACHA_13      "TLS_CHACHA20_POLY1305_SHA256"
-/* No finite fields: with the largest a stranger's hello would cost a tenth of a second. */
+/* Finite-field groups are excluded: with the largest, one unauthenticated hello would cost a tenth
+ * of a second. */
 #define QUICK_GROUPS   "X25519:P-256"
 #define GROUPS         QUICK_GROUPS ":P-384:P-521"
 /* 112 bits: no RSA below 2048, no signature with SHA-1. */
@@ -23,8 +29,9 @@ struct rt_tls {
 	SSL_CTX *context;
 	char fingerprint[RT_TLS_FINGERPRINT];
 	bool has_store;
-	struct rt_certificate_info first_expiring; /* authority; all zero: none */
-	X509_STORE *system;                        /* read when it is first needed */
+	/* The CA that expires first; zeroed if there is none. */
+	struct rt_certificate_info first_expiring;
+	X509_STORE *system; /* read when it is first needed */
 };
 
 /* What the texts of the settings hold. */
@@ -94,7 +101,8 @@ static int tls_on_hello(SSL *ssl, int *alert, void *unused)
 	return SSL_CLIENT_HELLO_SUCCESS;
 }
 
-/* Everything is said here, so that no openssl.cnf of the machine loosens it. */
+/* Creates a context with every setting explicit, so that the machine's openssl.cnf cannot weaken
+ * it. */
 static SSL_CTX *tls_context(void)
 {
 	SSL_CTX *context = SSL_CTX_new(TLS_method());
@@ -115,7 +123,7 @@ static SSL_CTX *tls_context(void)
 	SSL_CTX_set_cert_verify_callback(context, rt_trust_verify, NULL);
 	SSL_CTX_set_client_hello_cb(context, tls_on_hello, NULL);
 	const bool aes = tls_has_aes();
-	/* With partial chains an authority is trusted as it is named, be there others above it. */
+	/* With partial chains a listed CA is a trust anchor even if it is not a root. */
 	if (X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN) &&
 		SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) &&
 		SSL_CTX_set_num_tickets(context, 0) && SSL_CTX_set1_groups_list(context, GROUPS) &&
@@ -182,7 +190,8 @@ static rt_err tls_refused(X509 *certificate, struct rt_errinfo *info)
 	return tls_bad_certificate(certificate, why, info);
 }
 
-/* Of several for one key, as after a renewal that was appended, the one that lasts longest. */
+/* Returns the certificate that matches the key. If there are several, as after a renewed one was
+ * appended, it returns the one that expires last. */
 static X509 *tls_own(const struct parts *parts)
 {
 	X509 *own = NULL;
@@ -281,8 +290,8 @@ static X509 *tls_expires_first(X509 *one, X509 *other)
 											 : one;
 }
 
-/* The other side checks against its own copy of an authority, which may end before the copy that is
- * sent along. Other nodes are taken to have the same `trust` as this one. */
+/* Finds the CA that expires first. The peer verifies against its own copy of a CA, which may expire
+ * before the copy in the chain. Other nodes are assumed to have the same `trust` as this one. */
 static struct rt_certificate_info tls_find_first_expiring(
 	SSL_CTX *context, const struct parts *parts)
 {

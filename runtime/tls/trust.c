@@ -1,4 +1,7 @@
-/* Whether the other side is believed, and the words for why a stream has ended. */
+/*
+ * trust.c - verifies the peer's certificate, and turns OpenSSL's errors into messages that say why
+ * a stream ended.
+ */
 #include <openssl/err.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -124,8 +127,9 @@ static void trust_refuse(struct rt_trust *trust, X509_STORE_CTX *check, X509 *to
 	}
 }
 
-/* Anybody can send an authority along. So one that has the fingerprint only becomes the place where
- * OpenSSL's usual check has to arrive (X509_STORE_CTX_set0_trusted_stack(3)). */
+/* Verifies the peer's chain. Anybody can include a CA's certificate in a chain, so a certificate
+ * with the pinned fingerprint only becomes the trust anchor for OpenSSL's normal verification
+ * (X509_STORE_CTX_set0_trusted_stack(3)). */
 int rt_trust_verify(X509_STORE_CTX *check, void *unused)
 {
 	(void)unused;
