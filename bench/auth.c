@@ -121,7 +121,7 @@ int main(int argc, char **argv)
 		.required = true, .node = "bench", .ask = be_the_cluster};
 	struct td_auth *auth = NULL;
 	if (argc > 2 || !(seconds > 0)) {
-		fputs("usage: guard [SECONDS]\n", stderr);
+		fputs("usage: auth [SECONDS]\n", stderr);
 		return 2;
 	}
 	make_table();
