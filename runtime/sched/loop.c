@@ -53,8 +53,8 @@ static void loop_on_wakeup(uv_timer_t *handle)
 	loop_unpark(thread);
 }
 
-/* Sets a libuv timer for the next rt_timer. Only a parked thread needs it, since each round fires the
- * timers that are due. */
+/* Sets a libuv timer for the next rt_timer. Only a parked thread needs it, since each round fires
+ * the timers that are due. */
 static void loop_arm_wakeup(struct rt_thread *thread)
 {
 	uint64_t next_ms = rt_timers_next_ms(thread);
@@ -80,13 +80,14 @@ static bool loop_must_exit(const struct rt_thread *thread)
 
 static void loop_park(struct rt_thread *thread)
 {
-	/* The last slice may have consumed the notification of rt_system_stop. No other will come. */
+	/* The last slice may have consumed the notification of rt_system_stop. No other will
+	 * come. */
 	if (loop_must_exit(thread)) {
 		return;
 	}
 	loop_arm_wakeup(thread);
-	/* The epoch is raised before the thread is marked as parked, so that rt_system_stop can tell
-	 * one long sleep from two sleeps with work in between. */
+	/* The epoch is raised before the thread is marked as parked, so that rt_system_stop can
+	 * tell one long sleep from two sleeps with work in between. */
 	atomic_fetch_add_explicit(&thread->epoch, 1, memory_order_relaxed);
 	if (!rt_park_enter(&thread->park)) {
 		return;
@@ -101,8 +102,8 @@ static void loop_park(struct rt_thread *thread)
 	}
 }
 
-/* Runs slices for SLICE_NS before libuv polls its descriptors again, since one iteration of the libuv
- * loop costs as much as a hundred messages. */
+/* Runs slices for SLICE_NS before libuv polls its descriptors again, since one iteration of the
+ * libuv loop costs as much as a hundred messages. */
 static void loop_on_idle(uv_idle_t *handle)
 {
 	struct rt_thread *thread = handle->data;

@@ -56,7 +56,7 @@ static void mailbox_serve(struct rt_thread *thread, struct rt_mailbox *mailbox)
 		mailbox->count--;
 		mailbox->handler(mailbox, message);
 		if (thread->run.current == NULL) {
-			return; /* The handler called rt_mailbox_done and may have freed the mailbox. */
+			return; /* The handler may have freed the mailbox. */
 		}
 	}
 	thread->run.current = NULL;

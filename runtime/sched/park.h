@@ -38,8 +38,8 @@ static inline bool rt_park_take(_Atomic uint32_t *word)
 }
 
 /* Marks the owning thread as parked. Returns false if a notification is pending, in which case the
- * thread must not block. The release makes the thread's earlier writes visible to a thread that sees
- * the mark; the acquire is for what the thread reads after it has been woken. */
+ * thread must not block. The release makes the thread's earlier writes visible to a thread that
+ * sees the mark; the acquire is for what the thread reads after it has been woken. */
 static inline bool rt_park_enter(_Atomic uint32_t *word)
 {
 	uint32_t none = 0;

@@ -1,5 +1,5 @@
 /*
- * slice.c - decides what a thread runs next: timers, posts, mailboxes and the flush hook, in rounds.
+ * slice.c - runs a thread's timers, posts, mailboxes and flush hook, in rounds.
  *
  * Nothing here depends on the event loop, so the simulator runs this code unchanged.
  */

@@ -133,8 +133,8 @@ static void system_wait_until_idle(struct rt_system *system)
 	uv_mutex_unlock(&system->mutex);
 }
 
-/* Runs, on the caller's thread, the posts that arrived after `thread` left its loop. Every post runs
- * exactly once. */
+/* Runs, on the caller's thread, the posts that arrived after `thread` left its loop. Every post
+ * runs exactly once. */
 static void system_run_late_posts(struct rt_thread *thread)
 {
 	rt_thread_current = thread;

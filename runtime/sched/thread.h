@@ -22,8 +22,8 @@ struct rt_system; /* a set of threads that are started and stopped together */
 struct rt_thread;
 
 struct rt_system_options {
-	/* The number of threads; more than 62 count as 62. 0 means one less than the number of cores,
-	 * but at least one. */
+	/* The number of threads; more than 62 count as 62. 0 means one less than the number of
+	 * cores, but at least one. */
 	uint32_t threads;
 };
 
@@ -33,9 +33,9 @@ RT_NODISCARD rt_err rt_system_new(
 	const struct rt_system_options *options, struct rt_system **out, struct rt_errinfo *info);
 /* Starts the threads. Returns RT_E_NOMEM, with the system stopped, if one cannot be created. */
 RT_NODISCARD rt_err rt_system_start(struct rt_system *system, struct rt_errinfo *info);
-/* Waits until all threads are idle, for at most 2 s, then ends their loops and joins them. Posts that
- * arrive too late for their thread run on the caller's thread, here or in rt_system_free. A second
- * call does nothing. Must not be called on an rt_thread. */
+/* Waits until all threads are idle, for at most 2 s, then ends their loops and joins them. Posts
+ * that arrive too late for their thread run on the caller's thread, here or in rt_system_free. A
+ * second call does nothing. Must not be called on an rt_thread. */
 void rt_system_stop(struct rt_system *system);
 /* Frees a system that was stopped or never started. Does nothing if system is NULL. */
 void rt_system_free(struct rt_system *system);
@@ -59,25 +59,26 @@ uint32_t rt_thread_index(const struct rt_thread *thread);
 uint64_t rt_thread_now_ms(struct rt_thread *thread);
 /* Returns the same monotonic time as rt_thread_now_ms, but always reads the clock. */
 uint64_t rt_thread_clock_ms(struct rt_thread *thread);
-/* Returns the thread's libuv loop, to which descriptors may be added, also before the thread starts.
- * The callbacks of those descriptors may post and start timers. */
+/* Returns the thread's libuv loop, to which descriptors may be added, also before the thread
+ * starts. The callbacks of those descriptors may post and start timers. */
 uv_loop_t *rt_thread_loop(struct rt_thread *thread);
 /* Lets timers, posts and mailboxes run now. Call it from the callback of a descriptor, since libuv
  * may run thousands of those in a row. Does nothing inside a post, timer or mailbox handler. */
 void rt_thread_yield(struct rt_thread *thread);
 /* Returns the rt_thread that the caller runs on, or NULL if the caller is some other thread. */
 struct rt_thread *rt_thread_self(void);
-/* Stores one pointer with the thread, for rt_thread_data. A node keeps the thread's region there. */
+/* Stores one pointer with the thread, for rt_thread_data. A node keeps the thread's region
+ * there. */
 void rt_thread_set_data(struct rt_thread *thread, void *data);
 void *rt_thread_data(struct rt_thread *thread);
-/* Sets a function that the thread calls after timers, posts or mailboxes have run: as soon as no more
- * work waits, after at most five rounds of work, and always before the thread sleeps. A region uses
- * the hook to propose all records that have accumulated as one batch. */
+/* Sets a function that the thread calls after timers, posts or mailboxes have run: as soon as no
+ * more work waits, after at most five rounds of work, and always before the thread sleeps. A region
+ * uses the hook to propose all records that have accumulated as one batch. */
 void rt_thread_set_flush_hook(
 	struct rt_thread *thread, void (*hook)(struct rt_thread *thread, void *arg), void *arg);
 
-/* A one-shot timer with a resolution of a millisecond. The caller embeds the timer in its own struct
- * and uses it on one thread only. */
+/* A one-shot timer with a resolution of a millisecond. The caller embeds the timer in its own
+ * struct and uses it on one thread only. */
 struct rt_timer {
 	/* Links of the thread's pairing heap. The `prev` of a first child is its parent. */
 	struct rt_timer *child, *next, *prev;

@@ -1,5 +1,6 @@
-/* Posts that hop from thread to thread, through a mailbox on each: nearly every hop makes one thread
- * park and wakes another. A lost wake-up hangs, which the time limit turns into a failure. */
+/* Posts that hop from thread to thread, through a mailbox on each: nearly every hop makes one
+ * thread park and wakes another. A lost wake-up hangs, which the time limit turns into a
+ * failure. */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>

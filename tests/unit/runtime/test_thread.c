@@ -103,7 +103,8 @@ int __wrap_uv_thread_join(uv_thread_t *handle);
 static bool racing; /* only changed while no rt_thread runs */
 static uv_sem_t in_post, joining;
 
-/* In the race a thread's slice never runs out of time, and rt_system_stop never waits for idleness. */
+/* In the race a thread's slice never runs out of time, and rt_system_stop never waits for
+ * idleness. */
 uint64_t __wrap_uv_hrtime(void)
 {
 	static uint64_t now_ns;
