@@ -1,7 +1,7 @@
 """What the nodes on this machine say to each other, seen by the kernel where they say it: uprobes on
 two functions of the daemon's program, so that nothing is added to it. Root, x86-64 and tracefs only.
 
-A frame is one sh_transport_send; what of it is a message of a shard's group is one sh_outgoing_room.
+A frame is one sh_transport_send; what of it is a message of a shard's group is one sh_outgoing_alloc.
 Acknowledgements of TCP, pings and handshakes are not frames. Each hit costs the daemon some
 microseconds, so messages are looked at only where there are few.
 """
@@ -20,7 +20,7 @@ KINDS = ["RAFT", "BULK", "CALLS", "ANSWERS"]  # enum sh_outgoing_kind
 # Arguments where the System V ABI puts them: (transport, node, lane, {data, size}) and
 # (outgoing, node, kind, size).
 PROBES = {"send": ("sh_transport_send", "what=%dx:u32 size=%r8:u64"),
-          "message": ("sh_outgoing_room", "what=%dx:u32 size=%cx:u64")}
+          "message": ("sh_outgoing_alloc", "what=%dx:u32 size=%cx:u64")}
 LINE = re.compile(rb"-(\d+)\s+\[.*: (send|message): .* what=(\d+) size=(\d+)")
 
 

@@ -113,7 +113,7 @@ static rt_err make_node(struct server *server, struct rt_errinfo *info)
 		.dir = config->data,
 		.create = config->create,
 		.shard_count = (uint32_t)config->node.shards,
-		.workers = (uint32_t)config->node.threads,
+		.threads = (uint32_t)config->node.threads,
 		.entity_memory_bytes = config->node.memory_bytes,
 		.passivate_after_ms = (uint32_t)(config->node.passivate_s * 1000),
 		.snapshot_every = (uint32_t)config->node.snapshot_every,

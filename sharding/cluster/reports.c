@@ -6,7 +6,7 @@
 #include "runtime/base/assert.h"
 
 #define REPORT_BYTES   (8u * 1024u * 1024u) /* unpacked */
-#define REPORT_WORKERS 1024u
+#define REPORT_THREADS 1024u
 
 rt_err sh_reports_init(struct sh_reports *reports, uint32_t group_count, uint64_t now_ms)
 {
@@ -110,7 +110,7 @@ static bool replica_valid(
 static bool report_valid(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__NodeReport *report, uint64_t from)
 {
-	if (report->node != from || report->workers > REPORT_WORKERS ||
+	if (report->node != from || report->workers > REPORT_THREADS ||
 		report->worker >= report->workers || strlen(report->rpc) > SH_CLUSTER_URL_MAX ||
 		strlen(report->peer) > SH_CLUSTER_URL_MAX || !sh_build_valid(report->build) ||
 		report->n_replicas > (size_t)state->shard_count + 1) {

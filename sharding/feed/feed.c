@@ -376,14 +376,14 @@ static const char *feed_read_request(struct sh_feed_request *request)
 	return wrong;
 }
 
-static void go_quiet(struct rt_thread *worker, struct rt_timer *timer)
+static void go_quiet(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_feed *feed = RT_CONTAINER(timer, struct sh_feed, quiet);
-	uint64_t idle_ms = rt_thread_now_ms(worker) - feed->asked_ms;
+	uint64_t idle_ms = rt_thread_now_ms(thread) - feed->asked_ms;
 	bool idle = LIST_EMPTY(&feed->requests);
 	if (!idle || idle_ms < QUIET_MS) {
 		uint64_t left = idle ? QUIET_MS - idle_ms : QUIET_MS;
-		rt_timer_start(worker, timer, left);
+		rt_timer_start(thread, timer, left);
 		return;
 	}
 	sh_tails_want(feed->options.tails, false);

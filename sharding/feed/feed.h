@@ -44,7 +44,7 @@ struct sh_feed_options {
 	const struct sh_wire *wire;
 	uint64_t instance; /* random, of this process */
 	/* On the worker that owns the shard: finds a node that has it (region.h). */
-	void (*place)(struct rt_thread *worker, struct sh_location *place);
+	void (*place)(struct rt_thread *thread, struct sh_location *place);
 	_Atomic uint64_t *calls; /* under way on the node: reads for other nodes count too */
 };
 

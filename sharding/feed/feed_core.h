@@ -184,8 +184,8 @@ void sh_feed_remote_done(struct sh_feed_request *request);
 /* Waits until an event is committed that the request wants, or until its time is up. */
 void sh_feed_wait(struct sh_feed_request *request, uint64_t now, uint64_t until);
 void sh_feed_stop_waiting(struct sh_feed_request *request);
-void sh_feed_time_is_up(struct rt_thread *worker, struct rt_timer *timer);
-void sh_feed_committed_more(struct rt_thread *worker, struct rt_post *post);
+void sh_feed_time_is_up(struct rt_thread *thread, struct rt_timer *timer);
+void sh_feed_committed_more(struct rt_thread *thread, struct rt_post *post);
 
 /* ---- feed_read.c ---- */
 /* Reads shards into the piece's page until it is full or nothing is left; moves positions. */

@@ -178,14 +178,14 @@ void sh_parts_ask(
 	struct sh_feed_request *request, uint64_t node, const uint64_t *shards, uint32_t wait_ms)
 {
 	struct sh_feed *feed = request->feed;
-	struct rt_thread *worker = feed->options.host->thread;
+	struct rt_thread *thread = feed->options.host->thread;
 	struct sh_feed_remote *remote = request->remote;
 	uint32_t count = feed->options.shard_count;
 	struct sh_feed_part *part = part_new(request, node, shards);
 	char *position = RT_MUST(malloc(PR_POSITION_MAX(count)));
 	part->waits = wait_ms > 0;
 	part->behind = sh_bits_overlap(shards, remote->more);
-	part->until_ms = rt_thread_now_ms(worker) + wait_ms + ANSWER_MS;
+	part->until_ms = rt_thread_now_ms(thread) + wait_ms + ANSWER_MS;
 	for (uint32_t i = 0; i < count; i++) {
 		if (sh_bits_has(shards, i)) {
 			part->from[i] = request->position[i];
@@ -203,7 +203,7 @@ void sh_parts_ask(
 		forget_route(feed, part);
 		feed_parts_drop(feed, part);
 	} else if (feed->part_count == 1) {
-		rt_timer_start(worker, &feed->tick, TICK_MS);
+		rt_timer_start(thread, &feed->tick, TICK_MS);
 	}
 	free(position);
 }
@@ -380,12 +380,12 @@ void sh_feed_lost(struct sh_feed *feed, uint64_t node)
 	feed_parts_lose(feed, is_at, node, "the connection to a node broke");
 }
 
-void sh_parts_tick(struct rt_thread *worker, struct rt_timer *timer)
+void sh_parts_tick(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_feed *feed = RT_CONTAINER(timer, struct sh_feed, tick);
-	feed_parts_lose(feed, is_late, rt_thread_now_ms(worker), "a node did not answer in time");
+	feed_parts_lose(feed, is_late, rt_thread_now_ms(thread), "a node did not answer in time");
 	if (feed->part_count > 0 && !feed->stopped) {
-		rt_timer_start(worker, timer, TICK_MS);
+		rt_timer_start(thread, timer, TICK_MS);
 	}
 }
 

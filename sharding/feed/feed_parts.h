@@ -80,7 +80,7 @@ bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page);
 /* The request ends. */
 void sh_parts_leave(struct sh_feed_request *request);
 void sh_parts_answered(struct sh_feed *feed, uint64_t from, struct rt_bytes answers);
-void sh_parts_tick(struct rt_thread *worker, struct rt_timer *timer);
+void sh_parts_tick(struct rt_thread *thread, struct rt_timer *timer);
 void sh_parts_free(struct sh_feed *feed);
 
 /* ---- feed_serve.c ---- */

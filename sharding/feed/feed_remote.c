@@ -169,7 +169,7 @@ static void ask_now(struct sh_feed_request *request)
 struct lookup {
 	struct rt_post post; /* first */
 	struct sh_feed_request *request;
-	uint32_t worker, count;
+	uint32_t thread, count;
 	struct sh_location places[];
 };
 
@@ -207,23 +207,23 @@ static void feed_remote_inquired(struct lookup *lookup)
 	free(lookup);
 }
 
-static void feed_remote_inquire(struct rt_thread *worker, struct rt_post *post)
+static void feed_remote_inquire(struct rt_thread *thread, struct rt_post *post)
 {
 	struct lookup *lookup = (struct lookup *)post;
-	struct rt_system *system = rt_thread_system(worker);
-	uint32_t workers = rt_system_thread_count(system);
-	if (lookup->worker == workers) { /* back on the first one */
+	struct rt_system *system = rt_thread_system(thread);
+	uint32_t threads = rt_system_thread_count(system);
+	if (lookup->thread == threads) { /* back on the first one */
 		feed_remote_inquired(lookup);
 		return;
 	}
 	for (uint32_t i = 0; i < lookup->count; i++) {
-		if (lookup->places[i].shard % workers == lookup->worker) {
-			lookup->request->feed->options.place(worker, &lookup->places[i]);
+		if (lookup->places[i].shard % threads == lookup->thread) {
+			lookup->request->feed->options.place(thread, &lookup->places[i]);
 		}
 	}
-	lookup->worker++;
+	lookup->thread++;
 	post->next = NULL;
-	rt_thread_post(rt_system_thread(system, lookup->worker % workers), post);
+	rt_thread_post(rt_system_thread(system, lookup->thread % threads), post);
 }
 
 /* If the position is ahead of the log here, only the leader knows more. If the shard is not here,

@@ -96,10 +96,10 @@ void sh_feed_wait(struct sh_feed_request *request, uint64_t now, uint64_t until)
 	rt_timer_start(feed->options.host->thread, &request->timer, until > now ? until - now : 0);
 }
 
-void sh_feed_time_is_up(struct rt_thread *worker, struct rt_timer *timer)
+void sh_feed_time_is_up(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_feed_request *request = RT_CONTAINER(timer, struct sh_feed_request, timer);
-	(void)worker;
+	(void)thread;
 	if (request->waiting) {
 		sh_feed_stop_waiting(request);
 	}
@@ -225,9 +225,9 @@ static void scan_shard(struct scan *scan, uint64_t upto)
 	*seen = upto;
 }
 
-void sh_feed_committed_more(struct rt_thread *worker, struct rt_post *post)
+void sh_feed_committed_more(struct rt_thread *thread, struct rt_post *post)
 {
-	(void)worker;
+	(void)thread;
 	struct scan scan = {.feed = RT_CONTAINER(post, struct sh_feed, post)};
 	struct sh_feed *feed = scan.feed;
 	/* Acquire: all commits are seen whose workers found the post under way already. */

@@ -36,7 +36,7 @@ static bool bootstrap_knows_port(const struct sh_node *node)
 {
 	const struct sh_node_cluster *cluster = &node->options.cluster;
 	return cluster->advertise != NULL ||
-	       (cluster->listen != NULL && strcmp(cluster->listen, node->place.listens) == 0);
+	       (cluster->listen != NULL && strcmp(cluster->listen, node->membership.listens) == 0);
 }
 
 /* Nothing proves who rings, so nobody is heard. Neither does a second cluster begin unnoticed: it
@@ -44,7 +44,7 @@ static bool bootstrap_knows_port(const struct sh_node *node)
 static int bootstrap_probe_socket(const struct sh_node *node)
 {
 	const struct sh_node_keys *keys = &node->options.keys;
-	return keys->tls != NULL && !keys->lenient ? -1 : node->place.socket;
+	return keys->tls != NULL && !keys->lenient ? -1 : node->membership.socket;
 }
 
 /* Nodes that call meanwhile are told that this one is new. */
@@ -52,7 +52,7 @@ static void bootstrap_pause(struct sh_node *node)
 {
 	struct sh_handshake caller;
 	if (bootstrap_probe_socket(node) >= 0) {
-		(void)sh_probe_wait(node->place.socket, LOOK_MS, &caller);
+		(void)sh_probe_wait(node->membership.socket, LOOK_MS, &caller);
 	} else {
 		uv_sleep(LOOK_MS);
 	}
@@ -127,7 +127,7 @@ static bool is_to_found(struct sh_node *node, struct sh_presences *others)
 	(void)sh_presences_get(others, 0, &heard);
 	if (heard.kind == SH_PRESENCE_NEW) {
 		uv_mutex_lock(&node->mutex);
-		memcpy(node->place.founder, heard.key, sizeof(heard.key));
+		memcpy(node->membership.founder, heard.key, sizeof(heard.key));
 		uv_mutex_unlock(&node->mutex);
 	}
 	for (uint32_t i = 0; i < sh_presences_count(others); i++) {

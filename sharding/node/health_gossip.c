@@ -19,13 +19,15 @@ void sh_health_post(struct sh_node *node, struct rt_bytes text)
 	uint8_t *frame = RT_MUST(malloc(HEAD_BYTES + text.size));
 	frame[0] = SH_FRAME_HEALTH;
 	memcpy(rt_put_le(frame + 1, rt_clock_wall_ms(), TIME_BYTES), text.data, text.size);
-	(void)sh_peers_send_all(node->place.peers, rt_bytes_of(frame, HEAD_BYTES + text.size));
+	(void)sh_peers_send_all(node->membership.peers, rt_bytes_of(frame, HEAD_BYTES + text.size));
 	free(frame);
 }
 
 uint32_t sh_health_take(struct sh_node *node, struct sh_health *out, uint32_t capacity)
 {
-	return node->place.peers == NULL ? 0 : sh_peers_health(node->place.peers, out, capacity);
+	return node->membership.peers == NULL
+		       ? 0
+		       : sh_peers_health(node->membership.peers, out, capacity);
 }
 
 void sh_health_keep(struct sh_health *kept, struct rt_bytes frame)

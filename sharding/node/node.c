@@ -34,10 +34,10 @@ void sh_node_step_done(void *arg)
 	uv_mutex_unlock(&node->mutex);
 }
 
-static void run_step(struct rt_thread *worker, struct rt_post *post)
+static void run_step(struct rt_thread *thread, struct rt_post *post)
 {
 	struct step *step = (struct step *)post;
-	step->run(step->node, rt_thread_data(worker));
+	step->run(step->node, rt_thread_data(thread));
 }
 
 void sh_node_on_threads(
@@ -79,9 +79,9 @@ static void node_answered(struct ac_host *host, struct ac_call *call)
 	sh_node_answered(host->owner, call);
 }
 
-static void drop_region(struct rt_thread *worker, struct rt_post *post)
+static void drop_region(struct rt_thread *thread, struct rt_post *post)
 {
-	sh_region_drop(rt_thread_data(worker),
+	sh_region_drop(rt_thread_data(thread),
 		"a write to the store failed; its outcome is unknown until restart");
 	free(post);
 }
@@ -125,9 +125,9 @@ static void feed_frame(void *arg, uint64_t node, struct rt_bytes frame)
 	}
 }
 
-static void node_locate(struct rt_thread *worker, struct sh_location *asked)
+static void node_locate(struct rt_thread *thread, struct sh_location *asked)
 {
-	sh_region_locate(rt_thread_data(worker), asked);
+	sh_region_locate(rt_thread_data(thread), asked);
 }
 
 /* ---- the cluster ---- */
@@ -137,7 +137,7 @@ static void node_addresses(void *arg, const char **rpc, const char **peer)
 	struct sh_node *node = arg;
 	const char *url = atomic_load_explicit(&node->rpc, memory_order_acquire);
 	*rpc = url == NULL ? "" : url;
-	*peer = sh_peers_url(node->place.peers);
+	*peer = sh_peers_url(node->membership.peers);
 }
 
 void sh_node_identity(
@@ -145,7 +145,7 @@ void sh_node_identity(
 {
 	*cluster = node->self.cluster;
 	*number = node->self.node;
-	*peer = sh_peers_url(node->place.peers);
+	*peer = sh_peers_url(node->membership.peers);
 }
 
 void sh_node_advertise(struct sh_node *node, const char *rpc)
@@ -163,15 +163,15 @@ struct inner {
 	uint8_t bytes[];
 };
 
-static void run_inner(struct rt_thread *worker, struct rt_post *post)
+static void run_inner(struct rt_thread *thread, struct rt_post *post)
 {
 	struct inner *inner = (struct inner *)post;
-	sh_region_frame(rt_thread_data(worker), inner->node, SH_LANE_CALL,
+	sh_region_frame(rt_thread_data(thread), inner->node, SH_LANE_CALL,
 		rt_bytes_of(inner->bytes, inner->size));
 	free(inner);
 }
 
-static void to_thread(void *arg, uint32_t worker, struct rt_bytes frame)
+static void to_thread(void *arg, uint32_t thread, struct rt_bytes frame)
 {
 	struct sh_node *node = arg;
 	struct inner *inner = malloc(sizeof(*inner) + frame.size);
@@ -180,13 +180,13 @@ static void to_thread(void *arg, uint32_t worker, struct rt_bytes frame)
 	}
 	*inner = (struct inner){.post.run = run_inner, .node = node->self.node, .size = frame.size};
 	memcpy(inner->bytes, frame.data, frame.size);
-	rt_thread_post(rt_system_thread(node->system, worker), &inner->post);
+	rt_thread_post(rt_system_thread(node->system, thread), &inner->post);
 }
 
-static void drain_peers(void *arg, struct rt_thread *worker)
+static void drain_peers(void *arg, struct rt_thread *thread)
 {
 	struct sh_node *node = arg;
-	sh_peers_drain(node->place.peers, worker);
+	sh_peers_drain(node->membership.peers, thread);
 }
 
 /* ---- open and close ---- */
@@ -199,8 +199,8 @@ static void open_feed(struct sh_node *node)
 		.committed = node->committed,
 		.since = node->since,
 		.tails = node->tails,
-		.wire = sh_peers_wire(node->place.peers),
-		.instance = sh_peers_instance(node->place.peers),
+		.wire = sh_peers_wire(node->membership.peers),
+		.instance = sh_peers_instance(node->membership.peers),
 		.place = node_locate,
 		.calls = &node->calls};
 	node->feed = sh_feed_open(&options);
@@ -270,15 +270,15 @@ static rt_err open_regions(struct sh_node *node, struct rt_errinfo *info)
 			.heartbeat_ms = o->cluster.heartbeat_ms,
 			.seed = sh_node_random(),
 			.secret = {sh_node_random(), sh_node_random()},
-			.instance = sh_peers_instance(node->place.peers),
-			.wire = sh_peers_wire(node->place.peers),
-			.coordinator = coordinates ? &node->place.coordinator : NULL,
+			.instance = sh_peers_instance(node->membership.peers),
+			.wire = sh_peers_wire(node->membership.peers),
+			.coordinator = coordinates ? &node->membership.coordinator : NULL,
 			.addresses = node_addresses,
 			.failed = store_failed,
 			.progressed = node_progressed,
 			.to_thread = to_thread,
 			.feed = i == 0 ? feed_frame : NULL,
-			.drain = node->place.peers == NULL ? NULL : drain_peers,
+			.drain = node->membership.peers == NULL ? NULL : drain_peers,
 			.table = sh_node_take_table,
 			.members = sh_node_take_members,
 			.submit = node_submit,
@@ -343,7 +343,7 @@ static rt_err open_threads(struct sh_node *node, struct rt_errinfo *info)
 	const struct sh_node_options *o = &node->options;
 	/* A worker waits for clients and for the disk, which take longer than a spin pays for, and
 	 * the writer and the threads of connections want the core. */
-	struct rt_system_options system = {.threads = o->workers};
+	struct rt_system_options system = {.threads = o->threads};
 	RT_TRY(rt_system_new(&system, &node->system, info));
 	node->thread_count = rt_system_thread_count(node->system);
 	if (node->thread_count > SH_THREADS_MAX) {
@@ -384,7 +384,7 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 	node->options = *options;
 	node->registry = registry;
 	node->opened_ns = rt_clock_now_ns();
-	node->place.socket = -1;
+	node->membership.socket = -1;
 	node->admission.waiting_end = &node->admission.waiting;
 	atomic_store(&node->admission.state, SH_ADMISSION_QUEUE);
 	node_set_defaults(&node->options);
@@ -404,7 +404,7 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 {
 	RT_TRY(open_parts(node, info));
 	node->sessions = ac_sessions_new(rt_system_thread(node->system, 0));
-	RT_TRY(sh_crash_log_start(node->place.peers, info));
+	RT_TRY(sh_crash_log_start(node->membership.peers, info));
 	open_processes(node);
 	open_consumer_service(node);
 	RT_TRY(open_regions(node, info));
@@ -498,7 +498,7 @@ void sh_node_close(struct sh_node *node)
 		rt_system_stop(node->system);
 	}
 	sh_crash_log_stop();
-	sh_peers_close(node->place.peers);
+	sh_peers_close(node->membership.peers);
 	for (uint32_t i = 0; node->regions != NULL && i < node->thread_count; i++) {
 		sh_region_free(node->regions[i]);
 	}
@@ -511,7 +511,7 @@ void sh_node_close(struct sh_node *node)
 	ac_consumers_free(node->consumers);
 	ac_positional_free(node->positional);
 	ac_sessions_free(node->sessions);
-	sh_peers_free(node->place.peers);
+	sh_peers_free(node->membership.peers);
 	sh_tails_free(node->tails);
 	ps_store_close(node->store);
 	sh_node_unlisten(node);

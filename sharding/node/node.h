@@ -64,7 +64,7 @@ struct sh_node_options {
 	const char *dir;
 	bool create;                  /* make the store when there is none */
 	uint32_t shard_count;         /* new store: 0 is 64; existing: 0 or equal */
-	uint32_t workers;             /* 0: one less than the cores, at least 1 */
+	uint32_t threads;             /* 0: one less than the cores, at least 1 */
 	uint64_t entity_memory_bytes; /* budget of all entities in memory; 0: 256 MiB */
 	uint32_t passivate_after_ms;  /* idle; 0: 120,000 */
 	uint32_t snapshot_every;      /* events; 0: 50 */

@@ -37,11 +37,11 @@ static void admission_presence(struct sh_node *node, struct ac_call *call)
 	if (node->self.node != 0) {
 		presence.cluster = node->self.cluster;
 		presence.node = node->self.node;
-		presence.peer = (char *)(uintptr_t)sh_peers_url(node->place.peers);
+		presence.peer = (char *)(uintptr_t)sh_peers_url(node->membership.peers);
 	} else {
 		sh_node_alias(node, alias);
 		presence.key = alias;
-		presence.founder = node->place.founder;
+		presence.founder = node->membership.founder;
 	}
 	uint8_t *packed =
 		RT_MUST(malloc(troupe__cluster__presence__get_packed_size(&presence) + 1));

@@ -80,9 +80,9 @@ static bool answer_at_once(struct sh_node *node, struct ac_call *call)
 	return call->in.kind == TROUPE__KIND__KIND_PING;
 }
 
-static void take_chain(struct rt_thread *worker, struct rt_post *post)
+static void take_chain(struct rt_thread *thread, struct rt_post *post)
 {
-	struct sh_region *region = rt_thread_data(worker);
+	struct sh_region *region = rt_thread_data(thread);
 	struct ac_call *call = RT_CONTAINER(post, struct ac_call, post);
 	ac_host_prefetch(sh_region_host(region), call);
 	while (call != NULL) {
@@ -105,9 +105,9 @@ void sh_node_take_checked(void *node, struct ac_call *call)
 		rt_system_thread(self->system, call->shard % self->thread_count), &call->post);
 }
 
-static void take_feed(struct rt_thread *worker, struct rt_post *post)
+static void take_feed(struct rt_thread *thread, struct rt_post *post)
 {
-	struct sh_node *node = sh_region_host(rt_thread_data(worker))->owner;
+	struct sh_node *node = sh_region_host(rt_thread_data(thread))->owner;
 	sh_feed_call(node->feed, RT_CONTAINER(post, struct ac_call, post));
 }
 
@@ -207,13 +207,13 @@ void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 		if (call->in.settled && ac_positional_take(node->positional, call)) {
 			continue;
 		}
-		uint32_t worker = call->shard % node->thread_count;
-		if (first[worker] == NULL) {
-			first[worker] = call;
+		uint32_t thread = call->shard % node->thread_count;
+		if (first[thread] == NULL) {
+			first[thread] = call;
 		} else {
-			last[worker]->next = call;
+			last[thread]->next = call;
 		}
-		last[worker] = call;
+		last[thread] = call;
 	}
 	for (uint32_t i = 0; i < node->thread_count; i++) {
 		if (first[i] != NULL) {

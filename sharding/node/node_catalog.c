@@ -62,7 +62,7 @@ struct catalog_job {
 
 static void catalog_job_read(struct catalog_job *job);
 
-static struct rt_thread *node_catalog_worker(struct sh_node *node)
+static struct rt_thread *node_catalog_thread(struct sh_node *node)
 {
 	return rt_system_thread(node->system, node->shard_count % node->thread_count);
 }
@@ -485,10 +485,10 @@ static void catalog_job_has_read(struct ac_call *call)
 		catalog_job_fail(job);
 		return;
 	}
-	struct rt_thread *worker = node_catalog_worker(node);
+	struct rt_thread *thread = node_catalog_thread(node);
 	bool again = ac_catalog_read_end(node->registry, &job->read, call->out.payload, job->stale);
-	RT_ASSERT(rt_thread_self() == worker); /* that of the call's shard */
-	sh_catalog_rows_save(rt_thread_data(worker), node->registry);
+	RT_ASSERT(rt_thread_self() == thread); /* that of the call's shard */
+	sh_catalog_rows_save(rt_thread_data(thread), node->registry);
 	catalog_job_remember(job);
 	if (again) {
 		catalog_job_read(job);
@@ -600,7 +600,7 @@ static void node_catalog_follow_workers(struct sh_node *node, bool coordinates)
 }
 
 /* A replica of the meta group reads its own log, when that has grown; other nodes ask the leader. */
-static void node_catalog_tick(struct rt_thread *worker, struct rt_timer *timer)
+static void node_catalog_tick(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_node *node = RT_CONTAINER(timer, struct sh_node, catalog.timer);
 	struct sh_catalog *catalog = &node->catalog;
@@ -615,14 +615,14 @@ static void node_catalog_tick(struct rt_thread *worker, struct rt_timer *timer)
 			catalog_job_new((struct catalog_job){.node = node, .stale = true}));
 	}
 	node_catalog_follow_workers(
-		node, sh_region_serves(rt_thread_data(worker), node->shard_count));
-	rt_timer_start(worker, timer, TICK_MS);
+		node, sh_region_serves(rt_thread_data(thread), node->shard_count));
+	rt_timer_start(thread, timer, TICK_MS);
 }
 
 void sh_catalog_start(struct sh_node *node, struct sh_region *region)
 {
-	if (sh_region_host(region)->thread == node_catalog_worker(node)) {
+	if (sh_region_host(region)->thread == node_catalog_thread(node)) {
 		rt_timer_init(&node->catalog.timer, node_catalog_tick);
-		rt_timer_start(node_catalog_worker(node), &node->catalog.timer, TICK_MS);
+		rt_timer_start(node_catalog_thread(node), &node->catalog.timer, TICK_MS);
 	}
 }

@@ -90,7 +90,7 @@ struct sh_node {
 	struct sh_self self;
 	_Atomic(char *) rpc; /* URL for clients; never freed before the end */
 	struct sh_admission admission;
-	struct sh_membership place;
+	struct sh_membership membership;
 	struct sh_catalog catalog;
 
 	struct ps_store *store;

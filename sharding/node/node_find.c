@@ -152,11 +152,11 @@ static void step_end(struct step *step)
 /* ---- the shards ---- */
 static void step_go_on(struct step *step);
 
-static void part_take_answer(struct rt_thread *worker, struct rt_post *post)
+static void part_take_answer(struct rt_thread *thread, struct rt_post *post)
 {
 	struct part *part = RT_CONTAINER(post, struct part, back);
 	const struct pr_answer *out = &part->call.out;
-	(void)worker;
+	(void)thread;
 	if (out->code == TROUPE__CODE__CODE_OK) {
 		part->found =
 			pr_validate_unpack(&troupe__find__found__descriptor, NULL, out->payload);
@@ -280,7 +280,7 @@ static bool step_read(struct step *step)
 	return true;
 }
 
-static void step_begin(struct rt_thread *worker, struct rt_post *post)
+static void step_begin(struct rt_thread *thread, struct rt_post *post)
 {
 	struct step *step = RT_CONTAINER(post, struct step, begin);
 	if (!step_read(step)) {
@@ -289,7 +289,7 @@ static void step_begin(struct rt_thread *worker, struct rt_post *post)
 	}
 	size_t size = step->node->shard_count * sizeof(*step->parts);
 	step->parts = memset(RT_MUST(aligned_alloc(_Alignof(struct part), size)), 0, size);
-	step_divide(step, rt_thread_now_ms(worker));
+	step_divide(step, rt_thread_now_ms(thread));
 	step_go_on(step);
 }
 

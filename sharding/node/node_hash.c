@@ -126,9 +126,9 @@ static rt_err hash_read_request(struct hash_walk *walk)
 	return RT_OK;
 }
 
-static void hash_begin(struct rt_thread *worker, struct rt_post *post)
+static void hash_begin(struct rt_thread *thread, struct rt_post *post)
 {
-	(void)worker;
+	(void)thread;
 	struct hash_walk *walk = RT_CONTAINER(post, struct hash_walk, begin);
 	walk->err = hash_read_request(walk);
 	if (walk->err != RT_OK) {

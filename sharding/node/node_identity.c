@@ -67,7 +67,7 @@ static void identity_announce(struct sh_node *node, const Troupe__Cluster__Membe
 	Troupe__Cluster__Announce news = TROUPE__CLUSTER__ANNOUNCE__INIT;
 	news.node = self->node;
 	news.rpc = identity_rpc_url(node);
-	news.peer = (char *)(uintptr_t)sh_peers_url(node->place.peers);
+	news.peer = (char *)(uintptr_t)sh_peers_url(node->membership.peers);
 	news.identity = (char *)(uintptr_t)rt_identity_public(node->options.keys.identity);
 	news.authority = (char *)(uintptr_t)authority;
 	uint8_t *packed = RT_MUST(malloc(troupe__cluster__announce__get_packed_size(&news)));

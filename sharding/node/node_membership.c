@@ -27,19 +27,19 @@
 
 rt_err sh_node_listen(struct sh_node *node, struct rt_errinfo *info)
 {
-	struct sh_membership *place = &node->place;
+	struct sh_membership *membership = &node->membership;
 	const char *listen = node->options.cluster.listen;
 	return listen == NULL ? RT_OK
-			      : sh_socket_listen(listen, place->listens, sizeof(place->listens),
-					&place->socket, info);
+			      : sh_socket_listen(listen, membership->listens,
+					sizeof(membership->listens), &membership->socket, info);
 }
 
 void sh_node_unlisten(struct sh_node *node)
 {
-	sh_presences_close(node->place.seeking);
-	if (node->place.socket >= 0) {
-		(void)close(node->place.socket);
-		sh_socket_unlink(node->place.listens);
+	sh_presences_close(node->membership.seeking);
+	if (node->membership.socket >= 0) {
+		(void)close(node->membership.socket);
+		sh_socket_unlink(node->membership.listens);
 	}
 }
 
@@ -199,7 +199,7 @@ static void read_table(struct sh_node *node)
 	Troupe__Cluster__ClusterTable *table =
 		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
 	if (table != NULL && table->state != NULL) {
-		sh_peers_nodes(node->place.peers, table->state);
+		sh_peers_nodes(node->membership.peers, table->state);
 	}
 	troupe__cluster__cluster_table__free_unpacked(table, NULL);
 	rt_bytes_free(row);
@@ -247,18 +247,18 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 {
 	const struct sh_node_cluster *cluster = &node->options.cluster;
 	const struct sh_node_keys *keys = &node->options.keys;
-	struct sh_membership *place = &node->place;
-	snprintf(
-		place->name, sizeof(place->name), "%s", cluster->name == NULL ? "" : cluster->name);
-	if (place->name[0] == '\0') {
-		snprintf(place->name, sizeof(place->name), "n%llu",
+	struct sh_membership *membership = &node->membership;
+	snprintf(membership->name, sizeof(membership->name), "%s",
+		cluster->name == NULL ? "" : cluster->name);
+	if (membership->name[0] == '\0') {
+		snprintf(membership->name, sizeof(membership->name), "n%llu",
 			(unsigned long long)node->self.node);
 	}
-	place->build = sh_version_build();
-	place->coordinator = (struct sh_coordinator_options){.cluster = node->self.cluster,
-		.build = &place->build,
+	membership->build = sh_version_build();
+	membership->coordinator = (struct sh_coordinator_options){.cluster = node->self.cluster,
+		.build = &membership->build,
 		.key = node->self.key,
-		.name = place->name,
+		.name = membership->name,
 		.identity = keys->identity == NULL ? NULL : rt_identity_public(keys->identity),
 		.replication = cluster->replication,
 		.dead_after_ms = cluster->dead_after_ms};
@@ -266,8 +266,8 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 		return RT_OK;
 	}
 	const struct sh_peers_options options = {.self = node->self,
-		.listen = place->listens,
-		.socket = &place->socket,
+		.listen = membership->listens,
+		.socket = &membership->socket,
 		.rpc = atomic_load_explicit(&node->rpc, memory_order_acquire),
 		.advertise = cluster->advertise,
 		.security = {.tls = keys->tls,
@@ -279,8 +279,8 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 		.left = peers_left,
 		.foreign = membership_on_foreign,
 		.arg = node};
-	RT_TRY(sh_peers_open(&options, &place->peers, info));
-	place->coordinator.peer = sh_peers_url(place->peers);
+	RT_TRY(sh_peers_open(&options, &membership->peers, info));
+	membership->coordinator.peer = sh_peers_url(membership->peers);
 	read_table(node);
 	return RT_OK;
 }
@@ -288,8 +288,8 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 void sh_node_take_members(void *arg, const void *state)
 {
 	struct sh_node *node = arg;
-	if (node->place.peers != NULL) {
-		sh_peers_nodes(node->place.peers, state);
+	if (node->membership.peers != NULL) {
+		sh_peers_nodes(node->membership.peers, state);
 	}
 }
 
@@ -303,7 +303,7 @@ void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
 	sh_node_take_features(node, state);
 	sh_node_take_members(node, state);
 	sh_node_tell_workers(node, state);
-	atomic_store_explicit(&node->place.heard, true, memory_order_relaxed);
+	atomic_store_explicit(&node->membership.heard, true, memory_order_relaxed);
 	if (self != NULL && self->state == SH_NODE_LEFT) {
 		peers_left(node);
 	}
@@ -317,9 +317,9 @@ static void take_presence(struct sh_node *node, const char *url, const struct sh
 		return;
 	}
 	if (strcmp(heard->cluster, node->self.cluster) == 0) {
-		sh_peers_moved(node->place.peers, heard->node, heard->peer);
-	} else if (!node->place.foreign_said) {
-		node->place.foreign_said = true;
+		sh_peers_moved(node->membership.peers, heard->node, heard->peer);
+	} else if (!node->membership.foreign_said) {
+		node->membership.foreign_said = true;
 		rt_log(RT_LOG_WARN, "node",
 			"%s is of cluster %s, but the data in %s is of cluster %s: it does not "
 			"join. "
@@ -331,23 +331,23 @@ static void take_presence(struct sh_node *node, const char *url, const struct sh
 bool sh_node_find_peers(struct sh_node *node)
 {
 	const char *join = node->options.cluster.join;
-	struct sh_membership *place = &node->place;
-	bool found = atomic_load_explicit(&place->heard, memory_order_relaxed);
-	if (join == NULL || place->peers == NULL || (found && place->rounds >= ROUNDS)) {
-		sh_presences_close(place->seeking);
-		place->seeking = NULL;
+	struct sh_membership *membership = &node->membership;
+	bool found = atomic_load_explicit(&membership->heard, memory_order_relaxed);
+	if (join == NULL || membership->peers == NULL || (found && membership->rounds >= ROUNDS)) {
+		sh_presences_close(membership->seeking);
+		membership->seeking = NULL;
 		return true;
 	}
-	if (place->seeking == NULL &&
-		sh_presences_open(join, node->options.keys.ca, &place->seeking, NULL) != RT_OK) {
+	if (membership->seeking == NULL && sh_presences_open(join, node->options.keys.ca,
+						   &membership->seeking, NULL) != RT_OK) {
 		return true;
 	}
-	for (uint32_t i = 0; i < sh_presences_count(place->seeking); i++) {
+	for (uint32_t i = 0; i < sh_presences_count(membership->seeking); i++) {
 		struct sh_presence heard;
-		const char *url = sh_presences_get(place->seeking, i, &heard);
+		const char *url = sh_presences_get(membership->seeking, i, &heard);
 		take_presence(node, url, &heard);
 	}
-	place->rounds++;
-	sh_presences_ask(place->seeking);
+	membership->rounds++;
+	sh_presences_ask(membership->seeking);
 	return false;
 }

@@ -135,18 +135,18 @@ static void status_end(struct status_walk *walk)
 	free(walk);
 }
 
-static void status_visit(struct rt_thread *worker, struct rt_post *post)
+static void status_visit(struct rt_thread *thread, struct rt_post *post)
 {
 	struct status_walk *walk = (struct status_walk *)post;
 	struct sh_node *node = walk->node;
-	struct sh_region *region = node->regions[rt_thread_index(worker)];
+	struct sh_region *region = node->regions[rt_thread_index(thread)];
 	if (walk->next == 0) {
 		pr_buffer_str(&walk->text, ",");
 		sh_region_nodes(region, &walk->text);
 	}
 	pr_buffer_str(&walk->text, walk->next == 0 ? "\"workers\":[" : ",");
-	add_thread(&walk->text, region, node->processes[rt_thread_index(worker)]);
-	(void)ac_processes_add_alerts(node->processes[rt_thread_index(worker)],
+	add_thread(&walk->text, region, node->processes[rt_thread_index(thread)]);
+	(void)ac_processes_add_alerts(node->processes[rt_thread_index(thread)],
 		walk->attention.size == 0, &walk->attention);
 	if (++walk->next < node->thread_count) {
 		post->next = NULL;
@@ -183,7 +183,7 @@ static void status_add_brief(struct status_walk *walk)
 	pr_buffer_str(text, "\"features\":{");
 	ac_features_add_json(ac_features_level(node->registry), text);
 	pr_buffer_str(text, "},\"otherVersions\":");
-	sh_peers_add_versions(node->place.peers, text);
+	sh_peers_add_versions(node->membership.peers, text);
 	pr_buffer_str(text, ",");
 	NUMBER(text, "uptimeMs", (rt_clock_now_ns() - node->opened_ns) / 1000000);
 	NUMBER(text, "callsUnderWay", atomic_load(&node->calls));

@@ -89,18 +89,18 @@ struct delivery {
 	struct sh_frame *frame;
 };
 
-static void peers_deliver(struct rt_thread *worker, struct rt_post *post)
+static void peers_deliver(struct rt_thread *thread, struct rt_post *post)
 {
 	struct delivery *delivery = (struct delivery *)post;
 	struct sh_frame *frame = delivery->frame;
 	if (!atomic_load_explicit(&delivery->peers->closed, memory_order_acquire)) {
-		sh_region_frame(rt_thread_data(worker), frame->from, frame->lane, frame->bytes);
+		sh_region_frame(rt_thread_data(thread), frame->from, frame->lane, frame->bytes);
 	}
 	sh_frame_release(frame);
 	free(delivery);
 }
 
-static void peers_empty(struct inbox *inbox, struct rt_thread *worker, bool by_post)
+static void peers_empty(struct inbox *inbox, struct rt_thread *thread, bool by_post)
 {
 	uv_mutex_lock(&inbox->lock);
 	struct delivery *delivery = inbox->first;
@@ -110,13 +110,13 @@ static void peers_empty(struct inbox *inbox, struct rt_thread *worker, bool by_p
 	uv_mutex_unlock(&inbox->lock);
 	for (struct delivery *next; delivery != NULL; delivery = next) {
 		next = delivery->next;
-		peers_deliver(worker, &delivery->post);
+		peers_deliver(thread, &delivery->post);
 	}
 }
 
-static void empty_by_post(struct rt_thread *worker, struct rt_post *post)
+static void empty_by_post(struct rt_thread *thread, struct rt_post *post)
 {
-	peers_empty((struct inbox *)post, worker, true);
+	peers_empty((struct inbox *)post, thread, true);
 }
 
 static void on_intake(uv_poll_t *poll, int status, int events)
@@ -151,15 +151,15 @@ void sh_peers_recall(struct sh_peers *peers)
 	}
 }
 
-void sh_peers_drain(struct sh_peers *peers, struct rt_thread *worker)
+void sh_peers_drain(struct sh_peers *peers, struct rt_thread *thread)
 {
 	if (peers->lent) {
 		sh_transport_take(peers->transport);
 	}
-	peers_empty(&peers->inboxes[rt_thread_index(worker)], worker, false);
+	peers_empty(&peers->inboxes[rt_thread_index(thread)], thread, false);
 }
 
-static void peers_put(struct inbox *inbox, struct rt_thread *worker, struct delivery *delivery)
+static void peers_put(struct inbox *inbox, struct rt_thread *thread, struct delivery *delivery)
 {
 	uv_mutex_lock(&inbox->lock);
 	*inbox->last = delivery;
@@ -169,7 +169,7 @@ static void peers_put(struct inbox *inbox, struct rt_thread *worker, struct deli
 	uv_mutex_unlock(&inbox->lock);
 	if (post) {
 		inbox->post.next = NULL;
-		rt_thread_post(worker, &inbox->post);
+		rt_thread_post(thread, &inbox->post);
 	}
 }
 
@@ -193,11 +193,11 @@ static void on_receive(void *arg, struct sh_frame *frame)
 		sh_frame_release(frame);
 		return;
 	}
-	uint64_t workers = sh_region_frame_threads(
+	uint64_t threads = sh_region_frame_threads(
 		frame->lane, frame->bytes, peers->options.shard_count, count);
-	sh_frame_hold(frame, (uint32_t)__builtin_popcountll(workers));
+	sh_frame_hold(frame, (uint32_t)__builtin_popcountll(threads));
 	for (uint32_t i = 0; i < count; i++) {
-		if ((workers >> i & 1) == 0) {
+		if ((threads >> i & 1) == 0) {
 			continue;
 		}
 		struct delivery *delivery = RT_MUST(malloc(sizeof(*delivery)));
@@ -220,11 +220,11 @@ struct link_event {
 	bool up;
 };
 
-static void peers_tell(struct rt_thread *worker, struct rt_post *post)
+static void peers_tell(struct rt_thread *thread, struct rt_post *post)
 {
 	struct link_event *link_event = (struct link_event *)post;
 	if (!atomic_load_explicit(&link_event->peers->closed, memory_order_acquire)) {
-		sh_region_link(rt_thread_data(worker), link_event->node, link_event->up);
+		sh_region_link(rt_thread_data(thread), link_event->node, link_event->up);
 	}
 	free(link_event);
 }
@@ -275,10 +275,10 @@ struct dial {
 	char url[TEXT_MAX];
 };
 
-static void peers_dial(struct rt_thread *worker, struct rt_post *post)
+static void peers_dial(struct rt_thread *thread, struct rt_post *post)
 {
 	struct dial *dial = (struct dial *)post;
-	(void)worker;
+	(void)thread;
 	/* Else this would take back the hanging up, maybe before that is done. */
 	uv_mutex_lock(&dial->peers->lock);
 	bool left = peers_find(dial->peers, dial->node)->left;

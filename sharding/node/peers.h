@@ -54,7 +54,7 @@ void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text);
 /* The node says that it is at this URL: dials it there unless it is connected. */
 void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url);
 /* On a worker: frames of consensus that still wait go to its region now. */
-void sh_peers_drain(struct sh_peers *peers, struct rt_thread *worker);
+void sh_peers_drain(struct sh_peers *peers, struct rt_thread *thread);
 /* A worker may never read again: the transport's thread does from now on. NULL is a no-op. */
 void sh_peers_recall(struct sh_peers *peers);
 /* On the CALL lane, to every node that is connected; returns to how many. NULL peers: 0. */

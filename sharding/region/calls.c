@@ -263,10 +263,10 @@ static void calls_sweep_held(struct sh_group *group, uint64_t now)
 	}
 }
 
-static void calls_sweep(struct rt_thread *worker, struct rt_timer *timer)
+static void calls_sweep(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, calls.sweep);
-	uint64_t now = rt_thread_now_ms(worker);
+	uint64_t now = rt_thread_now_ms(thread);
 	region->calls.sweeping = false;
 	for (uint32_t i = 0; region->calls.held_count > 0 && i < region->count; i++) {
 		if (region->groups[i].held.count > 0) {

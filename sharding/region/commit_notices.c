@@ -7,10 +7,10 @@
 #define WAIT_MS  2u  /* for such a frame, at most */
 #define QUIET_MS 10u /* without commits: none is to be expected */
 
-static void notices_due(struct rt_thread *worker, struct rt_timer *timer)
+static void notices_due(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, notices.timer);
-	(void)worker;
+	(void)thread;
 	sh_outgoing_mark_due(&region->outgoing);
 }
 

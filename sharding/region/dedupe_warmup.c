@@ -11,7 +11,7 @@ struct sh_warmup_job {
 	struct ps_job job; /* first */
 	struct sh_group *group;
 	struct ac_filter filter;
-	uint32_t warmup;
+	uint32_t dedupe_epoch;
 	rt_err err;
 };
 
@@ -35,7 +35,7 @@ static void warmup_done(struct ps_job *job)
 	struct sh_group *group = warmup_job->group;
 	struct sh_region *region = group->region;
 	region->warmup.busy = false;
-	if (warmup_job->err == RT_OK && warmup_job->warmup == group->serve.warmup) {
+	if (warmup_job->err == RT_OK && warmup_job->dedupe_epoch == group->serve.dedupe_epoch) {
 		ac_filter_merge(&group->shard.dedupe.filter[1], &warmup_job->filter);
 		group->shard.dedupe.complete = true;
 	} else {
@@ -57,7 +57,7 @@ static void warmup_start(struct sh_region *region, struct sh_group *group)
 	warmup_job->job =
 		(struct ps_job){.work = warmup_work, .done = warmup_done, .low_priority = true};
 	warmup_job->group = group;
-	warmup_job->warmup = group->serve.warmup;
+	warmup_job->dedupe_epoch = group->serve.dedupe_epoch;
 	region->warmup.busy = ac_host_read(&region->host, &warmup_job->job) == RT_OK;
 	if (!region->warmup.busy) {
 		free(warmup_job);

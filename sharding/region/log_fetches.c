@@ -138,9 +138,9 @@ static void fetches_begin(struct sh_region *region)
 	}
 }
 
-static void fetches_due(struct rt_thread *worker, struct rt_timer *timer)
+static void fetches_due(struct rt_thread *thread, struct rt_timer *timer)
 {
-	(void)worker;
+	(void)thread;
 	fetches_begin(RT_CONTAINER(timer, struct sh_region, fetches.timer));
 }
 

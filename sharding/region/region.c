@@ -40,9 +40,9 @@ static void region_serve(struct sh_region *region)
 	sh_rounds_submit(region); /* What the hand-over wrote. */
 }
 
-static void region_end_turn(struct rt_thread *worker, void *arg)
+static void region_end_turn(struct rt_thread *thread, void *arg)
 {
-	(void)worker;
+	(void)thread;
 	struct sh_region *region = arg;
 	struct ac_host *host = &region->host;
 	if (region->life == SH_STOPPED) {
@@ -257,7 +257,7 @@ void sh_region_stop(struct sh_region *region)
 	rt_timer_stop(region->host.thread, &region->notices.timer);
 	rt_timer_stop(region->host.thread, &region->timeouts.timer);
 	rt_timer_stop(region->host.thread, &region->calls.sweep);
-	rt_timer_stop(region->host.thread, &region->ask.timer);
+	rt_timer_stop(region->host.thread, &region->coord.timer);
 	sh_fetches_stop(region);
 	for (uint32_t i = 0; i < region->count; i++) {
 		ac_shard_done(&region->groups[i].shard);

@@ -61,10 +61,10 @@ struct sh_region_options {
 	/* Something was committed in this turn. */
 	void (*progressed)(void *arg);
 	/* A frame of the CALL lane for another worker of this node (copied). */
-	void (*to_thread)(void *arg, uint32_t worker, struct rt_bytes frame);
+	void (*to_thread)(void *arg, uint32_t thread, struct rt_bytes frame);
 	/* Before time is given to replicas: messages of peers that wait for this worker come now,
 	 * through sh_region_frame. NULL: none wait. */
-	void (*drain)(void *arg, struct rt_thread *worker);
+	void (*drain)(void *arg, struct rt_thread *thread);
 	/* Of the region of worker 0: a frame about feeds, or an empty one: the node cannot be
 	 * reached. NULL: there are no feeds. */
 	void (*feed)(void *arg, uint64_t node, struct rt_bytes frame);

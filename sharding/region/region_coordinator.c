@@ -20,21 +20,21 @@ struct ask {
 
 static void region_coord_arm(struct sh_region *region)
 {
-	uint64_t at = sh_coordinator_next_timeout(region->ask.coordinator);
+	uint64_t at = sh_coordinator_next_timeout(region->coord.coordinator);
 	uint64_t now_ms = sh_region_now_ms(region);
 	if (at == UINT64_MAX) {
-		rt_timer_stop(region->host.thread, &region->ask.timer);
+		rt_timer_stop(region->host.thread, &region->coord.timer);
 	} else {
 		rt_timer_start(
-			region->host.thread, &region->ask.timer, at > now_ms ? at - now_ms : 1);
+			region->host.thread, &region->coord.timer, at > now_ms ? at - now_ms : 1);
 	}
 }
 
-static void region_coord_coordinate(struct rt_thread *worker, struct rt_timer *timer)
+static void region_coord_coordinate(struct rt_thread *thread, struct rt_timer *timer)
 {
-	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, ask.timer);
+	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, coord.timer);
 	if (!sh_region_is_dropped(region)) {
-		sh_coordinator_tick(region->ask.coordinator, rt_thread_now_ms(worker));
+		sh_coordinator_tick(region->coord.coordinator, rt_thread_now_ms(thread));
 		region_coord_arm(region);
 	}
 }
@@ -44,7 +44,7 @@ static void ask_done(struct ac_call *call)
 {
 	struct ask *ask = (struct ask *)call;
 	struct sh_region *region = ask->region;
-	sh_coordinator_answer(region->ask.coordinator, sh_region_now_ms(region), ask->ticket,
+	sh_coordinator_answer(region->coord.coordinator, sh_region_now_ms(region), ask->ticket,
 		call->out.code, call->out.seq, call->out.payload);
 	ac_call_clear(call);
 	free(ask);
@@ -60,7 +60,7 @@ static struct ask *ask_new(struct sh_region *region, const char *name, struct rt
 	/* A node leads a term once, so no two of these are the same. */
 	ask->id[0] = region->options.node << 40 ^
 		     sh_region_group(region, region->options.shard_count)->serve.term;
-	ask->id[1] = region->options.instance ^ ++region->ask.count;
+	ask->id[1] = region->options.instance ^ ++region->coord.count;
 	if (payload.size > 0) {
 		memcpy(ask->payload, payload.data, payload.size);
 	}
@@ -133,25 +133,25 @@ static void region_coord_push(void *arg, uint64_t node, struct rt_bytes table)
 rt_err sh_coord_open(struct sh_region *region)
 {
 	const struct sh_coordinator_options *options = region->options.coordinator;
-	rt_timer_init(&region->ask.timer, region_coord_coordinate);
+	rt_timer_init(&region->coord.timer, region_coord_coordinate);
 	if (options == NULL || !sh_region_owns(region, region->options.shard_count)) {
 		return RT_OK;
 	}
-	region->ask.port = (struct sh_coordinator_port){
+	region->coord.port = (struct sh_coordinator_port){
 		.ask = region_coord_entity, .push = region_coord_push, .arg = region};
 	struct sh_coordinator_options full = *options;
-	full.port = &region->ask.port;
+	full.port = &region->coord.port;
 	full.node = region->options.node;
 	full.shard_count = region->options.shard_count;
-	return sh_coordinator_new(&full, &region->ask.coordinator);
+	return sh_coordinator_new(&full, &region->coord.coordinator);
 }
 
 void sh_coord_lead(struct sh_group *group)
 {
 	struct sh_region *region = group->region;
-	if (region->ask.coordinator != NULL) {
+	if (region->coord.coordinator != NULL) {
 		sh_coordinator_lead(
-			region->ask.coordinator, sh_region_now_ms(region), group->serve.term);
+			region->coord.coordinator, sh_region_now_ms(region), group->serve.term);
 		sh_report_soon(region);
 		region_coord_arm(region);
 	}
@@ -160,26 +160,26 @@ void sh_coord_lead(struct sh_group *group)
 void sh_coord_follow(struct sh_group *group)
 {
 	struct sh_region *region = group->region;
-	if (region->ask.coordinator != NULL) {
-		sh_coordinator_follow(region->ask.coordinator);
+	if (region->coord.coordinator != NULL) {
+		sh_coordinator_follow(region->coord.coordinator);
 		region_coord_arm(region);
 	}
 }
 
 void sh_coord_report(struct sh_region *region, uint64_t from, struct rt_bytes report)
 {
-	if (region->ask.coordinator != NULL && region->life != SH_STOPPED) {
+	if (region->coord.coordinator != NULL && region->life != SH_STOPPED) {
 		sh_coordinator_report(
-			region->ask.coordinator, sh_region_now_ms(region), from, report);
+			region->coord.coordinator, sh_region_now_ms(region), from, report);
 		region_coord_arm(region);
 	}
 }
 
 void sh_coord_answered(struct sh_region *region, const struct ac_call *call)
 {
-	if (region->ask.coordinator != NULL && call->shard == region->options.shard_count &&
+	if (region->coord.coordinator != NULL && call->shard == region->options.shard_count &&
 		call->out.events > 0 && call->done != ask_done) {
-		sh_coordinator_changed(region->ask.coordinator);
+		sh_coordinator_changed(region->coord.coordinator);
 		region_coord_arm(region);
 	}
 }
@@ -192,9 +192,9 @@ void sh_coord_call(struct sh_region *region, struct ac_call *call)
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field name: \"%.*s\" is not known; there are status and hash",
 			(int)call->in.name.size, (const char *)call->in.name.data);
-	} else if (region->ask.coordinator == NULL) {
+	} else if (region->coord.coordinator == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "this node is in no cluster");
-	} else if (sh_coordinator_status(region->ask.coordinator, now_ms, &text) != RT_OK) {
+	} else if (sh_coordinator_status(region->coord.coordinator, now_ms, &text) != RT_OK) {
 		pr_buffer_clear(&text);
 		call->out.retry_after_ms = RETRY_MS;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the coordinator is starting");
@@ -207,6 +207,6 @@ void sh_coord_call(struct sh_region *region, struct ac_call *call)
 
 void sh_coord_done(struct sh_region *region)
 {
-	sh_coordinator_free(region->ask.coordinator);
-	region->ask.coordinator = NULL;
+	sh_coordinator_free(region->coord.coordinator);
+	region->coord.coordinator = NULL;
 }

@@ -173,8 +173,8 @@ struct sh_serve {
 	struct ps_catchup catchup;
 	bool catching;          /* records that are not in memory are read for the indexer */
 	uint64_t transfer_term; /* in which it has campaigned because the leader asked it to */
-	uint32_t warmup;        /* reasons so far to read the known command ids anew */
-	uint32_t catch_warmup;  /* as it was when catch-up began */
+	uint32_t dedupe_epoch;  /* reasons so far to read the known command ids anew */
+	uint32_t catch_epoch;   /* as it was when catch-up began */
 	/* Why this node cannot read all of the log, which a newer one wrote: it keeps the copy,
 	 * does not serve it and gives leadership away. Empty: it can. */
 	char unreadable_why[SH_UNREAD_CHARS];
@@ -489,7 +489,7 @@ struct sh_region {
 	struct sh_transfers transfers;
 	struct sh_report report;
 	struct sh_space space;
-	struct sh_coord ask;
+	struct sh_coord coord;
 	size_t snapshot_bytes; /* snapshots.c: of all groups */
 };
 

@@ -112,36 +112,36 @@ static uint64_t frame_call_threads(
 	struct rt_bytes body, uint32_t shard_count, uint32_t thread_count)
 {
 	struct ac_call call = {0};
-	uint64_t workers = 0;
+	uint64_t threads = 0;
 	while (pr_batch_next(&body, &call.in) == 1) {
 		if (sh_calls_has_address(&call.in)) {
 			sh_region_address(&call, shard_count);
-			workers |= UINT64_C(1) << call.shard % thread_count;
+			threads |= UINT64_C(1) << call.shard % thread_count;
 		}
 	}
-	return workers;
+	return threads;
 }
 
 static uint64_t frame_answer_threads(struct rt_bytes body)
 {
 	struct pr_answer got;
-	uint64_t workers = 0;
+	uint64_t threads = 0;
 	while (pr_answers_next(&body, &got) == 1) {
-		workers |= UINT64_C(1) << (got.call_id & 63);
+		threads |= UINT64_C(1) << (got.call_id & 63);
 	}
-	return workers;
+	return threads;
 }
 
 static uint64_t frame_threads(enum sh_lane lane, struct rt_bytes frame, uint32_t shard_count,
 	uint32_t thread_count, uint64_t all)
 {
-	uint64_t workers = 0;
+	uint64_t threads = 0;
 	uint32_t shard;
 	if (lane != SH_LANE_CALL) {
 		while (frame.size > 0 && frame_next_shard(&frame, &shard)) {
-			workers |= UINT64_C(1) << shard % thread_count;
+			threads |= UINT64_C(1) << shard % thread_count;
 		}
-		return workers;
+		return threads;
 	}
 	struct rt_bytes body = rt_bytes_of(frame.data + 1, frame.size - 1);
 	switch (frame.data[0]) {
@@ -169,8 +169,8 @@ uint64_t sh_region_frame_threads(
 	if (thread_count == 1 || frame.size == 0) {
 		return all;
 	}
-	uint64_t workers = frame_threads(lane, frame, shard_count, thread_count, all);
-	return workers == 0 ? 1 : workers;
+	uint64_t threads = frame_threads(lane, frame, shard_count, thread_count, all);
+	return threads == 0 ? 1 : threads;
 }
 
 void sh_region_link(struct sh_region *region, uint64_t node, bool up)

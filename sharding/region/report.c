@@ -237,16 +237,16 @@ static uint64_t report_coordinator(const struct sh_region *region)
 
 static void report_deliver(struct sh_region *region, uint64_t to, struct rt_bytes frame)
 {
-	uint32_t worker = region->options.shard_count % region->options.thread_count;
+	uint32_t thread = region->options.shard_count % region->options.thread_count;
 	if (to != region->options.node) {
 		const struct sh_wire *wire = region->options.wire;
 		if (wire != NULL) {
 			(void)wire->send(wire->arg, to, SH_LANE_CALL, frame); /* or the next one */
 		}
-	} else if (worker == rt_thread_index(region->host.thread)) {
+	} else if (thread == rt_thread_index(region->host.thread)) {
 		sh_coord_report(region, to, rt_bytes_of(frame.data + 1, frame.size - 1));
 	} else {
-		region->options.to_thread(region->options.arg, worker, frame);
+		region->options.to_thread(region->options.arg, thread, frame);
 	}
 }
 

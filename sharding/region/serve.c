@@ -42,13 +42,13 @@ static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 	if (sh_region_is_dropped(region)) {
 		return;
 	}
-	if (serve->warmup != serve->catch_warmup) {
+	if (serve->dedupe_epoch != serve->catch_epoch) {
 		/* The log was replaced; the writer may not have come to it yet. */
 		err = RT_E_FENCED;
 	}
 	if (err == RT_OK) {
 		serve->staged = catchup->upto;
-		serve->warmup++;
+		serve->dedupe_epoch++;
 		sh_warmup_restart(&region->warmup);
 	} else if (err != RT_E_FENCED && err != RT_E_CLOSED) {
 		rt_log(RT_LOG_ERROR, "region", "shard %u: %s", group->shard.index,
@@ -73,7 +73,7 @@ static void serve_catch_up(struct sh_group *group)
 		return; /* The node stops. */
 	}
 	group->shard.dedupe.complete = false;
-	serve->catch_warmup = ++serve->warmup;
+	serve->catch_epoch = ++serve->dedupe_epoch;
 	serve->catching = true;
 	sh_serve_set_behind(group);
 	serve->catchup = (struct ps_catchup){.store = host->store,
@@ -301,7 +301,7 @@ void sh_serve_wiped(struct sh_group *group, uint64_t first)
 {
 	RT_ASSERT(group->serve.state != SH_SERVING);
 	group->serve.staged = first - 1;
-	group->serve.warmup++;
+	group->serve.dedupe_epoch++;
 	group->serve.unreadable_why[0] = '\0';
 	serve_publish(group, first - 1);
 	if (!sh_region_is_meta(group->region, group->shard.index)) {

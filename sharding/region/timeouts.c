@@ -2,10 +2,10 @@
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
 
-static void timeouts_due(struct rt_thread *worker, struct rt_timer *timer)
+static void timeouts_due(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, timeouts.timer);
-	(void)worker;
+	(void)thread;
 	region->timeouts.due = true;
 	region->timeouts.at_ms = UINT64_MAX;
 }

@@ -36,12 +36,12 @@ static void unknown_types_release(struct sh_region *region)
 	unknown_types->published = published;
 }
 
-static void unknown_types_decide(struct rt_thread *worker, struct rt_post *post)
+static void unknown_types_decide(struct rt_thread *thread, struct rt_post *post)
 {
 	struct sh_region *region = RT_CONTAINER(post, struct sh_region, unknown_types.post);
 	struct sh_unknown_types *unknown_types = &region->unknown_types;
 	struct ac_call *call;
-	(void)worker;
+	(void)thread;
 	unknown_types_release(region);
 	while ((call = ac_calls_take(&unknown_types->asked)) != NULL) {
 		ac_call_no_type(call, unknown_types->sure);

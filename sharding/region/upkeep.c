@@ -6,24 +6,24 @@
 #define SOON_MS 50u /* while something is to be done */
 #define CALM_MS 250u
 
-static void upkeep_slow(struct rt_thread *worker, struct rt_timer *timer)
+static void upkeep_slow(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, upkeep.slow);
 	sh_space_tick(region);
-	ac_host_trim_idle(&region->host, rt_thread_now_ms(worker));
+	ac_host_trim_idle(&region->host, rt_thread_now_ms(thread));
 	sh_snapshots_tick(region);
 	sh_time_tick(region);
 	atomic_store_explicit(
 		&region->host.count.memory, region->host.memory, memory_order_relaxed);
-	rt_timer_start(worker, timer, SLOW_MS);
+	rt_timer_start(thread, timer, SLOW_MS);
 }
 
 static void upkeep_after(struct sh_region *region, uint32_t ms)
 {
-	struct rt_thread *worker = region->host.thread;
-	rt_timer_start(worker, &region->upkeep.timer, ms);
+	struct rt_thread *thread = region->host.thread;
+	rt_timer_start(thread, &region->upkeep.timer, ms);
 	atomic_store_explicit(
-		&region->upkeep.due_ms, rt_thread_now_ms(worker) + ms, memory_order_relaxed);
+		&region->upkeep.due_ms, rt_thread_now_ms(thread) + ms, memory_order_relaxed);
 }
 
 uint64_t sh_region_stall_ms(const struct sh_region *region, uint64_t now_ms)
@@ -32,11 +32,11 @@ uint64_t sh_region_stall_ms(const struct sh_region *region, uint64_t now_ms)
 	return due_ms != 0 && now_ms > due_ms ? now_ms - due_ms : 0;
 }
 
-static void upkeep_run(struct rt_thread *worker, struct rt_timer *timer)
+static void upkeep_run(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_region *region = RT_CONTAINER(timer, struct sh_region, upkeep.timer);
 	struct sh_upkeep *upkeep = &region->upkeep;
-	uint64_t now_ms = rt_thread_now_ms(worker);
+	uint64_t now_ms = rt_thread_now_ms(thread);
 	if (sh_region_is_dropped(region)) {
 		upkeep->due_ms = 0;
 		return;

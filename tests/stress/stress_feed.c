@@ -219,7 +219,7 @@ int main(void)
 			ac_registry_add(registry, &chip_aggregate, &info) == RT_OK,
 		"registry");
 	const struct sh_node_options options = {
-		.dir = dir, .create = true, .shard_count = SHARDS, .workers = 3};
+		.dir = dir, .create = true, .shard_count = SHARDS, .threads = 3};
 	check(sh_node_new(&options, registry, &node, &info) == RT_OK &&
 			sh_node_start(node, &info) == RT_OK,
 		info.text);

@@ -52,8 +52,8 @@ void t_node_open_application(struct t_node *t, const struct troupe_application *
 	assert_err(err, RT_OK);
 	t->options.dir = t->dir;
 	t->options.create = true;
-	if (t->options.workers == 0) {
-		t->options.workers = 1;
+	if (t->options.threads == 0) {
+		t->options.threads = 1;
 	}
 	open_node(t);
 }

@@ -20,7 +20,7 @@ static char text[8192];
 static void open_bank(struct t_node *t, uint32_t workers)
 {
 	t_node_open_application(t, &account_application,
-		&(struct sh_node_options){.shard_count = 8, .workers = workers});
+		&(struct sh_node_options){.shard_count = 8, .threads = workers});
 }
 
 static void must(struct t_node *t, const char *path, const char *name, const char *json)
@@ -196,7 +196,7 @@ static void follows_in_order_and_once_over_restarts(void **state)
 	struct t_node t;
 	char path[32];
 	t_node_open_application(
-		&t, &copying, &(struct sh_node_options){.shard_count = 4, .workers = 2});
+		&t, &copying, &(struct sh_node_options){.shard_count = 4, .threads = 2});
 	for (uint32_t k = 0; k < ACCOUNTS; k++) {
 		static const char *const prefixes[] = {"", "copy-", "told-"};
 		for (size_t i = 0; i < 3; i++) {
@@ -234,7 +234,7 @@ static void goes_on_where_it_was(void **state)
 	struct t_node t;
 	uint64_t until = uv_hrtime() + WAIT_NS;
 	t_node_open_application(
-		&t, &copying, &(struct sh_node_options){.shard_count = 1, .workers = 1});
+		&t, &copying, &(struct sh_node_options){.shard_count = 1, .threads = 1});
 	must(&t, "account/p0", "Open", "{}");
 	must(&t, "account/copy-p0", "Open", "{}");
 	deposit_one(&t, DEPOSITS);
@@ -272,7 +272,7 @@ static const struct troupe_application fan_application = {
 static void open_fans(struct t_node *t)
 {
 	t_node_open_application(
-		t, &fan_application, &(struct sh_node_options){.shard_count = 2, .workers = 2});
+		t, &fan_application, &(struct sh_node_options){.shard_count = 2, .threads = 2});
 	must(t, "account/p", "Open", "{}");
 	must(t, "account/to-p", "Open", "{}");
 }

@@ -329,7 +329,7 @@ static void every_filter_shows_what_a_model_shows(void **state)
 {
 	(void)state;
 	struct t_node t;
-	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .workers = 2});
+	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .threads = 2});
 	fill(&t);
 	learn(&t);
 	assert_whole();
@@ -473,7 +473,7 @@ static void a_reader_hears_of_what_it_wants_only(void **state)
 {
 	(void)state;
 	struct t_node t;
-	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .workers = 2});
+	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .threads = 2});
 	char *coin = (char *)(uintptr_t) "coin";
 	uint32_t shard = sh_shard_of(rt_bytes_str("coin|w"), SHARDS);
 	uint32_t part = sh_part_of(rt_bytes_str("coin|w"), 64);

@@ -18,7 +18,7 @@ typedef char position[PR_POSITION_MAX(SHARDS)];
 
 static void open_node(struct t_node *t)
 {
-	t_node_open(t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .workers = 2});
+	t_node_open(t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .threads = 2});
 }
 
 static void deposit(struct t_node *t, unsigned count)

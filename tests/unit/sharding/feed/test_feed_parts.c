@@ -196,7 +196,7 @@ static void deposit(const char *path)
 static void begin(const uint32_t held[DESKS])
 {
 	t_node_open(
-		&bed.t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .workers = 2});
+		&bed.t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .threads = 2});
 	on_worker(open_desks, NULL);
 	for (uint32_t i = 0; i < DESKS; i++) {
 		bed.desks[i].held = held[i];

@@ -365,7 +365,7 @@ static void serves_from_several_workers(void **state)
 {
 	(void)state;
 	struct t_node t;
-	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = 16, .workers = 3});
+	t_node_open(&t, aggregates, &(struct sh_node_options){.shard_count = 16, .threads = 3});
 	enum {
 		ENTITIES = 300
 	};
