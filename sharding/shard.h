@@ -1,8 +1,8 @@
 /*
- * shard.h - which shard an entity belongs to.
+ * shard.h - maps an entity to its shard.
  *
- * The hash of its persistence id, modulo the number of shards that was fixed when the store was
- * made. It decides where data lies, so it never changes.
+ * The shard is the hash of the entity's persistence id, modulo the shard count that was fixed when
+ * the store was created. The mapping decides where data is stored, so it must never change.
  */
 #ifndef SHARDING_SHARD_H
 #define SHARDING_SHARD_H
@@ -19,7 +19,7 @@ static inline uint32_t sh_shard_of_hash(uint64_t hash, uint32_t shard_count)
 	return (uint32_t)(hash % shard_count);
 }
 
-/* pid is "type|id". */
+/* Returns the shard of the entity whose persistence id, "type|id", is pid. */
 static inline uint32_t sh_shard_of(struct rt_bytes pid, uint32_t shard_count)
 {
 	return sh_shard_of_hash(rt_hash(pid.data, pid.size), shard_count);

@@ -1,12 +1,14 @@
 /*
- * allocate.h - decides which nodes are to hold and lead which group, a few moves at a time.
+ * allocate.h - the shard allocator: decides which nodes should hold and lead each Raft group, a few
+ * moves at a time.
  *
- * Pure and deterministic: ties go by number. Called again and again with what came of its last
- * answer, it reaches a state in which it changes nothing. Groups 0..group_count-2 are data shards.
- * The last one is the meta group, which is placed like the others and comes first.
+ * The allocator is pure and deterministic; ties are broken by number. Called repeatedly with the
+ * outcome of its last plan, it converges to a state that it leaves unchanged. Groups
+ * 0..group_count-2 are data shards. The last group is the meta group, which is placed like the
+ * others but has priority.
  *
- * Limits: no group begins to move while moves_max groups are moving: their replicas are not yet
- *         where they should be. Lost groups do not count, nor do changes of `preferred` alone.
+ * Limits: no group starts to move while moves_max groups are moving, that is, while their replicas
+ *         differ from their targets. Lost groups do not count, nor do changes of `preferred` alone.
  */
 #ifndef SHARDING_CLUSTER_ALLOCATE_H
 #define SHARDING_CLUSTER_ALLOCATE_H
@@ -14,51 +16,54 @@
 #include "sharding/cluster/cluster.h"
 
 struct sh_placement {
-	uint64_t node[SH_CLUSTER_REPLICATION_MAX]; /* ascending; behind count all zero */
+	uint64_t node[SH_CLUSTER_REPLICATION_MAX]; /* node ids, ascending; unused slots are 0 */
 	uint32_t count;
 	uint64_t preferred;
 	bool pinned;
 };
 
 enum sh_usable {
-	SH_NODE_GONE, /* draining: its replicas are moved */
-	SH_NODE_AWAY, /* dead: its replicas are replaced where there is a node for them */
+	SH_NODE_GONE, /* the node is draining, so its replicas are moved away */
+	SH_NODE_AWAY, /* the node is dead, so its replicas are replaced where possible */
 	SH_NODE_USABLE
 };
 
 struct sh_alloc_node {
 	uint64_t node;
 	enum sh_usable usable;
-	bool reachable; /* else it gets no new replicas */
+	bool reachable; /* an unreachable node gets no new replicas */
 };
 
 struct sh_alloc_group {
 	struct sh_placement target;
-	struct sh_members actual; /* as its leader said last; none: not known */
-	uint64_t leader;          /* 0: none at this moment, so its replicas stay as they are */
-	bool lost;                /* no leader for long: it does not count as moving */
+	struct sh_members actual; /* the members as last reported by the leader; empty if unknown */
+	/* 0 if the group has no leader now; its replicas then stay in place. */
+	uint64_t leader;
+	/* The group has long had no leader, and does not count as moving. */
+	bool lost;
 };
 
 struct sh_allocation {
-	const struct sh_alloc_node *nodes; /* ascending; all that have not left */
+	const struct sh_alloc_node *nodes; /* all nodes that have not left, by ascending id */
 	uint32_t node_count;
 	const struct sh_alloc_group *groups;
 	uint32_t group_count;
 	uint32_t replication, moves_max;
 };
 
-/* `next` gets a placement for each group; returns how many of them differ from the targets.
+/* Writes the next placement of each group to `next`. Returns how many of them differ from the
+ * current targets.
  *
- * Replicas per node differ by at most 1, and leaders too, with the fewest replicas moved. A node
- * that dies is replaced by the emptiest one. Where too few nodes are left for that, the dead node
- * keeps its place if the living replicas are even in number: they need as many votes without it,
- * and it need not copy everything when it is back. A pinned preference stays while its node is
- * usable. */
+ * The plan moves as few replicas as possible so that the nodes' replica counts differ by at most 1,
+ * and their leader counts too. The least loaded node replaces a dead node. If too few nodes remain
+ * for that, the dead node keeps its replica when the number of live replicas is even: the quorum is
+ * the same without it, and it need not copy the shard when it returns. A pinned leader stays while
+ * its node is usable. */
 uint32_t sh_allocate(const struct sh_allocation *in, struct sh_placement *next);
 
 bool sh_placement_equal(const struct sh_placement *a, const struct sh_placement *b);
 bool sh_placement_has(const struct sh_placement *placement, uint64_t node);
-/* The group's members are those of its target, and all of them vote. */
+/* Returns true if the group's members are exactly those of its target, and all are voters. */
 bool sh_alloc_converged(const struct sh_alloc_group *group);
 
 #endif

@@ -1,9 +1,11 @@
 /*
- * cluster.h - the aggregate "cluster": which nodes there are, and where every shard is to be.
+ * cluster.h - the aggregate "cluster", which records the cluster's nodes and the target placement
+ * of every shard.
  *
- * It has one entity, "cluster|cluster", in the meta group. Operators and joining nodes send it
- * commands as clients do; the coordinator (coordinator.h) sends it what it decided. Its commands,
- * events and state (ClusterState) are messages of cluster.proto.
+ * Its only entity, "cluster|cluster", lives in the meta group. Operators and joining nodes send it
+ * commands as any client would, and the coordinator (coordinator.h) sends it its decisions.
+ * cluster.proto defines its commands, events and state (ClusterState). A node's state changes as
+ * follows:
  *
  *              Drain                    Leave, Remove
  *        UP <========> DRAINING ----------------------> LEFT   (for good)
@@ -13,9 +15,9 @@
  *            +=========> DEAD ---------------------------+
  *                              Remove; Leave if it was draining
  *
- * Purity: that of an aggregate.
- * Limits: the constants below. A node that has left is remembered, so that its key is refused,
- *         until SH_CLUSTER_KNOWN_MAX nodes are known: then the one that left first is forgotten.
+ * Purity: like every aggregate, it uses no clock, I/O or threads.
+ * Limits: see the constants below. A node that has left is remembered, so that its key is refused.
+ *         Once SH_CLUSTER_KNOWN_MAX nodes are known, the node that left first is forgotten.
  */
 #ifndef SHARDING_CLUSTER_CLUSTER_H
 #define SHARDING_CLUSTER_CLUSTER_H
@@ -26,23 +28,29 @@
 #include "sharding/raft/members.h"
 #include "sharding/shard.h"
 
-#define SH_CLUSTER_TYPE      "cluster" /* and the id of its one entity */
-/* The refusal of a founder whose first command is under way: the node that joins asks again. */
+/* The aggregate's name, and also the id of its only entity. */
+#define SH_CLUSTER_TYPE      "cluster"
+/* The refusal while the founder's first command, Found, is still in flight. A joining node retries
+ * after this refusal. */
 #define SH_CLUSTER_UNFOUNDED "the cluster is not founded"
-/* Member.authority of the one node that is to make the cluster's. */
+/* The value of Member.authority for the one node that has claimed the job of creating the cluster's
+ * CA. */
 #define SH_CLUSTER_CLAIMED   "claimed"
 
-#define SH_CLUSTER_NODES_MAX       64u  /* that have not left */
-#define SH_CLUSTER_KNOWN_MAX       192u /* with those that have */
+#define SH_CLUSTER_NODES_MAX       64u /* maximum number of nodes that have not left */
+/* Maximum number of nodes, including those that have left. */
+#define SH_CLUSTER_KNOWN_MAX       192u
 #define SH_CLUSTER_GROUPS_MAX      (SH_SHARDS_MAX + 1u)
 #define SH_CLUSTER_KEY_MAX         32u
 #define SH_CLUSTER_NAME_MAX        64u
 #define SH_CLUSTER_URL_MAX         255u
-#define SH_CLUSTER_REPLICATION_MAX 5u /* two less than a group holds: changes need room */
+/* Two less than SH_MEMBERS_MAX, because a moving group has extra members for a while. */
+#define SH_CLUSTER_REPLICATION_MAX 5u
 #define SH_CLUSTER_MOVES_MAX       256u
-#define SH_CLUSTER_DEAD_AFTER_MIN  100u      /* ms */
-#define SH_CLUSTER_DEAD_AFTER_MAX  86400000u /* ms */
-#define SH_CLUSTER_REPLICATION     3u        /* defaults */
+#define SH_CLUSTER_DEAD_AFTER_MIN  100u      /* smallest allowed dead_after_ms */
+#define SH_CLUSTER_DEAD_AFTER_MAX  86400000u /* largest allowed dead_after_ms: one day */
+/* Defaults of replication, moves_max and dead_after_ms. */
+#define SH_CLUSTER_REPLICATION     3u
 #define SH_CLUSTER_MOVES           8u
 #define SH_CLUSTER_DEAD_AFTER      60000u
 
@@ -53,16 +61,18 @@
 
 extern const struct troupe_aggregate sh_cluster_aggregate;
 
-/* NULL: no such node. */
+/* Returns the member with this node id, even if it has left, or NULL if there is none. */
 Troupe__Cluster__Member *sh_cluster_node(const Troupe__Cluster__ClusterState *state, uint64_t node);
-/* How many nodes are in this state. */
+/* Returns the number of nodes whose state is `wanted`. */
 uint32_t sh_cluster_count(
 	const Troupe__Cluster__ClusterState *state, Troupe__Cluster__NodeState wanted);
-/* It is whole and free of contradictions, as if the aggregate had made it. */
+/* Returns true if the state is complete and consistent, as any state that the aggregate produces
+ * is. */
 bool sh_cluster_valid(const Troupe__Cluster__ClusterState *state);
 bool sh_cluster_holds(const Troupe__Cluster__Placement *placement, uint64_t node);
 bool sh_cluster_url_valid(const char *url);
-/* Shard in range; replicas 1 to 5, ascending; preferred one of them. */
+/* Returns true if the shard exists, has 1 to 5 replicas in ascending order, and its preferred
+ * leader is one of them. */
 bool sh_cluster_placement_valid(const Troupe__Cluster__Placement *placement, uint32_t shard_count);
 
 #endif

@@ -1,10 +1,11 @@
 /*
- * cluster_state.h - what the sources of the aggregate "cluster" share. Nobody else includes it.
+ * cluster_state.h - private declarations shared by the files of the aggregate "cluster"
+ * (cluster.h).
  *
- *   cluster.c        commands about nodes and settings: what is allowed, which events come of it
- *   cluster_place.c  commands about placements, likewise
- *   cluster_upgrade.c  commands about versions and the feature level, likewise
- *   cluster_state.c  what is valid, events, snapshots
+ *   cluster.c          decides the commands about nodes and settings
+ *   cluster_place.c    decides the commands about placements
+ *   cluster_upgrade.c  decides the commands about versions and the feature level
+ *   cluster_state.c    validates the state, applies events, saves and restores snapshots
  */
 #ifndef SHARDING_CLUSTER_CLUSTER_STATE_H
 #define SHARDING_CLUSTER_CLUSTER_STATE_H
@@ -12,10 +13,10 @@
 #include "sharding/cluster/cluster.h"
 
 struct sh_cluster {
-	Troupe__Cluster__ClusterState *at; /* NULL: not founded */
+	Troupe__Cluster__ClusterState *at; /* NULL until the cluster is founded */
 };
 
-enum { /* In the table of events. */
+enum { /* Indexes into the aggregate's table of events. */
 	SH_CLUSTER_FOUNDED,
 	SH_CLUSTER_JOINED,
 	SH_CLUSTER_ANNOUNCED,
@@ -26,10 +27,11 @@ enum { /* In the table of events. */
 };
 
 bool sh_cluster_id_valid(const char *text);
-/* The node if it has not left; NULL after a refusal. */
+/* Returns the member with this node id. Refuses the command and returns NULL if the node is unknown
+ * or has left. */
 const Troupe__Cluster__Member *sh_cluster_present(
 	const Troupe__Cluster__ClusterState *state, uint64_t node, struct troupe_out *out);
-/* Shards the node is to hold. */
+/* Returns the number of shards that are placed on the node. */
 uint32_t sh_cluster_load(const Troupe__Cluster__ClusterState *state, uint64_t node);
 
 bool sh_cluster_decide_place(const Troupe__Cluster__ClusterState *state,

@@ -1,14 +1,15 @@
 /*
- * coordinator.h - the one place that decides which nodes hold and lead which shard.
+ * coordinator.h - the coordinator, which alone decides which nodes hold and lead each shard.
  *
- * It is there on every node, and awake on the one that leads the meta group. What it has to keep is
- * the state of the entity "cluster" (cluster.h), in that group's log; the rest it learns from the
- * nodes' reports. From both it decides (allocate.h). It sends each decision to the entity as a
- * command, with the sequence number that it rests on, and pushes the table to every node. Shards
- * elect leaders and serve without it.
+ * Every node has a coordinator, but only the one on the leader of the meta group is active. Its
+ * durable state is the entity "cluster" (cluster.h) in that group's log; it learns the rest from
+ * the nodes' reports. From both it computes placements (allocate.h). It sends each decision to the
+ * entity as a command with an expected sequence number (optimistic concurrency), and pushes the
+ * *table* (a ClusterTable: members, placements and leaders) to every node. Shards elect leaders and
+ * serve without the coordinator.
  *
- * Threads: the worker that owns the meta group.
- * Memory:  bounded by nodes times groups.
+ * Threads: the shard thread that owns the meta group.
+ * Memory:  bounded by the number of nodes times the number of groups.
  */
 #ifndef SHARDING_CLUSTER_COORDINATOR_H
 #define SHARDING_CLUSTER_COORDINATOR_H
@@ -21,25 +22,29 @@ struct sh_coordinator;
 struct Troupe__Cluster__Build;
 
 struct sh_coordinator_port {
-	/* A command, or a query (command false), to the entity, as protobuf. expected: its sequence
-	 * number + 1; 0: any. The answer comes with sh_coordinator_answer and the same ticket,
-	 * later, never from inside. RT_E_FULL: not now. */
+	/* Sends a command, or a query if `command` is false, to the entity "cluster". The payload
+	 * is protobuf. `expected` is the entity's expected sequence number plus 1, or 0 for any.
+	 * The response must come later, never from inside this call, through sh_coordinator_answer
+	 * with the same ticket. Returns RT_E_FULL if the call cannot be sent now. */
 	rt_err (*ask)(void *arg, const char *name, bool command, struct rt_bytes payload,
 		uint64_t expected, uint64_t ticket);
-	/* A ClusterTable for a node, itself included; delivery may fail. */
+	/* Sends a packed ClusterTable to a node, which may be this node. Delivery may fail. */
 	void (*push)(void *arg, uint64_t node, struct rt_bytes table);
 	void *arg;
 };
 
 struct sh_coordinator_options {
 	const struct sh_coordinator_port *port;
-	uint64_t node; /* this one */
-	/* For the first command of a cluster that has none; key NULL: this node founds none.
-	 * Borrowed until the coordinator is freed; all after key may be NULL. */
+	uint64_t node; /* id of this node */
+	/* The values for the command Found, which creates a new cluster. If key is NULL, this node
+	 * never founds a cluster. The strings are borrowed until the coordinator is freed; those
+	 * after key may be NULL. */
 	const char *cluster, *key, *name, *rpc, *peer, *identity;
-	uint32_t shard_count, replication, dead_after_ms; /* 0: as in cluster.h */
-	/* What this node runs, also for its reports; borrowed likewise. NULL: it reports none, and
-	 * founds a cluster with all features off. */
+	/* Settings of a new cluster; 0 selects the default in cluster.h. */
+	uint32_t shard_count, replication, dead_after_ms;
+	/* The build that this node runs, which its reports also carry; borrowed until the
+	 * coordinator is freed. If it is NULL, the node reports no build, and founds a cluster with
+	 * all features off. */
 	struct Troupe__Cluster__Build *build;
 };
 
@@ -47,22 +52,26 @@ RT_NODISCARD rt_err sh_coordinator_new(
 	const struct sh_coordinator_options *options, struct sh_coordinator **out);
 void sh_coordinator_free(struct sh_coordinator *coordinator);
 
-/* This node begins to lead the meta group and to serve it; it leads it no longer. */
+/* sh_coordinator_lead activates the coordinator when this node starts to serve as leader of the
+ * meta group. sh_coordinator_follow deactivates it when leadership is lost. */
 void sh_coordinator_lead(struct sh_coordinator *coordinator, uint64_t now_ms, uint64_t term);
 void sh_coordinator_follow(struct sh_coordinator *coordinator);
-/* A NodeReport; this node's own comes the same way. One that makes no sense is dropped. */
+/* Handles a packed NodeReport from the node `from`, which may be this node. An invalid report is
+ * dropped. */
 void sh_coordinator_report(
 	struct sh_coordinator *coordinator, uint64_t now_ms, uint64_t from, struct rt_bytes report);
-/* What the entity answered. code: of proto/troupe.proto; seq: of the entity. */
+/* Delivers the entity's response to port->ask. code is a troupe.Code (proto/troupe.proto), and seq
+ * is the entity's sequence number. */
 void sh_coordinator_answer(struct sh_coordinator *coordinator, uint64_t now_ms, uint64_t ticket,
 	uint32_t code, uint64_t seq, struct rt_bytes payload);
-/* The entity has changed, by anybody's command: the new state is asked for at once. */
+/* Tells the coordinator that some command has changed the entity "cluster", so that it queries the
+ * new state at once. */
 void sh_coordinator_changed(struct sh_coordinator *coordinator);
 void sh_coordinator_tick(struct sh_coordinator *coordinator, uint64_t now_ms);
-uint64_t sh_coordinator_next_timeout(
-	const struct sh_coordinator *coordinator); /* UINT64_MAX: never */
-/* The JSON of "troupe cluster status". RT_E_FENCED: not awake here. RT_E_AGAIN: awake, but the
- * entity has not answered yet. */
+/* Returns when sh_coordinator_tick is next due, or UINT64_MAX for never. */
+uint64_t sh_coordinator_next_timeout(const struct sh_coordinator *coordinator);
+/* Appends the JSON for "troupe cluster status" to out. Returns RT_E_FENCED if the coordinator is
+ * not active on this node, and RT_E_AGAIN if it has not received the cluster's state yet. */
 RT_NODISCARD rt_err sh_coordinator_status(
 	const struct sh_coordinator *coordinator, uint64_t now_ms, struct pr_buffer *out);
 

@@ -1,11 +1,10 @@
 /*
- * coordinator_core.h - what the sources of the coordinator (coordinator.h) share. Nobody else
- * includes it.
+ * coordinator_core.h - private declarations shared by the files of the coordinator (coordinator.h).
  *
- *   coordinator.c         begins and ends, asks the entity, hears nodes
- *   coordinator_decide.c  from what it knows to the next command
+ *   coordinator.c         life cycle, calls to the entity, incoming reports
+ *   coordinator_decide.c  chooses the next command
  *   coordinator_push.c    sends the table to the nodes
- *   coordinator_status.c  says how things are, for people
+ *   coordinator_status.c  prints the cluster's status as JSON
  */
 #ifndef SHARDING_CLUSTER_COORDINATOR_CORE_H
 #define SHARDING_CLUSTER_COORDINATOR_CORE_H
@@ -14,7 +13,7 @@
 #include "sharding/cluster/coordinator.h"
 #include "sharding/cluster/reports.h"
 
-/* A question to the entity that is not answered yet. */
+/* A call to the entity "cluster" that is in flight. */
 struct sh_pending_call {
 	uint64_t ticket; /* 0: none */
 	uint64_t at_ms;

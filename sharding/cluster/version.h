@@ -14,11 +14,12 @@
 #include "proto/json.h"
 #include "sharding/cluster/cluster.pb-c.h"
 
-#define SH_BUILD_TEXT_MAX 48u  /* bytes of a version or a commit */
-#define SH_MISMATCH_BYTES 320u /* of sh_version_explain */
+#define SH_BUILD_TEXT_MAX 48u  /* maximum bytes of a version or commit string */
+#define SH_MISMATCH_BYTES 320u /* buffer size for the message of sh_version_explain */
 
-/* The event that raises the level. Nodes up to 0.7.0 have no gate, but refuse a store with an event
- * that they do not know, and print its name: so the name has to tell the operator what to do. */
+/* The name of the event that raises the feature level. Nodes up to 0.7.0 have no feature gate, but
+ * they refuse a store with an unknown event and print the event's name. So the name tells the
+ * operator what to do. */
 #define SH_UPGRADED_EVENT "NeedsTroupe0.8.0OrLater"
 
 /* Appends the JSON members "version", "commit" and "storeFormat", each with its comma. */
@@ -29,7 +30,8 @@ void sh_version_print(const char *program);
 /* Returns this program's Build. Its strings are static. */
 Troupe__Cluster__Build sh_version_build(void);
 
-/* In these, NULL is the same as an empty Build: that of a node which reports none. */
+/* The sh_build_* functions treat NULL as an empty Build, which is that of a node that reports no
+ * version. */
 bool sh_build_valid(const Troupe__Cluster__Build *build);
 bool sh_build_equal(const Troupe__Cluster__Build *one, const Troupe__Cluster__Build *other);
 uint32_t sh_build_level(const Troupe__Cluster__Build *build);

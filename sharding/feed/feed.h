@@ -1,20 +1,22 @@
 /*
- * feed.h - reads events over all shards, in commit order per shard, as a long poll.
+ * feed.h - serves the feed: long-poll reads of the events of all shards, in commit order within
+ * each shard.
  *
- * A request is answered at once if there are events after its position that it wants, else when
- * such an event is committed, else empty when its time is up. The position is one printable token
- * (proto/position.h). If it is not in the history of this store, the request fails with GONE.
+ * A request gets its response at once if there are matching events after its position. Otherwise it
+ * waits until such an event is committed, or gets an empty page at its timeout. A *position* is an
+ * offset for each shard, encoded as one printable token (proto/position.h). If the position is not
+ * in this store's history, the request fails with GONE.
  *
- * Each commit is looked at once, however many requests wait: those that want one of its records are
- * found by entity, tag or type. Events that are new and small are answered from memory (tail.h) by
- * the worker; everything else is read and packed by the reader threads.
+ * Each commit is examined once, however many requests wait, because waiting requests are indexed by
+ * entity, tag or type. The shard thread serves small pages of new events from memory (tail.h).
+ * Reader threads read and encode all other pages.
  *
  * Shards that this node does not hold are read at nodes that do (feed_parts.h), so any node serves
  * a feed over all shards.
  *
- * Threads: worker 0; sh_feed_progressed from any worker.
- * Limits:  a page is at most SH_FEED_BYTES_MAX and one record; the feed reads of one message share
- *          SH_FEED_MESSAGE_BYTES.
+ * Threads: shard thread 0. Any shard thread may call sh_feed_progressed.
+ * Limits:  a page holds at most SH_FEED_BYTES_MAX plus one record. The feed reads in one client
+ *          message share SH_FEED_MESSAGE_BYTES.
  */
 #ifndef SHARDING_FEED_FEED_H
 #define SHARDING_FEED_FEED_H
@@ -33,40 +35,45 @@ struct sh_feed;
 struct sh_location;
 
 struct sh_feed_options {
-	struct ac_host *host; /* of worker 0 */
+	struct ac_host *host; /* the entity host of shard thread 0 */
 	uint32_t shard_count;
-	uint32_t readers; /* threads */
-	/* Of each shard: the newest committed offset, and one from which on all committed records
-	 * are of one term (history.h). */
+	uint32_t readers; /* number of reader threads */
+	/* Arrays indexed by shard: the newest committed offset, and an offset from which all
+	 * committed records have the same term (history.h). */
 	const _Atomic uint64_t *committed, *since;
 	struct sh_tails *tails;
-	/* To other nodes, for shards that are not here; NULL: a node alone. */
+	/* Sends frames to other nodes, to read the shards that this node lacks. NULL for a
+	 * standalone node. */
 	const struct sh_wire *wire;
-	uint64_t instance; /* random, of this process */
-	/* On the worker that owns the shard: finds a node that has it (region.h). */
+	uint64_t instance; /* random id of this process */
+	/* Finds a node that holds a shard (sh_region_locate). Called on the shard thread that owns
+	 * the shard. */
 	void (*place)(struct rt_thread *thread, struct sh_location *place);
-	_Atomic uint64_t *calls; /* under way on the node: reads for other nodes count too */
+	/* Counts the calls in flight on the node; feed reads for other nodes are added to it. */
+	_Atomic uint64_t *calls;
 };
 
 struct sh_feed *sh_feed_open(const struct sh_feed_options *options);
 void sh_feed_free(struct sh_feed *feed);
-/* On worker 0. Always answered. */
+/* Handles a feed read, on shard thread 0. The call always gets a response. */
 void sh_feed_call(struct sh_feed *feed, struct ac_call *call);
-/* Something was committed. */
+/* Tells the feed that records were committed, so that it wakes the requests that wait for them. */
 void sh_feed_progressed(struct sh_feed *feed);
-/* On worker 0: a frame of another node about feeds (outgoing.h); a node cannot be reached. */
+/* sh_feed_frame handles a feed request or page from another node (outgoing.h). sh_feed_lost fails
+ * the reads in flight at a node that became unreachable. Call both on shard thread 0. */
 void sh_feed_frame(struct sh_feed *feed, uint64_t from, struct rt_bytes frame);
 void sh_feed_lost(struct sh_feed *feed, uint64_t node);
-/* On worker 0. Answers all requests that wait. */
+/* Stops the feed, and responds to all waiting requests. Call it on shard thread 0. */
 void sh_feed_stop(struct sh_feed *feed);
 
 struct sh_feed_stats {
-	uint64_t waiting; /* now */
-	uint64_t reads;   /* calls so far */
-	uint64_t spot;    /* pages that the worker read from memory */
+	uint64_t waiting; /* requests that are waiting for events now */
+	uint64_t reads;   /* feed reads received so far */
+	uint64_t spot;    /* pages that the shard thread read directly from memory */
 	uint64_t threads; /* pages that reader threads read */
-	uint64_t woken;   /* waits that a commit ended */
+	uint64_t woken;   /* long polls that were woken by a commit */
 };
-void sh_feed_stats(const struct sh_feed *feed, struct sh_feed_stats *out); /* any thread */
+/* Any thread may call it. */
+void sh_feed_stats(const struct sh_feed *feed, struct sh_feed_stats *out);
 
 #endif

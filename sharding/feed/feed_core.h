@@ -1,14 +1,14 @@
 /*
- * feed_core.h - what the sources of feeds (feed.h) share. Nobody else includes it.
+ * feed_core.h - private declarations shared by the files of the feed (feed.h).
  *
- *   feed.c       requests: what they ask for, which thread reads for them, answers
- *   feed_remote.c  shards that this node lacks: where they are, and what happens without them
- *   feed_history.c  whether a position is in this store's history; marks for new positions
- *   feed_read.c  from tails and logs to pages
- *   feed_wait.c  requests that wait, and commits that wake them
+ *   feed.c          parses requests, chooses the thread that reads, and responds
+ *   feed_remote.c   locates and reads the shards that this node lacks
+ *   feed_history.c  checks positions against this store's history; marks new positions
+ *   feed_read.c     reads records from tails and logs into pages
+ *   feed_wait.c     waiting requests, and the commits that wake them
  *
- * Threads: a request belongs to worker 0. While it is read, each of its pieces belongs to one
- *          thread, and only one piece touches the position of a shard.
+ * Threads: a request belongs to shard thread 0. While it is being read, each of its pieces belongs
+ *          to one thread, and only one piece touches the position of any one shard.
  */
 #ifndef SHARDING_FEED_FEED_CORE_H
 #define SHARDING_FEED_FEED_CORE_H
@@ -73,7 +73,9 @@ struct sh_feed_request {
 	uint32_t piece_count, pieces_left;
 	_Atomic uint32_t cursor; /* shards handed out so far, from first_shard on */
 	uint32_t first_shard;
-	bool later;   /* by reader threads: the worker has just read for it */
+	/* Use reader threads for the next read, since the shard thread has just read for this
+	 * request. */
+	bool later;
 	size_t slice; /* bytes of one shard before it is another's turn */
 
 	/* Waiting. */
@@ -105,7 +107,7 @@ struct sh_feed {
 	uint32_t keyed_count, tag_count;
 	uint64_t seen[SH_SHARDS_MAX]; /* per shard: commits were looked through up to here */
 
-	/* Written by worker 0, read by any thread (relaxed). */
+	/* Statistics. Shard thread 0 writes them, and any thread may read them (relaxed). */
 	_Atomic uint64_t reads, spot, threads, woken;
 
 	struct rt_timer quiet; /* frees the tails when no request came for a while */

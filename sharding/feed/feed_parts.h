@@ -1,15 +1,16 @@
 /*
- * feed_parts.h - parts of feeds that other nodes read for this one (feed_parts.c), and that this
- * one reads for others (feed_serve.c). Only sources of feeds include it.
+ * feed_parts.h - private declarations for the parts of a feed read that other nodes serve for this
+ * node (feed_parts.c), and that this node serves for others (feed_serve.c).
  *
- * A part is a ReadFeed for those shards of a request that one other node has. It is sent as a frame
- * of its own on the lane of calls. That node chooses the events, and its page goes into the page of
- * the request. When a request ends before its parts, they stay for a while, and the next request of
- * the same reader with the same position takes them over. So a reader that waits has one long poll
- * under way at each node, even when another node answers first.
+ * A *part* is a ReadFeed for those shards of a request that one other node holds. It travels as a
+ * frame of its own on the CALL lane. That node selects the events, and its page is merged into the
+ * request's page. If a request ends before its parts, the parts are kept for a while, and the same
+ * reader's next request adopts them if it has the same position. So a waiting reader has only one
+ * long poll in flight at each node, even if another node responds first.
  *
- * Threads: worker 0.
- * Limits:  SH_PARTS_MAX at a time; pages that no request has taken over have SH_PARTS_BYTES in all.
+ * Threads: shard thread 0.
+ * Limits:  SH_PARTS_MAX parts at a time. Pages that no request has adopted take at most
+ *          SH_PARTS_BYTES in total.
  */
 #ifndef SHARDING_FEED_FEED_PARTS_H
 #define SHARDING_FEED_FEED_PARTS_H
@@ -45,7 +46,8 @@ static inline bool sh_bits_overlap(const uint64_t *bits, const uint64_t *others)
 	return both != 0;
 }
 
-/* Of a request that wants shards which are not here. One bit for each shard. */
+/* The state of a request for shards that this node lacks. The arrays have one bit for each
+ * shard. */
 struct sh_feed_remote {
 	Troupe__ReadFeed *in;
 	struct rt_bytes reader;      /* malloc'd: what is asked for, without places and time */
@@ -63,7 +65,7 @@ struct sh_feed_remote {
 };
 
 /* ---- feed_parts.c ---- */
-/* Sets reader and parts of request->away, which is new. */
+/* Initialises `reader` and `parts` of a new request->remote. */
 void sh_parts_begin(struct sh_feed_request *request);
 /* Asks the node for these shards; it may wait for events for so long. */
 void sh_parts_ask(
@@ -72,7 +74,7 @@ void sh_parts_ask(
 void sh_parts_adopt(struct sh_feed_request *request);
 /* Some parts were asked for the events of this moment, and have not come. */
 bool sh_parts_pending(const struct sh_feed_request *request);
-/* Some have events. */
+/* Returns true if a part of the request has arrived with events. */
 bool sh_parts_have_events(const struct sh_feed_request *request);
 /* Puts the parts that have come into the page, as far as it has room. False: the request has
  * failed. */

@@ -1,11 +1,11 @@
 /*
- * filter.h - which events of which shards a feed wants.
+ * filter.h - selects the shards and events that a feed request wants.
  *
- * An event is shown if its shard is wanted and if it has the type, the entity, the part and the tag
- * that are asked for. Entities can be divided into any number of parts, by a hash of their ids: so
- * several readers share the events of a tag.
+ * An event passes if its shard is wanted, and it has the requested type, entity, part and tag. A
+ * *part* is a partition of the entities by a hash of their ids. There can be any number of parts,
+ * so that several readers can share the events of one tag.
  *
- * Memory: owns its texts.
+ * Memory: a filter owns its strings.
  */
 #ifndef SHARDING_FEED_FILTER_H
 #define SHARDING_FEED_FILTER_H
@@ -16,7 +16,7 @@
 
 #define SH_FILTER_TYPES 16u
 
-/* Sets of shards, one bit for each. */
+/* The number of 64-bit words in a set of shards, which has one bit for each shard. */
 #define SH_BITS (SH_SHARDS_MAX / 64)
 static inline bool sh_bits_has(const uint64_t *bits, uint32_t shard)
 {
@@ -28,16 +28,18 @@ static inline void sh_bits_add(uint64_t *bits, uint32_t shard)
 }
 
 struct sh_filter {
-	struct rt_bytes type, pid, tag; /* size 0: any; pid has the type in front */
+	/* Each matches anything if empty; pid is the persistence id, "type|id". */
+	struct rt_bytes type, pid, tag;
 	struct rt_bytes types[SH_FILTER_TYPES];
-	uint32_t type_count;  /* 0: any */
-	uint32_t part, parts; /* parts 0: any */
-	bool every;           /* all shards are wanted */
-	uint32_t count;       /* of the shards that can have such events */
+	uint32_t type_count;  /* number of entries in types; 0 matches any type */
+	uint32_t part, parts; /* match only partition `part` out of `parts`; parts 0 matches all */
+	bool every;           /* the filter includes all shards */
+	uint32_t count;       /* number of shards that can have matching events */
 	uint64_t shards[SH_BITS];
 };
 
-/* NULL, or what is wrong with the request. sh_filter_done in both cases. */
+/* Builds the filter from a request. Returns NULL on success, or a static text that says what is
+ * wrong with the request. Call sh_filter_done in both cases. */
 const char *sh_filter_parse(
 	struct sh_filter *filter, const Troupe__ReadFeed *request, uint32_t shard_count);
 void sh_filter_done(struct sh_filter *filter);
@@ -46,13 +48,15 @@ static inline bool sh_filter_has(const struct sh_filter *filter, uint32_t shard)
 {
 	return sh_bits_has(filter->shards, shard);
 }
-/* False: no event of the record is wanted. Tags are not looked at. */
+/* Returns true if the record belongs to a command, and its entity matches the filter's type, id and
+ * part. Does not check tags. */
 bool sh_filter_matches(const struct sh_filter *filter, const struct ps_record *record);
-/* Whether an event of the record has the tag. */
+/* Returns true if an event of the record has the filter's tag, or if the filter has no tag. */
 bool sh_filter_tagged(const struct sh_filter *filter, const struct ps_record *record);
 
-/* Never changes: part 3 of 8 has the same entities after a restart. It has nothing to do with
- * shards, so each part has entities in all of them. */
+/* Returns the partition, from 0 to parts - 1, of the entity with this persistence id. The function
+ * must never change, so that a partition keeps its entities across restarts. It is independent of
+ * sharding, so each partition has entities in every shard. */
 static inline uint32_t sh_part_of(struct rt_bytes pid, uint32_t parts)
 {
 	return (uint32_t)(rt_hash_mix(rt_hash(pid.data, pid.size)) % parts);

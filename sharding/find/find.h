@@ -1,14 +1,15 @@
 /*
- * find.h - searches one shard for entities: by the beginning of their ids, or by what their events
- * say. sharding/node/node_find.h puts the shards together.
+ * find.h - searches one shard for entities, by a prefix of their ids or by text in their events.
+ * sharding/node/node_find.h merges the results of all shards.
  *
- * A search is a query to the type SH_FIND_TYPE, whose id is the number of a shard or SH_FIND_ALL.
- * Payloads are a Search and a Found of find.proto, whatever the call says of JSON. Troupe's own
- * entities are never found.
+ * A search is a query to the type SH_FIND_TYPE, whose id is a shard number or SH_FIND_ALL. The
+ * payloads are always the protobuf messages Search and Found (find.proto), even if the call asks
+ * for JSON. Troupe's internal entities are never found.
  *
- * Threads: a worker; the store is read by one patient job of a reader thread.
- * Limits:  a step by text reads SH_FIND_LOOKS records or SH_FIND_BYTES of a shard. One by id reads
- *          the records that the index has not got yet, and `limit` rows of each type.
+ * Threads: a shard thread. One low-priority job on a reader thread reads the store.
+ * Limits:  one step of a text search reads at most SH_FIND_LOOKS records or SH_FIND_BYTES of a
+ *          shard. A search by id reads the records that are not indexed yet, and `limit` rows of
+ *          each type.
  */
 #ifndef SHARDING_FIND_FIND_H
 #define SHARDING_FIND_FIND_H
@@ -29,14 +30,17 @@ static inline bool sh_find_is_call(const struct pr_call *in)
 	       rt_bytes_equal(in->type, rt_bytes_of(SH_FIND_TYPE, sizeof(SH_FIND_TYPE) - 1));
 }
 
-/* The call's Search with its limit filled in, for troupe__find__search__free_unpacked. NULL: the call
- * has failed. */
+/* Parses and validates the call's Search, and fills in the default limit. Free the result with
+ * troupe__find__search__free_unpacked. Returns NULL, with the error set as the call's response, if
+ * the search is invalid. */
 Troupe__Find__Search *sh_find_read(struct ac_call *call);
 void sh_find_answer(struct ac_call *call, const Troupe__Find__Found *found);
-/* The order of entities that are listed: an id stands before those that begin with it. */
+/* Compares two hits like strcmp, by id and then by type. So an id sorts before the ids that it is a
+ * prefix of. */
 int sh_find_compare(const Troupe__Find__Hit *a, const Troupe__Find__Hit *b);
 
-/* Searches call->shard up to the committed offset. `done` runs once, maybe from inside. */
+/* Searches call->shard up to the offset `committed`. `done` runs once, possibly before the function
+ * returns. */
 void sh_find_shard(struct ac_host *host, uint64_t committed, struct ac_call *call,
 	void (*done)(struct ac_host *host, struct ac_call *call));
 

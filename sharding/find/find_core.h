@@ -1,9 +1,9 @@
 /*
- * find_core.h - what the sources of a search (find.h) share. Nobody else includes it.
+ * find_core.h - private declarations shared by the files of the entity search (find.h).
  *
- *   find.c       the call, its scopes, its job
- *   find_ids.c   entities by their ids
- *   find_text.c  events by what they say
+ *   find.c       parses the call and its scopes, and runs the reader job
+ *   find_ids.c   lists entities by id
+ *   find_text.c  searches the text of events
  */
 #ifndef SHARDING_FIND_FIND_CORE_H
 #define SHARDING_FIND_FIND_CORE_H
@@ -11,7 +11,7 @@
 #include "actors/access/permissions.h"
 #include "sharding/find/find.h"
 
-/* One of the search, narrowed to the id that is asked for. */
+/* One scope of a search, narrowed to the requested id prefix. */
 struct sh_find_scope {
 	struct ac_pattern type, id;
 };

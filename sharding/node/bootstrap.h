@@ -1,15 +1,19 @@
 /*
- * bootstrap.h - how a node without data comes into a cluster: it joins one, or founds one.
+ * bootstrap.h - brings a node without data into a cluster, by joining an existing cluster or
+ * founding a new one.
  *
- * Without `join` it founds one, unless nodes of another cluster call it as one of theirs: then it
- * has lost its data, and would be a second cluster beside the first. It is *stranded*: it waits for
- * an operator to decide, also after a restart (SH_STRANDED, a file in its folder).
+ * Without the option `join` the node founds a cluster, unless nodes of another cluster dial it as
+ * one of their members. In that case it has lost its data, and would start a second cluster beside
+ * the first. It is then *stranded*: it waits for an operator's decision, even across restarts (the
+ * file SH_STRANDED in its data directory).
  *
- * With `join` it asks these nodes to be taken in, for as long as it takes. If all of them are new
- * too, the first of the list founds the cluster, and the others join it. So all nodes can be given
- * the same list. Each node of it has to answer, since a silent one may have the cluster's data.
+ * With `join` the node asks the listed nodes to admit it, for as long as that takes. If all of them
+ * are new too, the first in the list founds the cluster and the others join it, so every node can
+ * be given the same list. Every listed node must respond before that, since a silent node may have
+ * the cluster's data.
  *
- * Blocking: all of it; the node's `stopped` is called often.
+ * Blocking: sh_bootstrap_run and sh_bootstrap_strand block, and poll the node's `stopped` callback
+ *           often.
  */
 #ifndef SHARDING_NODE_BOOTSTRAP_H
 #define SHARDING_NODE_BOOTSTRAP_H
@@ -18,19 +22,23 @@
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/node/peers.h"
 
-#define SH_STRANDED "stranded" /* says why */
+/* Name of the file in the data directory that says why the node is stranded. */
+#define SH_STRANDED "stranded"
 
 struct sh_node;
 
-/* RT_OK: *joined has what the cluster said, freed with protobuf-c; NULL: this node founds one.
- * RT_E_CLOSED: stopped. RT_E_INVAL: refused, and why. */
+/* Joins a cluster, or decides to found one. On RT_OK, *joined is the cluster's reply, which the
+ * caller frees with protobuf-c, or NULL if this node is to found the cluster. Returns RT_E_CLOSED
+ * if the node was stopped, and RT_E_INVAL, with the reason in info, if the cluster refused it. */
 RT_NODISCARD rt_err sh_bootstrap_run(
 	struct sh_node *node, Troupe__Cluster__Joined **joined, struct rt_errinfo *info);
-/* Waits until it is stopped: RT_E_CLOSED. why: NULL for what the file in the folder says. */
+/* Marks the node as stranded and blocks until it is stopped; then returns RT_E_CLOSED. `why` is the
+ * reason given to callers, or NULL to use the text of the file SH_STRANDED. */
 RT_NODISCARD rt_err sh_bootstrap_strand(struct sh_node *node, const char *why);
 
-/* Writes down what happened, and what can be done, when a node of another cluster calls this one as
- * one of theirs. founded: this node has founded a cluster since; else it has no data. */
+/* Writes a message for the operator to out: the node `who` of another cluster has dialled this node
+ * as one of its members, and what can be done about it. `founded` is true if this node has already
+ * founded its own cluster, and false if it has no data. */
 void sh_bootstrap_explain(const char *dir, const struct sh_foreign_node *who, bool founded,
 	char *out, size_t capacity);
 

@@ -1,12 +1,13 @@
 /*
- * check_queue.h - limits how many checks of releases (release_check.h) search the store at a time.
+ * check_queue.h - limits how many release checks (release_check.h) search the store at the same
+ * time.
  *
- * A search may read for 20 s. One token runs SH_CHECKS_PER_TOKEN of them at most, so it cannot delay
- * the deploys of another. Checks of one declaration run one after the other: the first usually
- * makes the others needless.
+ * A search may read for 20 s. One token runs at most SH_CHECKS_PER_TOKEN searches, so it cannot
+ * delay the deploys of another token. Checks of the same declaration run one after the other,
+ * because the first usually makes the others unnecessary.
  *
- * Threads: any. `retry` is called without the lock.
- * Memory:  tickets are the callers'.
+ * Threads: any. `retry` is called without the queue's lock.
+ * Memory:  the callers own the tickets.
  */
 #ifndef SHARDING_NODE_CHECK_QUEUE_H
 #define SHARDING_NODE_CHECK_QUEUE_H
@@ -18,12 +19,13 @@
 
 #define SH_CHECKS_MAX       8u
 #define SH_CHECKS_PER_TOKEN 2u
-#define SH_CHECKS_WAITING   256u /* of one token, or of all callers without one */
+/* Maximum waiting checks per token; all callers without a token share one such limit. */
+#define SH_CHECKS_WAITING   256u
 
 struct sh_check_ticket {
 	const void *declaration;
-	struct rt_bytes by; /* the token's name; empty: the node asks for no token */
-	/* Called when the ticket has waited and may be entered again. */
+	struct rt_bytes by; /* name of the caller's token; empty if the node requires no tokens */
+	/* Called when a waiting ticket may try sh_check_queue_enter again. */
 	void (*retry)(struct sh_check_ticket *ticket);
 	struct sh_check_ticket *next;
 	bool running;
@@ -37,11 +39,13 @@ struct sh_check_queue {
 void sh_check_queue_init(struct sh_check_queue *queue);
 void sh_check_queue_done(struct sh_check_queue *queue);
 
-/* RT_OK: the check may run now, and the caller has to call sh_check_queue_leave. RT_E_AGAIN: the
- * ticket waits, and `retry` may be called at once on another thread. RT_E_FULL: too many wait. */
+/* Asks for a slot to run a check. Returns RT_OK if the check may run now; the caller must then call
+ * sh_check_queue_leave. Returns RT_E_AGAIN if the ticket was queued; its `retry` may run at once on
+ * another thread. Returns RT_E_FULL if too many tickets wait. */
 RT_NODISCARD rt_err sh_check_queue_enter(
 	struct sh_check_queue *queue, struct sh_check_ticket *ticket);
-/* Does nothing unless the ticket is running. Calls `retry` of all tickets that wait. */
+/* Frees the slot of a running ticket, and calls `retry` of every waiting ticket. Does nothing if
+ * the ticket is not running. */
 void sh_check_queue_leave(struct sh_check_queue *queue, struct sh_check_ticket *ticket);
 
 #endif

@@ -1,10 +1,12 @@
 /*
- * health_gossip.h - what nodes tell each other of how they are, so that any of them can tell an operator.
- * It needs no majority. Only the newest of each node is kept, any may be lost, and nodes of earlier
- * releases send none and ignore them.
+ * health_gossip.h - exchanges health reports between nodes, so that any node can show an operator
+ * the alerts of all.
+ *
+ * The exchange needs no quorum. Only the newest report of each node is kept, and any report may be
+ * lost. Nodes of earlier releases send no reports and ignore them.
  *
  * Threads: any, from sh_node_start until sh_node_close.
- * Limits:  one of more than SH_HEALTH_BYTES is neither sent nor kept.
+ * Limits:  a report larger than SH_HEALTH_BYTES is neither sent nor kept.
  */
 #ifndef SHARDING_NODE_HEALTH_GOSSIP_H
 #define SHARDING_NODE_HEALTH_GOSSIP_H
@@ -16,22 +18,25 @@
 
 struct sh_node;
 
-/* A node that has not left, by the newest table that this one has kept. */
+/* The health of one node that, according to this node's newest cluster table, has not left. */
 struct sh_health {
 	uint64_t node;
 	char name[SH_CLUSTER_NAME_MAX + 1];
 	bool linked, dead;
-	struct rt_bytes text; /* the newest since the last take; owned; empty: none has come */
-	/* The sender's wall clock when it left, less this node's when it came. So the sender's clock
-	 * is ahead by at least that, however long it was under way. */
+	/* The node's newest report since the last sh_health_take, which the caller frees; empty if
+	 * none has arrived. */
+	struct rt_bytes text;
+	/* The sender's wall clock at sending, minus this node's wall clock at arrival. Whatever the
+	 * network delay was, the sender's clock is ahead by at least this many ms. */
 	int64_t ahead_ms;
 };
 
-/* To every node that is connected. */
+/* Sends this node's health report to every connected node. */
 void sh_health_post(struct sh_node *node, struct rt_bytes text);
-/* Of all nodes, this one too; returns how many. */
+/* Fills out with the health of up to `capacity` nodes, this node included, and returns their
+ * number. The caller takes ownership of each report's text. */
 uint32_t sh_health_take(struct sh_node *node, struct sh_health *out, uint32_t capacity);
-/* For peers.c: a frame SH_FRAME_HEALTH has come, and replaces what is kept. */
+/* Replaces the report in `kept` by the one in a received SH_FRAME_HEALTH. Used by peers.c. */
 void sh_health_keep(struct sh_health *kept, struct rt_bytes frame);
 
 #endif

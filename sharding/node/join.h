@@ -1,8 +1,8 @@
 /*
- * join.h - asks a running cluster to take this node in.
+ * join.h - the client side of joining: asks a running cluster to admit this node.
  *
  * Threads:  one.
- * Blocking: only the end, up to 250 ms.
+ * Blocking: only sh_joining_end blocks, for up to 250 ms.
  */
 #ifndef SHARDING_NODE_JOIN_H
 #define SHARDING_NODE_JOIN_H
@@ -11,24 +11,26 @@
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/node/node.h"
 
-#define SH_ENTER_PURPOSE "troupe node enters" /* of Enter.proof */
+#define SH_ENTER_PURPOSE "troupe node enters" /* the purpose string that is signed in Enter.proof */
 
 struct sh_joining;
 
-/* Borrowed until the end. */
+/* Describes the node that wants to join. The pointers are borrowed until sh_joining_end. */
 struct sh_joiner {
-	const char *urls; /* for clients, of any nodes of the cluster, with commas between */
-	const char *key;  /* of this node; asking again with it gives the same node */
+	const char *urls; /* comma-separated client URLs of any nodes of the cluster */
+	const char *key;  /* this node's key; a retry with the same key gets the same node id */
 	const char *name;
 	struct sh_node_keys keys;
-	bool member; /* it is one, and asks for the authority alone */
+	bool member; /* the node is already a member, and asks only for the cluster's CA */
 };
 RT_NODISCARD rt_err sh_joining_begin(
 	const struct sh_joiner *who, struct sh_joining **out, struct rt_errinfo *info);
-/* RT_E_AGAIN: no answer yet. RT_OK: *out is freed with protobuf-c, and an authority that came with it
- * was given to the keys. RT_E_INVAL: refused, and why. */
+/* Polls the request to join. Returns RT_E_AGAIN if there is no response yet, and RT_E_INVAL, with
+ * the reason in info, if the cluster refused. On RT_OK the caller frees *out with protobuf-c, and a
+ * CA that came with the response has been passed to keys.given. */
 RT_NODISCARD rt_err sh_joining_poll(
 	struct sh_joining *joining, Troupe__Cluster__Joined **out, struct rt_errinfo *info);
-void sh_joining_end(struct sh_joining *joining); /* NULL is a no-op */
+/* Abandons the request and frees it; NULL is a no-op. */
+void sh_joining_end(struct sh_joining *joining);
 
 #endif

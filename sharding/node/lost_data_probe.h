@@ -1,9 +1,10 @@
 /*
- * lost_data_probe.h - hears whether nodes of another cluster call a node that has no data.
+ * lost_data_probe.h - detects that a node without data is being dialled by the nodes of an existing
+ * cluster.
  *
- * If they do, it most likely lost its data: they dial the address of a node of theirs as long as it
- * belongs to their cluster, about every SH_RETRY_MS * SH_RETRY_TIMES when it refuses connections.
- * Each caller is told that this node is new, and the connection is closed.
+ * Such a node has most likely lost its data. Nodes keep dialling a member's address as long as it
+ * belongs to their cluster, about every SH_RETRY_MS * SH_RETRY_TIMES while it refuses connections.
+ * The probe tells each caller that this node is new, and closes the connection.
  *
  * Threads: one.
  */
@@ -15,10 +16,12 @@
 
 #include "sharding/transport/handshake.h"
 
-/* Listens at the socket for so long. True: a node of another cluster called; out is its hello. */
+/* Accepts connections on the socket for up to for_ms. Returns true, with the caller's hello in
+ * *out, as soon as a node of another cluster has dialled in. */
 bool sh_probe_wait(int socket, uint32_t for_ms, struct sh_handshake *out);
-/* How long it takes until such nodes have called, if there are any. 0 if the port was just chosen:
- * nobody can know it. Nodes on the same machine need less time than others. */
+/* Returns how long to listen until any nodes that know this address will have dialled it. The time
+ * is shorter for a local address. Returns 0 if known_port is false: no node can know a port that
+ * was just chosen. */
 uint32_t sh_probe_duration_ms(int socket, bool known_port);
 
 #endif

@@ -1,11 +1,12 @@
 /*
- * node.h - one running node: store, writer, indexer, readers, workers, a shard region on each, and
- * the transport to the other nodes of its cluster.
+ * node.h - one running node: its store, writer, indexer, readers, shard threads with a region each,
+ * and the transport to the other nodes of its cluster.
  *
- * Threads:  open and close from one thread that is no worker; submit and status from any.
- * Blocking: start replays and indexes what a crash left, with progress in the log; without data it
- *           waits for a cluster (bootstrap.h). close answers the calls under way, flushes and stops:
- *           about two seconds, plus the disk.
+ * Threads:  create, start and close a node from one thread that is not a shard thread. Any thread
+ *           may submit calls and ask for the status.
+ * Blocking: sh_node_start replays and indexes what a crash left behind, and logs its progress; a
+ *           node without data waits for a cluster (bootstrap.h). sh_node_close completes the calls
+ *           in flight, flushes and stops, which takes about two seconds plus disk time.
  */
 #ifndef SHARDING_NODE_NODE_H
 #define SHARDING_NODE_NODE_H
@@ -18,132 +19,164 @@
 
 struct sh_node;
 
-/* A node's place among others. All zero: a node alone. */
+/* The cluster settings of a node. All zero for a standalone node. */
 struct sh_node_cluster {
-	const char *listen;    /* URL where other nodes reach this one; NULL: nowhere */
-	const char *advertise; /* URL that they are told instead of the bound one; NULL: that */
-	const char *name;      /* for people; NULL: "n" and the number */
-	const char *join; /* URLs of nodes, with commas, which a new node asks to be taken in */
-	bool (*stopped)(void *arg); /* called while start waits; true ends it. NULL: never */
-	uint32_t replication;       /* of a new cluster; 0: 3 */
-	uint32_t dead_after_ms;     /* of a new cluster; 0: 60,000 */
-	uint32_t election_ms;       /* 0: 1,000 */
-	uint32_t heartbeat_ms;      /* 0: 100 */
-	/* This node has left the cluster, and has no replicas any more. Any thread, once. */
+	const char *listen;    /* URL at which to listen for other nodes; NULL to not listen */
+	const char *advertise; /* URL that other nodes are told to dial; NULL for the bound URL */
+	const char *name;      /* display name of the node; NULL gives "n" and the node id */
+	const char *join; /* comma-separated URLs of the nodes that a new node asks to admit it */
+	/* Polled while sh_node_start waits; returning true aborts the start. May be NULL. */
+	bool (*stopped)(void *arg);
+	uint32_t replication; /* replicas per shard in a new cluster; 0 means 3 */
+	/* Silence after which a new cluster declares a node dead; 0 means 60,000. */
+	uint32_t dead_after_ms;
+	uint32_t election_ms;  /* Raft election timeout; 0 means 1,000 */
+	uint32_t heartbeat_ms; /* Raft heartbeat interval; 0 means 100 */
+	/* Reports that this node has left the cluster and holds no more replicas. Called once, on
+	 * any thread. */
 	void (*left)(void *arg);
-	/* Another node refuses this one for good: a clone of a live one, another cluster. */
+	/* Reports that the other nodes permanently refuse this node, for example because it is a
+	 * clone of a running node or belongs to another cluster. */
 	void (*refused)(void *arg, const char *why);
 };
 
-/* Of a node with TLS; else all zero. All is borrowed until close, and called on any thread. */
+/* The TLS credentials of a node; all zero without TLS. The pointers are borrowed until
+ * sh_node_close, and the callbacks may run on any thread. */
 struct sh_node_keys {
 	struct rt_tls *tls;
 	const struct rt_identity *identity;
-	bool lenient;           /* takes plain connections of nodes too */
-	bool shares;            /* members hold the key of the authority that signs for them */
-	const char *invitation; /* the token to join with; NULL: none */
-	const char *ca;         /* whom the nodes of `join` are trusted by, as clients say it */
-	/* If it shares: its key and certificate (rt_secret_free); NULL: this node has not got them. */
+	bool lenient; /* also accept plain connections from other nodes */
+	/* Every member holds the private key of the CA that signs the nodes' certificates. */
+	bool shares;
+	const char *invitation; /* the invitation token to join with; NULL if there is none */
+	/* The CA by which to verify the nodes of `join`, in the form that clients use for it. */
+	const char *ca;
+	/* Returns the private key and certificate of the shared CA, to be freed with
+	 * rt_secret_free, or NULL if this node does not have them yet. Used only if `shares` is
+	 * set. */
 	char *(*authority)(void *arg);
-	/* A member has given them. They are durable when this returns. */
+	/* Stores the CA's key and certificate, received from a member. They must be durable when
+	 * the callback returns. */
 	rt_err (*given)(void *arg, const char *authority, struct rt_errinfo *info);
 	void *arg;
 };
 
-/* What the daemon says in the node's place. Each may be NULL; any thread. */
+/* Callbacks through which the daemon extends the node. Each may be NULL, and may run on any
+ * thread. */
 struct sh_node_hooks {
-	bool (*answer)(void *arg, struct ac_call *call); /* a CLUSTER call; false: not this one */
-	/* Appends fields, each with a comma behind it, and complaints as strings of a list. */
+	/* Responds to a call of kind CLUSTER; returns false to leave the call to the node. */
+	bool (*answer)(void *arg, struct ac_call *call);
+	/* Adds to the node's status: appends JSON members, each followed by a comma, to `fields`,
+	 * and alerts, as the strings of a JSON array, to `attention`. */
 	void (*status)(void *arg, struct pr_buffer *fields, struct pr_buffer *attention);
-	/* Is shown each call that enters the node here, and may put itself in front of its done. */
+	/* Sees each call that is submitted to this node. It may wrap the call's `done` to see the
+	 * response too. */
 	void (*follow)(void *arg, struct ac_call *call);
 	void *arg;
 };
 
 struct sh_node_options {
 	const char *dir;
-	bool create;                  /* make the store when there is none */
-	uint32_t shard_count;         /* new store: 0 is 64; existing: 0 or equal */
-	uint32_t threads;             /* 0: one less than the cores, at least 1 */
-	uint64_t entity_memory_bytes; /* budget of all entities in memory; 0: 256 MiB */
-	uint32_t passivate_after_ms;  /* idle; 0: 120,000 */
-	uint32_t snapshot_every;      /* events; 0: 50 */
-	uint64_t journal_bytes;       /* that move into RocksDB at a time; 0: the store's own */
-	uint64_t reserve_bytes;       /* of the disk; 0: the store's own */
-	bool crash_log;               /* keeps notes of crashes; the only node of its process */
+	bool create; /* create the store if the directory has none */
+	/* For a new store, 0 means 64; for an existing store, 0 or the store's own count. */
+	uint32_t shard_count;
+	/* Number of shard threads; 0 means the cores less one, but at least 1. */
+	uint32_t threads;
+	uint64_t entity_memory_bytes; /* memory budget of all loaded entities; 0 means 256 MiB */
+	/* Idle time after which an entity is unloaded; 0 means 120,000. */
+	uint32_t passivate_after_ms;
+	uint32_t snapshot_every; /* events between two snapshots of an entity; 0 means 50 */
+	/* Journal bytes that one checkpoint moves into RocksDB; 0 for the store's default. */
+	uint64_t journal_bytes;
+	/* Free disk space below which commands are refused; 0 for the store's default. */
+	uint64_t reserve_bytes;
+	/* Keep crash notes (crash_log.h); only for a node that is alone in its process. */
+	bool crash_log;
 	struct sh_node_cluster cluster;
 	struct sh_node_keys keys;
 	struct sh_node_hooks hooks;
-	void (*failed)(void *arg, const char *why); /* a write or sync failed: any thread, once */
+	/* Called once, on any thread, if a write or sync of the store fails. */
+	void (*failed)(void *arg, const char *why);
 	void *arg;
 };
 
-/* new binds the address for other nodes (RT_E_IO: it is in use). From then on calls can be
- * submitted: they wait while start opens the store, and fail with UNAVAILABLE and the reason while
- * it waits for a cluster. start: RT_E_CLOSED: `stopped` was true. */
+/* sh_node_new creates the node and binds the address for other nodes; it returns RT_E_IO if the
+ * address is in use. Calls may be submitted from then on. They wait while sh_node_start opens the
+ * store, and fail with UNAVAILABLE and a reason while it waits for a cluster. sh_node_start returns
+ * RT_E_CLOSED if the callback `stopped` returned true. */
 RT_NODISCARD rt_err sh_node_new(const struct sh_node_options *options,
 	const struct ac_registry *registry, struct sh_node **out, struct rt_errinfo *info);
 RT_NODISCARD rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info);
-/* Its worker threads, from start to close. */
+/* Returns the node's shard threads. Valid between sh_node_start and sh_node_close. */
 struct rt_system *sh_node_threads(const struct sh_node *node);
-uint32_t sh_node_shard_count(const struct sh_node *node); /* likewise */
-/* The most that a node of so many shards takes for filters of command ids, and for the records that
- * it keeps for followers. */
+/* Valid between sh_node_start and sh_node_close. */
+uint32_t sh_node_shard_count(const struct sh_node *node);
+/* Return the maximum memory that a node with this many shards uses for its filters of command ids
+ * (sh_node_id_bytes), and for the records that it caches for followers (sh_node_replica_bytes). */
 uint64_t sh_node_id_bytes(uint32_t shard_count);
 uint64_t sh_node_replica_bytes(uint32_t shard_count);
-/* The node serves, or waits for other nodes. False: it opens its store, or an operator has to
- * decide something. Any thread. */
+/* Returns true if the node is serving, or is waiting for other nodes. Returns false while it opens
+ * its store, or needs an operator's decision. Any thread may call it. */
 bool sh_node_started(const struct sh_node *node);
-/* The node does not serve now: why says what it waits for, or what an operator has to decide. Any
- * thread. */
+/* Returns true if the node is not serving now, and writes to `why` what it waits for, or what an
+ * operator has to decide. Any thread may call it. */
 bool sh_node_unavailable(struct sh_node *node, char *why, size_t capacity);
-/* Three steps to the end. Each does those before it, if they were not done. hand_over: other nodes
- * take over leadership, while calls are still served. drain: calls under way are answered, new ones
- * are refused. close: everything stops. NULL is a no-op. */
+/* A shutdown has three steps. sh_node_transfer_leaders moves leadership to other nodes, while calls
+ * are still served. sh_node_drain refuses new calls, and waits for those in flight. sh_node_close
+ * stops and frees everything. Each step first runs the earlier steps if they were skipped, and does
+ * nothing for a NULL node. */
 void sh_node_transfer_leaders(struct sh_node *node);
-bool sh_node_drain(struct sh_node *node); /* false: some calls are answered by close only */
+/* Returns false if calls are still in flight; sh_node_close completes those. */
+bool sh_node_drain(struct sh_node *node);
 void sh_node_close(struct sh_node *node);
 
-/* The cluster's id, the node's number, and the URL at which other nodes reach it ("": a node
- * alone). They live as long as the node. */
+/* Returns the cluster's id, this node's id, and the URL at which other nodes reach it ("" for a
+ * standalone node). The strings live as long as the node. */
 void sh_node_identity(
 	const struct sh_node *node, const char **cluster, uint64_t *number, const char **peer);
-/* Tells the other nodes the URL at which clients reach this one; copied. Once. */
+/* Sets the client URL that this node advertises to the cluster. The URL is copied. Call it only
+ * once. */
 void sh_node_advertise(struct sh_node *node, const char *rpc);
-/* Waits until every shard's leader is known here, at most so long. False: it is not. One thread at
- * a time. */
+/* Waits up to timeout_ms until this node knows the leader of every shard. Returns false on timeout.
+ * Only one thread at a time may call it. */
 bool sh_node_wait_ready(struct sh_node *node, uint32_t timeout_ms);
-/* All nodes may have new addresses since this one was stopped: asks the URLs of `join` who is
- * there, until a table of the cluster has come. Call it every second or so until it returns true.
- * The same thread as start. */
+/* Rediscovers the other nodes, whose addresses may all have changed while this node was stopped, by
+ * asking the URLs of `join` who is there. Call it about once a second, on the thread that called
+ * sh_node_start, until it returns true: a cluster table has arrived, or there is no node to ask. */
 bool sh_node_find_peers(struct sh_node *node);
 
 enum sh_identity_step {
-	SH_IDENTITY_RETRY, /* not yet; info says why, if there is something to say */
+	SH_IDENTITY_RETRY, /* not finished, so call again; info may give the reason */
 	SH_IDENTITY_DONE,
-	SH_IDENTITY_MAKE_CA /* this node, and no other, is to make the authority */
+	SH_IDENTITY_MAKE_CA /* this node, and no other, must create the cluster's CA */
 };
-/* A node with keys has the cluster record its identity, and which authority it holds. If it shares
- * and has none (NULL), it asks a member for it. After start and before drain, one thread at a time
- * and no worker; takes a second at most. */
+/* Takes one step towards having the cluster record this TLS node's identity and the fingerprint of
+ * the CA that it holds. If the CA is shared and fingerprint is NULL, asks a member for the CA. Call
+ * it between sh_node_start and sh_node_drain, from one thread at a time and not from a shard
+ * thread. Blocks for at most a second. */
 enum sh_identity_step sh_node_sync_identity(
 	struct sh_node *node, const char *fingerprint, struct rt_errinfo *info);
-/* The folder holds no node, and none has begun to join from it. */
+/* Returns true if the directory holds no node's data, and no node has begun to join a cluster from
+ * it. */
 bool sh_node_is_blank(const char *dir);
 bool sh_node_has_data(const char *dir);
 
-/* A chain of calls (ac_call.next) from one listener thread. Every call's done runs exactly once, on
- * a worker, or at once on this thread when the node refuses it (BUSY, BAD_REQUEST, NOT_FOUND). */
+/* Submits a list of calls, linked by ac_call.next, from one thread. Each call's `done` runs exactly
+ * once: on a shard thread, or at once on the calling thread if the node rejects the call (BUSY,
+ * BAD_REQUEST, NOT_FOUND). */
 void sh_node_submit(struct sh_node *node, struct ac_call *chain);
-/* A call of KIND_WORK (docs/workers.md); its done runs exactly once, on any thread. The sessions of
- * a connection end when that is said to have hung up. Neither beside or after close. */
+/* sh_node_work handles a worker's call of KIND_WORK (docs/workers.md); the call's `done` runs
+ * exactly once, on any thread. sh_node_hung_up ends the workers' sessions on a connection that has
+ * closed. Neither may be called during or after sh_node_close. */
 void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connection);
 void sh_node_hung_up(struct sh_node *node, uint64_t connection);
 
-/* JSON object for people and scrapers: store, shards, entities, scheduler, quarantined entities.
- * Waits for each worker in turn, so never on a worker. out is overwritten. */
+/* Overwrites out with the node's status as a JSON object: store, shards, entities, scheduler and
+ * quarantined entities. Waits for each shard thread in turn, so it must not be called on a shard
+ * thread. */
 void sh_node_status(struct sh_node *node, struct pr_buffer *out);
-/* The same without "workers", and without waiting for any. Only while it serves (sh_node_unavailable). */
+/* Like sh_node_status, but omits the per-thread member "workers", and so waits for no shard thread.
+ * Call it only while the node serves (sh_node_unavailable returns false). */
 void sh_node_status_brief(struct sh_node *node, struct pr_buffer *out);
 
 #endif

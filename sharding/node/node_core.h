@@ -1,19 +1,19 @@
 /*
- * node_core.h - what the sources of the node (node.h) share. Nobody else includes it.
+ * node_core.h - private declarations shared by the files of the node (node.h).
  *
- *   node.c         open and close, steps on every worker, what regions report
- *   node_calls.c   calls of listeners: checked, admitted, on their way to a worker
- *   node_catalog.c what workers say of their types, kept in the cluster
- *   node_releases.c what operators ask about that
- *   node_admission.c    calls that come while the node does not serve; who it is; whether it is ready
- *   node_invitation.c   newcomers with an invitation
- *   node_features.c the feature gate
- *   node_identity.c   what the cluster records of its own keys
- *   node_membership.c   its place among other nodes: how it gets there, and where the others are
- *   bootstrap.c     without data: how it comes into a cluster (bootstrap.h)
- *   node_work.c    calls of workers, the programs that run aggregates
- *   node_status.c  what it says of itself
- *   node_hash.c    the content of its replicas as numbers
+ *   node.c             opens and closes the node; callbacks of the regions
+ *   node_calls.c       validates, admits and dispatches submitted calls
+ *   node_catalog.c     records the workers' types in the cluster's catalog
+ *   node_releases.c    operators' calls about the catalog
+ *   node_admission.c   calls that arrive while the node is not serving; presence; readiness
+ *   node_invitation.c  admits new nodes that have an invitation
+ *   node_features.c    the feature gate
+ *   node_identity.c    registers the node's identity and CA with the cluster
+ *   node_membership.c  opens the store as a cluster member, and finds the other nodes
+ *   bootstrap.c        joins or founds a cluster when there is no data (bootstrap.h)
+ *   node_work.c        calls from workers, the programs that run aggregates
+ *   node_status.c      the node's status as JSON
+ *   node_hash.c        hashes the replicas' logs, to compare copies
  */
 #ifndef SHARDING_NODE_NODE_CORE_H
 #define SHARDING_NODE_NODE_CORE_H
@@ -36,19 +36,20 @@
 
 enum sh_admission_state {
 	SH_ADMISSION_OPEN,
-	SH_ADMISSION_QUEUE, /* calls wait */
-	SH_ADMISSION_CLOSED /* calls are told why */
+	SH_ADMISSION_QUEUE, /* calls are queued until the node serves */
+	SH_ADMISSION_CLOSED /* calls are rejected with the reason */
 };
 
-/* Where calls arrive. Changed under the node's mutex. */
+/* Decides whether submitted calls are served, queued or rejected. Changed under the node's
+ * mutex. */
 struct sh_admission {
 	_Atomic int state; /* enum sh_admission_state */
-	char why[1024];    /* it is shut */
+	char why[1024];    /* the reason for rejecting calls */
 	struct ac_call *waiting, **waiting_end;
 	_Atomic bool stranded; /* an operator has to decide something: bootstrap.h */
 };
 
-/* Among other nodes. */
+/* The node's state as a member of a cluster. */
 struct sh_membership {
 	struct sh_peers *peers; /* NULL: a node alone */
 	int socket;             /* where the others reach it; below 0: none, or the transport's */
@@ -66,7 +67,8 @@ struct sh_membership {
 
 #define SH_REJECTION_TEXT 1024u
 
-/* On the worker of the meta group. Its address is the `owner` of calls that may write the catalog. */
+/* The node's catalog state, on the thread that owns the meta group. Its address is the `owner` of
+ * the calls that may write the catalog. */
 struct sh_catalog {
 	struct rt_timer timer;
 	uint64_t committed; /* of the meta group, at the last read */
@@ -99,8 +101,8 @@ struct sh_node {
 	struct ps_reader *reader;
 	struct rt_system *system;
 	uint32_t shard_count, thread_count;
-	struct sh_region **regions;      /* of each worker, */
-	struct ac_processes **processes; /* likewise */
+	struct sh_region **regions;      /* one for each shard thread */
+	struct ac_processes **processes; /* one for each shard thread */
 	struct ac_positional *positional;
 	struct ac_consumers *consumers;
 	struct sh_feed *feed;
@@ -110,7 +112,7 @@ struct sh_node {
 
 	uv_mutex_t mutex;
 	uv_cond_t changed;           /* regions started, calls drained, steps of close */
-	uint32_t regions_busy;       /* with a step on every worker */
+	uint32_t regions_busy;       /* shard threads that have not finished the current step */
 	_Atomic uint64_t calls;      /* under way */
 	_Atomic uint32_t leaderless; /* groups, while sh_node_wait_ready counts them */
 	struct sh_pace pace;
@@ -119,8 +121,8 @@ struct sh_node {
 };
 
 /* ---- node.c ---- */
-/* Runs a step on every worker, and waits until each of them has called sh_node_step_done. One
- * thread at a time, and no worker. */
+/* Calls `run` on every shard thread, and waits until each has called sh_node_step_done. Only one
+ * thread at a time may call it, and no shard thread. */
 void sh_node_on_threads(
 	struct sh_node *node, void (*run)(struct sh_node *node, struct sh_region *region));
 void sh_node_step_done(void *node);
@@ -151,16 +153,18 @@ void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg);
 /* Answers an admitted call of the kind TYPES after such a read. */
 void sh_catalog_answer_types(struct sh_node *node, struct ac_call *call);
-void sh_catalog_start(struct sh_node *node, struct sh_region *region); /* on each worker */
+/* Called on each shard thread. */
+void sh_catalog_start(struct sh_node *node, struct sh_region *region);
 
 /* ---- node_releases.c ---- */
 bool sh_node_is_releases(const struct ac_call *call);
 void sh_node_answer_releases(struct sh_node *node, struct ac_call *call); /* an admitted call */
 
 /* ---- node_admission.c ---- */
-/* Calls that waited are submitted if the door opens, and told why if it shuts. */
+/* Sets the admission state. Queued calls are submitted if it becomes OPEN, and rejected with `why`
+ * if it becomes CLOSED. */
 void sh_admission_set(struct sh_node *node, enum sh_admission_state state, const char *why);
-/* Takes a chain of calls that comes while the door is not open. */
+/* Queues or rejects a list of calls that arrives while admission is not open. */
 void sh_admission_take(struct sh_node *node, struct ac_call *chain);
 /* What others know it by while it has no data. */
 void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1]);
@@ -175,7 +179,7 @@ void sh_node_answer_enter(struct sh_node *node, struct ac_call *call);
 /* ---- node_features.c ---- */
 /* Takes the feature level from the store. RT_E_VERSION: it is higher than this build supports. */
 RT_NODISCARD rt_err sh_node_open_features(struct sh_node *node, struct rt_errinfo *info);
-/* On worker 0, with each new table. */
+/* Applies the feature level of a new cluster table. Called on shard thread 0. */
 void sh_node_take_features(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
 /* ---- node_membership.c ---- */

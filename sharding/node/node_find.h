@@ -1,9 +1,11 @@
 /*
- * node_find.h - one step of a search (sharding/find/find.h) over all shards.
+ * node_find.h - runs one step of an entity search (sharding/find/find.h) over all shards, and
+ * merges the results.
  *
- * A shard is searched in this node's replica, which needs no leader; without one, at its leader.
+ * A shard is searched in this node's replica, which needs no leader. If this node has no replica,
+ * the shard is searched at its leader.
  *
- * Threads: called on any; runs on worker 0.
+ * Threads: any thread may call it; the search runs on shard thread 0.
  */
 #ifndef SHARDING_NODE_NODE_FIND_H
 #define SHARDING_NODE_NODE_FIND_H
@@ -11,7 +13,7 @@
 #include "sharding/node/node.h"
 
 bool sh_node_is_find(const struct ac_call *call);
-/* Answers such a call, which was admitted. */
+/* Responds to an admitted call for which sh_node_is_find is true. */
 void sh_node_answer_find(struct sh_node *node, struct ac_call *call);
 
 #endif

@@ -1,8 +1,9 @@
 /*
- * peers.h - the other nodes of the cluster: which of them may connect, where they are, and how
- * their frames get to the workers.
+ * peers.h - tracks the other nodes of the cluster: which of them may connect and where they are.
+ * Delivers their frames to the shard threads.
  *
- * Threads: open and close alone; the rest from any.
+ * Threads: sh_peers_open and sh_peers_close must not run concurrently with other calls. Any thread
+ *          may call the other functions.
  */
 #ifndef SHARDING_NODE_PEERS_H
 #define SHARDING_NODE_PEERS_H
@@ -16,54 +17,69 @@
 
 struct sh_peers;
 
-/* A node of another cluster that calls this one as a node of its own. Borrowed. */
+/* A node of another cluster that has dialled this node as one of its own members. The strings are
+ * borrowed. */
 struct sh_foreign_node {
 	const char *cluster, *rpc;
-	uint64_t node;   /* its number there */
-	uint64_t wanted; /* the number of the node that it calls */
+	uint64_t node;   /* the caller's node id in its own cluster */
+	uint64_t wanted; /* the node id that the caller expected at this address */
 };
 
 struct sh_peers_options {
 	struct sh_self self;
-	const char *listen, *advertise; /* see node.h */
-	const char *rpc;                /* URL for clients; NULL: not known yet */
-	int *socket;                    /* see transport.h */
-	struct sh_security security;    /* likewise */
+	/* URL to listen at, and URL that other nodes are told (struct sh_node_cluster). */
+	const char *listen, *advertise;
+	const char *rpc; /* this node's URL for clients; NULL if not known yet */
+	/* A socket that already listens, or NULL (struct sh_transport_options). */
+	int *socket;
+	struct sh_security security; /* TLS settings of the transport */
 	struct rt_system *system;
 	uint32_t shard_count;
-	void (*refused)(void *arg, const char *why); /* all nodes refuse this one */
-	void (*left)(void *arg);                     /* this node has left the cluster */
-	/* A stranger calls while this node knows no others. */
+	/* Called when all other nodes keep refusing this node. */
+	void (*refused)(void *arg, const char *why);
+	/* Called when this node has left the cluster. */
+	void (*left)(void *arg);
+	/* Called when a node of another cluster dials in while this node knows no other members. */
 	void (*foreign)(void *arg, const struct sh_foreign_node *who);
 	void *arg;
 };
 
-/* Before the workers run. Listens; frames go to the regions once they do. */
+/* Opens the transport and listens for other nodes. Call it before the shard threads run; received
+ * frames reach the regions once the threads do. */
 RT_NODISCARD rt_err sh_peers_open(
 	const struct sh_peers_options *options, struct sh_peers **out, struct rt_errinfo *info);
-/* After the workers stopped, before the regions are freed. Nothing reaches the regions any more.
- * NULL is a no-op. */
+/* Closes the transport, so that no more frames reach the regions. Call it after the shard threads
+ * have stopped and before the regions are freed. NULL is a no-op. */
 void sh_peers_close(struct sh_peers *peers);
-void sh_peers_free(struct sh_peers *peers); /* after the system is freed; NULL is a no-op */
+/* Call it after the rt_system is freed; NULL is a no-op. */
+void sh_peers_free(struct sh_peers *peers);
 
-/* The nodes of the cluster: dials new ones, and hangs up on those that have left or that lack its
- * features. */
+/* Updates the list of members from the cluster's state. Dials new nodes, and disconnects nodes that
+ * have left or that lack the cluster's features. */
 void sh_peers_nodes(struct sh_peers *peers, const Troupe__Cluster__ClusterState *state);
-/* Appends a JSON array of the members that are known to run another version. NULL peers: []. */
+/* Appends a JSON array of the members that are known to run another version than this node. Appends
+ * [] if peers is NULL. */
 void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text);
-/* The node says that it is at this URL: dials it there unless it is connected. */
+/* Records that a node reports this URL as its address, and dials it there unless it is already
+ * connected. */
 void sh_peers_moved(struct sh_peers *peers, uint64_t node, const char *url);
-/* On a worker: frames of consensus that still wait go to its region now. */
+/* Delivers the Raft frames that are queued for this shard thread to its region now. Call it on that
+ * thread. */
 void sh_peers_drain(struct sh_peers *peers, struct rt_thread *thread);
-/* A worker may never read again: the transport's thread does from now on. NULL is a no-op. */
+/* Makes the transport's own thread read the peers' sockets from now on, because the shard thread
+ * that did so may never run again. NULL is a no-op. */
 void sh_peers_recall(struct sh_peers *peers);
-/* On the CALL lane, to every node that is connected; returns to how many. NULL peers: 0. */
+/* Sends the frame on the CALL lane to every connected node. Returns the number of those nodes, or 0
+ * if peers is NULL. */
 uint32_t sh_peers_send_all(struct sh_peers *peers, struct rt_bytes frame);
-/* See sh_health_take. */
+/* Implements sh_health_take: fills out with the health of up to `capacity` nodes, and returns their
+ * number. */
 uint32_t sh_peers_health(struct sh_peers *peers, struct sh_health *out, uint32_t capacity);
-/* NULL peers: NULL, and 0. */
+/* Return the interface for sending frames, and the random id of this process. If peers is NULL,
+ * they return NULL and 0. */
 const struct sh_wire *sh_peers_wire(const struct sh_peers *peers);
 uint64_t sh_peers_instance(const struct sh_peers *peers);
-const char *sh_peers_url(const struct sh_peers *peers); /* of this node, for the others */
+/* Returns the URL at which other nodes reach this node. */
+const char *sh_peers_url(const struct sh_peers *peers);
 
 #endif

@@ -1,11 +1,11 @@
 /*
- * presence.h - asks nodes who they are.
+ * presence.h - asks the nodes at a list of URLs who they are, with the CLUSTER call "presence".
  *
- * Each answers for itself, even a node that has no data yet, or no majority. They are asked at the
- * URLs for clients, since these are what people know.
+ * Each node responds by itself, even if it has no data yet or its cluster has no quorum. The URLs
+ * are those for clients, because these are the URLs that operators know.
  *
  * Threads:  one.
- * Blocking: only close, up to 250 ms.
+ * Blocking: only sh_presences_close blocks, for up to 250 ms.
  */
 #ifndef SHARDING_NODE_PRESENCE_H
 #define SHARDING_NODE_PRESENCE_H
@@ -14,14 +14,14 @@
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/node/self.h"
 
-#define SH_PRESENCE_URLS 16u /* as many as a client takes */
+#define SH_PRESENCE_URLS 16u /* maximum number of URLs; the same limit as the client's */
 #define SH_PRESENCE_URL  256u
 
 enum sh_presence_kind {
-	SH_PRESENCE_NONE,   /* no answer: why */
-	SH_PRESENCE_NEW,    /* has no data: key, founder */
-	SH_PRESENCE_JOINED, /* of a cluster: cluster, node, peer */
-	SH_PRESENCE_OLD     /* of a cluster, and of a release that does not know the question */
+	SH_PRESENCE_NONE,   /* the node has not responded; `why` gives the reason */
+	SH_PRESENCE_NEW,    /* the node has no data yet; key and founder are set */
+	SH_PRESENCE_JOINED, /* the node is a cluster member; cluster, node and peer are set */
+	SH_PRESENCE_OLD     /* the node is a cluster member, but its release predates this call */
 };
 
 struct sh_presence {
@@ -33,14 +33,16 @@ struct sh_presence {
 };
 
 struct sh_presences;
-/* urls: with commas between. ca: as clients say it. RT_E_INVAL: one of them is no URL. */
+/* Opens a client for each of the comma-separated URLs. `ca` names the CA to trust, in the form that
+ * clients use. Returns RT_E_INVAL if a URL is invalid. */
 RT_NODISCARD rt_err sh_presences_open(
 	const char *urls, const char *ca, struct sh_presences **out, struct rt_errinfo *info);
 void sh_presences_close(struct sh_presences *presences); /* NULL is a no-op */
-/* Asks all nodes that have answered the last question. */
+/* Sends the call to every node that has no earlier call in flight. Does not wait for the
+ * responses. */
 void sh_presences_ask(struct sh_presences *presences);
 uint32_t sh_presences_count(const struct sh_presences *presences);
-/* The node's last answer; returns its URL. */
+/* Copies the latest response of the node at this index to *out, and returns that node's URL. */
 const char *sh_presences_get(
 	struct sh_presences *presences, uint32_t index, struct sh_presence *out);
 

@@ -1,17 +1,17 @@
 /*
- * recover.h - lets one node's data go on as a cluster of its own when the other nodes are gone for
- * good.
+ * recover.h - disaster recovery: turns one node's data into a new cluster when the other nodes are
+ * permanently lost.
  *
- * A group that lost its majority elects no leader, even if a log that is left is whole. This makes
- * the node's logs the truth: all of their records are committed, and the node is the only member of
- * every group, and node 1 of a new cluster. That cluster refuses nodes with data of the old one, so
- * none that comes back after all can disagree; they join anew with empty folders. What workers
- * declared is kept. If the node has the meta group's log, so are tokens, the audit trail and the
- * places of process managers (recover_positions.h).
+ * A group that has lost its quorum elects no leader, even if a surviving log is complete. Recovery
+ * declares all records in this node's logs committed, makes the node the only member of every
+ * group, and makes it node 1 of a new cluster. The new cluster refuses nodes with data of the old
+ * cluster, so a node that returns after all cannot cause a conflict; it must join with an empty
+ * directory. The workers' declarations are kept. If the node has the meta group's log, then tokens,
+ * the audit trail and the positions of process managers (recover_positions.h) are kept too.
  *
- * Lost is what other nodes acknowledged before this one had it.
+ * Commands that other nodes acknowledged, but that had not reached this node, are lost.
  *
- * Threads: nobody else has the store open.
+ * Threads: no other thread or process may use the store.
  * Source:  etcd's --force-new-cluster.
  */
 #ifndef SHARDING_NODE_RECOVER_H
@@ -20,15 +20,17 @@
 #include "sharding/node/self.h"
 
 struct sh_recovered {
-	char cluster[SH_ID_CHARS + 1]; /* the new one; "": nothing was changed */
+	char cluster[SH_ID_CHARS + 1]; /* id of the new cluster; empty if nothing was changed */
 	uint32_t shard_count;
-	uint64_t records;  /* that were kept */
-	uint32_t *missing; /* malloc'd: shards of which this node has no whole replica */
+	uint64_t records; /* number of log records that were kept */
+	/* Malloc'd list of the shards of which this node has no complete replica. */
+	uint32_t *missing;
 	uint32_t missing_count;
 };
 
-/* Changes everything in one synced batch, or nothing. Missing shards begin empty if accept_missing,
- * else the result is RT_E_NOTFOUND. RT_E_CORRUPT names the shard. */
+/* Recovers the store in one synced batch, so that either everything changes or nothing does. If
+ * shards are missing, they start empty when accept_missing is true; otherwise the function returns
+ * RT_E_NOTFOUND. Returns RT_E_CORRUPT, with the shard in info, if a replica is damaged. */
 RT_NODISCARD rt_err sh_recover(struct ps_store *store, bool accept_missing,
 	struct sh_recovered *out, struct rt_errinfo *info);
 

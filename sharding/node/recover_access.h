@@ -1,10 +1,10 @@
 /*
- * recover_access.h - tokens and the audit trail go on into the cluster that is recovered.
+ * recover_access.h - carries the tokens and the audit trail over into a recovered cluster.
  *
- * Both are entities in the log of the meta group, which is begun anew. Services must not need new
- * tokens on top of the bad day, and a recovery must not be a way to forget who did what.
+ * Both are entities in the meta group's log, which a recovery starts afresh. Services must not need
+ * new tokens on top of an outage, and a recovery must not be a way to erase who did what.
  *
- * Limits: of a longer trail the newest SH_TRAIL_KEPT_BYTES are kept, and numbered from 1.
+ * Limits: only the newest SH_TRAIL_KEPT_BYTES of the audit trail are kept, renumbered from 1.
  */
 #ifndef SHARDING_NODE_RECOVER_ACCESS_H
 #define SHARDING_NODE_RECOVER_ACCESS_H
@@ -13,7 +13,8 @@
 
 #define SH_TRAIL_KEPT_BYTES ((uint64_t)256 << 20)
 
-/* Appends their records as they are to stand in the new log. */
+/* Appends the records of the tokens, and the newest trail_bytes of the audit trail, to `records`,
+ * encoded for the meta group's new log. */
 RT_NODISCARD rt_err sh_access_records(struct ps_store *store, uint64_t trail_bytes,
 	struct sh_catalog_records *records, struct rt_errinfo *info);
 

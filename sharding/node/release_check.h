@@ -1,12 +1,15 @@
 /*
- * release_check.h - searches the cluster for something stored that a release would misread.
+ * release_check.h - searches the cluster for stored data that a new release (a version of a
+ * worker's declaration) would misread.
  *
- * Most releases read all that the one before them does, which their declarations show; then nothing
- * is searched. Otherwise the events of the type and its pending timers, schedules and effects are
- * read until one is found. A search that is not over after 20 s counts as one that has found
- * something, since a new version of an event is always safe.
+ * Usually the declarations show that a release reads everything that its predecessor reads, and
+ * then no search is needed. Otherwise the check scans the type's events and its pending timers,
+ * schedules and effects until it finds an incompatible item. A search that is not finished after 20
+ * s counts as having found one, because adding a new version of the event is always a safe
+ * alternative.
  *
- * Threads: start on any; `done` runs once, on any thread, maybe from inside.
+ * Threads: any thread may start a check. `done` runs once, on any thread, possibly before
+ *          sh_release_check returns.
  */
 #ifndef SHARDING_NODE_RELEASE_CHECK_H
 #define SHARDING_NODE_RELEASE_CHECK_H
@@ -15,22 +18,28 @@
 #include "sharding/node/node.h"
 
 enum sh_check_goal {
-	SH_CHECK_MISREAD,  /* a message that `before` reads and `reader` does not */
-	SH_CHECK_ENCODING, /* the first event of the reader's type, if it is in the other encoding */
-	SH_CHECK_ANY       /* any event of the type of `before` */
+	SH_CHECK_MISREAD, /* find a stored message that `before` can read and `reader` cannot */
+	/* Test whether the type's first event is in another encoding (JSON or protobuf) than
+	 * `reader` uses. */
+	SH_CHECK_ENCODING,
+	SH_CHECK_ANY /* find any event of the type of `before` */
 };
 
 enum sh_check_result {
 	SH_CHECK_CLEAN,
 	SH_CHECK_FOUND,
-	SH_CHECK_FAILED /* the cluster could not be read */
+	SH_CHECK_FAILED /* the check failed because the cluster could not be read */
 };
 
 struct sh_check {
 	enum sh_check_goal goal;
 	const struct ac_type *reader, *before;
-	const char *language; /* of the advice, borrowed until done; NULL: none is wanted */
-	/* text: of MISREAD what the reader does ("lacks field..."), of ANY an entity; why it has failed. */
+	/* Programming language for which to word the advice, borrowed until `done`; NULL for no
+	 * advice. */
+	const char *language;
+	/* Receives the result. With SH_CHECK_FOUND, text describes the incompatibility ("lacks
+	 * field...") for the goal MISREAD, or names an entity for the goal ANY. With
+	 * SH_CHECK_FAILED, text is the error. */
 	void (*done)(void *arg, enum sh_check_result result, const char *text);
 	void *arg;
 };

@@ -1,11 +1,12 @@
 /*
- * self.h - which node this is: the row "self" of its store, which is written once.
+ * self.h - the store's metadata row "self", which records which node of which cluster the data
+ * belongs to. That assignment never changes.
  *
- * A store without the row is new, or older than clusters. It becomes node 1 of a cluster of its
- * own, whose id is the store's. When a node joins, its store is made with the row that the
- * coordinator's answer gives.
+ * A store without the row is new, or predates clusters. It becomes node 1 of a new cluster, whose
+ * id is the store's id. When a node joins a cluster, its store is created with the row taken from
+ * the coordinator's response.
  *
- * Threads: before the writer of the store runs.
+ * Threads: call these functions before the store's writer runs.
  */
 #ifndef SHARDING_NODE_SELF_H
 #define SHARDING_NODE_SELF_H
@@ -13,32 +14,37 @@
 #include "persistence/store.h"
 
 #define SH_ID_CHARS 32u
-#define SH_JOINING  "joining" /* file with the key of a node that joins */
+#define SH_JOINING  "joining" /* name of the file that holds a node's key while it joins */
 
 struct sh_self {
-	char cluster[SH_ID_CHARS + 1]; /* hexadecimal, like the key */
-	char key[SH_ID_CHARS + 1];     /* of this node's data; the cluster's table has it too */
+	char cluster[SH_ID_CHARS + 1]; /* cluster id, in hexadecimal */
+	/* Random hexadecimal key of this node's data; the cluster table records it too. */
+	char key[SH_ID_CHARS + 1];
 	uint64_t node;
-	uint64_t incarnation; /* how often a node has opened the store, this time included */
-	bool founder;         /* groups without a log begin with this node as their only member */
+	uint64_t incarnation; /* how many times a node has opened the store, this time included */
+	/* This node founded the cluster, so groups without a log start with it as their only
+	 * member. */
+	bool founder;
 };
 
 #define SH_SELF_BYTES (2u + 16u + 2u * SH_ID_CHARS)
-/* The row as it is stored. */
+/* Encodes `self` as the row that is stored. */
 void sh_self_encode(const struct sh_self *self, uint8_t out[SH_SELF_BYTES]);
-/* 32 random hexadecimal digits. */
+/* Writes 32 random hexadecimal digits and a NUL to out. */
 void sh_self_random(char out[SH_ID_CHARS + 1]);
-/* The text of a small file in the node's folder, cut to fit. False: it cannot be opened. */
+/* Reads the small text file dir/name into out, truncated to fit. Returns false if the file cannot
+ * be opened. */
 bool sh_self_read_file(const char *dir, const char *name, char *out, size_t capacity);
-/* The key to join with. Until the node's store is made it stands in a file of its folder, so that a
- * node that is killed meanwhile asks again as the member it may be already. */
+/* Writes the key to join with to out, and creates the key if necessary. Until the store exists, the
+ * key is kept in a file in dir. So a node that is killed while joining retries with the same key,
+ * under which it may already be a member. */
 RT_NODISCARD rt_err sh_self_join_key(
 	const char *dir, char out[SH_ID_CHARS + 1], struct rt_errinfo *info);
-/* The store is made, so the file with the key goes: if somebody deletes the store later, the node
- * must not come back as one that has forgotten what it acknowledged. */
+/* Deletes the file with the join key, once the store exists. Otherwise, if the store were deleted
+ * later, the node could rejoin under its old id without the records that it had acknowledged. */
 RT_NODISCARD rt_err sh_self_joined(const char *dir, struct rt_errinfo *info);
-/* Reads the row, or makes that of a founder, and counts the incarnation. RT_E_CORRUPT: it cannot be
- * read. */
+/* Reads the row "self", or creates a founder's row if there is none, and increments the stored
+ * incarnation. Returns RT_E_CORRUPT if the row is malformed. */
 RT_NODISCARD rt_err sh_self_open(
 	struct ps_store *store, struct sh_self *out, struct rt_errinfo *info);
 /* Reads the cluster's feature level from the newest table in the store. *out is SH_NO_TABLE if there

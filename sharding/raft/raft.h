@@ -1,19 +1,26 @@
 /*
- * raft.h - one member of one replicated log: the consensus core of a shard, pure.
+ * raft.h - the Raft state machine ("core") of one member of a shard's group, without any I/O.
  *
- * Sources: D. Ongaro, "Consensus: Bridging Theory and Practice" (2014), sections named at the
- * functions as [D 3.6.2], and his note on single-server membership changes (2015).
+ * The rules are those of D. Ongaro, "Consensus: Bridging Theory and Practice" (2014), cited by
+ * section as [D 3.6.2], and of his note on single-server membership changes (2015).
  *
- * Purity:  no clock, I/O, threads or random source of its own. Times are milliseconds of a clock
- *          of the caller that never goes back (an older time counts as the newest seen).
+ * A *set* is a membership configuration (members.h). The *floor* is the index up to which the core
+ * has compacted its log; a follower that needs older entries gets an *install*, which is Raft's
+ * snapshot install done by copying the shard's records. A *round* is a numbered heartbeat to all
+ * peers; the responses confirm leadership. An *offer* is an APPEND that the replica still has to
+ * fill with records.
+ *
+ * Purity:  the core has no clock, I/O, threads or random source. Times are milliseconds of the
+ *          caller's monotonic clock; an older time counts as the newest time seen.
  * Threads: one.
- * Output:  every input appends to the queue given at init, in the order in which the replica
- *          (replica.h) must act; it empties the queue before the next input.
- * Memory:  holds terms (runs of equal ones) and membership sets, never records. Messages are plain
- *          values. Nothing of the caller's is kept or freed.
- * Failure: RT_E_NOMEM from any input: nothing changed, as if the message had been lost. What a peer
- *          or a disk says is checked: RT_E_PROTO or RT_E_CORRUPT, nothing changed. A failed write
- *          has no input: the replica drops the instance.
+ * Output:  every input appends actions to the queue given to sh_raft_init, in the order in which
+ *          the replica (replica.h) must perform them. The replica empties the queue before the next
+ *          input.
+ * Memory:  the core holds terms (run-length encoded) and membership sets, never records. Messages
+ *          are plain values. The core neither keeps nor frees memory of the caller.
+ * Failure: after RT_E_NOMEM from any input nothing has changed, as if the message had been lost.
+ *          Invalid data from a peer or a disk gives RT_E_PROTO or RT_E_CORRUPT and changes nothing.
+ *          No input reports a failed write: the replica discards the core instead.
  */
 #ifndef SHARDING_RAFT_RAFT_H
 #define SHARDING_RAFT_RAFT_H
@@ -28,71 +35,86 @@ enum sh_role {
 };
 
 enum sh_message_type {
-	SH_MSG_APPEND = 1, /* entries index+1 .. index+count; count 0 is a heartbeat */
+	/* AppendEntries with the entries index+1 .. index+count; with count 0 it is a heartbeat. */
+	SH_MSG_APPEND = 1,
 	SH_MSG_APPEND_RESULT,
 	SH_MSG_VOTE,
 	SH_MSG_VOTE_RESULT,
-	SH_MSG_INSTALL,     /* entries up to index are gone here: fetch the shard from me */
-	SH_MSG_TIMEOUT_NOW, /* leadership transfer: campaign at once [D 3.10] */
-	/* The committed members do not name the receiver: the answer to its campaign. A receiver that
-	 * has not asked for votes does so now, to get that answer. */
+	/* Snapshot install: the leader has compacted its log up to index, so the receiver must
+	 * fetch the shard from the leader. */
+	SH_MSG_INSTALL,
+	/* Leadership transfer: the receiver starts an election at once [D 3.10]. */
+	SH_MSG_TIMEOUT_NOW,
+	/* Responds to a vote request from a node that the committed membership no longer includes.
+	 * A receiver that has not requested votes starts a pre-vote, to get this response. */
 	SH_MSG_REMOVED,
-	/* Between replicas (replica.h), never given to the core. */
-	SH_MSG_FETCH, /* asks for records of the shard from index on */
-	SH_MSG_CHUNK, /* records index .. index+count-1 of an install */
+	/* The next two types pass between replicas (replica.h) and never reach the core. */
+	SH_MSG_FETCH, /* requests the shard's records from index on, during an install */
+	SH_MSG_CHUNK, /* carries the records index .. index+count-1 of an install */
 	SH_MSG_TYPES
 };
 
 enum sh_message_flag {
-	SH_FLAG_PRE = 1,      /* VOTE, VOTE_RESULT: a pre-vote [D 9.6] */
-	SH_FLAG_REJECT = 2,   /* APPEND_RESULT: does not fit; hint says where to go on */
-	SH_FLAG_GRANTED = 4,  /* VOTE_RESULT */
-	SH_FLAG_TRANSFER = 8, /* VOTE: the leader itself asked for this election */
-	SH_FLAG_LAST = 16,    /* CHUNK: the install is complete with it */
-	SH_FLAG_BEHIND = 32,  /* APPEND_RESULT: see sh_raft_set_behind */
-	SH_FLAG_LISTENS = 64, /* APPEND_RESULT: see sh_raft_set_listens */
-	SH_FLAG_NOTIFY = 128, /* APPEND without entries: only says commit; no answer if it fits */
+	SH_FLAG_PRE = 1,      /* in VOTE and VOTE_RESULT: this is a pre-vote [D 9.6] */
+	SH_FLAG_REJECT = 2,   /* in APPEND_RESULT: the logs do not match; retry from `hint` */
+	SH_FLAG_GRANTED = 4,  /* in VOTE_RESULT: the vote is granted */
+	SH_FLAG_TRANSFER = 8, /* in VOTE: the election is part of a leadership transfer */
+	SH_FLAG_LAST = 16,    /* in CHUNK: this chunk completes the install */
+	/* In APPEND_RESULT: the follower could not serve at once (sh_raft_set_behind). */
+	SH_FLAG_BEHIND = 32,
+	/* In APPEND_RESULT: the follower wants prompt notice of commits (sh_raft_set_listens). */
+	SH_FLAG_LISTENS = 64,
+	/* In an APPEND without entries: the message only announces the commit index, and gets no
+	 * response if the logs match. */
+	SH_FLAG_NOTIFY = 128,
 	SH_FLAGS = 255
 };
 
 struct sh_raft_message {
 	uint8_t type, flags;
-	uint32_t count;    /* APPEND, CHUNK: entries in the message */
-	uint64_t from, to; /* nodes */
+	uint32_t count;    /* in APPEND and CHUNK: number of entries in the message */
+	uint64_t from, to; /* node ids of sender and receiver */
 	uint64_t term;
-	/* APPEND: the entry before the first. APPEND_RESULT: stored and verified up to here, or the
-	 * rejected index. VOTE: the candidate's last. INSTALL: the floor. REMOVED: the entry of the
-	 * members. */
+	/* A log index whose meaning depends on the type. APPEND: the entry before the first one
+	 * sent. APPEND_RESULT: the last entry that is durable and matches the leader's log, or the
+	 * rejected index. VOTE: the candidate's last entry. INSTALL: the leader's floor. REMOVED:
+	 * the membership entry that lacks the receiver. */
 	uint64_t index;
-	uint64_t log_term; /* the term of the entry at index: APPEND, VOTE, INSTALL, last CHUNK */
-	uint64_t commit;   /* APPEND: the leader's */
-	uint64_t hint;     /* APPEND_RESULT with REJECT: try with this as the first entry */
-	uint64_t round;    /* of leadership confirmation; a result gives back the newest seen */
-	uint64_t stamp;    /* sender's clock at the start of that round; given back likewise */
+	/* Term of the entry at index, in APPEND, VOTE, INSTALL and the last CHUNK. */
+	uint64_t log_term;
+	uint64_t commit; /* in APPEND: the leader's commit index */
+	uint64_t hint;   /* in a rejecting APPEND_RESULT: the index to send first next time */
+	/* Number of the heartbeat round that confirms leadership; a result echoes the newest round
+	 * that its sender has seen. */
+	uint64_t round;
+	/* The sender's clock, in ms, when that round began; a result echoes it too. */
+	uint64_t stamp;
 };
 
-/* What the core must know of an entry in a received message or in the log at restart. */
+/* Describes one log entry to the core: an entry of a received message, or of the log at restart. */
 struct sh_raft_entry {
 	uint64_t term;
-	const struct sh_members *members; /* NULL: an ordinary record */
+	const struct sh_members *members; /* the new membership; NULL for an ordinary record */
 };
 
 enum sh_out_kind {
-	SH_OUT_HARD,    /* make term and vote durable before any message that follows leaves */
-	SH_OUT_APPEND,  /* write entries; sh_raft_stored when durable */
-	SH_OUT_INSTALL, /* drop the log, fetch the shard from a node; then sh_raft_installed */
-	SH_OUT_SEND,    /* APPEND with a count is an offer: answer with sh_raft_sent */
+	SH_OUT_HARD,   /* make term and vote durable before sending any later message */
+	SH_OUT_APPEND, /* write entries, and call sh_raft_stored when they are durable */
+	/* Discard the log, fetch the shard from another node, then call sh_raft_installed. */
+	SH_OUT_INSTALL,
+	/* Send a message; after an APPEND with entries (an offer), call sh_raft_sent. */
+	SH_OUT_SEND,
 	SH_OUT_COMMIT,
-	SH_OUT_MEMBERS, /* the set in use changed, or a set is committed */
-	SH_OUT_ROLE,    /* role or known leader changed */
-	SH_OUT_REMOVED  /* this node is no member any more, for good */
+	SH_OUT_MEMBERS, /* the membership in use changed, or a membership was committed */
+	SH_OUT_ROLE,    /* this node's role or the known leader changed */
+	SH_OUT_REMOVED  /* this node was permanently removed from the group */
 };
 
 enum sh_entry_source {
-	SH_FROM_PROPOSAL, /* the records of the sh_raft_propose that made this output */
-	SH_FROM_MESSAGE,  /* records of the received message, from its `skip`th on */
-	SH_FROM_NOOP,     /* one record that the replica makes: first of a term */
-	SH_FROM_MEMBERS   /* one record that the replica makes: the members now in use */
+	SH_FROM_PROPOSAL, /* the entries are the records passed along with sh_raft_propose */
+	SH_FROM_MESSAGE,  /* the entries are those of the received message, less the first `skip` */
+	SH_FROM_NOOP,     /* the replica creates one no-op record, the first of a term */
+	SH_FROM_MEMBERS   /* the replica creates one record with the membership now in use */
 };
 
 struct sh_out {
@@ -102,16 +124,17 @@ struct sh_out {
 			uint64_t term, vote;
 		} hard;
 		struct {
-			uint64_t from; /* index of the first */
-			uint64_t term; /* of the entries, unless they came in a message */
+			uint64_t from; /* log index of the first entry */
+			uint64_t term; /* term of the entries, unless they came in a message */
 			uint64_t generation;
 			uint32_t count;
 			uint32_t skip;
 			enum sh_entry_source source;
-			bool truncate; /* delete everything from `from` on first */
+			bool truncate; /* first delete all entries from index `from` on */
 		} append;
 		struct {
-			uint64_t source; /* node; a later output may name another */
+			/* Node to fetch from; a later output may name another node. */
+			uint64_t source;
 		} install;
 		struct sh_raft_message send;
 		uint64_t commit;
@@ -122,36 +145,40 @@ struct sh_out {
 		} members;
 		struct {
 			enum sh_role role;
-			uint64_t leader; /* node, 0: none known */
+			uint64_t leader; /* node id of the leader; 0 if unknown */
 			uint64_t term;
 		} role;
-		uint64_t removed; /* index of the set that no longer names this node */
+		uint64_t removed; /* log index of the membership entry that removed this node */
 	};
 };
 
-/* May serve many instances of one thread. What is not taken yet: items[head..count). */
+/* Queues the outputs of the core. All cores of one thread may share a queue. The pending outputs
+ * are items[head..count). */
 struct sh_out_queue {
 	struct sh_out *items;
 	uint32_t head, count, cap;
 };
 void sh_out_queue_done(struct sh_out_queue *queue);
-/* Takes the next output, copied, since acting on it may call the core. False: there is none. */
+/* Removes the next output from the queue and copies it to out, since acting on an output may call
+ * the core again. Returns false if the queue is empty. */
 bool sh_out_next(struct sh_out_queue *queue, struct sh_out *out);
 
 struct sh_raft_settings {
-	uint64_t node;         /* this one, not 0 */
-	uint32_t election_ms;  /* 0: 1,000 */
-	uint32_t heartbeat_ms; /* 0: 100 */
-	uint32_t window;       /* a member further behind gets no vote; 0: 1,000 entries */
-	uint32_t rank;         /* the shard: turns the order in which voters campaign */
+	uint64_t node;         /* id of this node; not 0 */
+	uint32_t election_ms;  /* election timeout; 0 means 1,000 */
+	uint32_t heartbeat_ms; /* heartbeat interval; 0 means 100 */
+	/* A learner that lags by more entries than this is not promoted to voter; 0 means 1,000. */
+	uint32_t window;
+	/* The shard's number, which rotates the order in which voters start elections. */
+	uint32_t rank;
 	uint64_t seed;
 };
 
 struct sh_raft_run {
-	uint64_t first, term; /* entries from first on, until the next run */
+	uint64_t first, term; /* all entries from index `first` up to the next run have this term */
 };
 struct sh_raft_set {
-	uint64_t index; /* of its entry; 0: the members the shard was created with */
+	uint64_t index; /* log index of the membership entry; 0 for the shard's initial members */
 	struct sh_members members;
 };
 
@@ -160,192 +187,229 @@ enum sh_peer_state {
 	SH_PEER_PIPELINE,
 	SH_PEER_INSTALL
 };
-#define SH_INFLIGHT_GROUPS 8u /* of SH_INFLIGHT_GROUP messages: 64 in flight per peer */
+/* Each group counts SH_INFLIGHT_GROUP messages, so at most 64 appends are in flight to a peer. */
+#define SH_INFLIGHT_GROUPS 8u
 #define SH_INFLIGHT_GROUP  8u
 
-struct sh_raft_peer { /* What a leader knows of one member. */
+struct sh_raft_peer { /* The leader's view of one member's replication progress. */
 	uint64_t node;
-	uint64_t match, next;                   /* next > match always */
-	uint64_t heard_at;                      /* last message of this term */
-	uint64_t round, stamp;                  /* newest it confirmed */
-	uint64_t install_at;                    /* when INSTALL was sent last */
-	uint64_t group_end[SH_INFLIGHT_GROUPS]; /* last index of each full group in flight */
-	uint8_t group_count, group_messages;    /* full groups; messages in the open one */
+	/* Raft's matchIndex and nextIndex; always next > match. */
+	uint64_t match, next;
+	uint64_t heard_at; /* when the peer last responded in this term */
+	/* The newest heartbeat round that the peer confirmed, and when the round began. */
+	uint64_t round, stamp;
+	uint64_t install_at; /* when the last INSTALL was sent to the peer */
+	/* Last log index of each full group of appends in flight. */
+	uint64_t group_end[SH_INFLIGHT_GROUPS];
+	/* Number of full groups in flight, and of messages in the group being filled. */
+	uint8_t group_count, group_messages;
 	uint8_t state;
-	bool probing;         /* PROBE: one is under way */
-	bool offered;         /* an offer is in the output queue */
-	bool held;            /* its records are not at hand (sh_raft_resume) */
-	bool behind;          /* says its last answer; see sh_raft_set_behind */
-	bool listens;         /* likewise; see sh_raft_set_listens */
-	uint64_t commit_sent; /* newest commit in an append to it */
+	bool probing; /* in state PROBE: a probe is in flight */
+	bool offered; /* an APPEND for this peer waits in the output queue */
+	/* Sending is paused until sh_raft_resume: the peer's next records are not in memory. */
+	bool held;
+	bool behind; /* the peer's last response had SH_FLAG_BEHIND (sh_raft_set_behind) */
+	/* The peer's last response had SH_FLAG_LISTENS (sh_raft_set_listens). */
+	bool listens;
+	uint64_t commit_sent; /* the newest commit index that was sent to the peer */
 };
 
-/* A place in a log: no other history has another entry there under that term. */
+/* Identifies a log entry: any two logs that have this term at this index have the same entry
+ * there. */
 struct sh_raft_entry_id {
 	uint64_t index, term;
 };
 
-/* Where the term and the members change in the log. The first of each is in force at the floor, the
- * others lie above it. */
+/* Lists the indexes at which the term (runs) and the membership (sets) change. The first element of
+ * each array is in force at the floor; the others lie above the floor. */
 struct sh_raft_changes {
 	struct sh_raft_run *runs;
 	struct sh_raft_set *sets;
 	uint32_t run_count, run_cap, set_count, set_cap;
 };
 
-/* Between SH_OUT_INSTALL and sh_raft_installed. */
+/* The state of a snapshot install on this node, between SH_OUT_INSTALL and sh_raft_installed. */
 struct sh_raft_install {
 	bool running;
-	uint64_t source; /* node */
-	uint64_t target; /* known to be committed when it began: no less is fetched */
+	uint64_t source; /* node from which the shard is fetched */
+	/* Index known to be committed when the install began; the install fetches at least this
+	 * far. */
+	uint64_t target;
 };
 
-/* What only a leader knows. */
+/* The state that only a leader has. */
 struct sh_raft_lead {
-	uint64_t noop;      /* first entry of its term, its own */
-	uint64_t beat_at;   /* next heartbeat */
-	uint64_t quorum_at; /* next check that a quorum is heard */
+	uint64_t noop;      /* index of the no-op entry with which the leader began its term */
+	uint64_t beat_at;   /* when the next heartbeat is due */
+	uint64_t quorum_at; /* when the leader next checks that a quorum still responds */
 	uint64_t transferee, transfer_until;
-	bool lease_ended;                          /* a transfer was begun in this term */
-	struct sh_raft_peer peers[SH_MEMBERS_MAX]; /* in the order of the members, itself too */
+	/* A leadership transfer began in this term, so the read lease no longer holds. */
+	bool lease_ended;
+	/* Progress of each member, the leader included, in the order of the membership set. */
+	struct sh_raft_peer peers[SH_MEMBERS_MAX];
 };
 
-/* Fields are for reading only. */
+/* The state of one Raft member. Callers may read the fields, but must not write them. */
 struct sh_raft {
 	struct sh_raft_settings settings;
 	struct sh_out_queue *out;
 	uint64_t random;
 
-	uint64_t term, vote; /* as last given to SH_OUT_HARD */
-	uint64_t leader;     /* of this term, 0: unknown */
+	uint64_t term, vote; /* current term and vote, as last emitted by SH_OUT_HARD */
+	uint64_t leader;     /* leader of the current term; 0 if unknown */
 	enum sh_role role;
-	uint8_t granted;    /* candidate: bit i: member i granted */
-	bool transfer_vote; /* candidate: by the leader's wish */
+	uint8_t granted;    /* while candidate: bit i is set if member i granted its vote */
+	bool transfer_vote; /* while candidate: the leader requested this election */
 	bool removed;
 	struct sh_raft_install install;
 
-	/* The log: floor <= commit <= last, stored <= last. */
+	/* Log indexes: compacted up to floor, appended up to last, durable up to stored, committed
+	 * up to commit, handled by the replica up to applied. Always floor <= commit <= last and
+	 * stored <= last. */
 	uint64_t floor, last, stored, commit, applied;
-	uint64_t verified; /* equal to the log of this term's leader up to here */
-	/* End of a log that this node had and forgot, removed or to be installed anew. Majorities
-	 * may have counted on it, so votes are given as if it were here still. */
+	uint64_t verified; /* the log matches that of the current leader up to this index */
+	/* The last entry of a log that this node discarded, because it was removed or began an
+	 * install. A quorum may have relied on that log, so the node still votes as if it had the
+	 * log. */
 	struct sh_raft_entry_id vote_floor;
-	uint64_t generation; /* of truncations */
+	/* Counts truncations of the log, to recognise stale write completions. */
+	uint64_t generation;
 	struct sh_raft_changes changes;
 
 	uint64_t now;
-	uint64_t contact; /* last message of a leader; votes are refused for an election timeout */
+	/* When a leader was last heard; votes are refused for one election timeout afterwards. */
+	uint64_t contact;
 	bool had_contact;
-	bool behind, listens; /* see sh_raft_set_behind, sh_raft_set_listens */
-	uint64_t deadline;    /* follower, candidate: campaign then */
+	bool behind, listens; /* as set by sh_raft_set_behind and sh_raft_set_listens */
+	uint64_t deadline;    /* as follower or candidate: when to start an election */
 	struct {
 		uint64_t round, stamp;
-	} echo; /* follower: the newest of this leader, given back with each answer */
-	/* Newest round of confirmation and its start; campaigns count too. */
+	} echo; /* as follower: the leader's newest round, echoed in each response */
+	/* The number of the newest heartbeat round and the time at which it began. Each election
+	 * also takes a round number. */
 	uint64_t round, round_at;
 	struct sh_raft_lead lead;
 };
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 struct sh_raft_restore {
 	uint64_t term, vote;
 	uint64_t floor, floor_term;
-	uint64_t set_index;                 /* of the members in force at the floor */
-	struct sh_members members;          /* count 0: knows none, waits to be added */
-	uint64_t commit;                    /* known to be committed, at least the floor */
-	struct sh_raft_entry_id vote_floor; /* as it was */
+	/* Log index of the membership entry in force at the floor. */
+	uint64_t set_index;
+	/* The membership at the floor; empty if the node knows none and waits to be added. */
+	struct sh_members members;
+	uint64_t commit;                    /* index known to be committed; at least the floor */
+	struct sh_raft_entry_id vote_floor; /* the stored value of sh_raft.vote_floor */
 };
-/* Restores a member's log up to the floor. Then come the entries above it in order
- * (sh_raft_restore_entries), then sh_raft_start. A new shard has term 0, floor 0 and its first
- * members. */
+/* Initialises the core from its stored state up to the floor. Next, pass the entries above the
+ * floor to sh_raft_restore_entries in order, then call sh_raft_start. A new shard has term 0, floor
+ * 0 and its initial members. */
 RT_NODISCARD rt_err sh_raft_init(struct sh_raft *raft, const struct sh_raft_settings *settings,
 	const struct sh_raft_restore *restore, struct sh_out_queue *out);
-/* The next `count` entries of the log. RT_E_CORRUPT: terms fall, or one over the hard state's. */
+/* Restores the next `count` entries of the log, which all have this term. Returns RT_E_CORRUPT if
+ * the term is lower than that of the previous entry, or higher than the stored current term. */
 RT_NODISCARD rt_err sh_raft_restore_entries(
 	struct sh_raft *raft, uint32_t count, uint64_t term, const struct sh_members *members);
-/* All that was restored is stored. The only voter leads at once if that it is the only one is
- * committed; any other member waits for a leader. */
+/* Starts the member, and treats all restored entries as durable. A sole voter becomes leader at
+ * once if the membership that makes it the sole voter is committed. Any other member waits for a
+ * leader. */
 RT_NODISCARD rt_err sh_raft_start(struct sh_raft *raft, uint64_t now);
 void sh_raft_done(struct sh_raft *raft);
 
 /* ---- inputs ---- */
 RT_NODISCARD rt_err sh_raft_tick(struct sh_raft *raft, uint64_t now);
-/* When to tick next; UINT64_MAX: not needed. */
+/* Returns the time at which sh_raft_tick is next due, or UINT64_MAX if no tick is needed. */
 uint64_t sh_raft_next_timeout(const struct sh_raft *raft);
-/* entries: message->count of them for an APPEND, else NULL. */
+/* Handles a message from a peer. For an APPEND, entries describes its message->count entries;
+ * otherwise entries is NULL. */
 RT_NODISCARD rt_err sh_raft_recv(struct sh_raft *raft, uint64_t now,
 	const struct sh_raft_message *message, const struct sh_raft_entry *entries);
-/* count ordinary records. RT_E_FENCED: does not lead. RT_E_AGAIN: leadership is on its way to
- * another node. */
+/* Appends `count` ordinary records to the leader's log, and sets *out_first to the first index.
+ * Returns RT_E_FENCED if this node is not the leader, and RT_E_AGAIN during a leadership
+ * transfer. */
 RT_NODISCARD rt_err sh_raft_propose(struct sh_raft *raft, uint32_t count, uint64_t *out_first);
-/* One node more, one less, or one vote changed [D 4.1]. A node joins without a vote and gets one
- * later, when its answers show that it is there: a node that was removed before may not know that
- * it is a member again, and a majority that needs its vote would wait for ever.
- * RT_E_FENCED: does not lead. RT_E_AGAIN: leadership is on its way to another node; an earlier
- * change or the first entry of this term is not committed; or a node that is to vote is no member
- * yet, silent, or more than the window behind. RT_E_INVAL: more than one difference, or no voter
- * left. */
+/* Proposes a single-server membership change: one node added, removed, promoted or demoted [D 4.1].
+ *
+ * A node joins as a learner, and is promoted only once it responds. A node that was removed earlier
+ * may not know that it is a member again, and a quorum that needed its vote would wait forever.
+ *
+ * Returns RT_E_FENCED if this node is not the leader. Returns RT_E_AGAIN during a leadership
+ * transfer, while an earlier change or the term's first entry is uncommitted, or if the new voter
+ * is not yet a member, is silent, or lags by more than the window. Returns RT_E_INVAL if the change
+ * affects more than one node or leaves no voter. */
 RT_NODISCARD rt_err sh_raft_propose_members(
 	struct sh_raft *raft, const struct sh_members *members, uint64_t *out_index);
-/* Everything up to index, written under this generation, is durable. */
+/* Reports that the log is durable up to index. Pass the generation that came with SH_OUT_APPEND; a
+ * report from before a truncation is ignored. */
 RT_NODISCARD rt_err sh_raft_stored(struct sh_raft *raft, uint64_t index, uint64_t generation);
-/* The first `count` entries of the offer to this node were sent. 0: they are not at hand; there is
- * no new offer before sh_raft_resume. */
+/* Reports that the first `count` entries of the APPEND offered for this node were sent. A count of
+ * 0 means that the records are not in memory; the core then offers nothing more to the node until
+ * sh_raft_resume. */
 RT_NODISCARD rt_err sh_raft_sent(struct sh_raft *raft, uint64_t node, uint32_t count);
 RT_NODISCARD rt_err sh_raft_resume(struct sh_raft *raft, uint64_t node);
-/* The shard up to index is here and durable, fetched from a committed log. */
+/* Reports that a snapshot install has finished: the shard was fetched from a committed log, and is
+ * durable here up to index. */
 RT_NODISCARD rt_err sh_raft_installed(
 	struct sh_raft *raft, uint64_t index, uint64_t term, const struct sh_raft_set *set);
-/* The replica acted on commits up to here; the floor never passes it. */
+/* Reports that the replica has applied the commits up to index. Compaction never passes that
+ * index. */
 void sh_raft_applied(struct sh_raft *raft, uint64_t index);
-/* This node has much to take over of what is committed before it could serve. Its answers say so,
- * and leaders do not hand over to it: clients would have to wait. */
+/* Sets whether this node must still process many committed entries before it could serve. Its
+ * responses carry the flag, and leaders avoid transferring leadership to it, because clients would
+ * have to wait. */
 void sh_raft_set_behind(struct sh_raft *raft, bool behind);
-/* A reader of events waits at this node for commits. Its answers say so, and a leader without
- * entries to send tells it of commits at once, not with the next heartbeat. */
+/* Sets whether a feed reader at this node waits for commits. The node's responses carry the flag. A
+ * leader that has no entries to send then notifies the node of each commit at once, instead of with
+ * the next heartbeat. */
 void sh_raft_set_listens(struct sh_raft *raft, bool listens);
-/* Forgets terms and sets up to floor, or as far as commit, stored, applied and installs under way
- * allow. */
+/* Compacts the core's log: forgets terms and membership sets up to index `floor`. Never passes the
+ * commit, stored or applied index, and does nothing while a peer is being sent an install. */
 void sh_raft_compact(struct sh_raft *raft, uint64_t floor);
-/* Leadership goes to this node, or stays if that takes longer than an election timeout. RT_E_INVAL:
- * the node is no voter, or this one. RT_E_FENCED: does not lead. */
+/* Starts a leadership transfer to `node`. The transfer is abandoned after one election timeout.
+ * Returns RT_E_INVAL if `node` is this node or not a voter, and RT_E_FENCED if this node is not the
+ * leader. */
 RT_NODISCARD rt_err sh_raft_transfer(struct sh_raft *raft, uint64_t now, uint64_t node);
 
-/* No member known here answers this node's campaign: all of them may have been replaced. This asks
- * `node`, which is said to lead the group now, for a pre-vote; if this node was removed, the answer
- * says so. Nothing is asked while no pre-vote is under way, or if `node` is a voter as far as is
- * known here. A member without a vote, for which no timer starts a campaign, starts a pre-vote here
- * when it has not heard from a leader for an election timeout. */
+/* Finds out whether this node was removed while all the members that it knows were replaced. Sends
+ * a pre-vote request to `node`, the reported current leader, who responds with SH_MSG_REMOVED if
+ * so. Sends nothing unless a pre-vote is in progress, nor if `node` is a known voter. A learner has
+ * no election timer, so this call starts its pre-vote once it has not heard from a leader for an
+ * election timeout. */
 RT_NODISCARD rt_err sh_raft_ask_removed(struct sh_raft *raft, uint64_t now, uint64_t node);
 
 /* ---- linearizable reads [D 6.4] ---- */
 struct sh_raft_read {
 	uint64_t term, round;
-	uint64_t index; /* serve from a state that has applied this */
+	/* The read index: serve the read from a state that has applied this entry. */
+	uint64_t index;
 };
-/* Starts a round to every voter. RT_E_FENCED: does not lead. RT_E_AGAIN: the first entry of the
- * term is not committed yet. */
+/* Begins a read-index read: starts a heartbeat round to confirm leadership. Returns RT_E_FENCED if
+ * this node is not the leader, and RT_E_AGAIN until the term's first entry is committed. */
 RT_NODISCARD rt_err sh_raft_read_begin(
 	struct sh_raft *raft, uint64_t now, struct sh_raft_read *out);
-/* RT_OK: a quorum confirmed the round. RT_E_AGAIN: not yet. RT_E_FENCED: leadership was lost. */
+/* Polls a read begun by sh_raft_read_begin. Returns RT_OK if a quorum has confirmed its round,
+ * RT_E_AGAIN if not yet, and RT_E_FENCED if leadership was lost. */
 RT_NODISCARD rt_err sh_raft_read_ok(const struct sh_raft *raft, const struct sh_raft_read *read);
-/* A quorum confirmed a round that began within half an election timeout: reads need no round. */
+/* Returns true if the leader holds a read lease: a quorum confirmed a round that began less than
+ * half an election timeout ago. Reads then need no round of their own. */
 bool sh_raft_has_lease(const struct sh_raft *raft, uint64_t now);
 
-/* ---- looking ---- */
-/* Term of an entry at or above the floor, 0: not known here. */
+/* ---- accessors ---- */
+/* Returns the term of the entry at index, or 0 if index is below the floor or beyond the log. */
 uint64_t sh_raft_term_at(const struct sh_raft *raft, uint64_t index);
-/* An offset from which on all entries up to index are of one term; UINT64_MAX: there are none. */
+/* Returns an index from which all entries up to `index` have the same term, or UINT64_MAX if there
+ * are no entries. */
 uint64_t sh_raft_term_start(const struct sh_raft *raft, uint64_t index);
-/* The members in use (appended, committed or not). */
+/* Returns the membership in use: the newest set in the log, whether committed or not. */
 const struct sh_raft_set *sh_raft_members(const struct sh_raft *raft);
-/* The set in force at an index at or above the floor. */
+/* Returns the membership in force at index, which must be at or above the floor. */
 const struct sh_raft_set *sh_raft_members_at(const struct sh_raft *raft, uint64_t index);
 static inline bool sh_raft_leads(const struct sh_raft *raft)
 {
 	return raft->role == SH_LEADER;
 }
-/* Debug and simulation: every invariant of the struct. */
+/* Asserts every invariant of the struct. For debugging and the simulator. */
 void sh_raft_check(const struct sh_raft *raft);
 
 #endif

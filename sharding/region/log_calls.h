@@ -1,8 +1,9 @@
 /*
- * log_calls.h - calls that read a shard's log as it is stored (log.proto). They travel like queries
- * of an entity, so any node takes them, and they wait for a leader where there is none.
+ * log_calls.h - the queries with which backups read a shard's log as it is stored (log.proto). They
+ * are routed like queries to an entity, so any node accepts them, and they wait while the shard has
+ * no leader.
  *
- * Threads: the worker of the shard; pages are read on a reader thread.
+ * Threads: the shard's thread. Pages are read on a reader thread.
  */
 #ifndef SHARDING_REGION_LOG_CALLS_H
 #define SHARDING_REGION_LOG_CALLS_H
@@ -10,7 +11,7 @@
 #include "actors/contract/call.h"
 
 #define SH_LOG_TYPE "$log"
-#define SH_LOG_META "meta" /* the id of the cluster's own */
+#define SH_LOG_META "meta" /* the id that selects the log of the meta group */
 #define SH_LOG_END  "End"
 #define SH_LOG_READ "Read"
 
@@ -19,11 +20,13 @@ static inline bool sh_log_is_call(const struct pr_call *in)
 	return rt_bytes_equal(in->type, rt_bytes_of(SH_LOG_TYPE, sizeof(SH_LOG_TYPE) - 1));
 }
 
-/* The log with this id; above shard_count: there is none. */
+/* Parses a log's id: a shard number, or "meta", which gives shard_count. Returns a number above
+ * shard_count if there is no such log. */
 uint32_t sh_log_of(struct rt_bytes id, uint32_t shard_count);
 
 struct sh_group;
-/* False: this node cannot answer now, and the call is still the caller's. */
+/* Handles a query to a log. Returns false if this node cannot respond to it now; the caller then
+ * still owns the call, and routes it to the leader. */
 bool sh_log_take(struct sh_group *group, struct ac_call *call);
 
 #endif

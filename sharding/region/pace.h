@@ -1,14 +1,14 @@
 /*
- * pace.h - how fast a node reads its logs for peers that are far behind.
+ * pace.h - the rate limit for reading a node's logs on behalf of peers that are far behind.
  *
- * Without a limit a newcomer takes whatever the node has left, and more: its pieces are large, and
- * commands queue behind them on every core and disk of the group. While commands are carried out
- * the pieces follow each other at even distances (the generic cell rate algorithm): nine eighths of
- * what the commands write, so that a newcomer arrives whatever the load is, and SH_PACE_BYTES on top.
- * That grows while pieces are read without delay, since then there are cores and disks to spare, and
- * falls quickly when they are not. An idle node sends at full speed.
+ * Without a limit, a new node that catches up would use all spare capacity and more: its *pieces*
+ * (reads of the log) are large, and commands would queue behind them on every core and disk of the
+ * group. While commands are being served, pieces are spaced evenly by the generic cell rate
+ * algorithm. The rate is nine eighths of what the commands write, so that the peer catches up under
+ * any load, plus SH_PACE_BYTES per second. That extra rate grows while pieces are read without
+ * delay, which shows spare capacity, and falls quickly otherwise. An idle node has no limit.
  *
- * Threads: any; one struct for all workers of a node.
+ * Threads: any. All shard threads of a node share one struct.
  */
 #ifndef SHARDING_REGION_PACE_H
 #define SHARDING_REGION_PACE_H
@@ -18,19 +18,26 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define SH_PACE_BYTES   (5u * 1024u * 1024u) /* a second, beside what commands write */
-#define SH_PACE_QUICK   2u                   /* ms for a piece: there is time to spare */
-#define SH_PACE_SPARE   (2u * 256u)          /* most of `spare` */
-#define SH_PACE_RECORD  512u                 /* bytes that one costs beside its own */
-#define SH_PACE_PIECES  16u                  /* read at once, at most */
-#define SH_PACE_LATE_NS UINT64_C(100000000)  /* a read that comes late makes up for so much */
-#define SH_PACE_BUSY_NS UINT64_C(1000000000) /* after the newest command */
-#define SH_PACE_WAIT_NS UINT64_C(10000000)   /* at most: commands shorten it meanwhile */
+/* Base rate of catch-up reads in bytes per second, on top of what commands write. */
+#define SH_PACE_BYTES   (5u * 1024u * 1024u)
+/* A piece that is read within this many ms shows spare capacity. */
+#define SH_PACE_QUICK   2u
+#define SH_PACE_SPARE   (2u * 256u) /* upper limit of sh_pace.spare */
+/* Bytes charged for each record, in addition to its size. */
+#define SH_PACE_RECORD  512u
+#define SH_PACE_PIECES  16u /* maximum number of pieces in one read */
+/* Burst allowance: how much unused time a late read may make up for. */
+#define SH_PACE_LATE_NS UINT64_C(100000000)
+/* The node counts as busy for this long after a command. */
+#define SH_PACE_BUSY_NS UINT64_C(1000000000)
+/* Longest wait before asking again, since commands add credit meanwhile. */
+#define SH_PACE_WAIT_NS UINT64_C(10000000)
 
 struct sh_pace {
-	_Atomic uint64_t paid_ns; /* what was read so far is paid for by then */
-	_Atomic uint64_t busy_ns; /* newest command; 0: none yet */
-	_Atomic uint32_t spare;   /* so many 256ths of SH_PACE_BYTES more */
+	/* The time at which the rate limit has paid off all reads so far. */
+	_Atomic uint64_t paid_ns;
+	_Atomic uint64_t busy_ns; /* when commands last wrote; 0 if they never did */
+	_Atomic uint32_t spare;   /* extra rate, in 256ths of SH_PACE_BYTES */
 };
 
 static inline uint64_t sh_pace_cost_ns(const struct sh_pace *pace, uint32_t records, size_t bytes)
@@ -40,8 +47,8 @@ static inline uint64_t sh_pace_cost_ns(const struct sh_pace *pace, uint32_t reco
 	return cost * UINT64_C(1000000000) / SH_PACE_BYTES * 256u / (256u + spare);
 }
 
-/* A piece took so long from the wish to the records at hand. Workers may miss what another one
- * wrote. */
+/* Adapts the extra rate to the latency of a read: raises it after a quick read, and cuts it after a
+ * slow read. Concurrent updates from other threads may be lost. */
 static inline void sh_pace_observe(struct sh_pace *pace, uint64_t took_ms)
 {
 	uint32_t spare = atomic_load_explicit(&pace->spare, memory_order_relaxed);
@@ -52,7 +59,7 @@ static inline void sh_pace_observe(struct sh_pace *pace, uint64_t took_ms)
 	atomic_store_explicit(&pace->spare, spare, memory_order_relaxed);
 }
 
-/* So much more may be read. */
+/* Credits the rate limit with this many records and bytes, so that more may be read. */
 static inline void sh_pace_refund(
 	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
 {
@@ -66,7 +73,8 @@ static inline void sh_pace_refund(
 		&pace->paid_ns, &was, next, memory_order_relaxed, memory_order_relaxed));
 }
 
-/* Commands wrote so much: as much more, and an eighth, may be read for peers that are behind. */
+/* Records that commands wrote this many records and bytes: marks the node as busy, and allows nine
+ * eighths of that amount to be read for lagging peers. */
 static inline void sh_pace_credit(
 	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
 {
@@ -81,7 +89,8 @@ static inline bool sh_pace_is_idle(struct sh_pace *pace, uint64_t now_ns)
 	return busy_ns == 0 || now_ns > busy_ns + SH_PACE_BUSY_NS;
 }
 
-/* How long the next read has to wait before it asks again; 0: it may begin. */
+/* Returns how many nanoseconds the next read must wait before it asks again, or 0 if it may start
+ * now. */
 static inline uint64_t sh_pace_wait_ns(struct sh_pace *pace, uint64_t now_ns)
 {
 	uint64_t paid_ns = atomic_load_explicit(&pace->paid_ns, memory_order_relaxed);
@@ -91,8 +100,9 @@ static inline uint64_t sh_pace_wait_ns(struct sh_pace *pace, uint64_t now_ns)
 	return paid_ns - now_ns < SH_PACE_WAIT_NS ? paid_ns - now_ns : SH_PACE_WAIT_NS;
 }
 
-/* How many pieces to read at once next, after a read of so many that is paid for. If commands wrote
- * as much while it lasted, a peer would never catch up with reads of that size. */
+/* Returns how many pieces the next read should have, after a read of `pieces`. Doubles the number
+ * if commands earned the read's cost while it ran, because a peer would never catch up with reads
+ * of that size. Otherwise lowers the number by one. */
 static inline uint32_t sh_pace_pieces(struct sh_pace *pace, uint64_t now_ns, uint32_t pieces)
 {
 	if (sh_pace_is_idle(pace, now_ns) || sh_pace_wait_ns(pace, now_ns) > 0) {
@@ -101,7 +111,8 @@ static inline uint32_t sh_pace_pieces(struct sh_pace *pace, uint64_t now_ns, uin
 	return pieces < SH_PACE_PIECES / 2 ? 2 * pieces : SH_PACE_PIECES;
 }
 
-/* So much is read. */
+/* Charges a read of this many records and bytes to the rate limit. Charges nothing on an idle
+ * node. */
 static inline void sh_pace_charge(
 	struct sh_pace *pace, uint64_t now_ns, uint32_t records, size_t bytes)
 {

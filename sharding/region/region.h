@@ -1,18 +1,22 @@
 /*
- * region.h - the groups of one worker, and the worker's door to all entities of the cluster.
+ * region.h - a region: the Raft groups that one shard thread owns, and that thread's router for
+ * calls to any entity of the cluster.
  *
- * A call for an entity whose shard this node leads goes to the entity. Any other is forwarded once
- * to the node that is believed to lead; while none is known to, it is held, bounded in number and
- * time. At the end of each loop turn the records that entities wrote are proposed group by group
- * and submitted as one round, and everything for one peer leaves as one frame; when the round is
- * durable the replicas say what is committed, the records go to the indexer and the held answers
- * leave.
+ * If this node leads the entity's shard, a call goes to the entity. Otherwise the call is
+ * forwarded, once, to the presumed leader. While no leader is known, calls are held, up to a limit
+ * of number and time.
  *
- * A node has a replica of every group; where it is no member that replica is empty and waits. The
- * group after the last shard is the cluster's own ("meta"); the node that leads it coordinates.
+ * At the end of each *turn* (one iteration of the thread's loop), the records that entities wrote
+ * are proposed group by group, and go to the writer as one batch, a *round*. All messages for one
+ * peer leave as one frame. When the round is durable, the replicas report what is committed, the
+ * records go to the indexer, and the waiting responses are sent.
  *
- * Threads: open and free before the workers run or after they stopped; everything else on the
- *          worker.
+ * A node has a replica object for every group; if the node is not a member, that replica is empty
+ * and idle. The group after the last shard is the *meta group*, which stores the cluster's own
+ * entities. Its leader runs the coordinator.
+ *
+ * Threads: call sh_region_open and sh_region_free while the shard threads are not running, and
+ *          everything else on the region's thread.
  */
 #ifndef SHARDING_REGION_REGION_H
 #define SHARDING_REGION_REGION_H
@@ -31,116 +35,148 @@
 struct sh_region;
 
 struct sh_region_options {
-	struct ac_host host; /* template: worker, registry, store, writer, ... */
+	/* Template for the region's host: thread, registry, store, writer and so on. */
+	struct ac_host host;
 	uint32_t shard_count, thread_count;
-	_Atomic uint64_t *committed; /* of every group of the node; the region writes its own */
-	/* Likewise, an offset from which on all committed records are of one term (history.h). */
+	/* The committed offset of each group of the node; the region writes those of its own
+	 * groups. */
+	_Atomic uint64_t *committed;
+	/* For each group of the node, an offset from which all committed records have the same term
+	 * (history.h). The region writes those of its own groups. */
 	_Atomic uint64_t *since;
-	_Atomic uint64_t *calls;        /* under way on the node: forwarded ones count too */
-	struct sh_pace *pace;           /* of the node: how fast logs are read for peers */
-	struct sh_tails *tails;         /* of the node: committed records for its feeds */
-	struct ac_processes *processes; /* of this worker; NULL: none */
-	struct ac_consumers *consumers; /* if this worker has the meta group; NULL: none */
+	/* Counts the calls in flight on the node, forwarded calls included. */
+	_Atomic uint64_t *calls;
+	/* The node's rate limit for log reads on behalf of lagging peers. */
+	struct sh_pace *pace;
+	struct sh_tails *tails;         /* the node's cache of newly committed records, for feeds */
+	struct ac_processes *processes; /* the process managers of this thread; may be NULL */
+	/* The consumer service if this thread owns the meta group; otherwise NULL. */
+	struct ac_consumers *consumers;
 
-	/* ---- who this node is ---- */
+	/* ---- this node ---- */
 	uint64_t node;
-	bool founder; /* new groups begin with this node as their only member */
-	uint32_t election_ms, heartbeat_ms; /* 0: 1,000 and 100 */
-	uint32_t mark_every, cache_bytes;   /* see replica.h */
+	bool founder; /* new groups start with this node as their only member */
+	/* Raft election timeout and heartbeat interval; 0 means 1,000 and 100. */
+	uint32_t election_ms, heartbeat_ms;
+	uint32_t mark_every, cache_bytes; /* passed to each replica (struct sh_replica_options) */
 	uint64_t seed, instance;
-	uint64_t secret[2];         /* random, and used for nothing but the secrets of shards */
-	const struct sh_wire *wire; /* NULL: a node alone */
-	/* For the owner of the meta group; NULL: no coordinator. */
+	uint64_t secret[2];         /* a random key, used only to derive the secrets of shards */
+	const struct sh_wire *wire; /* sends frames to other nodes; NULL for a standalone node */
+	/* The coordinator's options, used by the region that owns the meta group. NULL if no
+	 * coordinator is to run. */
 	const struct sh_coordinator_options *coordinator;
-	/* Addresses of this node as others should know them, good until the next call. */
+	/* Returns the URLs that this node advertises to clients (rpc) and to other nodes (peer).
+	 * They stay valid until the next call. */
 	void (*addresses)(void *arg, const char **rpc, const char **peer);
 
-	/* ---- what it reports, on the worker ---- */
-	/* A write failed: once per region. */
+	/* ---- callbacks, which run on the region's thread ---- */
+	/* Reports that a write to the store failed. Called at most once per region. */
 	void (*failed)(void *arg, rt_err err);
-	/* Something was committed in this turn. */
+	/* Reports that records were committed during this loop turn. */
 	void (*progressed)(void *arg);
-	/* A frame of the CALL lane for another worker of this node (copied). */
+	/* Passes a frame of the CALL lane to another shard thread of this node. The callback must
+	 * copy the frame. */
 	void (*to_thread)(void *arg, uint32_t thread, struct rt_bytes frame);
-	/* Before time is given to replicas: messages of peers that wait for this worker come now,
-	 * through sh_region_frame. NULL: none wait. */
+	/* Delivers, through sh_region_frame, the peers' messages that are queued for this thread.
+	 * Called before the replicas check their timeouts. May be NULL if messages are never
+	 * queued. */
 	void (*drain)(void *arg, struct rt_thread *thread);
-	/* Of the region of worker 0: a frame about feeds, or an empty one: the node cannot be
-	 * reached. NULL: there are no feeds. */
+	/* Delivers a feed frame from another node; an empty frame means that the node became
+	 * unreachable. Set only for the region of thread 0, and NULL if there are no feeds. */
 	void (*feed)(void *arg, uint64_t node, struct rt_bytes frame);
-	/* A newer table has come: packed and unpacked, borrowed. Only the region of worker 0 says
-	 * so. */
+	/* Delivers a newer ClusterTable, both unpacked and packed, borrowed for the call. Only the
+	 * region of thread 0 calls it. */
 	void (*table)(void *arg, const void *table, struct rt_bytes packed);
-	/* Another node knows of a newer ClusterState, which is borrowed. Only its members count.
-	 * Called by the region of worker 0. */
+	/* Delivers a newer ClusterState that another node gossiped, borrowed for the call. Use only
+	 * its members. Only the region of thread 0 calls it. */
 	void (*members)(void *arg, const void *state);
-	/* A call of a schedule, for any entity; its done runs once, on any thread. */
+	/* Submits the call of a schedule, which may address any entity. The call's `done` runs
+	 * once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *call);
-	/* Reads the catalog; done runs once, on any thread. NULL: workers declare no types. */
+	/* Refreshes this node's copy of the catalog of workers' types. `done` runs once, on any
+	 * thread; sure is false if the catalog could not be read. NULL if workers cannot declare
+	 * types. */
 	void (*catalog)(void *arg, void (*done)(void *arg, bool sure), void *done_arg);
 	void *arg;
 };
 
 RT_NODISCARD rt_err sh_region_open(
 	const struct sh_region_options *options, struct sh_region **out, struct rt_errinfo *info);
-void sh_region_free(struct sh_region *region); /* after sh_region_stop or if never started */
+/* Frees a region that was stopped with sh_region_stop, or never started. */
+void sh_region_free(struct sh_region *region);
 
-/* Every replica starts. done(arg) once the groups of which this node is the only member serve. */
+/* Starts every replica of the region. Calls done(arg) once all groups in which this node is the
+ * only member are serving. */
 void sh_region_start(struct sh_region *region, void (*done)(void *arg), void *arg);
-/* A call of this node's own clients, its hash and shard filled in (sh_region_address). Always
- * answered through host.answered, later or from inside. */
+/* Routes a call from one of this node's own clients. Its hash and shard must be set
+ * (sh_region_address). The call is always completed through host.answered, possibly before this
+ * function returns. */
 void sh_region_call(struct sh_region *region, struct ac_call *call);
-/* False: the call was answered: names, sizes. Whether its type exists the region finds out. */
+/* Validates the names and sizes in a call. Returns false, with the error set as the call's
+ * response, if one is invalid. Does not check that the type exists; the region does that later. */
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call);
-/* Fills hash and shard from type and id: what the cluster keeps for itself is in the meta group. */
+/* Sets call->hash and call->shard from the call's type and id. The cluster's own entities map to
+ * the meta group. */
 void sh_region_address(struct ac_call *call, uint32_t shard_count);
-/* Where a feed that stands at an offset which is not here (yet) finds the shard. */
+/* The question and result of sh_region_locate: which node a feed should read a shard from, when
+ * this node's log does not (yet) reach the feed's offset. */
 struct sh_location {
-	uint32_t shard; /* of this worker */
+	uint32_t shard; /* in: a shard that this thread owns */
 	uint64_t offset;
-	bool here;        /* a beginning of it is here, and grows: only the leader knows more */
-	uint64_t exclude; /* a node that could not say; 0: none */
-	uint64_t node;    /* out: the node to ask; 0: none is known, or can be reached */
-	bool past_end;    /* out: this node leads, and no log of the group was ever that long */
+	/* This node has a prefix of the log that is still growing, so only the leader can know
+	 * more. */
+	bool here;
+	uint64_t exclude; /* in: a node to avoid because its last read failed, or 0 */
+	uint64_t node;    /* out: the node to read from; 0 if none is known and reachable */
+	/* Out: this node is the leader, and no log of the group ever reached the offset. */
+	bool past_end;
 };
 void sh_region_locate(struct sh_region *region, struct sh_location *place);
-/* A frame from a node (borrowed); what is not for this worker is skipped. */
+/* Handles a frame from another node, borrowed for the call. Skips the messages in it that belong to
+ * other shard threads. */
 void sh_region_frame(
 	struct sh_region *region, uint64_t from, enum sh_lane lane, struct rt_bytes frame);
-/* Bit w: worker w has something in the frame; never none. thread_count up to 64. */
+/* Returns a bit mask of the shard threads that must see this frame: bit i for thread i. The mask is
+ * never 0. thread_count is at most 64. */
 uint64_t sh_region_frame_threads(
 	enum sh_lane lane, struct rt_bytes frame, uint32_t shard_count, uint32_t thread_count);
-/* A node can be reached, or no longer. */
+/* Tells the region that a node became reachable (up) or unreachable. */
 void sh_region_link(struct sh_region *region, uint64_t node, bool up);
-/* Leadership of every group goes to another voter; done once none is left here or after
- * timeout_ms. */
+/* Transfers the leadership of each of the region's groups to another voter. Calls done(arg) when
+ * nothing is left to transfer, or after timeout_ms. */
 void sh_region_transfer(
 	struct sh_region *region, uint32_t timeout_ms, void (*done)(void *arg), void *arg);
-/* A row of the store's `meta` (copied) goes with the next round. Nobody is told when. */
+/* Adds a copy of a metadata row to the region's next write to the store. There is no notification
+ * when the row is durable. */
 void sh_region_put_meta(struct sh_region *region, struct rt_bytes key, struct rt_bytes value);
-/* Stops serving: what waits is answered, nothing is read or written any more. */
+/* Stops serving: fails all waiting calls with the reason `why`, and starts no more reads or
+ * writes. */
 void sh_region_drop(struct sh_region *region, const char *why);
-/* Ends long polls and background reads; everything else goes on. */
+/* Ends long polls and background reads, ahead of a shutdown. Other calls are still served. */
 void sh_region_end_polls(struct sh_region *region);
-/* Frees entities. After sh_region_drop, when no read is under way any more. */
+/* Frees the region's entities. Call it after sh_region_drop, once no read is in flight. */
 void sh_region_stop(struct sh_region *region);
-struct ac_host *sh_region_host(struct sh_region *region); /* counters: any thread */
-/* Entities that were quarantined, as a JSON array. */
+/* Returns the host of the region's entities; any thread may read its counters. */
+struct ac_host *sh_region_host(struct sh_region *region);
+/* Appends the region's quarantined entities to out, as a JSON array. */
 void sh_region_quarantined(struct sh_region *region, struct pr_buffer *out);
-/* How the timers of the shards that it leads stand, as a JSON object. */
+/* Appends the timer statistics of the shards that the region leads to out, as a JSON object. */
 void sh_region_timers(const struct sh_region *region, struct pr_buffer *out);
-/* For status pages and the simulator's checks; NULL: not of this worker. */
+/* Returns the shard's replica, or NULL if another thread owns the shard. For the status and the
+ * simulator's checks. */
 const struct sh_replica *sh_region_replica(const struct sh_region *region, uint32_t shard);
 bool sh_region_serves(const struct sh_region *region, uint32_t shard);
-/* Groups of this worker whose leader is not known. */
+/* Returns how many of the region's groups have no known leader, or are led by this node but not
+ * served yet. */
 uint32_t sh_region_leaderless(const struct sh_region *region);
-/* Appends "groups":{...},"followers":[...]: how the groups of this worker stand, and the peers in those
- * that it leads. */
+/* Appends the JSON members "groups":{...},"followers":[...] to out: statistics of the region's
+ * groups, and the lag of each follower in the groups that this node leads. */
 void sh_region_status(const struct sh_region *region, struct pr_buffer *out);
-/* Appends "replication":N,"nodes":[...] and a comma: the others, by the table that is known here.
- * Nothing before there is one. */
+/* Appends the JSON members "replication":N,"nodes":[...] and a comma to out, listing the other
+ * nodes in the newest cluster table. Appends nothing until a table has arrived. */
 void sh_region_nodes(const struct sh_region *region, struct pr_buffer *out);
-/* How long its worker is overdue at a timer that fires four times a second. Any thread. */
+/* Returns for how many ms the region's thread has been stalled, measured by how overdue a timer is
+ * that fires four times a second. Any thread may call it. */
 uint64_t sh_region_stall_ms(const struct sh_region *region, uint64_t now_ms);
 
 #endif

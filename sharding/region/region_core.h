@@ -1,10 +1,11 @@
 /*
- * region_core.h - what the sources of the region (region.h) share. Nobody else includes it.
+ * region_core.h - private declarations shared by the files of the region (region.h).
  *
- * The state of a region is made of objects with a file each. They stand here in the order of a
- * command's way through them: calls, records, the group, then what is done now and then. Only its
- * file writes the fields of an object; others call a function. struct sh_region, at the end, holds
- * them. call_check.c has no state: it finds the shard of a call and looks at its names and sizes.
+ * A region's state consists of objects that each have their own file. They are declared in the
+ * order in which a command meets them: calls, records, the group, then periodic work. Only an
+ * object's own file writes its fields; other files call its functions. struct sh_region, at the
+ * end, holds them all. call_check.c has no state: it finds a call's shard, and validates its names
+ * and sizes.
  */
 #ifndef SHARDING_REGION_REGION_CORE_H
 #define SHARDING_REGION_REGION_CORE_H
@@ -23,8 +24,9 @@
 
 #define SH_UP_MAX       64u
 #define SH_UNREAD_CHARS 192u
-#define SH_BUSY_MS      50u /* BUSY and UNAVAILABLE: to be tried again after */
-#define SH_CODE_MOVED   64u /* between nodes only: not run; out.node leads in term out.seq */
+#define SH_BUSY_MS      50u /* retry_after_ms of the responses BUSY and UNAVAILABLE */
+/* A response code between nodes only: the call was not run, and out.node leads in term out.seq. */
+#define SH_CODE_MOVED   64u
 
 struct sh_group;
 struct sh_region;
@@ -38,7 +40,8 @@ struct sh_unknown_types {
 	bool sure; /* the read's answer; comes with the post */
 	struct rt_post post;
 };
-/* A call that comes into the region: routed, at once if its type is known. */
+/* Admits a call to the region. Routes it at once if its type is known, otherwise after a read of
+ * the catalog. */
 void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call);
 /* Another node answered a call: its NOT_FOUND for a type of workers becomes UNAVAILABLE. */
 void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *call, uint64_t from);
@@ -55,12 +58,12 @@ struct sh_calls {
 	bool sweeping;
 };
 void sh_calls_open(struct sh_calls *calls);
-/* To the entity, to another node, or held. */
+/* Passes a call to its entity, forwards it to the leader, or holds it. */
 void sh_calls_route(struct sh_region *region, struct ac_call *call);
-/* The same at the next end of a turn. */
+/* Queues a call to be routed again at the end of the turn. */
 void sh_calls_again(struct sh_region *region, struct ac_call *call);
 void sh_calls_turn(struct sh_region *region);
-/* Until a node is known to lead the group, or for 5 s. */
+/* Holds a call until the group has a known leader, for at most 5 s. */
 void sh_calls_hold(struct sh_group *group, struct ac_call *call);
 /* Something changed: held calls of the group are routed anew. */
 void sh_calls_wake(struct sh_group *group);
@@ -116,7 +119,7 @@ uint64_t sh_leader_target(struct sh_group *group);
 void sh_leader_set(struct sh_group *group, uint64_t node, uint64_t term);
 /* Does the same, but only if `from` was believed to lead. */
 void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term);
-/* Another node says so. */
+/* Records that, according to another node, `node` leads the group in this term. */
 void sh_leader_hint(struct sh_group *group, uint64_t node, uint64_t term);
 
 /* ---- region_host.c: what entities say to their region ---- */
@@ -180,7 +183,8 @@ struct sh_serve {
 	char unreadable_why[SH_UNREAD_CHARS];
 };
 void sh_serve_open(struct sh_group *group);
-/* Tells the leader of the group whether this node could take over and serve at once. */
+/* Updates the replica's flag that tells the leader whether this node could take over and serve at
+ * once. */
 void sh_serve_set_behind(struct sh_group *group);
 static inline void sh_serve_note_transfer(struct sh_serve *serve, uint64_t term)
 {
@@ -242,8 +246,8 @@ static inline void sh_warmup_restart(struct sh_warmup *warmup)
 }
 
 /* ---- snapshots.c: snapshots of entities for nodes that may lead next ---- */
-/* A leading entity stored a snapshot: for the heir if leadership is on its way, else every second
- * one for all. host: the region's. */
+/* Sends an entity's new snapshot to the target of a leadership transfer in progress. Without a
+ * transfer, sends every second snapshot to all members. host is the region's. */
 void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_bytes pid,
 	const struct ps_snapshot *snapshot);
 void sh_snapshots_frame(struct sh_region *region, struct rt_bytes body);
@@ -256,37 +260,40 @@ const struct ps_snapshot *sh_snapshots_known(
 void sh_snapshots_tick(struct sh_region *region);
 void sh_snapshots_drop(struct sh_group *group);
 
-/* ---- leader_transfer.c: leadership of a group goes to another node ---- */
+/* ---- leader_transfer.c: leadership transfers ---- */
 struct sh_transfer {
-	uint64_t to;             /* once nothing of the shard is under way; 0: nowhere */
-	uint64_t until_ms;       /* given up then; also of the last one */
-	bool asked;              /* the replica is to pass it on */
-	uint64_t quiet_until_ms; /* none that only a preference asks for before */
+	uint64_t to;       /* the transfer target, asked once the shard is idle; 0 if none */
+	uint64_t until_ms; /* deadline of the current or last transfer */
+	bool asked;        /* sh_replica_transfer has been called */
+	/* Before this time, no transfer starts merely to reach the preferred leader. */
+	uint64_t quiet_until_ms;
 };
 struct sh_transfers {
-	uint32_t count; /* under way */
-	/* Leadership of everything is to leave this node; NULL: it is not. */
+	uint32_t count; /* transfers in progress */
+	/* Called when all leadership has left this node; NULL unless sh_region_transfer is in
+	 * progress. */
 	void (*done)(void *arg);
 	void *arg;
 	uint64_t until_ms;
 	uint32_t next; /* group to begin with */
 };
-/* How many at a time for a worker with so many groups. Each takes two syncs of two nodes, and then
- * the entities are read anew: of many at once everyone waits for all. But a node that stops has a
- * second for all of them. */
+/* Returns how many transfers a thread with this many groups may run at once. Each takes two syncs
+ * on two nodes and reloads the entities, so many at once would all wait for each other. But a
+ * stopping node has only one second for all of its transfers. */
 uint32_t sh_transfers_max(uint32_t groups);
-/* Another node could take over and serve at once. */
+/* Returns true if another node could take over the group and serve at once. */
 bool sh_transfer_is_possible(const struct sh_group *group);
-/* To any node that could. */
+/* Starts a leadership transfer to any node that could serve at once. */
 void sh_transfer_away(struct sh_group *group, uint64_t now_ms);
-/* To the node that the target prefers, or to any if this one is not to stay in the group. */
+/* Starts a leadership transfer to the target's preferred leader, or to any ready node unless this
+ * node `stays` in the group. */
 void sh_transfer_prefer(struct sh_group *group, const Troupe__Cluster__Placement *target,
 	bool stays, uint64_t now_ms);
-/* The group begins to serve here. */
+/* Postpones transfers of a group that has just begun to serve here. */
 void sh_transfer_hold_off(struct sh_group *group);
-/* The group is not served here any more. */
+/* Ends the group's transfer, because the group is no longer served here. */
 void sh_transfer_end(struct sh_group *group);
-/* At the end of each turn: those that can go on, or are over. */
+/* Advances or abandons the transfers in progress, at the end of each turn. */
 void sh_transfers_turn(struct sh_region *region, uint64_t now_ms);
 
 /* ---- reconcile.c: the members of groups that this node leads ---- */
@@ -333,7 +340,7 @@ rt_err sh_fetches_add(void *arg, const struct sh_replica_read *read); /* arg: th
 
 /* ---- replica_reset.c: logs of removed replicas ---- */
 struct sh_resets {
-	struct ps_erase erase; /* of groups with renew set */
+	struct ps_erase erase; /* erases the logs of the groups whose `reset` is set */
 	bool busy;
 	uint64_t begun_ms;
 };
@@ -378,8 +385,8 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed);
 /* A node can be reached, or no longer. */
 void sh_report_link(struct sh_region *region, uint64_t node, bool up);
 void sh_report_tick(struct sh_region *region, uint64_t now_ms);
-/* A node with an old table may refuse the new coordinator as a stranger: any node that gets its
- * report sends it the newer table. */
+/* Sends the newer table to a node whose report shows an old version. That node might otherwise
+ * refuse the new coordinator as an unknown member. */
 void sh_report_relay(struct sh_region *region, uint64_t from, struct rt_bytes report);
 /* Which nodes are to hold the shard, and which is to lead it; NULL: not known. */
 const Troupe__Cluster__Placement *sh_report_target(const struct sh_region *region, uint32_t shard);
@@ -401,7 +408,7 @@ void sh_gossip_tick(struct sh_region *region, uint64_t now_ms);
 
 /* ---- region_coordinator.c: the coordinator, on the worker that owns the meta group ---- */
 struct sh_coord {
-	struct sh_coordinator *coordinator; /* NULL: on another worker */
+	struct sh_coordinator *coordinator; /* NULL unless this thread owns the meta group */
 	struct sh_coordinator_port port;
 	struct rt_timer timer;
 	uint64_t count;
@@ -416,7 +423,7 @@ void sh_coord_call(struct sh_region *region, struct ac_call *call);
 void sh_coord_answered(struct sh_region *region, const struct ac_call *call);
 void sh_coord_done(struct sh_region *region);
 
-/* One group of a worker: a shard, or the cluster's own. */
+/* One Raft group of a region: a shard, or the meta group. */
 struct sh_group {
 	struct ac_shard shard; /* first */
 	struct sh_replica *replica;
@@ -493,7 +500,7 @@ struct sh_region {
 	size_t snapshot_bytes; /* snapshots.c: of all groups */
 };
 
-/* How many groups a worker can have. */
+/* Returns the maximum number of groups that a shard thread can own. */
 static inline uint32_t sh_region_most_groups(const struct sh_region *region)
 {
 	return region->options.shard_count / region->options.thread_count + 1;
@@ -568,7 +575,7 @@ static inline uint64_t sh_region_now_ns(const struct sh_region *region)
 void sh_region_led(struct sh_group *group);
 /* A write failed: the node is told, and the region dropped. */
 void sh_region_fail(struct sh_region *region, rt_err err);
-/* After any input to a replica: looks at the result. */
+/* Checks the result of an input to the group's replica, and reschedules the replica's timeout. */
 void sh_region_check(struct sh_group *group, rt_err err);
 
 #endif

@@ -1,15 +1,15 @@
 /*
- * cache.h - the newest records of one shard's log, in memory, by index.
+ * cache.h - an in-memory cache of the newest records of one shard's log, by index.
  *
- * A replica sends its peers from here and only what is older from the log. Records lie one behind
- * the other in chunks; an index without gaps finds them.
+ * A replica sends recent records to its peers from this cache, and reads only older records from
+ * disk. Records are packed into chunks, and a ring of slots maps consecutive indexes to them.
  *
- * Threads: the owner's. Shared records are read, and given back, by any thread.
- * Memory:  copies what is pushed. Nothing is allocated before the first record; chunks grow with
- *          the use. A view is good until the record is dropped, cut or cleared away, or, of a
- *          shared record, for as long as its chunk is held.
- * Limits:  the owner drops records from the front by `memory` (bytes allocated, not bytes of
- *          records).
+ * Threads: the cache belongs to one thread. Any thread may read and release a shared record.
+ * Memory:  records are copied in. Nothing is allocated before the first record, and chunks grow
+ *          with use. A view is valid until its record is dropped, cut or cleared; a view of a
+ *          shared record is valid while its chunk is held.
+ * Limits:  the owner evicts the oldest records according to `memory`, which counts allocated bytes,
+ *          not the bytes of records.
  */
 #ifndef SHARDING_REPLICA_CACHE_H
 #define SHARDING_REPLICA_CACHE_H
@@ -21,38 +21,44 @@ struct sh_chunk;
 struct sh_slot;
 
 struct sh_cache {
-	struct sh_slot *slots; /* ring */
+	struct sh_slot *slots; /* ring buffer with one slot for each record */
 	struct sh_chunk *head, *tail;
 	uint64_t first; /* index of the oldest record; meaningless when count is 0 */
 	uint64_t memory;
 	uint32_t mask, start, count;
-	uint32_t used,
-		cap; /* of the tail, whose own first bytes are seldom in a cache of the CPU */
+	/* Used and total bytes of the tail chunk; kept here because the chunk's header is seldom in
+	 * the CPU cache. */
+	uint32_t used, cap;
 };
 
-/* Makes room, so that the next `count` pushes of `bytes` together cannot fail. RT_E_NOMEM: nothing
- * changed. */
+/* Reserves space so that the next `count` pushes, of `bytes` in total, cannot fail. Returns
+ * RT_E_NOMEM with the records unchanged. */
 RT_NODISCARD rt_err sh_cache_reserve(struct sh_cache *cache, uint32_t count, size_t bytes);
-/* Room was reserved. index follows the newest record; into an empty cache any will do. */
+/* Copies a record into reserved space. index must follow the newest record, unless the cache is
+ * empty. */
 void sh_cache_push(struct sh_cache *cache, uint64_t index, struct rt_bytes record);
-/* False: not here. */
+/* Sets *out to a view of the record at index. Returns false if the record is not cached. */
 bool sh_cache_get(const struct sh_cache *cache, uint64_t index, struct rt_bytes *out);
-/* A record that stays: its bytes are not written over, and not freed before the last sh_chunk_drop.
- * Nobody cuts a committed record, so only those may be shared. The owner calls it; false: not here.
- * The chunk is borrowed until something else of the cache is called: hold it. */
+/* A cached record that other threads may keep: its bytes are neither overwritten nor freed before
+ * the last sh_chunk_drop. Only committed records may be shared, since those are never truncated.
+ *
+ * The cache's owner calls sh_cache_share, which returns false if the record is not cached. The
+ * chunk is only borrowed until the next call to the cache; keep it with sh_chunk_hold. */
 struct sh_shared {
 	struct sh_chunk *chunk;
 	struct rt_bytes bytes;
 };
 bool sh_cache_share(const struct sh_cache *cache, uint64_t index, struct sh_shared *out);
-void sh_chunk_hold(struct sh_chunk *chunk);         /* the caller borrows or holds it already */
-size_t sh_chunk_size(const struct sh_chunk *chunk); /* the memory that holding it keeps */
-void sh_chunk_drop(struct sh_chunk *chunk);         /* any thread */
-/* Takes back everything from index on. */
+/* Adds a reference to a chunk that the caller has borrowed or holds. */
+void sh_chunk_hold(struct sh_chunk *chunk);
+/* Returns the bytes that a reference to the chunk keeps allocated. */
+size_t sh_chunk_size(const struct sh_chunk *chunk);
+void sh_chunk_drop(struct sh_chunk *chunk); /* releases a reference, from any thread */
+/* Truncates the cache: removes all records from index on. */
 void sh_cache_cut(struct sh_cache *cache, uint64_t index);
-/* The oldest record goes. There is one. */
+/* Evicts the oldest record. The cache must not be empty. */
 void sh_cache_drop(struct sh_cache *cache);
-/* Everything goes, the memory too. */
+/* Removes all records and frees the cache's memory. */
 void sh_cache_clear(struct sh_cache *cache);
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * control_record.h - records that a replica writes itself: the first of a term, and sets of members.
+ * control_record.h - the log records that a replica writes for Raft itself: the no-op that begins a
+ * term, and membership changes.
  */
 #ifndef SHARDING_REPLICA_CONTROL_RECORD_H
 #define SHARDING_REPLICA_CONTROL_RECORD_H
@@ -11,15 +12,20 @@
 
 struct sh_control_record {
 	uint64_t term, time_ms;
-	uint64_t salt; /* random: no other history has this first record of a term (history.h) */
-	/* Two words for the first record of a term (region/shard_secret.c), or NULL. */
+	/* A random value that makes this term's first record differ from that of any other history
+	 * (history.h). */
+	uint64_t salt;
+	/* The shard's secret (region/shard_secret.c), two 64-bit words stored in the first record
+	 * of a term. May be NULL. */
 	const uint64_t *secret;
-	const struct sh_members *members; /* NULL: the first record of a term */
+	/* The new membership; NULL for the no-op that begins a term. */
+	const struct sh_members *members;
 };
 
-/* Returns the size. */
+/* Encodes the control record into out, and returns its size in bytes. */
 size_t sh_control_encode(const struct sh_control_record *own, uint8_t out[SH_CONTROL_BYTES]);
-/* False, and `out` is unchanged: the record begins no term, or holds no secret. */
+/* Extracts the shard's secret from the first record of a term. Returns false, leaving out
+ * unchanged, if the record does not begin a term or holds no secret. */
 bool sh_control_secret(struct rt_bytes record, uint64_t out[2]);
 
 #endif

@@ -1,15 +1,17 @@
 /*
- * history.h - which past a place in a shard's log belongs to.
+ * history.h - history marks, which tell whether an offset in a shard's log belongs to this store's
+ * history.
  *
- * Each term begins with its leader's own record, which has something random in it. A place's mark
- * is a hash of the first record of its term. A store that was put back from a copy goes on with
- * terms that begin otherwise, so its marks differ from there on, and are the same before.
+ * Each term begins with a record of its leader that contains a random salt. The *mark* of an offset
+ * is a hash of the first record of its term. A store that was restored from a backup continues with
+ * different first records, so its marks differ from the restore point on, and are unchanged before
+ * it.
  *
- * What is committed never changes, and nor do marks: those that were read are remembered, the
- * newest SH_HISTORY_KNOWN of each shard. The region says from which offset on everything is of one
- * term, so a position near the end of the log costs one comparison a shard.
+ * Committed records never change, so marks are cached: the newest SH_HISTORY_KNOWN of each shard.
+ * The region publishes where the current term begins, so checking a position near the end of the
+ * log costs one comparison per shard.
  *
- * Threads: worker 0. The job of a sh_history_read runs on a reader thread.
+ * Threads: shard thread 0. The job of a struct sh_history_read runs on a reader thread.
  */
 #ifndef SHARDING_REPLICA_HISTORY_H
 #define SHARDING_REPLICA_HISTORY_H
@@ -24,46 +26,51 @@ struct sh_history;
 
 struct sh_history_options {
 	uint32_t shard_count;
-	/* Of every shard: the newest committed offset, and one from which on all committed records
-	 * are of one term (UINT64_MAX: none is known). */
+	/* Arrays indexed by shard: the newest committed offset, and an offset from which all
+	 * committed records have the same term (UINT64_MAX if none is known). */
 	const _Atomic uint64_t *committed, *since;
 };
 
-struct sh_history *sh_history_new(const struct sh_history_options *options); /* malloc'd */
+/* Release the result with free(). */
+struct sh_history *sh_history_new(const struct sh_history_options *options);
 
 enum sh_history_answer {
 	SH_HISTORY_KNOWN_MARK,
-	SH_HISTORY_AHEAD, /* not committed here */
-	SH_HISTORY_UNREAD /* has to be read: sh_history_want */
+	SH_HISTORY_AHEAD, /* the offset is not committed on this node */
+	SH_HISTORY_UNREAD /* the mark is not cached: read it with sh_history_want */
 };
-/* The mark is never 0 for an offset from 1 on, and 0 for 0. */
+/* Looks up the history mark of an offset in the cache. The mark is 0 for offset 0, and nonzero for
+ * every other offset. */
 enum sh_history_answer sh_history_mark(
 	struct sh_history *history, uint32_t shard, uint64_t offset, uint32_t *out_mark);
 
-/* The mark of all places in the term that begins with this record. */
+/* Returns the history mark of all offsets in the term that begins with this record. */
 uint32_t sh_history_mark_of(struct rt_bytes record);
 
-/* Reads the first record of the term that holds the offset; the caller frees it. Blocks. */
+/* Reads the first record of the term that contains the offset. The caller frees *out. Blocks on the
+ * disk. */
 RT_NODISCARD rt_err sh_history_first_record(struct ps_store *store, uint32_t shard, uint64_t offset,
 	struct rt_bytes *out, struct rt_errinfo *info);
 
-/* Marks to be read from the log. */
+/* One history mark that is to be read from the log. */
 struct sh_history_place {
 	uint32_t shard;
 	uint32_t mark;
-	uint64_t first, upto; /* of the term: its first offset; known up to there */
+	/* The term's first offset, and the last offset known to be in the term. */
+	uint64_t first, upto;
 };
 struct sh_history_read {
-	struct ps_job job; /* its `done` is the caller's; work is set by sh_history_want */
+	struct ps_job job; /* the caller sets job.done; sh_history_want sets job.work */
 	struct sh_history_place *places;
 	uint32_t count, cap;
 	rt_err err;
 	struct rt_errinfo info;
 };
-/* After SH_HISTORY_UNREAD. */
+/* Adds an offset to the marks that `read` will load from the log. Call it after sh_history_mark
+ * returned SH_HISTORY_UNREAD. */
 void sh_history_want(
 	struct sh_history *history, struct sh_history_read *read, uint32_t shard, uint64_t offset);
-/* After the read: what was found is known from now on. Frees what it needed. */
+/* Caches the marks that the finished read has found, and frees the read's list of offsets. */
 void sh_history_learn(struct sh_history *history, struct sh_history_read *read);
 
 #endif

@@ -1,40 +1,44 @@
 /*
- * message.h - what members of a shard's group say to each other, as bytes.
+ * message.h - encodes and decodes the Raft messages that the members of a shard's group exchange.
  *
- * A frame between two nodes is messages of any shards, one after the other, each with its length in
- * front. The encoding is that of the protobuf message troupe.PeerMessage (peer.proto), written and
- * read without protobuf-c like records: one copy in, views out.
+ * A frame between two nodes is a sequence of length-prefixed messages, for any shards. Each is a
+ * protobuf troupe.PeerMessage (peer.proto). Like records, messages are coded by hand instead of by
+ * protobuf-c: encoding copies once, and decoding returns views.
  *
  * Memory: a decoded message borrows the frame.
- * Limits: bytes from a peer are never trusted. Decoding checks lengths and the order of fields;
- *         that the type is known, has such flags, and records or members only where they belong;
- *         that two different nodes talk; the limits below and that no number but a node is over
- *         2^62, a shard not over 65,535; the size of every record. What records hold, and
- *         whether it all makes sense here and now, is the receiver's question.
+ * Limits: bytes from a peer are never trusted. Decoding checks lengths and field order; that the
+ *         type is known and allows the flags, records and members present; that sender and receiver
+ *         differ; the limits below; that no number except a node id exceeds 2^62, and no shard
+ *         65,535; and the size of every record. The receiver must check the records' content, and
+ *         whether the message fits its state.
  */
 #ifndef SHARDING_REPLICA_MESSAGE_H
 #define SHARDING_REPLICA_MESSAGE_H
 
 #include "sharding/raft/raft.h"
 
-#define SH_MESSAGE_BYTES   (256u * 1024u) /* of records in one message; one alone may be larger */
+/* Maximum bytes of records in one message; a single record may be larger. */
+#define SH_MESSAGE_BYTES   (256u * 1024u)
 #define SH_MESSAGE_RECORDS 1024u
-/* Read from the log at once for a peer that is far behind. It is small, since commands that are
- * written in one batch with such a piece wait for all of it. */
+/* The number of records in a *piece*: one read from the log for a peer that is far behind. It is
+ * small, because commands that are written in the same batch as a piece wait for the whole
+ * piece. */
 #define SH_PIECE_RECORDS   256u
 
 struct sh_message {
 	struct sh_raft_message head;
 	uint32_t shard;
-	const struct rt_bytes *records; /* head.count of them: APPEND, CHUNK */
-	struct sh_raft_set set;         /* last CHUNK: the members in force at its end */
+	const struct rt_bytes *records; /* in APPEND and CHUNK: the head.count records */
+	struct sh_raft_set set;         /* in the last CHUNK: the membership in force at its end */
 };
 
 size_t sh_message_size(const struct sh_message *message);
-/* Writes exactly sh_message_size bytes; returns the end. */
+/* Encodes the message at `at`, in exactly sh_message_size bytes. Returns the address after the last
+ * byte. */
 uint8_t *sh_message_encode(uint8_t *at, const struct sh_message *message);
-/* Takes the first message off the frame. records has room for SH_MESSAGE_RECORDS; out->records
- * points to it. RT_E_PROTO: not a message; the frame is not to be read on. */
+/* Decodes the first message of the frame, and advances *frame past it. records must have space for
+ * SH_MESSAGE_RECORDS views; out->records points to it. Returns RT_E_PROTO if the message is
+ * malformed; then discard the rest of the frame. */
 RT_NODISCARD rt_err sh_message_decode(
 	struct rt_bytes *frame, struct sh_message *out, struct rt_bytes *records);
 

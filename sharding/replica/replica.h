@@ -1,21 +1,23 @@
 /*
- * replica.h - one shard's member of its group: the Raft core with its log, its peers and its owner.
+ * replica.h - one shard's replica on this node: drives the Raft core with a log, peers and an
+ * owner.
  *
- * The core (raft.h) decides, the replica does: it puts what must be durable into the batch of the
- * turn, holds messages back until what they rest on is durable, keeps the newest records in memory
- * for its peers, reads older ones from the log, streams the shard to a peer that is too far behind,
- * and tells the owner what is committed. Everything outside is behind struct sh_replica_port, so
- * that the simulator runs this very code.
+ * The core (raft.h) decides, and the replica acts. The replica adds what must be durable to the
+ * write batch of the current loop turn, and holds messages back until the state they depend on is
+ * durable. It caches the newest records for its peers, reads older records from the log, streams
+ * the shard to a peer that is too far behind, and reports commits to its *owner*, the region. All
+ * I/O goes through struct sh_replica_port, so the simulator runs this same code.
  *
- * Threads: the worker that owns the shard. The port's functions are called from inside the calls
- *          below and do not call back into the same replica, nor into one with the same queue.
- * Order:   writes are numbered in the order of the calls and become durable in that order.
- * Failure: a failed write ends the replica (sh_replica_fail): what was proposed and not committed
- *          has an unknown fate until the store is opened again. RT_E_CLOSED from any call: it has
- *          ended, now or before. RT_E_NOMEM: nothing changed. Bytes of a peer or of the disk that
- *          make no sense are refused and counted, never believed.
- * Limits:  records in memory: cache_bytes, but for those not durable or not committed yet; messages
- *          held back: those of one election at most. Proposals are bounded by the owner.
+ * Threads: the shard thread that owns the shard. The port's functions are called from inside the
+ *          calls below. They must not call back into the same replica, or into a replica that
+ *          shares its queue.
+ * Order:   writes are numbered in call order, and become durable in that order.
+ * Failure: a failed write ends the replica (sh_replica_fail); the outcome of uncommitted proposals
+ *          is unknown until the store is reopened. Any call returns RT_E_CLOSED once the replica
+ *          has ended. After RT_E_NOMEM nothing has changed. Invalid bytes from a peer or the disk
+ *          are rejected and counted.
+ * Limits:  cached records take at most cache_bytes, plus those not yet durable or committed. At
+ *          most one election's messages are held back. The owner bounds the proposals.
  */
 #ifndef SHARDING_REPLICA_REPLICA_H
 #define SHARDING_REPLICA_REPLICA_H
@@ -26,144 +28,172 @@
 struct sh_replica;
 
 enum sh_write_kind {
-	SH_WRITE_RECORD, /* one record at index */
+	SH_WRITE_RECORD, /* write one record at index */
 	SH_WRITE_CUT,    /* delete all records from index on */
-	SH_WRITE_WIPE,   /* delete all records; the next one stands at index */
-	SH_WRITE_META    /* a small row: key, bytes */
+	SH_WRITE_WIPE,   /* delete all records; the next record will be written at index */
+	SH_WRITE_META    /* store `bytes` under `key` as a small metadata row */
 };
 struct sh_write {
 	enum sh_write_kind kind;
 	uint64_t index;
-	struct rt_bytes key, bytes; /* borrowed for the call */
-	bool committed;             /* a record of an install: no cut will take it */
+	struct rt_bytes key, bytes; /* valid only during the call of port->write */
+	/* The record comes from a snapshot install, so it will never be truncated. */
+	bool committed;
 };
 
-struct sh_replica_read { /* Records from..upto, stopping at about max_bytes. */
+/* A request to read the log's records from..upto, up to about max_bytes. */
+struct sh_replica_read {
 	uint64_t from, upto;
 	uint32_t max_bytes, max_count;
-	bool several; /* several times as much will do too */
-	void *ticket; /* the replica's; give it back */
+	bool several; /* the port may read a multiple of max_bytes and max_count */
+	void *ticket; /* identifies the read; pass it to sh_replica_read_done */
 };
 
 typedef bool sh_scan_fn(void *arg, uint64_t index, struct rt_bytes record);
 
 struct sh_replica_port {
 	/* ---- the log ---- */
-	/* Joins the batch of this turn, in order. Not RT_OK: the caller ends the replica. */
+	/* Adds a write to the batch of the current turn, in order. If it returns an error, the
+	 * replica ends. */
 	rt_err (*write)(void *arg, const struct sh_write *write);
-	/* Starts a read; sh_replica_read_done later. RT_E_FULL: tried again with the next tick. */
+	/* Starts an asynchronous read of the log, which ends with sh_replica_read_done. If it
+	 * returns RT_E_FULL, the replica retries at the next tick. */
 	rt_err (*read)(void *arg, const struct sh_replica_read *read);
-	/* First index that is still in the log (1 for an untrimmed or empty one). */
+	/* Returns the first index still in the log: 1 if the log is untrimmed or empty. */
 	uint64_t (*first)(void *arg);
-	/* Both are called while opening only, and may block. meta: the row, malloc'd; RT_E_NOTFOUND:
-	 * there is none. scan: every record from an index on, in order. */
+	/* meta and scan are called only by sh_replica_open, and may block. meta returns a malloc'd
+	 * copy of a metadata row, or RT_E_NOTFOUND. scan visits every record from index `from` on,
+	 * in order. */
 	rt_err (*meta)(
 		void *arg, struct rt_bytes key, struct rt_bytes *out, struct rt_errinfo *info);
 	rt_err (*scan)(void *arg, uint64_t from, sh_scan_fn *visit, void *visit_arg,
 		struct rt_errinfo *info);
 	/* ---- peers ---- */
-	/* The message and its records are borrowed for the call. Delivery may fail. */
+	/* Sends a message to a peer; delivery may fail silently. The message and its records are
+	 * valid only during the call. */
 	void (*send)(void *arg, const struct sh_message *message);
 	/* ---- the owner ---- */
-	/* Returns two words for the first record of a term (control_record.h). May be NULL. */
+	/* Returns the shard's secret, two 64-bit words for the first record of a term
+	 * (control_record.h). The callback may be NULL. */
 	const uint64_t *(*secret)(void *arg);
-	/* Leads from now on; the log ends at last, all of it committed. */
+	/* Reports that this node now leads the shard. The log ends at index `last`, and all of it
+	 * is committed. */
 	void (*lead)(void *arg, uint64_t term, uint64_t last);
-	/* Does not lead (any more); leader 0: not known. Also when the known leader changes. */
+	/* Reports that this node is not, or no longer, the leader, or that the known leader
+	 * changed. leader is 0 if unknown. */
 	void (*follow)(void *arg, uint64_t term, uint64_t leader);
-	/* Committed and durable here up to this index. */
+	/* Reports that the log is committed, and durable on this node, up to index `upto`. */
 	void (*committed)(void *arg, uint64_t upto);
-	/* The log was replaced by one of a peer, first..last, all committed. */
+	/* Reports that a snapshot install replaced the log by a peer's records first..last, all
+	 * committed. */
 	void (*installed)(void *arg, uint64_t first, uint64_t last);
-	/* A set of members is committed; found to be removed: self is not in it. */
+	/* Reports that a membership was committed. If `removed` is true, this node has learned that
+	 * it was removed, and the set does not include it. */
 	void (*members)(void *arg, const struct sh_raft_set *set, bool removed);
-	/* The answer to sh_replica_read_index. RT_OK: serve from a state that has applied index. Any
-	 * other code: ask again. */
+	/* Completes sh_replica_read_index. If err is RT_OK, serve the read from a state that has
+	 * applied `index`. After any other code, retry the read. */
 	void (*readable)(void *arg, void *ticket, rt_err err, uint64_t index);
 };
 
 struct sh_replica_options {
 	uint32_t shard;
-	struct sh_raft_settings raft; /* rank is set from the shard */
-	struct sh_members first;      /* of a new shard; count 0: waits to be added */
-	uint32_t cache_bytes;         /* of records for peers; 0: 1 MiB */
-	uint32_t mark_every;          /* commits between two marks; 0: 4,096 */
-	uint32_t runs_max;            /* term changes kept above the floor; 0: 128 */
-	struct sh_out_queue *queue;   /* of the thread, empty between calls */
+	struct sh_raft_settings raft; /* raft.rank is overwritten with the shard's number */
+	/* Initial members of a new shard; empty if this node waits to be added. */
+	struct sh_members first;
+	uint32_t cache_bytes; /* limit of the record cache for peers; 0 means 1 MiB */
+	/* Commits between two restart marks (restart_mark.h); 0 means 4,096. */
+	uint32_t mark_every;
+	/* Term changes that the core keeps before it compacts; 0 means 128. */
+	uint32_t runs_max;
+	/* Output queue shared by the thread's replicas; empty between calls. */
+	struct sh_out_queue *queue;
 	const struct sh_replica_port *port;
 	void *arg;
 };
 
-/* Reads hard state, mark and the log above it. RT_E_CORRUPT says what contradicts what. A replica
- * whose install was cut off by a crash opens empty, term and vote kept; a removed one opens removed
- * and takes part in nothing. */
+/* Opens the replica: reads term and vote, the restart mark, and the log after the mark. Returns
+ * RT_E_CORRUPT, with the contradiction in info, if these disagree. If a crash interrupted an
+ * install, the replica opens empty but keeps term and vote. A removed replica stays removed and
+ * inactive. */
 RT_NODISCARD rt_err sh_replica_open(
 	const struct sh_replica_options *options, struct sh_replica **out, struct rt_errinfo *info);
-void sh_replica_close(struct sh_replica *replica); /* NULL is a no-op */
+void sh_replica_close(struct sh_replica *replica); /* frees the replica; NULL is a no-op */
 
-/* The only voter leads at once: its first record joins the batch. Any other waits for a leader. */
+/* Starts the replica. A sole voter becomes leader at once, and adds its term's first record to the
+ * batch. Any other member waits for a leader. */
 RT_NODISCARD rt_err sh_replica_start(struct sh_replica *replica, uint64_t now_ms);
 RT_NODISCARD rt_err sh_replica_tick(struct sh_replica *replica, uint64_t now_ms);
 uint64_t sh_replica_next_timeout(const struct sh_replica *replica);
-/* RT_E_PROTO: refused, nothing changed. */
+/* Handles a message from a peer. Returns RT_E_PROTO, with nothing changed, if the message is
+ * invalid. */
 RT_NODISCARD rt_err sh_replica_recv(
 	struct sh_replica *replica, uint64_t now_ms, const struct sh_message *message);
 
-/* Numbers records that the owner put into the batch of this turn itself (they count as one write),
- * and keeps copies for peers. RT_E_FENCED: does not lead (port->lead was not called). RT_E_AGAIN: is
- * handing leadership over. After any code but RT_OK the owner takes them out of the batch. */
+/* Proposes records to Raft: assigns their indexes, from *out_first on, and caches copies for the
+ * peers. The owner has already put the records into this turn's batch, where they count as one
+ * write.
+ *
+ * Returns RT_E_FENCED unless port->lead has reported leadership, and RT_E_AGAIN during a leadership
+ * transfer. After any error the owner must remove the records from the batch. */
 RT_NODISCARD rt_err sh_replica_propose(struct sh_replica *replica, const struct rt_bytes *records,
 	uint32_t count, uint64_t *out_first);
-/* See sh_raft_propose_members. The entry takes the next index. */
+/* Proposes a membership change, with the rules and errors of sh_raft_propose_members. The
+ * membership entry takes the next log index. */
 RT_NODISCARD rt_err sh_replica_propose_members(
 	struct sh_replica *replica, const struct sh_members *members, uint64_t *out_index);
 RT_NODISCARD rt_err sh_replica_transfer(struct sh_replica *replica, uint64_t now_ms, uint64_t node);
-void sh_replica_set_behind(struct sh_replica *replica, bool behind); /* See sh_raft_set_behind. */
-void sh_replica_set_listens(
-	struct sh_replica *replica, bool listens); /* See sh_raft_set_listens. */
-/* See sh_raft_ask_removed. */
+/* Sets whether this node lags too much to be made leader (sh_raft_set_behind). */
+void sh_replica_set_behind(struct sh_replica *replica, bool behind);
+/* Sets whether this node wants prompt notice of commits (sh_raft_set_listens). */
+void sh_replica_set_listens(struct sh_replica *replica, bool listens);
+/* Asks `node`, the reported leader, whether this node was removed from the group
+ * (sh_raft_ask_removed). */
 RT_NODISCARD rt_err sh_replica_ask_removed(
 	struct sh_replica *replica, uint64_t now_ms, uint64_t node);
-/* Asks from which state a query may be answered. RT_OK: port->readable says it, maybe from inside
- * the call. RT_E_FENCED: does not lead. RT_E_AGAIN: leads, but its first entry is not committed and
- * durable yet. RT_E_FULL: too many wait. */
+/* Requests the read index for a linearizable query. After RT_OK, port->readable delivers the index
+ * with this ticket, possibly before the call returns. Returns RT_E_FENCED if this node is not the
+ * leader, RT_E_AGAIN until the term's first entry is committed and durable, and RT_E_FULL if too
+ * many reads wait. */
 RT_NODISCARD rt_err sh_replica_read_index(
 	struct sh_replica *replica, uint64_t now_ms, void *ticket);
 
-/* Number of the newest write. The owner remembers it when it submits a batch, and gives it to
- * sh_replica_durable when the batch is synced. */
+/* Returns the number of the newest write. The owner notes the number when it submits a batch, and
+ * passes it to sh_replica_durable once the batch is synced. */
 uint64_t sh_replica_written(const struct sh_replica *replica);
 RT_NODISCARD rt_err sh_replica_durable(
 	struct sh_replica *replica, uint64_t now_ms, uint64_t written);
-/* Answer to port->read: records from..from+count-1, borrowed. Not RT_OK: they could not be read. */
+/* Completes a port->read with `count` consecutive records from read->from on, which are borrowed
+ * for the call. Pass an error in err if the log could not be read. */
 RT_NODISCARD rt_err sh_replica_read_done(struct sh_replica *replica, uint64_t now_ms, void *ticket,
 	rt_err err, const struct rt_bytes *records, uint32_t count);
-/* A write or sync failed: nothing leaves any more; waiting reads are told RT_E_UNKNOWN. */
+/* Ends the replica after a failed write or sync. The replica sends nothing more, and waiting reads
+ * complete with RT_E_UNKNOWN. */
 void sh_replica_fail(struct sh_replica *replica);
 
-/* A removed replica is to be a member again: forgets everything but term and vote. RT_E_INVAL: it
- * is not removed. */
+/* Resets a removed replica so that it can be added to the group again: discards its log, and keeps
+ * its term and vote. Returns RT_E_INVAL if the replica is not removed. */
 RT_NODISCARD rt_err sh_replica_reset(struct sh_replica *replica, uint64_t now_ms);
-/* It was removed from the group, and takes part in nothing. */
+/* Returns true if the replica was removed from its group, and is therefore inactive. */
 bool sh_replica_removed(const struct sh_replica *replica);
-/* Its node is the only member and will lead without anybody's vote. False for a node that was
- * removed and is a member again: it may know only the group's beginning, when it was alone, and
- * waits for the leader. */
+/* Returns true if this node is the only member, and will become leader without another vote.
+ * Returns false for a node that was removed and added again: its log may show only the group's
+ * start, when it was alone, so it waits for the leader. */
 bool sh_replica_alone(const struct sh_replica *replica);
 
-/* A record that is in memory: those not yet committed and durable are. False: read the log. */
+/* Sets *out to the cached record at index. Records that are not yet both committed and durable are
+ * always cached. Returns false if the record must be read from the log. */
 bool sh_replica_record(const struct sh_replica *replica, uint64_t index, struct rt_bytes *out);
-/* The same of a committed one, to be kept by others: see sh_cache_share. */
+/* Like sh_replica_record, for a committed record that other threads may keep (sh_cache_share). */
 bool sh_replica_share(const struct sh_replica *replica, uint64_t index, struct sh_shared *out);
 
 struct sh_replica_stats {
-	uint64_t memory_bytes; /* the replica, its core and its cache */
-	uint64_t refused;      /* messages that made no sense */
-	uint64_t parked;       /* messages held back now */
-	uint64_t installs;     /* finished here */
+	uint64_t memory_bytes; /* memory of the replica, its Raft core and its record cache */
+	uint64_t refused;      /* invalid messages that were rejected */
+	uint64_t parked;       /* messages that now wait for term and vote to become durable */
+	uint64_t installs;     /* snapshot installs completed on this node */
 };
 void sh_replica_stats(const struct sh_replica *replica, struct sh_replica_stats *out);
-/* For status pages, tests and the simulator's checks. */
+/* Returns the replica's Raft core, read-only, for the status, tests and the simulator's checks. */
 const struct sh_raft *sh_replica_raft(const struct sh_replica *replica);
 
 #endif

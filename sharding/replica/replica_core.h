@@ -1,15 +1,15 @@
 /*
- * replica_core.h - what the sources of the replica (replica.h) share. Nobody else includes it.
+ * replica_core.h - private declarations shared by the files of the replica (replica.h).
  *
- *   replica.c         inputs, outputs of the core, what follows from them
- *   replica_write.c   entries and rows on their way to the disk
- *   restore.c         from the rows and the log on disk to a core, and back to nothing
- *   sender.c          messages that wait for a durable term and vote; records for peers
- *   install.c         fetching a shard from a peer, and being fetched from
- *   read_index.c           linearizable reads that wait for a round
+ *   replica.c        handles inputs, and acts on the outputs of the Raft core
+ *   replica_write.c  writes entries and metadata rows
+ *   restore.c        rebuilds the core from the disk, and wipes a replica
+ *   sender.c         holds messages until term and vote are durable; fills appends
+ *   install.c        both sides of a snapshot install
+ *   read_index.c     linearizable reads that wait for a heartbeat round
  *
- * Failure: every function that returns an rt_err may end the replica: RT_E_CLOSED, and
- *          sh_replica_end was called.
+ * Failure: every function that returns an rt_err may end the replica. It then has called
+ *          sh_replica_end, and returns RT_E_CLOSED.
  */
 #ifndef SHARDING_REPLICA_REPLICA_CORE_H
 #define SHARDING_REPLICA_REPLICA_CORE_H
@@ -82,7 +82,8 @@ struct sh_replica {
 	enum sh_replica_state state;
 	bool led; /* port->lead was called in this term */
 	struct sh_replica_disk disk;
-	uint64_t applied;      /* committed and durable up to here, as the owner knows */
+	/* Committed and durable up to this index, as reported to the owner. */
+	uint64_t applied;
 	uint64_t marked;       /* index of the newest mark */
 	uint64_t quiet_at;     /* an idle replica gives its cache back then */
 	uint64_t known_leader; /* the leader that the owner knows */
@@ -99,7 +100,8 @@ struct sh_replica {
 };
 
 /* ---- replica.c ---- */
-/* Takes no input any more, and tells waiting reads so. Always RT_E_CLOSED. */
+/* Ends the replica: it accepts no more input, and waiting reads fail. Always returns
+ * RT_E_CLOSED. */
 rt_err sh_replica_end(struct sh_replica *replica);
 /* Acts on the core's outputs until there is none. err is that of the call into the core. */
 RT_NODISCARD rt_err sh_replica_pump(struct sh_replica *replica, rt_err err);
@@ -113,7 +115,7 @@ static inline bool sh_replica_inert(const struct sh_replica *replica)
 void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t upto, bool several);
 
 /* ---- replica_write.c ---- */
-/* Gives it to the port, and counts it. */
+/* Passes a write to the port, and counts it. */
 RT_NODISCARD rt_err sh_replica_write(struct sh_replica *replica, const struct sh_write *write);
 RT_NODISCARD rt_err sh_replica_write_mark(struct sh_replica *replica, const struct sh_mark *mark);
 /* Writes the mark of the core as it stands now. */
@@ -125,9 +127,10 @@ RT_NODISCARD rt_err sh_replica_append(struct sh_replica *replica, const struct s
 RT_NODISCARD rt_err sh_replica_stored(struct sh_replica *replica);
 
 /* ---- restore.c ---- */
-/* A core that knows settings, term, vote and bar of an old one, the first set and nothing else. */
+/* Initialises an empty core that keeps only the settings, term, vote and vote floor of `old`, and
+ * the initial members. */
 RT_NODISCARD rt_err sh_replica_blank(struct sh_replica *replica, const struct sh_raft *old);
-/* Frees all memory that comes and goes: messages, installs, the cache. */
+/* Frees the replica's transient memory: parked messages, installs and the cache. */
 void sh_replica_forget(struct sh_replica *replica);
 /* Deletes the log, and writes a mark that says so. */
 RT_NODISCARD rt_err sh_replica_wipe(struct sh_replica *replica);

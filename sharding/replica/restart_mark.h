@@ -1,17 +1,20 @@
 /*
- * restart_mark.h - the row "raft" + shard in the meta family: what of a replica is not in its log.
+ * restart_mark.h - the metadata row ("raft" + shard) that holds the Raft state which is not in a
+ * replica's log.
  *
- * A mark saves reading the whole log at a start: it has the terms and the sets of members from the
- * floor up to an index that was committed and durable. Little endian:
+ * The *mark* saves reading the whole log at a restart: it lists the terms and membership sets from
+ * the floor up to an index that was committed and durable. The layout is little endian:
  *
  *   version u8 (1), state u8
- *   floor u64, its term u64, mark u64, bar: index u64, term u64
+ *   floor u64, its term u64, mark u64, vote floor: index u64, term u64
+ *
  *   number of sets u16, number of runs u16
  *   sets: the one in force at the floor, then those above it: index u64, members (members.h)
  *   runs above the floor: first u64, term u64
  *   hash of all that, u64
  *
- * Limits: bytes from a disk are never trusted: whatever is not what encode writes is RT_E_CORRUPT.
+ * Limits: bytes from a disk are never trusted: decoding returns RT_E_CORRUPT for anything that
+ *         sh_mark_encode would not write.
  */
 #ifndef SHARDING_REPLICA_RESTART_MARK_H
 #define SHARDING_REPLICA_RESTART_MARK_H
@@ -20,7 +23,7 @@
 
 enum sh_mark_state {
 	SH_MARK_NORMAL,
-	SH_MARK_INSTALLING, /* the log is worth nothing: it is being fetched from a peer */
+	SH_MARK_INSTALLING, /* a snapshot install is in progress, so the log is invalid */
 	SH_MARK_REMOVED,    /* the node was removed from the group */
 	SH_MARK_STATES
 };
@@ -28,29 +31,35 @@ enum sh_mark_state {
 struct sh_mark {
 	enum sh_mark_state state;
 	uint64_t floor, floor_term;
-	uint64_t mark;                      /* at least the floor */
-	struct sh_raft_entry_id vote_floor; /* see struct sh_raft */
+	/* Index up to which the mark describes the log; at least the floor. */
+	uint64_t mark;
+	/* End of a discarded log that still restricts votes (struct sh_raft). */
+	struct sh_raft_entry_id vote_floor;
 	struct sh_raft_set base;
-	const struct sh_raft_set *sets; /* floor < index <= mark, ascending */
-	const struct sh_raft_run *runs; /* floor < first <= mark, ascending, as are the terms */
+	/* Membership changes with floor < index <= mark, ascending. */
+	const struct sh_raft_set *sets;
+	/* Term changes with floor < first <= mark; indexes and terms ascend. */
+	const struct sh_raft_run *runs;
 	uint32_t set_count, run_count;
-	void *memory; /* of a decoded one */
+	void *memory; /* the allocation behind sets and runs, if the mark was decoded */
 };
 
 #define SH_HARD_BYTES 16u
 #define SH_KEY_BYTES  6u
-/* "hard" or "raft", shard u16 big endian. Returns a view of out. */
+/* Builds the key of a shard's row: "hard" for term and vote, or "raft" for the mark, followed by
+ * the shard as a big-endian u16. Returns a view of out. */
 struct rt_bytes sh_mark_hard_key(uint32_t shard, uint8_t out[SH_KEY_BYTES]);
 struct rt_bytes sh_mark_key(uint32_t shard, uint8_t out[SH_KEY_BYTES]);
 void sh_mark_hard_encode(uint64_t term, uint64_t vote, uint8_t out[SH_HARD_BYTES]);
 RT_NODISCARD rt_err sh_mark_hard_decode(
 	struct rt_bytes bytes, uint64_t *out_term, uint64_t *out_vote);
 
-/* State normal, up to mark; borrows the runs and sets of the core. */
+/* Fills *out with a mark in state NORMAL that describes the core's log up to index `mark`. *out
+ * borrows the core's runs and sets. */
 void sh_mark_of(const struct sh_raft *raft, uint64_t mark, struct sh_mark *out);
-/* malloc'd. */
+/* Encodes the mark into a malloc'd buffer, which the caller frees. */
 RT_NODISCARD rt_err sh_mark_encode(const struct sh_mark *mark, struct rt_bytes *out);
 RT_NODISCARD rt_err sh_mark_decode(struct rt_bytes bytes, struct sh_mark *out);
-void sh_mark_clear(struct sh_mark *mark); /* of a decoded one */
+void sh_mark_clear(struct sh_mark *mark); /* frees the memory of a mark from sh_mark_decode */
 
 #endif

@@ -1,32 +1,35 @@
 /*
- * handshake.h - the first words on a connection between nodes, as bytes.
+ * handshake.h - encodes and decodes the handshake that opens a connection between nodes.
  *
- * The node that dialled says hello; the other side answers welcome, or a refusal with a reason in
- * words. All three have one shape: "TRPN", kind and size of the body (u16 little endian), and the
- * body, fields of protobuf in ascending order. A reader skips fields that it does not know, so that
- * a later version still learns why it is refused. Hello and welcome differ, so that a node never
- * takes an echo of its own hello for an answer. Inside TLS each of the three carries the identity of
- * its sender, and a proof that is good for this kind of words on this connection alone.
+ * The node that dialled sends a hello. The other node responds with a welcome, or with a refusal
+ * that gives a reason as text. All three have the same layout: "TRPN", the kind and the body's size
+ * (u16, little endian), then the body as protobuf fields in ascending order. A reader skips unknown
+ * fields, so that a later version can still learn why it is refused. Hello and welcome differ, so
+ * that a node never mistakes an echo of its hello for a response. Over TLS each message carries the
+ * sender's public identity, and a signature that is valid only for this kind of message on this
+ * connection.
  *
- * Memory: the URLs of a decoded handshake point into it: it is not to be copied.
- * Limits: bytes from a peer are never trusted. Decoding checks sizes, the order of fields, that
- *         names are what sh_identity says and URLs printable; of another version only the version.
+ * Memory: the URLs of a decoded handshake point into the struct, so the struct must not be copied.
+ * Limits: bytes from a peer are never trusted. Decoding checks sizes, field order, that names are
+ *         as struct sh_identity describes, and that URLs are printable. Of a hello with an
+ *         unsupported version, only the version is checked.
  */
 #ifndef SHARDING_TRANSPORT_HANDSHAKE_H
 #define SHARDING_TRANSPORT_HANDSHAKE_H
 
 #include "sharding/transport/transport.h"
 
-/* What this program speaks. */
+/* The range of versions of the node-to-node protocol that this build supports. */
 #define SH_VERSION_MIN 1u
 #define SH_VERSION_MAX 1u
 
 #define SH_HANDSHAKE_HEAD 8u
-#define SH_HANDSHAKE_MAX  4096u /* head and body */
+#define SH_HANDSHAKE_MAX  4096u /* maximum bytes of a handshake, header included */
 #define SH_URL_MAX        255u
 #define SH_REFUSAL_MAX    1023u
 
-/* How refusals begin that say nothing against the node: another one is at the URL that it dialled. */
+/* Prefixes of refusals which only mean that another node now has the dialled URL, and not that the
+ * cluster rejects the caller. */
 #define SH_REFUSAL_OTHER "this is cluster "
 #define SH_REFUSAL_NEW   "this node has no data"
 
@@ -38,25 +41,33 @@ enum sh_handshake_kind {
 
 struct sh_handshake {
 	enum sh_handshake_kind kind;
-	uint32_t version_min; /* welcome: both are the one that is spoken from now on */
+	/* Supported protocol versions; in a welcome, min and max are both the chosen version. */
+	uint32_t version_min;
 	uint32_t version_max;
-	enum sh_lane lane;             /* hello */
-	uint64_t target;               /* hello: the node it wants to talk to */
-	struct sh_identity who;        /* not in a refusal */
-	char text[SH_REFUSAL_MAX + 1]; /* refusal */
+	enum sh_lane lane; /* in a hello: the lane that the connection is for */
+	/* In a hello: id of the node that the sender wants to reach. */
+	uint64_t target;
+	struct sh_identity who;        /* describes the sender; not set in a refusal */
+	char text[SH_REFUSAL_MAX + 1]; /* in a refusal: the reason */
 	char proof[RT_SIGNATURE_CHARS +
-		   1]; /* of who.identity, also in a refusal; both or neither */
+		   /* Signature that proves who.identity, in a refusal too; identity and proof are
+		    * both present or both empty. */
+		   1];
 	char rpc[SH_URL_MAX + 1], peer[SH_URL_MAX + 1];
 };
 
-/* May this be said? rpc may be empty: a node that serves no clients yet. */
+/* Returns true if the identity is well-formed enough to be sent in a handshake. rpc may be empty,
+ * for a node that does not serve clients yet. */
 bool sh_identity_valid(const struct sh_identity *who);
-/* who is valid, text ends; returns the size. */
+/* Encodes the handshake into out, and returns its size. handshake->who must be valid, and
+ * handshake->text NUL-terminated. */
 size_t sh_handshake_encode(const struct sh_handshake *handshake, uint8_t out[SH_HANDSHAKE_MAX]);
-/* From the first SH_HANDSHAKE_HEAD bytes: of how many bytes the whole is. RT_E_PROTO: none. */
+/* Reads the total size of a handshake from its first SH_HANDSHAKE_HEAD bytes. Returns RT_E_PROTO if
+ * the bytes do not begin a handshake. */
 RT_NODISCARD rt_err sh_handshake_size(const uint8_t *head, size_t *out);
-/* Of the whole. RT_E_PROTO: malformed. RT_E_VERSION: a hello of versions that this program does not
- * speak; out has them and, where they are readable, node, cluster and URLs. */
+/* Decodes a complete handshake. Returns RT_E_PROTO if it is malformed. Returns RT_E_VERSION for a
+ * hello whose versions this build does not support; out then has those versions and, where
+ * readable, the node, cluster and URLs. */
 RT_NODISCARD rt_err sh_handshake_decode(struct rt_bytes whole, struct sh_handshake *out);
 
 #endif

@@ -1,10 +1,12 @@
 /*
- * outgoing.h - what one worker says to other nodes in a turn: one frame per node and kind.
+ * outgoing.h - batches what one shard thread sends to other nodes in a loop turn into one frame per
+ * node and kind.
  *
- * Threads: the worker's.
- * Memory:  nothing is copied twice: the caller writes straight into the frame (sh_outgoing_alloc).
- * Limits:  SH_FRAME_MAX bytes a frame; a fuller one is sent before the turn ends. Answers that the
- *          wire does not take stay, up to SH_ANSWERS_KEPT bytes for a node, and go with the next.
+ * Threads: the shard thread that owns the struct.
+ * Memory:  the caller encodes directly into the frame (sh_outgoing_alloc), which saves a copy.
+ * Limits:  a frame holds SH_FRAME_MAX bytes; a full frame is sent before the turn ends. Responses
+ *          that the transport does not accept are kept, up to SH_ANSWERS_KEPT bytes per node, and
+ *          are sent with the next responses.
  */
 #ifndef SHARDING_TRANSPORT_OUTGOING_H
 #define SHARDING_TRANSPORT_OUTGOING_H
@@ -16,25 +18,26 @@
 enum sh_outgoing_kind {
 	SH_OUTGOING_RAFT,
 	SH_OUTGOING_BULK,
-	SH_OUTGOING_CALLS,   /* troupe.Batch behind a byte SH_FRAME_CALLS */
-	SH_OUTGOING_ANSWERS, /* troupe.Answers behind a byte SH_FRAME_ANSWERS */
+	SH_OUTGOING_CALLS,   /* forwarded calls: the byte SH_FRAME_CALLS, then a troupe.Batch */
+	SH_OUTGOING_ANSWERS, /* their responses: the byte SH_FRAME_ANSWERS, then troupe.Answers */
 	SH_OUTGOING_SNAPSHOTS,
 	SH_OUTGOING_KINDS
 };
 
-/* First byte of a frame of the CALL lane. */
+/* The first byte of a frame on the CALL lane, which says what the rest of the frame holds. */
 enum sh_frame_kind {
 	SH_FRAME_CALLS = 1,
 	SH_FRAME_ANSWERS,
-	SH_FRAME_TABLE,     /* troupe.cluster.ClusterTable */
-	SH_FRAME_REPORT,    /* troupe.cluster.NodeReport */
-	SH_FRAME_SNAPSHOTS, /* troupe.cluster.EntitySnapshots */
-	SH_FRAME_FEED,      /* troupe.Batch of ReadFeeds, for what the node has itself */
-	SH_FRAME_PAGES,     /* troupe.Answers to them */
-	SH_FRAME_CRASHES,   /* notes of crashes: crash_log.h */
-	SH_FRAME_HEALTH,    /* how a node is: health_gossip.h */
-	SH_FRAME_CLOCK,     /* its time: region_time.c */
-	SH_FRAME_MEMBERS    /* troupe.cluster.ClusterTable, for its members only: member_gossip.c */
+	SH_FRAME_TABLE,     /* the coordinator's troupe.cluster.ClusterTable */
+	SH_FRAME_REPORT,    /* a troupe.cluster.NodeReport for the coordinator */
+	SH_FRAME_SNAPSHOTS, /* troupe.cluster.EntitySnapshots, from a leader to its followers */
+	SH_FRAME_FEED,      /* a troupe.Batch of feed reads, for shards that the receiver holds */
+	SH_FRAME_PAGES,     /* troupe.Answers with the pages for SH_FRAME_FEED */
+	SH_FRAME_CRASHES,   /* the sender's list of crash notes (crash_log.h) */
+	SH_FRAME_HEALTH,    /* the sender's health report (health_gossip.h) */
+	SH_FRAME_CLOCK,     /* the sender's wall clock (region_time.c) */
+	/* A troupe.cluster.ClusterTable of which only the members are used (member_gossip.c). */
+	SH_FRAME_MEMBERS
 };
 
 #define SH_ANSWERS_KEPT 65536u
@@ -45,23 +48,25 @@ struct sh_outgoing {
 	struct sh_outgoing_peer *peers;
 	uint32_t count, cap;
 	bool dirty;
-	/* A frame was not taken: what it held will not arrive. */
+	/* Called when the transport did not accept a frame, so that its content will not arrive. */
 	void (*lost)(void *arg, uint64_t node, enum sh_outgoing_kind kind);
 	void *arg;
 };
 
-/* Room for size bytes behind what is there already. NULL: no memory, or too large for a frame. */
+/* Extends the pending frame for this node and kind by `size` bytes, and returns them for the caller
+ * to fill. Returns NULL if memory is short or size exceeds a frame. */
 uint8_t *sh_outgoing_alloc(
 	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size);
-/* The same in a frame of consensus, for a message that is no reason to send one: it leaves with the
- * next that is, or after sh_outgoing_mark_due. */
+/* Like sh_outgoing_alloc, for a Raft message that does not justify a frame of its own. The message
+ * leaves with the next Raft frame to the node, or after sh_outgoing_mark_due. */
 uint8_t *sh_outgoing_piggyback(
 	struct sh_outgoing *out, uint64_t node, size_t size, uint64_t now_ms);
-/* The time of the oldest that waits so; UINT64_MAX: none does. */
+/* Returns the time at which the oldest message from sh_outgoing_piggyback was added, or UINT64_MAX
+ * if no such message waits. */
 uint64_t sh_outgoing_waits_since(const struct sh_outgoing *out);
-/* What waits, and answers that were kept, go with the next flush. */
+/* Makes the next flush also send the piggybacked messages and the responses that were kept. */
 void sh_outgoing_mark_due(struct sh_outgoing *out);
-/* Sends what was gathered. */
+/* Sends all frames that are due. */
 void sh_outgoing_flush(struct sh_outgoing *out);
 void sh_outgoing_done(struct sh_outgoing *out);
 

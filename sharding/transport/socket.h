@@ -1,8 +1,9 @@
 /*
- * socket.h - sockets for the URLs of nodes: tcp://HOST:PORT, also tcp4 and tcp6, and ipc:///PATH.
+ * socket.h - opens sockets for the URLs of nodes: tcp://HOST:PORT (also tcp4 and tcp6) and
+ * ipc:///PATH.
  *
- * Blocking: only sh_socket_listen, while it looks up a name. All sockets are non-blocking and end
- *           with exec.
+ * Blocking: sh_socket_listen blocks while it resolves a name, and sh_socket_probe while it
+ *           connects. All sockets are non-blocking and close-on-exec.
  */
 #ifndef SHARDING_TRANSPORT_SOCKET_H
 #define SHARDING_TRANSPORT_SOCKET_H
@@ -13,34 +14,39 @@
 
 #include "runtime/base/err.h"
 
-/* Where a URL leads. */
+/* The socket address to which a URL resolves. */
 struct sh_address {
-	const char *why; /* NULL: found; else what is wrong, in words that stay valid */
+	const char *why; /* NULL on success; otherwise a static error text */
 	socklen_t size;
 	struct sockaddr_storage address;
 };
 
-/* Without asking anybody. false: it has a name that must be looked up. */
+/* Converts a URL to an address without a DNS lookup. Returns false if the URL has a host name,
+ * which needs sh_address_resolve. */
 bool sh_address_parse(const char *url, struct sh_address *out);
-/* Looks a name up on a thread of its own, since that may take many seconds. The answer, a struct
- * sh_address, comes as one message on the socket returned. Closing that socket gives the answer up.
- * turn: which address to take, if there are several. -1: see errno. */
+/* Resolves the URL's host name on a new thread, since DNS may take many seconds. Returns a socket
+ * on which the result arrives as one struct sh_address, or -1 with errno set. Closing the socket
+ * abandons the lookup. If the name has several addresses, `turn` selects one, round robin. */
 int sh_address_resolve(const char *url, uint32_t turn);
 
-/* Tries to connect, for half a second. True: it does not work, and why says the reason in words: of
- * a name that is not known, or what answers there. Blocking. */
+/* Diagnoses a URL by trying to connect for half a second; blocks. Returns true if the attempt
+ * FAILED, and writes the reason to why: an unknown name, or the connection's error. */
 bool sh_socket_probe(const char *url, char *why, size_t capacity);
 
-/* Begins to connect: writable when that is over, well or not. -1: see errno. */
+/* Starts a non-blocking connect. Returns a socket that becomes writable when the attempt has
+ * succeeded or failed, or -1 with errno set. */
 int sh_socket_dial(const struct sh_address *place);
-/* bound: the URL with the real port, of `room` bytes. RT_E_IO names the URL and what is wrong. */
+/* Listens at the URL, and sets *out to the socket. Writes the URL with the actual port to `bound`,
+ * a buffer of `capacity` bytes. Returns RT_E_IO, with the URL and the cause in info. */
 RT_NODISCARD rt_err sh_socket_listen(
 	const char *url, char *bound, size_t capacity, int *out, struct rt_errinfo *info);
-/* After the listening socket is closed: its place in the file system, if it had one. */
+/* Removes the socket file of an ipc:// URL; does nothing for other URLs. Call it after closing the
+ * listening socket. */
 void sh_socket_unlink(const char *url);
-/* The address of the other end, without the port, which differs each time. */
+/* Writes the peer's IP address to out as text, without the port, which differs for each
+ * connection. */
 void sh_socket_peer(int fd, char *out, size_t capacity);
-/* Of errno, in words that stay valid. */
+/* Returns a static description of an errno value. */
 const char *sh_socket_error(int code);
 
 #endif

@@ -1,23 +1,24 @@
 /*
- * transport.h - frames between the nodes of a cluster, over TCP or local sockets.
+ * transport.h - carries frames between the nodes of a cluster, over TCP or Unix sockets.
  *
- * Each node dials every other one, once per lane; a connection carries frames one way only, from the
- * node that dialled. It begins with a handshake that names cluster, node and process on both sides
- * (handshake.h). A node that does not belong here is refused with a text that both sides log. The
- * RAFT lane is dialled first and watched: a peer that says nothing for silence_ms loses all lanes.
- * With `safety` all of it is inside TLS, and both sides show a certificate and prove an identity.
+ * Each node dials every other node once per lane (wire.h). A connection carries frames in one
+ * direction only, from the node that dialled. It begins with a handshake in which both sides name
+ * their cluster, node and process (handshake.h). A node that does not belong to the cluster is
+ * refused with a text that both sides log. The RAFT lane is dialled first and has keep-alives: if a
+ * peer is silent for silence_ms, all its lanes are closed. With `security` every connection uses
+ * TLS, and both sides present a certificate and prove an identity.
  *
- * Threads:  everything from any thread. The port is called on a thread of the transport's own,
- *           `receive` also inside sh_transport_take, never two at once; none of it may block, take
- *           or close the transport.
- * Order:    FIFO per peer and lane, over one connection. A broken one loses what it held.
- * Memory:   send copies. A received frame is counted (sh_frame_release) and may outlive the
- *           transport.
- * Limits:   SH_FRAME_MAX bytes a frame; what waits to be sent, per peer and lane, and what was
- *           received and not released, per connection: beyond that send says full, and receiving
- *           pauses. One frame always fits. 2,048 nodes, ever.
- * Blocking: only open and close.
- * Failure:  delivery may fail at any time, silently.
+ * Threads:  any thread may call any function. The port's callbacks run on the transport's own
+ *           thread, and `receive` also inside sh_transport_take, but never two at once. A callback
+ *           must not block, or call sh_transport_take or sh_transport_close.
+ * Order:    FIFO per peer and lane, within one connection. A broken connection loses its queue.
+ * Memory:   sending copies the frame. A received frame is reference-counted (sh_frame_release), and
+ *           may outlive the transport.
+ * Limits:   a frame has at most SH_FRAME_MAX bytes. Sending fails when the queue of a peer and lane
+ *           is full, and receiving pauses while a connection has too many unreleased bytes; one
+ *           frame always fits. A transport can know 2,048 nodes in its lifetime.
+ * Blocking: only sh_transport_open and sh_transport_close block.
+ * Failure:  delivery may fail silently at any time.
  */
 #ifndef SHARDING_TRANSPORT_TRANSPORT_H
 #define SHARDING_TRANSPORT_TRANSPORT_H
@@ -30,102 +31,125 @@
 
 #define SH_FRAME_MAX   (8u * 1024u * 1024u)
 #define SH_CONNECT_MS  750u
-#define SH_RETRY_MS    20u /* until a node that refused a connection is dialled again, and */
-#define SH_RETRY_TIMES 5u  /* so much longer after further refusals */
+#define SH_RETRY_MS    20u /* default initial backoff before a node is dialled again */
+#define SH_RETRY_TIMES 5u  /* the backoff grows to at most this multiple of its initial value */
 
 struct sh_transport;
 
-/* What a node is called by others, and how it proves it. */
+/* Describes a node in a handshake: who it is, and how it proves that. */
 struct sh_identity {
-	char cluster[33];       /* 32 hexadecimal digits */
-	uint64_t node;          /* from 1 */
-	char key[33];           /* of this node's data, as the cluster's table has it */
-	uint64_t instance;      /* random, of this process */
-	uint64_t incarnation;   /* how often the data was opened by a node */
-	uint32_t feature_level; /* the highest that its program supports */
-	const char *rpc, *peer; /* URLs for clients and for nodes; peer NULL: what was bound */
-	char identity[RT_IDENTITY_CHARS + 1]; /* that another node has proven; empty: none */
+	char cluster[33]; /* cluster id, as 32 hexadecimal digits */
+	uint64_t node;    /* node id, from 1 */
+	/* Random key of the node's data directory, as recorded in the cluster table. */
+	char key[33];
+	uint64_t instance;      /* random id of the node's process */
+	uint64_t incarnation;   /* how many times a node has opened this data directory */
+	uint32_t feature_level; /* the highest feature level that the node's build supports */
+	/* URLs for clients and for other nodes; if peer is NULL, the bound URL is used. */
+	const char *rpc, *peer;
+	/* Public key that the remote node has proven to own; empty if it proved none. */
+	char identity[RT_IDENTITY_CHARS + 1];
 };
 
-/* All zero: plain. Borrowed until close. */
+/* The TLS settings of a transport; all zero for plain connections. The pointers are borrowed until
+ * the transport is closed. */
 struct sh_security {
 	struct rt_tls *tls;
 	const struct rt_identity *identity;
-	bool lenient; /* takes plain connections too, and dials them where TLS fails */
+	bool lenient; /* also accept plain connections, and fall back to them if TLS fails */
 };
 
-/* A received frame. */
+/* A frame received from the node `from`. Release it with sh_frame_release. */
 struct sh_frame {
 	uint64_t from;
 	enum sh_lane lane;
 	struct rt_bytes bytes;
-	_Atomic uint32_t references; /* one to begin with: the receiver's */
+	_Atomic uint32_t references; /* reference count; starts at 1, the receiver's reference */
 };
 void sh_frame_hold(struct sh_frame *frame, uint32_t count);
-void sh_frame_release(struct sh_frame *frame); /* any thread */
+void sh_frame_release(struct sh_frame *frame); /* drops one reference, from any thread */
 
 struct sh_transport_port {
-	/* The frame is the receiver's now. */
+	/* Delivers a received frame. The callback owns one reference, which it must release. */
 	void (*receive)(void *arg, struct sh_frame *frame);
-	/* A node can be reached (its RAFT and CALL lanes stand) or no longer. After `false` nothing
-	 * that was sent before will be answered for sure. BULK may come later. */
+	/* Reports that a node became reachable (its RAFT and CALL lanes are open; BULK may
+	 * follow later) or unreachable. After up == false, frames sent earlier may never get a
+	 * response. */
 	void (*changed)(void *arg, uint64_t node, bool up);
-	/* Does the cluster have a node with this key? Asked about the other side of each new
-	 * connection. Its URLs are what it says of itself, valid during the call. False: `why` says
-	 * the reason in words. */
+	/* Returns true if the cluster has a node with this id and key. Called for the remote side
+	 * of each new connection. The URLs in `who` are the remote node's own claim, and are valid
+	 * during the call. On false, the callback writes the reason to `why`. */
 	bool (*known)(void *arg, const struct sh_identity *who, char *why, size_t capacity);
-	/* A peer refused this node: it is of another cluster, does not know this one, or is connected
-	 * to another process that runs as this node. */
+	/* Reports that a peer refused this node: the peer is of another cluster, does not know this
+	 * node, or is connected to another process with this node's id. */
 	void (*refused)(void *arg, uint64_t node, const char *why);
-	/* Is this the identity of that node (empty: it has proven none)? Else its refusal is only
-	 * logged. NULL: yes. */
+	/* Returns true if `identity` (empty if none was proven) belongs to the node. A refusal from
+	 * a peer that fails this check is only logged. If the callback is NULL, every refusal is
+	 * trusted. */
 	bool (*believed)(void *arg, uint64_t node, const char *identity);
-	/* A node of another cluster takes this one for a node of its own. May be NULL. */
+	/* Reports that a node of another cluster dialled this address, expecting its own node
+	 * `target`. May be NULL. */
 	void (*foreign)(void *arg, const struct sh_identity *who, uint64_t target);
 };
 
 struct sh_transport_options {
 	struct sh_identity self;
-	const char *listen;   /* tcp://127.0.0.1:0, tcp://[::1]:7471, ipc:///path */
-	int *socket;          /* listens there already, and is taken (-1); NULL: none does */
-	uint32_t silence_ms;  /* a connection that does not answer so long is closed; 0: 2,000 */
-	uint32_t retry_ms;    /* until a node that could not be reached is dialled again; 0: 20 */
-	uint64_t queue_bytes; /* per peer and lane; 0: 64 MiB */
-	uint64_t unreleased_bytes; /* per connection; 0: 32 MiB */
+	/* URL to listen at, such as tcp://127.0.0.1:0, tcp://[::1]:7471 or ipc:///path. */
+	const char *listen;
+	/* A socket that already listens at that URL, or NULL; the transport takes it over and sets
+	 * *socket to -1. */
+	int *socket;
+	/* A connection that is silent for this long is closed; 0 means 2,000. */
+	uint32_t silence_ms;
+	/* Initial backoff before an unreachable node is dialled again; 0 means 20. */
+	uint32_t retry_ms;
+	/* Limit of the send queue per peer and lane; 0 means a sixth of the memory budget
+	 * RT_BUDGET_PEERS. */
+	uint64_t queue_bytes;
+	/* Limit of received, unreleased bytes per connection; 0 means 32 MiB. */
+	uint64_t unreleased_bytes;
 	struct sh_security security;
 	const struct sh_transport_port *port;
 	void *arg;
 };
 
-/* Listens. RT_E_IO names the URL and what is wrong with it. */
+/* Opens the transport and starts listening. Returns RT_E_IO, with the URL and the cause in info, if
+ * it cannot listen. */
 RT_NODISCARD rt_err sh_transport_open(const struct sh_transport_options *options,
 	struct sh_transport **out, struct rt_errinfo *info);
-/* NULL is a no-op. Calls `changed` for nodes that were up. After it returns nothing of the port is
- * called. */
+/* Closes the transport; NULL is a no-op. Calls port->changed for each node that was up. No callback
+ * runs after the function has returned. */
 void sh_transport_close(struct sh_transport *transport);
-/* What was bound, with the real port. */
+/* Returns the URL at which the transport listens, with the actual port. */
 const char *sh_transport_url(const struct sh_transport *transport);
 
-/* Dials a node from now on: again after each break (retry_ms, doubling, up to 5 times that), at once
- * when the node dials this one, and anew when the URL is another one than before. NULL: hangs up,
- * also on connections that the node dialled. It may dial again; then `known` is asked. RT_E_INVAL:
- * this node itself, or a URL over 255 bytes. RT_E_NOMEM: also too many nodes. */
+/* Keeps a connection to the node at this URL from now on. Redials after each failure with a backoff
+ * (retry_ms, doubling up to 5 times that), and at once if the node dials in or its URL changes.
+ *
+ * A NULL url closes all connections with the node, inbound ones too. The node may dial in again,
+ * subject to port->known.
+ *
+ * Returns RT_E_INVAL for this node's own id or a URL over 255 bytes, and RT_E_NOMEM if memory is
+ * short or too many nodes are known. */
 RT_NODISCARD rt_err sh_transport_peer(
 	struct sh_transport *transport, uint64_t node, const char *url);
-/* RT_E_CLOSED: not connected. RT_E_FULL: too much waits. RT_E_INVAL, RT_E_TOOLARGE: an empty or too
- * large frame. In all cases nothing was sent. */
+/* Sends a copy of the frame to a node. Returns RT_E_CLOSED if the lane is not connected, RT_E_FULL
+ * if its queue is full, RT_E_INVAL for an empty frame, and RT_E_TOOLARGE for an oversized frame.
+ * After an error nothing was sent. */
 RT_NODISCARD rt_err sh_transport_send(
 	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 bool sh_transport_up(const struct sh_transport *transport, uint64_t node);
 
-/* The caller waits for frames of the RAFT and CALL lanes in place of the transport's thread, and so
- * saves each a change of thread: it takes them when the descriptor is readable, which is the
- * transport's and good until close. If it is busy, the transport's thread takes them all the same,
- * eight times in silence_ms, and before it says that a node cannot be reached. */
+/* Lets the caller poll for frames of the RAFT and CALL lanes instead of the transport's thread,
+ * which saves a thread switch per frame. Returns a descriptor that the transport owns, valid until
+ * close; call sh_transport_take whenever it is readable. In case the caller is busy, the
+ * transport's thread still reads these lanes eight times per silence_ms, and before it reports a
+ * node as unreachable. */
 int sh_transport_lend(struct sh_transport *transport);
-/* The transport's thread waits for them again. */
+/* Undoes sh_transport_lend: the transport's thread polls the RAFT and CALL lanes again. */
 void sh_transport_recall(struct sh_transport *transport);
-/* Gives the port the frames that have come on these lanes. */
+/* Reads the frames that have arrived on the RAFT and CALL lanes, and passes them to port->receive
+ * on the calling thread. */
 void sh_transport_take(struct sh_transport *transport);
 
 #endif

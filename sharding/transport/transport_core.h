@@ -1,25 +1,25 @@
 /*
- * transport_core.h - what the transport is made of; only its own files include this.
+ * transport_core.h - private declarations shared by the files of the transport (transport.h).
  *
- *   outlet    a connection that this node dialled, on one lane               transport_dial.c
- *             and the frames that it sends                                   transport_send.c
- *   inlet     a connection that another node dialled                         transport_accept.c
- *             and the frames that it receives                                transport_recv.c
- *   gate      which nodes may connect, and the words of a refusal            transport_auth.c
- *   remote    a node: three outlets, at most three inlets                    transport.c
- *   watch     a socket that the keeper waits for                             transport.c
- *             and its bytes, plain or by TLS                                 transport_io.c
- *   intake    the inlets of consensus and calls: others may wait for them    transport_intake.c
+ *   outbound  a connection that this node dialled, for one lane        transport_dial.c
+ *             and the frames that it sends                             transport_send.c
+ *   inbound   a connection that another node dialled                   transport_accept.c
+ *             and the frames that it receives                          transport_recv.c
+ *   auth      which nodes may connect, and the texts of refusals       transport_auth.c
+ *   remote    a peer: three outbound, up to three inbound connections  transport.c
+ *   watch     a socket that is registered with epoll                   transport.c
+ *             and its reads and writes, plain or by TLS                transport_io.c
+ *   intake    the epoll set of the inbound RAFT and CALL lanes         transport_intake.c
  *
- * Threads: one thread per transport, the keeper, waits for all sockets. It dials, greets, judges,
- *          pings, closes, reads, and calls everything of the port. Senders write to the socket
- *          themselves; only what it does not take at once is left to the keeper. Fields belong to
- *          the thread that holds `keeping` unless they say otherwise: the keeper whenever it does
- *          not wait, or one that takes frames.
- * Order:   only the keeper closes an outlet, after it waited for senders that write to it
- *          (`launching`). Only it dials and frees, and not while anybody goes through events that
- *          epoll gave. So an event of a socket that was closed meanwhile still finds its watch, and
- *          sees there that it is closed.
+ * Threads: each transport has one I/O thread, which polls all sockets. It dials, handshakes, pings,
+ *          reads, closes and calls the port. Senders write to the socket themselves, and leave to
+ *          the I/O thread only what the socket does not accept at once. Unless noted otherwise,
+ *          fields are protected by io_lock, which is held by the I/O thread while it is not
+ *          polling, or by a thread in sh_transport_take.
+ * Order:   only the I/O thread closes an outbound connection, after waiting for its `writers`. Only
+ *          the I/O thread dials and frees, and never while any thread walks a list of epoll events.
+ *          So an event for a socket that was closed meanwhile still finds its watch, marked as
+ *          closed.
  */
 #ifndef SHARDING_TRANSPORT_TRANSPORT_CORE_H
 #define SHARDING_TRANSPORT_TRANSPORT_CORE_H
@@ -33,7 +33,8 @@
 #define SH_UNFINISHED_MAX 256u /* accepted, no valid hello yet */
 #define SH_HANDSHAKE_MS   2000u
 #define SH_LOOK_UP_MS     10000u /* of a name */
-#define SH_STABLE_MS      1000u  /* a connection that stood so long is redialled at once */
+/* A connection that was open for this long is redialled without backoff. */
+#define SH_STABLE_MS      1000u
 #define SH_NOTES          256u
 #define SH_NOTE_MS        5000u  /* the same words about the same node no more often */
 #define SH_NOTE_DOWN_MS   60000u /* that it cannot be reached */
@@ -44,7 +45,7 @@ struct sh_watch {
 	void (*ready)(struct sh_watch *watch, uint32_t events, uint64_t now);
 	int fd; /* below 0: none */
 	bool on;
-	bool in_intake;            /* not in the keeper's own epoll */
+	bool in_intake;            /* registered in the intake's epoll set, not the I/O thread's */
 	struct rt_tls_stream *tls; /* NULL: plain */
 };
 
@@ -77,7 +78,8 @@ struct sh_outbound {
 	size_t have;                    /* of the answer */
 	uint8_t buffer[SH_HANDSHAKE_MAX];
 
-	uv_mutex_t tls_lock; /* of watch.tls while it stands: senders write, the keeper reads */
+	/* Protects watch.tls while open: senders write, the I/O thread reads. */
+	uv_mutex_t tls_lock;
 
 	uv_mutex_t lock;               /* of what follows */
 	bool is_open;                  /* takes frames */
@@ -85,10 +87,11 @@ struct sh_outbound {
 	struct sh_chunk *spare;
 	uint64_t queued; /* bytes, with those in flight */
 	bool sending, ping;
-	bool left;                /* what is in flight is the keeper's now */
+	bool left;                /* the sender has left the chunks in flight to the I/O thread */
 	_Atomic uint32_t writers; /* senders that are writing */
 
-	/* Of the thread that set `sending`; of the keeper when that thread left the rest to it. */
+	/* The chunks being written. They belong to the thread that set `sending`, or to the I/O
+	 * thread once `left` is set. */
 	struct sh_chunk *flight;
 	size_t flown; /* bytes of its first chunk */
 };
@@ -109,7 +112,7 @@ struct sh_inbound {
 	struct sh_watch watch;   /* first, so that it leads back here */
 	struct sh_inbound *next; /* in the order they were accepted */
 	struct sh_transport *transport;
-	struct sh_remote *remote; /* while it stands */
+	struct sh_remote *remote; /* set while the connection is open */
 	enum sh_inbound_state state;
 	uint64_t deadline, greeted; /* ms */
 	uint64_t heard, ponged;     /* ms */
@@ -133,8 +136,9 @@ struct sh_inbound {
 struct sh_remote {
 	struct sh_transport *transport;
 	uint64_t node;
-	char url[SH_URL_MAX + 1];     /* transport->lock; empty: hung up */
-	bool url_changed;             /* transport->lock; since the keeper looked */
+	char url[SH_URL_MAX + 1]; /* transport->lock; empty: hung up */
+	/* Under transport->lock; the I/O thread has not seen the new URL. */
+	bool url_changed;
 	char dialled[SH_URL_MAX + 1]; /* empty: hung up */
 	char address[64];             /* where that led last */
 	struct sh_outbound outbound[SH_LANES];
@@ -149,7 +153,7 @@ struct sh_note {
 };
 
 struct sh_intake {
-	struct sh_watch watch; /* an epoll of its own; the keeper waits for it unless it is lent */
+	struct sh_watch watch; /* an epoll set, which the I/O thread polls unless it is lent */
 	bool more;             /* a read filled all its room */
 	_Atomic bool lent;
 };
@@ -162,12 +166,14 @@ struct sh_transport {
 	struct sh_watch listener, waker;
 	struct sh_intake intake;
 	uint64_t accept_at; /* after a failure; 0: accepts */
-	/* When the time that the TLS of callers has cost is made up for; by sh_inbound.familiar. */
+	/* Rate limit of TLS handshakes: the time at which their CPU cost so far is paid off.
+	 * Indexed by sh_inbound.known_address. */
 	uint64_t tls_debt_ns[2];
 	struct sh_inbound *inlets, **inlets_tail;
 	uint32_t unfinished;
-	bool changed; /* something other than frames happened: the keeper looks at everything */
-	uint64_t due; /* when the keeper has something to do by itself */
+	/* Something other than frames happened, so the I/O thread must check all connections. */
+	bool changed;
+	uint64_t due; /* time of the I/O thread's next timeout */
 	struct sh_note notes[SH_NOTES];
 
 	uv_thread_t io_thread;
@@ -181,11 +187,11 @@ struct sh_transport {
 };
 
 /* ---- transport.c ---- */
-/* Any thread: the keeper looks at everything. */
+/* Wakes the I/O thread, which then checks all connections. Any thread may call it. */
 void sh_transport_wake(struct sh_transport *transport);
 /* Takes fd and waits for these events of epoll. false: no memory; the watch has fd all the same. */
 bool sh_watch_open(struct sh_transport *transport, struct sh_watch *watch, int fd, uint32_t events);
-/* None: an end of the connection is not seen either. */
+/* Sets the epoll events to wait for. With 0 events, a closed connection goes unnoticed too. */
 bool sh_watch_want(struct sh_transport *transport, struct sh_watch *watch, uint32_t events);
 void sh_watch_close(struct sh_watch *watch);
 void sh_transport_note_due(struct sh_transport *transport, uint64_t at);
@@ -198,7 +204,9 @@ void sh_transport_log(struct sh_transport *transport, uint64_t node, uint64_t pe
 	const char *fmt, ...) RT_PRINTF(4, 5);
 
 /* ---- transport_io.c ---- */
-/* All: 0 is "not now"; below 0 the end, and *why is good until the watch is closed. */
+/* Reads from the socket, through TLS if it has any. Returns the bytes read, 0 if none are
+ * available, or a negative value if the connection has ended; *why is then valid until the watch is
+ * closed. */
 ssize_t sh_watch_read(
 	struct sh_watch *watch, const struct iovec *parts, size_t count, const char **why);
 /* After a part or nothing was taken, the next write begins with the rest. 0 at the end too, which
@@ -212,7 +220,8 @@ bool sh_watch_has_input(const struct sh_watch *watch);
 /* ---- transport_intake.c ---- */
 /* False: see errno. */
 bool sh_intake_open(struct sh_transport *transport);
-/* The keeper woke up: takes what the borrower has left. */
+/* Reads the frames that the thread which borrowed the intake has not read yet. The I/O thread calls
+ * it whenever it wakes. */
 void sh_intake_help(struct sh_transport *transport, uint64_t now);
 void sh_intake_step(struct sh_transport *transport, uint64_t now);
 
@@ -245,13 +254,13 @@ void sh_outbound_drop(struct sh_outbound *outbound);
 void sh_outbound_init(struct sh_outbound *outbound, struct sh_remote *remote, enum sh_lane lane);
 void sh_outbound_done(struct sh_outbound *outbound);
 void sh_outbound_step(struct sh_outbound *outbound, uint64_t now);
-/* Also what is still dialling. */
+/* Closes the connection, or abandons an attempt to connect. */
 void sh_outbound_close(struct sh_outbound *outbound);
 /* The node is there, or has another URL: the next try does not wait, and is the first again. */
 void sh_outbound_retry_now(struct sh_outbound *outbound);
 
 /* ---- transport_recv.c ---- */
-/* Of one that was welcomed: from now on frames are read. */
+/* Starts reading frames from a connection that has been sent a welcome. */
 void sh_inbound_open(struct sh_inbound *inbound, uint64_t now);
 void sh_inbound_receive(struct sh_inbound *inbound, uint64_t now);
 void sh_inbound_tick(struct sh_inbound *inbound, uint64_t now);

@@ -1,6 +1,6 @@
 /*
- * wire.h - how the shards of a node reach other nodes: a port, so that the simulator can be the
- * network.
+ * wire.h - the interface through which shards send frames to other nodes. The transport implements
+ * it, and so does the simulator's network.
  */
 #ifndef SHARDING_TRANSPORT_WIRE_H
 #define SHARDING_TRANSPORT_WIRE_H
@@ -11,18 +11,20 @@
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
-/* One does not queue behind another. */
+/* A lane is a separate connection to each peer, so that one kind of traffic never queues behind
+ * another. */
 enum sh_lane {
-	SH_LANE_RAFT, /* consensus: peer.proto messages */
-	SH_LANE_CALL, /* calls and answers, tables and reports: outgoing.h */
-	SH_LANE_BULK, /* shards that are streamed: peer.proto messages with many records */
+	SH_LANE_RAFT, /* Raft messages (peer.proto) */
+	SH_LANE_CALL, /* forwarded calls and responses, cluster tables and reports (outgoing.h) */
+	SH_LANE_BULK, /* snapshot installs: peer.proto messages with many records */
 	SH_LANES
 };
 
 struct sh_wire {
-	/* Copies. RT_E_CLOSED: not connected. RT_E_FULL: too much waits. */
+	/* Sends a copy of the frame to a node. Returns RT_E_CLOSED if the node is not connected,
+	 * and RT_E_FULL if the send queue is full. */
 	rt_err (*send)(void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
-	/* A frame would have a chance. */
+	/* Returns true if the node is connected, so that a frame could reach it. */
 	bool (*up)(void *arg, uint64_t node);
 	void *arg;
 };
