@@ -79,6 +79,7 @@ static const struct family families[] = {
 	{FAMILY("requests_held", groups, "held", "Calls that wait for a shard to have a leader.")},
 	{FAMILY("feed_readers_waiting", feeds, "waiting", "Reads that wait for the next event.")},
 	{FAMILY("sessions", top, "sessions", "Programs that run aggregates for this node.")},
+	{FAMILY("workers_connected", top, "sessions", "Workers that are connected to this node.")},
 
 	{FAMILY("type_workers", types, "workers", "Workers of the type that are connected here.")},
 	{FAMILY("type_releases", types, "releases",
