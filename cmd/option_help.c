@@ -1,3 +1,4 @@
+/* option_help.c - formats and wraps the line of one option in a --help text. */
 #include "cmd/option_help.h"
 
 #include <string.h>

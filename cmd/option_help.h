@@ -6,12 +6,13 @@
 
 #include <stdio.h>
 
-/* What both programs say below their options if one of them is a duration. */
+/* The note that trouped and troupe print below their options if any option takes a duration. */
 #define CMD_DURATION_HELP                                                                  \
 	"A DURATION has a unit: 500ms, 5s, 1m30s, 12h, 90d. A bare number, where that is " \
 	"allowed, is\nseconds, or milliseconds for an option whose name ends in -ms.\n"
 
-/* Prints `--name value`, and the help from `column` on, wrapped at 100 columns. value may be NULL. */
+/* Prints one option of a --help text: `--name value`, then `help`, which starts at `column` and is
+ * wrapped at 100 columns. `value` is NULL for an option that takes none. */
 void cmd_option_help(FILE *to, int column, const char *name, const char *value, const char *help);
 
 #endif

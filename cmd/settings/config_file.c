@@ -1,3 +1,5 @@
+/* config_file.c - decodes a settings file to UTF-8 and splits it into names, values and
+ * comments. */
 #include "cmd/settings/config_file.h"
 
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* values.c - parsers and checks for the values of settings, shared by trouped and troupe. */
 #include "cmd/settings/values.h"
 
 #include <ctype.h>
@@ -146,8 +147,8 @@ bool cmd_value_exists(const char *value)
 	return access(without_sqlite(value), F_OK) == 0;
 }
 
-/* Blanks, quotes and comments are no part of a name, but a folder may have been made with them:
- * which one is meant is not for us to say. */
+/* Whitespace, quotes and comments are not part of a value, but a directory may have them in its
+ * name. The user must then say which of the two is meant. */
 rt_err cmd_value_check_ambiguous(const char *raw, const char *value, struct rt_errinfo *info)
 {
 	if (strcmp(raw, value) == 0 || !cmd_value_exists(raw)) {

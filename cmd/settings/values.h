@@ -1,8 +1,11 @@
 /*
- * values.h - what people write for one setting, as the daemon keeps it. Texts have no blanks around
- * them.
+ * values.h - parses and validates the value of one setting: numbers, sizes, booleans, paths and
+ * lists.
  *
- * Failure: RT_E_INVAL says what was expected and what was found; the field stays as it was.
+ * Values must be passed without surrounding whitespace.
+ *
+ * Failure:  the functions return RT_E_INVAL with a message that says what was expected and what was
+ *           found, and leave the field unchanged.
  */
 #ifndef CMD_SETTINGS_VALUES_H
 #define CMD_SETTINGS_VALUES_H
@@ -22,11 +25,11 @@ struct cmd_list {
 };
 
 struct cmd_value_range {
-	bool bytes; /* K, M or G may stand behind the number */
+	bool bytes; /* the number may have the suffix K, M or G */
 	uint64_t min, max;
 };
 
-/* A copy; what the field had is freed. */
+/* Stores a copy of `value` in *field, and frees the string that was there. */
 void cmd_value_text(char **field, const char *value);
 RT_NODISCARD rt_err cmd_value_number(const struct cmd_value_range *range, uint64_t *field,
 	const char *value, struct rt_errinfo *info);
@@ -34,29 +37,35 @@ RT_NODISCARD rt_err cmd_value_yes_no(bool *field, const char *value, struct rt_e
 RT_NODISCARD rt_err cmd_value_level(
 	enum rt_log_level *field, const char *value, struct rt_errinfo *info);
 
-/* A path, maybe behind sqlite:, with the home folder for a ~ at its beginning as a shell would have
- * it. What begins with a variable is refused unless such a file is there. */
+/* Copies a path, which may have the prefix sqlite:, to `out`, and expands a leading ~ to the home
+ * directory as a shell would. Rejects a path that begins with $ unless such a file exists, because
+ * variables are not expanded. */
 RT_NODISCARD rt_err cmd_value_path(
 	const char *value, char *out, size_t capacity, struct rt_errinfo *info);
-/* Whether a path, maybe behind sqlite:, names something. */
+/* Returns true if the path, which may have the prefix sqlite:, exists. */
 bool cmd_value_exists(const char *value);
-/* Refuses a value whose raw text, with its blanks, quotes or comment, names a file too. */
+/* Rejects a value if its raw text, including whitespace, quotes or a comment, also names an
+ * existing file, because it is then unclear which of the two is meant. */
 RT_NODISCARD rt_err cmd_value_check_ambiguous(
 	const char *raw, const char *value, struct rt_errinfo *info);
-/* The node creates these directories, so a word that means another place (cmd/path.h) is refused.
- * One that exists is accepted whatever its name, since it may hold the only copy of the events. */
+/* Validate the directory for --data or --view. The node creates that directory, so a value that
+ * looks like a remote location (cmd/path.h) is rejected. An existing directory is accepted whatever
+ * its name, since it may hold the only copy of the events. */
 RT_NODISCARD rt_err cmd_value_check_data(const char *path, struct rt_errinfo *info);
 RT_NODISCARD rt_err cmd_value_check_view(const char *url, struct rt_errinfo *info);
-/* Returns the offset behind the last password in a PostgreSQL URL, or 0 if it has none. */
+/* Returns the offset just past the last password in a PostgreSQL URL, or 0 if the URL has no
+ * password. */
 size_t cmd_value_password_end(const char *url);
-/* Of a node; NULL is none, and passes. */
+/* Validates a node's name: at most 64 letters, digits, dots, dashes and underscores, and not a
+ * number. NULL, for no name, is valid. */
 RT_NODISCARD rt_err cmd_value_check_name(const char *name, struct rt_errinfo *info);
-/* Where views are kept, for people and logs: what stands in front of an @ but the user's name, and
- * all parameters but the harmless ones, may be secret. */
+/* Writes the URL of a view database in a form that is safe to log. Masks everything before the @
+ * except the user name, and drops all parameters except host, port, dbname and user. */
 void cmd_value_redact_view_url(const char *url, char *out, size_t capacity);
 
 RT_NODISCARD rt_err cmd_list_add(struct cmd_list *list, const char *value, struct rt_errinfo *info);
-/* All items between commas; _words: in lower case. */
+/* Add each item of a comma-separated value to the list. cmd_list_add_words also converts the items
+ * to lower case. */
 RT_NODISCARD rt_err cmd_list_add_all(
 	struct cmd_list *list, const char *value, struct rt_errinfo *info);
 RT_NODISCARD rt_err cmd_list_add_words(

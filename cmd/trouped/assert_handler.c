@@ -1,3 +1,5 @@
+/* assert_handler.c - turns the RocksDB assertion that only means a storage failure into exit code
+ * 70, and aborts on all others. */
 #include "cmd/trouped/assert_handler.h"
 
 #include <stdio.h>

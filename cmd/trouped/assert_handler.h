@@ -1,19 +1,20 @@
 /*
- * assert_handler.h - a failed assertion of a library, of which some only mean that the storage failed.
+ * assert_handler.h - handles a failed assert() in any library that is linked into trouped.
  *
- * Debian's RocksDB is built with its assertions on. One of them is met when a thread comes to a
- * file of which another has just seen a write or sync fail: a moment before the failure is known
- * here, if that thread is quicker. The process then ends as it does on any failed storage; on all
- * other assertions it aborts.
+ * Debian builds RocksDB with assertions on. One of them fails when a thread uses a file on which
+ * another thread has just seen a write or sync fail, which can happen a moment before the daemon
+ * learns of that failure. The handler then exits as for any storage failure. On every other
+ * assertion it aborts.
  *
- * Threads: any. It is the program's answer to assert() for every library that is linked to it.
+ * Threads:  any.
  */
 #ifndef CMD_TROUPED_ASSERT_HANDLER_H
 #define CMD_TROUPED_ASSERT_HANDLER_H
 
+/* The exit code of the process after a storage failure. */
 #define TD_EXIT_STORAGE 70
 
-/* As the C library calls it. */
+/* Replaces the C library's __assert_fail, which a failed assert() calls. */
 _Noreturn void td_assertion_failed(const char *what, const char *file, unsigned line,
 	const char *function) __asm__("__assert_fail");
 

@@ -1,3 +1,5 @@
+/* config.c - the table of all options of trouped, and the code that parses flags and the config
+ * file, prints the settings and prints --help from that table. */
 #include "cmd/trouped/config.h"
 
 #include <limits.h>

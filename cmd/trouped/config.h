@@ -1,12 +1,12 @@
 /*
- * config.h - the settings of trouped: from flags, then a file, then defaults.
+ * config.h - the settings of trouped, read from command-line flags, a config file and defaults.
  *
- * The file holds `key = value` lines (connections.h) with the names of the flags; lists (rpc, join,
- * module and others) may stand more than once. A flag given at all replaces what the file says
- * under that name.
+ * The file has `key = value` lines (cmd/settings/config_file.h) whose keys are the names of the
+ * flags. List settings (rpc, join, module and others) may be repeated. A flag replaces everything
+ * that the file sets under the same name.
  *
- * Memory:  strings are copied; td_config_done frees them.
- * Threads: one.
+ * Memory:   strings are copied; td_config_done frees them.
+ * Threads:  one.
  */
 #ifndef CMD_TROUPED_CONFIG_H
 #define CMD_TROUPED_CONFIG_H
@@ -21,75 +21,95 @@
 #include "runtime/base/log.h"
 #include "runtime/tls/tls.h"
 
-/* Numbers that the node is given as they are. */
+/* Numeric settings that are passed on to the node (struct sh_node_options). */
 struct td_config_node {
-	uint64_t threads, shards; /* 0: the node's own */
+	uint64_t threads, shards; /* 0 lets the node choose its default */
 	uint64_t memory_bytes, passivate_s, snapshot_every, journal_bytes, reserve_bytes;
 	uint64_t replication, election_ms, heartbeat_ms, dead_after_s;
 };
 
-/* Encryption and tokens: as they were said, then what follows (security_config.h). */
+/* The TLS and token settings as given, followed by the flags that td_security_derive computes from
+ * them (security_config.h). */
 struct td_config_security {
-	char *tls, *certificate, *key, *authorities, *invite, *tokens; /* NULL: not given */
-	struct cmd_list names; /* hosts that its certificate is for, beside those it knows */
+	/* Each is NULL if its option was not given. */
+	char *tls, *certificate, *key, *authorities, *invite, *tokens;
+	struct cmd_list names; /* extra host names for the node's certificate (--tls-name) */
 	uint64_t lifetime_s;
-	char token[PR_TOKEN_CHARS + 1],
-		fingerprint[RT_TLS_FINGERPRINT]; /* of the invitation, or empty */
-	bool exposed; /* reading failed since other machines could call, and it is not safe */
-	bool encrypts, automatic; /* it speaks TLS; with certificates of the cluster's authority */
-	bool lenient;             /* it takes plain connections beside those */
-	bool required;            /* it asks for tokens */
+	/* The two parts of the invitation; empty if none was given. */
+	char token[PR_TOKEN_CHARS + 1], fingerprint[RT_TLS_FINGERPRINT];
+	/* td_config_read failed because other machines could connect without TLS or a token. */
+	bool exposed;
+	/* `encrypts` is set if TLS is on, `automatic` if the cluster's own CA issues the
+	 * certificates. */
+	bool encrypts, automatic;
+	bool lenient;  /* TLS ports also accept plaintext connections */
+	bool required; /* callers must send a token */
 };
 
 struct td_config {
 	char *data;
 	struct cmd_list rpc, modules;
 	struct td_config_node node;
-	uint64_t connections, http_connections; /* at most; 0: the door's own */
+	/* Connection limits for RPC and HTTP; 0 selects the default limit. */
+	uint64_t connections, http_connections;
 	bool create;
-	bool examples;          /* the applications that are built in run */
-	bool general_routes;    /* over HTTP: of every aggregate and view, for operators, pages */
-	struct cmd_list routes; /* groups of them; none: all */
-	struct cmd_list allowed_hosts, allowed_origins; /* rpc/origins.h */
+	bool examples;       /* run the built-in example applications */
+	bool general_routes; /* serve the generic HTTP API, the operators' routes and the web UI */
+	struct cmd_list routes; /* the groups of HTTP routes to serve; empty means all */
+	/* The accepted Host and Origin headers; see rpc/origins.h. */
+	struct cmd_list allowed_hosts, allowed_origins;
 	bool listen_anywhere;
 	struct td_config_security security;
 	enum rt_log_level log_level;
-	char *otlp; /* where spans go; NULL: none are made */
+	char *otlp; /* URL of the trace collector; NULL turns tracing off */
 	uint64_t otlp_sample;
 
-	char *cluster; /* where other nodes call: given, or the host of the first tcp rpc URL and
-			  its port + 1 (0 stays 0) */
-	char *http;    /* HOST:PORT or "none": given, or rpc's host and its port + 10 */
-	bool http_any_port;                             /* it was not given: another port will do */
-	char *advertise_rpc, *advertise_cluster, *name; /* NULL: not given */
-	struct cmd_list join;                           /* rpc URLs of members */
+	/* The URL on which the node listens for other nodes; it defaults to the host of the first
+	 * tcp rpc URL and that port + 1 (port 0 stays 0). */
+	char *cluster;
+	/* The HTTP listen address, HOST:PORT or "none"; it defaults to the rpc host and the
+	 * rpc port + 10. */
+	char *http;
+	/* Set if --http was not given, so that any free port may replace one that is in use. */
+	bool http_any_port;
+	char *advertise_rpc, *advertise_cluster, *name; /* NULL if not given */
+	struct cmd_list join; /* RPC URLs of members of the cluster to join */
 
-	struct cmd_list roles; /* as written; what follows from them stands below */
-	bool writes, views;    /* serves commands; runs projections and answers queries of views */
-	char *view;            /* where views are kept: given, or files below data */
-	struct cmd_list projections; /* by name; none: all that are registered */
-	bool no_projections;         /* "none" was said */
-	struct cmd_list feed;        /* URLs to read events or take effects from; none: this node */
+	/* --roles as given; td_role_derive sets `writes`, `views` and `effects.on` from it. */
+	struct cmd_list roles;
+	/* `writes` is set if the node serves commands, `views` if it runs projections and serves
+	 * queries to views. */
+	bool writes, views;
+	char *view; /* URL of the views' database; defaults to SQLite files below `data` */
+	/* Names of the projections to run; empty means all registered projections. */
+	struct cmd_list projections;
+	bool no_projections; /* --projection none was given */
+	/* URLs of the nodes to read events and lease effects from; empty means this node. */
+	struct cmd_list feed;
 
 	struct td_config_effects {
-		bool on;                     /* it has the role */
-		struct cmd_list allow;       /* each with commas, as it was given */
-		char *secrets, *authorities; /* files; NULL: not given */
+		bool on; /* the node has the effects role */
+		/* The values of --effects-allow, each a comma-separated list. */
+		struct cmd_list allow;
+		char *secrets, *authorities; /* file paths; NULL if not given */
 		uint64_t limit;
 	} effects;
 
-	/* From flags only. */
+	/* The following fields can be set only on the command line. */
 	char *file;
 	bool print_config, help, version;
 };
 
-/* RT_E_INVAL: info->text is for the user, with the line of the file or the flag in it. RT_E_IO: the
- * file cannot be read. Call td_config_done in any case. */
+/* Reads the command line and the config file into *out, fills in defaults and validates the result.
+ * Returns RT_E_INVAL for an invalid setting; info->text then has a message for the user that names
+ * the flag or the line of the file. Returns RT_E_IO if the file cannot be read. Call td_config_done
+ * whatever the result. */
 RT_NODISCARD rt_err td_config_read(
 	int argc, const char *const *argv, struct td_config *out, struct rt_errinfo *info);
 void td_config_done(struct td_config *config);
 
-/* All settings in the format of the file: reading them back gives the same, but for the invitation. */
+/* Prints all settings in the format of the config file. Reading the output back gives the same
+ * settings, except for the invitation, which is left out. */
 void td_config_print(const struct td_config *config, FILE *to);
 void td_config_help(FILE *to);
 

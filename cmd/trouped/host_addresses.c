@@ -1,3 +1,5 @@
+/* host_addresses.c - asks the operating system for this machine's host name, interface addresses
+ * and routes. */
 #include "cmd/trouped/host_addresses.h"
 
 #include <ifaddrs.h>

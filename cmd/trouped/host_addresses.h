@@ -1,7 +1,7 @@
 /*
- * host_addresses.h - the names and addresses of this machine.
+ * host_addresses.h - finds the host name and the IP addresses of this machine.
  *
- * Threads: any.
+ * Threads:  any.
  */
 #ifndef CMD_TROUPED_HOST_ADDRESSES_H
 #define CMD_TROUPED_HOST_ADDRESSES_H
@@ -10,10 +10,10 @@
 
 #define TD_HOST_ADDRESS_BYTES 64u
 
-/* Adds its name and its addresses, as many as fit. */
+/* Adds this machine's host name and the addresses of its interfaces to *out, as many as fit. */
 void td_host_names(struct rt_hostnames *out);
-/* The address from which it would call that host, as it stands in a URL; empty: it knows no way.
- * Looks the name up, and sends nothing to the host. */
+/* Writes the local IP address from which this machine would connect to `host`, formatted for a URL.
+ * Writes an empty string if there is no route. Resolves the name, but sends nothing to the host. */
 void td_host_source_address(struct rt_bytes host, char out[TD_HOST_ADDRESS_BYTES]);
 
 #endif

@@ -1,3 +1,5 @@
+/* listen_addresses.c - computes the default RPC, cluster and HTTP addresses, and rejects addresses
+ * that are malformed, insecure or unreachable for others. */
 #include "cmd/trouped/listen_addresses.h"
 
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /*
- * listen_addresses.h - where a node listens, and what it tells others to call.
+ * listen_addresses.h - derives and validates the addresses that a node listens on and advertises.
  *
- * Without --cluster other nodes call the host of the first tcp rpc URL at its port + 1, and without
- * --http it is served there at its port + 10; port 0 stays 0. A node that listens to all clients
- * (0.0.0.0) and says nothing about a cluster does not open other ports to everybody: then they are
- * loopback's.
+ * Without --cluster, the node listens for other nodes on the host of the first tcp rpc URL, at that
+ * port + 1. Without --http, it serves HTTP on the same host at that port + 10. Port 0 stays 0. If
+ * the rpc host is a wildcard (0.0.0.0) and no cluster address is configured, these two ports listen
+ * on loopback only.
  *
- * Threads: one.
+ * Threads:  one.
  */
 #ifndef CMD_TROUPED_LISTEN_ADDRESSES_H
 #define CMD_TROUPED_LISTEN_ADDRESSES_H
@@ -14,23 +14,27 @@
 #include "cmd/trouped/config.h"
 #include "runtime/tls/ca.h"
 
-/* Fills config->rpc, ->cluster and ->http unless they were given. RT_E_INVAL: no port follows from
- * the rpc URL. */
+/* Fills in the defaults for config->rpc, ->cluster and ->http where they were not given. Returns
+ * RT_E_INVAL if a URL is malformed or no port can be derived from the rpc URL. */
 RT_NODISCARD rt_err td_address_derive(struct td_config *config, struct rt_errinfo *info);
 
-/* What a program on this machine calls to reach what listens at the URL: addresses for everybody
- * become loopback's. */
+/* Writes the URL at which a program on this machine reaches a server that listens on `url`. A
+ * wildcard host is replaced by the loopback address. */
 void td_address_local(const char *url, char *out, size_t capacity);
 
-/* What clients are told to call. A lenient node says tcp, which all of them still speak. */
+/* Writes the URL that clients are told to connect to: --advertise-rpc, or else the listen URL
+ * `bound`. A node that accepts both TLS and plaintext advertises tcp, which all of its clients
+ * still support. */
 void td_address_advertised(
 	const struct td_config *config, const char *bound, char *out, size_t capacity);
-/* The hosts by which it may be called, as they are now; beyond RT_HOSTNAMES_MAX some addresses of the
- * machine are left out. Any thread. */
+/* Adds the host names and IP addresses under which clients may currently reach this node to *out.
+ * If there are more than fit, some of the machine's addresses are left out. Any thread may call
+ * it. */
 void td_address_names(const struct td_config *config, struct rt_hostnames *out);
 
-/* RT_E_INVAL: not a URL; one that other machines reach though it is not safe, and nobody said so; one for all addresses
- * where others must be told a single one. */
+/* Validates all listen, join and advertised addresses. Returns RT_E_INVAL if one is not a URL, if
+ * other machines could reach one without TLS and tokens and --insecure-listen-anywhere is not set,
+ * or if a wildcard address would have to be advertised. */
 RT_NODISCARD rt_err td_address_check(struct td_config *config, struct rt_errinfo *info);
 
 #endif

@@ -1,3 +1,5 @@
+/* local_socket.c - opens DATA/local.sock, a second RPC server that only the node's own user can
+ * reach. */
 #include "cmd/trouped/local_socket.h"
 
 #include <errno.h>
@@ -13,7 +15,7 @@
 struct td_local_socket {
 	struct td_rpc_server *listener;
 	int dir_fd;
-	char url[64]; /* by the descriptor: the address of a socket has room for short paths only */
+	char url[64]; /* goes through dir_fd, because a socket address can hold only a short path */
 };
 
 rt_err td_local_socket_open(const struct td_config *config,

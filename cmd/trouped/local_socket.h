@@ -1,10 +1,11 @@
 /*
- * local_socket.h - the node's own socket, in its folder: the door of whoever may read its data anyway.
+ * local_socket.h - the Unix socket in the node's data directory, on which no token is needed.
  *
- * The first token is made there, and a lost one replaced; projections of the node read there. It is a
- * listener of its own, so that it has room whatever crowds the others.
+ * Only a user who can read the node's data anyway can connect. Operators create the first token
+ * there, or replace a lost one, and the node's own projections read events there. The socket has
+ * its own RPC server, so that it stays usable when the other listeners are full.
  *
- * Threads: one. NULL is a no-op for stop and close.
+ * Threads:  one.
  */
 #ifndef CMD_TROUPED_LOCAL_SOCKET_H
 #define CMD_TROUPED_LOCAL_SOCKET_H
@@ -14,14 +15,17 @@
 
 struct td_local_socket;
 
-/* like, beside: the listener for all others. *out stays NULL on a node without TLS that asks for no
- * tokens. RT_E_IO. */
+/* Opens the local socket. `beside` is the node's main RPC server, and `like` holds that server's
+ * options. Leaves *out NULL on a node that has no TLS and requires no tokens. Returns RT_E_IO if
+ * the socket cannot be created. */
 RT_NODISCARD rt_err td_local_socket_open(const struct td_config *config,
 	const struct td_rpc_server_options *like, const struct td_rpc_server *beside,
 	struct td_local_socket **out, struct rt_errinfo *info);
-/* Good in this process only. */
+/* Returns the socket's URL. The URL is valid only within this process, because it names a file
+ * descriptor. */
 const char *td_local_socket_url(const struct td_local_socket *local);
-/* As those of a listener; close before the one beside it. */
+/* Stop and close the socket's RPC server; both accept NULL. Close the local socket before the main
+ * RPC server. */
 void td_local_socket_stop(struct td_local_socket *local);
 void td_local_socket_close(struct td_local_socket *local);
 

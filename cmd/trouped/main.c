@@ -1,4 +1,5 @@
-/* trouped: one node. Its parts are wired, started and stopped here. */
+/* main.c - the entry point of trouped. Reads the settings, then creates, wires, starts and stops
+ * the parts of one node. */
 #include <inttypes.h>
 #include <malloc.h>
 #include <signal.h>
@@ -53,20 +54,20 @@ struct server {
 	struct td_memory_budget budget;
 	struct td_node_hooks hooks;
 	struct ac_registry *registry;
-	struct sh_node *node;       /* NULL: without the write role */
-	struct td_views *views;     /* NULL: without the view role */
-	struct td_effects *effects; /* NULL: without that role */
-	struct td_certs *certs;     /* NULL: nothing is encrypted */
-	struct td_traces *traces;   /* NULL: no spans are made */
+	struct sh_node *node;       /* NULL without the write role */
+	struct td_views *views;     /* NULL without the view role */
+	struct td_effects *effects; /* NULL without the effects role */
+	struct td_certs *certs;     /* NULL if TLS is off */
+	struct td_traces *traces;   /* NULL if tracing is off */
 	struct td_consumers *consumers;
 	struct td_auth *auth;
 	struct td_alerts *alerts;
-	struct rt_hostnames own_names; /* the hosts in its addresses */
+	struct rt_hostnames own_names; /* the host names in the node's addresses */
 	struct td_rpc_server *rpc_server;
-	struct td_local_socket *local;       /* NULL: an open node */
-	struct td_http_server *gateway;      /* NULL: no HTTP */
-	struct td_loads *loads;              /* likewise */
-	char join[URLS_MAX], feed[URLS_MAX]; /* with commas */
+	struct td_local_socket *local;       /* NULL if the node has neither TLS nor tokens */
+	struct td_http_server *gateway;      /* NULL if HTTP is off */
+	struct td_loads *loads;              /* NULL if HTTP or the examples are off */
+	char join[URLS_MAX], feed[URLS_MAX]; /* comma-separated URLs */
 	char instance[160];
 	const char *projections[CMD_LIST_MAX + 1], *routes[CMD_LIST_MAX + 1];
 };
@@ -355,7 +356,7 @@ static rt_err no_projection(const struct server *server, const char *name, struc
 		near != NULL ? "?" : "");
 }
 
-/* Before the store is opened: what is wrong is found at once. */
+/* Checks --projection before the store is opened, so that a mistake is reported at once. */
 static rt_err name_projections(struct server *server, struct rt_errinfo *info)
 {
 	const struct cmd_list *names = &server->config.projections;
@@ -416,7 +417,7 @@ static rt_err start_effects(struct server *server, struct rt_errinfo *info)
 	return server->effects != NULL ? td_effects_start(server->effects, shards, info) : RT_OK;
 }
 
-/* Without one nobody can call a node that has not the write role. */
+/* A node without the write role waits for its certificate, since no client can connect before. */
 static rt_err wait_for_certificate(struct server *server, struct rt_errinfo *info)
 {
 	rt_err err = RT_E_AGAIN;
@@ -482,7 +483,7 @@ static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 	return td_alerts_start(server->alerts, url, info);
 }
 
-/* Before that the node cannot be used, so it says "ready" later. */
+/* Waits until every shard has a leader, so that "ready" is printed only when the node is usable. */
 static void wait_until_led(struct server *server)
 {
 	uint32_t left_ms = server->config.join.count > 0 ? READY_WITHIN_MS : 0;
@@ -499,7 +500,8 @@ static void wait_until_led(struct server *server)
 	}
 }
 
-/* So that the screen has the fingerprint, and the next node may be restarted. */
+/* Waits so that the banner shows the CA's fingerprint, and the next node can safely be
+ * restarted. */
 static void wait_until_certs_ready(struct server *server)
 {
 	struct rt_errinfo info;
@@ -525,7 +527,8 @@ static void wait_until_caught_up(struct server *server)
 	}
 }
 
-/* Calls under way are answered by the node, and their answers sent before the listener goes. */
+/* Stops all parts. The node completes the calls in flight, and their responses are sent before the
+ * servers close. */
 static void daemon_stop(struct server *server)
 {
 	td_loads_stop(server->loads);
@@ -612,7 +615,8 @@ static void daemon_print_error(const char *text)
 static int daemon_run(struct server *server)
 {
 	rt_log_set_level(server->config.log_level);
-	/* Else they are for other clusters. Without TLS there are no invitations: it joins with a token. */
+	/* Unless the node calls others with a token, these variables are meant for another cluster.
+	 * Without TLS there are no invitations, so the node then joins with a token. */
 	bool calls_others = server->config.feed.count > 0 ||
 			    (server->config.security.required && !server->config.security.encrypts);
 	if (!calls_others) {

@@ -1,3 +1,5 @@
+/* memory_budget.c - computes how much memory each part of the node may use under the current
+ * settings. */
 #include "cmd/trouped/memory_budget.h"
 
 #include <inttypes.h>

@@ -1,7 +1,9 @@
 /*
- * memory_budget.h - what the budgets of this node add up to (runtime/base/budget.h), and what it takes now.
+ * memory_budget.h - adds up the node's memory budgets (runtime/base/budget.h), and reports the sum
+ * together with the memory in use.
  *
- * Threads: any; the counts are set once more when store and doors are open.
+ * Threads:  any. `shards` and `connections` are atomic because they are set later, when the store
+ *           and the RPC server are open.
  */
 #ifndef CMD_TROUPED_MEMORY_BUDGET_H
 #define CMD_TROUPED_MEMORY_BUDGET_H
@@ -14,15 +16,16 @@
 struct td_memory_budget {
 	const struct td_config *config;
 	_Atomic uint32_t shards;
-	_Atomic uint32_t connections; /* that the listener takes at most */
+	_Atomic uint32_t connections; /* the RPC server's connection limit */
 };
 
-/* How many clients of HTTP are taken at a time; 0: it is not served. */
+/* Returns the maximum number of concurrent HTTP connections, or 0 if HTTP is off. */
 uint32_t td_memory_budget_http_connections(const struct td_config *config);
+/* Returns the sum of all memory budgets in bytes. */
 uint64_t td_memory_budget_sum(const struct td_memory_budget *budget);
-/* Warns if the sum is over the limit. */
+/* Logs a warning if the budgets add up to more than the process's memory limit. */
 void td_memory_budget_check(const struct td_memory_budget *budget);
-/* Appends "memory":{...} and a comma. */
+/* Appends the status field "memory":{...}, followed by a comma. */
 void td_memory_budget_status(const struct td_memory_budget *budget, struct pr_buffer *fields);
 
 #endif

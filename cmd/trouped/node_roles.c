@@ -1,3 +1,5 @@
+/* node_roles.c - turns --roles and the related options into the node's roles, and rejects
+ * combinations that make no sense. */
 #include "cmd/trouped/node_roles.h"
 
 #include <stdio.h>

@@ -1,21 +1,24 @@
 /*
- * node_roles.h - what a node is there for: commands ("write"), projections and their views ("view"), the
- * requests of effects ("effects"), or several of these.
+ * node_roles.h - derives and validates the roles of a node (--roles).
  *
- * A node without the write role keeps no events: it reads them, and takes effects, from the nodes of
- * --feed, and its views are all that is in its data directory.
+ * The role "write" serves commands, "view" runs projections and serves their views, and "effects"
+ * sends the HTTP requests of effects. A node may have several. A node without the write role stores
+ * no events: it reads events and leases effects from the nodes of --feed, and its data directory
+ * holds only its views.
  *
- * Threads: one.
+ * Threads:  one.
  */
 #ifndef CMD_TROUPED_NODE_ROLES_H
 #define CMD_TROUPED_NODE_ROLES_H
 
 #include "cmd/trouped/config.h"
 
-/* Fills writes, views, effects.on, no_projections, and view unless it was given. RT_E_INVAL: no such role. */
+/* Sets config->writes, ->views, ->effects.on and ->no_projections from the settings, and the
+ * default for config->view. Returns RT_E_INVAL for an unknown role. */
 RT_NODISCARD rt_err td_role_derive(struct td_config *config, struct rt_errinfo *info);
 
-/* RT_E_INVAL: settings that contradict the roles, a view or feed that is no URL. */
+/* Returns RT_E_INVAL if a setting contradicts the node's roles, or if --view or --feed is not a
+ * valid URL. */
 RT_NODISCARD rt_err td_role_check(const struct td_config *config, struct rt_errinfo *info);
 
 #endif

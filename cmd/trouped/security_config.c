@@ -1,3 +1,5 @@
+/* security_config.c - validates the TLS, invitation and token options, and masks secrets in the
+ * process's arguments. */
 #include "cmd/trouped/security_config.h"
 
 #include <ctype.h>

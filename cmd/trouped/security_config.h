@@ -1,20 +1,22 @@
 /*
- * security_config.h - what follows from the settings about encryption and tokens, and how the process keeps
- * its secrets.
+ * security_config.h - derives the TLS and token mode from the settings, and keeps secrets out of
+ * the process list and core dumps.
  *
- * Threads: one, before there are others.
+ * Threads:  one, before other threads start.
  */
 #ifndef CMD_TROUPED_SECURITY_CONFIG_H
 #define CMD_TROUPED_SECURITY_CONFIG_H
 
 #include "cmd/trouped/config.h"
 
-/* RT_E_INVAL: they contradict each other. */
+/* Parses the invitation and sets the derived flags of config->security. Returns RT_E_INVAL if a
+ * security setting is invalid or contradicts another. */
 RT_NODISCARD rt_err td_security_derive(struct td_config *config, struct rt_errinfo *info);
-/* Writes stars over the tokens in a text. */
+/* Overwrites every access token in `text` with asterisks. */
 void td_security_mask_tokens(char *text);
-/* Takes invitations and passwords out of what others see of the process. If it has secrets, it leaves
- * no core file from now on, and only root can look into it. */
+/* Masks invitations and passwords in the command line and the environment, where other users could
+ * read them. If the process holds secrets, also disables core dumps and lets only root inspect the
+ * process. */
 void td_security_hide_secrets(const struct td_config *config, int argc, char **argv);
 
 #endif

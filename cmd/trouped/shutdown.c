@@ -1,3 +1,5 @@
+/* shutdown.c - signal handlers, the recorded cause of a shutdown, and the timer that bounds its
+ * duration. */
 #include "cmd/trouped/shutdown.h"
 
 #include <semaphore.h>

@@ -1,8 +1,11 @@
 /*
- * shutdown.h - what ends the process: a signal, storage that fails, a cluster that refuses the node
- * or has let it go. And with which exit code.
+ * shutdown.h - decides when the process exits, and with which exit code.
  *
- * Threads: those that take `arg`, which they do not look at, from any; the rest from the main one.
+ * A shutdown is caused by a signal, by a storage failure, by the cluster refusing this node, or by
+ * the node having left its cluster.
+ *
+ * Threads:  the functions that take `arg`, which they ignore, may be called from any thread. Call
+ *           the others from the main thread.
  */
 #ifndef CMD_TROUPED_SHUTDOWN_H
 #define CMD_TROUPED_SHUTDOWN_H
@@ -10,23 +13,27 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Catches the signals. Until `started` one of them ends the process after 4 s at the latest. */
+/* Installs the handlers for SIGTERM and SIGINT. Until td_shutdown_end_startup is called, such a
+ * signal ends the process within 4 s even if startup is still running. */
 void td_shutdown_catch_signals(void);
 void td_shutdown_end_startup(void);
 
+/* These three callbacks for the node each request a shutdown, and record its cause. */
 void td_shutdown_on_storage_failure(void *arg, const char *why);
 void td_shutdown_on_refused(void *arg, const char *why);
 void td_shutdown_on_left(void *arg);
 bool td_shutdown_requested(void *arg);
 bool td_shutdown_has_left(void);
 
-/* False: the end came first. */
+/* Sleeps for up to `ms` milliseconds. Returns false, early, if a shutdown has been requested. */
 bool td_shutdown_sleep(uint32_t ms);
-/* Waits for it, and logs why it came. Returns the exit code. */
+/* Blocks until a shutdown is requested, logs the cause, and returns the exit code. */
 int td_shutdown_await(void);
-/* The node stops now. If that takes too long, the process ends with this code all the same. */
+/* Starts the shutdown deadline: if stopping the node takes longer than 4.7 s, the process exits
+ * with `code` anyway. */
 void td_shutdown_begin(int code);
-/* After it has stopped: the code, or that of a failure meanwhile. */
+/* Returns the final exit code after the node has stopped: `code`, or TD_EXIT_STORAGE if storage
+ * failed during an otherwise clean shutdown. */
 int td_shutdown_exit_code(int code);
 
 #endif

@@ -1,3 +1,5 @@
+/* startup_banner.c - formats the startup summary, with commands to try next, and the advice for a
+ * node that would be insecure. */
 #include "cmd/trouped/startup_banner.h"
 
 #include <inttypes.h>

@@ -1,3 +1,5 @@
+/* alert_list.c - collects alerts without duplicates, converts them to and from JSON, and quotes
+ * shell arguments for their commands. */
 #include "cmd/trouped/alerts/alert_list.h"
 
 #include <stdarg.h>

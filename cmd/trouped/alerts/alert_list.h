@@ -1,7 +1,8 @@
 /*
- * alert_list.h - a list of troubles, and what their sentences are made of.
+ * alert_list.h - a list of active alerts, and the parts from which their sentences are built.
  *
- * A sentence says what is wrong and what it costs, and ends with a colon and the command that helps.
+ * An alert's sentence says what is wrong and what the consequence is. It ends with a colon and a
+ * command that helps.
  */
 #ifndef CMD_TROUPED_ALERTS_ALERT_LIST_H
 #define CMD_TROUPED_ALERTS_ALERT_LIST_H
@@ -19,39 +20,41 @@ struct td_alert {
 	char *text;
 };
 
-/* All zero is empty. */
+/* A list of alerts. A zeroed struct is an empty list. */
 struct td_alert_list {
 	struct td_alert *items;
 	uint32_t count, cap;
 };
 
-/* A sentence that is there already is not added again. */
+/* Adds an alert with a printf-formatted sentence, unless the list already has that sentence. */
 void td_alert_list_add(struct td_alert_list *list, enum td_alert_kind kind, const char *format, ...)
 	RT_PRINTF(3, 4);
 void td_alert_list_add_all(struct td_alert_list *list, const struct td_alert_list *more);
-/* Appends [{"kind":,"text":},...], the gravest first, and at most `most` of a kind; bare: only the
- * sentences. */
+/* Appends the alerts as JSON, [{"kind":,"text":},...], most severe first and at most `most` of each
+ * kind. With `bare`, appends an array of only the sentences. */
 void td_alert_list_print(
 	const struct td_alert_list *list, bool bare, uint32_t most, struct pr_buffer *out);
-/* Of such a list. Kinds of a later release are left out. */
+/* Adds the alerts of a JSON array that td_alert_list_print wrote. Skips kinds that only a newer
+ * release knows. */
 void td_alert_list_read(struct td_alert_list *list, const json_t *items);
 void td_alert_list_clear(struct td_alert_list *list);
 
 #define TD_NODE_ARG_BYTES 72u
 
-/* How the sentences about a node speak of it. */
+/* The text fragments with which alerts refer to one node. */
 struct td_alert_subject {
-	char on[160];              /* in front of them: "On n2: "; "" for a node alone */
-	char name[128];            /* "n2" */
-	struct td_shell_word data; /* its folder */
-	char url[600];     /* behind a command that only this node can carry out: " --url U" */
-	char cut_off[400]; /* names of the nodes that it cannot reach, with commas */
-	char word[TD_NODE_ARG_BYTES]; /* that commands name it by */
+	char on[160];   /* the prefix of each sentence, such as "On n2: "; "" in a cluster of one */
+	char name[128]; /* the node's name, such as "n2" */
+	struct td_shell_word data; /* the node's data directory */
+	char url[600];     /* " --url U", appended to a command that must be sent to this node */
+	char cut_off[400]; /* comma-separated names of the nodes that this node cannot reach */
+	char word[TD_NODE_ARG_BYTES]; /* the name or number that identifies the node in a command */
 	uint64_t node;
-	uint32_t nodes; /* of its cluster that have not left, with itself */
+	uint32_t nodes; /* the number of current members of the cluster, including this node */
 };
 
-/* A member of a JSON object; 0: it is missing, or no such number. */
+/* Returns the integer member `name` of a JSON object, or 0 if it is missing, negative or not an
+ * integer. */
 static inline unsigned long long td_count_of(const json_t *object, const char *name)
 {
 	json_int_t value = json_integer_value(json_object_get(object, name));

@@ -1,3 +1,5 @@
+/* alerts.c - the thread that evaluates all alert rules once a second, exchanges alerts with the
+ * other nodes and logs changes; also adds the active alerts to a status. */
 #include "cmd/trouped/alerts/alerts.h"
 
 #include <stdatomic.h>
@@ -20,7 +22,7 @@
 #include "sharding/node/node.h"
 
 #define CHECK_NS  (1000 * RT_NS_PER_MS)
-#define ANSWER_NS (500 * RT_NS_PER_MS) /* of the workers */
+#define ANSWER_NS (500 * RT_NS_PER_MS) /* timeout for the shard threads' status */
 #define ATTENTION "{\"attention\":"
 
 enum alerts_question {
@@ -36,21 +38,22 @@ struct td_alerts {
 	_Atomic uint64_t silent_ms;
 	struct td_last_backup last_backup;
 
-	/* The thread's. */
+	/* Only the alerts thread uses these fields. */
 	struct td_sustained_rules sustained;
 	struct td_worker_types types;
 	struct td_peer_rules peer_rules;
-	struct td_alert_list own; /* what its last bulletin said */
+	struct td_alert_list own; /* the alerts in this node's last gossip message */
 	uint32_t logged;          /* a bit for each kind */
-	struct ac_call call;      /* the node's while it is asked */
+	struct ac_call call;      /* the status call; the node owns it while it is in flight */
 
-	uv_mutex_t lock; /* of what follows, which the thread may read without it */
+	/* Guards the fields below; the alerts thread may read the first four without it. */
+	uv_mutex_t lock;
 	uv_cond_t changed;
 	struct td_alert_subject subject;
-	struct td_alert_list instant,
-		lasting; /* at the last look; the second with those of other nodes */
+	/* Results of the last check; `lasting` includes the alerts of other nodes. */
+	struct td_alert_list instant, lasting;
 	struct pr_buffer peers;
-	/* Not these. */
+	/* These two always need the lock. */
 	enum alerts_question question;
 	bool stopping;
 };
@@ -207,7 +210,8 @@ static json_t *alerts_status_alone(const struct td_alerts_options *options)
 	return status;
 }
 
-/* A worker that is stuck must not silence the node: then it is the status without the workers. */
+/* Gets the node's status. A stuck shard thread must not silence the alerts, so after a timeout the
+ * status without "workers" is used. */
 static json_t *alerts_status(struct td_alerts *alerts)
 {
 	struct sh_node *node = alerts->options.node;
@@ -265,7 +269,8 @@ static void alerts_send_gossip(struct td_alerts *alerts, bool leaving)
 	}
 }
 
-/* For the morning after. What one status shows is in the log already. */
+/* Logs when a kind of alert starts and ends. The causes of instant alerts are in the log
+ * already. */
 static void alerts_log(struct td_alerts *alerts, const struct td_alert_list *lasting)
 {
 	uint32_t kinds = 0;
@@ -284,7 +289,7 @@ static void alerts_log(struct td_alerts *alerts, const struct td_alert_list *las
 	alerts->logged = kinds;
 }
 
-/* Moves the findings in. */
+/* Publishes the results of a check, and takes ownership of both lists. */
 static void alerts_publish(
 	struct td_alerts *alerts, struct td_alert_list instant, struct td_alert_list lasting)
 {
@@ -298,8 +303,8 @@ static void alerts_publish(
 	uv_mutex_unlock(&alerts->lock);
 }
 
-/* Every node judges consumers by the same list when it is asked, so their sentences are only logged
- * here, and are in no bulletin. */
+/* Every node evaluates consumers from the same list when its status is requested, so their alerts
+ * are only logged here, and are not gossiped. */
 static void alerts_log_all(struct td_alerts *alerts, const struct td_alert_list *lasting)
 {
 	struct td_alert_list all = {0};
@@ -331,7 +336,7 @@ static void alerts_check(struct td_alerts *alerts)
 	td_instant_rules_check(status, &alerts->subject, &instant);
 	for (uint32_t i = 0;
 		json_object_get(status, "workers") == NULL && i < alerts->instant.count; i++) {
-		/* Only the workers know whether these are over. */
+		/* Only the shard threads know whether these alerts have ended. */
 		const struct td_alert *old = &alerts->instant.items[i];
 		if (old->kind == TD_PROCESS_STOPPED || old->kind == TD_QUARANTINED) {
 			td_alert_list_add(&instant, old->kind, "%s", old->text);
@@ -379,7 +384,8 @@ rt_err td_alerts_start(struct td_alerts *alerts, const char *url, struct rt_erri
 {
 	struct td_alert_subject *subject = &alerts->subject;
 	struct td_shell_word word;
-	char *data = realpath(alerts->options.data, NULL); /* Operators are in another folder. */
+	/* Operators run the commands from another directory. */
+	char *data = realpath(alerts->options.data, NULL);
 	td_shell_quote(url, &word);
 	uv_mutex_lock(&alerts->lock);
 	snprintf(subject->url, sizeof(subject->url), " --url %.590s", word.text);

@@ -1,19 +1,23 @@
 /*
- * alerts.h - what somebody has to see to, each in one sentence with the command that helps.
+ * alerts.h - alerts: problems that an operator must fix, each as one sentence that ends with a
+ * command that helps.
  *
- * Some troubles show in one STATUS (instant_rules.h). For those that show only with time (sustained_rules.h), those
- * of users' programs (worker_rules.h) and those of the other nodes (peer_rules.h), a thread looks at the node every second.
+ * Some alerts follow from a single status (instant_rules.h). For the others, a thread checks the
+ * node once a second: conditions that must persist (sustained_rules.h), problems of users' workers
+ * (worker_rules.h) and problems of other nodes (peer_rules.h).
  *
- * Threads:  new, start, stop and free from one; tell from any.
- * Order:    start after the node has started; stop before it hands over; free after it is closed.
- * Blocking: only stop, for a moment.
+ * Threads:  call new, start, stop and free from one thread, and the rest from any.
+ * Order:    start after the node has started; stop before the node hands over its shards; free
+ *           after the node is closed.
+ * Blocking: only td_alerts_stop blocks, briefly.
  */
 #ifndef CMD_TROUPED_ALERTS_ALERTS_H
 #define CMD_TROUPED_ALERTS_ALERTS_H
 
 #include "proto/json.h"
 
-/* The gravest first, which is the order of the sentences. docs/operate.md has an alert for each. */
+/* The kinds of alert, most severe first; alerts are reported in this order. docs/operate.md
+ * describes each kind. */
 enum td_alert_kind {
 	TD_MAJORITY_LOST,
 	TD_DISK_FULL,
@@ -35,47 +39,54 @@ enum td_alert_kind {
 	TD_CATALOG_FILLING,
 	TD_ALERT_KINDS
 };
-extern const char *const td_alert_kinds[TD_ALERT_KINDS]; /* "majority_lost", ... */
+/* Each kind's name in the status and the metrics, such as "majority_lost". */
+extern const char *const td_alert_kinds[TD_ALERT_KINDS];
 
 struct td_consumers;
 struct td_alerts;
 struct sh_node;
 
 struct td_alerts_options {
-	struct sh_node *node;           /* NULL: without the write role */
-	const char *data;               /* its folder; borrowed until start */
-	struct td_consumers *consumers; /* refreshed at each look; NULL: none */
-	/* Appends the "projections" of STATUS; NULL: without the view role. */
+	struct sh_node *node; /* NULL without the write role */
+	const char *data;     /* the node's data directory; borrowed until td_alerts_start */
+	/* The list of consumers, which each check refreshes; may be NULL. */
+	struct td_consumers *consumers;
+	/* Appends the value of the status field "projections". NULL without the view role. */
 	void (*projections)(void *arg, struct pr_buffer *out);
-	/* Without a node: appends the "memory" of STATUS and a comma. */
+	/* Appends the status field "memory" and a comma. Used only if `node` is NULL. */
 	void (*memory)(void *arg, struct pr_buffer *fields);
-	/* Calls that were turned away as BUSY for want of room, since the start. */
+	/* Returns how many calls the node has rejected as BUSY for lack of capacity since it
+	 * started. */
 	uint64_t (*busy)(void *arg);
 	void *arg;
 };
 
 struct td_alerts *td_alerts_new(const struct td_alerts_options *options);
-/* url: what clients call this node at; copied. RT_E_NOMEM: no thread. */
+/* Starts the thread that checks the node. `url` is the node's advertised RPC URL, which the alerts'
+ * commands name; it is copied. Returns RT_E_NOMEM if the thread cannot be started. */
 RT_NODISCARD rt_err td_alerts_start(
 	struct td_alerts *alerts, const char *url, struct rt_errinfo *info);
-/* on_purpose: the other nodes are told, and give this one a minute to come back. NULL is a no-op for
- * both. */
+/* Stops the checks. With on_purpose, the other nodes are told of the planned stop, and wait a
+ * minute before they report this node as down. Stop and free both accept NULL. */
 void td_alerts_stop(struct td_alerts *alerts, bool on_purpose);
 void td_alerts_free(struct td_alerts *alerts);
 
-/* Appends the STATUS of a node to `out`, and in front of its fields "attention":[sentence,...] and
- * "troubles":[{"kind":,"text":},...]; neither if all is well. Behind them, in a cluster,
- * "peers":[{"node":,"name":,"linked":,"clockOffsetMs":},...], and "consumers":[...] (consumers.h). `status` may lack "workers" and
- * "projections". troubles NULL: only what this one status shows. */
+/* Appends the node's JSON `status` to `out`, with these fields inserted at its start:
+ * "attention":[sentence,...] and "troubles":[{"kind":,"text":},...] if there are alerts;
+ * "peers":[{"node":,"name":,"linked":,"clockOffsetMs":},...] in a cluster; and "consumers":[...]
+ * (consumers.h). `status` may lack "workers" and "projections". If `alerts` is NULL, only the
+ * alerts that follow from this one status are added. */
 void td_alerts_add_to_status(
 	struct td_alerts *alerts, struct rt_bytes status, struct pr_buffer *out);
 
-/* How long a worker thread had been silent at the last look. troubles NULL: 0. */
+/* Returns how many milliseconds the most overdue shard thread had been unresponsive at the last
+ * check, or 0 if `alerts` is NULL. */
 uint64_t td_alerts_silent_ms(const struct td_alerts *alerts);
 
-#define TD_SHELL_WORD_BYTES 4400u /* a path; an entity of which every byte has to be escaped */
+/* Enough for a path, or for an entity's name in which every byte must be escaped. */
+#define TD_SHELL_WORD_BYTES 4400u
 
-/* A text as a shell reads it back, without control characters. */
+/* A string that is quoted for use as one shell argument, with control characters escaped. */
 struct td_shell_word {
 	char text[TD_SHELL_WORD_BYTES];
 };

@@ -1,3 +1,5 @@
+/* instant_rules.c - raises alerts for a full disk, stopped views, quarantined entities, expiring
+ * tokens, mixed versions and a filling catalog. */
 #include "cmd/trouped/alerts/instant_rules.h"
 
 #include <stdio.h>

@@ -1,3 +1,5 @@
+/* last_backup.c - queries the meta group in the background for the time of the cluster's last
+ * completed backup. */
 #include "cmd/trouped/alerts/last_backup.h"
 
 #include <inttypes.h>

@@ -14,19 +14,21 @@
 
 #include "sharding/node/node.h"
 
-/* All zero: nothing is known yet. */
+/* The cached time of the last backup. A zeroed struct means that nothing is known yet. */
 struct td_last_backup {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be the first member */
 	_Atomic bool in_flight, failed, known;
-	_Atomic uint64_t time_ms; /* 0: the cluster has had no backup */
-	uint64_t meta_offset;     /* when the last query was sent */
+	_Atomic uint64_t time_ms; /* 0 if the cluster has never been backed up */
+	uint64_t meta_offset;     /* the meta group's commit offset when the last query was sent */
 	uint64_t due_ms;
 };
 
-/* Call it every second. meta_offset: how far the meta group's log is committed at this node. */
+/* Queries the time again if the meta group's log has grown, the last query failed, or 30 s have
+ * passed. Call it every second. meta_offset is the meta group's commit offset at this node. */
 void td_last_backup_refresh(
 	struct td_last_backup *last, struct sh_node *node, uint64_t meta_offset);
-/* Appends "backup":{"lastMs":...} and a comma; nothing while the time is not known. */
+/* Appends the status field "backup":{"lastMs":...}, followed by a comma. Appends nothing while the
+ * time is unknown. */
 void td_last_backup_print(const struct td_last_backup *last, struct pr_buffer *fields);
 
 #endif

@@ -1,3 +1,5 @@
+/* peer_rules.c - tracks the other nodes' health gossip, and raises alerts for nodes that are down,
+ * lag behind or have a wrong clock. */
 #include "cmd/trouped/alerts/peer_rules.h"
 
 #include <ctype.h>
@@ -102,7 +104,7 @@ void td_peer_rules_update(struct td_peer_rules *peers, const struct sh_health *b
 	peer_rules_describe(peers, subject);
 }
 
-/* NULL: nothing that is still to be believed. */
+/* Returns a field of the peer's last gossip, or NULL if that gossip is stale. */
 static const json_t *peer_health_says(const struct td_peer_health *peer, const char *what)
 {
 	bool fresh = peer->linked && peer->unheard < STALE_CHECKS;
@@ -175,7 +177,7 @@ static unsigned long long peer_rules_lag(const json_t *threads, uint64_t node)
 	return lag;
 }
 
-/* One that is far behind but catches up is no trouble. */
+/* A peer that is far behind but catching up raises no alert. */
 void td_peer_rules_check_lag(
 	struct td_peer_rules *peers, const json_t *threads, struct td_alert_list *out)
 {
@@ -199,9 +201,9 @@ void td_peer_rules_check_lag(
 
 /* ---- clocks ---- */
 
-/* Each of two nodes knows by how much the other's clock is ahead at least. Of what is between the two
- * bounds this is the nearest to 0, so a bulletin that was long under way is no wrong clock. False:
- * not known. */
+/* Estimates the peer's clock offset. Each of the two nodes knows a lower bound for how far the
+ * other's clock is ahead. The estimate is the value between these bounds that is nearest to 0, so a
+ * delayed message does not look like a wrong clock. Returns false if the offset is unknown. */
 static bool peer_health_offset(const struct td_peer_health *one, uint64_t self, int64_t *out_ms)
 {
 	char key[24];
@@ -231,7 +233,7 @@ static void peer_rules_check_clock(
 	}
 }
 
-/* The clock in the middle counts as right. */
+/* The median clock counts as correct. */
 static void peer_rules_check_clocks(struct td_peer_rules *peers,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {

@@ -1,10 +1,11 @@
 /*
- * peer_rules.h - the other nodes of the cluster: what they say of their own troubles, which of them
- * are down, and whose clock is off.
+ * peer_rules.h - alerts about the other nodes: those that they report themselves, and nodes that
+ * are down, lag behind or have a wrong clock.
  *
- * A bulletin is {"troubles":[...],"down":[node,...],"ahead":{"node":ms,...},"leaving":bool}.
+ * Nodes exchange this health gossip:
+ * {"troubles":[...],"down":[node,...],"ahead":{"node":ms,...},"leaving":bool}.
  *
- * Threads: one. Time is counted in looks, as in sustained_rules.h.
+ * Threads:  one. Time is counted in checks, as in sustained_rules.h.
  */
 #ifndef CMD_TROUPED_ALERTS_PEER_RULES_H
 #define CMD_TROUPED_ALERTS_PEER_RULES_H
@@ -19,34 +20,40 @@ struct td_peer_health {
 	char name[SH_CLUSTER_NAME_MAX + 1];
 	char word[TD_NODE_ARG_BYTES];
 	bool linked, dead, down;
-	uint32_t unlinked, unheard, off, falling; /* looks in a row */
+	/* Consecutive checks in which the peer was disconnected, sent no gossip, had a wrong clock,
+	 * and fell further behind. */
+	uint32_t unlinked, unheard, off, falling;
 	unsigned long long lag;
-	json_t *gossip;   /* its last bulletin; NULL: none yet */
-	int64_t ahead_ms; /* of that one */
+	json_t *gossip; /* the peer's last gossip message; NULL if none has arrived */
+	/* The peer's clock was at least this far ahead, judging by that message. */
+	int64_t ahead_ms;
 };
 
-/* All zero: none are known yet. */
+/* The health of all other nodes. A zeroed struct knows no nodes yet. */
 struct td_peer_rules {
 	uint64_t self;
 	uint32_t count, off;
 	struct td_peer_health all[TD_PEER_RULES_MAX];
 };
 
-/* A look begins here. Takes all that sh_health_take gave, which stays the caller's,
- * and says in the subject, whose `node` is set, who this node is among the others. */
+/* Begins a check: updates the peers from the latest gossip of all members, which the caller still
+ * owns afterwards. Also fills in the names in *subject, whose `node` must be set. */
 void td_peer_rules_update(struct td_peer_rules *peers, const struct sh_health *bulletins,
 	uint32_t count, struct td_alert_subject *subject);
-/* What they say, which are down, and the clocks. */
+/* Adds the alerts that peers have reported, and alerts for peers that are down and for wrong
+ * clocks. */
 void td_peer_rules_check(struct td_peer_rules *peers, const struct td_alert_subject *subject,
 	struct td_alert_list *out);
-/* Those whose replicas fall behind the groups that are led here. workers: of STATUS. */
+/* Adds an alert for each peer whose replicas keep falling behind in the shards that this node
+ * leads. `threads` is the status field "workers". */
 void td_peer_rules_check_lag(
 	struct td_peer_rules *peers, const json_t *threads, struct td_alert_list *out);
 
-/* Appends this node's bulletin. */
+/* Appends this node's gossip message, with its own alerts. */
 void td_peer_rules_print_gossip(const struct td_peer_rules *peers, const struct td_alert_list *own,
 	bool leaving, struct pr_buffer *out);
-/* Appends "peers":[...] and a comma; nothing for a node alone. */
+/* Appends the status field "peers":[...], followed by a comma. Appends nothing in a cluster of
+ * one. */
 void td_peer_rules_print(const struct td_peer_rules *peers, struct pr_buffer *out);
 void td_peer_rules_done(struct td_peer_rules *peers);
 

@@ -1,3 +1,5 @@
+/* sustained_rules.c - raises alerts for lost quorum, slow disks, stuck threads, overload, stalled
+ * views, failing timers and unsent effects, once they have lasted. */
 #include "cmd/trouped/alerts/sustained_rules.h"
 
 #include <stdio.h>
@@ -5,13 +7,13 @@
 
 #include "cmd/text.h"
 
-/* Looks until it is said. Each is as long as it can be if it is to be known at every node within ten
- * seconds, so that elections, restarts and bursts pass unsaid. */
+/* Consecutive checks (one a second) before an alert fires: enough to ignore elections, restarts and
+ * bursts, and few enough for every node to know of the alert within 10 s. */
 #define NO_QUORUM_CHECKS  4u
 #define LEADERLESS_CHECKS 7u
 #define STARTING_CHECKS   30u /* the nodes of a cluster do not start at the same moment */
 #define SLOW_CHECKS       4u
-#define SILENT_CHECKS     2u /* At the first the whole process may have been stopped. */
+#define SILENT_CHECKS     2u /* not 1: the whole process may just have been suspended */
 #define BUSY_CHECKS       4u
 #define LARGE_CHECKS      5u
 #define STILL_CHECKS      6u
@@ -19,7 +21,7 @@
 #define TIMER_CHECKS      6u
 #define BLIND_CHECKS      2u
 #define PAUSED_CHECKS     600u
-/* Looks without a sign until it is over. */
+/* Consecutive checks without the symptom before an alert ends. */
 #define IDLE_CHECKS       30u
 #define CALM_CHECKS       3u
 

@@ -1,3 +1,5 @@
+/* worker_rules.c - raises alerts for types without a suitable worker, and for workers' consumers
+ * that have stopped, stall or have no worker. */
 #include "cmd/trouped/alerts/worker_rules.h"
 
 #include <stdio.h>
@@ -7,7 +9,7 @@
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "runtime/base/hash.h"
 
-#define ABSENT_MS      5000u /* a restart of a worker, or a new leader, passes unsaid */
+#define ABSENT_MS      5000u /* long enough to ignore a worker's restart or a new leader */
 #define UNOWNED_MS     3000u /* likewise, for a consumer, whose lease has had to end before */
 #define PAUSED_MS      600000u
 #define UNSERVED_MS    8000u /* since the last call that failed; longer than a call waits */
@@ -230,7 +232,7 @@ static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
 	return false;
 }
 
-/* False: its state is no trouble. */
+/* Returns false if the consumer's state raises no alert. */
 static bool worker_rules_say_unwritten(
 	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {

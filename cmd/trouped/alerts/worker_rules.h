@@ -1,9 +1,10 @@
 /*
- * worker_rules.h - the troubles of users' programs: their consumers, and the types that they run.
+ * worker_rules.h - alerts about workers, the users' programs: the aggregate types and the consumers
+ * that they run.
  *
- * The sentences name no node, because what helps is the same at each.
+ * These alerts name no node, because the fix is the same on every node.
  *
- * Threads: one. Time is counted in looks, as in sustained_rules.h.
+ * Threads:  one. Time is counted in checks, as in sustained_rules.h.
  */
 #ifndef CMD_TROUPED_ALERTS_WORKER_RULES_H
 #define CMD_TROUPED_ALERTS_WORKER_RULES_H
@@ -11,20 +12,26 @@
 #include "actors/contract/declared.h"
 #include "cmd/trouped/alerts/alert_list.h"
 
-/* All zero: nothing was seen yet. */
+/* The state of the rules for each type that workers run. A zeroed struct is the initial state. */
 struct td_worker_types {
 	struct td_worker_type {
 		uint64_t name_hash;
-		uint32_t waiting; /* looks in a row */
+		/* Consecutive checks in which calls waited although workers were connected. */
+		uint32_t waiting;
 		bool had_workers;
-		unsigned long long excused; /* unserved calls from when it had no worker at all */
+		/* Unserved calls from the time when the type had no worker, which raise no
+		 * alert. */
+		unsigned long long excused;
 	} all[AC_DECLARED_MAX];
 };
 
-/* list: "workerTypes" of STATUS. */
+/* Adds alerts for types that have no worker, or whose calls no connected worker can read. `list` is
+ * the status field "workerTypes". */
 void td_worker_rules_check_types(
 	struct td_worker_types *types, const json_t *list, struct td_alert_list *out);
-/* list: "consumers" of STATUS. Those in the node have their sentences from instant_rules.h and sustained_rules.h. */
+/* Adds alerts for the projections and process managers of workers. `list` is the status field
+ * "consumers". Consumers that run in the node are covered by instant_rules.h and
+ * sustained_rules.h. */
 void td_worker_rules_check_consumers(const json_t *list, struct td_alert_list *out);
 
 #endif

@@ -1,6 +1,11 @@
-/* Most calls go on as they are. One that may wait long, or that the trail is to tell of, is replaced
- * by an escort, a copy that comes back here first. The caller of a waiting read can then be answered
- * when its token ends, wherever in the cluster the copy waits; that is thrown away when it comes. */
+/*
+ * admit_call.c - admits a call: checks its token's rate limit, permission and concurrency limit.
+ *
+ * Most calls are then submitted unchanged. A call that may wait long, or that must be audited, is
+ * replaced by a wrapper: a copy whose response comes back here first. So a waiting read can be
+ * failed as soon as its token expires or is revoked, wherever in the cluster the copy waits. The
+ * copy's late response is discarded.
+ */
 #include <stdio.h>
 
 #include "actors/contract/command_sender.h"
@@ -21,8 +26,9 @@
 #define NO_TOKEN_PERMISSIONS 2u /* those of tokens are odd */
 
 struct td_call_wrapper {
-	struct ac_call call;   /* first */
-	struct ac_call *outer; /* NULL: it was answered; of a reader under the lock */
+	struct ac_call call; /* first */
+	/* NULL once the caller has its response; for a reader, guarded by the lock. */
+	struct ac_call *outer;
 	struct td_caller caller;
 	LIST_ENTRY(td_call_wrapper) place;
 	uint8_t bytes[]; /* of a reader: all that `in` points to */
@@ -36,7 +42,7 @@ static void admit_answer(struct ac_call *call)
 
 /* ---- limits ---- */
 
-/* 0: it may call now, and that is counted. Else so many milliseconds later. */
+/* Counts one call against the rate limit and returns 0, or returns the milliseconds to wait. */
 static uint32_t admit_pace(struct td_principal *principal)
 {
 	uint64_t rate = principal->rate;
@@ -168,7 +174,7 @@ static void admit_done(struct ac_call *call)
 	admit_answer(call);
 }
 
-/* ---- escorts ---- */
+/* ---- wrappers ---- */
 
 static void wrapper_deliver(struct ac_call *call)
 {

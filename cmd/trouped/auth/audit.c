@@ -1,7 +1,7 @@
-/* Entries of the audit trail wait here until the cluster has them. Refusals can be caused by anybody,
- * so they are written once a second, the same one once, and within a budget: the trail grows by four
- * entries a second at most in the long run. Strangers have a budget of their own, and cannot drown what
- * holders of tokens were refused. */
+/* audit.c - queues entries for the audit log until the cluster has stored them. Anyone can cause
+ * denials, so these are written once a second, deduplicated, and limited by a budget: in the long
+ * run they add at most four entries a second. Unauthenticated clients have a separate budget, so
+ * they cannot crowd out the denials of valid tokens. */
 #include <ctype.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -21,7 +21,7 @@
 
 #define REFUSALS_MS  1000u
 #define BUDGET_MAX   1000u /* entries; one more each second */
-#define WAITING_MAX  100u  /* refusals of one sort */
+#define WAITING_MAX  100u  /* denials in one queue */
 #define DONE_MAX     4096u
 #define DETAIL_TEXT  1024u
 #define OUTCOME_TEXT 512u
@@ -108,7 +108,8 @@ static const ProtobufCMessageDescriptor *audit_message_of(const struct pr_call *
 					  : NULL;
 }
 
-/* An order about timers or consumers has few of the fields of its message. */
+/* Removes fields with default values: an operator's command about timers or consumers sets only a
+ * few. */
 static void audit_drop_defaults(struct pr_buffer *text)
 {
 	json_t *fields = json_loadb(text->data, text->size, 0, NULL), *value;
@@ -298,7 +299,7 @@ static int audit_compare(const void *one, const void *other)
 	return (a > b) - (a < b);
 }
 
-/* Refusals go along with a command of an operator, so that the trail has them in their order. */
+/* Denials are sent together with an operator's command, so that the audit log has them in order. */
 static void audit_gather(struct td_auth *auth, uint64_t now_ms)
 {
 	Troupe__Access__Entry *refused[2 * (WAITING_MAX + 1)];

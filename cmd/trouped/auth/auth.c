@@ -1,6 +1,7 @@
-/* The guard's life and its thread. Tokens are asked for, not followed: a question is answered by
- * whoever leads now and says "nothing new" in a few bytes, while a long poll would wait at a leader
- * that stands still. A node where nobody shows a token never asks. */
+/* auth.c - the life cycle of the auth module, and its thread. The thread polls the cluster for the
+ * tokens instead of holding a long poll: the current leader answers each poll, in a few bytes if
+ * nothing has changed, whereas a long poll would hang at a stalled leader. A node on which no
+ * caller sends a token never polls. */
 #include <pthread.h>
 #include <troupe/client.h>
 

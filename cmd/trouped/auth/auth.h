@@ -1,13 +1,16 @@
 /*
- * auth.h - who calls, and whether they may. Every door asks here, and nothing behind it asks again.
+ * auth.h - authentication and authorization: who sent a call, and whether they may make it.
  *
- * A door identifies the token of each message or request, and has each call admitted before it goes
- * to the node or the views. The guard keeps a copy of the cluster's tokens, counts their limits,
- * ends the reads of those that are revoked, and writes the audit trail.
+ * The RPC and HTTP servers identify the token of each message or request here, and have each call
+ * admitted before it goes to the node or the views. Nothing behind the servers checks permissions
+ * again. This module caches the cluster's tokens, enforces their rate and concurrency limits, ends
+ * the waiting reads of revoked tokens, and writes the audit log. A principal is a cached token with
+ * its parsed permissions.
  *
- * Threads:  open, stop and free from one; a pass from one at a time; the rest from any.
- * Memory:   a holder lives as long as the guard, so a caller may be copied and kept.
- * Blocking: only stop.
+ * Threads:  call open, stop and free from one thread. Only one thread at a time may use a
+ *           td_auth_state. Any thread may call the rest.
+ * Memory:   a principal lives as long as its td_auth, so a td_caller may be copied and kept.
+ * Blocking: only td_auth_stop blocks.
  */
 #ifndef CMD_TROUPED_AUTH_AUTH_H
 #define CMD_TROUPED_AUTH_AUTH_H
@@ -16,95 +19,115 @@
 #include "proto/json.h"
 #include "proto/token.h"
 
-struct td_auth; /* NULL is one that lets everybody do everything */
+struct td_auth; /* a NULL pointer turns access control off: every call is allowed */
 struct td_principal;
 struct ac_registry;
 
 struct td_auth_options {
-	bool required;                      /* false: who shows no token may do everything */
-	const char *node;                   /* its name in the trail; copied */
-	const struct ac_registry *registry; /* for the names of process managers; may be NULL */
-	/* Takes a call to the cluster, as sh_node_submit does. */
+	bool required;    /* if false, a caller without a token may do everything */
+	const char *node; /* this node's name in the audit log; copied */
+	/* Used to look up the names of process managers; may be NULL. */
+	const struct ac_registry *registry;
+	/* Submits a call to the cluster, as sh_node_submit does. NULL if this process has no
+	 * node. */
 	void (*ask)(void *arg, struct ac_call *call);
 	void *arg;
-	const char *elsewhere; /* without `ask`: URLs of nodes, with commas */
+	const char *elsewhere; /* comma-separated URLs of the nodes to call if `ask` is NULL */
 };
 
-/* RT_E_INVAL: what is wrong with `elsewhere`, or with the token for it. */
+/* Creates the module and starts its thread. Returns RT_E_INVAL if options->elsewhere, or the token
+ * for those nodes, is invalid. */
 RT_NODISCARD rt_err td_auth_open(
 	const struct td_auth_options *options, struct td_auth **out, struct rt_errinfo *info);
-/* Writes what is left of the trail and asks no more. Before the node stops. */
+/* Flushes the remaining audit entries and stops calling the cluster. Call it before the node
+ * stops. */
 void td_auth_stop(struct td_auth *auth);
-void td_auth_free(struct td_auth *auth); /* after all calls were answered */
+void td_auth_free(struct td_auth *auth); /* call it only after all admitted calls have completed */
 bool td_auth_required(const struct td_auth *auth);
-/* False: it needs the cluster's tokens and has not got them yet. */
+/* Returns false if tokens are required and this node has not yet loaded the cluster's tokens. */
 bool td_auth_ready(struct td_auth *auth);
 
-/* ---- who ---- */
+/* ---- authentication ---- */
 struct td_caller {
-	struct td_principal *principal; /* NULL: has shown no token */
-	uint8_t address[16]; /* IPv6, or IPv4 mapped into it; zeros: a socket of this machine */
-	bool local;          /* came by the node's own socket */
-	bool prepaid;        /* its next call is already counted against the rate */
+	struct td_principal *principal; /* NULL if the caller sent no token */
+	/* The client's IPv6 or IPv4-mapped address; all zero for a Unix socket. */
+	uint8_t address[16];
+	bool local;   /* the caller is connected to the node's local socket */
+	bool prepaid; /* the caller's next call is already counted against its rate limit */
 };
 
-/* What the guard knows of one connection, so that the same token is not hashed again. */
+/* The authentication state of one connection. It caches the last token, so that the same token is
+ * not hashed for every call. */
 struct td_auth_state {
 	struct td_caller caller;
-	char token[PR_TOKEN_CHARS]; /* the last one */
-	uint64_t version;           /* of the tokens when that was found missing; 0: it was not */
-	uint64_t blocked_until_ms;  /* it has guessed: no other token is looked at before */
+	char token[PR_TOKEN_CHARS]; /* the last token that the connection sent */
+	/* The version of the token cache in which `token` was found to be unknown; otherwise 0. */
+	uint64_t version;
+	/* After a wrong token, the connection may not try a different token before this time. */
+	uint64_t blocked_until_ms;
 };
-/* fd: its socket; below 0: none that says where it comes from. */
+/* Initializes the state for a new connection, and reads the client's address from the socket `fd`.
+ * Pass a negative fd if there is no such socket. `local` is true for a connection to the node's
+ * local socket. */
 void td_auth_state_init(struct td_auth_state *auth_state, int fd, bool local);
 
 enum td_auth_result {
-	TD_AUTH_OK,     /* *out is who calls */
-	TD_AUTH_DENIED, /* UNAUTHENTICATED, BUSY or UNAVAILABLE in *refusal; its text is static */
-	TD_AUTH_PENDING /* td_auth_await, then once more with `waited` */
+	TD_AUTH_OK, /* *out identifies the caller */
+	/* *refusal holds UNAUTHENTICATED, BUSY or UNAVAILABLE, with a static text. */
+	TD_AUTH_DENIED,
+	/* The token is not cached: call td_auth_await, then identify again with `waited` set. */
+	TD_AUTH_PENDING
 };
-/* token: as it came; empty: none. Who shows none is GOOD here, and is refused call by call, since
- * some need no token. A door that has no room to wait says `waited` at once. */
+/* Authenticates `token`, passed as it was received; it is empty if the caller sent none. A caller
+ * without a token gets TD_AUTH_OK here and is rejected call by call, because some calls need no
+ * token. A server that cannot wait for the cluster sets `waited` on the first try. */
 enum td_auth_result td_auth_identify(struct td_auth *auth, struct td_auth_state *auth_state,
 	struct rt_bytes token, bool waited, struct td_caller *out, struct pr_answer *refusal);
-/* Calls call->done, on any thread and maybe from inside, when the cluster has been asked for new
- * tokens and a caller who guesses has waited for that. Only call->done and ->owner are looked at. */
+/* Waits for the token cache after TD_AUTH_PENDING. Calls call->done once the tokens have been
+ * reloaded from the cluster and any delay for wrong tokens has passed. The callback runs on any
+ * thread, possibly before this function returns. Only call->done and call->owner are used. */
 void td_auth_await(
 	struct td_auth *auth, const struct td_auth_state *auth_state, struct ac_call *call);
 
 bool td_caller_is_loopback(const struct td_caller *caller);
-/* The name of the caller's token; NULL: has none. */
+/* Returns the name of the caller's token, or NULL if the caller has no token. */
 const char *td_caller_name(const struct td_caller *caller);
-/* Appends {"name":...,"required":...,"rights":[...],"may":[...],"expiresMs":...}: `may` has roles
- * spelled out. */
+/* Appends a JSON description of the caller's token: {"name":...,"required":...,"rights":[...],
+ * "may":[...],"expiresMs":...}. "may" lists the permissions with roles expanded. */
 void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, struct pr_buffer *out);
 
-/* ---- what ---- */
-/* `in`, `done`, `owner` and `deadline_ms` of the call are set. Returns what is to be submitted in
- * its place, often itself; neither may be changed from here on. NULL: nothing, the guard answers it,
- * maybe from inside. Either way call->done runs once. */
+/* ---- authorization ---- */
+/* Checks a call's permission and its token's limits. `in`, `done`, `owner` and `deadline_ms` of the
+ * call must be set. Returns the call to submit, which is either `call` or a wrapper around it;
+ * neither may be changed afterwards. Returns NULL if this module responds itself, possibly before
+ * it returns. In both cases call->done runs exactly once. */
 RT_NODISCARD struct ac_call *td_auth_admit(
 	struct td_auth *auth, const struct td_caller *caller, struct ac_call *call);
 #define TD_RATE_TEXT 160u
-/* Counts one call against the token's rate before the work that leads to the call, and sets
- * caller->prepaid, which the caller clears after that call. Returns 0; or, over the rate, the
- * milliseconds to wait, with the reason in `why`. */
+/* Counts one call against the token's rate limit ahead of the work that leads to the call, and sets
+ * caller->prepaid, which the server must clear after that call. Returns 0 on success. If the limit
+ * is exceeded, returns the milliseconds to wait and writes the reason to `why`. */
 uint32_t td_auth_prepay(struct td_caller *caller, char why[TD_RATE_TEXT]);
-/* Counts one call against the token's rate even if that is exceeded. */
+/* Counts one call against the token's rate limit, even if the limit is already exceeded. */
 void td_auth_charge(const struct td_caller *caller);
-/* Fails a call that td_auth_may has rejected, as td_auth_admit would, but does not call `done`. */
+/* Fails and audits a call that td_auth_may has rejected, as td_auth_admit would, but does not run
+ * call->done. */
 void td_auth_deny(struct td_auth *auth, const struct td_caller *caller, struct ac_call *call);
-/* Would it be admitted, limits aside? For what is offered, and what is served without a call. */
+/* Returns true if the caller has the permission for the call; rate and concurrency limits are
+ * ignored. Servers use it to decide what to offer, and for requests that they serve without a
+ * call. */
 bool td_auth_may(struct td_auth *auth, const struct td_caller *caller, const struct pr_call *in);
-/* Replaces the users' text in a node's whole STATUS that the caller has no permission for. Calls that
- * were admitted are redacted by the guard; a STATUS is not, since its listener adds to it. */
+/* Hides the user data in a node's complete status that the caller has no permission to see. This
+ * module redacts other responses itself; the status is the exception because the server adds fields
+ * to it afterwards. */
 void td_auth_redact_status(const struct td_caller *caller, struct pr_buffer *status);
-/* May the caller be told why this process manager has stopped? */
+/* Returns true if the caller may see why the process manager `name` has stopped. */
 bool td_auth_may_see_process(const struct td_caller *caller, const char *name);
-/* Appends "tokens":{"expiresMs":...,"expiringSoon":[...]} and a comma; nothing while this node has no
- * copy of the tokens. */
+/* Appends the status field "tokens":{"expiresMs":...,"expiringSoon":[...]}, followed by a comma.
+ * Appends nothing until this node has loaded the tokens. */
 void td_auth_status(struct td_auth *auth, struct pr_buffer *fields);
-/* A refusal that admit has not seen goes into the trail. Texts are copied, and cut. */
+/* Record a denial (UNAUTHENTICATED or FORBIDDEN) in the audit log. Use them for requests that were
+ * rejected without td_auth_admit. Texts are copied and truncated. */
 void td_auth_audit_denial(struct td_auth *auth, const struct td_caller *caller, const char *what,
 	const struct pr_answer *refusal);
 void td_auth_audit_denied_call(struct td_auth *auth, const struct td_caller *caller,

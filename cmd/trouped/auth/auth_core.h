@@ -1,19 +1,19 @@
 /*
- * auth_core.h - what the sources of the guard (auth.h) share.
+ * auth_core.h - the state that the sources of auth.h share. Private to this directory.
  *
- *   auth.c    its life, and its thread, which asks for the tokens four times a second
- *   internal_call.c   calls of that thread to the cluster
- *   principals.c  the copy of the tokens, and when each was used
- *   authenticate.c     a text becomes a caller; who guesses waits
- *   authorize.c     which right a call needs
- *   admit_call.c    the way of a call through the guard: limits, and reads that are ended
- *   fair_share.c    no token takes all connections, streams or buffers
- *   feed_filter.c    a feed shows what its reader may see
- *   redact.c   a status shows no users' text that its reader may not see
- *   audit.c    entries on their way into the audit trail
+ *   auth.c           life cycle, and the thread that reloads the tokens four times a second
+ *   internal_call.c  that thread's calls to the cluster
+ *   principals.c     the token cache, and when each token was last used
+ *   authenticate.c   turns a token into a caller, and delays clients that guess tokens
+ *   authorize.c      which permission each call needs
+ *   admit_call.c     rate and concurrency limits, and ending the reads of revoked tokens
+ *   fair_share.c     keeps one token from taking all connections, streams or buffers
+ *   feed_filter.c    removes the events that a feed's reader may not see
+ *   redact.c         removes the user data that a status's reader may not see
+ *   audit.c          queues entries for the audit log
  *
- * A command of a connection that has shown its token before takes no lock and reads no clock, unless
- * the token has limits.
+ * A command on a connection that has sent the same token before takes no lock and reads no clock,
+ * unless the token has limits.
  */
 #ifndef CMD_TROUPED_AUTH_AUTH_CORE_H
 #define CMD_TROUPED_AUTH_AUTH_CORE_H
@@ -38,48 +38,56 @@ enum td_token_validity {
 	TD_REVOKED
 };
 
-/* A token. Blocks by writer: set at creation, the guard's thread, all that call. */
+/* A cached token with its parsed permissions. The three blocks of fields are written at creation,
+ * by the auth thread, and by all calling threads. */
 struct td_principal {
 	struct td_auth *auth;
-	struct td_principal *older;   /* all that there ever were */
-	Troupe__Access__Token *token; /* owned; rights are views of it */
+	struct td_principal *older;   /* links all principals ever created, newest first */
+	Troupe__Access__Token *token; /* owned; `rights` point into it */
 	struct rt_bytes name;
 	struct ac_permission *rights;
 	uint32_t right_count;
-	struct rt_bytes feed_rights; /* owned; one a line; empty if they cover every event */
-	uint32_t some, all;   /* a bit for each verb: it has a right with it; about everything */
-	uint32_t permissions; /* a hash of the rights in any order; never 0 */
+	/* The feed permissions as text, one a line; owned; empty if they cover every event. */
+	struct rt_bytes feed_rights;
+	/* Bit sets by verb: `some` if the token has any permission with that verb, `all` if one
+	 * covers everything. */
+	uint32_t some, all;
+	uint32_t permissions; /* an order-independent hash of the permissions; never 0 */
 	uint32_t rate, calls_max, readers_max;
 
-	_Atomic int validity;     /* enum td_token_validity; it never becomes valid again */
-	uint64_t use_reported_ms; /* of its last use, to the cluster */
+	/* An enum td_token_validity; an invalid token never becomes valid again. */
+	_Atomic int validity;
+	uint64_t use_reported_ms; /* when the token's use was last reported to the cluster */
 
 	_Alignas(RT_CACHELINE) _Atomic bool used;
-	_Atomic uint64_t due_ns; /* when its calls so far would have been made, at its rate */
+	/* Rate limiter state: the time at which the calls so far would have ended at exactly the
+	 * allowed rate. */
+	_Atomic uint64_t due_ns;
 	_Atomic uint32_t calls, readers;
 	_Atomic uint64_t shares[TD_SHARES];
 };
 
-/* A call of the guard's own. */
+/* A call that the auth thread itself makes to the cluster. */
 struct td_internal_call {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be the first member */
 	struct td_auth *auth;
 	enum {
 		TD_INTERNAL_IDLE,
 		TD_INTERNAL_IN_FLIGHT,
 		TD_INTERNAL_DONE
 	} state;
-	struct rt_bytes payload; /* owned; kept until it has had its effect */
+	struct rt_bytes payload; /* owned; kept for retries until the command has taken effect */
 	uint8_t id[16];
-	uint64_t next_ms; /* not before */
+	uint64_t next_ms; /* earliest time for a retry */
 };
 
-/* Who waits to be identified. */
+/* A caller that waits for the token cache to be reloaded. */
 struct td_token_waiter {
 	SLIST_ENTRY(td_token_waiter) next;
 	struct ac_call *call;
-	uint64_t read;    /* the number of the read of the tokens that has to be over */
-	uint64_t version; /* of the tokens: when that changes it need not wait for due_ms */
+	uint64_t read; /* the number of the reload that must finish first */
+	/* The cache's version at the start; a change ends the wait before due_ms. */
+	uint64_t version;
 	uint64_t due_ms;
 };
 
@@ -88,7 +96,8 @@ struct td_guesser {
 	uint64_t counted_ms;
 };
 
-/* Entries of one sort. Beyond its budget they are counted in one. */
+/* Audit entries of one kind that wait to be written. Entries beyond the queue's budget are only
+ * counted, in left_out. */
 struct td_audit_queue {
 	Troupe__Access__Entry **all;
 	size_t count, cap;
@@ -106,34 +115,36 @@ struct td_call_wrapper;
 
 struct td_auth {
 	struct td_auth_options options;
-	struct troupe_client *elsewhere; /* NULL: options.ask */
+	struct troupe_client *elsewhere; /* client for other nodes; NULL if options.ask is used */
 	struct td_principal *local;
 	uint64_t salt;
 	uv_thread_t thread;
-	_Atomic uint64_t version; /* counts changes of the copy, from 1 */
+	_Atomic uint64_t version; /* incremented whenever the token cache changes; starts at 1 */
 
-	uv_mutex_t lock; /* of all that follows */
+	uv_mutex_t lock; /* guards all fields below */
 	uv_cond_t wakeup;
-	bool active; /* somebody has needed the tokens */
+	bool active; /* set once tokens are needed; the thread is idle until then */
 	bool stopping, stopped;
 	struct {
 		struct td_principal **by_hash, *newest;
 		size_t count;
-		uint64_t version;              /* the cluster's; 0: it has none */
-		bool loaded;                   /* once at least */
-		bool sure;                     /* the last read was answered */
-		uint64_t begun, ended, wanted; /* numbers of reads */
+		uint64_t version; /* the cluster's version of the tokens; 0 if it has none */
+		bool loaded;      /* the tokens have been loaded at least once */
+		bool sure;        /* the last reload succeeded */
+		/* Numbers of the last reload that was started, finished and requested. */
+		uint64_t begun, ended, wanted;
 		uint64_t begun_ms;
 		bool warned;
 	} tokens;
 	struct td_internal_call token_read, use_report, audit_write;
 	SLIST_HEAD(td_token_waiters, td_token_waiter) waiters;
-	LIST_HEAD(, td_call_wrapper) readers; /* calls that may wait long */
+	/* Admitted calls that may wait long, such as long polls. */
+	LIST_HEAD(, td_call_wrapper) readers;
 	struct td_audit_queue entries[TD_AUDIT_QUEUES];
-	uint64_t refusals_ms; /* when they were last written */
+	uint64_t refusals_ms; /* when denials were last written to the audit log */
 	struct td_guesser guessers[TD_GUESSERS];
 
-	_Atomic uint64_t shares[TD_SHARES]; /* of all tokens together; without the lock */
+	_Atomic uint64_t shares[TD_SHARES]; /* resource use of all tokens together; needs no lock */
 };
 
 static inline bool td_principal_has(uint32_t verbs, enum ac_verb verb)
@@ -141,12 +152,13 @@ static inline bool td_principal_has(uint32_t verbs, enum ac_verb verb)
 	return (verbs >> verb & 1) != 0;
 }
 
-/* ---- internal_call.c; the guard's thread, under the lock, which `send` leaves for a moment ---- */
-/* Keeps the message, with a new command id. */
+/* ---- internal_call.c; on the auth thread, under the lock, which `send` releases briefly ---- */
+/* Packs the message as the call's payload, and generates a new command id. */
 void td_internal_call_load(struct td_internal_call *internal, const ProtobufCMessage *message);
 void td_internal_call_send(struct td_internal_call *internal, uint32_t kind, const char *type,
 	const char *id, const char *name);
-/* A command that is back is forgotten, or waits to be sent again. True: it is to be sent now. */
+/* Handles a completed command, which is dropped or scheduled for a retry. Returns true if the
+ * command should be sent now. */
 bool td_internal_call_is_due(struct td_internal_call *internal, uint64_t now_ms);
 void td_internal_call_drop(struct td_internal_call *internal);
 
@@ -154,60 +166,70 @@ void td_internal_call_drop(struct td_internal_call *internal);
 struct td_principal *td_principal_new(struct td_auth *auth, const Troupe__Access__Token *token);
 struct td_principal *td_principals_find(const struct td_auth *auth, const uint8_t *hash);
 struct td_principal *td_principals_named(const struct td_auth *auth, struct rt_bytes name);
-/* The cluster's tokens; those that it has no more are revoked. */
+/* Replaces the cache with the cluster's tokens. Cached tokens that the cluster no longer has become
+ * revoked. */
 void td_principals_set(struct td_auth *auth, const Troupe__Access__Tokens *tokens);
 void td_principal_expire(struct td_principal *principal, uint64_t wall_ms);
-/* Looks at the clock for all, and tells the cluster which were used. */
+/* Marks expired tokens, and reports to the cluster which tokens were used. */
 void td_principals_tick(struct td_auth *auth, uint64_t now_ms);
 void td_principals_free(struct td_auth *auth);
-/* The refusal of one that is not valid, or of NULL. Any thread, without the lock. */
+/* Returns the UNAUTHENTICATED response for an expired or revoked principal, or for NULL (no token).
+ * Any thread may call it without the lock. */
 struct pr_answer td_principal_denial(const struct td_principal *principal);
 
 /* ---- authenticate.c ---- */
-/* Calls call->done when a read of the tokens that begins after now is over. */
+/* Calls call->done once a reload of the tokens that starts after now has finished, and either
+ * due_ms has passed or the tokens have changed. */
 void td_token_waiters_add(struct td_auth *auth, struct ac_call *call, uint64_t due_ms);
-/* Under the lock, which it leaves for a moment. Returns when the next one is due. */
+/* Completes the waiters that are ready, and returns the time at which the next one is due. The
+ * caller holds the lock, which is released briefly. */
 uint64_t td_token_waiters_release(struct td_auth *auth, uint64_t now_ms);
 void td_caller_address(const struct td_caller *caller, char *out, size_t capacity);
 
 /* ---- authorize.c ---- */
-/* lacks: NULL, or gets what it would take. */
+/* Returns true if the principal may make the call. Otherwise writes the missing permission to
+ * `missing`, unless that is NULL. */
 bool td_authorize_call(const struct td_principal *principal, const struct pr_call *in,
 	char missing[AC_PERMISSION_TEXT]);
-bool td_authorize_is_public(const struct pr_call *in); /* not even a token */
+bool td_authorize_is_public(const struct pr_call *in); /* true if the call needs no token at all */
 bool td_authorize_is_audited(const struct pr_call *in);
-/* The first `count` parts are compared. */
+/* Returns true if the principal has a permission with this verb that covers the first `count` of
+ * `parts`. */
 bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb,
 	const struct rt_bytes *parts, uint32_t count);
 
 /* ---- admit_call.c ---- */
-/* Under the lock, which it leaves for a moment: answers waiting reads of tokens that have ended. */
+/* Fails the waiting reads of tokens that have expired or were revoked. The caller holds the lock,
+ * which is released briefly. */
 void td_readers_end(struct td_auth *auth);
 
 /* ---- feed_filter.c ---- */
 #define TD_FEED_FILTER_BYTES (16u * (2u + PR_TYPE_MAX))
-/* False: it asks for a type or entity of which the holder may see nothing. */
+/* Returns false if the feed request names a type or entity of which the principal may see no
+ * event. */
 bool td_feed_filter_allows(const struct td_principal *principal, struct rt_bytes request,
 	char missing[AC_PERMISSION_TEXT]);
-/* Writes fields to be put behind the request, so that it is not woken for events of other types.
- * Returns their size. */
+/* Writes protobuf fields to append to a feed request, which limit it to the permitted types so that
+ * other events do not wake it. Returns their size in bytes. */
 size_t td_feed_filter_narrow(const struct td_principal *principal, struct rt_bytes request,
 	uint8_t out[TD_FEED_FILTER_BYTES]);
-/* Takes what the holder may not see out of the call's answer. */
+/* Removes the events that the principal may not see from the call's response. */
 void td_feed_filter_page(const struct td_principal *principal, struct ac_call *call);
 
 /* ---- redact.c ---- */
-/* Does the answer to this call need td_redact_answer? */
+/* Returns true if the response to this call must go through td_redact_answer. */
 bool td_redact_applies(const struct td_principal *principal, const struct pr_call *in);
 void td_redact_answer(const struct td_principal *principal, struct ac_call *call);
 
 /* ---- audit.c ---- */
-/* What a caller wrote, fit to be kept and shown: UTF-8 without control characters and tokens, cut. */
+/* Copies a caller's text in a form that is safe to store and display: valid UTF-8, without control
+ * characters or tokens, and truncated to `capacity`. */
 void td_audit_sanitize(struct rt_bytes text, char *out, size_t capacity);
-/* An operator's call has its answer. */
+/* Records an operator's completed call, with its outcome, in the log and the audit log. */
 void td_audit_operation(
 	struct td_auth *auth, const struct td_caller *caller, const struct ac_call *call);
-/* Under the lock. True: some are not written yet. */
+/* Sends queued audit entries to the cluster. Returns true if some are not written yet. The caller
+ * holds the lock. */
 bool td_audit_tick(struct td_auth *auth, uint64_t now_ms);
 void td_audit_free(struct td_auth *auth);
 

@@ -1,6 +1,7 @@
-/* A token that is not in the copy may have been added a moment ago, so the cluster is asked before it
- * is refused. It also counts as a guess of its address, and after a few of them each waits longer.
- * Good tokens never wait for that: many callers may stand behind one address. */
+/* authenticate.c - turns a token into a caller. A token that is not in the cache may have been
+ * added a moment ago, so the cache is reloaded before the token is rejected. An unknown token also
+ * counts as a guess by the client's address, and after a few guesses each further one is delayed
+ * longer. Valid tokens are never delayed, because many clients may share one address. */
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <sys/socket.h>

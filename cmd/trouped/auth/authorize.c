@@ -1,5 +1,6 @@
-/* Which right a call needs. What is not named here needs the role admin, so a new kind of call, a new
- * question to the cluster or a new entity of Troupe's own is shut until somebody opens it. */
+/* authorize.c - decides which permission each call needs. A call that is not listed here needs the
+ * role admin, so a new kind of call, a new CLUSTER call or a new built-in entity is denied by
+ * default. */
 #include <jansson.h>
 #include <stdio.h>
 
@@ -30,11 +31,11 @@
 
 #define text_is(bytes, word) rt_bytes_equal(bytes, rt_bytes_of(word, sizeof(word) - 1))
 
-/* One question to a holder. */
+/* One permission check of a call against a principal. */
 struct check {
 	const struct td_principal *principal;
 	const struct pr_call *in;
-	char *missing; /* NULL: nobody wants to know */
+	char *missing; /* receives the missing permission; may be NULL */
 };
 
 bool td_principal_covers(const struct td_principal *principal, enum ac_verb verb,
@@ -70,7 +71,7 @@ static bool authorize_permission(
 	return false;
 }
 
-/* Any right with that verb. */
+/* Requires any permission with this verb. */
 static bool authorize_verb(const struct check *check, enum ac_verb verb)
 {
 	return authorize_permission(check, verb, NULL, 0);
@@ -181,7 +182,7 @@ static const char *authorize_process_in_node(const struct ac_registry *registry,
 	return NULL;
 }
 
-/* The names of process managers that the right lets its token run; NULL: none. */
+/* Returns the pattern of process managers that the permission allows to run, or NULL. */
 static const struct ac_pattern *authorize_process_pattern(const struct ac_permission *right)
 {
 	bool names_progress = right->verb == AC_MAY_COMMAND && !right->parts[0].open &&

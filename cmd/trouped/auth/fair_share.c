@@ -1,3 +1,5 @@
+/* fair_share.c - counts each token's use of connections, streams and buffers against its fair
+ * share. */
 #include "cmd/trouped/auth/fair_share.h"
 
 #include "cmd/trouped/auth/auth_core.h"

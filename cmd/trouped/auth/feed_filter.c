@@ -1,5 +1,6 @@
-/* A feed is read as it was asked for, and what its reader may not see is taken out of each page. So
- * the position moves on over those events, and neither the feed nor other nodes know of rights. */
+/* feed_filter.c - enforces permissions on feeds. The feed is read as requested, and the events that
+ * the reader may not see are removed from each page. So the position advances past those events,
+ * and neither the feed nor other nodes need to know about permissions. */
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/event_page.h"
 #include "proto/field.h"

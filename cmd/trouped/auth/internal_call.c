@@ -1,4 +1,5 @@
-/* Calls of the guard's thread: into the node of this process, or through a client to others. */
+/* internal_call.c - sends and retries the auth thread's own calls, either to the node in this
+ * process or through a client to other nodes. */
 #include <troupe/client.h>
 
 #include "cmd/trouped/auth/auth_core.h"

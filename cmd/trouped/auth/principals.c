@@ -1,5 +1,6 @@
-/* The copy of the cluster's tokens. A holder is never freed while the guard lives, so connections
- * and calls point to theirs without counting; there are as many as tokens were added meanwhile. */
+/* principals.c - the cache of the cluster's tokens. A principal is freed only with the whole
+ * module, so connections and calls point to it without reference counting. The cache grows by one
+ * principal for each token that is added while the node runs. */
 #include <inttypes.h>
 
 #include "cmd/trouped/auth/auth_core.h"

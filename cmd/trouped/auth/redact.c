@@ -1,10 +1,12 @@
-/* Takes users' text out of what describes a node: its status, and the lists of projections, consumers
- * and releases. Errors quote entity ids, payloads, URLs and passwords, and the permission `status`
- * covers none of those.
+/*
+ * redact.c - removes user data from the responses that describe a node: its status, and the lists
+ * of projections, consumers and releases. Error texts quote entity ids, payloads, URLs and
+ * passwords, and the permission `status` covers none of these.
  *
- * It fails closed. Numbers and booleans pass. A string passes only if its key is listed here, or if
- * the caller has the permission for the section that it stands in. So a field, a section or a kind of
- * alert that is added elsewhere is hidden until it is named in this file. */
+ * Redaction fails closed. Numbers and booleans pass. A string passes only if its key is listed
+ * here, or if the caller has the permission for the section that contains it. So a field, section
+ * or kind of alert that is added elsewhere stays hidden until it is listed in this file.
+ */
 #include <jansson.h>
 
 #include "actors/contract/catalog.h"

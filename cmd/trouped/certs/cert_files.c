@@ -1,6 +1,7 @@
-/* The operator's files are read whole at each look, by their names: so it does not matter how they
- * are replaced. What has changed is taken when two looks find the same, and only if it is no worse
- * than what is shown. */
+/* cert_files.c - reloads the operator's certificate files (--tls-cert). Each check reads the files
+ * whole and by name, so it does not matter how they are replaced. Changed files are installed once
+ * two consecutive checks read the same contents, and only if the new certificate is no worse than
+ * the current one. */
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -11,7 +12,7 @@
 
 #define TRY_STEPS 16u
 
-/* RT_E_AGAIN: they are not as at the last look. */
+/* Reads the files. Returns RT_E_AGAIN if they differ from the last check. */
 static rt_err cert_files_read(struct td_certs *certs, struct rt_errinfo *info)
 {
 	const struct td_config *config = certs->config;
@@ -39,7 +40,8 @@ static rt_err cert_files_read(struct td_certs *certs, struct rt_errinfo *info)
 	return changed && certs->active.ca != NULL ? RT_E_AGAIN : RT_OK;
 }
 
-/* Would another node with the same files take it? It shakes hands with itself. */
+/* Returns true if another node with the same files would accept the certificate. Tests that by a
+ * TLS handshake with itself. */
 static bool cert_files_self_test(struct rt_tls *tls, char *why, size_t capacity)
 {
 	int pair[2];

@@ -1,3 +1,5 @@
+/* cert_rpc.c - serves the CLUSTER calls "authority" (get the CA certificate) and "certify" (sign a
+ * certificate), and adds the field "tls" to the status. */
 #include <inttypes.h>
 #include <jansson.h>
 

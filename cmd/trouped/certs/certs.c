@@ -1,3 +1,5 @@
+/* certs.c - opens the node's certificate, runs the thread that keeps it current, warns before it
+ * expires, and reads and writes the files in DATA/tls/. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/prctl.h>
@@ -13,9 +15,9 @@
 
 #define IDENTITY       "identity.pem"
 #define REFRESH_MS     500u
-#define HURRY_MS       20u /* between the first steps of a node that has not settled */
+#define HURRY_MS       20u /* between the first tries to announce the certificate */
 #define HURRY_STEPS    8u
-#define QUIET_STEPS    (HURRY_STEPS + 6u) /* until it says what it waits for */
+#define QUIET_STEPS    (HURRY_STEPS + 6u) /* tries before the node logs what it is waiting for */
 #define HOUR_MS        UINT64_C(3600000)
 #define SAME_EXPIRY_MS 60000u /* certificates that one script has made for the same time */
 #define WARN_AGAIN_MS  (24 * HOUR_MS)
@@ -109,7 +111,8 @@ rt_err td_certs_save(
 	return err;
 }
 
-/* A folder whose store was deleted holds another node than before. */
+/* Loads or creates the node's identity key. A data directory whose store was deleted is a new node,
+ * and gets a new key. */
 static rt_err certs_open_identity(struct td_certs *certs, struct rt_errinfo *info)
 {
 	char *pem = NULL;
@@ -266,7 +269,7 @@ bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity)
 
 /* ---- the thread ---- */
 
-/* Each day, and when the end has come. */
+/* Logs the expiry warning once a day, and again at the expiry. */
 static void certs_warn(struct td_certs *certs)
 {
 	char text[TD_CERTS_WARNING];
@@ -323,7 +326,7 @@ static rt_err certs_receive_authority(void *arg, const char *authority, struct r
 	return err;
 }
 
-/* said: what the log has of it. */
+/* Announces the node's CA to the cluster. *reported is the last problem that was logged. */
 static void certs_announce(
 	struct td_certs *certs, struct sh_node *node, bool quiet, struct rt_errinfo *reported)
 {

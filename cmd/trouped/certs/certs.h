@@ -1,11 +1,13 @@
 /*
- * certs.h - the certificate of a node and what belongs to it, kept up to date while it runs.
+ * certs.h - the node's TLS certificate and key, which are renewed or reloaded while the node runs.
  *
- * It comes from files of the operator, from the cluster's authority, whose key every member holds,
- * or, for a node of the view role alone, from a member. docs/tls.md names the files of DATA/tls/.
+ * The certificate has one of three sources: the operator's files (--tls-cert); the cluster's own
+ * CA, whose key every member holds (--tls auto); or, on a node without the write role, a member
+ * that signs it. docs/tls.md lists the files in DATA/tls/.
  *
- * Threads:  open, use, stop, leave and free from one; the rest from any. It has one of its own.
- * Blocking: open reads and writes files; stop waits for a question to the cluster.
+ * Threads:  call open, attach, stop, leave and free from one thread, and the rest from any. Renewal
+ *           runs on a thread of its own.
+ * Blocking: open reads and writes files; stop waits for a call to the cluster that is in flight.
  */
 #ifndef CMD_TROUPED_CERTS_CERTS_H
 #define CMD_TROUPED_CERTS_CERTS_H
@@ -13,30 +15,36 @@
 #include "cmd/trouped/config.h"
 #include "sharding/node/node.h"
 
-struct td_certs; /* NULL is those of a node without TLS */
+struct td_certs; /* a NULL pointer stands for a node without TLS */
 
-/* The config and feed, the URLs of members with commas, are borrowed until free. There may be no
- * certificate yet afterwards. */
+/* Loads or creates the certificate and starts the renewal thread. Sets *out to NULL if TLS is off.
+ * `feed` holds the comma-separated URLs of members; it and `config` are borrowed until
+ * td_certs_free. A joining node may still have no certificate when this returns. */
 RT_NODISCARD rt_err td_certs_open(const struct td_config *config, const char *feed,
 	struct td_certs **out, struct rt_errinfo *info);
 struct rt_tls *td_certs_tls(const struct td_certs *certs);
 struct sh_node_keys td_certs_for_node(struct td_certs *certs);
-/* Answers CLUSTER "authority" and "certify", and says "tls" in STATUS. */
+/* Returns node callbacks that serve the CLUSTER calls "authority" and "certify", and add the field
+ * "tls" to the status. */
 struct sh_node_hooks td_certs_hooks(struct td_certs *certs);
-/* The same for a node of the view role alone: `take` answers all that is not about the keys, and
- * STATUS from inside. */
+/* Serves the certificate calls, and adds "tls" to the status, on a node without the write role. All
+ * other calls go to `take`, which must complete a STATUS call before it returns. */
 void td_certs_dispatch(struct td_certs *certs, struct ac_call *call,
 	void (*take)(void *arg, struct ac_call *call), void *arg);
-/* The node has started; it is used until stop. */
+/* Hands over the started node, through which the certificate's CA is announced to the cluster. The
+ * node is used until td_certs_stop. */
 void td_certs_attach(struct td_certs *certs, struct sh_node *node);
-/* RT_OK: it has a certificate, and the cluster knows what it has to. RT_E_AGAIN: not yet.
- * RT_E_VERSION: not before other nodes are upgraded. RT_E_INVAL: refused, and why. */
+/* Returns RT_OK if the node has a certificate and the cluster has recorded what it needs about it.
+ * Returns RT_E_AGAIN if that is still in progress, RT_E_VERSION if other nodes must be upgraded
+ * first, and RT_E_INVAL, with the reason in `info`, if the cluster refused. */
 RT_NODISCARD rt_err td_certs_ready(struct td_certs *certs, struct rt_errinfo *info);
-/* Of the authority; false: there is no certificate yet. */
+/* Copies the fingerprint of the CA certificate to `out`. Returns false if the node has no
+ * certificate yet. */
 bool td_certs_fingerprint(struct td_certs *certs, char out[RT_TLS_FINGERPRINT]);
 
 void td_certs_stop(struct td_certs *certs);
-/* After stop: the node has left its cluster, and deletes the authority's key. */
+/* Deletes the CA's private key from the disk. Call it after td_certs_stop, when the node has left
+ * its cluster. */
 void td_certs_leave(struct td_certs *certs);
 void td_certs_free(struct td_certs *certs);
 

@@ -1,10 +1,10 @@
 /*
- * certs_core.h - what the sources of the keys (certs.h) share. Nobody else includes it.
+ * certs_core.h - the state that the sources of certs.h share. Private to this directory.
  *
- *   certs.c        life, the thread, files of DATA/tls/, the identity
- *   cluster_ca.c   --tls auto: names, the authority, renewal
- *   cert_files.c  --tls-cert: the operator's files
- *   cert_rpc.c   what callers are told
+ *   certs.c       life cycle, the renewal thread, the files in DATA/tls/, the node's identity key
+ *   cluster_ca.c  --tls auto: the cluster's CA, host names and renewal
+ *   cert_files.c  --tls-cert: reloads the operator's files
+ *   cert_rpc.c    the calls "authority" and "certify", and the status field "tls"
  */
 #ifndef CMD_TROUPED_CERTS_CERTS_CORE_H
 #define CMD_TROUPED_CERTS_CERTS_CORE_H
@@ -19,7 +19,7 @@
 #define TD_CERTS_NODE      "node.pem"
 
 #define TD_CERTS_WARN_BEFORE_MS (UINT64_C(21) * 86400000)
-#define TD_CERTS_WARNING        1024u /* bytes of the sentence about the end of a certificate */
+#define TD_CERTS_WARNING        1024u /* buffer size for the text of an expiry warning */
 
 enum {
 	TD_CERTS_CHAIN,
@@ -28,12 +28,13 @@ enum {
 	TD_CERTS_FILES
 };
 
-/* What is shown now. */
+/* Facts about the certificate that the node currently presents. */
 struct td_active_cert {
-	char *ca; /* the certificate of the authority; NULL: there is none yet */
+	char *ca; /* the CA certificate as PEM; NULL if the node has no certificate yet */
 	char fingerprint[RT_TLS_FINGERPRINT];
-	uint64_t until_ms, warn_ms; /* of the node's own certificate; Unix time */
-	/* The authority above it that expires first; until_ms is UINT64_MAX if none is known. */
+	/* When the node's certificate expires, and when to start warning; Unix time. */
+	uint64_t until_ms, warn_ms;
+	/* The CA in the chain that expires first. until_ms is UINT64_MAX if no CA is known. */
 	struct {
 		char name[128];
 		uint64_t until_ms, warn_ms;
@@ -45,52 +46,61 @@ struct td_certs {
 	const char *feed;
 	char *dir;
 	struct rt_tls *tls;
-	struct rt_identity *identity; /* NULL: without the write role */
+	struct rt_identity *identity; /* NULL without the write role */
 	char *join_ca;
 	uv_thread_t thread;
 	bool running;
 
-	uv_mutex_t refresh_lock; /* of what follows; held while files are read and written */
-	struct rt_bytes seen[TD_CERTS_FILES]; /* the operator's files at the last look; owned */
-	bool taken;                           /* these are shown */
-	bool fit;                             /* what is shown is good between nodes */
+	uv_mutex_t refresh_lock; /* guards the fields up to `lock`; held during file I/O */
+	/* Contents of the operator's files at the last check; owned. */
+	struct rt_bytes seen[TD_CERTS_FILES];
+	bool taken; /* the files in `seen` are installed */
+	bool fit;   /* other nodes would accept the installed certificate */
 	struct rt_hostnames names;
 	uint64_t renew_ms, warned_ms;
-	char reported[RT_ERRINFO_TEXT]; /* the last trouble in the log */
+	char reported[RT_ERRINFO_TEXT]; /* the last error that was logged */
 
-	uv_mutex_t lock; /* of what follows; `tending` too, to write the first two */
-	char *authority; /* with its key */
+	/* Guards the fields below; writing `authority` or `active` needs refresh_lock too. */
+	uv_mutex_t lock;
+	char *authority; /* the CA certificate and its private key, as PEM */
 	struct td_active_cert active;
-	char renewal_error[RT_ERRINFO_TEXT]; /* why what is shown was not replaced; "": no reason */
+	/* Why the last renewal or reload failed; "" if it did not. */
+	char renewal_error[RT_ERRINFO_TEXT];
 	struct sh_node *node;
 	bool announced, stopping;
-	struct rt_errinfo last_error; /* why it is not settled */
+	struct rt_errinfo last_error; /* why td_certs_ready does not succeed yet */
 	uv_cond_t woken;
 };
 
 /* ---- certs.c ---- */
-/* Owned, with a NUL behind it: td_certs_wipe. RT_E_NOTFOUND: there is no such file. */
+/* Reads a whole file and adds a NUL after its contents. Release *out with td_certs_wipe. Returns
+ * RT_E_NOTFOUND if the file does not exist. */
 RT_NODISCARD rt_err td_certs_read(const char *path, struct rt_bytes *out, struct rt_errinfo *info);
 void td_certs_wipe(struct rt_bytes bytes);
-/* Files of DATA/tls/. *out: rt_secret_free; NULL: there is no such file. */
+/* Read and write the file `name` in DATA/tls/. Loading sets *out to NULL if the file does not
+ * exist; free the text with rt_secret_free. */
 RT_NODISCARD rt_err td_certs_load(
 	const struct td_certs *certs, const char *name, char **out, struct rt_errinfo *info);
 RT_NODISCARD rt_err td_certs_save(
 	const struct td_certs *certs, const char *name, const char *text, struct rt_errinfo *info);
-/* Of its own certificate; all zero: it has none. */
+/* Describes the certificate that `tls` presents. The result is all zero if there is none. */
 struct rt_certificate_info td_certs_facts(struct rt_tls *tls);
-/* From now on this is shown, and it is warned of so long before its end. */
+/* Makes the node present this certificate from now on. Expiry warnings start warn_before_ms before
+ * the certificate expires. */
 RT_NODISCARD rt_err td_certs_install(struct td_certs *certs, const struct rt_tls_settings *settings,
 	uint64_t warn_before_ms, struct rt_errinfo *info);
-/* The first expiry of the certificate and its authorities. Under the lock. */
+/* Returns the earliest expiry of the certificate and its CAs, in Unix milliseconds. The caller
+ * holds `lock`. */
 uint64_t td_certs_expires_ms(const struct td_certs *certs);
-/* False: no expiry is near. Under the lock. */
+/* Writes a warning to `out` and returns true if the certificate or one of its CAs expires soon or
+ * has expired. The caller holds `lock`. */
 bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity);
 
-/* ---- cluster_ca.c, cert_files.c: all with `tending` held ---- */
+/* ---- cluster_ca.c, cert_files.c; the caller holds refresh_lock ---- */
 RT_NODISCARD rt_err td_cluster_ca_open(struct td_certs *certs, struct rt_errinfo *info);
 RT_NODISCARD rt_err td_cluster_ca_refresh(struct td_certs *certs, struct rt_errinfo *info);
-/* From a member; NULL: it is made here. */
+/* Saves and starts to use the CA that a member has sent. If `authority` is NULL, creates a CA
+ * unless the node already has one. */
 RT_NODISCARD rt_err td_cluster_ca_adopt(
 	struct td_certs *certs, const char *authority, struct rt_errinfo *info);
 RT_NODISCARD rt_err td_cert_files_refresh(struct td_certs *certs, struct rt_errinfo *info);

@@ -1,3 +1,5 @@
+/* cluster_ca.c - certificates from the cluster's own CA (--tls auto). A member holds the CA's key
+ * and signs its own certificate; a node without the write role asks a member to sign. */
 #include <jansson.h>
 #include <troupe/client.h>
 
@@ -28,7 +30,8 @@ static rt_err cluster_ca_install(struct td_certs *certs, const char *text, const
 
 /* ---- a member: it signs its own ---- */
 
-/* Shown first: a full disk is not to end the node's certificate. */
+/* Signs a new certificate. It is installed before it is saved, so that a full disk cannot make the
+ * node's certificate expire. */
 static rt_err cluster_ca_sign(struct td_certs *certs, const char *ca, struct rt_errinfo *info)
 {
 	char *key = rt_key_generate();

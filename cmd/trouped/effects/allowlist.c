@@ -1,3 +1,4 @@
+/* allowlist.c - parses --effects-allow, and matches hosts and resolved addresses against it. */
 #include "cmd/trouped/effects/allowlist.h"
 
 #include <stdlib.h>

@@ -1,9 +1,9 @@
 /*
- * allowlist.h - where requests may go: the list of --effects-allow.
+ * allowlist.h - the hosts that effects may send requests to (--effects-allow).
  *
- * It is asked twice: for the host of a URL, and for each address that the host turns out to have.
+ * The list is checked twice: for the host of a URL, and for each address that the host resolves to.
  *
- * Threads: any, once it is filled. All zero allows nothing.
+ * Threads:  any, once the list is filled. A zeroed list allows nothing.
  */
 #ifndef CMD_TROUPED_EFFECTS_ALLOWLIST_H
 #define CMD_TROUPED_EFFECTS_ALLOWLIST_H
@@ -16,14 +16,16 @@ struct td_allowlist {
 	uint32_t count, cap;
 };
 
-/* Patterns (target.h) with commas. RT_E_INVAL names the one that is wrong. */
+/* Adds comma-separated patterns (target.h) to the list. Returns RT_E_INVAL, and names the pattern,
+ * if one is malformed. */
 RT_NODISCARD rt_err td_allowlist_add(
 	struct td_allowlist *allow, const char *list, struct rt_errinfo *info);
 void td_allowlist_done(struct td_allowlist *allow);
 
 bool td_allowlist_has(const struct td_allowlist *allow, const struct td_target *target);
-/* May a target that it has be called at this address? At a public one, at one that is listed with
- * that port, and `localhost` at loopback if that very name is listed. */
+/* Returns true if an allowed target may be called at the address that it resolved to. That holds
+ * for a public address, for an address that is itself listed with the target's port, and for a
+ * loopback address if the target is `localhost` and exactly that name is listed. */
 bool td_allowlist_has_address(
 	const struct td_allowlist *allow, const struct td_target *target, const struct td_ip *ip);
 

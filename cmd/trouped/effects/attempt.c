@@ -1,3 +1,5 @@
+/* attempt.c - sends one effect's HTTP request with libcurl, checks each address and redirect
+ * against the allowlist, and classifies the response. */
 #include "cmd/trouped/effects/attempt.h"
 
 #include <errno.h>
@@ -32,7 +34,7 @@
 #define FAILED  TROUPE__TIMERS__VERDICT__VERDICT_FAILED
 #define UNTRIED TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED
 
-/* One request of a try. */
+/* One HTTP request of an attempt; each redirect is a further hop. */
 struct hop {
 	CURLU *url; /* libcurl goes by the very parts that were checked */
 	struct td_target target;
@@ -42,7 +44,7 @@ struct hop {
 	bool repeated; /* libcurl set about sending the request a second time */
 	bool starved;  /* the node had no descriptor or thread for it */
 	curl_off_t retry_after_s;
-	bool barred; /* an address was, and that is it: */
+	bool barred; /* an address was not allowed; barred_ip is the first such address */
 	struct td_ip barred_ip;
 	bool exposed; /* secrets would have crossed the internet in the clear */
 	size_t head_bytes, body_bytes;
@@ -56,7 +58,8 @@ struct td_attempt {
 	const Troupe__Timers__Task *task;
 	struct td_secrets *secrets; /* of the task's destination */
 	struct td_attempt_result *result;
-	void (*done)(void *arg); /* NULL: it is over, and only its lookup is not */
+	/* NULL if the attempt has ended and only its DNS lookup still runs. */
+	void (*done)(void *arg);
 	void *arg;
 	uv_timer_t timeout;
 	LIST_ENTRY(td_attempt) lookup;
@@ -278,10 +281,12 @@ static void attempt_set_bounds(struct td_attempt *attempt)
 	curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, attempt->hop.why);
 	/* Any value makes libcurl decompress whatever the receiver has compressed. */
 	curl_easy_setopt(easy, CURLOPT_ACCEPT_ENCODING, "identity");
-	/* The receiver may be closing a kept connection just now; the last try cannot risk that. */
+	/* The receiver may be closing an idle connection right now, which the last attempt cannot
+	 * risk. */
 	curl_easy_setopt(
 		easy, CURLOPT_FRESH_CONNECT, (long)(task->tries + 1 == task->effect->tries));
-	/* The try has its own timer: libcurl's would abandon a lookup without telling when it ends. */
+	/* The attempt has its own timer: libcurl's would abandon a lookup without telling when it
+	 * ends. */
 	curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, NEVER_MS);
 	curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
 	/* Else the whole loop waits for a name that is still being looked up when the node stops. */
@@ -289,7 +294,8 @@ static void attempt_set_bounds(struct td_attempt *attempt)
 	/* A connection for each request, so that one which hangs holds up no other. */
 	curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
 	curl_easy_setopt(easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
-	/* With a folder beside the file, libcurl reads all authorities anew for each connection. */
+	/* If a CA directory is set besides the file, libcurl reloads all CAs for each
+	 * connection. */
 	if (attempt->tries->authorities != NULL) {
 		curl_easy_setopt(easy, CURLOPT_CAINFO, attempt->tries->authorities);
 		curl_easy_setopt(easy, CURLOPT_CAPATH, NULL);
@@ -398,7 +404,7 @@ static void attempt_judge_status(struct td_attempt *attempt, uint32_t status)
 		result, again ? AGAIN : FAILED, "the answer has the status %u", status);
 }
 
-/* NULL: it is followed. Else why not. location: is spoilt. */
+/* Returns NULL if the redirect may be followed, or else the reason. May overwrite `location`. */
 static const char *attempt_check_redirect(
 	const struct td_attempt *attempt, uint32_t status, char *location, const struct hop *next)
 {
@@ -420,7 +426,7 @@ static const char *attempt_check_redirect(
 	return attempt->redirects == REDIRECTS_MAX ? "there were 5 before it" : NULL;
 }
 
-/* False: it is not followed, and the verdict says why. */
+/* Follows a redirect. Returns false, and sets the verdict, if it may not be followed. */
 static bool attempt_redirect(struct td_attempt *attempt, uint32_t status, const char *location)
 {
 	struct hop next = {0};
@@ -449,7 +455,7 @@ static bool attempt_redirect(struct td_attempt *attempt, uint32_t status, const 
 	return true;
 }
 
-/* False: it goes on. */
+/* Sets the verdict for a response. Returns false if the attempt continues with a redirect. */
 static bool attempt_judge_answer(struct td_attempt *attempt)
 {
 	long number = 0;

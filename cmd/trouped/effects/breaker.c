@@ -1,3 +1,4 @@
+/* breaker.c - the state changes of a circuit breaker, with exponential backoff between probes. */
 #include "cmd/trouped/effects/breaker.h"
 
 #include <stddef.h>

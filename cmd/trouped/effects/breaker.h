@@ -1,11 +1,12 @@
 /*
- * breaker.h - a circuit breaker: whether a request may begin, by how the last ones ended.
+ * breaker.h - a circuit breaker: decides whether a request may start, from how the last requests
+ * ended.
  *
- *   closed --TD_BREAKER_FAILURES in a row--> open --a pause--> one probe --fails--> a longer pause
+ *   closed --TD_BREAKER_FAILURES in a row--> open --backoff--> one probe --fails--> longer backoff
  *      ^                                                           |
  *      +--------------------------- a response --------------------+
  *
- * Threads: one. The caller gives the time. All zero is closed.
+ * Threads:  one. The caller passes the time. A zeroed breaker is closed.
  */
 #ifndef CMD_TROUPED_EFFECTS_BREAKER_H
 #define CMD_TROUPED_EFFECTS_BREAKER_H
@@ -18,17 +19,18 @@
 #define TD_BREAKER_PAUSE_MAX_MS 30000u
 
 enum td_outcome {
-	TD_OUTCOME_NOT_SENT, /* nothing was sent */
+	TD_OUTCOME_NOT_SENT, /* no request was sent */
 	TD_OUTCOME_HEALTHY,
-	TD_OUTCOME_UNHEALTHY,  /* connected, but no answer, or one that asks to be left alone */
-	TD_OUTCOME_UNREACHABLE /* no connection */
+	/* Connected, but got no response, or a status that signals overload. */
+	TD_OUTCOME_UNHEALTHY,
+	TD_OUTCOME_UNREACHABLE /* could not connect */
 };
 
 struct td_breaker {
 	uint32_t failures;
-	uint32_t pause_ms; /* 0: closed */
-	uint64_t probe_ms; /* when the pause ends */
-	const void *probe; /* the request that probes; NULL: none is in flight */
+	uint32_t pause_ms; /* the current backoff; 0 if the breaker is closed */
+	uint64_t probe_ms; /* when the backoff ends and a probe may start */
+	const void *probe; /* the probe request; NULL if none is in flight */
 };
 
 static inline bool td_breaker_is_open(const struct td_breaker *breaker)
@@ -37,9 +39,11 @@ static inline bool td_breaker_is_open(const struct td_breaker *breaker)
 }
 
 bool td_breaker_admits(const struct td_breaker *breaker, uint64_t now_ms);
-/* `request` only tells one request from another. */
+/* Records that a request starts; if the breaker is open, that request is the probe. `request`
+ * serves only as an identity. */
 void td_breaker_begin(struct td_breaker *breaker, const void *request);
-/* Call it for every request that began. failed: the request counts as a failure. */
+/* Records that a request has ended, and whether it counts as a failure. Call it for every request
+ * that was started. */
 void td_breaker_end(struct td_breaker *breaker, const void *request, bool failed, uint64_t now_ms);
 void td_breaker_close(struct td_breaker *breaker);
 

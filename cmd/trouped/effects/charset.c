@@ -1,3 +1,4 @@
+/* charset.c - converts a response body from its declared charset to UTF-8 with iconv. */
 #include "cmd/trouped/effects/charset.h"
 
 #include <errno.h>

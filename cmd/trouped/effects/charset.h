@@ -9,10 +9,10 @@
 
 #include "runtime/base/bytes.h"
 
-/* Decodes the body by its byte order mark, else by the charset of content_type (which may be NULL),
- * and writes at most `capacity` bytes. A byte that the charset does not have becomes '?'. With no
- * charset or an unknown one the bytes are copied, so the caller must still check them. Returns the
- * size, and sets *cut if not all of the body fitted. */
+/* Decodes the body by its byte order mark, or else by the charset of content_type (which may be
+ * NULL), and writes at most `capacity` bytes. A byte that is invalid in the charset becomes '?'. If
+ * the charset is missing or unknown, the bytes are copied, so the caller must still validate them.
+ * Returns the size written, and sets *cut if the body was truncated. */
 size_t td_charset_to_utf8(
 	const char *content_type, struct rt_bytes body, char *out, size_t capacity, bool *cut);
 /* Replaces zero bytes, and bytes that are not UTF-8, with '?'. */

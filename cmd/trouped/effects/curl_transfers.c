@@ -1,3 +1,4 @@
+/* curl_transfers.c - drives libcurl's sockets and timers from a libuv loop. */
 #include "cmd/trouped/effects/curl_transfers.h"
 
 #include <netinet/tcp.h>

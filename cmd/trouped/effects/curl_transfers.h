@@ -1,8 +1,8 @@
 /*
- * curl_transfers.h - libcurl's multi interface on a loop of libuv.
+ * curl_transfers.h - runs libcurl's multi interface on a libuv loop.
  *
- * Threads:  the loop's.
- * Blocking: never; libcurl looks names up in threads of its own.
+ * Threads:  the loop's thread.
+ * Blocking: never; libcurl resolves names in its own threads.
  */
 #ifndef CMD_TROUPED_EFFECTS_CURL_TRANSFERS_H
 #define CMD_TROUPED_EFFECTS_CURL_TRANSFERS_H
@@ -18,17 +18,19 @@ struct td_transfers {
 
 struct td_transfer {
 	CURL *easy;
-	/* Once for each start, never from inside it. It may start the transfer again, or free it. */
+	/* Runs once for each td_transfer_start, never from inside that call. It may restart or free
+	 * the transfer. */
 	void (*done)(struct td_transfer *transfer, CURLcode code);
 };
 
-/* kept_max: idle connections; at least 1. */
+/* Attaches libcurl to the loop. kept_max is the maximum number of idle connections, at least 1. */
 void td_transfers_open(struct td_transfers *transfers, uv_loop_t *loop, uint32_t kept_max);
-/* None is under way. The loop has to run once more. */
+/* Closes libcurl's handles; no transfer may be in flight. The loop must run once more
+ * afterwards. */
 void td_transfers_close(struct td_transfers *transfers);
 
 void td_transfer_start(struct td_transfers *transfers, struct td_transfer *transfer);
-/* Its done does not run. Harmless if it is not under way. */
+/* Aborts a transfer without running its `done`. Does nothing if the transfer is not in flight. */
 void td_transfer_stop(struct td_transfers *transfers, struct td_transfer *transfer);
 
 /* Makes a new socket give up connecting within about `ms`, but 3 s at the least. libcurl then goes on

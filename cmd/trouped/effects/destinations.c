@@ -1,3 +1,5 @@
+/* destinations.c - schedules the attempts for each destination under its concurrency limit and
+ * circuit breakers, and detects URLs at which requests hang. */
 #include "cmd/trouped/effects/destinations.h"
 
 #include <stdlib.h>

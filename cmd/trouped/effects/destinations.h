@@ -1,16 +1,17 @@
 /*
- * destinations.h - the tasks that this node holds, in a queue for each destination, and when their
- * tries begin.
+ * destinations.h - queues this node's tasks (leased effects) by destination, and decides when each
+ * attempt starts.
  *
  *   add --> WAITS <--limits and breakers admit it--> SENT --> ENDED --> remove
  *             +---not allowed, or its time is over--------------^
  *
- * A task goes back from SENT to WAITS, without using a try, if the node has no descriptor or no
- * thread for a name lookup. memory_shares.h says which tasks the node takes in the first place.
+ * A task returns from SENT to WAITS, without using up an attempt, if the node has no file
+ * descriptor or no thread for a DNS lookup. memory_shares.h decides which tasks the node accepts in
+ * the first place.
  *
- * Threads: the loop's.
- * Limits:  tries->connections_max requests in flight. Of the destinations without a task, the last
- *          256 are remembered, and 4,096 with an open breaker.
+ * Threads:  the effects thread.
+ * Limits:   tries->connections_max requests in flight. Of the destinations that have no task, the
+ *           last 256 are remembered, and 4,096 with an open breaker.
  */
 #ifndef CMD_TROUPED_EFFECTS_DESTINATIONS_H
 #define CMD_TROUPED_EFFECTS_DESTINATIONS_H
@@ -26,19 +27,20 @@ enum td_task_state {
 
 struct td_task {
 	Troupe__Timers__Task *given;
-	uint64_t came_ms; /* on the loop's clock */
+	uint64_t came_ms; /* when the task arrived, by the loop's clock */
 	uint32_t shard;
-	size_t bytes; /* of memory */
+	size_t bytes; /* the memory that the task is charged for */
 
-	/* Set here. */
+	/* This module sets the fields below. */
 	enum td_task_state state;
 	struct td_attempt_result result;
 	struct td_destination *destination;
-	struct td_path *path;       /* NULL once it has ended */
-	TAILQ_ENTRY(td_task) queue; /* waiting or sent */
+	struct td_path *path; /* NULL once the task has ended */
+	/* Links the task into its destination's `waiting` or `sent` list. */
+	TAILQ_ENTRY(td_task) queue;
 	struct td_attempt *attempt;
 	uint64_t sent_ms;
-	bool probe; /* it was taken while a breaker was open for it */
+	bool probe; /* the task was accepted while a circuit breaker for its URL was open */
 };
 
 struct td_destination {
@@ -46,12 +48,12 @@ struct td_destination {
 	struct td_destinations *all;
 	TAILQ_HEAD(, td_task) waiting, sent;
 	uint32_t held;
-	uint64_t bytes;   /* of the tasks that are held */
-	uint32_t counted; /* for whoever goes through tasks, and leaves it 0 */
+	uint64_t bytes;   /* memory of this destination's tasks */
+	uint32_t counted; /* a scratch counter for loops over tasks, which must reset it to 0 */
 	struct td_path root;
-	bool healthy;           /* the last request that ended got a sound response */
-	uint32_t blocked;       /* tasks that wait for the node's capacity */
-	uint64_t not_before_ms; /* after a try could not begin */
+	bool healthy;     /* the last completed request got a healthy response */
+	uint32_t blocked; /* tasks that wait for one of the node's connections or lookup threads */
+	uint64_t not_before_ms; /* earliest next attempt, after an attempt could not start */
 	uint64_t stall_check_ms;
 	uv_timer_t timer;
 	struct td_stats_row row;
@@ -59,23 +61,25 @@ struct td_destination {
 };
 
 struct td_destinations {
-	/* Set by the owner. */
+	/* The owner sets the fields up to `stopping`. */
 	uv_loop_t *loop;
 	struct td_attempts *tries;
 	struct td_effect_stats *stats;
-	uint32_t limit;                      /* of tries under way to one */
-	void (*ended)(struct td_task *task); /* also from inside add; it removes no task */
-	bool stopping;                       /* no try begins */
+	uint32_t limit; /* maximum attempts in flight to one destination */
+	/* Runs when a task ends, possibly inside td_destinations_add; it must not remove any
+	 * task. */
+	void (*ended)(struct td_task *task);
+	bool stopping; /* if set, no new attempt starts */
 
-	TAILQ_HEAD(td_destination_list, td_destination)
-	list; /* the one that got a task last is first */
+	/* Ordered by the arrival of their last task, newest first. */
+	TAILQ_HEAD(td_destination_list, td_destination) list;
 	struct td_paths paths;
 	uint32_t in_flight;
-	uint64_t bytes, probe_bytes; /* of all tasks that are held, and of the probes among them */
+	uint64_t bytes, probe_bytes; /* memory of all tasks, and of those that are probes */
 };
 
 void td_destinations_init(struct td_destinations *all);
-/* They have no tasks. The loop has to run once more. */
+/* Frees all destinations, which must have no tasks. The loop must run once more afterwards. */
 void td_destinations_done(struct td_destinations *all);
 
 /* Returns NULL if the destination is not known. */
@@ -83,9 +87,10 @@ struct td_destination *td_destinations_find(const struct td_destinations *all, c
 /* Returns true if the destination has responded within the last second. */
 bool td_destination_is_responsive(const struct td_destination *destination);
 
-/* The task is borrowed until it is removed. */
+/* Queues a task, and starts its attempt if the limits allow. The task is borrowed until it is
+ * removed. */
 void td_destinations_add(struct td_destinations *all, struct td_task *task);
-/* In any state; a try that is under way is broken off. */
+/* Removes a task in any state, and aborts its attempt if one is in flight. */
 void td_destinations_remove(struct td_task *task);
 
 #endif

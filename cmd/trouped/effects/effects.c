@@ -1,3 +1,5 @@
+/* effects.c - the life cycle of the effects role: its thread and event loop, its settings, and its
+ * graceful stop. */
 #include "cmd/trouped/effects/effects.h"
 
 #include <stdlib.h>
@@ -20,9 +22,9 @@ struct td_effects {
 
 	uv_thread_t thread;
 	bool runs;
-	uv_async_t wakeup; /* it is to end */
+	uv_async_t wakeup; /* signals the thread to stop */
 	uv_timer_t ending;
-	uint64_t deadline_ms; /* with the step of the end that it is at */
+	uint64_t deadline_ms; /* the deadline of the current phase of stopping */
 };
 
 /* ---- on their thread ---- */
@@ -80,7 +82,7 @@ rt_err td_effects_check(const char *allow, struct rt_errinfo *info)
 	return err;
 }
 
-/* libcurl reads it only when it is needed. */
+/* Checks the CA file at startup, because libcurl reads it only at the first https request. */
 static rt_err effects_check_authorities(const char *path, struct rt_errinfo *info)
 {
 	char line[256];

@@ -1,11 +1,15 @@
 /*
- * effects.h - the role `effects`: takes effects from the leaders of shards, makes their requests, and
- * reports how they went (docs/effects.md). Nothing is stored here: what a node held when it ended is
- * handed out again.
+ * effects.h - the effects role: the sending side of the transactional outbox (docs/effects.md).
  *
- * Threads:  one of their own. new, start, stop and free from one thread; status from any.
- * Order:    stop while the node still serves; free when it is closed.
- * Blocking: stop gives requests under way 2 s, and the leaders half a second to take back the rest.
+ * It leases due effects from the leaders of the shards, sends their HTTP requests, and reports the
+ * results. It stores nothing: if the node dies, its leases expire and the leaders hand the effects
+ * out again. A leased effect is called a task.
+ *
+ * Threads:  the module has its own thread. Call new, start, stop and free from one thread, and
+ *           td_effects_status from any.
+ * Order:    stop while the node still serves calls; free after the node is closed.
+ * Blocking: td_effects_stop waits up to 2 s for requests in flight, and half a second for the
+ *           leaders to take back the other leases.
  */
 #ifndef CMD_TROUPED_EFFECTS_EFFECTS_H
 #define CMD_TROUPED_EFFECTS_EFFECTS_H
@@ -13,35 +17,40 @@
 #include "actors/contract/call.h"
 #include "proto/json.h"
 
-#define TD_EFFECTS_BYTES (UINT64_C(64) << 20) /* of the tasks that are held */
+#define TD_EFFECTS_BYTES (UINT64_C(64) << 20) /* memory limit for all leased effects */
 
 struct td_effects;
 
-/* All is borrowed until free. */
+/* Options for td_effects_new. Everything they point to is borrowed until td_effects_free. */
 struct td_effects_options {
-	const char *const *allow; /* each as one --effects-allow has it */
+	const char *const *allow; /* the values of --effects-allow, each a comma-separated list */
 	size_t allow_count;
-	const char *secrets, *authorities; /* files; NULL: none, those of the system */
-	uint32_t limit;                    /* of requests under way to one destination */
-	/* To the node of this process; the call is done on any thread. NULL: there is none, */
+	/* Paths of the secrets file (NULL for no secrets) and of the CA file (NULL for the system's
+	 * CAs). */
+	const char *secrets, *authorities;
+	uint32_t limit; /* maximum requests in flight to one destination */
+	/* Submits a call to the node in this process; the call may complete on any thread. NULL if
+	 * this process has no node. */
 	void (*submit)(void *arg, struct ac_call *call);
 	void *arg;
-	const char *elsewhere; /* and these are asked: URLs with commas */
+	const char *elsewhere; /* comma-separated URLs of the nodes to call if `submit` is NULL */
 };
 
-/* RT_E_INVAL: it is no value of --effects-allow. */
+/* Validates one value of --effects-allow. Returns RT_E_INVAL if it is malformed. */
 RT_NODISCARD rt_err td_effects_check(const char *allow, struct rt_errinfo *info);
 
-/* RT_E_INVAL, RT_E_IO: a setting or a file is wrong. */
+/* Creates the module without starting its thread. Returns RT_E_INVAL or RT_E_IO if a setting is
+ * invalid or a file cannot be used. */
 RT_NODISCARD rt_err td_effects_new(
 	const struct td_effects_options *options, struct td_effects **out, struct rt_errinfo *info);
-/* shard_count 0: not known. RT_E_NOMEM: no thread. */
+/* Starts the thread that sends effects. Pass 0 as shard_count if the number of shards is not known
+ * yet. Returns RT_E_NOMEM if the thread cannot be started. */
 RT_NODISCARD rt_err td_effects_start(
 	struct td_effects *effects, uint32_t shard_count, struct rt_errinfo *info);
-/* NULL is a no-op for these three. */
+/* Stops sending effects and releases the leases. This function and the next two accept NULL. */
 void td_effects_stop(struct td_effects *effects);
 void td_effects_free(struct td_effects *effects);
-/* Appends the field `effects` of a STATUS, with a comma behind it. */
+/* Appends the status field "effects":{...}, followed by a comma. */
 void td_effects_status(struct td_effects *effects, struct pr_buffer *fields);
 
 #endif

@@ -1,3 +1,5 @@
+/* headers.c - validates header lines, and assembles and signs the headers of an effect's
+ * request. */
 #include "cmd/trouped/effects/headers.h"
 
 #include <inttypes.h>

@@ -1,8 +1,8 @@
 /*
- * headers.h - the headers of one request: the effect's, its key, the secrets, and the signatures of
- * Standard Webhooks 1.0.0.
+ * headers.h - builds the headers of an effect's request: the effect's own headers, its idempotency
+ * key, secret headers, and Standard Webhooks 1.0.0 signatures.
  *
- * Threads: any.
+ * Threads:  any.
  */
 #ifndef CMD_TROUPED_EFFECTS_HEADERS_H
 #define CMD_TROUPED_EFFECTS_HEADERS_H
@@ -14,22 +14,24 @@
 
 struct td_headers {
 	const Troupe__Timers__Task *task;
-	const struct td_secrets *secrets; /* NULL: none */
-	struct rt_bytes body;             /* as it is sent */
-	uint64_t now_s;                   /* Unix */
-	bool elsewhere; /* after a redirect to another destination: without credentials */
-	bool bodiless;  /* after one that took the body away: without what describes that */
+	const struct td_secrets *secrets; /* NULL if the destination has no secrets */
+	struct rt_bytes body;             /* the body exactly as it is sent, for the signature */
+	uint64_t now_s;                   /* Unix time in seconds */
+	bool elsewhere; /* the request was redirected to another destination: omit credentials */
+	bool bodiless;  /* a redirect removed the body: omit the Content-* headers */
 };
 
-/* For curl_slist_free_all. */
+/* Returns the header list for libcurl. Free it with curl_slist_free_all. */
 struct curl_slist *td_headers_new(const struct td_headers *headers);
 
-/* NULL: it is "Name: value", and none that the sender alone may set. Else what is wrong, without any
- * of the text. */
+/* Returns NULL if `line` is a valid "Name: value" header and not one that only the node may set.
+ * Otherwise returns a description of the problem that quotes nothing of the line. */
 const char *td_header_check(const char *line);
-/* Has the line that name? name: also a whole line. */
+/* Returns true if the header line has this name, ignoring case. `name` may also be a whole header
+ * line. */
 bool td_header_is(const char *line, const char *name);
-/* Returns true for a response's line Content-Encoding that names no compression, such as "UTF-8". */
+/* Returns true if a response header is a Content-Encoding that names no compression, such as
+ * "UTF-8". */
 bool td_header_is_false_coding(struct rt_bytes line);
 
 #endif

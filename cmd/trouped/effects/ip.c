@@ -1,3 +1,4 @@
+/* ip.c - parses and compares IP addresses, and lists the ranges that are not public. */
 #include "cmd/trouped/effects/ip.h"
 
 #include <arpa/inet.h>

@@ -1,3 +1,5 @@
+/* lease_poll.c - the Take and Report calls to each shard's leader, with backoff, and the number of
+ * tasks to ask for. */
 #include "cmd/trouped/effects/lease_poll.h"
 
 #include <stdlib.h>
@@ -32,10 +34,10 @@ struct held {
 	struct td_task task;
 	TAILQ_ENTRY(held) list;
 	struct td_polled_shard *shard;
-	bool reported; /* with its ticket of now, in the Report that is under way */
+	bool reported; /* the Report in flight includes this task with its current ticket */
 };
 
-/* Take or Report. */
+/* The retry state of a shard's Take or Report call. */
 struct call_state {
 	uint32_t in_flight;
 	uint32_t failures; /* in a row */
@@ -45,7 +47,7 @@ struct call_state {
 struct td_polled_shard {
 	struct td_lease_poll *poller;
 	uint32_t index;
-	uint32_t most; /* 0: as few as all shards give */
+	uint32_t most; /* tasks to ask for per destination; 0 means the minimum */
 	TAILQ_HEAD(, held) held;
 	uint32_t ended;    /* of these */
 	uint32_t refusals; /* Takes in a row that brought only tasks which were refused */
@@ -60,7 +62,8 @@ static uint64_t lease_poll_now_ms(const struct td_lease_poll *poller)
 	return uv_now(poller->destinations.loop);
 }
 
-/* It is tended in this turn of the loop or the next, with all else that happens until then. */
+/* Schedules the shard for this or the next loop iteration, so that changes until then are
+ * batched. */
 static void lease_poll_wake(struct td_polled_shard *shard)
 {
 	(void)uv_timer_start(&shard->timer, lease_poll_on_time, 0, 0);
@@ -83,7 +86,7 @@ static void lease_poll_add_shards(struct td_lease_poll *poller, uint32_t count)
 
 /* ---- tasks ---- */
 
-/* Takes that are under way may still bring some, so asking ends before taking does. */
+/* Takes in flight may still bring tasks, so polling stops at a lower threshold than accepting. */
 static bool lease_poll_has_space(const struct td_lease_poll *poller, uint32_t quarters)
 {
 	return poller->destinations.bytes < TD_EFFECTS_BYTES / 4 * quarters;
@@ -124,8 +127,9 @@ static void lease_poll_ended(struct td_task *task)
 	lease_poll_wake(held->shard);
 }
 
-/* A new leader hands out again what its forerunner has. With more tries behind it, it is the next
- * try, which has overtaken the answer to the Report. */
+/* Finds a task that is already held: a new leader hands out again what the old leader has leased. A
+ * task with a higher attempt count is the next attempt, which has overtaken the response to the
+ * Report. */
 static struct held *lease_poll_find(
 	const struct td_polled_shard *shard, const Troupe__Timers__Task *given)
 {
@@ -138,7 +142,8 @@ static struct held *lease_poll_find(
 	return held;
 }
 
-/* Moves the task in if it is new, and there is room. NULL: it is not held. */
+/* Takes over *place if the task is new and there is memory for it. Returns NULL if the task is not
+ * held. */
 static struct held *lease_poll_hold(struct td_polled_shard *shard, Troupe__Timers__Task **place)
 {
 	struct td_lease_poll *poller = shard->poller;
@@ -229,7 +234,8 @@ static void lease_poll_accept_tasks(struct td_polled_shard *shard, Troupe__Timer
 	}
 }
 
-/* What is not named in a Take is the leader's again. */
+/* Drops the waiting tasks that are surplus or stale. Their leases end when the next Take does not
+ * list them. */
 static void lease_poll_release(struct td_polled_shard *shard)
 {
 	const struct td_lease_poll *poller = shard->poller;

@@ -1,14 +1,19 @@
 /*
- * lease_poll.h - the talk with the leader of each shard: one Take at a time, which brings tasks and keeps
- * them this node's, and one Report at a time of those that have ended (proto/timers.proto).
+ * lease_poll.h - leases effects from the leader of each shard, and reports their results
+ * (proto/timers.proto).
  *
- * A shard gives few tasks of one destination, so that a dead one holds little here however many
- * shards there are. It is asked for more while that is too few to keep a destination busy.
+ * For each shard at most one Take call and one Report call are in flight. Take is a long poll that
+ * fetches new tasks and renews the leases of those that the node holds. Report returns the results
+ * of finished tasks.
  *
- * Threads: the loop's.
- * Limits:  TD_EFFECTS_BYTES, of which a task takes 4 KiB at least; memory_shares.h divides them. A task that
- *          has waited for 10 s is given back, since only its leader knows whether it was
- *          dropped meanwhile.
+ * A shard hands out only a few tasks for each destination, so a dead destination occupies little
+ * memory here however many shards there are. The node asks for more while that number is too small
+ * to keep a destination busy.
+ *
+ * Threads:  the effects thread.
+ * Limits:   TD_EFFECTS_BYTES, of which each task counts at least 4 KiB; memory_shares.h divides
+ *           them. A task that has waited for 10 s is released, because only its leader knows
+ *           whether it was dropped in the meantime.
  */
 #ifndef CMD_TROUPED_EFFECTS_LEASE_POLL_H
 #define CMD_TROUPED_EFFECTS_LEASE_POLL_H
@@ -17,28 +22,29 @@
 #include "cmd/trouped/effects/transport.h"
 
 struct td_lease_poll {
-	/* Set by the owner. */
+	/* The owner sets these two fields. */
 	struct td_transport *transport;
-	struct td_destinations destinations; /* but for `ended` */
+	struct td_destinations destinations; /* td_lease_poll_open sets its `ended` */
 
 	uint64_t taker;
 	struct td_polled_shard **shards;
 	uint32_t shard_count, shard_cap;
-	bool counted; /* that is all of them */
+	bool counted; /* shard_count is the cluster's real number of shards */
 	uint32_t tasks;
-	bool starved; /* a shard is not asked for lack of room */
+	bool starved; /* a shard is not being polled for lack of memory */
 	bool leaving;
-	uint32_t failing; /* shards */
+	uint32_t failing; /* the number of calls to leaders that keep failing */
 };
 
-/* shard_count 0: shard 0 is asked for it. */
+/* Starts polling all shards. If shard_count is 0, the number of shards is learned from shard 0. */
 void td_lease_poll_open(struct td_lease_poll *poller, uint32_t shard_count);
-/* Three steps to the end. stop: nothing is taken or begun any more. leave: all that is left is given
- * back. close: the loop has to run once more. */
+/* Shut down in three steps. After stop, no task is leased or started. Leave releases all remaining
+ * leases. After close, the loop must run once more. */
 void td_lease_poll_stop(struct td_lease_poll *poller);
 void td_lease_poll_leave(struct td_lease_poll *poller);
 void td_lease_poll_close(struct td_lease_poll *poller);
-/* After stop: what was begun has been reported. After leave: the leaders have answered. */
+/* After stop, returns true once all started attempts have been reported. After leave, returns true
+ * once the leaders have responded. */
 bool td_lease_poll_is_idle(const struct td_lease_poll *poller);
 
 #endif

@@ -1,3 +1,5 @@
+/* memory_shares.c - divides the memory for leased effects between destinations, and tells leaders
+ * which effects to skip. */
 #include "cmd/trouped/effects/memory_shares.h"
 
 #include <stdlib.h>

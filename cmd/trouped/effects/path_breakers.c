@@ -1,3 +1,5 @@
+/* path_breakers.c - maintains the tree of URL prefixes, and decides which circuit breakers a
+ * failure counts against. */
 #include "cmd/trouped/effects/path_breakers.h"
 
 #include <stdlib.h>

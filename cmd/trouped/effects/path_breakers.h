@@ -1,16 +1,16 @@
 /*
- * path_breakers.h - the URLs of a destination as a tree of prefixes, each with a circuit breaker, so that a
- * failure holds back only the URLs that it is about.
+ * path_breakers.h - a tree of the URL prefixes of each destination, with a circuit breaker at each
+ * prefix, so that a failure holds back only the URLs that it concerns.
  *
  *   ""  --  "/hooks/"  --  "/hooks/send?"  --  "/hooks/send?to=7" (exact)
  *
  * A failure to connect counts at the root, which stands for the whole destination. Any other
  * failure counts at its exact URL. It also counts at a prefix, once for each child, if nothing
- * below that prefix has responded within a minute: that catches URLs which contain an id and are
- * used once. A child that several effects share is left to its own breaker.
+ * below that prefix has responded within a minute; this catches URLs that contain an id and are
+ * used only once. A child that several effects share is left to its own breaker.
  *
- * Threads: one. The caller gives the time.
- * Limits:  of the paths without a task, 4,096 sound and 4,096 failing ones are remembered.
+ * Threads:  one. The caller passes the time.
+ * Limits:   of the paths that have no task, 4,096 healthy and 4,096 failing ones are remembered.
  */
 #ifndef CMD_TROUPED_EFFECTS_PATH_BREAKERS_H
 #define CMD_TROUPED_EFFECTS_PATH_BREAKERS_H
@@ -23,28 +23,30 @@
 #define TD_PATHS_BUCKETS 4096u
 
 struct td_path {
-	struct td_path *parent; /* NULL: the root */
+	struct td_path *parent; /* NULL for the root */
 	const char *text;
 	bool exact;
 	struct td_breaker breaker;
-	bool stalled;                     /* requests hang here; set through td_path_stall */
-	uint32_t tasks;                   /* that wait or are in flight, here and below */
-	uint32_t in_flight;               /* here and below */
-	uint32_t open;                    /* of a root: open breakers in its tree */
-	uint64_t response_ms, latency_ms; /* of the last sound response; 0: there was none */
-	uint64_t progress_ms;             /* since then requests are in flight without a response */
+	bool stalled;       /* requests to this path hang; set by td_path_stall */
+	uint32_t tasks;     /* tasks that wait or are in flight, at this path and below */
+	uint32_t in_flight; /* requests in flight at this path and below */
+	uint32_t open;      /* at the root: the number of open breakers in the tree */
+	/* Time and latency of the last healthy response; 0 if there was none. */
+	uint64_t response_ms, latency_ms;
+	uint64_t progress_ms; /* since this time, requests have been in flight without a response */
 	LIST_ENTRY(td_path) restricted;
 
-	/* The caller's. */
+	/* These two fields are for the caller's use. */
 	uint32_t shard, counted;
 
-	/* Private. */
+	/* The fields below are private to path_breakers.c. */
 	uint64_t hash;
 	LIST_HEAD(, td_path) children;
 	LIST_ENTRY(td_path) sibling, bucket;
 	struct td_idle_paths *idle_in;
 	TAILQ_ENTRY(td_path) idle;
-	uint32_t epoch, blamed_epoch; /* parent->epoch + 1: the parent has counted its failure */
+	/* blamed_epoch is parent->epoch + 1 if the parent has counted this path's failure. */
+	uint32_t epoch, blamed_epoch;
 	bool shared, unreachable, listed, listed_open;
 };
 
@@ -53,38 +55,41 @@ struct td_idle_paths {
 	uint32_t count;
 };
 
-/* The trees of all destinations. */
+/* The path trees of all destinations. */
 struct td_paths {
-	LIST_HEAD(, td_path) restricted; /* those that are stalled or have an open breaker */
+	LIST_HEAD(, td_path) restricted; /* the paths that are stalled or have an open breaker */
 	LIST_HEAD(, td_path) buckets[TD_PATHS_BUCKETS];
 	struct td_idle_paths healthy, failing;
 };
 
 void td_paths_init(struct td_paths *paths);
-/* A root is the caller's memory. done frees the tree, which must have no tasks. */
+/* Initializes a root in the caller's memory. td_path_root_done frees its tree, which must have no
+ * tasks. */
 void td_path_root_init(struct td_path *root);
 void td_path_root_done(struct td_paths *paths, struct td_path *root);
 struct td_path *td_path_root_of(struct td_path *path);
 
 /* Returns the longest known path that covers `text`, a URL's path and query. */
 struct td_path *td_path_find(struct td_paths *paths, struct td_path *root, struct rt_bytes text);
-/* Returns the exact path for a new task. first_attempt: the effect has not failed before. */
+/* Returns the exact path for a new task, and creates it if needed. first_attempt is true if the
+ * effect has not failed before. */
 struct td_path *td_path_acquire(
 	struct td_paths *paths, struct td_path *root, struct rt_bytes text, bool first_attempt);
 void td_path_release(struct td_paths *paths, struct td_path *path);
 
-/* These look at a path and all its prefixes. */
+/* These three functions check the path and all of its prefixes. */
 bool td_path_is_open(const struct td_path *path);
 bool td_path_is_stalled(const struct td_path *path);
 bool td_path_admits(const struct td_path *path, uint64_t now_ms);
-/* `request` only tells one request from another. */
+/* Records that a request to the path starts. `request` serves only as an identity. */
 void td_path_begin(struct td_path *path, const void *request, uint64_t now_ms);
 void td_path_end(struct td_paths *paths, struct td_path *path, const void *request,
 	enum td_outcome outcome, uint64_t began_ms, uint64_t now_ms);
 
-/* Closes the breakers below a root that have had nothing to probe with for a quarter of an hour. */
+/* Closes the breakers below a root that have had no task to probe with for 15 minutes. */
 void td_path_root_expire(struct td_paths *paths, const struct td_path *root, uint64_t now_ms);
-/* The path admits no request until one gets a response or all have ended. */
+/* Marks the path as stalled: it admits no request until one in flight gets a response or all have
+ * ended. */
 void td_path_stall(struct td_paths *paths, struct td_path *path);
 
 #endif

@@ -1,3 +1,5 @@
+/* secret_lint.c - heuristics that detect copy-and-paste mistakes in the value of a secret
+ * header. */
 #include "cmd/trouped/effects/secret_lint.h"
 
 #include <string.h>

@@ -1,3 +1,5 @@
+/* secrets.c - parses and reloads the secrets file, and masks its secrets in responses and error
+ * texts. */
 #include "cmd/trouped/effects/secrets.h"
 
 #include <ctype.h>
@@ -136,7 +138,8 @@ static rt_err secrets_read_to(
 	return RT_OK;
 }
 
-/* line->name NULL: that was the last. What connections.h says of a mistake would show the line. */
+/* Reads one line; line->name is NULL at the end. The errors of config_file.h are not passed on,
+ * because they would quote the line. */
 static rt_err secrets_read_line(struct cmd_config_file *lines, struct cmd_config_line *line,
 	struct td_secrets **first, struct rt_errinfo *info)
 {

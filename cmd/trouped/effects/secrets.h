@@ -1,13 +1,15 @@
 /*
- * secrets.h - the file of --effects-secrets: headers and signing keys, each bound to a destination.
+ * secrets.h - the file of --effects-secrets: secret headers and signing keys, each bound to one
+ * destination. The syntax is that of cmd/settings/config_file.h:
  *
- *   to = api.mail.example                  lines as in the file of --config (connections.h)
+ *   to = api.mail.example
  *   header = Authorization: Bearer ...
  *   key = whsec_...
  *
- * Threads: one.
- * Memory:  counted, so that a request keeps what it was sent with while the file changes.
- * Failure: errors name the line and the cause, and show nothing of the file.
+ * Threads:  one.
+ * Memory:   secrets are reference-counted, so a request keeps its secrets while the file is
+ *           reloaded.
+ * Failure:  errors name the line and the cause, and never quote the file.
  */
 #ifndef CMD_TROUPED_EFFECTS_SECRETS_H
 #define CMD_TROUPED_EFFECTS_SECRETS_H
@@ -22,46 +24,51 @@
 struct td_secret {
 	char *text; /* "Name: value", or whsec_... */
 	uint8_t key[TD_SECRET_KEY_BYTES];
-	uint32_t key_size; /* 0: it is a header */
+	uint32_t key_size; /* 0 if this secret is a header */
 	unsigned line;
-	const char *warning; /* why the header may have a slip; NULL: no reason */
+	const char *warning; /* why the header may contain a mistake; NULL if it looks right */
 };
 
-/* Those of one destination. */
+/* The secrets of one destination. */
 struct td_secrets {
 	struct td_secrets *next;
 	uint32_t users;
 	struct td_target to;
 	unsigned line;
-	bool warned; /* that its host was called at another port */
+	bool warned; /* a warning was logged that the host was called on another port */
 	struct td_secret *items;
 	uint32_t count, cap;
 };
 
-/* All zero: there is no file. */
+/* The loaded secrets file. A zeroed struct means that no file is configured. */
 struct td_secrets_file {
 	const char *path;
 	const struct td_allowlist *allow;
 	struct stat seen;
 	struct td_secrets *first;
-	struct rt_errinfo wrong; /* with the file as it is now; empty: nothing */
-	struct rt_errinfo
-		warning; /* the last about secrets that are not sent or look wrong; empty: none */
+	/* Why the current file could not be loaded; empty if it was loaded. */
+	struct rt_errinfo wrong;
+	/* The last warning about secrets that are never sent or look wrong; empty if there is
+	 * none. */
+	struct rt_errinfo warning;
 };
 
-/* RT_E_IO: it cannot be read, or others can. RT_E_INVAL. Call done in any case. Secrets for a
- * destination that is not in `allow`, which is borrowed, cause a warning. */
+/* Loads the file. Returns RT_E_IO if it cannot be read or is open to all users, and RT_E_INVAL if
+ * it is malformed. Secrets for a destination that is not in `allow`, which is borrowed, cause a
+ * warning. Call td_secrets_file_done whatever the result. */
 RT_NODISCARD rt_err td_secrets_file_init(struct td_secrets_file *file, const char *path,
 	const struct td_allowlist *allow, struct rt_errinfo *info);
 void td_secrets_file_done(struct td_secrets_file *file);
-/* Reads it again if it has changed. If that fails, what it said before still counts. */
+/* Reloads the file if it has changed. If that fails, the previous secrets stay in effect. */
 void td_secrets_file_refresh(struct td_secrets_file *file);
 
-/* NULL: there are none, which the others take too. */
+/* Returns a new reference to the secrets for a target, or NULL if it has none. The functions below
+ * accept NULL. */
 struct td_secrets *td_secrets_acquire(struct td_secrets_file *file, const struct td_target *target);
 void td_secrets_release(struct td_secrets *secrets);
-/* Writes stars over them in a text, also where they are escaped as in JSON or a URL. cut: the text
- * went on, so it may end with the beginning of one. True: one was there. */
+/* Overwrites the secrets in `text` with asterisks, also where they are JSON- or URL-escaped. Set
+ * `cut` if the text was truncated and may end with the start of a secret. Returns true if a secret
+ * was found. */
 bool td_secrets_mask(const struct td_secrets *secrets, char *text, size_t size, bool cut);
 
 #endif

@@ -1,3 +1,5 @@
+/* stats.c - keeps the counters of each destination of effects under a lock, and prints them as
+ * JSON. */
 #include "cmd/trouped/effects/stats.h"
 
 #include <inttypes.h>

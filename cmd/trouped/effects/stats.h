@@ -1,7 +1,7 @@
 /*
- * stats.h - what the thread of the effects shows to others: `effects` of a node's STATUS.
+ * stats.h - the statistics of the effects thread, which become the status field "effects".
  *
- * Threads: that thread writes; any may print.
+ * Threads:  the effects thread writes; any thread may print.
  */
 #ifndef CMD_TROUPED_EFFECTS_STATS_H
 #define CMD_TROUPED_EFFECTS_STATS_H
@@ -13,26 +13,28 @@
 
 struct td_stats_gauges {
 	uint32_t in_flight, held;
-	uint32_t blocked; /* tasks that wait for the node's capacity */
+	uint32_t blocked; /* tasks that wait for one of the node's connections or lookup threads */
 	uint64_t bytes;
 	bool open;
 };
 
-/* Of one destination. */
+/* The statistics of one destination. */
 struct td_stats_row {
 	struct td_stats_row *next, **link;
 	const char *destination;
 	struct td_stats_gauges now;
 	uint64_t verdicts[TD_VERDICTS];
-	char error[TD_ATTEMPT_ERROR_BYTES]; /* the last */
-	uint64_t error_ms;                  /* Unix */
+	char error[TD_ATTEMPT_ERROR_BYTES]; /* the last error */
+	uint64_t error_ms;                  /* Unix time of the last error */
 };
 
 struct td_effect_stats {
 	uv_mutex_t lock;
 	struct td_stats_row *rows;
 	uint64_t verdicts[TD_VERDICTS];
-	struct rt_errinfo leaders, secrets; /* what is wrong with them; empty: nothing */
+	/* The current error from calling the leaders, and from loading the secrets; empty if there
+	 * is none. */
+	struct rt_errinfo leaders, secrets;
 	struct rt_errinfo secrets_warning;
 	bool memory_full;
 };
@@ -40,7 +42,7 @@ struct td_effect_stats {
 void td_effect_stats_init(struct td_effect_stats *stats);
 void td_effect_stats_done(struct td_effect_stats *stats);
 
-/* The row is the caller's memory, and the name is borrowed. */
+/* Adds a destination's row. The caller owns the row's memory, and the name is borrowed. */
 void td_effect_stats_add(
 	struct td_effect_stats *stats, struct td_stats_row *row, const char *destination);
 void td_effect_stats_remove(struct td_effect_stats *stats, struct td_stats_row *row);
@@ -53,7 +55,7 @@ void td_effect_stats_note_secrets(
 	struct td_effect_stats *stats, const struct td_secrets_file *file);
 void td_effect_stats_note_memory(struct td_effect_stats *stats, bool full);
 
-/* Appends the field, with a comma behind it. */
+/* Appends the status field "effects":{...}, followed by a comma. */
 void td_effect_stats_print(struct td_effect_stats *stats, struct pr_buffer *fields);
 
 #endif

@@ -1,3 +1,4 @@
+/* target.c - parses and matches the host patterns of --effects-allow and of the secrets file. */
 #include "cmd/trouped/effects/target.h"
 
 #include <ctype.h>

@@ -1,12 +1,12 @@
 /*
- * target.h - a host and a port, as a URL has them; and patterns of those, as operators write them.
+ * target.h - the host and port of a URL, and the patterns with which operators match them:
  *
  *   api.example.com   *.example.com   *   192.0.2.7   10.0.0.0/8   fd00::/8   [::1]
  *
- * Each may have :PORT or :* behind it; an IPv6 address then stands between brackets. Without a
- * port, 80 and 443 are meant. Letter case and a dot at the end of a name do not count.
+ * A pattern may end with :PORT or :*; an IPv6 address then needs brackets. A pattern without a port
+ * matches ports 80 and 443. Letter case and a trailing dot in a name are ignored.
  *
- * Threads: any.
+ * Threads:  any.
  */
 #ifndef CMD_TROUPED_EFFECTS_TARGET_H
 #define CMD_TROUPED_EFFECTS_TARGET_H
@@ -20,16 +20,17 @@
 #define TD_PORT_ANY    65536u
 
 struct td_target {
-	char name[TD_HOST_TEXT]; /* empty: it is an address */
+	char name[TD_HOST_TEXT]; /* empty if the target is an IP address */
 	struct td_ip ip;
-	uint32_t bits; /* of a network; TD_IP_BITS: one address */
-	uint32_t port; /* in a pattern also TD_PORT_WEB or TD_PORT_ANY */
+	uint32_t bits; /* a network's prefix length; TD_IP_BITS for a single address */
+	uint32_t port; /* a pattern may also have TD_PORT_WEB or TD_PORT_ANY */
 };
 
-/* NULL: it is read. Else what is wrong, without any of the text. */
+/* Parses a target or a pattern. Returns NULL on success, or else a description of the problem that
+ * quotes nothing of the text. */
 const char *td_target_read(struct rt_bytes text, struct td_target *out);
 bool td_target_is_one_host(const struct td_target *pattern);
-/* target: one host and one port. */
+/* Returns true if the pattern matches `target`, which must be a single host and port. */
 bool td_target_covers(const struct td_target *pattern, const struct td_target *target);
 bool td_target_equal(const struct td_target *one, const struct td_target *other);
 void td_target_print(const struct td_target *target, char out[TD_TARGET_TEXT]);

@@ -1,6 +1,6 @@
-/* Each call is a message of its own, since a message is answered as a whole. A connection is made when
- * there is something to ask. When it breaks, falls silent or serves nothing, its calls fail, and the
- * next ones go to the next node. */
+/* transport_remote.c - the transport to other nodes. Each call is a separate message, because a
+ * message gets one response as a whole. A connection is opened when there is a call to send. If it
+ * breaks, times out or serves no call, its calls fail, and later calls go to the next node. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -112,7 +112,7 @@ static void remote_deliver(struct conn *conn, uint32_t request, struct rt_bytes 
 	pending.answered(pending.arg, &answer);
 }
 
-/* When it is given up, unless something comes. */
+/* Returns the time at which the connection is given up unless something arrives. */
 static uint64_t remote_deadline_ms(const struct conn *conn)
 {
 	uint64_t end_ms = conn->link.greeted ? UINT64_MAX : conn->greeted_by_ms;

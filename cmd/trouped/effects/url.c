@@ -1,3 +1,4 @@
+/* url.c - extracts the scheme, host and port from an effect's URL. */
 #include "cmd/trouped/effects/url.h"
 
 #include <stdio.h>

@@ -1,7 +1,8 @@
 /*
- * url.h - parses the URL of a request as libcurl will, so that what is checked is what is called.
+ * url.h - parses a request's URL with libcurl, so that the host that is checked is the host that is
+ * called.
  *
- * Threads: any.
+ * Threads:  any.
  */
 #ifndef CMD_TROUPED_EFFECTS_URL_H
 #define CMD_TROUPED_EFFECTS_URL_H

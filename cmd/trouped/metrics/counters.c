@@ -1,3 +1,5 @@
+/* counters.c - counts calls and HTTP responses for each thread without locks, and sums them up as
+ * metrics. */
 #include "cmd/trouped/metrics/counters.h"
 
 #include <ctype.h>
@@ -241,7 +243,7 @@ struct cell_read {
 	uint64_t errors[CODES];
 };
 
-/* Over all sheets. False: no such call has come. */
+/* Sums one cell over all threads. Returns false if no such call has been counted. */
 static bool counters_read(const struct td_counters *counters, size_t place, struct cell_read *out)
 {
 	bool some = false;

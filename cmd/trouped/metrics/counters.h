@@ -1,13 +1,13 @@
 /*
- * counters.h - what a door has answered: calls by kind, type and code, responses by route and status,
- * and how long they took.
+ * counters.h - request counters and latency histograms of one server (RPC or HTTP): calls by kind,
+ * type and code, and HTTP responses by route and status.
  *
- * Nothing that a caller chooses becomes a label. A type that the registry does not know is counted
- * as "", a route by its pattern.
+ * No value that a caller chooses becomes a label. A type that the registry does not know is counted
+ * as "", and a route is counted by its pattern.
  *
- * Threads: each thread that answers has a sheet of its own, so counting takes no lock and no line
- *          of another core's cache. Any thread may read meanwhile.
- * Memory:  half a KiB for each kind and type that a sheet has seen, 7 KiB for each route.
+ * Threads:  each thread that responds has its own td_thread_counters, so counting takes no lock and
+ *           shares no cache line with another core. Any thread may read at the same time.
+ * Memory:   half a KiB for each kind and type that a thread has seen, and 7 KiB for each route.
  */
 #ifndef CMD_TROUPED_METRICS_COUNTERS_H
 #define CMD_TROUPED_METRICS_COUNTERS_H
@@ -15,29 +15,36 @@
 #include "actors/contract/call.h"
 #include "actors/contract/registry.h"
 
-#define TD_STATUS_CLIENT_CLOSED \
-	499 /* the client has not waited for its response; as nginx says it */
+/* The HTTP status that is counted if the client disconnects before the response, as in nginx. */
+#define TD_STATUS_CLIENT_CLOSED 499
 
 struct td_counters;
 struct td_thread_counters;
 
-/* door: its label. registry NULL: no type is known. Both outlive it. */
+/* Creates the counters of one server. `protocol` is the value of the label "door". If `registry` is
+ * NULL, no type is known. Both must outlive the counters. */
 struct td_counters *td_counters_new(const char *protocol, const struct ac_registry *registry);
-void td_counters_free(struct td_counters *counters); /* with its sheets; NULL is a no-op */
-struct td_thread_counters *td_counters_add_thread(struct td_counters *counters); /* any thread */
+/* Also frees the counters of all threads; accepts NULL. */
+void td_counters_free(struct td_counters *counters);
+/* Creates the counters for one more thread; any thread may call it. */
+struct td_thread_counters *td_counters_add_thread(struct td_counters *counters);
 
-/* A call that is refused at once with `code`, a troupe.Code. */
+/* Counts a call that was rejected at once with `code`, a troupe.Code. */
 void td_thread_counters_refusal(
 	struct td_thread_counters *thread_counters, const struct pr_call *in, uint32_t code);
-/* Calls whose answers leave together. */
+/* Counts `count` calls whose responses are sent together, each with a latency of `ns`
+ * nanoseconds. */
 void td_thread_counters_calls(struct td_thread_counters *thread_counters,
 	const struct ac_call *calls, uint32_t count, uint64_t ns);
-/* Calls that were answered BUSY, but for the limits of tokens. */
+/* Returns the number of calls that got BUSY, not counting those that exceeded a token's own
+ * limits. */
 uint64_t td_counters_busy(const struct td_counters *counters);
 
-/* Before anything is counted or read; they are numbered from 0. The texts outlive the tally. */
+/* Registers an HTTP route; routes are numbered from 0 in the order of these calls. Call it before
+ * anything is counted or read. The strings must outlive the counters. */
 void td_counters_add_route(struct td_counters *counters, const char *method, const char *pattern);
-/* One thread only. status: 200 to 999. */
+/* Counts one HTTP response for a route, with its status (200 to 999) and its latency in
+ * nanoseconds. Only one thread may call it. */
 void td_counters_response(struct td_counters *counters, uint32_t route, int status, uint64_t ns);
 
 #endif

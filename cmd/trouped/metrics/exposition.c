@@ -1,4 +1,6 @@
-/* The two formats differ in the lines that introduce a family, and in the last line. */
+/* exposition.c - writes metrics as OpenMetrics or Prometheus text, and picks the format from an
+ * Accept header. The formats differ only in the lines that introduce a family and in the last
+ * line. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

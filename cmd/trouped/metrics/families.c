@@ -1,5 +1,6 @@
-/* Which number of a node's STATUS is which metric. What a node does not have, since it has one role
- * only or waits to join, is left out; nothing is shown as 0 that is not known. */
+/* families.c - the table that maps fields of a node's status to metrics. A metric that the node
+ * does not have, because it lacks the role or is still joining, is left out; an unknown value is
+ * never reported as 0. */
 #include <math.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* The last hour in steps of ten seconds: rates and times over a step, levels at its end. */
+/* history_charts.c - keeps the last hour in steps of ten seconds: rates and latencies over each
+ * step, and gauges at its end. */
 #include <inttypes.h>
 #include <math.h>
 

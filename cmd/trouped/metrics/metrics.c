@@ -1,3 +1,4 @@
+/* metrics.c - the thread that samples the node's status and responds to requests for metrics. */
 #include "cmd/trouped/metrics/metrics.h"
 
 #include <pthread.h>
@@ -12,7 +13,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define STATUS_TIMEOUT_MS 500u /* with the workers */
+#define STATUS_TIMEOUT_MS 500u /* for the shard threads' status */
 
 enum question {
 	QUESTION_NONE,
@@ -31,8 +32,8 @@ struct td_metrics {
 	enum question question;
 	bool ending;
 
-	/* Their thread's. */
-	struct ac_call call; /* the question; the node's while it is out */
+	/* Only the metrics thread uses these fields. */
+	struct ac_call call; /* the status call; the node owns it while it is in flight */
 	uint64_t started_ms;
 	json_t *last; /* the last answer */
 	struct td_usage_files files;
@@ -89,7 +90,8 @@ static json_t *metrics_ask_node(struct td_metrics *metrics)
 		       : NULL;
 }
 
-/* All that is known without the workers. Calls wait while the node opens its store. */
+/* Returns the status that is known without the shard threads. Calls wait while the node opens its
+ * store. */
 static json_t *metrics_partial_status(struct sh_node *node)
 {
 	struct pr_buffer text = {0};
@@ -103,7 +105,8 @@ static json_t *metrics_partial_status(struct sh_node *node)
 	return status;
 }
 
-/* Where the workers are missing in that of a node that has some, it gets what they said last. */
+/* Returns the node's status. If the shard threads did not respond in time, their last numbers are
+ * filled in. */
 static json_t *metrics_status(struct td_metrics *metrics)
 {
 	json_t *status = metrics_ask_node(metrics);
@@ -209,7 +212,7 @@ static void metrics_answer(struct ac_calls *calls, struct pr_buffer *text)
 	pr_buffer_clear(text);
 }
 
-/* One reading serves all who have waited for it. */
+/* Takes one sample, and responds with it to all waiting requests. */
 static void metrics_serve(struct td_metrics *metrics, struct ac_calls calls[TD_METRICS_FORMS])
 {
 	const struct td_counters *const *all_counters = metrics->options.all_counters;

@@ -1,4 +1,5 @@
-/* What the process takes of its machine, as proc(5) tells it. */
+/* process_usage.c - reads the process's CPU time, memory, threads and file descriptors, mostly from
+ * proc(5). */
 #include <fcntl.h>
 #include <math.h>
 #include <stdlib.h>
@@ -42,7 +43,8 @@ static double usage_field(const char *stat, int field)
 	return at == NULL ? (double)NAN : strtod(at, NULL);
 }
 
-/* Since Linux 6.2 the size of the folder says it, and a hundred thousand need not be listed. */
+/* Since Linux 6.2 the directory's size is the count, so a hundred thousand entries need not be
+ * listed. */
 static double usage_descriptors(DIR *dir)
 {
 	struct stat about;

@@ -1,3 +1,5 @@
+/* collector.c - posts encoded spans to the OpenTelemetry collector with libcurl, configured by
+ * --otlp and the OTEL_* environment variables. */
 #include "cmd/trouped/traces/collector.h"
 
 #include <stdlib.h>

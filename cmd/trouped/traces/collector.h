@@ -1,8 +1,9 @@
 /*
- * collector.h - where spans go: its URL, what OTEL_* of the environment says, and one POST to it.
+ * collector.h - the HTTP client for the OpenTelemetry collector: its URL, the OTEL_* environment
+ * variables, and one POST at a time.
  *
- * Threads:  one, but for td_collector_wake.
- * Blocking: post and wait do.
+ * Threads:  one, except for td_collector_wake.
+ * Blocking: td_collector_post and td_collector_wait block.
  */
 #ifndef CMD_TROUPED_TRACES_COLLECTOR_H
 #define CMD_TROUPED_TRACES_COLLECTOR_H
@@ -18,22 +19,24 @@ struct td_collector {
 	struct curl_slist *headers;
 	char *shown; /* the URL without its query, for the log */
 	struct pr_buffer resource, request;
-	char why[CURL_ERROR_SIZE];   /* the last post failed */
-	uint32_t retry_after_ms;     /* as the last response asked */
-	bool grpc_port;              /* the URL has the port on which collectors take gRPC */
-	bool starved;                /* the last post found no descriptor */
-	_Atomic uint64_t give_up_ms; /* on the clock of rt_clock_now_ms; 0: not yet known */
+	char why[CURL_ERROR_SIZE]; /* why the last POST failed */
+	uint32_t retry_after_ms;   /* the Retry-After of the last response */
+	bool grpc_port;            /* the URL has port 4317, on which collectors expect gRPC */
+	bool starved;              /* the last POST could not get a file descriptor */
+	/* The shutdown deadline by rt_clock_now_ms; 0 until the shutdown begins. */
+	_Atomic uint64_t give_up_ms;
 };
 
-/* Call done in any case. */
+/* Sets up the client from the options and the environment. Call td_collector_done whatever the
+ * result. */
 RT_NODISCARD rt_err td_collector_init(struct td_collector *collector,
 	const struct td_traces_options *options, struct rt_errinfo *info);
 void td_collector_done(struct td_collector *collector);
 
-/* spans: of td_otlp_span. RT_E_AGAIN: they may be sent again later. RT_E_TOOLARGE: fewer may be taken.
- * RT_E_PROTO: they are refused. */
+/* Sends spans that td_otlp_span has encoded. Returns RT_E_AGAIN if they may be retried later,
+ * RT_E_TOOLARGE if a smaller batch may succeed, and RT_E_PROTO if the collector rejected them. */
 RT_NODISCARD rt_err td_collector_post(struct td_collector *collector, struct rt_bytes spans);
-/* So long, or until it is woken. */
+/* Waits for `ms` milliseconds, or until td_collector_wake is called. */
 void td_collector_wait(struct td_collector *collector, uint32_t ms);
 void td_collector_wake(struct td_collector *collector);
 

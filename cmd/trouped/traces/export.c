@@ -1,3 +1,5 @@
+/* export.c - queues finished spans and sends them to the collector in batches, with backoff while
+ * it fails. */
 #include "cmd/trouped/traces/export.h"
 
 #include <inttypes.h>

@@ -1,7 +1,8 @@
 /*
- * export.h - the queue of spans that have ended, and the thread that empties it.
+ * export.h - the queue of finished spans, and the thread that sends them to the collector.
  *
- * Threads: any adds. The lock is held for a copy, never while the collector is waited for.
+ * Threads:  any thread may add spans. The lock is held only to copy, never while waiting for the
+ *           collector.
  */
 #ifndef CMD_TROUPED_TRACES_EXPORT_H
 #define CMD_TROUPED_TRACES_EXPORT_H
@@ -11,7 +12,7 @@
 #include "cmd/trouped/traces/collector.h"
 
 struct td_batch {
-	uint8_t *bytes; /* TD_TRACES_BYTES */
+	uint8_t *bytes; /* a buffer of TD_TRACES_BYTES */
 	uint32_t size, count;
 };
 
@@ -26,11 +27,12 @@ struct td_traces {
 	uint64_t sent, dropped;
 	bool failing;
 
-	/* The thread's. */
+	/* Only the export thread uses the fields below. */
 	struct td_collector collector;
 	struct td_batch sending;
-	uint32_t sending_at; /* the bytes before it are sent or dropped */
-	size_t post_bytes;   /* of spans in one post; halved by each 413 */
+	/* Offset in `sending` of the first span that is not yet sent or dropped. */
+	uint32_t sending_at;
+	size_t post_bytes; /* the maximum bytes of spans in one POST; halved after each HTTP 413 */
 	bool said_full;
 };
 

@@ -1,3 +1,4 @@
+/* otlp.c - writes spans and export requests in OTLP's protobuf encoding, without generated code. */
 #include "cmd/trouped/traces/otlp.h"
 
 #include <string.h>

@@ -1,8 +1,9 @@
 /*
- * otlp.h - as much of OpenTelemetry's ExportTraceServiceRequest as is sent from here, in protobuf.
+ * otlp.h - encodes the parts of OpenTelemetry's ExportTraceServiceRequest that Troupe sends, as
+ * protobuf.
  *
- * Limits: a text is cut at TD_OTLP_TEXT bytes, and what is not UTF-8 in it becomes '?': for one such
- *         byte a collector would refuse the whole request.
+ * Limits:   strings are truncated to TD_OTLP_TEXT bytes. Invalid UTF-8 is replaced by '?', because
+ *           a collector would reject the whole request for one such byte.
  */
 #ifndef CMD_TROUPED_TRACES_OTLP_H
 #define CMD_TROUPED_TRACES_OTLP_H
@@ -20,9 +21,10 @@ enum td_otlp_kind {
 	TD_OTLP_CONSUMER = 5
 };
 
-/* One with an empty text and the number 0 is left out, unless it is `always` there. */
+/* A span attribute with a string or an integer value. It is left out if `text` is empty and
+ * `number` is 0, unless `always` is set. */
 struct td_attribute {
-	const char *key; /* NULL ends a list */
+	const char *key; /* NULL terminates a list of attributes */
 	struct rt_bytes text;
 	uint64_t number;
 	bool always;
@@ -33,17 +35,19 @@ struct td_otlp_span {
 	enum td_otlp_kind kind;
 	struct rt_bytes name;
 	bool failed;
-	const char *why; /* NULL, or a constant: an error's text may quote users' data */
+	/* The failure message: NULL or a constant, since an error's text may quote user data. */
+	const char *why;
 	struct td_attribute attributes[TD_OTLP_ATTRIBUTES + 1];
 };
 
-/* One that ends now, as a field of ScopeSpans; it lies in `room`. */
+/* Encodes a span that ends now as a field of ScopeSpans. The result points into `buffer`. */
 struct rt_bytes td_otlp_span(const struct td_otlp_span *span, uint8_t buffer[TD_OTLP_SPAN]);
-/* Returns the first of these spans: as many as fit into max_bytes, but at least one. */
+/* Returns a prefix of the encoded spans: as many whole spans as fit into max_bytes, but at least
+ * one. */
 struct rt_bytes td_otlp_first_spans(struct rt_bytes spans, size_t max_bytes, uint32_t *out_count);
-/* Appends a field of Resource. */
+/* Appends one attribute to an encoded Resource message. */
 void td_otlp_resource_add(struct pr_buffer *resource, const struct td_attribute *attribute);
-/* Appends a whole request. */
+/* Appends a complete ExportTraceServiceRequest with this resource and these spans. */
 void td_otlp_request(struct pr_buffer *out, struct rt_bytes resource, struct rt_bytes spans);
 
 #endif

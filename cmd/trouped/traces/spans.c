@@ -1,4 +1,5 @@
-/* Which requests and calls have a span, and what it says. */
+/* spans.c - decides which requests and calls get a span, and sets each span's name and
+ * attributes. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>

@@ -1,12 +1,13 @@
 /*
- * traces.h - spans of requests and calls, for a collector of OpenTelemetry (docs/traces.md).
+ * traces.h - records spans for HTTP requests and calls, and exports them to an OpenTelemetry
+ * collector (docs/traces.md).
  *
- * A span takes the place of its parent in the trace that is passed on. What is not sampled has no
- * span, and its trace is passed on as it came.
+ * A new span replaces the parent in the trace context that is passed on. A request that is not
+ * sampled gets no span, and its trace context is passed on unchanged.
  *
- * Threads:  any. One of its own talks to the collector.
- * Limits:   spans wait in TD_TRACES_BYTES; more are dropped, and counted.
- * Blocking: never, but for close: a second at most.
+ * Threads:  any. A thread of this module sends to the collector.
+ * Limits:   spans are queued in TD_TRACES_BYTES; further spans are dropped and counted.
+ * Blocking: only td_traces_close blocks, for at most a second.
  */
 #ifndef CMD_TROUPED_TRACES_TRACES_H
 #define CMD_TROUPED_TRACES_TRACES_H
@@ -14,44 +15,53 @@
 #include "actors/contract/call.h"
 #include "proto/json.h"
 
-#define TD_TRACES_BYTES (1024u * 1024u) /* and as many that are being sent */
+/* The size of the span queue; a second buffer of this size holds the spans that are being sent. */
+#define TD_TRACES_BYTES (1024u * 1024u)
 
 struct td_traces;
 
 struct td_traces_options {
-	const char *url;      /* of the collector; /v1/traces is added unless it ends so */
-	const char *instance; /* what this node is called */
-	uint32_t sample;      /* one in so many without a trace begins one; 0: none */
+	const char *url;      /* the collector's URL; /v1/traces is appended if it is missing */
+	const char *instance; /* this node's name, exported as service.instance.id */
+	/* Start a trace for one in `sample` requests that have none; 0 means never. */
+	uint32_t sample;
 };
 
-/* RT_E_INVAL: not a URL that spans could be sent to. */
+/* Validates a collector's URL. Returns RT_E_INVAL unless it is an http or https URL without a user
+ * name or password. */
 RT_NODISCARD rt_err td_traces_check(const char *url, struct rt_errinfo *info);
-/* Reads OTEL_* of the environment. RT_E_INVAL names the variable. */
+/* Starts the exporter, which also reads the OTEL_* environment variables. Returns RT_E_INVAL, and
+ * names the variable, if one of them is invalid. */
 RT_NODISCARD rt_err td_traces_open(
 	const struct td_traces_options *options, struct td_traces **out, struct rt_errinfo *info);
-/* After the last span has ended. NULL is a no-op. */
+/* Tries to send the queued spans, and frees the exporter. Call it after the last span has ended.
+ * Accepts NULL. */
 void td_traces_close(struct td_traces *traces);
-/* Appends "traces":{...} and a comma. NULL: nothing. */
+/* Appends the status field "traces":{...}, followed by a comma. Appends nothing if `traces` is
+ * NULL. */
 void td_traces_status(struct td_traces *traces, struct pr_buffer *fields);
 
 struct td_span {
-	struct pr_trace trace; /* as it came, or began here */
+	struct pr_trace trace; /* the trace context as received, or as started here */
 	uint8_t id[8];
 	uint64_t unix_ns, began_ns;
 };
 
-/* The span of a request, which then stands in *trace as the parent. False: there is none. */
+/* Begins the span of a request, and makes that span the parent in *trace. Returns false, and begins
+ * no span, if the request is not sampled. */
 bool td_traces_begin(struct td_traces *traces, struct pr_trace *trace, struct td_span *out);
 
 struct td_http_span {
 	const char *method, *scheme, *path;
-	const char *route; /* NULL: none */
-	int status;        /* 0: the client left before there was one */
+	const char *route; /* the route's pattern; NULL if no route matched */
+	int status;        /* the HTTP status; 0 if the client disconnected before the response */
 };
+/* Ends the span of an HTTP request, and queues it for export. */
 void td_traces_served(
 	struct td_traces *traces, const struct td_span *span, const struct td_http_span *served);
 
-/* Before a call is carried out: its span ends when it is done. Who gets it back finds it as it was. */
+/* Begins a span for a sampled call; use it before the call is executed. The span ends when the call
+ * completes, and the call's trace context and `done` are restored before `done` runs. */
 void td_traces_follow(struct td_traces *traces, struct ac_call *call);
 
 #endif

@@ -1,4 +1,4 @@
-/* The parts of the metrics that need no node: formats, steps, sheets, and the hour with a given time. */
+/* The parts of the metrics that need no node: formats, buckets, counters and the last hour. */
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
