@@ -1,3 +1,4 @@
+/* buffer.c - the growable buffer of json.h, and the escaping of JSON strings. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /*
- * buffer_fields.h - protobuf fields at the end of a growing buffer, for messages that are put together
- * piece by piece. Field numbers up to 15; as in field.h, zero and empty are not sent.
+ * buffer_fields.h - appends protobuf fields to a struct pr_buffer, for messages that are built
+ * piece by piece. Field numbers go up to 15. As in field.h, zero and empty values are omitted.
  */
 #ifndef PROTO_BUFFER_FIELDS_H
 #define PROTO_BUFFER_FIELDS_H
@@ -15,7 +15,7 @@ static inline void pr_buffer_varint(struct pr_buffer *text, unsigned number, uin
 		text, (const char *)field, (size_t)(pr_number_put(field, number, value) - field));
 }
 
-/* The tag and the length of an item whose `size` bytes follow. */
+/* Appends the field tag and length of an item. The caller then appends its `size` bytes. */
 static inline void pr_buffer_item(struct pr_buffer *text, unsigned number, size_t size)
 {
 	uint8_t head[11];

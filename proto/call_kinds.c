@@ -1,3 +1,4 @@
+/* call_kinds.c - the routing table for the kinds of calls. */
 #include "proto/call_kinds.h"
 
 /* The last one stands for all numbers that are no kind. */

@@ -1,3 +1,4 @@
+/* event_page.c - decodes and encodes event pages without protobuf-c. */
 #include "proto/event_page.h"
 
 #include "proto/field.h"

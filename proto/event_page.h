@@ -1,12 +1,13 @@
 /*
- * event_page.h - EventPage of troupe.proto by hand: its events as views over the packed bytes, and
- * one event written straight into a page. No memory is taken in either direction.
+ * event_page.h - a hand-written codec for EventPage of troupe.proto. It decodes events as slices of
+ * the serialized bytes, and encodes an event directly into a page. Neither direction allocates
+ * memory.
  *
- * A page is its events (field 1, one behind the other) and a few fields of its own in any order, so
- * pages put one behind the other are one page.
+ * A page consists of its events (field 1, repeated) and a few other fields in any order, so the
+ * concatenation of several pages is a valid page.
  *
- * Memory: views borrow the bytes they were read from.
- * Limits: bytes are never trusted; what protobuf would not unpack is malformed here too.
+ * Memory: decoded events and pages borrow the bytes that they were read from.
+ * Limits: input is never trusted. Bytes that protobuf would not unpack are malformed here too.
  */
 #ifndef PROTO_EVENT_PAGE_H
 #define PROTO_EVENT_PAGE_H
@@ -19,34 +20,41 @@
 
 struct pr_event {
 	struct rt_bytes type, id, manifest, payload, command_id, depends_on, by, traceparent;
-	struct rt_bytes tags; /* as they are packed: walk with pr_event_next_tag */
+	struct rt_bytes tags; /* the encoded tags; iterate with pr_event_next_tag */
 	uint64_t seq, offset, time_ms;
 	uint32_t shard, version, index;
 };
 
 struct pr_page {
-	struct rt_bytes position; /* text, not ended by a NUL */
+	struct rt_bytes position; /* the feed position as text, not NUL-terminated */
 	uint64_t next_seq;
-	uint32_t events; /* how many pr_page_next will show, if each of them can be read */
+	/* How many events pr_page_next will return, unless one of them is malformed. */
+	uint32_t events;
 	bool more;
 };
 
-/* What a page says of itself; its events are only counted. False: malformed. */
+/* Decodes a page's own fields and counts its events, without decoding them. Returns false if the
+ * page is malformed. */
 RT_NODISCARD bool pr_page_read(struct rt_bytes page, struct pr_page *out);
-/* Walks the events: *cursor starts as the whole page. 1: an event; 0: the end; -1: malformed. */
+/* Iterates over a page's events. *cursor starts as the whole page. Returns 1 for an event, 0 at the
+ * end, and -1 if the page is malformed. */
 int pr_page_next(struct rt_bytes *cursor, struct pr_event *out);
-/* One event: all of its bytes, without the tag and length in front. */
+/* Decodes one event from its bytes, without the leading field tag and length. Returns false if the
+ * event is malformed. */
 RT_NODISCARD bool pr_event_read(struct rt_bytes body, struct pr_event *out);
-/* *cursor starts as event->tags; false at the end. */
+/* Iterates over an event's tags. *cursor starts as event->tags. Returns false at the end. */
 bool pr_event_next_tag(struct rt_bytes *cursor, struct rt_bytes *out_tag);
 
-/* One event inside a page, with tag and length. event->tags: a run of length-delimited fields whose
- * tags are one byte, of any number (as records have them). */
-#define PR_EVENT_HEAD 11u /* more than tag and length take */
+/* Encoding of one event as an item of a page, with its field tag and length. event->tags must be a
+ * sequence of length-delimited fields with one-byte field tags. Their field number does not matter,
+ * so the tags of a stored record can be passed as they are. */
+#define PR_EVENT_HEAD 11u /* upper bound for the field tag and length before an event */
 size_t pr_event_body_size(const struct pr_event *event);
-/* body_size as above; up to PR_EVENT_HEAD bytes more. */
+/* Writes the event at `at`, and returns the end. body_size must come from pr_event_body_size. At
+ * most body_size + PR_EVENT_HEAD bytes are written. */
 uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_size);
-size_t pr_page_rest_size(const struct pr_page *page); /* all but the events */
+/* Returns the encoded size of all fields of a page except its events. */
+size_t pr_page_rest_size(const struct pr_page *page);
 uint8_t *pr_page_rest_put(uint8_t *at, const struct pr_page *page);
 
 #endif

@@ -1,11 +1,11 @@
 /*
- * field.h - one protobuf field off the front of a run of bytes, or onto its end; wire.c,
- * event_page.c and validate.c share it, so that they cannot disagree about what a field is.
+ * field.h - reads or writes one protobuf field. wire.c, event_page.c and validate.c share this
+ * code, so that they agree on what a valid field is.
  *
- * Stricter than protobuf asks: no groups, no field number 0, tags and lengths of at most five
- * bytes, varints that fit 64 bits.
+ * The parser is stricter than protobuf requires: it rejects groups, field number 0, tags and
+ * lengths of more than five bytes, and varints that do not fit into 64 bits.
  *
- * Memory: views borrow the bytes.
+ * Memory: a decoded field borrows the input bytes.
  */
 #ifndef PROTO_FIELD_H
 #define PROTO_FIELD_H
@@ -22,12 +22,15 @@ enum pr_wire {
 
 struct pr_field {
 	uint32_t number;
-	uint32_t wire;         /* enum pr_wire */
-	uint64_t value;        /* PR_WIRE_VARINT */
-	struct rt_bytes bytes; /* PR_WIRE_BYTES: the content; else the raw bytes of the value */
+	uint32_t wire;  /* the wire type, a value of enum pr_wire */
+	uint64_t value; /* the decoded number, if the wire type is PR_WIRE_VARINT */
+	/* For PR_WIRE_BYTES, the content without its length. For other wire types, the raw bytes of
+	 * the value. */
+	struct rt_bytes bytes;
 };
 
-/* 1: a field, and the cursor stands behind it; 0: the end; -1: malformed. */
+/* Decodes the next field, and advances the cursor past it. Returns 1 for a field, 0 at the end, and
+ * -1 if the bytes are malformed. */
 static inline int pr_field_next(struct rt_bytes *cursor, struct pr_field *out)
 {
 	if (cursor->size == 0) {
@@ -78,8 +81,8 @@ static inline int pr_field_next(struct rt_bytes *cursor, struct pr_field *out)
 	return 1;
 }
 
-/* Walks one repeated field and passes over all others: *cursor starts as the whole message. 1: an
- * item; 0: the end; -1: malformed. */
+/* Iterates over the items of the repeated field `number`, skipping all other fields. *cursor starts
+ * as the whole message. Returns 1 for an item, 0 at the end, and -1 if the message is malformed. */
 static inline int pr_item_next(struct rt_bytes *cursor, uint32_t number, struct rt_bytes *body)
 {
 	struct pr_field field;
@@ -93,7 +96,7 @@ static inline int pr_item_next(struct rt_bytes *cursor, uint32_t number, struct 
 	return got;
 }
 
-/* ---- the value of a field; false: it is not of that type ---- */
+/* ---- getters for a field's value; each returns false if the field has another type ---- */
 static inline bool pr_field_bytes(const struct pr_field *field, struct rt_bytes *out)
 {
 	*out = field->bytes;
@@ -111,7 +114,7 @@ static inline bool pr_field_u64(const struct pr_field *field, uint64_t *out)
 	return field->wire == PR_WIRE_VARINT;
 }
 
-/* protobuf keeps the low half of a number that is too large. */
+/* Truncates a larger number to its low 32 bits, as protobuf does. */
 static inline bool pr_field_u32(const struct pr_field *field, uint32_t *out)
 {
 	*out = (uint32_t)field->value;
@@ -124,7 +127,7 @@ static inline bool pr_field_bool(const struct pr_field *field, bool *out)
 	return field->wire == PR_WIRE_VARINT;
 }
 
-/* ---- writing: tags that fit one byte; zero and empty are not sent, as proto3 says ---- */
+/* ---- encoding, for field numbers up to 15; as in proto3, zero and empty are omitted ---- */
 static inline size_t pr_number_size(uint64_t value)
 {
 	return value == 0 ? 0 : 1 + pr_varint_size(value);
@@ -144,14 +147,14 @@ static inline uint8_t *pr_number_put(uint8_t *at, unsigned number, uint64_t valu
 	return pr_varint_put(at, value);
 }
 
-/* The tag and the length in front of an item of `size` bytes. */
+/* Writes the field tag and length that precede an item of `size` bytes, and returns the end. */
 static inline uint8_t *pr_item_begin(uint8_t *at, unsigned number, size_t size)
 {
 	*at++ = (uint8_t)(number << 3 | PR_WIRE_BYTES);
 	return pr_varint_put(at, size);
 }
 
-/* An item of a repeated field is sent even if it is empty. */
+/* Writes one item of a repeated field, even if the item is empty, and returns the end. */
 static inline uint8_t *pr_item_put(uint8_t *at, unsigned number, struct rt_bytes body)
 {
 	at = pr_item_begin(at, number, body.size);

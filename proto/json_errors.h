@@ -6,7 +6,8 @@
 
 #include "proto/json.h"
 
-/* Receives "field NAME: ...", or an error of the text as a whole. Returns false to stop. */
+/* Receives one error: "field NAME: ...", or an error of the JSON text as a whole. Returns false to
+ * stop the parsing. */
 typedef bool pr_json_error_fn(void *arg, const char *text);
 
 /* Like pr_json_parse, but goes on after an error: `report` gets the first error of each top-level

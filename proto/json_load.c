@@ -1,3 +1,6 @@
+/*
+ * json_load.c - parses JSON with jansson, after handling byte order marks and checking the depth.
+ */
 #include "proto/json_load.h"
 
 #include <stdio.h>

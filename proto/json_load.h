@@ -1,9 +1,9 @@
 /*
- * json_load.h - JSON text as it comes, read into jansson's values.
+ * json_load.h - parses JSON text from clients into jansson values.
  *
- * Marks of UTF-8 and UTF-16 and the last byte of DOS are no part of it.
+ * A UTF-8 or UTF-16 byte order mark and a trailing DOS end-of-file byte are ignored.
  *
- * Limits: depth PR_DEPTH_MAX, text PR_JSON_MAX.
+ * Limits: the nesting depth is at most PR_DEPTH_MAX, and the text at most PR_JSON_MAX bytes.
  */
 #ifndef PROTO_JSON_LOAD_H
 #define PROTO_JSON_LOAD_H
@@ -17,12 +17,13 @@
 
 #define PR_JSON_MAX ((size_t)PR_PAYLOAD_MAX * 2)
 
-/* Empty text is "{}". RT_E_INVAL: it is no JSON, or has a number that does not fit anywhere, whose
- * field is named. */
+/* Parses the text; empty text is read as "{}". Returns RT_E_INVAL if the text is not JSON, or has a
+ * number too large for any type, in which case `info` names the field. */
 RT_NODISCARD rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
-/* No deeper than PR_DEPTH_MAX? */
+/* Returns true if the JSON text is nested at most PR_DEPTH_MAX levels deep. */
 bool pr_json_is_shallow(struct rt_bytes json);
-/* Text with a mark of UTF-16 as UTF-8, in PR_JSON_UTF8_CAPACITY bytes: two become three at most. */
+/* pr_json_from_utf16 converts text that starts with a UTF-16 byte order mark to UTF-8. Its output
+ * buffer needs PR_JSON_UTF8_CAPACITY bytes, since two input bytes become at most three. */
 #define PR_JSON_UTF8_CAPACITY(text) ((text).size * 2 + 4)
 struct rt_bytes pr_json_from_utf16(struct rt_bytes text, char *capacity);
 

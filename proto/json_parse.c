@@ -1,3 +1,4 @@
+/* json_parse.c - converts JSON to serialized protobuf, guided by the message's descriptor. */
 #include <stdio.h>
 #include <stdlib.h>
 

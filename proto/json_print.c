@@ -1,3 +1,4 @@
+/* json_print.c - prints protobuf messages as JSON, guided by their descriptors. */
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>

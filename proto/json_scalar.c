@@ -1,3 +1,6 @@
+/*
+ * json_scalar.c - converts JSON numbers, booleans and enums to protobuf values, with range checks.
+ */
 #include "proto/json_scalar.h"
 
 #include <errno.h>

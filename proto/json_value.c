@@ -1,3 +1,4 @@
+/* json_value.c - validates, hashes and normalizes JSON that has no descriptor. */
 #include "proto/json_value.h"
 
 #include "proto/json_load.h"

@@ -1,3 +1,4 @@
+/* position.c - parses and prints feed positions. */
 #include "proto/position.h"
 
 #include <inttypes.h>

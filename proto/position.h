@@ -1,11 +1,13 @@
 /*
- * position.h - tokens of feed positions, opaque to clients.
+ * position.h - parses and prints feed positions. A position has an offset for each shard, and its
+ * text is opaque to clients.
  *
- * "f1." and the offset of each shard in hexadecimal, dots between, zeros left out. "f2." likewise,
- * and behind each offset "-" and the mark of the history in which it stands: six digits that differ
- * where a store was put back from a copy and went on otherwise (mark 0: not known, left out).
+ * The plain form is "f1." followed by each shard's offset in hexadecimal, separated by dots, with
+ * zero offsets left empty. The form "f2." adds "-" and a history mark after each offset. A mark has
+ * six digits that identify the history of the log; they differ if a store was restored from a
+ * backup and then diverged. Mark 0 means unknown, and is omitted.
  *
- * Threads: any. Nothing is allocated.
+ * Threads: any thread may call these functions. They allocate no memory.
  */
 #ifndef PROTO_POSITION_H
 #define PROTO_POSITION_H
@@ -17,16 +19,18 @@
 #define PR_MARK_MAX             0xffffffu
 
 void pr_position_print(const uint64_t *offsets, uint32_t shard_count, char *out);
-/* marks: at most PR_MARK_MAX each. */
+/* Prints a position with a history mark for each shard. Each mark is at most PR_MARK_MAX. */
 void pr_position_print_marked(
 	const uint64_t *offsets, const uint32_t *marks, uint32_t shard_count, char *out);
-/* Either form; marks are checked and left out. False: no token of a feed with so many shards. */
+/* Parses a position in either form. History marks are checked for syntax, but not returned. Returns
+ * false if the text is not a valid position for shard_count shards. */
 bool pr_position_parse(const char *token, uint64_t *offsets, uint32_t shard_count);
-/* marks: 0 where the token has none. */
+/* Like pr_position_parse, and also returns each shard's history mark, or 0 if it has none. */
 bool pr_position_parse_marked(
 	const char *token, uint64_t *offsets, uint32_t *marks, uint32_t shard_count);
 
-/* Takes the marks out of a token, for a node that does not know them. False: it has none. */
+/* Removes the history marks from a position in place, for a node that does not understand them.
+ * Returns false if the position has no marks. */
 bool pr_position_unmark(char *token);
 
 #endif

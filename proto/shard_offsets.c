@@ -1,3 +1,4 @@
+/* shard_offsets.c - parses and prints lists of SHARD:OFFSET. */
 #include "proto/shard_offsets.h"
 
 #include "runtime/base/assert.h"

@@ -1,10 +1,14 @@
 /*
- * shard_offsets.h - places in the logs of shards, as a command says that it depends on them: a feed's
- * token (position.h; its marks are passed over) or SHARD:OFFSET,SHARD:OFFSET...
+ * shard_offsets.h - parses and prints lists of log offsets by shard, with which a command declares
+ * the events that it depends on.
  *
- * Both are read, the second form is written: ascending by shard, no shard twice, offsets from 1.
- * Limits: PR_SHARD_OFFSETS_MAX shards, PR_SHARD_OFFSETS_BYTES of the written form; what is read is bounded by
- *         PR_SHARD_OFFSETS_READ_BYTES, as a token has a dot for shards without an offset too.
+ * The parser accepts a feed position (position.h), whose history marks it ignores, or the form
+ * SHARD:OFFSET,SHARD:OFFSET... The printer writes the second form, in ascending order of shards,
+ * with each shard at most once and offsets from 1.
+ *
+ * Limits: at most PR_SHARD_OFFSETS_MAX shards, and PR_SHARD_OFFSETS_BYTES of printed text. Input
+ *         may have up to PR_SHARD_OFFSETS_READ_BYTES, because a feed position also has a dot for
+ *         each shard without an offset.
  */
 #ifndef PROTO_SHARD_OFFSETS_H
 #define PROTO_SHARD_OFFSETS_H
@@ -23,13 +27,15 @@ struct pr_shard_offset {
 };
 struct pr_shard_offsets {
 	struct pr_shard_offset at[PR_SHARD_OFFSETS_MAX];
-	uint32_t count; /* 0: a position before everything */
+	uint32_t count; /* 0 means the position before all events */
 };
 
-/* NULL, or what is wrong, in words that go behind the field's name. shard_count: of the store. */
+/* Parses the text for a store with shard_count shards. Returns NULL on success. Otherwise returns
+ * an error text, worded to follow the name of the field. */
 const char *pr_shard_offsets_parse(
 	struct rt_bytes text, uint32_t shard_count, struct pr_shard_offsets *out);
-/* Returns the size, which is at most PR_SHARD_OFFSETS_BYTES for what parse accepted. No NUL at the end. */
+/* Prints the offsets without a terminating NUL, and returns the length. It is at most
+ * PR_SHARD_OFFSETS_BYTES for any value that the parser accepted. */
 size_t pr_shard_offsets_print(
 	const struct pr_shard_offsets *shard_offsets, char out[PR_SHARD_OFFSETS_BYTES]);
 

@@ -1,3 +1,4 @@
+/* token.c - generates access tokens, and recognizes them in text. */
 #include "proto/token.h"
 
 #include <ctype.h>

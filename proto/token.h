@@ -1,10 +1,10 @@
 /*
- * token.h - tokens as text: "troupe_" and 48 hexadecimal digits of chance.
+ * token.h - the text form of access tokens: "troupe_" followed by 48 random hexadecimal digits.
  *
- * Whoever wants one makes it and tells the cluster its hash. With 192 random bits a plain SHA-256
- * is enough: there is no list of likely tokens to try.
+ * The client that wants a token generates it, and sends the cluster only its hash. With 192 random
+ * bits a plain SHA-256 is enough, because a dictionary attack is impossible.
  *
- * Threads: any.
+ * Threads: any thread may call these functions.
  */
 #ifndef PROTO_TOKEN_H
 #define PROTO_TOKEN_H
@@ -19,18 +19,22 @@
 #define PR_TOKEN_DIGITS     48u
 #define PR_TOKEN_CHARS      55u
 #define PR_TOKEN_HASH_BYTES 32u
-/* At a node's own socket, which needs no token: this and a name stand for the token of that name,
- * and this alone for none. */
+/* A prefix that is valid only on a node's local socket, which needs no token. "as:NAME" acts as the
+ * token with that name, and "as:" alone as no token. */
 #define PR_TOKEN_AS         "as:"
-#define PR_LOCAL_SOCKET     "local.sock" /* in the folder of a node that asks for tokens */
+/* File name of the local socket, in the directory of a node that requires tokens. */
+#define PR_LOCAL_SOCKET     "local.sock"
 
 void pr_token_make(char out[PR_TOKEN_CHARS + 1]);
-/* As it is pasted and saved: blanks, line ends, quotes, a byte order mark, "Bearer " and letter case
- * do not count. NULL, or what is wrong with it, in words that do not show it. */
+/* Normalizes a token that a user pasted or saved: ignores whitespace, line ends, quotes, a byte
+ * order mark, a "Bearer " prefix and letter case. Returns NULL on success, or an error text that
+ * does not reveal the token. */
 RT_NODISCARD const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1]);
-/* It is meant to be one of ours, good or not; other texts may be an application's own. */
+/* Returns true if the text looks like an attempt at a Troupe token, valid or not. Any other text
+ * may be a credential of the application itself. */
 bool pr_token_is_meant(struct rt_bytes text);
-/* The digits of the first token in a text that has at least so many of them; NULL: there is none. */
+/* Finds the first token in `text` that has at least `digits` digits. Returns a pointer to its
+ * digits, or NULL if there is no such token. */
 char *pr_token_find(const char *text, size_t digits);
 void pr_token_hash(const char token[PR_TOKEN_CHARS + 1], uint8_t out[PR_TOKEN_HASH_BYTES]);
 

@@ -1,4 +1,6 @@
-/* Apart from token.c, which clients link without OpenSSL. */
+/*
+ * token_hash.c - hashes a token. It is separate from token.c, which clients link without OpenSSL.
+ */
 #include <openssl/evp.h>
 
 #include "proto/token.h"

@@ -1,3 +1,4 @@
+/* trace.c - parses and prints W3C traceparent values. */
 #include "proto/trace.h"
 
 #include "runtime/base/text.h"

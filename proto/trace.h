@@ -1,7 +1,8 @@
 /*
- * trace.h - the place of a call in a trace: traceparent of W3C Trace Context, read and written.
+ * trace.h - parses and prints the W3C Trace Context traceparent, which places a call in a
+ * distributed trace.
  *
- * Memory: none is taken, nothing is borrowed.
+ * Memory: nothing is allocated or borrowed.
  */
 #ifndef PROTO_TRACE_H
 #define PROTO_TRACE_H
@@ -11,29 +12,32 @@
 
 #include "runtime/base/bytes.h"
 
-#define PR_TRACE_CHARS   55u /* 00-TRACE-PARENT-FLAGS */
+#define PR_TRACE_CHARS   55u /* length of "00-TRACE-PARENT-FLAGS" */
 #define PR_TRACE_SAMPLED 1u
 
-/* Who has made the call. It does not travel: what comes over the wire is a client's. */
+/* The origin of a call. It is not sent over the wire, so a received call is always
+ * PR_TRACE_CLIENT. */
 enum pr_trace_maker {
 	PR_TRACE_CLIENT,
-	PR_TRACE_REQUEST, /* over HTTP */
+	PR_TRACE_REQUEST, /* an HTTP request */
 	PR_TRACE_PROCESS,
 	PR_TRACE_NODE
 };
 
-/* All zero: a client's call without a trace. */
+/* A call's trace context. All zero means a client's call that is not traced. */
 struct pr_trace {
 	uint8_t id[16], parent[8], flags;
 	bool given;
 	uint8_t maker;
 };
 
-/* Sets all but maker. Blanks around the text are passed over; of a later version counts what version
- * 00 has. False: it is not valid, which is as if there were none. */
+/* Parses a traceparent into all fields of *out except `maker`. Surrounding whitespace is ignored,
+ * and of a later version only the fields of version 00 are read. Returns false if the text is
+ * invalid, which is treated as no trace. */
 bool pr_trace_read(struct rt_bytes text, struct pr_trace *out);
 void pr_trace_write(const struct pr_trace *trace, uint8_t text[PR_TRACE_CHARS]);
-/* In version 00, without a NUL. Empty if none is given. */
+/* Formats the trace as a version 00 traceparent in `text`, without a NUL. Returns an empty slice if
+ * the call has no trace. */
 static inline struct rt_bytes pr_trace_print(
 	const struct pr_trace *trace, uint8_t text[PR_TRACE_CHARS])
 {

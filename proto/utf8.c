@@ -1,3 +1,4 @@
+/* utf8.c - validates UTF-8, with a fast path for ASCII. */
 #include "proto/utf8.h"
 
 size_t pr_utf8_length(struct rt_bytes text)

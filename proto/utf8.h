@@ -1,10 +1,10 @@
 /*
- * utf8.h - is it text? Strings of messages and of JSON must be UTF-8 without NUL bytes: C code
- * behind protobuf-c would silently see a shorter string.
+ * utf8.h - validates UTF-8. Strings in protobuf messages and JSON must be UTF-8 without NUL bytes,
+ * because C code that gets them from protobuf-c would silently see a truncated string.
  *
- * Refuses overlong forms, surrogates, code points above U+10FFFF and NUL.
+ * Overlong forms, surrogates, code points above U+10FFFF and NUL are rejected.
  *
- * Threads: any.
+ * Threads: any thread may call these functions.
  */
 #ifndef PROTO_UTF8_H
 #define PROTO_UTF8_H
@@ -12,7 +12,7 @@
 #include "runtime/base/bytes.h"
 
 bool pr_utf8_valid(struct rt_bytes text);
-/* Bytes of the character at text.data[0], 1..4; 0: not a character. */
+/* Returns the length, 1 to 4 bytes, of the first character of `text`, or 0 if it is invalid. */
 size_t pr_utf8_length(struct rt_bytes text);
 
 #endif

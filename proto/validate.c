@@ -1,3 +1,6 @@
+/*
+ * validate.c - checks serialized protobuf against its descriptor, with limits on depth and fields.
+ */
 #include "proto/validate.h"
 
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* wire.c - decodes and encodes calls and responses without protobuf-c. */
 #include "proto/wire.h"
 
 #include "proto/field.h"

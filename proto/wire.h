@@ -1,9 +1,10 @@
 /*
- * wire.h - the hot messages of troupe.proto by hand: Batch taken apart into views over the received
- * bytes, Answers written straight into the outgoing message. Checked against protobuf-c in tests.
+ * wire.h - a hand-written codec for the hot-path messages of troupe.proto. It decodes a Batch into
+ * slices of the received bytes, and encodes Answers directly into the outgoing message. Tests
+ * compare it with protobuf-c. troupe.proto explains the fields.
  *
- * Memory: views borrow the bytes they were read from.
- * Limits: guard included; never trusts a length.
+ * Memory: decoded calls and responses borrow the bytes that they were read from.
+ * Limits: the decoder validates its input itself, and never trusts a length.
  */
 #ifndef PROTO_WIRE_H
 #define PROTO_WIRE_H
@@ -26,17 +27,27 @@
 struct pr_call {
 	uint64_t call_id;
 	struct rt_bytes type, id, name, payload, command_id;
-	struct rt_bytes depends_on; /* a position (shard_offsets.h); empty: none */
-	struct rt_bytes position;   /* that a view must have reached; empty: none */
-	struct rt_bytes by;         /* the name of the caller's token; empty: none */
-	uint64_t expected;          /* sequence number + 1; 0: any */
-	uint64_t after; /* offset in the entity's shard that a read must include; 0: any */
+	/* The command's causal dependencies (shard_offsets.h); empty if there are none. */
+	struct rt_bytes depends_on;
+	/* The position that a view must have reached; empty for any position. */
+	struct rt_bytes position;
+	struct rt_bytes by; /* name of the caller's token; empty if there is none */
+	/* The sequence number that the entity must be at, plus 1; 0 for no check. */
+	uint64_t expected;
+	/* An offset in the entity's shard that a read must reflect; 0 for no such condition. */
+	uint64_t after;
 	uint32_t kind, timeout_ms;
 	bool json, stale;
-	bool settled; /* commands: what is decided is kept, be it a refusal */
-	bool made; /* the command id, for this call: it is sent again only until it is answered */
-	uint32_t content; /* commands: what a repeat is known by; 0: name and payload */
-	/* Commands between nodes: actors/contract/command_sender.h. The guard replaces what a client says. */
+	/* Remember refusals: the command's result is stored even if it is a refusal. */
+	bool settled;
+	/* Generated id: the command id was made for this call, and is only resent until a response
+	 * arrives. */
+	bool made;
+	/* Fingerprint by which a retry of the command is recognized; 0 to compare name and
+	 * payload. */
+	uint32_t content;
+	/* Hashes of the sender's permissions and of the command, which nodes pass to each other
+	 * (actors/contract/sender.h). The auth layer overwrites values that a client sends. */
 	uint32_t permissions;
 	uint64_t fingerprint;
 	struct pr_trace trace;
@@ -48,27 +59,33 @@ struct pr_answer {
 	uint64_t offset, seq, node;
 	struct rt_bytes payload, error, command_id;
 	bool repeated;
-	bool lasting; /* UNAVAILABLE: this node never serves such calls */
+	bool lasting; /* with UNAVAILABLE: this node never serves such calls */
 };
 
-/* Walks a Batch: *cursor starts as the whole message. 1: a call; 0: the end; -1: malformed, stop.
- * Accepts what pr_validate accepts for Batch, without its field count (each field costs
- * nanoseconds and no memory here). The sizes above are the caller's to check, per call, so that one
- * call over a limit gets an answer and the others are served. */
+/* Iterates over the calls of a Batch. *cursor starts as the whole message. Returns 1 for a call, 0
+ * at the end, and -1 if the message is malformed, after which the caller must stop.
+ *
+ * It accepts what pr_validate accepts for a Batch, but does not limit the number of fields, since a
+ * field costs only nanoseconds and no memory here. The caller checks the PR_*_MAX sizes for each
+ * call, so that an oversized call gets an error and the other calls are still served. */
 int pr_batch_next(struct rt_bytes *cursor, struct pr_call *out);
-/* How many calls it has, without looking into them, and its token. False: malformed. */
+/* Counts the calls of a Batch without decoding them, and returns the batch's token. Returns false
+ * if the batch is malformed. */
 bool pr_batch_count(struct rt_bytes batch, uint32_t *out, struct rt_bytes *out_token);
 
-size_t pr_answer_size(const struct pr_answer *answer); /* inside Answers, with tag and length */
+/* Returns the encoded size of a response as an item of Answers, including field tag and length. */
+size_t pr_answer_size(const struct pr_answer *answer);
 uint8_t *pr_answer_put(uint8_t *at, const struct pr_answer *answer);
-int pr_answers_next(struct rt_bytes *cursor, struct pr_answer *out); /* as pr_batch_next */
+/* Iterates over the responses in an Answers message, with the same results as pr_batch_next. */
+int pr_answers_next(struct rt_bytes *cursor, struct pr_answer *out);
 size_t pr_call_size(const struct pr_call *call);
 uint8_t *pr_call_put(uint8_t *at, const struct pr_call *call);
-/* The Call without the tag and length in front, for a sender that adds fields at either end. */
+/* Measure and encode a Call without its leading field tag and length, for a sender that adds fields
+ * before or after it. */
 size_t pr_call_body_size(const struct pr_call *call);
 uint8_t *pr_call_body_put(uint8_t *at, const struct pr_call *call);
 
-/* Varints for other hand-written codecs (record.c). */
+/* Varint functions, also for other hand-written codecs such as persistence/record.c. */
 static inline size_t pr_varint_size(uint64_t value)
 {
 	return value == 0 ? 1 : (size_t)(63 - __builtin_clzll(value)) / 7 + 1;
@@ -82,7 +99,8 @@ static inline uint8_t *pr_varint_put(uint8_t *at, uint64_t value)
 	*at++ = (uint8_t)value;
 	return at;
 }
-/* NULL: cut off, or more than 64 bits. */
+/* Decodes a varint, and returns the position after it. Returns NULL if the varint is truncated or
+ * exceeds 64 bits. */
 static inline const uint8_t *pr_varint_get(const uint8_t *at, const uint8_t *end, uint64_t *out)
 {
 	uint64_t value = 0;

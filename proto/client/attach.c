@@ -1,3 +1,4 @@
+/* attach.c - makes an nng socket listen on, or dial, each URL of a list. */
 #include "proto/client/attach.h"
 
 #include <stdio.h>

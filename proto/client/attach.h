@@ -1,8 +1,8 @@
 /*
- * attach.h - where a queue's socket listens, or whom it calls.
+ * attach.h - makes the nng socket of a queue listen on, or dial, a list of URLs.
  *
- * All addresses of a name are used: a peer with several of them is connected several times. The
- * order of an entity's events does not depend on that.
+ * All addresses of a host name are used, so a peer with several addresses gets several connections.
+ * That does not affect the order of an entity's events.
  */
 #ifndef PROTO_CLIENT_ATTACH_H
 #define PROTO_CLIENT_ATTACH_H
@@ -13,8 +13,8 @@
 
 #include "runtime/base/err.h"
 
-/* URLs with commas, written as people do (url.h); NULL: none. False: why names the one that is
- * wrong. */
+/* Listens on or dials each of the comma-separated URLs (url.h). `urls` may be NULL. Returns false
+ * if a URL fails, and names it in `why`. */
 RT_NODISCARD bool pr_attach(
 	nng_socket socket, const char *urls, bool listen, char *why, size_t why_size);
 

@@ -1,4 +1,7 @@
-/* What needs nothing of the client's inside: names of codes, and the blocking form of a call. */
+/*
+ * blocking.c - the parts of the client API that need no client internals: blocking calls, and the
+ * names of result codes.
+ */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>

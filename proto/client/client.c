@@ -1,3 +1,4 @@
+/* client.c - opens and closes a client, accepts calls, and runs the clock thread. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>

@@ -1,3 +1,7 @@
+/*
+ * connections.c - the thread that connects, reconnects and polls a client's TLS connections, and
+ * matches responses to requests.
+ */
 #include "proto/client/connections.h"
 
 #include <stdio.h>
@@ -13,7 +17,8 @@
 #define GREETING_MS  5000u /* from the look-up to the node's first word */
 #define LOOK_MS      2u    /* between looks at a look-up */
 
-enum connection_stage { /* RESTS -> PAUSES -> CALLS -> STANDS; from the last two back to PAUSES */
+/* IDLE -> BACKOFF -> DIALING -> UP; a failure of the last two leads to BACKOFF. */
+enum connection_stage {
 	CONNECTION_IDLE,
 	CONNECTION_BACKOFF,
 	CONNECTION_DIALING,
@@ -27,7 +32,8 @@ struct pr_connection {
 	void *arg;
 
 	enum connection_stage stage;
-	uint64_t due_ms; /* PAUSES: of the next try; CALLS: of its end */
+	/* In BACKOFF, when the next attempt starts; in DIALING, when the attempt times out. */
+	uint64_t due_ms;
 	uint32_t pause_ms;
 	struct pr_link link;           /* Only the thread reads, opens and closes it. */
 	struct pr_exchange *exchanges; /* in the order in which they came */

@@ -1,14 +1,16 @@
 /*
- * connections.h - a client's connections over TLS, and the thread that keeps them up: for tls+tcp what a
- * REQ socket of nng is for the other URLs.
+ * connections.h - a client's TLS connections, and the thread that keeps them connected. For tls+tcp
+ * URLs they do what an nng REQ socket does for other URLs.
  *
- * All of it is behind one table, so that a program can be linked with libtroupe.a and without
- * OpenSSL: then the table is not there.
+ * All functions are reached through one table, troupe_tls. A program that is linked with
+ * libtroupe.a but without OpenSSL simply lacks that table.
  *
- * Threads:  any may call. Callbacks come from the thread, or from inside stop, never from inside
- *           another call, and without the lock of the lines. That is taken after the client's.
- * Memory:   the message of a ride is borrowed until its end, the answer for the callback.
- * Blocking: only stop.
+ * Threads:  any thread may call. Callbacks run on the connections' thread or inside stop, never
+ *           inside another call, and without the connections' lock. That lock is taken after the
+ *           client's lock.
+ * Memory:   an exchange borrows its message until it ends. The response is valid during the
+ *           callback only.
+ * Blocking: only stop blocks.
  */
 #ifndef PROTO_CLIENT_CONNECTIONS_H
 #define PROTO_CLIENT_CONNECTIONS_H
@@ -23,39 +25,41 @@ struct pr_connection;
 enum pr_exchange_end {
 	PR_EXCHANGE_ANSWERED,
 	PR_EXCHANGE_UNSENT,
-	PR_EXCHANGE_CANCELLED, /* when it was sent already */
-	PR_EXCHANGE_BROKE      /* likewise */
+	PR_EXCHANGE_CANCELLED, /* cancelled after the message was sent */
+	PR_EXCHANGE_BROKE      /* the connection broke after the message was sent */
 };
 
-/* A message and its answer. */
+/* One request message and its response. */
 struct pr_exchange {
 	void (*done)(void *arg, enum pr_exchange_end end, struct rt_bytes answer);
 	void *arg;
 
-	/* The line's. */
+	/* The remaining fields are private to the connection. */
 	struct pr_exchange *next;
 	struct rt_bytes message;
-	uint32_t request_id; /* 0: not sent yet */
+	uint32_t request_id; /* 0 until the message is sent */
 	bool cancelled;
 };
 
 typedef void pr_connection_fn(void *arg, bool connected);
 
 struct pr_tls_ops {
-	/* NULL: info says why. */
+	/* Starts the thread. Returns NULL on failure, with the reason in `info`. */
 	struct pr_connections *(*open)(const struct pr_trust *trust, struct rt_errinfo *info);
-	/* host: that the certificate has to be for. Nothing happens before dial. */
+	/* Adds a connection, which stays idle until `dial`. The peer's certificate must match
+	 * `host`. */
 	struct pr_connection *(*add)(struct pr_connections *connections, const char *url,
 		const char *host, pr_connection_fn *changed, void *arg);
 	void (*dial)(struct pr_connection *connection);
-	/* ride->done runs once. */
+	/* Sends a message. exchange->done runs exactly once. */
 	void (*send)(struct pr_connection *connection, struct pr_exchange *exchange,
 		struct rt_bytes message);
-	/* Harmless when it is not under way. */
+	/* Cancels an exchange. Does nothing if the exchange is not in flight. */
 	void (*cancel)(struct pr_connection *connection, struct pr_exchange *exchange);
-	/* Why the last try to connect failed, "" if it did not. True: waiting will not help. */
+	/* Copies why the last attempt to connect failed, or "". Returns true if the error is
+	 * permanent. */
 	bool (*last_error)(struct pr_connection *connection, char *out, size_t size);
-	/* Ends all rides. No send may follow, and no callback does. */
+	/* Ends all exchanges. No callback runs afterwards, and no send may follow. */
 	void (*stop)(struct pr_connections *connections);
 	void (*free)(struct pr_connections *connections);
 };

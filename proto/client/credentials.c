@@ -1,3 +1,4 @@
+/* credentials.c - loads the token and the CA from arguments, the environment and files. */
 #include "proto/client/credentials.h"
 
 #include <errno.h>

@@ -1,10 +1,10 @@
 /*
- * credentials.h - the token that a client shows and the authority that it trusts, from its caller
- * or the environment, as people paste and save them.
+ * credentials.h - loads a client's access token and trusted CA, from the caller's arguments or the
+ * environment. It tolerates the ways in which people paste and save them.
  *
- * No text of an error shows a token, not even one that was put in the wrong place.
+ * No error text reveals a token, not even a token that was put into the wrong setting.
  *
- * Threads: any.
+ * Threads: any thread may call these functions.
  */
 #ifndef PROTO_CLIENT_CREDENTIALS_H
 #define PROTO_CLIENT_CREDENTIALS_H
@@ -12,41 +12,45 @@
 #include "proto/token.h"
 #include "runtime/tls/tls.h"
 
-/* In the error of TROUPE_E_CONNECT, behind the URL, when what answers there cannot be verified. */
+/* Follows the URL in the error text of TROUPE_E_CONNECT if the peer's certificate cannot be
+ * verified. */
 #define PR_NOT_TRUSTED     " is not trusted"
-#define PR_SHOWN_TOKEN_MAX 72u /* a token, or PR_TOKEN_AS and a name; and the NUL */
+/* Buffer size for a token, or for PR_TOKEN_AS and a name, with the NUL. */
+#define PR_SHOWN_TOKEN_MAX 72u
 
-/* given NULL: TROUPE_TOKEN, else the file TROUPE_TOKEN_FILE. "" comes out for none. */
+/* Copies the token to use into `out`: `given` or, if that is NULL, the variable TROUPE_TOKEN or
+ * else the content of the file TROUPE_TOKEN_FILE. `out` is "" if there is no token. */
 RT_NODISCARD rt_err pr_credentials_token(
 	const char *given, char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info);
-/* source: what to call the file in an error. */
+/* Reads a token from a file. `source` is the name by which error texts refer to the file. */
 RT_NODISCARD rt_err pr_credentials_token_file(const char *path, const char *source,
 	char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info);
 
 #define PR_PATH_MAX 4096u
 
-/* The file that an authority was read from, which may be read again. */
+/* The file that a CA was loaded from, kept so that it can be reloaded. */
 struct pr_trust_file {
-	char path[PR_PATH_MAX]; /* empty: it came from no file, or from a pipe */
-	uint64_t hash;          /* of what was read */
+	char path[PR_PATH_MAX]; /* empty if the CA did not come from a file, or came from a pipe */
+	uint64_t hash;          /* hash of the content that was loaded */
 };
 
-/* With neither PEM nor fingerprint: the authorities of the system. */
+/* The CA that a client trusts. With neither PEM nor fingerprint, it trusts the system's CAs. */
 struct pr_trust {
-	struct rt_bytes pem; /* owned */
+	struct rt_bytes pem; /* PEM text, which this struct owns */
 	char fingerprint[RT_TLS_FINGERPRINT];
-	const char *source; /* where it is from, for errors */
+	const char *source; /* where the CA came from, for error texts */
 	struct pr_trust_file file;
 };
 
-/* given NULL: TROUPE_CA. A fingerprint, PEM, the name of a file with either, or "none".
- * source: what to call `given` in an error. */
+/* Loads the CA from `given` or, if that is NULL, from the variable TROUPE_CA. The value is a
+ * fingerprint, PEM text, the name of a file with either, or "none". `source` is the name by which
+ * error texts refer to `given`. */
 RT_NODISCARD rt_err pr_trust_init(
 	struct pr_trust *trust, const char *given, const char *source, struct rt_errinfo *info);
 void pr_trust_done(struct pr_trust *trust);
 
-/* RT_E_INVAL with the cure when a token would go to another machine without TLS, and `ca`, as for
- * pr_trust_init, is not "none". */
+/* Checks that the token would not be sent to another machine without TLS. If it would, returns
+ * RT_E_INVAL with advice, unless `ca` (interpreted as in pr_trust_init) is "none". */
 RT_NODISCARD rt_err pr_credentials_check_url(
 	const char *token, const char *ca, const char *url, struct rt_errinfo *info);
 

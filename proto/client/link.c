@@ -1,3 +1,4 @@
+/* link.c - DNS lookup, connect, TLS handshake and message framing for one connection to a node. */
 #include "proto/client/link.h"
 
 #include <endian.h>

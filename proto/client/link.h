@@ -1,13 +1,14 @@
 /*
- * link.h - one connection to a node without nng: tcp, tls+tcp or ipc (docs/protocol.md, "The
- * carrier").
+ * link.h - one non-blocking connection to a node over tcp, tls+tcp or ipc, which speaks nng's wire
+ * protocol (docs/protocol.md) without using nng.
  *
- * nng passes each message through two threads, and its TLS knows neither 1.3, nor addresses in
- * certificates, nor fingerprints. Over TLS no byte of a message leaves before the node is verified.
+ * nng passes each message through two threads, and its TLS supports neither TLS 1.3, nor IP
+ * addresses in certificates, nor fingerprints. Over TLS, a link sends no byte of a message before
+ * the node is verified.
  *
- * Threads:  one at a time.
- * Blocking: never; the owner polls.
- * Failure:  `broken` says why; the owner closes the link then.
+ * Threads:  one thread at a time may use a link.
+ * Blocking: never. The owner polls the descriptor.
+ * Failure:  `broken` is set to the reason, and the owner then closes the link.
  */
 #ifndef PROTO_CLIENT_LINK_H
 #define PROTO_CLIENT_LINK_H
@@ -21,43 +22,51 @@
 
 struct pr_link_bytes {
 	uint8_t *data;
-	size_t size, cap, done; /* done: taken, or sent */
+	size_t size, cap, done; /* done counts the bytes already consumed or sent */
 };
 
 struct pr_link {
-	int fd;                   /* -1: none */
-	struct pr_lookup *lookup; /* of a name; under way */
-	uint32_t tries;           /* The addresses of a name are called in rotation. */
-	struct rt_tls *tls;       /* NULL: plain */
+	int fd;                   /* -1 if there is no socket */
+	struct pr_lookup *lookup; /* the DNS lookup in progress, or NULL */
+	/* Counts attempts to connect, so that a host's addresses are tried in rotation. */
+	uint32_t tries;
+	struct rt_tls *tls; /* NULL for an unencrypted link */
 	struct rt_tls_stream *stream;
-	char host[PR_HOST_MAX]; /* that the certificate has to be for */
+	char host[PR_HOST_MAX]; /* the name that the node's certificate must match */
 	bool ipc, connected, greeted;
-	const char *broken; /* lives until the link is closed */
-	bool permanent;     /* broken by what the other side is, so that waiting will not help */
+	const char *broken; /* why the link failed, or NULL; valid until the link is closed */
+	/* True if the failure is caused by what the peer is, so that a retry will not help. */
+	bool permanent;
 	struct pr_link_bytes in, out;
 };
 
-bool pr_link_can_reach(const char *url); /* as pr_url_read gives it */
-/* What links need for tls+tcp; rt_tls_free ends it. NULL: info says why. */
+/* Returns true if a link supports this URL, which must be normalized by pr_url_read. */
+bool pr_link_can_reach(const char *url);
+/* Creates the TLS context for tls+tcp links, to be freed with rt_tls_free. Returns NULL on failure,
+ * with the reason in `info`. */
 struct rt_tls *pr_link_trust(const struct pr_trust *trust, struct rt_errinfo *info);
-/* For a link that is broken. If it could not verify its node, the file of its authority is read
- * again. True: the file has changed, and all links with that rt_tls trust the new content. */
+/* Reloads the CA file if this broken link could not verify its node. Returns true if the file has
+ * changed; all links with the same rt_tls then trust the new CA. */
 bool pr_link_reload_trust(const struct pr_link *link, struct pr_trust_file *file);
-/* The link is all zero, or closed. For tls+tcp: whom to trust, borrowed, and the name that the
- * certificate has to be for; NULL: the host of the URL. Messages may be sent at once. */
+/* Starts to connect a link that is zeroed or closed. Messages may be added at once. For tls+tcp,
+ * `tls` is the borrowed TLS context, and `host` is the name that the certificate must match, or
+ * NULL for the URL's host. */
 void pr_link_open(struct pr_link *link, const char *url, struct rt_tls *tls, const char *host);
-/* A look-up goes on, for the next open. */
+/* Closes the connection. A DNS lookup in progress continues, for the next pr_link_open. */
 void pr_link_close(struct pr_link *link);
-void pr_link_done(struct pr_link *link); /* closes for good */
-/* What to wait for. While a name is looked up that is nothing: call pr_link_process now and then. */
+void pr_link_done(struct pr_link *link); /* closes the link for good */
+/* Returns the descriptor and events to poll for. During a DNS lookup there is nothing to poll, and
+ * the owner must call pr_link_process periodically. */
 struct pollfd pr_link_pollfd(const struct pr_link *link);
-/* Reads and writes what poll has allowed. */
+/* Reads and writes as far as the poll events in `allowed` permit. */
 void pr_link_process(struct pr_link *link, short allowed);
-/* Adds a message, whose body of `size` bytes the caller writes there. NULL: the link is broken. */
+/* Queues a message, and returns where the caller must write its body of `size` bytes. Returns NULL
+ * if the link is broken. */
 uint8_t *pr_link_add(struct pr_link *link, uint32_t request_id, size_t size);
-/* Sends what can be sent now. */
+/* Sends as many queued bytes as possible without blocking. */
 void pr_link_flush(struct pr_link *link);
-/* False: no message is whole yet. Its body is borrowed until the next move or close. */
+/* Takes the next received message. Returns false if no complete message has arrived. The body is
+ * valid until the next pr_link_process or pr_link_close. */
 bool pr_link_next(struct pr_link *link, uint32_t *out_request_id, struct rt_bytes *out);
 
 #endif

@@ -1,7 +1,7 @@
 /*
- * monotonic.h - the time by which clients wait: a clock that nobody sets. nng's is the one on the wall,
- * so an hour that is set back would be an hour more for each call, and one forward would end them
- * all.
+ * monotonic.h - monotonic time for clients. nng uses the wall clock, so setting the system time
+ * back by an hour would prolong every call by an hour, and setting it forward would expire all
+ * calls.
  */
 #ifndef PROTO_CLIENT_MONOTONIC_H
 #define PROTO_CLIENT_MONOTONIC_H
@@ -17,7 +17,7 @@ static inline uint64_t pr_now_ms(void)
 	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-/* A condition whose waits end by that clock. */
+/* Initializes a mutex, and a condition variable whose timed waits use the monotonic clock. */
 static inline void pr_wait_init(pthread_mutex_t *lock, pthread_cond_t *wake)
 {
 	pthread_condattr_t attr;
@@ -28,7 +28,8 @@ static inline void pr_wait_init(pthread_mutex_t *lock, pthread_cond_t *wake)
 	pthread_condattr_destroy(&attr);
 }
 
-/* For pthread_cond_timedwait on a condition that was made so. */
+/* Returns the time `ms` from now, for pthread_cond_timedwait on a condition variable from
+ * pr_wait_init. */
 static inline struct timespec pr_wait_until(uint64_t ms)
 {
 	struct timespec at;
@@ -42,7 +43,7 @@ static inline struct timespec pr_wait_until(uint64_t ms)
 	return at;
 }
 
-/* The next pause after one that was in vain: 10 ms, doubling, at most 1 s. */
+/* Returns the backoff that follows pause_ms: it starts at 10 ms and doubles up to 1 s. */
 static inline uint64_t pr_next_backoff_ms(uint64_t pause_ms)
 {
 	return pause_ms == 0 ? 10 : pause_ms < 500 ? pause_ms * 2 : 1000;

@@ -1,3 +1,4 @@
+/* nodes.c - picks the node that a client uses, pings silent nodes, and fails over. */
 #include "proto/client/nodes.h"
 
 #include <nng/protocol/reqrep0/req.h>

@@ -1,21 +1,20 @@
 /*
- * nodes.h - the nodes a client knows, with a REQ socket or a line (connections.h) each: which of them it talks to, and
- * which are gone, silent or in doubt.
+ * nodes.h - failover: the nodes that a client knows, which of them it uses, and which are down,
+ * silent or suspect. Each node has an nng REQ socket or a TLS connection (connections.h).
  *
- * A client talks to one node at a time, so that calls arrive in the order in which they were
- * submitted while nothing breaks; it starts with any of them, so that clients spread. It dials
- * another when it needs one, and from then on nng keeps that connection up or tries to, so that a
- * dead node costs no call anything. It goes on to another node when the connection breaks, when a
- * ping is not answered (a stopped process keeps its connections), or when a node turns calls away.
- * A silent node is used again once it answers the ping, which stays out until then. With one URL
- * there is nowhere to go: nothing of this is done.
+ * A client uses one node at a time, so that calls arrive in the order of submission while nothing
+ * fails. It starts with a random node, so that clients spread over the cluster. It dials another
+ * node only when it needs one; nng then maintains that connection in the background, so a dead node
+ * delays no call. The client fails over when the connection breaks, when a ping gets no response (a
+ * stopped process keeps its connections open), or when a node rejects calls. A silent node is used
+ * again once it responds to the outstanding ping. With a single URL there is no failover.
  *
- * Threads: under the client's lock, but for open, stop, close and errands_run, which call nng. A
- *          dialer that gets nowhere for long is replaced: nng 1.5.2 waits between its tries by the
- *          clock on the wall, for an hour more when that was set back.
- * Time:    silence is counted in ticks of the client's clock, so that a client that did not run
- *          blames no node.
- * Limits:  PR_NODES_MAX nodes; at most one ping under way per node.
+ * Threads: call these functions under the client's lock, except open, stop, close and
+ *          pr_node_actions_run, which call nng.
+ * Time:    silence is counted in ticks of the client's clock, so a client that was suspended does
+ *          not blame a node. A dialer that stays unconnected for long is replaced, because nng
+ *          1.5.2 times its retries by the wall clock, which may be set back.
+ * Limits:  PR_NODES_MAX nodes, and at most one ping in flight for each node.
  */
 #ifndef PROTO_CLIENT_NODES_H
 #define PROTO_CLIENT_NODES_H
@@ -34,7 +33,7 @@
 
 #define PR_NODES_MAX PR_CONNECTIONS_MAX
 
-enum pr_ping { /* IDLE -> SENDING -> RECEIVING -> IDLE, moved on by the callback of its aio */
+enum pr_ping { /* IDLE -> SENDING -> RECEIVING -> IDLE, advanced by the aio callback */
 	PR_PING_IDLE,
 	PR_PING_SENDING,
 	PR_PING_RECEIVING
@@ -45,24 +44,28 @@ struct pr_nodes;
 struct pr_node {
 	struct pr_nodes *nodes;
 	uint32_t index;
-	uint32_t given; /* the index of the URL whose name it is an address of, or its own */
-	struct pr_connection *connection; /* of tls+tcp, in place of socket, dialer and aio */
+	/* Index of the URL whose host name resolved to this address; otherwise equal to `index`. */
+	uint32_t given;
+	struct pr_connection *connection; /* for tls+tcp: replaces socket, dialer and aio */
 	nng_socket socket;
 	nng_dialer dialer;
-	atomic_int pipes; /* written by nng's threads, or the line's; above 0: connected */
+	atomic_int pipes; /* Above 0 while connected. Written by nng's threads or the TLS thread. */
 
 	char url[PR_URL_MAX];
 	bool dialled;
-	uint32_t apart_ticks;      /* since it was dialled without success */
-	uint32_t redial_ticks;     /* how many are too many; 0: see there */
-	bool silent;               /* a ping was not answered, and still is not */
-	uint32_t outstanding;      /* messages that it has not answered */
-	uint32_t outstanding_fast; /* of these, the ones that wait for no event */
-	uint32_t quiet;            /* how long it has said nothing while it owed something */
-	uint32_t doublings;        /* of its patience, when it is found silent again and again */
-	uint64_t silent_at_ms;     /* when it was last found silent; 0: never */
-	uint32_t doubt_ticks;      /* others go first: its connection broke, or one is dialled */
-	struct pr_node *ping_next; /* the next to be pinged */
+	uint32_t apart_ticks; /* ticks since the node was dialled without success */
+	/* The value of apart_ticks at which the dialer is replaced; 0 for the initial limit. */
+	uint32_t redial_ticks;
+	bool silent;               /* true while a ping is overdue */
+	uint32_t outstanding;      /* requests that have no response yet */
+	uint32_t outstanding_fast; /* the outstanding requests that are not long polls */
+	uint32_t quiet;            /* how long the node has been silent with requests outstanding */
+	/* How often the silence limit was doubled, because the node keeps going silent. */
+	uint32_t doublings;
+	uint64_t silent_at_ms; /* when the node was last found silent; 0 if never */
+	/* While nonzero, other nodes are preferred: the connection broke, or is being dialled. */
+	uint32_t doubt_ticks;
+	struct pr_node *ping_next; /* next in the list of nodes to ping */
 	enum pr_ping ping;
 	nng_ctx ping_context;
 	nng_aio *ping_aio;
@@ -72,47 +75,54 @@ struct pr_node {
 struct pr_nodes {
 	struct pr_node all[PR_NODES_MAX];
 	uint32_t count, current;
-	uint32_t dial_ticks; /* until the next one may be dialled */
+	uint32_t dial_ticks; /* ticks until another node may be dialled */
 	pthread_mutex_t *lock;
-	const struct pr_tls_ops *tls_ops; /* both NULL without a tls+tcp URL */
+	/* This and `connections` are NULL without a tls+tcp URL. */
+	const struct pr_tls_ops *tls_ops;
 	struct pr_connections *connections;
-	void (*wake)(void *arg); /* something may be possible now; takes no lock, may run in nng */
+	/* Tells the client that it may be able to send now. It takes no lock, and may run inside
+	 * nng. */
+	void (*wake)(void *arg);
 	void *arg;
 };
 
-/* What is to be done once the lock is left. */
+/* Nodes to dial or ping after the client's lock is released. */
 struct pr_node_actions {
 	struct pr_node *dial, *ping;
-	bool anew; /* dial: with another dialer in place of the one that gets nowhere */
+	bool anew; /* true to replace the dialer of `dial`, which is stuck */
 };
 
-/* `urls` is a list with commas. `random` decides where to begin; that node is dialled. False: why
- * says what is wrong with which URL; close it all the same. credentials: with the token as it is
- * sent, "" for none. */
+/* Opens the nodes of a comma-separated URL list, and dials the one that `random` selects.
+ * `credentials` has the token as it is sent, or "". Returns false with the reason in `why`;
+ * pr_nodes_close must be called even then. */
 RT_NODISCARD bool pr_nodes_open(struct pr_nodes *nodes, const char *urls,
 	const struct troupe_credentials *credentials, uint64_t random, char *why, size_t why_size);
-/* Before close. After this nothing calls wake but pipes that end. */
+/* Call this before pr_nodes_close. Afterwards only closing pipes call `wake`. */
 void pr_nodes_stop(struct pr_nodes *nodes);
 void pr_nodes_close(struct pr_nodes *nodes);
 
 bool pr_node_connected(const struct pr_node *node);
-/* While no node is connected: what a line says why, else "". True: waiting helps with no URL. */
+/* While no node is connected, copies a TLS connection's last error; otherwise "". Returns true if
+ * the errors of all URLs are permanent. */
 bool pr_nodes_error(const struct pr_nodes *nodes, char *out, size_t size);
-/* The node to send to; NULL: none can be used now, and the errands may help. */
+/* Returns the node to send to. Returns NULL if no node is usable now; running `actions` may change
+ * that. */
 struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_node_actions *actions);
-/* The node did not serve what it was asked, while others might. */
+/* Fails over from a node that did not serve a call which other nodes might serve. */
 void pr_nodes_fail_over(
 	struct pr_nodes *nodes, struct pr_node *node, struct pr_node_actions *actions);
-/* What a try gets when there are other nodes to ask, after so many earlier ones; UINT32_MAX: all
- * the time there is. The node is told, and says by then that it has not begun. */
+/* Returns the timeout for an attempt that follows `tries` earlier ones, or UINT32_MAX for no limit.
+ * It applies when there are other nodes to ask. The node is told this timeout, and responds by then
+ * if it has not started the call. */
 uint32_t pr_nodes_attempt_timeout_ms(const struct pr_nodes *nodes, uint32_t tries);
-/* A message goes to the node; it was answered, or the client has given it up. */
+/* Track a node's outstanding requests: one was sent, or has ended with a response or by
+ * cancellation. `soon` is false for a long poll. */
 void pr_node_request_sent(struct pr_node *node, bool soon);
 void pr_node_request_ended(struct pr_node *node, bool soon);
 void pr_node_heard(struct pr_node *node);
-/* The connection broke under a message. nng reports the pipe's end only later. */
+/* Records that the connection broke during a request. nng reports the pipe's end only later. */
 void pr_node_broke(struct pr_node *node);
-/* Once per tick of the clock while anything is outstanding. */
+/* Call this once for each clock tick while anything is outstanding. */
 void pr_nodes_tick(struct pr_nodes *nodes, uint64_t now_ms, struct pr_node_actions *actions);
 
 void pr_node_actions_run(struct pr_node_actions *actions);

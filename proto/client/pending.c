@@ -1,3 +1,4 @@
+/* pending.c - encodes and completes pending calls, and implements their queue and timer wheel. */
 #include "proto/client/pending.h"
 
 #include <stdio.h>

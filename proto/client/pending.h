@@ -1,10 +1,11 @@
 /*
- * pending.h - the calls a client has accepted and not yet answered: encoded bytes, a queue and a
- * wheel of deadlines.
+ * pending.h - the calls that a client has accepted and not yet completed: their encoded bytes, a
+ * send queue, and a timer wheel for deadlines and retries.
  *
- * Threads: under the client's lock; a call that was taken out of queue, wheel and flight belongs to
- *          the thread that took it.
- * Limits:  every operation is O(1); a turn of the wheel looks at each call once in about 5 s.
+ * Threads: use these under the client's lock. A call that is in no queue, wheel or request belongs
+ *          to the thread that took it out.
+ * Limits:  every operation is O(1). The wheel visits each call once per revolution, about every 5
+ *          s.
  */
 #ifndef PROTO_CLIENT_PENDING_H
 #define PROTO_CLIENT_PENDING_H
@@ -14,7 +15,7 @@
 #include "proto/wire.h"
 
 #define PR_WHEEL_SLOTS   512u
-/* How late a deadline or the end of a back-off may be noticed. */
+/* The resolution of the wheel: how late a deadline or the end of a backoff may be noticed. */
 #define PR_WHEEL_TICK_MS 10u
 
 #define PR_PENDING_OVERHEAD 26u /* tag, length, call id, time limit and "settled" */
@@ -24,22 +25,23 @@ struct pr_request;
 struct pr_pending {
 	struct pr_pending *queue_next, *queue_prev;
 	struct pr_pending *wheel_next, **wheel_link; /* wheel_link NULL: not in the wheel */
-	struct pr_request *request;                  /* NULL: waits */
+	struct pr_request *request;                  /* NULL while the call is not in flight */
 	uint32_t request_index;
-	uint64_t due_ms;      /* when the wheel hands it out */
+	uint64_t due_ms;      /* when the call's timer in the wheel expires */
 	uint64_t deadline_ms; /* by pr_now_ms */
 	troupe_answer_fn *done;
 	void *arg;
 	uint32_t attempts;
-	int last_code;      /* of the last attempt that was answered; 0: none was */
-	char *last_error;   /* and why, as the node said it; malloc'd or NULL */
-	bool outcome_known; /* every attempt so far was answered with "nothing was written" */
+	int last_code;      /* code of the last attempt that got a response; 0 if none did */
+	char *last_error;   /* the node's error text for last_code; malloc'd or NULL */
+	bool outcome_known; /* true if every attempt so far is known to have written nothing */
 	bool queued;
-	bool slow;  /* may wait for events: travels alone */
-	bool views; /* the answer to its deadline is the node's, which knows why */
+	bool slow; /* true for a long poll, which is sent in a request of its own */
+	/* True if the node's TIMEOUT is the final response, because the node knows the reason. */
+	bool views;
 	uint16_t command_id_size;
 	uint32_t command_id_at; /* in body */
-	uint32_t body_size;     /* Call without call_id and timeout_ms, which each attempt adds */
+	uint32_t body_size;     /* call without call_id and timeout_ms, which each attempt adds */
 	uint8_t body[];
 };
 
@@ -54,30 +56,32 @@ struct pr_wheel {
 	uint32_t count;
 };
 
-/* The encoded copy of a call. id_number makes command ids: two random words and a count. NULL: out
- * of memory. The sizes were checked. */
+/* Returns an encoded copy of a call that passed pr_pending_check, or NULL if out of memory. If the
+ * call needs a command id, it is generated from id_number. */
 struct pr_pending *pr_pending_new(
 	const struct troupe_call *call, const struct pr_trace *trace, const uint64_t id_number[2]);
 struct pr_pending *pr_pending_of(struct pr_call body, const uint64_t id_number[2]);
 
 /* TROUPE_OK, TROUPE_BAD_REQUEST or TROUPE_TOO_LARGE. */
 int pr_pending_check(const struct troupe_call *call);
-/* One try: writes body_size + at most PR_PENDING_OVERHEAD bytes. call_id is index + 1, the place in
- * the flight; the node gets what is left of the deadline, but at most most_ms. While an earlier try
- * may still be on its way, the node is asked to keep a refusal: else it decides that one anew. */
+/* Encodes one attempt, in at most body_size + PR_PENDING_OVERHEAD bytes. Its call_id is index + 1,
+ * its place in the request. Its timeout is the time left until the deadline, but at most most_ms.
+ * If an earlier attempt may still be in transit, the node is asked to remember a refusal; otherwise
+ * it would decide the earlier attempt anew. */
 uint8_t *pr_pending_put(uint8_t *at, const struct pr_pending *pending, uint32_t index, uint64_t now,
 	uint64_t most_ms);
 
-/* Each calls back and frees; no lock may be held, the call is in no list any more. */
+/* Each of these runs the call's callback and frees the call. No lock may be held, and the call must
+ * be in no list. */
 void pr_pending_finish_answered(struct pr_pending *pending, const struct pr_answer *view);
 void pr_pending_finish_own(struct pr_pending *pending, int code, const char *error);
-/* trouble: why there is no connection; "": not known. */
+/* Ends a call at its deadline. connect_error says why there is no connection, or is "". */
 void pr_pending_finish_expired(struct pr_pending *pending, const char *connect_error);
 
-/* Remembers how a try ended that is to be followed by another. */
+/* Records the result of an attempt that will be retried. */
 void pr_pending_refused(struct pr_pending *pending, const struct pr_answer *view);
 
-/* Answered so, a call may be tried again with the same command id. */
+/* Returns true if a call that got this code may be retried with the same command id. */
 bool pr_may_retry(uint32_t code);
 
 void pr_queue_push(struct pr_queue *queue, struct pr_pending *pending);
@@ -85,9 +89,9 @@ void pr_queue_remove(struct pr_queue *queue, struct pr_pending *pending);
 
 void pr_wheel_add(struct pr_wheel *wheel, struct pr_pending *pending, uint64_t due_ms);
 void pr_wheel_remove(struct pr_wheel *wheel, struct pr_pending *pending);
-/* Takes out what is due, linked by wheel_next; looks at no more than one turn of the wheel. */
+/* Removes and returns the due calls, linked by wheel_next. Scans at most one revolution. */
 struct pr_pending *pr_wheel_due(struct pr_wheel *wheel, uint64_t now_ms);
-/* Takes out any one; NULL: empty. O(slots), for closing. */
+/* Removes and returns any call, or NULL if the wheel is empty. O(slots); used when closing. */
 struct pr_pending *pr_wheel_any(struct pr_wheel *wheel);
 
 #endif

@@ -1,7 +1,8 @@
 /*
- * relay.h - sends a call with all fields of the wire, of which <troupe/client.h> offers some.
+ * relay.h - sends a call with every field of the wire protocol. <troupe/client.h> offers only some
+ * of them.
  *
- * Threads and memory: as troupe_client_submit.
+ * The rules for threads and memory are those of troupe_client_submit.
  */
 #ifndef PROTO_CLIENT_RELAY_H
 #define PROTO_CLIENT_RELAY_H
@@ -10,17 +11,19 @@
 
 #include "proto/wire.h"
 
-/* call: without call_id and timeout_ms. done runs exactly once; for a call that cannot be sent, from
- * inside. Other limits than those of a whole message are the node's to check. */
+/* Submits a call, whose own call_id and timeout_ms must be unset. `done` runs exactly once; if the
+ * call cannot be sent, it runs before this function returns. Only the size of the whole message is
+ * checked here, and the node checks the other limits. */
 void pr_client_relay(struct troupe_client *client, const struct pr_call *call, uint32_t timeout_ms,
 	troupe_answer_fn *done, void *arg);
-/* Likewise, with the client's timeout, for a call that does not wait for events. It shares a message
- * with other calls even if it reads events, so the caller bounds how large their answer gets. */
+/* Like pr_client_relay with the client's default timeout, for a call that is not a long poll. The
+ * call is batched with others even if it reads events, so the caller must bound the size of the
+ * responses. */
 void pr_client_relay_batched(struct troupe_client *client, const struct pr_call *call,
 	troupe_answer_fn *done, void *arg);
 
-/* Copies why none of the client's nodes is trusted, or "". A call that was sent before tells that only
- * at its deadline, which for a long poll is far off. */
+/* Copies the reason why none of the client's nodes has a trusted certificate, or "". A call that
+ * was already sent reports this only at its deadline, which for a long poll is far away. */
 void pr_client_trust_error(struct troupe_client *client, char *out, size_t size);
 
 #endif

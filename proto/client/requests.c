@@ -1,3 +1,7 @@
+/*
+ * requests.c - batches waiting calls into requests, delivers the responses, and retries failed
+ * calls with backoff.
+ */
 #include "proto/client/requests.h"
 
 #include <stdlib.h>
@@ -195,7 +199,7 @@ void pr_client_unlock(struct troupe_client *client, struct pr_deferred *deferred
 
 /* ---- answers ------------------------------------------------------------------------------- */
 
-/* Lock held. The flight is free, and troupe_client_close may wait for that. */
+/* Lock held. Marks the request idle, and wakes troupe_client_close if that waits for it. */
 static void requests_set_idle(struct pr_request *request)
 {
 	request->state = PR_REQUEST_IDLE;

@@ -1,18 +1,19 @@
 /*
- * requests.h - the inside of a client: its calls, and the messages that carry them.
+ * requests.h - the internals of a client: its pending calls, and the requests that carry them to a
+ * node in batches.
  *
- * Every accepted call is in the wheel (its deadline or its next try) and, besides, in one of three
- * places:
+ * Every accepted call is in the timer wheel, for its deadline or its next retry. It is also in one
+ * of three states:
  *
- *	queue     waits for a flight to be free
- *	flight    is in a message that was sent or is being sent; flight->calls[request_index]
- *	(neither) backs off before the next try, or is being delivered by the thread that holds it
+ *	queued    waits for an idle request
+ *	in flight is in a message that is being sent or was sent: request->calls[request_index]
+ *	neither   backs off before a retry, or is being completed by the thread that holds it
  *
- * A flight is one message at a time, on a REQ context of the node it goes to: IDLE -> SENDING ->
- * RECEIVING -> DELIVERING -> IDLE. Only the callback of its aio moves it on; taking it from IDLE to
- * SENDING is done under the lock by whoever finds work for it. nng is called without the lock,
- * except nng_aio_cancel, whose callback never runs on the caller's stack. To a node with a line the
- * message is a ride instead, and SENDING lasts until its end.
+ * A struct pr_request carries one message at a time, on a REQ context of the target node: IDLE ->
+ * SENDING -> RECEIVING -> DELIVERING -> IDLE. Any thread that has work may move it from IDLE to
+ * SENDING under the lock; only its aio callback makes the other transitions. nng is called without
+ * the lock, except for nng_aio_cancel, whose callback never runs on the caller's stack. Over TLS
+ * the message is an exchange (connections.h) instead, and SENDING lasts until the exchange ends.
  */
 #ifndef PROTO_CLIENT_REQUESTS_H
 #define PROTO_CLIENT_REQUESTS_H
@@ -39,20 +40,21 @@ enum pr_request_state {
 
 struct pr_request {
 	struct troupe_client *client;
-	struct pr_node *node; /* where the message goes; set while the flight is not idle */
+	struct pr_node *node; /* the target node; set while the request is not idle */
 	nng_ctx contexts[PR_NODES_MAX];
 	bool opened[PR_NODES_MAX];
 	nng_aio *aio;
 	struct pr_exchange exchange;
 	enum pr_request_state state;
 	bool slow;
-	uint32_t limit; /* calls */
-	uint32_t count; /* of calls, answered ones included */
+	uint32_t limit; /* maximum calls in the message */
+	uint32_t count; /* calls in the message, including finished ones */
 	uint32_t live;
 	uint64_t last_deadline_ms;
-	uint32_t ticks_left;        /* until the client gives the node up */
-	nng_msg *message;           /* built, not yet given to nng; or that rides */
-	struct pr_request *go_next; /* list of flights to send */
+	uint32_t ticks_left; /* ticks until the client fails over to another node */
+	/* The encoded message, until nng takes it or its TLS exchange ends. */
+	nng_msg *message;
+	struct pr_request *go_next; /* next in the list of requests to send */
 	struct pr_pending **calls;
 };
 
@@ -60,52 +62,54 @@ struct troupe_client {
 	/* Set at creation. */
 	uint32_t queue_max, timeout_ms, request_count;
 	uint64_t id_salt[2];
-	char token[PR_SHOWN_TOKEN_MAX]; /* "": none */
-	struct pr_trace trace;          /* of calls that name none */
+	char token[PR_SHOWN_TOKEN_MAX]; /* "" if there is no token */
+	struct pr_trace trace;          /* default trace for calls that have none */
 	nng_aio *kick;
 	pthread_t clock;
 	bool clock_started;
 
 	/* Written by many. */
 	atomic_uint_fast64_t ids;
-	atomic_uint launching; /* threads between leaving the lock and the end of their nng call */
+	/* Threads that have released the lock and are still inside an nng call. */
+	atomic_uint launching;
 	atomic_bool kicked;
 
 	pthread_mutex_t lock;
 	pthread_cond_t clock_wake;
 	bool closing, clock_stop;
-	bool ticking; /* the clock thread comes by itself; else it waits for clock_wake */
+	/* True while the clock thread ticks by itself; otherwise it waits for clock_wake. */
+	bool ticking;
 	struct pr_queue fast, slow;
 	struct pr_wheel wheel;
 	struct pr_nodes nodes;
-	uint32_t in_flight; /* calls; the others in the wheel wait */
+	uint32_t in_flight; /* calls in flight; the other calls in the wheel are waiting */
 	uint64_t random;
 	struct pr_request requests[PR_REQUESTS_ALL];
 };
 
-/* What is to be done after the lock is left. */
+/* Work that is collected under the lock, and done after it is released. */
 struct pr_deferred {
 	struct pr_request *go;
 	struct pr_node_actions actions;
 	bool tick;
 };
 
-/* 0, or an error of nng. */
+/* Allocates the client's requests. Returns 0 or an nng error. */
 int pr_client_open_requests(
 	struct troupe_client *client, const struct troupe_client_options *options);
 
-/* Lock held. The call waits for a flight, until its deadline. */
+/* Queues a call, which then waits for an idle request until its deadline. Needs the lock. */
 void pr_client_enqueue(struct troupe_client *client, struct pr_pending *pending);
-/* Lock held. Gives waiting calls to idle flights. */
+/* Loads waiting calls into idle requests, to be sent by pr_client_unlock. Needs the lock. */
 void pr_client_pump(struct troupe_client *client, struct pr_deferred *deferred);
-/* Unlocks and does what was found to do. */
+/* Releases the lock, and then does the deferred work. */
 void pr_client_unlock(struct troupe_client *client, struct pr_deferred *deferred);
-/* Lock held at both ends, not in between. Ends the calls whose time is up, and so on. */
+/* Runs one clock tick: ends expired calls, starts due retries and checks the nodes. Needs the lock,
+ * and releases it temporarily. */
 void pr_client_tick(struct troupe_client *client);
-/* Lock held. Takes the call out of the wheel, the queue and its flight. An answer that still comes
- * is ignored. */
+/* Takes a call out of its queue or request, so that a late response is ignored. Needs the lock. */
 void pr_client_withdraw(struct troupe_client *client, struct pr_pending *pending);
-/* Is it a callback of the client's that runs on this thread? */
+/* Returns true if this thread is running one of this client's callbacks. */
 bool pr_client_in_callback(const struct troupe_client *client);
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * thread.h - a thread of the library in somebody else's program, whose signals are not for it.
+ * thread.h - starts a library thread with all signals blocked, because signals belong to the
+ * program that uses the library.
  */
 #ifndef PROTO_CLIENT_THREAD_H
 #define PROTO_CLIENT_THREAD_H

@@ -1,3 +1,4 @@
+/* url.c - parses, normalizes and resolves the URLs of nodes. */
 #include "proto/client/url.h"
 
 #include <arpa/inet.h>

@@ -1,10 +1,10 @@
 /*
- * url.h - addresses of nodes as people type, paste and export them.
+ * url.h - parses node addresses as people type, paste and export them.
  *
- * Blanks, line ends and quotes around one are no part of it, letter case of the scheme does not
- * count, and HOST:PORT is tcp. What cannot be meant is refused with the cure.
+ * Surrounding whitespace, line ends and quotes are ignored, the scheme is case-insensitive, and a
+ * bare HOST:PORT means tcp. An invalid address is rejected with advice on how to write it.
  *
- * Threads: any.
+ * Threads: any thread may call these functions.
  */
 #ifndef PROTO_CLIENT_URL_H
 #define PROTO_CLIENT_URL_H
@@ -20,28 +20,31 @@
 #define PR_HOST_MAX      256u
 #define PR_ADDRESSES_MAX 4u
 
-/* One URL. False: why says what is wrong with it and how to write it. */
+/* Parses one URL, and writes its normalized form to `out`. Returns false if it is invalid; `why`
+ * then says what is wrong and how to write it. */
 RT_NODISCARD bool pr_url_read(
 	struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t why_size);
 
-/* Without the blanks and quotes around it; files of settings for containers keep those. */
+/* Returns the text without surrounding whitespace and quotes, which the settings files of
+ * containers leave in place. */
 struct rt_bytes pr_url_bare(struct rt_bytes text);
 
-/* Of a URL that was read. The host comes without brackets. Local: it does not leave the machine. */
+/* Inspect a URL that pr_url_read has normalized. pr_url_host returns the host without IPv6
+ * brackets. A URL is local if its traffic does not leave this machine. */
 bool pr_url_is_tls(const char *url);
 void pr_url_host(const char *url, char out[PR_HOST_MAX]);
 bool pr_url_is_local(const char *url);
 
-/* Makes tls+tcp of tcp. For who was given TLS and is told of a node by its URL from before it had
- * that: it takes both on one port then. */
+/* Changes a tcp URL to tls+tcp. A TLS client uses this when it is told a node's URL from before TLS
+ * was enabled; such a node accepts both on one port. */
 void pr_url_add_tls(char url[PR_URL_MAX]);
 
-/* What programs on this machine reach each other by: "127.0.0.1", or "[::1]" where IPv4 is not
- * there. */
+/* Returns the loopback host: "127.0.0.1", or "[::1]" on a machine without IPv4. */
 const char *pr_url_loopback(void);
 
-/* nng takes the first address of a name and no other. Those of the name in a tcp or tls+tcp URL,
- * as URLs; 0 when it has one only, is a number, or is not found within a second. */
+/* Resolves the host name of a tcp or tls+tcp URL into one URL for each address, because nng would
+ * use only the first address. Returns their number. Returns 0 if the host has only one address, is
+ * numeric, or is not resolved within a second. */
 uint32_t pr_url_addresses(const char *url, char out[PR_ADDRESSES_MAX][PR_URL_MAX]);
 
 #endif

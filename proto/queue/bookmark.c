@@ -1,3 +1,4 @@
+/* bookmark.c - reads and atomically rewrites a sender's state file. */
 #include "proto/queue/bookmark.h"
 
 #include <errno.h>

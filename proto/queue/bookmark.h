@@ -1,12 +1,12 @@
 /*
- * bookmark.h - how far a sender of the queue feed was, in a file: the position to go on from, and
- * positions of the last seconds. What was sent in these may have been lost with the process, so
- * after a restart their entities are announced (not sent) again.
+ * bookmark.h - the state file of a queue sender. It holds the feed position to resume from, and the
+ * positions of the last few seconds. Messages sent in those seconds may have been lost with the
+ * process, so after a restart the sender announces (but does not resend) their entities.
  *
- * Durability: synced, then put in place by rename. After a power cut the file is whole but may be
- *             the one before; then some events are sent twice.
- * Failure:    a file that cannot be understood is an error, never a fresh start.
- * Threads:    one owner. Blocking: on the file system.
+ * Durability: the file is synced and then renamed into place. After a power cut it is complete but
+ *             may be the previous version, in which case some events are sent twice.
+ * Failure:    a file that cannot be parsed is an error, never a fresh start.
+ * Threads:    one owning thread, which blocks on the file system.
  */
 #ifndef PROTO_QUEUE_BOOKMARK_H
 #define PROTO_QUEUE_BOOKMARK_H

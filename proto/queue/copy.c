@@ -1,3 +1,4 @@
+/* copy.c - copies a decoded event into an arena. */
 #include "proto/queue/copy.h"
 
 static bool copy_text(struct rt_arena *arena, struct rt_bytes text, const char **out)

@@ -1,6 +1,4 @@
-/*
- * copy.h - events as the consumer gets them, copied out of the messages that they came in. Pure.
- */
+/* copy.h - copies an event out of its message, into the form that the consumer gets. It is pure. */
 #ifndef PROTO_QUEUE_COPY_H
 #define PROTO_QUEUE_COPY_H
 
@@ -9,7 +7,7 @@
 #include "proto/event_page.h"
 #include "runtime/base/arena.h"
 
-/* All that *out points to lies in the arena. False: there is no memory. */
+/* Fills *out with pointers into the arena. Returns false if out of memory. */
 RT_NODISCARD bool pr_copy_event(
 	struct rt_arena *arena, const struct pr_event *event, struct troupe_queue_event *out);
 

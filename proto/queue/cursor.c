@@ -1,3 +1,4 @@
+/* cursor.c - advances a sender's feed position, and decides when to save it. */
 #include "proto/queue/cursor.h"
 
 #include <stdlib.h>

@@ -1,9 +1,11 @@
 /*
- * cursor.h - where a sender reads the feed. After a restart it reads again what it sent in its last
- * seconds, and only notes which entities were active (the replay); then it goes on where it was.
- * Pure but for the state file (bookmark.h).
+ * cursor.h - a queue sender's position in the feed.
  *
- * Threads: one owner.
+ * After a restart the sender first replays what it sent in its last seconds, only to note which
+ * entities were active. It then resumes where it had stopped. The only I/O is the state file
+ * (bookmark.h).
+ *
+ * Threads: one owning thread.
  */
 #ifndef PROTO_QUEUE_CURSOR_H
 #define PROTO_QUEUE_CURSOR_H

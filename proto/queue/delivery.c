@@ -1,3 +1,4 @@
+/* delivery.c - decodes and encodes the messages of the queue feed. */
 #include "proto/queue/delivery.h"
 
 static bool is_entity(struct rt_bytes type, struct rt_bytes id, uint64_t seq)

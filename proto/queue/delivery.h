@@ -1,10 +1,10 @@
 /*
- * delivery.h - the messages of the queue feed by hand, as wire.h does for calls: events stay the
- * bytes that the node stored, on their way from a feed's page into a Delivery.
+ * delivery.h - a hand-written codec for the messages of queue.proto, like wire.h for calls. Events
+ * are copied from a feed page into a Delivery as bytes, without being re-encoded.
  *
- * Memory:  views borrow the bytes they were read from.
- * Limits:  a message is taken whole or not at all; nothing here trusts a length.
- * Threads: any.
+ * Memory:  decoded values borrow the bytes that they were read from.
+ * Limits:  a message is accepted or rejected as a whole. No length is trusted.
+ * Threads: any thread may call these functions.
  */
 #ifndef PROTO_QUEUE_DELIVERY_H
 #define PROTO_QUEUE_DELIVERY_H

@@ -1,3 +1,4 @@
+/* fetch.c - reads an entity's missing events from a node. */
 #include "proto/queue/fetch.h"
 
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /*
- * fetch.h - one read of an entity's events from a node, for what did not come by itself.
+ * fetch.h - one read of an entity's events from a node, to fill a gap in what was pushed.
  *
- * Threads: `done` runs on a thread of the client, once, and gets the read to keep; not from inside
- *          start.
+ * Threads: `done` runs exactly once on a thread of the client, never inside pr_fetch_start, and
+ *          takes ownership of the fetch.
  */
 #ifndef PROTO_QUEUE_FETCH_H
 #define PROTO_QUEUE_FETCH_H
@@ -24,7 +24,7 @@ struct pr_fetch {
 	struct rt_bytes page; /* an EventPage */
 };
 
-/* Anything but TROUPE_OK: done will not run. */
+/* Starts the read. If the result is not TROUPE_OK, `done` will not run. */
 int pr_fetch_start(struct troupe_client *client, struct pr_entity *entity, uint64_t from,
 	uint32_t limit, void (*done)(struct pr_fetch *fetch), void *owner);
 void pr_fetch_free(struct pr_fetch *fetch);

@@ -1,3 +1,4 @@
+/* heads.c - the table of recently active entities, and the schedule of their announcements. */
 #include "proto/queue/heads.h"
 
 #include <stdlib.h>

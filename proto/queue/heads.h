@@ -1,16 +1,17 @@
 /*
- * heads.h - where recently active entities stand, and when to say so. Pure.
+ * heads.h - schedules a sender's announcements of heads. A head is the latest sequence number of a
+ * recently active entity. The code is pure.
  *
- * An entity is announced one interval after its last event, then after 2, 4 and 8 more (lost
- * announcements are rare, four in a row are not expected), then it is quiet. An entity with events
- * all the time needs no announcement: its next event reveals what was lost. After a new connection
- * all that is remembered is announced at once and then in the same way again, quiet ones too,
- * because what the old one had in its buffers may be lost.
+ * An entity is announced one interval after its last event, and again after 2, 4 and 8 more
+ * intervals; after that it is quiet. Four lost announcements in a row are not expected. An entity
+ * with continuous events needs no announcement, because its next event reveals any loss. After a
+ * reconnect all remembered entities, quiet ones too, are announced at once and start the schedule
+ * again, because the old connection's buffers may be lost.
  *
- * Memory:  entities_max entities; the longest quiet one makes room. Those that were not announced
- *          to the end are never forgotten: pr_heads_space says how many more fit, and the sender
- *          reads no further events than that.
- * Threads: one owner.
+ * Memory:  at most entities_max entities; the one that has been quiet longest is evicted first. An
+ *          entity with announcements left is never evicted, so the sender reads no more events than
+ *          pr_heads_space allows.
+ * Threads: one owning thread.
  */
 #ifndef PROTO_QUEUE_HEADS_H
 #define PROTO_QUEUE_HEADS_H

@@ -1,3 +1,4 @@
+/* loss_counter.c - counts gaps in the message numbers of each sender. */
 #include "proto/queue/loss_counter.h"
 
 #include <string.h>

@@ -1,9 +1,9 @@
 /*
- * loss_counter.h - how many messages of each sender never came, told by the numbers that senders give them.
- * Pure.
+ * loss_counter.h - counts the messages of each sender that never arrived, from gaps in their
+ * message numbers. The code is pure.
  *
- * Limits:  the last PR_LOSS_SENDERS senders are known.
- * Threads: one owner.
+ * Limits:  only the last PR_LOSS_SENDERS senders are tracked.
+ * Threads: one owning thread.
  */
 #ifndef PROTO_QUEUE_LOSS_COUNTER_H
 #define PROTO_QUEUE_LOSS_COUNTER_H

@@ -1,3 +1,4 @@
+/* push.c - queues a sender's messages, and sends them over an nng PUSH socket. */
 #include "proto/queue/push.h"
 
 #include <nng/protocol/pipeline0/push.h>

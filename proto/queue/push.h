@@ -1,8 +1,9 @@
 /*
- * push.h - the PUSH socket of a sender, with a bounded queue of messages. One is sent at a time.
+ * push.h - a sender's nng PUSH socket, with a bounded queue of outgoing messages that are sent one
+ * at a time.
  *
- * Threads: one owner. nng's threads call `sent` when a send is over, and `on_pipe`.
- * Limits:  bytes_max of messages that wait; what is over it is dropped and counted.
+ * Threads: one owning thread. nng's threads call `sent` when a send has finished, and `on_pipe`.
+ * Limits:  at most bytes_max of messages wait. Further messages are dropped and counted.
  */
 #ifndef PROTO_QUEUE_PUSH_H
 #define PROTO_QUEUE_PUSH_H

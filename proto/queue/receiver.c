@@ -1,7 +1,9 @@
 /*
- * One thread does everything in turns: take what came (a message, answers of reads), sort it with
- * sequence.h, deliver, start reads for what is missing. nng's and the client's threads only put
- * things into the inbox and wake it.
+ * receiver.c - implements <troupe/queue.h>.
+ *
+ * One thread runs a loop: it takes pushed messages and fetch results from the inbox, orders their
+ * events with sequence.h, delivers them, and starts fetches for missing events. The threads of nng
+ * and of the client only add to the inbox and wake that thread.
  */
 #include <nng/nng.h>
 #include <nng/protocol/pipeline0/pull.h>

@@ -1,6 +1,9 @@
-/* One thread in turns: a read of the feed is under way nearly always, and what it brings is packed
- * into messages (push.h). Threads of nng and of the client only leave news and wake it. During a
- * replay nothing is sent; at its end the heads of all entities that were met are announced. */
+/*
+ * sender.c - the sender's thread. It nearly always has a feed read in flight, and packs the events
+ * into messages (push.h). The threads of nng and of the client only record results and wake it.
+ * During the replay after a restart nothing is sent; afterwards the heads of all replayed entities
+ * are announced.
+ */
 #include "proto/queue/sender.h"
 
 #include <nng/nng.h>

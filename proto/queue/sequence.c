@@ -1,3 +1,7 @@
+/*
+ * sequence.c - tracks each entity's sequence number, stashes early events, and queues gaps for
+ * fetching.
+ */
 #include "proto/queue/sequence.h"
 
 #include <stdlib.h>

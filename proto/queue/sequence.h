@@ -1,17 +1,20 @@
 /*
- * sequence.h - which events a receiver may hand on: per entity the number it stands at, what came
- * too early, and what is missing. Pure: no socket, clock or thread; tests drive it with every
- * order.
+ * sequence.h - the receiver's reorder buffer, which decides when an event may be delivered. For
+ * each entity it tracks the current sequence number, the events that came early (the stash), and
+ * the missing events. It is pure, without socket, clock or thread, so tests can feed it events in
+ * every order.
  *
- *	seq <= current      DUPLICATE  skip
- *	seq == current + 1  NEXT       hand on; then pr_sequence_unstash until it has no more
- *	beyond              GAP        kept in the stash, and current + 1 .. seq - 1 is wanted
- *	a head > current               the same without an event: a tail was lost
+ *	seq <= current      DUPLICATE  skip the event
+ *	seq == current + 1  NEXT       deliver it, then drain pr_sequence_unstash
+ *	seq > current + 1   GAP        stash it, and fetch current + 1 .. seq - 1
+ *	head > current                 the last events were lost: fetch them
  *
- * Order:  per entity exactly current + 1, current + 2, ... whatever comes in and how often.
- * Memory: entities_max entities, whose oldest idle one makes room; stash_bytes of events, and at
- *         most PR_STASH_EVENTS of one entity. What finds no room is forgotten and fetched later.
- * Threads: one owner.
+ * Order:   each entity gets exactly current + 1, current + 2, ... whatever arrives, and however
+ *          often.
+ * Memory:  at most entities_max entities, of which the oldest idle one is evicted first. The stash
+ *          holds at most stash_bytes, and PR_STASH_EVENTS for one entity. An event that does not
+ *          fit is dropped and fetched later.
+ * Threads: one owning thread.
  */
 #ifndef PROTO_QUEUE_SEQUENCE_H
 #define PROTO_QUEUE_SEQUENCE_H

@@ -1,11 +1,14 @@
 /*
- * application.h - all that belongs to one application, in one place: what it decides, what it
- * shows, and how it is reached. The daemon runs those of cmd/applications.c.
+ * application.h - bundles the parts of one application: its aggregates, projections, read models,
+ * process managers and HTTP routes.
  *
- * Lists end with NULL, routes with an entry whose method is NULL; a list that is NULL is empty. A
- * module (--module FILE.so) may export one as `const struct troupe_application troupe_application`.
+ * The applications that are compiled into the daemon are listed in cmd/applications.c. A module
+ * (--module FILE.so) may export one as `const struct troupe_application troupe_application`.
  *
- * This header includes nothing of Troupe but the contracts, and is installed with them.
+ * Each list ends with NULL, except `routes`, which ends with an entry whose method is NULL. A NULL
+ * list is empty.
+ *
+ * This header includes only other public Troupe headers, and is installed with them.
  */
 #ifndef TROUPE_APPLICATION_H
 #define TROUPE_APPLICATION_H
@@ -24,7 +27,9 @@ extern "C" {
 #define TROUPE_APPLICATION_ABI 1u
 
 struct troupe_application {
-	uint32_t abi; /* TROUPE_APPLICATION_ABI, of a module's; what is compiled in needs none */
+	/* A module sets this to TROUPE_APPLICATION_ABI. A compiled-in application need not set
+	 * it. */
+	uint32_t abi;
 	const char *name;
 	const struct troupe_aggregate *const *aggregates;
 	const struct troupe_projection *const *projections;

@@ -1,26 +1,30 @@
 /*
- * client.h - the C client library of Troupe: asynchronous calls over nng REQ/REP, batched
- * naturally.
+ * client.h - the C client library of Troupe: asynchronous calls over nng REQ/REP, with automatic
+ * batching, retries and failover.
  *
- * Calls queue while at most two messages are in flight; whatever queued meanwhile goes into the
- * next message (up to 128 calls), so there is no linger time. A call that ends with "busy",
- * "unavailable", "unknown" or a lost connection is sent again with the same command id until its
- * deadline. Reads that may wait (TROUPE_EVENTS, TROUPE_FEED, TROUPE_VIEW with a position) and
- * TROUPE_PROJECTION travel alone, up to eight at a time, so that they hold up nobody.
+ * By default at most two messages are in flight. Calls that are submitted meanwhile wait in a queue
+ * and go into the next message (up to 128 calls), so batching needs no linger time. A call that
+ * ends with BUSY, UNAVAILABLE, UNKNOWN or a lost connection is retried with the same command id
+ * until its deadline. Long polls (TROUPE_EVENTS, TROUPE_FEED, and TROUPE_VIEW with a position) and
+ * TROUPE_PROJECTION calls each get a message of their own, up to eight at a time, so that they do
+ * not delay other calls.
  *
- * Given several nodes of a cluster, it talks to one of them, any, and goes on to another with all
- * that is open when the connection breaks, when the node says nothing for 1 s (2 s when only reads
- * that may wait are open), or when it does not serve a call. A try of a call gets 2 s then, the
- * next ones more. Calls that are submitted in order arrive in order while nothing of this happens.
+ * Given several nodes of a cluster, the client talks to one of them, chosen at random. It fails
+ * over to another node, with all outstanding calls, if the connection breaks, if the node is silent
+ * for 1 s (2 s if only long polls are outstanding), or if the node does not serve a call. With
+ * several nodes the first attempt of a call gets 2 s, and later attempts get more. Calls arrive in
+ * the order of submission as long as no failover or retry happens.
  *
- * Threads: any thread may call; callbacks run on the library's threads, may submit and must not
- *          block: no troupe_client_call and no troupe_client_close from inside one.
- * Memory:  the call is copied at submit; an answer and all it points to is borrowed for the
- *          callback.
- * Limits:  `queue` calls wait, then TROUPE_BUSY at once. A payload of 256 KiB.
- * Time:    deadlines are kept to about 20 ms.
+ * Threads: any thread may call these functions. Callbacks run on the library's threads. They may
+ *          submit calls but must not block, so they must not use troupe_client_call or
+ *          troupe_client_close.
+ * Memory:  a call is copied when it is submitted. A response, and all that it points to, is valid
+ *          only during the callback.
+ * Limits:  when `queue` calls are waiting, further calls fail at once with TROUPE_BUSY. A payload
+ *          has at most 256 KiB.
+ * Time:    deadlines are accurate to about 20 ms.
  *
- * Installed as <troupe/client.h>; includes nothing of Troupe.
+ * This header includes no other Troupe header, and is installed as <troupe/client.h>.
  */
 #ifndef TROUPE_CLIENT_H
 #define TROUPE_CLIENT_H
@@ -35,7 +39,9 @@ extern "C" {
 
 struct troupe_client;
 
-enum troupe_code { /* Code of troupe.proto, then the client's own */
+/* Result codes. Values below 100 are those of `Code` in troupe.proto, which explains them. The
+ * client library itself produces the others. */
+enum troupe_code {
 	TROUPE_OK = 0,
 	TROUPE_REFUSED = 1,
 	TROUPE_CONFLICT = 2,
@@ -51,13 +57,15 @@ enum troupe_code { /* Code of troupe.proto, then the client's own */
 	TROUPE_GONE = 12,
 	TROUPE_UNAUTHENTICATED = 13,
 	TROUPE_FORBIDDEN = 14,
-	TROUPE_E_CONNECT = 100, /* no node answered before the deadline; nothing was sent */
-	TROUPE_E_CLOSED = 101,  /* the client was closed first; outcome unknown */
-	TROUPE_E_PROTOCOL = 102 /* the node's answer could not be read */
+	TROUPE_E_CONNECT = 100, /* no node responded before the deadline; nothing was sent */
+	/* The client was closed before a response came; the outcome is unknown. */
+	TROUPE_E_CLOSED = 101,
+	TROUPE_E_PROTOCOL = 102 /* the node's response could not be parsed */
 };
 const char *troupe_code_name(int code);
 
-enum troupe_kind { /* Kind of troupe.proto */
+/* Kinds of calls. The values are those of `Kind` in troupe.proto, which explains them. */
+enum troupe_kind {
 	TROUPE_COMMAND = 0,
 	TROUPE_QUERY = 1,
 	TROUPE_EVENTS = 2,
@@ -66,30 +74,38 @@ enum troupe_kind { /* Kind of troupe.proto */
 	TROUPE_TYPES = 5,
 	TROUPE_STATUS = 6,
 	TROUPE_PING = 7,
-	TROUPE_CLUSTER = 8,    /* name: "status" or "hash"; JSON text both ways */
-	TROUPE_PROJECTION = 9, /* name: the verb; JSON text both ways */
-	TROUPE_VIEW = 10       /* type: the projection, name: the query; JSON text both ways */
+	/* Asks about the cluster. The call's name is "status" or "hash"; payload and response are
+	 * JSON. */
+	TROUPE_CLUSTER = 8,
+	/* Administers projections. The call's name is the operation; payload and response are
+	 * JSON. */
+	TROUPE_PROJECTION = 9,
+	/* Queries a view. The call's type is the projection and its name is the query; payload and
+	 * response are JSON. */
+	TROUPE_VIEW = 10
 };
 
 struct troupe_client_options {
-	/* nng URL: tcp://127.0.0.1:7470, tls+tcp://HOST:7470, ipc:///path, ws://... Several nodes of one cluster, at
-	 * most 16, with commas. All addresses of a name are tried; looking it up takes open a
-	 * second at most. */
+	/* The node's nng URL: tcp://127.0.0.1:7470, tls+tcp://HOST:7470, ipc:///path or ws://... Up
+	 * to 16 nodes of one cluster may be listed, separated by commas. All addresses of a host
+	 * name are tried; resolving the name delays troupe_client_open by at most one second. */
 	const char *url;
-	uint32_t in_flight;  /* messages; 0: 2, at most 64 */
-	uint32_t batch;      /* calls per message; 0: 128, at most 1,024 */
-	uint32_t timeout_ms; /* default deadline of a call; 0: 10,000 */
-	uint32_t queue;      /* waiting calls; 0: 65,536 */
+	uint32_t in_flight;  /* maximum messages in flight, up to 64; 0 means 2 */
+	uint32_t batch;      /* maximum calls in one message, up to 1,024; 0 means 128 */
+	uint32_t timeout_ms; /* default timeout of a call; 0 means 10,000 */
+	uint32_t queue;      /* maximum calls that wait to be sent; 0 means 65,536 */
 };
 
-/* NULL: what the environment says; "": none. */
+/* How a client authenticates itself and verifies nodes. A NULL field is taken from the environment.
+ * An empty string means that there is no such credential. */
 struct troupe_credentials {
-	/* On whose word calls are made. TROUPE_TOKEN, else the file TROUPE_TOKEN_FILE. It is sent
-	 * to another machine over tls+tcp only, unless ca is "none". */
+	/* The access token that authenticates all calls. The default is the variable TROUPE_TOKEN,
+	 * or else the content of the file that TROUPE_TOKEN_FILE names. The token is sent to
+	 * another machine only over tls+tcp, unless ca is "none". */
 	const char *token;
-	/* The authority of the nodes, for tls+tcp: a PEM file, PEM itself, or its fingerprint
-	 * "sha256:HEX". TROUPE_CA. With none, the authorities of the system are trusted. A node's
-	 * certificate has to be for the host in its URL. */
+	/* The CA that signed the nodes' certificates, for tls+tcp: the path of a PEM file, PEM
+	 * text, or a fingerprint "sha256:HEX". The default is the variable TROUPE_CA. Without a CA,
+	 * the system's CAs are trusted. A node's certificate must match the host in its URL. */
 	const char *ca;
 };
 
@@ -98,79 +114,97 @@ struct troupe_call {
 	const char *type, *id, *name;
 	const void *payload;
 	size_t payload_size;
-	bool json;              /* payload and answer are JSON text */
-	const void *command_id; /* NULL: the library makes a random one of 16 bytes */
+	bool json; /* true if the payload and the response are JSON, not protobuf */
+	/* The idempotency key of a command. If NULL, the library generates a random id of 16
+	 * bytes. */
+	const void *command_id;
 	size_t command_id_size;
-	int64_t expected;    /* sequence number the entity must be at; -1: any */
-	uint32_t timeout_ms; /* 0: the client's */
-	bool stale;          /* reads: from what the node that is asked has, maybe behind */
-	uint64_t after;      /* reads: include this offset of the entity's shard; 0: any */
-	/* Commands: a feed's position or "SHARD:OFFSET,..." that the events rest on; NULL: none */
+	/* For optimistic concurrency: the sequence number that the entity must be at, or -1 for no
+	 * check. */
+	int64_t expected;
+	uint32_t timeout_ms; /* timeout of this call; 0 means the client's default */
+	/* For reads: lets the contacted node respond from its own data, which may be out of
+	 * date. */
+	bool stale;
+	/* For reads: the result must reflect the entity's shard at least up to this log offset. 0
+	 * means no such condition. */
+	uint64_t after;
+	/* For commands: the earlier events that this command's events causally depend on, as a feed
+	 * position or as "SHARD:OFFSET,...". NULL if there are none. */
 	const char *depends_on;
-	/* Questions to a view: where the view must be, written likewise; NULL: anywhere. They wait
-	 * for it; then TROUPE_TIMEOUT says where the view is, and is not tried again. */
+	/* For view queries: the position that the view must have reached, written like depends_on,
+	 * or NULL for any position. The query waits for the view. If time runs out, the response is
+	 * TROUPE_TIMEOUT and says where the view is; the library does not retry it. */
 	const char *position;
 };
 
+/* The response to a call. `Answer` in troupe.proto explains the fields that come from the node. */
 struct troupe_answer {
-	int code;          /* enum troupe_code */
-	const char *error; /* "" when OK */
+	int code;          /* a value of enum troupe_code */
+	const char *error; /* why the call failed; "" if code is TROUPE_OK */
 	const void *payload;
 	size_t payload_size;
 	uint32_t shard;
 	uint64_t offset, seq;
 	uint32_t events;
 	uint32_t retry_after_ms;
-	uint32_t attempts; /* how often it was sent */
-	bool repeated;     /* the node had seen this command id before */
+	uint32_t attempts; /* how many times the library sent the call */
+	/* True if the node had seen this command id before, and returned the first response
+	 * again. */
+	bool repeated;
 	const void *command_id;
 	size_t command_id_size;
-	uint64_t node; /* which served it; 0: it is no member of a cluster */
+	uint64_t node; /* id of the node that served the call; 0 if it is not in a cluster */
 };
 
 typedef void troupe_answer_fn(void *arg, const struct troupe_answer *answer);
 
-/* Connects in the background; calls wait for the connection until their deadline. Returns NULL and
- * writes a reason into error (may be NULL) when a URL, the credentials or memory are bad. */
+/* Creates a client, which connects in the background. Calls wait for the connection until their
+ * deadline. Returns NULL if a URL or the credentials are invalid or memory runs out, and then
+ * writes the reason into `error` unless that is NULL. */
 struct troupe_client *troupe_client_open(
 	const struct troupe_client_options *options, char *error, size_t error_size);
-/* The same with credentials of its own, which are copied; NULL: those of the environment. */
+/* Like troupe_client_open, with explicit credentials, which are copied. If credentials is NULL,
+ * they are taken from the environment. */
 struct troupe_client *troupe_client_open_with(const struct troupe_client_options *options,
 	const struct troupe_credentials *credentials, char *error, size_t error_size);
-/* Gives what was sent, but for reads that may wait, up to 250 ms to be answered, answers everything
- * else with TROUPE_E_CLOSED, waits for callbacks, frees. A connection over which an answer is still
- * to come, of a read that waits for events, stays open until that is there or overdue. */
+/* Closes and frees the client. Calls that were already sent, except long polls, get up to 250 ms to
+ * complete. All other calls end with TROUPE_E_CLOSED. Waits until all callbacks have returned. A
+ * connection with an outstanding long poll stays open until the response arrives or is overdue. */
 void troupe_client_close(struct troupe_client *client);
 
-/* 0: done will run exactly once, never from inside this call. TROUPE_BUSY (queue full or out of
- * memory), TROUPE_BAD_REQUEST (type, id, name, command id or depends_on too long), TROUPE_TOO_LARGE
- * (payload), TROUPE_E_CLOSED: it will not.
+/* Submits a call. Returns 0 if the call was accepted: `done` then runs exactly once, never from
+ * inside this function. Otherwise `done` does not run, and the result is TROUPE_BUSY (the queue is
+ * full, or out of memory), TROUPE_BAD_REQUEST (type, id, name, command id or depends_on is too
+ * long), TROUPE_TOO_LARGE (the payload) or TROUPE_E_CLOSED.
  *
- * At the deadline the answer's code tells what is known: TROUPE_E_CONNECT nothing was ever sent,
- * TROUPE_BUSY or TROUPE_UNAVAILABLE every node that was asked said so and wrote nothing,
- * TROUPE_TIMEOUT the outcome of a command is unknown. TROUPE_E_CONNECT comes at once, with the
- * reason, when no node's certificate is trusted.
+ * If the deadline passes, the response's code says what is known. TROUPE_E_CONNECT means that the
+ * call was never sent. TROUPE_BUSY or TROUPE_UNAVAILABLE means that every node that was asked
+ * rejected the call and wrote nothing. TROUPE_TIMEOUT means that the outcome of a command is
+ * unknown. If no node's certificate is trusted, TROUPE_E_CONNECT comes at once, with the reason.
  *
- * TROUPE_UNAUTHENTICATED and TROUPE_FORBIDDEN are not tried again, and nothing was written. Where
- * an earlier try of that command may have been, the code is TROUPE_UNKNOWN instead. */
+ * TROUPE_UNAUTHENTICATED and TROUPE_FORBIDDEN are not retried, and mean that nothing was written.
+ * If an earlier attempt of the command may have been written, the code is TROUPE_UNKNOWN
+ * instead. */
 int troupe_client_submit(struct troupe_client *client, const struct troupe_call *call,
 	troupe_answer_fn *done, void *arg);
 
-/* Blocking form for simple programs: returns out->code. The answer's pointers stay valid until
- * troupe_answer_free, which is harmless on any answer that this function filled. */
+/* Submits a call, blocks until it completes, and returns out->code. The pointers in *out stay valid
+ * until troupe_answer_free, which is safe to call on any response that this function filled. */
 int troupe_client_call(
 	struct troupe_client *client, const struct troupe_call *call, struct troupe_answer *out);
 void troupe_answer_free(struct troupe_answer *answer);
 
-/* The same two for a call that belongs to a trace. traceparent: of W3C Trace Context, as
- * "00-TRACE-PARENT-01"; it is kept with the events of a command, and goes on to what they order.
- * NULL, or one that is not valid: the client's. */
+/* Like troupe_client_submit and troupe_client_call, for a call that is part of a distributed trace.
+ * traceparent is a W3C Trace Context value, "00-TRACE-PARENT-01". It is stored with a command's
+ * events, and propagates to the commands that these events cause. If it is NULL or invalid, the
+ * client's default from troupe_client_trace is used. */
 int troupe_client_submit_traced(struct troupe_client *client, const struct troupe_call *call,
 	const char *traceparent, troupe_answer_fn *done, void *arg);
 int troupe_client_call_traced(struct troupe_client *client, const struct troupe_call *call,
 	const char *traceparent, struct troupe_answer *out);
-/* The trace of all later calls that name none; not while another thread calls. False: it is NULL or
- * not valid, and they have none. */
+/* Sets the default W3C traceparent for later calls. No other thread may use the client meanwhile.
+ * Returns false, and clears the default, if traceparent is NULL or invalid. */
 bool troupe_client_trace(struct troupe_client *client, const char *traceparent);
 
 #ifdef __cplusplus

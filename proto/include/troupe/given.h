@@ -1,6 +1,6 @@
 /*
- * given.h - given, when, then: tests of aggregates, process managers, projections and routes,
- * without a node or a test framework. Link with `pkg-config --libs troupe-given`.
+ * given.h - a given/when/then test kit for aggregates, process managers, projections and routes. It
+ * needs no node and no test framework. Link with `pkg-config --libs troupe-given`.
  *
  *     struct troupe_test *t = troupe_test_aggregate(&stock.aggregate, "tea");
  *     troupe_given(t, TROUPE_MESSAGE(shop__added, .quantity = 3));
@@ -8,11 +8,13 @@
  *     troupe_then_refused(t, "only 3 left");
  *     troupe_test_free(t);
  *
- * Steps may follow each other in any number. docs/c-testing.md lists what is checked unasked.
+ * A test may have any number of steps. docs/c-testing.md lists the checks that the kit makes
+ * automatically.
  *
- * Threads: one.
- * Memory:  arguments are copied; what is returned lasts until troupe_test_free.
- * Failure: prints file, line, what was expected and what was found, and exits with 1.
+ * Threads: use the kit from one thread only.
+ * Memory:  arguments are copied. Returned pointers stay valid until troupe_test_free.
+ * Failure: a failed check prints the file, the line, and the expected and actual values, and exits
+ *          with status 1.
  */
 #ifndef TROUPE_GIVEN_H
 #define TROUPE_GIVEN_H
@@ -25,157 +27,178 @@ extern "C" {
 
 struct troupe_test;
 
-/* A test of one entity; the aggregate has either form. */
+/* Starts a test of the entity with this id. The aggregate may be written with aggregate.h or with
+ * rules.h. */
 struct troupe_test *troupe_test_aggregate(const struct troupe_aggregate *aggregate, const char *id);
-/* A test of all that the application has. */
+/* Starts a test of a whole application: its aggregates, process managers, views and routes. */
 struct troupe_test *troupe_test_application(const struct troupe_application *application);
-/* The entity that the following steps are about. */
+/* Selects the entity that the following steps apply to. */
 void troupe_test_entity(struct troupe_test *test, const char *type, const char *id);
-/* Makes the last checks, so no test is complete without it. */
+/* Runs the final checks and frees the test. A test is not complete without this call. */
 void troupe_test_free(struct troupe_test *test);
-/* For a test framework: `fail` is called instead of printing, and must not return. The test that
- * failed cannot be used or freed any more. */
+/* Installs a failure handler, for use with a test framework. `fail` is called instead of printing
+ * the failure, and must not return. The failed test can no longer be used or freed. */
 void troupe_test_on_failure(void (*fail)(const char *file, int line, const char *text));
 
-/* JSON as a string, without backslashes: TROUPE_QUOTE({"sku": "tea"}). */
+/* Turns JSON into a C string without the need for backslashes: TROUPE_QUOTE({"sku": "tea"}). */
 #define TROUPE_QUOTE(...)            #__VA_ARGS__
-/* A message from JSON, where TROUPE_MESSAGE is clumsy: TROUPE_JSON(t, shop__pay, {"amount": 5}). */
+/* Builds a protobuf message from JSON, for cases where TROUPE_MESSAGE is clumsy:
+ * TROUPE_JSON(t, shop__pay, {"amount": 5}). */
 #define TROUPE_JSON(test, name, ...) troupe_test_json(test, &name##__descriptor, #__VA_ARGS__)
 const ProtobufCMessage *troupe_test_json(
 	struct troupe_test *test, const ProtobufCMessageDescriptor *descriptor, const char *json);
 
 /* ---- aggregates ---- */
-/* An event of the past. Views have it; process managers are done with it. */
+/* Adds an event to the entity's history. Views include the event. Process managers treat it as
+ * already handled, and do not react to it. */
 void troupe_given(struct troupe_test *test, const ProtobufCMessage *event);
-/* The same, as an older release stored it: the upcasters run. */
+/* Like troupe_given, for an event stored in an older version. The upcasters run on it. */
 void troupe_given_version(struct troupe_test *test, const char *name, uint32_t version,
 	const ProtobufCMessage *event);
-/* The entity is restored from this snapshot of seq events. */
+/* Restores the entity from this snapshot, which represents its first `seq` events. */
 void troupe_given_state(struct troupe_test *test, uint64_t seq, const ProtobufCMessage *snapshot);
-/* Of all commands from now on. At first time and random number are 1, and ids "c-1", "c-2"... */
+/* Set the time, the random number and the command id that all later commands get. By default the
+ * time and the random number are 1, and the ids are "c-1", "c-2" and so on. */
 void troupe_given_time(struct troupe_test *test, uint64_t time_ms);
 void troupe_given_random(struct troupe_test *test, uint64_t random);
 void troupe_given_command_id(struct troupe_test *test, const void *id, size_t size);
 
-/* A command, whose events are applied, or a query. As in a node, an entity without events answers
- * no query. */
+/* Sends the entity a command, whose events are then applied, or a query. As in a node, an entity
+ * without events does not respond to queries. */
 void troupe_when(struct troupe_test *test, const ProtobufCMessage *message);
-/* The same, where several commands or queries take this message. */
+/* Like troupe_when, with the name of the command or query. Use it if several of them take the same
+ * message type. */
 void troupe_when_named(struct troupe_test *test, const char *name, const ProtobufCMessage *message);
-/* A new event of an older version: troupe_then sees what the upcasters make of it. */
+/* Gives the entity a new event in an older version. troupe_then sees the upcasters' result. */
 void troupe_when_version(struct troupe_test *test, const char *name, uint32_t version,
 	const ProtobufCMessage *event);
-/* The entity goes on with a state made anew: from its events, or from a snapshot. */
+/* Rebuild the entity's state, which later steps then use: troupe_when_replayed replays its events,
+ * and troupe_when_restored restores it from a snapshot. */
 void troupe_when_replayed(struct troupe_test *test);
 void troupe_when_restored(struct troupe_test *test);
 
-/* The last `when` was not refused, and gave the entity exactly these events; NULL: none. */
+/* Asserts that the last `when` step was not refused, and gave the entity exactly these events. Pass
+ * NULL to assert that there were no events. */
 #define troupe_then(test, ...) \
 	troupe_then_events(test, (const ProtobufCMessage *const[]){__VA_ARGS__, NULL})
 void troupe_then_events(struct troupe_test *test, const ProtobufCMessage *const *events);
-/* The same, whatever the events are. */
+/* Asserts that the last `when` step was not refused, and gave the entity event_count events of any
+ * kind. */
 void troupe_then_accepted(struct troupe_test *test, size_t event_count);
 void troupe_then_refused(struct troupe_test *test, const char *text);
 void troupe_then_reply(struct troupe_test *test, const ProtobufCMessage *reply);
-/* The state, or what `save` makes of it. */
+/* Asserts that the entity's state, or the snapshot that `save` makes of it, equals `state`. */
 void troupe_then_state(struct troupe_test *test, const ProtobufCMessage *state);
-/* Of the entity's newest event, in order, with a blank between two. */
+/* Asserts the tags of the entity's newest event. `tags` lists them in order, separated by
+ * spaces. */
 void troupe_then_tags(struct troupe_test *test, const char *tags);
-/* evolve returns false for this event, or restore for this snapshot. The entity stays as it is. */
+/* Asserts that evolve returns false for this event, or that restore returns false for this
+ * snapshot. The entity is left unchanged. */
 void troupe_then_contradicts(struct troupe_test *test, const ProtobufCMessage *message);
 
-/* For assertions of your own. Of the last `when`: why it was refused, its reply, an event that it
- * gave the entity. NULL: there is none. */
+/* Return the results of the last `when` step, for custom assertions: the reason for its refusal,
+ * its reply, or the event at `index`. Each returns NULL if there is no such result. */
 const char *troupe_test_refusal(struct troupe_test *test);
 const ProtobufCMessage *troupe_test_reply(struct troupe_test *test);
 const ProtobufCMessage *troupe_test_event(struct troupe_test *test, size_t index);
-/* Bytes that the state has from troupe_alloc. */
+/* Returns how many bytes the entity's state has allocated with troupe_alloc. */
 size_t troupe_test_memory(struct troupe_test *test);
 
 /* ---- timers and effects ----
- * They are the entity's, and wait for the test. in_ms counts from the time of the test; a message
- * that is NULL has the defaults. */
+ * Timers and effects belong to the selected entity, and stay pending until a step fires or ends
+ * them. in_ms counts from the test's current time. A NULL message has default values. */
 
-/* A timer that a command of the past has set. */
+/* Gives the entity a pending timer, as if an earlier command had set it. */
 void troupe_given_timer(struct troupe_test *test, const char *name, uint64_t in_ms,
 	const char *command, const ProtobufCMessage *message);
-/* The timers of all entities that come due fire, the earliest first, each with its own time as that
- * of the command; so do those that they set, 100,000 at most. troupe_given_time fires none.
- * An entity's `then` sees the events of all its timers and the reply of the last; a refusal only if
- * none of them gave it an event. */
+/* Advances the test's time by `ms`, and fires the timers of all entities that become due, earliest
+ * first. Each timer's command sees the due time as its time. Timers that these commands set fire
+ * too, up to 100,000. (troupe_given_time fires no timers.) Afterwards the `then` steps of an entity
+ * see the events of all its timers and the reply of the last one. They see a refusal only if none
+ * of the timers produced an event. */
 void troupe_when_time_passes(struct troupe_test *test, uint64_t ms);
-/* It is set, whichever step did that. in_ms of one that is overdue is 0. */
+/* Asserts that this timer is pending, whichever step set it. For an overdue timer in_ms is 0. */
 void troupe_then_timer(struct troupe_test *test, const char *name, uint64_t in_ms,
 	const char *command, const ProtobufCMessage *message);
-/* name NULL: of any name. */
+/* Asserts that the entity has no timer with this name or, if name is NULL, no timer at all. */
 void troupe_then_no_timer(struct troupe_test *test, const char *name);
 
-/* The oldest effect that waits; it goes on waiting. method NULL: POST. body: by value if it is JSON;
- * NULL: any. */
+/* Asserts the request of the oldest pending effect, which stays pending. A NULL method means POST.
+ * A JSON body is compared by value, and a NULL body matches any body. */
 void troupe_then_effect(
 	struct troupe_test *test, const char *method, const char *url, const char *body);
 void troupe_then_no_effects(struct troupe_test *test);
-/* For assertions of your own: one that waits, the oldest first, with the node's defaults filled in.
- * What was `json` is `body`, and ends with NUL. NULL: there are not so many. */
+/* Returns the pending effect at `index` (0 is the oldest) for custom assertions, or NULL if there
+ * are not that many. The node's defaults are filled in. A body that was given as `json` appears in
+ * `body`, NUL-terminated. */
 const struct troupe_effect *troupe_test_effect(struct troupe_test *test, size_t index);
 
-/* The last try of an effect. It is done if its `done` has the status, else parked. */
+/* The result of an effect's final attempt. The effect succeeds if `status` is in its `done` list,
+ * and is otherwise parked (moved to the dead letters). */
 struct troupe_effect_end {
-	uint32_t status;   /* 0: there was no answer */
-	const char *body;  /* of the answer; NULL: none */
-	const char *error; /* of one that is parked; NULL: the status in words */
-	uint32_t tries;    /* 0: one */
+	uint32_t status;  /* the HTTP status; 0 if there was no response */
+	const char *body; /* the response body, or NULL */
+	/* Error text of a parked effect; NULL means a description of the status. */
+	const char *error;
+	uint32_t tries; /* number of attempts made; 0 means 1 */
 };
-/* The oldest effect ends so, and the entity gets its command if it names one. NULL: it is done, with
- * the first status that counts so. The keys of a test's effects are "k-1", "k-2"... */
+/* Ends the oldest pending effect with this result, and sends the entity the effect's command, if it
+ * names one. If `end` is NULL, the effect succeeds with its first success status. The idempotency
+ * keys of a test's effects are "k-1", "k-2" and so on. */
 void troupe_when_effect_ends(struct troupe_test *test, const struct troupe_effect_end *end);
 
 /* ---- process managers ----
- * They see the events of every `when`, one after the other. Their orders wait for the test. */
+ * Process managers see the events of every `when` step, in order. The commands that they send
+ * (their "orders") stay pending until a step completes or delivers them. */
 
-/* The entity has a new event, whatever command made it. */
+/* Gives the entity a new event directly, without running a command. */
 void troupe_when_event(struct troupe_test *test, const ProtobufCMessage *event);
-/* The first order that waits; it goes on waiting. */
+/* Asserts the target and the command of the oldest pending order, which stays pending. */
 void troupe_then_ordered(struct troupe_test *test, const char *type, const char *id,
 	const char *command, const ProtobufCMessage *message);
-/* The same for troupe_order_effect; the rest is as for troupe_then_effect. */
+/* Like troupe_then_ordered, for an order made with troupe_order_effect. method, url and body are
+ * compared as in troupe_then_effect. */
 void troupe_then_ordered_effect(struct troupe_test *test, const char *type, const char *id,
 	const char *method, const char *url, const char *body);
 void troupe_then_no_orders(struct troupe_test *test);
-/* That order ends so, without reaching its entity. The tag is filled in. NULL: accepted. */
+/* Completes the oldest pending order with this outcome, without delivering it to its entity. The
+ * kit fills in the outcome's tag. A NULL outcome means that the order was accepted. */
 void troupe_when_outcome(struct troupe_test *test, const struct troupe_outcome *outcome);
-/* The application's aggregates decide on the orders until none waits; 10,000 at most. An effect that
- * was ordered is its entity's from then on. */
+/* Delivers pending orders to the application's aggregates until none is left, up to 10,000. An
+ * ordered effect becomes a pending effect of its target entity. */
 void troupe_when_delivered(struct troupe_test *test);
 
 /* ---- projections and read models ----
- * They are built from all events so far, projections in SQLite under $TMPDIR. JSON is compared by
- * value: blanks and the order of members do not matter. */
+ * Views are built from all events so far; projections use SQLite under $TMPDIR. JSON is compared
+ * by value, so whitespace and the order of object members do not matter. */
 
-/* parameters: a JSON object, or NULL. answer: the array of rows, or what a model writes. */
+/* Runs a declared query of a view, and asserts its result. parameters is a JSON object or NULL.
+ * answer is the expected array of rows or, for a read model, the expected output. */
 void troupe_then_view(struct troupe_test *test, const char *view, const char *query,
 	const char *parameters, const char *answer);
-/* The same for a SELECT that the projection does not declare. */
+/* Like troupe_then_view, for an SQL SELECT that the projection does not declare. */
 void troupe_then_rows(
 	struct troupe_test *test, const char *view, const char *sql, const char *rows);
 
 /* ---- routes ---- */
-/* A header of the next request. Only the handle reads it: what the gateway does for If-Match and
- * Idempotency-Key is not done. */
+/* Adds a header to the next request. Only the route's `handle` function sees it: the kit does not
+ * emulate what the node's HTTP server does for If-Match and Idempotency-Key. */
 void troupe_given_header(struct troupe_test *test, const char *name, const char *value);
-/* What troupe_http_caller says from here on, and the `by` of new events; NULL, as at first: nobody.
- * Rights are not looked at. */
+/* Sets the name that troupe_http_caller returns from now on, which is also the `by` of new events.
+ * NULL, the default, means no caller. Permissions are not checked. */
 void troupe_given_caller(struct troupe_test *test, const char *name);
-/* Runs the route with the application's aggregates and views. target: "/orders?limit=3". body:
- * JSON, or NULL. The uuid of the first request is 00000000-0000-4000-8000-000000000001. */
+/* Runs an HTTP request through the application's routes, aggregates and views. target is the path
+ * with its query string, such as "/orders?limit=3". body is JSON or NULL. The uuid of the first
+ * request is 00000000-0000-4000-8000-000000000001. */
 void troupe_when_request(
 	struct troupe_test *test, const char *method, const char *target, const char *body);
-/* body NULL: any. Of a stream it is what `show` sends for the events since the request, without
- * ids; of troupe_http_events it is [{"seq":, "event":, "data":}...]. */
+/* Asserts the status and body of the last response. A NULL body matches any body. For an event
+ * stream, the body is what `show` sends for the events since the request, without ids. For
+ * troupe_http_events it is [{"seq":, "event":, "data":}...]. */
 void troupe_then_response(struct troupe_test *test, int status, const char *body);
 void troupe_then_header(struct troupe_test *test, const char *name, const char *value);
 
-/* ---- steps know where they are written ---- */
+/* ---- macros that record each step's file and line, for failure messages ---- */
 void troupe_test_at(const char *file, int line);
 #ifndef TROUPE_GIVEN_NO_PLACES
 #define TROUPE_AT(call)                 (troupe_test_at(__FILE__, __LINE__), call)

@@ -1,18 +1,22 @@
 /*
- * process.h - what the author of a process manager writes: pure functions that turn events of one
- * entity into commands to others.
+ * process.h - the interface for writing a process manager (saga): pure functions that react to the
+ * events of one entity by sending commands to others.
  *
- * For each event of its types, in order within an entity, `react` orders commands. Each has an id
- * that follows from the event's place in the log, so what is repeated after a crash has its effect
- * once; both functions must order the same for the same arguments. What became of an order, done or
- * refused, stays so and is told to `outcome`, in the order of the orders; it may order more (to
- * undo, say). An order that cannot be delivered is repeated until it can; later events of the same
- * entity wait. docs/processes.md says what is promised.
+ * `react` is called for each event of the manager's aggregate types, in order within an entity. It
+ * sends commands, which this interface calls orders. Each order's command id is derived from the
+ * event's position in the log, so an order that is repeated after a crash takes effect exactly
+ * once. For that to work, both functions must be deterministic: the same arguments must give the
+ * same orders.
  *
- * Threads: one at a time for each shard.
- * Memory:  all that is passed in is borrowed for the call, all that is ordered is copied.
+ * The result of an order, accepted or refused, is final. Results are passed to `outcome` in the
+ * sequence in which the orders were made, and `outcome` may send further orders, such as
+ * compensations. An order that cannot be delivered is retried until it can be; later events of the
+ * same entity wait meanwhile. docs/processes.md lists the guarantees.
  *
- * This header includes nothing of Troupe and is installed as <troupe/process.h>.
+ * Threads: one thread at a time calls the functions for each shard.
+ * Memory:  all arguments are borrowed for the call. Orders are copied.
+ *
+ * This header includes no other Troupe header, and is installed as <troupe/process.h>.
  */
 #ifndef TROUPE_PROCESS_H
 #define TROUPE_PROCESS_H
@@ -25,34 +29,40 @@
 extern "C" {
 #endif
 
-struct troupe_view_event; /* projection.h */
-struct troupe_effect;     /* aggregate.h */
+struct troupe_view_event; /* defined in projection.h */
+struct troupe_effect;     /* defined in aggregate.h */
 struct troupe_orders;
 
-/* At most 1,000 for each event, those of outcome included. tag is for outcome to know it again. */
+/* Sends a command to the entity with this type and id. One event may cause at most 1,000 orders,
+ * including those that `outcome` sends. `tag` is passed back to `outcome` to identify the order. */
 void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, const char *id,
 	const char *command, const ProtobufCMessage *message);
 
-/* An order too: that entity has this effect, as if its decide had asked for it. `outcome` is told that
- * it is stored; what became of the request comes to the entity as the effect's command. */
+/* Sends an order that gives the target entity an effect (an outgoing HTTP request), as if the
+ * entity's decide had requested it. `outcome` is called when the effect is stored. The result of
+ * the HTTP request goes to the entity, as the effect's command. */
 void troupe_order_effect(struct troupe_orders *orders, uint32_t tag, const char *type,
 	const char *id, const struct troupe_effect *effect);
 
+/* The result of an order, as it is passed to `outcome`. */
 struct troupe_outcome {
 	uint32_t tag;
 	bool refused;
-	const char *error;             /* why, or why it is impossible; "" else */
-	const ProtobufCMessage *reply; /* of the command; NULL: it has none */
-	uint64_t seq;                  /* of the entity that was ordered */
+	/* Why the order was refused or is impossible to carry out; "" if it was accepted. */
+	const char *error;
+	const ProtobufCMessage *reply; /* the command's reply, or NULL if it has none */
+	uint64_t seq;                  /* sequence number of the entity that got the order */
 };
 
 struct troupe_process {
-	const char *name;         /* [a-z][a-z0-9_]{0,31} */
-	const char *const *types; /* aggregate types whose events it sees, ends with NULL */
-	const char *tag;          /* NULL: all events of them */
+	const char *name; /* must match [a-z][a-z0-9_]{0,31} */
+	/* NULL-terminated list of the aggregate types whose events `react` gets. */
+	const char *const *types;
+	const char *tag; /* only events with this tag; NULL for all events of the types */
 	void (*react)(const struct troupe_view_event *event, struct troupe_orders *orders);
+	/* Called with the result of each order. NULL if the results do not matter. */
 	void (*outcome)(const struct troupe_view_event *event, const struct troupe_outcome *outcome,
-		struct troupe_orders *orders); /* NULL: whatever became of it is fine */
+		struct troupe_orders *orders);
 };
 
 #ifdef __cplusplus

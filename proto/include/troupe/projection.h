@@ -1,21 +1,24 @@
 /*
- * projection.h - what the author of a read model writes: its tables as data, and one function that
- * turns an event into changes of them.
+ * projection.h - the interface for writing a projection: SQL tables declared as data, and one
+ * function that turns an event into changes of their rows.
  *
- * A projection is a struct troupe_projection of constants. `project` is called once for each event
- * that passes the filter, in order within an entity and within a shard, and changes rows through
- * the transaction it is given; the offset of the event is stored in the same transaction, so each
- * event has its effect exactly once, whatever crashes. The same text runs on SQLite and PostgreSQL:
- * tables are made from their columns, and rows are written by rules per column, so that a batch of
- * events is folded in memory first (the last value, the sum) and written once per row.
+ * A projection is a constant struct troupe_projection, and its tables are called its view.
+ * `project` is called once for each event that passes the filter, in order within an entity and
+ * within a shard. It changes rows through the transaction that it is given. The event's offset is
+ * stored in the same transaction, so each event takes effect exactly once, even after a crash.
  *
- * Threads: project is called by one thread at a time per instance; instances of one projection may
- *          run at once, for different shards.
- * Memory:  all that is passed in is borrowed for the call; values are copied.
- * Failure: project returns false after troupe_tx_fail: nothing of the event is kept, it is tried
- *          again with back-off, then parked with that text, or the projection stops (on_poison).
+ * The same code runs on SQLite and PostgreSQL. Tables are created from the declared columns, and
+ * each column has a merge rule, such as the last value or the sum. The changes of a batch of events
+ * are therefore merged in memory first, and each row is written once.
  *
- * This header includes nothing of Troupe and is installed as <troupe/projection.h>.
+ * Threads: one thread at a time calls project for each instance of the projection. Several
+ *          instances may run at once, for different shards.
+ * Memory:  all arguments are borrowed for the call. Values are copied.
+ * Failure: project returns false after troupe_tx_fail. The event's changes are then discarded, and
+ *          the event is retried with backoff. If it keeps failing, on_poison decides: the event is
+ *          parked (stored as a dead letter) with the error text, or the projection stops.
+ *
+ * This header includes no other Troupe header, and is installed as <troupe/projection.h>.
  */
 #ifndef TROUPE_PROJECTION_H
 #define TROUPE_PROJECTION_H
@@ -34,9 +37,11 @@ extern "C" {
 /* ---- values ---- */
 enum troupe_value_type {
 	TROUPE_NULL = 0,
-	TROUPE_INTEGER = 1, /* 64 bits: amounts in the smallest unit, milliseconds, 0 and 1 */
+	/* A 64-bit integer. Use it for amounts in their smallest unit, for milliseconds, and for
+	 * booleans as 0 and 1. */
+	TROUPE_INTEGER = 1,
 	TROUPE_REAL = 2,
-	TROUPE_TEXT = 3, /* UTF-8 without zero bytes */
+	TROUPE_TEXT = 3, /* UTF-8 text without NUL bytes */
 	TROUPE_BLOB = 4
 };
 struct troupe_value {
@@ -47,7 +52,7 @@ struct troupe_value {
 		struct {
 			const void *data;
 			size_t size;
-		} bytes; /* TEXT and BLOB */
+		} bytes; /* the value of a TROUPE_TEXT or TROUPE_BLOB */
 	};
 };
 static inline struct troupe_value troupe_integer(int64_t value)
@@ -63,117 +68,142 @@ static inline struct troupe_value troupe_bytes(
 {
 	return (struct troupe_value){.type = type, .bytes = {data, size}};
 }
-struct troupe_value troupe_text(const char *text); /* NULL: a null */
+/* Returns a TEXT value for the string, or an SQL null if text is NULL. */
+struct troupe_value troupe_text(const char *text);
 
 /* ---- tables ---- */
-enum troupe_rule {       /* what a column becomes when a row of this key is there already */
-	TROUPE_KEY = 1,  /* the row's identity; one column or several, the first ones; not REAL */
-	TROUPE_SET = 2,  /* the new value */
-	TROUPE_ADD = 3,  /* the sum: INTEGER (wraps never: an overflow fails the event) and REAL */
-	TROUPE_KEEP = 4, /* the first value that is not null stays */
-	TROUPE_MAX = 5,  /* the larger one, of numbers */
+/* A column's merge rule: what troupe_tx_put stores if a row with the same key already exists. */
+enum troupe_rule {
+	/* Part of the primary key. Key columns come first in the table, and cannot be REAL. */
+	TROUPE_KEY = 1,
+	TROUPE_SET = 2, /* the new value replaces the stored one */
+	/* Stores the sum, for INTEGER and REAL. An integer overflow fails the event instead of
+	 * wrapping. */
+	TROUPE_ADD = 3,
+	TROUPE_KEEP = 4, /* keeps the first value that is not null */
+	TROUPE_MAX = 5,  /* keeps the larger of the two numbers */
 	TROUPE_MIN = 6
 };
 struct troupe_column {
-	const char *name; /* [a-z][a-z0-9_]{0,47}; NULL ends the table */
+	const char *name; /* must match [a-z][a-z0-9_]{0,47}; NULL ends the list of columns */
 	enum troupe_value_type type;
 	enum troupe_rule rule;
 };
 struct troupe_table {
-	const char *name;                    /* as a column's; NULL ends the list */
-	const struct troupe_column *columns; /* at most 64 */
-	const char *const *indexes; /* columns of each, "city, name"; ends with NULL; NULL: none */
+	/* Follows the rules for a column's name. NULL ends the list of tables. */
+	const char *name;
+	const struct troupe_column *columns; /* at most 64 columns */
+	/* NULL-terminated list of indexes, each given by its columns, such as "city, name". NULL if
+	 * the table has no indexes. */
+	const char *const *indexes;
 };
 
 /* ---- writing ---- */
 struct troupe_tx;
-/* A value for each column, in the table's order. Inserts the row, or changes the one with that key
- * by the rules of its columns. A null for a SET column sets it to null; for ADD, MAX and MIN it
- * changes nothing. */
+/* Upserts a row. `values` has one value for each column, in the table's order. If a row with that
+ * key exists, it is updated by the rules of its columns. A null sets a SET column to null, and
+ * leaves an ADD, MAX or MIN column unchanged. */
 bool troupe_tx_put(struct troupe_tx *tx, uint32_t table, const struct troupe_value *values);
-/* The key's columns only. True as well when there was no such row. */
+/* Deletes a row. `key` has values for the key columns only. Also returns true if there was no such
+ * row. */
 bool troupe_tx_delete(struct troupe_tx *tx, uint32_t table, const struct troupe_value *key);
-/* The row as this transaction left it, one value for each column, borrowed until the next call with
- * tx. It costs a read of the database the first time. A row that events of several shards change is
- * changed by rules alone: between a get and the commit another instance may change it too.
- * 1: found, 0: there is none, -1: failed. */
+/* Reads a row, including this transaction's changes, into out_row: one value for each column, valid
+ * until the next call with tx. Returns 1 if the row was found, 0 if there is none, and -1 on
+ * failure. The first get of a row costs a database read.
+ *
+ * If events of several shards change a row, update it through merge rules only: another instance
+ * may change the row between this get and the commit. */
 int troupe_tx_get(struct troupe_tx *tx, uint32_t table, const struct troupe_value *key,
 	struct troupe_value *out_row);
-/* All return false (-1) after a failure, which need not be told again; returns false. */
+/* Fails the current event with this text, and returns false. After any failure all troupe_tx
+ * functions return false (troupe_tx_get returns -1), and the failure need not be reported again. */
 bool troupe_tx_fail(struct troupe_tx *tx, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
 /* ---- the projection ---- */
+/* A stored event, as it is passed to projections, read models, process managers and event
+ * streams. */
 struct troupe_view_event {
-	const char *type, *id; /* of the aggregate, of the entity */
+	const char *type, *id; /* the aggregate type and the entity id */
 	uint64_t seq;
 	uint32_t shard;
-	uint64_t offset;  /* of the event's record in the shard */
-	uint32_t index;   /* of the event among those of its record */
-	uint64_t time_ms; /* Unix milliseconds when it was accepted */
+	uint64_t offset;  /* offset of the event's record in the shard's log */
+	uint32_t index;   /* index of the event within its record */
+	uint64_t time_ms; /* when the command was accepted, in Unix milliseconds */
 	const char *manifest;
 	uint32_t version;
-	const void *payload; /* as stored */
+	const void *payload; /* the event's bytes as stored, without upcasting */
 	size_t payload_size;
-	/* Of the newest version; NULL when the node has no aggregate of that type (workers run it, or its module is
-	 * not loaded): then only a projection with `raw` set is given the event. */
+	/* The decoded event, upcast to its newest version. NULL if the node does not run this
+	 * aggregate type, because workers run it or its module is not loaded. Only a projection
+	 * with `raw` set gets such events. */
 	const ProtobufCMessage *message;
 	const uint8_t *command_id;
 	size_t command_id_size;
 	const char *const *tags;
 	size_t tag_count;
-	/* For a projection with `raw`, where message is NULL: an event of workers as JSON text of its
-	 * stored version, not ended by a NUL. Size 0: no worker declared it. */
+	/* Set for a projection with `raw` when message is NULL: the event of a worker's aggregate
+	 * as JSON, in its stored version and not NUL-terminated. json_size is 0 if no worker has
+	 * declared the event. */
 	const char *json;
 	size_t json_size;
-	const char *by; /* the name of the token that caused it; "": there was none */
+	const char *by; /* name of the token that sent the command; "" if there was none */
 };
 
-/* A question to the view. The SQL runs on a snapshot, alone; $1, $2... are its parameters, taken
- * from a JSON object by name; the answer is {"rows":[{column: value}...]}. Only what both databases
- * understand: see docs/projections.md. Tables are named as declared. */
+/* A parameter of a view query. The query's SQL is a single statement that runs on a snapshot. Its
+ * parameters $1, $2... are taken by name from a JSON object, and the response is {"rows":[{column:
+ * value}...]}. Use the declared table names, and only SQL that both databases understand: see
+ * docs/projections.md. */
 struct troupe_parameter {
-	const char *name; /* NULL ends the list */
+	const char *name; /* NULL ends the list of parameters */
 	enum troupe_value_type type;
-	const char *fallback; /* as JSON, when the question has none; NULL: it must have one */
+	const char *fallback; /* the default value as JSON, or NULL if the parameter is required */
 };
 struct troupe_view_query {
-	const char *name; /* NULL ends the list */
+	const char *name; /* NULL ends the list of queries */
 	const char *sql;
-	const struct troupe_parameter *parameters; /* NULL: none */
+	const struct troupe_parameter *parameters; /* NULL if the query has no parameters */
 };
 
-/* From version - 1 to version without reading the events anew. Statements with semicolons; the
- * types {integer} {real} {text} {blob} stand for the database's own. */
+/* Migrates a view from version - 1 to `version` without replaying the events. `sql` holds
+ * statements separated by semicolons. The placeholders {integer} {real} {text} {blob} expand to the
+ * database's own column types. */
 struct troupe_migration {
-	uint32_t version; /* 0 ends the list */
+	uint32_t version; /* the version after the migration; 0 ends the list */
 	const char *sql;
 };
 
+/* What happens to an event that keeps failing: it is parked as a dead letter, or the projection
+ * stops at it. */
 enum troupe_on_poison {
 	TROUPE_PARK = 0,
 	TROUPE_STOP = 1
 };
 
 struct troupe_projection {
-	const char *name; /* [a-z][a-z0-9_]{0,31} */
-	uint32_t version; /* 1 or more; a view of another version is migrated, else rebuilt beside
-			     it */
-	const char *const *types; /* aggregate types, ends with NULL; NULL: all */
-	const char *tag;          /* NULL: all events of them */
-	bool raw;                 /* also events whose type this node does not know */
+	const char *name; /* must match [a-z][a-z0-9_]{0,31} */
+	/* The projection's version, 1 or more. A view of another version is migrated if possible,
+	 * and otherwise rebuilt beside the existing one. */
+	uint32_t version;
+	/* NULL-terminated list of the aggregate types to follow, or NULL for all types. */
+	const char *const *types;
+	const char *tag; /* only events with this tag; NULL for all events of the types */
+	/* If true, `project` also gets events of aggregate types that this node does not run. */
+	bool raw;
 	enum troupe_on_poison on_poison;
 	const struct troupe_table *tables;
-	const struct troupe_view_query *queries;   /* NULL: none */
-	const struct troupe_migration *migrations; /* ascending; NULL: none */
+	const struct troupe_view_query *queries; /* NULL if the view has no queries */
+	/* Migrations in ascending order of version, or NULL if there are none. */
+	const struct troupe_migration *migrations;
 	bool (*project)(const struct troupe_view_event *event, struct troupe_tx *tx);
 };
 
-/* What a module (--module FILE.so) exports as `const struct troupe_projections troupe_projections`,
- * beside or instead of troupe_module. */
+/* The list of projections in a shared library that is loaded with --module FILE.so. The library
+ * exports it as `const struct troupe_projections troupe_projections`, in addition to or instead of
+ * troupe_module. */
 struct troupe_projections {
-	uint32_t abi;                                       /* TROUPE_PROJECTION_ABI */
-	const struct troupe_projection *const *projections; /* ends with NULL */
+	uint32_t abi;                                       /* set this to TROUPE_PROJECTION_ABI */
+	const struct troupe_projection *const *projections; /* NULL-terminated list */
 };
 
 #ifdef __cplusplus

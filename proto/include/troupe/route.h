@@ -1,21 +1,23 @@
 /*
- * route.h - what the author of an HTTP interface writes: routes as data, and for each one a pure
- * function that turns a request into calls and their answers into a response.
+ * route.h - the interface for writing HTTP routes. Routes are declared as data, and each has a pure
+ * function that turns a request into calls, and their results into an HTTP response.
  *
- * `handle` runs first with step 0. It makes one call (troupe_http_command, _query, _view) and runs
- * again with step 1 and the answer of that call, and so on, until it responds; what it has to
- * remember between steps it puts into `keep`. Answers that no business rule gave never reach it:
- * the gateway turns busy, unavailable, unknown and timeout into 503 and 504 by itself. Calls are
- * made with the rights of the caller's token; one that it lacks the right for ends with 403.
+ * `handle` first runs with step 0. It makes one call (troupe_http_command, _query or _view) and
+ * returns. It then runs again with step 1 and the result of that call, and so on until it responds.
+ * State that must last between steps goes into `keep`.
  *
- * A repeated Idempotency-Key gives the same uuid and the same command ids, so a repeated request
- * has its effect once and gets the first answer again.
+ * `handle` sees business results only: the node's HTTP server itself turns BUSY, UNAVAILABLE,
+ * UNKNOWN and TIMEOUT into 503 or 504. Calls are made with the permissions of the caller's token,
+ * and a call that the token does not permit ends the request with 403.
  *
- * Threads: any, one at a time for each request.
- * Memory:  all that is passed in is borrowed for the call of handle; all that is passed out is
- *          copied.
+ * Requests with the same Idempotency-Key get the same uuid and the same command ids, so a retried
+ * request takes effect once and gets the first response again.
  *
- * This header includes nothing of Troupe and is installed as <troupe/route.h>.
+ * Threads: any thread may run handle, but only one at a time for each request.
+ * Memory:  all arguments of handle are borrowed for the call. All that handle passes to the
+ *          functions below is copied.
+ *
+ * This header includes no other Troupe header, and is installed as <troupe/route.h>.
  */
 #ifndef TROUPE_ROUTE_H
 #define TROUPE_ROUTE_H
@@ -31,110 +33,129 @@ extern "C" {
 
 #define TROUPE_HTTP_KEEP 256u
 
+/* The result of the call that the previous step made. */
 struct troupe_http_answer {
-	bool refused;                    /* by the aggregate; false: done, or answered */
-	bool found;                      /* false: no such entity (queries) */
-	const char *error;               /* why it was refused; "" else */
-	const ProtobufCMessage *message; /* reply of a command or query, all defaults where a
-					    refusal gave none; NULL: not found, or there is no reply
-					    of this command */
-	const char *json;                /* answer of a view, ends with NUL; NULL: none */
+	bool refused;      /* true if the aggregate refused the call */
+	bool found;        /* false if the queried entity does not exist */
+	const char *error; /* the reason for the refusal; "" if there was none */
+	/* The reply to a command or query. After a refusal without a reply, all its fields have
+	 * their defaults. NULL if the entity was not found, or the command has no reply type. */
+	const ProtobufCMessage *message;
+	/* The result of a view query as NUL-terminated JSON; NULL for other calls. */
+	const char *json;
 	size_t json_size;
-	uint64_t seq; /* of the entity after the command, or as queried */
+	/* The entity's sequence number after the command, or at the time of the query. */
+	uint64_t seq;
 	uint32_t events;
 	bool repeated;
 };
 
 struct troupe_http_request {
-	const char *const *path; /* what stood for each {name} of the path, in order, decoded */
-	const ProtobufCMessage *body;     /* of the route's body; NULL when that is NULL */
-	const char *uuid;                 /* new for each request; lower case, with hyphens */
-	uint64_t time_ms;                 /* Unix milliseconds when it came */
-	uint32_t step;                    /* calls made so far */
-	struct troupe_http_answer answer; /* of the last one; zeros in step 0 */
-	void *keep; /* TROUPE_HTTP_KEEP bytes, zero at first, kept between steps, aligned */
+	/* The URL-decoded value of each {name} in the route's path, in order. */
+	const char *const *path;
+	/* The decoded request body; NULL if the route declares no body. */
+	const ProtobufCMessage *body;
+	/* A UUID generated for this request, in lower case with hyphens. */
+	const char *uuid;
+	uint64_t time_ms;                 /* when the request arrived, in Unix milliseconds */
+	uint32_t step;                    /* number of calls made so far */
+	struct troupe_http_answer answer; /* result of the last call; all zero in step 0 */
+	/* Scratch memory that lasts between steps: TROUPE_HTTP_KEEP aligned bytes, initially
+	 * zero. */
+	void *keep;
 };
 
 struct troupe_http;
 
-/* A parameter behind the ?, decoded; NULL: it was not given. Only those that the route declares. */
+/* Returns a URL-decoded query string parameter, or NULL if the request does not have it. Only
+ * parameters that the route declares can be read. */
 const char *troupe_http_parameter(struct troupe_http *http, const char *name);
 
-/* A header of the request, in any letter case; NULL: there is none. A proxy in front may put the
- * name of the user there. Tokens of Troupe are left out, and so is the cookie of its pages. */
+/* Returns a request header, matched case-insensitively, or NULL if there is none. A reverse proxy
+ * may pass the user's name this way. Troupe tokens and the cookie of Troupe's web pages are
+ * hidden. */
 const char *troupe_http_request_header(struct troupe_http *http, const char *name);
 
-/* The name of the caller's token; NULL: there is none, on a node that requires none. */
+/* Returns the name of the caller's token, or NULL if the caller has no token, on a node that does
+ * not require one. */
 const char *troupe_http_caller(struct troupe_http *http);
 
-/* The parameter as a number from least to most. Not given: *number stays as it is. False: it is no
- * such number, and the response says so. */
+/* Parses a query string parameter into *number, which must lie between least and most. If the
+ * parameter is absent, *number is unchanged. Returns false, and sets an error response, if the
+ * value is not a number in that range. */
 bool troupe_http_number(
 	struct troupe_http *http, const char *name, int64_t least, int64_t most, int64_t *number);
 
-/* ---- calls; one a step ---- */
+/* ---- calls: each step makes at most one ---- */
 void troupe_http_command(struct troupe_http *http, const char *type, const char *id,
 	const char *name, const ProtobufCMessage *command);
 void troupe_http_query(struct troupe_http *http, const char *type, const char *id, const char *name,
 	const ProtobufCMessage *query);
-/* A query of a projection or model; parameters: a JSON object, or NULL. */
+/* Calls a query of a projection or read model. parameters is a JSON object or NULL. */
 void troupe_http_view(
 	struct troupe_http *http, const char *view, const char *query, const char *parameters);
-/* The same; the fields of the message are the parameters. */
+/* Like troupe_http_view, with the fields of a protobuf message as the parameters. */
 void troupe_http_ask(struct troupe_http *http, const char *view, const char *query,
 	const ProtobufCMessage *parameters);
-/* The same with what the request says: what stands in the path and the parameters that the route
- * declares, by their names. */
+/* Like troupe_http_view, with the parameters taken by name from the request: the {name} parts of
+ * the path, and the query string parameters that the route declares. */
 void troupe_http_forward(struct troupe_http *http, const char *view, const char *query);
 
 /* ---- the response ---- */
-/* A page of the entity's events, as /v1/{type}/{id}/events shows it: handle does not run again.
- * from_seq and limit: 0 for all. */
+/* Responds with a page of the entity's events, in the format of /v1/{type}/{id}/events. handle does
+ * not run again. Pass 0 for from_seq and limit to get all events. */
 void troupe_http_events(struct troupe_http *http, const char *type, const char *id,
 	uint64_t from_seq, uint32_t limit);
 void troupe_http_header(struct troupe_http *http, const char *name, const char *value);
 void troupe_http_respond(struct troupe_http *http, int status, const ProtobufCMessage *body);
-/* JSON text, or with another type than NULL something else. */
+/* Responds with `text` as the body. `type` is the Content-Type; NULL means JSON. */
 void troupe_http_respond_text(
 	struct troupe_http *http, int status, const char *type, const char *text, size_t size);
-/* The answer of a view, with 200: its only row without nulls, or 404 with `missing`. Before it says
- * so the view is asked once more, when it has all that is committed by now: a client that was told of
- * something finds it. */
+/* Responds with 200 and the single row of a view's result, leaving out null columns. If there is no
+ * row, responds with 404 and the text `missing`. Before a 404 the view is queried once more, after
+ * it has caught up with all that is committed, so a client always finds what was acknowledged to
+ * it. */
 void troupe_http_respond_row(
 	struct troupe_http *http, const struct troupe_http_answer *answer, const char *missing);
-/* The answer of a view, with 200: {name: [row...]}. */
+/* Responds with 200 and all rows of a view's result, as {name: [row...]}. */
 void troupe_http_respond_rows(
 	struct troupe_http *http, const struct troupe_http_answer *answer, const char *name);
-/* {"error": text} */
+/* Responds with `status` and the body {"error": text}. */
 void troupe_http_fail(struct troupe_http *http, int status, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
-/* 400 {"error":"validation","field":field,"message":text} */
+/* Responds with 400 and the body {"error":"validation","field":field,"message":text}. */
 void troupe_http_invalid(struct troupe_http *http, const char *field, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
 /* ---- server-sent events ---- */
-struct troupe_view_event; /* projection.h */
+struct troupe_view_event; /* defined in projection.h */
 struct troupe_http_feed {
-	const char *type, *id, *tag; /* NULL: all */
-	/* Sends something about the event with troupe_http_event, or nothing. NULL: no more. */
+	/* Filters by aggregate type, entity id and tag. A NULL filter matches all events. */
+	const char *type, *id, *tag;
+	/* Called for each matching event. It may send a server-sent event with troupe_http_event,
+	 * or nothing. If NULL, nothing more is sent. */
 	void (*show)(struct troupe_http *http, const struct troupe_view_event *event);
 };
-/* The response becomes a stream that follows the feed from now on, or from Last-Event-ID. */
+/* Turns the response into a stream of server-sent events. The stream follows the event feed from
+ * now on, or resumes at the request's Last-Event-ID. */
 void troupe_http_stream(struct troupe_http *http, const struct troupe_http_feed *feed);
 void troupe_http_event(struct troupe_http *http, const char *name, const ProtobufCMessage *data);
 
 /* ---- declarations ---- */
 struct troupe_http_field {
-	const char *name; /* NULL ends the list */
+	const char *name; /* the parameter's name; NULL ends the list */
 	const char *about;
 };
 struct troupe_route {
-	const char *method; /* "GET", "POST", "PUT", "DELETE"; NULL ends the table */
-	const char *path;   /* "/accounts/{id}/deposits" */
-	const char *about;  /* one sentence, for the OpenAPI document */
-	const ProtobufCMessageDescriptor *body;     /* JSON that it takes; NULL: none */
-	const ProtobufCMessageDescriptor *response; /* JSON that it gives; NULL: see about */
-	const struct troupe_http_field *parameters; /* behind the ?; NULL: none */
+	const char *method; /* "GET", "POST", "PUT" or "DELETE"; NULL ends the table */
+	const char *path;   /* the path pattern, such as "/accounts/{id}/deposits" */
+	const char *about;  /* a description in one sentence, for the OpenAPI document */
+	/* Message type of the JSON request body; NULL if there is no body. */
+	const ProtobufCMessageDescriptor *body;
+	/* Message type of the JSON response; NULL if `about` describes the response instead. */
+	const ProtobufCMessageDescriptor *response;
+	/* The route's query string parameters; NULL if there are none. */
+	const struct troupe_http_field *parameters;
 	void (*handle)(const struct troupe_http_request *request, struct troupe_http *http);
 };
 
