@@ -1,3 +1,5 @@
+/* allocate.c - the shard allocator: replaces lost replicas, then balances replicas and leaders over
+ * the nodes. */
 #include "sharding/cluster/allocate.h"
 
 #include "runtime/base/assert.h"

@@ -1,3 +1,5 @@
+/* cluster.c - defines the aggregate "cluster", and decides its commands about nodes and
+ * settings. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -34,7 +36,8 @@ static bool is_key(const char *text)
 	return size > 0 && size <= SH_CLUSTER_KEY_MAX;
 }
 
-/* Bytes above ASCII are parts of letters: the guard has checked that the text is UTF-8. */
+/* Bytes above ASCII are allowed, because the message's validation has checked that the text is
+ * UTF-8. */
 static bool cluster_is_name(const char *text)
 {
 	size_t size = strlen(text);

@@ -1,5 +1,5 @@
-/* Commands to the aggregate "cluster" about placements: those of the coordinator, and moves that an
- * operator wants. */
+/* cluster_place.c - decides the commands about placements in the aggregate "cluster": Place from
+ * the coordinator, and Move from an operator. */
 #include <inttypes.h>
 #include <string.h>
 

@@ -1,3 +1,5 @@
+/* cluster_state.c - the state of the aggregate "cluster": validation, lookups, applying events, and
+ * snapshots. */
 #include "sharding/cluster/cluster_state.h"
 
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* The rules of the feature gate (version.h) in the aggregate "cluster". */
+/* cluster_upgrade.c - enforces the feature gate (version.h) in the aggregate "cluster". */
 #include <inttypes.h>
 
 #include "actors/contract/features.h"

@@ -1,3 +1,5 @@
+/* coordinator.c - the coordinator's life cycle and timers, its calls to the entity "cluster", and
+ * its intake of reports. */
 #include "sharding/cluster/coordinator.h"
 
 #include <inttypes.h>

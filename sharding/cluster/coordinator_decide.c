@@ -1,5 +1,6 @@
-/* The decisions of the coordinator: who is dead, where nodes are, who leaves, what goes where. One
- * command at a time; the state that comes of it is the ground of the next one. */
+/* coordinator_decide.c - chooses the coordinator's next command: declare a node dead or alive,
+ * update its URLs or build, let a drained node leave, or move shards. Only one command is in flight
+ * at a time, and each is decided on the state that the previous command produced. */
 #include <inttypes.h>
 
 #include "runtime/base/log.h"

@@ -1,5 +1,5 @@
-/* Every node gets the table when its version changes, when a leader changes, when the node's report
- * says that it has an older one, and now and then in any case. */
+/* coordinator_push.c - sends the cluster table to each node: when its version changes, when a
+ * leader changes, when the node reports an older version, and periodically. */
 #include <stdlib.h>
 
 #include "runtime/base/assert.h"

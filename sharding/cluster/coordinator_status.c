@@ -1,3 +1,5 @@
+/* coordinator_status.c - prints the coordinator's view of nodes and groups as the JSON of "troupe
+ * cluster status". */
 #include <inttypes.h>
 
 #include "actors/contract/features.h"

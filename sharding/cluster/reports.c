@@ -1,3 +1,5 @@
+/* reports.c - validates the nodes' reports, and merges them into the coordinator's view of nodes
+ * and leaders. */
 #include "sharding/cluster/reports.h"
 
 #include <stdlib.h>

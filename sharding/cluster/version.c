@@ -1,3 +1,5 @@
+/* version.c - describes this build, and validates and compares the builds that other nodes
+ * report. */
 #include "sharding/cluster/version.h"
 
 #include <stdio.h>

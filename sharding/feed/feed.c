@@ -1,3 +1,5 @@
+/* feed.c - handles feed requests: parses them, reads on the shard thread or on reader threads, and
+ * sends the page. */
 #include "sharding/feed/feed.h"
 
 #include <stdarg.h>
@@ -15,7 +17,8 @@
 
 #define WAIT_MAX_MS  60000u
 #define QUIET_MS     30000u
-#define SPOT_BYTES   (32u * 1024u) /* so much the worker itself reads from memory */
+/* The shard thread itself reads up to this many bytes from memory. */
+#define SPOT_BYTES   (32u * 1024u)
 #define SPOT_JSON    (4u * 1024u)
 #define MANY_RECORDS 512u /* worth reading by several threads */
 #define SLICE_MIN    (64u * 1024u)
@@ -279,8 +282,8 @@ static bool is_at_hand(const struct sh_feed_request *request)
 	return true;
 }
 
-/* The worker reads small pages itself: their way to a thread and back would take longer than
- * reading them. */
+/* The shard thread reads small pages itself, because a round trip to a reader thread would take
+ * longer than the read. */
 void sh_feed_read_on(struct sh_feed_request *request)
 {
 	if (request->later || !is_at_hand(request)) {

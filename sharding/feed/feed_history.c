@@ -1,5 +1,6 @@
-/* Whether the position of a request is in this store's history. It carries marks (history.h): after
- * a store was put back from a copy, its marks differ from there on. */
+/* feed_history.c - checks that a request's position belongs to this store's history, and adds marks
+ * to new positions. A position carries history marks (history.h), which differ from the restore
+ * point on if the store was restored from a backup. */
 #include <string.h>
 
 #include "proto/troupe.pb-c.h"

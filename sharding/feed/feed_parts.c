@@ -1,3 +1,5 @@
+/* feed_parts.c - sends the parts of a feed request to other nodes, keeps their pages for the same
+ * reader's next request, and merges them into the response. */
 #include "sharding/feed/feed_parts.h"
 
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* Reads records from memory (tails) and from logs into pages. */
+/* feed_read.c - reads records from memory (the tails) and from the logs into a page. */
 #include "sharding/feed/feed_core.h"
 
 #define SCAN_MAX 32768u /* records that one piece looks at, wanted or not */

@@ -1,14 +1,17 @@
-/* Shards that a request wants and this node lacks: which nodes have them, and what happens without
- * them.
+/*
+ * feed_remote.c - locates the shards that a feed request wants and this node lacks, and reads them
+ * at other nodes.
  *
- *   check --all here--> read here --> page
- *     |  --some are not--> adopt parts, place, ask --answered, or late--> read here --> join
- *     |                                                                                  |
- *     |<-- a commit, a part, or after a moment a shard that was not found -- wait <------|--> page
+ *   check --all local--> read locally --> page
+ *     |  --some remote--> adopt parts, locate, ask --response or timeout--> read locally --> join
+ *     |                                                                                       |
+ *     |<-- a commit, a part, or the retry of a shard that was not found -- wait <-------------|
+ *                                                                          page <-------------'
  *
- * While a shard cannot be reached, the others are read: the page leaves the position of that shard
- * where it is, and says that there is more. Without any events the request fails, and names the
- * shard. */
+ * While a shard is unreachable, the others are still read: the page leaves that shard's position
+ * unchanged, and reports that there is more. If there are no events at all, the request fails and
+ * names the shard.
+ */
 #include <stdlib.h>
 #include <string.h>
 
@@ -165,7 +168,8 @@ static void ask_now(struct sh_feed_request *request)
 
 /* ---- where the shards are ---- */
 
-/* Goes from worker to worker: each knows the leaders of its own shards. */
+/* A lookup of shards' leaders. It visits each shard thread in turn, since each knows only its own
+ * shards. */
 struct lookup {
 	struct rt_post post; /* first */
 	struct sh_feed_request *request;

@@ -1,5 +1,5 @@
-/* Parts of feeds that this node reads for others: requests like any other, which no third node is
- * asked about. */
+/* feed_serve.c - serves the parts of feed requests that other nodes send. A part is read like any
+ * other request, except that it is never passed on to a third node. */
 #include <stdlib.h>
 #include <string.h>
 

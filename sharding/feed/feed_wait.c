@@ -1,4 +1,5 @@
-/* Requests that wait, and commits that wake them. */
+/* feed_wait.c - indexes the feed requests that wait (long polls), and wakes them when a matching
+ * event is committed. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -230,7 +231,8 @@ void sh_feed_committed_more(struct rt_thread *thread, struct rt_post *post)
 	(void)thread;
 	struct scan scan = {.feed = RT_CONTAINER(post, struct sh_feed, post)};
 	struct sh_feed *feed = scan.feed;
-	/* Acquire: all commits are seen whose workers found the post under way already. */
+	/* Acquire order: makes visible the commits of every thread that found the notification
+	 * already pending. */
 	(void)atomic_exchange_explicit(&feed->notified, false, memory_order_acq_rel);
 	for (; scan.shard < feed->options.shard_count; scan.shard++) {
 		uint64_t upto = sh_feed_committed(feed, scan.shard);

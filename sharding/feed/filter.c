@@ -1,3 +1,4 @@
+/* filter.c - parses the filter of a feed request, and matches records against it. */
 #include "sharding/feed/filter.h"
 
 #include <stdlib.h>

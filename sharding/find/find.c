@@ -1,3 +1,4 @@
+/* find.c - validates a search, narrows its scopes, and runs it as a job on a reader thread. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,4 @@
-/* The index is sorted by type and then by id, so it is entered once for each type and scope. What it
- * has not got yet is read from the log. One hit more than the limit says that there are more. */
+/* find_ids.c - lists the entities of a shard whose ids have a given prefix. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,4 @@
-/* A log can be read forwards only, so it is read in windows, each before the last one. They grow:
- * a word that is frequent costs little, and a rare one few seeks. */
+/* find_text.c - scans a shard's log backwards for events that contain the words of a search. */
 #include <stdlib.h>
 #include <string.h>
 

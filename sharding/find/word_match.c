@@ -1,3 +1,5 @@
+/* word_match.c - parses the words of a search, and matches them against an event's stored bytes and
+ * its JSON. */
 #include "sharding/find/word_match.h"
 
 #include <errno.h>

@@ -1,3 +1,5 @@
+/* bootstrap.c - lets a node without data join a cluster or found one, and strands it if its data
+ * seems to be lost. */
 #include "sharding/node/bootstrap.h"
 
 #include <stdio.h>
@@ -39,8 +41,9 @@ static bool bootstrap_knows_port(const struct sh_node *node)
 	       (cluster->listen != NULL && strcmp(cluster->listen, node->membership.listens) == 0);
 }
 
-/* Nothing proves who rings, so nobody is heard. Neither does a second cluster begin unnoticed: it
- * knows none of the tokens of the first. */
+/* Returns the socket for the lost-data probe, or -1 on a node that requires TLS. Such a node cannot
+ * authenticate callers yet, so it ignores them. A second cluster would still be noticed, because it
+ * knows none of the first cluster's tokens. */
 static int bootstrap_probe_socket(const struct sh_node *node)
 {
 	const struct sh_node_keys *keys = &node->options.keys;

@@ -1,3 +1,5 @@
+/* catalog_rows.c - loads and saves the node's copy of the catalog, and turns it into log records
+ * for a recovery. */
 #include "sharding/node/catalog_rows.h"
 
 #include "persistence/key.h"

@@ -1,3 +1,5 @@
+/* crash_log.c - writes a crashing process's note to disk from the signal handler, and exchanges
+ * crash notes with the other nodes. */
 #include "sharding/node/crash_log.h"
 
 #include <fcntl.h>

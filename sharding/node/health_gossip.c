@@ -1,3 +1,5 @@
+/* health_gossip.c - sends this node's health report to its peers, and keeps the newest report of
+ * each peer. */
 #include "sharding/node/health_gossip.h"
 
 #include <stdlib.h>

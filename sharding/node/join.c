@@ -1,3 +1,5 @@
+/* join.c - sends Join, or the CLUSTER call "enter", to a running cluster, and retries until it is
+ * admitted or refused. */
 #include "sharding/node/join.h"
 
 #include <stdlib.h>

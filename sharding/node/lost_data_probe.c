@@ -1,3 +1,5 @@
+/* lost_data_probe.c - listens for hellos from another cluster's nodes before a node without data
+ * founds a cluster. */
 #include "sharding/node/lost_data_probe.h"
 
 #include <netinet/in.h>

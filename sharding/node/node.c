@@ -1,3 +1,5 @@
+/* node.c - creates, starts, drains and closes a node, and wires its regions to the store, feed and
+ * peers. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,7 +19,7 @@
 #define IDLE_DEFAULT     120000u
 #define SNAPSHOT_DEFAULT 50u
 
-/* ---- steps on every worker ---- */
+/* ---- steps that run on every shard thread ---- */
 
 struct step {
 	struct rt_post post; /* first */
@@ -155,7 +157,7 @@ void sh_node_advertise(struct sh_node *node, const char *rpc)
 	atomic_store_explicit(&node->rpc, copy, memory_order_release);
 }
 
-/* A frame for another worker of this node. */
+/* A frame for another shard thread of this node. */
 struct inner {
 	struct rt_post post; /* first */
 	uint64_t node;
@@ -341,8 +343,8 @@ static void start_region(struct sh_node *node, struct sh_region *region)
 static rt_err open_threads(struct sh_node *node, struct rt_errinfo *info)
 {
 	const struct sh_node_options *o = &node->options;
-	/* A worker waits for clients and for the disk, which take longer than a spin pays for, and
-	 * the writer and the threads of connections want the core. */
+	/* Shard threads do not spin: they wait for clients and the disk, which take longer than
+	 * spinning pays for, and the writer and the connection threads need the core. */
 	struct rt_system_options system = {.threads = o->threads};
 	RT_TRY(rt_system_new(&system, &node->system, info));
 	node->thread_count = rt_system_thread_count(node->system);

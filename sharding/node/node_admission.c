@@ -1,5 +1,6 @@
-/* Calls that come while the node does not serve: because it opens its store, waits for a cluster,
- * or needs a decision of an operator. */
+/* node_admission.c - queues or rejects calls while the node is not serving, because it is opening
+ * its store, waiting for a cluster, or waiting for an operator's decision. Also serves the call
+ * "presence", and the check for readiness. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -56,7 +57,7 @@ void sh_node_presence(struct sh_node *node, struct ac_call *call)
 	uv_mutex_unlock(&node->mutex);
 }
 
-/* ---- the door ---- */
+/* ---- admission ---- */
 
 static void admission_status(const struct sh_node *node, struct ac_call *call, const char *why)
 {
@@ -129,7 +130,7 @@ bool sh_node_unavailable(struct sh_node *node, char *why, size_t capacity)
 	return shut;
 }
 
-/* False: the door is open by now. */
+/* Queues or rejects one call. Returns false if admission has opened in the meantime. */
 static bool admission_take_one(struct sh_node *node, struct ac_call *call)
 {
 	struct sh_admission *admission = &node->admission;
@@ -141,7 +142,8 @@ static bool admission_take_one(struct sh_node *node, struct ac_call *call)
 		*admission->waiting_end = call;
 		admission->waiting_end = &call->next;
 	}
-	/* Once the mutex is free, a newcomer may open its store, and learn who it is. */
+	/* Respond to "presence" under the mutex: once it is released, a new node may open its store
+	 * and get its id. */
 	bool told = state == SH_ADMISSION_CLOSED && sh_node_is_presence(call);
 	if (told) {
 		admission_presence(node, call);

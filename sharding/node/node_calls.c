@@ -1,5 +1,5 @@
-/* Calls of listeners. What is wrong with one is answered at once; the others go to the worker of
- * their shard, in one chain for each worker. */
+/* node_calls.c - validates and admits submitted calls. An invalid call fails at once. The others go
+ * to the threads of their shards, in one list per thread. */
 #include <string.h>
 
 #include "actors/contract/crash_blame.h"
@@ -61,7 +61,7 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum p
 	return !ac_blame_refuses(call);
 }
 
-/* False: the call has to go to a worker. */
+/* Returns false if the call cannot be completed on the submitting thread. */
 static bool answer_at_once(struct sh_node *node, struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_TYPES &&
@@ -169,7 +169,7 @@ static uint32_t count_feeds(const struct ac_call *chain)
 
 void sh_node_submit(struct sh_node *node, struct ac_call *chain)
 {
-	/* Acquire: a thread that finds the door open sees the whole node. */
+	/* Acquire order: a thread that finds admission open sees the fully started node. */
 	if (atomic_load_explicit(&node->admission.state, memory_order_acquire) !=
 		SH_ADMISSION_OPEN) {
 		sh_admission_take(node, chain);

@@ -1,13 +1,16 @@
-/* The catalog (actors/contract/catalog.h) is read and written by jobs: each makes one call after
- * the other, and goes on where its answer comes. Many may run; a write expects the entries that it
- * was decided on.
+/*
+ * node_catalog.c - reads and writes the catalog of workers' types (actors/contract/catalog.h).
  *
- *   read --> next type that is not entered --> check it (release_check.h) --> read --> write, or reject
- *    ^                                                                                   |
- *    `-----------------------------------------------------------------------------------'
+ * The work is done by jobs. A job makes one call at a time, and continues on the thread where the
+ * response arrives. Many jobs may run at once, so each write uses optimistic concurrency: it
+ * expects the entries on which it was decided.
  *
- * A hello's types go through this twice, the first time without the writes. So a hello of which one
- * type is rejected leaves nothing in the catalog.
+ *   read --> next new type --> check it (release_check.h) --> read --> write, or reject
+ *    ^                                                                   |
+ *    `-------------------------------------------------------------------'
+ *
+ * The types in a worker's hello pass through this loop twice, first without the writes. So if one
+ * type is rejected, the hello leaves nothing in the catalog.
  */
 #include <stdio.h>
 
@@ -311,7 +314,7 @@ static bool catalog_job_check(struct catalog_job *job, const struct ac_type *bef
 	return true;
 }
 
-/* On the catalog's worker, after each read. */
+/* Updates the memory of a slow check. Called on the catalog's thread after each read. */
 static void catalog_job_remember(struct catalog_job *job)
 {
 	struct sh_slow_check *slow = &job->node->catalog.check;

@@ -1,5 +1,6 @@
-/* The node's side of the feature gate (cluster/version.h): it learns the cluster's level from the
- * tables, keeps the level in its store, and does not run if it supports less. */
+/* node_features.c - the node's side of the feature gate (cluster/version.h). The node learns the
+ * cluster's feature level from the tables, records it in its store, and refuses to run if its build
+ * supports less. */
 #include "actors/contract/features.h"
 #include "actors/entity/event_versions.h"
 #include "runtime/base/log.h"

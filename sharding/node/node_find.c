@@ -1,3 +1,4 @@
+/* node_find.c - fans an entity search out to all shards, and merges their hits into one page. */
 #include "sharding/node/node_find.h"
 
 #include <stdio.h>

@@ -1,6 +1,7 @@
-/* A member of a cluster that was open has no identity in its table, and no authority. It announces
- * the first. The second it asks of a member that has one; if none has, it claims to make it, which
- * the cluster grants once. */
+/* node_identity.c - registers a TLS node's identity with the cluster, and obtains the cluster's CA.
+ * A member of a cluster that ran without TLS has neither. It announces its identity, and asks a
+ * member that has the CA for it. If no member has a CA, the node claims the job of creating it,
+ * which the cluster grants only once. */
 #include <stdio.h>
 
 #include "proto/troupe.pb-c.h"

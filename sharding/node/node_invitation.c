@@ -1,8 +1,11 @@
-/* CLUSTER "enter": the invitation is redeemed, the newcomer joins, and gets the authority. Each step
- * can be done again for the same newcomer, who is known by a key that only it can sign with.
+/*
+ * node_invitation.c - serves the CLUSTER call "enter": redeems the invitation, joins the new node
+ * to the cluster, and gives it the CA. Each step is idempotent for the same node, which is
+ * identified by a key that only it can sign with.
  *
- * Who comes without a token was let in by a node that asks for none. It is a member of a cluster
- * that was open, and only gets the authority. */
+ * A caller without a token was admitted by a node that requires none. Such a caller must already be
+ * a member, from when the cluster ran without TLS, and only gets the CA.
+ */
 #include <stdio.h>
 
 #include "actors/access/access.h"
@@ -145,7 +148,8 @@ static bool invite_is_member(
 	return false;
 }
 
-/* A newcomer believes only members whose identity it is told, so this one has to have one. */
+/* Continues once the cluster's state has been read. A new node trusts only members whose identity
+ * it is told, so this node's identity must be recorded. */
 static void invite_looked(struct ac_call *step)
 {
 	struct invite *invite = (struct invite *)step;

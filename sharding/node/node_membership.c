@@ -1,4 +1,6 @@
-/* A node's place in a cluster: how it comes there, and where the others are. */
+/* node_membership.c - makes the node a member of its cluster: binds its address, opens or creates
+ * its store, opens its peers, applies new cluster tables, and rediscovers nodes whose addresses
+ * have changed. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* What operators ask of the catalog, as JSON: the query Releases and the command Drop. */
+/* node_releases.c - serves operators' JSON calls to the catalog: the query Releases and the command
+ * Drop. */
 #include <jansson.h>
 #include <stdio.h>
 

@@ -1,4 +1,5 @@
-/* One JSON object that goes from worker to worker, so that each adds what only it may look at. */
+/* node_status.c - builds the node's status. One JSON object is passed from shard thread to shard
+ * thread, so that each adds the data that only it may read. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -10,7 +11,8 @@
 #include "sharding/cluster/version.h"
 #include "sharding/node/node_core.h"
 
-#define STUCK_MS 4000u /* of silence: then a status does not wait for the workers, and lacks them */
+/* If a shard thread is stalled for this long, the status omits the threads instead of waiting. */
+#define STUCK_MS 4000u
 
 struct status_walk {
 	struct rt_post post; /* first */
@@ -19,7 +21,7 @@ struct status_walk {
 	uv_sem_t made;
 	struct pr_buffer text;
 	struct pr_buffer attention; /* what an operator has to see to; comes first in the text */
-	uint32_t next;              /* worker */
+	uint32_t next;              /* index of the next shard thread to visit */
 };
 
 #define NUMBER(text, name, value) \

@@ -1,5 +1,5 @@
-/* An operator's call about timers, schedules or effects goes to the shards that it concerns, and
- * their answers are put together. The last one to answer does that, on its thread. */
+/* node_timers.c - fans an operator's call about timers, schedules or effects out to the shards
+ * concerned. The thread that receives the last response merges them all. */
 #include <stdio.h>
 
 #include "actors/timers/timers.h"

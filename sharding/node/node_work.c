@@ -1,4 +1,5 @@
-/* Calls of workers (docs/workers.md): a hello becomes a session, the others go to theirs. */
+/* node_work.c - handles the calls of workers (docs/workers.md). A hello creates a session, and the
+ * other calls go to their session. */
 #include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
@@ -162,7 +163,7 @@ static void greeting_begin(struct sh_node *node, struct ac_call *call, uint64_t 
 	}
 }
 
-/* Acquire: a thread that finds the door open sees the whole node. */
+/* Acquire order: a thread that finds admission open sees the fully started node. */
 static bool node_takes_workers(const struct sh_node *node)
 {
 	return atomic_load_explicit(&node->admission.state, memory_order_acquire) ==

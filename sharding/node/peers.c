@@ -1,3 +1,5 @@
+/* peers.c - connects the transport to the node: keeps the table of known members, authorises their
+ * connections, and delivers their frames to the shard threads. */
 #include "sharding/node/peers.h"
 
 #include <stdio.h>
@@ -38,8 +40,8 @@ struct known {
 
 struct delivery;
 
-/* Frames of consensus for one worker. They do not wait behind other posts: the region empties this
- * list before it looks at the clock. */
+/* The queue of Raft frames for one shard thread. These frames do not wait behind other posts: the
+ * region empties the queue before it checks its timeouts. */
 struct inbox {
 	struct rt_post post; /* first */
 	uv_mutex_t lock;
@@ -49,10 +51,10 @@ struct inbox {
 
 struct sh_peers {
 	struct sh_peers_options options;
-	struct inbox *inboxes; /* by worker */
+	struct inbox *inboxes; /* one for each shard thread */
 	uint32_t thread_count;
 	struct sh_transport *transport;
-	uv_poll_t intake; /* of the only worker; closed with its loop */
+	uv_poll_t intake; /* used if there is only one shard thread; closed with its loop */
 	bool lent;
 	struct sh_wire wire;
 	uint64_t instance;
@@ -79,9 +81,9 @@ static struct known *peers_find(const struct sh_peers *peers, uint64_t node)
 	return NULL;
 }
 
-/* ---- to the workers ---- */
+/* ---- delivery to the shard threads ---- */
 
-/* A frame on its way to one worker. */
+/* A frame on its way to one shard thread. */
 struct delivery {
 	struct rt_post post;   /* first */
 	struct delivery *next; /* in the inbox */
@@ -127,8 +129,9 @@ static void on_intake(uv_poll_t *poll, int status, int events)
 	sh_transport_take(peers->transport);
 }
 
-/* The only worker reads the sockets itself. Of several none does: most frames would change threads
- * all the same, and wait whenever that one is busy. */
+/* Lets a sole shard thread read the peers' sockets itself. With several threads none does: most
+ * frames would have to change threads anyway, and would wait whenever the reading thread is
+ * busy. */
 static void peers_borrow(struct sh_peers *peers)
 {
 	if (peers->thread_count > 1) {
@@ -267,7 +270,8 @@ static void peers_connect(struct sh_peers *peers, uint64_t node, const char *url
 	}
 }
 
-/* The transport is not called from inside its own callback: a worker dials. */
+/* A request to dial, posted to a shard thread because the transport must not be called from its own
+ * callback. */
 struct dial {
 	struct rt_post post; /* first */
 	struct sh_peers *peers;
@@ -388,7 +392,7 @@ static void peers_on_refused(void *arg, uint64_t node, const char *why)
 {
 	struct sh_peers *peers = arg;
 	if (peers_begins(why, SH_REFUSAL_OTHER) || peers_begins(why, SH_REFUSAL_NEW)) {
-		return; /* A stranger has that address now. The node may be back any time. */
+		return; /* Another node has that address now; the member may return. */
 	}
 	uint64_t now_ms = rt_clock_now_ms();
 	uv_mutex_lock(&peers->lock);

@@ -1,3 +1,5 @@
+/* presence.c - sends the call "presence" to a list of URLs, and keeps the latest response from
+ * each. */
 #include "sharding/node/presence.h"
 
 #include <stdio.h>

@@ -1,3 +1,5 @@
+/* recover.c - rewrites a store's Raft state in one batch, so that its node becomes the only member
+ * of a new cluster. */
 #include "sharding/node/recover.h"
 
 #include <stdlib.h>

@@ -1,3 +1,5 @@
+/* recover_access.c - copies the events of the tokens and the audit trail into the meta group's new
+ * log. */
 #include "sharding/node/recover_access.h"
 
 #include "actors/access/access.h"

@@ -1,3 +1,4 @@
+/* recover_ages.c - converts between log offsets and the times in their records, for a recovery. */
 #include "sharding/node/recover_ages.h"
 
 #include <inttypes.h>

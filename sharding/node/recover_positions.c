@@ -1,3 +1,5 @@
+/* recover_positions.c - reads the positions of process managers from the meta group's old log,
+ * rewinds them, and encodes them for its new log. */
 #include "sharding/node/recover_positions.h"
 
 #include <stdlib.h>

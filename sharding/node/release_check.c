@@ -1,3 +1,5 @@
+/* release_check.c - pages through a type's events, timers, schedules and effects, to find an item
+ * that a new release would misread. */
 #include "sharding/node/release_check.h"
 
 #include <inttypes.h>

@@ -1,3 +1,5 @@
+/* self.c - reads and writes the row "self" and the file with the join key, and reads the stored
+ * feature level. */
 #include "sharding/node/self.h"
 
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* members.c - edits, compares and encodes Raft membership sets. */
 #include "sharding/raft/members.h"
 
 #include <string.h>

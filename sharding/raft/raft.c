@@ -1,5 +1,6 @@
-/* The core's inputs: life, time, dispatch. Rules are in raft_elect.c, raft_lead.c, raft_follow.c,
- * the log of terms and sets in raft_log.c. */
+/* raft.c - the entry points of the Raft core: life cycle, output queue, ticks, and the validation
+ * and dispatch of messages. The rules are in raft_elect.c, raft_lead.c and raft_follow.c; the log
+ * of terms and memberships is in raft_log.c. */
 #include "sharding/raft/raft.h"
 
 #include <stdlib.h>

@@ -4,7 +4,7 @@
  *   raft.c          inputs: time, messages, completions
  *   raft_elect.c    elections, and votes for others
  *   raft_follow.c   appends and installs of a leader
- *   raft_lead.c     the leader: commits, changes of members, hand-overs, reads
+ *   raft_lead.c     the leader: commits, membership changes, leadership transfer, reads
  *   raft_peers.c    what a leader sends its peers
  *   raft_log.c      terms and members of the log
  *

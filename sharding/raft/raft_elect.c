@@ -1,5 +1,5 @@
 /*
- * Elections: who stands, who gets a vote, and how leadership is handed over.
+ * raft_elect.c - Raft elections: pre-votes, votes, and the receiving side of a leadership transfer.
  *
  *                 timeout                quorum of pre-votes             quorum of votes
  *   FOLLOWER ------------------> PRE_CANDIDATE -----------> CANDIDATE -----------------> LEADER
@@ -7,8 +7,8 @@
  *      |                                                        |  | timeout: PRE_CANDIDATE  |
  *      +--------- newer term, or a leader of this term ---------+--+---- quorum unheard ----+
  *
- * Invariant: a candidate or leader has voted for itself in its term, and only in CANDIDATE does a
- * node ask for votes of a term that it is in.
+ * Invariant: a candidate or leader has voted for itself in its term. Only a CANDIDATE requests
+ *            votes for a term that it has entered.
  */
 #include "runtime/base/assert.h"
 #include "runtime/base/random.h"

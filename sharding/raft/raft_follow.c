@@ -1,4 +1,5 @@
-/* The follower: appends, acknowledgements, installs. */
+/* raft_follow.c - the Raft follower: handles appends and snapshot installs, and acknowledges
+ * them. */
 #include "runtime/base/assert.h"
 #include "sharding/raft/raft_core.h"
 
@@ -143,9 +144,9 @@ void sh_core_on_append(
 	}
 }
 
-/* The whole log goes, and the bar remembers its end. What it has in common with the leader's ends
- * below the leader's floor, and the rest is not committed: so the bar need not be above that
- * floor. */
+/* Raises the vote floor before the whole log is discarded. The part of the log that matches the
+ * leader's ends below the leader's floor, and the rest is uncommitted, so the vote floor need not
+ * exceed the leader's floor. */
 static void follower_drop_log(struct sh_raft *raft, const struct sh_raft_message *m)
 {
 	uint64_t term = sh_raft_term_at(raft, raft->last);

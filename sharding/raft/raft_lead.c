@@ -1,5 +1,5 @@
-/* The leader: its term, commits, changes of members, hand-overs and reads. What it sends to its peers
- * is in raft_peers.c. */
+/* raft_lead.c - the Raft leader: check-quorum, commits, membership changes, leadership transfer,
+ * read index and lease. Replication to the peers is in raft_peers.c. */
 #include "runtime/base/assert.h"
 #include "sharding/raft/raft_core.h"
 

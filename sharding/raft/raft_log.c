@@ -1,4 +1,5 @@
-/* The core's log: runs of equal terms, sets of members, floor and commit. No record is here. */
+/* raft_log.c - the Raft core's view of the log: runs of equal terms, membership sets, the floor and
+ * the commit index. It holds no records. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,6 @@
 /*
- * What a leader sends to each peer, and what it learns from the answers.
+ * raft_peers.c - log replication: what the leader sends to each peer, and what it learns from the
+ * responses. Each peer is in one of three states:
  *
  *              an entry fits                      a rejection, or silence
  *   PROBE -------------------------> PIPELINE --------------------------> PROBE
@@ -7,8 +8,8 @@
  *     v
  *   INSTALL ----- it has the entry at the floor -----> PROBE
  *
- * Invariant: match < next <= last + 1. match only grows: a peer does not lose what it acknowledged
- * in this term.
+ * Invariant: match < next <= last + 1. match only grows, because a peer never loses what it has
+ *            acknowledged in this term.
  */
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* Which shard a call is for, and whether its names and sizes are allowed. */
+/* call_check.c - finds the shard of a call, and validates the call's names and sizes. */
 #include "actors/access/access.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/progress.h"

@@ -1,6 +1,7 @@
-/* The way of a call through the cluster: to the entity when this node serves its shard, forwarded
- * once to the node that is believed to lead, held while none is known to, or while leadership
- * moves.
+/*
+ * calls.c - routes calls. A call goes to its entity if this node serves the shard. Otherwise it is
+ * forwarded once to the presumed leader, or held while no leader is known or leadership is being
+ * transferred.
  *
  *   route --serves here----------------> entity --answer--> caller
  *     |  --another node leads----------> forwarded --answer--> caller
@@ -8,7 +9,9 @@
  *     |                                      |--connection broke: a command UNKNOWN, a read again
  *     |  --none is known, or moving----> held --leader known--> route
  *     |                                      |--too many: BUSY; too long: UNAVAILABLE
- *   from another node: served, held while this node is about to serve, else answered "moved"
+ *
+ * A call from another node is served, held while this node is about to serve, or else gets the
+ * response "moved".
  */
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"

@@ -1,5 +1,6 @@
-/* Notices of commits for peers that listen (sh_raft_set_listens). A frame of their own would wake every
- * follower twice for each batch of commands, so while commits follow each other closely they go with
+/* commit_notices.c - batches the commit notices for followers that have feed readers
+ * (sh_raft_set_listens). Sent in frames of their own, the notices would wake every follower twice
+ * per batch of commands. So while commits come in quick succession, the notices are piggybacked on
  * the next append or acknowledgement for that node. */
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"

@@ -1,5 +1,5 @@
-/* After a start a shard knows its command ids only from the store: its filter is filled with them
- * on a reader thread. Until then every new id is looked up on disk. */
+/* dedupe_warmup.c - loads each shard's stored command ids into its deduplication filter after a
+ * start, on a reader thread. Until that is done, every new command id is looked up on disk. */
 #include <stdlib.h>
 
 #include "persistence/reader.h"

@@ -1,3 +1,5 @@
+/* disk_space.c - watches the free disk space. While it is low, the node refuses commands and gives
+ * its leaderships to other nodes. */
 #include <inttypes.h>
 #include <stdio.h>
 

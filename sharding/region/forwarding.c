@@ -1,4 +1,5 @@
-/* Calls that went to the node which leads their shard, and its answers to them. */
+/* forwarding.c - forwards calls to the node that leads their shard, and matches the responses to
+ * the calls. */
 #include <stdlib.h>
 
 #include "proto/troupe.pb-c.h"
@@ -10,7 +11,8 @@
 #define FORWARDS_MAX 65536u
 #define MOVES_MAX    2u /* at once; then by the clock: two nodes may point at each other */
 
-/* Number of a forwarded call: worker, place, generation. An answer finds its call by it. */
+/* The id of a forwarded call packs thread, slot and generation, so that the response finds its
+ * call. */
 #define ID_THREAD_BITS 6u
 #define ID_PLACE_BITS  20u
 

@@ -1,4 +1,5 @@
-/* Which node leads a group, as far as this one knows: whom a call for it is sent to. */
+/* leader_lookup.c - tracks which node is believed to lead each group, and so where to forward a
+ * call. */
 #include "sharding/region/region_core.h"
 
 bool sh_group_is_member(const struct sh_group *group)

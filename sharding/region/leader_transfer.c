@@ -1,6 +1,6 @@
-/* Leadership of a group goes to another node, and callers notice only a pause: calls are held
- * from the moment a hand-over is wanted; when nothing of the shard is under way any more the
- * replica is asked to pass it on; held calls then follow the leader. */
+/* leader_transfer.c - transfers a group's leadership to another node, so that callers notice only a
+ * pause. New calls are held from the start of the transfer. Once the shard has nothing in flight,
+ * the replica starts Raft's leadership transfer. The held calls then go to the new leader. */
 #include "sharding/region/region_core.h"
 
 #define TRANSFERS_MIN       2u
@@ -104,7 +104,8 @@ void sh_transfer_end(struct sh_group *group)
 	transfer_forget(group);
 }
 
-/* heir: 0: no node is ready, and it is tried again soon. */
+/* Starts a transfer if one is allowed now. If transfer_target is 0, no node is ready, and the
+ * upkeep retries soon. */
 static void transfer_try(
 	struct sh_group *group, uint64_t transfer_target, bool at_once, uint64_t now_ms)
 {
@@ -134,7 +135,7 @@ void sh_transfer_hold_off(struct sh_group *group)
 	group->transfer.quiet_until_ms = sh_region_now_ms(group->region) + HOLD_OFF_MS;
 }
 
-/* ---- hand-overs under way ---- */
+/* ---- transfers in progress ---- */
 static void transfer_give_up(struct sh_group *group, uint64_t now_ms)
 {
 	group->transfer.quiet_until_ms = now_ms + QUIET_MS;

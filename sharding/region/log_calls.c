@@ -1,3 +1,4 @@
+/* log_calls.c - serves the queries End and Read, with which backups copy a shard's log. */
 #include "sharding/region/log_calls.h"
 
 #include <inttypes.h>

@@ -1,7 +1,9 @@
-/* Records for peers that are behind, read from the log on a reader thread.
+/*
+ * log_fetches.c - reads records from the log, on a reader thread, for peers that lag.
  *
- * They are read at the node's pace, and one read at a time then: pieces of several shards at once
- * would stand in front of the commands on every disk of their groups. */
+ * While the node serves commands, the reads are rate-limited (pace.h) and run one at a time. Pieces
+ * of several shards at once would delay commands on every disk of their groups.
+ */
 #include <stdlib.h>
 #include <string.h>
 

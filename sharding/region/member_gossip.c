@@ -1,12 +1,15 @@
-/* Tells other nodes who the members are, while there is no coordinator to do so.
+/*
+ * member_gossip.c - spreads the list of members between nodes while there is no coordinator to do
+ * so.
  *
- * A node refuses connections from members that joined after its newest table. If such a member needs
- * its vote in the meta group, no coordinator can be elected, and so no newer table comes. A node that
- * has had no table for a while therefore sends its newest one, which may be from its store, to all
- * that it can reach. They take only the members from it: its leaders and targets may be long out of
- * date.
+ * A node refuses connections from members that joined after its newest cluster table. If such a
+ * member needs the node's vote in the meta group, no coordinator can be elected, so no newer table
+ * ever comes. Therefore a node that has received no table for a while sends its newest table,
+ * possibly from its store, to all nodes that it can reach. They use only its members, because its
+ * leaders and placements may be long out of date.
  *
- * Threads: worker 0. */
+ * Threads: shard thread 0.
+ */
 #include <stdlib.h>
 #include <string.h>
 

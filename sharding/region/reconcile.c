@@ -1,6 +1,6 @@
-/* A group that this node leads, towards what the coordinator's table wants of it, one step at a
- * time: missing nodes are added without a vote, get one when they have caught up, those that should
- * not be there are removed, and leadership goes to the node that should have it. */
+/* reconcile.c - brings each group that this node leads to the placement in the cluster table, one
+ * step at a time. Adds missing nodes as learners, promotes them once they have caught up, removes
+ * surplus nodes, and transfers leadership to the preferred node. */
 #include "runtime/base/assert.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"

@@ -1,3 +1,4 @@
+/* region.c - opens, starts and stops a region, and runs its work at the end of each loop turn. */
 #include "sharding/region/region.h"
 
 #include <stdlib.h>
@@ -37,7 +38,7 @@ static void region_serve(struct sh_region *region)
 	if (!sh_region_is_dropped(region)) {
 		sh_transfers_turn(region, sh_region_now_ms(region));
 	}
-	sh_rounds_submit(region); /* What the hand-over wrote. */
+	sh_rounds_submit(region); /* Submits what the transfers wrote. */
 }
 
 static void region_end_turn(struct rt_thread *thread, void *arg)

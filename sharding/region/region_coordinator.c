@@ -1,5 +1,5 @@
-/* The coordinator on the worker that owns the meta group: its way to the entity "cluster", to the
- * nodes, and the questions of operators. */
+/* region_coordinator.c - runs the coordinator on the thread that owns the meta group. Connects it
+ * to the entity "cluster" and to the other nodes, and serves operators' status calls. */
 #include <stdlib.h>
 
 #include "proto/troupe.pb-c.h"

@@ -406,7 +406,7 @@ void sh_gossip_table(struct sh_region *region, uint64_t version, struct rt_bytes
 void sh_gossip_frame(struct sh_region *region, struct rt_bytes packed);
 void sh_gossip_tick(struct sh_region *region, uint64_t now_ms);
 
-/* ---- region_coordinator.c: the coordinator, on the worker that owns the meta group ---- */
+/* ---- region_coordinator.c: the coordinator, on the thread that owns the meta group ---- */
 struct sh_coord {
 	struct sh_coordinator *coordinator; /* NULL unless this thread owns the meta group */
 	struct sh_coordinator_port port;

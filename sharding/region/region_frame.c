@@ -1,4 +1,5 @@
-/* Frames of other nodes: takes them apart, and finds the workers of this node that they are for. */
+/* region_frame.c - dispatches the frames from other nodes, and finds the shard threads that each
+ * frame is for. */
 #include "proto/field.h"
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
@@ -160,8 +161,8 @@ static uint64_t frame_threads(enum sh_lane lane, struct rt_bytes frame, uint32_t
 	}
 }
 
-/* What cannot be read, and answers to a process of this node that had more workers, go to the first
- * one: it takes them as they come. */
+/* Unreadable frames go to thread 0, and so do responses for an earlier process of this node that
+ * had more threads. */
 uint64_t sh_region_frame_threads(
 	enum sh_lane lane, struct rt_bytes frame, uint32_t shard_count, uint32_t thread_count)
 {

@@ -1,5 +1,5 @@
-/* What entities say to their region: a call was answered, or is to be handled elsewhere, and an
- * answer that rests on their state alone is ready. */
+/* region_host.c - the callbacks from entities to their region: a call is complete, a call must be
+ * routed again, or a read needs confirmation that this node still leads. */
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"

@@ -1,5 +1,6 @@
-/* What a replica asks of its region: rows of the store through the round of this turn, messages to
- * peers, and what it says about leadership and commits. arg is always the struct sh_group. */
+/* region_port.c - implements struct sh_replica_port for a region: writes go into the current round,
+ * messages go to the peers, and commits and changes of leadership go to serve.c. `arg` is always
+ * the struct sh_group. */
 #include <string.h>
 
 #include "persistence/writer.h"

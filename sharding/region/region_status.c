@@ -1,4 +1,4 @@
-/* What a region says of itself in the status of its node. */
+/* region_status.c - prints a region's part of the node's status as JSON. */
 #include <inttypes.h>
 
 #include "actors/entity/entity.h"

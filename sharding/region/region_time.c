@@ -1,5 +1,5 @@
-/* Time in a region: nodes tell each other theirs (actors/entity/clocks.h), and each shard has its
- * timers (actors/timers/timers.h). */
+/* region_time.c - exchanges wall clock readings between nodes (actors/entity/clocks.h), and
+ * connects each shard to its timers (actors/timers/timers.h). */
 #include <inttypes.h>
 
 #include "proto/validate.h"
@@ -28,7 +28,8 @@ static void time_submit(const struct ac_shard *shard, struct ac_call *call)
 
 const struct ac_timers_port sh_time_port = {.is_open = time_is_open, .submit = time_submit};
 
-/* Every worker of the other node hears it, so one here says it. */
+/* Sends this node's wall clock. Every shard thread of the receiver gets the frame, so only thread 0
+ * sends it. */
 static void time_tell(const struct sh_region *region, uint64_t node)
 {
 	const struct sh_wire *wire = region->options.wire;

@@ -1,4 +1,5 @@
-/* Calls that another node forwarded to this one. */
+/* remote_calls.c - receives the calls that other nodes forward to this node, and returns their
+ * responses. */
 #include <stdlib.h>
 
 #include "proto/call_kinds.h"

@@ -1,5 +1,6 @@
-/* A replica that was removed gives its space back, and may be a member again: its log is emptied on
- * a reader thread, while the writer goes on with the others. */
+/* replica_reset.c - erases the log of a replica that was removed from its group, which frees its
+ * disk space and lets it be added again. A reader thread erases the log, so the writer continues to
+ * serve other shards. */
 #include "persistence/reader.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
@@ -48,9 +49,10 @@ static void reset_erased(struct ps_job *job)
 	reset_replicas(region);
 }
 
-/* All that wait, since one sync is for all of them; once a second, or at once if a peer speaks to
- * one of them, since it is to be a member. Not on a node that leaves: its folder goes as it is, and
- * to delete millions of rows would slow down those who still wait for it. */
+/* Erases all waiting logs together, since they share one sync: once a second, or at once if a peer
+ * is contacting such a replica to add it again. Does nothing on a node that is leaving: its
+ * directory is discarded anyway, and deleting millions of rows would slow down the nodes that still
+ * depend on it. */
 void sh_reset_tick(struct sh_region *region, uint64_t now_ms)
 {
 	struct sh_resets *resets = &region->resets;

@@ -1,4 +1,5 @@
-/* What the coordinator says, and what it is told: tables in, reports out. */
+/* report.c - applies the cluster tables that the coordinator sends, and sends it this region's
+ * reports. */
 #include <stdlib.h>
 
 #include "persistence/writer.h"

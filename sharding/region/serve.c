@@ -1,11 +1,14 @@
-/* From committed records to a group that serves.
+/*
+ * serve.c - applies committed records, and starts and stops serving a group as its leadership
+ * changes.
  *
  *   committed --in memory--> staged for the indexer
  *             --from before the start, or installed--> catch-up reads them from the disk
- *   leads     --all staged--> serves
- *             --cannot read it all (unread)--> gives leadership away (leader_transfer.c)
+ *   leader    --all staged--> serves
+ *             --cannot decode its log--> gives leadership away (leader_transfer.c)
  *
- * What is staged and not indexed yet is remembered by the shard (actors/entity/unindexed.h). */
+ * The shard remembers the records that are staged but not yet indexed (actors/entity/unindexed.h).
+ */
 #include <stdio.h>
 
 #include "runtime/base/assert.h"
@@ -22,8 +25,9 @@ void sh_serve_open(struct sh_group *group)
 	group->shard.dedupe.complete = ps_store_last_offset(store, group->shard.index) == 0;
 }
 
-/* Not while it catches up or cannot read the log. While filters are filled the node reads all it
- * has, and what it led would wait for that; without room on its disk it would refuse commands. */
+/* This node should not become leader while it catches up or cannot decode the log. Nor during the
+ * dedupe warm-up, whose reads would delay its calls, or while its disk is too full to accept
+ * commands. */
 void sh_serve_set_behind(struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
@@ -99,7 +103,7 @@ static void serve_keep_for_feeds(struct sh_group *group, uint64_t offset)
 	}
 }
 
-/* NULL: nobody follows the shard's events on this worker. */
+/* Returns the process managers that follow the shard's events on this thread, or NULL. */
 static struct ac_processes *serve_processes(const struct sh_group *group)
 {
 	const struct sh_region *region = group->region;
@@ -266,8 +270,8 @@ static void serve_publish(struct sh_group *group, uint64_t upto)
 	/* A thread that sees the commit sees this `since`, or a newer one (history.c). */
 	atomic_store_explicit(&region->options.since[shard],
 		sh_raft_term_start(sh_replica_raft(group->replica), upto), memory_order_release);
-	/* Before the answers leave: a client that got one finds its events in the feed of another
-	 * worker. */
+	/* Published before the responses leave, so that a client that has its response finds the
+	 * events in the feed, which runs on another thread. */
 	atomic_store_explicit(&region->options.committed[shard], upto, memory_order_release);
 	region->progressed = true;
 }

@@ -1,9 +1,12 @@
-/* The secret of a shard, from which the `random` of its commands is derived.
+/*
+ * shard_secret.c - finds a shard's secret, from which the `random` of its commands is derived.
  *
- * Every leader puts a secret into the first record of its term. The shard's is the oldest of them,
- * so it is the same on every replica, after a restart and after a restore. Terms of earlier
- * releases have none, and a binary search finds where they end. Its steps do not depend on the length
- * of the log, so it finds the same term even if releases took turns during an upgrade. */
+ * Every leader writes a secret into the first record of its term. The shard's secret is the oldest
+ * of these, so it is the same on every replica, after a restart and after a restore. Terms of
+ * earlier releases have no secret, and a binary search finds where those terms end. The probes do
+ * not depend on the length of the log, so the search finds the same term even if old and new
+ * releases alternated as leader during an upgrade.
+ */
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
 #include "sharding/replica/control_record.h"

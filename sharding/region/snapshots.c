@@ -1,12 +1,16 @@
-/* Snapshots of entities, from the node that leads a shard to those that may lead it next: without
- * one a new leader reads an entity's whole history before it answers the first command.
+/*
+ * snapshots.c - sends entity snapshots from a shard's leader to the nodes that may lead next.
+ * Without a snapshot, a new leader reads an entity's whole history before it responds to the first
+ * command.
  *
- * Nothing rests on them. They are sent once, on the lane of calls, and dropped where they are of no
- * use; one that comes before its commit is known here waits for that.
+ * Correctness does not depend on these snapshots. They are sent once, on the CALL lane, and a
+ * receiver that cannot use them drops them. A snapshot that arrives before its record is known to
+ * be committed waits for the commit.
  *
- * When leadership is handed over, the heir gets the states of the entities in use as they are now,
- * and keeps them in memory for the calls that come with it. Without that a node that was away for
- * some seconds, and missed the snapshots of that time, reads hundreds of events of each. */
+ * In a leadership transfer, the target gets the current states of the entities in use, and keeps
+ * them in memory for the calls that follow. Otherwise a node that missed a few seconds of snapshots
+ * would read hundreds of events for each entity.
+ */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,3 +1,4 @@
+/* tail.c - keeps each shard's newest committed records in a ring under a mutex, for feeds. */
 #include "sharding/region/tail.h"
 
 #include <stdatomic.h>
@@ -201,7 +202,8 @@ bool sh_tails_bytes(struct sh_tails *tails, uint32_t shard, uint64_t from, uint6
 
 void sh_tails_want(struct sh_tails *tails, bool wanted)
 {
-	/* Relaxed: a worker that sees it a little late keeps a record more or less. */
+	/* Relaxed order suffices: a thread that sees the flag late merely keeps a few records more
+	 * or fewer. */
 	atomic_store_explicit(&tails->wanted, wanted, memory_order_relaxed);
 }
 

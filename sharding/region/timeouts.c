@@ -1,4 +1,5 @@
-/* One timer for all replicas of a worker: it fires when the first of them wants time. */
+/* timeouts.c - drives all replicas of a shard thread from one timer, set to the earliest of their
+ * timeouts. */
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
 
@@ -22,7 +23,8 @@ void sh_timeouts_run(struct sh_region *region)
 		return;
 	}
 	region->timeouts.due = false;
-	/* What peers said while this worker was busy counts first. */
+	/* Handle queued messages first, so that a busy thread does not mistake its peers for
+	 * silent. */
 	if (region->options.drain != NULL) {
 		region->options.drain(region->options.arg, region->host.thread);
 	}

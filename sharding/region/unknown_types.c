@@ -1,5 +1,6 @@
-/* Calls for a type that is not known here. A worker may have declared it at another node a moment
- * ago, so they are NOT_FOUND only after a read of the catalog that began when they were here. */
+/* unknown_types.c - holds calls for an aggregate type that this node does not know. A worker may
+ * just have declared the type at another node, so such a call gets NOT_FOUND only after a read of
+ * the catalog that began after the call arrived. */
 #include "actors/contract/declared.h"
 #include "runtime/base/container.h"
 #include "sharding/find/find.h"

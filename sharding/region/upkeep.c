@@ -1,4 +1,5 @@
-/* What a region looks at now and then. */
+/* upkeep.c - the timers for a region's periodic work: disk space, idle entities, clocks, removed
+ * logs, membership changes and reports. */
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
 

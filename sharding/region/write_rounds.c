@@ -1,5 +1,6 @@
-/* What the groups of a worker write in one turn goes to the writer as one round. A flight remembers
- * which writes of which replicas a round makes durable. */
+/* write_rounds.c - proposes the records that a region's groups wrote in one loop turn, and submits
+ * them to the writer as one batch, a round. A struct sh_round_writes remembers which writes of
+ * which replicas the round makes durable. */
 #include <stdlib.h>
 
 #include "persistence/writer.h"

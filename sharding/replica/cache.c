@@ -1,3 +1,4 @@
+/* cache.c - the in-memory cache of a shard's newest records, in reference-counted chunks. */
 #include "sharding/replica/cache.h"
 
 #include <stdatomic.h>

@@ -1,3 +1,4 @@
+/* control_record.c - encodes the no-op and membership records that a replica writes for Raft. */
 #include "sharding/replica/control_record.h"
 
 #include "persistence/record.h"

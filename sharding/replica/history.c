@@ -1,3 +1,5 @@
+/* history.c - caches history marks, and finds the first record of a term by binary search in the
+ * log. */
 #include "sharding/replica/history.h"
 
 #include <stdlib.h>

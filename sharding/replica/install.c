@@ -1,9 +1,11 @@
 /*
- * Fetches a shard from a peer, record by record, and gives it to peers that fetch.
+ * install.c - snapshot install: copies a whole shard, record by record, to a replica that is too
+ * far behind. Implements both the receiver and the source.
  *
- * The receiver asks, and the source answers each question with one chunk. So the receiver's disk sets
- * the pace, and asking twice does no harm. Before the log is touched, a mark says that it is worth
- * nothing. The last chunk and the mark that says that the log is whole become durable together.
+ * The receiver sends FETCH, and the source responds to each with one CHUNK. So the receiver's disk
+ * sets the pace, and a retry is harmless. Before the receiver touches its log, it writes a restart
+ * mark that declares the log invalid. The last chunk and the mark that declares the log complete
+ * become durable together.
  *
  *   MARKING --row durable--> FETCHING --chunk--> WRITING --durable--> FETCHING ...
  *                                     --last chunk--> FINISHING --durable--> the core goes on

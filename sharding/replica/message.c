@@ -1,3 +1,4 @@
+/* message.c - the hand-written protobuf encoder and validating decoder of Raft messages. */
 #include "sharding/replica/message.h"
 
 #include "persistence/record.h"

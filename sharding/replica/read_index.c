@@ -1,4 +1,5 @@
-/* Linearizable reads: with a lease at once, else one round for all that wait [D 6.4]. */
+/* read_index.c - linearizable reads [D 6.4]. With a leader lease a read is confirmed at once;
+ * otherwise all waiting reads share one heartbeat round. */
 #include <stdlib.h>
 
 #include "runtime/base/array.h"

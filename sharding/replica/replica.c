@@ -1,3 +1,5 @@
+/* replica.c - passes a replica's inputs to the Raft core, acts on the core's outputs, and reports
+ * commits and changes of leadership to the owner. */
 #include "sharding/replica/replica.h"
 
 #include <stdlib.h>
@@ -450,7 +452,8 @@ rt_err sh_replica_read_done(struct sh_replica *replica, uint64_t now_ms, void *t
 	if (done == RT_E_NOTFOUND) {
 		done = sh_install_read_done(replica, ticket, err, records, count);
 	}
-	/* NOTFOUND: the read was begun before the replica was renewed, and nobody waits for it. */
+	/* RT_E_NOTFOUND means that the read began before the replica was reset, so nothing waits
+	 * for it. */
 	return replica_advance(replica, done == RT_E_NOTFOUND ? RT_OK : done);
 }
 

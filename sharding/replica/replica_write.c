@@ -1,4 +1,5 @@
-/* What a replica writes: entries of the log and the two rows beside it; and what of that is durable. */
+/* replica_write.c - writes a replica's log entries and its two metadata rows (term and vote; the
+ * restart mark), and tracks which writes are durable. */
 #include "runtime/base/hash.h"
 #include "sharding/replica/control_record.h"
 #include "sharding/replica/replica_core.h"

@@ -1,3 +1,5 @@
+/* restart_mark.c - encodes and decodes a replica's metadata rows: the restart mark, and term and
+ * vote. */
 #include "sharding/replica/restart_mark.h"
 
 #include <stdlib.h>

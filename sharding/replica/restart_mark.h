@@ -7,7 +7,6 @@
  *
  *   version u8 (1), state u8
  *   floor u64, its term u64, mark u64, vote floor: index u64, term u64
- *
  *   number of sets u16, number of runs u16
  *   sets: the one in force at the floor, then those above it: index u64, members (members.h)
  *   runs above the floor: first u64, term u64

@@ -1,4 +1,5 @@
-/* Opens a replica from hard state, mark and log, and takes one back to nothing. */
+/* restore.c - opens a replica from its stored term and vote, restart mark and log. Also wipes and
+ * closes a replica. */
 #include <stdlib.h>
 
 #include "persistence/record.h"

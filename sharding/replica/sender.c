@@ -1,5 +1,5 @@
-/* Messages on their way out: parked until term and vote are durable, filled with records from the
- * cache or, for a peer that lags behind, from the log. */
+/* sender.c - sends a replica's Raft messages. Parks them until term and vote are durable, and fills
+ * appends with records from the cache or, for a lagging peer, from the log. */
 #include <stdlib.h>
 
 #include "persistence/record.h"

@@ -1,3 +1,4 @@
+/* handshake.c - encodes, decodes and validates the hello, welcome and refusal between nodes. */
 #include "sharding/transport/handshake.h"
 
 #include <string.h>

@@ -1,3 +1,5 @@
+/* outgoing.c - collects a shard thread's messages into one frame per node and kind, and sends the
+ * frames. */
 #include "sharding/transport/outgoing.h"
 
 #include <stdlib.h>

@@ -1,3 +1,4 @@
+/* socket.c - parses and resolves the URLs of nodes, and opens listening and connecting sockets. */
 #include "sharding/transport/socket.h"
 
 #include <errno.h>

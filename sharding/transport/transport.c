@@ -1,3 +1,5 @@
+/* transport.c - the transport's public functions, its table of remote nodes, and the event loop of
+ * its I/O thread. */
 #include "sharding/transport/transport.h"
 
 #include <errno.h>
@@ -224,7 +226,7 @@ static void transport_redirect(struct sh_remote *remote)
 	}
 }
 
-/* ---- the keeper ---- */
+/* ---- the I/O thread ---- */
 
 static void on_woken(struct sh_watch *watch, uint32_t events, uint64_t now)
 {

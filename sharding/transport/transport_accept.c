@@ -1,3 +1,5 @@
+/* transport_accept.c - accepts connections from other nodes, and runs their TLS and node
+ * handshakes. */
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -13,9 +15,9 @@
 #include "sharding/transport/socket.h"
 #include "sharding/transport/transport_core.h"
 
-/* A handshake of TLS costs a caller nothing and the keeper a millisecond, during which no frame is
- * read. So callers get a share of its time, and beyond it they are turned away. Those from addresses
- * of nodes have a share of their own. */
+/* A TLS handshake is free for the caller, but costs the I/O thread a millisecond in which it reads
+ * no frames. So handshakes get a share of the thread's time, and connections beyond it are closed.
+ * Callers from the addresses of known nodes have a separate share. */
 #define CALLERS_SHARE    8u
 #define STEP_NS_MAX      (5u * RT_NS_PER_MS)
 #define CALLERS_AHEAD_NS (1000u * RT_NS_PER_MS) /* of the time that makes up for what they cost */
@@ -128,7 +130,7 @@ static void inbound_detach(struct sh_inbound *inbound)
 	}
 }
 
-/* Frames that are not released yet keep the memory of the inlet, not its connection. */
+/* Closes the connection. Unreleased frames keep the struct allocated, but not the socket. */
 void sh_inbound_close(struct sh_inbound *inbound)
 {
 	if (inbound->state == SH_INBOUND_DEAD) {
@@ -222,7 +224,7 @@ static void accept_check_duplicate(
 		inbound->state = SH_INBOUND_HELD;
 		inbound->deadline = heard + transport->silence + SH_HANDSHAKE_MS;
 		(void)sh_watch_want(transport, &inbound->watch, 0);
-		/* Nothing tells this inlet when the other process is heard, so it looks again
+		/* No event tells this connection when the other process is heard, so check again
 		 * soon. */
 		sh_transport_note_due(transport, now + 10);
 	}

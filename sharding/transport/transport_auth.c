@@ -1,3 +1,5 @@
+/* transport_auth.c - authenticates the other side of a handshake: signs and verifies identities,
+ * checks cluster, node id and incarnation, and words the refusals. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,3 +1,5 @@
+/* transport_dial.c - outbound connections: resolves, connects, handshakes, sends keep-alives, and
+ * redials with backoff. */
 #include <errno.h>
 #include <sched.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
-/* The inlets of the RAFT and CALL lanes stand in an epoll of their own, so that the thread which
- * their frames are for can wait for them and read them. Streamed shards stay with the keeper: nobody
- * waits for a single piece. */
+/* transport_intake.c - keeps the inbound RAFT and CALL connections in an epoll set of their own, so
+ * that the shard thread that needs their frames can poll and read them directly. BULK connections
+ * stay with the I/O thread, since no call waits for a single chunk. */
 #include <sys/epoll.h>
 
 #include "runtime/base/clock.h"
@@ -8,7 +8,7 @@
 #include "sharding/transport/transport_core.h"
 
 #define EVENTS 128 /* two lanes of 64 nodes */
-#define PASSES 64u /* 8 MiB of each inlet: more than a socket holds */
+#define PASSES 64u /* 8 MiB per connection, more than a socket buffers */
 #define HELPS  8u  /* in a silence: a ping is answered long before its sender gives up */
 
 /* All that has come, so that a heartbeat behind many records is seen too. */

@@ -1,3 +1,4 @@
+/* transport_io.c - reads and writes the bytes of a transport socket, plain or through TLS. */
 #include <errno.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>

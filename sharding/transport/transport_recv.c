@@ -1,3 +1,5 @@
+/* transport_recv.c - reads frames from inbound connections, responds to pings, and pauses reading
+ * while too many frames are unreleased. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -57,9 +59,9 @@ static void recv_uncharge(struct sh_inbound *inbound, size_t size)
 {
 	uint64_t before = atomic_fetch_sub(&inbound->unreleased, size);
 	RT_ASSERT(before >= size);
-	/* The transport and its options may be gone, so both are looked at under the lock only. A
-	 * pause is decided under it too, after one more look at `unreleased`: either this thread
-	 * sees the pause, or the keeper sees what this thread gave back and does not pause. */
+	/* The transport and its options may be freed already, so they are read only under the lock.
+	 * A pause is also decided under the lock, after rechecking `unreleased`: either this thread
+	 * sees the pause, or the I/O thread sees the released bytes and does not pause. */
 	uv_mutex_lock(&inbound->lock);
 	if (inbound->paused && !inbound->closed) {
 		uint64_t half = inbound->transport->options.unreleased_bytes / 2;
@@ -261,8 +263,9 @@ void sh_inbound_open(struct sh_inbound *inbound, uint64_t now)
 	inbound->ponged = inbound->heard = now;
 }
 
-/* A paused inlet reads nothing, so it cannot know whether the peer lives, but it goes on sending
- * pongs. A dead peer shows when it reads again. */
+/* Checks the liveness of a RAFT connection. A paused connection reads nothing, so it cannot tell
+ * whether the peer is alive, but it keeps sending pongs. A dead peer is noticed when reading
+ * resumes. */
 static void inbound_watch(struct sh_inbound *inbound, uint64_t now)
 {
 	struct sh_transport *transport = inbound->transport;

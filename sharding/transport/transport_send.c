@@ -1,3 +1,5 @@
+/* transport_send.c - queues frames on an outbound connection, and writes them to the socket from
+ * the sender's own thread where possible. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -177,8 +179,8 @@ static bool outbound_flush(struct sh_outbound *outbound)
 	return true;
 }
 
-/* Any thread. What the socket does not take is left to the keeper, which also finds out whether the
- * connection broke. */
+/* Writes the queue, on any thread. What the socket does not accept is left to the I/O thread, which
+ * also detects a broken connection. */
 static void outbound_write(struct sh_outbound *outbound)
 {
 	if (outbound_flush(outbound)) {
