@@ -22,7 +22,7 @@ struct run {
 	const struct ld_lanes *lanes;
 	pthread_mutex_t lock; /* of all below, and of what `next` touches */
 	pthread_cond_t finished;
-	uint32_t under_way;
+	uint32_t in_flight;
 	int code; /* TROUPE_OK while nothing has failed */
 	char error[LD_TEXT_BYTES];
 };
@@ -57,7 +57,7 @@ static void lanes_go_on(void *arg, const struct troupe_answer *answer)
 		pthread_mutex_lock(&run->lock);
 		lanes_fail(run, code, "a command could not be sent");
 	}
-	if (--run->under_way == 0) {
+	if (--run->in_flight == 0) {
 		pthread_cond_signal(&run->finished);
 	}
 	pthread_mutex_unlock(&run->lock);
@@ -67,7 +67,7 @@ static void wait_for_all(struct run *run)
 {
 	const struct ld_lanes *lanes = run->lanes;
 	pthread_mutex_lock(&run->lock);
-	while (run->under_way > 0) {
+	while (run->in_flight > 0) {
 		const struct timespec until = pr_wait_until(PROGRESS_MS);
 		pthread_cond_timedwait(&run->finished, &run->lock, &until);
 		if (atomic_load(lanes->stop)) {
@@ -83,7 +83,7 @@ static void wait_for_all(struct run *run)
 int ld_lanes_run(const struct ld_lanes *lanes, char error[LD_TEXT_BYTES])
 {
 	struct lane *all = RT_MUST(calloc(lanes->count + 1, sizeof(*all)));
-	struct run run = {.lanes = lanes, .under_way = lanes->count};
+	struct run run = {.lanes = lanes, .in_flight = lanes->count};
 	pr_wait_init(&run.lock, &run.finished);
 	for (uint32_t i = 0; i < lanes->count; i++) {
 		all[i] = (struct lane){.run = &run, .index = i};

@@ -98,23 +98,23 @@ void tr_pause_ms(uint32_t ms)
 
 /* Asks once; the picture, or below the last one what is wrong. False: the token is refused. */
 static bool watch_look(const struct tr_options *options, struct troupe_client *client,
-	const struct tr_watch *watch, struct pr_buffer *picture, struct pr_buffer *trouble)
+	const struct tr_watch *watch, struct pr_buffer *content, struct pr_buffer *error)
 {
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
 	struct pr_buffer fresh = {0};
-	trouble->size = 0;
+	error->size = 0;
 	int code = troupe_client_call(client, &watch->call, &answer);
 	if (tr_exit_of(code) == TR_DENIED) {
 		tr_client_denied(code, answer.error);
 	} else if (code != TROUPE_OK) {
-		pr_buffer_printf(trouble, "no answer from %s: %s%s%s\n", options->url,
+		pr_buffer_printf(error, "no answer from %s: %s%s%s\n", options->url,
 			troupe_code_name(code), answer.error[0] != '\0' ? ": " : "", answer.error);
 	} else if (!watch_add_answer(options, watch, &answer, &fresh, &info)) {
-		pr_buffer_printf(trouble, "%s\n", info.text);
+		pr_buffer_printf(error, "%s\n", info.text);
 	} else {
-		pr_buffer_clear(picture);
-		*picture = fresh;
+		pr_buffer_clear(content);
+		*content = fresh;
 		fresh = (struct pr_buffer){0};
 	}
 	pr_buffer_clear(&fresh);
@@ -124,16 +124,16 @@ static bool watch_look(const struct tr_options *options, struct troupe_client *c
 
 /* One picture: over the last one on a terminal, behind it elsewhere. */
 static bool watch_show(const struct tr_options *options, bool terminal,
-	const struct pr_buffer *picture, const struct pr_buffer *trouble)
+	const struct pr_buffer *content, const struct pr_buffer *error)
 {
 	struct pr_buffer out = {0};
 	if (terminal) {
-		tr_frame_add(picture, trouble, terminal_rows(), &out);
-	} else if (trouble->size == 0) {
-		pr_buffer_add(&out, picture->data, picture->size);
+		tr_frame_add(content, error, terminal_rows(), &out);
+	} else if (error->size == 0) {
+		pr_buffer_add(&out, content->data, content->size);
 		pr_buffer_str(&out, options->json ? "" : "\n");
 	} else {
-		fprintf(stderr, "troupe: %.*s", (int)trouble->size, trouble->data);
+		fprintf(stderr, "troupe: %.*s", (int)error->size, error->data);
 	}
 	bool good = terminal ? !out.failed &&
 				       tr_terminal_control(stdout, rt_bytes_of(out.data, out.size))
@@ -149,21 +149,21 @@ static enum tr_exit show_for_ever(const struct tr_options *options, const struct
 		return TR_USAGE;
 	}
 	bool terminal = isatty(STDOUT_FILENO) == 1 && !options->json;
-	struct pr_buffer picture = {0}, trouble = {0};
+	struct pr_buffer content = {0}, error = {0};
 	watch_catch_leaving(terminal);
 	if (terminal) {
 		(void)tr_terminal_control(stdout, rt_bytes_str(HIDE_CURSOR "\033[2J"));
 	}
 	bool admitted;
-	while ((admitted = watch_look(options, client, watch, &picture, &trouble)) &&
-		watch_show(options, terminal, &picture, &trouble)) {
+	while ((admitted = watch_look(options, client, watch, &content, &error)) &&
+		watch_show(options, terminal, &content, &error)) {
 		tr_pause_ms(1000);
 	}
 	if (terminal) {
 		(void)tr_terminal_control(stdout, rt_bytes_str(SHOW_CURSOR));
 	}
-	pr_buffer_clear(&picture);
-	pr_buffer_clear(&trouble);
+	pr_buffer_clear(&content);
+	pr_buffer_clear(&error);
 	troupe_client_close(client);
 	return admitted ? TR_DONE /* nobody reads on */ : TR_DENIED;
 }

@@ -40,15 +40,15 @@ void tr_endpoint_protect_secrets(void)
 static int endpoint_own_socket(const char *dir)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
-	const size_t room = sizeof(address.sun_path);
-	int folder = -1;
-	if (snprintf(address.sun_path, room, "%s/" PR_LOCAL_SOCKET, dir) >= (int)room ||
+	const size_t capacity = sizeof(address.sun_path);
+	int dir_fd = -1;
+	if (snprintf(address.sun_path, capacity, "%s/" PR_LOCAL_SOCKET, dir) >= (int)capacity ||
 		strpbrk(dir, ",%?#") != NULL) {
-		folder = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-		if (folder < 0) {
+		dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+		if (dir_fd < 0) {
 			return errno;
 		}
-		snprintf(address.sun_path, room, "/proc/self/fd/%d/" PR_LOCAL_SOCKET, folder);
+		snprintf(address.sun_path, capacity, "/proc/self/fd/%d/" PR_LOCAL_SOCKET, dir_fd);
 	}
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	bool there = fd >= 0 && (connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 ||
@@ -59,8 +59,8 @@ static int endpoint_own_socket(const char *dir)
 	}
 	if (there) {
 		snprintf(endpoint.own, sizeof(endpoint.own), "ipc://%s", address.sun_path);
-	} else if (folder >= 0) {
-		close(folder);
+	} else if (dir_fd >= 0) {
+		close(dir_fd);
 	}
 	return error;
 }
@@ -256,11 +256,11 @@ const char *tr_endpoint_advice(int code)
 			 "--role ROLE --data DIR makes one";
 }
 
-const char *tr_endpoint_peer_url(const char *url, const char *named, char room[PR_URL_MAX])
+const char *tr_endpoint_peer_url(const char *url, const char *named, char out[PR_URL_MAX])
 {
-	snprintf(room, PR_URL_MAX, "%s", named);
+	snprintf(out, PR_URL_MAX, "%s", named);
 	if (endpoint_has_tls(url)) {
-		pr_url_add_tls(room);
+		pr_url_add_tls(out);
 	}
-	return room;
+	return out;
 }

@@ -25,7 +25,7 @@ bool tr_endpoint_needs_auth(const char *url);
 const char *tr_endpoint_advice(int code);
 
 /* The URL of a node that the one at `url` has named: with TLS if that has it. */
-const char *tr_endpoint_peer_url(const char *url, const char *named, char room[PR_URL_MAX]);
+const char *tr_endpoint_peer_url(const char *url, const char *named, char out[PR_URL_MAX]);
 /* Trusts what a node's own socket has said, unless an authority was given. */
 void tr_endpoint_learn_ca(const char *pem);
 

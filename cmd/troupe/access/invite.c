@@ -81,10 +81,10 @@ static enum tr_exit invite_issue(const struct tr_options *options, uint32_t node
 	uint64_t lasts_ms, const char *urls, const char *fingerprint)
 {
 	char token[PR_TOKEN_CHARS + 1], name[24], fields[64], time[RT_INSTANT_CHARS];
-	uint32_t chance = 0;
+	uint32_t suffix = 0;
 	json_t *reply = NULL;
-	RT_ASSERT(getrandom(&chance, sizeof(chance), 0) == sizeof(chance));
-	snprintf(name, sizeof(name), "invite-%08x", chance);
+	RT_ASSERT(getrandom(&suffix, sizeof(suffix), 0) == sizeof(suffix));
+	snprintf(name, sizeof(name), "invite-%08x", suffix);
 	snprintf(fields, sizeof(fields), ",\"nodes\":%u,\"lasts_ms\":%" PRIu64, nodes, lasts_ms);
 	enum tr_exit code = tr_token_issue(options, name, fields, token, &reply);
 	const json_int_t expires_ms = json_integer_value(json_object_get(reply, "expires_ms"));

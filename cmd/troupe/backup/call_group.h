@@ -18,11 +18,11 @@ struct tr_call_group {
 	uint32_t open;
 };
 
-void tr_call_group_begin(struct tr_call_group *call_group,
+void tr_call_group_begin(struct tr_call_group *group,
 	void (*take)(void *arg, uint32_t index, const struct troupe_answer *answer), void *arg);
 /* A call that the client does not take gets no answer. */
-void tr_call_group_send(struct tr_call_group *call_group, struct troupe_client *client,
+void tr_call_group_send(struct tr_call_group *group, struct troupe_client *client,
 	const struct troupe_call *call, uint32_t index);
-void tr_call_group_end(struct tr_call_group *call_group); /* waits */
+void tr_call_group_end(struct tr_call_group *group); /* waits */
 
 #endif

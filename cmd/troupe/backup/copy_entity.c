@@ -67,12 +67,12 @@ static enum tr_exit copying_send_alone(struct copying *copying, const struct tro
 /* Calls that were sent again may have overtaken each other. Those that failed go one by one. */
 static void copying_send(struct copying *copying)
 {
-	struct tr_call_group call_group;
-	tr_call_group_begin(&call_group, copying_hear, copying);
+	struct tr_call_group group;
+	tr_call_group_begin(&group, copying_hear, copying);
 	for (uint32_t i = 0; i < copying->piece_count; i++) {
-		tr_call_group_send(&call_group, copying->client, &copying->pieces[i].call, i);
+		tr_call_group_send(&group, copying->client, &copying->pieces[i].call, i);
 	}
-	tr_call_group_end(&call_group);
+	tr_call_group_end(&group);
 	for (uint32_t i = 0; copying->code == TR_DONE && i < copying->piece_count; i++) {
 		if (!copying->pieces[i].done) {
 			copying->code = copying_send_alone(copying, &copying->pieces[i].call);

@@ -58,27 +58,26 @@ struct backup_job {
 	struct throttle throttle;
 };
 
-static struct troupe_call backup_job_call(
-	const struct backup_job *backup_job, uint32_t log, char id[16])
+static struct troupe_call backup_job_call(const struct backup_job *job, uint32_t log, char id[16])
 {
 	snprintf(id, 16, "%u", log);
 	return (struct troupe_call){.kind = TROUPE_QUERY,
 		.type = SH_LOG_TYPE,
-		.id = log > 0 && log == backup_job->shards ? SH_LOG_META : id,
+		.id = log > 0 && log == job->shards ? SH_LOG_META : id,
 		.name = SH_LOG_END,
 		.expected = -1};
 }
 
 static enum tr_exit backup_job_ask(
-	struct backup_job *backup_job, const struct troupe_call *call, struct troupe_answer *out)
+	struct backup_job *job, const struct troupe_call *call, struct troupe_answer *out)
 {
-	out->code = troupe_client_call(backup_job->client, call, out);
+	out->code = troupe_client_call(job->client, call, out);
 	if (out->code == TROUPE_NOT_FOUND) {
 		fprintf(stderr, "troupe: a node is of a release without backups: upgrade all nodes "
 				"first, or copy the folder of a stopped one\n");
 		return TR_UNAVAILABLE;
 	}
-	return tr_client_report(backup_job->options, backup_job->client, call, out);
+	return tr_client_report(job->options, job->client, call, out);
 }
 
 static enum tr_exit backup_job_unreadable(void)
@@ -92,78 +91,75 @@ static enum tr_exit backup_job_unreadable(void)
 /* The first answer says which cluster it is. */
 static void backup_job_hear_end(void *arg, uint32_t log, const struct troupe_answer *answer)
 {
-	struct backup_job *backup_job = arg;
+	struct backup_job *job = arg;
 	Troupe__Log__End *end =
 		answer->code != TROUPE_OK
 			? NULL
 			: pr_validate_unpack(&troupe__log__end__descriptor, NULL,
 				  rt_bytes_of(answer->payload, answer->payload_size));
-	if (end != NULL && backup_job->shards == 0 && end->shards > 0 &&
-		end->shards <= SH_SHARDS_MAX) {
-		snprintf(backup_job->cluster, sizeof(backup_job->cluster), "%s", end->cluster);
-		backup_job->shards = end->shards;
+	if (end != NULL && job->shards == 0 && end->shards > 0 && end->shards <= SH_SHARDS_MAX) {
+		snprintf(job->cluster, sizeof(job->cluster), "%s", end->cluster);
+		job->shards = end->shards;
 	}
-	if (end != NULL && end->shards == backup_job->shards &&
-		strcmp(end->cluster, backup_job->cluster) == 0) {
-		backup_job->asked[log].offset = end->offset;
-		backup_job->asked[log].known = true;
-		backup_job->time_ms =
-			end->time_ms > backup_job->time_ms ? end->time_ms : backup_job->time_ms;
+	if (end != NULL && end->shards == job->shards && strcmp(end->cluster, job->cluster) == 0) {
+		job->asked[log].offset = end->offset;
+		job->asked[log].known = true;
+		job->time_ms = end->time_ms > job->time_ms ? end->time_ms : job->time_ms;
 	}
 	troupe__log__end__free_unpacked(end, NULL);
 }
 
-static enum tr_exit backup_job_ask_end(struct backup_job *backup_job, uint32_t log)
+static enum tr_exit backup_job_ask_end(struct backup_job *job, uint32_t log)
 {
 	char id[16];
-	const struct troupe_call call = backup_job_call(backup_job, log, id);
+	const struct troupe_call call = backup_job_call(job, log, id);
 	struct troupe_answer answer;
-	enum tr_exit code = backup_job_ask(backup_job, &call, &answer);
-	backup_job_hear_end(backup_job, log, &answer);
+	enum tr_exit code = backup_job_ask(job, &call, &answer);
+	backup_job_hear_end(job, log, &answer);
 	troupe_answer_free(&answer);
-	if (code == TR_DONE && !backup_job->asked[log].known) {
+	if (code == TR_DONE && !job->asked[log].known) {
 		fprintf(stderr, "troupe: the nodes at %s are not of one cluster\n",
-			backup_job->options->url);
+			job->options->url);
 		return TR_USAGE;
 	}
 	return code;
 }
 
 /* Of the logs 0 to count - 1 at once. One that fails is asked alone, which says why. */
-static enum tr_exit backup_job_ask_ends(struct backup_job *backup_job, uint32_t count)
+static enum tr_exit backup_job_ask_ends(struct backup_job *job, uint32_t count)
 {
-	struct tr_call_group call_group;
+	struct tr_call_group group;
 	enum tr_exit code = TR_DONE;
-	memset(backup_job->asked, 0, count * sizeof(*backup_job->asked));
-	tr_call_group_begin(&call_group, backup_job_hear_end, backup_job);
+	memset(job->asked, 0, count * sizeof(*job->asked));
+	tr_call_group_begin(&group, backup_job_hear_end, job);
 	for (uint32_t log = 0; log < count; log++) {
 		char id[16];
-		const struct troupe_call call = backup_job_call(backup_job, log, id);
-		tr_call_group_send(&call_group, backup_job->client, &call, log);
+		const struct troupe_call call = backup_job_call(job, log, id);
+		tr_call_group_send(&group, job->client, &call, log);
 	}
-	tr_call_group_end(&call_group);
+	tr_call_group_end(&group);
 	for (uint32_t log = 0; code == TR_DONE && log < count; log++) {
-		code = backup_job->asked[log].known ? code : backup_job_ask_end(backup_job, log);
+		code = job->asked[log].known ? code : backup_job_ask_end(job, log);
 	}
 	return code;
 }
 
 /* The cluster's own log says how far process managers are, and names none of the orders that this
  * rests on: so it is asked before all others. Its last asking is for tokens and the catalog. */
-static enum tr_exit backup_job_ask_thrice(struct backup_job *backup_job, uint64_t *out_time_ms)
+static enum tr_exit backup_job_ask_thrice(struct backup_job *job, uint64_t *out_time_ms)
 {
-	struct ps_backup_end *ends = backup_job->ends;
-	uint32_t shards = backup_job->shards;
+	struct ps_backup_end *ends = job->ends;
+	uint32_t shards = job->shards;
 	enum tr_exit code = TR_DONE;
 	for (uint32_t round = 0; code == TR_DONE && round < 3; round++) {
-		code = backup_job_ask_ends(backup_job, round < 2 ? shards : shards + 1);
+		code = backup_job_ask_ends(job, round < 2 ? shards : shards + 1);
 		for (uint32_t i = 0; i <= shards; i++) {
 			*(round == 0         ? &ends[i].first_asked
 				: round == 1 ? &ends[i].second_asked
-					     : &ends[i].offset) = backup_job->asked[i].offset;
+					     : &ends[i].offset) = job->asked[i].offset;
 		}
 		if (round == 0) {
-			*out_time_ms = backup_job->time_ms;
+			*out_time_ms = job->time_ms;
 			uv_sleep(TICK_MS);
 		}
 	}
@@ -194,17 +190,17 @@ static void throttle_look(struct throttle *throttle, const struct load_sample *n
 	throttle->last = *now;
 }
 
-static void backup_job_rest(struct backup_job *backup_job, uint64_t began_ns)
+static void backup_job_rest(struct backup_job *job, uint64_t began_ns)
 {
-	struct throttle *throttle = &backup_job->throttle;
+	struct throttle *throttle = &job->throttle;
 	uint64_t now_ms = rt_clock_now_ms();
-	if (now_ms >= backup_job->said_ms + SAY_MS && isatty(STDERR_FILENO)) {
-		tr_terminal_progress("%" PRIu64 " records to go", backup_job->left);
+	if (now_ms >= job->said_ms + SAY_MS && isatty(STDERR_FILENO)) {
+		tr_terminal_progress("%" PRIu64 " records to go", job->left);
 		(void)tr_terminal_control(stderr, rt_bytes_str("\r"));
-		backup_job->said_ms = now_ms;
+		job->said_ms = now_ms;
 	}
 	throttle->owed_ms += throttle->rest * (double)(rt_clock_now_ns() - began_ns) / 1e6;
-	if (throttle->owed_ms >= 1 && !backup_job->options->backup.no_throttle) {
+	if (throttle->owed_ms >= 1 && !job->options->backup.no_throttle) {
 		uv_sleep(throttle->owed_ms < REST_MAX_MS ? (unsigned)throttle->owed_ms
 							 : REST_MAX_MS);
 		throttle->owed_ms = 0;
@@ -214,17 +210,17 @@ static void backup_job_rest(struct backup_job *backup_job, uint64_t began_ns)
 /* ---- records ---- */
 
 static enum tr_exit backup_job_other_future(
-	const struct backup_job *backup_job, uint32_t log, uint64_t offset)
+	const struct backup_job *job, uint32_t log, uint64_t offset)
 {
 	fprintf(stderr,
 		"troupe: %s has another history than this cluster, whose data was put back from a "
 		"copy: they differ at %u:%" PRIu64 ". Back up to a new folder or file\n",
-		backup_job->backup->path, log, offset);
+		job->backup->path, log, offset);
 	return TR_USAGE;
 }
 
 /* known: the first record is the last of the part before. *at moves behind the page. */
-static enum tr_exit backup_job_add_page(struct backup_job *backup_job, uint32_t log,
+static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 	const struct ps_backup_end *known, const struct troupe_answer *answer, uint64_t *at)
 {
 	struct rt_bytes rest = rt_bytes_of(answer->payload, answer->payload_size);
@@ -237,7 +233,7 @@ static enum tr_exit backup_job_add_page(struct backup_job *backup_job, uint32_t 
 		bool is_record = field.number == PAGE_RECORD && field.wire == PR_WIRE_BYTES;
 		if (is_record && *at == known->offset) {
 			if (rt_hash(field.bytes.data, field.bytes.size) != known->hash) {
-				return backup_job_other_future(backup_job, log, *at);
+				return backup_job_other_future(job, log, *at);
 			}
 			begin = rest.data;
 		}
@@ -245,119 +241,115 @@ static enum tr_exit backup_job_add_page(struct backup_job *backup_job, uint32_t 
 		load_sample.pages_us =
 			field.number == PAGE_PAGES ? field.value : load_sample.pages_us;
 		end = is_record ? rest.data : end;
-		backup_job->left -= is_record && *at != known->offset;
+		job->left -= is_record && *at != known->offset;
 		*at += is_record;
 	}
-	if (rest.size > 0 || *at == from || *at > backup_job->ends[log].offset + 1) {
+	if (rest.size > 0 || *at == from || *at > job->ends[log].offset + 1) {
 		return backup_job_unreadable();
 	}
-	throttle_look(&backup_job->throttle, &load_sample);
-	return tr_backup_end(ps_backup_add(backup_job->backup, log,
-				     rt_bytes_of(begin, (size_t)(end - begin)), &info),
+	throttle_look(&job->throttle, &load_sample);
+	return tr_backup_end(
+		ps_backup_add(job->backup, log, rt_bytes_of(begin, (size_t)(end - begin)), &info),
 		&info);
 }
 
 static enum tr_exit backup_job_copy_log(
-	struct backup_job *backup_job, uint32_t log, const struct ps_backup_end *known)
+	struct backup_job *job, uint32_t log, const struct ps_backup_end *known)
 {
 	Troupe__Log__Read read = TROUPE__LOG__READ__INIT;
 	enum tr_exit code = TR_DONE;
 	read.from = known->offset > 0 ? known->offset : 1;
-	read.upto = backup_job->ends[log].offset;
+	read.upto = job->ends[log].offset;
 	while (code == TR_DONE && read.from <= read.upto) {
 		char id[16];
 		uint8_t packed[24];
 		struct troupe_answer answer;
-		struct troupe_call call = backup_job_call(backup_job, log, id);
+		struct troupe_call call = backup_job_call(job, log, id);
 		uint64_t began_ns = rt_clock_now_ns();
 		call.name = SH_LOG_READ;
 		call.payload = packed;
 		call.payload_size = troupe__log__read__pack(&read, packed);
-		code = backup_job_ask(backup_job, &call, &answer);
-		code = code == TR_DONE
-			       ? backup_job_add_page(backup_job, log, known, &answer, &read.from)
-			       : code;
+		code = backup_job_ask(job, &call, &answer);
+		code = code == TR_DONE ? backup_job_add_page(job, log, known, &answer, &read.from)
+				       : code;
 		troupe_answer_free(&answer);
-		backup_job_rest(backup_job, began_ns);
+		backup_job_rest(job, began_ns);
 	}
 	return code;
 }
 
-static const struct ps_backup_end *backup_job_known(
-	const struct backup_job *backup_job, uint32_t log)
+static const struct ps_backup_end *backup_job_known(const struct backup_job *job, uint32_t log)
 {
 	static const struct ps_backup_end nothing;
-	const struct ps_backup *backup = backup_job->backup;
+	const struct ps_backup *backup = job->backup;
 	return backup->part_count > 0 ? &backup->parts[backup->part_count - 1].ends[log] : &nothing;
 }
 
-static enum tr_exit backup_job_add_part(struct backup_job *backup_job)
+static enum tr_exit backup_job_add_part(struct backup_job *job)
 {
 	struct rt_errinfo info = {0};
 	uint64_t time_ms = 0;
-	enum tr_exit code = backup_job_ask_thrice(backup_job, &time_ms);
-	for (uint32_t log = 0; code == TR_DONE && log <= backup_job->shards; log++) {
-		uint64_t known = backup_job_known(backup_job, log)->offset;
-		backup_job->left += backup_job->ends[log].offset - known;
-		code = known > backup_job->ends[log].first_asked
-			       ? backup_job_other_future(backup_job, log, known)
-			       : code;
+	enum tr_exit code = backup_job_ask_thrice(job, &time_ms);
+	for (uint32_t log = 0; code == TR_DONE && log <= job->shards; log++) {
+		uint64_t known = backup_job_known(job, log)->offset;
+		job->left += job->ends[log].offset - known;
+		code = known > job->ends[log].first_asked ? backup_job_other_future(job, log, known)
+							  : code;
 	}
 	if (code == TR_DONE) {
-		code = tr_backup_end(ps_backup_begin(backup_job->backup, backup_job->cluster,
-					     backup_job->shards + 1, &info),
-			&info);
+		code = tr_backup_end(
+			ps_backup_begin(job->backup, job->cluster, job->shards + 1, &info), &info);
 	}
-	for (uint32_t log = 0; code == TR_DONE && log <= backup_job->shards; log++) {
-		code = backup_job_copy_log(backup_job, log, backup_job_known(backup_job, log));
+	for (uint32_t log = 0; code == TR_DONE && log <= job->shards; log++) {
+		code = backup_job_copy_log(job, log, backup_job_known(job, log));
 	}
-	return code != TR_DONE ? code
-			       : tr_backup_end(ps_backup_finish(backup_job->backup, time_ms,
-						       backup_job->ends, &info),
-					 &info);
+	return code != TR_DONE
+		       ? code
+		       : tr_backup_end(
+				 ps_backup_finish(job->backup, time_ms, job->ends, &info), &info);
 }
 
-static rt_err backup_job_lock(struct backup_job *backup_job, struct rt_errinfo *info)
+static rt_err backup_job_lock(struct backup_job *job, struct rt_errinfo *info)
 {
-	if (backup_job->options->backup.moved) {
-		return ps_backup_lock_newest(backup_job->path, &backup_job->backup, info);
+	if (job->options->backup.moved) {
+		return ps_backup_lock_newest(job->path, &job->backup, info);
 	}
-	tr_backup_warn_of_parents(backup_job->path);
-	return ps_backup_lock(backup_job->path, &backup_job->backup, info);
+	tr_backup_warn_of_parents(job->path);
+	return ps_backup_lock(job->path, &job->backup, info);
 }
 
 /* The node is asked first, so that a wrong address leaves no empty folder. */
-static enum tr_exit backup_job_run(struct backup_job *backup_job)
+static enum tr_exit backup_job_run(struct backup_job *job)
 {
 	struct rt_errinfo info = {0};
-	enum tr_exit code = backup_job_ask_end(backup_job, 0);
+	enum tr_exit code = backup_job_ask_end(job, 0);
 	if (code == TR_DONE) {
-		code = tr_backup_end(backup_job_lock(backup_job, &info), &info);
+		code = tr_backup_end(backup_job_lock(job, &info), &info);
 	}
 	if (code != TR_DONE) {
 		return code;
 	}
-	const struct ps_backup *backup = backup_job->backup;
-	if (backup->part_count > 0 && (strcmp(backup->cluster, backup_job->cluster) != 0 ||
-					      backup->log_count != backup_job->shards + 1)) {
+	const struct ps_backup *backup = job->backup;
+	if (backup->part_count > 0 && (strcmp(backup->cluster, job->cluster) != 0 ||
+					      backup->log_count != job->shards + 1)) {
 		fprintf(stderr,
 			"troupe: %s is of cluster %s, and this is %s. Back up to a new folder or "
 			"file: "
 			"a cluster that was restored or recovered is another one\n",
-			backup->path, backup->cluster, backup_job->cluster);
+			backup->path, backup->cluster, job->cluster);
 		return TR_USAGE;
 	}
-	code = backup_job_ask_end(backup_job, backup_job->shards);
-	return code == TR_DONE ? backup_job_add_part(backup_job) : code;
+	code = backup_job_ask_end(job, job->shards);
+	return code == TR_DONE ? backup_job_add_part(job) : code;
 }
 
 /* Tells the cluster, which shows the time in its status. The backup is good even if this fails. */
-static void backup_job_record(const struct backup_job *backup_job)
+static void backup_job_record(const struct backup_job *job)
 {
 	Troupe__Access__Backup completed = TROUPE__ACCESS__BACKUP__INIT;
 	uint8_t packed[16];
 	struct troupe_answer answer;
-	completed.time_ms = backup_job->backup->parts[backup_job->backup->part_count - 1].time_ms;
+	completed.time_ms = job->backup->parts[job->backup->part_count - 1].time_ms;
 	const struct troupe_call call = {.kind = TROUPE_COMMAND,
 		.type = AC_BACKUPS_TYPE,
 		.id = AC_BACKUPS_ID,
@@ -365,7 +357,7 @@ static void backup_job_record(const struct backup_job *backup_job)
 		.payload = packed,
 		.payload_size = troupe__access__backup__pack(&completed, packed),
 		.expected = -1};
-	int code = troupe_client_call(backup_job->client, &call, &answer);
+	int code = troupe_client_call(job->client, &call, &answer);
 	if (code != TROUPE_OK) {
 		bool old = code == TROUPE_NOT_FOUND || code == TROUPE_FORBIDDEN;
 		fprintf(stderr,
@@ -384,23 +376,23 @@ enum tr_exit tr_backup(const struct tr_options *options)
 	if (path == NULL) {
 		return TR_USAGE;
 	}
-	struct backup_job backup_job = {.options = options,
+	struct backup_job job = {.options = options,
 		.path = path,
 		.client = tr_client_open(options),
-		.ends = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*backup_job.ends))),
-		.asked = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*backup_job.asked))),
+		.ends = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*job.ends))),
+		.asked = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*job.asked))),
 		.said_ms = rt_clock_now_ms(),
 		.throttle.rest = REST_MOST};
-	enum tr_exit code = backup_job.client != NULL ? backup_job_run(&backup_job) : TR_USAGE;
+	enum tr_exit code = job.client != NULL ? backup_job_run(&job) : TR_USAGE;
 	if (code == TR_DONE) {
-		tr_backup_print(options, backup_job.backup, backup_job.backup->part_count - 1);
-		backup_job_record(&backup_job);
+		tr_backup_print(options, job.backup, job.backup->part_count - 1);
+		backup_job_record(&job);
 	}
-	ps_backup_close(backup_job.backup);
-	if (backup_job.client != NULL) {
-		troupe_client_close(backup_job.client);
+	ps_backup_close(job.backup);
+	if (job.client != NULL) {
+		troupe_client_close(job.client);
 	}
-	free(backup_job.ends);
-	free(backup_job.asked);
+	free(job.ends);
+	free(job.asked);
 	return code;
 }

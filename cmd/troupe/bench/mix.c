@@ -36,15 +36,16 @@ static size_t mix_name_size(struct rt_bytes text)
 	return size;
 }
 
-static rt_err mix_take_name(struct rt_bytes *text, char *out, size_t room, struct rt_errinfo *info)
+static rt_err mix_take_name(
+	struct rt_bytes *text, char *out, size_t capacity, struct rt_errinfo *info)
 {
 	size_t size = mix_name_size(*text);
 	if (size == 0 || text->data[0] == '-') {
 		return rt_scan_expected("[WEIGHT] [TYPE/]NAME [JSON]", *text, info);
 	}
-	if (size >= room) {
+	if (size >= capacity) {
 		return rt_errinfo_set(
-			info, RT_E_INVAL, "a name of %zu bytes, at most %zu", size, room - 1);
+			info, RT_E_INVAL, "a name of %zu bytes, at most %zu", size, capacity - 1);
 	}
 	*(char *)mempcpy(out, text->data, size) = '\0';
 	*text = rt_scan_advance(*text, size);
@@ -88,8 +89,8 @@ void tr_operations_done(struct tr_operations *operations)
 void tr_mix_deposits(struct tr_mix *mix, size_t size)
 {
 	char ref[TR_DEPOSIT_MAX + 1];
-	size_t room = size - 2; /* the amount */
-	size_t length = room - 1 - pr_varint_size(room);
+	size_t space = size - 2; /* the amount */
+	size_t length = space - 1 - pr_varint_size(space);
 	memset(ref, 'r', length);
 	ref[length] = '\0';
 	Account__Deposit deposit = ACCOUNT__DEPOSIT__INIT;
@@ -148,7 +149,7 @@ static uint32_t mix_choose(const struct tr_mix *mix, struct rt_random *random)
 }
 
 void tr_mix_draw(
-	const struct tr_mix *mix, bool setup, uint64_t number, char *room, struct tr_drawn *out)
+	const struct tr_mix *mix, bool setup, uint64_t number, char *buffer, struct tr_drawn *out)
 {
 	struct tr_filling filling = {
 		.prefix = rt_bytes_of(mix->escaped_prefix.data + 1, mix->escaped_prefix.size - 2),
@@ -167,7 +168,7 @@ void tr_mix_draw(
 	const struct tr_operation *operation =
 		&(setup ? &mix->setup : &mix->load)->at[out->operation];
 	*tr_template_digits(stpcpy(out->id, mix->prefix), filling.key) = '\0';
-	struct rt_bytes payload = tr_template_fill(&operation->payload, &filling, room);
+	struct rt_bytes payload = tr_template_fill(&operation->payload, &filling, buffer);
 	out->call = (struct troupe_call){.kind = operation->kind,
 		.type = operation->type,
 		.id = out->id,

@@ -65,7 +65,7 @@ RT_NODISCARD rt_err tr_mix_prepare(struct tr_mix *mix, uint32_t entities, struct
 /* The call of that number, from 0. Those of the set-up go through all entities, one operation after
  * the other. room: size_max bytes for the payload. */
 void tr_mix_draw(
-	const struct tr_mix *mix, bool setup, uint64_t number, char *room, struct tr_drawn *out);
+	const struct tr_mix *mix, bool setup, uint64_t number, char *buffer, struct tr_drawn *out);
 void tr_mix_done(struct tr_mix *mix);
 
 #endif

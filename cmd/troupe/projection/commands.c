@@ -18,7 +18,7 @@ static enum tr_exit cli_projection_show(
 	return code;
 }
 
-static rt_err cli_projection_add_models(const struct tr_options *options, struct rt_bytes json,
+static rt_err cli_projection_add_list(const struct tr_options *options, struct rt_bytes json,
 	struct pr_buffer *out, struct rt_errinfo *info)
 {
 	(void)options;
@@ -31,7 +31,7 @@ static rt_err cli_projection_add_models(const struct tr_options *options, struct
 
 enum tr_exit tr_projection_list(const struct tr_options *options)
 {
-	return cli_projection_show(options, "list", NULL, cli_projection_add_models);
+	return cli_projection_show(options, "list", NULL, cli_projection_add_list);
 }
 
 static rt_err cli_projection_add_details(const struct tr_options *options, struct rt_bytes json,
@@ -55,7 +55,7 @@ enum tr_exit tr_projection_control(const struct tr_options *options)
 {
 	const char *verb = strchr(options->command->name, ' ') + 1;
 	return cli_projection_show(
-		options, verb, tr_projection_args(options), cli_projection_add_models);
+		options, verb, tr_projection_args(options), cli_projection_add_list);
 }
 
 enum tr_exit tr_projection_drop_old(const struct tr_options *options)
@@ -100,7 +100,7 @@ enum tr_exit tr_projection_reset(const struct tr_options *options)
 	if (options->projection.clear || options->projection.keep) {
 		json_object_set_new(args, "clear", json_boolean(options->projection.clear));
 	}
-	return cli_projection_show(options, "reset", args, cli_projection_add_models);
+	return cli_projection_show(options, "reset", args, cli_projection_add_list);
 }
 
 /* ---- parked events ---- */

@@ -47,10 +47,10 @@ static void delivery_step(struct request *request);
 static void delivery_report(struct request *request);
 
 /* ---- calls ---- */
-static void request_resume(struct rt_thread *worker, struct rt_post *post)
+static void request_resume(struct rt_thread *thread, struct rt_post *post)
 {
 	struct request *request = (struct request *)post;
-	(void)worker;
+	(void)thread;
 	request->answered(request);
 }
 
@@ -61,7 +61,7 @@ static void request_take_answer(void *arg, const struct troupe_answer *answer)
 	ac_call_refuse(&request->call, (uint32_t)answer->code, answer->error,
 		rt_bytes_of(answer->payload, answer->payload_size));
 	request->post = (struct rt_post){.run = request_resume};
-	rt_thread_post(request->delivery->home->worker, &request->post);
+	rt_thread_post(request->delivery->home->thread, &request->post);
 }
 
 static void request_ignore_answer(void *arg, const struct troupe_answer *answer)
@@ -85,10 +85,10 @@ static void delivery_ask(const struct delivery *delivery, const char *name,
 	free(packed);
 }
 
-static void request_retry(struct rt_thread *worker, struct rt_timer *timer)
+static void request_retry(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct request *request = RT_CONTAINER(timer, struct request, retry);
-	(void)worker;
+	(void)thread;
 	(request->order != NULL ? delivery_step : delivery_report)(request);
 }
 
@@ -132,7 +132,7 @@ static void delivery_reported(struct request *request)
 	struct delivery *delivery = request->delivery;
 	uint32_t code = request->call.out.code;
 	if (code != TROUPE_OK && code != TROUPE_NOT_FOUND && delivery_is_current(delivery)) {
-		rt_timer_start(delivery->home->worker, &request->retry, RETRY_MS);
+		rt_timer_start(delivery->home->thread, &request->retry, RETRY_MS);
 		return;
 	}
 	atomic_fetch_sub(&delivery->home->open, 1);
@@ -240,7 +240,7 @@ static void delivery_retry_or_fail(struct request *request, bool is_final)
 		}
 		delivery_send_result(delivery, TROUPE__CONSUMERS__STATUS__STATUS_RETRYING,
 			delivery_trim_error(why.text), NULL);
-		rt_timer_start(delivery->home->worker, &request->retry, RETRY_MS);
+		rt_timer_start(delivery->home->thread, &request->retry, RETRY_MS);
 		return;
 	}
 	delivery_end_order(request);
@@ -343,10 +343,10 @@ static void delivery_begin(const struct arrival *arrival, const Troupe__Consumer
 	delivery_advance(delivery);
 }
 
-static void deliveries_arrive(struct rt_thread *worker, struct rt_post *post)
+static void deliveries_arrive(struct rt_thread *thread, struct rt_post *post)
 {
 	struct arrival *arrival = (struct arrival *)post;
-	(void)worker;
+	(void)thread;
 	for (size_t i = 0; i < arrival->work->n_deliveries; i++) {
 		delivery_begin(arrival, arrival->work->deliveries[i]);
 	}
@@ -362,5 +362,5 @@ void tr_deliveries_start(struct tr_deliveries *deliveries, Troupe__Consumers__Wo
 		.session = atomic_load(&deliveries->session),
 		.work = work};
 	atomic_fetch_add(&deliveries->open, (uint32_t)work->n_deliveries);
-	rt_thread_post(deliveries->worker, &arrival->post);
+	rt_thread_post(deliveries->thread, &arrival->post);
 }

@@ -17,7 +17,7 @@
 
 struct tr_deliveries {
 	struct ac_jobs runner;
-	struct rt_thread *worker;
+	struct rt_thread *thread;
 	struct troupe_client *client;
 	_Atomic uint64_t session; /* deliveries of any other are given up */
 	_Atomic uint32_t open;    /* deliveries that are not reported yet */

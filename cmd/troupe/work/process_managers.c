@@ -59,9 +59,9 @@ static void managers_failed(void)
 	tr_fault_end();
 }
 
-static void managers_watch(struct rt_thread *worker, struct rt_post *post)
+static void managers_watch(struct rt_thread *thread, struct rt_post *post)
 {
-	(void)worker;
+	(void)thread;
 	(void)post;
 	tr_fault_watch(managers.work->turn_timeout_ms, managers_failed);
 }
@@ -248,12 +248,12 @@ static void consumer_leave(struct consumer *consumer)
 }
 
 /* ---- the child ---- */
-static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_thread *worker)
+static bool consumer_start(struct consumer *consumer, uint32_t index, struct rt_thread *thread)
 {
 	const struct tr_work *work = managers.work;
 	ac_jobs_init(&consumer->deliveries.runner, work->processes[index], work->registry, NULL);
 	consumer->deliveries.runner.forbid = managers_forbid;
-	consumer->deliveries.worker = worker;
+	consumer->deliveries.thread = thread;
 	consumer->deliveries.client = managers_connect(&work->shared->addresses);
 	consumer->polls = managers_connect(&work->shared->addresses);
 	consumer->last_session = &work->shared->sessions[index];
