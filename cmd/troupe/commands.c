@@ -1,352 +1,354 @@
-/* The subcommands of troupe: what each takes, says about itself and runs. */
+/* commands.c - the table of subcommands: the arguments, options, help text and function of each. */
 #include "cmd/troupe/commands.h"
 
 const struct tr_command tr_commands[] = {
 	{"send", "TYPE/ID COMMAND [JSON]", "send a command to an entity",
-		"JSON holds the command's fields; - reads it from standard input, nothing means "
-		"{}.\n"
-		"Prints {\"ok\":true,\"seq\":...} or, with exit code 1, {\"refused\":\"why\"} or\n"
-		"{\"conflict\":true,\"seq\":CURRENT}.\n"
+		"JSON holds the command's fields (default: {}); - reads it from standard input.\n"
+		"Prints {\"ok\":true,\"seq\":...}. With exit code 1 it prints\n"
+		"{\"refused\":\"why\"} or {\"conflict\":true,\"seq\":CURRENT}.\n"
 		"  troupe send account/alice Deposit '{\"amount\": 1000000}'\n",
 		2, 3, TR_FLAG_CLIENT | TR_FLAG_SEND, tr_send},
-	{"query", "TYPE/ID QUERY [JSON]", "ask an entity",
-		"Sees only what is committed. Writes nothing.\n"
+	{"query", "TYPE/ID QUERY [JSON]", "send a read-only query to an entity",
+		"A query sees only committed events, and writes nothing.\n"
 		"  troupe query account/alice Balance\n",
 		2, 3, TR_FLAG_CLIENT | TR_FLAG_READ, tr_query},
 	{"events", "TYPE/ID", "read an entity's events",
-		"One line per event, oldest first.\n"
+		"Prints one line per event, oldest first.\n"
 		"  troupe events account/alice --from 3 --follow\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_READ,
 		tr_events},
 	{"state", "TYPE/ID", "show an entity's state",
-		"Now, after an event, or at a time.\n"
+		"Shows the current state, or with --at the state after an event or at a time.\n"
 		"  troupe state account/alice --at 2\n"
 		"  troupe state account/alice --at 2026-11-29T12:00:00Z\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_AT | TR_FLAG_READ, tr_state},
 	{"feed", "", "read the events of all entities",
-		"In commit order of each shard. Lines carry a position at times: --from the newest "
-		"one\n"
-		"goes on without a gap.\n"
+		"Prints the events of each shard in commit order. Some lines carry a position:\n"
+		"pass the newest one to --from to resume without a gap.\n"
 		"  troupe feed --type account --from end --follow\n"
 		"  troupe feed --tag refund --part 0/4\n",
 		0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_FILTER |
 			TR_FLAG_NARROW,
 		tr_feed},
-	{"view", "PROJECTION QUERY [NAME=VALUE]...", "ask a view",
-		"Rows as JSON lines. Instead of NAME=VALUE one JSON object may hold the "
-		"parameters. "
-		"With\n"
-		"--position of what send printed (SHARD:OFFSET) the answer includes it: the node "
-		"waits until\n"
-		"the view is there, and says where it is when --timeout is over.\n"
+	{"view", "PROJECTION QUERY [NAME=VALUE]...", "query the view of a projection",
+		"Prints the rows as JSON lines. One JSON object may replace the NAME=VALUE\n"
+		"parameters.\n"
+		"To read your own write, pass the SHARD:OFFSET that send printed to --position.\n"
+		"The node waits until the view has applied it. If --timeout expires first, the\n"
+		"node reports the view's position.\n"
 		"  troupe view account_list richest limit=3\n"
 		"  troupe view account_list account id=alice --position 12:345\n",
 		2, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_POSITION | TR_FLAG_JSON, tr_view},
 	{"queue", "", "push events to receivers, until interrupted",
-		"Each receiver (<troupe/queue.h>, or any nng PULL socket: docs/queue.md) gets "
-		"all "
-		"of\nthe feed, without anybody waiting for it: what is dropped it reads from the "
-		"node.\n--from begin, end (new events only) or a position; a state file goes "
-		"before "
-		"it.\n"
+		"Each receiver (<troupe/queue.h>, or any nng PULL socket: docs/queue.md) gets\n"
+		"the whole feed. The sender never waits for a receiver, which reads dropped\n"
+		"events from the node.\n"
+		"--from takes begin, end (new events only) or a position. A position in the\n"
+		"--state file overrides it.\n"
 		"  troupe queue --push tcp://127.0.0.1:7490 --type account --from begin\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_FILTER | TR_FLAG_QUEUE, tr_queue},
-	{"work", "", "run modules in a process of their own",
-		"Serves their aggregates and process managers for all nodes, until interrupted.\n"
-		"The nodes run without these modules. A fault in one fails that command only.\n"
-		"Their projections, read models and routes are for trouped --roles view.\n"
+	{"work", "", "run C modules as a worker, outside of the nodes",
+		"Serves the modules' aggregates and process managers for all nodes, until\n"
+		"interrupted. The nodes need not load the modules, and a crash in a module fails\n"
+		"only the command that caused it.\n"
+		"Projections, read models and routes are served by trouped --roles view instead.\n"
 		"  troupe work --module ./shop.so\n",
 		0, 0, TR_FLAG_WORK, tr_work},
-	{"rehearse", "", "run stored history through new code; write nothing",
-		"Starts the worker program behind --, and lists the entities that it cannot\n"
-		"read, or whose state would differ from that of the running release.\n"
-		"Exit code 1: there are some. --timeout is for the program too.\n"
+	{"rehearse", "", "replay stored history through new code, as a dry run",
+		"Starts the worker program given after --. Lists the entities whose history it\n"
+		"cannot read, or whose state would differ from that of the running release, and\n"
+		"exits with 1 if there are any. Nothing is written. --timeout also applies to\n"
+		"the program.\n"
 		"  troupe rehearse -- python app.py\n"
 		"  troupe rehearse --sample 5% --type order -- node worker.js\n"
 		"  troupe rehearse --backup /backup/shop --against 'python old/app.py' -- python "
 		"app.py\n"
 		"  troupe rehearse --module ./shop.so\n",
 		0, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_REHEARSE | TR_FLAG_JSON, tr_rehearse},
-	{"types", "", "list the aggregate types", "One line per type.\n", 0, 0, TR_FLAG_CLIENT,
-		tr_types},
+	{"types", "", "list the aggregate types", "Prints one line per type.\n", 0, 0,
+		TR_FLAG_CLIENT, tr_types},
 	{"describe", "TYPE", "show a type's commands, queries, events and their fields",
 		"  troupe describe account\n", 1, 1, TR_FLAG_CLIENT, tr_describe},
 	{"release list", "", "list the releases of the types that workers run",
-		"Each different program of a type is a release; the newest is first. WORKERS are "
-		"those\n"
-		"of the node that is asked, and LABEL is their TROUPE_RELEASE.\n",
+		"A release is one version of the program that implements a type. The newest is\n"
+		"listed first. WORKERS are the workers connected to the node that you call, and\n"
+		"LABEL is their TROUPE_RELEASE.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_release_list},
-	{"release drop", "TYPE [RELEASE]", "forget unused releases, or a whole type",
-		"RELEASE is a number or a range. It is refused while a worker runs it, or while "
-		"only it\n"
-		"reads stored events or timers. Without RELEASE the type goes, if it has no "
-		"events.\n"
+	{"release drop", "TYPE [RELEASE]", "remove unused releases, or a whole type",
+		"RELEASE is a number or a range. A release cannot be dropped while a worker runs\n"
+		"it, or while no other release can read the stored events or timers. Without\n"
+		"RELEASE the whole type is removed, if it has no events.\n"
 		"  troupe release drop order 1-17\n"
 		"  troupe release drop odrer\n",
 		1, 2, TR_FLAG_CLIENT | TR_FLAG_FORCE, tr_release_drop},
-	{"status", "", "show the node's numbers",
-		"One JSON object. On a terminal, while somebody has to see to something, it is "
-		"said\ninstead what, and which command helps; --json prints the object there "
-		"too.\n",
+	{"status", "", "show a node's alerts and counters",
+		"Prints one JSON object. If alerts are active and the output is a terminal,\n"
+		"prints the alerts and the commands that fix them instead; --json always prints\n"
+		"the object.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_status},
-	{"cluster status", "", "show the nodes of a cluster and where the shards are",
-		"With --shards also who leads each, who holds it, who should, and what is still to "
-		"do.\n"
+	{"cluster status", "", "show the nodes of a cluster and the placement of shards",
+		"--shards adds each shard's leader, current and target replicas, and pending\n"
+		"changes.\n"
 		"  troupe cluster status --watch\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_STATUS | TR_FLAG_WATCH | TR_FLAG_JSON,
 		tr_cluster_status},
-	{"cluster can-stop", "[NODE]", "say whether a node may be stopped now",
-		"Exit code 0: every group keeps a majority of caught-up replicas without NODE, or\n"
-		"without any one node. 1: not, and it says why. 3: the cluster does not answer.\n"
+	{"cluster can-stop", "[NODE]", "check whether a node can be stopped without losing quorum",
+		"Exits with 0 if every shard keeps a majority of caught-up replicas without NODE\n"
+		"(default: without any one node). Exits with 1 and the reasons if not, and with\n"
+		"3 if the cluster does not respond.\n"
 		"  troupe cluster can-stop n2 --wait 10m && ssh n2 systemctl restart trouped\n",
 		0, 1, TR_FLAG_CLIENT | TR_FLAG_CAN_STOP, tr_cluster_can_stop},
-	{"cluster drain", "NODE", "take all shards from a node; then it leaves",
-		"NODE is its number or name. It goes on serving until others have its shards.\n"
-		"Interrupting --wait does not stop the drain.\n"
+	{"cluster drain", "NODE", "move all shards off a node, which then leaves the cluster",
+		"NODE is a node's number or name. The node keeps serving until other nodes have\n"
+		"its shards. Interrupting --wait does not stop the drain.\n"
 		"  troupe cluster drain n3 --wait\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_DRAIN | TR_FLAG_WAIT, tr_cluster_drain},
-	{"cluster move", "SHARD NODE", "let a node lead a shard, and hold it if it does not",
-		"SHARD is a number, or meta.\n  troupe cluster move 12 n2\n", 2, 2, TR_FLAG_CLIENT,
-		tr_cluster_move},
-	{"cluster remove", "NODE", "give up a dead or drained node for good",
-		"Its number is never used again; its data is not let in again.\n"
+	{"cluster move", "SHARD NODE",
+		"make a node the leader of a shard, with a replica if needed",
+		"SHARD is a number, or meta.\n"
+		"  troupe cluster move 12 n2\n",
+		2, 2, TR_FLAG_CLIENT, tr_cluster_move},
+	{"cluster remove", "NODE", "remove a dead or drained node permanently",
+		"The node's number is never used again, and it cannot rejoin with its old data.\n"
 		"  troupe cluster remove n3\n",
 		1, 1, TR_FLAG_CLIENT, tr_cluster_remove},
 	{"cluster configure", "", "change a cluster's settings",
-		"  troupe cluster configure --replication 5\n", 0, 0,
-		TR_FLAG_CLIENT | TR_FLAG_CONFIGURE, tr_cluster_configure},
-	{"cluster upgrade", "", "turn on the features of the version that all nodes run",
-		"The last step of an upgrade, also of a single node. It cannot be undone: older "
-		"versions\n"
-		"are refused from then on. Exit code 1: a node is older, or cannot be reached.\n",
+		"Settings that are not given keep their values.\n"
+		"  troupe cluster configure --replication 5\n",
+		0, 0, TR_FLAG_CLIENT | TR_FLAG_CONFIGURE, tr_cluster_configure},
+	{"cluster upgrade", "", "enable the features of the version that all nodes run",
+		"This is the last step of an upgrade, also for a single node. It cannot be\n"
+		"undone: nodes of older versions are rejected from then on. Exits with 1 if a\n"
+		"node is older or unreachable.\n",
 		0, 0, TR_FLAG_CLIENT, tr_cluster_upgrade},
 	{"cluster check", "", "compare the replicas of all shards",
-		"Asks every node for a hash of what it holds, up to where the shortest replica "
-		"ends.\n"
-		"Exit code 1: some differ. 3: some could not be asked.\n",
+		"Asks every node for a hash of each replica, up to the end of the shortest one.\n"
+		"Exits with 1 if replicas differ, and with 3 if a node could not be asked.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_cluster_check},
-	{"cluster invite", "", "let a new node join a cluster with TLS",
-		"Prints the line to run on the new machine. It is good once and for an hour;\n"
-		"troupe token revoke ends it earlier.\n",
+	{"cluster invite", "", "let a new node join a cluster that uses TLS",
+		"Prints the command to run on the new machine. By default the invitation is\n"
+		"valid for one node and one hour; troupe token revoke ends it earlier.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_INVITE, tr_cluster_invite},
-	{"cluster authority", "", "print the certificate that clients trust",
-		"As PEM; its fingerprint goes to standard error. Either will do for TROUPE_CA.\n"
+	{"cluster authority", "", "print the cluster's CA certificate",
+		"Prints the certificate as PEM, and its fingerprint on standard error. TROUPE_CA\n"
+		"accepts either.\n"
 		"  troupe cluster authority > ca.pem\n",
 		0, 0, TR_FLAG_CLIENT, tr_cluster_authority},
-	{"cluster recover", "DIR", "let a stopped node's data go on when most others are lost",
-		"A shard serves nobody while most of its nodes are away. When they are gone for "
-		"good,\n"
-		"this makes a new cluster of the data in DIR, which others join with empty "
-		"folders;\n"
-		"nodes of the old one are not let in. What only they had is lost: use the data "
-		"with\n"
-		"the most records. Views that have it are built anew by themselves.\n"
+	{"cluster recover", "DIR", "make a new cluster from one node after losing the majority",
+		"A shard is unavailable while most of its nodes are down. If they are lost\n"
+		"permanently, this command turns the data of the stopped node in DIR into a new\n"
+		"cluster. Other nodes join it with empty directories; nodes of the old cluster\n"
+		"are rejected.\n"
+		"Records that only the lost nodes had are gone, so use the node with the most\n"
+		"records. Views that contain lost records are rebuilt automatically.\n"
 		"  troupe cluster recover ./troupe-data\n",
 		1, 1, TR_FLAG_RECOVER, tr_cluster_recover},
 	{"cluster up", "N", "run a cluster of N nodes on this machine",
-		"Stays until Ctrl-C, which stops all. The same --dir again goes on with the same "
-		"cluster.\n"
-		"What stands behind -- goes to each trouped.\n"
+		"Runs until Ctrl-C, which stops all nodes. Use the same --dir again to restart\n"
+		"the same cluster. Options after -- are passed to each trouped.\n"
 		"  troupe cluster up 3\n"
 		"  troupe cluster up 5 --dir /tmp/five -- --replication 5 --shards 16\n",
 		1, 1, TR_FLAG_UP, tr_cluster_up},
-	{"token add", "NAME", "make a token, and show it once",
-		"The token alone goes to standard output. The first one is made on a node's "
-		"machine.\n"
-		"Rights: command TYPE/ID [NAME], query TYPE/ID [NAME], events TYPE/ID, feed "
-		"TYPE/ID,\n"
-		"view PROJECTION/QUERY, work TYPE, status, projection NAME, process NAME, "
-		"cluster,\n"
-		"timers, audit, tokens, backup. A * at the end of a part stands for any rest.\n"
+	{"token add", "NAME", "create a token, and show it once",
+		"Only the token is printed on standard output. Create the first token on a\n"
+		"node's machine, with --data.\n"
+		"Permissions: command TYPE/ID [NAME], query TYPE/ID [NAME], events TYPE/ID,\n"
+		"feed TYPE/ID, view PROJECTION/QUERY, work TYPE, status, projection NAME,\n"
+		"process NAME, cluster, timers, audit, tokens, backup. A * at the end of a part\n"
+		"matches any suffix.\n"
 		"  troupe token add admin --role admin --data ./troupe-data\n"
-		"  troupe token add shop --may 'command order/*' --may 'feed order' --expires "
+		"  troupe token add shop --allow 'command order/*' --allow 'feed order' --expires "
 		"90d\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_TOKEN, tr_token_add},
-	{"token list", "", "show the tokens, their rights and their last use",
-		"Invitations are among them. The last use is kept to a minute.\n", 0, 0,
+	{"token list", "", "list the tokens, their permissions and their last use",
+		"The list includes invitations. The last use is accurate to a minute.\n", 0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_token_list},
-	{"token revoke", "NAME", "end a token on all nodes", "Reads that wait with it end too.\n",
-		1, 1, TR_FLAG_CLIENT, tr_token_revoke},
-	{"whoami", "", "show who the node takes you for, and what you may",
-		"The token is that of --token-file, TROUPE_TOKEN or TROUPE_TOKEN_FILE. A node at\n"
-		"tls+tcp:// is trusted by --ca or TROUPE_CA, else by what you answered before, "
-		"the\n"
-		"authorities of the system, or your answer now.\n",
+	{"token revoke", "NAME", "revoke a token on all nodes",
+		"Reads that are waiting with the token end too.\n", 1, 1, TR_FLAG_CLIENT,
+		tr_token_revoke},
+	{"whoami", "", "show the name and permissions of your token",
+		"The token comes from --token-file, TROUPE_TOKEN or TROUPE_TOKEN_FILE.\n"
+		"A node at tls+tcp:// is verified with the CA of --ca or TROUPE_CA. Without\n"
+		"them, troupe uses the CA that you accepted earlier for the address, then the\n"
+		"system's CAs, and otherwise asks you.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_whoami},
-	{"audit", "", "show refusals, and what operators did",
-		"One line each, oldest first: number, time, token, address, node, call and "
-		"outcome.\n"
+	{"audit", "", "show the audit log: denied calls and operators' actions",
+		"Prints one line per entry, oldest first: number, time, outcome, token, address,\n"
+		"node and call.\n"
 		"  troupe audit --from 2h --follow\n",
 		0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_AUDIT | TR_FLAG_LIMIT | TR_FLAG_FOLLOW | TR_FLAG_JSON,
 		tr_audit},
-	{"projection list", "", "show how projections stand",
-		"How far behind each is, in events and in milliseconds; events per second; parked "
-		"events; what\n"
-		"is wrong. Those of all workers, and those in the node that is asked.\n"
+	{"projection list", "", "list the projections with their state and lag",
+		"Shows the lag in events and in milliseconds, events per second, parked events\n"
+		"and errors. Lists the projections of all workers, and those inside the node\n"
+		"that you call.\n"
 		"  troupe projection list --watch\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_projection_list},
-	{"projection status", "NAME", "show all about a projection", "", 1, 1,
+	{"projection status", "NAME", "show the details of a projection", "", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WATCH | TR_FLAG_JSON,
 		tr_projection_status},
-	{"projection pause", "NAME", "let a projection apply nothing until it is resumed",
-		"Its view still answers. It stays paused when the node starts again.\n", 1, 1,
+	{"projection pause", "NAME", "stop applying events until the projection is resumed",
+		"The view still answers queries. The projection stays paused across restarts.\n", 1,
+		1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
+	{"projection resume", "NAME", "resume a paused or stopped projection", "", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
-	{"projection resume", "NAME", "let a paused or stopped projection go on", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
-	{"projection reset", "NAME", "let a projection go on from elsewhere",
-		"From the beginning its tables are emptied first, unless --keep is given. "
-		"Questions "
-		"see the\n"
-		"tables fill again; projection rebuild fills new ones beside them instead.\n"
+	{"projection reset", "NAME", "move a projection to another position in the feed",
+		"A reset to the beginning empties the tables first, unless --keep is given.\n"
+		"Queries then see the tables fill again; projection rebuild avoids that by\n"
+		"filling new tables beside the old ones.\n"
 		"  troupe projection reset account_list --to beginning\n"
 		"  troupe projection reset account_list --to 2026-11-29T12:00:00Z\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESET | TR_FLAG_JSON, tr_projection_reset},
-	{"projection skip", "NAME", "park the event a projection has stopped at, and go on", "", 1,
+	{"projection skip", "NAME", "park the event that stopped a projection, and continue", "", 1,
 		1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
-	{"projection parked", "NAME", "show events that could not be applied",
-		"Each with its place, what was tried and why it failed.\n", 1, 1,
+	{"projection parked", "NAME", "list the events that could not be applied (dead letters)",
+		"Shows each event with its position, its attempts and the error.\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_LIMIT | TR_FLAG_JSON,
 		tr_projection_parked},
-	{"projection redrive", "NAME [EVENT]", "apply parked events now, one or all",
-		"EVENT is SHARD:OFFSET or SHARD:OFFSET:INDEX. What fails stays parked.\n"
+	{"projection redrive", "NAME [EVENT]", "retry parked events now, one or all",
+		"EVENT is SHARD:OFFSET or SHARD:OFFSET:INDEX. Events that fail again stay\n"
+		"parked.\n"
 		"  troupe projection redrive account_list 12:345\n",
 		1, 2, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_ALL | TR_FLAG_JSON,
 		tr_projection_redrive},
-	{"projection drop", "NAME [EVENT]", "forget parked events, one or --all",
-		"They are never applied; the log keeps them.\n", 1, 2,
+	{"projection drop", "NAME [EVENT]", "discard parked events, one or --all",
+		"The projection never applies them. They stay in the event log.\n", 1, 2,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection_drop},
-	{"projection rebuild", "NAME", "fill a new view from all events, then put it in place",
-		"The old view answers until the new one has caught up, and is kept for swap-back. "
-		"Interrupting\n"
-		"--wait does not stop the rebuild.\n"
+	{"projection rebuild", "NAME", "build a new view from all events, then switch to it",
+		"The old view answers queries until the new one has caught up, and is kept for\n"
+		"swap-back. Interrupting --wait does not stop the rebuild.\n"
 		"  troupe projection rebuild account_list --wait\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
 		tr_projection_rebuild},
-	{"projection abort", "NAME", "end a rebuild; the view stays as it is", "", 1, 1,
+	{"projection abort", "NAME", "cancel a rebuild and keep the current view", "", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
-	{"projection swap-back", "NAME", "put the view from before the last rebuild in place", "",
+	{"projection swap-back", "NAME", "switch back to the view from before the last rebuild", "",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_projection_control},
-	{"projection drop-old", "NAME", "free the space of the view from before the last rebuild",
-		"Also of an aborted rebuild. swap-back is no longer possible then.\n"
-		"--all also drops the views that other clusters, which do not run now, have built\n"
-		"beside it, as trial restores do.\n",
+	{"projection drop-old", "NAME", "delete the view from before the last rebuild",
+		"Also deletes what an aborted rebuild left. swap-back is no longer possible\n"
+		"afterwards.\n"
+		"--all also deletes the views that other clusters, such as trial restores, have\n"
+		"built in the same database, if those clusters are not running.\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection_drop_old},
-	{"projection take-over", "NAME", "take a view from a cluster that is gone for good",
-		"After a restore, the database still holds the view of the lost cluster. This "
-		"puts\n"
-		"this cluster's in its place. It is refused while the other cluster runs.\n"
+	{"projection take-over", "NAME", "replace the view of a cluster that is permanently lost",
+		"After a restore, the database still holds the lost cluster's view. This command\n"
+		"replaces it with this cluster's view. It is refused while the other cluster\n"
+		"runs.\n"
 		"  troupe projection take-over account_list --wait\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
 		tr_projection_rebuild},
-	{"projection remove", "NAME", "forget a projection whose workers have gone for good",
-		"Its tables stay in their database. A worker that has it makes it known again.\n",
+	{"projection remove", "NAME", "unregister a projection that no worker runs any more",
+		"Its tables stay in their database. A worker that has the projection registers\n"
+		"it again.\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_remove},
-	{"process list", "", "show how process managers stand",
-		"Those of all workers, and those in the node that is asked, for the shards that it "
-		"leads.\n",
+	{"process list", "", "list the process managers with their state",
+		"Lists the process managers of all workers, and those inside the node that you\n"
+		"call, for the shards that it leads.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_process_list},
 	{"process pause", "NAME", "pause a process manager that runs in workers",
-		"It stays paused when workers and nodes start again.\n", 1, 1, TR_FLAG_CLIENT,
+		"It stays paused across restarts of workers and nodes.\n", 1, 1, TR_FLAG_CLIENT,
 		tr_process_control},
-	{"process resume", "NAME", "let a paused process manager go on", "", 1, 1, TR_FLAG_CLIENT,
+	{"process resume", "NAME", "resume a paused process manager", "", 1, 1, TR_FLAG_CLIENT,
 		tr_process_control},
-	{"process skip", "NAME EVENT", "leave out the event that a process manager stands still at",
-		"EVENT is SHARD:OFFSET, as process list and the log say it. What the event would "
-		"have ordered is\n"
-		"not done; others go on. An event that can be seen to is not left out.\n"
+	{"process skip", "NAME EVENT", "skip the event at which a process manager has stalled",
+		"EVENT is SHARD:OFFSET, as shown by process list and in the log. The commands\n"
+		"for that event are not sent, and other events continue. An event that can be\n"
+		"handled is not skipped.\n"
 		"  troupe process skip transfers 12:345\n",
 		2, 2, TR_FLAG_CLIENT, tr_process_control},
 	{"process continue", "NAME EVENT",
-		"go on with an event whose run differs from an earlier one",
-		"The commands that were sent for EVENT stay, and the new ones are sent as well. "
-		"Check first\n"
-		"that none of them does again what an earlier one did. EVENT all: each one "
-		"that\nhas stopped so.\n"
+		"continue an event whose run differs from an earlier run",
+		"The commands already sent for EVENT stay, and the new ones are sent as well.\n"
+		"Check first that no new command repeats an earlier one. If EVENT is all, every\n"
+		"event that has stalled for this reason continues.\n"
 		"  troupe process continue fulfil 12:345\n",
 		2, 2, TR_FLAG_CLIENT, tr_process_control},
-	{"process remove", "NAME", "forget a process manager whose workers have gone for good",
-		"Its progress stays, so a worker that has it again goes on from there.\n", 1, 1,
+	{"process remove", "NAME", "unregister a process manager that no worker runs any more",
+		"Its progress is kept, so a worker that runs it again resumes from there.\n", 1, 1,
 		TR_FLAG_CLIENT, tr_process_control},
-	{"timers", "[TYPE/ID]", "show the timers of an entity, or of all",
-		"Those of all entities come the soonest first. Times are UTC.\n"
+	{"timers", "[TYPE/ID]", "list or clear the timers of one entity, or of all",
+		"Without TYPE/ID the timer that is due first is listed first. Times are UTC.\n"
 		"  troupe timers order/17\n"
 		"  troupe timers --due 1h\n"
 		"  troupe timers order/17 --clear remind\n"
 		"  troupe timers --type order --failing --clear-all\n",
 		0, 1, TR_FLAG_CLIENT | TR_FLAG_TIMERS | TR_FLAG_JSON, tr_timers},
-	{"schedule add", "NAME RULE TYPE/ID COMMAND [JSON]", "send a command again and again",
-		"RULE stands in quotes: 'every 15m', 'daily 02:30 ZONE', 'weekly mon-fri 09:00 "
-		"ZONE',\n"
-		"'monthly 1,last 06:00 ZONE' or 'cron 30 2 * * 1-5 ZONE'; without a zone it is "
-		"UTC.\n"
-		"JSON as for send. A schedule of that name is replaced; it keeps its pause and a "
-		"run that is due.\n"
+	{"schedule add", "NAME RULE TYPE/ID COMMAND [JSON]",
+		"send a command on a recurring schedule",
+		"Put RULE in quotes: 'every 15m', 'daily 02:30 ZONE',\n"
+		"'weekly mon-fri 09:00 ZONE', 'monthly 1,last 06:00 ZONE' or\n"
+		"'cron 30 2 * * 1-5 ZONE'. Without ZONE, times are UTC. JSON is given as for\n"
+		"send.\n"
+		"An existing schedule of that name is replaced. It stays paused if it was\n"
+		"paused, and keeps a run that is already due.\n"
 		"  troupe schedule add close-day 'daily 02:30 Europe/Berlin' report/daily Close\n",
 		4, 5, TR_FLAG_CLIENT | TR_FLAG_SCHEDULE | TR_FLAG_JSON, tr_schedule_add},
-	{"schedule list", "", "show the schedules, and when each fires next", "Times are UTC.\n", 0,
+	{"schedule list", "", "list the schedules, and when each fires next", "Times are UTC.\n", 0,
 		0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_list},
-	{"schedule next", "NAME", "show the next times of a schedule",
-		"In UTC, and in the rule's zone.\n", 1, 1,
+	{"schedule next", "NAME", "show the next times at which a schedule fires",
+		"Shows each time in UTC and in the rule's time zone.\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_TIMES | TR_FLAG_JSON, tr_schedule_next},
-	{"schedule pause", "NAME", "let a schedule send nothing until it is resumed", "", 1, 1,
+	{"schedule pause", "NAME", "pause a schedule until it is resumed", "", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_control},
-	{"schedule resume", "NAME", "let a schedule go on with its first time from now", "", 1, 1,
+	{"schedule resume", "NAME", "resume a schedule at its next time from now", "", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_control},
 	{"schedule run", "NAME", "send the command of a schedule now",
-		"Also of one that is paused. Its next time stays as it is.\n", 1, 1,
+		"This also works for a paused schedule, and does not change its next time.\n", 1, 1,
 		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_control},
-	{"schedule remove", "NAME", "end a schedule", "", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
+	{"schedule remove", "NAME", "remove a schedule", "", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
 		tr_schedule_control},
-	{"effects list", "[TYPE/ID]", "show the HTTP requests that wait or are parked",
-		"The oldest first, each with why its last try failed. Times are UTC.\n"
+	{"effects list", "[TYPE/ID]", "list the outgoing HTTP requests that are pending or parked",
+		"Lists the oldest first, each with the error of its last attempt. Times are UTC.\n"
 		"  troupe effects list --parked --to api.mail.example:443\n",
 		0, 1, TR_FLAG_CLIENT | TR_FLAG_EFFECTS | TR_FLAG_JSON, tr_effects_list},
-	{"effects retry", "[KEY]", "send parked effects again: one, --to or --all",
-		"Each keeps its key, and gets its tries and its time anew.\n", 0, 1,
+	{"effects retry", "[KEY]", "retry parked effects: one, --to or --all",
+		"Each effect keeps its idempotency key. Its limits on attempts and time start\n"
+		"again.\n",
+		0, 1, TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_control},
+	{"effects drop", "[KEY]", "discard parked effects: one, --to or --all",
+		"With KEY, a pending effect can be discarded too.\n", 0, 1,
 		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_control},
-	{"effects drop", "[KEY]", "forget parked effects: one, --to or --all",
-		"By its KEY also one that waits.\n", 0, 1,
-		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_control},
-	{"load ssim", "FILE", "load an airline's schedule",
-		"FILE is a schedule of IATA's SSIM, chapter 7; it and the others may be compressed "
-		"with gzip.\nWhat is wrong with it is said line by line, and then nothing is "
+	{"load ssim", "FILE", "load an airline's schedule into the flight example",
+		"FILE is a schedule in IATA's SSIM format, chapter 7. All files may be\n"
+		"compressed with gzip. Errors are reported line by line, and then nothing is\n"
 		"loaded.\n"
 		"  troupe load ssim summer.ssim.gz --assign rotations.csv --airports "
 		"airports.csv\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_LOAD | TR_FLAG_JSON, tr_load_ssim},
-	{"backup", "DIR|FILE", "back up a cluster while it runs",
-		"Adds what is new since the last backup there. A new name with an ending is a "
-		"file,\n"
-		"any other a folder. It rests between its reads while the node is busy.\n"
-		"The path is local: copy it to an object store with rclone. It is not encrypted.\n"
-		"See also backup list, backup verify and restore.\n"
+	{"backup", "DIR|FILE", "take an incremental backup of a running cluster",
+		"Adds the records that are new since the last backup at that path. A new path\n"
+		"becomes a file if it has an extension, and a directory otherwise. The backup is\n"
+		"throttled while the node is busy.\n"
+		"The path must be local: copy it to an object store with rclone. Backups are not\n"
+		"encrypted. See also backup list, backup verify and restore.\n"
 		"  troupe backup /backup/shop\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_BACKUP | TR_FLAG_JSON, tr_backup},
-	{"backup list", "BACKUP", "show the backups in a folder or file",
-		"One line each: number, time, and what it added.\n", 1, 1, TR_FLAG_JSON,
-		tr_backup_list},
-	{"backup verify", "BACKUP", "read all of a backup with its checksums",
-		"Exit code 1: it is damaged; standard error says where.\n", 1, 1, TR_FLAG_JSON,
-		tr_backup_verify},
-	{"restore", "BACKUP", "make a node's data, or one entity, from a backup",
-		"The data is that of a new cluster of one node, which others can join.\n"
+	{"backup list", "BACKUP", "list the backups in a directory or file",
+		"Prints one line per backup: its number, its time, and what it added.\n", 1, 1,
+		TR_FLAG_JSON, tr_backup_list},
+	{"backup verify", "BACKUP", "read a whole backup and verify its checksums",
+		"Exits with 1 if the backup is damaged, and says where on standard error.\n", 1, 1,
+		TR_FLAG_JSON, tr_backup_verify},
+	{"restore", "BACKUP", "restore a cluster or one entity, to any point in time",
+		"Writes the data directory of a new one-node cluster, which other nodes can\n"
+		"join. With --only, copies one entity into a running cluster instead.\n"
 		"  troupe restore /backup/shop --data ./restored\n"
 		"  troupe restore /backup/shop --data ./restored --at 2026-11-29T12:00:00Z\n"
 		"  troupe restore /backup/shop --only order/17 --as order/17-copy\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESTORE | TR_FLAG_JSON, tr_restore},
 	{"verify", "DIR", "check the store of a stopped node",
-		"Reads everything with its checksums, and checks the index against the log.\n"
-		"Exit code 1: something is wrong; standard error says what.\n"
+		"Verifies all checksums, and checks the index against the log. Exits with 1 if\n"
+		"the store is damaged, and gives the details on standard error.\n"
 		"  troupe verify ./troupe-data\n",
 		1, 1, 0, tr_verify},
-	{"bench", "[compare A B]", "put a load on a node and measure it, or compare two results",
-		"Without --command or --query it opens accounts named bench-N, then deposits to "
-		"them.\n"
-		"In JSON stand {{id}}, {{key}}, {{other}}, {{n}}, {{uuid}}, {{1..100}}, {{text "
-		"20}}, {{a|b}}.\n"
-		"At a --rate latency counts from when a call was due. More: docs/load-testing.md.\n"
+	{"bench", "[compare A B]", "run a load test, or compare the results of two",
+		"Without --command or --query it opens accounts named bench-N and deposits to\n"
+		"them. JSON may contain the placeholders {{id}}, {{key}}, {{other}}, {{n}},\n"
+		"{{uuid}}, {{1..100}}, {{text 20}} and {{a|b}}.\n"
+		"With --rate, latency is measured from the time at which a call was due. See\n"
+		"docs/load-testing.md.\n"
 		"  troupe bench --rate 5000 --seconds 1m --keys zipf >> before.json\n"
 		"  troupe bench --setup Open --command '9 Deposit {\"amount\": {{1..100}}}' "
 		"--query Balance\n"

@@ -1,10 +1,31 @@
-/* What troupe says of itself and of its commands. */
+/* help.c - prints the help: the list of commands grouped by task, and the page of one command. */
+#include <ctype.h>
 #include <string.h>
 
 #include "cmd/option_help.h"
 #include "cmd/troupe/flags.h"
 
-static void options_print_summary(const struct tr_command *command, FILE *to)
+#define OPTION_COLUMN 27
+
+/* The sections of `troupe help`. A word stands for the command of that name and for all commands
+ * that begin with it. A command whose first word is missing here is not listed. */
+static const struct help_section {
+	const char *title;
+	const char *words[8]; /* ends with NULL */
+} help_sections[] = {
+	{"Entities", {"send", "query", "events", "state", "types", "describe"}},
+	{"Event feeds", {"feed", "queue"}},
+	{"Projections and their views", {"view", "projection"}},
+	{"Process managers (sagas)", {"process"}},
+	{"Timers, schedules and effects (outbox)", {"timers", "schedule", "effects"}},
+	{"Workers and releases", {"work", "rehearse", "release"}},
+	{"Nodes and clusters", {"status", "cluster", "verify"}},
+	{"Backup and restore", {"backup", "restore"}},
+	{"Access control", {"token", "whoami", "audit"}},
+	{"Other commands", {"bench", "load", "version", "help"}},
+};
+
+static void help_print_summary(const struct tr_command *command, FILE *to)
 {
 	char left[64];
 	snprintf(left, sizeof(left), "%s %s", command->name, command->words);
@@ -15,43 +36,61 @@ static void options_print_summary(const struct tr_command *command, FILE *to)
 	fprintf(to, "  %-36s %s\n", left, command->summary);
 }
 
+static void help_print_commands(const char *first_word, FILE *to)
+{
+	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
+		if (strcmp(c->name, first_word) == 0 || tr_command_is_of(c, first_word)) {
+			help_print_summary(c, to);
+		}
+	}
+}
+
 void tr_help(FILE *to)
 {
-	fprintf(to, "Usage: troupe COMMAND [WORD]... [OPTION]...\n"
-		    "Talks to a Troupe node or cluster.\n\n");
-	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
-		options_print_summary(c, to);
+	fputs("Usage: troupe COMMAND [ARGUMENT]... [OPTION]...\n"
+	      "Calls and operates a Troupe node or cluster.\n",
+		to);
+	for (size_t i = 0; i < sizeof(help_sections) / sizeof(help_sections[0]); i++) {
+		fprintf(to, "\n%s:\n", help_sections[i].title);
+		for (const char *const *word = help_sections[i].words; *word != NULL; word++) {
+			help_print_commands(*word, to);
+		}
 	}
-	fprintf(to, "\n"
-		    "troupe COMMAND --help says more. All that call a node take --url URL and "
-		    "--timeout DURATION.\n"
-		    "Answers are JSON lines on standard output; messages go to standard error.\n"
-		    "Ends with 0 done, 1 refused by the aggregate, 2 wrong usage or input, 3 "
-		    "unavailable,\n4 not let in, or not trusted: see TROUPE_TOKEN and TROUPE_CA in "
-		    "troupe help whoami.\n");
+	fputs("\n"
+	      "Run troupe COMMAND --help for a command's options and examples.\n"
+	      "Commands that call a node take --url URL and --timeout DURATION.\n"
+	      "Results go to standard output, most as JSON lines; messages go to standard error.\n"
+	      "\n"
+	      "Exit codes:\n"
+	      "  0  success\n"
+	      "  1  refused by the aggregate, or a check failed\n"
+	      "  2  wrong usage or input\n"
+	      "  3  unavailable, timed out, or the outcome is unknown\n"
+	      "  4  access denied, or the node is not trusted: see troupe help whoami\n",
+		to);
 }
 
 void tr_group_help(const char *group, FILE *to)
 {
-	fprintf(to, "Usage: troupe %s COMMAND [WORD]... [OPTION]...\n\n", group);
-	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
-		if (tr_command_is_of(c, group)) {
-			options_print_summary(c, to);
-		}
-	}
-	fprintf(to, "\ntroupe %s COMMAND --help says more.\n", group);
+	fprintf(to, "Usage: troupe %s COMMAND [ARGUMENT]... [OPTION]...\n\n", group);
+	help_print_commands(group, to);
+	fprintf(to, "\nRun troupe %s COMMAND --help for a command's options and examples.\n",
+		group);
 }
 
 void tr_command_help(const struct tr_command *command, FILE *to)
 {
-	fprintf(to, "Usage: troupe %s %s [OPTION]...\n%s.\n\n%s\n", command->name, command->words,
-		command->summary, command->about);
+	fprintf(to, "Usage: troupe %s %s%s[OPTION]...\n", command->name, command->words,
+		command->words[0] != '\0' ? " " : "");
+	fprintf(to, "%c%s.\n\n", toupper((unsigned char)command->summary[0]), command->summary + 1);
+	fprintf(to, "%s%sOptions:\n", command->about, command->about[0] != '\0' ? "\n" : "");
 	bool durations = false;
 	for (size_t i = 0; i < tr_flag_count; i++) {
 		if (tr_flag_find(tr_flags[i].name, strlen(tr_flags[i].name), command) ==
 			&tr_flags[i]) {
 			const char *value = tr_flags[i].value;
-			cmd_option_help(to, 25, tr_flags[i].name, value, tr_flags[i].help);
+			cmd_option_help(
+				to, OPTION_COLUMN, tr_flags[i].name, value, tr_flags[i].help);
 			durations = durations || (value != NULL && strcmp(value, "DURATION") == 0);
 		}
 	}

@@ -260,6 +260,81 @@ static void every_duration_means_the_same_with_a_unit_as_in_seconds(void **state
 	assert_true(count >= 4);
 }
 
+static void renamed_options_work_under_both_names(void **state)
+{
+	(void)state;
+	static const char *const names[][3] = {
+		{"--turn-timeout", "--no-throttle", "--allow"}, {"--patience", "--hurry", "--may"}};
+	for (size_t i = 0; i < 2; i++) {
+		assert_err(READ("work", names[i][0], "1m"), RT_OK);
+		assert_int_equal(options.work.turn_timeout_ms, 60000);
+		assert_err(READ("backup", "b", names[i][1]), RT_OK);
+		assert_true(options.backup.no_throttle);
+		assert_err(READ("rehearse", names[i][1]), RT_OK);
+		assert_true(options.backup.no_throttle);
+		assert_err(READ("token", "add", "t", names[i][2], "status"), RT_OK);
+		assert_int_equal(options.token.permissions.count, 1);
+	}
+	assert_err(READ("token", "add", "t", "--may", "status", "--allow", "audit"), RT_OK);
+	assert_int_equal(options.token.permissions.count, 2);
+	assert_string_equal(options.token.permissions.at[0], "status");
+	assert_string_equal(options.token.permissions.at[1], "audit");
+}
+
+/* Returns the help of a command, or `troupe help` for NULL. The caller frees the text. */
+static char *help_of(const struct tr_command *command)
+{
+	char *text = NULL;
+	size_t size = 0;
+	FILE *to = open_memstream(&text, &size);
+	assert_non_null(to);
+	if (command != NULL) {
+		tr_command_help(command, to);
+	} else {
+		tr_help(to);
+	}
+	assert_int_equal(fclose(to), 0);
+	return text;
+}
+
+static void assert_help_fits(const struct tr_command *command)
+{
+	char *text = help_of(command);
+	for (const char *line = text; *line != '\0'; line += strspn(line, "\n")) {
+		const size_t width = strcspn(line, "\n");
+		if (width > 100) {
+			fail_msg("%zu columns: %.*s", width, (int)width, line);
+		}
+		line += width;
+	}
+	free(text);
+}
+
+static void all_help_fits_100_columns(void **state)
+{
+	(void)state;
+	assert_help_fits(NULL);
+	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
+		assert_help_fits(c);
+	}
+}
+
+static void the_help_lists_every_command_once_under_a_heading(void **state)
+{
+	(void)state;
+	char *text = help_of(NULL);
+	assert_non_null(strstr(text, "\nBackup and restore:\n  backup "));
+	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
+		char start[80];
+		snprintf(start, sizeof(start), "\n  %s %s", c->name, c->words);
+		const char *first = strstr(text, start);
+		if (first == NULL || strstr(first + 1, start) != NULL) {
+			fail_msg("%s is not listed exactly once", c->name);
+		}
+	}
+	free(text);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -274,6 +349,9 @@ int main(void)
 		cmocka_unit_test(two_words_name_a_command_of_the_cluster),
 		cmocka_unit_test(what_stands_behind_two_dashes_is_for_the_nodes),
 		cmocka_unit_test(a_read_can_name_the_position_it_must_include),
+		cmocka_unit_test(renamed_options_work_under_both_names),
+		cmocka_unit_test(all_help_fits_100_columns),
+		cmocka_unit_test(the_help_lists_every_command_once_under_a_heading),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
