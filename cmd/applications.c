@@ -1,3 +1,4 @@
+/* applications.c - the list of the built-in applications, and the loading of modules. */
 #include "cmd/applications.h"
 
 #include <stdio.h>

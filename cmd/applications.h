@@ -1,16 +1,20 @@
-/* applications.h - what a node runs: the examples that are compiled in, the browser of events, and
- * modules. */
+/*
+ * applications.h - registers the applications that a node runs: the built-in examples, the event
+ * browser, and modules (shared libraries).
+ */
 #ifndef CMD_APPLICATIONS_H
 #define CMD_APPLICATIONS_H
 
 #include "actors/contract/registry.h"
 
-/* Those that are compiled in; examples false: without account, calculator, household, flight and
- * notes, so that their names are free. */
+/* Adds the built-in applications to the registry. If `examples` is false, account, calculator,
+ * household, flight and notes are left out, so that users can take these names. */
 RT_NODISCARD rt_err cmd_applications_add(
 	struct ac_registry *registry, bool examples, struct rt_errinfo *info);
+/* Returns true if the application is one of the built-in examples. */
 bool cmd_applications_is_example(const struct troupe_application *application);
-/* A module, as ac_registry_load; what it says of a name that an example has names the cure. */
+/* Loads a module, as ac_registry_load does. If one of its names is taken (RT_E_EXISTS) while the
+ * examples are enabled, the error text also suggests --examples no. */
 RT_NODISCARD rt_err cmd_applications_load(
 	struct ac_registry *registry, const char *file, bool examples, struct rt_errinfo *info);
 

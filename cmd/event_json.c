@@ -1,3 +1,4 @@
+/* event_json.c - formats an event as JSON. */
 #include "cmd/event_json.h"
 
 #include <inttypes.h>

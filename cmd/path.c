@@ -1,3 +1,4 @@
+/* path.c - recognizes arguments that look like local paths but mean something else. */
 #include "cmd/path.h"
 
 #include <ctype.h>

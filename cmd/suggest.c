@@ -1,3 +1,4 @@
+/* suggest.c - finds the closest known word to a mistyped one, by edit distance. */
 #include "cmd/suggest.h"
 
 #include <stddef.h>

@@ -1,11 +1,12 @@
 /*
- * suggest.h - what somebody may have meant by a word that is unknown.
+ * suggest.h - finds the "did you mean ...?" suggestion for a mistyped word.
  */
 #ifndef CMD_SUGGEST_H
 #define CMD_SUGGEST_H
 
-/* The word of a NULL-terminated list with the least edit distance (insert, delete, replace, swap of
- * neighbours), when that is small enough to be a slip; else NULL. Letter case does not count. */
+/* Returns the entry of the NULL-terminated list `words` that has the least edit distance to `word`
+ * (insertions, deletions, replacements and swaps of neighbours, ignoring case). Returns NULL if
+ * even that entry is too different to be a typing error. */
 const char *cmd_suggest(const char *word, const char *const *words);
 
 #endif

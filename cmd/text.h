@@ -1,4 +1,6 @@
-/* text.h - numbers and words in what people type and nodes answer. */
+/*
+ * text.h - small conversions between C strings and numbers, protobuf-c fields and JSON members.
+ */
 #ifndef CMD_TEXT_H
 #define CMD_TEXT_H
 
@@ -8,7 +10,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-/* Digits alone that fit 64 bits. False: the text is anything else, and *out means nothing. */
+/* Parses a decimal number that consists only of digits and fits 64 bits. Returns false for any
+ * other text; *out is then meaningless. */
 static inline bool cmd_text_number(const char *text, uint64_t *out)
 {
 	char *end = NULL;
@@ -17,13 +20,15 @@ static inline bool cmd_text_number(const char *text, uint64_t *out)
 	return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0;
 }
 
-/* For a string field of protobuf-c, which is neither const nor NULL: "" stands for NULL. */
+/* Converts a string for use in a protobuf-c string field, which is neither const nor NULL. NULL
+ * becomes "". */
 static inline char *cmd_text_field(const char *text)
 {
 	return (char *)(uintptr_t)(text != NULL ? text : "");
 }
 
-/* A member of a JSON object; "": it is missing or no string. */
+/* Returns the named string member of a JSON object, or "" if the member is missing or not a
+ * string. */
 static inline const char *cmd_text_of(const json_t *object, const char *name)
 {
 	const char *value = json_string_value(json_object_get(object, name));

@@ -1,3 +1,4 @@
+/* timer_json.c - formats timers, schedules and effects as JSON. */
 #include "cmd/timer_json.h"
 
 #include <inttypes.h>

@@ -1,5 +1,6 @@
 /*
- * timer_json.h - timers, schedules and effects as the JSON that the command line and the gateway give.
+ * timer_json.h - formats timers, schedules and effects as JSON, in the same way for the command
+ * line and for HTTP.
  */
 #ifndef CMD_TIMER_JSON_H
 #define CMD_TIMER_JSON_H
@@ -13,7 +14,7 @@ enum cmd_timer_kind {
 	CMD_EFFECTS
 };
 
-/* Appends an object, in one line, with the fields that its sort has. */
+/* Appends the item as a one-line JSON object, with the fields that items of this kind have. */
 void cmd_timer_json_add(
 	struct pr_buffer *text, enum cmd_timer_kind kind, const Troupe__Timers__Item *item);
 

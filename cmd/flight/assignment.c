@@ -1,3 +1,4 @@
+/* assignment.c - parses and formats the rows of an assignment file. */
 #include "cmd/flight/assignment.h"
 
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* cells.c - parses numbers, times, dates and codes in CSV cells. */
 #include "cmd/flight/cells.h"
 
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /*
- * cells.h - what people write into the cells of a table, and what spreadsheets make of it: 0700 may
- * be 700, 7:00 or 700.0. What can be read in two ways is not read.
+ * cells.h - parses CSV cells as people type them and as spreadsheets rewrite them: 0700 may arrive
+ * as 700, 7:00 or 700.0.
  *
- * Each returns false when the cell is none.
+ * Each function returns false if the text is invalid or ambiguous.
  *
  * Threads: any.
  */
@@ -13,14 +13,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* 17, 0017, 17.0, 1.7E+01; up to 999,999,999. */
+/* Parses a whole number up to 999,999,999: 17, 0017, 17.0 or 1.7E+01. */
 bool ld_cell_whole(const char *text, uint32_t *out);
-/* Minutes of a day: 0700, 700, 7:00, 07:00:00. */
+/* Parses a time of day into minutes since midnight: 0700, 700, 7:00 or 07:00:00. */
 bool ld_cell_time(const char *text, uint16_t *out);
-/* Days since 1970: 2026-06-01, 2026/6/1, 01.06.2026, 1-Jun-26, 01JUN26, with midnight behind it or
- * not. 01/06/2026 is in January or in June. */
+/* Parses a date into days since 1970: 2026-06-01, 2026/6/1, 01.06.2026, 1-Jun-26 or 01JUN26,
+ * optionally followed by the time of midnight. Rejects 01/06/2026, which could be in January or
+ * June. */
 bool ld_cell_day(const char *text, int32_t *out);
-/* Letters and digits of least to most characters, as capitals. out has room for one more. */
+/* Parses a code of `least` to `most` letters and digits, and writes it to `out` in upper case.
+ * `out` must hold most + 1 bytes. */
 bool ld_cell_code(const char *text, size_t least, size_t most, char *out);
 
 #endif

@@ -1,4 +1,5 @@
-/* troupe load ssim: an airline's schedule into the rotations of the flight application. */
+/* command.c - troupe load ssim: loads an airline's schedule into the rotations of the flight
+ * application. */
 #include <signal.h>
 #include <string.h>
 #include <unistd.h>

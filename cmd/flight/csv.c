@@ -1,3 +1,4 @@
+/* csv.c - a CSV reader that finds the header and the separator itself. */
 #include "cmd/flight/csv.h"
 
 #include <stdlib.h>

@@ -1,16 +1,17 @@
 /*
- * csv.h - rows of a table that people made: CSV as spreadsheets, databases and editors save it.
+ * csv.h - reads CSV files as spreadsheets, databases and editors save them.
  *
- * The separator is a comma, a semicolon or a tab: that with which a line names all columns that are
- * wanted, in any letter case and order. What stands above this line, other columns and rows without
- * any value are passed over, and so is a line that begins with # or ; and has no separator. A cell
- * may stand in quotes, with "" for one in it, and go over lines.
+ * The header is the line that names all wanted columns, in any letter case and order. The separator
+ * is whichever of comma, semicolon and tab splits that line. The reader skips lines above the
+ * header, other columns, rows without any value, and lines that begin with # or ; and contain no
+ * separator. A cell may be quoted, with "" for a quote inside it, and may span lines.
  *
- * Cells come as UTF-8 without control characters or blanks around them, letters in one spelling
- * (NFC); one that is not text, and a row that does not fit below its header, is a fault.
+ * Cells are returned as UTF-8 in normal form NFC, without control characters or surrounding
+ * whitespace. A cell that is not text, or a row that does not fit the header, is reported as a
+ * fault.
  *
- * Memory:  cells are borrowed until the next row.
- * Limits:  rows of LD_ROW_BYTES.
+ * Memory:  cells are borrowed until the next row is read.
+ * Limits:  a row has at most LD_ROW_BYTES.
  * Threads: one.
  */
 #ifndef CMD_FLIGHT_CSV_H
@@ -25,31 +26,36 @@
 struct ld_csv;
 
 struct ld_fault {
-	const char *column;   /* its name; NULL: the row as a whole */
-	const char *expected; /* "a time like 0700" */
+	const char *column;   /* name of the column; NULL if the whole row is wrong */
+	const char *expected; /* for the message, such as "a time like 0700" */
 	char found[LD_FOUND_MAX + 1];
 };
 
 enum ld_got {
 	LD_ROW,
-	LD_FAULTY, /* this row; the next one may be good */
+	LD_FAULTY, /* this row is invalid; the next row may be valid */
 	LD_END
 };
 
-/* names: ends with NULL, and outlives the table. *out_line: where the header is. RT_E_INVAL: no
- * line has all names; *out_fault says which one is missing in *out_line, which has most of them.
- * Else as ld_text_file_open; then *out_line is 0. */
+/* Opens a CSV file and finds its header, whose line number is stored in *out_line. `names` lists
+ * the wanted columns, ends with NULL and must outlive the reader. Returns RT_E_INVAL if no line has
+ * all names; *out_line is then the line with the most names, and *out_fault names a missing column.
+ * Other errors are those of ld_text_file_open, with *out_line set to 0. */
 RT_NODISCARD rt_err ld_csv_open(const char *path, const char *const *names, struct ld_csv **out,
 	uint32_t *out_line, struct ld_fault *out_fault, struct rt_errinfo *info);
-/* cells[i] is the column names[i]; "" where the row has none. */
+/* Reads the next row. cells[i] becomes the value in the column names[i], or "" if the row has
+ * none. */
 enum ld_got ld_csv_next(
 	struct ld_csv *table, const char *cells[LD_COLUMNS_MAX], struct ld_fault *out_fault);
-uint32_t ld_csv_line(const struct ld_csv *table); /* in which the last row began, from 1 */
-/* After LD_END: as ld_text_file_check. */
+/* Returns the line, counted from 1, on which the last row began. */
+uint32_t ld_csv_line(const struct ld_csv *table);
+/* Call after LD_END. Returns an error if the file could not be read to its end, as
+ * ld_text_file_check does. */
 RT_NODISCARD rt_err ld_csv_check(const struct ld_csv *table, struct rt_errinfo *info);
-void ld_csv_close(struct ld_csv *table); /* NULL is a no-op */
+/* Closes the reader. Does nothing for NULL. */
+void ld_csv_close(struct ld_csv *table);
 
-/* What was found, cut off where it is long. */
+/* Fills in a fault. `found` is copied, and truncated to LD_FOUND_MAX bytes. */
 void ld_fault_set(
 	struct ld_fault *fault, const char *column, const char *expected, const char *found);
 

@@ -1,3 +1,4 @@
+/* diagnostics.c - groups the errors and warnings of an input file by kind, and formats them. */
 #include "cmd/flight/diagnostics.h"
 
 #include <string.h>

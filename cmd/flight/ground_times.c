@@ -1,3 +1,4 @@
+/* ground_times.c - reads minimum ground times from a CSV file, and sends them to the cluster. */
 #include "cmd/flight/ground_times.h"
 
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* job.c - runs one uploaded or resumed load, retrying while the cluster is unavailable. */
 #include "cmd/flight/job.h"
 
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /*
- * job.h - what follows from a request with files, or from a load that was cut off: it is carried
- * out on a thread of its own, as a client of this node. Belongs to loads.c, which has them all.
+ * job.h - runs one uploaded or resumed load on a thread of its own, as a client of this node.
+ * loads.c owns all jobs.
  */
 #ifndef CMD_FLIGHT_JOB_H
 #define CMD_FLIGHT_JOB_H
@@ -16,40 +16,47 @@
 
 struct td_upload_later;
 
-/* What all jobs share. */
+/* The state that all jobs share. */
 struct td_jobs {
-	char url[2048]; /* of the node, or several with commas */
-	bool local;     /* it is the node's own socket, where the name of a token stands for it */
+	char url[2048]; /* URL of the node, or several with commas */
+	/* True if `url` is the node's local socket, where a job can act under a token's name
+	 * without having the token. */
+	bool local;
 	atomic_bool stopping;
 	pthread_mutex_t lock;
 	pthread_cond_t stopped;
 };
 
-/* A request, and what follows from it; or a load that was cut off. */
+/* The work for one HTTP upload, or for a load that is resumed after a restart. */
 struct td_job {
 	struct td_job *next;
 	struct td_jobs *jobs; /* borrowed */
 	pthread_t thread;
-	struct td_upload_later *later; /* NULL: nobody waits for an answer, or it was given */
-	int files[2];                  /* schedule and assignment, or minima; -1: none */
+	/* The pending HTTP response; NULL if it has been sent or no client is waiting. */
+	struct td_upload_later *later;
+	/* Descriptors of the schedule and the assignment, or of the ground times; -1 if unused. */
+	int files[2];
 	enum ld_minima_of of;
 	char id[TD_JOB_ID_CHARS];
 	struct ld_dir load_dir;
 	struct ld_settings settings;
-	char token[PR_TOKEN_CHARS + 1]; /* the sender's, unless the socket is local; never stored */
+	/* The sender's token, unless the socket is local. It is never written to disk. */
+	char token[PR_TOKEN_CHARS + 1];
 
-	/* Under the lock. */
-	const struct ld_plan *plan; /* NULL: the files are being read */
-	bool told;                  /* there is a report, or nothing more to tell */
+	/* The remaining fields are protected by jobs->lock. */
+	const struct ld_plan *plan; /* NULL while the files are being read */
+	/* True when the job has no more progress to show: its report is written, or there will be
+	 * none. */
+	bool told;
 	struct ld_counters counters;
-	bool over; /* the thread does nothing more */
+	bool over; /* true when the thread has finished its work */
 };
 
-/* Blocks until the load is done, or the node stops. */
+/* Runs a load. Blocks until the load is done or the node stops. */
 void td_job_load(struct td_job *job);
-/* Sets minimal ground times. */
+/* Sets the minimum ground times of the uploaded file, and sends the HTTP response. */
 void td_job_minima(struct td_job *job);
-/* {"error": text}, unless it has its answer. */
+/* Responds with this HTTP status and {"error": text}, unless the job has already responded. */
 void td_job_fail(struct td_job *job, int status, const char *text);
 
 #endif

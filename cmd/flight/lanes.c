@@ -1,3 +1,4 @@
+/* lanes.c - sends many ordered sequences of commands concurrently. */
 #include "cmd/flight/lanes.h"
 
 #include <pthread.h>

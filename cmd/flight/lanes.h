@@ -1,11 +1,11 @@
 /*
- * lanes.h - many rows of commands to the cluster side by side, each row in its order.
+ * lanes.h - sends many sequences of commands (lanes) to the cluster concurrently, each in order.
  *
- * In a lane a command is sent when the one before it is answered; thousands of lanes fill the
- * client's batches.
+ * A lane sends its next command when the previous one has been answered. Thousands of lanes
+ * together fill the client's batches.
  *
- * Threads: ld_lanes_run blocks its caller; the client's threads do the work. `next` and `progress`
- *          run one at a time, so what they share needs no lock of its own.
+ * Threads: ld_lanes_run blocks its caller while the client's threads do the work. `next` and
+ *          `progress` run one at a time, so their shared data needs no lock of its own.
  */
 #ifndef CMD_FLIGHT_LANES_H
 #define CMD_FLIGHT_LANES_H
@@ -20,7 +20,7 @@
 #define LD_MESSAGE_BYTES 512u
 #define LD_TEXT_BYTES    160u
 
-/* A command, with room for what its call points to. */
+/* One command, together with the buffers that its `call` points to. */
 struct ld_message {
 	struct troupe_call call;
 	char id[128];
@@ -30,21 +30,24 @@ struct ld_message {
 struct ld_lanes {
 	struct troupe_client *client;
 	uint32_t count;
-	/* The next command of a lane, after the answer to its last one (NULL: the first). That is a
-	 * success or a refusal. False: the lane has ended. */
+	/* Writes the lane's next command to *out, or returns false if the lane has ended. `answer`
+	 * is the response to the lane's previous command, always a success or a refusal, or NULL
+	 * before the first. */
 	bool (*next)(void *arg, uint32_t lane, const struct troupe_answer *answer,
 		struct ld_message *out);
-	void (*progress)(void *arg); /* five times a second, and at the end; NULL: nobody asks */
+	/* Called five times a second and at the end; may be NULL. */
+	void (*progress)(void *arg);
 	void *arg;
 	const atomic_bool *stop;
 };
 
-/* TROUPE_OK: all lanes have ended. Else the code of the first command that got no answer of the
- * business, and why; TROUPE_E_CLOSED: stopped. */
+/* Runs all lanes, and returns TROUPE_OK when they have ended. If a command gets neither a success
+ * nor a refusal, returns the code of the first such command, with its message in `error`. Returns
+ * TROUPE_E_CLOSED if *stop was set. */
 int ld_lanes_run(const struct ld_lanes *lanes, char error[LD_TEXT_BYTES]);
 
-/* What an answer says, to be freed with protobuf_c_message_free_unpacked; NULL: it is no such
- * message. */
+/* Unpacks the payload of a response. Returns NULL if it is not a message of that type. Free the
+ * result with protobuf_c_message_free_unpacked. */
 void *ld_answer_unpack(
 	const struct troupe_answer *answer, const ProtobufCMessageDescriptor *descriptor);
 

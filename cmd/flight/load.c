@@ -1,9 +1,10 @@
 /*
- * A lane carries out one rotation or one airplane after the other:
+ * load.c - turns a plan into commands. Each lane (lanes.h) loads one rotation or airplane at a
+ * time:
  *
- *	rotation   CreateRotation, AddLegToRotation...
- *	airplane   AddAirplaneToRegistration (and to the same in capitals), CreateAirplane,
- *	           AssignRotationToAirplane for its only rotation, or AddRotationToAirplane...
+ *   rotation   CreateRotation, AddLegToRotation...
+ *   airplane   AddAirplaneToRegistration (and to the same in capitals), CreateAirplane,
+ *              AssignRotationToAirplane for its only rotation, or AddRotationToAirplane...
  */
 #include "cmd/flight/load.h"
 

@@ -1,11 +1,11 @@
 /*
- * load.h - carries out a plan: creates its rotations and airplanes and adds the legs.
+ * load.h - executes a plan: creates its rotations and airplanes, and adds the legs.
  *
- * Order:   rotations and airplanes go side by side, thousands at once; the legs of a rotation come
- *          in the order of their rows, whatever is repeated on the way.
- * Failure: all ids follow from the load's and from the place in the plan. A load that was cut off
- *          is carried out again from the beginning, with the same id and the same files: what it
- *          had done is not done twice, and is counted as if it were done now.
+ * Order:   thousands of rotations and airplanes are loaded concurrently. The legs of one rotation
+ *          are added in the order of their rows, even if commands are retried.
+ * Failure: all ids derive from the load's id and the position in the plan. So an interrupted load
+ *          can run again from the start, with the same id and files. Work that was already done is
+ *          not repeated, and is counted as if it had been done now.
  */
 #ifndef CMD_FLIGHT_LOAD_H
 #define CMD_FLIGHT_LOAD_H
@@ -16,29 +16,33 @@
 #define LD_ID_BYTES 16u
 
 struct ld_counters {
-	uint32_t accepted, rejected; /* legs; rejected: they overlap others of their rotation */
-	uint32_t commands;           /* answered ones, of every kind */
-	double seconds;              /* since the first */
-	uint32_t refused;            /* any other refusal */
-	char refusal[LD_TEXT_BYTES]; /* the first of them */
+	/* Legs that were added, and legs that were rejected because they overlap others of their
+	 * rotation. */
+	uint32_t accepted, rejected;
+	uint32_t commands;           /* commands of any kind that got a response */
+	double seconds;              /* elapsed since the first command */
+	uint32_t refused;            /* commands refused for a reason other than an overlap */
+	char refusal[LD_TEXT_BYTES]; /* the reason of the first such refusal */
 };
 
 struct ld_run {
 	struct troupe_client *client;
 	const struct ld_plan *plan;
-	uint8_t id[LD_ID_BYTES]; /* a UUID that no other load has */
-	void (*progress)(void *arg, const struct ld_counters *counters); /* as of lanes */
+	uint8_t id[LD_ID_BYTES]; /* a UUID that is unique to this load */
+	/* Called five times a second and at the end, like `progress` of struct ld_lanes. */
+	void (*progress)(void *arg, const struct ld_counters *counters);
 	void *arg;
 	const atomic_bool *stop;
 };
 
-/* As ld_lanes_run. */
+/* Executes the plan and blocks until it is done. The result and `error` are those of
+ * ld_lanes_run. */
 int ld_load_run(const struct ld_run *run, struct ld_counters *out, char error[LD_TEXT_BYTES]);
 
-/* How many commands the plan takes. */
+/* Returns the number of commands that executing the plan sends. */
 uint32_t ld_load_commands(const struct ld_plan *plan);
 
-/* Random. */
+/* Generates a random id for a load. */
 void ld_id_make(uint8_t out[LD_ID_BYTES]);
 
 #endif

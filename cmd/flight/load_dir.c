@@ -1,3 +1,4 @@
+/* load_dir.c - stores the files, settings and report of a load durably. */
 #include "cmd/flight/load_dir.h"
 
 #include <errno.h>

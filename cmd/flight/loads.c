@@ -1,3 +1,4 @@
+/* loads.c - handles the HTTP uploads of schedules and ground times, and owns their jobs. */
 #include "cmd/flight/loads.h"
 
 #include <dirent.h>

@@ -1,15 +1,17 @@
 /*
- * loads.h - schedules and minimal ground times that are sent over HTTP: POST /loads and /config/...
+ * loads.h - the HTTP routes that upload flight schedules and minimum ground times: POST /loads and
+ * /config/...
  *
- * Each runs on a thread of its own, as a client of this node. A load that was promised (202) goes
- * on until it is done, over restarts too: its files are kept below the data directory (load_dir.h).
- * It has the rights and the name of the token that sent it. Anywhere but at the node's own socket
- * that takes the token itself, so there such a load ends with a restart.
+ * Each upload runs on a thread of its own, as a client of this node. A load that was accepted with
+ * 202 continues until it is done, also across restarts: its files are kept in the data directory
+ * (load_dir.h). It runs with the name and permissions of the token that sent it. Only the node's
+ * local socket allows that without the token itself, which is never stored; without that socket, a
+ * restart ends a load that was sent with a token.
  *
- * Threads:  open, stop and close from one thread.
- * Order:    open when the listener is there, before the gateway, which is given the routes; stop
- *           before both; close after the gateway.
- * Blocking: stop waits for what the cluster has been asked and not answered yet.
+ * Threads:  call open, stop and close from one thread.
+ * Order:    open after the RPC server and before the HTTP server, which is given the routes. Stop
+ *           before both servers, and close after the HTTP server.
+ * Blocking: stop waits for the commands that are in flight.
  */
 #ifndef CMD_FLIGHT_LOADS_H
 #define CMD_FLIGHT_LOADS_H
@@ -19,14 +21,17 @@
 struct td_loads;
 struct td_upload_route;
 
-/* Goes on with what was cut off. data: the node's directory; url: where commands go. Both are
- * copied. */
+/* Creates the routes and resumes interrupted loads. `data` is the node's data directory, and `url`
+ * is where commands are sent. Both are copied. */
 RT_NODISCARD rt_err td_loads_open(
 	const char *data, const char *url, struct td_loads **out, struct rt_errinfo *info);
-void td_loads_stop(struct td_loads *loads);  /* idempotent; NULL is a no-op */
-void td_loads_close(struct td_loads *loads); /* stops; NULL is a no-op */
+/* Stops all loads. May be called more than once, and does nothing for NULL. */
+void td_loads_stop(struct td_loads *loads);
+/* Stops all loads and frees them. Does nothing for NULL. */
+void td_loads_close(struct td_loads *loads);
 
-/* For the gateway; ends with NULL. Valid until close. */
+/* Returns the NULL-terminated list of routes for the HTTP server. It is valid until
+ * td_loads_close. */
 const struct td_upload_route *const *td_loads_routes(const struct td_loads *loads);
 
 #endif

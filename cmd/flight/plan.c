@@ -1,3 +1,4 @@
+/* plan.c - reads a schedule and an assignment, and matches them into a plan. */
 #include "cmd/flight/plan.h"
 
 #include <stdlib.h>

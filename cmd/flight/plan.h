@@ -1,12 +1,12 @@
 /*
- * plan.h - what a load will do, made from its two files: which legs go to which rotation, in which
- * order, and which airplanes fly it.
+ * plan.h - builds the plan of a load from its two files: which legs go to which rotation, in which
+ * order, and which airplanes fly each rotation.
  *
- * A file with something wrong in it is no error: the plan's diagnostics tell. It may be carried out
- * when ld_plan_good says yes.
+ * Invalid content in a file does not make ld_plan_make fail; it is recorded in the plan's
+ * diagnostics. A plan may be executed if ld_plan_good returns true.
  *
- * Memory:  the plan owns everything; about 50 bytes a dated leg.
- * Threads: one makes it, any read.
+ * Memory:  the plan owns everything, about 50 bytes for each dated leg.
+ * Threads: one thread builds the plan; afterwards any thread may read it.
  */
 #ifndef CMD_FLIGHT_PLAN_H
 #define CMD_FLIGHT_PLAN_H
@@ -16,63 +16,69 @@
 #include "runtime/base/err.h"
 
 #define LD_NONE            UINT32_MAX
-#define LD_DIAGNOSTICS_MAX 1000u /* kept; the others are counted */
+#define LD_DIAGNOSTICS_MAX 1000u /* further diagnostics are only counted */
 
 struct ld_row {
 	uint32_t leg;
-	uint32_t next; /* row of the same rotation, or LD_NONE */
+	uint32_t next; /* index of the next row of the same rotation, or LD_NONE */
 };
 struct ld_rotation {
 	char *label;
-	uint32_t first, last; /* rows */
-	uint32_t airplane;    /* that was assigned to it last, or LD_NONE */
+	uint32_t first, last; /* indexes of the rotation's first and last row */
+	uint32_t airplane;    /* index of the airplane assigned last, or LD_NONE */
 };
-struct ld_pair { /* an airplane is assigned to a rotation */
+struct ld_pair { /* the assignment of an airplane to a rotation */
 	uint32_t rotation;
-	uint32_t next; /* pair of the same airplane, or LD_NONE */
+	uint32_t next; /* index of the next pair of the same airplane, or LD_NONE */
 };
 struct ld_airplane {
 	char *registration;
-	uint32_t first, last; /* pairs */
+	uint32_t first, last; /* indexes of the airplane's first and last pair */
 };
 
 struct ld_plan {
 	struct flight_dated_leg *legs;
-	struct ld_row *rows; /* those that found their leg */
+	struct ld_row *rows; /* the assignment's rows that matched a leg */
 	struct ld_rotation *rotations;
 	struct ld_airplane *airplanes;
 	struct ld_pair *pairs;
 	uint32_t leg_count, row_count, rotation_count, airplane_count, pair_count;
 
-	uint32_t leg_records;      /* of the schedule */
-	bool assigned;             /* the assignment was read */
-	uint32_t asked, unmatched; /* rows of the assignment; those without a leg */
+	uint32_t leg_records; /* number of leg records in the schedule file */
+	bool assigned;        /* true if the assignment file was read */
+	/* Rows in the assignment file, and how many of them matched no leg. */
+	uint32_t asked, unmatched;
 
 	struct flight_diagnostic diagnostics[LD_DIAGNOSTICS_MAX];
-	uint32_t diagnostic_count;                 /* all, kept or not */
-	uint32_t severe[FLIGHT_FILE_REJECTED + 1]; /* how many of each severity */
-	uint32_t wrong_records, wrong_rows;        /* left out, or the reason to refuse the load */
-	struct ld_kinds kinds;                     /* all of them */
+	uint32_t diagnostic_count;                 /* also counts those beyond LD_DIAGNOSTICS_MAX */
+	uint32_t severe[FLIGHT_FILE_REJECTED + 1]; /* number of diagnostics of each severity */
+	/* Invalid records of the schedule and invalid rows of the assignment. A lenient load skips
+	 * them; any other load is refused. */
+	uint32_t wrong_records, wrong_rows;
+	struct ld_kinds kinds; /* all diagnostics, grouped by kind */
 };
 
 struct ld_files {
-	const char *schedule;   /* SSIM; both may be compressed with gzip */
-	const char *assignment; /* not read when the schedule is not good; NULL: none */
-	bool lenient;           /* see ld_plan_good */
-	int32_t horizon;        /* see ssim.h */
+	const char *schedule; /* path of the SSIM file. Both files may be compressed with gzip */
+	/* Path of the assignment file, or NULL. It is not read if the schedule is invalid. */
+	const char *assignment;
+	bool lenient;    /* skip invalid records; see ld_plan_good */
+	int32_t horizon; /* last day of open-ended periods; see ssim.h */
 };
 
-/* RT_E_IO, RT_E_INVAL (another kind of file), RT_E_CORRUPT, RT_E_TOOLARGE, RT_E_NOMEM: info says
- * which file and why. */
+/* Reads the files and builds the plan. Returns RT_E_INVAL for a file of the wrong kind, or RT_E_IO,
+ * RT_E_CORRUPT, RT_E_TOOLARGE or RT_E_NOMEM; info names the file and the reason. */
 RT_NODISCARD rt_err ld_plan_make(
 	const struct ld_files *files, struct ld_plan **out, struct rt_errinfo *info);
-void ld_plan_free(struct ld_plan *plan); /* NULL is a no-op */
+/* Frees the plan. Does nothing for NULL. */
+void ld_plan_free(struct ld_plan *plan);
 
-/* lenient: records that are rejected are done without; but something must be left to load. */
+/* Returns true if the plan may be executed. With `lenient`, rejected records do not prevent that,
+ * provided that something is left to load. */
 bool ld_plan_good(const struct ld_plan *plan, bool lenient);
-/* Legs that no row asked for. */
+/* Returns the number of legs that no row of the assignment matched. */
 uint32_t ld_plan_unassigned(const struct ld_plan *plan);
-/* The diagnostic is about the assignment, not the schedule. */
+/* Returns true if diagnostics with this code are about the assignment file, not the schedule. */
 bool ld_plan_of_assignment(enum flight_code code);
 
 #endif

@@ -1,3 +1,4 @@
+/* report.c - formats the state and the diagnostics of a load as JSON. */
 #include "cmd/flight/report.h"
 
 static void add_what(struct pr_buffer *out, const struct flight_diagnostic *diagnostic)

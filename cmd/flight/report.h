@@ -1,5 +1,6 @@
 /*
- * report.h - what is known about a load, as JSON: the same from the command line and over HTTP.
+ * report.h - formats the state of a load as JSON, in the same way for the command line and for
+ * HTTP.
  */
 #ifndef CMD_FLIGHT_REPORT_H
 #define CMD_FLIGHT_REPORT_H
@@ -7,9 +8,11 @@
 #include "cmd/flight/load.h"
 #include "proto/json.h"
 
-/* [{"code":"E_DATE","line":12,...},...] of those that were kept. */
+/* Appends the plan's stored diagnostics, except unmatched rows, as an array:
+ * [{"code":"E_DATE","line":12,...},...]. */
 void ld_report_diagnostics(struct pr_buffer *out, const struct ld_plan *plan);
-/* {"state":STATE,"type3Records":...}; why: NULL, or what went wrong. */
+/* Appends the whole report: {"state":STATE,"type3Records":...}. `why` is the error that ended the
+ * load, or NULL. */
 void ld_report(struct pr_buffer *out, const char *state, const struct ld_plan *plan,
 	const struct ld_counters *counters, const char *why);
 

@@ -1,3 +1,4 @@
+/* search.c - the tree of names and the hash index of legs that plan.c uses. */
 #include "cmd/flight/search.h"
 
 #include <search.h>

@@ -1,3 +1,4 @@
+/* text_file.c - decompresses a text file and converts its encoding. */
 #include "cmd/flight/text_file.h"
 
 #include <stdlib.h>

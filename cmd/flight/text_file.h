@@ -1,10 +1,10 @@
 /*
- * text_file.h - the text of a file, whichever way it was saved: plain or packed with gzip, UTF-8 with
- * its mark or without, or UTF-16; without the bytes 0x1A at its end.
+ * text_file.h - reads a text file however it was saved: plain or compressed with gzip, as UTF-8
+ * with or without a byte order mark, or as UTF-16. Trailing 0x1A bytes are dropped.
  *
- * Bytes that are no UTF-8 come as they are: the caller checks them. Line ends are left alone.
+ * Invalid UTF-8 is passed through for the caller to check. Line endings are not changed.
  *
- * Limits:  LD_BYTES_MAX, unpacked.
+ * Limits:  LD_BYTES_MAX after decompression.
  * Threads: one.
  */
 #ifndef CMD_FLIGHT_TEXT_FILE_H
@@ -20,14 +20,18 @@
 
 struct ld_text_file;
 
-/* letters: each letter is one byte, as where columns are counted; beyond ASCII it is above 0x7F.
- * RT_E_INVAL: another kind of file, such as a workbook; RT_E_IO. info says more. */
+/* Opens the file. If `letters` is true, each character is returned as one byte, for formats with
+ * fixed columns; a non-ASCII character becomes a byte above 0x7F. Returns RT_E_INVAL for another
+ * kind of file, such as a workbook, or RT_E_IO; info has the details. */
 RT_NODISCARD rt_err ld_text_file_open(
 	const char *path, bool letters, struct ld_text_file **out, struct rt_errinfo *info);
-/* Up to `room` bytes, which is at least 4. 0: the end, or no more can be read. */
+/* Reads up to `capacity` bytes, which must be at least 4, and returns their number. Returns 0 at
+ * the end of the file or after an error; ld_text_file_check tells which. */
 size_t ld_text_file_read(struct ld_text_file *source, char *out, size_t capacity);
-/* After the end: was it the end? RT_E_CORRUPT, RT_E_TOOLARGE. */
+/* Call after a read has returned 0. Returns RT_OK if the whole file was read, otherwise
+ * RT_E_CORRUPT or RT_E_TOOLARGE. */
 RT_NODISCARD rt_err ld_text_file_check(const struct ld_text_file *source, struct rt_errinfo *info);
-void ld_text_file_close(struct ld_text_file *source); /* NULL is a no-op */
+/* Closes the file. Does nothing for NULL. */
+void ld_text_file_close(struct ld_text_file *source);
 
 #endif

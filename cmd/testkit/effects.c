@@ -1,4 +1,4 @@
-/* Effects in a test: no request is made, and the test says how each one ends. */
+/* effects.c - effects in a test. No HTTP request is made; the test decides how each effect ends. */
 #include "actors/contract/plans.h"
 #include "cmd/testkit/test.h"
 #include "proto/utf8.h"

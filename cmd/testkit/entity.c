@@ -1,4 +1,4 @@
-/* Entities of a test: their events, commands and queries. */
+/* entity.c - the entities of a test: applies their events, and runs their commands and queries. */
 #include <inttypes.h>
 
 #include "actors/contract/call.h"

@@ -1,4 +1,5 @@
-/* The timers and effects that a decision asks for: checked by the node's code, and kept. */
+/* plans.c - validates the timers and effects of a decision with the node's own code, and keeps them
+ * pending. */
 #include "actors/contract/plans.h"
 
 #include <inttypes.h>

@@ -1,5 +1,5 @@
-/* Process managers in a test. Each event is seen to twice, as after a crash, and both runs must
- * order the same. */
+/* processes.c - process managers in a test. Each event is handled twice, as after a crash, and both
+ * runs must send the same commands. */
 #include "actors/contract/call.h"
 #include "actors/contract/plans.h"
 #include "actors/contract/timer_calls.h"

@@ -1,4 +1,5 @@
-/* Requests in a test: the gateway's router and steps, without HTTP. */
+/* routes.c - runs an application's HTTP routes in a test, with the node's router but without a
+ * network. */
 #include <inttypes.h>
 #include <strings.h>
 

@@ -1,4 +1,5 @@
-/* States under watch: their memory, and that every way to one leads to the same. */
+/* state.c - tracks the memory of aggregate states, and checks that replaying events and restoring a
+ * snapshot give the same state. */
 #include <malloc.h>
 #include <search.h>
 

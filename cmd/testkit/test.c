@@ -1,4 +1,4 @@
-/* A test's life, its failures, and messages as text. */
+/* test.c - creates and frees a test, reports its failures, and formats messages for them. */
 #include "cmd/testkit/test.h"
 
 #include <jansson.h>

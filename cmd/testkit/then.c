@@ -1,4 +1,4 @@
-/* Claims about what the last `when` did to an entity. */
+/* then.c - the assertions about what the last `when` step did to an entity. */
 #include "cmd/testkit/test.h"
 
 const char *troupe_test_refusal(struct troupe_test *test)

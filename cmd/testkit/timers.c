@@ -1,4 +1,4 @@
-/* Timers in a test, and the time that passes. */
+/* timers.c - timers in a test, and advancing the test's clock. */
 #include <inttypes.h>
 
 #include "actors/contract/plans.h"

@@ -1,5 +1,5 @@
-/* Projections and read models in a test. They are built for each question, so that a test that
- * fails leaves no files. */
+/* views.c - projections and read models in a test. They are rebuilt for each query, so that a
+ * failing test leaves no files behind. */
 #include <ftw.h>
 #include <inttypes.h>
 #include <stdio.h>

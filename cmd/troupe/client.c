@@ -1,3 +1,4 @@
+/* client.c - calls a node, explains a failed call, and maps responses to exit codes. */
 #include "cmd/troupe/client.h"
 
 #include <inttypes.h>

@@ -1,7 +1,9 @@
 /*
- * client.h - what the subcommands share: one call to the node, and what its failure looks like.
+ * client.h - what the subcommands share: calling a node, reporting a failed call, and printing
+ * results.
  *
- * Threads: one. Blocking: until the answer or --timeout.
+ * Threads:  one.
+ * Blocking: a call blocks until its response or --timeout.
  */
 #ifndef CMD_TROUPE_CLIENT_H
 #define CMD_TROUPE_CLIENT_H
@@ -12,50 +14,57 @@
 #include "proto/event_page.h"
 #include "proto/json.h"
 
-/* NULL: the reason is on standard error. */
+/* Opens a client for options->url. Prints the reason on standard error and returns NULL on
+ * failure. */
 struct troupe_client *tr_client_open(const struct tr_options *options);
 
-/* TYPE/ID taken apart; false: said so on standard error. out_type must be freed, out_id is in
- * it. */
+/* Splits TYPE/ID. The caller frees *out_type; *out_id points into the same allocation. Prints an
+ * error and returns false if the word has another form. */
 bool tr_entity_of(const char *word, char **out_type, const char **out_id);
 
-/* Calls, and says on standard error what went wrong unless the answer is OK, a refusal or a
- * conflict. The answer is to be freed in any case. */
+/* Makes a call and returns the exit code for its response. Prints the error on standard error
+ * unless the response is OK, a refusal or a conflict. The caller always frees *out. */
 enum tr_exit tr_client_call(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, struct troupe_answer *out);
-/* The same with a client of its own. */
+/* Like tr_client_call, but opens and closes a client for this one call. */
 enum tr_exit tr_client_call_once(const struct tr_options *options, const struct troupe_call *call,
 	struct troupe_answer *out);
-/* As tr_client_call, of an answer that is there. */
+/* Prints the error and returns the exit code as tr_client_call does, for a response that has
+ * already arrived. */
 enum tr_exit tr_client_report(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, const struct troupe_answer *answer);
-/* Says why the node would not have the token, and what to do. */
+/* Prints why the node rejected the token, and what the user can do about it. */
 void tr_client_denied(int code, const char *why);
+/* Returns the exit code for the code of a response. */
 enum tr_exit tr_exit_of(int code);
-enum tr_exit tr_exit_of_store(rt_err err); /* of a stopped node */
+/* Returns the exit code for an error from reading a backup or a stopped node's store. */
+enum tr_exit tr_exit_of_store(rt_err err);
 
-/* The answer is about the shard that --after names, else said so: an offset of another shard means
- * nothing. */
+/* Prints an error and returns TR_USAGE if --after names another shard than the one that responded,
+ * since an offset is meaningless in another shard. Otherwise returns TR_DONE. */
 enum tr_exit tr_check_after(const struct tr_options *options, const struct troupe_answer *answer);
 
-/* The JSON argument: a word, "-" for standard input, or nothing. Its data is malloc'd; NULL: said
- * why not. */
+/* Returns the JSON argument of a command: the word itself, standard input for "-", or {} for NULL.
+ * The caller frees the data. Prints an error and returns NULL data if standard input cannot be read
+ * or is too long. */
 struct rt_bytes tr_read_json(const char *word);
-/* Sends a command with a random command id, and prints what became of it. */
+/* Sends a command with a random command id, and prints the outcome. */
 enum tr_exit tr_send_command(const struct tr_options *options, const char *type, const char *id,
 	const char *name, struct rt_bytes json);
 
-/* Prints an entity's events as `add` words them, with --limit and --follow. Payloads are JSON. */
+/* tr_read_events prints an entity's events, one per line, and obeys --limit and --follow. `add`
+ * formats each event, whose payload is JSON, into the line. */
 typedef void tr_event_fn(
 	const struct tr_options *options, const struct pr_event *event, struct pr_buffer *line);
 enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
 	uint64_t from_seq, tr_event_fn *add);
 
-/* Prints the text and empties it. False: nobody reads standard output any more. */
+/* Prints the text on standard output and empties it. Returns false if the write fails, for example
+ * because the pipe is closed. */
 bool tr_print_text(struct pr_buffer *text);
-/* The same with a line end behind it. */
+/* Like tr_print_text, but adds a newline. */
 bool tr_print_line(struct pr_buffer *line);
-/* Prints the payload as a line. */
+/* Prints the payload of a response on standard output, followed by a newline. */
 void tr_print_payload(const struct troupe_answer *answer);
 
 #endif

@@ -1,5 +1,6 @@
 /*
- * commands.h - the subcommands. Each prints its answers and says how the process ends.
+ * commands.h - the functions of the subcommands. Each prints its results and returns the exit code
+ * of the process.
  */
 #ifndef CMD_TROUPE_COMMANDS_H
 #define CMD_TROUPE_COMMANDS_H
@@ -23,7 +24,7 @@ enum tr_exit tr_work(const struct tr_options *options);
 enum tr_exit tr_rehearse(const struct tr_options *given);
 enum tr_exit tr_bench(const struct tr_options *options);
 enum tr_exit tr_process_list(const struct tr_options *options);
-/* pause, resume, skip, continue, remove: the verb is the command's second word. */
+/* Runs `process` pause, resume, skip, continue or remove, as the command's second word says. */
 enum tr_exit tr_process_control(const struct tr_options *options);
 enum tr_exit tr_load_ssim(const struct tr_options *options);
 
@@ -59,9 +60,11 @@ enum tr_exit tr_timers(const struct tr_options *options);
 enum tr_exit tr_schedule_add(const struct tr_options *options);
 enum tr_exit tr_schedule_list(const struct tr_options *options);
 enum tr_exit tr_schedule_next(const struct tr_options *options);
-enum tr_exit tr_schedule_control(const struct tr_options *options); /* pause, resume, run, remove */
+/* Runs `schedule` pause, resume, run or remove. */
+enum tr_exit tr_schedule_control(const struct tr_options *options);
 enum tr_exit tr_effects_list(const struct tr_options *options);
-enum tr_exit tr_effects_control(const struct tr_options *options); /* retry, drop */
+/* Runs `effects` retry or drop. */
+enum tr_exit tr_effects_control(const struct tr_options *options);
 
 /* ---- projection/ ---- */
 enum tr_exit tr_projection_list(const struct tr_options *options);
@@ -69,7 +72,7 @@ enum tr_exit tr_projection_status(const struct tr_options *options);
 enum tr_exit tr_projection_rebuild(const struct tr_options *options);
 
 enum tr_exit tr_projection_drop_old(const struct tr_options *options);
-/* pause, resume, skip, abort, swap-back: the verb is the command's second word. */
+/* Runs `projection` pause, resume, skip, abort or swap-back, as the command's second word says. */
 enum tr_exit tr_projection_control(const struct tr_options *options);
 enum tr_exit tr_projection_reset(const struct tr_options *options);
 enum tr_exit tr_projection_remove(const struct tr_options *options);

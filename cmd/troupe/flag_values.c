@@ -1,4 +1,5 @@
-/* The values of options, from their text. */
+/* flag_values.c - parses the value of an option according to its kind, and stores it in struct
+ * tr_options. */
 #include <string.h>
 #include <unistd.h>
 

@@ -1,3 +1,5 @@
+/* flags.c - the table of all options. The older name of a renamed option has a row of its own,
+ * which stores into the same field. */
 #include "cmd/troupe/flags.h"
 
 #include <string.h>

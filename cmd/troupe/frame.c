@@ -1,3 +1,4 @@
+/* frame.c - builds the escape sequences that redraw a terminal screen. */
 #include "cmd/troupe/frame.h"
 
 #include <string.h>

@@ -1,15 +1,17 @@
 /*
- * frame.h - one picture over the last on a terminal, without a flicker.
+ * frame.h - redraws a terminal screen without flicker, for --watch.
  *
- * A frame begins at the top left, overwrites line by line and clears only what is left over, so no
- * moment shows an empty screen. Lines beyond the terminal would scroll it, so the rest is counted.
+ * A frame starts at the top left, overwrites the previous frame line by line, and clears only what
+ * is left over, so the screen is never empty. Lines that do not fit would scroll the terminal, so
+ * they are replaced by their count.
  */
 #ifndef CMD_TROUPE_FRAME_H
 #define CMD_TROUPE_FRAME_H
 
 #include "proto/json.h"
 
-/* picture may be empty; trouble is shown below it. */
+/* Appends the text and escape sequences of one frame, for a terminal with `rows` lines. `content`
+ * may be empty; `error` is shown below it. */
 void tr_frame_add(const struct pr_buffer *content, const struct pr_buffer *error, size_t rows,
 	struct pr_buffer *out);
 

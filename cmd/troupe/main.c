@@ -1,4 +1,4 @@
-/* troupe: the command line. Which of the subcommands runs. */
+/* main.c - the entry point of troupe: parses the command line and runs the subcommand. */
 #include <signal.h>
 #include <string.h>
 

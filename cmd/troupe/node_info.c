@@ -1,4 +1,5 @@
-/* troupe types, describe and status: what a node is. */
+/* node_info.c - troupe types, describe and status: show a node's aggregate types, alerts and
+ * counters. */
 
 #include <jansson.h>
 #include <string.h>

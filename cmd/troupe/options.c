@@ -1,3 +1,5 @@
+/* options.c - parses the command line, and suggests corrections for unknown commands and
+ * options. */
 #include "cmd/troupe/options.h"
 
 #include <stddef.h>

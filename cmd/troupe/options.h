@@ -1,7 +1,9 @@
 /*
- * options.h - the words of a troupe command line: which subcommand, its words and its flags.
+ * options.h - parses a troupe command line into the subcommand, its positional arguments ("words")
+ * and its options ("flags").
  *
- * Memory: borrows argv. Threads: one.
+ * Memory:  the result borrows argv.
+ * Threads: one.
  */
 #ifndef CMD_TROUPE_OPTIONS_H
 #define CMD_TROUPE_OPTIONS_H
@@ -14,49 +16,52 @@
 
 #define TR_WORDS_MAX 20u
 
-/* What the process ends with. */
+/* The exit codes of the process. */
 enum tr_exit {
 	TR_DONE = 0,
-	TR_REFUSED = 1, /* by the aggregate, a conflict, or a store that verify finds damaged */
+	TR_REFUSED = 1, /* refused by the aggregate, a conflict, or a damaged store */
 	TR_USAGE = 2,
 	TR_UNAVAILABLE = 3,
-	TR_DENIED =
-		4 /* no token, a bad one, or one without the right; a node that is not trusted */
+	/* The token is missing, invalid or lacks the permission, or the node is not trusted. */
+	TR_DENIED = 4
 };
 
 struct tr_command;
 
-/* A position that a read must include. */
+/* The value of --after: a log position that a read must include. */
 struct tr_after {
-	uint64_t offset; /* 0: none */
-	int64_t shard;   /* -1: the entity's, whichever that is */
+	uint64_t offset; /* 0 if --after was not given */
+	int64_t shard;   /* -1 if only an offset was given, meaning the entity's shard */
 };
 
-#define TR_TIMES_FROM_MS UINT64_C(100000000000) /* smaller numbers count events */
-/* When a state is wanted of; at most one of them. */
+/* In --at, a number from here on is a time in Unix milliseconds; a smaller one is a sequence
+ * number. */
+#define TR_TIMES_FROM_MS UINT64_C(100000000000)
+/* The value of --at: the sequence number or the time of the wanted state. At most one is set. */
 struct tr_at {
-	uint64_t seq, time_ms; /* 0: not given */
+	uint64_t seq, time_ms; /* 0 if not given */
 };
 
-/* Entities whose hash modulo of is index. */
+/* The value of --part: selects the entities whose hash modulo `of` equals `index`. */
 struct tr_part {
-	uint32_t index, of; /* of 0: not given */
+	uint32_t index, of; /* `of` is 0 if --part was not given */
 };
 
-/* Numbers of shards. */
+/* The value of --shard: a list of shard numbers. */
 #define TR_SHARDS_MAX 1024u
 struct tr_shards {
-	uint32_t at[TR_SHARDS_MAX], count; /* count 0: not given */
+	uint32_t at[TR_SHARDS_MAX], count; /* `count` is 0 if --shard was not given */
 };
 
-/* The values of a flag that may be repeated. */
+/* The values of an option that may be repeated. */
 #define TR_TEXTS_MAX 64u
 struct tr_texts {
 	const char *at[TR_TEXTS_MAX];
 	uint32_t count;
 };
 
-/* Flags in their order, of a command that reads their values itself. A switch is "yes". */
+/* Unparsed options in command-line order, for a command that parses their values itself. An option
+ * without a value has the value "yes". */
 #define TR_SETTINGS_MAX 160u
 struct tr_settings {
 	struct {
@@ -66,31 +71,32 @@ struct tr_settings {
 };
 
 struct tr_options {
-	const struct tr_command *command; /* NULL: none was given */
-	const char *group;                /* its first word when it has two, else NULL */
+	const struct tr_command *command; /* NULL if no subcommand was given */
+	const char *group;                /* the first word of a two-word subcommand, else NULL */
 	const char *words[TR_WORDS_MAX];
 	uint64_t word_count;
 	bool help;
 
-	const char *url; /* NULL until tr_endpoint_resolve, if none was given */
+	const char *url; /* NULL if --url was not given, until tr_endpoint_resolve sets it */
 	struct {
 		const char *data, *ca, *token_file;
 	} endpoint;
 	uint64_t timeout_ms;
-	const char *command_id; /* NULL: one is made */
-	int64_t expect;         /* -1: any */
-	const char *depends_on; /* NULL: nothing */
+	const char *command_id; /* NULL to generate a random id */
+	int64_t expect;         /* the expected sequence number; -1 for any */
+	const char *depends_on; /* NULL if not given */
 	const char *from, *type, *tag, *id, *to;
-	uint64_t limit; /* 0: not given */
+	uint64_t limit; /* 0 if not given */
 	struct tr_at at;
 	struct tr_part part;
-	struct tr_shards only; /* shards of a feed */
+	struct tr_shards only; /* the shards that a feed is limited to */
 	bool follow;
 	bool stale;
 	struct tr_after after;
 	bool watch, json, wait, all, force;
 
-	/* Of some commands alone. What was not given is NULL or 0. */
+	/* The remaining options belong to particular commands. An option that was not given is NULL
+	 * or 0. */
 	struct {
 		struct tr_settings settings;
 		bool table;
@@ -107,7 +113,7 @@ struct tr_options {
 	struct {
 		const char *dir, *trouped;
 		uint64_t base_port;
-		const char *const *rest; /* behind "--" */
+		const char *const *rest; /* the arguments after "--" */
 		uint64_t rest_count;
 	} up;
 	struct {
@@ -146,11 +152,11 @@ struct tr_options {
 };
 
 struct tr_command {
-	const char *name; /* one word, or two with a blank between */
+	const char *name; /* one word, or two separated by a space */
 	const char *words, *summary;
-	const char *about; /* the longer help */
+	const char *about; /* the description and examples for --help */
 	uint64_t words_min, words_max;
-	uint64_t flags; /* TR_FLAG_ bits */
+	uint64_t flags; /* TR_FLAG_ bits: the options that the command accepts */
 	enum tr_exit (*run)(const struct tr_options *options);
 };
 
@@ -167,45 +173,49 @@ struct tr_command {
 #define TR_FLAG_JSON      0x400u
 #define TR_FLAG_DRAIN     0x800u  /* --cancel */
 #define TR_FLAG_CONFIGURE 0x1000u /* --replication --moves-max --dead-after */
-#define TR_FLAG_UP        0x2000u /* --dir --base-port --trouped, and words behind "--" */
+#define TR_FLAG_UP        0x2000u /* --dir --base-port --trouped, arguments after "--" */
 #define TR_FLAG_WATCH     0x4000u
 #define TR_FLAG_WAIT      0x8000u
 #define TR_FLAG_RESET     0x10000u /* --to --clear --keep */
 #define TR_FLAG_ALL       0x20000u
 #define TR_FLAG_POSITION  0x40000u
-#define TR_FLAG_QUEUE     0x80000u             /* --push --listen --name --state --heads */
-#define TR_FLAG_NARROW    0x100000u            /* --id --shard --part */
-#define TR_FLAG_LOAD      0x200000u            /* files, --lenient --horizon --resume --dry-run */
-#define TR_FLAG_RECOVER   0x400000u            /* --accept-loss */
-#define TR_FLAG_WORK      0x800000u            /* --url --module --memory --patience --name */
-#define TR_FLAG_TOKEN     0x1000000u           /* --may --role --expires --rate --calls --readers */
-#define TR_FLAG_INVITE    0x2000000u           /* --nodes --expires --loopback */
-#define TR_FLAG_AUDIT     0x4000000u           /* --from */
-#define TR_FLAG_BACKUP    0x8000000u           /* --hurry --moved */
-#define TR_FLAG_RESTORE   0x10000000u          /* --data --at --backup --only --as */
-#define TR_FLAG_TIMERS    UINT64_C(0x20000000) /* --due --clear --limit */
-#define TR_FLAG_SCHEDULE  UINT64_C(0x40000000) /* --missed */
-#define TR_FLAG_TIMES     UINT64_C(0x80000000) /* --limit */
+#define TR_FLAG_QUEUE     0x80000u    /* --push --listen --name --state --heads */
+#define TR_FLAG_NARROW    0x100000u   /* --id --shard --part */
+#define TR_FLAG_LOAD      0x200000u   /* files, --lenient --horizon --resume --dry-run */
+#define TR_FLAG_RECOVER   0x400000u   /* --accept-loss */
+#define TR_FLAG_WORK      0x800000u   /* --url --module --memory --turn-timeout --name */
+#define TR_FLAG_TOKEN     0x1000000u  /* --allow --role --expires --rate --calls --readers */
+#define TR_FLAG_INVITE    0x2000000u  /* --nodes --expires --loopback */
+#define TR_FLAG_AUDIT     0x4000000u  /* --from */
+#define TR_FLAG_BACKUP    0x8000000u  /* --no-throttle --moved */
+#define TR_FLAG_RESTORE   0x10000000u /* --data --at --backup --only --as */
+#define TR_FLAG_TIMERS    UINT64_C(0x20000000)  /* --due --clear --limit */
+#define TR_FLAG_SCHEDULE  UINT64_C(0x40000000)  /* --missed */
+#define TR_FLAG_TIMES     UINT64_C(0x80000000)  /* --limit */
 #define TR_FLAG_EFFECTS   UINT64_C(0x100000000) /* --parked --to --limit */
 #define TR_FLAG_PARKED    UINT64_C(0x200000000) /* --to --all */
 #define TR_FLAG_DATABASE  UINT64_C(0x8000000000)
-#define TR_FLAG_REHEARSE  UINT64_C(0x10000000000) /* its own, and words behind "--" */
+#define TR_FLAG_REHEARSE  UINT64_C(0x10000000000) /* its options, and arguments after "--" */
 #define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)  /* --wait DURATION */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
-/* The subcommands, ended by one without a name. */
+/* The table of subcommands. The last entry has a NULL name. */
 extern const struct tr_command tr_commands[];
 const struct tr_command *tr_command_find(const char *name);
-/* "cluster status" is of the group "cluster". */
+/* Returns true if the command has two words and the first is `group`, as "cluster status" has for
+ * "cluster". */
 bool tr_command_is_of(const struct tr_command *command, const char *group);
-bool tr_command_is_group(const char *word); /* the first word of some with two */
+/* Returns true if the word is the first word of a two-word subcommand. */
+bool tr_command_is_group(const char *word);
 
-/* RT_E_INVAL: info->text says what is wrong and what was probably meant. */
+/* Parses the command line. Returns RT_E_INVAL if it is invalid; info->text then says what is wrong
+ * and what was probably meant. */
 RT_NODISCARD rt_err tr_options_read(
 	int argc, const char *const *argv, struct tr_options *out, struct rt_errinfo *info);
 
 void tr_help(FILE *to);
-void tr_group_help(const char *group, FILE *to); /* the commands with that first word */
+/* Prints the list of the subcommands whose first word is `group`. */
+void tr_group_help(const char *group, FILE *to);
 void tr_command_help(const struct tr_command *command, FILE *to);
 
 #endif

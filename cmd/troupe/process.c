@@ -1,4 +1,4 @@
-/* troupe process: how process managers stand, in the nodes and in workers, and orders to them. */
+/* process.c - troupe process: lists and controls process managers, both in nodes and in workers. */
 #include <ctype.h>
 #include <jansson.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* troupe queue: one sender for each receiver, until a signal comes or one of them cannot go on. */
+/* queue.c - troupe queue: runs one sender for each receiver, until a signal arrives or a sender
+ * fails permanently. */
 #include <inttypes.h>
 #include <signal.h>
 #include <string.h>

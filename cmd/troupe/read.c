@@ -1,4 +1,4 @@
-/* troupe events, feed and state: what is stored. */
+/* read.c - troupe events, feed and state: read stored events page by page, or an entity's state. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* troupe release: the releases of the types that workers run. */
+/* release.c - troupe release list and drop: the releases of the types that workers run. */
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* troupe send and troupe query: one call to one entity. */
+/* send.c - troupe send and troupe query: one call to one entity. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

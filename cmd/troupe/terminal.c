@@ -1,3 +1,4 @@
+/* terminal.c - the stream filter that escapes control characters on stdout and stderr. */
 #include "cmd/troupe/terminal.h"
 
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-/* troupe verify: checks a stopped node's store, without the node. */
+/* verify.c - troupe verify: checks the store of a stopped node by opening it directly. */
 #include <inttypes.h>
 
 #include "cmd/troupe/client.h"

@@ -1,4 +1,4 @@
-/* troupe view: asks a view. */
+/* view.c - troupe view: queries the view of a projection. */
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>

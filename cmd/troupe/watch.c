@@ -1,3 +1,4 @@
+/* watch.c - shows the response to a call once, or refreshes it every second. */
 #include "cmd/troupe/watch.h"
 
 #include <signal.h>

@@ -1,4 +1,4 @@
-/* troupe audit: the events of troupe.audit/trail, for people. */
+/* audit.c - troupe audit: prints the audit log, which is the events of troupe.audit/trail. */
 #include <inttypes.h>
 
 #include "actors/access/access.h"

@@ -1,3 +1,4 @@
+/* date.c - parses and formats dates and times for people. */
 #include "cmd/troupe/access/date.h"
 
 #include <stdio.h>

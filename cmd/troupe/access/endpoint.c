@@ -1,3 +1,5 @@
+/* endpoint.c - resolves the node's URL, the token and the CA from options, environment and
+ * defaults. */
 #include "cmd/troupe/access/endpoint.h"
 
 #include <errno.h>

@@ -1,10 +1,10 @@
 /*
- * endpoint.h - which node troupe calls, with which token, and whom it trusts there.
+ * endpoint.h - decides which node troupe calls, which token it presents, and which CA it trusts.
  *
- * What is settled goes into TROUPE_TOKEN and TROUPE_CA of this process, where every client that it
- * opens finds it; files are read once, so they may be pipes.
+ * The token and the CA are stored in the environment variables TROUPE_TOKEN and TROUPE_CA, where
+ * every client that this process opens finds them. Files are read once, so they may be pipes.
  *
- * Threads: prepare and learn while there is only one.
+ * Threads: call tr_endpoint_resolve and tr_endpoint_learn_ca while the process has only one thread.
  */
 #ifndef CMD_TROUPE_ACCESS_ENDPOINT_H
 #define CMD_TROUPE_ACCESS_ENDPOINT_H
@@ -12,21 +12,26 @@
 #include "cmd/troupe/options.h"
 #include "proto/client/url.h"
 
-/* Before a command runs: sets options->url. Unless it is TR_DONE, the reason is said. */
+/* Sets options->url, reads the token and establishes trust in the node. Call it before a command
+ * runs. Prints the reason on standard error unless it returns TR_DONE. */
 enum tr_exit tr_endpoint_resolve(struct tr_options *options);
-/* From here on the process leaves no core file, and others of its user cannot look into it. */
+/* Disables core dumps, and stops other processes of the same user from reading this process's
+ * memory. */
 void tr_endpoint_protect_secrets(void);
 
-/* It is a node's own socket. */
+/* Returns true if the URL is a node's local socket. */
 bool tr_endpoint_is_local(const char *url);
-/* What is read there is not for everybody, as far as one can tell. */
+/* Returns true if access to the node seems to be restricted: there is a token, or the URL uses TLS
+ * or is a node's local socket. */
 bool tr_endpoint_needs_auth(const char *url);
-/* What to do about an answer with that code. */
+/* Returns advice for a user whose call failed with TROUPE_FORBIDDEN or TROUPE_UNAUTHENTICATED. */
 const char *tr_endpoint_advice(int code);
 
-/* The URL of a node that the one at `url` has named: with TLS if that has it. */
+/* Returns the URL for calling another node, which the node at `url` reported as `named`. The result
+ * is written to `out`, and uses TLS if `url` does. */
 const char *tr_endpoint_peer_url(const char *url, const char *named, char out[PR_URL_MAX]);
-/* Trusts what a node's own socket has said, unless an authority was given. */
+/* Trusts the CA certificate that a node's local socket has returned, unless the user has given a
+ * CA. */
 void tr_endpoint_learn_ca(const char *pem);
 
 #endif

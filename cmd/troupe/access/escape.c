@@ -1,3 +1,4 @@
+/* escape.c - escapes untrusted text for a terminal. */
 #include "cmd/troupe/access/escape.h"
 
 #include "proto/utf8.h"

@@ -1,13 +1,13 @@
 /*
- * escape.h - text of others, made harmless for a terminal.
+ * escape.h - escapes untrusted text, so that it cannot control a terminal.
  */
 #ifndef CMD_TROUPE_ACCESS_ESCAPE_H
 #define CMD_TROUPE_ACCESS_ESCAPE_H
 
 #include "proto/json.h"
 
-/* Control characters, line ends and marks that turn the direction of writing become \uXXXX, and
- * what is not UTF-8 \ufffd. A line of JSON keeps its meaning. */
+/* Appends the text, with control characters, line breaks and bidirectional text controls written as
+ * \uXXXX, and invalid UTF-8 as \ufffd. A line of JSON keeps its value. */
 void tr_escape_add(struct pr_buffer *out, struct rt_bytes text);
 
 #endif

@@ -1,4 +1,5 @@
-/* troupe cluster authority and invite: what clients and new nodes need to come in. */
+/* invite.c - troupe cluster authority and troupe cluster invite: the CA certificate for clients,
+ * and invitations for new nodes. */
 #include <inttypes.h>
 #include <sys/random.h>
 

@@ -1,3 +1,4 @@
+/* known_clusters.c - reads and appends to the file of accepted CAs. */
 #include "cmd/troupe/access/known_clusters.h"
 
 #include <errno.h>

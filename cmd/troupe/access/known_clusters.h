@@ -1,6 +1,8 @@
 /*
- * known_clusters.h - the authorities that a person has said yes to: lines of HOST:PORT and a fingerprint in
- * troupe/known_clusters, below $XDG_CONFIG_HOME or ~/.config.
+ * known_clusters.h - the file of the CAs that the user has accepted, like known_hosts of ssh.
+ *
+ * The file is troupe/known_clusters in $XDG_CONFIG_HOME or $HOME/.config. Each line has a HOST:PORT
+ * and a fingerprint.
  */
 #ifndef CMD_TROUPE_ACCESS_KNOWN_CLUSTERS_H
 #define CMD_TROUPE_ACCESS_KNOWN_CLUSTERS_H
@@ -10,14 +12,16 @@
 #include "runtime/tls/tls.h"
 
 struct tr_known {
-	char path[PATH_MAX]; /* "": this user has no home */
-	uint32_t line;       /* of what was found; 0: nothing */
+	char path[PATH_MAX]; /* "" if the user has no home directory */
+	uint32_t line;       /* line number of the entry that was found; 0 if none */
 	char fingerprint[RT_TLS_FINGERPRINT];
 };
 
 void tr_known_init(struct tr_known *known);
-/* url: as pr_url_read gives it. RT_E_INVAL: the file, or the line of that address, cannot be read. */
+/* Looks up the address of a URL, which must be normalized by pr_url_read, and sets `line` and
+ * `fingerprint` if it has an entry. Returns RT_E_INVAL if the file or that entry cannot be read. */
 RT_NODISCARD rt_err tr_known_find(struct tr_known *known, const char *url, struct rt_errinfo *info);
+/* Appends an entry, and creates the file if necessary. Returns RT_E_IO on failure. */
 RT_NODISCARD rt_err tr_known_add(
 	struct tr_known *known, const char *url, const char *fingerprint, struct rt_errinfo *info);
 

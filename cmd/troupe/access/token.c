@@ -1,4 +1,4 @@
-/* troupe token add, list and revoke, and troupe whoami. */
+/* token.c - troupe token add, list and revoke, and troupe whoami. */
 #include "cmd/troupe/access/token.h"
 
 #include <inttypes.h>

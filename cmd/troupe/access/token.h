@@ -1,5 +1,6 @@
 /*
- * token.h - making a token, and what whoever gets it has to know; for tokens and invitations.
+ * token.h - what `troupe token add` and `troupe cluster invite` share: creating a token, parsing
+ * its options, and finding the URLs that its user needs.
  */
 #ifndef CMD_TROUPE_ACCESS_TOKEN_H
 #define CMD_TROUPE_ACCESS_TOKEN_H
@@ -10,26 +11,30 @@
 #include "proto/json.h"
 #include "proto/token.h"
 
-/* fields: those of Add behind name and hash, as JSON with a comma before each. Unless it is TR_DONE,
- * the reason is said. *out_reply: the Token as the cluster has it, to be released. */
+/* Generates a token into `out` and registers its hash with the cluster. `fields` holds the further
+ * fields of the Add command as JSON, each preceded by a comma. On TR_DONE, *out_reply is the stored
+ * Token, which the caller releases. Otherwise the reason has been printed. */
 enum tr_exit tr_token_issue(const struct tr_options *options, const char *name, const char *fields,
 	char out[PR_TOKEN_CHARS + 1], json_t **out_reply);
-/* A whole number from 1, as people type it. False: said so. */
+/* Parses the value of the option `flag` as a whole number of at least 1. Prints an error and
+ * returns false if it is invalid. */
 bool tr_token_read_count(const char *flag, const char *text, uint32_t *out);
-/* How long from now; "never" leaves it as it is. False: said so. */
+/* Parses --expires, a duration or a date, into milliseconds from now. "never" leaves *out_ms
+ * unchanged. Prints an error and returns false if the value is invalid or in the past. */
 bool tr_token_read_expiry(const char *text, uint64_t *out_ms);
 
-/* The cluster's status, once a node's address is in it, which takes a new one a moment. NULL: it
- * is not told, and nothing is said. */
+/* Returns the cluster's status, which the caller releases. Waits up to --timeout until the status
+ * has a node's address, which takes a moment in a new cluster. Returns NULL, and prints nothing, if
+ * the call fails. */
 json_t *tr_token_ask_members(const struct tr_options *options);
 
 enum tr_urls {
 	TR_URLS_ALL,
-	TR_URLS_TLS,       /* of a cluster that has it */
-	TR_URLS_TLS_REMOTE /* not on loopback */
+	TR_URLS_TLS,       /* only TLS URLs, for a cluster that uses TLS */
+	TR_URLS_TLS_REMOTE /* only TLS URLs that are not on loopback */
 };
-/* Of the members that are up in a cluster's status, with commas, as a word for a shell, and a NUL.
- * False: there is none. */
+/* Appends the URLs of the nodes that are up in a cluster's status: separated by commas, quoted for
+ * a shell if necessary, and terminated by NUL. Returns false if there are none. */
 bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_buffer *out);
 
 #endif

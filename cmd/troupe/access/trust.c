@@ -1,3 +1,4 @@
+/* trust.c - probes the nodes with TLS handshakes, and asks the user about an unknown CA. */
 #include "cmd/troupe/access/trust.h"
 
 #include <strings.h>

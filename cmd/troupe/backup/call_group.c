@@ -1,3 +1,4 @@
+/* call_group.c - sends calls concurrently and waits for all responses. */
 #include "cmd/troupe/backup/call_group.h"
 
 #include <stdlib.h>

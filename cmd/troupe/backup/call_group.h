@@ -1,7 +1,8 @@
 /*
- * call_group.h - many calls at once, and a wait for all their answers.
+ * call_group.h - sends many calls concurrently and waits for all their responses.
  *
- * Threads: the caller's; `take` runs on the client's, one at a time.
+ * Threads: call the functions from one thread. `take` runs on the client's threads, one call at a
+ *          time.
  */
 #ifndef CMD_TROUPE_BACKUP_CALL_GROUP_H
 #define CMD_TROUPE_BACKUP_CALL_GROUP_H
@@ -10,7 +11,7 @@
 #include <uv.h>
 
 struct tr_call_group {
-	/* The answer to the call that was sent with this index. */
+	/* Receives the response to the call that was sent with this index. */
 	void (*take)(void *arg, uint32_t index, const struct troupe_answer *answer);
 	void *arg;
 	uv_mutex_t mutex;
@@ -20,9 +21,10 @@ struct tr_call_group {
 
 void tr_call_group_begin(struct tr_call_group *group,
 	void (*take)(void *arg, uint32_t index, const struct troupe_answer *answer), void *arg);
-/* A call that the client does not take gets no answer. */
+/* Sends a call. If the client rejects it at once, `take` is not called for it. */
 void tr_call_group_send(struct tr_call_group *group, struct troupe_client *client,
 	const struct troupe_call *call, uint32_t index);
-void tr_call_group_end(struct tr_call_group *group); /* waits */
+/* Waits for all responses, then releases the group. */
+void tr_call_group_end(struct tr_call_group *group);
 
 #endif

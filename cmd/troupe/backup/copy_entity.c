@@ -1,3 +1,4 @@
+/* copy_entity.c - sends the events of one entity from a backup to a running cluster. */
 #include "cmd/troupe/backup/copy_entity.h"
 
 #include <inttypes.h>

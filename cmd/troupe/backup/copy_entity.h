@@ -1,5 +1,6 @@
 /*
- * copy_entity.h - troupe restore --only: the history of one entity goes into a cluster that runs.
+ * copy_entity.h - troupe restore --only: copies the history of one entity from a backup into a
+ * running cluster.
  */
 #ifndef CMD_TROUPE_BACKUP_COPY_ENTITY_H
 #define CMD_TROUPE_BACKUP_COPY_ENTITY_H

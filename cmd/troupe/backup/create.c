@@ -1,5 +1,6 @@
-/* troupe backup: reads what is new in the logs of a running cluster, and adds it as a part. Nothing is
- * held up for a cut: which records make one is worked out when it is restored (cut.h). */
+/* create.c - troupe backup: reads the new records in the logs of a running cluster, and adds them
+ * to the backup as a part. The cluster is never paused; a consistent cut is computed at restore
+ * time (cut.h). */
 #include <inttypes.h>
 #include <unistd.h>
 

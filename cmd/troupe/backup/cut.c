@@ -1,3 +1,4 @@
+/* cut.c - extends a restore point until it includes the causes of all its records. */
 #include "cmd/troupe/backup/cut.h"
 
 #include "proto/shard_offsets.h"

@@ -1,12 +1,14 @@
 /*
- * cut.h - the records of a moment, and all that they rest on.
+ * cut.h - computes a consistent cut of a backup: the records of a restore point, and all records
+ * that they depend on.
  *
- * A cut has a beginning of each shard's log. With a record it has what that names in depends_on, and
- * with an order of a process manager the earlier ones for the same event, whose outcomes it may have
- * been told. It only ever grows by that: a wrong depends_on adds records, and loses none.
+ * A cut is a prefix of each shard's log. With each record it includes the records named in its
+ * depends_on. With each command of a process manager it includes the earlier commands for the same
+ * event, since the process manager may have seen their outcomes. These rules only ever extend the
+ * cut, so a wrong depends_on adds records and loses none.
  *
- * Causes that nobody has named, as when a client sends after it was answered, are there because the
- * moment goes by the clocks of the nodes, and so as far as these agree.
+ * Undeclared causes, as when a client sends a command after receiving a response, are included only
+ * because the restore point goes by the nodes' clocks. That holds as far as those clocks agree.
  */
 #ifndef CMD_TROUPE_BACKUP_CUT_H
 #define CMD_TROUPE_BACKUP_CUT_H
@@ -15,18 +17,21 @@
 #include "cmd/troupe/backup/restore_point.h"
 
 struct tr_cut {
-	/* The caller's. */
+	/* The caller sets these four fields. */
 	struct ps_backup *backup;
 	struct tr_point *point;
-	/* Gets each record once, those of a shard in their order. */
+	/* Called once for each record of the cut. The records of one shard come in log order. */
 	rt_err (*take)(void *arg, const struct tr_stored *stored, struct rt_errinfo *info);
 	void *arg;
 
-	uint64_t *ends;  /* of each shard */
-	uint64_t causes; /* records that are there only since others rest on them */
-	uint32_t part;   /* index of the first one that has all of it */
-	struct tr_orders
-		orders; /* in that part or before, and not in the cut, for events that are */
+	uint64_t *ends; /* for each shard, the last offset in the cut */
+	/* Records after the restore point that are included because other records depend on
+	 * them. */
+	uint64_t causes;
+	uint32_t part; /* index of the first backup part that contains the whole cut */
+	/* Commands of process managers that are outside the cut although their event is inside it,
+	 * as far as `part` and the parts before it have them. */
+	struct tr_orders orders;
 };
 
 RT_NODISCARD rt_err tr_cut_make(struct tr_cut *cut, struct rt_errinfo *info);

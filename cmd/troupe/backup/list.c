@@ -1,4 +1,4 @@
-/* troupe backup list and verify. */
+/* list.c - troupe backup list and troupe backup verify. */
 #include "cmd/troupe/backup/list.h"
 
 #include <inttypes.h>

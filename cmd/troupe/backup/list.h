@@ -1,5 +1,5 @@
 /*
- * list.h - how backups, and what is wrong with them, are told.
+ * list.h - output and path handling that the backup commands share.
  */
 #ifndef CMD_TROUPE_BACKUP_LIST_H
 #define CMD_TROUPE_BACKUP_LIST_H
@@ -10,17 +10,18 @@
 #include "persistence/backup/backup.h"
 #include "proto/json.h"
 
-/* A line on standard output about the part with this index. */
+/* Prints one line about the backup part with this index on standard output. */
 void tr_backup_print(
 	const struct tr_options *options, const struct ps_backup *backup, uint32_t index);
-/* Appends a feed's position, in quotes. */
+/* Appends the shards' offsets as a feed position, in a JSON string. */
 void tr_backup_add_position(struct pr_buffer *text, const uint64_t *offsets, uint32_t shard_count);
-/* Says what went wrong, unless err is RT_OK. */
+/* Returns the exit code for `err`, and prints the error unless it is RT_OK. */
 enum tr_exit tr_backup_end(rt_err err, const struct rt_errinfo *info);
-/* The absolute path of a backup, in `out` or the word itself. NULL: the word means another place,
- * which has been said on standard error. */
+/* Returns the absolute path of a backup, which is either `out` or `word` itself. Prints an error
+ * and returns NULL if `word` does not mean a local path, such as s3://bucket. */
 const char *tr_backup_path(const char *word, char out[PATH_MAX]);
-/* Says on standard error if creating the path creates its parent too. */
+/* Prints a warning on standard error if creating the path would also create its parent
+ * directory. */
 void tr_backup_warn_of_parents(const char *path);
 
 #endif

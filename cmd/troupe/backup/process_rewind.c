@@ -1,3 +1,4 @@
+/* process_rewind.c - rewinds process managers to the events whose commands a restore leaves out. */
 #include "cmd/troupe/backup/process_rewind.h"
 
 #include "actors/contract/journal_type.h"

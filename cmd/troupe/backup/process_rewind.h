@@ -1,9 +1,10 @@
 /*
- * process_rewind.h - orders of process managers that a restore leaves out, though it has their events.
+ * process_rewind.h - rewinds the progress of process managers in a restore.
  *
- * They have to be given again. So what the cluster's own log says of how far a process manager is
- * (actors/contract/progress.proto) is set back to before the first such event of each shard, and to
- * the end of the cut.
+ * An *order* is a command that a process manager has sent for an event. A restore may include an
+ * event but leave out its orders, which then have to be sent again. So the progress stored in the
+ * meta log (actors/contract/progress.proto) is rewound: in each shard to before the first such
+ * event, and never beyond the end of the cut.
  */
 #ifndef CMD_TROUPE_BACKUP_PROCESS_REWIND_H
 #define CMD_TROUPE_BACKUP_PROCESS_REWIND_H
@@ -13,32 +14,37 @@
 #include "runtime/base/arena.h"
 
 struct tr_order {
-	struct ac_process_step event; /* that it was given for, and by whom */
-	uint32_t number;              /* among those for the event */
-	uint32_t shard, part;         /* where its record stands */
+	/* The event that caused the order, and the process manager that sent it. */
+	struct ac_process_step event;
+	uint32_t number;      /* position among the orders for that event */
+	uint32_t shard, part; /* the shard and the backup part that hold the order's record */
 	uint64_t offset, time_ms;
 };
 
 struct tr_orders {
-	const uint64_t *ends; /* of the cut; borrowed */
+	const uint64_t *ends; /* for each shard, the last offset in the cut; borrowed */
 	uint32_t shard_count;
 	struct tr_order *at;
 	size_t count, cap;
 };
 
-bool tr_order_of(const struct tr_stored *stored, struct tr_order *out); /* false: it is none */
+/* Fills *out from a record. Returns false if the record is not an order of a process manager. */
+bool tr_order_of(const struct tr_stored *stored, struct tr_order *out);
 void tr_orders_add(struct tr_orders *orders, const struct tr_order *order);
-void tr_orders_sort(struct tr_orders *orders); /* before any of the following */
+/* Sorts the orders. Call it before any of the lookups below. */
+void tr_orders_sort(struct tr_orders *orders);
 void tr_orders_done(struct tr_orders *orders);
 
-/* The earlier ones for the event of `order`: from first on, while each precedes it. */
+/* These iterate over the earlier orders for the same event as `order`: start at tr_orders_first,
+ * and advance the pointer while tr_orders_precedes returns true. */
 const struct tr_order *tr_orders_first(
 	const struct tr_orders *orders, const struct tr_order *order);
 bool tr_orders_precedes(
 	const struct tr_orders *orders, const struct tr_order *other, const struct tr_order *order);
 
-/* A record of the cluster's own log as it is to be restored: itself, or one in the arena. orders NULL:
- * nothing is known of what it rests on, so it may not bring a process manager on at all. */
+/* Returns the bytes to restore for a record of the meta log: the record itself, or a copy in the
+ * arena with the progress rewound. Pass NULL for `orders` if it is unknown which orders the record
+ * depends on; it then advances no process manager at all. */
 struct rt_bytes tr_orders_rewind_progress(
 	const struct tr_orders *orders, const struct tr_stored *stored, struct rt_arena *arena);
 

@@ -1,5 +1,5 @@
-/* troupe restore: a cut of a backup becomes the data of the first node of a new cluster. The store
- * is made beside its place, and is moved there when it is whole. */
+/* restore.c - troupe restore: turns a cut of a backup into the data of a new cluster's first node.
+ * The store is built in a temporary directory, and renamed into place when it is complete. */
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>

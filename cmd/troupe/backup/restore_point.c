@@ -1,3 +1,4 @@
+/* restore_point.c - parses --at, and decides which records belong to that point. */
 #include "cmd/troupe/backup/restore_point.h"
 
 #include <inttypes.h>

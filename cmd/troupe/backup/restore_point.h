@@ -1,8 +1,8 @@
 /*
- * restore_point.h - which records of a backup belong to the moment that somebody has named.
+ * restore_point.h - decides which records of a backup belong to the point in time that --at names.
  *
- * A shard has its records up to `least` in any case, and further ones up to `most` until the first
- * whose time is later than the moment's.
+ * Each shard includes all records up to the offset `least`. It includes further records up to
+ * `most`, but stops at the first record that is later than `time_ms`.
  */
 #ifndef CMD_TROUPE_BACKUP_RESTORE_POINT_H
 #define CMD_TROUPE_BACKUP_RESTORE_POINT_H
@@ -24,21 +24,25 @@ struct tr_term {
 };
 
 struct tr_point {
-	uint64_t *least, *most; /* of each shard */
-	uint32_t *marks;        /* likewise, of a position that has them; else zeroes */
-	struct tr_term *terms;  /* where there are marks: of the record that was asked for last */
+	uint64_t *least, *most; /* offsets, one for each shard */
+	/* For each shard, the history mark from the feed position; 0 if the position has none. */
+	uint32_t *marks;
+	/* For each shard with a mark, the Raft term of the record that was checked last. */
+	struct tr_term *terms;
 	uint64_t time_ms;
-	uint64_t seq; /* a sequence number was named; 0: none */
+	uint64_t seq; /* the sequence number that --at named; 0 if it named none */
 };
 
-/* at: as typed; NULL: the moment of the last backup. RT_E_INVAL: why it is no moment of this one. */
+/* Parses the value of --at. NULL selects the time of the last backup. Returns RT_E_INVAL, with the
+ * reason in info, if the value is not a point within this backup. */
 RT_NODISCARD rt_err tr_point_read(
 	struct ps_backup *backup, const char *at, struct tr_point *out, struct rt_errinfo *info);
 void tr_point_done(struct tr_point *point);
-/* Fills stored->record from its bytes. RT_E_CORRUPT. */
+/* Decodes stored->bytes into stored->record. Returns RT_E_CORRUPT if the bytes are not a record. */
 RT_NODISCARD rt_err tr_stored_decode(struct tr_stored *stored, struct rt_errinfo *info);
-/* To be asked for the records of a shard in their order, from the first on. RT_E_INVAL: the position
- * is of another history. */
+/* Sets *out to whether the record belongs to the restore point. Call it for the records of each
+ * shard in order, starting with the first. Returns RT_E_INVAL if --at was a position from a
+ * different history than this backup's. */
 RT_NODISCARD rt_err tr_point_includes(
 	struct tr_point *point, const struct tr_stored *stored, bool *out, struct rt_errinfo *info);
 

@@ -1,4 +1,5 @@
-/* troupe bench: a load through the client library and how it was answered, or two such results. */
+/* command.c - troupe bench: runs a load test through the client library, or compares two
+ * results. */
 #include <inttypes.h>
 #include <signal.h>
 #include <unistd.h>

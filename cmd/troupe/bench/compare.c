@@ -1,3 +1,4 @@
+/* compare.c - reads result files of troupe bench, and compares them. */
 #include "cmd/troupe/bench/compare.h"
 
 #include <math.h>

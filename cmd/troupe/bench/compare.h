@@ -1,10 +1,11 @@
 /*
- * compare.h - results of troupe bench side by side.
+ * compare.h - compares two sets of results of troupe bench.
  *
- * A side is one result or several of the same load. Of several the median counts, and a change is
- * clear when all of one side lie beyond all of the other, three or more each.
+ * Each side is one result, or several runs of the same load, whose median is used. A change counts
+ * as clear if each side has at least three runs and their ranges do not overlap.
  *
- * Limits: files of 64 MiB. Threads: one.
+ * Limits:  a file has at most 64 MiB.
+ * Threads: one.
  */
 #ifndef CMD_TROUPE_BENCH_COMPARE_H
 #define CMD_TROUPE_BENCH_COMPARE_H
@@ -13,13 +14,16 @@
 
 #include "proto/json.h"
 
-/* An array of the results in a text, which stand behind each other or in arrays, between lines that
- * troupe wrote to standard error or not. RT_E_INVAL: info names the line. */
+/* Parses the results in a text into a JSON array. The results may follow each other or be in
+ * arrays, and lines that troupe wrote to standard error may be among them. Returns RT_E_INVAL, with
+ * the line in info, for anything else. */
 RT_NODISCARD rt_err tr_compare_parse(struct rt_bytes text, json_t **out, struct rt_errinfo *info);
-/* The same of a file. RT_E_IO too. */
+/* Reads a file and parses it as tr_compare_parse does. Returns RT_E_IO if the file cannot be
+ * read. */
 RT_NODISCARD rt_err tr_compare_read(const char *path, json_t **out, struct rt_errinfo *info);
 
-/* {"runs":[A,B],"differs":[settings],"figures":[{"of","name","a","b","ratio","clear"}]} */
+/* Compares two arrays of results. Returns a new JSON object:
+ * {"runs":[A,B],"differs":[settings],"figures":[{"of","name","a","b","ratio","clear"}]} */
 json_t *tr_compare(const json_t *a, const json_t *b);
 void tr_compare_table(const json_t *comparison, struct pr_buffer *out);
 

@@ -1,3 +1,4 @@
+/* keys.c - the uniform, sequential, Zipf and hot-spot distributions of a load test. */
 #include "cmd/troupe/bench/keys.h"
 
 #include <math.h>

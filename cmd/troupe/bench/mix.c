@@ -1,3 +1,4 @@
+/* mix.c - parses the operations of a load test, and generates its calls. */
 #include "cmd/troupe/bench/mix.h"
 
 #include <ctype.h>

@@ -1,9 +1,12 @@
 /*
- * mix.h - what a load calls: commands and queries with their weights, and to which entities.
+ * mix.h - the workload of a load test: weighted commands and queries, and the entities that they go
+ * to.
  *
- * A call follows from the seed and its number alone, whichever thread sends it and when.
+ * Each call is determined by the seed and the call's number alone, whichever thread sends it and
+ * when.
  *
- * Memory: borrows the texts of its operations. Threads: any may draw.
+ * Memory:  a mix borrows the texts of its operations.
+ * Threads: any thread may draw.
  */
 #ifndef CMD_TROUPE_BENCH_MIX_H
 #define CMD_TROUPE_BENCH_MIX_H
@@ -21,7 +24,7 @@
 
 struct tr_operation {
 	enum troupe_kind kind;
-	char type[PR_TYPE_MAX + 1]; /* "": the mix's */
+	char type[PR_TYPE_MAX + 1]; /* "" to use the type of the mix */
 	char name[PR_NAME_MAX + 1];
 	double weight;
 	bool json;
@@ -34,36 +37,40 @@ struct tr_operations {
 };
 
 struct tr_mix {
-	struct tr_operations setup; /* each to every entity, before the load */
+	struct tr_operations setup; /* each is sent to every entity before the load */
 	struct tr_operations load;
 	char type[PR_TYPE_MAX + 1], prefix[TR_PREFIX_MAX + 1];
 	struct tr_keys keys;
 	uint64_t seed;
 	/* Set by tr_mix_prepare. */
 	double weights;
-	size_t size_max; /* of payloads with placeholders */
+	size_t size_max; /* the largest size of a payload with placeholders, once filled */
 	struct pr_buffer escaped_prefix;
 	uint8_t deposit[TR_DEPOSIT_MAX + 32];
 };
 
-/* One call, which points into this. */
+/* One generated call. `call` points into this struct. */
 struct tr_drawn {
 	struct troupe_call call;
-	uint32_t operation; /* its index */
+	uint32_t operation; /* index of the operation that was drawn */
 	char id[PR_ID_MAX + 1];
 };
 
-/* Adds "[WEIGHT] [TYPE/]NAME [JSON]". RT_E_INVAL: info says what is wrong with it. */
+/* Parses "[WEIGHT] [TYPE/]NAME [JSON]" and adds the operation. Returns RT_E_INVAL, with the reason
+ * in info, if the text is invalid. */
 RT_NODISCARD rt_err tr_operations_add(struct tr_operations *operations, enum troupe_kind kind,
 	struct rt_bytes text, struct rt_errinfo *info);
 void tr_operations_done(struct tr_operations *operations);
 
-/* The load of a mix without operations: deposits of so many bytes, to accounts that are opened. */
+/* Sets up the default workload, for a mix without operations: it opens accounts, and sends them
+ * deposits of `size` bytes. */
 void tr_mix_deposits(struct tr_mix *mix, size_t size);
-/* After the last change, before the first draw. */
+/* Prepares the mix for this number of entities. Call it after the last change and before the first
+ * draw. */
 RT_NODISCARD rt_err tr_mix_prepare(struct tr_mix *mix, uint32_t entities, struct rt_errinfo *info);
-/* The call of that number, from 0. Those of the set-up go through all entities, one operation after
- * the other. room: size_max bytes for the payload. */
+/* Generates the call with this number, counted from 0. Set-up calls send the first operation to all
+ * entities, then the second, and so on. `buffer` receives the payload, and must hold size_max
+ * bytes. */
 void tr_mix_draw(
 	const struct tr_mix *mix, bool setup, uint64_t number, char *buffer, struct tr_drawn *out);
 void tr_mix_done(struct tr_mix *mix);

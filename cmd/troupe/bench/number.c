@@ -1,3 +1,4 @@
+/* number.c - parses numbers with digit groups, suffixes and exponents. */
 #include "cmd/troupe/bench/number.h"
 
 #include <ctype.h>

@@ -1,3 +1,4 @@
+/* plan.c - builds the plan of a load test from options and the --plan file. */
 #include "cmd/troupe/bench/plan.h"
 
 #include <math.h>

@@ -1,9 +1,12 @@
 /*
- * plan.h - all that a load is to be, from the options of troupe bench and the file of --plan.
+ * plan.h - the complete description of a load test, read from the options of troupe bench and the
+ * --plan file.
  *
- * The file has the names of the options, `name = value` a line. Options go before it.
+ * The file has one `name = value` per line, with the names of the options. Options override the
+ * file.
  *
- * Memory: borrows the settings. Threads: one reads it; then it does not change.
+ * Memory:  the plan borrows the settings.
+ * Threads: one thread builds the plan, which is immutable afterwards.
  */
 #ifndef CMD_TROUPE_BENCH_PLAN_H
 #define CMD_TROUPE_BENCH_PLAN_H
@@ -18,17 +21,21 @@
 struct tr_plan {
 	struct tr_mix mix;
 	struct tr_stages stages;
-	bool open, poisson; /* open: levels are rates, else callers */
+	/* `open` is true if the stages' levels are rates (open model), and false if they are
+	 * numbers of callers. `poisson` selects random arrivals. */
+	bool open, poisson;
 	bool keep_going;
-	uint32_t callers; /* the most that are under way */
+	uint32_t callers; /* the maximum number of calls in flight */
 	uint32_t connections;
-	uint64_t progress_ns; /* 0: not asked for */
+	uint64_t progress_ns; /* interval of --progress; 0 if it was not given */
 	struct cmd_config_file file;
 };
 
-/* seed: unless the settings have one. RT_E_INVAL, RT_E_IO: info names the option or the line. */
+/* Builds a plan. `seed` is used unless the settings have one. Returns RT_E_INVAL or RT_E_IO, with
+ * the option or the line of the file in info. */
 RT_NODISCARD rt_err tr_plan_new(const struct tr_settings *settings, uint64_t seed,
 	struct tr_plan **out, struct rt_errinfo *info);
-void tr_plan_free(struct tr_plan *plan); /* NULL is a no-op */
+/* Frees the plan. Does nothing for NULL. */
+void tr_plan_free(struct tr_plan *plan);
 
 #endif

@@ -1,3 +1,4 @@
+/* result.c - counts the outcomes of a load test, and formats them as JSON or a table. */
 #include "cmd/troupe/bench/result.h"
 
 #include <inttypes.h>

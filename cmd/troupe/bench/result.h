@@ -1,10 +1,13 @@
 /*
- * result.h - what became of the calls of a load, as JSON and as a table.
+ * result.h - counts the outcomes and latencies of a load test, and prints them as JSON or as a
+ * table.
  *
- * Latency is of every call that was sent, however it ended, from when it should have been sent; it
- * counts for the stage of that time. A rate is of the time at which the answers came.
+ * Latency covers every call that was sent, whatever its outcome. It is measured from the time at
+ * which the call was due, and counts for the stage of that time. Rates go by the time at which the
+ * responses arrived.
  *
- * Threads: one at a time. Memory: 15 KiB for each tally.
+ * Threads: one at a time.
+ * Memory:  15 KiB for each struct tr_counters.
  */
 #ifndef CMD_TROUPE_BENCH_RESULT_H
 #define CMD_TROUPE_BENCH_RESULT_H
@@ -16,41 +19,45 @@
 #define TR_REASON_BYTES 240u
 
 struct tr_counters {
-	struct rt_hist latency; /* nanoseconds */
+	struct rt_hist latency; /* in nanoseconds */
 	uint64_t codes[TR_CODES];
-	uint64_t done;    /* OK answers that came in its time, whenever their calls were due */
-	uint64_t retried; /* sent more than once */
-	uint64_t dropped; /* never sent: more than --timeout behind the schedule */
-	char refusal[TR_REASON_BYTES]; /* the first */
+	uint64_t done; /* OK responses that arrived in this period, whenever their calls were due */
+	uint64_t retried; /* calls that were sent more than once */
+	/* Calls that were never sent because they were more than --timeout late. */
+	uint64_t dropped;
+	char refusal[TR_REASON_BYTES]; /* the reason of the first refusal */
 };
 
 struct tr_result {
 	struct tr_counters all, operations[TR_OPERATIONS_MAX], stages[1 + TR_STAGES_MAX];
-	struct rt_hist service; /* open model: from when a call was sent */
-	uint64_t elapsed_ns;    /* from the end of the warm-up */
+	/* In the open model, the latency measured from when each call was actually sent. */
+	struct rt_hist service;
+	uint64_t elapsed_ns; /* measured from the end of the warm-up */
 	double cpu_us;
 	bool interrupted;
 };
 
 void tr_counters_add(
 	struct tr_counters *counters, const struct troupe_answer *answer, uint64_t latency_ns);
-uint64_t tr_counters_failed(const struct tr_counters *counters); /* neither done nor refused */
-/* "8,210/s  p50 1.20 ms  p99 ...", of so many seconds. */
+/* Returns the number of calls that neither succeeded nor were refused. */
+uint64_t tr_counters_failed(const struct tr_counters *counters);
+/* Appends a summary such as "8,210/s  p50 1.20 ms  p99 ...", for counters that cover `seconds`. */
 void tr_counters_line(const struct tr_counters *counters, double seconds, struct pr_buffer *out);
 
-/* One line, without its end. */
+/* Appends the result as one line of JSON, without a newline. */
 void tr_result_json(
 	const struct tr_plan *plan, const struct tr_result *result, struct pr_buffer *out);
 void tr_result_table(
 	const struct tr_plan *plan, const struct tr_result *result, struct pr_buffer *out);
 
-/* For people: "12,345", and "870 us", "1.25 ms" or "3.10 s". */
+/* A number formatted for people: a count such as "12,345", or a time such as "870 us" or "3.10
+ * s". */
 struct tr_formatted {
 	char text[32];
 };
 struct tr_formatted tr_format_count(double count);
 struct tr_formatted tr_format_time(double us);
-/* Text of others, so that a terminal shows it and does not obey it. */
+/* Appends untrusted text, made safe so that it cannot control a terminal. */
 void tr_format_escaped(const char *text, struct pr_buffer *out);
 
 #endif

@@ -1,3 +1,4 @@
+/* run.c - sends the calls of a load test, in the open or the closed model. */
 #include "cmd/troupe/bench/run.h"
 
 #include <inttypes.h>

@@ -1,20 +1,21 @@
 /*
- * run.h - a plan carried out against a node: the set-up, then the load.
+ * run.h - runs a load test against a node: first the set-up, then the load.
  *
- * Closed model: an answer sends the next call. Open model: calls are sent when they are due, by the
- * calling thread or from an answer. One that finds all callers busy waits and keeps its time.
+ * In the closed model, each response triggers the next call. In the open model, calls are sent when
+ * they are due, by the calling thread or from a response callback. If all callers are busy, a due
+ * call waits, and its latency still counts from when it was due.
  *
- * Threads:  answers come on those of the client library; one lock covers what they share.
- * Memory:   of the callers, however far the load is behind its schedule.
- * Blocking: until the load has ended and all calls are answered or given up.
+ * Threads:  responses arrive on the client library's threads. One lock protects the shared state.
+ * Memory:   proportional to the number of callers, however far the load is behind its schedule.
+ * Blocking: until the load has ended and every call has been answered or given up.
  */
 #ifndef CMD_TROUPE_BENCH_RUN_H
 #define CMD_TROUPE_BENCH_RUN_H
 
 #include "cmd/troupe/bench/result.h"
 
-/* Progress and failures go to standard error. SIGINT ends the load early. *out is zeroed before;
- * its elapsed_ns stays 0 when nothing was measured. */
+/* Runs the plan. Progress and failures are printed on standard error, and SIGINT ends the load
+ * early. *out must start zeroed; its elapsed_ns stays 0 if nothing was measured. */
 enum tr_exit tr_run(
 	const struct tr_options *options, const struct tr_plan *plan, struct tr_result *out);
 

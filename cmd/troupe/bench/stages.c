@@ -1,3 +1,4 @@
+/* stages.c - computes the load level over time, and when calls are due. */
 #include "cmd/troupe/bench/stages.h"
 
 #include <math.h>

@@ -1,7 +1,8 @@
 /*
- * stages.h - how much load there is at which time, and when the calls of an open model are due.
+ * stages.h - the load profile of a test over time, and the arrival times of calls in the open
+ * model.
  *
- * A level is a number of callers or of calls a second. Times count from the beginning of the load.
+ * A level is a number of callers, or of calls per second. Times count from the start of the load.
  */
 #ifndef CMD_TROUPE_BENCH_STAGES_H
 #define CMD_TROUPE_BENCH_STAGES_H
@@ -13,31 +14,33 @@
 #define TR_STAGES_MAX 64u
 #define TR_NEVER      UINT64_MAX
 
-/* The level goes from one value to the other in a straight line. */
+/* One stage, in which the level changes linearly from `from` to `to`. */
 struct tr_stage {
 	uint64_t begin_ns, end_ns;
 	double from, to;
 };
 
-/* Without gaps. The first is the warm-up, which may take no time. */
+/* The stages of a test, without gaps between them. The first is the warm-up, which may be empty. */
 struct tr_stages {
 	struct tr_stage at[1 + TR_STAGES_MAX];
 	uint32_t count;
 };
 
 void tr_stages_add(struct tr_stages *stages, uint64_t duration_ns, double from, double to);
-/* From the end on: the last one, and 0. */
+/* These return the index of the stage and the level at a time. After the end they return the last
+ * stage and the level 0. */
 uint32_t tr_stages_index(const struct tr_stages *stages, uint64_t time_ns);
 double tr_stages_level(const struct tr_stages *stages, uint64_t time_ns);
 
-/* The schedule, one call after the other. It does not depend on what becomes of them. */
+/* Generates the times at which calls are due, one after the other. The times do not depend on the
+ * responses. */
 struct tr_arrivals {
 	const struct tr_stages *stages;
-	bool poisson; /* else at even distances */
+	bool poisson; /* true for Poisson arrivals, false for even spacing */
 	struct rt_random random;
 	uint32_t stage;
-	double calls;    /* that the rate amounts to from the stage's beginning to due_ns */
-	uint64_t due_ns; /* TR_NEVER: there are no more */
+	double calls;    /* the integral of the rate from the start of the stage to due_ns */
+	uint64_t due_ns; /* when the next call is due; TR_NEVER after the last call */
 };
 
 void tr_arrivals_init(

@@ -1,3 +1,4 @@
+/* template.c - parses and fills the placeholders in the payloads of a load test. */
 #include "cmd/troupe/bench/template.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* troupe cluster status, drain, move, remove and configure: what an operator sees and decides. */
+/* admin.c - troupe cluster status, drain, move, remove and configure. */
 #include <inttypes.h>
 
 #include "cmd/troupe/cluster/request.h"

@@ -1,4 +1,5 @@
-/* troupe cluster can-stop: asks for the cluster's status until it shows that a node may be stopped. */
+/* can_stop.c - troupe cluster can-stop: polls the cluster's status until it shows that a node can
+ * be stopped safely. */
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/cluster/quorum.h"

@@ -1,4 +1,4 @@
-/* troupe cluster check: do all replicas hold the same? */
+/* check.c - troupe cluster check: compares the replicas of each shard by their hashes. */
 #include <inttypes.h>
 #include <stdlib.h>
 

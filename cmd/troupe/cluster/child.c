@@ -1,3 +1,4 @@
+/* child.c - forks a child process, logs its output, and reaps it. */
 #include "cmd/troupe/cluster/child.h"
 
 #include <errno.h>

@@ -1,3 +1,4 @@
+/* hashes.c - parses and compares the hashes of replicas. */
 #include "cmd/troupe/cluster/hashes.h"
 
 #include <inttypes.h>

@@ -1,10 +1,11 @@
 /*
- * hashes.h - what nodes say their replicas hold, shard by shard, and whether it is the same.
+ * hashes.h - compares the hashes that nodes report for their replicas, shard by shard.
  *
- * A hash stands for the records `first` to `upto` of a shard. Replicas of a living cluster are
- * never equally long, so those that are longer are asked again for the shortest one's end.
+ * A hash covers the records `first` to `upto` of a shard. In a running cluster the replicas differ
+ * in length, so nodes with longer replicas are asked again, for a hash up to the end of the
+ * shortest.
  *
- * Memory:  of the struct, until tr_hashes_done.
+ * Memory:  struct tr_hashes owns its array until tr_hashes_done.
  * Threads: one.
  */
 #ifndef CMD_TROUPE_CLUSTER_HASHES_H
@@ -21,13 +22,15 @@
 #define TR_HASH_MAX 64u
 
 struct tr_hash {
-	bool there; /* the node has a log of that shard */
-	bool asked; /* once more: gone unless the next answer has it */
+	bool there; /* true if the node has a replica of the shard */
+	/* True if the hash was requested again; it is then discarded unless the next response has
+	 * it. */
+	bool asked;
 	uint64_t first, upto;
 	char hash[TR_HASH_MAX + 1];
 };
 
-/* One node's, by number of shard. */
+/* The hashes of one node, indexed by shard. */
 struct tr_hashes {
 	uint64_t node;
 	struct tr_hash *of;
@@ -35,17 +38,20 @@ struct tr_hashes {
 };
 
 void tr_hashes_init(struct tr_hashes *hashes, uint64_t node, size_t count);
-void tr_hashes_done(struct tr_hashes *hashes); /* zeroed is a no-op */
-/* Takes what an answer says; once there was a question, of the shards in it only. RT_E_PROTO:
- * info. */
+/* Frees the hashes. Does nothing for a zeroed struct. */
+void tr_hashes_done(struct tr_hashes *hashes);
+/* Stores the hashes of a node's JSON response. After tr_hashes_question, only the shards in that
+ * request are updated. Returns RT_E_PROTO if the response is malformed. */
 RT_NODISCARD rt_err tr_hashes_read(
 	struct tr_hashes *hashes, struct rt_bytes json, struct rt_errinfo *info);
 
-/* The question for a node's hashes up to the common ends, of the shards where it is longer:
- * {"upto":[{"shard":,"upto":},...]}. False: there is nothing to ask. */
+/* Builds the second request for the node `of`: {"upto":[{"shard":,"upto":},...]}, with the end of
+ * the shortest replica for each shard in which this node's replica is longer. Returns false if
+ * there is no such shard. */
 bool tr_hashes_question(const struct tr_hashes *all, size_t count, const struct tr_hashes *of,
 	struct pr_buffer *out);
-/* All replicas of the shard have the same range and hash; true also if there is none. */
+/* Returns true if all replicas of the shard have the same range and hash, or if it has no
+ * replica. */
 bool tr_hashes_equal(const struct tr_hashes *all, size_t count, size_t shard);
 
 #endif

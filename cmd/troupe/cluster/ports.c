@@ -1,3 +1,4 @@
+/* ports.c - finds, saves and reuses the ports of a local cluster. */
 #include "cmd/troupe/cluster/ports.h"
 
 #include <arpa/inet.h>

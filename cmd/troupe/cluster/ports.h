@@ -1,10 +1,10 @@
 /*
- * ports.h - which ports the nodes of a local cluster listen on.
+ * ports.h - assigns the ports of the nodes that `troupe cluster up` runs.
  *
- * Each has two: for clients, and for nodes. A cluster that starts again takes the ones it had,
- * since its nodes remember where the others were; only those that something else has taken
- * meanwhile are replaced. They are kept in a file of the cluster's folder. Free ones are looked for
- * from 7470 on, below the range that outgoing connections use.
+ * Each node has two ports, one for clients and one for other nodes. They are saved in a file in the
+ * cluster's directory. A restarted cluster reuses them, since its nodes remember each other's
+ * addresses; only ports that another program has taken meanwhile are replaced. The search for free
+ * ports starts at 7470, below the range of ephemeral ports.
  *
  * Threads: one.
  */
@@ -22,9 +22,9 @@ struct tr_ports {
 	uint16_t rpc, peer;
 };
 
-/* Fills out[0..count). base 0: the ones in the file, or free ones; else base, base + 1, ...
- * RT_E_IO: the file cannot be read or written. RT_E_FULL: a port that was asked for is in use, or
- * none is free. */
+/* Fills out[0..count). If `base` is 0, uses the ports saved in the file, or free ports; otherwise
+ * uses base, base + 1, and so on. Returns RT_E_IO if the file cannot be read or written, and
+ * RT_E_FULL if a requested port is in use or no port is free. */
 RT_NODISCARD rt_err tr_ports_assign(const char *file, size_t count, uint64_t base,
 	struct tr_ports *out, struct rt_errinfo *info);
 

@@ -1,3 +1,4 @@
+/* quorum.c - checks that every Raft group keeps its quorum without a node, and explains why not. */
 #include "cmd/troupe/cluster/quorum.h"
 
 #include <inttypes.h>

@@ -1,11 +1,12 @@
 /*
- * quorum.h - decides whether every group keeps a caught-up majority when one node is stopped.
+ * quorum.h - decides whether every Raft group keeps a caught-up majority when one node is stopped.
  *
- * One status cannot tell: its reports may be older than a crash or a restart, and under load every
- * follower lacks the newest records. So the check compares two statuses. A replica counts if its
- * leader has heard from it since the earlier status, and it has all that was committed then.
+ * One cluster status cannot tell: its reports may be older than a crash or a restart, and under
+ * load every follower lacks the newest records. So the check compares two statuses. A replica
+ * counts if its leader has heard from it since the earlier status, and it has all records that were
+ * committed then.
  *
- * Threads: any. It does no I/O.
+ * Threads: any. The functions do no I/O.
  */
 #ifndef CMD_TROUPE_CLUSTER_QUORUM_H
 #define CMD_TROUPE_CLUSTER_QUORUM_H
@@ -13,13 +14,14 @@
 #include "cmd/troupe/cluster/topology.h"
 #include "proto/json.h"
 
-/* A coordinator of an earlier release does not say when a leader heard from a replica. Its status
- * counts only after this long, when it has dropped every report from before the earlier status. */
+/* A coordinator of an earlier release does not report when a leader last heard from a replica. The
+ * later status of such a coordinator counts only after this time, by which it has dropped every
+ * report from before the earlier status. */
 #define TR_QUORUM_OLD_COORDINATOR_MS 2500u
 
 struct tr_quorum_evidence {
 	const struct tr_topology *earlier, *later;
-	/* From the arrival of the earlier status to the request for the later one. */
+	/* The time from the arrival of the earlier status to the request for the later status. */
 	uint64_t elapsed_ms;
 };
 
@@ -27,8 +29,9 @@ struct tr_quorum_evidence {
  * indented line for each reason to `reasons`. */
 bool tr_quorum_survives(
 	const struct tr_quorum_evidence *evidence, uint64_t node, struct pr_buffer *reasons);
-/* The same for every member of that name. A node that has joined again with an empty directory
- * shares its name with its dead predecessor, and a "yes" for that one says nothing of it. */
+/* Like tr_quorum_survives, for every member with this name. A node that has joined again with an
+ * empty directory shares its name with its dead predecessor, so checking only one of them could
+ * give the wrong result. */
 bool tr_quorum_survives_name(
 	const struct tr_quorum_evidence *evidence, const char *name, struct pr_buffer *reasons);
 

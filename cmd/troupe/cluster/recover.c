@@ -1,4 +1,5 @@
-/* troupe cluster recover: a stopped node's data goes on without the others. */
+/* recover.c - troupe cluster recover: turns a stopped node's data into a new cluster after the
+ * other nodes are lost. */
 #include "sharding/node/recover.h"
 
 #include <inttypes.h>

@@ -1,3 +1,4 @@
+/* request.c - sends requests about the cluster to a node. */
 #include "cmd/troupe/cluster/request.h"
 
 #include <string.h>

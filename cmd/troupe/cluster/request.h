@@ -1,7 +1,8 @@
 /*
- * request.h - questions about the cluster.
+ * request.h - sends requests about the cluster, such as its status, to a node.
  *
- * Threads: one. Blocking: until the answer or --timeout.
+ * Threads:  one.
+ * Blocking: until the response or --timeout.
  */
 #ifndef CMD_TROUPE_CLUSTER_REQUEST_H
 #define CMD_TROUPE_CLUSTER_REQUEST_H
@@ -9,16 +10,19 @@
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/cluster/topology.h"
 
-/* The call for "status" or "hash"; payload is JSON text, borrowed, "" for none. */
+/* Builds a cluster call such as "status" or "hash". `payload` is borrowed JSON text, or "" for
+ * none. */
 struct troupe_call tr_cluster_call(const char *name, const char *payload);
 
-/* Asks for the status. What went wrong is on standard error; TR_DONE: out is to be freed. */
+/* Fetches and parses the cluster's status. On TR_DONE the caller releases *out with
+ * tr_topology_done. Errors are printed on standard error. */
 enum tr_exit tr_cluster_fetch(
 	const struct tr_options *options, struct troupe_client *client, struct tr_topology *out);
-/* The same with a client of its own. */
+/* Like tr_cluster_fetch, but opens and closes a client for this one call. */
 enum tr_exit tr_cluster_fetch_once(const struct tr_options *options, struct tr_topology *out);
 
-/* The answer to a question that may as well fail: then NULL, and nothing is said. */
+/* These make a call whose failure is acceptable. They return the response as JSON, which the caller
+ * releases, or NULL without reporting the failed call. */
 json_t *tr_cluster_try(const struct tr_options *options, const char *name, const char *payload);
 json_t *tr_cluster_try_call(const struct tr_options *options, const struct troupe_call *call);
 

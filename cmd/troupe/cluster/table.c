@@ -1,3 +1,4 @@
+/* table.c - formats the output of troupe cluster status. */
 #include "cmd/troupe/cluster/table.h"
 
 #include <inttypes.h>

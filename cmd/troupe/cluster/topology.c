@@ -1,3 +1,4 @@
+/* topology.c - parses a cluster's status, and answers questions about its nodes and groups. */
 #include "cmd/troupe/cluster/topology.h"
 
 #include <inttypes.h>

@@ -1,9 +1,11 @@
 /*
- * topology.h - the cluster as its coordinator says it is: the JSON of "status", read and judged.
+ * topology.h - parses the JSON status of a cluster, as its coordinator reports it, into nodes and
+ * Raft groups, and answers questions about it.
  *
- * Memory:  a view owns its JSON and its arrays; strings and members are borrowed until tr_topology_done.
+ * Memory:  a topology owns its JSON and its arrays. Strings and members are borrowed until
+ *          tr_topology_done.
  * Threads: one.
- * Failure: bytes of a node are checked whole; a view is there whole or not at all.
+ * Failure: the whole response is validated; a failed parse leaves no partial topology.
  */
 #ifndef CMD_TROUPE_CLUSTER_TOPOLOGY_H
 #define CMD_TROUPE_CLUSTER_TOPOLOGY_H
@@ -18,31 +20,33 @@
 struct tr_member {
 	uint64_t node;
 	const char *name, *rpc, *peer;
-	const char *state;            /* up, draining, dead, left */
-	const char *version, *commit; /* of its program; "": not known */
+	const char *state;            /* "up", "draining", "dead" or "left" */
+	const char *version, *commit; /* of the node's trouped; "" if unknown */
 	bool reachable;
-	bool space_low;    /* false also from nodes that do not say it */
-	uint64_t heard_ms; /* ago */
+	bool space_low; /* true if disk space is low; false also if the node does not report it */
+	uint64_t heard_ms; /* time since the coordinator last heard from the node */
 	uint64_t replicas, leaders;
 };
 
 struct tr_replica {
 	uint64_t node, lag;
-	uint64_t
-		heard_ms; /* since it last answered its leader; UINT64_MAX: no leader has reported */
-	bool has_heard_ms; /* false from a coordinator of an earlier release */
+	/* Time since the replica last responded to its leader; UINT64_MAX if no leader has reported
+	 * it. */
+	uint64_t heard_ms;
+	/* False if the coordinator is of an earlier release, which does not report heard_ms. */
+	bool has_heard_ms;
 	bool voter;
 };
 
 struct tr_group {
 	uint32_t shard;
-	const char *name; /* the number, or "meta" */
-	uint64_t leader;  /* node; 0: none known */
+	const char *name; /* the shard's number as text, or "meta" */
+	uint64_t leader;  /* the leader's node number; 0 if no leader is known */
 	uint64_t preferred, term, commit;
 	bool moving;
 	struct tr_replica *replicas;
 	size_t replica_count;
-	uint64_t *target; /* nodes that should hold it */
+	uint64_t *target; /* the nodes that should hold a replica */
 	size_t target_count;
 };
 
@@ -56,35 +60,41 @@ struct tr_topology {
 	size_t group_count;
 };
 
-/* RT_E_PROTO: info says what is missing. */
+/* Parses a status. Returns RT_E_PROTO, with the missing or invalid field in info, if it is
+ * malformed. */
 RT_NODISCARD rt_err tr_topology_read(
 	struct rt_bytes json, struct tr_topology *out, struct rt_errinfo *info);
-void tr_topology_done(struct tr_topology *topology); /* zeroed is a no-op */
+/* Frees the topology. Does nothing for a zeroed struct. */
+void tr_topology_done(struct tr_topology *topology);
 
-const struct tr_member *tr_topology_member(
-	const struct tr_topology *topology, uint64_t node); /* or NULL */
-/* By number or name. NULL: info says which there are. */
+/* Returns the member with this node number, or NULL. */
+const struct tr_member *tr_topology_member(const struct tr_topology *topology, uint64_t node);
+/* Finds a member by its number or name. Returns NULL if there is none; info then lists the
+ * members. */
 const struct tr_member *tr_topology_find(
 	const struct tr_topology *topology, const char *word, struct rt_errinfo *info);
-/* By number or "meta". NULL: info says why. */
+/* Finds a group by its shard number or "meta". Returns NULL, with the reason in info, if there is
+ * none. */
 const struct tr_group *tr_topology_shard(
 	const struct tr_topology *topology, const char *word, struct rt_errinfo *info);
 
 bool tr_member_is(const struct tr_member *member, const char *state);
 bool tr_group_targets(const struct tr_group *group, uint64_t node);
-/* NULL: holds none. */
+/* Returns the node's replica of the group, or NULL if the node holds none. */
 const struct tr_replica *tr_group_replica(const struct tr_group *group, uint64_t node);
-/* The voters are the nodes that should hold it, and nothing is under way. */
+/* Returns true if the group's replicas are exactly its target nodes, all are voters, and no move is
+ * in progress. */
 bool tr_group_is_placed(const struct tr_group *group);
-/* Voters that can be reached. */
+/* Returns the number of the group's voters that the coordinator can reach. */
 size_t tr_group_reachable_voters(const struct tr_topology *topology, const struct tr_group *group);
 
-/* False: the coordinator is of a release that does not say when replicas were heard. */
+/* Returns false if the coordinator is of an earlier release, which does not report when replicas
+ * were last heard. */
 bool tr_topology_has_heard_ms(const struct tr_topology *topology);
-/* How many replicas a group has with so many nodes. */
+/* Returns the number of replicas that each group has in a cluster of `nodes` nodes. */
 uint64_t tr_topology_replicas(const struct tr_topology *topology, size_t nodes);
-/* So many nodes are up, each group is placed and has its preferred leader, and no node has much
- * more than another. */
+/* Returns true if at least `nodes` nodes are up, each group is on its target nodes and has its
+ * preferred leader, and replicas and leaders are spread about evenly. */
 bool tr_topology_is_balanced(const struct tr_topology *topology, size_t nodes);
 
 #endif

@@ -1,4 +1,4 @@
-/* troupe cluster up: a whole cluster on this machine, for trying out and for tests. */
+/* up.c - troupe cluster up: runs a whole cluster on this machine, for experiments and tests. */
 #include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>

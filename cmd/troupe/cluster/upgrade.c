@@ -1,4 +1,4 @@
-/* troupe cluster upgrade: turns on the features that all members support. */
+/* upgrade.c - troupe cluster upgrade: enables the features that all members support. */
 #include <inttypes.h>
 
 #include "cmd/troupe/cluster/request.h"

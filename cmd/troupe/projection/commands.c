@@ -1,4 +1,4 @@
-/* troupe projection list, status and what changes a projection. */
+/* commands.c - the subcommands of troupe projection, except rebuild and take-over. */
 #include "cmd/troupe/commands.h"
 
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* troupe projection rebuild: begins it, and tells how far it is. */
+/* rebuild.c - troupe projection rebuild and take-over: starts the rebuild, and shows its
+ * progress. */
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>

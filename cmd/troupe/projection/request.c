@@ -1,3 +1,4 @@
+/* request.c - builds the calls about projections from the command line. */
 #include "cmd/troupe/projection/request.h"
 
 #include <errno.h>

@@ -1,7 +1,8 @@
 /*
- * request.h - calls about projections, and what is put together for them from a command line.
+ * request.h - builds the calls about projections from the command line.
  *
- * Memory: arguments are jansson objects, taken over by the call. Threads: one.
+ * Memory:  a call's arguments are a jansson object, which tr_projection_call_new takes over.
+ * Threads: one.
  */
 #ifndef CMD_TROUPE_PROJECTION_REQUEST_H
 #define CMD_TROUPE_PROJECTION_REQUEST_H
@@ -10,20 +11,23 @@
 
 #include "cmd/troupe/client.h"
 
-/* A call and its JSON text. */
+/* A call, and the JSON text that is its payload. */
 struct tr_projection_call {
 	struct troupe_call call;
 	char *payload; /* the caller frees it */
 };
 
-/* {"projection":NAME} from the command's first word. */
+/* Returns new arguments {"projection":NAME} from the command's first argument, with "database" if
+ * --database was given. */
 json_t *tr_projection_args(const struct tr_options *options);
-/* verb: borrowed. args: taken over; NULL: none. */
+/* Builds a call. Borrows `verb`, and takes over `args`, which may be NULL. */
 struct tr_projection_call tr_projection_call_new(const char *verb, json_t *args);
 
-/* SHARD:OFFSET or SHARD:OFFSET:INDEX into args. False: it is neither, said so on standard error. */
+/* Parses SHARD:OFFSET or SHARD:OFFSET:INDEX into `args`. Prints an error and returns false for any
+ * other text. */
 bool tr_projection_parse_event(const char *word, json_t *args);
-/* --to into args: "to" or "time_ms". False: it is none of what may stand there, said so. */
+/* Parses the value of --to into the member "to" or "time_ms" of `args`. Prints an error and returns
+ * false if the value is invalid. */
 bool tr_projection_parse_to(const char *word, json_t *args);
 
 #endif

@@ -1,3 +1,4 @@
+/* status.c - parses the status of projections from JSON. */
 #include "cmd/troupe/projection/status.h"
 
 #include <stdlib.h>

@@ -1,7 +1,8 @@
 /*
- * status.h - how projections stand, as a node tells it.
+ * status.h - parses the status of projections (read models) from a node's JSON response.
  *
- * Memory: all texts are borrowed from the standings, until done. Threads: one.
+ * Memory:  all strings are borrowed from the struct tr_model_list until tr_model_list_done.
+ * Threads: one.
  */
 #ifndef CMD_TROUPE_PROJECTION_STATUS_H
 #define CMD_TROUPE_PROJECTION_STATUS_H
@@ -13,9 +14,9 @@
 #include "runtime/base/err.h"
 
 struct tr_rebuild {
-	bool runs, failed; /* failed: the last one did */
+	bool runs, failed; /* whether a rebuild is running, and whether the last one failed */
 	const char *state, *error;
-	const char *last; /* how the last one ended; "" there was none */
+	const char *last; /* how the last rebuild ended; "" if there was none */
 	uint64_t generation, done, left, left_ms;
 	double rate;
 	bool rate_known;
@@ -29,7 +30,8 @@ struct tr_model_status {
 	double rate;
 	bool lag_known, caught_up;
 	struct tr_rebuild rebuild;
-	bool in_workers; /* else what follows is empty */
+	/* True if the projection runs in workers. Otherwise the following fields are empty. */
+	bool in_workers;
 	const char *database, *stopped_event;
 	const json_t *owners;
 };
@@ -40,7 +42,8 @@ struct tr_model_list {
 	size_t count;
 };
 
-/* {"projections":[...]} or one of them. RT_E_PROTO: it is neither. */
+/* Parses {"projections":[...]}, or the object of a single projection. Returns RT_E_PROTO for
+ * anything else. */
 RT_NODISCARD rt_err tr_model_list_read(
 	struct rt_bytes json, struct tr_model_list *out, struct rt_errinfo *info);
 void tr_model_list_done(struct tr_model_list *models);

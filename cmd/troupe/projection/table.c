@@ -1,3 +1,4 @@
+/* table.c - formats projections, rebuilds and parked events as text. */
 #include "cmd/troupe/projection/table.h"
 
 #include <inttypes.h>

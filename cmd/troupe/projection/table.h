@@ -1,6 +1,6 @@
 /*
- * table.h - projections and their parked events as text for people, lines of at most 120 columns
- * where what they show allows it.
+ * table.h - formats projections and their parked events as text for people. Lines have at most 120
+ * columns unless their content is too long.
  */
 #ifndef CMD_TROUPE_PROJECTION_TABLE_H
 #define CMD_TROUPE_PROJECTION_TABLE_H
@@ -10,20 +10,22 @@
 
 #define TR_TABLE_COLUMNS 120u
 
-/* A line for each, and lines below it for what is wrong and for a rebuild. */
+/* Appends a line for each projection, with further lines below it for an error and a rebuild. */
 void tr_projection_table(const struct tr_model_list *models, struct pr_buffer *out);
-/* All that is known of one. */
+/* Appends all details of one projection. */
 void tr_projection_details(const struct tr_model_status *model, struct pr_buffer *out);
 
-/* How far it is: "40.0 %, 4,000 of 10,000 events, 2,000/s, 3 s left". */
+/* Appends the progress of a rebuild: "40.0 %, 4,000 of 10,000 events, 2,000/s, 3 s left". */
 void tr_projection_progress(const struct tr_rebuild *rebuild, struct pr_buffer *out);
-/* The same behind a bar of `width` characters. */
+/* Appends a progress bar of `width` characters, followed by the text of tr_projection_progress. */
 void tr_projection_bar(const struct tr_rebuild *rebuild, uint32_t width, struct pr_buffer *out);
 
-/* {"count":n,"parked":[...]}. RT_E_PROTO: it is not. */
+/* Formats the response {"count":n,"parked":[...]} as a table. Returns RT_E_PROTO if the JSON has
+ * another form. */
 RT_NODISCARD rt_err tr_parked_table(
 	struct rt_bytes json, struct pr_buffer *out, struct rt_errinfo *info);
-/* A line for each of the "owners" of a consumer, behind the label. */
+/* Appends a line, starting with `label`, for each worker in the "owners" array of a projection or
+ * process manager. */
 void tr_owners_add(const json_t *owners, const char *label, struct pr_buffer *out);
 
 #endif

@@ -1,4 +1,5 @@
-/* The node of a backup. It listens in the private directory only, and sends no effects. */
+/* backup_node.c - restores a backup and runs a node on it for a rehearsal. The node listens only in
+ * a private directory, and sends no effects. */
 #include <sys/wait.h>
 
 #include "cmd/troupe/rehearse/rehearsal.h"

@@ -1,4 +1,5 @@
-/* troupe rehearse: runs stored history through a program, and writes nothing (rehearsal.h). */
+/* command.c - troupe rehearse: checks the options, starts the programs, and replays each type
+ * (rehearsal.h). */
 #include <ftw.h>
 #include <inttypes.h>
 #include <unistd.h>

@@ -1,3 +1,4 @@
+/* compare.c - finds a difference between two JSON states. */
 #include "cmd/troupe/rehearse/compare.h"
 
 #include <stdio.h>

@@ -1,13 +1,14 @@
 /*
- * compare.h - compares the states that two releases have for one entity, as JSON values.
+ * compare.h - compares the states that two releases compute for one entity, as JSON values.
  *
- * A field that only one release has is no difference: it is counted in a table, and reported once.
- * But a key that only one map has is a difference, and no declaration describes a state. So keys
- * count as fields only at the top, in the items of a list, and in an object that has the fields of
- * a declared message. A field that both releases were seen to have is always compared.
+ * A field that only one release has is not a difference: it is counted in a table, and reported
+ * once. A key that only one of two maps has is a difference. No schema describes a state, so the
+ * two cases are told apart by position: keys count as fields at the top level, in the items of a
+ * list, and in an object that has the fields of a declared message. A field that has been seen in
+ * both releases is always compared.
  *
  * Threads: one.
- * Limits:  TR_STATE_FIELDS_MAX fields; further ones are compared.
+ * Limits:  the table holds TR_STATE_FIELDS_MAX fields; further fields are always compared.
  */
 #ifndef CMD_TROUPE_REHEARSE_COMPARE_H
 #define CMD_TROUPE_REHEARSE_COMPARE_H
@@ -29,25 +30,26 @@ enum tr_side {
 };
 
 struct tr_difference {
-	char path[TR_PATH_BYTES];              /* "lines[2].sku"; empty: the whole state */
-	char values[TR_SIDES][TR_VALUE_BYTES]; /* JSON, cut off with "..."; empty: absent */
+	char path[TR_PATH_BYTES]; /* such as "lines[2].sku"; empty for the whole state */
+	/* Each release's value as JSON, truncated with "..."; empty if the value is absent. */
+	char values[TR_SIDES][TR_VALUE_BYTES];
 };
 
 struct tr_state_field {
-	char pattern[TR_PATH_BYTES]; /* "lines[].note", "byDay.*.total" */
+	char pattern[TR_PATH_BYTES]; /* such as "lines[].note" or "byDay.*.total" */
 	bool seen[TR_SIDES];
-	uint64_t lone;               /* entities in which only one release had it */
-	uint64_t last_round;         /* that counted in `lone` */
-	char example[PR_ID_MAX + 1]; /* one of them */
+	uint64_t lone;       /* number of entities in which only one release had the field */
+	uint64_t last_round; /* the last comparison that was counted in `lone` */
+	char example[PR_ID_MAX + 1]; /* the id of one of those entities */
 };
 
-/* For the entities of one type. */
+/* The state of the comparison for the entities of one type. */
 struct tr_comparer {
 	const Troupe__Work__Type *declaration;
-	const struct tr_texts *ignored; /* patterns */
+	const struct tr_texts *ignored; /* the patterns of --ignore */
 	struct tr_state_field *fields;
 	uint32_t field_count, field_cap;
-	json_t *index; /* pattern -> place in `fields` */
+	json_t *index; /* maps a pattern to its index in `fields` */
 	uint64_t round;
 };
 
@@ -60,7 +62,8 @@ enum tr_verdict {
 void tr_comparer_init(struct tr_comparer *comparer, const Troupe__Work__Type *declaration,
 	const struct tr_texts *ignored);
 void tr_comparer_done(struct tr_comparer *comparer);
-/* id NULL: these are states of the past, which leave the table as it is. */
+/* Compares an entity's two states, and stores a difference in *out. Pass NULL for `id` when
+ * comparing past states, which must not change the table of fields. */
 enum tr_verdict tr_comparer_compare(struct tr_comparer *comparer, const char *id,
 	const struct rt_bytes states[TR_SIDES], struct tr_difference *out);
 

@@ -1,3 +1,4 @@
+/* ipc_server.c - accepts a worker's ipc connections, and frames its messages. */
 #include "cmd/troupe/rehearse/ipc_server.h"
 
 #include <endian.h>

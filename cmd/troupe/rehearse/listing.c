@@ -1,3 +1,4 @@
+/* listing.c - pages through the entity ids of a type, and samples them. */
 #include "cmd/troupe/rehearse/listing.h"
 
 #include "proto/validate.h"

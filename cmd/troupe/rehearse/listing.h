@@ -1,9 +1,10 @@
 /*
- * listing.h - the ids of a type's entities, shard by shard, and samples of them.
+ * listing.h - lists the ids of a type's entities, shard by shard, and takes samples of them.
  *
- * A sample has the entities with the lowest hashes, so that the next rehearsal gets the same ones.
+ * A sample consists of the entities with the lowest hashes, so that the next rehearsal gets the
+ * same entities.
  *
- * Threads: the main one.
+ * Threads: the main thread.
  * Memory:  one page of ids.
  */
 #ifndef CMD_TROUPE_REHEARSE_LISTING_H
@@ -18,26 +19,30 @@ struct tr_listing {
 	struct tr_source *source;
 	const char *type;
 	uint32_t shard;
-	struct tr_request request; /* a code other than OK: the listing has failed */
+	struct tr_request request; /* the listing has failed if this request's code is not OK */
 	Troupe__Find__Found *found;
 	size_t taken;
 	bool ended;
 };
 
-/* A listing that was used before must have no request pending. */
+/* Starts listing a type's entities. If the listing was used before, it must have no request
+ * pending. */
 void tr_listing_begin(struct tr_listing *listing, struct tr_source *source, const char *type);
-/* Borrowed until the next call. NULL: ended, or wait for the source and ask again. */
+/* Returns the next id, which is borrowed until the next call. Returns NULL if the listing has ended
+ * (see `ended`) or must wait for a response; in that case step the source and call again. */
 const char *tr_listing_next(struct tr_listing *listing);
-void tr_listing_done(struct tr_listing *listing); /* after the source is closed */
+/* Frees the listing. Call it after the source is closed. */
+void tr_listing_done(struct tr_listing *listing);
 
-/* All entities of the buckets below `bucket`, and `left` of that one. */
+/* A sample: all entities whose hash bucket is below `bucket`, and `left` more from that bucket. */
 struct tr_sample {
 	uint32_t bucket;
 	uint64_t left;
 };
 
 uint32_t tr_sample_bucket(const char *id);
-/* counts: of the entities in each bucket. */
+/* Returns the sample that has `wanted` entities. counts[i] is the number of entities in bucket
+ * i. */
 struct tr_sample tr_sample_of(const uint32_t counts[TR_BUCKETS], uint64_t wanted);
 bool tr_sample_takes(struct tr_sample *sample, const char *id);
 

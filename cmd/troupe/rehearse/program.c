@@ -1,3 +1,4 @@
+/* program.c - the node's side of the worker protocol, for a program under rehearsal. */
 #include "cmd/troupe/rehearse/program.h"
 
 #include <inttypes.h>

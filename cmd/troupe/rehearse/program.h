@@ -1,11 +1,12 @@
 /*
- * program.h - a worker program, for which this process plays the node (docs/workers.md).
+ * program.h - runs a worker program, for which this process acts as the node (docs/workers.md).
  *
- * The program has one session at a time. Calls other than those of a worker are answered
- * UNAVAILABLE. A program that ends or hangs while it has turns is started again.
+ * A *turn* is one unit of work for a worker: events to apply to an entity, and optionally a request
+ * for its state. The program has one session at a time. Any call that is not part of the worker
+ * protocol gets UNAVAILABLE. A program that exits or hangs while it has turns is restarted.
  *
- * Threads:  the main one.
- * Blocking: while a program that has failed is stopped; else the owner polls.
+ * Threads:  the main thread.
+ * Blocking: only while a failed program is being stopped; otherwise the owner polls.
  */
 #ifndef CMD_TROUPE_REHEARSE_PROGRAM_H
 #define CMD_TROUPE_REHEARSE_PROGRAM_H
@@ -21,51 +22,57 @@
 #define TR_SOCKET_PATH 108u
 
 enum tr_turn_result {
-	TR_TURN_APPLIED,  /* text: the state, if the turn asked for it */
-	TR_TURN_NO_STATE, /* applied, but the state cannot be shown; text: why */
+	TR_TURN_APPLIED,  /* `text` is the state, if the turn asked for it */
+	TR_TURN_NO_STATE, /* applied, but the state cannot be shown; `text` says why */
 	TR_TURN_MISSING,
-	TR_TURN_BROKEN, /* text: why */
-	TR_TURN_CRASHED /* the program ended or hung with this turn, and perhaps others; text: how */
+	TR_TURN_BROKEN, /* the program could not apply an event; `text` says why */
+	/* The program exited or hung while it had this turn, and perhaps others; `text` says
+	 * how. */
+	TR_TURN_CRASHED
 };
 
 struct tr_turn {
 	STAILQ_ENTRY(tr_turn) next;
-	struct rt_bytes body; /* a packed Turn with one ask at most; borrowed until `done` */
-	bool alone;           /* no other turn is in flight with it */
+	/* A packed Turn message with at most one Ask, borrowed until `done` runs. */
+	struct rt_bytes body;
+	bool alone; /* true to send the turn only while no other turn is in flight */
 	void (*done)(struct tr_turn *turn);
 	void *owner;
 	enum tr_turn_result result;
-	struct tr_buffer text; /* the owner frees it */
+	struct tr_buffer text; /* the state or the error; the turn's owner frees it */
 };
 STAILQ_HEAD(tr_turn_list, tr_turn);
 
 struct tr_program {
-	/* The owner sets these three before the start. */
-	const char *name;    /* for messages: "the program" */
-	uint64_t timeout_ms; /* for its hello, and for each batch */
+	/* The owner sets these three fields before tr_program_start. */
+	const char *name;    /* for messages, such as "the program" */
+	uint64_t timeout_ms; /* time limit for the program's hello, and for each batch */
 	struct tr_subprocess process;
 
-	const char **argv; /* NULL: it was not started */
+	const char **argv; /* NULL if the program was never started */
 	char variables[2][TR_SOCKET_PATH + 32];
 
-	/* From its first hello; NULL before that. */
+	/* These three fields come from the program's first hello, and are NULL before it. */
 	Troupe__Work__Hello *hello;
 	struct ac_registry *registry;
-	const struct ac_type *types[AC_TYPES_MAX]; /* in the order of the hello */
-	/* A type of a second worker in the program, which gets no session; empty: none. */
+	const struct ac_type *types[AC_TYPES_MAX]; /* in the order in which the hello lists them */
+	/* The name of a type that a second worker in the same program declared; that worker gets no
+	 * session. Empty if there is none. */
 	char unserved[PR_TYPE_MAX + 1];
 
 	struct tr_ipc_server server;
-	struct tr_peer *peer; /* of the session; NULL: there is none */
+	struct tr_peer *peer; /* the session's connection; NULL without a session */
 	uint64_t session, batch_count;
-	uint64_t heard_ms; /* when it last did what it owed, or began to owe something */
+	/* The start of the current timeout: when the program last delivered a result, or last
+	 * became due to respond. */
+	uint64_t heard_ms;
 	struct tr_poll {
 		uint32_t request;
 		uint64_t call_id, since_ms;
 	} polls[TR_POLLS];
 	uint32_t poll_count;
 	struct tr_batch_sent {
-		uint64_t number; /* 0: none */
+		uint64_t number; /* the batch's number; 0 if this slot is free */
 		struct tr_turn_list turns;
 	} batches[TR_POLLS];
 	struct tr_turn_list queued, queued_alone;
@@ -73,22 +80,26 @@ struct tr_program {
 	bool lost, refused_calls;
 	uint32_t restarts;
 
-	struct rt_errinfo failure; /* not empty: it cannot go on */
+	struct rt_errinfo failure; /* if its text is set, the program cannot continue */
 };
 
-/* `words` are borrowed. Stop the program after a failure too. */
+/* Starts the program with the arguments `words`, which are borrowed. Call tr_program_stop even if
+ * this fails. */
 RT_NODISCARD rt_err tr_program_start(struct tr_program *program, const char *const *words,
 	size_t word_count, const char *socket_path, struct rt_errinfo *info);
-void tr_program_stop(struct tr_program *program); /* `done` of its turns is not called */
+/* Stops the program. The `done` callbacks of its pending turns are not called. */
+void tr_program_stop(struct tr_program *program);
 
-/* NULL: the program does not declare it. */
+/* Returns the type with this name, or NULL if the program does not declare it. */
 const struct ac_type *tr_program_type(const struct tr_program *program, const char *name);
-/* `done` runs once, from tr_program_step. */
+/* Queues a turn. Its `done` callback runs once, from tr_program_step. */
 void tr_program_submit(struct tr_program *program, struct tr_turn *turn);
-/* No turn with that key may be in flight or queued. */
+/* Tells the program to drop the cached state with this key. No turn with that key may be queued or
+ * in flight. */
 void tr_program_forget(struct tr_program *program, uint64_t key);
 
-/* Sends what can be sent, and says what to wait for. Step at least ten times a second. */
+/* tr_program_watch sends what can be sent, and fills `out` with the descriptors to poll. Pass the
+ * polled array to tr_program_step, at least ten times a second. */
 void tr_program_watch(struct tr_program *program, struct pollfd out[TR_PROGRAM_FDS]);
 void tr_program_step(struct tr_program *program, const struct pollfd polled[TR_PROGRAM_FDS]);
 

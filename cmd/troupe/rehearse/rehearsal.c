@@ -1,3 +1,4 @@
+/* rehearsal.c - the poll loop of a rehearsal, and its handling of failures and signals. */
 #include "cmd/troupe/rehearse/rehearsal.h"
 
 #include <signal.h>

@@ -1,15 +1,16 @@
 /*
- * rehearsal.h - what the parts of `troupe rehearse` share (docs/rehearsal.md).
+ * rehearsal.h - the state that the parts of `troupe rehearse` share (docs/rehearsal.md). A
+ * rehearsal replays stored history through new code, and writes nothing.
  *
- *   command.c     reads the options, and goes through the types
- *   rehearsal.c   waits for all sockets and processes
- *   backup_node.c    makes a node of a backup
- *   source.c      calls the cluster; listing.c gets the ids of entities from it
- *   program.c     plays the node for a program; ipc_server.c is its socket
- *   replayer.c    takes the entities of a type from the source through the programs; replay.c, one
- *   compare.c     compares two states; report.c prints
+ *   command.c      reads the options, and iterates over the types
+ *   rehearsal.c    polls all sockets and processes
+ *   backup_node.c  restores a backup and runs a node on it
+ *   source.c       calls the cluster; listing.c gets the entity ids from it
+ *   program.c      acts as the node for a worker program; ipc_server.c is its socket
+ *   replayer.c     schedules the entities of one type; replay.c replays one entity
+ *   compare.c      compares two states; report.c prints the results
  *
- * Threads: one, besides those of the client.
+ * Threads: one, besides those of the client library.
  */
 #ifndef CMD_TROUPE_REHEARSE_REHEARSAL_H
 #define CMD_TROUPE_REHEARSE_REHEARSAL_H
@@ -22,37 +23,48 @@
 
 struct tr_rehearsal {
 	const struct tr_options *options;
-	char self[PATH_MAX];               /* this program */
-	char sockets[TR_SOCKET_PATH - 16]; /* a private directory; empty: none */
-	char data[PATH_MAX];               /* likewise, for a restored backup */
-	struct tr_subprocess node;         /* of that backup */
-	struct tr_request declaration;     /* to that node */
+	char self[PATH_MAX]; /* path of the running troupe program */
+	/* A private directory for sockets; empty until it is created. */
+	char sockets[TR_SOCKET_PATH - 16];
+	/* A private directory for the restored backup; empty if there is none. */
+	char data[PATH_MAX];
+	struct tr_subprocess node;     /* the node that serves the restored backup */
+	struct tr_request declaration; /* the call that declares a type to that node */
 	struct tr_source source;
 	struct tr_listing listing;
-	struct tr_program programs[TR_SIDES]; /* the old one runs only with --against */
+	struct tr_program programs[TR_SIDES]; /* programs[TR_OLD] runs only with --against */
 	struct tr_report report;
-	const char *type;          /* that is being replayed; NULL: none yet */
-	uint64_t listed, unlisted; /* entities with findings */
-	bool incomplete;           /* some comparison has failed */
-	enum tr_exit failure;      /* not TR_DONE: said, and everything stops */
+	const char *type; /* the type being replayed; NULL before the first */
+	/* Entities with findings that were printed, and those that were only counted because of
+	 * --limit. */
+	uint64_t listed, unlisted;
+	bool incomplete; /* true if a comparison could not be made */
+	/* TR_DONE until the rehearsal fails. The error has then been printed, and everything
+	 * stops. */
+	enum tr_exit failure;
 };
 
-/* From now on SIGINT, SIGTERM and SIGHUP are failures, so that the rehearsal cleans up. */
+/* Makes SIGINT, SIGTERM and SIGHUP fail the rehearsal instead of killing it, so that it cleans
+ * up. */
 void tr_rehearsal_catch_signals(void);
-/* Waits once, for so long at most, and handles what has come. False: the rehearsal has failed. */
+/* Polls once, for at most `most_ms`, and handles what is ready. Returns false if the rehearsal has
+ * failed. */
 bool tr_rehearsal_wait(struct tr_rehearsal *rehearsal, uint32_t most_ms);
-/* Only the first failure is printed. */
+/* Fails the rehearsal with this exit code and message. Only the first failure is printed. */
 void tr_rehearsal_fail(struct tr_rehearsal *rehearsal, enum tr_exit code, const char *format, ...)
 	RT_PRINTF(3, 4);
-/* Fails with the answer to a request that was to do `what`. */
+/* Fails the rehearsal with the error of a request. `what` names the request's purpose for the
+ * message, such as "list entities". */
 void tr_rehearsal_fail_request(
 	struct tr_rehearsal *rehearsal, const struct tr_request *request, const char *what);
 
 /* ---- backup_node.c ---- */
-/* Restores --backup into rehearsal->data and starts a node on it. False: the rehearsal has failed. */
+/* Restores --backup into rehearsal->data and starts a node on it. Returns false if the rehearsal
+ * has failed. */
 bool tr_backup_node_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET_PATH + 8]);
-/* Without its module the node serves no events of a type that ran in the nodes. This declares the
- * type to it, as a worker would that then takes no turns. */
+/* Declares a type to the backup's node, as a worker would, without taking any work. The node lacks
+ * the module of a type that ran inside the original nodes, and would otherwise serve none of its
+ * events. */
 void tr_backup_node_declare(struct tr_rehearsal *rehearsal, const struct ac_type *type);
 
 #endif

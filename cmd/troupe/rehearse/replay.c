@@ -1,4 +1,5 @@
-/* One entity on its way through the programs (replay_core.h). */
+/* replay.c - replays one entity through the programs, and searches for the event at which it fails
+ * or differs (replay_core.h). */
 #include <inttypes.h>
 
 #include "actors/contract/schema.h"

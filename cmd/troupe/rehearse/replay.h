@@ -1,13 +1,13 @@
 /*
- * replay.h - takes the entities of one type through the programs, many at a time.
+ * replay.h - replays the entities of one type through the programs, many at a time.
  *
- * The history of an entity goes page by page to the new program, and to the old one if there is one.
- * Then its two states are compared. If something is wrong and the entity is to be listed, its history
- * is replayed again in smaller steps to find the event.
+ * An entity's history is sent page by page to the new program, and to the old program if there is
+ * one. Then the two states are compared. If an entity has a finding that will be printed, its
+ * history is replayed again in smaller steps to find the event that causes it.
  *
- * Threads: the main one.
+ * Threads: the main thread.
  * Memory:  at most TR_REPLAYS entities, each with one page of events, and about 8 MiB of pages in
- *          all. At most 4 entities with more than one page have states in the programs.
+ *          all. At most 4 entities with more than one page have states in the programs at a time.
  */
 #ifndef CMD_TROUPE_REHEARSE_REPLAY_H
 #define CMD_TROUPE_REHEARSE_REPLAY_H
@@ -16,7 +16,7 @@
 
 #define TR_REPLAYS 512u
 
-/* Where the old states come from. */
+/* The source of the old states that the new program's states are compared with. */
 enum tr_reference {
 	TR_REFERENCE_NONE,
 	TR_REFERENCE_CLUSTER,
@@ -25,7 +25,7 @@ enum tr_reference {
 
 struct tr_type_plan {
 	const char *name;
-	const struct ac_type *types[TR_SIDES]; /* the old one is NULL if it is not known */
+	const struct ac_type *types[TR_SIDES]; /* types[TR_OLD] is NULL if it is unknown */
 	enum tr_reference reference;
 	struct tr_sample sample;
 };
@@ -33,9 +33,10 @@ struct tr_type_plan {
 struct tr_replayer;
 
 struct tr_replayer *tr_replayer_new(struct tr_rehearsal *rehearsal);
-/* After the source is closed and the programs are stopped, which may still hold its requests. */
+/* Frees the replayer. First close the source and stop the programs, which may still hold its
+ * requests. */
 void tr_replayer_free(struct tr_replayer *replayer);
-/* Returns when all entities are done, or the rehearsal has failed. */
+/* Replays one type. Returns when all its entities are done, or the rehearsal has failed. */
 void tr_replayer_run(struct tr_replayer *replayer, const struct tr_type_plan *plan);
 
 #endif

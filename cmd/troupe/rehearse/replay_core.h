@@ -1,5 +1,6 @@
 /*
- * replay_core.h - what replayer.c, which schedules, and replay.c, which follows one entity, share.
+ * replay_core.h - what replayer.c, which schedules entities, and replay.c, which replays one
+ * entity, share. Each entity goes through these steps:
  *
  *   start --> read a page --> a turn --> (the cluster's state) --> compare --> finish
  *                 ^------------' ^----------------------------------'
@@ -10,38 +11,43 @@
 #include "cmd/troupe/rehearse/replay.h"
 #include "runtime/base/arena.h"
 
-/* One entity. */
+/* The replay of one entity. */
 struct tr_replay {
 	STAILQ_ENTRY(tr_replay) next;
 	struct tr_replayer *replayer;
 	struct tr_request read, state;
 	struct tr_turn turns[TR_SIDES];
-	struct tr_buffer turn; /* the body of both */
-	size_t page_bytes;     /* as counted in the replayer's `buffered` */
+	struct tr_buffer turn; /* the packed body that both `turns` point to */
+	size_t page_bytes;     /* the entity's share of the replayer's `buffered` */
 
-	/* The rest is zero at the start. */
+	/* The remaining fields are zeroed when the replay of an entity starts. */
 	char id[PR_ID_MAX + 1];
-	struct rt_bytes unsent; /* the rest of the page */
-	bool more;              /* pages follow */
-	bool is_long;           /* it counts among the replayer's `long_count` */
-	bool listed;            /* its finding is printed, not only counted */
-	bool compares;          /* the old side has not failed */
+	struct rt_bytes unsent; /* the events of the page that have not been sent yet */
+	bool more;              /* true if more pages follow */
+	bool is_long;           /* true if counted in the replayer's `long_count` */
+	bool listed;            /* true if the entity's finding is printed, not only counted */
+	bool compares;          /* true while the old side can provide a state */
 	uint32_t turns_pending;
-	bool asked, alone; /* of the last turn */
-	uint64_t key;      /* 0: the programs have no state */
-	uint64_t sessions; /* of the programs, when the key was made */
+	/* Whether the last turn asked for the state, and whether it was sent alone. */
+	bool asked, alone;
+	uint64_t key; /* identifies the entity's state in the programs; 0 if they have none */
+	/* The sum of the programs' session numbers when `key` was assigned; a change means a
+	 * restart. */
+	uint64_t sessions;
 	uint32_t evictions;
-	uint64_t seq_before;       /* the last turn */
-	struct tr_event_ref event; /* the last one that was sent */
+	uint64_t seq_before;       /* the sequence number before the last turn */
+	struct tr_event_ref event; /* the last event that was sent */
 	uint64_t seq_counted;
-	uint64_t stop; /* the states are compared there; 0: at the end */
+	uint64_t stop; /* the sequence number at which the states are compared; 0 for the end */
 
-	/* A turn with the events after `from` up to `to` has failed, so each gets a turn of its own. */
+	/* The range of events, after `from` and up to `to`, whose turn failed. Each is now sent in
+	 * a turn of its own, to find the event that fails. */
 	struct {
 		uint64_t from, to;
 		bool alone;
 	} suspect;
-	/* The search for the first differing event. The states are the same after `same_seq`. */
+	/* The search for the first event after which the states differ. They are known to be equal
+	 * after the event `same_seq`. */
 	struct tr_search {
 		uint64_t same_seq, bytes;
 		bool bisecting;
@@ -53,8 +59,9 @@ STAILQ_HEAD(tr_replay_list, tr_replay);
 struct tr_replayer {
 	struct tr_rehearsal *rehearsal;
 	struct tr_type_plan plan;
-	bool covered
-		[256]; /* by index of event: the new release reads all that the old one writes */
+	/* For each event type of the old release: true if the new release reads every such
+	 * event. */
+	bool covered[256];
 	struct tr_comparer comparer;
 	struct rt_arena arena;
 	uint64_t key_count;
@@ -64,12 +71,12 @@ struct tr_replayer {
 	struct tr_replay_list idle, to_read, to_ask, waiting_long;
 	uint32_t active, reads, asks, long_count;
 	size_t buffered;
-	size_t recent_bytes; /* the largest of recent pages; it decays */
+	size_t recent_bytes; /* the size of the largest recent page; decays with each read */
 	uint64_t asked_ns, ask_again_ns;
 	struct tr_replay replays[TR_REPLAYS];
 };
 
-/* ---- replay.c: each goes on until the entity waits for something ---- */
+/* ---- replay.c: each function runs until the entity has to wait ---- */
 void tr_replay_take_page(struct tr_replay *replay);
 void tr_replay_send_turn(struct tr_replay *replay);
 void tr_replay_take_result(struct tr_turn *turn);

@@ -1,4 +1,5 @@
-/* Decides which entity reads or asks next, within the bounds of memory and of the load on the cluster. */
+/* replayer.c - schedules the entities' reads of events and states, within limits on memory and on
+ * the load on the cluster. */
 #include <stddef.h>
 
 #include "actors/contract/schema.h"

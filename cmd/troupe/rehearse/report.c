@@ -1,3 +1,4 @@
+/* report.c - prints the findings, progress and summary of a rehearsal. */
 #include "cmd/troupe/rehearse/report.h"
 
 #include <inttypes.h>

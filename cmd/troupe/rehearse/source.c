@@ -1,3 +1,4 @@
+/* source.c - makes a rehearsal's asynchronous calls to the cluster or the backup's node. */
 #include "cmd/troupe/rehearse/source.h"
 
 #include <sys/eventfd.h>

@@ -1,3 +1,4 @@
+/* subprocess.c - starts and stops a process group, and keeps the tail of its output. */
 #include "cmd/troupe/rehearse/subprocess.h"
 
 #include <poll.h>

@@ -1,10 +1,11 @@
 /*
- * subprocess.h - a process that a rehearsal starts, and the end of what it has written.
+ * subprocess.h - a process that a rehearsal starts, with the tail of its output.
  *
- * It has a process group of its own, which ends with it.
+ * The process has its own process group, which is killed when the process is stopped.
  *
- * Threads:  the main one.
- * Blocking: only tr_subprocess_stop. The owner polls child.out and calls tr_child_read.
+ * Threads:  the main thread.
+ * Blocking: only while the process is being stopped. The owner polls child.out and calls
+ *           tr_child_read.
  */
 #ifndef CMD_TROUPE_REHEARSE_SUBPROCESS_H
 #define CMD_TROUPE_REHEARSE_SUBPROCESS_H
@@ -17,20 +18,23 @@
 
 struct tr_subprocess {
 	struct tr_child child;
-	bool verbose; /* its output goes to standard error as it comes */
-	pid_t group;  /* 0: none */
+	bool verbose; /* true to copy the output to standard error as it arrives */
+	pid_t group;  /* the process group; 0 if there is none */
 	char tail[TR_TAIL_BYTES];
 	size_t tail_size;
 };
 
-/* `name` stands before each line of its output. */
+/* Initializes the struct. `name` is put before each line of the process's output. */
 void tr_subprocess_init(struct tr_subprocess *process, const char *name, bool verbose);
 RT_NODISCARD rt_err tr_subprocess_start(
 	struct tr_subprocess *process, const char *const *argv, struct rt_errinfo *info);
-/* Sends the signal (0: none) and kills the group after grace_ms. False: it had to be killed. */
+/* Sends the signal, unless it is 0, waits up to grace_ms for the process to end, and kills its
+ * group. Returns false if the process itself had to be killed. */
 bool tr_subprocess_stop(struct tr_subprocess *process, int signal, uint32_t grace_ms);
-/* Prints its last lines to standard error, unless they are there already. */
+/* Prints the last lines of the output on standard error, unless `verbose` has already shown
+ * them. */
 void tr_subprocess_print_tail(const struct tr_subprocess *process);
-void tr_subprocess_done(struct tr_subprocess *process); /* stops it */
+/* Stops the process and releases the struct. */
+void tr_subprocess_done(struct tr_subprocess *process);
 
 #endif

@@ -1,4 +1,4 @@
-/* troupe timers, troupe schedule and troupe effects. */
+/* commands.c - troupe timers, troupe schedule and troupe effects. */
 #include "cmd/troupe/commands.h"
 
 #include <inttypes.h>

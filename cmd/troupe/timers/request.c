@@ -1,3 +1,4 @@
+/* request.c - makes the calls about timers, schedules and effects, and prints their errors. */
 #include "cmd/troupe/timers/request.h"
 
 #include "actors/contract/timer_calls.h"

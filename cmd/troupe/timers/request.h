@@ -1,7 +1,8 @@
 /*
- * request.h - the calls of proto/timers.proto for the command line; what fails is said.
+ * request.h - makes the calls of proto/timers.proto for the command line, and prints their errors.
  *
- * Threads: one. Blocking: --timeout for each call.
+ * Threads:  one.
+ * Blocking: up to --timeout for each call.
  */
 #ifndef CMD_TROUPE_TIMERS_REQUEST_H
 #define CMD_TROUPE_TIMERS_REQUEST_H
@@ -10,26 +11,30 @@
 #include "proto/timers.pb-c.h"
 #include "runtime/base/arena.h"
 
-/* One run of a subcommand. The caller fills `fields`. */
+/* The state of one run of a subcommand. The caller fills in `fields`, the request message. */
 struct tr_timer_rpc {
 	const struct tr_options *options;
 	Troupe__Timers__Ask fields;
 	struct rt_arena words;
 	struct troupe_client *client;
-	bool missed[TR_SHARDS_MAX]; /* said so */
+	bool missed[TR_SHARDS_MAX]; /* shards already reported as left out */
 	bool incomplete;
 };
 
 void tr_timer_rpc_init(struct tr_timer_rpc *rpc, const struct tr_options *options);
-/* What the process ends with: not TR_DONE if a shard could not be asked. */
+/* Releases the struct and returns the exit code: `code`, or TR_UNAVAILABLE instead of TR_DONE if a
+ * shard could not be asked. */
 enum tr_exit tr_timer_rpc_done(struct tr_timer_rpc *rpc, enum tr_exit code);
 
-/* What was typed, without blanks around it; "" for NULL. False: it is empty, and that is said. */
+/* Copies the argument `typed` to *out without surrounding whitespace; NULL becomes "". If the
+ * argument was given but is empty, prints an error that names `what` and returns false. */
 bool tr_timer_rpc_word(struct tr_timer_rpc *rpc, const char *what, const char *typed, char **out);
-/* Likewise of TYPE/ID. */
+/* Like tr_timer_rpc_word for a TYPE/ID argument, which is also validated, and stored in
+ * fields.entity. */
 bool tr_timer_rpc_entity(struct tr_timer_rpc *rpc, const char *typed);
 
-/* *out is NULL unless it is TR_DONE; the caller frees it. */
+/* Sends `fields` as the command or query `name`. On TR_DONE, *out is the response, which the caller
+ * frees; otherwise it is NULL. */
 enum tr_exit tr_timer_rpc_call(struct tr_timer_rpc *rpc, enum troupe_kind kind, const char *name,
 	Troupe__Timers__Listing **out);
 

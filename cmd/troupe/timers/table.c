@@ -1,3 +1,4 @@
+/* table.c - prints timers, schedules and effects as a table or as JSON lines. */
 #include "cmd/troupe/timers/table.h"
 
 #include <inttypes.h>

@@ -1,7 +1,8 @@
 /*
- * table.h - timers, schedules and effects as lines on standard output, for people or as JSON.
+ * table.h - prints timers, schedules and effects on standard output, as a table or as JSON lines.
  *
- * What users wrote is made harmless for a terminal. A column grows with the pages, and never shrinks.
+ * Users' text is escaped for the terminal. The table is printed page by page, so a column may widen
+ * on a later page; it never shrinks.
  */
 #ifndef CMD_TROUPE_TIMERS_TABLE_H
 #define CMD_TROUPE_TIMERS_TABLE_H
@@ -13,14 +14,14 @@
 struct tr_timetable {
 	enum cmd_timer_kind kind;
 	bool json;
-	/* Zero at first. */
+	/* The remaining fields must start as zero. */
 	bool headed;
 	size_t widths[TR_COLUMNS_MAX];
 };
 
-/* False: nobody reads standard output any more. */
+/* Prints one page of items. Returns false if standard output can no longer be written. */
 bool tr_timetable_print(struct tr_timetable *table, const Troupe__Timers__Listing *listing);
-/* Appends "2027-01-31T12:00:00Z  in 3 d", or "... 5 min ago". */
+/* Appends a time and its distance from now: "2027-01-31T12:00:00Z  in 3 d", or "... 5 min ago". */
 void tr_timetable_add_time(struct pr_buffer *out, uint64_t ms, uint64_t now_ms);
 
 #endif

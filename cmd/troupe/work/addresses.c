@@ -1,3 +1,4 @@
+/* addresses.c - keeps a worker's list of node addresses in step with the cluster. */
 #include "cmd/troupe/work/addresses.h"
 
 #include <stdio.h>

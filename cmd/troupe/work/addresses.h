@@ -1,7 +1,9 @@
 /*
- * addresses.h - the nodes that a worker calls: those that it was given, and those that they name.
+ * addresses.h - the addresses of the nodes that a worker calls: those given by the user, and those
+ * that the nodes report.
  *
- * Memory: no pointers, so that processes can share it. An address keeps its index.
+ * Memory: the struct has no pointers, so processes can share it. An address never changes its
+ *         index.
  */
 #ifndef CMD_TROUPE_WORK_ADDRESSES_H
 #define CMD_TROUPE_WORK_ADDRESSES_H
@@ -12,22 +14,27 @@
 #define TR_ADDRESSES_MAX (TR_GIVEN_MAX + 64u)
 
 struct tr_address {
-	uint64_t node;        /* that answered there, or is said to; 0: not known */
-	char url[PR_URL_MAX]; /* "": the place is free */
+	/* The node that responded at the URL, or is reported to be there; 0 if unknown. */
+	uint64_t node;
+	char url[PR_URL_MAX]; /* "" if the slot is free */
 };
 
 struct tr_addresses {
-	uint32_t given; /* The first ones; they stay. */
-	uint32_t count; /* All behind them are free. */
-	bool tls;       /* A given one has it, so all that are named are called with it. */
-	bool has_token; /* No address is followed that would show it to the network. */
+	uint32_t given; /* the first `given` addresses came from the user, and are never removed */
+	uint32_t count; /* all slots from this index on are free */
+	bool tls; /* true if a given address uses TLS; all reported addresses then use TLS too */
+	/* True if the worker has a token. Reported addresses that would expose it on the network
+	 * are then ignored. */
+	bool has_token;
 	struct tr_address at[TR_ADDRESSES_MAX];
 };
 
-/* URLs with commas, as people write them. RT_E_INVAL says what is wrong. */
+/* Initializes the list from comma-separated URLs. Returns RT_E_INVAL, with the reason in info, if a
+ * URL is invalid. */
 RT_NODISCARD rt_err tr_addresses_init(
 	struct tr_addresses *addresses, const char *urls, struct rt_errinfo *info);
-/* Follows the nodes of a packed Turns. True: an address has come or gone. */
+/* Updates the list from the nodes named in a packed Turns message. Returns true if an address was
+ * added or removed. */
 bool tr_addresses_learn(struct tr_addresses *addresses, struct rt_bytes turns);
 
 #endif

@@ -1,7 +1,8 @@
 /*
- * buffer.h - bytes that grow at their end, and protobuf fields written onto it.
+ * buffer.h - a growable byte buffer, with functions that append protobuf fields to it.
  *
- * Memory: all zero is empty; free(data) releases it. Without memory the process stops.
+ * Memory: a zeroed struct is an empty buffer; free(data) releases it. The process aborts if memory
+ *         runs out.
  */
 #ifndef CMD_TROUPE_WORK_BUFFER_H
 #define CMD_TROUPE_WORK_BUFFER_H
@@ -9,14 +10,14 @@
 #include "proto/field.h"
 #include "runtime/base/array.h"
 
-#define TR_FIELD_HEAD 11u /* a tag and a varint */
+#define TR_FIELD_HEAD 11u /* the most bytes that a tag and a varint take */
 
 struct tr_buffer {
 	uint8_t *data;
 	size_t size, cap;
 };
 
-/* The end, with room for so many bytes behind it. */
+/* Makes space for `more` bytes at the end and returns a pointer to them. `size` does not change. */
 static inline uint8_t *tr_buffer_reserve(struct tr_buffer *buffer, size_t more)
 {
 	RT_ARRAY_GROW(buffer->data, buffer->cap, buffer->size + more);
@@ -37,14 +38,15 @@ static inline void tr_buffer_number(struct tr_buffer *buffer, unsigned number, u
 	buffer->size += (size_t)(pr_number_put(at, number, value) - at);
 }
 
-/* The field is written even if it is empty. */
+/* Appends a length-delimited field, even if `body` is empty. */
 static inline void tr_buffer_item(struct tr_buffer *buffer, unsigned number, struct rt_bytes body)
 {
 	uint8_t *at = tr_buffer_reserve(buffer, TR_FIELD_HEAD + body.size);
 	buffer->size += (size_t)(pr_item_put(at, number, body) - at);
 }
 
-/* Begins a message whose size is not known yet. The result is for tr_buffer_end. */
+/* Starts a nested message whose size is not known yet. Pass the result to tr_buffer_end after
+ * appending its fields. */
 static inline size_t tr_buffer_begin(struct tr_buffer *buffer, unsigned number)
 {
 	tr_buffer_item(buffer, number, (struct rt_bytes){0});

@@ -1,4 +1,5 @@
-/* troupe work: loads modules, and keeps children running that serve them (work.h). */
+/* command.c - troupe work: loads the modules, and supervises the child processes that run them
+ * (work.h). */
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>

@@ -1,3 +1,5 @@
+/* deliveries.c - runs a process manager on delivered events, sends its commands, and reports the
+ * results. */
 #include "cmd/troupe/work/deliveries.h"
 
 #include <inttypes.h>

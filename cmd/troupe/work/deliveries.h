@@ -1,10 +1,12 @@
 /*
- * deliveries.h - runs a process manager of a module for the events that "$consumers" delivers.
+ * deliveries.h - runs a module's process manager on the events that the node's "$consumers" service
+ * delivers.
  *
- * Each order gets its command id by a Step, and is sent until it is decided. When the last outcome
- * has been told, or something has failed, the delivery is reported.
+ * Each command of the process manager gets its command id from a Step call, and is retried until
+ * its outcome is known. The delivery is reported to the node when the process manager has seen the
+ * last outcome, or when something has failed.
  *
- * Threads: the functions may be called on any; the module's code runs on `worker`.
+ * Threads: any thread may call the functions. The module's code runs on `thread`.
  */
 #ifndef CMD_TROUPE_WORK_DELIVERIES_H
 #define CMD_TROUPE_WORK_DELIVERIES_H
@@ -19,12 +21,13 @@ struct tr_deliveries {
 	struct ac_jobs runner;
 	struct rt_thread *thread;
 	struct troupe_client *client;
-	_Atomic uint64_t session; /* deliveries of any other are given up */
-	_Atomic uint32_t open;    /* deliveries that are not reported yet */
-	uint64_t logged[64];      /* hashes of the places of events whose failure was logged */
+	/* The current session; deliveries of any other session are abandoned. */
+	_Atomic uint64_t session;
+	_Atomic uint32_t open; /* number of deliveries not yet reported */
+	uint64_t logged[64];   /* hashes of the positions of events whose failure has been logged */
 };
 
-/* Moves the work in. */
+/* Starts processing the deliveries in `work`, and takes ownership of it. */
 void tr_deliveries_start(struct tr_deliveries *deliveries, Troupe__Consumers__Work *work);
 
 #endif

@@ -1,3 +1,4 @@
+/* fault.c - the signal handlers and the timer that catch a module's crashes and hangs. */
 #include "cmd/troupe/work/fault.h"
 
 #include <execinfo.h>

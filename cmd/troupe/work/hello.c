@@ -1,3 +1,4 @@
+/* hello.c - converts C aggregates and their protobuf descriptors into a Hello message. */
 #include "cmd/troupe/work/hello.h"
 
 #include <inttypes.h>

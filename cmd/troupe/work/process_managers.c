@@ -1,5 +1,5 @@
-/* The child that runs process managers. Each has a thread that keeps its session with "$consumers";
- * the code of all runs on one more. */
+/* process_managers.c - the child process that runs process managers. Each has a thread that keeps
+ * its session with "$consumers"; the code of all of them runs on one further thread. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
-/* A session with each node, on one thread: docs/workers.md, "The protocol". */
+/* sessions.c - the child process that runs aggregates. It keeps a session with each node, on one
+ * thread (docs/workers.md). */
 #include <inttypes.h>
 #include <signal.h>
 #include <sys/signalfd.h>

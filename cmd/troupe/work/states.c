@@ -1,3 +1,4 @@
+/* states.c - a hash table of entity states with LRU eviction. */
 #include "cmd/troupe/work/states.h"
 
 #include "actors/contract/out.h"

@@ -1,3 +1,4 @@
+/* turns.c - runs a module's aggregate code for each turn, and packs the results. */
 #include "cmd/troupe/work/turns.h"
 
 #include <inttypes.h>

@@ -1,9 +1,10 @@
 /*
- * turns.h - takes the turns that a node gives, with aggregates in C (docs/workers.md, "A turn").
+ * turns.h - runs aggregates written in C on the turns that a node sends. A *turn* is one unit of
+ * work for an entity: events to apply, then commands and queries (docs/workers.md).
  *
  * Threads: one.
- * Failure: when a module's code fails (fault.h), that ask is INTERNAL, or that history `broken`, and
- *          later turns get no result.
+ * Failure: if a module's code faults (fault.h), the command or query gets INTERNAL, or the history
+ *          is reported as `broken`. Later turns get no result.
  */
 #ifndef CMD_TROUPE_WORK_TURNS_H
 #define CMD_TROUPE_WORK_TURNS_H
@@ -16,10 +17,11 @@ struct tr_turns {
 	struct tr_states states;
 	struct ac_codec codec;
 	struct troupe_out out;
-	bool drops_timers; /* the node whose turns are taken next is too old for them */
+	/* True if the node that sent the next turns is too old to support timers. */
+	bool drops_timers;
 };
 
-/* What a message of turns says besides. */
+/* What a Turns message carries besides the turns: its batch number, and whether it lists nodes. */
 struct tr_batch {
 	uint64_t number;
 	bool names_nodes;
@@ -27,11 +29,11 @@ struct tr_batch {
 
 void tr_turns_init(struct tr_turns *turns, const struct ac_registry *registry, size_t budget_bytes);
 void tr_turns_done(struct tr_turns *turns);
-/* Takes a packed Turns and adds the packed Results. False: it is malformed, and the
- * session is to end without a bye. */
+/* Runs the turns of a packed Turns message, and appends the packed Results to `results`. Returns
+ * false if the message is malformed; the session must then be closed without a bye. */
 RT_NODISCARD bool tr_turns_take(struct tr_turns *turns, uint32_t session, struct rt_bytes message,
 	struct tr_buffer *results, struct tr_batch *out);
-/* For tr_fault_watch. */
+/* The `failed` callback to pass to tr_fault_watch. */
 RT_NORETURN void tr_turns_failed(void);
 
 #endif

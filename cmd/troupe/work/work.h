@@ -1,11 +1,11 @@
 /*
- * work.h - what the processes of `troupe work` share.
+ * work.h - the state that the processes of `troupe work` share.
  *
- *   command.c     loads the modules and runs none of their code; starts a child again that ends
- *     sessions.c    a child with one thread: the aggregates
- *     process_managers.c   a child: the process managers
+ *   command.c             the parent: loads the modules, runs none of their code, restarts children
+ *     sessions.c          a single-threaded child that runs the aggregates
+ *     process_managers.c  a child that runs the process managers
  *
- * Children are forks, so they have the modules as they were at the start.
+ * The children are forked, so they have the modules as they were when the parent started.
  */
 #ifndef CMD_TROUPE_WORK_WORK_H
 #define CMD_TROUPE_WORK_WORK_H
@@ -21,42 +21,48 @@
 #define TR_BLAMES_MAX    2048u
 #define TR_PROCESSES_MAX 256u
 
-/* Outlives the children, in memory that is shared with them. */
+/* The state that outlives a child. It is in memory shared between the parent and its children. */
 struct tr_shared {
 	struct tr_fault_counts faults;
-	struct tr_addresses addresses; /* Their writer sends SIGUSR1 to its parent afterwards. */
-	_Atomic bool welcomed;         /* A node has accepted the aggregates. */
-	uint64_t sessions[TR_PROCESSES_MAX]; /* the last one of each process manager */
-	_Atomic uint64_t blame_count;        /* The newest TR_BLAMES_MAX are kept. */
+	/* A child that changes the addresses then sends SIGUSR1 to the parent. */
+	struct tr_addresses addresses;
+	_Atomic bool welcomed;               /* true once a node has accepted the aggregates */
+	uint64_t sessions[TR_PROCESSES_MAX]; /* the last session of each process manager */
+	/* Number of steps that have crashed a child. `blames` keeps the newest TR_BLAMES_MAX. */
+	_Atomic uint64_t blame_count;
 	struct tr_blame {
-		struct ac_process_step step; /* that ended a child, and is not run again */
+		struct ac_process_step step; /* a step that crashed a child, and is not run again */
 		char text[RT_CRASH_TEXT];
 	} blames[TR_BLAMES_MAX];
 };
 
 struct tr_work {
 	struct ac_registry *registry;
-	char name[129]; /* of the worker */
+	char name[129]; /* the worker's name */
 	struct tr_buffer hello;
-	uint32_t type_count; /* in it */
+	uint32_t type_count; /* number of aggregate types in `hello` */
 	const struct troupe_process **processes;
 	uint32_t process_count, process_cap;
-	uint64_t code; /* a digest of the modules at their load; a deploy may replace the files */
+	/* A digest of the modules as they were loaded; a deploy may replace the files later. */
+	uint64_t code;
 	uint64_t memory_bytes;
 	uint32_t turn_timeout_ms;
 	char token[PR_SHOWN_TOKEN_MAX];
 	struct rt_tls *tls;
 	struct pr_trust_file ca_file;
-	const char *label; /* of the release */
-	bool rehearsal;    /* it has no credentials, and runs no process manager */
+	const char *label; /* the release's label, from TROUPE_RELEASE */
+	/* True under `troupe rehearse`: the worker has no credentials, and runs no process
+	 * managers. */
+	bool rehearsal;
 	struct tr_shared *shared;
 	pid_t parent;
 	sigset_t stops; /* SIGTERM and SIGINT */
-	bool restarted; /* a child has ended before */
+	bool restarted; /* true if a child has ended before */
 };
 
-/* The children. Each begins with the stops blocked, runs until one of them comes, and
- * returns its exit code. TR_USAGE, TR_DENIED: a new start would not help. */
+/* The main functions of the two children. Each starts with the signals in `stops` blocked, runs
+ * until one of them arrives, and returns its exit code. TR_USAGE and TR_DENIED mean that a restart
+ * would not help. */
 int tr_sessions_run(const struct tr_work *work);
 int tr_process_managers_run(const struct tr_work *work);
 
