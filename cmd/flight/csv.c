@@ -82,7 +82,7 @@ static void copy_run(struct ld_csv *table)
 	table->at += size;
 }
 
-/* One more line for the row. False: there is none, or it has no room. */
+/* Appends one more line to the row. Returns false if there is none, or it does not fit. */
 static bool csv_add_line(struct ld_csv *table)
 {
 	uint32_t before = table->filled;
@@ -230,7 +230,8 @@ static size_t copy_character(struct rt_bytes text, size_t size, char *out)
 	return size;
 }
 
-/* Letters that are written as two characters become one. out has room for it. */
+/* Composes letters that are written as two characters into one (NFC). `out` must be large
+ * enough. */
 static const char *csv_compose(char *text, size_t size, char *out, size_t *capacity)
 {
 	size_t composed = *capacity - 1;

@@ -207,7 +207,7 @@ static void take_airplanes(void *arg, struct td_upload *upload)
 	take_minima(arg, upload, LD_AIRPLANES);
 }
 
-/* False: it is not under way. */
+/* Returns false if the load is not running. */
 static bool report_running(struct td_loads *loads, const char *id, struct pr_buffer *out)
 {
 	bool found = false;
@@ -289,7 +289,7 @@ static void make_routes(struct td_loads *loads)
 	}
 }
 
-/* A folder without an order was never promised. id: TD_JOB_ID_CHARS with the NUL. */
+/* A directory without an `order` file was never accepted. `id` has TD_JOB_ID_CHARS with the NUL. */
 static void loads_resume(struct td_loads *loads, const char *id)
 {
 	struct pr_buffer report = {0};

@@ -111,7 +111,7 @@ static void note_unmatched(
 	plan->unmatched++;
 }
 
-/* Room for all that one row can add. False: no memory. */
+/* Reserves space for all that one row can add. Returns false if memory is exhausted. */
 static bool plan_reserve_row(struct making *making)
 {
 	struct ld_plan *plan = making->plan;

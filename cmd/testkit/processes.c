@@ -127,7 +127,7 @@ static void orders_react(struct troupe_test *test, const struct troupe_process *
 	orders_compare_runs(test);
 }
 
-/* NULL: none waits, and all events are seen to. */
+/* Returns NULL if no command is pending and all events have been handled. */
 static const struct ac_call *orders_first(struct troupe_test *test)
 {
 	const struct troupe_process *const *list = test->application.processes;

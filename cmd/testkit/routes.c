@@ -7,7 +7,7 @@
 #include "cmd/trouped/http/router.h"
 #include "proto/troupe.pb-c.h"
 
-#define STEPS_MAX 256u /* the gateway has one byte for the step in a command id */
+#define STEPS_MAX 256u /* the HTTP server has one byte for the step in a command id */
 
 struct tk_routes {
 	struct td_router *router;

@@ -9,8 +9,6 @@
 #include "runtime/base/duration.h"
 #include "runtime/base/instant.h"
 
-/* A number from here on is a time: of 1973, while no entity comes to so many events. */
-
 static rt_err not_a(const char *what, const char *value, struct rt_errinfo *info)
 {
 	return rt_errinfo_set(info, RT_E_INVAL, "expected %s, found \"%.60s\"", what, value);

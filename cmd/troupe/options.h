@@ -35,7 +35,7 @@ struct tr_after {
 };
 
 /* In --at, a number from here on is a time in Unix milliseconds; a smaller one is a sequence
- * number. */
+ * number. The boundary is a time in 1973, and no entity has that many events. */
 #define TR_TIMES_FROM_MS UINT64_C(100000000000)
 /* The value of --at: the sequence number or the time of the wanted state. At most one is set. */
 struct tr_at {

@@ -409,7 +409,8 @@ enum tr_exit tr_process_control(const struct tr_options *options)
 		options->word_count < 2 || tr_projection_parse_event(options->words[1], event)
 			? cli_process_find(options, options->words[0], &found)
 			: TR_USAGE;
-	(void)json_object_del(event, "index"); /* a record's events are seen to together */
+	/* A record's events are handled together. */
+	(void)json_object_del(event, "index");
 	if (code == TR_DONE) {
 		/* The cluster also compares the runs of process managers that it does not feed. */
 		code = found.in_workers || strcmp(verb, "continue") == 0

@@ -59,7 +59,7 @@ static enum tr_exit show_once(const struct tr_options *options, const struct tr_
 #define SHOW_CURSOR "\033[?25h\033[?7h"
 #define HIDE_CURSOR "\033[?25l\033[?7l" /* and long lines are cut, not wrapped */
 
-/* Whatever the call under way does: a person who wants to leave leaves at once. */
+/* Exits at once, even if a call is in flight. */
 static void watch_on_leave(int number)
 {
 	(void)number;
@@ -97,7 +97,8 @@ void tr_pause_ms(uint32_t ms)
 	}
 }
 
-/* Asks once; the picture, or below the last one what is wrong. False: the token is refused. */
+/* Makes one call, and replaces `content` or, on failure, fills `error`. Returns false if the token
+ * is rejected. */
 static bool watch_look(const struct tr_options *options, struct troupe_client *client,
 	const struct tr_watch *watch, struct pr_buffer *content, struct pr_buffer *error)
 {
@@ -123,7 +124,7 @@ static bool watch_look(const struct tr_options *options, struct troupe_client *c
 	return tr_exit_of(code) != TR_DENIED;
 }
 
-/* One picture: over the last one on a terminal, behind it elsewhere. */
+/* Shows one response: over the previous one on a terminal, and after it elsewhere. */
 static bool watch_show(const struct tr_options *options, bool terminal,
 	const struct pr_buffer *content, const struct pr_buffer *error)
 {

@@ -21,7 +21,7 @@ static void audit_add_field(
 	}
 }
 
-/* The outcome stands before all that a stranger can word. */
+/* The outcome is printed before any text that an unauthenticated caller can choose. */
 static void audit_add_line(
 	const struct tr_options *options, const struct pr_event *event, struct pr_buffer *line)
 {

@@ -37,8 +37,9 @@ void tr_endpoint_protect_secrets(void)
 
 /* ---- which node ---- */
 
-/* 0, or errno. A path that is too long for a socket is reached through its folder, which stays
- * open; so is one with what a list of URLs cannot hold. */
+/* Tries the local socket in `dir`, and returns 0 or an errno. If the path is too long for a socket
+ * address, or has characters that a list of URLs cannot hold, the socket is reached through a
+ * descriptor of the directory, which stays open. */
 static int endpoint_own_socket(const char *dir)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};

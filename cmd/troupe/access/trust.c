@@ -112,7 +112,7 @@ static void trust_handshake(struct trust_visit *visit, struct rt_tls *tls, uint6
 	}
 }
 
-/* False: the authority cannot be used, which is said. */
+/* Prints an error and returns false if the CA cannot be used. */
 static bool trust_visit_nodes(
 	struct trust_visit *visit, const struct pr_trust *trust, uint64_t wait_ms)
 {
@@ -146,7 +146,7 @@ static enum tr_exit trust_give_up(const struct trust_visit *visit, const char *u
 	return visit->permanent ? TR_DENIED : TR_UNAVAILABLE;
 }
 
-/* ---- an authority that is not known ---- */
+/* ---- an unknown CA ---- */
 
 /* Where a person answers; NULL: there is none. */
 static FILE *trust_open_terminal(void)
@@ -195,7 +195,8 @@ static enum tr_exit trust_first_use(const struct tr_options *options, struct tru
 		fprintf(stderr, "troupe: not trusted; nothing was sent\n");
 		return TR_DENIED;
 	}
-	/* Anybody can show an authority. Only now the node proves that it has its word. */
+	/* Anybody can present a CA certificate. Only this handshake proves that the CA has signed
+	 * the node's. */
 	const char *url = visit->url;
 	memcpy(trust->fingerprint, visit->signer.fingerprint, sizeof(trust->fingerprint));
 	if (!trust_visit_nodes(visit, trust, options->timeout_ms)) {

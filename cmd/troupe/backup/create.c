@@ -145,8 +145,9 @@ static enum tr_exit backup_job_ask_ends(struct backup_job *job, uint32_t count)
 	return code;
 }
 
-/* The cluster's own log says how far process managers are, and names none of the orders that this
- * rests on: so it is asked before all others. Its last asking is for tokens and the catalog. */
+/* Asks for the ends of the logs in three rounds. The meta log stores the progress of process
+ * managers without naming the commands that it depends on, so its end is fetched before all others.
+ * Its end in the last round is for tokens and the catalog. */
 static enum tr_exit backup_job_ask_thrice(struct backup_job *job, uint64_t *out_time_ms)
 {
 	struct ps_backup_end *ends = job->ends;
@@ -173,7 +174,7 @@ static enum tr_exit backup_job_ask_thrice(struct backup_job *job, uint64_t *out_
 	return code;
 }
 
-/* ---- the pace ---- */
+/* ---- throttling ---- */
 
 static void throttle_look(struct throttle *throttle, const struct load_sample *now)
 {
@@ -319,7 +320,7 @@ static rt_err backup_job_lock(struct backup_job *job, struct rt_errinfo *info)
 	return ps_backup_lock(job->path, &job->backup, info);
 }
 
-/* The node is asked first, so that a wrong address leaves no empty folder. */
+/* The node is called first, so that a wrong address leaves no empty directory. */
 static enum tr_exit backup_job_run(struct backup_job *job)
 {
 	struct rt_errinfo info = {0};

@@ -4,7 +4,8 @@
 #include "proto/shard_offsets.h"
 #include "runtime/base/assert.h"
 
-/* An earlier order that is dated so much after a later one was under way beside it. */
+/* An earlier order that is dated more than this after a later one was in flight concurrently with
+ * it. */
 #define CLOCKS_DIFFER_MS 60000u
 
 /* Through the log of one shard. */
@@ -130,8 +131,8 @@ static bool walk_see_later(struct walk *walk, const struct tr_stored *stored)
 	return true;
 }
 
-/* What was committed during the last asking may lack its own causes, unless it is older than a
- * record of the cut. */
+/* A record that was committed during the backup's last round of requests may lack its own causes,
+ * unless it is older than a record of the cut. */
 static bool walk_see_sibling(struct walk *walk, const struct tr_stored *stored)
 {
 	const struct tr_cut *cut = walk->cut;

@@ -54,8 +54,8 @@ static rt_err restoring_take(void *arg, const struct tr_stored *stored, struct r
 	return ps_bulk_load_add(restoring->fill, stored->shard, stored->bytes, info);
 }
 
-/* All of it, whatever the moment: a token that was revoked stays so, and the trail keeps what led to
- * the restore. */
+/* Restores the whole meta log, whatever the restore point: a revoked token stays revoked, and the
+ * audit log keeps what led to the restore. */
 static bool restoring_take_own(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct restoring *restoring = arg;
@@ -208,7 +208,8 @@ static void restoring_print(const struct tr_options *options, const struct resto
 	pr_buffer_clear(&line);
 }
 
-/* As after sudo. To change it here would have root act in a folder that another user may alter. */
+/* Warns if root owns the data, as after sudo. Changing the owner here would make root act in a
+ * directory that another user may alter. */
 static void restore_check_owner(const char *dir)
 {
 	char *parent = ps_path(dir, "..");

@@ -139,7 +139,7 @@ static rt_err point_read_time(
 	return point_check_not_empty(backup, out, info);
 }
 
-/* Behind the second asking a backup may lack causes. */
+/* Beyond the log ends of its second round of requests, a backup may lack causes. */
 static rt_err point_check_place(
 	const struct ps_backup *backup, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
 {

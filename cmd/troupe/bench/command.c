@@ -55,7 +55,7 @@ static enum tr_exit bench_compare(const struct tr_options *options)
 	return read ? TR_DONE : bench_refuse(info.text);
 }
 
-/* What would make a reader of the figures believe too much. */
+/* Prints warnings about anything that makes the results less reliable than they look. */
 static void bench_warn(const struct tr_options *options, const struct tr_result *result)
 {
 	const struct tr_counters *all = &result->all;

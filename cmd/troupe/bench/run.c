@@ -45,7 +45,7 @@ struct run {
 	struct troupe_client *clients[TR_CONNECTIONS_MAX];
 	struct caller *callers;
 	bool live; /* standard error is a terminal */
-	/* Changed only while no call is under way. Times count from began_ns. */
+	/* Changed only while no call is in flight. Times count from began_ns. */
 	bool setup;
 	uint64_t began_ns;
 

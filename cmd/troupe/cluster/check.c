@@ -17,7 +17,7 @@ struct check {
 	struct tr_hashes *all; /* of the nodes that answered */
 	size_t count;
 	size_t silent, differing;
-	uint64_t own; /* the node whose own socket is called; 0: none */
+	uint64_t own; /* the node whose local socket is called; 0 if none */
 	bool denied;
 };
 
@@ -200,7 +200,7 @@ static enum tr_exit check_compare(struct check *check)
 	return check->silent > 0 ? TR_UNAVAILABLE : TR_DONE;
 }
 
-/* A node's own socket says which node it is, and whom to trust at the others. */
+/* Asks a node's local socket which node it is, and which CA to trust for the other nodes. */
 static void check_ask_own(struct check *check)
 {
 	json_t *hashes = tr_cluster_try(check->options, "hash", "{\"shards\":[0]}");

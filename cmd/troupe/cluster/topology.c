@@ -180,7 +180,7 @@ const struct tr_member *tr_topology_member(const struct tr_topology *topology, u
 	return NULL;
 }
 
-/* "1 (n1), 2 (n2)" as far as there is room. */
+/* Writes "1 (n1), 2 (n2)", as far as it fits. */
 static void list_members(const struct tr_topology *topology, char *out, size_t capacity)
 {
 	size_t used = 0;

@@ -33,7 +33,7 @@ struct up_node {
 	struct tr_child child;
 	struct tr_ports ports;
 	char data[512], rpc[URL_ROOM], peer[URL_ROOM];
-	bool old; /* its folder is from an earlier time */
+	bool old; /* its directory exists from an earlier run */
 	bool started;
 };
 

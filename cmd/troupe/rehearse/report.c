@@ -189,7 +189,8 @@ void tr_report_different(struct tr_report *report, const char *type, const char 
 	report_print(report);
 }
 
-/* True: the text has not been printed for this type, and there is room to remember it. */
+/* Returns true if the text has not been printed for this type, and there is space to remember
+ * it. */
 static bool report_is_news(struct tr_report *report, const char *type, const char *text)
 {
 	const uint64_t hash =

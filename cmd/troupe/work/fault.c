@@ -13,7 +13,7 @@
 #include "runtime/base/log.h"
 
 /* Ticks are counted, not time: a process that was stopped for long gets one tick for all of it. */
-#define TICKS        8 /* in one patience; the last is left for the answer */
+#define TICKS        8 /* per turn timeout; the last one is left for sending the response */
 #define REPEAT_MS    60000u
 #define PROBES       8u
 #define KEY_FRAMES   8

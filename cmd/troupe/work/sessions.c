@@ -359,7 +359,7 @@ static uint64_t session_tend(struct session *session)
 	return next_ms;
 }
 
-/* Waits once, and sees to what has come. False: the process is to end. */
+/* Polls once and handles what is ready. Returns false if the process should exit. */
 static bool sessions_step(struct sessions *all, int signals)
 {
 	struct pollfd wishes[TR_ADDRESSES_MAX + 1];
