@@ -331,7 +331,7 @@ const struct tr_command tr_commands[] = {
 	{"backup verify", "BACKUP", "read a whole backup and verify its checksums",
 		"Exits with 1 if the backup is damaged, and says where on standard error.\n", 1, 1,
 		TR_FLAG_JSON, tr_backup_verify},
-	{"restore", "BACKUP", "restore a cluster or one entity, to any point in time",
+	{"restore", "BACKUP", "restore a cluster or one entity to a point in time",
 		"Writes the data directory of a new one-node cluster, which other nodes can\n"
 		"join. With --only, copies one entity into a running cluster instead.\n"
 		"  troupe restore /backup/shop --data ./restored\n"
