@@ -113,7 +113,7 @@ class Row(NamedTuple):
 
 def documented() -> dict[str, Row]:
     with open(os.path.join(ROOT, "docs", "http.md")) as file:
-        table = file.read().split("| route | right | no token |")[1].split("\n\n")[0]
+        table = file.read().split("| route | permission | no token |")[1].split("\n\n")[0]
     rows = {}
     for line in table.splitlines()[2:]:
         routes, right, none, bad, other, good = (cell.strip() for cell in line.strip("|").split("|"))
