@@ -42,7 +42,7 @@ static uint64_t feed_remote_deadline(const struct sh_feed_request *request)
 	return until < request->deadline_ms ? request->deadline_ms : until;
 }
 
-static struct sh_feed_remote *remote_new(const struct sh_feed_request *request)
+static struct sh_feed_remote *feed_remote_new(const struct sh_feed_request *request)
 {
 	struct rt_bytes payload = request->call->in.payload;
 	struct sh_feed_remote *remote = RT_MUST(calloc(1, sizeof(*remote)));
@@ -55,7 +55,7 @@ void sh_feed_note_remote(struct sh_feed_request *request, uint32_t shard)
 {
 	bool here = sh_feed_committed(request->feed, shard) > 0;
 	if (request->remote == NULL) {
-		request->remote = remote_new(request);
+		request->remote = feed_remote_new(request);
 		sh_parts_begin(request);
 	}
 	struct sh_feed_remote *remote = request->remote;

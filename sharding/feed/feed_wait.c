@@ -160,7 +160,7 @@ static void wake_tags(struct scan *scan)
 }
 
 /* The record was checked before it was written, so it can be read. */
-static void scan_record(struct scan *scan, struct rt_bytes bytes)
+static void wake_for_record(struct scan *scan, struct rt_bytes bytes)
 {
 	struct sh_feed *feed = scan->feed;
 	struct rt_bytes pid;
@@ -218,7 +218,7 @@ static void scan_shard(struct scan *scan, uint64_t upto)
 		}
 		for (uint32_t i = 0; i < view.count && feed_wait_anybody(feed, scan->shard); i++) {
 			scan->offset = view.from + i;
-			scan_record(scan, view.records[i].bytes);
+			wake_for_record(scan, view.records[i].bytes);
 			*seen = scan->offset;
 		}
 		sh_tails_release(&view);

@@ -231,8 +231,8 @@ static bool record_for(const struct sh_replica *replica, const struct sh_lag *la
 	return count_unchanged(replica, index, out, 1) == 1;
 }
 
-static uint32_t sender_fill(const struct sh_replica *replica, const struct sh_raft_message *offer,
-	struct rt_bytes records[SH_MESSAGE_RECORDS])
+static uint32_t sender_fill_offer(const struct sh_replica *replica,
+	const struct sh_raft_message *offer, struct rt_bytes records[SH_MESSAGE_RECORDS])
 {
 	const struct sh_lag *lag = find_lag(replica, offer->to);
 	uint32_t most = offer->count < SH_MESSAGE_RECORDS ? offer->count : SH_MESSAGE_RECORDS;
@@ -265,7 +265,7 @@ static rt_err send_offer(struct sh_replica *replica, const struct sh_raft_messag
 	struct rt_bytes records[SH_MESSAGE_RECORDS];
 	uint32_t n = 0;
 	if (!must_wait(replica)) {
-		n = sender_fill(replica, offer, records);
+		n = sender_fill_offer(replica, offer, records);
 		if (n == 0) {
 			read_for(replica, offer->to, offer->index + 1, offer->index + offer->count);
 		}
