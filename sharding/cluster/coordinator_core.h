@@ -15,14 +15,14 @@
 
 /* A call to the entity "cluster" that is in flight. */
 struct sh_pending_call {
-	uint64_t ticket; /* 0: none */
+	uint64_t ticket; /* 0 if no call is in flight */
 	uint64_t at_ms;
 };
 
 /* The newest table that a node was sent. */
 struct sh_pushed_table {
 	uint64_t node, at_ms, version, routes;
-	bool left; /* it has just left the cluster, and the next table says so */
+	bool left; /* the node has just left the cluster, and must get the table that says so */
 };
 
 struct sh_coordinator {
@@ -32,36 +32,38 @@ struct sh_coordinator {
 	uint64_t now, woke, term;
 	uint64_t tick_at, ticked, push_at, pushed;
 
-	Troupe__Cluster__ClusterState *state; /* NULL: not known yet */
-	uint64_t version;                     /* of the state */
-	bool stale;                           /* there is a newer one: ask for it */
-	uint64_t asked_ms, hold_ms;           /* no command before that */
+	Troupe__Cluster__ClusterState *state; /* NULL until the entity has responded */
+	uint64_t version;                     /* sequence number of that state */
+	bool stale;                           /* a newer state exists, and must be queried */
+	/* When the state was last queried; time before which no command is sent. */
+	uint64_t asked_ms, hold_ms;
 	struct sh_pending_call query, command;
-	bool asking; /* inside of port->ask */
+	bool asking; /* a call of port->ask is in progress */
 	uint64_t tickets;
-	const char *doing; /* name of the command */
+	const char *doing; /* name of the command in flight */
 
-	struct sh_reports reports; /* from the first state on */
+	struct sh_reports reports; /* initialised when the first state arrives */
 	struct sh_pushed_table told[SH_CLUSTER_KNOWN_MAX];
 	uint32_t told_count;
 
-	/* For one plan at a time; group_count each. */
+	/* Scratch arrays for sh_allocate, of group_count elements each. */
 	struct sh_alloc_group *groups;
 	struct sh_placement *next;
 	uint32_t group_count;
 };
 
 /* ---- coordinator.c ---- */
-/* Whether the node is reachable; this one always is. */
+/* Returns true if the node is reachable. This node always is. */
 bool sh_coordinator_reaches(const struct sh_coordinator *coordinator, uint64_t node);
-/* Since the node's last report, or since this coordinator could have heard one. */
+/* Returns the ms since the node's last report, or since this coordinator became able to hear
+ * reports if that is later. */
 uint64_t sh_coordinator_silent_ms(
 	const struct sh_coordinator *coordinator, uint64_t node, uint64_t now_ms);
-/* The group as the plan sees it. */
+/* Fills *out with the group's state, as input for sh_allocate. */
 void sh_coordinator_group(const struct sh_coordinator *coordinator, uint32_t group, uint64_t now_ms,
 	struct sh_alloc_group *out);
-/* Sends a command that rests on the state as it is known; if that fails, the next tick decides
- * anew. Always true: nothing else is decided now. */
+/* Sends a command that expects the known state's version. If sending fails, the next tick decides
+ * again. Always returns true, meaning that nothing else is to be decided now. */
 bool sh_coordinator_command(
 	struct sh_coordinator *coordinator, const char *name, const ProtobufCMessage *message);
 
@@ -72,7 +74,8 @@ void sh_coordinator_decide(struct sh_coordinator *coordinator);
 /* ---- coordinator_push.c ---- */
 /* Sends the table to every node that has not got it, or is due to get it again. */
 void sh_coordinator_push(struct sh_coordinator *coordinator);
-/* Before `newer` replaces the state: nodes that leave with it are still to hear so. */
+/* Notes which nodes have left in `newer`, so that they are sent one last table. Call it before
+ * `newer` replaces the state. */
 void sh_coordinator_note_left(
 	struct sh_coordinator *coordinator, const Troupe__Cluster__ClusterState *newer);
 

@@ -30,12 +30,12 @@ struct sh_feed_request;
 
 /* The part of a page that one thread reads. */
 struct sh_feed_piece {
-	struct ps_job job; /* first */
+	struct ps_job job; /* must be the first member */
 	struct sh_feed_request *request;
 	struct ac_page page;
-	struct ac_codec *codec; /* for JSON */
-	struct ps_store *store; /* NULL: from memory only */
-	uint32_t scanned;       /* records so far */
+	struct ac_codec *codec; /* converts events to JSON */
+	struct ps_store *store; /* NULL to read from memory only */
+	uint32_t scanned;       /* records scanned so far */
 	rt_err err;
 	struct rt_errinfo info;
 };
@@ -51,19 +51,20 @@ struct sh_feed_request {
 	struct sh_feed *feed;
 	struct ac_call *call;
 	struct sh_filter filter;
-	uint64_t *position; /* per shard: the last offset looked at */
-	/* The marks of the positions (history.h) that are known, and the offset that each belongs
-	 * to: the position may have moved on. NULL: the request has no use for marks. */
+	uint64_t *position; /* for each shard, the last offset that was scanned */
+	/* For each shard, the known history mark (history.h), and the offset that it belongs to,
+	 * since the position may have advanced. NULL if the request needs no marks. */
 	uint32_t *marks;
 	uint64_t *marked_at;
-	bool marked; /* the answer has marks */
-	bool unsure; /* some of its shards are not here: this is checked again before each read */
-	bool part;   /* it is read for another node: no third one is asked */
-	struct sh_feed_remote *remote; /* shards that are not here; NULL: there never were any */
+	bool marked; /* the response's position is to include marks */
+	bool unsure; /* some shards are not local, so the position is rechecked before each read */
+	bool part;   /* the request comes from another node, and is never passed on */
+	/* State for shards that are not local; NULL if there never were any. */
+	struct sh_feed_remote *remote;
 	struct sh_history_read mark_read;
-	struct ac_page page; /* the answer, while its marks are read */
+	struct ac_page page; /* the response, kept while its marks are read */
 	uint32_t limit, max_bytes;
-	bool sized; /* max_bytes was asked for */
+	bool sized; /* the client specified max_bytes */
 	uint64_t deadline_ms;
 	struct rt_timer timer;
 	LIST_ENTRY(sh_feed_request) at; /* in feed->requests */
@@ -76,7 +77,7 @@ struct sh_feed_request {
 	/* Use reader threads for the next read, since the shard thread has just read for this
 	 * request. */
 	bool later;
-	size_t slice; /* bytes of one shard before it is another's turn */
+	size_t slice; /* bytes to read from one shard before moving to the next */
 
 	/* Waiting. */
 	bool waiting;
@@ -86,7 +87,7 @@ struct sh_feed_request {
 };
 
 struct sh_feed {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be the first member */
 	struct sh_feed_options options;
 	uint32_t turn;
 	LIST_HEAD(, sh_feed_request) requests;
@@ -98,14 +99,17 @@ struct sh_feed {
 	uint64_t part_ids, kept_bytes;
 	uint32_t part_count;
 	struct rt_timer tick;
-	uint64_t routes[SH_SHARDS_MAX];  /* the node that had the shard last; 0: not known */
-	uint64_t refused[SH_SHARDS_MAX]; /* the node that failed to read it last; 0: none */
+	/* For each shard, the node that last held it; 0 if unknown. */
+	uint64_t routes[SH_SHARDS_MAX];
+	/* For each shard, the node whose last read failed; 0 if none. */
+	uint64_t refused[SH_SHARDS_MAX];
 
 	/* Requests that wait: for an entity, a tag or a type, by its hash; for all events of all
 	 * shards; for all events of some shards. */
 	struct sh_feed_links keyed[SH_FEED_KEYS], everywhere, by_shard[SH_SHARDS_MAX];
 	uint32_t keyed_count, tag_count;
-	uint64_t seen[SH_SHARDS_MAX]; /* per shard: commits were looked through up to here */
+	/* For each shard, the offset up to which commits were matched against waiting requests. */
+	uint64_t seen[SH_SHARDS_MAX];
 
 	/* Statistics. Shard thread 0 writes them, and any thread may read them (relaxed). */
 	_Atomic uint64_t reads, spot, threads, woken;
@@ -113,8 +117,9 @@ struct sh_feed {
 	struct rt_timer quiet; /* frees the tails when no request came for a while */
 	uint64_t asked_ms;
 
-	_Alignas(RT_CACHELINE) _Atomic uint32_t waiting; /* requests that want to hear of commits */
-	_Atomic bool notified;                           /* the post is under way */
+	/* Number of requests that wait for commits. */
+	_Alignas(RT_CACHELINE) _Atomic uint32_t waiting;
+	_Atomic bool notified; /* `post` is already queued */
 };
 
 static inline uint64_t sh_feed_committed(const struct sh_feed *feed, uint32_t shard)
@@ -123,7 +128,7 @@ static inline uint64_t sh_feed_committed(const struct sh_feed *feed, uint32_t sh
 	return atomic_load_explicit(&feed->options.committed[shard], memory_order_acquire);
 }
 
-/* The mark of the request's position in the shard; 0: not known. */
+/* Returns the history mark of the request's position in the shard, or 0 if it is not known. */
 static inline uint32_t sh_feed_mark_at(const struct sh_feed_request *request, uint32_t shard)
 {
 	return request->marks != NULL && request->marked_at[shard] == request->position[shard]
@@ -140,21 +145,25 @@ static inline void sh_feed_set_mark(struct sh_feed_request *request, uint32_t sh
 }
 
 /* ---- feed.c ---- */
-/* The request is answered, and gone. */
+/* Responds with an empty page, and frees the request. */
 void sh_feed_finish_empty(struct sh_feed_request *request);
-void sh_feed_send(struct sh_feed_request *request); /* request->page */
+/* Responds with request->page, and frees the request. */
+void sh_feed_send(struct sh_feed_request *request);
 void sh_feed_fail(struct sh_feed_request *request, uint32_t code, const char *format, ...)
 	RT_PRINTF(3, 4);
 bool sh_feed_has_new(const struct sh_feed_request *request);
 /* Reads new events, and answers or waits. */
 void sh_feed_continue(struct sh_feed_request *request);
-void sh_feed_continue_later(struct sh_feed_request *request); /* by reader threads */
-void sh_feed_read_on(struct sh_feed_request *request);        /* its position was checked */
-/* The page is read. Answers with it if it has events or time is up; else reads on, or waits. */
+/* Like sh_feed_continue, but on reader threads. */
+void sh_feed_continue_later(struct sh_feed_request *request);
+/* Like sh_feed_continue, once the position has been checked. */
+void sh_feed_read_on(struct sh_feed_request *request);
+/* Handles a page that has been read. Responds with it if it has events or the request has timed
+ * out; otherwise reads more, or waits. */
 void sh_feed_was_read(struct sh_feed_request *request, struct ac_page *page);
 
 /* ---- feed_history.c ---- */
-/* Goes on if the request's position is in this store's history; else the request fails. */
+/* Continues the request if its position is in this store's history, and otherwise fails it. */
 void sh_feed_check(struct sh_feed_request *request);
 /* Sends the page once the marks of its position are known. */
 void sh_feed_mark(struct sh_feed_request *request);
@@ -162,21 +171,23 @@ void sh_feed_mark(struct sh_feed_request *request);
 void sh_feed_fail_gone(struct sh_feed_request *request, uint32_t shard);
 
 /* ---- feed_remote.c ---- */
-/* The request wants a shard that is not here, or whose log is shorter here than its position. */
+/* Records that the request wants a shard that is not on this node, or whose local log ends before
+ * the request's position. */
 void sh_feed_note_remote(struct sh_feed_request *request, uint32_t shard);
-/* All shards that are lacking are known: reads them at other nodes, then goes on. */
+/* Reads the shards noted by sh_feed_note_remote at other nodes, then continues the request. */
 void sh_feed_read_remote(struct sh_feed_request *request);
-/* Another node has answered. */
+/* Continues the request after another node has responded with a part. */
 void sh_feed_part_came(struct sh_feed_request *request);
 enum sh_feed_joined {
-	SH_FEED_FULL,  /* the page is the answer */
+	SH_FEED_FULL,  /* the page is ready to be sent */
 	SH_FEED_EMPTY, /* there are no events yet */
-	SH_FEED_FAILED /* the request is gone */
+	SH_FEED_FAILED /* the request has failed, and was freed */
 };
-/* Adds events that other nodes sent. page->more: there are new ones here. */
+/* Adds the events from other nodes to the page. On entry, page->more says whether this node has
+ * more events. */
 enum sh_feed_joined sh_feed_join(struct sh_feed_request *request, struct ac_page *page);
-/* Before the request waits: asks other nodes to wait too. Returns until when it waits; 0: it does
- * not, as its timer runs already. */
+/* Starts long polls at the other nodes before the request waits. Returns the time until which it
+ * should wait, or 0 if its timer is already running. */
 uint64_t sh_feed_poll_others(struct sh_feed_request *request, uint64_t now);
 void sh_feed_remote_timeout(struct sh_feed_request *request); /* its timer has run out */
 void sh_feed_remote_stop(struct sh_feed_request *request);    /* the feed stops */

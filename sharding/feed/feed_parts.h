@@ -50,36 +50,40 @@ static inline bool sh_bits_overlap(const uint64_t *bits, const uint64_t *others)
  * shard. */
 struct sh_feed_remote {
 	Troupe__ReadFeed *in;
-	struct rt_bytes reader;      /* malloc'd: what is asked for, without places and time */
-	struct sh_feed_part **parts; /* the list of feed->parts that has this reader's */
+	/* Identifies the reader: its request without position, shards and timeout; malloc'd. */
+	struct rt_bytes reader;
+	struct sh_feed_part **parts; /* the bucket of feed->parts that holds this reader's parts */
 	uint64_t shards[SH_BITS];    /* to be read at other nodes */
-	uint64_t stay[SH_BITS];   /* the position is ahead of the log here, which will get there */
-	uint64_t at_end[SH_BITS]; /* the position is the end, wherever that is */
-	uint64_t asked[SH_BITS];  /* in a part */
-	uint64_t clear[SH_BITS];  /* it is known whether there were events */
-	uint64_t more[SH_BITS];   /* and there are more */
-	uint64_t placed[SH_BITS]; /* the region was asked for the leader */
-	uint64_t until_ms;        /* then it fails if one of the shards was not found */
-	bool gathering, resting;  /* its timer runs until parts are late; until it looks again */
-	char why[160];            /* a part failed */
+	uint64_t stay[SH_BITS];   /* the position is ahead of the local log, which will catch up */
+	uint64_t at_end[SH_BITS]; /* the position is "end", whose offset is not known yet */
+	uint64_t asked[SH_BITS];  /* included in a part */
+	uint64_t clear[SH_BITS];  /* it is known whether the shard had events */
+	uint64_t more[SH_BITS];   /* the shard has more events */
+	uint64_t placed[SH_BITS]; /* the region was asked for the shard's leader */
+	uint64_t until_ms;        /* the request fails at this time if a shard is still not found */
+	/* The request's timer runs until parts are late (gathering), or until the next attempt
+	 * (resting). */
+	bool gathering, resting;
+	char why[160]; /* the error of the last part that failed */
 };
 
 /* ---- feed_parts.c ---- */
 /* Initialises `reader` and `parts` of a new request->remote. */
 void sh_parts_begin(struct sh_feed_request *request);
-/* Asks the node for these shards; it may wait for events for so long. */
+/* Sends a part for these shards to the node, which may wait up to wait_ms for events. */
 void sh_parts_ask(
 	struct sh_feed_request *request, uint64_t node, const uint64_t *shards, uint32_t wait_ms);
 /* Takes over the parts that an earlier request of the same reader left. */
 void sh_parts_adopt(struct sh_feed_request *request);
-/* Some parts were asked for the events of this moment, and have not come. */
+/* Returns true if a part that is not a long poll still awaits its response. */
 bool sh_parts_pending(const struct sh_feed_request *request);
 /* Returns true if a part of the request has arrived with events. */
 bool sh_parts_have_events(const struct sh_feed_request *request);
-/* Puts the parts that have come into the page, as far as it has room. False: the request has
- * failed. */
+/* Adds the parts that have arrived to the page, as far as they fit. Returns false if the request
+ * has failed. */
 bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page);
-/* The request ends. */
+/* Detaches the parts of a request that is ending, so that the reader's next request can adopt
+ * them. */
 void sh_parts_leave(struct sh_feed_request *request);
 void sh_parts_answered(struct sh_feed *feed, uint64_t from, struct rt_bytes answers);
 void sh_parts_tick(struct rt_thread *thread, struct rt_timer *timer);

@@ -1,4 +1,6 @@
-/* find_ids.c - lists the entities of a shard whose ids have a given prefix. */
+/* find_ids.c - lists the entities of a shard whose ids have a given prefix. The index is sorted by
+ * type and then by id, so there is one seek for each type and scope. Records that are not indexed
+ * yet are read from the log. One hit beyond the limit shows that there are more. */
 #include <stdlib.h>
 #include <string.h>
 

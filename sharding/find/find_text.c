@@ -1,4 +1,6 @@
-/* find_text.c - scans a shard's log backwards for events that contain the words of a search. */
+/* find_text.c - scans a shard's log, newest first, for events that contain the words of a search. A
+ * log can only be read forwards, so it is read in windows, each before the previous one. The
+ * windows grow, so a frequent word costs little and a rare word costs few seeks. */
 #include <stdlib.h>
 #include <string.h>
 

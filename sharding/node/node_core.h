@@ -51,18 +51,21 @@ struct sh_admission {
 
 /* The node's state as a member of a cluster. */
 struct sh_membership {
-	struct sh_peers *peers; /* NULL: a node alone */
-	int socket;             /* where the others reach it; below 0: none, or the transport's */
-	char listens[256];      /* URL of it */
+	struct sh_peers *peers; /* NULL for a standalone node */
+	/* The socket for other nodes; negative if there is none, or the transport has taken it. */
+	int socket;
+	char listens[256]; /* the URL of that socket */
 	char name[SH_CLUSTER_NAME_MAX + 1];
-	char founder[SH_ID_CHARS + 1]; /* without data: key of the node that is to found the
-					* cluster; under the node's mutex */
+	/* While the node has no data: key of the node that is to found the cluster; under the
+	 * node's mutex. */
+	char founder[SH_ID_CHARS + 1];
 	struct sh_coordinator_options coordinator;
 	Troupe__Cluster__Build build;
-	_Atomic bool heard;           /* a table has come since the start */
-	struct sh_presences *seeking; /* asks where the others are, if they have new addresses */
-	uint32_t rounds;              /* of these questions */
-	bool foreign_said;            /* a URL of `join` belongs to another cluster: logged once */
+	_Atomic bool heard;           /* a cluster table has arrived since the start */
+	struct sh_presences *seeking; /* asks for the other nodes' current addresses */
+	uint32_t rounds;              /* how many times `seeking` has asked */
+	/* It was logged that a URL of `join` belongs to another cluster. */
+	bool foreign_said;
 };
 
 #define SH_REJECTION_TEXT 1024u
@@ -71,13 +74,14 @@ struct sh_membership {
  * the calls that may write the catalog. */
 struct sh_catalog {
 	struct rt_timer timer;
-	uint64_t committed; /* of the meta group, at the last read */
+	uint64_t committed; /* the meta group's committed offset at the last read */
 	uint32_t ticks;
-	uint8_t gone_ticks[AC_PUBLISHED_MAX]; /* of each published type: only other programs run */
-	/* The check of a release may take longer than a worker waits for its hello. The worker is then
-	 * told at its next one. */
+	/* For each published type: ticks for which only other releases of it have had workers. */
+	uint8_t gone_ticks[AC_PUBLISHED_MAX];
+	/* Remembers a release check that may outlast the worker's wait for its hello. The worker
+	 * gets the result at its next hello. */
 	struct sh_slow_check {
-		const struct ac_type *type; /* held; NULL: none */
+		const struct ac_type *type; /* holds a reference; NULL if there is no such check */
 		uint64_t since_ms;
 		bool rejected;
 		char why[SH_REJECTION_TEXT];
@@ -90,7 +94,7 @@ struct sh_node {
 	const struct ac_registry *registry;
 	uint64_t opened_ns;
 	struct sh_self self;
-	_Atomic(char *) rpc; /* URL for clients; never freed before the end */
+	_Atomic(char *) rpc; /* URL for clients; not freed until the node closes */
 	struct sh_admission admission;
 	struct sh_membership membership;
 	struct sh_catalog catalog;
@@ -106,15 +110,16 @@ struct sh_node {
 	struct ac_positional *positional;
 	struct ac_consumers *consumers;
 	struct sh_feed *feed;
-	_Atomic uint64_t *committed, *since; /* of each group: region.h */
+	_Atomic uint64_t *committed, *since; /* indexed by group (struct sh_region_options) */
 	struct sh_tails *tails;
 	struct ac_sessions *sessions;
 
 	uv_mutex_t mutex;
-	uv_cond_t changed;           /* regions started, calls drained, steps of close */
+	/* Signalled when a step ends on a shard thread, or the last call drains. */
+	uv_cond_t changed;
 	uint32_t regions_busy;       /* shard threads that have not finished the current step */
-	_Atomic uint64_t calls;      /* under way */
-	_Atomic uint32_t leaderless; /* groups, while sh_node_wait_ready counts them */
+	_Atomic uint64_t calls;      /* calls in flight */
+	_Atomic uint32_t leaderless; /* groups without a leader, as counted by sh_node_wait_ready */
 	struct sh_pace pace;
 	_Atomic bool closing, failed;
 	bool running, transferred;
@@ -126,32 +131,34 @@ struct sh_node {
 void sh_node_on_threads(
 	struct sh_node *node, void (*run)(struct sh_node *node, struct sh_region *region));
 void sh_node_step_done(void *node);
-/* A call that was admitted is done: its listener gets it back. */
+/* Completes an admitted call: runs its `done`, and stops counting it as in flight. */
 void sh_node_answered(struct sh_node *node, struct ac_call *call);
 /* A seed that differs between nodes, and between two starts of one. */
 uint64_t sh_node_random(void);
 
 /* ---- node_calls.c ---- */
-/* The call has its answer: its listener gets it back. */
+/* Completes a call that was not counted as in flight: runs its `done`. */
 void sh_node_return(struct ac_call *call);
-/* A process manager's command was checked against the journal: positional.h. */
+/* Continues a process manager's command after it was checked against the journal (positional.h). */
 void sh_node_take_checked(void *node, struct ac_call *call);
 
 /* ---- node_catalog.c ---- */
-/* Makes the types of a worker (ac_registry_hold) known in the cluster. Any thread. A new release
- * is checked first (release_check.h). Nothing is written unless all pass.
- * The hello, the array of its types and the name of its token are
- * borrowed until `done`, which runs once, on any thread, maybe from inside, also when the node
- * closes. code: a troupe.Code; why: borrowed for the call. */
+/* Records a worker's types (ac_registry_hold) in the cluster's catalog. Any thread may call it.
+ * Each new release is checked first (release_check.h), and nothing is written unless all pass.
+ *
+ * hello, types and the token's name `by` are borrowed until `done`. That runs once, on any thread,
+ * possibly before this call returns, and also if the node closes. code is a troupe.Code, and why is
+ * valid during the callback. */
 void sh_catalog_declare(struct sh_node *node, const Troupe__Work__Hello *hello,
 	const struct ac_type *const *types, struct rt_bytes by,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg);
-/* Writes that this release is dropped; `done` likewise. */
+/* Records in the catalog that this release is dropped. `done` is as for sh_catalog_declare. */
 void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg);
-/* Reads what the cluster has by now; `done` likewise. sure false: it could not be asked. */
+/* Reads the cluster's current catalog. `done` runs once, on any thread; sure is false if the
+ * catalog could not be read. */
 void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg);
-/* Answers an admitted call of the kind TYPES after such a read. */
+/* Responds to an admitted call of kind TYPES, after refreshing the catalog. */
 void sh_catalog_answer_types(struct sh_node *node, struct ac_call *call);
 /* Called on each shard thread. */
 void sh_catalog_start(struct sh_node *node, struct sh_region *region);
@@ -166,9 +173,9 @@ void sh_node_answer_releases(struct sh_node *node, struct ac_call *call); /* an 
 void sh_admission_set(struct sh_node *node, enum sh_admission_state state, const char *why);
 /* Queues or rejects a list of calls that arrives while admission is not open. */
 void sh_admission_take(struct sh_node *node, struct ac_call *chain);
-/* What others know it by while it has no data. */
+/* Writes the key by which other nodes know this node while it has no data. */
 void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1]);
-/* The question of presence.h, which a node answers in any state. */
+/* Returns true for the call "presence" (presence.h), to which a node responds in any state. */
 bool sh_node_is_presence(const struct ac_call *call);
 void sh_node_presence(struct sh_node *node, struct ac_call *call);
 
@@ -183,19 +190,20 @@ RT_NODISCARD rt_err sh_node_open_features(struct sh_node *node, struct rt_errinf
 void sh_node_take_features(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
 /* ---- node_membership.c ---- */
-/* Listens for other nodes, before there is anything to say to them. */
+/* Binds the socket for other nodes, before the transport is opened. */
 RT_NODISCARD rt_err sh_node_listen(struct sh_node *node, struct rt_errinfo *info);
-/* Opens the store, which a new node has only once it knows its cluster. */
+/* Opens the store. A new node first joins or founds a cluster, and then creates the store. */
 RT_NODISCARD rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info);
 RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info);
-/* A newer table of the cluster has come: region.h. */
+/* Applies a newer cluster table; implements `table` of struct sh_region_options. */
 void sh_node_take_table(void *node, const void *table, struct rt_bytes packed);
 /* Lets the members of a ClusterState connect, and dials them: `members` of region.h. */
 void sh_node_take_members(void *node, const void *state);
-void sh_node_unlisten(struct sh_node *node); /* closes what the peers do not own */
+/* Closes the listening socket, unless the transport has taken it. */
+void sh_node_unlisten(struct sh_node *node);
 
 /* ---- node_work.c ---- */
-/* Workers learn which nodes there are. */
+/* Gives the workers' sessions the current list of nodes. */
 void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterState *state);
 
 /* ---- node_status.c ---- */
@@ -204,7 +212,7 @@ void sh_node_answer_status(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_timers.c ---- */
 bool sh_node_is_timers(const struct ac_call *call);
-/* Answers an admitted one, for AC_TIMERS_ALL. */
+/* Responds to an admitted call about the timers of all shards (AC_TIMERS_ALL). */
 void sh_node_answer_timers(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_hash.c ---- */

@@ -34,26 +34,29 @@ struct sh_forward;
 
 /* ---- unknown_types.c: calls for a type that is not known here yet ---- */
 struct sh_unknown_types {
-	struct ac_calls asked, next; /* came before the read that is under way, and since */
-	uint32_t published;          /* types, when the calls were last looked at */
+	/* Calls that arrived before the catalog read in flight, and calls that arrived since. */
+	struct ac_calls asked, next;
+	/* Number of published types when the waiting calls were last checked. */
+	uint32_t published;
 	bool asking;
-	bool sure; /* the read's answer; comes with the post */
+	bool sure; /* the catalog read succeeded; set before `post` is sent */
 	struct rt_post post;
 };
 /* Admits a call to the region. Routes it at once if its type is known, otherwise after a read of
  * the catalog. */
 void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call);
-/* Another node answered a call: its NOT_FOUND for a type of workers becomes UNAVAILABLE. */
+/* Checks the response to a forwarded call. NOT_FOUND for a workers' type that this node knows
+ * becomes UNAVAILABLE, since the other node must be of an older release. */
 void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *call, uint64_t from);
 
-/* ---- calls.c: the way of a call ---- */
+/* ---- calls.c: routing of calls ---- */
 struct sh_call_list {
 	struct ac_call *first, **end;
 	uint32_t count;
 };
 struct sh_calls {
-	struct sh_call_list again; /* to be routed anew at the end of the turn */
-	uint32_t held_count;       /* of all groups */
+	struct sh_call_list again; /* calls to route again at the end of the turn */
+	uint32_t held_count;       /* held calls in all groups */
 	struct rt_timer sweep;
 	bool sweeping;
 };
@@ -65,35 +68,36 @@ void sh_calls_again(struct sh_region *region, struct ac_call *call);
 void sh_calls_turn(struct sh_region *region);
 /* Holds a call until the group has a known leader, for at most 5 s. */
 void sh_calls_hold(struct sh_group *group, struct ac_call *call);
-/* Something changed: held calls of the group are routed anew. */
+/* Routes the group's held calls again, after its leadership may have changed. */
 void sh_calls_wake(struct sh_group *group);
-/* A node can be reached, or no longer. */
+/* Updates routing when a node becomes reachable or unreachable. */
 void sh_calls_link(struct sh_region *region, uint64_t node, bool up);
 uint64_t sh_calls_deadline(const struct sh_region *region, const struct ac_call *call);
-/* Within 20 ms calls are looked for whose time is over. */
+/* Schedules a check for expired calls within 20 ms. */
 void sh_calls_sweep_soon(struct sh_region *region);
-/* Answers everything that waits. */
+/* Fails all held and forwarded calls with the reason `why`. */
 void sh_calls_end(struct sh_region *region, const char *why);
 
 /* ---- forwarding.c: calls that went to the node which leads their shard ---- */
 struct sh_forwards {
 	struct sh_forward *slots;
 	uint32_t cap, count, free;
-	uint64_t flushes; /* of frames, so far */
+	uint64_t flushes; /* number of times that outgoing frames were flushed */
 };
 void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t node);
-/* The frames of this turn left. */
+/* Records that this turn's frames were sent. */
 static inline void sh_forwards_flushed(struct sh_forwards *forwards)
 {
 	forwards->flushes++;
 }
-/* The frame with the newest calls did not leave. */
+/* Holds the calls forwarded to the node in this turn again, because their frame was not sent. */
 void sh_forwards_lost(struct sh_region *region, uint64_t node);
 void sh_forwards_answers(struct sh_region *region, uint64_t from, struct rt_bytes answers);
-/* The node can no longer be reached. */
+/* Gives up the calls forwarded to a node that became unreachable: reads are retried, commands end
+ * as UNKNOWN. */
 void sh_forwards_broken(struct sh_region *region, uint64_t node);
 void sh_forwards_sweep(struct sh_region *region, uint64_t now_ms);
-/* The node stops, and does not wait for long polls for effects and of consumers. */
+/* Fails the forwarded long polls for effects and of consumers, because the node is stopping. */
 void sh_forwards_end_polls(struct sh_region *region);
 void sh_forwards_end(struct sh_region *region, const char *why);
 void sh_forwards_done(struct sh_forwards *forwards);
@@ -103,83 +107,90 @@ void sh_remote_frame(struct sh_region *region, uint64_t from, struct rt_bytes ba
 
 /* ---- leader_lookup.c: which node leads a group ---- */
 struct sh_leader {
-	uint64_t node;  /* said to lead; 0: not known. A member knows it from its replica */
-	uint64_t term;  /* as told from outside; never newer than the term in which `node` led */
-	uint32_t guess; /* which of the group's nodes to ask next */
+	uint64_t node; /* the reported leader, or 0; a member asks its own replica instead */
+	/* Term as reported by other nodes; never newer than the term in which `node` led. */
+	uint64_t term;
+	uint32_t guess; /* index of the replica to try next while no leader is known */
 };
-/* This node is a member of the group and has its log, or had it a moment ago: good enough for a
- * stale read. */
+/* Returns true if this node is a member of the group and has its log, or had it a moment ago. That
+ * suffices for a stale read. */
 bool sh_group_is_member(const struct sh_group *group);
-/* The node that leads as far as is known here, 0: nobody; and its term. */
+/* Return the group's leader as known on this node (0 if none), and that leader's term. */
 uint64_t sh_leader_of(const struct sh_group *group);
 uint64_t sh_leader_term(const struct sh_group *group);
-/* The node that a call is to be sent to; 0: none, or this one. */
+/* Returns the node to forward a call to, or 0 if there is none or it is this node. */
 uint64_t sh_leader_target(struct sh_group *group);
-/* The replica of this node says that `node` leads `term`. Node 0: nobody is known to lead. */
+/* Records that, according to this node's replica, `node` leads in this term. Node 0 means that no
+ * leader is known. */
 void sh_leader_set(struct sh_group *group, uint64_t node, uint64_t term);
-/* Does the same, but only if `from` was believed to lead. */
+/* Like sh_leader_set, but only if `from` was believed to be the leader. */
 void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term);
 /* Records that, according to another node, `node` leads the group in this term. */
 void sh_leader_hint(struct sh_group *group, uint64_t node, uint64_t term);
 
-/* ---- region_host.c: what entities say to their region ---- */
+/* ---- region_host.c: callbacks from entities ---- */
 void sh_region_host_init(struct sh_region *region);
-/* port->readable: an answer that waited for it may leave, or is made anew. */
+/* Implements port->readable: sends the response that waited for the read index, or routes its call
+ * again after an error. */
 void sh_region_readable(void *arg, void *ticket, rt_err err, uint64_t index);
 
 /* ---- write_rounds.c: what the groups write in one turn ---- */
 struct sh_rounds {
 	struct sh_round_writes
-		*open; /* of this turn's round, host.round; NULL: nothing was written */
-	struct sh_round_writes *kept; /* to be used again */
+		/* The writes in this turn's round, host.round; NULL if nothing was written. */
+		*open;
+	struct sh_round_writes *kept; /* free list for reuse */
 	uint32_t kept_count;
 	struct rt_bytes *views; /* records being proposed */
 	uint32_t view_cap;
 	uint32_t records; /* proposed in this turn */
 	size_t bytes;
 };
-/* The group has a write in the round of this turn. */
+/* Returns this turn's round, and records that the group writes to it. */
 struct ps_round *sh_rounds_join(struct sh_group *group);
 /* Proposes what entities wrote in this turn, and gives the round to the writer. */
 void sh_rounds_submit(struct sh_region *region);
-/* Records that nobody will write any more; their callers were told already. */
+/* Discards the open round's records, whose callers have already been told of the failure. */
 void sh_rounds_discard(struct sh_region *region);
 void sh_rounds_done(struct sh_rounds *rounds);
 
-/* ---- region_port.c: what a replica asks of its region; arg is the group ---- */
+/* ---- region_port.c: the replica's port; arg is the group ---- */
 extern const struct sh_replica_port sh_region_port;
 
-/* ---- commit_notices.c: commits, for peers that listen ---- */
+/* ---- commit_notices.c: commit notices for followers with feed readers ---- */
 struct sh_notices {
 	struct rt_timer timer;
-	uint64_t busy_until_ms; /* one that comes before waits for a frame */
-	bool lone;              /* those of this turn do not */
+	uint64_t busy_until_ms; /* a notice before this time is piggybacked */
+	bool lone;              /* this turn's notices are sent at once */
 };
 void sh_notices_open(struct sh_notices *notices);
-/* Like sh_outgoing_alloc. */
+/* Like sh_outgoing_alloc, for a commit notice, which may be delayed to share a frame. */
 uint8_t *sh_notices_alloc(struct sh_region *region, uint64_t node, size_t size);
-/* After the frames of a turn left. */
+/* Sets the timer for delayed notices, after the turn's frames were sent. */
 void sh_notices_turn(struct sh_region *region);
 
 /* ---- serve.c: from committed records to a group that serves ---- */
 enum sh_serving {
-	SH_NOT_LEADING, /* another node leads, or none is known to */
-	SH_PREPARING,   /* leads; entities cannot be read before the index has all of the log */
+	SH_NOT_LEADING, /* another node leads, or no leader is known */
+	/* This node leads, but cannot load entities until the indexer has the whole log. */
+	SH_PREPARING,
 	SH_SERVING
 };
 
 struct sh_serve {
 	enum sh_serving state;
-	uint64_t term;      /* in which this node leads, or led last */
-	uint64_t committed; /* and durable here */
-	uint64_t staged;    /* the indexer has, or had at open, everything up to here */
+	uint64_t term;      /* the term in which this node leads, or last led */
+	uint64_t committed; /* committed, and durable on this node, up to this offset */
+	uint64_t staged;    /* the indexer has been given all records up to this offset */
 	struct ps_catchup catchup;
-	bool catching;          /* records that are not in memory are read for the indexer */
-	uint64_t transfer_term; /* in which it has campaigned because the leader asked it to */
-	uint32_t dedupe_epoch;  /* reasons so far to read the known command ids anew */
-	uint32_t catch_epoch;   /* as it was when catch-up began */
-	/* Why this node cannot read all of the log, which a newer one wrote: it keeps the copy,
-	 * does not serve it and gives leadership away. Empty: it can. */
+	bool catching; /* records that are not in memory are being read for the indexer */
+	/* The term in which this node campaigned because of a leadership transfer. */
+	uint64_t transfer_term;
+	uint32_t dedupe_epoch; /* incremented whenever the stored command ids must be reloaded */
+	uint32_t catch_epoch;  /* dedupe_epoch when the catch-up began */
+	/* Why this node cannot decode all of the log, which a newer node wrote; empty if it can.
+	 * While it is set, the node keeps its copy, does not serve the shard, and gives leadership
+	 * away. */
 	char unreadable_why[SH_UNREAD_CHARS];
 };
 void sh_serve_open(struct sh_group *group);
@@ -194,18 +205,19 @@ void sh_serve_lead(struct sh_group *group, uint64_t term);
 void sh_serve_follow(struct sh_group *group, uint64_t term, uint64_t leader, const char *why);
 void sh_serve_committed(struct sh_group *group, uint64_t upto);
 void sh_serve_wiped(struct sh_group *group, uint64_t first);
-/* What is here counts as nothing from now on; the log is wiped later. */
+/* Stops serving a removed replica, and treats its log as empty. The log is erased later. */
 void sh_serve_removed(struct sh_group *group);
 void sh_serve_installed(struct sh_group *group, uint64_t last);
-/* Records of the open round are not proposed: the replica did not take them. */
+/* Stops serving because the replica rejected the proposal of the open round's records. */
 void sh_serve_refused(struct sh_group *group, const char *why);
-/* Leads and could serve, unless something is still missing. */
+/* Starts serving if this node leads the group and all preconditions are met. */
 void sh_serve_prepare(struct sh_group *group);
-/* The node, or the replica, ends: every call is answered. */
+/* Fails every call of the group, because the node or the replica is ending. */
 void sh_serve_drop(struct sh_group *group, const char *why);
-/* The log holds what this node cannot read. Said once, until the log is another one. */
+/* Records that the log holds something that this node cannot decode. Logs that once, until the log
+ * is replaced. */
 void sh_serve_cannot_read(struct sh_group *group, const char *why);
-/* At the end of each turn: feeds hear of new commits. */
+/* Notifies the feed of new commits, at the end of each turn. */
 void sh_serve_turn(struct sh_region *region);
 
 /* ---- shard_secret.c: the secret behind the `random` of commands ---- */
@@ -213,31 +225,32 @@ struct sh_secret {
 	struct ps_job job;
 	uint32_t shard;
 	bool searching, postponed;
-	uint64_t term, upto; /* in which term it was searched last, and how far */
-	bool found;          /* this and the words are the job's while it searches */
+	uint64_t term, upto; /* the term of the last search, and the last offset that it covered */
+	bool found;          /* `found` and `words` belong to the job during a search */
 	uint64_t words[2];
 };
-/* Of a group that is about to serve. False: sh_serve_prepare is called when the log has been searched. */
+/* Returns true if a group that is about to serve has its secret. Otherwise the log is searched, and
+ * sh_serve_prepare is called afterwards. */
 bool sh_secret_is_ready(struct sh_group *group);
 /* Repeats the searches that the readers had no capacity for. */
 void sh_secret_tick(struct sh_region *region);
 
 /* ---- region_time.c: the clocks of other nodes, and timers ---- */
 extern const struct ac_timers_port sh_time_port;
-bool sh_time_has_peers(struct ps_store *store); /* by the table that it keeps; blocks */
+bool sh_time_has_peers(struct ps_store *store); /* decides by the stored cluster table; blocks */
 void sh_time_start(struct sh_region *region);
-void sh_time_link(struct sh_region *region, uint64_t node); /* it can be reached */
+void sh_time_link(struct sh_region *region, uint64_t node); /* the node became reachable */
 void sh_time_frame(struct sh_region *region, uint64_t from, struct rt_bytes body);
 /* For messages of the type SH_MSG_VOTE_RESULT, which carry the voter's wall clock. */
 struct sh_message sh_time_stamp_vote(const struct sh_message *vote);
 void sh_time_read_vote(struct sh_region *region, const struct sh_message *vote);
 void sh_time_tick(struct sh_region *region); /* once a second */
 
-/* ---- dedupe_warmup.c: known command ids, read for one shard after the other ---- */
+/* ---- dedupe_warmup.c: loads stored command ids, one shard at a time ---- */
 struct sh_warmup {
-	uint32_t next; /* group */
+	uint32_t next; /* index of the next group to load */
 	bool busy;
-	bool told; /* peers know that some are still to be filled (sh_serve_set_behind) */
+	bool told; /* peers have been told that the warm-up is running (sh_serve_set_behind) */
 };
 void sh_warmup_next(struct sh_region *region);
 static inline void sh_warmup_restart(struct sh_warmup *warmup)
@@ -251,12 +264,13 @@ static inline void sh_warmup_restart(struct sh_warmup *warmup)
 void sh_snapshots_send(struct ac_host *host, struct ac_shard *shard, struct rt_bytes pid,
 	const struct ps_snapshot *snapshot);
 void sh_snapshots_frame(struct sh_region *region, struct rt_bytes body);
-/* More is committed. */
+/* Stores the received snapshots whose records are now committed. */
 void sh_snapshots_committed(struct sh_group *group);
-/* One that came with the shard, for the entity that is loaded now. host: the region's. */
+/* Returns the entity's snapshot that came with a leadership transfer, or NULL. host is the
+ * region's. */
 const struct ps_snapshot *sh_snapshots_known(
 	struct ac_host *host, const struct ac_shard *shard, struct rt_bytes pid);
-/* Forgets those that no entity asked for in time. */
+/* Frees the transferred snapshots that no entity has used in time. */
 void sh_snapshots_tick(struct sh_region *region);
 void sh_snapshots_drop(struct sh_group *group);
 
@@ -275,7 +289,7 @@ struct sh_transfers {
 	void (*done)(void *arg);
 	void *arg;
 	uint64_t until_ms;
-	uint32_t next; /* group to begin with */
+	uint32_t next; /* index of the group to transfer next */
 };
 /* Returns how many transfers a thread with this many groups may run at once. Each takes two syncs
  * on two nodes and reloads the entities, so many at once would all wait for each other. But a
@@ -298,43 +312,43 @@ void sh_transfers_turn(struct sh_region *region, uint64_t now_ms);
 
 /* ---- reconcile.c: the members of groups that this node leads ---- */
 void sh_reconcile(struct sh_region *region, uint64_t now_ms);
-/* The next set of members on the way to the target, one change away. alive: bit i: member i
- * answers. False: it is as it should be, or nothing can be done now. */
+/* Changes *set by one step towards the target placement. Bit i of `alive` is set if member i
+ * responds. Returns false if the set already matches, or no step is safe now. */
 bool sh_reconcile_next(const Troupe__Cluster__Placement *target, uint64_t self, uint32_t alive,
 	struct sh_members *set);
 
 /* ---- region_frame.c: frames of other nodes ---- */
 struct sh_frames {
-	struct rt_bytes records[SH_MESSAGE_RECORDS]; /* of the message being taken apart */
+	struct rt_bytes records[SH_MESSAGE_RECORDS]; /* records of the message being decoded */
 	uint64_t refused, said_ms;
 };
-/* A peer's message makes no sense: counted, and said now and then. */
+/* Counts an invalid message from a peer, and logs the count at intervals. */
 void sh_region_bad_message(struct sh_region *region);
-/* A frame did not leave. arg: the region. */
+/* Handles a frame that could not be sent. arg is the region. */
 void sh_region_lost(void *arg, uint64_t node, enum sh_outgoing_kind kind);
 
-/* ---- timeouts.c: when replicas want time ---- */
+/* ---- timeouts.c: the replicas' timeouts ---- */
 struct sh_timeouts {
 	struct rt_timer timer;
-	uint64_t at_ms; /* it fires then; UINT64_MAX: it is not set */
-	bool due;       /* it fired */
+	uint64_t at_ms; /* when the timer fires; UINT64_MAX if it is not set */
+	bool due;       /* the timer has fired */
 	struct sh_group *changed;
 };
 void sh_timeouts_open(struct sh_timeouts *timeouts);
-/* After the posts of a turn: ticks the replicas if the timer fired. */
+/* Ticks the replicas if the timer has fired. Runs after the turn's posts. */
 void sh_timeouts_run(struct sh_region *region);
-/* Sets the timer for those that changed in this turn. */
+/* Moves the timer forward for replicas whose timeout changed in this turn. */
 void sh_timeouts_set(struct sh_region *region);
 
 /* ---- log_fetches.c: records for peers that are behind ---- */
 struct sh_fetches {
-	STAILQ_HEAD(, sh_fetch) waiting; /* for their time */
+	STAILQ_HEAD(, sh_fetch) waiting; /* reads that wait for the rate limit */
 	uint32_t busy;
-	uint32_t pieces; /* of the next one, if it takes several */
+	uint32_t pieces; /* pieces in the next read that allows several */
 	struct rt_timer timer;
 };
 void sh_fetches_open(struct sh_fetches *fetches);
-/* Those that have not begun never will. */
+/* Discards the reads that have not started. */
 void sh_fetches_stop(struct sh_region *region);
 rt_err sh_fetches_add(void *arg, const struct sh_replica_read *read); /* arg: the group */
 
@@ -344,17 +358,18 @@ struct sh_resets {
 	bool busy;
 	uint64_t begun_ms;
 };
-/* The replica of the group was removed: it begins anew some time. */
+/* Schedules the reset of a replica that was removed from its group. */
 void sh_reset_removed(struct sh_group *group);
 void sh_reset_tick(struct sh_region *region, uint64_t now_ms);
 
-/* ---- upkeep.c: what is looked at now and then ---- */
+/* ---- upkeep.c: periodic work ---- */
 struct sh_upkeep {
-	struct rt_timer slow;    /* disk space, idle entities */
-	struct rt_timer timer;   /* removed logs, members, reports */
-	bool wanted;             /* some of it cannot wait for long */
-	bool soon;               /* the timer is set so */
-	_Atomic uint64_t due_ms; /* of the timer, for any thread; 0: it is not set */
+	struct rt_timer slow;  /* disk space, idle entities */
+	struct rt_timer timer; /* removed logs, members, reports */
+	bool wanted;           /* some work is urgent */
+	bool soon;             /* the timer is set to the short interval */
+	/* When `timer` is due, or 0 if it is not set; any thread may read it. */
+	_Atomic uint64_t due_ms;
 };
 void sh_upkeep_open(struct sh_upkeep *upkeep);
 void sh_upkeep_start(struct sh_region *region);
@@ -363,40 +378,40 @@ void sh_upkeep_stop(struct sh_region *region);
 
 /* ---- disk_space.c: a disk that is nearly full ---- */
 struct sh_space {
-	bool scarce; /* space is low, or was a moment ago: other nodes are to lead */
+	bool scarce; /* space is low, or was recently, so other nodes should lead */
 	uint64_t scarce_until_ms;
 };
-/* Looks how much is free: below the limit this node takes no commands, and what it leads goes to
- * others that have room. */
+/* Checks the free disk space. Below the limit this node accepts no commands, and transfers its
+ * leaderships to other nodes. */
 void sh_space_tick(struct sh_region *region);
 
 /* ---- report.c: tables from the coordinator, reports to it ---- */
 struct sh_report {
-	Troupe__Cluster__ClusterTable *table; /* the newest; NULL: none yet */
-	bool several;                         /* the cluster has more than this node */
+	Troupe__Cluster__ClusterTable *table; /* the newest cluster table; NULL until one arrives */
+	bool several;                         /* the cluster has more than one node */
 	bool leaving;                         /* this node is being drained */
 	uint64_t up[SH_UP_MAX];               /* nodes that can be reached */
 	uint32_t up_count;
-	uint64_t at_ms; /* of the next report */
-	bool soon;      /* there is news */
+	uint64_t at_ms; /* when the next report is due */
+	bool soon;      /* something changed, so report without waiting */
 };
-/* Of the coordinator, or of a node that has it from there. */
+/* Applies a packed cluster table from the coordinator, or from a node that relays it. */
 void sh_report_table(struct sh_region *region, struct rt_bytes packed);
-/* A node can be reached, or no longer. */
+/* Updates the list of reachable nodes. */
 void sh_report_link(struct sh_region *region, uint64_t node, bool up);
 void sh_report_tick(struct sh_region *region, uint64_t now_ms);
 /* Sends the newer table to a node whose report shows an old version. That node might otherwise
  * refuse the new coordinator as an unknown member. */
 void sh_report_relay(struct sh_region *region, uint64_t from, struct rt_bytes report);
-/* Which nodes are to hold the shard, and which is to lead it; NULL: not known. */
+/* Returns the shard's target placement from the cluster table, or NULL if it is not known. */
 const Troupe__Cluster__Placement *sh_report_target(const struct sh_region *region, uint32_t shard);
 void sh_report_done(struct sh_region *region);
 
 /* ---- member_gossip.c: the members, from node to node while there is no coordinator ---- */
 struct sh_gossip {
-	struct rt_bytes frame; /* with the newest table; malloc'd */
-	uint64_t version;      /* of that table; 0: there is none */
-	uint64_t send_at_ms;   /* 0: before the first tick */
+	struct rt_bytes frame; /* malloc'd frame with the newest table */
+	uint64_t version;      /* version of that table; 0 if there is none */
+	uint64_t send_at_ms;   /* when to gossip next; 0 before the first tick */
 };
 /* Reads the table that the store has. Blocks. */
 void sh_gossip_open(struct sh_region *region);
@@ -417,35 +432,36 @@ RT_NODISCARD rt_err sh_coord_open(struct sh_region *region);
 void sh_coord_lead(struct sh_group *group);
 void sh_coord_follow(struct sh_group *group);
 void sh_coord_report(struct sh_region *region, uint64_t from, struct rt_bytes report);
-/* A call of kind CLUSTER at the leader of the meta group. */
+/* Serves a call of kind CLUSTER on the leader of the meta group. */
 void sh_coord_call(struct sh_region *region, struct ac_call *call);
-/* An answer leaves: it may have changed the cluster. */
+/* Tells the coordinator if a completed call has changed the meta group's entities. */
 void sh_coord_answered(struct sh_region *region, const struct ac_call *call);
 void sh_coord_done(struct sh_region *region);
 
 /* One Raft group of a region: a shard, or the meta group. */
 struct sh_group {
-	struct ac_shard shard; /* first */
+	struct ac_shard shard; /* must be the first member */
 	struct sh_replica *replica;
 	struct sh_region *region;
-	bool starts_node;     /* region.c: the node waits until it has a leader */
-	bool in_round;        /* write_rounds.c: has writes in the open one */
-	bool timeout_changed; /* timeouts.c: maybe, in this turn */
-	bool reset;     /* replica_reset.c: the replica was removed, and begins anew some time */
-	bool reset_now; /* replica_reset.c: and a peer spoke to it since */
+	bool starts_node;     /* region.c: the node's start waits until this group has a leader */
+	bool in_round;        /* write_rounds.c: the group has writes in the open round */
+	bool timeout_changed; /* timeouts.c: the replica's timeout may have changed in this turn */
+	bool reset;           /* replica_reset.c: the replica was removed, and awaits its reset */
+	/* replica_reset.c: a peer has contacted the removed replica, so reset it at once. */
+	bool reset_now;
 	struct sh_group *next_changed; /* timeouts.c */
 	struct sh_serve serve;
 	struct sh_secret secret;
 	struct sh_transfer transfer;
 	struct sh_leader leader;
-	struct { /* report.c: the commit at two moments, half a second apart */
+	struct { /* report.c: two samples of the commit index, half a second apart */
 		uint64_t older, newer, at_ms;
 	} past_commit;
-	struct sh_call_list held;      /* calls.c: until a node is known to lead */
+	struct sh_call_list held;      /* calls.c: calls that wait for a known leader */
 	struct sh_snapshot *snapshots; /* snapshots.c */
 };
 
-/* A region goes on from one to a later one only. */
+/* The life cycle of a region. The state only ever moves forward. */
 enum sh_region_state {
 	SH_STARTING, /* until the groups of which this node is the only member serve */
 	SH_RUNNING,
@@ -455,20 +471,20 @@ enum sh_region_state {
 };
 
 struct sh_region {
-	struct ac_host host; /* first, so that a host leads back here */
+	struct ac_host host; /* must be first, so that a host pointer can be cast to the region */
 	struct sh_region_options options;
-	struct sh_group *groups; /* by shard / thread_count */
+	struct sh_group *groups; /* indexed by shard / thread_count */
 	uint32_t count;
 
 	/* ---- region.c ---- */
 	enum sh_region_state life;
-	uint32_t starting; /* groups that must be led before the node serves */
+	uint32_t starting; /* groups that need a leader before the node serves */
 	void (*started)(void *arg);
 	void *started_arg;
-	bool had_peers; /* when it was opened */
+	bool had_peers; /* the stored table listed other nodes when the region was opened */
 
-	/* ---- of every turn ---- */
-	struct sh_out_queue outs; /* of all replicas */
+	/* ---- used in every turn ---- */
+	struct sh_out_queue outs; /* output queue shared by all replicas */
 	struct sh_outgoing outgoing;
 	struct sh_notices notices;
 	struct sh_timeouts timeouts;
@@ -478,9 +494,9 @@ struct sh_region {
 	struct sh_gossip gossip;
 	struct sh_calls calls;
 	struct sh_forwards forwards;
-	uint32_t remote_count; /* remote_calls.c: calls under way */
-	bool progressed;       /* serve.c: more is committed, in this turn */
-	const void *readable;  /* region_host.c: the newest read that was told its fate */
+	uint32_t remote_count; /* remote_calls.c: calls from other nodes in flight */
+	bool progressed;       /* serve.c: records were committed in this turn */
+	const void *readable;  /* region_host.c: the call whose read index completed last */
 
 	/* ---- for the status, since the start ---- */
 	struct {
@@ -488,7 +504,7 @@ struct sh_region {
 		uint64_t transfers, transfers_failed; /* leader_transfer.c */
 	} counts;
 
-	/* ---- now and then ---- */
+	/* ---- periodic and background work ---- */
 	struct sh_upkeep upkeep;
 	struct sh_fetches fetches;
 	struct sh_warmup warmup;
@@ -505,7 +521,7 @@ static inline uint32_t sh_region_most_groups(const struct sh_region *region)
 {
 	return region->options.shard_count / region->options.thread_count + 1;
 }
-/* After an input to the replica of the group: it may want time sooner now. */
+/* Notes that the group's replica has had an input, and may now have an earlier timeout. */
 static inline void sh_timeouts_changed(struct sh_group *group)
 {
 	if (!group->timeout_changed) {
@@ -531,17 +547,18 @@ static inline bool sh_region_is_meta(const struct sh_region *region, uint32_t sh
 {
 	return shard == region->options.shard_count;
 }
-/* The end of this turn sets the timer of upkeep.c to a short time. */
+/* Requests that the periodic work runs soon. The timer is set at the end of this turn. */
 static inline void sh_upkeep_soon(struct sh_region *region)
 {
 	region->upkeep.wanted = true;
 }
-/* A peer speaks to the replica: if it was removed it is to be a member again. */
+/* Notes that a peer has contacted the replica. If the replica was removed, it is being added again,
+ * so its reset is urgent. */
 static inline void sh_reset_heard(struct sh_group *group)
 {
 	group->reset_now = group->reset;
 }
-/* There is news for the coordinator. */
+/* Requests that the next report to the coordinator is sent without waiting. */
 static inline void sh_report_soon(struct sh_region *region)
 {
 	region->report.soon = true;
@@ -550,7 +567,8 @@ static inline void sh_calls_answer(struct sh_region *region, struct ac_call *cal
 {
 	region->host.answered(&region->host, call);
 }
-/* The lengths allow sh_region_address; sh_calls_check looks at the rest. */
+/* Returns true if the call's type and id are short enough for sh_region_address. sh_calls_check
+ * validates the rest. */
 static inline bool sh_calls_has_address(const struct pr_call *in)
 {
 	return in->type.size <= PR_TYPE_MAX && in->id.size <= PR_ID_MAX;
@@ -571,9 +589,9 @@ static inline uint64_t sh_region_now_ns(const struct sh_region *region)
 }
 
 /* ---- region.c ---- */
-/* The group has a leader: the node need not wait for it any more. */
+/* Notes that the group has a leader, so that the node's start no longer waits for it. */
 void sh_region_led(struct sh_group *group);
-/* A write failed: the node is told, and the region dropped. */
+/* Reports a failed write to the node, and drops the region. */
 void sh_region_fail(struct sh_region *region, rt_err err);
 /* Checks the result of an input to the group's replica, and reschedules the replica's timeout. */
 void sh_region_check(struct sh_group *group, rt_err err);

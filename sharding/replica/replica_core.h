@@ -25,20 +25,24 @@ struct sh_install_peer;
 struct sh_install;
 
 enum sh_replica_state {
-	SH_REPLICA_NEW,         /* opened, has no row yet: the start writes one */
-	SH_REPLICA_INTERRUPTED, /* opened after a crash during an install: the start deletes the log */
-	SH_REPLICA_OPENED,      /* opened as it was */
+	SH_REPLICA_NEW, /* opened without a restart mark; sh_replica_start writes one */
+	/* Opened after a crash during an install; sh_replica_start deletes the log. */
+	SH_REPLICA_INTERRUPTED,
+	SH_REPLICA_OPENED, /* opened normally, and not started yet */
 	SH_REPLICA_RUNS,
-	SH_REPLICA_REMOVED, /* no member any more; takes part in nothing */
+	SH_REPLICA_REMOVED, /* removed from the group, and inactive */
 	SH_REPLICA_ENDED    /* a write failed */
 };
 
-/* What was written, and how much of it is durable. */
+/* Tracks which of the replica's writes are durable. */
 struct sh_replica_disk {
-	uint64_t written, durable; /* numbers of writes */
-	uint64_t hard;             /* newest write of term and vote */
-	uint64_t tombstone;        /* write of the row that says removed; 0: durable, or none */
-	/* Writes of entries that are not durable yet: everything up to index under generation. */
+	/* Numbers of the newest write, and of the newest durable write. */
+	uint64_t written, durable;
+	uint64_t hard; /* number of the newest write of term and vote */
+	/* Number of the write that records the removal; 0 if it is durable or there is none. */
+	uint64_t tombstone;
+	/* A ring of the log writes that are not durable yet. Each covers the entries up to index,
+	 * in this generation. */
 	struct sh_stored {
 		uint64_t written, index, generation;
 	} stores[SH_STORES];
@@ -47,7 +51,7 @@ struct sh_replica_disk {
 
 /* Messages that wait until term and vote are durable: sender.c. */
 struct sh_parked_message {
-	uint64_t hard; /* leaves when this write is durable */
+	uint64_t hard; /* the message is sent once the write with this number is durable */
 	struct sh_raft_message head;
 };
 struct sh_parked {
@@ -55,9 +59,9 @@ struct sh_parked {
 	uint32_t count, cap;
 };
 
-/* Linearizable reads, in three groups one behind the other: [0, confirmed) wait until their index is
- * durable here, [confirmed, asked) for the round under way, [asked, count) for the next one. A round
- * confirms only reads that came before it began: read_index.c. */
+/* The waiting linearizable reads (read_index.c), in three consecutive ranges. [0, confirmed) wait
+ * until their index is durable here, [confirmed, asked) for the heartbeat round in flight, and
+ * [asked, count) for the next round. A round confirms only reads that arrived before it began. */
 struct sh_read {
 	void *ticket;
 	uint64_t index;
@@ -70,8 +74,9 @@ struct sh_reads {
 
 struct sh_replica {
 	struct sh_raft raft;
-	/* The set of index 0, which is in no entry: a replica that begins anew at the first entry
-	 * takes it from here. None once an entry below the floor took its place. */
+	/* The group's initial members, which are in no log entry. A replica that restarts from the
+	 * first entry takes them from here. Empty once a membership entry below the floor has
+	 * replaced them. */
 	struct sh_members first;
 	struct sh_out_queue *queue;
 	const struct sh_replica_port *port;
@@ -85,11 +90,11 @@ struct sh_replica {
 	/* Committed and durable up to this index, as reported to the owner. */
 	uint64_t applied;
 	uint64_t marked;       /* index of the newest mark */
-	uint64_t quiet_at;     /* an idle replica gives its cache back then */
+	uint64_t quiet_at;     /* when an idle replica frees its cache */
 	uint64_t known_leader; /* the leader that the owner knows */
-	uintptr_t ticket;      /* of the newest read */
+	uintptr_t ticket;      /* ticket of the newest read from the log */
 
-	const struct rt_bytes *records; /* of the message or proposal being handled */
+	const struct rt_bytes *records; /* records of the message or proposal being handled */
 	struct sh_cache cache;
 	struct sh_parked parked;
 	struct sh_lag *lags;
@@ -103,25 +108,26 @@ struct sh_replica {
 /* Ends the replica: it accepts no more input, and waiting reads fail. Always returns
  * RT_E_CLOSED. */
 rt_err sh_replica_end(struct sh_replica *replica);
-/* Acts on the core's outputs until there is none. err is that of the call into the core. */
+/* Acts on the core's outputs until the queue is empty. Returns err, the result of the preceding
+ * call into the core, unless the replica ends. */
 RT_NODISCARD rt_err sh_replica_pump(struct sh_replica *replica, rt_err err);
 static inline bool sh_replica_inert(const struct sh_replica *replica)
 {
 	return replica->state != SH_REPLICA_RUNS;
 }
-/* Begins to read records from..upto for a peer, a piece of them at most. Returns the ticket that the
- * answer will have, NULL: not now. A ticket is a number, not a pointer: an answer that comes after
- * its asker is gone finds nobody with that ticket. */
+/* Starts to read the records from..upto, at most one piece, for a peer. Returns the ticket of the
+ * read, or NULL if it cannot start now. A ticket is a number, not a pointer, so a read that
+ * completes after its requester is gone matches nothing. */
 void *sh_replica_read_log(struct sh_replica *replica, uint64_t from, uint64_t upto, bool several);
 
 /* ---- replica_write.c ---- */
 /* Passes a write to the port, and counts it. */
 RT_NODISCARD rt_err sh_replica_write(struct sh_replica *replica, const struct sh_write *write);
 RT_NODISCARD rt_err sh_replica_write_mark(struct sh_replica *replica, const struct sh_mark *mark);
-/* Writes the mark of the core as it stands now. */
+/* Writes a restart mark for the core's current state. */
 RT_NODISCARD rt_err sh_replica_mark(struct sh_replica *replica);
 RT_NODISCARD rt_err sh_replica_write_hard(struct sh_replica *replica, uint64_t term, uint64_t vote);
-/* Entries that the core puts at the end of its log. */
+/* Writes the entries that the core has appended to its log. */
 RT_NODISCARD rt_err sh_replica_append(struct sh_replica *replica, const struct sh_out *out);
 /* Tells the core which entries are durable. */
 RT_NODISCARD rt_err sh_replica_stored(struct sh_replica *replica);
@@ -137,14 +143,15 @@ RT_NODISCARD rt_err sh_replica_wipe(struct sh_replica *replica);
 
 /* ---- sender.c ---- */
 RT_NODISCARD rt_err sh_sender_send(struct sh_replica *replica, const struct sh_raft_message *head);
-/* FETCH and CHUNK, which the core knows nothing of. While term and vote are not durable the message
- * is dropped, as if it was lost on the way. */
+/* Sends a FETCH or CHUNK, which bypass the core. While term and vote are not durable the message is
+ * dropped, as if the network had lost it. */
 void sh_sender_send_now(struct sh_replica *replica, const struct sh_message *message);
 /* After writes became durable: sends the messages that waited for that. */
 void sh_sender_unpark(struct sh_replica *replica);
-/* Tries peers again whose records were not at hand. */
+/* Resumes sending to the peers that were paused because their records were not in memory. */
 RT_NODISCARD rt_err sh_sender_resume(struct sh_replica *replica);
-/* RT_E_NOTFOUND: not a ticket of a peer that lags behind. */
+/* Completes a read for a lagging peer. Returns RT_E_NOTFOUND if the ticket is not of such a
+ * read. */
 RT_NODISCARD rt_err sh_sender_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count);
 /* This node does not lead any more: frees records that were read for peers. */
@@ -153,17 +160,20 @@ void sh_sender_free(struct sh_replica *replica);
 uint64_t sh_sender_memory(const struct sh_replica *replica);
 
 /* ---- install.c ---- */
-/* Fetches the shard from this node. If an install is under way, it goes on from there. */
+/* Starts a snapshot install from the node `source`. An install in progress continues from that
+ * node. */
 RT_NODISCARD rt_err sh_install_begin(struct sh_replica *replica, uint64_t source);
 RT_NODISCARD rt_err sh_install_durable(struct sh_replica *replica);
 void sh_install_tick(struct sh_replica *replica);
 uint64_t sh_install_next_timeout(const struct sh_replica *replica);
 RT_NODISCARD rt_err sh_install_chunk(struct sh_replica *replica, const struct sh_message *message);
 void sh_install_fetch(struct sh_replica *replica, const struct sh_raft_message *fetch);
-/* RT_E_NOTFOUND: not a ticket of a peer that fetches. */
+/* Completes a read for a peer's install. Returns RT_E_NOTFOUND if the ticket is not of such a
+ * read. */
 RT_NODISCARD rt_err sh_install_read_done(struct sh_replica *replica, const void *ticket, rt_err err,
 	const struct rt_bytes *records, uint32_t count);
-/* A peer fetches the shard from here, or was told to: the floor must not pass it. */
+/* Returns true if a peer is fetching the shard from this node, or was told to. The log must not be
+ * compacted meanwhile. */
 bool sh_install_serves(const struct sh_replica *replica);
 void sh_install_free(struct sh_replica *replica);
 uint64_t sh_install_memory(const struct sh_replica *replica);
@@ -171,7 +181,7 @@ uint64_t sh_install_memory(const struct sh_replica *replica);
 /* ---- read_index.c ---- */
 RT_NODISCARD rt_err sh_reads_add(struct sh_replica *replica, void *ticket);
 RT_NODISCARD rt_err sh_reads_advance(struct sh_replica *replica);
-/* Answers all reads that wait with this code. */
+/* Completes all waiting reads with the code err. */
 void sh_reads_end(struct sh_replica *replica, rt_err err);
 
 #endif

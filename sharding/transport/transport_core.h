@@ -28,28 +28,29 @@
 
 #include "sharding/transport/handshake.h"
 
-#define SH_REMOTES_MAX    2048u /* nodes ever seen */
+#define SH_REMOTES_MAX    2048u /* maximum number of nodes in a transport's lifetime */
 #define SH_SLOTS          4096u
-#define SH_UNFINISHED_MAX 256u /* accepted, no valid hello yet */
+#define SH_UNFINISHED_MAX 256u /* maximum accepted connections without a valid hello */
 #define SH_HANDSHAKE_MS   2000u
-#define SH_LOOK_UP_MS     10000u /* of a name */
+#define SH_LOOK_UP_MS     10000u /* timeout of a DNS lookup */
 /* A connection that was open for this long is redialled without backoff. */
 #define SH_STABLE_MS      1000u
 #define SH_NOTES          256u
-#define SH_NOTE_MS        5000u  /* the same words about the same node no more often */
-#define SH_NOTE_DOWN_MS   60000u /* that it cannot be reached */
-#define SH_LENGTH         4u     /* u32 little endian in front of each frame; 0: ping, pong */
+#define SH_NOTE_MS        5000u  /* minimum interval between equal log lines about one node */
+#define SH_NOTE_DOWN_MS   60000u /* the same interval for "cannot reach" */
+/* Bytes of the little-endian length before each frame; length 0 is a ping or pong. */
+#define SH_LENGTH         4u
 
 struct sh_watch {
-	/* events: of epoll */
+	/* Called with the epoll events that occurred. */
 	void (*ready)(struct sh_watch *watch, uint32_t events, uint64_t now);
-	int fd; /* below 0: none */
+	int fd; /* negative if there is no socket */
 	bool on;
 	bool in_intake;            /* registered in the intake's epoll set, not the I/O thread's */
-	struct rt_tls_stream *tls; /* NULL: plain */
+	struct rt_tls_stream *tls; /* NULL for a plain connection */
 };
 
-/* Frames, each with its length, whole ones only. */
+/* A buffer of whole frames, each preceded by its length. */
 struct sh_chunk {
 	struct sh_chunk *next;
 	size_t capacity, used;
@@ -66,34 +67,34 @@ enum sh_dial_state {
 };
 
 struct sh_outbound {
-	struct sh_watch watch; /* first, so that it leads back here */
+	struct sh_watch watch; /* must be first, so that a watch can be cast to its connection */
 	struct sh_remote *remote;
 	enum sh_lane lane;
 	enum sh_dial_state state;
-	uint32_t turn; /* which address of a name */
-	bool plain;    /* lenient, and TLS has failed: for one try */
+	uint32_t turn; /* selects one of the host name's addresses */
+	bool plain;    /* TLS failed on a lenient node, so the next attempt is plain */
 	uint64_t next_at, backoff;
-	uint64_t began, deadline;       /* of the try */
+	uint64_t began, deadline;       /* start and deadline of the current attempt */
 	uint64_t heard, pinged, opened; /* ms */
-	size_t have;                    /* of the answer */
+	size_t have;                    /* bytes of the handshake response received so far */
 	uint8_t buffer[SH_HANDSHAKE_MAX];
 
 	/* Protects watch.tls while open: senders write, the I/O thread reads. */
 	uv_mutex_t tls_lock;
 
-	uv_mutex_t lock;               /* of what follows */
-	bool is_open;                  /* takes frames */
-	struct sh_chunk *queue, *last; /* waits */
+	uv_mutex_t lock;               /* protects the fields below */
+	bool is_open;                  /* the connection accepts frames */
+	struct sh_chunk *queue, *last; /* chunks that wait to be written */
 	struct sh_chunk *spare;
-	uint64_t queued; /* bytes, with those in flight */
+	uint64_t queued; /* queued bytes, including those in flight */
 	bool sending, ping;
 	bool left;                /* the sender has left the chunks in flight to the I/O thread */
-	_Atomic uint32_t writers; /* senders that are writing */
+	_Atomic uint32_t writers; /* number of sender threads that are writing to the socket */
 
 	/* The chunks being written. They belong to the thread that set `sending`, or to the I/O
 	 * thread once `left` is set. */
 	struct sh_chunk *flight;
-	size_t flown; /* bytes of its first chunk */
+	size_t flown; /* bytes of the first chunk in flight that are already written */
 };
 
 enum sh_inbound_state {
@@ -109,7 +110,7 @@ enum sh_inbound_state {
 struct sh_box;
 
 struct sh_inbound {
-	struct sh_watch watch;   /* first, so that it leads back here */
+	struct sh_watch watch;   /* must be first, so that a watch can be cast to its connection */
 	struct sh_inbound *next; /* in the order they were accepted */
 	struct sh_transport *transport;
 	struct sh_remote *remote; /* set while the connection is open */
@@ -118,33 +119,34 @@ struct sh_inbound {
 	uint64_t heard, ponged;     /* ms */
 	struct sh_handshake *hello;
 	char address[64];
-	bool known_address; /* a node was reached at that address */
+	bool known_address; /* this node has dialled a member at that IP address */
 	uint8_t *buffer;
-	size_t have;        /* of the buffer */
-	struct sh_box *big; /* a frame that is read into directly */
+	size_t have;        /* bytes in the buffer */
+	struct sh_box *big; /* a large frame that is being read directly into its own memory */
 	size_t big_have;
 
-	uv_mutex_t lock; /* of what follows */
-	bool closed;     /* the transport may be gone */
+	uv_mutex_t lock; /* protects the fields below */
+	bool closed;     /* once set, the transport may have been freed */
 	bool paused;
 
-	_Atomic bool resume;         /* there is room again */
-	_Atomic uint64_t unreleased; /* bytes */
-	_Atomic uint32_t references; /* the transport's and one of each frame */
+	_Atomic bool resume;         /* enough frames were released to resume reading */
+	_Atomic uint64_t unreleased; /* bytes of delivered frames that are not released yet */
+	_Atomic uint32_t references; /* one for the transport, and one for each unreleased frame */
 };
 
 struct sh_remote {
 	struct sh_transport *transport;
 	uint64_t node;
-	char url[SH_URL_MAX + 1]; /* transport->lock; empty: hung up */
+	/* Under transport->lock; empty if the node is not to be dialled. */
+	char url[SH_URL_MAX + 1];
 	/* Under transport->lock; the I/O thread has not seen the new URL. */
 	bool url_changed;
-	char dialled[SH_URL_MAX + 1]; /* empty: hung up */
-	char address[64];             /* where that led last */
+	char dialled[SH_URL_MAX + 1]; /* the URL in use; empty if the node is not dialled */
+	char address[64];             /* the IP address to which that URL last led */
 	struct sh_outbound outbound[SH_LANES];
 	struct sh_inbound *inbound[SH_LANES];
-	uint64_t instance;    /* the process our RAFT lane goes to */
-	uint64_t incarnation; /* highest seen */
+	uint64_t instance;    /* id of the process to which the outbound RAFT lane is connected */
+	uint64_t incarnation; /* the highest incarnation that the node has shown */
 	_Atomic bool up;
 };
 
@@ -154,7 +156,7 @@ struct sh_note {
 
 struct sh_intake {
 	struct sh_watch watch; /* an epoll set, which the I/O thread polls unless it is lent */
-	bool more;             /* a read filled all its room */
+	bool more;             /* a read filled its buffer, so more may be waiting */
 	_Atomic bool lent;
 };
 
@@ -165,7 +167,7 @@ struct sh_transport {
 	int epoll;
 	struct sh_watch listener, waker;
 	struct sh_intake intake;
-	uint64_t accept_at; /* after a failure; 0: accepts */
+	uint64_t accept_at; /* when to resume accepting after a failure; 0 while accepting */
 	/* Rate limit of TLS handshakes: the time at which their CPU cost so far is paid off.
 	 * Indexed by sh_inbound.known_address. */
 	uint64_t tls_debt_ns[2];
@@ -179,25 +181,28 @@ struct sh_transport {
 	uv_thread_t io_thread;
 	uv_mutex_t io_lock;
 	_Atomic bool stopping;
-	uv_mutex_t lock; /* of the URLs of remotes, and of making one */
+	uv_mutex_t lock; /* protects the URLs of remotes, and the creation of a remote */
 
 	_Atomic uint32_t count;
 	struct sh_remote *remotes[SH_REMOTES_MAX];
-	_Atomic(struct sh_remote *) slots[SH_SLOTS]; /* by hash; never taken out */
+	/* Hash table of remotes; entries are never removed. */
+	_Atomic(struct sh_remote *) slots[SH_SLOTS];
 };
 
 /* ---- transport.c ---- */
 /* Wakes the I/O thread, which then checks all connections. Any thread may call it. */
 void sh_transport_wake(struct sh_transport *transport);
-/* Takes fd and waits for these events of epoll. false: no memory; the watch has fd all the same. */
+/* Takes ownership of fd, and registers it for these epoll events. Returns false if memory is short;
+ * the watch owns fd even then. */
 bool sh_watch_open(struct sh_transport *transport, struct sh_watch *watch, int fd, uint32_t events);
 /* Sets the epoll events to wait for. With 0 events, a closed connection goes unnoticed too. */
 bool sh_watch_want(struct sh_transport *transport, struct sh_watch *watch, uint32_t events);
 void sh_watch_close(struct sh_watch *watch);
 void sh_transport_note_due(struct sh_transport *transport, uint64_t at);
-/* NULL: out of memory, or too many nodes. */
+/* Finds or creates the record of a node. Returns NULL if memory is short or there are too many
+ * nodes. */
 struct sh_remote *sh_transport_remote(struct sh_transport *transport, uint64_t node);
-/* What a node can be reached for may have changed. */
+/* Recomputes whether the node is reachable, and calls port->changed if that has changed. */
 void sh_remote_update(struct sh_remote *remote, const char *why);
 /* Logs, unless the same was said about the same node in the last period_ms. */
 void sh_transport_log(struct sh_transport *transport, uint64_t node, uint64_t period_ms,
@@ -209,16 +214,17 @@ void sh_transport_log(struct sh_transport *transport, uint64_t node, uint64_t pe
  * closed. */
 ssize_t sh_watch_read(
 	struct sh_watch *watch, const struct iovec *parts, size_t count, const char **why);
-/* After a part or nothing was taken, the next write begins with the rest. 0 at the end too, which
- * the next read tells of. */
+/* Writes to the socket, and returns the bytes accepted. After a partial write, the next write must
+ * begin with the rest. Also returns 0 if the connection has ended, which the next read reports. */
 size_t sh_watch_write(struct sh_watch *watch, const struct iovec *parts, size_t count);
-/* 1: the handshake of TLS is over. Waits for what it needs next. */
+/* Advances the TLS handshake, and registers for the event that it needs next. Returns 1 when it is
+ * complete, 0 while it is in progress, and a negative value on failure. */
 int sh_watch_secure(struct sh_transport *transport, struct sh_watch *watch, const char **why);
-/* There is something to read of which epoll does not know. */
+/* Returns true if TLS has buffered input, which epoll does not report. */
 bool sh_watch_has_input(const struct sh_watch *watch);
 
 /* ---- transport_intake.c ---- */
-/* False: see errno. */
+/* Creates the intake's epoll set. Returns false with errno set. */
 bool sh_intake_open(struct sh_transport *transport);
 /* Reads the frames that the thread which borrowed the intake has not read yet. The I/O thread calls
  * it whenever it wakes. */
@@ -226,16 +232,18 @@ void sh_intake_help(struct sh_transport *transport, uint64_t now);
 void sh_intake_step(struct sh_transport *transport, uint64_t now);
 
 /* ---- transport_auth.c ---- */
-/* Reads on in a handshake, into a buffer of SH_HANDSHAKE_MAX bytes. RT_E_AGAIN: not all of it came
- * yet. RT_E_IO: the connection ended, and *why says how. Else what sh_handshake_decode says; an
- * identity that is not proven is left out. */
+/* Continues to read a handshake into a buffer of SH_HANDSHAKE_MAX bytes. Returns RT_E_AGAIN while
+ * it is incomplete, and RT_E_IO, with the reason in *why, if the connection ended. Otherwise
+ * returns the result of sh_handshake_decode, and clears an identity that is not proven. */
 RT_NODISCARD rt_err sh_auth_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have,
 	struct sh_handshake *out, const char **why);
-/* Adds the proof, and sends: a fresh connection takes 4 KiB at once. False: this one did not. */
+/* Signs and sends a handshake. Returns false unless it was written whole, which a new connection
+ * normally allows for 4 KiB. */
 bool sh_auth_send(
 	const struct sh_transport *transport, struct sh_watch *watch, struct sh_handshake *words);
 bool sh_auth_is_strict(const struct sh_transport *transport);
-/* True: welcome. False: why says the reason, both sides named. */
+/* The next functions return true if the peer is accepted. Otherwise they write the reason, naming
+ * both nodes, to `why`. sh_auth_version always refuses. */
 bool sh_auth_version(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
 /* Calls port->known. */
 bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *hello, char *why);
@@ -245,9 +253,9 @@ void sh_auth_duplicate(const struct sh_inbound *old, const struct sh_handshake *
 /* ---- transport_send.c ---- */
 RT_NODISCARD rt_err sh_outbound_send(struct sh_outbound *outbound, struct rt_bytes frame);
 void sh_outbound_ping(struct sh_outbound *outbound);
-/* The socket takes bytes again. */
+/* Continues writing once the socket is writable again. */
 void sh_outbound_writable(struct sh_outbound *outbound);
-/* Frees what was not sent. No thread sends any more. */
+/* Frees the frames that were not sent. No thread may be sending. */
 void sh_outbound_drop(struct sh_outbound *outbound);
 
 /* ---- transport_dial.c ---- */
@@ -256,7 +264,7 @@ void sh_outbound_done(struct sh_outbound *outbound);
 void sh_outbound_step(struct sh_outbound *outbound, uint64_t now);
 /* Closes the connection, or abandons an attempt to connect. */
 void sh_outbound_close(struct sh_outbound *outbound);
-/* The node is there, or has another URL: the next try does not wait, and is the first again. */
+/* Resets the backoff and dials at once, because the node is back or has a new URL. */
 void sh_outbound_retry_now(struct sh_outbound *outbound);
 
 /* ---- transport_recv.c ---- */
@@ -266,11 +274,11 @@ void sh_inbound_receive(struct sh_inbound *inbound, uint64_t now);
 void sh_inbound_tick(struct sh_inbound *inbound, uint64_t now);
 
 /* ---- transport_accept.c ---- */
-/* Owns the socket. */
+/* Starts the handshake of an accepted socket, and takes ownership of fd. */
 void sh_inbound_accept(struct sh_transport *transport, int fd, uint64_t now);
 void sh_inbound_step(struct sh_inbound *inbound, uint64_t now);
 void sh_inbound_close(struct sh_inbound *inbound);
-/* After it is closed. */
+/* Drops one reference to the connection, and frees it after the last. */
 void sh_inbound_release(struct sh_inbound *inbound);
 
 #endif
