@@ -41,7 +41,7 @@ enum kind {
 enum usage {
 	ANYWHERE,  /* on the command line or in the file */
 	FLAG_ONLY, /* on the command line only */
-	OLD_NAME   /* another name for the setting in the row above; --print-config leaves it out */
+	OLD_NAME   /* another name for the setting in the row above */
 };
 
 struct setting {
@@ -642,12 +642,15 @@ static void config_print_value(const struct setting *setting, const void *field,
 	}
 }
 
+/* A renamed setting is printed under its old name, which scripts and older releases know. */
 void td_config_print(const struct td_config *config, FILE *to)
 {
 	for (size_t i = 0; i < SETTING_COUNT; i++) {
 		if (settings[i].usage == ANYWHERE) {
+			bool renamed = i + 1 < SETTING_COUNT && settings[i + 1].usage == OLD_NAME;
+			const struct setting *shown = &settings[renamed ? i + 1 : i];
 			fprintf(to, "# %s\n", settings[i].help);
-			config_print_value(&settings[i], (const char *)config + settings[i].at, to);
+			config_print_value(shown, (const char *)config + shown->at, to);
 		}
 	}
 }

@@ -76,7 +76,7 @@ class Settings(unittest.TestCase):
     def test_a_file_is_read_however_it_was_saved_and_typed(self) -> None:
         clean = settings(file=self.CLEAN.encode())
         assert isinstance(clean, dict), clean
-        self.assertEqual((clean["data"], clean["threads"], clean["passivate"]), ("/srv/café", "3", "300"))
+        self.assertEqual((clean["data"], clean["workers"], clean["passivate"]), ("/srv/café", "3", "300"))
         texts = [self.CLEAN.replace("\n", end) for end in ("\r\n", "\r", " # why\n", "\t; why # not\n", "\n; a = 1\n")]
         texts += [re.sub(r"= (.*)", rf"= {left}\1{right} ; why", self.CLEAN)
                   for left, right in ('""', "''", "“”", "„“", "‘’", "«»")]

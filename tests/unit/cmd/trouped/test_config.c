@@ -544,8 +544,8 @@ static void threads_has_the_old_name_workers(void **state)
 	FILE *to = open_memstream(&printed, &size);
 	td_config_print(&config, to);
 	fclose(to);
-	assert_non_null(strstr(printed, "\nthreads = 6\n"));
-	assert_null(strstr(printed, "workers ="));
+	assert_non_null(strstr(printed, "\nworkers = 6\n"));
+	assert_null(strstr(printed, "threads ="));
 	free(printed);
 
 	write_file("threads = 4\nworkers = 5\n");
