@@ -1,4 +1,5 @@
-/* The audit trail. It has no state: what nodes note becomes its events. */
+/* audit_log.c - the aggregate of the audit log. It has no state: each entry that a node sends
+ * becomes an event. */
 #include <string.h>
 
 #include "actors/access/access.h"

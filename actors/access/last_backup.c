@@ -1,4 +1,5 @@
-/* The time of the cluster's last completed backup. troupe backup reports it once its file is safe. */
+/* last_backup.c - the aggregate that stores the time of the cluster's last completed backup.
+ * `troupe backup` reports that time once its file is safe. */
 #include <string.h>
 
 #include "actors/access/access.h"

@@ -1,3 +1,4 @@
+/* permissions.c - parses, checks and prints permissions, and defines the roles. */
 #include "actors/access/permissions.h"
 
 #include <stdio.h>
@@ -43,7 +44,8 @@ static const struct role {
 	{"operate", BIT(STATUS) | BIT(PROJECTION) | BIT(PROCESS) | BIT(CLUSTER) | BIT(AUDIT) |
 			    BIT(TIMERS)},
 	{"view-node", READS | BIT(STATUS) | BIT(GATE)},
-	{"effects", BIT(EFFECTS) | BIT(GATE)}, /* The right is given by this role only. */
+	/* The permission "effects" is given by this role only. */
+	{"effects", BIT(EFFECTS) | BIT(GATE)},
 	{"admin", (1u << AC_VERBS) - 1},
 };
 
@@ -54,7 +56,7 @@ const char *ac_verb_name(enum ac_verb verb)
 
 /* ---- words ---- */
 
-/* At most WORDS_MAX, which is one more than any right has. */
+/* Splits the text into at most WORDS_MAX words, which is one more than any permission has. */
 static uint32_t permissions_split(struct rt_bytes text, struct rt_bytes out[WORDS_MAX])
 {
 	uint32_t count = 0;
@@ -98,7 +100,7 @@ static struct ac_pattern permissions_pattern(struct rt_bytes word)
 	return (struct ac_pattern){rt_bytes_of(word.data, word.size - open), open};
 }
 
-/* ---- a right ---- */
+/* ---- one permission ---- */
 
 static bool permissions_is_plain(uint8_t sign)
 {

@@ -1,10 +1,12 @@
 /*
- * permissions.h - what a token may do, as people write it and as it is looked up.
+ * permissions.h - parses, prints and matches the permissions of tokens.
  *
- * A right is a verb and what it is about: "command order/eu-* Cancel". A `*` at the end of a part
- * stands for any rest, and a part that is left out is `*`. A role is a word for several rights.
+ * A permission is a verb and its target, for example "command order/eu-* Cancel". A `*` at the end
+ * of a part matches any suffix, and a part that is left out means `*`. A role is one word that
+ * stands for several permissions. The wire protocol calls permissions "rights".
  *
- * Threads: any. Purity: that of an aggregate.
+ * Threads: any thread.
+ * Purity:  uses no clock, randomness or I/O, so aggregates may call it.
  */
 #ifndef ACTORS_ACCESS_PERMISSIONS_H
 #define ACTORS_ACCESS_PERMISSIONS_H
@@ -12,18 +14,18 @@
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
-#define AC_PERMISSION_TEXT  320u /* with its NUL */
+#define AC_PERMISSION_TEXT  320u /* buffer size for the text of a permission, with its NUL */
 #define AC_PERMISSION_PARTS 3u
 
 enum ac_verb {
-	AC_MAY_COMMAND,    /* type, id, name */
-	AC_MAY_QUERY,      /* type, id, name */
-	AC_MAY_EVENTS,     /* type, id */
-	AC_MAY_FEED,       /* type, id */
-	AC_MAY_VIEW,       /* projection, query */
-	AC_MAY_WORK,       /* type */
-	AC_MAY_PROJECTION, /* name */
-	AC_MAY_PROCESS,    /* name */
+	AC_MAY_COMMAND,    /* parts: aggregate type, entity id, command name */
+	AC_MAY_QUERY,      /* parts: aggregate type, entity id, query name */
+	AC_MAY_EVENTS,     /* parts: aggregate type, entity id */
+	AC_MAY_FEED,       /* parts: aggregate type, entity id */
+	AC_MAY_VIEW,       /* parts: projection name, query name */
+	AC_MAY_WORK,       /* part: the aggregate type that a worker may serve */
+	AC_MAY_PROJECTION, /* part: projection name */
+	AC_MAY_PROCESS,    /* part: process manager name */
 	AC_MAY_STATUS,
 	AC_MAY_CLUSTER,
 	AC_MAY_AUDIT,
@@ -32,27 +34,28 @@ enum ac_verb {
 	AC_MAY_BACKUP,
 	AC_MAY_TIMERS,
 	AC_MAY_EFFECTS,
-	AC_MAY_JOIN, /* of invitations; nobody can be given it */
+	AC_MAY_JOIN, /* lets a node join; only invitations have it, and it cannot be granted */
 	AC_VERBS
 };
 const char *ac_verb_name(enum ac_verb verb);
 
 struct ac_pattern {
 	struct rt_bytes text;
-	bool open; /* anything may follow the text */
+	bool open; /* true if `text` is a prefix: the pattern ended in `*` */
 };
 
-/* Its texts are views of what it was read from. */
+/* A parsed permission. Its patterns point into the string that it was parsed from. */
 struct ac_permission {
 	enum ac_verb verb;
 	struct ac_pattern parts[AC_PERMISSION_PARTS];
 };
 
-/* A role or a right as it was typed, in the one spelling that is stored. RT_E_INVAL: what is wrong
- * with it, and how it is written. */
+/* Converts a role or permission, as a user typed it, to the canonical spelling that is stored.
+ * Returns RT_E_INVAL if it is malformed; `info` then says what is wrong and shows the syntax. */
 RT_NODISCARD rt_err ac_permission_normalize(
 	const char *typed, char out[AC_PERMISSION_TEXT], struct rt_errinfo *info);
-/* The rights that a stored text stands for, and how many; 0: one of a later release. */
+/* Expands a stored role or permission into the permissions that it stands for, and returns their
+ * number. Returns 0 if this version does not know the text, as when a later version wrote it. */
 uint32_t ac_permission_expand(const char *stored, struct ac_permission out[AC_VERBS]);
 void ac_permission_print(const struct ac_permission *permission, char out[AC_PERMISSION_TEXT]);
 

@@ -1,4 +1,5 @@
-/* The tokens of a cluster. Only hashes come here; whoever adds one has made it. */
+/* tokens.c - the aggregate that holds a cluster's tokens and invitations. It stores only hashes:
+ * the caller who adds a token has generated the secret. */
 #include <stdio.h>
 
 #include "actors/access/access.h"

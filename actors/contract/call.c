@@ -1,3 +1,4 @@
+/* call.c - stores the response of a call, and builds and splits persistence ids. */
 #include "actors/contract/call.h"
 
 #include <stdarg.h>
@@ -72,7 +73,7 @@ void ac_call_move_answer(struct ac_call *to, struct ac_call *from)
 	from->heap = NULL;
 }
 
-/* Room for an answer's bytes, instead of what the call held until now. */
+/* Returns space for the response's bytes, and frees the previous response. */
 static uint8_t *call_reserve(struct ac_call *call, size_t size)
 {
 	ac_call_clear(call);

@@ -1,10 +1,11 @@
 /*
- * call.h - one request on its way through a node: from a listener to an entity and back.
+ * call.h - a call: one request on its way through a node, from the RPC or HTTP server to an entity
+ * and back, together with its response.
  *
- * Threads: made by a listener, then owned by the worker of its shard until `done`, which runs there
- *          exactly once, never from inside the submit.
- * Memory:  the views (type ... command_id) are borrowed until done. The answer's bytes belong to
- *          the call: read them in done or later, then ac_call_clear.
+ * Threads: a server creates the call. After it is submitted, the shard thread owns it until `done`,
+ *          which runs on that thread exactly once, and never from inside the submit function.
+ * Memory:  the byte views in `in` (type ... command_id) are borrowed until `done`. The call owns
+ *          the bytes of its response: read them in `done` or later, then call ac_call_clear.
  */
 #ifndef ACTORS_CONTRACT_CALL_H
 #define ACTORS_CONTRACT_CALL_H
@@ -19,54 +20,63 @@
 #define AC_ANSWER_INLINE 48u
 
 struct ac_call;
-/* Calls in order, linked by `next`. All zero is an empty list. */
+/* A FIFO list of calls, linked by `next`. A zeroed struct is an empty list. */
 struct ac_calls {
 	struct ac_call *first, *last;
 	uint32_t count;
 };
 
-/* Of a command that a timer sends. It never leaves the shard's leader. */
+/* Identifies the timer that sent a command. Such a command is never forwarded: it stays on the
+ * shard's leader. */
 struct ac_firing {
 	struct rt_bytes name;
 	uint64_t due_ms;
-	bool over; /* the timer was cleared or replaced since, or another node leads */
+	/* True if the timer has been cleared or replaced since it fired, or this node has lost the
+	 * leadership. */
+	bool over;
 };
 
 struct ac_call {
-	struct ac_call *next; /* a chain at submit, then that of struct ac_calls */
-	struct rt_post post;  /* the runtime's */
+	/* Links calls that are submitted together, and later the calls of a struct ac_calls. */
+	struct ac_call *next;
+	struct rt_post post; /* used by the runtime to pass the call between threads */
 
-	/* Set by the listener. */
+	/* The server that received the request sets these fields. */
 	struct pr_call in;
-	uint64_t deadline_ms; /* on the clock of rt_thread_now_ms; 0: none */
+	uint64_t deadline_ms; /* by the clock of rt_thread_now_ms; 0 if no deadline is set */
 	void (*done)(struct ac_call *call);
 	void *owner;
 
-	/* Set by the runtime before done; out.call_id is copied from in.call_id. */
+	/* The response, which is set before `done` runs. out.call_id is copied from in.call_id. */
 	struct pr_answer out;
 
-	/* The guard's, while a token's limit counts the call. */
+	/* Belongs to the daemon's access control while the call counts against a token's limits. */
 	struct {
 		void *principal;
 		void (*done)(struct ac_call *call);
-		bool limited; /* for the door: BUSY is that of such a limit */
+		/* Tells the server that a BUSY response was caused by the token's limits. */
+		bool limited;
 	} auth;
 
-	void *span; /* the daemon's, while the call has one */
+	void *span; /* the daemon's trace span, while the call is traced */
 
-	/* Private to actors/ and sharding/. */
+	/* The remaining fields are private to actors/ and sharding/. */
 	struct rt_message mailbox_link; /* links the call into its entity's mailbox */
 	uint64_t hash;
-	struct ac_firing *firing; /* NULL: of no timer */
-	uint64_t held_until_ms;   /* waits for a leader until then; 0: has not waited yet */
-	bool forwarded;           /* by another node: goes no further */
-	uint8_t moves;            /* how often the node it was forwarded to named another one */
+	struct ac_firing *firing; /* the timer that sent the command; NULL if no timer did */
+	/* The call waits for a leader until this time; 0 if it has not waited yet. */
+	uint64_t held_until_ms;
+	bool forwarded; /* true if another node forwarded the call; it is not forwarded again */
+	/* Number of times that a node to which the call was forwarded named another leader. */
+	uint8_t moves;
 	uint32_t shard;
-	uint32_t feed_reads; /* of a feed read: how many its message has; they share a limit */
-	uint32_t content;    /* of a command, once its payload was checked: content_hash.h */
-	uint8_t *heap;       /* answer bytes that do not fit the inline space */
+	/* For a feed read: the number of feed reads in the same message, which share one limit. */
+	uint32_t feed_reads;
+	/* A command's content hash (content_hash.h), set once its payload has been checked. */
+	uint32_t content;
+	uint8_t *heap; /* malloc'd response bytes, if they do not fit in inline_ */
 	uint8_t inline_[AC_ANSWER_INLINE];
-	uint8_t made_id[16]; /* command id made by the node */
+	uint8_t made_id[16]; /* storage for a command id that the node generates */
 };
 
 static inline void ac_calls_add(struct ac_calls *calls, struct ac_call *call)
@@ -85,7 +95,7 @@ static inline void ac_calls_add_first(struct ac_calls *calls, struct ac_call *ca
 	calls->count++;
 }
 
-/* The first one leaves the list. NULL: it is empty. */
+/* Removes the first call from the list and returns it. Returns NULL if the list is empty. */
 static inline struct ac_call *ac_calls_take(struct ac_calls *calls)
 {
 	struct ac_call *call = calls->first;
@@ -97,15 +107,17 @@ static inline struct ac_call *ac_calls_take(struct ac_calls *calls)
 	return call;
 }
 
-/* The time of a command that is decided now. That of a timer is not before its own, although the
- * clock may have gone back a little since it fired. */
+/* Returns the timestamp (Unix ms) for a command that is decided now. For a timer's command it is
+ * never before the timer's due time, even if the clock has gone back a little since the timer
+ * fired. */
 static inline uint64_t ac_call_time_ms(const struct ac_call *call, uint64_t now_ms)
 {
 	return call->firing != NULL && call->firing->due_ms > now_ms ? call->firing->due_ms
 								     : now_ms;
 }
 
-/* Is it a command of a process manager? Such a caller takes BAD_REQUEST for a refusal. */
+/* Returns true if a process manager sent this command. That matters because a process manager
+ * treats BAD_REQUEST as a business refusal. */
 static inline bool ac_call_is_of_process(const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
@@ -113,30 +125,33 @@ static inline bool ac_call_is_of_process(const struct ac_call *call)
 	       in->command_id.size == 16 && in->depends_on.size > 0;
 }
 
-/* The persistence id "type|id" of whom the call is for, in `at`: PS_PID_MAX bytes. */
+/* Writes the persistence id ("type|id") of the call's entity to `at`, which must hold PS_PID_MAX
+ * bytes, and returns it. */
 struct rt_bytes ac_call_pid(const struct ac_call *call, void *at);
-/* Can an entity have this id? The text takes PR_ID_MAX. */
+/* Returns true if `id` is a valid entity id. AC_ID_NEEDS is the error message for an invalid id;
+ * its argument is PR_ID_MAX. */
 bool ac_id_is_good(struct rt_bytes id);
 #define AC_ID_NEEDS "field id: needs 1 to %u bytes without blanks, control characters or '|'"
-/* Takes a persistence id apart. Without a '|', which nobody writes, all of it is the type. */
+/* Splits a persistence id into type and entity id. If it has no '|', which never happens in stored
+ * records, all of it is the type. */
 void ac_pid_split(struct rt_bytes pid, struct rt_bytes *type, struct rt_bytes *id);
-/* Frees what the answer needed; the call may be used again afterwards. */
+/* Frees the memory of the call's response. The call may be reused afterwards. */
 void ac_call_clear(struct ac_call *call);
-/* Forgets what was answered, so that it can be handled again from the beginning; the command id
- * that the node made for it stays. */
+/* Discards the response so that the call can be handled again from the start. A command id that the
+ * node generated for the call is kept. */
 void ac_call_rewind(struct ac_call *call);
 
-/* Moves the answer into a call that has none. */
+/* Moves the response from `from` to `to`, which must not have a response yet. */
 void ac_call_move_answer(struct ac_call *to, struct ac_call *from);
 
-/* Sets the answer's code and error text (formatted, kept by the call). */
+/* Sets the response's code and its printf-formatted error text. The call owns the text. */
 void ac_call_fail(struct ac_call *call, uint32_t code, const char *format, ...) RT_PRINTF(3, 4);
-/* A refusal with its reason and, perhaps, a reply payload; both copied. */
+/* Sets the response to a refusal with a reason and an optional reply payload. Copies both. */
 void ac_call_refuse(
 	struct ac_call *call, uint32_t code, const char *reason, struct rt_bytes payload);
-/* Copies the payload into the call. */
+/* Sets the response's payload to a copy of `payload`. */
 void ac_call_payload(struct ac_call *call, struct rt_bytes payload);
-/* Takes malloc'd memory as the payload. */
+/* Sets the response's payload to `data`, which must be malloc'd. The call takes ownership. */
 void ac_call_payload_take(struct ac_call *call, uint8_t *data, size_t size);
 
 #endif

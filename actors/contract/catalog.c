@@ -1,3 +1,5 @@
+/* catalog.c - the catalog's entity, the local copy of its entries, and the rule that decides which
+ * declaration is shown. */
 #include "actors/contract/catalog.h"
 
 #include "actors/contract/catalog_core.h"

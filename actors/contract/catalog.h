@@ -1,13 +1,15 @@
 /*
- * catalog.h - all that workers have declared in this cluster, in order, and which of it is shown.
+ * catalog.h - the catalog: every aggregate type that workers have declared in this cluster, in
+ * order, and which declaration of each name is "shown" (published to clients).
  *
- * The entries are the events of one entity in the meta group, a Type of work.proto each. Every
- * process keeps a copy in its registry and publishes (declared.h) by one rule, so all agree: an
- * entry is shown unless it writes an older version of an event than the one that is shown; a
- * declaration that is entered again is shown in any case. An entry that says `dropped` takes back the
- * earlier ones with its declaration. releases.h has what follows from the entries.
+ * Each entry is an event of one entity in the meta group, and holds a Type message of work.proto.
+ * Every process keeps a copy in its registry, and all publish (declared.h) by the same rule, so
+ * that they agree. A new entry is shown unless it writes an older version of some event than the
+ * shown declaration does. A declaration that is entered again is always shown. An entry marked
+ * `dropped` withdraws the earlier entries with the same declaration. releases.h derives the
+ * releases from the entries.
  *
- * Threads: any, under a lock.
+ * Threads: any thread; the functions take the catalog's lock.
  */
 #ifndef ACTORS_CONTRACT_CATALOG_H
 #define ACTORS_CONTRACT_CATALOG_H
@@ -16,79 +18,93 @@
 
 #include "actors/contract/declared.h"
 
-/* No module can have this name. ac_registry_find knows it; no list of types does. */
+/* The type name of the catalog's entity. No module can use this name. ac_registry_find knows it,
+ * but lists of types leave it out. */
 #define AC_CATALOG_TYPE     "$catalog"
 #define AC_CATALOG_ID       "types"
 #define AC_CATALOG_COMMAND  "Declare"
 #define AC_CATALOG_EVENT    "Declared"
-/* A query and a command for operators, which the node that is asked answers. */
+/* The operators' query that lists releases, and their command that drops releases. The node that
+ * receives either one handles it. */
 #define AC_CATALOG_RELEASES "Releases"
 #define AC_CATALOG_DROP     "Drop"
 
-/* ---- to keep the copy ---- */
-/* Copies the entry if it is the next one. False: the copy has another one there. */
+/* ---- keeping the local copy up to date ---- */
+/* Appends `entry` to the local copy if `seq` is the next sequence number. Returns false if the copy
+ * already has a different entry at `seq`. */
 bool ac_catalog_take(const struct ac_registry *registry, uint64_t seq, struct rt_bytes entry);
 
-/* Takes the first `count` entries at once, at the start of a node. Declarations that they drop take
- * next to no memory. */
+/* Loads the first `count` entries at once, when a node starts. Declarations that these entries drop
+ * take almost no memory. */
 void ac_catalog_load(
 	const struct ac_registry *registry, const struct rt_bytes *entries, size_t count);
 
-/* A call of the kind EVENTS. It begins at the last entry of the copy, to see that this is still
- * the cluster's: a store may have been put back. */
+/* A request, for a call of kind EVENTS, that reads new catalog entries. It starts at the last entry
+ * of the local copy, to verify that the cluster still has that entry: its store may have been
+ * restored from a backup. */
 struct ac_catalog_read {
 	uint64_t had;
 	uint8_t payload[16];
 	size_t size;
 };
 struct ac_catalog_read ac_catalog_read_begin(const struct ac_registry *registry);
-/* Takes its answer. stale: from a replica that may be behind. True: read again. */
+/* Applies the response to a catalog read, and discards the local copy if it contradicts the
+ * response. Set `stale` if the page came from a replica that may be behind. Returns true if the
+ * caller must read again. */
 bool ac_catalog_read_end(const struct ac_registry *registry, const struct ac_catalog_read *read,
 	struct rt_bytes page, bool stale);
-/* Reads through a client, blocking for half a second a page at most. False: no answer. */
+/* Updates the local copy through a client. Blocks for at most half a second for each page. Returns
+ * false if the cluster did not respond. */
 bool ac_catalog_fetch(const struct ac_registry *registry, struct troupe_client *client);
 
-/* Gives the entries that came since the last time and an empty one behind them, under the lock.
- * keep NULL: they are kept already. */
+/* Calls `keep`, under the catalog's lock, for each entry added since the last save, and then with
+ * an empty entry that marks the end. Pass NULL for `keep` if the entries are already stored. */
 void ac_catalog_save(const struct ac_registry *registry,
 	void (*keep)(void *arg, uint64_t seq, struct rt_bytes entry), void *arg);
 
 /* ---- limits (docs/protocol.md) ---- */
-/* Is there capacity for all of these types that are not entered yet? by: the worker's token, or
- * empty. RT_E_FULL says which limit is reached, and what to do. */
+/* Checks that the catalog has capacity for those of `types` that it does not have yet. `by` is the
+ * name of the worker's token, or empty. Returns RT_E_FULL otherwise; `info` then names the limit
+ * and the remedy. */
 RT_NODISCARD rt_err ac_catalog_admit(const struct ac_registry *registry,
 	const struct ac_type *const *types, size_t count, struct rt_bytes by,
 	struct rt_errinfo *info);
-/* Is there capacity to enter a release again, so that it is shown? */
+/* Returns true if the catalog has capacity to enter an existing release again, which makes that
+ * release the shown one (as in a rollback). */
 bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_type *type);
-/* Appends a JSON object with the catalog's size, and with the limit that is nearest. */
+/* Appends a JSON object with the catalog's size, and with the limit that is closest to being
+ * reached. */
 void ac_catalog_status(const struct ac_registry *registry, struct pr_buffer *out);
 
-/* ---- what it says ---- */
+/* ---- lookups ---- */
 enum ac_catalog_state {
 	AC_CATALOG_SHOWN,
-	AC_CATALOG_ENTERED, /* but another declaration of its name is shown */
-	AC_CATALOG_CHANGED, /* only others of its name are there */
-	AC_CATALOG_RECODED, /* it says JSON and the one that is shown protobuf, or the reverse */
-	AC_CATALOG_FIRST    /* of its name */
+	AC_CATALOG_ENTERED, /* in the catalog, but another declaration of its name is shown */
+	AC_CATALOG_CHANGED, /* not in the catalog, which has other declarations of its name */
+	/* Uses JSON while the shown declaration uses protobuf, or the reverse. */
+	AC_CATALOG_RECODED,
+	AC_CATALOG_FIRST /* the catalog shows no declaration of this name yet */
 };
-/* *out_count: the entries that this rests on. */
+/* Returns how a declaration relates to the catalog. Sets *out_count to the number of entries that
+ * the result is based on. */
 enum ac_catalog_state ac_catalog_state_of(
 	const struct ac_registry *registry, const struct ac_type *type, uint64_t *out_count);
-/* Walks `type` and then the other declarations of its name and encoding that are not dropped, the
- * newest first. *cursor starts as 0. NULL: the end. */
+/* Iterates over `type` and then, newest first, over the other declarations with the same name and
+ * encoding that are not dropped. Start with *cursor set to 0. Returns NULL at the end. */
 const struct ac_type *ac_catalog_next(
 	const struct ac_registry *registry, const struct ac_type *type, size_t *cursor);
 
-/* Every event that the type ever had, at its highest version; AC_CATALOG_EVENTS at most. */
+/* ac_catalog_events lists every event that any declaration of the type has (except dropped ones),
+ * each at its highest version, and returns their number. This is the most that it lists. */
 #define AC_CATALOG_EVENTS 1024u
 struct ac_catalog_event {
 	const struct ac_type *type;
-	uint32_t index; /* in its table */
+	uint32_t index; /* index into the event table of `type` */
 };
 size_t ac_catalog_events(const struct ac_registry *registry, const struct ac_type *type,
 	struct ac_catalog_event out[AC_CATALOG_EVENTS]);
-/* Of a stored event of a declared type with protobuf; NULL: nobody declared it. */
+/* Returns the protobuf descriptor of a stored event of a worker's type that uses protobuf. Returns
+ * NULL if no worker has declared that event and version. */
 const ProtobufCMessageDescriptor *ac_catalog_message(const struct ac_registry *registry,
 	struct rt_bytes type, struct rt_bytes manifest, uint32_t version);
 

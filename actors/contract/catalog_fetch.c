@@ -1,4 +1,5 @@
-/* The catalog for those who reach the cluster as clients. */
+/* catalog_fetch.c - reads the catalog through a client connection, for programs that are not
+ * nodes. */
 #include "actors/contract/catalog.h"
 
 #define FETCH_MS 500u

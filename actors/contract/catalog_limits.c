@@ -1,5 +1,9 @@
-/* The limits count only releases that are not dropped. They are checked before an entry is written,
- * never when one is copied: a node with less memory than the writer still has the whole catalog. */
+/*
+ * catalog_limits.c - the catalog's size limits, and the quotas of types and tokens.
+ *
+ * Only releases that are not dropped count. The limits are checked before an entry is written,
+ * never when one is copied, so a node with less memory than the writer still has the whole catalog.
+ */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,6 +1,11 @@
-/* Any thread may hold a declared type, so a running node frees none that the catalog has had. At
- * the start it knows which declarations end up dropped, and builds only a stub for each of them.
- * The stub keeps the numbers of releases and the rule of what is shown the same at all nodes. */
+/*
+ * catalog_load.c - loads the catalog at startup, with stubs in place of dropped declarations.
+ *
+ * Any thread may hold a declared type, so a running node never frees a type that has been in the
+ * catalog. At startup the node knows which declarations end up dropped, and builds only a stub for
+ * each. The stubs keep the release numbers, and the choice of the shown declaration, the same on
+ * all nodes.
+ */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,3 +1,4 @@
+/* codec.c - decodes and upcasts stored events, and prints them as JSON. */
 #include "actors/contract/codec.h"
 
 #include "actors/contract/catalog.h"

@@ -1,8 +1,8 @@
 /*
- * codec.h - turns stored events into messages of their newest version.
+ * codec.h - decodes stored events into protobuf messages, and upcasts them to their newest version.
  *
- * Threads: one at a time; each thread that decodes has a codec of its own.
- * Memory:  messages lie in the codec's arena until the caller resets it.
+ * Threads: not thread-safe; each thread that decodes has its own codec.
+ * Memory:  decoded messages live in the codec's arena until the caller resets the arena.
  */
 #ifndef ACTORS_CONTRACT_CODEC_H
 #define ACTORS_CONTRACT_CODEC_H
@@ -15,25 +15,29 @@
 struct ac_codec {
 	const struct ac_registry *registry;
 	struct rt_arena arena;
-	ProtobufCAllocator allocator; /* on arena */
-	struct troupe_out scratch;    /* what an upcaster emits */
-	struct rt_bytes id; /* whose event is read next, for the line of a crash; borrowed */
+	ProtobufCAllocator allocator; /* allocates from `arena` */
+	struct troupe_out scratch;    /* collects the event that an upcaster emits */
+	/* Borrowed id of the entity whose event is decoded next, for crash reports. */
+	struct rt_bytes id;
 };
 
 void ac_codec_init(struct ac_codec *codec, const struct ac_registry *registry);
 void ac_codec_done(struct ac_codec *codec);
-/* The event as a message of its newest version. RT_E_VERSION: it is of a newer version than this
- * program knows, or no upcaster leads from its version to today's. */
+/* Decodes a stored event into a message of its newest version. Returns RT_E_VERSION if the event is
+ * newer than this program knows, or if no chain of upcasters leads from its version to the current
+ * one. */
 RT_NODISCARD rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	const struct ps_event *stored, struct troupe_event *out, struct rt_errinfo *info);
 
-/* As protobuf a '{' would begin a group, which pr_validate refuses. */
+/* Returns true if a stored payload is JSON. The first byte is enough to tell: in protobuf a '{'
+ * would begin a group, which validation rejects. */
 static inline bool ac_codec_is_json(struct rt_bytes payload)
 {
 	return payload.size > 0 && payload.data[0] == '{';
 }
-/* Appends an event as JSON: of an aggregate in the node at its newest version, of workers at the
- * stored one. RT_E_NOTFOUND: neither an aggregate here nor the catalog knows it. */
+/* Appends a stored event to `out` as JSON. An event of an aggregate in the node is upcast to its
+ * newest version; an event of a worker's aggregate keeps its stored version. Returns RT_E_NOTFOUND
+ * if neither an aggregate in the node nor the catalog knows the event. */
 RT_NODISCARD rt_err ac_codec_print(struct ac_codec *codec, struct rt_bytes type_name,
 	const struct ps_event *stored, struct pr_buffer *out, struct rt_errinfo *info);
 

@@ -1,3 +1,4 @@
+/* command_sender.c - the rules that tell a retry from another sender's command with the same id. */
 #include "actors/contract/command_sender.h"
 
 #include "actors/contract/content_hash.h"

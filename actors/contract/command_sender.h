@@ -1,12 +1,14 @@
 /*
- * command_sender.h - whose a command id is.
+ * command_sender.h - decides whether a command with a known id is a retry, a reuse of the id, or
+ * another sender's command.
  *
- * Callers choose their ids freely, and the node derives its own from positions and times, so two
- * senders may bring the same id to one entity. Each of them then has a command of its own. A call
- * and its record carry a fingerprint and a hash of the token's permissions, by which a retry with a
- * replaced token is told from another sender's command. docs/protocol.md has the rules as a table.
+ * Callers choose their ids freely, and the node derives its own ids from positions and times. So
+ * two senders may use the same id for the same entity, and each must then get its own command. A
+ * call and its record carry a fingerprint of the command and a hash of the token's permissions.
+ * With these, a retry under a replaced token can be told from another sender's command.
+ * docs/protocol.md has the rules as a table.
  *
- * Threads: any.
+ * Threads: any thread.
  */
 #ifndef ACTORS_CONTRACT_COMMAND_SENDER_H
 #define ACTORS_CONTRACT_COMMAND_SENDER_H
@@ -14,17 +16,19 @@
 #include "persistence/record.h"
 #include "proto/wire.h"
 
-/* Marks a command as a caller's. permissions: the same for tokens with the same permissions, and
- * never 0. Commands of timers, schedules and process managers stay unmarked. */
+/* Marks a command as sent by an external caller, by setting its fingerprint and `permissions`.
+ * `permissions` is a hash that is equal for tokens with equal permissions, and never 0. Commands of
+ * timers, schedules and process managers stay unmarked. */
 void ac_sender_mark(struct pr_call *in, uint32_t permissions);
 
 enum ac_sender_match {
-	AC_SENDER_REPEAT, /* the call gets the record's response */
-	AC_SENDER_REUSED, /* its sender has used the id for a different command */
-	AC_SENDER_OTHER   /* the record is another sender's, and does not concern the call */
+	AC_SENDER_REPEAT, /* a retry: the call gets the response stored in the record */
+	AC_SENDER_REUSED, /* the same sender has used the id for a different command */
+	AC_SENDER_OTHER   /* the record is another sender's, so the call is a new command */
 };
-/* Compares a call with a record that has its entity and command id. content: the call's, as
- * content_hash.h computes it; 0: it cannot be computed, since the aggregate has no such command. */
+/* Compares a call with a stored record that has the same entity and command id. `content` is the
+ * call's content hash (content_hash.h), or 0 if it cannot be computed because the aggregate has no
+ * such command. */
 enum ac_sender_match ac_sender_compare(
 	const struct pr_call *in, uint32_t content, const struct ps_record *record);
 

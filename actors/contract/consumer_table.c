@@ -1,3 +1,4 @@
+/* consumer_table.c - the built-in aggregate "troupe.consumers": a small key-value table. */
 #include "actors/contract/consumer_table.h"
 
 #include <string.h>

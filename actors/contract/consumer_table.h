@@ -1,10 +1,11 @@
 /*
- * consumer_table.h - the names of calls about consumers (proto/consumers.proto), and the built-in
- * aggregate in which the service behind them keeps what must outlast a leader.
+ * consumer_table.h - names for calls to the consumer service (proto/consumers.proto), and the
+ * built-in aggregate in which that service stores the state that must survive a change of leader.
  *
- * Each entity is a table of opaque rows in the meta group. Only the service writes them.
+ * Each entity of the aggregate is a table of opaque rows in the meta group. Only the consumer
+ * service writes to these tables.
  *
- * Purity: that of aggregates.
+ * Purity: like all aggregates, it uses no clock, randomness or I/O.
  */
 #ifndef ACTORS_CONTRACT_CONSUMER_TABLE_H
 #define ACTORS_CONTRACT_CONSUMER_TABLE_H
@@ -14,11 +15,13 @@
 #include "proto/wire.h"
 
 #define AC_CONSUMERS_TYPE       "$consumers"
-#define AC_CONSUMER_TYPES_MAX   16u /* that a Join names */
-/* The `position` of a Wait whose caller may not see other entities' ids and errors. */
+#define AC_CONSUMER_TYPES_MAX   16u /* most aggregate types that a Join may name */
+/* The node puts this value into the `position` of a Wait call if the caller is not allowed to see
+ * the ids and errors of other entities. */
 #define AC_CONSUMERS_NO_DETAILS "none"
 #define AC_CONSUMER_TABLE_TYPE  "troupe.consumers"
-#define AC_CONSUMER_TABLE_BYTES (768u * 1024u) /* of keys and values: one answer holds a table */
+/* Size limit of a table's keys and values, so that a whole table fits in one response. */
+#define AC_CONSUMER_TABLE_BYTES (768u * 1024u)
 
 static inline bool ac_consumers_is_call(const struct pr_call *in)
 {

@@ -1,3 +1,4 @@
+/* content_hash.c - hashes a command's payload independently of how it was encoded. */
 #include "actors/contract/content_hash.h"
 
 #include "proto/field.h"

@@ -1,10 +1,11 @@
 /*
- * content_hash.h - a number that stands for what a command says.
+ * content_hash.h - a hash of what a command says: its name and payload.
  *
- * It is kept with the command's id, so that the same id with another command is told from a repeat.
- * The same fields with the same values give the same number, however a client writes them: as JSON
- * or protobuf, in any order, with defaults or without, known to this version or not. What a call
- * says beside its payload (deadline, expected version, what it depends on) is no content.
+ * The hash is stored with the command id, so that a retry can be told from a different command that
+ * reuses the id. The same fields with the same values give the same hash however a client encodes
+ * them: as JSON or protobuf, in any order, with or without defaults, and whether or not this
+ * version knows the fields. The rest of a call (deadline, expected version, depends_on) is not
+ * hashed.
  */
 #ifndef ACTORS_CONTRACT_CONTENT_HASH_H
 #define ACTORS_CONTRACT_CONTENT_HASH_H
@@ -14,13 +15,15 @@
 #include "proto/wire.h"
 #include "runtime/base/arena.h"
 
-/* A number that the call brought is odd, one that was worked out is even; 0: not known. */
+/* The lowest bit of a content hash. It is set if the caller supplied the hash, and clear if the
+ * node computed it. A hash of 0 means unknown. */
 #define AC_CONTENT_GIVEN 1u
 
-/* message: what the call's payload was unpacked to. What it takes from the arena stays there. */
+/* Returns the content hash of a command. `message` is the call's unpacked payload. Scratch memory
+ * comes from `arena`, and stays allocated there. */
 uint32_t ac_content_of(
 	struct rt_arena *arena, const struct pr_call *call, const ProtobufCMessage *message);
-/* The same from a hash of the payload. */
+/* Returns the content hash of a command, given a hash of its payload. */
 uint32_t ac_content_of_hash(const struct pr_call *call, uint64_t payload);
 
 #endif

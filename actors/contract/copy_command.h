@@ -1,9 +1,11 @@
 /*
- * copy_command.h - the command by which an entity gets the history of another one (troupe restore --only).
+ * copy_command.h - the built-in command that copies the history of one entity into another (`troupe
+ * restore --only`).
  *
- * Its payload is a stored record (persistence/record.h), whose events are appended with the time
- * that they had. They have happened before: process managers know them by their `by`, which no
- * token can be called, and leave them alone. The answer of such a record is when it was copied.
+ * Its payload is a stored record (persistence/record.h), whose events are appended with their
+ * original timestamps. These events have already happened once, so process managers ignore them.
+ * They recognize a copied event by the prefix of its `by` field, which no token name can have. The
+ * response stored in a copied record is the time of the copy.
  */
 #ifndef ACTORS_CONTRACT_COPY_COMMAND_H
 #define ACTORS_CONTRACT_COPY_COMMAND_H
@@ -11,8 +13,8 @@
 #include "runtime/base/bytes.h"
 
 #define AC_COPY_COMMAND    "$Copy"
-#define AC_COPY_BY         "copy:" /* and the name of the token */
-#define AC_COPY_TIME_BYTES 8u      /* Unix milliseconds, little endian */
+#define AC_COPY_BY         "copy:" /* prefix of a copied record's `by`; the token's name follows */
+#define AC_COPY_TIME_BYTES 8u      /* size of a copied record's response: Unix ms, little endian */
 
 static inline bool ac_copy_is_command(struct rt_bytes name)
 {

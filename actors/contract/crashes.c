@@ -1,3 +1,4 @@
+/* crashes.c - keeps, encodes and merges the list of crash notes, and looks up quarantined keys. */
 #include "actors/contract/crashes.h"
 
 #include <pthread.h>
@@ -43,7 +44,7 @@ static bool crash_decode(const uint8_t *note, struct ac_crash *out)
 	       rt_get_le(note, WORD) == rt_hash(note + WORD, AC_CRASH_BYTES - WORD);
 }
 
-/* The newest of the notes that bar the key, or NULL. */
+/* Returns the newest of the notes that quarantine the key, or NULL. */
 static const struct ac_crash *crashes_find(uint64_t key, uint64_t command)
 {
 	const struct ac_crash *newest = NULL;

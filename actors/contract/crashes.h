@@ -1,12 +1,14 @@
 /*
- * crashes.h - notes of the crashes of a cluster's nodes, and what they bar.
+ * crashes.h - the list of crash notes of a cluster's nodes, and the quarantine that follows from
+ * them.
  *
- * A note has keys that stand for what was being done (crash_blame.h). A key is barred once two notes of a
- * build that is loaded here have it. Notes never change and the newest are kept, so nodes that pass
- * them on in any order come to the same list.
+ * A note has keys that identify what the node was working on (crash_blame.h). A key is quarantined
+ * once it appears in two notes of a build that is loaded in this process. Notes never change and
+ * the newest are kept, so nodes that exchange them in any order end up with the same list.
  *
- * Threads: any. A process has one list.
- * Limits:  AC_CRASHES_MAX notes. Bytes of a file or a peer are checked; a damaged note is left out.
+ * Threads: any thread. Each process has one list.
+ * Limits:  AC_CRASHES_MAX notes. Bytes from a file or a peer are validated, and a damaged note is
+ *          ignored.
  */
 #ifndef ACTORS_CONTRACT_CRASHES_H
 #define ACTORS_CONTRACT_CRASHES_H
@@ -17,30 +19,32 @@
 #include "runtime/base/crash.h"
 
 #define AC_CRASHES_MAX 100u
-#define AC_CRASH_BYTES 512u /* of a note in a file or a frame: docs/storage.md */
+#define AC_CRASH_BYTES 512u /* size of an encoded note in a file or frame; see docs/storage.md */
 
 struct ac_crash {
 	uint64_t time_ms;
-	uint64_t instance; /* random, of the process that ended */
-	uint64_t build;    /* of the code that ended it: build_id.h */
-	uint64_t keys[2];  /* the second is wider, or 0; it counts where the first ones differ */
-	uint64_t command;  /* hash of the command id */
+	uint64_t instance; /* random id of the process that crashed */
+	uint64_t build;    /* id of the build (program or module) whose code crashed */
+	/* What was being worked on; keys[1] is a broader key or 0, and counts only between notes
+	 * whose keys[0] differ. */
+	uint64_t keys[2];
+	uint64_t command; /* hash of the command id */
 	char text[RT_CRASH_TEXT];
 };
 
-/* Async-signal-safe. */
+/* Encodes a note for a file or a peer. Async-signal-safe. */
 void ac_crash_encode(const struct ac_crash *crash, uint8_t out[AC_CRASH_BYTES]);
-/* Takes encoded notes, one behind the other. True: the list has changed. */
+/* Merges a concatenation of encoded notes into the list. Returns true if the list changed. */
 bool ac_crashes_merge(struct rt_bytes notes);
-/* Returns the size. */
+/* Encodes all notes of the list into `out`, and returns the number of bytes written. */
 size_t ac_crashes_encode(uint8_t out[AC_CRASHES_MAX * AC_CRASH_BYTES]);
 
-extern _Atomic bool
-	ac_crashes_any_quarantined; /* false: no key is barred, so none need be worked out */
-/* True: the key is barred; `why` says what happened and what to do. command: only if one of its notes
- * has this one; 0: whichever they have. */
+/* False while no key is quarantined, so that callers can skip computing keys. */
+extern _Atomic bool ac_crashes_any_quarantined;
+/* Returns true if the key is quarantined; `why` then says what happened and what to do. If
+ * `command` is not 0, the key counts only if one of its notes has that hash of a command id. */
 bool ac_crashes_is_quarantined(uint64_t key, uint64_t command, struct rt_errinfo *why);
-/* Adds a JSON string for each thing that is barred to a list with commas. */
+/* Appends an alert for each quarantined item, as JSON strings, to a comma-separated list. */
 void ac_crashes_add_alerts(struct pr_buffer *list);
 
 #endif

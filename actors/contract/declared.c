@@ -1,3 +1,5 @@
+/* declared.c - builds types from the declarations of workers, keeps each distinct declaration once,
+ * and publishes one type for each name. */
 #include <pthread.h>
 #include <stdatomic.h>
 

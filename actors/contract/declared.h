@@ -1,14 +1,16 @@
 /*
- * declared.h - aggregates that workers run: the node knows only what they say of their messages.
+ * declared.h - declared types: aggregates that run in workers. The node knows only the schema that
+ * the workers declare for their messages.
  *
- * A declared type is a struct ac_type whose aggregate has a name, the three tables and a
- * snapshot_version, and no function. With protobuf the tables have descriptors, made from the
- * declaration; with JSON these are NULL. ac_type_command, ac_type_query, ac_type_event and
- * ac_type_reads work on it. ac_registry_find never gives one: compiled code would take its messages
- * for structs of its own.
+ * A declared type is a struct ac_type whose aggregate has a name, the tables of commands, queries
+ * and events, and a snapshot_version, but no functions. If the type uses protobuf, the tables have
+ * descriptors built from the declaration; with JSON the descriptors are NULL. ac_type_command,
+ * ac_type_query, ac_type_event and ac_type_reads accept a declared type. ac_registry_find never
+ * returns one, because compiled code would mistake its messages for its own structs.
  *
- * Threads: any, at any time.
- * Memory:  a type never changes. It stays until the registry is freed, unless it is only held.
+ * Threads: any thread, at any time.
+ * Memory:  a type is immutable. It lives until the registry is freed, unless it was only obtained
+ *          by ac_registry_hold.
  */
 #ifndef ACTORS_CONTRACT_DECLARED_H
 #define ACTORS_CONTRACT_DECLARED_H
@@ -16,44 +18,51 @@
 #include "actors/contract/registry.h"
 #include "proto/work.pb-c.h"
 
-#define AC_DECLARED_MAX    1024u          /* names with a release that is not dropped */
-#define AC_PUBLISHED_MAX   4096u          /* names that are published, with dropped ones */
-#define AC_DECLARATION_MAX (128u * 1024u) /* one Type, packed */
+#define AC_DECLARED_MAX    1024u /* most type names that have a release that is not dropped */
+#define AC_PUBLISHED_MAX   4096u /* most published type names, counting dropped ones */
+#define AC_DECLARATION_MAX (128u * 1024u) /* size limit of one packed Type message */
 
-/* The type as one program knows it; the same declaration gives the same type. RT_E_INVAL says what
- * is wrong with it; RT_E_EXISTS: an aggregate in the node has that name. */
+/* Builds the type for one worker's declaration. Equal declarations give the same pointer. Returns
+ * RT_E_INVAL, with the reason in `info`, if the declaration is invalid, and RT_E_EXISTS if an
+ * aggregate in the node has the same name. */
 RT_NODISCARD rt_err ac_registry_declare(const struct ac_registry *registry,
 	const Troupe__Work__Type *declaration, const struct ac_type **out, struct rt_errinfo *info);
-/* The same for a declaration that a caller has only sent. The type is freed with the last
- * ac_registry_release, unless ac_registry_declare has returned it meanwhile. by: the caller's token,
- * or empty. RT_E_FULL: such types take the token's share of memory (fair_share.h). */
+/* Like ac_registry_declare, but the type is reference-counted: for a declaration that a caller has
+ * sent and that may never enter the catalog. The last ac_registry_release frees the type, unless
+ * ac_registry_declare has returned it meanwhile. `by` is the name of the caller's token, or empty.
+ * Returns RT_E_FULL if held types already use the token's share of memory (fair_share.h). */
 RT_NODISCARD rt_err ac_registry_hold(const struct ac_registry *registry,
 	const Troupe__Work__Type *declaration, struct rt_bytes by, const struct ac_type **out,
 	struct rt_errinfo *info);
-/* Adds a hold on a type that the caller holds. */
+/* Takes another reference to a type that the caller already holds. */
 void ac_registry_retain(const struct ac_registry *registry, const struct ac_type *type);
-void ac_registry_release(
-	const struct ac_registry *registry, const struct ac_type *type); /* NULL is a no-op */
-/* Returns the bytes of all declared types in memory, held ones and dropped ones too. */
+/* Drops one reference to a held type; does nothing if `type` is NULL. */
+void ac_registry_release(const struct ac_registry *registry, const struct ac_type *type);
+/* Returns the memory, in bytes, of all declared types, including held and dropped ones. */
 uint64_t ac_registry_declared_bytes(const struct ac_registry *registry);
-/* From now on ac_registry_known gives this one for its name. */
+/* Publishes the type: from now on ac_registry_known returns it for its name. */
 void ac_registry_publish(const struct ac_registry *registry, const struct ac_type *type);
-/* An aggregate in the node, or a published one; NULL: neither. Takes no lock. */
+/* Looks up a type by name among the aggregates in the node and the published types of workers.
+ * Returns NULL if there is none. Takes no lock. */
 const struct ac_type *ac_registry_known(const struct ac_registry *registry, struct rt_bytes name);
-/* Published names keep their index. That of one which is not published is UINT32_MAX. */
+/* These three functions access the published types by index. A name keeps its index for good.
+ * ac_registry_published_index returns UINT32_MAX for a name that is not published. */
 uint32_t ac_registry_published_count(const struct ac_registry *registry);
 const struct ac_type *ac_registry_published_at(const struct ac_registry *registry, uint32_t index);
 uint32_t ac_registry_published_index(const struct ac_registry *registry, struct rt_bytes name);
-/* The aggregates in the node, then the published ones; NULL: the end. */
+/* Returns the type at `index`, counting first the aggregates in the node and then the published
+ * types of workers. Returns NULL past the end. */
 const struct ac_type *ac_registry_known_at(const struct ac_registry *registry, uint32_t index);
 
-/* NULL: the aggregate runs in the node. Commands, queries and events stand as in the tables, and
- * no `version` or `oldest` is 0. */
+/* Returns the type's declaration, or NULL if the aggregate runs in the node. Its commands, queries
+ * and events are in the order of the aggregate's tables, and no `version` or `oldest` is 0. */
 const Troupe__Work__Type *ac_type_declaration(const struct ac_type *type);
-/* Index among the messages, or the enums, of such a declaration; -1: it has none of that name. */
+/* Return the index of the named message (shape) or enum in a declaration from ac_type_declaration,
+ * or -1 if there is none of that name. */
 int ac_declared_shape(const Troupe__Work__Type *type, const char *name);
 int ac_declared_enum(const Troupe__Work__Type *type, const char *name);
-/* The ProtobufCType of "int64" and its kin, or -1. */
+/* Returns the ProtobufCType for the name of a scalar type such as "int64", or -1 for any other
+ * name. */
 int ac_declared_scalar(const char *name);
 
 #endif

@@ -1,4 +1,4 @@
-/* What a declaration may say. */
+/* declared_check.c - validates a worker's declaration: names, counts, fields and event versions. */
 #include "actors/contract/declared_core.h"
 
 #define TABLE_MAX  256u /* commands, queries, events */
@@ -89,7 +89,7 @@ static rt_err declared_check_protobuf_field(
 	return RT_OK;
 }
 
-/* The guard has limited how deep Fields are nested. */
+/* The validation of the packed bytes has limited how deeply Fields are nested. */
 static rt_err declared_check_form(
 	const Troupe__Work__Type *type, const Troupe__Work__Field *field, struct rt_errinfo *info)
 {

@@ -1,10 +1,11 @@
 /*
- * declared_core.h - what the registry shares with the sources of declared.h and catalog.h.
+ * declared_core.h - private declarations that the registry shares with the files that implement
+ * declared.h and catalog.h.
  *
- *   declared.c           each declaration once, and which of them are published
- *   declared_check.c     what a declaration may say
- *   declared_protobuf.c  descriptors for protobuf-c
- *   releases.c           the releases of each name
+ *   declared.c           keeps each declaration once, and publishes types
+ *   declared_check.c     validates a declaration
+ *   declared_protobuf.c  builds descriptors for protobuf-c
+ *   releases.c           the releases of each type name
  */
 #ifndef ACTORS_CONTRACT_DECLARED_CORE_H
 #define ACTORS_CONTRACT_DECLARED_CORE_H
@@ -16,11 +17,12 @@ struct ac_release;
 
 struct ac_type {
 	const struct troupe_aggregate *aggregate;
-	const char *from; /* who brought it, for people */
+	const char *from; /* name of the application or module that added the type, for messages */
 	size_t name_size;
-	uint64_t code;                               /* module_code.h */
-	const Troupe__Work__Type *declaration;       /* NULL: it runs in the node */
-	_Atomic(const struct ac_release *) *release; /* likewise */
+	uint64_t code;                         /* digest of the module's code; see module_code.h */
+	const Troupe__Work__Type *declaration; /* NULL if the aggregate runs in the node */
+	/* Points to the type's release; NULL if the aggregate runs in the node. */
+	_Atomic(const struct ac_release *) *release;
 };
 
 /* ---- registry.c ---- */
@@ -39,27 +41,32 @@ struct ac_releases *ac_catalog_releases(const struct ac_registry *registry);
 struct ac_releases *ac_releases_new(void);
 void ac_releases_free(struct ac_releases *releases);
 void ac_releases_forget(struct ac_releases *releases);
-/* After the type was published, if it is to be. entry NULL: a node has entered it without a check. */
+/* Records a catalog entry in the list of releases. If the type is to be published, publish it
+ * first. `entry` is NULL if a node entered the declaration without a compatibility check. */
 void ac_releases_enter(const struct ac_registry *registry, const struct ac_type *type,
 	const Troupe__Work__CatalogEntry *entry, uint64_t seq);
 
 /* ---- declared.c ---- */
 struct ac_declared *ac_declared_new(void);
 void ac_declared_free(struct ac_declared *declared);
-/* Returns the bytes that the catalog's releases may take; types that are only held may take as many. */
+/* Returns the memory budget, in bytes, of the catalog's releases. Types that are only held have a
+ * second budget of the same size. */
 uint64_t ac_declared_budget(const struct ac_registry *registry);
-/* Replaces the budget that follows from the machine's memory; before other threads run. */
+/* Overrides the budget that is derived from the machine's memory. Call it before other threads
+ * run. */
 void ac_declared_set_budget(const struct ac_registry *registry, uint64_t bytes);
 uint64_t ac_declared_bytes(const struct ac_type *type);
-/* Zeroed, and one more than asked for: the end of a table. */
+/* Allocates a zeroed array of count + 1 items. The extra item terminates a table. */
 void *ac_declared_table(struct rt_arena *arena, size_t count, size_t size);
 
 /* ---- declared_check.c ---- */
-/* Sorts messages and enums by name, and writes out the versions that were left at 0. */
+/* Validates a declaration. Also sorts its messages and enums by name, and fills in event versions
+ * that were left at 0. */
 RT_NODISCARD rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_errinfo *info);
 
 /* ---- declared_protobuf.c ---- */
-/* One for each of type->messages; they borrow its names. */
+/* Returns an array with a descriptor for each of type->messages. The descriptors borrow the names
+ * from `type`. */
 const ProtobufCMessageDescriptor *ac_declared_descriptors(
 	struct rt_arena *arena, const Troupe__Work__Type *type);
 

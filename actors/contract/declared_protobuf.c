@@ -1,5 +1,6 @@
-/* The descriptors that protoc-c would write for the messages of a declaration. They have no
- * message_init: protobuf_c_message_unpack then sets the defaults of the fields itself. */
+/* declared_protobuf.c - builds, at run time, the descriptors that protoc-c would generate for the
+ * messages of a declaration. They have no message_init, so protobuf_c_message_unpack sets the
+ * defaults of the fields itself. */
 #include "actors/contract/declared_core.h"
 #include "proto/field.h"
 #include "proto/validate.h"

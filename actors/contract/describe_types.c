@@ -1,3 +1,5 @@
+/* describe_types.c - responds to calls of kind TYPES with the commands, queries and events of
+ * aggregate types. */
 #include "actors/contract/call.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/releases.h"

@@ -1,4 +1,5 @@
-/* The request of an effect: packed as an author gives it, and checked as the node keeps it. */
+/* effect.c - packs the HTTP request of an effect as an aggregate's author gives it, and validates
+ * it before the node stores it. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,5 @@
-/* What became of an effect, put into the fields of its command that have these names and types. */
+/* effect_outcome.c - builds the command that tells an entity the outcome of its effect. The outcome
+ * goes into those fields of the command that have the expected names and types. */
 #include "actors/contract/declared.h"
 #include "actors/contract/plans.h"
 #include "proto/field.h"

@@ -1,3 +1,4 @@
+/* exchange.c - implements the troupe_http_* functions that the handlers of routes call. */
 #include "actors/contract/exchange.h"
 
 #include <errno.h>

@@ -1,11 +1,14 @@
 /*
- * exchange.h - what the handle of a route asked for in one step: the other side of the
- * troupe_http_* functions of route.h, as out.h is of the aggregate's.
+ * exchange.h - collects what a route's handler asks for in one step: a call, a response or a
+ * stream. It implements the troupe_http_* functions of <troupe/route.h>, as out.h implements the
+ * output functions of aggregates.
  *
- * Threads: one at a time.
- * Memory:  strings and packed messages lie in the arena that the owner gives and resets; the text
- *          of the response keeps its buffer until done or until the owner takes it.
- * Failure: a handle that asks for two things or for nothing has a defect: `defect` says what.
+ * Threads: not thread-safe.
+ * Memory:  strings and packed messages live in an arena that the owner provides and resets. The
+ *          response text keeps its buffer until ac_exchange_done, or until the owner takes the
+ *          buffer.
+ * Failure: a handler that asks for two things in one step, or for nothing, has a bug, which
+ *          `defect` describes.
  */
 #ifndef ACTORS_CONTRACT_EXCHANGE_H
 #define ACTORS_CONTRACT_EXCHANGE_H
@@ -31,50 +34,56 @@ struct ac_exchange_header {
 };
 
 struct troupe_http {
-	/* Set by the owner. */
+	/* The owner (the HTTP server or the test kit) sets these fields. */
 	const struct troupe_route *route;
-	const char *const *path; /* of the request; set by step */
+	const char *const *path; /* the request's path parameters; set by ac_exchange_step */
 	struct rt_arena *arena;
-	const char *(*parameter)(void *arg, const char *name); /* decoded; NULL: not given */
-	const char *(*header)(void *arg, const char *name);    /* of the request; NULL: not given */
+	/* Returns the decoded value of a query parameter, or NULL if it is absent. */
+	const char *(*parameter)(void *arg, const char *name);
+	/* Returns the value of a request header, or NULL if it is absent. */
+	const char *(*header)(void *arg, const char *name);
 	void *arg;
-	const char *caller; /* the name of its token; NULL: it has none */
+	const char *caller; /* name of the caller's token; NULL if the caller has none */
 
 	enum ac_exchange_want want;
 
-	/* COMMAND, QUERY, EVENTS: an entity and a packed message. VIEW: type is the view, payload
-	 * JSON. */
+	/* If `want` is COMMAND, QUERY or EVENTS, these are the target entity and the packed
+	 * message. If it is VIEW, `type` names the view and `payload` is JSON. */
 	const char *type, *id, *name;
 	struct rt_bytes payload;
-	bool latest; /* VIEW: it must have all that is committed by now */
+	bool latest; /* for VIEW: the view must include all events that are committed by now */
 
-	/* RESPONSE */
+	/* The HTTP response, if `want` is RESPONSE. */
 	int status;
 	const char *content_type;
 	struct pr_buffer text;
-	struct ac_exchange_header *headers; /* the newest first */
-	uint32_t invalid;                   /* fields that were said to be */
+	struct ac_exchange_header *headers; /* response headers, the newest first */
+	uint32_t invalid;                   /* number of request fields reported as invalid */
 
-	/* STREAM: events are written to text; the last one is open until an id or a blank line. */
+	/* The feed to follow, if `want` is STREAM. Server-sent events are written to `text`; the
+	 * last event stays open until an id or a blank line follows. */
 	struct troupe_http_feed feed;
 	bool event_open;
 
-	char defect[200]; /* "": none */
+	char defect[200]; /* describes the handler's bug; empty if there is none */
 };
 
-/* For each name that stands behind the ?, before the first step. False: the route does not declare
- * it, and the response is 400 and says so; a misspelt filter would let everything through. */
+/* Checks the name of a query parameter; call it for each parameter before the first step. Returns
+ * false, and sets a 400 response that says so, if the route does not declare the name. Otherwise a
+ * misspelt filter would let everything through. */
 bool ac_exchange_declares(struct troupe_http *http, const char *name);
-/* Forgets the last step, but not what the response was given already: its headers. */
+/* Resets what the last step asked for. Response headers that were already added are kept. */
 void ac_exchange_begin(struct troupe_http *http);
-/* Runs one step of the handle; a defect becomes a response with 500. */
+/* Runs one step of the route's handler. If the handler has a bug, the response is a 500. */
 void ac_exchange_step(struct troupe_http *http, const struct troupe_http_request *request);
-/* Begins an event of a stream, up to its data, which are one line; name NULL: none. */
+/* Begins a server-sent event, up to "data: ". The caller then appends the data as one line. `name`
+ * is the event's name, or NULL. */
 void ac_exchange_event(struct troupe_http *http, const char *name);
 void ac_exchange_done(struct troupe_http *http);
 
-/* {"error":"validation","field":...,"message":...} with 400; more than one are listed in "fields"
- * too. The owner calls it for what the body lacks, handles through troupe_http_invalid. */
+/* Sets the 400 response {"error":"validation","field":...,"message":...}. If called more than once,
+ * it also lists all invalid fields in "fields". The owner calls it for fields that the body lacks;
+ * handlers call it through troupe_http_invalid. */
 void ac_exchange_invalid(struct troupe_http *http, const char *field, const char *message);
 
 #endif

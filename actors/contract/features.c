@@ -1,3 +1,4 @@
+/* features.c - the table of gated features, with the level and version that introduced each. */
 #include "actors/contract/features.h"
 
 #include <stdatomic.h>

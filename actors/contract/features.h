@@ -1,45 +1,52 @@
 /*
- * features.h - the feature gate: what older nodes would misread stays off until no member is older.
+ * features.h - the feature gate: a feature that older nodes would misread stays off until all
+ * members support it.
  *
  * Each feature belongs to a level, and each level to the version that introduced it. A cluster has
- * one level, which only rises: to the level of its founder, and then by `troupe cluster upgrade`.
- * A node that supports less than the cluster's level is refused (sharding/cluster/version.h).
+ * one level, which never falls. It starts at the level of the founding node, and `troupe cluster
+ * upgrade` raises it. A node that does not support the cluster's level is refused
+ * (sharding/cluster/version.h).
  *
- * Only code that writes or sends a new form asks the gate. Code that reads must understand both
- * forms at all times, because nodes learn of an upgrade one after the other.
+ * Only code that writes or sends a new format checks the gate. Code that reads must understand both
+ * formats at all times, because nodes learn of an upgrade one after the other.
  *
- * To add a feature: a value of enum ac_feature and a row in features.c. The first one of a release
- * also raises AC_FEATURE_LEVEL.
+ * To add a feature, add a value to enum ac_feature and a row to features.c. The first new feature
+ * of a release also raises AC_FEATURE_LEVEL.
  *
- * Threads: any. A question is one atomic load.
+ * Threads: any thread. A check costs one atomic load.
  */
 #ifndef ACTORS_CONTRACT_FEATURES_H
 #define ACTORS_CONTRACT_FEATURES_H
 
 #include "actors/contract/registry.h"
 
-/* The highest level that this build supports. Versions up to 0.7.0 have level 0. */
+/* The highest feature level that this build supports. Versions up to 0.7.0 have level 0. */
 #define AC_FEATURE_LEVEL 1u
 
 enum ac_feature {
-	/* Every member reports its version, and refuses nodes and stores of the wrong level. */
+	/* Every member reports its version, and refuses nodes and stores with an incompatible
+	 * feature level. */
 	AC_FEATURE_VERSION_CHECKS,
-	/* Dropped types do not count toward AC_DECLARED_MAX. Older nodes would not list a type that
-	 * is declared after 1,024 names. */
+	/* Dropped types do not count toward AC_DECLARED_MAX. This is gated because older nodes
+	 * would not list a type that is declared after 1,024 names. */
 	AC_FEATURE_DROPPED_TYPES,
 	AC_FEATURES
 };
 
 bool ac_feature_is_on(const struct ac_registry *registry, enum ac_feature feature);
 
-/* Returns the cluster's level as far as this process knows it; 0 in a new registry. */
+/* Returns the cluster's feature level as far as this process knows it. A new registry has level
+ * 0. */
 uint32_t ac_features_level(const struct ac_registry *registry);
-/* Does nothing if the level is that high already. */
+/* Raises the feature level that this process knows. Does nothing if the level is already that
+ * high. */
 void ac_features_raise(const struct ac_registry *registry, uint32_t level);
 
-/* Returns the first version that supports a level from 1 to AC_FEATURE_LEVEL, else NULL. */
+/* Returns the first Troupe version that supports `level`, or NULL if `level` is not between 1 and
+ * AC_FEATURE_LEVEL. */
 const char *ac_features_first_version(uint32_t level);
-/* Appends the JSON members "level", "supported" and "off" for a cluster at this level. */
+/* Appends the JSON members "level", "supported" (this build's level) and "off" (the disabled
+ * features) for a cluster at this level. */
 void ac_features_add_json(uint32_t level, struct pr_buffer *text);
 
 #endif

@@ -1,3 +1,4 @@
+/* journal_type.c - the built-in aggregate "$journal", with its commands Put and Get. */
 #include "actors/contract/journal_type.h"
 
 #include "actors/contract/journal.pb-c.h"

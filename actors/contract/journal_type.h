@@ -1,9 +1,12 @@
 /*
- * journal_type.h - the built-in aggregate "$journal": durable put-if-absent, by command id.
+ * journal_type.h - the built-in aggregate "$journal": a durable put-if-absent store whose keys are
+ * command ids.
  *
- * It has no state and no events. A `settled` Put replies with its payload, and a repeat of its
- * command id gets that first reply. A Get that is not `settled` is refused and leaves no trace,
- * unless its id is that of an earlier Put. An entry lasts as long as command ids are remembered.
+ * The aggregate has no state and no events; it relies on the deduplication of commands. A Put with
+ * `settled` set (its response is always stored) replies with its own payload, and any later command
+ * with the same id gets that first reply. A Get without `settled` is refused and stores nothing,
+ * unless its id is that of an earlier Put. An entry lasts as long as the shard remembers its
+ * command id.
  */
 #ifndef ACTORS_CONTRACT_JOURNAL_TYPE_H
 #define ACTORS_CONTRACT_JOURNAL_TYPE_H

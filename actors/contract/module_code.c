@@ -1,3 +1,4 @@
+/* module_code.c - hashes the loaded sections of a module's ELF file. */
 #include "actors/contract/module_code.h"
 
 #include <fcntl.h>

@@ -1,3 +1,5 @@
+/* out.c - implements the output functions of aggregates, and troupe_alloc with its accounting of
+ * memory. */
 #include "actors/contract/out.h"
 
 #include <malloc.h>
@@ -50,7 +52,8 @@ void ac_out_defect(struct troupe_out *out, const char *what, const char *name)
 	}
 }
 
-/* Room for size bytes; false (and a defect) over the limit. */
+/* Makes space for `size` more bytes. Returns false, and records a defect, if that exceeds the
+ * limit. */
 static bool out_reserve(struct troupe_out *out, size_t size, const char *name)
 {
 	if (out->size + size > out->limit) {

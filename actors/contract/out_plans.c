@@ -1,5 +1,5 @@
-/* The other side of troupe_timer_at and its kin. What they are given is checked by plans.c, as a
- * worker's is; here only what packed bytes no longer show. */
+/* out_plans.c - implements troupe_timer_at, troupe_effect and their relatives. plans.c validates
+ * the result, as it does a worker's; this file checks only what the packed bytes no longer show. */
 #include <stdio.h>
 
 #include "actors/contract/out.h"
@@ -10,7 +10,7 @@
 
 #define ITEM_HEAD 6u /* tag and length */
 
-/* Room for an item of the Outcome. NULL: a defect. */
+/* Returns space for an item of the Outcome. Returns NULL, and records a defect, over the limit. */
 static uint8_t *out_plan_reserve(struct troupe_out *out, unsigned field, size_t size)
 {
 	if (out->plans_size + size > AC_OUT_BYTES) {

@@ -1,3 +1,5 @@
+/* plans.c - validates the timers and effects of a decision, derives the idempotency keys of
+ * effects, and encodes both for the record. */
 #include "actors/contract/plans.h"
 
 #include <inttypes.h>

@@ -1,12 +1,13 @@
 /*
- * plans.h - the timers and effects that a decision asks for, from an aggregate in the node or in a
- * worker: checked, and made the timers of a record (persistence/timer.h).
+ * plans.h - validates "plans", the timers and effects that a command's decision asks for, and
+ * converts them into the timers of a log record (persistence/timer.h). The aggregate may run in the
+ * node or in a worker.
  *
- * Plans come as the fields `timers` and `effects` of an Outcome of work.proto. troupe_timer_at and
- * its kin pack them so, into troupe_out.plans.
+ * Plans arrive as the fields `timers` and `effects` of an Outcome message (work.proto). For
+ * aggregates in C, troupe_timer_at and its relatives pack them in that form into troupe_out.plans.
  *
- * Threads: any.
- * Memory:  what is made lies in the arena.
+ * Threads: any thread.
+ * Memory:  results are allocated in the caller's arena.
  */
 #ifndef ACTORS_CONTRACT_PLANS_H
 #define ACTORS_CONTRACT_PLANS_H
@@ -15,44 +16,54 @@
 #include "persistence/timer.h"
 #include "runtime/base/arena.h"
 
-#define AC_OUTCOME_TIMER  5u /* fields of an Outcome */
+#define AC_OUTCOME_TIMER  5u /* field number of `timers` in an Outcome; that of `effects` follows */
 #define AC_OUTCOME_EFFECT 6u
 
 #define AC_PLANS_MAX       1000u
 #define AC_TIMER_NAME_MAX  64u
-#define AC_TIMER_BYTES     (64u * 1024u)  /* of its payload */
-#define AC_EFFECT_BYTES    (128u * 1024u) /* of all of it */
-#define AC_EFFECT_KEY      32u            /* hex digits */
+#define AC_TIMER_BYTES     (64u * 1024u)  /* size limit of a timer's payload */
+#define AC_EFFECT_BYTES    (128u * 1024u) /* size limit of a whole packed effect */
+#define AC_EFFECT_KEY      32u            /* length of an effect's idempotency key, in hex digits */
 #define AC_ANSWER_BODY_MAX (16u * 1024u)
-#define AC_TIME_MAX_MS     UINT64_C(253402300799999) /* the end of the year 9999 */
+/* Latest allowed due time: the end of the year 9999, in Unix ms. */
+#define AC_TIME_MAX_MS     UINT64_C(253402300799999)
 
-/* An effect is a timer of this persistence id. Its name is its key, its queue its destination, `to`
- * its entity, and `what` an Effect with the defaults filled in, without command and payload. */
+/* Effects are stored as timers of this persistence id. In such a timer, `name` is the idempotency
+ * key, `queue` is the destination, and `to` is the entity that asked for the effect. `what` is an
+ * Effect message with its defaults filled in, and without command and payload. */
 #define AC_EFFECTS_PID "$timers|effects"
 
-/* The command that has the plans. */
+/* Describes the command whose timers and effects are being read. */
 struct ac_planning {
 	const struct ac_type *type;
 	struct rt_bytes pid, command_id, by, traceparent;
-	uint64_t seq;      /* of the entity before it; goes into keys */
-	uint64_t time_ms;  /* effects are due then */
-	uint64_t after_ms; /* `after` and `within` count from here */
+	/* The entity's sequence number before the command; goes into the idempotency keys of
+	 * effects. */
+	uint64_t seq;
+	uint64_t time_ms; /* Unix time at which the effects are due */
+	/* Unix time from which a timer's `after` and an effect's `within` count. */
+	uint64_t after_ms;
 };
-/* Other fields of the Outcome are passed over. An error says what the aggregate must not do. */
+/* Validates the timers and effects of a packed Outcome, and encodes them for a record into
+ * *out_timers. Ignores the Outcome's other fields. On an error, `info` says which rule the
+ * aggregate broke. */
 RT_NODISCARD rt_err ac_plans_read(const struct ac_planning *planning, struct rt_bytes outcome,
 	struct rt_arena *arena, struct rt_bytes *out_timers, struct rt_errinfo *info);
 
-/* Of a timer or a schedule. */
+/* Returns true if `name` is a valid name for a timer or a schedule. */
 bool ac_timer_name_is_good(struct rt_bytes name);
 #define AC_TIMER_NAME_NEEDS "1 to 64 bytes of text without blanks, and no $ first"
 
 /* ---- effect.c ---- */
-/* An Effect of work.proto, malloc'd. No body, url or command is checked here. */
+/* Packs an effect as an Effect message (work.proto), which the caller must free. Does not validate
+ * the body, URL or command. */
 struct rt_bytes ac_effect_pack(const struct troupe_effect *effect);
-/* The same with the statuses of troupe_effect_handling. */
+/* Like ac_effect_pack, and adds the zero-terminated list of HTTP statuses that the effect's command
+ * handles (see troupe_effect_handling). */
 struct rt_bytes ac_effect_pack_handling(
 	const struct troupe_effect *effect, const uint32_t *handled);
-/* Checks a packed Effect, and fills in queue, what, command and payload, which is not checked. */
+/* Validates a packed Effect, and fills in `queue`, `what`, `command` and `payload` of the timer
+ * that stores it. Does not validate the payload. */
 RT_NODISCARD rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena,
 	struct ps_timer *out, struct rt_errinfo *info);
 
@@ -60,10 +71,11 @@ RT_NODISCARD rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *aren
 struct ac_outcome {
 	bool ok;
 	uint32_t status, tries;
-	struct rt_bytes body, error; /* UTF-8 */
+	struct rt_bytes body, error; /* the HTTP response's body and the error text, both UTF-8 */
 };
-/* The payload of the effect's command, with the fields that the node fills in. type NULL, or one
- * without that command: as the effect has it. */
+/* Returns the payload of the command that reports an effect's outcome to its entity, with the
+ * outcome's fields filled in. If `type` is NULL or lacks that command, returns the effect's stored
+ * payload unchanged. */
 struct rt_bytes ac_outcome_payload(const struct ac_type *type, const struct ps_timer *effect,
 	const struct ac_outcome *outcome, struct rt_arena *arena);
 

@@ -1,3 +1,5 @@
+/* progress.c - the built-in aggregate "process": checkpoints, skips and fork points of process
+ * managers. */
 #include "actors/contract/progress.h"
 
 #include <string.h>

@@ -1,9 +1,11 @@
 /*
- * progress.h - the built-in aggregate "process": how far each process manager is in each shard.
+ * progress.h - the built-in aggregate "process", which stores each process manager's checkpoint:
+ * the offset that it has reached in each shard.
  *
- * The node that leads a shard next goes on from there. An offset only ever grows, so a node that
- * has lost a shard and does not know it yet does no harm. Beside the offsets stand the events that
- * an operator told the process manager to skip; it asks for them only when it stops at an event.
+ * A shard's next leader resumes from that offset. Offsets only grow, so a node that has lost a
+ * shard without knowing it yet does no harm. The aggregate also stores the events that an operator
+ * has told the process manager to skip. The process manager looks at those only when it halts at an
+ * event.
  */
 #ifndef ACTORS_CONTRACT_PROGRESS_H
 #define ACTORS_CONTRACT_PROGRESS_H
@@ -14,9 +16,9 @@
 
 #define AC_PROGRESS_TYPE   "process"
 #define AC_PROGRESS_SHARDS 65536u
-#define AC_PROGRESS_SKIPS  1024u /* ahead of where it is */
+#define AC_PROGRESS_SKIPS  1024u /* most pending skips beyond a process manager's checkpoint */
 
-/* What a process manager's name is in command ids. */
+/* Return the 32-bit hash of a process manager's name, which its command ids contain. */
 uint32_t ac_process_key(const char *name);
 uint32_t ac_process_key_of(struct rt_bytes name);
 

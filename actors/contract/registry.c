@@ -1,3 +1,5 @@
+/* registry.c - validates and stores aggregates, projections and applications, and looks them up by
+ * name. */
 #include "actors/contract/registry.h"
 
 #include <ctype.h>

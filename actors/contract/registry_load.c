@@ -1,4 +1,5 @@
-/* Modules: files that bring aggregates, projections and applications. */
+/* registry_load.c - loads modules: shared objects that provide aggregates, projections and
+ * applications. */
 #include <ctype.h>
 #include <dlfcn.h>
 #include <limits.h>

@@ -1,3 +1,5 @@
+/* releases.c - keeps the list of releases of each type, and decides which release reads a message
+ * or a snapshot. */
 #include "actors/contract/releases.h"
 
 #include "actors/contract/declared_core.h"

@@ -1,3 +1,5 @@
+/* rules.c - wraps the functions of a struct troupe_rules, and derives the aggregate's tables from
+ * its protobuf descriptors. */
 #include "actors/contract/rules.h"
 
 #include <stdarg.h>

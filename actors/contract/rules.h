@@ -1,7 +1,5 @@
-/*
- * rules.h - makes an ordinary aggregate of a struct troupe_rules, so that nothing behind the
- * registry knows of two forms.
- */
+/* rules.h - adapts an aggregate written as a struct troupe_rules to an ordinary struct
+ * troupe_aggregate, so that the rest of the node handles only one form. */
 #ifndef ACTORS_CONTRACT_RULES_H
 #define ACTORS_CONTRACT_RULES_H
 
@@ -9,13 +7,16 @@
 
 #include "runtime/base/err.h"
 
-/* *out: one block with its tables, for free(); NULL: `given` is an ordinary one already.
- * RT_E_INVAL says what is wrong with the rules. */
+/* Builds an ordinary aggregate from `given` if that is a struct troupe_rules. *out is one
+ * allocation that includes its tables, and the caller frees it with free(). *out is NULL if `given`
+ * is already an ordinary aggregate. Returns RT_E_INVAL, with the reason in `info`, if the rules are
+ * invalid. */
 RT_NODISCARD rt_err ac_rules_adapt(const struct troupe_aggregate *given,
 	struct troupe_aggregate **out, struct rt_errinfo *info);
 
-/* For tests: the name of a field of the state that points to what will not last. NULL: there is
- * none, or the aggregate manages its memory itself. */
+/* For tests. Returns the name of a field of the state that points to memory that will not last,
+ * such as the stack. Returns NULL if there is no such field, or if the aggregate manages its own
+ * memory. */
 const char *ac_rules_stray(const struct troupe_aggregate *aggregate, void *state);
 
 #endif

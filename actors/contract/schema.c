@@ -1,4 +1,5 @@
-/* Checks one message: finds its shapes, and walks its payload in its encoding. */
+/* schema.c - checks one message: finds its declared shapes, and traverses its payload as JSON or
+ * protobuf. */
 #include "actors/contract/schema_core.h"
 #include "proto/json_load.h"
 #include "runtime/base/assert.h"

@@ -1,17 +1,18 @@
 /*
- * schema.h - whether one release of a type reads what another one has written, without loss.
+ * schema.h - schema compatibility: can one release of a type read what another has written, without
+ * loss?
  *
- * The reader and the writer are declared types (declared.h) of one name and one encoding. A
- * declaration alone tells whether all messages are safe (ac_schema_covers); where it does not, each
- * payload is checked by itself (ac_schema_reads).
+ * The reader and the writer are declared types (declared.h) with the same name and encoding.
+ * Comparing their declarations may show that all messages are safe (ac_schema_covers). Where it
+ * does not, each payload is checked individually (ac_schema_reads).
  *
- *   schema.c           one message
- *   schema_covers.c    declaration against declaration
- *   schema_json.c      a JSON payload against declarations
- *   schema_protobuf.c  a protobuf payload against declarations
- *   schema_advice.c    what a misread is, and the line that fixes it
+ *   schema.c           checks one message
+ *   schema_covers.c    compares two declarations
+ *   schema_json.c      checks a JSON payload against declarations
+ *   schema_protobuf.c  checks a protobuf payload against declarations
+ *   schema_advice.c    explains an incompatibility, and suggests the code that fixes it
  *
- * Threads: any.
+ * Threads: any thread.
  */
 #ifndef ACTORS_CONTRACT_SCHEMA_H
 #define ACTORS_CONTRACT_SCHEMA_H
@@ -26,67 +27,78 @@ enum ac_message_kind {
 	AC_MESSAGE_KINDS
 };
 
-/* A call's payload or a stored event. All is borrowed. */
+/* A command, query or stored event to check. All bytes are borrowed. */
 struct ac_message {
 	enum ac_message_kind kind;
 	struct rt_bytes name, payload;
-	uint32_t version; /* of an event */
-	bool json;        /* a type with protobuf gets the payload of this call as JSON */
-	bool partial;     /* the outcome of an effect: the node adds fields later */
+	uint32_t version; /* the schema version, for events only */
+	bool json;        /* true if the call's payload is JSON although the type uses protobuf */
+	/* True for the command that reports an effect's outcome, to which the node adds fields
+	 * later. */
+	bool partial;
 };
 
 enum ac_misread_cause {
 	AC_MISREAD_NAME,    /* the reader has no such command, query or event */
-	AC_MISREAD_VERSION, /* or not in this version */
-	AC_MISREAD_UNKNOWN, /* it lacks a field of the payload */
-	AC_MISREAD_MISSING, /* it requires a field that the payload lacks */
+	AC_MISREAD_VERSION, /* the reader has the event, but not in this version */
+	AC_MISREAD_UNKNOWN, /* the reader lacks a field that the payload has */
+	AC_MISREAD_MISSING, /* the reader requires a field that the payload lacks */
 	AC_MISREAD_TYPE,
-	AC_MISREAD_VALUE,   /* it lacks a value of an enum */
-	AC_MISREAD_DEFAULT, /* it has another default for a field that the payload lacks */
-	AC_MISREAD_UPCASTER /* its upcaster makes the fields of the writer, which it has changed */
+	AC_MISREAD_VALUE, /* the reader lacks an enum value that the payload has */
+	/* The reader has a different default for a field that the payload lacks. */
+	AC_MISREAD_DEFAULT,
+	/* The reader changed the event's fields, but its upcaster still produces the writer's. */
+	AC_MISREAD_UPCASTER
 };
 
 #define AC_MISREAD_PATH 160u
 
-/* It quotes declarations and never the payload, so it may be shown in a status. */
+/* Says why a reader cannot read a message. It quotes only declarations and never the payload, so it
+ * is safe to show in a status. */
 struct ac_misread {
 	enum ac_misread_cause cause;
-	char path[AC_MISREAD_PATH]; /* "lines.sku" */
-	const char *renamed;        /* UNKNOWN: a field that only the reader has there, or NULL */
-	const char *value;          /* VALUE: as the writer declares it, or NULL */
+	char path[AC_MISREAD_PATH]; /* path of the affected field, such as "lines.sku" */
+	/* For AC_MISREAD_UNKNOWN: a field that only the reader has at that place (a likely rename),
+	 * or NULL. */
+	const char *renamed;
+	/* For AC_MISREAD_VALUE: the enum value as the writer declares it, or NULL. */
+	const char *value;
 };
 
-/* The index of the message in the type's table, or -1. */
+/* Returns the index of the named message in the type's table for that kind, or -1. */
 int ac_schema_index(const struct ac_type *type, enum ac_message_kind kind, struct rt_bytes name);
 uint32_t ac_schema_count(const struct ac_type *type, enum ac_message_kind kind);
 const char *ac_schema_name(const struct ac_type *type, enum ac_message_kind kind, uint32_t index);
 
-/* Does the reader read every payload that the writer's message at this index can have, and with the
- * same meaning? For an event that includes all versions that the writer reads. */
+/* Returns true if the reader reads every possible payload of the writer's message at `index`, with
+ * the same meaning. For an event, this includes all versions that the writer reads. */
 bool ac_schema_covers(const struct ac_type *reader, const struct ac_type *writer,
 	enum ac_message_kind kind, uint32_t index);
 
-/* Does the payload fit the type's declaration as it is? `why` is set if not. */
+/* Returns true if the payload matches the type's declaration without any conversion. Otherwise sets
+ * `why`. */
 bool ac_schema_fits(
 	const struct ac_type *type, const struct ac_message *message, struct ac_misread *why);
 
-/* Does the reader read the payload as the writer does, whose declaration it fits? A field that the
- * reader lacks is no loss if it has the writer's default. With an arena, *out_payload is what to give
- * to the reader: without such fields, and as protobuf if the type uses that. */
+/* Returns true if the reader understands the payload in the same way as the writer, whose
+ * declaration the payload must match. A field that the reader lacks is no loss if its value is the
+ * writer's default. If `arena` is given, *out_payload is the payload to pass to the reader: without
+ * such fields, and as protobuf if the type uses protobuf. */
 bool ac_schema_reads(const struct ac_type *reader, const struct ac_type *writer,
 	const struct ac_message *message, struct rt_arena *arena, struct rt_bytes *out_payload,
 	struct ac_misread *why);
 
-/* For a release that has written nothing yet: would it lose or misread a stored message that the
- * release before it reads? */
+/* Checks a new release, `reader`, that has written nothing yet. Returns true, and sets `why`, if it
+ * would lose or misread a stored message that the previous release, `before`, reads. */
 bool ac_schema_breaks(const struct ac_type *reader, const struct ac_type *before,
 	const struct ac_message *message, struct ac_misread *why);
 
-/* Appends what the reader does with the message: "it lacks field fee of event Paid". */
+/* Appends a description of the incompatibility, such as "lacks field fee of event Paid". */
 void ac_schema_describe(
 	const struct ac_message *message, const struct ac_misread *why, struct pr_buffer *out);
-/* Appends what the reader's author has to write. language: as in a Hello; empty: each one that the
- * reader may be written in. */
+/* Appends advice on the code that the reader's author must write to fix the incompatibility.
+ * `language` is the one from the worker's Hello; if it is empty, the advice covers each language
+ * that the reader may be written in. */
 void ac_schema_advise(const struct ac_type *reader, const struct ac_message *message,
 	const struct ac_misread *why, const char *language, struct pr_buffer *out);
 

@@ -1,4 +1,5 @@
-/* Says what a misread is, and what the author of the reader has to write instead. */
+/* schema_advice.c - describes a schema incompatibility, and suggests the Python, TypeScript or C
+ * code that fixes it. */
 #include <stdio.h>
 
 #include "actors/contract/schema_core.h"

@@ -1,4 +1,5 @@
-/* Compares two declarations: can the writer's message have a payload that the reader misreads? */
+/* schema_covers.c - compares two declarations: can the writer's message have a payload that the
+ * reader misreads? */
 #include "actors/contract/schema_core.h"
 #include "runtime/base/array.h"
 

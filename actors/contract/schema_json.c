@@ -1,4 +1,5 @@
-/* Walks a JSON payload along the reader's declaration, and along the writer's beside it. */
+/* schema_json.c - checks a JSON payload against the reader's declaration and, in parallel, the
+ * writer's. */
 #include <ctype.h>
 #include <math.h>
 #include <stdio.h>

@@ -1,5 +1,6 @@
-/* Walks a protobuf payload along the reader's declaration, and along the writer's beside it. A field
- * with its default is not on the wire, so every number that the reader lacks is a loss. */
+/* schema_protobuf.c - checks a protobuf payload against the reader's declaration and, in parallel,
+ * the writer's. Fields with default values are not on the wire, so every field number that the
+ * reader lacks is a loss. */
 #include "actors/contract/schema_core.h"
 #include "proto/field.h"
 #include "proto/validate.h"

@@ -1,3 +1,5 @@
+/* state_heap.c - the allocator and copying garbage collector for states that are protobuf
+ * messages. */
 #include "actors/contract/state_heap.h"
 
 #include <string.h>

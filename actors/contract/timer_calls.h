@@ -1,16 +1,18 @@
-/*
- * timer_calls.h - the names of calls about timers, schedules and effects: proto/timers.proto.
- */
+/* timer_calls.h - the names used in calls about timers, schedules and effects
+ * (proto/timers.proto). */
 #ifndef ACTORS_CONTRACT_TIMER_CALLS_H
 #define ACTORS_CONTRACT_TIMER_CALLS_H
 
 #include "proto/wire.h"
 
 #define AC_TIMERS_TYPE      "$timers"
-#define AC_TIMERS_ALL       "all"     /* the id for operators; others are numbers of shards */
-#define AC_EFFECT_COMMAND   "$Effect" /* of every entity; the payload is an Effect of work.proto */
-/* In Ask.state, the same as none. Nodes older than 0.8.0 refuse it, so it goes with the filters that
- * they would ignore. */
+#define AC_TIMERS_ALL       "all" /* the id in operators' calls; all other ids are shard numbers */
+/* A built-in command of every entity, which adds an effect; its payload is an Effect
+ * (work.proto). */
+#define AC_EFFECT_COMMAND   "$Effect"
+/* A value for Ask.state that means the same as no state filter. Nodes older than 0.8.0 reject it.
+ * It is sent along with the filters that those nodes would silently ignore, so that they fail
+ * instead. */
 #define AC_TIMERS_ANY_STATE "any"
 
 static inline bool ac_timers_is_call(const struct pr_call *in)
@@ -23,7 +25,8 @@ static inline bool ac_effect_is_command(struct rt_bytes name)
 	return rt_bytes_equal(name, rt_bytes_of(AC_EFFECT_COMMAND, sizeof(AC_EFFECT_COMMAND) - 1));
 }
 
-/* Returns the path and query of an effect's URL, as Skip.path of proto/timers.proto means them. */
+/* Returns the path and query string of an effect's URL, in the form that Skip.path
+ * (proto/timers.proto) is matched against. */
 static inline struct rt_bytes ac_effect_path(struct rt_bytes url)
 {
 	size_t begin = 0, end = 0;
