@@ -1,5 +1,6 @@
-/* An event of a projection is delivered after the events that its `depends_on` names: earlier in the
- * same transaction, or in one that has committed, at whichever worker. */
+/* causes.c - delivers an event to a projection only after the events that its `depends_on` names.
+ * These causes must come earlier in the same transaction, or in one that has committed at any
+ * worker. */
 #include "actors/consumer/consumers_core.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -30,7 +31,8 @@ static void causes_give_up(const struct ac_consumer *consumer, struct ac_queued_
 	pending->projection.awaited.offset = 0;
 }
 
-/* Has the awaited cause been looked for long enough? If it was not read yet, that is seen to. */
+/* Returns true if the awaited cause has been looked for long enough. If it has not been read yet,
+ * hurries the stream. */
 static bool causes_is_missing(
 	struct ac_consumer *consumer, const struct ac_queued_event *pending, uint32_t wait_ms)
 {

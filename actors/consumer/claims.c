@@ -1,5 +1,6 @@
-/* The registry of consumers. A name belongs to the releases that are recorded under it. Another
- * release may join them if it has a higher version, or could be the same thing after an edit. */
+/* claims.c - the registry of consumers. A name belongs to the releases that are recorded under it.
+ * Another release may join them if it has a higher version, or if it could be the same consumer
+ * after an edit. */
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"

@@ -1,3 +1,5 @@
+/* consumers.c - the life cycle of the consumer service, the dispatch of its calls, and the loop
+ * that runs the consumers. */
 #include <stdarg.h>
 #include <stdio.h>
 

@@ -1,13 +1,16 @@
 /*
- * consumers.h - feeds the process managers and projections that workers run (proto/consumers.proto).
+ * consumers.h - the consumer service, which feeds events to the process managers and projections
+ * that run in workers (proto/consumers.proto).
  *
- * The service runs at the leader of the meta group. It reads the feed, decides which worker gets
- * which event and when, retries, and keeps positions. Sessions and queued events live in memory and
- * end with the leadership. Two nodes that both believe to lead do no harm: command ids make a
- * process manager's commands take effect once, and the stored position fences a projection.
+ * The service runs on the leader of the meta group. It reads the feed, decides which worker gets
+ * which event and when, retries failures, and keeps the consumers' positions. Sessions and queued
+ * events live in memory, and end with the leadership. Two nodes that both believe that they lead do
+ * no harm: command ids make a process manager's commands take effect once, and the position stored
+ * in a projection's database fences the projection.
  *
- * Threads: new and free before the worker runs or after it has stopped; all else on the worker.
- * Cost:    none before the first call, and no timer while there is no consumer.
+ * Threads: call ac_consumers_new and ac_consumers_free while the service's thread is not running,
+ *          and everything else on that thread.
+ * Cost:    none before the first call, and no timer runs while there is no consumer.
  */
 #ifndef ACTORS_CONSUMER_CONSUMERS_H
 #define ACTORS_CONSUMER_CONSUMERS_H
@@ -20,30 +23,34 @@ struct ac_consumers;
 
 struct ac_consumers_options {
 	const struct ac_registry *registry;
-	struct rt_thread *thread; /* of the meta group */
+	struct rt_thread *thread; /* the shard thread that owns the meta group */
 	uint32_t shard_count;
-	uint64_t seed; /* of session ids */
-	/* A chain of calls; done of each runs exactly once, on any thread. */
+	uint64_t seed; /* seed for the random session ids */
+	/* Submits a chain of calls. The `done` of each runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *chain);
-	/* Hands back a call of ac_consumers_call, on the worker. */
+	/* Returns a call that was passed to ac_consumers_call, with its response set. Runs on the
+	 * service's thread. */
 	void (*answered)(void *arg, struct ac_call *call);
-	/* The offset up to which the meta group has committed at this node. */
+	/* Returns the offset up to which the meta group's log is committed on this node. */
 	uint64_t (*meta_offset)(void *arg);
 	void *arg;
 };
 
 struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options);
-/* After ac_consumers_leave, when no post can run any more. NULL is a no-op. */
+/* Frees the service. Call it after ac_consumers_leave, when no post can run any more. Does nothing
+ * if `host` is NULL. */
 void ac_consumers_free(struct ac_consumers *host);
 
-/* This node serves the meta group from now on. */
+/* Starts the service, because this node now leads the meta group. */
 void ac_consumers_lead(struct ac_consumers *host);
-/* Ends all sessions and answers all calls that wait. Until the next lead, calls are UNAVAILABLE. */
+/* Ends all sessions, and responds to all waiting calls. Until the next ac_consumers_lead, calls
+ * fail with UNAVAILABLE. */
 void ac_consumers_leave(struct ac_consumers *host);
 
-/* Always answered, later or from inside. The guard has set `by` to the name of the caller's token,
- * and, for Join and Poll, `position` to that token's feed rights, one a line (empty: all events).
- * A session belongs to both, and gets no event outside of these rights. */
+/* Handles a call to the service. The call always gets a response, either later or before this
+ * returns. Access control must have set `by` to the name of the caller's token. For Join and Poll
+ * it must also have set `position` to that token's feed permissions, one on each line (empty allows
+ * all events). A session is bound to both values, and gets no event outside these permissions. */
 void ac_consumers_call(struct ac_consumers *host, struct ac_call *call);
 
 #endif

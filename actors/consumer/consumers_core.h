@@ -1,25 +1,25 @@
 /*
- * consumers_core.h - what the sources of the consumer service (consumers.h) share.
+ * consumers_core.h - private declarations of the consumer service (consumers.h).
  *
- *   consumers.c   life, the dispatch of calls, and the loop that runs consumers
- *   request.c     the service's own calls to the node
- *   claims.c      the registry: who has a name, the order of releases, loading and saving
- *   session.c     Join, Poll and Report; leases; which worker gets which shard
- *   stream.c      reads the feed ahead into a queue for each shard
- *   event_readers.c     keeps an event from a release that would misread it
- *   start_position.c       finds the position of "now" or of a time
- *   process.c     delivers events to process managers
- *   progress.c    a process manager's entity process/NAME
- *   finished.c    the events that it has finished behind one that is stuck
- *   projection.c  delivers transactions to projections
- *   causes.c      holds an event of a projection back until its causes are applied
- *   wait.c        Wait
- *   listing.c     the state of a consumer, and List
- *   operator.c    Pause, Resume, Skip, Continue, Remove and Order
+ *   consumers.c       life cycle, the dispatch of calls, and the loop that runs consumers
+ *   request.c         the service's own calls to the node
+ *   claims.c          the registry: who owns a name, the order of releases, loading and saving
+ *   session.c         Join, Poll and Report; leases; which worker gets which shard
+ *   stream.c          reads the feed ahead into a queue for each shard
+ *   event_readers.c   keeps an event from a release that would misread it
+ *   start_position.c  finds the feed position of "now" or of a given time
+ *   process.c         delivers events to process managers
+ *   progress.c        a process manager's checkpoint, the entity process/NAME
+ *   finished.c        the events that a process manager has finished after a stuck one
+ *   projection.c      delivers transactions to projections
+ *   causes.c          holds an event of a projection back until its causes are applied
+ *   wait.c            the call Wait
+ *   listing.c         the state of a consumer, and the call List
+ *   operator.c        the calls Pause, Resume, Skip, Continue, Remove and Order
  *
  * Nothing here chains callbacks. An input changes state and calls ac_consumer_wake; the loop then
- * does whatever that state allows. A call that cannot be answered yet waits as a struct ac_consumer_waiter,
- * and its handler runs again after each pass of the loop.
+ * does whatever that state allows. A call that cannot be answered yet waits as a struct
+ * ac_consumer_waiter, and its handler runs again after each pass of the loop.
  */
 #ifndef ACTORS_CONSUMER_CONSUMERS_CORE_H
 #define ACTORS_CONSUMER_CONSUMERS_CORE_H
@@ -41,10 +41,12 @@
 #include "runtime/base/random.h"
 
 #define AC_CONSUMERS_MAX           256u
-#define AC_CONSUMER_SESSIONS_MAX   128u           /* of one consumer */
-#define AC_CONSUMER_TOKEN_SESSIONS 64u            /* of those with one token, or without any */
-#define AC_CONSUMER_STALL_MS       5000u          /* a delivery that takes longer is stalled */
-#define AC_CONSUMER_WORK_BYTES     (512u * 1024u) /* of events in one Work, and one record more */
+#define AC_CONSUMER_SESSIONS_MAX   128u /* most sessions of one consumer */
+/* Most sessions of one consumer with the same token, or without a token. */
+#define AC_CONSUMER_TOKEN_SESSIONS 64u
+#define AC_CONSUMER_STALL_MS       5000u /* a delivery that takes longer is stalled */
+/* Bytes of events in one Work message, which one record may exceed. */
+#define AC_CONSUMER_WORK_BYTES     (512u * 1024u)
 #define AC_CONSUMER_LABEL          320u
 
 struct ac_consumer;
@@ -52,93 +54,101 @@ struct ac_consumer_session;
 struct ac_request;
 struct ac_start;
 
-/* An event that was read and is not finished. */
+/* An event that has been read from the feed and is not finished yet. */
 struct ac_queued_event {
 	TAILQ_ENTRY(ac_queued_event) in_shard;
-	struct pr_event event; /* views of `bytes` */
-	uint64_t serial;       /* counts the events of its shard */
+	struct pr_event event; /* points into `bytes` */
+	uint64_t serial;       /* sequence number among the queued events of its shard */
 	uint32_t size;
-	uint32_t mark;     /* of the history just before it (position.h) */
-	uint32_t failures; /* of its deliveries */
-	char *error;       /* why it failed last, or what it waits for; NULL: neither */
-	uint64_t due_ms;   /* of its retry */
-	uint64_t since_ms; /* of its first delivery; 0: none so far */
+	uint32_t mark; /* history fingerprint of the position just before the event (position.h) */
+	uint32_t failures; /* number of failed deliveries */
+	char *error; /* why the event last failed, or what it waits for; NULL if neither applies */
+	uint64_t due_ms;   /* when the event's retry is due */
+	uint64_t since_ms; /* time of the first delivery; 0 if there has been none */
 	union {
 		struct {
 			TAILQ_ENTRY(ac_queued_event) in_list;
-			struct ac_queued_events *list;       /* that it is in; NULL: none */
-			struct ac_queued_event *bucket;      /* of the last event of each entity */
-			struct ac_queued_event *successor;   /* the next event of its entity */
-			struct ac_consumer_session *session; /* while it is in flight */
-			struct ac_steps *steps;              /* likewise */
+			struct ac_queued_events *list; /* the list that holds the event, or NULL */
+			/* Hash chain of the last event of each entity. */
+			struct ac_queued_event *bucket;
+			struct ac_queued_event *successor; /* the next event of the same entity */
+			/* The session that has the event in flight, or NULL. */
+			struct ac_consumer_session *session;
+			struct ac_steps *steps; /* the run of the delivery in flight, or NULL */
 			uint64_t ticket, hash;
-			bool blocked; /* behind an earlier event of its entity */
+			bool blocked; /* the event waits for an earlier event of its entity */
 			bool differs;
-			bool newest_only; /* an older release has had it, and done nothing */
+			/* An older release has had the event and did nothing, so only the newest
+			 * gets it. */
+			bool newest_only;
 		} process;
 		struct {
-			uint64_t born_ms; /* Unix; its wait for causes counts from then */
-			uint64_t ignored; /* a bit for each cause that was given up */
-			struct pr_shard_offset awaited; /* the cause that it lacked last */
+			/* Unix time from which the event's wait for its causes counts. */
+			uint64_t born_ms;
+			uint64_t ignored; /* a bit for each cause that is no longer waited for */
+			/* The cause that the event last waited for. */
+			struct pr_shard_offset awaited;
 			uint32_t awaited_index;
 			bool park;
 		} projection;
 	};
-	uint8_t bytes[]; /* as an item of an EventPage */
+	uint8_t bytes[]; /* the event, packed as an item of an EventPage */
 };
 TAILQ_HEAD(ac_queued_events, ac_queued_event);
 
-/* Which events a worker follows and may read, and their encoding. Owns its bytes. */
+/* Says which events a worker follows and may read, and in which encoding. Owns its bytes. */
 struct ac_selection {
-	struct rt_bytes filter;      /* the fields types and tag of a ReadFeed */
-	struct rt_bytes permissions; /* consumers.h */
+	struct rt_bytes filter;      /* the fields `types` and `tag` of a packed ReadFeed */
+	struct rt_bytes permissions; /* the token's feed permissions; see ac_consumers_call */
 	bool json;
 };
 
 struct ac_consumer_shard {
-	/* stream.c */
+	/* Used by stream.c. */
 	struct ac_queued_events queue;
-	uint64_t read;         /* all events up to here are queued or finished */
-	uint64_t serial;       /* of the next event */
-	uint64_t exhausted_ms; /* Unix: a read that began then found the end of the log */
-	uint32_t mark;         /* of `read` */
-	bool reading;          /* the read in flight includes it */
+	uint64_t read;         /* all events up to this offset are queued or finished */
+	uint64_t serial;       /* the `serial` for the next event */
+	uint64_t exhausted_ms; /* a read that began at this Unix time reached the end of the log */
+	uint32_t mark;         /* history fingerprint at `read` */
+	bool reading;          /* true if the read in flight includes this shard */
 
-	uint64_t stored; /* in process/NAME, or in the projection's database */
+	uint64_t stored; /* the offset saved in process/NAME, or in the projection's database */
 	uint64_t origin; /* the stream begins here after a rewind */
 
 	struct ac_queued_events ready; /* process.c: events that may be delivered */
 
-	/* finished.c */
+	/* Used by finished.c. */
 	Troupe__Consumer__Finished *finished;
-	uint64_t finished_ms; /* its row is not written before */
-	bool overtaken;       /* an event behind its first one has finished since that row */
+	uint64_t finished_ms; /* the shard's row is not written before this time */
+	/* An event after the first queued one has finished since the row was written. */
+	bool overtaken;
 
-	/* projection.c */
-	struct ac_consumer_session *busy; /* whose delivery includes it */
-	struct ac_queued_event *cursor;   /* while that is built: the first event not in it */
+	/* Used by projection.c. */
+	struct ac_consumer_session *busy; /* the session whose delivery includes this shard */
+	/* While a delivery is built: the first event that is not in it. */
+	struct ac_queued_event *cursor;
 	bool building;
 	uint64_t to, goal;
 	uint32_t stored_mark, to_mark;
-	uint32_t visit; /* causes.c */
+	uint32_t visit; /* marks the shard during the search for cycles in causes.c */
 };
 
 struct ac_stream {
 	struct ac_selection selection;
-	struct ac_permission *permissions; /* of the selection */
+	struct ac_permission *permissions; /* the selection's permissions, parsed */
 	uint32_t permission_count;
 	bool open;
 	struct ac_request *request;
 	bool long_poll;
-	bool hurry;            /* the next read does not wait */
-	uint32_t only;         /* the next read is of this shard less 1 alone; 0: of all */
-	uint64_t began_ms;     /* Unix, of the read in flight */
+	bool hurry;            /* the next read does not long-poll */
+	uint32_t only;         /* if not 0, the next read is only of the shard `only` - 1 */
+	uint64_t began_ms;     /* Unix time at which the read in flight began */
 	uint64_t hurried_ms;   /* when a long poll was last cut short */
-	uint64_t retry_ms;     /* no read before */
-	uint64_t failing_ms;   /* since when reads fail; 0: the last one succeeded */
-	uint64_t count, bytes; /* of queued events */
-	uint64_t meta_offset;  /* when the last of them was read */
-	char *gone;            /* why the position is of another history; NULL: it is not */
+	uint64_t retry_ms;     /* no read starts before this time */
+	uint64_t failing_ms;   /* since when reads have failed; 0 if the last one succeeded */
+	uint64_t count, bytes; /* number and size of the queued events */
+	uint64_t meta_offset;  /* the meta group's offset when the last queued event was read */
+	char *gone; /* why the position belongs to another history; NULL if it does not */
 };
 
 struct ac_consumer_session {
@@ -148,50 +158,51 @@ struct ac_consumer_session {
 	Troupe__Consumers__Join *join;
 	struct rt_bytes by;
 	struct ac_selection selection;
-	uint32_t release; /* its number */
+	uint32_t release; /* number of the worker's release */
 
-	/* event_readers.c */
-	struct ac_event_reader
-		*readers; /* one for each of join->reads; without a type: unchecked */
+	/* Used by event_readers.c. */
+	/* One for each of join->reads; a reader without a type checks nothing. */
+	struct ac_event_reader *readers;
 	uint64_t reads_hash;
-	char *warning;          /* for its next Work */
-	bool warned, held_back; /* it has had a warning of each kind */
+	char *warning;          /* a warning to send with the next Work */
+	bool warned, held_back; /* whether each kind of warning has been given */
 
-	bool leaving; /* it finishes what it has, and gets nothing new */
+	bool leaving; /* the worker finishes what it has, and gets nothing new */
 
 	struct ac_call *poll;
 	uint64_t poll_until_ms, lease_until_ms;
-	struct rt_bytes work; /* the last Work with a number, until a Poll confirms it */
+	struct rt_bytes work; /* the last numbered Work, kept until a Poll confirms it */
 	uint64_t number;
 	struct ac_consumer_waiter *action;
-	uint64_t action_ticket; /* 0: the order was not sent yet */
-	uint32_t share;         /* among consumer->owners, from 1; 0: it stands by */
-	uint32_t turn;          /* the shard with which its next Work begins */
+	uint64_t action_ticket; /* 0 until the operator's action has been sent */
+	uint32_t share; /* index in consumer->owners, from 1; 0 if the worker is on standby */
+	uint32_t turn;  /* the shard with which the next Work begins */
 
-	/* Events in flight: a process manager's by ticket, with gaps; a projection's in order. */
+	/* The events in flight. For a process manager they are indexed by ticket, with gaps; for a
+	 * projection they are in order. */
 	struct ac_queued_event **flight;
 	size_t flight_count, flight_cap, flight_bytes;
 
-	/* process.c */
-	struct ac_queued_events retries; /* failed events that this worker is to try */
+	/* Used by process.c. */
+	struct ac_queued_events retries; /* failed events that this worker is to retry */
 	uint32_t next_slot;
 
-	/* projection.c */
-	uint64_t ticket; /* of the delivery in flight; 0: none is */
+	/* Used by projection.c. */
+	uint64_t ticket; /* ticket of the delivery in flight; 0 if there is none */
 	uint64_t sent_ms, retry_ms;
-	uint32_t failures; /* of its database, in a row */
-	bool voided;       /* the projection was rewound under that delivery */
-	bool verify;       /* it gets a delivery even if nothing moves */
-	bool retried;      /* its last delivery was a failing record alone */
-	bool told;         /* of caught_up or gone */
+	uint32_t failures; /* consecutive failures of the worker's database */
+	bool voided;       /* the projection was rewound while that delivery was in flight */
+	bool verify;       /* the worker gets a delivery even if the position does not move */
+	bool retried;      /* the last delivery was the retry of a single failing record */
+	bool told;         /* the worker has been told of caught_up or gone */
 };
 
-/* What differs between process managers and projections. */
+/* The operations in which process managers and projections differ. */
 struct ac_consumer_kind {
 	const char *name;
 	/* Does what is due, apart from deliveries. */
 	void (*run)(struct ac_consumer *consumer);
-	/* The stream has queued an event. */
+	/* Called when the stream has queued an event. */
 	void (*added)(struct ac_consumer *consumer, struct ac_queued_event *pending);
 	/* Forgets all about queued events, which the stream drops next, and sets each `origin`. */
 	void (*rewind)(struct ac_consumer *consumer);
@@ -199,7 +210,7 @@ struct ac_consumer_kind {
 	void (*deliver)(struct ac_consumer_session *session, struct pr_buffer *work);
 	void (*result)(
 		struct ac_consumer_session *session, const Troupe__Consumers__Result *result);
-	/* Takes back what the session has; it ends. */
+	/* Takes back the events of a session that is ending. */
 	void (*release)(struct ac_consumer_session *session);
 };
 extern const struct ac_consumer_kind ac_consumer_process, ac_consumer_projection;
@@ -208,47 +219,51 @@ struct ac_consumer {
 	TAILQ_ENTRY(ac_consumer) in_host;
 	struct ac_consumers *host;
 	const struct ac_consumer_kind *kind;
-	Troupe__Consumer__Registration
-		*entry; /* without releases before its first Join is through */
-	bool dirty;     /* the registry has another entry */
-	bool removed;   /* it goes when the registry has forgotten it */
+	/* Has no releases until the first Join has completed. */
+	Troupe__Consumer__Registration *entry;
+	bool dirty;   /* `entry` differs from what the registry has stored */
+	bool removed; /* the consumer is freed once the registry has deleted its entry */
 	bool awake;
-	bool joined;     /* a worker has, since the last pass: failed events are retried at once */
-	bool joining;    /* a Join has waited for it since the last tick */
-	bool positioned; /* `origin` of its shards is known */
-	uint64_t created,
-		heard; /* host->calls at its first Join, and at its workers' last call; 0: none */
-	uint64_t heard_ms; /* of that last call */
+	/* A worker has joined since the last pass, so failed events are retried at once. */
+	bool joined;
+	bool joining;    /* a Join has waited for this consumer since the last tick */
+	bool positioned; /* true once `origin` is known in all shards */
+	/* The values of host->calls at the first Join and at the workers' last call; 0 if there was
+	 * none. */
+	uint64_t created, heard;
+	uint64_t heard_ms; /* time of the workers' last call */
 
 	TAILQ_HEAD(, ac_consumer_session) sessions;
 	uint32_t session_count;
 	/* Shard s belongs to owners[s % owner_count]. */
 	struct ac_consumer_session *owners[AC_CONSUMER_SESSIONS_MAX];
 	uint32_t owner_count;
-	uint64_t
-		draining_ms; /* since when deliveries drain for another selection; 0: they do not */
+	/* Since when deliveries drain before the selection changes; 0 if they do not. */
+	uint64_t draining_ms;
 
 	struct ac_stream stream;
-	struct ac_start *start; /* the search for its first position */
+	struct ac_start *start; /* the search for the consumer's first position */
 	struct ac_consumer_shard *shards;
 
 	const char *state;
 	uint64_t state_ms, done, commands, parked;
-	uint32_t failing; /* events whose last delivery failed */
+	uint32_t failing; /* number of events whose last delivery failed */
 	char *error;
 
 	struct {
-		Troupe__Process__Progress *progress; /* as last read */
-		struct ac_request *request;          /* reads or writes it */
-		struct ac_queued_event **entities;   /* the last event of each, by hash */
-		struct ac_queued_events failed;      /* that wait for their retry */
-		uint64_t retry_ms;                   /* the first of them is due then */
-		uint64_t read_ms, save_ms;           /* neither happens before */
-		uint64_t foreign_ms; /* when a worker without a session last saved progress */
-		uint64_t finished, saving, saved; /* counts of events: all, being saved, saved */
-		bool must_save;                   /* a first position, which no event has moved */
+		Troupe__Process__Progress *progress; /* the checkpoint as it was last read */
+		struct ac_request *request; /* the read or write of the checkpoint in flight */
+		/* Hash table of each entity's last queued event. */
+		struct ac_queued_event **entities;
+		struct ac_queued_events failed; /* events that wait for their retry */
+		uint64_t retry_ms;              /* when the earliest retry is due */
+		uint64_t read_ms, save_ms; /* earliest times for the next read and the next save */
+		uint64_t foreign_ms;       /* when a worker without a session last saved progress */
+		/* Finished events: in total, in the save in flight, and saved. */
+		uint64_t finished, saving, saved;
+		bool must_save; /* a first position must be saved although no event has moved it */
 		bool finished_loaded;
-		uint32_t finished_shard; /* whose row is being written */
+		uint32_t finished_shard; /* the shard whose row is being written */
 		bool start_now;
 		uint64_t start_time_ms;
 	} process;
@@ -256,28 +271,29 @@ struct ac_consumer {
 		bool starting; /* the database does not have the first position yet */
 		bool caught_up;
 		struct ac_start *end; /* the search for the next goal */
-		uint64_t goal_ms;     /* when the goal was the end of the feed; 0: there is none */
-		uint32_t rounds;      /* goals so far */
-		uint64_t cycles_ms, probe_ms; /* causes.c */
+		uint64_t goal_ms; /* when the goal was the end of the feed; 0 if there is no goal */
+		uint32_t rounds;  /* number of goals reached so far */
+		uint64_t cycles_ms, probe_ms; /* used by causes.c */
 	} projection;
 };
 
-/* A call that is not answered yet. */
+/* A call that has no response yet. */
 struct ac_consumer_waiter {
 	TAILQ_ENTRY(ac_consumer_waiter) in_host;
-	struct ac_call *call; /* NULL: the handler has passed it on */
+	struct ac_call *call; /* NULL once the handler has passed the call on */
 	const struct ac_consumer_verb *verb;
-	void *message; /* the payload; NULL: the handler has taken it */
+	void *message; /* the unpacked payload; NULL once the handler has taken it */
 	char name[PR_ID_MAX + 1];
 	uint64_t began_ms, deadline_ms;
-	uint32_t stage; /* the handler's, from 0 */
-	bool probe;     /* wait.c: the progress was read since the last look at the feed */
-	bool finished;  /* the call has its answer */
+	uint32_t stage; /* the handler's own state; starts at 0 */
+	bool probe;     /* for wait.c: the checkpoint was read since the last read of the feed */
+	bool finished;  /* the call's response is set */
 	struct ac_consumers *host;
 	struct ac_request *request;
 	uint64_t again_ms, goal;
-	struct ac_consumer_session *session; /* that has its order */
-	struct pr_shard_offsets *places;     /* that it still waits for */
+	/* The session that carries out the operator's action. */
+	struct ac_consumer_session *session;
+	struct pr_shard_offsets *places; /* the offsets that the call still waits for */
 };
 
 struct ac_consumers {
@@ -296,10 +312,10 @@ struct ac_consumers {
 	uint32_t consumer_count;
 	TAILQ_HEAD(, ac_consumer_waiter) waiters;
 	uint32_t waiter_count;
-	uint64_t queued_bytes;   /* of all streams */
-	uint64_t tickets, calls; /* so far */
+	uint64_t queued_bytes;   /* bytes of the queued events of all consumers */
+	uint64_t tickets, calls; /* numbers of tickets issued and calls received so far */
 
-	/* claims.c */
+	/* Used by claims.c. */
 	bool loaded;
 	struct ac_request *request;
 	struct ac_consumer *saving;
@@ -308,10 +324,11 @@ struct ac_consumers {
 	struct {
 		struct ac_request *request;
 		struct ac_catalog_read read;
-		uint64_t reading,
-			known; /* meta offsets: of that request, and that the copy includes */
+		/* Offsets of the meta group: at the start of `request`, and up to which the
+		 * catalog's copy is current. */
+		uint64_t reading, known;
 		uint64_t retry_ms;
-	} catalog; /* event_readers.c */
+	} catalog; /* used by event_readers.c */
 };
 
 static inline uint64_t ac_consumers_now_ms(const struct ac_consumers *host)
@@ -330,13 +347,13 @@ static inline void ac_consumer_touch(struct ac_consumer *consumer)
 	consumer->heard_ms = ac_consumers_now_ms(consumer->host);
 }
 
-/* Is it in the registry, or about to be? */
+/* Returns true if the consumer is in the registry, or is about to be. */
 static inline bool ac_consumer_is_listed(const struct ac_consumer *consumer)
 {
 	return consumer->entry->n_releases > 0 && !consumer->removed;
 }
 
-/* Every event of the shard up to this offset is finished. */
+/* Returns the offset up to which every event of the shard is finished. */
 static inline uint64_t ac_consumer_reached(const struct ac_consumer_shard *shard)
 {
 	const struct ac_queued_event *first = TAILQ_FIRST(&shard->queue);
@@ -360,78 +377,84 @@ static inline bool ac_consumer_session_owns(
 }
 
 /* ---- consumers.c ---- */
-/* Takes the entry. */
+/* Creates a consumer, and takes ownership of `entry`. */
 struct ac_consumer *ac_consumer_new(
 	struct ac_consumers *host, Troupe__Consumer__Registration *entry);
 void ac_consumer_free(struct ac_consumer *consumer);
-/* The listed process manager of that name, or NULL. */
+/* Returns the registered process manager with this name, or NULL. */
 struct ac_consumer *ac_consumers_find_process(struct ac_consumers *host, const char *name);
-/* The loop is to run soon: for waiting calls, or also for that consumer. */
+/* Schedule a pass of the loop: for the waiting calls only, or for this consumer too. */
 void ac_consumers_wake(struct ac_consumers *host);
 void ac_consumer_wake(struct ac_consumer *consumer);
 void ac_consumers_answer(struct ac_consumers *host, struct ac_call *call);
-/* Set a call's answer. They return true, for `return ac_consumers_fail(...)` in a handler. */
+/* Set a call's response. Both return true, so that a handler can `return
+ * ac_consumers_fail(...)`. */
 bool ac_consumers_fail(struct ac_call *call, uint32_t code, const char *format, ...)
 	RT_PRINTF(3, 4);
 bool ac_consumers_reply(struct ac_call *call, const ProtobufCMessage *message);
 /* Replaces *text by a copy of at most 1,000 bytes of whole characters. */
 void ac_consumers_keep_text(char **text, struct rt_bytes value);
-/* 0 after no failure; then first_ms, doubled for each further one, up to most_ms. */
+/* Returns 0 for no failure, and otherwise first_ms, doubled for each further failure, up to
+ * most_ms. */
 uint64_t ac_consumers_backoff_ms(uint32_t failures, uint64_t first_ms, uint64_t most_ms);
 
 /* ---- request.c ---- */
-/* Owned by the caller. */
+/* Packs a message into bytes that the caller must free. */
 struct rt_bytes ac_request_pack(const ProtobufCMessage *message);
-/* Submits a copy of the call. *slot is the request until `done` runs, on the worker, and NULL then. */
+/* Submits a copy of the call. *slot points to the request until `done` runs on the service's
+ * thread, and is NULL from then on. */
 void ac_request_send(struct ac_consumers *host, struct ac_request **slot, const struct pr_call *in,
 	void (*done)(void *owner, const struct ac_call *call), void *owner);
-/* A call to process/ID, or to a table of consumer_table.h. A message is sent as its command;
- * NULL asks for the whole state. */
+/* Call the entity process/ID, or a table of consumer_table.h. If `message` is given, it is sent as
+ * a command; NULL queries the whole state. */
 void ac_request_progress(struct ac_consumers *host, struct ac_request **slot, const char *id,
 	const ProtobufCMessage *message, void (*done)(void *owner, const struct ac_call *call),
 	void *owner);
 void ac_request_table(struct ac_consumers *host, struct ac_request **slot, const char *id,
 	const ProtobufCMessage *message, void (*done)(void *owner, const struct ac_call *call),
 	void *owner);
-/* Its `done` will not run. An empty slot is a no-op. */
+/* Cancels a request, so that its `done` does not run. Does nothing if *slot is NULL. */
 void ac_request_cancel(struct ac_request **slot);
 
 /* ---- claims.c ---- */
 /* Loads the registry when it is needed, and saves what has changed. */
 void ac_claims_run(struct ac_consumers *host);
-/* The table in the answer to the query Rows; empty if there is none. NULL: the query failed. */
+/* Unpacks the response to the query Rows. The table is empty if it does not exist. Returns NULL if
+ * the query failed. */
 Troupe__Consumer__Table *ac_claims_table_of(const struct ac_call *call);
 bool ac_claims_are_saved(const struct ac_consumers *host);
-/* The consumer of a Join, new if need be. NULL: the name is taken, and the call has failed. */
+/* Returns the consumer for a Join, and creates it if necessary. Returns NULL, with the call failed,
+ * if the name is taken or the registry is full. */
 struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	const Troupe__Consumers__Join *join, struct ac_call *call);
 /* Records the release of an admitted Join, and returns its number. */
 uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers__Join *join);
-/* The release with the highest version that joined last; NULL: there is none. */
+/* Returns the release with the highest version that joined last, or NULL if there is none. */
 const Troupe__Consumer__Release *ac_claims_newest(const Troupe__Consumer__Registration *entry);
-/* The release that workers run, or would be preferred. */
+/* Returns the release that the workers run, or else the one that would be preferred. */
 const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *consumer);
 void ac_claims_remove(struct ac_consumer *consumer);
 /* Removes a projection without workers if other tables have replaced its own. */
 void ac_claims_forget_replaced(struct ac_consumer *consumer);
 
 /* ---- session.c ---- */
-/* Handlers of calls, here and below, return false while the call has to wait. */
+/* The handlers of calls, here and below, return false while the call has to wait. */
 bool ac_consumer_join(struct ac_consumer_waiter *waiter);
 bool ac_consumer_poll(struct ac_consumer_waiter *waiter);
 bool ac_consumer_report(struct ac_consumer_waiter *waiter);
-/* NULL: it has ended or is not this caller's, and the call has failed. */
+/* Returns the session with this id. Returns NULL, with the call failed, if it has ended or belongs
+ * to another caller. */
 struct ac_consumer_session *ac_consumer_session_find(
 	struct ac_consumer_waiter *waiter, uint64_t id);
 void ac_consumer_session_end(struct ac_consumer_session *session, const char *why);
-/* Is a of a newer release than b? */
+/* Returns true if session `a` runs a newer release than session `b`. */
 bool ac_consumer_session_is_newer(
 	const struct ac_consumer_session *a, const struct ac_consumer_session *b);
-/* Ends sessions whose lease is over, shares out the shards, and opens the stream. */
+/* Ends the sessions whose lease has expired, distributes the shards, and opens the stream. */
 void ac_consumer_assign(struct ac_consumer *consumer);
-/* Answers the polls for which there is work, or whose time is over. */
+/* Responds to the polls for which there is work, and to polls that have timed out. */
 void ac_consumer_serve(struct ac_consumer *consumer);
-/* Appends the tag and length of a field, for deliveries. */
+/* Appends the tag and length of a protobuf field to a Work message. */
 void ac_consumer_work_item(struct pr_buffer *work, unsigned number, size_t size);
 
 /* ---- stream.c ---- */
@@ -439,18 +462,19 @@ void ac_selection_init(struct ac_selection *selection, char **types, size_t type
 	struct rt_bytes permissions, bool json);
 void ac_selection_done(struct ac_selection *selection);
 bool ac_selection_equal(const struct ac_selection *a, const struct ac_selection *b);
-/* Begins at the `origin` of each shard. The stream is closed. */
+/* Opens the stream, which must be closed, at the `origin` of each shard. */
 void ac_stream_open(struct ac_consumer *consumer, const struct ac_selection *selection);
-/* Rewinds the consumer and drops all queued events. A closed stream is a no-op. */
+/* Rewinds the consumer and drops all queued events. Does nothing if the stream is closed. */
 void ac_stream_close(struct ac_consumer *consumer);
-/* Reads on where there is room. */
+/* Reads ahead in the shards whose queues have capacity. */
 void ac_stream_run(struct ac_consumer *consumer);
-/* Someone waits for `read` to move: the next read is soon, and does not wait for an event. */
+/* Starts the next read soon and without long polling, because a caller waits for `read` to
+ * advance. */
 void ac_stream_hurry(struct ac_consumer *consumer);
 void ac_stream_remove(struct ac_consumer *consumer, struct ac_queued_event *pending);
-/* Events up to the offset are not queued from now on. */
+/* Makes the stream skip the shard's events up to `offset` from now on. */
 void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offset, uint32_t mark);
-/* "order/17 event 3 (Placed)" */
+/* Describes an event for messages, such as "order/17 event 3 (Placed)". */
 void ac_queued_event_label(const struct ac_queued_event *pending, char out[AC_CONSUMER_LABEL]);
 
 /* ---- event_readers.c ---- */
@@ -460,67 +484,75 @@ void ac_readers_describe(const Troupe__Consumers__Join *join, Troupe__Consumer__
 bool ac_readers_check(const Troupe__Consumers__Join *join, struct ac_call *call);
 void ac_readers_init(struct ac_consumer_session *session);
 void ac_readers_done(struct ac_consumer_session *session);
-/* Does the node know the release that wrote each queued event? If not, it reads the catalog, and
- * wakes the consumer afterwards. */
+/* Returns true if the node knows the release that wrote each queued event. Otherwise reads the
+ * catalog, and wakes the consumer afterwards. */
 bool ac_readers_are_ready(struct ac_consumer *consumer);
-/* False: the session must not get the event. pending->error says why. */
+/* Returns false if the session must not get the event; pending->error then says why. */
 bool ac_readers_admit(struct ac_consumer_session *session, struct ac_queued_event *pending);
-/* The name of a type whose events the session's release may misread after a rollback, or NULL. */
+/* Returns the name of a type whose events the session's release may misread after a rollback, or
+ * NULL. */
 const char *ac_readers_outdated_type(struct ac_consumer_session *session);
 
 /* ---- start_position.c ---- */
-/* Looks for the position before the first events of that time; 0: for the end of the feed. */
+/* Starts a search for the feed position just before the first events of `time_ms`. If that is 0,
+ * searches for the end of the feed. */
 struct ac_start *ac_start_new(struct ac_consumer *consumer, uint64_t time_ms);
-/* Goes on, and wakes the consumer after each read. Returns an offset for each shard, or NULL. */
+/* Continues the search, and wakes the consumer after each read. Returns an offset for each shard,
+ * or NULL until the search is complete. */
 const uint64_t *ac_start_run(struct ac_start *start);
-void ac_start_free(struct ac_start **start); /* *start is NULL afterwards, and may be before */
+void ac_start_free(struct ac_start **start); /* sets *start to NULL; it may already be NULL */
 
 /* ---- process.c ---- */
 bool ac_consumer_step(struct ac_consumer_waiter *waiter);
 bool ac_consumer_record(struct ac_consumer_waiter *waiter);
-/* Failed events are due now: those at the place, or all if it is NULL. */
+/* Retries at once the failed events at `place`, or all failed events if `place` is NULL. */
 void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_shard_offset *place);
-/* Drops the events that the progress, just read, shows to be finished elsewhere or skipped. */
+/* Drops the events that the checkpoint, which was just read, shows as finished elsewhere or
+ * skipped. */
 void ac_consumer_process_drop(struct ac_consumer *consumer);
 
 /* ---- progress.c ---- */
-/* Reads and saves the progress, and finds a first position. */
+/* Reads and saves the checkpoint, and finds a first position. */
 void ac_consumer_progress_run(struct ac_consumer *consumer);
-/* The progress in the answer to the query Offsets; empty if there is none. NULL: the query failed. */
+/* Unpacks the response to the query Offsets. The checkpoint is empty if none exists. Returns NULL
+ * if the query failed. */
 Troupe__Process__Progress *ac_consumer_progress_of(const struct ac_call *call);
 
 /* ---- finished.c ---- */
-/* Both use process.request, which is free. */
+/* Load and save the rows of finished events. Both use process.request, which must be free. */
 void ac_finished_load(struct ac_consumer *consumer);
 void ac_finished_save(struct ac_consumer *consumer);
-/* Was the event finished before the stream began? */
+/* Returns true if the event was finished before the stream began. */
 bool ac_finished_has(const struct ac_consumer *consumer, const struct pr_event *event);
 
 /* ---- projection.c ---- */
-/* The tables are at this position, says a worker with this Join. */
+/* Takes the position at which a worker with this Join has found the projection's tables. */
 void ac_consumer_projection_set_position(
 	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position);
-/* The failing event is parked with its next delivery. */
+/* Marks a failing event to be parked (dead-lettered) with its next delivery. */
 void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_event *pending);
 
 /* ---- causes.c ---- */
-/* Are the causes of the record that begins with this event applied, or in the delivery that is being
- * built? Gives up those that do not exist after wait_ms. */
+/* Returns true if the causes of the record that begins with `first` are applied, or are in the
+ * delivery that is being built. Stops waiting for a cause that still does not exist after
+ * `wait_ms`. */
 bool ac_causes_met(struct ac_consumer *consumer, struct ac_queued_event *first, uint32_t wait_ms);
-/* If shards wait for each other in a circle, the oldest event in it gives up its cause. */
+/* If shards wait for each other in a cycle, makes the oldest event in the cycle stop waiting for
+ * its cause. */
 void ac_causes_break_cycles(struct ac_consumer *consumer);
 
 /* ---- wait.c ---- */
 bool ac_consumer_wait(struct ac_consumer_waiter *waiter);
-/* The process manager of that name that the nodes run themselves, or NULL. */
+/* Returns the process manager with this name that runs in the nodes themselves, or NULL. */
 const struct troupe_process *ac_consumers_in_node(
 	const struct ac_consumers *host, const char *name);
 
 /* ---- listing.c ---- */
 void ac_consumer_update_state(struct ac_consumer *consumer);
-/* The oldest event that fails or, if none does, that stalls. NULL: there is none. */
+/* Returns the oldest failing event or, if none fails, the oldest stalled event. Returns NULL if
+ * there is neither. */
 struct ac_queued_event *ac_consumer_stopped_at(const struct ac_consumer *consumer);
-/* Answers with the consumers of the call's name and kind. */
+/* Responds with the consumers that match the call's name and kind. */
 bool ac_consumer_list(struct ac_consumer_waiter *waiter);
 bool ac_consumer_is_asked(
 	const struct ac_consumer *consumer, const struct ac_consumer_waiter *waiter);
@@ -532,7 +564,8 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter);
 bool ac_consumer_continue(struct ac_consumer_waiter *waiter);
 bool ac_consumer_remove(struct ac_consumer_waiter *waiter);
 bool ac_consumer_action(struct ac_consumer_waiter *waiter);
-/* The session's order has this result; NULL: the session ends without one. */
+/* Ends the operator's action that the session was carrying out. `result` is NULL if the session
+ * ended without one. */
 void ac_consumer_action_end(
 	struct ac_consumer_session *session, const Troupe__Consumers__Result *result);
 

@@ -1,9 +1,12 @@
-/* Keeps an event from a release of a consumer that would misread it, such as one that lacks a field.
+/*
+ * event_readers.c - keeps an event from a release of a consumer that would misread it, for example
+ * one that lacks a field.
  *
- * A program of another team may pass over new fields on purpose, and must keep running. So an event is
- * held back only if a release of the consumer that reads it is known to exist: the worker also runs the
- * aggregate, so both are released together, or the consumer was rolled back from other declarations.
- * Otherwise the worker gets the event, and a warning. */
+ * Another team's program may ignore new fields on purpose, and must keep running. So an event is
+ * held back only if a release of the consumer that reads it is known to exist. That is so if the
+ * worker also runs the aggregate, because both are then released together, or if the consumer was
+ * rolled back from other declarations. Otherwise the worker gets the event, and a warning.
+ */
 #include "actors/consumer/consumers_core.h"
 #include "proto/json.h"
 #include "proto/validate.h"

@@ -1,9 +1,11 @@
-/* Remembers which events a process manager has finished behind one that is stuck.
+/*
+ * finished.c - remembers which events a process manager has finished after an event that is stuck.
  *
- * Its progress cannot pass the stuck event, so the next leader would deliver all later ones again. After
- * a long stall their targets no longer know the command ids, and would run the commands twice. So each
- * such shard has a row that says how far it was read and which records are unfinished. A row that the
- * progress has passed has no effect. */
+ * The checkpoint cannot pass the stuck event, so the next leader would deliver all later events
+ * again. After a long stall their targets no longer know the command ids, and would run the
+ * commands twice. So each such shard has a row that says how far the shard was read and which
+ * records are unfinished. A row has no effect once the checkpoint has passed it.
+ */
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"

@@ -1,4 +1,4 @@
-/* The state of a consumer as operators see it, and the answer to List. */
+/* listing.c - derives the state of a consumer as operators see it, and responds to List. */
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"

@@ -1,4 +1,5 @@
-/* What operators tell consumers. Stage 0 of each handler acts; later stages wait for the outcome. */
+/* operator.c - the operators' commands for consumers: Pause, Resume, Remove, Skip, Continue and
+ * Order. Stage 0 of each handler acts, and later stages wait for the outcome. */
 #include "actors/consumer/consumers_core.h"
 #include "runtime/base/container.h"
 

@@ -1,9 +1,12 @@
-/* Delivers events to the workers of a process manager.
+/*
+ * process.c - delivers events to the workers of a process manager. An event goes through these
+ * states.
  *
  *   read --> blocked, behind an earlier event of its entity
  *        --> ready in its shard --> in flight --> finished
  *                                      |--> failed --due--> among a session's retries --> in flight
- *                                      |--> ready again, if the session ends */
+ *                                      |--> ready again, if the session ends
+ */
 #include "actors/consumer/consumers_core.h"
 #include "proto/field.h"
 #include "runtime/base/hash.h"

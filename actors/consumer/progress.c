@@ -1,7 +1,11 @@
-/* Keeps a process manager's position in the entity process/NAME (actors/contract/progress.h).
+/*
+ * progress.c - keeps a process manager's checkpoint in the entity process/NAME
+ * (actors/contract/progress.h).
  *
- * Workers that read the feed themselves write that entity too, and operators put skips there, so it is
- * read again every second. Such a worker steps back when it sees offsets that it has not written. */
+ * Workers that read the feed themselves write that entity too, and operators store skips there, so
+ * it is read again every second. Such a worker stands by when it sees offsets that it did not
+ * write.
+ */
 #include "actors/consumer/consumers_core.h"
 #include "proto/validate.h"
 

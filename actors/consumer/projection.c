@@ -1,8 +1,11 @@
-/* Delivers transactions to the workers of a projection.
+/*
+ * projection.c - delivers transactions to the workers of a projection.
  *
- * The database has the position, and `stored` is what the service believes it to be. Each worker has
- * one delivery in flight, for the shards that it owns. An event stays queued until its transaction has
- * committed, so a delivery that fails or is lost needs no undoing. */
+ * The projection's database holds its position, and `stored` is what the service believes that
+ * position to be. Each worker has one delivery in flight, for the shards that it owns. An event
+ * stays queued until its transaction has committed, so a delivery that fails or is lost needs no
+ * undoing.
+ */
 #include "actors/consumer/consumers_core.h"
 #include "proto/position.h"
 #include "runtime/base/array.h"

@@ -1,4 +1,5 @@
-/* Calls that the service makes to its own node. An answer comes back on the service's worker. */
+/* request.c - the calls that the consumer service makes to its own node. Each response comes back
+ * on the service's thread. */
 #include "actors/consumer/consumers_core.h"
 #include "actors/contract/progress.h"
 #include "runtime/base/container.h"

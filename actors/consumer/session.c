@@ -1,4 +1,5 @@
-/* Sessions of workers: Join, Poll and Report, their leases, and who gets the events of which shard. */
+/* session.c - the sessions of consumers' workers: the calls Join, Poll and Report, the leases, and
+ * which worker gets the events of which shard. */
 #include "actors/consumer/consumers_core.h"
 #include "actors/contract/fair_share.h"
 #include "persistence/record.h"

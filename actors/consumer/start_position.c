@@ -1,6 +1,6 @@
-/* Finds the end of the feed, and from there the position of a time, by a binary search in each shard.
- * Times grow within a shard unless a clock was set back; then the search finds one of the places where
- * they pass the time. */
+/* start_position.c - finds the end of the feed and, from there, the position of a given time, by a
+ * binary search in each shard. Times grow within a shard unless a clock was set back; the search
+ * then finds one of the offsets at which the times cross the given time. */
 #include "actors/consumer/consumers_core.h"
 #include "proto/position.h"
 

@@ -1,7 +1,9 @@
-/* Reads the feed for one consumer, ahead of its workers, into a queue for each shard.
+/*
+ * stream.c - reads the feed for one consumer, ahead of its workers, into a queue for each shard.
  *
- * One read is in flight, for all shards that have room. A shard with an empty queue always has room,
- * so that no shard starves another and a cause can always be read. */
+ * One read is in flight at a time, for all shards whose queues have capacity. An empty queue always
+ * has capacity, so that no shard starves another and an event's cause can always be read.
+ */
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"
@@ -56,7 +58,8 @@ bool ac_selection_equal(const struct ac_selection *a, const struct ac_selection 
 	       rt_bytes_equal(a->permissions, b->permissions);
 }
 
-/* The rights are views of a copy of their text, which lies behind them. */
+/* The parsed permissions point into a copy of their text, which follows them in the same
+ * allocation. */
 static void stream_read_permissions(struct ac_stream *stream)
 {
 	struct rt_bytes text = stream->selection.permissions;
@@ -281,7 +284,8 @@ static void stream_read(struct ac_consumer *consumer)
 	free(offsets);
 }
 
-/* Has a shard room that the read in flight leaves out? Without a read: has any? */
+/* Returns true if some shard has capacity and is not part of the read in flight, if there is
+ * one. */
 static bool stream_misses_a_shard(const struct ac_consumer *consumer)
 {
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {

@@ -1,8 +1,11 @@
-/* Wait: has a process manager finished with the events at some places?
+/*
+ * wait.c - the call Wait: has a process manager finished the events at some offsets?
  *
- * For a consumer the queues say so. Process managers in the nodes, and in workers that read the feed
- * themselves, only have their saved progress, which is polled. That does not move for a record that
- * they do not follow, so for those in the nodes the record is looked at first. */
+ * For a process manager that this service feeds, the queues have the answer. Process managers in
+ * the nodes, and in workers that read the feed themselves, only have their saved checkpoint, which
+ * is polled. The checkpoint does not move for a record that they do not follow, so for those in the
+ * nodes the record is examined first.
+ */
 #include <troupe/process.h>
 
 #include "actors/consumer/consumers_core.h"

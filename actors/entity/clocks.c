@@ -1,3 +1,4 @@
+/* clocks.c - derives the time, and bounds on it, from the median of the nodes' clocks. */
 #include "actors/entity/clocks.h"
 
 #define CLOSE_MS  500   /* clocks agree */

@@ -1,12 +1,14 @@
 /*
- * clocks.h - what time it is, by this node's wall clock and those of the others: one that is wrong is
- * outvoted. docs/timers.md says what follows for users.
+ * clocks.h - estimates the current time from this node's wall clock and those of its peers, so that
+ * a wrong clock is outvoted. docs/timers.md describes the consequences for users.
  *
- * A reading goes on with this node's monotonic clock, so a step of its own wall clock shows at once.
- * A frame that was long under way makes its sender's clock look behind, never ahead. Hence the
- * higher of two readings counts, and a clock that seems ahead is doubted later than one behind.
+ * A peer's reading is advanced by this node's monotonic clock, so a step of this node's own wall
+ * clock is noticed at once. A delayed frame makes its sender's clock look behind, never ahead.
+ * Hence the higher of two readings counts, and a clock must be further off to be doubted if it
+ * seems ahead than if it seems behind.
  *
- * Threads: one. Purity: times are given.
+ * Threads: not thread-safe.
+ * Purity:  reads no clock; the caller passes the times in.
  */
 #ifndef ACTORS_ENTITY_CLOCKS_H
 #define ACTORS_ENTITY_CLOCKS_H
@@ -16,31 +18,39 @@
 
 #define AC_CLOCKS_MAX 64u
 
-/* Unix milliseconds. The first three are the node's own while that agrees with the others. */
+/* The cluster's estimate of the time, in Unix milliseconds. The first three fields equal this
+ * node's wall clock while that agrees with the other nodes. */
 struct ac_time {
-	uint64_t wall_ms;     /* the time of commands */
-	uint64_t earliest_ms; /* it is no earlier: timers fire by this; 0: not known for a moment */
-	uint64_t latest_ms;   /* it is no later: `after` counts from this */
-	/* If the middle clock is over a minute from every other, the next one ahead of it; else 0. */
+	uint64_t wall_ms; /* the timestamp for commands */
+	/* Lower bound of the true time, by which timers fire; 0 while it is briefly unknown. */
+	uint64_t earliest_ms;
+	uint64_t latest_ms; /* upper bound of the true time, from which a timer's `after` counts */
+	/* If the median clock is more than a minute away from every other clock, this is the time
+	 * by the next clock ahead of it. Otherwise 0. */
 	uint64_t rival_ms;
 };
 
-/* All zero: a node alone. */
+/* The latest readings of the peers' clocks. A zeroed struct describes a node without peers. */
 struct ac_clocks {
 	struct ac_reading {
 		uint64_t node, since_ms;
-		int64_t lead_ms, before_ms; /* its wall clock less the monotonic one here */
+		/* The peer's wall clock minus this node's monotonic clock, in the current and the
+		 * previous window. */
+		int64_t lead_ms, before_ms;
 	} readings[AC_CLOCKS_MAX];
-	int64_t leads_ms[AC_CLOCKS_MAX]; /* that count, ascending */
+	/* The offset that counts for each peer, in ascending order. */
+	int64_t leads_ms[AC_CLOCKS_MAX];
 	uint32_t count;
 	uint64_t unsure_until_ms;
 };
 
-/* now_ms: of the monotonic clock. */
+/* Records that `node` has reported the wall-clock time `wall_ms`. `now_ms` is this node's monotonic
+ * time. */
 void ac_clocks_heard(struct ac_clocks *clocks, uint64_t node, uint64_t wall_ms, uint64_t now_ms);
-/* A node can be reached; it is about to tell its time, unless it is of an older release. */
+/* Notes that a peer has become reachable and will soon report its time, unless it runs an older
+ * version. If no peer's time is known yet, earliest_ms is 0 for up to two seconds. */
 void ac_clocks_expect(struct ac_clocks *clocks, uint64_t now_ms);
-/* Of nodes that have been silent for ten minutes. */
+/* Discards the readings of nodes that have been silent for ten minutes. */
 void ac_clocks_forget(struct ac_clocks *clocks, uint64_t now_ms);
 struct ac_time ac_clocks_time(const struct ac_clocks *clocks, uint64_t own_ms, uint64_t now_ms);
 

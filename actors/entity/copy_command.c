@@ -1,4 +1,5 @@
-/* An entity takes events that another one had: actors/contract/copy_command.h. */
+/* copy_command.c - the built-in command "$Copy", which appends events copied from another entity
+ * (actors/contract/copy_command.h). */
 #include "actors/contract/copy_command.h"
 
 #include <stdio.h>

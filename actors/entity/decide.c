@@ -1,3 +1,5 @@
+/* decide.c - runs one command on an entity: checks its command id and expected version, calls the
+ * aggregate's decide and evolve functions, and appends the record to the shard's log. */
 #include <inttypes.h>
 
 #include "actors/contract/content_hash.h"
@@ -105,7 +107,7 @@ rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, st
 		.command_id = call->in.command_id,
 		.by = call->in.by,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
-		/* A process manager's order is the same whenever it arrives. */
+		/* A process manager's effect has the same key whenever it arrives. */
 		.seq = ac_effect_is_command(call->in.name) ? 0 : entity->seq,
 		/* A clock that is ahead does not put an effect off. */
 		.time_ms = time->earliest_ms != 0 && time->earliest_ms < decision->time_ms

@@ -1,3 +1,4 @@
+/* dedupe.c - the hash table of recent command ids, and the Bloom filter of older ones. */
 #include "actors/entity/dedupe.h"
 
 #include <stdatomic.h>

@@ -1,15 +1,17 @@
 /*
- * dedupe.h - which command ids a shard has seen: exactly for the newest, by a filter for the rest.
+ * dedupe.h - remembers which command ids a shard has seen, so that a retried command takes effect
+ * only once.
  *
- * An id belongs to its entity: a command of another entity may have the same one.
+ * A command id is scoped to its entity: commands of different entities may have the same id.
  *
- * Ids whose record is not yet covered by the index watermark are here, with the record's offset.
- * Older ones are rows on disk; a Bloom filter in two generations says "never seen" for nearly every
- * fresh id, so that only repeats (and a few percent of false alarms) cost a read.
+ * Ids whose record is above the index watermark are kept exactly, in a hash table with the record's
+ * offset. Older ids are rows on disk. A Bloom filter with two generations answers "never seen" for
+ * nearly every new id, so only retries and a few percent of false positives cost a disk read.
  *
- * Threads: the worker that owns the shard; ac_filter_add also on a reader thread for a filter that
- *          nobody else has.
- * Memory:  about 40 bytes per recent id; the filter takes up to 2 MiB a shard, only as ids arrive.
+ * Threads: the thread that owns the shard. A reader thread may call ac_filter_add on a filter that
+ *          no other thread uses.
+ * Memory:  about 40 bytes for each recent id. The filter takes up to 2 MiB for each shard, and its
+ *          pages are touched only as ids arrive.
  */
 #ifndef ACTORS_ENTITY_DEDUPE_H
 #define ACTORS_ENTITY_DEDUPE_H
@@ -21,10 +23,10 @@
 #include "runtime/base/bytes.h"
 
 #define AC_KEY_BYTES    16u
-#define AC_FILTER_BYTES (1024u * 1024u) /* of a generation, where memory is ample */
+#define AC_FILTER_BYTES (1024u * 1024u) /* size of one filter generation when memory is plentiful */
 
-/* An entity's id as the tables know it: 16 bytes that are the id itself when it fits, else two
- * hashes of it, mixed with the entity (rt_hash of its persistence id). Borrows the id. */
+/* The lookup key of a command id. `bytes` is the id itself if it fits in 16 bytes and two hashes of
+ * it otherwise, mixed with `entity` (the rt_hash of the persistence id). The key borrows `id`. */
 struct ac_key {
 	uint8_t bytes[AC_KEY_BYTES];
 	uint64_t hash;
@@ -32,19 +34,22 @@ struct ac_key {
 };
 struct ac_key ac_key_of(uint64_t entity, struct rt_bytes id);
 
-struct ac_filter {      /* one generation; zeroes are an empty one */
-	uint64_t *bits; /* ac_filter_bytes and a cache line, or NULL */
+struct ac_filter {      /* one generation of the Bloom filter; zeroed means empty */
+	uint64_t *bits; /* ac_filter_bytes plus one cache line; NULL while the filter is empty */
 	uint64_t count;
-	bool plain; /* some are of ids alone: earlier versions wrote them */
+	/* True if it has hashes of ids without their entity, as earlier versions stored them. */
+	bool plain;
 };
-/* Of a generation, so that those of so many shards keep to their budget. A smaller one gives more
- * false alarms, and so more reads. */
+/* Returns the size of one filter generation such that the filters of `shard_count` shards stay
+ * within their memory budget. A smaller filter has more false positives, and so causes more
+ * reads. */
 uint32_t ac_filter_bytes(uint32_t shard_count);
-/* All filters of a process have one size: that of the first call, if it comes before any is used. */
+/* Sets the size of all filters of this process for `shard_count` shards. Only the first call
+ * counts, and only if it comes before any filter is used. */
 void ac_filter_fit(uint32_t shard_count);
-/* hash: ps_dedupe_hash. */
+/* Adds a command id to the filter. `hash` comes from ps_dedupe_hash. */
 void ac_filter_add(struct ac_filter *filter, uint64_t hash);
-void ac_filter_merge(struct ac_filter *into, struct ac_filter *from); /* empties from */
+void ac_filter_merge(struct ac_filter *into, struct ac_filter *from); /* empties `from` */
 void ac_filter_clear(struct ac_filter *filter);
 
 struct ac_recent {
@@ -53,41 +58,47 @@ struct ac_recent {
 };
 
 struct ac_dedupe {
-	struct ac_recent *order; /* oldest first: a ring, power of two */
+	/* Ring of the recent ids, the oldest first; its size is a power of two. */
+	struct ac_recent *order;
 	uint32_t order_mask, order_head, order_count;
-	/* Open addressing over the ring: 1 + position, 0 free. Four bytes an id, so that looking
-	 * for an id that is not there seldom leaves the cache. */
+	/* An open-addressing hash table over the ring. A slot holds the ring position plus 1, or 0
+	 * if it is free. With only four bytes a slot, a lookup of an unknown id rarely misses the
+	 * CPU cache. */
 	uint32_t *slots;
 	uint32_t slot_mask;
-	struct ac_filter filter[2]; /* newer, older */
-	uint64_t window;            /* ids per generation */
-	bool complete;              /* the filter knows every row on disk */
+	struct ac_filter filter[2]; /* the newer and the older generation */
+	uint64_t window;            /* number of ids in one generation */
+	bool complete;              /* true once the filter contains every command id on disk */
 };
 
 enum ac_seen {
 	AC_SEEN_NEVER,
-	AC_SEEN_RECENT, /* *out_offset is its record's */
-	AC_SEEN_PERHAPS /* look on disk */
+	AC_SEEN_RECENT, /* the id was seen; *out_offset is the offset of its record */
+	AC_SEEN_PERHAPS /* the id may have been seen; the caller must look on disk */
 };
 
 void ac_dedupe_init(struct ac_dedupe *dedupe, uint64_t window);
 void ac_dedupe_done(struct ac_dedupe *dedupe);
-/* The key is looked for and added soon: has the processor fetch what that touches. */
+/* Prefetches the memory that a coming lookup and insertion of this key will touch. */
 void ac_dedupe_prefetch(const struct ac_dedupe *dedupe, const struct ac_key *key);
-/* *out_offset is set for AC_SEEN_RECENT only. */
+/* Looks up a command id in memory. Sets *out_offset only if the result is AC_SEEN_RECENT. */
 enum ac_seen ac_dedupe_find(
 	const struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t *out_offset);
-/* The newest exact entry of the key below that offset, or 0. As slow as the table is long. */
+/* Returns the offset of the key's newest exact entry below the offset `below`, or 0 if there is
+ * none. Takes time linear in the size of the table. */
 uint64_t ac_dedupe_find_older(
 	const struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t below);
-/* Offsets ascend, but for what was cut. */
+/* Remembers a command id with the offset of its record. The offset must be higher than all offsets
+ * still in the table. */
 void ac_dedupe_add(struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t offset);
-/* Forgets the exact entries at or below the index watermark; the filter still knows them. */
+/* Removes the exact entries at or below the index watermark. The filter still contains their
+ * ids. */
 void ac_dedupe_prune(struct ac_dedupe *dedupe, uint64_t watermark);
-/* Forgets the exact entries at or above offset: their records are no more. The filter keeps them,
- * which costs a look on disk. As slow as the table is long. */
+/* Removes the exact entries at or above `offset`, because their records were discarded. The filter
+ * keeps their ids, so a retry costs a disk lookup. Takes time linear in the size of the table. */
 void ac_dedupe_cut(struct ac_dedupe *dedupe, uint64_t offset);
-/* Forgets everything: another log stands on disk, and whoever knows its ids fills the filter. */
+/* Forgets all ids, because the shard's log was replaced. The filter must then be filled again from
+ * the new log. */
 void ac_dedupe_reset(struct ac_dedupe *dedupe);
 
 #endif

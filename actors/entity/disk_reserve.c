@@ -1,3 +1,5 @@
+/* disk_reserve.c - sizes the budgets for writes while disk space is low, and assigns commands to
+ * them. */
 #include "actors/entity/disk_reserve.h"
 
 #include <string.h>

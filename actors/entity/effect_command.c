@@ -1,4 +1,5 @@
-/* The command by which a process manager gives an entity an effect: actors/contract/timer_calls.h. */
+/* effect_command.c - the built-in command "$Effect", with which a process manager adds an effect to
+ * an entity (actors/contract/timer_calls.h). */
 #include "actors/contract/content_hash.h"
 #include "actors/contract/plans.h"
 #include "actors/entity/entity.h"
@@ -37,7 +38,7 @@ void ac_effect_command_handle(struct ac_entity *entity, struct ac_call *call)
 		}
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
 	}
-	/* A process manager need not look at what became of its order. */
+	/* Logged, because a process manager need not look at the outcome of its command. */
 	rt_log(RT_LOG_WARN, "entity", "%s: an effect is refused: %.*s", entity->pid,
 		(int)call->out.error.size, (const char *)call->out.error.data);
 	ac_answer(host, call);

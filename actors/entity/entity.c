@@ -1,3 +1,5 @@
+/* entity.c - the life cycle of an entity: creation, its mailbox, quarantine and passivation, and
+ * the shard's table of entities. */
 #include "actors/entity/entity.h"
 
 #include <stdarg.h>

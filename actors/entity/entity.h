@@ -1,12 +1,16 @@
 /*
- * entity.h - one aggregate instance in memory: an actor whose messages are calls.
+ * entity.h - an entity: one instance of an aggregate in memory. It is an actor whose messages are
+ * calls.
  *
- * Life: loading (recovers; calls wait) -> ready -> gone (passivated) | quarantined (its stored
- * events contradict it: every call is answered so, until the shard is dropped). A ready entity may
- * be paused while a command id is looked up on disk; calls wait in order. When the shard is
- * dropped, any of them leaves: out of the table at once, gone when its jobs and messages ended.
+ * An entity starts as LOADING: it recovers its state from the store while calls wait. Then it is
+ * READY until it is passivated (removed from memory). If its stored events contradict the
+ * aggregate, it is QUARANTINED instead, and fails every call until the shard is dropped. A ready
+ * entity is PAUSED while a command id is looked up on disk; its calls then wait in order.
  *
- * Threads: the worker that owns the shard.
+ * When the shard is dropped, an entity in any state is "leaving": it is removed from the shard's
+ * table at once, and freed when its reads and messages have ended.
+ *
+ * Threads: the thread that owns the shard.
  */
 #ifndef ACTORS_ENTITY_ENTITY_H
 #define ACTORS_ENTITY_ENTITY_H
@@ -22,131 +26,154 @@ enum ac_entity_state {
 	AC_QUARANTINED
 };
 
-/* snapshot.c: when the next snapshot is due. */
+/* Decides when an entity's next snapshot is due (snapshot.c). */
 struct ac_snapshots {
-	struct ps_snapshot taken; /* waits for its offset to be committed; without state: none */
-	uint32_t size;            /* bytes of the last one */
-	uint32_t events;          /* since the last one */
-	uint64_t bytes;           /* of these events */
+	/* A snapshot that waits for its offset to be committed; its `state` is empty if there is
+	 * none. */
+	struct ps_snapshot taken;
+	uint32_t size;   /* size of the last snapshot in bytes */
+	uint32_t events; /* number of events since the last snapshot */
+	uint64_t bytes;  /* size of the events since the last snapshot */
 };
 
 struct ac_entity {
 	struct ac_shard *shard;
 	const struct ac_type *type;
 	const struct troupe_aggregate *aggregate;
-	void *state;            /* state_size bytes of the aggregate, */
-	struct ac_proxy *proxy; /* or the state is in a worker; such an entity is never loading */
-	LIST_ENTRY(ac_entity) place; /* in the shard's table, or among those that leave */
+	void *state; /* the aggregate's state, of state_size bytes; NULL if `proxy` is set */
+	/* Set instead of `state` if a worker holds the state; such an entity is never
+	 * AC_LOADING. */
+	struct ac_proxy *proxy;
+	LIST_ENTRY(ac_entity) place; /* link in the shard's table, or in its `leaving` list */
 	TAILQ_ENTRY(ac_entity) use;
 	LIST_ENTRY(ac_entity) quarantine;
 	uint64_t hash;
 	uint64_t used_ms;
 	struct rt_mailbox mailbox;
 	enum ac_entity_state status;
-	bool reload;      /* its state is not what the log says: load it again once nothing pends */
-	bool leaving;     /* its shard was dropped: calls are handed back */
-	uint32_t queued;  /* calls told to the actor, not yet handled */
-	uint32_t pending; /* what holds it here: answers in the shard's queue, lookups, a run */
-	uint64_t seq;     /* of the state in memory */
+	bool reload;  /* the state differs from the log, and must be reloaded once `pending` is 0 */
+	bool leaving; /* the shard was dropped, so the entity hands its calls back */
+	uint32_t queued; /* number of calls in the mailbox that are not handled yet */
+	/* Number of things that keep the entity in memory: responses that wait for a commit, disk
+	 * lookups, and running code. */
+	uint32_t pending;
+	uint64_t seq; /* sequence number of the last event applied to the state in memory */
 	uint64_t last_offset;
-	struct ac_calls waiting; /* while loading or paused */
+	struct ac_calls waiting; /* calls that wait while the entity is loading or paused */
 	struct ac_snapshots snapshots;
-	size_t memory, counted; /* bytes now; as last added to the host's sum */
-	char *reason;           /* of the quarantine */
+	size_t memory, counted; /* bytes in use now, and bytes included in the host's total */
+	char *reason;           /* why the entity is quarantined */
 	uint16_t pid_size;
-	char pid[]; /* "type|id", NUL-terminated */
+	char pid[]; /* the persistence id "type|id", NUL-terminated */
 };
 
-/* Makes the entity, which starts loading. NULL: memory is short. */
+/* Creates the entity that the call is for, and starts loading it. Returns NULL if memory is
+ * short. */
 struct ac_entity *ac_entity_get(
 	struct ac_shard *shard, const struct ac_type *type, const struct ac_call *call);
 struct ac_entity *ac_entity_find(const struct ac_shard *shard, uint64_t hash, struct rt_bytes pid);
-/* Into its mailbox, or BUSY. */
+/* Puts the call into the entity's mailbox. Responds with BUSY if the mailbox is full. */
 void ac_entity_tell(struct ac_entity *entity, struct ac_call *call);
-/* Takes it out of memory if nothing holds it there. */
+/* Frees the entity if it is idle. Returns false if something still keeps it in memory. */
 bool ac_entity_passivate(struct ac_entity *entity);
-void ac_entity_free(struct ac_entity *entity); /* whatever its state; its calls must be answered */
-/* Takes it out of its shard, which was dropped; its waiting calls were taken. It may be freed. */
+/* Frees the entity in any state; all its calls must have had their responses. */
+void ac_entity_free(struct ac_entity *entity);
+/* Removes the entity from its shard, which was dropped. The caller must have taken its waiting
+ * calls. May free the entity. */
 void ac_entity_leave(struct ac_entity *entity);
-/* After one of its pending entries is gone. An entity that leaves may be gone then. */
+/* Does what may have become possible after `pending` fell: stores a committed snapshot, reloads the
+ * state, or frees an entity that is leaving. */
 void ac_entity_update(struct ac_entity *entity);
-/* Ready; takes what waited, and settles. */
+/* Makes the entity ready, handles the calls that waited, and then calls ac_entity_update. */
 void ac_entity_resume(struct ac_entity *entity);
 void ac_entity_quarantine(struct ac_entity *entity, const char *format, ...) RT_PRINTF(2, 3);
 struct rt_bytes ac_entity_pid(const struct ac_entity *entity);
 const char *ac_entity_id(const struct ac_entity *entity);
 
-/* recover.c: starts reading from the store. */
+/* Starts recovering the entity's state from the store (recover.c). */
 void ac_entity_load(struct ac_entity *entity);
-/* Applies one stored record to a state at *seq. Events at or below *seq are skipped. */
+/* Applies the events of one stored record, up to `upto_seq`, to a state whose sequence number is
+ * *seq, and advances *seq. Skips events at or below *seq. */
 RT_NODISCARD rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state,
 	uint64_t *seq, uint64_t upto_seq, struct rt_bytes record, struct rt_errinfo *info);
-/* Fills a fresh state. False: the snapshot cannot be used, read the events from the beginning. */
+/* Restores a freshly initialized state from a snapshot. Returns false if the snapshot cannot be
+ * used; the caller must then replay all events. */
 RT_NODISCARD bool ac_restore(struct ac_codec *codec, const struct ac_type *type,
 	struct rt_bytes pid, void *state, const struct ps_snapshot *snapshot);
 
-/* snapshot.c: takes one of a state that changed enough. */
+/* Takes a snapshot if the state has changed enough since the last one (snapshot.c). */
 void ac_snapshot_if_due(struct ac_entity *entity);
-/* The sequence number from which on one is due; 0: none is for now. */
+/* Returns the sequence number at which the next snapshot is due, or 0 if none is due for now. */
 uint64_t ac_snapshot_due_at(const struct ac_entity *entity);
-/* Copies one of the state as it is now. */
+/* Keeps a copy of `state`, the entity's serialized current state, as the snapshot to store next. */
 void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t version);
-/* Stores the one that was taken, if its events are committed. */
+/* Stores the snapshot that was taken, provided that its events are committed. */
 void ac_snapshot_store(struct ac_entity *entity);
 
-/* decide.c: handles one call on a ready entity. */
+/* Handles one command or query on a ready entity (decide.c). */
 void ac_entity_handle(struct ac_entity *entity, struct ac_call *call);
-/* What an aggregate has decided about a command, in the node or in a worker. */
+/* An aggregate's decision about one command, whether it ran in the node or in a worker. */
 struct ac_decision {
 	const struct ps_event_out *events;
 	uint32_t event_count;
-	const char *refusal; /* NULL: accepted */
+	const char *refusal; /* reason for the refusal; NULL if the command was accepted */
 	struct rt_bytes reply;
-	const ProtobufCMessageDescriptor *reply_type; /* NULL: no reply, or it goes as it is */
-	size_t size;                                  /* of events and reply */
-	struct rt_bytes timers;                       /* of the record */
+	/* Descriptor for converting the reply to JSON; NULL if there is no reply or it needs no
+	 * conversion. */
+	const ProtobufCMessageDescriptor *reply_type;
+	size_t size;            /* bytes of the events and the reply */
+	struct rt_bytes timers; /* the timers and effects, encoded for the record */
 	uint64_t time_ms;
 	uint32_t content;
 };
-/* Fills in its timers from the plans (actors/contract/plans.h) of an accepted command. */
+/* Validates the timers and effects that an accepted command asks for (actors/contract/plans.h), and
+ * stores them in decision->timers. */
 RT_NODISCARD rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call,
 	struct rt_bytes plans, struct ac_decision *decision, struct rt_errinfo *info);
-/* True: the call has failed, since the timer that sent it is no more. */
+/* Returns true, with the call failed as CONFLICT, if a timer sent the command and that timer has
+ * since been cleared or replaced. */
 bool ac_decision_is_outdated(struct ac_call *call);
-/* False: the call has failed with CONFLICT. */
+/* Checks optimistic concurrency. Returns false, with the call failed as CONFLICT, if the call
+ * expects a sequence number other than `seq`. */
 bool ac_decision_is_expected(struct ac_call *call, uint64_t seq);
 uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *call);
-/* Does it get a record? */
+/* Returns true if the decision must be written to the log as a record. */
 bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *decision);
-/* Appends the record to the shard's log; the answer waits for the commit. NULL, or why nothing was
- * done. */
+/* Appends the decision's record to the shard's log, and holds the response until the record is
+ * committed. Returns NULL on success, or the reason why nothing was written. */
 const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key *key, const struct ac_decision *decision);
-/* Sends an answer that rests on the state: at once, or when the entity's records are committed. */
+/* Sends a response that depends on the entity's state: at once if all the entity's records are
+ * committed, and otherwise when they are. */
 void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);
 
-/* A command that every entity takes, and that the node carries out by itself: these two. */
+/* Built-in commands ($Copy and $Effect) are accepted by every entity, and the node handles them
+ * without the aggregate. These functions recognize and handle such a command. */
 bool ac_entity_is_builtin_command(const struct ac_call *call);
 void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call);
-/* copy_command.c: writes the events of a command AC_COPY_COMMAND, or answers why not. Its id is new, and the
- * entity is where the call expects it. */
+/* Handles AC_COPY_COMMAND (copy_command.c): writes the copied events, or responds with an error.
+ * The caller has checked that the command id is new and that the expected version matches. */
 void ac_copy_command_handle(struct ac_entity *entity, struct ac_call *call);
-/* effect_command.c: the same for a command AC_EFFECT_COMMAND. */
+/* Handles AC_EFFECT_COMMAND (effect_command.c): writes the effect, or responds with an error. The
+ * caller has checked the command id and the expected version. */
 void ac_effect_command_handle(struct ac_entity *entity, struct ac_call *call);
 
-/* stream.c: reads of an entity's stream that go to the store; on a shard that does not lead, of its
- * state too. */
+/* Serves a read of an entity's events or state from the store (stream.c). On a shard that this node
+ * does not lead, it serves queries too. */
 void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct ac_call *call);
-/* Of a call for the state after upto_seq. False: it has failed with NOT_FOUND. */
+/* Checks a call that asks for the state after event `upto_seq`, given that the entity has `seq`
+ * events. Returns false, with the call failed as NOT_FOUND, if there is no such state. */
 bool ac_stream_has_state(struct ac_call *call, uint64_t seq, uint64_t upto_seq);
 void ac_stream_show_state(struct ac_call *call, uint64_t seq, struct rt_bytes json);
 void ac_stream_wake(struct ac_shard *shard, const struct ac_entity *entity);
-/* Takes the calls that wait for an event; those being read follow when that ends. */
+/* Moves the calls that long-poll for an event to `dropped`. Calls whose disk read is in flight are
+ * handed back when that read ends. */
 void ac_stream_drop(struct ac_shard *shard, struct ac_calls *dropped);
-/* Ends waits for an event and for an offset, the node is closing. */
+/* Fails the calls that wait for an event or for an offset, because the node is shutting down. */
 void ac_stream_cut(struct ac_shard *shard, const char *why);
-/* repeat.c: answers a command from the record of its first attempt, or has it handled as new. offset:
- * of the newest record with its id; 0: the disk is asked. */
+/* Handles a command whose id may have been seen (repeat.c): responds from the record of the first
+ * attempt, or has the command handled as new. `offset` is that of the newest record with this id,
+ * or 0 to search on disk. */
 void ac_repeat_lookup(struct ac_entity *entity, struct ac_call *call, uint64_t offset);
 
 #endif

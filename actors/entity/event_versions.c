@@ -1,3 +1,4 @@
+/* event_versions.c - writes a row for each new event version, and checks the rows at startup. */
 #include "actors/entity/event_versions.h"
 
 #include <stdlib.h>
@@ -13,7 +14,7 @@
 /* "event", 0, type, 0, manifest, 0, version as u32. No part holds a NUL (record.h). */
 static const char prefix[] = "event"; /* with its NUL */
 
-/* Versions that a worker remembers. Every event of a further one writes its row again. */
+/* Versions that a shard thread remembers. Every event of a further version writes its row again. */
 #define COUNT_MAX 16384u
 
 struct ac_version {

@@ -1,4 +1,5 @@
-/* Reads that name an offset wait here until it is committed on this node. */
+/* offset_wait.c - holds reads that name an offset (in.after) until that offset is committed on this
+ * node. */
 #include <inttypes.h>
 #include <stdlib.h>
 

@@ -1,3 +1,4 @@
+/* page.c - packs the events of stored records into an EventPage. */
 #include "actors/entity/page.h"
 
 #include <stdlib.h>

@@ -1,6 +1,10 @@
-/* A command touches ten places in memory that nothing has touched for a while, and each leads to the
- * next. Asked for in steps over many calls at once, they come side by side instead of one after
- * the other. Nothing here changes anything. */
+/*
+ * prefetch.c - prefetches the memory that a batch of calls is about to touch.
+ *
+ * A command touches about ten cold cache lines, and each gives the address of the next. Prefetching
+ * one step at a time for many calls lets these loads overlap. Nothing in this file changes any
+ * state.
+ */
 #include "actors/entity/entity.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/annot.h"

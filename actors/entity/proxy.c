@@ -1,3 +1,5 @@
+/* proxy.c - the state machine of a proxy: collects calls, and decides whether to read history, send
+ * a turn or wait. */
 #include "actors/entity/proxy.h"
 
 #include <stdio.h>

@@ -1,24 +1,28 @@
 /*
- * proxy.h - stands in the node for a state that is in a worker (docs/workers.md).
+ * proxy.h - a proxy represents, in the node, an entity state that lives in a worker
+ * (docs/workers.md).
  *
- * Its owner is an entity, or one read of a state that no entity has (an old one, or on a node that
- * does not lead). Calls gather in it, their command ids known to be new, and leave as a turn when
- * the thread has nothing else to do; their outcomes are written and answered as decisions in the
- * node are. Whenever the worker's state may differ from the log the seat is given up: the next turn
- * has a new key and brings the history. A result is heard only by the proxy that waits for that
- * very turn, so no command has two effects.
+ * A proxy belongs to an entity, or to a single read of a state that no entity has (a past state, or
+ * a read on a node that does not lead). Calls whose command ids are known to be new collect in the
+ * proxy, and are sent as one turn when the thread has nothing else to do. Their outcomes are
+ * written and answered like decisions made in the node.
  *
- *   IDLE --call--> DUE --the worker has the state--> AWAY --result, or none--> DUE or IDLE
- *                   |--it lacks the history--> READING --a page--> AWAY
+ * Whenever the worker's state may differ from the log, the proxy releases its assignment; the next
+ * turn then has a new key and carries the history. A result is accepted only by the proxy that
+ * waits for that very turn, so no command takes effect twice.
+ *
+ *   IDLE --call--> DUE --the worker has the state--> IN_FLIGHT --result, or none--> DUE or IDLE
+ *                   |--the worker lacks the history--> READING --a page--> IN_FLIGHT
  *                   |--no worker, or the history is not committed yet--> PARKED --> DUE
  *
- *   proxy.c         which of these comes next
- *   proxy_worker.c  which worker, and the wait for one
- *   proxy_turn.c    history and calls become a turn
- *   proxy_result.c  a result becomes records and answers
+ *   proxy.c         the state machine
+ *   proxy_worker.c  chooses a worker, or waits for one
+ *   proxy_turn.c    builds a turn from history and calls
+ *   proxy_result.c  turns a result into records and responses
  *
- * Threads: the one that owns the shard.
- * Memory:  may be dropped in any phase: a turn or read under way is disowned, and frees itself.
+ * Threads: the thread that owns the shard.
+ * Memory:  a proxy may be freed in any phase. A turn or read in flight is then detached, and frees
+ *          itself when it returns.
  */
 #ifndef ACTORS_ENTITY_PROXY_H
 #define ACTORS_ENTITY_PROXY_H
@@ -35,7 +39,7 @@ enum ac_proxy_phase {
 	AC_PROXY_IN_FLIGHT
 };
 
-/* Fields of an Event of work.proto. */
+/* Field numbers of the Event message in work.proto. */
 enum {
 	AC_EVENT_NAME = 1,
 	AC_EVENT_VERSION,
@@ -44,97 +48,108 @@ enum {
 	AC_EVENT_TIME
 };
 
-#define AC_PROXY_SWEEP_MS 50u /* between the looks at parked proxies */
+#define AC_PROXY_SWEEP_MS 50u /* interval at which parked proxies are retried */
 
 struct ac_proxy {
 	struct ac_shard *shard;
-	struct ac_entity *entity; /* NULL: of a read, */
-	void (*done)(void *arg);  /* whose call has its answer */
+	struct ac_entity *entity; /* NULL if the proxy serves a single read */
+	void (*done)(void *arg);  /* for a single read: called when its call has its response */
 	void *arg;
 	uint64_t upto_seq;
 
 	enum ac_proxy_phase phase;
-	TAILQ_ENTRY(ac_proxy) place; /* DUE, PARKED */
-	struct ac_calls asked;       /* in the turn that is away */
-	struct ac_calls calls;       /* for the next ones */
-	bool full;                   /* takes no call until one is answered */
-	uint64_t orphaned_ms;        /* since when there is no worker; 0: there is one */
-	uint32_t waiting_count;      /* of its calls, which the status counts as waiting for one */
+	TAILQ_ENTRY(ac_proxy) place; /* link in the list of DUE or of PARKED proxies */
+	struct ac_calls asked;       /* calls in the turn that is in flight */
+	struct ac_calls calls;       /* calls for later turns */
+	bool full;                   /* the proxy accepts no call until one has been answered */
+	uint64_t orphaned_ms;        /* since when no suitable worker is connected; 0 if one is */
+	/* Number of the proxy's calls that the status counts as waiting for a worker. */
+	uint32_t waiting_count;
 	const struct ac_type *waiting_type;
-	uint8_t losses;            /* workers that ended over the first call */
-	uint64_t backoff_until_ms; /* before its last try */
+	uint8_t losses;            /* number of workers that crashed or hung on the first call */
+	uint64_t backoff_until_ms; /* the last attempt at that call waits until this time */
 
 	struct ac_assignment assignment;
-	uint64_t seq;               /* of the worker's state, with the history that is away */
-	struct ac_history *history; /* while it is read and sent, page by page */
+	uint64_t seq; /* sequence number of the worker's state, including history in flight */
+	struct ac_history *history; /* set while the history is being read and sent page by page */
 	struct ac_turn *turn;
-	uint64_t time_ms;      /* of the turn */
-	bool begun;            /* the worker has made the state */
-	bool whole;            /* all history was sent */
-	bool outrun;           /* the entity has copied events since, which the worker lacks */
-	bool restoring;        /* the turn has a snapshot */
-	bool replays;          /* the newest snapshot is of no use */
-	struct ac_need *needs; /* what releases could not read of the history */
+	uint64_t time_ms; /* timestamp of the commands in the turn in flight */
+	bool begun;       /* the worker has created the state */
+	bool whole;       /* the whole history has been sent */
+	bool outrun;      /* the entity has since received copied events that the worker lacks */
+	bool restoring;   /* the turn in flight carries a snapshot */
+	bool replays;     /* the newest snapshot is unusable, so all events are replayed */
+	struct ac_need *needs; /* the parts of the history that some release could not read */
 };
 
 /* ---- for owners ---- */
-/* entity NULL: the caller sets done, arg and upto_seq, and adds one call. done may free the proxy. */
+/* Creates a proxy. If `entity` is NULL, the caller must set `done`, `arg` and `upto_seq`, and add
+ * exactly one call. `done` may free the proxy. */
 struct ac_proxy *ac_proxy_new(struct ac_shard *shard, struct ac_entity *entity);
-void ac_proxy_free(struct ac_proxy *proxy); /* forgets its calls; NULL is a no-op */
-/* False: calls wait in the entity, which is resumed when that changes. */
+/* Does not respond to the proxy's calls; accepts NULL. */
+void ac_proxy_free(struct ac_proxy *proxy);
+/* Returns false if new calls must wait in the entity. The entity is resumed when the proxy opens
+ * again. */
 static inline bool ac_proxy_is_open(const struct ac_proxy *proxy)
 {
 	return proxy->phase != AC_PROXY_IN_FLIGHT && !proxy->full;
 }
-/* False: not before its other calls are decided, and it is not open any more. */
+/* Returns false, and closes the proxy, if the call must wait until the proxy's other calls are
+ * decided: the turn is full, or one of them has the same command id. */
 bool ac_proxy_has_capacity(struct ac_proxy *proxy, const struct ac_call *call);
 void ac_proxy_add(struct ac_proxy *proxy, struct ac_call *call);
-/* Records of its entity were committed. */
+/* Tells the proxy that records of its entity have been committed. */
 void ac_proxy_committed(struct ac_proxy *proxy);
-/* Gives up the seat and all calls, of which nothing was written. */
+/* Releases the assignment, and moves all calls to `dropped`. Nothing has been written for these
+ * calls. */
 void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped);
 
-/* ---- between its sources ---- */
-/* Around all that answers calls, since an answer may drop the shard. At the end the proxy goes on
- * with the calls that are left, and may be freed. */
+/* ---- private to the proxy's source files ---- */
+/* Bracket any code that responds to calls, because a response may drop the shard. ac_proxy_leave
+ * schedules the remaining calls, and may free the proxy. */
 void ac_proxy_enter(struct ac_proxy *proxy);
 void ac_proxy_leave(struct ac_proxy *proxy);
 void ac_proxy_set_phase(struct ac_proxy *proxy, enum ac_proxy_phase phase);
-/* The worker's state is not used again; calls that were asked will be asked anew. */
+/* Releases the assignment, so that the worker's state is not used again. Calls in flight will be
+ * sent again. */
 void ac_proxy_unassign(struct ac_proxy *proxy);
-/* The same, but the entity stays with its worker. */
+/* Like ac_proxy_unassign, but the entity stays with the same worker, under a new key. */
 void ac_proxy_restart_state(struct ac_proxy *proxy);
 void ac_proxy_unask(struct ac_proxy *proxy);
-/* A call that was taken off its lists. rests: the answer rests on the state. */
+/* Responds to a call that was removed from the proxy's lists. `needs_commit` says that the response
+ * depends on the state, and so must wait until the entity's records are committed. */
 void ac_proxy_answer(struct ac_proxy *proxy, struct ac_call *call, bool needs_commit);
 void ac_proxy_fail_all(struct ac_proxy *proxy, uint32_t code, const char *why);
-/* False: the call has failed on the sequence number alone, and is to be answered. */
+/* Makes the checks that need only the sequence number, such as the expected version. Returns false
+ * if the call has failed; the caller must then send its response. */
 bool ac_proxy_passes(const struct ac_proxy *proxy, struct ac_call *call);
-/* Of the call's command or query. False: the type has none of that name. */
+/* Looks up the message types of the call's command or query. Returns false if the type has no
+ * command or query of that name. */
 bool ac_proxy_signature(
 	const struct ac_type *type, const struct ac_call *call, struct troupe_command_type *out);
-/* The call has a payload that does not fit, as its answer says. A process manager would take that
- * for a refusal, so it is told to try again instead. */
+/* Responds to a call that has failed because of a malformed payload. A process manager would take
+ * BAD_REQUEST for a business refusal, so it gets UNAVAILABLE instead, and retries. */
 void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call);
 
-/* proxy_worker.c */
-/* True: it has a seat with a worker that can take the first call. False: it is parked, or calls have
- * failed. */
+/* ---- proxy_worker.c ---- */
+/* Returns true if the proxy is assigned to a worker that can handle its first call. Returns false
+ * if the proxy was parked, or if calls have failed. */
 bool ac_proxy_assign(struct ac_proxy *proxy);
-/* As ac_release_reads, for any kind of call. */
+/* Like ac_release_reads, but takes a call of any kind. */
 bool ac_proxy_reads(const struct ac_type *type, const struct ac_call *call, struct rt_arena *arena,
 	struct ac_fit *out);
-/* Both give up the seat, so that another release is looked for. */
+/* Record that the assigned release misreads an event of the history, or that its code failed on the
+ * history. Both release the assignment, so that another release is tried. */
 void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct ac_message *event,
 	const struct ac_fit *fit);
 void ac_proxy_broken(struct ac_proxy *proxy, const char *why);
 void ac_proxy_forget_needs(struct ac_proxy *proxy);
 void ac_proxy_count_waiting(struct ac_proxy *proxy, uint32_t count, const char *why);
-/* proxy_turn.c */
-void ac_proxy_read(struct ac_proxy *proxy); /* the next page of the history */
+/* ---- proxy_turn.c ---- */
+void ac_proxy_read(struct ac_proxy *proxy); /* reads the next page of the history */
 void ac_proxy_end_read(struct ac_proxy *proxy);
-void ac_proxy_ask(struct ac_proxy *proxy); /* a turn without history */
-/* proxy_result.c: the post of a turn. */
+void ac_proxy_ask(struct ac_proxy *proxy); /* sends the waiting calls as a turn without history */
+/* Runs on the shard's thread when a turn comes back from its worker (proxy_result.c). */
 void ac_proxy_turn_is_back(struct rt_thread *thread, struct rt_post *post);
 
 #endif

@@ -1,4 +1,5 @@
-/* A Result of work.proto becomes records and answers. Nothing in it is trusted. */
+/* proxy_result.c - validates a worker's Result message (work.proto), and turns it into records and
+ * responses. Nothing in a Result is trusted. */
 #include <stdio.h>
 
 #include "actors/contract/plans.h"

@@ -1,4 +1,5 @@
-/* History and calls become a Turn of work.proto. */
+/* proxy_turn.c - builds a Turn message (work.proto) from an entity's history and its waiting
+ * calls. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -230,7 +231,7 @@ static void history_has_gap(struct ac_proxy *proxy)
 	ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_QUARANTINED, why);
 }
 
-/* False: the seat was given up. */
+/* Returns false if the assignment was released. */
 static bool turn_put_record(struct ac_proxy *proxy, struct pr_buffer *text, struct rt_bytes bytes)
 {
 	struct ps_record record;

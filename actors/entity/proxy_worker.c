@@ -1,5 +1,6 @@
-/* Which worker a proxy gives its calls to: one that reads the first call, and all that is known of the
- * entity's history. Without such a worker the calls wait, and then say why. */
+/* proxy_worker.c - chooses the worker for a proxy: one that can read the first call and all that is
+ * known of the entity's history. Without such a worker the calls wait, and then fail with the
+ * reason. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -253,7 +254,7 @@ static void proxy_without_worker(struct ac_proxy *proxy, const struct search *se
 	}
 }
 
-/* ---- seats ---- */
+/* ---- assignments ---- */
 static bool proxy_is_fatal(struct ac_proxy *proxy)
 {
 	struct ac_call *call = proxy->calls.first;

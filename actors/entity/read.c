@@ -1,3 +1,5 @@
+/* read.c - reads an entity's records from the index, and then its newest records by their
+ * offsets. */
 #include "actors/entity/read.h"
 
 #include <stdlib.h>

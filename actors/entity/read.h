@@ -1,11 +1,12 @@
 /*
- * read.h - reads the records of an entity on a reader's thread.
+ * read.h - reads the records of one entity on a reader thread.
  *
- * Page by page those that the index has, then the newest, whose offsets only the shard knows
- * (unindexed.h).
+ * It reads the indexed records page by page, and then the "tail": the newest records, whose offsets
+ * only the shard knows (unindexed.h).
  *
- * Threads: start and done on the worker, in between a reader thread has it.
- * Memory:  the owner's; what a page brought stays until ac_read_from or ac_read_done.
+ * Threads: a read starts and completes on the shard's thread. In between, a reader thread owns it.
+ * Memory:  the caller owns the struct. The records of a page stay valid until ac_read_from or
+ *          ac_read_done.
  */
 #ifndef ACTORS_ENTITY_READ_H
 #define ACTORS_ENTITY_READ_H
@@ -13,28 +14,32 @@
 #include "actors/entity/entity.h"
 
 struct ac_read {
-	struct ps_load load; /* first, so that its job leads back here */
+	struct ps_load load; /* must be first, so that its job can be cast to this struct */
 	uint8_t pid[PS_PID_MAX];
-	uint64_t *tail; /* offsets that the index may not have yet, ascending */
+	uint64_t *tail; /* ascending offsets of records that the index may not have yet */
 	uint32_t tail_count;
-	uint32_t tail_from, tail_read; /* of the tail: what this page brought */
+	uint32_t tail_from, tail_read; /* the range of `tail` that the current page has read */
 	struct rt_bytes *tail_records;
-	uint64_t covered; /* 0, or: nothing of the tail up to this offset is wanted */
-	/* 0, or: the first page begins behind the newest snapshot that was taken by then. */
+	uint64_t covered; /* if not 0, tail records up to this offset are skipped */
+	/* If not 0, the first page starts after the newest snapshot that had been taken by this
+	 * Unix time. */
 	uint64_t at_time_ms;
 	void (*done)(struct ac_read *read);
 };
 
-/* hash: of pid. Everything that is committed now will be read. */
+/* Prepares a read of all the entity's records that are committed now. `hash` is the hash of
+ * `pid`. */
 void ac_read_init(
 	struct ac_read *read, const struct ac_shard *shard, struct rt_bytes pid, uint64_t hash);
-/* Reads the page that starts at load.from_seq; done runs on the worker. An error ends in
- * load.err, RT_E_FULL included. */
+/* Starts reading the page that begins at load.from_seq. `done` then runs on the shard's thread. Any
+ * error, including RT_E_FULL, is reported in load.err. */
 void ac_read_start(struct ac_read *read, struct ac_host *host);
-/* The records of the page in order, then, when it was the last, those of the tail. */
+/* Iterates over the page's records in order and, after the last page, over the tail. Start with
+ * *cursor set to 0. Returns false at the end. */
 bool ac_read_next(const struct ac_read *read, size_t *cursor, uint64_t *out_offset,
 	struct rt_bytes *out_record);
-/* Frees the page, and starts to read the one at from_seq, without a snapshot. */
+/* Frees the current page, and starts reading the page that begins at `from_seq`, without a
+ * snapshot. */
 void ac_read_from(struct ac_read *read, struct ac_host *host, uint64_t from_seq);
 void ac_read_done(struct ac_read *read);
 

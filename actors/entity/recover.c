@@ -1,3 +1,4 @@
+/* recover.c - loads an entity's state from its snapshot and the events after it. */
 #include <stdlib.h>
 #include <string.h>
 

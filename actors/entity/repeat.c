@@ -1,5 +1,6 @@
-/* A command id that may have been seen. The entity is paused while the records with that id are
- * read, the newest first, until one of them is the call's (sender.h) or none is left. */
+/* repeat.c - deduplicates a command whose id may have been seen before. The entity is paused while
+ * the records with that id are read, the newest first, until one matches the call's sender
+ * (command_sender.h) or none is left. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

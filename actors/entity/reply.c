@@ -1,3 +1,4 @@
+/* reply.c - unpacks payloads, runs queries, and sets the responses of calls. */
 #include "actors/entity/reply.h"
 
 #include "actors/contract/content_hash.h"

@@ -1,38 +1,43 @@
 /*
- * reply.h - what goes into an aggregate's functions and what comes out of them: a call's payload as
- * a message, the host's `out` as a call's answer.
+ * reply.h - converts between calls and an aggregate's functions: unpacks a call's payload into a
+ * message, and turns the function's output into the call's response.
  *
- * Threads: the worker.
- * Memory:  messages lie in the codec's arena until the caller resets it; answers are the call's.
+ * Threads: the shard's thread.
+ * Memory:  messages live in the codec's arena until the caller resets it. The call owns its
+ *          response.
  */
 #ifndef ACTORS_ENTITY_REPLY_H
 #define ACTORS_ENTITY_REPLY_H
 
 #include "actors/entity/shard.h"
 
-/* The payload as a message, from protobuf or JSON. NULL: the call has failed with BAD_REQUEST and
- * is to be answered. */
+/* Unpacks the call's protobuf or JSON payload into a message. Returns NULL, with the call failed as
+ * BAD_REQUEST, if it is malformed; the caller must then send the response. */
 ProtobufCMessage *ac_payload_read(
 	struct ac_codec *codec, struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
-/* The same check, without a message; descriptor NULL: of a type that takes JSON. Sets
- * call->content; *out is the payload as the type takes it. */
+/* Validates the call's payload without returning a message, and sets call->content. Pass NULL for
+ * `descriptor` if the type uses JSON. *out is the payload in the type's encoding. Returns false,
+ * with the call failed, if the payload is malformed. */
 bool ac_payload_check(struct ac_codec *codec, struct ac_call *call,
 	const ProtobufCMessageDescriptor *descriptor, struct rt_bytes *out);
-/* The reply, as JSON when the call wants that and there is a descriptor; refusal: why, or NULL. */
+/* Sets the call's response to `reply`, converted to JSON if the call asks for JSON and `descriptor`
+ * is given. `refusal` is the reason for a refusal, or NULL for success. */
 void ac_reply_put(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes reply, const char *refusal);
-/* The aggregate did what it must not: logged, and the call fails with INTERNAL. */
+/* Logs a bug of the aggregate, and fails the call with INTERNAL. */
 void ac_reply_defect(
 	struct ac_call *call, const struct troupe_aggregate *aggregate, const char *what);
 
-/* False: the call has failed with NOT_FOUND. */
+/* Returns false, with the call failed as NOT_FOUND, if the entity has no events (`seq` is 0). */
 bool ac_query_has_events(struct ac_call *call, uint64_t seq);
-/* Answers a query from a state at seq. True: the answer rests on the state; false: it does not
- * (unknown query, bad payload, a defect) and may leave at once. Counts the query. */
+/* Runs a query on a state with sequence number `seq`, sets the response, and counts the query.
+ * Returns true if the response depends on the state. Returns false if it does not (unknown query,
+ * bad payload, or a bug in the aggregate), and so may be sent at once. */
 bool ac_query(struct ac_host *host, const struct ac_type *type, const void *state, uint64_t seq,
 	struct ac_call *call);
-/* False: the call has failed, since it is a process manager's command with a field that the aggregate
- * does not know yet. For other clients protobuf's rule holds, and such a field is passed over. */
+/* Returns false, with the call failed, if this is a process manager's command with a field that the
+ * aggregate does not know yet. For other clients the usual protobuf rule applies, and unknown
+ * fields are ignored. */
 bool ac_payload_is_whole(struct ac_call *call, const ProtobufCMessage *message);
 
 #endif

@@ -1,3 +1,5 @@
+/* shard.c - routes calls to a shard's entities, holds their responses until the commit, and handles
+ * changes of leadership. */
 #include "actors/entity/shard.h"
 
 #include <stdlib.h>

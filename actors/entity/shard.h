@@ -1,14 +1,17 @@
 /*
- * shard.h - the entities of one shard on the worker that owns it, and the order of their answers.
+ * shard.h - the entities of one shard, and the order in which their responses are sent.
  *
- * A command's record gets its offset at once (`tail`), goes into the host's open round, and its
- * answer waits in `pending` until the shard's log is committed that far. What depends on
- * uncommitted state (queries, refusals, conflicts, repeats) waits behind it in the same queue.
- * A shard that does not lead has no entities: it follows what is committed, so that it can lead
- * at once, and serves stale reads from the store.
+ * A command's record gets its offset at once (`tail`) and joins the thread's open round, which is
+ * the batch of records for the next write. The response waits in `pending` until the shard's log is
+ * committed up to that offset. Responses that depend on uncommitted state (queries, refusals,
+ * conflicts, retries) wait behind it in the same queue.
  *
- * Threads: the owning worker.
- * Limits:  pending, and calls that wait for an offset, are bounded by the calls the node admits.
+ * On a node that does not lead it, a shard has no entities. It tracks the committed records so that
+ * it can take over at once, and serves stale reads from the store.
+ *
+ * Threads: the thread that owns the shard.
+ * Limits:  the node's limit on admitted calls bounds `pending` and the calls that wait for an
+ *          offset.
  */
 #ifndef ACTORS_ENTITY_SHARD_H
 #define ACTORS_ENTITY_SHARD_H
@@ -37,218 +40,254 @@ TAILQ_HEAD(ac_uses, ac_entity);
 LIST_HEAD(ac_entities, ac_entity);
 LIST_HEAD(ac_waiters, ac_waiter);
 
-/* Written by the worker, read by any thread (relaxed). */
+/* Statistics of one shard thread. Only that thread writes them; any thread may read them with
+ * relaxed atomics. */
 struct ac_counters {
 	_Atomic uint64_t commands, queries, refused, repeated, events;
-	_Atomic uint64_t id_lookups; /* the disk was asked whether it knows a command id */
-	_Atomic uint64_t recoveries, taken_over; /* taken_over: of them with host->known */
+	_Atomic uint64_t id_lookups; /* number of command ids that were looked up on disk */
+	/* Entities loaded, and how many of those began with a state from host->known. */
+	_Atomic uint64_t recoveries, taken_over;
 	_Atomic uint64_t passivated, snapshots, entities, memory, quarantined;
 };
 
-/* proxy.h: states that are in workers, the programs. */
+/* A shard thread's proxies, which represent states that live in workers (proxy.h). */
 struct ac_proxies {
-	struct ac_sessions *sessions; /* the node's; a template names only these */
+	/* The node's sessions; the only field to set before ac_proxies_init. */
+	struct ac_sessions *sessions;
 	TAILQ_HEAD(ac_proxy_list, ac_proxy) due, parked;
-	struct rt_timer sweep; /* while some are parked */
-	struct pr_buffer turn; /* where one is put together */
-	bool given;            /* turns wait for ac_sessions_flush */
-	bool closing;          /* no call waits for a worker any more */
+	struct rt_timer sweep; /* retries the parked proxies; runs only while there are some */
+	struct pr_buffer turn; /* scratch buffer in which a turn is built */
+	bool given;            /* true if turns were enqueued and wait for ac_sessions_flush */
+	bool closing;          /* the node is stopping, so calls no longer wait for a worker */
 };
 void ac_proxies_init(struct ac_proxies *proxies);
-/* When the thread has nothing else to do: the calls that have gathered leave as turns. */
+/* Sends the calls that have collected in proxies to the workers, as turns. Call it when the thread
+ * has nothing else to do. */
 void ac_proxies_run(struct ac_proxies *proxies);
 
-/* One per worker: what its shards share. */
+/* What the shards of one shard thread share. Each shard thread has one host. */
 struct ac_host {
 	struct rt_thread *thread;
-	struct ac_codec codec; /* a template names the registry only */
+	struct ac_codec codec; /* set only codec.registry before ac_host_init */
 	struct ps_store *store;
 	struct ps_writer *writer;
-	struct ps_reader *reader; /* NULL once the node stops */
+	struct ps_reader *reader; /* NULL once the node is stopping */
 	struct ps_stage *stage;
-	uint64_t memory_max; /* bytes of entities before the coldest leave */
+	/* Entities are passivated, least recently used first, while they take more bytes than
+	 * this. */
+	uint64_t memory_max;
 	uint32_t passivate_after_ms;
 	uint32_t snapshot_every;
-	void (*answered)(struct ac_host *host, struct ac_call *call); /* the node's; passes it on */
-	/* A call of a shard that was dropped, of which nothing was written: rewound, the callee's,
-	 * to be answered or handled anew, here or elsewhere. Not from inside ac_shard_call. NULL:
-	 * it is answered (UNAVAILABLE). */
+	/* Callback that delivers a call's finished response. */
+	void (*answered)(struct ac_host *host, struct ac_call *call);
+	/* Callback that takes over a call whose shard was dropped before anything was written for
+	 * it. The call has been rewound; the callback must respond to it or have it handled again,
+	 * on this node or another. It is never called from inside ac_shard_call. If it is NULL,
+	 * such a call fails with UNAVAILABLE. */
 	void (*moved)(struct ac_host *host, struct ac_call *call);
-	/* An answer that rests on the state alone (no record of its own) is ready: may it leave?
-	 * False: the callee took the call, with its answer, and passes it to ac_answer or
-	 * rewinds it and has it handled anew. It may drop the shard or commit. NULL: always. */
+	/* Callback that confirms leadership before sending a response that depends only on the
+	 * state and has no record of its own. Returns true if the response may be sent now. Returns
+	 * false if the callback has taken the call with its response; it later passes the call to
+	 * ac_answer, or rewinds it and has it handled again. The callback may drop the shard or
+	 * commit. If it is NULL, responses are sent at once. */
 	bool (*confirm)(struct ac_host *host, struct ac_shard *shard, struct ac_call *call);
-	/* A snapshot of an entity goes to the store, borrowed: its events are committed. NULL:
-	 * nobody else wants it. */
+	/* Optional callback that sees each snapshot as it goes to the store. The snapshot's events
+	 * are committed. The snapshot is borrowed. */
 	void (*snapshot)(struct ac_host *host, struct ac_shard *shard, struct rt_bytes pid,
 		const struct ps_snapshot *snapshot);
-	/* A state newer than the store may have, of an entity about to be loaded: borrowed until
-	 * this returns to the worker. NULL, or returns NULL: there is none. */
+	/* Optional callback, called before an entity is loaded. It returns a snapshot that may be
+	 * newer than the store's, or NULL if it has none. The snapshot is borrowed until control
+	 * returns to the thread's loop. */
 	const struct ps_snapshot *(*known)(
 		struct ac_host *host, const struct ac_shard *shard, struct rt_bytes pid);
-	/* A record with timers, borrowed, is in the open round. NULL: none fire. */
+	/* Callback for each record with timers that joins the open round. The record is borrowed.
+	 * If it is NULL, no timers fire. */
 	void (*planned)(struct ac_shard *shard, uint64_t offset, const struct ps_record *record);
-	uint64_t (*wall_clock_ms)(void); /* of records; NULL: the system's */
+	/* Clock for the timestamps of records; NULL means the system's clock. */
+	uint64_t (*wall_clock_ms)(void);
 	void *owner;
 
-	struct ac_shard **shards; /* by index; NULL: another worker's */
+	struct ac_shard **shards; /* indexed by shard number; NULL for shards of other threads */
 	uint32_t shard_cap;
 
-	struct ps_round *round;      /* open round of this turn, or NULL */
-	struct ac_shard *touched;    /* shards with records in it */
-	struct ac_versions versions; /* of the events in its rounds so far */
-	struct troupe_out out;       /* of the running decide or answer */
+	/* The round that collects the records of this loop iteration, or NULL. */
+	struct ps_round *round;
+	struct ac_shard *touched;    /* list of the shards that have records in `round` */
+	struct ac_versions versions; /* the event versions that this thread has written so far */
+	struct troupe_out out;       /* output of the decide or answer function that is running */
 
-	struct ac_uses uses; /* every entity in memory, the one that was used last first */
+	struct ac_uses uses; /* all entities in memory, the most recently used first */
 	struct ac_entities quarantined;
-	uint64_t memory; /* bytes */
+	uint64_t memory; /* bytes that these entities use */
 	struct ac_clocks clocks;
-	struct ac_time time; /* wall_ms 0: to be worked out anew */
+	struct ac_time time; /* cached time; setting wall_ms to 0 makes ac_host_time recompute it */
 	uint64_t time_asked_ms;
-	bool read_only;            /* disk space is low */
-	char space[64];            /* then: what is free and what commands need */
-	bool failed;               /* a write failed: nothing is served any more */
-	struct ac_reserve reserve; /* what may be written although space is low */
+	bool read_only; /* true while disk space is low */
+	/* While read_only: text that says how much is free and how much is needed. */
+	char space[64];
+	bool failed;               /* true after a write has failed; nothing is served any more */
+	struct ac_reserve reserve; /* budgets for writes while disk space is low */
 
 	struct ac_proxies proxies;
 	struct ac_counters count;
 };
 
 enum ac_pending_kind {
-	AC_PENDING_RECORD, /* the answer of the record at this offset */
-	AC_PENDING_HELD,   /* an answer that rests on everything up to this offset */
-	AC_PENDING_REPEAT  /* a repeat of the command at this offset: its record is read then */
+	AC_PENDING_RECORD, /* the response to the command whose record is at this offset */
+	AC_PENDING_HELD,   /* a response that depends on all records up to this offset */
+	/* A retry of the command at this offset, whose record is read once it is committed. */
+	AC_PENDING_REPEAT
 };
 
 struct ac_pending {
 	uint64_t offset;
 	struct ac_call *call;
-	struct ac_entity *entity; /* NULL: the record is the shard's own */
+	struct ac_entity *entity; /* NULL if the record belongs to no entity */
 	enum ac_pending_kind kind;
 };
 
 struct ac_shard {
 	struct ac_host *host;
 	uint32_t index;
-	bool leading; /* serves; otherwise every call but a stale read is UNAVAILABLE */
+	/* True if this node serves the shard; otherwise all calls but stale reads fail with
+	 * UNAVAILABLE. */
+	bool leading;
 	uint64_t term;
-	uint32_t resets;          /* how often its log was replaced */
-	uint64_t tail;            /* last offset given to a record, while it leads */
-	uint64_t committed;       /* last committed one, as far as it was told */
-	uint64_t noted;           /* while it leads: last record that `unindexed` was told of */
-	uint64_t timers_offset;   /* no later record that it wrote or followed has timers */
-	struct ac_timers *timers; /* for host->planned */
-	uint64_t secret[2];       /* the key of ac_decision_random; set before it leads */
+	uint32_t resets;    /* number of times that the shard's log has been replaced */
+	uint64_t tail;      /* while leading: the last offset assigned to a record */
+	uint64_t committed; /* the last offset that is known to be committed */
+	uint64_t noted;     /* while leading: offset of the last record added to `unindexed` */
+	/* No record after this offset, written or followed here, has timers. */
+	uint64_t timers_offset;
+	struct ac_timers *timers; /* the shard's timers, for use by host->planned */
+	uint64_t secret[2]; /* secret key for ac_decision_random; set it before the shard leads */
 
-	/* Records of the open round. */
+	/* These fields link the shard's records in the open round. */
 	struct ac_shard *touched_next;
 	uint32_t first_entry, last_entry, entry_count;
 
-	struct ac_pending *pending; /* ring */
+	struct ac_pending *pending; /* ring of responses that wait for a commit */
 	uint32_t pending_mask, pending_head, pending_count;
 
-	struct ac_entities *table; /* by hash of the persistence id */
+	struct ac_entities *table; /* hash table of entities, by persistence id */
 	uint32_t table_mask, entity_count;
-	struct ac_entities leaving; /* out of the table, with jobs or messages under way */
+	/* Entities removed from the table that still have reads or messages in flight. */
+	struct ac_entities leaving;
 	struct ac_dedupe dedupe;
 	struct ac_unindexed unindexed;
-	struct ac_waiters waiters; /* long polls on one entity's stream, and other reads of it */
+	/* Reads and long polls of single entities that are in progress. */
+	struct ac_waiters waiters;
 	struct ac_offset_waits offset_waits; /* reads that wait for an offset to be committed */
 };
 
-/* Hands a job to the readers. RT_E_FULL; RT_E_CLOSED once the node stops. */
+/* Submits a job to the reader threads. Returns RT_E_FULL if their queue is full, and RT_E_CLOSED
+ * once the node is stopping. */
 RT_NODISCARD rt_err ac_host_read(struct ac_host *host, struct ps_job *job);
 void ac_host_init(struct ac_host *host);
 void ac_host_done(struct ac_host *host);
-const struct ac_time *ac_host_time(struct ac_host *host); /* worked out once a millisecond */
+/* Returns the cluster's time, which is recomputed at most once a millisecond. */
+const struct ac_time *ac_host_time(struct ac_host *host);
 static inline uint64_t ac_host_wall_ms(struct ac_host *host)
 {
 	return ac_host_time(host)->wall_ms;
 }
-/* These calls (ac_call.next), with their hash and shard, come next: has the processor fetch what
- * they will touch. */
+/* Prefetches the memory that the calls in `chain` (linked by ac_call.next) are about to touch.
+ * Their `hash` and `shard` must be set. */
 void ac_host_prefetch(const struct ac_host *host, const struct ac_call *chain);
-/* Passivates by budget (at the end of a turn) and by idle time (now and then). */
+/* Passivate entities. ac_host_trim enforces the memory budget, and runs at the end of each loop
+ * iteration. ac_host_trim_idle removes idle entities, and runs periodically. */
 void ac_host_trim(struct ac_host *host);
 void ac_host_trim_idle(struct ac_host *host, uint64_t now_ms);
 
 void ac_shard_init(struct ac_shard *shard, struct ac_host *host, uint32_t index);
 void ac_shard_done(struct ac_shard *shard);
-/* The replica leads from here on: term, and the last offset of its log, all of it committed. Every
- * record up to there was followed (ac_shard_follow_record) or is in the index on disk. Leads after
- * ac_shard_drop only. */
+/* Starts serving the shard as leader in `term`. `tail` is the last offset of the log, and must be
+ * committed. Every record up to it must have been passed to ac_shard_follow_record, or be in the
+ * index on disk. A shard that has led before must have been dropped with ac_shard_drop. */
 void ac_shard_lead(struct ac_shard *shard, uint64_t term, uint64_t tail);
 
-/* A command, a query, a state or a stream request for an entity of this shard. Always answered.
- * A read with in.after waits until that offset is committed, up to the call's deadline or
- * AC_OFFSET_WAIT_MS, then TIMEOUT. */
+/* Handles a command, a query, or a read of the state or events of an entity in this shard. The call
+ * always gets a response. A read with in.after waits until that offset is committed; it fails with
+ * TIMEOUT at the call's deadline or after AC_OFFSET_WAIT_MS. */
 void ac_shard_call(struct ac_shard *shard, struct ac_call *call);
-/* A query, a state or a stream request from the store alone, whoever leads: what is committed here,
- * in.after included, waited for as above. Nothing of it stays in memory. A stream
- * request does not wait for events. On a shard that leads it is ac_shard_call, and a call that says
- * in.stale is answered without host->confirm. Always answered. */
+/* Serves a query, or a read of state or events, from this node's store, whichever node leads. The
+ * read sees what is committed here, and waits for in.after as in ac_shard_call. It leaves nothing
+ * in memory, and does not long-poll for events. If this node leads the shard, this is
+ * ac_shard_call, where a call with in.stale skips host->confirm. The call always gets a
+ * response. */
 void ac_shard_read(struct ac_shard *shard, struct ac_call *call);
 #define AC_OFFSET_WAIT_MS 5000u
-/* Puts a record into the open round; 0 when memory is short. For entities and for the replica. */
+/* Adds a record, of an entity or of the shard itself, to the open round. Returns its offset, or 0
+ * if memory is short. */
 uint64_t ac_shard_append(
 	struct ac_shard *shard, const struct ps_record *head, const struct ps_event_out *events);
-/* Where an entity is in the table, which must be there. */
+/* Returns the hash bucket for an entity's hash. The shard's table must already exist. */
 static inline struct ac_entities *ac_shard_bucket(const struct ac_shard *shard, uint64_t hash)
 {
 	return &shard->table[(hash >> 8) & shard->table_mask];
 }
-/* The last offset that left with a round; those above it, up to tail, are in the open one. */
+/* Returns the last offset that has been proposed to Raft. The offsets above it, up to `tail`, are
+ * still in the open round. */
 static inline uint64_t ac_shard_proposed(const struct ac_shard *shard)
 {
 	return shard->tail - shard->entry_count;
 }
-/* Everything up to `upto` is committed: releases answers. While it leads. */
+/* Tells a leading shard that all records up to `upto` are committed, and sends the responses that
+ * waited for them. */
 void ac_shard_commit(struct ac_shard *shard, uint64_t upto);
-/* Before leadership goes to another node, with everything committed: takes and stores a snapshot of
- * each entity that was used lately, so that the next leader need not read their events. */
+/* Takes and stores a snapshot of each recently used entity, so that the next leader need not replay
+ * its events. Call it before a leadership transfer, when all records are committed. */
 void ac_shard_snapshot_hot(struct ac_shard *shard);
-/* Leadership or the store was lost. Commands with a record at or below kept_upto, whose fate is
- * open, are answered UNKNOWN; those above it were surely not written (ac_shard_proposed: the open
- * round is taken back; UINT64_MAX: nothing is sure) and are handed to host->moved with everything
- * that was not begun or rests on what is uncommitted. Command ids above `committed` are forgotten
- * and every entity leaves the shard at once, and memory as soon as nothing of it is under way: what
- * ends later is handed over then. Also ends waits of a shard that does not lead. */
+/* Stops serving the shard, because leadership or the store was lost. Commands whose record is at or
+ * below `kept_upto` may still commit, and fail with UNKNOWN. Records above it were certainly not
+ * written: pass ac_shard_proposed if the open round is taken back, or UINT64_MAX if nothing is
+ * certain. Their commands go to host->moved, as do all calls that were not started or that depend
+ * on uncommitted state. Command ids above `committed` are forgotten. All entities leave the shard
+ * at once; each is freed when it has nothing in flight, and calls that end later are handed back
+ * then. On a shard that does not lead, this ends the reads that wait. */
 void ac_shard_drop(struct ac_shard *shard, const char *why, uint64_t kept_upto);
 
-/* ---- while it does not lead ---- */
-/* A committed record, in order of the offsets, each once: keeps command ids as a leader does. */
+/* ---- while this node does not lead ---- */
+/* Tells a follower about a committed record, so that it remembers command ids as a leader does.
+ * Pass each record exactly once, in offset order. */
 void ac_shard_follow_record(
 	struct ac_shard *shard, uint64_t offset, const struct ps_record *record);
-/* Everything up to `upto` is committed, and followed: wakes reads that wait for it. */
+/* Tells a follower that all records up to `upto` are committed and have been passed to
+ * ac_shard_follow_record. Wakes the reads that wait for these offsets. */
 void ac_shard_committed(struct ac_shard *shard, uint64_t upto);
-/* The log is replaced by another one: no command id is known, and the filter is to be filled from
- * the store again (a filling that began before must not count). */
+/* Resets the shard because its log was replaced. Forgets all command ids, so the filter must be
+ * filled from the store again; the result of a fill that began earlier must be discarded. */
 void ac_shard_reset(struct ac_shard *shard);
 
 void ac_shard_hold(struct ac_shard *shard, enum ac_pending_kind kind, uint64_t offset,
 	struct ac_entity *entity, struct ac_call *call);
-/* Also the end of a call that host->confirm took. */
+/* Delivers the call's response through host->answered. Use it also to complete a call that
+ * host->confirm has taken. */
 void ac_answer(struct ac_host *host, struct ac_call *call);
-/* An answer that rests on committed state: leaves through host->confirm. */
+/* Sends a response that depends on committed state, once host->confirm allows it. */
 void ac_shard_answer(struct ac_shard *shard, struct ac_call *call);
-/* A call whose shard was dropped under it: to host->moved or, without one, answered with code. */
+/* Passes a call whose shard was dropped to host->moved. Without that callback, fails the call with
+ * `code` and `why`. */
 void ac_hand_back(struct ac_host *host, struct ac_call *call, uint32_t code, const char *why);
 
-/* A call leaves a shard that is being dropped. code: its answer if nobody takes it. */
+/* Adds a call to the list of calls that leave a shard that is being dropped. `code` is the call's
+ * response if host->moved is not set. */
 static inline void ac_calls_drop(struct ac_calls *dropped, struct ac_call *call, uint32_t code)
 {
 	call->out.code = code;
 	ac_calls_add(dropped, call);
 }
 
-/* offset_wait.c: True: the call waits and will be handled again. */
+/* Makes a read wait until its in.after is committed (offset_wait.c). Returns true if the call now
+ * waits; it is then handled again later. Returns false if it need not wait. */
 bool ac_offset_wait_begin(struct ac_shard *shard, struct ac_call *call, bool stale);
 void ac_offset_wait_wake(struct ac_shard *shard);
 void ac_offset_wait_drop(struct ac_shard *shard, struct ac_calls *dropped);
 
 static inline void ac_count(_Atomic uint64_t *counter, uint64_t n)
 {
-	/* One writer, so a plain sum; readers may see it a little late. */
+	/* There is only one writer, so no atomic addition is needed. Readers may see the sum a
+	 * little late. */
 	atomic_store_explicit(counter, atomic_load_explicit(counter, memory_order_relaxed) + n,
 		memory_order_relaxed);
 }

@@ -1,4 +1,5 @@
-/* Snapshots of an entity: taken of the state in memory, stored once its events are committed. */
+/* snapshot.c - takes snapshots of an entity's state in memory, and stores each one once its events
+ * are committed. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,7 +12,7 @@
  * there. */
 #define HOT_USED_MS  1000u
 #define HOT_MAX      256u  /* entities of a shard */
-#define HOT_SCAN_MAX 4096u /* the worker's hottest, of all its shards */
+#define HOT_SCAN_MAX 4096u /* most recently used entities of the thread, in all its shards */
 
 /* False: this state cannot be saved. */
 static bool snapshot_encode(struct ac_entity *entity)

@@ -1,5 +1,6 @@
-/* Reads of one entity's stream: KIND_EVENTS, with long poll, KIND_STATE and, on a shard that does
- * not lead, KIND_QUERY. */
+/* stream.c - serves reads of one entity from the store: its events (KIND_EVENTS, with long
+ * polling), its state (KIND_STATE) and, on a node that does not lead the shard, queries
+ * (KIND_QUERY). */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +20,7 @@
 #define WAIT_MAX_MS 60000u
 #define FUTURE_MS   60000u /* that clocks may differ by */
 
-/* One stream request under way; while it waits for an event it stands in the shard's list. */
+/* One read of an entity that is in progress. It is in the shard's list of waiters. */
 struct ac_waiter {
 	struct ac_read read; /* first */
 	struct ac_shard *shard;

@@ -1,3 +1,4 @@
+/* unindexed.c - a growing ring of the offsets of records that are not indexed yet. */
 #include "actors/entity/unindexed.h"
 
 #include <stdlib.h>

@@ -1,3 +1,5 @@
+/* committed_events.c - filters the events of a committed record by a process manager's types and
+ * tag. */
 #include "actors/process/committed_events.h"
 
 #include <string.h>

@@ -1,11 +1,13 @@
 /*
- * committed_events.h - the events of a record that is being committed, as the feed would show them.
+ * committed_events.h - iterates over the events of a record that is being committed, in the form in
+ * which the feed would deliver them.
  *
- * So a process manager that has seen to everything before the record needs no feed.
+ * With this, a process manager that has handled everything before the record need not read the
+ * feed.
  *
- * Threads: one at a time for each struct ac_committed.
- * Memory:  an event lives until the next one is asked for; texts are copies, the payload is the
- *          record's.
+ * Threads: a struct ac_committed is not thread-safe.
+ * Memory:  an event is valid until the next one is requested. Its strings are copies, and its
+ *          payload points into the record.
  */
 #ifndef ACTORS_PROCESS_COMMITTED_EVENTS_H
 #define ACTORS_PROCESS_COMMITTED_EVENTS_H
@@ -17,7 +19,7 @@
 #include "runtime/base/arena.h"
 
 struct ac_committed {
-	struct ac_projection_event event; /* the one at hand */
+	struct ac_projection_event event; /* the current event */
 	const struct troupe_process *process;
 	const struct ps_record *record;
 	struct rt_bytes rest;
@@ -28,7 +30,8 @@ void ac_committed_init(struct ac_committed *committed, const struct troupe_proce
 void ac_committed_done(struct ac_committed *committed);
 void ac_committed_begin(struct ac_committed *committed, uint32_t shard, uint64_t offset,
 	const struct ps_record *record);
-/* The next event that the process manager wants, or false. */
+/* Advances committed->event to the next event that the process manager follows. Returns false at
+ * the end of the record. */
 bool ac_committed_next(struct ac_committed *committed);
 
 #endif

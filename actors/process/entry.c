@@ -1,3 +1,5 @@
+/* entry.c - hashes the values of a command's payload, and compares and describes journal
+ * entries. */
 #include "actors/process/entry.h"
 
 #include <inttypes.h>

@@ -1,10 +1,11 @@
 /*
- * entry.h - what a command of a process manager is, and whether two are the same command.
+ * entry.h - a journal entry identifies one command of a process manager, so that two runs can be
+ * compared.
  *
- * An entry keeps the target, the name, and a hash of each value of the payload. The hashes are
- * stored, so the way they are computed never changes.
+ * An entry holds the command's target, its name, and a hash of each value in its payload. The
+ * hashes are stored, so the way in which they are computed must never change.
  *
- * Threads: any.
+ * Threads: any thread.
  */
 #ifndef ACTORS_PROCESS_ENTRY_H
 #define ACTORS_PROCESS_ENTRY_H
@@ -16,23 +17,26 @@
 
 enum ac_likeness {
 	AC_ENTRY_OTHER,
-	/* The same target and name, and one payload has all values of the other and more, as after
-	 * a parameter was added or removed. Or one is JSON and the other protobuf. */
+	/* The commands have the same target and name. Either one payload has all values of the
+	 * other and more, as after a parameter was added or removed, or one is JSON and the other
+	 * protobuf. */
 	AC_ENTRY_SIMILAR,
 	AC_ENTRY_SAME
 };
 
-/* From type, id, name, payload and json of the call. */
+/* Builds an entry from the call's fields type, id, name, payload and json. Free it with
+ * ac_entry_free. */
 Troupe__Journal__Entry *ac_entry_new(const struct pr_call *command);
-void ac_entry_free(Troupe__Journal__Entry *entry); /* NULL is a no-op */
+void ac_entry_free(Troupe__Journal__Entry *entry); /* does nothing if `entry` is NULL */
 
 enum ac_likeness ac_entry_compare(const Troupe__Journal__Entry *a, const Troupe__Journal__Entry *b);
-/* May one be a changed form of the other? They have the entity in common, or its type and their
- * name, or both are recorded steps. */
+/* Returns true if one entry may be a changed form of the other: they have the same target entity,
+ * or the same target type and name, or both are recorded steps. */
 bool ac_entry_is_related(const Troupe__Journal__Entry *a, const Troupe__Journal__Entry *b);
 
-/* `Pay to purse/1`, or `the step "charge"`. With `other` (may be NULL), if only the payloads
- * differ: `Pay to purse/1 with another value of field amount`. Never a value of the payload. */
+/* Describes an entry for a message, as `Pay to purse/1` or `the step "charge"`. If `other` is not
+ * NULL and only the payloads differ, writes `Pay to purse/1 with another value of field amount`.
+ * Never includes a value from the payload. */
 void ac_entry_describe(const Troupe__Journal__Entry *entry, const Troupe__Journal__Entry *other,
 	char out[AC_ENTRY_TEXT]);
 

@@ -1,3 +1,4 @@
+/* job.c - runs a process manager's react and outcome functions, and implements troupe_order. */
 #include "actors/process/job.h"
 
 #include <inttypes.h>
@@ -16,11 +17,11 @@
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 
-/* Collects the orders of one run of react or outcome. */
+/* Collects the commands of one run of react or outcome. */
 struct troupe_orders {
 	struct ac_jobs *jobs;
 	const struct ac_projection_event *event;
-	struct ac_job *job; /* NULL: nothing was ordered so far */
+	struct ac_job *job; /* NULL until the first command */
 	const char *defect;
 };
 
@@ -113,7 +114,7 @@ void ac_job_free(struct ac_job *job)
 	free(job);
 }
 
-/* ---- orders ---- */
+/* ---- commands ---- */
 static uint32_t history_of(const struct ac_jobs *jobs, const struct ac_projection_event *event)
 {
 	uint32_t count = 0;
@@ -183,7 +184,7 @@ static const char *job_check(const struct troupe_orders *orders, const char *typ
 		       : NULL;
 }
 
-/* Returns the room for its payload of so many bytes. */
+/* Adds a command to the job. Returns the space for its payload of `payload` bytes. */
 static uint8_t *job_add_command(struct troupe_orders *orders, uint32_t tag, const char *type,
 	const char *id, const char *command, size_t payload)
 {
@@ -273,7 +274,7 @@ static rt_err job_blame(struct ac_jobs *jobs, const char *what,
 	return err;
 }
 
-/* The orders of this run are to be sent, or are taken back after a defect. */
+/* Queues the commands of this run for sending, or discards them after a defect. */
 static rt_err end_run(
 	struct troupe_orders *orders, struct ac_job_command **first, struct rt_errinfo *info)
 {

@@ -1,14 +1,16 @@
 /*
- * job.h - an event that a process manager sees to, the commands it orders, and their outcomes.
+ * job.h - a job: one event that a process manager (saga) handles, the commands that it sends for
+ * the event, and their outcomes. The public API calls these commands "orders" (troupe_order).
  *
- * Nothing is sent from here: new orders are put into a chain for the owner. An order's command id
- * follows from the event's place in the log, from how often that log went on otherwise before it
- * (`troupe cluster recover`), and from the order's number. Outcomes are told by number, whichever
- * answer comes first, so the numbers are the same each time.
+ * This file sends nothing: it puts new commands on a list for its owner. A command's id is derived
+ * from the event's position in the log, the number of times that the log forked before the event
+ * (`troupe cluster recover`), and the command's number within the job. Outcomes are delivered in
+ * the order of these numbers, whichever response arrives first, so every run numbers its commands
+ * alike.
  *
- * Threads: one at a time for each struct ac_jobs.
- * Memory:  a deed owns a copy of its event, and its orders. An event that orders nothing becomes no
- *          deed.
+ * Threads: a struct ac_jobs and its jobs are not thread-safe.
+ * Memory:  a job owns a copy of its event, and its commands. An event that causes no command needs
+ *          no job.
  */
 #ifndef ACTORS_PROCESS_JOB_H
 #define ACTORS_PROCESS_JOB_H
@@ -20,21 +22,22 @@
 #include "actors/process/processes.h"
 #include "actors/projection/event.h"
 
-#define AC_JOB_COMMANDS_MAX     1000u /* as many as a command may have events */
+/* Most commands for one event; equal to the limit on the events of one command. */
+#define AC_JOB_COMMANDS_MAX     1000u
 #define AC_JOB_COMMAND_ID_BYTES 16u
-#define AC_JOB_CAUSE_CHARS      28u /* "SHARD:OFFSET" */
+#define AC_JOB_CAUSE_CHARS      28u /* buffer size for the "SHARD:OFFSET" of the causing event */
 
 struct ac_job_command {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be first */
 	struct ac_jobs *home;
 	struct ac_job *job;
-	struct ac_job_command *next; /* by number */
+	struct ac_job_command *next; /* the job's command with the next number */
 	uint32_t tag;
-	bool over; /* the answer in call is final */
+	bool over; /* true once the response in `call` is final */
 	uint8_t id[AC_JOB_COMMAND_ID_BYTES];
 	char cause[AC_JOB_CAUSE_CHARS];
 
-	/* The owner's, while it waits to be sent again. */
+	/* The owner uses these fields while the command waits for a retry. */
 	uint32_t tries;
 	uint64_t due_ms;
 	struct ac_job_command *next_retry;
@@ -43,35 +46,39 @@ struct ac_job_command {
 
 struct ac_job {
 	struct ac_projection_event event;
-	struct ac_job_command *orders, **orders_end; /* whose outcome was not told yet */
-	struct pr_trace trace;                       /* of the event, for its orders */
-	uint32_t count;                              /* of all so far */
-	uint32_t told;                               /* outcomes */
+	/* The commands whose outcomes have not been delivered yet. */
+	struct ac_job_command *orders, **orders_end;
+	struct pr_trace trace; /* the event's trace context, which its commands inherit */
+	uint32_t count;        /* number of commands so far */
+	uint32_t told;         /* number of outcomes delivered so far */
 
-	/* The owner's. */
+	/* The owner of the job uses the fields from here on. */
 	void *owner;
-	TAILQ_ENTRY(ac_job) place;     /* in its shard */
-	struct ac_job *bucket, *after; /* the next of its entity waits for this one */
-	uint64_t hash;                 /* of the entity */
-	uint32_t in_flight;            /* orders to be sent, sent, or to be sent again */
-	bool dropped;                  /* it goes when none of them is away */
-	bool abandoned;                /* its outcomes are told no more */
-	const char *tags[];            /* of the event; behind them its bytes */
+	TAILQ_ENTRY(ac_job) place; /* link in the job queue of the event's shard */
+	/* `bucket` is a hash chain; `after` is the entity's next job, which waits for this one. */
+	struct ac_job *bucket, *after;
+	uint64_t hash;      /* hash of the entity's type and id */
+	uint32_t in_flight; /* number of commands that are queued, sent, or waiting for a retry */
+	bool dropped;       /* the job was cancelled, and is freed when in_flight reaches 0 */
+	bool abandoned;     /* the event was skipped, so no more outcomes are delivered */
+	const char *tags[]; /* the event's tags, followed by the event's other bytes */
 };
 
-/* What the deeds of one process manager share. */
+/* What all jobs of one process manager share. */
 struct ac_jobs {
 	const struct troupe_process *process;
 	struct ac_codec codec;
-	uint32_t key;                           /* of the name, in command ids */
-	bool is_built_in;                       /* of this program, not of a module: no journal */
-	void (*answered)(struct ac_call *call); /* done of every order */
-	struct ac_calls fresh;                  /* orders to be sent */
-	uint32_t open;                          /* orders that are not freed yet */
-	/* Before each step: why it must not run, which is an error, or NULL. May be NULL. */
+	uint32_t key; /* hash of the process manager's name, which goes into command ids */
+	/* True if it is compiled in and not from a module; it then needs no journal. */
+	bool is_built_in;
+	void (*answered)(struct ac_call *call); /* the `done` callback of every command */
+	struct ac_calls fresh;                  /* commands that the owner must send */
+	uint32_t open;                          /* number of commands that are not freed yet */
+	/* Optional callback, called before each run of react or outcome. It returns NULL to allow
+	 * the run, or an error text to fail it. */
 	const char *(*forbid)(const struct ac_process_step *step);
-	/* Of each time that logs went on otherwise (progress.proto): behind which offset of each
-	 * shard. */
+	/* The fork points (Parted in progress.proto): for each of the fork_count forks, and each
+	 * shard, the offset after which the log continued with different records. */
 	uint64_t *fork_points;
 	uint32_t fork_count, shard_count;
 };
@@ -80,26 +87,33 @@ void ac_jobs_init(struct ac_jobs *jobs, const struct troupe_process *process,
 	const struct ac_registry *registry, void (*answered)(struct ac_call *call));
 void ac_jobs_done(struct ac_jobs *jobs);
 
-struct ac_job *ac_job_new(const struct ac_projection_event *event); /* copies */
-void ac_job_free(struct ac_job *job); /* with orders; none of them is away */
+struct ac_job *ac_job_new(const struct ac_projection_event *event); /* copies the event */
+/* Also frees the job's commands, none of which may be in flight. */
+void ac_job_free(struct ac_job *job);
 
-/* The command id, the same for the same order for ever: key, shard, offset, index, ten bits of
- * number and six of history. */
+/* Builds the id of a process manager's command, which is the same in every run. It packs the
+ * process manager's key, the event's shard, offset and index, ten bits of `number`, and six bits of
+ * `history` (the number of forks before the event). */
 void ac_job_command_id(const struct ac_process_step *event, uint32_t number, uint32_t history,
 	uint8_t out[AC_JOB_COMMAND_ID_BYTES]);
-/* Are these of an order? out: of which process manager, and for which event. */
+/* Returns true if this command id and depends_on are those of a process manager's command. *out
+ * then identifies the process manager and the event. */
 bool ac_job_command_parse_id(
 	struct rt_bytes command_id, struct rt_bytes depends_on, struct ac_process_step *out);
-uint32_t ac_job_command_number(struct rt_bytes command_id); /* of an order */
-/* Would the order get an answer with that code again, from any release? */
+/* Returns the command's number within its job. */
+uint32_t ac_job_command_number(struct rt_bytes command_id);
+/* Returns true if a response with this code is final: a retry would get the same code from any
+ * release. */
 bool ac_job_command_is_decided(const struct pr_call *cmd, uint32_t code);
 
-/* Runs react. *deed: NULL, or made before; made now when something was ordered. An error: the event
- * cannot be read, or react did what it must not; nothing is ordered then. */
+/* Runs the process manager's react function for an event. *job is NULL or a job that was created
+ * earlier; if it is NULL and react sends a command, a job is created. Returns an error, and queues
+ * no command, if the event cannot be decoded or react breaks a rule. */
 RT_NODISCARD rt_err ac_job_react(struct ac_jobs *jobs, const struct ac_projection_event *event,
 	struct ac_job **job, struct rt_errinfo *info);
-/* Tells outcomes, as far as they are known by number. The deed is done when it has no orders left.
- * An error: as above. */
+/* Calls the process manager's outcome function for the finished commands, in order of their
+ * numbers, up to the first unfinished one. The job is complete when it has no commands left.
+ * Returns errors as ac_job_react does. */
 RT_NODISCARD rt_err ac_job_deliver_outcomes(
 	struct ac_jobs *jobs, struct ac_job *job, struct rt_errinfo *info);
 

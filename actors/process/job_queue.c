@@ -1,3 +1,4 @@
+/* job_queue.c - the lists of jobs by shard, and the hash table of each entity's newest job. */
 #include "actors/process/job_queue.h"
 
 #include <stdlib.h>
@@ -26,7 +27,7 @@ static uint64_t job_queue_hash_of(const struct ac_projection_event *event)
 	return rt_hash(event->id, strlen(event->id)) ^ rt_hash(event->type, strlen(event->type));
 }
 
-/* Where the newest deed of the entity is, or would be. */
+/* Returns the link that points, or would point, to the entity's newest job. */
 static struct ac_job **job_queue_find(
 	struct ac_job_queue *job_queue, const struct ac_projection_event *event, uint64_t hash)
 {

@@ -1,11 +1,11 @@
 /*
- * job_queue.h - the deeds of one process manager that are under way.
+ * job_queue.h - the jobs that one process manager has in progress.
  *
- * Those of a shard stand in the log's order. Of each entity the newest is known: a later one waits
- * for it.
+ * Each shard's jobs are kept in log order. A hash table finds each entity's newest job, for which a
+ * later job of that entity must wait.
  *
- * Threads: one at a time.
- * Memory:  deeds stay the owner's.
+ * Threads: not thread-safe.
+ * Memory:  the queue does not own the jobs.
  */
 #ifndef ACTORS_PROCESS_JOB_QUEUE_H
 #define ACTORS_PROCESS_JOB_QUEUE_H
@@ -22,18 +22,18 @@ struct ac_job_queue_shard {
 
 struct ac_job_queue {
 	struct ac_job_queue_shard *shards;
-	uint32_t count; /* of all shards */
+	uint32_t count; /* number of jobs in all shards */
 	struct ac_job *newest[AC_JOB_QUEUE_BUCKETS];
 };
 
 void ac_job_queue_init(struct ac_job_queue *job_queue, uint32_t shard_count);
 void ac_job_queue_done(struct ac_job_queue *job_queue);
 
-/* Of the entity whose event this is; NULL: none of its deeds is under way. */
+/* Returns the newest job of the event's entity, or NULL if that entity has no job in progress. */
 struct ac_job *ac_job_queue_newest(
 	struct ac_job_queue *job_queue, const struct ac_projection_event *event);
 
-/* Behind the others of its shard and of its entity. */
+/* Appends a job after the other jobs of its shard and of its entity. */
 void ac_job_queue_add(struct ac_job_queue *job_queue, struct ac_job *job);
 void ac_job_queue_remove(struct ac_job_queue *job_queue, struct ac_job *job);
 

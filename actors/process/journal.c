@@ -1,3 +1,4 @@
+/* journal.c - reads and writes the slots of an event's journal through calls to "$journal". */
 #include "actors/process/journal.h"
 
 #include <inttypes.h>

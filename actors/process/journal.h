@@ -1,15 +1,17 @@
 /*
- * journal.h - what a process manager has done for one event, as stored in "$journal".
+ * journal.h - a process manager's journal for one event: the commands and steps that it has begun,
+ * as stored in the built-in aggregate "$journal".
  *
- * Slot n says what the command with the number n in its id is. It is written before that command
- * is sent and never changes, so an id stands for one command whatever code runs later. An entry
- * does not say whether its command was sent. Recorded steps and their results have slots too.
+ * Slot n identifies the command that has the number n in its id. The slot is written before the
+ * command is sent, and never changes, so an id stands for one command whatever code runs later. An
+ * entry does not say whether its command was actually sent. Recorded steps and their results have
+ * slots too.
  *
- * This object caches the slots. Its owner queues reads and writes, flushes them, and looks at the
- * slots again when all are answered. Another run may write at the same time: then a slot holds
- * that run's entry after the write.
+ * A struct ac_journal caches the slots. Its owner queues reads and writes, flushes them, and looks
+ * at the slots again when all have completed. Another run may write at the same time, in which case
+ * a slot may hold that run's entry after the write.
  *
- * Threads: the port's worker.
+ * Threads: the thread of the journal's port.
  */
 #ifndef ACTORS_PROCESS_JOURNAL_H
 #define ACTORS_PROCESS_JOURNAL_H
@@ -17,16 +19,16 @@
 #include "actors/process/entry.h"
 #include "actors/process/steps.h"
 
-#define AC_JOURNAL_SLOTS 1024u /* a command id has ten bits for the number */
+#define AC_JOURNAL_SLOTS 1024u /* a command id has ten bits for the slot number */
 #define AC_JOURNAL_ID    16u
 
 enum ac_slot_kind {
 	AC_SLOT_COMMAND,
 	AC_SLOT_STEP,
-	AC_SLOT_RESULT, /* of the step in the same slot */
-	/* These have slot 0 only, and their entry is empty. */
-	AC_SLOT_CONTINUE,  /* an operator has accepted the differences */
-	AC_SLOT_CONTESTED, /* a positional sender has differed from the journal */
+	AC_SLOT_RESULT, /* the result of the step with the same slot number */
+	/* The following kinds are flags. They use only slot 0, and their entry is empty. */
+	AC_SLOT_CONTINUE,  /* an operator has accepted the differences between runs */
+	AC_SLOT_CONTESTED, /* a command checked by positional.h has differed from the journal */
 	AC_SLOT_KINDS
 };
 
@@ -40,49 +42,55 @@ enum ac_slot_state {
 
 struct ac_slot {
 	enum ac_slot_state state;
-	uint32_t claim;                /* the owner's; 0 at first */
-	Troupe__Journal__Entry *entry; /* NULL unless it is filled */
+	uint32_t claim;                /* for the owner's use; 0 until the owner claims the slot */
+	Troupe__Journal__Entry *entry; /* NULL unless the slot is AC_SLOT_FILLED */
 };
 
 struct ac_journal {
 	const struct ac_steps_port *port;
-	uint8_t id[AC_JOURNAL_ID]; /* of the event's command 0 */
-	char entity[8], cause[28]; /* cause: "SHARD:OFFSET" */
+	uint8_t id[AC_JOURNAL_ID]; /* the id of the event's command number 0 */
+	char entity[8], cause[28]; /* id of the "$journal" entity, and the event's "SHARD:OFFSET" */
 	struct {
 		struct ac_slot *at;
 		uint32_t count, cap;
-		uint32_t end; /* behind the last slot that is filled or being written */
+		uint32_t end; /* one past the last slot that is filled or being written */
 	} slots[AC_SLOT_KINDS];
 	struct ac_calls queued;
 	uint32_t in_flight;
-	/* Of a call since the last flush that was not decided; its slot is unknown again. NOT_FOUND:
-	 * a node without "$journal" leads the shard. */
+	/* The error code of a read or write that has failed since the last flush, or 0. Its slot is
+	 * unknown again. NOT_FOUND means that a node without "$journal" leads the journal's
+	 * shard. */
 	uint32_t failure;
 	char why[200];
 	void (*answered)(struct ac_journal *journal);
 };
 
-/* id: that of any command of the event. answered: all that was flushed is answered. */
+/* Initializes the journal of an event. `id` is the id of any command of that event. `answered` is
+ * called when all flushed reads and writes have completed. */
 void ac_journal_init(struct ac_journal *journal, const struct ac_steps_port *port,
 	const uint8_t id[AC_JOURNAL_ID], void (*answered)(struct ac_journal *journal));
-void ac_journal_done(struct ac_journal *journal); /* nothing is queued or in flight */
-/* The id of the command in that slot. */
+void ac_journal_done(struct ac_journal *journal); /* nothing may be queued or in flight */
+/* Writes the id of the command in that slot to `out`. */
 void ac_journal_command_id(
 	const struct ac_journal *journal, uint32_t slot, uint8_t out[AC_JOURNAL_ID]);
 
-/* The pointer lasts until the next call with a higher slot of that kind. */
+/* Returns a cached slot. The pointer is valid until the next call with a higher slot of the same
+ * kind. */
 struct ac_slot *ac_journal_slot(struct ac_journal *journal, enum ac_slot_kind kind, uint32_t slot);
-/* True: the slot is known to be free or filled. Otherwise it is queued to be read. */
+/* Returns true if the slot is known to be free or filled. Otherwise queues a read of it. */
 bool ac_journal_read(struct ac_journal *journal, enum ac_slot_kind kind, uint32_t slot);
-/* Likewise for all slots of commands, or of steps. */
+/* Like ac_journal_read, for all slots of commands or all slots of steps. */
 bool ac_journal_read_all(struct ac_journal *journal, enum ac_slot_kind kind);
-/* entry: copied; NULL: an empty one. */
+/* Queues a write of the slot, unless it is filled or already being read or written. Copies `entry`;
+ * NULL writes an empty entry. */
 void ac_journal_write(struct ac_journal *journal, enum ac_slot_kind kind, uint32_t slot,
 	const Troupe__Journal__Entry *entry);
-/* Submits what is queued, and clears `failure`. False: nothing was queued. */
+/* Submits the queued reads and writes, and clears `failure`. Returns false if nothing was
+ * queued. */
 bool ac_journal_flush(struct ac_journal *journal);
 
-/* The first unclaimed slot whose entry is at least so like this one, or -1. */
+/* Returns the first unclaimed slot whose entry matches `entry` at least as well as `likeness`, or
+ * -1. */
 int ac_journal_find(const struct ac_journal *journal, enum ac_slot_kind kind,
 	const Troupe__Journal__Entry *entry, enum ac_likeness likeness);
 

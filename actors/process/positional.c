@@ -1,3 +1,5 @@
+/* positional.c - batches the commands of one event, compares them with its journal, and holds back
+ * those that differ. */
 #include "actors/process/positional.h"
 
 #include <stdio.h>
@@ -37,13 +39,13 @@ struct check {
 	uint32_t count;
 };
 
-/* Of one worker. */
+/* The checks of one shard thread. */
 struct table {
 	struct ac_steps_port port;
 	struct check *buckets[BUCKETS];
 };
 
-/* A call on its way to the worker of its event. */
+/* A call on its way to the thread that checks its event. */
 struct arrival {
 	struct rt_post post; /* first */
 	struct ac_positional *positional;

@@ -1,16 +1,19 @@
 /*
- * positional.h - checks the commands of process managers against the journal as they enter a node.
+ * positional.h - checks the commands of "positional" process managers against the journal as they
+ * enter a node.
  *
- * Process managers of modules in the node, and those of older packages, number their commands by
- * position and know no journal. Each such command is written to its slot before it goes on. If the
- * slot holds another command, it is UNAVAILABLE with what differs: sending it would be taken for a
- * repeat of the other one, or repeat a command under a new id. After `troupe process continue` it
- * gets the id of a slot that fits. A command whose id came from a Step finds its own entry.
+ * Process managers in modules, and those of older SDK packages, number their commands by position
+ * and know nothing of the journal. Each such command is written to its journal slot before it goes
+ * on. If the slot holds a different command, the call fails with UNAVAILABLE and a description of
+ * the difference: sending it would be mistaken for a retry of the other command, or would repeat a
+ * command under a new id. After `troupe process continue`, the command gets the id of a slot that
+ * matches. A command whose id came from a Step call finds its own entry.
  *
- * Order:   commands for one event go on in the order in which they came.
- * Limits:  it holds only calls that the node has admitted.
- * Failure: where a node without the journal leads the journal's shard, commands go on unchecked.
- * Threads: any; an event is checked on one worker.
+ * Order:   the commands for one event go on in the order in which they arrived.
+ * Limits:  the checker holds only calls that the node has admitted.
+ * Failure: if an older node without the journal leads the journal's shard, commands go on
+ *          unchecked.
+ * Threads: any thread. All commands for one event are checked on the same shard thread.
  */
 #ifndef ACTORS_PROCESS_POSITIONAL_H
 #define ACTORS_PROCESS_POSITIONAL_H
@@ -22,24 +25,30 @@ struct ac_positional;
 
 struct ac_positional_options {
 	struct rt_system *system;
-	void (*submit)(void *arg, struct ac_call *chain); /* as in steps.h */
-	/* The call may go to its entity, or has failed: out.code says which. On any worker. */
+	/* Submits a chain of calls; the `done` of each runs exactly once, on any thread. */
+	void (*submit)(void *arg, struct ac_call *chain);
+	/* Called, on any shard thread, when a call has been checked. If out.code is OK, the call
+	 * may go to its entity; otherwise it has failed. */
 	void (*checked)(void *arg, struct ac_call *call);
 	void *arg;
 };
 
 struct ac_positional *ac_positional_new(const struct ac_positional_options *options);
-/* When the workers have stopped; NULL is a no-op. */
+/* Frees the checker after the shard threads have stopped. Does nothing if it is NULL. */
 void ac_positional_free(struct ac_positional *positional);
 
-/* Is it a command with the id and the cause that a process manager gives? */
+/* Returns true if the call is a command whose id and depends_on have the form that process managers
+ * use. */
 bool ac_positional_is_process_command(const struct pr_call *in);
-/* False: the call needs no check, and is not taken. */
+/* Takes the call for checking, and later passes it to `checked`. Returns false, without taking the
+ * call, if it needs no check. */
 bool ac_positional_take(struct ac_positional *positional, struct ac_call *call);
-/* For each answer. A process manager takes BAD_REQUEST and TOO_LARGE for a refusal, so a malformed
- * command of one becomes UNAVAILABLE, unless its id is one that no entity can have. */
+/* Call this for each response. A process manager treats BAD_REQUEST and TOO_LARGE as business
+ * refusals, so for its commands this changes them to UNAVAILABLE, unless the target's entity id is
+ * invalid. */
 void ac_positional_review(struct ac_positional *positional, struct ac_call *call);
-/* Adds a sentence for each event whose command was held back lately, as ac_processes_add_alerts. */
+/* Appends an alert for each event whose command was recently held back. `first` and the result are
+ * as in ac_processes_add_alerts. */
 bool ac_positional_add_alerts(struct ac_positional *positional, bool first, struct pr_buffer *out);
 
 #endif

@@ -1,3 +1,5 @@
+/* processes.c - creates a runner for each process manager in the registry, and passes every
+ * notification on to all runners. */
 #include "actors/process/processes.h"
 
 #include <stdlib.h>

@@ -1,7 +1,9 @@
 /*
- * processes.h - the process managers of one worker. docs/processes.md says what they promise.
+ * processes.h - the process managers (sagas) that run in the node, on one shard thread.
+ * docs/processes.md describes their guarantees.
  *
- * Threads: open and free before the worker runs or after it stopped; everything else on it.
+ * Threads: call ac_processes_open and ac_processes_free while the shard thread is not running, and
+ *          everything else on that thread.
  */
 #ifndef ACTORS_PROCESS_PROCESSES_H
 #define ACTORS_PROCESS_PROCESSES_H
@@ -13,39 +15,42 @@
 
 struct ac_processes;
 
-/* One run of react or outcome. */
+/* Identifies one run of a process manager's react or outcome function. */
 struct ac_process_step {
 	uint64_t offset;
-	uint32_t shard, index; /* of the event */
-	uint32_t key;          /* of the process manager */
-	uint32_t outcome;      /* which of the event's, from 1; 0: react */
+	uint32_t shard, index; /* the event's shard, and its index within its record */
+	uint32_t key;          /* hash of the process manager's name (ac_process_key) */
+	uint32_t outcome;      /* number of the event's outcome, from 1; 0 for the run of react */
 };
 
 struct ac_processes_options {
 	const struct ac_registry *registry;
 	struct rt_thread *thread;
 	uint32_t shard_count;
-	/* A chain of calls; done of each runs exactly once, on any thread. */
+	/* Submits a chain of calls. The `done` of each runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *chain);
 	void *arg;
 };
 
 struct ac_processes *ac_processes_open(const struct ac_processes_options *options);
-void ac_processes_free(struct ac_processes *processes); /* NULL is a no-op */
-/* This worker leads the shard from now on, or no longer. upto: all that is committed so far. */
+void ac_processes_free(struct ac_processes *processes); /* does nothing if `processes` is NULL */
+/* Report that this thread starts or stops leading a shard. `upto` is the shard's last committed
+ * offset. */
 void ac_processes_lead(struct ac_processes *processes, uint32_t shard, uint64_t upto);
 void ac_processes_leave(struct ac_processes *processes, uint32_t shard);
-/* While it leads: a record was committed, in the log's order; then, that all up to there are, of
- * which some may not have been shown. Nothing is sent from inside. */
+/* Report commits of a shard that this thread leads. ac_processes_record shows one committed record;
+ * pass them in log order. ac_processes_committed then says that all records up to `upto` are
+ * committed, including any that were not shown. Neither function sends a command before it
+ * returns. */
 void ac_processes_record(struct ac_processes *processes, uint32_t shard, uint64_t offset,
 	const struct ps_record *record);
 void ac_processes_committed(struct ac_processes *processes, uint32_t shard, uint64_t upto);
-/* Begins nothing any more; what is under way ends. */
+/* Stops starting new work. Calls in flight run to their end. */
 void ac_processes_stop(struct ac_processes *processes);
-/* A JSON array with one object for each. */
+/* Appends a JSON array with the status of each process manager. */
 void ac_processes_status(struct ac_processes *processes, struct pr_buffer *out);
-/* Adds what an operator has to see to, sentences with the command that helps, to the texts of a
- * JSON array; first: nothing stands before them. Returns whether that is still so. */
+/* Appends alerts, as items of a JSON array of strings. Each alert names a problem and the command
+ * that fixes it. `first` says that the array is empty so far. Returns true if it is still empty. */
 bool ac_processes_add_alerts(
 	const struct ac_processes *processes, bool first, struct pr_buffer *out);
 

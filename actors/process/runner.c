@@ -1,3 +1,5 @@
+/* runner.c - feeds events to a process manager, from commits or from the feed, and loads and saves
+ * its checkpoint. */
 #include "actors/process/runner.h"
 
 #include <stdlib.h>
@@ -72,7 +74,7 @@ static void process_call_answered(struct ac_call *call)
 	ac_process_post_back(((struct ac_internal_call *)call)->runner, call, process_call_done);
 }
 
-/* Sends errand->call with the message as its payload; NULL: without one. */
+/* Sends internal->call. `message` is its payload, or NULL for none. */
 static void process_call_send(struct ac_process_runner *runner, struct ac_internal_call *internal,
 	const ProtobufCMessage *message)
 {
@@ -99,7 +101,7 @@ static void ask_progress(struct ac_process_runner *runner, struct ac_internal_ca
 	process_call_send(runner, internal, message);
 }
 
-/* ---- how far it is ---- */
+/* ---- the checkpoint ---- */
 void ac_process_moved(struct ac_process_runner *runner)
 {
 	if (!runner->moved) {
@@ -108,7 +110,7 @@ void ac_process_moved(struct ac_process_runner *runner)
 	}
 }
 
-/* All events up to this offset were seen to. */
+/* Returns the offset up to which all events have been handled. */
 static uint64_t process_reached(const struct ac_shard_cursor *cursor)
 {
 	const struct ac_job *first = TAILQ_FIRST(&cursor->jobs->list);
@@ -188,7 +190,7 @@ static void process_take_event(
 	}
 }
 
-/* The events of a record are taken together: there is room for all or for none. */
+/* The events of a record are taken together: there is capacity for all or for none. */
 static bool begins_record(const struct ac_projection_page *page, size_t index)
 {
 	const struct ac_projection_event *event = &page->events[index];
@@ -217,7 +219,7 @@ static bool process_take_page(struct ac_process_runner *runner, struct ac_projec
 			continue;
 		}
 		if (runner->jobs.open >= AC_PROCESS_COMMANDS && begins_record(page, i)) {
-			/* There is no room: the rest of the shard is read again later. */
+			/* At the limit: the rest of the shard is read again later. */
 			runner->cursors[event->shard].read = event->offset - 1;
 			poll->from[event->shard] = UINT64_MAX;
 			moved = true;
@@ -278,7 +280,7 @@ static bool wants_more(const struct ac_process_runner *runner, const struct ac_s
 	return process_is_free(runner, cursor) && cursor->read < cursor->head;
 }
 
-/* Asks for all shards that have more events and room for them. */
+/* Reads the feed of all shards that have more events, and capacity for them. */
 static void poll_feed(struct ac_process_runner *runner)
 {
 	const struct troupe_process *process = runner->jobs.process;

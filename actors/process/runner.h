@@ -1,26 +1,26 @@
 /*
- * runner.h - one process manager on one worker.
+ * runner.h - runs one process manager on one shard thread.
  *
- * The events of the shards that this worker leads go to it in order, its orders go out, and how far
- * it is is kept.
+ * The runner feeds the process manager the events of the shards that this thread leads, in order.
+ * It sends the resulting commands, and saves a checkpoint.
  *
- *   lead --> how far was it? --> read what is behind that from the feed --+
- *              (progress.h)            ^                                  v
- *                                      | no room, or not shown        react --> orders --> outcome
- *                                      |                                  ^
- *                                   records as they are committed --------+
+ *   lead --> load the checkpoint --> read later events from the feed ----+
+ *               (progress.h)           ^                                 v
+ *                                      | at a limit, or not shown   react --> commands --> outcome
+ *                                      |                                 ^
+ *                                   records as they are committed -------+
  *
- * While it keeps up it reads nothing: each record is shown to it when it is committed.
+ * While it keeps up, the runner reads nothing: it is shown each record when that is committed.
  *
- * Order:   events of one entity one after the other, each when all that the one before it ordered
- *          is over. Those of different entities at the same time.
- * Limits:  AC_PROCESS_WINDOW events or AC_PROCESS_BYTES of a shard under way, AC_PROCESS_ALL of all
- *          shards, and one page more: clients need the node's calls too. AC_PROCESS_COMMANDS, and
- *          those of one event more.
- * Failure: an order without an answer that decides it is sent again, for ever, with the same id.
- *          What cannot be read, or breaks the rules of the contract, stops its shard here: said in
- *          log and status, until it is told to skip that event (progress.h).
- * Threads: the worker. Answers come from any and are posted to it.
+ * Order:   an entity's events are handled one at a time, each after all commands of the previous
+ *          one have finished. Events of different entities are handled concurrently.
+ * Limits:  in progress are at most AC_PROCESS_WINDOW events or AC_PROCESS_BYTES for each shard, and
+ *          AC_PROCESS_ALL events for all shards, plus one page; this leaves the node capacity for
+ *          clients' calls. At most AC_PROCESS_COMMANDS commands exist, plus those of one event.
+ * Failure: a command without a final response is retried forever, with the same id. If an event
+ *          cannot be decoded, or the process manager breaks a rule, it halts in that shard. The log
+ *          and the status report this until an operator skips the event (progress.h).
+ * Threads: the shard thread. Responses arrive on any thread, and are posted to the shard thread.
  */
 #ifndef ACTORS_PROCESS_RUNNER_H
 #define ACTORS_PROCESS_RUNNER_H
@@ -30,15 +30,15 @@
 #define AC_PROCESS_WINDOW   256u
 #define AC_PROCESS_ALL      8192u
 #define AC_PROCESS_BYTES    (1024u * 1024u)
-#define AC_PROCESS_COMMANDS 8192u /* about 512 bytes each, and what they say */
+#define AC_PROCESS_COMMANDS 8192u /* each command takes about 512 bytes plus its payload */
 
 struct ac_process_runner;
 
 struct ac_process_runner *ac_process_runner_new(
 	const struct ac_processes_options *options, const struct troupe_process *process);
-/* Its calls are answered. */
+/* Frees the runner. All calls that it has submitted must have completed. */
 void ac_process_runner_free(struct ac_process_runner *runner);
-/* As those of processes.h. */
+/* These do for one runner what the functions of processes.h with the same verbs do for all. */
 void ac_process_runner_lead(struct ac_process_runner *runner, uint32_t shard, uint64_t upto);
 void ac_process_runner_record(struct ac_process_runner *runner, uint32_t shard, uint64_t offset,
 	const struct ps_record *record);
@@ -46,8 +46,8 @@ void ac_process_runner_committed(struct ac_process_runner *runner, uint32_t shar
 void ac_process_runner_leave(struct ac_process_runner *runner, uint32_t shard);
 void ac_process_runner_stop(struct ac_process_runner *runner);
 void ac_process_runner_status(struct ac_process_runner *runner, struct pr_buffer *out);
-/* A sentence for each shard in which it stands still, as texts of a JSON array; first: nothing
- * stands before them. Returns whether that is still so. */
+/* Appends an alert for each shard in which the process manager has halted. `first` and the result
+ * are as in ac_processes_add_alerts. */
 bool ac_process_runner_add_alerts(
 	const struct ac_process_runner *runner, bool first, struct pr_buffer *out);
 

@@ -1,4 +1,5 @@
-/* Sees to events, one after the other within an entity, and sends what they order. */
+/* runner_commands.c - runs the jobs of each entity one after the other, sends their commands, and
+ * retries commands with backoff. */
 #include "actors/process/runner_core.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
@@ -15,8 +16,7 @@ void ac_process_add_job(struct ac_process_runner *runner, struct ac_job *job)
 	ac_job_queue_add(&runner->job_queue, job);
 }
 
-/* Sees to the deed. If it orders nothing it is over, and the next one of the same entity
- * follows. */
+/* Starts the job. If it sends no command it is finished, and the entity's next job follows. */
 static void process_begin_job(struct ac_process_runner *runner, struct ac_job *job)
 {
 	while (job != NULL) {
@@ -46,7 +46,7 @@ static void process_end_job(struct ac_process_runner *runner, struct ac_job *job
 	process_begin_job(runner, after);
 }
 
-/* ---- orders ---- */
+/* ---- commands ---- */
 void ac_process_release_job(struct ac_job *job)
 {
 	if (--job->in_flight == 0 && job->dropped) {
@@ -54,7 +54,8 @@ void ac_process_release_job(struct ac_job *job)
 	}
 }
 
-/* For an order that is not decided. True: it has failed for long, and its event is to be skipped. */
+/* For a command without a final response. Returns true if it has failed for long and its event is
+ * to be skipped. */
 static bool process_gives_up(struct ac_process_runner *runner, const struct ac_job_command *cmd)
 {
 	struct rt_errinfo info = {0};

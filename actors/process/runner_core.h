@@ -1,6 +1,10 @@
 /*
- * runner_core.h - what the files of a process manager's runner share: runner.c follows the events,
- * runner_commands.c sees to what they order, runner_halt.c stops and skips, runner_status.c tells.
+ * runner_core.h - private declarations of the files that implement runner.h.
+ *
+ *   runner.c           follows the events, and loads and saves the checkpoint
+ *   runner_commands.c  runs the jobs, and sends and retries their commands
+ *   runner_halt.c      halts at an event that fails, and skips events
+ *   runner_status.c    prints the status and the alerts
  */
 #ifndef ACTORS_PROCESS_RUNNER_CORE_H
 #define ACTORS_PROCESS_RUNNER_CORE_H
@@ -12,69 +16,74 @@
 
 enum ac_cursor_state {
 	AC_CURSOR_NOT_LEADING,
-	AC_CURSOR_LOADING, /* leads; how far others were is not known yet */
+	AC_CURSOR_LOADING, /* this thread leads the shard, and the checkpoint is not loaded yet */
 	AC_CURSOR_RUNNING,
-	AC_CURSOR_HALTED /* leads; an event cannot be seen to */
+	AC_CURSOR_HALTED /* this thread leads the shard, and an event cannot be handled */
 };
 
 struct ac_poll;
 
-struct ac_shard_cursor { /* one shard */
+struct ac_shard_cursor { /* the runner's position in one shard */
 	enum ac_cursor_state state;
-	uint64_t read;        /* events up to here were taken */
-	uint64_t head;        /* what is committed */
-	uint64_t saved;       /* as progress has it */
-	uint64_t halted;      /* offset of the event that it stands still at */
-	char *why;            /* likewise; malloc'd, else NULL */
-	struct ac_poll *poll; /* that asks for more of it */
+	uint64_t read;        /* events up to this offset have been taken */
+	uint64_t head;        /* the shard's last committed offset */
+	uint64_t saved;       /* the offset in the saved checkpoint */
+	uint64_t halted;      /* offset of the event at which the shard has halted */
+	char *why;            /* malloc'd reason for the halt, or NULL */
+	struct ac_poll *poll; /* the feed read in flight for this shard, or NULL */
 	const struct ac_job_queue_shard *jobs;
 };
 
-/* A call of the runner's own. */
+/* A call that the runner makes for itself: a read of the feed, or a load or save of the
+ * checkpoint. */
 struct ac_internal_call {
-	struct ac_call call; /* first */
+	struct ac_call call; /* must be first */
 	struct ac_process_runner *runner;
 	void (*done)(struct ac_process_runner *runner, struct ac_internal_call *internal);
 	uint8_t *payload;
 };
 
 struct ac_poll {
-	struct ac_internal_call internal; /* first */
-	uint64_t from[]; /* of each shard; UINT64_MAX: its answer is of no use any more */
+	struct ac_internal_call internal; /* must be first */
+	/* Each shard's start offset; UINT64_MAX if the response is obsolete for that shard. */
+	uint64_t from[];
 };
 
 struct ac_progress_save {
-	struct ac_internal_call internal; /* first */
+	struct ac_internal_call internal; /* must be first */
 	Troupe__Process__Reach reach;
-	uint64_t offsets[]; /* and the shards behind them */
+	uint64_t offsets[]; /* followed by the array of shard numbers */
 };
 
 struct ac_process_runner {
-	struct rt_post post; /* first */
+	struct rt_post post; /* must be first */
 	struct ac_processes_options options;
 	struct ac_jobs jobs;
 	struct ac_shard_cursor *cursors;
 	struct ac_job_queue job_queue;
 	bool posted, stopped;
 	bool asking, saving;
-	uint64_t ask_ms, poll_ms; /* not before */
+	/* Earliest times for the next load of the checkpoint and the next feed read. */
+	uint64_t ask_ms, poll_ms;
 	struct rt_timer beat;
 	uint64_t beat_ms;
-	struct ac_job_command *retries; /* to be sent again */
-	uint64_t retry_ms;              /* the first of them */
-	bool moved;                     /* further than progress has it */
+	struct ac_job_command *retries; /* commands that wait for a retry */
+	uint64_t retry_ms;              /* when the earliest retry is due */
+	bool moved;                     /* true if the runner is ahead of the saved checkpoint */
 	uint64_t save_ms;
 	struct ac_committed committed;
 	uint64_t events, orders, refused;
-	Troupe__Process__Progress *progress; /* last, for its skips; NULL: none yet */
-	uint32_t halted;                     /* shards */
-	bool stalled;                        /* an order has failed again since `heard` came */
+	/* The last loaded checkpoint, kept for its skips; NULL until one is loaded. */
+	Troupe__Process__Progress *progress;
+	uint32_t halted; /* number of halted shards */
+	bool stalled;    /* true if a command has failed again since `progress` was loaded */
 	uint64_t reload_ms;
 };
 
 /* ---- runner.c ---- */
 uint64_t ac_process_now_ms(const struct ac_process_runner *runner);
-/* Sends all that is to be sent together, after the posts that wait for this worker now. */
+/* Schedules the runner's work after the posts that now wait for this thread, so that commands are
+ * sent in batches. */
 void ac_process_wake(struct ac_process_runner *runner);
 void ac_process_post_back(struct ac_process_runner *runner, struct ac_call *call,
 	void (*run)(struct rt_thread *, struct rt_post *));
@@ -83,22 +92,23 @@ void ac_process_moved(struct ac_process_runner *runner);
 /* ---- runner_commands.c ---- */
 void ac_process_add_job(struct ac_process_runner *runner, struct ac_job *job);
 void ac_process_command_answered(struct ac_call *call);
-/* Moves orders whose time has come to those that are sent next. */
+/* Moves the commands whose retry is due to the list of commands to send. */
 void ac_process_take_due_retries(struct ac_process_runner *runner);
 void ac_process_send_out(struct ac_process_runner *runner);
 void ac_process_release_job(struct ac_job *job);
-/* Drops all deeds of the shard; answers to orders that were sent are ignored. */
+/* Drops all jobs of the shard. Responses to their commands in flight are ignored. */
 void ac_process_drop_all(struct ac_process_runner *runner, struct ac_shard_cursor *cursor);
 
 /* ---- runner_halt.c ---- */
-/* For an event that failed. True: an operator told the process manager to skip it. */
+/* Returns true if an operator has told the process manager to skip this event, which has failed. */
 bool ac_process_is_skipped(struct ac_process_runner *runner,
 	const struct ac_projection_event *event, const struct rt_errinfo *info);
 void ac_process_halt(struct ac_process_runner *runner, const struct ac_projection_event *event,
 	const struct rt_errinfo *info);
-/* The shard is not halted any more. */
+/* Clears the record of the shard's halt. The caller sets the cursor's new state. */
 void ac_process_clear_halt(struct ac_process_runner *runner, struct ac_shard_cursor *cursor);
-/* Moves the progress in, for its skips. A shard that has halted at one of them begins anew. */
+/* Takes ownership of `progress`, for its skips. Restarts each shard that has halted at a skipped
+ * event. */
 void ac_process_learn_skips(struct ac_process_runner *runner, Troupe__Process__Progress *progress);
 
 /* ---- runner_status.c ---- */

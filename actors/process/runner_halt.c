@@ -1,4 +1,5 @@
-/* Shards in which a process manager has halted at an event, and events that it is to skip. */
+/* runner_halt.c - halts a process manager in a shard at an event that fails, and skips events at an
+ * operator's request. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,7 +60,7 @@ void ac_process_learn_skips(struct ac_process_runner *runner, Troupe__Process__P
 		if (skip->shard < runner->options.shard_count &&
 			runner->cursors[skip->shard].state == AC_CURSOR_HALTED &&
 			runner->cursors[skip->shard].halted == skip->offset) {
-			/* It begins anew, as if this worker had just begun to lead the shard. */
+			/* Restart, as if this thread had just begun to lead the shard. */
 			struct ac_shard_cursor *cursor = &runner->cursors[skip->shard];
 			ac_process_clear_halt(runner, cursor);
 			ac_process_drop_all(runner, cursor);

@@ -1,4 +1,4 @@
-/* What others see of a process manager. */
+/* runner_status.c - prints the status and the alerts of a process manager. */
 #include <inttypes.h>
 #include <stdio.h>
 

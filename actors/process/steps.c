@@ -1,8 +1,10 @@
 /*
- * A run claims the entries of the journal one by one. What it does not find there is new, and gets
- * a slot of its own, unless it may be a changed form of an entry that is still unclaimed. Then the
- * call is BUSY for a while, since a concurrent branch may yet claim that entry, and after that the
- * run differs.
+ * steps.c - matches the steps of a run against the event's journal.
+ *
+ * A run claims the journal's entries one by one. A step that it does not find there is new and gets
+ * its own slot, unless it may be a changed form of an entry that is still unclaimed. In that case
+ * the call gets BUSY for a while, because a concurrent branch may yet claim that entry. After that,
+ * the run counts as differing.
  */
 #include "actors/process/steps.h"
 

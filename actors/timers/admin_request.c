@@ -1,4 +1,5 @@
-/* What an operator asks (proto/timers.proto): read, brought into one spelling, and checked. */
+/* admin_request.c - unpacks, normalizes and validates operators' requests about timers, schedules
+ * and effects (Ask in proto/timers.proto). */
 #include <ctype.h>
 #include <stdio.h>
 

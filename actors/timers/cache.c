@@ -1,3 +1,4 @@
+/* cache.c - the hash table and the heaps that hold a shard's timers in memory. */
 #include "actors/timers/cache.h"
 
 #include "runtime/base/array.h"

@@ -1,15 +1,17 @@
 /*
- * cache.h - the timers of a shard that are in memory: by name, by age, and in their queues by time.
+ * cache.h - the timers of a shard that are in memory, indexed by name, by age, and by due time
+ * within each queue.
  *
- * Every timer that is set is here, or on disk at or behind the `front` or `again` of its queue. One
- * that is here is never older than its row, so a row counts only if its name is not here. To keep
- * that true a young one, whose record may lack its rows, stays even if it only clears a name; and
- * none grows old while the disk is read.
+ * Every timer that is set is either in the cache, or on disk at or after the `front` or `again` of
+ * its queue. A cached timer is never older than its row, so a row counts only if its name is not in
+ * the cache. Two rules keep that true. An unindexed timer, whose record may not have its rows yet,
+ * stays cached even if it only clears a name. And no timer is marked as indexed while a scan reads
+ * the disk.
  *
- *   OPEN --committed--> WAITS <--> AWAY        REPLACED: away, and no longer here
- *       \--committed--> RESTS: cleared, paused or parked; here while it is young
+ *   UNCOMMITTED --commit--> WAITING <--> IN_FLIGHT --> REPLACED (in flight, no longer cached)
+ *               \--commit--> INACTIVE (cleared, paused or parked; cached while unindexed)
  *
- * Threads: one.
+ * Threads: the shard's thread.
  */
 #ifndef ACTORS_TIMERS_CACHE_H
 #define ACTORS_TIMERS_CACHE_H
@@ -19,11 +21,12 @@
 #include "actors/contract/call.h"
 #include "persistence/timer_rows.h"
 
-#define AC_BACKOFF_MAX_MS 10000u /* between two attempts to fire a timer */
+#define AC_BACKOFF_MAX_MS 10000u /* longest backoff between two attempts to fire a timer */
 
 #define AC_NOWHERE ((struct ps_due){UINT64_MAX, UINT64_MAX})
 
-/* Queues that are no destination; that of entities' timers has no name. */
+/* Names of the built-in queues. The queue of entities' timers has an empty name, and each queue of
+ * effects is named after its destination. */
 #define AC_QUEUE_SCHEDULES "$schedule"
 #define AC_QUEUE_PAUSED    "$paused"
 #define AC_QUEUE_PARKED    "$parked"
@@ -32,24 +35,25 @@ enum ac_queue_kind {
 	AC_OF_TIMERS,
 	AC_OF_SCHEDULES,
 	AC_OF_EFFECTS,
-	AC_OF_INACTIVE /* nothing comes of their times; so is a queue of a later release */
+	/* Nothing in the queue fires; unknown queues of later versions count as this kind too. */
+	AC_OF_INACTIVE
 };
 enum ac_queue_kind ac_queue_kind_of(struct rt_bytes name);
 
 struct ac_queue {
 	TAILQ_ENTRY(ac_queue) place;
 	enum ac_queue_kind kind;
-	struct ac_timer **heap; /* those that wait, by at_ms */
+	struct ac_timer **heap; /* min-heap of the waiting timers, by at_ms */
 	uint32_t count, cap;
-	uint32_t in_flight, of_sender; /* of_taker: leases.c counts there */
-	struct ps_due front;           /* no row before it is unread */
-	struct ps_due again;           /* none before it has failed and left memory, */
-	uint64_t again_ms;             /* and from then on they are read again */
-	uint64_t retry_ms;             /* no retry in the heap is later */
-	uint32_t backoff_ms;           /* for so long they were left alone the last time */
-	/* For effects, set by skips.c. */
+	uint32_t in_flight, of_sender; /* `of_sender` is a scratch counter for leases.c */
+	struct ps_due front;           /* all rows before this position have been read */
+	struct ps_due again; /* the first position whose timer failed and was evicted from memory */
+	uint64_t again_ms;   /* when to read the rows from `again` on once more */
+	uint64_t retry_ms;   /* no retry in the heap is due later than this */
+	uint32_t backoff_ms; /* the last backoff before the rows from `again` on were read */
+	/* These fields are for effects, and skips.c sets them. */
 	uint64_t skipped_until_ms; /* no page is read before this time */
-	uint64_t skips_hash;       /* of the skips for which effects were passed over */
+	uint64_t skips_hash;       /* hash of the skips that caused effects to be passed over */
 	uint64_t rescanned_ms;     /* when a change of the skips last caused a new read */
 	struct rt_bytes name;
 	uint8_t bytes[];
@@ -64,15 +68,18 @@ enum ac_timer_state {
 };
 
 struct ac_timer {
-	struct ac_timer *next;        /* of its bucket, or of rows that were read */
-	TAILQ_ENTRY(ac_timer) age;    /* while it is young */
-	LIST_ENTRY(ac_timer) leased;  /* an effect that is away */
-	struct ac_queue *queue;       /* WAITS, AWAY */
-	struct ac_firing *firing;     /* away, and no effect: whose it is once it is replaced */
-	char *error;                  /* why its command failed; NULL: it has not */
-	struct ps_due due;            /* ms 0: it clears the name */
-	uint64_t hash, at_ms, sender; /* at_ms: when it is tried, or its taker's time is over */
-	uint32_t index, failures;     /* index: in the heap */
+	struct ac_timer *next;       /* next in the hash bucket, or in a scan's list of rows */
+	TAILQ_ENTRY(ac_timer) age;   /* link in cache->unindexed */
+	LIST_ENTRY(ac_timer) leased; /* link in cache->leased, for an effect in flight */
+	struct ac_queue *queue;      /* set while the timer is WAITING or IN_FLIGHT */
+	/* Set while a timer or schedule is in flight; the firing owns the timer once it is
+	 * replaced. */
+	struct ac_firing *firing;
+	char *error;       /* why the timer's command failed; NULL if it has not failed */
+	struct ps_due due; /* if due.ms is 0, this entry clears the timer of its name */
+	/* `at_ms` is the time of the next attempt or, for a leased effect, the end of its lease. */
+	uint64_t hash, at_ms, sender;
+	uint32_t index, failures; /* `index` is the position in the queue's heap */
 	enum ac_timer_state state;
 	bool unindexed;
 	struct rt_bytes pid, name, packed;
@@ -82,48 +89,52 @@ struct ac_timer {
 struct ac_timer_cache {
 	struct ac_timer **buckets;
 	uint32_t mask, count, failing;
-	TAILQ_HEAD(, ac_timer) unindexed; /* by ticket */
-	struct ac_timer *open;            /* the first of them that is not committed */
+	/* Timers whose rows may not exist yet, ordered by ticket. */
+	TAILQ_HEAD(, ac_timer) unindexed;
+	struct ac_timer *open; /* the first unindexed timer that is not committed */
 	TAILQ_HEAD(, ac_queue) queues;
 	LIST_HEAD(, ac_timer) leased;
 };
 
-/* A copy of the row, in nothing yet; for free(). Any thread. */
+/* Returns a malloc'd copy of the row, which is not in any cache yet. Any thread may call this. */
 struct ac_timer *ac_timer_new(const struct ps_timer_row *row);
-/* With its pid. Borrows the timer. */
+/* Decodes the timer, including its persistence id. The result points into `timer`. */
 struct ps_timer ac_timer_decode(const struct ac_timer *timer);
 
 void ac_timer_cache_init(struct ac_timer_cache *cache);
 void ac_timer_cache_clear(struct ac_timer_cache *cache);
 struct ac_timer *ac_timer_cache_find(
 	const struct ac_timer_cache *cache, struct rt_bytes pid, struct rt_bytes name);
-struct ac_queue *ac_timer_cache_queue(
-	struct ac_timer_cache *cache, struct rt_bytes name); /* made if need be */
-/* Frees the queue if nothing is left of it. */
+/* Returns the queue with this name, and creates it if necessary. */
+struct ac_queue *ac_timer_cache_queue(struct ac_timer_cache *cache, struct rt_bytes name);
+/* Frees the queue if it has no timers left, in memory or on disk. */
 void ac_timer_cache_tidy(struct ac_timer_cache *cache, struct ac_queue *queue);
 
-/* Both take the timer. put: of the newest record; load: of a row that was just read. */
+/* Both take ownership of the timer. `put` adds a timer from the newest record, and replaces any
+ * cached timer of that name. `load` adds a row that was just read, unless its name is cached. */
 void ac_timer_cache_put(struct ac_timer_cache *cache, struct ac_timer *timer);
 void ac_timer_cache_load(
 	struct ac_timer_cache *cache, struct ac_queue *queue, struct ac_timer *timer);
 void ac_timer_cache_commit(struct ac_timer_cache *cache, uint64_t upto);
-/* Those with rows grow old. Of them stay what is due by keep_ms while its queue has no more than
- * `most`, and what is away or has failed. */
+/* Marks the timers up to the index watermark as indexed, and evicts them. A timer stays cached if
+ * it is in flight or has failed, or if it is due by `keep_ms` and its queue has at most `most`
+ * timers. */
 void ac_timer_cache_evict(
 	struct ac_timer_cache *cache, uint64_t watermark, uint64_t keep_ms, uint32_t most);
-/* Out of memory; it is freed, unless a firing has it. */
+/* Removes the timer from the cache. Frees it unless a firing still uses it. */
 void ac_timer_cache_remove(struct ac_timer_cache *cache, struct ac_timer *timer);
 
 static inline struct ac_timer *ac_queue_first(const struct ac_queue *queue)
 {
 	return queue->count > 0 ? queue->heap[0] : NULL;
 }
-/* The first one is away from now on. */
+/* Takes the queue's first timer, marks it as in flight, and returns it. */
 struct ac_timer *ac_timer_cache_take(struct ac_timer_cache *cache, struct ac_queue *queue);
-/* One that was away waits again. */
+/* Puts a timer that was in flight back into its queue, to be tried at `at_ms`. */
 void ac_timer_cache_return(struct ac_timer *timer, uint64_t at_ms);
-/* Backoffs count by the cluster's time, which may be set back. If one would now last longer than any
- * backoff does, all of the queue end. No timer becomes due before its own time. */
+/* Backoffs are measured by the cluster's time, which may be set back. If a backoff would now last
+ * longer than the maximum, this ends all backoffs of the queue. No timer becomes due before its own
+ * time. */
 void ac_queue_limit_backoffs(struct ac_queue *queue, uint64_t time_ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* The commands Clear, Retry and Drop of one shard. */
+/* edits.c - the operators' commands Clear (timers), Retry and Drop (effects) for one shard. */
 #include "actors/timers/timers_core.h"
 #include "runtime/base/assert.h"
 

@@ -1,5 +1,9 @@
-/* A timer that is due becomes a command of its entity. The entity writes the end of the timer with
- * its decision, or sees that the timer is over (decide.c): so nothing here has to be done only once. */
+/*
+ * fire.c - turns a due timer into a command for its entity.
+ *
+ * The entity clears the timer in the same record as its decision, or sees that the timer is no
+ * longer set (decide.c). So firing a timer more than once is harmless.
+ */
 #include <inttypes.h>
 #include <stdio.h>
 

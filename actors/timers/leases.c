@@ -1,5 +1,6 @@
-/* Effects that are due are lent to nodes that make requests, and what these report is written. Who
- * has which is in memory only: a new leader hands all out again. */
+/* leases.c - leases due effects to the nodes that send them, and writes the attempts that these
+ * nodes report: a retry with backoff, an outcome, or parking (the dead-letter queue). Leases live
+ * only in memory, so a new leader hands out all effects again. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -15,7 +16,7 @@
 
 #define WAIT_MAX_MS  30000u
 #define LEASE_MS     10000u
-#define SERVED_MS    5000u /* between two polls of a taker */
+#define SERVED_MS    5000u /* longest gap between two polls of a sender */
 #define SENDERS_MAX  256u
 #define TASKS_MAX    256u
 #define TASKS_BYTES  (256u * 1024u)
@@ -41,7 +42,7 @@ enum {
 	TASK_TRACE
 };
 
-/* A Take that waits. */
+/* A sender's long poll (Take) that waits for effects. */
 struct ac_effect_sender {
 	LIST_ENTRY(ac_effect_sender) place;
 	struct ac_call *call;
@@ -146,7 +147,7 @@ static void leases_end_poll(
 	ac_answer(ac_timers_host(timers), call);
 }
 
-/* Keeps in memory only the queues that a waiting taker wants. */
+/* Keeps in memory only the queues that a waiting sender wants. */
 static void leases_apply_skips(struct ac_timers *timers, uint64_t time_ms)
 {
 	struct ac_queue *queue;
@@ -171,7 +172,7 @@ static void leases_apply_skips(struct ac_timers *timers, uint64_t time_ms)
 	}
 }
 
-/* The effect's taker is gone, and may have sent it. */
+/* The effect's sender is gone, and may have sent it. */
 static void leases_note_unreported(struct ac_timers *timers, const struct ac_timer *timer)
 {
 	if (timer->due.ticket >= timers->unreported) {
@@ -215,7 +216,8 @@ static int leases_compare_tickets(const void *left, const void *right)
 	return (*a > *b) - (*a < *b);
 }
 
-/* What the taker does not name was lent in an answer that it never got. */
+/* Renews the sender's leases. An effect that the sender does not name was leased in a response that
+ * it never got. */
 static void leases_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 {
 	if (take->n_holds > 1) {
@@ -228,7 +230,7 @@ static void leases_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 			continue;
 		}
 		timer->at_ms = ac_timers_now_ms(timers) + LEASE_MS;
-		if (take->most == 0 && take->wait_ms == 0) { /* The taker is shutting down. */
+		if (take->most == 0 && take->wait_ms == 0) { /* The sender is shutting down. */
 			leases_note_unreported(timers, timer);
 		}
 		if (take->n_holds == 0 ||
@@ -329,7 +331,7 @@ void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	ac_timers_write(timers, list, 1 + (effect->command.size > 0));
 }
 
-/* Chance keeps effects that failed together from coming back together. */
+/* Random jitter keeps effects that failed together from being retried together. */
 static uint64_t leases_backoff_ms(const struct ps_timer *effect, uint64_t asked_ms)
 {
 	uint64_t pause_ms = (uint64_t)PAUSE_MS << (effect->tries <= 10 ? effect->tries - 1 : 10);

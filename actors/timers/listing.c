@@ -1,5 +1,6 @@
-/* The queries Timers, Effects and Schedules of one shard. Items are made of rows on the reader's
- * thread, and told on the worker what only memory knows. Their places sort as text, over all shards. */
+/* listing.c - the queries Timers, Effects and Schedules for one shard. A reader thread builds the
+ * items from rows, and the shard's thread then adds what only memory knows. The `place` of an item
+ * is a text that sorts across all shards. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -11,7 +12,7 @@
 
 #define PAYLOAD_SHOWN 4096u
 #define ANSWER_BYTES  (512u * 1024u)
-#define ANSWER_FIELDS 30000u /* what the guard of a reader lets pass */
+#define ANSWER_FIELDS 30000u /* what a reader's validation accepts */
 #define ITEM_FIELDS   20u
 #define WARNINGS_MAX  (RT_RULE_WARNINGS + 1) /* of the rule, and one about an Add */
 #define PLACE_CHARS   36u                    /* due, ticket and shard in hex */
@@ -317,7 +318,7 @@ static rt_err listing_read(struct ac_scan *scan, struct ps_timer_walk *walk)
 	return err;
 }
 
-/* ---- on the worker ---- */
+/* ---- on the shard's thread ---- */
 static void listing_tell_state(struct ac_scan *scan, Troupe__Timers__Item *item)
 {
 	uint8_t at[PS_PID_MAX];

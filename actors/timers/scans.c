@@ -1,5 +1,5 @@
-/* Reads of a shard's rows. Each waits until the rows have all that was committed when it was asked
- * for, and has the indexer hurry for that. */
+/* scans.c - runs reads of a shard's timer rows, one at a time. Each scan waits until the index has
+ * everything that was committed when the scan was requested, and makes the indexer hurry. */
 #include "actors/timers/timers_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
@@ -132,7 +132,7 @@ static void scans_unbar(struct rt_thread *thread, struct rt_post *post)
 	ac_timers_wake(timers);
 }
 
-/* A page needs no newer rows than the survey had, so it does not wait behind a look that does. */
+/* A page needs no newer rows than the survey had, so it does not wait behind a scan that does. */
 static struct ac_scan *scans_first_ready(struct ac_timers *timers)
 {
 	struct ac_scans *scans = &timers->scans;

@@ -1,5 +1,6 @@
-/* A schedule that is due: its rule is read, its command sent, and its next time written. The command
- * id follows from the time that was due, so what is repeated after a crash has its effect once. */
+/* schedule.c - runs a due schedule: parses its rule, sends its command, and writes its next due
+ * time. The command id is derived from the due time, so a run that is repeated after a crash takes
+ * effect once. */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,4 +1,4 @@
-/* The commands Add, Pause, Resume, Run and Remove. */
+/* schedule_edits.c - the operators' commands Add, Pause, Resume, Run and Remove for schedules. */
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>

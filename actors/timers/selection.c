@@ -1,7 +1,9 @@
-/* Which timers an operator means by type, name and state: those that Timers lists, and Clear ends.
+/*
+ * selection.c - filters timers by type, name and state, for the query Timers and the command Clear.
  *
- * Only memory knows that a timer is failing, and rows are read on another thread. So the worker notes
- * what it knows just before the read. */
+ * Only memory knows that a timer is failing, and rows are read on another thread. So the shard's
+ * thread notes the failing timers just before the read.
+ */
 #include "actors/timers/timers_core.h"
 #include "runtime/base/assert.h"
 

@@ -1,3 +1,5 @@
+/* skips.c - matches effects against the skips of sending nodes, and passes over the skipped
+ * ones. */
 #include "actors/timers/skips.h"
 
 #include <stdlib.h>

@@ -1,12 +1,12 @@
 /*
- * skips.h - the destinations and URLs for which a sending node wants no effects now: Take.skips of
- * proto/timers.proto.
+ * skips.h - the destinations and URLs for which a sending node currently wants no effects
+ * (Take.skips in proto/timers.proto), for example because a circuit breaker is open.
  *
- * A queue that every waiting node skips leaves memory and is not read. Effects for a skipped URL
- * are passed over, so that the effects behind them in the queue are sent, and are read again when
- * the skips change. Nothing is written for either.
+ * A queue that every waiting node skips is evicted from memory and is not read. Effects for a
+ * skipped URL are passed over, so that later effects in the queue are still sent; they are read
+ * again when the skips change. Neither case writes a record.
  *
- * Threads: the shard's.
+ * Threads: the shard's thread.
  */
 #ifndef ACTORS_TIMERS_SKIPS_H
 #define ACTORS_TIMERS_SKIPS_H
@@ -19,7 +19,7 @@ struct ac_skip {
 	bool exact, breaker_open;
 };
 
-/* Sorted by destination, then by path. */
+/* A list of skips, sorted by destination and then by path. */
 struct ac_skips {
 	struct ac_skip *items;
 	size_t count;
@@ -38,8 +38,8 @@ bool ac_skips_advance(struct ac_skips skips, struct ac_timer_cache *cache, struc
 	uint64_t time_ms);
 /* Schedules a new read of the effects that were passed over, if the skips have changed since. */
 void ac_skips_review(struct ac_skips skips, struct ac_queue *queue, uint64_t time_ms);
-/* Removes a queue's effects from memory until the first one expires. No page of the shard may be
- * being read. */
+/* Evicts a queue's effects from memory until the first of them expires. No scan of the shard may be
+ * in flight. */
 void ac_skips_unload(struct ac_timer_cache *cache, struct ac_queue *queue, uint64_t time_ms);
 
 #endif

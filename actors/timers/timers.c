@@ -1,3 +1,5 @@
+/* timers.c - the loop that fires a shard's due timers and reads ahead. Also writes timer records,
+ * dispatches calls, and handles changes of leadership. */
 #include "actors/timers/timers_core.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"

@@ -1,14 +1,16 @@
 /*
- * timers.h - the timers, schedules and effects of a shard, while this node leads it.
- * docs/timers.md and docs/effects.md say what they promise.
+ * timers.h - runs the timers, schedules and effects of a shard while this node leads it.
+ * docs/timers.md and docs/effects.md describe their guarantees. Effects are a transactional outbox
+ * for HTTP requests.
  *
- * They are rows of the store (persistence/timer_rows.h). Memory has only those that are due within
- * seconds, a page at a time, and what records say that are not indexed yet. Whatever happens to one is
- * a record, so the next leader needs nothing from this one.
+ * All three are rows in the store (persistence/timer_rows.h). Memory holds only those that are due
+ * within seconds, read a page at a time, and those whose records are not indexed yet. Every change
+ * to a timer is a record in the log, so the next leader needs nothing from this one.
  *
- * Threads: open and free before the worker runs or after it stopped; everything else on it.
- * Limits:  calls under way and timers in memory are bounded for each queue; what is not indexed, by
- *          the indexer's backlog.
+ * Threads: call ac_timers_open and ac_timers_free while the shard's thread is not running, and
+ *          everything else on that thread.
+ * Limits:  each queue has a bound on its calls in flight and on its timers in memory. The indexer's
+ *          backlog bounds the timers that are not indexed.
  */
 #ifndef ACTORS_TIMERS_TIMERS_H
 #define ACTORS_TIMERS_TIMERS_H
@@ -20,49 +22,59 @@
 #define AC_SCHEDULES_SHARD 0u
 
 struct ac_timers_port {
-	/* False: leadership is about to move, and nothing is to be begun. */
+	/* Returns false if leadership is about to move, so that no new work may start. */
 	bool (*is_open)(const struct ac_shard *shard);
-	/* A call for any entity of the cluster; its done runs once, on any thread. */
+	/* Submits a call to any entity in the cluster. The call's `done` runs exactly once, on any
+	 * thread. */
 	void (*submit)(const struct ac_shard *shard, struct ac_call *call);
 };
 
 struct ac_timers *ac_timers_open(
 	struct ac_shard *shard, uint32_t shard_count, const struct ac_timers_port *port);
-void ac_timers_free(struct ac_timers *timers); /* NULL is a no-op */
+void ac_timers_free(struct ac_timers *timers); /* does nothing if `timers` is NULL */
 
-/* After ac_shard_lead, and after ac_shard_drop: calls that wait are handed back. */
+/* Start and stop the timers when leadership changes. Call ac_timers_lead after ac_shard_lead. Call
+ * ac_timers_leave after ac_shard_drop; it hands waiting calls back. */
 void ac_timers_lead(struct ac_timers *timers);
 void ac_timers_leave(struct ac_timers *timers, const char *why);
-/* The node stops: long polls end, and nothing fires any more. */
+/* Ends the long polls and stops all firing, because the node is shutting down. */
 void ac_timers_close(struct ac_timers *timers);
-/* For ac_host.planned. */
+/* Caches the timers of a record that was just appended. This is the callback for
+ * ac_host.planned. */
 void ac_timers_note(struct ac_shard *shard, uint64_t offset, const struct ps_record *record);
-/* While it leads: all up to there is committed, and staged for the indexer. */
+/* Tells the timers of a leading shard that all records up to `upto` are committed and staged for
+ * the indexer. */
 void ac_timers_committed(struct ac_timers *timers, uint64_t upto);
-/* Now and then: gives memory back, and notices that the clock was set. */
+/* Call periodically. Frees the memory of indexed timers, and detects that the clock has been
+ * set. */
 void ac_timers_tick(struct ac_timers *timers);
 
-/* A call of AC_TIMERS_TYPE for this shard, while it leads. Always answered. */
+/* Handles a call of type AC_TIMERS_TYPE for this shard, which this node must lead. The call always
+ * gets a response. */
 void ac_timers_call(struct ac_timers *timers, struct ac_call *call);
 
-/* What a call for AC_TIMERS_ALL is about. */
+/* Says which shards an operator's call (with the id AC_TIMERS_ALL) must be sent to. */
 enum ac_timers_reach {
-	AC_REACH_ALL, /* shards */
+	AC_REACH_ALL, /* every shard */
 	AC_REACH_ENTITY,
 	AC_REACH_SCHEDULES
 };
-/* The call's Ask, checked and in one spelling, for troupe__timers__ask__free_unpacked. NULL: the call
- * has failed. Any thread. */
+/* Unpacks, validates and normalizes the call's Ask message. The caller frees it with
+ * troupe__timers__ask__free_unpacked. Returns NULL, with the call failed, if the request is
+ * invalid. Any thread may call this. */
 Troupe__Timers__Ask *ac_timers_read_ask(struct ac_call *call, enum ac_timers_reach *out_reach);
-/* Answers with as many of its items as fit, `limit` at most; sets more and next. Any thread. */
+/* Sets the call's response to as many of the listing's items as fit, at most `limit`, and sets the
+ * listing's `more` and `next` for paging. Any thread may call this. */
 void ac_timers_answer(struct ac_call *call, Troupe__Timers__Listing *listing, uint32_t limit);
 
 struct ac_timers_status {
 	uint64_t fired, failing, late_ms, in_memory;
-	uint32_t parked, unsent; /* shards */
-	const char *error;       /* of a failing one, until the worker goes on; NULL: none */
+	/* Numbers of shards with parked effects, and with due effects that no node sends. */
+	uint32_t parked, unsent;
+	/* Error of a failing timer, or NULL; valid until the shard's thread continues. */
+	const char *error;
 };
-/* Adds to what is there. */
+/* Adds this shard's counters to `sum`. */
 void ac_timers_status(struct ac_timers *timers, struct ac_timers_status *sum);
 
 #endif

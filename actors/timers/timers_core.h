@@ -1,10 +1,14 @@
 /*
- * timers_core.h - what the sources of this room share. Nobody else includes it.
+ * timers_core.h - private declarations of actors/timers/. No other directory includes this file.
  *
- *   timers.c    life, and what is to be done next       fire.c      timers become commands
- *   cache.c      what is in memory                       schedule.c  schedules do
- *   scans.c     reads of the store, one at a time       leases.c      effects go to takers and back
- *   admin_request.c       what operators say, checked             edits.c, listing.c   is done
+ *   timers.c          life cycle, and the loop that decides what to do next
+ *   cache.c           the timers in memory
+ *   scans.c           reads timer rows from the store, one scan at a time
+ *   fire.c            turns due timers into commands
+ *   schedule.c        turns due schedules into commands
+ *   leases.c          leases effects to sending nodes, and records their reports
+ *   admin_request.c   validates operators' requests
+ *   listing.c, edits.c, schedule_edits.c   carry out these requests
  */
 #ifndef ACTORS_TIMERS_TIMERS_CORE_H
 #define ACTORS_TIMERS_TIMERS_CORE_H
@@ -16,62 +20,69 @@
 #include "proto/work.pb-c.h"
 
 #define AC_SCHEDULES_PID   "$timers|schedules"
-#define AC_RUN_MARK        ' ' /* behind a schedule's name: an extra run of it, which has no rule */
-#define AC_AHEAD_MS        2000u  /* so long before its time a timer is read */
-#define AC_MISSED_MS       60000u /* a run of a schedule that is later than this was missed */
-#define AC_TIMER_ERROR_MAX 400u   /* bytes of an error that is kept */
+/* Follows a schedule's name in the name of an extra run, which has no rule. */
+#define AC_RUN_MARK        ' '
+#define AC_AHEAD_MS        2000u  /* a timer is read into memory this long before it is due */
+#define AC_MISSED_MS       60000u /* a schedule's run counts as missed if it is later than this */
+#define AC_TIMER_ERROR_MAX 400u   /* most bytes of an error text that are kept */
 
 /* ---- scans.c ---- */
+/* One read of the shard's timer rows, which runs on a reader thread. */
 struct ac_scan {
-	struct ps_job job; /* first */
+	struct ps_job job; /* must be first */
 	struct ac_timers *timers;
 	TAILQ_ENTRY(ac_scan) place;
-	uint64_t offset; /* the rows it reads are of the log up to here at least */
-	uint64_t now_ms; /* wall */
-	uint32_t term;   /* timers->term when it began */
+	uint64_t offset; /* the scan waits until the index covers the log up to this offset */
+	uint64_t now_ms; /* wall-clock time at the start of the scan */
+	uint32_t term;   /* timers->term at the start of the scan */
 	uint32_t shard;
 	const struct ac_registry *registry;
-	void (*begin)(struct ac_scan *scan); /* on the worker, just before; may be NULL */
-	/* On a reader thread; walk.arg is the look, and its visitor keeps every row. */
+	/* Optional; runs on the shard's thread just before `read`. */
+	void (*begin)(struct ac_scan *scan);
+	/* Runs on a reader thread. walk.arg is the scan, and the default visitor keeps every
+	 * row. */
 	rt_err (*read)(struct ac_scan *scan, struct ps_timer_walk *walk);
-	/* On the worker, if all went well and the node still leads; before the look is freed. */
+	/* Runs on the shard's thread if `read` succeeded and this node still leads. The scan is
+	 * freed afterwards. */
 	void (*done)(struct ac_scan *scan);
 	rt_err err;
 	struct rt_errinfo info;
 	struct rt_arena arena;
 
-	struct ac_timer *rows, **rows_end; /* those that done leaves there are freed */
+	/* The rows that were read; those that `done` leaves here are freed. */
+	struct ac_timer *rows, **rows_end;
 	uint32_t count, most;
 	size_t size;
 	bool more;
 
-	struct ac_call *call; /* NULL: the shard's own; else done answers it */
+	struct ac_call *call; /* the call that `done` must respond to; NULL for an internal scan */
 	Troupe__Timers__Ask *ask;
-	void *result; /* in the arena */
-	struct ac_failures
-		*failures; /* selection.c, in the arena; NULL: the state does not matter */
+	void *result; /* allocated in `arena` */
+	/* Which timers are failing (selection.c); NULL unless the request filters by state. */
+	struct ac_failures *failures;
 };
 struct ac_scans {
 	TAILQ_HEAD(, ac_scan) waiting;
 	struct ps_barrier barrier;
-	bool reading, barred;      /* a job, and the barrier, are under way */
-	bool pages;                /* a look for a page waits or is under way */
-	uint64_t backoff_until_ms; /* after a read that failed */
+	bool reading, barred;      /* whether a scan is in flight, and whether `barrier` is */
+	bool pages;                /* true while a scan for a page is queued or in flight */
+	uint64_t backoff_until_ms; /* no scan starts before this time, after a failed read */
 };
 struct ac_scan *ac_scan_new(
 	struct ac_timers *timers, struct ac_call *call, Troupe__Timers__Ask *ask);
 void ac_scan_free(struct ac_scan *scan);
-/* A visitor; false once the look has enough. */
+/* A row visitor that copies the row into the scan. Returns false once the scan is full. */
 bool ac_scan_keep(void *scan, const struct ps_timer_row *row);
 void ac_scans_add(struct ac_scan *scan);
-/* Finds the queues that the store has. */
+/* Starts a scan that finds the queues in the store, and the first row of each. */
 void ac_scans_survey(struct ac_timers *timers);
-/* Finds out whether effects are still parked. */
+/* Starts a scan that checks whether any effects are still parked. */
 void ac_scans_recount(struct ac_timers *timers);
-/* Reads from the front of the queue what is due by then. */
+/* Starts a scan that reads, from the front of the queue, a page of the timers due by `until_ms`. */
 void ac_scans_page(struct ac_timers *timers, const struct ac_queue *queue, uint64_t until_ms);
 void ac_scans_run(struct ac_timers *timers);
-/* Calls that have waited beyond their deadline; why not NULL: all looks, and they are handed back. */
+/* If `why` is NULL, fails the queued scans whose calls are past their deadline. Otherwise cancels
+ * all queued scans, and hands their calls back. */
 void ac_scans_end(struct ac_timers *timers, const char *why);
 
 /* ---- timers.c ---- */
@@ -79,29 +90,33 @@ struct ac_timers {
 	struct ac_shard *shard;
 	const struct ac_timers_port *port;
 	uint32_t shard_count;
-	uint32_t term; /* counts leaderships */
+	uint32_t term; /* incremented whenever this node stops leading */
 	bool leading, closing;
 
 	struct ac_timer_cache cache;
 	struct ac_scans scans;
-	uint64_t inherited; /* the last record with timers of the leaders before */
-	uint64_t committed; /* the last that is committed */
-	uint64_t parked;    /* 0: no effect is; else not before this offset one was */
-	bool recounts;      /* some have left that queue */
+	uint64_t inherited; /* offset of the last record with timers that earlier leaders wrote */
+	uint64_t committed; /* offset up to which the records with timers are committed */
+	/* 0 if no effect is parked; otherwise one was parked at this offset or later. */
+	uint64_t parked;
+	bool recounts; /* true if effects have left the parked queue, so `parked` must be checked */
 
 	struct rt_timer wake;
-	bool soon;          /* it is set to now */
-	int64_t lead_ms;    /* of the cluster's clock over the monotonic one, when it was set */
-	uint64_t agreed_ms; /* monotonic: when the clocks last agreed, or leadership began */
+	bool soon;       /* true if `wake` is set to fire at once */
+	int64_t lead_ms; /* the cluster's time minus the monotonic time when `wake` was last set */
+	/* Monotonic time when the clocks last agreed, or when leadership began. */
+	uint64_t agreed_ms;
 
-	uint32_t firings, firings_most; /* under way, of earlier terms too */
-	uint32_t sendings;              /* of schedules, likewise */
+	/* Timer commands in flight, including those of earlier terms, and their limit. */
+	uint32_t firings, firings_most;
+	uint32_t sendings; /* runs of schedules in flight, including those of earlier terms */
 	uint64_t fired, warned_ms;
-	char error[AC_TIMER_ERROR_MAX + 1]; /* of the last that failed */
+	char error[AC_TIMER_ERROR_MAX + 1]; /* error of the last timer that failed */
 
 	LIST_HEAD(, ac_effect_sender) senders;
 	uint64_t unreported; /* effects with a lower ticket may have had an unrecorded attempt */
-	uint64_t led_ms, taken_ms; /* since when it leads; when a taker was here last, or 0 */
+	/* When leadership began, and when a sender's poll last ended (0 if none has). */
+	uint64_t led_ms, taken_ms;
 };
 static inline struct ac_host *ac_timers_host(const struct ac_timers *timers)
 {
@@ -111,8 +126,8 @@ static inline uint64_t ac_timers_now_ms(const struct ac_timers *timers)
 {
 	return rt_thread_now_ms(timers->shard->host->thread);
 }
-/* Returns the time by a clock that is more than AC_MISSED_MS ahead of the one that timers fire by, if
- * no majority says which is right. Returns 0 otherwise. */
+/* If no majority settles which clock is right, returns the time by a clock that is more than
+ * AC_MISSED_MS ahead of the clock that timers fire by. Returns 0 otherwise. */
 static inline uint64_t ac_timers_ahead_ms(const struct ac_time *time)
 {
 	if (time->rival_ms != 0) {
@@ -120,52 +135,59 @@ static inline uint64_t ac_timers_ahead_ms(const struct ac_time *time)
 	}
 	return time->latest_ms > time->earliest_ms + AC_MISSED_MS ? time->latest_ms : 0;
 }
-/* Something may have to be done. */
+/* Schedules a pass of the timers' loop, because there may be work. */
 void ac_timers_wake(struct ac_timers *timers);
-/* False: the call, if there is one, has failed: records are not taken now. */
+/* Returns false if records cannot be written now because disk space is low. `call`, if it is not
+ * NULL, has then failed. */
 bool ac_timers_may_write(const struct ac_timers *timers, struct ac_call *call);
-/* A record of no entity. Timers that it replaces are freed, and the arena is reset. */
+/* Appends a record that sets or clears the listed timers and belongs to no entity. Frees the cached
+ * timers that it replaces, and resets the host's arena. */
 void ac_timers_write(struct ac_timers *timers, const struct ps_timer *list, uint32_t count);
-/* The same; no restore has it without the record SHARD:OFFSET. */
+/* Like ac_timers_write, but the record depends on `cause` ("SHARD:OFFSET"), so that no restore
+ * includes it without that record. */
 void ac_timers_write_after(struct ac_timers *timers, const struct ps_timer *list, uint32_t count,
 	struct rt_bytes cause);
-/* The answer leaves when what was written so far is committed. */
+/* Sends the call's response once all timer records written so far are committed. */
 void ac_timers_answer_later(struct ac_timers *timers, struct ac_call *call);
-/* The time of what is due at once. */
+/* Returns the due time to give a timer that must fire at once. */
 uint64_t ac_timers_due_now(const struct ac_timers *timers);
-/* True now and then, so that the log is not flooded. */
+/* Returns true at most once a minute, to rate-limit warnings. */
 bool ac_timers_may_warn(struct ac_timers *timers);
-/* TYPE/ID of a persistence id, in the arena. */
+/* Converts a persistence id to "TYPE/ID", allocated in the arena. */
 char *ac_timers_entity(struct rt_bytes pid, struct rt_arena *arena);
-/* At most so many bytes, in whole characters. */
+/* Truncates the text to at most `most` bytes, at a UTF-8 character boundary. */
 struct rt_bytes ac_timers_truncate(struct rt_bytes text, size_t most);
 
 /* ---- fire.c ---- */
 void ac_fire_timer(struct ac_timers *timers, struct ac_timer *timer);
-/* A firing is back. False: its timer was replaced meanwhile, and is freed. */
+/* Ends a firing. Returns false, and frees the timer, if the timer was replaced meanwhile. */
 bool ac_fire_is_back(struct ac_timers *timers, struct ac_timer *timer);
-/* One that is away is tried again later. */
+/* Records that a timer in flight has failed, and schedules its retry with backoff. */
 void ac_fire_failed(struct ac_timers *timers, struct ac_timer *timer, struct rt_bytes why);
 
 /* ---- schedule.c ---- */
 struct rt_rule;
 void ac_schedule_fire(struct ac_timers *timers, struct ac_timer *timer);
-rt_err ac_schedule_rule(const struct ps_timer *schedule, struct rt_rule **out,
-	struct rt_errinfo *info); /* blocks */
+/* Parses a schedule's rule; may block, so call it on a reader thread. */
+rt_err ac_schedule_rule(
+	const struct ps_timer *schedule, struct rt_rule **out, struct rt_errinfo *info);
 
 /* ---- leases.c ---- */
 void ac_leases_take(struct ac_timers *timers, struct ac_call *call);
 void ac_leases_report(struct ac_timers *timers, struct ac_call *call);
-/* Hands out what is due. Returns in how many milliseconds it wants to run again, or UINT64_MAX. */
+/* Leases the due effects to the waiting senders, and expires old leases. Returns the milliseconds
+ * until it must run again, or UINT64_MAX. */
 uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms);
-/* A node with the role effects has asked lately. */
+/* Returns true if a node that sends effects is polling, or has polled recently. */
 bool ac_leases_have_sender(const struct ac_timers *timers);
-/* why NULL: the polls are answered; else handed back. */
+/* Ends the senders' polls: with an empty response if `why` is NULL, and otherwise by handing the
+ * calls back. */
 void ac_leases_end(struct ac_timers *timers, const char *why);
-/* In the arena; NULL: it cannot be read. */
+/* Unpacks a stored effect's request into the arena. Returns NULL if it is malformed. */
 Troupe__Work__Effect *ac_leases_unpack_effect(
 	const struct ps_timer *effect, struct rt_arena *arena);
-/* Writes what the effect becomes, and a timer with its outcome. */
+/* Writes a record that replaces `effect` by `becomes`. If the effect has a command, the record also
+ * sets a timer that delivers the outcome to the entity. */
 void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	const struct ps_timer *becomes, const struct ac_outcome *outcome);
 
@@ -184,11 +206,13 @@ enum ac_ask_verb {
 	AC_ASK_REMOVE,
 	AC_ASK_VERBS
 };
-enum ac_ask_verb ac_ask_verb_of(const struct pr_call *in); /* AC_ASK_VERBS: none */
-/* The call's payload, for protobuf_c_message_free_unpacked. NULL: the call has failed. */
+/* Returns AC_ASK_VERBS if the call is no operator's request. */
+enum ac_ask_verb ac_ask_verb_of(const struct pr_call *in);
+/* Unpacks the call's payload; free it with protobuf_c_message_free_unpacked. Returns NULL, with the
+ * call failed, if it is malformed. */
 void *ac_ask_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
 struct rt_bytes ac_ask_pid(const Troupe__Timers__Ask *ask, uint8_t at[PS_PID_MAX]);
-/* Is it an effect of the entity and the destination that are asked for, if any are? */
+/* Returns true if the effect matches the request's filters on entity and destination. */
 bool ac_ask_covers(
 	const Troupe__Timers__Ask *ask, const struct ps_timer *effect, struct rt_arena *arena);
 
@@ -196,28 +220,33 @@ bool ac_ask_covers(
 enum ac_selected {
 	AC_SELECTED_YES,
 	AC_SELECTED_NO,
-	AC_SELECTED_UNTRIED, /* failing timers are asked for; this one is due and has not failed yet */
-	AC_SELECTED_TOO_LATE /* no, and neither is any that is due later */
+	/* The request is for failing timers, and this one is due but has not failed yet. */
+	AC_SELECTED_UNTRIED,
+	AC_SELECTED_TOO_LATE /* not selected, and neither is any timer that is due later */
 };
-/* Before the look is added. */
+/* Prepares the scan for filtering by state. Call it before ac_scans_add. */
 void ac_selection_begin(struct ac_scan *scan);
-/* By the fields type, commands, name, state and within_ms. On the reader's thread. */
+/* Matches a row against the request's fields type, commands, name, state and within_ms. Runs on the
+ * reader thread. */
 enum ac_selected ac_selection_judge(struct ac_scan *scan, const struct ps_timer_row *row);
 
 /* ---- listing.c, edits.c, schedule_edits.c: they fill in read and done ---- */
 void ac_listing_begin(struct ac_scan *scan);
-/* In the look's arena; on any thread. */
+/* Builds the listing item for a timer, in the scan's arena. Any thread may call this. */
 Troupe__Timers__Item *ac_listing_item(struct ac_scan *scan, const struct ps_timer *timer);
 /* Appends a sentence to the warnings of a schedule's item. */
 void ac_listing_warn(struct ac_scan *scan, Troupe__Timers__Item *item, const char *sentence);
 void ac_listing_pause(struct ac_scan *scan, Troupe__Timers__Item *item);
 void ac_edits_begin(struct ac_scan *scan);
-/* What the name stands for by now, of which the look may have a row; NULL: nothing. */
+/* Returns the current timer of this name: the cached one, or else the row that the scan has read.
+ * Returns NULL if no such timer is set. */
 const struct ac_timer *ac_edits_current(
 	const struct ac_scan *scan, struct rt_bytes pid, struct rt_bytes name);
-/* item may be NULL. */
+/* Responds, once the edit is committed, with the number of changes and with `item`, which may be
+ * NULL. */
 void ac_edits_answer(struct ac_scan *scan, uint64_t changed, Troupe__Timers__Item *item);
-/* False: the call has failed. */
+/* Prepares the scan for an edit of a schedule. Returns false, with the call failed, if the request
+ * is invalid. */
 bool ac_schedule_edits_begin(struct ac_scan *scan);
 
 #endif

@@ -1,5 +1,6 @@
-/* Which worker an entity gets. The newest release is preferred, but in a rolling deploy its first
- * worker must not get the load of all others, nor replay every history at once. */
+/* assignment.c - chooses the worker for an entity. The newest release is preferred, but in a
+ * rolling deploy its first worker must neither get the load of all the others nor replay every
+ * history at once. */
 #include "actors/contract/releases.h"
 #include "actors/work/sessions_core.h"
 #include "proto/buffer_fields.h"
@@ -176,7 +177,7 @@ void ac_assignment_release(struct ac_assignment *assignment)
 	struct ac_sessions *sessions = session->sessions;
 	uv_mutex_lock(&sessions->mutex);
 	if (!session->ended) {
-		/* What the text has no room for, the worker drops by its own budget. */
+		/* If the buffer is full, the worker evicts the state by its own memory budget. */
 		pr_buffer_varint(&session->forget, TURNS_FORGET, assignment->key);
 	}
 	session->assignments--;

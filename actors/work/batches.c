@@ -1,3 +1,5 @@
+/* batches.c - sends turns to a worker in batches, as responses to its polls, and returns the
+ * results to the entities' threads. Adapts the batch size to the worker's speed. */
 #include "actors/work/sessions_core.h"
 #include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"
@@ -139,8 +141,8 @@ void ac_sessions_flush(struct ac_sessions *sessions)
 }
 
 /* ---- results come in ---- */
-/* A slow `decide` must not look like a worker that hangs: batches stay small enough to take a
- * fraction of the patience. */
+/* A slow `decide` must not look like a worker that hangs, so batches stay small enough to take a
+ * fraction of the worker's timeout. */
 static void batch_adapt(struct ac_session *session, const struct ac_batch *batch, uint64_t now_ms)
 {
 	uint32_t batch_limit = ac_session_batch_limit(session);

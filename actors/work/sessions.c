@@ -1,3 +1,5 @@
+/* sessions.c - opens sessions of workers, ends them on a timeout or disconnect, and prints their
+ * status. */
 #include <inttypes.h>
 
 #include "actors/contract/fair_share.h"

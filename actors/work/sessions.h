@@ -1,14 +1,17 @@
 /*
- * sessions.h - the workers that are connected to a node (docs/workers.md), and the way of turns to
- * them and back. "Worker" is such a program here; struct rt_thread is a thread of the node.
+ * sessions.h - the workers (users' programs, docs/workers.md) that are connected to a node, and the
+ * delivery of turns to them.
  *
- * A turn waits in its session until a poll takes it along, in a batch. It comes back exactly once,
- * as a post to the thread that gave it: with its result, or without when the session has ended.
- * What a turn says is not looked at here.
+ * A session is the connection of one worker. A turn is one unit of work for one entity: some calls,
+ * and the history that the worker needs for them. A turn waits in its session until the worker's
+ * next long poll takes it, as part of a batch. Each turn comes back exactly once, as a post to the
+ * thread that enqueued it: with its result, or without one if the session has ended. This module
+ * does not look inside a turn.
  *
- * Threads: any, under one short lock, unless said otherwise.
- * Memory:  a session stays until it has ended and every ac_sessions_choose of it was released.
- * Limits:  AC_SESSIONS_MAX; an entity has one turn at a time, so the node's calls bound the turns.
+ * Threads: any thread, unless a function says otherwise. One short-lived lock protects everything.
+ * Memory:  a session lives until it has ended and all its assignments have been released.
+ * Limits:  AC_SESSIONS_MAX sessions. An entity has at most one turn in flight, so the node's limit
+ *          on calls also bounds the turns.
  */
 #ifndef ACTORS_WORK_SESSIONS_H
 #define ACTORS_WORK_SESSIONS_H
@@ -19,109 +22,129 @@
 #include "actors/contract/declared.h"
 
 #define AC_SESSIONS_MAX       256u
-#define AC_SESSIONS_PER_TOKEN 128u  /* or of all workers without one */
-#define AC_POLL_MS            1000u /* then a poll is answered without turns */
+/* Most sessions of one token; workers without a token count as one token. */
+#define AC_SESSIONS_PER_TOKEN 128u
+/* A worker's poll gets an empty response if no turn arrives within this time. */
+#define AC_POLL_MS            1000u
 
 struct ac_sessions;
 struct ac_session;
 
 enum ac_turn_outcome {
 	AC_TURN_DONE,
-	AC_TURN_RETURNED, /* The worker did not come to it. */
-	AC_TURN_LOST      /* The worker ended or fell silent over the batch that it was in. */
+	AC_TURN_RETURNED, /* the worker did not get to the turn */
+	AC_TURN_LOST      /* the worker exited or timed out while it was running the turn's batch */
 };
 
 struct ac_turn {
-	struct rt_post post; /* first; `run` is the giver's */
+	/* Must be first; whoever enqueues the turn sets `run`, which is called when the turn is
+	 * back. */
+	struct rt_post post;
 	struct rt_thread *home;
 	void *owner;
-	uint32_t weight; /* the work, in calls */
-	uint32_t events; /* of the history */
-	bool alone;      /* in a batch of its own */
+	uint32_t weight; /* estimated cost of the turn, in calls */
+	uint32_t events; /* number of history events that the turn carries */
+	bool alone;      /* true if the turn must be the only one in its batch */
 
 	enum ac_turn_outcome outcome;
-	uint8_t *result; /* a packed Result, malloc'd, or NULL */
+	uint8_t *result; /* the worker's packed Result message, malloc'd, or NULL */
 	size_t result_size;
 
 	STAILQ_ENTRY(ac_turn) place;
 	size_t size;
-	uint8_t bytes[]; /* a packed Turn */
+	uint8_t bytes[]; /* the packed Turn message (work.proto) */
 };
 
 /* ---- for the node ---- */
-/* timer: the thread that watches the time. */
+/* Creates an empty set of sessions. `timer` is the thread that checks their timeouts. */
 struct ac_sessions *ac_sessions_new(struct rt_thread *timer);
-/* On that thread. Ends all sessions, and takes no more. */
+/* Ends all sessions and refuses new ones. Call it on the thread that was given to
+ * ac_sessions_new. */
 void ac_sessions_stop(struct ac_sessions *sessions);
-void ac_sessions_free(struct ac_sessions *sessions); /* no thread runs; NULL is a no-op */
+/* Call it after all threads have stopped; does nothing if `sessions` is NULL. */
+void ac_sessions_free(struct ac_sessions *sessions);
 
 struct ac_session_options {
 	uint64_t id, connection;
 	const char *name;
-	struct rt_bytes by; /* the worker's token; empty: none */
+	struct rt_bytes by; /* name of the worker's token; empty if it has none */
 	uint32_t patience_ms;
 	const struct ac_type *const *types;
 	size_t type_count;
 };
-/* RT_E_FULL: the token can have no further session now. */
+/* Checks whether the token named `by` may open another session now. Returns RT_E_FULL if it has
+ * used its share. */
 RT_NODISCARD rt_err ac_sessions_admit(
 	struct ac_sessions *sessions, struct rt_bytes by, struct rt_errinfo *info);
-/* Copies the options. RT_E_FULL likewise; RT_E_CLOSED. */
+/* Opens a session, and copies the options. Returns RT_E_FULL as ac_sessions_admit does, and
+ * RT_E_CLOSED after ac_sessions_stop. */
 RT_NODISCARD rt_err ac_sessions_add(struct ac_sessions *sessions,
 	const struct ac_session_options *options, struct rt_errinfo *info);
-/* The calls "work" and "bye". call->done runs once, on any thread, maybe from inside. */
+/* Handle a worker's call "work" (deliver results and poll for turns) or "bye" (end the session).
+ * call->done runs exactly once, on any thread, possibly before the function returns. */
 void ac_sessions_work(struct ac_sessions *sessions, struct ac_call *call);
 void ac_sessions_bye(struct ac_sessions *sessions, struct ac_call *call);
 void ac_sessions_hung_up(struct ac_sessions *sessions, uint64_t connection);
-/* packed: a Turns that has only `nodes`; copied. */
+/* Sets the list of nodes that workers are told about. `packed` is a Turns message in which only
+ * `nodes` is set; it is copied. */
 void ac_sessions_set_nodes(struct ac_sessions *sessions, struct rt_bytes packed);
-/* Adds a JSON array with an object for each session. */
+/* Appends a JSON array with the status of each session. */
 void ac_sessions_status(struct ac_sessions *sessions, struct pr_buffer *out);
 
-/* Adds a JSON array with an object for each type of workers; unless `all`, with its newest releases
- * and those that have workers. */
+/* Appends a JSON array with the status of each type that workers run. Unless `all` is set, each
+ * type lists only its newest releases and the releases that have workers. */
 void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *registry, bool all,
 	struct pr_buffer *out);
 
 /* ---- for entities ---- */
-/* A session whose type of that name fits, with a new key for a state in it: of the newest release
- * unless its worker is overloaded, and there the one that was chosen longest ago. `fits` runs under
- * the lock, and for each release at least once if it always says no. */
+/* An assignment ties an entity to a session. `key` identifies the entity's state in that worker. */
 struct ac_assignment {
-	struct ac_session *session; /* NULL: there is none */
+	struct ac_session *session; /* NULL if the assignment is empty */
 	const struct ac_type *type;
 	uint64_t key;
 };
+/* Assigns an entity to a session that serves `type` in a release that `fits` accepts, with a new
+ * key. Prefers the newest release unless its worker is overloaded, and within a release the session
+ * that was chosen longest ago. Returns an empty assignment if no session fits. `fits` runs under
+ * the lock; if it always returns false, it is called at least once for each release. */
 struct ac_assignment ac_sessions_choose(struct ac_sessions *sessions, struct rt_bytes type,
 	bool (*fits)(void *arg, const struct ac_type *type), void *arg);
-/* Is a worker of a newer release connected, for any of its types? Takes no lock. */
+/* Returns true if a worker with a newer release of any of this session's types is connected. Takes
+ * no lock. */
 bool ac_session_is_outranked(const struct ac_session *session);
-/* A seat at a newer release that fits and has capacity, or an empty one. events: of the entity. */
+/* Returns an assignment at a worker of a newer release that `fits` accepts and that has spare
+ * capacity, or an empty assignment. `events` is the length of the entity's history. */
 struct ac_assignment ac_assignment_upgrade(const struct ac_assignment *assignment, uint64_t events,
 	bool (*fits)(void *arg, const struct ac_type *type), void *arg);
-/* Another one in the same session. */
+/* Returns a second assignment in the same session, with a new key. */
 struct ac_assignment ac_assignment_sibling(const struct ac_assignment *assignment);
-/* The worker is told to forget the state. The seat is empty then. */
+/* Tells the worker to forget the entity's state, and empties the assignment. */
 void ac_assignment_release(struct ac_assignment *assignment);
 bool ac_session_has_ended(const struct ac_session *session);
-/* The weight of a batch that this worker gets through well within its patience. */
+/* Returns the largest batch, as a sum of turn weights, that this worker finishes well within its
+ * timeout. */
 uint32_t ac_session_batch_limit(const struct ac_session *session);
-/* An entity cannot be served by this worker: counted, and shown in the status. */
+/* Records, for the status, that this worker cannot serve the entity `pid`, and why. */
 void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const char *why);
-/* For the status: so many calls more, or fewer, wait for a worker that can take them. why may be NULL. */
+/* Adds `more`, which may be negative, to the status count of calls that wait for a suitable worker
+ * of the type. `why` is the reason, or NULL. */
 void ac_sessions_waiting(
 	struct ac_sessions *sessions, const struct ac_type *type, int32_t more, const char *why);
-/* For the status: a call has failed for want of such a worker; the worker has failed a call. */
+/* Count failures for the status. ac_sessions_unserved: a call failed because no suitable worker was
+ * connected. ac_session_defect: a call failed because of a bug in the worker. */
 void ac_sessions_unserved(struct ac_sessions *sessions, struct rt_bytes type, const char *why);
 void ac_session_defect(struct ac_session *session, const struct ac_call *call);
-/* The command has ended three workers of this release. Timers, schedules and process managers would
- * send it again at once, so that release does not get it for a minute, then two, up to an hour. */
+/* Records that this command has crashed or hung three workers of the release `type`. Timers,
+ * schedules and process managers would resend it at once, so it is withheld from that release for a
+ * backoff: one minute at first, doubling up to about an hour. */
 void ac_sessions_note_fatal(
 	struct ac_sessions *sessions, const struct ac_type *type, const struct ac_call *call);
-/* For how long the release does not get the call; 0: it does. */
+/* Returns the milliseconds for which the call is still withheld from the release `type` after
+ * ac_sessions_note_fatal, or 0 if the release may have the call. */
 uint64_t ac_sessions_fatal_ms(struct ac_sessions *sessions, const struct ac_type *type,
 	const struct ac_call *call, uint64_t now_ms);
-/* The turn leaves with the next poll that comes, or at ac_sessions_flush with one that waits. */
+/* Queues a turn for the worker. It is sent with the next poll that arrives, or by ac_sessions_flush
+ * if a poll is already waiting. */
 void ac_session_enqueue(struct ac_session *session, struct ac_turn *turn);
 void ac_sessions_flush(struct ac_sessions *sessions);
 

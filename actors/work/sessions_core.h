@@ -1,10 +1,10 @@
 /*
- * sessions_core.h - what the sources of sessions.h share.
+ * sessions_core.h - private declarations of the files that implement sessions.h.
  *
- *   sessions.c  how sessions begin and end
- *   assignment.c     which one an entity gets
- *   type_status.c   how each type is served, for the status; calls that end workers
- *   batches.c   turns go out with a poll, and their results come with the next
+ *   sessions.c     opens and ends sessions
+ *   assignment.c   chooses the session for an entity
+ *   type_status.c  the status of each type; commands that crash workers
+ *   batches.c      sends turns with a poll, and takes their results from the next poll
  */
 #ifndef ACTORS_WORK_SESSIONS_CORE_H
 #define ACTORS_WORK_SESSIONS_CORE_H
@@ -14,20 +14,21 @@
 #include "actors/work/sessions.h"
 
 #define AC_BATCH_LIMIT_INITIAL 8u
-/* Events of history that the workers of newer releases get in a tick of 50 ms, while an older one could
- * serve the load. A move counts twice, when it is decided and when it is sent: so 20,000 a second. */
+/* The number of history events that workers of newer releases may get in one tick of 50 ms, as long
+ * as an older release could serve the load. A move counts twice, when it is decided and when it is
+ * sent, so this allows 20,000 events a second. */
 #define AC_REPLAY_BUDGET       2000u
 #define AC_FATAL_MAX           1024u
 
 STAILQ_HEAD(ac_turns, ac_turn);
 
-/* The turns of one message. */
+/* The turns that were sent to a worker in one message. */
 struct ac_batch {
 	STAILQ_ENTRY(ac_batch) place;
 	uint64_t number, sent_ms;
 	struct ac_turns turns;
 	uint32_t count, weight;
-	struct pr_buffer pieces; /* of its results, so far */
+	struct pr_buffer pieces; /* the parts of the batch's results that have arrived so far */
 };
 
 struct ac_session {
@@ -35,45 +36,50 @@ struct ac_session {
 	TAILQ_ENTRY(ac_session) place;
 	uint64_t id, connection;
 	char *name;
-	char *by; /* its token; empty: none */
+	char *by; /* name of the worker's token; empty if it has none */
 	uint32_t patience_ms;
 	_Atomic bool ended;
 	_Atomic uint32_t batch_limit;
 	uint64_t assignments, last_key;
 	_Atomic bool outranked; /* another session has a newer release of one of its types */
-	uint64_t busy_since_ms; /* it has had a batch all the time */
-	uint64_t replayed; /* events of history, less its share of AC_REPLAY_BUDGET for each tick */
-	uint64_t recent_turns; /* a sum that loses a 32nd with each tick */
+	uint64_t busy_since_ms; /* since this time the worker has always had a batch in flight */
+	/* History events sent to the worker; each tick subtracts its share of AC_REPLAY_BUDGET. */
+	uint64_t replayed;
+	uint64_t recent_turns; /* count of turns that decays by 1/32 with each tick */
 	uint64_t ticked_turns; /* `turns` at the last tick */
 
-	struct ac_turns queue;           /* wait for a poll */
-	struct ac_calls polls;           /* wait for turns, until their held_until_ms */
-	STAILQ_HEAD(, ac_batch) batches; /* with the worker, the oldest first */
+	struct ac_turns queue;           /* turns that wait for a poll */
+	struct ac_calls polls;           /* polls that wait for turns, until their held_until_ms */
+	STAILQ_HEAD(, ac_batch) batches; /* batches in flight, the oldest first */
 	uint64_t last_batch;
-	uint64_t owes_since_ms;  /* the results of the oldest batch or, without one, a poll */
-	struct pr_buffer forget; /* packed fields of the next Turns */
+	/* Since this time the worker owes the results of its oldest batch or, if it has no batch, a
+	 * poll. */
+	uint64_t owes_since_ms;
+	/* Keys of states to forget, as packed fields of the next Turns message. */
+	struct pr_buffer forget;
 	bool knows_nodes;
 
 	uint64_t begun_ms, turns, unfit;
-	char *unfit_why; /* of the last one */
+	char *unfit_why; /* why the last unfit entity could not be served */
 	size_t type_count;
 	struct ac_served {
 		const struct ac_type *type;
-		uint64_t chosen; /* sessions->choices at that time */
+		/* The value of sessions->choices when this session was last chosen for the type. */
+		uint64_t chosen;
 	} types[];
 };
 
-/* Of one type's name. */
+/* The status counters of one type name. */
 struct ac_type_status {
 	struct ac_type_status *next;
-	uint64_t served_ms; /* when its last worker left, or it was first looked at */
-	uint32_t waiting;   /* calls */
+	uint64_t served_ms; /* when the type's last worker left, or when this struct was created */
+	uint32_t waiting;   /* number of calls that wait for a worker */
 	uint64_t unserved, unserved_ms, defects;
 	char unserved_why[RT_ERRINFO_TEXT], defect_why[256];
 	char type[];
 };
 
-/* A command that has ended three workers of a release. */
+/* A command that has crashed or hung three workers of a release. */
 struct ac_fatal_call {
 	uint64_t key, until_ms;
 	const struct ac_type *type;
@@ -86,13 +92,13 @@ struct ac_sessions {
 	uint32_t count;
 	uint64_t choices;
 	struct pr_buffer nodes;
-	struct ac_calls answered; /* are done when the lock is given up */
+	struct ac_calls answered; /* calls whose `done` runs once the lock has been released */
 	bool stopped;
 	struct ac_type_status *type_statuses;
-	struct ac_fatal_call *fatal;     /* AC_FATAL_MAX of them, or NULL */
-	_Atomic uint64_t fatal_until_ms; /* the latest of theirs */
+	struct ac_fatal_call *fatal; /* array of AC_FATAL_MAX entries; NULL until one is needed */
+	_Atomic uint64_t fatal_until_ms; /* the latest until_ms in `fatal` */
 
-	struct rt_thread *thread; /* of the timer */
+	struct rt_thread *thread; /* the thread that runs `timer` */
 	struct rt_timer timer;
 	struct rt_post start;
 	bool ticking;
@@ -100,24 +106,27 @@ struct ac_sessions {
 
 /* ---- sessions.c ---- */
 void ac_sessions_unlock(struct ac_sessions *sessions);
-/* Under the lock. failed: its oldest batch may be to blame. The session may be freed. */
+/* Ends the session, and may free it. The caller holds the lock. `failed` says that the session's
+ * oldest batch may have caused the end. */
 void ac_session_end(struct ac_session *session, bool failed, const char *why);
 
-void ac_session_free_if_unused(struct ac_session *session); /* under the lock */
+void ac_session_free_if_unused(struct ac_session *session); /* the caller holds the lock */
 
 /* ---- assignment.c ---- */
-/* Under the lock: the session has begun or ended. */
+/* Updates `outranked` in all sessions after `changed` has begun or ended. The caller holds the
+ * lock. */
 void ac_sessions_rank(struct ac_sessions *sessions, struct ac_session *changed);
 
 /* ---- type_status.c ---- */
-void ac_type_status_session_ended(
-	const struct ac_session *session); /* under the lock: it has ended */
+/* The caller holds the lock. */
+void ac_type_status_session_ended(const struct ac_session *session);
 void ac_type_status_free_all(struct ac_sessions *sessions);
 
 /* ---- batches.c ---- */
-/* Under the lock: answers the polls for which there are turns, and those whose time is up. */
+/* Responds to the polls for which there are turns, and to polls that have timed out. The caller
+ * holds the lock. */
 void ac_batches_send(struct ac_session *session, uint64_t now_ms);
-/* Under the lock: all turns of the session go back without a result. */
+/* Returns all turns of the session to their threads without a result. The caller holds the lock. */
 void ac_batches_return(struct ac_session *session, bool failed);
 
 #endif

@@ -1,4 +1,5 @@
-/* How each type of workers is served at this node: who serves it, and what has gone wrong. */
+/* type_status.c - the status of each type that workers run: which workers serve it, and what has
+ * failed. Also backs off from commands that crash workers. */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /*
- * What docs/effects.md promises, by what takers are handed and report, and by the outcomes in the
+ * What docs/effects.md promises, by what senders lease and report, and by the outcomes in the
  * log. An effect is known by its body, "ALARM NAME MARK ROUND". An operator sends parked ones again
  * and drops some; of a command that was sent twice it is not known how often it had an effect.
  */
@@ -119,7 +119,7 @@ void cs_effects_reported(
 }
 
 /* ---- outcomes ---- */
-/* Its next try would have come after the longest pause, or the longest that takers ask for. */
+/* Its next try would have come after the longest pause, or the longest that senders ask for. */
 static bool effects_is_used_up(
 	struct cs *cs, const struct cs_hold *hold, const Alarm__Answered *outcome)
 {

@@ -1,8 +1,6 @@
-/*
- * Nodes that carry out effects, as proto/timers.proto has them: each polls every shard that has an
- * alarm, is a while about a task, and reports a verdict by chance. Their calls and answers get lost
- * like any, and they die with what they hold.
- */
+/* senders.c - simulated nodes that send effects, by the protocol of proto/timers.proto. Each polls
+ * every shard that has an alarm, spends some time on a task, and reports a random verdict. Their
+ * calls and responses get lost like any others, and they die while they hold leases. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -40,7 +38,7 @@ static void senders_judge(struct cs *cs, const struct cs_hold *hold, Troupe__Tim
 	}
 }
 
-/* Of these events `node` is the taker and its hold, `boot` a part of the taker's id. */
+/* Of these events `node` is the sender and its hold, `boot` a part of the sender's id. */
 static void senders_report(struct cs *cs, struct cs_event *event)
 {
 	uint32_t who = event->node / CS_HOLDS;

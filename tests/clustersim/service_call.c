@@ -1,4 +1,5 @@
-/* Calls of those who are not clients of accounts, with the same losses and delays. */
+/* service_call.c - calls of all simulated callers other than the clients of accounts, with the same
+ * losses and delays. */
 #include <stdlib.h>
 #include <string.h>
 

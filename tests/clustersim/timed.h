@@ -52,7 +52,7 @@ struct cs_effect {
 	uint64_t asked_at; /* and the simulator's, when it was committed */
 	uint64_t ticket;   /* of the last task, */
 	uint32_t tries;    /* and its tries that had failed */
-	uint32_t handed;   /* to takers */
+	uint32_t handed;   /* to senders */
 	uint32_t requests; /* that they made */
 	uint32_t verdicts; /* bit for each that was reported */
 	uint32_t outcomes;
@@ -102,7 +102,7 @@ struct cs_schedule {
 	uint32_t rings;
 };
 struct cs_timed {
-	struct cs_journey *journeys; /* of errands */
+	struct cs_journey *journeys; /* of service calls */
 	uint32_t journey_count;
 	struct cs_order *orders; /* by mark; [0] is none */
 	uint32_t order_count, order_cap;
@@ -146,7 +146,7 @@ void cs_senders_start(struct cs *cs);
 void cs_effects_start(struct cs *cs);
 void cs_effects_asked(struct cs *cs, const char *body, uint64_t time_ms);
 void cs_effects_answered(struct cs *cs, const Alarm__Answered *outcome);
-/* A taker has it, and has waited for it since then. Fills in the hold, but for the shard. */
+/* A sender that has polled since `since_ms` got the task. Fills in the hold, except its shard. */
 void cs_effects_handed(
 	struct cs *cs, const Troupe__Timers__Task *task, uint64_t since_ms, struct cs_hold *out);
 void cs_effects_reported(
