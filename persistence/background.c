@@ -1,3 +1,7 @@
+/*
+ * background.c - lowers the priority of background threads, and starts RocksDB's compaction
+ * threads.
+ */
 #include "persistence/background.h"
 
 #include <rocksdb/c.h>

@@ -1,12 +1,12 @@
 /*
- * background.h - the priority of the store's threads that commands do not wait for at once. Private
- * to this module.
+ * background.h - lowers the priority of the store's background threads, which commands do not
+ * directly wait for. Private to this module.
  *
- * Commands go first, but on busy cores each of these threads keeps a quarter of one. With less the
- * journal would fill, or RocksDB would take no more files, and the writer would stand still for as
- * long as other processes keep the cores busy.
+ * Commands go first, but on busy cores each background thread still gets a quarter of a core. With
+ * less, the journal would fill up or RocksDB would stop accepting files, and the writer would stall
+ * for as long as other processes keep the cores busy.
  *
- * Threads: any.
+ * Threads: any thread may call these functions.
  */
 #ifndef PERSISTENCE_BACKGROUND_H
 #define PERSISTENCE_BACKGROUND_H

@@ -1,3 +1,4 @@
+/* bulk_load.c - appends records to a new store in large batches. */
 #include "persistence/bulk_load.h"
 
 #include "persistence/checkpoint.h"

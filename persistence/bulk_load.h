@@ -1,8 +1,9 @@
 /*
- * bulk_load.h - makes a new store of committed records, without a node: as a restore does.
+ * bulk_load.h - fills a new store with committed records without running a node, as a restore from
+ * a backup does.
  *
- * Threads: one; the store has no writer.
- * Memory:  some MiB of records at a time, however many there are.
+ * Threads: one thread. The store must have no writer thread.
+ * Memory:  a few MiB of records are buffered at a time, however many are loaded.
  */
 #ifndef PERSISTENCE_BULK_LOAD_H
 #define PERSISTENCE_BULK_LOAD_H
@@ -11,13 +12,14 @@
 
 struct ps_bulk_load;
 
-/* store: opened with leave_tail, and borrowed. Its next open without that indexes the records. */
+/* Starts a bulk load into a store that was opened with leave_tail, which is borrowed. The records
+ * are indexed the next time the store is opened without leave_tail. */
 struct ps_bulk_load *ps_bulk_load_new(struct ps_store *store);
-void ps_bulk_load_free(struct ps_bulk_load *fill); /* NULL is a no-op */
-/* The next record of a log, copied. */
+void ps_bulk_load_free(struct ps_bulk_load *fill); /* does nothing if the pointer is NULL */
+/* Appends a copy of the record to the given log. */
 RT_NODISCARD rt_err ps_bulk_load_add(
 	struct ps_bulk_load *fill, uint32_t log, struct rt_bytes record, struct rt_errinfo *info);
-/* All that were added can be read, and are durable. */
+/* Writes and syncs all records added so far, so that they are readable and durable. */
 RT_NODISCARD rt_err ps_bulk_load_flush(struct ps_bulk_load *fill, struct rt_errinfo *info);
 
 #endif

@@ -1,3 +1,4 @@
+/* catchup.c - reads committed records that are not indexed yet, page by page, and stages them. */
 #include "persistence/catchup.h"
 
 #include "persistence/db.h"

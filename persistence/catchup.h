@@ -1,17 +1,18 @@
 /*
- * catchup.h - gives records that an open left aside (ps_store_options.leave_tail) their rows, once
- * it is known that they are committed.
+ * catchup.h - indexes the records that ps_store_open left unindexed (ps_store_options.leave_tail),
+ * once they are known to be committed.
  *
- * Reads index watermark + 1 .. upto of one shard in pages on a reader thread, stages them on the
- * worker in order, and ends when their rows are on disk. An entity can be loaded from then on;
- * before it would miss its newest events.
+ * It reads one shard from the index watermark + 1 to `upto`, in pages on a reader thread. It stages
+ * the records for the indexer in order on the shard thread, and finishes when their index rows are
+ * on disk. Only then may entities be loaded; earlier they would miss their newest events.
  *
- * Threads: start and done on the worker that owns the shard.
- * Order:   nobody else stages records of the shard in between; those above upto follow done.
- * Memory:  the object is the caller's again with done. One page is in memory, and it waits while
- *          a chunk of records waits for the indexer.
- * Failure: a log that cannot be read. When the store fails meanwhile, or reader or indexer
- *          stop, done may never come.
+ * Threads: ps_catchup_start and `done` run on the thread that owns the shard.
+ * Order:   nothing else may stage records of the shard meanwhile. Records above `upto` are staged
+ *          after `done`.
+ * Memory:  the caller gets the struct back in `done`. One page is in memory at a time, and reading
+ *          pauses while a whole chunk of records is waiting for the indexer.
+ * Failure: `done` gets an error if the log cannot be read. If the store fails, or the reader or
+ *          indexer stops, `done` may never run.
  */
 #ifndef PERSISTENCE_CATCHUP_H
 #define PERSISTENCE_CATCHUP_H
@@ -20,20 +21,21 @@
 #include "persistence/reader.h"
 
 struct ps_catchup {
-	/* Set before start. */
+	/* The caller sets these fields before ps_catchup_start. */
 	struct ps_store *store;
 	struct ps_reader *reader;
-	struct ps_stage *stage; /* the worker's */
+	struct ps_stage *stage; /* the shard thread's queue to the indexer */
 	struct rt_thread *thread;
 	uint32_t shard;
-	uint64_t upto; /* committed */
-	/* RT_E_FENCED: the shard was wiped meanwhile. RT_E_CORRUPT: see scan.info. Never from
-	 * inside start. */
+	uint64_t upto; /* last offset to index, which must be committed */
+	/* Called at the end, never from inside ps_catchup_start. err is RT_E_FENCED if the shard
+	 * was wiped meanwhile, or RT_E_CORRUPT with the details in scan.info. */
 	void (*done)(struct ps_catchup *catchup, rt_err err);
 	void *arg;
-	/* By the owner, on the worker, before the reader stops: no more pages are asked for. */
+	/* The owner sets this on the shard thread before it stops the reader, so that no more pages
+	 * are requested. */
 	bool stopped;
-	/* Private. */
+	/* The remaining fields are private to catchup.c. */
 	struct ps_scan scan;
 	struct ps_barrier barrier;
 	uint32_t wipes;

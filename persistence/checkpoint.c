@@ -1,3 +1,7 @@
+/*
+ * checkpoint.c - runs one checkpoint: writes committed tails into table files, ingests them, and
+ * drops old journal segments.
+ */
 #include "persistence/checkpoint.h"
 
 #include <stdio.h>

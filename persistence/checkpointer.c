@@ -1,4 +1,7 @@
-/* The thread that takes the steps of checkpoint.h, and when the writer wakes it or waits for it. */
+/*
+ * checkpointer.c - the thread that runs checkpoints (checkpoint.h), and the rules for when the
+ * writer wakes it or waits for it.
+ */
 #include <sys/prctl.h>
 
 #include "persistence/background.h"

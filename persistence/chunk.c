@@ -1,3 +1,7 @@
+/*
+ * chunk.c - sorts a chunk of staged records, writes their derived rows, and advances the index
+ * watermarks.
+ */
 #include "persistence/chunk.h"
 
 #include <stdlib.h>

@@ -1,13 +1,15 @@
 /*
- * chunk.h - many committed records sorted into index, dedupe, tag and timer rows at once. Private to this
- * module: the indexer fills chunks from workers, open fills one from the log.
+ * chunk.h - turns a chunk of committed records into sorted index, dedupe, tag and timer rows.
+ * Private to this module: the indexer fills chunks from the shard threads, and ps_store_open fills
+ * one from the log.
  *
- * Order:   rows are written and the watermarks in memory follow. Those on disk move only when all
- *          rows below them are there (ps_chunk_save). A row before the index rows says how far they
- *          go, so that those above the watermark are found again after a crash, however the
- *          records are cut into chunks then.
- * Memory:  a staged record is a header and its bytes in one piece; a chunk borrows them.
- * Threads: one at a time.
+ * Order:   the rows are written first, and then the in-memory index watermarks advance. The
+ *          watermarks on disk advance only once all rows below them are durable (ps_chunk_save). A
+ *          marker row, written before the index rows, records how far they reach. After a crash,
+ *          rows above the watermark can thus be found, however the records are divided into chunks
+ *          then.
+ * Memory:  a staged record is a header and its bytes in one piece. A chunk borrows staged records.
+ * Threads: one thread at a time.
  */
 #ifndef PERSISTENCE_CHUNK_H
 #define PERSISTENCE_CHUNK_H

@@ -1,3 +1,4 @@
+/* db.c - configures and opens RocksDB, and wraps its errors, batches and iterators. */
 #include "persistence/db.h"
 
 #include <stdio.h>

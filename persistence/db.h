@@ -1,12 +1,13 @@
 /*
- * db.h - the store's journal and RocksDB handle, and what its files share. Private to this module.
+ * db.h - struct ps_store, with its journal and RocksDB handles, and the helpers that the store's
+ * files share. Private to this module.
  *
- * RocksDB gets nothing that could not be had again from the journal or from the logs, so it is
- * written without its write-ahead log. Only some snapshots go through that, and may be lost.
+ * All data in RocksDB can be rebuilt from the journal or the logs, so it is written without
+ * RocksDB's write-ahead log. Only some snapshots use that log, and they may be lost.
  *
- * Threads: fields in three blocks: set at open; owned by the writer thread; atomics that any thread
- *          reads. RocksDB's own calls may be made on any thread. Locks are taken in this order:
- *          `indexing`, the journal's, `tails`.
+ * Threads: fields are set at open, owned by the writer thread, or atomics that any thread reads.
+ *          RocksDB may be called on any thread. Locks are taken in this order: `indexing`, the
+ *          journal's lock, `tails`.
  */
 #ifndef PERSISTENCE_DB_H
 #define PERSISTENCE_DB_H
@@ -41,16 +42,18 @@ struct ps_shard {
 	_Atomic uint64_t last;      /* last written; may not be durable yet */
 	_Atomic uint64_t durable;   /* last synced */
 	_Atomic uint64_t watermark; /* last indexed */
-	_Atomic uint64_t staged;    /* the shard's worker: last staged; see ps_shard_stage */
-	uint64_t committed;         /* `tails`: as the journal has it */
-	struct ps_tail tail;        /* `tails` */
-	uint64_t chunk_end; /* `indexing`: a crash may have left index rows above the watermark, up
+	/* Last staged offset, written by the shard thread; see ps_shard_stage. */
+	_Atomic uint64_t staged;
+	uint64_t committed;  /* `tails`: as the journal has it */
+	struct ps_tail tail; /* `tails` */
+	uint64_t chunk_end;  /* `indexing`: a crash may have left index rows above the watermark, up
 			     * to here */
-	uint64_t unsaved;   /* `indexing`: a watermark that has no row yet; 0: none */
+	uint64_t unsaved;    /* `indexing`: a watermark that has no row yet; 0: none */
 	_Atomic uint64_t cuts;  /* odd while rows are being taken from the log */
 	_Atomic uint32_t wipes; /* written; records staged with another number are dropped */
-	uint32_t wipes_done;    /* the shard's worker: completed, numbers what it stages */
-	bool dirty;             /* the journal's lock: written since the last sync */
+	/* Wipes that the shard thread has seen complete; it tags staged records with this count. */
+	uint32_t wipes_done;
+	bool dirty; /* the journal's lock: written since the last sync */
 };
 
 /* One word has the offset and the lower half of `wipes_done`, of which log it is. */
@@ -89,16 +92,17 @@ struct ps_writing {
 	uint32_t *dirty; /* the journal's lock: shards written since the last sync */
 };
 
-/* How the journal is kept short: checkpoint.h. */
+/* The state of checkpointing, which keeps the journal short: see checkpoint.h. */
 struct ps_checkpoint_state {
-	uint64_t most;          /* bytes at a time, if there is room on the disk */
-	_Atomic uint64_t bytes; /* at a time, as there is room */
-	_Atomic uint64_t fresh; /* appended since the last pass that is through began */
-	_Atomic bool waits;     /* for room on the disk: the writer does not wait for it */
-	_Atomic bool asked;     /* there is something to do */
-	uv_cond_t wake;         /* with the store's lock */
-	uint64_t saved;         /* RocksDB has the meta rows and erasures up to this group */
-	bool erased;            /* `indexing`: rows were deleted since then */
+	uint64_t most;          /* bytes of one checkpoint if disk space is ample */
+	_Atomic uint64_t bytes; /* bytes of one checkpoint, given the free disk space */
+	_Atomic uint64_t fresh; /* bytes appended since the last completed checkpoint began */
+	/* True while waiting for disk space. The writer then does not wait for the checkpoint. */
+	_Atomic bool waits;
+	_Atomic bool asked; /* there is something to do */
+	uv_cond_t wake;     /* with the store's lock */
+	uint64_t saved;     /* RocksDB has the meta rows and erasures up to this group */
+	bool erased;        /* `indexing`: rows were deleted since then */
 };
 
 /* For status pages. */
@@ -135,10 +139,12 @@ struct ps_store {
 	_Atomic uint64_t free_space, reserve;
 	_Atomic uint64_t file_number; /* of table files in tmp_dir */
 	_Atomic bool space_low;
-	_Atomic bool index_waits; /* for room on the disk: the writer does not wait for it */
+	/* True while the indexer waits for disk space. The writer then does not wait for the
+	 * indexer. */
+	_Atomic bool index_waits;
 	_Atomic bool failed;
-	uv_mutex_t lock; /* failure, and with room the waiting writer */
-	uv_cond_t space; /* a backlog shrank or the store failed */
+	uv_mutex_t lock; /* guards `failure`, and goes with the condition `space` */
+	uv_cond_t space; /* signalled when a backlog shrinks or the store fails */
 	char failure[256];
 	uv_mutex_t indexing; /* rows are being added to RocksDB or erased */
 	uv_mutex_t tails;    /* briefly */

@@ -1,3 +1,7 @@
+/*
+ * derived.c - reads the data that is derived from the log (entity index, command ids and tags), and
+ * reads and writes snapshots.
+ */
 #include <stdlib.h>
 
 #include "persistence/db.h"

@@ -1,3 +1,4 @@
+/* events.c - converts a decoded record's events for encoding into another record. */
 #include "persistence/events.h"
 
 static bool events_take_tags(struct ps_event_out *out, struct rt_bytes tags, struct rt_arena *arena)

@@ -1,5 +1,6 @@
 /*
- * events.h - the events of a stored record, to be written into another one.
+ * events.h - converts the events of a stored record into the form that is needed to encode them
+ * into another record.
  */
 #ifndef PERSISTENCE_EVENTS_H
 #define PERSISTENCE_EVENTS_H
@@ -7,8 +8,8 @@
 #include "persistence/record.h"
 #include "runtime/base/arena.h"
 
-/* record: as ps_record_decode left it. The array is the arena's and borrows the record's bytes.
- * NULL: the arena is full. */
+/* Returns the events of a record that ps_record_decode has decoded. The array is allocated in the
+ * arena, and borrows the record's bytes. Returns NULL if the arena is full. */
 struct ps_event_out *ps_events_of(const struct ps_record *record, struct rt_arena *arena);
 
 #endif

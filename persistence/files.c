@@ -1,3 +1,4 @@
+/* files.c - synchronous helpers for directories and small files. */
 #include "persistence/files.h"
 
 #include <errno.h>

@@ -1,8 +1,9 @@
 /*
- * files.h - the few things done to directories and small files, synchronously.
+ * files.h - synchronous helpers for directories and small files.
  *
- * Memory:  paths come malloc'd. Out of memory here stops the process: nothing is open yet.
- * Failure: RT_E_IO or RT_E_NOSPACE with the path in the detail.
+ * Memory:  returned paths are malloc'd. Running out of memory here stops the process, since nothing
+ *          is open yet.
+ * Failure: functions return RT_E_IO or RT_E_NOSPACE, with the path in `info`.
  */
 #ifndef PERSISTENCE_FILES_H
 #define PERSISTENCE_FILES_H
@@ -13,35 +14,39 @@
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
-/* "what path: why", from an error of libuv, which is a negative errno. */
+/* Converts a libuv error (a negative errno) to an rt_err, and sets `info` to "what path:
+ * reason". */
 rt_err ps_file_failed(struct rt_errinfo *info, const char *what, const char *path, int code);
 
 char *ps_path(const char *dir, const char *name);
-char *ps_concat(const char *text, const char *ending); /* malloc'd too */
+char *ps_concat(const char *text, const char *ending); /* returns both strings joined, malloc'd */
 bool ps_exists(const char *path);
-/* With its parents; one that exists is fine. */
+/* Creates a directory and its missing parents. Succeeds if the directory exists. */
 RT_NODISCARD rt_err ps_dir_make(const char *dir, struct rt_errinfo *info);
-/* A directory of files, without subdirectories; a missing one is fine. */
+/* Removes a directory and its files; it must have no subdirectories. Succeeds if it is missing. */
 RT_NODISCARD rt_err ps_dir_remove(const char *dir, struct rt_errinfo *info);
-/* Renames within dir, durably. */
+/* Renames an entry within `dir`, and syncs the rename to disk. */
 RT_NODISCARD rt_err ps_dir_rename(
 	const char *dir, const char *from, const char *to, struct rt_errinfo *info);
-/* Makes names in a directory durable. */
+/* Syncs a directory, so that the names of its entries survive a crash. */
 RT_NODISCARD rt_err ps_dir_sync(const char *dir, struct rt_errinfo *info);
-/* The file is there whole, durably, or as it was before. */
+/* Replaces a file atomically and durably: after a crash it has either the old or the new
+ * content. */
 RT_NODISCARD rt_err ps_file_write(
 	const char *dir, const char *name, const char *text, struct rt_errinfo *info);
-/* Durably too; a missing one is fine. */
+/* Removes a file, and syncs the removal to disk. Succeeds if the file is missing. */
 RT_NODISCARD rt_err ps_file_remove(const char *dir, const char *name, struct rt_errinfo *info);
-/* The files with that in their names: "000012.log 000015.log", cut to size. */
+/* Lists the files in `dir` whose names contain `part`, as in "000012.log 000015.log". The text is
+ * truncated to `size`. */
 void ps_file_names(const char *dir, const char *part, char *out, size_t size);
 
-/* All of the bytes, in an open file. read: RT_E_CORRUPT when it ends before. */
+/* Read or write exactly the given bytes at position `at` of an open file. Reading returns
+ * RT_E_CORRUPT if the file is too short. */
 RT_NODISCARD rt_err ps_file_read_at(
 	int fd, const char *path, uint64_t at, void *to, size_t size, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_file_write_at(
 	int fd, const char *path, uint64_t at, struct rt_bytes bytes, struct rt_errinfo *info);
-/* Its data, and what is needed to find them. */
+/* Syncs an open file's data, and the metadata that is needed to read it back. */
 RT_NODISCARD rt_err ps_file_sync(int fd, const char *path, struct rt_errinfo *info);
 
 #endif

@@ -1,3 +1,4 @@
+/* footer.c - checks the footer and the properties of RocksDB table files. */
 #include "persistence/footer.h"
 
 #include <dirent.h>

@@ -1,11 +1,12 @@
 /*
- * footer.h - the end of a table file: what it is, and where its index is.
+ * footer.h - validates the footers of RocksDB table files, which identify a file and locate its
+ * index. Private to this module.
  *
- * RocksDB 7.8.3 looks at the footer without a checksum, and at the table's properties before it
- * compares theirs. Some damages there it takes as they are, and unpacks blocks in another way or
- * does not check them; for others it names the manifest.
+ * RocksDB 7.8.3 reads the footer without a checksum, and uses a table's properties before it
+ * verifies their checksum. Some damage there goes unnoticed, and makes it decompress blocks wrongly
+ * or skip their checks. Other damage is misreported as an error of the manifest.
  *
- * Blocking: reads the end of each file. Private to this module.
+ * Blocking: reads the end of each table file.
  */
 #ifndef PERSISTENCE_FOOTER_H
 #define PERSISTENCE_FOOTER_H

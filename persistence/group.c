@@ -1,3 +1,4 @@
+/* group.c - encodes, verifies and decodes the groups of the journal. */
 #include "persistence/group.h"
 
 #include "persistence/key.h"

@@ -1,17 +1,19 @@
 /*
- * group.h - what one append puts into the journal, as bytes. Private to this module; no I/O.
+ * group.h - the encoding of a group: the bytes that one append writes to the journal. Private to
+ * this module, and free of I/O.
  *
  *   group   head, entries, zeros up to a multiple of 8 bytes
  *   head    marker u32, size of the entries u32, number u64, number of the last synced group u64,
- *           sum of the entries u64, check of the head u64
+ *           checksum of the entries u64, checksum of the head u64
  *   run     flags u8; varints: shard, from, count, last - committed; the records
- *   record  size varint, check u32, bytes
+ *   record  size varint, checksum u32, bytes
  *   meta    0 u8; varints: size of the key, of the value; key, value
  *
- * A run says what a shard's log is from an offset on: what stood there before is cut. Numbers of
- * fixed size are big endian. A record has a check of its own, since it is read alone later.
+ * A run gives the content of a shard's log from an offset on, and truncates what was there before.
+ * Fixed-size numbers are big endian. Each record has its own checksum, because it is later read on
+ * its own.
  *
- * Limits: bytes from a disk are never trusted; what does not fit is no group.
+ * Limits: bytes from a disk are never trusted. Bytes that fail a check are not a group.
  */
 #ifndef PERSISTENCE_GROUP_H
 #define PERSISTENCE_GROUP_H

@@ -1,3 +1,4 @@
+/* ids.c - iterates over the persistence ids in a shard's index. */
 #include "persistence/ids.h"
 
 #include <stdlib.h>

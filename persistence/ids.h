@@ -1,11 +1,11 @@
 /*
- * ids.h - walks the persistence ids that the index of a shard has, in the order of their bytes.
+ * ids.h - iterates over the persistence ids in a shard's index, in byte order.
  *
- * Only entities with events are there, and of those only what is at or below the index watermark
- * when the walk is opened is sure to be.
+ * Only entities with events appear. An entity is sure to appear only if it has an event at or below
+ * the index watermark when the iterator is opened.
  *
- * Threads: one that may block (reader.h).
- * Memory:  an id is borrowed until the next call.
+ * Threads: use an iterator on one thread that may block (reader.h).
+ * Memory:  a returned id is valid until the next call.
  */
 #ifndef PERSISTENCE_IDS_H
 #define PERSISTENCE_IDS_H
@@ -15,12 +15,13 @@
 struct ps_ids;
 
 struct ps_ids *ps_ids_open(struct ps_store *store, uint32_t shard);
-/* Says whether the walk met damage; it has ended there. */
+/* Closes the iterator. Returns an error if the iteration ended early because of damaged data. */
 RT_NODISCARD rt_err ps_ids_close(struct ps_ids *ids, struct rt_errinfo *info);
 
-/* The first id that is not less than `from`, which has PS_PID_MAX bytes at most; size 0: none. */
+/* Returns the first id that is not less than `from`, or an empty slice if there is none. `from` has
+ * at most PS_PID_MAX bytes. */
 struct rt_bytes ps_ids_seek(struct ps_ids *ids, struct rt_bytes from);
-/* The one behind the id that was returned last, however many events that has. */
+/* Returns the id after the one returned last, skipping all index rows of that entity. */
 struct rt_bytes ps_ids_next(struct ps_ids *ids);
 
 #endif

@@ -1,3 +1,7 @@
+/*
+ * indexer.c - the indexer thread, and the queues through which shard threads pass it records,
+ * snapshots and barriers.
+ */
 #include "persistence/indexer.h"
 
 #include <stdlib.h>

@@ -1,13 +1,15 @@
 /*
- * indexer.h - the thread that turns committed records into index, dedupe, tag and timer rows, in
- * sorted chunks, and writes snapshots.
+ * indexer.h - the background thread that turns committed records into index, dedupe, tag and timer
+ * rows, which it writes in sorted chunks. It also writes snapshots. To stage a record means to
+ * queue it for this thread.
  *
- * Threads: stage and flush on the worker that owns the shard, in offset order per shard.
- * Memory:  stage copies what it needs. Staged bytes travel to the thread in blocks.
- * Limits:  a chunk is cut at PS_CHUNK_RECORDS or after PS_CHUNK_MS; at most PS_BACKLOG_RECORDS
- *          wait, then the writer waits (ps_indexer_backlog).
- * Failure: a disk without room is tried again until it has some; a stop gives up, and the next open
- *          makes the rows. Anything else fails the store.
+ * Threads: stage and flush on the thread that owns the shard, in offset order for each shard.
+ * Memory:  staging copies what the indexer needs, and passes it on in blocks.
+ * Limits:  a chunk is written at PS_CHUNK_RECORDS records, or after PS_CHUNK_MS. With
+ *          PS_BACKLOG_RECORDS records waiting (ps_indexer_backlog), the writer waits for the
+ *          indexer.
+ * Failure: on a full disk the indexer retries until there is space. If it is stopped meanwhile, the
+ *          next open builds the missing rows. Any other error fails the store.
  */
 #ifndef PERSISTENCE_INDEXER_H
 #define PERSISTENCE_INDEXER_H
@@ -19,35 +21,40 @@
 
 #define PS_CHUNK_RECORDS   (PS_BACKLOG_RECORDS / 4)
 #define PS_CHUNK_MS        1500u
-#define PS_BACKLOG_RECORDS ((uint32_t)(rt_budget(RT_BUDGET_UNINDEXED) / 256)) /* 524,288 at most */
+/* Maximum number of staged records that wait for the indexer; at most 524,288. */
+#define PS_BACKLOG_RECORDS ((uint32_t)(rt_budget(RT_BUDGET_UNINDEXED) / 256))
 
 struct ps_indexer;
-struct ps_stage; /* one per worker */
+struct ps_stage; /* one shard thread's queue to the indexer */
 
 RT_NODISCARD rt_err ps_indexer_start(
 	struct ps_store *store, uint32_t threads, struct ps_indexer **out, struct rt_errinfo *info);
-/* Writes everything staged, moves the watermark, stops. NULL is a no-op. */
+/* Indexes all staged records, advances the index watermark, and stops the thread. Does nothing if
+ * indexer is NULL. */
 void ps_indexer_stop(struct ps_indexer *indexer);
 struct ps_stage *ps_indexer_stage(struct ps_indexer *indexer, uint32_t thread);
 uint64_t ps_indexer_backlog(const struct ps_indexer *indexer);
 
-/* A committed record. Non-command kinds only move the watermark. What is staged before the worker
- * was told of a wipe of the shard is dropped. */
+/* Queues a committed record for indexing. A record that is not a command only advances the index
+ * watermark. If the shard is wiped, records that were staged before its thread learned of the wipe
+ * are dropped. */
 void ps_stage_record(
 	struct ps_stage *stage, uint32_t shard, uint64_t offset, const struct ps_record *record);
-/* A snapshot whose events are all committed; copied. Dropped silently when the queue is full. */
+/* Queues a copy of a snapshot for writing. All its events must be committed. If the queue is full,
+ * the snapshot is silently dropped. */
 void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes pid,
 	const struct ps_snapshot *snapshot);
-/* Writes what this worker has staged without waiting for more, then runs post on the worker: the
- * rows are on disk. When the store fails or the indexer stops before, post never runs: the worker
- * would read an index with holes. */
+/* A request for ps_stage_barrier. The indexer writes all that this thread has staged, without
+ * waiting for more, and runs `post` on the thread once the rows are on disk. If the store fails or
+ * the indexer stops first, `post` never runs, because the thread would read an incomplete index. */
 struct ps_barrier {
 	struct rt_post post;
 	struct rt_thread *thread;
 	struct ps_barrier *next;
 };
 void ps_stage_barrier(struct ps_stage *stage, struct ps_barrier *barrier);
-/* Hands what is staged over. Call at the end of a turn; cheap when there is little. */
+/* Hands the staged records to the indexer. Call it at the end of each loop iteration; it is cheap
+ * if little is staged. */
 void ps_stage_flush(struct ps_stage *stage);
 
 #endif

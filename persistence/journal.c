@@ -1,3 +1,4 @@
+/* journal.c - appends groups to the journal, reads records from it, and manages its segments. */
 #include "persistence/journal.h"
 
 #include <errno.h>

@@ -1,16 +1,17 @@
 /*
- * journal.h - where everything is written first: groups (group.h) one after the other in segments
- * (segment.h), with one write and one sync each. Private to this module.
+ * journal.h - the write-ahead journal, where everything is written first. Groups (group.h) are
+ * appended to segment files (segment.h), with one write and one sync for each. Private to this
+ * module.
  *
  *   dropped | oldest ... current | spares
  *
- * A group is there whole after a crash, or not at all, and never without those before it. It lies
- * in one segment; if it does not fit and there is no spare, that file grows.
+ * After a crash a group is present entirely or not at all, and only if all earlier groups are. A
+ * group never spans segments: if it does not fit and there is no spare segment, the file grows.
  *
- * Threads: groups are written and synced between lock and unlock. Records are read between hold
- *          and release, beside that, or with the lock. One thread at a time adds and drops
- *          segments, without either.
- * Failure: after a write or sync that failed, nothing may be written any more.
+ * Threads: groups are written and synced between lock and unlock. Records are read either under the
+ *          lock, or concurrently between hold and release. One thread at a time adds and drops
+ *          segments, and holds neither.
+ * Failure: after a failed write or sync, nothing more may be written.
  */
 #ifndef PERSISTENCE_JOURNAL_H
 #define PERSISTENCE_JOURNAL_H

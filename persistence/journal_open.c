@@ -1,7 +1,10 @@
-/* Finds the end of the journal, and tells an end that a power cut tore from damage.
+/*
+ * journal_open.c - finds the end of the journal, and distinguishes a write torn by a power cut from
+ * damage.
  *
- * Groups are read until one is not whole. That is the end, unless SYNCED or a group further on says
- * that this one had been synced. */
+ * Groups are read until one is incomplete. That is the end of the journal, unless the file SYNCED
+ * or a later group shows that the incomplete group had been synced.
+ */
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>

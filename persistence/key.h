@@ -1,16 +1,18 @@
 /*
- * key.h - the keys of the families, as bytes. Numbers are big endian, so that keys sort by them.
+ * key.h - encodes the keys of the RocksDB column families. Numbers are big endian, so that keys
+ * sort numerically.
  *
  *   log        shard u16, offset u64
- *   index      shard u16, pid, 0, first seq u64     and the watermark row: shard u16, 0
- *                                                   and the open chunk's: shard u16, 0, 1
- *   dedupe     shard u16, hash of entity and command id u48, offset u64      value: one byte;
- *                                                   none: the hash is of the id alone
+ *   index      shard u16, pid, 0, first seq u64
+ *              shard u16, 0       the shard's index watermark
+ *              shard u16, 0, 1    how far the chunk that is being written reaches
+ *   dedupe     shard u16, hash of entity and command id u48, offset u64
+ *              The value is one byte. An empty value means that the hash is of the id alone.
  *   tags       shard u16, tag, 0, offset u64
- *   snapshots  shard u16, pid, 0, ~seq u64          newest first
- *   timers     timer_key.h
+ *   snapshots  shard u16, pid, 0, ~seq u64    so the newest sorts first
+ *   timers     see timer_key.h
  *
- * Pids and tags hold no NUL (record.h), so no key is another's prefix.
+ * Pids and tags contain no NUL (record.h), so no key is a prefix of another.
  */
 #ifndef PERSISTENCE_KEY_H
 #define PERSISTENCE_KEY_H
@@ -19,7 +21,8 @@
 
 #define PS_KEY_LOG    10u
 #define PS_KEY_DEDUPE 16u
-#define PS_KEY_NAMED  (2u + PS_PID_MAX + 1u + 8u) /* the longest with a pid or tag inside */
+/* Maximum size of a key that contains a pid or a tag. */
+#define PS_KEY_NAMED  (2u + PS_PID_MAX + 1u + 8u)
 
 static inline uint8_t *ps_put_u16(uint8_t *at, uint32_t value)
 {
@@ -57,7 +60,8 @@ static inline uint64_t ps_get_u64(const uint8_t *at)
 	return __builtin_bswap64(be);
 }
 
-#define PS_KEY_MARK 3u /* the watermark; one byte more for the open chunk */
+/* Size of the key of the watermark row. The key of the open chunk's row is one byte longer. */
+#define PS_KEY_MARK 3u
 static inline struct rt_bytes ps_key_mark(uint8_t out[PS_KEY_MARK + 1], uint32_t shard, bool chunk)
 {
 	ps_put_u16(out, shard);
@@ -66,7 +70,7 @@ static inline struct rt_bytes ps_key_mark(uint8_t out[PS_KEY_MARK + 1], uint32_t
 	return rt_bytes_of(out, PS_KEY_MARK + chunk);
 }
 
-/* Above every key that begins with the shard, in any family. */
+/* Returns an upper bound for all keys of the shard, in any column family. */
 static inline struct rt_bytes ps_key_shard_end(uint8_t out[PS_KEY_NAMED + 1], uint32_t shard)
 {
 	if (shard < 0xffff) {
@@ -83,7 +87,7 @@ static inline struct rt_bytes ps_key_log(uint8_t out[PS_KEY_LOG], uint32_t shard
 	return rt_bytes_of(out, PS_KEY_LOG);
 }
 
-/* pid or tag; returns the size. */
+/* Encodes the key shard, name, 0, number, where name is a pid or a tag. Returns the key's size. */
 static inline size_t ps_key_named(
 	uint8_t out[PS_KEY_NAMED], uint32_t shard, struct rt_bytes name, uint64_t number)
 {
@@ -108,7 +112,8 @@ static inline uint64_t ps_key_dedupe_hash(const uint8_t *key)
 	return ps_get_u64(key + 2) >> 16;
 }
 
-/* LEB128, as in protobuf. put: up to 10 bytes. get: NULL when the bytes end or it is too long. */
+/* Encode and decode LEB128 varints, as in protobuf. ps_put_varint writes up to 10 bytes.
+ * ps_get_varint returns NULL if the varint is truncated or too long. */
 static inline uint8_t *ps_put_varint(uint8_t *at, uint64_t value)
 {
 	while (value >= 0x80) {

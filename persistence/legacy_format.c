@@ -1,3 +1,4 @@
+/* legacy_format.c - reads stores of formats 1 and 2, and creates their journal. */
 #include "persistence/legacy_format.h"
 
 #include <errno.h>

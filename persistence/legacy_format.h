@@ -1,13 +1,14 @@
 /*
- * legacy_format.h - stores of formats 1 and 2, which have no journal. Private to this module.
+ * legacy_format.h - opens and upgrades stores of formats 1 and 2, which have no journal. Private to
+ * this module.
  *
- * There all records are in RocksDB, also those that may still be cut; a row says when a wipe was
- * not finished; and the file HIGHWATER says how far each log was synced, since RocksDB cannot see
- * that its write-ahead log has lost its end.
+ * In these formats all records are in RocksDB, even those that may still be truncated. A row marks
+ * an unfinished wipe. The file HIGHWATER records how far each log was synced, because RocksDB
+ * cannot detect that its write-ahead log has lost its end.
  *
- * Order: the records above the index watermark are copied to a new journal, with PS_RUN_VOID. The
- *        caller then writes the new format number, and the replay deletes their rows. A crash before
- *        that number leaves the old store, one after it the new.
+ * Order: the upgrade copies the records above the index watermark into a new journal, with
+ *        PS_RUN_VOID. The caller then writes the new format number, and the replay deletes their
+ *        rows. A crash before that write leaves the old store, and a crash after it the new one.
  */
 #ifndef PERSISTENCE_LEGACY_FORMAT_H
 #define PERSISTENCE_LEGACY_FORMAT_H

@@ -1,6 +1,9 @@
-/* What changes a shard's log: batches of records, cuts and wipes, and the sync.
+/*
+ * log.c - writes to the shards' logs: appends, cuts and wipes, and the sync.
  *
- * A batch is first reduced to its outcome, one run for each shard. That is one group of the journal. */
+ * A batch is first reduced to its net result, one run for each shard, which becomes one group of
+ * the journal.
+ */
 #include "persistence/checkpoint.h"
 #include "persistence/log_rows.h"
 #include "persistence/reader.h"

@@ -1,5 +1,7 @@
-/* Reads a shard's log: from RocksDB up to where its tail begins, and from the journal then. That
- * border only moves up, after the rows are there. */
+/*
+ * log_read.c - reads a shard's log: from RocksDB up to the start of its tail, and from the journal
+ * after that. This boundary only moves forward, and only after the rows are in RocksDB.
+ */
 #include "persistence/db.h"
 #include "runtime/base/clock.h"
 

@@ -1,3 +1,4 @@
+/* log_rows.c - finds the end of a log in RocksDB, and deletes its rows. */
 #include "persistence/log_rows.h"
 
 rt_err ps_rows_last(struct ps_store *store, uint32_t shard, uint64_t end, uint64_t *out,

@@ -1,10 +1,10 @@
 /*
- * log_rows.h - the part of a shard's log that is in RocksDB: where it ends, and how it is erased.
- * Private to this module.
+ * log_rows.h - finds the end of, and erases, the part of a shard's log that is in RocksDB. Private
+ * to this module.
  *
- * Durability: an erasure is not durable, and may be there in part after a crash. The journal has
- *             the reason for it until ps_checkpoint_save, and the next open erases again.
- * Threads:    erase with `indexing`, or at open.
+ * Durability: an erasure is not durable, and may be partial after a crash. The journal keeps the
+ *             entry that caused it until ps_checkpoint_save, so the next open erases again.
+ * Threads:    erase with the lock `indexing` held, or during open.
  */
 #ifndef PERSISTENCE_LOG_ROWS_H
 #define PERSISTENCE_LOG_ROWS_H

@@ -1,3 +1,4 @@
+/* meta.c - the sorted in-memory table of meta rows. */
 #include "persistence/meta.h"
 
 #include "persistence/db.h"

@@ -1,10 +1,11 @@
 /*
- * meta.h - all rows of the meta family, in memory. A row is written to the journal and put here;
- * RocksDB gets it when the journal is to forget it. So the writer never waits for RocksDB. Private
- * to this module; ps_store_meta_get and ps_store_meta_scan are its public side.
+ * meta.h - an in-memory copy of all rows of the meta family. A row is written to the journal and
+ * stored here. RocksDB gets it only before the journal drops it, so the writer never waits for
+ * RocksDB. Private to this module; ps_store_meta_get and ps_store_meta_scan are its public
+ * interface.
  *
  * Memory:  rows are copied. There are a few for each shard, and one for each declared type.
- * Threads: any.
+ * Threads: any thread may call these functions.
  */
 #ifndef PERSISTENCE_META_H
 #define PERSISTENCE_META_H

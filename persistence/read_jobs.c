@@ -1,3 +1,7 @@
+/*
+ * read_jobs.c - the jobs of reader.h that load an entity, look up a command id, and walk or scan a
+ * log.
+ */
 #include <stdlib.h>
 
 #include "persistence/db.h"

@@ -1,3 +1,4 @@
+/* read_pool.c - the thread pool for parallel disk reads. */
 #include "persistence/read_pool.h"
 
 #include <rocksdb/c.h>

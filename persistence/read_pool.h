@@ -1,9 +1,12 @@
 /*
- * read_pool.h - a few threads that wait for the disk side by side, for one who has many small reads to
- * do. RocksDB as packaged does those of one call one after the other. Private to this module.
+ * read_pool.h - a thread pool that runs many small disk reads in parallel. Private to this module.
  *
- * Threads: any may call run, several at a time. The crew's are started when it is first needed;
- *          if none can be, the caller does all parts itself.
+ * RocksDB as packaged runs the reads of one MultiGet one after the other, so loading a cold entity
+ * would cost one disk latency for each record.
+ *
+ * Threads: any thread may call ps_read_pool_run, and several may do so at once. The pool's threads
+ *          start on first use.
+ * Failure: if no thread can be started, the caller runs all parts itself.
  */
 #ifndef PERSISTENCE_READ_POOL_H
 #define PERSISTENCE_READ_POOL_H
@@ -18,7 +21,7 @@
 struct ps_read_pool {
 	uv_mutex_t lock;
 	uv_cond_t work, done;
-	TAILQ_HEAD(, ps_read_pool_job) jobs; /* with parts that nobody has taken */
+	TAILQ_HEAD(, ps_read_pool_job) jobs; /* jobs that still have unclaimed parts */
 	uv_thread_t threads[PS_READ_POOL_THREADS];
 	size_t thread_count;
 	bool stopping;
@@ -26,7 +29,7 @@ struct ps_read_pool {
 
 void ps_read_pool_init(struct ps_read_pool *read_pool);
 void ps_read_pool_done(struct ps_read_pool *read_pool);
-/* Calls part for 0 to count - 1, on any thread, and returns when all have returned. */
+/* Calls `part` for each index from 0 to count - 1, on any threads, and waits for all calls. */
 void ps_read_pool_run(struct ps_read_pool *read_pool, size_t count,
 	void (*part)(void *arg, size_t index), void *arg);
 

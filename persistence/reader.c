@@ -1,3 +1,4 @@
+/* reader.c - the reader threads and their two job queues. */
 #include "persistence/reader.h"
 
 #include <stdlib.h>

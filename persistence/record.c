@@ -1,3 +1,4 @@
+/* record.c - the hand-written protobuf codec for log records. */
 #include "persistence/record.h"
 
 #include "persistence/timer.h"

@@ -1,13 +1,14 @@
 /*
- * record.h - one entry of a shard's log, encoded and taken apart.
+ * record.h - encodes and decodes one record of a shard's log.
  *
- * A command's record holds all its events, its id and its answer, so they are stored or lost
- * together. The encoding is the protobuf message troupe.Record of persistence/record.proto, written
- * and read here without protobuf-c: one copy in, views out.
+ * A command's record holds all its events, its command id and its reply, so these are stored
+ * atomically. The format is the protobuf message troupe.Record of persistence/record.proto, which
+ * explains the fields. It is coded by hand here: encoding copies once, and decoding copies nothing.
  *
- * Memory: a decoded record borrows the bytes it was decoded from.
- * Limits: bytes from a disk or a peer are never trusted: order, counts and lengths are checked, and
- *         what does not fit is RT_E_CORRUPT. Callers of encode keep to the limits below.
+ * Memory: a decoded record borrows the bytes that it was decoded from.
+ * Limits: bytes from a disk or a peer are never trusted. Field order, counts and lengths are
+ *         checked, and a violation gives RT_E_CORRUPT. Callers of ps_record_encode must respect the
+ *         limits below.
  */
 #ifndef PERSISTENCE_RECORD_H
 #define PERSISTENCE_RECORD_H
@@ -19,18 +20,21 @@
 #include "runtime/base/err.h"
 
 enum ps_kind {
-	PS_KIND_COMMAND = 1, /* Events of one accepted command. */
-	PS_KIND_NOOP = 2,    /* A new leader's first entry. */
-	PS_KIND_MEMBERS = 3, /* Group membership; its bytes are in answer, opaque to this module. */
+	PS_KIND_COMMAND = 1, /* the events of one accepted command */
+	PS_KIND_NOOP = 2,    /* the first entry that a new Raft leader appends */
+	/* A change of the Raft group's members. The data is in `answer`, and is opaque to this
+	 * module. */
+	PS_KIND_MEMBERS = 3,
 };
 
-#define PS_PID_MAX        200u /* bytes of "type|id" */
+#define PS_PID_MAX        200u /* maximum bytes of a persistence id, "type|id" */
 #define PS_COMMAND_ID_MAX 64u
 #define PS_EVENTS_MAX     1000u
 #define PS_RECORD_MAX     (1024u * 1024u)
 #define PS_MANIFEST_MAX   200u
-#define PS_TAG_MAX        200u /* bytes; 1 at least, no NUL, like manifests and pids */
-#define PS_TAGS_MAX       64u  /* per event */
+/* Maximum bytes of a tag. Like a manifest or a pid, a tag is not empty and contains no NUL. */
+#define PS_TAG_MAX        200u
+#define PS_TAGS_MAX       64u /* maximum tags of one event */
 #define PS_DEPENDS_MAX    1024u
 #define PS_BY_MAX         64u
 #define PS_TRACE_MAX      128u
@@ -38,48 +42,57 @@ enum ps_kind {
 #define PS_SEQ_MAX        (UINT64_C(1) << 62)
 
 struct ps_event {
-	struct rt_bytes manifest; /* event type name, e.g. "MoneyDeposited" */
-	uint32_t version;         /* of the event type; 1, 2, 3... */
+	struct rt_bytes manifest; /* name of the event type, such as "MoneyDeposited" */
+	uint32_t version;         /* version of the event type: 1, 2, 3... */
 	struct rt_bytes payload;
-	struct rt_bytes tags; /* encoded: repeated field 4; walk with ps_record_next_tag */
+	/* The encoded tags (repeated field 4); iterate with ps_record_next_tag. */
+	struct rt_bytes tags;
 };
 
 struct ps_record {
 	uint64_t term;
 	uint32_t kind;
-	uint64_t time_ms; /* wall clock of acceptance, Unix milliseconds; informative only */
+	/* When the command was accepted, in Unix milliseconds; for information only. */
+	uint64_t time_ms;
 	struct rt_bytes pid;
-	uint64_t first_seq; /* of the first event; the others follow without gap */
+	/* Sequence number of the first event; the others follow consecutively. */
+	uint64_t first_seq;
 	struct rt_bytes command_id;
 	uint32_t event_count;
-	struct rt_bytes events;     /* encoded: walk with ps_record_next_event */
-	struct rt_bytes answer;     /* the reply payload a repeat of the command gets */
-	struct rt_bytes refusal;    /* why the command was refused; size 0: it was accepted */
-	struct rt_bytes depends_on; /* text; places in other shards' logs that the events rest on */
-	struct rt_bytes by;         /* the name of the token that caused it; size 0: none */
-	struct rt_bytes traceparent; /* text; size 0: the command was in no trace */
-	struct rt_bytes timers;      /* encoded: timer.h */
-	uint32_t content;     /* stands for what the command said; 0: of a record that has none */
-	uint32_t permissions; /* a hash of the sender's; 0: the record does not say */
-	uint64_t fingerprint; /* of the command; stored only with permissions */
+	struct rt_bytes events;  /* the encoded events; iterate with ps_record_next_event */
+	struct rt_bytes answer;  /* the reply, which a retry of the command gets again */
+	struct rt_bytes refusal; /* why the command was refused; empty if it was accepted */
+	/* The offsets in other shards' logs that the events causally depend on, as text. */
+	struct rt_bytes depends_on;
+	struct rt_bytes by;          /* name of the token that sent the command; empty if none */
+	struct rt_bytes traceparent; /* the W3C traceparent; empty if the command was not traced */
+	struct rt_bytes timers;      /* the encoded timers; see timer.h */
+	/* Fingerprint of what the command asked for; 0 if the record has none. */
+	uint32_t content;
+	uint32_t permissions; /* hash of the sender's permissions; 0 if not recorded */
+	/* Hash of the command's name and payload; stored only along with `permissions`. */
+	uint64_t fingerprint;
 };
 
-/* Checks the whole record, events and tags too, so that walking it cannot fail afterwards. */
+/* Decodes and validates a whole record, including its events and tags, so that iterating over them
+ * cannot fail afterwards. */
 RT_NODISCARD rt_err ps_record_decode(struct rt_bytes bytes, struct ps_record *out);
-/* Term, kind, time_ms, pid and first_seq only, for filters: nothing behind them is looked at. */
+/* Decodes only term, kind, time_ms, pid and first_seq, for filters. The rest is not examined. */
 RT_NODISCARD rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out);
 
-/* All but the answer and the timers, for one pass over a record: its events are not checked yet, walk them with
- * ps_record_step. */
+/* Decodes all fields except the reply and the timers, for a single pass over a record. The events
+ * are not validated yet, so iterate over them with ps_record_step. */
 RT_NODISCARD rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out);
-/* *cursor starts as record->events, checked or not. 1: an event; 0: the end; -1: malformed. */
+/* Iterates over events that may not be validated yet. *cursor starts as record->events. Returns 1
+ * for an event, 0 at the end, and -1 if the event is malformed. */
 int ps_record_step(struct rt_bytes *cursor, struct ps_event *out);
 
-/* Walks: *cursor starts as record->events (event->tags); false at the end. */
+/* Iterate over the events of a validated record, or over the tags of an event. *cursor starts as
+ * record->events or event->tags. Both return false at the end. */
 bool ps_record_next_event(struct rt_bytes *cursor, struct ps_event *out);
 bool ps_record_next_tag(struct rt_bytes *cursor, struct rt_bytes *out_tag);
 
-/* Encoding, sizes first, one copy. An event to be written has its tags as an array. */
+/* An event to be encoded into a record. Unlike struct ps_event, it has its tags as an array. */
 struct ps_event_out {
 	struct rt_bytes manifest;
 	uint32_t version;
@@ -88,7 +101,8 @@ struct ps_event_out {
 	uint32_t tag_count;
 };
 size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *events);
-/* Writes exactly ps_record_size bytes; head->event_count events; returns the end. */
+/* Encodes a record with head->event_count events into exactly ps_record_size bytes at `at`, and
+ * returns the end. */
 uint8_t *ps_record_encode(
 	uint8_t *at, const struct ps_record *head, const struct ps_event_out *events);
 

@@ -1,3 +1,4 @@
+/* replay.c - replays the journal when a store is opened. */
 #include "persistence/replay.h"
 
 #include "persistence/checkpoint.h"

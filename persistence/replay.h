@@ -1,10 +1,10 @@
 /*
- * replay.h - opens the journal of a store and puts its logs together: what RocksDB has, and behind
- * that the tails. Private to this module.
+ * replay.h - recovery at open: replays the journal, and joins each log's part in RocksDB with its
+ * tail in the journal. Private to this module.
  *
- * The journal is read by itself first, from where ps_checkpoint_save said. RocksDB may be ahead of that
- * place, never behind it. An erasure that is not known to have reached the disk is done again: all
- * that the shard got since is still in the journal.
+ * The journal is first read on its own, from the start that ps_checkpoint_save recorded. RocksDB
+ * may be ahead of that point, but never behind it. An erasure that is not known to be durable is
+ * repeated, which is safe because all later records of the shard are still in the journal.
  */
 #ifndef PERSISTENCE_REPLAY_H
 #define PERSISTENCE_REPLAY_H

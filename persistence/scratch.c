@@ -1,3 +1,4 @@
+/* scratch.c - makes and removes the temporary copy of a store that is on a read-only disk. */
 #include "persistence/scratch.h"
 
 #include <errno.h>

@@ -1,10 +1,10 @@
 /*
- * scratch.h - a store on a disk that cannot be written to, made readable elsewhere.
+ * scratch.h - makes a store on a read-only disk readable through a temporary copy.
  *
- * Opening a store writes: it mends the end of its journal. So its small files are copied to a folder
- * of the system's temporary one, and its tables, which never change, are linked to.
+ * Opening a store writes to it, to repair the end of the journal. So the small files are copied
+ * into the system's temporary directory, and the table files, which never change, are linked.
  *
- * Limits: takes as much room as the journal, some hundred megabytes.
+ * Limits: the copy needs as much space as the journal, a few hundred megabytes.
  */
 #ifndef PERSISTENCE_SCRATCH_H
 #define PERSISTENCE_SCRATCH_H

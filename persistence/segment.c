@@ -1,3 +1,4 @@
+/* segment.c - creates, recycles, reads and writes the journal's segment files. */
 #include "persistence/segment.h"
 
 #include <errno.h>

@@ -1,14 +1,14 @@
 /*
- * segment.h - one file of the journal: "000012.journal". Private to this module.
+ * segment.h - one file of the journal, such as "000012.journal". Private to this module.
  *
- * It is written full of zeros before it is used, or was used before: so a sync of what is written
- * into it changes nothing but that data, which is the cheapest sync there is, and needs no room.
+ * A segment is filled with zeros before its first use, or is recycled. Syncing a write into it
+ * therefore changes no metadata, which is the cheapest kind of sync and needs no disk space.
  *
- * Format:  a page with magic, store id, number, salt and a checksum; then groups (group.h). Each
- *          use of a file has a new random salt, which the checksums of its groups include: what an
- *          earlier use left, or what a user put into an event, is never taken for a group.
- * Threads: any; the calls block.
- * Failure: RT_E_IO or RT_E_NOSPACE with the path in the detail.
+ * Format:  one page with magic, store id, number, salt and checksum, followed by groups (group.h).
+ *          Each use of a file has a new random salt that the groups' checksums include. Leftovers
+ *          of an earlier use, or bytes in a user's event, are thus never mistaken for a group.
+ * Threads: any thread may call these functions, which block.
+ * Failure: RT_E_IO or RT_E_NOSPACE, with the path in `info`.
  */
 #ifndef PERSISTENCE_SEGMENT_H
 #define PERSISTENCE_SEGMENT_H

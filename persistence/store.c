@@ -1,3 +1,4 @@
+/* store.c - the store's accessors, free space tracking, log hashes and metrics. */
 #include <sys/statvfs.h>
 
 #include "persistence/checkpoint.h"

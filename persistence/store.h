@@ -1,19 +1,21 @@
 /*
- * store.h - what one node stores: a journal, and behind it a RocksDB database with the families
- * log, index, dedupe, tags, timers, snapshots, meta.
+ * store.h - one node's storage: a journal, in front of a RocksDB database with the column families
+ * log, index, dedupe, tags, timers, snapshots and meta.
  *
- * A shard's log is the replicated log, the event store and the feed at once: records (record.h) at
- * offsets. The newest are in the journal, the others in RocksDB (checkpoint.h); a reader sees no
- * difference. They are readable before they are durable, so whoever reads near the end passes the
- * committed offset it may see as a limit.
+ * A shard's log is the Raft log, the event store and the feed at once. It holds records (record.h)
+ * at consecutive offsets. The newest records are in the journal, and checkpoints (checkpoint.h)
+ * move them into RocksDB; readers see no difference. Records are readable before they are durable,
+ * so a caller that reads near the end passes the committed offset as its limit. A pid is an
+ * entity's persistence id, "type|id".
  *
- * Threads:    open and close alone; the write calls on the writer thread only (writer.h); reads,
- *             and ps_erase_run for logs that nobody writes, on any thread that may block
- *             (reader.h), never on a worker.
- * Durability: what ps_store_sync returned RT_OK for survives a power cut. After any other code the
- *             fate of everything since the last good sync is unknown: the handle refuses further
- *             writes (RT_E_CLOSED); close and open again.
- * Failure:    damage is RT_E_CORRUPT with the file named in the detail; never a short result.
+ * Threads:    open and close need exclusive access. Only the writer thread (writer.h) may write.
+ *             Reads, and ps_erase_run on logs that nobody writes, may run on any thread that may
+ *             block (reader.h), but never on a shard thread.
+ * Durability: what ps_store_sync has returned RT_OK for survives a power cut. After any other
+ *             result, the fate of all writes since the last successful sync is unknown. The store
+ *             then rejects further writes with RT_E_CLOSED, and must be closed and reopened.
+ * Failure:    damaged data gives RT_E_CORRUPT with the file's name in `info`, never a partial
+ *             result.
  */
 #ifndef PERSISTENCE_STORE_H
 #define PERSISTENCE_STORE_H
@@ -27,95 +29,117 @@
 
 struct ps_store;
 
-/* A repeated command is recognized while its record is among the last this many of its shard. */
+/* The deduplication window: a retried command is recognized while its record is among this many
+ * newest records of its shard. */
 #define PS_DEDUPE_WINDOW 1048576u
 
-/* So much moves from the journal into RocksDB at a time, where memory and disk are ample. */
+/* How many bytes one checkpoint moves from the journal into RocksDB, if memory and disk space are
+ * ample. */
 #define PS_CHECKPOINT_BYTES (UINT64_C(256) << 20)
 
-/* A small row of the meta family, written in the same synced batch as the log (term, vote...). */
+/* A small key-value row of the meta family, such as Raft's term and vote. It is written in the same
+ * synced batch as log records. */
 struct ps_meta_row {
 	struct rt_bytes key, value;
 };
 
-/* The format that this build writes (docs/storage.md). */
+/* The version of the storage format that this build writes (docs/storage.md). */
 #define PS_STORE_FORMAT 4u
 
 #define PS_RESERVE_BYTES (UINT64_C(256) << 20)
 
 struct ps_store_options {
 	const char *dir;
-	bool create;          /* make a new store when dir holds none */
-	uint32_t shard_count; /* for a new store, 0 is 64; an existing one must agree or 0 */
-	const struct ps_meta_row *first_row; /* a new store is never there without it; NULL: none */
-	/* The reserve: refuse proposals below this much free disk. 0: PS_RESERVE_BYTES plus the size of
-	 * the largest index. */
+	bool create; /* create a new store if dir contains none */
+	/* The number of shards of a new store; 0 means 64. For an existing store it must match, or
+	 * be 0. */
+	uint32_t shard_count;
+	/* A meta row that is written atomically with the creation of a new store, or NULL. */
+	const struct ps_meta_row *first_row;
+	/* The disk reserve: new commands are rejected when less space than this is free. 0 means
+	 * PS_RESERVE_BYTES plus the size of the largest index. */
 	uint64_t free_space_low_bytes;
-	uint64_t journal_bytes; /* how much moves into RocksDB at a time; 0: the usual */
-	bool read_only;         /* nothing is written or indexed: one of an older format stays so */
-	bool leave_tail; /* records above the index watermark may be uncommitted: leave them without
-			  * rows; whoever learns that they are committed runs catchup.h */
+	uint64_t journal_bytes; /* bytes that one checkpoint moves; 0 for the default */
+	/* If true, nothing is written or indexed, and a store in an older format is not
+	 * upgraded. */
+	bool read_only;
+	/* If true, open does not index the records above the index watermark, because they may be
+	 * uncommitted. The caller runs catchup.h once it knows that they are committed. */
+	bool leave_tail;
 };
 
-/* Opens, replays, rebuilds index and dedupe rows above the index watermark. RT_E_NOTFOUND: no
- * store there and create is false. RT_E_CORRUPT: damaged; the detail names the file where RocksDB
- * does. RT_E_VERSION: a format this build does not know. RT_E_FENCED: another process has it open.
- * Progress goes to the log. */
+/* Opens a store, replays its journal, and rebuilds the index and dedupe rows above the index
+ * watermark, logging its progress. Returns RT_E_NOTFOUND if there is no store and `create` is
+ * false; RT_E_CORRUPT if it is damaged, with the file's name if RocksDB reports it; RT_E_VERSION
+ * for an unknown format; and RT_E_FENCED if another process has the store open. */
 RT_NODISCARD rt_err ps_store_open(
 	const struct ps_store_options *options, struct ps_store **out, struct rt_errinfo *info);
-/* Flushes memtables, so that the next open has nothing to index. NULL is a no-op. */
+/* Flushes the memtables, so that the next open has nothing to index, and closes the store. Does
+ * nothing if store is NULL. */
 void ps_store_close(struct ps_store *store);
 
 uint32_t ps_store_shard_count(const struct ps_store *store);
-/* Logs in it, shard_count + 1: index shard_count is the log of the cluster itself. Whatever takes a
- * shard here takes that index too. A store made before there was one has it empty. */
+/* Returns the number of logs, which is shard_count + 1. The extra log, at index shard_count,
+ * belongs to the cluster itself, and every function that takes a shard also accepts that index. In
+ * a store that predates the cluster's log, that log is empty. */
 uint32_t ps_store_log_count(const struct ps_store *store);
-/* Random id made when the store was created, printable. */
+/* Returns the store's printable id, which was generated randomly at its creation. */
 const char *ps_store_id(const struct ps_store *store);
-/* First and last offset in the log of a shard; first - 1 when it is empty. Any thread. */
+/* Return the first and the last offset in a shard's log. For an empty log, the last offset is the
+ * first minus 1. Any thread may call them. */
 uint64_t ps_store_first_offset(const struct ps_store *store, uint32_t shard);
 uint64_t ps_store_last_offset(const struct ps_store *store, uint32_t shard);
-/* Last offset that a sync covered. Any thread. */
+/* Returns the shard's last offset that has been synced to disk. Any thread may call it. */
 uint64_t ps_store_durable_offset(const struct ps_store *store, uint32_t shard);
-/* True below free_space_low_bytes, looked at about once a second: refuse new commands. Any thread,
- * cheap. */
+/* Returns true if free disk space is below free_space_low_bytes, so that new commands must be
+ * rejected. The space is measured about once a second. The call is cheap, on any thread. */
 bool ps_store_space_low(const struct ps_store *store);
-/* Every record at or below it has its index, dedupe, tag and timer rows on disk. Any thread. */
+/* Returns the index watermark: the offset up to which all records of the shard have their index,
+ * dedupe, tag and timer rows on disk. Any thread may call it. */
 uint64_t ps_store_index_watermark(const struct ps_store *store, uint32_t shard);
 
 /* ---- the log ---- */
 enum ps_row_kind {
-	PS_ROW_RECORD, /* the record at offset, which follows the shard's last one */
-	PS_ROW_CUT,    /* deletes all records of the shard from offset on */
-	PS_ROW_WIPE,   /* deletes all records and all that is derived from them; the log is empty
-			* and its first record will stand at offset */
-	PS_ROW_DROPPED /* not written; in rounds only */
+	PS_ROW_RECORD, /* appends a record at `offset`, right after the shard's last */
+	PS_ROW_CUT,    /* truncates the log: deletes all records from `offset` on */
+	/* Deletes all records of the shard and all data derived from them. The next record will be
+	 * at `offset`. */
+	PS_ROW_WIPE,
+	PS_ROW_DROPPED /* a cancelled entry of a round (writer.h), which is not written */
 };
 struct ps_log_row {
 	uint32_t shard;
 	enum ps_row_kind kind;
 	uint64_t offset;
 	struct rt_bytes record;
-	bool committed; /* a record that is known to be, as all before it, though it is not staged */
+	/* True if this record and all earlier ones are known to be committed, even though they are
+	 * not yet staged for the indexer. */
+	bool committed;
 };
-/* Writer thread. Rows sorted by shard and, within one, in the order in which they apply: records,
- * cuts and wipes of a shard may alternate, and last and durable are right for the outcome when it
- * returns. All rows and meta rows are there after a crash, or none. Not durable before
- * ps_store_sync, but with a wipe of records among them all of them are, and it waits for the
- * indexer. RT_E_INVAL: a cut would take what is staged or otherwise known as committed; nothing was
- * written. A reader that runs meanwhile sees the log of before or of after, or its start; a load by
- * index rows of a shard that is being wiped may answer RT_E_CORRUPT. */
+/* Appends log rows and meta rows atomically: after a crash, all or none are present. Call it on the
+ * writer thread only.
+ *
+ * Rows must be sorted by shard, and within a shard be in the order in which they apply. Records,
+ * cuts and wipes may alternate; on return the last and durable offsets reflect the final result.
+ * The rows are not durable before ps_store_sync, unless the batch wipes records: such a batch is
+ * durable on return, and waits for the indexer.
+ *
+ * Returns RT_E_INVAL, and writes nothing, if a cut would delete a record that is staged or
+ * otherwise known to be committed. A concurrent reader sees the log before or after the batch, or a
+ * prefix of it. Loading an entity of a shard that is being wiped may fail with RT_E_CORRUPT. */
 RT_NODISCARD rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows,
 	size_t row_count, const struct ps_meta_row *meta, size_t meta_count,
 	struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info);
 
-/* Reads records of one shard in order, from..upto inclusive. The visitor returns false to stop.
- * The bytes are borrowed for the call. RT_E_CORRUPT also when an offset is missing in between. */
+/* ps_store_read passes a shard's records from..upto, inclusive, to a visitor of this type, in
+ * order. The bytes are borrowed for the call, and the visitor returns false to stop. A missing
+ * offset within the range gives RT_E_CORRUPT. */
 typedef bool ps_visit_fn(void *arg, uint64_t offset, struct rt_bytes record);
 RT_NODISCARD rt_err ps_store_read(struct ps_store *store, uint32_t shard, uint64_t from,
 	uint64_t upto, ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
-/* The same for a reader that stops after about so many bytes: no more than that is read ahead. */
+/* A range for ps_store_read_span, which is like ps_store_read for a visitor that will stop after
+ * about `bytes`. No more than that is read ahead. */
 struct ps_span {
 	uint32_t shard;
 	uint64_t from, upto;
@@ -123,37 +147,41 @@ struct ps_span {
 };
 RT_NODISCARD rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span,
 	ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
-/* One record, copied to malloc'd memory that the caller frees. RT_E_NOTFOUND. */
+/* Copies one record into malloc'd memory that the caller frees. Returns RT_E_NOTFOUND if there is
+ * no record at that offset. */
 RT_NODISCARD rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_t offset,
 	struct rt_bytes *out, struct rt_errinfo *info);
 
-/* A hash chained over offset and bytes of each record, to compare the copies of a log: the same
- * first and last and the same bytes give the same hash, on any machine. */
+/* A hash chained over the offset and bytes of each record, for comparing the replicas of a log. The
+ * same range with the same bytes has the same hash on any machine. */
 struct ps_log_hash {
-	uint64_t first, last; /* last < first: no record */
+	uint64_t first, last; /* last < first if there are no records */
 	uint64_t hash;
 };
-/* From the log's first record to upto or the last durable one. Reads them all, so on a reader
- * thread. A log that is cut or wiped meanwhile: what was read until then, or RT_E_NOTFOUND. */
+/* Hashes the log from its first record up to `upto`, or to the last durable record if that is
+ * lower. It reads all these records, so call it on a reader thread. If the log is cut or wiped
+ * meanwhile, it hashes what was read so far or returns RT_E_NOTFOUND. */
 RT_NODISCARD rt_err ps_store_hash(struct ps_store *store, uint32_t shard, uint64_t upto,
 	struct ps_log_hash *out, struct rt_errinfo *info);
 
-/* ---- what is derived from the log ---- */
+/* ---- data derived from the log ---- */
 struct ps_offsets {
 	uint64_t *at; /* malloc'd */
 	size_t count, cap, max;
 };
-/* An entity; with bytes: a command id of it. */
+/* Identifies an entity by shard and pid or, if `bytes` is set, one command id of that entity. */
 struct ps_id {
 	uint32_t shard;
 	struct rt_bytes pid, bytes;
-	uint64_t below; /* with bytes: only records below this offset count; 0: all */
+	/* With a command id: only records below this offset match; 0 for no limit. */
+	uint64_t below;
 };
-/* Offsets, ascending, of the records of one entity that hold events >= from_seq; at most out->max.
- * Only what is at or below the index watermark. */
+/* Returns, in ascending order, up to out->max offsets of the entity's records that hold events with
+ * a sequence number of from_seq or more. Covers only records up to the index watermark. */
 RT_NODISCARD rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity,
 	uint64_t from_seq, struct ps_offsets *out, struct rt_errinfo *info);
-/* The same, of records at offsets from..upto. */
+/* A range for ps_store_index_span, which is like ps_store_index but selects the entity's records by
+ * their offsets, from..upto. */
 struct ps_entity_span {
 	uint32_t shard;
 	struct rt_bytes pid;
@@ -161,34 +189,38 @@ struct ps_entity_span {
 };
 RT_NODISCARD rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *span,
 	struct ps_offsets *out, struct rt_errinfo *info);
-/* Hash of a command id for one entity (rt_hash of its persistence id), 48 bits. The dedupe family
- * is keyed by it and a filter of known ids in memory should be too. Equal hashes of different ids
- * cost a read, never a wrong answer. entity 0: as rows of earlier versions have it, which know the
- * id alone; such a hash has PS_DEDUPE_PLAIN set, which keys do not hold. */
+/* Returns the 48-bit hash of a command id for one entity, where `entity` is the rt_hash of its pid.
+ * The dedupe family is keyed by this hash, and an in-memory filter of known ids should be too. A
+ * collision costs an extra read, never a wrong result. With `entity` 0 it hashes the id alone, as
+ * rows of earlier versions do, and sets the bit PS_DEDUPE_PLAIN, which is not stored in keys. */
 uint64_t ps_dedupe_hash(uint64_t entity, struct rt_bytes id);
 #define PS_DEDUPE_PLAIN (UINT64_C(1) << 48)
-/* Visits the hash and offset of every id of a shard within the window, in order of the hash: for
- * filling such a filter in the background after start. The visitor returns false to stop. */
+/* ps_store_dedupe_scan passes the hash and offset of every command id in a shard's deduplication
+ * window to a visitor of this type, in hash order. It is used to fill the in-memory filter in the
+ * background after a start. The visitor returns false to stop. */
 typedef bool ps_visit_id_fn(void *arg, uint64_t hash, uint64_t offset);
 RT_NODISCARD rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard,
 	ps_visit_id_fn *visit, void *arg, struct rt_errinfo *info);
-/* Offsets, ascending, from..upto, of records that carry a tag, at most max. malloc'd array. Only
- * what is at or below the index watermark. */
+/* Returns, in ascending order and in a malloc'd array, up to out->max offsets in from..upto of
+ * records that carry the tag. Covers only records up to the index watermark. */
 RT_NODISCARD rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes tag,
 	uint64_t from, uint64_t upto, struct ps_offsets *out, struct rt_errinfo *info);
-/* Rows whose key begins with prefix, borrowed for the call; the visitor returns false to stop. */
+/* ps_store_meta_scan passes each meta row whose key starts with `prefix` to a visitor of this type.
+ * The row is borrowed for the call, and the visitor returns false to stop. */
 typedef bool ps_visit_row_fn(void *arg, struct rt_bytes key, struct rt_bytes value);
 RT_NODISCARD rt_err ps_store_meta_scan(struct ps_store *store, struct rt_bytes prefix,
 	ps_visit_row_fn *visit, void *arg, struct rt_errinfo *info);
-/* malloc'd value. Keys of callers do not begin with a NUL. RT_E_NOTFOUND. */
+/* Copies the value of a meta row into malloc'd memory, or returns RT_E_NOTFOUND. Callers' keys must
+ * not start with a NUL byte. */
 RT_NODISCARD rt_err ps_store_meta_get(
 	struct ps_store *store, struct rt_bytes key, struct rt_bytes *out, struct rt_errinfo *info);
 
-/* Snapshot of an entity: the state after event seq, whose record is at offset. Losing one costs
- * time only. get: malloc'd state, RT_E_NOTFOUND. upto_seq: the newest kept one with seq <= it. */
+/* An entity's state after the event `seq`, whose record is at `offset`. Losing a snapshot only
+ * costs replay time. ps_store_snapshot_get returns the newest stored snapshot with seq <= upto_seq,
+ * with a malloc'd state, or RT_E_NOTFOUND. */
 struct ps_snapshot {
 	uint64_t seq, offset;
-	uint32_t version; /* of the aggregate's snapshot format */
+	uint32_t version; /* version of the aggregate's snapshot format */
 	struct rt_bytes state;
 };
 RT_NODISCARD rt_err ps_store_snapshot_get(struct ps_store *store, uint32_t shard,
@@ -196,21 +228,22 @@ RT_NODISCARD rt_err ps_store_snapshot_get(struct ps_store *store, uint32_t shard
 RT_NODISCARD rt_err ps_store_snapshot_put(struct ps_store *store, uint32_t shard,
 	struct rt_bytes pid, const struct ps_snapshot *snapshot, struct rt_errinfo *info);
 
-/* Reads every family with checksums, checks record encoding, gapless offsets, sequence numbers per
- * entity and index rows against the log. progress may be NULL. Works on a store nobody has open. */
+/* The result of ps_store_verify, which checks a store that no process has open. It reads every
+ * family with checksums, and checks the records' encoding, that offsets have no gaps, each entity's
+ * sequence numbers, and that the index matches the log. Its `progress` may be NULL. */
 struct ps_verify_report {
 	uint64_t records, events, entities, snapshots, problems;
 };
 RT_NODISCARD rt_err ps_store_verify(const char *dir, void (*progress)(void *arg, const char *line),
 	void *arg, struct ps_verify_report *out, struct rt_errinfo *info);
 
-/* Numbers for status pages. Any thread. */
+/* The store's metrics. Any thread may call ps_store_stats. */
 struct ps_store_stats {
 	uint64_t disk_bytes, memtable_bytes, block_cache_bytes, free_space_bytes, reserve_bytes;
 	uint64_t syncs, appended_records, appended_bytes;
 	struct rt_latency_snapshot sync_times;
-	uint64_t syncing_ms; /* the sync that is under way has taken so long */
-	bool failed;         /* a write or sync failed; text says which */
+	uint64_t syncing_ms; /* how long the sync in progress has been running */
+	bool failed;         /* true if a write or sync failed; `failure` has the reason */
 	bool space_low;
 	char failure[256];
 };

@@ -1,3 +1,4 @@
+/* synced.c - reads and writes the file SYNCED. */
 #include "persistence/synced.h"
 
 #include <errno.h>

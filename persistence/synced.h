@@ -1,14 +1,16 @@
 /*
- * synced.h - the file SYNCED: the number of the last group of the journal that was synced. It tells
- * a group that a power cut left half-written from one that was acknowledged and damaged later.
+ * synced.h - the file SYNCED, which holds the number of the journal's last synced group. It
+ * distinguishes a group torn by a power cut from one that was acknowledged and damaged later.
  * Private to this module.
  *
- * It is written after every sync of the journal, so it survives a killed process exactly; and
- * synced about once a second, so after a power cut it is at most that much behind.
+ * The file is written after every sync of the journal, so it is exact after a killed process. It is
+ * synced about once a second, so after a power cut it lags by at most that much.
  *
- * Format:  two slots of number u64 and check u64, written in turn: a torn write leaves the other.
- * Threads: set by one at a time; sync by any, beside it.
- * Failure: one bad slot is ignored; two, or no file, are RT_E_CORRUPT with the file's name.
+ * Format:  two slots, each a number u64 and a checksum u64. They are written alternately, so a torn
+ *          write leaves the other slot intact.
+ * Threads: one thread at a time calls set. Any thread may call sync concurrently.
+ * Failure: one bad slot is ignored. Two bad slots, or a missing file, give RT_E_CORRUPT with the
+ *          file's name.
  */
 #ifndef PERSISTENCE_SYNCED_H
 #define PERSISTENCE_SYNCED_H

@@ -1,3 +1,4 @@
+/* table.c - writes sorted rows into RocksDB as an ingested table file or as write batches. */
 #include "persistence/table.h"
 
 #include <stdio.h>

@@ -1,13 +1,15 @@
 /*
- * table.h - rows for a family: many as a table file that is moved in, few as batches. Private to
- * this module.
+ * table.h - writes sorted rows into a RocksDB column family: many rows as an ingested table (SST)
+ * file, and few rows as write batches. Private to this module.
  *
- * While RocksDB moves a file in, it syncs twice; that pays for many rows only.
+ * RocksDB syncs twice to ingest a file, which only pays off for many rows.
  *
- * Order:      rows ascend by key.
- * Durability: a file survives a power cut once it is moved in, batches once their family is flushed.
- * Failure:    a bad call is remembered and answered by finish or ingest, which also fail the store.
- *             But RT_E_NOSPACE while a file was being written changed nothing and may be tried again.
+ * Order:      rows must be put in ascending key order.
+ * Durability: a file survives a power cut once it is ingested, and batches once their family is
+ *             flushed.
+ * Failure:    an error is remembered and returned by finish or ingest, which also fail the store.
+ *             The exception is RT_E_NOSPACE while writing a file, which changes nothing and may be
+ *             retried.
  */
 #ifndef PERSISTENCE_TABLE_H
 #define PERSISTENCE_TABLE_H

@@ -1,9 +1,9 @@
 /*
- * tail.h - the records of a shard that are in the journal and not yet in RocksDB: where each is.
- * Private to this module.
+ * tail.h - a shard's tail: the locations of its records that are in the journal and not yet in
+ * RocksDB. Private to this module.
  *
- * Memory:  eight bytes a record; the journal's limit is theirs (checkpoint.h).
- * Threads: under the store's `tails`.
+ * Memory:  eight bytes for each record, bounded by the journal's size (checkpoint.h).
+ * Threads: use a tail under the store's lock `tails`.
  */
 #ifndef PERSISTENCE_TAIL_H
 #define PERSISTENCE_TAIL_H

@@ -1,3 +1,4 @@
+/* timer.c - the hand-written protobuf codec for the timers in a record. */
 #include "persistence/timer.h"
 
 #include "persistence/record.h"

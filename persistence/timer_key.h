@@ -1,10 +1,12 @@
 /*
- * timer_key.h - the two rows of each timer. Private to this module.
+ * timer_key.h - the keys of the two RocksDB rows of each timer, one by due time and one by name.
+ * Private to this module.
  *
+ *   key                                               value
  *   shard u16, 'd', queue, 0, due u64, ticket u64     size of the pid u8, pid, the timer
- *   shard u16, 'n', pid, 0, name                      the key of that row
+ *   shard u16, 'n', pid, 0, name                      the key of the first row
  *
- * Both are written and deleted in one batch of one family, so a crash never parts them.
+ * Both rows are written and deleted in one batch of one family, so a crash never separates them.
  */
 #ifndef PERSISTENCE_TIMER_KEY_H
 #define PERSISTENCE_TIMER_KEY_H

@@ -1,3 +1,4 @@
+/* timer_rows.c - iterates over a shard's timer rows, by due time or by name. */
 #include "persistence/timer_rows.h"
 
 #include "persistence/db.h"

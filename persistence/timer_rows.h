@@ -1,11 +1,11 @@
 /*
- * timer_rows.h - reads the timers (timer.h) of a shard that are set and not cleared.
+ * timer_rows.h - reads a shard's pending timers (timer.h) from RocksDB.
  *
- * All that records at or below the index watermark say is there; of later ones some may be. After a
- * crash the rows are right again once the watermark has reached the end of what is committed.
+ * The rows reflect all records up to the index watermark, and possibly some later ones. After a
+ * crash they are correct again once the watermark has reached the last committed record.
  *
- * Threads: one that may block (reader.h).
- * Memory:  a row is borrowed for the call. The visitor returns false to stop.
+ * Threads: call these functions on a thread that may block (reader.h).
+ * Memory:  a row is borrowed for the call of the visitor, which returns false to stop.
  */
 #ifndef PERSISTENCE_TIMER_ROWS_H
 #define PERSISTENCE_TIMER_ROWS_H
@@ -16,10 +16,11 @@
 struct ps_timer_row {
 	uint64_t ticket;
 	struct rt_bytes packed;
-	struct ps_timer timer; /* with its pid, also if that is the record's */
+	/* The decoded timer. Its pid is always set, even if the record left it implicit. */
+	struct ps_timer timer;
 };
 
-/* A place in the order of a queue. */
+/* A timer's position in its queue, which is ordered by due time and then by ticket. */
 struct ps_due {
 	uint64_t ms, ticket;
 };
@@ -36,12 +37,13 @@ struct ps_timer_walk {
 	struct rt_errinfo *info;
 };
 
-/* Those of a queue in its order, from that place on. */
+/* Visits the timers of one queue in due order, starting at `from`. */
 RT_NODISCARD rt_err ps_timers_due(
 	const struct ps_timer_walk *walk, struct rt_bytes queue, struct ps_due from);
-/* The first of each queue, by the queues' names. */
+/* Visits the earliest timer of each queue, in the order of the queues' names. */
 RT_NODISCARD rt_err ps_timers_fronts(const struct ps_timer_walk *walk);
-/* Those of a persistence id by name, from that name on. */
+/* Visits the timers of one persistence id in the order of their names, starting at the name
+ * `from`. */
 RT_NODISCARD rt_err ps_timers_named(
 	const struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes from);
 

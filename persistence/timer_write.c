@@ -1,3 +1,4 @@
+/* timer_write.c - applies the timers of committed records to the timer rows. */
 #include "persistence/timer_write.h"
 
 #include "persistence/table.h"

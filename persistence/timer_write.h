@@ -1,9 +1,9 @@
 /*
- * timer_write.h - turns the timers of committed records into rows. Private to this module.
+ * timer_write.h - turns the timers of committed records into RocksDB rows. Private to this module.
  *
- * Order:   records of a shard in the order of their offsets. Done again from any earlier record on,
- *          as after a crash, it ends in the same rows.
- * Threads: one at a time for a store.
+ * Order:   a shard's records must be passed in offset order. Repeating the work from any earlier
+ *          record, as after a crash, gives the same rows.
+ * Threads: one thread at a time for each store.
  */
 #ifndef PERSISTENCE_TIMER_WRITE_H
 #define PERSISTENCE_TIMER_WRITE_H

@@ -1,3 +1,6 @@
+/*
+ * torn_write.c - finds and truncates a torn last record in RocksDB's manifest or write-ahead log.
+ */
 #include "persistence/torn_write.h"
 
 #include <fcntl.h>

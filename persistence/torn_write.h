@@ -1,12 +1,13 @@
 /*
- * torn_write.h - the end of a log file that a power cut left half-written.
+ * torn_write.h - repairs a RocksDB log file whose last write was torn by a power cut. Private to
+ * this module.
  *
- * A file system may make a file longer before all its new pages are there: the missing ones read as
- * zeros, and the last record, which nobody synced, has a wrong checksum. RocksDB 7.8.3 refuses to
- * open then, be it the manifest or the write-ahead log of an older format, although nothing that was durable is missing.
- * A flipped bit never looks like that, so it stays an error.
+ * A file system may extend a file before all its new pages are written. The missing pages read as
+ * zeros, so the last record, which was never synced, has a wrong checksum. RocksDB 7.8.3 then
+ * refuses to open the manifest, or the write-ahead log of a legacy store, although no durable data
+ * is missing. A flipped bit never looks like this, and remains an error.
  *
- * Blocking: reads the files. Used only after an open failed. Private to this module.
+ * Blocking: reads the files. It is used only after an open has failed.
  */
 #ifndef PERSISTENCE_TORN_WRITE_H
 #define PERSISTENCE_TORN_WRITE_H

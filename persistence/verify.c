@@ -1,3 +1,4 @@
+/* verify.c - the offline consistency check of a whole store. */
 #include <stdio.h>
 #include <stdlib.h>
 

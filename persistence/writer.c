@@ -1,3 +1,6 @@
+/*
+ * writer.c - builds rounds on the shard threads, and commits them in groups on the writer thread.
+ */
 #include "persistence/writer.h"
 
 #include <stdlib.h>

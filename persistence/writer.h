@@ -1,21 +1,23 @@
 /*
- * writer.h - group commit: the one thread that writes and syncs the log of a node.
+ * writer.h - group commit: the single thread that writes and syncs all logs of a node.
  *
- * A worker fills a round with the records of one loop turn, of all its shards, and submits it. The
- * writer takes every round that queued during its last sync, makes one batch sorted by shard,
- * one sync, and hands the rounds back. No timer forms a batch. A round may also cut a shard's log
- * or wipe it (store.h): entries of one shard apply in the order in which they were added, over all
- * rounds.
+ * A shard thread collects the records of one loop iteration, for all its shards, in a round, and
+ * submits it. The writer takes all rounds that queued during its previous sync, writes them as one
+ * batch sorted by shard, syncs once, and hands the rounds back. No timer delays a batch. A round
+ * may also cut (truncate) or wipe a shard's log (store.h). The entries of one shard apply in the
+ * order in which they were added, across all rounds.
  *
- * Threads:    acquire, reserve, add, submit, release on the owning worker; done on that worker.
- * Order:      rounds of one worker complete in the order of their submits.
- * Durability: done(RT_OK): every row of the round survives a power cut. A crash before leaves a
- *             batch, and so a round, there whole or not at all. Any other code: its fate is unknown
- *             until the store is opened again; every later round gets the same code.
- * Memory:     a round belongs to the worker until submit and again from done on; record bytes stay
- *             where they are until release.
- * Limits:     when the index backlog is over its bound the writer waits for the indexer, and when
- *             the journal is full for the settler (checkpoint.h), whose thread it starts and stops.
+ * Threads:    a round is acquired, filled, submitted and released on its shard thread, where `done`
+ *             runs too.
+ * Order:      the rounds of one thread complete in the order of submission.
+ * Durability: after done(RT_OK), all of the round survives a power cut. After an earlier crash, a
+ *             round is present entirely or not at all. After any other result the round's fate is
+ *             unknown until the store is reopened, and all later rounds get the same error.
+ * Memory:     the shard thread owns a round until submit, and again from `done` on. Record bytes
+ *             stay in place until the round is released.
+ * Limits:     the writer waits for the indexer while the index backlog is over its limit, and for
+ *             the checkpointer (checkpoint.h) while the journal is full. It starts and stops the
+ *             checkpointer's thread.
  */
 #ifndef PERSISTENCE_WRITER_H
 #define PERSISTENCE_WRITER_H
@@ -25,60 +27,63 @@
 
 struct ps_writer;
 
-/* One record of a round, or what is done to a log. */
+/* One entry of a round: a record, a cut or a wipe. */
 struct ps_entry {
-	uint32_t pos, size; /* in the round's buffer */
+	uint32_t pos, size; /* where the record's bytes are in the round's buffer */
 	uint32_t shard;
-	uint32_t next;   /* the shard's next entry in this round, by index; UINT32_MAX: none */
-	uint64_t offset; /* set before submit */
+	/* Index of the same shard's next entry in this round, or UINT32_MAX if there is none. */
+	uint32_t next;
+	uint64_t offset; /* the log offset, which the caller sets before submit */
 	enum ps_row_kind kind;
-	bool committed; /* as in struct ps_log_row; set before submit */
+	bool committed; /* As in struct ps_log_row. The caller sets it before submit. */
 };
 
 struct ps_round {
-	struct rt_post post; /* how it comes back; the writer's until done */
+	struct rt_post post; /* returns the round to its thread; owned by the writer until `done` */
 	struct ps_writer *writer;
 	struct rt_thread *thread;
 	struct ps_entry *entries;
 	uint32_t entry_count;
 	uint8_t *bytes;
 	size_t byte_count;
-	void (*done)(struct ps_round *round, rt_err err); /* on the worker */
+	void (*done)(struct ps_round *round, rt_err err); /* runs on `thread` */
 	void *arg;
-	struct ps_round *next; /* the worker's list or the writer's queue */
-	/* rest private to writer.c */
+	struct ps_round *next; /* link in the shard thread's list, or in the writer's queue */
+	/* The remaining fields are private to writer.c. */
 	size_t byte_cap;
 	uint32_t entry_cap;
 	rt_err result;
 	struct ps_meta_row *meta;
 	uint32_t meta_count, meta_cap;
-	bool wipes; /* has an entry that does */
+	bool wipes; /* true if an entry wipes a log */
 };
 
 RT_NODISCARD rt_err ps_writer_start(struct ps_store *store, struct rt_system *system,
 	struct ps_writer **out, struct rt_errinfo *info);
-/* Finishes what was submitted, then stops the thread. Completions are posted before it returns;
- * rounds may be released after it. NULL is a no-op. */
+/* Writes all submitted rounds, and stops the thread. Their completions are posted before it
+ * returns, and rounds may still be released afterwards. Does nothing if writer is NULL. */
 void ps_writer_stop(struct ps_writer *writer);
 
-/* An empty round, recycled when possible. */
+/* Returns an empty round, reusing a released one if possible. */
 struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *thread);
-/* Room for size bytes at the end of the round's buffer (it may move), and the entry that takes
- * them: returns the entry's index and where to write. The caller links `next` and sets `offset`. */
+/* Adds an entry for a record of `size` bytes. Returns where to write the record, and stores the
+ * entry's index in *out_entry. The round's buffer may move. The caller links the entry's `next`,
+ * and sets its `offset`. */
 uint8_t *ps_round_add(struct ps_round *round, uint32_t shard, size_t size, uint32_t *out_entry);
-/* Deletes all records of the shard from offset on; the next record stands at offset or, when the
- * log is shorter, at its end. Only what is not committed: a cut into what is staged fails the
- * store's writer for good (RT_E_INVAL). RT_E_NOMEM. */
+/* Adds an entry that truncates the shard's log from `offset` on. The next record goes to `offset`,
+ * or to the end of the log if that is shorter. Only uncommitted records may be cut: cutting a
+ * staged record fails the writer permanently with RT_E_INVAL. Returns RT_E_NOMEM if out of
+ * memory. */
 RT_NODISCARD rt_err ps_round_cut(struct ps_round *round, uint32_t shard, uint64_t offset);
-/* Deletes all records of the shard with their index, ids, tags and snapshots; first_offset is
- * `first` then and the next record stands there. The round may go on with records. What the worker
- * staged of the shard before done is dropped, and nothing may read by its index meanwhile.
- * RT_E_NOMEM. */
+/* Adds an entry that deletes all of the shard's records, with their index, command ids, tags and
+ * snapshots. The log then restarts at offset `first`, and the same round may append records there.
+ * Records of the shard that were staged before `done` are dropped, and nothing may read through the
+ * shard's index meanwhile. Returns RT_E_NOMEM if out of memory. */
 RT_NODISCARD rt_err ps_round_wipe(struct ps_round *round, uint32_t shard, uint64_t first);
-/* Takes a record out again, before submit: it is not written. Its entry stays in the lists, with
- * the kind PS_ROW_DROPPED. */
+/* Cancels a record before submit, so that it is not written. Its entry stays in the lists, with the
+ * kind PS_ROW_DROPPED. */
 void ps_round_drop(struct ps_round *round, uint32_t entry);
-/* A meta row (copied) written in the same batch, e.g. term and vote. */
+/* Adds a copy of a meta row, such as Raft's term and vote, to be written in the same batch. */
 RT_NODISCARD rt_err ps_round_add_meta(
 	struct ps_round *round, struct rt_bytes key, struct rt_bytes value);
 void ps_writer_submit(struct ps_writer *writer, struct ps_round *round);

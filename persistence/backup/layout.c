@@ -1,3 +1,4 @@
+/* layout.c - encodes and decodes the header and the block table of a backup's part. */
 #include "persistence/backup/layout.h"
 
 #include <zlib.h>

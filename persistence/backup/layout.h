@@ -1,10 +1,11 @@
 /*
- * layout.h - the bytes of a part, and what reading and writing share. Private to this folder.
+ * layout.h - the binary format of a backup's part, and the state that reading and writing share.
+ * Private to this directory.
  *
- *   head (512 bytes) | blocks | table, filled up to a multiple of 512 bytes
+ *   header (512 bytes) | blocks | table, padded to a multiple of 512 bytes
  *
- * The head is written twice: first without a size, and whole when all behind it is synced. It has a
- * sector to itself, so a power cut leaves one of the two.
+ * The header is written twice: first without a size, and again complete once everything after it is
+ * synced. It has a disk sector to itself, so a power cut leaves one of the two versions.
  */
 #ifndef PERSISTENCE_BACKUP_LAYOUT_H
 #define PERSISTENCE_BACKUP_LAYOUT_H

@@ -1,4 +1,4 @@
-/* Finds the parts of a backup, and reads their heads and tables. */
+/* open.c - finds the parts of a backup, and reads their headers and block tables. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

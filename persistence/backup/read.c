@@ -1,4 +1,4 @@
-/* The records of a backup's blocks. */
+/* read.c - decompresses, verifies and visits the records in a backup's blocks. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

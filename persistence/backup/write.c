@@ -1,4 +1,4 @@
-/* Adds a part to a backup. */
+/* write.c - locks a backup and adds a part to it. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

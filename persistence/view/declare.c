@@ -1,4 +1,4 @@
-/* What an author declared: is it a projection? Every complaint names the place. */
+/* declare.c - validates a projection's declaration. Each error names the part that is wrong. */
 #include <string.h>
 
 #include "persistence/view/view.h"

@@ -1,6 +1,6 @@
 /*
- * handle.h - what a view's handle and a reader consist of, and what a kind of database has to offer
- * beyond a connection: generations. Private to this folder.
+ * handle.h - the internals of a view's handle and reader, and the interface through which a
+ * database backend manages generations. Private to this directory.
  */
 #ifndef PERSISTENCE_VIEW_HANDLE_H
 #define PERSISTENCE_VIEW_HANDLE_H

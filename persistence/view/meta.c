@@ -1,4 +1,4 @@
-/* The tables that belong to every generation, and the projection's own when they are made. */
+/* meta.c - creates, checks and migrates a generation's tables, and reads its offsets. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

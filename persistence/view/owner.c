@@ -1,4 +1,4 @@
-/* Slots, and whose the generation in each is. */
+/* owner.c - names slots, and stores and probes the owner of the generation in each. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Parked events and settings: rows of the generation. */
+/* parked.c - stores a generation's parked events (dead letters) and settings. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,7 @@
-/* Generations in PostgreSQL: a schema each, and rows in troupe.generations. What there is of them
- * is changed in one transaction under one lock, so that no step can be half done. */
+/*
+ * postgres.c - generations in PostgreSQL. Each is a schema, listed in troupe.generations. The set
+ * of generations changes in one transaction under one lock, so no step is left half done.
+ */
 #include "persistence/view/postgres.h"
 
 #include <inttypes.h>

@@ -1,7 +1,8 @@
 /*
- * postgres.h - PostgreSQL behind sql.h. Private to this folder.
+ * postgres.h - the PostgreSQL implementation of sql.h. Private to this directory.
  *
- * Every statement is prepared once per connection; parameters travel in binary, results as text.
+ * Each statement is prepared once for each connection. Parameters are sent in binary, and results
+ * come back as text.
  */
 #ifndef PERSISTENCE_VIEW_POSTGRES_H
 #define PERSISTENCE_VIEW_POSTGRES_H

@@ -1,4 +1,4 @@
-/* A connection to a PostgreSQL server. */
+/* postgres_sql.c - a connection to a PostgreSQL server, with a cache of prepared statements. */
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>

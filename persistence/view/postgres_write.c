@@ -1,4 +1,7 @@
-/* Writes rows in the server's binary form: new ones by COPY, others in an array for each column. */
+/*
+ * postgres_write.c - writes rows in PostgreSQL's binary format: new rows with COPY, and other rows
+ * as one array for each column.
+ */
 #include "persistence/view/postgres.h"
 #include "proto/json.h"
 #include "runtime/base/assert.h"

@@ -1,4 +1,4 @@
-/* Questions to the live generation. */
+/* query.c - runs queries on a snapshot of the live generation. */
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>

@@ -1,3 +1,4 @@
+/* schema.c - generates SQL statements from a projection's declared tables. */
 #include "persistence/view/schema.h"
 
 #include <stdlib.h>

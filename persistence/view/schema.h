@@ -1,8 +1,8 @@
 /*
- * schema.h - SQL made from the declarations of a projection, for either database. Private to this
- * folder.
+ * schema.h - generates the SQL for a projection's declared tables, in either dialect. Private to
+ * this directory.
  *
- * Memory: out of memory here stops the process: nothing is open yet.
+ * Memory: running out of memory here stops the process, since nothing is open yet.
  */
 #ifndef PERSISTENCE_VIEW_SCHEMA_H
 #define PERSISTENCE_VIEW_SCHEMA_H

@@ -1,4 +1,7 @@
-/* Which instance writes which shard: rows in the view, which every instance keeps up to date. */
+/*
+ * shard_leases.c - divides the shards among the instances that write a view, through rows in the
+ * view that each instance renews.
+ */
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -1,9 +1,9 @@
 /*
- * sql.h - one connection to a database that holds a view: what SQLite and PostgreSQL have to offer
- * so that the rest is written once. Private to this folder.
+ * sql.h - the interface of one connection to a view's database. SQLite and PostgreSQL each
+ * implement it, so that the rest of the code is shared. Private to this directory.
  *
- * Failure: after an error within a transaction it has to be rolled back. `lost`: the connection is
- *          gone, or nobody knows what the file holds; only close is left to be called.
+ * Failure: after an error inside a transaction, the caller must roll back. If `lost` is set, the
+ *          connection is gone or the file's content is unknown, and only close may be called.
  */
 #ifndef PERSISTENCE_VIEW_SQL_H
 #define PERSISTENCE_VIEW_SQL_H

@@ -1,5 +1,8 @@
-/* Generations in SQLite: a file each, and CURRENT. Every step leaves files from which the next
- * ps_view_open or ps_view_build goes on, whatever was killed in it. */
+/*
+ * sqlite.c - generations in SQLite. Each is a file, and CURRENT names the live one. If the process
+ * is killed at any step, the next ps_view_open or ps_view_build continues from the files that are
+ * left.
+ */
 #include "persistence/view/sqlite.h"
 
 #include <stdlib.h>

@@ -1,8 +1,9 @@
 /*
- * sqlite.h - SQLite behind sql.h, and the files of generations. Private to this folder.
+ * sqlite.h - the SQLite implementation of sql.h, and the files that hold generations. Private to
+ * this directory.
  *
- * Of a file exactly one connection writes and checkpoints; readers never do. SQLite before 3.51.3
- * can lose committed pages when two connections write or checkpoint one WAL at the same time.
+ * Exactly one connection writes and checkpoints a file, and readers never do. SQLite before 3.51.3
+ * can lose committed pages if two connections write or checkpoint one WAL at the same time.
  */
 #ifndef PERSISTENCE_VIEW_SQLITE_H
 #define PERSISTENCE_VIEW_SQLITE_H

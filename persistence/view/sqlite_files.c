@@ -1,3 +1,7 @@
+/*
+ * sqlite_files.c - names, lists, locks and removes the files of SQLite generations, and maintains
+ * CURRENT.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* A connection to one SQLite file. */
+/* sqlite_sql.c - a connection to one SQLite file, with a cache of prepared statements. */
 #include <sqlite3.h>
 #include <stdio.h>
 #include <stdlib.h>

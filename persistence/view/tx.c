@@ -1,3 +1,4 @@
+/* tx.c - implements the troupe_tx functions of <troupe/projection.h> on top of the write set. */
 #include "persistence/view/tx.h"
 
 #include <math.h>

@@ -1,6 +1,6 @@
 /*
- * tx.h - the transaction as project() sees it: rows in memory, and a way to the database's row when
- * one is asked for. Private to this folder.
+ * tx.h - the transaction that a projection's `project` gets: changed rows in memory, and a callback
+ * that loads a row from the database on demand. Private to this directory.
  */
 #ifndef PERSISTENCE_VIEW_TX_H
 #define PERSISTENCE_VIEW_TX_H

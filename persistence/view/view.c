@@ -1,3 +1,7 @@
+/*
+ * view.c - the parts of view.h that both databases share: opening, transactions, and the dispatch
+ * to a backend.
+ */
 #include "persistence/view/view.h"
 
 #include <stdlib.h>

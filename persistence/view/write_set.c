@@ -1,3 +1,4 @@
+/* write_set.c - the hash tables of a transaction's changed rows, with merge rules and undo. */
 #include "persistence/view/write_set.h"
 
 #include <math.h>

@@ -1,17 +1,18 @@
 /*
- * write_set.h - the rows that a transaction changes, folded in memory: one per table and key, written
- * once at the end. Private to this folder.
+ * write_set.h - the rows that a transaction changes, merged in memory by table and key, so that
+ * each is written once at commit. Private to this directory.
  *
- * A row is known as far as the transaction needed to: MERGE holds what is to be merged into the
- * database's row by the columns' rules, whatever that row is; WHOLE holds the row itself.
+ * A row is read from the database only if the transaction needs it. In state MERGE, an entry holds
+ * changes to merge into the database's row by the columns' rules. In state WHOLE it holds the
+ * complete row, and GONE means that there is no row.
  *
  *            put                    put, get       delete
  *   NONE ----------> MERGE ---get-----> WHOLE ----------------> GONE --put--> WHOLE
  *    |                 |                  ^                       ^
  *    +-----get---------|-----there is one-+-- there is none ------+ (from every state by delete)
  *
- * Memory: values are copied into an arena, which is given back whole by reset.
- * Limits: PS_WRITE_SET_BYTES of one transaction.
+ * Memory: values are copied into an arena, which reset frees as a whole.
+ * Limits: one transaction may use PS_WRITE_SET_BYTES.
  */
 #ifndef PERSISTENCE_VIEW_WRITE_SET_H
 #define PERSISTENCE_VIEW_WRITE_SET_H
