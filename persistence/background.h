@@ -12,14 +12,14 @@
 #define PERSISTENCE_BACKGROUND_H
 
 #define PS_BACKGROUND_NICENESS 5
-/* A merge of all command ids can take minutes. RocksDB uses the second thread when new files pile up
- * meanwhile, and would stop all writes without it. */
+/* The number of compaction threads. Compacting all command ids can take minutes. RocksDB uses the
+ * second thread when new files pile up meanwhile, and would stall all writes without it. */
 #define PS_COMPACTIONS         2
 #define PS_COMPACTIONS_TEXT    "2"
 
-/* Lowers the priority of the calling thread, for good. */
+/* Permanently lowers the priority of the calling thread. */
 void ps_background_enter(void);
-/* Starts the threads that run the compactions of all stores of the process, unless they run. */
+/* Starts the compaction threads that all stores of the process share, unless they are running. */
 void ps_background_compactions(void);
 
 #endif

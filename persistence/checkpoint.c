@@ -10,8 +10,8 @@
 
 #define FILE_BYTES   (64u * 1024u * 1024u) /* of records in one table file */
 #define SEGMENT_MAX  (32u * 1024u * 1024u)
-#define SEGMENTS     8u  /* for the bytes of a pass */
-#define SHORT_SHARE  16u /* all short tails together have no more of a pass than this part */
+#define SEGMENTS     8u  /* for the bytes of a checkpoint */
+#define SHORT_SHARE  16u /* all short tails together have no more of a checkpoint than this part */
 #define RECENT_SHARE 16u /* so much of the journal stays: it may not be committed yet */
 #define META_JOURNAL "\0journal"
 #define JOURNAL_BYTES \
@@ -47,7 +47,7 @@ static uint64_t checkpoint_segment_bytes(const struct ps_store *store)
 	return size < SEGMENT_MAX ? size : SEGMENT_MAX;
 }
 
-/* The last room on the disk is left to RocksDB. */
+/* The last space on the disk is left to RocksDB. */
 static rt_err checkpoint_provide(struct ps_store *store, struct rt_errinfo *info)
 {
 	atomic_store(&store->checkpoint.asked, false);
@@ -92,7 +92,7 @@ static bool checkpoint_was_wiped(
 	return atomic_load(&checkpoint->store->shards[shard].wipes) != wipes;
 }
 
-/* A disk that runs full under RocksDB fails the store, so a pass keeps away from that. */
+/* A disk that runs full under RocksDB fails the store, so a checkpoint keeps away from that. */
 static rt_err checkpoint_has_space(const struct checkpoint *checkpoint)
 {
 	ps_store_update_space(checkpoint->store);
@@ -177,7 +177,7 @@ static rt_err checkpoint_move_in(struct checkpoint *checkpoint)
 	return err;
 }
 
-/* What was written before the disk had no more room is moved in all the same. */
+/* What was written before the disk had no more space is moved in all the same. */
 static rt_err checkpoint_write_files(struct checkpoint *checkpoint)
 {
 	struct ps_store *store = checkpoint->store;
@@ -348,7 +348,7 @@ rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo *info)
 		store, store->journal->segments[0], info == NULL ? &local : info);
 }
 
-/* ---- a pass ---- */
+/* ---- a checkpoint ---- */
 
 static rt_err checkpoint_run(struct checkpoint *checkpoint, bool force)
 {
@@ -366,7 +366,7 @@ static rt_err checkpoint_run(struct checkpoint *checkpoint, bool force)
 	RT_TRY(checkpoint_has_space(checkpoint));
 	RT_TRY(checkpoint_carry(checkpoint, &start));
 	RT_TRY(checkpoint_save_from(store, start, checkpoint->info));
-	/* More than the next pass's bytes: spares are wanted up to its end. */
+	/* More than the next checkpoint's bytes: spares are wanted up to its end. */
 	rt_err err = ps_journal_drop(journal, start->number, checkpoint_segment_bytes(store),
 		2 * checkpoint->bytes, checkpoint->info);
 	store->checkpoint.fresh -= fresh;

@@ -10,7 +10,7 @@
 #include "runtime/base/log.h"
 
 #define RETRY_MS    500u /* on a full disk */
-#define SPACE_SHARE 8u   /* of the room on the disk for a pass: the journal has up to three */
+#define SPACE_SHARE 8u /* of the space on the disk for a checkpoint: the journal has up to three */
 #define LEAST_BYTES (1024u * 1024u)
 
 struct ps_checkpointer {

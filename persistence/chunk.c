@@ -268,8 +268,8 @@ static size_t index_row(const struct ps_staged **items, size_t count, uint8_t *v
 	return used;
 }
 
-/* Rows that a crash left above the watermark may begin at other records: they would overlap with the
- * row that these went into. */
+/* Rows that a crash left above the watermark may begin at other records: they would overlap with
+ * the row that these went into. */
 static rt_err drop_stale(struct ps_chunk *chunk, const struct ps_staged **items, size_t count,
 	struct rt_errinfo *info)
 {

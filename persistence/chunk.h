@@ -19,23 +19,25 @@
 
 struct ps_staged {
 	uint64_t offset, first_seq;
-	uint64_t hash;   /* of the command id, meaningful when has_id */
+	uint64_t hash;   /* hash of the command id; valid only if has_id */
 	uint64_t entity; /* hash of the pid */
 	uint32_t events;
-	uint32_t tags_size; /* after the pid: size u8 and bytes of each */
+	/* Bytes of the tags, which follow the pid, each as a u8 size and its bytes. */
+	uint32_t tags_size;
 	uint32_t timers_size;
 	uint16_t shard;
-	uint16_t pid_size; /* 0: only moves the watermark */
-	uint16_t wipes;    /* of its shard when it was staged, the lower half */
+	uint16_t pid_size; /* 0 if the record only advances the watermark */
+	uint16_t wipes;    /* low 16 bits of the shard's wipe count when the record was staged */
 	bool has_id;
 	uint8_t bytes[]; /* pid, tags, timers */
 };
 
-/* Bytes to reserve, a multiple of 8, and the copy into 8-aligned memory of that size. */
+/* ps_staged_size returns the bytes to reserve for a staged record, a multiple of 8. ps_staged_put
+ * copies the record into 8-aligned memory of that size. */
 size_t ps_staged_size(const struct ps_record *record);
 size_t ps_staged_bytes(const struct ps_staged *staged);
-/* For how many records it counts in chunks and the backlog, which bound memory: until it is indexed
- * the shard's leader holds its timers too. */
+/* Returns how many records this one counts as in chunks and in the backlog, which bound memory.
+ * Timers add weight, because the shard's leader also holds them until the record is indexed. */
 static inline uint32_t ps_staged_weight(const struct ps_staged *staged)
 {
 	return 1 + staged->timers_size / 32;
@@ -46,16 +48,17 @@ void ps_staged_put(
 struct ps_chunk;
 struct ps_chunk *ps_chunk_new(struct ps_store *store);
 void ps_chunk_free(struct ps_chunk *chunk);
-/* Offsets of one shard ascend, between wipes. RT_E_NOMEM. */
+/* Adds a record. Between wipes, a shard's offsets must ascend. Returns RT_E_NOMEM if out of
+ * memory. */
 RT_NODISCARD rt_err ps_chunk_add(struct ps_chunk *chunk, const struct ps_staged *staged);
-/* Forgets what was added. */
+/* Empties the chunk without writing it. */
 void ps_chunk_clear(struct ps_chunk *chunk);
-/* Writes the rows, moves the watermarks, empties the chunk. What is of a log that was wiped since
- * is left out. A failure fails the store, but for RT_E_NOSPACE with ps_db_writable still RT_OK: the
- * chunk is as it was, to be written later. */
+/* Writes the rows, advances the watermarks and empties the chunk. Records of a log that has been
+ * wiped since are skipped. An error fails the store, except RT_E_NOSPACE while ps_db_writable still
+ * returns RT_OK: the chunk is then unchanged, and can be written later. */
 RT_NODISCARD rt_err ps_chunk_write(struct ps_chunk *chunk, struct rt_errinfo *info);
-/* Flushes the rows of all chunks so far, and the watermarks behind them: a crash no longer takes
- * them back. wait: also for the last flush. */
+/* Flushes the rows of all chunks so far, and then the watermarks, so that they survive a crash.
+ * With `wait` it also waits for the last flush. */
 RT_NODISCARD rt_err ps_chunk_save(struct ps_store *store, bool wait, struct rt_errinfo *info);
 
 #endif

@@ -46,10 +46,10 @@ static const char *const family_names[PS_FAMILIES] = {
 static const char *const family_options[PS_FAMILIES] = {
 	[PS_TIMERS] = COMMON "write_buffer_size=4194304;memtable_whole_key_filtering=true;"
 			     "memtable_prefix_bloom_size_ratio=0.02",
-	/* Files are moved in at the last level and stay there (checkpoint.h). Only what an older format
-	 * left, or an erasure of that, stands above it, and is merged down at once: into files of one
-	 * shard each. Level 1 of ZSTD keeps a twentieth more bytes than the usual 3 and takes less
-	 * CPU. */
+	/* Files are moved in at the last level and stay there (checkpoint.h). Only what an older
+	 * format left, or an erasure of that, stands above it, and is merged down at once: into
+	 * files of one shard each. Level 1 of ZSTD keeps a twentieth more bytes than the usual 3
+	 * and takes less CPU. */
 	[PS_LOG] = COMMON BY_SHARD
 	"write_buffer_size=1048576;level0_file_num_compaction_trigger=1;"
 	"level0_slowdown_writes_trigger=4096;level0_stop_writes_trigger=8192;compression=kZSTD;"
@@ -221,8 +221,9 @@ static rocksdb_block_based_table_options_t *table_options(
 			table, rocksdb_filterpolicy_create_ribbon_hybrid(10, 1));
 		rocksdb_block_based_options_set_whole_key_filtering(table, family == PS_TIMERS);
 	}
-	/* The filters of all command ids or timers do not fit the cache, so a lookup must not read them whole.
-	 * Not for the named families: with such parts SeekForPrev misses rows before RocksDB 9.5. */
+	/* The filters of all command ids or timers do not fit the cache, so a lookup must not read
+	 * them whole. Not for the named families: with such parts SeekForPrev misses rows before
+	 * RocksDB 9.5. */
 	if (family == PS_DEDUPE || family == PS_TIMERS) {
 		rocksdb_block_based_options_set_index_type(
 			table, rocksdb_block_based_table_index_type_two_level_index_search);

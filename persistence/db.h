@@ -34,9 +34,9 @@ enum ps_family {
 	PS_FAMILIES,
 };
 
-/* One shard's positions. First, last and durable are written with the journal's lock, watermark by
- * the indexer and in a wipe. Readers pair their acquire with that release, so that what a position
- * promises is visible with it. */
+/* One shard's log offsets. first, last and durable are written under the journal's lock, and
+ * watermark by the indexer and during a wipe. Writers release and readers acquire, so the data that
+ * an offset promises is visible along with it. */
 struct ps_shard {
 	_Atomic uint64_t first;     /* first offset in the log */
 	_Atomic uint64_t last;      /* last written; may not be durable yet */
@@ -44,19 +44,24 @@ struct ps_shard {
 	_Atomic uint64_t watermark; /* last indexed */
 	/* Last staged offset, written by the shard thread; see ps_shard_stage. */
 	_Atomic uint64_t staged;
-	uint64_t committed;  /* `tails`: as the journal has it */
+	uint64_t committed;  /* under `tails`: the committed offset that the journal records */
 	struct ps_tail tail; /* `tails` */
-	uint64_t chunk_end;  /* `indexing`: a crash may have left index rows above the watermark, up
-			     * to here */
-	uint64_t unsaved;    /* `indexing`: a watermark that has no row yet; 0: none */
-	_Atomic uint64_t cuts;  /* odd while rows are being taken from the log */
-	_Atomic uint32_t wipes; /* written; records staged with another number are dropped */
+	/* Under `indexing`: a crash may have left index rows above the watermark, up to this
+	 * offset. */
+	uint64_t chunk_end;
+	/* Under `indexing`: a watermark that is not stored yet; 0 if there is none. */
+	uint64_t unsaved;
+	/* A sequence lock, which is odd while records are being removed from the log. */
+	_Atomic uint64_t cuts;
+	/* Number of wipes written. Records staged under another count are dropped. */
+	_Atomic uint32_t wipes;
 	/* Wipes that the shard thread has seen complete; it tags staged records with this count. */
 	uint32_t wipes_done;
 	bool dirty; /* the journal's lock: written since the last sync */
 };
 
-/* One word has the offset and the lower half of `wipes_done`, of which log it is. */
+/* `staged` packs the offset with the low 16 bits of `wipes_done`, which say which incarnation of
+ * the log the offset belongs to. */
 #define PS_STAGED_BITS 48u
 static inline void ps_shard_stage(struct ps_shard *shard, uint64_t offset)
 {
@@ -65,10 +70,10 @@ static inline void ps_shard_stage(struct ps_shard *shard, uint64_t offset)
 	atomic_store_explicit(
 		&shard->staged, offset >> PS_STAGED_BITS == 0 ? word : 0, memory_order_relaxed);
 }
-/* With `tails`: up to where the log is durable and known to be committed. */
+/* Returns the offset up to which the log is durable and known to be committed. Needs `tails`. */
 uint64_t ps_shard_committed(const struct ps_shard *shard);
 
-/* What RocksDB gave at open. */
+/* The handles that RocksDB returned at open. */
 struct ps_rocks {
 	rocksdb_t *db;
 	rocksdb_column_family_handle_t *family[PS_FAMILIES];
@@ -79,7 +84,7 @@ struct ps_rocks {
 	rocksdb_readoptions_t *point;
 };
 
-/* What an append does, worked out before: log.c. */
+/* The net effect of an append, which log.c computes before it writes. */
 struct ps_plan {
 	struct ps_change *changes; /* by shard */
 	struct ps_kept *kept;      /* the records that no later row takes away */
@@ -126,7 +131,7 @@ struct ps_store {
 	uint64_t free_low;          /* as in the options */
 	uint64_t slow_read_ns;      /* a record that takes so long has come from the disk */
 	struct ps_shard *shards;    /* log_count */
-	struct ps_journal *journal; /* NULL: one of an older format is looked at */
+	struct ps_journal *journal; /* NULL if a legacy store is opened read-only */
 	_Atomic bool loaded;        /* shards is complete: RocksDB's threads may look */
 
 	struct ps_writing writing;
@@ -150,26 +155,27 @@ struct ps_store {
 	uv_mutex_t tails;    /* briefly */
 };
 
-/* Takes RocksDB's message (freed): NOSPACE, CORRUPT or IO with "what: message" as detail. */
+/* Converts and frees a RocksDB error message. Returns RT_E_NOSPACE, RT_E_CORRUPT or RT_E_IO, and
+ * sets `info` to "what: message". */
 rt_err ps_db_error(char *message, struct rt_errinfo *info, const char *what);
-/* The same for a write: the store takes no more of them. */
+/* Like ps_db_error, for a failed write. The store accepts no more writes afterwards. */
 rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info, const char *what);
-/* The same for a failure that info tells of, if err is one. Returns err. */
+/* If err is an error, fails the store with the text in `info`. Returns err. */
 rt_err ps_db_stop(struct ps_store *store, rt_err err, const struct rt_errinfo *info);
-/* RT_OK, or RT_E_CLOSED once a write failed. */
+/* Returns RT_OK, or RT_E_CLOSED once a write has failed. */
 rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info);
 
 /* Opens or creates the database in dir with all families; fills db, family, options, cache. */
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info);
 void ps_db_close(struct ps_store *store);
-/* Flushes one family's memtable and waits; soon: does not wait. */
+/* Flush one family's memtable. ps_db_flush waits for the flush, and ps_db_flush_soon does not. */
 rt_err ps_db_flush(struct ps_store *store, enum ps_family family, struct rt_errinfo *info);
 rt_err ps_db_flush_soon(struct ps_store *store, enum ps_family family, struct rt_errinfo *info);
 void ps_batch_put(struct ps_store *store, rocksdb_writebatch_t *batch, enum ps_family family,
 	const struct ps_meta_row *row);
-/* Into the memtables. Empties the batch. */
+/* Writes a batch into the memtables, and empties the batch. */
 rt_err ps_db_write(struct ps_store *store, rocksdb_writebatch_t *batch, struct rt_errinfo *info);
-/* A row that holds a number; *out stays as it is when there is none. */
+/* Reads a row that holds a number. *out is unchanged if there is no such row. */
 rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt_bytes key,
 	uint64_t *out, struct rt_errinfo *info);
 
@@ -189,11 +195,12 @@ void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family f
 bool ps_iter_valid(const struct ps_iter *iter);
 struct rt_bytes ps_iter_key(const struct ps_iter *iter);
 struct rt_bytes ps_iter_value(const struct ps_iter *iter);
-/* Destroys the iterator and says whether it ended for a reason other than its bounds. */
+/* Destroys the iterator. Returns an error if it stopped for any reason other than its bounds. */
 rt_err ps_iter_done(struct ps_iter *iter, struct rt_errinfo *info, const char *what);
 
-/* The newest record of an entity's command id at or below the index watermark, malloc'd. RT_E_NOTFOUND:
- * never seen, or older than the window. */
+/* The result of ps_dedupe_find: a malloc'd copy of the newest record with an entity's command id,
+ * at or below the index watermark. It returns RT_E_NOTFOUND if the id is unknown or older than the
+ * deduplication window. */
 struct ps_found {
 	uint64_t offset;
 	struct rt_bytes record;
@@ -201,8 +208,8 @@ struct ps_found {
 rt_err ps_dedupe_find(struct ps_store *store, const struct ps_id *id, struct ps_found *out,
 	struct rt_errinfo *info);
 
-/* Shows records of a shard by their offsets, which ascend; take may end it with any code.
- * RT_E_CORRUPT: one is not there. */
+/* ps_log_pick passes a shard's records at the given ascending offsets to a function of this type,
+ * which may stop it by returning an error. A missing record gives RT_E_CORRUPT. */
 typedef rt_err ps_take_fn(void *arg, uint64_t offset, struct rt_bytes record);
 struct ps_picks {
 	uint32_t shard;
@@ -212,7 +219,7 @@ struct ps_picks {
 rt_err ps_log_pick(struct ps_store *store, const struct ps_picks *picks, ps_take_fn *take,
 	void *arg, struct rt_errinfo *info);
 
-/* ps_store_sync for one who has the journal's lock; info is not NULL. */
+/* Like ps_store_sync, for a caller that holds the journal's lock. `info` must not be NULL. */
 rt_err ps_log_sync(struct ps_store *store, struct rt_errinfo *info);
 
 void ps_store_update_space(struct ps_store *store);

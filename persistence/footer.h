@@ -15,10 +15,11 @@
 
 #include "runtime/base/err.h"
 
-/* The tables that an open database uses. RT_E_CORRUPT names the first that no store has written. */
+/* Checks the table files of an open database. RT_E_CORRUPT names the first file that no store can
+ * have written. */
 RT_NODISCARD rt_err ps_footers_check(rocksdb_t *db, const char *dir, struct rt_errinfo *info);
-/* After an open that failed with RT_E_CORRUPT: if it is that, the table comes before the rest of
- * the detail. */
+/* Call this after an open has failed with RT_E_CORRUPT. If a table's footer is the cause, that
+ * table is named at the start of `info`. */
 void ps_footers_diagnose(const char *dir, struct rt_errinfo *info);
 
 #endif

@@ -24,7 +24,7 @@
 #define PS_GROUP_HEAD   40u
 #define PS_GROUP_ALIGN  8u
 #define PS_GROUP_MAX    (UINT32_MAX - PS_GROUP_ALIGN) /* bytes of entries */
-#define PS_ENTRY_HEAD   40u /* the most that stands before the bytes of any entry */
+#define PS_ENTRY_HEAD   40u                           /* maximum size of the header of any entry */
 #define PS_RECORD_CHECK 4u
 
 struct ps_group_head {
@@ -33,15 +33,18 @@ struct ps_group_head {
 };
 
 enum ps_run_flags {
-	PS_RUN = 1,       /* always */
-	PS_RUN_WIPE = 2,  /* the log begins anew, at `from` */
-	PS_RUN_ERASE = 4, /* and RocksDB may have rows of the old one, which have to go */
-	PS_RUN_VOID = 8,  /* rows that RocksDB has from `from` on have to go (legacy_format.h) */
+	PS_RUN = 1,      /* set in every run */
+	PS_RUN_WIPE = 2, /* the log restarts at offset `from` */
+	/* With a wipe: RocksDB may have rows of the old log, which must be deleted. */
+	PS_RUN_ERASE = 4,
+	/* RocksDB's rows from offset `from` on must be deleted (legacy_format.h). */
+	PS_RUN_VOID = 8,
 };
 struct ps_run {
 	uint32_t shard, flags;
 	uint64_t from, count;
-	uint64_t committed; /* as far as was known; not above from + count - 1 */
+	/* The committed offset as far as it was known; at most from + count - 1. */
+	uint64_t committed;
 };
 
 static inline uint64_t ps_group_bytes(uint64_t size)
@@ -49,32 +52,34 @@ static inline uint64_t ps_group_bytes(uint64_t size)
 	return (PS_GROUP_HEAD + size + PS_GROUP_ALIGN - 1) / PS_GROUP_ALIGN * PS_GROUP_ALIGN;
 }
 
-/* at: where it stands in its segment. get: false when this is no head with that salt and place. */
+/* Encode and decode a group's head, where `at` is its position in the segment. Decoding returns
+ * false if the bytes are not a head for that salt and position. */
 void ps_group_put_head(
 	uint8_t out[PS_GROUP_HEAD], uint64_t salt, uint64_t at, const struct ps_group_head *head);
 bool ps_group_get_head(
 	const uint8_t bytes[PS_GROUP_HEAD], uint64_t salt, uint64_t at, struct ps_group_head *out);
-/* The first place in bytes, a multiple of 8, where a head may be; bytes.size: none. */
+/* Returns the first position, a multiple of 8, at which a head may start, or bytes.size if none. */
 size_t ps_group_find_head(struct rt_bytes bytes, uint64_t salt);
 
-/* Each writes what stands before the entry's own bytes, returns its size and adds all to the sum. */
+/* Each of these writes an entry's header, returns the header's size, and adds the whole entry to
+ * the checksum *sum. */
 size_t ps_group_put_run(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct ps_run *run);
 size_t ps_group_put_record(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, uint32_t shard,
 	uint64_t offset, struct rt_bytes record);
 size_t ps_group_put_meta(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct ps_meta_row *row);
-/* Whether the check that stands before the record is that of this record, at this place. */
+/* Returns true if the checksum that precedes the record matches this record, shard and offset. */
 bool ps_group_record_is_good(uint32_t shard, uint64_t offset, struct rt_bytes record);
 
-/* Is shown the entries of a group, which it borrows; a run, then its records. */
+/* Callbacks for the entries of a group, which are borrowed. A run is followed by its records. */
 struct ps_group_visitor {
 	void (*run)(void *arg, const struct ps_run *run);
 	void (*record)(void *arg, uint32_t shard, struct rt_bytes record);
 	void (*meta)(void *arg, const struct ps_meta_row *row);
 	void *arg;
 };
-/* Whether all entries fit, and their checks and the sum are right. */
+/* Returns true if all entries are well-formed, and their checksums and `sum` are right. */
 bool ps_group_is_whole(struct rt_bytes entries, uint64_t sum, uint32_t log_count);
-/* Of entries that are whole. */
+/* Visits entries that ps_group_is_whole has accepted. */
 void ps_group_walk(struct rt_bytes entries, const struct ps_group_visitor *visitor);
 
 #endif

@@ -22,11 +22,11 @@
 #define SNAPSHOTS_QUEUED 4096u
 #define SNAPSHOT_BYTES   rt_budget(RT_BUDGET_SNAPSHOTS)
 
-/* Staged records, end to end. The worker appends, the indexer reads what was published. */
+/* Staged records, end to end. A shard thread appends, the indexer reads what was published. */
 struct block {
 	_Atomic(struct block *) next; /* set once, when this one is full */
 	_Atomic size_t published;
-	size_t used;  /* worker */
+	size_t used;  /* shard thread */
 	size_t taken; /* indexer */
 	size_t cap;
 	struct block *link; /* list of blocks that a chunk still points into, or of free ones */
@@ -35,8 +35,8 @@ struct block {
 
 struct ps_stage {
 	struct ps_indexer *indexer;
-	struct block *tail;                        /* worker */
-	uint64_t unflushed;                        /* worker: records since the last flush */
+	struct block *tail;                        /* shard thread */
+	uint64_t unflushed;                        /* shard thread: records since the last flush */
 	_Alignas(RT_CACHELINE) struct block *head; /* indexer */
 };
 
@@ -79,7 +79,7 @@ struct ps_indexer {
 	struct ps_barrier *waiting;
 };
 
-/* ---- worker side ---- */
+/* ---- shard thread side ---- */
 
 static struct block *block_new(struct ps_indexer *indexer, size_t size)
 {
@@ -284,7 +284,7 @@ static bool write_chunk(struct ps_indexer *indexer)
 	return true;
 }
 
-/* Takes the records that one worker published, until the chunk is full. */
+/* Takes the records that one thread published, until the chunk is full. */
 static void drain_stage(struct ps_indexer *indexer, struct ps_stage *stage)
 {
 	for (;;) {
@@ -387,7 +387,7 @@ static void release_barriers(struct ps_indexer *indexer)
 {
 	while (indexer->waiting != NULL) {
 		struct ps_barrier *barrier = indexer->waiting;
-		indexer->waiting = barrier->next; /* posted, it is the worker's */
+		indexer->waiting = barrier->next; /* posted, it is the thread's */
 		barrier->post.next = NULL;
 		rt_thread_post(barrier->thread, &barrier->post);
 	}

@@ -174,7 +174,8 @@ rt_err ps_journal_end(struct ps_journal *journal)
 	uint8_t apart[PS_GROUP_HEAD];
 	bool large = draft->written > 0;
 	ps_group_put_head(large ? apart : draft->bytes, segment->salt, journal->at, &head);
-	/* To the end of the page: the system would read one from the disk that is written in part. */
+	/* To the end of the page: the system would read one from the disk that is written in
+	 * part. */
 	size_t zeros = (PS_PAGE - (journal->at + size) % PS_PAGE) % PS_PAGE;
 	memset(draft->bytes + draft->used, 0, zeros);
 	draft->used += zeros;

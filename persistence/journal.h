@@ -23,14 +23,15 @@
 
 #define PS_FETCH_MAX 64u
 
-/* A place says where a record is, for as long as the journal is open and has its segment: in the
- * upper bits its position, counted round and round over all segments; below them its size. */
+/* A place locates a record while the journal is open and still has its segment. The upper bits are
+ * the record's byte position, counted across all segments and wrapping around. The lower bits are
+ * its size. */
 #define PS_PLACE_SIZE_BITS 21u
 static inline size_t ps_place_size(uint64_t place)
 {
 	return place & ((1u << PS_PLACE_SIZE_BITS) - 1);
 }
-/* at: where in the segment its check stands. */
+/* Returns the place of a record whose checksum is at byte `at` of the segment. */
 static inline uint64_t ps_place_of(const struct ps_segment *segment, uint64_t at, size_t size)
 {
 	return (segment->base + at) << PS_PLACE_SIZE_BITS | size;
@@ -40,7 +41,7 @@ static inline uint64_t ps_place_of(const struct ps_segment *segment, uint64_t at
 struct ps_draft {
 	uint8_t *bytes;
 	size_t used;
-	uint64_t written; /* bytes before those, of a large one */
+	uint64_t written; /* bytes of a large group that were already written out */
 	uint64_t sum;
 	rt_err err;
 	struct rt_errinfo *info;
@@ -48,7 +49,8 @@ struct ps_draft {
 
 struct ps_journal {
 	struct ps_journal_dir home;
-	uv_mutex_t gate, lock; /* who waits for the lock has the gate: the writer cannot overtake */
+	/* A thread holds `gate` while it waits for `lock`, so the writer cannot overtake it. */
+	uv_mutex_t gate, lock;
 	uv_rwlock_t files;
 	struct ps_segment **segments; /* changed with `files` and `lock` */
 	size_t count, cap;
@@ -56,33 +58,34 @@ struct ps_journal {
 
 	/* Under lock. */
 	size_t current;
-	uint64_t at;     /* in the current one, of the next group */
+	uint64_t at;     /* position of the next group in the current segment */
 	uint64_t number; /* of the last group */
 	struct ps_synced synced;
 	struct ps_draft draft;
 	_Atomic size_t spares; /* any thread may look */
 };
 
-/* From where on the journal is needed. */
+/* The first segment and group that recovery still needs. */
 struct ps_start {
 	uint64_t segment, group;
 };
 
-/* An empty journal; what there was of one is removed. Durable. */
+/* Durably creates an empty journal, removing the remains of any earlier one. */
 RT_NODISCARD rt_err ps_journal_create(const struct ps_journal_dir *home, struct rt_errinfo *info);
 
 struct ps_journal_options {
 	struct ps_journal_dir home; /* borrowed until close */
 	uint32_t log_count;
 	struct ps_start start;
-	uint64_t synced; /* a group that is known to have been */
-	/* Is given each group in order. place_at: that of a record of size 0 whose check would stand
-	 * at the first byte of the entries. */
+	uint64_t synced; /* number of a group that is known to have been synced */
+	/* Called for each group in order. place_at is the place of a record of size 0 whose
+	 * checksum would be at the first byte of the entries. */
 	rt_err (*replay)(void *arg, uint64_t number, struct rt_bytes entries, uint64_t place_at);
 	void *arg;
 };
-/* Reads all of it. A last group that was never synced and is not whole is cut, with a line in the
- * log; all else is synced. RT_E_CORRUPT names file and byte. RT_E_NOTFOUND: the first segment. */
+/* Opens and replays the whole journal. An incomplete last group that was never synced is truncated
+ * and logged, and everything else is synced. RT_E_CORRUPT names the file and the byte.
+ * RT_E_NOTFOUND means that the first segment is missing. */
 RT_NODISCARD rt_err ps_journal_open(
 	const struct ps_journal_options *options, struct ps_journal **out, struct rt_errinfo *info);
 void ps_journal_close(struct ps_journal *journal); /* NULL is a no-op */
@@ -90,16 +93,17 @@ void ps_journal_close(struct ps_journal *journal); /* NULL is a no-op */
 /* ---- to write ---- */
 void ps_journal_lock(struct ps_journal *journal);
 void ps_journal_unlock(struct ps_journal *journal);
-/* entries, bytes: how many runs, records and meta rows will follow, and their own bytes. A failure
- * of begin or add is answered by end, and told in info. */
+/* Starts a group. `entries` is the number of runs, records and meta rows that will follow, and
+ * `bytes` their total size without headers. An error in begin or add is returned by ps_journal_end,
+ * and described in `info`. */
 void ps_journal_begin(
 	struct ps_journal *journal, uint64_t entries, uint64_t bytes, struct rt_errinfo *info);
 void ps_journal_add_run(struct ps_journal *journal, const struct ps_run *run);
-/* Returns its place. */
+/* Adds a record to the group, and returns the record's place. */
 uint64_t ps_journal_add_record(
 	struct ps_journal *journal, uint32_t shard, uint64_t offset, struct rt_bytes record);
 void ps_journal_add_meta(struct ps_journal *journal, const struct ps_meta_row *row);
-/* The group can be read; it is durable after sync. */
+/* Ends the group, which is readable from now on, and durable after ps_journal_sync. */
 RT_NODISCARD rt_err ps_journal_end(struct ps_journal *journal);
 RT_NODISCARD rt_err ps_journal_sync(struct ps_journal *journal, struct rt_errinfo *info);
 
@@ -108,32 +112,35 @@ struct ps_fetch {
 	uint32_t shard;
 	size_t count;
 	uint64_t offsets[PS_FETCH_MAX], places[PS_FETCH_MAX]; /* ascending */
-	struct rt_bytes records[PS_FETCH_MAX];                /* out; in memory */
-	uint8_t *memory;                                      /* kept for the next; to be freed */
+	/* output; the bytes are in `memory`. */
+	struct rt_bytes records[PS_FETCH_MAX];
+	/* reused by the next fetch; the caller frees it. */
+	uint8_t *memory;
 	size_t memory_cap;
 };
 void ps_journal_hold(struct ps_journal *journal);
 void ps_journal_release(struct ps_journal *journal);
-/* RT_E_CORRUPT names file and byte. RT_E_NOMEM. */
+/* Reads the records at fetch->places. Returns RT_E_NOMEM, or RT_E_CORRUPT with the file and the
+ * byte in `info`. */
 RT_NODISCARD rt_err ps_journal_fetch(
 	struct ps_journal *journal, struct ps_fetch *fetch, struct rt_errinfo *info);
 
 /* ---- segments ---- */
-/* The segment that has a place. */
+/* Returns the segment that contains a place. */
 const struct ps_segment *ps_journal_segment(const struct ps_journal *journal, uint64_t place);
-/* With the lock: the segment in which the newest so many bytes begin. */
+/* Returns the segment in which the journal's newest `bytes` begin. Needs the lock. */
 const struct ps_segment *ps_journal_recent(const struct ps_journal *journal, uint64_t bytes);
-/* Makes a spare if one is wanted. It has size bytes, or less while the journal is short. RT_E_NOSPACE: nothing
- * has changed. */
+/* Creates a spare segment if one is needed. It has `size` bytes, or fewer while the journal is
+ * short. After RT_E_NOSPACE nothing has changed. */
 RT_NODISCARD rt_err ps_journal_provide(
 	struct ps_journal *journal, uint64_t size, struct rt_errinfo *info);
-/* Segments before that number are not needed any more. Those of about size bytes become spares
- * until these have keep bytes; the others are removed. */
+/* Drops the segments numbered below `before`. Those of about `size` bytes are recycled as spares,
+ * until the spares total `keep` bytes. The others are deleted. */
 RT_NODISCARD rt_err ps_journal_drop(struct ps_journal *journal, uint64_t before, uint64_t size,
 	uint64_t keep, struct rt_errinfo *info);
 
-/* For journal_open.c: a journal without segments; one more, which it owns then; the next one
- * becomes the current. */
+/* For journal_open.c: create a journal without segments, append a segment (which the journal then
+ * owns), and make the next segment the current one. */
 struct ps_journal *ps_journal_new(const struct ps_journal_dir *home);
 void ps_journal_push(struct ps_journal *journal, struct ps_segment *segment);
 void ps_journal_advance(struct ps_journal *journal);

@@ -15,13 +15,15 @@
 
 #include "persistence/db.h"
 
-/* Before a database is opened: whether its write-ahead log may hold records. */
+/* Returns true if the store in `dir` is a legacy store, whose RocksDB write-ahead log may hold
+ * records. Call it before opening the database. */
 bool ps_legacy_detect(const char *dir);
-/* Finishes wipes and finds the shards' positions. RT_E_CORRUPT: a log has lost its end. */
+/* Completes unfinished wipes, and loads the shards' offsets. Returns RT_E_CORRUPT if a log has lost
+ * its end. */
 RT_NODISCARD rt_err ps_legacy_load(
 	struct ps_store *store, const char *wal_names, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_legacy_make_journal(struct ps_store *store, struct rt_errinfo *info);
-/* Removes what only the older formats need, if it is still there. */
+/* Removes any remaining data that only the legacy formats need. */
 RT_NODISCARD rt_err ps_legacy_clean_up(struct ps_store *store, struct rt_errinfo *info);
 
 #endif

@@ -181,7 +181,8 @@ static void step_cuts(struct ps_store *store, const struct ps_plan *plan)
 	}
 }
 
-/* With `tails`. Stores with release: a thread that sees a position can read the records up to it. */
+/* With `tails`. Stores with release: a thread that sees a position can read the records up to
+ * it. */
 static void publish_change(
 	struct ps_store *store, const struct ps_plan *plan, const struct ps_change *change)
 {
@@ -244,8 +245,8 @@ static rt_err log_commit(
 	return batch->erases ? ps_log_sync(store, info) : RT_OK;
 }
 
-/* The wipe is durable before the first row is deleted. The indexer and the settler wait meanwhile,
- * then find another number of wipes, and drop what they have of the old log. */
+/* The wipe is durable before the first row is deleted. The indexer and the checkpointer wait
+ * meanwhile, then find another number of wipes, and drop what they have of the old log. */
 static rt_err log_append(struct ps_store *store, struct log_batch *batch, struct rt_errinfo *info)
 {
 	const struct ps_plan *plan = batch->plan;

@@ -209,8 +209,8 @@ static void pick_part(void *arg, size_t index)
 	pick_get(arg, (1 + index) * PART_ROWS, PART_ROWS);
 }
 
-/* The records of an entity lie far apart, a block for each. The first ones show whether the disk has
- * to be waited for. */
+/* The records of an entity lie far apart, a block for each. The first ones show whether the disk
+ * has to be waited for. */
 static void pick_get_all(struct ps_store *store, struct log_rows *rows)
 {
 	size_t parts = (rows->count - 1) / PART_ROWS; /* after the first */

@@ -11,16 +11,16 @@
 
 #include "persistence/db.h"
 
-/* The offset of the last row before `end`; 0: there is none. */
+/* Finds the offset of the last row before `end`, or 0 if there is none. */
 RT_NODISCARD rt_err ps_rows_last(struct ps_store *store, uint32_t shard, uint64_t end,
 	uint64_t *out, struct rt_errinfo *info);
-/* Deletes the rows from..end, without that one. */
+/* Deletes the rows from `from` up to, but not including, `end`. */
 RT_NODISCARD rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from,
 	uint64_t end, struct rt_errinfo *info);
 /* Deletes all rows of the shard, and all that is derived from them. */
 RT_NODISCARD rt_err ps_rows_erase_all(
 	struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
-/* At open: sets the shard's positions to what RocksDB has, without the journal. */
+/* Sets the shard's offsets from RocksDB alone, ignoring the journal. Used during open. */
 RT_NODISCARD rt_err ps_rows_load(struct ps_store *store, uint32_t shard, struct rt_errinfo *info);
 
 #endif

@@ -23,20 +23,22 @@ struct ps_meta {
 
 void ps_meta_init(struct ps_meta *meta);
 void ps_meta_done(struct ps_meta *meta);
-/* What RocksDB has. */
+/* Loads the meta rows that RocksDB has. */
 RT_NODISCARD rt_err ps_meta_load(struct ps_store *store, struct rt_errinfo *info);
 void ps_meta_put(struct ps_store *store, const struct ps_meta_row *row);
-/* Adds the rows that were put since the last time to a batch. */
+/* Adds the rows that were put since the previous call to a write batch. */
 void ps_meta_take_new(struct ps_store *store, rocksdb_writebatch_t *batch);
 
-/* This module's own rows begin with a NUL. These hold a number for each shard. */
+/* The keys of this module's own meta rows start with a NUL. The rows below hold one number for each
+ * shard. */
 #define PS_META_FLOOR "\0floor" /* the first offset of its log */
 #define PS_META_WIPE  "\0wipe " /* legacy_format.h */
 #define PS_META_SHARD 8u        /* bytes of such a key */
 struct rt_bytes ps_meta_key(uint8_t out[PS_META_SHARD], const char name[6], uint32_t shard);
 void ps_meta_put_number(
 	struct ps_store *store, const char name[6], uint32_t shard, uint64_t number);
-/* *out stays as it is when there is no such row. RT_E_CORRUPT. */
+/* Reads a shard's number, leaving *out unchanged if the row is missing. Returns RT_E_CORRUPT if the
+ * row is malformed. */
 RT_NODISCARD rt_err ps_meta_get_number(struct ps_store *store, const char name[6], uint32_t shard,
 	uint64_t *out, struct rt_errinfo *info);
 

@@ -324,7 +324,8 @@ static rt_err open_database(struct ps_store *store, const char *wal_names, struc
 	return err;
 }
 
-/* The new format number is written when the journal is whole. Until then the store is the old one. */
+/* The new format number is written when the journal is whole. Until then the store is the old
+ * one. */
 static rt_err open_older(struct ps_store *store, const struct ps_store_options *options,
 	const char *wal_names, struct rt_errinfo *info)
 {

@@ -8,7 +8,7 @@
 #include "runtime/base/assert.h"
 
 #define THREADS_MAX 64u
-#define PASSES      4u /* of others before a patient job */
+#define PASSES      4u /* of others before a low-priority job */
 
 STAILQ_HEAD(queue, ps_job);
 

@@ -11,7 +11,8 @@
 
 #include "persistence/db.h"
 
-/* RT_E_CORRUPT names the file; also when journal and RocksDB do not fit together. */
+/* Replays the journal. Returns RT_E_CORRUPT, naming the file, if it is damaged or inconsistent with
+ * RocksDB. */
 RT_NODISCARD rt_err ps_replay(struct ps_store *store, struct rt_errinfo *info);
 
 #endif

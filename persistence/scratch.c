@@ -96,7 +96,7 @@ void ps_scratch_remove(char *scratch)
 	for (size_t i = 0; scratch != NULL && i < sizeof(folders) / sizeof(folders[0]); i++) {
 		char *path = ps_path(scratch, folders[i]);
 		rt_err err = ps_dir_remove(path, NULL);
-		RT_MAYBE(err != RT_OK); /* it is in the system's temporary folder */
+		RT_MAYBE(err != RT_OK); /* it is in the system's temporary directory */
 		free(path);
 	}
 	free(scratch);

@@ -13,10 +13,11 @@
 
 #include "runtime/base/err.h"
 
-/* Whether dir holds a store on a disk that is mounted read-only. */
+/* Returns true if `dir` holds a store on a disk that is mounted read-only. */
 bool ps_scratch_needed(const char *dir);
-/* *out: malloc'd path of a folder that opens as the store in dir. */
+/* Creates the copy. *out is the malloc'd path of a directory that opens like the store in `dir`. */
 RT_NODISCARD rt_err ps_scratch_make(const char *dir, char **out, struct rt_errinfo *info);
-void ps_scratch_remove(char *scratch); /* frees it too; NULL is a no-op */
+/* Deletes the copy and frees its path. Does nothing if scratch is NULL. */
+void ps_scratch_remove(char *scratch);
 
 #endif

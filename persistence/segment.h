@@ -21,9 +21,9 @@
 #define PS_PAGE           4096u
 #define PS_SEGMENT_HEAD   PS_PAGE
 #define PS_SEGMENT_ENDING ".journal"
-#define PS_SEGMENT_FRESH  "journal.new" /* while it is made */
+#define PS_SEGMENT_FRESH  "journal.new" /* a segment's name while it is being created */
 
-/* Whose files they are. */
+/* The directory of a journal, and the id of the store that owns it. */
 struct ps_journal_dir {
 	const char *dir;
 	const char *id; /* 32 characters */
@@ -34,31 +34,34 @@ struct ps_segment {
 	char *path;
 	uint64_t number, salt;
 	uint64_t size; /* of the file */
-	/* Where it stands in the journal; journal.c sets them when its first group is written. */
+	/* The segment's position in the journal, set by journal.c when its first group is
+	 * written. */
 	uint64_t base, first_group;
 	_Atomic uint64_t span; /* bytes of the journal from base on that are in this file */
 };
 
 char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number); /* malloc'd */
-/* A new file of size bytes: there whole and durably, or not at all. */
+/* Creates a segment file of `size` bytes, atomically and durably. */
 RT_NODISCARD rt_err ps_segment_make(const struct ps_journal_dir *home, uint64_t number,
 	uint64_t size, struct ps_segment **out, struct rt_errinfo *info);
-/* Makes an empty segment with another number of one that is not needed any more. */
+/* Turns a segment that is no longer needed into an empty segment with a new number. */
 RT_NODISCARD rt_err ps_segment_recycle(struct ps_segment *segment,
 	const struct ps_journal_dir *home, uint64_t number, struct rt_errinfo *info);
-/* RT_E_NOTFOUND. RT_E_CORRUPT: its head is damaged, or that of another file. */
+/* Opens a segment. Returns RT_E_NOTFOUND if it is missing, and RT_E_CORRUPT if its header is
+ * damaged or belongs to another file. */
 RT_NODISCARD rt_err ps_segment_open(const struct ps_journal_dir *home, uint64_t number,
 	struct ps_segment **out, struct rt_errinfo *info);
 void ps_segment_close(struct ps_segment *segment);
 
-/* All of size bytes. RT_E_CORRUPT: the file ends before. */
+/* Reads exactly `size` bytes. Returns RT_E_CORRUPT if the file is too short. */
 RT_NODISCARD rt_err ps_segment_read(const struct ps_segment *segment, uint64_t at, uint8_t *to,
 	size_t size, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_segment_write(const struct ps_segment *segment, uint64_t at,
 	struct rt_bytes bytes, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_segment_sync(const struct ps_segment *segment, struct rt_errinfo *info);
-/* Drops its pages from `at` on from the system's cache. Large reads and writes leave pages of up to
- * 2 MiB there, and each sync of a small group would have to look through a whole one. */
+/* Evicts the segment's pages from position `at` on from the page cache. Large reads and writes
+ * leave pages of up to 2 MiB there, and each sync of a small group would have to scan a whole such
+ * page. */
 void ps_segment_forget(const struct ps_segment *segment, uint64_t at);
 
 #endif

@@ -27,7 +27,8 @@ struct ps_synced {
 	unsigned turn; /* the slot to write next */
 };
 
-/* create: a new file, synced, that says 0. Call close in any case. */
+/* Opens the file or, with `create`, makes a new synced one with the number 0. Call ps_synced_close
+ * even after an error. */
 RT_NODISCARD rt_err ps_synced_open(struct ps_synced *synced, const struct ps_journal_dir *home,
 	bool create, struct rt_errinfo *info);
 void ps_synced_close(struct ps_synced *synced);

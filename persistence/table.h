@@ -30,15 +30,17 @@ struct ps_table {
 #define PS_TABLE_FEW      8192u
 #define PS_ROWS_PER_BATCH 256u
 
-/* rows: not more than so many will be put; 0: a file, whatever their number. */
+/* Starts writing a table. `rows` is an upper bound on the rows that will be put, or 0 to write a
+ * file whatever their number. */
 void ps_table_init(
 	struct ps_table *table, struct ps_store *store, enum ps_family family, size_t rows);
 void ps_table_put(struct ps_table *table, struct rt_bytes key, struct rt_bytes value);
-/* Moves the file in; one without rows is nothing. Ends the table. */
+/* Ingests the rows, if there are any, and ends the table. */
 RT_NODISCARD rt_err ps_table_ingest(struct ps_table *table, struct rt_errinfo *info);
 
-/* The same in two steps, for many files at once. finish: ends a table that is a file with rows, which
- * is at table->path then. move_in: no two of them overlap; they go in together or not at all. */
+/* Ingestion in two steps, for many files at once. ps_table_finish ends a table that is a file with
+ * rows, and leaves it at table->path. ps_tables_move_in ingests files atomically; they must not
+ * overlap. */
 RT_NODISCARD rt_err ps_table_finish(struct ps_table *table, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family,
 	const char *const *paths, size_t count, struct rt_errinfo *info);

@@ -14,8 +14,8 @@
 #include "runtime/base/array.h"
 
 struct ps_tail {
-	uint64_t from;    /* offset of the first; RocksDB has all before it */
-	uint64_t *places; /* journal.h; they ascend */
+	uint64_t from;    /* offset of the tail's first record; RocksDB has all earlier ones */
+	uint64_t *places; /* each record's place in the journal, ascending */
 	size_t count, cap;
 };
 

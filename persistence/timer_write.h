@@ -10,11 +10,11 @@
 
 #include "persistence/chunk.h"
 
-/* Of those records that have timers. A failure fails the store. */
+/* Writes the timer rows of those records that have timers. An error fails the store. */
 RT_NODISCARD rt_err ps_timers_write(struct ps_store *store, const struct ps_staged *const *records,
 	size_t count, struct rt_errinfo *info);
-/* For a store of an earlier format: makes the rows of all records up to the index watermarks, and
- * flushes them. Its node may have followed a leader that knew timers. */
+/* Upgrades a store of an earlier format: builds and flushes the timer rows of all records up to the
+ * index watermarks. Such a store may have timers, if its node followed a newer leader. */
 RT_NODISCARD rt_err ps_timers_find(struct ps_store *store, struct rt_errinfo *info);
 
 #endif

@@ -16,9 +16,9 @@
 
 #include "runtime/base/err.h"
 
-/* Cuts, synced, the torn last record of the manifest or of the newest write-ahead log in dir, with
- * a line in the log. *out_repaired: there was one. Whether durable records are missing afterwards is
- * for the journal or the high-water mark to say. RT_E_IO. */
+/* Truncates a torn last record from the manifest or the newest write-ahead log in `dir`, syncs the
+ * file and logs it. *out_repaired says whether there was such a record. The journal or the
+ * high-water mark later shows whether durable records are missing. May return RT_E_IO. */
 RT_NODISCARD rt_err ps_torn_repair(const char *dir, bool *out_repaired);
 
 #endif

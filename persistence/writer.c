@@ -61,7 +61,7 @@ static void writer_free(struct ps_writer *writer)
 	free(writer);
 }
 
-/* ---- rounds, on workers ---- */
+/* ---- rounds, on threads ---- */
 
 struct ps_round *ps_round_acquire(struct ps_writer *writer, struct rt_thread *thread)
 {
@@ -188,7 +188,7 @@ void ps_round_release(struct ps_round *round)
 	}
 }
 
-/* From here on the worker stages records of the new logs. */
+/* From here on the thread stages records of the new logs. */
 static void writer_count_wipes(const struct ps_round *round)
 {
 	for (uint32_t i = 0; i < round->entry_count; i++) {
@@ -304,7 +304,7 @@ static rt_err write_rounds(struct ps_writer *writer, const struct ps_round *roun
 	return ps_store_sync(writer->store, NULL);
 }
 
-/* One chain of posts per worker, so that each is woken once. A round that was posted may be in use
+/* One chain of posts per thread, so that each is woken once. A round that was posted may be in use
  * again at once, so it leaves the list first. */
 static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err err)
 {
@@ -331,7 +331,7 @@ static void hand_back(struct ps_writer *writer, struct ps_round *rounds, rt_err 
 			rt_thread_post(thread, first);
 		}
 	}
-	RT_ASSERT(rounds == NULL); /* every round belongs to a worker of this system */
+	RT_ASSERT(rounds == NULL); /* every round belongs to a thread of this system */
 }
 
 /* On a full disk either could take for ever; the node refuses commands already. */

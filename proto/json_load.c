@@ -11,7 +11,7 @@
 
 #define PATH_BYTES 192u
 
-/* jansson allows 2,048 levels of recursion, and a worker's stack is no place for that. */
+/* jansson allows 2,048 levels of recursion, and a thread's stack is no place for that. */
 bool pr_json_is_shallow(struct rt_bytes json)
 {
 	uint32_t depth = 0;

@@ -222,7 +222,7 @@ static rt_err backup_find_part(struct ps_backup *backup, struct rt_errinfo *info
 
 /* ---- all of them ---- */
 
-/* The highest number of a part in the folder. */
+/* The highest number of a part in the directory. */
 static rt_err backup_count_files(struct ps_backup *backup, uint64_t *out, struct rt_errinfo *info)
 {
 	DIR *dir = opendir(backup->path);

@@ -13,7 +13,7 @@
 #include "runtime/base/hash.h"
 
 #define LEVEL       1
-#define UNFINISHED  "unfinished" /* the file of a folder that is being written */
+#define UNFINISHED  "unfinished" /* the file of a directory that is being written */
 /* Written out at a time. On the disk of a node, its syncs would wait for a whole backup else. */
 #define FLUSH_BYTES (UINT64_C(2) << 20)
 
@@ -41,7 +41,7 @@ static rt_err writing_lock(struct ps_backup *backup, struct rt_errinfo *info)
 	rt_err err = ps_dir_make(dir, info);
 	free(dir);
 	RT_TRY(err);
-	/* NFS locks only what is open for writing, so a folder has a file for that. */
+	/* NFS locks only what is open for writing, so a directory has a file for that. */
 	char *path = backup->is_dir ? ps_path(backup->path, "lock") : ps_concat(backup->path, "");
 	files->lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 	if (files->lock < 0 || flock(files->lock, LOCK_EX | LOCK_NB) != 0) {

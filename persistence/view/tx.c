@@ -150,7 +150,7 @@ bool troupe_tx_delete(struct troupe_tx *tx, uint32_t index, const struct troupe_
 	return true;
 }
 
-/* The database's row, into the fold's: what was put in this transaction is merged into it. */
+/* The database's row, into the write set's: what was put in this transaction is merged into it. */
 static bool tx_look_up(struct troupe_tx *tx, uint32_t index, struct ps_write_set_row *row)
 {
 	const struct ps_view_table *table = &tx->schema->tables[index];

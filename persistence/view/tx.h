@@ -12,7 +12,7 @@
 struct troupe_tx {
 	struct ps_write_set write_set;
 	const struct ps_view_schema *schema;
-	/* Reads the row of a key: fills values (kept in the fold) and sets *out_found. */
+	/* Reads the row of a key: fills values (kept in the write set) and sets *out_found. */
 	rt_err (*load)(void *arg, uint32_t table, const struct troupe_value *key,
 		struct troupe_value *values, bool *out_found, struct rt_errinfo *info);
 	void *arg;

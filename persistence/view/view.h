@@ -169,8 +169,8 @@ struct ps_view_sizes {
 };
 RT_NODISCARD rt_err ps_view_sizes(
 	struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info);
-/* Drops the kept generation and what an aborted build has left. RT_E_AGAIN: an instance is building.
- * Call it outside a transaction, on the live generation. */
+/* Drops the kept generation and what an aborted build has left. RT_E_AGAIN: an instance is
+ * building. Call it outside a transaction, on the live generation. */
 RT_NODISCARD rt_err ps_view_drop_old(struct ps_view *view, struct rt_errinfo *info);
 /* Drops all generations of another slot. The caller has seen that no instance uses that slot. */
 RT_NODISCARD rt_err ps_view_drop_slot(struct ps_view *view, uint32_t slot, struct rt_errinfo *info);

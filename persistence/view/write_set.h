@@ -68,29 +68,29 @@ struct ps_write_set {
 void ps_write_set_init(struct ps_write_set *write_set, const struct ps_view_schema *schema);
 void ps_write_set_done(struct ps_write_set *write_set);
 void ps_write_set_reset(struct ps_write_set *write_set);
-/* The tables are empty and nobody else writes them: from here on it is remembered which keys they
- * may have, and a row of any other is known to be fresh. */
+/* Declares that the tables are empty and have no other writer. From now on the keys that they may
+ * contain are tracked, so a row with any other key is known to be new. */
 void ps_write_set_watch(struct ps_write_set *write_set);
 void ps_write_set_unwatch(struct ps_write_set *write_set);
-/* What changes from here on is taken back by undo. */
+/* Sets a savepoint. ps_write_set_undo takes back all changes after it. */
 void ps_write_set_mark(struct ps_write_set *write_set);
 void ps_write_set_undo(struct ps_write_set *write_set);
 
-/* The row of a key, made with state NONE when there is none. NULL: out of memory or over the
- * limit. */
+/* Returns the entry for a key, creating it in state NONE if needed. Returns NULL if out of memory
+ * or over the limit. */
 struct ps_write_set_row *ps_write_set_row(
 	struct ps_write_set *write_set, uint32_t table, const struct troupe_value *key);
-/* Before a row is changed; false: out of memory. */
+/* Saves a row for undo, before it is changed. Returns false if out of memory. */
 bool ps_write_set_save(
 	struct ps_write_set *write_set, uint32_t table, struct ps_write_set_row *row);
-/* Copies the value for as long as the fold lasts; false: out of memory or over the limit. */
+/* Copies the value's bytes into the write set. Returns false if out of memory or over the limit. */
 bool ps_write_set_keep(struct ps_write_set *write_set, struct troupe_value *value);
 
-/* *at becomes what the rule makes of it and next. RT_E_TOOLARGE: a sum overflows. */
+/* Merges `next` into *at by the column's rule. Returns RT_E_TOOLARGE if a sum overflows. */
 rt_err ps_write_set_merge(enum troupe_rule rule, struct troupe_value *at, struct troupe_value next);
 
-/* Rows to be written that way, ordered by key, malloc'd. NULL with *out_count 0: none, or
- * out of memory (*out_count SIZE_MAX). */
+/* Returns a malloc'd array of the rows that must be written with `how`, sorted by key. Returns NULL
+ * with *out_count 0 if there are none, and with *out_count SIZE_MAX if out of memory. */
 struct ps_write_set_row **ps_write_set_rows(
 	const struct ps_write_set *write_set, uint32_t table, enum ps_write how, size_t *out_count);
 

@@ -60,8 +60,8 @@ static void connections_wake(struct pr_connections *connections)
 	(void)eventfd_write(connections->wake_fd, 1);
 }
 
-/* Lock held. A ride is given to the link only when all before it have left: one that is cancelled
- * and sent again cannot pile up behind a node that does not read. */
+/* Lock held. New messages are given to the link only once its output buffer is empty, so a message
+ * that is cancelled and resent cannot pile up behind a node that does not read. */
 static void connection_flush(struct pr_connection *connection)
 {
 	if (connection->stage != CONNECTION_UP || connection->link.out.size > 0) {
@@ -95,7 +95,7 @@ static void connection_end_exchange(struct pr_connection *connection, struct pr_
 	pthread_mutex_lock(&connection->connections->lock);
 }
 
-/* Ends the rides to which no answer will come. Others only add to the list, at its end. */
+/* Ends the exchanges that will get no response. Other threads only append to the list. */
 static void connection_sweep(struct pr_connection *connection)
 {
 	bool stands = connection->stage == CONNECTION_UP;

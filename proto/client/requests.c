@@ -23,7 +23,8 @@
 #define ATTEMPT_GRACE_MS 1000u
 #define BUSY_TRIES       4u /* "busy" is mostly about load, which other nodes pass on as well */
 
-/* Callbacks that submit only queue: their flight, free again afterwards, takes them all at once. */
+/* The client whose callback this thread is running. Calls that a callback submits are only queued,
+ * and its request takes them all at once when it is idle again. */
 static _Thread_local const struct troupe_client *delivering;
 
 bool pr_client_in_callback(const struct troupe_client *client)
@@ -31,9 +32,9 @@ bool pr_client_in_callback(const struct troupe_client *client)
 	return delivering == client;
 }
 
-/* ---- taking flights ------------------------------------------------------------------------ */
+/* ---- taking requests ----------------------------------------------------------------------- */
 
-/* Encodes flight->calls into a message of its own. False: no memory. */
+/* Encodes request->calls into a message of its own. False: no memory. */
 static bool requests_build(struct pr_request *request, size_t capacity, uint64_t now)
 {
 	uint64_t last = now;
@@ -62,7 +63,7 @@ static bool requests_build(struct pr_request *request, size_t capacity, uint64_t
 	return true;
 }
 
-/* Fills an idle flight from the queue. Lock held. */
+/* Fills an idle request from the queue. Lock held. */
 static bool requests_load(struct pr_request *request, struct pr_node *node, struct pr_queue *queue,
 	uint32_t most, uint64_t now)
 {
@@ -101,8 +102,8 @@ static bool requests_open_context(struct pr_request *request, const struct pr_no
 	return *opened || node->connection != NULL;
 }
 
-/* Gives waiting calls to idle flights, in even shares so that both sides always have work. Messages
- * with the calls of one shard each, or more and smaller ones, made commands no faster. */
+/* Gives waiting calls to idle requests, in even shares so that both sides always have work.
+ * Messages with the calls of one shard each, or more and smaller ones, made commands no faster. */
 static void pump_queue(struct troupe_client *client, struct pr_queue *queue, bool slow,
 	struct pr_deferred *deferred)
 {
@@ -209,7 +210,8 @@ static void requests_set_idle(struct pr_request *request)
 	}
 }
 
-/* Lock held. Twice as long with each try, and a random half of it, so that clients spread. */
+/* Lock held. Schedules a retry with exponential backoff. Half of the delay is random, so that
+ * clients spread out. */
 static void back_off(struct troupe_client *client, struct pr_pending *pending, uint32_t at_least_ms)
 {
 	uint32_t shift = pending->attempts < 8 ? pending->attempts : 8;
@@ -256,7 +258,7 @@ static struct pr_pending *take_call(struct pr_request *request, uint64_t call_id
 	return pending;
 }
 
-/* The flight's calls are this thread's alone. Returns those to try again. */
+/* The request's calls are this thread's alone. Returns those to try again. */
 static struct pr_pending *deliver_message(struct pr_request *request, struct rt_bytes cursor)
 {
 	struct pr_pending *again = NULL;
@@ -285,7 +287,7 @@ static struct pr_pending *deliver_message(struct pr_request *request, struct rt_
 	return again;
 }
 
-/* Lock held: takes what is left of the flight out of the wheel, for the caller to deal with. */
+/* Lock held: takes what is left of the request out of the wheel, for the caller to deal with. */
 static void requests_unhook(struct pr_request *request)
 {
 	pr_node_request_ended(request->node, !request->slow);
@@ -473,8 +475,9 @@ static struct pr_pending *take_unsent(
 	return over;
 }
 
-/* Lock held. Takes messages back that nobody waits for, or from nodes that will not answer them. Once is not always enough:
- * there is nothing to cancel between the end of the send and the begin of the receive. */
+/* Lock held. Takes messages back that nobody waits for, or from nodes that will not answer them.
+ * Once is not always enough: there is nothing to cancel between the end of the send and the begin
+ * of the receive. */
 static void requests_recall(struct troupe_client *client, struct pr_node_actions *actions)
 {
 	for (uint32_t i = 0; i < client->request_count + PR_REQUESTS_SLOW; i++) {

@@ -120,7 +120,7 @@ const char *pr_bookmark_before(const struct pr_bookmark *b)
 	return b->count == 0 ? NULL : b->marks[found].position;
 }
 
-/* The new name lasts when its folder does. Some file systems cannot say so, and need not. */
+/* The new name lasts when its directory does. Some file systems cannot say so, and need not. */
 static void bookmark_sync_dir(const char *path)
 {
 	const char *slash = strrchr(path, '/');

@@ -20,7 +20,9 @@
 #define PR_BOOKMARK_MARKS 16u
 
 struct pr_mark {
-	uint64_t time_ms; /* all up to position was sent by then; of the time that senders ran */
+	/* The time by which all events up to `position` were sent, counting only time in which a
+	 * sender ran. */
+	uint64_t time_ms;
 	char *position;
 };
 
@@ -31,17 +33,17 @@ struct pr_bookmark {
 	uint32_t count;
 };
 
-/* Reads the file if there is one; path may be NULL. The time between the newest place in it and now
- * does not count: nobody was there to announce anything. */
+/* Loads the state file if it exists; `path` may be NULL. The time since the file's newest position
+ * is not counted, because no sender was running to announce anything. */
 RT_NODISCARD rt_err pr_bookmark_open(struct pr_bookmark *b, const char *path, uint64_t window_ms,
 	uint64_t now_ms, struct rt_errinfo *info);
 void pr_bookmark_close(struct pr_bookmark *b);
-/* The newest position; NULL: none yet. */
+/* Returns the newest position, or NULL if there is none yet. */
 const char *pr_bookmark_newest(const struct pr_bookmark *b);
-/* The newest position that was reached window_ms before the newest one, or the oldest there is;
- * NULL: there is none. */
+/* Returns the newest position that is at least window_ms older than the newest one, or else the
+ * oldest. Returns NULL if there is none. */
 const char *pr_bookmark_before(const struct pr_bookmark *b);
-/* Remembers and writes. RT_E_IO: the old file is still there. */
+/* Adds a position and rewrites the file. After RT_E_IO the old file is intact. */
 RT_NODISCARD rt_err pr_bookmark_put(
 	struct pr_bookmark *b, const char *position, size_t size, uint64_t now_ms);
 

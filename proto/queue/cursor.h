@@ -18,28 +18,32 @@
 #define PR_CURSOR_POSITION_MAX PR_POSITION_MAX(PR_CURSOR_SHARDS_MAX)
 
 struct pr_cursor {
-	char *position; /* of the next read */
+	char *position; /* where the next feed read starts */
 	bool replays;
-	uint64_t *goal; /* of the replay: the newest offset of each shard, and as much room again */
+	/* Where the replay ends: each shard's newest offset, followed by scratch space of the same
+	 * size. */
+	uint64_t *goal;
 	struct pr_bookmark bookmark;
-	bool unsaved; /* the position */
+	bool unsaved; /* true if `position` is not saved yet */
 	uint64_t unsaved_events, saved_ms;
 };
 
-/* Begins at `from` if the state file says nothing. window_ms: how far the replay goes back. Errors
- * as of pr_bookmark_open and pr_bookmark_put. */
+/* Starts at the state file's position, or else at `from`. window_ms is how far back the replay
+ * goes. Errors are those of pr_bookmark_open and pr_bookmark_put. */
 RT_NODISCARD rt_err pr_cursor_open(struct pr_cursor *c, const char *state, const char *from,
 	uint64_t window_ms, uint64_t wall_ms, struct rt_errinfo *info);
 void pr_cursor_close(struct pr_cursor *c);
 
-/* False: the replay came upon an event that is newer than what was sent. */
+/* Returns false if the replay has reached an event that was not sent before the restart. */
 bool pr_cursor_was_sent(const struct pr_cursor *c, const struct pr_event *event);
-/* A page was taken. True: with it the replay has ended, and the next read brings what is new. */
+/* Advances past a processed page. Returns true if that ends the replay, so that the next read
+ * returns new events. */
 bool pr_cursor_move(struct pr_cursor *c, const struct pr_page *page);
 
-/* Not after every page: writing the file costs more than sending the page. What was not saved is
- * sent again after a restart, and skipped by the receiver; it is little enough that a sender which
- * is killed all the time still gets on. now_ms UINT64_MAX: nothing will come any more. */
+/* Returns true if the position should be saved now. That is not after every page, because writing
+ * the file costs more than sending a page. Unsaved events are resent after a restart, and the
+ * receiver skips them; they are few enough that a sender which keeps being killed still makes
+ * progress. Pass UINT64_MAX as now_ms if no more pages will come. */
 bool pr_cursor_is_save_due(const struct pr_cursor *c, uint64_t now_ms);
 RT_NODISCARD rt_err pr_cursor_save(struct pr_cursor *c, uint64_t now_ms, uint64_t wall_ms);
 

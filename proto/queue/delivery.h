@@ -37,8 +37,8 @@ struct pr_delivery {
 	uint32_t events, heads;
 };
 
-/* Reads all of the message once, every event and head included. False: malformed, or an entity or
- * number that cannot be: no type or id, too long ones, seq 0. */
+/* Validates a whole message, including every event and head. Returns false if it is malformed, or
+ * has an empty or oversized type or id, or a sequence number of 0. */
 bool pr_delivery_read(struct rt_bytes message, struct pr_delivery *out);
 
 bool pr_head_read(struct rt_bytes body, struct pr_head *out);

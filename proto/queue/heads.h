@@ -21,7 +21,7 @@
 #include "proto/queue/delivery.h"
 
 #define PR_HEADS_STAGES    4u
-/* Of intervals from an entity's last event until it is quiet. */
+/* The number of intervals from an entity's last event until it is quiet. */
 #define PR_HEADS_INTERVALS 15u
 
 struct pr_headed;
@@ -44,13 +44,14 @@ struct pr_heads {
 void pr_heads_init(struct pr_heads *h, uint32_t entities_max, uint32_t interval_ms);
 void pr_heads_done(struct pr_heads *h);
 uint32_t pr_heads_space(const struct pr_heads *h);
-/* An event of this entity was sent. False: no room. */
+/* Records that an event of this entity was sent. Returns false if the table is full. */
 bool pr_heads_note(struct pr_heads *h, struct rt_bytes type, struct rt_bytes id, uint64_t seq,
 	uint64_t now_ms);
 void pr_heads_again(struct pr_heads *h);
-/* The next one that is due; it counts as announced. out borrows until the next call. */
+/* Takes the next head that is due, which then counts as announced. *out is valid until the next
+ * call. */
 bool pr_heads_due(struct pr_heads *h, uint64_t now_ms, struct pr_head *out);
-/* When pr_heads_due will have something; UINT64_MAX: not before the next event. */
+/* Returns when the next head is due, or UINT64_MAX if none is scheduled. */
 uint64_t pr_heads_due_ms(const struct pr_heads *h);
 
 #endif

@@ -21,7 +21,7 @@ struct pr_loss_counter {
 	uint32_t next;
 };
 
-/* How many messages are missing between the last one of this sender and this one. */
+/* Returns how many messages are missing between this sender's previous message and this one. */
 uint64_t pr_loss_counter_update(struct pr_loss_counter *lost, const struct pr_delivery *delivery);
 
 #endif

@@ -24,20 +24,21 @@ struct pr_push {
 	struct pr_sender_stats *stats; /* the owner's: messages, bytes, dropped_messages */
 };
 
-/* The name and the limits are the caller's to set before. */
+/* Opens the socket. The caller sets the name and the limits first. */
 RT_NODISCARD rt_err pr_push_open(struct pr_push *push, const struct pr_sender_options *options,
 	void (*sent)(void *arg), nng_pipe_cb on_pipe, void *arg, struct rt_errinfo *info);
 void pr_push_close(struct pr_push *push);
 
-/* A message with the next number and nothing in it. */
+/* Returns an empty message that has the next message number. */
 nng_msg *pr_push_message(struct pr_push *push);
-/* It stayed empty: the next one gets its number. */
+/* Discards a message that stayed empty, so that the next message reuses its number. */
 void pr_push_unused(struct pr_push *push, nng_msg *msg);
-/* Moves the message in. False: the queue is full, and the message is dropped. */
+/* Takes ownership of the message and queues it. Returns false, and drops it, if the queue is
+ * full. */
 bool pr_push_send(struct pr_push *push, nng_msg *msg);
-/* The owner heard that a send is over: the next one starts. */
+/* Starts the next send. The owner calls this after `sent` has reported that a send has finished. */
 void pr_push_sent(struct pr_push *push);
-/* Everything was given to the connection. */
+/* Returns true if all messages have been handed to the connection. */
 bool pr_push_is_idle(const struct pr_push *push);
 
 #endif

@@ -26,8 +26,9 @@
 #include "runtime/base/bytes.h"
 
 #define PR_STASH_EVENTS  1024u
-#define PR_FETCH_EVENTS  1000u /* asked for at a time */
-#define PR_FETCH_GIVE_UP 4u    /* fetches in a row that were answered and brought nothing */
+#define PR_FETCH_EVENTS  1000u /* maximum events that one fetch asks for */
+/* A gap is abandoned after this many consecutive fetches that returned no events. */
+#define PR_FETCH_GIVE_UP 4u
 
 enum pr_verdict {
 	PR_DUPLICATE,
@@ -52,8 +53,8 @@ struct pr_entity {
 	struct pr_entity *chain;
 	TAILQ_ENTRY(pr_entity) age, want;
 	uint64_t hash;
-	uint64_t current; /* handed on up to here */
-	uint64_t head;    /* known to exist up to here; >= current */
+	uint64_t current; /* last sequence number that was delivered */
+	uint64_t head;    /* highest sequence number known to exist; >= current */
 	uint64_t touched_ms;
 	struct pr_stashed *stash, *stash_last; /* ascending, all beyond current + 1 between calls */
 	uint32_t stashed;
@@ -87,28 +88,32 @@ struct pr_sequence {
 bool pr_sequence_init(struct pr_sequence *s, uint32_t entities_max, size_t stash_bytes_max);
 void pr_sequence_done(struct pr_sequence *s);
 
-/* NULL: not in the table; find out where the consumer stands and add it. */
+/* Returns the entity, or NULL if it is not tracked. The caller then asks the consumer for its
+ * sequence number, and adds it. */
 struct pr_entity *pr_sequence_find(struct pr_sequence *s, struct rt_bytes type, struct rt_bytes id);
-/* Must not be there yet. NULL: out of memory, or full of entities with gaps. */
+/* Adds an entity that is not tracked yet. Returns NULL if out of memory, or if the table is full of
+ * entities with gaps. */
 struct pr_entity *pr_sequence_add(
 	struct pr_sequence *s, struct rt_bytes type, struct rt_bytes id, uint64_t current);
-/* The consumer says that it stands elsewhere. What is missing then is wanted. */
+/* Sets the entity's sequence number to what the consumer reports, and queues any gap for
+ * fetching. */
 void pr_sequence_set(struct pr_sequence *s, struct pr_entity *e, uint64_t current);
-/* Drops entities that are complete and were last touched before that time. */
+/* Evicts entities that have no gap and were last used before before_ms. */
 void pr_sequence_expire(struct pr_sequence *s, uint64_t before_ms);
 
-/* PR_NEXT has moved current on. The body is copied if it is stashed. */
+/* Classifies an incoming event. With PR_NEXT, `current` has advanced. A stashed body is copied. */
 enum pr_verdict pr_sequence_event(struct pr_sequence *s, struct pr_entity *e, uint64_t seq,
 	struct rt_bytes body, uint64_t now_ms);
 void pr_sequence_head(struct pr_sequence *s, struct pr_entity *e, uint64_t seq, uint64_t now_ms);
-/* The event at current + 1 if it is stashed; current moves on. The caller frees it. */
+/* Takes the event at current + 1 if it is stashed, and advances `current`. The caller frees it. */
 struct pr_stashed *pr_sequence_unstash(struct pr_sequence *s, struct pr_entity *e);
 
-/* The entity whose gap has waited longest, and which events to ask for; it counts as under way
- * until pr_sequence_fetched. NULL: none. */
+/* Returns the entity whose gap has waited longest, and the range to fetch, or NULL if there is
+ * none. The fetch counts as in flight until pr_sequence_fetched. */
 struct pr_entity *pr_sequence_fetch(struct pr_sequence *s, uint64_t *from, uint32_t *limit);
-/* The events of the answer went through pr_sequence_event before. answered: by the node, with these
- * events or with none; false: nobody knows, try again. What is still missing is wanted again. */
+/* Ends a fetch, after its events have gone through pr_sequence_event. `answered` is true if the
+ * node responded, with or without events, and false if the fetch must be retried. Events that are
+ * still missing are queued for fetching again. */
 void pr_sequence_fetched(
 	struct pr_sequence *s, struct pr_entity *e, bool answered, uint32_t brought);
 

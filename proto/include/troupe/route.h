@@ -133,7 +133,7 @@ struct troupe_http_feed {
 	/* Filters by aggregate type, entity id and tag. A NULL filter matches all events. */
 	const char *type, *id, *tag;
 	/* Called for each matching event. It may send a server-sent event with troupe_http_event,
-	 * or nothing. If NULL, nothing more is sent. */
+	 * or nothing. If NULL, the node sends each event itself, as JSON. */
 	void (*show)(struct troupe_http *http, const struct troupe_view_event *event);
 };
 /* Turns the response into a stream of server-sent events. The stream follows the event feed from
