@@ -1,7 +1,8 @@
-"""Event-sourced aggregates that run beside a Troupe node, and its client.
+"""Write event-sourced aggregates that run beside a Troupe node, and call them.
 
-Write an `Aggregate`, serve it with `run`, call it through a `Client` or an `AsyncClient`, and test it with
-`troupe.testing.given`. `process` and `projection` follow its events.
+Define an `Aggregate`, serve it with `run`, call it through a `Client` or an `AsyncClient`, and test it with
+`troupe.testing.given`. Use `process` to define a process manager (saga), which reacts to events by sending commands,
+and `projection` to write events into your own database.
 """
 from ._aggregate import Aggregate, Command, Context, Query, Reply, command, event, query, require
 from ._blocking import Client

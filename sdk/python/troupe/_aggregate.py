@@ -1,4 +1,4 @@
-"""What the author of an aggregate writes with."""
+"""The API for defining an aggregate: the `Aggregate` base class, its decorators, and its message types."""
 from __future__ import annotations
 
 import copy
@@ -29,7 +29,7 @@ _parse_time = wire.parser([0] * 5)
 
 
 class Context:
-    """What an aggregate may know besides its state. Use it in place of the clock and of `random`."""
+    """The entity's id, sequence number, time and random numbers. Use it instead of the system clock and `random`."""
 
     __slots__ = ("id", "seq", "_time", "_ask", "_random", "_size", "_grown")
 
@@ -37,7 +37,7 @@ class Context:
         self.id = id
         """The entity's id."""
         self.seq = seq
-        """The sequence number of the newest event; in `evolve`, of the one that is applied."""
+        """The sequence number of the entity's newest event. In `evolve`, that of the event being applied."""
         self._time: int | bytes = 0  # or the end of an Event of work.proto, which few aggregates need decoded
         self._ask: list[Any] | None = None
         self._random: Random | None = None
@@ -45,7 +45,7 @@ class Context:
 
     @property
     def time_ms(self) -> int:
-        """`time` in Unix milliseconds."""
+        """The value of `time` in Unix milliseconds."""
         if isinstance(self._time, bytes):
             self._time = int(_parse_time(self._time)[4])
         return self._time
@@ -56,23 +56,26 @@ class Context:
 
     @property
     def time(self) -> datetime:
-        """When the node took the command, in UTC; in `evolve`, the time of the event."""
+        """The UTC time at which the node received the command. In `evolve`, the time of the event."""
         return EPOCH + timedelta(milliseconds=self.time_ms)
 
     @property
     def command_id(self) -> bytes:
-        """The id of the command that is decided."""
+        """The id of the current command. Raises `RuntimeError` outside a command."""
         return self._of_command(3)
 
     @property
     def random(self) -> Random:
-        """Gives the same numbers on every run of this command. Not for secrets."""
+        """A random generator that yields the same numbers on every run of this command.
+
+        Do not use it for secrets. Raises `RuntimeError` outside a command.
+        """
         if self._random is None:
             self._random = Random(self._of_command(4))
         return self._random
 
     def uuid(self) -> UUID:
-        """A new id drawn from `random`."""
+        """Returns a new UUID drawn from `random`, so every run of this command gets the same UUIDs."""
         return UUID(int=self.random.getrandbits(128), version=4)
 
     def _of_command(self, index: int) -> bytes:
@@ -99,12 +102,14 @@ def _unshared(default: Any, own: bool) -> Any:
 
 
 class Aggregate:
-    """The rules of one type of entity. Its annotated fields, each with a default, are the state.
+    """The base class for the business rules of one entity type.
 
-    Methods marked `@command` decide and return events, `evolve` applies them, and `@query` methods read.
-    In `class Cart(Aggregate, name="cart", snapshot_version=2)` the name is that of the type (default: the class's,
-    in snake case). Snapshots are set aside when the code of `evolve` changes. Raise `snapshot_version` when only a
-    library or a file that it uses does; 0 takes no snapshots.
+    The annotated fields of a subclass are the entity's state, and each needs a default. Methods marked `@command`
+    validate a request and return events, `evolve` applies events to the state, and `@query` methods read the state.
+
+    In `class Cart(Aggregate, name="cart", snapshot_version=2)`, `name` is the type's name (default: the class name in
+    snake case). Existing snapshots are ignored when the code of `evolve` changes. Increase `snapshot_version` if only a
+    library or a file that `evolve` uses has changed. Set it to 0 to disable snapshots.
     """
 
     __slots__ = ("context",)
@@ -131,14 +136,17 @@ class Aggregate:
             setattr(cls, key, field)
 
     def evolve(self, event: Any) -> None:
-        """Changes the state by one event, new or stored. Nothing else may change it.
+        """Applies one event, new or replayed, to the state. No other method may change the state.
 
-        Events that no command returns any longer are declared by the type hint of `event`.
+        If stored events have a class that no command returns any more, declare that class in the type hint of `event`.
         """
 
 
 class Reply(Generic[R, E]):
-    """What a command returns to give its caller a value: `Reply(value, *events)`, hinted `Reply[Value, Event]`."""
+    """Returns a value to a command's caller along with the events.
+
+    Write `return Reply(value, *events)`, and give the command the return hint `Reply[Value, Event]`.
+    """
 
     __slots__ = ("value", "events")
 
@@ -163,16 +171,16 @@ class Command(_Message, Generic[R]):
 
     @staticmethod
     def json(type: str, name: str, fields: Mapping[str, Any] | None = None) -> Command[Any]:
-        """A command of an aggregate that is written in another language."""
+        """Builds a command by type and name, for an aggregate that is written in another language."""
         return Command(type, name, dumps_typed(dict(fields or {})).encode())
 
 
 class Query(_Message, Generic[R]):
-    """A query that is ready to be asked. Call a `@query` method on its class to get one: `Account.balance()`."""
+    """A query that is ready to be sent. Call a `@query` method on its class to get one: `Account.balance()`."""
 
     @staticmethod
     def json(type: str, name: str, fields: Mapping[str, Any] | None = None) -> Query[Any]:
-        """A query of an aggregate that is written in another language."""
+        """Builds a query by type and name, for an aggregate that is written in another language."""
         return Query(type, name, dumps_typed(dict(fields or {})).encode())
 
 
@@ -237,25 +245,27 @@ def command(method: Callable[Concatenate[A, P], T]) -> Method[P, Command[object]
 
 
 def command(method: Any) -> Any:
-    """Marks a method as a command: `add_line` is `AddLine` on the wire, and its parameters are the fields.
+    """Marks a method as a command. `add_line` is named `AddLine` on the wire, and its parameters are the fields.
 
-    It changes nothing. It returns an event, several (in a list, or by `yield`), None or a `Reply`, or raises
-    `Refused`. Events are data classes, declared by the return hint. A `Timer` or an `Effect` is returned like one.
+    The method must not change the state. It returns an event, several events (in a list, or by `yield`), None or a
+    `Reply`, or it raises `Refused`. Events are data classes, and must be declared in the return hint. Return a `Timer`
+    or an `Effect` in the same way as an event.
     """
     return _Marked(wire.COMMAND, method)
 
 
 def query(method: Callable[Concatenate[A, P], T]) -> Method[P, Query[T], T]:
-    """Marks a method as a query. It changes nothing, and returns the reply or raises `Refused`."""
+    """Marks a method as a query. The method returns the reply or raises `Refused`, and must not change the state."""
     return _Marked(wire.QUERY, method)
 
 
 def event(name: str = "", *, version: int = 1, tags: Iterable[str] | Callable[[Any], Iterable[str]] = (),
           upcast: Mapping[int, Callable[[dict[str, Any]], dict[str, Any]]] | None = None) -> Callable[[T], T]:
-    """Options for the data class of an event.
+    """Sets the stored name, version, upcasters and tags of an event's data class.
 
-    `name` is what it is stored under (default: the class's). `upcast[n]` turns the JSON of version n into that of
-    n + 1. `tags`, or a function from the event to them, are for feeds to filter by.
+    `name` is the name under which the event is stored (default: the class name). `upcast[n]` is a function that
+    converts the event's JSON from version n to version n + 1. `tags` is a list of tags that feeds can filter by, or a
+    function that returns the tags for an event.
     """
     if not isinstance(name, str):
         raise TypeError("@event needs options, as in @event(version=2, upcast={1: ...}); an event that has none needs "
@@ -273,6 +283,6 @@ def event(name: str = "", *, version: int = 1, tags: Iterable[str] | Callable[[A
 
 
 def require(condition: object, reason: str) -> None:
-    """Refuses the command or query for that reason unless the condition holds."""
+    """Raises `Refused(reason)` if `condition` is false, which refuses the current command or query."""
     if not condition:
         raise Refused(reason)

@@ -1,4 +1,4 @@
-"""The client for threads: an AsyncClient whose loop runs in a thread of its own."""
+"""The blocking `Client`, which wraps an `AsyncClient` whose event loop runs in a background thread."""
 from __future__ import annotations
 
 import asyncio
@@ -45,12 +45,15 @@ class _Background(threading.Thread):
 
 
 class Client:
-    """Calls a cluster and blocks. Share one among all threads, whose calls then share messages; it survives a fork.
+    """A blocking client for a Troupe cluster. It is thread-safe and can be used after a fork.
 
-    `nodes` is one URL or several; default TROUPE_URL, else tcp://127.0.0.1:7470. It connects when needed, and
-    repeats a call on the next node, with the same command id, for `timeout` seconds. Failures are `Error`s.
-    `token` defaults to TROUPE_TOKEN or the file TROUPE_TOKEN_FILE. `ca`, default TROUPE_CA, is the authority of nodes
-    at tls+tcp://: a PEM file, or its fingerprint.
+    Share one client among all threads, so that their calls are batched. The client connects on demand. It retries a
+    failed call on the next node, with the same command id. A call that does not succeed raises a subclass of `Error`.
+
+    - `nodes`: one or more URLs (default: TROUPE_URL, else tcp://127.0.0.1:7470).
+    - `timeout`: how many seconds a call may take, including retries.
+    - `token`: the auth token (default: TROUPE_TOKEN, else the content of the file that TROUPE_TOKEN_FILE names).
+    - `ca`: the CA certificate of tls+tcp:// nodes, as a PEM file or a fingerprint (default: TROUPE_CA).
     """
 
     def __init__(self, nodes: Nodes = None, *, timeout: float = 30, token: str | None = None,
@@ -77,7 +80,7 @@ class Client:
         self.close()
 
     def close(self) -> None:
-        """Closes the connections. Calls that are under way fail."""
+        """Closes the connections. Calls that are still in flight fail."""
         with self._lock():
             self._closed = True
         if self._background:
@@ -87,12 +90,16 @@ class Client:
     def send(self, id: str, command: Command[T], *, command_id: str | bytes | None = None,
              expected: int | None = None, depends_on: Positions = "", settled: bool = False,
              timeout: float | None = None, traceparent: str | None = None) -> Sent[T]:
-        """Sends a command to the entity `id`, and returns when its events are durable. Raises `Refused`.
+        """Sends a command to the entity `id`, and returns once its events are durable.
 
-        A `command_id` takes effect once, however often it is sent; with `settled` a refusal is final for it too.
-        `expected` is the sequence number that the entity must be at (0: new), else `Conflict`. Projections apply
-        what `depends_on` names before this command's events. A `traceparent` is kept with them, and goes on to
-        the commands that they cause.
+        Raises `Refused` if the aggregate refuses the command.
+
+        - `command_id`: an idempotency key. A command takes effect only once, however often it is sent with this id.
+        - `settled`: if true, a refusal is remembered too, so a retry with the same `command_id` is refused again.
+        - `expected`: for optimistic concurrency, the sequence number that the entity must have (0 for a new entity).
+          Raises `Conflict` if the entity has another.
+        - `depends_on`: the positions of events that projections must apply before this command's events.
+        - `traceparent`: a W3C traceparent, which is stored with the events and passed to the commands they cause.
         """
         return self._wait(lambda client: client.send(id, command, command_id=command_id, expected=expected,
                                                      depends_on=depends_on, settled=settled, timeout=timeout,
@@ -100,9 +107,10 @@ class Client:
 
     def query(self, id: str, query: Query[T], *, stale: bool = False, after: Position | str = "",
               timeout: float | None = None, traceparent: str | None = None) -> T:
-        """Asks the entity `id`. The reply includes every command that was answered before.
+        """Sends a query to the entity `id` and returns the reply, which reflects every command acknowledged so far.
 
-        With `stale` a node may answer from its own copy, once that has the entity's command at `after`.
+        With `stale`, a node may answer from its own replica, which can lag. To read your own write, pass the position
+        of a command to this entity as `after`: the node then waits until its replica has that command.
         """
         return self._wait(lambda client: client.query(id, query, stale=stale, after=after, timeout=timeout,
                                                       traceparent=traceparent))
@@ -119,21 +127,31 @@ class Client:
 
     def state(self, type: Source, id: str, *, at: int | datetime | None = None, stale: bool = False,
               after: Position | str = "", timeout: float | None = None) -> Any:
-        """An entity's state, now or `at` a sequence number or time. Its `context.seq` is the sequence number."""
+        """Returns an entity's current state, or its past state `at` a sequence number or a time.
+
+        If `type` is a class, the result is an instance whose `context.seq` is the sequence number. If `type` is a name,
+        the result is a dict. `stale` and `after` work as in `query`.
+        """
         return self._wait(lambda client: client.state(type, id, at=at, stale=stale, after=after, timeout=timeout))
 
     def events(self, type: Source, id: str, *, from_seq: int = 1, follow: bool = False, stale: bool = False,
                after: Position | str = "") -> Iterator[Stored[Any]]:
-        """An entity's events in order. With `follow` it waits for new ones, and goes on after any break."""
+        """Iterates over an entity's events in order, starting at the sequence number `from_seq`.
+
+        With `follow`, the iterator waits for new events and resumes after any outage. `stale` and `after` work as in
+        `query`, but `stale` cannot be combined with `follow`.
+        """
         pages = self._started().client._event_pages(type, id, from_seq, follow, stale, after)
         return self._flat(Interest([type]), pages)
 
     def feed(self, *types: Source, position: str = "", follow: bool = True, tag: str = "", id: str = "",
              part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Iterator[Stored[Any]]:
-        """Events of those types (none: of all) after `position`: "", "end", or the `resume` of an event.
+        """Iterates over the events of all entities of the given types, or of all types if none is given.
 
-        Order holds within an entity. With `follow` it waits for new ones, and goes on after any break.
-        Readers that share the work take one `part` of `parts` each.
+        The feed starts after `position`: "" for the beginning, "end" for new events only, or the `resume` value of an
+        earlier event. Each entity's events arrive in order. With `follow`, the iterator waits for new events and
+        resumes after any outage. `tag`, `id` and `shards` filter the events. To split a feed among several readers,
+        give them all the same `parts` and each a different `part`, counted from 0.
         """
         interest = Interest(types, tag)
         pages = self._started().client._feed_pages(interest, position, follow, id, part, parts, shards)
@@ -141,25 +159,31 @@ class Client:
 
     def page(self, *types: Source, position: str = "", wait: float = 0, limit: int = 0, tag: str = "",
              id: str = "", part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Page:
-        """One page of `feed`, of about `limit` events. Without any it waits up to `wait` seconds (60 at most)."""
+        """Returns one page of about `limit` events of the feed. See `feed` for the other arguments.
+
+        If there are no events yet, the call waits up to `wait` seconds (at most 60) for some.
+        """
         return self._wait(lambda client: client.page(*types, position=position, wait=wait, limit=limit, tag=tag,
                                                      id=id, part=part, parts=parts, shards=shards))
 
     def view(self, name: str, query: str, parameters: Mapping[str, Any] | None = None, *,
              position: Positions = "", timeout: float | None = None) -> Rows:
-        """Asks a view that a node keeps, once it has reached `position`."""
+        """Runs the named `query` of the node-hosted view `name`, after waiting for the view to reach `position`."""
         return self._wait(lambda client: client.view(name, query, parameters, position=position, timeout=timeout))
 
     def wait_for(self, process: Process | str, position: Positions, *, timeout: float | None = None) -> None:
-        """Returns when a process manager has finished with the events at `position`, such as `sent.position`."""
+        """Waits until a process manager has finished handling the events at `position`, such as `sent.position`.
+
+        Raises `Timeout`, whose message says what is still pending, if that takes more than `timeout` seconds.
+        """
         self._wait(lambda client: client.wait_for(process, position, timeout=timeout))
 
     def types(self, type: Source = "") -> list[dict[str, Any]]:
-        """The types that the cluster knows, or one of them with the fields of its messages."""
+        """Lists the aggregate types that the cluster knows. Given a `type`, describes it with its message fields."""
         return self._wait(lambda client: client.types(type))
 
     def status(self) -> dict[str, Any]:
-        """The numbers of the node that answers, as `troupe status` shows them."""
+        """Returns the status and counters of the node that answers, as `troupe status` shows them."""
         return self._wait(AsyncClient.status)
 
     def _lock(self) -> threading.RLock:

@@ -1,4 +1,4 @@
-"""Gets calls answered: batches, retries and fail-over, by the rules of docs/protocol.md."""
+"""Sends a client's calls to the cluster, with batching, retries and failover as docs/protocol.md specifies."""
 from __future__ import annotations
 
 import asyncio

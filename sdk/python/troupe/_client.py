@@ -1,4 +1,4 @@
-"""The client for asyncio."""
+"""`AsyncClient`, the asyncio client for commands, queries, event reads and views."""
 from __future__ import annotations
 
 import asyncio
@@ -89,12 +89,15 @@ def _seconds(timeout: float) -> float:
 
 
 class AsyncClient:
-    """Calls a cluster from asyncio. Calls that are made at the same time share messages.
+    """An asyncio client for a Troupe cluster. Concurrent calls are batched.
 
-    `nodes` is one URL or several; default TROUPE_URL, else tcp://127.0.0.1:7470. It connects when needed, and
-    repeats a call on the next node, with the same command id, for `timeout` seconds. Failures are `Error`s.
-    `token` defaults to TROUPE_TOKEN or the file TROUPE_TOKEN_FILE. `ca`, default TROUPE_CA, is the authority of nodes
-    at tls+tcp://: a PEM file, or its fingerprint.
+    The client connects on demand. It retries a failed call on the next node, with the same command id. A call that does
+    not succeed raises a subclass of `Error`.
+
+    - `nodes`: one or more URLs (default: TROUPE_URL, else tcp://127.0.0.1:7470).
+    - `timeout`: how many seconds a call may take, including retries.
+    - `token`: the auth token (default: TROUPE_TOKEN, else the content of the file that TROUPE_TOKEN_FILE names).
+    - `ca`: the CA certificate of tls+tcp:// nodes, as a PEM file or a fingerprint (default: TROUPE_CA).
     """
 
     def __init__(self, nodes: Nodes = None, *, timeout: float = 30, token: str | None = None,
@@ -116,18 +119,22 @@ class AsyncClient:
         await self.close()
 
     async def close(self) -> None:
-        """Closes the connections. Calls that are under way fail."""
+        """Closes the connections. Calls that are still in flight fail."""
         await self._calls.close()
 
     async def send(self, id: str, command: Command[T], *, command_id: str | bytes | None = None,
                    expected: int | None = None, depends_on: Positions = "", settled: bool = False,
                    timeout: float | None = None, traceparent: str | None = None) -> Sent[T]:
-        """Sends a command to the entity `id`, and returns when its events are durable. Raises `Refused`.
+        """Sends a command to the entity `id`, and returns once its events are durable.
 
-        A `command_id` takes effect once, however often it is sent; with `settled` a refusal is final for it too.
-        `expected` is the sequence number that the entity must be at (0: new), else `Conflict`. Projections apply
-        what `depends_on` names before this command's events. A `traceparent` is kept with them, and goes on to
-        the commands that they cause.
+        Raises `Refused` if the aggregate refuses the command.
+
+        - `command_id`: an idempotency key. A command takes effect only once, however often it is sent with this id.
+        - `settled`: if true, a refusal is remembered too, so a retry with the same `command_id` is refused again.
+        - `expected`: for optimistic concurrency, the sequence number that the entity must have (0 for a new entity).
+          Raises `Conflict` if the entity has another.
+        - `depends_on`: the positions of events that projections must apply before this command's events.
+        - `traceparent`: a W3C traceparent, which is stored with the events and passed to the commands they cause.
         """
         if not isinstance(command_id, (str, bytes, bytearray, type(None))):
             raise TypeError(f"command_id: expected text or bytes, found {command_id!r:.80}; write str(...)")
@@ -142,9 +149,10 @@ class AsyncClient:
 
     async def query(self, id: str, query: Query[T], *, stale: bool = False, after: Position | str = "",
                     timeout: float | None = None, traceparent: str | None = None) -> T:
-        """Asks the entity `id`. The reply includes every command that was answered before.
+        """Sends a query to the entity `id` and returns the reply, which reflects every command acknowledged so far.
 
-        With `stale` a node may answer from its own copy, once that has the entity's command at `after`.
+        With `stale`, a node may answer from its own replica, which can lag. To read your own write, pass the position
+        of a command to this entity as `after`: the node then waits until its replica has that command.
         """
         reply: T = reply_to(query, (await self._query(id, query, stale, after, timeout, traceparent)).payload)
         return reply
@@ -161,7 +169,11 @@ class AsyncClient:
 
     async def state(self, type: Source, id: str, *, at: int | datetime | None = None, stale: bool = False,
                     after: Position | str = "", timeout: float | None = None) -> Any:
-        """An entity's state, now or `at` a sequence number or time. Its `context.seq` is the sequence number."""
+        """Returns an entity's current state, or its past state `at` a sequence number or a time.
+
+        If `type` is a class, the result is an instance whose `context.seq` is the sequence number. If `type` is a name,
+        the result is a dict. `stale` and `after` work as in `query`.
+        """
         _type_first(type, id)
         if isinstance(at, datetime) and at.utcoffset() is not None:
             moment = wire.number(2, max(1, (at - EPOCH) // timedelta(milliseconds=1)))
@@ -181,22 +193,31 @@ class AsyncClient:
 
     def events(self, type: Source, id: str, *, from_seq: int = 1, follow: bool = False, stale: bool = False,
                after: Position | str = "") -> AsyncIterator[Stored[Any]]:
-        """An entity's events in order. With `follow` it waits for new ones, and goes on after any break."""
+        """Iterates over an entity's events in order, starting at the sequence number `from_seq`.
+
+        With `follow`, the iterator waits for new events and resumes after any outage. `stale` and `after` work as in
+        `query`, but `stale` cannot be combined with `follow`.
+        """
         return _flat(Interest([type]), self._event_pages(type, id, from_seq, follow, stale, after))
 
     def feed(self, *types: Source, position: str = "", follow: bool = True, tag: str = "", id: str = "",
              part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> AsyncIterator[Stored[Any]]:
-        """Events of those types (none: of all) after `position`: "", "end", or the `resume` of an event.
+        """Iterates over the events of all entities of the given types, or of all types if none is given.
 
-        Order holds within an entity. With `follow` it waits for new ones, and goes on after any break.
-        Readers that share the work take one `part` of `parts` each.
+        The feed starts after `position`: "" for the beginning, "end" for new events only, or the `resume` value of an
+        earlier event. Each entity's events arrive in order. With `follow`, the iterator waits for new events and
+        resumes after any outage. `tag`, `id` and `shards` filter the events. To split a feed among several readers,
+        give them all the same `parts` and each a different `part`, counted from 0.
         """
         interest = Interest(types, tag)
         return _flat(interest, self._feed_pages(interest, position, follow, id, part, parts, shards))
 
     async def page(self, *types: Source, position: str = "", wait: float = 0, limit: int = 0, tag: str = "",
                    id: str = "", part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Page:
-        """One page of `feed`, of about `limit` events. Without any it waits up to `wait` seconds (60 at most)."""
+        """Returns one page of about `limit` events of the feed. See `feed` for the other arguments.
+
+        If there are no events yet, the call waits up to `wait` seconds (at most 60) for some.
+        """
         if not 0 <= wait <= 60:
             raise ValueError(f"wait: expected 0 to 60 seconds, found {wait}")
         interest = Interest(types, tag)
@@ -206,15 +227,15 @@ class AsyncClient:
 
     async def view(self, name: str, query: str, parameters: Mapping[str, Any] | None = None, *,
                    position: Positions = "", timeout: float | None = None) -> Rows:
-        """Asks a view that a node keeps, once it has reached `position`."""
+        """Runs the named `query` of the node-hosted view `name`, after waiting for the view to reach `position`."""
         body = _call(name, "", query, dumps(dict(parameters or {})).encode()) + wire.text(14, text_of(position))
         found = json.loads(_checked(await self._ask(wire.VIEW, body, timeout, True)).payload)
         return Rows(found["rows"], found.get("position", ""))
 
     async def wait_for(self, process: Process | str, position: Positions, *, timeout: float | None = None) -> None:
-        """Returns when a process manager has finished with the events at `position`, such as `sent.position`.
+        """Waits until a process manager has finished handling the events at `position`, such as `sent.position`.
 
-        `Timeout` says what it still waits for.
+        Raises `Timeout`, whose message says what is still pending, if that takes more than `timeout` seconds.
         """
         name, now = process if isinstance(process, str) else process.name, asyncio.get_running_loop().time
         deadline = now() + (self._timeout if timeout is None else _seconds(timeout))
@@ -230,11 +251,11 @@ class AsyncClient:
             _checked(answer)
 
     async def types(self, type: Source = "") -> list[dict[str, Any]]:
-        """The types that the cluster knows, or one of them with the fields of its messages."""
+        """Lists the aggregate types that the cluster knows. Given a `type`, describes it with its message fields."""
         return list(json.loads(_checked(await self._ask(wire.TYPES, _call(name_of(type)))).payload)["types"])
 
     async def status(self) -> dict[str, Any]:
-        """The numbers of the node that answers, as `troupe status` shows them."""
+        """Returns the status and counters of the node that answers, as `troupe status` shows them."""
         return dict(json.loads(_checked(await self._ask(wire.STATUS, b"")).payload))
 
     async def _ask(self, kind: int, body: bytes, timeout: float | None = None, apart: bool = False) -> wire.Answer:

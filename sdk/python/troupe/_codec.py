@@ -1,4 +1,4 @@
-"""From type hints to functions that read and write JSON, and to the shapes that nodes are told. Made once."""
+"""Builds JSON encoders and decoders from type hints, once, along with the schemas that are declared to nodes."""
 from __future__ import annotations
 
 import copy

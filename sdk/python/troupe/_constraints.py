@@ -1,4 +1,7 @@
-"""The limits in `Annotated`, as annotated-types, Pydantic and msgspec write them. None of those is imported."""
+"""Validates the constraints that annotated-types, Pydantic and msgspec put into `Annotated` hints.
+
+This module imports none of those libraries.
+"""
 from __future__ import annotations
 
 import dataclasses

@@ -1,4 +1,7 @@
-"""The token that a program shows and the authority that it trusts, as people paste and save them."""
+"""Loads the auth token and the trusted CA certificates from arguments, environment variables or files.
+
+Parsing tolerates what pasting and editors add, such as quotes, white space and byte order marks.
+"""
 from __future__ import annotations
 
 import contextlib

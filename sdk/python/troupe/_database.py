@@ -1,4 +1,7 @@
-"""The application's database, through a DB-API driver, SQLAlchemy or Django. None of them is imported first."""
+"""Gives projections one interface to the application's database: a DB-API driver, SQLAlchemy or Django.
+
+This module never imports one of those libraries before the application has.
+"""
 from __future__ import annotations
 
 import contextlib

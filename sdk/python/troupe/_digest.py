@@ -1,9 +1,9 @@
-"""Digests of functions with all that they reach in the user's own code.
+"""Hashes functions together with all of the user's code that they can reach, to detect changes of that code.
 
-A digest stays the same across processes, hash seeds and paths, and when comments, docstrings, hints of functions or
-line numbers change. Installed libraries count by name only. Attributes are followed by name: `line.total()` reaches
-every `total` of the classes, modules and objects that the code can see. So a digest may change without need, and
-that costs a replay; a change that it missed would leave wrong snapshots in use.
+A digest stays the same across processes, hash seeds and paths, and when comments, docstrings, type hints of functions
+or line numbers change. Installed libraries are hashed by name only. Attributes are followed by name: `line.total()`
+reaches every `total` of the classes, modules and objects that the code can see. A digest may therefore change
+needlessly, which costs only a replay of events, whereas a missed change would leave wrong snapshots in use.
 """
 from __future__ import annotations
 

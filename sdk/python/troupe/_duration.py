@@ -1,4 +1,4 @@
-"""Durations in environment variables, with the units of the node's options."""
+"""Parses durations in environment variables, accepting the same units as the node's options."""
 from __future__ import annotations
 
 import re

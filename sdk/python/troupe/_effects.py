@@ -1,4 +1,4 @@
-"""Effects as a command returns them, or a process manager sends them (docs/effects.md)."""
+"""Defines `Effect`, an HTTP request that a command or process manager puts into the outbox (docs/effects.md)."""
 from __future__ import annotations
 
 import base64
@@ -113,16 +113,21 @@ def _outcome(outcome: Command[Any] | Callable[..., Command[Any]]) -> Command[Any
 
 @final
 class Effect:
-    """An HTTP request that is made after the commit, at least once. A command returns it, alone or among its events.
+    """An HTTP request that is sent at least once after the command's events are committed (a transactional outbox).
 
-    `json` is a JSON value or a data class, and brings its Content-Type; else there may be a `body`. `done` has the
-    statuses that count as done (default: 200 to 299). It is tried `tries` times at most, `within` a day, and each
-    try has a `timeout` of 15 s. All of it stands in the log, so it must hold no secret.
+    Return it from a command, alone or among the events. The whole request is stored in the event log, so it must not
+    contain secrets.
 
-    `outcome` is the command that the entity gets in the end: `Order.mailed`. The node fills in those of its
-    parameters that are called ok, status, body, error, tries and key. Others are given as in `Order.mailed(to="ann")`
-    if the node's have defaults, else with `functools.partial`. A status in `handled` is a final "no" that the
-    outcome deals with: it gets `ok` false, and the effect is neither tried again nor parked.
+    - `json`: a JSON value or data class to send as the body; it also sets Content-Type. For other content use `body`.
+    - `done`: the HTTP statuses that count as success (default: 200 to 299).
+    - `tries`: the maximum number of attempts.
+    - `within`: how long to keep retrying (default: one day).
+    - `timeout`: the time limit of each attempt (default: 15 seconds).
+    - `outcome`: the command that the entity receives when the effect ends, such as `Order.mailed`. The node fills in
+      the command's parameters named ok, status, body, error, tries and key. To pass other parameters, write
+      `Order.mailed(to="ann")` if the node's parameters have defaults, and use `functools.partial` if they do not.
+    - `handled`: the statuses that are a final failure which `outcome` handles. The command gets `ok=False`, and the
+      effect is neither retried nor parked as a dead letter.
     """
 
     __slots__ = ("url", "method", "headers", "body", "done", "handled", "tries", "within", "timeout", "outcome",
@@ -165,11 +170,14 @@ class Effect:
 
     @property
     def json(self) -> Any:
-        """The body, read as JSON."""
+        """The request body, parsed as JSON."""
         return loads(self.body)
 
     def of(self, aggregate: type[Aggregate] | str) -> Command[None]:
-        """The command by which an entity of that type has this effect: `await send(id, Effect(url).of(Order))`."""
+        """Returns a command that requests this effect for an entity of the given type.
+
+        A process manager uses it like this: `await send(id, Effect(url).of(Order))`.
+        """
         if not isinstance(aggregate, str):
             self._packed(model_of(aggregate))
         elif self.outcome and self.outcome.type != aggregate:

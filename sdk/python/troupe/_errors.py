@@ -1,21 +1,24 @@
-"""One exception for each code of the protocol, and two for values that do not fit their types."""
+"""The package's exceptions: one for each error code of the protocol, and two for values that fail validation."""
 from __future__ import annotations
 
 from typing import Any, ClassVar
 
 
 class Error(Exception):
-    """A call did not succeed."""
+    """The base class of the errors that a failed call raises."""
 
     code: ClassVar[int] = -1
     seq: int = 0
-    """The entity's sequence number, if the node gave it."""
+    """The entity's sequence number, or 0 if the node did not report it."""
     command_id: bytes = b""
     """The id that the command was sent with."""
 
 
 class Refused(Error):
-    """A business rule said no, and nothing was written. Raise it in a command or query; the caller catches it."""
+    """A business rule refused the command or query, and nothing was written.
+
+    Raise it in a command or query. The caller receives it with the same `reason` and `reply`.
+    """
 
     code = 1
 
@@ -26,7 +29,7 @@ class Refused(Error):
 
 
 class Conflict(Error):
-    """The entity is at `seq`, which is not the expected sequence number."""
+    """The entity is not at the `expected` sequence number. `seq` holds its actual sequence number."""
 
     code = 2
 
@@ -44,7 +47,7 @@ class NotFound(Error):
 
 
 class Busy(Error):
-    """The nodes were over a limit until the time was up. Nothing was written."""
+    """The nodes were over a capacity or rate limit until the call timed out. Nothing was written."""
 
     code = 5
 
@@ -56,13 +59,13 @@ class Unavailable(Error):
 
 
 class Unknown(Error):
-    """A command may or may not have taken effect. Send it again with this `command_id` and `settled=True`."""
+    """The command may or may not have taken effect. Retry it with this error's `command_id` and `settled=True`."""
 
     code = 7
 
 
 class Quarantined(Error):
-    """The aggregate cannot apply the entity's stored events."""
+    """The entity is quarantined because its aggregate cannot apply its stored events."""
 
     code = 8
 
@@ -74,37 +77,37 @@ class TooLarge(Error):
 
 
 class Timeout(Unknown):
-    """The time was up before an answer came. The outcome of a command is unknown."""
+    """No response arrived before the deadline. A command may or may not have taken effect; see `Unknown`."""
 
     code = 10
 
 
 class Internal(Error):
-    """A defect, such as an exception in a command. Nothing was written."""
+    """The call hit a bug, such as an unexpected exception in a command. Nothing was written."""
 
     code = 11
 
 
 class Gone(Error):
-    """The position belongs to a past that the store lost when it was restored or recovered."""
+    """The position refers to event history that was lost when the store was restored or recovered."""
 
     code = 12
 
 
 class Unauthenticated(Error):
-    """There is no token, or one that is unknown, expired or revoked. Nothing was written."""
+    """The token is missing, unknown, expired or revoked. Nothing was written."""
 
     code = 13
 
 
 class Forbidden(Error):
-    """The token lacks the right that the message names. Nothing was written."""
+    """The token lacks the permission that the message names. Nothing was written."""
 
     code = 14
 
 
 class Invalid(ValueError):
-    """A value does not fit its type hint. `path` leads to the field."""
+    """A value does not match its type hint. `path` is the path of the offending field."""
 
     def __init__(self, problem: str, path: str = "") -> None:
         super().__init__(problem)
@@ -115,7 +118,7 @@ class Invalid(ValueError):
 
 
 class Unreadable(ValueError):
-    """A stored event is newer than this program, or does not fit its class."""
+    """A stored event cannot be decoded: it is newer than this program, or does not match its class."""
 
 
 BY_CODE: dict[int, type[Error]] = {kind.code: kind for kind in Error.__subclasses__()}

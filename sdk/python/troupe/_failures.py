@@ -1,4 +1,4 @@
-"""Logs the trace of a defect once, and counts its repeats: thousands of timers may run into the same one."""
+"""Logs an exception's traceback once and counts its repeats, because thousands of timers may hit the same bug."""
 from __future__ import annotations
 
 import logging

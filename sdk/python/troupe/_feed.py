@@ -1,4 +1,4 @@
-"""Which events somebody wants, and how they become objects."""
+"""Describes which events a reader subscribes to, and decodes stored events into objects."""
 from __future__ import annotations
 
 import functools

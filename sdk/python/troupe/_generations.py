@@ -1,6 +1,7 @@
-"""The life of a projection's tables: the first ones, rebuilds beside them or in place, and the swap.
+"""Manages the generations of a projection's tables, where each rebuild produces a new generation.
 
-docs/worker-projections.md has the layout, which TypeScript shares.
+This module creates the first tables, rebuilds them beside the live tables or in place, and swaps them in.
+docs/worker-projections.md describes the database layout, which the TypeScript package shares.
 """
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Finds and undoes changes in place: of a state by a command or query, and of a value that all entities share."""
+"""Detects and undoes illegal mutations: of the state by a command or query, or of a value that entities share."""
 from __future__ import annotations
 
 import ast

@@ -1,4 +1,4 @@
-"""Type hints as objects, also where they are written as text. `X | Y` is understood on Python 3.9 too."""
+"""Resolves type hints, including hints written as strings, to objects. Supports `X | Y` on Python 3.9 too."""
 from __future__ import annotations
 
 import ast

@@ -1,6 +1,6 @@
-"""Whether a stored position is of the history that the cluster has now.
+"""Checks that a projection's stored position belongs to the cluster's current event history.
 
-`wait` is given no client, so it asks the clusters that this process has called.
+`Projection.wait` takes no client, so the check asks the clusters that this process has called recently.
 """
 from __future__ import annotations
 

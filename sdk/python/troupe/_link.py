@@ -1,4 +1,4 @@
-"""Addresses of nodes, and one connection to a node: SP REQ over tcp, tls+tcp or ipc."""
+"""Parses node addresses, and implements one connection to a node: nng's SP REQ protocol over tcp, tls+tcp or ipc."""
 from __future__ import annotations
 
 import asyncio

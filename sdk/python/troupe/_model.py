@@ -1,4 +1,4 @@
-"""An aggregate class, read once: its commands, queries, events and state with their codecs."""
+"""Inspects an aggregate class once, and records its commands, queries, events and state with their codecs."""
 from __future__ import annotations
 
 import dataclasses

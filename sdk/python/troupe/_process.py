@@ -1,4 +1,4 @@
-"""Process managers as their authors see them, and one run of one for one event."""
+"""The API for defining process managers (sagas), and the code that runs a process manager for one event."""
 from __future__ import annotations
 
 import asyncio
@@ -146,16 +146,20 @@ class _Run:
 
 
 class Send:
-    """How a process manager sends commands: `await send(id, Stock.reserve(2))`, or an `Effect(url).of(Order)`."""
+    """The type of a process manager's `send` parameter, which sends commands and requests effects.
+
+    Write `await send(id, Stock.reserve(2))` or `await send(id, Effect(url).of(Order))`.
+    """
 
     def __init__(self, run: _Run) -> None:
         self._run, self._count = run, 0
         self._last: asyncio.Task[Any] | None = None
 
     def __call__(self, id: str, command: Command[T]) -> Awaitable[Sent[T]]:
-        """Repeats the command until it is decided; it takes effect once. Raises `Refused`.
+        """Sends a command to the entity `id`, and retries until it is accepted or raises `Refused`.
 
-        Several may be in flight (`asyncio.gather`). Their outcomes come in the order of the calls.
+        The command takes effect only once. Several commands may be in flight (`asyncio.gather`); their results are
+        delivered in the order of the calls.
         """
         number = self._count
 
@@ -171,7 +175,10 @@ class Send:
 
 
 class Step:
-    """How a process manager does I/O of its own: `await step("charge", lambda key: bank.charge(500, key))`."""
+    """The type of a process manager's `step` parameter, which runs your own I/O and records the result.
+
+    Write `await step("charge", lambda key: bank.charge(500, key))`.
+    """
 
     def __init__(self, run: _Run) -> None:
         self._run = run
@@ -186,10 +193,11 @@ class Step:
         ...
 
     def __call__(self, name: str, function: Callable[..., Any]) -> Awaitable[Any]:
-        """Calls the function until it returns or raises `Refused`, and records that; later runs get the record.
+        """Retries `function` until it returns or raises `Refused`, and records that outcome under `name`.
 
-        The function takes nothing or an idempotency key, which is the same in every attempt. A plain one runs in a
-        thread. The result is returned as it is read back. A name may be used once for an event.
+        Later runs for the same event get the recorded outcome without calling `function`. The function takes either no
+        argument or an idempotency key, which is the same in every attempt. A function that is not async runs in a
+        thread. The result is returned after a round trip through JSON. Use each `name` only once per event.
         """
         number = len(self._names)
 
@@ -205,7 +213,7 @@ class Step:
 
 
 class Process:
-    """A process manager, made by `@process`. Give it to `run`."""
+    """A process manager (saga), created by `@process`. Pass it to `run` or `Worker`."""
 
     def __init__(self, name: str, interest: Interest, function: Callable[..., Awaitable[None]], version: int = 1,
                  start: Start = "beginning") -> None:
@@ -248,12 +256,15 @@ class Process:
 
 def process(source: Source, *sources: Source, name: str = "", tag: str = "", version: int = 1,
             start: Start = "beginning") -> Callable[[Callable[..., Awaitable[None]]], Process]:
-    """Makes a process manager of `async def f(event: Stored[Placed], send: Send)`, for events of those types.
+    """Turns `async def f(event: Stored[Placed], send: Send)` into a process manager (saga) for the given types.
 
-    A third parameter `step: Step` records I/O of its own. The hint of `event` and the `tag` select events; those of
-    an entity come in order. After a crash or a deploy the function runs again and is told the same outcomes.
-    Progress is kept under `name` (default: the function's). A new name begins at `start`: "beginning", "now" or a
-    time. Raise `version` to follow other types or another tag under the same name.
+    The type hint of `event` and the `tag` select which events the function receives. Each entity's events arrive in
+    order. Add a third parameter, `step: Step`, to do your own I/O. If a crash or a deploy interrupts the function, it
+    runs again, and its `send` and `step` calls return the same outcomes as before.
+
+    - `name`: the name under which progress is stored (default: the function's name).
+    - `start`: where a process manager with a new name starts: "beginning", "now" or a datetime.
+    - `version`: increase it to subscribe to other types or another tag under the same name.
     """
     if inspect.iscoroutinefunction(source):
         raise TypeError(f"{source.__name__}: write @process(Order), with the types whose events it follows")

@@ -1,4 +1,4 @@
-"""Runs a process manager for the events that the node delivers; the node keeps its progress and its journal."""
+"""Runs a process manager on the events that the node delivers. The node stores its progress and its journal."""
 from __future__ import annotations
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Projections into the application's own database, as their authors see them."""
+"""The API for defining projections, which write events into the application's own database."""
 from __future__ import annotations
 
 import asyncio
@@ -21,7 +21,7 @@ from ._tables import Tables
 
 
 class Projection:
-    """A projection, made by `@projection`. Give it to `run`; its methods work in any program."""
+    """A projection, created by `@projection`. Pass it to `run`. Its methods also work outside the worker process."""
 
     def __init__(self, definition: Definition, connect: Any, patience: float, parks: bool, start: Start) -> None:
         self.name = definition.name
@@ -32,9 +32,10 @@ class Projection:
         return contextlib.closing(Tables(self._definition, open_connection(self._connect)))
 
     def wait(self, position: Positions, timeout: float = 10) -> None:
-        """Blocks until the tables include that `Sent.position`, else raises `Timeout`.
+        """Blocks until the tables include the events at `position`, such as `sent.position`.
 
-        Raises `Gone` if the tables were filled from another history than the cluster has now.
+        Raises `Timeout` after `timeout` seconds. Raises `Gone` if the tables were built from an event history that the
+        cluster no longer has.
         """
         wanted, deadline, tries = offsets_of(position), time.monotonic() + timeout, 0
         with self._open() as tables:
@@ -69,11 +70,11 @@ class Projection:
         return "it is being rebuilt" if gone else why
 
     async def reached(self, position: Positions, timeout: float = 10) -> None:
-        """`wait` for asyncio."""
+        """Waits like `wait`, without blocking the asyncio event loop."""
         await asyncio.to_thread(self.wait, position, timeout)
 
     def rebuild(self) -> None:
-        """Has workers fill new tables, which then replace the live ones. Until then `wait` waits."""
+        """Asks the workers to fill new tables, which then replace the live tables. `wait` blocks until they have."""
         with self._open() as tables:
             tables.rebuild(ordered=False)
 
@@ -104,19 +105,24 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
                reset: str | Sequence[str] = (), name: str = "", tag: str = "", patience: float = 5, version: int = 1,
                tables: str | Sequence[str] = (), on_error: Literal["stop", "park"] = "stop", start: Start = "beginning",
                parallel: bool = False) -> Callable[[Callable[[Stored[Any], Any], object]], Projection]:
-    """Makes a projection of `def f(event: Stored[Placed], db)`, for events of those types.
+    """Turns `def f(event: Stored[Placed], db)` into a projection of the given types' events into your database.
 
-    The hint of `event` and the `tag` select events. Each takes effect once: the position is saved under `name`
-    (default: the function's) in the same transaction, which the function must not end.
+    The type hint of `event` and the `tag` select which events the function receives. Each event takes effect exactly
+    once, because the projection's position is saved in the same transaction as the function's writes. The function must
+    not commit or roll back that transaction.
 
-    `connect` opens a new connection of sqlite3, psycopg or psycopg2, and `db` is a cursor. Or it is a SQLAlchemy
-    Engine or sessionmaker, and `db` is a Session. Or it is `django.db.connection`, and the function runs in `atomic`.
-    The statements of `setup` run before the first event, and `reset` undoes them; or `tables` names tables that
-    migrations made. A higher `version` fills new tables beside the live ones, and then swaps them.
-
-    With `on_error="park"` an event that keeps failing is set aside. `start` is where new tables begin. An event
-    waits `patience` seconds for a cause that does not exist. With `parallel`, workers write PostgreSQL at the same
-    time: the function must not read a row that events of other entities change, and write back what it computes.
+    - `connect`: a function that opens a new sqlite3, psycopg or psycopg2 connection (`db` is then a cursor), a
+      SQLAlchemy Engine or sessionmaker (`db` is a Session), or `django.db.connection` (the function runs in `atomic`).
+    - `setup`: SQL statements that run before the first event.
+    - `reset`: SQL statements that undo `setup`.
+    - `tables`: the names of the tables, if your migrations create them instead of `setup`.
+    - `name`: the name under which the position is saved (default: the function's name).
+    - `version`: increase it to fill new tables beside the live tables, and then swap them in.
+    - `on_error`: "stop" halts at an event that keeps failing; "park" sets the event aside as a dead letter.
+    - `start`: where new tables start: "beginning", "now" or a datetime.
+    - `patience`: how many seconds an event waits for an event that it depends on, if that event does not exist.
+    - `parallel`: lets several workers write to PostgreSQL at once. The function must then not do a read-modify-write on
+      a row that events of other entities also change.
     """
     check_connect(connect)
     start_fields(start)

@@ -1,4 +1,4 @@
-"""Runs a projection in a worker: one session with the cluster for each generation that this program writes."""
+"""Runs a projection in a worker, with one cluster session for each generation of tables that the worker writes."""
 from __future__ import annotations
 
 import asyncio

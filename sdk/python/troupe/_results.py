@@ -1,4 +1,4 @@
-"""What calls give back, and places in the logs."""
+"""The result types of client calls, and the parsing and formatting of positions in the shards' event logs."""
 from __future__ import annotations
 
 import re
@@ -13,7 +13,7 @@ T = TypeVar("T", covariant=True)
 
 
 class Position(NamedTuple):
-    """Where a command's events stand. As text it is SHARD:OFFSET, which is taken wherever a position is."""
+    """The location of a command's events in a shard's log. Its text form, SHARD:OFFSET, works as a position too."""
 
     shard: int
     offset: int
@@ -27,55 +27,57 @@ Positions = Union[Position, str, Iterable[Union[Position, str]]]
 
 @dataclass
 class Sent(Generic[T]):
-    """A command was accepted, and its events are durable."""
+    """The result of a command that was accepted and whose events are durable."""
 
     reply: T
+    """The value that the command returned in a `Reply`, or None."""
     seq: int
-    """The entity's sequence number after it."""
+    """The entity's sequence number after the command."""
     events: int
-    """How many events it made."""
+    """The number of events that the command produced."""
     position: Position
+    """The location of the command's events, for `after`, `depends_on`, `wait_for` and `Projection.wait`."""
     command_id: bytes
     repeated: bool
-    """The id was known, and this is the first answer again."""
+    """True if the command id had been used before, so that this is the original response again."""
 
 
 @dataclass
 class Stored(Generic[T]):
-    """An event with what the node keeps about it."""
+    """A stored event with its metadata."""
 
     data: T
-    """An instance of the event's class, upcast to its version; a dict if the type was named by text."""
+    """An instance of the event's class, upcast to the current version. A dict if the type was given by name."""
     type: str
     id: str
     """The entity's id."""
     seq: int
     name: str
     version: int
-    """The version that it is stored in."""
+    """The version in which the event is stored, before upcasting."""
     time_ms: int
     position: Position
     index: int = 0
-    """Among the events of its command, from 0."""
+    """The event's index among the events of its command, from 0."""
     command_id: bytes = b""
     tags: tuple[str, ...] = ()
     depends_on: str = ""
     resume: str = field(default="", repr=False)
-    """In a feed, the position to store once this event is dealt with. From there none is lost; some may come twice."""
+    """In a feed, the position to save after handling this event. Resuming there skips no event, but may repeat some."""
     by: str = ""
-    """The name of the token that caused it; empty if there was none."""
+    """The name of the token that caused the event, or "" if there was no token."""
     traceparent: str = ""
-    """Of W3C Trace Context: its command in a trace; empty if that was in none."""
+    """The W3C traceparent of the event's command, or "" if the command was not traced."""
 
     @property
     def time(self) -> datetime:
-        """When the node accepted it, in UTC."""
+        """The UTC time at which the node accepted the event."""
         return EPOCH + timedelta(milliseconds=self.time_ms)
 
 
 @dataclass
 class Page:
-    """Events of a feed, the position right behind them, and whether there are more already."""
+    """One page of a feed: its `events`, the `position` to continue from, and whether `more` are available now."""
 
     events: list[Stored[Any]]
     position: str
@@ -84,7 +86,7 @@ class Page:
 
 @dataclass
 class Rows:
-    """The answer of a view, and how far the view was."""
+    """The result of a view query: the `rows`, and the `position` that the view had reached."""
 
     rows: list[dict[str, Any]]
     position: str

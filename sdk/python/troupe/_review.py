@@ -1,4 +1,4 @@
-"""Looks for ordinary slips in an aggregate class, when a worker starts or a test begins."""
+"""Checks an aggregate class for common mistakes when a worker starts or a test begins."""
 from __future__ import annotations
 
 import ast

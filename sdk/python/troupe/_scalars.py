@@ -1,4 +1,4 @@
-"""JSON text, and the values in it that have no parts. Nothing is rounded, guessed or turned into null."""
+"""Reads and writes JSON text and scalar values. No value is rounded, guessed or turned into null."""
 from __future__ import annotations
 
 import base64

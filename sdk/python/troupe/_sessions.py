@@ -1,4 +1,4 @@
-"""A worker's sessions, one with each node of the cluster (docs/workers.md)."""
+"""Maintains a worker's sessions, one with each node of the cluster (docs/workers.md)."""
 from __future__ import annotations
 
 import asyncio

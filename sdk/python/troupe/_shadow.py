@@ -1,7 +1,7 @@
-"""Shadow tables: where a rebuild writes while the live tables answer, and how they replace the live ones.
+"""Shadow tables, which a projection rebuild fills while the live tables serve reads, and then swaps in.
 
-A shadow is a schema in PostgreSQL and a file in SQLite. It has a troupe_positions and a troupe_parked of its own.
-sdk/typescript/src/shadow.ts runs the same SQL.
+A shadow is a schema in PostgreSQL and a file in SQLite. Each shadow has its own troupe_positions and troupe_parked
+tables. sdk/typescript/src/shadow.ts runs the same SQL.
 """
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Code that is probably a mistake, and may be meant: a worker warns of it once, and the test kit fails."""
+"""Reports slips: user code that is probably a mistake but may be intended. A worker warns once; a test fails."""
 from __future__ import annotations
 
 import contextlib

@@ -1,4 +1,4 @@
-"""The syntax trees of loaded functions, and the part of a function that runs for one class of event."""
+"""Finds the syntax trees of loaded functions, and the part of a function that runs for one event class."""
 from __future__ import annotations
 
 import ast

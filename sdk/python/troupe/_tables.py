@@ -1,4 +1,4 @@
-"""The transactions that apply events to one generation of a projection's tables, and its parked events."""
+"""Applies events to one generation of a projection's tables in transactions, and manages parked (failed) events."""
 from __future__ import annotations
 
 import contextlib

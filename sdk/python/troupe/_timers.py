@@ -1,4 +1,4 @@
-"""Timers as a command returns them (docs/timers.md)."""
+"""Defines `Timer`, which a command returns to schedule a later command to its own entity (docs/timers.md)."""
 from __future__ import annotations
 
 import math
@@ -76,10 +76,11 @@ def _checked_name(name: str) -> str:
 
 @final
 class Timer:
-    """Returned by a command, alone or among its events: `Timer("remind", Order.remind(), days=3)`.
+    """Schedules a command to the same entity: `Timer("remind", Order.remind(), days=3)`.
 
-    The entity gets `command` once, never before its time: `at`, or so long after this command as `after`, `days`,
-    `hours`, `minutes` and `seconds` add up to. A timer of the same name is replaced.
+    Return it from a command, alone or among the events. The entity receives `command` once, and never early. Give
+    either a time (`at`) or a delay from the current command (the sum of `after`, `days`, `hours`, `minutes` and
+    `seconds`). The timer replaces any timer of the entity that has the same name.
     """
 
     __slots__ = ("name", "command", "at", "after")
@@ -97,7 +98,7 @@ class Timer:
         if (at is None) == all(one is None for one in (after, days, hours, minutes, seconds)):
             raise TypeError(f"{what}: expected either a time (at) or a duration (after, days, hours, minutes, seconds)")
         self.command: Command[Any] | None = command
-        """None: the timer is cleared."""
+        """The command to send, or None if this object comes from `Timer.clear`."""
         self.at: datetime | None = None
         self.after: timedelta | None = None
         if at is None:
@@ -112,7 +113,7 @@ class Timer:
 
     @staticmethod
     def clear(name: str) -> Timer:
-        """Returned by a command, it ends the timer of that name. There need not be one."""
+        """Returns an object that a command returns to cancel the timer called `name`. The timer need not be set."""
         timer = Timer.__new__(Timer)
         timer.name, timer.command, timer.at, timer.after = _checked_name(name), None, None, None
         return timer

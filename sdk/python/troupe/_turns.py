@@ -1,4 +1,7 @@
-"""Takes turns (docs/workers.md) and keeps states within a budget. No I/O; this is the worker's hot path."""
+"""Executes the turns that nodes send to a worker (docs/workers.md), and caches states within a memory budget.
+
+This is the worker's hot path, and it does no I/O.
+"""
 from __future__ import annotations
 
 import copy

@@ -1,4 +1,4 @@
-"""As much of protobuf as proto/troupe.proto and proto/work.proto need."""
+"""A minimal protobuf encoder and decoder, sufficient for proto/troupe.proto and proto/work.proto."""
 from __future__ import annotations
 
 from collections.abc import Callable

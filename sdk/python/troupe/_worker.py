@@ -1,4 +1,4 @@
-"""The program that serves aggregates, process managers and projections."""
+"""`Worker` and `run`, which serve aggregates, process managers and projections to a cluster."""
 from __future__ import annotations
 
 import asyncio
@@ -46,7 +46,7 @@ def _defined(base: type[Aggregate]) -> set[str]:
 
 
 class Worker:
-    """A worker within an asyncio program of your own; `run` has the meaning of the arguments."""
+    """A worker to embed in your own asyncio program. See `run` for the arguments."""
 
     def __init__(self, *parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, name: str = "",
                  patience: float | None = None, memory_mb: float = 256, token: str | None = None,
@@ -79,9 +79,10 @@ class Worker:
                        "language": "python", "defined": sorted(_defined(Aggregate))}
 
     async def serve(self, ready: Callable[[], None] = lambda: None) -> None:
-        """Works until it is cancelled. Calls `ready` whenever a node has accepted the types; raises if one does not.
+        """Runs the worker until the task is cancelled. Raises an exception if a node rejects the worker's types.
 
-        `ready` also waits for consumers with `start="now"`, so that they get every event that is stored after it.
+        Calls `ready` each time a node accepts the types. `ready` is delayed until the process managers and projections
+        with `start="now"` have joined, so they receive every event that is stored after that call.
         """
         welcomed = asyncio.Event()
         unjoined = {one for one in self._followers if one._start == "now"}
@@ -116,9 +117,9 @@ class Worker:
 
     @contextlib.asynccontextmanager
     async def running(self, timeout: float | None = None) -> AsyncIterator[None]:
-        """Works during an `async with` block, which begins when a node has accepted the types.
+        """Runs the worker for the duration of an `async with` block, which starts once a node has accepted the types.
 
-        Raises `Unavailable` if none has within `timeout` seconds; without one it waits until a node is there.
+        Raises `Unavailable` if no node has accepted them within `timeout` seconds. By default it waits indefinitely.
         """
         ready = asyncio.Event()
         task = asyncio.create_task(self.serve(ready.set))
@@ -169,12 +170,16 @@ async def _until_signal(worker: Worker) -> None:
 
 def run(*parts: type[Aggregate] | Process | Projection, nodes: Nodes = None, name: str = "",
         patience: float | None = None, memory_mb: float = 256, token: str | None = None, ca: Authority = None) -> None:
-    """Serves aggregates, process managers and projections until SIGINT or SIGTERM.
+    """Runs a worker that serves aggregates, process managers and projections until SIGINT or SIGTERM.
 
-    `nodes`: any of the cluster; default TROUPE_URL, else tcp://127.0.0.1:7470. `name` is shown by `troupe status`.
-    After `patience` seconds without a result (default TROUPE_PATIENCE, else 3) a node turns to another worker. Beyond
-    `memory_mb` of states the least recently used are dropped. `token` and `ca` are as for a `Client`. A worker ends
-    if its token is refused, or if a node rejects its types.
+    The worker also exits if its token is refused or if a node rejects its types.
+
+    - `nodes`: the URLs of any nodes of the cluster (default: TROUPE_URL, else tcp://127.0.0.1:7470).
+    - `name`: the worker's name in `troupe status`.
+    - `patience`: the turn timeout. After this many seconds without a result, a node gives the work to another worker
+      (default: TROUPE_PATIENCE, else 3).
+    - `memory_mb`: the memory budget for cached states. Beyond it, the least recently used states are evicted.
+    - `token`, `ca`: the same as for `Client`.
     """
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
     worker = Worker(*parts, nodes=nodes, name=name, patience=patience, memory_mb=memory_mb, token=token, ca=ca)

@@ -1,4 +1,4 @@
-"""Tests without a node, for any test runner. Failures are AssertionErrors.
+"""Test aggregates, process managers and projections without a node. Failures raise `AssertionError`.
 
     given(Order, Placed("ann", lines, 500)).when(Order.confirm()).then(Confirmed())
     given(Order, placed).when(Order.confirm()).when_passed(days=3).then_fired(Order.remind())
@@ -42,13 +42,13 @@ _AT_ONCE_MAX = 1000
 
 
 class Raw(NamedTuple):
-    """An event as it is stored: of an older version, to test upcasters, or of a type in another language."""
+    """An event in its stored form. Use it to test upcasters, or for a type that is written in another language."""
 
     name: str
     fields: Mapping[str, Any]
     version: int = 1
     type: str = ""
-    """Needed where a process manager or projection follows several types."""
+    """The aggregate's name. Required if the process manager or projection subscribes to several types."""
 
 
 class _Outcome(NamedTuple):
@@ -88,7 +88,7 @@ def _encoded(model: Model | None, event: object) -> list[Any]:
 
 
 class Scenario(Generic[A]):
-    """One entity in a test; see `given`. Steps can be chained, and each `when` goes on from the one before."""
+    """One entity under test, created by `given`. Steps can be chained, and each `when` continues from the last."""
 
     def __init__(self, aggregate: type[A], events: Iterable[object], id: str, time: datetime) -> None:
         self._model = model_of(aggregate)
@@ -112,7 +112,7 @@ class Scenario(Generic[A]):
         self._plan(plans)
 
     def when(self, message: Command[Any] | Query[Any], *, time: datetime | None = None) -> Scenario[A]:
-        """Runs a command or query and applies its events. `time` sets the clock first, and fires no timer."""
+        """Runs a command or query and applies its events. `time` sets the clock first, without firing timers."""
         if self._unseen:
             self._accepted()
         _same(message.type, self._model.name, "the message is for another aggregate")
@@ -126,9 +126,10 @@ class Scenario(Generic[A]):
 
     def when_passed(self, span: timedelta | None = None, *, days: float = 0, hours: float = 0, minutes: float = 0,
                     seconds: float = 0, until: datetime | None = None) -> Scenario[A]:
-        """Moves the clock by so much, or `until` a time. Timers fire in the order of their times, each at its own.
+        """Advances the clock by a duration, or `until` a time, and fires each due timer in order at its due time.
 
-        What follows is about all their commands: their events, their effects, the first refusal and the last reply.
+        The assertions that follow see all fired commands together: their events, their effects, the first refusal and
+        the last reply.
         """
         context = self.state.context
         end = context.time_ms + milliseconds("when_passed", span, days=days, hours=hours, minutes=minutes,
@@ -159,7 +160,10 @@ class Scenario(Generic[A]):
 
     def when_answered(self, status: int = 200, body: str = "", *, error: str = "", tries: int = 1,
                       effect: Effect | None = None) -> Scenario[A]:
-        """The oldest effect that waits, or that one, ends with this status (0: no answer). Runs its outcome."""
+        """Ends a pending effect with the HTTP `status` (0 for no response), and runs its `outcome` command.
+
+        `effect` selects the effect (default: the oldest pending effect).
+        """
         self._begin()
         index = next((at for at, one in enumerate(self.effects) if effect in (None, one)), None)
         if index is None:
@@ -172,38 +176,38 @@ class Scenario(Generic[A]):
         return self
 
     def then(self, *events: object) -> Scenario[A]:
-        """The command was accepted with exactly these events."""
+        """Asserts that the command was accepted and produced exactly these events."""
         _same(self._accepted().events, list(events), "other events")
         return self
 
     def then_refused(self, reason: str = "") -> Scenario[A]:
-        """It was refused, for a reason that contains this text."""
+        """Asserts that the command or query was refused, with a reason that contains the text `reason`."""
         outcome, self._unseen = self._last(), False
         if outcome.refusal is None or reason not in outcome.refusal:
             raise AssertionError(f"expected the refusal {reason!r}, found {outcome.refusal or outcome.events!r}")
         return self
 
     def then_reply(self, reply: object) -> Scenario[A]:
-        """The caller gets this reply. For that of a refusal, call `then_refused` first."""
+        """Asserts that the caller gets this reply. To check the reply of a refusal, call `then_refused` first."""
         _same((self._accepted() if self._unseen else self._last()).reply, reply, "another reply")
         return self
 
     def then_state(self, **fields: object) -> Scenario[A]:
-        """These fields of the state have these values. `state` gives the same to a type checker."""
+        """Asserts that these fields of the state have these values. For type-checked assertions, read `state`."""
         if self._unseen:
             self._accepted()
         _same({name: getattr(self.state, name) for name in fields}, fields, "another state")
         return self
 
     def then_fired(self, *commands: Command[Any]) -> Scenario[A]:
-        """In the last step timers sent exactly these commands, in this order."""
+        """Asserts that timers sent exactly these commands in the last step, in this order."""
         self._last()
         if list(map(meaning, self._fired)) != list(map(meaning, commands)):
             _same(self._fired, list(commands), "other timers fired")
         return self
 
     def then_timers(self, *timers: Timer) -> Scenario[A]:
-        """Exactly these timers are set. A duration counts from the test's clock."""
+        """Asserts that exactly these timers are set. Delays count from the scenario's current time."""
         if self._unseen:
             self._accepted()
         found, expected = (sorted(map(self._dated, some), key=lambda one: one.name) for some in (self.timers, timers))
@@ -211,24 +215,24 @@ class Scenario(Generic[A]):
         return self
 
     def then_effects(self, *effects: Effect) -> Scenario[A]:
-        """The last step asked for exactly these effects."""
+        """Asserts that the last step requested exactly these effects."""
         plans = (self._accepted() if self._unseen else self._last()).plans
         _same([one for one in plans if isinstance(one, Effect)], list(effects), "other effects")
         return self
 
     @property
     def timers(self) -> list[Timer]:
-        """Those that are set, each with its `at`; the soonest first."""
+        """The timers that are set, soonest first. Each has its due time in `at`."""
         return sorted(self._timers.values(), key=lambda timer: timer.at or EPOCH)
 
     @property
     def effects(self) -> list[Effect]:
-        """All that wait for their answer, the oldest first."""
+        """The effects that are still waiting for a response, oldest first."""
         return [effect for _, effect in self._effects]
 
     @property
     def events(self) -> list[object]:
-        """Those of the last command, which must have been accepted."""
+        """The events of the last command. Raises `AssertionError` if the command was refused."""
         return self._accepted().events
 
     def _begin(self) -> None:
@@ -329,7 +333,7 @@ class Scenario(Generic[A]):
 
 
 def given(aggregate: type[A], *events: object, id: str = "test", time: datetime = _TIME) -> Scenario[A]:
-    """Begins the test of an entity that has these events, and any `Timer` or `Effect` that is among them."""
+    """Starts a test of an entity whose history is `events`. Include a `Timer` or `Effect` to make it pending."""
     return Scenario(aggregate, events, id, time)
 
 
@@ -377,11 +381,11 @@ class _Outcomes:
 
 def react(process: Process, id: str, event: object, *outcomes: object,
           steps: Mapping[str, object] | None = None) -> list[tuple[str, Command[Any]]]:
-    """The (id, command) pairs that a process manager sends for an event of the entity `id`.
+    """Runs a process manager on one event of the entity `id`, and returns the (id, command) pairs that it sends.
 
-    `outcomes` are those of its first commands, each a reply, None or a `Refused`; later ones are accepted.
-    `steps` has the result or `Refused` of recorded steps by name; the functions of others are called, once.
-    It runs twice, and must send the same.
+    `outcomes` are the results of its first commands, each a reply, None or a `Refused`. Later commands are accepted.
+    `steps` maps the names of recorded steps to a result or a `Refused`. The function of any other step is called, once.
+    The process manager runs twice, and the test fails unless both runs send the same commands.
     """
     port = _Outcomes(outcomes, steps or {})
 
@@ -402,6 +406,6 @@ def react(process: Process, id: str, event: object, *outcomes: object,
 
 
 def project(projection: Projection, connection: C, events: Mapping[str, Sequence[object]]) -> C:
-    """Sets the projection up in that database, applies the events of each entity id, and returns the connection."""
+    """Creates the projection's tables in `connection`, applies `events` (by entity id), and returns `connection`."""
     projection._fill(connection, _stored(projection._interest, [(id, one) for id in events for one in events[id]]))
     return connection
