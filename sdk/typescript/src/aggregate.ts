@@ -1,4 +1,4 @@
-// What a user writes an aggregate with.
+// The API for defining an aggregate: `aggregate`, `refuse`, and the types of its handlers.
 import type { Effect } from "./effects.js";
 import { BadRequest, Refused } from "./errors.js";
 import type { Json } from "./json.js";
@@ -7,70 +7,74 @@ import { type Fields, type Infer, type Input, show } from "./schema.js";
 import type { Duration } from "./timers.js";
 import type { Versions } from "./versions.js";
 
-/** The static types of an aggregate, as in `typeof order.types.state`. As it stands: of one known by name only. */
+/**
+ * The static types of an aggregate, as in `typeof order.types.state`. The loose types declared here apply to an
+ * aggregate that is known only by name.
+ */
 export interface Types {
   name: string;
   state: unknown;
   commands: Record<string, unknown>;
   queries: Record<string, unknown>;
   replies: Record<string, unknown>;
-  /** As they are read. */
+  /** The data of each event as handlers receive it, with defaults filled in. */
   events: Record<string, unknown>;
-  /** As they are given: fields with defaults may be left out. */
+  /** The data of each event as `emit` takes it: fields with defaults may be omitted. */
   emitted: Record<string, unknown>;
 }
 
-/** An aggregate: give it to `work` to serve it, to a `Client` to call it, to `given` to test it. */
+/** An aggregate. Pass it to `work` to serve it, to a `Client` to call it, or to `given` to test it. */
 export interface Aggregate<T extends Types = Types> {
   readonly name: string;
-  /** For the compiler only. */
+  /** Exists only for type inference, and has no value at run time. */
   readonly types: T;
   /** @internal */
   readonly rules: Rules;
 }
 
-/** An aggregate of this program, or the name of any other: its messages are unchecked JSON. */
+/** An aggregate defined in this program, or an aggregate's name. With a name, messages are unchecked JSON. */
 export type Target<T extends Types = Types> = Aggregate<T> | string;
 
-/** The names in a table of messages. */
+/** The message names in a map of commands, queries or events. */
 export type Name<T> = keyof T & string;
 
-/** The fields of a message, which may be left out if it needs none, and what follows them. */
+/** The trailing arguments of a call: the message's data, optional if no field is required, and then the options. */
 export type Args<Data, Options = never> =
   Record<string, never> extends Data ? [data?: Data, options?: Options] : [data: Data, options?: Options];
 
-/** Read-only at every depth. */
+/** A deeply read-only version of `T`. */
 export type Frozen<T> = Json extends T ? T : T extends Date ? T : { readonly [K in keyof T]: Frozen<T[K]> };
 
-/** Which entity it is, and when. */
+/** The entity's id, sequence number and time, as passed to every handler. */
 export interface Context {
   readonly id: string;
-  /** In `evolve` the sequence number of the event, from 1; else that of the entity's newest one. */
+  /** The sequence number of the entity's newest event. In `evolve`, that of the event being applied, from 1. */
   readonly seq: number;
-  /** Unix milliseconds of the command, query or event. Use it instead of the clock. */
+  /** The time of the command, query or event in Unix milliseconds. Use it instead of `Date.now()`. */
   readonly timeMs: number;
 }
 
-/** What a command knows, and how it emits events. */
+/** The context of a command: its id, its deterministic random values, and `emit`. */
 export interface CommandContext<Events = Types["emitted"]> extends Context {
-  /** As it was sent, or in hexadecimal if it is no text. */
+  /** The command's id as it was sent, or in hexadecimal if the id is not text. */
   readonly commandId: string;
   /**
-   * From 0 to below 1, the same on every run of this command. Use it instead of `Math.random`. Callers cannot work it
-   * out, but its 53 bits are too few for a password.
+   * A random number in [0, 1) that is the same on every run of this command. Use it instead of `Math.random`. Callers
+   * cannot predict it, but its 53 bits are too few for a password.
    */
   readonly random: number;
-  /** A new UUID at each call, and the same ones on every run of this command. They follow from `random`. */
+  /** Returns a new UUID derived from `random`, so every run of this command gets the same UUIDs. */
   readonly uuid: () => string;
-  /** Adds an event. All are written together once `decide` has returned; feeds can filter by `tags`. */
+  /** Emits an event. All events are written atomically after `decide` returns. Feeds can filter by `tags`. */
   readonly emit: <K extends Name<Events>>(event: K, ...args: Args<Events[K], { tags?: readonly string[] }>) => void;
 }
 
-/** The third argument of `decide`, with timers and effects. They are stored with the events: all or nothing. */
+/** The third argument of a `decide` handler. Its timers and effects are stored atomically with the events. */
 export interface DecideContext<Events = Types["emitted"], Commands = Types["commands"]> extends CommandContext<Events> {
   /**
-   * This entity gets the command once, never before that time or so long after this command. A timer of the
-   * same name is replaced. Like the next two it returns the context, so that calls can be chained.
+   * Schedules `command` to this entity, at a time or after a delay from the current command. The entity receives the
+   * command once, and never early. Replaces any timer with the same name. Returns the context for chaining, as
+   * `clearTimer` and `effect` do.
    *
    * @example timer("remind", { days: 3 }, "Remind").emit("Confirmed")
    */
@@ -80,9 +84,9 @@ export interface DecideContext<Events = Types["emitted"], Commands = Types["comm
     command: K,
     ...args: Args<Commands[K]>
   ) => DecideContext<Events, Commands>;
-  /** Ends the timer of that name. There need not be one. */
+  /** Cancels the timer called `name`. Does nothing if no such timer is set. */
   readonly clearTimer: (name: string) => DecideContext<Events, Commands>;
-  /** Asks for an HTTP request. */
+  /** Requests an HTTP call, which is made at least once after the events are committed. */
   readonly effect: (effect: Effect<Commands>) => DecideContext<Events, Commands>;
 }
 
@@ -98,9 +102,9 @@ type Chained = { readonly clearTimer: unknown };
 type Assigned =
   Nothing | null | string | number | bigint | boolean | (object & { then?: never }) | { [key: string]: unknown };
 
-/** The messages and rules of an aggregate. All its functions are synchronous and do no I/O. */
+/** The messages and handlers of an aggregate. All handlers must be synchronous and do no I/O. */
 export interface Definition<S, C, E, Q, R> {
-  /** The fields of the state. Each is `.optional()` or has a `.default(...)`: so an entity begins. */
+  /** The fields of the state. Each needs `.optional()` or `.default(...)`, which gives a new entity its value. */
   state: S;
   /** The fields of each command. */
   commands: C;
@@ -108,9 +112,9 @@ export interface Definition<S, C, E, Q, R> {
   events: E;
   /** The fields of each query. */
   queries?: Q;
-  /** The fields of what commands and queries return. Without them a command returns nothing, a query any JSON. */
+  /** The reply fields of each command and query. If omitted, a command returns nothing and a query any JSON. */
   replies?: R;
-  /** For each command: `emit` events or `refuse`, and return the reply. It gets a copy of the state. */
+  /** A handler for each command. It gets a copy of the state, calls `emit` or `refuse`, and returns the reply. */
   decide: {
     [K in Name<C>]: (
       state: Frozen<Infer<S>>,
@@ -118,16 +122,20 @@ export interface Definition<S, C, E, Q, R> {
       context: DecideContext<Inputs<E>, Inputs<C>>,
     ) => Reply<R, K, Nothing | Chained>;
   };
-  /** For each event: change the state in place, or return the whole new state. */
+  /** A handler for each event. It changes the state in place, or returns the whole new state. */
   evolve: { [K in Name<E>]: (state: Infer<S>, event: Infer<E[K]>, context: Context) => Infer<S> | Assigned };
-  /** For each query: return the reply, or `refuse`. */
+  /** A handler for each query. It returns the reply, or calls `refuse`. */
   answer?: { [K in Name<Q>]: (state: Frozen<Infer<S>>, query: Infer<Q[K]>, context: Context) => Reply<R, K, unknown> };
-  /** Raise it when a library or a file changes the result of `evolve`. Changes of your own code are noticed. */
+  /**
+   * Increase this to invalidate snapshots when a library or a file changes the result of `evolve`. Changes to your own
+   * code are detected automatically.
+   */
   snapshotVersion?: number;
 }
 
 /**
- * Defines an aggregate. All types follow from its fields.
+ * Defines an aggregate: the state, messages and business rules of one entity type. All static types are inferred from
+ * the fields.
  *
  * @example
  * const counter = aggregate("counter", {
@@ -160,7 +168,7 @@ export function aggregate<
   return { name, rules: new Rules(name, definition as never), types: undefined as never };
 }
 
-/** Ends `decide` or `answer` with a no: nothing is written, and the caller gets a `Refused`. */
+/** Refuses the current command or query by throwing. Nothing is written, and the caller gets a `Refused`. */
 export function refuse(reason: string, reply?: unknown): never {
   // A refusal is an answer, and a stack trace would cost more than the whole command.
   const limit = Error.stackTraceLimit;

@@ -1,3 +1,5 @@
+// Makes `instanceof` work for the package's classes when several copies of the package are loaded.
+
 /**
  * Gives a class its name, which a minifier would change, and makes `instanceof` hold for instances that another copy
  * of the package has made.

@@ -1,3 +1,4 @@
+// `Client`, which sends commands and queries to a cluster and reads states, events and views.
 import { randomBytes } from "node:crypto";
 import { type Aggregate, type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { type CredentialOptions, Credentials } from "./credentials.js";
@@ -16,93 +17,107 @@ import { checkOptions } from "./slips.js";
 import { atMost, pause } from "./wait.js";
 import { type Answer, type Call, Code, Kind } from "./wire.js";
 
+/** The options of `new Client`. */
 export interface ClientOptions extends CredentialOptions {
-  /** URLs of nodes, as a list or with commas. Default: `TROUPE_URL`, or else tcp://127.0.0.1:7470. */
+  /** Node URLs, as an array or separated by commas. Default: `TROUPE_URL`, else tcp://127.0.0.1:7470. */
   nodes?: string | readonly string[] | undefined;
-  /** How long a call is tried unless it says otherwise. Default: 30,000. */
+  /** The default time limit of a call in milliseconds, including retries. Default: 30,000. */
   timeoutMs?: number | undefined;
 }
 
+/** The options that every call accepts. */
 export interface CallOptions {
-  /** How long the call is tried, on all nodes together. */
+  /** The time limit of this call in milliseconds, including retries on all nodes. */
   timeoutMs?: number | undefined;
-  /** Rejects the call with the signal's reason. A command may take effect all the same. */
+  /** Aborts the call, which rejects with the signal's reason. An aborted command may still take effect. */
   signal?: AbortSignal | undefined;
-  /** Of W3C Trace Context. That of a command is kept with its events, and goes on to the commands that they cause. */
+  /** A W3C traceparent. For a command, it is stored with the events and passed to the commands they cause. */
   traceparent?: string | undefined;
 }
 
+/** The options of `Client.send`. */
 export interface SendOptions extends CallOptions {
-  /** An id takes effect once on its entity, and a repeat gets the first answer. Default: a new one. */
+  /**
+   * An idempotency key. A command takes effect only once per id and entity, and a retry gets the original response.
+   * Default: a generated id.
+   */
   commandId?: string | undefined;
-  /** The sequence number that the entity must be at, 0 if it must be new; else `Conflict`. */
+  /**
+   * For optimistic concurrency, the sequence number that the entity must have (0 for a new entity). The call rejects
+   * with `Conflict` if the entity has another.
+   */
   expected?: number | undefined;
-  /** What the command rests on: projections apply that before its events. */
+  /** The position of events that projections must apply before this command's events. */
   dependsOn?: Position | undefined;
-  /** Keep a refusal too, so that a repeat of this `commandId` is refused again. */
+  /** If true, a refusal is remembered too, so a retry with the same `commandId` is refused again. */
   settled?: boolean | undefined;
 }
 
+/** The consistency options of calls that read one entity. */
 export interface ReadOptions extends CallOptions {
-  /** The node that is asked may answer from its own copy, which may be behind. */
+  /** If true, the node may answer from its own replica, which can lag. */
   stale?: boolean | undefined;
-  /** With `stale`: the result of a command to this entity that the answer must include. */
+  /** With `stale`, the result of an earlier command to this entity that the response must reflect. */
   after?: { readonly offset: number } | undefined;
 }
 
+/** The options of `Client.state`. */
 export interface StateOptions extends ReadOptions {
-  /** The state after this event. */
+  /** Reads the state as it was after the event with this sequence number. */
   atSeq?: number | undefined;
-  /** The state at this time; a number is Unix milliseconds. */
+  /** Reads the state as it was at this time. A number means Unix milliseconds. */
   atTime?: Date | number | undefined;
 }
 
+/** The options of `Client.events`. */
 export interface EventsOptions extends ReadOptions {
-  /** The first sequence number. Default: 1. */
+  /** The sequence number of the first event to read. Default: 1. */
   from?: number | undefined;
-  /** Wait for new events, however long no node is reached, instead of ending with the newest. */
+  /** If true, waits for new events instead of ending after the newest, and keeps retrying during an outage. */
   follow?: boolean | undefined;
 }
 
-/** Filters narrow each other. */
+/** The options of `Client.feed`. An event must match all filters that are given. */
 export interface FeedOptions extends CallOptions {
-  /** The `position` of an event of an earlier feed, or "end" for new events only. Default: the beginning. */
+  /** Where to resume: the `position` of an earlier feed event, or "end" for new events only. Default: the start. */
   from?: string | undefined;
-  /** Wait for new events, however long no node is reached, instead of ending with the newest. */
+  /** If true, waits for new events instead of ending after the newest, and keeps retrying during an outage. */
   follow?: boolean | undefined;
-  /** Only this entity; needs exactly one aggregate. */
+  /** Selects only the events of this entity. Requires exactly one aggregate. */
   id?: string | undefined;
-  /** Only events with this tag. */
+  /** Selects only events with this tag. */
   tag?: string | undefined;
-  /** Only these shards. */
+  /** Selects only the events of these shards. */
   shards?: readonly number[] | undefined;
-  /** Readers that share a feed take one `part`, from 0, of `parts` each. */
+  /** This reader's partition, from 0 to `parts - 1`, when several readers split a feed. */
   part?: number | undefined;
+  /** The number of partitions that the feed is split into. */
   parts?: number | undefined;
 }
 
+/** The options of `Client.view`. */
 export interface ViewOptions extends CallOptions {
-  /** Wait until the view has this. */
+  /** Waits until the view has applied the events at this position. */
   position?: Position | undefined;
 }
 
-/** A command that is done and durable. It serves as a `Position`. */
+/** The result of a command that was accepted and whose events are durable. It can be passed as a `Position`. */
 export interface Sent<Reply = unknown> {
   reply: Reply;
-  /** The entity's sequence number afterwards. */
+  /** The entity's sequence number after the command. */
   seq: number;
-  /** How many events it made. */
+  /** The number of events that the command produced. */
   events: number;
   shard: number;
   offset: number;
   commandId: string;
-  /** Its id was known, and this is the first answer again. */
+  /** True if the command id had been used before, so that this is the original response again. */
   repeated: boolean;
 }
 
-/** An event of a feed of these aggregates. */
+/** An event as `Client.feed` yields it for the aggregates `A`. */
 export type FeedEvent<A extends Target = string> = StoredEvent<A extends Aggregate<infer T> ? T : Types> & {
-  /** Store it when the event is seen to. A feed from there skips nothing, and may repeat part of a page. */
+  /** The position to save after handling this event. Resuming there skips no event, but may repeat some. */
   position: string;
 };
 
@@ -203,8 +218,8 @@ function readOf(kind: number, target: Target, id: string, { stale, after }: Read
 }
 
 /**
- * Calls a cluster; one serves a whole program. It connects when needed, batches calls, and repeats
- * them, on other nodes too, with the same command id. While idle it does not keep the process alive.
+ * A client for a Troupe cluster. One client is enough for a whole program. It connects on demand, batches calls, and
+ * retries them with the same command id, failing over to other nodes. An idle client does not keep the process alive.
  */
 export class Client {
   /** The lanes share it. */
@@ -236,7 +251,7 @@ export class Client {
   }
 
   /**
-   * Sends a command, and resolves when it is durable. Rejects with `Refused` if the aggregate says no.
+   * Sends a command, and resolves once its events are durable. Rejects with `Refused` if the aggregate refuses it.
    *
    * @example await client.send(order, "o1", "Pay", { amount: 500 })
    */
@@ -266,7 +281,7 @@ export class Client {
     return this.command(call, commandId, options, signature?.reply);
   }
 
-  /** Asks an entity, and resolves with its reply. It includes every command that was answered before. */
+  /** Sends a query to an entity and resolves with the reply, which reflects every command acknowledged so far. */
   query<T extends Types, K extends Name<T["queries"]>>(
     aggregate: Target<T>,
     id: string,
@@ -280,7 +295,10 @@ export class Client {
     return replyOf(await this.call(call, options, 0, signature?.reply), signature?.reply);
   }
 
-  /** The state of an entity, now or in the past, and its sequence number. `NotFound` before the first event. */
+  /**
+   * Reads an entity's current or past state and its sequence number. Rejects with `NotFound` if the entity had no
+   * events at that point.
+   */
   async state<T extends Types>(
     aggregate: Target<T>,
     id: string,
@@ -295,7 +313,7 @@ export class Client {
     return { state: (rulesOf(aggregate)?.state ?? t.json).read(state, "lenient"), seq: answer.seq };
   }
 
-  /** The events of one entity, in order: `for await (const event of client.events(order, "o1"))`. */
+  /** Iterates over one entity's events in order: `for await (const event of client.events(order, "o1"))`. */
   async *events<T extends Types>(
     aggregate: Target<T>,
     id: string,
@@ -318,8 +336,9 @@ export class Client {
   }
 
   /**
-   * The events of all entities of these aggregates, or of all. Order holds within an entity. After a
-   * break it goes on where it was. `Gone`: the store no longer has the past that `from` belongs to.
+   * Iterates over the events of all entities of the given aggregates, or of all aggregates if none is given. Each
+   * entity's events arrive in order, and the feed resumes where it was after a lost connection. Throws `Gone` if `from`
+   * refers to event history that the store no longer has.
    */
   feed(aggregates?: readonly [], options?: FeedOptions): AsyncGenerator<FeedEvent, void>;
   feed<A extends Target>(aggregates: readonly A[], options?: FeedOptions): AsyncGenerator<FeedEvent<A>, void>;
@@ -362,7 +381,7 @@ export class Client {
     }
   }
 
-  /** Asks a view that the nodes keep. `Row` is taken on trust. */
+  /** Runs a named query of a view that the nodes host. The rows are not validated against `Row`. */
   async view<Row = JsonObject>(
     projection: string,
     query: string,
@@ -376,7 +395,8 @@ export class Client {
   }
 
   /**
-   * Resolves when a process manager has finished with the events of a command. `Timeout` says what it still waits for.
+   * Resolves when a process manager has finished handling a command's events. At the deadline it rejects with
+   * `Timeout`, whose message says what is still pending.
    *
    * @example await client.waitFor(fulfilment, await client.send(order, "o1", "Place", data))
    */
@@ -405,26 +425,26 @@ export class Client {
     }
   }
 
-  /** The aggregates that the cluster knows, or one of them with the fields of its messages. */
+  /** Lists the aggregates that the cluster knows. Given an `aggregate`, describes it with its message fields. */
   async types(aggregate: Target = "", options: CallOptions = {}): Promise<JsonObject[]> {
     check("types", options);
     return (replyOf(await this.call({ kind: Kind.types, type: nameOf(aggregate) }, options)) as { types: JsonObject[] })
       .types;
   }
 
-  /** The numbers of one node, as `troupe status` prints them. */
+  /** Resolves with the status and counters of one node, as `troupe status` prints them. */
   async status(options: CallOptions = {}): Promise<JsonObject> {
     check("status", options);
     return replyOf(await this.call({ kind: Kind.status }, options)) as JsonObject;
   }
 
-  /** The nodes and shards of the cluster, as `troupe cluster status --json` prints them. */
+  /** Resolves with the cluster's nodes and shards, as `troupe cluster status --json` prints them. */
   async cluster(options: CallOptions = {}): Promise<JsonObject> {
     check("cluster", options);
     return replyOf(await this.call({ kind: Kind.cluster, name: "status" }, options)) as JsonObject;
   }
 
-  /** Closes the connections. Calls under way reject with `Unknown`, others with `Unavailable`. */
+  /** Closes the connections. Calls in flight reject with `Unknown`, and unsent calls with `Unavailable`. */
   close(): void {
     for (const lane of [this.#batched, ...this.#apart]) lane.close();
   }

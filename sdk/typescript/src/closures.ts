@@ -1,4 +1,5 @@
-// Looks into functions and objects through the inspector of this process. No port is opened.
+// Reads the hidden parts of functions and objects, such as closure variables, through this process's inspector. It
+// opens no port.
 import { createRequire } from "node:module";
 import { runInThisContext } from "node:vm";
 

@@ -1,4 +1,4 @@
-// One socket to one node: the REQ side of SP, over tcp, tls+tcp or ipc.
+// One connection to one node: the REQ side of nng's SP protocol, over tcp, tls+tcp or ipc.
 import { type Socket, connect, isIP } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { type Credentials, isTls } from "./credentials.js";

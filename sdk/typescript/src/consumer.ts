@@ -1,4 +1,5 @@
-// A worker's session with "$consumers" (proto/consumers.proto), for process managers and projections.
+// The base class that runs a consumer (a process manager or a projection) in a worker. It holds a session with the
+// cluster's "$consumers" service (proto/consumers.proto): it joins, polls for events and reports results.
 import { setMaxListeners } from "node:events";
 import type { Client } from "./client.js";
 import { BadRequest, NotFound, TroupeError } from "./errors.js";

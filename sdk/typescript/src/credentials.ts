@@ -1,4 +1,5 @@
-// The token that a program shows and the authority that it trusts, as people paste and save them.
+// Loads the auth token and the trusted CA certificates from options, environment variables or files. Parsing tolerates
+// what pasting and editors add, such as quotes, white space and byte order marks.
 import { X509Certificate, createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { isIP } from "node:net";
@@ -7,12 +8,14 @@ import { textOf } from "./log.js";
 import { type Address, addressOf, bare } from "./options.js";
 import { Writer } from "./protobuf.js";
 
+/** The authentication and TLS options of a client or worker. */
 export interface CredentialOptions {
-  /** On whose word calls are made. Default: `TROUPE_TOKEN`, or else the file `TROUPE_TOKEN_FILE`; "" is none. */
+  /** The auth token, or "" for none. Default: `TROUPE_TOKEN`, else the file that `TROUPE_TOKEN_FILE` names. */
   token?: string | undefined;
   /**
-   * The authority of nodes at tls+tcp://: a PEM file, PEM itself, or its fingerprint "sha256:HEX".
-   * Default: `TROUPE_CA`, or else the authorities of Node.js. With "none" a token may go over tcp:// to other machines.
+   * The CA certificate of tls+tcp:// nodes: the path of a PEM file, PEM text, or a fingerprint "sha256:HEX". Default:
+   * `TROUPE_CA`, else the CAs that Node.js trusts. "none" allows sending a token unencrypted over tcp:// to other
+   * machines.
    */
   ca?: string | undefined;
 }

@@ -1,23 +1,25 @@
-// The application's own database, behind the drivers that people use. None of them is imported.
+// Gives projections one interface to the application's database (better-sqlite3, node:sqlite or pg), without importing
+// any of those drivers.
 
-/** A row, by the names of its columns. */
+/** A result row, keyed by column name. */
 export type Row = Record<string, unknown>;
 
-/** Runs one statement and resolves with its rows. What stands in `${}` is a parameter, never SQL. */
+/** A template tag that runs one statement and resolves with its rows. Each `${}` is a bound parameter, never SQL. */
 export type Sql = <R = Row>(text: TemplateStringsArray, ...values: unknown[]) => Promise<R[]>;
 
+/** An open database transaction, as `Database.transaction` passes it to its callback. */
 export interface Transaction {
-  /** One statement, with a parameter between each two pieces of text. */
+  /** Runs one statement. `text` holds the pieces of SQL, and one of `values` is bound between each two pieces. */
   query(text: readonly string[], values: unknown[]): Promise<unknown[]> | unknown[];
-  /** Any number of statements without parameters. */
+  /** Runs any number of statements that have no parameters. */
   script(text: string): unknown;
   /** The driver's connection. */
   readonly client?: unknown;
 }
 
-/** What a projection needs of a database. `sqlite` and `postgres` make one. */
+/** The database interface that a projection uses. Create one with `sqlite` or `postgres`. */
 export interface Database {
-  /** Commits if `body` resolves, and rolls back if it rejects. */
+  /** Runs `body` in a transaction. Commits if `body` resolves, and rolls back if it rejects. */
   transaction<T>(mode: "read" | "write", body: (transaction: Transaction) => Promise<T>): Promise<T>;
   /** @internal */
   readonly file?: SqliteFile;
@@ -141,7 +143,7 @@ function sqliteFile(connection: SqliteConnection, turn: string): Database & { fi
   };
 }
 
-/** SQLite, through better-sqlite3 or node:sqlite. Use the connection for projections only. */
+/** Wraps a better-sqlite3 or node:sqlite connection for projections. Do not use the connection for anything else. */
 export function sqlite(connection: SqliteConnection): Database {
   if (typeof (connection as Partial<SqliteConnection> | undefined)?.prepare !== "function")
     throw new TypeError("sqlite: expected a Database of better-sqlite3 or a DatabaseSync of node:sqlite");
@@ -160,7 +162,7 @@ function postgresValue(value: unknown, before: string): unknown {
   return value.length === 0 ? "{\f}" : value;
 }
 
-/** PostgreSQL, through a `Pool` of pg, which the application may use as well. */
+/** Wraps a pg `Pool` for projections. The application may use the same pool. */
 export function postgres(pool: PostgresPool): Database {
   if (typeof pool.totalCount !== "number") throw new TypeError("postgres: expected a Pool of pg");
   // A lost connection is an event too, which ends the process if nobody listens.

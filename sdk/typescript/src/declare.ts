@@ -1,4 +1,4 @@
-// What a worker tells the nodes of an aggregate: a Type of work.proto, as JSON.
+// Builds the declaration of an aggregate that a worker sends to the nodes: a Type message of work.proto, as JSON.
 import { Code } from "./digest.js";
 import { hash32 } from "./hash.js";
 import type { EventType, Rules, Signature } from "./rules.js";

@@ -1,8 +1,8 @@
-// Digests of functions together with the helpers, constants and classes that they reach.
+// Hashes functions together with the helpers, constants and classes that they reach, to detect changes of that code.
 //
-// A digest is the same in every process and directory, and whatever the comments and the layout are. It leaves out
-// the insides of libraries, variables that the code itself changes, and those that hold the time, the host or chance.
-// Where the runtime does not show closures, a function that names anything outside itself stands for all source
+// A digest is the same in every process and directory, and ignores comments and formatting. It leaves out library
+// internals, variables that the code itself changes, and variables that hold a time, a host name or a random value. If
+// the runtime does not expose closures, a function that refers to anything outside itself is represented by all source
 // files of the program.
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";

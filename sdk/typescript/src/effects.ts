@@ -1,42 +1,49 @@
-// Effects as decide and process managers ask for them (docs/effects.md): checked, and packed for the node.
+// Validates and encodes effects: the HTTP requests that `decide` and process managers put into the outbox
+// (docs/effects.md).
 import { textOf } from "./log.js";
 import { Writer } from "./protobuf.js";
 import type { Rules } from "./rules.js";
 import { Mismatch, Schema, objectOf, show, t } from "./schema.js";
 import { type Duration, millisecondsOf } from "./timers.js";
 
-/** An HTTP request that is made after the commit, at least once. It stands in the log, so it must hold no secret. */
+/**
+ * An HTTP request that is sent at least once after the command's events are committed (a transactional outbox). The
+ * whole request is stored in the event log, so it must not contain secrets.
+ */
 export interface EffectRequest {
-  /** http or https, in ASCII. */
+  /** An http:// or https:// URL, in ASCII. */
   url: string;
-  /** Default: POST. */
+  /** The HTTP method. Default: POST. */
   method?: string;
   headers?: Readonly<Record<string, string>>;
-  /** The body is this as JSON, with its Content-Type. */
+  /** A value to send as the JSON body. It also sets Content-Type. */
   json?: unknown;
-  /** In place of `json`. */
+  /** The raw request body. It cannot be combined with `json`. */
   body?: string | Uint8Array;
-  /** Statuses that count as done. Default: 200 to 299. */
+  /** The HTTP statuses that count as success. Default: 200 to 299. */
   done?: readonly number[];
-  /** Statuses that are a final "no" which `outcome` handles: its `ok` is false, and the effect is not parked. */
+  /**
+   * The statuses that are a final failure which `outcome` handles. The command gets `ok: false`, and the effect is not
+   * parked as a dead letter.
+   */
   handled?: readonly number[];
-  /** At most. Default: as many as there is time for. */
+  /** The maximum number of attempts. Default: as many as `within` allows. */
   tries?: number;
-  /** No try begins later. Default: a day. */
+  /** How long to keep retrying. No attempt starts after this period. Default: one day. */
   within?: Duration;
-  /** Of one try. Default: 15 s. */
+  /** The time limit of each attempt. Default: 15 seconds. */
   timeout?: Duration;
 }
 
-/** What the node fills in, as far as the command of an outcome has these fields. */
+/** The fields that the node fills in on an effect's `outcome` command, if the command declares them. */
 export interface EffectAnswer {
   ok: boolean;
-  /** Of the last answer; 0: there was none. */
+  /** The HTTP status of the last response, or 0 if there was no response. */
   status: number;
   body: string;
   error: string;
   tries: number;
-  /** The Idempotency-Key. */
+  /** The value of the request's Idempotency-Key header. */
   key: string;
 }
 
@@ -48,7 +55,10 @@ type Rest<Data> = unknown extends Data
       ? { data?: Omit<Data, keyof EffectAnswer> }
       : { data: Omit<Data, keyof EffectAnswer> };
 
-/** A request and, as `outcome`, the command that the entity gets in the end; `data` has what the node does not give. */
+/**
+ * An HTTP request with an optional `outcome`: the command that the entity receives when the effect ends. `data` holds
+ * the fields of that command which the node does not fill in (see `EffectAnswer`).
+ */
 export type Effect<Commands = Record<string, unknown>> = EffectRequest &
   (
     | { outcome?: undefined; data?: undefined }

@@ -1,24 +1,25 @@
+// The errors that a failed call rejects with: one class for each error code of the protocol.
 import { brand } from "./brand.js";
 
-/** A call that did not succeed. There is a subclass for each code. */
+/** The base class of the errors that a failed call rejects with. Each error code has a subclass. */
 export abstract class TroupeError extends Error {
-  /** As the protocol and the `troupe` command name it. */
+  /** The error code, as the protocol and the `troupe` command name it. */
   abstract readonly code: string;
   override readonly name: string = this.constructor.name;
-  /** Of a command: send it again with this id, and it still takes effect once. */
+  /** The id of the failed command. Retry with this id, and the command takes effect at most once. */
   commandId: string | undefined;
-  /** The entity's sequence number, if the node said it; else 0. */
+  /** The entity's sequence number, or 0 if the node did not report it. */
   seq = 0;
 }
 
-/** A business rule said no, for the reason in `message`. Nothing was written. */
+/** A business rule refused the command or query, for the reason in `message`. Nothing was written. */
 export class Refused extends TroupeError {
   readonly code = "REFUSED";
-  /** The second argument of `refuse`. */
+  /** The reply that the handler passed as the second argument of `refuse`. */
   reply: unknown;
 }
 
-/** The entity is at `seq`, not where `expected` said. Nothing was written. */
+/** The entity is not at the `expected` sequence number; `seq` holds the actual one. Nothing was written. */
 export class Conflict extends TroupeError {
   readonly code = "CONFLICT";
 }
@@ -28,7 +29,7 @@ export class BadRequest extends TroupeError {
   readonly code = "BAD_REQUEST";
 }
 
-/** No such type, command or query, or a read of an entity without events. */
+/** The type, command or query does not exist, or the entity being read has no events. */
 export class NotFound extends TroupeError {
   readonly code = "NOT_FOUND";
 }
@@ -38,47 +39,47 @@ export class Busy extends TroupeError {
   readonly code = "BUSY";
 }
 
-/** No node or worker served the call until the deadline. Nothing was written. */
+/** No node or worker served the call before the deadline. Nothing was written. */
 export class Unavailable extends TroupeError {
   readonly code = "UNAVAILABLE";
 }
 
-/** The command may or may not have taken effect: repeat it with `commandId`. */
+/** The command may or may not have taken effect. Retry it with this error's `commandId`. */
 export class Unknown extends TroupeError {
   readonly code = "UNKNOWN";
 }
 
-/** The entity's stored events contradict its aggregate. */
+/** The entity is quarantined because its aggregate cannot apply its stored events. */
 export class Quarantined extends TroupeError {
   readonly code = "QUARANTINED";
 }
 
-/** Over the size limit that the message names. */
+/** The call exceeds the size limit that the message names. */
 export class TooLarge extends TroupeError {
   readonly code = "TOO_LARGE";
 }
 
-/** The deadline passed. A command may or may not have taken effect: repeat it with `commandId`. */
+/** The deadline passed. A command may or may not have taken effect; retry it with this error's `commandId`. */
 export class Timeout extends TroupeError {
   readonly code = "TIMEOUT";
 }
 
-/** A defect, such as an exception in `decide`. Nothing was written. */
+/** The call hit a bug, such as an unexpected exception in `decide`. Nothing was written. */
 export class Internal extends TroupeError {
   readonly code = "INTERNAL";
 }
 
-/** The position belongs to a past that the store, put back from a copy, no longer has. */
+/** The position refers to event history that was lost when the store was restored from a copy. */
 export class Gone extends TroupeError {
   readonly code = "GONE";
 }
 
-/** There is no token, or one that is unknown, expired or revoked. Nothing was written. */
+/** The token is missing, unknown, expired or revoked. Nothing was written. */
 export class Unauthenticated extends TroupeError {
   readonly code = "UNAUTHENTICATED";
 }
 
-/** The token lacks the right that the message names. Nothing was written. */
+/** The token lacks the permission that the message names. Nothing was written. */
 export class Forbidden extends TroupeError {
   readonly code = "FORBIDDEN";
 }

@@ -1,32 +1,32 @@
-// Stored events, as pages bring them and as users get them.
+// The types of stored events, and the decoding of the pages of events that nodes send.
 import type { Context, Name, Target, Types } from "./aggregate.js";
 import { Reader } from "./protobuf.js";
 import { t } from "./schema.js";
 import { showCommandId } from "./wire.js";
 
-/** What is stored with every event. */
+/** The metadata that is stored with every event. */
 export interface Envelope extends Context {
   /** The name of the aggregate. */
   readonly type: string;
   /** The name of the event. */
   readonly name: string;
-  /** As it is stored; its data is brought to the newest. */
+  /** The version in which the event is stored. Its data is upcast to the newest version when it is read. */
   readonly version: number;
   readonly shard: number;
   readonly offset: number;
-  /** Among the events of its command, from 0. */
+  /** The event's index among the events of its command, from 0. */
   readonly index: number;
   readonly commandId: string;
   readonly tags: readonly string[];
-  /** What its command rested on, as SHARD:OFFSET,... */
+  /** The positions that the event's command depended on, as SHARD:OFFSET pairs separated by commas. */
   readonly dependsOn: string;
-  /** The name of the token that caused it, if there was one. */
+  /** The name of the token that caused the event, if there was a token. */
   readonly by?: string;
-  /** Of W3C Trace Context: its command in a trace, if that was in one. */
+  /** The W3C traceparent of the event's command, if the command was traced. */
   readonly traceparent?: string;
 }
 
-/** Any event of an aggregate. A test of `name` tells the compiler what `data` is. */
+/** Any stored event of an aggregate. Checking `name` narrows the type of `data`. */
 export type StoredEvent<T extends Types = Types> = T extends Types
   ? { [K in Name<T["events"]>]: Envelope & { type: T["name"]; name: K; data: T["events"][K] } }[Name<T["events"]>]
   : never;

@@ -1,5 +1,5 @@
-// Runs the evolve function of one event. The function changes the state in place or returns a whole new state; any
-// other value that it returns is the result of an assignment or a call, or a slip.
+// Runs the evolve function for one event. The function changes the state in place or returns a whole new state. Any
+// other return value is either the incidental result of an assignment or a call, or a mistake.
 import type { Context } from "./aggregate.js";
 import { type EvolveHabits, evolveHabits } from "./habits.js";
 import { type Fields, show } from "./schema.js";

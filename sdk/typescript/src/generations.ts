@@ -1,4 +1,5 @@
-// The life of a projection's tables: the first ones, rebuilds beside them or in place, and the swap.
+// Manages the generations of a projection's tables, where each rebuild produces a new generation: creates the first
+// tables, rebuilds them beside the live tables or in place, and swaps them in.
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import type { Database, Statements } from "./database.js";

@@ -1,5 +1,5 @@
-// What the text of a function of an aggregate says about its way of working. Rules holds it against what the function
-// does when it runs; nothing is rejected for its text alone.
+// Heuristics that infer from the source text of an aggregate's handler how the handler works. `Rules` compares the
+// result with what the handler does at run time; no handler is rejected for its text alone.
 import { ASSIGNMENT, closing, tokensOf } from "./source.js";
 
 const MUTATORS = /^(?:push|pop|shift|unshift|splice|sort|reverse|fill|copyWithin|assign|add|delete|clear|set\w*)$/;

@@ -1,3 +1,4 @@
+// Computes the same stable string hash as the node.
 const times = (n: bigint): bigint => BigInt.asUintN(64, n * BigInt("0xc6a4a7935bd1e995"));
 const fold = (n: bigint): bigint => n ^ (n >> BigInt(47));
 

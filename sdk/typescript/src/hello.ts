@@ -1,4 +1,4 @@
-// The Hello of a worker (work.proto), from its options and the environment.
+// Builds the Hello message (work.proto) that opens a worker's session, from the worker's options and the environment.
 import { hostname } from "node:os";
 import { declare, inspectCode } from "./declare.js";
 import { TooLarge } from "./errors.js";

@@ -1,5 +1,5 @@
-// Whether a stored position is of the history that the cluster has now. `reached` is given no client, so it asks the
-// clusters for which this process has made one.
+// Checks that a projection's stored position belongs to the cluster's current event history. `View.reached` takes no
+// client, so the check asks the clusters for which this process has created a client.
 import { Gone } from "./errors.js";
 import type { Client } from "./client.js";
 import { isDenial } from "./wire.js";

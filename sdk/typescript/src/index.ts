@@ -1,3 +1,5 @@
+// The package's public API: define aggregates, process managers and projections, serve them with `work`, and call them
+// through a `Client`. The test kit is in testing.ts.
 export { aggregate, refuse } from "./aggregate.js";
 export type {
   Aggregate,

@@ -1,4 +1,4 @@
-// JSON text, read so that no number is rounded on the way.
+// Parses and prints JSON without rounding any number.
 import { randomBytes } from "node:crypto";
 import { brand } from "./brand.js";
 

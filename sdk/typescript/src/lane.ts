@@ -1,4 +1,4 @@
-// Calls on their way to the cluster: batches, deadlines, repeats and the change to another node.
+// Sends a client's calls to the cluster, with batching, deadlines, retries and failover to another node.
 import { Connection } from "./connection.js";
 import type { Credentials } from "./credentials.js";
 import { Timeout, Unavailable, Unknown } from "./errors.js";

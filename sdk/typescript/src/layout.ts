@@ -1,4 +1,5 @@
-// What a projection keeps about itself in its database. docs/worker-projections.md has the layout, which Python shares.
+// The bookkeeping that a projection stores in the application's database. docs/worker-projections.md describes the
+// layout, which the Python package shares.
 import { createHash, randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { basename } from "node:path";

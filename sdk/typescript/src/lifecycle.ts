@@ -1,4 +1,4 @@
-// What the workers of one process share: its signals, and the types that they serve.
+// The state that all workers in one process share: the signal handlers, and the list of the types being served.
 import type { Logger } from "./log.js";
 
 interface Running {

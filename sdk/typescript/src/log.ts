@@ -1,6 +1,7 @@
+// The `Logger` interface, the default logger, the suppression of repeated entries, and the formatting of errors.
 import { inspect } from "node:util";
 
-/** Where a worker writes its log. `console`, pino and winston fit. */
+/** The destination of a worker's log. `console`, pino and winston all satisfy this type. */
 export type Logger = Record<"info" | "warn" | "error", (message: string) => void>;
 
 const escape = (character: string): string => `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`;

@@ -1,4 +1,4 @@
-// How the test kit compares what it found with what a test expects.
+// Compares actual and expected values for the test kit.
 import assert from "node:assert/strict";
 import { inspect, isDeepStrictEqual } from "node:util";
 import { isDate } from "./timers.js";

@@ -1,4 +1,4 @@
-// Options as people type, paste and export them.
+// Parses and validates user-supplied options: node URLs, integers, timeouts and names.
 
 export interface Address {
   url: string;

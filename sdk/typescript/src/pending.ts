@@ -1,4 +1,4 @@
-// The timers and effects that wait in a scenario of the test kit. It never changes, like the scenario.
+// The pending timers and effects of a test scenario. Like the scenario, this collection is immutable.
 import type { Asked } from "./effects.js";
 import type { Plans } from "./rules.js";
 import type { Timer } from "./timers.js";

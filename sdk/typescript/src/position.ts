@@ -1,7 +1,8 @@
-// Places in the logs of shards: a feed's token (proto/position.h), or SHARD:OFFSET,...
+// Parses and formats positions in the shards' event logs. A position is a feed's token (proto/position.h) or a list of
+// SHARD:OFFSET pairs.
 import { BadRequest } from "./errors.js";
 
-/** A place in the history: the result of a command, an event, the `position` of a feed or view, or several. */
+/** A position in the event history: a command's result, an event, the `position` of a feed or view, or a list. */
 export type Position = string | { readonly shard: number; readonly offset: number } | readonly Position[];
 
 /** The highest offset that is named for each shard, if it is above 0. */

@@ -1,4 +1,4 @@
-// Runs a process manager for the events that the node delivers; the node keeps its progress and its journal.
+// Runs a process manager on the events that the node delivers. The node stores its progress and its journal.
 import type { Client } from "./client.js";
 import { Consumer, type Delivery, type Member, type Session, Status, writeStart } from "./consumer.js";
 import { BadRequest, Busy, NotFound, Refused, TooLarge, TroupeError } from "./errors.js";

@@ -1,3 +1,4 @@
+// The API for defining process managers (sagas), and the code that runs a process manager for one event.
 import { setImmediate } from "node:timers/promises";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { payloadOf, rulesOf } from "./client.js";
@@ -13,27 +14,29 @@ import { type Schema, t } from "./schema.js";
 import { checkOptions } from "./slips.js";
 import { Subscriber } from "./subscriber.js";
 
-/** A value as it is read back from JSON: a Date is text, for example. */
+/** The type of a value after a round trip through JSON. For example, a Date becomes a string. */
 export type Recorded<T> = T extends { toJSON(): infer J }
   ? J
   : T extends object
     ? { [K in keyof T]: Recorded<T[K]> }
     : T;
 
+/** The options of `processManager`. */
 export interface ProcessOptions {
-  /** Only events with this tag. */
+  /** Selects only events with this tag. */
   tag?: string | undefined;
-  /** Raise it to follow other aggregates or another tag under the same name. Default: 1. */
+  /** Increase this to subscribe to other aggregates or another tag under the same name. Default: 1. */
   version?: number | undefined;
-  /** Where it begins while its name is new. Default: "beginning". */
+  /** Where a process manager with a new name starts. Default: "beginning". */
   start?: Start | undefined;
 }
 
-/** What the functions of a process manager get beside the event's envelope. */
+/** The functions that a process manager's handlers receive along with the event's envelope. */
 export interface ProcessTools {
   /**
-   * Sends a command, which takes effect once however often the event is seen, and resolves with its
-   * reply. It is repeated until it is decided; a no rejects with `Refused`, and stays a no.
+   * Sends a command and resolves with its reply, retrying until the command is accepted or refused. The command takes
+   * effect only once, even if the event is delivered again. A refusal rejects with `Refused`, and later runs get the
+   * same refusal.
    */
   readonly send: <T extends Types, K extends Name<T["commands"]>>(
     aggregate: Target<T>,
@@ -42,14 +45,14 @@ export interface ProcessTools {
     ...args: Args<T["commands"][K]>
   ) => Promise<T["replies"][K]>;
   /**
-   * A command too: that entity has this effect, as if its `decide` had asked for it. Resolves when the effect
-   * is stored; what becomes of the request comes to the entity as its `outcome`.
+   * Sends a command that requests an effect for the entity `id`, as if the entity's `decide` had requested it. Resolves
+   * when the effect is stored. The entity receives the HTTP result through the effect's `outcome` command.
    */
   readonly effect: <T extends Types>(aggregate: Target<T>, id: string, effect: Effect<T["commands"]>) => Promise<void>;
   /**
-   * A recorded step, for I/O of your own. Calls the function until it returns or calls `refuse`, and records
-   * that; later runs get the record. `key` is an idempotency key, the same in every attempt. Resolves with the
-   * result as it is read back from JSON. A name may be used once for an event.
+   * Runs your own I/O as a recorded step. Retries `run` until it returns or calls `refuse`, and records that outcome;
+   * later runs for the same event get the recorded outcome. `key` is an idempotency key, which is the same in every
+   * attempt. Resolves with the result after a round trip through JSON. Use each `name` only once per event.
    *
    * @example const { id } = await step("charge", (key) => bank.charge(amount, { idempotencyKey: key }));
    */
@@ -206,7 +209,7 @@ class Run {
   }
 }
 
-/** Turns events into commands. `processManager` makes one. */
+/** A process manager (saga), which reacts to events by sending commands. Create one with `processManager`. */
 export class ProcessManager extends Subscriber<ProcessTools> {
   constructor(
     readonly name: string,
@@ -231,9 +234,10 @@ export class ProcessManager extends Subscriber<ProcessTools> {
 }
 
 /**
- * Defines a process manager. It sees every event at least once, in order within an entity. After a crash
- * or a deploy its function runs again and is told the same outcomes; what is not the same each time, such as
- * the clock or a call to another service, belongs into a `step`. Its progress is kept under `name`.
+ * Defines a process manager (saga), whose progress is stored under `name`. It receives every event at least once, and
+ * each entity's events in order. If a crash or a deploy interrupts a handler, the handler runs again and gets the same
+ * outcomes as before. Put anything nondeterministic, such as reading the clock or calling another service, into a
+ * `step`.
  *
  * @example
  * processManager("billing").on(order, {

@@ -1,4 +1,4 @@
-// Runs a projection in a worker: one session with the cluster for each generation that this program writes.
+// Runs a projection in a worker, with one cluster session for each generation of tables that the worker writes.
 import { isDeepStrictEqual } from "node:util";
 import type { Client } from "./client.js";
 import { Consumer, type Delivery, type Member, type Order, type Session, Status, writeStart } from "./consumer.js";

@@ -1,3 +1,4 @@
+// The API for defining projections, which write events into the application's own database.
 import { type Start, writeStart } from "./consumer.js";
 import type { Database, Sql } from "./database.js";
 import { type Claim, hashOf } from "./layout.js";
@@ -7,39 +8,44 @@ import { checkOptions } from "./slips.js";
 import { Subscriber } from "./subscriber.js";
 import { View } from "./view.js";
 
-/** What the functions of a projection get beside the event's envelope. */
+/** The database access that a projection's handlers receive along with the event's envelope. */
 export interface ProjectionTools {
   /** Runs a statement in the transaction that saves the position: sql`DELETE FROM t WHERE id = ${id}`. */
   readonly sql: Sql;
   /**
-   * The driver's connection in that transaction, until the function ends. With pg: `drizzle({ client })`, or for
-   * Kysely `new PostgresDialect({ pool: client })`. A transaction that is begun on it is a savepoint.
+   * The driver's connection in that same transaction, valid until the handler ends. With pg, pass it to an ORM:
+   * `drizzle({ client })`, or `new PostgresDialect({ pool: client })` for Kysely. A transaction started on this
+   * connection becomes a savepoint.
    */
   // eslint-disable-next-line @typescript-eslint/no-explicit-any -- Its type is that of a driver which is not imported.
   readonly client: any;
 }
 
+/** The options of `projection`. */
 export interface ProjectionOptions {
-  /** Statements that make its tables; run once in each database, and after `drop`. */
+  /** SQL statements that create the projection's tables. They run once in each database, and again after `drop`. */
   create?: string;
-  /** Statements that remove all it has written. A rebuild needs them, or `tables`. */
+  /** SQL statements that remove everything the projection has written. A rebuild requires `drop` or `tables`. */
   drop?: string;
-  /** The tables that it writes, if migrations make them. */
+  /** The names of the tables that the projection writes, if your migrations create them. */
   tables?: readonly string[];
-  /** A higher one fills new tables beside the live ones and swaps them; lower ones then stand back. Default: 1. */
+  /**
+   * Increase this to fill new tables beside the live tables, and then swap them in. Workers with a lower version then
+   * stop writing. Default: 1.
+   */
   version?: number;
-  /** What becomes of an event that keeps failing. Default: "stop". */
+  /** "stop" halts at an event that keeps failing; "park" sets it aside as a dead letter. Default: "stop". */
   onError?: "stop" | "park";
-  /** Where new tables begin. Default: "beginning". */
+  /** Where in the event history new tables start. Default: "beginning". */
   start?: Start;
   /**
-   * Lets workers write PostgreSQL at the same time. The functions must then not read a row that events of other
-   * entities change, and write back what they compute. Default: false.
+   * Lets several workers write to PostgreSQL at once. The handlers must then not do a read-modify-write on a row that
+   * events of other entities also change. Default: false.
    */
   parallel?: boolean;
-  /** Only events with this tag. */
+  /** Selects only events with this tag. */
   tag?: string;
-  /** How long an event waits for what it depends on, if that is not in the feed. Default: 5,000. */
+  /** How long an event waits for an event that it depends on, if that is not in the feed. Default: 5,000 ms. */
   causeWaitMs?: number;
 }
 
@@ -52,7 +58,7 @@ function callingModule(): string {
   return /^[a-z][a-z_.-]{0,63}$/.test(name) ? name : "";
 }
 
-/** Turns events into rows. `projection` makes one. */
+/** A projection, which writes events into database tables. Create one with `projection`. */
 export class Projection extends Subscriber<ProjectionTools> {
   constructor(
     readonly name: string,
@@ -71,7 +77,7 @@ export class Projection extends Subscriber<ProjectionTools> {
     return { version, types: this.filter.sort(), tag, source: this.source, tables: lower, shape };
   }
 
-  /** Its tables in one database; give that to `work`. */
+  /** Binds the projection to a database. Pass the result to `work`. */
   into(database: Database): View {
     if (typeof (database as Partial<Database> | undefined)?.transaction !== "function" || "prepare" in database)
       throw new TypeError("into: expected sqlite(connection) or postgres(pool)");
@@ -80,8 +86,8 @@ export class Projection extends Subscriber<ProjectionTools> {
 }
 
 /**
- * Defines a projection. Each event takes effect exactly once, also with several workers: the position
- * is saved with the rows, under `name` in the table troupe_positions.
+ * Defines a projection. Each event takes effect exactly once, even with several workers, because the position is saved
+ * in the same transaction as the rows, under `name` in the table troupe_positions.
  *
  * @example
  * projection("sales", { create: "CREATE TABLE sales (id TEXT, amount INT)" }).on(order, {

@@ -1,4 +1,4 @@
-// As much of protobuf as the protocol needs. Numbers are below 2^53.
+// A minimal protobuf reader and writer, sufficient for Troupe's protocol. Numbers must be below 2^53.
 
 export const EMPTY = Buffer.alloc(0);
 

@@ -1,4 +1,4 @@
-// An aggregate's definition, checked and ready to run: the worker and the test kit both go through here.
+// Validates an aggregate's definition and runs its handlers. The worker and the test kit both use this module.
 import { createHash } from "node:crypto";
 import type { CommandContext, DecideContext } from "./aggregate.js";
 import { DIGESTED } from "./digest.js";

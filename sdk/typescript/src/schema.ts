@@ -1,9 +1,9 @@
-// One description of a message gives its static type, its validation and its declaration.
+// The schema builder `t`. One schema gives a message its static type, its validation and its declaration to nodes.
 import { brand } from "./brand.js";
 import { DIGESTED } from "./digest.js";
 import { type Json, Numeral, parseJson, printJson } from "./json.js";
 
-/** A value does not fit its schema. */
+/** The error thrown when a value does not match its schema. */
 export class Mismatch extends TypeError {
   override readonly name = "Mismatch";
   /** @internal */
@@ -46,9 +46,9 @@ type Read<T> = (value: unknown, mode?: Mode) => T;
 type Write = (value: unknown) => string;
 const plainly: Write = JSON.stringify;
 
-/** Describes values of type `T`. `In` is what may be given for one: defaults may be left out. */
+/** A schema for values of type `T`. `In` is the accepted input type, in which defaulted fields are optional. */
 export class Schema<T = unknown, In = T> {
-  /** For the compiler only. */
+  /** Exists only for type inference, and has no value at run time. */
   declare readonly types: { value: T; input: In };
   /** @internal */
   readonly form: Form;
@@ -69,30 +69,30 @@ export class Schema<T = unknown, In = T> {
     return this.form;
   }
 
-  /** The value of a JSON text. Throws a `Mismatch` with the path of the field that does not fit. */
+  /** Parses and validates JSON text. Throws a `Mismatch` with the path of the field that does not match. */
   parse(text: string): T {
     return this.read(parseJson(text));
   }
 
-  /** The JSON text of a value, which is checked first. */
+  /** Validates a value and returns its JSON text. */
   stringify(value: In): string {
     return this.write(this.read(value));
   }
 
-  /** The field may be left out, and is undefined then. */
+  /** Returns a schema for a field that may be omitted, in which case it is undefined. */
   optional(): Schema<T | undefined, In | undefined> {
     const read: Read<T | undefined> = (value, mode) => (value === undefined ? value : this.read(value, mode));
     return new Schema({ ...this.form, optional: true, initial: undefined }, read, this.write);
   }
 
-  /** The value may be null. */
+  /** Returns a schema that also accepts null. */
   nullable(): Schema<T | null, In | null> {
     const read: Read<T | null> = (value, mode) => (value === null ? value : this.read(value, mode));
     const write: Write = (value) => (value === null ? "null" : this.write(value));
     return new Schema({ ...this.form, nullable: true }, read, write);
   }
 
-  /** The field may be left out, and is a copy of `initial` then. */
+  /** Returns a schema for a field that may be omitted, in which case it gets a copy of `initial`. */
   default(initial: In): Schema<T, In | undefined> {
     // A copy, so that a later change of the caller's object does not change the default.
     const copy = this.read(initial);
@@ -114,12 +114,12 @@ type Flat<T> = { [K in keyof T]: T[K] } & {};
 type Omissible<T> = { [K in keyof T]: undefined extends T[K] ? K : never }[keyof T];
 type Struct<T> = Flat<Omit<T, Omissible<T>> & Partial<Pick<T, Omissible<T>>>>;
 
-/** The type of the values of a schema, or of fields: `type Line = Infer<typeof line>`. */
+/** The value type of a schema or of a map of fields: `type Line = Infer<typeof line>`. */
 export type Infer<S> = S extends { types: { value: infer T } }
   ? T
   : Struct<{ -readonly [K in keyof S]: Side<S[K], "value"> }>;
 
-/** Like `Infer`, for values that you give: fields with defaults may be left out. */
+/** Like `Infer`, but for values that you pass in: fields with defaults may be omitted. */
 export type Input<S> = S extends { types: { input: infer T } }
   ? T
   : keyof S extends never
@@ -300,9 +300,9 @@ export function objectOf(fields: Fields): Schema {
   return new Schema({ kind: "object", fields: forms }, read, write);
 }
 
-/** The types that fields can have. */
+/** The schema builder, which has a member for each type that a field can have. */
 export const t = {
-  /** Text. */
+  /** A string. */
   string: new Schema<string>(
     { kind: "string" },
     (value) => (typeof value === "string" ? value : expected("text", value)),
@@ -312,11 +312,11 @@ export const t = {
   boolean: new Schema<boolean>({ kind: "bool" }, (value) =>
     typeof value === "boolean" ? value : expected("true or false", value),
   ),
-  /** A whole number below 2^53, of either sign. */
+  /** An integer whose magnitude is below 2^53. */
   int: new Schema<number>({ kind: "int64" }, readInt, String),
   /** A double; neither NaN nor infinite. */
   number: new Schema<number>({ kind: "double" }, readNumber, String),
-  /** A signed whole number of 64 bits; in JSON it is text from 2^53 on. */
+  /** A signed 64-bit integer. In JSON it is written as a string if its magnitude is 2^53 or more. */
   bigint: new Schema<bigint>({ kind: "int64", detail: "bigint" }, readBigint, (value) =>
     plainly(Number.isSafeInteger(Number(value)) ? Number(value) : String(value)),
   ),
@@ -325,7 +325,7 @@ export const t = {
   /** Any JSON value. */
   json: new Schema<Json, unknown>({ kind: "any", nullable: true }, readJson, (value) => printJson(value as Json)),
 
-  /** One of these texts. */
+  /** One of the given strings. */
   enum<V extends string>(...values: V[]): Schema<V> {
     const odd = (values as unknown[]).findIndex((value) => typeof value !== "string");
     if (odd >= 0) throw new TypeError(`t.enum: expected texts, as in t.enum("a", "b"), found ${show(values[odd])}`);
@@ -340,14 +340,14 @@ export const t = {
     return objectOf(fields) as never;
   },
 
-  /** A list. */
+  /** An array of `item` values. */
   array<T, In>(item: Schema<T, In>): Schema<T[], readonly In[]> {
     checkSchema("t.array", item);
     const write: Write = (list) => `[${(list as T[]).map((value) => item.write(value)).join()}]`;
     return new Schema({ kind: "array", item: item.form }, (value, mode) => readList(value, item.read, mode), write);
   },
 
-  /** An object with any keys. It has no prototype, so "constructor" is a key like any other. */
+  /** An object with any keys and `item` values. It has no prototype, so "constructor" is an ordinary key. */
   record<T, In>(item: Schema<T, In>): Schema<Record<string, T>, Readonly<Record<string, In>>> {
     checkSchema("t.record", item);
     const write: Write = (value) => {
@@ -361,7 +361,9 @@ export const t = {
     );
   },
 
-  /** One of several objects, which the field `tag` tells apart: `t.union("by", { card: { number: t.string }, cash: {} })`. */
+  /**
+   * A union of objects, discriminated by the field `tag`: `t.union("by", { card: { number: t.string }, cash: {} })`.
+   */
   union<Tag extends string, V extends Record<string, Fields>>(
     tag: Tag,
     variants: V,

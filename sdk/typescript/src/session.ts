@@ -1,4 +1,4 @@
-// A worker's session with one node: hello, work, bye.
+// A worker's session with one node: the opening Hello, the exchange of turns and results, and the clean shutdown.
 import { Connection } from "./connection.js";
 import type { Credentials } from "./credentials.js";
 import { BadRequest } from "./errors.js";

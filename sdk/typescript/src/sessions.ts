@@ -1,4 +1,4 @@
-// Keeps one session with every node of the cluster.
+// Maintains a worker's sessions, one with each node of the cluster.
 import type { Credentials } from "./credentials.js";
 import { BadRequest, TooLarge, TroupeError, Unavailable } from "./errors.js";
 import type { Hello } from "./hello.js";

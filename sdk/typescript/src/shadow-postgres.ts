@@ -1,5 +1,5 @@
-// A shadow in PostgreSQL: a schema that comes first in search_path. The transaction's locks show whether a statement
-// went past it.
+// Shadow tables (see shadow.ts) in PostgreSQL: a schema that comes first in search_path. The transaction's locks reveal
+// whether a statement touched a table outside that schema.
 import { type Statements, isContention } from "./database.js";
 import { textOf } from "./log.js";
 import { CannotShadow, Shadow, quoted } from "./shadow.js";

@@ -1,5 +1,5 @@
-// A shadow in SQLite: a file beside the database. Other tables of the database appear in it as views, which cannot be
-// written.
+// Shadow tables (see shadow.ts) in SQLite: a separate file beside the database. The database's other tables appear in
+// that file as read-only views.
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { type Database, Statements, inTurn } from "./database.js";

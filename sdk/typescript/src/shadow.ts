@@ -1,5 +1,5 @@
-// Shadow tables: where a rebuild writes while the live tables answer, and how they replace the live ones. A shadow has
-// a troupe_positions and a troupe_parked of its own. sdk/python/troupe/_shadow.py runs the same SQL.
+// Shadow tables, which a projection rebuild fills while the live tables serve reads, and then swaps in. Each shadow has
+// its own troupe_positions and troupe_parked tables. sdk/python/troupe/_shadow.py runs the same SQL.
 import { type Database, Statements } from "./database.js";
 
 /** @internal */

@@ -1,4 +1,4 @@
-// Slips that cannot be told from intent: a running program warns once, and the test kit fails.
+// Reports slips: user code that is probably a mistake but may be intended. A running program warns once; a test fails.
 import { type Logger, standardError } from "./log.js";
 
 const REMEMBERED_MAX = 1000;

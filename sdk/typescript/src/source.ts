@@ -1,5 +1,5 @@
-// Reads the text of a function: its tokens, and the outer variables that it may use. This is no parser; where the
-// tokens leave it open whether a name is an outer variable, the name is reported.
+// Tokenizes a function's source text and finds the outer variables that the function may use. This is not a full
+// parser: if the tokens do not show whether a name is an outer variable, the name is reported.
 
 /** One use of a name, with the members that follow it: `rates.vat.full` is ["rates", "vat", "full"]. */
 export interface Use {

@@ -1,7 +1,7 @@
-// Copies of a state for decide and answer, so that nothing they change by mistake can reach the state itself.
+// Copies a state for `decide` and `answer`, so that an accidental mutation cannot reach the real state.
 //
-// A small state is copied whole. In a large one, long lists and records are proxies that copy what is read of them,
-// so that a command costs what it looks at, not the size of the state.
+// A small state is copied whole. In a large state, long lists and records become proxies that copy items as they are
+// read, so the cost of a command depends on what it reads and not on the size of the state.
 import { onlyReads } from "./habits.js";
 import { type Form, UNION_TAG } from "./schema.js";
 

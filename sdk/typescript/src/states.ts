@@ -1,4 +1,4 @@
-// The states that a worker keeps, within its budget: those not used lately go first.
+// A worker's cache of entity states. Over its memory budget, it evicts the states that were not used recently.
 import type { Entity, Rules } from "./rules.js";
 
 /** A Kept, its id and its entry in a Map. */

@@ -1,11 +1,11 @@
-// What process managers and projections share: functions for the events of some aggregates.
+// The base class of process managers and projections, which holds their event handlers for each aggregate.
 import { type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { declareEvents } from "./declare.js";
 import { digest } from "./digest.js";
 import { type Envelope, type RawEvent, dataOf } from "./events.js";
 import type { Writer } from "./protobuf.js";
 
-/** Functions for some events of an aggregate. They may be async. */
+/** The handlers for some of an aggregate's events, keyed by event name. Handlers may be async. */
 export type Handlers<T extends Types, Tools> = {
   [K in Name<T["events"]>]?: (event: T["events"][K], context: Envelope & Tools) => unknown;
 };
@@ -16,7 +16,7 @@ const TYPES_MAX = 16;
 export abstract class Subscriber<Tools> {
   readonly #sources = new Map<string, { target: Target; handlers: Handlers<Types, Tools> }>();
 
-  /** Says what to do for events of an aggregate; call it once for each. Its other events are passed over. */
+  /** Registers handlers for an aggregate's events. Call it once per aggregate. Events without a handler are skipped. */
   on<T extends Types>(aggregate: Target<T>, handlers: Handlers<T, Tools>): this {
     const type = nameOf(aggregate);
     if (this.#sources.has(type)) throw new TypeError(`on: there are functions for ${type} already`);

@@ -1,4 +1,4 @@
-// The transactions that apply events to one generation of a projection's tables, and its parked events.
+// Applies events to one generation of a projection's tables in transactions, and manages parked (failed) events.
 import type { Delivery } from "./consumer.js";
 import { type Database, Statements, isContention, withSql } from "./database.js";
 import { type RawEvent, showEvent } from "./events.js";

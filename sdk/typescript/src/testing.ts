@@ -1,4 +1,4 @@
-// The test kit: no node, any test runner. What is not as expected throws an AssertionError.
+// Tests aggregates, process managers and projections without a node, in any test runner. Failures throw AssertionError.
 import assert from "node:assert/strict";
 import { inspect, isDeepStrictEqual } from "node:util";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
@@ -19,10 +19,10 @@ import { checkOptions, strictly } from "./slips.js";
 import { type Duration, type Timer, isDate, millisecondsOf } from "./timers.js";
 import type { View } from "./view.js";
 
-/** An event under its name: `{ Paid: { amount: 5 } }`. */
+/** An event's data, keyed by the event's name: `{ Paid: { amount: 5 } }`. */
 export type Event<T extends Types> = { [K in Name<T["emitted"]>]?: T["emitted"][K] };
 
-/** A command under its name: `{ Remind: {} }`. */
+/** A command's data, keyed by the command's name: `{ Remind: {} }`. */
 export type Command<T extends Types> = { [K in Name<T["commands"]>]?: T["commands"][K] };
 
 /** The arguments of `timer` after the name: `[{ days: 3 }, "Remind"]`. */
@@ -30,7 +30,7 @@ export type TimerArgs<T extends Types> = {
   [K in Name<T["commands"]>]: [when: Date | Duration, command: K, ...data: Args<T["commands"][K]>];
 }[Name<T["commands"]>];
 
-/** A timer that is set. */
+/** A pending timer, as `Scenario.timers` lists it. */
 export interface SetTimer {
   name: string;
   at: Date;
@@ -38,16 +38,16 @@ export interface SetTimer {
   data: unknown;
 }
 
-/** An effect as it was stored. 0 is a default. */
+/** A pending effect in its stored form. A limit of 0 means that the default applies. */
 export interface Requested {
   method: string;
   url: string;
-  /** By their names in small letters. */
+  /** The request headers, keyed by lower-case name. */
   headers: Record<string, string>;
-  /** Its value if it is JSON, else text if it is UTF-8, else bytes. */
+  /** The request body: the parsed value if it is JSON, a string if it is other UTF-8, and otherwise bytes. */
   body: unknown;
   done: number[];
-  /** Only if it has some. */
+  /** The effect's `handled` statuses. Absent if there are none. */
   handled?: number[];
   tries: number;
   withinMs: number;
@@ -56,23 +56,23 @@ export interface Requested {
   data: unknown;
 }
 
-/** How an effect ends. */
+/** The simulated result of an effect, for `Scenario.answered`. */
 export interface Ending<T extends Types> {
-  /** Default: 200. 0: there was no answer. */
+  /** The HTTP status, or 0 for no response. Default: 200. */
   status?: number;
   body?: string;
   error?: string;
-  /** Default: 1. */
+  /** The number of attempts that were made. Default: 1. */
   tries?: number;
-  /** Which one. Default: the oldest that waits. */
+  /** The effect to end. Default: the oldest pending effect. */
   effect?: Effect<T["commands"]>;
 }
 
-/** What a scenario's functions find in their context. */
+/** The values that handlers find in their context during a scenario. Change them with `Scenario.with`. */
 export interface Setting {
-  /** Default: "test". */
+  /** The entity's id. Default: "test". */
   id: string;
-  /** Default: the beginning of 2030. */
+  /** The time in Unix milliseconds. Default: the start of 2030, UTC. */
   timeMs: number;
   /** Default: "test-command". */
   commandId: string;
@@ -172,7 +172,7 @@ function tomorrow<T>(run: () => T): T {
   }
 }
 
-/** An entity with a history. It never changes, so tests may share one. */
+/** An entity under test, with its event history. A scenario is immutable, so tests may share one. */
 export class Scenario<T extends Types> {
   /** @internal */
   protected readonly target: Target;
@@ -203,19 +203,19 @@ export class Scenario<T extends Types> {
     return this.#show(this.#pending);
   }
 
-  /** All effects that wait for their answer, the oldest first. */
+  /** The effects that are still waiting for a response, oldest first. */
   get effects(): Requested[] {
     return this.#pending.effects.map(({ effect }) => requested(effect));
   }
 
-  /** Sets the entity's id, or the time, command id or random number of what follows. No timer fires. */
+  /** Sets the entity's id, or the time, command id or random number for later steps, without firing timers. */
   with(setting: Partial<Setting>): Scenario<T> {
     check("with", setting, Object.keys(SETTING));
     this.goOn();
     return new Scenario(this.target, this.#history, { ...this.#setting, ...setting }, this.#pending);
   }
 
-  /** Adds events. */
+  /** Returns a scenario with these events appended to the history. */
   and(...events: Event<T>[]): Scenario<T> {
     this.goOn();
     return new Scenario(
@@ -226,7 +226,7 @@ export class Scenario<T extends Types> {
     );
   }
 
-  /** Adds an event as it is stored: of an older version, or with tags. */
+  /** Appends an event in its stored form. Use it for an event of an older version, or an event with tags. */
   andStored(
     name: Name<T["events"]>,
     data: object,
@@ -249,20 +249,20 @@ export class Scenario<T extends Types> {
     return this.#planning({ effects: [this.rules.effect(effect)] });
   }
 
-  /** Runs a command. It must leave the state alone and decide the same twice. */
+  /** Runs a command. The test fails if the command changes the state, or decides differently on a second run. */
   when<K extends Name<T["commands"]>>(command: K, ...[data]: Args<T["commands"][K]>): Outcome<T, T["replies"][K]> {
     return this.#run(false, command, data);
   }
 
-  /** Runs a query, with the same checks. */
+  /** Runs a query, with the same checks as `when`. */
   query<K extends Name<T["queries"]>>(query: K, ...[data]: Args<T["queries"][K]>): Outcome<T, T["replies"][K]> {
     if (this.#history.length === 0) throw new NotFound("an entity without events answers no queries");
     return this.#run(true, query, data);
   }
 
   /**
-   * Moves the clock by so much, or to that time. Timers fire in the order of their times, each at its own.
-   * The outcome is of all their commands: their events, their effects, the first refusal and the last reply.
+   * Advances the clock by a duration or to a time, and fires each due timer in order at its due time. The outcome
+   * covers all fired commands together: their events, their effects, the first refusal and the last reply.
    */
   after(when: Date | Duration): Outcome<T, unknown> {
     const { id, timeMs } = this.#setting;
@@ -295,7 +295,7 @@ export class Scenario<T extends Types> {
     return this.#outcome({ result: all, history: now.#history, pending: now.#pending }, endMs);
   }
 
-  /** An effect that waits ends so, and its outcome runs. `ok` follows from the status. */
+  /** Ends a pending effect with the given response, and runs its `outcome` command. The status determines `ok`. */
   answered(ending: Ending<T> = {}): Outcome<T, unknown> {
     check("answered", ending, ["status", "body", "error", "tries", "effect"]);
     this.goOn();
@@ -314,7 +314,7 @@ export class Scenario<T extends Types> {
     return this.#outcome(ended.#decide(false, command, payload));
   }
 
-  /** Asserts that exactly these timers are set: `{ remind: [{ days: 3 }, "Remind"] }`, counted from the clock. */
+  /** Asserts that exactly these timers are set: `{ remind: [{ days: 3 }, "Remind"] }`. Delays count from now. */
   hasTimers(expected: Record<string, TimerArgs<T>>): this {
     const timers = Object.entries(expected).map(([name, args]) => this.#timer(name, args));
     const [found, wanted] = [this.#pending, new Pending().with({ timers }, this.#setting.timeMs)].map((pending) =>
@@ -324,7 +324,7 @@ export class Scenario<T extends Types> {
     return this;
   }
 
-  /** Asserts these fields of the state. */
+  /** Asserts that these fields of the state have these values. */
   hasState(expected: Partial<T["state"]>): this {
     const state = this.state as object;
     same(state, { ...state, ...expected }, "another state");
@@ -424,7 +424,7 @@ interface Step {
   pending: Pending;
 }
 
-/** What a command or query came to. The scenario goes on from there. */
+/** The result of a command or query, with assertions on it. It is also a scenario for further steps. */
 export class Outcome<T extends Types, Reply> extends Scenario<T> {
   readonly #result: Result;
   #refusalSeen = false;
@@ -451,7 +451,7 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
     return refusal === undefined ? this.#result : assert.fail(`it was refused: ${refusal}`);
   }
 
-  /** Asserts that it was accepted, with exactly these events. */
+  /** Asserts that the command was accepted and emitted exactly these events. */
   emits(...events: Event<T>[]): this {
     const found = this.#show(this.#accepted().events);
     const each = events.flatMap((event) => Object.entries(event).map(([name, data]) => ({ [name]: data })));
@@ -459,7 +459,7 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
     return this;
   }
 
-  /** Asserts that it was accepted, and asked for exactly these effects. */
+  /** Asserts that the command was accepted and requested exactly these effects. */
   requests(...effects: Effect<T["commands"]>[]): this {
     const expected = effects.map((effect) => requested(this.rules.effect(effect)));
     same(this.#accepted().effects.map(requested), expected, "other effects");
@@ -481,13 +481,13 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
     return this;
   }
 
-  /** Asserts that it was accepted, with this reply. */
+  /** Asserts that the command or query was accepted and returned this reply. */
   replies(reply: Reply): this {
     same(this.#accepted().reply, reply, "another reply");
     return this;
   }
 
-  /** Asserts that it was refused; for this reason and with this reply, if they are given. */
+  /** Asserts that the command or query was refused. Also checks `reason` and `reply` if they are given. */
   refuses(reason: string | RegExp = /^/, reply?: Reply): this {
     const { refusal, events } = this.#result;
     if (refusal === undefined) assert.fail(`it was accepted, with ${inspect(this.#show(events), { depth: 8 })}`);
@@ -500,7 +500,7 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
 }
 
 /**
- * Begins a test with an entity that has these events.
+ * Starts a test of an entity whose history is `events`.
  *
  * @example given(stock, { Added: { quantity: 1 } }).when("Reserve", { quantity: 2 }).refuses("only 1 left")
  */
@@ -509,7 +509,7 @@ export function given<T extends Types>(aggregate: Target<T>, ...events: Event<T>
   return new Scenario<T>(aggregate, [], SETTING, new Pending()).and(...events);
 }
 
-/** The events of a scenario, whatever its aggregate. */
+/** A scenario of any aggregate, used as a source of events by `reacts` and `project`. */
 export interface History {
   readonly state: unknown;
   /** @internal */
@@ -523,7 +523,7 @@ export interface Expected {
   readonly reply?: unknown;
 }
 
-/** For `reacts`: a command, and what it is answered. Default: accepted, without a reply. */
+/** Describes a command that `reacts` should expect, and its response (default: accepted, without a reply). */
 export function sends<T extends Types, K extends Name<T["commands"]>>(
   aggregate: Target<T>,
   id: string,
@@ -534,7 +534,7 @@ export function sends<T extends Types, K extends Name<T["commands"]>>(
   return { command: { type: nameOf(aggregate), id, name, data: t.json.parse(payload) }, ...answer };
 }
 
-/** For `reacts`: an effect of that entity, and whether it is refused. */
+/** Describes an effect that `reacts` should expect for the entity `id`, and whether it is refused. */
 export function requests<T extends Types>(
   aggregate: Target<T>,
   id: string,
@@ -546,9 +546,9 @@ export function requests<T extends Types>(
 }
 
 /**
- * Asserts that a process manager sends exactly these commands for a scenario's events, and again
- * when it sees them a second time. A refusal that it does not catch rejects. `steps` has the result or
- * the `Refused` of recorded steps by name; the functions of others are called, once.
+ * Asserts that a process manager sends exactly the `expected` commands for a scenario's events, and sends the same
+ * commands when the events are redelivered. Rejects if the process manager does not catch a refusal. `steps` maps the
+ * names of recorded steps to a result or a `Refused`. The function of any other step is called, once.
  *
  * @example await reacts(billing, given(order, { Paid }), [sends(ledger, "sales", "Book", { amount: 5 })])
  */
@@ -591,7 +591,7 @@ export async function reacts(
 }
 
 /**
- * Makes a projection's tables in a database for tests, and applies the events of scenarios.
+ * Creates a projection's tables in a test database, and applies the events of the scenarios.
  *
  * @example const view = await project(orders, sqlite(new Database(":memory:")), given(order, { Placed }))
  */

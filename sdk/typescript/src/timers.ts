@@ -1,8 +1,8 @@
-// Timers as decide sets them (docs/timers.md): checked, and packed for the node.
+// Validates and encodes durations and the timers that `decide` sets (docs/timers.md).
 import type { Writer } from "./protobuf.js";
 import { show } from "./schema.js";
 
-/** A length of time; its parts add up: `{ days: 1, hours: 12 }`. */
+/** A length of time, which is the sum of its fields: `{ days: 1, hours: 12 }`. */
 export interface Duration {
   days?: number;
   hours?: number;

@@ -1,4 +1,4 @@
-// Turns in, Results out (work.proto): the hot path of a worker.
+// The worker's hot path: executes the Turns that a node sends, and encodes their Results (work.proto).
 import { writeEffect } from "./effects.js";
 import { type Repeats, textOf, traceOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";

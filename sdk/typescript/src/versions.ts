@@ -1,3 +1,4 @@
+// Event versioning: declares each version of an event's fields, and upcasts stored events to the newest version.
 import { brand } from "./brand.js";
 import { parseJson } from "./json.js";
 import { type Fields, type Infer, type Input, type Schema, objectOf, show } from "./schema.js";
@@ -8,9 +9,9 @@ interface Step {
   upcast: (older: never) => unknown;
 }
 
-/** The versions of an event. The newest is written; all are read. */
+/** The versions of an event's schema. New events use the newest version, and older ones are upcast when read. */
 export class Versions<T = unknown, In = unknown> {
-  /** For the compiler only. */
+  /** Exists only for type inference, and has no value at run time. */
   declare readonly types: { value: T; input: In };
   readonly oldest: number;
   readonly newest: number;
@@ -36,7 +37,7 @@ export class Versions<T = unknown, In = unknown> {
     return this.#steps.slice(1).map(({ upcast }) => upcast);
   }
 
-  /** Adds a version: its fields, and how to make it from the one before. */
+  /** Adds the next version, given its fields and a function that converts data from the previous version. */
   next<F extends Fields>(fields: F, upcast: (older: T) => Input<F>): Versions<Infer<F>, Input<F>> {
     if (typeof upcast !== "function")
       throw new TypeError(
@@ -57,7 +58,8 @@ export class Versions<T = unknown, In = unknown> {
 brand(Versions, "Versions");
 
 /**
- * An event whose fields have changed, beginning with those of the `oldest` version that is stored.
+ * Declares an event whose fields have changed over time. `fields` describes the oldest version that is still stored,
+ * whose number is `oldest` (default: 1). Add each later version with `next`.
  *
  * @example
  * versions({ euros: t.int }).next({ cents: t.int }, (old) => ({ cents: old.euros * 100 }))

@@ -1,3 +1,4 @@
+// `View`, a projection bound to one database. It reads the tables, waits for a position and requests rebuilds.
 import type { CallOptions, Client } from "./client.js";
 import type { Member } from "./consumer.js";
 import { type Database, type Row, withSql } from "./database.js";
@@ -15,7 +16,7 @@ import { checkOptions } from "./slips.js";
 import { Tables } from "./tables.js";
 import { pause } from "./wait.js";
 
-/** A projection in one database. `projection.into(database)` makes one. */
+/** A projection bound to one database. Create one with `projection.into(database)`. */
 export class View {
   readonly name: string;
   readonly #generations: Generations;
@@ -31,14 +32,15 @@ export class View {
     this.#generations = new Generations(projection, database, standardError);
   }
 
-  /** Reads the database: await view.sql`SELECT * FROM orders`. Not for the projection's own functions. */
+  /** Runs a read query: await view.sql`SELECT * FROM orders`. Do not call it from the projection's handlers. */
   sql<R = Row>(text: TemplateStringsArray, ...values: unknown[]): Promise<R[]> {
     return this.database.transaction("read", (transaction) => withSql(transaction, (sql) => sql<R>(text, ...values)));
   }
 
   /**
-   * Resolves when the tables include a command, whichever process runs the projection. `Timeout` after 30 s by
-   * default; `Gone` if the tables were filled from another history than the cluster has now.
+   * Resolves when the tables include the events at `position`, whichever process runs the projection. Rejects with
+   * `Timeout` after `timeoutMs` (default: 30 s), or with `Gone` if the tables were built from an event history that the
+   * cluster no longer has.
    */
   async reached(position: Position, options: CallOptions = {}): Promise<void> {
     checkOptions("reached", options, ["timeoutMs", "signal"]);
@@ -80,7 +82,7 @@ export class View {
     );
   }
 
-  /** Has workers fill new tables, which then replace the live ones. Until then `reached` waits. */
+  /** Asks the workers to fill new tables, which then replace the live tables. `reached` waits until they have. */
   async rebuild(): Promise<void> {
     await this.#generations.rebuild(false);
   }

@@ -1,4 +1,4 @@
-// Pauses, and the signals that cut them short.
+// Abortable sleeps and waits, and the backoff between retries.
 
 const listeners = new WeakMap<AbortSignal, Set<() => void>>();
 

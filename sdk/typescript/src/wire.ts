@@ -1,4 +1,4 @@
-// Calls and answers of troupe.proto.
+// Encodes the calls and decodes the responses of troupe.proto.
 import * as errors from "./errors.js";
 import { EMPTY, Reader, Writer } from "./protobuf.js";
 

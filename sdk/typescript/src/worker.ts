@@ -1,3 +1,4 @@
+// `work`, which runs a worker that serves aggregates, process managers and projections to a cluster.
 import { hostname } from "node:os";
 import { type Aggregate, nameOf } from "./aggregate.js";
 import { Client, type ClientOptions } from "./client.js";
@@ -17,30 +18,34 @@ import { Taker } from "./turns.js";
 import { View } from "./view.js";
 import { onAbort } from "./wait.js";
 
+/** The options of `work`. */
 export interface WorkOptions extends Pick<ClientOptions, "nodes" | "token" | "ca"> {
-  /** What `troupe status` calls it. Default: AGGREGATE@HOST:PID. */
+  /** The worker's name in `troupe status`. Default: AGGREGATE@HOST:PID. */
   name?: string | undefined;
   /**
-   * How long a node waits for results before it gives the turns to another worker.
-   * TROUPE_PATIENCE overrides it. Default: 3,000.
+   * The turn timeout: how many milliseconds a node waits for results before it gives the work to another worker.
+   * TROUPE_PATIENCE overrides this option. Default: 3,000.
    */
   patienceMs?: number | undefined;
-  /** For states, in MiB by estimate; beyond it those not used lately are dropped. Default: 256. */
+  /**
+   * The memory budget for cached states, in estimated MiB. Beyond it, the states that were not used recently are
+   * evicted. Default: 256.
+   */
   memoryMb?: number | undefined;
-  /** Ends the worker. Without one, SIGINT and SIGTERM end the worker and then the process. */
+  /** Stops the worker when aborted. Without a signal, SIGINT and SIGTERM stop the worker and then the process. */
   signal?: AbortSignal | undefined;
-  /** Default: lines on standard error. */
+  /** The worker's logger. Default: a logger that writes to standard error. */
   log?: Logger | undefined;
 }
 
-/** What a worker can run. */
+/** Anything that `work` can run: an aggregate, a process manager, or a projection bound to a database. */
 export type Part = Aggregate | ProcessManager | View;
 
-/** A worker. It resolves when the worker has ended. */
+/** A running worker. The promise resolves when the worker has stopped. */
 export interface Working extends Promise<void> {
   /**
-   * Resolves when a node has accepted the worker's aggregates, and its consumers with `start: "now"` have begun.
-   * Rejects if the worker ends before that.
+   * Resolves when a node has accepted the worker's aggregates, and the process managers and projections with
+   * `start: "now"` have started. Rejects if the worker stops before then.
    */
   readonly ready: Promise<void>;
 }
@@ -109,9 +114,9 @@ async function serve(aggregates: Aggregate[], options: WorkOptions, life: Life):
 }
 
 /**
- * Runs aggregates, process managers and projections, and resolves when it was told to end and has
- * said goodbye. It outlasts nodes and databases that are away, and rejects if a node refuses its types,
- * or all that were given its token.
+ * Runs a worker that serves aggregates, process managers and projections. Resolves after the worker has been told to
+ * stop and has shut down cleanly. The worker survives outages of nodes and databases. Rejects if a node rejects the
+ * worker's types, or if all the given nodes reject its token.
  *
  * @example await work([order, stock, fulfilment, orders.into(sqlite(db))])
  */
