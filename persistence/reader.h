@@ -66,7 +66,8 @@ struct ps_load {
 	uint64_t next_seq;
 	uint8_t *memory; /* the allocation that holds the bytes of all records */
 };
-/* Does the work of a load job. It may also be called directly, on a thread that may block. */
+/* Reads the snapshot and records of one entity that `load` asks for. A reader thread calls this for
+ * a submitted load; any other thread that may block can call it directly. */
 void ps_load_run(struct ps_load *load, struct ps_store *store);
 void ps_load_clear(struct ps_load *load);
 

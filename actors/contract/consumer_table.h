@@ -16,8 +16,9 @@
 
 #define AC_CONSUMERS_TYPE       "$consumers"
 #define AC_CONSUMER_TYPES_MAX   16u /* most aggregate types that a Join may name */
-/* The node puts this value into the `position` of a Wait call if the caller is not allowed to see
- * the ids and errors of other entities. */
+/* A Wait call asks whether a process manager has finished with certain events. If the caller may
+ * not see other entities' ids and errors, the node puts this marker into the call's `position`
+ * field, and the response then leaves those details out. */
 #define AC_CONSUMERS_NO_DETAILS "none"
 #define AC_CONSUMER_TABLE_TYPE  "troupe.consumers"
 /* Size limit of a table's keys and values, so that a whole table fits in one response. */

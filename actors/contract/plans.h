@@ -33,7 +33,8 @@
  * Effect message with its defaults filled in, and without command and payload. */
 #define AC_EFFECTS_PID "$timers|effects"
 
-/* Describes the command whose timers and effects are being read. */
+/* The context in which ac_plans_read parses and validates the timers and effects that an aggregate
+ * requested while it decided one command. */
 struct ac_planning {
 	const struct ac_type *type;
 	struct rt_bytes pid, command_id, by, traceparent;
