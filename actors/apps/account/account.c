@@ -1,3 +1,13 @@
+/*
+ * account.c - the aggregate "account": a bank account, and the example to read first.
+ *
+ * The runtime calls these callbacks, which use no clock, I/O or threads:
+ *   decide         validates a command against the state, and emits events or refuses the command
+ *   evolve         applies one event to the state, both for new events and during replay
+ *   answer         responds to a query without changing the state
+ *   save, restore  convert the state to and from a snapshot
+ * The tables at the end of the file register the callbacks and the messages of account.proto.
+ */
 #include "actors/apps/account/account.h"
 
 #include <string.h>
@@ -7,6 +17,7 @@
 
 #define SEQ_DIGITS 20u
 
+/* Indexes into the tables `commands`, `events` and `queries` at the end of this file. */
 enum {
 	OPEN,
 	DEPOSIT,
@@ -30,19 +41,23 @@ enum {
 	LEDGER
 };
 
+/* One ledger entry: the change of the balance in cents, and its Account__Kind. */
 struct entry {
 	int64_t delta;
 	uint8_t kind;
 };
 
-/* Every event after AccountOpened is one ledger entry, so an entry's sequence number follows from
- * its place and its balance from the deltas after it. */
+/* The state of one account. Every event after AccountOpened is one ledger entry. So an entry stores
+ * neither its sequence number, which follows from its place in the ring, nor its balance, which
+ * follows from the current balance and the deltas of the later entries. */
 struct account {
 	bool open;
-	uint16_t kept, first, cap; /* a ring that grows to ACCOUNT_LEDGER_KEPT */
+	/* Length, index of the oldest entry and capacity of `ring`, a ring buffer that grows to
+	 * ACCOUNT_LEDGER_KEPT entries. */
+	uint16_t kept, first, cap;
 	int64_t balance;
 	uint64_t deposits, checks, withdrawals, transfers, last_seq;
-	uint64_t reverted_seq; /* the newest transfer of this account that was taken back */
+	uint64_t reverted_seq; /* debit_seq of the newest outgoing transfer that was reverted */
 	struct entry *ring;
 	struct account_payers payers;
 };
@@ -59,7 +74,8 @@ static struct entry *ring_at(const struct account *account, uint32_t index)
 
 static void ring_grow(struct account *account)
 {
-	/* Grows only while first is 0: the ring turns at its full size. */
+	/* A plain realloc is enough: `first` stays 0 until the ring has its maximum size, so the
+	 * entries have not wrapped around yet. */
 	account->cap = account->cap == 0 ? 4 : (uint16_t)(account->cap * 2u);
 	account->ring = troupe_realloc(account->ring, account->cap * sizeof *account->ring);
 }
@@ -127,7 +143,8 @@ static bool decide_deposit(
 	return true;
 }
 
-/* False after a refusal. */
+/* Returns true if amount is positive and the balance covers it. Otherwise refuses the command and
+ * returns false. */
 static bool can_pay(const struct account *account, int64_t amount, struct troupe_out *out)
 {
 	if (amount <= 0) {
@@ -170,9 +187,11 @@ static bool decide_atm(
 }
 
 /* ---- transfers ----
- * Money leaves the one account, arrives at the other, or comes back: three events, the last two of
- * which the process manager brings about (transfers.c). */
-/* ID:SEQ: no other event has that number in this account. */
+ * A transfer is a saga. TransferDebited takes the money from the sending account. Then the process
+ * manager in transfers.c causes either TransferCredited at the receiving account or, if that
+ * account refuses, TransferReverted at the sending account. */
+/* Writes the default transfer id, "ACCOUNT_ID:SEQ", to out and returns out. The id is unique
+ * because no other event of the account has this sequence number. */
 static const char *name_transfer(const char *account_id, uint64_t seq, char *out)
 {
 	char digits[SEQ_DIGITS];
@@ -234,7 +253,8 @@ static bool decide_transfer(
 	return true;
 }
 
-/* False after a refusal. */
+/* Returns true if amount is positive and can be added to the balance without overflow. Otherwise
+ * refuses the command and returns false. */
 static bool can_take(const struct account *account, int64_t amount, struct troupe_out *out)
 {
 	int64_t balance;
@@ -252,7 +272,7 @@ static bool decide_credit(const struct account *account, const Account__CreditTr
 {
 	const struct account_payer *payer = account_payers_find(&account->payers, command->from);
 	if (payer != NULL && command->debit_seq <= payer->seq) {
-		reply_balance(out, account->balance); /* It has arrived long ago. */
+		reply_balance(out, account->balance); /* a duplicate: already credited */
 		return true;
 	}
 	if (!can_take(account, command->amount, out)) {
@@ -322,7 +342,9 @@ static bool account_decide(
 
 /* ---- events -------------------------------------------------------------------------------- */
 
-/* False: the stored amount or balance is not one that follows from the state. */
+/* Adds delta to the balance, increments *count and appends a ledger entry. balance is the new
+ * balance that the event recorded. Returns false if the event contradicts the state: the account is
+ * not open, or the sum overflows, is negative or differs from balance. */
 static bool account_apply(
 	struct account *account, uint8_t kind, uint64_t *count, int64_t delta, int64_t balance)
 {
@@ -406,7 +428,7 @@ static bool account_evolve(void *state, const struct troupe_event *event)
 	}
 }
 
-/* For feeds, views and processes that follow transfers only. */
+/* Tags the transfer events, so that a feed, view or process manager can read only those events. */
 static void account_tags(const struct troupe_event *event, struct troupe_out *out)
 {
 	if (event->index >= TRANSFER_DEBITED) {
@@ -424,7 +446,7 @@ static void answer_ledger(
 	Account__LedgerPage page = ACCOUNT__LEDGER_PAGE__INIT;
 	uint64_t oldest = account->last_seq - account->kept + 1;
 	uint32_t limit = query->limit == 0 ? ACCOUNT_LEDGER_KEPT : query->limit;
-	uint32_t end = account->kept; /* one past the newest of the page */
+	uint32_t end = account->kept; /* ring index after the page's newest entry */
 	uint32_t start = 0;
 	if (query->from_seq > oldest) {
 		start = query->from_seq - oldest < end ? (uint32_t)(query->from_seq - oldest) : end;

@@ -1,3 +1,6 @@
+/*
+ * application.c - lists the aggregate, projections, process manager and routes of the bank example.
+ */
 #include "actors/apps/account/application.h"
 
 #include "actors/apps/account/account.h"

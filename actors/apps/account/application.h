@@ -1,4 +1,6 @@
-/* application.h - the account register, whole: what the daemon is given. */
+/*
+ * application.h - the bank account example, bundled as an application for the daemon to register.
+ */
 #ifndef ACTORS_APPS_ACCOUNT_APPLICATION_H
 #define ACTORS_APPS_ACCOUNT_APPLICATION_H
 

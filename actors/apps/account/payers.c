@@ -1,3 +1,7 @@
+/*
+ * payers.c - the list of an account's recent payers: a small array, ordered from the least to the
+ * most recent payer.
+ */
 #include "actors/apps/account/payers.h"
 
 #include <string.h>

@@ -1,3 +1,10 @@
+/*
+ * routes.c - the HTTP handlers of the bank example, and their route table.
+ *
+ * A handler never blocks. At step 0 it validates the request and starts a command or a query. The
+ * runtime then calls the handler again, with the result in request->answer, and the handler
+ * responds.
+ */
 #include "actors/apps/account/routes.h"
 
 #include "actors/apps/account/account.pb-c.h"
@@ -120,9 +127,10 @@ static void account_http_transfer(
 	}
 }
 
-/* ---- what views know ---- */
-/* Their answers are {"rows":[...],"position":"..."}: the rows become the response, or one of them.
- * No position has a bracket in it. */
+/* ---- routes that read views ---- */
+/* Responds with the rows of a view's result, {"rows":[...],"position":"..."}: with the whole array
+ * or, if `one` is set, with its only row (404 if there is none). A position never contains a
+ * bracket, so the last ']' closes the array. */
 static void respond_rows(
 	const struct troupe_http_answer *answer, struct troupe_http *http, bool one)
 {
@@ -163,7 +171,8 @@ static void show_bank(const struct troupe_http_request *request, struct troupe_h
 	}
 }
 
-/* False: it is not a number, which is the response. */
+/* Reads the query parameter `name` as a non-negative integer into *out, or stores fallback if the
+ * parameter is absent. Responds with 400 and returns false if the value is not a number. */
 static bool account_http_read_number(
 	struct troupe_http *http, const char *name, int64_t fallback, int64_t *out)
 {

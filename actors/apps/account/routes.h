@@ -1,8 +1,9 @@
 /*
- * routes.h - the account register over HTTP.
+ * routes.h - the HTTP routes of the bank example.
  *
- * POST /accounts and POST /accounts/{id}/deposits|checks|withdrawals answer 201 and 200, or 422
- * with the reason and the balance; GET /accounts/{id} answers the balance.
+ * POST /accounts responds with 201. POST /accounts/{id}/deposits|checks|withdrawals responds with
+ * 200, or with 422, the reason and the balance if the account refuses. GET /accounts/{id} returns
+ * the balance. The table in routes.c also has routes for transfers, ledgers and the bank's totals.
  */
 #ifndef ACTORS_APPS_ACCOUNT_ROUTES_H
 #define ACTORS_APPS_ACCOUNT_ROUTES_H

@@ -1,3 +1,7 @@
+/*
+ * transfers.c - the saga that completes a transfer. For each TransferDebited event it sends
+ * CreditTransfer to the receiving account, and compensates with RevertTransfer if that is refused.
+ */
 #include "actors/apps/account/transfers.h"
 
 #include <troupe/projection.h>
@@ -31,7 +35,8 @@ static void transfers_react(const struct troupe_view_event *event, struct troupe
 	troupe_order(orders, CREDIT, "account", debit->to, "CreditTransfer", &credit.base);
 }
 
-/* The other account does not exist, say: the money goes back. */
+/* Receives the result of each command that this process manager sent. If the credit was refused,
+ * for example because the receiving account is not open, returns the money to the sender. */
 static void transfers_outcome(const struct troupe_view_event *event,
 	const struct troupe_outcome *outcome, struct troupe_orders *orders)
 {

@@ -1,4 +1,7 @@
-/* transfers.h - the process manager that carries transfers from one account to the other. */
+/*
+ * transfers.h - the process manager (saga) that credits each transfer to the receiving account, or
+ * reverts the debit if the credit is refused.
+ */
 #ifndef ACTORS_APPS_ACCOUNT_TRANSFERS_H
 #define ACTORS_APPS_ACCOUNT_TRANSFERS_H
 

@@ -1,20 +1,24 @@
+/*
+ * views.c - the four SQL projections of the bank example. Each declares its tables and its named
+ * queries, and has a function that turns one event into upserts of rows.
+ */
 #include "actors/apps/account/views.h"
 
 #include "actors/apps/account/account.h"
 #include "actors/apps/account/account.pb-c.h"
 
-/* What an event of an account says, whichever it is. */
+/* The effect of an account event, in a form that is common to all event types. */
 struct change {
 	const char *kind;
 	bool opens;
 	int64_t delta, balance;
-	int64_t flying;       /* money that is on its way to another account from now on */
-	const char *ref;      /* of a deposit; NULL: it has none */
-	uint64_t number;      /* of a check */
-	const char *transfer; /* NULL: it belongs to none */
+	int64_t flying;       /* change of the total amount in transit between accounts */
+	const char *ref;      /* the reference of a deposit; NULL for other events */
+	uint64_t number;      /* the number of a check; 0 for other events */
+	const char *transfer; /* the transfer id; NULL if the event is not part of a transfer */
 };
 
-/* False: not an event of this register. */
+/* Converts an account event to a struct change. Returns false if the event type is unknown. */
 static bool read_change(const ProtobufCMessage *message, struct change *out)
 {
 	if (message->descriptor == &account__account_opened__descriptor) {
@@ -123,9 +127,9 @@ static const struct troupe_parameter by_wealth[] = {
 #define ACCOUNT_ROW "SELECT id, balance, last_seq, opened_ms, changed_ms, last_kind FROM accounts "
 static const struct troupe_view_query accounts_queries[] = {
 	{"account", ACCOUNT_ROW "WHERE id = $1", by_id},
-	/* Go on after the id of the last row. */
+	/* Keyset pagination: for the next page, pass the last row's id as `after`. */
 	{"accounts", ACCOUNT_ROW "WHERE id > $1 ORDER BY id LIMIT $2", by_page},
-	/* Go on below the balance, after the id, of the last row. */
+	/* For the next page, pass the last row's balance as `below` and its id as `after`. */
 	{"richest",
 		ACCOUNT_ROW "WHERE balance < $1 OR (balance = $1 AND id > $2) "
 			    "ORDER BY balance DESC, id LIMIT $3",
@@ -206,18 +210,18 @@ static const char *const transfers_indexes[] = {"stage, began_ms, id", "began_ms
 static const struct troupe_table transfers_tables[] = {
 	{"transfers", transfers_columns, transfers_indexes}, {0}};
 static const struct troupe_parameter by_limit[] = {{"limit", TROUPE_INTEGER, "100"}, {0}};
-/* As clients see it over HTTP. */
+/* Selects a transfer, with the column names that HTTP clients see as JSON keys. */
 #define TRANSFER_ROW                                                                       \
 	"SELECT id AS \"transferId\", source AS \"from\", target AS \"to\", amount, CASE " \
 	"stage WHEN 0 THEN 'pending' WHEN 1 THEN 'done' ELSE 'reverted' END AS state, "    \
 	"reason, began_ms AS \"beganMs\", changed_ms AS \"changedMs\" FROM transfers "
 static const struct troupe_view_query transfers_queries[] = {
 	{"transfer", TRANSFER_ROW "WHERE id = $1", by_id},
-	/* The oldest first: one that stays here is stuck. */
+	/* Lists pending transfers, oldest first. A transfer that stays in this list is stuck. */
 	{"pending", TRANSFER_ROW "WHERE stage = 0 ORDER BY began_ms, id LIMIT 100", NULL},
 	{"latest", TRANSFER_ROW "ORDER BY began_ms DESC, id DESC LIMIT $1", by_limit}, {0}};
 
-/* NOLINTNEXTLINE(readability-function-size): a row */
+/* NOLINTNEXTLINE(readability-function-size): the parameters are the columns of one row */
 static bool put_transfer(const struct troupe_view_event *event, struct troupe_tx *tx,
 	const char *id, const char *source, const char *target, int64_t amount, int64_t stage,
 	const char *reason)

@@ -1,12 +1,13 @@
 /*
- * views.h - read models of the account register.
+ * views.h - the SQL projections of the bank example.
  *
- * bank_totals     how many accounts there are, what they hold together, what is on its way between
- *                 them, and counts by kind. What they hold and what is on its way changes together
- *                 with deposits, checks and cash only.
- * account_list    one row for each account: balance, last event, when it was opened and changed
- * account_ledger  every transaction of every account
- * transfers       one row for each transfer: pending, done or reverted
+ * bank_totals     the number of accounts, the sum of their balances, the amount in transit between
+ *                 accounts, and counts by kind of event. Only deposits, checks and cash withdrawals
+ *                 change the sum of balances plus the amount in transit.
+ * account_list    one row for each account: balance, last event, and when it was opened and last
+ *                 changed
+ * account_ledger  one row for each transaction of each account
+ * transfers       one row for each transfer, with its state: pending, done or reverted
  */
 #ifndef ACTORS_APPS_ACCOUNT_VIEWS_H
 #define ACTORS_APPS_ACCOUNT_VIEWS_H

@@ -1,3 +1,4 @@
+/* application.c - bundles the event browser's only projection as an application. */
 #include "actors/apps/browser/application.h"
 
 #include "actors/apps/browser/browser.h"

@@ -1,4 +1,4 @@
-/* application.h - the event browser, whole: what the daemon is given. */
+/* application.h - the event browser, bundled as an application for the daemon to register. */
 #ifndef ACTORS_APPS_BROWSER_APPLICATION_H
 #define ACTORS_APPS_BROWSER_APPLICATION_H
 

@@ -1,3 +1,7 @@
+/*
+ * browser.c - the projection "event_browser". The table `events` has one row for each event, and
+ * the table `tagged` one row for each tag of an event.
+ */
 #include "actors/apps/browser/browser.h"
 
 #include "proto/json.h"
@@ -12,8 +16,8 @@ static const struct troupe_column events_columns[] = {{"shard", TROUPE_INTEGER, 
 	{"seq", TROUPE_INTEGER, TROUPE_SET}, {"event", TROUPE_TEXT, TROUPE_SET},
 	{"version", TROUPE_INTEGER, TROUPE_SET}, {"time_ms", TROUPE_INTEGER, TROUPE_SET},
 	{"tags", TROUPE_TEXT, TROUPE_SET}, {"command_id", TROUPE_BLOB, TROUPE_SET},
-	{"payload", TROUPE_TEXT, TROUPE_SET}, /* JSON, or null */
-	{"raw", TROUPE_BLOB, TROUPE_SET},     /* as stored, when there is no JSON */
+	{"payload", TROUPE_TEXT, TROUPE_SET}, /* JSON; null if it is not available */
+	{"raw", TROUPE_BLOB, TROUPE_SET},     /* the stored bytes, if there is no JSON */
 	{0}};
 static const char *const events_indexes[] = {"type, id, seq", "time_ms, shard, pos, idx",
 	"type, time_ms, shard, pos, idx", "event, time_ms, shard, pos, idx", NULL};
@@ -63,7 +67,7 @@ static const struct troupe_view_query queries[] = {
 		ROW "FROM tagged t JOIN events e ON e.shard = t.shard AND e.pos = t.pos AND "
 		    "e.idx = t.idx WHERE t.tag = $6 AND " NEWEST("t"),
 		tag_parameters},
-	/* By whatever is given. */
+	/* Filters by any combination of type, id, event and time. An empty string matches all. */
 	{"search",
 		ROW "FROM events e WHERE ($6 = '' OR e.type = $6) AND ($7 = '' OR e.id = $7) "
 		    "AND ($8 = '' OR e.event = $8) AND e.time_ms >= $9 AND e.time_ms <= $10 "

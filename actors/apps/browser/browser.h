@@ -1,8 +1,10 @@
 /*
- * browser.h - the event browser: every event of all aggregates as rows that can be searched by
- * entity, type, tag and time, with its payload as JSON where this node knows the type.
+ * browser.h - the event browser: a projection that stores every event of every aggregate as a row,
+ * searchable by entity, type, tag and time. The payload is stored as JSON if this node knows the
+ * event's type.
  *
- * Pages go by key: newest first, before the time, shard, pos and idx of the last row seen.
+ * Lists are newest first and use keyset pagination: for the next page, pass the time, shard, pos
+ * and idx of the last row as the `before_` parameters.
  */
 #ifndef ACTORS_APPS_BROWSER_BROWSER_H
 #define ACTORS_APPS_BROWSER_BROWSER_H

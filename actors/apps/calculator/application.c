@@ -1,3 +1,7 @@
+/*
+ * application.c - lists the aggregates, projection, process manager and routes of the calculator
+ * example.
+ */
 #include "actors/apps/calculator/application.h"
 
 #include "actors/apps/calculator/calculator.h"

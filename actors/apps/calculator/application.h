@@ -1,4 +1,4 @@
-/* application.h - the distributed calculator, whole: what the daemon is given. */
+/* application.h - the calculator example, bundled as an application for the daemon to register. */
 #ifndef ACTORS_APPS_CALCULATOR_APPLICATION_H
 #define ACTORS_APPS_CALCULATOR_APPLICATION_H
 

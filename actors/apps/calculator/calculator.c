@@ -1,3 +1,4 @@
+/* calculator.c - the aggregate "calculator": creates a number, and adds to it or multiplies it. */
 #include "actors/apps/calculator/calculator.h"
 
 #include <math.h>

@@ -1,8 +1,9 @@
 /*
- * calculator.h - one IEEE double per entity: create it, ADD to it, MULTIPLY it.
+ * calculator.h - the aggregate "calculator". Each entity holds one IEEE double, which commands
+ * create, add to or multiply.
  *
- * Rules: create is refused when the value exists, update when it does not; a result that is not
- *        finite is refused, and so are operands that are not. An event names its command as parent.
+ * Rules: Create is refused if the value exists, and Update if it does not. Operands and results
+ *        that are not finite are refused. Each event names the command that caused it in parent_id.
  */
 #ifndef ACTORS_APPS_CALCULATOR_CALCULATOR_H
 #define ACTORS_APPS_CALCULATOR_CALCULATOR_H

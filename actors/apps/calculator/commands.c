@@ -1,3 +1,7 @@
+/*
+ * commands.c - the aggregate "calculator_commands", the durable command queue of one value. The
+ * queued commands are in its events; its state only counts them.
+ */
 #include "actors/apps/calculator/commands.h"
 
 #include "actors/apps/calculator/calculator.pb-c.h"

@@ -1,9 +1,10 @@
 /*
- * commands.h - commands that were accepted and wait for their turn, an entity for each value.
+ * commands.h - the queue of calculator commands that were submitted but not yet executed. There is
+ * one queue entity for each value.
  *
- * Its events are the queue: Submitted is what waits, in the order in which it came, and Accepted or
- * Rejected what became of it. The process manager carries out one command of a value after the
- * other, and tells what the value said.
+ * The entity's events are the queue. CommandSubmitted enqueues a command, in order of arrival, and
+ * CommandAccepted or CommandRejected records its result. The process manager executes the commands
+ * of one value one at a time, and reports each result back to the queue.
  */
 #ifndef ACTORS_APPS_CALCULATOR_COMMANDS_H
 #define ACTORS_APPS_CALCULATOR_COMMANDS_H
@@ -11,7 +12,7 @@
 #include <troupe/aggregate.h>
 #include <troupe/process.h>
 
-#define CALCULATOR_WAITING_MAX 100000u /* commands of one value */
+#define CALCULATOR_WAITING_MAX 100000u /* maximum number of queued commands for one value */
 
 extern const struct troupe_aggregate calculator_commands_aggregate;
 extern const struct troupe_process calculator_process;

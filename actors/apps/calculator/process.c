@@ -1,3 +1,7 @@
+/*
+ * process.c - the calculator's process manager. It sends each submitted command to its value, and
+ * then records the result in the value's queue with a Settle command.
+ */
 #include <string.h>
 #include <troupe/projection.h>
 

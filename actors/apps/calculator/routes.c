@@ -1,3 +1,7 @@
+/*
+ * routes.c - the HTTP handlers of the calculator example, and their route table. Writes are
+ * asynchronous: a handler queues the command and responds with 202.
+ */
 #include "actors/apps/calculator/routes.h"
 
 #include <string.h>

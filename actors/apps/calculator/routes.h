@@ -1,4 +1,4 @@
-/* routes.h - the calculator over HTTP. */
+/* routes.h - the HTTP routes of the calculator example. */
 #ifndef ACTORS_APPS_CALCULATOR_ROUTES_H
 #define ACTORS_APPS_CALCULATOR_ROUTES_H
 

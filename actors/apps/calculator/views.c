@@ -1,3 +1,4 @@
+/* views.c - the projection "calculator": one row for each submitted command, with its status. */
 #include "actors/apps/calculator/views.h"
 
 #include "actors/apps/calculator/calculator.pb-c.h"

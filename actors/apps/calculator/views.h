@@ -1,4 +1,7 @@
-/* views.h - what became of each command, by its id. */
+/*
+ * views.h - the projection that gives a calculator command's status (pending, accepted or rejected)
+ * by command id.
+ */
 #ifndef ACTORS_APPS_CALCULATOR_VIEWS_H
 #define ACTORS_APPS_CALCULATOR_VIEWS_H
 

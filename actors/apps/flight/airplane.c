@@ -1,3 +1,7 @@
+/*
+ * airplane.c - the aggregate "airplane": an airplane's registration, its minimum ground time and
+ * the rotations that it flies.
+ */
 #include <string.h>
 
 #include "actors/apps/flight/flight.h"

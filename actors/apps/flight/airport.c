@@ -1,3 +1,4 @@
+/* airport.c - the aggregate "airport": the minimum ground time at one airport. */
 #include "actors/apps/flight/flight.h"
 #include "actors/apps/flight/leg.h"
 

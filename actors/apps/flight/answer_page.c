@@ -1,3 +1,4 @@
+/* answer_page.c - writes the JSON fields and the paginated lists of the read model "schedule". */
 #include "actors/apps/flight/answer_page.h"
 
 #include <string.h>

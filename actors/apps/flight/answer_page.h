@@ -1,6 +1,6 @@
 /*
- * answer_page.h - what all answers of the read model "schedule" are written with: JSON fields, and
- * pages of a list with a cursor to the next one.
+ * answer_page.h - helpers that write the responses of the read model "schedule": JSON fields, and
+ * pages of a list with a cursor to the next page.
  */
 #ifndef ACTORS_APPS_FLIGHT_ANSWER_PAGE_H
 #define ACTORS_APPS_FLIGHT_ANSWER_PAGE_H
@@ -11,31 +11,38 @@
 #define FLIGHT_PAGE_MAX 10000
 
 void flight_add(struct troupe_text *out, const char *text);
-/* "name": "value", with what stands before it; value NULL: null. */
+/* Appends name verbatim, and then value as a JSON string, or null if value is NULL. name must
+ * include its quotes, its colon and any punctuation before it. */
 void flight_add_field(struct troupe_text *out, const char *name, const char *value);
-/* The model's position, and the brace that closes the answer. */
+/* Ends a response: appends the field "position", which says how far the read model has read the
+ * event feed, and the closing brace. */
 void flight_answer_end(struct troupe_text *out);
 
-/* The question is wrong, or asks about something that is not there: in these words. */
+/* Both functions append the error message `what`. The first returns TROUPE_MODEL_INVALID, for an
+ * invalid query; the second returns TROUPE_MODEL_NOT_FOUND. */
 enum troupe_model_answer flight_answer_wrong(struct troupe_text *out, const char *what);
 enum troupe_model_answer flight_answer_missing(struct troupe_text *out, const char *what);
 
 struct flight_page {
 	int64_t limit;
-	const char *after;    /* "": from the beginning */
-	const char *rotation; /* id; "": all */
+	const char *after;    /* cursor to continue after; "" for the first page */
+	const char *rotation; /* id of the rotation to filter by; "" for all rotations */
 	struct troupe_text *out;
 	int64_t shown;
 };
 
-/* false: the limit is not 1 to FLIGHT_PAGE_MAX. */
+/* Initializes page from the query parameters limit, after and rotation. Returns false if the limit
+ * is not between 1 and FLIGHT_PAGE_MAX. */
 bool flight_page_read(const struct troupe_parameters *parameters, struct troupe_text *out,
 	struct flight_page *page);
-/* The beginning of a page of this list, with the length of the whole list. */
+/* Starts a page: writes count, the length of the whole list, and opens the JSON array named
+ * list. */
 void flight_page_count(struct troupe_text *out, const char *list, uint64_t count);
+/* Opens the JSON object of the page's next item, and counts the item. */
 void flight_page_item(struct flight_page *page);
 bool flight_page_full(const struct flight_page *page);
-/* What ends every page; cursor NULL: there is no more. */
+/* Closes the page's array, writes cursor as "next" and ends the response. Pass NULL as the cursor
+ * on the last page. */
 void flight_page_end(struct flight_page *page, const char *cursor);
 
 #endif

@@ -1,3 +1,7 @@
+/*
+ * answers.c - defines the read model "schedule", and responds to its queries about rotations,
+ * airplanes and statistics. The queries of the three checks are in violations.c.
+ */
 #include "actors/apps/flight/answers.h"
 
 #include <string.h>

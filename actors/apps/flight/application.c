@@ -1,3 +1,4 @@
+/* application.c - lists the aggregates, read model and routes of the flight scheduling example. */
 #include "actors/apps/flight/application.h"
 
 #include "actors/apps/flight/answers.h"

@@ -1,4 +1,4 @@
-/* application.h - flight scheduling, whole: what the daemon is given. */
+/* application.h - the flight example, bundled as an application for the daemon to register. */
 #ifndef ACTORS_APPS_FLIGHT_APPLICATION_H
 #define ACTORS_APPS_FLIGHT_APPLICATION_H
 

@@ -1,3 +1,7 @@
+/*
+ * diagnostic.c - looks up the name, message and severity of a diagnostic code, and builds
+ * diagnostics.
+ */
 #include "actors/apps/flight/diagnostic.h"
 
 #define CUT_AT 8u /* of a record: more is seen there */

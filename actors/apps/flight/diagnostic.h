@@ -1,6 +1,4 @@
-/*
- * diagnostic.h - what can be wrong with a schedule file, each with a code that never changes.
- */
+/* diagnostic.h - the errors and warnings about a schedule file. Each has a stable code. */
 #ifndef ACTORS_APPS_FLIGHT_DIAGNOSTIC_H
 #define ACTORS_APPS_FLIGHT_DIAGNOSTIC_H
 
@@ -9,11 +7,11 @@
 
 enum flight_severity {
 	FLIGHT_WARNING,
-	FLIGHT_RECORD_REJECTED, /* skipped when asked to be lenient, else the file is rejected */
+	FLIGHT_RECORD_REJECTED, /* lenient mode skips the record; otherwise the file is rejected */
 	FLIGHT_FILE_REJECTED
 };
 
-/* code, severity, what it says to people */
+/* An X macro with one row for each diagnostic: its code, its severity and its message. */
 #define FLIGHT_CODES(X)                                                                        \
 	X(E_EMPTY, FLIGHT_FILE_REJECTED, "the file is empty")                                  \
 	X(E_HEADER_MISSING, FLIGHT_FILE_REJECTED, "the first record is not a header (type 1)") \
@@ -65,19 +63,20 @@ enum flight_code {
 #define FLIGHT_FOUND_MAX 40u
 struct flight_diagnostic {
 	enum flight_code code;
-	uint32_t line;        /* from 1, as an editor counts */
-	uint32_t column;      /* from 1; 0: the record as a whole */
-	const char *name;     /* of a table's column; else NULL */
-	const char *expected; /* instead of the code's text; NULL: that says it all */
-	char found[FLIGHT_FOUND_MAX +
-		   1]; /* what stands there, printable; "" where that is no help */
+	uint32_t line;        /* line number, counted from 1 */
+	uint32_t column;      /* counted from 1; 0 if the diagnostic is about the whole record */
+	const char *name;     /* column name, if the input is a table; otherwise NULL */
+	const char *expected; /* message that replaces the code's default text, or NULL */
+	/* The offending input as printable text; "" if showing it would not help. */
+	char found[FLIGHT_FOUND_MAX + 1];
 };
 
-const char *flight_code_name(enum flight_code code); /* "E_DATE" */
+const char *flight_code_name(enum flight_code code); /* returns, for example, "E_DATE" */
 const char *flight_code_text(enum flight_code code);
 enum flight_severity flight_code_severity(enum flight_code code);
 
-/* Of `size` bytes from `column` on; what is longer is cut off. The line is left to the caller. */
+/* Returns a diagnostic that quotes `size` bytes of record, starting at `column` (counted from 1). A
+ * long quote is truncated. The caller must set the line number. */
 struct flight_diagnostic flight_diagnose(
 	enum flight_code code, const char *record, uint32_t column, size_t size);
 

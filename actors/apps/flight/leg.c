@@ -1,3 +1,4 @@
+/* leg.c - validates a leg, and converts legs and UUIDs between messages and their compact form. */
 #include "actors/apps/flight/leg.h"
 
 #include <string.h>

@@ -1,7 +1,8 @@
 /*
- * leg.h - a leg in 36 bytes, and the rules of its fields.
+ * leg.h - a compact, 36-byte form of a flight leg, and the validation of its fields.
  *
- * Aggregates, read model and routes share it, so a leg is judged and named in one way.
+ * The aggregates, the read model and the routes share this code, so that they all validate and
+ * format a leg in the same way.
  */
 #ifndef ACTORS_APPS_FLIGHT_LEG_H
 #define ACTORS_APPS_FLIGHT_LEG_H
@@ -14,23 +15,26 @@
 
 struct flight_leg {
 	int32_t departure; /* UTC minutes since 1970 */
-	uint16_t elapsed;  /* minutes, 1 to 2879 */
+	uint16_t elapsed;  /* flight time in minutes, 1 to 2879 */
 	uint16_t number;
 	uint8_t id[16];
 	char from[3], to[3];
-	char carrier[3]; /* two characters: the last one is 0 */
-	char suffix;     /* 0: none */
-	int8_t origin;   /* day of origin, in days from the UTC day of departure */
-	uint8_t mark;    /* whatever its keeper notes */
+	char carrier[3]; /* the last byte is 0 if the code has two characters */
+	char suffix;     /* letter after the flight number; 0 if there is none */
+	/* The flight's day of origin, in days relative to the UTC day of departure. */
+	int8_t origin;
+	uint8_t mark; /* free for the leg's owner; schedule.h keeps its violation bits here */
 };
 
 static inline int32_t flight_leg_arrival(const struct flight_leg *leg)
 {
 	return leg->departure + leg->elapsed;
 }
-int32_t flight_leg_day(const struct flight_leg *leg); /* of origin, since 1970 */
+/* Returns the day of origin of the leg's flight, in days since 1970. */
+int32_t flight_leg_day(const struct flight_leg *leg);
 
-/* Writes the number at a place with room for 10 digits; returns what is behind it. */
+/* Writes number in decimal to `at`, which must have space for 10 digits. Adds no NUL. Returns a
+ * pointer past the last digit. */
 char *flight_digits(char *at, uint32_t number);
 
 /* ---- fields ---- */
@@ -46,15 +50,17 @@ enum flight_field {
 	FLIGHT_ORIGIN,
 	FLIGHT_FIELDS
 };
-/* The rule of a field, as an answer says it: "must be 1 to 9999". */
+/* The error message for each field that is invalid, such as "must be 1 to 9999". */
 extern const char *const flight_field_rules[FLIGHT_FIELDS];
-/* A bit, 1 << field, for each one that breaks its rule; 0: the leg is well-formed. */
+/* Validates a leg. Returns a mask with the bit 1 << field set for each invalid field, or 0 if the
+ * leg is valid. */
 uint32_t flight_leg_faults(const Flight__Leg *message);
-/* False: faults. */
+/* Converts message to the compact form in *leg. Returns false if any field is invalid. */
 bool flight_leg_read(struct flight_leg *leg, const Flight__Leg *message);
 
 /* ---- messages ---- */
-/* The texts of a message made from a leg; they live as long as it. */
+/* Storage for the strings of a message that flight_leg_write fills. The message points into this
+ * struct, which must live as long as the message. */
 struct flight_leg_texts {
 	char id[37], carrier[4], suffix[2], from[4], to[4];
 };
@@ -62,10 +68,10 @@ void flight_leg_write(
 	const struct flight_leg *leg, Flight__Leg *message, struct flight_leg_texts *texts);
 
 /* ---- texts ---- */
-/* Of a UUID in lower case, with hyphens. False: it is none. */
+/* Parses a lower-case UUID with hyphens into id. Returns false if text has any other form. */
 bool flight_uuid_read(uint8_t id[16], const char *text);
 void flight_uuid_write(const uint8_t id[16], char text[37]);
-/* Three capital letters. */
+/* Returns true if code is an airport code: exactly three capital letters. */
 bool flight_airport_valid(const char *code);
 
 #endif

@@ -1,3 +1,7 @@
+/*
+ * order.c - an intrusive treap. A node's priority is a hash of its address, so the treap needs no
+ * random numbers and stores no priorities.
+ */
 #include "actors/apps/flight/order.h"
 
 #include <stddef.h>

@@ -1,10 +1,10 @@
 /*
- * order.h - things in order, for lists that are read from any place on: a treap whose nodes lie in
- * the things themselves.
+ * order.h - an ordered set, for lists that are paginated from any key. The set is an intrusive
+ * treap: each element embeds its struct flight_node.
  *
- * Cost:    O(log n) to add, to remove, and to find the next one after any key, whether it is in the
- *          set or not; two pointers a thing.
- * Threads: one writes, or many read.
+ * Cost:    Adding, removing and finding the successor of a key take O(log n). The key need not be
+ *          in the set. Each element needs two pointers.
+ * Threads: Either one thread writes, or any number of threads read.
  */
 #ifndef ACTORS_APPS_FLIGHT_ORDER_H
 #define ACTORS_APPS_FLIGHT_ORDER_H
@@ -16,13 +16,15 @@ struct flight_node {
 };
 struct flight_order {
 	struct flight_node *root;
-	/* Below, at or above 0, as strcmp; 0 only for a node and itself or a copy of its key. */
+	/* Returns a negative number, 0 or a positive number, like strcmp. Keys must be unique: the
+	 * result is 0 only for a node and itself, or a node and a copy of its key. */
 	int (*compare)(const struct flight_node *a, const struct flight_node *b);
 };
 
 void flight_order_add(struct flight_order *order, struct flight_node *node);
 void flight_order_remove(struct flight_order *order, struct flight_node *node);
-/* The first one after the key, or (or_at) at it; key NULL: the first of all. NULL: none. */
+/* Returns the first node that is greater than key, or greater than or equal to key if or_at is set.
+ * If key is NULL, returns the first node of the set. Returns NULL if there is no such node. */
 struct flight_node *flight_order_next(
 	const struct flight_order *order, const struct flight_node *key, bool or_at);
 

@@ -1,3 +1,7 @@
+/*
+ * registration.c - the aggregate "registration": the minimum ground time for one registration (tail
+ * number), and the ids of the airplanes that carry it.
+ */
 #include <string.h>
 
 #include "actors/apps/flight/flight.h"

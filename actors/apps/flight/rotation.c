@@ -1,3 +1,6 @@
+/*
+ * rotation.c - the aggregate "rotation": a list of legs, sorted by departure, that never overlap.
+ */
 #include <string.h>
 
 #include "actors/apps/flight/flight.h"

@@ -1,3 +1,7 @@
+/*
+ * routes.c - the HTTP handlers of the flight example, and their route table. Writes send commands
+ * to the aggregates; reads query the read model "schedule".
+ */
 #include "actors/apps/flight/routes.h"
 
 #include <string.h>

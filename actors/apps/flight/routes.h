@@ -1,5 +1,7 @@
-/* routes.h - flight scheduling over HTTP: commands to rotations, airplanes and airports, and the
- * three checks. */
+/*
+ * routes.h - the HTTP routes of the flight example: commands to rotations, airplanes and airports,
+ * and the three checks of the schedule (continuity, ground time and designators).
+ */
 #ifndef ACTORS_APPS_FLIGHT_ROUTES_H
 #define ACTORS_APPS_FLIGHT_ROUTES_H
 

@@ -1,3 +1,7 @@
+/*
+ * schedule.c - applies the events of rotations, airplanes and airports to the in-memory schedule,
+ * and rechecks the pairs of consecutive legs that each event affects.
+ */
 #include "actors/apps/flight/schedule.h"
 
 #include <string.h>

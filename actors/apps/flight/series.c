@@ -1,3 +1,7 @@
+/*
+ * series.c - parses the fixed columns of an SSIM leg record, and expands the record into one leg
+ * for each day of operation.
+ */
 #include "actors/apps/flight/series.h"
 
 #include <string.h>

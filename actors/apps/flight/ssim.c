@@ -1,3 +1,7 @@
+/*
+ * ssim.c - splits an SSIM file into records, checks their structure and order, and passes the dated
+ * legs and the diagnostics to the sink. series.c parses the leg records.
+ */
 #include "actors/apps/flight/ssim.h"
 
 #include <string.h>

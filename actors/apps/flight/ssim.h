@@ -1,16 +1,18 @@
 /*
- * ssim.h - reads an airline schedule: a file of IATA's SSIM, chapter 7.
+ * ssim.h - a streaming parser for airline schedule files in IATA's SSIM format (chapter 7).
  *
- * The file comes in pieces of any size; its legs go out day by day, and with them whatever is wrong
- * (diagnostic.h). Records that are rejected are skipped and counted: whether the others are good
- * for anything then is up to the caller.
+ * The caller passes the file in chunks of any size. The parser calls the sink once for each leg on
+ * each day, and once for each error or warning (see diagnostic.h). Rejected records are skipped and
+ * counted; the caller decides whether the rest of the file is still usable.
  *
- * Records stand in lines, which end as those of any system, or follow each other without line ends;
- * each counts as a line then. Where the first one lacks blanks at its end, they may all.
+ * Records may end with LF, CRLF or CR. They may also follow each other without line endings, and
+ * each record then counts as one line. If the first record lacks its trailing spaces, all records
+ * may lack them.
  *
- * Memory: struct flight_ssim is all there is, however long the file or its lines are. It has a
- *         megabyte that stays untouched for small files: take it from calloc.
- * Limits: FLIGHT_SSIM_LEGS_MAX dated legs. A repeated record is found among the last 100,000 or so.
+ * Memory: The parser needs only struct flight_ssim, however long the file or its lines are. The
+ *         struct includes 1 MiB that small files barely touch, so allocate it with calloc.
+ * Limits: A file may have FLIGHT_SSIM_LEGS_MAX dated legs. Duplicate records are detected among
+ *         roughly the last 100,000 records.
  */
 #ifndef ACTORS_APPS_FLIGHT_SSIM_H
 #define ACTORS_APPS_FLIGHT_SSIM_H
@@ -30,32 +32,44 @@ struct flight_sink {
 struct flight_ssim {
 	struct flight_sink sink;
 	int32_t horizon;
-	uint32_t leg_records, legs; /* of type 3, rejected ones too; dated legs that went out */
-	bool rejected;              /* the file as a whole */
+	/* Number of type 3 records, including rejected records, and number of dated legs passed to
+	 * the sink. */
+	uint32_t leg_records, legs;
+	bool rejected; /* true if the whole file is rejected */
 
-	/* The line that is being read: its first bytes, and what came after them. */
+	/* The current line: its first FLIGHT_RECORD_BYTES bytes, and what is known about the
+	 * rest. */
 	char record[FLIGHT_RECORD_BYTES];
-	uint32_t size, line, length; /* length: of all that came */
-	bool longer, garbage,
-		return_pending; /* bytes more; not only blanks; a CR, maybe the last */
-	bool unbroken, returns; /* the file has no line ends; a CR is one by itself */
-	bool trimmed;           /* its records lack blanks at their ends */
+	/* `size` counts the bytes in `record`, and `length` all bytes of the line. */
+	uint32_t size, line, length;
+	/* longer: the line has more bytes than a record. garbage: those extra bytes are not all
+	 * spaces. return_pending: the last byte was a CR, which may end the line. */
+	bool longer, garbage, return_pending;
+	/* unbroken: the file has no line endings. returns: a CR alone ends a line. */
+	bool unbroken, returns;
+	bool trimmed; /* true if the file's records may lack their trailing spaces */
 
-	/* What came before it. */
+	/* State from the records before the current line. */
 	bool begun, header, in_block, continues;
-	uint32_t serial, zeros; /* of the last record; records of zeros since */
+	/* Serial number of the last record, and the number of all-zero filler records since
+	 * then. */
+	uint32_t serial, zeros;
 	struct flight_block block;
-	char flight[11]; /* the last leg's bytes 2 to 11 and 128, as a segment repeats them */
+	/* Bytes 2 to 11 and 128 of the last leg record, which its segment records (type 4) must
+	 * repeat. */
+	char flight[11];
 	int sequence;
-	uint64_t seen[FLIGHT_SEEN_SLOTS]; /* hashes of leg records */
+	uint64_t seen[FLIGHT_SEEN_SLOTS]; /* hashes of leg records, to detect duplicates */
 };
 
-/* ssim is all zeros. Periods that are open everywhere end on the day `horizon`, or with FLIGHT_OPEN
- * are rejected. */
+/* Initializes a parser; *ssim must be zeroed. horizon (days since 1970) is the last day of any
+ * period whose end both the leg record and the carrier record leave open. If horizon is
+ * FLIGHT_OPEN, such records are rejected. */
 void flight_ssim_init(struct flight_ssim *ssim, const struct flight_sink *sink, int32_t horizon);
-/* False: the file is rejected, the rest of it says nothing more. */
+/* Parses the next chunk of the file. Returns false once the whole file is rejected; further input
+ * is then ignored. */
 bool flight_ssim_read(struct flight_ssim *ssim, const void *bytes, size_t size);
-/* After the last piece. False: the file is rejected. */
+/* Finishes parsing; call it after the last chunk. Returns false if the file is rejected. */
 bool flight_ssim_end(struct flight_ssim *ssim);
 
 #endif

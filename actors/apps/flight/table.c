@@ -1,3 +1,4 @@
+/* table.c - an intrusive hash table with chaining, which doubles its buckets when it is full. */
 #include "actors/apps/flight/table.h"
 
 #include <string.h>

@@ -1,3 +1,6 @@
+/*
+ * twins.c - formats flight designators, and maintains the groups of legs that share a designator.
+ */
 #include "actors/apps/flight/twins.h"
 
 #include <string.h>

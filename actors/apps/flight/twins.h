@@ -1,17 +1,20 @@
 /*
- * twins.h - which legs of a schedule have the same designator: kept up to date by schedule.c, which
- * tells of each leg that comes or goes. What others ask for is in schedule.h.
+ * twins.h - tracks "twins": legs of the schedule that have the same flight designator. schedule.c
+ * calls these functions for each leg that it adds or removes. The functions that query twins are
+ * declared in schedule.h.
  */
 #ifndef ACTORS_APPS_FLIGHT_TWINS_H
 #define ACTORS_APPS_FLIGHT_TWINS_H
 
 #include "actors/apps/flight/schedule.h"
 
-/* For schedule->twins. */
+/* Compares two struct flight_twins by designator. This is the comparator of schedule->twins. */
 int flight_twins_compare(const struct flight_node *a, const struct flight_node *b);
-/* Puts the leg into schedule->legs. */
+/* Adds the leg to schedule->legs, and to a group of twins if another leg has the same
+ * designator. */
 void flight_twins_enter(struct flight_schedule *schedule, struct flight_flown *flown);
-/* Takes it out. */
+/* Removes the leg from schedule->legs and from its group of twins. Frees the group if only one leg
+ * remains in it. */
 void flight_twins_leave(struct flight_schedule *schedule, struct flight_flown *flown);
 
 #endif

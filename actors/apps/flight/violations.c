@@ -1,3 +1,7 @@
+/*
+ * violations.c - formats the violations of continuity, ground time and unique designators, as pages
+ * of JSON or as sorted lines of text.
+ */
 #include "actors/apps/flight/violations.h"
 
 #include <string.h>

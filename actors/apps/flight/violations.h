@@ -1,5 +1,6 @@
 /*
- * violations.h - what the three checks of a flight schedule find, as pages of JSON or as all lines.
+ * violations.h - lists the violations that the three checks of a flight schedule have found, either
+ * as a page of JSON or completely as lines of text.
  */
 #ifndef ACTORS_APPS_FLIGHT_VIOLATIONS_H
 #define ACTORS_APPS_FLIGHT_VIOLATIONS_H
@@ -13,7 +14,8 @@ enum flight_violations {
 	FLIGHT_OF_DESIGNATORS
 };
 
-/* The parameter format says which. */
+/* Writes the violations of the check `of` to page->out. The query parameter "format" selects "json"
+ * (the default) or "lines"; any other value returns TROUPE_MODEL_INVALID. */
 enum troupe_model_answer flight_violations_answer(const struct flight_schedule *schedule,
 	enum flight_violations of, const struct troupe_parameters *parameters,
 	struct flight_page *page);

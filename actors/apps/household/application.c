@@ -1,3 +1,4 @@
+/* application.c - lists the aggregate and the routes of the groceries example. */
 #include "actors/apps/household/application.h"
 
 #include "actors/apps/household/household.h"

@@ -1,4 +1,4 @@
-/* application.h - groceries, whole: what the daemon is given. */
+/* application.h - the groceries example, bundled as an application for the daemon to register. */
 #ifndef ACTORS_APPS_HOUSEHOLD_APPLICATION_H
 #define ACTORS_APPS_HOUSEHOLD_APPLICATION_H
 

@@ -1,3 +1,7 @@
+/*
+ * household.c - the aggregate "household": emits four events for each PickupGroceries command, and
+ * checks their order when it applies them.
+ */
 #include "actors/apps/household/household.h"
 
 #include <string.h>

@@ -1,8 +1,9 @@
 /*
- * household.h - groceries: a list is picked up by one command, told by four events.
+ * household.h - the aggregate of the groceries example. One command, which picks up a shopping
+ * list, emits four events.
  *
- * Rules: the four are stored all or none, without gap and in their order, which the state checks
- *        when it reads them. An empty list is refused.
+ * Rules: The four events are stored atomically, consecutively and in order; the aggregate verifies
+ *        this when it applies them. An empty list is refused.
  */
 #ifndef ACTORS_APPS_HOUSEHOLD_HOUSEHOLD_H
 #define ACTORS_APPS_HOUSEHOLD_HOUSEHOLD_H
@@ -10,7 +11,7 @@
 #include <troupe/aggregate.h>
 
 #define HOUSEHOLD_ITEMS_MAX 1000u
-#define HOUSEHOLD_TEXT_MAX  200u /* bytes of an item or a shop */
+#define HOUSEHOLD_TEXT_MAX  200u /* maximum length of an item or a shop name, in bytes */
 
 extern const struct troupe_aggregate household_aggregate;
 

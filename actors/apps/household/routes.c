@@ -1,3 +1,4 @@
+/* routes.c - the HTTP handlers of the groceries example: pick up groceries, and list the events. */
 #include "actors/apps/household/routes.h"
 
 #include "actors/apps/household/household.pb-c.h"

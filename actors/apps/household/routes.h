@@ -1,4 +1,4 @@
-/* routes.h - how households are reached over HTTP. */
+/* routes.h - the HTTP routes of the groceries example. */
 #ifndef ACTORS_APPS_HOUSEHOLD_ROUTES_H
 #define ACTORS_APPS_HOUSEHOLD_ROUTES_H
 

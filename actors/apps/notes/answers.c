@@ -1,3 +1,4 @@
+/* answers.c - validates a note in an HTTP request, and builds the responses about notes. */
 #include "actors/apps/notes/answers.h"
 
 #include <string.h>

@@ -1,3 +1,7 @@
+/*
+ * application.c - lists the aggregates, projections, process manager and routes of the notes
+ * example.
+ */
 #include "actors/apps/notes/application.h"
 
 #include "actors/apps/notes/finisher.h"

@@ -1,4 +1,4 @@
-/* application.h - the notes service, whole: what the daemon is given. */
+/* application.h - the notes example, bundled as an application for the daemon to register. */
 #ifndef ACTORS_APPS_NOTES_APPLICATION_H
 #define ACTORS_APPS_NOTES_APPLICATION_H
 

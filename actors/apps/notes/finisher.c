@@ -1,3 +1,8 @@
+/*
+ * finisher.c - the process manager "notes_finisher". After a subject is reserved it writes the
+ * note, and releases the subject if the note refuses. After a note is written or deleted it
+ * releases the subject that the note gave up.
+ */
 #include "actors/apps/notes/finisher.h"
 
 #include <troupe/projection.h>

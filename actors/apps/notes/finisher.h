@@ -1,9 +1,11 @@
 /*
- * finisher.h - brings every change of a note to its end that a crash left in the middle.
+ * finisher.h - the process manager that completes a change to a sharded note if a crash interrupted
+ * the change.
  *
- * A route that changes a note takes the steps reserve, write, release itself, to answer at
- * once. This takes them too, for each event of a subject or a note: what was done already is
- * refused or changes nothing.
+ * The HTTP handler runs the steps of a change itself (reserve the subject, write the note, release
+ * the old subject), so that it can respond at once. The process manager runs the same steps for
+ * every event of a subject or a note. That is safe because a step that was already done is refused
+ * or has no effect.
  */
 #ifndef ACTORS_APPS_NOTES_FINISHER_H
 #define ACTORS_APPS_NOTES_FINISHER_H

@@ -1,3 +1,7 @@
+/*
+ * note.c - the aggregate "note". Writes use optimistic concurrency: a draft names the sequence
+ * number that it is based on, and is refused if the note has changed since.
+ */
 #include "actors/apps/notes/note.h"
 
 #include <string.h>

@@ -1,3 +1,7 @@
+/*
+ * notebook.c - the aggregate "notebook": creates, updates and deletes notes. Its state holds the
+ * id, subject and colour of every note; the bodies are only in the events.
+ */
 #include "actors/apps/notes/notebook.h"
 
 #include <string.h>

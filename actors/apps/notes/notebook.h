@@ -1,10 +1,14 @@
-/* notebook.h - all notes in one aggregate, so that no two of them have the same subject. */
+/*
+ * notebook.h - the aggregate "notebook", which keeps all notes in one entity so that it can enforce
+ * unique subjects.
+ */
 #ifndef ACTORS_APPS_NOTES_NOTEBOOK_H
 #define ACTORS_APPS_NOTES_NOTEBOOK_H
 
 #include <troupe/aggregate.h>
 
-/* Why a command is refused; what is wrong with a subject or body is said by text.h. */
+/* Reasons for refusing a command. The reasons for an invalid subject or body come from
+ * notes_text_check in text.h. */
 #define NOTES_TAKEN   "subject taken"
 #define NOTES_MISSING "no such note"
 

@@ -1,3 +1,7 @@
+/*
+ * routes.c - the route table of the notes example, the handlers that change /notes, and the
+ * handlers that read the views. The handlers that change /sharded/notes are in sharded.c.
+ */
 #include "actors/apps/notes/routes.h"
 
 #include "actors/apps/notes/answers.h"

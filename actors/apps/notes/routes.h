@@ -1,4 +1,4 @@
-/* routes.h - notes over HTTP. */
+/* routes.h - the HTTP routes of the notes example: /notes and /sharded/notes. */
 #ifndef ACTORS_APPS_NOTES_ROUTES_H
 #define ACTORS_APPS_NOTES_ROUTES_H
 

@@ -1,3 +1,7 @@
+/*
+ * sharded.c - the multi-step HTTP handlers that change a sharded note: reserve the new subject,
+ * write the note, release the old subject. request->keep holds the progress between steps.
+ */
 #include "actors/apps/notes/sharded.h"
 
 #include <string.h>

@@ -1,8 +1,9 @@
 /*
- * sharded.h - how notes that are an entity each are changed over HTTP.
+ * sharded.h - the HTTP handlers that create, update and delete sharded notes, where each note is
+ * its own entity.
  *
- * The steps of a change are taken here, so that the answer is final; finisher.h takes those that a
- * crash left out.
+ * A handler runs every step of a change before it responds, so the response is final. If a crash
+ * interrupts the handler, the process manager in finisher.h runs the remaining steps.
  */
 #ifndef ACTORS_APPS_NOTES_SHARDED_H
 #define ACTORS_APPS_NOTES_SHARDED_H

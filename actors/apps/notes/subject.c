@@ -1,3 +1,4 @@
+/* subject.c - the aggregate "subject": reserves and releases the subjects that share one hash. */
 #include "actors/apps/notes/subject.h"
 
 #include <string.h>

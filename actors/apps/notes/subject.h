@@ -1,9 +1,11 @@
 /*
- * subject.h - which note has a subject: what keeps subjects apart when notes are an entity each.
+ * subject.h - the aggregate "subject", which keeps subjects unique when each note is its own
+ * entity.
  *
- * A subject is reserved before a note gets it and released after no note has it any more. The event
- * of a reservation holds the whole note, so that the process manager can finish what was begun
- * (finisher.h). An entity is all subjects of one hash; they are compared as text.
+ * A subject is reserved before a note takes it, and released after the note has given it up. The
+ * reservation's event contains the whole note, so that the process manager (finisher.h) can
+ * complete an interrupted change. One entity holds all subjects that have the same hash, and
+ * compares them as text.
  */
 #ifndef ACTORS_APPS_NOTES_SUBJECT_H
 #define ACTORS_APPS_NOTES_SUBJECT_H
@@ -14,7 +16,8 @@
 
 extern const struct troupe_aggregate notes_subject_aggregate;
 
-/* The entity that a subject belongs to. */
+/* Writes the id of the entity that holds the subject's reservation: the subject's hash, as 16 hex
+ * digits. */
 void notes_subject_id(const char *subject, char out[NOTES_SUBJECT_ID_SIZE]);
 
 #endif

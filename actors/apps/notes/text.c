@@ -1,3 +1,4 @@
+/* text.c - trims Unicode whitespace from a subject, and checks the length of a note's fields. */
 #include "actors/apps/notes/text.h"
 
 #include <stdbool.h>

@@ -1,3 +1,4 @@
+/* views.c - projects the events of both implementations of the notes example into SQL tables. */
 #include "actors/apps/notes/views.h"
 
 #include "actors/apps/notes/notes.pb-c.h"

@@ -1,11 +1,12 @@
-/* views.h - the notes as tables: what GET answers from. */
+/* views.h - the SQL projections of notes, which the GET routes read. */
 #ifndef ACTORS_APPS_NOTES_VIEWS_H
 #define ACTORS_APPS_NOTES_VIEWS_H
 
 #include <troupe/projection.h>
 
-extern const struct troupe_projection notes_projection; /* of the notebook */
-extern const struct troupe_projection
-	notes_sharded_projection; /* of notes that are an entity each */
+/* Projects the notes of the aggregate "notebook". */
+extern const struct troupe_projection notes_projection;
+/* Projects the sharded notes, where each note is its own entity. */
+extern const struct troupe_projection notes_sharded_projection;
 
 #endif
