@@ -1,17 +1,19 @@
 /*
- * feed.c - how soon a subscriber has an event, and how fast a reader that is behind gets them.
+ * feed.c - measures how soon a subscriber receives an event, and how fast a reader catches up.
  *
  *   feed latency --url URL [--rate N] [--entities N] [--seconds S] [--poll MS] [--idle N]
  *   feed pages   --url URL [--lanes N] [--bytes N] [--shards N] [--passes N]
  *
- * latency: one client deposits at a rate, on many accounts; another reads the feed by long poll or,
- * with --poll, asks every so often. A deposit carries the time at which it was sent, so each event
- * tells how long it took from there to the subscriber ("sent_to_seen"). "acked_to_seen" counts from
- * the moment the caller has its answer, which is after the commit: 0 when the event was there
- * first, so it shows what a subscriber adds for whoever sees both, and "sent_to_acked" is the rest.
- * --idle: so many more subscribers wait for entities and tags that nobody writes, each with a
- * message of its own. --reads URL: where the subscribers ask. pages: reads everything from the
- * beginning, --lanes requests at a time on as many parts of the shards, and looks at each event.
+ * latency: One client deposits into many accounts at a fixed rate. A second client reads the feed
+ * by long polling or, with --poll, at a fixed interval. Each deposit carries its send time.
+ *   sent_to_seen   from sending the command until the subscriber has the event
+ *   sent_to_acked  from sending the command until the caller has its response, after the commit
+ *   acked_to_seen  from that response until the subscriber has the event; 0 if the event was first
+ * --idle N adds N subscribers, each with its own request, that wait for entities and tags that are
+ * never written. --reads URL is the address that the subscribers use.
+ *
+ * pages: Reads the whole feed from the beginning and inspects each event. The shards are divided
+ * into --lanes parts, and each part has one request in flight.
  */
 #include <getopt.h>
 #include <nng/nng.h>

@@ -1,11 +1,12 @@
 /*
- * raft.c - what replication costs: the core's steps, host and codec around it, a commit without
- * disk and network, memory of a group that idles or has a long log, one voter against synced
- * batches.
+ * raft.c - measures the cost of replication: the steps of the Raft core, the host and the codec
+ * around the core, a commit without disk or network, the memory of an idle group and of a group
+ * with a long log, and a single voter compared with plain synced batches.
  *
  * usage: raft core | host | latency | codec | memory
  *        raft one DIR BATCH SECONDS
- * One JSON line.
+ *
+ * Each mode prints one JSON line.
  */
 #include "bench/raft.h"
 

@@ -1,4 +1,4 @@
-/* raft_group.c - groups of replicas in memory. */
+/* raft_group.c - in-memory groups of replicas for the Raft benchmarks. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,14 +1,17 @@
 /*
- * store.c - the event store alone: how fast it makes records durable and indexed, what it writes
- * and keeps for them, how fast it reads them back; and stores of any size in bulk.
+ * store.c - measures the event store alone: how fast it makes records durable and indexes them, how
+ * many bytes it writes and keeps for them, and how fast it reads them back. It also generates
+ * stores of any size in bulk.
  *
  * usage: store --dir DIR [--entities N] [--events N] [--group N] [--keep | --reuse]
- *            N events in all over N entities in groups of --group, one record each. A JSON line
- *            per figure. --keep leaves the store, --reuse only reads one that was kept.
+ *            Writes --events events in total, one in each record, spread over --entities entities,
+ *            in groups of --group records. Prints one JSON line for each metric. --keep keeps the
+ *            store afterwards, and --reuse only reads a store that was kept.
  *        store --weigh DIR
- *            how many records a stopped node has, and their bytes, plain and compressed.
+ *            Prints the number of records of a stopped node, and their raw and compressed size.
  *        store --generate DIR --entities N --events N [--type account]
- *            N entities with N events each, for a daemon to open. Its shard count is 64.
+ *            Generates a store with 64 shards that a daemon can open. Each entity has --events
+ *            events.
  */
 #include "bench/store.h"
 

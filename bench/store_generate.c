@@ -1,9 +1,10 @@
 /*
- * store_generate.c - accounts in bulk: table files written in order and moved into place, so that a
- * hundred million events take minutes. A shard's accounts take turns: the first event of each, then
- * the second of each, as if all had been used at the same time.
+ * store_generate.c - generates accounts in bulk. Table files are written in sorted order and moved
+ * into the store, so that a hundred million events take minutes. The accounts of a shard are
+ * interleaved, as if all had been used at the same time: the first event of each account, then the
+ * second event of each, and so on.
  *
- * Account n is "account|acc-%08n" with AccountOpened and then deposits of one unit, so that its
+ * Account n is "account|acc-%08n". It has AccountOpened and then deposits of 100 cents, so its
  * balance after M events is (M - 1) * 100 cents. Records carry no command id.
  */
 #include <stdio.h>

@@ -1,13 +1,14 @@
 /*
- * touch.c - wakes many sleeping accounts once each and checks every answer.
+ * touch.c - activates many passivated accounts, once each, and checks every response.
  *
  * usage: touch --url URL --entities N [--count N] [--callers N] [--prefix TEXT] [--digits N]
  *              [--events N] [--balance CENTS] [--query]
  *
- * Accounts PREFIX0000000... were generated with EVENTS events and BALANCE cents (a balance that
- * depends on nothing else, so that any answer can be checked). The first pass deposits one cent to
- * COUNT of them, spread over all; the second asks the first tenth of those again, asleep once more
- * by then when memory is short. --query only asks COUNT accounts. One JSON line.
+ * The accounts PREFIX0000000... must have been generated with --events events and the same
+ * --balance, so that every response can be checked. The first pass deposits one cent into --count
+ * accounts, spread over all accounts. The second pass queries the first tenth of those accounts,
+ * which have been passivated again by then if memory is short. With --query, the program only
+ * queries --count accounts. It prints one JSON line.
  */
 #include <getopt.h>
 #include <pthread.h>

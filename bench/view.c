@@ -1,19 +1,20 @@
 /*
- * view.c - events into a view: folded, written, committed with their offsets; and beside it, in the
- * same run, what the store itself takes in bulk.
+ * view.c - measures how fast events are folded into a view, written, and committed with their
+ * offsets. For comparison, the same run measures the database's own bulk load.
  *
- * usage: view URL EVENTS    URL as of a view; a projection "bench" is built there and left behind
+ * usage: view URL EVENTS    URL is a view's database. The program builds a projection "bench" there
+ *                           and does not remove it.
  *
- *	view.bulk	the same rows through the store's own way: prepared inserts into a table
- *			without journal (SQLite), COPY (PostgreSQL)
- *	view.new	a build: every event has a new key, in random order; batches as a rebuild
- *			has them
- *	view.keys	a build: 100,000 keys
- *	view.live	the live view: 100,000 keys, batches of 500
- *	view.hot	the live view: 1,000 keys, batches of 500
+ *   view.bulk  the same rows by the database's bulk path: prepared inserts into a table without a
+ *              journal (SQLite), or COPY (PostgreSQL)
+ *   view.new   a build in which every event has a new key, in random order, with the batch size of
+ *              a rebuild
+ *   view.keys  a build with 100,000 keys
+ *   view.live  the live view with 100,000 keys, in batches of 500
+ *   view.hot   the live view with 1,000 keys, in batches of 500
  *
- * A row is a key of 16 bytes, a counter, a sum and a document of 128 bytes; an event puts one. One
- * JSON line each.
+ * Each event upserts one row: a 16-byte key, a counter, a sum and a 128-byte document. Each
+ * measurement prints one JSON line.
  */
 #include "persistence/view/view.h"
 

@@ -1,4 +1,4 @@
-/* certificates.h - authorities and certificates that a test makes for itself, good and bad ones. */
+/* certificates.h - generates valid and invalid CA and leaf certificates for tests. */
 #ifndef TESTS_SUPPORT_CERTIFICATES_H
 #define TESTS_SUPPORT_CERTIFICATES_H
 

@@ -1,15 +1,15 @@
 /*
- * clusterbed.h - a cluster in virtual time, without bytes on a wire: the real aggregate "cluster",
- * a real coordinator per node, and groups that do, step by step, what the table of their leader
- * says.
+ * clusterbed.h - a test fixture that simulates a cluster in virtual time, without a network. It
+ * runs the real aggregate "cluster" and a real coordinator on each node. The Raft groups are models
+ * that follow, step by step, the cluster table that their leader has.
  *
- *     bed_nodes(3);                 three nodes, everything settled
- *     bed_stop(2);                  a process is killed
+ *     bed_nodes(3);                 start three nodes and wait until the cluster is stable
+ *     bed_stop(2);                  kill the process of node 2
  *     bed_wait_state(2, SH_NODE_DEAD, 31000);
  *     bed_settle();
  *     bed_end();
  *
- * Only the main thread: failed claims longjmp.
+ * Threads: Call it only on the main thread, because a failed assertion uses longjmp.
  */
 #ifndef TESTS_SUPPORT_CLUSTERBED_H
 #define TESTS_SUPPORT_CLUSTERBED_H

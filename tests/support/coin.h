@@ -1,6 +1,6 @@
 /*
- * coin.h - an aggregate for tests of feeds: a Deposit of account.proto becomes one to three events,
- * each with tags that follow from its amount.
+ * coin.h - an aggregate for feed tests. Each Deposit (from account.proto) emits one to three
+ * events, and each event's tags are derived from its amount.
  */
 #ifndef TESTS_SUPPORT_COIN_H
 #define TESTS_SUPPORT_COIN_H

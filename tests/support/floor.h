@@ -1,5 +1,6 @@
 /*
- * floor.h - a floor where a test wants one. A replica moves it by itself after many terms or sets.
+ * floor.h - lets a test set a replica's floor, the index up to which its log is compacted. On its
+ * own, a replica moves the floor only after many terms or membership changes.
  */
 #ifndef TESTS_SUPPORT_FLOOR_H
 #define TESTS_SUPPORT_FLOOR_H

@@ -1,4 +1,4 @@
-/* given.h - the installed kit in a unit test: its failures are cmocka's. */
+/* given.h - includes the installed test kit for a unit test; cmocka reports the kit's failures. */
 #ifndef TESTS_SUPPORT_GIVEN_H
 #define TESTS_SUPPORT_GIVEN_H
 

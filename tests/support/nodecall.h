@@ -1,5 +1,6 @@
 /*
- * nodecall.h - a node in this process for tests: opened in a fresh folder, called and waited for.
+ * nodecall.h - a test fixture that opens a node in this process, in a new directory, sends calls to
+ * the node and waits for the responses.
  */
 #ifndef TESTS_SUPPORT_NODECALL_H
 #define TESTS_SUPPORT_NODECALL_H

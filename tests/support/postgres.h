@@ -1,6 +1,6 @@
 /*
- * postgres.h - a PostgreSQL server of a test's own: in a temporary folder, on a Unix socket only,
- * without fsync, stopped with the test.
+ * postgres.h - starts a private PostgreSQL server for a test. The server uses a temporary
+ * directory, listens only on a Unix socket, runs without fsync and stops when the test ends.
  */
 #ifndef TESTS_SUPPORT_POSTGRES_H
 #define TESTS_SUPPORT_POSTGRES_H

@@ -1,26 +1,30 @@
 /*
- * raftbed.h - a few members of one group on a bench: the real core, with network, disks and time in
- * the hands of the test.
+ * raftbed.h - a test fixture for one Raft group. The members run the real Raft core, and the test
+ * controls the network, the disks and time.
  *
- *     struct bed *bed = bed_new("1 2 3s");      nodes 1 and 2 vote, 3 stands by
+ *     struct bed *bed = bed_new("1 2 3s");      nodes 1 and 2 are voters, node 3 is a standby
  *     bed_elect(bed, 1);
- *     bed_hold(bed, SH_MSG_APPEND, 1, 3);       ... what 1 sends to 3 waits in the network
- *     bed_write(bed, 1, 5);                     five records, then as much time as they need
+ *     bed_hold(bed, SH_MSG_APPEND, 1, 3);       hold back the appends from node 1 to node 3
+ *     bed_write(bed, 1, 5);                     write five records, and let the time for them pass
  *     bed_crash(bed, 1);
  *     bed_free(bed);
  *
- * The bed does what raft.h asks of a replica: outputs in order; nothing leaves before the hard states
- * issued before it are durable; offers are answered with what was really sent; writes become
- * durable in their order; a crash loses the others. A member's log is kept whole, its floor only
- * moves.
+ * The fixture meets the contract that raft.h sets for a replica. It handles outputs in order, sends
+ * no message before the hard states issued before that message are durable, and responds to an
+ * offer with the entries that it really sent. Writes become durable in order, and a crash loses the
+ * writes that are not yet durable. Compaction only moves a member's floor; the log is kept whole.
  *
- * After every input the bed checks what must always hold, and the test fails when it does not:
- * one leader per term; committed entries equal everywhere and in every later leader; a commit rests
- * on a quorum of disks; set in use = last of the log; votes and terms durable before they leave;
- * acknowledged = durable and equal to the leader's log; nothing committed is cut off.
+ * After every input, the fixture checks these invariants and fails the test if one is broken:
+ *   - Each term has at most one leader.
+ *   - Committed entries are the same on every member, and every later leader has them.
+ *   - A committed entry is durable on a quorum.
+ *   - The membership in use is the last one in the log.
+ *   - Votes and terms are durable before they are sent.
+ *   - Acknowledged entries are durable and match the leader's log.
+ *   - No committed entry is truncated.
  *
- * Nobody campaigns by itself until bed_awake: only leaders and the node of bed_elect have timers.
- * BED_TRACE=1 in the environment prints what happens.
+ * Until bed_awake is called, no node starts an election on its own: only leaders and the node
+ * passed to bed_elect have timers. Set BED_TRACE=1 in the environment to print a trace.
  */
 #ifndef TESTS_SUPPORT_RAFTBED_H
 #define TESTS_SUPPORT_RAFTBED_H

@@ -1,6 +1,6 @@
 /*
- * readbed.h - a node with a listener in this process, and projections of it on SQLite: for tests of
- * the read side from command to view.
+ * readbed.h - a fixture for tests of the read side, from command to view. It runs a node with an
+ * RPC server in this process, and the node's projections on SQLite.
  */
 #ifndef TESTS_SUPPORT_READBED_H
 #define TESTS_SUPPORT_READBED_H

@@ -1,12 +1,13 @@
 /*
- * replicabed.h - replicas whose log is in memory, with disk, network and time in the test's hands.
+ * replicabed.h - a test fixture for replicas with an in-memory log. The test controls the disk, the
+ * network and time.
  *
  *     struct replicabed *bed = replicabed_new(1, "1 2 3");   node 1 of three voters
  *     replicabed_start(bed);
- *     replicabed_sync(bed);                                  all writes so far are durable
- *     replicabed_crash(bed); replicabed_open(bed);           the others are lost
+ *     replicabed_sync(bed);                                  make all writes so far durable
+ *     replicabed_crash(bed); replicabed_open(bed);           lose the writes that are not durable
  *
- * What is sent waits in `sent` until the test takes, passes on or forgets it.
+ * Outgoing messages wait in `sent` until the test takes, delivers or drops them.
  */
 #ifndef TESTS_SUPPORT_REPLICABED_H
 #define TESTS_SUPPORT_REPLICABED_H

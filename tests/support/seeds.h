@@ -1,18 +1,20 @@
 /*
- * seeds.h - the command line of a simulator: seeds run in processes of their own, and the trace of
- * one that fails.
+ * seeds.h - the command line of a simulator. It runs seeds in child processes, and prints the trace
+ * of a seed that fails.
  *
- *   PROGRAM [-s first] [-n seeds] [-j jobs] [-f file] [-t seconds] [-v] [-k] [-d] [-p seconds] [-l
- * n]
+ *   -s first    the first seed
+ *   -n seeds    the number of seeds: runs first to first + n - 1
+ *   -f file     also runs the seeds in the file, one on each line; # starts a comment
+ *   -j jobs     the number of processes
+ *   -k          keeps going after a seed has failed
+ *   -v          prints one line for each event
+ *   -t seconds  how much of the trace a failure prints (default: 3)
+ *   -d          prints a hash of each seed's whole trace
+ *   -p seconds  prints a progress line at this interval
+ *   -l n        biases every seed towards the program's n-th scenario (from 1), if it has several
  *
- *   -s -n  seeds first..first+n-1        -f  those of a file too, one a line, # is a comment
- *   -v     one line per event            -t  seconds of the trace that a failure prints, 3
- *   -k     go on after a failed seed     -d  a hash of the whole trace of each seed
- *   -j     processes                     -p  a line of progress every so many seconds
- *   -l     every seed leans the n-th way, from 1, if the program has several
- *
- * Each job is a process that takes the next seed. A seed that fails, by a check or by a signal, is
- * run again with its trace.
+ * Each job is a process that takes the next seed. If a seed fails, by a check or by a signal, it is
+ * run again with tracing on.
  */
 #ifndef TESTS_SUPPORT_SEEDS_H
 #define TESTS_SUPPORT_SEEDS_H

@@ -1,9 +1,10 @@
 /*
- * shardbed.h - one shard on a real store, writer, indexer and reader, with the test in the place of
- * the region and its replica: the test says when a round is written and what is committed.
+ * shardbed.h - a test fixture for one shard with a real store, writer, indexer and reader. The test
+ * replaces the region and its replica: it decides when a round is written and what is committed.
  *
- * Threads: everything is called on the main thread, which asserts; bed_do runs a function on the
- *          worker and waits, so that what one function does is one turn: no job ends inside it.
+ * Threads: Call every function on the main thread, which makes the assertions. bed_do runs a
+ *          function on the shard thread and waits for it. The function runs within one turn of that
+ *          thread's loop, so no job completes while it runs.
  */
 #ifndef TESTS_SUPPORT_SHARDBED_H
 #define TESTS_SUPPORT_SHARDBED_H

@@ -1,6 +1,6 @@
 /*
- * sums.h - a projection of accounts that misbehaves on order: what each account was paid in, and in
- * how many events.
+ * sums.h - a projection of accounts that a test can make fail or run slowly. For each account, it
+ * stores the sum of the deposits and the number of events.
  */
 #ifndef TESTS_SUPPORT_SUMS_H
 #define TESTS_SUPPORT_SUMS_H

@@ -1,4 +1,4 @@
-/* test.h - what every unit test includes: cmocka and the assertion that prints an error's name. */
+/* test.h - included by every unit test: cmocka, and an assertion that prints error names. */
 #ifndef TESTS_SUPPORT_TEST_H
 #define TESTS_SUPPORT_TEST_H
 

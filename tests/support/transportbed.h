@@ -1,7 +1,8 @@
 /*
- * transportbed.h - nodes with a real transport, and what they saw.
+ * transportbed.h - a test fixture of nodes with a real transport. Each node records the frames and
+ * connection changes that it has seen.
  *
- * Threads: tests wait here for conditions; the transport's threads only count and signal.
+ * Threads: The test thread waits for conditions; the transport's threads only count and signal.
  */
 #ifndef TESTS_SUPPORT_TRANSPORTBED_H
 #define TESTS_SUPPORT_TRANSPORTBED_H

@@ -1,8 +1,8 @@
 /*
- * viewbed.h - a view of a small projection on either store, for tests that run on both.
+ * viewbed.h - a test fixture with the view of a small projection, for tests that run on both SQLite
+ * and PostgreSQL.
  *
- * VIEWBED_MAIN(tests) runs the tests on SQLite and then on PostgreSQL, when its server is
- * installed.
+ * VIEWBED_MAIN(tests) runs the tests on SQLite, and then on PostgreSQL if its server is installed.
  */
 #ifndef TESTS_SUPPORT_VIEWBED_H
 #define TESTS_SUPPORT_VIEWBED_H
