@@ -15,7 +15,7 @@ struct sh_lag {
 	uint64_t first; /* index of records[0] */
 	struct rt_bytes *records;
 	uint32_t count;
-	void *ticket;     /* of the read under way */
+	void *ticket;     /* identifies the read in flight */
 	uint64_t applied; /* when that began */
 	/* It lacks less than a piece of that. What came meanwhile it gets from memory, however much
 	 * it is: under load more than a piece comes during every read. */

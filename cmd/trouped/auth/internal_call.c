@@ -7,7 +7,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define QUERY_MS   600u /* a leader that stands still must not hold up a revocation for long */
+#define QUERY_MS   600u /* a stalled leader must not delay a revocation for long */
 #define COMMAND_MS 1500u
 #define AGAIN_MS   250u
 

@@ -449,9 +449,9 @@ static void connect_node(struct pr_nodes *nodes, uint32_t index)
 static uint32_t ticks_until_silent(struct pr_nodes *nodes, struct pr_node *node, uint64_t now)
 {
 	uint32_t ticks = 0;
-	struct pr_node_actions errands = {0};
+	struct pr_node_actions actions = {0};
 	while (!node->silent) {
-		pr_nodes_tick(nodes, now, &errands);
+		pr_nodes_tick(nodes, now, &actions);
 		ticks++;
 		assert_true(ticks < 10000);
 	}
@@ -465,25 +465,25 @@ static void a_quiet_node_is_pinged_first_and_silent_later(void **state)
 	bench_init(&nodes, 2);
 	connect_node(&nodes, 0);
 	struct pr_node *node = &nodes.all[0];
-	struct pr_node_actions errands = {0};
+	struct pr_node_actions actions = {0};
 	for (int i = 0; i < 1000; i++) { /* it owes nothing */
-		pr_nodes_tick(&nodes, 5, &errands);
+		pr_nodes_tick(&nodes, 5, &actions);
 	}
-	assert_null(errands.ping);
+	assert_null(actions.ping);
 	pr_node_request_sent(node, true);
 	uint32_t ticks = 0;
-	while (errands.ping == NULL) {
-		pr_nodes_tick(&nodes, 5, &errands);
+	while (actions.ping == NULL) {
+		pr_nodes_tick(&nodes, 5, &actions);
 		ticks++;
 	}
 	assert_int_equal(ticks, 40);
-	assert_ptr_equal(errands.ping, node);
+	assert_ptr_equal(actions.ping, node);
 	assert_int_equal(node->ping, PR_PING_SENDING);
 	assert_int_equal(ticks_until_silent(&nodes, node, 5), 60);
-	assert_null(pr_nodes_pick(&nodes, &errands));
-	assert_ptr_equal(errands.dial, &nodes.all[1]);
+	assert_null(pr_nodes_pick(&nodes, &actions));
+	assert_ptr_equal(actions.dial, &nodes.all[1]);
 	pr_node_heard(node);
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), node);
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), node);
 	pr_node_request_ended(node, true);
 	pr_node_request_sent(node, false);
 	assert_int_equal(ticks_until_silent(&nodes, node, 100000), 200); /* only feeds wait */
@@ -513,21 +513,21 @@ static void a_dialer_that_gets_nowhere_is_replaced(void **state)
 	nodes.all[0].dialled = true;
 	static const uint32_t waits[] = {200, 400, 800, 1600, 3200, 3200};
 	for (size_t i = 0; i < sizeof(waits) / sizeof(waits[0]); i++) {
-		struct pr_node_actions errands = {0};
+		struct pr_node_actions actions = {0};
 		uint32_t ticks = 0;
-		for (; errands.dial == NULL; ticks++) {
-			assert_false(errands.anew);
-			pr_nodes_tick(&nodes, 5, &errands);
+		for (; actions.dial == NULL; ticks++) {
+			assert_false(actions.anew);
+			pr_nodes_tick(&nodes, 5, &actions);
 		}
-		assert_true(errands.anew);
+		assert_true(actions.anew);
 		assert_int_equal(ticks, waits[i]);
 	}
-	struct pr_node_actions errands = {0};
+	struct pr_node_actions actions = {0};
 	connect_node(&nodes, 0);
 	for (int i = 0; i < 10000; i++) {
-		pr_nodes_tick(&nodes, 5, &errands);
+		pr_nodes_tick(&nodes, 5, &actions);
 	}
-	assert_null(errands.dial);
+	assert_null(actions.dial);
 }
 
 static void nodes_are_dialled_one_after_the_other_and_once(void **state)
@@ -538,23 +538,23 @@ static void nodes_are_dialled_one_after_the_other_and_once(void **state)
 	nodes.current = 1;
 	static const uint32_t order[] = {1, 2, 0};
 	for (int i = 0; i < 3; i++) {
-		struct pr_node_actions errands = {0};
-		assert_null(pr_nodes_pick(&nodes, &errands));
-		assert_ptr_equal(errands.dial, &nodes.all[order[i]]);
+		struct pr_node_actions actions = {0};
+		assert_null(pr_nodes_pick(&nodes, &actions));
+		assert_ptr_equal(actions.dial, &nodes.all[order[i]]);
 		for (int tick = 0; tick < 3; tick++) {
-			errands = (struct pr_node_actions){0};
-			assert_null(pr_nodes_pick(&nodes, &errands));
-			assert_null(errands.dial);
-			pr_nodes_tick(&nodes, 1, &errands);
+			actions = (struct pr_node_actions){0};
+			assert_null(pr_nodes_pick(&nodes, &actions));
+			assert_null(actions.dial);
+			pr_nodes_tick(&nodes, 1, &actions);
 		}
 	}
-	struct pr_node_actions errands = {0};
-	assert_null(pr_nodes_pick(&nodes, &errands));
-	assert_null(errands.dial);
+	struct pr_node_actions actions = {0};
+	assert_null(pr_nodes_pick(&nodes, &actions));
+	assert_null(actions.dial);
 	connect_node(&nodes, 0);
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), &nodes.all[0]);
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), &nodes.all[0]);
 	connect_node(&nodes, 1);
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), &nodes.all[0]); /* no going back */
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), &nodes.all[0]); /* no going back */
 }
 
 static void the_next_node_is_dialled_at_once_when_a_connection_breaks(void **state)
@@ -562,14 +562,14 @@ static void the_next_node_is_dialled_at_once_when_a_connection_breaks(void **sta
 	(void)state;
 	struct pr_nodes nodes;
 	bench_init(&nodes, 2);
-	struct pr_node_actions errands = {0};
-	assert_null(pr_nodes_pick(&nodes, &errands));
-	assert_ptr_equal(errands.dial, &nodes.all[0]);
+	struct pr_node_actions actions = {0};
+	assert_null(pr_nodes_pick(&nodes, &actions));
+	assert_ptr_equal(actions.dial, &nodes.all[0]);
 	connect_node(&nodes, 0);
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), &nodes.all[0]);
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), &nodes.all[0]);
 	pr_node_broke(&nodes.all[0]);
-	assert_null(pr_nodes_pick(&nodes, &errands));
-	assert_ptr_equal(errands.dial, &nodes.all[1]);
+	assert_null(pr_nodes_pick(&nodes, &actions));
+	assert_ptr_equal(actions.dial, &nodes.all[1]);
 }
 
 static void a_node_is_left_for_one_that_is_there_or_may_be(void **state)
@@ -580,22 +580,22 @@ static void a_node_is_left_for_one_that_is_there_or_may_be(void **state)
 	connect_node(&nodes, 0);
 	struct pr_node *first = &nodes.all[0];
 	struct pr_node *second = &nodes.all[1];
-	struct pr_node_actions errands = {0};
-	pr_nodes_fail_over(&nodes, first, &errands);
-	assert_ptr_equal(errands.dial, second);
-	assert_null(pr_nodes_pick(&nodes, &errands)); /* a moment for the new one */
+	struct pr_node_actions actions = {0};
+	pr_nodes_fail_over(&nodes, first, &actions);
+	assert_ptr_equal(actions.dial, second);
+	assert_null(pr_nodes_pick(&nodes, &actions)); /* a moment for the new one */
 	connect_node(&nodes, 1);
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), second);
-	pr_nodes_fail_over(&nodes, first, &errands); /* an older message: the client is elsewhere */
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), second);
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), second);
+	pr_nodes_fail_over(&nodes, first, &actions); /* an older message: the client is elsewhere */
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), second);
 	for (int i = 0; i < 10; i++) {
-		pr_nodes_tick(&nodes, 1, &errands);
+		pr_nodes_tick(&nodes, 1, &actions);
 	}
-	pr_nodes_fail_over(&nodes, second, &errands);
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), first);
+	pr_nodes_fail_over(&nodes, second, &actions);
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), first);
 	atomic_store(&second->pipes, 0);
-	pr_nodes_fail_over(&nodes, first, &errands); /* nowhere to go */
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), first);
+	pr_nodes_fail_over(&nodes, first, &actions); /* nowhere to go */
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), first);
 }
 
 /* A minority that is cut off, or nodes that wait to join. */
@@ -603,16 +603,16 @@ static void two_nodes_that_serve_nothing_do_not_hide_a_third(void **state)
 {
 	(void)state;
 	struct pr_nodes nodes;
-	struct pr_node_actions errands = {0};
+	struct pr_node_actions actions = {0};
 	bench_init(&nodes, 3);
 	connect_node(&nodes, 0);
 	connect_node(&nodes, 1);
-	pr_nodes_fail_over(&nodes, &nodes.all[0], &errands);
-	assert_ptr_equal(errands.dial, &nodes.all[2]);
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), &nodes.all[1]);
+	pr_nodes_fail_over(&nodes, &nodes.all[0], &actions);
+	assert_ptr_equal(actions.dial, &nodes.all[2]);
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), &nodes.all[1]);
 	connect_node(&nodes, 2);
-	pr_nodes_fail_over(&nodes, &nodes.all[1], &errands);
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), &nodes.all[2]);
+	pr_nodes_fail_over(&nodes, &nodes.all[1], &actions);
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), &nodes.all[2]);
 }
 
 static void with_one_url_nothing_is_held_against_a_node(void **state)
@@ -622,15 +622,15 @@ static void with_one_url_nothing_is_held_against_a_node(void **state)
 	bench_init(&nodes, 1);
 	connect_node(&nodes, 0);
 	struct pr_node *node = &nodes.all[0];
-	struct pr_node_actions errands = {0};
+	struct pr_node_actions actions = {0};
 	pr_node_request_sent(node, true);
 	pr_node_broke(node);
-	pr_nodes_fail_over(&nodes, node, &errands);
+	pr_nodes_fail_over(&nodes, node, &actions);
 	for (int i = 0; i < 10000; i++) {
-		pr_nodes_tick(&nodes, 1, &errands);
+		pr_nodes_tick(&nodes, 1, &actions);
 	}
-	assert_null(errands.ping);
-	assert_ptr_equal(pr_nodes_pick(&nodes, &errands), node);
+	assert_null(actions.ping);
+	assert_ptr_equal(pr_nodes_pick(&nodes, &actions), node);
 }
 
 int main(void)

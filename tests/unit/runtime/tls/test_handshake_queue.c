@@ -1,4 +1,4 @@
-/* The order in which strangers are served and sent away. */
+/* The order in which conns are served and sent away. */
 #include <arpa/inet.h>
 #include <string.h>
 #include <unistd.h>
@@ -10,7 +10,7 @@
 
 static uv_loop_t loop;
 static struct rt_handshake_queue queue;
-static struct rt_unauth_conn strangers[MANY], *served;
+static struct rt_unauth_conn conns[MANY], *served;
 static int here, there; /* sockets whose other ends have different addresses */
 
 static void serve(struct rt_unauth_conn *stranger)
@@ -37,9 +37,9 @@ static int gather(void **state)
 	uv_loop_init(&loop);
 	rt_handshake_queue_init(&queue, &loop, serve);
 	queue.secret[0] = queue.secret[1] = 1; /* with which the two are not hashed alike */
-	memset(strangers, 0, sizeof(strangers));
+	memset(conns, 0, sizeof(conns));
 	for (size_t i = 0; i < MANY; i++) {
-		rt_handshake_queue_join(&queue, &strangers[i], i == 0 ? there : here);
+		rt_handshake_queue_join(&queue, &conns[i], i == 0 ? there : here);
 	}
 	return 0;
 }
@@ -48,7 +48,7 @@ static int disperse(void **state)
 {
 	(void)state;
 	for (size_t i = 0; i < MANY; i++) {
-		rt_handshake_queue_leave(&queue, &strangers[i]);
+		rt_handshake_queue_leave(&queue, &conns[i]);
 	}
 	assert_true(queue.count == 0 && queue.handshaking_count == 0 &&
 		    rt_handshake_queue_victim(&queue) == NULL);
@@ -64,18 +64,18 @@ static ptrdiff_t next(void)
 {
 	served = NULL;
 	uv_run(&loop, UV_RUN_NOWAIT);
-	return served != NULL ? served - strangers : -1;
+	return served != NULL ? served - conns : -1;
 }
 
 static void the_latest_is_first_and_addresses_take_turns(void **state)
 {
 	(void)state;
-	rt_handshake_queue_push(&queue, &strangers[1]);
-	rt_handshake_queue_push(&queue, &strangers[0]);
+	rt_handshake_queue_push(&queue, &conns[1]);
+	rt_handshake_queue_push(&queue, &conns[0]);
 	for (size_t i = 2; i <= 9; i++) {
-		rt_handshake_queue_push(&queue, &strangers[i]);
+		rt_handshake_queue_push(&queue, &conns[i]);
 	}
-	rt_handshake_queue_leave(&queue, &strangers[8]);
+	rt_handshake_queue_leave(&queue, &conns[8]);
 	assert_int_equal(next(), 9);
 	assert_int_equal(next(), 0);
 	assert_int_equal(next(), 7);
@@ -84,12 +84,12 @@ static void the_latest_is_first_and_addresses_take_turns(void **state)
 static void one_who_keeps_talking_goes_to_the_end(void **state)
 {
 	(void)state;
-	rt_handshake_queue_push(&queue, &strangers[1]);
+	rt_handshake_queue_push(&queue, &conns[1]);
 	for (size_t i = 0; i < RT_HANDSHAKE_STEPS; i++) {
-		rt_handshake_queue_push(&queue, &strangers[2]);
+		rt_handshake_queue_push(&queue, &conns[2]);
 		assert_int_equal(next(), 2);
 	}
-	rt_handshake_queue_push(&queue, &strangers[2]);
+	rt_handshake_queue_push(&queue, &conns[2]);
 	assert_int_equal(next(), 1);
 	assert_int_equal(next(), 2);
 	assert_int_equal(next(), -1);
@@ -98,14 +98,13 @@ static void one_who_keeps_talking_goes_to_the_end(void **state)
 static void the_address_with_most_gives_way(void **state)
 {
 	(void)state;
-	assert_ptr_equal(rt_handshake_queue_victim(&queue), &strangers[1]);
+	assert_ptr_equal(rt_handshake_queue_victim(&queue), &conns[1]);
 	for (size_t i = 0; i < RT_HANDSHAKES_MAX; i++) {
-		assert_null(rt_handshake_queue_set_open(&queue, &strangers[i], true));
+		assert_null(rt_handshake_queue_set_open(&queue, &conns[i], true));
 	}
-	assert_null(rt_handshake_queue_set_open(&queue, &strangers[1], false));
-	assert_null(rt_handshake_queue_set_open(&queue, &strangers[MANY - 2], true));
-	assert_ptr_equal(
-		rt_handshake_queue_set_open(&queue, &strangers[MANY - 1], true), &strangers[2]);
+	assert_null(rt_handshake_queue_set_open(&queue, &conns[1], false));
+	assert_null(rt_handshake_queue_set_open(&queue, &conns[MANY - 2], true));
+	assert_ptr_equal(rt_handshake_queue_set_open(&queue, &conns[MANY - 1], true), &conns[2]);
 }
 
 int main(void)

@@ -1,5 +1,5 @@
-/* Feeds of a node that lacks shards. Several desks (struct sh_feed) read the store of one node.
- * Each has only some of its shards, and reaches the other desks by a wire that can be cut. */
+/* Feeds of a node that lacks shards. Several hosts (struct sh_feed) read the store of one node.
+ * Each has only some of its shards, and reaches the other hosts by a wire that can be cut. */
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,12 +17,12 @@
 #include "tests/support/test.h"
 
 #define SHARDS 8u
-#define DESKS  4u /* the first one is asked */
+#define HOSTS  4u /* the first one is asked */
 #define ALL    0xffu
 
 static const struct troupe_aggregate *const aggregates[] = {&coin_aggregate, &chip_aggregate, NULL};
 
-struct desk {
+struct host {
 	struct sh_feed *feed;
 	struct sh_wire wire;
 	uint64_t number;        /* as a node, from 1 */
@@ -35,7 +35,7 @@ struct desk {
 
 static struct {
 	struct t_node t;
-	struct desk desks[DESKS];
+	struct host hosts[HOSTS];
 } bed;
 
 static uint64_t seed = 0x452821e638d01377u;
@@ -83,7 +83,7 @@ static void on_worker(void (*run)(void *arg), void *arg)
 
 struct letter {
 	struct rt_post post; /* first */
-	struct desk *to;
+	struct host *to;
 	uint64_t from;
 	size_t size;
 	uint8_t bytes[];
@@ -103,10 +103,10 @@ static void deliver(struct rt_thread *worker, struct rt_post *post)
 
 static rt_err send_frame(void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame)
 {
-	struct desk *from = arg, *to = &bed.desks[node - 1];
+	struct host *from = arg, *to = &bed.hosts[node - 1];
 	struct rt_bytes batch = rt_bytes_of(frame.data + 1, frame.size - 1);
 	struct pr_call call;
-	RT_ASSERT(lane == SH_LANE_CALL && node >= 1 && node <= DESKS);
+	RT_ASSERT(lane == SH_LANE_CALL && node >= 1 && node <= HOSTS);
 	if (from->first_id == 0 && frame.data[0] == SH_FRAME_FEED &&
 		pr_batch_next(&batch, &call) == 1) {
 		from->first_id = call.call_id;
@@ -122,65 +122,65 @@ static rt_err send_frame(void *arg, uint64_t node, enum sh_lane lane, struct rt_
 	return RT_OK;
 }
 
-/* Names a desk that has the shard; another one if the first failed to read it. */
+/* Names a host that has the shard; another one if the first failed to read it. */
 static void place(struct rt_thread *worker, struct sh_location *asked)
 {
 	(void)worker;
-	for (uint32_t i = 1; i < DESKS; i++) {
-		const struct desk *desk = &bed.desks[i];
-		if ((desk->held >> asked->shard & 1) != 0 && !desk->cut && asked->node == 0 &&
-			desk->number != asked->exclude) {
-			asked->node = desk->number;
+	for (uint32_t i = 1; i < HOSTS; i++) {
+		const struct host *host = &bed.hosts[i];
+		if ((host->held >> asked->shard & 1) != 0 && !host->cut && asked->node == 0 &&
+			host->number != asked->exclude) {
+			asked->node = host->number;
 		}
 	}
 }
 
-/* ---- desks ---- */
+/* ---- hosts ---- */
 
-/* Shows each desk the committed offsets of the shards that it has. */
+/* Shows each host the committed offsets of the shards that it has. */
 static void look(void *arg)
 {
 	(void)arg;
-	for (uint32_t i = 0; i < DESKS; i++) {
-		struct desk *desk = &bed.desks[i];
+	for (uint32_t i = 0; i < HOSTS; i++) {
+		struct host *host = &bed.hosts[i];
 		for (uint32_t shard = 0; shard < SHARDS; shard++) {
-			bool held = (desk->held >> shard & 1) != 0;
-			atomic_store(&desk->since[shard],
+			bool held = (host->held >> shard & 1) != 0;
+			atomic_store(&host->since[shard],
 				held ? atomic_load(&bed.t.node->since[shard]) : UINT64_MAX);
-			atomic_store(&desk->committed[shard],
+			atomic_store(&host->committed[shard],
 				held ? atomic_load(&bed.t.node->committed[shard]) : 0);
 		}
-		sh_feed_progressed(desk->feed);
+		sh_feed_progressed(host->feed);
 	}
 }
 
 static void open_desks(void *arg)
 {
 	(void)arg;
-	for (uint32_t i = 0; i < DESKS; i++) {
-		struct desk *desk = &bed.desks[i];
+	for (uint32_t i = 0; i < HOSTS; i++) {
+		struct host *host = &bed.hosts[i];
 		struct sh_node *node = bed.t.node;
-		*desk = (struct desk){
-			.number = i + 1, .wire = {.send = send_frame, .arg = desk}, .held = ALL};
+		*host = (struct host){
+			.number = i + 1, .wire = {.send = send_frame, .arg = host}, .held = ALL};
 		const struct sh_feed_options options = {.host = sh_region_host(node->regions[0]),
 			.shard_count = SHARDS,
 			.readers = 2,
-			.committed = desk->committed,
-			.since = desk->since,
+			.committed = host->committed,
+			.since = host->since,
 			.tails = node->tails,
-			.wire = &desk->wire,
-			.instance = desk->number,
+			.wire = &host->wire,
+			.instance = host->number,
 			.place = place,
 			.calls = &node->calls};
-		desk->feed = sh_feed_open(&options);
+		host->feed = sh_feed_open(&options);
 	}
 }
 
 static void stop_desks(void *arg)
 {
 	(void)arg;
-	for (uint32_t i = 0; i < DESKS; i++) {
-		sh_feed_stop(bed.desks[i].feed);
+	for (uint32_t i = 0; i < HOSTS; i++) {
+		sh_feed_stop(bed.hosts[i].feed);
 	}
 }
 
@@ -192,14 +192,14 @@ static void deposit(const char *path)
 		t_call(&bed.t, TROUPE__KIND__KIND_COMMAND, path, "Deposit", json, NULL, 0), 0);
 }
 
-/* held: of each desk, the shards. */
-static void begin(const uint32_t held[DESKS])
+/* held: of each host, the shards. */
+static void begin(const uint32_t held[HOSTS])
 {
 	t_node_open(
 		&bed.t, aggregates, &(struct sh_node_options){.shard_count = SHARDS, .threads = 2});
 	on_worker(open_desks, NULL);
-	for (uint32_t i = 0; i < DESKS; i++) {
-		bed.desks[i].held = held[i];
+	for (uint32_t i = 0; i < HOSTS; i++) {
+		bed.hosts[i].held = held[i];
 	}
 	for (int i = 0; i < 120; i++) {
 		char path[32];
@@ -213,8 +213,8 @@ static void end(void)
 {
 	on_worker(stop_desks, NULL);
 	t_node_close(&bed.t);
-	for (uint32_t i = 0; i < DESKS; i++) {
-		sh_feed_free(bed.desks[i].feed);
+	for (uint32_t i = 0; i < HOSTS; i++) {
+		sh_feed_free(bed.hosts[i].feed);
 	}
 	t_node_remove(&bed.t);
 }
@@ -337,7 +337,7 @@ static void assert_same(const struct seen *a, const struct seen *b)
 static void parts_are_the_whole_feed(void **state)
 {
 	(void)state;
-	static const uint32_t held[DESKS] = {0x0f, 0x33, 0xcc, 0xf0};
+	static const uint32_t held[HOSTS] = {0x0f, 0x33, 0xcc, 0xf0};
 	begin(held);
 	for (int i = 0; i < 60; i++) {
 		Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
@@ -353,8 +353,8 @@ static void parts_are_the_whole_feed(void **state)
 		request.max_bytes = rnd(3) == 0 ? 1 : 0;
 		request.marked = rnd(2) == 0;
 		struct seen whole = read_all(bed.t.node->feed, &request);
-		for (uint32_t desk = 0; desk < DESKS; desk++) {
-			struct seen seen = read_all(bed.desks[desk].feed, &request);
+		for (uint32_t host = 0; host < HOSTS; host++) {
+			struct seen seen = read_all(bed.hosts[host].feed, &request);
 			assert_same(&seen, &whole);
 		}
 	}
@@ -364,11 +364,11 @@ static void parts_are_the_whole_feed(void **state)
 static void the_end_is_the_end_everywhere(void **state)
 {
 	(void)state;
-	static const uint32_t held[DESKS] = {0x05, 0xff, 0, 0};
+	static const uint32_t held[HOSTS] = {0x05, 0xff, 0, 0};
 	begin(held);
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
 	struct seen seen = {.position = "end"}, whole = {.position = "end"};
-	assert_int_equal(read_page(bed.desks[0].feed, &request, &seen, 0), 0);
+	assert_int_equal(read_page(bed.hosts[0].feed, &request, &seen, 0), 0);
 	assert_int_equal(read_page(bed.t.node->feed, &request, &whole, 0), 0);
 	assert_int_equal(seen.events, 0);
 	assert_string_equal(seen.position, whole.position);
@@ -378,7 +378,7 @@ static void the_end_is_the_end_everywhere(void **state)
 static void a_part_of_another_past_is_gone(void **state)
 {
 	(void)state;
-	static const uint32_t held[DESKS] = {0x0f, 0xf0, 0, 0};
+	static const uint32_t held[HOSTS] = {0x0f, 0xf0, 0, 0};
 	begin(held);
 	uint64_t at[SHARDS] = {0};
 	uint32_t marks[SHARDS] = {0};
@@ -389,7 +389,7 @@ static void a_part_of_another_past_is_gone(void **state)
 	marks[6] = 77;
 	pr_position_print_marked(at, marks, SHARDS, seen.position);
 	request.position = seen.position;
-	send_ask(&ask, bed.desks[0].feed, &request, 0);
+	send_ask(&ask, bed.hosts[0].feed, &request, 0);
 	assert_int_equal(wait_ask(&ask), TROUPE__CODE__CODE_GONE);
 	assert_non_null(strstr(ask.error, "shard 6: offset 2 "));
 	end_ask(&ask);
@@ -399,7 +399,7 @@ static void a_part_of_another_past_is_gone(void **state)
 static void what_is_here_goes_on_without_the_rest(void **state)
 {
 	(void)state;
-	static const uint32_t held[DESKS] = {0x0f, 0x70, 0, 0}; /* nobody has shard 7 */
+	static const uint32_t held[HOSTS] = {0x0f, 0x70, 0, 0}; /* nobody has shard 7 */
 	begin(held);
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
 	uint32_t reachable[] = {0, 1, 2, 3, 4, 5, 6};
@@ -409,23 +409,23 @@ static void what_is_here_goes_on_without_the_rest(void **state)
 	request.n_shards = 0;
 	struct seen seen = {0};
 	uint32_t code;
-	while ((code = read_page(bed.desks[0].feed, &request, &seen, 300)) == 0) {
+	while ((code = read_page(bed.hosts[0].feed, &request, &seen, 300)) == 0) {
 		assert_true(seen.more); /* Whether shard 7 has more cannot be known. */
 	}
 	assert_int_equal(code, TROUPE__CODE__CODE_UNAVAILABLE);
 	assert_same(&seen, &expected);
 	struct ask ask;
 	request.position = seen.position;
-	send_ask(&ask, bed.desks[0].feed, &request, 100);
+	send_ask(&ask, bed.hosts[0].feed, &request, 100);
 	assert_int_equal(wait_ask(&ask), TROUPE__CODE__CODE_UNAVAILABLE);
 	assert_non_null(strstr(ask.error, "shard 7 is not here"));
 	end_ask(&ask);
 
-	/* Now a desk has the shard. */
-	bed.desks[2].held = 0x80;
+	/* Now a host has the shard. */
+	bed.hosts[2].held = 0x80;
 	on_worker(look, NULL);
 	while (seen.more) {
-		assert_int_equal(read_page(bed.desks[0].feed, &request, &seen, 0), 0);
+		assert_int_equal(read_page(bed.hosts[0].feed, &request, &seen, 0), 0);
 	}
 	struct seen whole = read_all(bed.t.node->feed, &request);
 	assert_same(&seen, &whole);
@@ -435,15 +435,15 @@ static void what_is_here_goes_on_without_the_rest(void **state)
 static void believe_each_other(void *arg)
 {
 	(void)arg;
-	bed.desks[0].feed->routes[7] = 2;
-	bed.desks[1].feed->routes[7] = 1;
+	bed.hosts[0].feed->routes[7] = 2;
+	bed.hosts[1].feed->routes[7] = 1;
 }
 
-/* Each of two desks believes that the other one has the shard, and none has it. */
+/* Each of two hosts believes that the other one has the shard, and none has it. */
 static void two_nodes_do_not_send_each_other_for_a_shard(void **state)
 {
 	(void)state;
-	static const uint32_t held[DESKS] = {0x7f, 0x7f, 0, 0};
+	static const uint32_t held[HOSTS] = {0x7f, 0x7f, 0, 0};
 	begin(held);
 	on_worker(believe_each_other, NULL);
 	uint32_t lost[] = {7};
@@ -451,30 +451,30 @@ static void two_nodes_do_not_send_each_other_for_a_shard(void **state)
 	request.shards = lost;
 	request.n_shards = 1;
 	struct ask ask;
-	send_ask(&ask, bed.desks[0].feed, &request, 300);
+	send_ask(&ask, bed.hosts[0].feed, &request, 300);
 	assert_int_equal(wait_ask(&ask), TROUPE__CODE__CODE_UNAVAILABLE);
 	end_ask(&ask);
-	assert_int_equal(bed.desks[0].asked, 0);
+	assert_int_equal(bed.hosts[0].asked, 0);
 	end();
 }
 
 static void lose_node_2(void *arg)
 {
 	(void)arg;
-	bed.desks[1].cut = true;
-	sh_feed_lost(bed.desks[0].feed, 2);
+	bed.hosts[1].cut = true;
+	sh_feed_lost(bed.hosts[0].feed, 2);
 }
 
-static bool is_asked(uint32_t desk, uint32_t times)
+static bool is_asked(uint32_t host, uint32_t times)
 {
 	on_worker(look, NULL);
-	return bed.desks[desk].asked >= times;
+	return bed.hosts[host].asked >= times;
 }
 
 static void another_node_answers_when_one_is_lost(void **state)
 {
 	(void)state;
-	static const uint32_t held[DESKS] = {0x0f, 0xf0, 0xf0, 0};
+	static const uint32_t held[HOSTS] = {0x0f, 0xf0, 0xf0, 0};
 	begin(held);
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
 	struct seen whole = read_all(bed.t.node->feed, &request);
@@ -482,8 +482,8 @@ static void another_node_answers_when_one_is_lost(void **state)
 	struct ask ask;
 	request.shards = away;
 	request.n_shards = 4;
-	bed.desks[1].deaf = true;
-	send_ask(&ask, bed.desks[0].feed, &request, 0);
+	bed.hosts[1].deaf = true;
+	send_ask(&ask, bed.hosts[0].feed, &request, 0);
 	while (!is_asked(1, 1)) {
 		sched_yield();
 	}
@@ -508,21 +508,21 @@ static const char *path_in(uint32_t shard)
 	}
 }
 
-static bool waits(uint32_t desk)
+static bool waits(uint32_t host)
 {
 	struct sh_feed_stats stats;
 	on_worker(look, NULL);
-	sh_feed_stats(bed.desks[desk].feed, &stats);
+	sh_feed_stats(bed.hosts[host].feed, &stats);
 	return stats.waiting > 0;
 }
 
 static void who_waits_has_one_poll_at_each_node(void **state)
 {
 	(void)state;
-	static const uint32_t held[DESKS] = {0x0f, 0x30, 0xc0, 0};
+	static const uint32_t held[HOSTS] = {0x0f, 0x30, 0xc0, 0};
 	begin(held);
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
-	struct sh_feed *feed = bed.desks[0].feed;
+	struct sh_feed *feed = bed.hosts[0].feed;
 	struct seen seen = read_all(feed, &request);
 	uint32_t asked = 0;
 	request.wait_ms = 60000;
@@ -533,7 +533,7 @@ static void who_waits_has_one_poll_at_each_node(void **state)
 		while (!waits(0) || !waits(1) || !waits(2)) {
 			sched_yield();
 		}
-		asked = i == 0 ? bed.desks[1].asked + bed.desks[2].asked : asked;
+		asked = i == 0 ? bed.hosts[1].asked + bed.hosts[2].asked : asked;
 		uint32_t before = seen.events;
 		deposit(path_in(i % 4)); /* here */
 		on_worker(look, NULL);
@@ -543,9 +543,9 @@ static void who_waits_has_one_poll_at_each_node(void **state)
 		assert_false(seen.more);
 		end_ask(&ask);
 	}
-	assert_int_equal(bed.desks[1].asked + bed.desks[2].asked, asked);
+	assert_int_equal(bed.hosts[1].asked + bed.hosts[2].asked, asked);
 
-	/* The request that waits hears of events at other desks. */
+	/* The request that waits hears of events at other hosts. */
 	for (uint32_t shard = 4; shard < SHARDS; shard++) {
 		struct ask ask;
 		request.position = seen.position;
@@ -569,12 +569,12 @@ static void who_waits_has_one_poll_at_each_node(void **state)
 static void a_new_process_does_not_ask_under_the_ids_of_the_last(void **state)
 {
 	(void)state;
-	static const uint32_t held[DESKS] = {0x0f, 0xf0, 0, 0x0f};
+	static const uint32_t held[HOSTS] = {0x0f, 0xf0, 0, 0x0f};
 	begin(held);
 	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
-	(void)read_all(bed.desks[0].feed, &request);
-	(void)read_all(bed.desks[3].feed, &request);
-	assert_int_not_equal(bed.desks[0].first_id, bed.desks[3].first_id);
+	(void)read_all(bed.hosts[0].feed, &request);
+	(void)read_all(bed.hosts[3].feed, &request);
+	assert_int_not_equal(bed.hosts[0].first_id, bed.hosts[3].first_id);
 	end();
 }
 

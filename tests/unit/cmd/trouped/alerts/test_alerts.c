@@ -11,7 +11,7 @@
 #define NEVER 700u /* looks */
 
 static struct td_alert_list found;
-static struct td_sustained_rules spells;
+static struct td_sustained_rules sustained;
 static struct td_worker_types types;
 static struct td_peer_rules neighbours;
 static struct td_alert_subject subject;
@@ -21,7 +21,7 @@ static int begin(void **state)
 	(void)state;
 	td_alert_list_clear(&found);
 	td_peer_rules_done(&neighbours);
-	spells = (struct td_sustained_rules){0};
+	sustained = (struct td_sustained_rules){0};
 	types = (struct td_worker_types){0};
 	neighbours = (struct td_peer_rules){0};
 	subject = (struct td_alert_subject){.node = 1};
@@ -101,7 +101,7 @@ static uint32_t look_at(const char *status, uint64_t busy)
 	json_t *parsed = json_loads(text, 0, NULL);
 	assert_non_null(parsed);
 	td_alert_list_clear(&found);
-	td_sustained_rules_check(&spells, parsed, busy, &subject, &found);
+	td_sustained_rules_check(&sustained, parsed, busy, &subject, &found);
 	json_decref(parsed);
 	free(text);
 	return found.count;
@@ -137,7 +137,7 @@ static uint32_t sync_for(unsigned long long count, unsigned long long ms)
 {
 	char status[128];
 	snprintf(status, sizeof(status), "{'store':{'syncs':%llu,'syncNs':%llu}}",
-		spells.syncs + count, spells.sync_ns + count * ms * 1000000);
+		sustained.syncs + count, sustained.sync_ns + count * ms * 1000000);
 	return look_at(status, 0);
 }
 
