@@ -27,10 +27,7 @@ bool rt_scan_word(struct rt_bytes *text, const char *word)
 
 rt_err rt_scan_expected(const char *what, struct rt_bytes text, struct rt_errinfo *info)
 {
-	size_t size = text.size < FOUND_MAX ? text.size : FOUND_MAX;
-	while (size > 0 && size < text.size && (text.data[size] & 0xc0) == 0x80) {
-		size--;
-	}
+	size_t size = rt_text_truncate(text, FOUND_MAX).size;
 	return rt_errinfo_set(info, RT_E_INVAL, "expected %s, found \"%.*s\"", what, (int)size,
 		(const char *)text.data);
 }

@@ -1,4 +1,4 @@
-/* text.c - Unicode whitespace, byte order marks and UTF-16. */
+/* text.c - Unicode whitespace, byte order marks, truncation of UTF-8, and UTF-16. */
 #include "runtime/base/text.h"
 
 #define DOS_END 0x1a
@@ -17,6 +17,18 @@ struct rt_bytes rt_text_strip_bom(struct rt_bytes file)
 		file.size--;
 	}
 	return rt_bytes_of(file.data + first, file.size - first);
+}
+
+struct rt_bytes rt_text_truncate(struct rt_bytes text, size_t max)
+{
+	if (text.size <= max) {
+		return text;
+	}
+	size_t size = max;
+	while (size > 0 && (text.data[size] & 0xc0) == 0x80) { /* a continuation byte */
+		size--;
+	}
+	return rt_bytes_of(text.data, size);
 }
 
 /* ---- whitespace ---- */

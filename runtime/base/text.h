@@ -1,6 +1,6 @@
 /*
- * text.h - strips whitespace and byte order marks from text that users save, type or paste, and
- * decodes UTF-16.
+ * text.h - strips whitespace and byte order marks from text that users save, type or paste,
+ * truncates UTF-8, and decodes UTF-16.
  *
  * Threads: any.
  * Memory:  a returned slice points into the text that was passed in.
@@ -21,6 +21,10 @@ struct rt_bytes rt_text_trim(struct rt_bytes text);
 /* Returns the size in bytes of the whitespace character at the start of `text`, or 0 if the text
  * does not start with whitespace. */
 size_t rt_text_space_size(struct rt_bytes text);
+
+/* Returns the longest prefix of the UTF-8 text that has at most `max` bytes and does not end inside
+ * a character. */
+struct rt_bytes rt_text_truncate(struct rt_bytes text, size_t max);
 
 /* ---- UTF-16, which Windows calls Unicode ---- */
 enum rt_text_encoding {
