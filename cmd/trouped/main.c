@@ -28,7 +28,7 @@
 #include "cmd/trouped/shutdown.h"
 #include "cmd/trouped/startup_banner.h"
 #include "cmd/trouped/traces/traces.h"
-#include "cmd/trouped/views/views.h"
+#include "cmd/trouped/views/projection_runner.h"
 #include "persistence/store.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/budget.h"

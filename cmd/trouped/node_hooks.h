@@ -13,7 +13,7 @@
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/memory_budget.h"
 #include "cmd/trouped/traces/traces.h"
-#include "cmd/trouped/views/views.h"
+#include "cmd/trouped/views/projection_runner.h"
 
 struct td_node_hooks {
 	struct td_certs *certs;   /* NULL if TLS is off */

@@ -14,7 +14,7 @@
 
 #include <jansson.h>
 
-#include "cmd/trouped/views/views.h"
+#include "cmd/trouped/views/projection_runner.h"
 
 struct td_consumers;
 

@@ -1,9 +1,9 @@
 /*
  * consumers_core.h - the private declarations behind consumers.h.
  *
- *   consumers.c         calls to $consumers, and the cache of its list
+ *   consumer_list_cache.c         calls to $consumers, and the cache of its list
  *   status_json.c       the JSON of consumers in the status and for `troupe projection`
- *   projection_verbs.c  the verbs of `troupe projection`
+ *   projection_admin_commands.c  the verbs of `troupe projection`
  */
 #ifndef CMD_TROUPED_CONSUMERS_CONSUMERS_CORE_H
 #define CMD_TROUPED_CONSUMERS_CONSUMERS_CORE_H
@@ -11,7 +11,7 @@
 #include <pthread.h>
 
 #include "cmd/trouped/consumers/consumers.h"
-#include "cmd/trouped/views/call_pool.h"
+#include "cmd/trouped/views/blocking_call_pool.h"
 
 struct td_consumers {
 	struct td_consumers_options options;
@@ -27,7 +27,7 @@ struct td_consumers {
 	uint64_t fed_by;   /* the id of the node that sent the list */
 };
 
-/* ---- consumers.c ---- */
+/* ---- consumer_list_cache.c ---- */
 /* The next two functions block until `deadline_ms` at most, and store the response in `out`, which
  * must not hold a response yet. */
 /* Calls $consumers with a JSON payload. A response to List for "all" also updates the cache. */
@@ -47,7 +47,7 @@ json_t *td_consumers_read(struct rt_bytes listing, uint64_t fed_by, bool stale);
  * the node. */
 void td_consumers_add_own(const struct ac_registry *registry, const json_t *status, json_t *list);
 
-/* ---- projection_verbs.c ---- */
+/* ---- projection_admin_commands.c ---- */
 enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late);
 
 #endif

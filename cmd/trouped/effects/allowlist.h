@@ -8,7 +8,7 @@
 #ifndef CMD_TROUPED_EFFECTS_ALLOWLIST_H
 #define CMD_TROUPED_EFFECTS_ALLOWLIST_H
 
-#include "cmd/trouped/effects/target.h"
+#include "cmd/trouped/effects/host_pattern.h"
 #include "runtime/base/err.h"
 
 struct td_allowlist {
@@ -16,7 +16,7 @@ struct td_allowlist {
 	uint32_t count, cap;
 };
 
-/* Adds comma-separated patterns (target.h) to the list. Returns RT_E_INVAL, and names the pattern,
+/* Adds comma-separated patterns (host_pattern.h) to the list. Returns RT_E_INVAL, and names the pattern,
  * if one is malformed. */
 RT_NODISCARD rt_err td_allowlist_add(
 	struct td_allowlist *allow, const char *list, struct rt_errinfo *info);

@@ -18,8 +18,8 @@
 #ifndef CMD_TROUPED_EFFECTS_LEASE_POLL_H
 #define CMD_TROUPED_EFFECTS_LEASE_POLL_H
 
-#include "cmd/trouped/effects/destinations.h"
-#include "cmd/trouped/effects/transport.h"
+#include "cmd/trouped/effects/destination_queues.h"
+#include "cmd/trouped/effects/leader_transport.h"
 
 struct td_lease_poll {
 	/* The owner sets these two fields. */

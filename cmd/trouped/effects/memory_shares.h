@@ -11,7 +11,7 @@
 #ifndef CMD_TROUPED_EFFECTS_MEMORY_SHARES_H
 #define CMD_TROUPED_EFFECTS_MEMORY_SHARES_H
 
-#include "cmd/trouped/effects/destinations.h"
+#include "cmd/trouped/effects/destination_queues.h"
 
 /* The destinations and paths that one Take call asks the leader to skip. The strings are borrowed
  * until a task is added or removed. */

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cmd/trouped/effects/headers.h"
+#include "cmd/trouped/effects/request_headers.h"
 #include "proto/utf8.h"
 #include "runtime/base/text.h"
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cmd/trouped/effects/headers.h"
+#include "cmd/trouped/effects/request_headers.h"
 #include "cmd/trouped/effects/secret_lint.h"
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"

@@ -6,7 +6,7 @@
 #ifndef CMD_TROUPED_EFFECTS_STATS_H
 #define CMD_TROUPED_EFFECTS_STATS_H
 
-#include "cmd/trouped/effects/attempt.h"
+#include "cmd/trouped/effects/http_attempt.h"
 #include "proto/json.h"
 
 #define TD_VERDICTS 4u

@@ -9,7 +9,7 @@
 
 #include <curl/curl.h>
 
-#include "cmd/trouped/effects/target.h"
+#include "cmd/trouped/effects/host_pattern.h"
 
 /* Fills in the caller's `url`, *target and *tls. Returns false if the text is not an http or https
  * URL with one host, or if it has a user or password. */

@@ -32,7 +32,7 @@ void td_v1_view(struct td_request *request);
 void td_v1_cluster(struct td_request *request);
 void td_v1_status(struct td_request *request);
 
-/* ---- entities.c ---- */
+/* ---- entity_state_and_search.c ---- */
 void td_v1_state(struct td_request *request);
 void td_v1_find(struct td_request *request);
 
@@ -51,7 +51,7 @@ void td_projections_action(struct td_request *request);
 void td_projections_reset(struct td_request *request);
 void td_projections_parked_action(struct td_request *request);
 
-/* ---- processes.c ---- */
+/* ---- process_managers.c ---- */
 void td_processes_action(struct td_request *request);
 
 /* ---- timers.c ---- */

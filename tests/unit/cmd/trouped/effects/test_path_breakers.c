@@ -1,7 +1,7 @@
 /* Which URLs of a destination the circuit breakers hold back. */
 #include <stdio.h>
 
-#include "cmd/trouped/effects/path_breakers.h"
+#include "cmd/trouped/effects/url_circuit_breakers.h"
 #include "tests/support/test.h"
 
 static struct td_paths paths;

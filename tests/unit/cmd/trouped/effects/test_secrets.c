@@ -3,7 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cmd/trouped/effects/headers.h"
+#include "cmd/trouped/effects/request_headers.h"
 #include "runtime/base/log.h"
 #include "tests/support/test.h"
 

@@ -4,7 +4,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
-#include "cmd/trouped/views/call_pool.h"
+#include "cmd/trouped/views/blocking_call_pool.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 #include "tests/support/test.h"

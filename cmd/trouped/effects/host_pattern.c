@@ -1,5 +1,5 @@
-/* target.c - parses and matches the host patterns of --effects-allow and of the secrets file. */
-#include "cmd/trouped/effects/target.h"
+/* host_pattern.c - parses and matches the host patterns of --effects-allow and of the secrets file. */
+#include "cmd/trouped/effects/host_pattern.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -1,11 +1,11 @@
 /*
- * headers.h - builds the headers of an effect's request: the effect's own headers, its idempotency
+ * request_headers.h - builds the headers of an effect's request: the effect's own headers, its idempotency
  * key, secret headers, and Standard Webhooks 1.0.0 signatures.
  *
  * Threads:  any.
  */
-#ifndef CMD_TROUPED_EFFECTS_HEADERS_H
-#define CMD_TROUPED_EFFECTS_HEADERS_H
+#ifndef CMD_TROUPED_EFFECTS_REQUEST_HEADERS_H
+#define CMD_TROUPED_EFFECTS_REQUEST_HEADERS_H
 
 #include <curl/curl.h>
 

@@ -1,4 +1,4 @@
-/* consumers.c - sends calls to $consumers, through the local node or a client, and caches its list
+/* consumer_list_cache.c - sends calls to $consumers, through the local node or a client, and caches its list
  * of consumers. */
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* processes.c - the routes that control the process managers (sagas) of workers: `troupe process`
+/* process_managers.c - the routes that control the process managers (sagas) of workers: `troupe process`
  * over HTTP. */
 #include <ctype.h>
 #include <string.h>

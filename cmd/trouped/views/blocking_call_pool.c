@@ -1,6 +1,6 @@
-/* call_pool.c - a pool of threads with a queue of calls that are ready to run and a list of calls
+/* blocking_call_pool.c - a pool of threads with a queue of calls that are ready to run and a list of calls
  * that wait to be retried. */
-#include "cmd/trouped/views/call_pool.h"
+#include "cmd/trouped/views/blocking_call_pool.h"
 
 #include <pthread.h>
 #include <stdlib.h>

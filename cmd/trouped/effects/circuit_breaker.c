@@ -1,5 +1,5 @@
-/* breaker.c - the state changes of a circuit breaker, with exponential backoff between probes. */
-#include "cmd/trouped/effects/breaker.h"
+/* circuit_breaker.c - the state changes of a circuit breaker, with exponential backoff between probes. */
+#include "cmd/trouped/effects/circuit_breaker.h"
 
 #include <stddef.h>
 

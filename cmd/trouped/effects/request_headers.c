@@ -1,6 +1,6 @@
-/* headers.c - validates header lines, and assembles and signs the headers of an effect's
+/* request_headers.c - validates header lines, and assembles and signs the headers of an effect's
  * request. */
-#include "cmd/trouped/effects/headers.h"
+#include "cmd/trouped/effects/request_headers.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 /*
- * breaker.h - a circuit breaker: decides whether a request may start, from how the last requests
+ * circuit_breaker.h - a circuit breaker: decides whether a request may start, from how the last requests
  * ended.
  *
  *   closed --TD_BREAKER_FAILURES in a row--> open --backoff--> one probe --fails--> longer backoff
@@ -8,8 +8,8 @@
  *
  * Threads:  one. The caller passes the time. A zeroed breaker is closed.
  */
-#ifndef CMD_TROUPED_EFFECTS_BREAKER_H
-#define CMD_TROUPED_EFFECTS_BREAKER_H
+#ifndef CMD_TROUPED_EFFECTS_CIRCUIT_BREAKER_H
+#define CMD_TROUPED_EFFECTS_CIRCUIT_BREAKER_H
 
 #include <stdbool.h>
 #include <stdint.h>

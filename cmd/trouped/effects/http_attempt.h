@@ -1,5 +1,5 @@
 /*
- * attempt.h - one attempt to deliver an effect: its HTTP request, any redirects, and the verdict.
+ * http_attempt.h - one attempt to deliver an effect: its HTTP request, any redirects, and the verdict.
  *
  * libcurl resolves each name in a thread that cannot be cancelled. An attempt that times out during
  * the lookup is reported at once, but stays in `lookups` until that thread ends, so that the
@@ -10,13 +10,13 @@
  *           is read, both counted after decompression. Connections use at most half of the file
  *           descriptors that are not reserved for the store.
  */
-#ifndef CMD_TROUPED_EFFECTS_ATTEMPT_H
-#define CMD_TROUPED_EFFECTS_ATTEMPT_H
+#ifndef CMD_TROUPED_EFFECTS_HTTP_ATTEMPT_H
+#define CMD_TROUPED_EFFECTS_HTTP_ATTEMPT_H
 
 #include <sys/queue.h>
 
 #include "cmd/trouped/effects/allowlist.h"
-#include "cmd/trouped/effects/breaker.h"
+#include "cmd/trouped/effects/circuit_breaker.h"
 #include "cmd/trouped/effects/curl_transfers.h"
 #include "cmd/trouped/effects/secrets.h"
 #include "proto/timers.pb-c.h"

@@ -1,6 +1,6 @@
-/* attempt.c - sends one effect's HTTP request with libcurl, checks each address and redirect
+/* http_attempt.c - sends one effect's HTTP request with libcurl, checks each address and redirect
  * against the allowlist, and classifies the response. */
-#include "cmd/trouped/effects/attempt.h"
+#include "cmd/trouped/effects/http_attempt.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "cmd/trouped/effects/charset.h"
-#include "cmd/trouped/effects/headers.h"
+#include "cmd/trouped/effects/request_headers.h"
 #include "cmd/trouped/effects/url.h"
 #include "proto/json.h"
 #include "runtime/base/assert.h"
@@ -65,7 +65,7 @@ struct td_attempt {
 	LIST_ENTRY(td_attempt) lookup;
 	bool looks_up, preferred;
 	uint32_t redirects;
-	bool elsewhere, bodiless; /* as in headers.h; neither is taken back */
+	bool elsewhere, bodiless; /* as in request_headers.h; neither is taken back */
 	struct hop hop;
 };
 

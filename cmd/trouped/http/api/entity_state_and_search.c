@@ -1,4 +1,4 @@
-/* entities.c - the routes that read an entity's current or past state (/v1/{type}/{id}) and that
+/* entity_state_and_search.c - the routes that read an entity's current or past state (/v1/{type}/{id}) and that
  * search for entities (/v1/find). */
 #include <inttypes.h>
 #include <jansson.h>

@@ -1,6 +1,6 @@
-/* path_breakers.c - maintains the tree of URL prefixes, and decides which circuit breakers a
+/* url_circuit_breakers.c - maintains the tree of URL prefixes, and decides which circuit breakers a
  * failure counts against. */
-#include "cmd/trouped/effects/path_breakers.h"
+#include "cmd/trouped/effects/url_circuit_breakers.h"
 
 #include <stdlib.h>
 #include <string.h>

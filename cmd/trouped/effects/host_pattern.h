@@ -1,5 +1,5 @@
 /*
- * target.h - the host and port of a URL, and the patterns with which operators match them:
+ * host_pattern.h - the host and port of a URL, and the patterns with which operators match them:
  *
  *   api.example.com   *.example.com   *   192.0.2.7   10.0.0.0/8   fd00::/8   [::1]
  *
@@ -8,8 +8,8 @@
  *
  * Threads:  any.
  */
-#ifndef CMD_TROUPED_EFFECTS_TARGET_H
-#define CMD_TROUPED_EFFECTS_TARGET_H
+#ifndef CMD_TROUPED_EFFECTS_HOST_PATTERN_H
+#define CMD_TROUPED_EFFECTS_HOST_PATTERN_H
 
 #include "cmd/trouped/effects/ip.h"
 #include "runtime/base/bytes.h"

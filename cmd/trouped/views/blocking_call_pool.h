@@ -1,5 +1,5 @@
 /*
- * call_pool.h - a thread pool for calls that may block, such as queries of views, so that no
+ * blocking_call_pool.h - a thread pool for calls that may block, such as queries of views, so that no
  * network or shard thread waits for a database.
  *
  * A call that cannot be served yet, for example because its view has not reached the requested
@@ -12,8 +12,8 @@
  * Limits:   a call beyond calls_max gets BUSY.
  * Blocking: stop waits for the calls being served. Waiting calls and later calls get UNAVAILABLE.
  */
-#ifndef CMD_TROUPED_VIEWS_CALL_POOL_H
-#define CMD_TROUPED_VIEWS_CALL_POOL_H
+#ifndef CMD_TROUPED_VIEWS_BLOCKING_CALL_POOL_H
+#define CMD_TROUPED_VIEWS_BLOCKING_CALL_POOL_H
 
 #include "actors/contract/call.h"
 #include "runtime/base/err.h"

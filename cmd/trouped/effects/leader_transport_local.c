@@ -1,9 +1,9 @@
-/* transport_local.c - the transport to the node in this process: submits calls directly, and hands
+/* leader_transport_local.c - the transport to the node in this process: submits calls directly, and hands
  * their responses back to the effects thread. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/trouped/effects/transport.h"
+#include "cmd/trouped/effects/leader_transport.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"

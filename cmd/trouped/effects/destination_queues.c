@@ -1,6 +1,6 @@
-/* destinations.c - schedules the attempts for each destination under its concurrency limit and
+/* destination_queues.c - schedules the attempts for each destination under its concurrency limit and
  * circuit breakers, and detects URLs at which requests hang. */
-#include "cmd/trouped/effects/destinations.h"
+#include "cmd/trouped/effects/destination_queues.h"
 
 #include <stdlib.h>
 #include <string.h>

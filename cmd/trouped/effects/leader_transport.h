@@ -1,5 +1,5 @@
 /*
- * transport.h - carries calls of the type "$timers" to the leader of a shard, and their responses
+ * leader_transport.h - carries calls of the type "$timers" to the leader of a shard, and their responses
  * back.
  *
  * The client library is not used, because it cannot hold a long poll for every shard, and keeps a
@@ -8,8 +8,8 @@
  * Threads:  the effects thread, except for `free`.
  * Memory:   a call is copied; a response is borrowed for the duration of the callback.
  */
-#ifndef CMD_TROUPED_EFFECTS_TRANSPORT_H
-#define CMD_TROUPED_EFFECTS_TRANSPORT_H
+#ifndef CMD_TROUPED_EFFECTS_LEADER_TRANSPORT_H
+#define CMD_TROUPED_EFFECTS_LEADER_TRANSPORT_H
 
 #include <uv.h>
 

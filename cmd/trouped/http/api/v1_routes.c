@@ -1,4 +1,4 @@
-/* v1.c - the generic /v1 routes: commands, queries, events and views of whatever is loaded, by
+/* v1_routes.c - the generic /v1 routes: commands, queries, events and views of whatever is loaded, by
  * name, and the status of the node and the cluster. Payloads stay JSON all the way to the
  * entity. */
 #include <inttypes.h>

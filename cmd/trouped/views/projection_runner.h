@@ -1,5 +1,5 @@
 /*
- * views.h - runs the projections of a node, and serves the calls about them: KIND_PROJECTION
+ * projection_runner.h - runs the projections of a node, and serves the calls about them: KIND_PROJECTION
  * (operator actions), KIND_VIEW (queries) and, on a node without the write role, KIND_TYPES.
  *
  * Queries and actions have separate thread pools, so a slow pause delays no query and slow queries
@@ -11,8 +11,8 @@
  *           closed.
  * Blocking: start and stop block; submit and status never do.
  */
-#ifndef CMD_TROUPED_VIEWS_VIEWS_H
-#define CMD_TROUPED_VIEWS_VIEWS_H
+#ifndef CMD_TROUPED_VIEWS_PROJECTION_RUNNER_H
+#define CMD_TROUPED_VIEWS_PROJECTION_RUNNER_H
 
 #include "actors/contract/call.h"
 #include "actors/contract/registry.h"

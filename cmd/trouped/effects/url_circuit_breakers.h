@@ -1,5 +1,5 @@
 /*
- * path_breakers.h - a tree of the URL prefixes of each destination, with a circuit breaker at each
+ * url_circuit_breakers.h - a tree of the URL prefixes of each destination, with a circuit breaker at each
  * prefix, so that a failure holds back only the URLs that it concerns.
  *
  *   ""  --  "/hooks/"  --  "/hooks/send?"  --  "/hooks/send?to=7" (exact)
@@ -12,12 +12,12 @@
  * Threads:  one. The caller passes the time.
  * Limits:   of the paths that have no task, 4,096 healthy and 4,096 failing ones are remembered.
  */
-#ifndef CMD_TROUPED_EFFECTS_PATH_BREAKERS_H
-#define CMD_TROUPED_EFFECTS_PATH_BREAKERS_H
+#ifndef CMD_TROUPED_EFFECTS_URL_CIRCUIT_BREAKERS_H
+#define CMD_TROUPED_EFFECTS_URL_CIRCUIT_BREAKERS_H
 
 #include <sys/queue.h>
 
-#include "cmd/trouped/effects/breaker.h"
+#include "cmd/trouped/effects/circuit_breaker.h"
 #include "runtime/base/bytes.h"
 
 #define TD_PATHS_BUCKETS 4096u
@@ -39,7 +39,7 @@ struct td_path {
 	/* These two fields are for the caller's use. */
 	uint32_t shard, counted;
 
-	/* The fields below are private to path_breakers.c. */
+	/* The fields below are private to url_circuit_breakers.c. */
 	uint64_t hash;
 	LIST_HEAD(, td_path) children;
 	LIST_ENTRY(td_path) sibling, bucket;

@@ -1,7 +1,7 @@
-/* views.c - connects calls to actors/projection through two thread pools, one for queries and one
+/* projection_runner.c - connects calls to actors/projection through two thread pools, one for queries and one
  * for operator actions. A further thread polls the feed's end, so that a status can show the lag
  * without blocking. */
-#include "cmd/trouped/views/views.h"
+#include "cmd/trouped/views/projection_runner.h"
 
 #include <inttypes.h>
 #include <limits.h>
@@ -15,7 +15,7 @@
 
 #include "actors/contract/catalog.h"
 #include "actors/projection/projections.h"
-#include "cmd/trouped/views/call_pool.h"
+#include "cmd/trouped/views/blocking_call_pool.h"
 #include "proto/client/monotonic.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"

@@ -1,11 +1,11 @@
-/* transport_remote.c - the transport to other nodes. Each call is a separate message, because a
+/* leader_transport_remote.c - the transport to other nodes. Each call is a separate message, because a
  * message gets one response as a whole. A connection is opened when there is a call to send. If it
  * breaks, times out or serves no call, its calls fail, and later calls go to the next node. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/trouped/effects/transport.h"
+#include "cmd/trouped/effects/leader_transport.h"
 #include "proto/client/link.h"
 #include "proto/field.h"
 #include "proto/troupe.pb-c.h"

@@ -1,5 +1,5 @@
 /*
- * destinations.h - queues this node's tasks (leased effects) by destination, and decides when each
+ * destination_queues.h - queues this node's tasks (leased effects) by destination, and decides when each
  * attempt starts.
  *
  *   add --> WAITS <--limits and breakers admit it--> SENT --> ENDED --> remove
@@ -13,11 +13,11 @@
  * Limits:   tries->connections_max requests in flight. Of the destinations that have no task, the
  *           last 256 are remembered, and 4,096 with an open breaker.
  */
-#ifndef CMD_TROUPED_EFFECTS_DESTINATIONS_H
-#define CMD_TROUPED_EFFECTS_DESTINATIONS_H
+#ifndef CMD_TROUPED_EFFECTS_DESTINATION_QUEUES_H
+#define CMD_TROUPED_EFFECTS_DESTINATION_QUEUES_H
 
-#include "cmd/trouped/effects/path_breakers.h"
 #include "cmd/trouped/effects/stats.h"
+#include "cmd/trouped/effects/url_circuit_breakers.h"
 
 enum td_task_state {
 	TD_TASK_WAITS,
