@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/pack.h"
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
 struct rt_bytes ac_call_pid(const struct ac_call *call, void *at)
@@ -84,13 +86,11 @@ static uint8_t *call_reserve(struct ac_call *call, size_t size)
 	return call->heap;
 }
 
-void ac_call_fail(struct ac_call *call, uint32_t code, const char *format, ...)
+RT_PRINTF(3, 0)
+static void call_set_error(struct ac_call *call, uint32_t code, const char *format, va_list args)
 {
 	char text[512];
-	va_list args;
-	va_start(args, format);
 	int length = vsnprintf(text, sizeof(text), format, args);
-	va_end(args);
 	size_t size = length < 0 ? 0 : (size_t)length;
 	if (size >= sizeof(text)) {
 		size = sizeof(text) - 1;
@@ -102,15 +102,31 @@ void ac_call_fail(struct ac_call *call, uint32_t code, const char *format, ...)
 	call->out.error = rt_bytes_of(at, size);
 }
 
+void ac_call_fail(struct ac_call *call, uint32_t code, const char *format, ...)
+{
+	va_list args;
+	va_start(args, format);
+	call_set_error(call, code, format, args);
+	va_end(args);
+}
+
+void ac_call_fail_retry(
+	struct ac_call *call, uint32_t code, uint32_t after_ms, const char *format, ...)
+{
+	va_list args;
+	va_start(args, format);
+	call_set_error(call, code, format, args);
+	va_end(args);
+	call->out.retry_after_ms = after_ms;
+}
+
 void ac_call_refuse(
 	struct ac_call *call, uint32_t code, const char *reason, struct rt_bytes payload)
 {
 	size_t size = strlen(reason);
 	uint8_t *at = call_reserve(call, size + payload.size);
 	memcpy(at, reason, size);
-	if (payload.size > 0) {
-		memcpy(at + size, payload.data, payload.size);
-	}
+	rt_bytes_put(at + size, payload);
 	call->out.code = code;
 	call->out.error = rt_bytes_of(at, size);
 	call->out.payload = rt_bytes_of(at + size, payload.size);
@@ -119,9 +135,7 @@ void ac_call_refuse(
 void ac_call_payload(struct ac_call *call, struct rt_bytes payload)
 {
 	uint8_t *at = call_reserve(call, payload.size);
-	if (payload.size > 0) {
-		memcpy(at, payload.data, payload.size);
-	}
+	rt_bytes_put(at, payload);
 	call->out.payload = rt_bytes_of(at, payload.size);
 }
 
@@ -130,4 +144,11 @@ void ac_call_payload_take(struct ac_call *call, uint8_t *data, size_t size)
 	ac_call_clear(call);
 	call->heap = data;
 	call->out.payload = rt_bytes_of(data, size);
+}
+
+void ac_call_reply(struct ac_call *call, const ProtobufCMessage *message)
+{
+	struct rt_bytes packed = pr_pack(message);
+	call->out.code = TROUPE__CODE__CODE_OK;
+	ac_call_payload_take(call, (uint8_t *)(uintptr_t)packed.data, packed.size);
 }

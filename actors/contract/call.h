@@ -10,6 +10,7 @@
 #ifndef ACTORS_CONTRACT_CALL_H
 #define ACTORS_CONTRACT_CALL_H
 
+#include <protobuf-c/protobuf-c.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -146,6 +147,9 @@ void ac_call_move_answer(struct ac_call *to, struct ac_call *from);
 
 /* Sets the response's code and its printf-formatted error text. The call owns the text. */
 void ac_call_fail(struct ac_call *call, uint32_t code, const char *format, ...) RT_PRINTF(3, 4);
+/* Like ac_call_fail, and advises the caller to retry after `after_ms`. */
+void ac_call_fail_retry(struct ac_call *call, uint32_t code, uint32_t after_ms, const char *format,
+	...) RT_PRINTF(4, 5);
 /* Sets the response to a refusal with a reason and an optional reply payload. Copies both. */
 void ac_call_refuse(
 	struct ac_call *call, uint32_t code, const char *reason, struct rt_bytes payload);
@@ -153,5 +157,7 @@ void ac_call_refuse(
 void ac_call_payload(struct ac_call *call, struct rt_bytes payload);
 /* Sets the response's payload to `data`, which must be malloc'd. The call takes ownership. */
 void ac_call_payload_take(struct ac_call *call, uint8_t *data, size_t size);
+/* Sets the response to OK, with the serialized message as its payload. */
+void ac_call_reply(struct ac_call *call, const ProtobufCMessage *message);
 
 #endif

@@ -6,6 +6,7 @@
 
 #define FIRST_ITEMS 4u
 #define FIRST_BYTES 256u
+#define FIRST_RING  64u
 
 bool rt_array_reserve_size(void *items, size_t item_size, size_t *cap, size_t wanted)
 {
@@ -32,5 +33,26 @@ bool rt_array_reserve_u32(void *items, size_t item_size, uint32_t *cap, size_t w
 		return false;
 	}
 	*cap = (uint32_t)more;
+	return true;
+}
+
+bool rt_ring_grow(void *items, size_t item_size, uint32_t *head, uint32_t *mask)
+{
+	char *old;
+	memcpy(&old, items, sizeof(old));
+	size_t cap = old == NULL ? FIRST_RING : 2 * ((size_t)*mask + 1);
+	char *ring = malloc(cap * item_size);
+	if (ring == NULL) {
+		return false;
+	}
+	if (old != NULL) {
+		size_t newer = *head * item_size, older = cap / 2 * item_size - newer;
+		memcpy(ring, old + newer, older);
+		memcpy(ring + older, old, newer);
+		free(old);
+	}
+	memcpy(items, &ring, sizeof(ring));
+	*head = 0;
+	*mask = (uint32_t)(cap - 1);
 	return true;
 }

@@ -26,10 +26,16 @@
 /* Grows the array like RT_ARRAY_RESERVE, but aborts the process if memory runs out. */
 #define RT_ARRAY_GROW(items, cap, wanted) RT_ASSERT(RT_ARRAY_RESERVE(items, cap, wanted))
 
+/* Doubles a full ring buffer, whose oldest item is items[head] and whose capacity is mask + 1, or
+ * allocates 64 items if `items` is NULL. The items keep their order, and head becomes 0. Returns
+ * false, and changes nothing, if memory runs out. head and mask are uint32_t. */
+#define RT_RING_GROW(items, head, mask) rt_ring_grow(&(items), sizeof(*(items)), &(head), &(mask))
+
 /* The implementation of the macros above. `items` is the address of the array's pointer. */
 #define array_reserve(cap) \
 	_Generic((cap), uint32_t : rt_array_reserve_u32, size_t : rt_array_reserve_size)
 RT_NODISCARD bool rt_array_reserve_u32(void *items, size_t item_size, uint32_t *cap, size_t wanted);
 RT_NODISCARD bool rt_array_reserve_size(void *items, size_t item_size, size_t *cap, size_t wanted);
+RT_NODISCARD bool rt_ring_grow(void *items, size_t item_size, uint32_t *head, uint32_t *mask);
 
 #endif

@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "runtime/base/assert.h"
+
 struct rt_bytes {
 	const uint8_t *data;
 	size_t size;
@@ -31,6 +33,49 @@ static inline struct rt_bytes rt_bytes_str(const char *text)
 static inline bool rt_bytes_equal(struct rt_bytes a, struct rt_bytes b)
 {
 	return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+}
+
+/* Returns true if the bytes are exactly the characters of `text`. */
+static inline bool rt_bytes_is(struct rt_bytes bytes, const char *text)
+{
+	return rt_bytes_equal(bytes, rt_bytes_str(text));
+}
+
+static inline bool rt_bytes_has_prefix(struct rt_bytes bytes, const char *prefix)
+{
+	size_t size = strlen(prefix);
+	return bytes.size >= size && rt_bytes_is(rt_bytes_of(bytes.data, size), prefix);
+}
+
+/* Copies the bytes to `at`, and returns the address after them. Unlike memcpy, it accepts an empty
+ * slice whose data is NULL. */
+static inline uint8_t *rt_bytes_put(void *at, struct rt_bytes bytes)
+{
+	if (bytes.size > 0) {
+		memcpy(at, bytes.data, bytes.size);
+	}
+	return (uint8_t *)at + bytes.size;
+}
+
+/* Returns a malloc'd copy, followed by a NUL that its size does not include. Aborts the process if
+ * memory runs out. */
+static inline struct rt_bytes rt_bytes_dup(struct rt_bytes bytes)
+{
+	uint8_t *copy = RT_MUST(malloc(bytes.size + 1));
+	*rt_bytes_put(copy, bytes) = '\0';
+	return rt_bytes_of(copy, bytes.size);
+}
+
+/* Writes two lower-case hexadecimal digits for each byte, and no NUL. Returns the address after
+ * them. */
+static inline char *rt_put_hex(void *at, struct rt_bytes bytes)
+{
+	char *out = at;
+	for (size_t i = 0; i < bytes.size; i++) {
+		*out++ = "0123456789abcdef"[bytes.data[i] >> 4];
+		*out++ = "0123456789abcdef"[bytes.data[i] & 15];
+	}
+	return out;
 }
 
 /* Frees the data of a slice that the caller owns and that came from malloc. */

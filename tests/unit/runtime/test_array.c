@@ -58,9 +58,29 @@ static void numbers_lie_with_their_lowest_byte_first(void **state)
 	assert_int_equal(rt_get_le(bytes + 2, 4), 0x55667788);
 }
 
+static void a_ring_keeps_its_order_when_it_grows(void **state)
+{
+	uint32_t *ring = NULL, head = 0, mask = 0;
+	(void)state;
+	assert_true(RT_RING_GROW(ring, head, mask));
+	assert_int_equal(mask, 63);
+	head = 40;
+	for (uint32_t i = 0; i <= mask; i++) {
+		ring[(head + i) & mask] = i;
+	}
+	assert_true(RT_RING_GROW(ring, head, mask));
+	assert_int_equal(head, 0);
+	assert_int_equal(mask, 127);
+	for (uint32_t i = 0; i < 64; i++) {
+		assert_int_equal(ring[i], i);
+	}
+	free(ring);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_ring_keeps_its_order_when_it_grows),
 		cmocka_unit_test(an_array_keeps_its_items_as_it_grows),
 		cmocka_unit_test(room_for_many_is_made_at_once),
 		cmocka_unit_test(too_many_items_change_nothing),

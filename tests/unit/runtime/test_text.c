@@ -83,11 +83,41 @@ static void half_a_character_waits_or_is_marked(void **state)
 	assert_int_equal(out[0], 'a');
 }
 
+static void truncation_cuts_no_character(void **state)
+{
+	const struct rt_bytes text = rt_bytes_str("a\xe2\x82\xacz");
+	(void)state;
+	assert_bytes(rt_text_truncate(text, 0), "");
+	assert_bytes(rt_text_truncate(text, 3), "a");
+	assert_bytes(rt_text_truncate(text, 4), "a\xe2\x82\xac");
+	assert_bytes(rt_text_truncate(text, 5), "a\xe2\x82\xacz");
+}
+
+static void slices_are_compared_copied_and_printed(void **state)
+{
+	const struct rt_bytes none = {0}, text = rt_bytes_str("ab\xf0");
+	char hex[7];
+	(void)state;
+	assert_true(rt_bytes_is(none, "") && !rt_bytes_is(text, "ab"));
+	assert_true(rt_bytes_has_prefix(text, "ab") && rt_bytes_has_prefix(none, ""));
+	assert_false(rt_bytes_has_prefix(text, "b") || rt_bytes_has_prefix(none, "a"));
+	struct rt_bytes copy = rt_bytes_dup(none);
+	assert_string_equal(copy.data, "");
+	rt_bytes_free(copy);
+	copy = rt_bytes_dup(text);
+	assert_string_equal(copy.data, "ab\xf0");
+	rt_bytes_free(copy);
+	*rt_put_hex(hex, text) = '\0';
+	assert_string_equal(hex, "6162f0");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(marks_and_the_end_of_dos_are_no_part_of_a_file),
 		cmocka_unit_test(blanks_of_every_kind_are_taken_off),
+		cmocka_unit_test(truncation_cuts_no_character),
+		cmocka_unit_test(slices_are_compared_copied_and_printed),
 		cmocka_unit_test(utf16_becomes_utf8),
 		cmocka_unit_test(half_a_character_waits_or_is_marked),
 	};
