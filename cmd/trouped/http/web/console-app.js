@@ -2,7 +2,7 @@
 import {count, el, showList, time} from "/common.js";
 import {may, serves} from "/session.js";
 import {inWorkers, showConsumers} from "/console-consumers.js";
-import {badge, describe, facts, lasting, link, node, onStatus, outcome, plural, redraw} from "/console-parts.js";
+import {badge, describe, facts, lasting, link, node, onStatus, outcome, plural, redraw} from "/console-shared.js";
 
 // The types of the user's modules in C. Those of workers are in the status.
 let ownTypes = [];

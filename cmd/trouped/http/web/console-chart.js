@@ -1,6 +1,6 @@
 // One series of /v1/history as a line. A finger, the mouse or the arrow keys read a value off it.
 import {el} from "/common.js";
-import {bytes, lasting, roughly} from "/console-parts.js";
+import {bytes, lasting, roughly} from "/console-shared.js";
 
 const LEAST_STEPS = 7; // across, so that the first seconds are not stretched
 

@@ -1,6 +1,6 @@
 // Shows an entity's state as a table of values, or two states side by side.
 import {count, el} from "/common.js";
-import {button, isObject} from "/console-parts.js";
+import {button, isObject} from "/console-shared.js";
 
 const FIRST_ROWS = 12;
 const MORE_ROWS = 500;

@@ -2,7 +2,7 @@
 // workers.
 import {count, el, showList} from "/common.js";
 import {may} from "/session.js";
-import {badge, button, confirmed, facts, lasting, link, pathOf, plural, post, redraw} from "/console-parts.js";
+import {badge, button, confirmed, facts, lasting, link, pathOf, plural, post, redraw} from "/console-shared.js";
 
 export const inWorkers = (one) => one.runsIn === "worker";
 export const isRunning = (one) => ["running", "starting"].includes(one.state);

@@ -3,7 +3,7 @@
 import {count, el} from "/common.js";
 import {may} from "/session.js";
 import {stateTable} from "/console-compare.js";
-import {EXACT, code, entityOf, every, field, form, get, go, link, moment, pathOf, plural} from "/console-parts.js";
+import {EXACT, code, entityOf, every, field, form, get, go, link, moment, pathOf, plural} from "/console-shared.js";
 import {timersOf} from "/console-timers.js";
 
 const PAGE = 20;

@@ -1,7 +1,7 @@
 // Finds entities by their ids, or by what their events say.
 import {count, el} from "/common.js";
 import {may} from "/session.js";
-import {EXACT, button, describe, entityOf, field, form, get, go, link, moment, options, plural} from "/console-parts.js";
+import {EXACT, button, describe, entityOf, field, form, get, go, link, moment, options, plural} from "/console-shared.js";
 
 const PAGE = 20;
 const PATIENCE_MS = 5000; // of steps without a page of hits; then the person decides

@@ -1,7 +1,7 @@
 // Controls for the values of a schema of /openapi.json. Each is {element, read}; read gives JSON text, so that
 // no digit is lost, or nothing where the value is left out. What is typed wrong is thrown, with its `control`.
 import {el} from "/common.js";
-import {EXACT, button, field, isObject, options} from "/console-parts.js";
+import {EXACT, button, field, isObject, options} from "/console-shared.js";
 
 const DEPTH_OPEN = 4; // messages may contain themselves
 

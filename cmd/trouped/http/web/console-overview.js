@@ -2,7 +2,7 @@
 import {count, el} from "/common.js";
 import {chart} from "/console-chart.js";
 import {inWorkers, isRunning} from "/console-consumers.js";
-import {badge, bytes, every, facts, get, lasting, onStatus, plural, redraw} from "/console-parts.js";
+import {badge, bytes, every, facts, get, lasting, onStatus, plural, redraw} from "/console-shared.js";
 
 const SHARDS_LISTED = 8;
 const sum = (list, name) => list?.reduce((all, one) => all + (one[name] ?? 0), 0);

@@ -4,7 +4,7 @@ import {count, el, showList} from "/common.js";
 import {may, serves} from "/session.js";
 import {inWorkers, showConsumers} from "/console-consumers.js";
 import {EXACT, badge, button, call, confirmed, facts, field, form, get, lasting, onStatus, outcome, pathOf,
-	post, redraw} from "/console-parts.js";
+	post, redraw} from "/console-shared.js";
 
 const ofWorkers = ({consumers = []}) => consumers.filter((one) => one.kind === "process" && inWorkers(one));
 const maySkip = (name) => serves("v1") && may(`process ${name}`);

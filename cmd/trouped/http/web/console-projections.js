@@ -4,7 +4,7 @@ import {count, el, showList} from "/common.js";
 import {may} from "/session.js";
 import {details, inWorkers, isRunning, lagOf, stoppedAt} from "/console-consumers.js";
 import {EXACT, badge, button, code, confirmed, every, facts, field, form, getPrintable, lasting, link, moment, options, outcome,
-	pathOf, plural, post, redraw, roughly} from "/console-parts.js";
+	pathOf, plural, post, redraw, roughly} from "/console-shared.js";
 
 const PARKED_SHOWN = 50;
 const isWell = (one) => isRunning(one) && (!one.error || inWorkers(one)); // That of a worker is the last one.

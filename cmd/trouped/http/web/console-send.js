@@ -1,9 +1,9 @@
 // A command or a query, typed into its described fields. In the URL: type, id, name, and fields as JSON.
 import {el} from "/common.js";
 import {may} from "/session.js";
-import {Misfit, fieldsOf} from "/console-fields.js";
+import {Misfit, fieldsOf} from "/console-form-fields.js";
 import {EXACT, button, call, code, confirmed, describe, field, form, isObject, link, options, parse, pathOf,
-	plural} from "/console-parts.js";
+	plural} from "/console-shared.js";
 
 const rightOf = (type, id, {command, name}) => `${command ? "command" : "query"} ${type}/${id} ${name}`;
 const keyOf = ({command, name}) => `${command ? "" : "?"}${name}`; // a command and a query may share a name

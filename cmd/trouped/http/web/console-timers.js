@@ -3,7 +3,7 @@
 import {count, el, showList} from "/common.js";
 import {may, serves} from "/session.js";
 import {EXACT, badge, button, confirmed, every, field, form, get, go, lasting, link, moment, options, outcome, plural,
-	post, redraw} from "/console-parts.js";
+	post, redraw} from "/console-shared.js";
 
 const PAGE = 50;
 const TIMES = 5;

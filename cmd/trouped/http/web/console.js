@@ -1,11 +1,11 @@
 // The console's router: maps a URL to a view, and shows the active alerts above it.
 import {at, el, showList, time} from "/common.js";
 import {may, serves} from "/session.js";
-import {every, getPrintable, link, mayLook, node, plural} from "/console-parts.js";
+import {every, getPrintable, link, mayLook, node, plural} from "/console-shared.js";
 import {hasApplication, learnOwnTypes, showApplication} from "/console-app.js";
 import {showEntity} from "/console-entity.js";
 import {showFind} from "/console-find.js";
-import {showNow} from "/console-now.js";
+import {showNow} from "/console-overview.js";
 import {showProcesses} from "/console-processes.js";
 import {showProjection, showProjections} from "/console-projections.js";
 import {showSend} from "/console-send.js";
