@@ -9,6 +9,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
+
+#include "proto/status_fields.h"
 
 /* Parses a decimal number that consists only of digits and fits 64 bits. Returns false for any
  * other text; *out is then meaningless. */
@@ -33,6 +36,39 @@ static inline const char *cmd_text_of(const json_t *object, const char *name)
 {
 	const char *value = json_string_value(json_object_get(object, name));
 	return value != NULL ? value : "";
+}
+
+/* Returns true if the named member of a JSON object is this string. A missing member equals "". */
+static inline bool cmd_text_is(const json_t *object, const char *name, const char *text)
+{
+	return strcmp(cmd_text_of(object, name), text) == 0;
+}
+
+/* Returns the named integer member of a JSON object, or 0 if it is missing or not an integer. */
+static inline json_int_t cmd_number_of(const json_t *object, const char *name)
+{
+	return json_integer_value(json_object_get(object, name));
+}
+
+/* Returns true if the named member of a JSON object is the value true. */
+static inline bool cmd_flag_of(const json_t *object, const char *name)
+{
+	return json_is_true(json_object_get(object, name));
+}
+
+/* Parses a JSON object or array, whose strings may contain NUL. Returns NULL if the text is empty
+ * or invalid. The caller owns the result. */
+static inline json_t *cmd_json_parse(const void *text, size_t size)
+{
+	return size == 0 ? NULL : json_loadb(text, size, JSON_ALLOW_NUL, NULL);
+}
+
+/* Returns the list of shard threads in a node's status, or NULL if the status lacks it. Nodes before
+ * 0.9.0 have the list only under the name "workers". */
+static inline json_t *cmd_status_threads(const json_t *status)
+{
+	json_t *threads = json_object_get(status, PR_FIELD(threads));
+	return threads != NULL ? threads : json_object_get(status, PR_FIELD(workers));
 }
 
 #endif

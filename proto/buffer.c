@@ -132,3 +132,40 @@ void pr_buffer_json_string(struct pr_buffer *text, struct rt_bytes bytes)
 	}
 	pr_buffer_add(text, "\"", 1);
 }
+
+void pr_json_key(struct pr_buffer *out, const char *name)
+{
+	bool separated = out->size == 0 || out->data[out->size - 1] == '{' ||
+			 out->data[out->size - 1] == ',';
+	pr_buffer_str(out, separated ? "\"" : ",\"");
+	pr_buffer_str(out, name);
+	pr_buffer_str(out, "\":");
+}
+
+void pr_json_raw(struct pr_buffer *out, const char *name, const char *json)
+{
+	pr_json_key(out, name);
+	pr_buffer_str(out, json);
+}
+
+void pr_json_uint(struct pr_buffer *out, const char *name, uint64_t value)
+{
+	pr_json_key(out, name);
+	pr_buffer_number(out, value);
+}
+
+void pr_json_bool(struct pr_buffer *out, const char *name, bool value)
+{
+	pr_json_raw(out, name, value ? "true" : "false");
+}
+
+void pr_json_text(struct pr_buffer *out, const char *name, const char *value)
+{
+	pr_json_bytes(out, name, rt_bytes_str(value));
+}
+
+void pr_json_bytes(struct pr_buffer *out, const char *name, struct rt_bytes value)
+{
+	pr_json_key(out, name);
+	pr_buffer_json_string(out, value);
+}

@@ -36,6 +36,16 @@ void pr_buffer_json_string(struct pr_buffer *text, struct rt_bytes bytes);
 /* Appends the bytes in base64, as a quoted JSON string. */
 void pr_buffer_json_base64(struct pr_buffer *text, struct rt_bytes bytes);
 
+/* These functions append one member of a JSON object, after a comma unless the buffer is empty or
+ * ends with '{' or ','. `name` is not escaped. After pr_json_key the caller appends the value.
+ * pr_json_raw appends `json` unchanged, such as "null", or the "[" that opens the value. */
+void pr_json_key(struct pr_buffer *out, const char *name);
+void pr_json_raw(struct pr_buffer *out, const char *name, const char *json);
+void pr_json_uint(struct pr_buffer *out, const char *name, uint64_t value);
+void pr_json_bool(struct pr_buffer *out, const char *name, bool value);
+void pr_json_text(struct pr_buffer *out, const char *name, const char *value);
+void pr_json_bytes(struct pr_buffer *out, const char *name, struct rt_bytes value); /* as text */
+
 /* Converts JSON into serialized protobuf in malloc'd memory. Empty text is read as "{}". Returns
  * RT_E_INVAL for bad input, with a text in `info` such as: field amount: expected an integer, found
  * "x". */

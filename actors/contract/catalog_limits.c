@@ -11,6 +11,7 @@
 #include "actors/contract/fair_share.h"
 #include "actors/contract/features.h"
 #include "actors/contract/releases.h"
+#include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 
 #define TYPE_PARTS  8u    /* a type's share is one of so many parts of the budget */
@@ -263,12 +264,14 @@ void ac_catalog_status(const struct ac_registry *registry, struct pr_buffer *out
 	}
 	char text[128];
 	snprintf(text, sizeof(text), "%s%.100s", fullest.kind, fullest.name);
-	pr_buffer_printf(out,
-		"{\"bytes\":%" PRIu64 ",\"bytesMax\":%" PRIu64 ",\"types\":%" PRIu64
-		",\"typesMax\":%u,\"usedPercent\":%" PRIu64 ",\"fullest\":",
-		sums->bytes, budget, sums->types, AC_DECLARED_MAX, fullest.percent);
+	pr_buffer_str(out, "{");
+	pr_json_uint(out, PR_FIELD(bytes), sums->bytes);
+	pr_json_uint(out, PR_FIELD(bytesMax), budget);
+	pr_json_uint(out, PR_FIELD(types), sums->types);
+	pr_json_uint(out, PR_FIELD(typesMax), AC_DECLARED_MAX);
+	pr_json_uint(out, PR_FIELD(usedPercent), fullest.percent);
 	pthread_mutex_unlock(&catalog->mutex);
-	pr_buffer_json_string(out, rt_bytes_str(text));
-	pr_buffer_printf(
-		out, ",\"memoryBytes\":%" PRIu64 "}", ac_registry_declared_bytes(registry));
+	pr_json_text(out, PR_FIELD(fullest), text);
+	pr_json_uint(out, PR_FIELD(memoryBytes), ac_registry_declared_bytes(registry));
+	pr_buffer_str(out, "}");
 }

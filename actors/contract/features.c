@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 
 #include "actors/contract/declared_core.h"
+#include "proto/status_fields.h"
 
 /* docs/upgrade.md has the same table for operators. */
 static const struct {
@@ -46,7 +47,9 @@ const char *ac_features_first_version(uint32_t level)
 void ac_features_add_json(uint32_t level, struct pr_buffer *text)
 {
 	const char *separator = "";
-	pr_buffer_printf(text, "\"level\":%u,\"supported\":%u,\"off\":[", level, AC_FEATURE_LEVEL);
+	pr_json_uint(text, PR_FIELD(level), level);
+	pr_json_uint(text, PR_FIELD(supported), AC_FEATURE_LEVEL);
+	pr_json_raw(text, PR_FIELD(off), "[");
 	for (size_t i = 0; i < AC_FEATURES; i++) {
 		if (features[i].level > level) {
 			pr_buffer_printf(text, "%s\"%s\"", separator, features[i].name);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "actors/process/runner_core.h"
+#include "proto/status_fields.h"
 #include "runtime/base/clock.h"
 
 void ac_process_describe(const struct ac_job_command *cmd, char *out, size_t size)
@@ -25,8 +26,7 @@ static void add_waiting(const struct ac_process_runner *runner, struct pr_buffer
 	if (cmd != NULL) {
 		ac_process_describe(cmd, text, sizeof(text));
 	}
-	pr_buffer_str(out, ",\"triesAgain\":");
-	pr_buffer_json_string(out, rt_bytes_str(text));
+	pr_json_text(out, PR_FIELD(triesAgain), text);
 }
 
 /* Says why the first shard has halted, and names all that have. */
@@ -45,9 +45,8 @@ static void add_halted(const struct ac_process_runner *runner, struct pr_buffer 
 		pr_buffer_printf(&at, "%s\"%" PRIu32 ":%" PRIu64 "\"", at.size == 0 ? "" : ",", i,
 			cursor->halted);
 	}
-	pr_buffer_str(out, ",\"halted\":");
-	pr_buffer_json_string(out, rt_bytes_str(text));
-	pr_buffer_str(out, ",\"haltedAt\":[");
+	pr_json_text(out, PR_FIELD(halted), text);
+	pr_json_raw(out, PR_FIELD(haltedAt), "[");
 	pr_buffer_add(out, at.data, at.size);
 	pr_buffer_str(out, "]");
 	pr_buffer_clear(&at);
@@ -66,13 +65,14 @@ void ac_process_runner_status(struct ac_process_runner *runner, struct pr_buffer
 		}
 	}
 	uint64_t wall_ms = rt_clock_wall_ms();
-	pr_buffer_str(out, "{\"name\":");
-	pr_buffer_json_string(out, rt_bytes_str(runner->jobs.process->name));
-	pr_buffer_printf(out,
-		",\"shards\":%" PRIu32 ",\"events\":%" PRIu64 ",\"orders\":%" PRIu64
-		",\"refused\":%" PRIu64 ",\"underWay\":%" PRIu32 ",\"behindMs\":%" PRIu64,
-		led, runner->events, runner->orders, runner->refused, runner->job_queue.count,
-		wall_ms > oldest_ms ? wall_ms - oldest_ms : 0);
+	pr_buffer_str(out, "{");
+	pr_json_text(out, PR_FIELD(name), runner->jobs.process->name);
+	pr_json_uint(out, PR_FIELD(shards), led);
+	pr_json_uint(out, PR_FIELD(events), runner->events);
+	pr_json_uint(out, PR_FIELD(orders), runner->orders);
+	pr_json_uint(out, PR_FIELD(refused), runner->refused);
+	pr_json_uint(out, PR_FIELD(underWay), runner->job_queue.count);
+	pr_json_uint(out, PR_FIELD(behindMs), wall_ms > oldest_ms ? wall_ms - oldest_ms : 0);
 	add_waiting(runner, out);
 	add_halted(runner, out);
 	pr_buffer_str(out, "}");

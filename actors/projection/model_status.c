@@ -1,9 +1,9 @@
 /* model_status.c - reports the state and the lag of a read model as JSON. */
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "actors/projection/control.h"
 #include "actors/projection/model_core.h"
+#include "proto/status_fields.h"
 #include "runtime/base/clock.h"
 
 const char *ac_model_name(const struct ac_model *model)
@@ -53,11 +53,12 @@ static uint64_t model_status_add_common(
 	const struct ac_model_status *status = &model->status;
 	bool known = head != NULL && status->reached != NULL && shard_count == status->shard_count;
 	uint64_t events = known ? model_status_behind(status, head, shard_count) : 0;
-	pr_buffer_str(out, "{\"name\":");
-	pr_buffer_json_string(out, rt_bytes_str(model->options.model->name));
-	pr_buffer_printf(out, ",\"state\":\"%s\",\"inMemory\":true", model_status_state_of(status));
+	pr_buffer_str(out, "{");
+	pr_json_text(out, PR_FIELD(name), model->options.model->name);
+	pr_json_text(out, PR_FIELD(state), model_status_state_of(status));
+	pr_json_bool(out, PR_FIELD(inMemory), true);
 	ac_projection_put_lag(out, known, events, events > 0 ? ac_model_lag_ms(status) : 0);
-	pr_buffer_printf(out, ",\"caughtUp\":%s", status->caught_up ? "true" : "false");
+	pr_json_bool(out, PR_FIELD(caughtUp), status->caught_up);
 	return events;
 }
 
@@ -70,10 +71,10 @@ uint64_t ac_model_summary(
 	for (uint32_t i = 0; status->reached != NULL && i < status->shard_count; i++) {
 		offsets += status->reached[i];
 	}
-	pr_buffer_printf(out,
-		",\"applied\":%" PRIu64 ",\"parked\":0,\"offsets\":%" PRIu64 ",\"error\":",
-		status->applied, offsets);
-	pr_buffer_json_string(out, rt_bytes_str(status->error));
+	pr_json_uint(out, PR_FIELD(applied), status->applied);
+	pr_json_uint(out, PR_FIELD(parked), 0);
+	pr_json_uint(out, PR_FIELD(offsets), offsets);
+	pr_json_text(out, PR_FIELD(error), status->error);
 	uv_mutex_unlock(&model->lock);
 	pr_buffer_str(out, "}");
 	return events;
@@ -92,16 +93,16 @@ void ac_model_print_status(
 	}
 	(void)model_status_add_common(model, head, count, out);
 	double seconds = (double)(rt_clock_now_ns() - status->started_ns) / 1e9;
-	pr_buffer_printf(out,
-		",\"applied\":%" PRIu64
-		",\"eventsPerSecond\":%.1f,\"shards\":%u,\"shardCount\":%u,\"instances\":1",
-		status->applied, (double)status->applied / seconds, count, count);
-	pr_buffer_str(out, ",\"instance\":");
-	pr_buffer_json_string(out, rt_bytes_str(model->options.instance));
-	pr_buffer_str(out, ",\"error\":");
-	pr_buffer_json_string(out, rt_bytes_str(status->error));
+	pr_json_uint(out, PR_FIELD(applied), status->applied);
+	pr_json_key(out, PR_FIELD(eventsPerSecond));
+	pr_buffer_printf(out, "%.1f", (double)status->applied / seconds);
+	pr_json_uint(out, PR_FIELD(shards), count);
+	pr_json_uint(out, PR_FIELD(shardCount), count);
+	pr_json_uint(out, PR_FIELD(instances), 1);
+	pr_json_text(out, PR_FIELD(instance), model->options.instance);
+	pr_json_text(out, PR_FIELD(error), status->error);
 	uv_mutex_unlock(&model->lock);
-	pr_buffer_str(out, ",\"position\":");
+	pr_json_key(out, PR_FIELD(position));
 	ac_model_add_position(model, out);
 	pr_buffer_str(out, "}");
 	free(head);

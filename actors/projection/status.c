@@ -1,11 +1,11 @@
 /* status.c - reports the state, position, lag and size of a projection, and the progress of its
  * rebuild, as JSON. */
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "actors/projection/control.h"
 #include "proto/position.h"
+#include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
@@ -123,17 +123,11 @@ static bool status_lag(struct ac_projection_runner *runner, struct ac_projection
 	return known && !view->status.gone; /* which may have turned out meanwhile */
 }
 
-static void add_text(struct pr_buffer *out, const char *name, const char *text)
-{
-	pr_buffer_printf(out, ",\"%s\":", name);
-	pr_buffer_json_string(out, rt_bytes_str(text));
-}
-
 static void status_add_position(struct pr_buffer *out, const struct status_copy *view)
 {
 	char *token = RT_MUST(malloc(PR_POSITION_MAX(view->count + 1)));
 	pr_position_print(view->at, view->count, token);
-	add_text(out, "position", token);
+	pr_json_text(out, PR_FIELD(position), token);
 	free(token);
 }
 
@@ -141,12 +135,13 @@ static void status_add_position(struct pr_buffer *out, const struct status_copy 
 static void status_add_storage(struct pr_buffer *out, const struct ac_projection_status *status)
 {
 	const struct ps_view_sizes *sizes = &status->sizes;
-	pr_buffer_printf(out,
-		",\"bytes\":%" PRIu64 ",\"oldBytes\":%" PRIu64 ",\"rebuildBytes\":%" PRIu64
-		",\"otherBytes\":%" PRIu64 ",\"slot\":%u",
-		sizes->live, sizes->old, sizes->building, sizes->others, status->slot);
+	pr_json_uint(out, PR_FIELD(bytes), sizes->live);
+	pr_json_uint(out, PR_FIELD(oldBytes), sizes->old);
+	pr_json_uint(out, PR_FIELD(rebuildBytes), sizes->building);
+	pr_json_uint(out, PR_FIELD(otherBytes), sizes->others);
+	pr_json_uint(out, PR_FIELD(slot), status->slot);
 	if (status->slot > 0) {
-		add_text(out, "otherCluster", status->neighbor);
+		pr_json_text(out, PR_FIELD(otherCluster), status->neighbor);
 	}
 }
 
@@ -176,7 +171,7 @@ static void add_rebuild(struct pr_buffer *out, struct ac_projection_runner *runn
 	}
 	uv_mutex_unlock(&runner->lock);
 	if (builder == NULL) {
-		add_text(out, "rebuild", last);
+		pr_json_text(out, PR_FIELD(rebuild), last);
 		return;
 	}
 	const struct ac_projection_status *own = &view.status;
@@ -187,25 +182,31 @@ static void add_rebuild(struct pr_buffer *out, struct ac_projection_runner *runn
 	double passed_s = (double)(rt_clock_now_ns() - own->started_ns) / 1e9;
 	double per_s = passed_s > 0 ? (double)sum / passed_s : 0;
 	uint64_t ms = per_s > 0 ? (uint64_t)((double)events / per_s * 1000) : 0;
-	pr_buffer_printf(out,
-		",\"rebuild\":{\"generation\":%" PRIu64 ",\"state\":\"%s\",\"done\":%" PRIu64
-		",\"left\":%" PRIu64 ",\"applied\":%" PRIu64
-		",\"eventsPerSecond\":%.0f,\"leftMs\":%" PRIu64,
-		own->generation, status_state_of(own), sum, events, own->applied, status_rate(own),
-		ms);
-	add_text(out, "error", own->error);
+	pr_json_raw(out, PR_FIELD(rebuild), "{");
+	pr_json_uint(out, PR_FIELD(generation), own->generation);
+	pr_json_text(out, PR_FIELD(state), status_state_of(own));
+	pr_json_uint(out, PR_FIELD(done), sum);
+	pr_json_uint(out, PR_FIELD(left), events);
+	pr_json_uint(out, PR_FIELD(applied), own->applied);
+	pr_json_key(out, PR_FIELD(eventsPerSecond));
+	pr_buffer_printf(out, "%.0f", status_rate(own));
+	pr_json_uint(out, PR_FIELD(leftMs), ms);
+	pr_json_text(out, PR_FIELD(error), own->error);
 	pr_buffer_str(out, "}");
 	status_copy_done(&view);
 }
 
 void ac_projection_put_lag(struct pr_buffer *out, bool known, uint64_t events, uint64_t ms)
 {
-	if (!known) {
-		pr_buffer_str(out, ",\"lagEvents\":null,\"lagMs\":null");
-	} else if (ms == UINT64_MAX) {
-		pr_buffer_printf(out, ",\"lagEvents\":%" PRIu64 ",\"lagMs\":null", events);
+	if (known) {
+		pr_json_uint(out, PR_FIELD(lagEvents), events);
 	} else {
-		pr_buffer_printf(out, ",\"lagEvents\":%" PRIu64 ",\"lagMs\":%" PRIu64, events, ms);
+		pr_json_raw(out, PR_FIELD(lagEvents), "null");
+	}
+	if (known && ms != UINT64_MAX) {
+		pr_json_uint(out, PR_FIELD(lagMs), ms);
+	} else {
+		pr_json_raw(out, PR_FIELD(lagMs), "null");
 	}
 }
 
@@ -219,19 +220,20 @@ uint64_t ac_projection_summary(struct ac_projection_runner *runner, const uint64
 		     view.count == shard_count && !status->gone;
 	uint64_t events = known ? status_behind(&view, head) : 0;
 	uint64_t now = rt_clock_wall_ms();
-	pr_buffer_str(out, "{\"name\":");
-	pr_buffer_json_string(out, rt_bytes_str(runner->options.projection->name));
-	add_text(out, "state", status_state_of(status));
+	pr_buffer_str(out, "{");
+	pr_json_text(out, PR_FIELD(name), runner->options.projection->name);
+	pr_json_text(out, PR_FIELD(state), status_state_of(status));
 	uint64_t since = events > 0 && now > status->oldest_ms ? status->oldest_ms : now;
 	bool dated = events == 0 || status->oldest_ms != 0;
 	ac_projection_put_lag(out, known, events, dated ? now - since : UINT64_MAX);
-	pr_buffer_printf(out,
-		",\"caughtUp\":%s,\"applied\":%" PRIu64 ",\"parked\":%" PRIu64
-		",\"offsets\":%" PRIu64 ",\"heldShards\":%u,\"rebuilding\":%s",
-		status->caught_up ? "true" : "false", status->applied, status->parked,
-		status_offsets(&view), status->held_shards, view.rebuilding ? "true" : "false");
-	add_text(out, "error", status->error);
-	add_text(out, "waits", status->held);
+	pr_json_bool(out, PR_FIELD(caughtUp), status->caught_up);
+	pr_json_uint(out, PR_FIELD(applied), status->applied);
+	pr_json_uint(out, PR_FIELD(parked), status->parked);
+	pr_json_uint(out, PR_FIELD(offsets), status_offsets(&view));
+	pr_json_uint(out, PR_FIELD(heldShards), status->held_shards);
+	pr_json_bool(out, PR_FIELD(rebuilding), view.rebuilding);
+	pr_json_text(out, PR_FIELD(error), status->error);
+	pr_json_text(out, PR_FIELD(waits), status->held);
 	status_add_storage(out, status);
 	pr_buffer_str(out, "}");
 	status_copy_done(&view);
@@ -248,23 +250,26 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 	bool known = status_lag(runner, source, &view, &events, &ms) &&
 		     view.status.state != AC_PROJECTION_STARTING;
 	const struct ac_projection_status *status = &view.status;
-	pr_buffer_str(out, "{\"name\":");
-	pr_buffer_json_string(out, rt_bytes_str(runner->options.projection->name));
-	pr_buffer_printf(out, ",\"version\":%u,\"generation\":%" PRIu64,
-		runner->options.projection->version, status->generation);
-	add_text(out, "state", status_state_of(status));
-	add_text(out, "instance", runner->options.instance);
-	pr_buffer_printf(out, ",\"instances\":%u,\"shards\":%u,\"shardCount\":%u",
-		status->instances, status->mine, status->shard_count);
+	pr_buffer_str(out, "{");
+	pr_json_text(out, PR_FIELD(name), runner->options.projection->name);
+	pr_json_uint(out, PR_FIELD(version), runner->options.projection->version);
+	pr_json_uint(out, PR_FIELD(generation), status->generation);
+	pr_json_text(out, PR_FIELD(state), status_state_of(status));
+	pr_json_text(out, PR_FIELD(instance), runner->options.instance);
+	pr_json_uint(out, PR_FIELD(instances), status->instances);
+	pr_json_uint(out, PR_FIELD(shards), status->mine);
+	pr_json_uint(out, PR_FIELD(shardCount), status->shard_count);
 	status_add_position(out, &view);
 	ac_projection_put_lag(out, known, events, ms);
-	pr_buffer_printf(out,
-		",\"caughtUp\":%s,\"applied\":%" PRIu64
-		",\"eventsPerSecond\":%.1f,\"batches\":%" PRIu64 ",\"duplicates\":%" PRIu64
-		",\"parked\":%" PRIu64 ",\"heldShards\":%u",
-		status->caught_up ? "true" : "false", status->applied, status_rate(status),
-		status->batches, status->duplicates, status->parked, status->held_shards);
-	add_text(out, "error",
+	pr_json_bool(out, PR_FIELD(caughtUp), status->caught_up);
+	pr_json_uint(out, PR_FIELD(applied), status->applied);
+	pr_json_key(out, PR_FIELD(eventsPerSecond));
+	pr_buffer_printf(out, "%.1f", status_rate(status));
+	pr_json_uint(out, PR_FIELD(batches), status->batches);
+	pr_json_uint(out, PR_FIELD(duplicates), status->duplicates);
+	pr_json_uint(out, PR_FIELD(parked), status->parked);
+	pr_json_uint(out, PR_FIELD(heldShards), status->held_shards);
+	pr_json_text(out, PR_FIELD(error),
 		status->error[0] != '\0'  ? status->error
 		: status->held[0] != '\0' ? status->held
 					  : status->query);

@@ -1,10 +1,10 @@
 /* sessions.c - opens sessions of workers, ends them on a timeout or disconnect, and prints their
  * status. */
-#include <inttypes.h>
 
 #include "actors/contract/fair_share.h"
 #include "actors/contract/releases.h"
 #include "actors/work/sessions_core.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -260,25 +260,26 @@ void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const cha
 
 static void session_status(const struct ac_session *session, struct pr_buffer *out)
 {
-	pr_buffer_str(out, "{\"name\":");
-	pr_buffer_json_string(out, rt_bytes_str(session->name));
-	pr_buffer_str(out, ",\"types\":[");
+	pr_buffer_str(out, "{");
+	pr_json_text(out, PR_FIELD(name), session->name);
+	pr_json_raw(out, PR_FIELD(types), "[");
 	for (size_t i = 0; i < session->type_count; i++) {
 		pr_buffer_printf(out, "%s\"%s\"", i == 0 ? "" : ",",
 			ac_type_aggregate(session->types[i].type)->name);
 	}
-	pr_buffer_str(out, "],\"releases\":{");
+	pr_buffer_str(out, "]");
+	pr_json_raw(out, PR_FIELD(releases), "{");
 	for (size_t i = 0; i < session->type_count; i++) {
 		const struct ac_type *type = session->types[i].type;
 		pr_buffer_printf(out, "%s\"%s\":%u", i == 0 ? "" : ",",
 			ac_type_aggregate(type)->name, ac_release_number(type));
 	}
-	pr_buffer_printf(out,
-		"},\"connectedMs\":%" PRIu64 ",\"entities\":%" PRIu64 ",\"turns\":%" PRIu64
-		",\"unfit\":%" PRIu64 ",\"lastUnfit\":",
-		rt_clock_now_ms() - session->begun_ms, session->assignments, session->turns,
-		session->unfit);
-	pr_buffer_json_string(out, rt_bytes_str(session->unfit > 0 ? session->unfit_why : ""));
+	pr_buffer_str(out, "}");
+	pr_json_uint(out, PR_FIELD(connectedMs), rt_clock_now_ms() - session->begun_ms);
+	pr_json_uint(out, PR_FIELD(entities), session->assignments);
+	pr_json_uint(out, PR_FIELD(turns), session->turns);
+	pr_json_uint(out, PR_FIELD(unfit), session->unfit);
+	pr_json_text(out, PR_FIELD(lastUnfit), session->unfit > 0 ? session->unfit_why : "");
 	pr_buffer_str(out, "}");
 }
 

@@ -1,10 +1,10 @@
 /* type_status.c - the status of each type that workers run: which workers serve it, and what has
  * failed. Also backs off from commands that crash workers. */
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "actors/contract/releases.h"
 #include "actors/work/sessions_core.h"
+#include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
@@ -163,13 +163,13 @@ static void type_status_print_releases(const struct ac_sessions *sessions,
 		if (release->dropped || (shown >= most && workers == 0)) {
 			continue;
 		}
-		pr_buffer_printf(out, "%s{\"release\":%u,\"label\":", shown++ > 0 ? "," : "",
-			release->number);
-		pr_buffer_json_string(out, rt_bytes_str(declared->label));
-		pr_buffer_str(out, ",\"code\":");
-		pr_buffer_json_string(out, rt_bytes_str(declared->code));
-		pr_buffer_printf(out, ",\"firstSeenMs\":%" PRIu64 ",\"workers\":%u}",
-			release->checked_ms, workers);
+		pr_buffer_str(out, shown++ > 0 ? ",{" : "{");
+		pr_json_uint(out, PR_FIELD(release), release->number);
+		pr_json_text(out, PR_FIELD(label), declared->label);
+		pr_json_text(out, PR_FIELD(code), declared->code);
+		pr_json_uint(out, PR_FIELD(firstSeenMs), release->checked_ms);
+		pr_json_uint(out, PR_FIELD(workers), workers);
+		pr_buffer_str(out, "}");
 	}
 }
 
@@ -178,15 +178,17 @@ static void type_status_print(struct ac_sessions *sessions, const char *name, st
 	const struct ac_type_status *status = type_status_of(sessions, rt_bytes_str(name));
 	uint32_t workers = type_status_count_workers(sessions, name, NULL);
 	uint64_t now_ms = rt_clock_now_ms();
-	pr_buffer_printf(out,
-		"{\"name\":\"%s\",\"workers\":%u,\"withoutWorkerMs\":%" PRIu64
-		",\"waitingCalls\":%u,"
-		"\"unservedCalls\":%" PRIu64 ",\"lastUnservedAgoMs\":%" PRIu64 ",\"lastUnserved\":",
-		name, workers, workers > 0 ? 0 : now_ms - status->served_ms, status->waiting,
-		status->unserved, status->unserved > 0 ? now_ms - status->unserved_ms : 0);
-	pr_buffer_json_string(out, rt_bytes_str(status->unserved_why));
-	pr_buffer_printf(out, ",\"defects\":%" PRIu64 ",\"lastDefect\":", status->defects);
-	pr_buffer_json_string(out, rt_bytes_str(status->defect_why));
+	pr_buffer_str(out, "{");
+	pr_json_text(out, PR_FIELD(name), name);
+	pr_json_uint(out, PR_FIELD(workers), workers);
+	pr_json_uint(out, PR_FIELD(withoutWorkerMs), workers > 0 ? 0 : now_ms - status->served_ms);
+	pr_json_uint(out, PR_FIELD(waitingCalls), status->waiting);
+	pr_json_uint(out, PR_FIELD(unservedCalls), status->unserved);
+	pr_json_uint(out, PR_FIELD(lastUnservedAgoMs),
+		status->unserved > 0 ? now_ms - status->unserved_ms : 0);
+	pr_json_text(out, PR_FIELD(lastUnserved), status->unserved_why);
+	pr_json_uint(out, PR_FIELD(defects), status->defects);
+	pr_json_text(out, PR_FIELD(lastDefect), status->defect_why);
 }
 
 void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *registry, bool all,
@@ -203,7 +205,7 @@ void ac_sessions_types(struct ac_sessions *sessions, const struct ac_registry *r
 		comma = ",";
 		uv_mutex_lock(&sessions->mutex);
 		type_status_print(sessions, name, out);
-		pr_buffer_str(out, ",\"releases\":[");
+		pr_json_raw(out, PR_FIELD(releases), "[");
 		type_status_print_releases(sessions,
 			ac_release_newest(registry, rt_bytes_str(name)),
 			all ? UINT32_MAX : RELEASES_SHOWN, out);

@@ -8,6 +8,7 @@
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 
@@ -134,7 +135,7 @@ static void cli_node_add_sentence(struct pr_buffer *out, const char *sentence)
 static bool cli_node_print_attention(const struct troupe_answer *answer)
 {
 	json_t *status = json_loadb(answer->payload, answer->payload_size, JSON_ALLOW_NUL, NULL);
-	const json_t *attention = json_object_get(status, "attention");
+	const json_t *attention = json_object_get(status, PR_FIELD(attention));
 	struct pr_buffer text = {0};
 	for (size_t i = 0; i < json_array_size(attention); i++) {
 		const char *sentence = json_string_value(json_array_get(attention, i));

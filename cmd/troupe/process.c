@@ -11,6 +11,7 @@
 #include "cmd/troupe/projection/request.h"
 #include "cmd/troupe/projection/table.h"
 #include "cmd/troupe/watch.h"
+#include "proto/status_fields.h"
 
 #define PROCESSES_MAX 64u
 #define ONLY_PROCESS  "\"kind\":\"process\""
@@ -50,20 +51,20 @@ static json_int_t cli_process_number(const json_t *object, const char *name)
 
 static void add_process(struct rows *rows, const json_t *process)
 {
-	const char *name = json_string_value(json_object_get(process, "name"));
-	const char *again = json_string_value(json_object_get(process, "triesAgain"));
+	const char *name = json_string_value(json_object_get(process, PR_FIELD(name)));
+	const char *again = json_string_value(json_object_get(process, PR_FIELD(triesAgain)));
 	struct row *row = name == NULL ? NULL : cli_process_row_of(rows, name);
 	if (row == NULL) {
 		return;
 	}
-	json_int_t behind = cli_process_number(process, "behindMs");
-	row->shards += cli_process_number(process, "shards");
-	row->events += cli_process_number(process, "events");
-	row->orders += cli_process_number(process, "orders");
-	row->refused += cli_process_number(process, "refused");
-	row->under_way += cli_process_number(process, "underWay");
+	json_int_t behind = cli_process_number(process, PR_FIELD(behindMs));
+	row->shards += cli_process_number(process, PR_FIELD(shards));
+	row->events += cli_process_number(process, PR_FIELD(events));
+	row->orders += cli_process_number(process, PR_FIELD(orders));
+	row->refused += cli_process_number(process, PR_FIELD(refused));
+	row->under_way += cli_process_number(process, PR_FIELD(underWay));
 	row->behind_ms = behind > row->behind_ms ? behind : row->behind_ms;
-	row->halted += json_array_size(json_object_get(process, "haltedAt"));
+	row->halted += json_array_size(json_object_get(process, PR_FIELD(haltedAt)));
 	row->again = again != NULL && again[0] != '\0' ? again : row->again;
 }
 
@@ -76,9 +77,9 @@ static bool cli_process_read_rows(struct rt_bytes json, struct rows *out)
 	json_t *process;
 	*out = (struct rows){
 		.status = json_loadb((const char *)json.data, json.size, JSON_ALLOW_NUL, NULL)};
-	json_array_foreach(json_object_get(out->status, "workers"), i, worker)
+	json_array_foreach(cmd_status_threads(out->status), i, worker)
 	{
-		json_array_foreach(json_object_get(worker, "processes"), j, process)
+		json_array_foreach(json_object_get(worker, PR_FIELD(processes)), j, process)
 		{
 			add_process(out, process);
 		}
@@ -112,8 +113,8 @@ static void cli_process_add_line(const char *label, const char *text, struct pr_
 
 static bool cli_process_is_in_workers(const json_t *consumer)
 {
-	return strcmp(cmd_text_of(consumer, "kind"), "process") == 0 &&
-	       strcmp(cmd_text_of(consumer, "runsIn"), "worker") == 0;
+	return strcmp(cmd_text_of(consumer, PR_FIELD(kind)), "process") == 0 &&
+	       strcmp(cmd_text_of(consumer, PR_FIELD(runsIn)), "worker") == 0;
 }
 
 /* The error of one that does not run is in its sentence below the table. */
@@ -121,18 +122,20 @@ static void cli_process_add_workers(const json_t *consumers, struct pr_buffer *o
 {
 	for (size_t i = 0; i < json_array_size(consumers); i++) {
 		const json_t *one = json_array_get(consumers, i);
-		const char *state = cmd_text_of(one, "state");
+		const char *state = cmd_text_of(one, PR_FIELD(state));
 		if (!cli_process_is_in_workers(one)) {
 			continue;
 		}
-		pr_buffer_printf(out, LINE, cmd_text_of(one, "name"), state,
-			cli_process_cell(one, "done").text, cli_process_cell(one, "commands").text,
-			"-", cli_process_cell(one, "inFlight").text,
-			cli_process_cell(one, "lagMs").text,
-			cli_process_cell(one, "shardCount").text);
-		tr_owners_add(json_object_get(one, "owners"), "  in worker ", out);
+		pr_buffer_printf(out, LINE, cmd_text_of(one, PR_FIELD(name)), state,
+			cli_process_cell(one, PR_FIELD(done)).text,
+			cli_process_cell(one, PR_FIELD(commands)).text, "-",
+			cli_process_cell(one, PR_FIELD(inFlight)).text,
+			cli_process_cell(one, PR_FIELD(lagMs)).text,
+			cli_process_cell(one, PR_FIELD(shardCount)).text);
+		tr_owners_add(json_object_get(one, PR_FIELD(owners)), "  in worker ", out);
 		if (strcmp(state, "stopped") != 0 && strcmp(state, "stalled") != 0) {
-			cli_process_add_line("  last error: ", cmd_text_of(one, "error"), out);
+			cli_process_add_line(
+				"  last error: ", cmd_text_of(one, PR_FIELD(error)), out);
 		}
 	}
 }
@@ -149,7 +152,7 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 	}
 	pr_buffer_printf(out, LINE, "PROCESS", "STATE", "EVENTS", "ORDERS", "REFUSED", "UNDER WAY",
 		"BEHIND MS", "SHARDS");
-	cli_process_add_workers(json_object_get(rows.status, "consumers"), out);
+	cli_process_add_workers(json_object_get(rows.status, PR_FIELD(consumers)), out);
 	for (i = 0; i < rows.count; i++) {
 		const struct row *row = &rows.at[i];
 		pr_buffer_printf(out,
@@ -160,16 +163,16 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 			row->orders, row->refused, row->under_way, row->behind_ms, row->shards);
 		cli_process_add_line("  tries again and again: ", row->again, out);
 	}
-	if (json_object_get(rows.status, "consumers") == NULL &&
-		json_array_size(json_object_get(rows.status, "sessions")) > 0) {
+	if (json_object_get(rows.status, PR_FIELD(consumers)) == NULL &&
+		json_array_size(json_object_get(rows.status, PR_FIELD(sessions))) > 0) {
 		pr_buffer_str(out, "Those in workers are not listed: see their logs, and troupe "
 				   "state process/NAME.\n");
 	}
 	/* A node of an earlier release has only the sentences. */
-	const json_t *troubles = json_object_get(rows.status, "troubles");
-	json_array_foreach(json_object_get(rows.status, "attention"), i, sentence)
+	const json_t *troubles = json_object_get(rows.status, PR_FIELD(troubles));
+	json_array_foreach(json_object_get(rows.status, PR_FIELD(attention)), i, sentence)
 	{
-		const char *kind = cmd_text_of(json_array_get(troubles, i), "kind");
+		const char *kind = cmd_text_of(json_array_get(troubles, i), PR_FIELD(kind));
 		if (json_is_string(sentence) &&
 			(troubles == NULL || strcmp(kind, "process_stopped") == 0)) {
 			tr_escape_add(out, rt_bytes_str(json_string_value(sentence)));
@@ -205,7 +208,7 @@ static bool cli_process_may_be_in_worker(
 		return false;
 	}
 	bool saved = troupe_client_call(client, &call, &answer) == TROUPE_OK;
-	bool workers = json_array_size(json_object_get(status, "sessions")) > 0;
+	bool workers = json_array_size(json_object_get(status, PR_FIELD(sessions))) > 0;
 	troupe_answer_free(&answer);
 	troupe_client_close(client);
 	if (!saved && workers) {
@@ -219,13 +222,13 @@ static bool cli_process_may_be_in_worker(
 
 static void cli_process_say_unknown(const char *name, const struct rows *rows)
 {
-	const json_t *consumers = json_object_get(rows->status, "consumers");
+	const json_t *consumers = json_object_get(rows->status, PR_FIELD(consumers));
 	const char *before = "; there are ";
 	fprintf(stderr, "troupe: no process manager \"%s\" runs there", name);
 	for (size_t i = 0; i < json_array_size(consumers); i++) {
 		if (cli_process_is_in_workers(json_array_get(consumers, i))) {
 			fprintf(stderr, "%s%s", before,
-				cmd_text_of(json_array_get(consumers, i), "name"));
+				cmd_text_of(json_array_get(consumers, i), PR_FIELD(name)));
 			before = ", ";
 		}
 	}
@@ -303,11 +306,12 @@ static enum tr_exit cli_process_find(
 	json_t *listing = answered == TROUPE_OK ? json_loadb(answer.payload, answer.payload_size,
 							  JSON_ALLOW_NUL, NULL)
 						: NULL;
-	const json_t *first = json_array_get(json_object_get(listing, "consumers"), 0);
-	out->in_workers = strcmp(cmd_text_of(first, "name"), name) == 0;
+	const json_t *first = json_array_get(json_object_get(listing, PR_FIELD(consumers)), 0);
+	out->in_workers = strcmp(cmd_text_of(first, PR_FIELD(name)), name) == 0;
 	snprintf(out->differs_at, sizeof(out->differs_at), "%s",
-		json_is_true(json_object_get(first, "differs")) ? cmd_text_of(first, "stopped_at")
-								: "");
+		json_is_true(json_object_get(first, PR_FIELD(differs)))
+			? cmd_text_of(first, "stopped_at")
+			: "");
 	json_decref(listing);
 	troupe_answer_free(&answer);
 	troupe_client_close(client);

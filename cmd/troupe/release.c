@@ -8,6 +8,7 @@
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
+#include "proto/status_fields.h"
 #include "runtime/base/instant.h"
 
 #define CODE_SHOWN 12
@@ -30,16 +31,16 @@ static enum tr_exit release_ask(const struct tr_options *options, const char *na
 static void release_add_row(const char *type, const json_t *release, struct pr_buffer *out)
 {
 	char seen[RT_INSTANT_CHARS] = "-";
-	json_int_t seen_ms = json_integer_value(json_object_get(release, "firstSeenMs"));
-	const char *code = cmd_text_of(release, "code");
+	json_int_t seen_ms = json_integer_value(json_object_get(release, PR_FIELD(firstSeenMs)));
+	const char *code = cmd_text_of(release, PR_FIELD(code));
 	if (seen_ms > 0) {
 		rt_instant_print((uint64_t)seen_ms, seen);
 	}
 	pr_buffer_printf(out,
 		"%-20s %7" JSON_INTEGER_FORMAT " %7" JSON_INTEGER_FORMAT "  %-24s  %-*.*s  %s\n",
-		type, json_integer_value(json_object_get(release, "release")),
-		json_integer_value(json_object_get(release, "workers")), seen, CODE_SHOWN,
-		CODE_SHOWN, code[0] != '\0' ? code : "-", cmd_text_of(release, "label"));
+		type, json_integer_value(json_object_get(release, PR_FIELD(release))),
+		json_integer_value(json_object_get(release, PR_FIELD(workers))), seen, CODE_SHOWN,
+		CODE_SHOWN, code[0] != '\0' ? code : "-", cmd_text_of(release, PR_FIELD(label)));
 }
 
 enum tr_exit tr_release_list(const struct tr_options *options)
@@ -51,15 +52,15 @@ enum tr_exit tr_release_list(const struct tr_options *options)
 	} else if (exit == TR_DONE) {
 		json_t *listing =
 			json_loadb((const char *)answer.payload, answer.payload_size, 0, NULL);
-		const json_t *types = json_object_get(listing, "types");
+		const json_t *types = json_object_get(listing, PR_FIELD(types));
 		struct pr_buffer table = {0};
 		pr_buffer_printf(&table, "%-20s %7s %7s  %-24s  %-*s  %s\n", "TYPE", "RELEASE",
 			"WORKERS", "FIRST SEEN", CODE_SHOWN, "CODE", "LABEL");
 		for (size_t i = 0; i < json_array_size(types); i++) {
 			const json_t *type = json_array_get(types, i),
-				     *releases = json_object_get(type, "releases");
+				     *releases = json_object_get(type, PR_FIELD(releases));
 			for (size_t k = 0; k < json_array_size(releases); k++) {
-				release_add_row(cmd_text_of(type, "name"),
+				release_add_row(cmd_text_of(type, PR_FIELD(name)),
 					json_array_get(releases, k), &table);
 			}
 		}

@@ -8,6 +8,7 @@
 
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/http/http_server.h"
+#include "proto/status_fields.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/log.h"
 #include "runtime/base/memory.h"
@@ -108,10 +109,11 @@ void td_memory_budget_status(const struct td_memory_budget *budget, struct pr_bu
 	size_t resident = 0;
 	(void)uv_resident_set_memory(&resident);
 	budget_divide(budget, parts);
-	pr_buffer_printf(fields,
-		"\"memory\":{\"residentBytes\":%zu,\"budgetBytes\":%" PRIu64
-		",\"limitBytes\":%" PRIu64 ",\"budgets\":{",
-		resident, td_memory_budget_sum(budget), rt_memory_limit());
+	pr_json_raw(fields, PR_FIELD(memory), "{");
+	pr_json_uint(fields, PR_FIELD(residentBytes), resident);
+	pr_json_uint(fields, PR_FIELD(budgetBytes), td_memory_budget_sum(budget));
+	pr_json_uint(fields, PR_FIELD(limitBytes), rt_memory_limit());
+	pr_json_raw(fields, PR_FIELD(budgets), "{");
 	for (size_t i = 0; i < BUDGET_PARTS; i++) {
 		pr_buffer_printf(fields, "%s\"%s\":%" PRIu64, i == 0 ? "" : ",", names[i],
 			parts[i] < INT64_MAX ? parts[i] : INT64_MAX);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "proto/call_kinds.h"
+#include "proto/status_fields.h"
 #include "sharding/cluster/version.h"
 
 #define RETRY_MS 100u
@@ -41,13 +42,13 @@ static void hooks_respond_status(struct td_node_hooks *hooks, struct ac_call *ca
 	bool views = hooks->views != NULL, effects = hooks->effects != NULL;
 	pr_buffer_str(&text, "{");
 	sh_version_add_json(&text);
-	pr_buffer_printf(&text, "\"roles\":[%s%s%s],\"instance\":", views ? "\"view\"" : "",
-		views && effects ? "," : "", effects ? "\"effects\"" : "");
-	pr_buffer_json_string(&text, rt_bytes_str(hooks->instance));
-	pr_buffer_str(&text, ",\"commandsAt\":");
-	pr_buffer_json_string(&text, rt_bytes_str(hooks->elsewhere));
-	pr_buffer_printf(&text, ",\"ready\":%s,",
-		!views || td_views_caught_up(hooks->views, &behind) ? "true" : "false");
+	pr_json_key(&text, PR_FIELD(roles));
+	pr_buffer_printf(&text, "[%s%s%s]", views ? "\"view\"" : "", views && effects ? "," : "",
+		effects ? "\"effects\"" : "");
+	pr_json_text(&text, PR_FIELD(instance), hooks->instance);
+	pr_json_text(&text, PR_FIELD(commandsAt), hooks->elsewhere);
+	pr_json_bool(&text, PR_FIELD(ready), !views || td_views_caught_up(hooks->views, &behind));
+	pr_buffer_str(&text, ",");
 	td_traces_status(hooks->traces, &text);
 	td_effects_status(hooks->effects, &text);
 	td_auth_status(hooks->auth, &text);

@@ -10,6 +10,7 @@
 
 #include "cmd/settings/values.h"
 #include "cmd/trouped/listen_addresses.h"
+#include "proto/status_fields.h"
 #include "runtime/base/memory.h"
 #include "runtime/base/version.h"
 
@@ -49,12 +50,13 @@ static void print_store(const struct td_banner *banner, FILE *to)
 	struct pr_buffer text = {0};
 	sh_node_status(banner->node, &text);
 	json_t *status = json_loadb(text.data != NULL ? text.data : "", text.size, 0, NULL);
-	const json_t *store = json_object_get(status, "store");
-	const char *id = json_string_value(json_object_get(store, "id"));
+	const json_t *store = json_object_get(status, PR_FIELD(store));
+	const char *id = json_string_value(json_object_get(store, PR_FIELD(id)));
 	char *path = realpath(banner->config->data, NULL);
 	fprintf(to, "  data          %s\n", path != NULL ? path : banner->config->data);
 	fprintf(to, "  store         %s\n", id != NULL ? id : "?");
-	fprintf(to, "  shards        %zu\n", json_array_size(json_object_get(status, "shards")));
+	fprintf(to, "  shards        %zu\n",
+		json_array_size(json_object_get(status, PR_FIELD(shards))));
 	free(path);
 	json_decref(status);
 	pr_buffer_clear(&text);

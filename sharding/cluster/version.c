@@ -7,12 +7,15 @@
 
 #include "actors/contract/features.h"
 #include "persistence/store.h"
+#include "proto/status_fields.h"
 #include "runtime/base/version.h"
 
 void sh_version_add_json(struct pr_buffer *text)
 {
-	pr_buffer_printf(text, "\"version\":\"%s\",\"commit\":\"%s\",\"storeFormat\":%u,",
-		rt_version(), rt_version_commit(), PS_STORE_FORMAT);
+	pr_json_text(text, PR_FIELD(version), rt_version());
+	pr_json_text(text, PR_FIELD(commit), rt_version_commit());
+	pr_json_uint(text, PR_FIELD(storeFormat), PS_STORE_FORMAT);
+	pr_buffer_str(text, ",");
 }
 
 void sh_version_print(const char *program)

@@ -175,7 +175,7 @@ void sh_node_hung_up(struct sh_node *node, uint64_t connection);
  * quarantined entities. Waits for each shard thread in turn, so it must not be called on a shard
  * thread. */
 void sh_node_status(struct sh_node *node, struct pr_buffer *out);
-/* Like sh_node_status, but omits the per-thread member "workers", and so waits for no shard thread.
+/* Like sh_node_status, but omits the per-thread member "threads", and so waits for no shard thread.
  * Call it only while the node serves (sh_node_unavailable returns false). */
 void sh_node_status_brief(struct sh_node *node, struct pr_buffer *out);
 

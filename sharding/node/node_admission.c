@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -64,9 +65,12 @@ static void admission_status(const struct sh_node *node, struct ac_call *call, c
 	struct pr_buffer text = {0};
 	pr_buffer_str(&text, "{");
 	sh_version_add_json(&text);
-	pr_buffer_str(&text, "\"serving\":false,\"why\":");
-	pr_buffer_json_string(&text, rt_bytes_str(why));
-	pr_buffer_str(&text, atomic_load(&node->admission.stranded) ? ",\"stranded\":true}" : "}");
+	pr_json_bool(&text, PR_FIELD(serving), false);
+	pr_json_text(&text, PR_FIELD(why), why);
+	if (atomic_load(&node->admission.stranded)) {
+		pr_json_bool(&text, PR_FIELD(stranded), true);
+	}
+	pr_buffer_str(&text, "}");
 	call->out.code = TROUPE__CODE__CODE_OK;
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }

@@ -5,6 +5,7 @@
 
 #include "actors/contract/crashes.h"
 #include "actors/contract/features.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -21,91 +22,90 @@ struct status_walk {
 	uv_sem_t made;
 	struct pr_buffer text;
 	struct pr_buffer attention; /* what an operator has to see to; comes first in the text */
+	size_t threads_at;          /* where the list of threads begins in `text` */
 	uint32_t next;              /* index of the next shard thread to visit */
 };
-
-#define NUMBER(text, name, value) \
-	pr_buffer_printf((text), "\"" name "\":%" PRIu64 ",", (uint64_t)(value))
 
 static void add_store(struct pr_buffer *text, const struct sh_node *node)
 {
 	struct ps_store_stats stats;
 	ps_store_stats(node->store, &stats);
-	pr_buffer_str(text, "\"store\":{\"id\":");
-	pr_buffer_json_string(text, rt_bytes_str(ps_store_id(node->store)));
-	pr_buffer_str(text, ",");
-	NUMBER(text, "diskBytes", stats.disk_bytes);
-	NUMBER(text, "freeBytes", stats.free_space_bytes);
-	NUMBER(text, "lowBytes", stats.reserve_bytes);
-	NUMBER(text, "memtableBytes", stats.memtable_bytes);
-	NUMBER(text, "blockCacheBytes", stats.block_cache_bytes);
-	NUMBER(text, "syncs", stats.syncs);
-	NUMBER(text, "syncNs", stats.sync_times.sum_ns);
-	pr_buffer_str(text, "\"syncSteps\":[");
+	pr_json_raw(text, PR_FIELD(store), "{");
+	pr_json_text(text, PR_FIELD(id), ps_store_id(node->store));
+	pr_json_uint(text, PR_FIELD(diskBytes), stats.disk_bytes);
+	pr_json_uint(text, PR_FIELD(freeBytes), stats.free_space_bytes);
+	pr_json_uint(text, PR_FIELD(lowBytes), stats.reserve_bytes);
+	pr_json_uint(text, PR_FIELD(memtableBytes), stats.memtable_bytes);
+	pr_json_uint(text, PR_FIELD(blockCacheBytes), stats.block_cache_bytes);
+	pr_json_uint(text, PR_FIELD(syncs), stats.syncs);
+	pr_json_uint(text, PR_FIELD(syncNs), stats.sync_times.sum_ns);
+	pr_json_raw(text, PR_FIELD(syncSteps), "[");
 	for (uint32_t i = 0; i < RT_LATENCY_BUCKETS; i++) {
 		pr_buffer_str(text, i == 0 ? "" : ",");
 		pr_buffer_number(text, stats.sync_times.steps[i]);
 	}
-	pr_buffer_str(text, "],");
-	NUMBER(text, "syncingMs", stats.syncing_ms);
-	NUMBER(text, "records", stats.appended_records);
-	NUMBER(text, "recordBytes", stats.appended_bytes);
-	NUMBER(text, "indexBacklog", ps_indexer_backlog(node->indexer));
-	pr_buffer_printf(text,
-		"\"spaceLow\":%s,\"failed\":%s,\"failure\":", stats.space_low ? "true" : "false",
-		stats.failed ? "true" : "false");
-	pr_buffer_json_string(text, rt_bytes_str(stats.failure));
+	pr_buffer_str(text, "]");
+	pr_json_uint(text, PR_FIELD(syncingMs), stats.syncing_ms);
+	pr_json_uint(text, PR_FIELD(records), stats.appended_records);
+	pr_json_uint(text, PR_FIELD(recordBytes), stats.appended_bytes);
+	pr_json_uint(text, PR_FIELD(indexBacklog), ps_indexer_backlog(node->indexer));
+	pr_json_bool(text, PR_FIELD(spaceLow), stats.space_low);
+	pr_json_bool(text, PR_FIELD(failed), stats.failed);
+	pr_json_text(text, PR_FIELD(failure), stats.failure);
 	pr_buffer_str(text, "}");
 }
 
 static void add_shards(struct pr_buffer *text, const struct sh_node *node)
 {
 	uint64_t sum = 0;
-	pr_buffer_str(text, ",\"shards\":[");
+	pr_json_raw(text, PR_FIELD(shards), "[");
 	for (uint32_t i = 0; i < node->shard_count; i++) {
 		uint64_t offset = atomic_load_explicit(&node->committed[i], memory_order_relaxed);
 		sum += offset;
 		pr_buffer_printf(text, "%s%" PRIu64, i == 0 ? "" : ",", offset);
 	}
-	pr_buffer_str(text, "],");
-	NUMBER(text, "offsets", sum);
-	NUMBER(text, "metaOffset", atomic_load(&node->committed[node->shard_count]));
+	pr_buffer_str(text, "]");
+	pr_json_uint(text, PR_FIELD(offsets), sum);
+	pr_json_uint(text, PR_FIELD(metaOffset), atomic_load(&node->committed[node->shard_count]));
 }
 
 static void add_feeds(struct pr_buffer *text, const struct sh_feed *feed)
 {
 	struct sh_feed_stats stats;
 	sh_feed_stats(feed, &stats);
-	pr_buffer_printf(text,
-		"\"feeds\":{\"waiting\":%" PRIu64 ",\"reads\":%" PRIu64 ",\"spotPages\":%" PRIu64
-		",\"threadPages\":%" PRIu64 ",\"woken\":%" PRIu64 "}",
-		stats.waiting, stats.reads, stats.spot, stats.threads, stats.woken);
+	pr_json_raw(text, PR_FIELD(feeds), "{");
+	pr_json_uint(text, PR_FIELD(waiting), stats.waiting);
+	pr_json_uint(text, PR_FIELD(reads), stats.reads);
+	pr_json_uint(text, PR_FIELD(spotPages), stats.spot);
+	pr_json_uint(text, PR_FIELD(threadPages), stats.threads);
+	pr_json_uint(text, PR_FIELD(woken), stats.woken);
+	pr_buffer_str(text, "}");
 }
 
 static void add_thread(
 	struct pr_buffer *text, struct sh_region *region, struct ac_processes *processes)
 {
 	struct ac_counters *c = &sh_region_host(region)->count;
-	const struct {
-		const char *name;
-		_Atomic uint64_t *value;
-	} counters[] = {{"entities", &c->entities}, {"entityBytes", &c->memory},
-		{"commands", &c->commands}, {"queries", &c->queries}, {"refused", &c->refused},
-		{"repeated", &c->repeated}, {"events", &c->events}, {"recoveries", &c->recoveries},
-		{"takenOver", &c->taken_over}, {"passivated", &c->passivated},
-		{"snapshots", &c->snapshots}, {"idLookups", &c->id_lookups}};
 	pr_buffer_str(text, "{");
-	for (size_t i = 0; i < sizeof(counters) / sizeof(counters[0]); i++) {
-		pr_buffer_printf(text, "\"%s\":%" PRIu64 ",", counters[i].name,
-			atomic_load_explicit(counters[i].value, memory_order_relaxed));
-	}
-	NUMBER(text, "leaderless", sh_region_leaderless(region));
+	pr_json_uint(text, PR_FIELD(entities), c->entities);
+	pr_json_uint(text, PR_FIELD(entityBytes), c->memory);
+	pr_json_uint(text, PR_FIELD(commands), c->commands);
+	pr_json_uint(text, PR_FIELD(queries), c->queries);
+	pr_json_uint(text, PR_FIELD(refused), c->refused);
+	pr_json_uint(text, PR_FIELD(repeated), c->repeated);
+	pr_json_uint(text, PR_FIELD(events), c->events);
+	pr_json_uint(text, PR_FIELD(recoveries), c->recoveries);
+	pr_json_uint(text, PR_FIELD(takenOver), c->taken_over);
+	pr_json_uint(text, PR_FIELD(passivated), c->passivated);
+	pr_json_uint(text, PR_FIELD(snapshots), c->snapshots);
+	pr_json_uint(text, PR_FIELD(idLookups), c->id_lookups);
+	pr_json_uint(text, PR_FIELD(leaderless), sh_region_leaderless(region));
 	sh_region_status(region, text);
-	pr_buffer_str(text, ",\"quarantined\":");
+	pr_json_key(text, PR_FIELD(quarantined));
 	sh_region_quarantined(region, text);
-	pr_buffer_str(text, ",\"timers\":");
+	pr_json_key(text, PR_FIELD(timers));
 	sh_region_timers(region, text);
-	pr_buffer_str(text, ",\"processes\":");
+	pr_json_key(text, PR_FIELD(processes));
 	ac_processes_status(processes, text);
 	pr_buffer_str(text, "}");
 }
@@ -114,7 +114,8 @@ static void put_attention(struct status_walk *walk)
 {
 	if (walk->attention.size > 0) {
 		struct pr_buffer all = {0};
-		pr_buffer_str(&all, "{\"attention\":[");
+		pr_buffer_str(&all, "{");
+		pr_json_raw(&all, PR_FIELD(attention), "[");
 		pr_buffer_add(&all, walk->attention.data, walk->attention.size);
 		pr_buffer_str(&all, "],");
 		pr_buffer_add(&all, walk->text.data + 1, walk->text.size - 1);
@@ -122,6 +123,23 @@ static void put_attention(struct status_walk *walk)
 		walk->text = all;
 	}
 	pr_buffer_clear(&walk->attention);
+}
+
+/* Repeats the list of threads under its old name "workers". A STATUS call with the name "threads"
+ * declares that its caller knows the new name, and gets the list only once. */
+static void status_add_old_name(struct status_walk *walk)
+{
+	if (walk->call != NULL &&
+		rt_bytes_equal(walk->call->in.name, rt_bytes_str(PR_FIELD(threads)))) {
+		return;
+	}
+	/* A copy, because appending may move the text. */
+	struct pr_buffer list = {0};
+	pr_buffer_add(
+		&list, walk->text.data + walk->threads_at, walk->text.size - walk->threads_at);
+	pr_json_key(&walk->text, PR_FIELD(workers));
+	pr_buffer_add(&walk->text, list.data, list.size);
+	pr_buffer_clear(&list);
 }
 
 static void status_end(struct status_walk *walk)
@@ -143,10 +161,11 @@ static void status_visit(struct rt_thread *thread, struct rt_post *post)
 	struct sh_node *node = walk->node;
 	struct sh_region *region = node->regions[rt_thread_index(thread)];
 	if (walk->next == 0) {
-		pr_buffer_str(&walk->text, ",");
 		sh_region_nodes(region, &walk->text);
+		pr_json_key(&walk->text, PR_FIELD(threads));
+		walk->threads_at = walk->text.size;
 	}
-	pr_buffer_str(&walk->text, walk->next == 0 ? "\"workers\":[" : ",");
+	pr_buffer_str(&walk->text, walk->next == 0 ? "[" : ",");
 	add_thread(&walk->text, region, node->processes[rt_thread_index(thread)]);
 	(void)ac_processes_add_alerts(node->processes[rt_thread_index(thread)],
 		walk->attention.size == 0, &walk->attention);
@@ -155,7 +174,9 @@ static void status_visit(struct rt_thread *thread, struct rt_post *post)
 		rt_thread_post(rt_system_thread(node->system, walk->next), post);
 		return;
 	}
-	pr_buffer_str(&walk->text, "]}");
+	pr_buffer_str(&walk->text, "]");
+	status_add_old_name(walk);
+	pr_buffer_str(&walk->text, "}");
 	(void)ac_positional_add_alerts(
 		node->positional, walk->attention.size == 0, &walk->attention);
 	put_attention(walk);
@@ -180,28 +201,29 @@ static void status_add_brief(struct status_walk *walk)
 	ac_crashes_add_alerts(&walk->attention);
 	pr_buffer_str(text, "{");
 	sh_version_add_json(text);
-	pr_buffer_printf(text, "\"cluster\":\"%s\",", node->self.cluster);
-	NUMBER(text, "node", node->self.node);
-	pr_buffer_str(text, "\"features\":{");
+	pr_json_text(text, PR_FIELD(cluster), node->self.cluster);
+	pr_json_uint(text, PR_FIELD(node), node->self.node);
+	pr_json_raw(text, PR_FIELD(features), "{");
 	ac_features_add_json(ac_features_level(node->registry), text);
-	pr_buffer_str(text, "},\"otherVersions\":");
+	pr_buffer_str(text, "}");
+	pr_json_key(text, PR_FIELD(otherVersions));
 	sh_peers_add_versions(node->membership.peers, text);
+	pr_json_uint(text, PR_FIELD(uptimeMs), (rt_clock_now_ns() - node->opened_ns) / 1000000);
+	pr_json_uint(text, PR_FIELD(callsUnderWay), atomic_load(&node->calls));
+	pr_json_uint(text, PR_FIELD(silentMs), status_silent_ms(node));
+	pr_json_bool(text, PR_FIELD(serving), !atomic_load(&node->failed));
 	pr_buffer_str(text, ",");
-	NUMBER(text, "uptimeMs", (rt_clock_now_ns() - node->opened_ns) / 1000000);
-	NUMBER(text, "callsUnderWay", atomic_load(&node->calls));
-	NUMBER(text, "silentMs", status_silent_ms(node));
-	pr_buffer_printf(text, "\"serving\":%s,", atomic_load(&node->failed) ? "false" : "true");
 	if (node->options.hooks.status != NULL) {
 		node->options.hooks.status(node->options.hooks.arg, text, &walk->attention);
 	}
 	add_store(text, node);
 	add_shards(text, node);
 	add_feeds(text, node->feed);
-	pr_buffer_str(text, ",\"sessions\":");
+	pr_json_key(text, PR_FIELD(sessions));
 	ac_sessions_status(node->sessions, text);
-	pr_buffer_str(text, ",\"catalog\":");
+	pr_json_key(text, PR_FIELD(catalog));
 	ac_catalog_status(node->registry, text);
-	pr_buffer_str(text, ",\"workerTypes\":");
+	pr_json_key(text, PR_FIELD(workerTypes));
 	ac_sessions_types(node->sessions, node->registry, false, text);
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "actors/contract/features.h"
+#include "proto/status_fields.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -515,8 +516,10 @@ void sh_peers_add_versions(struct sh_peers *peers, struct pr_buffer *text)
 			const char *version = peers_version_of(known);
 			if (!known->left && known->node != peers->options.self.node &&
 				version[0] != '\0' && strcmp(version, rt_version()) != 0) {
-				pr_buffer_printf(text, "%s{\"node\":%llu,\"version\":\"%s\"}",
-					separator, (unsigned long long)known->node, version);
+				pr_buffer_printf(text, "%s{", separator);
+				pr_json_uint(text, PR_FIELD(node), known->node);
+				pr_json_text(text, PR_FIELD(version), version);
+				pr_buffer_str(text, "}");
 				separator = ",";
 			}
 		}

@@ -1,7 +1,7 @@
 /* region_status.c - prints a region's part of the node's status as JSON. */
-#include <inttypes.h>
 
 #include "actors/entity/entity.h"
+#include "proto/status_fields.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
 
@@ -22,10 +22,9 @@ void sh_region_quarantined(struct sh_region *region, struct pr_buffer *out)
 	pr_buffer_str(out, "[");
 	const struct ac_entity *first = LIST_FIRST(&region->host.quarantined), *e;
 	LIST_FOREACH (e, &region->host.quarantined, quarantine) {
-		pr_buffer_str(out, e == first ? "{\"entity\":" : ",{\"entity\":");
-		pr_buffer_json_string(out, ac_entity_pid(e));
-		pr_buffer_str(out, ",\"reason\":");
-		pr_buffer_json_string(out, rt_bytes_str(e->reason));
+		pr_buffer_str(out, e == first ? "{" : ",{");
+		pr_json_bytes(out, PR_FIELD(entity), ac_entity_pid(e));
+		pr_json_text(out, PR_FIELD(reason), e->reason);
 		pr_buffer_str(out, "}");
 	}
 	pr_buffer_str(out, "]");
@@ -109,22 +108,27 @@ void sh_region_status(const struct sh_region *region, struct pr_buffer *out)
 			under += region_status_look(group, &followers) < wanted;
 		}
 	}
-	pr_buffer_printf(out,
-		"\"groups\":{\"count\":%" PRIu32 ",\"led\":%" PRIu32 ",\"underReplicated\":%" PRIu32
-		",\"unreadable\":%" PRIu32 ",\"held\":%" PRIu32 ",\"commits\":%" PRIu64
-		",\"elections\":%" PRIu64 ",\"handOvers\":%" PRIu64 ",\"handOversFailed\":%" PRIu64
-		"},\"followers\":[",
-		region->count, led, under, unreadable, region->calls.held_count,
-		region->counts.commits, region->counts.elections, region->counts.transfers,
-		region->counts.transfers_failed);
+	pr_json_raw(out, PR_FIELD(groups), "{");
+	pr_json_uint(out, PR_FIELD(count), region->count);
+	pr_json_uint(out, PR_FIELD(led), led);
+	pr_json_uint(out, PR_FIELD(underReplicated), under);
+	pr_json_uint(out, PR_FIELD(unreadable), unreadable);
+	pr_json_uint(out, PR_FIELD(held), region->calls.held_count);
+	pr_json_uint(out, PR_FIELD(commits), region->counts.commits);
+	pr_json_uint(out, PR_FIELD(elections), region->counts.elections);
+	pr_json_uint(out, PR_FIELD(handOvers), region->counts.transfers);
+	pr_json_uint(out, PR_FIELD(handOversFailed), region->counts.transfers_failed);
+	pr_buffer_str(out, "}");
+	pr_json_raw(out, PR_FIELD(followers), "[");
 	for (uint32_t i = 0; i < followers.count; i++) {
 		const struct follower *follower = &followers.all[i];
-		pr_buffer_printf(out,
-			"%s{\"node\":%" PRIu64 ",\"lagRecords\":%" PRIu64
-			",\"voterLagRecords\":%" PRIu64 ",\"silentMs\":%" PRIu64
-			",\"behindShards\":%" PRIu32 "}",
-			i == 0 ? "" : ",", follower->node, follower->lag_records,
-			follower->voter_lag_records, follower->silent_ms, follower->behind_shards);
+		pr_buffer_str(out, i == 0 ? "{" : ",{");
+		pr_json_uint(out, PR_FIELD(node), follower->node);
+		pr_json_uint(out, PR_FIELD(lagRecords), follower->lag_records);
+		pr_json_uint(out, PR_FIELD(voterLagRecords), follower->voter_lag_records);
+		pr_json_uint(out, PR_FIELD(silentMs), follower->silent_ms);
+		pr_json_uint(out, PR_FIELD(behindShards), follower->behind_shards);
+		pr_buffer_str(out, "}");
 	}
 	pr_buffer_str(out, "]");
 }
@@ -138,19 +142,23 @@ void sh_region_nodes(const struct sh_region *region, struct pr_buffer *out)
 	const Troupe__Cluster__ClusterState *state = region->report.table->state;
 	const struct sh_wire *wire = region->options.wire;
 	const char *before = "";
-	pr_buffer_printf(out, "\"replication\":%" PRIu32 ",\"nodes\":[", state->replication);
+	pr_json_uint(out, PR_FIELD(replication), state->replication);
+	pr_json_raw(out, PR_FIELD(nodes), "[");
 	for (size_t i = 0; i < state->n_members; i++) {
 		const Troupe__Cluster__Member *member = state->members[i];
 		if (member->state == SH_NODE_LEFT || member->node == region->options.node) {
 			continue;
 		}
-		pr_buffer_printf(out, "%s{\"node\":%" PRIu64 ",\"name\":", before, member->node);
-		pr_buffer_json_string(out, rt_bytes_str(member->name));
-		pr_buffer_printf(out, ",\"state\":\"%s\",\"linked\":%s}",
+		pr_buffer_printf(out, "%s{", before);
+		pr_json_uint(out, PR_FIELD(node), member->node);
+		pr_json_text(out, PR_FIELD(name), member->name);
+		pr_json_text(out, PR_FIELD(state),
 			member->state == SH_NODE_DEAD       ? "dead"
 			: member->state == SH_NODE_DRAINING ? "draining"
-							    : "up",
-			wire != NULL && wire->up(wire->arg, member->node) ? "true" : "false");
+							    : "up");
+		pr_json_bool(
+			out, PR_FIELD(linked), wire != NULL && wire->up(wire->arg, member->node));
+		pr_buffer_str(out, "}");
 		before = ",";
 	}
 	pr_buffer_str(out, "],");

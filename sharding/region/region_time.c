@@ -1,7 +1,7 @@
 /* region_time.c - exchanges wall clock readings between nodes (actors/entity/clocks.h), and
  * connects each shard to its timers (actors/timers/timers.h). */
-#include <inttypes.h>
 
+#include "proto/status_fields.h"
 #include "proto/validate.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
@@ -127,11 +127,13 @@ void sh_region_timers(const struct sh_region *region, struct pr_buffer *out)
 			ac_timers_status(region->groups[i].shard.timers, &sum);
 		}
 	}
-	pr_buffer_printf(out,
-		"{\"fired\":%" PRIu64 ",\"failing\":%" PRIu64 ",\"lateMs\":%" PRIu64
-		",\"inMemory\":%" PRIu64 ",\"parked\":%" PRIu32 ",\"unsent\":%" PRIu32
-		",\"error\":",
-		sum.fired, sum.failing, sum.late_ms, sum.in_memory, sum.parked, sum.unsent);
-	pr_buffer_json_string(out, rt_bytes_str(sum.error != NULL ? sum.error : ""));
+	pr_buffer_str(out, "{");
+	pr_json_uint(out, PR_FIELD(fired), sum.fired);
+	pr_json_uint(out, PR_FIELD(failing), sum.failing);
+	pr_json_uint(out, PR_FIELD(lateMs), sum.late_ms);
+	pr_json_uint(out, PR_FIELD(inMemory), sum.in_memory);
+	pr_json_uint(out, PR_FIELD(parked), sum.parked);
+	pr_json_uint(out, PR_FIELD(unsent), sum.unsent);
+	pr_json_text(out, PR_FIELD(error), sum.error != NULL ? sum.error : "");
 	pr_buffer_str(out, "}");
 }

@@ -291,7 +291,8 @@ class AboutTheNode(OneNode):
         self.send("account/count", "Open")
         status = self.call("status").answer
         self.assertEqual(len(status["shards"]), 64)
-        self.assertGreaterEqual(sum(w["commands"] for w in status["workers"]), 1)
+        self.assertGreaterEqual(sum(w["commands"] for w in status["threads"]), 1)
+        self.assertEqual(status["workers"], status["threads"])
         self.assertGreaterEqual(status["rpc"]["calls"], 2)
         self.assertTrue(status["store"]["id"])
 

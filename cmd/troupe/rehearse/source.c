@@ -5,7 +5,9 @@
 #include <unistd.h>
 
 #include "actors/contract/catalog.h"
+#include "cmd/text.h"
 #include "proto/client/relay.h"
+#include "proto/status_fields.h"
 #include "proto/validate.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
@@ -68,11 +70,11 @@ void tr_source_step(struct tr_source *source)
 /* ---- the status ---- */
 static uint64_t status_commands(const json_t *status)
 {
-	const json_t *threads = json_object_get(status, "workers");
+	const json_t *threads = cmd_status_threads(status);
 	uint64_t sum = 0;
 	for (size_t i = 0; i < json_array_size(threads); i++) {
 		sum += (uint64_t)json_integer_value(
-			json_object_get(json_array_get(threads, i), "commands"));
+			json_object_get(json_array_get(threads, i), PR_FIELD(commands)));
 	}
 	return sum;
 }
@@ -90,9 +92,9 @@ static void source_take_status(struct tr_request *request)
 
 bool tr_source_runs(const struct tr_source *source, const Troupe__AggregateType *type)
 {
-	const json_t *sessions = json_object_get(source->status, "sessions");
+	const json_t *sessions = json_object_get(source->status, PR_FIELD(sessions));
 	for (size_t i = 0; i < json_array_size(sessions); i++) {
-		const json_t *types = json_object_get(json_array_get(sessions, i), "types");
+		const json_t *types = json_object_get(json_array_get(sessions, i), PR_FIELD(types));
 		for (size_t k = 0; k < json_array_size(types); k++) {
 			const char *name = json_string_value(json_array_get(types, k));
 			if (name != NULL && strcmp(name, type->name) == 0) {
@@ -124,8 +126,8 @@ static enum tr_exit source_learn(struct tr_source *source, const struct tr_optio
 			       : code;
 	if (code == TR_DONE) {
 		source->status = json_loadb(status.payload, status.payload_size, 0, NULL);
-		source->shard_count =
-			(uint32_t)json_array_size(json_object_get(source->status, "shards"));
+		source->shard_count = (uint32_t)json_array_size(
+			json_object_get(source->status, PR_FIELD(shards)));
 		source->commands = status_commands(source->status);
 		source->status_ms = rt_clock_now_ms();
 		source->types = pr_validate_unpack(&troupe__type_list__descriptor, NULL,

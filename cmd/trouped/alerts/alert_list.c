@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "cmd/text.h"
+#include "proto/status_fields.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
@@ -56,12 +57,14 @@ void td_alert_list_print(
 				continue;
 			}
 			pr_buffer_str(out, comma);
-			if (!bare) {
-				pr_buffer_printf(
-					out, "{\"kind\":\"%s\",\"text\":", td_alert_kinds[kind]);
+			if (bare) {
+				pr_buffer_json_string(out, rt_bytes_str(list->items[i].text));
+			} else {
+				pr_buffer_str(out, "{");
+				pr_json_text(out, PR_FIELD(kind), td_alert_kinds[kind]);
+				pr_json_text(out, PR_FIELD(text), list->items[i].text);
+				pr_buffer_str(out, "}");
 			}
-			pr_buffer_json_string(out, rt_bytes_str(list->items[i].text));
-			pr_buffer_str(out, bare ? "" : "}");
 			comma = ",";
 			left--;
 		}
@@ -73,9 +76,9 @@ void td_alert_list_read(struct td_alert_list *list, const json_t *items)
 {
 	for (size_t i = 0; i < json_array_size(items); i++) {
 		const json_t *item = json_array_get(items, i);
-		const char *text = cmd_text_of(item, "text");
+		const char *text = cmd_text_of(item, PR_FIELD(text));
 		for (uint32_t kind = 0; kind < TD_ALERT_KINDS && text[0] != '\0'; kind++) {
-			if (strcmp(cmd_text_of(item, "kind"), td_alert_kinds[kind]) == 0) {
+			if (strcmp(cmd_text_of(item, PR_FIELD(kind)), td_alert_kinds[kind]) == 0) {
 				td_alert_list_add(list, (enum td_alert_kind)kind, "%s", text);
 			}
 		}

@@ -7,8 +7,7 @@
 #ifndef CMD_TROUPED_ALERTS_ALERT_LIST_H
 #define CMD_TROUPED_ALERTS_ALERT_LIST_H
 
-#include <jansson.h>
-
+#include "cmd/text.h"
 #include "cmd/trouped/alerts/alerts.h"
 
 #define TD_RESTART "systemctl restart trouped"
@@ -57,13 +56,8 @@ struct td_alert_subject {
  * integer. */
 static inline unsigned long long td_count_of(const json_t *object, const char *name)
 {
-	json_int_t value = json_integer_value(json_object_get(object, name));
+	json_int_t value = cmd_number_of(object, name);
 	return value > 0 ? (unsigned long long)value : 0;
-}
-
-static inline bool td_flag_of(const json_t *object, const char *name)
-{
-	return json_is_true(json_object_get(object, name));
 }
 
 #endif

@@ -9,12 +9,14 @@
 #include <sys/prctl.h>
 #include <uv.h>
 
+#include "cmd/text.h"
 #include "cmd/trouped/alerts/instant_rules.h"
 #include "cmd/trouped/alerts/last_backup.h"
 #include "cmd/trouped/alerts/peer_rules.h"
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "cmd/trouped/alerts/worker_rules.h"
 #include "cmd/trouped/consumers/consumers.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -58,18 +60,14 @@ struct td_alerts {
 	bool stopping;
 };
 
-static json_t *alerts_parse(const void *text, size_t size)
-{
-	return size == 0 ? NULL : json_loadb(text, size, JSON_ALLOW_NUL, NULL);
-}
-
 static void alerts_add_projections(const struct td_alerts *alerts, json_t *status)
 {
-	if (alerts->options.projections != NULL && json_object_get(status, "projections") == NULL) {
+	if (alerts->options.projections != NULL &&
+		json_object_get(status, PR_FIELD(projections)) == NULL) {
 		struct pr_buffer text = {0};
 		alerts->options.projections(alerts->options.arg, &text);
 		(void)json_object_set_new(
-			status, "projections", alerts_parse(text.data, text.size));
+			status, PR_FIELD(projections), cmd_json_parse(text.data, text.size));
 		pr_buffer_clear(&text);
 	}
 }
@@ -99,8 +97,7 @@ static void alerts_add_consumers(struct td_consumers *consumers, const json_t *s
 	json_t *list = td_consumers_list(consumers, status);
 	char *text = RT_MUST(json_dumps(list, JSON_COMPACT));
 	td_worker_rules_check_consumers(list, all);
-	pr_buffer_str(fields, "\"consumers\":");
-	pr_buffer_str(fields, text);
+	pr_json_raw(fields, PR_FIELD(consumers), text);
 	pr_buffer_str(fields, ",");
 	free(text);
 	json_decref(list);
@@ -111,8 +108,8 @@ static void alerts_gather(struct td_alerts *alerts, json_t *status, struct td_al
 {
 	alerts_add_projections(alerts, status);
 	uv_mutex_lock(&alerts->lock);
-	if (json_object_get(status, "workers") == NULL &&
-		json_object_get(status, "store") != NULL) {
+	if (json_object_get(status, PR_FIELD(threads)) == NULL &&
+		json_object_get(status, PR_FIELD(store)) != NULL) {
 		td_alert_list_add_all(all, &alerts->instant);
 	} else {
 		td_instant_rules_check(status, &alerts->subject, all);
@@ -132,7 +129,7 @@ void td_alerts_add_to_status(
 	static const struct td_alert_subject nobody = {.data = {"."}};
 	struct td_alert_list all = {0};
 	struct pr_buffer added = {0};
-	json_t *parsed = alerts_parse(status.data, status.size);
+	json_t *parsed = cmd_json_parse(status.data, status.size);
 	if (json_object_size(parsed) == 0) {
 		pr_buffer_add(out, (const char *)status.data, status.size);
 		json_decref(parsed);
@@ -143,10 +140,11 @@ void td_alerts_add_to_status(
 	} else {
 		td_instant_rules_check(parsed, &nobody, &all);
 	}
-	pr_buffer_str(out, all.count > 0 ? ATTENTION : "{");
+	pr_buffer_str(out, "{");
 	if (all.count > 0) {
+		pr_json_key(out, PR_FIELD(attention));
 		td_alert_list_print(&all, true, UINT32_MAX, out);
-		pr_buffer_str(out, ",\"troubles\":");
+		pr_json_key(out, PR_FIELD(troubles));
 		td_alert_list_print(&all, false, UINT32_MAX, out);
 		pr_buffer_str(out, ",");
 	}
@@ -205,13 +203,13 @@ static json_t *alerts_status_alone(const struct td_alerts_options *options)
 	pr_buffer_str(&text, "{");
 	options->memory(options->arg, &text);
 	pr_buffer_str(&text, "\"roles\":[\"view\"]}");
-	json_t *status = alerts_parse(text.data, text.size);
+	json_t *status = cmd_json_parse(text.data, text.size);
 	pr_buffer_clear(&text);
 	return status;
 }
 
 /* Gets the node's status. A stuck shard thread must not silence the alerts, so after a timeout the
- * status without "workers" is used. */
+ * status without "threads" is used. */
 static json_t *alerts_status(struct td_alerts *alerts)
 {
 	struct sh_node *node = alerts->options.node;
@@ -224,20 +222,21 @@ static json_t *alerts_status(struct td_alerts *alerts)
 		ac_call_clear(call); /* It came late. */
 	}
 	if (alerts_transition(alerts, QUESTION_NONE, QUESTION_ASKED)) {
-		*call = (struct ac_call){.in = {.kind = TROUPE__KIND__KIND_STATUS},
+		*call = (struct ac_call){.in = {.kind = TROUPE__KIND__KIND_STATUS,
+						 .name = rt_bytes_str(PR_FIELD(threads))},
 			.done = alerts_answered,
 			.owner = alerts};
 		sh_node_submit(node, call);
 	}
 	(void)alerts_wait(alerts, rt_clock_now_ns() + ANSWER_NS, true);
 	if (alerts_transition(alerts, QUESTION_ANSWERED, QUESTION_NONE)) {
-		status = alerts_parse(call->out.payload.data, call->out.payload.size);
+		status = cmd_json_parse(call->out.payload.data, call->out.payload.size);
 		ac_call_clear(call);
 	}
 	if (status == NULL) {
 		struct pr_buffer text = {0};
 		sh_node_status_brief(node, &text);
-		status = alerts_parse(text.data, text.size);
+		status = cmd_json_parse(text.data, text.size);
 		pr_buffer_clear(&text);
 	}
 	return status;
@@ -249,8 +248,8 @@ static void alerts_receive_gossip(struct td_alerts *alerts, const json_t *status
 	struct sh_node *node = alerts->options.node;
 	uint32_t count = node == NULL ? 0 : sh_health_take(node, bulletins, TD_PEER_RULES_MAX + 1);
 	uv_mutex_lock(&alerts->lock);
-	if (json_object_get(status, "node") != NULL) {
-		alerts->subject.node = td_count_of(status, "node");
+	if (json_object_get(status, PR_FIELD(node)) != NULL) {
+		alerts->subject.node = td_count_of(status, PR_FIELD(node));
 	}
 	td_peer_rules_update(&alerts->peer_rules, bulletins, count, &alerts->subject);
 	uv_mutex_unlock(&alerts->lock);
@@ -326,16 +325,17 @@ static void alerts_check(struct td_alerts *alerts)
 		td_consumers_refresh(options->consumers);
 	}
 	json_t *status = alerts_status(alerts);
-	if (json_object_get(status, "workers") != NULL) {
-		td_last_backup_refresh(
-			&alerts->last_backup, options->node, td_count_of(status, "metaOffset"));
+	if (json_object_get(status, PR_FIELD(threads)) != NULL) {
+		td_last_backup_refresh(&alerts->last_backup, options->node,
+			td_count_of(status, PR_FIELD(metaOffset)));
 	}
-	atomic_store(&alerts->silent_ms, td_count_of(status, "silentMs"));
+	atomic_store(&alerts->silent_ms, td_count_of(status, PR_FIELD(silentMs)));
 	alerts_add_projections(alerts, status);
 	alerts_receive_gossip(alerts, status);
 	td_instant_rules_check(status, &alerts->subject, &instant);
 	for (uint32_t i = 0;
-		json_object_get(status, "workers") == NULL && i < alerts->instant.count; i++) {
+		json_object_get(status, PR_FIELD(threads)) == NULL && i < alerts->instant.count;
+		i++) {
 		/* Only the shard threads know whether these alerts have ended. */
 		const struct td_alert *old = &alerts->instant.items[i];
 		if (old->kind == TD_PROCESS_STOPPED || old->kind == TD_QUARANTINED) {
@@ -345,8 +345,9 @@ static void alerts_check(struct td_alerts *alerts)
 	td_sustained_rules_check(&alerts->sustained, status, options->busy(options->arg),
 		&alerts->subject, &lasting);
 	td_worker_rules_check_types(
-		&alerts->types, json_object_get(status, "workerTypes"), &lasting);
-	td_peer_rules_check_lag(&alerts->peer_rules, json_object_get(status, "workers"), &lasting);
+		&alerts->types, json_object_get(status, PR_FIELD(workerTypes)), &lasting);
+	td_peer_rules_check_lag(
+		&alerts->peer_rules, json_object_get(status, PR_FIELD(threads)), &lasting);
 	td_alert_list_clear(&alerts->own);
 	td_alert_list_add_all(&alerts->own, &instant);
 	td_alert_list_add_all(&alerts->own, &lasting);

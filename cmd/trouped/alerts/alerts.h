@@ -74,7 +74,7 @@ void td_alerts_free(struct td_alerts *alerts);
 /* Appends the node's JSON `status` to `out`, with these fields inserted at its start:
  * "attention":[sentence,...] and "troubles":[{"kind":,"text":},...] if there are alerts;
  * "peers":[{"node":,"name":,"linked":,"clockOffsetMs":},...] in a cluster; and "consumers":[...]
- * (consumers.h). `status` may lack "workers" and "projections". If `alerts` is NULL, only the
+ * (consumers.h). `status` may lack "threads" and "projections". If `alerts` is NULL, only the
  * alerts that follow from this one status are added. */
 void td_alerts_add_to_status(
 	struct td_alerts *alerts, struct rt_bytes status, struct pr_buffer *out);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cmd/text.h"
+#include "proto/status_fields.h"
 #include "runtime/base/instant.h"
 
 static bool instant_begins(const char *text, const char *with)
@@ -40,25 +41,27 @@ static void instant_attention(
 static void instant_disk(
 	const json_t *store, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	if (td_flag_of(store, "spaceLow")) {
+	if (cmd_flag_of(store, PR_FIELD(spaceLow))) {
 		td_alert_list_add(out, TD_DISK_FULL,
 			"%sThe disk is full, so this node takes no commands: %llu MiB are free and "
 			"%llu are needed; enlarge it or remove something else than the node's "
 			"data, "
 			"until there is room in: df -h %s",
-			subject->on, td_count_of(store, "freeBytes") >> 20,
-			td_count_of(store, "lowBytes") >> 20, subject->data.text);
+			subject->on, td_count_of(store, PR_FIELD(freeBytes)) >> 20,
+			td_count_of(store, PR_FIELD(lowBytes)) >> 20, subject->data.text);
 	}
 }
 
 static void instant_projection(
 	const json_t *view, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	const char *name = cmd_text_of(view, "name"), *state = cmd_text_of(view, "state");
-	const char *error = cmd_text_of(view, "error"), *waits = cmd_text_of(view, "waits");
-	unsigned long long parked = td_count_of(view, "parked");
+	const char *name = cmd_text_of(view, PR_FIELD(name)),
+		   *state = cmd_text_of(view, PR_FIELD(state));
+	const char *error = cmd_text_of(view, PR_FIELD(error)),
+		   *waits = cmd_text_of(view, PR_FIELD(waits));
+	unsigned long long parked = td_count_of(view, PR_FIELD(parked));
 	bool stopped = strcmp(state, "stopped") == 0;
-	if (stopped && td_flag_of(view, "inMemory")) {
+	if (stopped && cmd_flag_of(view, PR_FIELD(inMemory))) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe read model %s has stopped (%s); put a build in place that can go "
 			"on, "
@@ -69,7 +72,7 @@ static void instant_projection(
 			"%sThe view %s has stopped and answers with old data (%s); mend that and "
 			"resume it, or go on without that event: troupe projection skip %s%s",
 			subject->on, name, error, name, subject->url);
-	} else if (strcmp(state, "outdated") == 0 && !td_flag_of(view, "rebuilding")) {
+	} else if (strcmp(state, "outdated") == 0 && !cmd_flag_of(view, PR_FIELD(rebuilding))) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s is of another version of its projection and is not written "
 			"any more; build it anew: troupe projection rebuild %s%s",
@@ -79,8 +82,8 @@ static void instant_projection(
 			"%sThe view %s stands still (%s); if those will never come, go on without "
 			"them: troupe projection skip %s%s",
 			subject->on, name, waits, name, subject->url);
-	} else if (parked == 0 && td_count_of(view, "slot") > 0) {
-		const char *other = cmd_text_of(view, "otherCluster");
+	} else if (parked == 0 && td_count_of(view, PR_FIELD(slot)) > 0) {
+		const char *other = cmd_text_of(view, PR_FIELD(otherCluster));
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s in this node's --view belongs to another cluster%s%s%s, so "
 			"this "
@@ -90,7 +93,7 @@ static void instant_projection(
 			"other "
 			"cluster is gone for good: troupe projection take-over %s%s",
 			subject->on, name, other[0] != '\0' ? " (" : "", other,
-			other[0] != '\0' ? ")" : "", name, td_count_of(view, "slot"), name,
+			other[0] != '\0' ? ")" : "", name, td_count_of(view, PR_FIELD(slot)), name,
 			subject->url);
 	} else if (parked > 0) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
@@ -109,11 +112,12 @@ static void instant_quarantined(
 	const json_t *first = NULL;
 	size_t count = 0;
 	for (size_t i = 0; i < json_array_size(threads); i++) {
-		const json_t *list = json_object_get(json_array_get(threads, i), "quarantined");
+		const json_t *list =
+			json_object_get(json_array_get(threads, i), PR_FIELD(quarantined));
 		for (size_t k = 0; k < json_array_size(list); k++) {
 			const json_t *entity = json_array_get(list, k);
-			if (strstr(cmd_text_of(entity, "reason"), "has ended a node twice") ==
-				NULL) {
+			if (strstr(cmd_text_of(entity, PR_FIELD(reason)),
+				    "has ended a node twice") == NULL) {
 				first = count++ == 0 ? entity : first;
 			}
 		}
@@ -123,7 +127,7 @@ static void instant_quarantined(
 	}
 	char name[TD_SHELL_WORD_BYTES / 4], more[48] = "";
 	struct td_shell_word word;
-	snprintf(name, sizeof(name), "%s", cmd_text_of(first, "entity"));
+	snprintf(name, sizeof(name), "%s", cmd_text_of(first, PR_FIELD(entity)));
 	char *bar = strchr(name, '|');
 	if (bar != NULL) {
 		*bar = '/';
@@ -136,26 +140,28 @@ static void instant_quarantined(
 		"%sThe entity %s is quarantined%s and takes no calls (%s); put a build in place "
 		"that "
 		"can read its events (troupe events %s), then: " TD_RESTART,
-		subject->on, word.text, more, cmd_text_of(first, "reason"), word.text);
+		subject->on, word.text, more, cmd_text_of(first, PR_FIELD(reason)), word.text);
 }
 
 /* Every node has the same tokens, so the sentence names no node and is said once. */
 static void instant_tokens(const json_t *tokens, struct td_alert_list *out)
 {
-	const json_t *list = json_object_get(tokens, "expiringSoon");
+	const json_t *list = json_object_get(tokens, PR_FIELD(expiringSoon));
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *token = json_array_get(list, i);
 		char when[RT_INSTANT_CHARS];
 		struct td_shell_word name;
-		td_shell_quote(cmd_text_of(token, "name"), &name);
-		rt_instant_print(td_count_of(token, "expiresMs"), when);
+		td_shell_quote(cmd_text_of(token, PR_FIELD(name)), &name);
+		rt_instant_print(td_count_of(token, PR_FIELD(expiresMs)), when);
 		td_alert_list_add(out, TD_TOKEN_EXPIRING,
 			"The token %s %s at %.10s %.8s UTC, and %s refused; give them a new one "
 			"(troupe "
 			"token add), then: troupe token revoke %s",
-			name.text, td_flag_of(token, "expired") ? "has expired" : "expires", when,
+			name.text,
+			cmd_flag_of(token, PR_FIELD(expired)) ? "has expired" : "expires", when,
 			when + 11,
-			td_flag_of(token, "expired") ? "its callers are" : "then its callers are",
+			cmd_flag_of(token, PR_FIELD(expired)) ? "its callers are"
+							      : "then its callers are",
 			name.text);
 	}
 }
@@ -176,31 +182,31 @@ static void instant_catalog(const json_t *catalog, struct td_alert_list *out)
 	enum {
 		WARN_PERCENT = 80
 	};
-	unsigned long long percent = td_count_of(catalog, "usedPercent");
+	unsigned long long percent = td_count_of(catalog, PR_FIELD(usedPercent));
 	if (percent >= WARN_PERCENT) {
 		td_alert_list_add(out, TD_CATALOG_FILLING,
 			"The catalog of workers' releases is at %llu %% of its limit for %s, and "
 			"at the "
 			"limit new releases are refused; drop unused ones (troupe release drop) "
 			"from: troupe release list",
-			percent, cmd_text_of(catalog, "fullest"));
+			percent, cmd_text_of(catalog, PR_FIELD(fullest)));
 	}
 }
 
 void td_instant_rules_check(
 	const json_t *status, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	const json_t *views = json_object_get(status, "projections");
-	if (td_flag_of(status, "stranded")) {
-		td_alert_list_add(out, TD_NODE_DOWN, "%s", cmd_text_of(status, "why"));
+	const json_t *views = json_object_get(status, PR_FIELD(projections));
+	if (cmd_flag_of(status, PR_FIELD(stranded))) {
+		td_alert_list_add(out, TD_NODE_DOWN, "%s", cmd_text_of(status, PR_FIELD(why)));
 	}
-	instant_attention(json_object_get(status, "attention"), subject, out);
-	instant_disk(json_object_get(status, "store"), subject, out);
+	instant_attention(json_object_get(status, PR_FIELD(attention)), subject, out);
+	instant_disk(json_object_get(status, PR_FIELD(store)), subject, out);
 	for (size_t i = 0; i < json_array_size(views); i++) {
 		instant_projection(json_array_get(views, i), subject, out);
 	}
-	instant_quarantined(json_object_get(status, "workers"), subject, out);
-	instant_tokens(json_object_get(status, "tokens"), out);
-	instant_versions(json_object_get(status, "otherVersions"), out);
-	instant_catalog(json_object_get(status, "catalog"), out);
+	instant_quarantined(json_object_get(status, PR_FIELD(threads)), subject, out);
+	instant_tokens(json_object_get(status, PR_FIELD(tokens)), out);
+	instant_versions(json_object_get(status, PR_FIELD(otherVersions)), out);
+	instant_catalog(json_object_get(status, PR_FIELD(catalog)), out);
 }

@@ -2,12 +2,12 @@
  * completed backup. */
 #include "cmd/trouped/alerts/last_backup.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "actors/contract/registry.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/clock.h"
@@ -67,7 +67,8 @@ void td_last_backup_refresh(struct td_last_backup *last, struct sh_node *node, u
 void td_last_backup_print(const struct td_last_backup *last, struct pr_buffer *fields)
 {
 	if (last->known) {
-		pr_buffer_printf(
-			fields, "\"backup\":{\"lastMs\":%" PRIu64 "},", (uint64_t)last->time_ms);
+		pr_json_raw(fields, PR_FIELD(backup), "{");
+		pr_json_uint(fields, PR_FIELD(lastMs), last->time_ms);
+		pr_buffer_str(fields, "},");
 	}
 }

@@ -10,6 +10,7 @@
 
 #include "cmd/text.h"
 #include "cmd/trouped/alerts/sustained_rules.h"
+#include "proto/status_fields.h"
 
 #define DOWN_CHECKS     5u
 #define EXPECTED_CHECKS 60u /* of a node that was stopped on purpose, or may be starting still */
@@ -138,7 +139,7 @@ static bool peer_rules_miss(const struct td_peer_rules *peers, uint64_t node)
 static void peer_rules_check_link(const struct td_peer_rules *peers, struct td_peer_health *one,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	bool expected = one->gossip == NULL || td_flag_of(one->gossip, "leaving");
+	bool expected = one->gossip == NULL || cmd_flag_of(one->gossip, "leaving");
 	one->down = td_sustained_for(
 		&one->unlinked, !one->linked, expected ? EXPECTED_CHECKS : DOWN_CHECKS);
 	if (!one->down && (one->linked || !(one->dead || peer_rules_miss(peers, one->node)))) {
@@ -166,11 +167,12 @@ static unsigned long long peer_rules_lag(const json_t *threads, uint64_t node)
 {
 	unsigned long long lag = 0;
 	for (size_t i = 0; i < json_array_size(threads); i++) {
-		const json_t *followers = json_object_get(json_array_get(threads, i), "followers");
+		const json_t *followers =
+			json_object_get(json_array_get(threads, i), PR_FIELD(followers));
 		for (size_t k = 0; k < json_array_size(followers); k++) {
 			const json_t *one = json_array_get(followers, k);
-			lag += td_count_of(one, "node") == node
-				       ? td_count_of(one, "voterLagRecords")
+			lag += td_count_of(one, PR_FIELD(node)) == node
+				       ? td_count_of(one, PR_FIELD(voterLagRecords))
 				       : 0;
 		}
 	}
@@ -298,14 +300,17 @@ void td_peer_rules_print(const struct td_peer_rules *peers, struct pr_buffer *ou
 	for (uint32_t i = 0; i < peers->count; i++) {
 		const struct td_peer_health *one = &peers->all[i];
 		int64_t ms = 0;
-		pr_buffer_printf(out,
-			"%s{\"node\":%" PRIu64 ",\"name\":", i == 0 ? "\"peers\":[" : ",",
-			one->node);
-		pr_buffer_json_string(out, rt_bytes_str(one->name));
-		pr_buffer_printf(out, ",\"linked\":%s", one->linked ? "true" : "false");
-		if (peer_health_offset(one, peers->self, &ms)) {
-			pr_buffer_printf(out, ",\"clockOffsetMs\":%" PRId64, ms);
+		if (i == 0) {
+			pr_json_raw(out, PR_FIELD(peers), "[");
 		}
-		pr_buffer_str(out, i + 1 < peers->count ? "}" : "}],");
+		pr_buffer_str(out, "{");
+		pr_json_uint(out, PR_FIELD(node), one->node);
+		pr_json_text(out, PR_FIELD(name), one->name);
+		pr_json_bool(out, PR_FIELD(linked), one->linked);
+		if (peer_health_offset(one, peers->self, &ms)) {
+			pr_json_key(out, PR_FIELD(clockOffsetMs));
+			pr_buffer_printf(out, "%" PRId64, ms);
+		}
+		pr_buffer_str(out, i + 1 < peers->count ? "}," : "}],");
 	}
 }

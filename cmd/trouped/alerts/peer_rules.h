@@ -45,7 +45,7 @@ void td_peer_rules_update(struct td_peer_rules *peers, const struct sh_health *b
 void td_peer_rules_check(struct td_peer_rules *peers, const struct td_alert_subject *subject,
 	struct td_alert_list *out);
 /* Adds an alert for each peer whose replicas keep falling behind in the shards that this node
- * leads. `threads` is the status field "workers". */
+ * leads. `threads` is the status field "threads". */
 void td_peer_rules_check_lag(
 	struct td_peer_rules *peers, const json_t *threads, struct td_alert_list *out);
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cmd/text.h"
+#include "proto/status_fields.h"
 
 /* Consecutive checks (one a second) before an alert fires: enough to ignore elections, restarts and
  * bursts, and few enough for every node to know of the alert within 10 s. */
@@ -34,10 +35,10 @@
 static void sustained_leaders(struct td_sustained_rules *rules, const json_t *status,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	const json_t *threads = json_object_get(status, "workers");
+	const json_t *threads = json_object_get(status, PR_FIELD(threads));
 	unsigned long long shards = 0;
 	for (size_t i = 0; i < json_array_size(threads); i++) {
-		shards += td_count_of(json_array_get(threads, i), "leaderless");
+		shards += td_count_of(json_array_get(threads, i), PR_FIELD(leaderless));
 	}
 	rules->led = rules->led || (threads != NULL && shards == 0);
 	bool missing = subject->cut_off[0] != '\0';
@@ -69,8 +70,9 @@ static void sustained_leaders(struct td_sustained_rules *rules, const json_t *st
 static void sustained_syncs(struct td_sustained_rules *rules, const json_t *store,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	unsigned long long syncs = td_count_of(store, "syncs"), ns = td_count_of(store, "syncNs");
-	unsigned long long ms = td_count_of(store, "syncingMs");
+	unsigned long long syncs = td_count_of(store, PR_FIELD(syncs)),
+			   ns = td_count_of(store, PR_FIELD(syncNs));
+	unsigned long long ms = td_count_of(store, PR_FIELD(syncingMs));
 	bool ended = syncs > rules->syncs && ns >= rules->sync_ns;
 	if (ended) {
 		unsigned long long mean_ms =
@@ -101,7 +103,7 @@ static void sustained_syncs(struct td_sustained_rules *rules, const json_t *stor
 static void sustained_threads(struct td_sustained_rules *rules, const json_t *status,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	unsigned long long ms = td_count_of(status, "silentMs");
+	unsigned long long ms = td_count_of(status, PR_FIELD(silentMs));
 	if (td_sustained_for(&rules->silent, ms >= SILENT_MS, SILENT_CHECKS)) {
 		td_alert_list_add(out, TD_NODE_SLOW,
 			"%sA worker thread has not answered for %llu s, most likely for an endless "
@@ -135,15 +137,15 @@ static void sustained_busy(struct td_sustained_rules *rules, uint64_t busy,
 static void sustained_memory(struct td_sustained_rules *rules, const json_t *memory,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	unsigned long long resident = td_count_of(memory, "residentBytes");
-	unsigned long long limit = td_count_of(memory, "limitBytes");
+	unsigned long long resident = td_count_of(memory, PR_FIELD(residentBytes));
+	unsigned long long limit = td_count_of(memory, PR_FIELD(limitBytes));
 	if (td_sustained_for(&rules->large, limit > 0 && resident > limit / 10 * 9, LARGE_CHECKS)) {
 		td_alert_list_add(out, TD_OVERLOADED,
 			"%sThe node holds %llu MiB of memory, with a budget of %llu, and is ended "
 			"at "
 			"%llu; give it more, or a smaller --memory, then: " TD_RESTART,
-			subject->on, resident >> 20, td_count_of(memory, "budgetBytes") >> 20,
-			limit >> 20);
+			subject->on, resident >> 20,
+			td_count_of(memory, PR_FIELD(budgetBytes)) >> 20, limit >> 20);
 	}
 }
 
@@ -153,25 +155,29 @@ static void sustained_memory(struct td_sustained_rules *rules, const json_t *mem
 static void sustained_view_waits(struct td_view_streaks *streaks, const json_t *view, bool served,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	const char *name = cmd_text_of(view, "name"), *state = cmd_text_of(view, "state");
-	unsigned long long lag = td_count_of(view, "lagEvents"),
-			   offsets = td_count_of(view, "offsets");
+	const char *name = cmd_text_of(view, PR_FIELD(name)),
+		   *state = cmd_text_of(view, PR_FIELD(state));
+	unsigned long long lag = td_count_of(view, PR_FIELD(lagEvents)),
+			   offsets = td_count_of(view, PR_FIELD(offsets));
 	bool database = strcmp(state, "waiting for the database") == 0;
 	bool feed = served && strcmp(state, "waiting for the feed") == 0;
 	bool unmoved = served && lag > 0 && offsets == streaks->offsets &&
-		       strcmp(state, "running") == 0 && td_count_of(view, "heldShards") == 0;
+		       strcmp(state, "running") == 0 &&
+		       td_count_of(view, PR_FIELD(heldShards)) == 0;
 	streaks->offsets = offsets;
 	/* The end of the feed is unknown after five seconds without an answer; a view that waits for
 	 * events notices it after ten. */
-	bool blind = subject->node == 0 && json_is_null(json_object_get(view, "lagEvents")) &&
+	bool blind = subject->node == 0 &&
+		     json_is_null(json_object_get(view, PR_FIELD(lagEvents))) &&
 		     (feed || strcmp(state, "running") == 0);
 	blind = td_sustained_for(&streaks->blind, blind && streaks->sighted, BLIND_CHECKS);
-	streaks->sighted = streaks->sighted || json_is_integer(json_object_get(view, "lagEvents"));
+	streaks->sighted =
+		streaks->sighted || json_is_integer(json_object_get(view, PR_FIELD(lagEvents)));
 	if (!td_sustained_for(&streaks->still, database || feed || unmoved, STILL_CHECKS) &&
 		!blind) {
 		return;
 	}
-	const char *error = cmd_text_of(view, "error");
+	const char *error = cmd_text_of(view, PR_FIELD(error));
 	if (unmoved) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s does not get on and is %llu events behind, since its "
@@ -195,9 +201,11 @@ static void sustained_view_waits(struct td_view_streaks *streaks, const json_t *
 static void sustained_view(struct td_view_streaks *streaks, const json_t *view, bool served,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	const char *name = cmd_text_of(view, "name"), *state = cmd_text_of(view, "state");
-	unsigned long long lag = td_count_of(view, "lagEvents");
-	bool foreign = strcmp(state, "another history") == 0 && !td_flag_of(view, "rebuilding");
+	const char *name = cmd_text_of(view, PR_FIELD(name)),
+		   *state = cmd_text_of(view, PR_FIELD(state));
+	unsigned long long lag = td_count_of(view, PR_FIELD(lagEvents));
+	bool foreign =
+		strcmp(state, "another history") == 0 && !cmd_flag_of(view, PR_FIELD(rebuilding));
 	sustained_view_waits(streaks, view, served, subject, out);
 	if (td_sustained_for(
 		    &streaks->paused, lag > 0 && strcmp(state, "paused") == 0, PAUSED_CHECKS)) {
@@ -221,13 +229,14 @@ static struct td_timer_totals sustained_timer_totals(const json_t *threads)
 {
 	struct td_timer_totals totals = {0};
 	for (size_t i = 0; i < json_array_size(threads); i++) {
-		const json_t *timers = json_object_get(json_array_get(threads, i), "timers");
-		unsigned long long late_ms = td_count_of(timers, "lateMs");
-		const char *error = cmd_text_of(timers, "error");
+		const json_t *timers =
+			json_object_get(json_array_get(threads, i), PR_FIELD(timers));
+		unsigned long long late_ms = td_count_of(timers, PR_FIELD(lateMs));
+		const char *error = cmd_text_of(timers, PR_FIELD(error));
 		size_t size = strnlen(error, sizeof(totals.error) - 1);
-		totals.failing += td_count_of(timers, "failing");
-		totals.parked += td_count_of(timers, "parked");
-		totals.unsent += td_count_of(timers, "unsent");
+		totals.failing += td_count_of(timers, PR_FIELD(failing));
+		totals.parked += td_count_of(timers, PR_FIELD(parked));
+		totals.unsent += td_count_of(timers, PR_FIELD(unsent));
 		totals.late_ms = late_ms > totals.late_ms ? late_ms : totals.late_ms;
 		while (size > 0 && (error[size] & 0xc0) == 0x80) {
 			size--;
@@ -281,9 +290,10 @@ static void sustained_effects(const struct td_timer_totals *totals, struct td_al
 static void sustained_effect_capacity(struct td_sustained_rules *rules, const json_t *effects,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	bool full = json_is_true(json_object_get(effects, "memoryFull"));
+	bool full = cmd_flag_of(effects, PR_FIELD(memoryFull));
 	if (td_sustained_for(&rules->effects_wait,
-		    full || td_count_of(effects, "waitingForCapacity") > 0, CAPACITY_CHECKS)) {
+		    full || td_count_of(effects, PR_FIELD(waitingForCapacity)) > 0,
+		    CAPACITY_CHECKS)) {
 		td_alert_list_add(out, TD_EFFECTS_UNSENT,
 			"%sEffects wait, because receivers that hang or fail take up the node's "
 			"%s; fix those "
@@ -297,18 +307,18 @@ static void sustained_effect_capacity(struct td_sustained_rules *rules, const js
 void td_sustained_rules_check(struct td_sustained_rules *rules, const json_t *status, uint64_t busy,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
-	const json_t *views = json_object_get(status, "projections");
+	const json_t *views = json_object_get(status, PR_FIELD(projections));
 	sustained_leaders(rules, status, subject, out);
-	sustained_syncs(rules, json_object_get(status, "store"), subject, out);
+	sustained_syncs(rules, json_object_get(status, PR_FIELD(store)), subject, out);
 	sustained_threads(rules, status, subject, out);
 	sustained_busy(rules, busy, subject, out);
-	sustained_memory(rules, json_object_get(status, "memory"), subject, out);
-	if (json_object_get(status, "workers") != NULL) {
-		rules->timers = sustained_timer_totals(json_object_get(status, "workers"));
+	sustained_memory(rules, json_object_get(status, PR_FIELD(memory)), subject, out);
+	if (json_object_get(status, PR_FIELD(threads)) != NULL) {
+		rules->timers = sustained_timer_totals(json_object_get(status, PR_FIELD(threads)));
 	}
 	sustained_timers(rules, subject, out);
 	sustained_effects(&rules->timers, out);
-	sustained_effect_capacity(rules, json_object_get(status, "effects"), subject, out);
+	sustained_effect_capacity(rules, json_object_get(status, PR_FIELD(effects)), subject, out);
 	/* Without leaders no view gets events, and that has its own sentence. */
 	for (size_t i = 0; i < json_array_size(views) && i < TD_SUSTAINED_VIEWS; i++) {
 		sustained_view(&rules->views[i], json_array_get(views, i), rules->leaderless == 0,

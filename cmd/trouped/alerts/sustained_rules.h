@@ -42,7 +42,7 @@ struct td_sustained_rules {
 };
 
 /* Runs one check, and adds the alerts whose conditions have lasted long enough. `status` lacks
- * "workers" if the shard threads did not respond in time. `busy` is the total of calls rejected as
+ * "threads" if the shard threads did not respond in time. `busy` is the total of calls rejected as
  * BUSY (td_alerts_options). */
 void td_sustained_rules_check(struct td_sustained_rules *rules, const json_t *status, uint64_t busy,
 	const struct td_alert_subject *subject, struct td_alert_list *out);

@@ -7,6 +7,7 @@
 
 #include "cmd/text.h"
 #include "cmd/trouped/alerts/sustained_rules.h"
+#include "proto/status_fields.h"
 #include "runtime/base/hash.h"
 
 #define ABSENT_MS      5000u /* long enough to ignore a worker's restart or a new leader */
@@ -52,32 +53,27 @@ static struct excerpt worker_rules_excerpt(
 	return out;
 }
 
-static bool worker_rules_is(const json_t *object, const char *name, const char *text)
-{
-	return strcmp(cmd_text_of(object, name), text) == 0;
-}
-
 /* ---- types ---- */
 
 static void worker_rules_check_type(
 	struct td_worker_type *seen, const json_t *type, struct td_alert_list *out)
 {
-	const char *name = cmd_text_of(type, "name");
-	unsigned long long unserved = td_count_of(type, "unservedCalls");
+	const char *name = cmd_text_of(type, PR_FIELD(name));
+	unsigned long long unserved = td_count_of(type, PR_FIELD(unservedCalls));
 	uint64_t hash = rt_hash(name, strlen(name));
-	bool has_workers = td_count_of(type, "workers") > 0;
+	bool has_workers = td_count_of(type, PR_FIELD(workers)) > 0;
 	if (seen->name_hash != hash) {
 		*seen = (struct td_worker_type){.name_hash = hash};
 	}
 	seen->excused = has_workers && seen->had_workers ? seen->excused : unserved;
 	seen->had_workers = has_workers;
 	bool wait = td_sustained_for(&seen->waiting,
-		has_workers && td_count_of(type, "waitingCalls") > 0, WAITING_CHECKS);
-	bool fail =
-		unserved > seen->excused && td_count_of(type, "lastUnservedAgoMs") < UNSERVED_MS;
+		has_workers && td_count_of(type, PR_FIELD(waitingCalls)) > 0, WAITING_CHECKS);
+	bool fail = unserved > seen->excused &&
+		    td_count_of(type, PR_FIELD(lastUnservedAgoMs)) < UNSERVED_MS;
 	struct td_shell_word word;
 	td_shell_quote(name, &word);
-	if (!has_workers && td_count_of(type, "withoutWorkerMs") >= ABSENT_MS) {
+	if (!has_workers && td_count_of(type, PR_FIELD(withoutWorkerMs)) >= ABSENT_MS) {
 		td_alert_list_add(out, TD_WORKER_MISSING,
 			"The type %s has no worker, or none that reaches every node, so its calls "
 			"fail; start one, or if the type is not used any more: troupe release drop "
@@ -91,8 +87,8 @@ static void worker_rules_check_type(
 			"release "
 			"list",
 			word.text,
-			worker_rules_excerpt(
-				type, fail ? "lastUnserved" : "", "the reason shows when one fails")
+			worker_rules_excerpt(type, fail ? PR_FIELD(lastUnserved) : "",
+				"the reason shows when one fails")
 				.text);
 	}
 }
@@ -119,21 +115,21 @@ struct wording {
 /* Is it the same projection in another database or generation? */
 static bool worker_rules_is_sibling(const json_t *one, const json_t *other)
 {
-	return other != one && worker_rules_is(other, "runsIn", "worker") &&
-	       worker_rules_is(other, "kind", cmd_text_of(one, "kind")) &&
-	       worker_rules_is(other, "name", cmd_text_of(one, "name"));
+	return other != one && cmd_text_is(other, PR_FIELD(runsIn), "worker") &&
+	       cmd_text_is(other, PR_FIELD(kind), cmd_text_of(one, PR_FIELD(kind))) &&
+	       cmd_text_is(other, PR_FIELD(name), cmd_text_of(one, PR_FIELD(name)));
 }
 
 /* A projection with several databases is named with one, in the sentence and in the command. */
 static void worker_rules_add_database(const json_t *list, const json_t *one, struct wording *out)
 {
-	const char *database = cmd_text_of(one, "database");
+	const char *database = cmd_text_of(one, PR_FIELD(database));
 	bool several = false;
 	for (size_t i = 0; database[0] != '\0' && i < json_array_size(list); i++) {
 		const json_t *other = json_array_get(list, i);
 		several = several || (worker_rules_is_sibling(one, other) &&
-					     !worker_rules_is(other, "database", database) &&
-					     !worker_rules_is(other, "database", ""));
+					     !cmd_text_is(other, PR_FIELD(database), database) &&
+					     !cmd_text_is(other, PR_FIELD(database), ""));
 	}
 	if (several) {
 		struct td_shell_word word;
@@ -147,26 +143,26 @@ static void worker_rules_add_database(const json_t *list, const json_t *one, str
 
 static void worker_rules_word(const json_t *one, struct wording *out)
 {
-	bool process = worker_rules_is(one, "kind", "process");
+	bool process = cmd_text_is(one, PR_FIELD(kind), "process");
 	out->kind = process ? TD_PROCESS_STOPPED : TD_PROJECTION_STUCK;
 	out->verb = process ? "process" : "projection";
-	td_shell_quote(cmd_text_of(one, "name"), &out->name);
+	td_shell_quote(cmd_text_of(one, PR_FIELD(name)), &out->name);
 	snprintf(out->who, sizeof(out->who), "The %s %.300s",
-		process                         ? "process manager"
-		: td_flag_of(one, "rebuilding") ? "rebuild of the projection"
-						: "projection",
+		process                                  ? "process manager"
+		: cmd_flag_of(one, PR_FIELD(rebuilding)) ? "rebuild of the projection"
+							 : "projection",
 		out->name.text);
 	snprintf(out->at, sizeof(out->at), "%s%s",
-		worker_rules_is(one, "stoppedEvent", "") ? "" : " at ",
-		worker_rules_excerpt(one, "stoppedEvent", "").text);
-	out->error = worker_rules_excerpt(one, "error", "no error is known");
+		cmd_text_is(one, PR_FIELD(stoppedEvent), "") ? "" : " at ",
+		worker_rules_excerpt(one, PR_FIELD(stoppedEvent), "").text);
+	out->error = worker_rules_excerpt(one, PR_FIELD(error), "no error is known");
 }
 
 static void worker_rules_say_stopped(
 	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {
-	const char *place = cmd_text_of(one, "stoppedAt");
-	if (td_flag_of(one, "differs")) {
+	const char *place = cmd_text_of(one, PR_FIELD(stoppedAt));
+	if (cmd_flag_of(one, PR_FIELD(differs))) {
 		/* The error has its own advice, for the worker's log. */
 		const char *advice = strstr(w->error.text, ". Deploy the earlier code");
 		td_alert_list_add(out, w->kind,
@@ -194,9 +190,9 @@ static void worker_rules_say_stopped(
 static void worker_rules_say_stalled(
 	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {
-	const char *place = cmd_text_of(one, "stoppedAt");
+	const char *place = cmd_text_of(one, PR_FIELD(stoppedAt));
 	const struct excerpt why =
-		worker_rules_excerpt(one, "error", "its function has not returned");
+		worker_rules_excerpt(one, PR_FIELD(error), "its function has not returned");
 	if (w->kind == TD_PROCESS_STOPPED && place[0] != '\0') {
 		td_alert_list_add(out, w->kind,
 			"%s is stalled%s (%s); it goes on when what it waits for answers; else "
@@ -221,11 +217,12 @@ static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *other = json_array_get(list, i);
 		if (worker_rules_is_sibling(one, other) &&
-			(worker_rules_is(other, "database", cmd_text_of(one, "database")) ||
-				worker_rules_is(other, "database", "")) &&
-			json_array_size(json_object_get(other, "owners")) > 0 &&
-			!worker_rules_is(other, "state", "outdated") &&
-			!worker_rules_is(other, "state", "another history")) {
+			(cmd_text_is(
+				 other, PR_FIELD(database), cmd_text_of(one, PR_FIELD(database))) ||
+				cmd_text_is(other, PR_FIELD(database), "")) &&
+			json_array_size(json_object_get(other, PR_FIELD(owners))) > 0 &&
+			!cmd_text_is(other, PR_FIELD(state), "outdated") &&
+			!cmd_text_is(other, PR_FIELD(state), "another history")) {
 			return true;
 		}
 	}
@@ -236,19 +233,19 @@ static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
 static bool worker_rules_say_unwritten(
 	const json_t *one, const struct wording *w, struct td_alert_list *out)
 {
-	bool lasts = td_count_of(one, "stateMs") >= UNOWNED_MS;
-	if (worker_rules_is(one, "state", "no worker") && lasts) {
+	bool lasts = td_count_of(one, PR_FIELD(stateMs)) >= UNOWNED_MS;
+	if (cmd_text_is(one, PR_FIELD(state), "no worker") && lasts) {
 		td_alert_list_add(out, w->kind,
 			"%s has no worker, so its events wait; start one, or if it is not used any "
 			"more: troupe %s remove %s",
 			w->who, w->verb, w->name.text);
-	} else if (worker_rules_is(one, "state", "outdated") && lasts) {
+	} else if (cmd_text_is(one, PR_FIELD(state), "outdated") && lasts) {
 		td_alert_list_add(out, w->kind,
 			"%s is not written, since its tables are of a higher version than its "
 			"workers; start a worker of that version, or build the tables anew with "
 			"these: troupe projection rebuild %s",
 			w->who, w->name.text);
-	} else if (worker_rules_is(one, "state", "another history")) {
+	} else if (cmd_text_is(one, PR_FIELD(state), "another history")) {
 		td_alert_list_add(out, w->kind,
 			"%s has rows of another history than the cluster's, and is not written "
 			"(%s); in a trial restore give its workers another database; else build "
@@ -263,19 +260,19 @@ static bool worker_rules_say_unwritten(
 static void worker_rules_check_consumer(
 	const json_t *list, const json_t *one, struct td_alert_list *out)
 {
-	unsigned long long parked = td_count_of(one, "parked");
+	unsigned long long parked = td_count_of(one, PR_FIELD(parked));
 	struct wording w;
 	worker_rules_word(one, &w);
 	worker_rules_add_database(list, one, &w);
-	if (worker_rules_is(one, "state", "stopped")) {
+	if (cmd_text_is(one, PR_FIELD(state), "stopped")) {
 		worker_rules_say_stopped(one, &w, out);
-	} else if (worker_rules_is(one, "state", "stalled")) {
+	} else if (cmd_text_is(one, PR_FIELD(state), "stalled")) {
 		worker_rules_say_stalled(one, &w, out);
 	} else if (worker_rules_is_replaced(list, one) ||
 		   worker_rules_say_unwritten(one, &w, out)) {
 		return;
-	} else if (worker_rules_is(one, "state", "paused") &&
-		   td_count_of(one, "stateMs") >= PAUSED_MS) {
+	} else if (cmd_text_is(one, PR_FIELD(state), "paused") &&
+		   td_count_of(one, PR_FIELD(stateMs)) >= PAUSED_MS) {
 		td_alert_list_add(out, w.kind,
 			"%s has been paused for over ten minutes; let it go on: troupe %s resume "
 			"%s",
@@ -294,8 +291,8 @@ void td_worker_rules_check_consumers(const json_t *list, struct td_alert_list *o
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const json_t *one = json_array_get(list, i);
-		if (worker_rules_is(one, "runsIn", "worker") &&
-			!worker_rules_is(one, "state", "unknown")) {
+		if (cmd_text_is(one, PR_FIELD(runsIn), "worker") &&
+			!cmd_text_is(one, PR_FIELD(state), "unknown")) {
 			worker_rules_check_consumer(list, one, out);
 		}
 	}

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "cmd/trouped/auth/auth_core.h"
+#include "proto/status_fields.h"
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
@@ -269,7 +270,8 @@ void td_auth_status(struct td_auth *auth, struct pr_buffer *fields)
 		uv_mutex_unlock(&auth->lock);
 		return;
 	}
-	pr_buffer_str(fields, "\"tokens\":{\"expiringSoon\":[");
+	pr_json_raw(fields, PR_FIELD(tokens), "{");
+	pr_json_raw(fields, PR_FIELD(expiringSoon), "[");
 	for (size_t i = 0; i < auth->tokens.count; i++) {
 		const struct td_principal *principal = auth->tokens.by_hash[i];
 		uint64_t expires_ms = principal->token->expires_ms;
@@ -281,14 +283,17 @@ void td_auth_status(struct td_auth *auth, struct pr_buffer *fields)
 			next_ms = expires_ms;
 		}
 		if (notices < NOTICES_MAX && principal_needs_notice(principal, wall_ms)) {
-			pr_buffer_str(fields, notices++ > 0 ? ",{\"name\":" : "{\"name\":");
-			pr_buffer_json_string(fields, principal->name);
-			pr_buffer_printf(fields, ",\"expiresMs\":%" PRIu64 ",\"expired\":%s}",
-				expires_ms, expires_ms > wall_ms ? "false" : "true");
+			pr_buffer_str(fields, notices++ > 0 ? ",{" : "{");
+			pr_json_bytes(fields, PR_FIELD(name), principal->name);
+			pr_json_uint(fields, PR_FIELD(expiresMs), expires_ms);
+			pr_json_bool(fields, PR_FIELD(expired), expires_ms <= wall_ms);
+			pr_buffer_str(fields, "}");
 		}
 	}
 	uv_mutex_unlock(&auth->lock);
-	pr_buffer_printf(fields, "],\"expiresMs\":%" PRIu64 "},", next_ms);
+	pr_buffer_str(fields, "]");
+	pr_json_uint(fields, PR_FIELD(expiresMs), next_ms);
+	pr_buffer_str(fields, "},");
 }
 
 const char *td_caller_name(const struct td_caller *caller)

@@ -14,6 +14,7 @@
 #include "cmd/text.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"
+#include "proto/status_fields.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 
@@ -21,12 +22,15 @@
 #define DEPTH_MAX 16u
 
 /* Keys whose strings come from Troupe, from settings or from the declarations of programs. */
-static const char *const plain_keys[] = {"name", "state", "kind", "version", "commit", "cluster",
-	"roles", "instance", "commandsAt", "fingerprint", "expiring", "renewalError", "runsIn",
-	"type", "types", "tag", "position", "stoppedAt", "stopped_at", "haltedAt", "label", "code",
-	"worker", "source", "off", "fullest", "otherCluster", NULL};
+static const char *const plain_keys[] = {PR_FIELD(name), PR_FIELD(state), PR_FIELD(kind),
+	PR_FIELD(version), PR_FIELD(commit), PR_FIELD(cluster), PR_FIELD(roles), PR_FIELD(instance),
+	PR_FIELD(commandsAt), PR_FIELD(fingerprint), PR_FIELD(expiring), PR_FIELD(renewalError),
+	PR_FIELD(runsIn), "type", PR_FIELD(types), PR_FIELD(tag), PR_FIELD(position),
+	PR_FIELD(stoppedAt), "stopped_at", PR_FIELD(haltedAt), PR_FIELD(label), PR_FIELD(code),
+	PR_FIELD(worker), "source", PR_FIELD(off), PR_FIELD(fullest), PR_FIELD(otherCluster), NULL};
 /* Where users choose the names too. */
-static const char *const strict_keys[] = {"state", "verdict", "breaker", NULL};
+static const char *const strict_keys[] = {
+	PR_FIELD(state), PR_FIELD(verdict), PR_FIELD(breaker), NULL};
 
 struct section {
 	const char *key;
@@ -37,12 +41,16 @@ struct section {
 
 /* Any other text needs the permission `cluster`. */
 static const struct section sections[] = {
-	{"timers", AC_MAY_TIMERS, false, true}, {"effects", AC_MAY_TIMERS, false, true},
-	{"quarantined", AC_MAY_EVENTS, false, true}, {"tokens", AC_MAY_TOKENS, false, true},
-	{"processes", AC_MAY_PROCESS, true, false}, {"projections", AC_MAY_PROJECTION, true, false},
-	{"consumers", AC_MAY_PROJECTION, true, false}, /* or `process`, by their "kind" */
-	{"workerTypes", AC_MAY_EVENTS, true, false},
-	{"types", AC_MAY_EVENTS, true, false}, /* the same in the list of releases */
+	{PR_FIELD(timers), AC_MAY_TIMERS, false, true},
+	{PR_FIELD(effects), AC_MAY_TIMERS, false, true},
+	{PR_FIELD(quarantined), AC_MAY_EVENTS, false, true},
+	{PR_FIELD(tokens), AC_MAY_TOKENS, false, true},
+	{PR_FIELD(processes), AC_MAY_PROCESS, true, false},
+	{PR_FIELD(projections), AC_MAY_PROJECTION, true, false},
+	{PR_FIELD(consumers), AC_MAY_PROJECTION, true,
+		false}, /* or `process`, by their PR_FIELD(kind) */
+	{PR_FIELD(workerTypes), AC_MAY_EVENTS, true, false},
+	{PR_FIELD(types), AC_MAY_EVENTS, true, false}, /* the same in the list of releases */
 };
 
 /* Alerts by their kind. Without a summary the sentence has only Troupe's own words. */
@@ -122,12 +130,13 @@ static struct walk redact_enter(struct walk walk, const char *key, const json_t 
 	for (size_t i = 0; walk.section == NULL && i < sizeof(sections) / sizeof(sections[0]);
 		i++) {
 		if (strcmp(key, sections[i].key) == 0) {
-			const char *name = sections[i].by_name ? cmd_text_of(value, "name") : NULL;
+			const char *name =
+				sections[i].by_name ? cmd_text_of(value, PR_FIELD(name)) : NULL;
 			walk.section = &sections[i];
 			walk.permitted =
-				strcmp(key, "consumers") == 0
-					? redact_may_see_consumer(
-						  walk.principal, cmd_text_of(value, "kind"), name)
+				strcmp(key, PR_FIELD(consumers)) == 0
+					? redact_may_see_consumer(walk.principal,
+						  cmd_text_of(value, PR_FIELD(kind)), name)
 					: redact_may_see(walk.principal, sections[i].verb, name);
 		}
 	}
@@ -156,9 +165,10 @@ static void redact_value(struct walk walk, const char *key, json_t *value)
 	json_object_foreach(value, inner_key, inner)
 	{
 		/* These two are the node's own words, under keys that mean users' text elsewhere. */
-		bool own = (walk.depth == 1 && strcmp(inner_key, "why") == 0 &&
-				   walk.section == NULL) ||
-			   (strcmp(key, "store") == 0 && strcmp(inner_key, "id") == 0);
+		bool own =
+			(walk.depth == 1 && strcmp(inner_key, PR_FIELD(why)) == 0 &&
+				walk.section == NULL) ||
+			(strcmp(key, PR_FIELD(store)) == 0 && strcmp(inner_key, PR_FIELD(id)) == 0);
 		if (!own) {
 			redact_value(walk, inner_key, inner);
 		}
@@ -174,7 +184,7 @@ static void redact_value(struct walk walk, const char *key, json_t *value)
 /* Returns the alert's sentence as this caller may read it; the caller owns it. */
 static json_t *redact_sentence(const struct td_principal *principal, json_t *alert)
 {
-	const char *kind = cmd_text_of(alert, "kind"), *summary = kind;
+	const char *kind = cmd_text_of(alert, PR_FIELD(kind)), *summary = kind;
 	enum ac_verb verb = AC_MAY_CLUSTER;
 	for (size_t i = 0; i < sizeof(alerts) / sizeof(alerts[0]); i++) {
 		if (strcmp(kind, alerts[i].kind) == 0) {
@@ -183,7 +193,7 @@ static json_t *redact_sentence(const struct td_principal *principal, json_t *ale
 		}
 	}
 	if (summary == NULL || redact_may_see(principal, verb, NULL)) {
-		return json_string(cmd_text_of(alert, "text"));
+		return json_string(cmd_text_of(alert, PR_FIELD(text)));
 	}
 	return json_sprintf(
 		"%s; a token with the role operate is told more: troupe status", summary);
@@ -202,14 +212,15 @@ static void redact_alerts(const struct td_principal *principal, const json_t *gi
 			(void)json_object_set_new(said, json_string_value(sentence), json_true());
 			(void)json_array_append(attention, sentence);
 			(void)json_array_append_new(
-				troubles, json_pack("{s:s,s:O}", "kind", cmd_text_of(alert, "kind"),
-						  "text", sentence));
+				troubles, json_pack("{s:s,s:O}", PR_FIELD(kind),
+						  cmd_text_of(alert, PR_FIELD(kind)),
+						  PR_FIELD(text), sentence));
 		}
 		json_decref(sentence);
 	}
 	json_decref(said);
-	(void)json_object_set_new(status, "attention", attention);
-	(void)json_object_set_new(status, "troubles", troubles);
+	(void)json_object_set_new(status, PR_FIELD(attention), attention);
+	(void)json_object_set_new(status, PR_FIELD(troubles), troubles);
 }
 
 /* A text that is not JSON becomes {}. */
@@ -217,10 +228,13 @@ static void redact_json(
 	const struct td_principal *principal, struct rt_bytes text, struct pr_buffer *out)
 {
 	json_t *root = json_loadb((const char *)text.data, text.size, JSON_ALLOW_NUL, NULL);
-	json_t *given = json_deep_copy(json_object_get(root, "troubles"));
+	json_t *given = json_deep_copy(json_object_get(root, PR_FIELD(troubles)));
 	redact_value((struct walk){.principal = principal,
 			     .permitted = td_principal_has(principal->some, AC_MAY_CLUSTER)},
-		json_object_get(root, "name") != NULL ? "projections" /* one of them */ : "", root);
+		json_object_get(root, PR_FIELD(name)) != NULL
+			? PR_FIELD(projections) /* one of them */
+			: "",
+		root);
 	if (given != NULL) {
 		redact_alerts(principal, given, root);
 	}

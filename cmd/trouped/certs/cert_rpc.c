@@ -4,6 +4,7 @@
 #include <jansson.h>
 
 #include "cmd/trouped/certs/certs_core.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -26,8 +27,9 @@ static void cert_rpc_not_yet(struct ac_call *call)
 /* Under the lock. */
 static void cert_rpc_describe(const struct td_certs *certs, struct pr_buffer *text)
 {
-	pr_buffer_printf(text, "{\"fingerprint\":\"%s\",\"expiresMs\":%" PRIu64,
-		certs->active.fingerprint, td_certs_expires_ms(certs));
+	pr_buffer_str(text, "{");
+	pr_json_text(text, PR_FIELD(fingerprint), certs->active.fingerprint);
+	pr_json_uint(text, PR_FIELD(expiresMs), td_certs_expires_ms(certs));
 }
 
 static void cert_rpc_authority(struct td_certs *certs, struct ac_call *call)
@@ -38,8 +40,7 @@ static void cert_rpc_authority(struct td_certs *certs, struct ac_call *call)
 		cert_rpc_not_yet(call);
 	} else {
 		cert_rpc_describe(certs, &text);
-		pr_buffer_str(&text, ",\"pem\":");
-		pr_buffer_json_string(&text, rt_bytes_str(certs->active.ca));
+		pr_json_text(&text, "pem", certs->active.ca);
 		pr_buffer_str(&text, "}");
 		cert_rpc_respond(call, &text);
 	}
@@ -128,10 +129,8 @@ static void cert_rpc_describe_expiry(const struct td_certs *certs, struct pr_buf
 	if (certs->active.issuer.until_ms < certs->active.until_ms) {
 		snprintf(name, sizeof(name), "the authority '%s'", certs->active.issuer.name);
 	}
-	pr_buffer_str(fields, ",\"expiring\":");
-	pr_buffer_json_string(fields, rt_bytes_str(certs->active.ca != NULL ? name : ""));
-	pr_buffer_str(fields, ",\"renewalError\":");
-	pr_buffer_json_string(fields, rt_bytes_str(certs->renewal_error));
+	pr_json_text(fields, PR_FIELD(expiring), certs->active.ca != NULL ? name : "");
+	pr_json_text(fields, PR_FIELD(renewalError), certs->renewal_error);
 }
 
 static void cert_rpc_status(void *arg, struct pr_buffer *fields, struct pr_buffer *attention)
@@ -139,11 +138,11 @@ static void cert_rpc_status(void *arg, struct pr_buffer *fields, struct pr_buffe
 	struct td_certs *certs = arg;
 	char warning[TD_CERTS_WARNING];
 	uv_mutex_lock(&certs->lock);
-	pr_buffer_str(fields, "\"tls\":");
+	pr_json_key(fields, PR_FIELD(tls));
 	cert_rpc_describe(certs, fields);
 	cert_rpc_describe_expiry(certs, fields);
-	pr_buffer_printf(
-		fields, ",\"lenient\":%s},", certs->config->security.lenient ? "true" : "false");
+	pr_json_bool(fields, PR_FIELD(lenient), certs->config->security.lenient);
+	pr_buffer_str(fields, "},");
 	if (td_certs_warning(certs, warning, sizeof(warning))) {
 		pr_buffer_str(attention, attention->size > 0 ? "," : "");
 		pr_buffer_json_string(attention, rt_bytes_str(warning));
@@ -191,8 +190,8 @@ void td_certs_dispatch(struct td_certs *certs, struct ac_call *call,
 		pr_buffer_str(&text, "{");
 		cert_rpc_status(certs, &fields, &attention);
 		if (attention.size > 0) {
-			pr_buffer_printf(&text, "\"attention\":[%.*s],", (int)attention.size,
-				attention.data);
+			pr_json_key(&text, PR_FIELD(attention));
+			pr_buffer_printf(&text, "[%.*s],", (int)attention.size, attention.data);
 		}
 		pr_buffer_add(&text, fields.data, fields.size);
 		RT_ASSERT(rest.out.payload.size > 1);

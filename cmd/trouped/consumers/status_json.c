@@ -7,17 +7,8 @@
 
 #include "cmd/text.h"
 #include "cmd/trouped/consumers/consumers_core.h"
+#include "proto/status_fields.h"
 #include "runtime/base/assert.h"
-
-static json_int_t listing_number(const json_t *object, const char *name)
-{
-	return json_integer_value(json_object_get(object, name));
-}
-
-static bool listing_is(const json_t *object, const char *name, const char *text)
-{
-	return strcmp(cmd_text_of(object, name), text) == 0;
-}
 
 static void listing_set(json_t *object, const char *name, json_t *value)
 {
@@ -35,9 +26,12 @@ static json_t *listing_consumer_new(const char *name, const char *kind, const ch
 {
 	return RT_MUST(json_pack("{s:s,s:s,s:s,s:[],s:s,s:i,s:s,s:n,s:[],s:n,s:n,s:n,s:i,s:i,s:s,"
 				 "s:s,s:i,s:b}",
-		"name", name, "kind", kind, "runsIn", runs_in, "types", "tag", "", "version", 1,
-		"state", "running", "stateMs", "owners", "position", "lagEvents", "lagMs", "done",
-		0, "inFlight", 0, "error", "", "stoppedAt", "", "parked", 0, "rebuilding", false));
+		PR_FIELD(name), name, PR_FIELD(kind), kind, PR_FIELD(runsIn), runs_in,
+		PR_FIELD(types), PR_FIELD(tag), "", PR_FIELD(version), 1, PR_FIELD(state),
+		"running", PR_FIELD(stateMs), PR_FIELD(owners), PR_FIELD(position),
+		PR_FIELD(lagEvents), PR_FIELD(lagMs), PR_FIELD(done), 0, PR_FIELD(inFlight), 0,
+		PR_FIELD(error), "", PR_FIELD(stoppedAt), "", PR_FIELD(parked), 0,
+		PR_FIELD(rebuilding), false));
 }
 
 /* ---- of workers ---- */
@@ -67,23 +61,24 @@ static json_t *listing_of_worker(json_t *given, uint64_t fed_by, bool stale)
 	json_t *one = listing_set_camel(listing_consumer_new("", "", "worker"), given);
 	json_t *owners = RT_MUST(json_array()), *owner;
 	size_t i;
-	json_array_foreach(json_object_get(given, "owners"), i, owner)
+	json_array_foreach(json_object_get(given, PR_FIELD(owners)), i, owner)
 	{
 		(void)json_array_append_new(owners, listing_set_camel(json_object(), owner));
 	}
-	listing_set(one, "owners", owners);
-	const char *event = cmd_text_of(one, "stoppedEvent"), *error = cmd_text_of(one, "error");
+	listing_set(one, PR_FIELD(owners), owners);
+	const char *event = cmd_text_of(one, PR_FIELD(stoppedEvent)),
+		   *error = cmd_text_of(one, PR_FIELD(error));
 	size_t size = strlen(event);
 	/* The event is shown beside its error, which need not name it again. */
 	if (size > 0 && strncmp(error, event, size) == 0 && strncmp(error + size, ": ", 2) == 0) {
-		listing_set(one, "error", json_string(error + size + 2));
+		listing_set(one, PR_FIELD(error), json_string(error + size + 2));
 	}
-	listing_set(one, "fedBy", json_integer((json_int_t)fed_by));
+	listing_set(one, PR_FIELD(fedBy), json_integer((json_int_t)fed_by));
 	if (stale) {
-		listing_set(one, "state", json_string("unknown"));
-		listing_set(one, "stateMs", json_null());
-		listing_set(one, "lagEvents", json_null());
-		listing_set(one, "lagMs", json_null());
+		listing_set(one, PR_FIELD(state), json_string("unknown"));
+		listing_set(one, PR_FIELD(stateMs), json_null());
+		listing_set(one, PR_FIELD(lagEvents), json_null());
+		listing_set(one, PR_FIELD(lagMs), json_null());
 	}
 	return one;
 }
@@ -95,7 +90,7 @@ json_t *td_consumers_read(struct rt_bytes listing, uint64_t fed_by, bool stale)
 					   : json_loadb((const char *)listing.data, listing.size,
 						     JSON_ALLOW_NUL, NULL);
 	size_t i;
-	json_array_foreach(json_object_get(parsed, "consumers"), i, given)
+	json_array_foreach(json_object_get(parsed, PR_FIELD(consumers)), i, given)
 	{
 		(void)json_array_append_new(list, listing_of_worker(given, fed_by, stale));
 	}
@@ -108,21 +103,22 @@ json_t *td_consumers_read(struct rt_bytes listing, uint64_t fed_by, bool stale)
 static void listing_follows(json_t *one, const char *const *types, const char *tag)
 {
 	for (; types != NULL && *types != NULL; types++) {
-		(void)json_array_append_new(json_object_get(one, "types"), json_string(*types));
+		(void)json_array_append_new(
+			json_object_get(one, PR_FIELD(types)), json_string(*types));
 	}
-	listing_set(one, "tag", json_string(tag != NULL ? tag : ""));
+	listing_set(one, PR_FIELD(tag), json_string(tag != NULL ? tag : ""));
 }
 
 /* Adds what the registry knows of a consumer in the node. */
 static void listing_describe(const struct ac_registry *registry, json_t *one)
 {
-	const char *name = cmd_text_of(one, "name");
-	bool process = listing_is(one, "kind", "process");
+	const char *name = cmd_text_of(one, PR_FIELD(name));
+	bool process = cmd_text_is(one, PR_FIELD(kind), "process");
 	const struct troupe_projection *view =
 		process ? NULL : ac_registry_projection(registry, name);
 	if (view != NULL) {
 		listing_follows(one, view->types, view->tag);
-		listing_set(one, "version", json_integer(view->version));
+		listing_set(one, PR_FIELD(version), json_integer(view->version));
 		return;
 	}
 	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
@@ -144,27 +140,28 @@ static void listing_describe(const struct ac_registry *registry, json_t *one)
 
 static void listing_sum(json_t *one, const char *name, const json_t *part, const char *part_name)
 {
-	listing_set(one, name,
-		json_integer(listing_number(one, name) + listing_number(part, part_name)));
+	listing_set(
+		one, name, json_integer(cmd_number_of(one, name) + cmd_number_of(part, part_name)));
 }
 
 /* Each thread of a node has a part of each process manager. */
 static void listing_add_part(json_t *one, const json_t *part)
 {
-	const json_t *halted = json_object_get(part, "haltedAt");
-	listing_sum(one, "done", part, "events");
-	listing_sum(one, "commands", part, "orders");
-	listing_sum(one, "inFlight", part, "underWay");
-	if (listing_number(part, "behindMs") >= listing_number(one, "lagMs")) {
-		listing_copy(one, "lagMs", part, "behindMs");
+	const json_t *halted = json_object_get(part, PR_FIELD(haltedAt));
+	listing_sum(one, PR_FIELD(done), part, PR_FIELD(events));
+	listing_sum(one, PR_FIELD(commands), part, PR_FIELD(orders));
+	listing_sum(one, PR_FIELD(inFlight), part, PR_FIELD(underWay));
+	if (cmd_number_of(part, PR_FIELD(behindMs)) >= cmd_number_of(one, PR_FIELD(lagMs))) {
+		listing_copy(one, PR_FIELD(lagMs), part, PR_FIELD(behindMs));
 	}
-	if (json_array_size(halted) > 0 && !listing_is(one, "state", "stopped")) {
-		listing_set(one, "state", json_string("stopped"));
-		listing_copy(one, "error", part, "halted");
-		(void)json_object_set(one, "stoppedAt", json_array_get(halted, 0));
-	} else if (!listing_is(part, "triesAgain", "") && listing_is(one, "state", "running")) {
-		listing_set(one, "state", json_string("stalled"));
-		listing_copy(one, "error", part, "triesAgain");
+	if (json_array_size(halted) > 0 && !cmd_text_is(one, PR_FIELD(state), "stopped")) {
+		listing_set(one, PR_FIELD(state), json_string("stopped"));
+		listing_copy(one, PR_FIELD(error), part, PR_FIELD(halted));
+		(void)json_object_set(one, PR_FIELD(stoppedAt), json_array_get(halted, 0));
+	} else if (!cmd_text_is(part, PR_FIELD(triesAgain), "") &&
+		   cmd_text_is(one, PR_FIELD(state), "running")) {
+		listing_set(one, PR_FIELD(state), json_string("stalled"));
+		listing_copy(one, PR_FIELD(error), part, PR_FIELD(triesAgain));
 	}
 }
 
@@ -174,9 +171,9 @@ static void listing_add_processes(const json_t *threads, json_t *list)
 	size_t i, k;
 	json_array_foreach(threads, i, thread)
 	{
-		json_array_foreach(json_object_get(thread, "processes"), k, part)
+		json_array_foreach(json_object_get(thread, PR_FIELD(processes)), k, part)
 		{
-			const char *name = cmd_text_of(part, "name");
+			const char *name = cmd_text_of(part, PR_FIELD(name));
 			json_t *one = json_object_get(by_name, name);
 			if (one == NULL) {
 				one = listing_consumer_new(name, "process", "node");
@@ -191,20 +188,22 @@ static void listing_add_processes(const json_t *threads, json_t *list)
 
 static json_t *listing_of_view(const json_t *view)
 {
-	static const char *const same[] = {
-		"state", "lagEvents", "lagMs", "parked", "rebuilding", "error"};
-	const char *state = cmd_text_of(view, "state");
-	json_t *one = listing_consumer_new(cmd_text_of(view, "name"), "projection", "node");
+	static const char *const same[] = {PR_FIELD(state), PR_FIELD(lagEvents), PR_FIELD(lagMs),
+		PR_FIELD(parked), PR_FIELD(rebuilding), PR_FIELD(error)};
+	const char *state = cmd_text_of(view, PR_FIELD(state));
+	json_t *one = listing_consumer_new(cmd_text_of(view, PR_FIELD(name)), "projection", "node");
 	for (size_t i = 0; i < sizeof(same) / sizeof(same[0]); i++) {
 		listing_copy(one, same[i], view, same[i]);
 	}
-	listing_copy(one, "done", view, "applied");
+	listing_copy(one, PR_FIELD(done), view, PR_FIELD(applied));
 	if (strncmp(state, "waiting for ", strlen("waiting for ")) == 0) {
-		listing_set(one, "state", json_string("stalled"));
-		listing_copy(one, "error", view, listing_is(view, "error", "") ? "state" : "error");
-	} else if (!listing_is(view, "waits", "") && listing_is(view, "state", "running")) {
-		listing_set(one, "state", json_string("stalled"));
-		listing_copy(one, "error", view, "waits");
+		listing_set(one, PR_FIELD(state), json_string("stalled"));
+		listing_copy(one, PR_FIELD(error), view,
+			cmd_text_is(view, PR_FIELD(error), "") ? PR_FIELD(state) : PR_FIELD(error));
+	} else if (!cmd_text_is(view, PR_FIELD(waits), "") &&
+		   cmd_text_is(view, PR_FIELD(state), "running")) {
+		listing_set(one, PR_FIELD(state), json_string("stalled"));
+		listing_copy(one, PR_FIELD(error), view, PR_FIELD(waits));
 	}
 	return one;
 }
@@ -213,8 +212,8 @@ void td_consumers_add_own(const struct ac_registry *registry, const json_t *stat
 {
 	size_t first = json_array_size(list), i;
 	json_t *view;
-	listing_add_processes(json_object_get(status, "workers"), list);
-	json_array_foreach(json_object_get(status, "projections"), i, view)
+	listing_add_processes(json_object_get(status, PR_FIELD(threads)), list);
+	json_array_foreach(json_object_get(status, PR_FIELD(projections)), i, view)
 	{
 		(void)json_array_append_new(list, listing_of_view(view));
 	}
@@ -234,15 +233,16 @@ static json_t *listing_generation(const json_t *list, const json_t *like, bool r
 	size_t i;
 	json_array_foreach(list, i, one)
 	{
-		bool writes = json_array_size(json_object_get(one, "owners")) > 0 &&
-			      !listing_is(one, "state", "outdated");
+		bool writes = json_array_size(json_object_get(one, PR_FIELD(owners))) > 0 &&
+			      !cmd_text_is(one, PR_FIELD(state), "outdated");
 		json_int_t rank =
-			listing_number(one, "generation") + (writes ? INT64_C(1) << 32 : 0);
-		if (listing_is(one, "runsIn", "worker") && listing_is(one, "kind", "projection") &&
-			listing_is(one, "name", cmd_text_of(like, "name")) &&
-			listing_is(one, "database", cmd_text_of(like, "database")) &&
-			json_is_true(json_object_get(one, "rebuilding")) == rebuilding &&
-			rank > best_rank) {
+			cmd_number_of(one, PR_FIELD(generation)) + (writes ? INT64_C(1) << 32 : 0);
+		if (cmd_text_is(one, PR_FIELD(runsIn), "worker") &&
+			cmd_text_is(one, PR_FIELD(kind), "projection") &&
+			cmd_text_is(one, PR_FIELD(name), cmd_text_of(like, PR_FIELD(name))) &&
+			cmd_text_is(
+				one, PR_FIELD(database), cmd_text_of(like, PR_FIELD(database))) &&
+			cmd_flag_of(one, PR_FIELD(rebuilding)) == rebuilding && rank > best_rank) {
 			best = one;
 			best_rank = rank;
 		}
@@ -253,12 +253,12 @@ static json_t *listing_generation(const json_t *list, const json_t *like, bool r
 static json_t *listing_rebuild(const json_t *builder)
 {
 	json_t *rebuild = RT_MUST(json_object());
-	listing_copy(rebuild, "generation", builder, "generation");
-	listing_copy(rebuild, "state", builder, "state");
-	listing_copy(rebuild, "done", builder, "done");
-	listing_copy(rebuild, "left", builder, "lagEvents");
-	listing_copy(rebuild, "applied", builder, "done");
-	listing_copy(rebuild, "error", builder, "error");
+	listing_copy(rebuild, PR_FIELD(generation), builder, PR_FIELD(generation));
+	listing_copy(rebuild, PR_FIELD(state), builder, PR_FIELD(state));
+	listing_copy(rebuild, PR_FIELD(done), builder, PR_FIELD(done));
+	listing_copy(rebuild, PR_FIELD(left), builder, PR_FIELD(lagEvents));
+	listing_copy(rebuild, PR_FIELD(applied), builder, PR_FIELD(done));
+	listing_copy(rebuild, PR_FIELD(error), builder, PR_FIELD(error));
 	return rebuild;
 }
 
@@ -266,24 +266,27 @@ static json_t *listing_rebuild(const json_t *builder)
 static json_t *listing_projection(json_t *live, json_t *builder)
 {
 	json_t *one = RT_MUST(json_copy(live != NULL ? live : builder)), *owner;
-	const json_t *owners = json_object_get(one, "owners");
+	const json_t *owners = json_object_get(one, PR_FIELD(owners));
 	json_int_t shards = 0;
 	size_t i;
 	json_array_foreach(owners, i, owner)
 	{
-		shards += listing_number(owner, "shards");
+		shards += cmd_number_of(owner, PR_FIELD(shards));
 	}
-	listing_set(one, "instance", json_string(cmd_text_of(json_array_get(owners, 0), "worker")));
-	listing_set(one, "instances", json_integer((json_int_t)json_array_size(owners)));
-	listing_set(one, "shards", json_integer(shards));
-	listing_copy(one, "applied", one, "done");
-	listing_set(one, "caughtUp",
-		json_boolean(live != NULL && json_is_integer(json_object_get(one, "lagEvents")) &&
-			     listing_number(one, "lagEvents") == 0));
-	listing_set(one, "rebuilding", json_boolean(builder != NULL));
-	listing_set(one, "rebuild", builder != NULL ? listing_rebuild(builder) : json_string(""));
+	listing_set(one, PR_FIELD(instance),
+		json_string(cmd_text_of(json_array_get(owners, 0), PR_FIELD(worker))));
+	listing_set(one, PR_FIELD(instances), json_integer((json_int_t)json_array_size(owners)));
+	listing_set(one, PR_FIELD(shards), json_integer(shards));
+	listing_copy(one, PR_FIELD(applied), one, PR_FIELD(done));
+	listing_set(one, PR_FIELD(caughtUp),
+		json_boolean(live != NULL &&
+			     json_is_integer(json_object_get(one, PR_FIELD(lagEvents))) &&
+			     cmd_number_of(one, PR_FIELD(lagEvents)) == 0));
+	listing_set(one, PR_FIELD(rebuilding), json_boolean(builder != NULL));
+	listing_set(one, PR_FIELD(rebuild),
+		builder != NULL ? listing_rebuild(builder) : json_string(""));
 	if (live == NULL) {
-		listing_set(one, "generation", json_integer(0));
+		listing_set(one, PR_FIELD(generation), json_integer(0));
 	}
 	return one;
 }
@@ -294,9 +297,9 @@ json_t *td_consumers_projections(const json_t *list, const char *name)
 	size_t i;
 	json_array_foreach(list, i, one)
 	{
-		if (!listing_is(one, "kind", "projection") ||
-			!listing_is(one, "runsIn", "worker") ||
-			(name != NULL && !listing_is(one, "name", name))) {
+		if (!cmd_text_is(one, PR_FIELD(kind), "projection") ||
+			!cmd_text_is(one, PR_FIELD(runsIn), "worker") ||
+			(name != NULL && !cmd_text_is(one, PR_FIELD(name), name))) {
 			continue;
 		}
 		json_t *live = listing_generation(list, one, false);

@@ -2,9 +2,9 @@
  * JSON. */
 #include "cmd/trouped/effects/stats.h"
 
-#include <inttypes.h>
 #include <string.h>
 
+#include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
@@ -92,17 +92,18 @@ void td_effect_stats_note_memory(struct td_effect_stats *stats, bool full)
 
 static void effect_stats_print_row(const struct td_stats_row *row, struct pr_buffer *out)
 {
-	pr_buffer_str(out, "{\"destination\":");
-	pr_buffer_json_string(out, rt_bytes_str(row->destination));
-	pr_buffer_printf(out, ",\"underWay\":%u,\"held\":%u,\"breaker\":\"%s\"", row->now.in_flight,
-		row->now.held, row->now.open ? "open" : "closed");
-	pr_buffer_printf(out, ",\"waitingForCapacity\":%u", row->now.blocked);
+	pr_buffer_str(out, "{");
+	pr_json_text(out, PR_FIELD(destination), row->destination);
+	pr_json_uint(out, PR_FIELD(underWay), row->now.in_flight);
+	pr_json_uint(out, PR_FIELD(held), row->now.held);
+	pr_json_text(out, PR_FIELD(breaker), row->now.open ? "open" : "closed");
+	pr_json_uint(out, PR_FIELD(waitingForCapacity), row->now.blocked);
 	for (uint32_t i = 0; i < TD_VERDICTS; i++) {
-		pr_buffer_printf(out, ",\"%s\":%" PRIu64, verdicts[i], row->verdicts[i]);
+		pr_json_uint(out, verdicts[i], row->verdicts[i]);
 	}
-	pr_buffer_str(out, ",\"lastError\":");
-	pr_buffer_json_string(out, rt_bytes_str(row->error));
-	pr_buffer_printf(out, ",\"lastErrorMs\":%" PRIu64 "}", row->error_ms);
+	pr_json_text(out, PR_FIELD(lastError), row->error);
+	pr_json_uint(out, PR_FIELD(lastErrorMs), row->error_ms);
+	pr_buffer_str(out, "}");
 }
 
 /* Those with an open breaker first, then those with work. */
@@ -132,23 +133,25 @@ void td_effect_stats_print(struct td_effect_stats *stats, struct pr_buffer *fiel
 		blocked += row->now.blocked;
 		bytes += row->now.bytes;
 	}
-	pr_buffer_printf(fields, "\"effects\":{\"underWay\":%u,\"held\":%u,\"breakersOpen\":%u,",
-		in_flight, held, open);
-	pr_buffer_printf(fields,
-		"\"heldBytes\":%" PRIu64 ",\"memoryFull\":%s,\"waitingForCapacity\":%u,"
-		"\"tries\":[",
-		bytes, stats->memory_full ? "true" : "false", blocked);
+	pr_json_raw(fields, PR_FIELD(effects), "{");
+	pr_json_uint(fields, PR_FIELD(underWay), in_flight);
+	pr_json_uint(fields, PR_FIELD(held), held);
+	pr_json_uint(fields, PR_FIELD(breakersOpen), open);
+	pr_json_uint(fields, PR_FIELD(heldBytes), bytes);
+	pr_json_bool(fields, PR_FIELD(memoryFull), stats->memory_full);
+	pr_json_uint(fields, PR_FIELD(waitingForCapacity), blocked);
+	pr_json_raw(fields, PR_FIELD(tries), "[");
 	for (uint32_t i = 0; i < TD_VERDICTS; i++) {
-		pr_buffer_printf(fields, "%s{\"verdict\":\"%s\",\"count\":%" PRIu64 "}",
-			i > 0 ? "," : "", verdicts[i], stats->verdicts[i]);
+		pr_buffer_str(fields, i > 0 ? ",{" : "{");
+		pr_json_text(fields, PR_FIELD(verdict), verdicts[i]);
+		pr_json_uint(fields, PR_FIELD(count), stats->verdicts[i]);
+		pr_buffer_str(fields, "}");
 	}
-	pr_buffer_str(fields, "],\"error\":");
-	pr_buffer_json_string(fields, rt_bytes_str(stats->leaders.text));
-	pr_buffer_str(fields, ",\"secretsError\":");
-	pr_buffer_json_string(fields, rt_bytes_str(stats->secrets.text));
-	pr_buffer_str(fields, ",\"secretsWarning\":");
-	pr_buffer_json_string(fields, rt_bytes_str(stats->secrets_warning.text));
-	pr_buffer_str(fields, ",\"destinations\":[");
+	pr_buffer_str(fields, "]");
+	pr_json_text(fields, PR_FIELD(error), stats->leaders.text);
+	pr_json_text(fields, PR_FIELD(secretsError), stats->secrets.text);
+	pr_json_text(fields, PR_FIELD(secretsWarning), stats->secrets_warning.text);
+	pr_json_raw(fields, PR_FIELD(destinations), "[");
 	effect_stats_print_rows(stats, fields);
 	pr_buffer_str(fields, "]},");
 	uv_mutex_unlock(&stats->lock);

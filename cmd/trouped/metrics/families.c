@@ -8,6 +8,7 @@
 #include "cmd/text.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "persistence/store.h"
+#include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/version.h"
 
@@ -33,207 +34,207 @@ struct place {
 };
 
 static const struct place top = {{NULL}, NULL, NULL};
-static const struct place store = {{"store"}, NULL, NULL};
-static const struct place memory = {{"memory"}, NULL, NULL};
-static const struct place tls = {{"tls"}, NULL, NULL};
-static const struct place tokens = {{"tokens"}, NULL, NULL};
-static const struct place backup = {{"backup"}, NULL, NULL};
-static const struct place catalog = {{"catalog"}, NULL, NULL};
-static const struct place features = {{"features"}, NULL, NULL};
-static const struct place feeds = {{"feeds"}, NULL, NULL};
-static const struct place peers = {{"nodes"}, "peer", "node"};
-static const struct place clocks = {{"peers"}, "peer", "node"};
-static const struct place threads = {{"workers"}, NULL, NULL};
-static const struct place groups = {{"workers", "groups"}, NULL, NULL};
-static const struct place followers = {{"workers", "followers"}, "peer", "node"};
-static const struct place processes = {{"workers", "processes"}, "process", "name"};
-static const struct place timers = {{"workers", "timers"}, NULL, NULL};
-static const struct place projections = {{"projections"}, "projection", "name"};
-static const struct place types = {{"workerTypes"}, "type", "name"};
+static const struct place store = {{PR_FIELD(store)}, NULL, NULL};
+static const struct place memory = {{PR_FIELD(memory)}, NULL, NULL};
+static const struct place tls = {{PR_FIELD(tls)}, NULL, NULL};
+static const struct place tokens = {{PR_FIELD(tokens)}, NULL, NULL};
+static const struct place backup = {{PR_FIELD(backup)}, NULL, NULL};
+static const struct place catalog = {{PR_FIELD(catalog)}, NULL, NULL};
+static const struct place features = {{PR_FIELD(features)}, NULL, NULL};
+static const struct place feeds = {{PR_FIELD(feeds)}, NULL, NULL};
+static const struct place peers = {{PR_FIELD(nodes)}, "peer", PR_FIELD(node)};
+static const struct place clocks = {{PR_FIELD(peers)}, "peer", PR_FIELD(node)};
+static const struct place threads = {{PR_FIELD(threads)}, NULL, NULL};
+static const struct place groups = {{PR_FIELD(threads), PR_FIELD(groups)}, NULL, NULL};
+static const struct place followers = {
+	{PR_FIELD(threads), PR_FIELD(followers)}, "peer", PR_FIELD(node)};
+static const struct place processes = {
+	{PR_FIELD(threads), PR_FIELD(processes)}, "process", PR_FIELD(name)};
+static const struct place timers = {{PR_FIELD(threads), PR_FIELD(timers)}, NULL, NULL};
+static const struct place projections = {{PR_FIELD(projections)}, "projection", PR_FIELD(name)};
+static const struct place types = {{PR_FIELD(workerTypes)}, "type", PR_FIELD(name)};
 /* metrics.c makes these of "consumers". */
-static const struct place all_processes = {{"allProcesses"}, "process", "name"};
-static const struct place worker_processes = {{"workerProcesses"}, "process", "name"};
-static const struct place fed_processes = {{"fedProcesses"}, "process", "name"};
-static const struct place worker_projections = {{"workerProjections"}, "projection", "name"};
-static const struct place effects = {{"effects"}, NULL, NULL};
-static const struct place tries = {{"effects", "tries"}, "verdict", "verdict"};
+static const struct place all_processes = {{PR_FIELD(allProcesses)}, "process", PR_FIELD(name)};
+static const struct place worker_processes = {
+	{PR_FIELD(workerProcesses)}, "process", PR_FIELD(name)};
+static const struct place fed_processes = {{PR_FIELD(fedProcesses)}, "process", PR_FIELD(name)};
+static const struct place worker_projections = {
+	{PR_FIELD(workerProjections)}, "projection", PR_FIELD(name)};
+static const struct place effects = {{PR_FIELD(effects)}, NULL, NULL};
+static const struct place tries = {
+	{PR_FIELD(effects), PR_FIELD(tries)}, "verdict", PR_FIELD(verdict)};
 
 #define FAMILY(called, at, what, about) \
-	.name = "troupe_" called, .place = &(at), .field = (what), .help = (about)
-#define ALSO(at, what) .also = &(at), .also_field = (what)
+	.name = "troupe_" called, .place = &(at), .field = PR_FIELD(what), .help = (about)
+#define ALSO(at, what) .also = &(at), .also_field = PR_FIELD(what)
 
 static const struct family families[] = {
-	{FAMILY("serving", top, "serving", "1: the node takes calls for entities.")},
-	{FAMILY("worker_silence_seconds", top, "silentMs",
+	{FAMILY("serving", top, serving, "1: the node takes calls for entities.")},
+	{FAMILY("worker_silence_seconds", top, silentMs,
 		"How long the worker thread that is most overdue has not come round.")},
-	{FAMILY("workers_late", top, "late",
+	{FAMILY("workers_late", top, late,
 		"1: not every worker thread has answered for this scrape; their numbers are old.")},
-	{FAMILY("requests_in_flight", top, "callsUnderWay",
+	{FAMILY("requests_in_flight", top, callsUnderWay,
 		"Calls under way in the node, those of other nodes too.")},
-	{FAMILY("features_off", features, "off",
+	{FAMILY("features_off", features, off,
 		"Features of this version that wait for troupe cluster upgrade.")},
-	{FAMILY("catalog_bytes", catalog, "bytes",
+	{FAMILY("catalog_bytes", catalog, bytes,
 		"What the releases of workers count toward the catalog's budget.")},
-	{FAMILY("catalog_max_bytes", catalog, "bytesMax", "The catalog's budget on this node.")},
-	{FAMILY("catalog_used_percent", catalog, "usedPercent",
+	{FAMILY("catalog_max_bytes", catalog, bytesMax, "The catalog's budget on this node.")},
+	{FAMILY("catalog_used_percent", catalog, usedPercent,
 		"Of the nearest limit of the catalog: a type's share, a token's, or the whole.")},
-	{FAMILY("requests_held", groups, "held", "Calls that wait for a shard to have a leader.")},
-	{FAMILY("feed_readers_waiting", feeds, "waiting", "Reads that wait for the next event.")},
-	{FAMILY("sessions", top, "sessions", "Programs that run aggregates for this node.")},
-	{FAMILY("workers_connected", top, "sessions", "Workers that are connected to this node.")},
+	{FAMILY("requests_held", groups, held, "Calls that wait for a shard to have a leader.")},
+	{FAMILY("feed_readers_waiting", feeds, waiting, "Reads that wait for the next event.")},
+	{FAMILY("sessions", top, sessions, "Programs that run aggregates for this node.")},
+	{FAMILY("workers_connected", top, sessions, "Workers that are connected to this node.")},
 
-	{FAMILY("type_workers", types, "workers", "Workers of the type that are connected here.")},
-	{FAMILY("type_releases", types, "releases",
-		"Releases of the type that the cluster knows.")},
-	{FAMILY("type_waiting_calls", types, "waitingCalls",
+	{FAMILY("type_workers", types, workers, "Workers of the type that are connected here.")},
+	{FAMILY("type_releases", types, releases, "Releases of the type that the cluster knows.")},
+	{FAMILY("type_waiting_calls", types, waitingCalls,
 		"Calls that wait here for a worker that can read them.")},
-	{FAMILY("type_unserved_calls_total", types, "unservedCalls",
+	{FAMILY("type_unserved_calls_total", types, unservedCalls,
 		"Calls that have failed here for want of such a worker.")},
-	{FAMILY("type_defects_total", types, "defects",
-		"Calls that have met a defect in a worker.")},
+	{FAMILY("type_defects_total", types, defects, "Calls that have met a defect in a worker.")},
 
-	{FAMILY("entities", threads, "entities", "Entities in memory.")},
-	{FAMILY("entities_quarantined", threads, "quarantined",
+	{FAMILY("entities", threads, entities, "Entities in memory.")},
+	{FAMILY("entities_quarantined", threads, quarantined,
 		"Entities whose events contradict their aggregate.")},
-	{FAMILY("entity_loads_total", threads, "recoveries", "Entities that were loaded.")},
-	{FAMILY("entity_passivations_total", threads, "passivated",
+	{FAMILY("entity_loads_total", threads, recoveries, "Entities that were loaded.")},
+	{FAMILY("entity_passivations_total", threads, passivated,
 		"Entities that have left the memory.")},
-	{FAMILY("entity_snapshots_total", threads, "snapshots", "Snapshots that were written.")},
-	{FAMILY("events_total", threads, "events", "Events that entities have made here.")},
+	{FAMILY("entity_snapshots_total", threads, snapshots, "Snapshots that were written.")},
+	{FAMILY("events_total", threads, events, "Events that entities have made here.")},
 
-	{FAMILY("commits_total", groups, "commits",
+	{FAMILY("commits_total", groups, commits,
 		"Records that were committed in shards while this node led them.")},
-	{FAMILY("elections_total", groups, "elections",
+	{FAMILY("elections_total", groups, elections,
 		"Elections that this node has won, but for hand-overs.")},
-	{FAMILY("handovers_total", groups, "handOvers",
+	{FAMILY("handovers_total", groups, handOvers,
 		"Shards whose leadership this node has handed over.")},
-	{FAMILY("handover_failures_total", groups, "handOversFailed",
+	{FAMILY("handover_failures_total", groups, handOversFailed,
 		"Hand-overs that this node has given up.")},
-	{FAMILY("shards", groups, "count", "Shards of the cluster, with its own group.")},
-	{FAMILY("shards_led", groups, "led", "Shards that this node leads.")},
-	{FAMILY("shards_leaderless", threads, "leaderless",
+	{FAMILY("shards", groups, count, "Shards of the cluster, with its own group.")},
+	{FAMILY("shards_led", groups, led, "Shards that this node leads.")},
+	{FAMILY("shards_leaderless", threads, leaderless,
 		"Shards of which this node knows no leader.")},
-	{FAMILY("shards_under_replicated", groups, "underReplicated",
+	{FAMILY("shards_under_replicated", groups, underReplicated,
 		"Shards that this node leads with fewer answering voters than they should have.")},
-	{FAMILY("shards_unreadable", groups, "unreadable",
+	{FAMILY("shards_unreadable", groups, unreadable,
 		"Shards with events that only a newer program can read.")},
-	{FAMILY("replica_lag_records", followers, "lagRecords",
+	{FAMILY("replica_lag_records", followers, lagRecords,
 		"Records that a peer lacks of the shards which this node leads.")},
-	{FAMILY("replicas_behind", followers, "behindShards",
+	{FAMILY("replicas_behind", followers, behindShards,
 		"Shards led here in which the peer votes and lacks what was committed a second "
 		"ago.")},
-	{FAMILY("replica_silence_seconds", followers, "silentMs",
+	{FAMILY("replica_silence_seconds", followers, silentMs,
 		 "How long a peer has not answered in a shard which this node leads."),
 		.most = true},
-	{FAMILY("peer_connected", peers, "linked", "1: this node has a connection to the peer.")},
-	{FAMILY("peer_dead", peers, "state", "1: the cluster has given the peer up."),
-		.is = "dead"},
-	{FAMILY("peer_clock_offset_seconds", clocks, "clockOffsetMs",
+	{FAMILY("peer_connected", peers, linked, "1: this node has a connection to the peer.")},
+	{FAMILY("peer_dead", peers, state, "1: the cluster has given the peer up."), .is = "dead"},
+	{FAMILY("peer_clock_offset_seconds", clocks, clockOffsetMs,
 		"How far the clock of the peer is ahead.")},
 
-	{FAMILY("projection_running", projections, "state", "1: the projection takes events."),
-		ALSO(worker_projections, "state"), .is = "running", .least = true},
-	{FAMILY("projection_paused", projections, "state", "1: somebody has paused it."),
-		ALSO(worker_projections, "state"), .is = "paused", .most = true},
-	{FAMILY("projection_lag_records", projections, "lagEvents",
+	{FAMILY("projection_running", projections, state, "1: the projection takes events."),
+		ALSO(worker_projections, state), .is = "running", .least = true},
+	{FAMILY("projection_paused", projections, state, "1: somebody has paused it."),
+		ALSO(worker_projections, state), .is = "paused", .most = true},
+	{FAMILY("projection_lag_records", projections, lagEvents,
 		 "Records of the log that the projection has not seen."),
-		ALSO(worker_projections, "lagEvents"), .most = true},
-	{FAMILY("projection_lag_seconds", projections, "lagMs",
+		ALSO(worker_projections, lagEvents), .most = true},
+	{FAMILY("projection_lag_seconds", projections, lagMs,
 		 "The age of the oldest event that it has not seen."),
-		ALSO(worker_projections, "lagMs"), .most = true},
-	{FAMILY("projection_parked_events", projections, "parked",
+		ALSO(worker_projections, lagMs), .most = true},
+	{FAMILY("projection_parked_events", projections, parked,
 		 "Events that it could not take and has put aside."),
-		ALSO(worker_projections, "parked")},
-	{FAMILY("projection_size_bytes", projections, "bytes", "The size of its live view.")},
-	{FAMILY("projection_old_size_bytes", projections, "oldBytes",
+		ALSO(worker_projections, parked)},
+	{FAMILY("projection_size_bytes", projections, bytes, "The size of its live view.")},
+	{FAMILY("projection_old_size_bytes", projections, oldBytes,
 		"The size of the view from before its last rebuild.")},
-	{FAMILY("projection_rebuild_size_bytes", projections, "rebuildBytes",
+	{FAMILY("projection_rebuild_size_bytes", projections, rebuildBytes,
 		"The size of the view that is being built, or whose build was aborted.")},
-	{FAMILY("projection_other_size_bytes", projections, "otherBytes",
+	{FAMILY("projection_other_size_bytes", projections, otherBytes,
 		"The size of its views of other clusters in the same database.")},
-	{FAMILY("projection_workers", worker_projections, "owners", "Workers that run it.")},
+	{FAMILY("projection_workers", worker_projections, owners, "Workers that run it.")},
 
-	{FAMILY("process_manager_running", all_processes, "state",
+	{FAMILY("process_manager_running", all_processes, state,
 		 "1: the process manager takes events."),
 		.is = "running", .least = true},
-	{FAMILY("process_manager_paused", all_processes, "state", "1: somebody has paused it."),
+	{FAMILY("process_manager_paused", all_processes, state, "1: somebody has paused it."),
 		.is = "paused", .most = true},
-	{FAMILY("process_manager_workers", worker_processes, "owners", "Workers that run it.")},
-	{FAMILY("process_manager_lag_events", worker_processes, "lagEvents",
+	{FAMILY("process_manager_workers", worker_processes, owners, "Workers that run it.")},
+	{FAMILY("process_manager_lag_events", worker_processes, lagEvents,
 		"Events that are known to wait for its workers.")},
-	{FAMILY("process_manager_events_total", processes, "events",
+	{FAMILY("process_manager_events_total", processes, events,
 		 "Events that the process manager has looked at here."),
-		ALSO(fed_processes, "done")},
-	{FAMILY("process_manager_commands_total", processes, "orders",
+		ALSO(fed_processes, done)},
+	{FAMILY("process_manager_commands_total", processes, orders,
 		 "Commands that it has ordered."),
-		ALSO(fed_processes, "commands")},
-	{FAMILY("process_manager_refusals_total", processes, "refused",
+		ALSO(fed_processes, commands)},
+	{FAMILY("process_manager_refusals_total", processes, refused,
 		"Those of them that were refused.")},
-	{FAMILY("process_manager_commands_in_flight", processes, "underWay",
+	{FAMILY("process_manager_commands_in_flight", processes, underWay,
 		 "Those of them that are in flight."),
-		ALSO(fed_processes, "inFlight")},
-	{FAMILY("process_manager_lag_seconds", processes, "behindMs",
+		ALSO(fed_processes, inFlight)},
+	{FAMILY("process_manager_lag_seconds", processes, behindMs,
 		 "The age of the oldest event whose commands are not done."),
-		ALSO(worker_processes, "lagMs"), .most = true},
-	{FAMILY("process_manager_halted_shards", processes, "haltedAt",
+		ALSO(worker_processes, lagMs), .most = true},
+	{FAMILY("process_manager_halted_shards", processes, haltedAt,
 		 "Shards in which it has halted."),
-		ALSO(worker_processes, "state"), .is = "stopped"},
+		ALSO(worker_processes, state), .is = "stopped"},
 
-	{FAMILY("effect_tries_total", tries, "count", "Tries of effects that have ended here.")},
-	{FAMILY("effect_requests_in_flight", effects, "underWay",
+	{FAMILY("effect_tries_total", tries, count, "Tries of effects that have ended here.")},
+	{FAMILY("effect_requests_in_flight", effects, underWay,
 		"Requests of effects that this node has under way.")},
-	{FAMILY("effect_breakers_open", effects, "breakersOpen",
+	{FAMILY("effect_breakers_open", effects, breakersOpen,
 		"Destinations that this node only probes.")},
-	{FAMILY("effects_waiting_for_capacity", effects, "waitingForCapacity",
+	{FAMILY("effects_waiting_for_capacity", effects, waitingForCapacity,
 		"Effects that wait for a connection or a name lookup of this node.")},
-	{FAMILY("effects_held_bytes", effects, "heldBytes",
+	{FAMILY("effects_held_bytes", effects, heldBytes,
 		"Memory of the effects that this node holds.")},
-	{FAMILY("effects_memory_full", effects, "memoryFull",
+	{FAMILY("effects_memory_full", effects, memoryFull,
 		"1 while effects wait because the memory for them is used up.")},
 
-	{FAMILY("timers_fired_total", timers, "fired", "Timers that have fired here.")},
-	{FAMILY("timers_failing", timers, "failing", "Timers whose commands do not get through.")},
-	{FAMILY("timers_late_seconds", timers, "lateMs",
+	{FAMILY("timers_fired_total", timers, fired, "Timers that have fired here.")},
+	{FAMILY("timers_failing", timers, failing, "Timers whose commands do not get through.")},
+	{FAMILY("timers_late_seconds", timers, lateMs,
 		 "How overdue the oldest timer is that has not been sent."),
 		.most = true},
-	{FAMILY("timers_in_memory", timers, "inMemory",
-		"Timers that are due soon, and in memory.")},
-	{FAMILY("effects_parked_shards", timers, "parked", "Shards that have parked effects.")},
-	{FAMILY("effects_unsent_shards", timers, "unsent",
+	{FAMILY("timers_in_memory", timers, inMemory, "Timers that are due soon, and in memory.")},
+	{FAMILY("effects_parked_shards", timers, parked, "Shards that have parked effects.")},
+	{FAMILY("effects_unsent_shards", timers, unsent,
 		"Shards with due effects for which no node has asked.")},
 
-	{FAMILY("syncs_total", store, "syncs", "Syncs of the journal.")},
-	{FAMILY("sync_pending_seconds", store, "syncingMs",
+	{FAMILY("syncs_total", store, syncs, "Syncs of the journal.")},
+	{FAMILY("sync_pending_seconds", store, syncingMs,
 		"How long the sync that is under way has taken.")},
-	{FAMILY("written_records_total", store, "records", "Records that were written here.")},
-	{FAMILY("written_bytes_total", store, "recordBytes", "Their bytes.")},
-	{FAMILY("index_backlog_records", store, "indexBacklog",
-		"Records that wait for the index.")},
-	{FAMILY("disk_used_bytes", store, "diskBytes",
+	{FAMILY("written_records_total", store, records, "Records that were written here.")},
+	{FAMILY("written_bytes_total", store, recordBytes, "Their bytes.")},
+	{FAMILY("index_backlog_records", store, indexBacklog, "Records that wait for the index.")},
+	{FAMILY("disk_used_bytes", store, diskBytes,
 		 "The size of the store, and of views in SQLite."),
-		ALSO(top, "viewBytes")},
-	{FAMILY("disk_view_bytes", top, "viewBytes", "Of that, the views with all generations.")},
-	{FAMILY("disk_free_bytes", store, "freeBytes", "Free space on the disk of the store.")},
-	{FAMILY("disk_reserve_bytes", store, "lowBytes",
+		ALSO(top, viewBytes)},
+	{FAMILY("disk_view_bytes", top, viewBytes, "Of that, the views with all generations.")},
+	{FAMILY("disk_free_bytes", store, freeBytes, "Free space on the disk of the store.")},
+	{FAMILY("disk_reserve_bytes", store, lowBytes,
 		"With less free space the node takes no commands.")},
 
-	{FAMILY("memory_budget_bytes", memory, "budgetBytes", "The sum of all budgets of memory.")},
-	{FAMILY("memory_limit_bytes", memory, "limitBytes",
+	{FAMILY("memory_budget_bytes", memory, budgetBytes, "The sum of all budgets of memory.")},
+	{FAMILY("memory_limit_bytes", memory, limitBytes,
 		"The memory of the container or the machine.")},
-	{FAMILY("memory_entities_bytes", threads, "entityBytes", "Memory of entities.")},
-	{FAMILY("memory_memtables_bytes", store, "memtableBytes", "Write buffers of the store.")},
-	{FAMILY("memory_block_cache_bytes", store, "blockCacheBytes", "The cache of the store.")},
+	{FAMILY("memory_entities_bytes", threads, entityBytes, "Memory of entities.")},
+	{FAMILY("memory_memtables_bytes", store, memtableBytes, "Write buffers of the store.")},
+	{FAMILY("memory_block_cache_bytes", store, blockCacheBytes, "The cache of the store.")},
 
-	{FAMILY("certificate_expiry_timestamp_seconds", tls, "expiresMs",
+	{FAMILY("certificate_expiry_timestamp_seconds", tls, expiresMs,
 		 "When this node's certificate expires, or an authority above it if that is "
 		 "earlier."),
 		.positive = true},
-	{FAMILY("certificate_renewal_failed", tls, "renewalError",
+	{FAMILY("certificate_renewal_failed", tls, renewalError,
 		"1: a new certificate was rejected, or could not be made.")},
-	{FAMILY("token_expiry_timestamp_seconds", tokens, "expiresMs",
+	{FAMILY("token_expiry_timestamp_seconds", tokens, expiresMs,
 		 "When the next token expires that is valid now."),
 		.positive = true},
-	{FAMILY("backup_last_timestamp_seconds", backup, "lastMs",
+	{FAMILY("backup_last_timestamp_seconds", backup, lastMs,
 		"When the cluster's last completed backup began; 0: it has had none.")},
 };
 #define FAMILIES (sizeof(families) / sizeof(families[0]))
@@ -340,10 +341,10 @@ double td_families_max(const struct td_metrics_sample *sample, const char *name)
 
 struct rt_latency_snapshot td_families_syncs(const struct td_metrics_sample *sample)
 {
-	const json_t *said = json_object_get(sample->status, "store");
-	const json_t *steps = json_object_get(said, "syncSteps");
+	const json_t *said = json_object_get(sample->status, PR_FIELD(store));
+	const json_t *steps = json_object_get(said, PR_FIELD(syncSteps));
 	struct rt_latency_snapshot times = {
-		.sum_ns = (uint64_t)json_number_value(json_object_get(said, "syncNs"))};
+		.sum_ns = (uint64_t)json_number_value(json_object_get(said, PR_FIELD(syncNs)))};
 	for (uint32_t i = 0; i < RT_LATENCY_BUCKETS; i++) {
 		times.steps[i] = (uint64_t)json_number_value(json_array_get(steps, i));
 		times.count += times.steps[i];
@@ -379,7 +380,7 @@ static void families_expose_one(
 static void families_expose_node(const json_t *status, struct td_exposition *out)
 {
 	char number[LABEL_CHARS] = "";
-	const json_t *node = json_object_get(status, "node");
+	const json_t *node = json_object_get(status, PR_FIELD(node));
 	if (node != NULL) {
 		snprintf(number, sizeof(number), "%.0f", json_number_value(node));
 	}
@@ -389,20 +390,20 @@ static void families_expose_node(const json_t *status, struct td_exposition *out
 	td_exposition_label(out, "version", rt_version());
 	td_exposition_label(out, "commit", rt_version_commit());
 	td_exposition_label(out, "store_format", format);
-	td_exposition_label(out, "cluster_id", cmd_text_of(status, "cluster"));
+	td_exposition_label(out, "cluster_id", cmd_text_of(status, PR_FIELD(cluster)));
 	td_exposition_label(out, "node_id", number);
 	td_exposition_value(out, 1);
 }
 
 static void families_expose_alerts(const json_t *status, struct td_exposition *out)
 {
-	const json_t *alerts = json_object_get(status, "troubles");
+	const json_t *alerts = json_object_get(status, PR_FIELD(troubles));
 	td_exposition_family(out, TD_GAUGE, "troupe_trouble",
 		"1: somebody has to see to this; troupe status says what helps.");
 	for (size_t kind = 0; kind < TD_ALERT_KINDS; kind++) {
 		bool there = false;
 		for (size_t i = 0; i < json_array_size(alerts); i++) {
-			there |= strcmp(cmd_text_of(json_array_get(alerts, i), "kind"),
+			there |= strcmp(cmd_text_of(json_array_get(alerts, i), PR_FIELD(kind)),
 					 td_alert_kinds[kind]) == 0;
 		}
 		td_exposition_label(out, "kind", td_alert_kinds[kind]);
@@ -474,7 +475,7 @@ void td_families_expose(const struct td_metrics_sample *sample, struct td_exposi
 	for (size_t i = 0; i < FAMILIES; i++) {
 		families_expose_one(&families[i], sample->status, out);
 	}
-	if (json_object_get(sample->status, "store") != NULL) {
+	if (json_object_get(sample->status, PR_FIELD(store)) != NULL) {
 		const struct rt_latency_snapshot syncs = td_families_syncs(sample);
 		td_exposition_family(
 			out, TD_HISTOGRAM, "troupe_sync_duration_seconds", "How long syncs took.");

@@ -9,6 +9,7 @@
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "proto/client/monotonic.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -58,11 +59,6 @@ static void metrics_answered(struct ac_call *call)
 	pthread_mutex_unlock(&metrics->lock);
 }
 
-static json_t *metrics_parse(const void *text, size_t size)
-{
-	return size == 0 ? NULL : json_loadb(text, size, JSON_ALLOW_NUL, NULL);
-}
-
 /* NULL: no answer in time. One that comes too late is of another time, and is dropped. */
 static json_t *metrics_ask_node(struct td_metrics *metrics)
 {
@@ -76,7 +72,9 @@ static json_t *metrics_ask_node(struct td_metrics *metrics)
 	}
 	ac_call_clear(call);
 	*call = (struct ac_call){
-		.in.kind = TROUPE__KIND__KIND_STATUS, .done = metrics_answered, .owner = metrics};
+		.in = {.kind = TROUPE__KIND__KIND_STATUS, .name = rt_bytes_str(PR_FIELD(threads))},
+		.done = metrics_answered,
+		.owner = metrics};
 	uint64_t until_ms = rt_clock_now_ms() + STATUS_TIMEOUT_MS;
 	metrics->options.status(metrics->options.arg, call);
 	pthread_mutex_lock(&metrics->lock);
@@ -86,7 +84,7 @@ static json_t *metrics_ask_node(struct td_metrics *metrics)
 	bool back = metrics->question == QUESTION_BACK;
 	pthread_mutex_unlock(&metrics->lock);
 	return back && call->out.code == TROUPE__CODE__CODE_OK
-		       ? metrics_parse(call->out.payload.data, call->out.payload.size)
+		       ? cmd_json_parse(call->out.payload.data, call->out.payload.size)
 		       : NULL;
 }
 
@@ -97,10 +95,10 @@ static json_t *metrics_partial_status(struct sh_node *node)
 	struct pr_buffer text = {0};
 	char why[1];
 	if (sh_node_unavailable(node, why, sizeof(why))) {
-		return json_pack("{s:b}", "serving", false);
+		return json_pack("{s:b}", PR_FIELD(serving), false);
 	}
 	sh_node_status_brief(node, &text);
-	json_t *status = metrics_parse(text.data, text.size);
+	json_t *status = cmd_json_parse(text.data, text.size);
 	pr_buffer_clear(&text);
 	return status;
 }
@@ -113,18 +111,18 @@ static json_t *metrics_status(struct td_metrics *metrics)
 	if (status == NULL && metrics->options.node != NULL) {
 		status = metrics_partial_status(metrics->options.node);
 	}
-	json_t *threads = json_object_get(status, "workers");
+	json_t *threads = json_object_get(status, PR_FIELD(threads));
 	if (threads != NULL) {
 		json_decref(metrics->last);
-		metrics->last = json_pack("{s:O,s:O*}", "workers", threads, "nodes",
-			json_object_get(status, "nodes"));
-		(void)json_object_set_new(status, "late", json_false());
+		metrics->last = json_pack("{s:O,s:O*}", PR_FIELD(threads), threads, PR_FIELD(nodes),
+			json_object_get(status, PR_FIELD(nodes)));
+		(void)json_object_set_new(status, PR_FIELD(late), json_false());
 		/* Our own question is none of its clients'. */
-		json_t *calls = json_object_get(status, "callsUnderWay");
+		json_t *calls = json_object_get(status, PR_FIELD(callsUnderWay));
 		(void)json_integer_set(calls, json_integer_value(calls) - 1);
-	} else if (json_object_get(status, "store") != NULL) {
+	} else if (json_object_get(status, PR_FIELD(store)) != NULL) {
 		(void)json_object_update_missing(status, metrics->last);
-		(void)json_object_set_new(status, "late", json_true());
+		(void)json_object_set_new(status, PR_FIELD(late), json_true());
 	}
 	return status;
 }
@@ -135,7 +133,7 @@ static json_t *metrics_add_alerts(struct td_alerts *alerts, json_t *status)
 	char *text = RT_MUST(json_dumps(status, JSON_COMPACT));
 	struct pr_buffer told = {0};
 	td_alerts_add_to_status(alerts, rt_bytes_str(text), &told);
-	json_t *with = metrics_parse(told.data, told.size);
+	json_t *with = cmd_json_parse(told.data, told.size);
 	free(text);
 	pr_buffer_clear(&told);
 	json_decref(with != NULL ? status : NULL);
@@ -148,16 +146,16 @@ static void metrics_add_consumers(json_t *status)
 {
 	json_t *known = RT_MUST(json_array()), *processes = RT_MUST(json_array());
 	json_t *of_workers = RT_MUST(json_array()), *fed = RT_MUST(json_array()), *one;
-	const json_t *node = json_object_get(status, "node");
+	const json_t *node = json_object_get(status, PR_FIELD(node));
 	size_t i;
-	json_array_foreach(json_object_get(status, "consumers"), i, one)
+	json_array_foreach(json_object_get(status, PR_FIELD(consumers)), i, one)
 	{
-		const json_t *fed_by = json_object_get(one, "fedBy");
-		if (strcmp(cmd_text_of(one, "state"), "unknown") == 0) {
+		const json_t *fed_by = json_object_get(one, PR_FIELD(fedBy));
+		if (cmd_text_is(one, PR_FIELD(state), "unknown")) {
 			continue;
 		}
 		(void)json_array_append(known, one);
-		if (strcmp(cmd_text_of(one, "kind"), "process") != 0) {
+		if (!cmd_text_is(one, PR_FIELD(kind), "process")) {
 			continue;
 		}
 		(void)json_array_append(processes, one);
@@ -169,11 +167,11 @@ static void metrics_add_consumers(json_t *status)
 			(void)json_array_append(fed, one);
 		}
 	}
-	(void)json_object_set_new(status, "allProcesses", processes);
-	(void)json_object_set_new(status, "workerProcesses", of_workers);
-	(void)json_object_set_new(status, "fedProcesses", fed);
+	(void)json_object_set_new(status, PR_FIELD(allProcesses), processes);
+	(void)json_object_set_new(status, PR_FIELD(workerProcesses), of_workers);
+	(void)json_object_set_new(status, PR_FIELD(fedProcesses), fed);
 	(void)json_object_set_new(
-		status, "workerProjections", td_consumers_projections(known, NULL));
+		status, PR_FIELD(workerProjections), td_consumers_projections(known, NULL));
 	json_decref(known);
 }
 
@@ -186,7 +184,7 @@ static struct td_metrics_sample metrics_read(struct td_metrics *metrics)
 	sample.status = sample.status != NULL ? sample.status : RT_MUST(json_object());
 	options->views(options->arg, &views);
 	(void)json_object_set_new(
-		sample.status, "projections", metrics_parse(views.data, views.size));
+		sample.status, PR_FIELD(projections), cmd_json_parse(views.data, views.size));
 	pr_buffer_clear(&views);
 	sample.status = metrics_add_alerts(options->alerts, sample.status);
 	metrics_add_consumers(sample.status);

@@ -7,6 +7,7 @@
 #include "cmd/trouped/rpc/admission.h"
 #include "proto/call_kinds.h"
 #include "proto/json.h"
+#include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
@@ -147,17 +148,19 @@ static void dispatch_add_stats(
 		server->options.beside != NULL ? server->options.beside : server, &stats);
 	struct pr_buffer text = {0};
 	pr_buffer_add(&text, (const char *)node.data, node.size - 1);
-	pr_buffer_printf(&text,
-		",\"rpc\":{\"connections\":%u,\"connectionsMax\":%u,\"messagesUnderWay\":%u,"
-		"\"messages\":%llu,\"calls\":%llu,\"malformed\":%llu,\"busy\":%llu,"
-		"\"refusedConnections\":%llu,\"sendFailures\":%llu}",
-		stats.connections, stats.connections_max, stats.messages_in_flight,
-		(unsigned long long)stats.messages, (unsigned long long)stats.calls,
-		(unsigned long long)stats.malformed, (unsigned long long)stats.busy,
-		(unsigned long long)stats.refused_connections,
-		(unsigned long long)stats.send_failures);
+	pr_json_raw(&text, PR_FIELD(rpc), "{");
+	pr_json_uint(&text, PR_FIELD(connections), stats.connections);
+	pr_json_uint(&text, PR_FIELD(connectionsMax), stats.connections_max);
+	pr_json_uint(&text, PR_FIELD(messagesUnderWay), stats.messages_in_flight);
+	pr_json_uint(&text, PR_FIELD(messages), stats.messages);
+	pr_json_uint(&text, PR_FIELD(calls), stats.calls);
+	pr_json_uint(&text, PR_FIELD(malformed), stats.malformed);
+	pr_json_uint(&text, PR_FIELD(busy), stats.busy);
+	pr_json_uint(&text, PR_FIELD(refusedConnections), stats.refused_connections);
+	pr_json_uint(&text, PR_FIELD(sendFailures), stats.send_failures);
+	pr_buffer_str(&text, "}");
 	if (server->options.views.status != NULL) {
-		pr_buffer_str(&text, ",\"projections\":");
+		pr_json_key(&text, PR_FIELD(projections));
 		server->options.views.status(server->options.views.arg, &text);
 	}
 	pr_buffer_str(&text, "}");

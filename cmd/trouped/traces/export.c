@@ -8,6 +8,7 @@
 #include <sys/prctl.h>
 
 #include "cmd/trouped/traces/otlp.h"
+#include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -187,8 +188,10 @@ void td_traces_status(struct td_traces *traces, struct pr_buffer *fields)
 		return;
 	}
 	uv_mutex_lock(&traces->lock);
-	pr_buffer_printf(fields,
-		"\"traces\":{\"sent\":%" PRIu64 ",\"dropped\":%" PRIu64 ",\"failing\":%s},",
-		traces->sent, traces->dropped, traces->failing ? "true" : "false");
+	pr_json_raw(fields, PR_FIELD(traces), "{");
+	pr_json_uint(fields, PR_FIELD(sent), traces->sent);
+	pr_json_uint(fields, PR_FIELD(dropped), traces->dropped);
+	pr_json_bool(fields, PR_FIELD(failing), traces->failing);
+	pr_buffer_str(fields, "},");
 	uv_mutex_unlock(&traces->lock);
 }

@@ -3,7 +3,6 @@
  * without blocking. */
 #include "cmd/trouped/views/projection_runner.h"
 
-#include <inttypes.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -17,6 +16,7 @@
 #include "actors/projection/projections.h"
 #include "cmd/trouped/views/blocking_call_pool.h"
 #include "proto/client/monotonic.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -259,7 +259,8 @@ void td_views_add_bytes(struct td_views *views, struct pr_buffer *fields)
 	uint64_t bytes =
 		views->projections != NULL ? ac_projections_disk_bytes(views->projections) : 0;
 	pthread_mutex_unlock(&views->lock);
-	pr_buffer_printf(fields, "\"viewBytes\":%" PRIu64 ",", bytes);
+	pr_json_uint(fields, PR_FIELD(viewBytes), bytes);
+	pr_buffer_str(fields, ",");
 }
 
 bool td_views_caught_up(struct td_views *views, uint64_t *out_behind)

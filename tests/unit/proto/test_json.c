@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "proto/json.h"
+#include "proto/status_fields.h"
 #include "proto/validate.h"
 #include "proto/wire.h"
 #include "tests/support/test.h"
@@ -308,6 +309,21 @@ static void text_grows_up_to_its_limit(void **state)
 	pr_buffer_clear(&text);
 }
 
+static void members_get_their_commas(void **state)
+{
+	(void)state;
+	struct pr_buffer text = {0};
+	pr_json_raw(&text, PR_FIELD(store), "{");
+	pr_json_text(&text, PR_FIELD(id), "a,{\"");
+	pr_json_bool(&text, PR_FIELD(failed), false);
+	pr_buffer_str(&text, "},");
+	pr_json_uint(&text, PR_FIELD(uptimeMs), UINT64_MAX);
+	pr_buffer_add(&text, "", 1);
+	assert_string_equal(text.data, "\"store\":{\"id\":\"a,{\\\"\",\"failed\":false},"
+				       "\"uptimeMs\":18446744073709551615");
+	pr_buffer_clear(&text);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -324,6 +340,7 @@ int main(void)
 		cmocka_unit_test(print_guards_the_bytes),
 		cmocka_unit_test(strings_are_always_json),
 		cmocka_unit_test(text_grows_up_to_its_limit),
+		cmocka_unit_test(members_get_their_commas),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,6 +13,7 @@
 #include "cmd/text.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/http_core.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 
@@ -100,17 +101,17 @@ static bool health_fail_halted(struct td_request *request, const json_t *status)
 {
 	size_t i, j;
 	json_t *thread, *process;
-	json_array_foreach(json_object_get(status, "workers"), i, thread)
+	json_array_foreach(json_object_get(status, PR_FIELD(threads)), i, thread)
 	{
-		json_array_foreach(json_object_get(thread, "processes"), j, process)
+		json_array_foreach(json_object_get(thread, PR_FIELD(processes)), j, process)
 		{
-			if (cmd_text_of(process, "halted")[0] != '\0') {
+			if (cmd_text_of(process, PR_FIELD(halted))[0] != '\0') {
 				troupe_http_fail(&request->http, 503,
 					"the process manager %s has stopped: %s",
-					cmd_text_of(process, "name"),
+					cmd_text_of(process, PR_FIELD(name)),
 					td_auth_may_see_process(&request->identity.caller,
-						cmd_text_of(process, "name"))
-						? cmd_text_of(process, "halted")
+						cmd_text_of(process, PR_FIELD(name)))
+						? cmd_text_of(process, PR_FIELD(halted))
 						: "a token with the role operate is told why");
 				return true;
 			}
@@ -141,10 +142,11 @@ static bool health_fail_stalled(struct td_request *request)
 	bool stalled = false;
 	json_array_foreach(list, i, view)
 	{
-		stalled = health_is_stalled(cmd_text_of(view, "state"));
+		stalled = health_is_stalled(cmd_text_of(view, PR_FIELD(state)));
 		if (stalled) {
 			troupe_http_fail(&request->http, 503, "the view %s stands still: %s",
-				cmd_text_of(view, "name"), cmd_text_of(view, "state"));
+				cmd_text_of(view, PR_FIELD(name)),
+				cmd_text_of(view, PR_FIELD(state)));
 			break;
 		}
 	}
@@ -160,9 +162,9 @@ static bool health_fail_leaderless(struct td_request *request, const json_t *sta
 	size_t i;
 	json_int_t sum = 0;
 	json_t *thread;
-	json_array_foreach(json_object_get(status, "workers"), i, thread)
+	json_array_foreach(json_object_get(status, PR_FIELD(threads)), i, thread)
 	{
-		sum += json_integer_value(json_object_get(thread, "leaderless"));
+		sum += cmd_number_of(thread, PR_FIELD(leaderless));
 	}
 	if (sum > 0) {
 		health_unavailable(request, "not every shard has a leader that is known here");
@@ -173,12 +175,12 @@ static bool health_fail_leaderless(struct td_request *request, const json_t *sta
 /* It takes no commands; in a cluster others do, and lead its shards. */
 static bool health_fail_disk_full(struct td_request *request, const json_t *status)
 {
-	const json_t *store = json_object_get(status, "store");
-	bool low = json_is_true(json_object_get(store, "spaceLow"));
+	const json_t *store = json_object_get(status, PR_FIELD(store));
+	bool low = cmd_flag_of(store, PR_FIELD(spaceLow));
 	if (low) {
 		troupe_http_fail(&request->http, 503,
 			"disk space is low: %lld MiB are free, and this node takes no commands",
-			(long long)json_integer_value(json_object_get(store, "freeBytes")) >> 20);
+			(long long)cmd_number_of(store, PR_FIELD(freeBytes)) >> 20);
 	}
 	return low;
 }
@@ -188,8 +190,8 @@ static void health_evaluate(struct td_request *request, bool writes, bool views)
 	const struct td_http_server_options *options = &request->server->options;
 	const struct troupe_http_answer *answer = &request->in.answer;
 	json_t *status = json_loadb(answer->json, answer->json_size, 0, NULL);
-	if (json_integer_value(json_object_get(status, "silentMs")) > SILENT_MS &&
-		json_object_get(status, "workers") == NULL) {
+	if (cmd_number_of(status, PR_FIELD(silentMs)) > SILENT_MS &&
+		json_object_get(status, PR_FIELD(threads)) == NULL) {
 		health_unavailable(request, "a worker does not answer");
 	} else if (health_fail_leaderless(request, status)) {
 		/* Nothing else counts then. */
@@ -244,7 +246,7 @@ void td_health_ready(struct td_request *request)
 	} else {
 		server->status_asked_ms =
 			server->status_asked_ms != 0 ? server->status_asked_ms : rt_clock_now_ms();
-		troupe_http_query(&request->http, "", "", "", NULL);
+		troupe_http_query(&request->http, "", "", PR_FIELD(threads), NULL);
 		request->kind = TROUPE__KIND__KIND_STATUS;
 	}
 	health_redact(request);

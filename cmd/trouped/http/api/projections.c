@@ -8,6 +8,7 @@
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/http_core.h"
 #include "proto/position.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "sharding/shard.h"
@@ -17,7 +18,7 @@ static void projections_api_call_with(struct td_request *request, const char *ve
 {
 	const char *database = troupe_http_parameter(&request->http, "database");
 	if (database != NULL) {
-		json_object_set_new(fields, "database", json_string(database));
+		json_object_set_new(fields, PR_FIELD(database), json_string(database));
 	}
 	char *text = RT_MUST(json_dumps(fields, JSON_COMPACT));
 	troupe_http_query(&request->http, "", "", verb, NULL);
@@ -63,15 +64,16 @@ static void projections_api_respond(struct td_request *request, int status, json
  * finds gaps to fill in the log of a shard. */
 static json_t *model_of(const json_t *projection)
 {
-	bool view = json_object_get(projection, "generation") != NULL;
-	json_int_t duplicates = json_integer_value(json_object_get(projection, "duplicates"));
+	bool view = json_object_get(projection, PR_FIELD(generation)) != NULL;
+	json_int_t duplicates = cmd_number_of(projection, PR_FIELD(duplicates));
 	json_t *model = json_pack("{s:O?, s:s, s:O?, s:O?, s:O?, s:O?, s:I, s:i, s:O?}", "name",
-		json_object_get(projection, "name"), "strategy", view ? "transactional" : "feed",
-		"state", json_object_get(projection, "state"), "position",
-		json_object_get(projection, "position"), "lagMs",
-		json_object_get(projection, "lagMs"), "eventsApplied",
-		json_object_get(projection, "applied"), "duplicatesSkipped", duplicates,
-		"gapsFilled", 0, "rebuild", json_object_get(projection, "rebuild"));
+		json_object_get(projection, PR_FIELD(name)), "strategy",
+		view ? "transactional" : "feed", "state",
+		json_object_get(projection, PR_FIELD(state)), "position",
+		json_object_get(projection, PR_FIELD(position)), "lagMs",
+		json_object_get(projection, PR_FIELD(lagMs)), "eventsApplied",
+		json_object_get(projection, PR_FIELD(applied)), "duplicatesSkipped", duplicates,
+		"gapsFilled", 0, "rebuild", json_object_get(projection, PR_FIELD(rebuild)));
 	return RT_MUST(model);
 }
 
@@ -88,7 +90,7 @@ static void respond_list(struct td_request *request, json_t *(*show)(const json_
 	json_t *list = json_array();
 	size_t i;
 	const json_t *projection;
-	json_array_foreach(json_object_get(answer, "projections"), i, projection)
+	json_array_foreach(json_object_get(answer, PR_FIELD(projections)), i, projection)
 	{
 		json_array_append_new(list, show(projection));
 	}
@@ -106,9 +108,9 @@ void td_projections_list(struct td_request *request)
 static json_t *consumer_of(const json_t *projection)
 {
 	uint64_t offsets[SH_SHARDS_MAX] = {0};
-	const char *position = json_string_value(json_object_get(projection, "position"));
-	json_int_t shards = json_integer_value(json_object_get(projection, "shardCount"));
-	const json_t *lag = json_object_get(projection, "lagEvents");
+	const char *position = json_string_value(json_object_get(projection, PR_FIELD(position)));
+	json_int_t shards = cmd_number_of(projection, PR_FIELD(shardCount));
+	const json_t *lag = json_object_get(projection, PR_FIELD(lagEvents));
 	json_int_t sum = 0;
 	if (position != NULL && shards > 0 && shards <= SH_SHARDS_MAX &&
 		pr_position_parse(position, offsets, (uint32_t)shards)) {
@@ -116,8 +118,8 @@ static json_t *consumer_of(const json_t *projection)
 			sum += (json_int_t)offsets[i];
 		}
 	}
-	json_t *consumer = json_pack("{s:O, s:I, s:o}", "id", json_object_get(projection, "name"),
-		"offset", sum, "head",
+	json_t *consumer = json_pack("{s:O, s:I, s:o}", "id",
+		json_object_get(projection, PR_FIELD(name)), "offset", sum, "head",
 		json_is_integer(lag) ? json_integer(sum + json_integer_value(lag)) : json_null());
 	return RT_MUST(consumer);
 }

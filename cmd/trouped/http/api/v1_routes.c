@@ -10,6 +10,7 @@
 #include "cmd/text.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/http_core.h"
+#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/duration.h"
 #include "runtime/base/instant.h"
@@ -431,7 +432,7 @@ void td_v1_status(struct td_request *request)
 	bool adds = views->status != NULL && answer->json_size > 2;
 	pr_buffer_add(&text, answer->json, answer->json_size - (adds ? 1 : 0));
 	if (adds) {
-		pr_buffer_str(&text, ",\"projections\":");
+		pr_json_key(&text, PR_FIELD(projections));
 		views->status(views->arg, &text);
 		pr_buffer_str(&text, "}");
 	}

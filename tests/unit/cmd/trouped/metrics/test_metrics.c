@@ -140,7 +140,7 @@ static int set_up(void **state)
 	td_charts_init(&charts, BEGIN_MS);
 	totals = (struct td_totals){0};
 	status = json_loads(
-		"{\"workers\":[{\"followers\":[{\"node\":2,\"lagRecords\":3},"
+		"{\"threads\":[{\"followers\":[{\"node\":2,\"lagRecords\":3},"
 		"{\"node\":3,\"lagRecords\":5}]},{\"followers\":[{\"node\":2,"
 		"\"lagRecords\":4}]}],\"projections\":[{\"name\":\"a\",\"lagEvents\":null}]}",
 		0, NULL);
