@@ -45,7 +45,8 @@ static bool row_read_airport(const char *cell, char out[4])
 	return ld_cell_code(cell, 3, 3, out) && is_letters(out);
 }
 
-bool ld_row_read(const char *const *cells, struct ld_assignment *out, struct ld_fault *out_fault)
+bool ld_row_read(
+	const char *const *cells, struct ld_assignment *out, struct flight_diagnostic *out_fault)
 {
 	uint32_t number = 0;
 	*out = (struct ld_assignment){.rotation = cells[ROTATION], .airplane = cells[AIRPLANE]};

@@ -18,7 +18,8 @@ struct ld_assignment {
 
 /* Parses the cells of one row. Returns false if a cell is invalid; *out_fault then describes the
  * first such cell. */
-bool ld_row_read(const char *const *cells, struct ld_assignment *out, struct ld_fault *out_fault);
+bool ld_row_read(
+	const char *const *cells, struct ld_assignment *out, struct flight_diagnostic *out_fault);
 
 #define LD_ROW_CHARS 48u
 /* Formats the leg of a row as people write it: ZZ101 FRA-LIS 2026-06-01 0700. */

@@ -1,27 +1,23 @@
 /* cells.c - parses numbers, times, dates and codes in CSV cells. */
 #include "cmd/flight/cells.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "runtime/base/date.h"
 
-static bool cell_is_digit(char c)
-{
-	return c >= '0' && c <= '9';
-}
-
 static char cell_capital(char c)
 {
 	return (char)(c >= 'a' && c <= 'z' ? c - 'a' + 'A' : c);
 }
 
-/* At most `most` digits; *at moves behind them. -1: none. */
+/* Reads up to `most` digits, and advances *at. Returns -1 if there is no digit. */
 static int read_digits(const char **at, size_t most, size_t *out_count)
 {
 	size_t count = 0;
-	while (count < most && cell_is_digit((*at)[count])) {
+	while (count < most && isdigit((unsigned char)(*at)[count])) {
 		count++;
 	}
 	int number = count > 0 ? rt_date_digits(*at, count) : -1;
@@ -139,7 +135,7 @@ bool ld_cell_code(const char *text, size_t least, size_t most, char *out)
 	size_t size = 0;
 	for (; size < most && text[size] != '\0'; size++) {
 		char c = cell_capital(text[size]);
-		if (!cell_is_digit(c) && !(c >= 'A' && c <= 'Z')) {
+		if (!isdigit((unsigned char)c) && !(c >= 'A' && c <= 'Z')) {
 			return false;
 		}
 		out[size] = c;

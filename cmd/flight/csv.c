@@ -1,6 +1,7 @@
 /* csv.c - a CSV reader that finds the header and the separator itself. */
 #include "cmd/flight/csv.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -36,7 +37,7 @@ struct ld_csv {
 	char row[LD_ROW_BYTES];
 	uint32_t filled, used; /* used: by the row that was cut last */
 	uint32_t line, lines;  /* where the row begins; how many lines it used */
-	uint32_t cut_off;      /* where the line begins that had no room; NOWHERE */
+	uint32_t cut_off;      /* start of the line that did not fit, or NOWHERE */
 
 	struct cell cells[CELLS_MAX];
 	uint32_t count;
@@ -311,7 +312,7 @@ static bool csv_is_name(const char *cell, const char *name)
 }
 
 /* How many of the names the row has; *out_fault is about the first other one. */
-static uint32_t find_names(struct ld_csv *table, struct ld_fault *out_fault)
+static uint32_t find_names(struct ld_csv *table, struct flight_diagnostic *out_fault)
 {
 	uint32_t found = 0;
 	for (uint32_t name = 0; name < table->wanted; name++) {
@@ -334,43 +335,43 @@ static uint32_t find_names(struct ld_csv *table, struct ld_fault *out_fault)
 	return found;
 }
 
-static rt_err find_header(struct ld_csv *table, uint32_t *out_line, struct ld_fault *out_fault,
-	struct rt_errinfo *info)
+static rt_err find_header(
+	struct ld_csv *table, struct flight_diagnostic *out_fault, struct rt_errinfo *info)
 {
 	static const char separators[] = ",;\t";
 	uint32_t most = 0;
-	*out_line = 1;
+	out_fault->line = 1;
 	ld_fault_set(
 		out_fault, table->names[0], "a line that names this column and the others", "");
 	for (uint32_t row = 0; row < TITLE_ROWS && begin_row(table); row++) {
 		for (const char *at = separators; *at != '\0'; at++) {
-			struct ld_fault fault = {0};
+			struct flight_diagnostic fault = {
+				.code = out_fault->code, .line = table->line};
 			if (cut_row(table, *at, false) != NULL) {
 				continue;
 			}
 			uint32_t found = find_names(table, &fault);
 			table->separator = *at;
 			if (found == table->wanted) {
-				*out_line = table->line;
+				out_fault->line = table->line;
 				return RT_OK;
 			}
 			if (found > most) {
 				most = found;
-				*out_line = table->line;
 				*out_fault = fault;
 			}
 		}
 	}
 	RT_TRY(ld_text_file_check(table->source, info));
-	return rt_errinfo_set(info, RT_E_INVAL, "line %u, column %s: expected %s", *out_line,
-		out_fault->column, out_fault->expected);
+	return rt_errinfo_set(info, RT_E_INVAL, "line %u, column %s: expected %s", out_fault->line,
+		out_fault->name, out_fault->expected);
 }
 
 rt_err ld_csv_open(const char *path, const char *const *names, struct ld_csv **out,
-	uint32_t *out_line, struct ld_fault *out_fault, struct rt_errinfo *info)
+	struct flight_diagnostic *out_fault, struct rt_errinfo *info)
 {
 	struct ld_csv *table = RT_MUST(calloc(1, sizeof(*table)));
-	*out_line = 0;
+	*out_fault = (struct flight_diagnostic){.code = FLIGHT_E_ASSIGNMENT_HEADER};
 	table->names = names;
 	table->lines = 1;
 	table->cut_off = NOWHERE;
@@ -379,7 +380,7 @@ rt_err ld_csv_open(const char *path, const char *const *names, struct ld_csv **o
 	}
 	rt_err err = ld_text_file_open(path, false, &table->source, info);
 	if (err == RT_OK) {
-		err = find_header(table, out_line, out_fault, info);
+		err = find_header(table, out_fault, info);
 	}
 	if (err != RT_OK) {
 		ld_csv_close(table);
@@ -391,19 +392,18 @@ rt_err ld_csv_open(const char *path, const char *const *names, struct ld_csv **o
 
 /* ---- rows ---------------------------------------------------------------------------------- */
 
-void ld_fault_set(
-	struct ld_fault *fault, const char *column, const char *expected, const char *found)
+void ld_fault_set(struct flight_diagnostic *fault, const char *column, const char *expected,
+	const char *found)
 {
-	size_t size = strlen(found);
-	*fault = (struct ld_fault){.column = column, .expected = expected};
-	if (size > LD_FOUND_MAX) {
-		size = LD_FOUND_MAX - 3;
-		while (size > 0 && ((unsigned char)found[size] & 0xc0) == 0x80) {
-			size--; /* no half of a character */
-		}
-		memcpy(fault->found + size, "...", 3);
+	struct rt_bytes shown = rt_bytes_str(found);
+	const bool cut = shown.size > FLIGHT_FOUND_MAX;
+	if (cut) {
+		shown = rt_text_truncate(shown, FLIGHT_FOUND_MAX - 3);
 	}
-	memcpy(fault->found, found, size);
+	fault->name = column;
+	fault->expected = expected;
+	snprintf(fault->found, sizeof(fault->found), "%.*s%s", (int)shown.size, found,
+		cut ? "..." : "");
 }
 
 /* CSV has no comments, but people write them. The first cell of a row that was commented out would
@@ -437,8 +437,8 @@ static const char *csv_check_marks(const struct ld_csv *table, uint32_t column, 
 		       : NULL;
 }
 
-enum ld_got ld_csv_next(
-	struct ld_csv *table, const char *cells[LD_COLUMNS_MAX], struct ld_fault *out_fault)
+enum ld_got ld_csv_next(struct ld_csv *table, const char *cells[LD_COLUMNS_MAX],
+	struct flight_diagnostic *out_fault)
 {
 	const char *wrong = NULL;
 	do {
@@ -448,6 +448,8 @@ enum ld_got ld_csv_next(
 		wrong = cut_row(table, table->separator, true);
 	} while (wrong == NULL &&
 		 (csv_is_empty(table) || (table->count == 1 && csv_begins_as_comment(table))));
+	*out_fault =
+		(struct flight_diagnostic){.code = FLIGHT_E_ASSIGNMENT_ROW, .line = table->line};
 	if (wrong == NULL && csv_begins_as_comment(table)) {
 		wrong = "no # or ; before a row: delete the row, or put its first cell in quotes";
 	}
@@ -470,11 +472,6 @@ enum ld_got ld_csv_next(
 		}
 	}
 	return LD_ROW;
-}
-
-uint32_t ld_csv_line(const struct ld_csv *table)
-{
-	return table->line;
 }
 
 rt_err ld_csv_check(const struct ld_csv *table, struct rt_errinfo *info)

@@ -17,19 +17,13 @@
 #ifndef CMD_FLIGHT_CSV_H
 #define CMD_FLIGHT_CSV_H
 
+#include "actors/apps/flight/diagnostic.h"
 #include "cmd/flight/text_file.h"
 
 #define LD_COLUMNS_MAX 16u
 #define LD_ROW_BYTES   65536u
-#define LD_FOUND_MAX   40u
 
 struct ld_csv;
-
-struct ld_fault {
-	const char *column;   /* name of the column; NULL if the whole row is wrong */
-	const char *expected; /* for the message, such as "a time like 0700" */
-	char found[LD_FOUND_MAX + 1];
-};
 
 enum ld_got {
 	LD_ROW,
@@ -37,26 +31,26 @@ enum ld_got {
 	LD_END
 };
 
-/* Opens a CSV file and finds its header, whose line number is stored in *out_line. `names` lists
- * the wanted columns, ends with NULL and must outlive the reader. Returns RT_E_INVAL if no line has
- * all names; *out_line is then the line with the most names, and *out_fault names a missing column.
- * Other errors are those of ld_text_file_open, with *out_line set to 0. */
+/* Opens a CSV file and finds its header, whose line number is stored in out_fault->line. `names`
+ * lists the wanted columns, ends with NULL and must outlive the reader. Returns RT_E_INVAL if no
+ * line has all names; *out_fault then names the line with the most names, and a missing column.
+ * Other errors are those of ld_text_file_open, with out_fault->line set to 0. */
 RT_NODISCARD rt_err ld_csv_open(const char *path, const char *const *names, struct ld_csv **out,
-	uint32_t *out_line, struct ld_fault *out_fault, struct rt_errinfo *info);
-/* Reads the next row. cells[i] becomes the value in the column names[i], or "" if the row has
- * none. */
-enum ld_got ld_csv_next(
-	struct ld_csv *table, const char *cells[LD_COLUMNS_MAX], struct ld_fault *out_fault);
-/* Returns the line, counted from 1, on which the last row began. */
-uint32_t ld_csv_line(const struct ld_csv *table);
+	struct flight_diagnostic *out_fault, struct rt_errinfo *info);
+/* Reads the next row. cells[i] becomes the value in the column names[i], or "" if the row has none.
+ * *out_fault gets the code E_ASSIGNMENT_ROW and the line on which the row begins, even for a valid
+ * row, so that the caller can complete it with ld_fault_set. */
+enum ld_got ld_csv_next(struct ld_csv *table, const char *cells[LD_COLUMNS_MAX],
+	struct flight_diagnostic *out_fault);
 /* Call after LD_END. Returns an error if the file could not be read to its end, as
  * ld_text_file_check does. */
 RT_NODISCARD rt_err ld_csv_check(const struct ld_csv *table, struct rt_errinfo *info);
 /* Closes the reader. Does nothing for NULL. */
 void ld_csv_close(struct ld_csv *table);
 
-/* Fills in a fault. `found` is copied, and truncated to LD_FOUND_MAX bytes. */
-void ld_fault_set(
-	struct ld_fault *fault, const char *column, const char *expected, const char *found);
+/* Describes a fault, and keeps its code and line. `column` is NULL if the whole row is wrong.
+ * `found` is copied, and truncated to FLIGHT_FOUND_MAX bytes. */
+void ld_fault_set(struct flight_diagnostic *fault, const char *column, const char *expected,
+	const char *found);
 
 #endif

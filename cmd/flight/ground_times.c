@@ -33,14 +33,14 @@ struct ld_minima {
 
 #define KINDS_TOLD 3u
 
-/* NULL: it is one; else what was expected. */
-static const char *minima_check_name(enum ld_minima_of of, const char *name)
-{
-	if (of == LD_AIRPORTS) {
-		return flight_airport_valid(name) ? NULL : "3 letters";
-	}
-	return flight_registration_valid(name) ? NULL : "a registration without blanks and |";
-}
+static const struct {
+	const char *column, *expected;
+	bool (*valid)(const char *name);
+} name_rules[] = {
+	[LD_AIRPORTS] = {"code", "3 letters", flight_airport_valid},
+	[LD_AIRPLANES] = {"airplane", "a registration without blanks and |",
+		flight_registration_valid},
+};
 
 /* RT_E_EXISTS: the name has other minutes already. */
 static rt_err minima_put(
@@ -58,26 +58,23 @@ static rt_err minima_put(
 	return minima->list[number].minutes == minutes ? RT_OK : RT_E_EXISTS;
 }
 
-/* A registration has no letter case, but was kept as it was written: minutes are for both ways. */
+/* Adds one row. A registration is case-insensitive, but is stored as it was written, so its minutes
+ * are added under both spellings. Returns RT_E_INVAL, and completes *fault, for an invalid row. */
 static rt_err minima_take_row(struct ld_minima *minima, struct ld_names *names,
-	const char *const *cells, struct ld_fault *out_fault, bool *out_good)
+	const char *const *cells, struct flight_diagnostic *fault)
 {
 	char capitals[FLIGHT_LABEL_MAX + 1];
 	uint32_t minutes = 0;
 	bool other = flight_registration_capitals(cells[0], capitals);
 	const char *name = minima->of == LD_AIRPORTS ? capitals : cells[0];
-	const char *wrong = minima_check_name(minima->of, name);
-	*out_good = wrong == NULL;
-	if (wrong != NULL) {
-		ld_fault_set(out_fault, minima->of == LD_AIRPORTS ? "code" : "airplane", wrong,
-			cells[0]);
-		return RT_OK;
+	const char *column = name_rules[minima->of].column;
+	if (!name_rules[minima->of].valid(name)) {
+		ld_fault_set(fault, column, name_rules[minima->of].expected, cells[0]);
+		return RT_E_INVAL;
 	}
 	if (!ld_cell_whole(cells[1], &minutes) || minutes > FLIGHT_MINUTES_MAX) {
-		*out_good = false;
-		ld_fault_set(
-			out_fault, "min_ground_minutes", "whole minutes up to 525600", cells[1]);
-		return RT_OK;
+		ld_fault_set(fault, "min_ground_minutes", "whole minutes up to 525600", cells[1]);
+		return RT_E_INVAL;
 	}
 	uint32_t before = minima->count;
 	rt_err err = minima_put(minima, names, name, minutes);
@@ -86,10 +83,9 @@ static rt_err minima_take_row(struct ld_minima *minima, struct ld_names *names,
 		err = minima_put(minima, names, capitals, minutes);
 	}
 	if (err == RT_E_EXISTS) {
-		*out_good = false;
-		ld_fault_set(out_fault, minima->of == LD_AIRPORTS ? "code" : "airplane",
-			"a name that no earlier row gives other minutes", cells[0]);
-		return RT_OK;
+		ld_fault_set(
+			fault, column, "a name that no earlier row gives other minutes", cells[0]);
+		return RT_E_INVAL;
 	}
 	return err;
 }
@@ -117,23 +113,17 @@ static rt_err minima_read_rows(
 	struct ld_names names = {0};
 	struct ld_kinds wrong = {0};
 	const char *cells[LD_COLUMNS_MAX];
-	struct ld_fault fault;
+	struct flight_diagnostic fault;
 	enum ld_got got;
 	rt_err err = RT_OK;
-	while (err == RT_OK && (got = ld_csv_next(table, cells, &fault)) != LD_END) {
-		bool good = got == LD_ROW;
-		err = good ? minima_take_row(minima, &names, cells, &fault, &good) : RT_OK;
-		if (!good) {
-			struct flight_diagnostic diagnostic = {.code = FLIGHT_E_ASSIGNMENT_ROW,
-				.line = ld_csv_line(table),
-				.name = fault.column,
-				.expected = fault.expected};
-			memcpy(diagnostic.found, fault.found, sizeof(fault.found));
-			ld_kinds_add(&wrong, &diagnostic);
+	while (err != RT_E_NOMEM && (got = ld_csv_next(table, cells, &fault)) != LD_END) {
+		err = got == LD_ROW ? minima_take_row(minima, &names, cells, &fault) : RT_E_INVAL;
+		if (err == RT_E_INVAL) {
+			ld_kinds_add(&wrong, &fault);
 		}
 	}
 	ld_names_done(&names);
-	if (err != RT_OK) {
+	if (err == RT_E_NOMEM) {
 		return rt_errinfo_set(info, err, "out of memory");
 	}
 	return wrong.count > 0 ? tell_faults(&wrong, info) : ld_csv_check(table, info);
@@ -142,12 +132,10 @@ static rt_err minima_read_rows(
 rt_err ld_minima_read(
 	enum ld_minima_of of, const char *path, struct ld_minima **out, struct rt_errinfo *info)
 {
-	const char *const columns[] = {
-		of == LD_AIRPORTS ? "code" : "airplane", "min_ground_minutes", NULL};
+	const char *const columns[] = {name_rules[of].column, "min_ground_minutes", NULL};
 	struct ld_csv *table = NULL;
-	struct ld_fault fault;
-	uint32_t line = 0;
-	RT_TRY(ld_csv_open(path, columns, &table, &line, &fault, info));
+	struct flight_diagnostic fault;
+	RT_TRY(ld_csv_open(path, columns, &table, &fault, info));
 	struct ld_minima *minima = RT_MUST(calloc(1, sizeof(*minima)));
 	minima->of = of;
 	rt_err err = minima_read_rows(minima, table, info);

@@ -7,6 +7,7 @@
 #include "cmd/flight/report.h"
 #include "cmd/trouped/http/upload.h"
 #include "proto/client/monotonic.h"
+#include "proto/client/pending.h"
 #include "runtime/base/log.h"
 
 #define AGAIN_AFTER_MS 500
@@ -84,11 +85,9 @@ static bool wait_to_repeat(struct td_jobs *jobs)
 	return !atomic_load(&jobs->stopping);
 }
 
-/* What can be otherwise the next time. */
 static bool may_repeat(int code)
 {
-	return code == TROUPE_BUSY || code == TROUPE_UNAVAILABLE || code == TROUPE_UNKNOWN ||
-	       code == TROUPE_TIMEOUT || code >= TROUPE_E_CONNECT;
+	return pr_may_retry((uint32_t)code) || code >= TROUPE_E_CONNECT;
 }
 
 static void job_finish(struct td_job *job, const struct ld_plan *plan, int code, const char *error)

@@ -32,7 +32,7 @@ enum step {
 };
 
 struct lane {
-	enum step step;   /* under way */
+	enum step step;   /* in flight */
 	uint32_t item;    /* rotation or airplane */
 	uint32_t at;      /* row or pair */
 	uint32_t minutes; /* of the airplane's registration */
@@ -122,6 +122,7 @@ static size_t pack_airplane(const struct load *load, const struct lane *lane, ui
 	return flight__create_airplane__pack(&command, out);
 }
 
+/* AddRotationToAirplane has the same single field, so this packs that command too. */
 static size_t pack_pair(const struct load *load, const struct lane *lane, uint8_t *out)
 {
 	char id[37];
@@ -129,15 +130,6 @@ static size_t pack_pair(const struct load *load, const struct lane *lane, uint8_
 	make_text(load, 'r', load->run->plan->pairs[lane->at].rotation, id);
 	command.rotation_id = id;
 	return flight__assign_rotation_to_airplane__pack(&command, out);
-}
-
-static size_t pack_duty(const struct load *load, const struct lane *lane, uint8_t *out)
-{
-	char id[37];
-	Flight__AddRotationToAirplane command = FLIGHT__ADD_ROTATION_TO_AIRPLANE__INIT;
-	make_text(load, 'r', load->run->plan->pairs[lane->at].rotation, id);
-	command.rotation_id = id;
-	return flight__add_rotation_to_airplane__pack(&command, out);
 }
 
 /* What is sent in each step. */
@@ -151,7 +143,7 @@ static const struct {
 	[ADD_AIRPLANE] = {"registration", "AddAirplaneToRegistration", 'a', pack_registration},
 	[CREATE_AIRPLANE] = {"airplane", "CreateAirplane", 'a', pack_airplane},
 	[ASSIGN] = {"airplane", "AssignRotationToAirplane", 'a', pack_pair},
-	[ADD_DUTY] = {"airplane", "AddRotationToAirplane", 'a', pack_duty},
+	[ADD_DUTY] = {"airplane", "AddRotationToAirplane", 'a', pack_pair},
 	[ADD_CAPITALS] = {"registration", "AddAirplaneToRegistration", 'a', pack_registration},
 };
 

@@ -12,6 +12,7 @@
 
 #include "runtime/base/assert.h"
 #include "runtime/base/date.h"
+#include "runtime/base/file.h"
 #include "runtime/base/hash.h"
 
 #define SETTINGS_BYTES (32u + LD_NAME_CHARS)
@@ -38,13 +39,7 @@ static void name_file(const struct ld_dir *load_dir, const char *name, char out[
 
 static rt_err sync_directory(const char *path, struct rt_errinfo *info)
 {
-	int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int synced = fd < 0 ? -1 : fsync(fd);
-	rt_err err = synced == 0 ? RT_OK : dir_failed("sync", path, info);
-	if (fd >= 0) {
-		close(fd);
-	}
-	return err;
+	return rt_dir_sync(path) == 0 ? RT_OK : dir_failed("sync", path, info);
 }
 
 /* Gives a name to a file that has none. */
@@ -57,7 +52,7 @@ static rt_err name_fd(int fd, const char *path, struct rt_errinfo *info)
 		       : dir_failed("write", path, info);
 }
 
-/* The whole of it is there under its name, or nothing. */
+/* Writes a file atomically: after a crash it is complete or absent. */
 static rt_err write_whole(const struct ld_dir *load_dir, const char *name, const char *text,
 	size_t size, struct rt_errinfo *info)
 {
@@ -65,14 +60,9 @@ static rt_err write_whole(const struct ld_dir *load_dir, const char *name, const
 	char draft[LD_PATH_MAX];
 	name_file(load_dir, name, path);
 	name_file(load_dir, "draft", draft);
-	int fd = open(draft, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
-	if (fd < 0) {
+	if (rt_file_write_synced(draft, rt_bytes_of(text, size), 0640) != 0) {
 		return dir_failed("write", draft, info);
 	}
-	bool written = write(fd, text, size) == (ssize_t)size && fsync(fd) == 0;
-	rt_err err = written ? RT_OK : dir_failed("write", draft, info);
-	close(fd);
-	RT_TRY(err);
 	if (rename(draft, path) != 0) {
 		return dir_failed("write", path, info);
 	}

@@ -90,24 +90,14 @@ static rt_err read_schedule(
 
 /* ---- the assignment ------------------------------------------------------------------------- */
 
-static void note_fault(
-	struct ld_plan *plan, enum flight_code code, uint32_t line, const struct ld_fault *fault)
-{
-	struct flight_diagnostic diagnostic = {
-		.code = code, .line = line, .name = fault->column, .expected = fault->expected};
-	memcpy(diagnostic.found, fault->found, sizeof(fault->found));
-	plan_note(plan, &diagnostic);
-}
-_Static_assert(LD_FOUND_MAX <= FLIGHT_FOUND_MAX, "what was found fits");
-
 static void note_unmatched(
 	struct ld_plan *plan, uint32_t line, const struct flight_dated_leg *asked)
 {
 	char text[LD_ROW_CHARS];
-	struct ld_fault fault;
+	struct flight_diagnostic fault = {.code = FLIGHT_W_UNMATCHED, .line = line};
 	ld_row_print(asked, text);
 	ld_fault_set(&fault, NULL, NULL, text);
-	note_fault(plan, FLIGHT_W_UNMATCHED, line, &fault);
+	plan_note(plan, &fault);
 	plan->unmatched++;
 }
 
@@ -169,28 +159,22 @@ static void plan_add_pair(struct ld_plan *plan, uint32_t from, uint32_t to)
 	plan->rotations[to].airplane = from;
 }
 
-static void plan_take_row(struct making *making, const char *const *cells, uint32_t line)
+static void plan_take_row(struct making *making, const struct ld_assignment *asked, uint32_t line)
 {
-	struct ld_assignment asked;
-	struct ld_fault fault;
 	struct ld_plan *plan = making->plan;
-	if (!ld_row_read(cells, &asked, &fault)) {
-		note_fault(plan, FLIGHT_E_ASSIGNMENT_ROW, line, &fault);
-		return;
-	}
-	uint32_t leg = ld_index_take(&making->index, &asked.leg);
+	uint32_t leg = ld_index_take(&making->index, &asked->leg);
 	if (leg == LD_NONE) {
-		note_unmatched(plan, line, &asked.leg);
+		note_unmatched(plan, line, &asked->leg);
 		return;
 	}
 	if (!plan_reserve_row(making)) {
 		making->no_memory = true;
 		return;
 	}
-	uint32_t rotation = find_rotation(making, asked.rotation);
+	uint32_t rotation = find_rotation(making, asked->rotation);
 	plan_add_row(plan, rotation, leg);
 	uint32_t airplane =
-		asked.airplane[0] != '\0' ? find_airplane(making, asked.airplane) : LD_NONE;
+		asked->airplane[0] != '\0' ? find_airplane(making, asked->airplane) : LD_NONE;
 	if (airplane != LD_NONE && plan->rotations[rotation].airplane != airplane) {
 		plan_add_pair(plan, airplane, rotation);
 	}
@@ -200,23 +184,24 @@ static rt_err read_assignment(
 	struct making *making, const char *path, bool lenient, struct rt_errinfo *info)
 {
 	struct ld_csv *table = NULL;
-	struct ld_fault fault = {0};
+	struct flight_diagnostic fault;
 	const char *cells[LD_COLUMNS_MAX];
-	uint32_t line = 0;
 	struct ld_plan *plan = making->plan;
-	rt_err err = ld_csv_open(path, ld_row_columns, &table, &line, &fault, info);
-	if (err == RT_E_INVAL && line > 0) {
-		note_fault(plan, FLIGHT_E_ASSIGNMENT_HEADER, line, &fault);
+	rt_err err = ld_csv_open(path, ld_row_columns, &table, &fault, info);
+	const uint32_t header_line = fault.line;
+	if (err == RT_E_INVAL && header_line > 0) {
+		plan_note(plan, &fault);
 		return RT_OK;
 	}
 	RT_TRY(err);
 	for (enum ld_got got;
 		(got = ld_csv_next(table, cells, &fault)) != LD_END && !making->no_memory;) {
+		struct ld_assignment asked;
 		plan->asked++;
-		if (got == LD_ROW) {
-			plan_take_row(making, cells, ld_csv_line(table));
+		if (got == LD_ROW && ld_row_read(cells, &asked, &fault)) {
+			plan_take_row(making, &asked, fault.line);
 		} else {
-			note_fault(plan, FLIGHT_E_ASSIGNMENT_ROW, ld_csv_line(table), &fault);
+			plan_note(plan, &fault);
 		}
 	}
 	err = ld_csv_check(table, info);
@@ -225,7 +210,7 @@ static rt_err read_assignment(
 	if (plan->row_count == 0 && (lenient || plan->wrong_rows == 0)) {
 		plan_note(plan,
 			&(struct flight_diagnostic){.code = FLIGHT_E_NO_MATCH,
-				.line = line,
+				.line = header_line,
 				.expected = plan->asked == 0 ? "rows below the header" : NULL});
 	}
 	return err;

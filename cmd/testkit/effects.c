@@ -3,6 +3,7 @@
 #include "cmd/testkit/test.h"
 #include "proto/utf8.h"
 #include "proto/work.pb-c.h"
+#include "runtime/base/text.h"
 
 static const Troupe__Work__Effect *effect_unpack(struct troupe_test *test, struct rt_bytes what)
 {
@@ -112,16 +113,6 @@ static bool effect_is_done(const struct troupe_effect *effect, uint32_t status)
 	return done == NULL ? status / 100 == 2 : *done != 0;
 }
 
-/* As much as a node keeps, in whole characters. */
-static struct rt_bytes effect_cut_answer(const char *body)
-{
-	size_t size = strnlen(body, AC_ANSWER_BODY_MAX);
-	while (size > 0 && ((uint8_t)body[size] & 0xc0) == 0x80) {
-		size--;
-	}
-	return rt_bytes_of(body, size);
-}
-
 static struct ac_outcome effect_outcome_of(struct troupe_test *test,
 	const struct troupe_effect *effect, const struct troupe_effect_end *end)
 {
@@ -137,7 +128,8 @@ static struct ac_outcome effect_outcome_of(struct troupe_test *test,
 	return (struct ac_outcome){.ok = ok,
 		.status = end->status,
 		.tries = end->tries != 0 ? end->tries : 1,
-		.body = effect_cut_answer(end->body != NULL ? end->body : ""),
+		.body = rt_text_truncate(
+			rt_bytes_str(end->body != NULL ? end->body : ""), AC_ANSWER_BODY_MAX),
 		.error = rt_bytes_str(error)};
 }
 

@@ -1,8 +1,6 @@
 /* views.c - projections and read models in a test. They are rebuilt for each query, so that a
  * failing test leaves no files behind. */
-#include <ftw.h>
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "actors/projection/model.h"
 #include "actors/projection/query_parameters.h"
@@ -10,8 +8,9 @@
 #include "cmd/testkit/test.h"
 #include "proto/json_load.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/file.h"
 
-#define PATIENCE_MS 60000u
+#define TIMEOUT_MS 60000u
 
 struct view_question {
 	struct troupe_test *test;
@@ -40,7 +39,7 @@ static rt_err question_project(
 	bool mine;
 	uint32_t instances;
 	RT_TRY(ps_view_try_queries(view, info));
-	RT_TRY(ps_view_share(view, PATIENCE_MS, &mine, &instances, info));
+	RT_TRY(ps_view_share(view, TIMEOUT_MS, &mine, &instances, info));
 	RT_TRY(ps_view_begin(view, info));
 	for (size_t i = 0; i < test->log_count; i++) {
 		if (!ac_projection_event_is(
@@ -73,17 +72,11 @@ static rt_err question_select(struct view_question *question, struct rt_errinfo 
 	}
 	if (err == RT_OK) {
 		err = ps_view_query(reader, question->sql, question->values, question->value_count,
-			PATIENCE_MS, ac_rows_add, &rows, NULL, info);
+			TIMEOUT_MS, ac_rows_add, &rows, NULL, info);
 		ps_view_reader_close(reader);
 	}
 	ps_view_close(view);
 	return err;
-}
-
-static int question_remove_file(const char *path, const struct stat *file, int kind, struct FTW *at)
-{
-	(void)file, (void)kind, (void)at;
-	return remove(path);
 }
 
 /* As a JSON array. */
@@ -103,7 +96,7 @@ static const char *question_rows(
 		.shard_count = 1,
 		.instance = "test"};
 	rt_err err = question_select(question, &info);
-	nftw(dir, question_remove_file, 4, FTW_DEPTH | FTW_PHYS);
+	(void)rt_tree_remove(dir);
 	if (err != RT_OK) {
 		tk_fail("projection %s: %s", projection->name, info.text);
 	}

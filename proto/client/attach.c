@@ -1,7 +1,6 @@
 /* attach.c - makes an nng socket listen on, or dial, each URL of a list. */
 #include "proto/client/attach.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "proto/client/url.h"
@@ -12,7 +11,7 @@ static int attach_one(nng_socket socket, const char *url, bool listen)
 		      : nng_dial(socket, url, NULL, NNG_FLAG_NONBLOCK);
 }
 
-/* One address that is not there does not matter while another is. */
+/* Succeeds if at least one of the host's addresses does. */
 static int attach_all(nng_socket socket, const char *url, bool listen)
 {
 	char all[PR_ADDRESSES_MAX][PR_URL_MAX];
@@ -26,25 +25,24 @@ static int attach_all(nng_socket socket, const char *url, bool listen)
 	return done > 0 ? 0 : failed;
 }
 
-bool pr_attach(nng_socket socket, const char *urls, bool listen, char *why, size_t why_size)
+rt_err pr_attach(nng_socket socket, const char *urls, bool listen, struct rt_errinfo *info)
 {
 	while (urls != NULL && *urls != '\0') {
 		char url[PR_URL_MAX];
 		size_t size = strcspn(urls, ",");
-		if (!pr_url_read(rt_bytes_of(urls, size), url, why, why_size)) {
-			return false;
+		if (!pr_url_read(rt_bytes_of(urls, size), url, info->text, sizeof(info->text))) {
+			return RT_E_INVAL;
 		}
 		if (pr_url_is_tls(url)) {
-			snprintf(why, why_size,
+			return rt_errinfo_set(info, RT_E_INVAL,
 				"%s: a queue has no TLS between sender and receiver", url);
-			return false;
 		}
 		int result = attach_all(socket, url, listen);
 		if (result != 0) {
-			snprintf(why, why_size, "%s: %s", url, nng_strerror(result));
-			return false;
+			return rt_errinfo_set(
+				info, RT_E_INVAL, "%s: %s", url, nng_strerror(result));
 		}
 		urls += size + (urls[size] == ',');
 	}
-	return true;
+	return RT_OK;
 }

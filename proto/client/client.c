@@ -91,8 +91,7 @@ static bool client_connect(struct troupe_client *client, const char *urls,
 		.token = client->token, .ca = given != NULL ? given->ca : NULL};
 	return pr_credentials_token(given != NULL ? given->token : NULL, client->token, info) ==
 		       RT_OK &&
-	       pr_nodes_open(
-		       &client->nodes, urls, &read, client->random, info->text, sizeof(info->text));
+	       pr_nodes_open(&client->nodes, urls, &read, client->random, info) == RT_OK;
 }
 
 struct troupe_client *troupe_client_open_with(const struct troupe_client_options *options,
@@ -126,27 +125,8 @@ struct troupe_client *troupe_client_open(
 	return troupe_client_open_with(options, NULL, error, error_size);
 }
 
-static void client_stop(nng_aio *aio)
-{
-	if (aio != NULL) {
-		nng_aio_stop(aio);
-	}
-}
-
-static void stop_clock(struct troupe_client *client)
-{
-	if (!client->clock_started) {
-		return;
-	}
-	pthread_mutex_lock(&client->lock);
-	client->clock_stop = true;
-	pthread_cond_signal(&client->clock_wake);
-	pthread_mutex_unlock(&client->lock);
-	pthread_join(client->clock, NULL);
-}
-
-/* Lock held. Is an answer to come over a connection that stands? lingers: any that nng waits
- * for; else any but of a slow call. */
+/* Lock held. Returns true if a response is still expected on a live connection. With `lingers`,
+ * only responses that nng waits for count; otherwise all but those of long polls. */
 static bool is_owed(const struct troupe_client *client, bool lingers)
 {
 	bool owed = false;
@@ -160,7 +140,7 @@ static bool is_owed(const struct troupe_client *client, bool lingers)
 	return owed;
 }
 
-/* Messages that are out get a moment to be answered. */
+/* Waits briefly for the responses to requests that are in flight. */
 static void client_drain(struct troupe_client *client)
 {
 	for (uint32_t waited_ms = 0; waited_ms < DRAIN_MS; waited_ms += 2) {
@@ -205,11 +185,11 @@ static void client_answer_all(struct troupe_client *client)
 /* Copes with a client that is only half open. nng_aio_stop waits for a callback that runs. */
 static void client_end(struct troupe_client *client)
 {
-	client_stop(client->kick);
+	nng_aio_stop(client->kick); /* nng accepts NULL here, and in nng_aio_free */
 	pr_nodes_stop(&client->nodes);
 	for (uint32_t i = 0; i < PR_REQUESTS_ALL; i++) {
-		client_stop(client->requests[i].aio);
-		nng_aio_free(client->requests[i].aio); /* NULL is fine */
+		nng_aio_stop(client->requests[i].aio);
+		nng_aio_free(client->requests[i].aio);
 	}
 	/* Only now: nng 1.5.2 frees a socket under a thread that is still leaving nng_ctx_send, and
 	 * under its own that ends an aio whose time is up, for which only nng_aio_free waits. */
@@ -249,11 +229,14 @@ void troupe_client_close(struct troupe_client *client)
 	client->closing = true;
 	pthread_mutex_unlock(&client->lock);
 	client_drain(client);
-	/* Pairs with leave: after this nobody starts anything on an aio any more. */
+	/* Pairs with pr_client_unlock. After this loop no thread starts work on an aio. */
 	while (atomic_load_explicit(&client->launching, memory_order_acquire) != 0) {
 		nng_msleep(1);
 	}
-	stop_clock(client);
+	if (client->clock_started) {
+		pr_thread_stop(
+			client->clock, &client->lock, &client->clock_wake, &client->clock_stop);
+	}
 	client_answer_all(client);
 	pthread_mutex_lock(&client->lock);
 	bool owed = is_owed(client, true);

@@ -345,8 +345,8 @@ static int open_node(struct pr_node *node)
 	return make_dialer(node, &node->dialer);
 }
 
-static bool add_node(
-	struct pr_nodes *nodes, const char *url, uint32_t given, char *why, size_t why_size)
+static rt_err add_node(
+	struct pr_nodes *nodes, const char *url, uint32_t given, struct rt_errinfo *info)
 {
 	struct pr_node *node = &nodes->all[nodes->count];
 	node->nodes = nodes;
@@ -359,29 +359,27 @@ static bool add_node(
 		node->ping_exchange = (struct pr_exchange){.done = ping_exchange_done, .arg = node};
 		node->connection =
 			nodes->tls_ops->add(nodes->connections, url, host, node_changed, node);
-		return true;
+		return RT_OK;
 	}
 	int result = open_node(node);
-	if (result != 0) {
-		snprintf(why, why_size, "%s: %s", url,
-			result == NNG_ENOTSUP
-				? "there is no such transport; use tcp, tls+tcp, ws or ipc"
-				: nng_strerror(result));
+	if (result == 0) {
+		return RT_OK;
 	}
-	return result == 0;
+	return rt_errinfo_set(info, RT_E_INVAL, "%s: %s", url,
+		result == NNG_ENOTSUP ? "there is no such transport; use tcp, tls+tcp, ws or ipc"
+				      : nng_strerror(result));
 }
 
-/* A name with several addresses is several nodes: the first one that answers is used. */
-static bool add_addresses(struct pr_nodes *nodes, uint32_t given, char *why, size_t why_size)
+/* Adds each address of a host name as a node of its own, so that failover covers them all. */
+static rt_err add_addresses(struct pr_nodes *nodes, uint32_t given, struct rt_errinfo *info)
 {
 	const char *url = nodes->all[given].url;
 	char others[PR_ADDRESSES_MAX][PR_URL_MAX];
 	uint32_t count = nodes->count < PR_NODES_MAX ? pr_url_addresses(url, others) : 0;
-	bool added = true;
-	for (uint32_t i = 0; added && i < count && nodes->count < PR_NODES_MAX; i++) {
-		added = add_node(nodes, others[i], given, why, why_size);
+	for (uint32_t i = 0; i < count && nodes->count < PR_NODES_MAX; i++) {
+		RT_TRY(add_node(nodes, others[i], given, info));
 	}
-	return added;
+	return RT_OK;
 }
 
 static rt_err nodes_open_connections(
@@ -400,49 +398,41 @@ static rt_err nodes_open_connections(
 	return nodes->connections != NULL ? RT_OK : RT_E_INVAL;
 }
 
-static bool nodes_prepare(struct pr_nodes *nodes, const char *url,
-	const struct troupe_credentials *credentials, char *why, size_t why_size)
+static rt_err nodes_add_url(struct pr_nodes *nodes, struct rt_bytes text,
+	const struct troupe_credentials *credentials, struct rt_errinfo *info)
 {
-	struct rt_errinfo info = {0};
-	rt_err err =
-		pr_url_is_tls(url) && nodes->connections == NULL
-			? nodes_open_connections(nodes, credentials->ca, &info)
-			: pr_credentials_check_url(credentials->token, credentials->ca, url, &info);
-	if (err != RT_OK) {
-		snprintf(why, why_size, "%s", info.text);
+	char url[PR_URL_MAX];
+	if (nodes->count == PR_NODES_MAX) {
+		return rt_errinfo_set(info, RT_E_INVAL, "more than %u URLs", PR_NODES_MAX);
 	}
-	return err == RT_OK;
+	if (!pr_url_read(text, url, info->text, sizeof(info->text))) {
+		return RT_E_INVAL;
+	}
+	RT_TRY(pr_credentials_check_url(credentials->token, credentials->ca, url, info));
+	if (pr_url_is_tls(url) && nodes->connections == NULL) {
+		RT_TRY(nodes_open_connections(nodes, credentials->ca, info));
+	}
+	return add_node(nodes, url, nodes->count, info);
 }
 
-bool pr_nodes_open(struct pr_nodes *nodes, const char *urls,
-	const struct troupe_credentials *credentials, uint64_t random, char *why, size_t why_size)
+rt_err pr_nodes_open(struct pr_nodes *nodes, const char *urls,
+	const struct troupe_credentials *credentials, uint64_t random, struct rt_errinfo *info)
 {
 	do {
-		char url[PR_URL_MAX];
 		size_t size = strcspn(urls, ",");
-		if (nodes->count == PR_NODES_MAX) {
-			snprintf(why, why_size, "more than %u URLs", PR_NODES_MAX);
-			return false;
-		}
-		if (!pr_url_read(rt_bytes_of(urls, size), url, why, why_size) ||
-			!nodes_prepare(nodes, url, credentials, why, why_size) ||
-			!add_node(nodes, url, nodes->count, why, why_size)) {
-			return false;
-		}
+		RT_TRY(nodes_add_url(nodes, rt_bytes_of(urls, size), credentials, info));
 		urls = urls[size] == ',' ? urls + size + 1 : NULL;
 	} while (urls != NULL);
 	uint32_t given = nodes->count;
 	for (uint32_t i = 0; i < given; i++) {
-		if (!add_addresses(nodes, i, why, why_size)) {
-			return false;
-		}
+		RT_TRY(add_addresses(nodes, i, info));
 	}
 	RT_ASSERT(nodes->count > 0);
 	nodes->current = (uint32_t)(random % nodes->count);
 	struct pr_node_actions actions = {0};
 	(void)dial_next(nodes, &actions);
 	pr_node_actions_run(&actions);
-	return true;
+	return RT_OK;
 }
 
 void pr_nodes_stop(struct pr_nodes *nodes)
@@ -451,10 +441,8 @@ void pr_nodes_stop(struct pr_nodes *nodes)
 		nodes->tls_ops->stop(nodes->connections);
 	}
 	for (uint32_t i = 0; i < nodes->count; i++) {
-		if (nodes->all[i].ping_aio != NULL) {
-			nng_aio_stop(nodes->all[i].ping_aio);
-			nng_aio_free(nodes->all[i].ping_aio);
-		}
+		nng_aio_stop(nodes->all[i].ping_aio);
+		nng_aio_free(nodes->all[i].ping_aio);
 	}
 }
 

@@ -93,10 +93,10 @@ struct pr_node_actions {
 };
 
 /* Opens the nodes of a comma-separated URL list, and dials the one that `random` selects.
- * `credentials` has the token as it is sent, or "". Returns false with the reason in `why`;
- * pr_nodes_close must be called even then. */
-RT_NODISCARD bool pr_nodes_open(struct pr_nodes *nodes, const char *urls,
-	const struct troupe_credentials *credentials, uint64_t random, char *why, size_t why_size);
+ * `credentials` has the token as it is sent, or "". pr_nodes_close must be called even after a
+ * failure. */
+RT_NODISCARD rt_err pr_nodes_open(struct pr_nodes *nodes, const char *urls,
+	const struct troupe_credentials *credentials, uint64_t random, struct rt_errinfo *info);
 /* Call this before pr_nodes_close. Afterwards only closing pipes call `wake`. */
 void pr_nodes_stop(struct pr_nodes *nodes);
 void pr_nodes_close(struct pr_nodes *nodes);

@@ -10,7 +10,7 @@
 #include "proto/shard_offsets.h"
 
 #define POSITION_MAX   PR_POSITION_MAX(4096u)
-#define VIEW_MARGIN_MS 50u /* in which the node's word on a view's deadline comes back */
+#define VIEW_MARGIN_MS 50u /* lets a view's TIMEOUT arrive before the call's own deadline */
 
 static struct rt_bytes text_or_empty(const char *text)
 {
@@ -163,7 +163,7 @@ void pr_pending_finish_expired(struct pr_pending *pending, const char *connect_e
 	}
 }
 
-/* The door says that this try wrote nothing. It has not looked for the earlier ones. */
+/* Returns true if access control rejected a retry whose earlier attempt may have been written. */
 static bool pending_is_in_doubt(const struct pr_pending *pending, uint32_t code)
 {
 	return (code == TROUPE_UNAUTHENTICATED || code == TROUPE_FORBIDDEN) &&
@@ -211,57 +211,31 @@ bool pr_may_retry(uint32_t code)
 
 void pr_queue_push(struct pr_queue *queue, struct pr_pending *pending)
 {
-	pending->queue_next = NULL;
-	pending->queue_prev = queue->tail;
-	if (queue->tail != NULL) {
-		queue->tail->queue_next = pending;
-	} else {
-		queue->head = pending;
-	}
-	queue->tail = pending;
+	TAILQ_INSERT_TAIL(&queue->calls, pending, in_queue);
 	queue->count++;
 	pending->queued = true;
 }
 
 void pr_queue_remove(struct pr_queue *queue, struct pr_pending *pending)
 {
-	if (pending->queue_prev != NULL) {
-		pending->queue_prev->queue_next = pending->queue_next;
-	} else {
-		queue->head = pending->queue_next;
-	}
-	if (pending->queue_next != NULL) {
-		pending->queue_next->queue_prev = pending->queue_prev;
-	} else {
-		queue->tail = pending->queue_prev;
-	}
+	TAILQ_REMOVE(&queue->calls, pending, in_queue);
 	queue->count--;
 	pending->queued = false;
 }
 
 void pr_wheel_add(struct pr_wheel *wheel, struct pr_pending *pending, uint64_t due_ms)
 {
-	/* Not into a slot that this turn has passed: it would be found a turn too late. */
+	/* A call in a slot that was already scanned would be found one revolution too late. */
 	uint64_t tick = due_ms / PR_WHEEL_TICK_MS + 1;
 	tick = tick <= wheel->tick ? wheel->tick + 1 : tick;
-	struct pr_pending **slot = &wheel->slots[tick % PR_WHEEL_SLOTS];
 	pending->due_ms = due_ms;
-	pending->wheel_next = *slot;
-	pending->wheel_link = slot;
-	if (*slot != NULL) {
-		(*slot)->wheel_link = &pending->wheel_next;
-	}
-	*slot = pending;
+	LIST_INSERT_HEAD(&wheel->slots[tick % PR_WHEEL_SLOTS], pending, in_wheel);
 	wheel->count++;
 }
 
 void pr_wheel_remove(struct pr_wheel *wheel, struct pr_pending *pending)
 {
-	*pending->wheel_link = pending->wheel_next;
-	if (pending->wheel_next != NULL) {
-		pending->wheel_next->wheel_link = pending->wheel_link;
-	}
-	pending->wheel_link = NULL;
+	LIST_REMOVE(pending, in_wheel);
 	wheel->count--;
 }
 
@@ -270,16 +244,16 @@ struct pr_pending *pr_wheel_due(struct pr_wheel *wheel, uint64_t now_ms)
 	struct pr_pending *due = NULL;
 	uint64_t now = now_ms / PR_WHEEL_TICK_MS;
 	if (now > wheel->tick + PR_WHEEL_SLOTS) {
-		wheel->tick = now - PR_WHEEL_SLOTS; /* once round finds everything */
+		wheel->tick = now - PR_WHEEL_SLOTS; /* one revolution finds all calls */
 	}
 	while (wheel->tick < now) {
 		wheel->tick++;
-		struct pr_pending *at = wheel->slots[wheel->tick % PR_WHEEL_SLOTS];
+		struct pr_pending *at = LIST_FIRST(&wheel->slots[wheel->tick % PR_WHEEL_SLOTS]);
 		while (at != NULL) {
-			struct pr_pending *next = at->wheel_next;
+			struct pr_pending *next = LIST_NEXT(at, in_wheel);
 			if (at->due_ms <= now_ms) {
 				pr_wheel_remove(wheel, at);
-				at->wheel_next = due;
+				at->next = due;
 				due = at;
 			}
 			at = next;
@@ -291,7 +265,7 @@ struct pr_pending *pr_wheel_due(struct pr_wheel *wheel, uint64_t now_ms)
 struct pr_pending *pr_wheel_any(struct pr_wheel *wheel)
 {
 	for (uint32_t i = 0; i < PR_WHEEL_SLOTS && wheel->count > 0; i++) {
-		struct pr_pending *pending = wheel->slots[i];
+		struct pr_pending *pending = LIST_FIRST(&wheel->slots[i]);
 		if (pending != NULL) {
 			pr_wheel_remove(wheel, pending);
 			return pending;

@@ -10,6 +10,7 @@
 #ifndef PROTO_CLIENT_PENDING_H
 #define PROTO_CLIENT_PENDING_H
 
+#include <sys/queue.h>
 #include <troupe/client.h>
 
 #include "proto/wire.h"
@@ -23,9 +24,10 @@
 struct pr_request;
 
 struct pr_pending {
-	struct pr_pending *queue_next, *queue_prev;
-	struct pr_pending *wheel_next, **wheel_link; /* wheel_link NULL: not in the wheel */
-	struct pr_request *request;                  /* NULL while the call is not in flight */
+	TAILQ_ENTRY(pr_pending) in_queue;
+	LIST_ENTRY(pr_pending) in_wheel;
+	struct pr_pending *next;    /* links calls that one thread has taken out of the wheel */
+	struct pr_request *request; /* NULL while the call is not in flight */
 	uint32_t request_index;
 	uint64_t due_ms;      /* when the call's timer in the wheel expires */
 	uint64_t deadline_ms; /* by pr_now_ms */
@@ -46,13 +48,13 @@ struct pr_pending {
 };
 
 struct pr_queue {
-	struct pr_pending *head, *tail;
+	TAILQ_HEAD(, pr_pending) calls; /* needs TAILQ_INIT */
 	uint32_t count;
 };
 
 struct pr_wheel {
-	struct pr_pending *slots[PR_WHEEL_SLOTS];
-	uint64_t tick; /* the last one that was looked at */
+	LIST_HEAD(, pr_pending) slots[PR_WHEEL_SLOTS];
+	uint64_t tick; /* the last tick whose slot was scanned */
 	uint32_t count;
 };
 
@@ -89,7 +91,7 @@ void pr_queue_remove(struct pr_queue *queue, struct pr_pending *pending);
 
 void pr_wheel_add(struct pr_wheel *wheel, struct pr_pending *pending, uint64_t due_ms);
 void pr_wheel_remove(struct pr_wheel *wheel, struct pr_pending *pending);
-/* Removes and returns the due calls, linked by wheel_next. Scans at most one revolution. */
+/* Removes and returns the due calls, linked by `next`. Scans at most one revolution. */
 struct pr_pending *pr_wheel_due(struct pr_wheel *wheel, uint64_t now_ms);
 /* Removes and returns any call, or NULL if the wheel is empty. O(slots); used when closing. */
 struct pr_pending *pr_wheel_any(struct pr_wheel *wheel);

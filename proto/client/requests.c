@@ -69,8 +69,8 @@ static bool requests_load(struct pr_request *request, struct pr_node *node, stru
 {
 	size_t capacity = 0;
 	uint32_t count = 0;
-	while (queue->head != NULL && count < most && capacity < MESSAGE_SOFT) {
-		struct pr_pending *pending = queue->head;
+	while (queue->count > 0 && count < most && capacity < MESSAGE_SOFT) {
+		struct pr_pending *pending = TAILQ_FIRST(&queue->calls);
 		pr_queue_remove(queue, pending);
 		pending->request = request;
 		pending->request_index = count;
@@ -86,7 +86,7 @@ static bool requests_load(struct pr_request *request, struct pr_node *node, stru
 		return true;
 	}
 	request->count = request->live = 0;
-	for (uint32_t i = 0; i < count; i++) { /* out of memory: the next tick tries again */
+	for (uint32_t i = 0; i < count; i++) { /* out of memory: the next tick retries */
 		request->calls[i]->request = NULL;
 		pr_queue_push(queue, request->calls[i]);
 	}
@@ -174,8 +174,8 @@ static void requests_cancel(struct pr_request *request)
 	}
 }
 
-/* The count keeps close from freeing what this
- * thread still uses; its pair is the acquiring load there. */
+/* `launching` keeps troupe_client_close from freeing what this thread still uses. The release
+ * below pairs with the acquiring load there. */
 void pr_client_unlock(struct troupe_client *client, struct pr_deferred *deferred)
 {
 	if (deferred->go == NULL && !deferred->tick && deferred->actions.dial == NULL &&
@@ -231,8 +231,8 @@ void pr_client_enqueue(struct troupe_client *client, struct pr_pending *pending)
 	pr_wheel_add(&client->wheel, pending, pending->deadline_ms);
 }
 
-/* Finishes the call, or puts it on the list of those to try again, with due_ms as the wait that the
- * node asked for. What no node will ever do ends when each had its turn. */
+/* Finishes the call, or adds it to *again for a retry, with due_ms set to the delay that the node
+ * asked for. A permanent failure is final once every node has been asked. */
 static void requests_finish_call(const struct pr_request *request, struct pr_pending *pending,
 	const struct pr_answer *view, struct pr_pending **again)
 {
@@ -244,7 +244,7 @@ static void requests_finish_call(const struct pr_request *request, struct pr_pen
 	}
 	pr_pending_refused(pending, view);
 	pending->due_ms = view->retry_after_ms;
-	pending->queue_next = *again;
+	pending->next = *again;
 	*again = pending;
 }
 
@@ -258,7 +258,7 @@ static struct pr_pending *take_call(struct pr_request *request, uint64_t call_id
 	return pending;
 }
 
-/* The request's calls are this thread's alone. Returns those to try again. */
+/* The request's calls are this thread's alone. Returns the calls to retry. */
 static struct pr_pending *deliver_message(struct pr_request *request, struct rt_bytes cursor)
 {
 	struct pr_pending *again = NULL;
@@ -300,16 +300,16 @@ static void requests_unhook(struct pr_request *request)
 	request->live = 0;
 }
 
-/* Lock held. A node that served nothing of a message may be cut off from the others or about to
- * stop, and one that turns a call away again may be so too: the next is asked then, at once when
- * this one said that it serves nobody. */
+/* Lock held. Schedules the retries. A node that served no call of a message, or keeps rejecting a
+ * call, may be partitioned or stopping, so the client fails over. After UNAVAILABLE the first retry
+ * goes to the next node without backoff. */
 static void requests_retry(struct pr_request *request, struct pr_pending *again, uint32_t asked,
 	struct pr_node_actions *actions)
 {
 	struct troupe_client *client = request->client;
 	bool insists = false;
 	uint32_t count = 0;
-	for (const struct pr_pending *at = again; at != NULL; at = at->queue_next) {
+	for (const struct pr_pending *at = again; at != NULL; at = at->next) {
 		insists = insists || at->attempts > (at->last_code == TROUPE_BUSY ? BUSY_TRIES : 1);
 		count++;
 	}
@@ -319,7 +319,7 @@ static void requests_retry(struct pr_request *request, struct pr_pending *again,
 	bool others = client->nodes.count > 1 && count == asked;
 	while (again != NULL) {
 		struct pr_pending *pending = again;
-		again = pending->queue_next;
+		again = pending->next;
 		if (others && pending->last_code == TROUPE_UNAVAILABLE && pending->attempts <= 1) {
 			pr_client_enqueue(client, pending);
 		} else {
@@ -440,17 +440,17 @@ void pr_client_withdraw(struct troupe_client *client, struct pr_pending *pending
 	}
 }
 
-/* Lock held. Returns the calls that have run out of time, linked by queue_next. */
+/* Lock held. Returns the calls that have run out of time, linked by `next`. */
 static struct pr_pending *take_expired(struct troupe_client *client, uint64_t now)
 {
 	struct pr_pending *expired = NULL;
 	struct pr_pending *due = pr_wheel_due(&client->wheel, now);
 	while (due != NULL) {
 		struct pr_pending *pending = due;
-		due = pending->wheel_next;
+		due = pending->next;
 		if (now >= pending->deadline_ms) {
 			pr_client_withdraw(client, pending);
-			pending->queue_next = expired;
+			pending->next = expired;
 			expired = pending;
 		} else {
 			pr_client_enqueue(client, pending);
@@ -463,12 +463,13 @@ static struct pr_pending *take_expired(struct troupe_client *client, uint64_t no
 static struct pr_pending *take_unsent(
 	struct troupe_client *client, struct pr_queue *queue, struct pr_pending *over)
 {
-	for (struct pr_pending *pending = queue->head, *next; pending != NULL; pending = next) {
-		next = pending->queue_next;
+	for (struct pr_pending *pending = TAILQ_FIRST(&queue->calls), *next; pending != NULL;
+		pending = next) {
+		next = TAILQ_NEXT(pending, in_queue);
 		if (pending->attempts == 0) {
 			pr_queue_remove(queue, pending);
 			pr_wheel_remove(&client->wheel, pending);
-			pending->queue_next = over;
+			pending->next = over;
 			over = pending;
 		}
 	}
@@ -526,7 +527,7 @@ void pr_client_tick(struct troupe_client *client)
 	delivering = client;
 	while (expired != NULL) {
 		struct pr_pending *pending = expired;
-		expired = pending->queue_next;
+		expired = pending->next;
 		pr_pending_finish_expired(pending, connect_error);
 	}
 	delivering = before;
@@ -539,6 +540,8 @@ int pr_client_open_requests(
 	struct troupe_client *client, const struct troupe_client_options *options)
 {
 	uint32_t batch = options->batch == 0 ? 128 : options->batch;
+	TAILQ_INIT(&client->fast.calls);
+	TAILQ_INIT(&client->slow.calls);
 	for (uint32_t i = 0; i < client->request_count + PR_REQUESTS_SLOW; i++) {
 		struct pr_request *request = &client->requests[i];
 		request->client = client;

@@ -1,7 +1,4 @@
-/*
- * thread.h - starts a library thread with all signals blocked, because signals belong to the
- * program that uses the library.
- */
+/* thread.h - starts and stops the threads of the client library. */
 #ifndef PROTO_CLIENT_THREAD_H
 #define PROTO_CLIENT_THREAD_H
 
@@ -9,6 +6,8 @@
 #include <signal.h>
 #include <stdbool.h>
 
+/* Starts a thread with all signals blocked, because signals belong to the program that uses the
+ * library. */
 static inline bool pr_thread_start(
 	pthread_t *out, const char *name, void *(*run)(void *), void *arg)
 {
@@ -22,6 +21,17 @@ static inline bool pr_thread_start(
 		pthread_setname_np(*out, name);
 	}
 	return result == 0;
+}
+
+/* Sets *stop under the lock, signals `wake`, and waits until the thread has ended. */
+static inline void pr_thread_stop(
+	pthread_t thread, pthread_mutex_t *lock, pthread_cond_t *wake, bool *stop)
+{
+	pthread_mutex_lock(lock);
+	*stop = true;
+	pthread_cond_signal(wake);
+	pthread_mutex_unlock(lock);
+	pthread_join(thread, NULL);
 }
 
 #endif

@@ -2,14 +2,14 @@
 #include "proto/queue/bookmark.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "proto/json.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/file.h"
 
 #define FIRST_LINE "troupe-queue 1\n"
 
@@ -46,9 +46,9 @@ static bool read_line(struct pr_bookmark *b, char *line)
 static bool bookmark_read_file(struct pr_bookmark *b, FILE *file)
 {
 	char *line = NULL;
-	size_t room = 0;
-	bool good = getline(&line, &room, file) > 0 && strcmp(line, FIRST_LINE) == 0;
-	while (good && getline(&line, &room, file) > 0) {
+	size_t capacity = 0;
+	bool good = getline(&line, &capacity, file) > 0 && strcmp(line, FIRST_LINE) == 0;
+	while (good && getline(&line, &capacity, file) > 0) {
 		good = read_line(b, line);
 	}
 	free(line);
@@ -120,44 +120,33 @@ const char *pr_bookmark_before(const struct pr_bookmark *b)
 	return b->count == 0 ? NULL : b->marks[found].position;
 }
 
-/* The new name lasts when its directory does. Some file systems cannot say so, and need not. */
-static void bookmark_sync_dir(const char *path)
-{
-	const char *slash = strrchr(path, '/');
-	char *dir = slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
-	int fd = dir == NULL ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	if (fd >= 0) {
-		(void)fsync(fd);
-		close(fd);
-	}
-	free(dir);
-}
-
-/* Synced before it takes the old one's place: after a power cut one of them is there, whole. */
+/* Syncs a new file and renames it, so that after a power cut one complete version exists. */
 static rt_err bookmark_save(const struct pr_bookmark *b)
 {
 	if (b->path == NULL) {
 		return RT_OK;
 	}
-	FILE *file = fopen(b->path_new, "we");
-	if (file == NULL) {
-		return RT_E_IO;
-	}
-	bool good = fputs(FIRST_LINE, file) >= 0;
+	struct pr_buffer text = {0};
+	pr_buffer_str(&text, FIRST_LINE);
 	for (uint32_t i = 0; i < b->count; i++) {
-		good = good && fprintf(file, "%" PRIu64 " %s\n", b->marks[i].time_ms,
-				       b->marks[i].position) > 0;
+		pr_buffer_printf(
+			&text, "%" PRIu64 " %s\n", b->marks[i].time_ms, b->marks[i].position);
 	}
-	good = good && fflush(file) == 0 && fsync(fileno(file)) == 0;
-	good = fclose(file) == 0 && good;
-	if (!good || rename(b->path_new, b->path) != 0) {
+	bool written = !text.failed && rt_file_write_synced(b->path_new,
+					       rt_bytes_of(text.data, text.size), 0666) == 0;
+	pr_buffer_clear(&text);
+	if (!written || rename(b->path_new, b->path) != 0) {
 		return RT_E_IO;
 	}
-	bookmark_sync_dir(b->path);
+	const char *slash = strrchr(b->path, '/');
+	char *dir = RT_MUST(
+		slash == NULL ? strdup(".") : strndup(b->path, (size_t)(slash - b->path) + 1));
+	(void)rt_dir_sync(dir); /* Some file systems cannot sync a directory, and need not. */
+	free(dir);
 	return RT_OK;
 }
 
-/* One place older than the window stays, and in the window one for each of its eighths. */
+/* Keeps one position that is older than the window, and one for each eighth of the window. */
 static void thin_out(struct pr_bookmark *b, uint64_t now_ms)
 {
 	while (b->count > 1 && is_before(b, 1, now_ms)) {

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "proto/client/attach.h"
-#include "proto/client/url.h"
 #include "proto/queue/delivery.h"
 #include "runtime/base/assert.h"
 
@@ -26,10 +25,7 @@ rt_err pr_push_open(struct pr_push *push, const struct pr_sender_options *option
 		return rt_errinfo_set(info, RT_E_NOMEM, "open: %s", nng_strerror(result));
 	}
 	nng_aio_set_timeout(push->aio, NNG_DURATION_INFINITE);
-	char why[PR_URL_MAX];
-	return pr_attach(push->socket, options->push, options->listen, why, sizeof(why))
-		       ? RT_OK
-		       : rt_errinfo_set(info, RT_E_INVAL, "%s", why);
+	return pr_attach(push->socket, options->push, options->listen, info);
 }
 
 static nng_msg *push_take_first(struct pr_push *push)
@@ -44,9 +40,7 @@ static nng_msg *push_take_first(struct pr_push *push)
 
 void pr_push_close(struct pr_push *push)
 {
-	if (push->aio != NULL) {
-		nng_aio_stop(push->aio);
-	}
+	nng_aio_stop(push->aio);
 	nng_close(push->socket);
 	nng_aio_free(push->aio);
 	while (!STAILQ_EMPTY(&push->queue)) {

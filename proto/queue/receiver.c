@@ -15,7 +15,7 @@
 
 #include "proto/client/attach.h"
 #include "proto/client/monotonic.h"
-#include "proto/client/url.h"
+#include "proto/client/thread.h"
 #include "proto/queue/copy.h"
 #include "proto/queue/delivery.h"
 #include "proto/queue/fetch.h"
@@ -266,7 +266,7 @@ static uint32_t receiver_take_page(
 	return read.events;
 }
 
-/* Said by the node for good: asking again would bring the same. */
+/* Returns true if a retry would get the same response. */
 static bool is_final(int code)
 {
 	return code == TROUPE_OK || code == TROUPE_NOT_FOUND || code == TROUPE_BAD_REQUEST ||
@@ -314,7 +314,7 @@ static void start_fetches(struct troupe_queue *q)
 	}
 }
 
-/* Room comes when gaps are filled. NULL: closing. */
+/* Adds an entity. While the table is full, fetches gaps to make space. Returns NULL if closing. */
 static struct pr_entity *add_entity(
 	struct troupe_queue *q, struct rt_bytes type, struct rt_bytes id, uint64_t current)
 {
@@ -442,17 +442,8 @@ static void *receiver_run(void *arg)
 
 /* ---- opening and closing ------------------------------------------------------------------- */
 
-static bool receiver_fail(char *error, size_t size, const char *what, const char *why)
+static rt_err receiver_open_socket(struct troupe_queue *q, struct rt_errinfo *info)
 {
-	if (error != NULL && size > 0) {
-		snprintf(error, size, "%s: %s", what, why);
-	}
-	return false;
-}
-
-static bool receiver_open_socket(struct troupe_queue *q, char *error, size_t error_size)
-{
-	const struct troupe_queue_options *o = &q->options;
 	int result = nng_pull0_open(&q->socket);
 	if (result != 0 || (result = nng_aio_alloc(&q->aio, receiver_received, q)) != 0 ||
 		(result = nng_socket_set_size(q->socket, NNG_OPT_RECVMAXSZ, PR_DELIVERY_MAX)) !=
@@ -460,12 +451,10 @@ static bool receiver_open_socket(struct troupe_queue *q, char *error, size_t err
 		(result = nng_socket_set_ms(q->socket, NNG_OPT_RECONNMINT, RECONNECT_MS)) != 0 ||
 		(result = nng_socket_set_ms(q->socket, NNG_OPT_RECONNMAXT, RECONNECT_MAX_MS)) !=
 			0) {
-		return receiver_fail(error, error_size, "open", nng_strerror(result));
+		return rt_errinfo_set(info, RT_E_NOMEM, "%s", nng_strerror(result));
 	}
-	char why[PR_URL_MAX];
-	return (pr_attach(q->socket, o->listen, true, why, sizeof(why)) &&
-		       pr_attach(q->socket, o->dial, false, why, sizeof(why))) ||
-	       receiver_fail(error, error_size, "open", why);
+	RT_TRY(pr_attach(q->socket, q->options.listen, true, info));
+	return pr_attach(q->socket, q->options.dial, false, info);
 }
 
 static void receiver_set_defaults(struct troupe_queue_options *o)
@@ -477,70 +466,62 @@ static void receiver_set_defaults(struct troupe_queue_options *o)
 	o->stash_bytes = o->stash_bytes == 0 ? (size_t)16 * 1024 * 1024 : o->stash_bytes;
 }
 
-static bool receiver_check(const struct troupe_queue_options *o, char *error, size_t error_size)
+/* Sets *out as soon as there is a queue to close, even if a later step fails. */
+static rt_err receiver_open(const struct troupe_queue_options *options,
+	const struct troupe_credentials *credentials, struct troupe_queue **out,
+	struct rt_errinfo *info)
 {
-	if (o == NULL || o->node == NULL || (o->listen == NULL && o->dial == NULL)) {
-		return receiver_fail(error, error_size, "open", "no URL");
+	if (options == NULL || options->node == NULL ||
+		(options->listen == NULL && options->dial == NULL)) {
+		return rt_errinfo_set(info, RT_E_INVAL, "open: no URL");
 	}
-	return (o->load != NULL && o->deliver != NULL) ||
-	       receiver_fail(error, error_size, "open", "load and deliver are needed");
-}
-
-static bool open_queue(struct troupe_queue *q, const struct troupe_credentials *credentials,
-	char *error, size_t error_size)
-{
-	const struct troupe_client_options client = {.url = q->options.node};
+	if (options->load == NULL || options->deliver == NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL, "open: load and deliver are needed");
+	}
+	struct troupe_queue *q = *out = calloc(1, sizeof(*q));
+	if (q == NULL) {
+		return rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory");
+	}
+	q->options = *options;
+	receiver_set_defaults(&q->options);
+	pr_wait_init(&q->lock, &q->wake);
 	rt_arena_init(&q->arena, (size_t)64 * 1024, 0);
 	q->batch = calloc(q->options.batch, sizeof(*q->batch));
 	if (q->batch == NULL ||
 		!pr_sequence_init(&q->sequence, q->options.entities, q->options.stash_bytes)) {
-		return receiver_fail(error, error_size, "open", "out of memory");
+		return rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory");
 	}
-	q->client = troupe_client_open_with(&client, credentials, error, error_size);
-	if (q->client == NULL || !receiver_open_socket(q, error, error_size)) {
-		return false;
+	const struct troupe_client_options client = {.url = options->node};
+	q->client = troupe_client_open_with(&client, credentials, info->text, sizeof(info->text));
+	if (q->client == NULL) {
+		return RT_E_INVAL;
+	}
+	if (receiver_open_socket(q, info) != RT_OK) {
+		return rt_errinfo_wrap(info, RT_E_INVAL, "open");
 	}
 	q->thread_started = pthread_create(&q->thread, NULL, receiver_run, q) == 0;
-	return q->thread_started || receiver_fail(error, error_size, "open", "no thread");
+	return q->thread_started ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "open: no thread");
 }
 
 struct troupe_queue *troupe_queue_open_with(const struct troupe_queue_options *options,
 	const struct troupe_credentials *credentials, char *error, size_t error_size)
 {
-	if (!receiver_check(options, error, error_size)) {
-		return NULL;
+	struct rt_errinfo info = {0};
+	struct troupe_queue *q = NULL;
+	if (receiver_open(options, credentials, &q, &info) == RT_OK) {
+		return q;
 	}
-	struct troupe_queue *q = calloc(1, sizeof(*q));
-	if (q == NULL) {
-		receiver_fail(error, error_size, "open", "out of memory");
-		return NULL;
+	troupe_queue_close(q);
+	if (error != NULL && error_size > 0) {
+		snprintf(error, error_size, "%s", info.text);
 	}
-	q->options = *options;
-	receiver_set_defaults(&q->options);
-	pr_wait_init(&q->lock, &q->wake);
-	if (!open_queue(q, credentials, error, error_size)) {
-		troupe_queue_close(q);
-		return NULL;
-	}
-	return q;
+	return NULL;
 }
 
 struct troupe_queue *troupe_queue_open(
 	const struct troupe_queue_options *options, char *error, size_t error_size)
 {
 	return troupe_queue_open_with(options, NULL, error, error_size);
-}
-
-static void receiver_close_thread(struct troupe_queue *q)
-{
-	if (!q->thread_started) {
-		return;
-	}
-	pthread_mutex_lock(&q->lock);
-	q->closing = true;
-	pthread_cond_signal(&q->wake);
-	pthread_mutex_unlock(&q->lock);
-	pthread_join(q->thread, NULL);
 }
 
 /* When libnng 1.5.2 closes a connection between the length and the body of an arriving message, it
@@ -559,7 +540,9 @@ void troupe_queue_close(struct troupe_queue *q)
 	if (q == NULL) {
 		return;
 	}
-	receiver_close_thread(q);
+	if (q->thread_started) {
+		pr_thread_stop(q->thread, &q->lock, &q->wake, &q->closing);
+	}
 	if (q->aio != NULL) {
 		let_rest(q);
 	}

@@ -17,6 +17,7 @@
 
 #include "proto/client/monotonic.h"
 #include "proto/client/relay.h"
+#include "proto/client/thread.h"
 #include "proto/field.h"
 #include "proto/queue/cursor.h"
 #include "proto/queue/delivery.h"
@@ -234,8 +235,8 @@ static void sender_read_on(struct pr_sender *s)
 		pr_heads_space(&s->heads) < s->page) {
 		return;
 	}
-	size_t room = strlen(s->cursor.position) + strlen(s->type) + strlen(s->tag) + 64;
-	uint8_t *request = RT_MUST(malloc(room));
+	size_t capacity = strlen(s->cursor.position) + strlen(s->type) + strlen(s->tag) + 64;
+	uint8_t *request = RT_MUST(malloc(capacity));
 	const struct troupe_call call = {.kind = TROUPE_FEED,
 		.payload = request,
 		.payload_size = sender_put_request(s, request),
@@ -392,7 +393,6 @@ static void *sender_run(void *arg)
 static rt_err sender_start(
 	struct pr_sender *s, const struct pr_sender_options *o, struct rt_errinfo *info)
 {
-	char error[256] = "";
 	uint32_t heads_ms = o->heads_ms == 0 ? 200 : o->heads_ms;
 	RT_TRY(pr_cursor_open(&s->cursor, o->state, o->from,
 		(uint64_t)heads_ms * PR_HEADS_INTERVALS, rt_clock_wall_ms(), info));
@@ -402,9 +402,9 @@ static rt_err sender_start(
 		return rt_errinfo_set(info, RT_E_INVAL, "open: position or name too long");
 	}
 	const struct troupe_client_options client = {.url = o->node};
-	s->client = troupe_client_open(&client, error, sizeof(error));
+	s->client = troupe_client_open(&client, info->text, sizeof(info->text));
 	if (s->client == NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%s", error);
+		return RT_E_INVAL;
 	}
 	RT_TRY(pr_push_open(&s->push, o, send_done, pipe_event, s, info));
 	s->thread_started = pthread_create(&s->thread, NULL, sender_run, s) == 0;
@@ -443,25 +443,15 @@ void pr_sender_stats(struct pr_sender *sender, struct pr_sender_stats *out)
 	pthread_mutex_unlock(&sender->lock);
 }
 
-static void sender_close_thread(struct pr_sender *s)
-{
-	if (!s->thread_started) {
-		return;
-	}
-	pthread_mutex_lock(&s->lock);
-	s->news.closing = true;
-	pthread_cond_signal(&s->wake);
-	pthread_mutex_unlock(&s->lock);
-	pthread_join(s->thread, NULL);
-}
-
 /* Copes with a sender that is only half open. */
 void pr_sender_close(struct pr_sender *s)
 {
 	if (s == NULL) {
 		return;
 	}
-	sender_close_thread(s);
+	if (s->thread_started) {
+		pr_thread_stop(s->thread, &s->lock, &s->wake, &s->news.closing);
+	}
 	troupe_client_close(s->client);
 	pr_push_close(&s->push);
 	pr_heads_done(&s->heads);

@@ -59,6 +59,7 @@ struct pr_sender_stats {
 	char distrust[RT_ERRINFO_TEXT];
 };
 
+/* Starts a sender. `info` must not be NULL. */
 RT_NODISCARD rt_err pr_sender_open(
 	const struct pr_sender_options *options, struct pr_sender **out, struct rt_errinfo *info);
 void pr_sender_stats(struct pr_sender *sender, struct pr_sender_stats *out);

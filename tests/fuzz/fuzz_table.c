@@ -27,22 +27,22 @@ static void check_leg(const struct flight_dated_leg *leg)
 	RT_ASSERT(strlen(leg->departure_airport) == 3 && strlen(leg->arrival_airport) == 3);
 }
 
-static void check_fault(const struct ld_fault *fault)
+static void check_fault(const struct flight_diagnostic *fault)
 {
-	RT_ASSERT(fault->expected != NULL && strlen(fault->found) <= LD_FOUND_MAX);
+	RT_ASSERT(fault->expected != NULL && strlen(fault->found) <= FLIGHT_FOUND_MAX);
 	RT_ASSERT(pr_utf8_valid(rt_bytes_str(fault->found)));
 }
 
 static void check_rows(struct ld_csv *table)
 {
 	const char *cells[LD_COLUMNS_MAX];
-	struct ld_fault fault;
+	struct flight_diagnostic fault;
 	struct ld_assignment asked;
 	enum ld_got got;
 	uint32_t line = 0;
 	while ((got = ld_csv_next(table, cells, &fault)) != LD_END) {
-		RT_ASSERT(ld_csv_line(table) > line);
-		line = ld_csv_line(table);
+		RT_ASSERT(fault.line > line);
+		line = fault.line;
 		if (got == LD_FAULTY) {
 			check_fault(&fault);
 			continue;
@@ -65,9 +65,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	static const char header[] = "rotation,airplane,carrier,flight,suffix,dep,day,arr,std\n";
 	static int fd = -1;
 	struct ld_csv *table = NULL;
-	struct ld_fault fault = {0};
+	struct flight_diagnostic fault = {0};
 	struct rt_errinfo info = {0};
-	uint32_t line = 0;
 	char path[32];
 	fd = fd < 0 ? memfd_create("table", MFD_CLOEXEC) : fd;
 	RT_ASSERT(fd >= 0 && ftruncate(fd, 0) == 0 && lseek(fd, 0, SEEK_SET) == 0);
@@ -77,7 +76,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	}
 	size_t skipped = size > 0;
 	RT_ASSERT(write(fd, data + skipped, size - skipped) == (ssize_t)(size - skipped));
-	if (ld_csv_open(path, ld_row_columns, &table, &line, &fault, &info) == RT_OK) {
+	if (ld_csv_open(path, ld_row_columns, &table, &fault, &info) == RT_OK) {
 		check_rows(table);
 		(void)ld_csv_check(table, &info);
 		ld_csv_close(table);

@@ -49,7 +49,7 @@ static void a_wheel_that_slept_finds_everything(void **state)
 	struct pr_pending *due = pr_wheel_due(&wheel, 5000000 + 7000 + 30);
 	unsigned count = 0;
 	while (due != NULL) {
-		struct pr_pending *next = due->wheel_next;
+		struct pr_pending *next = due->next;
 		free(due);
 		due = next;
 		count++;
@@ -78,7 +78,7 @@ static void what_was_removed_is_not_due(void **state)
 	free(one);
 	unsigned count = 0;
 	for (struct pr_pending *due = pr_wheel_due(&wheel, 100), *next; due != NULL; due = next) {
-		next = due->wheel_next;
+		next = due->next;
 		free(due);
 		count++;
 	}
@@ -90,6 +90,7 @@ static void the_queue_keeps_its_order(void **state)
 	(void)state;
 	struct pr_queue queue = {0};
 	struct pr_pending *all[5];
+	TAILQ_INIT(&queue.calls);
 	for (int i = 0; i < 5; i++) {
 		all[i] = made();
 		pr_queue_push(&queue, all[i]);
@@ -99,12 +100,11 @@ static void the_queue_keeps_its_order(void **state)
 	pr_queue_push(&queue, all[2]);
 	static const int order[] = {0, 1, 3, 2};
 	for (int i = 0; i < 4; i++) {
-		assert_ptr_equal(queue.head, all[order[i]]);
-		pr_queue_remove(&queue, queue.head);
+		assert_ptr_equal(TAILQ_FIRST(&queue.calls), all[order[i]]);
+		pr_queue_remove(&queue, TAILQ_FIRST(&queue.calls));
 	}
 	assert_int_equal(queue.count, 0);
-	assert_null(queue.head);
-	assert_null(queue.tail);
+	assert_true(TAILQ_EMPTY(&queue.calls));
 	for (int i = 0; i < 5; i++) {
 		free(all[i]);
 	}
