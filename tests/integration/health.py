@@ -89,7 +89,7 @@ class Health(unittest.TestCase):
 
     def test_a_view_that_stands_still_is_told(self):
         self.open("bad")
-        self.assertHealth("ready", 503, "the view strict stands still")
+        self.assertHealth("ready", 503, "the view strict is stalled")
         self.assertHealth("ready?role=write", 200)
         self.assertHealth("started", 200)
 
@@ -98,7 +98,7 @@ class Health(unittest.TestCase):
         waits = http.client.HTTPConnection(*self.node.http)
         self.addCleanup(waits.close)
         waits.request("POST", "/v1/account/endless/Open")
-        self.assertHealth("ready", 503, "a worker does not answer")
+        self.assertHealth("ready", 503, "a shard thread is not responding")
         self.assertHealth("live", 200)
         os.remove(self.endless)
         self.assertHealth("ready", 200)

@@ -111,6 +111,11 @@ class Row(NamedTuple):
     right: int | None  # None: the route's own
 
 
+def successor(path: str) -> str:
+    """The documented route that replaces a deprecated one, and whose permissions that one must share."""
+    return re.sub("^/(models|admin/consumers|admin/views|admin)", "/v1/projections", path)
+
+
 def documented() -> dict[str, Row]:
     with open(os.path.join(ROOT, "docs", "http.md")) as file:
         table = file.read().split("| route | permission | no token |")[1].split("\n\n")[0]
@@ -153,14 +158,14 @@ class Table(unittest.TestCase):
 
     def own_door(self, method: str, path: str, load: str) -> Door:
         """KeyError: the manual lacks a route."""
-        row = self.rows["%s %s" % (method, path)]
+        row = self.rows["%s %s" % (method, successor(path))]
         if re.match("/v1/(timers|schedules|effects)", path):
             asks = {"clear": "?entity=account/ann&name=x", "retry": "?all=true", "drop": "?all=true", "add": ""}.get(
                 path.split("/")[-1], "?name=x" if method == "POST" else "")
             new = b'{"name":"x","rule":"every 1d","entity":"account/bob","command":"Open"}'
             return Door(method, path + asks, row, ("timers", "command account/bob Open")[:len(row.rights)],
                         new if path.endswith("add") else None)
-        name = "account_list" if "/v1/" not in path else "Deposit" if method == "POST" else "Balance"
+        name = "account_list" if "{type}" not in path else "Deposit" if method == "POST" else "Balance"
         words = {"type": "account", "id": load if "/loads" in path else "ann", "name": name, "view": "account_list",
                  "query": "accounts"}
         rights = [re.sub("([A-Z]{2,})", r"{\1}", right).lower().format(**words) for right in row.rights]
@@ -196,7 +201,8 @@ class Table(unittest.TestCase):
         return doors
 
     def test_the_manual_and_the_document_have_the_same_routes_of_the_gateway(self) -> None:
-        listed = {"%s %s" % (method.upper(), path) for path, operations in self.document["paths"].items()
+        listed = {"%s %s" % (method.upper(), successor(path) if one.get("deprecated") else path)
+                  for path, operations in self.document["paths"].items()
                   for method, one in operations.items() if one["tags"] == ["troupe"] and "." not in one["operationId"]}
         self.assertEqual(listed, {route for route in self.rows if "/" in route})
 
@@ -333,6 +339,28 @@ class OneNode(unittest.TestCase):
                     for web, amount in ((owner, 1), (other, 1), (other, 2), (owner, 2))]
         self.assertEqual(statuses, [200, 403, 403, 422])
 
+    def test_a_projection_has_the_same_operations_and_permissions_under_its_old_paths(self) -> None:
+        operator = self.node.token("operator", "projection notes")
+        other = self.node.token("other-operator", "status", "projection transfers")
+
+        def both(token: str | None, method: str, tail: str) -> tuple[int, Any]:
+            old, new = (ask(self.node, token, method, start + tail) for start in ("/models/", "/v1/projections/"))
+            self.assertEqual((old.status, old.text), (new.status, new.text), tail)
+            return new.status, json.loads(new.text)
+
+        for operation in ("pause", "resume", "rebuild", "abort", "swap-back", "skip", "reset?to=end", "parked",
+                          "redrive?event=all", "drop?event=all", "remove"):
+            method = "GET" if operation == "parked" else "POST"
+            self.assertEqual([both(token, method, "notes/" + operation)[0] for token in (None, other)], [401, 403])
+            self.assertEqual(both(self.admin, method, "nothing/" + operation)[0], 404, operation)
+        self.assertEqual(both(operator, "GET", "notes/parked")[1]["parked"], [])
+        self.assertEqual(both(operator, "POST", "notes/reset?to=end&clear=perhaps")[0], 400)
+        for start in ("/models/", "/v1/projections/"):
+            for operation, paused in (("pause", True), ("resume", False)):
+                said = json.loads(ask(self.node, operator, "POST", start + "notes/" + operation).text)
+                self.assertEqual((said["name"], said["state"] == "paused"), ("notes", paused))
+        self.assertEqual(ask(self.node, operator, "POST", "/v1/projections/rebuild").status, 403)
+
     def test_nothing_is_rebuilt_for_one_who_may_rebuild_some(self) -> None:
         names = [view["name"] for view in views_of(self.node, self.admin) if view["strategy"] == "transactional"]
         some = self.web("some", *("projection " + name for name in names[:-1]))
@@ -432,7 +460,7 @@ class Loads(unittest.TestCase):
                 self.assertEqual(ask(views, narrow, "GET", join).status, 404)
                 until(self, lambda: ask(views, None, "GET", "/health/ready").status == 200)
                 node.revoke("admin")
-                until(self, lambda: b"tokens are not known" in ask(views, None, "GET", "/health/ready").text)
+                until(self, lambda: b"has not loaded the cluster's tokens" in ask(views, None, "GET", "/health/ready").text)
 
     def test_a_load_without_a_token_has_no_name(self) -> None:
         with SafeNode(args=["--shards", "4", "--tokens", "optional"]) as node:

@@ -8,7 +8,7 @@
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
 
-#define ROUTES_MAX 320u /* including the built-in routes */
+#define ROUTES_MAX 332u /* including the built-in routes */
 
 /* Sorted: those that are more exact stand in front. */
 struct td_router {

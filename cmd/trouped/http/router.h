@@ -48,6 +48,8 @@ struct td_builtin_route {
 	/* If an application defines the same route, the application's is served and this one is
 	 * left out: the application may predate this route. */
 	bool yields;
+	/* A newer route replaces this one, which is kept for existing clients. */
+	bool deprecated;
 };
 
 /* All built-in routes. The array ends with an entry whose method is NULL. */

@@ -9,7 +9,9 @@
 #define CMD_TROUPED_HTTP_API_BUILTIN_ROUTES_H
 
 #include "cmd/trouped/http/request.h"
+#include "runtime/base/duration.h"
 
+/* ---- handler_steps.c: the steps that the handlers share ---- */
 /* Refreshes what workers have declared about `type`, possibly at another node; "" refreshes all
  * types and NULL none. Call it first in a handler. Returns true if it has made a call; the handler
  * must then return, and runs again from step 0. */
@@ -18,10 +20,30 @@ bool td_v1_fetch_types(struct td_request *request, const char *type);
  * for one without events. Returns true for NULL and "", which mean all types, and on a node that
  * forwards its reads. */
 bool td_v1_is_type(struct td_request *request, const char *type);
-/* Parse the query parameter `name` as a number up to `most`, or as a time. The result is 0 if the
- * parameter is absent. Both return false, and respond with 400, if it is malformed. */
+/* Returns the last segment of the matched route's path, which names an operation. */
+const char *td_v1_operation(const struct td_request *request);
+
+/* Parse the query parameter `name` as a number up to `most`, a time, a duration, or "true" or
+ * "false". The result is 0 if the parameter is absent. All return false, and respond with 400, if
+ * it is malformed. */
 bool td_v1_number(struct td_request *request, const char *name, uint64_t most, uint64_t *out);
 bool td_v1_time(struct td_request *request, const char *name, uint64_t *out_ms);
+bool td_v1_duration(struct td_request *request, const char *name,
+	const struct rt_duration_limits *limits, uint64_t *out_ms);
+bool td_v1_boolean(struct td_request *request, const char *name, bool *out);
+
+/* Makes a call of the given Troupe__Kind, with `message`, which may be NULL, as its payload. */
+void td_v1_call(struct td_request *request, uint32_t kind, const char *type, const char *id,
+	const char *name, const ProtobufCMessage *message);
+/* Returns true if the last call found nothing or was refused. It has then responded with the call's
+ * error, and the status 404 or `refused_status`. */
+bool td_v1_failed(struct td_request *request, int refused_status);
+/* Responds with the last call's JSON, or with its error as td_v1_failed does. */
+void td_v1_relay(struct td_request *request, int refused_status);
+/* Responds with the JSON in `text`, and frees the buffer. */
+void td_v1_respond(struct td_request *request, int status, struct pr_buffer *text);
+
+/* ---- v1_routes.c ---- */
 void td_v1_command(struct td_request *request);
 void td_v1_query(struct td_request *request);
 void td_v1_events(struct td_request *request);
@@ -39,9 +61,8 @@ void td_v1_find(struct td_request *request);
 /* ---- projections.c ---- */
 void td_projections_list(struct td_request *request);
 void td_projections_consumers(struct td_request *request);
-void td_projections_pause(struct td_request *request);
-void td_projections_resume(struct td_request *request);
-void td_projections_rebuild(struct td_request *request);
+/* Pauses, resumes or rebuilds a projection, and responds with a summary of its state. */
+void td_projections_control(struct td_request *request);
 void td_projections_rebuild_all(struct td_request *request);
 /* The remaining handlers respond with the JSON of the verbs in actors/projection/projections.h. An
  * action's verb is the last segment of its path. */
@@ -58,8 +79,6 @@ void td_processes_action(struct td_request *request);
 /* These handlers list or change timers, schedules and effects. The last segment of the path names
  * the call in timers.proto. */
 void td_timers_serve(struct td_request *request);
-void td_timers_serve_schedules(struct td_request *request);
-void td_timers_serve_effects(struct td_request *request);
 void td_timers_add_schedule(struct td_request *request);
 
 /* ---- health.c ---- */

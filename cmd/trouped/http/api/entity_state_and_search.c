@@ -1,6 +1,5 @@
-/* entity_state_and_search.c - the routes that read an entity's current or past state (/v1/{type}/{id}) and that
- * search for entities (/v1/find). */
-#include <inttypes.h>
+/* entity_state_and_search.c - the routes that read an entity's current or past state
+ * (/v1/{type}/{id}) and that search for entities (/v1/find). */
 #include <jansson.h>
 #include <string.h>
 
@@ -17,14 +16,9 @@
 void td_v1_state(struct td_request *request)
 {
 	struct troupe_http *http = &request->http;
-	const struct troupe_http_answer *answer = &request->in.answer;
 	Troupe__ReadState read = TROUPE__READ_STATE__INIT;
 	if (request->in.step > 0) {
-		if (!answer->found || answer->refused) {
-			troupe_http_fail(http, answer->refused ? 422 : 404, "%s", answer->error);
-		} else {
-			troupe_http_respond_text(http, 200, NULL, answer->json, answer->json_size);
-		}
+		td_v1_relay(request, 422);
 		return;
 	}
 	if (!td_v1_number(request, "at", UINT64_MAX / 2, &read.at_seq) ||
@@ -32,12 +26,13 @@ void td_v1_state(struct td_request *request)
 		return;
 	}
 	if (read.at_seq == 0 && troupe_http_parameter(http, "at") != NULL) {
-		troupe_http_invalid(http, "at", "the first event has the number 1");
+		troupe_http_invalid(
+			http, "at", "must be at least 1, the number of the first event");
 	} else if (read.at_seq > 0 && read.at_time_ms > 0) {
-		troupe_http_invalid(http, "time", "give at or time, not both");
+		troupe_http_invalid(http, "time", "cannot be combined with the parameter at");
 	} else {
-		troupe_http_query(http, request->in.path[0], request->in.path[1], "", &read.base);
-		request->kind = TROUPE__KIND__KIND_STATE;
+		td_v1_call(request, TROUPE__KIND__KIND_STATE, request->in.path[0],
+			request->in.path[1], "", &read.base);
 	}
 }
 
@@ -84,7 +79,7 @@ static void entities_add_scopes(
 	pr_buffer_clear(&text);
 }
 
-/* Without the blanks around it; "": it is not given. */
+/* Returns a query parameter without surrounding whitespace, or "" if it is absent. */
 static char *entities_parameter(struct td_request *request, const char *name)
 {
 	const char *text = cmd_text_field(troupe_http_parameter(&request->http, name));
@@ -98,17 +93,14 @@ static char *entities_parameter(struct td_request *request, const char *name)
 
 static void entities_add_hit(struct pr_buffer *text, const Troupe__Find__Hit *hit)
 {
-	pr_buffer_str(text, "{\"type\":");
-	pr_buffer_json_string(text, rt_bytes_str(hit->type));
-	pr_buffer_str(text, ",\"id\":");
-	pr_buffer_json_string(text, rt_bytes_str(hit->id));
+	pr_buffer_str(text, "{");
+	pr_json_text(text, "type", hit->type);
+	pr_json_text(text, "id", hit->id);
 	if (hit->seq > 0) {
-		pr_buffer_printf(text,
-			",\"seq\":%" PRIu64 ",\"timeMs\":%" PRIu64 ",\"event\":", hit->seq,
-			hit->time_ms);
-		pr_buffer_json_string(text, rt_bytes_str(hit->event));
-		pr_buffer_str(text, ",\"excerpt\":");
-		pr_buffer_json_string(text, rt_bytes_str(hit->excerpt));
+		pr_json_uint(text, "seq", hit->seq);
+		pr_json_uint(text, "timeMs", hit->time_ms);
+		pr_json_text(text, "event", hit->event);
+		pr_json_text(text, "excerpt", hit->excerpt);
 	}
 	pr_buffer_str(text, "}");
 }
@@ -126,19 +118,18 @@ static void entities_respond(struct td_request *request, const Troupe__Find__Fou
 		pr_buffer_str(&text, i > 0 ? "," : "");
 		pr_json_print_message(&found->missed[i]->base, &text);
 	}
-	pr_buffer_printf(&text, "],\"more\":%s", found->more ? "true" : "false");
+	pr_buffer_str(&text, "]");
+	pr_json_bool(&text, "more", found->more);
 	if (found->more) {
-		pr_buffer_str(&text, ",\"next\":");
-		pr_buffer_json_string(&text, rt_bytes_str(found->next));
+		pr_json_text(&text, "next", found->next);
 	}
 	if (entities_parameter(request, "text")[0] != '\0') {
-		pr_buffer_printf(&text,
-			",\"looked\":%" PRIu64 ",\"left\":%" PRIu64 ",\"backToMs\":%" PRIu64,
-			found->looked, found->left, found->back_to_ms);
+		pr_json_uint(&text, "looked", found->looked);
+		pr_json_uint(&text, "left", found->left);
+		pr_json_uint(&text, "backToMs", found->back_to_ms);
 	}
 	pr_buffer_str(&text, "}");
-	troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
-	pr_buffer_clear(&text);
+	td_v1_respond(request, 200, &text);
 }
 
 static void entities_take_answer(struct td_request *request)
@@ -148,7 +139,8 @@ static void entities_take_answer(struct td_request *request)
 	const Troupe__Find__Found *found = pr_validate_unpack(&troupe__find__found__descriptor,
 		&allocator, rt_bytes_of(answer->json, answer->json_size));
 	if (!answer->found || found == NULL) {
-		troupe_http_fail(&request->http, 503, "the node that has the events cannot search");
+		troupe_http_fail(&request->http, 503,
+			"the node that stores the events does not support searching");
 	} else {
 		entities_respond(request, found);
 	}
@@ -173,8 +165,7 @@ void td_v1_find(struct td_request *request)
 		search.after = entities_parameter(request, "after");
 		search.limit = (uint32_t)limit;
 		entities_add_scopes(request, type, &search);
-		troupe_http_query(
-			&request->http, SH_FIND_TYPE, SH_FIND_ALL, "Search", &search.base);
-		request->kind = TROUPE__KIND__KIND_QUERY;
+		td_v1_call(request, TROUPE__KIND__KIND_QUERY, SH_FIND_TYPE, SH_FIND_ALL, "Search",
+			&search.base);
 	}
 }

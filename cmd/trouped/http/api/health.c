@@ -17,10 +17,10 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/clock.h"
 
-#define SILENT_MS 2000u  /* until the node is of no use */
-#define FRESH_MS  100u   /* a verdict is good so long for those who are told no reasons, */
-#define STALE_MS  1000u  /* and so long while the next is asked for */
-#define STUCK_MS  30000u /* until only a restart helps */
+#define SILENT_MS 2000u  /* a node whose shard thread is silent for longer is not ready */
+#define FRESH_MS  100u   /* how long the result is cached for callers who get no reasons */
+#define STALE_MS  1000u  /* the same while a status call is in flight */
+#define STUCK_MS  30000u /* a node whose shard thread is silent for longer needs a restart */
 
 static uint64_t silent_ms(const struct td_http_server *server)
 {
@@ -57,13 +57,14 @@ static bool health_may_see(const struct td_request *request)
 	       td_http_auth_may(request, TROUPE__KIND__KIND_STATUS, "", "", "");
 }
 
-/* Why not is for those who may see how the node stands. */
+/* Hides the reason for a 503 from callers who lack the status permission. */
 static void health_redact(struct td_request *request)
 {
 	struct troupe_http *http = &request->http;
 	if (http->want == AC_EXCHANGE_RESPONSE && http->status == 503 && !health_may_see(request)) {
 		ac_exchange_begin(http);
-		troupe_http_fail(http, 503, "not now; a token with the right status is told why");
+		troupe_http_fail(http, 503,
+			"not ready; to see why, send a token with the status permission");
 	}
 }
 
@@ -86,7 +87,7 @@ void td_health_started(struct td_request *request)
 void td_health_live(struct td_request *request)
 {
 	if (silent_ms(request->server) > STUCK_MS) {
-		health_unavailable(request, "a worker has not answered for more than 30 s");
+		health_unavailable(request, "a shard thread has not responded for more than 30 s");
 		health_redact(request);
 	} else {
 		troupe_http_respond_text(&request->http, 200, NULL, "{\"live\":true}", 13);
@@ -112,7 +113,7 @@ static bool health_fail_halted(struct td_request *request, const json_t *status)
 					td_auth_may_see_process(&request->identity.caller,
 						cmd_text_of(process, PR_FIELD(name)))
 						? cmd_text_of(process, PR_FIELD(halted))
-						: "a token with the role operate is told why");
+						: "the reason needs a token with the role operate");
 				return true;
 			}
 		}
@@ -144,7 +145,7 @@ static bool health_fail_stalled(struct td_request *request)
 	{
 		stalled = health_is_stalled(cmd_text_of(view, PR_FIELD(state)));
 		if (stalled) {
-			troupe_http_fail(&request->http, 503, "the view %s stands still: %s",
+			troupe_http_fail(&request->http, 503, "the view %s is stalled: %s",
 				cmd_text_of(view, PR_FIELD(name)),
 				cmd_text_of(view, PR_FIELD(state)));
 			break;
@@ -167,12 +168,12 @@ static bool health_fail_leaderless(struct td_request *request, const json_t *sta
 		sum += cmd_number_of(thread, PR_FIELD(leaderless));
 	}
 	if (sum > 0) {
-		health_unavailable(request, "not every shard has a leader that is known here");
+		health_unavailable(request, "this node knows no leader for some shards");
 	}
 	return sum > 0;
 }
 
-/* It takes no commands; in a cluster others do, and lead its shards. */
+/* A node with a full disk accepts no commands. In a cluster, other nodes take over its shards. */
 static bool health_fail_disk_full(struct td_request *request, const json_t *status)
 {
 	const json_t *store = json_object_get(status, PR_FIELD(store));
@@ -192,7 +193,7 @@ static void health_evaluate(struct td_request *request, bool writes, bool views)
 	json_t *status = json_loadb(answer->json, answer->json_size, 0, NULL);
 	if (cmd_number_of(status, PR_FIELD(silentMs)) > SILENT_MS &&
 		json_object_get(status, PR_FIELD(threads)) == NULL) {
-		health_unavailable(request, "a worker does not answer");
+		health_unavailable(request, "a shard thread is not responding");
 	} else if (health_fail_leaderless(request, status)) {
 		/* Nothing else counts then. */
 	} else if (views && options->caught_up != NULL && !options->caught_up(options->views.arg)) {
@@ -238,16 +239,15 @@ void td_health_ready(struct td_request *request)
 	} else if (health_fail_not_open(request) || health_respond_cached(request, cached)) {
 		/* The response is set without a status call. */
 	} else if (!td_auth_ready(server->options.auth)) {
-		health_unavailable(request, "the cluster's tokens are not known here");
+		health_unavailable(request, "this node has not loaded the cluster's tokens yet");
 		/* Everybody gets this reason, because no token can be checked now. */
 		return;
 	} else if (silent_ms(server) > SILENT_MS) {
-		health_unavailable(request, "a worker does not answer");
+		health_unavailable(request, "a shard thread is not responding");
 	} else {
 		server->status_asked_ms =
 			server->status_asked_ms != 0 ? server->status_asked_ms : rt_clock_now_ms();
-		troupe_http_query(&request->http, "", "", PR_FIELD(threads), NULL);
-		request->kind = TROUPE__KIND__KIND_STATUS;
+		td_v1_call(request, TROUPE__KIND__KIND_STATUS, "", "", PR_FIELD(threads), NULL);
 	}
 	health_redact(request);
 }

@@ -22,58 +22,52 @@
 	"\"description\":\"" about "\"}"
 
 /* ---- what all routes share ---- */
-static const char parameters[] = "\"parameters\":{" STRING_HEADER("Idempotency-Key",
-	"A text of its own for each request that is not a repeat: a repeat has no second effect "
-	"and gets the first answer.") "," STRING_HEADER("If-Match",
-	"The sequence number that the entity must be at, else 409.") "," STRING_HEADER("X-Depends-"
-										       "On",
-	"X-Position of what this rests on.") "," STRING_HEADER("X-Position",
-	"Of an earlier answer: this one includes it.") "},";
-
-static const char responses[] =
-	"\"responses\":{\"Refused\":{\"description\":\"Nothing was done.\"," CONTENT(
-		REF("Problem")) "},\"Failed\":{\"description\":\"503: nothing was done. 504: "
-				"perhaps; repeat it "
-				"with the same Idempotency-Key.\"," CONTENT(REF("Problem")) "}";
-
 #define PROBLEM CONTENT(REF("Problem"))
-/* More responses, and the scheme. */
+/* clang-format off */
+static const char parameters[] = "\"parameters\":{"
+	STRING_HEADER("Idempotency-Key", "A unique string for each request. A retry with the same "
+		"key has no second effect, and gets the first response.") ","
+	STRING_HEADER("If-Match", "The entity's expected sequence number; 409 if it differs.") ","
+	STRING_HEADER("X-Depends-On", "The X-Position of the events that caused this command.") ","
+	STRING_HEADER("X-Position", "From an earlier response, whose events must be seen.") "},";
+
+static const char responses[] = "\"responses\":{"
+	"\"Refused\":{\"description\":\"The request had no effect.\"," PROBLEM "},"
+	"\"Failed\":{\"description\":\"503: the request had no effect. "
+		"504: the outcome is unknown; retry with the same Idempotency-Key.\"," PROBLEM "}";
+
+/* The extra responses and the security scheme of a node that requires tokens. */
 static const char guarded[] =
 	",\"401\":{\"description\":\"No token, or one that is unknown, expired or "
 	"revoked.\"," PROBLEM "},"
-	"\"403\":{\"description\":\"The token lacks a right, which is named.\"," PROBLEM "},"
+	"\"403\":{\"description\":\"The token lacks the named permission.\"," PROBLEM "},"
 	"\"429\":{\"description\":\"Over a limit of the token; see Retry-After.\"," PROBLEM "}},"
 	"\"securitySchemes\":{\"token\":{\"type\":\"http\",\"scheme\":\"bearer\"}";
 
-static const char schemas_of_all[] =
-	"\"Problem\":{\"type\":\"object\",\"properties\":{\"error\":{\"type\":\"string\"},"
-	"\"field\":{\"type\":\"string\"},\"message\":{\"type\":\"string\"}}},\n"
-	"\"Integer64\":{\"description\":\"A number; beyond 2^53 its digits as text.\",\"oneOf\":["
-	"{\"type\":\"integer\",\"format\":\"int64\"},{\"type\":\"string\"}]},\n"
-	"\"NullableInteger64\":{\"description\":\"Likewise, or null.\",\"oneOf\":["
-	"{\"type\":\"integer\",\"format\":\"int64\",\"nullable\":true},{\"type\":\"string\"}]},\n"
+#define STRING  "{\"type\":\"string\"}"
+#define OBJECT  "{\"type\":\"object\"}"
+#define OBJECTS "{\"type\":\"array\",\"items\":" OBJECT "}"
+#define INT64   "\"type\":\"integer\",\"format\":\"int64\""
+static const char builtin_schemas[] =
+	"\"NewSchedule\":{\"type\":\"object\","
+		"\"required\":[\"name\",\"rule\",\"entity\",\"command\"],"
+		"\"properties\":{\"name\":" STRING ",\"rule\":" STRING ",\"entity\":" STRING ","
+		"\"command\":" STRING ",\"payload\":" OBJECT ",\"missed\":" STRING "}},\n"
+	"\"Problem\":{\"type\":\"object\",\"properties\":{"
+		"\"error\":" STRING ",\"field\":" STRING ",\"message\":" STRING "}},\n"
+	"\"Integer64\":{\"description\":\"A number, or beyond 2^53 a string of digits.\","
+		"\"oneOf\":[{" INT64 "}," STRING "]},\n"
+	"\"NullableInteger64\":{\"description\":\"An Integer64, or null.\","
+		"\"oneOf\":[{" INT64 ",\"nullable\":true}," STRING "]},\n"
 	"\"Accepted\":{\"type\":\"object\",\"required\":[\"sequenceNr\",\"events\",\"reply\"],"
-	"\"properties\":{\"sequenceNr\":" REF(
-		"Integer64") ",\"events\":{\"type\":\"integer\","
-			     "\"format\":\"int64\"},\"reply\":{\"type\":\"object\"}}},\n"
-			     "\"Events\":{\"type\":\"object\",\"required\":[\"events\",\"more\"],"
-			     "\"properties\":{"
-			     "\"events\":{\"type\":\"array\",\"items\":{\"type\":\"object\"}},"
-			     "\"more\":{\"type\":\"boolean\"},"
-			     "\"next\":" REF(
-				     "Integer64") ",\"position\":{\"type\":\"string\"}}},\n"
-						  "\"Rows\":{\"type\":\"object\",\"required\":["
-						  "\"rows\",\"position\"],\"properties\":{"
-						  "\"rows\":{\"type\":\"array\",\"items\":{"
-						  "\"type\":\"object\"}},"
-						  "\"position\":{\"type\":\"string\"}}}";
-
-static const char schema_of_schedules[] =
-	"\"NewSchedule\":{\"type\":\"object\",\"required\":[\"name\",\"rule\",\"entity\","
-	"\"command\"],\"properties\":{\"name\":{\"type\":\"string\"},\"rule\":{\"type\":\"string\"}"
-	","
-	"\"entity\":{\"type\":\"string\"},\"command\":{\"type\":\"string\"},"
-	"\"payload\":{\"type\":\"object\"},\"missed\":{\"type\":\"string\"}}},\n";
+		"\"properties\":{\"sequenceNr\":" REF("Integer64") ",\"events\":{" INT64 "},"
+		"\"reply\":" OBJECT "}},\n"
+	"\"Events\":{\"type\":\"object\",\"required\":[\"events\",\"more\"],"
+		"\"properties\":{\"events\":" OBJECTS ",\"more\":{\"type\":\"boolean\"},"
+		"\"next\":" REF("Integer64") ",\"position\":" STRING "}},\n"
+	"\"Rows\":{\"type\":\"object\",\"required\":[\"rows\",\"position\"],"
+		"\"properties\":{\"rows\":" OBJECTS ",\"position\":" STRING "}}";
+/* clang-format on */
 
 /* ---- one route ---- */
 struct document {
@@ -90,15 +84,11 @@ static bool openapi_reads(const struct troupe_route *route)
 }
 
 /* POST /accounts/{id}/deposits: postAccountsByIdDeposits */
-static void add_operation_id(struct pr_buffer *out, const struct troupe_route *route)
+static void add_operation_id(struct pr_buffer *out, const char *method, const char *path)
 {
-	pr_buffer_str(out, ",\"operationId\":\"");
-	for (const char *at = route->method; *at != '\0'; at++) {
-		char lower = (char)tolower(*at);
-		pr_buffer_add(out, &lower, 1);
-	}
+	pr_buffer_printf(out, ",\"operationId\":\"%s", method);
 	bool begins = false;
-	for (const char *at = route->path; *at != '\0'; at++) {
+	for (const char *at = path; *at != '\0'; at++) {
 		if (*at == '{') {
 			pr_buffer_str(out, "By");
 		}
@@ -142,11 +132,10 @@ static void add_parameters(struct pr_buffer *out, const struct td_route *at, con
 	if (at->builtin != NULL && at->builtin->any_parameters && strchr(path, '{') != NULL) {
 		pr_buffer_str(out,
 			"{\"name\":\"fields\",\"in\":\"query\",\"style\":\"form\",\"explode\":true,"
-			"\"schema\":{\"type\":\"object\",\"additionalProperties\":{\"type\":"
-			"\"string\"}}},");
+			"\"schema\":{\"type\":\"object\",\"additionalProperties\":" STRING "}},");
 	}
 	bool orders = at->builtin != NULL && !openapi_reads(route) && !at->builtin->takes_fields;
-	if (orders) { /* of operators, which are carried out each time */
+	if (orders) { /* An operator's action takes no Idempotency-Key. */
 		out->size -= out->data[out->size - 1] == ',' ? 1 : 0;
 		pr_buffer_str(out, "]");
 		return;
@@ -197,8 +186,8 @@ static uint64_t fields_of(
 	return fields;
 }
 
-/* A message does not say what its route needs, but the route's function does, when it is given what
- * {} would be. It is pure, so it may be asked. */
+/* Finds the body's fields that the route requires, by running its handler, which is pure, on an
+ * empty body. Returns a bit for each field that the handler rejects. */
 static uint64_t missed_by(struct rt_arena *arena, const struct troupe_route *route)
 {
 	static const char nobody[] = "00000000-0000-4000-8000-000000000000";
@@ -209,7 +198,7 @@ static uint64_t missed_by(struct rt_arena *arena, const struct troupe_route *rou
 	}
 	for (unsigned i = 0; i < route->body->n_fields; i++) {
 		if (route->body->fields[i].label == PROTOBUF_C_LABEL_REQUIRED) {
-			return 0; /* it says so itself, and no route is given one without */
+			return 0; /* The message declares its required fields itself. */
 		}
 	}
 	ProtobufCMessage *body = rt_arena_alloc(arena, route->body->sizeof_message);
@@ -244,7 +233,7 @@ static void add_body(struct document *document, const struct td_route *at)
 	} else if (takes != NULL) {
 		pr_buffer_printf(out, CONTENT(REF("%s")), takes);
 	} else if (any) {
-		pr_buffer_str(out, CONTENT("{\"type\":\"object\"}"));
+		pr_buffer_str(out, CONTENT(OBJECT));
 	} else {
 		pr_buffer_str(out, "\"content\":{\"application/json\":{\"schema\":");
 		td_schemas_refer(&document->schemas, at->route->body, TD_SCHEMA_SENT, out);
@@ -266,8 +255,7 @@ static void add_responses(struct document *document, const struct td_route *at)
 	} else if (at->builtin != NULL && at->builtin->gives != NULL) {
 		pr_buffer_printf(out, "," CONTENT(REF("%s")), at->builtin->gives);
 	} else if (at->builtin != NULL && at->builtin->handle == td_http_metrics_serve) {
-		pr_buffer_str(
-			out, ",\"content\":{\"text/plain\":{\"schema\":{\"type\":\"string\"}}}");
+		pr_buffer_str(out, ",\"content\":{\"text/plain\":{\"schema\":" STRING "}}");
 	} else if (openapi_reads(at->route)) {
 		pr_buffer_str(out, "," CONTENT("{}"));
 	}
@@ -299,7 +287,10 @@ static void add_route(struct document *document, const struct td_route *at, cons
 	if (td_openapi_is_example(document->registry, at->application)) {
 		pr_buffer_str(out, ",\"x-troupe-source\":\"example\"");
 	}
-	add_operation_id(out, route);
+	if (at->builtin != NULL && at->builtin->deprecated) {
+		pr_buffer_str(out, ",\"deprecated\":true");
+	}
+	add_operation_id(out, method, route->path);
 	add_parameters(out, at, path);
 	add_body(document, at);
 	add_responses(document, at);
@@ -308,7 +299,7 @@ static void add_route(struct document *document, const struct td_route *at, cons
 
 /* ---- all of them ---- */
 
-/* Whatever their parts in {} are called. */
+/* Compares two paths, ignoring the names of their {placeholders}. */
 static bool is_same_path(const struct td_route *a, const struct td_route *b)
 {
 	bool same = a->segment_count == b->segment_count;
@@ -357,12 +348,11 @@ void td_openapi_show(struct td_request *request)
 	pr_buffer_printf(text, "},\n\"components\":{%s%s%s},\"schemas\":{\n", parameters, responses,
 		document.guarded ? guarded : "");
 	td_schemas_print(&document.schemas, text);
-	pr_buffer_str(text, schema_of_schedules);
-	pr_buffer_str(text, schemas_of_all);
+	pr_buffer_str(text, builtin_schemas);
 	pr_buffer_add(text, typed.data, typed.size);
 	pr_buffer_str(text, "}}}\n");
 	if (text->failed || typed.failed) {
-		troupe_http_fail(&request->http, 500, "the document would be over 16 MiB");
+		troupe_http_fail(&request->http, 500, "the OpenAPI document would exceed 16 MiB");
 	} else {
 		troupe_http_respond_text(&request->http, 200, NULL, text->data, text->size);
 	}

@@ -1,5 +1,5 @@
-/* process_managers.c - the routes that control the process managers (sagas) of workers: `troupe process`
- * over HTTP. */
+/* process_managers.c - the routes that control the process managers (sagas) of workers: `troupe
+ * process` over HTTP. */
 #include <ctype.h>
 #include <string.h>
 
@@ -17,7 +17,7 @@ static bool processes_is_place(const char *text)
 	       text[shard + 1 + offset] == '\0';
 }
 
-/* The command is named like the end of the path. */
+/* Sends the command whose name is `verb` with a capital initial. */
 static void processes_command(struct td_request *request, const char *verb)
 {
 	bool at_event = strcmp(verb, "skip") == 0 || strcmp(verb, "continue") == 0;
@@ -52,27 +52,24 @@ void td_processes_action(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const char *name = request->in.path[0];
-	const char *verb = strrchr(request->match.route->route->path, '/') + 1;
+	const char *verb = td_v1_operation(request);
 	/* Without the permission, which Continue needs too, the lookup is skipped and the
 	 * authorization rejects the command. */
 	bool looks =
 		strcmp(verb, "skip") == 0 && td_http_auth_may(request, TROUPE__KIND__KIND_COMMAND,
 						     AC_CONSUMERS_TYPE, name, "Continue");
 	if (looks && request->in.step == 0) {
-		troupe_http_query(&request->http, AC_CONSUMERS_TYPE, name, "List", NULL);
+		td_v1_call(
+			request, TROUPE__KIND__KIND_QUERY, AC_CONSUMERS_TYPE, name, "List", NULL);
 		request->http.payload = rt_bytes_str("{\"kind\":\"process\"}");
-		request->kind = TROUPE__KIND__KIND_QUERY;
 	} else if (looks && request->in.step == 1 && !processes_is_listed(answer)) {
 		troupe_http_fail(&request->http, 404,
-			"no worker has joined as the process manager \"%s\"; one in the nodes "
-			"skips an "
-			"event by POST /v1/process/NAME/Skip",
+			"no worker has joined as the process manager \"%s\"; for a process manager "
+			"that runs in the nodes, use POST /v1/process/NAME/Skip",
 			name);
 	} else if (request->in.step == (looks ? 1 : 0)) {
 		processes_command(request, verb);
-	} else if (!answer->found || answer->refused) {
-		troupe_http_fail(&request->http, answer->refused ? 409 : 404, "%s", answer->error);
-	} else {
+	} else if (!td_v1_failed(request, 409)) {
 		troupe_http_respond(&request->http, 204, NULL);
 	}
 }

@@ -13,39 +13,38 @@
 #include "runtime/base/assert.h"
 #include "sharding/shard.h"
 
-/* A verb of projections.h. Takes its fields. */
-static void projections_api_call_with(struct td_request *request, const char *verb, json_t *fields)
+/* Calls a verb of projections.h with the arguments `fields`, which it frees. `name` is the
+ * projection, or NULL for a verb that takes none. */
+static void projections_api_call(
+	struct td_request *request, const char *verb, const char *name, json_t *fields)
 {
-	const char *database = troupe_http_parameter(&request->http, "database");
-	if (database != NULL) {
-		json_object_set_new(fields, PR_FIELD(database), json_string(database));
-	}
+	json_object_update_new(fields, json_pack("{s:s*, s:s*}", "projection", name, "database",
+					       troupe_http_parameter(&request->http, "database")));
 	char *text = RT_MUST(json_dumps(fields, JSON_COMPACT));
-	troupe_http_query(&request->http, "", "", verb, NULL);
-	request->kind = TROUPE__KIND__KIND_PROJECTION;
+	td_v1_call(request, TROUPE__KIND__KIND_PROJECTION, "", "", verb, NULL);
 	request->http.payload =
 		rt_bytes_of(rt_arena_copy(&request->arena, text, strlen(text)), strlen(text));
 	free(text);
 	json_decref(fields);
 }
 
-/* name NULL: of none in particular. */
-static void projections_api_call(struct td_request *request, const char *verb, const char *name)
+/* Calls the verb that the path names, on the projection that the path names. */
+static void projections_api_call_by_path(struct td_request *request, json_t *fields)
 {
-	projections_api_call_with(request, verb, json_pack("{s:s*}", "projection", name));
+	projections_api_call(request, td_v1_operation(request), request->in.path[0], fields);
 }
 
-/* What the last order was answered with; NULL: it was refused, and the response says so. */
+/* Returns the result of the last call. Returns NULL, and sets an error response, if it failed. */
 static json_t *projections_api_take_answer(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
-	if (!answer->found || answer->refused) {
-		troupe_http_fail(&request->http, answer->refused ? 409 : 404, "%s", answer->error);
+	if (td_v1_failed(request, 409)) {
 		return NULL;
 	}
 	json_t *json = json_loadb(answer->json, answer->json_size, 0, NULL);
 	if (json == NULL) {
-		troupe_http_fail(&request->http, 500, "the answer cannot be read");
+		troupe_http_fail(
+			&request->http, 500, "the projection's response is not valid JSON");
 	}
 	return json;
 }
@@ -58,10 +57,8 @@ static void projections_api_respond(struct td_request *request, int status, json
 	json_decref(body);
 }
 
-/* {"name","strategy","state","position","lagMs","eventsApplied","duplicatesSkipped","gapsFilled",
- * "rebuild"}.
- * A view commits its rows and how far it is together; a model in memory follows the feed. Neither
- * finds gaps to fill in the log of a shard. */
+/* Returns the summary of a projection. A view commits its rows and its position in one transaction,
+ * while a read model follows the feed. A shard's log has no gaps, so "gapsFilled" is always 0. */
 static json_t *model_of(const json_t *projection)
 {
 	bool view = json_object_get(projection, PR_FIELD(generation)) != NULL;
@@ -80,7 +77,7 @@ static json_t *model_of(const json_t *projection)
 static void respond_list(struct td_request *request, json_t *(*show)(const json_t *projection))
 {
 	if (request->in.step == 0) {
-		projections_api_call(request, "list", NULL);
+		projections_api_call(request, "list", NULL, json_object());
 		return;
 	}
 	json_t *answer = projections_api_take_answer(request);
@@ -103,8 +100,8 @@ void td_projections_list(struct td_request *request)
 	respond_list(request, model_of);
 }
 
-/* {"id","offset","head"}: records of all shards together, up to the next one it will see, and up to
- * the end. */
+/* Returns {"id","offset","head"}: the number of records of all shards that the projection has read,
+ * and the number that exist. */
 static json_t *consumer_of(const json_t *projection)
 {
 	uint64_t offsets[SH_SHARDS_MAX] = {0};
@@ -130,35 +127,22 @@ void td_projections_consumers(struct td_request *request)
 }
 
 /* ---- actions ---- */
-static void projections_action_one(struct td_request *request, const char *verb, int status)
+void td_projections_control(struct td_request *request)
 {
 	if (request->in.step == 0) {
-		projections_api_call(request, verb, request->in.path[0]);
+		projections_api_call_by_path(request, json_object());
 		return;
 	}
 	json_t *projection = projections_api_take_answer(request);
 	if (projection != NULL) {
-		projections_api_respond(request, status, model_of(projection));
+		bool rebuilds = strcmp(td_v1_operation(request), "rebuild") == 0;
+		projections_api_respond(request, rebuilds ? 202 : 200, model_of(projection));
 		json_decref(projection);
 	}
 }
 
-void td_projections_pause(struct td_request *request)
-{
-	projections_action_one(request, "pause", 200);
-}
-
-void td_projections_resume(struct td_request *request)
-{
-	projections_action_one(request, "resume", 200);
-}
-
-void td_projections_rebuild(struct td_request *request)
-{
-	projections_action_one(request, "rebuild", 202);
-}
-
-/* One after the other; in the request's memory, which are being rebuilt. */
+/* Starts one rebuild in each step, and counts them in `keep`. Step 0 first checks that the caller
+ * may rebuild every view. */
 void td_projections_rebuild_all(struct td_request *request)
 {
 	const struct ac_registry *registry = request->server->options.registry;
@@ -166,20 +150,20 @@ void td_projections_rebuild_all(struct td_request *request)
 	uint32_t *count = request->in.keep;
 	for (uint32_t i = 0; step == 0 && i < ac_registry_projection_count(registry); i++) {
 		const char *name = ac_registry_projection_at(registry, i)->name;
-		projections_api_call(request, "rebuild", name);
+		projections_api_call(request, "rebuild", name, json_object());
 		const struct pr_call in = {.kind = request->kind,
 			.name = rt_bytes_str(request->http.name),
 			.payload = request->http.payload,
 			.json = true};
 		if (!td_auth_may(request->server->options.auth, &request->identity.caller, &in)) {
-			return; /* it is refused, before any other is built */
+			return; /* This call is rejected, before any rebuild has started. */
 		}
 		ac_exchange_begin(&request->http);
 	}
 	*count += step > 0 && request->in.answer.found ? 1 : 0;
 	if (step < ac_registry_projection_count(registry)) {
-		projections_api_call(
-			request, "rebuild", ac_registry_projection_at(registry, step)->name);
+		projections_api_call(request, "rebuild",
+			ac_registry_projection_at(registry, step)->name, json_object());
 	} else {
 		projections_api_respond(
 			request, 202, json_pack("{s:i}", "rebuilding", (int)*count));
@@ -187,7 +171,7 @@ void td_projections_rebuild_all(struct td_request *request)
 }
 
 /* ---- verbs as they are ---- */
-/* True: the verb has been answered, and that is the response. */
+/* Responds with the result of the last call. Returns false in step 0, where there is none. */
 static bool projections_api_pass_answer(struct td_request *request)
 {
 	json_t *answer = request->in.step == 0 ? NULL : projections_api_take_answer(request);
@@ -197,17 +181,10 @@ static bool projections_api_pass_answer(struct td_request *request)
 	return request->in.step > 0;
 }
 
-static void projections_api_call_by_path(struct td_request *request, json_t *fields)
-{
-	json_object_set_new(fields, "projection", json_string(request->in.path[0]));
-	projections_api_call_with(
-		request, strrchr(request->match.route->route->path, '/') + 1, fields);
-}
-
 void td_projections_status(struct td_request *request)
 {
 	if (!projections_api_pass_answer(request)) {
-		projections_api_call(request, "list", NULL);
+		projections_api_call(request, "list", NULL, json_object());
 	}
 }
 
@@ -231,7 +208,7 @@ void td_projections_parked(struct td_request *request)
 void td_projections_reset(struct td_request *request)
 {
 	const char *to = troupe_http_parameter(&request->http, "to");
-	const char *clear = troupe_http_parameter(&request->http, "clear");
+	bool has_clear = troupe_http_parameter(&request->http, "clear") != NULL, clear;
 	uint64_t time_ms = 0;
 	if (projections_api_pass_answer(request) || !td_v1_time(request, "time", &time_ms)) {
 		return;
@@ -239,17 +216,15 @@ void td_projections_reset(struct td_request *request)
 	if ((to == NULL) == (time_ms == 0)) {
 		troupe_http_invalid(&request->http, "to",
 			"give either to (beginning, end or a position) or time, in the URL");
-	} else if (clear != NULL && strcmp(clear, "true") != 0 && strcmp(clear, "false") != 0) {
-		troupe_http_invalid(&request->http, "clear", "expected true or false");
-	} else {
-		projections_api_call_by_path(request,
-			json_pack("{s:s*, s:o*, s:o*}", "to", to, "time_ms",
-				time_ms > 0 ? json_integer((json_int_t)time_ms) : NULL, "clear",
-				clear != NULL ? json_boolean(clear[0] == 't') : NULL));
+	} else if (td_v1_boolean(request, "clear", &clear)) {
+		projections_api_call_by_path(
+			request, json_pack("{s:s*, s:o*, s:o*}", "to", to, "time_ms",
+					 time_ms > 0 ? json_integer((json_int_t)time_ms) : NULL,
+					 "clear", has_clear ? json_boolean(clear) : NULL));
 	}
 }
 
-/* NULL: it names none. */
+/* Parses "all" or SHARD:OFFSET:INDEX into the arguments of a verb. Returns NULL for other text. */
 static json_t *projections_api_read_event(const char *text)
 {
 	static const char *const names[] = {"shard", "offset", "index"};

@@ -1,7 +1,6 @@
 /* timers.c - the routes for timers, schedules and effects: `troupe timers`, `troupe schedule` and
  * `troupe effects` over HTTP. Names are passed as query parameters, because a longer path would
  * address an entity of a type called "schedules". */
-#include <inttypes.h>
 #include <strings.h>
 
 #include "actors/contract/timer_calls.h"
@@ -11,68 +10,75 @@
 #include "proto/json_load.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/duration.h"
 #include "runtime/base/text.h"
 
 #define ITEMS_MAX 1000u /* of timers.proto */
 #define TIMES_MAX 100u
 
-/* ---- the answer ---- */
+static const char *const kind_names[] = {
+	[CMD_TIMERS] = "timers", [CMD_SCHEDULES] = "schedules", [CMD_EFFECTS] = "effects"};
+
+/* ---- the response ---- */
+
+/* Returns the kind of item that the route is about, which is the path's segment after /v1. */
+static enum cmd_timer_kind timers_kind(const struct td_request *request)
+{
+	enum cmd_timer_kind kind = CMD_TIMERS;
+	while (strcmp(kind_names[kind], request->match.route->segments[1]) != 0) {
+		kind++;
+	}
+	return kind;
+}
 
 static void timers_print(struct pr_buffer *text, const struct td_request *request,
-	enum cmd_timer_kind sort, const Troupe__Timers__Listing *listing)
+	const Troupe__Timers__Listing *listing)
 {
-	static const char *const names[] = {"timers", "schedules", "effects"};
-	pr_buffer_printf(text, "{\"%s\":[", names[sort]);
+	enum cmd_timer_kind kind = timers_kind(request);
+	pr_buffer_printf(text, "{\"%s\":[", kind_names[kind]);
 	for (size_t i = 0; i < listing->n_items; i++) {
 		pr_buffer_str(text, i > 0 ? ",\n" : "");
-		cmd_timer_json_add(text, sort, listing->items[i]);
+		cmd_timer_json_add(text, kind, listing->items[i]);
 	}
 	pr_buffer_str(text, "],\"missed\":[");
 	for (size_t i = 0; i < listing->n_missed; i++) {
 		pr_buffer_str(text, i > 0 ? "," : "");
 		pr_json_print_message(&listing->missed[i]->base, text);
 	}
-	pr_buffer_printf(text, "],\"nowMs\":%" PRIu64 ",\"more\":%s", listing->now_ms,
-		listing->more ? "true" : "false");
+	pr_buffer_str(text, "]");
+	pr_json_uint(text, "nowMs", listing->now_ms);
+	pr_json_bool(text, "more", listing->more);
 	if (request->call.in.kind == TROUPE__KIND__KIND_COMMAND) {
-		pr_buffer_printf(text, ",\"changed\":%" PRIu64, listing->changed);
+		pr_json_uint(text, "changed", listing->changed);
 	} else if (listing->more) {
-		pr_buffer_str(text, ",\"next\":");
-		pr_buffer_json_string(text, rt_bytes_str(listing->next));
+		pr_json_text(text, "next", listing->next);
 	}
 	pr_buffer_str(text, "}");
 }
 
-/* False: it is the first step. */
-static bool timers_respond(struct td_request *request, enum cmd_timer_kind sort)
+static void timers_respond(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
-	if (request->in.step == 0) {
-		return false;
-	}
-	if (!answer->found || answer->refused) {
-		troupe_http_fail(&request->http, answer->refused ? 422 : 404, "%s", answer->error);
-		return true;
+	if (td_v1_failed(request, 422)) {
+		return;
 	}
 	struct pr_buffer text = {0};
 	Troupe__Timers__Listing *listing =
 		pr_validate_unpack_large(&troupe__timers__listing__descriptor, NULL,
 			rt_bytes_of(answer->json, answer->json_size));
 	if (listing != NULL) {
-		timers_print(&text, request, sort, listing);
+		timers_print(&text, request, listing);
 	}
 	if (listing == NULL || text.failed) {
-		troupe_http_fail(&request->http, 500, "the answer cannot be read");
+		troupe_http_fail(
+			&request->http, 500, "cannot decode the list that the node returned");
 	} else {
 		troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
 	}
 	pr_buffer_clear(&text);
 	troupe__timers__listing__free_unpacked(listing, NULL);
-	return true;
 }
 
-/* ---- the question ---- */
+/* ---- the call ---- */
 
 static char *timers_bare(struct td_request *request, const char *text)
 {
@@ -83,18 +89,6 @@ static char *timers_bare(struct td_request *request, const char *text)
 static char *timers_parameter(struct td_request *request, const char *name)
 {
 	return timers_bare(request, troupe_http_parameter(&request->http, name));
-}
-
-static bool timers_read_within(struct td_request *request, uint64_t *out_ms)
-{
-	const char *text = troupe_http_parameter(&request->http, "due");
-	struct rt_errinfo info = {0};
-	if (text != NULL && rt_duration_parse(rt_bytes_str(text), &rt_duration_long_ms, out_ms,
-				    &info) != RT_OK) {
-		troupe_http_invalid(&request->http, "due", "%s", info.text);
-		return false;
-	}
-	return true;
 }
 
 static bool timers_read_all(struct td_request *request, protobuf_c_boolean *out)
@@ -128,8 +122,8 @@ static void timers_call(
 	struct td_request *request, const char *name, const Troupe__Timers__Ask *ask)
 {
 	if (strcmp(request->match.route->route->method, "GET") == 0) {
-		troupe_http_query(&request->http, AC_TIMERS_TYPE, AC_TIMERS_ALL, name, &ask->base);
-		request->kind = TROUPE__KIND__KIND_QUERY;
+		td_v1_call(request, TROUPE__KIND__KIND_QUERY, AC_TIMERS_TYPE, AC_TIMERS_ALL, name,
+			&ask->base);
 	} else {
 		troupe_http_command(
 			&request->http, AC_TIMERS_TYPE, AC_TIMERS_ALL, name, &ask->base);
@@ -137,17 +131,19 @@ static void timers_call(
 	request->json = false;
 }
 
-/* Parameters that the route does not list were refused before. Its call is named like the last word
- * of its path. */
-static void timers_ask(struct td_request *request)
+/* Parameters that the route does not declare have already been rejected. */
+void td_timers_serve(struct td_request *request)
 {
-	const struct td_route *route = request->match.route;
 	Troupe__Timers__Ask ask = TROUPE__TIMERS__ASK__INIT;
 	uint64_t limit = 0, times = 0;
+	if (request->in.step > 0) {
+		timers_respond(request);
+		return;
+	}
 	if (!td_v1_number(request, "limit", ITEMS_MAX, &limit) ||
 		!td_v1_number(request, "times", TIMES_MAX, &times) ||
 		!td_v1_number(request, "until", UINT64_MAX / 2, &ask.until_ms) ||
-		!timers_read_within(request, &ask.within_ms) ||
+		!td_v1_duration(request, "due", &rt_duration_long_ms, &ask.within_ms) ||
 		!timers_read_all(request, &ask.all) ||
 		(ask.all && !timers_check_filters(request))) {
 		return;
@@ -161,35 +157,14 @@ static void timers_ask(struct td_request *request)
 	ask.state = timers_parameter(request, "state");
 	ask.destination = timers_parameter(request, "destination");
 	ask.key = timers_parameter(request, "key");
-	char *name = timers_bare(request, route->segments[route->segment_count - 1]);
+	char *name = timers_bare(request, td_v1_operation(request));
 	name[0] = (char)(name[0] - 'a' + 'A');
 	timers_call(request, name, &ask);
 }
 
-void td_timers_serve(struct td_request *request)
-{
-	if (!timers_respond(request, CMD_TIMERS)) {
-		timers_ask(request);
-	}
-}
-
-void td_timers_serve_schedules(struct td_request *request)
-{
-	if (!timers_respond(request, CMD_SCHEDULES)) {
-		timers_ask(request);
-	}
-}
-
-void td_timers_serve_effects(struct td_request *request)
-{
-	if (!timers_respond(request, CMD_EFFECTS)) {
-		timers_ask(request);
-	}
-}
-
 /* ---- a new schedule ---- */
 
-/* False: the response says what is wrong with it. */
+/* Returns false, and responds with 400, if the field is unknown or has the wrong type. */
 static bool timers_read_field(
 	struct td_request *request, const char *name, const json_t *value, Troupe__Timers__Ask *ask)
 {
@@ -227,7 +202,8 @@ void td_timers_add_schedule(struct td_request *request)
 	struct rt_errinfo info = {0};
 	json_t *body = NULL, *value;
 	const char *name;
-	if (timers_respond(request, CMD_SCHEDULES)) {
+	if (request->in.step > 0) {
+		timers_respond(request);
 		return;
 	}
 	bool good = pr_json_load(rt_bytes_of(request->body.text.data, request->body.text.size),

@@ -1,6 +1,5 @@
-/* v1_routes.c - the generic /v1 routes: commands, queries, events and views of whatever is loaded, by
- * name, and the status of the node and the cluster. Payloads stay JSON all the way to the
- * entity. */
+/* v1_routes.c - the generic /v1 routes: commands, queries, events and views of any type, by name,
+ * and the status of the node and the cluster. Payloads stay JSON all the way to the entity. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
@@ -12,17 +11,8 @@
 #include "cmd/trouped/http/http_core.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
-#include "runtime/base/duration.h"
-#include "runtime/base/instant.h"
 
 #define WAIT_MAX_MS 25000u
-
-/* ---- what there is ---- */
-static void v1_respond(struct td_request *request, int status, struct pr_buffer *text)
-{
-	troupe_http_respond_text(&request->http, status, NULL, text->data, text->size);
-	pr_buffer_clear(text);
-}
 
 static void v1_add_json(struct pr_buffer *text, const struct troupe_http_answer *answer)
 {
@@ -37,28 +27,12 @@ static void v1_add_json(struct pr_buffer *text, const struct troupe_http_answer 
 static void v1_respond_refused(struct td_request *request)
 {
 	struct pr_buffer text = {0};
-	pr_buffer_str(&text, "{\"error\":");
-	pr_buffer_json_string(&text, rt_bytes_str(request->in.answer.error));
-	pr_buffer_str(&text, ",\"reply\":");
+	pr_buffer_str(&text, "{");
+	pr_json_text(&text, "error", request->in.answer.error);
+	pr_json_key(&text, "reply");
 	v1_add_json(&text, &request->in.answer);
 	pr_buffer_str(&text, "}");
-	v1_respond(request, 422, &text);
-}
-
-bool td_v1_fetch_types(struct td_request *request, const char *type)
-{
-	struct sh_node *node = request->server->options.node;
-	char why[1];
-	if (request->in.step > 0) {
-		request->in.step -= request->call.in.kind == TROUPE__KIND__KIND_TYPES ? 1 : 0;
-		return false;
-	}
-	if (type == NULL || (node != NULL && sh_node_unavailable(node, why, sizeof(why)))) {
-		return false;
-	}
-	troupe_http_query(&request->http, type, "", "", NULL);
-	request->kind = TROUPE__KIND__KIND_TYPES;
-	return true;
+	td_v1_respond(request, 422, &text);
 }
 
 /* ---- entities ---- */
@@ -81,7 +55,7 @@ void td_v1_command(struct td_request *request)
 		answer->events);
 	v1_add_json(&text, answer);
 	pr_buffer_str(&text, "}");
-	v1_respond(request, 200, &text);
+	td_v1_respond(request, 200, &text);
 }
 
 /* Parameters become fields: text in quotes, where the field is text. */
@@ -126,8 +100,8 @@ static bool v1_is_text(const struct fields *fields, const char *name)
 						field->type == PROTOBUF_C_TYPE_ENUM));
 }
 
-/* What is no JSON value goes as text, and is refused with the name of its field. So does null with
- * protobuf, where it would pass for the default. */
+/* A value that is not valid JSON is sent as a string, so that the error names its field. So is
+ * null for a protobuf field, where it would otherwise mean the default. */
 static bool v1_is_json(const struct fields *fields, const char *value)
 {
 	json_t *json = json_loads(value, JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL, NULL);
@@ -143,7 +117,8 @@ static bool v1_add_field(struct fields *fields, const char *name, const char *va
 	name = td_decode(arena, name, strlen(name), true);
 	value = value == NULL ? "" : td_decode(arena, value, strlen(value), true);
 	if (name == NULL || value == NULL) {
-		ac_exchange_invalid(&fields->request->http, "", "the parameters are malformed");
+		ac_exchange_invalid(&fields->request->http, "",
+			"a query parameter has invalid percent-encoding or is not UTF-8");
 		return false;
 	}
 	pr_buffer_str(fields->text, fields->text->size > 1 ? "," : "");
@@ -157,7 +132,8 @@ static bool v1_add_field(struct fields *fields, const char *name, const char *va
 	return true;
 }
 
-/* NULL: malformed, and said so. In the arena. */
+/* Returns the query parameters as a JSON object in the request's arena. Returns NULL, and
+ * responds with 400, if they are malformed. */
 static const char *parameters_as_json(
 	struct td_request *request, const struct ac_type *type, int query)
 {
@@ -174,7 +150,7 @@ static const char *parameters_as_json(
 	return request->http.want == AC_EXCHANGE_NOTHING ? json : NULL;
 }
 
-/* During a deploy the query may be one that only another program than the shown one has. */
+/* Finds a release of the type that has the query. During a deploy, not all may have it. */
 static const struct ac_type *v1_type_of_query(struct td_request *request, int *out_query)
 {
 	const struct ac_registry *registry = request->server->options.registry;
@@ -220,49 +196,19 @@ void td_v1_query(struct td_request *request)
 
 /* ---- events ---- */
 
-bool td_v1_number(struct td_request *request, const char *name, uint64_t most, uint64_t *out)
-{
-	const char *text = troupe_http_parameter(&request->http, name);
-	*out = 0;
-	if (text != NULL && (!cmd_text_number(text, out) || *out > most)) {
-		troupe_http_invalid(&request->http, name, "expected a number up to %" PRIu64, most);
-		return false;
-	}
-	return true;
-}
-
-static bool v1_read_wait(struct td_request *request, uint64_t *out_ms)
+/* Reads the parameters `limit` and `wait`. A request that waits counts as a stream. Returns false,
+ * and sets a response, if a parameter is malformed or there are too many streams. */
+static bool v1_read_paging(struct td_request *request, uint32_t *out_limit, uint32_t *out_wait_ms)
 {
 	static const struct rt_duration_limits limits = {
 		.unit = RT_UNIT_MS, .bare = RT_UNIT_MS, .max = WAIT_MAX_MS};
-	const char *text = troupe_http_parameter(&request->http, "wait");
-	struct rt_errinfo info = {0};
-	*out_ms = 0;
-	if (text != NULL &&
-		rt_duration_parse(rt_bytes_str(text), &limits, out_ms, &info) != RT_OK) {
-		ac_exchange_invalid(&request->http, "wait", info.text);
-		return false;
-	}
-	return true;
-}
-
-bool td_v1_time(struct td_request *request, const char *name, uint64_t *out_ms)
-{
-	const char *text = troupe_http_parameter(&request->http, name);
-	*out_ms = 0;
-	if (text != NULL && (!rt_instant_parse(text, out_ms) || *out_ms == 0)) {
-		troupe_http_invalid(&request->http, name,
-			"expected a time such as 2024-05-17T09:30:00Z, found \"%s\"", text);
-		return false;
-	}
-	return true;
-}
-
-static void v1_ask(struct td_request *request, uint32_t kind, const char *type, const char *id,
-	const ProtobufCMessage *read)
-{
-	troupe_http_query(&request->http, type, id, "", read);
-	request->kind = kind;
+	uint64_t limit = 0, wait_ms = 0;
+	bool good = td_v1_number(request, "limit", UINT32_MAX, &limit) &&
+		    td_v1_duration(request, "wait", &limits, &wait_ms) &&
+		    (wait_ms == 0 || td_request_count_as_stream(request, false));
+	*out_limit = (uint32_t)limit;
+	*out_wait_ms = (uint32_t)wait_ms;
+	return good;
 }
 
 /* {"events":[...],...} of an EventPage; false: malformed. */
@@ -290,15 +236,16 @@ void td_v1_page(struct td_request *request)
 	if (!answer->found) {
 		troupe_http_fail(&request->http, 404, "%s", answer->error);
 	} else if (!pr_page_read(body, &page) || !add_events(&text, body)) {
-		troupe_http_fail(&request->http, 500, "the events cannot be read");
+		troupe_http_fail(&request->http, 500,
+			"cannot decode the page of events that the node returned");
 	} else {
 		if (page.position.size > 0) {
-			pr_buffer_str(&text, ",\"position\":");
-			pr_buffer_json_string(&text, page.position);
+			pr_json_bytes(&text, "position", page.position);
 		} else {
-			pr_buffer_printf(&text, ",\"next\":%" PRIu64, page.next_seq);
+			pr_json_uint(&text, "next", page.next_seq);
 		}
-		pr_buffer_printf(&text, ",\"more\":%s}", page.more ? "true" : "false");
+		pr_json_bool(&text, "more", page.more);
+		pr_buffer_str(&text, "}");
 		troupe_http_respond_text(&request->http, 200, NULL, text.data, text.size);
 	}
 	pr_buffer_clear(&text);
@@ -306,126 +253,80 @@ void td_v1_page(struct td_request *request)
 
 void td_v1_events(struct td_request *request)
 {
-	uint64_t from = 0, limit = 0, wait_ms = 0;
+	Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
 	if (request->in.step > 0) {
 		td_v1_page(request);
-		return;
+	} else if (td_v1_number(request, "from", UINT64_MAX / 2, &read.from_seq) &&
+		   v1_read_paging(request, &read.limit, &read.wait_ms)) {
+		td_v1_call(request, TROUPE__KIND__KIND_EVENTS, request->in.path[0],
+			request->in.path[1], "", &read.base);
 	}
-	if (td_v1_number(request, "from", UINT64_MAX / 2, &from) &&
-		td_v1_number(request, "limit", UINT32_MAX, &limit) &&
-		v1_read_wait(request, &wait_ms) &&
-		(wait_ms == 0 || td_request_count_as_stream(request, false))) {
-		Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
-		read.from_seq = from;
-		read.limit = (uint32_t)limit;
-		read.wait_ms = (uint32_t)wait_ms;
-		v1_ask(request, TROUPE__KIND__KIND_EVENTS, request->in.path[0], request->in.path[1],
-			&read.base);
-	}
-}
-
-static void v1_follow(struct td_request *request)
-{
-	const struct troupe_http_feed feed = {.type = troupe_http_parameter(&request->http, "type"),
-		.id = troupe_http_parameter(&request->http, "id"),
-		.tag = troupe_http_parameter(&request->http, "tag")};
-	request->from = troupe_http_parameter(&request->http, "position");
-	troupe_http_stream(&request->http, &feed);
-}
-
-bool td_v1_is_type(struct td_request *request, const char *type)
-{
-	return type == NULL || type[0] == '\0' || request->server->elsewhere != NULL ||
-	       ac_registry_has_events(request->server->options.registry, rt_bytes_str(type));
-}
-
-static bool read_announce(struct td_request *request)
-{
-	const char *announce = troupe_http_parameter(&request->http, "announce");
-	request->announces = announce != NULL && strcmp(announce, "true") == 0;
-	if (announce == NULL || request->announces || strcmp(announce, "false") == 0) {
-		return true;
-	}
-	troupe_http_invalid(&request->http, "announce", "expected true or false");
-	return false;
 }
 
 void td_v1_feed(struct td_request *request)
 {
-	uint64_t limit = 0, wait_ms = 0;
+	struct troupe_http *http = &request->http;
 	const char *accept = request->head.known[TD_HEADER_ACCEPT];
-	const char *type = troupe_http_parameter(&request->http, "type");
-	if (td_v1_fetch_types(request, td_v1_is_type(request, type) ? NULL : type)) {
+	const char *position = troupe_http_parameter(http, "position");
+	const struct troupe_http_feed feed = {.type = troupe_http_parameter(http, "type"),
+		.id = troupe_http_parameter(http, "id"),
+		.tag = troupe_http_parameter(http, "tag")};
+	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
+	if (td_v1_fetch_types(request, td_v1_is_type(request, feed.type) ? NULL : feed.type)) {
 		return;
 	}
 	if (request->in.step > 0) {
 		td_v1_page(request);
+	} else if (!td_v1_is_type(request, feed.type)) {
+		troupe_http_invalid(http, "type", "there is no aggregate \"%s\" here", feed.type);
+	} else if (!td_v1_boolean(request, "announce", &request->announces)) {
 		return;
-	}
-	if (!td_v1_is_type(request, type)) {
-		troupe_http_invalid(
-			&request->http, "type", "there is no aggregate \"%s\" here", type);
-		return;
-	}
-	if (!read_announce(request)) {
-		return;
-	}
-	if (accept != NULL && strstr(accept, "text/event-stream") != NULL) {
-		v1_follow(request);
-		return;
-	}
-	if (td_v1_number(request, "limit", UINT32_MAX, &limit) && v1_read_wait(request, &wait_ms) &&
-		(wait_ms == 0 || td_request_count_as_stream(request, false))) {
-		Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
+	} else if (accept != NULL && strstr(accept, "text/event-stream") != NULL) {
+		request->from = position;
+		troupe_http_stream(http, &feed);
+	} else if (v1_read_paging(request, &read.limit, &read.wait_ms)) {
 		read.marked = true;
-		read.position = cmd_text_field(troupe_http_parameter(&request->http, "position"));
-		read.type = cmd_text_field(type);
-		read.id = cmd_text_field(troupe_http_parameter(&request->http, "id"));
-		read.tag = cmd_text_field(troupe_http_parameter(&request->http, "tag"));
-		read.limit = (uint32_t)limit;
-		read.wait_ms = (uint32_t)wait_ms;
-		v1_ask(request, TROUPE__KIND__KIND_FEED, "", "", &read.base);
+		read.position = cmd_text_field(position);
+		read.type = cmd_text_field(feed.type);
+		read.id = cmd_text_field(feed.id);
+		read.tag = cmd_text_field(feed.tag);
+		td_v1_call(request, TROUPE__KIND__KIND_FEED, "", "", "", &read.base);
 	}
 }
 
 /* ---- views ---- */
 void td_v1_view(struct td_request *request)
 {
-	struct troupe_http *http = &request->http;
-	const struct troupe_http_answer *answer = &request->in.answer;
-	const char *const *path = request->in.path;
-	if (request->in.step == 0) {
-		const char *parameters = parameters_as_json(request, NULL, -1);
-		if (parameters != NULL) {
-			troupe_http_view(http, path[0], path[1], parameters);
-		}
-	} else if (!answer->found || answer->refused) {
-		troupe_http_fail(http, answer->refused ? 409 : 404, "%s", answer->error);
-	} else {
-		troupe_http_respond_text(http, 200, NULL, answer->json, answer->json_size);
+	if (request->in.step > 0) {
+		td_v1_relay(request, 409);
+		return;
+	}
+	const char *parameters = parameters_as_json(request, NULL, -1);
+	if (parameters != NULL) {
+		troupe_http_view(
+			&request->http, request->in.path[0], request->in.path[1], parameters);
 	}
 }
 
-/* ---- how things stand ---- */
+/* ---- status ---- */
 void td_v1_cluster(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	if (request->in.step == 0) {
-		troupe_http_query(&request->http, "", "", "status", NULL);
-		request->kind = TROUPE__KIND__KIND_CLUSTER;
+		td_v1_call(request, TROUPE__KIND__KIND_CLUSTER, "", "", "status", NULL);
 	} else {
 		troupe_http_respond_text(
 			&request->http, 200, NULL, answer->json, answer->json_size);
 	}
 }
 
-/* The node's numbers, and how far its views are. */
+/* Responds with the node's status, and adds its projections and alerts. */
 void td_v1_status(struct td_request *request)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	const struct td_view_hooks *views = &request->server->options.views;
 	if (request->in.step == 0) {
-		v1_ask(request, TROUPE__KIND__KIND_STATUS, "", "", NULL);
+		td_v1_call(request, TROUPE__KIND__KIND_STATUS, "", "", "", NULL);
 		return;
 	}
 	struct pr_buffer text = {0};
@@ -441,5 +342,5 @@ void td_v1_status(struct td_request *request)
 		request->server->options.alerts, rt_bytes_of(text.data, text.size), &told);
 	pr_buffer_clear(&text);
 	td_auth_redact_status(&request->identity.caller, &told);
-	v1_respond(request, 200, &told);
+	td_v1_respond(request, 200, &told);
 }
