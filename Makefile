@@ -2,17 +2,18 @@
 #
 #   make run        install what is missing, build a release, start one node with the examples
 #   make demo       three nodes, a flight schedule in them, and one of them killed
-#   make test       install what is missing, build everything, run every test that CI runs
+#   make test       install what is missing, run the unit tests and short tests of real nodes
+#   make test-full  the same, and then all other tests that CI runs
 #   make            trouped and troupe, release build     make install  PREFIX=/usr/local, DESTDIR=
 #   make deb        the packages troupe and troupe-dev, into build/deb
 #   make sdk        the packages for Python and TypeScript, into build/sdk
 #
 # After a change:
-#   make t T=node   build and run test_node.c of tests/unit/; C=word: its cases with that in their names
+#   make t T=node   build and run the C or Python test of that name; C=word: only cases with that word
 #   make check      the unit tests that the change concerns
 #   make fmt        rewrite in the house format           make lint     format, layers, purity, tidy
 #
-# The long forms of what test does, and the rest:
+# The long forms of what test-full does, and the rest:
 #   make chaos      kill -9, partitions, power cuts, damaged disks
 #   make conformance  every kind of change to an application, as deploy and as rollback
 #   make sim        groups and whole clusters in one thread, from seeds: SEEDS=n SEED=s JOBS=n
@@ -24,7 +25,7 @@
 #   make bench      the tables of bench/                  make coverage lines that unit tests reach
 #   make profile    a flame graph of one of their rows: BENCH=rpc.many
 #   make test-packages  as root: packages, unit and container in a bare Debian tree
-#   make deps       install the Debian packages           make clean    remove build/
+#   make deps       install all that test-full needs      make clean    remove build/
 #
 # V = debug release asan tsan ubsan cov. Each keeps its own build/$(V); t, check and stress are debug
 # builds, others release, unless V says so. VERBOSE=1 shows all.
@@ -85,6 +86,7 @@ LDFLAGS_release := -pie -Wl,-z,relro,-z,now
 CFLAGS_asan    := -O1 -DRT_DEBUG -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize=pointer-overflow \
                   -fno-sanitize-recover=all
 # Many test programs are linked in each of these, which the usual linker takes a minute for.
+LDFLAGS_debug  := $(if $(wildcard /usr/bin/ld.gold),-fuse-ld=gold)
 LDFLAGS_asan   := -fuse-ld=lld
 LDFLAGS_tsan   := -fuse-ld=lld
 CFLAGS_tsan    := -O1 -DRT_DEBUG -fsanitize=thread
@@ -205,13 +207,8 @@ $(B)/%.passed: $(B)/%
 check: $(UNIT_TESTS:%=$(B)/%.passed)
 stress: $(STRESS_TESTS:%=$(B)/%.passed)
 
-# All tests of that name; without one, names that are near.
-NAMED := $(filter %/test_$(T),$(UNIT_TESTS))
-t: $(NAMED:%=$(B)/%)
-	@$(if $(NAMED),for t in $^; do CASES='*$(C)*' $(SANITIZERS) $$t || bad=1; done; exit $$bad, \
-	  python3 -c 'import difflib, sys; t, *n = sys.argv[1:]; sys.exit("no test_%s.c; near: " % t + \
-	  " ".join([x for x in n if t in x] or difflib.get_close_matches(t, n, 9, 0.5) or n))' '$(T)' \
-	  $(patsubst test_%,%,$(notdir $(UNIT_TESTS))))
+t:
+	@exec $(PYTHON) tests/run.py --test '$(T)' --case '$(C)' --variant $(V)
 
 FUZZ_SECONDS ?= 60
 fuzz:

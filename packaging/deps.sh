@@ -1,19 +1,20 @@
 #!/bin/sh
 # Installs the missing packages of packaging/deps.txt: deps.sh GROUP. Does nothing, and needs
-# no network and no rights, when all are there.
+# no network and no privileges, when all are there.
 here=$(dirname "$0")
 case $1 in
 build | test | deb) groups="build|$1" ;;
+full) groups="build|test|full" ;;
 packages) groups="build|deb|packages" ;;
 *)
-	echo "usage: deps.sh build|test|deb|packages" >&2
+	echo "usage: deps.sh build|test|full|deb|packages" >&2
 	exit 2
 	;;
 esac
 packages=$(awk -v groups="^($groups)\$" '$1 ~ groups { print $2 }' "$here/deps.txt")
 packages=$(echo $packages)
 if ! command -v dpkg-query > /dev/null || ! command -v apt-get > /dev/null; then
-	echo "deps: this is not Debian; please see to the equivalents of: $packages" >&2
+	echo "deps: this is not Debian; please install the equivalents of: $packages" >&2
 	exit 0
 fi
 missing=

@@ -1,6 +1,8 @@
 # What a newcomer types: deps, run, test. Installation is in install.mk.
-.PHONY: deps deps-build run demo test
+.PHONY: deps deps-build deps-test run demo test test-full
 deps:
+	$(Q)sh packaging/deps.sh full
+deps-test:
 	$(Q)sh packaging/deps.sh test
 deps-build:
 	$(Q)sh packaging/deps.sh build
@@ -15,9 +17,12 @@ demo: deps-build
 	$(Q)$(MAKE) --no-print-directory V=release all
 	@python3 packaging/demo.py "$(SCHEDULE)"
 
-# Everything that CI runs; ends with one line "N passed, N failed". TEST_ARGS="--only debug,lint"
-# runs some stages, "--list" names them.
-test: deps
-	$(Q)$(PYTHON) tests/run.py $(TEST_ARGS)
+# The two tiers. Each ends with the line "N passed, N failed"; that of test-full counts both tiers.
+# TEST_ARGS go to tests/run.py: "--only unit,lint" runs some stages, and "--list" lists them.
+test: deps-test
+	$(Q)exec $(PYTHON) tests/run.py --tier quick $(TEST_ARGS)
+test-full: test
+	$(Q)sh packaging/deps.sh full
+	$(Q)exec $(PYTHON) tests/run.py --tier full --resume $(TEST_ARGS)
 
 -include packaging/install.mk packaging/deb.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/typescript.mk

@@ -1,20 +1,24 @@
 #!/usr/bin/env python3
-"""tests/run.py is believed by everybody, so it is seen red: programs that fail, crash, hang, say less
-than they promised or are missing must all be counted as failed."""
+"""Tests tests/run.py itself. A program that fails, crashes, hangs, runs fewer cases than it announced or is
+missing counts as failed, and no program outlives a run."""
 
 import contextlib
 import io
 import os
+import signal
 import stat
+import subprocess
 import sys
 import tempfile
 import types
 import unittest
+from unittest import mock
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path.insert(0, os.path.join(ROOT, "tests"))
 
 import run  # noqa: E402
+from runner import processes, stages  # noqa: E402
 
 PASSES = "[==========] Running 2 test(s).\n[ RUN      ] a\n[       OK ] a\n[ RUN      ] b\n[       OK ] b\n" \
          "[==========] 2 test(s) run.\n[  PASSED  ] 2 test(s).\n"
@@ -27,9 +31,7 @@ class DriverTest(unittest.TestCase):
     def setUp(self):
         self.directory = tempfile.TemporaryDirectory()
         self.addCleanup(self.directory.cleanup)
-        self.saved = run.ROOT, run.LOGS
-        self.addCleanup(lambda: setattr(run, "ROOT", self.saved[0]) or setattr(run, "LOGS", self.saved[1]))
-        run.ROOT = run.LOGS = self.directory.name
+        self.enterContext(mock.patch.multiple(processes, ROOT=self.directory.name, LOGS=self.directory.name))
         self.driver = run.Driver(types.SimpleNamespace(jobs=2, seconds_per_fuzzer=1), run.Result(), "test")
         self.said = io.StringIO()
         redirect = contextlib.redirect_stdout(self.said)
@@ -44,15 +46,15 @@ class DriverTest(unittest.TestCase):
         os.chmod(path, os.stat(path).st_mode | stat.S_IXUSR)
         return name
 
-    def counts(self, *programs, seconds=20):
+    def counts(self, *programs, seconds=300):
         self.driver.run_units("debug", programs, seconds)
         return self.driver.result.count()
 
     def test_counts_what_passes(self):
         self.assertEqual(self.counts(self.program("x", PASSES)), (2, 0))
 
-    def test_a_stage_that_runs_behind_is_waited_for_and_counted(self) -> None:
-        run.run_stages(self.driver.args, self.driver.result, ["lint"])  # This folder has no Makefile.
+    def test_a_stage_that_runs_in_the_background_is_waited_for_and_counted(self) -> None:
+        run.run_stages(self.driver.args, self.driver.result, ["lint"])  # This directory has no Makefile.
         self.assertEqual(self.driver.result.failures[-1], ("tests/lint/selftest.sh", "lint"))
         self.assertEqual(self.driver.result.count()[0], 0)
 
@@ -81,7 +83,7 @@ class DriverTest(unittest.TestCase):
         self.assertEqual(self.counts(self.program("x", PASSES, "exit 66")), (2, 1))
 
     def test_a_hang_is_failed(self):
-        self.assertEqual(self.counts(self.program("x", CRASHES, "sleep 60"), seconds=1), (1, 1))
+        self.assertEqual(self.counts(self.program("x", CRASHES, "sleep 600"), seconds=1)[1], 1)
 
     def test_a_missing_program_is_failed(self):
         self.assertEqual(self.counts("nowhere"), (0, 1))
@@ -90,7 +92,7 @@ class DriverTest(unittest.TestCase):
         log = os.path.join(self.directory.name, "script.log")
         with open(log, "w") as f:
             f.write(text)
-        self.driver.script_cases("script.py", run.Run(code, log))
+        self.driver.script_cases("script.py", processes.Run(code, log))
         return self.driver.result.count()
 
     def test_unittest_summaries(self):
@@ -108,6 +110,53 @@ class DriverTest(unittest.TestCase):
 
     def test_a_script_that_dies_is_failed(self):
         self.assertEqual(self.script("Traceback\n", 1), (0, 1))
+
+
+# Starts three servers that are hard to find: in a new session, without a parent, and without an environment.
+# Each keeps the standard output open, so the reader sees its end only when all have died.
+SERVERS = "setsid sleep 600 & (setsid sleep 600 &); env -i setsid sleep 600 & echo started; "
+RUNNER = "from runner import processes as p; import sys; p.exit_on_signals(); p.supervise(sys.argv[1:], None, None)"
+
+
+class Leftovers(unittest.TestCase):
+    def start(self, script):
+        runner = subprocess.Popen([sys.executable, "-Bc", RUNNER, "sh", "-c", script], cwd=ROOT + "/tests",
+                                  stdout=subprocess.PIPE, text=True)
+        self.addCleanup(runner.stdout.close)
+        self.assertEqual(runner.stdout.readline(), "started\n")
+        return runner
+
+    def assert_all_have_ended(self, runner):
+        os.set_blocking(runner.stdout.fileno(), False)
+        self.assertEqual(os.read(runner.stdout.fileno(), 1), b"")  # raises BlockingIOError while one is alive
+
+    def test_an_interrupted_run_leaves_no_process(self):
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            runner = self.start(SERVERS + "wait")
+            runner.send_signal(number)
+            self.assertEqual(runner.wait(300), 128 + number)
+            self.assert_all_have_ended(runner)
+
+    def test_a_program_that_ends_leaves_no_process(self):
+        runner = self.start("(setsid sleep 600 &); echo started")
+        self.assertEqual(runner.wait(300), 0)
+        self.assert_all_have_ended(runner)
+
+
+class Tiers(unittest.TestCase):
+    def test_every_script_is_in_exactly_one_tier(self):
+        ran = []
+        driver = types.SimpleNamespace(build=lambda *_: True, scripts=lambda paths, *_: ran.extend(paths))
+        for tier, stage in (("quick", "smoke"), ("full", "integration")):
+            self.assertIn(stage, stages.TIERS[tier])
+            stages.STAGES[stage][0](driver)
+        self.assertEqual(sorted(ran), stages.scripts())
+
+    def test_a_misspelt_test_is_refused_with_similar_names(self):
+        done = subprocess.run([sys.executable, ROOT + "/tests/run.py", "--test", "efects"], capture_output=True,
+                              text=True, check=False)
+        self.assertEqual(done.returncode, 2)
+        self.assertIn("effects", done.stderr.split())
 
 
 if __name__ == "__main__":

@@ -11,8 +11,10 @@
 The program is $TROUPED, or build/release/cmd/trouped/trouped under the root of the repository, or
 the debug build. Standard library only.
 """
+import contextlib
 import fcntl
 import os
+import re
 import shutil
 import signal
 import socket
@@ -117,6 +119,7 @@ class Node:
         self.screen = ""
         self.started_in = None
         self._log = []
+        self._reserved = []
         self._readers = []
         if start:
             try:
@@ -210,10 +213,24 @@ class Node:
     def wait(self, timeout=30.0):
         """Waits for the process to end by itself; its exit code."""
         code = self.process.wait(timeout)
+        self._reserve_ports()
         for reader in self._readers:
             reader.join(timeout)
         self.process = None
         return code
+
+    def _reserve_ports(self):
+        """Keeps the kernel from giving the ports of this stopped node to another test before the node restarts.
+
+        A socket that is bound with SO_REUSEADDR and does not listen refuses connections, and lets the node
+        bind the port again.
+        """
+        for port in set(re.findall(r"//127\.0\.0\.1:(\d+)", self.screen)):
+            holder = socket.socket()
+            self._reserved.append(holder)
+            holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            with contextlib.suppress(OSError):
+                holder.bind(("127.0.0.1", int(port)))
 
     def signal(self, number):
         self.process.send_signal(number)
@@ -242,6 +259,8 @@ class Node:
                 self.wait(10)
             except subprocess.TimeoutExpired:
                 self.kill9()
+        while self._reserved:
+            self._reserved.pop().close()
         if self._temporary is not None:
             shutil.rmtree(self._temporary, ignore_errors=True)
 

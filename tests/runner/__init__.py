@@ -1,0 +1,1 @@
+"""The parts of tests/run.py: processes.py runs programs, driver.py counts their cases, stages.py lists the work."""

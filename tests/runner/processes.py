@@ -1,0 +1,125 @@
+"""Runs one test program with a time limit, keeps its output in a log, and kills whatever it leaves behind."""
+
+import contextlib
+import itertools
+import os
+import re
+import signal
+import subprocess
+import threading
+import time
+
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+LOGS = os.path.join(ROOT, "build", "test-logs")
+TAIL_LINES = 40
+REPORT_LINES = 30  # holds both stacks of a race
+REPORT = re.compile(r"(WARNING|ERROR): \w+Sanitizer|: runtime error: ")
+
+_numbers = itertools.count()
+_running: dict[int, str] = {}  # process id -> marker
+_starting = threading.RLock()
+
+
+class Run:
+    """One finished program: its exit code (None: timed out) and where its output is."""
+
+    def __init__(self, code, log):
+        self.code = code
+        self.log = log
+
+    def text(self):
+        with open(self.log, errors="replace") as f:
+            return f.read()
+
+    def tail(self):
+        """The end of it, and before that the first thing a sanitizer reported."""
+        lines = self.text().splitlines()
+        end = max(len(lines) - TAIL_LINES, 0)
+        first = next((at for at, line in enumerate(lines[:end]) if REPORT.search(line)), end)
+        shown = lines[first:min(first + REPORT_LINES, end)] + lines[end:]
+        cut = ["    ... all of it in " + os.path.relpath(self.log, ROOT)] if end > 0 else []
+        return "\n".join(cut + ["    " + line for line in shown])
+
+
+def _processes():
+    """Yields (pid, parent, session, environment) of every live process that this user may inspect."""
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError), open("/proc/%s/stat" % pid, "rb") as stat:
+            state, parent, _, session = stat.read().rpartition(b")")[2].split()[:4]
+            environment = b""
+            with contextlib.suppress(OSError), open("/proc/%s/environ" % pid, "rb") as f:
+                environment = f.read()
+            if state != b"Z":
+                yield int(pid), int(parent), int(session), environment
+
+
+def kill_family(leader, marker):
+    """Kills a program and all that it has started, and returns when they have ended.
+
+    A server may leave the program's session, lose its parent, or overwrite its environment, so a process
+    belongs to the program if any of the three says so. The marker is a variable in that environment.
+    """
+    wanted = marker.encode() + b"="
+    deadline = time.monotonic() + 30  # for a process that is stuck in the kernel
+    while time.monotonic() < deadline:
+        everyone = list(_processes())
+        family = {pid for pid, _, session, environment in everyone if session == leader or wanted in environment}
+        if not family:
+            return
+        while children := {pid for pid, parent, _, _ in everyone if parent in family} - family:
+            family |= children
+        for pid in family:
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.kill(pid, signal.SIGKILL)
+        time.sleep(0.01)
+
+
+def exit_on_signals():
+    """Makes Ctrl-C, SIGTERM and a closed terminal end every running program, and then this process."""
+    def interrupted(number, _):
+        with _starting:  # is never released, so no other thread starts a program
+            for leader, marker in list(_running.items()):
+                kill_family(leader, marker)
+            os._exit(128 + number)
+
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, interrupted)
+
+
+def supervise(command, out, seconds, env=None):
+    """Runs a program in a new session, and returns its exit code, or None if it timed out."""
+    marker = "TEST_RUN_%d_%d" % (os.getpid(), next(_numbers))
+    with _starting:
+        child = subprocess.Popen(command, cwd=ROOT, stdout=out, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
+                                 start_new_session=True, env={**os.environ, **(env or {}), marker: "1"})
+        _running[child.pid] = marker
+    try:
+        return child.wait(seconds)
+    except subprocess.TimeoutExpired:
+        return None
+    finally:
+        kill_family(child.pid, marker)
+        child.wait()
+        with _starting:
+            del _running[child.pid]
+
+
+def execute(command, log, seconds, env=None):
+    """Runs a program with its output in LOGS, and notes in the file `seconds` there how long it took."""
+    path = os.path.join(LOGS, re.sub(r"[^A-Za-z0-9._-]+", "-", log) + ".log")
+    began = time.monotonic()
+    with open(path, "wb") as out:
+        code = supervise(command, out, seconds, env)
+        if code is None:
+            out.write(b"\ntimed out after %d s\n" % seconds)
+    with open(os.path.join(LOGS, "seconds"), "a") as times:
+        times.write("%6.1f %s\n" % (time.monotonic() - began, log))
+    return Run(code, path)
+
+
+def how_it_ended(run):
+    if run.code is None:
+        return "timed out"
+    if run.code < 0:
+        return "killed by " + signal.Signals(-run.code).name
+    return "exit code %d" % run.code
