@@ -1,7 +1,8 @@
-"""The tables of docs/benchmarks.md and of the README, between marks that nobody else writes in.
+"""Writes the tables of docs/benchmarks.md and of the README, between two marker comments.
 
 A run replaces the rows that it has measured and keeps the others. When a table has rows of several runs, a
-letter behind each row leads to the notes of its run.
+letter after each row refers to the notes of its run. Aims, and comparisons with another build of Troupe, are
+for developers, so they appear only in the terminal.
 """
 
 import re
@@ -12,8 +13,7 @@ from typing import Any, Optional
 PAGE, README = "docs/benchmarks.md", "README.md"
 BEGIN, END = "<!-- make bench writes from here -->\n", "<!-- to here -->\n"
 WORKERS = "<!-- make bench writes the workers from here -->\n"
-HEAD = ["row", "what", "ours", "beside", "aim"]
-SCORE = re.compile(r"\d+ of \d+ aims reached, \d+ not measured(; )?")
+HEAD = ["row", "what", "Troupe", "ratio"]
 # The rows of the README, in its words.
 SHORT = {"rpc.many": "256 callers, the C client", "rpc.foreign": "64 callers, plain nng without batches",
          "http.many": "256 connections, HTTP and JSON", "http.one": "one connection, HTTP and JSON, p50",
@@ -34,17 +34,15 @@ def _cells(lines: list[Line]) -> Cells:
     """One row of the page, of all lines of the table that have its name."""
     first = lines[0]
     beside = [f"{line['ratio']:.2f} x {line['peer_name']}" for line in lines if "ratio" in line]
-    aims = [line["aim"] + ("" if line.get("reached") else ": missed" if "reached" in line else ": not measured")
-            + (", noisy" if line.get("noisy") else "") for line in lines if line["aim"] != "-"]
     return [f"`{first['row']}`", first["text"], f"{number(first['ours'])} {first['unit']}",
-            "; ".join(beside), "; ".join(aims)]
+            "; ".join(beside)]
 
 
 def _measured(lines: list[Line]) -> dict[str, list[Line]]:
-    """Rows that stand for an aim or beside a peer; the terminal shows all."""
+    """Returns the rows that have an aim or a peer. The others are details for the terminal."""
     rows: dict[str, list[Line]] = {}
     for line in lines:
-        if "ours" in line and (line["aim"] != "-" or line["peer_name"]):
+        if "ours" in line and line["peer_name"] != "before" and (line["aim"] != "-" or line["peer_name"]):
             rows.setdefault(line["row"], []).append(line)
     return rows
 
@@ -61,7 +59,7 @@ def _read(text: str) -> tuple[dict[str, tuple[Cells, str]], dict[str, list[str]]
         if line.startswith("| `"):
             cells = [cell.strip() for cell in line.split("|")[1:-1]]
             rows[cells[0].strip("`")] = cells[:len(HEAD)], "".join(cells[len(HEAD):])
-        elif note := re.fullmatch(r"\* (?:Run (\w+): )?(.+)", SCORE.sub("", line)):
+        elif note := re.fullmatch(r"\* (?:Run (\w+): )?(.+)", line):
             notes.setdefault(note[1] or "", []).append(note[2])
     return rows, notes
 
@@ -73,13 +71,10 @@ def merged(text: str, lines: list[Line], texts: list[str], order: list[str]) -> 
     kept = [rows[name] for name in dict.fromkeys(order) if name in rows]
     notes = {"new": texts, **notes}
     runs = [run for run in notes if any(run == of for _, of in kept)]
-    aims = [aim for cells, _ in kept for aim in cells[-1].split("; ") if aim]
-    score = f"* {sum(':' not in aim for aim in aims)} of {len(aims)} aims reached," \
-            f" {sum('not measured' in aim for aim in aims)} not measured\n"
     if len(runs) == 1:
-        return _table(HEAD, [cells for cells, _ in kept]) + "\n" + score + "".join(f"* {n}\n" for n in notes[runs[0]])
+        return _table(HEAD, [cells for cells, _ in kept]) + "\n" + "".join(f"* {n}\n" for n in notes[runs[0]])
     letters = dict(zip(runs, string.ascii_uppercase + string.ascii_lowercase))
-    return _table([*HEAD, "run"], [[*cells, letters.get(run, "")] for cells, run in kept]) + "\n" + score + \
+    return _table([*HEAD, "run"], [[*cells, letters.get(run, "")] for cells, run in kept]) + "\n" + \
         "".join(f"* Run {letters[run]}: {'; '.join(notes[run])}\n" for run in runs)
 
 
@@ -93,16 +88,15 @@ def short(lines: list[Line], method: str) -> str:
         first = rows[name][0]
         beside = [f"{line['peer_name'].partition(', ')[0].capitalize().replace('sql', 'SQL')}"
                   f"{''.join(f' ({more})' for more in line['peer_name'].split(', ')[1:])}: {number(line['peer'])}"
-                  for line in rows[name] if "ratio" in line and line["peer_name"] != "before"]
-        noisy = ", on a busy machine" if any(line.get("noisy") for line in rows[name]) else ""
-        return [SHORT[name], f"{number(first['ours'])} {first['unit']}{noisy}", "; ".join(beside)]
+                  for line in rows[name] if "ratio" in line]
+        return [SHORT[name], f"{number(first['ours'])} {first['unit']}", "; ".join(beside)]
 
-    return _table(["durable commands", "Troupe", "beside it"], [cells(name) for name in SHORT if name in rows]) + \
+    return _table(["durable commands", "Troupe", "for comparison"], [cells(name) for name in SHORT if name in rows]) + \
         f"\n{method}\n"
 
 
 def between(path: str, begin: str) -> tuple[str, str, str]:
-    """The file up to and with the mark, what stands behind it, and the rest from the closing mark on."""
+    """The file up to and with the mark, the text after it, and the rest from the closing mark on."""
     with open(path, encoding="utf-8") as file:
         before, _, rest = file.read().partition(begin)
     inside, mark, after = rest.partition(END)

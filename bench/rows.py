@@ -42,7 +42,7 @@ def _before(name: str, ours: tuple[str, str], unit: str, **bounds: float) -> Row
 
 
 def _idle() -> list[Row]:
-    return [Row("idle.cpu", "idle daemon, of one core", ("node.idle", "value"), most=0.1, unit="%")]
+    return [Row("idle.cpu", "CPU of an idle node, of one core", ("node.idle", "value"), most=0.1, unit="%")]
 
 
 def _commands():
@@ -60,7 +60,7 @@ def _commands():
         *row("hot", "256 callers, one entity", "hot256",
              ("redis.hot64", "redis, 64 conn.", 3.5), ("redis.hot256", "redis, 256 conn.", 2.3)),
         *row("64", "64 callers", "many64", ("redis.many64", "redis, 64 conn.", 2)),
-        *row("foreign", "foreign client, 64 contexts", "foreign64",
+        *row("foreign", "plain nng client, 64 contexts", "foreign64",
              ("redis.many64", "redis, 64 conn.", 1.4)),
         Row("rpc.cpu.server", "server CPU per command", (many[0], "server_us"), most=8, unit="us"),
         _before("rpc.cpu.server", (many[0], "server_us"), "us", most=0.7),
@@ -111,18 +111,18 @@ def _replication():
     def one(batch):
         probe = f"raft.one{batch}"
         return [Row(f"raft.one.{batch}", f"one voter, batches of {batch}", (probe, "value"),
-                    (probe, "straight"), least=0.9, unit="/s", peer_name="straight batch"),
-                Row(f"raft.one.{batch}.p50", "one voter, more than straight", (probe, "more_us"),
+                    (probe, "straight"), least=0.9, unit="/s", peer_name="direct write"),
+                Row(f"raft.one.{batch}.p50", "one voter, added latency", (probe, "more_us"),
                     most=20, unit="us"),
                 Row(f"raft.one.{batch}.cpu", "one voter, more of the worker", (probe, "more_cpu_us"),
                     unit="us")]
 
     return [
-        *steps("core", "core", None), *steps("host", "core, host, codec", 300),
+        *steps("core", "core", None), *steps("host", "Raft time per record", 300),
         Row("raft.encode", "a record into a message", ("raft.codec", "value"), unit="ns"),
         Row("raft.decode", "a record out of it, checked", ("raft.codec", "decode"), unit="ns"),
-        Row("raft.mem.one", "idle group, one voter", ("raft.memory", "one"), most=2048, unit="B"),
-        Row("raft.mem.three", "idle member of three", ("raft.memory", "three"), most=2048, unit="B"),
+        Row("raft.mem.one", "memory of an idle Raft group of one", ("raft.memory", "one"), most=2048, unit="B"),
+        Row("raft.mem.three", "the same, member of three", ("raft.memory", "three"), most=2048, unit="B"),
         *one(1), *one(100),
     ]
 
@@ -160,7 +160,7 @@ def _clusters():
         Row("cluster.grow", "3 nodes of 0.4 cores each", ("cluster.quota3.1024", "value"),
             ("cluster.quota1.1024", "value"), unit="cmd/s", peer_name="1 such node"),
         *latency(1, "p50_us"), *latency(16, "p50_16_us"),
-        Row("cluster.mem.million", "replica behind 1 M records", ("raft.memory", "million_kib"),
+        Row("cluster.mem.million", "replica memory after 1 M records", ("raft.memory", "million_kib"),
             most=1024, unit="KiB"),
     ]
 
@@ -209,10 +209,10 @@ def _workers() -> list[Row]:
                                          (("restate.1", "p50_us"), "restate", 0.5))]
     many = "workers.memory"
     return rows + [
-        Row(many, "100,000 entities: Python grows by", (many, "value"), most=64, unit="MiB"),
+        Row(many, "100,000 entities, Python's growth", (many, "value"), most=64, unit="MiB"),
         Row(many + ".more", "fourth pass over the first", (many, "growth"), unit="x"),
         Row(many + ".rss", "the node with its store", (many, "node_mib"), unit="MiB"),
-        Row(many + ".node", "the same: entities in the node", (many, "entities_mib"), most=64, unit="MiB"),
+        Row(many + ".node", "the same, entities in the node", (many, "entities_mib"), most=64, unit="MiB"),
         Row("workers.wake", "100,000 events, first command", ("workers.wake", "value"), most=50, unit="ms")]
 
 

@@ -147,16 +147,16 @@ def score(lines: list[page.Line]) -> str:
            f" {sum(line['aim'] != '-' and 'reached' not in line for line in lines)} not measured"
 
 
-def method(lines: list[page.Line], runs: Runs, other: before.Before | None) -> str:
-    """The command that does this run again, and the machine."""
+def method(lines: list[page.Line], runs: Runs) -> str:
+    """Returns the command that repeats this run, and a description of the machine."""
     given = {name: os.environ.get(name) for name in ("BENCH_ONLY", "BENCH_ROUNDS", "BENCH_SECONDS", "PEKKO_WARM")}
-    given["BENCH_BEFORE"] = other.name if other else None
     command = "make bench" + "".join(f" {name}={shlex.quote(value)}" for name, value in given.items() if value)
     rounds = max(map(len, runs.results.values()), default=0)
     cold = any(result.get("cold") for results in runs.results.values() for result in results.values())
-    return f"`{command}`: {CORES} cores ({processor()}) for servers and clients, of which others used at most" \
-           f" {max(line['others'] for line in lines):.0%}; medians of {rounds} round{'s' * (rounds != 1)}," \
-           f" stores on {filesystem(runs.folder)}" + "; Pekko was not warm yet, and can do more" * cold
+    return f"`{command}`: {CORES} cores ({processor()}) for servers and clients, of which other programs" \
+           f" used at most {max(line['others'] for line in lines):.0%}; medians of {rounds}" \
+           f" round{'s' * (rounds != 1)}, stores on {filesystem(runs.folder)}" + \
+           "; Pekko had not finished warming up" * cold
 
 
 def machine_text(runs):
@@ -168,7 +168,7 @@ def machine_text(runs):
             texts.append(f"{text}: {statistics.median(series.values()):,.0f}/s,"
                          f" p50 {statistics.median(runs.series((probe, 'p50_us')).values()):.0f} us")
     spent = {name: runs.series((probe, "cpu_us")) for name, probe in (
-        ("ours", "rpc.many256"), ("redis, 256 conn.", "redis.many256"),
+        ("Troupe", "rpc.many256"), ("redis, 256 conn.", "redis.many256"),
         ("postgresql", "postgres.many64"))}
     if any(spent.values()):
         texts.append("CPU of server and client per command: " + ", ".join(
@@ -232,7 +232,9 @@ def main():
         probes.close()
     lines = [judge(row, runs) for row in rows]
     table(lines)
-    print("", score(lines), method(lines, runs, other), *machine_text(runs), sep="\n")
+    print("", score(lines), method(lines, runs), *machine_text(runs), sep="\n")
+    if other:
+        print(f"before: {other.name}")
     warn(lines, runs)
     os.makedirs(os.path.dirname(OUT), exist_ok=True)
     with open(OUT, "w", encoding="utf-8") as file:
@@ -243,8 +245,8 @@ def main():
         for begin in (page.BEGIN, page.WORKERS):
             names = [row.name for row in ROWS if row.name.startswith("workers.") == (begin == page.WORKERS)]
             if part := [line for line in lines if line["row"] in names]:
-                page.write(part, [method(part, runs, other), *machine_text(runs)], names, begin)
-        page.write_short(lines, method(lines, runs, other) + ".")
+                page.write(part, [method(part, runs), *machine_text(runs)], names, begin)
+        page.write_short(lines, method(lines, runs) + ".")
 
 
 if __name__ == "__main__":

@@ -40,15 +40,15 @@ class Pages(unittest.TestCase):
     def test_a_partial_run_keeps_the_other_rows_with_their_method(self) -> None:
         first = page.merged("", [line("a", 1), line("c", 8)], ["old", "disk"], ORDER)
         unmeasured = {"row": "c", "aim": ">= 2x", "peer_name": ""}
-        second = page.merged(first, [line("b", 6), line("a", 4), unmeasured], ["new"], ORDER)
+        second = page.merged(first, [line("b", 6), line("a", 4), line("a", 4, peer_name="before"), unmeasured],
+                             ["new"], ORDER)
         self.assertEqual(second.splitlines()[2:], [
-            "| `a` | t | 4 u | 2.00 x redis, 64 conn. | >= 2x | A |",
-            "| `b` | t | 6 u | 3.00 x redis, 64 conn. | >= 2x | A |",
-            "| `c` | t | 8 u | 4.00 x redis, 64 conn. | >= 2x | B |", "",
-            "* 3 of 3 aims reached, 0 not measured", "* Run A: new", "* Run B: old; disk"])
+            "| `a` | t | 4 u | 2.00 x redis, 64 conn. | A |",
+            "| `b` | t | 6 u | 3.00 x redis, 64 conn. | A |",
+            "| `c` | t | 8 u | 4.00 x redis, 64 conn. | B |", "",
+            "* Run A: new", "* Run B: old; disk"])
         third = page.merged(second, [line("c", 1)], ["newest"], ORDER)
-        self.assertEqual(third.splitlines()[-3:],
-                         ["* 2 of 3 aims reached, 0 not measured", "* Run A: newest", "* Run B: new"])
+        self.assertEqual(third.splitlines()[-2:], ["* Run A: newest", "* Run B: new"])
         self.assertEqual(page.merged(third, [line("a", 1), line("c", 8)], ["old", "disk"], ["a", "c"]), first)
 
     def test_the_tables_of_the_page_lose_no_row(self) -> None:
@@ -61,7 +61,7 @@ class Pages(unittest.TestCase):
         self.assertEqual(page.short([line("http.many", 4)], "how"), "")
         lines = [line("rpc.many", 9000, peer_name="before"), line("rpc.many", 9000, noisy=True), line("rpc.hot", 1)]
         self.assertEqual(page.short(lines, "how").splitlines()[2:], [
-            "| 256 callers, the C client | 9,000 u, on a busy machine | Redis (64 conn.): 2 |", "", "how"])
+            "| 256 callers, the C client | 9,000 u | Redis (64 conn.): 2 |", "", "how"])
 
 
 class Flames(unittest.TestCase):
