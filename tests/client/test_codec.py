@@ -5,8 +5,8 @@ import socket
 import struct
 import sys
 import threading
-import time
 import unittest
+from unittest import mock
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
@@ -186,9 +186,9 @@ class Several(unittest.TestCase):
         node = FakeNode([OK])
         client = t.RetryingClient("tcp://127.0.0.1:%d,tcp://127.0.0.1:%d" % (port, node.port), None, 10)
         client.at = 0
-        start = time.monotonic()
-        self.assertEqual(client.command("a", "b", "C").code, t.OK)
-        self.assertLess(time.monotonic() - start, 1)
+        with mock.patch.object(t.time, "sleep") as sleep:
+            self.assertEqual(client.command("a", "b", "C").code, t.OK)
+        self.assertEqual(sleep.call_args_list[0], mock.call(0))
         self.assertEqual(client.attempts, 1)
         client.close()
         node.close()
@@ -200,9 +200,8 @@ class Several(unittest.TestCase):
         client = t.RetryingClient("tcp://127.0.0.1:%d,tcp://127.0.0.1:%d"
                                   % (frozen.getsockname()[1], node.port), None, 10)
         client.at = 0
-        start = time.monotonic()
         self.assertEqual(client.command("a", "b", "C").code, t.OK)
-        self.assertLess(time.monotonic() - start, 5)
+        self.assertEqual(client.at, 1)
         client.close()
         node.close()
         frozen.close()
