@@ -68,7 +68,7 @@ man_path     = $(MAN_DIR)/man$(subst .,,$(suffix $(1)))/$(notdir $(1))
 DATA_FILES  := $(filter-out %_test.yml,$(patsubst packaging/%,%,\
 	$(wildcard $(addprefix packaging/,grafana/* prometheus/* container/*.yaml trouped.conf))))
 # Pages lie beside each other there, so links lose their folder; what they point to comes along.
-DOC_PAGES   := README.md ARCHITECTURE.md CHANGELOG.md $(wildcard docs/*.md)
+DOC_PAGES   := README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md $(wildcard docs/*.md)
 DOC_LINKS   := sed -e 's|](docs/|](|g' -e 's|](\.\./proto/\(queue/\)\{0,1\}|](../../troupe/|g' \
 	-e 's,](\.\./\(actors/access\|packaging\|persistence\)/,](../../troupe/,g' \
 	-e 's,](\.\./\(README\|ARCHITECTURE\|CHANGELOG\),](\1,g' -e 's,\[\([^]]*\)](\.\./\(tests/[^)]*\)),\1 (\2 in the source),g'

@@ -1,6 +1,6 @@
 # Other people's SP libraries against running nodes, with TLS and a token too: pynng from PyPI and, when there is a Go
 # compiler, mangos through the module proxy. Everything fetched stays in build/interop. Then the packages
-# for Python and TypeScript, installed in temporary folders. Not part of `make test`, which needs no network.
+# for Python and TypeScript, installed in temporary folders. Not part of `make test-full`, which needs no network.
 INTEROP := build/interop
 GO_ENV  := GOPATH=$(CURDIR)/$(INTEROP)/go GOCACHE=$(CURDIR)/$(INTEROP)/go-cache GOFLAGS=-modcacherw
 
@@ -31,7 +31,7 @@ interop-metrics:
 	  @grafana/schema@13.2.3 typescript@5
 	$(Q)TOOLS=$(METRICS) $(PYTHON) tests/interop/prometheus.py
 
-# Clients made of /openapi.json for Python, TypeScript and Java. Not part of `make test` either.
+# Clients made of /openapi.json for Python, TypeScript and Java. Not part of `make test-full` either.
 CLIENTS := $(INTEROP)/clients
 .PHONY: interop-clients
 interop-clients:

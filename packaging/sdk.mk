@@ -1,4 +1,4 @@
-# The packages for Python and TypeScript. pip fetches setuptools for the build, so `make test` does not make them.
+# The packages for Python and TypeScript. pip fetches setuptools for the build, so `make test-full` does not make them.
 SDK := build/sdk
 
 .PHONY: sdk sdk-python sdk-typescript lint-python

@@ -21,9 +21,10 @@ from manual import ROOT, Command, Page, Reader, commands, dead_links, is_node, o
 from node import troupe, trouped, well_known_ports  # noqa: E402
 from words import wrong_words  # noqa: E402
 
-PAGES = ["README.md", "ARCHITECTURE.md"] + sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))
+PAGES = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"]
+PAGES += sorted(glob.glob("docs/**/*.md", root_dir=ROOT, recursive=True))
 # What takes minutes, or changes the machine.
-NOT_RUN = re.compile(r"make (test|bench|chaos|spin|sim|explore|mutants|fuzz|check|lint|interop\S*)\b|python3 bench/|"
+NOT_RUN = re.compile(r"make (t|fmt|test|bench|chaos|spin|sim|explore|mutants|fuzz|check|lint|interop\S*)\b|python3 bench/|"
                      r"make (-j\d+ )?campaign-build|build/campaign/|(sudo|apt-get|docker|kubectl|nginx)\b")
 # Their commands need packages, a running shop or three machines: tests/interop and other tests here type them.
 TYPED_ELSEWHERE = {"docs/security.md", "docs/python.md", "docs/typescript.md", "docs/shop.md"}

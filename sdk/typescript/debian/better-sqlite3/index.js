@@ -1,4 +1,4 @@
-// Stands in for better-sqlite3 in `make test`: Debian's drivers work only with Debian's nodejs.
+// Stands in for better-sqlite3 in `make test-full`: Debian's drivers work only with Debian's nodejs.
 // The database is real SQLite, in a Python process that is asked through two named pipes.
 import { execFileSync, spawn } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeFileSync } from "node:fs";
