@@ -35,6 +35,14 @@ static inline bool rt_bytes_equal(struct rt_bytes a, struct rt_bytes b)
 	return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
 }
 
+/* Compares lexicographically, like memcmp; a prefix sorts before the longer slice. */
+static inline int rt_bytes_compare(struct rt_bytes a, struct rt_bytes b)
+{
+	size_t shorter = a.size < b.size ? a.size : b.size;
+	int order = shorter == 0 ? 0 : memcmp(a.data, b.data, shorter);
+	return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
+}
+
 /* Returns true if the bytes are exactly the characters of `text`. */
 static inline bool rt_bytes_is(struct rt_bytes bytes, const char *text)
 {

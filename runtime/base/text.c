@@ -1,6 +1,9 @@
 /* text.c - Unicode whitespace, byte order marks, truncation of UTF-8, and UTF-16. */
 #include "runtime/base/text.h"
 
+#include <stdarg.h>
+#include <stdio.h>
+
 #define DOS_END 0x1a
 
 static const uint8_t bom[] = {0xef, 0xbb, 0xbf}; /* U+FEFF */
@@ -116,4 +119,15 @@ size_t rt_text_utf16_next(struct rt_bytes *text, enum rt_text_encoding encoding,
 	}
 	*text = rt_bytes_of(text->data + size, text->size - size);
 	return write_utf8(code, out);
+}
+
+char *rt_text_format(const char *format, ...)
+{
+	char *text = NULL;
+	va_list args;
+	va_start(args, format);
+	int size = vasprintf(&text, format, args);
+	va_end(args);
+	RT_ASSERT(size >= 0);
+	return text;
 }

@@ -1,6 +1,6 @@
 /*
  * text.h - strips whitespace and byte order marks from text that users save, type or paste,
- * truncates UTF-8, and decodes UTF-16.
+ * truncates UTF-8, decodes UTF-16, and formats strings.
  *
  * Threads: any.
  * Memory:  a returned slice points into the text that was passed in.
@@ -8,6 +8,7 @@
 #ifndef RUNTIME_BASE_TEXT_H
 #define RUNTIME_BASE_TEXT_H
 
+#include "runtime/base/annot.h"
 #include "runtime/base/bytes.h"
 
 /* Returns the file's content without a leading UTF-8 byte order mark (U+FEFF) and without trailing
@@ -25,6 +26,9 @@ size_t rt_text_space_size(struct rt_bytes text);
 /* Returns the longest prefix of the UTF-8 text that has at most `max` bytes and does not end inside
  * a character. */
 struct rt_bytes rt_text_truncate(struct rt_bytes text, size_t max);
+
+/* Formats like printf into a malloc'd string. Aborts the process if memory runs out. */
+char *rt_text_format(const char *format, ...) RT_PRINTF(1, 2);
 
 /* ---- UTF-16, which Windows calls Unicode ---- */
 enum rt_text_encoding {

@@ -111,6 +111,22 @@ static void slices_are_compared_copied_and_printed(void **state)
 	assert_string_equal(hex, "6162f0");
 }
 
+static void a_prefix_sorts_first(void **state)
+{
+	(void)state;
+	assert_true(rt_bytes_compare(rt_bytes_str("ab"), rt_bytes_str("abc")) < 0);
+	assert_true(rt_bytes_compare(rt_bytes_str("\xf0"), rt_bytes_str("abc")) > 0);
+	assert_int_equal(rt_bytes_compare((struct rt_bytes){0}, rt_bytes_str("")), 0);
+}
+
+static void formatted_text_may_have_any_length(void **state)
+{
+	(void)state;
+	char *text = rt_text_format("%s%5000d", "n", 7);
+	assert_int_equal(strlen(text), 5001);
+	free(text);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -118,6 +134,8 @@ int main(void)
 		cmocka_unit_test(blanks_of_every_kind_are_taken_off),
 		cmocka_unit_test(truncation_cuts_no_character),
 		cmocka_unit_test(slices_are_compared_copied_and_printed),
+		cmocka_unit_test(a_prefix_sorts_first),
+		cmocka_unit_test(formatted_text_may_have_any_length),
 		cmocka_unit_test(utf16_becomes_utf8),
 		cmocka_unit_test(half_a_character_waits_or_is_marked),
 	};
