@@ -92,6 +92,16 @@ int ps_record_step(struct rt_bytes *cursor, struct ps_event *out);
 bool ps_record_next_event(struct rt_bytes *cursor, struct ps_event *out);
 bool ps_record_next_tag(struct rt_bytes *cursor, struct rt_bytes *out_tag);
 
+static inline bool ps_event_has_tag(const struct ps_event *event, struct rt_bytes wanted)
+{
+	for (struct rt_bytes rest = event->tags, tag; ps_record_next_tag(&rest, &tag);) {
+		if (rt_bytes_equal(tag, wanted)) {
+			return true;
+		}
+	}
+	return false;
+}
+
 /* An event to be encoded into a record. Unlike struct ps_event, it has its tags as an array. */
 struct ps_event_out {
 	struct rt_bytes manifest;

@@ -62,28 +62,29 @@ void pr_buffer_number(struct pr_buffer *text, uint64_t number)
 	pr_buffer_add(text, digits + at, sizeof(digits) - at);
 }
 
-void pr_buffer_printf(struct pr_buffer *text, const char *format, ...)
+void pr_buffer_vprintf(struct pr_buffer *text, const char *format, va_list args)
 {
 	char small[256];
-	va_list args;
-	va_start(args, format);
+	va_list again;
+	va_copy(again, args);
 	int need = vsnprintf(small, sizeof(small), format, args);
-	va_end(args);
 	if (need < 0) {
 		text->failed = true;
-		return;
-	}
-	if ((size_t)need < sizeof(small)) {
+	} else if ((size_t)need < sizeof(small)) {
 		pr_buffer_add(text, small, (size_t)need);
-		return;
+	} else if (buffer_reserve(text, (size_t)need + 1)) {
+		vsnprintf(text->data + text->size, (size_t)need + 1, format, again);
+		text->size += (size_t)need;
 	}
-	if (!buffer_reserve(text, (size_t)need + 1)) {
-		return;
-	}
+	va_end(again);
+}
+
+void pr_buffer_printf(struct pr_buffer *text, const char *format, ...)
+{
+	va_list args;
 	va_start(args, format);
-	vsnprintf(text->data + text->size, (size_t)need + 1, format, args);
+	pr_buffer_vprintf(text, format, args);
 	va_end(args);
-	text->size += (size_t)need;
 }
 
 static bool buffer_plain(uint8_t byte)

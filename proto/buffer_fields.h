@@ -7,6 +7,7 @@
 
 #include "proto/field.h"
 #include "proto/json.h"
+#include "proto/pack.h"
 
 static inline void pr_buffer_varint(struct pr_buffer *text, unsigned number, uint64_t value)
 {
@@ -28,6 +29,16 @@ static inline void pr_buffer_bytes(struct pr_buffer *text, unsigned number, stru
 		pr_buffer_item(text, number, bytes.size);
 		pr_buffer_add(text, (const char *)bytes.data, bytes.size);
 	}
+}
+
+/* Appends a message as one item of the field, even if the message is empty. */
+static inline void pr_buffer_message(
+	struct pr_buffer *text, unsigned number, const ProtobufCMessage *message)
+{
+	struct rt_bytes packed = pr_pack(message);
+	pr_buffer_item(text, number, packed.size);
+	pr_buffer_add(text, (const char *)packed.data, packed.size);
+	rt_bytes_free(packed);
 }
 
 #define PR_FIXED64_SIZE 9u

@@ -16,6 +16,7 @@
 #define PROTO_JSON_H
 
 #include <protobuf-c/protobuf-c.h>
+#include <stdarg.h>
 
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
@@ -31,6 +32,7 @@ void pr_buffer_add(struct pr_buffer *text, const char *data, size_t size);
 void pr_buffer_str(struct pr_buffer *text, const char *string);
 void pr_buffer_number(struct pr_buffer *text, uint64_t number);
 void pr_buffer_printf(struct pr_buffer *text, const char *format, ...) RT_PRINTF(2, 3);
+void pr_buffer_vprintf(struct pr_buffer *text, const char *format, va_list args) RT_PRINTF(2, 0);
 /* Appends the bytes as a quoted, escaped JSON string. */
 void pr_buffer_json_string(struct pr_buffer *text, struct rt_bytes bytes);
 /* Appends the bytes in base64, as a quoted JSON string. */

@@ -4,7 +4,6 @@
 
 #include <string.h>
 
-#include "actors/contract/progress.pb-c.h"
 #include "runtime/base/hash.h"
 
 uint32_t ac_process_key_of(struct rt_bytes name)
@@ -15,6 +14,28 @@ uint32_t ac_process_key_of(struct rt_bytes name)
 uint32_t ac_process_key(const char *name)
 {
 	return ac_process_key_of(rt_bytes_str(name));
+}
+
+uint32_t ac_progress_forks_before(
+	const Troupe__Process__Progress *progress, uint32_t shard, uint64_t offset)
+{
+	uint32_t count = 0;
+	for (size_t i = 0; progress != NULL && i < progress->n_parted; i++) {
+		const Troupe__Process__Parted *parted = progress->parted[i];
+		count += offset > (shard < parted->n_offsets ? parted->offsets[shard] : 0);
+	}
+	return count;
+}
+
+bool ac_progress_skips(const Troupe__Process__Progress *progress, uint32_t shard, uint64_t offset)
+{
+	for (size_t i = 0; i < progress->n_skipped; i++) {
+		if (progress->skipped[i]->shard == shard &&
+			progress->skipped[i]->offset == offset) {
+			return true;
+		}
+	}
+	return false;
 }
 
 struct skip {

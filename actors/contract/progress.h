@@ -12,6 +12,7 @@
 
 #include <troupe/aggregate.h>
 
+#include "actors/contract/progress.pb-c.h"
 #include "runtime/base/bytes.h"
 
 #define AC_PROGRESS_TYPE   "process"
@@ -21,6 +22,13 @@
 /* Return the 32-bit hash of a process manager's name, which its command ids contain. */
 uint32_t ac_process_key(const char *name);
 uint32_t ac_process_key_of(struct rt_bytes name);
+
+/* Returns the number of times that the shard's log forked before `offset` (Parted in
+ * progress.proto). Command ids contain that number. `progress` may be NULL. */
+uint32_t ac_progress_forks_before(
+	const Troupe__Process__Progress *progress, uint32_t shard, uint64_t offset);
+/* Returns true if an operator has asked to skip the record at this shard and offset. */
+bool ac_progress_skips(const Troupe__Process__Progress *progress, uint32_t shard, uint64_t offset);
 
 extern const struct troupe_aggregate ac_progress_aggregate;
 

@@ -31,6 +31,13 @@
  * false, and changes nothing, if memory runs out. head and mask are uint32_t. */
 #define RT_RING_GROW(items, head, mask) rt_ring_grow(&(items), sizeof(*(items)), &(head), &(mask))
 
+/* Compares two uint64_t, or two structs that begin with one, for qsort and bsearch. */
+static inline int rt_compare_u64(const void *left, const void *right)
+{
+	const uint64_t *a = left, *b = right;
+	return (*a > *b) - (*a < *b);
+}
+
 /* The implementation of the macros above. `items` is the address of the array's pointer. */
 #define array_reserve(cap) \
 	_Generic((cap), uint32_t : rt_array_reserve_u32, size_t : rt_array_reserve_size)
