@@ -24,7 +24,7 @@ PAGES = {"notes.html": ("#notes", "milk", {"Create", "Edit", "Delete"}),
          "bank.html#ann": ("#name", "ann", {"Open", "Book"}),
          "calculator.html": ("#live", "live", {"Create"}),
          "schedule.html": ("#sums", "1 legs", {"Add a leg", "×"})}
-ONLY_SHOW = {"−", "+", "All days", "ann0.00", "0continuity", "0ground time", "0flights twice"}
+ONLY_SHOW = {"−", "+", "All days", "ann0.00", "0continuity", "0ground time", "0duplicate flights"}
 SHOWN = """return [...document.querySelectorAll(arguments[0])]
     .filter((one) => one.checkVisibility()).map((one) => one.textContent.trim())"""
 
@@ -85,7 +85,7 @@ class SignedIn(unittest.TestCase):
         self.open("notes.html")
         self.assertEqual((self.shown("h1"), self.shown("nav a"), self.browser.errors()), (["Sign in"], ["Troupe"], []))
         self.enter("hunter2")
-        self.browser.until_text("#wrong-token", "no token")
+        self.browser.until_text("#wrong-token", "not a token")
         self.enter(new_token())
         self.browser.until_text("#wrong-token", "not one of this cluster")
         self.enter(self.node.token("pat", "read"))
@@ -127,7 +127,7 @@ class SignedIn(unittest.TestCase):
             .map((link) => fetch(link.href).then((answer) => answer.status)))""")
         self.assertEqual(set(statuses), {200})
         self.open("bank.html")
-        self.assertIn("lacks the right “view bank_totals/*”", self.browser.text("main"))
+        self.assertIn("lacks the permission “view bank_totals/*”", self.browser.text("main"))
         self.assertEqual(self.browser.errors(), [])
 
     def test_narrow_rights_show_their_part_and_need_no_feed(self) -> None:

@@ -1,5 +1,5 @@
 // The bank example: accounts, their bookings, and transfers in progress.
-import {ask, at, attempt, count, el, follow, showList, soon, time} from "/common.js";
+import {ask, at, attempt, choice, count, el, follow, onSubmit, showList, soon, time} from "/common.js";
 import {may} from "/session.js";
 
 const LEDGER = 50; // entries shown, the newest
@@ -36,13 +36,14 @@ function cents(text) {
 async function read() {
 	const [bank, accounts, transfers] = await Promise.all([ask("GET", "/bank"),
 		view("account_list/accounts", {limit}), view("transfers/latest", {limit: 10})]);
-	const flying = bank.inFlight > 0 ? `, ${money(bank.inFlight)} on its way` : "";
+	const flying = bank.inFlight > 0 ? `, ${money(bank.inFlight)} in transit` : "";
 	at("sums").textContent = bank.accounts > 0
 		? `${count(bank.accounts)} accounts hold ${money(bank.total)}${flying}.`
 		: "Every booking is an event, and the balance follows from them.";
 	at("none").hidden = accounts.length > 0;
 	at("more").hidden = accounts.length < limit;
-	showList(at("accounts"), accounts.map((one) => ({...one, chosen: one.id === chosen})), accountRow);
+	showList(at("accounts"), accounts.map((one) => ({...one, chosen: one.id === chosen})),
+		(one) => choice(el("span", null, one.id), money(one.balance), one.chosen, () => choose(one.id)));
 	showList(at("others"), accounts.map((one) => one.id).filter((id) => id !== chosen),
 		(id) => el("option", {value: id}));
 	at("transferred").hidden = transfers.length === 0;
@@ -50,15 +51,6 @@ async function read() {
 	await showAccount();
 }
 const refresh = soon(() => attempt(at("problem"), read));
-
-function accountRow(account) {
-	return el("li", null, el("button", {
-		type: "button",
-		class: "pair",
-		"aria-pressed": String(account.chosen),
-		click: () => choose(account.id),
-	}, el("span", null, account.id), el("b", null, money(account.balance))));
-}
 
 function transferRow(transfer) {
 	const state = {done: "good", reverted: "bad"}[transfer.state] ?? "quiet";
@@ -149,14 +141,8 @@ function showFields() {
 	number.required = what.value === "checks";
 }
 
-at("open").onsubmit = (event) => {
-	event.preventDefault();
-	attempt(at("problem"), () => open(event.target));
-};
-at("book").onsubmit = (event) => {
-	event.preventDefault();
-	attempt(at("wrong"), () => book(event.target));
-};
+onSubmit(at("open"), at("problem"), open);
+onSubmit(at("book"), at("wrong"), book);
 at("book").onchange = showFields;
 window.onhashchange = () => choose(named());
 at("more").onclick = () => {

@@ -1,6 +1,6 @@
 // Values and the commands that change them. The node has no list of all values: the browser keeps
 // the ids of those that were created in it.
-import {ask, at, attempt, el, follow, showList} from "/common.js";
+import {ask, at, attempt, choice, el, follow, onSubmit, showList} from "/common.js";
 import {may} from "/session.js";
 
 const KEPT = 50;
@@ -16,23 +16,17 @@ const short = (id) => id.slice(0, 8);
 function show() {
 	localStorage.setItem("values", JSON.stringify(values));
 	at("none").hidden = values.length > 0;
-	showList(at("values"), values.map((one) => ({...one, chosen: one.id === chosen})), valueRow);
+	showList(at("values"), values.map((one) => ({...one, chosen: one.id === chosen})),
+		(one) => choice(el("code", null, short(one.id)), String(one.value ?? "…"), one.chosen, () => choose(one.id)));
 	const one = values.find(({id}) => id === chosen);
 	at("chosen").hidden = !one;
 	at("result").textContent = `= ${one?.value ?? "…"}`;
 	showList(at("commands"), [...commands.values()].reverse().slice(0, KEPT), commandRow);
 }
 
-function valueRow(value) {
-	return el("li", null, el("button", {
-		type: "button",
-		class: "pair",
-		"aria-pressed": String(value.chosen),
-		click: () => {
-			chosen = value.id;
-			show();
-		},
-	}, el("code", null, short(value.id)), el("b", null, String(value.value ?? "…"))));
+function choose(id) {
+	chosen = id;
+	show();
 }
 
 function commandRow(command) {
@@ -83,14 +77,9 @@ async function change(form) {
 	await readValue(id);
 }
 
-at("create").onsubmit = (event) => {
-	event.preventDefault();
-	attempt(at("problem"), () => create(event.target));
-};
-at("change").onsubmit = (event) => {
-	event.preventDefault();
-	attempt(at("wrong"), () => change(event.target));
-};
+onSubmit(at("create"), at("problem"), create);
+onSubmit(at("change"), at("wrong"), change);
+
 function onCommand(command) {
 	note(command);
 	show();
@@ -106,7 +95,7 @@ async function readAll() {
 
 if (!may("command calculator_commands/* Submit")) {
 	at("create").hidden = at("change").hidden = true;
-	at("none").textContent = "This token cannot create any. The commands of others appear below.";
+	at("none").textContent = "This token may not create values. Other users' commands appear below.";
 }
 show();
 follow("/commands/stream", "feed calculator_commands/*", onCommand, () => attempt(at("problem"), readAll));

@@ -7,9 +7,9 @@ import {forget, may, recheck, serves, session, signIn} from "/session.js";
 // announced is never missing from what is read next.
 const known = {written: "", followed: ""};
 
-export class Refusal extends Error {
+class Refusal extends Error {
 	constructor(status, answer) {
-		super(words(answer) || `The node answered ${status}.`);
+		super(words(answer) || `The node responded with the HTTP status ${status}.`);
 		this.status = status;
 		this.answer = answer;
 	}
@@ -23,7 +23,28 @@ function words(answer) {
 	return answer?.error;
 }
 
-export async function ask(method, path, body) {
+// Returns the JSON of the response, or throws a Refusal for an error status.
+export async function request(path, options, parse = JSON.parse) {
+	let response, text;
+	try {
+		response = await fetch(path, options);
+		text = await response.text();
+	} catch {
+		throw new Error("The node does not respond.");
+	}
+	known.written = response.headers.get("X-Position") ?? known.written;
+	if (response.status === 401) {
+		recheck();
+	}
+	const answer = response.headers.get("Content-Type")?.includes("json") && text ? parse(text) : null;
+	if (!response.ok) {
+		throw new Refusal(response.status, answer);
+	}
+	return answer;
+}
+
+// A request of the examples' pages. A read includes all events that the page knows of.
+export function ask(method, path, body) {
 	const headers = {};
 	const position = [known.followed, known.written].filter(Boolean).join(",");
 	if (method === "GET" && position) {
@@ -33,33 +54,7 @@ export async function ask(method, path, body) {
 		headers["Content-Type"] = "application/json";
 		body = JSON.stringify(body);
 	}
-	let response;
-	try {
-		response = await fetch(path, {method, headers, body});
-	} catch {
-		throw new Error("The node does not answer.");
-	}
-	known.written = response.headers.get("X-Position") ?? known.written;
-	const text = await response.text();
-	const answer = text ? JSON.parse(text) : null;
-	if (response.status === 401) {
-		recheck();
-	}
-	if (!response.ok) {
-		throw new Refusal(response.status, answer);
-	}
-	return answer;
-}
-
-// All pages of a list that says "next" while there is more. `each` gets them as they come.
-export async function askAll(path, each) {
-	let after;
-	do {
-		const cursor = after === undefined ? "" : `&after=${encodeURIComponent(after)}`;
-		const page = await ask("GET", path + cursor);
-		each(page);
-		after = page.next;
-	} while (after);
+	return request(path, {method, headers, body});
 }
 
 // Strings among the children become text: nothing in them is taken for markup.
@@ -94,6 +89,10 @@ export function showList(parent, items, draw) {
 		}
 	});
 }
+
+// A list item with a name and a value, which the user can select.
+export const choice = (name, value, chosen, click) => el("li", null,
+	el("button", {type: "button", class: "pair", "aria-pressed": String(chosen), click}, name, el("b", null, value)));
 
 export const at = (id) => document.getElementById(id);
 export const count = (number) => number.toLocaleString("en");
@@ -131,7 +130,7 @@ function hindrance({groups = [], rights = [], some}) {
 	const group = groups.find((one) => !serves(one));
 	const right = rights.find((one) => !may(one));
 	return group ? `This node does not serve the routes of the group “${group}”.`
-		: right && `The token ${session.name} lacks the right “${right}”.`;
+		: right && `The token ${session.name} lacks the permission “${right}”.`;
 }
 
 const unlink = (page) =>
@@ -150,16 +149,22 @@ export function mayRead(application) {
 	return (rights ?? ["query */* *", "view */*", "feed */*"]).every(may);
 }
 
-// Runs what a person asked for and says what was wrong with it, where `place` is.
+// Runs a user's action, and shows its error in `place`.
 export async function attempt(place, action) {
 	place.textContent = "";
 	try {
 		await action();
-		return true;
 	} catch (error) {
 		place.textContent = error.message;
-		return false;
 	}
+}
+
+// Runs action(form) when the form is submitted, and shows its error in `place`.
+export function onSubmit(form, place, action) {
+	form.onsubmit = (event) => {
+		event.preventDefault();
+		attempt(place, () => action(form));
+	};
 }
 
 // Calls `seen` with every event of the feed from now on, and `again` when the page has to be read as a
@@ -266,16 +271,12 @@ function showInstead(...children) {
 function askForToken() {
 	const wrong = el("p", {id: "wrong-token", role: "alert"}, session.refusal ? `Signed out: ${session.refusal}` : "");
 	const token = el("input", {id: "token", type: "password", required: true, autocomplete: "current-password"});
-	const submit = (event) => {
-		event.preventDefault();
-		attempt(wrong, () => signIn(token.value));
-	};
+	const form = el("form", {id: "sign-in"}, el("label", {class: "grow"}, "Token", token), el("button", {class: "first"}, "Sign in"));
+	onSubmit(form, wrong, () => signIn(token.value));
 	showInstead(el("h1", null, "Sign in"),
-		el("p", null, "This node needs a token. Whoever looks after it makes one for you:"),
+		el("p", null, "This node needs a token. An administrator creates one with:"),
 		el("pre", {tabindex: 0}, "troupe token add NAME --role read"),
-		el("form", {id: "sign-in", submit}, el("label", {class: "grow"}, "Token", token),
-			el("button", {class: "first"}, "Sign in")),
-		wrong);
+		form, wrong);
 	return token;
 }
 

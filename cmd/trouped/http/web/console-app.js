@@ -2,7 +2,7 @@
 import {count, el, showList, time} from "/common.js";
 import {may, serves} from "/session.js";
 import {inWorkers, showConsumers} from "/console-consumers.js";
-import {badge, describe, facts, lasting, link, node, onStatus, outcome, plural, redraw} from "/console-shared.js";
+import {cardTitle, describe, facts, lasting, link, node, onStatus, outcome, plural, redraw} from "/console-shared.js";
 
 // The types of the user's modules in C. Those of workers are in the status.
 let ownTypes = [];
@@ -32,16 +32,14 @@ const typeLinks = (type) => serves("v1") ? el("div", {class: "links"},
 	may(`events ${type}/?`) ? el("a", {href: link("find", {type})}, "Entities") : null,
 	may(`command ${type}/? ?`) || may(`query ${type}/? ?`) ? el("a", {href: link("send", {type})}, "Send") : null) : null;
 
-const title = (name, state, good) => el("div", {class: "title"}, el("strong", null, name), badge(state, good));
-
 const typeFacts = (one) => [
-	title(one.name, one.workers > 0 ? plural(one.workers, "worker") : "no worker", one.workers > 0),
-	facts([["Without for", one.workers === 0 && lasting(one.withoutWorkerMs), true],
+	cardTitle(one.name, one.workers > 0 ? plural(one.workers, "worker") : "no worker", one.workers > 0),
+	facts([["No worker for", one.workers === 0 && lasting(one.withoutWorkerMs), true],
 		["Calls waiting", count(one.waitingCalls), one.waitingCalls > 0],
-		["Not served", count(one.unservedCalls)], ["Defects", count(one.defects)]]),
+		["Not served", count(one.unservedCalls)], ["Errors", count(one.defects)]]),
 	one.lastUnserved ? el("p", {class: one.lastUnservedAgoMs < 60000 ? "bad" : "quiet"},
 		`Not served ${lasting(one.lastUnservedAgoMs)} ago: ${one.lastUnserved}`) : null,
-	one.lastDefect ? el("p", {class: "quiet"}, `Last defect: ${one.lastDefect}`) : null,
+	one.lastDefect ? el("p", {class: "quiet"}, `Last error in the worker's code: ${one.lastDefect}`) : null,
 	releaseLines(one.releases)];
 
 function workerCard(one, types) {
@@ -62,16 +60,16 @@ export function showApplication(place, parameters, signal) {
 		return list;
 	};
 	place.append(el("h1", {class: "unseen"}, "Your application"));
-	const types = section("types", "Types", "No worker or module has declared one.");
+	const types = section("types", "Types", "No worker or module has declared a type.");
 	const consumers = section("consumers", "Process managers and projections", "There are none.");
 	place.append(said);
-	const workers = section("workers", "Workers at this node", "None is connected.");
+	const workers = section("workers", "Workers at this node", "No worker is connected.");
 	onStatus((status) => {
 		const all = (status.workerTypes ?? []).toSorted((a, b) => (a.workers > 0) - (b.workers > 0) || a.name.localeCompare(b.name));
 		const names = [...all.map(({name}) => name), ...ownTypes];
 		// The links stay as they are, so that they keep the focus.
 		showList(types, names, (name) => el("li", {class: "card"}, el("div"), typeLinks(name)));
-		names.forEach((name, i) => redraw(types.children[i].firstChild, ...all[i] ? typeFacts(all[i]) : [title(name, "in the nodes", true)]));
+		names.forEach((name, i) => redraw(types.children[i].firstChild, ...all[i] ? typeFacts(all[i]) : [cardTitle(name, "in the nodes", true)]));
 		showConsumers(consumers, consumersOf(status), said);
 		redraw(workers, ...(status.sessions ?? []).map((one) => workerCard(one, all)));
 	}, signal);

@@ -2,7 +2,7 @@
 // workers.
 import {count, el, showList} from "/common.js";
 import {may} from "/session.js";
-import {badge, button, confirmed, facts, lasting, link, pathOf, plural, post, redraw} from "/console-shared.js";
+import {button, cancelled, cardTitle, facts, lasting, link, pathOf, plural, post, redraw} from "/console-shared.js";
 
 export const inWorkers = (one) => one.runsIn === "worker";
 export const isRunning = (one) => ["running", "starting"].includes(one.state);
@@ -27,11 +27,11 @@ export const stoppedAt = (one) => one.stoppedAt && el("p", null, "At ", eventOf(
 export const details = (one) => [
 	one.error && el("p", {class: isRunning(one) ? "quiet" : "bad"}, isRunning(one) ? `Last error: ${one.error}` : one.error),
 	one.owners?.length > 0 && el("ul", {class: "lines"}, ...one.owners.map(({worker, label, shards}) => el("li", null,
-		worker, el("span", {class: "quiet"}, `${label ? ` · ${label}` : ""} · ${shards > 0 ? plural(shards, "shard") : "stands by"}`))))];
+		worker, el("span", {class: "quiet"}, `${label ? ` · ${label}` : ""} · ${shards > 0 ? plural(shards, "shard") : "standby"}`))))];
 
-const title = (one) => el("div", {class: "title"},
-	el("strong", null, one.kind === "projection" ? el("a", {href: link("projection", {name: one.name, database: one.database})}, one.name) : one.name),
-	badge(one.state, isRunning(one)));
+const title = (one) => cardTitle(
+	one.kind === "projection" ? el("a", {href: link("projection", {name: one.name, database: one.database})}, one.name) : one.name,
+	one.state, isRunning(one));
 
 const standing = (one) => [
 	el("div", {class: "when"}, [
@@ -43,26 +43,26 @@ const standing = (one) => [
 
 // `asks`: what a person is told before it is done.
 const ACTIONS = [
-	{verb: "resume", label: "Resume", when: (one) => one.state === "paused", done: "goes on"},
-	{verb: "continue", label: "Continue…", when: (one) => one.kind === "process" && one.differs, done: "goes on", atEvent: true,
-		asks: () => "The commands of the earlier run stay, and the new ones are sent as well. None of them may do again what an earlier one did."},
+	{verb: "resume", label: "Resume", when: (one) => one.state === "paused", done: "continues"},
+	{verb: "continue", label: "Continue…", when: (one) => one.kind === "process" && one.differs, done: "continues", atEvent: true,
+		asks: () => "The commands of the earlier run stay, and the new ones are sent as well. Make sure that no new command repeats an earlier one."},
 	{verb: "skip", label: "Skip…", done: "is told to skip the event", atEvent: true,
 		when: (one) => one.stoppedAt && (one.state === "stopped" || (one.kind === "process" && one.state === "stalled")),
-		asks: (one) => one.kind === "process" ? "What the event has not ordered yet is never done."
-			: "The event is parked, and is missing in the tables until it is applied from there."},
+		asks: (one) => one.kind === "process" ? "The commands not yet sent for this event are never sent."
+			: "The event is parked, and is missing in the tables until you apply it from the list of parked events."},
 	{verb: "pause", label: "Pause", when: (one) => !["paused", "no worker"].includes(one.state), done: "is paused"},
 	{verb: "remove", label: "Remove…", when: (one) => one.owners.length === 0, done: "is removed",
-		asks: () => "The cluster forgets it until a worker has it again. Its progress and its tables stay."},
+		asks: () => "The cluster forgets it until a worker registers it again. Its progress and its tables stay."},
 ];
 
 async function act({verb, label, asks, done, atEvent}, one) {
-	const word = label.replace("…", "");
 	const at = atEvent ? ` at ${one.stoppedEvent || one.stoppedAt}` : "";
-	if (asks && !await confirmed(`${one.name}: ${word.toLowerCase()}${at}?`, word, el("p", null, asks(one)))) {
+	if (await cancelled(one.name, label, asks?.(one), at)) {
 		return "";
 	}
 	const process = one.kind === "process";
-	await post(pathOf(process ? "processes" : "models", one.name, verb), {event: process && atEvent ? one.stoppedAt : undefined, database: one.database});
+	const path = (process ? "/processes" : "/v1/projections") + pathOf(one.name, verb);
+	await post(path, {event: process && atEvent ? one.stoppedAt : undefined, database: one.database});
 	return `${one.name} ${done}.`;
 }
 

@@ -7,13 +7,13 @@ import {EXACT, code, entityOf, every, field, form, get, go, link, moment, pathOf
 import {timersOf} from "/console-timers.js";
 
 const PAGE = 20;
-const SHORT_DATA = 300; // signs
+const SHORT_DATA = 300; // characters
 const STATE_WAIT_MS = 700; // then the history is shown without it
 
 const eventsOf = async ({type, id}, from, limit) => (await get(pathOf("v1", type, id, "events"), {from, limit})).events;
 // {seq, state}, or {error}: a worker may be away, or show no state.
 const stateOf = ({type, id}, when) => get(pathOf("v1", type, id), when)
-	.catch((error) => ({error: error.status ? error.message : "The state has not come in time. If a worker runs this type, it may be away."}));
+	.catch((error) => ({error: error.status ? error.message : "Timed out loading the state. If this type runs in workers, check that one is connected."}));
 const briefly = (promise) => Promise.race([promise, new Promise((done) => setTimeout(done, STATE_WAIT_MS))]);
 
 // The number of its last event, by halving.
@@ -54,7 +54,7 @@ function eventRow(event, chosen, href) {
 		el("a", {href}, el("span", {class: "name"}, el("span", {class: "quiet"}, `#${event.seq} `), event.event),
 			el("span", {class: "when"}, moment(event.timeMs), ...about.map((one) => ` · ${one}`))),
 		data === "{}" ? null : el("code", null, data.length > SHORT_DATA ? `${data.slice(0, SHORT_DATA)}…` : data),
-		chosen ? el("details", null, el("summary", null, "All about it"), code(event)) : null);
+		chosen ? el("details", null, el("summary", null, "Full event"), code(event)) : null);
 }
 
 function timeline(events, {at, last}, to) {
@@ -122,7 +122,7 @@ function watchForMore(entity, last, signal) {
 		click: (event) => {
 			event.preventDefault();
 			go(news.getAttribute("href"));
-		}}, "There are newer ones.");
+		}}, "There are newer events.");
 	every(3000, async () => {
 		news.hidden &&= (await eventsOf(entity, last + 1, 1).catch(() => [])).length === 0;
 	}, signal);
@@ -140,7 +140,7 @@ export async function showEntity(place, parameters, signal) {
 		sends ? step("send", "Send", link("send", {type: entity.type, id: entity.id})) : null));
 	if ((await eventsOf(entity, 1, 1)).length === 0) {
 		place.append(timersOf(entity, signal));
-		throw new Error("It has no events.");
+		throw new Error("This entity has no events.");
 	}
 	const asked = eventNumber(parameters.at, "Event");
 	const now = stateOf(entity);

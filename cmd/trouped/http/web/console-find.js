@@ -4,7 +4,7 @@ import {may} from "/session.js";
 import {EXACT, button, describe, entityOf, field, form, get, go, link, moment, options, plural} from "/console-shared.js";
 
 const PAGE = 20;
-const PATIENCE_MS = 5000; // of steps without a page of hits; then the person decides
+const SEARCH_MS = 5000; // how long to search for a page of hits before asking the user
 
 // The text, with the words marked in it.
 function marked(text, words) {
@@ -24,7 +24,7 @@ const hitRow = ({type, id, seq, event, timeMs, excerpt}, text) => el("li", null,
 function progress({hits, looked, missed}, {more, left, backToMs}, text) {
 	const all = missed.size === 0 ? "all" : "the other";
 	if (!text) {
-		return [hits === 0 ? "No id begins so. Upper and lower case count."
+		return [hits === 0 ? "No id has this prefix. The search is case-sensitive."
 			: `${more ? "The first " : ""}${count(hits)} ${hits === 1 ? "entity" : "entities"}.`];
 	}
 	return !more ? [`${plural(hits, "event")} in ${all} ${plural(looked, "record")}.`]
@@ -41,7 +41,7 @@ async function search(place, asked, signal) {
 	let step = {more: true};
 	let running = false;
 	async function goOn() {
-		const [enough, until] = [so.hits + PAGE, Date.now() + PATIENCE_MS];
+		const [enough, until] = [so.hits + PAGE, Date.now() + SEARCH_MS];
 		let failure = "";
 		running = true;
 		further.textContent = "Stop";
@@ -61,7 +61,7 @@ async function search(place, asked, signal) {
 			said.textContent = step.found ? said.textContent : "";
 		}
 		running = false;
-		further.textContent = failure ? "Try again" : asked.text ? "Look further back" : "More";
+		further.textContent = failure ? "Retry" : asked.text ? "Look further back" : "More";
 		wrong.textContent = failure || (so.missed.size === 0 ? ""
 			: `${plural(so.missed.size, "shard")} could not be searched: ${[...so.missed.values()][0]}`);
 	}

@@ -145,7 +145,7 @@ function members(schema, spot) {
 	fits([...given.keys()].every((name) => Object.hasOwn(schema.properties, name)), spot.path);
 	const parts = Object.entries(schema.properties).map(([name, inner]) => {
 		const required = schema.required?.includes(name) ?? false;
-		return [name, control(inner, {...within(spot, `.${name}`, required ? `${name} (needed)` : name, given.get(name), required), name})];
+		return [name, control(inner, {...within(spot, `.${name}`, required ? `${name} (required)` : name, given.get(name), required), name})];
 	});
 	return {element: el("div", {class: "members"}, ...parts.map(([, part]) => part.element)),
 		read: () => objectText(parts.map(([name, part]) => [name, part.read()]).filter(([, text]) => text !== undefined))};

@@ -7,7 +7,7 @@ import {badge, bytes, every, facts, get, lasting, onStatus, plural, redraw} from
 const SHARDS_LISTED = 8;
 const sum = (list, name) => list?.reduce((all, one) => all + (one[name] ?? 0), 0);
 
-function figures({store, memory, workers, consumers = [], workerTypes = [], uptimeMs}) {
+function nodeFacts({store, memory, workers, consumers = [], workerTypes = [], uptimeMs}) {
 	const ofKind = (kind) => consumers.filter((one) => one.kind === kind && !(inWorkers(one) && one.rebuilding));
 	const [projections, processes] = [ofKind("projection"), ofKind("process")];
 	const lagOf = (list) => lasting(Math.max(0, ...list.map((one) => one.lagMs ?? 0)));
@@ -18,7 +18,7 @@ function figures({store, memory, workers, consumers = [], workerTypes = [], upti
 		["Disk free", store && bytes(store.freeBytes), store?.spaceLow],
 		["Store", store && bytes(store.diskBytes), store?.failed],
 		[`Memory, of ${bytes(memory?.limitBytes || memory?.budgetBytes || 0)}`, memory && bytes(memory.residentBytes)],
-		["Entities awake", workers && count(sum(workers, "entities"))],
+		["Entities in memory", workers && count(sum(workers, "entities"))],
 		["Views behind", projections.length > 0 && `${plural(sum(projections, "lagEvents"), "event")}, ${lagOf(projections)}`],
 		["Process managers behind", processes.length > 0 && lagOf(processes)],
 		["Consumers not running", halted > 0 && `${count(halted)} of ${count(consumers.length)}`, true],
@@ -48,7 +48,7 @@ function ailment(group, {nodes, replication}) {
 	const wanted = Math.min(replication, nodes.filter((one) => one.state === "up").length);
 	return !isHeard(nodes, group.leader) ? {kind: "lost", text: "without a leader"}
 		: group.moving ? {kind: "weak", text: "moving"}
-			: copies < wanted && {kind: "weak", text: `with ${copies} of ${wanted} copies`};
+			: copies < wanted && {kind: "weak", text: `with ${copies} of ${wanted} replicas`};
 }
 
 function shardRow(group, {nodes}) {
@@ -60,7 +60,7 @@ function shardRow(group, {nodes}) {
 }
 
 const shardTable = (groups, cluster) => el("table", null,
-	el("thead", null, el("tr", null, ...["Shard", "Leader", "Copies, behind"].map((title) => el("th", null, title)),
+	el("thead", null, el("tr", null, ...["Shard", "Leader", "Replicas and their lag"].map((title) => el("th", null, title)),
 		el("th", {class: "number"}, "Records"))),
 	el("tbody", null, ...groups.map((group) => shardRow(group, cluster))));
 
@@ -68,9 +68,9 @@ function shardMap(cluster) {
 	const ills = cluster.groups.map((group) => ailment(group, cluster));
 	const texts = ills.filter(Boolean).map(({text}) => text);
 	const lost = cluster.groups.filter((group, i) => ills[i].kind === "lost");
-	return [el("p", null, texts.length === 0 ? `All ${count(cluster.shards)} have a leader and their copies.`
+	return [el("p", null, texts.length === 0 ? `All ${count(cluster.shards)} have a leader and all their replicas.`
 		: `${[...new Set(texts)].map((text) => `${count(texts.filter((one) => one === text).length)} ${text}`).join(", ")}` +
-			`, of ${count(cluster.shards)} and the cluster's own.`),
+			`, of ${count(cluster.shards)} shards and the meta group.`),
 	el("div", {class: "shards", "aria-hidden": "true"}, ...ills.map((ill, i) => el("i", {class: ill.kind, title: cluster.groups[i].name}))),
 	lost.length > 0 && shardTable(lost.slice(0, SHARDS_LISTED), cluster)];
 }
@@ -105,9 +105,9 @@ export function showNow(place, parameters, signal) {
 	const charts = el("div", {id: "charts", class: "charts"});
 	let status, cluster, why;
 	function draw() {
-		redraw(own, status && figures(status));
+		redraw(own, status && nodeFacts(status));
 		redraw(nodes, ...((cluster ?? status)?.nodes ?? []).map((one) => nodeCard(one, cluster?.groups, status?.node)));
-		redraw(shards, ...cluster ? shardMap(cluster) : [why && el("p", {class: "bad"}, `The cluster cannot be asked: ${why}`)]);
+		redraw(shards, ...cluster ? shardMap(cluster) : [why && el("p", {class: "bad"}, `Cannot load the cluster's status: ${why}`)]);
 		redraw(table, cluster && all.open && shardTable(cluster.groups, cluster));
 		all.hidden = !cluster;
 	}

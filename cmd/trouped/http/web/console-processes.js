@@ -3,7 +3,7 @@
 import {count, el, showList} from "/common.js";
 import {may, serves} from "/session.js";
 import {inWorkers, showConsumers} from "/console-consumers.js";
-import {EXACT, badge, button, call, confirmed, facts, field, form, get, lasting, onStatus, outcome, pathOf,
+import {EXACT, button, call, cardTitle, confirmed, facts, field, form, get, lasting, onStatus, outcome, pathOf,
 	post, redraw} from "/console-shared.js";
 
 const ofWorkers = ({consumers = []}) => consumers.filter((one) => one.kind === "process" && inWorkers(one));
@@ -23,11 +23,11 @@ function processesOf(status) {
 }
 
 const standing = (one) => [
-	el("div", {class: "title"}, el("strong", null, one.name), badge(one.haltedAt.length > 0 ? "stopped" : "running", one.haltedAt.length === 0)),
+	cardTitle(one.name, one.haltedAt.length > 0 ? "stopped" : "running", one.haltedAt.length === 0),
 	one.halted && el("p", {class: "bad"}, one.halted),
-	one.triesAgain && el("p", {class: "bad"}, `Tries again and again: ${one.triesAgain}`),
-	facts([["Events", count(one.events)], ["Orders", count(one.orders)], ["Refused", count(one.refused)],
-		["Under way", count(one.underWay)], ["Behind", lasting(one.behindMs)], ["Shards", count(one.shards)]])];
+	one.triesAgain && el("p", {class: "bad"}, `Keeps retrying: ${one.triesAgain}`),
+	facts([["Events", count(one.events)], ["Commands", count(one.orders)], ["Refused", count(one.refused)],
+		["In flight", count(one.underWay)], ["Behind", lasting(one.behindMs)], ["Shards", count(one.shards)]])];
 
 // A Skip for a name that nobody has would be taken, and do nothing. Workers of earlier packages may have any name.
 async function checkName(name, status) {
@@ -42,7 +42,7 @@ export function showProcesses(place, parameters, signal) {
 	const list = el("ul", {id: "processes", class: "cards"});
 	const theirs = el("ul", {id: "consumers", class: "cards"});
 	const workers = el("section", {hidden: true}, el("h2", null, "In workers"), theirs, el("h2", null, "In this node"));
-	const none = el("p", {hidden: true}, "This node runs none.");
+	const none = el("p", {hidden: true}, "This node runs no process managers.");
 	const said = outcome();
 	let status = {};
 	const skip = (name, event) => said.run(async () => {
@@ -55,7 +55,7 @@ export function showProcesses(place, parameters, signal) {
 			await checkName(name, status);
 		}
 		if (!await confirmed(`${name}: skip the event ${event}?`, "Skip", el("p", null,
-			"What the event would have ordered is never done. If it can be read after all, it is not left out."))) {
+			"The commands for this event are never sent. If the event turns out to be readable, it is not skipped."))) {
 			return "";
 		}
 		await (inWorker ? post(pathOf("processes", name, "skip"), {event: `${shard}:${offset}`})
@@ -66,11 +66,11 @@ export function showProcesses(place, parameters, signal) {
 	const name = el("input", {id: "process", required: true, value: parameters.name, ...EXACT});
 	const event = el("input", {id: "event", required: true, value: parameters.event, placeholder: "12:345", ...EXACT});
 	const other = el("details", {id: "skip", hidden: !maySkip("?"), open: Boolean(parameters.event)},
-		el("summary", null, "Skip an event by its place"),
-		el("p", {class: "quiet"}, "For one that has stopped on another node."),
+		el("summary", null, "Skip an event by its position"),
+		el("p", {class: "quiet"}, "For a process manager that has stopped on another node."),
 		form(null, () => skip(name.value.trim(), event.value.trim()), field("Process manager", name, "half"),
 			field("Event", event, "half"), el("button", null, "Skip…")));
-	const lists = [workers, el("p", {class: "quiet"}, "In the shards that this node leads, since its start."), list, none];
+	const lists = [workers, el("p", {class: "quiet"}, "These numbers cover the shards that this node leads, since it started."), list, none];
 	place.append(el("h1", null, "Process managers"), ...parameters.event ? [other, said, ...lists] : [said, ...lists, other]);
 	onStatus((heard) => {
 		status = heard;

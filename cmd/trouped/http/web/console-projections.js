@@ -3,8 +3,8 @@
 import {count, el, showList} from "/common.js";
 import {may} from "/session.js";
 import {details, inWorkers, isRunning, lagOf, stoppedAt} from "/console-consumers.js";
-import {EXACT, badge, button, code, confirmed, every, facts, field, form, getPrintable, lasting, link, moment, options, outcome,
-	pathOf, plural, post, redraw, roughly} from "/console-shared.js";
+import {EXACT, badge, button, cancelled, cardTitle, code, every, facts, field, form, getPrintable, lasting, link, moment, options,
+	outcome, pathOf, plural, post, redraw, roughly} from "/console-shared.js";
 
 const PARKED_SHOWN = 50;
 const isWell = (one) => isRunning(one) && (!one.error || inWorkers(one)); // That of a worker is the last one.
@@ -14,18 +14,18 @@ const isView = (one) => hasTables(one) && !inWorkers(one);
 
 // `asks`: what a person is told before it is done.
 const ORDERS = [
-	{verb: "pause", label: "Pause", when: (one) => one.state !== "paused", done: "It is paused."},
-	{verb: "resume", label: "Resume", when: (one) => one.state === "paused" || (one.state === "stopped" && !inWorkers(one)), done: "It goes on."},
-	{verb: "skip", label: "Skip…", when: (one) => one.state === "stopped" || one.heldShards > 0, done: "It goes on.",
-		asks: "The event that it has stopped at is parked, or events go on without the causes that they wait for."},
+	{verb: "pause", label: "Pause", when: (one) => one.state !== "paused", done: "The projection is paused."},
+	{verb: "resume", label: "Resume", when: (one) => one.state === "paused" || (one.state === "stopped" && !inWorkers(one)), done: "The projection continues."},
+	{verb: "skip", label: "Skip…", when: (one) => one.state === "stopped" || one.heldShards > 0, done: "The projection continues.",
+		asks: "The event at which the projection stopped is parked. Events that wait for their causes are applied without them."},
 	{verb: "rebuild", label: "Rebuild…", when: (one) => !isRebuilt(one), done: "The rebuild has begun.",
-		asks: "A new view is filled from all events. The old one answers until the new one has caught up."},
-	{verb: "abort", label: "Abort the rebuild…", when: isRebuilt, done: "The rebuild is ended.",
+		asks: "A new view is filled from all events. The old view serves queries until the new one has caught up."},
+	{verb: "abort", label: "Abort the rebuild…", when: isRebuilt, done: "The rebuild is aborted.",
 		asks: "What has been rebuilt so far is thrown away. The view stays as it is."},
 	{verb: "swap-back", label: "Swap back…", when: (one) => isView(one) && !isRebuilt(one), done: "The old view is in place.",
-		asks: "The view from before the last rebuild answers again, and catches up."},
-	{verb: "remove", label: "Remove…", when: (one) => inWorkers(one) && one.owners.length === 0, done: "It is removed.",
-		asks: "The cluster forgets it until a worker has it again. Its tables stay."},
+		asks: "The view from before the last rebuild serves queries again, and catches up."},
+	{verb: "remove", label: "Remove…", when: (one) => inWorkers(one) && one.owners.length === 0, done: "The projection is removed.",
+		asks: "The cluster forgets the projection until a worker registers it again. Its tables stay."},
 ];
 
 // Shows them now and every other second; returns a function that does it at once.
@@ -50,7 +50,7 @@ function follow(place, show, signal) {
 
 export function showProjections(place, parameters, signal) {
 	const list = el("ul", {id: "projections", class: "cards"});
-	const none = el("p", {hidden: true}, "This node runs none.");
+	const none = el("p", {hidden: true}, "This node runs no projections.");
 	place.append(el("h1", null, "Projections"));
 	follow(place, (all) => {
 		const needs = (one) => Number(!isWell(one) || one.parked > 0);
@@ -59,10 +59,10 @@ export function showProjections(place, parameters, signal) {
 		showList(list, all.map(({name, database}) => ({name, database})), (which) =>
 			el("li", null, el("a", {class: "card", href: link("projection", which)})));
 		all.forEach((one, i) => redraw(list.children[i].firstChild,
-			el("div", {class: "title"}, el("strong", null, one.name), badge(one.state, isWell(one))),
+			cardTitle(one.name, one.state, isWell(one)),
 			inWorkers(one) && el("div", {class: "when"}, `in ${plural(one.owners.length, "worker")} · ${one.database}`),
 			facts([["Behind", lagOf(one)], ["Parked", one.parked > 0 && count(one.parked), true],
-				["Rebuild", isRebuilt(one) && "under way"]])));
+				["Rebuild", isRebuilt(one) && "in progress"]])));
 	}, signal);
 	place.append(list, none);
 }
@@ -102,13 +102,13 @@ function resetForm(name, order) {
 	function submit() {
 		const where = to.value === "time" ? {time: new Date(time.value).toJSON()}
 			: {to: to.value === "position" ? position.value.trim() : to.value};
-		order({verb: "reset", label: "Reset", done: "It goes on from there.", asks: `${name} goes on from ${
+		order({verb: "reset", label: "Reset", done: "The projection continues from there.", asks: `${name} continues from ${
 			where.time ?? (to.value === "position" ? where.to : `the ${where.to}`)}. ${clear.checked ? "Its tables are emptied first."
-			: "Its rows stay: events that are passed over are never applied, and those gone through again count twice."}`},
+			: "Its rows stay: skipped events are never applied, and replayed events are applied twice."}`},
 		{...where, clear: clear.checked});
 	}
 	choose();
-	return el("details", {id: "reset", hidden: true}, el("summary", null, "Go on from elsewhere"),
+	return el("details", {id: "reset", hidden: true}, el("summary", null, "Reset to another position"),
 		form(null, submit, field("From", to), fields.time, fields.position,
 			el("label", {class: "check"}, clear, "Empty its tables first"), el("button", null, "Reset…")));
 }
@@ -139,11 +139,10 @@ export function showProjection(place, {name = "", database}, signal) {
 	const said = outcome();
 	let shown;
 	const order = ({verb, label, asks, done}, parameters) => said.run(async () => {
-		const word = label.replace("…", "");
-		if (asks && !await confirmed(`${name}: ${word.toLowerCase()}?`, word, el("p", null, asks))) {
+		if (await cancelled(name, label, asks)) {
 			return "";
 		}
-		const answer = await post(pathOf("models", name, verb), {...parameters, database: shown?.database});
+		const answer = await post(pathOf("v1", "projections", name, verb), {...parameters, database: shown?.database});
 		await refresh();
 		return typeof done === "function" ? done(answer) : done;
 	});
@@ -161,7 +160,7 @@ export function showProjection(place, {name = "", database}, signal) {
 			throw new Error(`This node runs no projection “${name}”.`);
 		}
 		const page = allowed && one.parked > 0 && one.owners?.length !== 0
-			? await getPrintable(pathOf("models", name, "parked"), {limit: PARKED_SHOWN, database: one.database}) : {parked: []};
+			? await getPrintable(pathOf("v1", "projections", name, "parked"), {limit: PARKED_SHOWN, database: one.database}) : {parked: []};
 		redraw(about, ...standing(one));
 		showList(buttons, ORDERS.filter(({when}) => allowed && when(one)).map(({verb}) => verb), (verb) => {
 			const given = ORDERS.find((each) => each.verb === verb);

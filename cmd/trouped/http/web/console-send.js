@@ -21,7 +21,7 @@ function objectOf(text) {
 	try {
 		value = parse(text.trim() || "{}");
 	} catch (error) {
-		throw new Error(`That is no JSON: ${error.message}`);
+		throw new Error(`Invalid JSON: ${error.message}`);
 	}
 	if (!isObject(value) || Array.isArray(value)) {
 		throw new Error("Expected a JSON object, in { and }.");
@@ -87,7 +87,7 @@ async function command(path, entity, name, body) {
 	const again = unsure.get(what);
 	if (!await confirmed(`Send ${name} to ${entity}?`, again ? "Send again" : "Send", el("pre", {class: "data"}, body),
 		el("p", null, again ? "It goes with the same Idempotency-Key as before, so it takes effect once."
-			: "Its events cannot be taken back."))) {
+			: "The command's events cannot be undone."))) {
 		return null;
 	}
 	const key = again ?? [...crypto.getRandomValues(new Uint32Array(4))].map((part) => part.toString(16).padStart(8, "0")).join("");
@@ -103,7 +103,7 @@ async function command(path, entity, name, body) {
 		if (!again && (error.status < 500 || error.status === 503)) {
 			unsure.forget(what);
 		} else if (error.status !== 422) {
-			error.message += " It may have been done. Send it again as it is: it takes effect once.";
+			error.message += " The command may have taken effect. Retry it unchanged: it takes effect only once.";
 		}
 		throw error;
 	}

@@ -1,7 +1,7 @@
 // Shared by the console's views: requests to the node, URLs, number formatting, and confirmation of
 // actions.
-import {Refusal, count, el} from "/common.js";
-import {may, recheck, serves} from "/session.js";
+import {count, el, request} from "/common.js";
+import {may, serves} from "/session.js";
 
 // ---- the node ----
 // Has `status` as it was heard last, and an event of that name.
@@ -20,29 +20,14 @@ export const parse = (text) => JSON.parse(text, (key, value, {source} = {}) =>
 	typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? JSON.rawJSON(source) : value);
 export const isObject = (value) => typeof value === "object" && value !== null && !JSON.isRawJSON?.(value);
 
-export async function call(method, path, {headers, body, patience = 35000} = {}) {
-	let response, text;
-	try {
-		response = await fetch(path, {method, headers, body, signal: AbortSignal.timeout(patience)});
-		text = await response.text();
-	} catch {
-		throw new Error("The node does not answer.");
-	}
-	if (response.status === 401) {
-		recheck();
-	}
-	const answer = response.headers.get("Content-Type")?.includes("json") && text ? parse(text) : null;
-	if (!response.ok) {
-		throw new Refusal(response.status, answer);
-	}
-	return answer;
-}
+export const call = (method, path, {headers, body, timeoutMs = 35000} = {}) =>
+	request(path, {method, headers, body, signal: AbortSignal.timeout(timeoutMs)}, parse);
 
 const query = (parameters = {}) => {
 	const given = Object.entries(parameters).filter(([, value]) => value !== undefined && value !== "");
 	return given.length > 0 ? `?${new URLSearchParams(given)}` : "";
 };
-export const get = (path, parameters) => call("GET", path + query(parameters), {patience: 8000});
+export const get = (path, parameters) => call("GET", path + query(parameters), {timeoutMs: 8000});
 // For answers with users' error texts. A control character, or a mark that turns the direction of writing, would garble
 // the sentence around it, so it is shown as \uXXXX.
 const UNPRINTABLE = /[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
@@ -53,7 +38,7 @@ export const post = (path, parameters) => call("POST", path + query(parameters))
 
 export function pathOf(...parts) {
 	if (parts.some((part) => part === "." || part === "..")) {
-		throw new Error("A browser cannot name “.” or “..” in a path: use troupe in a terminal.");
+		throw new Error("A browser cannot put the id “.” or “..” into a URL path; use the troupe command instead.");
 	}
 	return parts.map((part) => `/${encodeURIComponent(part)}`).join("");
 }
@@ -99,7 +84,7 @@ export function entityOf(text) {
 	return type && {type, id, name: `${type}/${id}`};
 }
 
-// ---- figures ----
+// ---- numbers ----
 export const plural = (number, word) => `${count(number)} ${word}${number === 1 ? "" : "s"}`;
 
 function scaled(value, steps, digits = 3) {
@@ -140,6 +125,7 @@ export const facts = (pairs) => el("dl", {class: "facts"}, ...pairs
 	.map(([name, value, bad]) => el("div", null, el("dt", null, name), el("dd", {class: bad ? "bad" : null}, value))));
 
 export const badge = (text, good) => el("span", {class: `badge ${good ? "good" : "bad"}`}, text);
+export const cardTitle = (name, state, good) => el("div", {class: "title"}, el("strong", null, name), badge(state, good));
 export const code = (value) => el("pre", {class: "data"}, JSON.stringify(value, null, 2));
 
 // Replaces children only if they differ, so that text which somebody selects stays selected.
@@ -171,7 +157,13 @@ export function confirmed(question, yes, ...details) {
 	});
 }
 
-// A place that says what became of deeds. run(action): the action returns a sentence, or nothing.
+// Returns true if the user cancels an action on `subject`. An action without a warning (`asks`) is not confirmed.
+export async function cancelled(subject, label, asks, where = "") {
+	const word = label.replace("…", "");
+	return Boolean(asks) && !await confirmed(`${subject}: ${word.toLowerCase()}${where}?`, word, el("p", null, asks));
+}
+
+// An element that shows the result of an action. In run(action), the action returns a sentence or nothing.
 export function outcome() {
 	const element = el("p", {role: "status", class: "outcome"});
 	let busy = false;

@@ -2,12 +2,12 @@
 // In the URL: show=due|schedules|waiting|parked, due=1h, to=HOST:PORT, after=PLACE.
 import {count, el, showList} from "/common.js";
 import {may, serves} from "/session.js";
-import {EXACT, badge, button, confirmed, every, field, form, get, go, lasting, link, moment, options, outcome, plural,
-	post, redraw} from "/console-shared.js";
+import {EXACT, badge, button, cancelled, cardTitle, every, field, form, get, go, lasting, link, moment, options, outcome,
+	plural, post, redraw} from "/console-shared.js";
 
 const PAGE = 50;
 const TIMES = 5;
-const SHORT_DATA = 300; // signs
+const SHORT_DATA = 300; // characters
 const SPANS = [["1m", "a minute"], ["1h", "an hour"], ["1d", "a day"], ["7d", "a week"], ["any", "any time"]];
 
 // ---- what a card says ----
@@ -19,7 +19,7 @@ function when(label, ms, nowMs) {
 
 const entityLink = (entity) => serves("v1") && may(`events ${entity}`) ? el("a", {href: link("entity", {of: entity})}, entity) : entity;
 const isWell = ({state}) => ["waiting", "sending"].includes(state);
-const title = (name, one) => el("div", {class: "title"}, el("strong", null, name), badge(one.state, isWell(one)));
+const title = (name, one) => cardTitle(name, one.state, isWell(one));
 const failure = ({error, tries}) =>
 	error && el("p", {class: "bad"}, tries > 0 ? `${plural(tries, "failure")}: ${error}` : error);
 
@@ -32,7 +32,7 @@ function commandOf({command, payload, payloadText}) {
 // `fixed`: what of an item stays, so that its card and the focus in it do. `orders`: its buttons. An order that
 // `asks` is confirmed first.
 const RETRY = {path: "/v1/effects/retry", label: "Retry", done: "to be sent again",
-	asks: "The request is made again, with the key that it had."};
+	asks: "The request is made again, with the same idempotency key."};
 const DROP = {path: "/v1/effects/drop", label: "Drop", done: "dropped",
 	asks: "The request is not made again, and is forgotten."};
 const SORTS = {
@@ -46,32 +46,32 @@ const SORTS = {
 	schedules: {
 		fixed: ({entity, name}) => ({entity, name}),
 		head: (one) => title(one.name, one),
-		body: (one, nowMs) => [commandOf(one), el("div", null, one.rule, one.missed === "skip" ? "; skips what it misses" : ""),
+		body: (one, nowMs) => [commandOf(one), el("div", null, one.rule, one.missed === "skip" ? "; skips missed runs" : ""),
 			one.dueMs > 0 && when("Next", one.dueMs, nowMs),
 			one.lastMs > 0 ? when("Last", one.lastMs, nowMs) : el("div", {class: "when"}, "It has not fired yet."), failure(one)],
 		times: (one) => one.nextMs.map((ms) => el("li", null, moment(ms))),
 		orders: ({entity, name, state, command}) => [
-			state === "paused" ? {path: "/v1/schedules/resume", label: "Resume", said: `${name} goes on.`, given: {name}}
+			state === "paused" ? {path: "/v1/schedules/resume", label: "Resume", said: `${name} is resumed.`, given: {name}}
 				: {path: "/v1/schedules/pause", label: "Pause", said: `${name} is paused.`, given: {name}},
 			{path: "/v1/schedules/run", label: "Run now", said: `${name} sends its command.`, about: name, given: {name},
-				asks: `${entity} gets the command ${command} now. The next time stays as it is.`}],
+				asks: `${entity} gets the command ${command} now. The next scheduled run is unchanged.`}],
 	},
 	effects: {
 		fixed: ({entity, key}) => ({entity, key}),
 		head: (one) => title(one.destination, one),
 		body: (one, nowMs) => [el("code", null, `${one.method} ${one.url}`), el("div", {class: "when"}, `Key ${one.key}`),
-			one.state !== "sending" && when(one.state === "parked" ? "Parked" : "Next try", one.dueMs, nowMs), failure(one)],
+			one.state !== "sending" && when(one.state === "parked" ? "Parked" : "Next attempt", one.dueMs, nowMs), failure(one)],
 		orders: ({key, state, url}) =>
 			[...state === "parked" ? [RETRY] : [], DROP].map((order) => ({...order, about: url, given: {key}})),
 	},
 };
 
 const leftOut = (missed) => missed.length === 0 ? ""
-	: `${plural(missed.length, "shard")} could not be asked (${missed[0].shard}: ${missed[0].why}).`;
+	: `${plural(missed.length, "shard")} did not respond (${missed[0].shard}: ${missed[0].why}).`;
 
 // Many effects take several calls. Those that are parked meanwhile stay: they may be the ones that were sent again.
 async function carryOut({path, label, about, asks, given, done, said}) {
-	if (asks && !await confirmed(`${about}: ${label.toLowerCase()}?`, label, el("p", null, asks))) {
+	if (await cancelled(about, label, asks)) {
 		return "";
 	}
 	let answer, until, changed = 0;
@@ -114,7 +114,7 @@ function listing(name, parameters, {own, seen}, signal) {
 		}
 	}
 	const card = ({entity}) => el("li", {class: "card"}, el("div"), el("div", null, own ? null : entityLink(entity)), el("div"),
-		el("div", null, sort.times ? el("details", null, el("summary", null, "Its next times"), el("ol")) : null),
+		el("div", null, sort.times ? el("details", null, el("summary", null, "Next runs"), el("ol")) : null),
 		el("div", {class: "buttons"}));
 	function draw(one, element, nowMs) {
 		const [head, , body, times, buttons] = element.children;
@@ -153,7 +153,7 @@ export function timersOf({name: entity, type}, signal) {
 		const seen = (answer) => {
 			section.hidden &&= answer?.[name].length === 0 && answer.missed.length === 0;
 			const bad = answer?.[name].find((one) => !isWell(one));
-			redraw(summary, answer ? `${answer.more ? "The first " : ""}${plural(answer[name].length, word)} ` : `Its ${name} are not known`,
+			redraw(summary, answer ? `${answer.more ? "The first " : ""}${plural(answer[name].length, word)} ` : `Cannot load the entity's ${name}`,
 				bad && badge(bad.state, false));
 		};
 		section.append(...listing(name, {entity}, {own: true, seen}, signal).parts);
@@ -196,7 +196,7 @@ export function showTimers(place, parameters, signal) {
 		empty.hidden = !answer || some || answer.more || answer.missed.length > 0;
 		showOrders(all, show !== "parked" || !some ? [] : [RETRY, DROP].map((order) => ({...order, many: true,
 			about: to ? `All parked effects for ${to}` : "All parked effects", given: to ? {destination: to} : {all: true}})), give);
-		showList(pages, [after && ["first", "From the first"], answer?.more && ["further", "Further"]].filter(Boolean),
+		showList(pages, [after && ["first", "First page"], answer?.more && ["further", "Next page"]].filter(Boolean),
 			([id, label]) => el("a", {id, class: "step"}, label));
 		for (const step of pages.children) {
 			step.href = link("timers", {...parameters, after: step.id === "further" ? answer.next : undefined});

@@ -37,8 +37,8 @@ function helpFor(command) {
 	const [, kind, consumer] = /^troupe (process|projection) \S+ (\S+)/.exec(command) ?? [];
 	if (node.status.consumers?.some((one) => one.runsIn === "worker" && one.kind === kind && one.name === consumer)) {
 		const [, database] = / --database '?([^']*)/.exec(command) ?? [];
-		return kind === "projection" ? el("a", {href: link("projection", {name, database})}, `See to ${name}`)
-			: here.name === "app" ? null : el("a", {href: link("processes")}, `See to ${consumer}`);
+		return kind === "projection" ? el("a", {href: link("projection", {name, database})}, `Open ${name}`)
+			: here.name === "app" ? null : el("a", {href: link("processes")}, `Open ${consumer}`);
 	}
 	if (command.startsWith("troupe release ")) {
 		return here.name === "app" ? null : el("a", {href: link("app")}, "See the types and their workers");
@@ -46,12 +46,12 @@ function helpFor(command) {
 	const [, list] = /^troupe (timers|effects) /.exec(command) ?? [];
 	if (list) {
 		return may("timers") ? el("a", {href: link("timers", {show: list === "timers" ? "due" : command.includes("retry") ? "parked" : "waiting"})},
-			`See to the ${list}`) : null;
+			`Show the ${list}`) : null;
 	}
 	const view = node.status.projections?.find((one) => one.name === name);
-	return process ? el("a", {href: link("processes", {name: process, event})}, `See to ${process}`)
+	return process ? el("a", {href: link("processes", {name: process, event})}, `Open ${process}`)
 		: view && (view.state !== "running" || view.parked > 0 || view.error)
-			? el("a", {href: link("projection", {name})}, `See to ${name}`) : null;
+			? el("a", {href: link("projection", {name})}, `Open ${name}`) : null;
 }
 
 // A sentence ends with the command that helps.
@@ -98,7 +98,7 @@ async function listen() {
 		showTabs();
 		node.dispatchEvent(new Event("status"));
 	} catch (error) {
-		silence = error.message + (heardMs ? ` What is shown is of ${time(heardMs)}.` : "");
+		silence = error.message + (heardMs ? ` The data shown is from ${time(heardMs)}.` : "");
 	}
 	at("live").className = silence ? "off" : "on";
 	at("live").textContent = silence ? "not connected" : "live";
@@ -121,7 +121,7 @@ async function show(event) {
 	try {
 		if (!here || !isOffered(here)) {
 			throw new Error(!here ? `The console has no view “${name}”.`
-				: serves(here.group) ? `This token lacks the right “${here.rights[0].split(" ")[0]}”.`
+				: serves(here.group) ? `This token lacks the permission “${here.rights[0].split(" ")[0]}”.`
 					: `This node does not serve the routes of the group “${here.group}”.`);
 		}
 		await here.show(place, Object.fromEntries(new URLSearchParams(query)), signal);

@@ -45,7 +45,7 @@ function showCommands(paths) {
 	const curl = session.name ? 'curl --oauth2-bearer "$TROUPE_TOKEN" ' : "curl ";
 	const lines = COMMANDS.filter(([, path, right]) => right && path in paths && may(right))
 		.map(([options, path]) => curl + options + location.origin + path);
-	const trust = location.protocol === "https:" ? ["export CURL_CA_BUNDLE=ca.pem  # the authority of this node"] : [];
+	const trust = location.protocol === "https:" ? ["export CURL_CA_BUNDLE=ca.pem  # this node's CA certificate"] : [];
 	at("curl").textContent = [...trust, ...lines].join("\n");
 	at("terminal").hidden = lines.length === 0;
 }
@@ -67,7 +67,7 @@ async function showApplications() {
 	const examples = new Set(routes.filter((route) => route["x-troupe-source"] === "example").map((route) => route.tags[0]));
 	for (const name of new Set(routes.filter((route) => route["x-troupe-source"] !== "worker").map((route) => route.tags[0]))) {
 		if (!withPages.has(name) && isOffered(name)) {
-			at(examples.has(name) ? "applications" : "own").append(card(`/routes.html#${name}`, name, "Has no page, but routes."));
+			at(examples.has(name) ? "applications" : "own").append(card(`/routes.html#${name}`, name, "Has HTTP routes, but no page."));
 		}
 	}
 	at("yours").hidden = at("examples").hidden = at("own").children.length === 0;
@@ -77,7 +77,7 @@ async function showApplications() {
 function showRights() {
 	const rights = session.rights.flatMap((right, i) => [i > 0 ? ", " : "", el("code", null, right)]);
 	at("rights").querySelector("p").append(el("strong", null, session.name), " may: ", ...rights,
-		session.expiresMs > 0 ? `. It is good until ${time(session.expiresMs)}.` : ".");
+		session.expiresMs > 0 ? `. It expires at ${time(session.expiresMs)}.` : ".");
 	at("rights").hidden = false;
 }
 

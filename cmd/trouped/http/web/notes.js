@@ -1,5 +1,5 @@
 // The notes example. Subjects are unique: a duplicate is refused, and the form keeps its input.
-import {ask, at, attempt, el, follow, showList, soon} from "/common.js";
+import {ask, at, attempt, el, follow, onSubmit, showList, soon} from "/common.js";
 import {may} from "/session.js";
 
 const PAGE = 200;
@@ -37,7 +37,7 @@ async function read() {
 	const now = edited && notes.find((note) => note.noteId === edited.noteId);
 	if (now && now.sequenceNr !== edited.sequenceNr) {
 		edited = now;
-		at("wrong").textContent = "Somebody has changed this note meanwhile. Saving replaces that.";
+		at("wrong").textContent = "Somebody has changed this note meanwhile. Saving overwrites their change.";
 	}
 }
 const refresh = soon(() => attempt(at("problem"), read));
@@ -99,10 +99,7 @@ async function remove(note) {
 	refresh();
 }
 
-form.onsubmit = (event) => {
-	event.preventDefault();
-	attempt(at("wrong"), save);
-};
+onSubmit(form, at("wrong"), save);
 at("cancel").onclick = () => edit(null);
 at("search").onsubmit = (event) => event.preventDefault();
 at("filter").oninput = refresh;

@@ -14,7 +14,7 @@ function answers(path, application) {
 	return application !== "troupe" ? mayRead(application)
 		: path === "/v1/feed" ? may("feed ?/?")
 		: path === "/v1/find" ? may("events ?/?")
-		: !/^\/(v1|models|admin|metrics)\b/.test(path) || may("status");
+		: !/^\/(v1|metrics)\b/.test(path) || may("status");
 }
 
 function row(path, method, route) {
@@ -29,7 +29,7 @@ function row(path, method, route) {
 showWhatIsThere(paths);
 const lists = new Map();
 for (const [path, methods] of Object.entries(paths)) {
-	for (const [method, route] of Object.entries(methods)) {
+	for (const [method, route] of Object.entries(methods).filter(([, one]) => !one.deprecated)) {
 		const [name] = route.tags;
 		lists.set(name, [...lists.get(name) ?? [], row(path, method, route)]);
 	}
@@ -37,6 +37,6 @@ for (const [path, methods] of Object.entries(paths)) {
 // What every application has comes last.
 const names = [...lists.keys()].sort((a, b) => (a === "troupe") - (b === "troupe") || (a < b ? -1 : 1));
 at("routes").append(...names.flatMap((name) => [
-	el("h2", {id: name}, name === "troupe" ? "every application" : name),
+	el("h2", {id: name}, name === "troupe" ? "built-in routes" : name),
 	el("ul", {class: "list routes"}, ...lists.get(name)),
 ]));

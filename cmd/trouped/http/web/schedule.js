@@ -1,13 +1,13 @@
 // The flight schedule: all rotations, and what the three checks find in them. The names of all
 // rotations are read at once, their legs when they come into sight.
-import {ask, at, attempt, count, el, follow, showList, soon} from "/common.js";
+import {ask, at, attempt, count, el, follow, onSubmit, showList, soon} from "/common.js";
 import {clock, date, Gantt} from "/gantt.js";
 import {may} from "/session.js";
 
 const CHECKS = [
 	{name: "continuity", kind: "break", title: "continuity"},
 	{name: "ground-time", kind: "short", title: "ground time"},
-	{name: "designators", kind: "twice", title: "flights twice"},
+	{name: "designators", kind: "twice", title: "duplicate flights"},
 ];
 const BLOCK = 64;     // rotations whose legs are read together
 const NAMES = 5000;   // rotations of one list
@@ -265,14 +265,8 @@ at("fit").onclick = () => chart.fit();
 at("more").onclick = () => attempt(at("problem"), readMore);
 at("filter").oninput = filter;
 at("tools").onsubmit = (event) => event.preventDefault();
-at("leg").onsubmit = (event) => {
-	event.preventDefault();
-	attempt(at("wrong"), () => addLeg(event.target.elements));
-};
-at("load").onsubmit = (event) => {
-	event.preventDefault();
-	attempt(at("wrong-load"), () => load(new FormData(event.target)));
-};
+onSubmit(at("leg"), at("wrong"), (form) => addLeg(form.elements));
+onSubmit(at("load"), at("wrong-load"), (form) => load(new FormData(form)));
 at("example").onclick = () => attempt(at("wrong-load"), loadExample);
 at("loading").hidden = !["rotation", "airplane", "registration", "airport"].every((type) => may(`command ${type}/* *`));
 follow("/v1/feed?position=end", "feed rotation/*", onEvent, () => {

@@ -49,19 +49,19 @@ export async function recheck() {
 
 export const forget = () => fetch(PATH, {method: "DELETE"});
 
-// What is pasted may have quotes, blanks and more around it, which no header can hold.
+// What is pasted may have quotes, whitespace and more around it, which no header can hold.
 export async function signIn(text) {
 	const [token] = /troupe_[0-9a-z]*/i.exec(text) ?? [];
 	if (!token) {
-		throw new Error("That is no token: one begins with troupe_.");
+		throw new Error("That is not a token: tokens begin with troupe_.");
 	}
 	const response = await fetch(PATH, {method: "POST", headers: {Authorization: `Bearer ${token}`}})
-		.catch(() => Promise.reject(new Error("The node does not answer.")));
+		.catch(() => Promise.reject(new Error("The node does not respond.")));
 	if (!response.ok) {
 		throw new Error((await response.json()).error);
 	}
 	if (!(await read())?.name) {
-		throw new Error("The token is good, but this browser does not keep the cookie for it.");
+		throw new Error("The token is valid, but this browser did not store the session cookie.");
 	}
 	location.reload();
 }
