@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "actors/contract/plans.h"
+#include "proto/pack.h"
 #include "proto/validate.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/assert.h"
@@ -81,16 +82,15 @@ struct rt_bytes ac_effect_pack_handling(const struct troupe_effect *effect, cons
 	all.timeout_ms = effect->timeout_ms;
 	all.command = effect_text(effect->command);
 	if (effect->message != NULL) {
-		all.payload.data =
-			RT_MUST(malloc(protobuf_c_message_get_packed_size(effect->message) + 1));
-		all.payload.len = protobuf_c_message_pack(effect->message, all.payload.data);
+		struct rt_bytes payload = pr_pack(effect->message);
+		all.payload =
+			(ProtobufCBinaryData){payload.size, (uint8_t *)(uintptr_t)payload.data};
 	}
-	uint8_t *packed = RT_MUST(malloc(troupe__work__effect__get_packed_size(&all) + 1));
-	size_t size = troupe__work__effect__pack(&all, packed);
+	struct rt_bytes packed = pr_pack(&all.base);
 	free(all.payload.data);
 	free(all.headers);
 	pr_buffer_clear(&json);
-	return rt_bytes_of(packed, size);
+	return packed;
 }
 
 /* ---- checks. Nothing of a url or of a header's value is quoted: a mistake may have put a secret there ---- */
@@ -156,28 +156,26 @@ static rt_err effect_destination(
 	return RT_OK;
 }
 
-static rt_err effect_check_header(const char *header, size_t number, struct rt_errinfo *info)
+const char *ac_effect_check_header(const char *line)
 {
 	static const char *const own[] = {"host:", "content-length:", "transfer-encoding:",
 		"connection:", "idempotency-key:", "webhook-"};
-	size_t name = strspn(header, TOKEN);
-	if (name == 0 || header[name] != ':') {
-		return rt_errinfo_set(info, RT_E_INVAL, "header %zu: expected Name: value", number);
+	size_t name = strspn(line, TOKEN);
+	if (name == 0 || line[name] != ':') {
+		return "expected Name: value, without whitespace in the name";
+	}
+	for (const char *at = line + name; *at != '\0'; at++) {
+		if (((uint8_t)*at < ' ' && *at != '\t') || *at == 0x7f) {
+			return "the header's value must not contain control characters";
+		}
 	}
 	for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++) {
-		if (strncasecmp(header, own[i], strlen(own[i])) == 0) {
-			return rt_errinfo_set(info, RT_E_INVAL, "header %.*s: is the node's to set",
-				(int)name, header);
+		if (strncasecmp(line, own[i], strlen(own[i])) == 0) {
+			return "only the node may set the headers Host, Content-Length, "
+			       "Transfer-Encoding, Connection, Idempotency-Key and webhook-*";
 		}
 	}
-	for (const char *at = header + name; *at != '\0'; at++) {
-		if (((uint8_t)*at < ' ' && *at != '\t') || *at == 0x7f) {
-			return rt_errinfo_set(info, RT_E_INVAL,
-				"header %.*s: has the control character %d", (int)name, header,
-				*at);
-		}
-	}
-	return RT_OK;
+	return NULL;
 }
 
 static rt_err effect_check_limit(
@@ -214,7 +212,10 @@ static rt_err effect_check(const Troupe__Work__Effect *effect, struct rt_errinfo
 	RT_TRY(effect_check_limit("within_ms", effect->within_ms, WITHIN_MAX_MS, info));
 	RT_TRY(effect_check_limit("timeout_ms", effect->timeout_ms, TIMEOUT_MAX_MS, info));
 	for (size_t i = 0; i < effect->n_headers; i++) {
-		RT_TRY(effect_check_header(effect->headers[i], i + 1, info));
+		const char *wrong = ac_effect_check_header(effect->headers[i]);
+		if (wrong != NULL) {
+			return rt_errinfo_set(info, RT_E_INVAL, "header %zu: %s", i + 1, wrong);
+		}
 	}
 	RT_TRY(effect_check_statuses("done", effect->done, effect->n_done, info));
 	RT_TRY(effect_check_statuses("handled", effect->handled, effect->n_handled, info));

@@ -357,7 +357,7 @@ class Mistakes(OneNode):
 
     def test_a_node_without_views_says_so_and_is_not_asked_again(self):
         result = self.call("view", "account_list", "accounts", "--timeout", "600", code=UNAVAILABLE)
-        self.assertIn("ask one that runs projections", result.err)
+        self.assertIn("use a node with the view role", result.err)
 
     def test_wrong_usage(self):
         for words in (["send"], ["send", "account/a"], ["events"], ["state"], ["describe"], ["verify"],

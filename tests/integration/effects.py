@@ -285,7 +285,7 @@ class OneNode(Case):
             self.assertEqual((last.path, last.key, (last.method, last.body)), ("/end", first.key, then))
         self.assert_fails(ask(self.client, receiver.url("/301")), 301, 1, "only 307 and 308")
         circle = self.receiver(lambda _: (307, b"", {"Location": "/again"}))
-        self.assert_fails(ask(self.client, circle.url()), 307, 1, "there were 5")
+        self.assert_fails(ask(self.client, circle.url()), 307, 1, "limit of 5 redirects")
         self.assertEqual(len(circle.requests), 6)
 
     def test_secrets_reach_their_destination_and_nothing_else(self) -> None:
@@ -330,7 +330,7 @@ class OneNode(Case):
         silent.wait(8)
         until(self, lambda: self.shown(down).get("breaker") == "open")
         self.assert_fails(names[moved][0], 307, 1,
-                          f"localhost:{beyond.port} is not followed: that is not in --effects-allow")
+                          f"localhost:{beyond.port} is not followed: its target is not in --effects-allow")
         self.assertGreaterEqual(scrape(self.node).one("troupe_effect_breakers_open"), 1)
         for _ in range(20):
             self.assertTrue(self.outcome(ask(self.client, healthy.url()))["ok"])

@@ -408,7 +408,7 @@ class Options(unittest.TestCase):
         with Node(args=["--roles", "write"]) as node, t.TroupeClient(node.host, node.port) as client:
             answer = client.send_batch([t.view("account_list", "accounts")])[0]
             self.assertEqual((answer.code, answer.error), (
-                t.UNAVAILABLE, "this node has the write role only; ask one that runs projections"))
+                t.UNAVAILABLE, "this node has the write role only; use a node with the view role"))
             self.assertNotIn("projections", client.status())
             self.assertFalse(os.path.exists(os.path.join(node.data, "views")))
 

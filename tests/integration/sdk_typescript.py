@@ -63,6 +63,9 @@ class TypeScript(cluster.ClusterTest):
     def test_kit_with_timers_and_effects(self) -> None:
         run_file(f"{BUILT}/test/time-kit.test.js")
 
+    def test_headers_of_effects(self) -> None:
+        run_file(f"{BUILT}/test/headers.test.js", HEADER_CASES=f"{ROOT}/tests/fixtures/effect_headers.json")
+
     def test_own_tests_of_the_shop(self) -> None:
         run_file(f"{BUILT}/shop/shop.test.js")
 

@@ -176,8 +176,8 @@ class Watched(cluster.ClusterTest):
         self.all_is_well(dict.fromkeys(NAMES, "running"))
 
         for words, node, code, said in (
-                ("projection swap-back orders", writer, USAGE, "runs in workers, where this verb does not apply"),
-                ("projection remove account_list", viewer, USAGE, "only one of workers can be removed"),
+                ("projection swap-back orders", writer, USAGE, "runs in workers, which support only"),
+                ("projection remove account_list", viewer, USAGE, "only a worker's projection can be"),
                 ("projection remove orders", writer, REFUSED, "worker"),
                 ("projection pause fulfil", viewer, USAGE, 'no projection "fulfil"'),
                 ("process pause transfers", writer, USAGE, "runs in the nodes; only process skip does"),

@@ -144,7 +144,7 @@ static void respond_rows(
 		end--;
 	}
 	if (one && end - rows == 2) {
-		troupe_http_fail(http, 404, "not known (yet)");
+		troupe_http_fail(http, 404, "not found, or not yet in the view");
 	} else {
 		troupe_http_respond_text(
 			http, 200, NULL, rows + one, (size_t)(end - rows) - (one ? 2 : 0));
@@ -155,11 +155,9 @@ static void show_transfer(const struct troupe_http_request *request, struct trou
 {
 	if (request->step > 0) {
 		respond_rows(&request->answer, http, true);
-		return;
+	} else {
+		troupe_http_forward(http, "transfers", "transfer");
 	}
-	Account__Http__OneTransfer question = ACCOUNT__HTTP__ONE_TRANSFER__INIT;
-	question.id = (char *)(uintptr_t)request->path[0];
-	troupe_http_ask(http, "transfers", "transfer", &question.base);
 }
 
 static void show_bank(const struct troupe_http_request *request, struct troupe_http *http)
@@ -171,24 +169,6 @@ static void show_bank(const struct troupe_http_request *request, struct troupe_h
 	}
 }
 
-/* Reads the query parameter `name` as a non-negative integer into *out, or stores fallback if the
- * parameter is absent. Responds with 400 and returns false if the value is not a number. */
-static bool account_http_read_number(
-	struct troupe_http *http, const char *name, int64_t fallback, int64_t *out)
-{
-	const char *text = troupe_http_parameter(http, name);
-	size_t i = 0;
-	*out = text == NULL ? fallback : 0;
-	for (; text != NULL && text[i] >= '0' && text[i] <= '9' && i < 18; i++) {
-		*out = *out * 10 + (text[i] - '0');
-	}
-	if (text != NULL && (i == 0 || text[i] != '\0')) {
-		troupe_http_invalid(http, name, "expected a number");
-		return false;
-	}
-	return true;
-}
-
 static void show_ledger(const struct troupe_http_request *request, struct troupe_http *http)
 {
 	Account__Http__LedgerPart question = ACCOUNT__HTTP__LEDGER_PART__INIT;
@@ -197,37 +177,38 @@ static void show_ledger(const struct troupe_http_request *request, struct troupe
 		return;
 	}
 	question.id = (char *)(uintptr_t)request->path[0];
-	if (account_http_read_number(http, "from", 0, &question.from) &&
-		account_http_read_number(http, "limit", LEDGER_PAGE, &question.limit)) {
+	question.limit = LEDGER_PAGE;
+	if (troupe_http_number(http, "from", 0, INT64_MAX, &question.from) &&
+		troupe_http_number(http, "limit", 0, INT64_MAX, &question.limit)) {
 		troupe_http_ask(http, "account_ledger", "ledger", &question.base);
 	}
 }
 
 static const struct troupe_http_field ledger_parameters[] = {
-	{"from", "sequence number of the first entry; from the beginning when it is not given"},
-	{"limit", "entries at most; 100 when it is not given"}, {0}};
+	{"from", "sequence number of the first entry (default: the beginning)"},
+	{"limit", "maximum number of entries (default: 100)"}, {0}};
 
 const struct troupe_route account_routes[] = {
 	{"POST", "/accounts", "Opens an account.", NULL, &account__http__opened__descriptor, NULL,
 		open_account},
-	{"POST", "/accounts/{id}/deposits", "Puts money in.", &account__deposit__descriptor,
+	{"POST", "/accounts/{id}/deposits", "Deposits money.", &account__deposit__descriptor,
 		&account__http__booked__descriptor, NULL, account_http_deposit},
 	{"POST", "/accounts/{id}/checks", "Pays by check; its number may be left out.",
 		&account__write_check__descriptor, &account__http__booked__descriptor, NULL,
 		write_check},
-	{"POST", "/accounts/{id}/withdrawals", "Takes cash out.",
+	{"POST", "/accounts/{id}/withdrawals", "Withdraws cash.",
 		&account__withdraw_atm__descriptor, &account__http__booked__descriptor, NULL,
 		account_http_withdraw},
-	{"GET", "/accounts/{id}", "What an account holds.", NULL,
+	{"GET", "/accounts/{id}", "Returns an account's balance.", NULL,
 		&account__http__account__descriptor, NULL, show_account},
-	{"GET", "/accounts/{id}/ledger", "Every transaction of an account, a list.", NULL, NULL,
+	{"GET", "/accounts/{id}/ledger", "Lists an account's transactions.", NULL, NULL,
 		ledger_parameters, show_ledger},
 	{"POST", "/transfers", "Sends money from one account to another.",
 		&account__http__transfer_request__descriptor,
 		&account__http__transfer_accepted__descriptor, NULL, account_http_transfer},
-	{"GET", "/transfers/{id}", "How a transfer stands: pending, done or reverted.", NULL, NULL,
-		NULL, show_transfer},
-	{"GET", "/bank", "What all accounts hold, and what is on its way between them.", NULL, NULL,
-		NULL, show_bank},
+	{"GET", "/transfers/{id}", "Returns a transfer's state: pending, done or reverted.", NULL,
+		NULL, NULL, show_transfer},
+	{"GET", "/bank", "Returns the total of all balances, and the amount in transit.", NULL,
+		NULL, NULL, show_bank},
 	{0},
 };

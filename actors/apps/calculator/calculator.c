@@ -2,9 +2,9 @@
 #include "actors/apps/calculator/calculator.h"
 
 #include <math.h>
-#include <string.h>
 
 #include "actors/apps/calculator/calculator.pb-c.h"
+#include "runtime/base/bytes.h"
 
 #define COMMAND_ID_MAX 64u
 #define PARENT_ID_SIZE (2u * COMMAND_ID_MAX + 1u)
@@ -24,10 +24,10 @@ struct value {
 	uint64_t updates;
 };
 
-/* Whose effect the event is. Printable ids stay as they are, others become hex. */
+/* Returns the id of the command that causes an event: `given`, or else the command's own id, which
+ * is written in hexadecimal unless it is printable. */
 static char *parent_id(const struct troupe_command *command, char *given, char text[PARENT_ID_SIZE])
 {
-	static const char digits[] = "0123456789abcdef";
 	size_t size = command->command_id_size < COMMAND_ID_MAX ? command->command_id_size
 								: COMMAND_ID_MAX;
 	bool printable = true;
@@ -37,18 +37,9 @@ static char *parent_id(const struct troupe_command *command, char *given, char t
 	for (size_t i = 0; i < size; i++) {
 		printable &= command->command_id[i] >= 0x20 && command->command_id[i] < 0x7f;
 	}
-	if (printable) {
-		if (size > 0) {
-			memcpy(text, command->command_id, size);
-		}
-		text[size] = '\0';
-		return text;
-	}
-	for (size_t i = 0; i < size; i++) {
-		text[2 * i] = digits[command->command_id[i] >> 4];
-		text[2 * i + 1] = digits[command->command_id[i] & 15];
-	}
-	text[2 * size] = '\0';
+	struct rt_bytes id = rt_bytes_of(command->command_id, size);
+	char *end = printable ? (char *)rt_bytes_put(text, id) : rt_put_hex(text, id);
+	*end = '\0';
 	return text;
 }
 

@@ -12,7 +12,7 @@
 
 #define UUID_SIZE 37u
 
-/* False: the text is no UUID. out is in lower case: one value has one id. */
+/* Copies a UUID in lower case, so that a value has only one id. Returns false for other text. */
 static bool read_uuid(const char *text, char out[UUID_SIZE])
 {
 	static const char form[] = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
@@ -104,11 +104,9 @@ static void show_command(const struct troupe_http_request *request, struct troup
 {
 	if (request->step > 0) {
 		troupe_http_respond_row(http, &request->answer, "no such command");
-		return;
+	} else {
+		troupe_http_forward(http, "calculator", "command");
 	}
-	Calculator__Http__ById by = CALCULATOR__HTTP__BY_ID__INIT;
-	by.id = (char *)(uintptr_t)request->path[0];
-	troupe_http_ask(http, "calculator", "command", &by.base);
 }
 
 /* ---- values --------------------------------------------------------------------------------- */
@@ -137,22 +135,21 @@ static void show_value(const struct troupe_http_request *request, struct troupe_
 static void show_event(struct troupe_http *http, const struct troupe_view_event *event)
 {
 	const ProtobufCMessage *message = event->message;
-	static const char pending[] = "pending", accepted[] = "accepted", rejected[] = "rejected";
 	Calculator__Http__Command shown = CALCULATOR__HTTP__COMMAND__INIT;
 	shown.value_id = (char *)(uintptr_t)event->id;
 	if (message->descriptor == &calculator__command_submitted__descriptor) {
 		const Calculator__CommandSubmitted *command = (const void *)message;
 		shown.command_id = command->command_id;
-		shown.status = (char *)(uintptr_t)pending;
+		shown.status = (char *)(uintptr_t) "pending";
 	} else if (message->descriptor == &calculator__command_accepted__descriptor) {
 		const Calculator__CommandAccepted *command = (const void *)message;
 		shown.command_id = command->command_id;
-		shown.status = (char *)(uintptr_t)accepted;
+		shown.status = (char *)(uintptr_t) "accepted";
 		shown.event_id = command->event_id;
 	} else {
 		const Calculator__CommandRejected *command = (const void *)message;
 		shown.command_id = command->command_id;
-		shown.status = (char *)(uintptr_t)rejected;
+		shown.status = (char *)(uintptr_t) "rejected";
 		shown.reason = command->reason;
 	}
 	troupe_http_event(http, NULL, &shown.base);
@@ -184,11 +181,11 @@ const struct troupe_route calculator_routes[] = {
 	{"PUT", "/values/{id}", "Accepts a command for a value; they are carried out in order.",
 		&calculator__http__change__descriptor, &calculator__http__submitted__descriptor,
 		NULL, calculator_http_update},
-	{"GET", "/values/{id}", "A value as it is now.", NULL, &calculator__http__value__descriptor,
-		NULL, show_value},
-	{"GET", "/commands/{id}", "What became of a command.", NULL,
+	{"GET", "/values/{id}", "Returns the current value.", NULL,
+		&calculator__http__value__descriptor, NULL, show_value},
+	{"GET", "/commands/{id}", "Returns a command's status.", NULL,
 		&calculator__http__command__descriptor, NULL, show_command},
-	{"GET", "/commands/stream", "What becomes of commands, as server-sent events.", NULL, NULL,
-		stream_parameters, calculator_http_stream},
+	{"GET", "/commands/stream", "Streams commands' status changes as server-sent events.", NULL,
+		NULL, stream_parameters, calculator_http_stream},
 	{0},
 };

@@ -155,7 +155,7 @@ static enum troupe_model_answer answers_list_rotations(const struct flight_sched
 		at = flight_schedule_rotation(schedule, page->after);
 		if (at == NULL) {
 			return flight_answer_wrong(
-				page->out, "parameter after: no rotation was ever there");
+				page->out, "parameter after: not the id of a known rotation");
 		}
 	}
 	flight_add(page->out, "{\"rotations\":[");

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "runtime/base/bytes.h"
+
 #define DAY         1440
 #define ELAPSED_MAX 2880 /* two days: less than that */
 
@@ -175,13 +177,11 @@ bool flight_uuid_read(uint8_t id[16], const char *text)
 
 void flight_uuid_write(const uint8_t id[16], char text[37])
 {
-	static const char digits[] = "0123456789abcdef";
 	for (size_t i = 0; i < 16; i++) {
 		if (hyphen_before(i)) {
 			*text++ = '-';
 		}
-		*text++ = digits[id[i] >> 4];
-		*text++ = digits[id[i] & 15];
+		text = rt_put_hex(text, rt_bytes_of(&id[i], 1));
 	}
 	*text = '\0';
 }

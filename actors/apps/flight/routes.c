@@ -447,25 +447,25 @@ static void flight_http_show_stats(
 
 /* ---- all of them ---- */
 static const struct troupe_http_field check_parameters[] = {
-	{"limit", "violations at most; 100 when it is not given, up to 10000"},
-	{"after", "where to go on: \"next\" of the last page"},
-	{"rotation", "id of a rotation: only what concerns it"},
+	{"limit", "maximum number of violations, up to 10000 (default: 100)"},
+	{"after", "cursor: \"next\" from the previous page"},
+	{"rotation", "only violations of the rotation with this id"},
 	{"format", "\"lines\": all of them as sorted lines of text; else JSON"},
 	{0},
 };
 static const struct troupe_http_field rotations_parameters[] = {
 	{"label", "only rotations with this label"},
-	{"limit", "rotations at most; 100 when it is not given, up to 10000"},
-	{"after", "where to go on: \"next\" of the last page"},
+	{"limit", "maximum number of rotations, up to 10000 (default: 100)"},
+	{"after", "cursor: \"next\" from the previous page"},
 	{"details", "\"true\": with their legs and airplanes"},
 	{0},
 };
 
 const struct troupe_route flight_routes[] = {
-	{"POST", "/rotations", "Begins a rotation.", &flight__http__new_rotation__descriptor,
+	{"POST", "/rotations", "Creates a rotation.", &flight__http__new_rotation__descriptor,
 		&flight__http__rotation_made__descriptor, NULL, flight_http_create_rotation},
 	{"POST", "/rotations/{id}/legs",
-		"Adds a leg; 409 with the legs in the way when it overlaps others.",
+		"Adds a leg; 409 with the conflicting legs if it overlaps others.",
 		&flight__http__new_leg__descriptor, &flight__http__leg_made__descriptor, NULL,
 		flight_http_add_leg},
 	{"DELETE", "/rotations/{id}/legs/{legId}", "Takes a leg out.", NULL,
@@ -478,7 +478,7 @@ const struct troupe_route flight_routes[] = {
 		"Lets an airplane fly a rotation, instead of all others.",
 		&flight__http__assignment__descriptor, &flight__http__done__descriptor, NULL,
 		flight_http_assign},
-	{"DELETE", "/airplanes/{id}/rotation", "Lets it fly none.", NULL,
+	{"DELETE", "/airplanes/{id}/rotation", "Unassigns all rotations from an airplane.", NULL,
 		&flight__http__done__descriptor, NULL, flight_http_unassign},
 	{"PUT", "/airplanes/{id}/rotations/{rotationId}",
 		"Lets an airplane fly a rotation, beside others.", NULL,
@@ -486,7 +486,7 @@ const struct troupe_route flight_routes[] = {
 	{"DELETE", "/airplanes/{id}/rotations/{rotationId}",
 		"Takes one of its rotations from an airplane.", NULL,
 		&flight__http__done__descriptor, NULL, take_rotation},
-	{"PUT", "/airplanes/{id}/minimal-ground-time", "Sets the time that it needs on the ground.",
+	{"PUT", "/airplanes/{id}/minimal-ground-time", "Sets an airplane's minimum ground time.",
 		&flight__http__minutes__descriptor, &flight__http__done__descriptor, NULL,
 		set_airplane_minutes},
 	{"DELETE", "/airplanes/{id}", "Removes an airplane for good.", NULL,
@@ -498,8 +498,8 @@ const struct troupe_route flight_routes[] = {
 	{"GET", "/checks/continuity",
 		"Legs that depart from another airport than the one before arrived at.", NULL, NULL,
 		check_parameters, show_continuity},
-	{"GET", "/checks/ground-time", "Legs between which there is not more time than needed.",
-		NULL, NULL, check_parameters, show_ground_time},
+	{"GET", "/checks/ground-time", "Consecutive legs with too little ground time.", NULL, NULL,
+		check_parameters, show_ground_time},
 	{"GET", "/checks/designators", "Flight designators that several legs have.", NULL, NULL,
 		check_parameters, show_designators},
 	{"GET", "/rotations/{id}", "A rotation with its legs and airplanes.", NULL, NULL, NULL,
@@ -507,7 +507,7 @@ const struct troupe_route flight_routes[] = {
 	{"GET", "/rotations", "Rotations by label.", NULL, NULL, rotations_parameters,
 		flight_http_list_rotations},
 	{"GET", "/airplanes/{id}", "An airplane.", NULL, NULL, NULL, flight_http_show_airplane},
-	{"GET", "/stats", "How large the schedule is, and how up to date.", NULL, NULL, NULL,
+	{"GET", "/stats", "Returns the schedule's size and lag.", NULL, NULL, NULL,
 		flight_http_show_stats},
 	{0},
 };

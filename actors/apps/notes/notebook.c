@@ -46,8 +46,8 @@ struct notebook {
 	struct note **notes; /* in no order, but the same one whenever the events are */
 	struct note **buckets[KEYS];
 	uint32_t count, cap; /* cap: of notes and of buckets; a power of two */
-	/* Subjects are what strangers like. Where memory happened to be is nothing that they know,
-	 * and nothing that can be told from what is decided. */
+	/* The key of the hash, against hash flooding. It is made of addresses, which callers do not
+	 * know and which affect no decision. */
 	uint64_t secret[2];
 };
 

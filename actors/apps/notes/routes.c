@@ -72,9 +72,7 @@ static void show_in(
 	const char *view, const struct troupe_http_request *request, struct troupe_http *http)
 {
 	if (request->step == 0) {
-		Notes__Http__ById by = NOTES__HTTP__BY_ID__INIT;
-		by.id = (char *)(uintptr_t)request->path[0];
-		troupe_http_ask(http, view, "note", &by.base);
+		troupe_http_forward(http, view, "note");
 	} else {
 		troupe_http_respond_row(http, &request->answer, NOTES_MISSING);
 	}
@@ -125,13 +123,13 @@ static void list_sharded(const struct troupe_http_request *request, struct troup
 
 static const struct troupe_http_field list_parameters[] = {
 	{"subject", "the note with this subject only"},
-	{"after", "the noteId of the last one of the page before"},
-	{"limit", "notes at most, up to 1000; 100 when it is not given"},
+	{"after", "cursor: the last noteId of the previous page"},
+	{"limit", "maximum number of notes, up to 1000 (default: 100)"},
 	{0},
 };
 
 const struct troupe_route notes_routes[] = {
-	{"POST", "/notes", "Creates a note; no other one may have its subject.",
+	{"POST", "/notes", "Creates a note, whose subject must be unique.",
 		&notes__http__note__descriptor, &notes__http__created__descriptor, NULL,
 		notes_http_create},
 	{"GET", "/notes", "Notes by id, or the one with a subject.", NULL,
@@ -145,7 +143,7 @@ const struct troupe_route notes_routes[] = {
 	{"DELETE", "/notes/{id}", "Deletes a note; its subject is free again.", NULL, NULL, NULL,
 		notes_http_delete},
 
-	{"POST", "/sharded/notes", "The same for notes that are an entity each.",
+	{"POST", "/sharded/notes", "Creates a note as a separate entity, with a unique subject.",
 		&notes__http__note__descriptor, &notes__http__created__descriptor, NULL,
 		notes_sharded_create},
 	{"GET", "/sharded/notes", "Notes by id, or the one with a subject.", NULL,

@@ -1,5 +1,5 @@
-/* consumer_list_cache.c - sends calls to $consumers, through the local node or a client, and caches its list
- * of consumers. */
+/* consumer_list_cache.c - sends calls to $consumers, through the local node or a client, and caches
+ * its list of consumers. */
 #include <stdlib.h>
 #include <string.h>
 #include <troupe/client.h>
@@ -44,12 +44,8 @@ static void request_keep_listing(const struct request *request)
 		(out->code != TROUPE__CODE__CODE_OK && out->code != TROUPE__CODE__CODE_NOT_FOUND)) {
 		return;
 	}
-	uint8_t *copy = RT_MUST(malloc(out->payload.size + 1));
-	if (out->payload.size > 0) {
-		memcpy(copy, out->payload.data, out->payload.size);
-	}
 	rt_bytes_free(consumers->listing);
-	consumers->listing = rt_bytes_of(copy, out->payload.size);
+	consumers->listing = rt_bytes_dup(out->payload);
 	consumers->asked_ms = request->asked_ms;
 	consumers->fed_by = out->node;
 }
@@ -101,8 +97,8 @@ static void request_returned(void *arg, const struct troupe_answer *answer)
 	if (answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN) {
 		/* The caller's token is valid: this process's own token lacks the permission. */
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"this node's own token may not do that (%s); ask a node with the write "
-			"role",
+			"cannot forward the call with this node's own token (%s); use a node with "
+			"the write role",
 			answer->error);
 		call->out.lasting = true;
 	} else {
@@ -163,7 +159,8 @@ static void request_await(struct request *request, uint64_t deadline_ms, struct 
 		out->out.call_id = call_id;
 		request_free(request);
 	} else {
-		ac_call_fail(out, TROUPE__CODE__CODE_TIMEOUT, "no answer in time%s",
+		ac_call_fail(out, TROUPE__CODE__CODE_TIMEOUT,
+			"the cluster did not respond in time%s",
 			changes ? "; troupe projection list shows whether it took effect" : "");
 	}
 }
@@ -189,7 +186,7 @@ void td_consumers_call_views(
 	request_await(request, deadline_ms, out);
 }
 
-/* ---- the copy ---- */
+/* ---- the cache ---- */
 
 void td_consumers_refresh(struct td_consumers *consumers)
 {
@@ -236,9 +233,8 @@ void td_consumers_submit(struct td_consumers *consumers, struct ac_call *call)
 
 void td_consumers_fail_without_views(struct ac_call *call)
 {
-	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-		"this node has the write role only; ask one that runs projections");
-	call->out.retry_after_ms = RETRY_MS;
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
+		"this node has the write role only; use a node with the view role");
 	call->out.lasting = true;
 }
 

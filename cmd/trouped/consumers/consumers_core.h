@@ -1,8 +1,8 @@
 /*
  * consumers_core.h - the private declarations behind consumers.h.
  *
- *   consumer_list_cache.c         calls to $consumers, and the cache of its list
- *   status_json.c       the JSON of consumers in the status and for `troupe projection`
+ *   consumer_list_cache.c        calls to $consumers, and the cache of its list
+ *   status_json.c                the JSON of consumers in the status and for `troupe projection`
  *   projection_admin_commands.c  the verbs of `troupe projection`
  */
 #ifndef CMD_TROUPED_CONSUMERS_CONSUMERS_CORE_H

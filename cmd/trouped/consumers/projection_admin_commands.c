@@ -1,6 +1,6 @@
-/* projection_admin_commands.c - executes the verbs of `troupe projection` (actors/projection/projections.h)
- * for the projections of workers, and passes the others on to the node's views. A worker's
- * projection hides a projection of the same name in the node. */
+/* projection_admin_commands.c - executes the verbs of `troupe projection`
+ * (actors/projection/projections.h) for the projections of workers, and passes the others on to the
+ * node's views. A worker's projection hides a projection of the same name in the node. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,34 +10,24 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-#define LIST_MS 1000u  /* then the copy serves, so that views can be operated without a majority */
-#define VERB_MS 60000u /* of a call without a deadline */
+#define LIST_MS 1000u  /* then the cache is used, so that views can be operated without a quorum */
+#define VERB_MS 60000u /* the timeout of a call without a deadline */
 
 static const struct verb {
 	const char *name;
 	const char *command; /* of $consumers; NULL: none */
-	bool replies;        /* the answer is the worker's, not how the projection stands */
+	bool replies;        /* respond with the worker's reply instead of the status */
 } verbs[] = {{"status", NULL, false}, {"pause", "Pause", false}, {"resume", "Resume", false},
 	{"skip", "Skip", false}, {"remove", "Remove", false}, {"rebuild", "Order", false},
 	{"abort", "Order", false}, {"parked", "Order", true}, {"redrive", "Order", true},
 	{"drop", "Order", true}, {"take-over", "Order", false}};
-
-static bool verbs_is(const struct ac_call *call, const char *name)
-{
-	return rt_bytes_equal(call->in.name, rt_bytes_str(name));
-}
 
 static uint64_t verbs_deadline_ms(const struct ac_call *call)
 {
 	return call->deadline_ms != 0 ? call->deadline_ms : rt_clock_now_ms() + VERB_MS;
 }
 
-static json_t *verbs_parse(struct rt_bytes text, size_t flags)
-{
-	return text.size == 0 ? NULL : json_loadb((const char *)text.data, text.size, flags, NULL);
-}
-
-/* Takes the value. */
+/* Replaces the call's response with the JSON of `value`, which it frees. */
 static void verbs_answer(struct ac_call *call, json_t *value)
 {
 	char *text = RT_MUST(json_dumps(value, JSON_COMPACT));
@@ -71,7 +61,7 @@ static void verbs_list(struct td_consumers *consumers, struct ac_call *call)
 		td_consumers_fail_without_views(call);
 	}
 	if (call->out.code == TROUPE__CODE__CODE_OK && json_array_size(all) > 0) {
-		json_t *own = verbs_parse(call->out.payload, JSON_ALLOW_NUL);
+		json_t *own = cmd_json_parse(call->out.payload.data, call->out.payload.size);
 		(void)json_array_extend(all, json_object_get(own, "projections"));
 		json_decref(own);
 		verbs_answer(call, json_pack("{s:O}", "projections", all));
@@ -79,16 +69,15 @@ static void verbs_list(struct td_consumers *consumers, struct ac_call *call)
 	json_decref(all);
 }
 
-/* With several databases it is the one that is named, else the first that does not simply run. */
+/* Responds with the status for the named database, or else for the first that is not running. */
 static void verbs_answer_status(struct td_consumers *consumers, const char *name,
 	const char *database, struct ac_call *call)
 {
 	json_t *all = verbs_projections(consumers, name, true), *shown = NULL;
 	for (size_t i = json_array_size(all); i > 0; i--) {
 		json_t *one = json_array_get(all, i - 1);
-		if (database[0] != '\0' ? strcmp(cmd_text_of(one, "database"), database) == 0
-					: shown == NULL || strcmp(cmd_text_of(one, "state"),
-								   "running") != 0) {
+		if (database[0] != '\0' ? cmd_text_is(one, "database", database)
+					: shown == NULL || !cmd_text_is(one, "state", "running")) {
 			shown = one;
 		}
 	}
@@ -105,14 +94,14 @@ static void verbs_answer_status(struct td_consumers *consumers, const char *name
 
 static void verbs_answer_reply(struct ac_call *call)
 {
-	json_t *listing = verbs_parse(call->out.payload, JSON_ALLOW_NUL);
-	json_t *reply = verbs_parse(rt_bytes_str(cmd_text_of(listing, "reply")), JSON_ALLOW_NUL);
+	json_t *listing = cmd_json_parse(call->out.payload.data, call->out.payload.size);
+	json_t *reply = json_loads(cmd_text_of(listing, "reply"), JSON_ALLOW_NUL, NULL);
 	if (json_is_object(reply)) {
 		verbs_answer(call, json_incref(reply));
 	} else {
 		ac_call_clear(call);
-		ac_call_fail(
-			call, TROUPE__CODE__CODE_INTERNAL, "the worker's answer is no JSON object");
+		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL,
+			"the worker's response is not a JSON object");
 	}
 	json_decref(reply);
 	json_decref(listing);
@@ -135,15 +124,14 @@ static void verbs_for_workers(
 	struct td_consumers *consumers, const char *name, const json_t *args, struct ac_call *call)
 {
 	const struct verb *verb = verbs, *end = verbs + sizeof(verbs) / sizeof(verbs[0]);
-	while (verb < end && !verbs_is(call, verb->name)) {
+	while (verb < end && !rt_bytes_is(call->in.name, verb->name)) {
 		verb++;
 	}
 	if (verb == end) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"the projection %s runs in workers, where this verb does not apply; there "
-			"are "
-			"status, pause, resume, skip, rebuild, abort, parked, redrive, drop and "
-			"remove",
+			"the projection %s runs in workers, which support only the operations "
+			"status, "
+			"pause, resume, skip, rebuild, abort, parked, redrive, drop and remove",
 			name);
 		return;
 	}
@@ -155,7 +143,7 @@ static void verbs_for_workers(
 	}
 	if (verb->replies) {
 		verbs_answer_reply(call);
-	} else if (verbs_is(call, "remove")) {
+	} else if (rt_bytes_is(call->in.name, "remove")) {
 		json_decref(
 			verbs_projections(consumers, name, true)); /* Status is to lack it now. */
 		verbs_answer(call, json_pack("{s:s}", "removed", name));
@@ -179,16 +167,16 @@ static bool verbs_views_have(const struct td_consumers *consumers, const char *n
 	if (consumers->options.views != NULL) {
 		td_views_status(consumers->options.views, &text);
 	}
-	json_t *views = verbs_parse(rt_bytes_of(text.data, text.size), JSON_ALLOW_NUL);
+	json_t *views = cmd_json_parse(text.data, text.size);
 	for (size_t i = 0; i < json_array_size(views); i++) {
-		have = have || strcmp(cmd_text_of(json_array_get(views, i), "name"), name) == 0;
+		have = have || cmd_text_is(json_array_get(views, i), "name", name);
 	}
 	json_decref(views);
 	pr_buffer_clear(&text);
 	return have;
 }
 
-/* A name that neither has may be of a worker that has joined since the copy was made. */
+/* An unknown name may belong to a worker that has joined since the cache was refreshed. */
 static bool verbs_is_for_workers(struct td_consumers *consumers, const char *name)
 {
 	return name != NULL && (verbs_workers_have(consumers, name, false) ||
@@ -201,21 +189,24 @@ enum td_served td_consumers_serve(void *arg, struct ac_call *call, bool late)
 	struct td_consumers *consumers = arg;
 	enum td_served served = TD_SERVED;
 	/* Parses the name exactly as the authorization did. */
-	json_t *args = verbs_parse(call->in.payload, JSON_REJECT_DUPLICATES);
+	json_t *args = json_loadb((const char *)call->in.payload.data, call->in.payload.size,
+		JSON_REJECT_DUPLICATES, NULL);
 	const char *name = json_string_value(json_object_get(args, "projection"));
 	if (late) {
-		ac_call_fail(call, TROUPE__CODE__CODE_TIMEOUT, "other projections take too long");
-	} else if (verbs_is(call, "list")) {
+		ac_call_fail(call, TROUPE__CODE__CODE_TIMEOUT,
+			"timed out while queued after other operations on projections");
+	} else if (rt_bytes_is(call->in.name, "list")) {
 		verbs_list(consumers, call);
 	} else if (verbs_is_for_workers(consumers, name)) {
 		verbs_for_workers(consumers, name, args, call);
 	} else if (consumers->options.views == NULL) {
 		td_consumers_fail_without_views(call);
-	} else if (verbs_is(call, "remove") && name != NULL && verbs_views_have(consumers, name)) {
+	} else if (rt_bytes_is(call->in.name, "remove") && name != NULL &&
+		   verbs_views_have(consumers, name)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"the projection %s runs in this node, and only one of workers can be "
-			"removed; "
-			"start the node with a --projection that does not name it",
+			"the projection %s runs in this node, and only a worker's projection can "
+			"be "
+			"removed; start the node with a --projection that does not name it",
 			name);
 	} else {
 		td_views_submit(consumers->options.views, call);

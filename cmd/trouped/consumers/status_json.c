@@ -36,7 +36,8 @@ static json_t *listing_consumer_new(const char *name, const char *kind, const ch
 
 /* ---- of workers ---- */
 
-/* Sets the members of `from` under their names in lowerCamelCase, as the rest of STATUS has them. */
+/* Sets the members of `from` under their names in lowerCamelCase, as the rest of STATUS has
+ * them. */
 static json_t *listing_set_camel(json_t *to, json_t *from)
 {
 	const char *key;

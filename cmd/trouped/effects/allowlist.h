@@ -16,8 +16,8 @@ struct td_allowlist {
 	uint32_t count, cap;
 };
 
-/* Adds comma-separated patterns (host_pattern.h) to the list. Returns RT_E_INVAL, and names the pattern,
- * if one is malformed. */
+/* Adds comma-separated patterns (host_pattern.h) to the list. Returns RT_E_INVAL, and names the
+ * pattern, if one is malformed. */
 RT_NODISCARD rt_err td_allowlist_add(
 	struct td_allowlist *allow, const char *list, struct rt_errinfo *info);
 void td_allowlist_done(struct td_allowlist *allow);

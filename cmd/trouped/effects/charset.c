@@ -32,7 +32,8 @@ static bool charset_is_one_of(const char *name, const char *const *names)
 static const char *charset_of_type(const char *content_type, char name[NAME_BYTES])
 {
 	static const char *const utf8[] = {"", "utf-8", "utf8", "us-ascii", "ascii", NULL};
-	/* Servers that say Latin-1 send Windows-1252, which adds characters such as the euro sign. */
+	/* Servers that say Latin-1 send Windows-1252, which adds characters such as the euro
+	 * sign. */
 	static const char *const latin1[] = {"iso-8859-1", "iso8859-1", "latin1", "latin-1", NULL};
 	name[0] = '\0';
 	for (const char *at = content_type; at != NULL && (at = strchr(at, ';')) != NULL;) {

@@ -1,4 +1,5 @@
-/* circuit_breaker.c - the state changes of a circuit breaker, with exponential backoff between probes. */
+/* circuit_breaker.c - the state changes of a circuit breaker, with exponential backoff between
+ * probes. */
 #include "cmd/trouped/effects/circuit_breaker.h"
 
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /*
- * circuit_breaker.h - a circuit breaker: decides whether a request may start, from how the last requests
- * ended.
+ * circuit_breaker.h - a circuit breaker: decides whether a request may start, from how the last
+ * requests ended.
  *
  *   closed --TD_BREAKER_FAILURES in a row--> open --backoff--> one probe --fails--> longer backoff
  *      ^                                                           |

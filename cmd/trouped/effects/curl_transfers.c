@@ -11,7 +11,7 @@
 
 struct td_socket {
 	uv_poll_t poll;
-	struct td_socket *next, **link;
+	LIST_ENTRY(td_socket) list;
 	struct td_transfers *transfers;
 	curl_socket_t fd;
 };
@@ -82,10 +82,7 @@ static void transfers_free_socket(uv_handle_t *handle)
 
 static void transfers_forget(struct td_socket *socket)
 {
-	*socket->link = socket->next;
-	if (socket->next != NULL) {
-		socket->next->link = socket->link;
-	}
+	LIST_REMOVE(socket, list);
 	uv_close((uv_handle_t *)&socket->poll, transfers_free_socket);
 }
 
@@ -93,19 +90,13 @@ static void transfers_forget(struct td_socket *socket)
 static struct td_socket *transfers_add_socket(struct td_transfers *transfers, curl_socket_t fd)
 {
 	struct td_socket *socket = RT_MUST(malloc(sizeof(*socket)));
-	*socket = (struct td_socket){.next = transfers->sockets,
-		.link = &transfers->sockets,
-		.transfers = transfers,
-		.fd = fd};
+	*socket = (struct td_socket){.transfers = transfers, .fd = fd};
 	if (uv_poll_init_socket(transfers->timer.loop, &socket->poll, fd) != 0) {
 		free(socket);
 		return NULL;
 	}
 	socket->poll.data = socket;
-	if (socket->next != NULL) {
-		socket->next->link = &socket->next;
-	}
-	transfers->sockets = socket;
+	LIST_INSERT_HEAD(&transfers->sockets, socket, list);
 	curl_multi_assign(transfers->multi, fd, socket);
 	return socket;
 }
@@ -146,8 +137,8 @@ void td_transfers_open(struct td_transfers *transfers, uv_loop_t *loop, uint32_t
 void td_transfers_close(struct td_transfers *transfers)
 {
 	curl_multi_cleanup(transfers->multi);
-	while (transfers->sockets != NULL) {
-		transfers_forget(transfers->sockets);
+	while (!LIST_EMPTY(&transfers->sockets)) {
+		transfers_forget(LIST_FIRST(&transfers->sockets));
 	}
 	uv_close((uv_handle_t *)&transfers->timer, NULL);
 	uv_close((uv_handle_t *)&transfers->sweep, NULL);

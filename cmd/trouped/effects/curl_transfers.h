@@ -8,12 +8,13 @@
 #define CMD_TROUPED_EFFECTS_CURL_TRANSFERS_H
 
 #include <curl/curl.h>
+#include <sys/queue.h>
 #include <uv.h>
 
 struct td_transfers {
 	CURLM *multi;
 	uv_timer_t timer, sweep;
-	struct td_socket *sockets;
+	LIST_HEAD(, td_socket) sockets;
 };
 
 struct td_transfer {
@@ -33,8 +34,8 @@ void td_transfer_start(struct td_transfers *transfers, struct td_transfer *trans
 /* Aborts a transfer without running its `done`. Does nothing if the transfer is not in flight. */
 void td_transfer_stop(struct td_transfers *transfers, struct td_transfer *transfer);
 
-/* Makes a new socket give up connecting within about `ms`, but 3 s at the least. libcurl then goes on
- * to the name's next address. */
+/* Makes a new socket give up connecting within about `ms`, but 3 s at the least. libcurl then goes
+ * on to the name's next address. */
 void td_transfer_limit_connect(curl_socket_t fd, uint64_t ms);
 
 #endif

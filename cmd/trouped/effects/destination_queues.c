@@ -1,5 +1,5 @@
-/* destination_queues.c - schedules the attempts for each destination under its concurrency limit and
- * circuit breakers, and detects URLs at which requests hang. */
+/* destination_queues.c - schedules the attempts for each destination under its concurrency limit
+ * and circuit breakers, and detects URLs at which requests hang. */
 #include "cmd/trouped/effects/destination_queues.h"
 
 #include <stdlib.h>
@@ -66,11 +66,13 @@ static void destination_learn(struct td_task *task, enum td_outcome outcome)
 	}
 	if (!was_open && destination->root.open > 0) {
 		rt_log(RT_LOG_WARN, "effects",
-			"effects for %s%s wait, and one is tried at a time: %s",
+			"circuit breaker open: effects for %s%s wait, and one is retried at a "
+			"time: %s",
 			td_breaker_is_open(&destination->root.breaker) ? "" : "some URLs of ",
 			destination->name, task->result.error);
 	} else if (was_open && destination->root.open == 0 && outcome == TD_OUTCOME_HEALTHY) {
-		rt_log(RT_LOG_INFO, "effects", "%s answers again", destination->name);
+		rt_log(RT_LOG_INFO, "effects", "circuit breaker closed: %s responds again",
+			destination->name);
 	}
 }
 
@@ -164,8 +166,8 @@ static void destination_give_up(struct td_destination *destination, struct td_ta
 {
 	TAILQ_REMOVE(&destination->waiting, task, queue);
 	td_attempt_result_set(&task->result, TROUPE__TIMERS__VERDICT__VERDICT_UNTRIED,
-		"its time ran out while it waited for %s%s", destination->name,
-		td_path_is_open(task->path) ? ", whose breaker is open" : "");
+		"the effect's time ran out while it was queued for %s%s", destination->name,
+		td_path_is_open(task->path) ? ", whose circuit breaker is open" : "");
 	destination_end(task);
 }
 
@@ -174,7 +176,7 @@ static void destination_wake_by(uint64_t *next_ms, uint64_t time_ms, uint64_t no
 	*next_ms = time_ms > now_ms && time_ms < *next_ms ? time_ms : *next_ms;
 }
 
-/* Begins what may begin, ends what is over, and comes again when time alone changes that. */
+/* Starts the tasks that may start, ends the expired ones, and sets the timer for the next check. */
 static void destination_schedule(struct td_destination *destination)
 {
 	uint64_t now_ms = uv_now(destination->all->loop), next_ms = UINT64_MAX;

@@ -1,6 +1,6 @@
 /*
- * destination_queues.h - queues this node's tasks (leased effects) by destination, and decides when each
- * attempt starts.
+ * destination_queues.h - queues this node's tasks (leased effects) by destination, and decides when
+ * each attempt starts.
  *
  *   add --> WAITS <--limits and breakers admit it--> SENT --> ENDED --> remove
  *             +---not allowed, or its time is over--------------^

@@ -156,7 +156,8 @@ rt_err td_effects_start(struct td_effects *effects, uint32_t shard_count, struct
 {
 	effects->shard_count = shard_count;
 	effects->runs = uv_thread_create(&effects->thread, effects_run, effects) == 0;
-	return effects->runs ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "no thread for effects");
+	return effects->runs ? RT_OK
+			     : rt_errinfo_set(info, RT_E_NOMEM, "cannot start the effects thread");
 }
 
 void td_effects_stop(struct td_effects *effects)

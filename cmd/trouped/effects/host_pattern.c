@@ -1,4 +1,5 @@
-/* host_pattern.c - parses and matches the host patterns of --effects-allow and of the secrets file. */
+/* host_pattern.c - parses and matches the host patterns of --effects-allow and of the secrets
+ * file. */
 #include "cmd/trouped/effects/host_pattern.h"
 
 #include <ctype.h>
@@ -19,7 +20,7 @@ static bool target_number(const char *text, uint32_t most, uint32_t *out)
 	return *out <= most;
 }
 
-/* Cuts it off the text. A colon of an IPv6 address is followed by none. */
+/* Parses the port, and removes it from the text. A colon inside an IPv6 address starts no port. */
 static const char *target_take_port(char *text, uint32_t *out)
 {
 	char *colon = strrchr(text, ':');
@@ -33,7 +34,7 @@ static const char *target_take_port(char *text, uint32_t *out)
 	return strcmp(colon + 1, "*") == 0 ||
 			       (target_number(colon + 1, UINT16_MAX, out) && *out > 0)
 		       ? NULL
-		       : "a port is a number from 1 to 65535, or *";
+		       : "the port must be a number from 1 to 65535, or *";
 }
 
 static bool target_take_brackets(char *text)
@@ -52,14 +53,15 @@ static const char *target_read_network(char *text, char *slash, struct td_target
 	*slash = '\0';
 	uint32_t before = strchr(text, ':') == NULL ? TD_IP_V4_BITS : 0;
 	if (!td_ip_read(text, &out->ip)) {
-		return "a host has no path, and a network is ADDRESS/BITS";
+		return "a host must have no path, and a network must be ADDRESS/BITS";
 	}
 	if (!target_number(slash + 1, TD_IP_BITS - before, &out->bits)) {
-		return "a network has 0 to 32 bits, or to 128 with IPv6";
+		return "a network's prefix length must be 0 to 32, or up to 128 for IPv6";
 	}
 	out->bits += before;
-	return td_ip_is_network(&out->ip, out->bits) ? NULL
-						     : "a network is named by its first address";
+	return td_ip_is_network(&out->ip, out->bits)
+		       ? NULL
+		       : "a network must be written with its first address, such as 10.0.0.0/8";
 }
 
 static const char *target_read_name(char *text, struct td_target *out)
@@ -73,11 +75,12 @@ static const char *target_read_name(char *text, struct td_target *out)
 	if (strcmp(text, "*") != 0 &&
 		(last[0] == '\0' || name[0] == '.' || strstr(name, "..") != NULL ||
 			name[strspn(name, NAME_CHARS)] != '\0' || size >= sizeof(out->name))) {
-		return "a name has ASCII letters, digits, dashes and dots, and may begin with *.";
+		return "a host name must have only ASCII letters, digits, dashes and dots, and may "
+		       "begin with *.";
 	}
 	/* Resolvers take 127.1, 0177.0.0.1 and 0x7f000001 for addresses. */
 	if (last[strspn(last, DIGITS)] == '\0' || strncmp(last, "0x", 2) == 0) {
-		return "an address is four numbers from 0 to 255, without zeros in front";
+		return "an IPv4 address must be four numbers from 0 to 255, without leading zeros";
 	}
 	memcpy(out->name, text, size + 1);
 	return NULL;
@@ -88,7 +91,8 @@ const char *td_target_read(struct rt_bytes text, struct td_target *out)
 	char copy[TD_TARGET_TEXT] = "";
 	*out = (struct td_target){.bits = TD_IP_BITS};
 	if (text.size == 0 || text.size >= sizeof(copy)) {
-		return text.size == 0 ? "it is empty" : "a name has 255 characters at most";
+		return text.size == 0 ? "the host is empty"
+				      : "a host name must have at most 255 characters";
 	}
 	for (size_t i = 0; i < text.size; i++) {
 		copy[i] = (char)tolower(text.data[i]);
@@ -106,7 +110,7 @@ const char *td_target_read(struct rt_bytes text, struct td_target *out)
 		return NULL;
 	}
 	return brackets || strchr(copy, ':') != NULL
-		       ? "that is no IPv6 address; with a port one stands between brackets"
+		       ? "not a valid IPv6 address; with a port, write [ADDRESS]:PORT"
 		       : target_read_name(copy, out);
 }
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/plans.h"
 #include "cmd/trouped/effects/charset.h"
 #include "cmd/trouped/effects/request_headers.h"
 #include "cmd/trouped/effects/url.h"
@@ -65,7 +66,7 @@ struct td_attempt {
 	LIST_ENTRY(td_attempt) lookup;
 	bool looks_up, preferred;
 	uint32_t redirects;
-	bool elsewhere, bodiless; /* as in request_headers.h; neither is taken back */
+	bool elsewhere, bodiless; /* see request_headers.h; once set, they stay set */
 	struct hop hop;
 };
 
@@ -104,13 +105,13 @@ bool td_attempt_is_allowed(const struct td_allowlist *allow, const Troupe__Timer
 	struct td_target said;
 	const char *wrong = NULL;
 	for (size_t i = 0; wrong == NULL && i < task->effect->n_headers; i++) {
-		wrong = td_header_check(task->effect->headers[i]);
+		wrong = ac_effect_check_header(task->effect->headers[i]);
 	}
 	if (!attempt_parse_url(&hop, task->effect->url) ||
 		td_target_read(rt_bytes_str(task->destination), &said) != NULL ||
 		!td_target_equal(&hop.target, &said)) {
 		td_attempt_result_set(out, UNTRIED,
-			"the URL is malformed, or does not plainly lead to %s", task->destination);
+			"the URL is malformed, or its host and port are not %s", task->destination);
 	} else if (!td_allowlist_has(allow, &hop.target)) {
 		td_attempt_result_set(
 			out, UNTRIED, "%s is not in --effects-allow", task->destination);
@@ -289,7 +290,8 @@ static void attempt_set_bounds(struct td_attempt *attempt)
 	 * ends. */
 	curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, NEVER_MS);
 	curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
-	/* Else the whole loop waits for a name that is still being looked up when the node stops. */
+	/* Else the whole loop waits for a name that is still being looked up when the node
+	 * stops. */
 	curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
 	/* A connection for each request, so that one which hangs holds up no other. */
 	curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
@@ -353,7 +355,7 @@ static void attempt_judge_no_response(struct td_attempt *attempt, CURLcode code)
 	td_ip_print(&hop->barred_ip, ip);
 	if (hop->exposed) {
 		td_attempt_result_set(result, first ? UNTRIED : FAILED,
-			"%s%s has a public address, and its headers of --effects-secrets go there "
+			"%s%s has a public address, so its headers from --effects-secrets are sent "
 			"only by https",
 			after, target);
 	} else if (hop->barred && !hop->dialled) {
@@ -364,7 +366,8 @@ static void attempt_judge_no_response(struct td_attempt *attempt, CURLcode code)
 	} else if (hop->starved && !hop->connected && code != CURLE_OPERATION_TIMEDOUT) {
 		result->deferred = first;
 		td_attempt_result_set(result, AGAIN,
-			"%sthe node has no descriptor or thread to call %s", after, target);
+			"%sthe node has no free file descriptor or DNS thread to call %s", after,
+			target);
 	} else {
 		result->not_sent = first && !hop->connected;
 		result->outcome =
@@ -411,7 +414,7 @@ static const char *attempt_check_redirect(
 	const char *method = attempt->task->effect->method;
 	bool reads = attempt->bodiless || strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
 	if (!td_allowlist_has(&attempt->tries->allow, &next->target)) {
-		return "that is not in --effects-allow";
+		return "its target is not in --effects-allow";
 	}
 	if (attempt->hop.tls && !next->tls) {
 		return "it leads from https to http";
@@ -421,9 +424,9 @@ static const char *attempt_check_redirect(
 		return "its URL has a secret in it";
 	}
 	if (status < 303 && !reads) {
-		return "only 307 and 308 ask for the same request there";
+		return "only 307 and 308 preserve the method and body";
 	}
-	return attempt->redirects == REDIRECTS_MAX ? "there were 5 before it" : NULL;
+	return attempt->redirects == REDIRECTS_MAX ? "the limit of 5 redirects is reached" : NULL;
 }
 
 /* Follows a redirect. Returns false, and sets the verdict, if it may not be followed. */
@@ -432,7 +435,7 @@ static bool attempt_redirect(struct td_attempt *attempt, uint32_t status, const 
 	struct hop next = {0};
 	char target[TD_TARGET_TEXT] = "a URL";
 	char *copy = RT_MUST(strdup(location));
-	const char *wrong = "it is not plain http or https";
+	const char *wrong = "its target is not a valid http or https URL";
 	if (attempt_parse_url(&next, location)) {
 		td_target_print(&next.target, target);
 		wrong = attempt_check_redirect(attempt, status, copy, &next);
@@ -538,7 +541,7 @@ static void attempt_on_timeout(uv_timer_t *timer)
 	struct hop *hop = &attempt->hop;
 	snprintf(hop->why, sizeof(hop->why), "timed out after %u ms%s",
 		attempt->task->effect->timeout_ms,
-		attempt->looks_up ? " while its name was looked up"
+		attempt->looks_up ? " while the host name was looked up"
 		: !hop->connected ? " while connecting"
 				  : "");
 	attempt_judge_no_response(attempt, CURLE_OPERATION_TIMEDOUT);
@@ -563,7 +566,7 @@ static void attempt_transferred(struct td_transfer *transfer, CURLcode code)
 	} else if (garbled) {
 		size_t size = strlen(result->error);
 		snprintf(result->error + size, sizeof(result->error) - size,
-			"%sthe body is left out: it cannot be decoded as its Content-Encoding says",
+			"%sthe response body is left out: it does not match its Content-Encoding",
 			size > 0 ? "; " : "");
 	} else {
 		attempt_keep_body(attempt);

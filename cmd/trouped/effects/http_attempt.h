@@ -1,5 +1,6 @@
 /*
- * http_attempt.h - one attempt to deliver an effect: its HTTP request, any redirects, and the verdict.
+ * http_attempt.h - one attempt to deliver an effect: its HTTP request, any redirects, and the
+ * verdict.
  *
  * libcurl resolves each name in a thread that cannot be cancelled. An attempt that times out during
  * the lookup is reported at once, but stays in `lookups` until that thread ends, so that the

@@ -1,6 +1,6 @@
 /*
- * leader_transport.h - carries calls of the type "$timers" to the leader of a shard, and their responses
- * back.
+ * leader_transport.h - carries calls of the type "$timers" to the leader of a shard, and their
+ * responses back.
  *
  * The client library is not used, because it cannot hold a long poll for every shard, and keeps a
  * timer running while a call waits.

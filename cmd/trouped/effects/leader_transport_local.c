@@ -1,5 +1,5 @@
-/* leader_transport_local.c - the transport to the node in this process: submits calls directly, and hands
- * their responses back to the effects thread. */
+/* leader_transport_local.c - the transport to the node in this process: submits calls directly, and
+ * hands their responses back to the effects thread. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,7 @@
-/* leader_transport_remote.c - the transport to other nodes. Each call is a separate message, because a
- * message gets one response as a whole. A connection is opened when there is a call to send. If it
- * breaks, times out or serves no call, its calls fail, and later calls go to the next node. */
+/* leader_transport_remote.c - the transport to other nodes. Each call is a separate message,
+ * because a message gets one response as a whole. A connection is opened when there is a call to
+ * send. If it breaks, times out or serves no call, its calls fail, and later calls go to the next
+ * node. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -104,7 +105,7 @@ static void remote_deliver(struct conn *conn, uint32_t request, struct rt_bytes 
 	conn->pending[i] = conn->pending[--conn->count];
 	if (pr_answers_next(&message, &answer) != 1) {
 		answer = (struct pr_answer){.code = TROUPE__CODE__CODE_INTERNAL,
-			.error = rt_bytes_str("the node's message cannot be read")};
+			.error = rt_bytes_str("cannot decode the node's response")};
 	}
 	conn->refusals = answer.code == TROUPE__CODE__CODE_OK ? 0
 			 : answer.lasting                     ? CONN_SHARDS
@@ -161,10 +162,10 @@ static void remote_pump(struct conn *conn, short allowed)
 		(void)pr_link_reload_trust(&conn->link, &conn->remote->ca_file);
 		remote_give_up(conn, conn->link.broken);
 	} else if (allowed == 0 && remote_deadline_ms(conn) <= rt_clock_now_ms()) {
-		remote_give_up(conn, "it does not answer");
+		remote_give_up(conn, "the node does not respond");
 	} else if (conn->remote->url_count > 1 && conn->refusals > 0 &&
 		   (conn->count == 0 || conn->refusals >= CONN_SHARDS)) {
-		remote_give_up(conn, "it serves no call");
+		remote_give_up(conn, "the node rejects every call");
 	} else {
 		remote_watch(conn);
 	}
@@ -185,7 +186,7 @@ static void remote_on_time(uv_timer_t *timer)
 	}
 }
 
-/* ---- the way ---- */
+/* ---- the transport ---- */
 
 static struct conn *remote_conn(struct remote *remote, uint32_t shard)
 {
@@ -272,8 +273,8 @@ static rt_err remote_add_url(struct remote *remote, struct rt_bytes text, struct
 		return rt_errinfo_set(info, RT_E_INVAL, "%s", why);
 	}
 	if (!pr_link_can_reach(url)) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "%s: effects are taken over tcp, tls+tcp or ipc", url);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s: the effects role needs a tcp, tls+tcp or ipc URL", url);
 	}
 	RT_TRY(pr_credentials_check_url(remote->token, NULL, url, info));
 	return pr_url_is_tls(url) && remote->tls == NULL ? remote_trust(remote, info) : RT_OK;

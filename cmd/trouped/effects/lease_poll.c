@@ -9,6 +9,7 @@
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/effects/memory_shares.h"
+#include "proto/pack.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
 #include "runtime/base/container.h"
@@ -263,22 +264,21 @@ static void lease_poll_send(struct td_polled_shard *shard, const ProtobufCMessag
 	bool take = message->descriptor == &troupe__timers__take__descriptor;
 	char id[12];
 	snprintf(id, sizeof(id), "%u", shard->index);
-	uint8_t *payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
 	const struct td_leader_call leader_call = {.shard = shard->index,
 		.call = {.kind = take ? TROUPE_QUERY : TROUPE_COMMAND,
 			.type = rt_bytes_str(AC_TIMERS_TYPE),
 			.id = rt_bytes_str(id),
 			.name = rt_bytes_str(take ? "Take" : "Report"),
-			.payload = rt_bytes_of(payload, protobuf_c_message_pack(message, payload)),
+			.payload = pr_pack(message),
 			.timeout_ms = wait_ms + ANSWER_MS},
 		.answered = answered,
 		.arg = shard};
 	(take ? &shard->take : &shard->report)->in_flight++;
 	shard->poller->transport->ask(shard->poller->transport, &leader_call);
-	free(payload);
+	rt_bytes_free(leader_call.call.payload);
 }
 
-/* Said once, however many shards it is true of. */
+/* Records the error, and logs it for the first failing shard only. */
 static void lease_poll_complain(struct td_lease_poll *poller, const struct pr_answer *answer)
 {
 	struct td_effect_stats *stats = poller->destinations.stats;
@@ -288,8 +288,8 @@ static void lease_poll_complain(struct td_lease_poll *poller, const struct pr_an
 		answer->error.size > 0 ? (const char *)answer->error.data : "");
 	td_effect_stats_note_leaders(stats, text);
 	if (poller->failing++ == 0) {
-		rt_log(RT_LOG_WARN, "effects", "effects wait, since a leader cannot be asked: %s",
-			text);
+		rt_log(RT_LOG_WARN, "effects",
+			"effects are delayed: cannot lease them from a shard's leader: %s", text);
 	}
 }
 
@@ -311,7 +311,8 @@ static void lease_poll_note(struct td_polled_shard *shard, struct call_state *ca
 	}
 	if (call_state->failures >= FAILURES_QUIET && --poller->failing == 0) {
 		td_effect_stats_note_leaders(poller->destinations.stats, "");
-		rt_log(RT_LOG_INFO, "effects", "all leaders can be asked again");
+		rt_log(RT_LOG_INFO, "effects",
+			"effects can be leased from all shards' leaders again");
 	}
 	call_state->failures = 0;
 	call_state->not_before_ms = older ? lease_poll_now_ms(poller) + PAUSE_OLDER_MS : 0;
@@ -319,7 +320,7 @@ static void lease_poll_note(struct td_polled_shard *shard, struct call_state *ca
 
 static void lease_poll_on_tasks(void *arg, const struct pr_answer *answer)
 {
-	static const char garbled[] = "the answer to Take cannot be read";
+	static const char garbled[] = "cannot decode the leader's list of effects";
 	struct td_polled_shard *shard = arg;
 	Troupe__Timers__Tasks *tasks =
 		answer->code == TROUPE_OK

@@ -82,7 +82,8 @@ bool td_shares_is_surplus(const struct td_task *task)
 	return path != NULL;
 }
 
-/* A skip that does not fit is left out. The effects that it is about are then offered and refused. */
+/* A skip that does not fit is left out. The effects that it is about are then offered and
+ * refused. */
 static void skips_add(struct td_skips *skips, struct td_path *path, uint32_t valid_ms)
 {
 	struct td_destination *destination =
@@ -113,13 +114,14 @@ void td_skips_init(
 		.valid_ms = UINT32_MAX};
 	TAILQ_FOREACH (destination, &all->list, list) {
 		if (shares_is_used_up(destination)) {
-			/* While its requests are young or get responses, memory may be free soon. */
+			/* While its requests are young or get responses, memory may be free
+			 * soon. */
 			bool moving = uv_now(all->loop) - destination->root.progress_ms < VALID_MS;
 			skips_add(skips, &destination->root, moving ? VALID_MOVING_MS : VALID_MS);
 		}
 	}
-	/* The shard that gave the last effect is asked for the probe first. If it has one, the other
-	 * shards need not read theirs. */
+	/* The shard that gave the last effect is asked for the probe first. If it has one, the
+	 * other shards need not read theirs. */
 	LIST_FOREACH (path, &all->paths.restricted, restricted) {
 		if (shares_path_refuses(all, path, path->shard == shard ? PREFETCH_MS : 0)) {
 			skips_add(skips, path, VALID_MS);

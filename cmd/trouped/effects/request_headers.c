@@ -1,5 +1,4 @@
-/* request_headers.c - validates header lines, and assembles and signs the headers of an effect's
- * request. */
+/* request_headers.c - assembles and signs the headers of an effect's request. */
 #include "cmd/trouped/effects/request_headers.h"
 
 #include <inttypes.h>
@@ -11,8 +10,6 @@
 #include "proto/json.h"
 #include "runtime/base/assert.h"
 #include "runtime/tls/hmac.h"
-
-#define TOKEN "!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 bool td_header_is(const char *line, const char *name)
 {
@@ -26,24 +23,6 @@ static bool headers_name(const char *line, const char *const *names)
 		names++;
 	}
 	return *names != NULL;
-}
-
-const char *td_header_check(const char *line)
-{
-	static const char *const own[] = {"Host", "Content-Length", "Transfer-Encoding",
-		"Connection", "Idempotency-Key", NULL};
-	size_t name = strspn(line, TOKEN);
-	if (name == 0 || line[name] != ':') {
-		return "a header is Name: value, without a blank in the name";
-	}
-	for (const char *at = line; *at != '\0'; at++) {
-		if (((unsigned char)*at < ' ' && *at != '\t') || *at == 0x7f) {
-			return "a header has no control characters";
-		}
-	}
-	return headers_name(line, own) || strncasecmp(line, "webhook-", 8) == 0
-		       ? "a header of that name is set by the node alone"
-		       : NULL;
 }
 
 bool td_header_is_false_coding(struct rt_bytes line)
@@ -155,7 +134,7 @@ struct curl_slist *td_headers_new(const struct td_headers *headers)
 	if (task->traceparent[0] != '\0' && !headers_have(list, "traceparent")) {
 		headers_add(&list, "traceparent: %s", task->traceparent);
 	}
-	/* Else libcurl calls each body a form, and waits for leave to send a large one. */
+	/* Otherwise libcurl labels each body as a form, and waits for 100 Continue. */
 	if (!headers_have(list, "Content-Type")) {
 		headers_add(&list, "Content-Type:");
 	}

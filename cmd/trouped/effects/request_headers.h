@@ -1,6 +1,6 @@
 /*
- * request_headers.h - builds the headers of an effect's request: the effect's own headers, its idempotency
- * key, secret headers, and Standard Webhooks 1.0.0 signatures.
+ * request_headers.h - builds the headers of an effect's request: the effect's own headers, its
+ * idempotency key, secret headers, and Standard Webhooks 1.0.0 signatures.
  *
  * Threads:  any.
  */
@@ -24,9 +24,6 @@ struct td_headers {
 /* Returns the header list for libcurl. Free it with curl_slist_free_all. */
 struct curl_slist *td_headers_new(const struct td_headers *headers);
 
-/* Returns NULL if `line` is a valid "Name: value" header and not one that only the node may set.
- * Otherwise returns a description of the problem that quotes nothing of the line. */
-const char *td_header_check(const char *line);
 /* Returns true if the header line has this name, ignoring case. `name` may also be a whole header
  * line. */
 bool td_header_is(const char *line, const char *name);

@@ -12,7 +12,7 @@
 #define BLANKS   " \t"
 #define CAPITALS "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"
 #define VARIABLE CAPITALS "0123456789"
-#define AS_TYPED "; if it is right as typed, put all that follows the = between single quotes"
+#define AS_TYPED "; if the value is correct, put everything after the = in single quotes"
 
 static bool lint_has_any(const char *value, const char *const *parts)
 {
@@ -62,7 +62,7 @@ static bool lint_has_placeholder(const char *value)
 	return lint_has_any(value, openings);
 }
 
-/* A semicolon that separates, as in "a=1; b=2", has no blank before it, and an = follows. */
+/* A semicolon that separates, as in "a=1; b=2", has no space before it, and an = follows. */
 static bool lint_has_comment(const char *header, const char *value)
 {
 	static const char *const marks[] = {" ;", "\t;", "# ", " //", "\t//", " /*", " -- ", NULL};
@@ -123,7 +123,7 @@ const char *td_secret_lint(const struct cmd_config_line *line, bool *certain)
 		       "write the secret itself" AS_TYPED;
 	}
 	if (!line->quoted && lint_has_comment(header, value)) {
-		return "the header seems to end in a comment; begin a comment with a blank and "
+		return "the header seems to end in a comment; begin a comment with a space and "
 		       "#" AS_TYPED;
 	}
 	if (!line->quoted && lint_has_stray_quotes(value)) {

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "actors/contract/plans.h"
 #include "cmd/trouped/effects/request_headers.h"
 #include "cmd/trouped/effects/secret_lint.h"
 #include "runtime/base/array.h"
@@ -23,7 +24,7 @@
 
 /* ---- reading ---- */
 
-/* Base64, with or without padding. False: it is none, or too long. */
+/* Decodes base64, with or without padding. Returns false if it is malformed or too long. */
 static bool secrets_decode(const char *text, struct td_secret *out)
 {
 	static const char digits[] =
@@ -49,7 +50,7 @@ static const char *secrets_read_key(const char *text, struct td_secret *out)
 {
 	if (strncmp(text, KEY_PREFIX, strlen(KEY_PREFIX)) != 0 ||
 		!secrets_decode(text + strlen(KEY_PREFIX), out) || out->key_size < KEY_BYTES_MIN) {
-		return "a key is " KEY_PREFIX " and 24 to 64 bytes in base64";
+		return "a signing key must be " KEY_PREFIX " followed by 24 to 64 bytes in base64";
 	}
 	out->text = RT_MUST(strdup(text));
 	return NULL;
@@ -58,14 +59,14 @@ static const char *secrets_read_key(const char *text, struct td_secret *out)
 static const char *secrets_read_header(const struct cmd_config_line *line, struct td_secret *out)
 {
 	const char *text = line->value;
-	const char *wrong = td_header_check(text);
+	const char *wrong = ac_effect_check_header(text);
 	if (wrong != NULL) {
 		return wrong;
 	}
 	int name = (int)strcspn(text, ":");
 	struct rt_bytes value = rt_text_trim(rt_bytes_str(text + name + 1));
 	if (value.size == 0 || value.size > HEADER_MAX) {
-		return "the value of a header has 1 to 8,192 bytes";
+		return "the value of a header must have 1 to 8,192 bytes";
 	}
 	bool certain = false;
 	out->line = line->number;
@@ -83,11 +84,12 @@ static const char *secrets_read_item(struct td_secrets *secrets, const struct cm
 {
 	bool key = strcasecmp(line->name, "key") == 0;
 	if (!key && strcasecmp(line->name, "header") != 0) {
-		return "a line begins with to =, header = or key =";
+		return "a line must begin with \"to =\", \"header =\" or \"key =\"";
 	}
 	if (secrets == NULL || secrets->count == ITEMS_MAX) {
-		return secrets == NULL ? "say first whom it is for: to = HOST[:PORT]"
-				       : "a destination has 16 headers and keys at most";
+		return secrets == NULL
+			       ? "a line \"to = HOST[:PORT]\" must come before headers and keys"
+			       : "a destination can have at most 16 headers and keys";
 	}
 	for (uint32_t i = 0; !key && i < secrets->count; i++) {
 		if (td_header_is(secrets->items[i].text, line->value)) {
@@ -124,7 +126,7 @@ static rt_err secrets_read_to(
 	*first = secrets;
 	const char *wrong = td_target_read(rt_bytes_str(line->value), &secrets->to);
 	if (wrong == NULL && !td_target_is_one_host(&secrets->to)) {
-		wrong = "secrets are for one host, not for a pattern or a network";
+		wrong = "secrets must be for one host, not for a pattern or a network";
 	}
 	if (wrong != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "expected to = HOST[:PORT]: %s", wrong);
@@ -145,7 +147,7 @@ static rt_err secrets_read_line(struct cmd_config_file *lines, struct cmd_config
 {
 	if (cmd_config_file_next(lines, line, NULL) != RT_OK) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"expected name = value, and a quote in front of a value behind it too");
+			"expected name = value; a quoted value must end with its closing quote");
 	}
 	if (line->name == NULL) {
 		return RT_OK;
@@ -175,7 +177,8 @@ static rt_err secrets_read(const char *path, struct td_secrets **first, struct r
 	for (const struct td_secrets *at = *first; err == RT_OK && at != NULL; at = at->next) {
 		if (at->count == 0) {
 			err = rt_errinfo_set(info, RT_E_INVAL,
-				"%s:%u: no header or key follows; each destination has its own",
+				"%s:%u: no header or key follows this \"to\" line; each "
+				"destination needs its own",
 				path, at->line);
 		}
 	}
@@ -247,7 +250,7 @@ static rt_err secrets_load(struct td_secrets_file *file, struct rt_errinfo *info
 		return rt_errinfo_set(info, RT_E_IO, "%s: %m", file->path);
 	}
 	if (!S_ISREG(file->seen.st_mode)) {
-		return rt_errinfo_set(info, RT_E_IO, "%s is not a plain file", file->path);
+		return rt_errinfo_set(info, RT_E_IO, "%s is not a regular file", file->path);
 	}
 	if ((file->seen.st_mode & (S_IROTH | S_IWOTH)) != 0) {
 		return rt_errinfo_set(info, RT_E_IO,
@@ -256,7 +259,7 @@ static rt_err secrets_load(struct td_secrets_file *file, struct rt_errinfo *info
 	}
 	struct td_secrets *first = NULL;
 	rt_err err = secrets_read(file->path, &first, info);
-	/* So it is for a moment while it is saved. */
+	/* The file is empty for a moment while an editor saves it. */
 	if (err == RT_OK && file->seen.st_size == 0 && file->first != NULL) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
 			"%s is empty; to have no secrets, leave a comment in it", file->path);
@@ -302,9 +305,9 @@ void td_secrets_file_refresh(struct td_secrets_file *file)
 	}
 	file->wrong = (struct rt_errinfo){0};
 	if (secrets_load(file, &file->wrong) == RT_OK) {
-		rt_log(RT_LOG_INFO, "effects", "%s was read again", file->path);
+		rt_log(RT_LOG_INFO, "effects", "reloaded the secrets file %s", file->path);
 	} else {
-		rt_log(RT_LOG_WARN, "effects", "%s. The secrets stay as they were",
+		rt_log(RT_LOG_WARN, "effects", "%s. The previous secrets stay in use",
 			file->wrong.text);
 	}
 }

@@ -28,22 +28,15 @@ void td_effect_stats_add(
 	struct td_effect_stats *stats, struct td_stats_row *row, const char *destination)
 {
 	uv_mutex_lock(&stats->lock);
-	*row = (struct td_stats_row){
-		.next = stats->rows, .link = &stats->rows, .destination = destination};
-	if (row->next != NULL) {
-		row->next->link = &row->next;
-	}
-	stats->rows = row;
+	*row = (struct td_stats_row){.destination = destination};
+	LIST_INSERT_HEAD(&stats->rows, row, list);
 	uv_mutex_unlock(&stats->lock);
 }
 
 void td_effect_stats_remove(struct td_effect_stats *stats, struct td_stats_row *row)
 {
 	uv_mutex_lock(&stats->lock);
-	*row->link = row->next;
-	if (row->next != NULL) {
-		row->next->link = row->link;
-	}
+	LIST_REMOVE(row, list);
 	uv_mutex_unlock(&stats->lock);
 }
 
@@ -111,8 +104,8 @@ static void effect_stats_print_rows(const struct td_effect_stats *stats, struct 
 {
 	uint32_t shown = 0;
 	for (int rank = 0; rank < 3; rank++) {
-		for (const struct td_stats_row *row = stats->rows;
-			row != NULL && shown < ROWS_SHOWN; row = row->next) {
+		for (const struct td_stats_row *row = LIST_FIRST(&stats->rows);
+			row != NULL && shown < ROWS_SHOWN; row = LIST_NEXT(row, list)) {
 			if ((row->now.open ? 0 : row->now.held > 0 ? 1 : 2) == rank) {
 				pr_buffer_str(out, shown++ > 0 ? "," : "");
 				effect_stats_print_row(row, out);
@@ -126,7 +119,8 @@ void td_effect_stats_print(struct td_effect_stats *stats, struct pr_buffer *fiel
 	uint32_t in_flight = 0, held = 0, open = 0, blocked = 0;
 	uv_mutex_lock(&stats->lock);
 	uint64_t bytes = 0;
-	for (const struct td_stats_row *row = stats->rows; row != NULL; row = row->next) {
+	const struct td_stats_row *row;
+	LIST_FOREACH (row, &stats->rows, list) {
 		in_flight += row->now.in_flight;
 		held += row->now.held;
 		open += row->now.open;

@@ -20,7 +20,7 @@ struct td_stats_gauges {
 
 /* The statistics of one destination. */
 struct td_stats_row {
-	struct td_stats_row *next, **link;
+	LIST_ENTRY(td_stats_row) list;
 	const char *destination;
 	struct td_stats_gauges now;
 	uint64_t verdicts[TD_VERDICTS];
@@ -30,7 +30,7 @@ struct td_stats_row {
 
 struct td_effect_stats {
 	uv_mutex_t lock;
-	struct td_stats_row *rows;
+	LIST_HEAD(, td_stats_row) rows;
 	uint64_t verdicts[TD_VERDICTS];
 	/* The current error from calling the leaders, and from loading the secrets; empty if there
 	 * is none. */

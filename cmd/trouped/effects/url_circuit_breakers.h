@@ -1,6 +1,6 @@
 /*
- * url_circuit_breakers.h - a tree of the URL prefixes of each destination, with a circuit breaker at each
- * prefix, so that a failure holds back only the URLs that it concerns.
+ * url_circuit_breakers.h - a tree of the URL prefixes of each destination, with a circuit breaker
+ * at each prefix, so that a failure holds back only the URLs that it concerns.
  *
  *   ""  --  "/hooks/"  --  "/hooks/send?"  --  "/hooks/send?to=7" (exact)
  *

@@ -1,5 +1,5 @@
-/* blocking_call_pool.c - a pool of threads with a queue of calls that are ready to run and a list of calls
- * that wait to be retried. */
+/* blocking_call_pool.c - a pool of threads with a queue of calls that are ready to run and a list
+ * of calls that wait to be retried. */
 #include "cmd/trouped/views/blocking_call_pool.h"
 
 #include <pthread.h>
@@ -13,17 +13,11 @@
 #define THREADS_MAX      64u
 #define CLOSING_RETRY_MS 200u
 
-static const char shutting_down[] = "the node is shutting down";
-
-struct list {
-	struct ac_call *first, **end;
-};
-
 struct td_call_pool {
 	struct td_call_pool_options options;
 	pthread_mutex_t lock;
 	pthread_cond_t changed; /* there is something to serve, or the end */
-	struct list ready, waiting;
+	struct ac_calls ready, waiting;
 	uint32_t count;         /* in the lists and being served */
 	uint64_t retried_at_ms; /* when the waiting calls were last made ready */
 	bool closing;
@@ -31,44 +25,11 @@ struct td_call_pool {
 	uint32_t thread_count;
 };
 
-/* ---- lists ---- */
-static void list_init(struct list *list)
-{
-	list->first = NULL;
-	list->end = &list->first;
-}
-
-static void list_add(struct list *list, struct ac_call *call)
-{
-	call->next = NULL;
-	*list->end = call;
-	list->end = &call->next;
-}
-
-static struct ac_call *list_take(struct list *list)
-{
-	struct ac_call *call = list->first;
-	list->first = call->next;
-	if (list->first == NULL) {
-		list->end = &list->first;
-	}
-	call->next = NULL;
-	return call;
-}
-
-static void list_move(struct list *from, struct list *to)
-{
-	if (from->first != NULL) {
-		*to->end = from->first;
-		to->end = from->end;
-		list_init(from);
-	}
-}
-
-/* ---- serving ---- */
 static void call_pool_wake_waiting(struct td_call_pool *pool)
 {
-	list_move(&pool->waiting, &pool->ready);
+	for (struct ac_call *call; (call = ac_calls_take(&pool->waiting)) != NULL;) {
+		ac_calls_add(&pool->ready, call);
+	}
 	pool->retried_at_ms = rt_clock_now_ms();
 }
 
@@ -99,7 +60,7 @@ static struct ac_call *call_pool_next_call(struct td_call_pool *pool)
 		call_pool_wait_for_work(pool);
 		call_pool_retry_if_due(pool);
 	}
-	return pool->closing ? NULL : list_take(&pool->ready);
+	return pool->closing ? NULL : ac_calls_take(&pool->ready);
 }
 
 static enum td_served call_pool_serve(struct td_call_pool *pool, struct ac_call *call)
@@ -123,7 +84,7 @@ static void *call_pool_run(void *arg)
 		enum td_served served = call_pool_serve(pool, call);
 		pthread_mutex_lock(&pool->lock);
 		if (served == TD_LATER) {
-			list_add(&pool->waiting, call);
+			ac_calls_add(&pool->waiting, call);
 		} else {
 			pool->count--;
 		}
@@ -132,11 +93,10 @@ static void *call_pool_run(void *arg)
 	return NULL;
 }
 
-static void call_pool_refuse(
-	struct ac_call *call, uint32_t code, uint32_t retry_ms, const char *text)
+static void call_pool_refuse_closing(struct ac_call *call)
 {
-	call->out.retry_after_ms = retry_ms;
-	ac_call_fail(call, code, "%s", text);
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, CLOSING_RETRY_MS,
+		"the node is shutting down");
 	call->done(call);
 }
 
@@ -149,16 +109,16 @@ void td_call_pool_submit(struct td_call_pool *pool, struct ac_call *call)
 	bool has_capacity = pool->count < pool->options.calls_max && !closing;
 	if (has_capacity) {
 		pool->count++;
-		list_add(&pool->ready, call);
+		ac_calls_add(&pool->ready, call);
 		pthread_cond_signal(&pool->changed);
 	}
 	pthread_mutex_unlock(&pool->lock);
 	if (closing) {
-		call_pool_refuse(
-			call, TROUPE__CODE__CODE_UNAVAILABLE, CLOSING_RETRY_MS, shutting_down);
+		call_pool_refuse_closing(call);
 	} else if (!has_capacity) {
-		call_pool_refuse(call, TROUPE__CODE__CODE_BUSY, TD_CALL_POOL_RETRY_MS,
-			"too many calls wait for views and projections");
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, TD_CALL_POOL_RETRY_MS,
+			"too many calls are queued for views and projections");
+		call->done(call);
 	}
 }
 
@@ -179,17 +139,15 @@ rt_err td_call_pool_open(const struct td_call_pool_options *options, struct td_c
 	pool->options = *options;
 	RT_ASSERT(options->threads <= THREADS_MAX);
 	pool->options.calls_max = options->calls_max == 0 ? 1024 : options->calls_max;
-	list_init(&pool->ready);
-	list_init(&pool->waiting);
 	pr_wait_init(&pool->lock, &pool->changed);
 	for (; pool->thread_count < options->threads; pool->thread_count++) {
 		int failed = pthread_create(
 			&pool->threads[pool->thread_count], NULL, call_pool_run, pool);
 		if (failed != 0) {
 			td_call_pool_close(pool);
-			return rt_errinfo_set(info, RT_E_NOMEM, "no thread for a desk");
+			return rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread for views");
 		}
-		pthread_setname_np(pool->threads[pool->thread_count], "desk");
+		pthread_setname_np(pool->threads[pool->thread_count], "view-calls");
 	}
 	*out = pool;
 	return RT_OK;
@@ -208,12 +166,10 @@ void td_call_pool_stop(struct td_call_pool *pool)
 	/* The lock is needed because projections still run, and notify the pool when they
 	 * advance. */
 	pthread_mutex_lock(&pool->lock);
-	list_move(&pool->waiting, &pool->ready);
-	while (pool->ready.first != NULL) {
-		struct ac_call *call = list_take(&pool->ready);
+	call_pool_wake_waiting(pool);
+	for (struct ac_call *call; (call = ac_calls_take(&pool->ready)) != NULL;) {
 		pthread_mutex_unlock(&pool->lock);
-		call_pool_refuse(
-			call, TROUPE__CODE__CODE_UNAVAILABLE, CLOSING_RETRY_MS, shutting_down);
+		call_pool_refuse_closing(call);
 		pthread_mutex_lock(&pool->lock);
 	}
 	pthread_mutex_unlock(&pool->lock);

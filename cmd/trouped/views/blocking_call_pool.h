@@ -1,6 +1,6 @@
 /*
- * blocking_call_pool.h - a thread pool for calls that may block, such as queries of views, so that no
- * network or shard thread waits for a database.
+ * blocking_call_pool.h - a thread pool for calls that may block, such as queries of views, so that
+ * no network or shard thread waits for a database.
  *
  * A call that cannot be served yet, for example because its view has not reached the requested
  * position, waits in the pool without occupying a thread. It is retried on

@@ -1,6 +1,6 @@
-/* projection_runner.c - connects calls to actors/projection through two thread pools, one for queries and one
- * for operator actions. A further thread polls the feed's end, so that a status can show the lag
- * without blocking. */
+/* projection_runner.c - connects calls to actors/projection through two thread pools, one for
+ * queries and one for operator actions. A further thread polls the feed's end, so that a status can
+ * show the lag without blocking. */
 #include "cmd/trouped/views/projection_runner.h"
 
 #include <limits.h>
@@ -75,30 +75,26 @@ static uint32_t views_code_of(rt_err err)
 	}
 }
 
-static void views_fail(struct ac_call *call, rt_err err, const struct rt_errinfo *info)
-{
-	uint32_t code = views_code_of(err);
-	call->out.retry_after_ms =
-		code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE ? RETRY_MS
-											  : 0;
-	ac_call_fail(call, code, "%s", info->text[0] != '\0' ? info->text : rt_err_text(err));
-}
-
+/* Sets the call's response to `text`, which it takes over, or to the error. */
 static void views_answer(
 	struct ac_call *call, rt_err err, struct pr_buffer *text, const struct rt_errinfo *info)
 {
-	if (err == RT_OK && text->failed) {
-		pr_buffer_clear(text);
-		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE, "the answer is too large");
-	} else if (err == RT_OK) {
+	if (err == RT_OK && !text->failed) {
 		ac_call_payload_take(call, (uint8_t *)text->data, text->size);
-	} else {
-		pr_buffer_clear(text);
-		views_fail(call, err, info);
+		return;
 	}
+	pr_buffer_clear(text);
+	if (err == RT_OK) {
+		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE, "the response is too large");
+		return;
+	}
+	uint32_t code = views_code_of(err);
+	bool transient = code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE;
+	ac_call_fail_retry(call, code, transient ? RETRY_MS : 0, "%s",
+		info->text[0] != '\0' ? info->text : rt_err_text(err));
 }
 
-/* A copy that ends with NUL; "" when it is longer than anything that is known here. */
+/* A NUL-terminated copy of a name, or "" if the name is too long to be valid. */
 struct word {
 	char text[PR_NAME_MAX + 1];
 };
@@ -106,7 +102,7 @@ static struct word views_word_of(struct rt_bytes bytes)
 {
 	struct word word = {{0}};
 	if (bytes.size < sizeof(word.text)) {
-		memcpy(word.text, bytes.data != NULL ? (const char *)bytes.data : "", bytes.size);
+		rt_bytes_put(word.text, bytes);
 	}
 	return word;
 }
@@ -134,8 +130,9 @@ static enum td_served views_serve_action(void *arg, struct ac_call *call, bool l
 	}
 	if (late) {
 		ac_call_fail(call, TROUPE__CODE__CODE_TIMEOUT,
-			projections == NULL ? "the projections are starting"
-					    : "other projections take too long");
+			projections == NULL
+				? "the projections are starting"
+				: "timed out while queued after other operations on projections");
 		return TD_SERVED;
 	}
 	struct word verb = views_word_of(call->in.name);
@@ -148,7 +145,8 @@ static enum td_served views_serve_action(void *arg, struct ac_call *call, bool l
 
 /* ---- the pool for queries ---- */
 
-/* Until the deadline; at least a moment, because a question that waited gets its chance. */
+/* Returns the time until the deadline, but at least 1 ms, so that a query that waited still
+ * runs. */
 static uint32_t time_left_ms(const struct ac_call *call)
 {
 	uint64_t now = rt_clock_now_ms();
@@ -156,19 +154,16 @@ static uint32_t time_left_ms(const struct ac_call *call)
 	return call->deadline_ms == 0 || left > QUERY_MS ? QUERY_MS : (uint32_t)left;
 }
 
-/* RT_E_AGAIN: the view is not where the question wants it, or not there yet. */
+/* Returns RT_E_AGAIN if the view is not open yet, or has not reached the query's position. */
 static rt_err views_check_position(struct ac_projections *projections, const char *name,
 	const struct ac_call *call, struct rt_errinfo *info)
 {
-	const struct rt_bytes wanted = call->in.position;
 	if (projections == NULL) {
 		return rt_errinfo_set(info, RT_E_AGAIN, "the projections are starting");
 	}
-	char *position =
-		wanted.size == 0 ? strdup("") : strndup((const char *)wanted.data, wanted.size);
-	rt_err err = position == NULL ? RT_E_NOMEM
-				      : ac_projections_reached(projections, name, position, info);
-	free(position);
+	struct rt_bytes position = rt_bytes_dup(call->in.position);
+	rt_err err = ac_projections_reached(projections, name, (const char *)position.data, info);
+	rt_bytes_free(position);
 	return err;
 }
 
@@ -186,7 +181,8 @@ static enum td_served views_serve_query(void *arg, struct ac_call *call, bool la
 	if (err == RT_E_AGAIN) {
 		err = RT_E_TIMEOUT;
 	} else if (err == RT_OK && late && call->in.position.size == 0) {
-		err = rt_errinfo_set(&info, RT_E_TIMEOUT, "other questions take too long");
+		err = rt_errinfo_set(
+			&info, RT_E_TIMEOUT, "timed out while queued after other queries of views");
 	} else if (err == RT_OK) {
 		const struct ac_projection_query question = {.query = query.text,
 			.parameters = call->in.payload,
@@ -210,13 +206,7 @@ void td_views_submit(struct td_views *views, struct ac_call *call)
 		call->in.kind == TROUPE__KIND__KIND_VIEW ? views->queries : views->actions, call);
 }
 
-/* ---- how they stand ---- */
-static void views_wait_ms(struct td_views *views, uint32_t ms)
-{
-	const struct timespec until = pr_wait_until(ms);
-	(void)pthread_cond_timedwait(&views->ends, &views->lock, &until);
-}
-
+/* ---- status ---- */
 static void *views_poll_head(void *arg)
 {
 	struct td_views *views = arg;
@@ -232,7 +222,9 @@ static void *views_poll_head(void *arg)
 		bool caught_up = ac_projections_caught_up(projections);
 		pthread_mutex_lock(&views->lock);
 		if (!views->ending) {
-			views_wait_ms(views, caught_up ? POLL_MS : POLL_BEHIND_MS);
+			const struct timespec until =
+				pr_wait_until(caught_up ? POLL_MS : POLL_BEHIND_MS);
+			(void)pthread_cond_timedwait(&views->ends, &views->lock, &until);
 		}
 	}
 	pthread_mutex_unlock(&views->lock);
@@ -351,7 +343,8 @@ rt_err td_views_start(struct td_views *views, const char *feed_url, struct rt_er
 	td_call_pool_retry_waiting(views->queries);
 	td_call_pool_retry_waiting(views->actions);
 	views->polls = pthread_create(&views->poller, NULL, views_poll_head, views) == 0;
-	return views->polls ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "no thread for views");
+	return views->polls ? RT_OK
+			    : rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread for views");
 }
 
 void td_views_stop(struct td_views *views)

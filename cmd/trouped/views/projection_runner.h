@@ -1,6 +1,7 @@
 /*
- * projection_runner.h - runs the projections of a node, and serves the calls about them: KIND_PROJECTION
- * (operator actions), KIND_VIEW (queries) and, on a node without the write role, KIND_TYPES.
+ * projection_runner.h - runs the projections of a node, and serves the calls about them:
+ * KIND_PROJECTION (operator actions), KIND_VIEW (queries) and, on a node without the write role,
+ * KIND_TYPES.
  *
  * Queries and actions have separate thread pools, so a slow pause delays no query and slow queries
  * delay no pause.

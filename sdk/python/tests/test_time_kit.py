@@ -1,10 +1,12 @@
 """Timers and effects without a node: mistakes are named, and the test kit keeps the node's rules."""
 import functools
+import json
 import math
 import unittest
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
 
 from alarm import Alarm, Heard, Rang
@@ -97,6 +99,15 @@ class Mistakes(unittest.TestCase):
         ]:
             with self.subTest(problem), self.assertRaisesRegex((TypeError, ValueError), problem):
                 Effect(**{"url": URL, **fields}).of(Odd)
+
+    def test_headers_follow_the_rules_of_all_languages(self) -> None:
+        for case in json.loads((Path(__file__).parents[3] / "tests/fixtures/effect_headers.json").read_text()):
+            with self.subTest(case):
+                make = functools.partial(Effect, URL, headers={case["name"]: case["value"]})
+                if case["valid"]:
+                    make().of(Odd)
+                else:
+                    self.assertRaisesRegex(ValueError, "header", lambda: make().of(Odd))
 
     def test_nothing_is_rounded_to_an_earlier_time(self) -> None:
         self.assertEqual(Timer("t", RING, at=START + timedelta(microseconds=1)).at, START + timedelta(milliseconds=1))

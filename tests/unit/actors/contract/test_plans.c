@@ -1,4 +1,5 @@
 /* What a decision may ask for, the keys of effects, and what an outcome's command is told. */
+#include <jansson.h>
 #include <stdio.h>
 
 #include "actors/contract/declared.h"
@@ -114,11 +115,11 @@ static void what_is_wrong_is_named(void **state)
 		{EFFECT({"url" : "http:///"}), "expected a host"},
 		{EFFECT({"url" : "http://a", "method" : "post"}), "found \"post\""},
 		{EFFECT({"url" : "http://a", "headers" : ["X: secret\r\nY: 2"]}),
-			"header X: has the control character 13"},
+			"header 1: the header's value must not contain control"},
 		{EFFECT({"url" : "http://a", "headers" : ["secret"]}),
 			"header 1: expected Name: value"},
 		{EFFECT({"url" : "http://a", "headers" : ["Webhook-Id: 1"]}),
-			"is the node's to set"},
+			"header 1: only the node may set"},
 		{EFFECT({"url" : "http://a", "done" : [99]}), "found 99"},
 		{EFFECT({"url" : "http://a", "timeout_ms" : 300001}),
 			"timeout_ms: 300001, at most 300000"},
@@ -132,6 +133,27 @@ static void what_is_wrong_is_named(void **state)
 			fail_msg("%s: %s", rows[i][0], info.text);
 		}
 	}
+}
+
+/* The tests of the Python and TypeScript packages read the same cases. */
+static void headers_follow_the_rules_of_all_languages(void **state)
+{
+	(void)state;
+	json_t *cases = json_load_file("tests/fixtures/effect_headers.json", 0, NULL);
+	assert_true(json_array_size(cases) > 0);
+	for (size_t i = 0; i < json_array_size(cases); i++) {
+		const char *name, *value;
+		int valid;
+		char line[100];
+		assert_int_equal(json_unpack(json_array_get(cases, i), "{s:s,s:s,s:b}", "name",
+					 &name, "value", &value, "valid", &valid),
+			0);
+		snprintf(line, sizeof(line), "%s: %s", name, value);
+		if ((ac_effect_check_header(line) == NULL) != (valid != 0)) {
+			fail_msg("%s", line);
+		}
+	}
+	json_decref(cases);
 }
 
 static void a_key_follows_from_the_command_and_not_from_its_time(void **state)
@@ -219,6 +241,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		CASE(times_and_destinations_are_worked_out),
 		CASE(what_is_wrong_is_named),
+		CASE(headers_follow_the_rules_of_all_languages),
 		CASE(a_key_follows_from_the_command_and_not_from_its_time),
 		CASE(an_outcome_fills_the_fields_of_its_names_and_types),
 		CASE(whatever_passes_can_be_stored),

@@ -125,18 +125,19 @@ static void a_name_leads_inside_only_where_that_is_listed_too(void **state)
 static void a_wrong_entry_is_named_with_the_cause(void **state)
 {
 	static const char *const cases[][2] = {{"https://a.example", "leave out the scheme"},
-		{"a.example/hook", "no path"}, {"a.example:0", "a port is"},
-		{"a.example:65536", "a port is"}, {"a.example:", "a port is"},
-		{"a.example b.example", "a name has"}, {"a.*.example", "a name has"},
-		{"*example", "a name has"}, {"a..example", "a name has"},
-		{".example", "a name has"},
+		{"a.example/hook", "no path"}, {"a.example:0", "port must be"},
+		{"a.example:65536", "port must be"}, {"a.example:", "port must be"},
+		{"a.example b.example", "a host name must"}, {"a.*.example", "a host name must"},
+		{"*example", "a host name must"}, {"a..example", "a host name must"},
+		{".example", "a host name must"},
 		{"b\xc3\xbc"
 		 "cher.example",
 			"ASCII"},
 		{"10.0.0", "four numbers"}, {"010.0.0.1", "four numbers"},
 		{"0x7f000001", "four numbers"}, {"10.0.0.1/8", "first address"},
-		{"10.0.0.0/33", "0 to 32 bits"}, {"10.0.0.0/", "0 to 32 bits"},
-		{"[a.example]:80", "no IPv6"}, {"fe80::1%eth0", "no IPv6"}, {"", "empty"}};
+		{"10.0.0.0/33", "must be 0 to 32"}, {"10.0.0.0/", "must be 0 to 32"},
+		{"[a.example]:80", "not a valid IPv6"}, {"fe80::1%eth0", "not a valid IPv6"},
+		{"", "empty"}};
 	(void)state;
 	for (size_t i = 0; i < COUNT(cases); i++) {
 		struct td_allowlist allow = {0};
