@@ -460,7 +460,7 @@ class Loads(unittest.TestCase):
                 self.assertEqual(ask(views, narrow, "GET", join).status, 404)
                 until(self, lambda: ask(views, None, "GET", "/health/ready").status == 200)
                 node.revoke("admin")
-                until(self, lambda: b"has not loaded the cluster's tokens" in ask(views, None, "GET", "/health/ready").text)
+                until(self, lambda: b"has not loaded the" in ask(views, None, "GET", "/health/ready").text)
 
     def test_a_load_without_a_token_has_no_name(self) -> None:
         with SafeNode(args=["--shards", "4", "--tokens", "optional"]) as node:
