@@ -14,6 +14,7 @@
 #include "bench/store.h"
 #include "persistence/db.h"
 #include "persistence/table.h"
+#include "proto/wire.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 #include "sharding/replica/restart_mark.h"
@@ -57,9 +58,9 @@ static void make(struct bench_record *record, uint64_t account, uint64_t seq)
 	if (seq > 1) {
 		event.manifest = rt_bytes_str("MoneyDeposited");
 		*at++ = 1 << 3; /* amount */
-		at = ps_put_varint(at, DEPOSIT_CENTS);
+		at = pr_varint_put(at, DEPOSIT_CENTS);
 		*at++ = 2 << 3; /* balance */
-		at = ps_put_varint(at, (seq - 1) * DEPOSIT_CENTS);
+		at = pr_varint_put(at, (seq - 1) * DEPOSIT_CENTS);
 	}
 	event.payload = rt_bytes_of(payload, (size_t)(at - payload));
 	struct ps_record head = {.term = 1,
@@ -122,8 +123,8 @@ static void write_index(struct ps_store *store, uint32_t number, const struct sh
 		uint8_t *at = value;
 		bench_pid(&record, shard->accounts[i]);
 		for (uint64_t seq = 1; seq <= options->events; seq++) {
-			at = ps_put_varint(at, seq == 1 ? i + 1 : shard->count);
-			at = ps_put_varint(at, 1);
+			at = pr_varint_put(at, seq == 1 ? i + 1 : shard->count);
+			at = pr_varint_put(at, 1);
 		}
 		size_t size = ps_key_named(key, number, record.pid, 1);
 		ps_table_put(

@@ -8,6 +8,7 @@
 
 #include "persistence/table.h"
 #include "persistence/timer_write.h"
+#include "proto/wire.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 
@@ -77,23 +78,19 @@ void ps_staged_put(
 	if (at->has_id) {
 		at->hash = ps_dedupe_hash(at->entity, record->command_id);
 	}
-	memcpy(at->bytes, record->pid.data, record->pid.size);
-	uint8_t *end = at->bytes + record->pid.size;
+	uint8_t *end = rt_bytes_put(at->bytes, record->pid);
 	struct rt_bytes events = record->events;
 	struct ps_event event;
 	while (ps_record_next_event(&events, &event)) {
 		struct rt_bytes tag;
 		while (ps_record_next_tag(&event.tags, &tag)) {
 			*end++ = (uint8_t)tag.size;
-			memcpy(end, tag.data, tag.size);
-			end += tag.size;
+			end = rt_bytes_put(end, tag);
 		}
 	}
 	at->tags_size = (uint32_t)(end - (at->bytes + record->pid.size));
 	at->timers_size = (uint32_t)record->timers.size;
-	if (at->timers_size > 0) {
-		memcpy(end, record->timers.data, record->timers.size);
-	}
+	rt_bytes_put(end, record->timers);
 }
 
 struct ps_chunk *ps_chunk_new(struct ps_store *store)
@@ -255,8 +252,8 @@ static size_t index_row(const struct ps_staged **items, size_t count, uint8_t *v
 	size_t used = 0;
 	while (used < count && used < PAIRS_PER_ROW && same_entity(items[0], items[used]) &&
 		items[used]->first_seq == seq) {
-		at = ps_put_varint(at, items[used]->offset - offset);
-		at = ps_put_varint(at, items[used]->events);
+		at = pr_varint_put(at, items[used]->offset - offset);
+		at = pr_varint_put(at, items[used]->events);
 		offset = items[used]->offset;
 		seq += items[used]->events;
 		used++;
@@ -342,13 +339,9 @@ static int by_tag(const void *left, const void *right)
 	if (a->shard != b->shard) {
 		return a->shard < b->shard ? -1 : 1;
 	}
-	size_t size = a->tag.size < b->tag.size ? a->tag.size : b->tag.size;
-	int order = memcmp(a->tag.data, b->tag.data, size);
+	int order = rt_bytes_compare(a->tag, b->tag);
 	if (order != 0) {
 		return order;
-	}
-	if (a->tag.size != b->tag.size) {
-		return a->tag.size < b->tag.size ? -1 : 1;
 	}
 	return a->offset < b->offset ? -1 : a->offset > b->offset;
 }

@@ -410,6 +410,17 @@ rt_err ps_db_write(struct ps_store *store, rocksdb_writebatch_t *batch, struct r
 	return message == NULL ? RT_OK : ps_db_fail(store, message, info, "write rows");
 }
 
+rt_err ps_db_decode_number(
+	const struct ps_store *store, struct rt_bytes value, uint64_t *out, struct rt_errinfo *info)
+{
+	if (value.size != 8) {
+		return rt_errinfo_set(
+			info, RT_E_CORRUPT, "%s: a position row is damaged", store->db_dir);
+	}
+	*out = ps_get_u64(value.data);
+	return RT_OK;
+}
+
 rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt_bytes key,
 	uint64_t *out, struct rt_errinfo *info)
 {
@@ -420,14 +431,11 @@ rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt
 	if (message != NULL) {
 		return ps_db_error(message, info, "read position");
 	}
-	bool good = value == NULL || size == 8;
-	if (value != NULL && good) {
-		*out = ps_get_u64((const uint8_t *)value);
-	}
+	rt_err err = value == NULL
+			     ? RT_OK
+			     : ps_db_decode_number(store, rt_bytes_of(value, size), out, info);
 	rocksdb_free(value);
-	return good ? RT_OK
-		    : rt_errinfo_set(
-			      info, RT_E_CORRUPT, "%s: a position row is damaged", store->db_dir);
+	return err;
 }
 
 void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family family,
@@ -437,6 +445,7 @@ void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family f
 	RT_ASSERT(range->upper.size <= sizeof(iter->upper));
 	memcpy(iter->lower, range->lower.data, range->lower.size);
 	memcpy(iter->upper, range->upper.data, range->upper.size);
+	iter->lower_size = range->lower.size;
 	iter->options = rocksdb_readoptions_create();
 	rocksdb_readoptions_set_iterate_lower_bound(
 		iter->options, (const char *)iter->lower, range->lower.size);
@@ -449,6 +458,11 @@ void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family f
 	}
 	iter->it = rocksdb_create_iterator_cf(
 		store->rocks.db, iter->options, store->rocks.family[family]);
+}
+
+void ps_iter_rewind(struct ps_iter *iter)
+{
+	rocksdb_iter_seek(iter->it, (const char *)iter->lower, iter->lower_size);
 }
 
 bool ps_iter_valid(const struct ps_iter *iter)

@@ -115,7 +115,7 @@ struct ps_counts {
 	_Atomic uint64_t syncs, appended_records, appended_bytes;
 	_Atomic uint64_t staged, indexed; /* records handed to and done by the indexer */
 	struct rt_latency sync_times;     /* under the journal's lock, */
-	_Atomic uint64_t sync_began_ns;   /* likewise; 0: none is under way */
+	_Atomic uint64_t sync_began_ns;   /* likewise; 0 if no sync is in progress */
 };
 
 struct ps_store {
@@ -175,6 +175,9 @@ void ps_batch_put(struct ps_store *store, rocksdb_writebatch_t *batch, enum ps_f
 	const struct ps_meta_row *row);
 /* Writes a batch into the memtables, and empties the batch. */
 rt_err ps_db_write(struct ps_store *store, rocksdb_writebatch_t *batch, struct rt_errinfo *info);
+/* Decodes the value of a row that holds a number. Returns RT_E_CORRUPT if its size is wrong. */
+rt_err ps_db_decode_number(const struct ps_store *store, struct rt_bytes value, uint64_t *out,
+	struct rt_errinfo *info);
 /* Reads a row that holds a number. *out is unchanged if there is no such row. */
 rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt_bytes key,
 	uint64_t *out, struct rt_errinfo *info);
@@ -184,6 +187,7 @@ struct ps_iter {
 	rocksdb_iterator_t *it;
 	rocksdb_readoptions_t *options;
 	uint8_t lower[PS_KEY_NAMED + 1], upper[PS_KEY_NAMED + 1];
+	size_t lower_size;
 };
 struct ps_range {
 	struct rt_bytes lower, upper;
@@ -192,6 +196,8 @@ struct ps_range {
 };
 void ps_iter_init(struct ps_iter *iter, struct ps_store *store, enum ps_family family,
 	const struct ps_range *range);
+/* Seeks to the first key of the range. */
+void ps_iter_rewind(struct ps_iter *iter);
 bool ps_iter_valid(const struct ps_iter *iter);
 struct rt_bytes ps_iter_key(const struct ps_iter *iter);
 struct rt_bytes ps_iter_value(const struct ps_iter *iter);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "persistence/db.h"
+#include "proto/wire.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 
@@ -92,8 +93,8 @@ struct index_walk {
 static bool next_record(const uint8_t **at, const uint8_t *end, uint64_t *offset, uint64_t *events)
 {
 	uint64_t delta = 0;
-	*at = ps_get_varint(*at, end, &delta);
-	*at = *at == NULL ? NULL : ps_get_varint(*at, end, events);
+	*at = pr_varint_get(*at, end, &delta);
+	*at = *at == NULL ? NULL : pr_varint_get(*at, end, events);
 	*offset += delta;
 	return *at != NULL && delta != 0 && *events <= PS_EVENTS_MAX;
 }
@@ -104,7 +105,7 @@ static rt_err walk_row(struct index_walk *walk, uint64_t seq, struct rt_bytes va
 	const uint8_t *at = value.data;
 	const uint8_t *end = at + value.size;
 	uint64_t offset = 0;
-	if (ps_get_varint(at, end, &offset) != NULL && offset > walk->watermark) {
+	if (pr_varint_get(at, end, &offset) != NULL && offset > walk->watermark) {
 		return RT_E_FULL; /* of a chunk that is being written, or was when a crash came */
 	}
 	if (walk->next_seq != 0 && seq != walk->next_seq) {
@@ -128,16 +129,19 @@ static rt_err walk_row(struct index_walk *walk, uint64_t seq, struct rt_bytes va
 	return RT_OK;
 }
 
-/* All rows of an entity. */
-static void index_begin(struct ps_iter *iter, struct ps_store *store, const struct ps_id *entity)
+/* Opens an iterator over the rows of one pid or tag whose numbers are in [from, end). The tags
+ * family has no prefix extractor, so it is read in total order. */
+static void derived_open_named(struct ps_iter *iter, struct ps_store *store, enum ps_family family,
+	const struct ps_id *name, uint64_t from, uint64_t end)
 {
-	RT_ASSERT(entity->pid.size > 0 && entity->pid.size <= PS_PID_MAX);
+	RT_ASSERT(name->pid.size > 0 && name->pid.size <= PS_PID_MAX);
 	uint8_t low[PS_KEY_NAMED];
 	uint8_t high[PS_KEY_NAMED];
-	size_t size = ps_key_named(low, entity->shard, entity->pid, 0);
-	(void)ps_key_named(high, entity->shard, entity->pid, UINT64_MAX);
-	struct ps_range range = {rt_bytes_of(low, size), rt_bytes_of(high, size), false, 0};
-	ps_iter_init(iter, store, PS_INDEX, &range);
+	size_t size = ps_key_named(low, name->shard, name->pid, from);
+	(void)ps_key_named(high, name->shard, name->pid, end);
+	struct ps_range range = {
+		rt_bytes_of(low, size), rt_bytes_of(high, size), family == PS_TAGS, 0};
+	ps_iter_init(iter, store, family, &range);
 }
 
 /* message: why a row could not be read, or NULL; err: what the rows were found to be. */
@@ -161,13 +165,13 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 		.watermark = ps_store_index_watermark(store, entity->shard),
 		.list = {.max = out->max}};
 	struct ps_iter iter;
-	index_begin(&iter, store, entity);
+	derived_open_named(&iter, store, PS_INDEX, entity, 0, UINT64_MAX);
 	uint8_t at[PS_KEY_NAMED];
 	size_t size = ps_key_named(at, entity->shard, entity->pid, from_seq);
 	char *message = NULL;
 	/* The row that from_seq lies in begins at or before it. */
 	if (from_seq <= 1 || !seek_back(&iter, at, size, &message)) {
-		rocksdb_iter_seek(iter.it, (const char *)iter.lower, size);
+		ps_iter_rewind(&iter);
 	}
 	rt_err err = RT_OK;
 	for (; message == NULL && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
@@ -185,7 +189,7 @@ static uint64_t row_offset(const struct ps_iter *iter)
 {
 	struct rt_bytes value = ps_iter_value(iter);
 	uint64_t offset = 0;
-	(void)ps_get_varint(value.data, value.data + value.size, &offset);
+	(void)pr_varint_get(value.data, value.data + value.size, &offset);
 	return offset;
 }
 
@@ -214,8 +218,7 @@ static char *seek_offset(struct ps_iter *iter, const struct ps_entity_span *span
 	}
 	(void)ps_key_named(key, span->shard, span->pid, low);
 	if (message == NULL && !seek_back(iter, key, size, &message)) {
-		(void)ps_key_named(key, span->shard, span->pid, 0);
-		rocksdb_iter_seek(iter->it, (const char *)key, size);
+		ps_iter_rewind(iter);
 	}
 	return message;
 }
@@ -252,7 +255,7 @@ rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *
 	want.upto = want.upto < mark ? want.upto : mark;
 	struct ps_offsets list = {.max = out->max};
 	struct ps_iter iter;
-	index_begin(&iter, store, &entity);
+	derived_open_named(&iter, store, PS_INDEX, &entity, 0, UINT64_MAX);
 	char *message = seek_offset(&iter, &want);
 	rt_err err = RT_OK;
 	for (; message == NULL && err == RT_OK && ps_iter_valid(&iter);
@@ -281,7 +284,7 @@ rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_
 		ps_key_dedupe(high, shard, UINT64_MAX >> 16, UINT64_MAX), true, READAHEAD_BYTES};
 	struct ps_iter iter;
 	ps_iter_init(&iter, store, PS_DEDUPE, &range);
-	rocksdb_iter_seek(iter.it, (const char *)low, sizeof(low));
+	ps_iter_rewind(&iter);
 	bool go = true;
 	for (; go && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
 		const uint8_t *key = ps_iter_key(&iter).data;
@@ -325,7 +328,7 @@ static rt_err find_row(struct ps_store *store, const struct ps_id *id, uint64_t 
 		ps_key_dedupe(high, id->shard, hash, UINT64_MAX), false, 0};
 	struct ps_iter iter;
 	ps_iter_init(&iter, store, PS_DEDUPE, &range);
-	rocksdb_iter_seek(iter.it, (const char *)low, sizeof(low));
+	ps_iter_rewind(&iter);
 	rt_err err = RT_E_NOTFOUND;
 	for (; (err == RT_OK || err == RT_E_NOTFOUND) && ps_iter_valid(&iter);
 		rocksdb_iter_next(iter.it)) {
@@ -376,15 +379,11 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 		return RT_OK;
 	}
 	struct ps_offsets list = {.max = out->max};
-	uint8_t low[PS_KEY_NAMED];
-	uint8_t high[PS_KEY_NAMED];
-	size_t size = ps_key_named(low, shard, tag, from);
-	(void)ps_key_named(high, shard, tag, upto == UINT64_MAX ? upto : upto + 1);
-	struct ps_range range = {rt_bytes_of(low, size), rt_bytes_of(high, size), true, 0};
 	struct ps_iter iter;
 	rt_err err = RT_OK;
-	ps_iter_init(&iter, store, PS_TAGS, &range);
-	rocksdb_iter_seek(iter.it, (const char *)low, size);
+	derived_open_named(&iter, store, PS_TAGS, &(struct ps_id){.shard = shard, .pid = tag}, from,
+		upto == UINT64_MAX ? upto : upto + 1);
+	ps_iter_rewind(&iter);
 	for (; err == RT_OK && ps_iter_valid(&iter) && list.count < list.max;
 		rocksdb_iter_next(iter.it)) {
 		if (!derived_push(&list, derived_key_number(&iter))) {
@@ -396,18 +395,6 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 }
 
 /* ---- snapshots ---- */
-
-static void snapshot_range(struct ps_iter *iter, struct ps_store *store, uint32_t shard,
-	struct rt_bytes pid, uint64_t upto_seq)
-{
-	uint8_t low[PS_KEY_NAMED];
-	uint8_t high[PS_KEY_NAMED];
-	size_t size = ps_key_named(low, shard, pid, ~upto_seq);
-	(void)ps_key_named(high, shard, pid, UINT64_MAX);
-	struct ps_range range = {rt_bytes_of(low, size), rt_bytes_of(high, size), false, 0};
-	ps_iter_init(iter, store, PS_SNAPSHOTS, &range);
-	rocksdb_iter_seek(iter->it, (const char *)low, size);
-}
 
 static rt_err take_snapshot(const struct ps_iter *iter, uint64_t last, struct ps_snapshot *out)
 {
@@ -438,7 +425,9 @@ rt_err ps_store_snapshot_get(struct ps_store *store, uint32_t shard, struct rt_b
 	RT_ASSERT(shard < store->log_count && pid.size > 0 && pid.size <= PS_PID_MAX);
 	uint64_t last = ps_store_last_offset(store, shard);
 	struct ps_iter iter;
-	snapshot_range(&iter, store, shard, pid, upto_seq);
+	derived_open_named(&iter, store, PS_SNAPSHOTS, &(struct ps_id){.shard = shard, .pid = pid},
+		~upto_seq, UINT64_MAX);
+	ps_iter_rewind(&iter);
 	rt_err err = RT_E_NOTFOUND;
 	for (; err == RT_E_NOTFOUND && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
 		err = take_snapshot(&iter, last, out);
@@ -459,8 +448,8 @@ static rt_err drop_older(struct ps_store *store, const struct ps_id *entity,
 {
 	struct ps_iter iter;
 	int seen = 0;
-	snapshot_range(&iter, store, entity->shard, entity->pid, UINT64_MAX);
-	for (; ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	derived_open_named(&iter, store, PS_SNAPSHOTS, entity, 0, UINT64_MAX);
+	for (ps_iter_rewind(&iter); ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
 		struct rt_bytes key = ps_iter_key(&iter);
 		*newest = seen == 0 ? ~derived_key_number(&iter) : *newest;
 		if (++seen >= SNAPSHOTS_KEPT) {

@@ -5,10 +5,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include <uv.h>
 
-#include "runtime/base/assert.h"
+#include "runtime/base/file.h"
+#include "runtime/base/text.h"
 
 rt_err ps_file_failed(struct rt_errinfo *info, const char *what, const char *path, int code)
 {
@@ -20,58 +22,42 @@ rt_err ps_file_failed(struct rt_errinfo *info, const char *what, const char *pat
 
 char *ps_path(const char *dir, const char *name)
 {
-	size_t size = strlen(dir) + strlen(name) + 2;
-	char *path = RT_MUST(malloc(size));
-	snprintf(path, size, "%s/%s", dir, name);
-	return path;
+	return rt_text_format("%s/%s", dir, name);
 }
 
 char *ps_concat(const char *text, const char *ending)
 {
-	char *joined = NULL;
-	int size = asprintf(&joined, "%s%s", text, ending);
-	RT_ASSERT(size >= 0);
-	return joined;
+	return rt_text_format("%s%s", text, ending);
 }
 
 bool ps_exists(const char *path)
 {
-	uv_fs_t req;
-	int code = uv_fs_stat(NULL, &req, path, NULL);
-	uv_fs_req_cleanup(&req);
-	return code == 0;
+	struct stat file;
+	return stat(path, &file) == 0;
 }
 
-static int sync_dir(const char *dir)
+uint64_t ps_file_size(const char *path, const char *ending)
 {
-	uv_fs_t req;
-	int file = uv_fs_open(NULL, &req, dir, UV_FS_O_RDONLY | UV_FS_O_DIRECTORY, 0, NULL);
-	uv_fs_req_cleanup(&req);
-	if (file < 0) {
-		return file;
-	}
-	int code = uv_fs_fsync(NULL, &req, file, NULL);
-	uv_fs_req_cleanup(&req);
-	uv_fs_close(NULL, &req, file, NULL);
-	uv_fs_req_cleanup(&req);
-	return code;
+	struct stat file;
+	char *whole = ps_concat(path, ending);
+	uint64_t size = stat(whole, &file) == 0 ? (uint64_t)file.st_size : 0;
+	free(whole);
+	return size;
 }
 
-/* Makes one directory and syncs its parent, which holds its name. */
-static int make_one(char *dir)
+/* Creates one directory, and syncs its parent, which holds its name. Returns 0 or a negative
+ * errno. */
+static int files_make_dir(char *dir)
 {
-	uv_fs_t req;
-	int code = uv_fs_mkdir(NULL, &req, dir, 0750, NULL);
-	uv_fs_req_cleanup(&req);
-	if (code != 0) {
-		return code == UV_EEXIST ? 0 : code;
+	if (mkdir(dir, 0750) != 0) {
+		return errno == EEXIST ? 0 : -errno;
 	}
 	char *slash = strrchr(dir, '/');
 	if (slash == NULL) {
-		return sync_dir(".");
+		return rt_dir_sync(".") == 0 ? 0 : -errno;
 	}
 	*slash = '\0';
-	code = sync_dir(slash == dir ? "/" : dir);
+	int code = rt_dir_sync(slash == dir ? "/" : dir) == 0 ? 0 : -errno;
 	*slash = '/';
 	return code;
 }
@@ -82,45 +68,29 @@ rt_err ps_dir_make(const char *dir, struct rt_errinfo *info)
 	int code = 0;
 	for (char *at = path + 1; code == 0 && (at = strchr(at, '/')) != NULL; at++) {
 		*at = '\0';
-		code = make_one(path);
+		code = files_make_dir(path);
 		*at = '/';
 	}
 	free(path);
 	return code == 0 ? RT_OK : ps_file_failed(info, "make directory", dir, code);
 }
 
-static int files_remove(const char *dir, uv_fs_t *list)
-{
-	uv_dirent_t entry;
-	int code = 0;
-	while (code == 0 && uv_fs_scandir_next(list, &entry) == 0) {
-		uv_fs_t req;
-		char *path = ps_path(dir, entry.name);
-		code = uv_fs_unlink(NULL, &req, path, NULL);
-		uv_fs_req_cleanup(&req);
-		free(path);
-	}
-	return code;
-}
-
 rt_err ps_dir_remove(const char *dir, struct rt_errinfo *info)
 {
 	uv_fs_t list;
+	uv_dirent_t entry;
 	int code = uv_fs_scandir(NULL, &list, dir, 0, NULL);
-	if (code == UV_ENOENT) {
-		uv_fs_req_cleanup(&list);
-		return RT_OK;
-	}
-	if (code >= 0) {
-		code = files_remove(dir, &list);
+	bool missing = code == UV_ENOENT;
+	while (code >= 0 && uv_fs_scandir_next(&list, &entry) == 0) {
+		char *path = ps_path(dir, entry.name);
+		code = unlink(path) == 0 ? 0 : -errno;
+		free(path);
 	}
 	uv_fs_req_cleanup(&list);
-	if (code == 0) {
-		uv_fs_t req;
-		code = uv_fs_rmdir(NULL, &req, dir, NULL);
-		uv_fs_req_cleanup(&req);
+	if (code >= 0) {
+		code = rmdir(dir) == 0 ? 0 : -errno;
 	}
-	return code == 0 ? RT_OK : ps_file_failed(info, "remove", dir, code);
+	return code == 0 || missing ? RT_OK : ps_file_failed(info, "remove", dir, code);
 }
 
 rt_err ps_dir_rename(const char *dir, const char *from, const char *to, struct rt_errinfo *info)
@@ -133,40 +103,16 @@ rt_err ps_dir_rename(const char *dir, const char *from, const char *to, struct r
 
 rt_err ps_dir_sync(const char *dir, struct rt_errinfo *info)
 {
-	int code = sync_dir(dir);
-	return code == 0 ? RT_OK : ps_file_failed(info, "sync", dir, code);
-}
-
-static int write_synced(const char *path, const char *text)
-{
-	uv_fs_t req;
-	int flags = UV_FS_O_WRONLY | UV_FS_O_CREAT | UV_FS_O_TRUNC;
-	int file = uv_fs_open(NULL, &req, path, flags, 0640, NULL);
-	uv_fs_req_cleanup(&req);
-	if (file < 0) {
-		return file;
-	}
-	size_t size = strlen(text);
-	uv_buf_t bytes = uv_buf_init((char *)(uintptr_t)text, (unsigned)size);
-	int code = uv_fs_write(NULL, &req, file, &bytes, 1, 0, NULL);
-	uv_fs_req_cleanup(&req);
-	if (code >= 0) {
-		/* A write that is cut short gives no reason: it is a full disk. */
-		code = (size_t)code < size ? UV_ENOSPC : uv_fs_fsync(NULL, &req, file, NULL);
-		uv_fs_req_cleanup(&req);
-	}
-	uv_fs_close(NULL, &req, file, NULL);
-	uv_fs_req_cleanup(&req);
-	return code;
+	return rt_dir_sync(dir) == 0 ? RT_OK : ps_file_failed(info, "sync", dir, -errno);
 }
 
 rt_err ps_file_write(const char *dir, const char *name, const char *text, struct rt_errinfo *info)
 {
 	char *path = ps_path(dir, name);
 	char *fresh = ps_concat(path, ".new");
-	int code = write_synced(fresh, text);
-	rt_err err = code < 0 ? ps_file_failed(info, "write", fresh, code)
-			      : ps_dir_rename(dir, fresh, path, info);
+	rt_err err = rt_file_write_synced(fresh, rt_bytes_str(text), 0640) != 0
+			     ? ps_file_failed(info, "write", fresh, -errno)
+			     : ps_dir_rename(dir, fresh, path, info);
 	free(fresh);
 	free(path);
 	return err;
@@ -174,15 +120,12 @@ rt_err ps_file_write(const char *dir, const char *name, const char *text, struct
 
 rt_err ps_file_remove(const char *dir, const char *name, struct rt_errinfo *info)
 {
-	uv_fs_t req;
 	char *path = ps_path(dir, name);
-	int code = uv_fs_unlink(NULL, &req, path, NULL);
-	uv_fs_req_cleanup(&req);
 	rt_err err = RT_OK;
-	if (code == 0) {
+	if (unlink(path) == 0) {
 		err = ps_dir_sync(dir, info);
-	} else if (code != UV_ENOENT) {
-		err = ps_file_failed(info, "remove", path, code);
+	} else if (errno != ENOENT) {
+		err = ps_file_failed(info, "remove", path, -errno);
 	}
 	free(path);
 	return err;

@@ -21,6 +21,8 @@ rt_err ps_file_failed(struct rt_errinfo *info, const char *what, const char *pat
 char *ps_path(const char *dir, const char *name);
 char *ps_concat(const char *text, const char *ending); /* returns both strings joined, malloc'd */
 bool ps_exists(const char *path);
+/* Returns the size of the file whose name is `path` followed by `ending`, or 0 if it is missing. */
+uint64_t ps_file_size(const char *path, const char *ending);
 /* Creates a directory and its missing parents. Succeeds if the directory exists. */
 RT_NODISCARD rt_err ps_dir_make(const char *dir, struct rt_errinfo *info);
 /* Removes a directory and its files; it must have no subdirectories. Succeeds if it is missing. */

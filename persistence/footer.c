@@ -10,6 +10,7 @@
 
 #include "persistence/files.h"
 #include "persistence/key.h"
+#include "proto/wire.h"
 
 /* The kind of checksum, where metaindex and index are, version, magic number. */
 #define FOOTER_BYTES  53
@@ -43,8 +44,8 @@ static struct rt_bytes block_read(int fd, struct rt_bytes handle)
 	uint64_t at = 0;
 	uint64_t size = 0;
 	const uint8_t *end = handle.data + handle.size;
-	const uint8_t *next = ps_get_varint(handle.data, end, &at);
-	next = next == NULL ? NULL : ps_get_varint(next, end, &size);
+	const uint8_t *next = pr_varint_get(handle.data, end, &at);
+	next = next == NULL ? NULL : pr_varint_get(next, end, &size);
 	uint8_t *block = next == NULL || size > BLOCK_MAX ? NULL : malloc(size + 1);
 	if (block != NULL && pread(fd, block, size, (off_t)at) != (ssize_t)size) {
 		free(block);
@@ -60,9 +61,9 @@ static const uint8_t *block_entry(const uint8_t *at, const uint8_t *end, char ke
 	uint64_t shared = 0;
 	uint64_t more = 0;
 	uint64_t size = 0;
-	at = ps_get_varint(at, end, &shared);
-	at = at == NULL ? NULL : ps_get_varint(at, end, &more);
-	at = at == NULL ? NULL : ps_get_varint(at, end, &size);
+	at = pr_varint_get(at, end, &shared);
+	at = at == NULL ? NULL : pr_varint_get(at, end, &more);
+	at = at == NULL ? NULL : pr_varint_get(at, end, &size);
 	if (at == NULL || shared > *key_size || more >= KEY_MAX - shared ||
 		more > (size_t)(end - at) || size > (size_t)(end - at) - more) {
 		return NULL;

@@ -2,6 +2,7 @@
 #include "persistence/group.h"
 
 #include "persistence/key.h"
+#include "proto/wire.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
@@ -72,8 +73,8 @@ size_t ps_group_put_run(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct 
 	RT_ASSERT(run->from > 0 && run->committed < run->from + run->count);
 	uint8_t *at = out;
 	*at++ = (uint8_t)(run->flags | PS_RUN);
-	at = ps_put_varint(ps_put_varint(ps_put_varint(at, run->shard), run->from), run->count);
-	at = ps_put_varint(at, run->from + run->count - 1 - run->committed);
+	at = pr_varint_put(pr_varint_put(pr_varint_put(at, run->shard), run->from), run->count);
+	at = pr_varint_put(at, run->from + run->count - 1 - run->committed);
 	group_add(sum, out, (size_t)(at - out));
 	return (size_t)(at - out);
 }
@@ -84,7 +85,7 @@ size_t ps_group_put_record(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, uint32_t s
 	RT_ASSERT(record.size > 0 && record.size <= PS_RECORD_MAX);
 	uint32_t check =
 		group_record_check(group_add(sum, record.data, record.size), shard, offset);
-	return (size_t)(ps_put_u32(ps_put_varint(out, record.size), check) - out);
+	return (size_t)(ps_put_u32(pr_varint_put(out, record.size), check) - out);
 }
 
 size_t ps_group_put_meta(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct ps_meta_row *row)
@@ -92,7 +93,7 @@ size_t ps_group_put_meta(uint8_t out[PS_ENTRY_HEAD], uint64_t *sum, const struct
 	out[0] = META;
 	group_add(sum, row->key.data, row->key.size);
 	group_add(sum, row->value.data, row->value.size);
-	return (size_t)(ps_put_varint(ps_put_varint(out + 1, row->key.size), row->value.size) -
+	return (size_t)(pr_varint_put(pr_varint_put(out + 1, row->key.size), row->value.size) -
 			out);
 }
 
@@ -114,7 +115,7 @@ struct cursor {
 static uint64_t group_number(struct cursor *cursor)
 {
 	uint64_t number = 0;
-	cursor->at = cursor->at == NULL ? NULL : ps_get_varint(cursor->at, cursor->end, &number);
+	cursor->at = cursor->at == NULL ? NULL : pr_varint_get(cursor->at, cursor->end, &number);
 	return number;
 }
 

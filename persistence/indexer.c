@@ -171,10 +171,7 @@ void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes p
 	if (node == NULL) {
 		return;
 	}
-	memcpy(node->bytes, pid.data, pid.size);
-	if (snapshot->state.size > 0) {
-		memcpy(node->bytes + pid.size, snapshot->state.data, snapshot->state.size);
-	}
+	rt_bytes_put(rt_bytes_put(node->bytes, pid), snapshot->state);
 	node->next = NULL;
 	node->shard = shard;
 	node->wipes = indexer->store->shards[shard].wipes_done;
@@ -457,10 +454,8 @@ rt_err ps_indexer_start(
 {
 	RT_ASSERT(threads > 0);
 	struct ps_indexer *indexer = RT_MUST(calloc(1, sizeof(*indexer)));
-	int code = uv_mutex_init(&indexer->lock);
-	RT_ASSERT(code == 0);
-	code = uv_cond_init(&indexer->wake);
-	RT_ASSERT(code == 0);
+	int failed = uv_mutex_init(&indexer->lock) | uv_cond_init(&indexer->wake);
+	RT_ASSERT(failed == 0);
 	indexer->store = store;
 	indexer->kept_ms = rt_clock_now_ms();
 	indexer->snapshots_tail = &indexer->snapshots;

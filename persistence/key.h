@@ -91,9 +91,7 @@ static inline struct rt_bytes ps_key_log(uint8_t out[PS_KEY_LOG], uint32_t shard
 static inline size_t ps_key_named(
 	uint8_t out[PS_KEY_NAMED], uint32_t shard, struct rt_bytes name, uint64_t number)
 {
-	uint8_t *at = ps_put_u16(out, shard);
-	memcpy(at, name.data, name.size);
-	at += name.size;
+	uint8_t *at = rt_bytes_put(ps_put_u16(out, shard), name);
 	*at++ = 0;
 	return (size_t)(ps_put_u64(at, number) - out);
 }
@@ -110,32 +108,6 @@ static inline struct rt_bytes ps_key_dedupe(
 static inline uint64_t ps_key_dedupe_hash(const uint8_t *key)
 {
 	return ps_get_u64(key + 2) >> 16;
-}
-
-/* Encode and decode LEB128 varints, as in protobuf. ps_put_varint writes up to 10 bytes.
- * ps_get_varint returns NULL if the varint is truncated or too long. */
-static inline uint8_t *ps_put_varint(uint8_t *at, uint64_t value)
-{
-	while (value >= 0x80) {
-		*at++ = (uint8_t)(value | 0x80);
-		value >>= 7;
-	}
-	*at++ = (uint8_t)value;
-	return at;
-}
-
-static inline const uint8_t *ps_get_varint(const uint8_t *at, const uint8_t *end, uint64_t *out)
-{
-	uint64_t value = 0;
-	for (unsigned shift = 0; shift < 64 && at < end; shift += 7) {
-		uint8_t byte = *at++;
-		value |= (uint64_t)(byte & 0x7f) << shift;
-		if (byte < 0x80) {
-			*out = value;
-			return at;
-		}
-	}
-	return NULL;
 }
 
 #endif

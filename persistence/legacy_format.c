@@ -162,10 +162,8 @@ struct legacy_page {
 static bool legacy_keep(void *arg, uint64_t offset, struct rt_bytes record)
 {
 	struct legacy_page *page = arg;
-	uint8_t *copy = RT_MUST(malloc(record.size));
 	(void)offset;
-	memcpy(copy, record.data, record.size);
-	page->records[page->run.count++] = rt_bytes_of(copy, record.size);
+	page->records[page->run.count++] = rt_bytes_dup(record);
 	page->bytes += record.size;
 	return page->run.count < PS_FETCH_MAX && page->bytes < GROUP_BYTES;
 }

@@ -128,8 +128,7 @@ static rt_err read_rows(
 		ps_key_log(high, shard, upto + 1), true, ahead_of(upto - to->next + 1, bytes)};
 	struct ps_iter iter;
 	ps_iter_init(&iter, reader->store, PS_LOG, &range);
-	rocksdb_iter_seek(iter.it, (const char *)low, sizeof(low));
-	for (; to->go && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
+	for (ps_iter_rewind(&iter); to->go && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
 		if (ps_get_u64(ps_iter_key(&iter).data + 2) != to->next) {
 			break;
 		}

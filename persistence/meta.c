@@ -27,10 +27,7 @@ void ps_meta_done(struct ps_meta *meta)
 static struct ps_meta_row meta_copy(const struct ps_meta_row *row)
 {
 	uint8_t *bytes = RT_MUST(malloc(row->key.size + row->value.size + 1));
-	memcpy(bytes, row->key.data, row->key.size);
-	if (row->value.size > 0) {
-		memcpy(bytes + row->key.size, row->value.data, row->value.size);
-	}
+	rt_bytes_put(rt_bytes_put(bytes, row->key), row->value);
 	return (struct ps_meta_row){rt_bytes_of(bytes, row->key.size),
 		rt_bytes_of(bytes + row->key.size, row->value.size)};
 }
@@ -41,10 +38,7 @@ static size_t meta_find(const struct ps_meta *meta, struct rt_bytes key, bool *s
 	size_t low = 0;
 	for (size_t high = meta->count; low < high;) {
 		size_t middle = low + (high - low) / 2;
-		struct rt_bytes there = meta->rows[middle].row.key;
-		int order =
-			memcmp(there.data, key.data, there.size < key.size ? there.size : key.size);
-		if (order < 0 || (order == 0 && there.size < key.size)) {
+		if (rt_bytes_compare(meta->rows[middle].row.key, key) < 0) {
 			low = middle + 1;
 		} else {
 			high = middle;
@@ -112,7 +106,7 @@ rt_err ps_store_meta_get(
 	uv_mutex_lock(&meta->lock);
 	size_t at = meta_find(meta, key, &same);
 	if (same) {
-		*out = meta_copy(&(struct ps_meta_row){.key = meta->rows[at].row.value}).key;
+		*out = rt_bytes_dup(meta->rows[at].row.value);
 	}
 	uv_mutex_unlock(&meta->lock);
 	return same ? RT_OK : RT_E_NOTFOUND;
@@ -173,12 +167,7 @@ rt_err ps_meta_get_number(struct ps_store *store, const char name[6], uint32_t s
 	if (ps_store_meta_get(store, ps_meta_key(key, name, shard), &value, info) != RT_OK) {
 		return RT_OK;
 	}
-	bool good = value.size == 8;
-	if (good) {
-		*out = ps_get_u64(value.data);
-	}
+	rt_err err = ps_db_decode_number(store, value, out, info);
 	rt_bytes_free(value);
-	return good ? RT_OK
-		    : rt_errinfo_set(
-			      info, RT_E_CORRUPT, "%s: a position row is damaged", store->db_dir);
+	return err;
 }

@@ -105,28 +105,20 @@ static rt_err write_identity(
 	if (code != 0) {
 		return rt_errinfo_set(info, RT_E_IO, "no random bytes for the store's id");
 	}
-	for (size_t i = 0; i < sizeof(random); i++) {
-		snprintf(&store->id[2 * i], 3, "%02x", random[i]);
-	}
+	rt_put_hex(store->id, rt_bytes_of(random, sizeof(random)));
 	if (options->first_row != NULL) {
 		ps_meta_put(store, options->first_row);
 	}
 	return write_format(store, PS_STORE_FORMAT, shards_wanted(options), info);
 }
 
-static rt_err fill_new(struct ps_store *store, const char *dir,
-	const struct ps_store_options *options, struct rt_errinfo *info)
-{
-	RT_TRY(ps_db_open(store, dir, true, info));
-	RT_TRY(write_identity(store, options, info));
-	return ps_journal_create(&(struct ps_journal_dir){dir, store->id}, info);
-}
-
 static rt_err opening_make(struct ps_store *store, const char *fresh,
 	const struct ps_store_options *options, struct rt_errinfo *info)
 {
 	RT_TRY(ps_dir_remove(fresh, info));
-	RT_TRY(fill_new(store, fresh, options, info));
+	RT_TRY(ps_db_open(store, fresh, true, info));
+	RT_TRY(write_identity(store, options, info));
+	RT_TRY(ps_journal_create(&(struct ps_journal_dir){fresh, store->id}, info));
 	ps_db_close(store);
 	RT_TRY(ps_dir_sync(fresh, info));
 	return ps_dir_rename(options->dir, fresh, store->db_dir, info);

@@ -11,7 +11,7 @@
 
 #define LOAD_BYTES      (1024u * 1024u)
 #define SCAN_BYTES      (256u * 1024u)
-#define SCAN_LOOKS      262144u /* records that one scan looks at, matching or not */
+#define SCAN_LOOKS      262144u /* records that one scan looks at, copied or not */
 #define INDEX_PAGE      1024u
 #define RECORD_OVERHEAD 32u /* of the lists, counted against max_bytes */
 
@@ -301,7 +301,6 @@ rt_err ps_walk_run(struct ps_walk *walk, struct ps_store *store, ps_visit_fn *vi
 }
 
 struct scanning {
-	struct ps_scan *scan;
 	struct batch batch;
 	struct load_page page;
 	size_t max_bytes;
@@ -309,48 +308,13 @@ struct scanning {
 	rt_err err;
 };
 
-static bool loading_has_tag(struct rt_bytes bytes, struct rt_bytes tag, bool *out)
-{
-	struct ps_record record;
-	if (ps_record_decode(bytes, &record) != RT_OK) {
-		return false;
-	}
-	*out = false;
-	struct ps_event event;
-	while (!*out && ps_record_next_event(&record.events, &event)) {
-		struct rt_bytes one;
-		while (!*out && ps_record_next_tag(&event.tags, &one)) {
-			*out = rt_bytes_equal(one, tag);
-		}
-	}
-	return true;
-}
-
-/* False when the bytes are no record. */
-static bool loading_matches(const struct ps_scan *scan, struct rt_bytes bytes, bool *out)
+static rt_err scan_record(struct scanning *scanning, uint64_t offset, struct rt_bytes bytes)
 {
 	struct ps_record head;
 	if (ps_record_peek(bytes, &head) != RT_OK) {
-		return false;
-	}
-	*out = head.kind == PS_KIND_COMMAND;
-	if (*out && scan->pid.size > 0) {
-		*out = rt_bytes_equal(head.pid, scan->pid);
-	}
-	if (*out && scan->type.size > 0) {
-		*out = head.pid.size > scan->type.size && head.pid.data[scan->type.size] == '|' &&
-		       memcmp(head.pid.data, scan->type.data, scan->type.size) == 0;
-	}
-	return !*out || scan->tag.size == 0 || loading_has_tag(bytes, scan->tag, out);
-}
-
-static rt_err scan_record(struct scanning *scanning, uint64_t offset, struct rt_bytes bytes)
-{
-	bool match = false;
-	if (!loading_matches(scanning->scan, bytes, &match)) {
 		return not_a_record(&scanning->batch, offset);
 	}
-	if (match) {
+	if (head.kind == PS_KIND_COMMAND) {
 		RT_TRY(load_page_add(&scanning->page, offset, bytes));
 	}
 	bool full =
@@ -367,13 +331,12 @@ static bool scan_visit(void *arg, uint64_t offset, struct rt_bytes record)
 
 void ps_scan_run(struct ps_scan *scan, struct ps_store *store)
 {
-	struct scanning scanning = {.scan = scan,
-		.batch = {store, scan->shard, &scan->info},
+	struct scanning scanning = {.batch = {store, scan->shard, &scan->info},
 		.max_bytes = scan->max_bytes == 0 ? SCAN_BYTES : scan->max_bytes};
 	struct ps_walk walk = {.shard = scan->shard,
 		.from = scan->from,
 		.upto = scan->upto,
-		.tag = scan->tag,
+
 		.bytes = scanning.max_bytes};
 	rt_err err = ps_walk_run(&walk, store, scan_visit, &scanning, &scan->info);
 	scan->err = err == RT_OK && scanning.err != RT_E_FULL ? scanning.err : err;

@@ -125,10 +125,8 @@ rt_err ps_reader_start(
 	reader->threads = list;
 	STAILQ_INIT(&reader->jobs);
 	STAILQ_INIT(&reader->low_priority);
-	int code = uv_mutex_init(&reader->lock);
-	RT_ASSERT(code == 0);
-	code = uv_cond_init(&reader->queued);
-	RT_ASSERT(code == 0);
+	int failed = uv_mutex_init(&reader->lock) | uv_cond_init(&reader->queued);
+	RT_ASSERT(failed == 0);
 	while (reader->thread_count < threads &&
 		uv_thread_create(&list[reader->thread_count], reader_run, reader) == 0) {
 		reader->thread_count++;

@@ -108,15 +108,12 @@ struct ps_walk {
 RT_NODISCARD rt_err ps_walk_run(struct ps_walk *walk, struct ps_store *store, ps_visit_fn *visit,
 	void *arg, struct rt_errinfo *info);
 
-/* A job that reads a shard's records from..upto, and keeps copies of those that pass a filter. */
+/* A job that reads a shard's records from..upto, and keeps copies of the commands' records. */
 struct ps_scan {
 	struct ps_job job;
 	uint32_t shard;
 	uint64_t from, upto; /* upto must not exceed the committed offset */
-	/* Filters, each empty to match all. `type` is compared with the part of the pid before
-	 * '|'. */
-	struct rt_bytes type, tag, pid;
-	size_t max_bytes; /* stop after this many bytes of matching records; 0 means 256 KiB */
+	size_t max_bytes;    /* stop after this many bytes of copied records; 0 means 256 KiB */
 	rt_err err;
 	struct rt_errinfo info;
 	struct rt_bytes *records;

@@ -401,8 +401,7 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 
 static uint8_t *record_put_event(uint8_t *at, const struct ps_event_out *event)
 {
-	*at++ = (uint8_t)(REC_EVENT << 3 | PR_WIRE_BYTES);
-	at = pr_varint_put(at, event_size(event));
+	at = pr_item_begin(at, REC_EVENT, event_size(event));
 	at = pr_bytes_put(at, EV_MANIFEST, event->manifest);
 	at = pr_number_put(at, EV_VERSION, event->version);
 	at = pr_bytes_put(at, EV_PAYLOAD, event->payload);
@@ -442,8 +441,7 @@ uint8_t *ps_record_encode(
 	at = pr_bytes_put(at, REC_TRACE, head->traceparent);
 	at = pr_bytes_put(at, REC_TIMERS, head->timers);
 	if (head->permissions != 0) {
-		*at++ = (uint8_t)(REC_SENDER << 3 | PR_WIRE_BYTES);
-		*at++ = SENDER_BYTES;
+		at = pr_item_begin(at, REC_SENDER, SENDER_BYTES);
 		at = rt_put_le(rt_put_le(at, head->permissions, 4), head->fingerprint, 8);
 	}
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));

@@ -4,11 +4,13 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include <uv.h>
 
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/file.h"
 
 bool ps_scratch_needed(const char *dir)
 {
@@ -25,17 +27,19 @@ static bool ends_in(const char *name, const char *end)
 	return size > tail && strcmp(name + size - tail, end) == 0;
 }
 
+/* Links a table file, and copies any other file. A copy gets write permission, which the original
+ * may lack. Returns 0 or a negative errno. */
 static int scratch_bring(const char *from, const char *to)
 {
+	if (ends_in(from, ".sst") || ends_in(from, ".blob")) {
+		return symlink(from, to) == 0 ? 0 : -errno;
+	}
 	uv_fs_t req;
-	int code = ends_in(from, ".sst") || ends_in(from, ".blob")
-			   ? uv_fs_symlink(NULL, &req, from, to, 0, NULL)
-			   : uv_fs_copyfile(NULL, &req, from, to, 0, NULL);
+	int code = uv_fs_copyfile(NULL, &req, from, to, 0, NULL);
 	uv_fs_req_cleanup(&req);
-	return code;
+	return code == 0 && chmod(to, 0600) != 0 ? -errno : code;
 }
 
-/* What was copied from a read-only disk cannot be written either, unless it is made so. */
 static int bring_all(const char *from_dir, const char *to_dir)
 {
 	uv_fs_t list;
@@ -45,11 +49,6 @@ static int bring_all(const char *from_dir, const char *to_dir)
 		char *from = ps_path(from_dir, entry.name);
 		char *to = ps_path(to_dir, entry.name);
 		code = scratch_bring(from, to);
-		if (code >= 0 && !ends_in(from, ".sst") && !ends_in(from, ".blob")) {
-			uv_fs_t req;
-			code = uv_fs_chmod(NULL, &req, to, 0600, NULL);
-			uv_fs_req_cleanup(&req);
-		}
 		free(from);
 		free(to);
 	}
@@ -92,12 +91,8 @@ rt_err ps_scratch_make(const char *dir, char **out, struct rt_errinfo *info)
 
 void ps_scratch_remove(char *scratch)
 {
-	static const char *const folders[] = {"db", "tmp", ""};
-	for (size_t i = 0; scratch != NULL && i < sizeof(folders) / sizeof(folders[0]); i++) {
-		char *path = ps_path(scratch, folders[i]);
-		rt_err err = ps_dir_remove(path, NULL);
-		RT_MAYBE(err != RT_OK); /* it is in the system's temporary directory */
-		free(path);
+	if (scratch != NULL) {
+		(void)rt_tree_remove(scratch); /* Leftovers are in the temporary directory. */
 	}
 	free(scratch);
 }

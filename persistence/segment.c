@@ -12,6 +12,7 @@
 #include "persistence/key.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/text.h"
 
 #define MAGIC       "troupe journal\n"
 #define ID_AT       16u
@@ -23,9 +24,7 @@
 
 char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number)
 {
-	char name[40];
-	snprintf(name, sizeof(name), "%06llu" PS_SEGMENT_ENDING, (unsigned long long)number);
-	return ps_path(home->dir, name);
+	return rt_text_format("%s/%06llu" PS_SEGMENT_ENDING, home->dir, (unsigned long long)number);
 }
 
 /* Takes the path. NULL: it cannot be opened, and *err says why. */

@@ -56,6 +56,15 @@ bool ps_store_space_low(const struct ps_store *store)
 	return atomic_load_explicit(&store->space_low, memory_order_relaxed);
 }
 
+/* Returns an integer property of a family, or 0 if RocksDB does not report it. */
+static uint64_t store_property(const struct ps_store *store, int family, const char *name)
+{
+	uint64_t value = 0;
+	int failed =
+		rocksdb_property_int_cf(store->rocks.db, store->rocks.family[family], name, &value);
+	return failed == 0 ? value : 0;
+}
+
 /* A universal compaction may rewrite a whole family before it frees the old files. */
 static uint64_t store_reserve(const struct ps_store *store)
 {
@@ -65,12 +74,8 @@ static uint64_t store_reserve(const struct ps_store *store)
 		return store->free_low;
 	}
 	for (size_t i = 0; i < sizeof(universal) / sizeof(universal[0]); i++) {
-		uint64_t bytes = 0;
-		if (rocksdb_property_int_cf(store->rocks.db, store->rocks.family[universal[i]],
-			    "rocksdb.live-sst-files-size", &bytes) == 0 &&
-			bytes > most) {
-			most = bytes;
-		}
+		uint64_t bytes = store_property(store, universal[i], "rocksdb.live-sst-files-size");
+		most = bytes > most ? bytes : most;
 	}
 	return PS_RESERVE_BYTES + most;
 }
@@ -120,11 +125,7 @@ static uint64_t property_sum(struct ps_store *store, const char *name)
 {
 	uint64_t sum = 0;
 	for (int i = 0; i < PS_FAMILIES; i++) {
-		uint64_t value = 0;
-		if (rocksdb_property_int_cf(
-			    store->rocks.db, store->rocks.family[i], name, &value) == 0) {
-			sum += value;
-		}
+		sum += store_property(store, i, name);
 	}
 	return sum;
 }
@@ -158,7 +159,7 @@ void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 
 uint64_t ps_store_backlog(const struct ps_store *store)
 {
-	uint64_t done = store_load(
-		&store->counts.indexed); /* first, so that the difference is not negative */
+	/* Read `indexed` first, so that the difference is not negative. */
+	uint64_t done = store_load(&store->counts.indexed);
 	return store_load(&store->counts.staged) - done;
 }

@@ -26,8 +26,7 @@ static void batch_put(struct ps_table *table, struct rt_bytes key, struct rt_byt
 	if (table->batch == NULL) {
 		table->batch = rocksdb_writebatch_create();
 	}
-	rocksdb_writebatch_put_cf(table->batch, table->store->rocks.family[table->family],
-		(const char *)key.data, key.size, (const char *)value.data, value.size);
+	ps_batch_put(table->store, table->batch, table->family, &(struct ps_meta_row){key, value});
 	if (rocksdb_writebatch_count(table->batch) == PS_ROWS_PER_BATCH) {
 		table_write_batch(table);
 	}

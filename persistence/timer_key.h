@@ -24,11 +24,9 @@ static inline uint8_t *ps_key_timers(
 {
 	uint8_t *at = ps_put_u16(out, shard);
 	*at++ = kind;
-	if (name.size > 0) {
-		memcpy(at, name.data, name.size);
-	}
-	at[name.size] = 0;
-	return at + name.size + 1;
+	at = rt_bytes_put(at, name);
+	*at++ = 0;
+	return at;
 }
 
 static inline struct rt_bytes ps_key_timer_due(
@@ -42,10 +40,7 @@ static inline struct rt_bytes ps_key_timer_named(
 	uint8_t out[PS_KEY_TIMER], uint32_t shard, struct rt_bytes pid, struct rt_bytes name)
 {
 	uint8_t *at = ps_key_timers(out, shard, PS_TIMER_NAMED, pid);
-	if (name.size > 0) {
-		memcpy(at, name.data, name.size);
-	}
-	return rt_bytes_of(out, (size_t)(at - out) + name.size);
+	return rt_bytes_of(out, (size_t)(rt_bytes_put(at, name) - out));
 }
 
 #endif

@@ -36,18 +36,12 @@ static void changes_add(struct changes *changes, uint32_t shard, uint64_t offset
 	}
 }
 
-static int change_compare_text(struct rt_bytes a, struct rt_bytes b)
-{
-	int order = memcmp(a.data, b.data, a.size < b.size ? a.size : b.size);
-	return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 /* 0: of the same timer. */
 static int change_compare_names(const struct change *a, const struct change *b)
 {
 	int order = (a->shard > b->shard) - (a->shard < b->shard);
-	order = order != 0 ? order : change_compare_text(a->pid, b->pid);
-	return order != 0 ? order : change_compare_text(a->name, b->name);
+	order = order != 0 ? order : rt_bytes_compare(a->pid, b->pid);
+	return order != 0 ? order : rt_bytes_compare(a->name, b->name);
 }
 
 static int change_compare(const void *left, const void *right)
@@ -166,8 +160,8 @@ rt_err ps_timers_find(struct ps_store *store, struct rt_errinfo *info)
 			err = ps_store_read(store, changes.shard, shard->first, shard->watermark,
 				changes_visit, &changes, info);
 		}
-		if (err ==
-			RT_E_CORRUPT) { /* The store opened before, and most of it can be read. */
+		/* Damage does not prevent the upgrade: most of the store can still be read. */
+		if (err == RT_E_CORRUPT) {
 			rt_log(RT_LOG_ERROR, "store", "%s", info->text);
 			err = RT_OK;
 		}

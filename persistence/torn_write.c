@@ -184,15 +184,6 @@ static void manifest_name(const char *dir, char name[NAME_MAX_])
 	name[strspn(name, "MANIFEST-0123456789")] = '\0';
 }
 
-static bool has_data(const char *dir, const char *name)
-{
-	struct stat info;
-	char *path = ps_path(dir, name);
-	bool has = stat(path, &info) == 0 && info.st_size > 0;
-	free(path);
-	return has;
-}
-
 static void newest_wal_name(const char *dir, char name[NAME_MAX_])
 {
 	uv_fs_t list;
@@ -203,11 +194,13 @@ static void newest_wal_name(const char *dir, char name[NAME_MAX_])
 		while (uv_fs_scandir_next(&list, &entry) == 0) {
 			char *end;
 			uint64_t number = strtoull(entry.name, &end, 10);
+			char *path = ps_path(dir, entry.name);
 			if (strcmp(end, ".log") == 0 && strlen(entry.name) < NAME_MAX_ &&
-				number >= newest && has_data(dir, entry.name)) {
+				number >= newest && ps_file_size(path, "") > 0) {
 				newest = number;
 				memcpy(name, entry.name, strlen(entry.name) + 1);
 			}
+			free(path);
 		}
 	}
 	uv_fs_req_cleanup(&list);

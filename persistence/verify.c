@@ -4,6 +4,8 @@
 
 #include "persistence/db.h"
 #include "persistence/scratch.h"
+#include "proto/wire.h"
+#include "runtime/base/hash.h"
 
 #define READAHEAD      (2u * 1024u * 1024u)
 #define PROGRESS_EVERY 1000000u
@@ -46,13 +48,14 @@ static void verify_problem(struct verify *verify, uint64_t offset, const char *w
 	verify_say(verify, line);
 }
 
-static uint64_t hash_pid(struct rt_bytes pid)
+/* Returns the slot with this hash, or the free slot where it belongs. */
+static struct known *verify_slot(struct known *table, size_t cap, uint64_t hash)
 {
-	uint64_t hash = UINT64_C(1469598103934665603);
-	for (size_t i = 0; i < pid.size; i++) {
-		hash = (hash ^ pid.data[i]) * UINT64_C(1099511628211);
+	size_t at = hash & (cap - 1);
+	while (table[at].hash != 0 && table[at].hash != hash) {
+		at = (at + 1) & (cap - 1);
 	}
-	return hash ^ hash >> 29 ^ 1;
+	return &table[at];
 }
 
 static bool verify_grow(struct verify *verify)
@@ -65,11 +68,7 @@ static bool verify_grow(struct verify *verify)
 	for (size_t i = 0; i < verify->known_cap; i++) {
 		const struct known *old = &verify->known[i];
 		if (old->hash != 0) {
-			size_t at = old->hash & (cap - 1);
-			while (known[at].hash != 0) {
-				at = (at + 1) & (cap - 1);
-			}
-			known[at] = *old;
+			*verify_slot(known, cap, old->hash) = *old;
 		}
 	}
 	free(verify->known);
@@ -83,16 +82,12 @@ static struct known *verify_entity(struct verify *verify, struct rt_bytes pid)
 	if (verify->known_count * 2 >= verify->known_cap && !verify_grow(verify)) {
 		return NULL;
 	}
-	uint64_t hash = hash_pid(pid);
-	size_t at = hash & (verify->known_cap - 1);
-	while (verify->known[at].hash != 0 && verify->known[at].hash != hash) {
-		at = (at + 1) & (verify->known_cap - 1);
-	}
-	if (verify->known[at].hash == 0) {
-		verify->known[at].hash = hash;
-		verify->known_count++;
-	}
-	return &verify->known[at];
+	uint64_t hash = rt_hash(pid.data, pid.size);
+	hash += hash == 0; /* 0 marks a free slot */
+	struct known *slot = verify_slot(verify->known, verify->known_cap, hash);
+	verify->known_count += slot->hash == 0;
+	slot->hash = hash;
+	return slot;
 }
 
 static bool check_record(void *arg, uint64_t offset, struct rt_bytes bytes)
@@ -155,8 +150,8 @@ static rt_err check_index_row(
 	while (at != NULL && at < end) {
 		uint64_t delta = 0;
 		uint64_t events = 0;
-		at = ps_get_varint(at, end, &delta);
-		at = at == NULL ? NULL : ps_get_varint(at, end, &events);
+		at = pr_varint_get(at, end, &delta);
+		at = at == NULL ? NULL : pr_varint_get(at, end, &events);
 		offset += delta;
 		if (at == NULL) {
 			break;
@@ -194,7 +189,7 @@ static void shard_range(struct verify *verify, struct ps_iter *iter, enum ps_fam
 	struct ps_range range = {rt_bytes_of(low, sizeof(low)),
 		ps_key_shard_end(high, verify->shard), true, READAHEAD};
 	ps_iter_init(iter, verify->store, family, &range);
-	rocksdb_iter_seek(iter->it, (const char *)low, sizeof(low));
+	ps_iter_rewind(iter);
 }
 
 static rt_err check_index(struct verify *verify, struct rt_errinfo *info)

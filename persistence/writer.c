@@ -145,10 +145,7 @@ rt_err ps_round_add_meta(struct ps_round *round, struct rt_bytes key, struct rt_
 	if (copy == NULL) {
 		return RT_E_NOMEM;
 	}
-	memcpy(copy, key.data, key.size);
-	if (value.size > 0) {
-		memcpy(copy + key.size, value.data, value.size);
-	}
+	rt_bytes_put(rt_bytes_put(copy, key), value);
 	round->meta[round->meta_count++] = (struct ps_meta_row){
 		rt_bytes_of(copy, key.size), rt_bytes_of(copy + key.size, value.size)};
 	return RT_OK;
@@ -376,10 +373,8 @@ rt_err ps_writer_start(struct ps_store *store, struct rt_system *system, struct 
 	writer->tail = &writer->head;
 	writer->system = system;
 	writer->start = RT_MUST(calloc(store->log_count + 1u, sizeof(*writer->start)));
-	int code = uv_mutex_init(&writer->lock);
-	RT_ASSERT(code == 0);
-	code = uv_cond_init(&writer->queued);
-	RT_ASSERT(code == 0);
+	int failed = uv_mutex_init(&writer->lock) | uv_cond_init(&writer->queued);
+	RT_ASSERT(failed == 0);
 	writer->checkpointer = ps_checkpointer_start(store);
 	if (writer->checkpointer == NULL ||
 		uv_thread_create(&writer->thread, writer_run, writer) != 0) {

@@ -65,51 +65,40 @@ static rt_err block_unpack(struct ps_backup *backup, const struct ps_backup_part
 		       : block_damaged(part, block, "does not have these records", info);
 }
 
-struct reading {
-	struct ps_backup *backup;
-	uint32_t log;
-	uint64_t from;
-	ps_visit_fn *visit;
-	void *arg;
-	bool more;
-};
-
-static rt_err reading_show(struct reading *reading, const struct ps_backup_part *part,
-	const struct ps_backup_block *block, struct rt_errinfo *info)
+/* Passes a block's records from offset `from` on to the visitor. Returns false if it stops. */
+static bool block_visit(const struct ps_backup_block *block, struct rt_bytes records, uint64_t from,
+	ps_visit_fn *visit, void *arg)
 {
-	struct rt_bytes rest, record;
-	RT_TRY(block_unpack(reading->backup, part, block, &rest, info));
-	for (uint64_t offset = block->first;
-		reading->more && pr_item_next(&rest, PS_PART_RECORD, &record) == 1; offset++) {
-		reading->more =
-			offset < reading->from || reading->visit(reading->arg, offset, record);
-	}
-	return RT_OK;
-}
-
-static rt_err reading_show_part(
-	struct reading *reading, const struct ps_backup_part *part, struct rt_errinfo *info)
-{
-	for (uint32_t i = 0; reading->more && i < part->block_count; i++) {
-		const struct ps_backup_block *block = &part->blocks[i];
-		if (block->log == reading->log && block->first + block->count > reading->from) {
-			RT_TRY(reading_show(reading, part, block, info));
+	struct rt_bytes record;
+	for (uint64_t offset = block->first; pr_item_next(&records, PS_PART_RECORD, &record) == 1;
+		offset++) {
+		if (offset >= from && !visit(arg, offset, record)) {
+			return false;
 		}
 	}
-	return RT_OK;
+	return true;
 }
 
 rt_err ps_backup_read(struct ps_backup *backup, const struct ps_backup_span *span,
 	ps_visit_fn *visit, void *arg, struct rt_errinfo *info)
 {
-	struct reading reading = {backup, span->log, span->from, visit, arg, true};
 	RT_ASSERT(span->last < backup->part_count && span->log < backup->log_count);
-	for (uint32_t i = 0; reading.more && i <= span->last; i++) {
+	for (uint32_t i = 0; i <= span->last; i++) {
+		const struct ps_backup_part *part = &backup->parts[i];
 		if (span->out_part != NULL) {
 			*span->out_part = i;
 		}
-		if (backup->parts[i].ends[span->log].offset >= span->from) {
-			RT_TRY(reading_show_part(&reading, &backup->parts[i], info));
+		bool has_wanted = part->ends[span->log].offset >= span->from;
+		for (uint32_t k = 0; has_wanted && k < part->block_count; k++) {
+			const struct ps_backup_block *block = &part->blocks[k];
+			struct rt_bytes records;
+			if (block->log != span->log || block->first + block->count <= span->from) {
+				continue;
+			}
+			RT_TRY(block_unpack(backup, part, block, &records, info));
+			if (!block_visit(block, records, span->from, visit, arg)) {
+				return RT_OK;
+			}
 		}
 	}
 	return RT_OK;

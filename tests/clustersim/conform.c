@@ -418,28 +418,57 @@ static void do_lookup(struct run *run)
 
 static void do_scan(struct run *run)
 {
-	char pid[32];
 	uint32_t shard = below(run, CONFORM_SHARDS);
 	const struct log *log = &run->logs[shard];
 	struct ps_scan scan = {.shard = shard,
 		.from = log->first + below(run, 40),
 		.upto = log->committed,
 		.max_bytes = chance(run, 50) ? 1 + below(run, 2000) : 0};
-	if (chance(run, 30)) {
-		scan.type = rt_bytes_str("account");
-	}
-	if (chance(run, 30)) {
-		scan.tag = rt_bytes_str(chance(run, 50) ? "red" : "blue");
-	}
-	if (chance(run, 30)) {
-		scan.pid = pid_of(below(run, PIDS), pid);
-	}
 	ps_scan_run(&scan, run->bed->store);
 	fprintf(run->out, "scan %u %" PRIu64 "..%" PRIu64 ": %s next %" PRIu64, shard, scan.from,
 		scan.upto, rt_err_name(scan.err), scan.next);
 	say_list(run, scan.records, scan.offsets, scan.record_count);
 	fprintf(run->out, "\n");
 	ps_scan_clear(&scan);
+}
+
+struct tagged {
+	struct run *run;
+	struct rt_bytes tag;
+};
+
+/* A walk filters only up to the index watermark, which may differ between the stores. */
+static bool say_if_tagged(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	const struct tagged *tagged = arg;
+	struct ps_record record;
+	struct ps_event event;
+	struct rt_bytes tag;
+	bool found = false;
+	RT_ASSERT(ps_record_decode(bytes, &record) == RT_OK);
+	while (ps_record_next_event(&record.events, &event)) {
+		while (ps_record_next_tag(&event.tags, &tag)) {
+			found = found || rt_bytes_equal(tag, tagged->tag);
+		}
+	}
+	if (found) {
+		say_list(tagged->run, &bytes, &offset, 1);
+	}
+	return true;
+}
+
+static void do_walk(struct run *run)
+{
+	uint32_t shard = below(run, CONFORM_SHARDS);
+	const struct log *log = &run->logs[shard];
+	struct tagged tagged = {run, rt_bytes_str(chance(run, 50) ? "red" : "blue")};
+	struct ps_walk walk = {.shard = shard,
+		.from = log->first + below(run, 40),
+		.upto = log->committed,
+		.tag = tagged.tag};
+	fprintf(run->out, "walk %u %" PRIu64 "..%" PRIu64 ":", shard, walk.from, walk.upto);
+	rt_err err = ps_walk_run(&walk, run->bed->store, say_if_tagged, &tagged, NULL);
+	fprintf(run->out, " %s next %" PRIu64 "\n", rt_err_name(err), walk.next);
 }
 
 struct seen {
@@ -544,7 +573,7 @@ static void do_reopen(struct run *run, bool leave_tail)
 static void step(struct run *run)
 {
 	static void (*const reads[])(struct run *) = {do_load, do_load, do_load, do_lookup,
-		do_lookup, do_scan, do_scan, do_read, do_rows, do_timers, do_timers};
+		do_lookup, do_scan, do_walk, do_read, do_rows, do_timers, do_timers};
 	uint32_t what = below(run, 100);
 	if (what < 25 && !run->failed) {
 		do_rounds(run);

@@ -12,6 +12,7 @@
 
 #include "persistence/indexer.h"
 #include "persistence/reader.h"
+#include "proto/wire.h"
 #include "tests/unit/persistence/world.h"
 
 static char fault_file[32]; /* part of the path; set while no call is under way */
@@ -495,7 +496,7 @@ static void put_index_row(struct world *world, rocksdb_writebatch_t *batch, uint
 	uint8_t key[PS_KEY_NAMED];
 	uint8_t value[20];
 	size_t size = ps_key_named(key, 1, rt_bytes_str("t|often"), n);
-	uint8_t *end = ps_put_varint(ps_put_varint(value, n), 1);
+	uint8_t *end = pr_varint_put(pr_varint_put(value, n), 1);
 	rocksdb_writebatch_put_cf(batch, world->store->rocks.family[PS_INDEX], (const char *)key,
 		size, (const char *)value, (size_t)(end - value));
 }

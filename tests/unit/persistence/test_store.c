@@ -469,6 +469,21 @@ static void scan(struct world *world, struct ps_scan *scan, size_t expected)
 	assert_int_equal(scan->next, scan->upto + 1);
 }
 
+static bool count_record(void *arg, uint64_t offset, struct rt_bytes record)
+{
+	(void)offset, (void)record;
+	++*(size_t *)arg;
+	return true;
+}
+
+static size_t walk_count(struct world *world, struct ps_walk walk)
+{
+	size_t count = 0;
+	assert_err(ps_walk_run(&walk, world->store, count_record, &count, NULL), RT_OK);
+	assert_int_equal(walk.next, walk.upto + 1);
+	return count;
+}
+
 static void a_feed_is_read_with_filters(void **state)
 {
 	struct world *world = *state;
@@ -476,22 +491,17 @@ static void a_feed_is_read_with_filters(void **state)
 	world_fill(world, 300);
 	reopen(world);
 	world_settle(world);
-	world_fill(world, 100); /* above the watermark: tags are looked for in the log */
+	world_fill(world, 100); /* above the watermark, where a walk does not filter */
 	struct ps_scan all = {.shard = 0, .from = 1, .upto = 400, .max_bytes = 5000};
 	scan(world, &all, 400);
 	struct ps_scan part = {.shard = 0, .from = 101, .upto = 150};
 	scan(world, &part, 50);
-	struct ps_scan even = {
-		.shard = 0, .from = 1, .upto = 400, .tag = rt_bytes_str("even"), .max_bytes = 5000};
-	scan(world, &even, 200);
-	struct ps_scan missing = {.shard = 0, .from = 1, .upto = 400, .tag = rt_bytes_str("eve")};
-	scan(world, &missing, 0);
-	struct ps_scan typed = {.shard = 0, .from = 1, .upto = 400, .type = rt_bytes_str("t")};
-	scan(world, &typed, 400);
-	struct ps_scan other = {.shard = 0, .from = 1, .upto = 400, .type = rt_bytes_str("t|")};
-	scan(world, &other, 0);
-	struct ps_scan one = {.shard = 0, .from = 1, .upto = 400, .pid = rt_bytes_str("t|e3")};
-	scan(world, &one, 50);
+	struct ps_walk walk = {.from = 1, .upto = 400, .tag = rt_bytes_str("even")};
+	assert_int_equal(walk_count(world, walk), 150 + 100);
+	walk.tag = rt_bytes_str("eve");
+	assert_int_equal(walk_count(world, walk), 100);
+	walk = (struct ps_walk){.from = 1, .upto = 296, .pid = rt_bytes_str("t|e3")};
+	assert_int_equal(walk_count(world, walk), 296 / 8);
 }
 
 /* Offsets of an entity's records, as the log has them. */
