@@ -157,11 +157,7 @@ static inline uint8_t *pr_item_begin(uint8_t *at, unsigned number, size_t size)
 /* Writes one item of a repeated field, even if the item is empty, and returns the end. */
 static inline uint8_t *pr_item_put(uint8_t *at, unsigned number, struct rt_bytes body)
 {
-	at = pr_item_begin(at, number, body.size);
-	if (body.size > 0) {
-		memcpy(at, body.data, body.size);
-	}
-	return at + body.size;
+	return rt_bytes_put(pr_item_begin(at, number, body.size), body);
 }
 
 static inline uint8_t *pr_bytes_put(uint8_t *at, unsigned number, struct rt_bytes bytes)

@@ -76,11 +76,6 @@ static void print_enum(
 	pr_buffer_json_string(out, rt_bytes_str(known->name));
 }
 
-static void print_json_text(struct pr_buffer *out, const char *string)
-{
-	pr_buffer_json_string(out, rt_bytes_str(string != NULL ? string : ""));
-}
-
 /* `at` is where protobuf-c's struct keeps one value of this type. */
 static void print_json_value(
 	struct pr_buffer *out, const ProtobufCFieldDescriptor *field, const void *at)
@@ -116,9 +111,11 @@ static void print_json_value(
 	case PROTOBUF_C_TYPE_ENUM:
 		print_enum(out, field->descriptor, *(const int32_t *)at);
 		break;
-	case PROTOBUF_C_TYPE_STRING:
-		print_json_text(out, *(const char *const *)at);
+	case PROTOBUF_C_TYPE_STRING: {
+		const char *text = *(const char *const *)at;
+		pr_buffer_json_string(out, rt_bytes_str(text != NULL ? text : ""));
 		break;
+	}
 	case PROTOBUF_C_TYPE_BYTES: {
 		const ProtobufCBinaryData *bytes = at;
 		pr_buffer_json_base64(out, rt_bytes_of(bytes->data, bytes->len));

@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "runtime/base/bytes.h"
+
 #define MARK_DIGITS 6
 
 void pr_position_print_marked(
@@ -35,13 +37,10 @@ void pr_position_print(const uint64_t *offsets, uint32_t shard_count, char *out)
 /* Reads hexadecimal digits, most at most; false: none, or more. */
 static bool position_take_number(const char **at, int most, uint64_t *out)
 {
-	static const char digits[] = "0123456789abcdef";
-	const char *digit;
 	int count = 0;
 	*out = 0;
-	while (**at != '\0' && (digit = strchr(digits, **at)) != NULL && ++count <= most) {
-		*out = *out << 4 | (uint64_t)(digit - digits);
-		(*at)++;
+	for (; rt_hex_digit(**at) >= 0 && ++count <= most; (*at)++) {
+		*out = *out << 4 | (uint64_t)rt_hex_digit(**at);
 	}
 	return count > 0 && count <= most;
 }

@@ -2,6 +2,7 @@
 #include "proto/shard_offsets.h"
 
 #include "runtime/base/assert.h"
+#include "runtime/base/scan.h"
 
 #define OFFSET_MAX (UINT64_C(1) << 62) /* far from where counting on wraps */
 
@@ -81,15 +82,6 @@ static bool shard_offsets_take_number(struct rt_bytes *text, uint64_t most, uint
 	return size > 0;
 }
 
-static bool take_char(struct rt_bytes *text, char wanted)
-{
-	if (text->size == 0 || text->data[0] != (uint8_t)wanted) {
-		return false;
-	}
-	*text = rt_bytes_of(text->data + 1, text->size - 1);
-	return true;
-}
-
 static const char *parse_list(
 	struct rt_bytes text, uint32_t shard_count, struct pr_shard_offsets *out)
 {
@@ -97,7 +89,7 @@ static const char *parse_list(
 		uint64_t shard;
 		uint64_t offset;
 		if (!shard_offsets_take_number(&text, UINT32_MAX, &shard) ||
-			!take_char(&text, ':') ||
+			!rt_scan_char(&text, ':') ||
 			!shard_offsets_take_number(&text, OFFSET_MAX, &offset)) {
 			return malformed;
 		}
@@ -106,16 +98,8 @@ static const char *parse_list(
 		if (wrong != NULL) {
 			return wrong;
 		}
-	} while (take_char(&text, ','));
+	} while (rt_scan_char(&text, ','));
 	return text.size == 0 ? NULL : malformed;
-}
-
-static int hex_digit(uint8_t byte)
-{
-	if (byte >= '0' && byte <= '9') {
-		return byte - '0';
-	}
-	return byte >= 'a' && byte <= 'f' ? byte - 'a' + 10 : -1;
 }
 
 /* Hexadecimal digits off the front; none: 0. */
@@ -123,11 +107,11 @@ static bool shard_offsets_take_digits(struct rt_bytes *text, uint64_t *out)
 {
 	size_t size = 0;
 	*out = 0;
-	for (; size < text->size && hex_digit(text->data[size]) >= 0; size++) {
+	for (; size < text->size && rt_hex_digit(text->data[size]) >= 0; size++) {
 		if (*out >= OFFSET_MAX >> 4) {
 			return false;
 		}
-		*out = *out << 4 | (uint64_t)hex_digit(text->data[size]);
+		*out = *out << 4 | (uint64_t)rt_hex_digit(text->data[size]);
 	}
 	*text = rt_bytes_of(text->data + size, text->size - size);
 	return true;
@@ -141,14 +125,14 @@ static const char *parse_token(
 	while (text.size > 0) {
 		uint64_t mark;
 		if (!shard_offsets_take_digits(&text, &place.offset) ||
-			(take_char(&text, '-') && !shard_offsets_take_digits(&text, &mark))) {
+			(rt_scan_char(&text, '-') && !shard_offsets_take_digits(&text, &mark))) {
 			return malformed;
 		}
 		const char *wrong = shard_offsets_add(out, place, shard_count);
 		if (wrong != NULL) {
 			return wrong;
 		}
-		if (text.size > 0 && !take_char(&text, '.')) {
+		if (text.size > 0 && !rt_scan_char(&text, '.')) {
 			return malformed;
 		}
 		place.shard++;
@@ -164,8 +148,7 @@ const char *pr_shard_offsets_parse(
 	if (text.size > PR_SHARD_OFFSETS_READ_BYTES) {
 		return "over 32768 bytes";
 	}
-	if (text.size >= 3 &&
-		(memcmp(text.data, "f1.", 3) == 0 || memcmp(text.data, "f2.", 3) == 0)) {
+	if (rt_bytes_has_prefix(text, "f1.") || rt_bytes_has_prefix(text, "f2.")) {
 		wrong = parse_token(rt_bytes_of(text.data + 3, text.size - 3), shard_count, out);
 	} else {
 		wrong = parse_list(text, shard_count, out);

@@ -12,15 +12,11 @@
 
 void pr_token_make(char out[PR_TOKEN_CHARS + 1])
 {
-	uint8_t chance[PR_TOKEN_DIGITS / 2];
-	int made = getentropy(chance, sizeof(chance));
+	uint8_t entropy[PR_TOKEN_DIGITS / 2];
+	int made = getentropy(entropy, sizeof(entropy));
 	RT_ASSERT(made == 0);
 	memcpy(out, PR_TOKEN_PREFIX, PREFIX_CHARS);
-	for (size_t i = 0; i < sizeof(chance); i++) {
-		out[PREFIX_CHARS + 2 * i] = "0123456789abcdef"[chance[i] >> 4];
-		out[PREFIX_CHARS + 2 * i + 1] = "0123456789abcdef"[chance[i] & 15];
-	}
-	out[PR_TOKEN_CHARS] = '\0';
+	*rt_put_hex(out + PREFIX_CHARS, rt_bytes_of(entropy, sizeof(entropy))) = '\0';
 }
 
 static bool token_begins(struct rt_bytes text, const char *with)

@@ -8,19 +8,14 @@
 #define PARENT_AT   36u
 #define FLAGS_AT    53u
 
-/* Upper case is not valid. */
-static int trace_digit(uint8_t c)
-{
-	return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
-/* -1: not hexadecimal; 0: all zero. */
+/* Decodes `size` bytes. Returns -1 if the text is not lower-case hexadecimal, and 0 if all bytes
+ * are zero. */
 static int trace_unhex(const uint8_t *text, size_t size, uint8_t *out)
 {
 	int any = 0;
 	for (size_t i = 0; i < size; i++) {
-		int high = trace_digit(text[2 * i]);
-		int low = trace_digit(text[2 * i + 1]);
+		int high = rt_hex_digit(text[2 * i]);
+		int low = rt_hex_digit(text[2 * i + 1]);
 		if (high < 0 || low < 0) {
 			return -1;
 		}
@@ -50,20 +45,11 @@ bool pr_trace_read(struct rt_bytes text, struct pr_trace *out)
 	return true;
 }
 
-static void trace_hex(uint8_t *at, const uint8_t *bytes, size_t size)
-{
-	static const uint8_t digits[] = "0123456789abcdef";
-	at[-1] = '-';
-	for (size_t i = 0; i < size; i++) {
-		at[2 * i] = digits[bytes[i] >> 4];
-		at[2 * i + 1] = digits[bytes[i] & 15];
-	}
-}
-
 void pr_trace_write(const struct pr_trace *trace, uint8_t text[PR_TRACE_CHARS])
 {
 	text[0] = text[1] = '0';
-	trace_hex(text + ID_AT, trace->id, sizeof(trace->id));
-	trace_hex(text + PARENT_AT, trace->parent, sizeof(trace->parent));
-	trace_hex(text + FLAGS_AT, &trace->flags, 1);
+	text[ID_AT - 1] = text[PARENT_AT - 1] = text[FLAGS_AT - 1] = '-';
+	rt_put_hex(text + ID_AT, rt_bytes_of(trace->id, sizeof(trace->id)));
+	rt_put_hex(text + PARENT_AT, rt_bytes_of(trace->parent, sizeof(trace->parent)));
+	rt_put_hex(text + FLAGS_AT, rt_bytes_of(&trace->flags, 1));
 }

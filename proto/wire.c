@@ -240,8 +240,7 @@ uint8_t *pr_call_body_put(uint8_t *at, const struct pr_call *call)
 	if (call->by.size > 0) {
 		at = pr_varint_put(at, CALL_BY << 3 | PR_WIRE_BYTES);
 		at = pr_varint_put(at, call->by.size);
-		memcpy(at, call->by.data, call->by.size);
-		at += call->by.size;
+		at = rt_bytes_put(at, call->by);
 	}
 	if (call->trace.given) {
 		at = pr_varint_put(at, CALL_TRACE << 3 | PR_WIRE_BYTES);

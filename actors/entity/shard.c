@@ -27,6 +27,15 @@ rt_err ac_host_read(struct ac_host *host, struct ps_job *job)
 				    : ps_reader_submit(host->reader, host->thread, job);
 }
 
+void ac_host_read_or_fail(struct ac_host *host, struct ps_job *job, rt_err *job_err)
+{
+	rt_err err = ac_host_read(host, job);
+	if (err != RT_OK) {
+		*job_err = err;
+		job->done(job);
+	}
+}
+
 const struct ac_time *ac_host_time(struct ac_host *host)
 {
 	uint64_t now_ms = rt_thread_now_ms(host->thread);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/bytes.h"
 
 #define BLOCK_DEFAULT ((size_t)16 * 1024)
 #define ALIGN         ((size_t)16)
@@ -25,18 +26,10 @@ void rt_arena_init(struct rt_arena *arena, size_t block_bytes, size_t limit_byte
 	arena->limit_bytes = limit_bytes != 0 ? limit_bytes : SIZE_MAX;
 }
 
-static void arena_release(struct rt_arena_block *block)
-{
-	while (block != NULL) {
-		struct rt_arena_block *older = block->older;
-		free(block);
-		block = older;
-	}
-}
-
 void rt_arena_done(struct rt_arena *arena)
 {
-	arena_release(arena->block);
+	rt_arena_reset(arena);
+	free(arena->block);
 	memset(arena, 0, sizeof(*arena));
 }
 
@@ -121,10 +114,7 @@ void *rt_arena_copy(struct rt_arena *arena, const void *data, size_t size)
 	}
 	char *piece = rt_arena_alloc(arena, size + 1);
 	if (piece != NULL) {
-		if (size > 0) {
-			memcpy(piece, data, size);
-		}
-		piece[size] = '\0';
+		*rt_bytes_put(piece, rt_bytes_of(data, size)) = '\0';
 	}
 	return piece;
 }

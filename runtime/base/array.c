@@ -56,3 +56,17 @@ bool rt_ring_grow(void *items, size_t item_size, uint32_t *head, uint32_t *mask)
 	*mask = (uint32_t)(cap - 1);
 	return true;
 }
+
+void rt_byte_list_add(struct rt_byte_list *list, struct rt_bytes owned)
+{
+	RT_ARRAY_GROW(list->at, list->cap, list->count + 1);
+	list->at[list->count++] = owned;
+}
+
+void rt_byte_list_done(struct rt_byte_list *list)
+{
+	for (uint32_t i = 0; i < list->count; i++) {
+		rt_bytes_free(list->at[i]);
+	}
+	free(list->at);
+}

@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/bytes.h"
 
 /* Grows the array, if necessary, to a capacity of at least `wanted` items. Returns false, and
  * changes nothing, if memory runs out. */
@@ -37,6 +38,16 @@ static inline int rt_compare_u64(const void *left, const void *right)
 	const uint64_t *a = left, *b = right;
 	return (*a > *b) - (*a < *b);
 }
+
+/* An array of malloc'd slices, which owns them. All zero is an empty list. */
+struct rt_byte_list {
+	struct rt_bytes *at;
+	uint32_t count, cap;
+};
+
+/* Appends the slice, and takes ownership of its data. Aborts the process if memory runs out. */
+void rt_byte_list_add(struct rt_byte_list *list, struct rt_bytes owned);
+void rt_byte_list_done(struct rt_byte_list *list);
 
 /* The implementation of the macros above. `items` is the address of the array's pointer. */
 #define array_reserve(cap) \

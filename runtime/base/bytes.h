@@ -86,6 +86,12 @@ static inline char *rt_put_hex(void *at, struct rt_bytes bytes)
 	return out;
 }
 
+/* Returns the value of a lower-case hexadecimal digit, or -1 for any other character. */
+static inline int rt_hex_digit(int c)
+{
+	return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
 /* Frees the data of a slice that the caller owns and that came from malloc. */
 static inline void rt_bytes_free(struct rt_bytes owned)
 {

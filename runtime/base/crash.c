@@ -45,14 +45,14 @@ void rt_crash_add_number(struct rt_crash_text *text, const char *before, uint64_
 
 void rt_crash_add_id(struct rt_crash_text *text, const char *before, struct rt_bytes id)
 {
-	static const char hex[] = "0123456789abcdef";
 	bool printable = true;
 	for (size_t i = 0; i < id.size; i++) {
 		printable = printable && id.data[i] >= ' ' && id.data[i] < 0x7f;
 	}
 	rt_crash_add(text, before, printable ? id : (struct rt_bytes){0});
 	for (size_t i = 0; !printable && i < id.size; i++) {
-		const char digits[] = {hex[id.data[i] >> 4], hex[id.data[i] & 15]};
+		char digits[2];
+		rt_put_hex(digits, rt_bytes_of(id.data + i, 1));
 		rt_crash_add(text, "", rt_bytes_of(digits, sizeof(digits)));
 	}
 }

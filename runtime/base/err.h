@@ -76,6 +76,12 @@ rt_err rt_errinfo_set(struct rt_errinfo *info, rt_err code, const char *fmt, ...
  * ". Stores and returns `code`. info may be NULL. */
 rt_err rt_errinfo_wrap(struct rt_errinfo *info, rt_err code, const char *fmt, ...) RT_PRINTF(3, 4);
 
+/* Returns the message in *info, or the description of `err` if there is no message. */
+static inline const char *rt_errinfo_text(const struct rt_errinfo *info, rt_err err)
+{
+	return info->text[0] != '\0' ? info->text : rt_err_text(err);
+}
+
 #ifdef __clang_analyzer__
 /* The analyzer sees one file at a time. Without these macros it would assume that the two functions
  * can return RT_OK for any code. */

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "runtime/base/bytes.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/instant.h"
 #include "runtime/base/printable.h"
@@ -41,13 +42,6 @@ void rt_log_set_sink(void (*sink)(void *arg, const char *line), void *arg)
 	line_sink_arg = arg;
 }
 
-static int put_time(char *out, size_t capacity, uint64_t wall_ms)
-{
-	char instant[RT_INSTANT_CHARS];
-	rt_instant_print(wall_ms, instant);
-	return snprintf(out, capacity, "ts=%s ", instant);
-}
-
 /* Length of the well-formed UTF-8 sequence of a printable character at s, 0 if there is none. */
 static size_t utf8_length(const unsigned char *s)
 {
@@ -72,7 +66,6 @@ static size_t utf8_length(const unsigned char *s)
 
 static char *put_escaped(char *out, const char *text)
 {
-	static const char hex[] = "0123456789abcdef";
 	const unsigned char *s = (const unsigned char *)text;
 	while (*s != '\0') {
 		size_t n = utf8_length(s);
@@ -86,9 +79,7 @@ static char *put_escaped(char *out, const char *text)
 		} else if (n == 0) {
 			*out++ = '\\';
 			*out++ = 'x';
-			*out++ = hex[*s >> 4];
-			*out++ = hex[*s & 15];
-			s++;
+			out = rt_put_hex(out, rt_bytes_of(s++, 1));
 		} else {
 			memcpy(out, s, n);
 			out += n;
@@ -100,7 +91,7 @@ static char *put_escaped(char *out, const char *text)
 
 void rt_log(enum rt_log_level level, const char *module, const char *fmt, ...)
 {
-	if (!((int)level >= atomic_load_explicit(&least, memory_order_relaxed)) ||
+	if ((int)level < atomic_load_explicit(&least, memory_order_relaxed) ||
 		(unsigned)level >= RT_LOG_OFF) {
 		return;
 	}
@@ -115,10 +106,10 @@ void rt_log(enum rt_log_level level, const char *module, const char *fmt, ...)
 	if ((size_t)length > TEXT_MAX) {
 		memcpy(text + TEXT_MAX - 3, "...", 4);
 	}
-	char line[LINE_BYTES];
-	int used = put_time(line, sizeof(line), rt_clock_wall_ms());
-	char *at = line + used;
-	at += snprintf(at, 80, "level=%s module=%.32s msg=\"", level_names[level], module);
+	char line[LINE_BYTES], instant[RT_INSTANT_CHARS];
+	rt_instant_print(rt_clock_wall_ms(), instant);
+	char *at = line + snprintf(line, sizeof(line), "ts=%s level=%s module=%.32s msg=\"",
+				  instant, level_names[level], module);
 	at = put_escaped(at, text);
 	memcpy(at, "\"\n", 3);
 	if (line_sink != NULL) {

@@ -13,6 +13,15 @@ struct rt_bytes rt_scan_advance(struct rt_bytes text, size_t size)
 	return rt_text_trim(rt_bytes_of(text.data + size, text.size - size));
 }
 
+bool rt_scan_char(struct rt_bytes *text, int c)
+{
+	if (text->size == 0 || text->data[0] != c) {
+		return false;
+	}
+	*text = rt_bytes_of(text->data + 1, text->size - 1);
+	return true;
+}
+
 bool rt_scan_word(struct rt_bytes *text, const char *word)
 {
 	size_t size = strlen(word);

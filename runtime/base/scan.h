@@ -10,6 +10,9 @@
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
+/* Consumes the character `c` from the start of *text. Returns false if the text does not start with
+ * it. */
+bool rt_scan_char(struct rt_bytes *text, int c);
 /* Consumes `word`, in either letter case, and the whitespace after it from the start of *text.
  * Returns false, and consumes nothing, if the text does not start with that whole word. */
 bool rt_scan_word(struct rt_bytes *text, const char *word);

@@ -5,17 +5,11 @@
 #include <stdio.h>
 
 #define DOS_END 0x1a
-
-static const uint8_t bom[] = {0xef, 0xbb, 0xbf}; /* U+FEFF */
-
-static bool text_begins_with(struct rt_bytes text, const uint8_t *what, size_t size)
-{
-	return text.size >= size && memcmp(text.data, what, size) == 0;
-}
+#define BOM     "\xef\xbb\xbf" /* U+FEFF */
 
 struct rt_bytes rt_text_strip_bom(struct rt_bytes file)
 {
-	size_t first = text_begins_with(file, bom, sizeof(bom)) ? sizeof(bom) : 0;
+	size_t first = rt_bytes_has_prefix(file, BOM) ? strlen(BOM) : 0;
 	while (file.size > first && file.data[file.size - 1] == DOS_END) {
 		file.size--;
 	}
@@ -76,9 +70,9 @@ struct rt_bytes rt_text_trim(struct rt_bytes text)
 
 enum rt_text_encoding rt_text_encoding(struct rt_bytes file)
 {
-	return text_begins_with(file, (const uint8_t[]){0xff, 0xfe}, 2)   ? RT_TEXT_UTF16_LE
-	       : text_begins_with(file, (const uint8_t[]){0xfe, 0xff}, 2) ? RT_TEXT_UTF16_BE
-									  : RT_TEXT_NOT_UTF16;
+	return rt_bytes_has_prefix(file, "\xff\xfe")   ? RT_TEXT_UTF16_LE
+	       : rt_bytes_has_prefix(file, "\xfe\xff") ? RT_TEXT_UTF16_BE
+						       : RT_TEXT_NOT_UTF16;
 }
 
 static uint32_t unit_at(struct rt_bytes text, size_t at, enum rt_text_encoding encoding)
@@ -88,14 +82,15 @@ static uint32_t unit_at(struct rt_bytes text, size_t at, enum rt_text_encoding e
 	return encoding == RT_TEXT_UTF16_BE ? first << 8 | second : second << 8 | first;
 }
 
-static size_t write_utf8(uint32_t code, char out[4])
+size_t rt_text_put_utf8(void *at, uint32_t code)
 {
+	uint8_t *out = at;
 	static const uint8_t heads[] = {0, 0, 0xc0, 0xe0, 0xf0};
 	size_t size = code < 0x80 ? 1 : code < 0x800 ? 2 : code < 0x10000 ? 3 : 4;
 	for (size_t i = size; i-- > 1; code >>= 6) {
-		out[i] = (char)(0x80 | (code & 0x3f));
+		out[i] = (uint8_t)(0x80 | (code & 0x3f));
 	}
-	out[0] = (char)(heads[size] | code);
+	out[0] = (uint8_t)(heads[size] | code);
 	return size;
 }
 
@@ -118,7 +113,7 @@ size_t rt_text_utf16_next(struct rt_bytes *text, enum rt_text_encoding encoding,
 		code = 0xfffd;
 	}
 	*text = rt_bytes_of(text->data + size, text->size - size);
-	return write_utf8(code, out);
+	return rt_text_put_utf8(out, code);
 }
 
 char *rt_text_format(const char *format, ...)

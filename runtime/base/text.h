@@ -26,6 +26,8 @@ size_t rt_text_space_size(struct rt_bytes text);
 /* Returns the longest prefix of the UTF-8 text that has at most `max` bytes and does not end inside
  * a character. */
 struct rt_bytes rt_text_truncate(struct rt_bytes text, size_t max);
+/* Writes the code point as UTF-8, and returns the number of bytes written, from 1 to 4. */
+size_t rt_text_put_utf8(void *at, uint32_t code);
 
 /* Formats like printf into a malloc'd string. Aborts the process if memory runs out. */
 char *rt_text_format(const char *format, ...) RT_PRINTF(1, 2);

@@ -1,11 +1,11 @@
 /* cron_field.c - the lists, ranges, steps and names of a cron field. */
 #include "runtime/calendar/cron_field.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <strings.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/date.h"
 #include "runtime/base/scan.h"
 #include "runtime/calendar/pattern.h"
 
@@ -52,11 +52,8 @@ static bool cron_field_is(struct rt_bytes text, const char *word)
 /* Returns the value of a number of one to four digits, or -1 for any other text. */
 static int cron_field_number(struct rt_bytes text)
 {
-	int number = text.size > 0 && text.size <= 4 ? 0 : -1;
-	for (size_t i = 0; number >= 0 && i < text.size; i++) {
-		number = isdigit(text.data[i]) ? number * 10 + (text.data[i] - '0') : -1;
-	}
-	return number;
+	return text.size > 0 && text.size <= 4 ? rt_date_digits((const char *)text.data, text.size)
+					       : -1;
 }
 
 /* Returns the value of a number, or of a name shortened to at least three letters, or -1. */

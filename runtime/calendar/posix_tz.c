@@ -5,6 +5,7 @@
 
 #include "runtime/base/assert.h"
 #include "runtime/base/date.h"
+#include "runtime/base/scan.h"
 
 #define HOUR_S  3600
 #define CYCLE_S (146097 * RT_DAY_S) /* after 400 years dates and weekdays repeat */
@@ -14,22 +15,13 @@ static int posix_tz_peek(const struct rt_bytes *text)
 	return text->size > 0 ? text->data[0] : -1;
 }
 
-static bool posix_tz_take(struct rt_bytes *text, int mark)
-{
-	if (text->size == 0 || text->data[0] != mark) {
-		return false;
-	}
-	*text = rt_bytes_of(text->data + 1, text->size - 1);
-	return true;
-}
-
 static bool posix_tz_take_number(struct rt_bytes *text, int32_t low, int32_t high, int32_t *out)
 {
 	int digits = 0;
 	*out = 0;
 	for (int c; digits < 3 && isdigit(c = posix_tz_peek(text)); digits++) {
 		*out = *out * 10 + (c - '0');
-		posix_tz_take(text, c);
+		rt_scan_char(text, c);
 	}
 	return digits > 0 && *out >= low && *out <= high;
 }
@@ -37,25 +29,25 @@ static bool posix_tz_take_number(struct rt_bytes *text, int32_t low, int32_t hig
 /* CET, or <+1030>. */
 static bool posix_tz_take_name(struct rt_bytes *text)
 {
-	const bool quoted = posix_tz_take(text, '<');
+	const bool quoted = rt_scan_char(text, '<');
 	size_t size = 0;
 	for (;; size++) {
 		int c = posix_tz_peek(text);
 		if (!isalpha(c) && !(quoted && (isdigit(c) || c == '+' || c == '-'))) {
-			return size >= 3 && (!quoted || posix_tz_take(text, '>'));
+			return size >= 3 && (!quoted || rt_scan_char(text, '>'));
 		}
-		posix_tz_take(text, c);
+		rt_scan_char(text, c);
 	}
 }
 
 static bool posix_tz_take_time(struct rt_bytes *text, int32_t hours_max, int32_t *out_s)
 {
-	const bool minus = !posix_tz_take(text, '+') && posix_tz_take(text, '-');
+	const bool minus = !rt_scan_char(text, '+') && rt_scan_char(text, '-');
 	int32_t hours = 0, minutes = 0, seconds = 0;
 	bool good = posix_tz_take_number(text, 0, hours_max, &hours);
-	if (good && posix_tz_take(text, ':')) {
+	if (good && rt_scan_char(text, ':')) {
 		good = posix_tz_take_number(text, 0, 59, &minutes) &&
-		       (!posix_tz_take(text, ':') || posix_tz_take_number(text, 0, 59, &seconds));
+		       (!rt_scan_char(text, ':') || posix_tz_take_number(text, 0, 59, &seconds));
 	}
 	*out_s = (hours * HOUR_S + minutes * 60 + seconds) * (minus ? -1 : 1);
 	return good;
@@ -72,20 +64,18 @@ static bool posix_tz_take_offset(struct rt_bytes *text, struct rt_posix_tz_seaso
 
 static bool posix_tz_take_end(struct rt_bytes *text, struct rt_posix_tz_season *season)
 {
-	bool good = posix_tz_take(text, ',');
-	if (posix_tz_take(text, 'M')) {
+	bool good = rt_scan_char(text, ',');
+	if (rt_scan_char(text, 'M')) {
 		season->form = 'M';
 		good = good && posix_tz_take_number(text, 1, 12, &season->month) &&
-		       posix_tz_take(text, '.') &&
-		       posix_tz_take_number(text, 1, 5, &season->week) &&
-		       posix_tz_take(text, '.') && posix_tz_take_number(text, 0, 6, &season->day);
+		       rt_scan_char(text, '.') && posix_tz_take_number(text, 1, 5, &season->week) &&
+		       rt_scan_char(text, '.') && posix_tz_take_number(text, 0, 6, &season->day);
 	} else {
-		season->form = posix_tz_take(text, 'J') ? 'J' : 'N';
+		season->form = rt_scan_char(text, 'J') ? 'J' : 'N';
 		good = good && posix_tz_take_number(text, season->form == 'J', 365, &season->day);
 	}
 	season->time_s = 2 * HOUR_S;
-	return good &&
-	       (!posix_tz_take(text, '/') || posix_tz_take_time(text, 167, &season->time_s));
+	return good && (!rt_scan_char(text, '/') || posix_tz_take_time(text, 167, &season->time_s));
 }
 
 bool rt_posix_tz_read(struct rt_bytes text, struct rt_posix_tz *out)

@@ -265,7 +265,7 @@ static bool decide_join(const Troupe__Cluster__ClusterState *state,
 	if (!refuse_identity(state, command->identity, out)) {
 		return false;
 	}
-	if (state->n_members - sh_cluster_count(state, SH_NODE_LEFT) >= SH_CLUSTER_NODES_MAX) {
+	if (sh_cluster_size(state) >= SH_CLUSTER_NODES_MAX) {
 		return troupe_refuse(
 			out, "the cluster has %u nodes, which is the limit", SH_CLUSTER_NODES_MAX);
 	}

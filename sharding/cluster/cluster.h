@@ -66,6 +66,8 @@ Troupe__Cluster__Member *sh_cluster_node(const Troupe__Cluster__ClusterState *st
 /* Returns the number of nodes whose state is `wanted`. */
 uint32_t sh_cluster_count(
 	const Troupe__Cluster__ClusterState *state, Troupe__Cluster__NodeState wanted);
+/* Returns the number of nodes that have not left. */
+uint32_t sh_cluster_size(const Troupe__Cluster__ClusterState *state);
 /* Returns true if the state is complete and consistent, as any state that the aggregate produces
  * is. */
 bool sh_cluster_valid(const Troupe__Cluster__ClusterState *state);

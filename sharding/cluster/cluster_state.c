@@ -110,6 +110,11 @@ uint32_t sh_cluster_count(
 	return count;
 }
 
+uint32_t sh_cluster_size(const Troupe__Cluster__ClusterState *state)
+{
+	return (uint32_t)state->n_members - sh_cluster_count(state, SH_NODE_LEFT);
+}
+
 bool sh_cluster_holds(const Troupe__Cluster__Placement *placement, uint64_t node)
 {
 	for (size_t i = 0; i < placement->n_replicas; i++) {

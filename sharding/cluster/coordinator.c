@@ -45,7 +45,7 @@ static void drop_buffers(struct sh_coordinator *coordinator)
 }
 
 /* The next coordinator finds everything out anew. */
-static void coordinator_forget(struct sh_coordinator *coordinator)
+void sh_coordinator_follow(struct sh_coordinator *coordinator)
 {
 	troupe__cluster__cluster_state__free_unpacked(coordinator->state, NULL);
 	coordinator->state = NULL;
@@ -59,7 +59,7 @@ static void coordinator_forget(struct sh_coordinator *coordinator)
 void sh_coordinator_free(struct sh_coordinator *coordinator)
 {
 	if (coordinator != NULL) {
-		coordinator_forget(coordinator);
+		sh_coordinator_follow(coordinator);
 		free(coordinator);
 	}
 }
@@ -268,7 +268,7 @@ void sh_coordinator_answer(struct sh_coordinator *coordinator, uint64_t now_ms, 
 
 void sh_coordinator_lead(struct sh_coordinator *coordinator, uint64_t now_ms, uint64_t term)
 {
-	coordinator_forget(coordinator);
+	sh_coordinator_follow(coordinator);
 	set_now(coordinator, now_ms);
 	coordinator->awake = true;
 	coordinator->term = term;
@@ -277,11 +277,6 @@ void sh_coordinator_lead(struct sh_coordinator *coordinator, uint64_t now_ms, ui
 	coordinator->pushed = coordinator->hold_ms = 0;
 	coordinator->stale = true;
 	ask_state(coordinator);
-}
-
-void sh_coordinator_follow(struct sh_coordinator *coordinator)
-{
-	coordinator_forget(coordinator);
 }
 
 void sh_coordinator_report(

@@ -28,18 +28,14 @@ static void history_read_done(struct ps_job *job, void (*next)(struct sh_feed_re
 	}
 	request->call->out.retry_after_ms = 100; /* Most likely the log is being fetched anew. */
 	sh_feed_fail(request, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
-		request->mark_read.info.text[0] != '\0' ? request->mark_read.info.text
-							: rt_err_text(err));
+		rt_errinfo_text(&request->mark_read.info, err));
 }
 
 static void history_start_read(struct sh_feed_request *request, void (*done)(struct ps_job *job))
 {
-	request->mark_read.job.done = done;
-	rt_err err = ac_host_read(request->feed->options.host, &request->mark_read.job);
-	if (err != RT_OK) {
-		request->mark_read.err = err;
-		done(&request->mark_read.job);
-	}
+	struct sh_history_read *read = &request->mark_read;
+	read->job.done = done;
+	ac_host_read_or_fail(request->feed->options.host, &read->job, &read->err);
 }
 
 static void feed_history_checked(struct ps_job *job)

@@ -8,6 +8,7 @@
 
 #include "proto/event_page.h"
 #include "proto/field.h"
+#include "proto/pack.h"
 #include "proto/position.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
@@ -31,8 +32,7 @@ struct sh_feed_part {
 
 	/* The answer. */
 	uint32_t code;
-	uint8_t *bytes; /* the page, or why there is none */
-	size_t size;
+	struct rt_bytes bytes; /* the page or the error text; malloc'd and NUL-terminated */
 	struct pr_page page;
 };
 
@@ -46,7 +46,7 @@ static struct sh_feed_part **feed_parts_list_of(struct sh_feed *feed, uint64_t n
 static void part_free(struct sh_feed_part *part)
 {
 	rt_bytes_free(part->reader);
-	free(part->bytes);
+	rt_bytes_free(part->bytes);
 	free(part->from);
 	free(part);
 }
@@ -61,7 +61,7 @@ static void feed_parts_drop(struct sh_feed *feed, struct sh_feed_part *part)
 	if (part->request != NULL) {
 		sh_bits_subtract(part->request->remote->asked, part->shards);
 	} else {
-		feed->kept_bytes -= part->size;
+		feed->kept_bytes -= part->bytes.size;
 	}
 	feed->part_count--;
 	part_free(part);
@@ -149,20 +149,18 @@ static rt_err send_read(struct sh_feed_request *request, struct sh_feed_part *pa
 	read.wait_ms = wait_ms;
 	/* The other half of the page is for events that are here, or at other nodes. */
 	read.max_bytes = request->sized ? request->max_bytes / 2 : 0;
-	size_t size = troupe__read_feed__get_packed_size(&read);
-	uint8_t *payload = RT_MUST(malloc(size + 1));
 	const struct pr_call call = {.call_id = part->id,
 		.kind = TROUPE__KIND__KIND_FEED,
 		.json = request->call->in.json,
 		.timeout_ms = wait_ms + ANSWER_MS,
-		.payload = rt_bytes_of(payload, troupe__read_feed__pack(&read, payload))};
-	size = pr_call_size(&call);
+		.payload = pr_pack(&read.base)};
+	size_t size = pr_call_size(&call);
 	uint8_t *frame = RT_MUST(malloc(size + 1));
 	frame[0] = SH_FRAME_FEED;
 	pr_call_put(frame + 1, &call);
 	rt_err err = wire->send(wire->arg, part->node, SH_LANE_CALL, rt_bytes_of(frame, size + 1));
 	free(frame);
-	free(payload);
+	rt_bytes_free(call.payload);
 	return err;
 }
 
@@ -215,7 +213,7 @@ void sh_parts_ask(
 /* The part has come and has no request: its page waits for the next one, if it is of use. */
 static void feed_parts_shelve(struct sh_feed *feed, struct sh_feed_part *part)
 {
-	feed->kept_bytes += part->size;
+	feed->kept_bytes += part->bytes.size;
 	part->until_ms = rt_thread_now_ms(feed->options.host->thread) + KEPT_MS;
 	if (part->code != TROUPE__CODE__CODE_OK || part->page.events == 0 ||
 		feed->kept_bytes > SH_PARTS_BYTES) {
@@ -265,7 +263,7 @@ void sh_parts_adopt(struct sh_feed_request *request)
 	for (struct sh_feed_part *part = *remote->parts; part != NULL; part = part->next) {
 		if (part->request == NULL && feed_parts_fits(request, part)) {
 			part->request = request;
-			feed->kept_bytes -= part->size;
+			feed->kept_bytes -= part->bytes.size;
 			sh_bits_union(remote->asked, part->shards);
 			if (part->waits) { /* If there were events, they would have come. */
 				sh_bits_union(remote->clear, part->shards);
@@ -279,25 +277,11 @@ void sh_parts_adopt(struct sh_feed_request *request)
 
 /* ---- answers ---- */
 
-static void feed_parts_keep(struct sh_feed_part *part, const struct pr_answer *answer)
-{
-	bool good = answer->code == TROUPE__CODE__CODE_OK;
-	struct rt_bytes from = good ? answer->payload : answer->error;
-	part->answered = true;
-	part->code = answer->code;
-	part->bytes = RT_MUST(malloc(from.size + 1));
-	if (from.size > 0) {
-		memcpy(part->bytes, from.data, from.size);
-	}
-	part->bytes[from.size] = '\0';
-	part->size = from.size;
-}
-
 /* False: this is no page of such a feed. */
 static bool feed_parts_read_page(const struct sh_feed *feed, struct sh_feed_part *part)
 {
 	uint32_t count = feed->options.shard_count;
-	if (!pr_page_read(rt_bytes_of(part->bytes, part->size), &part->page)) {
+	if (!pr_page_read(part->bytes, &part->page)) {
 		return false;
 	}
 	char *position =
@@ -311,11 +295,14 @@ static void feed_parts_came(
 	struct sh_feed *feed, struct sh_feed_part *part, const struct pr_answer *answer)
 {
 	struct sh_feed_request *request = part->request;
-	feed_parts_keep(part, answer);
-	if (part->code == TROUPE__CODE__CODE_OK && !feed_parts_read_page(feed, part)) {
+	bool good = answer->code == TROUPE__CODE__CODE_OK;
+	part->answered = true;
+	part->code = answer->code;
+	part->bytes = rt_bytes_dup(good ? answer->payload : answer->error);
+	if (good && !feed_parts_read_page(feed, part)) {
 		part->code = TROUPE__CODE__CODE_INTERNAL;
-		part->size = 0;
-		part->bytes[0] = '\0';
+		rt_bytes_free(part->bytes);
+		part->bytes = rt_bytes_dup(rt_bytes_str("its response is not a valid feed page"));
 	}
 	if (request != NULL) {
 		sh_feed_part_came(request);
@@ -414,11 +401,11 @@ bool sh_parts_have_events(const struct sh_feed_request *request)
 /* Size of the events in the page, which stand first. */
 static size_t events_size(const struct sh_feed_part *part)
 {
-	struct rt_bytes rest = rt_bytes_of(part->bytes, part->size);
+	struct rt_bytes rest = part->bytes;
 	struct pr_field field;
 	size_t size = 0;
 	while (pr_field_next(&rest, &field) > 0 && field.number == 1) {
-		size = part->size - rest.size;
+		size = part->bytes.size - rest.size;
 	}
 	return size;
 }
@@ -437,7 +424,7 @@ static bool feed_parts_add(
 			page->size + size > request->max_bytes)) {
 		return false;
 	}
-	ac_page_add_packed(page, rt_bytes_of(part->bytes, size), part->page.events);
+	ac_page_add_packed(page, rt_bytes_of(part->bytes.data, size), part->page.events);
 	for (uint32_t i = 0; i < request->feed->options.shard_count; i++) {
 		if (sh_bits_has(part->shards, i)) {
 			request->position[i] = part->upto[i];
@@ -458,7 +445,7 @@ static void take_failure(struct sh_feed_request *request, const struct sh_feed_p
 {
 	struct sh_feed_remote *remote = request->remote;
 	snprintf(remote->why, sizeof(remote->why), "node %llu: %s", (unsigned long long)part->node,
-		(const char *)part->bytes);
+		(const char *)part->bytes.data);
 	forget_route(request->feed, part);
 	sh_bits_subtract(remote->clear, part->shards);
 	sh_bits_subtract(remote->placed, part->shards);
@@ -479,7 +466,7 @@ bool sh_parts_take(struct sh_feed_request *request, struct ac_page *page)
 	const struct sh_feed_part *gone = find_gone(request);
 	if (gone != NULL) {
 		ac_page_done(page);
-		sh_feed_fail(request, gone->code, "%s", (const char *)gone->bytes);
+		sh_feed_fail(request, gone->code, "%s", (const char *)gone->bytes.data);
 		return false;
 	}
 	for (struct sh_feed_part *part = first_of(request), *next; part != NULL; part = next) {

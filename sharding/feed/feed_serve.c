@@ -60,9 +60,7 @@ void sh_feed_serve(struct sh_feed *feed, uint64_t from, struct rt_bytes batch)
 		}
 		struct served *served = RT_MUST(malloc(sizeof(*served) + in.payload.size));
 		*served = (struct served){.feed = feed, .from = from};
-		if (in.payload.size > 0) {
-			memcpy(served->payload, in.payload.data, in.payload.size);
-		}
+		rt_bytes_put(served->payload, in.payload);
 		struct ac_call *call = &served->call;
 		call->in = (struct pr_call){.kind = TROUPE__KIND__KIND_FEED,
 			.call_id = in.call_id,

@@ -52,13 +52,6 @@ Troupe__Find__Search *sh_find_read(struct ac_call *call)
 	return search;
 }
 
-void sh_find_answer(struct ac_call *call, const Troupe__Find__Found *found)
-{
-	uint8_t *packed = RT_MUST(malloc(troupe__find__found__get_packed_size(found) + 1));
-	call->out.code = TROUPE__CODE__CODE_OK;
-	ac_call_payload_take(call, packed, troupe__find__found__pack(found, packed));
-}
-
 int sh_find_compare(const Troupe__Find__Hit *a, const Troupe__Find__Hit *b)
 {
 	int order = strcmp(a->id, b->id);
@@ -73,11 +66,8 @@ Troupe__Find__Hit *sh_find_hit_new(const struct rt_bytes texts[4])
 	char **fields[] = {&hit->type, &hit->id, &hit->event, &hit->excerpt};
 	char *at = (char *)(hit + 1);
 	for (size_t i = 0; i < 4; i++) {
-		if (texts[i].size > 0) {
-			memcpy(at, texts[i].data, texts[i].size);
-		}
 		*fields[i] = at;
-		at += texts[i].size + 1;
+		at = (char *)rt_bytes_put(at, texts[i]) + 1;
 	}
 	return hit;
 }
@@ -115,8 +105,7 @@ static void find_read_scopes(struct sh_find_job *finding)
 bool sh_find_is_internal(struct rt_bytes type)
 {
 	return type.size == 0 || type.data[0] == '$' || memchr(type.data, '.', type.size) != NULL ||
-	       rt_bytes_equal(type, rt_bytes_str(SH_CLUSTER_TYPE)) ||
-	       rt_bytes_equal(type, rt_bytes_str(AC_PROGRESS_TYPE));
+	       rt_bytes_is(type, SH_CLUSTER_TYPE) || rt_bytes_is(type, AC_PROGRESS_TYPE);
 }
 
 bool sh_find_covers(const struct sh_find_job *finding, struct rt_bytes type, struct rt_bytes id)
@@ -144,11 +133,10 @@ static void find_done(struct ps_job *job)
 {
 	struct sh_find_job *finding = (struct sh_find_job *)job;
 	if (finding->err == RT_OK) {
-		sh_find_answer(finding->call, &finding->found);
+		ac_call_reply(finding->call, &finding->found.base);
 	} else {
 		ac_call_fail(finding->call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
-			finding->info.text[0] != '\0' ? finding->info.text
-						      : rt_err_text(finding->err));
+			rt_errinfo_text(&finding->info, finding->err));
 	}
 	for (size_t i = 0; i < finding->found.n_hits; i++) {
 		free(finding->hits[i]);
@@ -180,10 +168,5 @@ void sh_find_shard(struct ac_host *host, uint64_t committed, struct ac_call *cal
 		.found = TROUPE__FIND__FOUND__INIT};
 	finding->found.hits = finding->hits;
 	find_read_scopes(finding);
-	/* Once the job is taken, finding->err is the reader thread's. */
-	rt_err err = ac_host_read(host, &finding->job);
-	if (err != RT_OK) {
-		finding->err = err;
-		find_done(&finding->job);
-	}
+	ac_host_read_or_fail(host, &finding->job, &finding->err);
 }

@@ -26,15 +26,13 @@
 
 static inline bool sh_find_is_call(const struct pr_call *in)
 {
-	return in->kind == TROUPE__KIND__KIND_QUERY &&
-	       rt_bytes_equal(in->type, rt_bytes_of(SH_FIND_TYPE, sizeof(SH_FIND_TYPE) - 1));
+	return in->kind == TROUPE__KIND__KIND_QUERY && rt_bytes_is(in->type, SH_FIND_TYPE);
 }
 
 /* Parses and validates the call's Search, and fills in the default limit. Free the result with
  * troupe__find__search__free_unpacked. Returns NULL, with the error set as the call's response, if
  * the search is invalid. */
 Troupe__Find__Search *sh_find_read(struct ac_call *call);
-void sh_find_answer(struct ac_call *call, const Troupe__Find__Found *found);
 /* Compares two hits like strcmp, by id and then by type. So an id sorts before the ids that it is a
  * prefix of. */
 int sh_find_compare(const Troupe__Find__Hit *a, const Troupe__Find__Hit *b);

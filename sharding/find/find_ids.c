@@ -60,9 +60,7 @@ static void ids_of_scope(struct listing *listing, struct ps_ids *ids,
 	struct rt_bytes after = rt_bytes_str(listing->after->id);
 	struct rt_bytes from = ids_order(after, scope->id.text) > 0 ? after : scope->id.text;
 	struct rt_bytes type, id;
-	if (from.size > 0) {
-		memcpy(pid + type_size + 1, from.data, from.size);
-	}
+	rt_bytes_put(pid + type_size + 1, from);
 	for (struct rt_bytes at = ps_ids_seek(ids, rt_bytes_of(pid, type_size + 1 + from.size));
 		at.size > 0; at = ps_ids_next(ids)) {
 		ac_pid_split(at, &type, &id);

@@ -14,6 +14,7 @@
 #include "proto/wire.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/text.h"
 
 #define KINDS          64u
 #define KIND_FIELDS    256u /* that are looked at, nested ones included */
@@ -65,29 +66,19 @@ static void words_find_locale(void)
 	words_locale = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
 }
 
-static size_t words_put_sign(uint8_t *out, uint32_t sign)
-{
-	size_t size = sign < 0x80 ? 1 : sign < 0x800 ? 2 : sign < 0x10000 ? 3 : 4;
-	for (size_t i = size - 1; i > 0; i--, sign >>= 6) {
-		out[i] = (uint8_t)(0x80 | (sign & 0x3f));
-	}
-	out[0] = (uint8_t)(size == 1 ? sign : 0xf00u >> size | sign);
-	return size;
-}
-
 /* A letter of two or three bytes becomes the small one, if that has as many. */
-static void words_fold_sign(uint8_t *at, size_t left)
+static void words_fold_char(uint8_t *at, size_t left)
 {
 	size_t size = at[0] < 0xe0 ? 2 : 3;
-	uint32_t sign = at[0] & (size == 2 ? 0x1fu : 0x0fu);
+	uint32_t code = at[0] & (size == 2 ? 0x1fu : 0x0fu);
 	uint8_t small[4];
 	for (size_t i = 1; i < size; i++) {
 		if (i >= left || (at[i] & 0xc0) != 0x80) {
 			return;
 		}
-		sign = sign << 6 | (at[i] & 0x3fu);
+		code = code << 6 | (at[i] & 0x3fu);
 	}
-	if (words_put_sign(small, towlower_l(towupper_l(sign, words_locale), words_locale)) ==
+	if (rt_text_put_utf8(small, towlower_l(towupper_l(code, words_locale), words_locale)) ==
 		size) {
 		memcpy(at, small, size);
 	}
@@ -104,7 +95,7 @@ static struct rt_bytes words_fold(struct rt_bytes text, uint8_t *out)
 	}
 	for (size_t i = 0; leads != 0 && words_locale != (locale_t)0 && i < text.size; i++) {
 		if (out[i] >= 0xc2 && out[i] < 0xf0) {
-			words_fold_sign(out + i, text.size - i);
+			words_fold_char(out + i, text.size - i);
 		}
 	}
 	return rt_bytes_of(out, text.size);
@@ -350,7 +341,7 @@ static bool words_may_be_in(
 
 /* ---- the JSON ---- */
 /* Of \uXXXX; 0: there is none. */
-static uint32_t words_escaped_sign(struct rt_bytes json, size_t at)
+static uint32_t words_escaped_char(struct rt_bytes json, size_t at)
 {
 	char digits[5] = "";
 	if (at + 6 <= json.size && json.data[at] == '\\' && json.data[at + 1] == 'u') {
@@ -370,14 +361,14 @@ static size_t words_unescape(struct rt_bytes json, size_t *at, uint8_t *out)
 		*at += 2;
 		return 1;
 	}
-	uint32_t sign = words_escaped_sign(json, *at);
+	uint32_t code = words_escaped_char(json, *at);
 	*at += 6;
-	uint32_t low = words_escaped_sign(json, *at);
-	if ((sign & 0xfc00) == 0xd800 && (low & 0xfc00) == 0xdc00) {
-		sign = 0x10000 + ((sign & 0x3ff) << 10 | (low & 0x3ff));
+	uint32_t low = words_escaped_char(json, *at);
+	if ((code & 0xfc00) == 0xd800 && (low & 0xfc00) == 0xdc00) {
+		code = 0x10000 + ((code & 0x3ff) << 10 | (low & 0x3ff));
 		*at += 6;
 	}
-	return words_put_sign(out, sign);
+	return rt_text_put_utf8(out, code);
 }
 
 /* *at stands on its first quote, and moves behind the last. */

@@ -10,6 +10,7 @@
 #define SHARDING_NODE_CATALOG_ROWS_H
 
 #include "actors/contract/catalog.h"
+#include "sharding/node/meta_log.h"
 #include "sharding/region/region.h"
 
 RT_NODISCARD rt_err sh_catalog_rows_load(
@@ -18,14 +19,9 @@ RT_NODISCARD rt_err sh_catalog_rows_load(
  * the meta group. */
 void sh_catalog_rows_save(struct sh_region *region, const struct ac_registry *registry);
 
-/* A list of encoded records for the meta group's new log in a recovery. sh_catalog_rows_records
- * appends the catalog to it, from the rows and from the old log. */
-struct sh_catalog_records {
-	uint64_t term;       /* in: the Raft term to give the records */
-	struct rt_bytes *at; /* the records; the array and each record are malloc'd */
-	uint32_t count, cap;
-};
+/* Appends the catalog, from the rows and from the meta group's old log, to the new log of a
+ * recovery. */
 RT_NODISCARD rt_err sh_catalog_rows_records(
-	struct ps_store *store, struct sh_catalog_records *records, struct rt_errinfo *info);
+	struct ps_store *store, struct sh_meta_log *log, struct rt_errinfo *info);
 
 #endif

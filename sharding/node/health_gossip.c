@@ -37,10 +37,8 @@ void sh_health_keep(struct sh_health *kept, struct rt_bytes frame)
 	if (frame.size <= HEAD_BYTES || frame.size - HEAD_BYTES > SH_HEALTH_BYTES) {
 		return;
 	}
-	size_t size = frame.size - HEAD_BYTES;
 	rt_bytes_free(kept->text);
-	kept->text =
-		rt_bytes_of(memcpy(RT_MUST(malloc(size)), frame.data + HEAD_BYTES, size), size);
+	kept->text = rt_bytes_dup(rt_bytes_of(frame.data + HEAD_BYTES, frame.size - HEAD_BYTES));
 	kept->ahead_ms =
 		(int64_t)rt_get_le(frame.data + 1, TIME_BYTES) - (int64_t)rt_clock_wall_ms();
 }

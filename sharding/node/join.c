@@ -8,6 +8,7 @@
 #include <uv.h>
 
 #include "proto/client/credentials.h"
+#include "proto/pack.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/tls/ca.h"
@@ -20,8 +21,7 @@ struct sh_joining {
 	struct sh_node_keys keys;
 	bool enters; /* by CLUSTER "enter" */
 	struct troupe_client *client;
-	uint8_t *payload;
-	size_t payload_size;
+	struct rt_bytes payload;
 
 	uv_mutex_t lock; /* of what follows */
 	bool asking;
@@ -108,8 +108,8 @@ static rt_err join_ask(struct sh_joining *joining, struct rt_errinfo *info)
 		.type = "cluster",
 		.id = "cluster",
 		.name = joining->enters ? "enter" : "Join",
-		.payload = joining->payload,
-		.payload_size = joining->payload_size,
+		.payload = joining->payload.data,
+		.payload_size = joining->payload.size,
 		.timeout_ms = TRY_MS,
 		.expected = -1};
 	joining->asking = true;
@@ -134,9 +134,7 @@ static void join_pack(struct sh_joining *joining, const struct sh_joiner *who)
 		enter.proof = proof;
 		enter.wants_authority = who->keys.shares;
 	}
-	const ProtobufCMessage *message = joining->enters ? &enter.base : &join.base;
-	joining->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
-	joining->payload_size = protobuf_c_message_pack(message, joining->payload);
+	joining->payload = pr_pack(joining->enters ? &enter.base : &join.base);
 }
 
 rt_err sh_joining_begin(
@@ -200,6 +198,6 @@ void sh_joining_end(struct sh_joining *joining)
 	troupe__cluster__joined__free_unpacked(joining->joined, NULL);
 	uv_mutex_destroy(&joining->lock);
 	rt_secret_free(joining->authority);
-	free(joining->payload);
+	rt_bytes_free(joining->payload);
 	free(joining);
 }

@@ -348,9 +348,7 @@ static rt_err open_threads(struct sh_node *node, struct rt_errinfo *info)
 	struct rt_system_options system = {.threads = o->threads};
 	RT_TRY(rt_system_new(&system, &node->system, info));
 	node->thread_count = rt_system_thread_count(node->system);
-	if (node->thread_count > SH_THREADS_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "more than %u workers", SH_THREADS_MAX);
-	}
+	RT_ASSERT(node->thread_count <= SH_THREADS_MAX); /* rt_system_new allows no more */
 	RT_TRY(ps_indexer_start(node->store, node->thread_count, &node->indexer, info));
 	RT_TRY(ps_writer_start(node->store, node->system, &node->writer, info));
 	return ps_reader_start(node->store, READERS, &node->reader, info);
@@ -387,7 +385,6 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 	node->registry = registry;
 	node->opened_ns = rt_clock_now_ns();
 	node->membership.socket = -1;
-	node->admission.waiting_end = &node->admission.waiting;
 	atomic_store(&node->admission.state, SH_ADMISSION_QUEUE);
 	node_set_defaults(&node->options);
 	uv_mutex_init(&node->mutex);

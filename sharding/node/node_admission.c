@@ -20,7 +20,7 @@
 bool sh_node_is_presence(const struct ac_call *call)
 {
 	return call->in.kind == TROUPE__KIND__KIND_CLUSTER &&
-	       rt_bytes_equal(call->in.name, rt_bytes_str("presence"));
+	       rt_bytes_is(call->in.name, "presence");
 }
 
 /* Anybody may ask, so a node with keys does not tell what it joins with. */
@@ -45,10 +45,7 @@ static void admission_presence(struct sh_node *node, struct ac_call *call)
 		presence.key = alias;
 		presence.founder = node->membership.founder;
 	}
-	uint8_t *packed =
-		RT_MUST(malloc(troupe__cluster__presence__get_packed_size(&presence) + 1));
-	call->out.code = TROUPE__CODE__CODE_OK;
-	ac_call_payload_take(call, packed, troupe__cluster__presence__pack(&presence, packed));
+	ac_call_reply(call, &presence.base);
 }
 
 void sh_node_presence(struct sh_node *node, struct ac_call *call)
@@ -82,8 +79,7 @@ static void admission_answer(struct sh_node *node, struct ac_call *call, const c
 	} else if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		admission_status(node, call, why);
 	} else {
-		call->out.retry_after_ms = RETRY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS, "%s", why);
 	}
 	sh_node_return(call);
 }
@@ -95,9 +91,8 @@ void sh_admission_set(struct sh_node *node, enum sh_admission_state state, const
 	uv_mutex_lock(&node->mutex);
 	snprintf(admission->why, sizeof(admission->why), "%s", why);
 	if (state != SH_ADMISSION_QUEUE) {
-		chain = admission->waiting;
-		admission->waiting = NULL;
-		admission->waiting_end = &admission->waiting;
+		chain = admission->waiting.first;
+		admission->waiting = (struct ac_calls){0};
 	}
 	atomic_store_explicit(&admission->state, state, memory_order_release);
 	uv_mutex_unlock(&node->mutex);
@@ -143,8 +138,7 @@ static bool admission_take_one(struct sh_node *node, struct ac_call *call)
 	int state = atomic_load_explicit(&admission->state, memory_order_relaxed);
 	memcpy(why, admission->why, sizeof(why));
 	if (state == SH_ADMISSION_QUEUE) {
-		*admission->waiting_end = call;
-		admission->waiting_end = &call->next;
+		ac_calls_add(&admission->waiting, call);
 	}
 	/* Respond to "presence" under the mutex: once it is released, a new node may open its store
 	 * and get its id. */

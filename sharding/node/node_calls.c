@@ -4,6 +4,7 @@
 
 #include "actors/contract/crash_blame.h"
 #include "proto/call_kinds.h"
+#include "proto/validate.h"
 #include "runtime/base/container.h"
 #include "runtime/base/random.h"
 #include "sharding/node/node_core.h"
@@ -15,6 +16,12 @@ void sh_node_return(struct ac_call *call)
 {
 	call->out.call_id = call->in.call_id;
 	call->done(call);
+}
+
+void *sh_node_unpack_reply(const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor)
+{
+	bool ok = call->out.code == TROUPE__CODE__CODE_OK;
+	return ok ? pr_validate_unpack(descriptor, NULL, call->out.payload) : NULL;
 }
 
 /* A random id for a command that came without one. */
@@ -46,7 +53,7 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum p
 		return false;
 	}
 	if (call->in.kind != TROUPE__KIND__KIND_EVENTS && call->owner != &node->catalog &&
-		rt_bytes_equal(call->in.type, rt_bytes_str(AC_CATALOG_TYPE))) {
+		rt_bytes_is(call->in.type, AC_CATALOG_TYPE)) {
 		ac_call_no_type(call, true);
 		return false;
 	}
@@ -122,8 +129,8 @@ static bool node_calls_admit(struct sh_node *node, struct ac_call *call)
 	}
 	if (atomic_fetch_add_explicit(&node->calls, 1, memory_order_relaxed) >= CALLS_MAX) {
 		atomic_fetch_sub_explicit(&node->calls, 1, memory_order_relaxed);
-		call->out.retry_after_ms = 20;
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "%u calls are under way", CALLS_MAX);
+		ac_call_fail_retry(
+			call, TROUPE__CODE__CODE_BUSY, 20, "%u calls are under way", CALLS_MAX);
 		return false;
 	}
 	return true;
@@ -131,8 +138,7 @@ static bool node_calls_admit(struct sh_node *node, struct ac_call *call)
 
 static bool is_about_cluster(const struct ac_call *call, const char *name)
 {
-	return call->in.kind == TROUPE__KIND__KIND_CLUSTER &&
-	       rt_bytes_equal(call->in.name, rt_bytes_str(name));
+	return call->in.kind == TROUPE__KIND__KIND_CLUSTER && rt_bytes_is(call->in.name, name);
 }
 
 /* False: it is for an entity, or the coordinator. */
@@ -141,13 +147,13 @@ static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		sh_node_answer_status(node, call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_TYPES) {
-		sh_catalog_answer_types(node, call);
+		sh_node_answer_catalog(node, call);
 	} else if (is_about_cluster(call, "hash")) {
 		sh_node_answer_hash(node, call);
 	} else if (is_about_cluster(call, "enter")) {
 		sh_node_answer_enter(node, call);
 	} else if (sh_node_is_releases(call)) {
-		sh_node_answer_releases(node, call);
+		sh_node_answer_catalog(node, call);
 	} else if (sh_node_is_find(call)) {
 		sh_node_answer_find(node, call);
 	} else if (sh_node_is_timers(call)) {

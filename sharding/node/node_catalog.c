@@ -14,6 +14,7 @@
  */
 #include <stdio.h>
 
+#include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -37,7 +38,7 @@ struct catalog_job {
 	struct ac_call call; /* first */
 	struct sh_node *node;
 	struct ac_catalog_read read;
-	uint8_t *payload;
+	struct rt_bytes payload; /* of the last write; malloc'd */
 	bool stale;
 	const struct ac_type *const *types; /* that are left to declare */
 	size_t count;
@@ -70,6 +71,11 @@ static struct rt_thread *node_catalog_thread(struct sh_node *node)
 	return rt_system_thread(node->system, node->shard_count % node->thread_count);
 }
 
+static struct rt_bytes catalog_name_of(const struct ac_type *type)
+{
+	return rt_bytes_str(ac_type_aggregate(type)->name);
+}
+
 /* ---- the workers of a type that are connected here ---- */
 struct present {
 	const struct ac_type *type;
@@ -94,15 +100,15 @@ static bool present_note(void *arg, const struct ac_type *type)
 static struct present present_of(struct sh_node *node, const struct ac_type *type)
 {
 	struct present present = {.type = type};
-	(void)ac_sessions_choose(node->sessions, rt_bytes_str(ac_type_aggregate(type)->name),
-		present_note, &present);
+	(void)ac_sessions_choose(node->sessions, catalog_name_of(type), present_note, &present);
 	return present;
 }
 
 /* ---- jobs ---- */
-static struct catalog_job *catalog_job_new(struct catalog_job job)
+/* Copies the job to the heap, and starts it with a read of the catalog. */
+static void catalog_job_start(struct catalog_job job)
 {
-	return memcpy(RT_MUST(malloc(sizeof(job))), &job, sizeof(job));
+	catalog_job_read(memcpy(RT_MUST(malloc(sizeof(job))), &job, sizeof(job)));
 }
 
 static void catalog_job_end(struct catalog_job *job, uint32_t code, const char *why)
@@ -117,7 +123,7 @@ static void catalog_job_end(struct catalog_job *job, uint32_t code, const char *
 	}
 	ac_call_clear(&job->call);
 	free(job->verdicts);
-	free(job->payload);
+	rt_bytes_free(job->payload);
 	free(job);
 }
 
@@ -157,13 +163,6 @@ static void catalog_job_call(
 	sh_node_submit(job->node, &job->call);
 }
 
-static struct rt_bytes catalog_job_pack(struct catalog_job *job, const ProtobufCMessage *message)
-{
-	free(job->payload);
-	job->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(message)));
-	return rt_bytes_of(job->payload, protobuf_c_message_pack(message, job->payload));
-}
-
 static void catalog_job_written(struct ac_call *call)
 {
 	struct catalog_job *job = (struct catalog_job *)call;
@@ -187,9 +186,11 @@ static void catalog_job_write(struct catalog_job *job, const struct ac_type *typ
 	entry.time_ms = rt_clock_wall_ms();
 	entry.dropped = type == job->drop;
 	declared.catalog = &entry;
+	rt_bytes_free(job->payload);
+	job->payload = pr_pack(&declared.base);
 	const struct pr_call in = {.kind = TROUPE__KIND__KIND_COMMAND,
 		.name = rt_bytes_str(AC_CATALOG_COMMAND),
-		.payload = catalog_job_pack(job, &declared.base),
+		.payload = job->payload,
 		.expected = job->entries + 1};
 	catalog_job_call(job, in, catalog_job_written);
 }
@@ -292,8 +293,7 @@ static bool catalog_job_check(struct catalog_job *job, const struct ac_type *bef
 		.arg = job};
 	if (before != NULL) {
 		check.before = before;
-	} else if (ac_registry_has_events(
-			   job->node->registry, rt_bytes_str(ac_type_aggregate(type)->name))) {
+	} else if (ac_registry_has_events(job->node->registry, catalog_name_of(type))) {
 		check.goal = SH_CHECK_ENCODING;
 	} else {
 		check.goal = SH_CHECK_ANY;
@@ -338,8 +338,8 @@ static void catalog_job_remember(struct catalog_job *job)
  * that. False: it was checked, or is the newest one. */
 static bool catalog_job_check_shown(struct catalog_job *job, const struct ac_release *current)
 {
-	const struct ac_type *shown = ac_registry_known(
-		job->node->registry, rt_bytes_str(ac_type_aggregate(job->types[0])->name));
+	const struct ac_type *shown =
+		ac_registry_known(job->node->registry, catalog_name_of(job->types[0]));
 	const struct ac_release *release = shown != NULL ? ac_release_of(shown) : NULL;
 	if (current == NULL || job->check.before != current->type || release == NULL ||
 		release == current || release->dropped ||
@@ -367,8 +367,8 @@ static bool catalog_job_admit(struct catalog_job *job, enum ac_catalog_state sta
 {
 	const struct ac_type *type = job->types[0];
 	const struct sh_slow_check *slow = &job->node->catalog.check;
-	const struct ac_release *current = ac_release_current(
-		job->node->registry, rt_bytes_str(ac_type_aggregate(type)->name));
+	const struct ac_release *current =
+		ac_release_current(job->node->registry, catalog_name_of(type));
 	bool checked = job->check.reader == type && job->checked_against == current;
 	struct catalog_verdict *verdict = &job->verdicts[job->hello->n_types - job->count];
 	if (verdict->passed && verdict->against == current) {
@@ -530,45 +530,20 @@ void sh_catalog_declare(struct sh_node *node, const Troupe__Work__Hello *hello,
 		done(arg, TROUPE__CODE__CODE_OK, "");
 	} else {
 		job.verdicts = RT_MUST(calloc(hello->n_types, sizeof(*job.verdicts)));
-		catalog_job_read(catalog_job_new(job));
+		catalog_job_start(job);
 	}
 }
 
 void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 	void (*done)(void *arg, uint32_t code, const char *why), void *arg)
 {
-	catalog_job_read(catalog_job_new(
-		(struct catalog_job){.node = node, .drop = type, .declared = done, .arg = arg}));
+	catalog_job_start(
+		(struct catalog_job){.node = node, .drop = type, .declared = done, .arg = arg});
 }
 
 void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg)
 {
-	catalog_job_read(
-		catalog_job_new((struct catalog_job){.node = node, .fresh = done, .arg = arg}));
-}
-
-/* ---- calls of the kind TYPES ---- */
-struct describing {
-	struct sh_node *node;
-	struct ac_call *call;
-};
-
-static void node_catalog_describe(void *arg, bool sure)
-{
-	struct describing *describing = arg;
-	ac_registry_describe(describing->node->registry, describing->call);
-	if (describing->call->out.code == TROUPE__CODE__CODE_NOT_FOUND) {
-		ac_call_no_type(describing->call, sure);
-	}
-	sh_node_answered(describing->node, describing->call);
-	free(describing);
-}
-
-void sh_catalog_answer_types(struct sh_node *node, struct ac_call *call)
-{
-	struct describing *describing = RT_MUST(malloc(sizeof(*describing)));
-	*describing = (struct describing){node, call};
-	sh_catalog_refresh(node, node_catalog_describe, describing);
+	catalog_job_start((struct catalog_job){.node = node, .fresh = done, .arg = arg});
 }
 
 /* ---- once a second ---- */
@@ -589,8 +564,8 @@ static void node_catalog_follow_workers(struct sh_node *node, bool coordinates)
 			++*gone;
 		} else if (ac_catalog_may_repeat(node->registry, present.other)) {
 			*gone = 0;
-			catalog_job_read(catalog_job_new(
-				(struct catalog_job){.node = node, .show = present.other}));
+			catalog_job_start(
+				(struct catalog_job){.node = node, .show = present.other});
 		} else if (*gone < GONE_TICKS) {
 			*gone = GONE_TICKS; /* so that the warning is logged once */
 			rt_log(RT_LOG_WARN, "catalog",
@@ -614,8 +589,7 @@ static void node_catalog_tick(struct rt_thread *thread, struct rt_timer *timer)
 	if (committed == 0 || committed != catalog->committed ||
 		++catalog->ticks % QUIET_TICKS == 0) {
 		catalog->committed = committed;
-		catalog_job_read(
-			catalog_job_new((struct catalog_job){.node = node, .stale = true}));
+		catalog_job_start((struct catalog_job){.node = node, .stale = true});
 	}
 	node_catalog_follow_workers(
 		node, sh_region_serves(rt_thread_data(thread), node->shard_count));

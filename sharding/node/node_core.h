@@ -4,7 +4,7 @@
  *   node.c             opens and closes the node; callbacks of the regions
  *   node_calls.c       validates, admits and dispatches submitted calls
  *   node_catalog.c     records the workers' types in the cluster's catalog
- *   node_releases.c    operators' calls about the catalog
+ *   node_releases.c    calls about the catalog's types and releases
  *   node_admission.c   calls that arrive while the node is not serving; presence; readiness
  *   node_invitation.c  admits new nodes that have an invitation
  *   node_features.c    the feature gate
@@ -45,7 +45,7 @@ enum sh_admission_state {
 struct sh_admission {
 	_Atomic int state; /* enum sh_admission_state */
 	char why[1024];    /* the reason for rejecting calls */
-	struct ac_call *waiting, **waiting_end;
+	struct ac_calls waiting;
 	_Atomic bool stranded; /* an operator has to decide something: bootstrap.h */
 };
 
@@ -139,6 +139,10 @@ uint64_t sh_node_random(void);
 /* ---- node_calls.c ---- */
 /* Completes a call that was not counted as in flight: runs its `done`. */
 void sh_node_return(struct ac_call *call);
+/* Returns the unpacked reply of a completed call, to be freed with protobuf-c, or NULL if the call
+ * failed or its reply is malformed. */
+void *sh_node_unpack_reply(
+	const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
 /* Continues a process manager's command after it was checked against the journal (positional.h). */
 void sh_node_take_checked(void *node, struct ac_call *call);
 
@@ -158,14 +162,14 @@ void sh_catalog_drop(struct sh_node *node, const struct ac_type *type,
 /* Reads the cluster's current catalog. `done` runs once, on any thread; sure is false if the
  * catalog could not be read. */
 void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *arg);
-/* Responds to an admitted call of kind TYPES, after refreshing the catalog. */
-void sh_catalog_answer_types(struct sh_node *node, struct ac_call *call);
 /* Called on each shard thread. */
 void sh_catalog_start(struct sh_node *node, struct sh_region *region);
 
 /* ---- node_releases.c ---- */
 bool sh_node_is_releases(const struct ac_call *call);
-void sh_node_answer_releases(struct sh_node *node, struct ac_call *call); /* an admitted call */
+/* Refreshes the catalog, and responds to an admitted call of kind TYPES or one for which
+ * sh_node_is_releases is true. */
+void sh_node_answer_catalog(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_admission.c ---- */
 /* Sets the admission state. Queued calls are submitted if it becomes OPEN, and rejected with `why`
@@ -199,6 +203,8 @@ RT_NODISCARD rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *
 void sh_node_take_table(void *node, const void *table, struct rt_bytes packed);
 /* Lets the members of a ClusterState connect, and dials them: `members` of region.h. */
 void sh_node_take_members(void *node, const void *state);
+/* Reports through the option `refused` that the cluster does not accept this node. */
+void sh_node_refused(void *node, const char *why);
 /* Closes the listening socket, unless the transport has taken it. */
 void sh_node_unlisten(struct sh_node *node);
 

@@ -37,9 +37,7 @@ void sh_node_take_features(struct sh_node *node, const Troupe__Cluster__ClusterS
 	if (state->feature_level > AC_FEATURE_LEVEL) {
 		char why[SH_MISMATCH_BYTES];
 		sh_version_explain(state->needed_version, rt_version(), why);
-		if (node->options.cluster.refused != NULL) {
-			node->options.cluster.refused(node->options.arg, why);
-		}
+		sh_node_refused(node, why);
 		return;
 	}
 	if (state->feature_level > ac_features_level(node->registry)) {

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/pack.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
-#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "sharding/find/find.h"
@@ -25,7 +25,7 @@ struct part {
 	struct step *step;
 	uint64_t committed; /* here; 0: another node is asked */
 	char id[12];
-	uint8_t *payload; /* NULL: nothing is left of the shard */
+	struct rt_bytes payload; /* its data is NULL if nothing is left of the shard */
 	Troupe__Find__Found *found;
 	Troupe__Find__Missed missed;
 	size_t taken; /* of its hits */
@@ -39,12 +39,12 @@ struct step {
 	bool by_text;
 	uint64_t *upto; /* of each shard: from there back nothing has been looked at */
 	struct part *parts;
-	uint32_t begun, reads, under_way;
+	uint32_t begun, reads, in_flight;
 };
 
 bool sh_node_is_find(const struct ac_call *call)
 {
-	return sh_find_is_call(&call->in) && rt_bytes_equal(call->in.id, rt_bytes_str(SH_FIND_ALL));
+	return sh_find_is_call(&call->in) && rt_bytes_is(call->in.id, SH_FIND_ALL);
 }
 
 /* ---- the answer ---- */
@@ -118,7 +118,7 @@ static void step_answer(struct step *step)
 		hits[all.n_hits++] = first->found->hits[first->taken++];
 	}
 	for (uint32_t i = 0; i < shards; i++) {
-		if (step->parts[i].payload != NULL && step->parts[i].found == NULL) {
+		if (step->parts[i].payload.data != NULL && step->parts[i].found == NULL) {
 			missed[all.n_missed++] = &step->parts[i].missed;
 		}
 	}
@@ -132,7 +132,7 @@ static void step_answer(struct step *step)
 		(void)snprintf(all.next, capacity, "%s/%s", hits[all.n_hits - 1]->type,
 			hits[all.n_hits - 1]->id);
 	}
-	sh_find_answer(step->call, &all);
+	ac_call_reply(step->call, &all.base);
 	free(all.next);
 }
 
@@ -141,7 +141,7 @@ static void step_end(struct step *step)
 	for (uint32_t i = 0; step->parts != NULL && i < step->node->shard_count; i++) {
 		troupe__find__found__free_unpacked(step->parts[i].found, NULL);
 		free(step->parts[i].missed.why);
-		free(step->parts[i].payload);
+		rt_bytes_free(step->parts[i].payload);
 	}
 	troupe__find__search__free_unpacked(step->search, NULL);
 	free(step->parts);
@@ -158,10 +158,7 @@ static void part_take_answer(struct rt_thread *thread, struct rt_post *post)
 	struct part *part = RT_CONTAINER(post, struct part, back);
 	const struct pr_answer *out = &part->call.out;
 	(void)thread;
-	if (out->code == TROUPE__CODE__CODE_OK) {
-		part->found =
-			pr_validate_unpack(&troupe__find__found__descriptor, NULL, out->payload);
-	}
+	part->found = sh_node_unpack_reply(&part->call, &troupe__find__found__descriptor);
 	if (part->found == NULL) {
 		struct rt_bytes why = out->code == TROUPE__CODE__CODE_NOT_FOUND
 					      ? rt_bytes_str("its leader is of an older release")
@@ -171,7 +168,7 @@ static void part_take_answer(struct rt_thread *thread, struct rt_post *post)
 		part->missed.why = RT_MUST(strndup((const char *)why.data, why.size));
 	}
 	ac_call_clear(&part->call);
-	part->step->under_way--;
+	part->step->in_flight--;
 	part->step->reads -= part->committed > 0 ? 1 : 0;
 	step_go_on(part->step);
 }
@@ -195,13 +192,13 @@ static void step_go_on(struct step *step)
 	struct sh_node *node = step->node;
 	while (step->begun < node->shard_count && (!step->by_text || step->reads < READS_MAX)) {
 		struct part *part = &step->parts[step->begun++];
-		if (part->payload != NULL && part->committed > 0) {
+		if (part->payload.data != NULL && part->committed > 0) {
 			step->reads++;
 			sh_find_shard(sh_region_host(node->regions[0]), part->committed,
 				&part->call, part_was_read);
 		}
 	}
-	if (step->under_way == 0) {
+	if (step->in_flight == 0) {
 		step_answer(step);
 		step_end(step);
 	}
@@ -210,23 +207,20 @@ static void step_go_on(struct step *step)
 static void part_begin(struct step *step, uint32_t shard, uint64_t now_ms)
 {
 	struct part *part = &step->parts[shard];
-	Troupe__Find__Search *search = step->search;
 	part->step = step;
-	part->payload = RT_MUST(malloc(troupe__find__search__get_packed_size(search) + 1));
+	part->payload = pr_pack(&step->search->base);
 	troupe__find__missed__init(&part->missed);
 	part->missed.shard = shard;
 	part->missed.why = NULL;
 	(void)snprintf(part->id, sizeof(part->id), "%u", shard);
-	part->call = (struct ac_call){
-		.in = {.kind = TROUPE__KIND__KIND_QUERY,
-			.type = rt_bytes_str(SH_FIND_TYPE),
-			.id = rt_bytes_str(part->id),
-			.payload = rt_bytes_of(
-				part->payload, troupe__find__search__pack(search, part->payload))},
+	part->call = (struct ac_call){.in = {.kind = TROUPE__KIND__KIND_QUERY,
+					      .type = rt_bytes_str(SH_FIND_TYPE),
+					      .id = rt_bytes_str(part->id),
+					      .payload = part->payload},
 		.deadline_ms = now_ms + PATIENCE_MS,
 		.done = part_answered,
 		.shard = shard};
-	step->under_way++;
+	step->in_flight++;
 	if (part->committed == 0) {
 		sh_node_submit(step->node, &part->call);
 	}

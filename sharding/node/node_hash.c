@@ -39,7 +39,7 @@ static void hash_end(struct hash_walk *walk)
 		ac_call_fail(call,
 			wrong ? TROUPE__CODE__CODE_BAD_REQUEST : TROUPE__CODE__CODE_UNAVAILABLE,
 			"hash of shard %u: %s", walk->group,
-			walk->info.text[0] != '\0' ? walk->info.text : rt_err_text(walk->err));
+			rt_errinfo_text(&walk->info, walk->err));
 	}
 	free(walk->upto);
 	free(walk);
@@ -81,14 +81,7 @@ static void hash_next(struct hash_walk *walk)
 		hash_end(walk);
 		return;
 	}
-	walk->job.work = hash_work;
-	walk->job.done = hash_done;
-	/* Once the job is taken, walk->err is the reader thread's. */
-	rt_err err = ac_host_read(sh_region_host(walk->node->regions[0]), &walk->job);
-	if (err != RT_OK) {
-		walk->err = err;
-		hash_end(walk);
-	}
+	ac_host_read_or_fail(sh_region_host(walk->node->regions[0]), &walk->job, &walk->err);
 }
 
 static void ask_only(struct hash_walk *walk, const Troupe__Cluster__HashRequest *request)
@@ -147,6 +140,7 @@ void sh_node_answer_hash(struct sh_node *node, struct ac_call *call)
 	walk->call = call;
 	walk->group_count = node->shard_count + 1;
 	walk->upto = RT_MUST(calloc(walk->group_count, sizeof(*walk->upto)));
+	walk->job = (struct ps_job){.work = hash_work, .done = hash_done};
 	walk->begin.run = hash_begin;
 	rt_thread_post(rt_system_thread(node->system, 0), &walk->begin);
 }

@@ -4,8 +4,8 @@
  * which the cluster grants only once. */
 #include <stdio.h>
 
+#include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
-#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/join.h"
@@ -40,15 +40,11 @@ static void identity_call(struct sh_node *node, struct question *question, struc
 static Troupe__Cluster__ClusterState *identity_read_state(struct sh_node *node, uint64_t *out_seq)
 {
 	struct question question;
-	const struct pr_answer *out = &question.call.out;
 	identity_call(node, &question,
 		(struct pr_call){.kind = TROUPE__KIND__KIND_QUERY, .name = rt_bytes_str("State")});
 	Troupe__Cluster__ClusterState *state =
-		out->code != TROUPE__CODE__CODE_OK
-			? NULL
-			: pr_validate_unpack(
-				  &troupe__cluster__cluster_state__descriptor, NULL, out->payload);
-	*out_seq = out->seq;
+		sh_node_unpack_reply(&question.call, &troupe__cluster__cluster_state__descriptor);
+	*out_seq = question.call.out.seq;
 	ac_call_clear(&question.call);
 	return state;
 }
@@ -71,13 +67,12 @@ static void identity_announce(struct sh_node *node, const Troupe__Cluster__Membe
 	news.peer = (char *)(uintptr_t)sh_peers_url(node->membership.peers);
 	news.identity = (char *)(uintptr_t)rt_identity_public(node->options.keys.identity);
 	news.authority = (char *)(uintptr_t)authority;
-	uint8_t *packed = RT_MUST(malloc(troupe__cluster__announce__get_packed_size(&news)));
+	struct rt_bytes packed = pr_pack(&news.base);
 	identity_call(node, &question,
 		(struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
 			.name = rt_bytes_str("Announce"),
 			.expected = seq + 1,
-			.payload = rt_bytes_of(
-				packed, troupe__cluster__announce__pack(&news, packed))});
+			.payload = packed});
 	if (out->code == TROUPE__CODE__CODE_REFUSED) {
 		rt_errinfo_set(info, RT_E_INVAL, "%.*s", (int)out->error.size,
 			(const char *)out->error.data);
@@ -86,7 +81,7 @@ static void identity_announce(struct sh_node *node, const Troupe__Cluster__Membe
 			"the coordinator is of an earlier release: go on with the next node");
 	}
 	ac_call_clear(&question.call);
-	free(packed);
+	rt_bytes_free(packed);
 }
 
 /* By TLS, though a lenient node advertises a plain URL. */

@@ -10,6 +10,7 @@
 
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
+#include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
@@ -25,8 +26,8 @@ struct invite {
 	struct sh_node *node;
 	struct ac_call *call;
 	Troupe__Cluster__Enter *said;
-	char *authority; /* NULL: it wants none */
-	uint8_t *payload;
+	char *authority;         /* NULL: it wants none */
+	struct rt_bytes payload; /* of the current step; malloc'd */
 };
 
 /* The call has its answer. */
@@ -37,7 +38,7 @@ static void invite_end(struct invite *invite)
 	troupe__cluster__enter__free_unpacked(invite->said, NULL);
 	rt_secret_free(invite->authority);
 	ac_call_clear(&invite->step);
-	free(invite->payload);
+	rt_bytes_free(invite->payload);
 	free(invite);
 	sh_node_answered(node, call);
 }
@@ -67,10 +68,8 @@ static bool invite_failed(struct invite *invite)
 static void invite_ask(struct invite *invite, struct pr_call in, const ProtobufCMessage *message,
 	void (*done)(struct ac_call *step))
 {
-	free(invite->payload);
-	invite->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
-	in.payload =
-		rt_bytes_of(invite->payload, protobuf_c_message_pack(message, invite->payload));
+	rt_bytes_free(invite->payload);
+	in.payload = invite->payload = pr_pack(message);
 	in.by = invite->call->in.by;
 	ac_call_clear(&invite->step);
 	invite->step =
@@ -95,13 +94,9 @@ static void invite_joined(struct ac_call *step)
 		return;
 	}
 	Troupe__Cluster__Entered entered = TROUPE__CLUSTER__ENTERED__INIT;
-	entered.joined =
-		pr_validate_unpack(&troupe__cluster__joined__descriptor, NULL, step->out.payload);
+	entered.joined = sh_node_unpack_reply(step, &troupe__cluster__joined__descriptor);
 	entered.authority = invite->authority;
-	uint8_t *packed = RT_MUST(malloc(troupe__cluster__entered__get_packed_size(&entered) + 1));
-	invite->call->out.code = TROUPE__CODE__CODE_OK;
-	ac_call_payload_take(
-		invite->call, packed, troupe__cluster__entered__pack(&entered, packed));
+	ac_call_reply(invite->call, &entered.base);
 	troupe__cluster__joined__free_unpacked(entered.joined, NULL);
 	invite_end(invite);
 }
@@ -156,8 +151,8 @@ static void invite_looked(struct ac_call *step)
 	if (invite_failed(invite)) {
 		return;
 	}
-	Troupe__Cluster__ClusterState *state = pr_validate_unpack(
-		&troupe__cluster__cluster_state__descriptor, NULL, step->out.payload);
+	Troupe__Cluster__ClusterState *state =
+		sh_node_unpack_reply(step, &troupe__cluster__cluster_state__descriptor);
 	const Troupe__Cluster__Member *self =
 		state == NULL ? NULL : sh_cluster_node(state, invite->node->self.node);
 	bool stands = self != NULL && self->identity[0] != '\0';

@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -19,10 +18,10 @@
 #include "sharding/shard.h"
 #include "sharding/transport/socket.h"
 
-#define FRESH_NS (600u * UINT64_C(1000000000)) /* for so long a cluster counts as just founded */
-#define ROUNDS   3u                            /* of questions in sh_node_find_peers, at least */
-#define MEMBERS \
-	"members" /* file with the first table of a node that has joined, until its store has it */
+#define FRESH_NS      (600u * UINT64_C(1000000000)) /* for so long a cluster counts as just founded */
+#define ROUNDS        3u /* of questions in sh_node_find_peers, at least */
+/* The file with the first table of a node that has joined, until its store has the table. */
+#define MEMBERS       "members"
 #define MEMBERS_BYTES (256u * 1024u)
 
 /* ---- the address ---- */
@@ -87,7 +86,7 @@ static rt_err write_members(
 
 static rt_err keep_members(struct sh_node *node, struct rt_errinfo *info)
 {
-	struct ps_meta_row row = {.key = rt_bytes_str("table")};
+	struct ps_meta_row row = {.key = rt_bytes_str(SH_TABLE_KEY)};
 	char *text = RT_MUST(malloc(MEMBERS_BYTES));
 	rt_err err = RT_OK;
 	if (!node->self.founder &&
@@ -191,23 +190,7 @@ rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 
 /* ---- the others ---- */
 
-/* The nodes of the newest table that the node kept. */
-static void read_table(struct sh_node *node)
-{
-	struct rt_bytes row = {0};
-	if (ps_store_meta_get(node->store, rt_bytes_str("table"), &row, NULL) != RT_OK) {
-		return;
-	}
-	Troupe__Cluster__ClusterTable *table =
-		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
-	if (table != NULL && table->state != NULL) {
-		sh_peers_nodes(node->membership.peers, table->state);
-	}
-	troupe__cluster__cluster_table__free_unpacked(table, NULL);
-	rt_bytes_free(row);
-}
-
-static void peers_refused(void *arg, const char *why)
+void sh_node_refused(void *arg, const char *why)
 {
 	struct sh_node *node = arg;
 	if (node->options.cluster.refused != NULL) {
@@ -277,13 +260,17 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 			.lenient = keys->lenient},
 		.system = node->system,
 		.shard_count = node->shard_count,
-		.refused = peers_refused,
+		.refused = sh_node_refused,
 		.left = peers_left,
 		.foreign = membership_on_foreign,
 		.arg = node};
 	RT_TRY(sh_peers_open(&options, &membership->peers, info));
 	membership->coordinator.peer = sh_peers_url(membership->peers);
-	read_table(node);
+	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(node->store);
+	if (table != NULL) {
+		sh_peers_nodes(membership->peers, table->state);
+	}
+	troupe__cluster__cluster_table__free_unpacked(table, NULL);
 	return RT_OK;
 }
 

@@ -1,5 +1,5 @@
-/* node_releases.c - serves operators' JSON calls to the catalog: the query Releases and the command
- * Drop. */
+/* node_releases.c - serves the calls that read a refreshed catalog: calls of kind TYPES, and the
+ * operators' JSON query Releases and command Drop. */
 #include <jansson.h>
 #include <stdio.h>
 
@@ -23,10 +23,9 @@ struct request {
 bool sh_node_is_releases(const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
-	return rt_bytes_equal(in->type, rt_bytes_str(AC_CATALOG_TYPE)) &&
-	       rt_bytes_equal(in->name,
-		       rt_bytes_str(in->kind == TROUPE__KIND__KIND_COMMAND ? AC_CATALOG_DROP
-									   : AC_CATALOG_RELEASES));
+	bool command = in->kind == TROUPE__KIND__KIND_COMMAND;
+	return rt_bytes_is(in->type, AC_CATALOG_TYPE) &&
+	       rt_bytes_is(in->name, command ? AC_CATALOG_DROP : AC_CATALOG_RELEASES);
 }
 
 static void request_end(struct request *request)
@@ -172,6 +171,14 @@ static void request_refreshed(void *arg, bool sure)
 {
 	struct request *request = arg;
 	struct sh_node *node = request->node;
+	if (request->call->in.kind == TROUPE__KIND__KIND_TYPES) {
+		ac_registry_describe(node->registry, request->call);
+		if (request->call->out.code == TROUPE__CODE__CODE_NOT_FOUND) {
+			ac_call_no_type(request->call, sure);
+		}
+		request_end(request);
+		return;
+	}
 	if (request->call->in.kind != TROUPE__KIND__KIND_COMMAND) {
 		struct pr_buffer json = {0};
 		pr_buffer_str(&json, "{\"types\":");
@@ -197,7 +204,7 @@ static void request_refreshed(void *arg, bool sure)
 	request_end(request);
 }
 
-void sh_node_answer_releases(struct sh_node *node, struct ac_call *call)
+void sh_node_answer_catalog(struct sh_node *node, struct ac_call *call)
 {
 	struct request *request = RT_MUST(malloc(sizeof(*request)));
 	*request = (struct request){.node = node, .call = call};

@@ -129,8 +129,7 @@ static void put_attention(struct status_walk *walk)
  * declares that its caller knows the new name, and gets the list only once. */
 static void status_add_old_name(struct status_walk *walk)
 {
-	if (walk->call != NULL &&
-		rt_bytes_equal(walk->call->in.name, rt_bytes_str(PR_FIELD(threads)))) {
+	if (walk->call != NULL && rt_bytes_is(walk->call->in.name, PR_FIELD(threads))) {
 		return;
 	}
 	/* A copy, because appending may move the text. */

@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "actors/timers/timers.h"
+#include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
-#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/node_core.h"
@@ -24,40 +24,30 @@ struct fanout {
 	struct sh_node *node;
 	struct ac_call *call;
 	Troupe__Timers__Ask *ask;
-	uint8_t *payload;
-	struct part *shares;
+	struct rt_bytes payload;
+	struct part *parts;
 	uint32_t count;
 	_Atomic uint32_t left;
 };
 
 bool sh_node_is_timers(const struct ac_call *call)
 {
-	return ac_timers_is_call(&call->in) &&
-	       rt_bytes_equal(call->in.id, rt_bytes_str(AC_TIMERS_ALL));
+	return ac_timers_is_call(&call->in) && rt_bytes_is(call->in.id, AC_TIMERS_ALL);
 }
 
-static bool share_error_begins(const struct part *part, const char *prefix)
-{
-	const struct rt_bytes error = part->call.out.error;
-	return error.size >= strlen(prefix) && memcmp(error.data, prefix, strlen(prefix)) == 0;
-}
-
-static void share_read(struct part *part)
+static void fanout_part_read(struct part *part)
 {
 	const struct pr_answer *out = &part->call.out;
-	if (out->code == TROUPE__CODE__CODE_OK) {
-		part->listing = pr_validate_unpack(
-			&troupe__timers__listing__descriptor, NULL, out->payload);
-	}
+	part->listing = sh_node_unpack_reply(&part->call, &troupe__timers__listing__descriptor);
 	if (part->listing != NULL) {
 		return;
 	}
 	if (out->error.size == 0) {
 		ac_call_fail(&part->call, TROUPE__CODE__CODE_INTERNAL, "the answer cannot be read");
-	} else if (share_error_begins(part, AC_NO_TYPE) ||
-		   share_error_begins(part, "field state: expected") ||
-		   share_error_begins(part, "field entity: expected") ||
-		   share_error_begins(part, "field name: expected")) {
+	} else if (rt_bytes_has_prefix(out->error, AC_NO_TYPE) ||
+		   rt_bytes_has_prefix(out->error, "field state: expected") ||
+		   rt_bytes_has_prefix(out->error, "field entity: expected") ||
+		   rt_bytes_has_prefix(out->error, "field name: expected")) {
 		/* This node has checked the fields, so only an older leader refuses one. */
 		ac_call_fail(&part->call, TROUPE__CODE__CODE_UNAVAILABLE,
 			"the leader of shard %u is of an older release", part->missed.shard);
@@ -65,12 +55,12 @@ static void share_read(struct part *part)
 	part->missed.why = RT_MUST(strndup((const char *)out->error.data, out->error.size));
 }
 
-/* The share whose next item is the first. NULL: none, or a shard may have an earlier one than it
+/* The part whose next item is the first. NULL: none, or a shard may have an earlier one than it
  * gave. */
 static struct part *fanout_first(const struct fanout *fanout)
 {
 	struct part *first = NULL;
-	for (struct part *part = fanout->shares; part < fanout->shares + fanout->count; part++) {
+	for (struct part *part = fanout->parts; part < fanout->parts + fanout->count; part++) {
 		const Troupe__Timers__Listing *listing = part->listing;
 		if (listing != NULL && part->taken == listing->n_items && listing->more) {
 			return NULL;
@@ -91,7 +81,7 @@ static void fanout_add_up(const struct fanout *fanout, Troupe__Timers__Listing *
 		all->n_items < fanout->ask->limit && (first = fanout_first(fanout)) != NULL;) {
 		all->items[all->n_items++] = first->listing->items[first->taken++];
 	}
-	for (struct part *part = fanout->shares; part < fanout->shares + fanout->count; part++) {
+	for (struct part *part = fanout->parts; part < fanout->parts + fanout->count; part++) {
 		const Troupe__Timers__Listing *listing = part->listing;
 		if (listing == NULL) {
 			all->missed[all->n_missed++] = &part->missed;
@@ -112,22 +102,21 @@ static void fanout_answer(const struct fanout *fanout)
 	all.missed = missed;
 	fanout_add_up(fanout, &all);
 	if (all.n_missed == fanout->count) {
-		call->out.retry_after_ms = fanout->shares[0].call.out.retry_after_ms;
-		ac_call_fail(
-			call, fanout->shares[0].call.out.code, "%s", fanout->shares[0].missed.why);
+		const struct part *first = &fanout->parts[0];
+		ac_call_fail_retry(call, first->call.out.code, first->call.out.retry_after_ms, "%s",
+			first->missed.why);
 	} else if (call->in.kind == TROUPE__KIND__KIND_COMMAND && fanout->ask->key[0] != '\0' &&
 		   all.changed + all.n_missed == 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
 			"there is no %seffect with the key %s",
-			rt_bytes_equal(call->in.name, rt_bytes_str("Retry")) ? "parked " : "",
-			fanout->ask->key);
+			rt_bytes_is(call->in.name, "Retry") ? "parked " : "", fanout->ask->key);
 	} else {
 		ac_timers_answer(call, &all, fanout->ask->limit);
 	}
 	free(all.items);
 }
 
-static void share_answered(struct ac_call *call)
+static void fanout_part_answered(struct ac_call *call)
 {
 	struct fanout *fanout = ((struct part *)call)->fanout;
 	/* The last one sees the answers of all others. */
@@ -135,17 +124,17 @@ static void share_answered(struct ac_call *call)
 		return;
 	}
 	for (uint32_t i = 0; i < fanout->count; i++) {
-		share_read(&fanout->shares[i]);
+		fanout_part_read(&fanout->parts[i]);
 	}
 	fanout_answer(fanout);
 	for (uint32_t i = 0; i < fanout->count; i++) {
-		troupe__timers__listing__free_unpacked(fanout->shares[i].listing, NULL);
-		free(fanout->shares[i].missed.why);
-		ac_call_clear(&fanout->shares[i].call);
+		troupe__timers__listing__free_unpacked(fanout->parts[i].listing, NULL);
+		free(fanout->parts[i].missed.why);
+		ac_call_clear(&fanout->parts[i].call);
 	}
 	troupe__timers__ask__free_unpacked(fanout->ask, NULL);
-	free(fanout->payload);
-	free(fanout->shares);
+	rt_bytes_free(fanout->payload);
+	free(fanout->parts);
 	sh_node_answered(fanout->node, fanout->call);
 	free(fanout);
 }
@@ -162,10 +151,10 @@ static uint32_t fanout_shard_of(const struct sh_node *node, const char *entity)
 /* Would a leader older than 0.8.0 accept this, and ignore or misread a filter? */
 static bool fanout_has_new_filters(const struct pr_call *in, const Troupe__Timers__Ask *ask)
 {
-	if (rt_bytes_equal(in->name, rt_bytes_str("Clear"))) {
+	if (rt_bytes_is(in->name, "Clear")) {
 		return ask->all;
 	}
-	return rt_bytes_equal(in->name, rt_bytes_str("Timers")) &&
+	return rt_bytes_is(in->name, "Timers") &&
 	       ((ask->type[0] != '\0' && ask->n_commands == 0) ||
 		       (ask->name[0] != '\0' && ask->entity[0] == '\0'));
 }
@@ -178,12 +167,11 @@ static void fanout_send(struct fanout *fanout, uint32_t first)
 	if (ask.state[0] == '\0' && fanout_has_new_filters(in, &ask)) {
 		ask.state = any;
 	}
-	size_t size = fanout->count * sizeof(*fanout->shares);
-	fanout->shares = memset(RT_MUST(aligned_alloc(_Alignof(struct part), size)), 0, size);
-	fanout->payload = RT_MUST(malloc(troupe__timers__ask__get_packed_size(&ask) + 1));
-	size = troupe__timers__ask__pack(&ask, fanout->payload);
+	size_t size = fanout->count * sizeof(*fanout->parts);
+	fanout->parts = memset(RT_MUST(aligned_alloc(_Alignof(struct part), size)), 0, size);
+	fanout->payload = pr_pack(&ask.base);
 	for (uint32_t i = 0; i < fanout->count; i++) {
-		struct part *part = &fanout->shares[i];
+		struct part *part = &fanout->parts[i];
 		part->fanout = fanout;
 		troupe__timers__missed__init(&part->missed);
 		part->missed.shard = first + i;
@@ -194,14 +182,14 @@ static void fanout_send(struct fanout *fanout, uint32_t first)
 				.type = in->type,
 				.id = rt_bytes_str(part->id),
 				.name = in->name,
-				.payload = rt_bytes_of(fanout->payload, size),
+				.payload = fanout->payload,
 				.command_id = in->command_id,
 				.by = in->by,
 				.trace.maker = PR_TRACE_NODE},
 			.deadline_ms = rt_clock_now_ms() + PATIENCE_MS,
-			.done = share_answered};
+			.done = fanout_part_answered};
 	}
-	sh_node_submit(fanout->node, &fanout->shares[0].call);
+	sh_node_submit(fanout->node, &fanout->parts[0].call);
 }
 
 void sh_node_answer_timers(struct sh_node *node, struct ac_call *call)

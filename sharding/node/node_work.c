@@ -7,6 +7,7 @@
 #include "sharding/node/node_core.h"
 
 #define NAME_BYTES      128u
+#define BUSY_RETRY_MS   1000u
 #define PATIENCE_MS     3000u
 #define PATIENCE_MIN_MS 100u
 #define PATIENCE_MAX_MS 3600000u
@@ -19,12 +20,6 @@ struct greeting {
 	Troupe__Work__Hello *hello;
 	const struct ac_type *types[AC_TYPES_MAX];
 };
-
-static void greeting_say_busy(struct ac_call *call, const struct rt_errinfo *info)
-{
-	call->out.retry_after_ms = 1000;
-	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "%s", info->text);
-}
 
 static void greeting_welcome(const struct greeting *greeting)
 {
@@ -45,7 +40,7 @@ static void greeting_welcome(const struct greeting *greeting)
 	struct rt_errinfo info = {0};
 	rt_err err = ac_sessions_add(greeting->node->sessions, &options, &info);
 	if (err == RT_E_FULL) {
-		greeting_say_busy(call, &info);
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, BUSY_RETRY_MS, "%s", info.text);
 	} else if (err != RT_OK) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
 	} else if (call->in.json) {
@@ -53,9 +48,7 @@ static void greeting_welcome(const struct greeting *greeting)
 		pr_json_print_message(&welcome.base, &text);
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 	} else {
-		uint8_t packed[32];
-		ac_call_payload(
-			call, rt_bytes_of(packed, troupe__work__welcome__pack(&welcome, packed)));
+		ac_call_reply(call, &welcome.base);
 	}
 }
 
@@ -156,7 +149,7 @@ static void greeting_begin(struct sh_node *node, struct ac_call *call, uint64_t 
 		sh_catalog_declare(node, greeting->hello, greeting->types, call->in.by,
 			greeting_end, greeting);
 	} else if (err == RT_E_FULL) {
-		greeting_say_busy(call, &info);
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, BUSY_RETRY_MS, "%s", info.text);
 		greeting_free(greeting);
 	} else {
 		greeting_end(greeting, TROUPE__CODE__CODE_BAD_REQUEST, info.text);
@@ -177,14 +170,14 @@ void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connectio
 	call->heap = NULL;
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
 	if (!node_takes_workers(node)) {
-		call->out.retry_after_ms = 100;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node does not serve now");
+		ac_call_fail_retry(
+			call, TROUPE__CODE__CODE_UNAVAILABLE, 100, "the node does not serve now");
 		sh_node_return(call);
-	} else if (rt_bytes_equal(name, rt_bytes_str("work"))) {
+	} else if (rt_bytes_is(name, "work")) {
 		ac_sessions_work(node->sessions, call);
-	} else if (rt_bytes_equal(name, rt_bytes_str("hello"))) {
+	} else if (rt_bytes_is(name, "hello")) {
 		greeting_begin(node, call, connection);
-	} else if (rt_bytes_equal(name, rt_bytes_str("bye"))) {
+	} else if (rt_bytes_is(name, "bye")) {
 		ac_sessions_bye(node->sessions, call);
 	} else {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,

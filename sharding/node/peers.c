@@ -1,5 +1,5 @@
 /* peers.c - connects the transport to the node: keeps the table of known members, authorises their
- * connections, and delivers their frames to the shard threads. */
+ * connections, and passes their frames on to the inboxes (inboxes.h). */
 #include "sharding/node/peers.h"
 
 #include <stdio.h>
@@ -15,7 +15,7 @@
 #include "runtime/base/version.h"
 #include "sharding/cluster/version.h"
 #include "sharding/node/crash_log.h"
-#include "sharding/region/region.h"
+#include "sharding/node/inboxes.h"
 #include "sharding/transport/handshake.h"
 #include "sharding/transport/outgoing.h"
 #include "sharding/transport/transport.h"
@@ -39,21 +39,9 @@ struct known {
 	struct sh_health health; /* owns its text */
 };
 
-struct delivery;
-
-/* The queue of Raft frames for one shard thread. These frames do not wait behind other posts: the
- * region empties the queue before it checks its timeouts. */
-struct inbox {
-	struct rt_post post; /* first */
-	uv_mutex_t lock;
-	struct delivery *first, **last;
-	bool posted;
-};
-
 struct sh_peers {
 	struct sh_peers_options options;
-	struct inbox *inboxes; /* one for each shard thread */
-	uint32_t thread_count;
+	struct sh_inboxes *inboxes;
 	struct sh_transport *transport;
 	uv_poll_t intake; /* used if there is only one shard thread; closed with its loop */
 	bool lent;
@@ -84,44 +72,6 @@ static struct known *peers_find(const struct sh_peers *peers, uint64_t node)
 
 /* ---- delivery to the shard threads ---- */
 
-/* A frame on its way to one shard thread. */
-struct delivery {
-	struct rt_post post;   /* first */
-	struct delivery *next; /* in the inbox */
-	struct sh_peers *peers;
-	struct sh_frame *frame;
-};
-
-static void peers_deliver(struct rt_thread *thread, struct rt_post *post)
-{
-	struct delivery *delivery = (struct delivery *)post;
-	struct sh_frame *frame = delivery->frame;
-	if (!atomic_load_explicit(&delivery->peers->closed, memory_order_acquire)) {
-		sh_region_frame(rt_thread_data(thread), frame->from, frame->lane, frame->bytes);
-	}
-	sh_frame_release(frame);
-	free(delivery);
-}
-
-static void peers_empty(struct inbox *inbox, struct rt_thread *thread, bool by_post)
-{
-	uv_mutex_lock(&inbox->lock);
-	struct delivery *delivery = inbox->first;
-	inbox->first = NULL;
-	inbox->last = &inbox->first;
-	inbox->posted = inbox->posted && !by_post;
-	uv_mutex_unlock(&inbox->lock);
-	for (struct delivery *next; delivery != NULL; delivery = next) {
-		next = delivery->next;
-		peers_deliver(thread, &delivery->post);
-	}
-}
-
-static void empty_by_post(struct rt_thread *thread, struct rt_post *post)
-{
-	peers_empty((struct inbox *)post, thread, true);
-}
-
 static void on_intake(uv_poll_t *poll, int status, int events)
 {
 	const struct sh_peers *peers = poll->data;
@@ -135,7 +85,7 @@ static void on_intake(uv_poll_t *poll, int status, int events)
  * busy. */
 static void peers_borrow(struct sh_peers *peers)
 {
-	if (peers->thread_count > 1) {
+	if (rt_system_thread_count(peers->options.system) > 1) {
 		return;
 	}
 	uv_loop_t *loop = rt_thread_loop(rt_system_thread(peers->options.system, 0));
@@ -160,83 +110,30 @@ void sh_peers_drain(struct sh_peers *peers, struct rt_thread *thread)
 	if (peers->lent) {
 		sh_transport_take(peers->transport);
 	}
-	peers_empty(&peers->inboxes[rt_thread_index(thread)], thread, false);
-}
-
-static void peers_put(struct inbox *inbox, struct rt_thread *thread, struct delivery *delivery)
-{
-	uv_mutex_lock(&inbox->lock);
-	*inbox->last = delivery;
-	inbox->last = &delivery->next;
-	bool post = !inbox->posted;
-	inbox->posted = true;
-	uv_mutex_unlock(&inbox->lock);
-	if (post) {
-		inbox->post.next = NULL;
-		rt_thread_post(thread, &inbox->post);
-	}
+	sh_inboxes_drain(peers->inboxes, thread);
 }
 
 static void on_receive(void *arg, struct sh_frame *frame)
 {
 	struct sh_peers *peers = arg;
-	struct rt_system *system = peers->options.system;
-	uint32_t count = peers->thread_count;
 	if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_CRASHES) {
 		sh_crash_log_heard(rt_bytes_of(frame->bytes.data + 1, frame->bytes.size - 1));
-		sh_frame_release(frame);
-		return;
-	}
-	if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_HEALTH) {
+	} else if (frame->lane == SH_LANE_CALL && frame->bytes.data[0] == SH_FRAME_HEALTH) {
 		uv_mutex_lock(&peers->lock);
 		struct known *known = peers_find(peers, frame->from);
 		if (known != NULL) {
 			sh_health_keep(&known->health, frame->bytes);
 		}
 		uv_mutex_unlock(&peers->lock);
-		sh_frame_release(frame);
-		return;
-	}
-	uint64_t threads = sh_region_frame_threads(
-		frame->lane, frame->bytes, peers->options.shard_count, count);
-	sh_frame_hold(frame, (uint32_t)__builtin_popcountll(threads));
-	for (uint32_t i = 0; i < count; i++) {
-		if ((threads >> i & 1) == 0) {
-			continue;
-		}
-		struct delivery *delivery = RT_MUST(malloc(sizeof(*delivery)));
-		*delivery = (struct delivery){
-			.post.run = peers_deliver, .peers = peers, .frame = frame};
-		if (frame->lane == SH_LANE_RAFT) {
-			peers_put(&peers->inboxes[i], rt_system_thread(system, i), delivery);
-		} else {
-			rt_thread_post(rt_system_thread(system, i), &delivery->post);
-		}
+	} else {
+		sh_inboxes_put_frame(peers->inboxes, frame);
 	}
 	sh_frame_release(frame);
-}
-
-/* A node is connected, or no longer. */
-struct link_event {
-	struct rt_post post; /* first */
-	struct sh_peers *peers;
-	uint64_t node;
-	bool up;
-};
-
-static void peers_tell(struct rt_thread *thread, struct rt_post *post)
-{
-	struct link_event *link_event = (struct link_event *)post;
-	if (!atomic_load_explicit(&link_event->peers->closed, memory_order_acquire)) {
-		sh_region_link(rt_thread_data(thread), link_event->node, link_event->up);
-	}
-	free(link_event);
 }
 
 static void on_changed(void *arg, uint64_t node, bool up)
 {
 	struct sh_peers *peers = arg;
-	struct rt_system *system = peers->options.system;
 	rt_log(RT_LOG_INFO, "peers", "node %llu %s", (unsigned long long)node,
 		up ? "is connected" : "cannot be reached");
 	uv_mutex_lock(&peers->lock);
@@ -251,12 +148,7 @@ static void on_changed(void *arg, uint64_t node, bool up)
 	if (up) {
 		sh_crash_log_connected();
 	}
-	for (uint32_t i = 0; i < peers->thread_count; i++) {
-		struct link_event *link_event = RT_MUST(malloc(sizeof(*link_event)));
-		*link_event = (struct link_event){
-			.post.run = peers_tell, .peers = peers, .node = node, .up = up};
-		rt_thread_post(rt_system_thread(system, i), &link_event->post);
-	}
+	sh_inboxes_put_link(peers->inboxes, node, up);
 }
 
 /* ---- which node is which ---- */
@@ -384,15 +276,11 @@ static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t
 	return good;
 }
 
-static bool peers_begins(const char *text, const char *with)
-{
-	return strncmp(text, with, strlen(with)) == 0;
-}
-
 static void peers_on_refused(void *arg, uint64_t node, const char *why)
 {
 	struct sh_peers *peers = arg;
-	if (peers_begins(why, SH_REFUSAL_OTHER) || peers_begins(why, SH_REFUSAL_NEW)) {
+	if (rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_OTHER) ||
+		rt_bytes_has_prefix(rt_bytes_str(why), SH_REFUSAL_NEW)) {
 		return; /* Another node has that address now; the member may return. */
 	}
 	uint64_t now_ms = rt_clock_now_ms();
@@ -595,14 +483,7 @@ rt_err sh_peers_open(
 	struct sh_peers *peers = RT_MUST(calloc(1, sizeof(*peers)));
 	peers->options = *options;
 	uv_mutex_init(&peers->lock);
-	peers->thread_count = rt_system_thread_count(options->system);
-	peers->inboxes = RT_MUST(calloc(peers->thread_count, sizeof(*peers->inboxes)));
-	for (uint32_t i = 0; i < peers->thread_count; i++) {
-		struct inbox *inbox = &peers->inboxes[i];
-		*inbox = (struct inbox){.post.run = empty_by_post};
-		inbox->last = &inbox->first;
-		uv_mutex_init(&inbox->lock);
-	}
+	peers->inboxes = sh_inboxes_new(options->system, options->shard_count, &peers->closed);
 	while (peers->instance == 0) {
 		(void)uv_random(NULL, NULL, &peers->instance, sizeof(peers->instance), 0, NULL);
 	}
@@ -648,14 +529,10 @@ void sh_peers_close(struct sh_peers *peers)
 void sh_peers_free(struct sh_peers *peers)
 {
 	if (peers != NULL) {
-		for (uint32_t i = 0; i < peers->thread_count; i++) {
-			peers_empty(&peers->inboxes[i], NULL, false);
-			uv_mutex_destroy(&peers->inboxes[i].lock);
-		}
+		sh_inboxes_free(peers->inboxes);
 		for (uint32_t i = 0; i < peers->known_count; i++) {
 			rt_bytes_free(peers->known[i].health.text);
 		}
-		free(peers->inboxes);
 		uv_mutex_destroy(&peers->lock);
 		free(peers->known);
 		free(peers);

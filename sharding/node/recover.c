@@ -42,8 +42,7 @@ struct recovery {
 	uint32_t group_count, row_count, meta_count;
 	uint64_t *last; /* of each shard's log as it is kept */
 	struct sh_positions positions;
-	struct rt_bytes *kept; /* records of the meta group's log as it will be */
-	uint32_t kept_count;
+	struct sh_meta_log kept; /* the meta group's new log */
 };
 
 /* ---- what is there ---- */
@@ -116,11 +115,11 @@ static bool recover_find_upgrade(void *arg, uint64_t offset, struct rt_bytes byt
 	struct ps_event event;
 	(void)offset;
 	if (ps_record_decode(bytes, &record) != RT_OK ||
-		!rt_bytes_equal(record.pid, rt_bytes_str(SH_CLUSTER_TYPE "|" SH_CLUSTER_TYPE))) {
+		!rt_bytes_is(record.pid, SH_CLUSTER_TYPE "|" SH_CLUSTER_TYPE)) {
 		return true;
 	}
 	while (ps_record_next_event(&record.events, &event)) {
-		if (rt_bytes_equal(event.manifest, rt_bytes_str(SH_UPGRADED_EVENT))) {
+		if (rt_bytes_is(event.manifest, SH_UPGRADED_EVENT)) {
 			Troupe__Cluster__ClusterUpgraded *upgraded =
 				pr_validate_unpack(&troupe__cluster__cluster_upgraded__descriptor,
 					NULL, event.payload);
@@ -143,8 +142,7 @@ static rt_err recover_check_features(struct recovery *recovery, struct rt_errinf
 	uint32_t level;
 	RT_TRY(sh_self_feature_level(recovery->store, &level, info));
 	if (meta->last > 0) {
-		RT_TRY(recover_scan(
-			meta, recover_first(meta), recover_find_upgrade, mismatch, info));
+		RT_TRY(sh_meta_log_read(recovery->store, recover_find_upgrade, mismatch, info));
 	}
 	return mismatch[0] == '\0' ? RT_OK : rt_errinfo_set(info, RT_E_VERSION, "%s", mismatch);
 }
@@ -161,18 +159,19 @@ static void recover_put_row(struct recovery *recovery, const struct ps_log_row *
 	recovery->rows[recovery->row_count++] = *row;
 }
 
-/* Empties the log. That of the meta group keeps the catalog, tokens, the trail and how far process managers are; its nodes and
- * placements are no longer true. */
+/* Empties the log. The meta group's log keeps the catalog, the tokens, the audit trail and the
+ * positions of process managers; its nodes and placements are no longer true. */
 static void recover_begin_anew(struct recovery *recovery, struct group *group)
 {
 	recover_put_row(recovery,
 		&(struct ps_log_row){.shard = group->number, .kind = PS_ROW_WIPE, .offset = 1});
 	group->last = 0;
-	for (uint32_t i = 0; group->number == recovery->group_count - 1 && i < recovery->kept_count;
+	for (uint32_t i = 0;
+		group->number == recovery->group_count - 1 && i < recovery->kept.records.count;
 		i++) {
 		recover_put_row(recovery, &(struct ps_log_row){.shard = group->number,
 						  .offset = ++group->last,
-						  .record = recovery->kept[i]});
+						  .record = recovery->kept.records.at[i]});
 	}
 }
 
@@ -214,19 +213,17 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 		positions->replicated = positions->replicated || !recovery->groups[i].alone;
 	}
 	RT_TRY(sh_positions_read(recovery->store, positions, info));
-	struct sh_catalog_records catalog = {.term = recovery->groups[shards].term};
-	RT_TRY(sh_catalog_rows_records(recovery->store, &catalog, info));
-	rt_err err = sh_access_records(recovery->store, SH_TRAIL_KEPT_BYTES, &catalog, info);
-	size_t kept = (size_t)catalog.count + positions->count + 1;
-	recovery->kept = RT_MUST(realloc(catalog.at, kept * sizeof(*recovery->kept)));
-	recovery->kept_count = catalog.count;
-	/* One for each log, and those that are kept of the meta group's. */
-	recovery->rows = RT_MUST(calloc(recovery->group_count + kept, sizeof(*recovery->rows)));
+	struct sh_meta_log *kept = &recovery->kept;
+	kept->term = recovery->groups[shards].term;
+	RT_TRY(sh_catalog_rows_records(recovery->store, kept, info));
+	RT_TRY(sh_access_records(recovery->store, SH_TRAIL_KEPT_BYTES, kept, info));
 	for (uint32_t i = 0; i < positions->count; i++) {
-		recovery->kept[recovery->kept_count++] =
-			sh_positions_record(positions, i, recovery->groups[shards].term);
+		sh_positions_record(positions, i, kept);
 	}
-	return err;
+	/* One row for each log, the meta group's kept records, and its new membership. */
+	size_t rows = (size_t)recovery->group_count + kept->records.count + 1;
+	recovery->rows = RT_MUST(calloc(rows, sizeof(*recovery->rows)));
+	return RT_OK;
 }
 
 static rt_err recover_write_all(struct recovery *recovery, struct rt_errinfo *info)
@@ -242,7 +239,7 @@ static rt_err recover_write_all(struct recovery *recovery, struct rt_errinfo *in
 	}
 	sh_self_encode(&recovery->self, self);
 	recover_put_meta(recovery, rt_bytes_str("self"), rt_bytes_of(self, sizeof(self)));
-	recover_put_meta(recovery, rt_bytes_str("table"), rt_bytes_of("", 0));
+	recover_put_meta(recovery, rt_bytes_str(SH_TABLE_KEY), rt_bytes_of("", 0));
 	RT_TRY(ps_store_append(recovery->store, recovery->rows, recovery->row_count, recovery->meta,
 		recovery->meta_count, info));
 	return ps_store_sync(recovery->store, info);
@@ -253,11 +250,8 @@ static void recover_done(struct recovery *recovery)
 	for (uint32_t i = 0; i < recovery->group_count; i++) {
 		rt_bytes_free(recovery->groups[i].mark);
 	}
-	for (uint32_t i = 0; i < recovery->kept_count; i++) {
-		rt_bytes_free(recovery->kept[i]);
-	}
+	rt_byte_list_done(&recovery->kept.records);
 	sh_positions_done(&recovery->positions);
-	free(recovery->kept);
 	free(recovery->last);
 	free(recovery->groups);
 	free(recovery->rows);

@@ -4,17 +4,15 @@
 
 #include "actors/access/access.h"
 #include "persistence/record.h"
-#include "runtime/base/array.h"
 
 struct keeping {
-	struct sh_catalog_records *records; /* NULL: the trail is measured */
-	uint64_t trail_bytes;               /* that are still to come */
+	struct sh_meta_log *log; /* NULL: the trail is measured */
+	uint64_t trail_bytes;    /* that are still to come */
 	uint64_t trail_bytes_max;
 	uint64_t tokens_seq, trail_seq; /* of the last event that was kept */
 };
 
-static void recover_access_keep(
-	struct sh_catalog_records *records, struct ps_record record, uint64_t *seq)
+static void recover_access_keep(struct sh_meta_log *log, struct ps_record record, uint64_t *seq)
 {
 	struct ps_event_out *events = RT_MUST(calloc(record.event_count, sizeof(*events)));
 	struct ps_event event;
@@ -23,15 +21,10 @@ static void recover_access_keep(
 			.version = event.version,
 			.payload = event.payload};
 	}
-	record.term = records->term;
 	record.first_seq = *seq + 1;
 	*seq += record.event_count;
-	size_t size = ps_record_size(&record, events);
-	uint8_t *bytes = RT_MUST(malloc(size));
-	ps_record_encode(bytes, &record, events);
+	sh_meta_log_add(log, record, events);
 	free(events);
-	RT_ARRAY_GROW(records->at, records->cap, records->count + 1);
-	records->at[records->count++] = rt_bytes_of(bytes, size);
 }
 
 static bool recover_access_take(void *arg, uint64_t offset, struct rt_bytes bytes)
@@ -42,32 +35,25 @@ static bool recover_access_take(void *arg, uint64_t offset, struct rt_bytes byte
 	if (ps_record_decode(bytes, &record) != RT_OK || record.event_count == 0) {
 		return true;
 	}
-	bool of_trail =
-		rt_bytes_equal(record.pid, rt_bytes_str(AC_AUDIT_LOG_TYPE "|" AC_AUDIT_LOG_ID));
-	if (keeping->records == NULL) {
+	bool of_trail = rt_bytes_is(record.pid, AC_AUDIT_LOG_TYPE "|" AC_AUDIT_LOG_ID);
+	if (keeping->log == NULL) {
 		keeping->trail_bytes += of_trail ? bytes.size : 0;
 	} else if (of_trail) {
 		if (keeping->trail_bytes <= keeping->trail_bytes_max) {
-			recover_access_keep(keeping->records, record, &keeping->trail_seq);
+			recover_access_keep(keeping->log, record, &keeping->trail_seq);
 		}
 		keeping->trail_bytes -= bytes.size;
-	} else if (rt_bytes_equal(record.pid, rt_bytes_str(AC_TOKENS_TYPE "|" AC_TOKENS_ID))) {
-		recover_access_keep(keeping->records, record, &keeping->tokens_seq);
+	} else if (rt_bytes_is(record.pid, AC_TOKENS_TYPE "|" AC_TOKENS_ID)) {
+		recover_access_keep(keeping->log, record, &keeping->tokens_seq);
 	}
 	return true;
 }
 
-rt_err sh_access_records(struct ps_store *store, uint64_t trail_bytes,
-	struct sh_catalog_records *records, struct rt_errinfo *info)
+rt_err sh_access_records(struct ps_store *store, uint64_t trail_bytes, struct sh_meta_log *log,
+	struct rt_errinfo *info)
 {
 	struct keeping keeping = {.trail_bytes_max = trail_bytes};
-	uint32_t meta = ps_store_shard_count(store);
-	uint64_t first = ps_store_first_offset(store, meta);
-	uint64_t last = ps_store_last_offset(store, meta);
-	if (last == 0 || first > last) {
-		return RT_OK;
-	}
-	RT_TRY(ps_store_read(store, meta, first, last, recover_access_take, &keeping, info));
-	keeping.records = records;
-	return ps_store_read(store, meta, first, last, recover_access_take, &keeping, info);
+	RT_TRY(sh_meta_log_read(store, recover_access_take, &keeping, info));
+	keeping.log = log;
+	return sh_meta_log_read(store, recover_access_take, &keeping, info);
 }

@@ -9,13 +9,13 @@
 #ifndef SHARDING_NODE_RECOVER_ACCESS_H
 #define SHARDING_NODE_RECOVER_ACCESS_H
 
-#include "sharding/node/catalog_rows.h"
+#include "sharding/node/meta_log.h"
 
 #define SH_TRAIL_KEPT_BYTES ((uint64_t)256 << 20)
 
-/* Appends the records of the tokens, and the newest trail_bytes of the audit trail, to `records`,
- * encoded for the meta group's new log. */
+/* Appends the records of the tokens, and the newest trail_bytes of the audit trail, to the meta
+ * group's new log. */
 RT_NODISCARD rt_err sh_access_records(struct ps_store *store, uint64_t trail_bytes,
-	struct sh_catalog_records *records, struct rt_errinfo *info);
+	struct sh_meta_log *log, struct rt_errinfo *info);
 
 #endif

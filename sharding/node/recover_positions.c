@@ -8,6 +8,7 @@
 #include "actors/contract/progress.h"
 #include "actors/contract/progress.pb-c.h"
 #include "persistence/record.h"
+#include "proto/pack.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
@@ -19,16 +20,11 @@
 #define SKIPPED "Skipped"
 #define PARTED  "Parted"
 
-struct payloads {
-	struct rt_bytes *at;
-	uint32_t count, cap;
-};
-
 struct sh_manager_position {
 	struct rt_bytes pid;
 	uint64_t *offsets; /* of each shard */
 	uint64_t *sure;    /* likewise, before the time of doubt */
-	struct payloads skips, fork_points;
+	struct rt_byte_list skips, fork_points;
 };
 
 /* One pass over the log. */
@@ -37,29 +33,6 @@ struct reading {
 	uint64_t doubt_ms;  /* the second pass takes the places before it; 0: this is the first */
 	uint64_t newest_ms; /* of the last record */
 };
-
-static struct rt_bytes positions_copy(struct rt_bytes bytes)
-{
-	uint8_t *copy = RT_MUST(malloc(bytes.size + 1));
-	if (bytes.size > 0) {
-		memcpy(copy, bytes.data, bytes.size);
-	}
-	return rt_bytes_of(copy, bytes.size);
-}
-
-static void positions_keep(struct payloads *list, struct rt_bytes payload)
-{
-	RT_ARRAY_GROW(list->at, list->cap, list->count + 1);
-	list->at[list->count++] = positions_copy(payload);
-}
-
-static void positions_drop(struct payloads *list)
-{
-	for (uint32_t i = 0; i < list->count; i++) {
-		rt_bytes_free(list->at[i]);
-	}
-	free(list->at);
-}
 
 /* ---- what the log says ---- */
 static struct sh_manager_position *positions_find(
@@ -71,7 +44,7 @@ static struct sh_manager_position *positions_find(
 		}
 	}
 	RT_ARRAY_GROW(positions->at, positions->cap, positions->count + 1);
-	positions->at[positions->count] = (struct sh_manager_position){.pid = positions_copy(pid),
+	positions->at[positions->count] = (struct sh_manager_position){.pid = rt_bytes_dup(pid),
 		.offsets = RT_MUST(calloc(positions->shard_count, sizeof(uint64_t))),
 		.sure = RT_MUST(calloc(positions->shard_count, sizeof(uint64_t)))};
 	return &positions->at[positions->count++];
@@ -96,10 +69,9 @@ static bool positions_take_record(void *arg, uint64_t offset, struct rt_bytes by
 	struct reading *reading = arg;
 	struct ps_record record;
 	struct ps_event event;
-	const size_t prefix = sizeof(PREFIX) - 1;
 	(void)offset;
-	if (ps_record_peek(bytes, &record) != RT_OK || record.pid.size <= prefix ||
-		memcmp(record.pid.data, PREFIX, prefix) != 0 ||
+	if (ps_record_peek(bytes, &record) != RT_OK || record.pid.size <= strlen(PREFIX) ||
+		!rt_bytes_has_prefix(record.pid, PREFIX) ||
 		ps_record_decode(bytes, &record) != RT_OK) {
 		return true;
 	}
@@ -111,27 +83,16 @@ static bool positions_take_record(void *arg, uint64_t offset, struct rt_bytes by
 	struct sh_manager_position *position = positions_find(reading->positions, record.pid);
 	reading->newest_ms = record.time_ms;
 	while (ps_record_next_event(&record.events, &event)) {
-		if (rt_bytes_equal(event.manifest, rt_bytes_str(REACHED))) {
+		if (rt_bytes_is(event.manifest, REACHED)) {
 			take_reached(first_pass ? position->offsets : position->sure,
 				reading->positions->shard_count, event.payload);
-		} else if (first_pass && rt_bytes_equal(event.manifest, rt_bytes_str(SKIPPED))) {
-			positions_keep(&position->skips, event.payload);
-		} else if (first_pass && rt_bytes_equal(event.manifest, rt_bytes_str(PARTED))) {
-			positions_keep(&position->fork_points, event.payload);
+		} else if (first_pass && rt_bytes_is(event.manifest, SKIPPED)) {
+			rt_byte_list_add(&position->skips, rt_bytes_dup(event.payload));
+		} else if (first_pass && rt_bytes_is(event.manifest, PARTED)) {
+			rt_byte_list_add(&position->fork_points, rt_bytes_dup(event.payload));
 		}
 	}
 	return true;
-}
-
-static rt_err positions_pass(
-	struct ps_store *store, struct reading *reading, struct rt_errinfo *info)
-{
-	uint32_t log = reading->positions->shard_count;
-	uint64_t first = ps_store_first_offset(store, log);
-	uint64_t last = ps_store_last_offset(store, log);
-	return last == 0 || first > last ? RT_OK
-					 : ps_store_read(store, log, first, last,
-						   positions_take_record, reading, info);
 }
 
 /* ---- where to go on ---- */
@@ -174,7 +135,7 @@ rt_err sh_positions_read(
 {
 	struct reading reading = {.positions = positions};
 	positions->shard_count = ps_store_shard_count(store);
-	RT_TRY(positions_pass(store, &reading, info));
+	RT_TRY(sh_meta_log_read(store, positions_take_record, &reading, info));
 	uint64_t whole_ms = reading.newest_ms;
 	RT_TRY(positions_end_at_logs(store, positions, &whole_ms, info));
 	if (!positions->replicated || positions->count == 0) {
@@ -182,7 +143,7 @@ rt_err sh_positions_read(
 	}
 	reading.doubt_ms =
 		whole_ms > SH_POSITIONS_MARGIN_MS ? whole_ms - SH_POSITIONS_MARGIN_MS : 1;
-	RT_TRY(positions_pass(store, &reading, info));
+	RT_TRY(sh_meta_log_read(store, positions_take_record, &reading, info));
 	uint64_t *remembered = RT_MUST(calloc(positions->shard_count, sizeof(*remembered)));
 	rt_err err =
 		sh_ages_remembered(store, positions->last, positions->window, remembered, info);
@@ -199,20 +160,14 @@ void sh_positions_done(struct sh_positions *positions)
 		rt_bytes_free(positions->at[i].pid);
 		free(positions->at[i].offsets);
 		free(positions->at[i].sure);
-		positions_drop(&positions->at[i].skips);
-		positions_drop(&positions->at[i].fork_points);
+		rt_byte_list_done(&positions->at[i].skips);
+		rt_byte_list_done(&positions->at[i].fork_points);
 	}
 	free(positions->at);
 	*positions = (struct sh_positions){0};
 }
 
 /* ---- the new record ---- */
-static struct rt_bytes positions_pack(const ProtobufCMessage *message)
-{
-	size_t size = protobuf_c_message_get_packed_size(message);
-	uint8_t *bytes = RT_MUST(malloc(size + 1));
-	return rt_bytes_of(bytes, protobuf_c_message_pack(message, bytes));
-}
 
 static struct rt_bytes pack_reached(
 	const struct sh_positions *positions, const struct sh_manager_position *position)
@@ -226,7 +181,7 @@ static struct rt_bytes pack_reached(
 			reached.offsets[reached.n_offsets++] = position->offsets[i];
 		}
 	}
-	struct rt_bytes packed = positions_pack(&reached.base);
+	struct rt_bytes packed = pr_pack(&reached.base);
 	free(reached.shards);
 	free(reached.offsets);
 	return packed;
@@ -251,14 +206,14 @@ static struct ps_event_out positions_event(const char *manifest, struct rt_bytes
 		.manifest = rt_bytes_str(manifest), .version = 1, .payload = payload};
 }
 
-struct rt_bytes sh_positions_record(
-	const struct sh_positions *positions, uint32_t index, uint64_t term)
+void sh_positions_record(
+	const struct sh_positions *positions, uint32_t index, struct sh_meta_log *log)
 {
 	const struct sh_manager_position *position = &positions->at[index];
 	Troupe__Process__Parted parted = TROUPE__PROCESS__PARTED__INIT;
 	parted.offsets = (uint64_t *)(uintptr_t)positions->last;
 	parted.n_offsets = positions->shard_count;
-	struct rt_bytes now = positions_pack(&parted.base);
+	struct rt_bytes now = pr_pack(&parted.base);
 	struct rt_bytes reached = pack_reached(positions, position);
 	struct ps_event_out *events = RT_MUST(
 		calloc(2u + position->fork_points.count + position->skips.count, sizeof(*events)));
@@ -268,22 +223,19 @@ struct rt_bytes sh_positions_record(
 		events[count++] = positions_event(PARTED, position->fork_points.at[i]);
 	}
 	events[count++] = positions_event(PARTED, now);
-	/* At one for which a record has no room the manager stops again, and says so. */
+	/* If a skip does not fit into the record, the manager stops at that event again. */
 	for (uint32_t i = 0; i < position->skips.count && count < PS_EVENTS_MAX; i++) {
 		if (is_still_to_skip(positions, position, position->skips.at[i])) {
 			events[count++] = positions_event(SKIPPED, position->skips.at[i]);
 		}
 	}
-	const struct ps_record record = {.term = term,
-		.kind = PS_KIND_COMMAND,
+	const struct ps_record record = {.kind = PS_KIND_COMMAND,
 		.time_ms = rt_clock_wall_ms(),
 		.pid = position->pid,
 		.first_seq = 1,
 		.event_count = count};
-	uint8_t *bytes = RT_MUST(malloc(ps_record_size(&record, events)));
-	size_t size = (size_t)(ps_record_encode(bytes, &record, events) - bytes);
+	sh_meta_log_add(log, record, events);
 	free(events);
 	rt_bytes_free(reached);
 	rt_bytes_free(now);
-	return rt_bytes_of(bytes, size);
 }

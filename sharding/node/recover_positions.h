@@ -18,6 +18,7 @@
 #define SHARDING_NODE_RECOVER_POSITIONS_H
 
 #include "persistence/store.h"
+#include "sharding/node/meta_log.h"
 
 /* The margin by which managers are rewound, to cover unnoticed replica lag and clock skew. */
 #define SH_POSITIONS_MARGIN_MS 5000u
@@ -37,9 +38,9 @@ struct sh_positions {
 RT_NODISCARD rt_err sh_positions_read(
 	struct ps_store *store, struct sh_positions *positions, struct rt_errinfo *info);
 void sh_positions_done(struct sh_positions *positions);
-/* Returns a malloc'd record for the meta group's new log. It holds the position of the process
- * manager at this index, and the events that the manager must still skip. */
-struct rt_bytes sh_positions_record(
-	const struct sh_positions *positions, uint32_t index, uint64_t term);
+/* Appends a record to the meta group's new log. It holds the position of the process manager at
+ * this index, and the events that the manager must still skip. */
+void sh_positions_record(
+	const struct sh_positions *positions, uint32_t index, struct sh_meta_log *log);
 
 #endif

@@ -7,11 +7,12 @@
 #include "actors/contract/codec.h"
 #include "actors/contract/timer_calls.h"
 #include "proto/event_page.h"
+#include "proto/pack.h"
 #include "proto/timers.pb-c.h"
 #include "proto/troupe.pb-c.h"
-#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "sharding/node/node_core.h"
 
 #define SEARCH_MS     20000u
 #define CALL_MS       1500u /* less than a node that stops waits for it */
@@ -33,7 +34,7 @@ struct search {
 	struct sh_check check;
 	const Troupe__Work__Type *declared; /* of the type that is searched */
 	uint64_t end_ms;
-	uint8_t *payload;
+	struct rt_bytes payload; /* of the current call; malloc'd */
 	size_t listing;
 	/* What the reader may misread, by the indexes of `before`. */
 	bool events[MESSAGES_MAX];
@@ -48,7 +49,7 @@ static void search_end(struct search *search, enum sh_check_result result)
 	search->check.done(search->check.arg, result, search->text.data);
 	pr_buffer_clear(&search->text);
 	ac_call_clear(&search->call);
-	free(search->payload);
+	rt_bytes_free(search->payload);
 	free(search);
 }
 
@@ -62,14 +63,23 @@ static void search_fail(struct search *search, struct rt_bytes why)
 static void search_call(struct search *search, struct pr_call in, const ProtobufCMessage *request,
 	void (*done)(struct ac_call *call))
 {
-	free(search->payload);
-	search->payload = RT_MUST(malloc(protobuf_c_message_get_packed_size(request) + 1));
-	in.payload =
-		rt_bytes_of(search->payload, protobuf_c_message_pack(request, search->payload));
+	rt_bytes_free(search->payload);
+	in.payload = search->payload = pr_pack(request);
 	ac_call_clear(&search->call);
 	search->call = (struct ac_call){
 		.in = in, .done = done, .deadline_ms = rt_clock_now_ms() + CALL_MS};
 	sh_node_submit(search->node, &search->call);
+}
+
+/* Appends how to fix the release, if the check names a language. */
+static void search_advise(
+	struct search *search, const struct ac_message *message, const struct ac_misread *why)
+{
+	const struct sh_check *check = &search->check;
+	if (check->language != NULL) {
+		pr_buffer_str(&search->text, ". ");
+		ac_schema_advise(check->reader, message, why, check->language, &search->text);
+	}
 }
 
 /* ---- timers, schedules and effects ---- */
@@ -120,10 +130,8 @@ static bool search_item(struct search *search, const Troupe__Timers__Item *item)
 	ac_schema_describe(&message, &why, &search->text);
 	pr_buffer_printf(&search->text, ", so it cannot read the pending %s %s of %s",
 		listings[search->listing].noun, item->name, item->entity);
+	search_advise(search, &message, &why);
 	if (search->check.language != NULL) {
-		pr_buffer_str(&search->text, ". ");
-		ac_schema_advise(search->check.reader, &message, &why, search->check.language,
-			&search->text);
 		pr_buffer_printf(&search->text, " %s", listings[search->listing].cure);
 	}
 	return true;
@@ -133,10 +141,7 @@ static void search_listed(struct ac_call *call)
 {
 	struct search *search = (struct search *)call;
 	Troupe__Timers__Listing *listing =
-		call->out.code != TROUPE__CODE__CODE_OK
-			? NULL
-			: pr_validate_unpack(
-				  &troupe__timers__listing__descriptor, NULL, call->out.payload);
+		sh_node_unpack_reply(call, &troupe__timers__listing__descriptor);
 	bool found = false;
 	for (size_t i = 0; listing != NULL && !found && i < listing->n_items; i++) {
 		found = search_item(search, listing->items[i]);
@@ -191,9 +196,8 @@ static bool search_event(struct search *search, const struct pr_event *event)
 	}
 	pr_buffer_printf(&search->text, "%s/%.*s", search->declared->name, (int)event->id.size,
 		(const char *)event->id.data);
-	if (check->goal == SH_CHECK_MISREAD && check->language != NULL) {
-		pr_buffer_str(&search->text, ". ");
-		ac_schema_advise(check->reader, &message, &why, check->language, &search->text);
+	if (check->goal == SH_CHECK_MISREAD) {
+		search_advise(search, &message, &why);
 	}
 	return true;
 }
@@ -221,10 +225,7 @@ static void search_give_up(struct search *search)
 	ac_schema_describe(&message, &why, &search->text);
 	pr_buffer_str(&search->text,
 		", and there are too many events to rule out that it would misread one");
-	if (check->language != NULL) {
-		pr_buffer_str(&search->text, ". ");
-		ac_schema_advise(check->reader, &message, &why, check->language, &search->text);
-	}
+	search_advise(search, &message, &why);
 	search_end(search, SH_CHECK_FOUND);
 }
 

@@ -9,25 +9,19 @@
 
 #include "actors/contract/features.h"
 #include "persistence/files.h"
-#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/version.h"
 #include "sharding/cluster/version.h"
+#include "sharding/region/region.h"
 
 #define VERSION 1u
-
-static const char digits[] = "0123456789abcdef";
 
 void sh_self_random(char out[SH_ID_CHARS + 1])
 {
 	uint8_t bytes[SH_ID_CHARS / 2];
 	int failed = uv_random(NULL, NULL, bytes, sizeof(bytes), 0, NULL);
 	RT_ASSERT(failed == 0);
-	for (size_t i = 0; i < sizeof(bytes); i++) {
-		out[2 * i] = digits[bytes[i] >> 4];
-		out[2 * i + 1] = digits[bytes[i] & 15];
-	}
-	out[SH_ID_CHARS] = '\0';
+	*rt_put_hex(out, rt_bytes_of(bytes, sizeof(bytes))) = '\0';
 }
 
 bool sh_self_read_file(const char *dir, const char *name, char *out, size_t capacity)
@@ -47,7 +41,7 @@ rt_err sh_self_join_key(const char *dir, char out[SH_ID_CHARS + 1], struct rt_er
 {
 	/* A file that cannot be read is as good as none. */
 	if (sh_self_read_file(dir, SH_JOINING, out, SH_ID_CHARS + 1) &&
-		strspn(out, digits) == SH_ID_CHARS) {
+		strspn(out, "0123456789abcdef") == SH_ID_CHARS) {
 		return RT_OK;
 	}
 	sh_self_random(out);
@@ -116,23 +110,14 @@ rt_err sh_self_open(struct ps_store *store, struct sh_self *out, struct rt_errin
 
 rt_err sh_self_feature_level(struct ps_store *store, uint32_t *out, struct rt_errinfo *info)
 {
-	struct rt_bytes row = {0};
-	*out = SH_NO_TABLE;
-	if (ps_store_meta_get(store, rt_bytes_str("table"), &row, NULL) != RT_OK) {
-		return RT_OK;
-	}
-	Troupe__Cluster__ClusterTable *table =
-		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
+	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(store);
 	rt_err err = RT_OK;
-	if (table != NULL && table->state != NULL) {
-		*out = table->state->feature_level;
-		if (*out > AC_FEATURE_LEVEL) {
-			char why[SH_MISMATCH_BYTES];
-			sh_version_explain(table->state->needed_version, rt_version(), why);
-			err = rt_errinfo_set(info, RT_E_VERSION, "%s", why);
-		}
+	*out = table != NULL ? table->state->feature_level : SH_NO_TABLE;
+	if (table != NULL && *out > AC_FEATURE_LEVEL) {
+		char why[SH_MISMATCH_BYTES];
+		sh_version_explain(table->state->needed_version, rt_version(), why);
+		err = rt_errinfo_set(info, RT_E_VERSION, "%s", why);
 	}
 	troupe__cluster__cluster_table__free_unpacked(table, NULL);
-	rt_bytes_free(row);
 	return err;
 }

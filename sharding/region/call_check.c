@@ -15,13 +15,13 @@
 static bool check_is_cluster(const struct ac_call *call)
 {
 	return call->in.kind == TROUPE__KIND__KIND_CLUSTER || ac_consumers_is_call(&call->in) ||
-	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_CONSUMER_TABLE_TYPE)) ||
-	       rt_bytes_equal(call->in.type, rt_bytes_str(SH_CLUSTER_TYPE)) ||
-	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_PROGRESS_TYPE)) ||
-	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_CATALOG_TYPE)) ||
-	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_TOKENS_TYPE)) ||
-	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_BACKUPS_TYPE)) ||
-	       rt_bytes_equal(call->in.type, rt_bytes_str(AC_AUDIT_LOG_TYPE));
+	       rt_bytes_is(call->in.type, AC_CONSUMER_TABLE_TYPE) ||
+	       rt_bytes_is(call->in.type, SH_CLUSTER_TYPE) ||
+	       rt_bytes_is(call->in.type, AC_PROGRESS_TYPE) ||
+	       rt_bytes_is(call->in.type, AC_CATALOG_TYPE) ||
+	       rt_bytes_is(call->in.type, AC_TOKENS_TYPE) ||
+	       rt_bytes_is(call->in.type, AC_BACKUPS_TYPE) ||
+	       rt_bytes_is(call->in.type, AC_AUDIT_LOG_TYPE);
 }
 
 static bool check_names_shard(const struct ac_call *call)

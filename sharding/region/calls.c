@@ -26,18 +26,11 @@
 #define DEFAULT_TIMEOUT_MS 10000u /* of a call that names no time */
 #define STUCK_MS           500u
 
-static void calls_append(struct sh_call_list *list, struct ac_call *call)
-{
-	call->next = NULL;
-	*(list->first == NULL ? &list->first : list->end) = call;
-	list->end = &call->next;
-	list->count++;
-}
-
-static struct ac_call *calls_take(struct sh_call_list *list)
+/* Empties the list, and returns its calls as a chain. */
+static struct ac_call *calls_take(struct ac_calls *list)
 {
 	struct ac_call *first = list->first;
-	*list = (struct sh_call_list){0};
+	*list = (struct ac_calls){0};
 	return first;
 }
 
@@ -60,8 +53,7 @@ void sh_calls_hold(struct sh_group *group, struct ac_call *call)
 {
 	struct sh_region *region = group->region;
 	if (group->held.count >= HELD_SHARD_MAX || region->calls.held_count >= HELD_REGION_MAX) {
-		call->out.retry_after_ms = SH_BUSY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY,
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, SH_BUSY_MS,
 			"shard %u has no leader yet and many calls wait for one",
 			group->shard.index);
 		sh_calls_answer(region, call);
@@ -72,7 +64,7 @@ void sh_calls_hold(struct sh_group *group, struct ac_call *call)
 		uint64_t deadline = sh_calls_deadline(region, call);
 		call->held_until_ms = deadline < limit ? deadline : limit;
 	}
-	calls_append(&group->held, call);
+	ac_calls_add(&group->held, call);
 	region->calls.held_count++;
 	sh_calls_sweep_soon(region);
 }
@@ -157,8 +149,7 @@ static bool calls_are_stuck(const struct sh_group *group)
 
 static void calls_stuck(struct sh_group *group, struct ac_call *call)
 {
-	call->out.retry_after_ms = STUCK_MS;
-	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, STUCK_MS,
 		"shard %u is led by a node that cannot read all of it (%s); nothing was written",
 		group->shard.index, group->serve.unreadable_why);
 	sh_calls_answer(group->region, call);
@@ -224,7 +215,7 @@ void sh_region_call(struct sh_region *region, struct ac_call *call)
 
 void sh_calls_again(struct sh_region *region, struct ac_call *call)
 {
-	calls_append(&region->calls.again, call);
+	ac_calls_add(&region->calls.again, call);
 	sh_calls_sweep_soon(region); /* At the latest. */
 }
 
@@ -258,8 +249,7 @@ static void calls_sweep_held(struct sh_group *group, uint64_t now)
 			sh_calls_route(group->region, call);
 			continue;
 		}
-		call->out.retry_after_ms = SH_BUSY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, SH_BUSY_MS,
 			"shard %u has no leader that can be reached; nothing was written",
 			group->shard.index);
 		sh_calls_answer(group->region, call);

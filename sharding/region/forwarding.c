@@ -69,8 +69,8 @@ void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t nod
 	struct sh_region *region = group->region;
 	struct sh_forwards *forwards = &region->forwards;
 	if (forwards->free == forwards->cap && !forwards_grow(region)) {
-		call->out.retry_after_ms = SH_BUSY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "too many calls are forwarded");
+		ac_call_fail_retry(
+			call, TROUPE__CODE__CODE_BUSY, SH_BUSY_MS, "too many calls are forwarded");
 		sh_calls_answer(region, call);
 		return;
 	}
@@ -132,10 +132,7 @@ static void forwards_copy_answer(struct ac_call *call, const struct pr_answer *f
 	} else {
 		size_t size = from->payload.size + from->error.size;
 		uint8_t *bytes = RT_MUST(malloc(size));
-		if (from->payload.size > 0) {
-			memcpy(bytes, from->payload.data, from->payload.size);
-		}
-		memcpy(bytes + from->payload.size, from->error.data, from->error.size);
+		rt_bytes_put(rt_bytes_put(bytes, from->payload), from->error);
 		ac_call_payload_take(call, bytes, from->payload.size);
 		call->out.error = rt_bytes_of(bytes + from->payload.size, from->error.size);
 	}

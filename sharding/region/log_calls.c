@@ -30,7 +30,7 @@ struct log_read {
 uint32_t sh_log_of(struct rt_bytes id, uint32_t shard_count)
 {
 	uint32_t number = 0;
-	if (rt_bytes_equal(id, rt_bytes_str(SH_LOG_META))) {
+	if (rt_bytes_is(id, SH_LOG_META)) {
 		return shard_count;
 	}
 	for (size_t i = 0; i < id.size && number < shard_count; i++) {
@@ -55,9 +55,7 @@ static void log_answer_end(struct sh_group *group, struct ac_call *call)
 	end.shards = region->options.shard_count;
 	end.offset = group->shard.committed;
 	end.time_ms = ac_host_wall_ms(&region->host);
-	uint8_t *packed = RT_MUST(malloc(troupe__log__end__get_packed_size(&end)));
-	call->out.code = TROUPE__CODE__CODE_OK;
-	ac_call_payload_take(call, packed, troupe__log__end__pack(&end, packed));
+	ac_call_reply(call, &end.base);
 	ac_shard_answer(&group->shard, call);
 }
 
@@ -107,11 +105,9 @@ static void log_page_is_read(struct ps_job *job)
 		ac_call_payload_take(call, (uint8_t *)read->page.data, read->page.size);
 	} else {
 		pr_buffer_clear(&read->page);
-		call->out.retry_after_ms = SH_BUSY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, SH_BUSY_MS,
 			"node %" PRIu64 " cannot read shard %u: %s", read->region->options.node,
-			read->span.shard,
-			read->info.text[0] != '\0' ? read->info.text : rt_err_text(read->err));
+			read->span.shard, rt_errinfo_text(&read->info, read->err));
 	}
 	sh_calls_answer(read->region, call);
 	free(read);
@@ -126,11 +122,7 @@ static void log_read_span(
 		.region = region,
 		.call = call,
 		.span = *span};
-	rt_err err = ac_host_read(&region->host, &read->job);
-	if (err != RT_OK) { /* Once the job is taken, read->err is the reader thread's. */
-		read->err = err;
-		log_page_is_read(&read->job);
-	}
+	ac_host_read_or_fail(&region->host, &read->job, &read->err);
 }
 
 /* ---- calls ---- */
@@ -152,8 +144,8 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 	struct sh_region *region = group->region;
 	struct ps_span span = {0};
 	bool serves = group->serve.state == SH_SERVING && group->transfer.to == 0;
-	bool ends = rt_bytes_equal(call->in.name, rt_bytes_str(SH_LOG_END));
-	bool reads = rt_bytes_equal(call->in.name, rt_bytes_str(SH_LOG_READ));
+	bool ends = rt_bytes_is(call->in.name, SH_LOG_END);
+	bool reads = rt_bytes_is(call->in.name, SH_LOG_READ);
 	call->out.shard = call->shard;
 	if (call->in.kind != TROUPE__KIND__KIND_QUERY || call->in.json || call->in.stale ||
 		sh_log_of(call->in.id, region->options.shard_count) != call->shard ||
@@ -172,8 +164,7 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 		log_answer_end(group, call);
 	} else {
 		/* Or this node leads no more, and does not know it yet. */
-		call->out.retry_after_ms = SH_BUSY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, SH_BUSY_MS,
 			"shard %u ends at offset %" PRIu64 " here, before %" PRIu64, call->shard,
 			log_committed(group), span.upto);
 		sh_calls_answer(region, call);

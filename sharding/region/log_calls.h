@@ -17,7 +17,7 @@
 
 static inline bool sh_log_is_call(const struct pr_call *in)
 {
-	return rt_bytes_equal(in->type, rt_bytes_of(SH_LOG_TYPE, sizeof(SH_LOG_TYPE) - 1));
+	return rt_bytes_is(in->type, SH_LOG_TYPE);
 }
 
 /* Parses a log's id: a shard number, or "meta", which gives shard_count. Returns a number above

@@ -57,7 +57,7 @@ void sh_gossip_open(struct sh_region *region)
 	struct ps_store *store = region->options.host.store;
 	struct rt_bytes row = {0};
 	if (gossip_runs_in(region) &&
-		ps_store_meta_get(store, rt_bytes_str("table"), &row, NULL) == RT_OK) {
+		ps_store_meta_get(store, rt_bytes_str(SH_TABLE_KEY), &row, NULL) == RT_OK) {
 		troupe__cluster__cluster_table__free_unpacked(
 			gossip_take(&region->gossip, row), NULL);
 		rt_bytes_free(row);
@@ -82,7 +82,7 @@ void sh_gossip_frame(struct sh_region *region, struct rt_bytes packed)
 	Troupe__Cluster__ClusterTable *table =
 		gossip_runs_in(region) ? gossip_take(&region->gossip, packed) : NULL;
 	if (table != NULL) {
-		sh_region_put_meta(region, rt_bytes_str("table"), packed);
+		sh_region_put_meta(region, rt_bytes_str(SH_TABLE_KEY), packed);
 		region->options.members(region->options.arg, table->state);
 		troupe__cluster__cluster_table__free_unpacked(table, NULL);
 	}

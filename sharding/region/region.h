@@ -26,11 +26,15 @@
 #include "actors/consumer/consumers.h"
 #include "actors/entity/shard.h"
 #include "actors/process/processes.h"
+#include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/cluster/coordinator.h"
 #include "sharding/region/pace.h"
 #include "sharding/region/tail.h"
 #include "sharding/replica/replica.h"
 #include "sharding/transport/wire.h"
+
+/* The key of the metadata row that holds the newest cluster table. */
+#define SH_TABLE_KEY "table"
 
 struct sh_region;
 
@@ -149,6 +153,10 @@ void sh_region_transfer(
 /* Adds a copy of a metadata row to the region's next write to the store. There is no notification
  * when the row is durable. */
 void sh_region_put_meta(struct sh_region *region, struct rt_bytes key, struct rt_bytes value);
+/* Reads the newest cluster table from the store; blocks. Returns NULL if there is no readable table
+ * with a state. The caller frees the table with protobuf-c. */
+Troupe__Cluster__ClusterTable *sh_region_stored_table(struct ps_store *store);
+
 /* Stops serving: fails all waiting calls with the reason `why`, and starts no more reads or
  * writes. */
 void sh_region_drop(struct sh_region *region, const char *why);

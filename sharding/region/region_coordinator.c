@@ -61,9 +61,7 @@ static struct ask *ask_new(struct sh_region *region, const char *name, struct rt
 	ask->id[0] = region->options.node << 40 ^
 		     sh_region_group(region, region->options.shard_count)->serve.term;
 	ask->id[1] = region->options.instance ^ ++region->coord.count;
-	if (payload.size > 0) {
-		memcpy(ask->payload, payload.data, payload.size);
-	}
+	rt_bytes_put(ask->payload, payload);
 	ask->call.in = (struct pr_call){.type = rt_bytes_str("cluster"),
 		.id = rt_bytes_str("cluster"),
 		.name = rt_bytes_str(name),
@@ -188,7 +186,7 @@ void sh_coord_call(struct sh_region *region, struct ac_call *call)
 {
 	struct pr_buffer text = {0};
 	uint64_t now_ms = sh_region_now_ms(region);
-	if (!rt_bytes_equal(call->in.name, rt_bytes_str("status"))) {
+	if (!rt_bytes_is(call->in.name, "status")) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field name: \"%.*s\" is not known; there are status and hash",
 			(int)call->in.name.size, (const char *)call->in.name.data);
@@ -196,8 +194,8 @@ void sh_coord_call(struct sh_region *region, struct ac_call *call)
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "this node is in no cluster");
 	} else if (sh_coordinator_status(region->coord.coordinator, now_ms, &text) != RT_OK) {
 		pr_buffer_clear(&text);
-		call->out.retry_after_ms = RETRY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the coordinator is starting");
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
+			"the coordinator is starting");
 	} else {
 		call->out.code = TROUPE__CODE__CODE_OK;
 		ac_call_payload_take(call, (uint8_t *)text.data, text.size);

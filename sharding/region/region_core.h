@@ -50,13 +50,9 @@ void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call);
 void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *call, uint64_t from);
 
 /* ---- calls.c: routing of calls ---- */
-struct sh_call_list {
-	struct ac_call *first, **end;
-	uint32_t count;
-};
 struct sh_calls {
-	struct sh_call_list again; /* calls to route again at the end of the turn */
-	uint32_t held_count;       /* held calls in all groups */
+	struct ac_calls again; /* calls to route again at the end of the turn */
+	uint32_t held_count;   /* held calls in all groups */
 	struct rt_timer sweep;
 	bool sweeping;
 };
@@ -136,9 +132,8 @@ void sh_region_readable(void *arg, void *ticket, rt_err err, uint64_t index);
 
 /* ---- write_rounds.c: what the groups write in one turn ---- */
 struct sh_rounds {
-	struct sh_round_writes
-		/* The writes in this turn's round, host.round; NULL if nothing was written. */
-		*open;
+	/* The writes in this turn's round, host.round; NULL if nothing was written. */
+	struct sh_round_writes *open;
 	struct sh_round_writes *kept; /* free list for reuse */
 	uint32_t kept_count;
 	struct rt_bytes *views; /* records being proposed */
@@ -457,7 +452,7 @@ struct sh_group {
 	struct { /* report.c: two samples of the commit index, half a second apart */
 		uint64_t older, newer, at_ms;
 	} past_commit;
-	struct sh_call_list held;      /* calls.c: calls that wait for a known leader */
+	struct ac_calls held;          /* calls.c: calls that wait for a known leader */
 	struct sh_snapshot *snapshots; /* snapshots.c */
 };
 

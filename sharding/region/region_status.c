@@ -89,10 +89,7 @@ static uint32_t region_status_copies_wanted(const struct sh_region *region)
 		return 1;
 	}
 	const Troupe__Cluster__ClusterState *state = region->report.table->state;
-	uint32_t nodes = 0;
-	for (size_t i = 0; i < state->n_members; i++) {
-		nodes += state->members[i]->state != SH_NODE_LEFT;
-	}
+	uint32_t nodes = sh_cluster_size(state);
 	return nodes < state->replication ? nodes : state->replication;
 }
 

@@ -2,7 +2,6 @@
  * connects each shard to its timers (actors/timers/timers.h). */
 
 #include "proto/status_fields.h"
-#include "proto/validate.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
 #include "sharding/cluster/cluster.h"
@@ -43,20 +42,10 @@ static void time_tell(const struct sh_region *region, uint64_t node)
 
 bool sh_time_has_peers(struct ps_store *store)
 {
-	struct rt_bytes row = {0};
-	uint32_t living = 0;
-	if (ps_store_meta_get(store, rt_bytes_str("table"), &row, NULL) != RT_OK) {
-		return false;
-	}
-	Troupe__Cluster__ClusterTable *table =
-		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
-	for (size_t i = 0; table != NULL && table->state != NULL && i < table->state->n_members;
-		i++) {
-		living += table->state->members[i]->state != SH_NODE_LEFT;
-	}
+	Troupe__Cluster__ClusterTable *table = sh_region_stored_table(store);
+	bool several = table != NULL && sh_cluster_size(table->state) > 1;
 	troupe__cluster__cluster_table__free_unpacked(table, NULL);
-	rt_bytes_free(row);
-	return living > 1;
+	return several;
 }
 
 /* The only replica of a shard leads it at once, before any other node has told its time. */

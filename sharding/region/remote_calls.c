@@ -32,10 +32,7 @@ static void remote_done(struct ac_call *call)
 static struct rt_bytes remote_copy(uint8_t **at, struct rt_bytes view)
 {
 	struct rt_bytes copy = rt_bytes_of(*at, view.size);
-	if (view.size > 0) {
-		memcpy(*at, view.data, view.size);
-		*at += view.size;
-	}
+	*at = rt_bytes_put(*at, view);
 	return copy;
 }
 
@@ -69,8 +66,8 @@ static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const
 static bool remote_check(const struct sh_region *region, struct ac_call *call)
 {
 	if (region->remote_count > REMOTE_MAX) {
-		call->out.retry_after_ms = SH_BUSY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "too many forwarded calls");
+		ac_call_fail_retry(
+			call, TROUPE__CODE__CODE_BUSY, SH_BUSY_MS, "too many forwarded calls");
 		return false;
 	}
 	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {

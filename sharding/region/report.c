@@ -48,15 +48,11 @@ static void report_take_routes(struct sh_region *region)
 static void report_look_at_nodes(struct sh_region *region)
 {
 	const Troupe__Cluster__ClusterState *state = region->report.table->state;
-	uint32_t living = 0;
-	for (size_t i = 0; i < state->n_members; i++) {
-		const Troupe__Cluster__Member *node = state->members[i];
-		living += node->state != SH_NODE_LEFT;
-		if (node->node == region->options.node) {
-			region->report.leaving = node->drain || node->state == SH_NODE_DRAINING;
-		}
+	const Troupe__Cluster__Member *self = sh_cluster_node(state, region->options.node);
+	if (self != NULL) {
+		region->report.leaving = self->drain || self->state == SH_NODE_DRAINING;
 	}
-	region->report.several = living > 1;
+	region->report.several = sh_cluster_size(state) > 1;
 }
 
 void sh_region_put_meta(struct sh_region *region, struct rt_bytes key, struct rt_bytes value)
@@ -69,6 +65,22 @@ void sh_region_put_meta(struct sh_region *region, struct rt_bytes key, struct rt
 		rt_log(RT_LOG_WARN, "region", "no memory to keep the cluster's %.*s", (int)key.size,
 			(const char *)key.data);
 	}
+}
+
+Troupe__Cluster__ClusterTable *sh_region_stored_table(struct ps_store *store)
+{
+	struct rt_bytes row = {0};
+	if (ps_store_meta_get(store, rt_bytes_str(SH_TABLE_KEY), &row, NULL) != RT_OK) {
+		return NULL;
+	}
+	Troupe__Cluster__ClusterTable *table =
+		pr_validate_unpack(&troupe__cluster__cluster_table__descriptor, NULL, row);
+	rt_bytes_free(row);
+	if (table != NULL && table->state == NULL) {
+		troupe__cluster__cluster_table__free_unpacked(table, NULL);
+		return NULL;
+	}
+	return table;
 }
 
 void sh_report_table(struct sh_region *region, struct rt_bytes packed)
@@ -95,7 +107,7 @@ void sh_report_table(struct sh_region *region, struct rt_bytes packed)
 		/* So that a node which starts knows whom to look for. After a start, another node may
 		 * relay a table that is older than the stored one. */
 		if (table->version >= region->gossip.version) {
-			sh_region_put_meta(region, rt_bytes_str("table"), packed);
+			sh_region_put_meta(region, rt_bytes_str(SH_TABLE_KEY), packed);
 		}
 		region->options.table(region->options.arg, table, packed);
 	}

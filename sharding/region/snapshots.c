@@ -89,9 +89,7 @@ static struct sh_snapshot *snapshots_copy(const Troupe__Cluster__EntitySnapshot 
 	/* First, since the bytes may begin in the padding. */
 	*kept = (struct sh_snapshot){.size = size};
 	memcpy(kept->bytes, from->pid.data, from->pid.len);
-	if (from->state.len > 0) {
-		memcpy(kept->bytes + from->pid.len, from->state.data, from->state.len);
-	}
+	rt_bytes_put(kept->bytes + from->pid.len, rt_bytes_of(from->state.data, from->state.len));
 	kept->pid = rt_bytes_of(kept->bytes, from->pid.len);
 	kept->snapshot = (struct ps_snapshot){.seq = from->seq,
 		.offset = from->offset,

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <uv.h>
 
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
-#define SLOTS_MIN   64u
 #define SHARD_LEAST (16u * 1024u)
 #define SHARD_MOST  (1024u * 1024u)
 
@@ -61,30 +61,14 @@ static void tail_clear(struct tail *tail)
 	tail->mask = tail->head = 0;
 }
 
-static bool tail_grow(struct tail *tail)
-{
-	uint32_t cap = tail->slots == NULL ? SLOTS_MIN : (tail->mask + 1) * 2;
-	struct sh_shared *slots = malloc(cap * sizeof(*slots));
-	if (slots == NULL) {
-		return false;
-	}
-	for (uint32_t i = 0; i < tail->count; i++) {
-		slots[i] = *tail_slot_at(tail, i);
-	}
-	free(tail->slots);
-	tail->slots = slots;
-	tail->mask = cap - 1;
-	tail->head = 0;
-	return true;
-}
-
 /* Short of memory it forgets: readers find the log. */
 static void tail_push(struct tail *tail, uint64_t offset, const struct sh_shared *record)
 {
 	if (tail->count > 0 && tail->first + tail->count != offset) {
 		tail_clear(tail);
 	}
-	if ((tail->slots == NULL || tail->count > tail->mask) && !tail_grow(tail)) {
+	if ((tail->slots == NULL || tail->count > tail->mask) &&
+		!RT_RING_GROW(tail->slots, tail->head, tail->mask)) {
 		tail_clear(tail);
 		return;
 	}

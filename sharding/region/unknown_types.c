@@ -91,14 +91,12 @@ void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call)
 
 void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *call, uint64_t from)
 {
-	const size_t size = sizeof(AC_NO_TYPE) - 1;
-	if (call->out.code != TROUPE__CODE__CODE_NOT_FOUND || call->out.error.size < size ||
-		memcmp(call->out.error.data, AC_NO_TYPE, size) != 0) {
+	if (call->out.code != TROUPE__CODE__CODE_NOT_FOUND ||
+		!rt_bytes_has_prefix(call->out.error, AC_NO_TYPE)) {
 		return;
 	}
 	if (ac_consumers_is_call(&call->in)) {
-		call->out.retry_after_ms = SH_BUSY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, SH_BUSY_MS,
 			"node %llu coordinates the cluster and does not know consumers: finish the "
 			"upgrade of the nodes",
 			(unsigned long long)from);
@@ -106,8 +104,7 @@ void sh_unknown_types_answered(const struct sh_region *region, struct ac_call *c
 	}
 	const struct ac_type *type = ac_registry_known(region->host.codec.registry, call->in.type);
 	if (type != NULL && ac_type_declaration(type) != NULL) {
-		call->out.retry_after_ms = SH_BUSY_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, SH_BUSY_MS,
 			"node %llu leads shard %u and does not know the types of workers: finish "
 			"the upgrade of the nodes",
 			(unsigned long long)from, call->shard);

@@ -246,8 +246,9 @@ static void then_places_are(
 	uint64_t offsets[SHARDS] = {0};
 	assert_err(sh_positions_read(store, &places, NULL), RT_OK);
 	assert_int_equal(places.count, 1);
-	struct rt_bytes bytes = sh_positions_record(&places, 0, 2);
-	assert_err(ps_record_decode(bytes, &record), RT_OK);
+	struct sh_meta_log log = {.term = 2};
+	sh_positions_record(&places, 0, &log);
+	assert_err(ps_record_decode(log.records.at[0], &record), RT_OK);
 	assert_true(ps_record_next_event(&record.events, &event));
 	Troupe__Process__Reached *reached =
 		troupe__process__reached__unpack(NULL, event.payload.size, event.payload.data);
@@ -256,7 +257,7 @@ static void then_places_are(
 	}
 	assert_memory_equal(offsets, expected, sizeof(offsets));
 	troupe__process__reached__free_unpacked(reached, NULL);
-	rt_bytes_free(bytes);
+	rt_byte_list_done(&log.records);
 	sh_positions_done(&places);
 }
 
@@ -371,8 +372,9 @@ static void of_a_long_trail_the_newest_entries_are_kept(void **unused)
 	}
 	t_node_close(&t);
 	struct ps_store *store = open_store();
-	struct sh_catalog_records kept = {.term = 9};
-	assert_err(sh_access_records(store, 1200, &kept, NULL), RT_OK);
+	struct sh_meta_log log = {.term = 9};
+	assert_err(sh_access_records(store, 1200, &log, NULL), RT_OK);
+	struct rt_byte_list kept = log.records;
 	assert_int_equal(kept.count, 2);
 	for (uint32_t i = 0; i < kept.count; i++) {
 		struct ps_record record;
@@ -381,9 +383,8 @@ static void of_a_long_trail_the_newest_entries_are_kept(void **unused)
 		assert_int_equal(record.term, 9);
 		assert_non_null(memmem(
 			kept.at[i].data, kept.at[i].size, i == 0 ? "entry 3" : "entry 4", 7));
-		rt_bytes_free(kept.at[i]);
 	}
-	free(kept.at);
+	rt_byte_list_done(&kept);
 	ps_store_close(store);
 	t_node_remove(&t);
 }

@@ -1,0 +1,25 @@
+/*
+ * meta_log.h - reads the meta group's old log and collects the records of its new log, for a
+ * recovery (recover.h).
+ */
+#ifndef SHARDING_NODE_META_LOG_H
+#define SHARDING_NODE_META_LOG_H
+
+#include "persistence/record.h"
+#include "persistence/store.h"
+#include "runtime/base/array.h"
+
+/* The new log. Free its records with rt_byte_list_done. */
+struct sh_meta_log {
+	uint64_t term; /* the Raft term that every record gets */
+	struct rt_byte_list records;
+};
+
+/* Encodes the record and its events, with the log's term, and appends the result to the log. */
+void sh_meta_log_add(
+	struct sh_meta_log *log, struct ps_record record, const struct ps_event_out *events);
+/* Passes every record of the meta group's log in the store to `visit`, as ps_store_read does. */
+RT_NODISCARD rt_err sh_meta_log_read(
+	struct ps_store *store, ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
+
+#endif
