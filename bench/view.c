@@ -215,7 +215,7 @@ static void write_events(
 		check("begin", ps_view_begin(view, &info), &info);
 		for (uint64_t n = 0; n < batch && i < first + events; n++, i++) {
 			put(view, i, keys);
-			ps_view_advance(view, (uint32_t)(i % SHARDS), i + 1);
+			ps_view_advance(view, (uint32_t)(i % SHARDS), i + 1, 0);
 		}
 		check("commit", ps_view_commit(view, &info), &info);
 	}

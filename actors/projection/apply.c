@@ -194,7 +194,7 @@ static rt_err apply_commit(struct ac_projection_apply *apply)
 	struct rt_errinfo info = {0};
 	for (uint32_t i = 0; i < tracker->count; i++) {
 		if (ac_projection_tracker_moved(tracker, i)) {
-			ps_view_advance_in(apply->view, i, tracker->applied[i], tracker->marks[i]);
+			ps_view_advance(apply->view, i, tracker->applied[i], tracker->marks[i]);
 		}
 	}
 	rt_err err = ps_view_commit(apply->view, &info);

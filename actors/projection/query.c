@@ -130,8 +130,8 @@ static rt_err query_read_offsets(struct ac_projection_queries *queries, uint64_t
 {
 	struct ps_view_reader *reader = NULL;
 	RT_TRY(take_reader(queries, until_ns, &reader, info));
-	rt_err err = ps_view_query(
-		reader, "SELECT 1", NULL, 0, left_ms(until_ns), ignore_row, NULL, offsets, info);
+	rt_err err = ps_view_query(reader, "SELECT 1", NULL, 0, left_ms(until_ns), ignore_row, NULL,
+		&(struct ps_view_position){.offsets = offsets}, info);
 	give_reader(queries, reader);
 	return err;
 }
@@ -449,12 +449,10 @@ static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct 
 		.marks = RT_MUST(calloc(shard_count, sizeof(*at.marks))),
 		.mine = RT_MUST(calloc(shard_count, sizeof(*at.mine)))};
 	query_see(queries->runner, &seen, shard_count);
-	ps_view_reader_report(reader, &at);
 	out->size = 0;
 	pr_buffer_str(out, "{\"rows\":[");
 	rt_err err = ps_view_query(reader, asked->query->sql, asked->values, asked->count,
-		left_ms(asked->until_ns), ac_rows_add, &rows, NULL, info);
-	ps_view_reader_report(reader, NULL);
+		left_ms(asked->until_ns), ac_rows_add, &rows, &at, info);
 	give_reader(queries, reader);
 	if (err == RT_OK) {
 		query_add_position(&seen, shard_count, out);

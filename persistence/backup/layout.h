@@ -15,41 +15,42 @@
 #include "persistence/backup/backup.h"
 
 #define PS_PART_HEAD      512u
-#define PS_PART_RECORD    1u                   /* the field of a block */
-#define PS_PART_PLAIN_MAX (4u * 1024u * 1024u) /* of a block */
+#define PS_PART_RECORD    1u                   /* field number of the records in a block */
+#define PS_PART_PLAIN_MAX (4u * 1024u * 1024u) /* size limit of an uncompressed block */
 #define PS_PART_ENDING    ".backup"
 
 struct ps_part_head {
 	uint32_t number, log_count, block_count;
 	uint32_t table_crc, before_crc;
-	uint64_t size; /* of the whole part; 0: it is not finished */
+	uint64_t size; /* bytes of the whole part; 0 while it is unfinished */
 	uint64_t time_ms;
 	char cluster[PS_BACKUP_CLUSTER + 1];
-	uint32_t crc; /* of these bytes */
+	uint32_t crc; /* checksum of the encoded header */
 };
 
 struct ps_backup_files {
-	int lock; /* below 0: none */
-	int fd;   /* of the part that was read last, or is written; likewise */
+	int lock; /* descriptor of the lock, or -1 */
+	int fd;   /* descriptor of the part being read or written, or -1 */
 	uint32_t part;
-	uint8_t *packed, *plain; /* room for a block */
+	uint8_t *packed, *plain; /* buffers for one block, compressed and not */
 	ZSTD_CCtx *packer;
 	ZSTD_DCtx *unpacker;
-	struct ps_backup_part next; /* that is begun; its path is NULL when there is none */
+	struct ps_backup_part next; /* the part being written; its path is NULL if there is none */
 };
 
 uint32_t ps_part_crc(struct rt_bytes bytes);
 void ps_part_head_encode(struct ps_part_head *head, uint8_t out[PS_PART_HEAD]);
-/* RT_E_NOTFOUND: these are not the bytes of one. RT_E_CORRUPT; RT_E_VERSION. */
+/* Decodes a header. Returns RT_E_NOTFOUND if the bytes are not a header at all, RT_E_CORRUPT if it
+ * is damaged, and RT_E_VERSION if its format is unknown. */
 RT_NODISCARD rt_err ps_part_head_decode(
 	const uint8_t bytes[PS_PART_HEAD], struct ps_part_head *out, struct rt_errinfo *info);
-/* The least that the table of such a part takes. */
+/* Returns the size of the part's block table without padding. */
 uint64_t ps_part_table_size(const struct ps_part_head *head);
-/* malloc'd, and filled up. part->bytes: head and blocks. */
+/* Returns the padded block table, malloc'd. part->bytes must be the size of header and blocks. */
 struct rt_bytes ps_part_table_encode(const struct ps_backup_part *part, uint32_t log_count);
-/* part: with its ends as those of the part before, which become its own. False: it contradicts
- * them, or the head. alone: the part before is unknown and the ends are zeroes; then the offsets of
- * its blocks mean nothing. */
+/* Decodes a block table. part->ends holds the previous part's ends on entry, and this part's on
+ * return. Returns false if the table contradicts those ends or the header. If `alone` is set, the
+ * previous part is unknown and the ends start as zeros, so the blocks' offsets are meaningless. */
 bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head, bool alone,
 	struct ps_backup_part *part);
 
@@ -58,7 +59,7 @@ struct ps_backup *ps_backup_new(const char *path, bool is_dir);
 RT_NODISCARD rt_err ps_backup_load(
 	struct ps_backup *backup, uint32_t most, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_backup_load_newest(struct ps_backup *backup, struct rt_errinfo *info);
-/* The part behind those that there are, without blocks. */
+/* Returns an empty part that would follow the last one. */
 struct ps_backup_part ps_backup_next_part(const struct ps_backup *backup);
 void ps_backup_part_done(struct ps_backup_part *part);
 /* ---- write.c ---- */

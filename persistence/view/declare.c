@@ -12,27 +12,16 @@ struct troupe_value troupe_text(const char *text)
 	return text == NULL ? null : troupe_bytes(TROUPE_TEXT, text, strlen(text));
 }
 
-static bool name_fits(const char *name, size_t length, size_t max)
-{
-	static const char rest[] = "abcdefghijklmnopqrstuvwxyz0123456789_";
-	return length >= 1 && length <= max && name[0] >= 'a' && name[0] <= 'z' &&
-	       strspn(name, rest) >= length;
-}
-
 static bool name_is(const char *name, size_t max)
 {
-	return name_fits(name, strlen(name), max);
+	size_t length = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_");
+	return name[0] >= 'a' && name[0] <= 'z' && name[length] == '\0' && length <= max;
 }
 
 static bool declare_reserved(const char *name)
 {
 	return strncmp(name, "troupe_", 7) == 0 || strncmp(name, "sqlite_", 7) == 0 ||
 	       strncmp(name, "pg_", 3) == 0;
-}
-
-static bool declare_number(enum troupe_value_type type)
-{
-	return type == TROUPE_INTEGER || type == TROUPE_REAL;
 }
 
 /* NULL: nothing is wrong with the column where it stands. */
@@ -56,7 +45,9 @@ static const char *column_fault(const struct troupe_column *column, bool after_k
 	case TROUPE_ADD:
 	case TROUPE_MAX:
 	case TROUPE_MIN:
-		return declare_number(column->type) ? NULL : "ADD, MAX and MIN are for numbers";
+		return column->type == TROUPE_INTEGER || column->type == TROUPE_REAL
+			       ? NULL
+			       : "ADD, MAX and MIN are for numbers";
 	}
 	return "no such rule";
 }

@@ -10,8 +10,8 @@
 
 #define PS_SLOT_NAME_MAX 56u
 
-/*   (new) -> BUILDING --seal--> SEALED --swap--> LIVE
- *   (open) -> LIVE               ^ (build, when one was left sealed) */
+/* A new build goes BUILDING --seal--> SEALED --swap--> LIVE. A resumed build may start as SEALED,
+ * and ps_view_open starts as LIVE. */
 enum ps_view_phase {
 	PS_PHASE_BUILDING,
 	PS_PHASE_SEALED,
@@ -22,56 +22,56 @@ struct ps_view {
 	const struct ps_view_backend *backend;
 	const struct troupe_projection *projection;
 	char *url, *instance;
-	char name[PS_SLOT_NAME_MAX]; /* of the slot */
+	char name[PS_SLOT_NAME_MAX]; /* the slot's name */
 	uint32_t shard_count;
 	struct ps_view_schema schema;
 
 	uint64_t generation;
-	uint64_t instead_of; /* of a build: 0: whatever is live */
+	uint64_t instead_of; /* as in struct ps_view_options */
 	enum ps_view_phase phase;
 	enum ps_view_state state;
-	struct ps_sql *sql; /* NULL: lost */
-	char *dir;          /* SQLite: DIR/NAME */
-	int lock;           /* SQLite: the right to write the generation; -1: none */
+	struct ps_sql *sql; /* NULL after the connection was lost */
+	char *dir;          /* SQLite only: DIR/NAME */
+	int lock;           /* SQLite only: descriptor of the generation's write lock, or -1 */
 
-	bool begun;   /* between begin and commit or rollback */
-	bool in_db;   /* and the database's transaction is open: from the first statement on */
-	bool spoiled; /* a build that has to be begun anew */
-	bool apart;   /* what it replaces is of another history */
+	bool begun;   /* true between begin and commit or rollback */
+	bool in_db;   /* true once the first statement has opened the database's transaction */
+	bool spoiled; /* true for a build that has failed, and must be restarted */
+	bool apart;   /* true if the generation to be replaced belongs to another history */
 	struct troupe_tx tx;
-	uint64_t *advanced; /* by shard; 0: not */
-	int64_t *marks;     /* likewise, of what advanced, as they are stored */
-	uint32_t *moved;    /* shards with advanced != 0 */
+	uint64_t *advanced; /* each shard's new offset in this transaction; 0 if unchanged */
+	int64_t *marks;     /* the marks of those offsets, encoded by ps_meta_mark */
+	uint32_t *moved;    /* the shards whose `advanced` is not 0 */
 	uint32_t moved_count;
 };
 
 struct ps_view_reader {
 	const struct ps_view_backend *backend;
 	char *url, *projection, *instance;
-	char name[PS_SLOT_NAME_MAX]; /* of the slot */
+	char name[PS_SLOT_NAME_MAX]; /* the slot's name */
 	uint32_t slot;
-	bool empty; /* the last snapshot failed because the slot has no generation */
-	struct ps_view_position report;
+	bool empty; /* true if the last snapshot failed because the slot has no generation */
 	uint32_t shard_count;
-	struct ps_sql *sql; /* NULL: not open, or lost */
+	struct ps_sql *sql; /* NULL before the first query, and after the connection was lost */
 	uint64_t generation;
-	char *dir;      /* SQLite: DIR/NAME */
-	uint64_t stamp; /* SQLite: of the CURRENT that was read */
+	char *dir;      /* SQLite only: DIR/NAME */
+	uint64_t stamp; /* SQLite only: ps_current_stamp at the time that CURRENT was read */
 };
 
+/* Functions without a comment implement the function of view.h with the same name. */
 struct ps_view_backend {
 	enum ps_dialect dialect;
-	/* Fills sql, generation, phase; makes the first generation. */
+	/* Opens the live generation, or creates the first one. Sets sql, generation and phase. */
 	rt_err (*open)(struct ps_view *view, struct rt_errinfo *info);
-	/* The same for the one that is being built. */
+	/* Like open, for a new or resumed build. */
 	rt_err (*build)(struct ps_view *view, struct rt_errinfo *info);
-	/* sql was lost: the same generation again. */
+	/* Reconnects to the same generation after the connection was lost. */
 	rt_err (*reopen)(struct ps_view *view, struct rt_errinfo *info);
-	void (*close)(struct ps_view *view); /* fine when nothing is open */
-	/* In the transaction: offsets of what moved. RT_E_FENCED: a shard is not this instance's,
-	 * or the generation neither live nor being built. */
+	void (*close)(struct ps_view *view); /* may be called after a failed open */
+	/* Writes the advanced offsets in the open transaction. Returns RT_E_FENCED if this instance
+	 * does not own one of the shards, or the generation is neither live nor being built. */
 	rt_err (*advance)(struct ps_view *view, struct rt_errinfo *info);
-	/* RT_E_FENCED: the generation is no longer live, or no longer this builder's. */
+	/* Returns RT_E_FENCED if the generation is no longer live, or no longer this builder's. */
 	rt_err (*check)(struct ps_view *view, struct rt_errinfo *info);
 	rt_err (*seal)(struct ps_view *view, struct rt_errinfo *info);
 	rt_err (*swap)(struct ps_view *view, struct rt_errinfo *info);
@@ -79,73 +79,83 @@ struct ps_view_backend {
 	rt_err (*sizes)(struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info);
 	rt_err (*drop_old)(struct ps_view *view, struct rt_errinfo *info);
 	rt_err (*drop_slot)(struct ps_view *view, const char *name, struct rt_errinfo *info);
-	/* In a snapshot: does another instance write the generation? */
+	/* Sets *out to true if another instance writes the generation. Needs an open snapshot. */
 	rt_err (*in_use)(
 		struct ps_view_reader *reader, uint32_t ttl_ms, bool *out, struct rt_errinfo *info);
-	/* A transaction on a snapshot of the live generation, in which statements only read and end
-	 * at the deadline. RT_E_AGAIN: swapped meanwhile. */
+	/* Begins a read-only transaction on the live generation, whose statements time out after
+	 * timeout_ms. Returns RT_E_AGAIN if the generation was swapped meanwhile. */
 	rt_err (*snapshot)(
 		struct ps_view_reader *reader, uint32_t timeout_ms, struct rt_errinfo *info);
-	void (*release)(struct ps_view_reader *reader);
+	void (*release)(struct ps_view_reader *reader); /* ends the snapshot, if there is one */
 };
 
 extern const struct ps_view_backend ps_backend_sqlite, ps_backend_postgres;
 
-/* Of a URL; NULL with RT_E_INVAL in info when it is none. */
+/* Returns the backend for a URL, or NULL, with RT_E_INVAL in `info`, if the scheme is unknown. */
 const struct ps_view_backend *ps_backend_of(const char *url, struct rt_errinfo *info);
 
-/* "NAME" for slot 0, else "NAME@<slot>". No projection has such a name. */
+/* Writes "NAME" for slot 0, and "NAME@<slot>" otherwise, which no projection can be called. */
 void ps_view_slot_name(char out[PS_SLOT_NAME_MAX], const char *projection, uint32_t slot);
-/* Reads the position of the reader's snapshot. any_layout: the column of marks may be missing. */
-rt_err ps_view_read_position(struct ps_view_reader *reader, bool any_layout,
-	const struct ps_view_position *position, struct rt_errinfo *info);
 
-/* ---- tables of a generation (meta.c) ---- */
-/* A mark with the offset that it is of: programs that do not know marks move the offset alone.
- * 0: none. */
+/* ---- the tables of a generation (meta.c) ---- */
+/* Encodes a history mark for storage, together with its offset: older versions update the offset
+ * without the mark, which must then be ignored. Returns 0 if `mark` is 0. */
 static inline int64_t ps_meta_mark(uint64_t offset, uint32_t mark)
 {
 	return mark == 0
 		       ? 0
 		       : (int64_t)((offset & ((UINT64_C(1) << 39) - 1)) << 24 | (mark & 0xffffffu));
 }
-/* The mark of a row of troupe_offsets; 0 if it is of another offset. */
+/* Decodes a stored mark. Returns 0 if it was stored for another offset. */
 static inline uint32_t ps_meta_unmark(uint64_t offset, int64_t stored)
 {
 	uint32_t mark = (uint32_t)(stored & 0xffffff);
 	return ps_meta_mark(offset, mark) == stored ? mark : 0;
 }
-/* Makes them, empty. In a transaction. */
+/* Read a value from the table troupe_view: as a malloc'd string that is NULL if the row is missing,
+ * or as a number that is 0 then. */
+rt_err ps_meta_get(struct ps_sql *sql, const char *name, char **out, struct rt_errinfo *info);
+rt_err ps_meta_get_u32(
+	struct ps_sql *sql, const char *name, uint32_t *out, struct rt_errinfo *info);
+/* Creates the tables of an empty generation. Needs an open transaction. */
 rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info);
-/* Compares what is there with the projection, migrates when it can, fills view->state. */
+/* Compares the stored tables with the projection, runs migrations if possible, and sets
+ * view->state. */
 rt_err ps_meta_adopt(struct ps_view *view, struct rt_errinfo *info);
-/* *out: was made from this very declaration. */
+/* Sets *out to true if the generation was created from exactly this declaration. */
 rt_err ps_meta_same(struct ps_view *view, bool *out, struct rt_errinfo *info);
-/* Of a build: is the live one still the one to be replaced? */
+/* Returns RT_E_FENCED if `live` is not the generation that this build is meant to replace. */
 rt_err ps_view_still_wanted(const struct ps_view *view, uint64_t live, struct rt_errinfo *info);
-/* All shards become this instance's: of a build. */
+/* Assigns all shards of a resumed build to this instance. */
 rt_err ps_meta_own(struct ps_view *view, struct rt_errinfo *info);
-rt_err ps_meta_offsets(struct ps_sql *sql, const char *table, uint64_t *offsets,
-	uint32_t shard_count, struct rt_errinfo *info);
-/* RT_E_AGAIN: a shard of the new generation is behind the live one: readers would step back. */
-rt_err ps_meta_compare(struct ps_view *view, struct ps_sql *live_sql, const char *live_table,
+
+#define PS_SELECT_OFFSETS  "SELECT shard, pos FROM troupe_offsets"
+#define PS_SELECT_POSITION "SELECT shard, pos, owner, mark FROM troupe_offsets"
+/* Fills the arrays of `out` from `query`, which selects the leading columns of PS_SELECT_POSITION.
+ * `instance` and the column `owner` are needed only for out->mine. Without the column `mark`, all
+ * marks are 0. Returns RT_E_CORRUPT if a shard has no row. */
+rt_err ps_meta_position(struct ps_sql *sql, const char *query, uint32_t shard_count,
+	const char *instance, const struct ps_view_position *out, struct rt_errinfo *info);
+/* Returns RT_E_AGAIN if the view's generation is behind the live one in any shard, so that readers
+ * would see older data after a swap. `live_query` selects the live generation's offsets. */
+rt_err ps_meta_compare(struct ps_view *view, struct ps_sql *live_sql, const char *live_query,
 	struct rt_errinfo *info);
 
-/* Where settings are: the schema with its dot, "" in SQLite. */
+/* Locates the table troupe_settings of one generation. */
 struct ps_settings_place {
 	struct ps_sql *sql;
-	const char *schema;
+	const char *schema; /* the quoted schema followed by a dot; empty for SQLite */
 };
-/* What was set in one generation holds in the one that takes its place. */
+/* Copies the settings of one generation to the generation that replaces it. */
 rt_err ps_meta_carry(const struct ps_settings_place *from, const struct ps_settings_place *to,
 	struct rt_errinfo *info);
 
-/* There is a connection, made again when it was lost. */
+/* Makes sure that the view has a connection, and reconnects if it was lost. */
 rt_err ps_view_connect(struct ps_view *view, struct rt_errinfo *info);
-/* Of a write: RT_E_INVAL is for what stands in the rows alone; what else the database refuses is
- * its own trouble, RT_E_UNAVAILABLE. */
+/* Maps the error of a write. RT_E_INVAL is kept only if a row's values caused it; if the database
+ * rejected the write for another reason, the result is RT_E_UNAVAILABLE. */
 rt_err ps_view_classify_error(const struct ps_view *view, rt_err err);
-/* The database's transaction is open from here on. */
+/* Opens the database's transaction, unless it is open already. */
 rt_err ps_view_enter(struct ps_view *view, struct rt_errinfo *info);
 
 #endif

@@ -43,13 +43,28 @@ static rt_err put_version(struct ps_view *view, struct rt_errinfo *info)
 	return put_number(view->sql, "version", view->projection->version, info);
 }
 
-/* Runs statements in which {integer} and the like stand for the words of the database. */
+/* Runs statements in which {integer} and the like are replaced by the database's type names. */
 static rt_err meta_script(struct ps_view *view, const char *text, struct rt_errinfo *info)
 {
 	char *expanded = ps_schema_expand(view->schema.dialect, text);
 	rt_err err = ps_sql_script(view->sql, expanded, info);
 	free(expanded);
 	return err;
+}
+
+rt_err ps_meta_get(struct ps_sql *sql, const char *name, char **out, struct rt_errinfo *info)
+{
+	return ps_sql_ask_text(
+		sql, "SELECT value FROM troupe_view WHERE name = $1", name, out, info);
+}
+
+rt_err ps_meta_get_u32(struct ps_sql *sql, const char *name, uint32_t *out, struct rt_errinfo *info)
+{
+	char *text = NULL;
+	RT_TRY(ps_meta_get(sql, name, &text, info));
+	*out = text == NULL ? 0 : (uint32_t)strtoul(text, NULL, 10);
+	free(text);
+	return RT_OK;
 }
 
 rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info)
@@ -75,7 +90,7 @@ rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* ---- opening what is there ---- */
+/* ---- opening an existing generation ---- */
 static bool find_mark(void *arg, const struct ps_view_row *row)
 {
 	for (size_t i = 0; i < row->count; i++) {
@@ -88,10 +103,8 @@ static bool find_mark(void *arg, const struct ps_view_row *row)
 static rt_err add_marks(struct ps_view *view, struct rt_errinfo *info)
 {
 	bool there = false;
-	struct ps_sql_query query = {.text = "SELECT * FROM troupe_offsets WHERE shard = 0",
-		.each = find_mark,
-		.arg = &there};
-	RT_TRY(ps_sql_run(view->sql, &query, info));
+	RT_TRY(ps_sql_each(view->sql, "SELECT * FROM troupe_offsets WHERE shard = 0", find_mark,
+		&there, info));
 	if (there) {
 		return RT_OK;
 	}
@@ -110,36 +123,13 @@ static void meta_done(struct meta *meta)
 	free(meta->tables);
 }
 
-static bool take_meta(void *arg, const struct ps_view_row *row)
-{
-	struct meta *meta = arg;
-	char *value = RT_MUST(strndup(row->values[1].bytes.data, row->values[1].bytes.size));
-	char name[16] = "";
-	snprintf(name, sizeof(name), "%.*s", (int)row->values[0].bytes.size,
-		(const char *)row->values[0].bytes.data);
-	if (strcmp(name, "projection") == 0) {
-		meta->projection = value;
-		return true;
-	}
-	if (strcmp(name, "tables") == 0) {
-		meta->tables = value;
-		return true;
-	}
-	uint32_t number = (uint32_t)strtoul(value, NULL, 10);
-	free(value);
-	meta->version = strcmp(name, "version") == 0 ? number : meta->version;
-	meta->shards = strcmp(name, "shards") == 0 ? number : meta->shards;
-	return true;
-}
-
 static rt_err read_meta(struct ps_sql *sql, struct meta *out, struct rt_errinfo *info)
 {
 	*out = (struct meta){0};
-	struct ps_sql_query query = {.text = "SELECT name, value FROM troupe_view WHERE name IN "
-					     "('projection', 'tables', 'version', 'shards')",
-		.each = take_meta,
-		.arg = out};
-	RT_TRY(ps_sql_run(sql, &query, info));
+	RT_TRY(ps_meta_get(sql, "projection", &out->projection, info));
+	RT_TRY(ps_meta_get(sql, "tables", &out->tables, info));
+	RT_TRY(ps_meta_get_u32(sql, "version", &out->version, info));
+	RT_TRY(ps_meta_get_u32(sql, "shards", &out->shards, info));
 	if (out->projection == NULL || out->tables == NULL || out->version == 0) {
 		return rt_errinfo_set(info, RT_E_CORRUPT, "rows are missing in troupe_view");
 	}
@@ -201,13 +191,12 @@ static bool can_migrate(const struct ps_view *view, uint32_t version)
 	return version == view->projection->version;
 }
 
-/* Did the migrations lead to the tables that are declared? */
+/* Checks that the migrations have produced all declared tables and columns. */
 static rt_err meta_probe(struct ps_view *view, struct rt_errinfo *info)
 {
 	rt_err err = RT_OK;
 	for (uint32_t i = 0; i < view->schema.table_count && err == RT_OK; i++) {
-		struct ps_sql_query query = {.text = view->schema.tables[i].probe};
-		err = ps_sql_run(view->sql, &query, info);
+		err = ps_sql_change(view->sql, view->schema.tables[i].probe, NULL, 0, info);
 	}
 	return err == RT_OK ? RT_OK
 			    : rt_errinfo_wrap(info, err, "after the migrations to version %u",
@@ -261,46 +250,61 @@ rt_err ps_meta_own(struct ps_view *view, struct rt_errinfo *info)
 }
 
 /* ---- offsets ---- */
-struct offsets {
-	uint64_t *offsets;
+struct position_rows {
+	const struct ps_view_position *into;
+	const char *instance;
 	uint32_t shard_count, seen;
 };
 
-static bool take_offset(void *arg, const struct ps_view_row *row)
+static bool meta_take_shard(void *arg, const struct ps_view_row *row)
 {
-	struct offsets *into = arg;
-	uint64_t shard = (uint64_t)row->values[0].integer;
-	if (shard < into->shard_count) {
-		into->offsets[shard] = (uint64_t)row->values[1].integer;
-		into->seen++;
+	struct position_rows *rows = arg;
+	const struct ps_view_position *into = rows->into;
+	const struct troupe_value *values = row->values;
+	uint64_t shard = (uint64_t)values[0].integer, offset = (uint64_t)values[1].integer;
+	if (shard >= rows->shard_count) {
+		return true;
+	}
+	rows->seen++;
+	if (into->offsets != NULL) {
+		into->offsets[shard] = offset;
+	}
+	if (into->marks != NULL) {
+		into->marks[shard] = row->count > 3 ? ps_meta_unmark(offset, values[3].integer) : 0;
+	}
+	if (into->mine != NULL) {
+		into->mine[shard] = ps_sql_text_is(&values[2], rows->instance);
 	}
 	return true;
 }
 
-rt_err ps_meta_offsets(struct ps_sql *sql, const char *table, uint64_t *offsets,
-	uint32_t shard_count, struct rt_errinfo *info)
+rt_err ps_meta_position(struct ps_sql *sql, const char *query, uint32_t shard_count,
+	const char *instance, const struct ps_view_position *out, struct rt_errinfo *info)
 {
-	char text[160];
-	struct offsets into = {.shard_count = shard_count};
-	into.offsets = offsets;
-	snprintf(text, sizeof(text), "SELECT shard, pos FROM %s", table);
-	struct ps_sql_query query = {.text = text, .each = take_offset, .arg = &into};
-	RT_TRY(ps_sql_run(sql, &query, info));
-	if (into.seen != shard_count) {
+	struct position_rows rows = {.into = out, .instance = instance, .shard_count = shard_count};
+	RT_TRY(ps_sql_each(sql, query, meta_take_shard, &rows, info));
+	if (rows.seen != shard_count) {
 		return rt_errinfo_set(info, RT_E_CORRUPT, "offsets of %u shards, %u are wanted",
-			into.seen, shard_count);
+			rows.seen, shard_count);
 	}
 	return RT_OK;
 }
 
-rt_err ps_meta_compare(struct ps_view *view, struct ps_sql *live_sql, const char *live_table,
+static rt_err meta_offsets(const struct ps_view *view, struct ps_sql *sql, const char *query,
+	uint64_t *offsets, struct rt_errinfo *info)
+{
+	return ps_meta_position(sql, query, view->shard_count, NULL,
+		&(struct ps_view_position){.offsets = offsets}, info);
+}
+
+rt_err ps_meta_compare(struct ps_view *view, struct ps_sql *live_sql, const char *live_query,
 	struct rt_errinfo *info)
 {
 	uint64_t *live = RT_MUST(calloc(2 * (size_t)view->shard_count, sizeof(*live)));
 	uint64_t *next = live + view->shard_count;
-	rt_err err = ps_meta_offsets(live_sql, live_table, live, view->shard_count, info);
+	rt_err err = meta_offsets(view, live_sql, live_query, live, info);
 	if (err == RT_OK) {
-		err = ps_meta_offsets(view->sql, "troupe_offsets", next, view->shard_count, info);
+		err = meta_offsets(view, view->sql, PS_SELECT_OFFSETS, next, info);
 	}
 	for (uint32_t i = 0; err == RT_OK && i < view->shard_count; i++) {
 		if (next[i] < live[i]) {
@@ -316,32 +320,12 @@ rt_err ps_meta_compare(struct ps_view *view, struct ps_sql *live_sql, const char
 rt_err ps_view_offsets(struct ps_view *view, uint64_t *offsets, struct rt_errinfo *info)
 {
 	RT_TRY(ps_view_connect(view, info));
-	return ps_meta_offsets(view->sql, "troupe_offsets", offsets, view->shard_count, info);
-}
-
-struct marks {
-	uint32_t *marks;
-	uint32_t shard_count;
-};
-
-static bool take_mark(void *arg, const struct ps_view_row *row)
-{
-	struct marks *into = arg;
-	uint64_t shard = (uint64_t)row->values[0].integer;
-	if (shard < into->shard_count) {
-		into->marks[shard] =
-			ps_meta_unmark((uint64_t)row->values[1].integer, row->values[2].integer);
-	}
-	return true;
+	return meta_offsets(view, view->sql, PS_SELECT_OFFSETS, offsets, info);
 }
 
 rt_err ps_view_marks(struct ps_view *view, uint32_t *marks, struct rt_errinfo *info)
 {
-	struct marks into = {.shard_count = view->shard_count};
-	into.marks = marks;
-	struct ps_sql_query query = {.text = "SELECT shard, pos, mark FROM troupe_offsets",
-		.each = take_mark,
-		.arg = &into};
 	RT_TRY(ps_view_connect(view, info));
-	return ps_sql_run(view->sql, &query, info);
+	return ps_meta_position(view->sql, PS_SELECT_POSITION, view->shard_count, NULL,
+		&(struct ps_view_position){.marks = marks}, info);
 }

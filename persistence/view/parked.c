@@ -48,20 +48,14 @@ struct parked_each {
 	void *arg;
 };
 
-/* A string of its own, ended by a zero byte as texts in a row need not be. */
-static char *string_of(const struct troupe_value *value)
-{
-	return RT_MUST(strndup(value->bytes.data, value->bytes.size));
-}
-
 static bool give_parked(void *arg, const struct ps_view_row *row)
 {
 	const struct parked_each *to = arg;
 	const struct troupe_value *v = row->values;
-	char *type = string_of(&v[3]);
-	char *id = string_of(&v[4]);
-	char *manifest = string_of(&v[6]);
-	char *error = string_of(&v[10]);
+	char *type = ps_sql_string(&v[3]);
+	char *id = ps_sql_string(&v[4]);
+	char *manifest = ps_sql_string(&v[6]);
+	char *error = ps_sql_string(&v[10]);
 	struct ps_view_parked parked = {.shard = (uint32_t)v[0].integer,
 		.offset = (uint64_t)v[1].integer,
 		.index = (uint32_t)v[2].integer,
@@ -89,14 +83,11 @@ rt_err ps_view_parked_each(struct ps_view *view,
 	struct rt_errinfo *info)
 {
 	struct parked_each to = {each, arg};
-	struct ps_sql_query query = {
-		.text = "SELECT shard, pos, idx, type, id, seq, manifest, version, time_ms, "
-			"payload, error, attempts, parked_ms FROM troupe_parked "
-			"ORDER BY shard, pos, idx",
-		.each = give_parked,
-		.arg = &to};
 	RT_TRY(ps_view_connect(view, info));
-	return ps_sql_run(view->sql, &query, info);
+	return ps_sql_each(view->sql,
+		"SELECT shard, pos, idx, type, id, seq, manifest, version, time_ms, "
+		"payload, error, attempts, parked_ms FROM troupe_parked ORDER BY shard, pos, idx",
+		give_parked, &to, info);
 }
 
 /* ---- settings ---- */
@@ -125,7 +116,7 @@ rt_err ps_view_setting_put(
 	RT_TRY(ps_view_connect(view, info));
 	RT_TRY(ps_sql_script(view->sql, view->sql->ops->begin, info));
 	rt_err err = ps_sql_run(view->sql, &query, info);
-	/* The check comes after the write, which waits for a swap that is under way: the swap
+	/* The check comes after the write, which waits for a swap in progress: the swap
 	 * copied the settings that were there before. */
 	if (err == RT_OK && !parked_stays(name)) {
 		err = view->backend->check(view, info);
@@ -143,8 +134,8 @@ struct settings {
 static bool take_setting(void *arg, const struct ps_view_row *row)
 {
 	struct settings *settings = arg;
-	settings->names[settings->count] = string_of(&row->values[0]);
-	settings->values[settings->count++] = string_of(&row->values[1]);
+	settings->names[settings->count] = ps_sql_string(&row->values[0]);
+	settings->values[settings->count++] = ps_sql_string(&row->values[1]);
 	return settings->count < SETTINGS_MAX;
 }
 
@@ -152,8 +143,7 @@ static rt_err put_settings(struct ps_sql *sql, const char *schema, const struct 
 	struct rt_errinfo *info)
 {
 	char text[192];
-	snprintf(text, sizeof(text), "DELETE FROM %stroupe_settings " CARRIED, schema);
-	RT_TRY(ps_sql_script(sql, text, info));
+	RT_TRY(ps_sql_printf(sql, info, "DELETE FROM %stroupe_settings " CARRIED, schema));
 	snprintf(text, sizeof(text), "INSERT INTO %stroupe_settings (name, value) VALUES ($1, $2)",
 		schema);
 	for (size_t i = 0; i < settings->count; i++) {
@@ -171,8 +161,7 @@ rt_err ps_meta_carry(const struct ps_settings_place *from, const struct ps_setti
 	struct settings settings = {.count = 0};
 	snprintf(text, sizeof(text), "SELECT name, value FROM %stroupe_settings " CARRIED,
 		from->schema);
-	struct ps_sql_query query = {.text = text, .each = take_setting, .arg = &settings};
-	rt_err err = ps_sql_run(from->sql, &query, info);
+	rt_err err = ps_sql_each(from->sql, text, take_setting, &settings, info);
 	if (err == RT_OK) {
 		err = put_settings(to->sql, to->schema, &settings, info);
 	}
@@ -183,28 +172,10 @@ rt_err ps_meta_carry(const struct ps_settings_place *from, const struct ps_setti
 	return err;
 }
 
-static bool parked_take_text(void *arg, const struct ps_view_row *row)
-{
-	*(char **)arg = string_of(&row->values[0]);
-	return false;
-}
-
 rt_err ps_view_setting_get(
 	struct ps_view *view, const char *name, char **out, struct rt_errinfo *info)
 {
-	struct troupe_value values[] = {troupe_text(name)};
-	char *found = NULL;
-	struct ps_sql_query query = {.text = "SELECT value FROM troupe_settings WHERE name = $1",
-		.parameters = values,
-		.count = 1,
-		.each = parked_take_text,
-		.arg = &found};
 	RT_TRY(ps_view_connect(view, info));
-	rt_err err = ps_sql_run(view->sql, &query, info);
-	if (err == RT_OK) {
-		*out = found;
-	} else {
-		free(found);
-	}
-	return err;
+	return ps_sql_ask_text(
+		view->sql, "SELECT value FROM troupe_settings WHERE name = $1", name, out, info);
 }

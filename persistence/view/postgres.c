@@ -48,13 +48,9 @@ static rt_err next_generation(struct ps_view *view, struct rt_errinfo *info)
 
 static rt_err postgres_create(struct ps_view *view, struct rt_errinfo *info)
 {
-	char schema[PS_SCHEMA_MAX];
-	char text[PS_SCHEMA_MAX + 32];
 	const char *name = view->name;
 	RT_TRY(next_generation(view, info));
-	ps_catalog_schema(schema, name, view->generation);
-	snprintf(text, sizeof(text), "CREATE SCHEMA \"%s\"", schema);
-	RT_TRY(ps_sql_script(view->sql, text, info));
+	RT_TRY(ps_sql_printf(view->sql, info, "CREATE SCHEMA " PS_SCHEMA, name, view->generation));
 	RT_TRY(ps_catalog_enter(view->sql, name, view->generation, true, info));
 	RT_TRY(ps_meta_create(view, info));
 	return ps_catalog_set_state(
@@ -64,11 +60,8 @@ static rt_err postgres_create(struct ps_view *view, struct rt_errinfo *info)
 static rt_err postgres_drop(
 	struct ps_sql *sql, const char *name, uint64_t generation, struct rt_errinfo *info)
 {
-	char schema[PS_SCHEMA_MAX];
-	char text[PS_SCHEMA_MAX + 48];
-	ps_catalog_schema(schema, name, generation);
-	snprintf(text, sizeof(text), "DROP SCHEMA IF EXISTS \"%s\" CASCADE", schema);
-	RT_TRY(ps_sql_script(sql, text, info));
+	RT_TRY(ps_sql_printf(
+		sql, info, "DROP SCHEMA IF EXISTS " PS_SCHEMA " CASCADE", name, generation));
 	struct troupe_value values[] = {troupe_text(name), troupe_integer((int64_t)generation)};
 	return ps_sql_change(sql,
 		"DELETE FROM troupe.generations WHERE projection = $1 AND generation = $2", values,
@@ -110,24 +103,28 @@ static rt_err postgres_open_view(struct ps_view *view, struct rt_errinfo *info)
 }
 
 /* ---- building ---- */
-/* The connection holds the lock, so it ends with a builder that dies. */
-static rt_err lock_build(struct ps_view *view, struct rt_errinfo *info)
+/* The key of the advisory lock that the builder of a slot holds. */
+static struct troupe_value postgres_lock_key(const char *name)
 {
-	const char *name = view->name;
-	struct troupe_value values[] = {troupe_integer((int64_t)rt_hash(name, strlen(name)))};
-	int64_t locked = 0;
-	RT_TRY(ps_sql_ask(view->sql, "SELECT pg_try_advisory_lock($1)", values, 1, &locked, info));
-	return locked == 0 ? rt_errinfo_set(info, RT_E_AGAIN,
-				     "another instance is building a view of %s", name)
-			   : RT_OK;
+	return troupe_integer((int64_t)rt_hash(name, strlen(name)));
 }
 
-static rt_err unlock_build(struct ps_view *view, struct rt_errinfo *info)
+/* Takes the builder's lock with `query`, which calls one of the pg_try_advisory functions. */
+static rt_err postgres_try_lock(
+	struct ps_sql *sql, const char *query, const char *name, struct rt_errinfo *info)
 {
-	const char *name = view->name;
-	struct troupe_value values[] = {troupe_integer((int64_t)rt_hash(name, strlen(name)))};
-	int64_t unlocked = 0;
-	return ps_sql_ask(view->sql, "SELECT pg_advisory_unlock($1)", values, 1, &unlocked, info);
+	struct troupe_value key = postgres_lock_key(name);
+	int64_t locked = 0;
+	RT_TRY(ps_sql_ask(sql, query, &key, 1, &locked, info));
+	return locked != 0 ? RT_OK
+			   : rt_errinfo_set(info, RT_E_AGAIN,
+				     "another instance is building a view of %s", name);
+}
+
+/* The connection holds the lock, so it is released when a builder dies. */
+static rt_err lock_build(struct ps_view *view, struct rt_errinfo *info)
+{
+	return postgres_try_lock(view->sql, "SELECT pg_try_advisory_lock($1)", view->name, info);
 }
 
 static rt_err postgres_drop_state(
@@ -138,7 +135,7 @@ static rt_err postgres_drop_state(
 	return found != 0 ? postgres_drop(sql, name, (uint64_t)found, info) : RT_OK;
 }
 
-/* Goes on with a generation that was begun, if it is of this declaration; else drops it. */
+/* Resumes an unfinished generation if it has the same declaration, and drops it otherwise. */
 static rt_err postgres_resume(
 	struct ps_view *view, enum ps_view_phase phase, bool *out_resumed, struct rt_errinfo *info)
 {
@@ -275,10 +272,8 @@ static rt_err postgres_finish(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_TRY(ps_sql_script(view->sql, view->schema.indexes, info));
 	for (uint32_t i = 0; i < view->schema.table_count; i++) {
-		char text[80];
-		snprintf(text, sizeof(text), "ANALYZE \"%s\"",
-			view->schema.tables[i].declared->name);
-		RT_TRY(ps_sql_script(view->sql, text, info));
+		RT_TRY(ps_sql_printf(
+			view->sql, info, "ANALYZE \"%s\"", view->schema.tables[i].declared->name));
 	}
 	return ps_catalog_set_state(
 		view->sql, view->name, view->generation, state_words[PS_PHASE_SEALED], info);
@@ -291,35 +286,28 @@ static rt_err postgres_seal(struct ps_view *view, struct rt_errinfo *info)
 	return ps_sql_end(view->sql, postgres_finish(view, info), info);
 }
 
-static rt_err postgres_compare_with(struct ps_view *view, int64_t live, struct rt_errinfo *info)
+static rt_err postgres_compare_with(struct ps_view *view, uint64_t live, struct rt_errinfo *info)
 {
-	char schema[PS_SCHEMA_MAX];
-	char table[PS_SCHEMA_MAX + 24];
-	char lock[PS_SCHEMA_MAX + 64];
-	ps_catalog_schema(schema, view->name, (uint64_t)live);
-	snprintf(table, sizeof(table), "\"%s\".troupe_offsets", schema);
+	char query[PS_SCHEMA_MAX + 48];
+	snprintf(query, sizeof(query), "SELECT shard, pos FROM " PS_SCHEMA ".troupe_offsets",
+		view->name, live);
 	/* Waits for transactions that write the live generation; later ones are fenced. */
-	snprintf(lock, sizeof(lock), "LOCK TABLE %s IN SHARE MODE", table);
-	RT_TRY(ps_sql_script(view->sql, lock, info));
-	return ps_meta_compare(view, view->sql, table, info);
+	RT_TRY(ps_sql_printf(view->sql, info,
+		"LOCK TABLE " PS_SCHEMA ".troupe_offsets IN SHARE MODE", view->name, live));
+	return ps_meta_compare(view, view->sql, query, info);
 }
 
 /* Waits for transactions that write settings of the old generation; later ones are fenced. */
 static rt_err postgres_carry_settings(struct ps_sql *sql, const char *projection, int64_t from,
 	int64_t to, struct rt_errinfo *info)
 {
-	char schemas[2][PS_SCHEMA_MAX];
-	char places[2][PS_SCHEMA_MAX + 4];
-	char lock[PS_SCHEMA_MAX + 64];
-	ps_catalog_schema(schemas[0], projection, (uint64_t)from);
-	ps_catalog_schema(schemas[1], projection, (uint64_t)to);
-	for (int i = 0; i < 2; i++) {
-		snprintf(places[i], sizeof(places[i]), "\"%s\".", schemas[i]);
-	}
-	snprintf(lock, sizeof(lock), "LOCK TABLE %stroupe_settings IN SHARE MODE", places[0]);
-	RT_TRY(ps_sql_script(sql, lock, info));
-	return ps_meta_carry(&(struct ps_settings_place){sql, places[0]},
-		&(struct ps_settings_place){sql, places[1]}, info);
+	char source[PS_SCHEMA_MAX];
+	char target[PS_SCHEMA_MAX];
+	snprintf(source, sizeof(source), PS_SCHEMA ".", projection, (uint64_t)from);
+	snprintf(target, sizeof(target), PS_SCHEMA ".", projection, (uint64_t)to);
+	RT_TRY(ps_sql_printf(sql, info, "LOCK TABLE %stroupe_settings IN SHARE MODE", source));
+	return ps_meta_carry(&(struct ps_settings_place){sql, source},
+		&(struct ps_settings_place){sql, target}, info);
 }
 
 /* Only one generation can be live, so the old one changes its state first. */
@@ -329,7 +317,7 @@ static rt_err postgres_swap_in(struct ps_view *view, struct rt_errinfo *info)
 	int64_t live = 0;
 	RT_TRY(ps_catalog_find(view->sql, name, "live", &live, info));
 	if (live != 0 && !view->apart) {
-		RT_TRY(postgres_compare_with(view, live, info));
+		RT_TRY(postgres_compare_with(view, (uint64_t)live, info));
 	}
 	if (live != 0) {
 		RT_TRY(postgres_carry_settings(
@@ -341,8 +329,9 @@ static rt_err postgres_swap_in(struct ps_view *view, struct rt_errinfo *info)
 
 static rt_err postgres_swap(struct ps_view *view, struct rt_errinfo *info)
 {
+	struct troupe_value key = postgres_lock_key(view->name);
 	RT_TRY(postgres_in_catalog(view, postgres_swap_in, info));
-	return unlock_build(view, info);
+	return ps_sql_change(view->sql, "SELECT pg_advisory_unlock($1)", &key, 1, info);
 }
 
 static rt_err postgres_exchange(struct ps_sql *sql, const char *name, struct rt_errinfo *info)
@@ -419,14 +408,8 @@ static rt_err postgres_drop_states(
 	struct ps_sql *sql, const char *name, bool with_live, struct rt_errinfo *info)
 {
 	static const char *const states[] = {"kept", "building", "sealed", "live"};
-	struct troupe_value values[] = {troupe_integer((int64_t)rt_hash(name, strlen(name)))};
-	int64_t locked = 0;
 	RT_TRY(ps_catalog_begin(sql, info));
-	RT_TRY(ps_sql_ask(sql, "SELECT pg_try_advisory_xact_lock($1)", values, 1, &locked, info));
-	if (locked == 0) {
-		return rt_errinfo_set(
-			info, RT_E_AGAIN, "another instance is building a view of %s", name);
-	}
+	RT_TRY(postgres_try_lock(sql, "SELECT pg_try_advisory_xact_lock($1)", name, info));
 	for (size_t i = 0; i < (with_live ? 4u : 3u); i++) {
 		RT_TRY(postgres_drop_state(sql, name, states[i], info));
 	}
@@ -463,14 +446,10 @@ static rt_err postgres_in_use(
 static rt_err begin_reading(
 	struct ps_view_reader *reader, uint32_t timeout_ms, struct rt_errinfo *info)
 {
-	char text[PS_SCHEMA_MAX + 160];
-	char schema[PS_SCHEMA_MAX];
-	ps_catalog_schema(schema, reader->name, reader->generation);
-	snprintf(text, sizeof(text),
+	return ps_sql_printf(reader->sql, info,
 		"BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; "
-		"SET LOCAL statement_timeout = %u; SET LOCAL search_path TO \"%s\"",
-		timeout_ms, schema);
-	return ps_sql_script(reader->sql, text, info);
+		"SET LOCAL statement_timeout = %u; SET LOCAL search_path TO " PS_SCHEMA,
+		timeout_ms, reader->name, reader->generation);
 }
 
 /* The live generation is part of the snapshot. */
@@ -493,9 +472,7 @@ static void postgres_release_reader(struct ps_view_reader *reader)
 {
 	if (reader->sql != NULL) {
 		reader->sql->ops->rollback(reader->sql);
-		if (reader->sql->lost) {
-			ps_sql_close(&reader->sql);
-		}
+		ps_sql_close_if_lost(&reader->sql);
 	}
 }
 

@@ -2,7 +2,6 @@
  * postgres_catalog.c - reads and updates troupe.generations, the list of generations in PostgreSQL.
  */
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "persistence/view/postgres.h"
 
@@ -27,20 +26,11 @@ rt_err ps_catalog_find(struct ps_sql *sql, const char *projection, const char *s
 		values, 2, out, info);
 }
 
-void ps_catalog_schema(char out[PS_SCHEMA_MAX], const char *projection, uint64_t generation)
-{
-	snprintf(out, PS_SCHEMA_MAX, "%s_%" PRIu64, projection, generation);
-}
-
 rt_err ps_catalog_enter(struct ps_sql *sql, const char *projection, uint64_t generation, bool local,
 	struct rt_errinfo *info)
 {
-	char text[PS_SCHEMA_MAX + 48];
-	char schema[PS_SCHEMA_MAX];
-	ps_catalog_schema(schema, projection, generation);
-	snprintf(text, sizeof(text), "SET %s search_path TO \"%s\"", local ? "LOCAL" : "SESSION",
-		schema);
-	return ps_sql_script(sql, text, info);
+	return ps_sql_printf(sql, info, "SET %s search_path TO " PS_SCHEMA,
+		local ? "LOCAL" : "SESSION", projection, generation);
 }
 
 static rt_err catalog_make(struct ps_sql *sql, struct rt_errinfo *info)

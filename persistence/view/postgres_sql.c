@@ -13,7 +13,7 @@
 #define STATEMENTS     64u
 #define PARAMETERS_MAX 64u
 #define COLUMNS_MAX    256
-#define ROWS_DRAINED   1000 /* of an answer that nobody wants any more, before hanging up */
+#define ROWS_DRAINED   1000 /* unwanted rows that are read before closing the connection */
 
 /* From pg_type, the same in every server. */
 #define OID_BOOL    16u
@@ -89,8 +89,8 @@ static rt_err postgres_sql_lost(struct postgres *postgres, struct rt_errinfo *in
 	return postgres_sql_tell(info, RT_E_IO, PQerrorMessage(postgres->conn));
 }
 
-/* Data that cannot be stored, a rule that it breaks, a key that is too long for an index. All else
- * says something of the server: it only reads for a while, a right was taken away, it is full. */
+/* Returns true for invalid data, a violated constraint, or a key that is too long for an index. All
+ * other errors concern the server: it is read-only, a permission was revoked, or it is full. */
 static bool postgres_sql_is_of_rows(const char *state)
 {
 	return strncmp(state, "22", 2) == 0 || strncmp(state, "23", 2) == 0 ||
@@ -177,11 +177,9 @@ static rt_err postgres_sql_prepare(struct postgres *postgres, uint32_t index, co
 {
 	struct statement *place = &postgres->statements[index];
 	char name[16];
-	char old[32];
 	postgres_sql_name_of(index, name);
 	if (place->hash != 0) {
-		snprintf(old, sizeof(old), "DEALLOCATE %s", name);
-		RT_TRY(postgres_sql_script(&postgres->sql, old, info));
+		RT_TRY(ps_sql_printf(&postgres->sql, info, "DEALLOCATE %s", name));
 	}
 	free(place->text);
 	*place = (struct statement){0};
@@ -221,7 +219,7 @@ static uint8_t postgres_sql_digit(char c)
 	return (uint8_t)(c <= '9' ? c - '0' : (c | 32) - 'a' + 10);
 }
 
-/* "\x00ff" into bytes behind *used of the scratch. */
+/* Decodes hex such as "\x00ff" into the scratch buffer, at position *used. */
 static struct troupe_value postgres_sql_blob(
 	struct postgres *postgres, const char *text, size_t *used)
 {
@@ -451,7 +449,7 @@ static void postgres_sql_silent(void *arg, const char *message)
 	(void)message;
 }
 
-/* What the URL says stands behind these and wins; a peer that vanished is noticed. */
+/* The URL overrides the defaults that precede it. The keepalives detect a vanished server. */
 static PGconn *postgres_sql_connect_to(const char *url, const char *purpose)
 {
 	const char *const keys[] = {"connect_timeout", "keepalives_idle", "keepalives_interval",
@@ -495,8 +493,8 @@ static bool is_split_wrongly(const char *url, const PQconninfoOption *option)
 	return twice || late;
 }
 
-/* What libpq says of a malformed URL quotes it, with the password; all that may be repeated is the
- * name of a parameter where none of them holds one. */
+/* libpq's error for a malformed URL quotes the URL, including its password. So that error is passed
+ * on only if it is about an unknown parameter, and no parameter holds a password. */
 static rt_err check_url(const char *url, struct rt_errinfo *info)
 {
 	char *message = NULL;

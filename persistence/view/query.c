@@ -10,7 +10,7 @@
 #define ATTEMPTS       3
 #define PARAMETERS_MAX 32u
 
-/* Behind blanks, comments and opening brackets. */
+/* Skips whitespace, comments and opening parentheses. */
 static const char *first_word(const char *text)
 {
 	for (;;) {
@@ -28,8 +28,8 @@ static const char *first_word(const char *text)
 	}
 }
 
-/* Is it one SELECT, WITH, VALUES or TABLE, as far as its beginning tells? */
-static bool query_reads(const char *text)
+/* Checks that the statement begins with SELECT, WITH, VALUES or TABLE. */
+static rt_err query_check_verb(const char *text, struct rt_errinfo *info)
 {
 	static const char *const words[] = {"select", "with", "values", "table"};
 	text = first_word(text);
@@ -37,28 +37,10 @@ static bool query_reads(const char *text)
 		size_t length = strlen(words[i]);
 		if (strncasecmp(text, words[i], length) == 0 &&
 			strchr(" \t\r\n(*'\"/-", text[length]) != NULL) {
-			return true;
+			return RT_OK;
 		}
 	}
-	return false;
-}
-
-static bool query_take_integer(void *arg, const struct ps_view_row *row)
-{
-	*(int64_t *)arg = row->values[0].type == TROUPE_INTEGER ? row->values[0].integer : 0;
-	return true;
-}
-
-rt_err ps_sql_ask(struct ps_sql *sql, const char *text, const struct troupe_value *values,
-	size_t count, int64_t *out, struct rt_errinfo *info)
-{
-	struct ps_sql_query query = {.text = text,
-		.parameters = values,
-		.count = count,
-		.each = query_take_integer,
-		.arg = out};
-	*out = 0;
-	return ps_sql_run(sql, &query, info);
+	return rt_errinfo_set(info, RT_E_INVAL, "a query is one SELECT, WITH, VALUES or TABLE");
 }
 
 rt_err ps_view_reader_open(
@@ -92,11 +74,6 @@ void ps_view_reader_move(struct ps_view_reader *reader, uint32_t slot)
 	reader->dir = NULL;
 }
 
-void ps_view_reader_report(struct ps_view_reader *reader, const struct ps_view_position *position)
-{
-	reader->report = position != NULL ? *position : (struct ps_view_position){0};
-}
-
 void ps_view_reader_close(struct ps_view_reader *reader)
 {
 	if (reader == NULL) {
@@ -110,23 +87,21 @@ void ps_view_reader_close(struct ps_view_reader *reader)
 	free(reader);
 }
 
-/* Offsets are read first: whoever has read one table of a generation keeps all of them from being
- * dropped. Until then the one that was live a moment ago may go, after two rebuilds. */
+/* Opens a snapshot, and reads its position. That read also keeps the generation's tables from being
+ * dropped. Until then two rebuilds may drop the generation that was just live, hence the retries. */
 static rt_err view_query_snapshot(struct ps_view_reader *reader, uint32_t timeout_ms,
-	uint64_t *out_offsets, struct rt_errinfo *info)
+	const struct ps_view_position *position, struct rt_errinfo *info)
 {
-	struct ps_view_position position = reader->report;
-	position.offsets = out_offsets != NULL ? out_offsets : position.offsets;
 	rt_err err = RT_E_AGAIN;
 	for (int i = 0; i < ATTEMPTS && err == RT_E_AGAIN; i++) {
 		err = reader->backend->snapshot(reader, timeout_ms, info);
-		if (err != RT_OK || position.offsets == NULL) {
+		if (err != RT_OK || position == NULL) {
 			continue;
 		}
-		err = position.marks != NULL || position.mine != NULL
-			      ? ps_view_read_position(reader, false, &position, info)
-			      : ps_meta_offsets(reader->sql, "troupe_offsets", position.offsets,
-					reader->shard_count, info);
+		bool offsets_only = position->marks == NULL && position->mine == NULL;
+		err = ps_meta_position(reader->sql,
+			offsets_only ? PS_SELECT_OFFSETS : PS_SELECT_POSITION, reader->shard_count,
+			reader->instance, position, info);
 		if (err == RT_E_INVAL) {
 			reader->backend->release(reader);
 			err = RT_E_AGAIN;
@@ -138,19 +113,16 @@ static rt_err view_query_snapshot(struct ps_view_reader *reader, uint32_t timeou
 /* NOLINTNEXTLINE(readability-function-size): a question with all that belongs to it */
 rt_err ps_view_query(struct ps_view_reader *reader, const char *sql,
 	const struct troupe_value *parameters, size_t parameter_count, uint32_t timeout_ms,
-	bool (*each)(void *arg, const struct ps_view_row *row), void *arg, uint64_t *out_offsets,
-	struct rt_errinfo *info)
+	bool (*each)(void *arg, const struct ps_view_row *row), void *arg,
+	const struct ps_view_position *out_position, struct rt_errinfo *info)
 {
 	struct ps_sql_query query = {.text = sql,
 		.parameters = parameters,
 		.count = parameter_count,
 		.each = each,
 		.arg = arg};
-	if (!query_reads(sql)) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "a query is one SELECT, WITH, VALUES or TABLE");
-	}
-	rt_err err = view_query_snapshot(reader, timeout_ms, out_offsets, info);
+	RT_TRY(query_check_verb(sql, info));
+	rt_err err = view_query_snapshot(reader, timeout_ms, out_position, info);
 	if (err == RT_OK) {
 		err = ps_sql_run(reader->sql, &query, info);
 	}
@@ -158,7 +130,7 @@ rt_err ps_view_query(struct ps_view_reader *reader, const char *sql,
 	return err == RT_OK ? RT_OK : rt_errinfo_wrap(info, err, "view of %s", reader->name);
 }
 
-/* ---- before anybody asks ---- */
+/* ---- checking the declared queries ---- */
 static rt_err view_query_explain(
 	struct ps_view *view, const struct troupe_view_query *query, struct rt_errinfo *info)
 {
@@ -172,12 +144,10 @@ static rt_err view_query_explain(
 	for (; at != NULL && at->name != NULL && asked.count < PARAMETERS_MAX; at++) {
 		values[asked.count++] = samples[at->type];
 	}
+	RT_TRY(query_check_verb(query->sql, info));
 	char *sql = ps_concat("EXPLAIN ", query->sql);
 	asked.text = sql;
-	rt_err err = query_reads(query->sql)
-			     ? ps_sql_run(view->sql, &asked, info)
-			     : rt_errinfo_set(info, RT_E_INVAL,
-				       "a query is one SELECT, WITH, VALUES or TABLE");
+	rt_err err = ps_sql_run(view->sql, &asked, info);
 	free(sql);
 	return err;
 }

@@ -24,7 +24,7 @@ static const char *const array_words[5] = {[TROUPE_INTEGER] = "bigint[]",
 	[TROUPE_TEXT] = "text[]",
 	[TROUPE_BLOB] = "bytea[]"};
 
-/* The text as a string that the caller frees; clears it. */
+/* Returns the buffer's text as a string that the caller frees, and empties the buffer. */
 static char *schema_take(struct pr_buffer *text)
 {
 	pr_buffer_add(text, "", 1);
@@ -81,8 +81,7 @@ static void create_table(
 	}
 	pr_buffer_str(out, "PRIMARY KEY (");
 	schema_list(out, table, table->key_count);
-	/* Room on each page lets PostgreSQL put a changed row beside the old one, without its
-	 * indexes. */
+	/* Free space on each page lets PostgreSQL update a row without updating its indexes. */
 	pr_buffer_str(out, dialect == PS_SQLITE ? ")) STRICT;\n" : ")) WITH (fillfactor = 80);\n");
 }
 
@@ -90,9 +89,7 @@ static void index_columns(struct pr_buffer *out, const char *columns)
 {
 	while (*columns != '\0') {
 		size_t length = strcspn(columns, ", ");
-		pr_buffer_str(out, "\"");
-		pr_buffer_add(out, columns, length);
-		pr_buffer_str(out, "\"");
+		pr_buffer_printf(out, "\"%.*s\"", (int)length, columns);
 		columns += length;
 		columns += strspn(columns, ", ");
 		pr_buffer_str(out, *columns == '\0' ? "" : ", ");
@@ -234,13 +231,6 @@ static char *select_rows(enum ps_dialect dialect, const struct ps_view_table *ta
 	return schema_take(&out);
 }
 
-static char *clear_rows(const struct ps_view_table *table)
-{
-	struct pr_buffer out = {0};
-	pr_buffer_printf(&out, "DELETE FROM \"%s\"", table->declared->name);
-	return schema_take(&out);
-}
-
 static void table_init(
 	struct ps_view_table *table, enum ps_dialect dialect, const struct troupe_table *declared)
 {
@@ -257,7 +247,6 @@ static void table_init(
 	table->write[PS_WRITE_DELETE] = schema_delete_rows(dialect, table);
 	table->select = select_rows(dialect, table, true);
 	table->probe = select_rows(dialect, table, false);
-	table->clear = clear_rows(table);
 }
 
 void ps_schema_init(struct ps_view_schema *schema, enum ps_dialect dialect,
@@ -291,7 +280,6 @@ void ps_schema_done(struct ps_view_schema *schema)
 		}
 		free(table->select);
 		free(table->probe);
-		free(table->clear);
 	}
 	free(schema->tables);
 	free(schema->create);

@@ -15,31 +15,32 @@ enum ps_dialect {
 };
 
 enum ps_write {
-	PS_WRITE_NEW,    /* the table has no such row */
-	PS_WRITE_MERGE,  /* by the rules of the columns */
-	PS_WRITE_WHOLE,  /* the row is known: all columns */
-	PS_WRITE_DELETE, /* by the key */
+	PS_WRITE_NEW,    /* inserts a row that is known not to exist */
+	PS_WRITE_MERGE,  /* upserts a row, merging each column by its rule */
+	PS_WRITE_WHOLE,  /* upserts a row, overwriting all columns */
+	PS_WRITE_DELETE, /* deletes a row by its key */
 	PS_WRITES
 };
 
 struct ps_view_table {
 	const struct troupe_table *declared;
 	uint32_t column_count, key_count;
-	/* SQLite: of one row, ?1 is its first column. PostgreSQL: of many, $1 is the array of the
-	 * first column's values; of PS_WRITE_NEW the COPY that takes them. */
+	/* The statement for each kind of write. In SQLite it writes one row, and ?1 is the first
+	 * column. In PostgreSQL it writes many rows, and $1 is the array of the first column's values;
+	 * there PS_WRITE_NEW is a COPY. */
 	char *write[PS_WRITES];
-	char *select; /* all columns by $1.. = the key; PostgreSQL locks the row */
-	char *probe;  /* all columns of no row: does the table have them? */
-	char *clear;
+	char *select; /* selects the row whose key is $1, $2...; PostgreSQL also locks it */
+	char *probe;  /* selects no row, but fails if the table lacks a declared column */
 };
 
 struct ps_view_schema {
 	enum ps_dialect dialect;
 	uint32_t table_count;
 	struct ps_view_table *tables;
-	char *create;  /* the tables */
-	char *indexes; /* their indexes */
-	/* Both. It is stored: another one under the same version is a mistake to be told. */
+	char *create;  /* the CREATE TABLE statements */
+	char *indexes; /* the CREATE INDEX statements */
+	/* Both scripts joined. The view stores this text, in order to detect tables that have changed
+	 * without a new version. */
 	char *declaration;
 };
 
@@ -47,7 +48,8 @@ void ps_schema_init(struct ps_view_schema *schema, enum ps_dialect dialect,
 	const struct troupe_projection *projection);
 void ps_schema_done(struct ps_view_schema *schema);
 
-/* {integer} {real} {text} {blob} {strict} become the words of the database; malloc'd. */
+/* Returns a malloc'd copy of `text` in which {integer}, {real}, {text}, {blob} and {strict} are
+ * replaced by the dialect's keywords. */
 char *ps_schema_expand(enum ps_dialect dialect, const char *text);
 
 #endif

@@ -56,16 +56,10 @@ static rt_err share_see(struct share *share, uint32_t ttl_ms)
 				 old, 3);
 }
 
-static bool is_me(const struct share *share, const struct troupe_value *value)
-{
-	return rt_bytes_equal(rt_bytes_of(value->bytes.data, value->bytes.size),
-		rt_bytes_str(share->view->instance));
-}
-
 static bool count_instance(void *arg, const struct ps_view_row *row)
 {
 	struct share *share = arg;
-	if (is_me(share, &row->values[0])) {
+	if (ps_sql_text_is(&row->values[0], share->view->instance)) {
 		share->index = share->live;
 	}
 	share->live++;
@@ -77,7 +71,7 @@ static bool note_owner(void *arg, const struct ps_view_row *row)
 	struct share *share = arg;
 	uint64_t shard = (uint64_t)row->values[0].integer;
 	if (shard < share->view->shard_count && row->values[1].type != TROUPE_NULL) {
-		bool me = is_me(share, &row->values[1]);
+		bool me = ps_sql_text_is(&row->values[1], share->view->instance);
 		share->owners[shard] = me ? OWNER_ME : OWNER_OTHER;
 		share->mine += me;
 	}
@@ -86,18 +80,15 @@ static bool note_owner(void *arg, const struct ps_view_row *row)
 
 static rt_err share_look(struct share *share)
 {
-	struct ps_sql_query names = {.text = "SELECT name FROM troupe_instances ORDER BY name",
-		.each = count_instance,
-		.arg = share};
-	struct ps_sql_query owners = {.text = "SELECT shard, owner FROM troupe_offsets",
-		.each = note_owner,
-		.arg = share};
+	struct ps_sql *sql = share->view->sql;
 	RT_TRY(share_run(share,
 		"UPDATE troupe_offsets SET owner = NULL WHERE owner IS NOT NULL AND "
 		"owner NOT IN (SELECT name FROM troupe_instances)",
 		NULL, 0));
-	RT_TRY(ps_sql_run(share->view->sql, &names, share->info));
-	return ps_sql_run(share->view->sql, &owners, share->info);
+	RT_TRY(ps_sql_each(sql, "SELECT name FROM troupe_instances ORDER BY name", count_instance,
+		share, share->info));
+	return ps_sql_each(
+		sql, "SELECT shard, owner FROM troupe_offsets", note_owner, share, share->info);
 }
 
 static rt_err share_give(struct share *share, uint32_t shard, bool to_me)

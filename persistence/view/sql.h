@@ -10,36 +10,40 @@
 
 #include "persistence/view/view.h"
 #include "persistence/view/write_set.h"
+#include "runtime/base/bytes.h"
 
 struct ps_sql;
 
-/* One statement; $1, $2... are its parameters in both databases. */
+/* One statement. Its parameters are $1, $2 and so on, in both databases. */
 struct ps_sql_query {
 	const char *text;
 	const struct troupe_value *parameters;
 	size_t count;
-	bool (*each)(void *arg, const struct ps_view_row *row); /* false ends it; NULL: no rows */
+	/* Called for each row, and returns false to stop. NULL discards the rows. */
+	bool (*each)(void *arg, const struct ps_view_row *row);
 	void *arg;
-	uint64_t changed; /* out: rows that it inserted, changed or deleted */
+	uint64_t changed; /* output: the number of rows inserted, updated or deleted */
 };
 
 struct ps_sql_ops {
-	const char *begin;  /* of a transaction that will write */
-	const char *lock;   /* in it: keeps other instances out; NULL: there are none */
-	const char *now_ms; /* the database's clock, as an expression */
+	const char *begin; /* the statement that begins a write transaction */
+	/* The statement that locks other instances out until the transaction ends; NULL if the
+	 * database allows only one instance. */
+	const char *lock;
+	const char *now_ms; /* an SQL expression for the database's clock, in Unix milliseconds */
 	rt_err (*run)(struct ps_sql *sql, struct ps_sql_query *query, struct rt_errinfo *info);
-	/* Statements with semicolons, without parameters and rows. */
+	/* Runs statements separated by semicolons, without parameters. Rows are discarded. */
 	rt_err (*script)(struct ps_sql *sql, const char *text, struct rt_errinfo *info);
 	rt_err (*write)(struct ps_sql *sql, const struct ps_view_table *table, enum ps_write how,
 		struct ps_write_set_row *const *rows, size_t count, struct rt_errinfo *info);
-	void (*rollback)(struct ps_sql *sql); /* fine when nothing is open */
+	void (*rollback)(struct ps_sql *sql); /* does nothing if no transaction is open */
 	void (*close)(struct ps_sql *sql);
 };
 
 struct ps_sql {
 	const struct ps_sql_ops *ops;
 	bool lost;
-	bool blameless; /* the last failure was not for what stands in the rows */
+	bool blameless; /* true if the last failure was not caused by the values in a row */
 };
 
 static inline rt_err ps_sql_run(
@@ -49,7 +53,7 @@ static inline rt_err ps_sql_run(
 	return sql->ops->run(sql, query, info);
 }
 
-/* Runs a statement that gives no rows. */
+/* Runs a statement that returns no rows. */
 static inline rt_err ps_sql_change(struct ps_sql *sql, const char *text,
 	const struct troupe_value *values, size_t count, struct rt_errinfo *info)
 {
@@ -57,20 +61,33 @@ static inline rt_err ps_sql_change(struct ps_sql *sql, const char *text,
 	return ps_sql_run(sql, &query, info);
 }
 
+/* Runs a query without parameters, and passes its rows to `each`. */
+static inline rt_err ps_sql_each(struct ps_sql *sql, const char *text,
+	bool (*each)(void *arg, const struct ps_view_row *row), void *arg, struct rt_errinfo *info)
+{
+	return ps_sql_run(
+		sql, &(struct ps_sql_query){.text = text, .each = each, .arg = arg}, info);
+}
+
 static inline rt_err ps_sql_script(struct ps_sql *sql, const char *text, struct rt_errinfo *info)
 {
 	return sql->ops->script(sql, text, info);
 }
 
-/* Begins a transaction during which no other instance divides the shards. ps_sql_end has to follow,
- * also after an error. */
+/* Formats a script of at most 255 bytes, and runs it. Nothing is escaped, so the arguments must be
+ * numbers or validated names. */
+rt_err ps_sql_printf(struct ps_sql *sql, struct rt_errinfo *info, const char *format, ...)
+	RT_PRINTF(3, 4);
+
+/* Begins a transaction during which no other instance reassigns shards. The caller must call
+ * ps_sql_end, even after an error. */
 static inline rt_err ps_sql_begin_locked(struct ps_sql *sql, struct rt_errinfo *info)
 {
 	RT_TRY(ps_sql_script(sql, sql->ops->begin, info));
 	return sql->ops->lock == NULL ? RT_OK : ps_sql_script(sql, sql->ops->lock, info);
 }
 
-/* Ends the transaction: commits when err is RT_OK, else rolls back and returns err. */
+/* Commits the transaction if err is RT_OK. Otherwise rolls it back, and returns err. */
 static inline rt_err ps_sql_end(struct ps_sql *sql, rt_err err, struct rt_errinfo *info)
 {
 	if (err == RT_OK) {
@@ -82,7 +99,7 @@ static inline rt_err ps_sql_end(struct ps_sql *sql, rt_err err, struct rt_errinf
 	return err;
 }
 
-/* Closes *sql, if there is one, and leaves NULL. */
+/* Closes *sql unless it is NULL, and sets it to NULL. */
 static inline void ps_sql_close(struct ps_sql **sql)
 {
 	if (*sql != NULL) {
@@ -91,8 +108,28 @@ static inline void ps_sql_close(struct ps_sql **sql)
 	}
 }
 
-/* The first column of a row that holds an integer; 0: no row. */
+static inline void ps_sql_close_if_lost(struct ps_sql **sql)
+{
+	if (*sql != NULL && (*sql)->lost) {
+		ps_sql_close(sql);
+	}
+}
+
+/* Runs a query for a single integer. *out is 0 if there is no row. */
 rt_err ps_sql_ask(struct ps_sql *sql, const char *text, const struct troupe_value *values,
 	size_t count, int64_t *out, struct rt_errinfo *info);
+/* Runs a query for a single text, with `parameter` as $1 unless that is NULL. *out is malloc'd, or
+ * NULL if there is no row. */
+rt_err ps_sql_ask_text(struct ps_sql *sql, const char *text, const char *parameter, char **out,
+	struct rt_errinfo *info);
+/* Returns a malloc'd, NUL-terminated copy of a row's text value. */
+char *ps_sql_string(const struct troupe_value *value);
+
+/* Returns true if a row's text value is not NULL and equals `text`. */
+static inline bool ps_sql_text_is(const struct troupe_value *value, const char *text)
+{
+	return value->type != TROUPE_NULL &&
+	       rt_bytes_is(rt_bytes_of(value->bytes.data, value->bytes.size), text);
+}
 
 #endif

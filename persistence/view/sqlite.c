@@ -146,10 +146,7 @@ static rt_err build_next(
 	if (found->unfinished != 0) {
 		RT_TRY(sqlite_resume(view, &resumed, info));
 	}
-	if (!resumed) {
-		RT_TRY(make_file(view, info));
-	}
-	return RT_OK;
+	return resumed ? RT_OK : make_file(view, info);
 }
 
 /* An unfinished one keeps its number, so that two builders meet at its lock. */
@@ -191,7 +188,7 @@ static rt_err sqlite_compare_with(struct ps_view *view, uint64_t live, struct rt
 {
 	struct ps_sql *sql = NULL;
 	RT_TRY(sqlite_open_file(view->dir, live, PS_SQLITE_READ, &sql, info));
-	rt_err err = ps_meta_compare(view, sql, "troupe_offsets", info);
+	rt_err err = ps_meta_compare(view, sql, PS_SELECT_OFFSETS, info);
 	ps_sql_close(&sql);
 	return err;
 }
@@ -349,7 +346,7 @@ static rt_err sqlite_reopen(struct ps_view *view, struct rt_errinfo *info)
 	return sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
 }
 
-/* A build that is closed in order is not lost: the next one goes on with it. */
+/* An orderly close seals a build, so that the next build can resume it. */
 static void sqlite_close_view(struct ps_view *view)
 {
 	if (view->sql != NULL && view->phase == PS_PHASE_BUILDING && !view->spoiled) {
@@ -448,9 +445,7 @@ static void sqlite_release_reader(struct ps_view_reader *reader)
 	if (reader->sql != NULL) {
 		ps_sqlite_restrict(reader->sql, 0);
 		reader->sql->ops->rollback(reader->sql);
-		if (reader->sql->lost) {
-			ps_sql_close(&reader->sql);
-		}
+		ps_sql_close_if_lost(&reader->sql);
 	}
 }
 

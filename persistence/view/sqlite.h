@@ -11,51 +11,55 @@
 #include "persistence/view/sql.h"
 
 enum ps_sqlite_mode {
-	PS_SQLITE_BUILD, /* fast, alone, not crash-safe; makes the file */
-	PS_SQLITE_WRITE, /* WAL, alone among writers */
-	PS_SQLITE_READ   /* of a WAL file */
+	PS_SQLITE_BUILD, /* creates the file; exclusive and fast, but not crash-safe */
+	PS_SQLITE_WRITE, /* the only writer of a file in WAL mode */
+	PS_SQLITE_READ   /* a reader of a file in WAL mode */
 };
 
-/* RT_E_CORRUPT: not a database, or not one of ours. RT_E_NOTFOUND: no such file (not BUILD). */
+/* Opens a database file. Returns RT_E_CORRUPT if it is damaged or not a view, and RT_E_NOTFOUND if
+ * it is missing and the mode is not PS_SQLITE_BUILD. */
 rt_err ps_sqlite_open(
 	const char *path, enum ps_sqlite_mode mode, struct ps_sql **out, struct rt_errinfo *info);
-/* Only single statements that read are let through, and not beyond the deadline (rt_clock_now_ns);
- * 0: everything again. */
+/* Allows only read-only statements from now on, and interrupts them at the deadline, which is by
+ * rt_clock_now_ns. A deadline of 0 lifts both restrictions. */
 void ps_sqlite_restrict(struct ps_sql *sql, uint64_t deadline_ns);
 
-/* ---- DIR/NAME ---- */
-/* view-<n>.db is complete; build-<n>.db is one that nobody can use but its builder. CURRENT names
- * the live one and the kept one; it is replaced by rename. */
+/* ---- the files in DIR/NAME ----
+ * view-<n>.db is a sealed generation, and build-<n>.db a generation that only its builder can use.
+ * The file CURRENT names the live and the kept generation, and is replaced by a rename. */
 struct ps_current {
-	uint64_t live, kept; /* 0: none */
+	uint64_t live, kept; /* 0 if there is no such generation */
 };
+/* Return malloc'd paths. `kind` is "view" or "build". */
 char *ps_view_dir(const char *url, const char *name);
-char *ps_view_file(const char *dir, const char *kind, uint64_t generation); /* "view", "build" */
-/* live 0: there is no CURRENT. */
+char *ps_view_file(const char *dir, const char *kind, uint64_t generation);
+/* Reads CURRENT. out->live is 0 if the file does not exist. */
 rt_err ps_current_read(const char *dir, struct ps_current *out, struct rt_errinfo *info);
 rt_err ps_current_write(const char *dir, const struct ps_current *current, struct rt_errinfo *info);
-/* A number that changes with CURRENT; 0: there is none. */
+/* Returns a number that changes whenever CURRENT is replaced, or 0 if the file does not exist. */
 uint64_t ps_current_stamp(const char *dir);
 struct ps_view_files {
-	uint64_t highest;    /* number of any file */
-	uint64_t unfinished; /* the highest complete one that is neither live nor kept; 0: none */
+	uint64_t highest; /* the highest generation that has a file */
+	/* The highest sealed generation that is neither live nor kept; 0 if there is none. */
+	uint64_t unfinished;
 };
 rt_err ps_view_scan(const char *dir, const struct ps_current *current, struct ps_view_files *out,
 	struct rt_errinfo *info);
-/* Removes the files of all generations but the live one, the kept one and this one. */
+/* Removes the files of all generations except the live one, the kept one and `generation`. */
 rt_err ps_view_clean(const char *dir, const struct ps_current *current, uint64_t generation,
 	struct rt_errinfo *info);
 rt_err ps_view_file_remove(
 	const char *dir, const char *kind, uint64_t generation, struct rt_errinfo *info);
-/* build-<n>.db, closed, becomes view-<n>.db, durably. */
+/* Syncs build-<n>.db, which must be closed, and durably renames it to view-<n>.db. */
 rt_err ps_view_file_seal(const char *dir, uint64_t generation, struct rt_errinfo *info);
-/* The right to write a generation, or (0) to change CURRENT and what generations there are; given
- * back by close(), also when the process is killed. The latter waits, for a generation RT_E_AGAIN
- * is the answer when another has it. */
+/* Takes a generation's write lock, or returns RT_E_AGAIN if another handle holds it. With a
+ * `generation` of 0, waits for the lock that guards CURRENT and the set of generations. Closing
+ * *out_file releases the lock, as does the end of the process. */
 rt_err ps_view_lock(const char *dir, uint64_t generation, int *out_file, struct rt_errinfo *info);
-/* Does a handle, of this process or another, have the right to write that generation? */
+/* Returns true if a handle of any process holds the generation's write lock. */
 bool ps_view_is_locked(const char *dir, uint64_t generation);
-/* Adds the bytes of all generations, with their logs. A missing directory has none. */
+/* Adds the sizes of all generations, including their WAL files, to *sizes. A missing directory adds
+ * nothing. */
 void ps_view_measure(
 	const char *dir, const struct ps_current *current, struct ps_view_sizes *sizes);
 

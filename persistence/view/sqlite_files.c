@@ -17,6 +17,7 @@
 #include "persistence/view/sqlite.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/text.h"
 
 #define CURRENT_TEXT 128
 
@@ -28,9 +29,7 @@ char *ps_view_dir(const char *url, const char *name)
 
 char *ps_view_file(const char *dir, const char *kind, uint64_t generation)
 {
-	char name[48];
-	snprintf(name, sizeof(name), "%s-%" PRIu64 ".db", kind, generation);
-	return ps_path(dir, name);
+	return rt_text_format("%s/%s-%" PRIu64 ".db", dir, kind, generation);
 }
 
 /* ---- CURRENT ---- */
@@ -46,7 +45,7 @@ static uint64_t number_after(const char *text, const char *word)
 	return at == NULL ? 0 : strtoull(at + strlen(word), NULL, 10);
 }
 
-/* It is one of ours when it is what would be written of the numbers in it. */
+/* The text is valid if printing the numbers found in it gives the same text. */
 static rt_err sqlite_files_parse(
 	const char *path, const char *text, struct ps_current *out, struct rt_errinfo *info)
 {
@@ -138,78 +137,68 @@ rt_err ps_view_file_remove(
 	return err;
 }
 
-/* Calls each for every file of a generation until it fails. */
-static rt_err each_file(const char *dir,
-	rt_err (*each)(void *arg, const char *kind, uint64_t number), void *arg,
-	struct rt_errinfo *info)
-{
-	/* Not opendir: ThreadSanitizer sees its descriptor closed, not opened, and blames who had
-	 * it last. */
-	uv_fs_t list;
-	uv_dirent_t at;
-	int code = uv_fs_scandir(NULL, &list, dir, 0, NULL);
-	rt_err err = code < 0 ? ps_file_failed(info, "read directory", dir, code) : RT_OK;
-	while (err == RT_OK && uv_fs_scandir_next(&list, &at) == 0) {
-		uint64_t sealed = sqlite_files_number_of(at.name, "view");
-		uint64_t built = sqlite_files_number_of(at.name, "build");
-		if (sealed != 0 || built != 0) {
-			err = each(
-				arg, sealed != 0 ? "view" : "build", sealed != 0 ? sealed : built);
-		}
-	}
-	uv_fs_req_cleanup(&list);
-	return err;
-}
-
-struct scan {
-	const struct ps_current *current;
-	struct ps_view_files found;
+/* Iterates over the generations' database files in a directory. */
+struct listing {
+	uv_fs_t scan;
+	const char *kind; /* of the current file: "view" or "build" */
+	uint64_t number;  /* of the current file's generation */
 };
 
-static rt_err sqlite_files_note(void *arg, const char *kind, uint64_t number)
+/* Starts a listing. After RT_OK the caller must call uv_fs_req_cleanup on its `scan`. */
+static rt_err listing_open(struct listing *list, const char *dir, struct rt_errinfo *info)
 {
-	struct scan *scan = arg;
-	bool free = number != scan->current->live && number != scan->current->kept;
-	if (number > scan->found.highest) {
-		scan->found.highest = number;
+	/* Not opendir: ThreadSanitizer sees its descriptor closed but not opened, and reports a race
+	 * with the previous user of that descriptor. */
+	int code = uv_fs_scandir(NULL, &list->scan, dir, 0, NULL);
+	return code < 0 ? ps_file_failed(info, "read directory", dir, code) : RT_OK;
+}
+
+static bool listing_next(struct listing *list)
+{
+	uv_dirent_t entry;
+	while (uv_fs_scandir_next(&list->scan, &entry) == 0) {
+		list->kind = entry.name[0] == 'v' ? "view" : "build";
+		list->number = sqlite_files_number_of(entry.name, list->kind);
+		if (list->number != 0) {
+			return true;
+		}
 	}
-	if (strcmp(kind, "view") == 0 && free && number > scan->found.unfinished) {
-		scan->found.unfinished = number;
-	}
-	return RT_OK;
+	return false;
 }
 
 rt_err ps_view_scan(const char *dir, const struct ps_current *current, struct ps_view_files *out,
 	struct rt_errinfo *info)
 {
-	struct scan scan = {.current = current};
-	rt_err err = each_file(dir, sqlite_files_note, &scan, info);
-	*out = scan.found;
-	return err;
-}
-
-struct clean {
-	const char *dir;
-	const struct ps_current *current;
-	uint64_t generation;
-	struct rt_errinfo *info;
-};
-
-static rt_err clean_one(void *arg, const char *kind, uint64_t number)
-{
-	const struct clean *clean = arg;
-	if (number == clean->current->live || number == clean->current->kept ||
-		number == clean->generation) {
-		return RT_OK;
+	struct listing list;
+	*out = (struct ps_view_files){0};
+	RT_TRY(listing_open(&list, dir, info));
+	while (listing_next(&list)) {
+		bool unused = list.number != current->live && list.number != current->kept;
+		if (list.number > out->highest) {
+			out->highest = list.number;
+		}
+		if (strcmp(list.kind, "view") == 0 && unused && list.number > out->unfinished) {
+			out->unfinished = list.number;
+		}
 	}
-	return ps_view_file_remove(clean->dir, kind, number, clean->info);
+	uv_fs_req_cleanup(&list.scan);
+	return RT_OK;
 }
 
 rt_err ps_view_clean(const char *dir, const struct ps_current *current, uint64_t generation,
 	struct rt_errinfo *info)
 {
-	struct clean clean = {dir, current, generation, info};
-	return each_file(dir, clean_one, &clean, info);
+	struct listing list;
+	rt_err err = RT_OK;
+	RT_TRY(listing_open(&list, dir, info));
+	while (err == RT_OK && listing_next(&list)) {
+		if (list.number != current->live && list.number != current->kept &&
+			list.number != generation) {
+			err = ps_view_file_remove(dir, list.kind, list.number, info);
+		}
+	}
+	uv_fs_req_cleanup(&list.scan);
+	return err;
 }
 
 /* Nobody has the file open: closing it would drop the locks that SQLite holds for the process. */
@@ -237,13 +226,15 @@ rt_err ps_view_file_seal(const char *dir, uint64_t generation, struct rt_errinfo
 	return err;
 }
 
+static char *sqlite_files_lock_path(const char *dir, uint64_t generation)
+{
+	return rt_text_format("%s/view-%" PRIu64 ".lock", dir, generation);
+}
+
 rt_err ps_view_lock(const char *dir, uint64_t generation, int *out_file, struct rt_errinfo *info)
 {
-	char name[48] = "LOCK";
-	if (generation != 0) {
-		snprintf(name, sizeof(name), "view-%" PRIu64 ".lock", generation);
-	}
-	char *path = ps_path(dir, name);
+	char *path =
+		generation == 0 ? ps_path(dir, "LOCK") : sqlite_files_lock_path(dir, generation);
 	int file = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0640);
 	rt_err err = RT_OK;
 	if (file < 0) {
@@ -265,9 +256,7 @@ rt_err ps_view_lock(const char *dir, uint64_t generation, int *out_file, struct 
 
 bool ps_view_is_locked(const char *dir, uint64_t generation)
 {
-	char name[48];
-	snprintf(name, sizeof(name), "view-%" PRIu64 ".lock", generation);
-	char *path = ps_path(dir, name);
+	char *path = sqlite_files_lock_path(dir, generation);
 	int file = open(path, O_RDONLY | O_CLOEXEC);
 	free(path);
 	if (file < 0) {
@@ -279,33 +268,20 @@ bool ps_view_is_locked(const char *dir, uint64_t generation)
 }
 
 /* ---- sizes ---- */
-struct measure {
-	const char *dir;
-	const struct ps_current *current;
-	struct ps_view_sizes *sizes;
-};
-
-static rt_err sqlite_files_measure(void *arg, const char *kind, uint64_t number)
-{
-	static const char *const ends[] = {"", "-wal", "-shm"};
-	const struct measure *measure = arg;
-	uint64_t *sum = number == measure->current->live   ? &measure->sizes->live
-			: number == measure->current->kept ? &measure->sizes->old
-							   : &measure->sizes->building;
-	char *path = ps_view_file(measure->dir, kind, number);
-	for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
-		struct stat file;
-		char *one = ps_concat(path, ends[i]);
-		*sum += stat(one, &file) == 0 ? (uint64_t)file.st_size : 0;
-		free(one);
-	}
-	free(path);
-	return RT_OK;
-}
-
 void ps_view_measure(const char *dir, const struct ps_current *current, struct ps_view_sizes *sizes)
 {
-	struct measure measure = {dir, current, sizes};
-	rt_err err = each_file(dir, sqlite_files_measure, &measure, NULL);
-	RT_MAYBE(err != RT_OK); /* The directory is missing. */
+	struct listing list;
+	if (listing_open(&list, dir, NULL) != RT_OK) {
+		return;
+	}
+	while (listing_next(&list)) {
+		uint64_t *sum = list.number == current->live   ? &sizes->live
+				: list.number == current->kept ? &sizes->old
+							       : &sizes->building;
+		char *path = ps_view_file(dir, list.kind, list.number);
+		*sum += ps_file_size(path, "") + ps_file_size(path, "-wal") +
+			ps_file_size(path, "-shm");
+		free(path);
+	}
+	uv_fs_req_cleanup(&list.scan);
 }

@@ -385,34 +385,17 @@ static rt_err check_ours(struct sqlite *sqlite, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-static bool first_text(void *arg, const struct ps_view_row *row)
-{
-	snprintf(arg, RT_ERRINFO_TEXT / 2, "%.*s", (int)row->values[0].bytes.size,
-		(const char *)row->values[0].bytes.data);
-	return false;
-}
-
-/* A log that was left behind tells of a crash: then the file is looked through. */
+/* Checks the file's integrity. This is done only after a crash, which leaves a WAL behind. */
 static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 {
-	char text[RT_ERRINFO_TEXT / 2] = "";
-	struct ps_sql_query query = {
-		.text = "PRAGMA quick_check(1)", .each = first_text, .arg = text};
-	RT_TRY(ps_sql_run(&sqlite->sql, &query, info));
-	if (strcmp(text, "ok") != 0) {
-		return rt_errinfo_set(info, RT_E_CORRUPT, "%s: damaged: %s", sqlite->path, text);
-	}
-	return RT_OK;
-}
-
-static bool log_left(const char *path)
-{
-	uv_fs_t req;
-	char *log = ps_concat(path, "-wal");
-	bool left = uv_fs_stat(NULL, &req, log, NULL) == 0 && req.statbuf.st_size > 0;
-	uv_fs_req_cleanup(&req);
-	free(log);
-	return left;
+	char *result = NULL;
+	RT_TRY(ps_sql_ask_text(&sqlite->sql, "PRAGMA quick_check(1)", NULL, &result, info));
+	const char *text = result != NULL ? result : "";
+	rt_err err = strcmp(text, "ok") == 0 ? RT_OK
+					     : rt_errinfo_set(info, RT_E_CORRUPT,
+						       "%s: damaged: %.255s", sqlite->path, text);
+	free(result);
+	return err;
 }
 
 /* In a build a transaction can be taken back (the journal is in memory), but a crash leaves what
@@ -429,18 +412,18 @@ static const char *const set_up[] = {[PS_SQLITE_BUILD] = build_set_up,
 	[PS_SQLITE_WRITE] = write_set_up,
 	[PS_SQLITE_READ] = read_set_up};
 
-/* Of pages; a reader keeps to SQLite's own. */
+/* The size of the page cache. Readers use SQLite's default. */
 static const uint32_t cache_bytes[] = {
 	[PS_SQLITE_BUILD] = 256u << 20, [PS_SQLITE_WRITE] = 32u << 20, [PS_SQLITE_READ] = 0};
 
 static rt_err size_cache(struct sqlite *sqlite, enum ps_sqlite_mode mode, struct rt_errinfo *info)
 {
-	char text[64];
-	/* Of all databases together: beyond it each uses its oldest pages again. */
+	/* The limit is for all databases together. Above it, each reuses its oldest pages. */
 	(void)sqlite3_soft_heap_limit64((sqlite3_int64)rt_budget(RT_BUDGET_VIEWS));
-	snprintf(text, sizeof(text), "PRAGMA cache_size=-%llu",
-		(unsigned long long)rt_memory_share(cache_bytes[mode]) / 1024);
-	return cache_bytes[mode] == 0 ? RT_OK : ps_sql_script(&sqlite->sql, text, info);
+	unsigned long long kib = rt_memory_share(cache_bytes[mode]) / 1024;
+	return cache_bytes[mode] == 0
+		       ? RT_OK
+		       : ps_sql_printf(&sqlite->sql, info, "PRAGMA cache_size=-%llu", kib);
 }
 
 static rt_err sqlite_sql_configure(
@@ -481,7 +464,7 @@ rt_err ps_sqlite_open(
 	if (mode != PS_SQLITE_BUILD && !ps_exists(path)) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND, "%s: missing", path);
 	}
-	bool crashed = mode == PS_SQLITE_WRITE && log_left(path);
+	bool crashed = mode == PS_SQLITE_WRITE && ps_file_size(path, "-wal") > 0;
 	struct sqlite *sqlite = RT_MUST(calloc(1, sizeof(*sqlite)));
 	sqlite->sql.ops = &ops;
 	sqlite->path = RT_MUST(strdup(path));

@@ -12,12 +12,13 @@
 struct troupe_tx {
 	struct ps_write_set write_set;
 	const struct ps_view_schema *schema;
-	/* Reads the row of a key: fills values (kept in the write set) and sets *out_found. */
+	/* Reads the row with this key from the database, and sets *out_found. The bytes of `values`
+	 * are copied into the write set. */
 	rt_err (*load)(void *arg, uint32_t table, const struct troupe_value *key,
 		struct troupe_value *values, bool *out_found, struct rt_errinfo *info);
 	void *arg;
-	bool failed;      /* since the last mark */
-	bool unavailable; /* that was the database */
+	bool failed;      /* true if an event has failed since the last savepoint */
+	bool unavailable; /* true if the database caused that failure, not the event */
 	char failure[PS_TX_FAILURE];
 };
 

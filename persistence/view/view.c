@@ -11,7 +11,7 @@
 #include "persistence/view/handle.h"
 #include "runtime/base/assert.h"
 
-/* A URL can hold a password: only its beginning is told. */
+/* A URL may contain a password, so the error quotes only its scheme. */
 const struct ps_view_backend *ps_backend_of(const char *url, struct rt_errinfo *info)
 {
 	if (strncmp(url, "sqlite:", 7) == 0 && url[7] != '\0') {
@@ -145,16 +145,9 @@ uint64_t ps_view_generation(const struct ps_view *view)
 }
 
 /* ---- writing ---- */
-static void drop_lost(struct ps_view *view)
-{
-	if (view->sql != NULL && view->sql->lost) {
-		ps_sql_close(&view->sql);
-	}
-}
-
 rt_err ps_view_connect(struct ps_view *view, struct rt_errinfo *info)
 {
-	drop_lost(view);
+	ps_sql_close_if_lost(&view->sql);
 	return view->sql != NULL ? RT_OK : view->backend->reopen(view, info);
 }
 
@@ -209,12 +202,7 @@ void ps_view_undo(struct ps_view *view)
 	view->tx.failed = false; /* the text stays for ps_view_failure */
 }
 
-void ps_view_advance(struct ps_view *view, uint32_t shard, uint64_t offset)
-{
-	ps_view_advance_in(view, shard, offset, 0);
-}
-
-void ps_view_advance_in(struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t mark)
+void ps_view_advance(struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t mark)
 {
 	RT_ASSERT(view->begun && shard < view->shard_count && offset != 0);
 	if (view->advanced[shard] == 0) {
@@ -276,7 +264,7 @@ static rt_err view_load(void *arg, uint32_t index, const struct troupe_value *ke
 	return RT_OK;
 }
 
-/* Values have been checked: what the database can still find too large is a sum. */
+/* Values were validated before, so only a sum can still be too large for the database. */
 static rt_err tell_table(const struct ps_view_table *table, rt_err err, struct rt_errinfo *info)
 {
 	bool sum = info != NULL && (strstr(info->text, "out of range") != NULL ||
@@ -336,7 +324,7 @@ static void view_end(struct ps_view *view)
 	}
 	view->moved_count = 0;
 	view->in_db = view->begun = false;
-	drop_lost(view);
+	ps_sql_close_if_lost(&view->sql);
 }
 
 rt_err ps_view_commit(struct ps_view *view, struct rt_errinfo *info)
@@ -380,7 +368,8 @@ static rt_err view_reset(
 		}
 	}
 	for (uint32_t i = 0; clear_tables && i < view->schema.table_count; i++) {
-		RT_TRY(ps_sql_script(view->sql, view->schema.tables[i].clear, info));
+		RT_TRY(ps_sql_printf(view->sql, info, "DELETE FROM \"%s\"",
+			view->schema.tables[i].declared->name));
 	}
 	return clear_tables ? ps_sql_script(view->sql, "DELETE FROM troupe_parked", info) : RT_OK;
 }
@@ -399,7 +388,7 @@ rt_err ps_view_reset(
 	if (err == RT_OK) {
 		err = ps_sql_end(view->sql, view_reset(view, offsets, clear_tables, info), info);
 	}
-	drop_lost(view);
+	ps_sql_close_if_lost(&view->sql);
 	return err;
 }
 

@@ -109,12 +109,10 @@ bool ps_view_unavailable(const struct ps_view *view);
 /* Sets a savepoint before the next event. ps_view_undo takes back only the row changes after it. */
 void ps_view_mark(struct ps_view *view);
 void ps_view_undo(struct ps_view *view);
-/* Records that this transaction includes all of the shard's events up to `offset`. ps_view_undo
- * does not take this back. */
-void ps_view_advance(struct ps_view *view, uint32_t shard, uint64_t offset);
-/* Like ps_view_advance, and also stores the offset's history mark (proto/position.h), or 0 if that
- * is unknown. */
-void ps_view_advance_in(struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t mark);
+/* Records that this transaction includes all of the shard's events up to `offset`. `mark` is the
+ * offset's history mark (proto/position.h), or 0 if that is unknown. ps_view_undo does not take
+ * this back. */
+void ps_view_advance(struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t mark);
 /* Commits. The transaction ends whatever the result is. RT_E_INVAL means that some event produced a
  * row that cannot be stored, as when a sum overflows; retry the events one by one to find it. */
 RT_NODISCARD rt_err ps_view_commit(struct ps_view *view, struct rt_errinfo *info);
@@ -256,22 +254,19 @@ RT_NODISCARD rt_err ps_view_reader_open(const struct ps_view_options *options,
 void ps_view_reader_close(struct ps_view_reader *reader);
 /* Makes the reader use another slot for later queries. */
 void ps_view_reader_move(struct ps_view_reader *reader, uint32_t slot);
-/* Makes each later query fill these arrays with the position of its snapshot. NULL turns that
- * off. */
-void ps_view_reader_report(struct ps_view_reader *reader, const struct ps_view_position *position);
 struct ps_view_row {
 	size_t count;
 	const char *const *names;
 	const struct troupe_value *values;
 };
 /* Runs a query on one snapshot, and passes each row to `each`, which may return false to end it
- * early with RT_OK. out_offsets, unless NULL, gets the snapshot's offsets. Returns RT_E_INVAL for
- * bad SQL or parameters; RT_E_AGAIN if the view was swapped, is busy or does not exist yet, so the
- * caller should retry; RT_E_TIMEOUT after timeout_ms; and RT_E_UNAVAILABLE if there is no
- * connection. */
+ * early with RT_OK. The arrays of out_position, unless that is NULL, get the snapshot's position.
+ * Returns RT_E_INVAL for bad SQL or parameters; RT_E_AGAIN if the view was swapped, is busy or does
+ * not exist yet, so the caller should retry; RT_E_TIMEOUT after timeout_ms; and RT_E_UNAVAILABLE if
+ * there is no connection. */
 RT_NODISCARD rt_err ps_view_query(struct ps_view_reader *reader, const char *sql,
 	const struct troupe_value *parameters, size_t parameter_count, uint32_t timeout_ms,
-	bool (*each)(void *arg, const struct ps_view_row *row), void *arg, uint64_t *out_offsets,
-	struct rt_errinfo *info);
+	bool (*each)(void *arg, const struct ps_view_row *row), void *arg,
+	const struct ps_view_position *out_position, struct rt_errinfo *info);
 
 #endif

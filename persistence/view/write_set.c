@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "runtime/base/array.h"
+#include "runtime/base/bytes.h"
 #include "runtime/base/hash.h"
 
 #define SLOTS_FIRST 64u
@@ -118,10 +119,8 @@ static int compare_value(const struct troupe_value *a, const struct troupe_value
 	if (a->type == TROUPE_INTEGER) {
 		return (a->integer > b->integer) - (a->integer < b->integer);
 	}
-	size_t shorter = a->bytes.size < b->bytes.size ? a->bytes.size : b->bytes.size;
-	int order = shorter == 0 ? 0 : memcmp(a->bytes.data, b->bytes.data, shorter);
-	return order != 0 ? order
-			  : (a->bytes.size > b->bytes.size) - (a->bytes.size < b->bytes.size);
+	return rt_bytes_compare(rt_bytes_of(a->bytes.data, a->bytes.size),
+		rt_bytes_of(b->bytes.data, b->bytes.size));
 }
 
 static int compare_key(const struct troupe_value *a, const struct troupe_value *b, uint32_t count)
@@ -136,8 +135,8 @@ static int compare_key(const struct troupe_value *a, const struct troupe_value *
 /* ---- keys that were seen ---- */
 void ps_write_set_watch(struct ps_write_set *write_set)
 {
-	ps_write_set_unwatch(
-		write_set); /* the tables may have been made twice: a commit can fail */
+	/* After a failed commit, the tables may be created a second time. */
+	ps_write_set_unwatch(write_set);
 	write_set->seen = RT_MUST(calloc((size_t)1 << SEEN_BITS, sizeof(*write_set->seen)));
 }
 

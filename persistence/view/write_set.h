@@ -32,10 +32,10 @@ enum ps_row_state {
 
 struct ps_write_set_row {
 	uint64_t hash;
-	uint64_t saved; /* the mark in which an undo was noted for it */
+	uint64_t saved; /* the last savepoint after which the row was saved for undo */
 	enum ps_row_state state;
-	bool dirty; /* the database has another row; MERGE always is */
-	bool fresh; /* the database has no such row */
+	bool dirty; /* true if the row differs from the database's, as always in state MERGE */
+	bool fresh; /* true if the database is known to have no row with this key */
 	struct troupe_value values[];
 };
 
@@ -50,7 +50,7 @@ struct ps_undo {
 	uint32_t column_count;
 	enum ps_row_state state;
 	bool dirty;
-	size_t values; /* index in undo_values of the first one */
+	size_t values; /* index in undo_values of the row's first value */
 };
 
 struct ps_write_set {
@@ -62,7 +62,7 @@ struct ps_write_set {
 	size_t undo_count, undo_cap;
 	struct troupe_value *undo_values;
 	size_t undo_value_count, undo_value_cap;
-	uint64_t *seen; /* keys that the tables may have; NULL: any */
+	uint64_t *seen; /* Bloom filter of the keys in the tables; NULL if they are unknown */
 };
 
 void ps_write_set_init(struct ps_write_set *write_set, const struct ps_view_schema *schema);

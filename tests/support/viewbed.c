@@ -177,8 +177,10 @@ rt_err viewbed_query(struct viewbed *b, const char *sql, char *out, size_t size,
 	out[0] = '\0';
 	rt_err err = ps_view_reader_open(&b->options, &reader, info);
 	if (err == RT_OK) {
-		err = ps_view_query(
-			reader, sql, NULL, 0, 10000, take_row, &answer, out_offsets, info);
+		err = ps_view_query(reader, sql, NULL, 0, 10000, take_row, &answer,
+			out_offsets != NULL ? &(struct ps_view_position){.offsets = out_offsets}
+					    : NULL,
+			info);
 	}
 	ps_view_reader_close(reader);
 	return err;

@@ -79,7 +79,7 @@ static void write_events(struct ps_view *view, uint64_t seed)
 				ps_view_rollback(view);
 			}
 		}
-		ps_view_advance(view, 0, i);
+		ps_view_advance(view, 0, i, 0);
 		viewbed_commit(view);
 	}
 }
@@ -131,7 +131,7 @@ static void add_to_each(struct ps_view *view, int64_t ids, uint64_t upto)
 	for (int64_t id = 0; id < ids; id++) {
 		assert_true(bed_add(view, id, 1));
 	}
-	ps_view_advance(view, 0, upto);
+	ps_view_advance(view, 0, upto, 0);
 	viewbed_commit(view);
 }
 
@@ -148,7 +148,7 @@ static void a_build_that_was_cut_off_goes_on(void **state)
 	add_to_each(first, 100, 1);
 	viewbed_begin(first);
 	assert_true(bed_add(first, 0, 1000));
-	ps_view_advance(first, 0, 2);
+	ps_view_advance(first, 0, 2, 0);
 	postgres_sql(bed->places, "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity "
 				  "WHERE application_name = 'troupe bed'");
 	assert_err(ps_view_commit(first, NULL), RT_E_IO);

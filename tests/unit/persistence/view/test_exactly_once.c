@@ -41,7 +41,7 @@ static void write_for_ever(struct viewbed *bed, int told)
 			if (!bed_add(view, rt_random_below(&dice, 5000), 1)) {
 				break;
 			}
-			ps_view_advance(view, shard, offsets[shard]);
+			ps_view_advance(view, shard, offsets[shard], 0);
 		}
 		if (ps_view_commit(view, &info) != RT_OK) {
 			break;
@@ -119,11 +119,11 @@ static void a_server_that_died_is_found_again(void **state)
 	struct ps_view *view = viewbed_alone(bed);
 	viewbed_begin(view);
 	assert_true(bed_add(view, 1, 1));
-	ps_view_advance(view, 0, 1);
+	ps_view_advance(view, 0, 1, 0);
 	viewbed_commit(view);
 	viewbed_begin(view);
 	assert_true(bed_add(view, 1, 1));
-	ps_view_advance(view, 0, 2);
+	ps_view_advance(view, 0, 2, 0);
 	postgres_kill();
 	assert_err(ps_view_commit(view, &info), RT_E_IO);
 	assert_err(ps_view_begin(view, &info), RT_E_UNAVAILABLE);
@@ -138,7 +138,7 @@ static void a_server_that_died_is_found_again(void **state)
 	struct troupe_value row[ITEM_COLUMNS];
 	assert_int_equal(troupe_tx_get(ps_view_tx(view), BED_ITEM, &key, row), 1);
 	assert_true(bed_add(view, 1, 1));
-	ps_view_advance(view, 0, 2);
+	ps_view_advance(view, 0, 2, 0);
 	viewbed_commit(view);
 	assert_int_equal(check(bed), 2);
 	/* While project() asks for a row: the database's fault, not the event's. */

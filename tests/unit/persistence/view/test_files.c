@@ -91,7 +91,7 @@ static bool commit(struct ps_view *view, uint32_t shard, uint64_t from, uint64_t
 	for (uint64_t i = from; i < to; i++) {
 		(void)bed_add(view, (int64_t)i % 7, 1);
 	}
-	ps_view_advance(view, shard, to);
+	ps_view_advance(view, shard, to, 0);
 	return ps_view_commit(view, NULL) == RT_OK;
 }
 
@@ -203,7 +203,7 @@ static void commit_on_a_full_disk(struct ps_view *view)
 	for (int64_t i = 0; i < 3000; i++) {
 		assert_true(bed_add(view, i, 1));
 	}
-	ps_view_advance(view, 2, 3000);
+	ps_view_advance(view, 2, 3000, 0);
 	disk_full = true;
 	rt_err err = ps_view_commit(view, &info);
 	disk_full = false;
@@ -215,7 +215,7 @@ static void commit_on_a_full_disk(struct ps_view *view)
 	for (int64_t i = 0; i < 3000; i++) {
 		assert_true(bed_add(view, i, 1));
 	}
-	ps_view_advance(view, 2, 3000);
+	ps_view_advance(view, 2, 3000, 0);
 	viewbed_commit(view);
 }
 

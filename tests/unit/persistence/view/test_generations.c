@@ -16,7 +16,7 @@ static void write_to(struct ps_view *view, uint64_t from, uint64_t to)
 	for (uint64_t i = from; i < to; i++) {
 		assert_true(bed_add(view, (int64_t)(i % 100), 1));
 	}
-	ps_view_advance(view, 0, to);
+	ps_view_advance(view, 0, to, 0);
 	viewbed_commit(view);
 }
 
@@ -52,7 +52,7 @@ static void a_built_view_takes_the_place_of_the_live_one(void **state)
 	write_to(next, 13, 20);
 	assert_string_equal(viewbed_ask(bed, COUNT), "20");
 	viewbed_begin(live);
-	ps_view_advance(live, 0, 14);
+	ps_view_advance(live, 0, 14, 0);
 	assert_err(ps_view_commit(live, NULL), RT_E_FENCED);
 	bool mine[BED_SHARDS];
 	assert_err(ps_view_share(live, 10000, mine, NULL, NULL), RT_E_FENCED);
@@ -238,13 +238,13 @@ static void a_build_survives_a_row_that_cannot_be_stored(void **state)
 	write_to(next, 0, 1000);
 	viewbed_begin(next);
 	assert_true(bed_add(next, 7000, INT64_MAX));
-	ps_view_advance(next, 1, 1);
+	ps_view_advance(next, 1, 1, 0);
 	viewbed_commit(next);
 	viewbed_begin(next);
 	for (int64_t i = 0; i < 7001; i++) {
 		assert_true(bed_add(next, i, 1));
 	}
-	ps_view_advance(next, 1, 2);
+	ps_view_advance(next, 1, 2, 0);
 	assert_err(ps_view_commit(next, NULL), RT_E_INVAL);
 	write_to(next, 1000, 1100);
 	swap(next);
@@ -283,8 +283,8 @@ static void *count(void *arg)
 	while (!counter->stop) {
 		int64_t sum = -1;
 		uint64_t offsets[BED_SHARDS] = {0};
-		rt_err err = ps_view_query(
-			reader, COUNT, NULL, 0, 10000, take_number, &sum, offsets, &info);
+		rt_err err = ps_view_query(reader, COUNT, NULL, 0, 10000, take_number, &sum,
+			&(struct ps_view_position){.offsets = offsets}, &info);
 		if (err == RT_E_AGAIN) {
 			continue;
 		}
@@ -356,13 +356,13 @@ static void other_instances_of_the_old_one_are_fenced(void **state)
 	swap(next);
 	viewbed_begin(two);
 	assert_true(bed_add(two, 1, 1));
-	ps_view_advance(two, shard, 1);
+	ps_view_advance(two, shard, 1, 0);
 	assert_err(ps_view_commit(two, NULL), RT_E_FENCED);
 	/* Also when its tables are gone altogether. */
 	struct ps_view *third = viewbed_build(bed);
 	viewbed_begin(two);
 	assert_true(bed_add(two, 1, 1));
-	ps_view_advance(two, shard, 1);
+	ps_view_advance(two, shard, 1, 0);
 	assert_err(ps_view_commit(two, NULL), RT_E_FENCED);
 	ps_view_close(two);
 	two = viewbed_open(bed, "b");

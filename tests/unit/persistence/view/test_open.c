@@ -27,7 +27,7 @@ static void fill(struct viewbed *bed)
 	struct ps_view *view = viewbed_alone(bed);
 	viewbed_begin(view);
 	assert_true(bed_add(view, 1, 42));
-	ps_view_advance(view, 2, 9);
+	ps_view_advance(view, 2, 9, 0);
 	viewbed_commit(view);
 	ps_view_close(view);
 }
@@ -61,7 +61,7 @@ static void expect_mark(struct ps_view *view, uint64_t offset, uint32_t mark)
 static void advance_in(struct ps_view *view, uint64_t offset, uint32_t mark)
 {
 	viewbed_begin(view);
-	ps_view_advance_in(view, 2, offset, mark);
+	ps_view_advance(view, 2, offset, mark);
 	viewbed_commit(view);
 }
 
@@ -221,7 +221,7 @@ static void migrations_change_it_in_place(void **state)
 	row[8] = troupe_integer(INT64_C(1) << 40);
 	viewbed_begin(view);
 	assert_true(troupe_tx_put(ps_view_tx(view), 0, row));
-	ps_view_advance(view, 2, 10);
+	ps_view_advance(view, 2, 10, 0);
 	viewbed_commit(view);
 	assert_string_equal(
 		viewbed_ask(bed, "SELECT sum, twice, share FROM item"), "42,1099511627860,-");

@@ -62,7 +62,7 @@ static void parked_events_are_rows_of_the_transaction(void **state)
 	assert_err(ps_view_park(view, &event, NULL), RT_OK);
 	event = parked_at(1, 99, "first");
 	assert_err(ps_view_park(view, &event, NULL), RT_OK);
-	ps_view_advance(view, 3, 12);
+	ps_view_advance(view, 3, 12, 0);
 	viewbed_commit(view);
 	assert_err(ps_view_parked_each(view, take, &seen, NULL), RT_OK);
 	assert_string_equal(seen.text, "1/99/1 account a-1 7 Opened v2 first;"
@@ -107,7 +107,7 @@ static void offsets_can_be_set(void **state)
 	viewbed_begin(view);
 	assert_true(bed_add(view, 1, 1));
 	assert_err(ps_view_park(view, &event, NULL), RT_OK);
-	ps_view_advance(view, 3, 12);
+	ps_view_advance(view, 3, 12, 0);
 	viewbed_commit(view);
 	offsets[3] = 20;
 	offsets[0] = 5;

@@ -26,7 +26,7 @@ static void fill(struct viewbed *bed, int64_t rows)
 		item.values[ITEM_LOW] = troupe_real((double)i / 4);
 		assert_true(bed_put(view, &item));
 	}
-	ps_view_advance(view, 4, (uint64_t)rows);
+	ps_view_advance(view, 4, (uint64_t)rows, 0);
 	viewbed_commit(view);
 	ps_view_close(view);
 }
@@ -77,7 +77,8 @@ static void parameters_have_numbers(void **state)
 		struct rt_errinfo info = {0};
 		rt_err err = ps_view_query(reader,
 			"SELECT id, name FROM item WHERE id > $2 AND low > $3 AND name = $1",
-			values, 3, 1000, take, &found, offsets, &info);
+			values, 3, 1000, take, &found,
+			&(struct ps_view_position){.offsets = offsets}, &info);
 		assert_string_equal(info.text, "");
 		assert_err(err, RT_OK);
 		assert_int_equal(found.rows, 1);

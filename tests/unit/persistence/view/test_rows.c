@@ -291,7 +291,7 @@ static void many_rows_come_in_one_transaction(void **state)
 			ps_view_mark(view);
 			assert_true(bed_add(view, id, id));
 		}
-		ps_view_advance(view, 1, (uint64_t)round + 1);
+		ps_view_advance(view, 1, (uint64_t)round + 1, 0);
 		viewbed_commit(view);
 	}
 	assert_string_equal(

@@ -29,16 +29,16 @@ static void one_instance_has_all_shards(void **state)
 	uint32_t instances = 0;
 	/* Before it shares it has none. */
 	viewbed_begin(view);
-	ps_view_advance(view, 0, 1);
+	ps_view_advance(view, 0, 1, 0);
 	assert_err(ps_view_commit(view, NULL), RT_E_FENCED);
 	assert_int_equal(share(view, TTL_MS, mine, &instances), BED_SHARDS);
 	assert_int_equal(instances, 1);
 	viewbed_begin(view);
-	ps_view_advance(view, 0, 1);
+	ps_view_advance(view, 0, 1, 0);
 	viewbed_commit(view);
 	assert_err(ps_view_leave(view, NULL), RT_OK);
 	viewbed_begin(view);
-	ps_view_advance(view, 0, 2);
+	ps_view_advance(view, 0, 2, 0);
 	assert_err(ps_view_commit(view, NULL), RT_E_FENCED);
 	assert_int_equal(share(view, TTL_MS, mine, &instances), BED_SHARDS);
 	ps_view_close(view);
@@ -50,13 +50,13 @@ static void offsets_never_step_back(void **state)
 	struct ps_view *view = viewbed_alone(bed);
 	uint64_t offsets[BED_SHARDS];
 	viewbed_begin(view);
-	ps_view_advance(view, 3, 10);
-	ps_view_advance(view, 5, 7);
-	ps_view_advance(view, 3, 12);
+	ps_view_advance(view, 3, 10, 0);
+	ps_view_advance(view, 5, 7, 0);
+	ps_view_advance(view, 3, 12, 0);
 	viewbed_commit(view);
 	viewbed_begin(view);
-	ps_view_advance(view, 5, 8);
-	ps_view_advance(view, 3, 11);
+	ps_view_advance(view, 5, 8, 0);
+	ps_view_advance(view, 3, 11, 0);
 	assert_true(bed_add(view, 1, 1));
 	assert_err(ps_view_commit(view, NULL), RT_E_FENCED);
 	assert_err(ps_view_offsets(view, offsets, NULL), RT_OK);
@@ -175,12 +175,12 @@ static void who_was_silent_is_fenced(void **state)
 	assert_int_equal(share(slow, TTL_MS, mine, NULL), BED_SHARDS);
 	viewbed_begin(slow);
 	assert_true(bed_add(slow, 1, 1));
-	ps_view_advance(slow, 0, 1);
+	ps_view_advance(slow, 0, 1, 0);
 	viewbed_commit(slow);
 	/* It has a batch in its hands while another one takes over: nothing of it is kept. */
 	viewbed_begin(slow);
 	assert_true(bed_add(slow, 1, 10));
-	ps_view_advance(slow, 0, 2);
+	ps_view_advance(slow, 0, 2, 0);
 	while (share(quick, 10, others, &instances) != BED_SHARDS) {
 		/* until the slow one was silent for 10 ms by the database's clock */
 	}
@@ -189,7 +189,7 @@ static void who_was_silent_is_fenced(void **state)
 	assert_int_equal(offsets[0], 1);
 	viewbed_begin(quick);
 	assert_true(bed_add(quick, 1, 10));
-	ps_view_advance(quick, 0, 2);
+	ps_view_advance(quick, 0, 2, 0);
 	viewbed_commit(quick);
 	struct rt_errinfo info = {0};
 	assert_err(ps_view_commit(slow, &info), RT_E_FENCED);
@@ -216,14 +216,14 @@ static void only_the_owner_of_a_shard_moves_it(void **state)
 	for (uint32_t shard = 0; shard < BED_SHARDS; shard++) {
 		viewbed_begin(one);
 		assert_true(bed_add(one, shard, 1));
-		ps_view_advance(one, shard, 1);
+		ps_view_advance(one, shard, 1, 0);
 		assert_err(ps_view_commit(one, NULL), mine[shard] ? RT_OK : RT_E_FENCED);
 	}
 	assert_string_equal(viewbed_ask(bed, "SELECT count(*) AS n FROM item"), "4");
 	/* What one gave up nobody has until the other takes it. */
 	for (uint32_t shard = 0; shard < BED_SHARDS; shard++) {
 		viewbed_begin(two);
-		ps_view_advance(two, shard, 1);
+		ps_view_advance(two, shard, 1, 0);
 		assert_err(ps_view_commit(two, NULL), RT_E_FENCED);
 	}
 	assert_int_equal(share(two, TTL_MS, mine, NULL), BED_SHARDS / 2);
