@@ -28,6 +28,11 @@ EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _parse_time = wire.parser([0] * 5)
 
 
+def epoch_ms(time: datetime) -> int:
+    """Returns the time in Unix milliseconds, rounded down."""
+    return (time - EPOCH) // timedelta(milliseconds=1)
+
+
 class Context:
     """The entity's id, sequence number, time and random numbers. Use it instead of the system clock and `random`."""
 

@@ -8,12 +8,12 @@ import logging
 import math
 import os
 from collections.abc import AsyncIterator, Iterable, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from . import _slips as slips
 from . import _wire as wire
-from ._aggregate import EPOCH, Aggregate, Command, Context, Query, checked_id
+from ._aggregate import Aggregate, Command, Context, Query, checked_id, epoch_ms
 from ._calls import Calls
 from ._credentials import Address, Authority, Credentials
 from ._errors import BY_CODE, Busy, Error, Refused, Timeout, Unavailable, Unknown
@@ -176,7 +176,7 @@ class AsyncClient:
         """
         _type_first(type, id)
         if isinstance(at, datetime) and at.utcoffset() is not None:
-            moment = wire.number(2, max(1, (at - EPOCH) // timedelta(milliseconds=1)))
+            moment = wire.number(2, max(1, epoch_ms(at)))
         elif at is None or isinstance(at, int) and at > 0:
             moment = wire.number(1, at or 0)
         else:
@@ -187,8 +187,7 @@ class AsyncClient:
             return json.loads(answer.payload)["state"]
         state = model_of(type).shown_state.read(loads(answer.payload)["state"])
         state.context = Context(id, answer.seq)
-        time = at if isinstance(at, datetime) else datetime.now(timezone.utc)
-        state.context.time_ms = (time - EPOCH) // timedelta(milliseconds=1)
+        state.context.time_ms = epoch_ms(at if isinstance(at, datetime) else datetime.now(timezone.utc))
         return state
 
     def events(self, type: Source, id: str, *, from_seq: int = 1, follow: bool = False, stale: bool = False,

@@ -10,11 +10,11 @@ import contextlib
 import logging
 import os
 from collections.abc import Callable, Coroutine
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any, Literal, NamedTuple, Union
 
 from . import _wire as wire
-from ._aggregate import EPOCH
+from ._aggregate import epoch_ms
 from ._client import AsyncClient, _call, _checked
 from ._errors import BadRequest, Error, Forbidden, NotFound, Unauthenticated
 from ._feed import read_page
@@ -58,7 +58,7 @@ class Member(NamedTuple):
 def start_fields(start: Start) -> bytes:
     """The fields of Join that say where a new consumer begins."""
     if isinstance(start, datetime) and start.utcoffset() is not None:
-        return wire.number(10, max(1, (start - EPOCH) // timedelta(milliseconds=1)))
+        return wire.number(10, max(1, epoch_ms(start)))
     if start not in ("beginning", "now"):
         raise ValueError(f'start: expected "beginning", "now" or a datetime with its zone, found {start!r:.80}')
     return wire.number(9, start == "now")
@@ -187,10 +187,7 @@ class Consumer:
                     self._start(ticket, self.order(Order(ticket, verb.decode(), arguments.decode())))
             received, failures = max(received, number), 0
             await self.polled(bool(caught_up), gone.decode(errors="replace"))
-        await self._stop_tasks()
-        if self._rejoining:
-            await self._flush()
-        await cancel(*filter(None, [self._reporting]))
+        await self._stop(flush=self._rejoining)
         self._results.clear()
 
     def _start(self, ticket: int, work: Coroutine[Any, Any, None]) -> None:
@@ -204,9 +201,13 @@ class Consumer:
         self._tasks.add(task)
         task.add_done_callback(ended)
 
-    async def _stop_tasks(self) -> None:
+    async def _stop(self, flush: bool) -> None:
+        """Cancels the work in flight. With `flush`, queued results get a second to be sent."""
         tasks, self._tasks = self._tasks, set()
         await cancel(*tasks)
+        if flush and self._reporting:
+            await asyncio.wait([self._reporting], timeout=1)
+        await cancel(*filter(None, [self._reporting]))
 
     async def _send_results(self) -> None:
         failures = 0
@@ -224,14 +225,8 @@ class Consumer:
                 continue
             del self._results[:len(batch)]
 
-    async def _flush(self) -> None:
-        if self._reporting:
-            await asyncio.wait([self._reporting], timeout=1)
-
     async def _leave(self) -> None:
-        await self._stop_tasks()
-        await self._flush()
-        await cancel(*filter(None, [self._reporting]))
+        await self._stop(flush=True)
         if self.session:
             with contextlib.suppress(Error):
                 await self.call("Report", wire.number(1, self.session) + wire.number(3, 1), 1)

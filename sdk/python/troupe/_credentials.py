@@ -168,9 +168,6 @@ class Credentials:
         self._check(node)
         return node
 
-    def sign(self, batch: bytes) -> bytes:
-        return self.field + batch
-
     def recognise(self, shown: ssl.SSLObject) -> None:
         """Trusts the certificate with the fingerprint, if it is in the chain of a handshake that verified nothing."""
         inner: Any = getattr(shown, "_sslobj", None)  # The method is public from Python 3.13 on.

@@ -197,6 +197,7 @@ class _SqlAlchemy(Connection):
         self._refuser = self._refuse_commit
         self._library.event.listen(self._connection, "commit", self._refuser)
         super().__init__(self._connection.connection)
+        self._given = self._connection
 
     def _get_bind(self, *args: Any, **named: Any) -> Any:
         chosen = self._chosen(*args, **named)
@@ -212,12 +213,6 @@ class _SqlAlchemy(Connection):
         self._library.event.remove(self._connection, "commit", self._refuser)
         super().release()
         if self._connection is not self._source:
-            self._connection.close()
-
-    def close(self) -> None:
-        with contextlib.suppress(Exception):
-            self.release()
-        with contextlib.suppress(Exception):
             self._connection.close()
 
     @contextlib.contextmanager

@@ -90,7 +90,7 @@ class Link(asyncio.BufferedProtocol):
         self._prefix = b"\x01" if ipc else b""
         self._silence = silence / _TICK
         self._buffer = bytearray()
-        self._room = memoryview(bytearray(128 << 10))  # A plain Protocol allocates 256 KiB for every read.
+        self._chunk = memoryview(bytearray(128 << 10))  # A plain Protocol allocates 256 KiB for every read.
         self._greeted = False
         self._waiting: dict[int, tuple[asyncio.Future[bytes], float, Callable[[bytes], object]]] = {}
         self._id = self._ticks = self._quiet = 0
@@ -159,7 +159,7 @@ class Link(asyncio.BufferedProtocol):
 
     def _send(self, body: bytes) -> int:
         self._id = (self._id + 1) & 0x7fffffff | 0x80000000
-        body = self._credentials.sign(body)
+        body = self._credentials.field + body
         self._transport.write(self._prefix + struct.pack(">QI", len(body) + 4, self._id) + body)
         return self._id
 
@@ -181,12 +181,12 @@ class Link(asyncio.BufferedProtocol):
         self.close(str(exc or "") or "the node closed the connection")
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        return self._room
+        return self._chunk
 
     def buffer_updated(self, nbytes: int) -> None:
         self._quiet = 0
         buffer, skip = self._buffer, len(self._prefix)
-        buffer += self._room[:nbytes]
+        buffer += self._chunk[:nbytes]
         if not self._greeted and len(buffer) >= 8:
             if buffer[:8] != b"\0SP\0\0\x31\0\0":
                 return self.close(f"this is no port for clients of Troupe: it says {bytes(buffer[:8])!r}")

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Protocol, TypeVar, overload
 
 from . import _hints as hints
-from ._aggregate import Command
+from ._aggregate import Command, checked_id
 from ._codec import Codec, Schema
 from ._consumer import Start, start_fields
 from ._errors import Refused
@@ -164,8 +164,7 @@ class Send:
         number = self._count
 
         def send() -> Awaitable[Sent[Any]]:
-            if not isinstance(id, str):
-                raise TypeError(f"expected the entity's id as text, found {id!r:.80}")
+            checked_id(id)
             if not isinstance(command, Command):
                 raise TypeError(f"expected a command such as Order.pay(500), found {command!r:.80}")
             return self._run.port.send(number, id, command)

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import ast
 import builtins
+import contextlib
 import copy
 import functools
 import linecache
@@ -93,10 +94,8 @@ def dump(node: Any) -> str:
 def cells_of(function: FunctionType) -> dict[str, Any]:
     found = {}
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or ()):
-        try:
+        with contextlib.suppress(ValueError):  # not assigned yet
             found[name] = cell.cell_contents
-        except ValueError:  # not assigned yet
-            pass
     return found
 
 
@@ -143,11 +142,9 @@ class Slice(ast.NodeTransformer):
     def _remember(self, statement: Any) -> None:
         """Follows `kind = type(event)`."""
         name = getattr(statement.targets[0], "id", "")
-        try:
-            if name in self._once:
+        if name in self._once:
+            with contextlib.suppress(_Unknown):
                 self._locals[name] = self._value(statement.value)
-        except _Unknown:
-            pass
 
     def _is_event(self, node: ast.AST) -> bool:
         return isinstance(node, ast.Name) and node.id == self._event
@@ -179,10 +176,8 @@ class Slice(ast.NodeTransformer):
             if called is isinstance and len(node.args) == 2:
                 return self._is_a(node.args[1])
         elif isinstance(node, ast.Compare) and len(node.ops) == 1 and type(node.ops[0]) in _COMPARISONS:
-            try:
+            with contextlib.suppress(TypeError):
                 return _COMPARISONS[type(node.ops[0])](self._value(node.left), self._value(node.comparators[0]))
-            except TypeError:
-                pass
         raise _Unknown
 
     def _is_a(self, node: ast.AST) -> bool:

@@ -203,12 +203,12 @@ class Tables(Generations):
             rows = self.db.column("SELECT event FROM troupe_parked WHERE name = ? AND shard >= 0 ORDER BY shard, "
                                   "event_offset, event_index LIMIT ?", self.name, limit)
             count = self._count_parked(self.db, None)
-        shown, room = [], 200_000  # An answer must fit one message.
+        shown, budget = [], 200_000  # An answer must fit one message.
         for one in map(json.loads, rows):
             del one["envelope"]
             with contextlib.suppress(ValueError):
                 one["payload"] = json.loads(one["payload"]) if len(one["payload"]) < 20_000 else None
-            if (room := room - len(json.dumps(one))) < 0:
+            if (budget := budget - len(json.dumps(one))) < 0:
                 break
             shown.append(one)
         return {"count": count, "parked": shown}

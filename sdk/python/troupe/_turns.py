@@ -256,7 +256,7 @@ class States:
             for slip in model.review.slips:
                 slips.report(slip)
         self._kept: OrderedDict[int, Aggregate] = OrderedDict()
-        self._room = budget
+        self._free_bytes = budget
         self._unsaved: set[Model] = set()
 
     def take(self, session: int, turns: Iterable[bytes], forget: Iterable[int] = (), timers: bool = False) -> bytes:
@@ -292,7 +292,7 @@ class States:
 
     def _drop(self, key: int) -> None:
         if key in self._kept:
-            self._room += self._kept.pop(key).context._size
+            self._free_bytes += self._kept.pop(key).context._size
 
     def _turn(self, base: int, turn: bytes, timers: bool) -> bytes:
         key, type_name, id, seq, snapshot, events, asks, time_ms, save_at = _parse_turn(turn)
@@ -367,7 +367,7 @@ class States:
         One whose history is still coming evicts nobody: two large ones would keep each other from ever waking.
         """
         context, size = state.context, _weigh(state)
-        self._room -= size - context._size
+        self._free_bytes -= size - context._size
         context._size, context._grown = size, 0
-        while self._room < 0 and len(self._kept) > 1:
-            self._room += self._kept.popitem(last=False)[1].context._size
+        while self._free_bytes < 0 and len(self._kept) > 1:
+            self._free_bytes += self._kept.popitem(last=False)[1].context._size

@@ -20,7 +20,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from . import _slips as slips
 from . import _wire as wire
-from ._aggregate import EPOCH, Aggregate, Command, Context, Query, checked_id
+from ._aggregate import EPOCH, Aggregate, Command, Context, Query, checked_id, epoch_ms
 from ._client import reply_to
 from ._effects import Answer, Effect, EffectCommand
 from ._errors import Invalid, Refused
@@ -63,10 +63,6 @@ def _same(found: object, expected: object, what: str) -> None:
         raise AssertionError(f"{what}\n  expected: {expected!r}\n     found: {found!r}")
 
 
-def _ms(time: datetime) -> int:
-    return (time - EPOCH) // timedelta(milliseconds=1)
-
-
 def _split(returned: Iterable[object]) -> tuple[list[object], list[Timer | Effect]]:
     """Events, and what is stored with them."""
     items = list(returned)
@@ -104,7 +100,7 @@ class Scenario(Generic[A]):
         self.state: A = aggregate()
         """The state after all events so far."""
         self.state.context = Context(checked_id(id))
-        self.state.context.time_ms = _ms(time)
+        self.state.context.time_ms = epoch_ms(time)
         events, plans = _split(events)
         self._apply(events)
         for plan in plans:
@@ -113,13 +109,12 @@ class Scenario(Generic[A]):
 
     def when(self, message: Command[Any] | Query[Any], *, time: datetime | None = None) -> Scenario[A]:
         """Runs a command or query and applies its events. `time` sets the clock first, without firing timers."""
-        if self._unseen:
-            self._accepted()
+        self._reject_unseen_refusal()
         _same(message.type, self._model.name, "the message is for another aggregate")
         if isinstance(message, Query) and not self.state.context.seq:
             raise AssertionError("a node answers NotFound to a query of an entity without events")
         if time:
-            self.state.context.time_ms = _ms(time)
+            self.state.context.time_ms = epoch_ms(time)
         self._begin()
         self._outcome = self._run(message)
         return self
@@ -137,15 +132,15 @@ class Scenario(Generic[A]):
         if until is not None:
             if end > context.time_ms or unix_ms("until", until) < end:
                 raise ValueError(f"until: expected no duration beside it, and {context.time} or later, found {until}")
-            end = _ms(until)
+            end = epoch_ms(until)
         self._begin()
         outcomes: list[_Outcome] = []
         before = dict(self._timers)
         at_once: Counter[int] = Counter()  # of those that are set meanwhile
-        while due := [timer for timer in self.timers if timer.at and _ms(timer.at) <= end]:
+        while due := [timer for timer in self.timers if timer.at and epoch_ms(timer.at) <= end]:
             timer = self._timers.pop(due[0].name)
             assert timer.at and timer.command
-            context.time_ms = max(context.time_ms, _ms(timer.at))
+            context.time_ms = max(context.time_ms, epoch_ms(timer.at))
             at_once[context.time_ms] += before.get(timer.name) is not timer
             if at_once[context.time_ms] > _AT_ONCE_MAX:
                 raise AssertionError(f"timer {timer.name} fires again and again while no time passes")
@@ -194,8 +189,7 @@ class Scenario(Generic[A]):
 
     def then_state(self, **fields: object) -> Scenario[A]:
         """Asserts that these fields of the state have these values. For type-checked assertions, read `state`."""
-        if self._unseen:
-            self._accepted()
+        self._reject_unseen_refusal()
         _same({name: getattr(self.state, name) for name in fields}, fields, "another state")
         return self
 
@@ -208,8 +202,7 @@ class Scenario(Generic[A]):
 
     def then_timers(self, *timers: Timer) -> Scenario[A]:
         """Asserts that exactly these timers are set. Delays count from the scenario's current time."""
-        if self._unseen:
-            self._accepted()
+        self._reject_unseen_refusal()
         found, expected = (sorted(map(self._dated, some), key=lambda one: one.name) for some in (self.timers, timers))
         _same(found, expected, "other timers")
         return self
@@ -235,9 +228,13 @@ class Scenario(Generic[A]):
         """The events of the last command. Raises `AssertionError` if the command was refused."""
         return self._accepted().events
 
-    def _begin(self) -> None:
+    def _reject_unseen_refusal(self) -> None:
+        """Fails if the last step was refused and the test has not called `then_refused`."""
         if self._unseen:
             self._accepted()
+
+    def _begin(self) -> None:
+        self._reject_unseen_refusal()
         self._outcome, self._unseen, self._fired = _Outcome([], None, None), True, []
 
     def _run(self, message: Command[Any] | Query[Any]) -> _Outcome:
@@ -350,7 +347,7 @@ def _stored(interest: Interest, events: Iterable[tuple[str, object]]) -> list[St
         checked_id(id)
         name, version, payload, tags = _encoded(interest.models[sources[0]], event)
         seqs[sources[0], id] += 1
-        stored = Stored(payload, sources[0], id, seqs[sources[0], id], name.decode(), version, _ms(_TIME),
+        stored = Stored(payload, sources[0], id, seqs[sources[0], id], name.decode(), version, epoch_ms(_TIME),
                         Position(0, offset), tags=tuple(map(bytes.decode, tags)))
         if interest.wants(stored) and (isinstance(event, Raw) or interest.tag in ("", *stored.tags)):
             found.append(stored)

@@ -407,12 +407,8 @@ export class Client {
     // One by one: a later event of a shard may be finished before an earlier one.
     const places = (one: Position): string[] =>
       Array.isArray(one) ? one.flatMap(places) : typeof one === "string" ? one.split(",") : [printPosition(one)];
-    for (
-      const left = places(sent)
-        .map((place) => printPosition(place))
-        .filter(Boolean);
-      left.length > 0;
-    ) {
+    const left = places(sent).map(printPosition).filter(Boolean);
+    while (left.length > 0) {
       const waitMs = Math.ceil(Math.min(Math.max(deadline - performance.now(), 1), POLL_MS));
       const payload = new Writer().bytes(1, left[0]).number(2, waitMs).done();
       const call = { kind: Kind.query, type: "$consumers", id, name: "Wait", payload, binary: true };

@@ -12,7 +12,7 @@ const REP = Buffer.from("0053500000310000", "hex");
 const MESSAGE_MAX = 64 << 20;
 const TICK_MS = 500;
 /** All sockets read into it, which spares each message an allocation of that size and the way through a stream. */
-const ROOM = Buffer.allocUnsafe(64 << 10);
+const READ_BUFFER = Buffer.allocUnsafe(64 << 10);
 
 interface Request {
   count: number;
@@ -71,14 +71,14 @@ export class Connection {
   #dial(): Socket {
     const callback = (size: number): boolean => {
       try {
-        this.#receive(Buffer.from(ROOM.subarray(0, size)));
+        this.#receive(Buffer.from(READ_BUFFER.subarray(0, size)));
       } catch (error) {
         this.close(textOf(error));
       }
       return true;
     };
     const place = this.address.socket;
-    const options = { ...place, noDelay: true, autoSelectFamily: true, onread: { buffer: ROOM, callback } };
+    const options = { ...place, noDelay: true, autoSelectFamily: true, onread: { buffer: READ_BUFFER, callback } };
     const socket = this.#held && "host" in place ? this.#secure({ ...options, ...place }) : connect(options);
     socket.on("error", (error) => socket === this.#socket && this.#fail(error));
     socket.on("close", () => socket === this.#socket && this.close("the node closed the connection"));

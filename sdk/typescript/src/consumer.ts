@@ -75,47 +75,17 @@ function readDelivery(from: Reader): Delivery {
     else if (from.field === 3) delivery.shards.push(from.number);
     else if (from.field === 4) delivery.from = from.text();
     else if (from.field === 5) delivery.to = from.text();
-    else if (from.field === 6) {
-      const park = { event: 0, error: "", attempts: 0 };
-      for (const inner = from.message(); inner.next();) {
-        if (inner.field === 1) park.event = inner.number;
-        else if (inner.field === 2) park.error = inner.text();
-        else if (inner.field === 3) park.attempts = inner.number;
-      }
-      delivery.park.push(park);
-    }
+    else if (from.field === 6) delivery.park.push(from.message().into({ event: 0, error: "", attempts: 0 }));
   }
   return delivery;
 }
 
-function readOrder(from: Reader): Order {
-  const order = { ticket: 0, verb: "", arguments: "" };
-  while (from.next()) {
-    if (from.field === 1) order.ticket = from.number;
-    else if (from.field === 2) order.verb = from.text();
-    else if (from.field === 3) order.arguments = from.text();
-  }
-  return order;
-}
+const readOrder = (from: Reader): Order => from.into({ ticket: 0, verb: "", arguments: "" });
 
 function readWork(from: Reader) {
-  const work = {
-    number: 0,
-    deliveries: [] as Delivery[],
-    orders: [] as Order[],
-    caughtUp: false,
-    gone: "",
-    warning: "",
-  };
-  while (from.next()) {
-    if (from.field === 1) work.number = from.number;
-    else if (from.field === 2) work.deliveries.push(readDelivery(from.message()));
-    else if (from.field === 3) work.orders.push(readOrder(from.message()));
-    else if (from.field === 4) work.caughtUp = from.number !== 0;
-    else if (from.field === 5) work.gone = from.text();
-    else if (from.field === 6) work.warning = from.text();
-  }
-  return work;
+  const [deliveries, orders]: Reader[][] = [[], []];
+  const work = from.into({ number: 0, deliveries, orders, caughtUp: false as boolean, gone: "", warning: "" });
+  return { ...work, deliveries: deliveries.map(readDelivery), orders: orders.map(readOrder) };
 }
 
 /** @internal One session, from Join until the node or the worker ends it. */
@@ -251,9 +221,8 @@ export abstract class Consumer {
     this.#isRejoining = false;
     const join = (await this.describe()).bytes(7, this.member.worker).number(8, this.member.leaseMs);
     join.bytes(11, process.env.TROUPE_RELEASE).number(12, this.#session?.id).number(22, true);
-    const joined = new Reader(await this.call("Join", join, signal));
-    while (joined.next() && joined.field !== 1);
-    return (this.#session = new Session(this, joined.number));
+    const { id } = new Reader(await this.call("Join", join, signal)).into({ id: 0 });
+    return (this.#session = new Session(this, id));
   }
 
   async #serve(session: Session, signal: AbortSignal): Promise<void> {

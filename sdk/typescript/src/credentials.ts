@@ -132,7 +132,7 @@ export class Credentials {
     return this.tokenVersion;
   }
 
-  /** A frame with room for `head` bytes, and behind them the batch with the token. */
+  /** Returns a frame that has `head` free bytes, followed by the token and the batch. */
   frame(head: number, batch: Uint8Array): Buffer {
     const frame = Buffer.allocUnsafe(head + this.#field.length + batch.length);
     frame.set(this.#field, head);

@@ -10,6 +10,11 @@ export abstract class TroupeError extends Error {
   commandId: string | undefined;
   /** The entity's sequence number, or 0 if the node did not report it. */
   seq = 0;
+
+  /** @internal Returns the error for a code of the protocol other than OK. */
+  static ofCode(code: number, message: string): TroupeError {
+    return new (Object.values(CLASSES).at(code - 1) ?? Unknown)(message);
+  }
 }
 
 /** A business rule refused the command or query, for the reason in `message`. Nothing was written. */
@@ -84,8 +89,8 @@ export class Forbidden extends TroupeError {
   readonly code = "FORBIDDEN";
 }
 
+/** In the order of their codes, from 1. */
 const CLASSES = {
-  TroupeError,
   Refused,
   Conflict,
   BadRequest,
@@ -101,4 +106,4 @@ const CLASSES = {
   Unauthenticated,
   Forbidden,
 };
-for (const [name, type] of Object.entries(CLASSES)) brand(type, name);
+for (const [name, type] of Object.entries({ TroupeError, ...CLASSES })) brand(type, name);

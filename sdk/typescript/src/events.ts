@@ -89,14 +89,8 @@ function readEvent(from: Reader): RawEvent {
 
 /** @internal */
 export function readPage(bytes: Buffer): Page {
-  const page: Page = { events: [], position: "", nextSeq: 0, more: false };
-  for (const from = new Reader(bytes); from.next();) {
-    if (from.field === 1) page.events.push(readEvent(from.message()));
-    else if (from.field === 2) page.position = from.text();
-    else if (from.field === 3) page.nextSeq = from.number;
-    else if (from.field === 4) page.more = from.number !== 0;
-  }
-  return page;
+  const page = new Reader(bytes).into({ events: [] as Reader[], position: "", nextSeq: 0, more: false });
+  return { ...page, events: page.events.map(readEvent) };
 }
 
 /** @internal Throws if the aggregate does not know the event, or its version. */

@@ -53,7 +53,7 @@ export class Lane {
   #connection: Connection | undefined;
   #scheduled = false;
   #failures = 0;
-  #trouble = "";
+  #lastError = "";
   /** URLs at which the last try met somebody who cannot be verified. */
   readonly #untrusted = new Set<string>();
   #closed = false;
@@ -111,7 +111,7 @@ export class Lane {
   }
 
   #expire({ end, away, unsure, last }: Pending, timeoutMs: number): void {
-    const cause = last?.error ?? this.#trouble;
+    const cause = last?.error ?? this.#lastError;
     const text = `within ${timeoutMs} ms${cause && ": "}${cause}`;
     if (away || unsure) end(undefined, new Timeout(`no answer ${text}`));
     else end(last, new Unavailable(`not sent ${text}`));
@@ -162,7 +162,7 @@ export class Lane {
     this.#scheduled = false;
     this.#tidy();
     if (this.#connection?.failure) {
-      this.#trouble = textOf(this.#connection.failure);
+      this.#lastError = textOf(this.#connection.failure);
       this.#judge(this.#connection);
       this.#moveOn();
       const rounds = ++this.#failures / this.nodes.length;
@@ -188,7 +188,7 @@ export class Lane {
     else this.#untrusted.delete(address.url);
     if (!this.nodes.every(({ url }) => this.#untrusted.has(url))) return;
     this.#untrusted.clear();
-    for (const { end, tries } of this.#open) if (tries === 0) end(undefined, new Unavailable(this.#trouble));
+    for (const { end, tries } of this.#open) if (tries === 0) end(undefined, new Unavailable(this.#lastError));
   }
 
   #moveOn(): void {
@@ -239,7 +239,7 @@ export class Lane {
     if (answers[0].code === Code.unauthenticated && this.credentials.reload() !== tokenVersion)
       return this.#requeue(calls);
     this.#failures = 0;
-    this.#trouble = "";
+    this.#lastError = "";
     this.#untrusted.clear();
     const again = calls.filter((pending, i) => !this.#settle(pending, answers[i]));
     if (again.length === 0) return;

@@ -84,13 +84,8 @@ class NodePort implements Port {
   async #ask(name: string, fields: Writer): Promise<{ commandId: Buffer; key: string; result: string }> {
     for (let failures = 0; ; failures++) {
       try {
-        const stepped: { commandId: Buffer; key: string; result: string } = { commandId: EMPTY, key: "", result: "" };
-        for (const from = new Reader(await this.consumer.call(name, fields, this.session.signal)); from.next();) {
-          if (from.field === 1) stepped.commandId = from.bytes();
-          else if (from.field === 2) stepped.key = from.text();
-          else if (from.field === 3) stepped.result = from.text();
-        }
-        return stepped;
+        const response = await this.consumer.call(name, fields, this.session.signal);
+        return new Reader(response).into({ commandId: EMPTY, key: "", result: "" });
       } catch (error) {
         if (error instanceof Refused && !error.message.includes("the delivery is over"))
           throw new Differs(error.message);

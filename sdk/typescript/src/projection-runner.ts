@@ -278,8 +278,8 @@ export class Runner {
     let cluster = "";
     try {
       const call = { kind: Kind.cluster, name: "presence", binary: true };
-      const said = new Reader((await this.client.call(call, { timeoutMs, signal })).payload);
-      while (said.next()) if (said.field === 1) cluster = said.buffer.toString(undefined, said.start, said.at);
+      const { payload } = await this.client.call(call, { timeoutMs, signal });
+      cluster = new Reader(payload).into({ cluster }).cluster;
       if (!cluster) throw new Unavailable("the node has not joined a cluster yet");
     } catch (error) {
       if (!(error instanceof BadRequest || error instanceof NotFound)) throw error;
@@ -339,7 +339,8 @@ export class Runner {
     const { generations } = this;
     const { version } = generations.claim;
     const plan = { database: this.#identity.text, generation: live, createdMs };
-    if (this.#owner && this.cluster === undefined) return [{ ...plan, problem: "it has yet to ask which cluster this is" }];
+    if (this.#owner && this.cluster === undefined)
+      return [{ ...plan, problem: "it has yet to ask which cluster this is" }];
     if (this.foreign) {
       this.note(` stops: ${this.foreign}`);
       return [{ ...plan, problem: this.foreign }];

@@ -66,6 +66,25 @@ export class Reader {
   message(): Reader {
     return new Reader(this.buffer, this.start, this.at);
   }
+
+  /**
+   * Reads the fields 1, 2... into the properties of `defaults`, in the order in which those are written, and returns
+   * that object. Each default gives its field's type; a list collects nested messages. Hot paths use `next` instead.
+   */
+  into<T extends Record<string, number | boolean | string | Buffer | Reader[]>>(defaults: T): T {
+    const fields: Record<string, unknown> = defaults;
+    const names = ["", ...Object.keys(defaults)];
+    while (this.next()) {
+      const name = names[this.field];
+      const value = fields[name];
+      if (typeof value === "number") fields[name] = this.number;
+      else if (typeof value === "boolean") fields[name] = this.number !== 0;
+      else if (typeof value === "string") fields[name] = this.text();
+      else if (Array.isArray(value)) value.push(this.message());
+      else if (value) fields[name] = this.bytes();
+    }
+    return defaults;
+  }
 }
 
 /** Writes a message. Fields that are 0 or empty are left out. */
@@ -77,8 +96,8 @@ export class Writer {
     this.buffer = Buffer.allocUnsafe(capacity);
   }
 
-  /** For so many bytes, with a tag and a length. */
-  private room(bytes: number): void {
+  /** Makes space for this many bytes, plus a tag and a length. */
+  private reserve(bytes: number): void {
     const needed = this.size + bytes + 16;
     if (needed <= this.buffer.length) return;
     const larger = Buffer.allocUnsafe(Math.max(needed, 2 * this.buffer.length));
@@ -93,7 +112,7 @@ export class Writer {
 
   number(field: number, value: number | boolean | undefined): this {
     if (!value) return this;
-    this.room(0);
+    this.reserve(0);
     this.varint(field << 3);
     this.varint(Number(value));
     return this;
@@ -109,7 +128,7 @@ export class Writer {
   bytes(field: number, value: string | Uint8Array | undefined): this {
     if (!value?.length) return this;
     if (typeof value !== "string") {
-      this.room(0);
+      this.reserve(0);
       this.varint((field << 3) | 2);
       this.varint(value.length);
       return this.raw(value);
@@ -131,15 +150,15 @@ export class Writer {
   }
 
   raw(bytes: Uint8Array): this {
-    this.room(bytes.length);
+    this.reserve(bytes.length);
     this.buffer.set(bytes, this.size);
     this.size += bytes.length;
     return this;
   }
 
   /** Opens a nested message, with one byte for its length; `end` takes the result. */
-  begin(field: number, room = 0): number {
-    this.room(room);
+  begin(field: number, capacity = 0): number {
+    this.reserve(capacity);
     this.varint((field << 3) | 2);
     return ++this.size;
   }
@@ -147,7 +166,7 @@ export class Writer {
   end(start: number): this {
     const length = this.size - start;
     if (length > 127) {
-      this.room(0);
+      this.reserve(0);
       this.buffer.copyWithin(start + Math.floor((31 - Math.clz32(length)) / 7), start, this.size);
     }
     this.size = start - 1;

@@ -33,7 +33,7 @@ interface Link {
   node: number | undefined;
   failures: number;
   /** What the log said last. */
-  trouble: string;
+  logged: string;
 }
 
 /** A node of a release without workers refuses the kind of call; it may be upgraded any moment. */
@@ -75,7 +75,7 @@ export class Sessions {
 
   #link(address: Address, node: number | undefined, isWanted: () => boolean): void {
     if (this.#links.has(address.url)) return;
-    const keeping = this.#keep({ address, node, failures: 0, trouble: "" }, isWanted);
+    const keeping = this.#keep({ address, node, failures: 0, logged: "" }, isWanted);
     this.#links.set(
       address.url,
       keeping.finally(() => this.#links.delete(address.url)),
@@ -119,7 +119,7 @@ export class Sessions {
       if (this.#live.has(node)) return;
       this.#live.add(node);
       link.failures = 0;
-      link.trouble = "";
+      link.logged = "";
       log.info(`serving ${served} at ${link.address.url}`);
       this.setup.welcomed();
       await session.work((members) => this.#meet(members)).finally(() => this.#live.delete(node));
@@ -127,9 +127,9 @@ export class Sessions {
       if (isDenial(error) && credentials.reload() === tokenVersion) this.#shutOut(link, error);
       // Later the certificate may be about to be renewed.
       else if (session.isUntrusted && !this.#welcomed) this.#shutOut(link, new Unavailable(textOf(error)));
-      const trouble = error instanceof TroupeError ? `${link.address.url}: ${error.message}` : textOf(error);
-      if (!signal.aborted && trouble !== link.trouble) log.warn(`${trouble}; trying again`);
-      link.trouble = trouble;
+      const problem = error instanceof TroupeError ? `${link.address.url}: ${error.message}` : textOf(error);
+      if (!signal.aborted && problem !== link.logged) log.warn(`${problem}; trying again`);
+      link.logged = problem;
     } finally {
       unlisten();
       await session.end();

@@ -31,11 +31,6 @@ export abstract class Subscriber<Tools> {
     return this.#sources.size > TYPES_MAX ? [] : [...this.#sources.keys()];
   }
 
-  /** @internal */
-  follows(event: RawEvent): boolean {
-    return this.#sources.has(event.envelope.type);
-  }
-
   /** @internal A digest of its functions. */
   get code(): string {
     return digest(...[...this.#sources.values()].map(({ handlers }) => handlers));

@@ -181,12 +181,12 @@ export class Tables {
     return this.generations.layout.run("read", async (db) => {
       const sql = `SELECT event FROM troupe_parked WHERE ${ALL} ORDER BY shard, event_offset, event_index LIMIT ?`;
       const parked = [];
-      let room = ANSWER_BYTES;
+      let budget = ANSWER_BYTES;
       for (const text of await db.column(sql, this.#name, limit)) {
         const one = JSON.parse(text) as Parked;
         const payload: unknown = one.payload.length < ANSWER_BYTES / 10 ? JSON.parse(one.payload) : null;
         const shown = { ...one, payload, envelope: undefined };
-        if ((room -= Buffer.byteLength(JSON.stringify(shown))) < 0) break;
+        if ((budget -= Buffer.byteLength(JSON.stringify(shown))) < 0) break;
         parked.push(shown);
       }
       return { count: await this.#count(db), parked };

@@ -84,15 +84,6 @@ export interface Member {
   url: string;
 }
 
-function readMember(from: Reader): Member {
-  const member = { node: 0, url: "" };
-  while (from.next()) {
-    if (from.field === 1) member.node = from.number;
-    else if (from.field === 2) member.url = from.text();
-  }
-  return member;
-}
-
 function replay(kept: Kept, from: Reader, strict: boolean): void {
   let name = "";
   let version = 1;
@@ -176,7 +167,7 @@ export class Taker {
       if (from.field === 1) batch = from.number;
       else if (from.field === 2) turns.push(new Turn(from.message()));
       else if (from.field === 3) this.budget.drop(this.#states.get(from.number));
-      else if (from.field === 4) members.push(readMember(from.message()));
+      else if (from.field === 4) members.push(from.message().into({ node: 0, url: "" }));
     }
     if (this.#out.size > REUSED_MAX) this.#out = new Writer();
     const out = this.#out;

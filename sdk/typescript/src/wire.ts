@@ -1,5 +1,5 @@
 // Encodes the calls and decodes the responses of troupe.proto.
-import * as errors from "./errors.js";
+import { Forbidden, TroupeError, Unauthenticated } from "./errors.js";
 import { EMPTY, Reader, Writer } from "./protobuf.js";
 
 export const Kind = {
@@ -12,7 +12,6 @@ export const Kind = {
   status: 6,
   ping: 7,
   cluster: 8,
-  projection: 9,
   view: 10,
   work: 11,
 };
@@ -29,27 +28,8 @@ export const Code = {
   forbidden: 14,
 };
 
-/** By code, from 1. */
-const ERRORS = [
-  errors.Refused,
-  errors.Conflict,
-  errors.BadRequest,
-  errors.NotFound,
-  errors.Busy,
-  errors.Unavailable,
-  errors.Unknown,
-  errors.Quarantined,
-  errors.TooLarge,
-  errors.Timeout,
-  errors.Internal,
-  errors.Gone,
-  errors.Unauthenticated,
-  errors.Forbidden,
-];
-
-/** Trying again with the same token will not help. */
-export const isDenial = (error: unknown): boolean =>
-  error instanceof errors.Unauthenticated || error instanceof errors.Forbidden;
+/** Returns true if a retry with the same token will not help. */
+export const isDenial = (error: unknown): boolean => error instanceof Unauthenticated || error instanceof Forbidden;
 
 export interface Call {
   kind: number;
@@ -112,8 +92,8 @@ export class Answer {
   }
 
   /** Of an answer that is not OK. */
-  toError(): errors.TroupeError {
-    const error = new (ERRORS.at(this.code - 1) ?? errors.Unknown)(this.error);
+  toError(): TroupeError {
+    const error = TroupeError.ofCode(this.code, this.error);
     error.seq = this.seq;
     return error;
   }
