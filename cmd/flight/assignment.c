@@ -25,10 +25,10 @@ const char *const ld_row_columns[] = {
 
 static const char *const expected[COLUMNS] = {
 	[ROTATION] = "a name of 1 to 100 bytes",
-	[AIRPLANE] = "a registration without blanks and |, or nothing",
+	[AIRPLANE] = "a registration without whitespace or |, or an empty cell",
 	[CARRIER] = "2 or 3 letters or digits",
 	[FLIGHT] = "a number from 1 to 9999",
-	[SUFFIX] = "a letter, or nothing",
+	[SUFFIX] = "a letter, or an empty cell",
 	[DEPARTURE] = "3 letters",
 	[DAY] = "a date like 2026-06-01",
 	[ARRIVAL] = "3 letters",

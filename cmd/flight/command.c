@@ -88,7 +88,9 @@ static void print_diagnostics(const struct tr_options *options, const struct ld_
 static void print_left_out(const struct ld_plan *plan)
 {
 	if (plan->wrong_records + plan->wrong_rows > 0) {
-		fprintf(stderr, "troupe: left out: %u records of the schedule, %u of %u rows\n",
+		fprintf(stderr,
+			"troupe: skipped as invalid: %u records of the schedule, %u of %u "
+			"assignment rows\n",
 			plan->wrong_records, plan->wrong_rows, plan->asked);
 	}
 }
@@ -139,8 +141,8 @@ static enum tr_exit load_minima(enum ld_minima_of of, const char *path, const st
 		fprintf(stderr, ": %s: %s\n", troupe_code_name(code), error);
 	}
 	if (!ld_minima_fit(minima, plan)) {
-		fprintf(stderr, "troupe: %s: warning: none of the schedule's %s is in it\n", path,
-			of == LD_AIRPORTS ? "airports" : "airplanes");
+		fprintf(stderr, "troupe: %s: warning: the file names none of the schedule's %s\n",
+			path, of == LD_AIRPORTS ? "airports" : "airplanes");
 	}
 	ld_minima_free(minima);
 	return tr_exit_of(code);
@@ -164,13 +166,13 @@ static enum tr_exit ssim_load_execute(
 	if (code != TROUPE_OK) {
 		tr_terminal_error("%s: %s: %s", options->url, troupe_code_name(code), error);
 		fprintf(stderr,
-			"The same command with --resume %s goes on where this one has ended.\n",
+			"The same command with --resume %s continues where this run stopped.\n",
 			id);
 		return tr_exit_of(code);
 	}
 	if (counters->refused > 0) {
-		tr_terminal_error(
-			"%u commands refused, first %s", counters->refused, counters->refusal);
+		tr_terminal_error("%u commands were refused; the first was %s", counters->refused,
+			counters->refusal);
 		return TR_REFUSED;
 	}
 	return TR_DONE;
@@ -213,7 +215,8 @@ enum tr_exit tr_load_ssim(const struct tr_options *options)
 		.lenient = options->load.lenient,
 		.horizon = FLIGHT_OPEN};
 	if (options->load.assign == NULL && !options->load.dry_run) {
-		fprintf(stderr, "troupe: --assign FILE is missing; --dry-run does without\n");
+		fprintf(stderr,
+			"troupe: --assign FILE is missing; only --dry-run works without it\n");
 		return TR_USAGE;
 	}
 	if (options->load.horizon != NULL &&
@@ -231,7 +234,7 @@ enum tr_exit tr_load_ssim(const struct tr_options *options)
 	if (!ld_plan_good(plan, options->load.lenient)) {
 		bool some = ld_plan_good(plan, true) && plan->leg_count > 0;
 		fprintf(stderr, "troupe: nothing was loaded%s\n",
-			some ? "; --lenient does without what is wrong" : "");
+			some ? "; --lenient skips the invalid records" : "");
 		code = TR_USAGE;
 	} else if (options->load.dry_run) {
 		print_left_out(plan);

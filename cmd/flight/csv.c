@@ -174,9 +174,10 @@ static const char *cut_row(struct ld_csv *table, char separator, bool over_lines
 	table->count = 0;
 	while (wrong == NULL) {
 		if (!cut_cell(table, &at, separator, over_lines)) {
-			wrong = "a quote at the end of the cell, and none within it but in pairs";
+			wrong = "a closing quote at the end of the cell, and quotes inside it "
+				"doubled";
 		} else if (++table->count == CELLS_MAX) {
-			wrong = "less than 256 cells";
+			wrong = "fewer than 256 cells";
 		} else if (table->row[at++] == '\n') {
 			break;
 		}
@@ -327,7 +328,8 @@ static uint32_t find_names(struct ld_csv *table, struct flight_diagnostic *out_f
 		}
 		if (places != 1 && found == name) {
 			ld_fault_set(out_fault, table->names[name],
-				places == 0 ? "a column of this name" : "one column of this name",
+				places == 0 ? "a column of this name"
+					    : "only one column of this name",
 				"");
 		}
 		found += places == 1;
@@ -341,8 +343,8 @@ static rt_err find_header(
 	static const char separators[] = ",;\t";
 	uint32_t most = 0;
 	out_fault->line = 1;
-	ld_fault_set(
-		out_fault, table->names[0], "a line that names this column and the others", "");
+	ld_fault_set(out_fault, table->names[0],
+		"a header line that names this column and the others", "");
 	for (uint32_t row = 0; row < TITLE_ROWS && begin_row(table); row++) {
 		for (const char *at = separators; *at != '\0'; at++) {
 			struct flight_diagnostic fault = {
@@ -428,7 +430,7 @@ static const char *csv_check_marks(const struct ld_csv *table, uint32_t column, 
 		((text[1] >= 'a' && text[1] <= 'z') || (text[1] >= '0' && text[1] <= '9'));
 	for (size_t i = 0; i < sizeof(quotes) / sizeof(quotes[0]) && !apostrophe; i++) {
 		if (strncmp(text, quotes[i], strlen(quotes[i])) == 0) {
-			return "no quotes but straight double ones around a cell";
+			return "only straight double quotes around a cell";
 		}
 	}
 	const bool comment = strstr(text, " # ") != NULL || strstr(text, " ; ") != NULL;

@@ -38,7 +38,7 @@ static const struct {
 	bool (*valid)(const char *name);
 } name_rules[] = {
 	[LD_AIRPORTS] = {"code", "3 letters", flight_airport_valid},
-	[LD_AIRPLANES] = {"airplane", "a registration without blanks and |",
+	[LD_AIRPLANES] = {"airplane", "a registration without whitespace or |",
 		flight_registration_valid},
 };
 
@@ -83,8 +83,8 @@ static rt_err minima_take_row(struct ld_minima *minima, struct ld_names *names,
 		err = minima_put(minima, names, capitals, minutes);
 	}
 	if (err == RT_E_EXISTS) {
-		ld_fault_set(
-			fault, column, "a name that no earlier row gives other minutes", cells[0]);
+		ld_fault_set(fault, column,
+			"a name that no earlier row lists with different minutes", cells[0]);
 		return RT_E_INVAL;
 	}
 	return err;

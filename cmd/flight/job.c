@@ -26,7 +26,7 @@ static struct troupe_client *job_open_client(const struct td_job *job, char erro
 		credentials.token = as;
 	} else if (job->settings.by[0] != '\0' && job->token[0] == '\0') {
 		snprintf(error, LD_TEXT_BYTES,
-			"cut off by a restart of this node, which does not keep the sender's "
+			"interrupted by a restart of this node, which does not store the sender's "
 			"token");
 		return NULL;
 	}
@@ -97,7 +97,8 @@ static void job_finish(struct td_job *job, const struct ld_plan *plan, int code,
 	ld_report(&report, code == TROUPE_OK ? "done" : "failed", plan, &job->counters,
 		code == TROUPE_OK ? NULL : error);
 	if (ld_dir_finish(&job->load_dir, &report, &info) != RT_OK) {
-		rt_log(RT_LOG_ERROR, "loads", "%s: no report: %s", job->id, info.text);
+		rt_log(RT_LOG_ERROR, "loads", "load %s: cannot write its report: %s", job->id,
+			info.text);
 	}
 	pr_buffer_clear(&report);
 }
@@ -223,8 +224,8 @@ static void begin_load(struct td_job *job, const struct ld_files *files)
 			respond_promised(job);
 		} else {
 			td_job_fail(job, 422,
-				"this Idempotency-Key was used before, with another content; a "
-				"request that is not a repeat needs a key of its own");
+				"this Idempotency-Key was used before with different files; a new "
+				"request needs a new key");
 		}
 		return;
 	}

@@ -72,7 +72,7 @@ static void wait_for_all(struct run *run)
 		const struct timespec until = pr_wait_until(PROGRESS_MS);
 		pthread_cond_timedwait(&run->finished, &run->lock, &until);
 		if (atomic_load(lanes->stop)) {
-			lanes_fail(run, TROUPE_E_CLOSED, "stopped");
+			lanes_fail(run, TROUPE_E_CLOSED, "stopped before all commands were sent");
 		}
 		if (lanes->progress != NULL) {
 			lanes->progress(lanes->arg);

@@ -20,7 +20,7 @@
 
 static rt_err dir_failed(const char *what, const char *path, struct rt_errinfo *info)
 {
-	return rt_errinfo_set(info, RT_E_IO, "%s %s: %m", what, path);
+	return rt_errinfo_set(info, RT_E_IO, "cannot %s %s: %m", what, path);
 }
 
 void ld_dir_init(struct ld_dir *load_dir, const char *dir, const char *id)
@@ -122,10 +122,10 @@ rt_err ld_dir_store(
 	snprintf(dir, sizeof(dir), "%s", load_dir->path);
 	*strrchr(dir, '/') = '\0';
 	if (mkdir(dir, 0750) != 0 && errno != EEXIST) {
-		return dir_failed("make", dir, info);
+		return dir_failed("create", dir, info);
 	}
 	if (mkdir(load_dir->path, 0750) != 0) {
-		return errno == EEXIST ? RT_E_EXISTS : dir_failed("make", load_dir->path, info);
+		return errno == EEXIST ? RT_E_EXISTS : dir_failed("create", load_dir->path, info);
 	}
 	rt_err err = name_fd(schedule_fd, load_dir->schedule, info);
 	if (err == RT_OK) {

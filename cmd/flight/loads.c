@@ -118,7 +118,7 @@ static const char *const load_types[] = {"rotation", "airplane", "registration",
 static const char *const airport_types[] = {"airport", NULL};
 static const char *const airplane_types[] = {"airplane", "registration", NULL};
 static const struct troupe_http_field load_parameters[] = {
-	{"lenient", "true: does without records that are wrong"},
+	{"lenient", "true: skips invalid records"},
 	{"horizon", "last day of periods that the file leaves open, like 2026-10-24"},
 	{0},
 };
@@ -159,7 +159,7 @@ static void loads_hand_over(struct td_loads *loads, struct td_upload *upload, st
 	snprintf(job->token, sizeof(job->token), "%s", loads->shared.local ? "" : upload->token);
 	job->later = td_upload_later(upload);
 	if (!start_job(loads, job)) {
-		td_job_fail(job, 503, "too many files are being loaded");
+		td_job_fail(job, 503, "too many files are being loaded; retry later");
 		free_job(job);
 	}
 }
@@ -266,7 +266,7 @@ static void make_routes(struct td_loads *loads)
 			.take = take_load},
 		{.route = {.method = "GET",
 			 .path = "/loads/{id}",
-			 .about = "How far a load is, or what became of it."},
+			 .about = "The progress of a load, or its final report."},
 			.commands = load_types,
 			.take = take_status},
 		{.route = {.method = "POST",
@@ -306,7 +306,7 @@ static void loads_resume(struct td_loads *loads, const char *id)
 		free_job(job);
 		return;
 	}
-	rt_log(RT_LOG_INFO, "loads", "goes on with load %s", id);
+	rt_log(RT_LOG_INFO, "loads", "resuming the interrupted load %s", id);
 }
 
 /* Goes on with what was cut off. */

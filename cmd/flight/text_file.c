@@ -124,8 +124,8 @@ static rt_err load_source_begin(struct ld_text_file *source, struct rt_errinfo *
 	if (rest.size >= 4 &&
 		(memcmp(rest.data, archive, 4) == 0 || memcmp(rest.data, workbook, 4) == 0)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"a workbook or a zip archive, not text: save the sheet as CSV, or unpack "
-			"the file");
+			"the file is a workbook or a zip archive, not text: save the sheet as CSV, "
+			"or unpack the file");
 	}
 	source->order = rt_text_encoding(rest);
 	load_source_skip(source, source->order != RT_TEXT_NOT_UTF16                  ? 2

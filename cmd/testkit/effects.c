@@ -36,12 +36,12 @@ void tk_effect_expect(struct troupe_test *test, const struct tk_request *expecte
 	const char *whose, struct rt_bytes what)
 {
 	const Troupe__Work__Effect *effect = effect_unpack(test, what);
-	tk_expect("another effect",
+	tk_expect("the effect differs",
 		tk_format(test, "%s%s %s", expected->whose, expected->method, expected->url),
 		what.size == 0 ? whose
 			       : tk_format(test, "%s%s %s", whose, effect->method, effect->url));
 	if (expected->body != NULL) {
-		tk_expect_json("another body", expected->body, effect_show_body(test, effect));
+		tk_expect_json("the body differs", expected->body, effect_show_body(test, effect));
 	}
 }
 
@@ -59,7 +59,7 @@ void troupe_then_no_effects(struct troupe_test *test)
 {
 	const struct troupe_effect *effect = troupe_test_effect(test, 0);
 	if (effect != NULL) {
-		tk_expect("an effect waits", "no effect",
+		tk_expect("an effect is pending", "no effect",
 			tk_format(test, "%s %s", effect->method, effect->url));
 	}
 }
@@ -118,7 +118,8 @@ static struct ac_outcome effect_outcome_of(struct troupe_test *test,
 {
 	bool ok = effect_is_done(effect, end->status);
 	if (ok && end->error != NULL) {
-		tk_fail("the status %u counts as done, so the effect has no error", end->status);
+		tk_fail("the status %u counts as done (a success), so `error` must not be set",
+			end->status);
 	}
 	const char *error = ok                   ? ""
 			    : end->error != NULL ? end->error
@@ -138,7 +139,7 @@ void troupe_when_effect_ends(struct troupe_test *test, const struct troupe_effec
 	struct tk_entity *entity = tk_entity_chosen(test);
 	const struct troupe_effect *effect = troupe_test_effect(test, 0);
 	if (effect == NULL) {
-		tk_fail("no effect of %s/%s waits", entity->aggregate->name, entity->id);
+		tk_fail("no effect of %s/%s is pending", entity->aggregate->name, entity->id);
 	}
 	const struct troupe_effect_end done = {
 		.status = effect->done != NULL ? *effect->done : 200};

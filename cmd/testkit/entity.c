@@ -132,8 +132,8 @@ static void entity_add_event(
 		tk_state_check_pointers(entity->state);
 	}
 	if (twin != NULL) {
-		tk_state_expect(
-			"the state from a snapshot and this event is not the state from all events",
+		tk_state_expect("applying this event to the state from a snapshot does not give "
+				"the state from all events",
 			entity->state, twin);
 		tk_state_free(twin);
 	}
@@ -193,7 +193,8 @@ void troupe_then_contradicts(struct troupe_test *test, const ProtobufCMessage *m
 	}
 	tk_state_free(state);
 	if (fits) {
-		tk_fail("%s takes %s", is_snapshot ? "restore" : "evolve", tk_show(test, message));
+		tk_fail("%s accepts %s, but the test expects it to return false",
+			is_snapshot ? "restore" : "evolve", tk_show(test, message));
 	}
 }
 
@@ -246,17 +247,18 @@ static void entity_ask_once(const struct entity_ask *ask, struct tk_state *state
 	tk_state_leave();
 	tk_out_check(out);
 	if (accepted == out->refused) {
-		tk_fail("%s returns %s troupe_refuse", ask->call->name,
+		tk_fail("%s returns %s calling troupe_refuse", ask->call->name,
 			accepted ? "true after" : "false without");
 	}
 	if (ask->call->is_query && out->event_count > 0) {
-		tk_fail("the query %s emits an event", ask->call->name);
+		tk_fail("the query %s emits an event, which only commands may do", ask->call->name);
 	}
 	if (ask->call->is_query && out->plans_size > 0) {
-		tk_fail("the query %s has a timer or an effect", ask->call->name);
+		tk_fail("the query %s has a timer or an effect, which only commands may have",
+			ask->call->name);
 	}
 	if (out->has_reply && !entity_reply_fits(out->reply_type, ask->gives)) {
-		tk_fail("%s replies %s, and is declared to reply %s", ask->call->name,
+		tk_fail("%s replies %s, but is declared to reply %s", ask->call->name,
 			out->reply_type->name, ask->gives == NULL ? "nothing" : ask->gives->name);
 	}
 	out->has_reply = out->has_reply && ask->gives != NULL;
@@ -308,11 +310,11 @@ static void entity_ask_checked(const struct entity_ask *ask)
 		}
 		tk_fail("%s changes the state, or keeps memory from troupe_alloc", who);
 	}
-	tk_expect(tk_format(test, "%s gives another result the second time", who), first,
+	tk_expect(tk_format(test, "%s gives a different result the second time", who), first,
 		entity_ask_shown(ask, entity->state));
 	if (twin != NULL) {
-		tk_expect(tk_format(test, "%s gives another result on the state from a snapshot",
-				  who),
+		tk_expect(tk_format(test,
+				  "%s gives a different result on the state from a snapshot", who),
 			first, entity_ask_shown(ask, twin));
 		tk_state_free(twin);
 	}

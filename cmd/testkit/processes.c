@@ -47,8 +47,8 @@ static struct ps_timer order_as_effect(struct troupe_test *test, const struct ac
 	struct rt_errinfo info = {0};
 	struct ps_timer effect = {0};
 	if (ac_effect_read(order->in.payload, &test->arena, &effect, &info) != RT_OK) {
-		tk_fail("an effect that is ordered for %s/%s: %s", tk_copy(test, order->in.type),
-			tk_copy(test, order->in.id), info.text);
+		tk_fail("a process manager requests an invalid effect for %s/%s: %s",
+			tk_copy(test, order->in.type), tk_copy(test, order->in.id), info.text);
 	}
 	return effect;
 }
@@ -71,7 +71,7 @@ static const char *order_show(
 	struct troupe_test *test, const struct ac_call *order, const ProtobufCMessage *expected)
 {
 	if (order == NULL) {
-		return "no order";
+		return "no command";
 	}
 	if (ac_effect_is_command(order->in.name)) {
 		return order_show_effect(test, order);
@@ -83,8 +83,9 @@ static const char *order_show(
 	if (type != NULL) {
 		int index = ac_type_command(type, order->in.name);
 		if (index < 0) {
-			tk_fail("%s is ordered \"%s\", and has no such command", call.type,
-				call.name);
+			tk_fail("a process manager sends %s the command \"%s\", which that "
+				"aggregate does not have",
+				call.type, call.name);
 		}
 		descriptor = ac_type_aggregate(type)->commands[index].message;
 	}
@@ -101,8 +102,10 @@ static void orders_compare_runs(struct troupe_test *test)
 {
 	struct ac_jobs *jobs = test->processes->jobs;
 	while (jobs[0].fresh.count + jobs[1].fresh.count > 0) {
-		tk_expect(tk_format(test, "%s orders something else the second time",
-				  jobs->process->name),
+		tk_expect(
+			tk_format(test,
+				"%s sends different commands the second time it handles the event",
+				jobs->process->name),
 			order_show(test, ac_calls_take(&jobs[0].fresh), NULL),
 			order_show(test, ac_calls_take(&jobs[1].fresh), NULL));
 	}
@@ -173,7 +176,7 @@ static void orders_end_first(struct troupe_test *test, const struct troupe_outco
 void troupe_then_ordered(struct troupe_test *test, const char *type, const char *id,
 	const char *command, const ProtobufCMessage *message)
 {
-	tk_expect("another order",
+	tk_expect("the command of the process manager differs",
 		tk_format(test, "%s/%s %s: %s", type, id, command, tk_show(test, message)),
 		order_show(test, orders_first(test), message));
 }
@@ -196,18 +199,20 @@ void troupe_then_ordered_effect(struct troupe_test *test, const char *type, cons
 
 void troupe_then_no_orders(struct troupe_test *test)
 {
-	tk_expect("an order waits", "no order", order_show(test, orders_first(test), NULL));
+	tk_expect("a command of a process manager is pending", "no command",
+		order_show(test, orders_first(test), NULL));
 }
 
 void troupe_when_outcome(struct troupe_test *test, const struct troupe_outcome *outcome)
 {
 	const struct ac_call *order = orders_first(test);
 	if (order == NULL) {
-		tk_fail("no order waits for an outcome");
+		tk_fail("no command of a process manager is waiting for an outcome");
 	}
 	if (outcome != NULL && outcome->reply != NULL &&
 		ac_registry_find(test->registry, order->in.type) == NULL) {
-		tk_fail("to read a reply the test needs the aggregate %s",
+		tk_fail("cannot read the reply: the test's application does not include the "
+			"aggregate %s",
 			tk_copy(test, order->in.type));
 	}
 	tk_begin_when(test);
@@ -221,7 +226,8 @@ static rt_err order_deliver_effect(struct troupe_test *test, const struct tk_cal
 		return rt_errinfo_set(info, RT_E_INVAL, AC_ID_NEEDS, PR_ID_MAX);
 	}
 	struct tk_entity *entity = tk_entity_of(test, call->type, call->id);
-	const char *who = tk_format(test, "an order for %s/%s", call->type, call->id);
+	const char *who =
+		tk_format(test, "a process manager's effect for %s/%s", call->type, call->id);
 	size_t size = pr_bytes_size(call->payload);
 	uint8_t *outcome = tk_alloc(test, size);
 	pr_bytes_put(outcome, AC_OUTCOME_EFFECT, call->payload);
@@ -240,8 +246,9 @@ void troupe_when_delivered(struct troupe_test *test)
 		struct rt_errinfo info = {0};
 		struct troupe_http_answer answer = {0};
 		if (count == DELIVERED_MAX) {
-			tk_fail("no end after %u orders; the next is %s", count,
-				order_show(test, order, NULL));
+			tk_fail("process managers are still sending after %u commands, probably in "
+				"a loop; the next is %s",
+				count, order_show(test, order, NULL));
 		}
 		if ((ac_effect_is_command(order->in.name) ? order_deliver_effect : tk_entity_call)(
 			    test, &call, &answer, &info) != RT_OK) {

@@ -91,7 +91,8 @@ static void request_read_parameters(struct troupe_test *test, const char *at)
 		const char *name = td_decode(&test->arena, at, name_size, true);
 		const char *value = td_decode(&test->arena, at + skipped, size - skipped, true);
 		if (name == NULL || value == NULL || request_parameter(routes, name) != NULL) {
-			tk_fail("the parameter %.*s is malformed, or stands twice", (int)size, at);
+			tk_fail("the parameter %.*s is malformed, or is given twice", (int)size,
+				at);
 		}
 		if (size > 0 && ac_exchange_declares(&routes->http, name)) {
 			request_add_pair(test, &routes->parameters, name, value);
@@ -199,8 +200,8 @@ static void request_run(struct troupe_test *test, const char *body)
 	for (; http->want != AC_EXCHANGE_RESPONSE && http->want != AC_EXCHANGE_STREAM;
 		request.step++) {
 		if (request.step == STEPS_MAX) {
-			tk_fail("%s has not responded after %u calls", http->route->path,
-				STEPS_MAX);
+			tk_fail("the route %s has not responded after %u calls of its handler",
+				http->route->path, STEPS_MAX);
 		}
 		request_step(test, &request);
 	}
@@ -239,7 +240,7 @@ static const struct troupe_http *request_response(struct troupe_test *test)
 	const struct troupe_http_feed *feed = &routes->http.feed;
 	const char *const types[] = {feed->type, NULL};
 	if (routes->requests == 0) {
-		tk_fail("this step needs a request before it");
+		tk_fail("this step needs a request: call troupe_when_request first");
 	}
 	for (; feed->show != NULL && routes->streamed < test->log_count; routes->streamed++) {
 		const struct ac_projection_event *event = &test->log[routes->streamed].stored;
@@ -257,11 +258,11 @@ void troupe_then_response(struct troupe_test *test, int status, const char *body
 	const struct troupe_http *http = request_response(test);
 	const char *found = tk_copy(test, rt_bytes_of(http->text.data, http->text.size));
 	if (http->status != status) {
-		tk_expect("another status", tk_format(test, "%d", status),
+		tk_expect("the HTTP status differs", tk_format(test, "%d", status),
 			tk_format(test, "%d %s", http->status, found));
 	}
 	if (body != NULL) {
-		tk_expect_json("another body", body, found);
+		tk_expect_json("the body differs", body, found);
 	}
 }
 
@@ -271,6 +272,6 @@ void troupe_then_header(struct troupe_test *test, const char *name, const char *
 	const char *found = strcasecmp(name, "Content-Type") == 0
 				    ? http->content_type
 				    : request_find(http->headers, name, strcasecmp);
-	tk_expect(tk_format(test, "another header %s", name),
+	tk_expect(tk_format(test, "the header %s differs", name),
 		value == NULL ? "no such header" : value, found == NULL ? "no such header" : found);
 }

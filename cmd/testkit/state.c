@@ -39,7 +39,7 @@ static void state_gives(size_t *account, void *block)
 {
 	struct tk_state *state = (struct tk_state *)account;
 	if (tdelete(block, &state->blocks, state_order_blocks) == NULL) {
-		tk_fail("%s frees memory twice, or memory that it has not from troupe_alloc",
+		tk_fail("%s frees memory twice, or memory that did not come from troupe_alloc",
 			state->entity->aggregate->name);
 	}
 }
@@ -138,7 +138,8 @@ bool tk_state_restore(struct tk_state *state, const ProtobufCMessage *snapshot)
 {
 	const struct troupe_aggregate *aggregate = state->entity->aggregate;
 	if (aggregate->restore == NULL || snapshot->descriptor != aggregate->snapshot) {
-		tk_fail("%s is no snapshot of %s", snapshot->descriptor->name, aggregate->name);
+		tk_fail("%s is not the snapshot message of %s", snapshot->descriptor->name,
+			aggregate->name);
 	}
 	bool good = aggregate->restore(tk_state_enter(state), snapshot);
 	tk_state_leave();
@@ -152,8 +153,8 @@ static struct rt_bytes state_save(struct tk_state *state, struct troupe_out *out
 	aggregate->save(tk_state_enter(state), out);
 	tk_state_leave();
 	if (!out->has_reply || out->reply_type != aggregate->snapshot) {
-		tk_fail("save of %s gives no %s. %s", aggregate->name, aggregate->snapshot->name,
-			out->defect);
+		tk_fail("the save function of %s did not write a %s. %s", aggregate->name,
+			aggregate->snapshot->name, out->defect);
 	}
 	return ac_out_piece(out, &out->reply);
 }
@@ -193,11 +194,12 @@ struct tk_state *tk_state_restored(struct tk_entity *entity)
 	ProtobufCMessage *snapshot =
 		protobuf_c_message_unpack(aggregate->snapshot, NULL, saved.size, saved.data);
 	if (snapshot == NULL || !tk_state_restore(state, snapshot)) {
-		tk_fail("restore refuses what save gave: %s", state_show(entity->state));
+		tk_fail("restore returns false for the snapshot that save wrote: %s",
+			state_show(entity->state));
 	}
 	protobuf_c_message_free_unpacked(snapshot, NULL);
-	tk_state_expect(
-		"the state from a snapshot is not the state from the events", entity->state, state);
+	tk_state_expect("the state from a snapshot differs from the state from the events",
+		entity->state, state);
 	return state;
 }
 
@@ -211,10 +213,11 @@ struct tk_state *tk_state_replayed(struct tk_entity *entity)
 		       tk_state_evolve(state, &test->log[i].stored);
 	}
 	if (!fits) {
-		tk_fail("%s refuses its own history when it is read again",
+		tk_fail("%s cannot replay its own events: evolve or restore returns false",
 			entity->aggregate->name);
 	}
-	tk_state_expect("the same events give another state the second time", entity->state, state);
+	tk_state_expect(
+		"the same events give a different state the second time", entity->state, state);
 	return state;
 }
 
@@ -242,7 +245,7 @@ void troupe_given_state(struct troupe_test *test, uint64_t seq, const ProtobufCM
 	entity->seq = seq;
 	state_replace(tk_state_new(entity));
 	if (!tk_state_restore(entity->state, entity->origin)) {
-		tk_fail("restore refuses %s", tk_show(test, snapshot));
+		tk_fail("restore returns false for %s", tk_show(test, snapshot));
 	}
 }
 
@@ -261,7 +264,7 @@ void troupe_when_restored(struct troupe_test *test)
 
 void troupe_then_state(struct troupe_test *test, const ProtobufCMessage *state)
 {
-	tk_expect("another state", tk_show(test, state),
+	tk_expect("the state differs", tk_show(test, state),
 		state_show(state_with_snapshots(test)->state));
 }
 

@@ -91,7 +91,7 @@ const char *tk_copy(struct troupe_test *test, struct rt_bytes bytes)
 const char *tk_take(struct troupe_test *test, struct pr_buffer *text)
 {
 	if (text->failed) {
-		tk_fail("more than 16 MiB of text to compare");
+		tk_fail("cannot compare more than 16 MiB of text");
 	}
 	const char *copy = tk_copy(test, rt_bytes_of(text->data, text->size));
 	pr_buffer_clear(text);
@@ -124,7 +124,7 @@ const ProtobufCMessage *tk_unpack(struct troupe_test *test,
 	const ProtobufCMessage *message =
 		protobuf_c_message_unpack(descriptor, &allocator, bytes.size, bytes.data);
 	if (message == NULL) {
-		tk_fail("the message is no %s", descriptor->name);
+		tk_fail("the message is not a valid %s", descriptor->name);
 	}
 	return message;
 }

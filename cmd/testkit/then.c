@@ -4,7 +4,7 @@
 const char *troupe_test_refusal(struct troupe_test *test)
 {
 	if (!test->has_run) {
-		tk_fail("this step needs a `when` before it");
+		tk_fail("this step needs a result: call a troupe_when function first");
 	}
 	return test->answer.refused || !test->answer.found ? test->answer.error : NULL;
 }
@@ -63,7 +63,7 @@ void troupe_then_events(struct troupe_test *test, const ProtobufCMessage *const 
 	for (; *events != NULL; events++) {
 		then_add_event(test, &text, *events);
 	}
-	tk_expect("another result", text.size == 0 ? "no events" : tk_take(test, &text),
+	tk_expect("the result differs", text.size == 0 ? "no events" : tk_take(test, &text),
 		then_result(test));
 }
 
@@ -74,7 +74,7 @@ void troupe_then_accepted(struct troupe_test *test, size_t event_count)
 		count++;
 	}
 	if (troupe_test_refusal(test) != NULL || count != event_count) {
-		tk_expect("another result",
+		tk_expect("the result differs",
 			tk_format(test, "%zu event%s", event_count, event_count == 1 ? "" : "s"),
 			then_result(test));
 	}
@@ -82,14 +82,14 @@ void troupe_then_accepted(struct troupe_test *test, size_t event_count)
 
 void troupe_then_refused(struct troupe_test *test, const char *text)
 {
-	tk_expect("another result", tk_format(test, "refused: %s", text), then_result(test));
+	tk_expect("the result differs", tk_format(test, "refused: %s", text), then_result(test));
 }
 
 void troupe_then_reply(struct troupe_test *test, const ProtobufCMessage *reply)
 {
 	const char *refusal = troupe_test_refusal(test);
-	tk_expect(refusal == NULL ? "another reply"
-				  : tk_format(test, "another reply (refused: %s)", refusal),
+	tk_expect(refusal == NULL ? "the reply differs"
+				  : tk_format(test, "the reply differs (refused: %s)", refusal),
 		tk_show(test, reply), tk_show(test, test->answer.message));
 }
 
@@ -104,5 +104,5 @@ void troupe_then_tags(struct troupe_test *test, const char *tags)
 	for (size_t i = 0; i < event->tag_count; i++) {
 		pr_buffer_printf(&text, "%s%s", i > 0 ? " " : "", event->tags[i]);
 	}
-	tk_expect("other tags", tags, tk_take(test, &text));
+	tk_expect("the tags differ", tags, tk_take(test, &text));
 }

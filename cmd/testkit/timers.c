@@ -127,8 +127,8 @@ void troupe_when_time_passes(struct troupe_test *test, uint64_t ms)
 		(plan = TAILQ_FIRST(&test->timers)) != NULL && plan->timer.due_ms <= end_ms;
 		count++) {
 		if (count == FIRED_MAX) {
-			tk_fail("no end after %u timers, with %s still to pass; the next is of "
-				"%s/%s: %s",
+			tk_fail("timers are still firing after %u of them, with %s still to pass; "
+				"the next belongs to %s/%s: %s",
 				count, timer_show_length(test, end_ms - test->time_ms),
 				plan->entity->aggregate->name, plan->entity->id,
 				tk_timer_show(plan->entity, &plan->timer));
@@ -163,8 +163,8 @@ void troupe_then_timer(struct troupe_test *test, const char *name, uint64_t in_m
 	struct rt_bytes plans = timer_plan(entity, name, in_ms, command, message), packed;
 	struct ps_timer expected = {0};
 	RT_ASSERT(ps_timers_next(&plans, &packed, &expected));
-	tk_expect(
-		"another timer", tk_timer_show(entity, &expected), timer_show_found(entity, name));
+	tk_expect("the timer differs", tk_timer_show(entity, &expected),
+		timer_show_found(entity, name));
 }
 
 void troupe_then_no_timer(struct troupe_test *test, const char *name)

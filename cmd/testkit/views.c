@@ -89,7 +89,7 @@ static const char *question_rows(
 	char *dir = (char *)(uintptr_t)tk_format(
 		test, "%s/troupe-given-XXXXXX", top != NULL && top[0] != '\0' ? top : "/tmp");
 	if (mkdtemp(dir) == NULL) {
-		tk_fail("no folder for the view: %s: %m", dir);
+		tk_fail("cannot create a directory for the view: %s: %m", dir);
 	}
 	question->options = (struct ps_view_options){.url = tk_format(test, "sqlite:%s", dir),
 		.projection = projection,
@@ -176,7 +176,7 @@ void troupe_then_view(struct troupe_test *test, const char *view, const char *qu
 	struct rt_errinfo info = {0};
 	const char *found = "";
 	tk_must(tk_view_ask(test, &call, &found, &info), &info);
-	tk_expect_json("another answer", answer, found);
+	tk_expect_json("the result of the view differs", answer, found);
 }
 
 void troupe_then_rows(struct troupe_test *test, const char *view, const char *sql, const char *rows)
@@ -186,5 +186,5 @@ void troupe_then_rows(struct troupe_test *test, const char *view, const char *sq
 	if (projection == NULL) {
 		tk_fail("the test has no projection \"%s\"", view);
 	}
-	tk_expect_json("other rows", rows, question_rows(&question, projection));
+	tk_expect_json("the rows differ", rows, question_rows(&question, projection));
 }

@@ -35,7 +35,8 @@ rt_err pr_attach(nng_socket socket, const char *urls, bool listen, struct rt_err
 		}
 		if (pr_url_is_tls(url)) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"%s: a queue has no TLS between sender and receiver", url);
+				"%s: a queue does not support TLS between sender and receiver",
+				url);
 		}
 		int result = attach_all(socket, url, listen);
 		if (result != 0) {

@@ -49,15 +49,11 @@ static void blocking_keep(struct troupe_answer *out, const struct troupe_answer 
 		return;
 	}
 	out->error = memcpy(block, answer->error, text);
+	uint8_t *id =
+		rt_bytes_put(block + text, rt_bytes_of(answer->payload, answer->payload_size));
+	rt_bytes_put(id, rt_bytes_of(answer->command_id, answer->command_id_size));
 	out->payload = block + text;
-	if (answer->payload_size > 0) {
-		memcpy(block + text, answer->payload, answer->payload_size);
-	}
-	out->command_id = block + text + answer->payload_size;
-	if (answer->command_id_size > 0) {
-		memcpy(block + text + answer->payload_size, answer->command_id,
-			answer->command_id_size);
-	}
+	out->command_id = id;
 	/* cppcheck-suppress memleak ; out->error is the block */
 }
 
@@ -76,10 +72,12 @@ static void blocking_refuse(const struct troupe_call *call, int code, struct tro
 {
 	char text[120] = "";
 	if (code == TROUPE_TOO_LARGE) {
-		snprintf(text, sizeof(text), "the payload has %zu bytes, a call takes %u at most",
+		snprintf(text, sizeof(text),
+			"the payload has %zu bytes, and the limit for a call is %u",
 			call->payload_size, PR_PAYLOAD_MAX);
 	} else if (code == TROUPE_BAD_REQUEST) {
-		snprintf(text, sizeof(text), "a name, an id or a position is too long");
+		snprintf(text, sizeof(text),
+			"the call's type, id, name, command id or position is too long");
 	}
 	blocking_keep(out, &(struct troupe_answer){.code = code, .error = text});
 }

@@ -97,7 +97,7 @@ static bool client_connect(struct troupe_client *client, const char *urls,
 struct troupe_client *troupe_client_open_with(const struct troupe_client_options *options,
 	const struct troupe_credentials *credentials, char *error, size_t error_size)
 {
-	struct rt_errinfo info = {.text = "open: no URL"};
+	struct rt_errinfo info = {.text = "open: no URL is given in the options"};
 	struct troupe_client *client = NULL;
 	if (options != NULL && options->url != NULL) {
 		rt_errinfo_set(&info, RT_E_NOMEM, "open: out of memory");
@@ -313,14 +313,14 @@ static void client_relay(struct troupe_client *client, const struct pr_call *cal
 	uint32_t timeout_ms, troupe_answer_fn *done, void *arg)
 {
 	uint64_t id[2];
-	struct troupe_answer own = {.error = "the client is full or closed"};
+	struct troupe_answer own = {.error = "the client's queue is full, or the client is closed"};
 	/* For these a node would refuse the whole message, with the calls of others in it. */
 	if (!pr_utf8_valid(call->type) || !pr_utf8_valid(call->id) || !pr_utf8_valid(call->name)) {
 		own.code = TROUPE_BAD_REQUEST;
 		own.error = "type, id and name must be UTF-8";
 	} else if (pr_call_size(call) > PR_PAYLOAD_MAX + PR_SHARD_OFFSETS_BYTES) {
 		own.code = TROUPE_TOO_LARGE;
-		own.error = "the call is over 256 KiB";
+		own.error = "the call is over the limit of 256 KiB";
 	} else {
 		client_make_id(client, id);
 		struct pr_pending *pending = pr_pending_of(*call, id);

@@ -176,7 +176,7 @@ static uint64_t connection_run_due(struct pr_connection *connection, uint64_t no
 	if (connection->link.broken != NULL) {
 		connection_drop(connection, connection->link.broken, now_ms);
 	} else if (connection->stage == CONNECTION_DIALING && connection->due_ms <= now_ms) {
-		connection_drop(connection, "no greeting of a node within 5 s", now_ms);
+		connection_drop(connection, "no node completed the handshake within 5 s", now_ms);
 	}
 	connection_sweep(connection);
 	if (connection->stage == CONNECTION_IDLE || connection->stage == CONNECTION_UP) {
@@ -321,7 +321,7 @@ static struct pr_connections *connections_open(
 	const struct pr_trust *trust, struct rt_errinfo *info)
 {
 	struct pr_connections *connections = calloc(1, sizeof(*connections));
-	rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory, files or threads");
+	rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory, file descriptors or threads");
 	if (connections == NULL) {
 		return NULL;
 	}

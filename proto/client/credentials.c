@@ -58,7 +58,7 @@ static rt_err credentials_load(struct rt_bytes given, const char *source, size_t
 	FILE *file = fopen(path, "rbe");
 	if (file == NULL && pr_token_is_meant(given)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s: expected the name of a file, found a token; that belongs in "
+			"%s: expected the name of a file, found a token; put the token itself in "
 			"TROUPE_TOKEN",
 			source);
 	}
@@ -215,8 +215,7 @@ rt_err pr_credentials_check_url(
 		return RT_OK;
 	}
 	return rt_errinfo_set(info, RT_E_INVAL,
-		"%.100s: the token would cross the network unencrypted; use tls+tcp://, or say "
-		"with "
-		"TROUPE_CA=none that this is meant",
+		"%.100s: the token would cross the network unencrypted; use tls+tcp://, or set "
+		"TROUPE_CA=none to allow that",
 		url);
 }

@@ -177,7 +177,7 @@ void pr_link_open(struct pr_link *link, const char *url, struct rt_tls *tls, con
 	link->ipc = link_has_scheme(url, "ipc://");
 	link->tls = pr_url_is_tls(url) ? tls : NULL;
 	if (pr_url_is_tls(url) && tls == NULL) {
-		link_break(link, "no authority is trusted", true);
+		link_break(link, "cannot verify the node: no CA is configured", true);
 	} else if (host != NULL) {
 		snprintf(link->host, sizeof(link->host), "%s", host);
 	} else {
@@ -194,7 +194,7 @@ void pr_link_open(struct pr_link *link, const char *url, struct rt_tls *tls, con
 	if (!link->ipc) {
 		link_look_up(link, url);
 	} else if (strlen(url + 6) >= sizeof(path.sun_path)) {
-		link_break(link, "the path of a socket has 107 bytes at most", true);
+		link_break(link, "the path of a socket must have at most 107 bytes", true);
 	} else {
 		memcpy(path.sun_path, url + 6, strlen(url + 6));
 		link_connect_to(link, (struct sockaddr *)&path, sizeof(path));
@@ -238,7 +238,8 @@ static void link_note_tls(struct pr_link *link)
 	const char *why = rt_tls_end_reason(link->stream);
 	/* One who hangs up without a word may be a node that is ending, or a proxy before none. */
 	if (end == RT_TLS_NOT_TLS && strstr(why, "not yet") == NULL) {
-		link_break(link, "TLS is not spoken there; a node without it takes tcp://", true);
+		link_break(
+			link, "the node does not use TLS on this port; connect with tcp://", true);
 	}
 	link_break(link, why,
 		end == RT_TLS_UNTRUSTED || end == RT_TLS_BAD_CERTIFICATE || end == RT_TLS_REFUSED);
@@ -372,7 +373,7 @@ bool pr_link_next(struct pr_link *link, uint32_t *out_request_id, struct rt_byte
 		link->greeted = memcmp(in->data, "\0SP\0\0\x31\0\0", GREETING_BYTES) == 0;
 		in->done = link->greeted ? GREETING_BYTES : 0;
 		if (!link->greeted) {
-			link_break(link, "no node takes clients at this address", true);
+			link_break(link, "this is not the RPC port of a Troupe node", true);
 		}
 	}
 	if (!link->greeted || in->size - in->done < head) {
@@ -382,7 +383,7 @@ bool pr_link_next(struct pr_link *link, uint32_t *out_request_id, struct rt_byte
 	memcpy(&size, at - sizeof(size), sizeof(size));
 	size = be64toh(size);
 	if (size < sizeof(request_id) || size > MESSAGE_MAX) {
-		link_break(link, "its answer cannot be read", false);
+		link_break(link, "the node sent a malformed response", false);
 		return false;
 	}
 	if (in->size - in->done - head < size) {

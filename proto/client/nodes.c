@@ -392,7 +392,7 @@ static rt_err nodes_open_connections(
 			"tls+tcp: this program was linked without TLS; beside libtroupe.a it needs "
 			"-Wl,-u,troupe_tls -lssl -lcrypto");
 	}
-	RT_TRY(pr_trust_init(&trust, ca, "the authority", info));
+	RT_TRY(pr_trust_init(&trust, ca, "the CA", info));
 	nodes->connections = nodes->tls_ops->open(&trust, info);
 	pr_trust_done(&trust);
 	return nodes->connections != NULL ? RT_OK : RT_E_INVAL;
@@ -403,7 +403,8 @@ static rt_err nodes_add_url(struct pr_nodes *nodes, struct rt_bytes text,
 {
 	char url[PR_URL_MAX];
 	if (nodes->count == PR_NODES_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "more than %u URLs", PR_NODES_MAX);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"more than %u URLs are given, which is the limit", PR_NODES_MAX);
 	}
 	if (!pr_url_read(text, url, info->text, sizeof(info->text))) {
 		return RT_E_INVAL;

@@ -146,9 +146,8 @@ void pr_pending_finish_expired(struct pr_pending *pending, const char *connect_e
 		pr_pending_finish_own(pending, TROUPE_E_CONNECT,
 			connect_error[0] != '\0'
 				? connect_error
-				: "not sent before the deadline: no connection, or "
-				  "earlier calls are not "
-				  "answered");
+				: "not sent before the deadline: there is no connection, or "
+				  "earlier calls are still in flight");
 	} else if (pending->outcome_known && pending->request == NULL && pending->last_code != 0) {
 		bool said = pending->last_error != NULL;
 		snprintf(text, sizeof(text), "the node was %s until the deadline%s%s%s%s",
@@ -157,7 +156,7 @@ void pr_pending_finish_expired(struct pr_pending *pending, const char *connect_e
 			connect_error[0] != '\0' ? "; " : "", connect_error);
 		pr_pending_finish_own(pending, pending->last_code, text);
 	} else {
-		snprintf(text, sizeof(text), "no answer before the deadline%s%s",
+		snprintf(text, sizeof(text), "no response before the deadline%s%s",
 			connect_error[0] != '\0' ? "; " : "", connect_error);
 		pr_pending_finish_own(pending, TROUPE_TIMEOUT, text);
 	}
@@ -182,7 +181,7 @@ void pr_pending_finish_answered(struct pr_pending *pending, const struct pr_answ
 	if (pending_is_in_doubt(pending, view->code)) {
 		char doubt[640];
 		snprintf(doubt, sizeof(doubt),
-			"an earlier try may have been written, and the next one was %s: %s",
+			"an earlier attempt may have been written, and its retry failed as %s: %s",
 			troupe_code_name((int)view->code), text);
 		pr_pending_finish_own(pending, TROUPE_UNKNOWN, doubt);
 		return;

@@ -264,7 +264,7 @@ static struct pr_pending *deliver_message(struct pr_request *request, struct rt_
 	struct pr_pending *again = NULL;
 	struct pr_answer view;
 	struct pr_answer for_all = {.code = TROUPE_E_PROTOCOL,
-		.error = rt_bytes_str("the node's message has no answer for this call")};
+		.error = rt_bytes_str("the node's message has no response for this call")};
 	int got;
 	while ((got = pr_answers_next(&cursor, &view)) > 0) {
 		struct pr_pending *pending = take_call(request, view.call_id);

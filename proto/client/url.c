@@ -49,7 +49,8 @@ static bool check_host(const char *url, const char *host, char *why, size_t why_
 	const char *port = strrchr(host, ':');
 	const char *bracket = strrchr(host, ']');
 	if (strpbrk(host, ", ;") != NULL) {
-		return url_refuse(why, why_size, "%s: one address is expected here", url);
+		return url_refuse(
+			why, why_size, "%s: expected one address, found several or a space", url);
 	}
 	if (port == NULL || port < bracket) {
 		return url_refuse(
@@ -57,11 +58,11 @@ static bool check_host(const char *url, const char *host, char *why, size_t why_
 	}
 	if (bracket == NULL && strchr(host, ':') != port) {
 		return url_refuse(why, why_size,
-			"%s: an IPv6 address stands in brackets: tcp://[%.*s]%s", url,
+			"%s: an IPv6 address must be in brackets: tcp://[%.*s]%s", url,
 			(int)(port - host), host, port);
 	}
 	return is_port(port + 1) ||
-	       url_refuse(why, why_size, "%s: \"%s\" is no port", url, port + 1);
+	       url_refuse(why, why_size, "%s: \"%s\" is not a valid port", url, port + 1);
 }
 
 /* HOST:PORT without a scheme. */
@@ -77,14 +78,14 @@ bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t w
 	text = pr_url_bare(text);
 	if (text.size == 0 || text.size >= sizeof(given)) {
 		return url_refuse(
-			why, why_size, text.size == 0 ? "an empty URL" : "a URL is too long");
+			why, why_size, text.size == 0 ? "a URL is empty" : "a URL is too long");
 	}
 	memcpy(given, text.data, text.size);
 	given[text.size] = '\0';
 	/* URLs are repeated in messages and logs. */
 	if (pr_token_find(given, PR_TOKEN_DIGITS) != NULL) {
-		return url_refuse(
-			why, why_size, "a URL has a token in it; that belongs in TROUPE_TOKEN");
+		return url_refuse(why, why_size,
+			"a URL has a token in it; remove the token, and pass it in TROUPE_TOKEN");
 	}
 	char *host = strstr(given, "://");
 	if (host == NULL && !is_address(given)) {
@@ -100,13 +101,14 @@ bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t w
 	}
 	if (strncmp(out, "http", 4) == 0) {
 		return url_refuse(why, why_size,
-			"%s is for browsers and HTTP clients; this takes the address that trouped "
+			"%s is for browsers and HTTP clients; use the RPC address that trouped "
 			"prints as \"ready\", such as tcp://127.0.0.1:7470",
 			given);
 	}
 	if (strncmp(out, "tls://", 6) == 0 || strncmp(out, "ssl://", 6) == 0 ||
 		strncmp(out, "tcp+tls://", 10) == 0) {
-		return url_refuse(why, why_size, "%s: TLS is written tls+tcp://%s", given, host);
+		return url_refuse(why, why_size,
+			"%s: the scheme for TLS is tls+tcp; write tls+tcp://%s", given, host);
 	}
 	if (strncmp(out, "tcp", 3) != 0 && !pr_url_is_tls(out)) {
 		return true;

@@ -62,12 +62,14 @@ static rt_err open_path(struct pr_bookmark *b, const char *path, struct rt_errin
 	FILE *file = fopen(path, "re");
 	if (file == NULL) {
 		return errno == ENOENT ? RT_OK
-				       : rt_errinfo_set(info, RT_E_IO, "%s: cannot be read", path);
+				       : rt_errinfo_set(info, RT_E_IO,
+						 "%s: cannot read the state file", path);
 	}
 	bool good = bookmark_read_file(b, file);
 	fclose(file);
 	return good ? RT_OK
-		    : rt_errinfo_set(info, RT_E_CORRUPT, "%s: this is no file of positions", path);
+		    : rt_errinfo_set(info, RT_E_CORRUPT,
+			      "%s: this is not the state file of a queue sender", path);
 }
 
 static void move_to_now(struct pr_bookmark *b, uint64_t now_ms)

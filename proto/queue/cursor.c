@@ -31,7 +31,7 @@ rt_err pr_cursor_open(struct pr_cursor *c, const char *state, const char *from, 
 	c->position = RT_MUST(strdup(start != NULL ? start : ""));
 	if (!c->replays && strcmp(c->position, "end") != 0 &&
 		pr_bookmark_put(&c->bookmark, c->position, strlen(c->position), wall_ms) != RT_OK) {
-		return rt_errinfo_set(info, RT_E_IO, "%s: cannot be written", state);
+		return rt_errinfo_set(info, RT_E_IO, "%s: cannot write the state file", state);
 	}
 	return RT_OK;
 }

@@ -473,10 +473,12 @@ static rt_err receiver_open(const struct troupe_queue_options *options,
 {
 	if (options == NULL || options->node == NULL ||
 		(options->listen == NULL && options->dial == NULL)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "open: no URL");
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"open: no URL is given; set `node`, and `listen` or `dial`");
 	}
 	if (options->load == NULL || options->deliver == NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL, "open: load and deliver are needed");
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "open: the callbacks `load` and `deliver` must be set");
 	}
 	struct troupe_queue *q = *out = calloc(1, sizeof(*q));
 	if (q == NULL) {
@@ -500,7 +502,8 @@ static rt_err receiver_open(const struct troupe_queue_options *options,
 		return rt_errinfo_wrap(info, RT_E_INVAL, "open");
 	}
 	q->thread_started = pthread_create(&q->thread, NULL, receiver_run, q) == 0;
-	return q->thread_started ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "open: no thread");
+	return q->thread_started ? RT_OK
+				 : rt_errinfo_set(info, RT_E_NOMEM, "open: cannot start a thread");
 }
 
 struct troupe_queue *troupe_queue_open_with(const struct troupe_queue_options *options,

@@ -184,7 +184,8 @@ static void stop_gone(struct pr_sender *s, struct rt_bytes why)
 	const char *path = s->cursor.bookmark.path;
 	s->stats.failed = RT_E_INVAL;
 	snprintf(s->stats.error, sizeof(s->stats.error), "%.*s%s%s", (int)why.size,
-		(const char *)why.data, path == NULL ? "" : ", without the state file ",
+		(const char *)why.data,
+		path == NULL ? "" : "; to start again, remove the state file ",
 		path == NULL ? "" : path);
 }
 
@@ -199,7 +200,7 @@ static void sender_take_page(struct pr_sender *s, struct rt_bytes bytes)
 {
 	struct pr_page page;
 	if (!pr_page_read(bytes, &page) || page.position.size > PR_CURSOR_POSITION_MAX) {
-		sender_stop(s, RT_E_PROTO, rt_bytes_str("the node's answer cannot be read"));
+		sender_stop(s, RT_E_PROTO, rt_bytes_str("the node sent a malformed response"));
 		return;
 	}
 	s->stats.pages++;
@@ -399,7 +400,8 @@ static rt_err sender_start(
 	pr_heads_init(&s->heads, ENTITIES, heads_ms);
 	if (strlen(s->cursor.position) > PR_CURSOR_POSITION_MAX ||
 		strlen(s->push.name) > PR_DELIVERY_SENDER_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "open: position or name too long");
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"open: the start position or the sender's name is too long");
 	}
 	const struct troupe_client_options client = {.url = o->node};
 	s->client = troupe_client_open(&client, info->text, sizeof(info->text));
@@ -408,7 +410,8 @@ static rt_err sender_start(
 	}
 	RT_TRY(pr_push_open(&s->push, o, send_done, pipe_event, s, info));
 	s->thread_started = pthread_create(&s->thread, NULL, sender_run, s) == 0;
-	return s->thread_started ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "open: no thread");
+	return s->thread_started ? RT_OK
+				 : rt_errinfo_set(info, RT_E_NOMEM, "open: cannot start a thread");
 }
 
 rt_err pr_sender_open(

@@ -98,7 +98,7 @@ class PutBack(unittest.TestCase):
         self.deposit(100, 100, 100)
         ended = subprocess.run(words + ["--url", self.node.url], capture_output=True, text=True, timeout=60)
         self.assertNotEqual(ended.returncode, DONE)
-        self.assertRegex(ended.stderr, r"not in the history of this store.*without the state file " + state)
+        self.assertRegex(ended.stderr, r"not in the history of this store.*remove the state file " + state)
 
 
 class OlderNode(unittest.TestCase):

@@ -148,7 +148,7 @@ class Loads(unittest.TestCase):
             node.restart()
             status, answer = request(node, "POST", "/loads", key="monday", parts={
                 "ssim": read(schedule.schedule("us2015-ha")), "assignment": read(assignment("us2015-ha")) + b"\n"})
-            self.assertEqual((status, "another content" in answer["error"]), (422, True), answer)
+            self.assertEqual((status, "different files" in answer["error"]), (422, True), answer)
 
     # ---- files that are wrong ----
 

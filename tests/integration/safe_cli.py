@@ -176,7 +176,7 @@ class Trust(Case):
         token = self.node.token("schemer", "read")
         self.do(f"types --timeout 600 --url tcp://127.0.0.1:{self.node.port}", token, DENIED, r"tls\+tcp://")
         with Node(args=SMALL) as plain:
-            self.do(f"types --timeout 600 --url tls+{plain.url}", token, DENIED, "TLS is not spoken")
+            self.do(f"types --timeout 600 --url tls+{plain.url}", token, DENIED, "does not use TLS")
             self.ends(self.start(f"cluster invite --url {plain.url}"), REFUSED, "--tls auto")
 
 

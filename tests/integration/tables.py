@@ -187,7 +187,7 @@ class Tables(unittest.TestCase):
         code, report, said = self.read(SCHEDULE, rows, "--lenient")
         self.assertEqual((code, report["rows"], report["wrongRows"], report["unassigned"]), (0, 12, 2, 2))
         self.assertIn('column std: expected a time like 0700, found "7 h" (also in line 8)', said)
-        self.assertIn("left out: 0 records of the schedule, 2 of 12 rows", said)
+        self.assertIn("skipped as invalid: 0 records of the schedule, 2 of 12 assignment rows", said)
         kind, = report["kinds"]
         self.assertEqual([kind[key] for key in ("code", "name", "found", "line", "count")],
                          ["E_ASSIGNMENT_ROW", "std", "7 h", 2, 2])
@@ -310,7 +310,7 @@ class Tables(unittest.TestCase):
         with Node(args=BOTH) as node:
             done = self.load(node, airplanes=AIRPLANES.replace(b"D-", b""))
             self.assertEqual(done.returncode, 0, done.stderr)
-            self.assertIn("airplanes: warning: none of the schedule's airplanes is in it", done.stderr)
+            self.assertIn("airplanes: warning: the file names none of the schedule's airplanes", done.stderr)
             self.assertNotIn("airports: warning", done.stderr)
             self.assertNotIn("warning", self.load(node).stderr)
 

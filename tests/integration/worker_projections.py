@@ -96,7 +96,7 @@ class Packages(unittest.TestCase):
             self.start("new", language, "of_" + language, "one", "1")
             self.has(at, "new", language, "of_" + language, "one")
         self.start("new", languages[1], "of_" + languages[0], "two", "2")
-        self.logged("stands back")
+        self.logged("stops writing")
         self.has(self.open("c"), "new", languages[0], "of_" + languages[0], "two")
 
     def test_python_and_then_typescript_project_into_one_database(self) -> None:
@@ -136,7 +136,7 @@ class Packages(unittest.TestCase):
         self.node, self.ids = self.enterContext(Node(args=["--shards", "4", "--workers", "1"])), []
         at = self.open("a")
         self.assertEqual(self.start("new", "js", "rows", "", "1", at).wait(), 1)
-        self.logged("must be rebuilt: its tables are of another history")
+        self.logged("must be rebuilt: its tables were built from an event history")
         self.start("new", "js", "rows", "two", "1")
         self.assertEqual(self.start("new", "js", "rows", "", "1", "rebuild").wait(), 0)
         self.has(at, "new", "js", "rows", "two")

@@ -65,7 +65,7 @@ class Kit(unittest.TestCase):
         for what, said in {"change": "changes the state", "count": "second time", "tuple": "its encoding",
                            "set": "its encoding", "hide": "hidden: not declared", "default": "plain dict"}.items():
             self.assertRaisesRegex(AssertionError, said, given(Faulty).when, Faulty.do(what))
-        self.assertRaisesRegex(AssertionError, "of a snapshot", given, Faulty, Did("share"), Did("append"))
+        self.assertRaisesRegex(AssertionError, "after a snapshot", given, Faulty, Did("share"), Did("append"))
         self.assertEqual(Faulty().a, [])
 
     def test_a_process_manager_with_a_memory_is_found(self) -> None:
@@ -94,12 +94,12 @@ class Declarations(unittest.TestCase):
 
         for said, part in {
             "needs a type hint": aggregate(add=command(lambda self, n: None)),
-            "is no event: ": aggregate(add=command(number)),
+            "is not an event: ": aggregate(add=command(number)),
             "cannot be async": aggregate(add=command(waits)),
             "Cart.n needs a default": aggregate(__annotations__={"n": int}),
             "name that no method has": aggregate(__annotations__={"n": int}, n=query(number)),
             "'Nope' is not defined": aggregate(__annotations__={"n": "Nope"}, n=0),
-            "is no event of faulty": process(Faulty)(waits),
+            "is not an event of faulty": process(Faulty)(waits),
         }.items():
             self.assertRaisesRegex(TypeError, said, Worker, part)
 

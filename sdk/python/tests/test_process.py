@@ -268,7 +268,7 @@ class RecordedSteps(Case):
         slips: dict[str, Run] = {
             "used twice": lambda send, step: asyncio.gather(step("a", int), step("a", int)),
             "without calling it": lambda send, step: step("a", 5),  # type: ignore[call-overload]
-            "key or nothing": lambda send, step: step("a", lambda key, amount: 0),
+            "key or no parameter": lambda send, step: step("a", lambda key, amount: 0),
             "cannot be stored": lambda send, step: step("a", lambda: Receipt(Decimal(1)))}
         for message, run in slips.items():
             @process(Tally)

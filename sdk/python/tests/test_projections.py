@@ -76,15 +76,15 @@ class WithSqlite(Projected):
         await self.until(inside.is_set)
         await old.reached(at := await self.add(3), 60)
         self.assertEqual(self.rows(), of(1, 1, 2, 3))
-        self.assertRaisesRegex(troupe.Timeout, "of version 1", new.wait, at, 0)
+        self.assertRaisesRegex(troupe.Timeout, "at version 1", new.wait, at, 0)
         free.set()
         while (rows := await asyncio.to_thread(self.rows)) != of(2, 1, 2, 3):
             self.assertEqual(rows, of(1, 1, 2, 3))
-        await self.logged("stands back: its tables are of version 2")
+        await self.logged("stops writing: its tables are at version 2")
         await new.reached(await self.add(4, 5, 6, 7), 60)
         await self.until(lambda: not self.leftovers())
         self.assertEqual(self.rows(), of(2, *range(1, 8)))
-        self.assertRaisesRegex(ValueError, "of version 2", old.rebuild)
+        self.assertRaisesRegex(ValueError, "at version 2", old.rebuild)
 
     async def test_an_operator_aborts_rebuilds_and_goes_back(self) -> None:
         old = self.seen()
@@ -105,7 +105,7 @@ class WithSqlite(Projected):
             await new.reached(at, 60)
             self.assertEqual(self.rows(), of(2, 1))
         await self.state("outdated")
-        self.assertIn("tables are of version 2, and this program has 1", str(await self.verb("status")))
+        self.assertIn("tables are at version 2, and this program has 1", str(await self.verb("status")))
         await self.verb("rebuild")
         await self.until(lambda: self.rows() == of(1, 1))
 
@@ -231,7 +231,7 @@ class WithSqlite(Projected):
         async with await self.work(self.seen(1, lambda n, db: db.connection.rollback())):
             await self.logged("rolled the transaction back")
         await self.work(self.seen(1, lambda n, db: (db.connection.commit(), 1 / 0)))
-        await self.logged("committed part of a page")
+        await self.logged("committed the transaction")
         self.assertEqual(self.rows(), of(1, 1))
 
     async def test_wait_asks_for_a_rebuild_when_the_history_is_another(self) -> None:

@@ -76,7 +76,7 @@ class Declarations(unittest.TestCase):
         self.assertEqual(wire.parse(effect._request, [0] * 10 + [wire.MANY])[10], [409])
         self.assertEqual(json.loads(effect.of(Plan).payload)["handled"], [409])
         self.assertEqual(len(test.when_answered(409).events), 1)
-        self.assertRaisesRegex(ValueError, "needs an outcome", Effect, effect.url, handled=[409])
+        self.assertRaisesRegex(ValueError, "needs an `outcome`", Effect, effect.url, handled=[409])
         self.assertRaisesRegex(ValueError, "200 counts as done", Effect, effect.url, outcome=Plan.booked, handled=[200])
 
     def test_the_patience_may_come_from_the_environment(self) -> None:

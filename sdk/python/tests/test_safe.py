@@ -92,10 +92,10 @@ class Safe(Bed):
         await self.relay(lambda serve: asyncio.start_server(serve, "127.0.0.2", self.node.port),
                          lambda: asyncio.open_connection(self.node.host, self.node.port))
         elsewhere = f"tls+tcp://127.0.0.2:{self.node.port}"
-        for options, words in [({"ca": "sha256:" + "0" * 64}, "its authority is not"), ({"ca": ""}, "TROUPE_CA"),
+        for options, words in [({"ca": "sha256:" + "0" * 64}, "have the fingerprint"), ({"ca": ""}, "TROUPE_CA"),
                                ({"nodes": elsewhere}, "mismatch"),
                                ({"nodes": elsewhere, "ca": self.fingerprint}, "mismatch"),
-                               ({"nodes": "tls+" + plain.url}, "TLS is not spoken")]:
+                               ({"nodes": "tls+" + plain.url}, "does not use TLS")]:
             async with AsyncClient(timeout=HOUR, **options) as client:
                 with self.assertRaisesRegex(Unavailable, words):
                     await asyncio.wait_for(client.status(), 60)
@@ -111,7 +111,7 @@ class Safe(Bed):
         async with AsyncClient("ipc://" + path, token="as:doomed") as client:
             await client.types()
             loses.append("doomed")
-            with self.assertRaisesRegex(Unknown, "earlier try .* revoked"):
+            with self.assertRaisesRegex(Unknown, "earlier attempt .* revoked"):
                 await client.send("c", OPEN)
 
     async def test_a_worker_serves_with_its_token_and_ends_when_that_is_revoked(self) -> None:

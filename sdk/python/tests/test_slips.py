@@ -154,9 +154,9 @@ class Slips(unittest.TestCase):
         for cls in (Sizes, Doubtful):
             self.serve(cls)
             self.assertEqual(self.call(cls.add("tea")), (OK, ""))
-        self.assert_warned("is no field")
+        self.assert_warned("is not a field")
         given(Sizes).when(Sizes.add("tea"))
-        self.assert_kit_fails(Doubtful, Doubtful.add("tea"), "Doubtful.sizes is no field.*ClassVar")
+        self.assert_kit_fails(Doubtful, Doubtful.add("tea"), "Doubtful.sizes is not a field.*ClassVar")
 
     def test_every_mutable_default_is_copied(self) -> None:
         @dataclass(frozen=True)
@@ -284,12 +284,12 @@ class Slips(unittest.TestCase):
                 return [Reply(1, [Added("a")]), Refused("no"), Added, "done", Added(None)][how]
 
         self.serve(Forgetful)
-        for message, said in [(Forgetful.dropped(), r"line \d+: Added\(...\) is made and dropped; return it"),
+        for message, said in [(Forgetful.dropped(), r"line \d+: Added\(...\) is created but not used; return it"),
                               (Forgetful.unraised(), "raise it"), (Forgetful.unset(), "Timer")]:
             self.assert_fails(message, INTERNAL, said)
         self.assert_kit_fails(Forgetful, Forgetful.add("tea"), "dropped")
         self.serve(Doubtful)
-        for message, said in [(Doubtful.nothing(), "returned None"), (Doubtful.bare(), "hinted Reply"),
+        for message, said in [(Doubtful.nothing(), "returned None"), (Doubtful.bare(), "hint Reply"),
                               (Doubtful.mixed(), "has a yield")]:
             self.assertEqual([self.call(message)[0] for _ in range(2)], [OK, OK])
             self.assert_warned(said)
@@ -323,7 +323,7 @@ class Slips(unittest.TestCase):
                 self.count += 1
 
         for cls, said in [(Misnamed, "rename apply to evolve"), (Valued, "returned a value"),
-                          (Rebinding, "assigning to self"), (Unhinted, "Unhinted.count is no field")]:
+                          (Rebinding, "assigning to self"), (Unhinted, "Unhinted.count is not a field")]:
             self.serve(cls)
             self.assertEqual(self.call(cls.add("tea"))[0], OK)
             self.assert_warned(said)
@@ -430,7 +430,7 @@ class Slips(unittest.TestCase):
         self.serve(Cart, patience=3)
         with mock.patch("troupe._turns.monotonic", side_effect=[now := time.monotonic(), now + 7]):
             self.call(Cart.add("tea"))
-        self.assert_warned("cart/: Add took 7.0 s, and the patience is 3 s.*TROUPE_PATIENCE")
+        self.assert_warned("cart/: Add took 7.0 s, but the turn timeout is 3 s.*TROUPE_PATIENCE")
 
     def test_messages_name_the_real_mistake(self) -> None:
         sepa, visa = (make_dataclass(name, [("kind", Literal[name])]) for name in ("Sepa", "Visa"))

@@ -47,7 +47,7 @@ class Mistakes(unittest.TestCase):
             ("before the year 9999", lambda: Timer("t", RING, at=datetime.max.replace(tzinfo=timezone.utc))),
             ("expected a timedelta, found 5", lambda: Timer("t", RING, after=5)),
             ("found -3600.0 seconds", lambda: Timer("t", RING, after=-HOUR, days=1)),
-            ("days: expected a finite number from 0 on, found -1", lambda: Timer("t", RING, days=-1)),
+            ("days: expected a finite number of at least 0, found -1", lambda: Timer("t", RING, days=-1)),
             ("found nan", lambda: Timer("t", RING, seconds=math.nan)),
             ("found inf", lambda: Timer("t", RING, hours=math.inf)),
             ("365000 days at most", lambda: Timer("t", RING, days=1e30)),
@@ -75,7 +75,7 @@ class Mistakes(unittest.TestCase):
         for problem, fields in [
             *[("url: expected http", {"url": url}) for url in ("a.example", "ftp://a/", "http://", "http://a:70000")],
             *[("url: character 10, .* needs urllib", {"url": "http://a/" + one}) for one in " é\n\\"],
-            ("^effect: url: it has a user or password, which would stand in the log$", {"url": "http://a:b@c/"}),
+            ("^effect: url: must not have a user or password, .* event log$", {"url": "http://a:b@c/"}),
             ("2049 characters", {"url": "http://a/".ljust(2049, "a")}),
             ("method: expected capital letters", {"method": "post"}),
             ("not CONNECT", {"method": "CONNECT"}),
@@ -87,7 +87,7 @@ class Mistakes(unittest.TestCase):
             ("json: expected a JSON value", {"json": {"a": {1}}}),
             ("the limit is 131072", {"body": bytes(128 << 10)}),
             ("done: expected a whole number from 200 to 599, found 20", {"done": [20]}),
-            ("done: expected statuses", {"done": []}),
+            ("done: expected at least one", {"done": []}),
             ("tries: expected", {"tries": 0}),
             ("within: expected more than 0", {"within": timedelta(days=31)}),
             ("timeout: expected more than 0", {"timeout": timedelta()}),
@@ -160,12 +160,12 @@ class Kit(unittest.TestCase):
 
         numbers = iter(range(9))
         for problem, step in [
-            ("other timers fired", lambda test: test.when_passed(days=1).then_fired()),
-            ("other timers", lambda test: test.then_timers(Timer("t", RING, hours=2))),
-            ("other timers", lambda test: test.then_timers(Timer("t", Alarm.ring("b"), hours=1))),
-            ("other effects", lambda test: test.when(Effect(URL, json=1).of(Clocked)).then_effects(Effect(URL))),
-            ("no effect waits", lambda test: test.when_answered()),
-            ("again and again", lambda test: test.when(Clocked.ring("spin", 5000)).when_passed()),
+            ("fired timers differ", lambda test: test.when_passed(days=1).then_fired()),
+            ("the timers differ", lambda test: test.then_timers(Timer("t", RING, hours=2))),
+            ("the timers differ", lambda test: test.then_timers(Timer("t", Alarm.ring("b"), hours=1))),
+            ("the effects differ", lambda test: test.when(Effect(URL, json=1).of(Clocked)).then_effects(Effect(URL))),
+            ("no effect is pending", lambda test: test.when_answered()),
+            ("keeps firing", lambda test: test.when(Clocked.ring("spin", 5000)).when_passed()),
             ("decides differently", lambda test: test.when(Clocked.now())),
         ]:
             with self.subTest(problem), self.assertRaisesRegex(AssertionError, problem):

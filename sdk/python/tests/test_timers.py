@@ -96,6 +96,6 @@ class Timers(Bed):
         _, failed, _ = await asyncio.gather(*(self.client.send("f", one) for one in (
             Alarm.ring("before"), Alarm.ring("lost", again=1), Alarm.ring("after"))), return_exceptions=True)
         self.assertIsInstance(failed, troupe.Internal)
-        self.assertIn("without timers and effects", str(failed))
+        self.assertIn("too old to store timers and effects", str(failed))
         self.assertEqual(await self.client.query("f", Alarm.said()), ["before", "after"])
         self.assertEqual(await self.timers("f"), {})

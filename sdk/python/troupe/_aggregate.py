@@ -85,7 +85,7 @@ class Context:
 
     def _of_command(self, index: int) -> bytes:
         if self._ask is None:
-            raise RuntimeError("only commands have an id and random numbers: put what evolve needs into the event")
+            raise RuntimeError("only a command has command_id, random and uuid: put what evolve needs into the event")
         return bytes(self._ask[index])
 
 
@@ -279,7 +279,8 @@ def event(name: str = "", *, version: int = 1, tags: Iterable[str] | Callable[[A
         raise TypeError("@event: expected a whole number as version, and {old version: function} as upcast")
     steps = dict(upcast or {})
     if version <= len(steps) or sorted(steps) != list(range(version - len(steps), version)):
-        raise ValueError(f"versions count from 1, and upcast must lead to {version} without a gap: found {list(steps)}")
+        raise ValueError(f"@event: versions start at 1, and upcast must have a step for each version up to {version} "
+                         f"without a gap: found {list(steps)}")
 
     def mark(cls: T) -> T:
         setattr(cls, "_troupe_event", EventOptions(name, version, tags, steps))

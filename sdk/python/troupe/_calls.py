@@ -203,7 +203,7 @@ class Calls:
         if self.closed:
             raise RuntimeError("the client is closed")
         if len(body) > _CALL_MAX:
-            return Answer(code=TooLarge.code, error=b"a call of %d bytes; a payload has 262144 at most" % len(body))
+            return Answer(code=TooLarge.code, error=b"the call has %d bytes; the payload limit is 262144" % len(body))
         body += wire.number(8, kind) + wire.number(9, json)
         deadline, tries, doubt = loop.time() + timeout + wait, 0, False
         answer, never = Answer(), set[Address]()  # nodes that will not serve it, however long it waits
@@ -215,8 +215,8 @@ class Calls:
             if answer.code == Unauthenticated.code and self.credentials.refresh().field != token:
                 continue
             if doubt and answer.code in (Unauthenticated.code, Forbidden.code):
-                return answer._replace(code=Unknown.code, error=b"an earlier try may have been written, and the next "
-                                                                b"one was not let in: " + answer.error)
+                return answer._replace(code=Unknown.code, error=b"an earlier attempt may have been written, and its "
+                                                                b"retry was denied access: " + answer.error)
             if answer.code not in _AGAIN:
                 return answer
             if kind == wire.COMMAND and not doubt and answer.code in (Unknown.code, Timeout.code):
@@ -235,7 +235,7 @@ class Calls:
                 break
         if doubt and answer.code != Timeout.code:
             answer = answer._replace(code=Unknown.code)
-        return answer._replace(error=answer.error or before.error or f"no answer in {timeout + wait:g} s".encode())
+        return answer._replace(error=answer.error or before.error or f"no response in {timeout + wait:g} s".encode())
 
     async def _try(self, node: Address, apart: bool, one: _Try) -> Answer:
         loop = one.answer.get_loop()

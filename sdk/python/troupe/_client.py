@@ -42,7 +42,7 @@ def reply_to(message: Command[Any] | Query[Any] | None, payload: bytes) -> Any:
 def _checked(answer: wire.Answer, message: Command[Any] | Query[Any] | None = None, id: bytes = b"") -> wire.Answer:
     if not answer.code:
         return answer
-    error = BY_CODE.get(answer.code, Error)(answer.why or f"code {answer.code} at sequence number {answer.seq}")
+    error = BY_CODE.get(answer.code, Error)(answer.why or f"error code {answer.code} at sequence number {answer.seq}")
     error.seq, error.command_id = answer.seq, id
     if isinstance(error, Refused):
         error.reply = reply_to(message, answer.payload)
@@ -141,7 +141,7 @@ class AsyncClient:
         if command_id is not None and not command_id:
             raise ValueError("command_id: expected 1 to 64 bytes, found none")
         if expected is not None and expected < 0:
-            raise ValueError(f"expected: a sequence number is 0 or more, found {expected}")
+            raise ValueError(f"`expected` must be a sequence number of 0 or more, found {expected}")
         options = (wire.number(7, 0 if expected is None else expected + 1) + wire.text(13, text_of(depends_on))
                    + wire.number(15, settled) + wire.number(17, command_id is None) + _traced(traceparent))
         chosen = command_id.encode() if isinstance(command_id, str) else command_id or os.urandom(16)
@@ -180,7 +180,7 @@ class AsyncClient:
         elif at is None or isinstance(at, int) and at > 0:
             moment = wire.number(1, at or 0)
         else:
-            raise ValueError(f"at: expected a sequence number from 1, or a time with its zone; found {at}")
+            raise ValueError(f"at: expected a positive sequence number, or a datetime with a time zone; found {at}")
         body = _call(name_of(type), id, "", moment) + _reading(stale, after)
         answer = _checked(await self._ask(wire.STATE, body, timeout, bool(after)))
         if isinstance(type, str):
@@ -284,7 +284,7 @@ class AsyncClient:
             except (Busy, Unavailable, Unknown) as error:
                 if not insist or answer.lasting or self._calls.closed:
                     raise
-                log.warning("no events can be read: %s; trying again", error)
+                log.warning("cannot read events: %s; retrying", error)
                 await asyncio.sleep(.1)
 
     async def _page(self, filter: bytes, position: str, wait: float, insist: bool = True) -> Page:
@@ -308,7 +308,7 @@ class AsyncClient:
                            after: Position | str) -> AsyncIterator[Page]:
         _type_first(type, id)
         if follow and stale:
-            raise ValueError("a stale read does not wait for events, so it cannot follow")
+            raise ValueError("`stale` cannot be combined with `follow`: a stale read does not wait for events")
         wait, more = _POLL if follow else 0, True
         while more or follow:
             body = _call(name_of(type), id, "", wire.number(1, seq) + wire.number(3, wait * 1000))

@@ -147,7 +147,7 @@ def _dict(key: Codec, item: Codec) -> Codec:
             raise expected("an object", value)
         found = dict(zip(map(key.read, value), _each(repeat(item.read), value.items())))
         if len(found) < len(value):
-            raise expected("keys that differ", list(value))
+            raise expected("distinct keys", list(value))
         return found
 
     def write(value: Any) -> str:

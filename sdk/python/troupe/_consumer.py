@@ -144,7 +144,7 @@ class Consumer:
                 raise
             except Error as error:
                 if str(error) != said:
-                    log.warning("%s: %s; trying again", self.name, said := str(error))
+                    log.warning("%s: %s; retrying", self.name, said := str(error))
                 failures += 1
                 await asyncio.sleep(pause(failures, 1))
 
@@ -167,13 +167,13 @@ class Consumer:
             try:
                 work = await self.call("Poll", poll, 2, _POLL_MS / 1000)
             except NotFound:
-                log.warning("%s: the session has ended; joining again", self.name)
+                log.warning("%s: the node has ended this worker's session; joining again", self.name)
                 break
             except (BadRequest, Unauthenticated, Forbidden):
                 raise
             except Error as error:
                 if failures == 1:
-                    log.warning("%s: %s; trying again", self.name, error)
+                    log.warning("%s: %s; retrying", self.name, error)
                 failures += 1
                 await asyncio.sleep(pause(failures))
                 continue
@@ -195,7 +195,7 @@ class Consumer:
             if task in self._tasks:  # Otherwise its session has ended.
                 self._tasks.remove(task)
                 if task.cancelled() or task.exception():
-                    self.report(ticket, FAILED, "it was cancelled" if task.cancelled() else repr(task.exception()))
+                    self.report(ticket, FAILED, "task was cancelled" if task.cancelled() else repr(task.exception()))
 
         task = asyncio.create_task(work)
         self._tasks.add(task)
@@ -219,7 +219,7 @@ class Consumer:
                 pass  # The Poll finds that out too.
             except Error as error:
                 if failures == 3:
-                    log.warning("%s cannot report its results: %s; trying again", self.name, error)
+                    log.warning("%s cannot report its results: %s; retrying", self.name, error)
                 failures += 1
                 await asyncio.sleep(pause(failures))
                 continue

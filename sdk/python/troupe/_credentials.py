@@ -53,7 +53,7 @@ def _load(path: str, source: str) -> str:
             return data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8", "replace")
         why = f"{path:.200} has more than {_FILE_MAX} bytes"
     if re.search(r"(?i)troupe_[0-9a-f]{16}", path):
-        why = "expected the name of a file, found a token; that belongs in TROUPE_TOKEN"
+        why = "expected the name of a file, found a token; put the token itself in TROUPE_TOKEN"
     raise ValueError(f"{source}: {why}")
 
 
@@ -78,8 +78,8 @@ def _checked_token(text: str, source: str) -> str:
     text = re.sub(r"(?i)^bearer\s", "", text.strip(AROUND + "\x1a")).strip(AROUND)
     if re.fullmatch(r"(?ai)troupe_[0-9a-f]{48}|as:[a-z0-9._@-]{1,64}", text):
         return text.lower()
-    raise ValueError(f"{source}: a token is troupe_ and 48 hexadecimal digits; found {len(text)} characters"
-                     + ("" if text.lower().startswith("troupe_") else " that begin otherwise"))
+    raise ValueError(f"{source}: a token must be troupe_ and 48 hexadecimal digits; found {len(text)} characters"
+                     + ("" if text.lower().startswith("troupe_") else " that do not start with troupe_"))
 
 
 def _fingerprint(text: str, source: str) -> str:
@@ -89,7 +89,7 @@ def _fingerprint(text: str, source: str) -> str:
     if re.fullmatch("[0-9a-f]{64}", digits):
         return digits
     if named:
-        raise ValueError(f"{source}: a fingerprint is sha256: and 64 hexadecimal digits, found {len(digits)}")
+        raise ValueError(f"{source}: a fingerprint must be sha256: and 64 hexadecimal digits, found {len(digits)}")
     return ""
 
 
@@ -141,7 +141,7 @@ class Credentials:
                 for body in found))
         except (ssl.SSLError, ValueError, TypeError):
             raise ValueError(f"{source}: expected certificates in PEM (-----BEGIN CERTIFICATE-----), found "
-                             + ("a damaged one" if found else "none")) from None
+                             + ("a damaged certificate" if found else "none")) from None
         self._fingerprint, self._trusted = "", text
 
     def refresh(self) -> Credentials:
@@ -158,8 +158,8 @@ class Credentials:
         if node.tls and not (self.context or self._fingerprint):
             self._trust(*self._authority)
         if self.field and not (node.tls or node.local or self._in_the_clear):
-            raise ValueError(f"{node.url}: the token would cross the network unencrypted; use tls+tcp://, or say with "
-                             "TROUPE_CA=none that this is meant")
+            raise ValueError(f"{node.url}: the token would cross the network unencrypted; use tls+tcp://, or set "
+                             "TROUPE_CA=none to allow that")
 
     def follow(self, node: Address) -> Address:
         """A node that another has named. While a cluster gets TLS its nodes take it on the ports of their old URLs."""
@@ -176,9 +176,10 @@ class Credentials:
         elif hasattr(inner, "get_unverified_chain"):
             chain = [ssl.PEM_cert_to_DER_cert(one.public_bytes()) for one in inner.get_unverified_chain() or ()]
         else:
-            raise Untrusted("this Python cannot go by a fingerprint; give the file of troupe cluster authority")
+            raise Untrusted("this version of Python cannot verify a CA by its fingerprint; use the PEM file "
+                            "that `troupe cluster authority` prints")
         for certificate in chain:
             if hashlib.sha256(certificate).hexdigest() == self._fingerprint:
                 self.context = _context(certificate)
                 return
-        raise Untrusted(f"not trusted: its authority is not sha256:{self._fingerprint}")
+        raise Untrusted(f"not trusted: the node's CA does not have the fingerprint sha256:{self._fingerprint}")

@@ -40,25 +40,25 @@ def _checked_url(url: str) -> str:
     if not isinstance(url, str):
         raise TypeError(f"effect: url: expected text, found {type(url).__name__}")
     if re.match(r"[^/?#]*//[^/?#]*@", url):
-        raise ValueError("effect: url: it has a user or password, which would stand in the log")
+        raise ValueError("effect: url: must not have a user or password, which would be stored in the event log")
     if len(url) > 2048:
-        raise ValueError(f"effect: url: it has {len(url)} characters, and the limit is 2048")
+        raise ValueError(f"effect: url: has {len(url)} characters, and the limit is 2048")
     if found := re.search(r"[^!-~]|\\", url):
         raise ValueError(f"effect: url: character {found.start() + 1}, {found[0]!r}, needs urllib.parse.quote")
     found = _URL.fullmatch(url)
     if not found or not 0 < int(found[2] or 1) < 65536:
-        raise ValueError("effect: url: expected http:// or https://, a host, and perhaps a port from 1 to 65535")
+        raise ValueError("effect: url: expected http:// or https://, a host, and optionally a port from 1 to 65535")
     return url
 
 
 def _checked_headers(headers: Mapping[str, str]) -> dict[str, str]:
     if len(headers) > 64:
-        raise ValueError(f"effect: it has {len(headers)} headers, and the limit is 64")
+        raise ValueError(f"effect: the request has {len(headers)} headers, and the limit is 64")
     for name, value in headers.items():
         if not isinstance(name, str) or not re.fullmatch(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+", name):
             raise ValueError(f"effect: headers: expected the name of a header, found {name!r:.80}")
         if _OWN_HEADERS.fullmatch(name):
-            raise ValueError(f"effect: header {name}: the node sets that one")
+            raise ValueError(f"effect: header {name}: the node sets this header itself, so remove it")
         if not isinstance(value, str):
             raise TypeError(f"effect: header {name}: expected text, found {type(value).__name__}")
         if found := re.search("[\x00-\x08\n-\x1f\x7f\ud800-\udfff]", value):
@@ -149,14 +149,14 @@ class Effect:
         self.body = _body(json, body)
         self.done = tuple(_whole("done", status, 200, 599) for status in done or ())
         if done is not None and not self.done:
-            raise ValueError("effect: done: expected statuses, found none")
+            raise ValueError("effect: done: expected at least one HTTP status, found none")
         self.tries, self.within, self.timeout = tries, within, timeout
         self.outcome = None if outcome is None else _outcome(outcome)
         self.handled = tuple(_whole("handled", status, 200, 599) for status in handled)
         if self.handled and not self.outcome:
-            raise ValueError("effect: handled: it needs an outcome, which is the command that handles the status")
+            raise ValueError("effect: `handled` needs an `outcome`, which is the command that handles the status")
         for status in set(self.handled) & set(self.done or range(200, 300)):
-            raise ValueError(f"effect: handled: {status} counts as done")
+            raise ValueError(f"effect: handled: {status} counts as done (a success), so it cannot be a handled failure")
         self._request = b"".join([
             wire.text(1, method), wire.text(2, url), *[wire.text(3, line) for line in self._lines()],
             wire.blob(4, self.body), *[wire.number(5, status) for status in self.done],
@@ -166,7 +166,7 @@ class Effect:
             wire.text(9, self.outcome.name) + wire.blob(10, self.outcome.payload) if self.outcome else b"",
             *[wire.number(11, status) for status in self.handled]])
         if len(self._request) > _SIZE_MAX:
-            raise ValueError(f"effect: it has {len(self._request)} bytes, and the limit is {_SIZE_MAX}")
+            raise ValueError(f"effect: the request has {len(self._request)} bytes, and the limit is {_SIZE_MAX}")
 
     @property
     def json(self) -> Any:

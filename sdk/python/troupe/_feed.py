@@ -81,14 +81,14 @@ class Interest:
                 found = {(name, kind.name) for name, model in self.models.items() if model
                          for kind in model.events.values() if cls in kind.cls.__mro__}
                 if not found and not ((get_origin(cls) or cls) is dict and None in self.models.values()):
-                    raise TypeError(f"{where}: {cls} is no event of {', '.join(self.models)}")
+                    raise TypeError(f"{where}: {cls} is not an event of {', '.join(self.models)}")
                 wanted |= found
         return wanted
 
     def check(self) -> None:
         """Raises now what would keep a process manager or projection from running."""
         if not 1 <= len(self.models) <= 16:
-            raise TypeError(f"{self._function.__name__}: expected 1 to 16 types to follow, found {len(self.models)}")
+            raise TypeError(f"{self._function.__name__}: expected 1 to 16 aggregate types, found {len(self.models)}")
         self._wanted
 
     def reads(self, served: Container[str]) -> bytes:
@@ -110,7 +110,7 @@ class Interest:
         try:
             if event.data.startswith(b'{"unreadable":"') and (model or self._function):
                 if len(said := json.loads(event.data)) == 1:
-                    raise Unreadable(f"the node cannot read it: {said['unreadable']}")
+                    raise Unreadable(f"the node cannot read the event: {said['unreadable']}")
             if model:
                 return replace(event, data=model.read_event(event.name.encode(), event.version, event.data))
             return replace(event, data=json.loads(event.data or b"{}"))

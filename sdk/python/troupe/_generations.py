@@ -286,7 +286,7 @@ class Generations:
 
     def _shadow_at(self, place: str) -> Shadow:
         if not re.fullmatch(r"troupe_rebuild_[0-9a-f]+_[0-9]+_[0-9a-f]+", place):
-            raise ValueError(f"troupe_projections names {place!r:.80}, which is no place of a rebuild")
+            raise ValueError(f"troupe_projections names {place!r:.80}, which is not a valid name of shadow tables")
         if self.db.sqlite:
             return SqliteShadow(self.db, self.definition.schema, self.name, place, self._home)
         return PostgresShadow(self.db, self.definition.schema, self.name, place)
@@ -309,10 +309,10 @@ class Generations:
         def allowed(state: Json) -> bool:
             newest, next = state["live"]["version"], state["next"]
             if next and (ordered or next["version"] > self.definition.version):
-                raise Refused(f"{self.name} is being rebuilt already, to version {next['version']}; to end that, run: "
+                raise Refused(f"{self.name} is already being rebuilt, to version {next['version']}; to cancel, run: "
                               f"troupe projection abort {self.name}")
             if not ordered and newest > self.definition.version:
-                raise ValueError(f"projection {self.name}: its tables are of version {newest}, and this program has "
+                raise ValueError(f"projection {self.name}: its tables are at version {newest}, and this program has "
                                  f"{self.definition.version}; to go back, run: troupe projection rebuild {self.name}")
             self._check_claim(state)
             if not ordered:  # The program does not know its cluster here. The one that fills the new tables says so.
@@ -348,13 +348,14 @@ class Generations:
 
     def _rebuild_in_place(self, state: Json, shadow: Shadow, why: object) -> None:
         if not self.definition.schema.reset and (others := shadow.referrers()):
-            raise ValueError(f"it cannot be rebuilt beside the live tables, because {why}; nor in place, because "
-                             f"{others[0]} has a foreign key to them. Give it `reset`")
+            raise ValueError(f"the projection cannot be rebuilt beside the live tables, because {why}; nor in "
+                             f"place, because {others[0]} has a foreign key to them. Give it `reset`")
         shadow.reset()
         self._start_over(self.definition.version)
         state["last"] += 1
         state.update(live={**self._claim(state), "generation": state["last"]}, next=None, gone=None)
-        log.warning("projection %s is rebuilt in place, so readers see its tables fill: %s", self.name, why)
+        log.warning("projection %s is rebuilt in place, so readers see incomplete tables meanwhile, because %s",
+                    self.name, why)
 
     def fall_back(self, generation: int, why: CannotShadow) -> None:
         """Gives up a shadow and rebuilds in place. Without `reset` that could write an unnamed table twice."""

@@ -32,7 +32,7 @@ def resolve(hint: Any, names: dict[str, Any], where: str, extras: bool = False) 
 
 
 def undefined(where: str, error: NameError) -> TypeError:
-    return TypeError(f"{where}: {error}; types in hints must be there at run time, at the top of the module "
+    return TypeError(f"{where}: {error}; types in hints must be defined at run time, at the top of the module "
                      "or in the class")
 
 

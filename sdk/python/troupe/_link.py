@@ -22,7 +22,7 @@ _PING = wire.batch([wire.number(8, wire.PING)])
 
 def address(url: str) -> Address:
     if re.search(r"(?i)troupe_[0-9a-f]{48}", url):
-        raise ValueError("a URL has a token in it; that belongs in `token` or TROUPE_TOKEN")
+        raise ValueError("a URL has a token in it; remove the token, and pass it in `token` or TROUPE_TOKEN")
     scheme, _, rest = (url if "://" in url else "tcp://" + url).partition("://")
     if scheme.lower() == "ipc" and rest:
         return Address("ipc://" + rest, rest, 0)
@@ -71,13 +71,13 @@ async def _secure(to: Address, credentials: Credentials, protocol: Callable[[], 
                 shown.abort()
         await loop.create_connection(protocol, to.place, to.port, ssl=credentials.context, server_hostname=host)
     except ssl.SSLCertVerificationError as error:
-        raise Untrusted(f"not trusted: {error.verify_message}; TROUPE_CA or `ca` says whom to trust") from None
+        raise Untrusted(f"not trusted: {error.verify_message}; TROUPE_CA or `ca` must name the cluster's CA") from None
     except ssl.SSLError as error:
         if error.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):
-            raise Untrusted("not trusted: TLS is not spoken there; a node without it takes tcp://") from None
+            raise Untrusted("not trusted: the node does not use TLS on this port; connect with tcp://") from None
         raise
     except ConnectionResetError:
-        raise ConnectionError("the other side hung up during the handshake of TLS") from None
+        raise ConnectionError("the node closed the connection during the TLS handshake") from None
 
 
 class Link(asyncio.BufferedProtocol):
@@ -106,7 +106,7 @@ class Link(asyncio.BufferedProtocol):
         try:
             await asyncio.wait([opening], timeout=max(silence, 2))
             if not opening.done():
-                raise ConnectionError("the connection is not accepted")
+                raise ConnectionError("timed out while connecting")
             opening.result()
         except BaseException:
             if not opening.cancel() and not opening.cancelled() and not opening.exception():
@@ -168,7 +168,7 @@ class Link(asyncio.BufferedProtocol):
         self._ticks += 1
         self._quiet = self._quiet + 1 if self._waiting else 0
         if self._quiet > self._silence or any(due < self._ticks for _, due, _ in self._waiting.values()):
-            self.close("the node does not answer")
+            self.close("the node does not respond")
         elif self._quiet == self._silence // 2:
             self._send(_PING)
 
@@ -189,13 +189,13 @@ class Link(asyncio.BufferedProtocol):
         buffer += self._chunk[:nbytes]
         if not self._greeted and len(buffer) >= 8:
             if buffer[:8] != b"\0SP\0\0\x31\0\0":
-                return self.close(f"this is no port for clients of Troupe: it says {bytes(buffer[:8])!r}")
+                return self.close(f"this is not the RPC port of a Troupe node: it sent {bytes(buffer[:8])!r}")
             self._greeted = True
             del buffer[:8]
         while len(buffer) >= skip + 12:
             size, request = struct.unpack_from(">QI", buffer, skip)
             if not 4 <= size <= _MESSAGE_MAX:
-                return self.close(f"a message of {size} bytes; the limit is {_MESSAGE_MAX}")
+                return self.close(f"the node sent a message of {size} bytes; the limit is {_MESSAGE_MAX}")
             end = skip + 8 + size
             if len(buffer) < end:
                 break

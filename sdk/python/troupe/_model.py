@@ -48,14 +48,14 @@ class Handler:
 
 def checked_name(name: str, pattern: str, what: str) -> str:
     if not re.fullmatch(pattern, name):
-        raise TypeError(f"the name of {what} must fit {pattern}, found {name!r}")
+        raise TypeError(f"the name of {what} must match {pattern}, found {name!r}")
     return name
 
 
 def packed_tags(tags: Iterable[str]) -> bytes:
     encoded = [tag.encode() for tag in ([tags] if isinstance(tags, str) else tags)]
     if len(encoded) > 16 or not all(0 < len(tag) <= 64 for tag in encoded):
-        raise ValueError(f"an event has at most 16 tags of 1 to 64 bytes, found sizes {list(map(len, encoded))}")
+        raise ValueError(f"an event may have at most 16 tags of 1 to 64 bytes, found sizes {list(map(len, encoded))}")
     return b"".join([wire.blob(4, tag) for tag in encoded])
 
 
@@ -140,7 +140,7 @@ def _event_classes(hint: Any, where: str) -> Iterator[Any]:
         elif dataclasses.is_dataclass(one):
             yield one
         elif one not in (type(None), ..., Any, object, Timer, Effect):
-            raise TypeError(f"{where}: {one} is no event: events need @dataclass, and a value for the caller "
+            raise TypeError(f"{where}: {one} is not an event: events need @dataclass, and a value for the caller "
                             "is returned as Reply[Value, Event]")
 
 
@@ -189,7 +189,7 @@ class Model:
         cls, schema = self.cls, Schema(strict=True)
         self._fields = {field.name for field in dataclasses.fields(cls)}
         if "context" in self._fields:
-            raise TypeError(f"{cls.__name__}.context: that name is taken by Aggregate")
+            raise TypeError(f"{cls.__name__}.context: the name is reserved by Aggregate; rename the field")
         for field in dataclasses.fields(cls):
             if hasattr(field.default, "__wrapped__") or field.default is field.default_factory:
                 raise TypeError(f"{cls.__name__}.{field.name} needs a default, and a name that no method has")
@@ -216,7 +216,7 @@ class Model:
         where = function.__qualname__
         name = "".join(part[:1].upper() + part[1:] for part in attribute.split("_"))
         if checked_name(name, r"[A-Za-z0-9]{1,64}", where).encode() in self.handlers[kind]:
-            raise TypeError(f"{where}: another method is called {name} too")
+            raise TypeError(f"{where}: another method also has the command or query name {name}")
         if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(f"{where} cannot be async: it decides from the state and its arguments alone")
         parameters = list(inspect.signature(function).parameters.values())[1:]
@@ -249,7 +249,7 @@ class Model:
             if cls not in self.by_class:
                 kind = self.by_class[cls] = EventType(cls, self._output(cls, where), self._constraints.of(cls, where))
                 if self.events.setdefault(kind.name.encode(), kind) is not kind:
-                    raise TypeError(f"{where}: two events are called {kind.name}")
+                    raise TypeError(f"{where}: two event classes have the same name {kind.name}")
 
     def event_type(self, event: object) -> EventType:
         if isinstance(event, Exception):
@@ -262,7 +262,7 @@ class Model:
             raise TypeError(f"expected an event of {self.cls.__name__}, found {event!r:.80}; a value for the caller "
                             "is returned as Reply(value, *events)")
         if type(event) not in self.by_class:
-            raise TypeError(f"{type(event).__name__} is no event of {self.cls.__name__}: "
+            raise TypeError(f"{type(event).__name__} is not an event of {self.cls.__name__}: "
                             "name it in the return hint of a command, or in the hint of evolve")
         return self.by_class[type(event)]
 

@@ -50,7 +50,7 @@ class StepFunction:
             required = [one for one in inspect.signature(function).parameters.values()
                         if one.default is one.empty and one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
             if len(required) > 1 or required and required[0].kind is inspect.Parameter.KEYWORD_ONLY:
-                raise TypeError(f"step {name!r}: its function takes the idempotency key or nothing, "
+                raise TypeError(f"step {name!r}: its function must take the idempotency key or no parameter, "
                                 f"found {', '.join(one.name for one in required)}")
             self._takes_key = bool(required)
         hinted = function.func if isinstance(function, functools.partial) else function
@@ -113,9 +113,9 @@ class _Run:
     def start(self, count: int, work: Callable[[], Awaitable[T]], after: asyncio.Task[Any] | None = None
               ) -> asyncio.Task[T]:
         if self.over:
-            raise RuntimeError("send or step after the process manager's function has ended; is an await missing?")
+            raise RuntimeError("send or step was called after the process manager ended; is an await missing?")
         if count == _STEPS_MAX:
-            self.defect = RuntimeError(f"more than {_STEPS_MAX} commands or steps for one event")
+            self.defect = RuntimeError(f"cannot run more than {_STEPS_MAX} commands or steps for one event")
         if self.defect:
             raise self.defect
         self.tasks.append(asyncio.create_task(self._guarded(work, after)))
@@ -218,7 +218,7 @@ class Process:
                  start: Start = "beginning") -> None:
         self.name = checked_name(name, r"[a-z][a-z0-9_]{0,31}", "a process manager")
         if type(version) is not int or not 0 < version < 1 << 32:
-            raise ValueError(f"{name}: version: expected a whole number from 1, found {version!r:.80}")
+            raise ValueError(f"{name}: version: expected a whole number of at least 1, found {version!r:.80}")
         start_fields(start)
         self.version, self._start = version, start
         self._interest, self._function = interest, function
@@ -229,7 +229,7 @@ class Process:
         try:
             signature.bind(*[None] * (2 + self._takes_step))
         except TypeError:
-            raise TypeError(f"{name}: a process manager takes (event, send) or (event, send, step), "
+            raise TypeError(f"{name}: a process manager must take (event, send) or (event, send, step), "
                             f"found ({', '.join(signature.parameters)})") from None
 
     async def _react(self, event: Stored[bytes], port: Port) -> None:
@@ -270,6 +270,6 @@ def process(source: Source, *sources: Source, name: str = "", tag: str = "", ver
 
     def make(function: Callable[..., Awaitable[None]]) -> Process:
         if not inspect.iscoroutinefunction(function):
-            raise TypeError(f"{function.__name__}: a process manager is an async function")
+            raise TypeError(f"{function.__name__}: a process manager must be an async function")
         return Process(name or function.__name__, Interest([source, *sources], tag, function), function, version, start)
     return make

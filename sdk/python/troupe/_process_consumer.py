@@ -137,7 +137,7 @@ class ProcessConsumer(Consumer):
             if self._process._interest.wants(event):
                 await self._process._react(event, _NodePort(self, delivery))
         except _Ended:
-            self.report(delivery.ticket, FAILED, "the delivery was taken back")
+            self.report(delivery.ticket, FAILED, "the node withdrew the event from this worker")
         except Exception as error:
             differs, at = isinstance(error, _Differs), event.position
             why = str(error) if differs else f"{type(error).__name__}: {error}"

@@ -53,20 +53,20 @@ class Projection:
             return repr(error)
         live, next, version = state["live"], state["next"], self._definition.version
         if position is None or position == TORN:
-            return position or "no worker has made its tables yet"
+            return position or "no worker has created its tables yet"
         if live["version"] < version:
-            return f"its tables are of version {live['version']}, and this program has {version}"
+            return f"its tables are at version {live['version']}, and this program has {version}"
         if next and next["awaited"] and next["version"] <= version:
             return "it is being rebuilt"
         at, noted = Cursor(position), state.get("gone") or {}
-        why = ", ".join(f"it is at {one}:{at[one]} of {to}" for one, to in wanted.items() if at[one] < to)
+        why = ", ".join(f"it is at {one}:{at[one]} and needs {one}:{to}" for one, to in wanted.items() if at[one] < to)
         gone = noted["why"] if noted.get("position") == position else ""
         # A worker of another cluster may have left the note, so an answer of the cluster counts more.
         if position and (gone or not why or slow) and (said := why_gone(self._interest, position)) is not None:
             gone = said
         if gone and not next:
-            raise Gone(f"projection {self.name} needs a rebuild: its tables are of another history than the "
-                       f"cluster's ({gone}); run: troupe projection rebuild {self.name}")
+            raise Gone(f"projection {self.name} needs a rebuild: its tables were built from an event history that the "
+                       f"cluster no longer has ({gone}); run: troupe projection rebuild {self.name}")
         return "it is being rebuilt" if gone else why
 
     async def reached(self, position: Positions, timeout: float = 10) -> None:
@@ -128,21 +128,21 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     start_fields(start)
     schema = Schema(_texts("setup", setup), _texts("reset", reset), _texts("tables", tables))
     if schema.setup and schema.tables and not schema.reset:
-        raise TypeError("`tables` is for tables that migrations made; with `setup`, give `reset`, which undoes it")
+        raise TypeError("`tables` is for tables that migrations create; with `setup`, give `reset`, which undoes it")
     if type(version) is not int or not 1 <= version < 1 << 31:
-        raise ValueError(f"version: expected a whole number from 1, found {version!r:.80}")
+        raise ValueError(f"version: expected a whole number of at least 1, found {version!r:.80}")
     if on_error not in ("stop", "park"):
         raise ValueError(f'on_error: expected "stop" or "park", found {on_error!r:.80}')
     if not patience >= 0:
-        raise ValueError(f"patience: expected seconds, found {patience}")
+        raise ValueError(f"patience: expected 0 or more seconds, found {patience}")
 
     def make(function: Callable[[Stored[Any], Any], object]) -> Projection:
         if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
-            raise TypeError(f"{function.__name__}: a projection is a plain function; it runs in a thread of its own")
+            raise TypeError(f"{function.__name__}: a projection must be a plain function, not async or a generator")
         try:
             inspect.signature(function).bind(None, None)
         except TypeError:
-            raise TypeError(f"{function.__name__}: a projection takes two arguments, (event, db)") from None
+            raise TypeError(f"{function.__name__}: a projection must take two arguments, (event, db)") from None
         definition = Definition(name or function.__name__, Interest([source, *sources], tag, function), function,
                                 schema, _source(function), version, parallel)
         return Projection(definition, connect, min(patience, 86_400), on_error == "park", start)

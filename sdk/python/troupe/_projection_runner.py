@@ -132,7 +132,7 @@ class _Session(Consumer):
             return position, ""
         except Replaced:
             self._runner.wake.set()
-            raise Error("its tables were replaced") from None
+            raise Error("the projection's tables were replaced by a rebuild") from None
         except Exception as error:
             if not await self._has_lost_shadow():
                 self._runner.complain(error)
@@ -200,7 +200,7 @@ class _Session(Consumer):
                 return self._fail(delivery, refusal)
         except Exception as error:
             if await self._has_lost_shadow():
-                return self.report(delivery.ticket, FAILED, "its tables were replaced")
+                return self.report(delivery.ticket, FAILED, "the projection's tables were replaced by a rebuild")
             return self._fail(delivery, error)
         for index, text, _ in delivery.park:
             log.warning("projection %s parks the event at %s: %s", self.name, delivery.events[index].position, text)
@@ -240,7 +240,7 @@ class _Session(Consumer):
             elif order.verb == "redrive":
                 reply = tables.redrive(_which(arguments))
             elif order.verb != "drop":
-                raise Refused(f"this worker does not know the verb {order.verb}")
+                raise Refused(f"this worker does not support the operation {order.verb}")
             elif _which(arguments) or arguments.get("all") is True:
                 reply = tables.drop(_which(arguments))
             else:
@@ -289,9 +289,9 @@ class _Runner:
         if not self._owner or self.cluster in (None, "", self._owner):
             return ""
         name = _consumer_name(self.projection.name)
-        return (f"its tables belong to the cluster {self._owner}, and this is {self.cluster}. In a trial restore, give "
-                f"the worker another database. If that cluster is gone for good, run `troupe projection rebuild "
-                f"{name}`, or if no event was lost, `troupe projection take-over {name}`")
+        return (f"its tables belong to the cluster {self._owner}, but the worker is connected to {self.cluster}. To "
+                "test a restored backup, give the worker another database. If the first cluster is gone for good, run "
+                f"`troupe projection rebuild {name}`, or if no event was lost, `troupe projection take-over {name}`")
 
     async def claim(self) -> None:
         """The cluster has accepted the position of tables that belong to none yet."""
@@ -316,12 +316,12 @@ class _Runner:
     def complain(self, error: Exception, who: object = None) -> None:
         if self._said.get(who) != _text(error):
             self._said[who] = _text(error)
-            log.error("projection %s stops and tries again: %s", self.projection.name, _text(error),
+            log.error("projection %s stops and will retry: %s", self.projection.name, _text(error),
                       exc_info=error.__cause__ or error)
 
     def recover(self, who: object) -> None:
         if self._said.pop(who, None):
-            log.info("projection %s goes on", self.projection.name)
+            log.info("projection %s has recovered and continues", self.projection.name)
 
     def _look(self, tables: Tables) -> Json:
         if not self._database[0]:
@@ -336,26 +336,26 @@ class _Runner:
         definition, live, next = self.projection._definition, state["live"], state["next"]
         plan, name, plans = _Plan(self._database[1], live, state["createdMs"]), self.projection.name, []
         if self._owner and self.cluster is None:
-            return [plan._replace(problem="it has yet to ask which cluster this is")]
+            return [plan._replace(problem="the worker does not know the cluster's id yet")]
         if foreign := self.foreign():
             self._note(f"projection {name} stops: {foreign}")
             return [plan._replace(problem=foreign)]
         if definition.builds(next):
             plans.append(plan._replace(generation=next))
         rebuild = f"run: troupe projection rebuild {_consumer_name(name)}"
-        versions = f"its tables are of version {live['version']}, and this program has {definition.version}"
+        versions = f"its tables are at version {live['version']}, and this program has {definition.version}"
         if definition.writes(live):
             plans.append(plan)
         if plans:
             return plans
         if live["version"] > definition.version:
             plans.append(plan._replace(outdated=True, problem=f"{versions}; to go back, {rebuild}"))
-            self._note(f"projection {name} stands back: {versions}")
+            self._note(f"projection {name} stops writing: {versions}")
         elif live["version"] == definition.version:
-            self._note(f"projection {name} stands back: its tables belong to another projection now")
+            self._note(f"projection {name} stops writing: its tables belong to another projection now")
         else:
             advice = (f"the rebuild was aborted; {rebuild}"
-                      if state.get("aborted") == definition.version else "another release rebuilds them" if next
+                      if state.get("aborted") == definition.version else "another release is rebuilding them" if next
                       else "a rebuild needs `reset`, the SQL that undoes `setup`, or `tables`")
             plans.append(plan._replace(problem=f"{versions}; {advice}"))
             self._note(f"projection {name} waits: {plans[0].problem}")

@@ -60,11 +60,11 @@ class Review:
                       "give it a type hint to make it a field") + ", or the hint ClassVar if it is a constant"
             if is_mutable(value) or evolve.is_own_object(value) and name in evolve.attributes:
                 if not re.search("(?i)cache|memo", name):
-                    self._share(f"{where} is no field, so all entities share it", value, advice)
+                    self._share(f"{where} is not a field, so all entities share it", value, advice)
                 if not name.isupper():
-                    self.slips.append(f"{where} is no field, so all entities share it: {advice}")
+                    self.slips.append(f"{where} is not a field, so all entities share it: {advice}")
             elif name in evolve.assigned and not hasattr(value, "__get__"):
-                self.slips.append(f"{where} is no field, so no snapshot can be taken: {advice.partition(',')[0]}")
+                self.slips.append(f"{where} is not a field, so no snapshot can be taken: {advice.partition(',')[0]}")
 
     def _share(self, what: str, value: object, advice: str) -> None:
         self.shared[f"{what}, and it was changed: {advice}"] = Watch([value])
@@ -128,5 +128,5 @@ class Review:
                 elif getattr(made, "__func__", None) is not Timer.clear and not (
                         isinstance(made, type) and (made in self._model.by_class or made in (Reply, Timer, Effect))):
                     continue
-                yield (f"{function.__qualname__}, line {node.lineno}: {ast.unparse(node.value.func)}(...) is made and "
-                       f"dropped; {verb} it")
+                yield (f"{function.__qualname__}, line {node.lineno}: {ast.unparse(node.value.func)}(...) is created "
+                       f"but not used; {verb} it")

@@ -71,7 +71,7 @@ def _exact(value: object) -> Decimal:
     try:
         return Decimal(repr(value))
     except ArithmeticError:
-        raise expected("a number in range", value) from None
+        raise expected("a number within the range of Decimal", value) from None
 
 
 def read_str(value: Any) -> str:

@@ -61,7 +61,7 @@ class Sessions:
             _message(_HELLO + wire.number(9, 1), json.dumps(one, separators=(",", ":")).encode())
             for one in (hello, _without_releases(hello)))
         if len(self._hello) > _HELLO_MAX:
-            raise TooLarge(f"the types are described in {len(self._hello)} bytes, and the limit is {_HELLO_MAX}")
+            raise TooLarge(f"the type declarations take {len(self._hello)} bytes, and the limit is {_HELLO_MAX}")
         self._types = ", ".join(one["name"] for one in hello["types"])
         self._states = states
         self._ready = ready
@@ -116,7 +116,7 @@ class Sessions:
                     return
                 if said != str(error):
                     said = str(error)
-                    log.warning("%s: %s; trying again", to.url, said)
+                    log.warning("%s: %s; retrying", to.url, said)
             except Exception as error:
                 if not self._failure.done():
                     self._failure.set_exception(error)

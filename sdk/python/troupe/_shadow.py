@@ -132,7 +132,7 @@ class SqliteShadow(Shadow):
             own = set(self.db.column("SELECT name FROM pragma_function_list WHERE NOT builtin"))
             builtin = other.column("SELECT name FROM pragma_function_list GROUP BY name HAVING min(builtin)")
             if replaced := own.intersection(builtin).difference(["floor"]):  # SQLAlchemy's does the same.
-                raise CannotShadow(f"the connection replaces the function {min(replaced)}")
+                raise CannotShadow(f"the connection overrides the built-in SQL function {min(replaced)}")
             self._create(other, self.schema.setup)
             for table in set(map(str.lower, self.schema.tables)) - set(map(str.lower, self._tables(other))):
                 statements = self.db.column("SELECT sql FROM sqlite_master WHERE lower(tbl_name) = ? "
@@ -162,7 +162,7 @@ class SqliteShadow(Shadow):
         if not enforced or all(parent in tables for parent, _ in keys):
             return enforced
         if any(parent in tables and re.search("CASCADE|SET", actions) for parent, actions in keys):
-            raise CannotShadow("its tables have foreign keys with actions, and foreign keys to other tables")
+            raise CannotShadow("its tables have both cascading foreign keys, and foreign keys to other tables")
         return False
 
     def exists(self) -> bool:
@@ -178,7 +178,7 @@ class SqliteShadow(Shadow):
 
     def connect(self) -> Connection:
         if not self.exists():
-            raise FileNotFoundError(f"{self._path} is gone")
+            raise FileNotFoundError(f"the rebuild's database file {self._path} no longer exists")
         other = self.db.open_file(self._path)
         other.execute(f"PRAGMA foreign_keys = {self._enforces_keys(other):d}")
         other.execute(f"PRAGMA recursive_triggers = {self.db.column('PRAGMA recursive_triggers')[0]}")
@@ -195,7 +195,7 @@ class SqliteShadow(Shadow):
     def explain(self, error: BaseException) -> str:
         found = re.search(r"no such (?:function|collation sequence): (\w+)", str(error))
         if found and found[1].lower() in map(str.lower, self.db.column(self._FUNCTIONS)):
-            return f"only the connection of `connect` has {found[1]}"
+            return f"the SQL function or collation {found[1]} exists only on the connection of `connect`"
         if "troupe_live_view" in str(error):
             return "the function reads a view that `setup` does not create"
         found = re.search(r"cannot modify (.+?) because it is a view|cannot UPSERT a view|no such table: main\.(\S+)",
@@ -399,7 +399,7 @@ class PostgresShadow(Shadow):
         self._check_strays("the function", True)
 
     def explain(self, error: BaseException) -> str:
-        return "the function commits or checks all constraints" if "troupe_guard" in str(error) else ""
+        return "the function commits, or runs SET CONSTRAINTS ALL IMMEDIATE" if "troupe_guard" in str(error) else ""
 
     def swap(self) -> None:
         self.db.execute("SET LOCAL lock_timeout = '3s'")  # Readers queue behind a swap that waits for a long query.
@@ -423,7 +423,7 @@ class PostgresShadow(Shadow):
             self._check_plain(kept)
             self._copy(tables)
         else:
-            raise CannotShadow("`reset` drops some of what `setup` creates, and keeps some")
+            raise CannotShadow("`reset` drops only some of what `setup` creates")
         for child, key, definition in keys:
             self.db.execute(f"ALTER TABLE {child} ADD CONSTRAINT {key} {definition}")
         for _, _, definition in views:
@@ -456,7 +456,7 @@ class PostgresShadow(Shadow):
             self._check_emptied(table)
             columns = self.db.execute(_COLUMNS, table)
             if [one[:2] for one in columns] != [one[:2] for one in self.db.execute(_COLUMNS, self.prefix + table)]:
-                raise CannotShadow(f"the live table {table} has other columns than the new one")
+                raise CannotShadow(f"the live table {table} has different columns than the rebuilt table")
             listed = ", ".join(column for column, _, _ in columns)
             inserts.append(f"INSERT INTO {table} ({listed}) OVERRIDING SYSTEM VALUE "
                            f"SELECT {listed} FROM {self.place}.{table}")

@@ -103,11 +103,11 @@ class Tables(Generations):
         if not row or prefix is None and (
                 row[1] not in (0, generation["version"])
                 or self._stored_state().get("live", {}).get("generation") != generation["generation"]):
-            raise Replaced("its tables were replaced")
+            raise Replaced("the projection's tables were replaced by a rebuild")
         if row[0] == TORN or not last and db.column(
                 f"SELECT 1 FROM {prefix or ''}troupe_parked WHERE name = ? AND shard < 0", self.name):
-            raise RuntimeError("the function committed part of a page, which it must not do; correct it and run: "
-                               f"troupe projection rebuild {self.name}")
+            raise RuntimeError("the function committed the transaction, which it must not do, so events may be half "
+                               f"applied; fix the function and run: troupe projection rebuild {self.name}")
         return row[0]
 
     @contextlib.contextmanager
@@ -120,7 +120,7 @@ class Tables(Generations):
             yield
         db.execute(f"DELETE FROM {prefix or ''}troupe_parked WHERE {_ONE}", *marker)
         if db.changed != 1:
-            raise RuntimeError("the function rolled the transaction back")
+            raise RuntimeError("the function rolled the transaction back, which it must not do")
 
     def _found_other_connection(self, sql: str) -> None:
         text = (f"the function writes through another connection ({sql:.60}), outside of the projection's transaction, "
@@ -232,7 +232,7 @@ class Tables(Generations):
     def redrive(self, which: Sequence[int] | None) -> Json:
         live, counts = self.read()[0]["live"], {"applied": 0, "failed": 0}
         if not self.definition.writes(live):
-            raise Refused(f"the tables of {self.name} are of version {live['version']}, and this worker has "
+            raise Refused(f"the tables of {self.name} are at version {live['version']}, and this worker has "
                           f"{self.definition.version}")
         with self.db.transaction():
             keys = self._chosen(which)

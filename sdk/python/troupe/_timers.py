@@ -29,7 +29,7 @@ def milliseconds(what: str, span: timedelta | None = None, **units: float | None
         if isinstance(count, bool) or not isinstance(count, (int, float)):
             raise TypeError(f"{what}: {unit}: expected a number, found {count!r:.80}")
         if not 0 <= count < math.inf:
-            raise ValueError(f"{what}: {unit}: expected a finite number from 0 on, found {count}")
+            raise ValueError(f"{what}: {unit}: expected a finite number of at least 0, found {count}")
         if count > _LONGEST / timedelta(**{unit: 1}):
             raise ValueError(f"{what}: expected {_LONGEST.days} days at most, found {count} {unit}")
         total += timedelta(**{unit: count})
@@ -69,8 +69,8 @@ def meaning(command: Command[Any]) -> tuple[str, object]:
 
 def _checked_name(name: str) -> str:
     if not isinstance(name, str) or not _NAME.fullmatch(name) or len(name.encode()) > 64:
-        raise ValueError("the name of a timer has 1 to 64 bytes without blanks or control characters, and no $ first: "
-                         f"found {name!r:.100}")
+        raise ValueError("the name of a timer must have 1 to 64 bytes, without whitespace, control characters or a "
+                         f"leading $; found {name!r:.100}")
     return name
 
 

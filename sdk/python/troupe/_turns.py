@@ -86,8 +86,8 @@ def _events_in(handler: Handler, result: Any) -> Sequence[object]:
     if not events and handler.forgotten:
         raise TypeError(handler.forgotten)
     if handler.needs_reply and not any(isinstance(one, Exception) for one in events):
-        slips.report(f"{handler.function.__qualname__} is hinted Reply and returned none, so its caller gets None: "
-                     "return Reply(value, *events)")
+        slips.report(f"{handler.function.__qualname__} has the return hint Reply but returned no Reply, so its "
+                     "caller gets None: return Reply(value, *events)")
     return events
 
 
@@ -191,7 +191,7 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> by
         context._grown += len(packed)
     if plans:
         if not timers:
-            raise RuntimeError("this node is of a release without timers and effects, and would lose them: upgrade it")
+            raise RuntimeError("the node is too old to store timers and effects, and would lose them; upgrade the node")
         out.append(pack_plans(model, plans))
     if watch:
         _undo(handler, watch, not copies and not ask[0])
@@ -281,8 +281,8 @@ class States:
         key, _, _, _, _, events, asks, *_ = _parse_turn(turn)
         state = self._kept.get(base | key)
         names = dict.fromkeys(_parse_ask(ask)[1].decode() for ask in asks)
-        log.warning("%s: %s took %.1f s, and the patience is %g s, so the node has turned to another worker; for slow "
-                    "code or a debugger raise `patience`, or set TROUPE_PATIENCE=600",
+        log.warning("%s: %s took %.1f s, but the turn timeout is %g s, so the node has given the work to another "
+                    "worker; for slow code or a debugger raise `patience`, or set TROUPE_PATIENCE=600",
                     f"{MODELS[type(state)].name}/{state.context.id}" if state is not None else "a turn",
                     ", ".join(filter(None, names)) or f"applying {len(events)} events", seconds, self._patience)
 
@@ -353,12 +353,12 @@ class States:
         try:
             saved = model.save(state)
             if len(saved) > _SNAPSHOT_MAX:
-                raise Invalid(f"it has {len(saved)} bytes, and the limit is {_SNAPSHOT_MAX}")
+                raise Invalid(f"the state has {len(saved)} bytes, and the limit is {_SNAPSHOT_MAX}")
             return blob(2, saved)
         except Exception as error:
             if model not in self._unsaved:
                 self._unsaved.add(model)
-                log.error("%s/%s: no snapshot is taken: %s", model.name, state.context.id, error)
+                log.error("%s/%s: cannot take a snapshot: %s", model.name, state.context.id, error)
             return b""
 
     def _account(self, state: Aggregate) -> None:

@@ -48,7 +48,7 @@ def _long_varint(data: bytes, at: int, first: int) -> tuple[int, int]:
         value |= (byte & 127) << shift
         if byte < 128:
             return value, at
-    raise Malformed("a number has more than 10 bytes")
+    raise Malformed("malformed message from the node: a varint has more than 10 bytes")
 
 
 def parse(data: bytes, defaults: list[Any]) -> list[Any]:
@@ -72,7 +72,7 @@ def parse(data: bytes, defaults: list[Any]) -> list[Any]:
             elif tag & 3 == 1:
                 value = data[at:(at := at + (4 if tag & 4 else 8))]
             else:
-                raise Malformed(f"byte {at}: unknown wire type")
+                raise Malformed(f"malformed message from the node: unknown wire type at byte {at}")
             index = (tag >> 3) - 1
             if 0 <= index < known:
                 if defaults[index] is not MANY:
@@ -84,7 +84,7 @@ def parse(data: bytes, defaults: list[Any]) -> list[Any]:
     except IndexError:
         at = -1
     if at != end:
-        raise Malformed("a message is cut off")
+        raise Malformed("malformed message from the node: it is truncated")
     return row
 
 
@@ -157,5 +157,5 @@ def answers(body: bytes, count: int) -> list[Answer]:
     if len(found) == 1 and found[0].code and not found[0].call_id:
         return found * count
     if len(found) != count:
-        raise Malformed(f"{len(found)} answers to {count} calls")
+        raise Malformed(f"the node sent {len(found)} responses to {count} calls")
     return found

@@ -112,7 +112,7 @@ class Scenario(Generic[A]):
         self._reject_unseen_refusal()
         _same(message.type, self._model.name, "the message is for another aggregate")
         if isinstance(message, Query) and not self.state.context.seq:
-            raise AssertionError("a node answers NotFound to a query of an entity without events")
+            raise AssertionError("cannot query an entity without events: a node responds with NotFound")
         if time:
             self.state.context.time_ms = epoch_ms(time)
         self._begin()
@@ -131,7 +131,7 @@ class Scenario(Generic[A]):
                                              seconds=seconds)
         if until is not None:
             if end > context.time_ms or unix_ms("until", until) < end:
-                raise ValueError(f"until: expected no duration beside it, and {context.time} or later, found {until}")
+                raise ValueError(f"until: must be {context.time} or later, without a duration; found {until}")
             end = epoch_ms(until)
         self._begin()
         outcomes: list[_Outcome] = []
@@ -143,7 +143,7 @@ class Scenario(Generic[A]):
             context.time_ms = max(context.time_ms, epoch_ms(timer.at))
             at_once[context.time_ms] += before.get(timer.name) is not timer
             if at_once[context.time_ms] > _AT_ONCE_MAX:
-                raise AssertionError(f"timer {timer.name} fires again and again while no time passes")
+                raise AssertionError(f"timer {timer.name} keeps firing while no time passes; give it a delay")
             self._fired.append(timer.command)
             outcomes.append(self._run(timer.command))
         context.time_ms = end
@@ -162,7 +162,7 @@ class Scenario(Generic[A]):
         self._begin()
         index = next((at for at, one in enumerate(self.effects) if effect in (None, one)), None)
         if index is None:
-            raise AssertionError(f"{effect!r} is not among {self.effects!r}" if effect else "no effect waits")
+            raise AssertionError(f"{effect!r} is not among {self.effects!r}" if effect else "no effect is pending")
         key, effect = self._effects.pop(index)
         ok = status in (effect.done or range(200, 300))
         error = error or ("" if ok else f"the answer has the status {status}" if status else "no answer")
@@ -172,7 +172,7 @@ class Scenario(Generic[A]):
 
     def then(self, *events: object) -> Scenario[A]:
         """Asserts that the command was accepted and produced exactly these events."""
-        _same(self._accepted().events, list(events), "other events")
+        _same(self._accepted().events, list(events), "the command emitted other events than expected")
         return self
 
     def then_refused(self, reason: str = "") -> Scenario[A]:
@@ -184,33 +184,33 @@ class Scenario(Generic[A]):
 
     def then_reply(self, reply: object) -> Scenario[A]:
         """Asserts that the caller gets this reply. To check the reply of a refusal, call `then_refused` first."""
-        _same((self._accepted() if self._unseen else self._last()).reply, reply, "another reply")
+        _same((self._accepted() if self._unseen else self._last()).reply, reply, "the reply differs")
         return self
 
     def then_state(self, **fields: object) -> Scenario[A]:
         """Asserts that these fields of the state have these values. For type-checked assertions, read `state`."""
         self._reject_unseen_refusal()
-        _same({name: getattr(self.state, name) for name in fields}, fields, "another state")
+        _same({name: getattr(self.state, name) for name in fields}, fields, "the state differs")
         return self
 
     def then_fired(self, *commands: Command[Any]) -> Scenario[A]:
         """Asserts that timers sent exactly these commands in the last step, in this order."""
         self._last()
         if list(map(meaning, self._fired)) != list(map(meaning, commands)):
-            _same(self._fired, list(commands), "other timers fired")
+            _same(self._fired, list(commands), "the fired timers differ")
         return self
 
     def then_timers(self, *timers: Timer) -> Scenario[A]:
         """Asserts that exactly these timers are set. Delays count from the scenario's current time."""
         self._reject_unseen_refusal()
         found, expected = (sorted(map(self._dated, some), key=lambda one: one.name) for some in (self.timers, timers))
-        _same(found, expected, "other timers")
+        _same(found, expected, "the timers differ")
         return self
 
     def then_effects(self, *effects: Effect) -> Scenario[A]:
         """Asserts that the last step requested exactly these effects."""
         plans = (self._accepted() if self._unseen else self._last()).plans
-        _same([one for one in plans if isinstance(one, Effect)], list(effects), "other effects")
+        _same([one for one in plans if isinstance(one, Effect)], list(effects), "the effects differ")
         return self
 
     @property
@@ -269,12 +269,12 @@ class Scenario(Generic[A]):
 
     def _last(self) -> _Outcome:
         if self._outcome is None:
-            raise AssertionError("`when` has to come first")
+            raise AssertionError("there is no result to check: call `when` first")
         return self._outcome
 
     def _accepted(self) -> _Outcome:
         if self._last().refusal is not None:
-            raise AssertionError(f"it was refused: {self._last().refusal}")
+            raise AssertionError(f"expected success, but the call was refused: {self._last().refusal}")
         return self._last()
 
     @contextlib.contextmanager
@@ -312,7 +312,7 @@ class Scenario(Generic[A]):
         except Invalid as error:
             raise AssertionError(f"the state does not survive a snapshot: {error}") from None
         twin.context = copy.copy(self.state.context)
-        _same(vars(twin), vars(self.state), "the state from a snapshot is not the state from the events")
+        _same(vars(twin), vars(self.state), "the state from a snapshot differs from the state from the events")
         return twin
 
     def _apply(self, events: Iterable[object]) -> None:
@@ -325,7 +325,7 @@ class Scenario(Generic[A]):
                     evolve: Any = state.evolve
                     if (returned := evolve(self._model.read_event(name, version, payload))) is not None:
                         check_evolved(state, returned)
-            _same(vars(twin), vars(self.state), f"evolve makes another state of a snapshot and {event!r}")
+            _same(vars(twin), vars(self.state), f"evolve gives a different state for {event!r} after a snapshot")
             twin = self._restored()
 
 
@@ -343,7 +343,7 @@ def _stored(interest: Interest, events: Iterable[tuple[str, object]]) -> list[St
         sources = [name for name, model in interest.models.items()
                    if (event.type in ("", name) if isinstance(event, Raw) else model and type(event) in model.by_class)]
         if not sources:
-            raise AssertionError(f"{event!r} is no event of {', '.join(interest.models)}")
+            raise AssertionError(f"{event!r} is not an event of {', '.join(interest.models)}")
         checked_id(id)
         name, version, payload, tags = _encoded(interest.models[sources[0]], event)
         seqs[sources[0], id] += 1
@@ -394,7 +394,7 @@ def react(process: Process, id: str, event: object, *outcomes: object,
 
     with ThreadPoolExecutor(1) as thread:  # The test may have a loop running.
         first, second = (thread.submit(lambda: asyncio.run(run())).result() for _ in range(2))
-    _same(second, first, f"{process.name} sends other commands the second time")
+    _same(second, first, f"{process.name} sends different commands the second time")
     if len(outcomes) > len(first):
         raise AssertionError(f"{len(outcomes)} outcomes were given, but {process.name} sends only {first}")
     if unused := sorted((steps or {}).keys() - port.recorded.keys()):

@@ -165,7 +165,7 @@ function checkCall(call: Call): void {
       throw new BadRequest(`${field}: expected text, found ${textOf(value)}`);
     // UTF-8 has one replacement for all of these, which would make two ids the same.
     if (typeof value === "string" && /\p{Cs}/u.test(value))
-      throw new BadRequest(`${field}: half a character in ${JSON.stringify(value)}`);
+      throw new BadRequest(`${field}: contains a lone UTF-16 surrogate in ${JSON.stringify(value)}`);
     const size = typeof value === "string" ? Buffer.byteLength(value) : value.byteLength;
     if (size > limit)
       throw new (field === "payload" ? TooLarge : BadRequest)(`${field}: ${size} bytes; the limit is ${limit}`);
@@ -192,7 +192,7 @@ function checkFilters(aggregates: unknown, { id, tag, shards, part, parts, from 
   if (tag !== undefined && !isText(tag)) wrong("tag", "text that is not empty", tag);
   if (shards !== undefined && !(Array.isArray(shards) && shards.length > 0 && shards.every(Number.isInteger)))
     wrong("shards", "a list of at least one number", shards);
-  if (part !== undefined && !parts) wrong("parts", "a number from 1 beside part", parts);
+  if (part !== undefined && !parts) wrong("parts", "a number of at least 1 when part is given", parts);
   if (typeof (from ?? "") !== "string") wrong("from", 'the position of an event, or "end"', from);
 }
 
@@ -264,7 +264,7 @@ export class Client {
   async send(target: Target, id: string, name: string, data?: unknown, options: SendOptions = {}): Promise<Sent> {
     check("send", options);
     const { commandId = this.#idPrefix + (this.#idCount++).toString(36), expected } = options;
-    if (!commandId) throw new BadRequest("commandId: it is empty");
+    if (!commandId) throw new BadRequest("commandId: must not be empty");
     const signature = rulesOf(target)?.commands.find(name);
     const call = {
       kind: Kind.command,
@@ -321,7 +321,7 @@ export class Client {
   ): AsyncGenerator<StoredEvent<T>, void> {
     check("events", options);
     if (options.follow && options.stale)
-      throw new BadRequest("a stale read does not wait for events: it cannot follow");
+      throw new BadRequest("stale cannot be combined with follow: a stale read does not wait for events");
     const waitMs = options.follow ? POLL_MS : 0;
     for (let from = whole("from", options.from); ;) {
       const payload = new Writer().number(1, from).number(3, waitMs).done();

@@ -115,7 +115,7 @@ export class Closures {
   #post(method: string, parameters: object): Reply {
     const outcome: { error?: unknown; reply?: Reply | undefined } = {};
     this.session.post(method, parameters, (error, reply) => Object.assign(outcome, { error, reply }));
-    if (!outcome.reply) throw new Error(`the inspector did not answer ${method}`, { cause: outcome.error });
+    if (!outcome.reply) throw new Error(`the inspector did not respond to ${method}`, { cause: outcome.error });
     return outcome.reply;
   }
 }

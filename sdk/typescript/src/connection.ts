@@ -62,7 +62,7 @@ export class Connection {
     this.#watch = setInterval(() => {
       if (this.isOpen && this.#requests.size === 0) return;
       this.#quietMs += TICK_MS;
-      if (this.#quietMs >= silenceMs) this.close(`no answer for ${silenceMs} ms`);
+      if (this.#quietMs >= silenceMs) this.close(`the node did not respond for ${silenceMs} ms`);
       else if (pings && this.isOpen && this.#quietMs === silenceMs / 2)
         this.call({ kind: Kind.ping }).catch(() => undefined);
     }, TICK_MS).unref();
@@ -109,9 +109,10 @@ export class Connection {
 
   #fail(error: Error & { code?: string }): void {
     const { authorizationError } = this.#socket as Socket & { authorizationError?: unknown };
-    if (this.#held && authorizationError) this.#distrust(`${textOf(error)}; TROUPE_CA or "ca" says whom to trust`);
+    if (this.#held && authorizationError)
+      this.#distrust(`${textOf(error)}; TROUPE_CA or "ca" must name the cluster's CA`);
     else if (this.#held && /WRONG_VERSION_NUMBER|RECORD_LAYER/.test(error.code ?? ""))
-      this.#distrust("TLS is not spoken there; a node without it takes tcp://");
+      this.#distrust("the node does not use TLS on this port; connect with tcp://");
     else this.close(textOf(error));
   }
 
@@ -153,14 +154,14 @@ export class Connection {
     let at = 0;
     if (!this.isOpen) {
       at = REP.length;
-      if (!REP.equals(data.subarray(0, at))) throw new Error("what listens there is not a node's port for clients");
+      if (!REP.equals(data.subarray(0, at))) throw new Error("this is not the RPC port of a Troupe node");
       this.#greeted((this.isOpen = true));
     }
     while ((this.#missing = at + this.#head - data.length) <= 0) {
       const start = at + this.#head;
       const size = data.readUInt32BE(start - 8) * 2 ** 32 + data.readUInt32BE(start - 4);
       if (size < 4 || size > MESSAGE_MAX)
-        throw new RangeError(`a message of ${size} bytes; the limit is ${MESSAGE_MAX}`);
+        throw new RangeError(`the node sent a message of ${size} bytes; the limit is ${MESSAGE_MAX}`);
       if ((this.#missing = start + size - data.length) > 0) break;
       at = start + size;
       const id = data.readUInt32BE(start) - 2 ** 31;
@@ -178,7 +179,7 @@ export class Connection {
     if (this.#requests.size === 0) this.close();
   }
 
-  close(why = "closed"): void {
+  close(why = "the connection was closed"): void {
     if (this.failure) return;
     this.failure = new Error(`${this.address.url}: ${why}`);
     this.#greeted((this.isOpen = false));

@@ -144,7 +144,7 @@ export class Session {
         await this.consumer.call("Report", report, this.signal);
         this.#results.splice(0, batch.length);
       } catch (error) {
-        if (++failures === 4) this.consumer.warn(`cannot report its results: ${textOf(error)}; trying again`);
+        if (++failures === 4) this.consumer.warn(`cannot report its results: ${textOf(error)}; retrying`);
         await pause(backoffMs(failures), this.signal);
       }
     }
@@ -207,7 +207,7 @@ export abstract class Consumer {
         const text = isOld
           ? "the node is too old for the process managers and projections of this package; upgrade the nodes first"
           : error.message;
-        if (text !== said) this.warn(`${(said = text)}; trying again`);
+        if (text !== said) this.warn(`${(said = text)}; retrying`);
         await pause(backoffMs(++failures, 1000), signal);
       }
     }
@@ -250,9 +250,9 @@ export abstract class Consumer {
       try {
         work = readWork(new Reader(await this.call("Poll", poll, session.signal, 2000, POLL_MS)));
       } catch (error) {
-        if (error instanceof NotFound) return this.warn("the session has ended; joining again");
+        if (error instanceof NotFound) return this.warn("the node has ended this worker's session; joining again");
         if (!(error instanceof TroupeError) || error instanceof BadRequest || isDenial(error)) throw error;
-        if (++failures === 2) this.warn(`${error.message}; trying again`);
+        if (++failures === 2) this.warn(`${error.message}; retrying`);
         await pause(backoffMs(failures), session.signal);
         continue;
       }

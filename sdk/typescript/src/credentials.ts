@@ -27,7 +27,7 @@ function load(path: string, place: string): string {
   try {
     data = readFileSync(path);
   } catch (error) {
-    const misplaced = "expected the name of a file, found a token; that belongs in TROUPE_TOKEN";
+    const misplaced = "expected the name of a file, found a token; put the token itself in TROUPE_TOKEN";
     throw new TypeError(`${place}: ${/troupe_[0-9a-f]{16}/i.test(path) ? misplaced : textOf(error)}`);
   }
   const even = data.subarray(0, data.length & ~1);
@@ -51,8 +51,8 @@ const fieldOf = (token: string): Buffer => Buffer.from(new Writer().bytes(2, tok
 function tokenOf(text: string, place: string): string {
   text = bare(text.replace(/^bearer\s/i, ""));
   if (/^(troupe_[0-9a-f]{48}|as:[a-z0-9._@-]{1,64})$/i.test(text)) return text.toLowerCase();
-  const found = `${text.length} characters${/^troupe_/i.test(text) ? "" : " that begin otherwise"}`;
-  throw new TypeError(`${place}: a token is troupe_ and 48 hexadecimal digits; found ${found}`);
+  const found = `${text.length} characters${/^troupe_/i.test(text) ? "" : " that do not start with troupe_"}`;
+  throw new TypeError(`${place}: a token must be troupe_ and 48 hexadecimal digits; found ${found}`);
 }
 
 /** Its digits; none if the text is not meant as one. */
@@ -62,7 +62,7 @@ function fingerprintOf(text: string, place: string): string {
   if (/^[0-9a-f]{64}$/.test(digits)) return digits;
   if (rest === text) return "";
   throw new TypeError(
-    `${place}: a fingerprint is sha256: and 64 hexadecimal digits, found ${digits.length} characters`,
+    `${place}: a fingerprint must be sha256: and 64 hexadecimal digits, found ${digits.length} characters`,
   );
 }
 
@@ -158,7 +158,7 @@ export class Credentials {
       }
       one = one.issuerCertificate;
     }
-    throw new Error(`its authority is not sha256:${this.#fingerprint}`);
+    throw new Error(`the node's CA does not have the fingerprint sha256:${this.#fingerprint}`);
   }
 
   #trust(given: string, source: string): void {
@@ -179,7 +179,7 @@ export class Credentials {
     try {
       return contextOf(found);
     } catch {
-      throw new TypeError(`${expected} a damaged one`);
+      throw new TypeError(`${expected} a damaged certificate`);
     }
   }
 
@@ -188,8 +188,7 @@ export class Credentials {
       this.#trust(this.#authority.text, this.#authority.source);
     if (this.#field.length === 0 || isTls(node) || isLocal(node) || this.#inTheClear) return;
     throw new TypeError(
-      `${node.url}: the token would cross the network unencrypted; ` +
-        "use tls+tcp://, or say with TROUPE_CA=none that this is meant",
+      `${node.url}: the token would cross the network unencrypted; use tls+tcp://, or set TROUPE_CA=none to allow that`,
     );
   }
 }

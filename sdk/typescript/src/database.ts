@@ -78,12 +78,12 @@ export function inTurn<T>(file: string, run: () => Promise<T>): Promise<T> {
 }
 
 function sqliteValue(value: unknown): unknown {
-  if (Number.isNaN(value)) throw new TypeError("NaN as a parameter: SQLite would store NULL");
+  if (Number.isNaN(value)) throw new TypeError("cannot bind NaN as a parameter: SQLite would store NULL");
   // The drivers bind every number as a double, and a TEXT column would get "7.0".
   if (typeof value === "boolean" || Number.isSafeInteger(value)) return BigInt(value as number);
   if (value instanceof Date) return value.toISOString();
   if (typeof value === "object" && value !== null && !ArrayBuffer.isView(value)) {
-    throw new TypeError("a list or an object as a parameter: SQLite takes its JSON.stringify");
+    throw new TypeError("cannot bind a list or an object as a parameter in SQLite; use JSON.stringify");
   }
   return value ?? null;
 }
@@ -153,7 +153,9 @@ export function sqlite(connection: SqliteConnection): Database {
 /** `before` is the statement up to the value. */
 function postgresValue(value: unknown, before: string): unknown {
   if (value instanceof Map || value instanceof Set)
-    throw new TypeError("a Map or a Set as a parameter: pg would send {}; make a list or an object of it");
+    throw new TypeError(
+      "cannot bind a Map or a Set as a parameter: pg would send {}; convert it to a list or an object",
+    );
   if (!Array.isArray(value)) return value;
   if (/\bIN\s*\(?\s*$/i.test(before))
     throw new TypeError("a list after IN is one value, which matches nothing; write: column = ANY(${list})");
@@ -200,12 +202,14 @@ export function postgres(pool: PostgresPool): Database {
 /** Other libraries splice their fragments into the statement; here one would be bound as text. */
 function checkValue(value: unknown): void {
   if (Array.isArray(value)) return value.forEach(checkValue);
-  if (typeof value === "function") throw new TypeError("a function as a parameter");
+  if (typeof value === "function") throw new TypeError("cannot bind a function as a parameter");
   if (typeof value !== "object" || value === null) return;
   const has = (method: string): boolean => typeof (value as Row)[method] === "function";
-  if (has("then")) throw new TypeError("a promise as a parameter: await it. sql`...` cannot stand within another");
+  if (has("then")) throw new TypeError("cannot bind a promise as a parameter: await it, and do not nest sql`...`");
   if (["getSQL", "toOperationNode", "toSQL"].some(has))
-    throw new TypeError("a fragment of a query builder as a parameter: give that builder the tool `client`");
+    throw new TypeError(
+      "cannot bind a fragment of a query builder as a parameter: run the builder on the handler's `client`",
+    );
 }
 
 const BEGIN = /^\s*(BEGIN|START\s+TRANSACTION)\b[^;]*;?\s*$/i;
@@ -249,11 +253,11 @@ export async function withSql<T>(
   let failure: Error | undefined;
   const nested = nesting();
   function queue(run: () => unknown): Promise<unknown> {
-    if (isOver) throw new Error("a statement after the function has ended; is an await missing?");
+    if (isOver) throw new Error("a statement was run after the function has ended; is an await missing?");
     return last.then(run);
   }
   const sql: Sql = <R>(text: TemplateStringsArray, ...values: unknown[]) => {
-    if (typeof text === "string") throw new TypeError("write sql`...`, without parentheses");
+    if (typeof text === "string") throw new TypeError("sql is a template tag: write sql`...`, without parentheses");
     last = queue(() => {
       values.forEach(checkValue);
       const statement = values.length > 0 ? text[0] : nested(text[0]);
@@ -265,7 +269,8 @@ export async function withSql<T>(
   const client = transaction.client as { query?: Query } | undefined;
   const query: Query = (config, ...rest) => {
     const { text = config, submit } = config as { text?: unknown; submit?: unknown };
-    if (submit || typeof rest.at(-1) === "function") throw new TypeError("client.query: only its promises work here");
+    if (submit || typeof rest.at(-1) === "function")
+      throw new TypeError("client.query: callbacks and cursors are not supported here; await its promise");
     const result = queue(() => {
       const statement = typeof text === "string" ? nested(text) : text;
       return statement === text ? client?.query?.(config, ...rest) : client?.query?.(statement);

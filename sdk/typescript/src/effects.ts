@@ -106,24 +106,25 @@ function field<T>(read: (value: unknown) => T): Schema<T | undefined> {
 
 /** No message quotes it, or the value of a header: a mistake may have put a secret there. */
 function readUrl(url: string): string {
-  if (/^[^/?#]*\/\/[^/?#]*@/.test(url)) wrong("url: it has a user or password, which would stand in the log");
-  if (url.length > 2048) wrong(`url: it has ${url.length} characters, and the limit is 2048`);
+  if (/^[^/?#]*\/\/[^/?#]*@/.test(url))
+    wrong("url: must not have a user or password, which would be stored in the event log");
+  if (url.length > 2048) wrong(`url: has ${url.length} characters, and the limit is 2048`);
   const odd = /[^!-~]|\\/u.exec(url);
   if (odd) wrong(`url: character ${odd.index + 1}, ${show(odd[0])}, needs encodeURIComponent`);
   const match = ADDRESS.exec(url);
   const port = match ? Number(match.at(1) ?? 1) : 0;
   if (port > 0 && port < 65_536) return url;
-  return wrong("url: expected http:// or https://, a host, and perhaps a port from 1 to 65535");
+  return wrong("url: expected http:// or https://, a host, and optionally a port from 1 to 65535");
 }
 
 function readHeaders(given: Record<string, string>, isJson: boolean): string[] {
   const headers = Object.entries(given);
   if (isJson && !headers.some(([name]) => name.toLowerCase() === "content-type"))
     headers.push(["Content-Type", "application/json"]);
-  if (headers.length > 64) wrong(`it has ${headers.length} headers, and the limit is 64`);
+  if (headers.length > 64) wrong(`the request has ${headers.length} headers, and the limit is 64`);
   return headers.map(([name, value]) => {
     if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name)) wrong(`headers: expected the name of a header, found ${show(name)}`);
-    if (OWN_HEADER.test(name)) wrong(`header ${name}: the node sets that one`);
+    if (OWN_HEADER.test(name)) wrong(`header ${name}: the node sets this header itself, so remove it`);
     const odd = /(?!\t)[\p{Cc}\p{Cs}]/u.exec(value);
     if (odd) wrong(`header ${name}: expected one line of text, found ${show(odd[0])} in it`);
     return `${name}: ${value.replace(/^[ \t]+|[ \t]+$/g, "")}`;
@@ -191,12 +192,14 @@ export function effectOf(rules: Rules | undefined, effect: unknown): Asked {
   if (!/^(?!CONNECT$)[A-Z]{1,16}$/.test(method))
     wrong(`method: expected capital letters, and not CONNECT, found ${show(method)}`);
   if (json !== undefined && body) wrong("expected json or body, found both");
-  if (done?.length === 0) wrong("done: expected statuses, found none");
-  if (outcome === undefined && data !== undefined) wrong("data is for an outcome, and there is none");
+  if (done?.length === 0) wrong("done: expected at least one HTTP status, found none");
+  if (outcome === undefined && data !== undefined)
+    wrong('"data" needs an "outcome", which is the command that gets the data');
   if (outcome === "") wrong('outcome: expected the name of a command, found ""');
-  if (handled.length > 0 && outcome === undefined) wrong("handled is for an outcome, and there is none");
+  if (handled.length > 0 && outcome === undefined)
+    wrong('"handled" needs an "outcome", which is the command that handles the status');
   const both = (handled as number[]).find((status) => (done ? done.includes(status) : status < 300));
-  if (both) wrong(`handled: status ${both} counts as done`);
+  if (both) wrong(`handled: status ${both} counts as done (a success), so it cannot be a handled failure`);
   const asked = {
     method,
     url: readUrl(url),
@@ -211,7 +214,7 @@ export function effectOf(rules: Rules | undefined, effect: unknown): Asked {
     payload: outcome ? readOutcome(rules, outcome, data) : "",
   };
   const { size } = writeEffect(new Writer(), asked);
-  return size <= SIZE_MAX ? asked : wrong(`it has ${size} bytes, and the limit is ${SIZE_MAX}`);
+  return size <= SIZE_MAX ? asked : wrong(`the request has ${size} bytes, and the limit is ${SIZE_MAX}`);
 }
 
 /** @internal */

@@ -17,7 +17,7 @@ const ADVICE = "change a field, as in state.total += n, or return the whole new 
 export function synchronous(result: unknown, name: string): unknown {
   if (typeof (result as { then?: unknown } | undefined)?.then !== "function") return result;
   if (result instanceof Promise) result.catch(() => undefined); // Else it would end the process.
-  throw new TypeError(`${name} returned a promise: the functions of an aggregate are synchronous`);
+  throw new TypeError(`${name} returned a promise: the functions of an aggregate must be synchronous`);
 }
 
 export class Evolver {
@@ -79,10 +79,10 @@ export class Evolver {
     if (isStruct && unknown === undefined && missing === undefined) return !isPassing || this.#required.length > 0;
     if (isPassing || Object.values(state as Struct).some((field) => has(field, result))) return false;
     const problem = !isStruct
-      ? `${show(result)}, which is no state`
+      ? `${show(result)}, which is not a state`
       : unknown === undefined
         ? `a state without its field ${missing as string}`
-        : `an object with ${unknown}, which is no field of the state`;
+        : `an object with ${unknown}, which is not a field of the state`;
     throw new TypeError(`evolve.${this.name} returned ${problem}: ${ADVICE}`);
   }
 

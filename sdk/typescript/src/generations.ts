@@ -149,14 +149,14 @@ export class Generations {
       const [newest, next] = [state.live.version, state.next];
       this.#checkClaim(state);
       if (next && (isOrdered || next.version > this.claim.version)) {
-        const advice = `to end that, run: troupe projection abort ${this.name}`;
-        throw new Error(`${this.name} is being rebuilt already, to version ${next.version}; ${advice}`);
+        const advice = `to cancel, run: troupe projection abort ${this.name}`;
+        throw new Error(`${this.name} is already being rebuilt, to version ${next.version}; ${advice}`);
       }
       // The program does not know its cluster here. The one that fills the new tables says so.
       if (!isOrdered) state.cluster = null;
       if (isOrdered || newest <= this.claim.version) return true;
       throw new Error(
-        `its tables are of version ${newest}, and this program has ${this.claim.version}; to go back, run: ` +
+        `its tables are at version ${newest}, and this program has ${this.claim.version}; to go back, run: ` +
           `troupe projection rebuild ${this.name}`,
       );
     }, !isOrdered);
@@ -188,14 +188,16 @@ export class Generations {
     const other = this.projection.options.drop ? undefined : (await shadow.referrers(db)).at(0);
     if (other) {
       throw new Error(
-        `it cannot be rebuilt beside the live tables, because ${message}; nor in place, because ${other} has a ` +
-          `foreign key to them. Give it "drop"`,
+        `the projection cannot be rebuilt beside the live tables, because ${message}; nor in place, ` +
+          `because ${other} has a foreign key to them. Give it "drop"`,
       );
     }
     await shadow.reset(db);
     await this.#startOver(db);
     Object.assign(state, { live: { ...this.#claimAfter(state), generation: ++state.last }, next: null, gone: null });
-    this.log.warn(`projection ${this.name} is rebuilt in place, so readers see its tables fill: ${message}`);
+    this.log.warn(
+      `projection ${this.name} is rebuilt in place, so readers see incomplete tables meanwhile, because ${message}`,
+    );
   }
 
   /** Gives up a shadow and rebuilds in place. Without "drop" that could write an unnamed table twice. */

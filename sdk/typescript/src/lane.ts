@@ -113,8 +113,8 @@ export class Lane {
   #expire({ end, away, unsure, last }: Pending, timeoutMs: number): void {
     const cause = last?.error ?? this.#lastError;
     const text = `within ${timeoutMs} ms${cause && ": "}${cause}`;
-    if (away || unsure) end(undefined, new Timeout(`no answer ${text}`));
-    else end(last, new Unavailable(`not sent ${text}`));
+    if (away || unsure) end(undefined, new Timeout(`no response ${text}`));
+    else end(last, new Unavailable(`the call could not be sent ${text}`));
   }
 
   /** Calls that are made in one turn of the event loop share a message. */
@@ -259,7 +259,7 @@ export class Lane {
       (answer.code === Code.timeout && pending.call.kind === Kind.view);
     const isDenied = answer.code === Code.unauthenticated || answer.code === Code.forbidden;
     if (isDenied && pending.unsure && pending.call.kind === Kind.command) {
-      const why = `an earlier try may have been written, and the next one was not let in: ${answer.error}`;
+      const why = `an earlier attempt may have been written, and its retry was denied access: ${answer.error}`;
       pending.end(undefined, new Unknown(why));
     } else if (isFinal) pending.end(answer);
     pending.last = answer;

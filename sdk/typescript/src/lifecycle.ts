@@ -26,8 +26,8 @@ export function register(types: readonly string[], nodes: string, ready: Promise
   const twice = types.filter((type) => others.some((other) => other.types.includes(type)));
   if (twice.length > 0) {
     log.warn(
-      `this process has a worker for ${twice.join(", ")} already, which goes on answering with its code; ` +
-        'after a hot reload, end the earlier one through its "signal"',
+      `this process has a worker for ${twice.join(", ")} already, which keeps serving calls with its code; ` +
+        'after a hot reload, stop the earlier worker through its "signal"',
     );
   }
   const running: Running = { types, nodes, starting: ready.catch(() => undefined) };

@@ -17,10 +17,10 @@ export function addressOf(url: string, place: string): Address {
     throw new TypeError(`${place}: ${JSON.stringify(url)} ${problem}`);
   }
   if (/troupe_[0-9a-f]{48}/i.test(url))
-    throw new TypeError(`${place}: a URL has a token in it; that belongs in "token" or TROUPE_TOKEN`);
+    throw new TypeError(`${place}: a URL has a token in it; remove the token, and pass it in "token" or TROUPE_TOKEN`);
   if (/^ipc:\/\/./i.test(url)) return { url, socket: { path: url.slice(6) } };
   if (/^http/i.test(url) && url.includes("://"))
-    wrong('is for HTTP clients; this takes the address that trouped prints as "ready"');
+    wrong('is for HTTP clients; use the RPC address that trouped prints as "ready"');
   const match = /^(?:(?:tls\+)?tcp:\/\/)?(\[[\w:.%]+\]|[^\s:/;@"'[\]]+):(\d+)\/*$/i.exec(url);
   if (!match)
     wrong("is not a URL such as tcp://127.0.0.1:7470, tcp://[::1]:7470, tls+tcp://a:7470 or ipc:///run/troupe.sock");

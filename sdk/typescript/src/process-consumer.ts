@@ -43,7 +43,10 @@ class NodePort implements Port {
       try {
         return (await this.client.command(call, commandId.toString("hex"), options, reply)).reply;
       } catch (error) {
-        if (error instanceof BadRequest && /^(field id: needs 1 to|id: \d+ bytes|id: half)/.test(error.message))
+        if (
+          error instanceof BadRequest &&
+          /^(field id: needs 1 to|id: \d+ bytes|id: contains a lone)/.test(error.message)
+        )
           throw new Refused(error.message, { cause: error }); // No entity can have that id.
         if (error instanceof BadRequest || error instanceof TooLarge)
           throw new Error(`${what} is malformed: ${error.message}`, { cause: error });
@@ -89,7 +92,8 @@ class NodePort implements Port {
       } catch (error) {
         if (error instanceof Refused && !error.message.includes("the delivery is over"))
           throw new Differs(error.message);
-        if (error instanceof Refused || error instanceof NotFound) throw new Ended("the delivery was taken back");
+        if (error instanceof Refused || error instanceof NotFound)
+          throw new Ended("the node withdrew the event from this worker");
         const isFinal = error instanceof BadRequest || error instanceof TooLarge || isDenial(error);
         if (isFinal || !(error instanceof TroupeError)) throw error;
         if (error instanceof Busy) await pause(backoffMs(failures), this.session.signal);

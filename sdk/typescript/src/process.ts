@@ -173,8 +173,9 @@ class Run {
     try {
       if (this.#defects.length > 0) throw this.#defects[0];
       if (this.#isOver)
-        throw new Error(`${this.name}: send or step after the function has ended; is an await missing?`);
-      if (number === ORDERS_MAX) throw new RangeError(`more than ${ORDERS_MAX} commands or steps for one event`);
+        throw new Error(`${this.name}: send or step was called after the function has ended; is an await missing?`);
+      if (number === ORDERS_MAX)
+        throw new RangeError(`cannot run more than ${ORDERS_MAX} commands or steps for one event`);
       return await work();
     } catch (error) {
       if (!(error instanceof Refused)) this.#defects.push(error);

@@ -196,7 +196,11 @@ class Writing extends Consumer {
       }
       if (await this.#wasReplaced(error)) {
         runner.wake();
-        return session.report({ ticket, status: Status.failed, error: "its tables were replaced" });
+        return session.report({
+          ticket,
+          status: Status.failed,
+          error: "the projection's tables were replaced by a rebuild",
+        });
       }
       runner.complain(error, this);
       const event = this.#blamed(error, delivery) + 1;
@@ -238,7 +242,7 @@ class Writing extends Consumer {
     else if (verb === "parked") reply = await tables.parked(Math.min(whole("limit", fields.limit ?? 100), 1000));
     else if (verb === "redrive" && generations.writes(live)) reply = await tables.redrive(whichOf(fields));
     else if (verb === "redrive") throw new Error(this.runner.versions(live));
-    else if (verb !== "drop") throw new Error(`this worker does not know the verb ${verb}`);
+    else if (verb !== "drop") throw new Error(`this worker does not support the operation ${verb}`);
     else if (whichOf(fields) ?? (fields.all as unknown) === true) reply = await tables.drop(whichOf(fields));
     else throw new Error("drop needs the `shard` and `offset` of one event, or `all`");
     if (!this.plan.generation.place) this.#parked = (await tables.parked(0)).count;
@@ -293,9 +297,9 @@ export class Runner {
     if (!this.#owner || !this.cluster || this.cluster === this.#owner) return "";
     const { name } = this.generations;
     return (
-      `its tables belong to the cluster ${this.#owner}, and this is ${this.cluster}. In a trial restore, give the ` +
-      `worker another database. If that cluster is gone for good, run \`troupe projection rebuild ${name}\`, or if ` +
-      `no event was lost, \`troupe projection take-over ${name}\``
+      `its tables belong to the cluster ${this.#owner}, but the worker is connected to ${this.cluster}. To test a ` +
+      "restored backup, give the worker another database. If the first cluster is gone for good, run " +
+      `\`troupe projection rebuild ${name}\`, or if no event was lost, \`troupe projection take-over ${name}\``
     );
   }
 
@@ -318,12 +322,12 @@ export class Runner {
     const text = textOf(error);
     const trace = traceOf(error instanceof Error && error.cause);
     if (this.#said.get(who) !== text)
-      this.member.log.error(`projection ${this.generations.name}: ${text}; trying again${trace}`);
+      this.member.log.error(`projection ${this.generations.name}: ${text}; retrying${trace}`);
     this.#said.set(who, text);
   }
 
   recover(who: unknown): void {
-    if (this.#said.delete(who)) this.member.log.info(`projection ${this.generations.name} goes on`);
+    if (this.#said.delete(who)) this.member.log.info(`projection ${this.generations.name} has recovered and continues`);
   }
 
   note(text: string): void {
@@ -332,7 +336,7 @@ export class Runner {
   }
 
   versions({ version }: Generation): string {
-    return `its tables are of version ${version}, and this program has ${this.generations.claim.version}`;
+    return `its tables are at version ${version}, and this program has ${this.generations.claim.version}`;
   }
 
   #plans({ live, next, createdMs, aborted }: State): Plan[] {
@@ -340,7 +344,7 @@ export class Runner {
     const { version } = generations.claim;
     const plan = { database: this.#identity.text, generation: live, createdMs };
     if (this.#owner && this.cluster === undefined)
-      return [{ ...plan, problem: "it has yet to ask which cluster this is" }];
+      return [{ ...plan, problem: "the worker does not know the cluster's id yet" }];
     if (this.foreign) {
       this.note(` stops: ${this.foreign}`);
       return [{ ...plan, problem: this.foreign }];
@@ -350,11 +354,11 @@ export class Runner {
     if (rebuild.length > 0) return rebuild;
     if (live.version >= version) {
       const why = live.version > version ? this.versions(live) : "its tables belong to another projection now";
-      this.note(` stands back: ${why}`);
+      this.note(` stops writing: ${why}`);
       const problem = `${why}; to go back, run: troupe projection rebuild ${generations.name}`;
       return live.version > version ? [{ ...plan, outdated: true, problem }] : [];
     }
-    let advice = next ? "another release rebuilds them" : 'to rebuild them, give it the option "drop" or "tables"';
+    let advice = next ? "another release is rebuilding them" : 'to rebuild them, give it the option "drop" or "tables"';
     if (aborted === version) advice = `the rebuild was aborted; run: troupe projection rebuild ${generations.name}`;
     const problem = `${this.versions(live)}; ${advice}`;
     this.note(` waits: ${problem}`);
@@ -373,7 +377,7 @@ export class Runner {
     const key = `${this.#identity.text} ${generations.name}`;
     const others = claimed.get(signal) ?? new Map<string, Projection>();
     if ((others.get(key) ?? generations.projection) !== generations.projection)
-      throw new BadRequest(`work: projection ${generations.name} is there twice, for one database`);
+      throw new BadRequest(`work: projection ${generations.name} is given twice, for one database`);
     claimed.set(signal, others.set(key, generations.projection));
     const plans = this.#plans(state);
     for (const session of this.#sessions)

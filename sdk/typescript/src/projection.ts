@@ -99,11 +99,11 @@ export function projection(name: string, options: ProjectionOptions = {}): Proje
   checkOptions(place, options, OPTIONS, ["setup", "reset"]);
   const { create, drop, tables = [], onError = "stop" } = options;
   for (const [option, value] of Object.entries({ create, drop }))
-    if (typeof (value ?? "") !== "string") throw new TypeError(`${place}: "${option}" is SQL, as one text`);
+    if (typeof (value ?? "") !== "string") throw new TypeError(`${place}: "${option}" must be one string of SQL`);
   if (!Array.isArray(tables) || tables.some((table) => typeof table !== "string"))
-    throw new TypeError(`${place}: "tables" is a list of names`);
+    throw new TypeError(`${place}: "tables" must be a list of names`);
   if (create && !drop && tables.length > 0)
-    throw new TypeError(`${place}: "tables" is for tables that migrations made; with "create", give "drop"`);
+    throw new TypeError(`${place}: "tables" is for tables that migrations create; with "create", also give "drop"`);
   if (!["stop", "park"].includes(onError))
     throw new TypeError(`${place}: onError: expected "stop" or "park", found ${JSON.stringify(onError)}`);
   writeStart(new Writer(), options.start);

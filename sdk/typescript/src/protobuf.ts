@@ -3,7 +3,7 @@
 export const EMPTY = Buffer.alloc(0);
 
 function malformed(at: number): never {
-  throw new RangeError(`byte ${at} of a message from the node: malformed or cut off`);
+  throw new RangeError(`a message from the node is malformed or truncated at byte ${at}`);
 }
 
 /** Goes through the fields of one message. */

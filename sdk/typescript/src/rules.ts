@@ -163,7 +163,7 @@ class Deciding implements DecideContext {
   private add<K extends keyof Plans>(kind: K, plan: Plans[K][number]): this {
     const plans = (this.plans ??= { timers: [], effects: [] });
     if (plans.timers.length + plans.effects.length === PLANS_MAX)
-      throw new RangeError(`more than ${PLANS_MAX} timers and effects in one command`);
+      throw new RangeError(`a command cannot have more than ${PLANS_MAX} timers and effects`);
     plans[kind].push(plan as never);
     return this;
   }
@@ -181,7 +181,7 @@ function printReply(schema: Schema | undefined, reply: unknown, name: string): s
   if (schema) return schema.write(checked(schema, reply, "reply of", name));
   if (reply !== undefined)
     throw new TypeError(
-      `${name} returned a value, but "replies" has no ${name}; events go to emit, and a no to refuse`,
+      `${name} returned a value, but "replies" has no ${name}; use emit for events, and refuse to reject the command`,
     );
   return "";
 }
@@ -226,7 +226,7 @@ export class Rules {
     }
     for (const reply of Object.keys(replies)) {
       if (!this.commands.has(reply) && !this.queries.has(reply))
-        this.#wrong(`reply ${reply} is of no command or query`);
+        this.#wrong(`reply ${reply} belongs to no command or query`);
     }
     this.#readCommands();
   }
@@ -238,7 +238,9 @@ export class Rules {
     for (const command of commands) if (!command.reply) command.omission = omissionOf(command.handler, unemitted);
     for (const { name, handler } of [...commands, ...this.queries.values()]) {
       if (dropsRefusal(handler))
-        this.slips.push(`aggregate "${this.name}": ${name} makes a Refused and does not throw it; call refuse(reason)`);
+        this.slips.push(
+          `aggregate "${this.name}": ${name} creates a Refused but does not throw it; call refuse(reason)`,
+        );
     }
   }
 
@@ -281,7 +283,7 @@ export class Rules {
     const { versions } = this.events.find(name);
     if (version < versions.oldest || version > versions.newest) {
       throw new RangeError(
-        `${name} is of version ${version}, and this program reads ${versions.oldest} to ${versions.newest}`,
+        `${name} is stored in version ${version}; this program reads ${versions.oldest} to ${versions.newest}`,
       );
     }
     return versions.parse(version, text, strict);

@@ -169,7 +169,7 @@ function readNumber(value: unknown): number {
   const number = Number(value.text);
   const { integer } = value;
   const held = integer === undefined ? number !== 0 : integer === BigInt(number) || value.text === String(number);
-  return held ? number : expected("a number that a double holds", value);
+  return held ? number : expected("a number that a double can hold exactly", value);
 }
 
 function readBigint(value: unknown): bigint {
@@ -192,7 +192,7 @@ function readDate(value: unknown): Date {
   const date = new Date(`${day}T${minute}${second}.${fraction.padEnd(3, "0").slice(0, 3)}${offset}`);
   // Date takes 30 February for a day in March.
   if (!Number.isNaN(date.getTime()) && new Date(day).toJSON().startsWith(day)) return date;
-  return expected("a time that exists", value);
+  return expected("a valid date and time", value);
 }
 
 /** What `toJSON` gives, if the value has that method; as `JSON.stringify` does. */
@@ -260,7 +260,8 @@ export function objectOf(fields: Fields): Schema {
   const schemas = Object.values(fields);
   const known = new Set(names);
   for (const name of names) {
-    if (name in Object.prototype) throw new TypeError(`field ${name}: every object has that name already`);
+    if (name in Object.prototype)
+      throw new TypeError(`field ${name}: the name is reserved, because every JavaScript object has such a property`);
     checkSchema(`field ${name}`, fields[name]);
   }
   const read: Read<unknown> = (given, mode) => {
@@ -328,7 +329,7 @@ export const t = {
   /** One of the given strings. */
   enum<V extends string>(...values: V[]): Schema<V> {
     const odd = (values as unknown[]).findIndex((value) => typeof value !== "string");
-    if (odd >= 0) throw new TypeError(`t.enum: expected texts, as in t.enum("a", "b"), found ${show(values[odd])}`);
+    if (odd >= 0) throw new TypeError(`t.enum: expected strings, as in t.enum("a", "b"), found ${show(values[odd])}`);
     const what = `one of ${values.map(show).join(", ")}`;
     return new Schema({ kind: "enum", values }, (value) =>
       values.includes(value as V) ? (value as V) : expected(what, value),

@@ -151,7 +151,7 @@ export class PostgresShadow extends Shadow {
   }
 
   explain(text: string): string {
-    return text.includes("troupe_guard") ? "the function commits or checks all constraints" : "";
+    return text.includes("troupe_guard") ? "the function commits, or runs SET CONSTRAINTS ALL IMMEDIATE" : "";
   }
 
   async swap(db: Statements): Promise<void> {
@@ -172,7 +172,7 @@ export class PostgresShadow extends Shadow {
     const hasOnlyTables = (await db.column(this.#query(MOVES))).every((move) => /^ALTER (table|sequence)/.test(move));
     if (!kept.some(Boolean)) await this.#move(db, relations);
     else if (kept.every(Boolean) && hasOnlyTables) await this.#checkPlain(db, kept).then(() => this.#copy(db, names));
-    else throw new CannotShadow('"drop" drops some of what "create" makes, and keeps some');
+    else throw new CannotShadow('"drop" drops only some of what "create" creates');
     await db.script(...keys.map(addKey), ...views.map(([, , definition]) => definition));
     for (const [name, grant] of grants) if (![0, ...old].includes(await oidOf(db, name))) await db.script(grant);
   }
@@ -181,7 +181,9 @@ export class PostgresShadow extends Shadow {
     // One at a time, since a table takes its sequences along.
     for (let move; (move = (await db.column(this.#query(MOVES))).at(0));) {
       await db.script(move).catch((error: unknown) => {
-        throw isContention(error) ? error : new CannotShadow(`"drop" keeps some of "create": ${textOf(error)}`);
+        throw isContention(error)
+          ? error
+          : new CannotShadow(`"drop" does not drop all that "create" creates: ${textOf(error)}`);
       });
     }
     const names = relations.map(([name]) => name);
@@ -200,7 +202,7 @@ export class PostgresShadow extends Shadow {
       await this.checkEmptied(db, table);
       const columns = await db.rows(COLUMNS, table);
       if (shape(columns) !== shape(await db.rows(COLUMNS, this.prefix + table)))
-        throw new CannotShadow(`the live table ${table} has other columns than the new one`);
+        throw new CannotShadow(`the live table ${table} has different columns than the rebuilt table`);
       const listed = columns.map(([name]) => name).join();
       inserts.push(
         `INSERT INTO ${table} (${listed}) OVERRIDING SYSTEM VALUE SELECT ${listed} FROM ${this.place}.${table}`,

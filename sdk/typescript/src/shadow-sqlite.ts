@@ -21,7 +21,7 @@ async function enforcesKeys(live: Statements, other: Statements): Promise<boolea
   if (!(await isOn(live, "foreign_keys"))) return false;
   if (keys.every(([, parent]) => tables.includes(parent))) return true;
   if (keys.some(([, parent, actions]) => tables.includes(parent) && /CASCADE|SET/.test(actions)))
-    throw new CannotShadow("its tables have foreign keys with actions, and foreign keys to other tables");
+    throw new CannotShadow("its tables have both cascading foreign keys, and foreign keys to other tables");
   return false;
 }
 
@@ -45,7 +45,7 @@ export class SqliteShadow extends Shadow {
   }
 
   #open() {
-    if (!this.database.file) throw new CannotShadow("its database was not made by sqlite()");
+    if (!this.database.file) throw new CannotShadow("its database was not created by sqlite()");
     return this.database.file.open(this.#path);
   }
 
@@ -62,7 +62,7 @@ export class SqliteShadow extends Shadow {
   async #fill(db: Statements, other: Statements): Promise<void> {
     const builtin = await other.column(`${FUNCTIONS} GROUP BY name HAVING min(builtin)`);
     const replaced = (await db.column(`${FUNCTIONS} WHERE NOT builtin`)).find((name) => builtin.includes(name));
-    if (replaced) throw new CannotShadow(`the connection replaces the function ${replaced}`);
+    if (replaced) throw new CannotShadow(`the connection overrides the built-in SQL function ${replaced}`);
     const fail = (error: unknown): never => {
       throw new CannotShadow(`its tables cannot be made in an empty database: ${textOf(error)}`);
     };
@@ -97,7 +97,7 @@ export class SqliteShadow extends Shadow {
 
   override connect(): Promise<Database> {
     return this.database.transaction("read", async (transaction) => {
-      if (!existsSync(this.#path)) throw new Error(`${this.#path} is gone`);
+      if (!existsSync(this.#path)) throw new Error(`the rebuild's database file ${this.#path} no longer exists`);
       const [live, database] = [new Statements(transaction), this.#open()];
       const other = new Statements(database.file.direct);
       await other.script(`PRAGMA foreign_keys = ${await enforcesKeys(live, other)}`);
@@ -117,7 +117,8 @@ export class SqliteShadow extends Shadow {
 
   explain(text: string): string {
     const [, name = ""] = /no such function: (\w+)/.exec(text) ?? [];
-    if (this.#liveFunctions.includes(name.toLowerCase())) return `only the given connection has the function ${name}`;
+    if (this.#liveFunctions.includes(name.toLowerCase()))
+      return `the SQL function ${name} exists only on the given connection`;
     if (text.includes("troupe_live_view")) return 'the function reads a view that "create" does not make';
     const found = /cannot modify (.+?) because it is a view|cannot UPSERT a view|no such table: main\.(\S+)/.exec(text);
     if (!found || (found[2] && !this.#liveTables.includes(found[2].toLowerCase()))) return "";

@@ -34,7 +34,7 @@ export abstract class Shadow {
     readonly place: string,
   ) {
     if (PLACE.exec(place)?.[0] !== place)
-      throw new Error(`troupe_projections names ${JSON.stringify(place)}, which is no place of a rebuild`);
+      throw new Error(`troupe_projections names ${JSON.stringify(place)}, which is not a valid name of shadow tables`);
   }
 
   abstract create(db: Statements): Promise<void>;

@@ -91,7 +91,7 @@ export function checkOptions(
   misleading: readonly string[] = [],
 ): void {
   if (options === undefined || options === null) return;
-  const there = (): string => `there are ${known.join(", ")}`;
+  const there = (): string => `the options are ${known.join(", ")}`;
   if (typeof options !== "object" || Array.isArray(options)) {
     const found = Array.isArray(options) ? "a list" : `a ${typeof options}`;
     throw new TypeError(`${place}: expected an object of options, found ${found}; ${there()}`);

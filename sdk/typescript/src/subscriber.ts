@@ -19,7 +19,8 @@ export abstract class Subscriber<Tools> {
   /** Registers handlers for an aggregate's events. Call it once per aggregate. Events without a handler are skipped. */
   on<T extends Types>(aggregate: Target<T>, handlers: Handlers<T, Tools>): this {
     const type = nameOf(aggregate);
-    if (this.#sources.has(type)) throw new TypeError(`on: there are functions for ${type} already`);
+    if (this.#sources.has(type))
+      throw new TypeError(`on: handlers for ${type} are already registered; call .on() once for each aggregate`);
     if (typeof aggregate !== "string") for (const name of Object.keys(handlers)) aggregate.rules.events.find(name);
     this.#sources.set(type, { target: aggregate, handlers: handlers as Handlers<Types, Tools> });
     return this;
@@ -66,7 +67,7 @@ export abstract class Subscriber<Tools> {
     const data = dataOf(source.target, event);
     if (!Object.hasOwn(source.handlers, envelope.name)) return undefined;
     if (typeof source.target === "string" && payload.startsWith('{"unreadable":"'))
-      throw new Error(`the node says ${payload}`);
+      throw new Error(`the node cannot read the event: ${payload}`);
     return source.handlers[envelope.name]?.(data, { ...envelope, ...tools });
   }
 }

@@ -110,11 +110,14 @@ export class Tables {
     const row = await layout.row(db, this.#shadow?.prefix, isLast);
     const isLive = async (stored: number) =>
       [0, version].includes(stored) && (await layout.storedState(db))?.live.generation === generation;
-    if (!row || !(this.#shadow ?? (await isLive(row.version)))) throw new Replaced("its tables were replaced");
+    if (!row || !(this.#shadow ?? (await isLive(row.version))))
+      throw new Replaced("the projection's tables were replaced by a rebuild");
     const markers = `SELECT 1 FROM ${this.#parked} WHERE name = ? AND shard < 0`;
     if (row.position === TORN || (!isLast && (await db.has(markers, this.#name)))) {
-      const advice = `correct it and run: troupe projection rebuild ${this.#name}`;
-      throw new Error(`the function committed part of a page, which it must not do; ${advice}`);
+      const advice = `fix the function and run: troupe projection rebuild ${this.#name}`;
+      throw new Error(
+        `the function committed the transaction, which it must not do, so events may be half applied; ${advice}`,
+      );
     }
     return row.position;
   }
@@ -138,7 +141,7 @@ export class Tables {
       }
     }
     if (!(await db.has(`DELETE FROM ${this.#parked} WHERE ${ONE} RETURNING name`, ...marker)))
-      throw new Error("the function rolled the transaction back");
+      throw new Error("the function rolled the transaction back, which it must not do");
     await this.#shadow?.leave?.(db);
   }
 

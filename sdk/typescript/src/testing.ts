@@ -156,7 +156,7 @@ function replay(rules: Rules, id: string, history: readonly Stored[], from: Snap
     } catch (error) {
       assert.fail(`after ${name} the state does not fit its fields: ${textOf(error)}`);
     }
-    same(twin.state, entity.state, `after ${name} the state from a snapshot is not the state from the events`);
+    same(twin.state, entity.state, `after ${name} the state from a snapshot differs from the state from the events`);
   }
   return entity;
 }
@@ -190,7 +190,10 @@ export class Scenario<T extends Types> {
 
   /** @internal */
   protected get rules(): Rules {
-    return rulesOf(this.target) ?? assert.fail(`${nameOf(this.target)} is only a name here: its rules cannot run`);
+    return (
+      rulesOf(this.target) ??
+      assert.fail(`${nameOf(this.target)} was given by name only; pass the aggregate itself to run its handlers`)
+    );
   }
 
   /** The state after all events so far. Its records are plain objects, for strict comparisons. */
@@ -256,7 +259,7 @@ export class Scenario<T extends Types> {
 
   /** Runs a query, with the same checks as `when`. */
   query<K extends Name<T["queries"]>>(query: K, ...[data]: Args<T["queries"][K]>): Outcome<T, T["replies"][K]> {
-    if (this.#history.length === 0) throw new NotFound("an entity without events answers no queries");
+    if (this.#history.length === 0) throw new NotFound("cannot query an entity without events");
     return this.#run(true, query, data);
   }
 
@@ -281,7 +284,7 @@ export class Scenario<T extends Types> {
         commandId: `timer:${all.fired.length + 1}:${timer.atMs}`,
       };
       atOnce = setting.timeMs > now.#setting.timeMs ? 0 : atOnce + Number(!before.has(timer));
-      if (atOnce > AT_ONCE_MAX) assert.fail(`timer ${timer.name} fires again and again while no time passes`);
+      if (atOnce > AT_ONCE_MAX) assert.fail(`timer ${timer.name} keeps firing while no time passes; give it a delay`);
       const due = new Scenario<T>(this.target, now.#history, setting, now.#pending.without(timer));
       const { result, history, pending } = due.#decide(false, timer.command, timer.payload, from);
       now = new Scenario(this.target, history, setting, pending);
@@ -303,7 +306,7 @@ export class Scenario<T extends Types> {
     const wanted = effect && plain(requested(this.rules.effect(effect)));
     const waiting =
       this.#pending.effects.find((one) => !wanted || isDeepStrictEqual(plain(requested(one.effect)), wanted)) ??
-      assert.fail(effect ? `that effect is not among ${inspect(this.effects, { depth: 8 })}` : "no effect waits");
+      assert.fail(effect ? `that effect is not among ${inspect(this.effects, { depth: 8 })}` : "no effect is pending");
     const { done, command } = waiting.effect;
     const pending = this.#pending.without(waiting);
     if (!command) return this.#outcome({ result: NOTHING, history: this.#history, pending });
@@ -320,14 +323,14 @@ export class Scenario<T extends Types> {
     const [found, wanted] = [this.#pending, new Pending().with({ timers }, this.#setting.timeMs)].map((pending) =>
       Object.fromEntries(this.#show(pending).map(({ name, ...timer }) => [name, timer])),
     );
-    same(found, wanted, "other timers");
+    same(found, wanted, "the timers differ");
     return this;
   }
 
   /** Asserts that these fields of the state have these values. */
   hasState(expected: Partial<T["state"]>): this {
     const state = this.state as object;
-    same(state, { ...state, ...expected }, "another state");
+    same(state, { ...state, ...expected }, "the state differs");
     return this;
   }
 
@@ -383,7 +386,7 @@ export class Scenario<T extends Types> {
     same(
       tomorrow(decide),
       result,
-      `${name} decides otherwise the second time; take timeMs and random from the context`,
+      `${name} decides differently the second time; take timeMs and random from the context`,
     );
     return { result, history: [...this.#history, ...result.events], pending: this.#pending.with(result, timeMs) };
   }
@@ -393,7 +396,7 @@ export class Scenario<T extends Types> {
     same(
       tomorrow(() => outcome.state),
       outcome.state,
-      "evolve gives another state the second time",
+      "evolve gives a different state the second time",
     );
     return outcome;
   }
@@ -443,26 +446,27 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
   protected override goOn(): void {
     const { command, refusal } = this.#result;
     if (command && refusal !== undefined && !this.#refusalSeen)
-      assert.fail(`${command} was refused: ${refusal}; if that is meant, say .refuses() before the next step`);
+      assert.fail(`${command} was refused: ${refusal}; if that is expected, call .refuses() before the next step`);
   }
 
   #accepted(): Result {
     const { refusal } = this.#result;
-    return refusal === undefined ? this.#result : assert.fail(`it was refused: ${refusal}`);
+    return refusal === undefined ? this.#result : assert.fail(`expected success, but the call was refused: ${refusal}`);
   }
 
   /** Asserts that the command was accepted and emitted exactly these events. */
   emits(...events: Event<T>[]): this {
     const found = this.#show(this.#accepted().events);
     const each = events.flatMap((event) => Object.entries(event).map(([name, data]) => ({ [name]: data })));
-    same(found, this.#show(store(this.target, resolved(each, found, "other events"), 0)), "other events");
+    const problem = "the command emitted other events than expected";
+    same(found, this.#show(store(this.target, resolved(each, found, problem), 0)), problem);
     return this;
   }
 
   /** Asserts that the command was accepted and requested exactly these effects. */
   requests(...effects: Effect<T["commands"]>[]): this {
     const expected = effects.map((effect) => requested(this.rules.effect(effect)));
-    same(this.#accepted().effects.map(requested), expected, "other effects");
+    same(this.#accepted().effects.map(requested), expected, "the effects differ");
     return this;
   }
 
@@ -473,28 +477,29 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
     const each = commands.flatMap(Object.entries).map(([name, data]) => ({ [name]: data as unknown }));
     same(
       found,
-      resolved(each, found, "other timers fired")
+      resolved(each, found, "the fired timers differ")
         .flatMap(Object.entries)
         .map(([name, data]) => ({ [name]: schemaOf(name).read(data) })),
-      "other timers fired",
+      "the fired timers differ",
     );
     return this;
   }
 
   /** Asserts that the command or query was accepted and returned this reply. */
   replies(reply: Reply): this {
-    same(this.#accepted().reply, reply, "another reply");
+    same(this.#accepted().reply, reply, "the reply differs");
     return this;
   }
 
   /** Asserts that the command or query was refused. Also checks `reason` and `reply` if they are given. */
   refuses(reason: string | RegExp = /^/, reply?: Reply): this {
     const { refusal, events } = this.#result;
-    if (refusal === undefined) assert.fail(`it was accepted, with ${inspect(this.#show(events), { depth: 8 })}`);
+    if (refusal === undefined)
+      assert.fail(`expected a refusal, but the call was accepted, with ${inspect(this.#show(events), { depth: 8 })}`);
     this.#refusalSeen = true;
-    if (typeof reason === "string") same(refusal, reason, "another reason");
+    if (typeof reason === "string") same(refusal, reason, "the reason of the refusal differs");
     else assert.match(refusal, reason);
-    if (reply !== undefined) same(this.#result.reply, reply, "another reply");
+    if (reply !== undefined) same(this.#result.reply, reply, "the reply differs");
     return this;
   }
 }
@@ -562,7 +567,7 @@ export async function reacts(
   const { steps = {} } = options;
   const unused = new Set(Object.keys(steps));
   const recorded = new Map<string, string>();
-  for (const problem of ["other commands", "other commands the second time"]) {
+  for (const problem of ["different commands than expected", "different commands the second time"]) {
     const sent: Expected["command"][] = [];
     const send = ({ type, id, name, payload, effect }: Order): Promise<unknown> => {
       const { refused, reply }: Partial<Expected> = expected.at(sent.length) ?? {};
@@ -598,6 +603,6 @@ export async function reacts(
 export async function project(projection: Projection, database: Database, ...scenarios: History[]): Promise<View> {
   const view = projection.into(database);
   if (!(await view.fill(scenarios.flatMap((scenario) => scenario.feed(projection.options.tag)))))
-    assert.fail(`a worker has run ${view.name} in this database; tests need one of their own`);
+    assert.fail(`a worker has run ${view.name} in this database; give the test a database of its own`);
   return view;
 }

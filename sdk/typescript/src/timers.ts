@@ -36,9 +36,9 @@ export function millisecondsOf(duration: unknown): number {
     throw new TypeError(`expected a duration such as { days: 3 }, found ${show(duration)}`);
   for (const [unit, count = 0] of parts as [string, unknown][]) {
     const size = UNITS.get(unit);
-    if (!size) throw new TypeError(`${show(unit)} is no unit; there are ${[...UNITS.keys()].join(", ")}`);
+    if (!size) throw new TypeError(`${show(unit)} is not a unit; the units are ${[...UNITS.keys()].join(", ")}`);
     if (typeof count !== "number" || !Number.isFinite(count) || count < 0)
-      throw new RangeError(`${unit}: expected a finite number from 0 on, found ${show(count)}`);
+      throw new RangeError(`${unit}: expected a finite number of at least 0, found ${show(count)}`);
     total += count * size;
   }
   if (total > DAYS_MAX * 86_400_000)
@@ -53,7 +53,7 @@ export const isDate = (when: unknown): when is Date => Object.prototype.toString
 /** @internal */
 export function cleared(name: string): Timer {
   if (typeof name !== "string" || !NAME.test(name) || Buffer.byteLength(name) > 64)
-    throw new TypeError("a name has 1 to 64 bytes without blanks or control characters, and no $ first");
+    throw new TypeError("the name must have 1 to 64 bytes, without whitespace, control characters or a leading $");
   return { name, atMs: 0, afterMs: 0, command: "", payload: "" };
 }
 

@@ -128,7 +128,7 @@ function answer(kept: Kept, ask: WireAsk, timeMs: number, hasTimers: boolean, ou
   if (decision.refusal !== undefined) out.number(1, Code.refused).bytes(4, decision.refusal.slice(0, ERROR_MAX));
   if (decision.plans) {
     if (!hasTimers)
-      throw new Error("this node is of a release without timers and effects, and would lose them: upgrade it");
+      throw new Error("the node is too old to store timers and effects, and would lose them; upgrade the node");
     writePlans(out, decision.plans);
   }
   for (const { type, data, text, tags } of decision.events) {
@@ -194,8 +194,8 @@ export class Taker {
     });
     const line =
       `${names.join("; ")}${turns.length > 3 ? ` and ${turns.length - 3} more` : ""} took ${Math.round(tookMs)} ms, ` +
-      `but the node waits ${this.patienceMs} ms and then runs it again; for slow code or a breakpoint, ` +
-      "raise patienceMs or set TROUPE_PATIENCE=600";
+      `but the turn timeout is ${this.patienceMs} ms, after which the node runs the work again; ` +
+      "for slow code or a breakpoint, raise patienceMs or set TROUPE_PATIENCE=600";
     this.log.add("warn", "late", line);
   }
 
@@ -235,7 +235,7 @@ export class Taker {
 
   #wake({ key, type, id, seq, snapshot }: Turn): Kept | undefined {
     const rules = this.types.get(type);
-    if (!rules) throw new Error(`the node gave a turn of ${type}, which is not served here`);
+    if (!rules) throw new Error(`the node sent work for the type ${type}, which this worker does not serve`);
     this.budget.drop(this.#states.get(key));
     try {
       const kept = new Kept(
@@ -258,10 +258,14 @@ export class Taker {
     try {
       const text = rules.printState(state);
       const size = Buffer.byteLength(text);
-      if (size > SNAPSHOT_MAX) throw new RangeError(`${size} bytes; the limit is ${SNAPSHOT_MAX}`);
+      if (size > SNAPSHOT_MAX) throw new RangeError(`the state has ${size} bytes; the limit is ${SNAPSHOT_MAX}`);
       return text;
     } catch (error) {
-      this.log.add("warn", `${rules.name} no snapshot`, `${rules.name}/${id}: no snapshot: ${textOf(error)}`);
+      this.log.add(
+        "warn",
+        `${rules.name} no snapshot`,
+        `${rules.name}/${id}: cannot take a snapshot: ${textOf(error)}`,
+      );
       return undefined;
     }
   }

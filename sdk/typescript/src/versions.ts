@@ -41,12 +41,12 @@ export class Versions<T = unknown, In = unknown> {
   next<F extends Fields>(fields: F, upcast: (older: T) => Input<F>): Versions<Infer<F>, Input<F>> {
     if (typeof upcast !== "function")
       throw new TypeError(
-        `next: expected a function that makes this version from the one before, found ${show(upcast)}`,
+        `next: expected a function that converts the previous version to this version, found ${show(upcast)}`,
       );
     return new Versions(this.oldest, [...this.#steps, { schema: objectOf(fields), upcast }]);
   }
 
-  /** @internal A stored payload as the newest version. Unless `strict`, fields that are not declared are passed over. */
+  /** @internal A stored payload as the newest version. Unless `strict`, undeclared fields are ignored. */
   parse(version: number, text: string, strict: boolean): unknown {
     let at = version - this.oldest;
     let data = this.#steps[at].schema.read(parseJson(text), strict ? undefined : "lenient");
@@ -71,6 +71,6 @@ export function versions<F extends Fields>(
   checkOptions("versions", options, ["oldest"], ["version", "from", "first"]);
   const { oldest = 1 } = options;
   if (!Number.isInteger(oldest) || oldest < 1)
-    throw new RangeError(`oldest: expected a version from 1, found ${oldest}`);
+    throw new RangeError(`oldest: expected a version of at least 1, found ${oldest}`);
   return new Versions(oldest, [{ schema: objectOf(fields), upcast: (data) => data }]);
 }

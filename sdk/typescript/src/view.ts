@@ -56,7 +56,7 @@ export class View {
         return textOf(error);
       });
       if (!why) return;
-      if (isLate) throw new Timeout(`projection ${this.name} after ${timeoutMs} ms: ${why}`);
+      if (isLate) throw new Timeout(`projection ${this.name} is behind after ${timeoutMs} ms: ${why}`);
       await pause(Math.min(2 ** tries, 50), signal);
     }
   }
@@ -66,8 +66,8 @@ export class View {
     const { state, position } = await this.#generations.read();
     const { live, next } = state;
     const { version } = this.projection.claim;
-    if (position === undefined || position === TORN) return position ?? "no worker has made its tables yet";
-    if (live.version < version) return `its tables are of version ${live.version}, and this program has ${version}`;
+    if (position === undefined || position === TORN) return position ?? "no worker has created its tables yet";
+    if (live.version < version) return `its tables are at version ${live.version}, and this program has ${version}`;
     if (next?.awaited && next.version <= version) return "it is being rebuilt";
     const saved = offsetsOf(position);
     const lacking = wanted.find(([shard, offset]) => (saved.get(shard) ?? 0) < offset);
@@ -75,10 +75,10 @@ export class View {
     // A worker of another cluster may have left the note, so an answer of the cluster counts more.
     if (position && (gone || !lacking || isSlow)) gone = (await whyGone(this.projection.filter, position)) ?? gone;
     if (gone && next) return "it is being rebuilt";
-    if (!gone) return lacking ? `it lacks ${lacking.join(":")}` : "";
+    if (!gone) return lacking ? `it has not reached ${lacking.join(":")}` : "";
     throw new Gone(
-      `projection ${this.name} must be rebuilt: its tables are of another history than the cluster's (${gone}); ` +
-        `run: troupe projection rebuild ${this.name}`,
+      `projection ${this.name} must be rebuilt: its tables were built from an event history that the cluster no ` +
+        `longer has (${gone}); run: troupe projection rebuild ${this.name}`,
     );
   }
 

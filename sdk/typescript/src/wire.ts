@@ -106,7 +106,7 @@ export function readAnswers(from: Reader, count: number): Answer[] {
   if (answers.length === 1 && answers[0].callId === 0 && answers[0].code !== Code.ok)
     return Array<Answer>(count).fill(answers[0]);
   if (answers.length === count && answers.every(({ callId }, i) => callId === i + 1)) return answers;
-  throw new RangeError(`the node's ${answers.length} answers do not match the ${count} calls`);
+  throw new RangeError(`the node's ${answers.length} responses do not match the ${count} calls`);
 }
 
 /** Text as it is, other bytes in hexadecimal. */

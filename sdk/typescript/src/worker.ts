@@ -70,19 +70,19 @@ function checkParts(parts: readonly Part[]): void {
   const seen = new Set<string>();
   const given: unknown = parts;
   if (!Array.isArray(given)) throw new TypeError(`work: expected a list, as in work([order]), found ${show(parts)}`);
-  if (parts.length === 0) throw new TypeError("work: nothing to run");
+  if (parts.length === 0) throw new TypeError("work: nothing to run; the list of parts is empty");
   for (const part of parts) {
     if (typeof part !== "object" || !(part as unknown))
       throw new TypeError(`work: expected aggregates, process managers and projections, found ${show(part)}`);
     const { name } = part;
     if (part instanceof View) {
       const twins = parts.filter((one) => one instanceof View && one.name === name && one.database === part.database);
-      if (twins.length > 1) throw new TypeError(`work: projection ${name} is there twice, for one database`);
+      if (twins.length > 1) throw new TypeError(`work: projection ${name} is given twice, for one database`);
       continue;
     }
     const kind = part instanceof ProcessManager ? "process manager" : "rules" in part && "aggregate";
-    if (!kind) throw new TypeError(`work: ${name} is no aggregate, process manager or projection.into(database)`);
-    if (seen.has(kind + name)) throw new TypeError(`work: ${kind} ${name} is there twice`);
+    if (!kind) throw new TypeError(`work: ${name} is not an aggregate, a process manager or projection.into(database)`);
+    if (seen.has(kind + name)) throw new TypeError(`work: ${kind} ${name} is given twice`);
     seen.add(kind + name);
   }
 }
@@ -126,7 +126,7 @@ export function work(parts: readonly Part[], options: WorkOptions = {}): Working
   const ready = new Promise<void>((resolve, reject) => ([started, ended] = [resolve, reject]));
   ready.catch(() => undefined);
   const running = run(parts, options, ready, started).then(
-    () => ended(new Unavailable("the worker was ended before a node had accepted it")),
+    () => ended(new Unavailable("the worker was stopped before a node had accepted it")),
     (error: unknown) => {
       ended(error);
       throw error;

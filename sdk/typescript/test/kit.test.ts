@@ -19,11 +19,11 @@ test("each assertion holds when it should, and only then", () => {
     .refuses(/5 left/, { total: 5 })
     .hasState({ total: 5 });
   assert.throws(() => added.emits(), /other events/);
-  assert.throws(() => added.replies({ total: 6 }), /another reply/);
-  assert.throws(() => added.hasState({ total: 6 }), /another state/);
-  assert.throws(() => added.refuses(), /it was accepted/);
-  assert.throws(() => refused.emits(), /it was refused: only 5 left/);
-  assert.throws(() => refused.refuses("no"), /another reason/);
+  assert.throws(() => added.replies({ total: 6 }), /the reply differs/);
+  assert.throws(() => added.hasState({ total: 6 }), /the state differs/);
+  assert.throws(() => added.refuses(), /the call was accepted/);
+  assert.throws(() => refused.emits(), /the call was refused: only 5 left/);
+  assert.throws(() => refused.refuses("no"), /reason of the refusal differs/);
 });
 
 test("the kit finds what is easy to get wrong", () => {
@@ -41,11 +41,11 @@ test("the kit finds what is easy to get wrong", () => {
   };
   const one = () => 1;
   finds(/Do changed the state/, (state) => state.a.push(1));
-  finds(/decides otherwise/, () => Math.random());
-  finds(/decides otherwise/, () => Date.now());
+  finds(/decides differently/, () => Math.random());
+  finds(/decides differently/, () => Date.now());
   finds(/event Done: field n: expected a number, found NaN/, () => NaN);
   finds(/does not fit its fields: field a\[0\]/, one, (state) => state.a.push(NaN));
-  finds(/from a snapshot is not/, one, (state) => (state.a.length ? state.a : (state.a = state.b)).push(1));
+  finds(/from a snapshot differs/, one, (state) => (state.a.length ? state.a : (state.a = state.b)).push(1));
   finds(/returned a state without its field b/, one, ({ a }) => ({ a }));
   finds(/returned a promise/, one, () => Promise.reject(new Error("late")));
 });

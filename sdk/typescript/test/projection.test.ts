@@ -70,7 +70,7 @@ test("a higher version is built while the old one is written, which then stands 
       assert.deepEqual(await rows(old), [1, 3]);
       await assert.rejects(newer.reached(sent, { timeoutMs: 1 }), Timeout);
       isFree = true;
-      await logged(/stands back: its tables are of version 2/);
+      await logged(/stops writing: its tables are at version 2/);
       await newer.reached(await add("grown", 5));
       assert.deepEqual(await rows(newer), [2, 6, 10]);
     });
@@ -169,8 +169,8 @@ test("a transaction that a function begins is a savepoint", async () => {
 test("a name is refused to a second projection", async () => {
   const twin = () => journal("twin", { create: "CREATE TABLE twin_b (n INT)" });
   const view = journal("twin").into(database);
-  await assert.rejects(work([view, twin().into(database)]), { message: /twin is there twice/ });
-  await assert.rejects(work([view, journal("twin").into(another)]), { message: /twin is there twice/ });
+  await assert.rejects(work([view, twin().into(database)]), { message: /twin is given twice/ });
+  await assert.rejects(work([view, journal("twin").into(another)]), { message: /twin is given twice/ });
   await assert.rejects(work([twin().into(another)]), { message: /the name belongs to .* writes twin; .*twin_b/ });
 });
 
@@ -189,7 +189,9 @@ test("tables of another cluster are neither written nor rebuilt until they are t
     await view.reached(await add("owned", 1));
     await view.reached(await add("owned", 2));
   });
-  await script(`UPDATE troupe_projections SET state = replace(state, '"cluster":"', '"cluster":"ff') WHERE name = 'owned'`);
+  await script(
+    `UPDATE troupe_projections SET state = replace(state, '"cluster":"', '"cluster":"ff') WHERE name = 'owned'`,
+  );
   const newer = journal("owned", { version: 2 }).into(another);
   await working([counter("owned"), newer], async (logged) => {
     await logged(/its tables belong to the cluster ff/);

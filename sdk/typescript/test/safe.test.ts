@@ -61,11 +61,11 @@ test("a node that cannot be verified is said at once", async () => {
   });
   relay.listen(port, "127.0.0.2").unref();
   for (const [options, why] of [
-    [{ ca: `sha256:${"0".repeat(64)}` }, /its authority is not/],
+    [{ ca: `sha256:${"0".repeat(64)}` }, /does not have the fingerprint/],
     [{ ca: "" }, /TROUPE_CA/],
     [{ nodes: elsewhere }, /127\.0\.0\.2 is not in/],
     [{ nodes: elsewhere, ca: digits }, /127\.0\.0\.2 is not in/],
-    [{ nodes: `tls+${setting("PLAIN_URL")}` }, /TLS is not spoken/],
+    [{ nodes: `tls+${setting("PLAIN_URL")}` }, /does not use TLS/],
   ] as const)
     await assert.rejects(new Client(options).status(HOUR), why);
   await assert.rejects(work([counter("nowhere")], { ca: "", log: silent }), Unavailable);

@@ -158,7 +158,7 @@ test("a schema that is none is named where it is written", () => {
   assert.throws(() => t.array({ a: t.int } as never), /t.array: .* fields go into t.object/);
   assert.throws(() => t.object({ a: t.array } as never), /field a: .* take arguments/);
   assert.throws(() => t.object({ def: {}, safeParse() {} } as never), /another library/);
-  assert.throws(() => t.enum(["a"] as never), /t.enum: expected texts/);
+  assert.throws(() => t.enum(["a"] as never), /t.enum: expected strings/);
 });
 
 test("toJSON counts wherever JSON is taken, but a snapshot never changes a value", () => {
@@ -280,7 +280,7 @@ test("a handled status needs an outcome, whose ok is false", () => {
   const waiting = given(alarm).andEffect(effect);
   assert.deepEqual(waiting.effects[0].handled, [409]);
   waiting.answered({ status: 409 }).hasState({ words: ["false the answer has the status 409"] });
-  assert.throws(() => waiting.andEffect({ url: effect.url, handled: [409] }), /handled is for an outcome/);
+  assert.throws(() => waiting.andEffect({ url: effect.url, handled: [409] }), /"handled" needs an "outcome"/);
   assert.throws(() => waiting.andEffect({ ...effect, done: [200, 409] }), /409 counts as done/);
 });
 

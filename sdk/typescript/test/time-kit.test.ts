@@ -140,17 +140,17 @@ test("a process manager asks for an effect", async () => {
   const expect = (word: string) =>
     reacts(telling, given(alarm, rang("a", 0)), [requests(alarm, "test", { url, json: { word, id: "test" } })]);
   await expect("a");
-  await assert.rejects(expect("b"), /other commands/);
+  await assert.rejects(expect("b"), /different commands/);
 });
 
 test("what is not so fails", () => {
   const set = given(alarm).andTimer("t", { hours: 1 }, "Ring", { word: "a" });
-  fails(/other timers fired/, () => set.after({ days: 1 }).fires());
-  fails(/other timers/, () => set.hasTimers({ t: [{ hours: 2 }, "Ring", { word: "a" }] }));
-  fails(/other timers/, () => set.hasTimers({ t: [{ hours: 1 }, "Ring", { word: "b" }] }));
-  fails(/other effects/, () => doing(({ effect }) => effect({ url, json: 1 })).requests({ url, json: 2 }));
-  fails(/no effect waits/, () => set.answered());
+  fails(/fired timers differ/, () => set.after({ days: 1 }).fires());
+  fails(/the timers differ/, () => set.hasTimers({ t: [{ hours: 2 }, "Ring", { word: "a" }] }));
+  fails(/the timers differ/, () => set.hasTimers({ t: [{ hours: 1 }, "Ring", { word: "b" }] }));
+  fails(/the effects differ/, () => doing(({ effect }) => effect({ url, json: 1 })).requests({ url, json: 2 }));
+  fails(/no effect is pending/, () => set.answered());
   fails(/or later/, () => set.after(new Date(0)));
-  fails(/again and again/, () => doing(({ timer }) => timer("t", { ms: 0 }, "Do")).after({ ms: 0 }));
-  fails(/decides otherwise/, () => doing(({ timer }) => timer("t", new Date(Date.now()), "Do")));
+  fails(/keeps firing/, () => doing(({ timer }) => timer("t", { ms: 0 }, "Do")).after({ ms: 0 }));
+  fails(/decides differently/, () => doing(({ timer }) => timer("t", new Date(Date.now()), "Do")));
 });

@@ -140,7 +140,7 @@ test("a node that does not say that it keeps timers is given none", async () => 
   relay.listen("older.sock").unref();
   const ring = (word: string, again = 0) => client.send(alarm, "f", "Ring", { word, again });
   const body = async () => {
-    const failure = { code: "INTERNAL", message: /without timers and effects/ };
+    const failure = { code: "INTERNAL", message: /too old to store timers and effects/ };
     await Promise.all([ring("before"), assert.rejects(ring("lost", 1), failure), ring("after")]);
     assert.deepEqual([await said("f"), (await listing("f")).timers], [["before", "after"], {}]);
   };

@@ -118,7 +118,7 @@ test("old events are upcast; those that a program cannot read are never guessed 
       { n: 2, unit: "new" },
     ],
   );
-  await assert.rejects(all(client.events(older, "a")), /Added is of version 2/);
+  await assert.rejects(all(client.events(older, "a")), /Added is stored in version 2/);
   const changed = aggregate("aging", {
     state: {},
     commands: {},

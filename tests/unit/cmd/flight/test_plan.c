@@ -201,7 +201,7 @@ static void minima_that_contradict_each_other_are_refused(void **state)
 	unlink(path);
 	assert_err(err, RT_E_INVAL);
 	assert_string_equal(info.text, "line 5, column code: expected a name that no earlier row "
-				       "gives other minutes, found \"fra\"");
+				       "lists with different minutes, found \"fra\"");
 }
 
 static void rows_that_say_nothing_are_rejected(void **state)

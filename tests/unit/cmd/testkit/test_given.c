@@ -295,10 +295,10 @@ static void finds_planted_faults(void **unused)
 	assert_fails(run_with("decide writes far"), "decide of Change changes the state");
 	assert_fails(run_with("list's decide writes"), "decide of Change changes the state");
 	assert_fails(run_with("answer writes"), "answer of Total changes the state");
-	assert_fails(run_with("decide's clock"), "another result the second time");
-	assert_fails(run_with("evolve's clock"), "the same events give another state");
-	assert_fails(run_with("restore"), "from a snapshot is not the state from the events");
-	assert_fails(run_with("forgotten"), "another result on the state from a snapshot");
+	assert_fails(run_with("decide's clock"), "a different result the second time");
+	assert_fails(run_with("evolve's clock"), "the same events give a different state");
+	assert_fails(run_with("restore"), "from a snapshot differs from the state from the events");
+	assert_fails(run_with("forgotten"), "a different result on the state from a snapshot");
 	assert_fails(run_with("leak"), "sum leaks");
 	assert_fails(run_with("double free"), "frees memory twice");
 	assert_fails(run_with("true refusal"), "returns true after troupe_refuse");
@@ -306,12 +306,12 @@ static void finds_planted_faults(void **unused)
 	assert_fails(run_with("other event"), "not an event of this aggregate");
 	assert_fails(run_with("stack"), "points the field name");
 	assert_fails(run_with("static"), "points the field inner");
-	assert_fails(run_with("alias"), "a snapshot and this event");
+	assert_fails(run_with("alias"), "applying this event to the state from a snapshot");
 	assert_fails(run_with("no UTF-8"), "snapshot of list cannot be read");
-	assert_fails(run_with("react's clock"), "passing orders something else");
-	assert_fails(run_with("outcome's clock"), "passing orders something else");
-	assert_fails(run_with("misspelt"), "\"Chnage\", and has no such command");
-	assert_fails(run_with("loop"), "no end after 10000 orders");
+	assert_fails(run_with("react's clock"), "passing sends different commands");
+	assert_fails(run_with("outcome's clock"), "passing sends different commands");
+	assert_fails(run_with("misspelt"), "\"Chnage\", which that aggregate does not have");
+	assert_fails(run_with("loop"), "still sending after 10000 commands");
 	assert_fails(run_with("column"), "projection sums: sum/a event 1 (Changed)");
 	assert_fails(run_with("model"), "apply returns false");
 	assert_fails(run_with("endless route"), "has not responded");
@@ -327,13 +327,13 @@ static void judges_claims_about_aggregates(void **unused)
 	troupe_then_state(t, COUNT(9));
 	assert_fails(
 		troupe_then(t, CHANGED(6)), "found:    basket.Changed {\"how\":0,\"number\":5}");
-	assert_fails(troupe_then(t, CHANGED(5), CHANGED(5)), "another result");
+	assert_fails(troupe_then(t, CHANGED(5), CHANGED(5)), "the result differs");
 	assert_fails(troupe_then(t, NULL), "expected: no events");
 	assert_fails(troupe_then_accepted(t, 2), "expected: 2 events");
-	assert_fails(troupe_then_refused(t, ""), "another result");
-	assert_fails(troupe_then_reply(t, COUNT(5)), "another reply");
-	assert_fails(troupe_then_state(t, COUNT(5)), "another state");
-	assert_fails(troupe_then_tags(t, "x"), "other tags");
+	assert_fails(troupe_then_refused(t, ""), "the result differs");
+	assert_fails(troupe_then_reply(t, COUNT(5)), "the reply differs");
+	assert_fails(troupe_then_state(t, COUNT(5)), "the state differs");
+	assert_fails(troupe_then_tags(t, "x"), "the tags differ");
 	assert_fails(troupe_then_contradicts(t, CHANGED(1)), "evolve takes");
 	assert_fails(troupe_then_contradicts(t, COUNT(1)), "restore takes");
 	assert_fails(troupe_given(t, CHANGED(-1)), "evolve returns false");
@@ -360,14 +360,15 @@ static void judges_claims_about_process_managers_and_views(void **unused)
 	begin();
 	troupe_then_ordered(t, "sum", "b", "Change", CHANGE(2));
 	assert_fails(troupe_then_ordered(t, "sum", "c", "Change", CHANGE(2)), "found:    sum/b");
-	assert_fails(troupe_then_ordered(t, "sum", "b", "Change", CHANGE(1)), "another order");
-	assert_fails(troupe_then_no_orders(t), "an order waits");
+	assert_fails(
+		troupe_then_ordered(t, "sum", "b", "Change", CHANGE(1)), "process manager differs");
+	assert_fails(troupe_then_no_orders(t), "process manager is pending");
 	troupe_when_outcome(t, &(struct troupe_outcome){.reply = COUNT(7)});
 	troupe_when_event(t, CHANGED(1));
 	troupe_when_delivered(t);
 	troupe_test_entity(t, "sum", "c");
 	troupe_then(t, CHANGED(7), CHANGED(100));
-	assert_fails(troupe_when_outcome(t, NULL), "no order waits");
+	assert_fails(troupe_when_outcome(t, NULL), "is waiting for an outcome");
 	troupe_then_view(t, "sums", "one", TROUPE_QUOTE({"id" : "c"}),
 		TROUPE_QUOTE([ {"total" : 107, "id" : "c"} ]));
 	troupe_then_view(t, "tally", "events", TROUPE_QUOTE({"times" : 2}), "10");
@@ -390,7 +391,7 @@ static void judges_claims_about_routes(void **unused)
 	troupe_then_header(t, "x-by", "shop");
 	troupe_then(t, CHANGED(1));
 	assert_fails(troupe_then_response(t, 200, NULL), "found:    201 {");
-	assert_fails(troupe_then_response(t, 201, "{}"), "another body");
+	assert_fails(troupe_then_response(t, 201, "{}"), "the body differs");
 	assert_fails(troupe_then_header(t, "X-For", NULL), "found:    ann");
 	assert_fails(troupe_when_request(t, "PUT", "/sums", NULL), "no route for PUT /sums");
 	troupe_when_request(t, "POST", "/sums/a", TROUPE_QUOTE({"number" : -1}));

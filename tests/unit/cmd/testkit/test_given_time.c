@@ -243,8 +243,8 @@ static void judges_claims_about_timers(void **unused)
 	troupe_then_timer(t, "x", TROUPE_HOURS(26) + 5, "Ring", RING(.mark = 0));
 	assert_fails(troupe_then_timer(t, "x", TROUPE_HOURS(26), "Ring", NULL),
 		"found:    timer x in 1d 2h 5ms, Ring: alarm.Ring {");
-	assert_fails(troupe_then_timer(t, "y", 1, "Clear", NULL), "another timer");
-	assert_fails(troupe_then_timer(t, "y", 1, "Ring", RING(.mark = 1)), "another timer");
+	assert_fails(troupe_then_timer(t, "y", 1, "Clear", NULL), "the timer differs");
+	assert_fails(troupe_then_timer(t, "y", 1, "Ring", RING(.mark = 1)), "the timer differs");
 	assert_fails(troupe_then_timer(t, "z", 1, "Ring", NULL), "; timer y in 1ms");
 	assert_fails(troupe_then_no_timer(t, "y"), "a timer is set");
 	assert_fails(troupe_then_no_timer(t, NULL), "found:    timer x in");
@@ -263,14 +263,15 @@ static void finds_plans_that_a_node_would_not_store(void **unused)
 	assert_fails((planted = "other message", troupe_when(t, SET(.name = "x"))),
 		"not the message of that command");
 	assert_fails((planted = "clock", troupe_when(t, SET(.name = "x"))),
-		"another result the second time");
+		"a different result the second time");
 	assert_fails((planted = "clock", troupe_when(t, CALL(.url = URL, .body = "b"))),
-		"another result the second time");
+		"a different result the second time");
 	troupe_given(t, RANG("x", 0));
 	assert_fails(troupe_when(t, TROUPE_MESSAGE(alarm__count)), "the query Count has a timer");
 	troupe_when(t, SET(.name = "x", .every_ms = 1));
 	assert_fails((planted = "no events", troupe_when_time_passes(t, TROUPE_SECONDS(160))),
-		"no end after 100000 timers, with 1m 1ms still to pass; the next is of bell/a: "
+		"still firing after 100000 of them, with 1m 1ms still to pass; the next belongs to "
+		"bell/a: "
 		"timer x");
 }
 
@@ -284,9 +285,9 @@ static void judges_claims_about_effects(void **unused)
 	troupe_when(t, CALL(.url = URL "2", .body = "plain"));
 	troupe_then_effect(t, NULL, URL, TROUPE_QUOTE({"mark" : 7, "url" : "", "to" : "ann"}));
 	assert_fails(troupe_then_effect(t, "PUT", URL, NULL), "found:    POST " URL);
-	assert_fails(troupe_then_effect(t, "POST", URL "2", NULL), "another effect");
+	assert_fails(troupe_then_effect(t, "POST", URL "2", NULL), "the effect differs");
 	assert_fails(troupe_then_effect(t, "POST", URL, "{}"), "found:    {\"mark\":7,");
-	assert_fails(troupe_then_no_effects(t), "an effect waits");
+	assert_fails(troupe_then_no_effects(t), "an effect is pending");
 	assert_fails(ENDS(.status = 200, .error = "e"), "200 counts as done");
 
 	const struct troupe_effect *first = troupe_test_effect(t, 0),
@@ -342,7 +343,7 @@ static void sees_to_effects_that_are_ordered(void **unused)
 	troupe_given_timer(t, "x", 1, "Ring", NULL);
 	troupe_when_time_passes(t, 2);
 	assert_fails(
-		(planted = "clock", troupe_then_no_orders(t)), "posting orders something else");
+		(planted = "clock", troupe_then_no_orders(t)), "posting sends different commands");
 	assert_fails((planted = "address", troupe_when_delivered(t)),
 		"ordered for bell/log: url: expected http");
 	assert_fails((planted = "misspelt", troupe_when_delivered(t)),
@@ -351,7 +352,7 @@ static void sees_to_effects_that_are_ordered(void **unused)
 	assert_fails(troupe_then_ordered_effect(t, "bell", "a", "POST", URL, NULL),
 		"found:    bell/log effect POST");
 	assert_fails(
-		troupe_then_ordered_effect(t, "bell", "log", "POST", URL, "b"), "another body");
+		troupe_then_ordered_effect(t, "bell", "log", "POST", URL, "b"), "the body differs");
 	assert_fails(troupe_then_no_orders(t), "found:    bell/log effect POST " URL " b by bob");
 	troupe_when_outcome(t, NULL);
 	troupe_when_delivered(t);

@@ -266,7 +266,7 @@ static void calls_without_an_answer_are_an_error(void **state)
 	assert_int_equal(submit(client, &one), TROUPE_OK);
 	tally_wait(&tally, 1);
 	assert_int_equal(tally.codes[TROUPE_E_PROTOCOL], 1);
-	assert_string_equal(tally.error, "the node's message has no answer for this call");
+	assert_string_equal(tally.error, "the node's message has no response for this call");
 	troupe_client_close(client);
 	server_stop(server);
 }
@@ -598,7 +598,7 @@ static void bad_calls_are_refused_at_once(void **state)
 	call = command(big, PR_PAYLOAD_MAX + 1);
 	assert_int_equal(troupe_client_call(client, &call, &answer), TROUPE_TOO_LARGE);
 	assert_string_equal(
-		answer.error, "the payload has 262145 bytes, a call takes 262144 at most");
+		answer.error, "the payload has 262145 bytes, and the limit for a call is 262144");
 	troupe_answer_free(&answer);
 	call.payload_size--;
 	assert_int_equal(troupe_client_call(client, &call, &answer), TROUPE_OK);

@@ -392,10 +392,10 @@ static void a_bad_list_says_which_url(void **state)
 {
 	(void)state;
 	static const char *const bad[][2] = {
-		{"", "an empty URL"},
-		{"tcp://127.0.0.1:1,,tcp://127.0.0.1:2", "an empty URL"},
-		{",tcp://127.0.0.1:1", "an empty URL"},
-		{"tcp://127.0.0.1:1,", "an empty URL"},
+		{"", "a URL is empty"},
+		{"tcp://127.0.0.1:1,,tcp://127.0.0.1:2", "a URL is empty"},
+		{",tcp://127.0.0.1:1", "a URL is empty"},
+		{"tcp://127.0.0.1:1,", "a URL is empty"},
 		{"tcp://127.0.0.1:1,gopher://x,tcp://127.0.0.1:2", "gopher://x: "},
 		{"tcp://127.0.0.1:1, tcp://127.0.0.1", "tcp://127.0.0.1: the port is missing"},
 	};

@@ -135,7 +135,7 @@ static void who_is_not_verified_gets_no_byte_and_the_caller_is_told_why(void **s
 	char url[80];
 	snprintf(url, sizeof(url), "tls+%s", server->url);
 	struct troupe_client *client = open_with(url, authority.pem);
-	expect(client, command("x", 1), TROUPE_E_CONNECT, "TLS is not spoken there");
+	expect(client, command("x", 1), TROUPE_E_CONNECT, "does not use TLS");
 	troupe_client_close(client);
 	assert_int_equal(server_messages(server), 0);
 	server_stop(server);

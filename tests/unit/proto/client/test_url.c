@@ -32,14 +32,15 @@ static void reads_what_stands_around_an_address_as_nothing(void **state)
 
 static void says_how_to_write_what_cannot_be_meant(void **state)
 {
-	static const char *const wrong[][2] = {{" ", "an empty URL"},
+	static const char *const wrong[][2] = {{" ", "a URL is empty"},
 		{"localhost", "is not a URL such as"}, {"http://127.0.0.1:7480", "for browsers"},
 		{"HTTPS://a", "for browsers"},
-		{"tcp://::1:7470", "stands in brackets: tcp://[::1]:7470"},
+		{"tcp://::1:7470", "must be in brackets: tcp://[::1]:7470"},
 		{"tcp://[::1]", "the port is missing"}, {"tcp://a", "the port is missing"},
-		{"tcp://a:1,tcp://b:2", "one address is expected here"},
-		{"tcp://a:", "\"\" is no port"}, {"tcp://a:70000", "\"70000\" is no port"},
-		{"tcp://a:7470 # n1", "one address is expected here"}};
+		{"tcp://a:1,tcp://b:2", "expected one address"},
+		{"tcp://a:", "\"\" is not a valid port"},
+		{"tcp://a:70000", "\"70000\" is not a valid port"},
+		{"tcp://a:7470 # n1", "expected one address"}};
 	(void)state;
 	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
 		assert_false(read_it(wrong[i][0]));
