@@ -84,7 +84,7 @@ static void print_diagnostics(const struct tr_options *options, const struct ld_
 	}
 }
 
-/* What --lenient does without. */
+/* Reports what --lenient has skipped. */
 static void print_left_out(const struct ld_plan *plan)
 {
 	if (plan->wrong_records + plan->wrong_rows > 0) {

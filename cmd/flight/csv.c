@@ -217,7 +217,7 @@ static bool csv_is_empty(const struct ld_csv *table)
 	return true;
 }
 
-/* Blanks of any kind within a text are blanks; those without width are nothing. */
+/* Copies one character. Any whitespace becomes a space, and zero-width spaces are dropped. */
 static size_t copy_character(struct rt_bytes text, size_t size, char *out)
 {
 	size_t blank = rt_text_space_size(text);

@@ -14,7 +14,8 @@
 
 static const struct ld_plan unread;
 
-/* On the word of who sent it, never on the node's. NULL: `error` says why. */
+/* Opens a client with the sender's permissions, never the node's. Returns NULL, with the reason in
+ * `error`, on failure. */
 static struct troupe_client *job_open_client(const struct td_job *job, char error[LD_TEXT_BYTES])
 {
 	const struct td_jobs *jobs = job->jobs;
@@ -103,7 +104,7 @@ static void job_finish(struct td_job *job, const struct ld_plan *plan, int code,
 	pr_buffer_clear(&report);
 }
 
-/* Again from the beginning whenever the cluster could not be reached: nothing is done twice. */
+/* Restarts the load whenever the cluster was unreachable. Command ids prevent duplicates. */
 static void job_execute(struct td_job *job, const struct ld_plan *plan)
 {
 	char error[LD_TEXT_BYTES] = "";
@@ -146,7 +147,8 @@ static void write_cause(struct pr_buffer *out, const struct ld_plan *plan)
 	ld_kind_print(out, kind);
 }
 
-/* From here on it goes on after a crash. False: answered with all that is wrong. */
+/* Accepts the load, which from now on is resumed after a crash. Returns false after responding with
+ * an error. */
 static bool job_promise(struct td_job *job, const struct ld_plan *plan)
 {
 	struct rt_errinfo info = {0};
@@ -191,7 +193,7 @@ static void forget_plan(struct td_job *job)
 	pthread_mutex_unlock(&job->jobs->lock);
 }
 
-/* Again after a crash: it was promised. */
+/* Resumes a load that was accepted before a restart. */
 static void resume_load(struct td_job *job, const struct ld_files *files)
 {
 	struct rt_errinfo info = {0};

@@ -309,7 +309,7 @@ static void loads_resume(struct td_loads *loads, const char *id)
 	rt_log(RT_LOG_INFO, "loads", "resuming the interrupted load %s", id);
 }
 
-/* Goes on with what was cut off. */
+/* Resumes all loads that a restart has interrupted. */
 static void loads_resume_all(struct td_loads *loads)
 {
 	DIR *dir = opendir(loads->dir);

@@ -12,7 +12,7 @@
 #include "proto/client/monotonic.h"
 #include "proto/client/thread.h"
 
-#define PAUSE_MS     20u /* before the next try; doubles */
+#define PAUSE_MS     20u /* first reconnect backoff; doubles */
 #define PAUSE_MAX_MS 500u
 #define GREETING_MS  5000u /* from the look-up to the node's first word */
 #define LOOK_MS      2u    /* between looks at a look-up */
@@ -132,7 +132,7 @@ static void connection_drop(struct pr_connection *connection, const char *why, u
 		stood || connection->pause_ms == 0 ? PAUSE_MS : 2 * connection->pause_ms;
 	connection->pause_ms =
 		connection->pause_ms < PAUSE_MAX_MS ? connection->pause_ms : PAUSE_MAX_MS;
-	/* By chance, so that the clients of a node do not all come back at once. */
+	/* Jitter, so that the clients of a node do not all reconnect at once. */
 	connection->due_ms = now_ms + connection->pause_ms / 2 +
 			     (now_ms + (uint64_t)gettid()) % (connection->pause_ms / 2);
 	if (stood) {
@@ -186,7 +186,7 @@ static uint64_t connection_run_due(struct pr_connection *connection, uint64_t no
 	return looks ? now_ms + LOOK_MS : connection->due_ms;
 }
 
-/* What others change while the lock is left, they ring for. */
+/* Runs one loop iteration. Threads that change anything during poll() write to wake_fd. */
 static void connections_turn(struct pr_connections *connections)
 {
 	struct pollfd fds[PR_CONNECTIONS_MAX + 1];

@@ -129,7 +129,7 @@ rt_err pr_credentials_token(
 			       : RT_OK;
 }
 
-/* ---- authorities ---- */
+/* ---- CAs ---- */
 
 static struct rt_bytes trust_given(const char *given)
 {

@@ -86,7 +86,7 @@ static void link_note_errno(struct pr_link *link)
 	}
 }
 
-/* The end, with room for so many bytes behind it. NULL: the link is broken for lack of memory. */
+/* Makes space for `more` bytes at the end. Returns NULL, and breaks the link, if out of memory. */
 static uint8_t *link_reserve(struct pr_link *link, struct pr_link_bytes *bytes, size_t more)
 {
 	if (bytes->size == 0 && bytes->cap > KEPT_BYTES) {
@@ -144,7 +144,7 @@ static void link_found(struct pr_link *link, int result)
 	link_end_lookup(link);
 }
 
-/* A name is looked up by a thread of the C library, so that other links go on meanwhile. */
+/* A name is looked up by a thread of the C library, so that other links are not blocked. */
 static void link_look_up(struct pr_link *link, const char *url)
 {
 	struct pr_lookup *lookup = link->lookup = calloc(1, sizeof(*lookup));
@@ -189,7 +189,7 @@ void pr_link_open(struct pr_link *link, const char *url, struct rt_tls *tls, con
 		link->out.size = GREETING_BYTES;
 	}
 	if (link->broken != NULL || link->lookup != NULL) {
-		return; /* The look-up of the last try is still under way. */
+		return; /* The previous attempt's lookup is still in progress. */
 	}
 	if (!link->ipc) {
 		link_look_up(link, url);
@@ -236,7 +236,7 @@ static void link_note_tls(struct pr_link *link)
 {
 	const enum rt_tls_end end = rt_tls_end(link->stream);
 	const char *why = rt_tls_end_reason(link->stream);
-	/* One who hangs up without a word may be a node that is ending, or a proxy before none. */
+	/* A peer that closes silently may be a stopping node, or a proxy without a backend. */
 	if (end == RT_TLS_NOT_TLS && strstr(why, "not yet") == NULL) {
 		link_break(
 			link, "the node does not use TLS on this port; connect with tcp://", true);

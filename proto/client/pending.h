@@ -69,7 +69,7 @@ int pr_pending_check(const struct troupe_call *call);
 /* Encodes one attempt, in at most body_size + PR_PENDING_OVERHEAD bytes. Its call_id is index + 1,
  * its place in the request. Its timeout is the time left until the deadline, but at most most_ms.
  * If an earlier attempt may still be in transit, the node is asked to remember a refusal; otherwise
- * it would decide the earlier attempt anew. */
+ * it would decide the earlier attempt again. */
 uint8_t *pr_pending_put(uint8_t *at, const struct pr_pending *pending, uint32_t index, uint64_t now,
 	uint64_t most_ms);
 

@@ -459,7 +459,7 @@ static struct pr_pending *take_expired(struct troupe_client *client, uint64_t no
 	return expired;
 }
 
-/* Lock held. Adds the calls that were never sent, and never will be, to those that are over. */
+/* Lock held. Moves the calls that were never sent, and never will be, to the list `over`. */
 static struct pr_pending *take_unsent(
 	struct troupe_client *client, struct pr_queue *queue, struct pr_pending *over)
 {

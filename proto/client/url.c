@@ -43,7 +43,7 @@ static bool is_port(const char *text)
 	       strtoul(text, NULL, 10) <= 65535;
 }
 
-/* HOST:PORT behind the scheme. */
+/* Checks the HOST:PORT after the scheme. */
 static bool check_host(const char *url, const char *host, char *why, size_t why_size)
 {
 	const char *port = strrchr(host, ':');
@@ -190,7 +190,7 @@ static bool is_number(const char *host)
 	       strspn(host, "0123456789.") == strlen(host);
 }
 
-/* By a thread of the C library. If that takes too long it goes on, and keeps what it writes to. */
+/* Resolves on a thread of the C library. A lookup that cannot be cancelled keeps its memory. */
 static struct addrinfo *url_look_up(const char *host, const char *port)
 {
 	struct question {

@@ -178,7 +178,7 @@ static void sender_stop(struct pr_sender *s, rt_err err, struct rt_bytes why)
 		(const char *)why.data);
 }
 
-/* Only an operator can decide to begin anew, since everything is sent once more then. */
+/* Only an operator can decide to start again, because that resends every event. */
 static void stop_gone(struct pr_sender *s, struct rt_bytes why)
 {
 	const char *path = s->cursor.bookmark.path;
@@ -356,7 +356,7 @@ static void sender_turn(struct pr_sender *s, const struct news *news)
 	if (!news->answered || news->code != TROUPE_OK) {
 		char why[sizeof(s->stats.distrust)];
 		pr_client_trust_error(s->client, why, sizeof(why));
-		/* The reason stays until a read succeeds, also during the next try. */
+		/* The reason stays until a read succeeds, also during a retry. */
 		if (why[0] != '\0') {
 			snprintf(s->stats.distrust, sizeof(s->stats.distrust), "%s", why);
 		}

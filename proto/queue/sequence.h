@@ -67,7 +67,7 @@ struct pr_entity {
 struct pr_sequence_counts {
 	uint64_t duplicates;
 	uint64_t gaps, tails; /* revealed by an event, by a head */
-	uint64_t overflows;   /* events that found no room in the stash */
+	uint64_t overflows;   /* events that did not fit into the stash */
 	uint64_t stash_peak;  /* bytes */
 	uint64_t evicted;     /* entities */
 	uint64_t given_up;    /* gaps of which the node has nothing */

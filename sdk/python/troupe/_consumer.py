@@ -125,7 +125,7 @@ class Consumer:
             if self._tasks:
                 with contextlib.suppress(Error):  # Other workers get its shards meanwhile.
                     await self.call("Report", wire.number(1, self.session) + wire.number(4, 1), 1)
-            if self._tasks:  # Polls go on, to keep the lease.
+            if self._tasks:  # Polling continues, to keep the lease.
                 await asyncio.wait(self._tasks, timeout=DRAIN_SECONDS)
             raise
         finally:

@@ -94,7 +94,7 @@ def _fingerprint(text: str, source: str) -> str:
 
 
 def _context(authorities: str | bytes | None) -> ssl.SSLContext:
-    """It checks the chain and the host. None: the authorities of the system."""
+    """It checks the chain and the host. None: the system's CAs."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     if authorities is None:
@@ -111,14 +111,14 @@ class Credentials:
     def __init__(self, nodes: Iterable[Address], token: str | None, ca: Authority) -> None:
         token, self._token_file = _token(token)
         self.field = wire.text(2, token)  # of a Batch
-        self._trusted = ""  # the authority as it was last read
+        self._trusted = ""  # the CA as it was last read
         source = "TROUPE_CA" if ca is None else "ca"
         text = (os.environ.get(source, "") if ca is None else os.fspath(ca)).strip(AROUND)
         self._in_the_clear = text.lower() == "none"
         self._authority = "" if self._in_the_clear else text, source  # read when a node with TLS is met
         self._fingerprint = ""
         self._tls = False  # a node that was given has it
-        self.context: ssl.SSLContext | None = None  # of a fingerprint: once a node has shown that authority
+        self.context: ssl.SSLContext | None = None  # of a fingerprint: once a node has presented that CA
         for node in nodes:
             self._check(node)
             self._tls = self._tls or node.tls
@@ -145,7 +145,7 @@ class Credentials:
         self._fingerprint, self._trusted = "", text
 
     def refresh(self) -> Credentials:
-        """Reads the files of the token and the authority again. One that is missing or half written changes nothing."""
+        """Reads the files of the token and the CA again. One that is missing or half written changes nothing."""
         with contextlib.suppress(ValueError):
             if self._token_file:
                 self.field = wire.text(2, _token_in(self._token_file))

@@ -80,7 +80,7 @@ def parts_of(position: str) -> list[str]:
 
 
 def _fenced(position: str) -> str:
-    """Packages that know no versions can read this form for `wait`, but no node lets them go on from it."""
+    """Packages that know no versions can read this form for `wait`, but no node lets them resume from it."""
     parts = parts_of(position) or [""]
     return ".".join(["f1", parts[0] if "-" in parts[0] else (parts[0] or "0") + _NO_MARK, *parts[1:]])
 

@@ -45,7 +45,7 @@ def addresses(nodes: Nodes) -> list[Address]:
 
 
 def pause(tries: int, most: float = .5) -> float:
-    """Seconds before the next try: 10 ms, doubling, and a random half of it so that clients spread."""
+    """Returns the backoff in seconds: 10 ms, doubling, with jitter so that clients spread out."""
     return min(.01 * (1 << min(tries, 16)), most) * random.uniform(.5, 1)
 
 
@@ -57,7 +57,7 @@ async def cancel(*tasks: asyncio.Future[Any]) -> None:
 
 
 async def _secure(to: Address, credentials: Credentials, protocol: Callable[[], asyncio.BaseProtocol]) -> None:
-    """Connects with TLS. For a fingerprint a first connection fetches the authority, and carries nothing else."""
+    """Connects with TLS. For a fingerprint a first connection fetches the CA certificate, and carries nothing else."""
     loop, host = asyncio.get_running_loop(), to.place.partition("%")[0].rstrip(".")
     try:
         if credentials.context is None:

@@ -99,8 +99,8 @@ class _NodePort:
 
     async def _back_off(self, why: str, failures: int, most: float, error: Exception | None = None) -> None:
         if self._consumer.is_news(self._event, why):
-            log.warning("%s retries at %s, %s: %s", self._consumer.name, self._event.position, label(self._event), why,
-                        exc_info=error)
+            log.warning("%s retries a command or step for the event at %s, %s: %s", self._consumer.name,
+                        self._event.position, label(self._event), why, exc_info=error)
         self._consumer.report(self._ticket, RETRYING, why)
         await asyncio.sleep(pause(failures, most))
 
@@ -142,7 +142,7 @@ class ProcessConsumer(Consumer):
             differs, at = isinstance(error, _Differs), event.position
             why = str(error) if differs else f"{type(error).__name__}: {error}"
             if self.is_news(event, why):
-                advice = "" if differs else f"; troupe process skip {self.name} {at} leaves that event out"
+                advice = "" if differs else f"; troupe process skip {self.name} {at} skips that event"
                 log.error("%s stops at %s, %s: %s%s", self.name, at, label(event), why, advice,
                           exc_info=None if differs else error)
             self.report(delivery.ticket, FAILED, why)

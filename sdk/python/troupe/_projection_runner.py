@@ -36,7 +36,7 @@ _PATIENT_SWAPS = 2  # tries of a swap that give way to live tables which are fur
 
 
 class _Thread:
-    """A connection and the thread that uses it. A connection that has failed is opened anew."""
+    """A connection and the thread that uses it. A connection that has failed is reopened."""
 
     def __init__(self, projection: Projection) -> None:
         self._projection = projection

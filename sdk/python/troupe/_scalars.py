@@ -45,7 +45,7 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 _decode = json.JSONDecoder(parse_float=_Written, object_pairs_hook=_object).raw_decode
 
-# For what a node has stored, which was checked when it was written: the value at an index, and the index behind it.
+# For what a node has stored, which was checked when it was written: the value at an index, and the index after it.
 scan = getattr(json.JSONDecoder(parse_float=_Written), "scan_once")
 
 

@@ -85,7 +85,7 @@ export class Connection {
     return socket.unref();
   }
 
-  /** For a fingerprint a first connection fetches the authority, and carries nothing else. */
+  /** For a fingerprint a first connection fetches the CA certificate, and carries nothing else. */
   #secure(options: { host: string; port: number }): Socket {
     const secureContext = this.#credentials.context;
     const name = isIP(options.host) ? {} : { servername: options.host.replace(/\.$/, "") };

@@ -226,7 +226,7 @@ export abstract class Consumer {
   }
 
   async #serve(session: Session, signal: AbortSignal): Promise<void> {
-    // Polls go on while the session drains, to keep the lease. Other workers get its shards meanwhile.
+    // Polling continues while the session drains, to keep the lease. Other workers get its shards meanwhile.
     const drain = (): void => {
       const leaving = new Writer().number(1, session.id).number(4, true);
       this.call("Report", leaving, session.signal, 1000).catch(() => undefined);

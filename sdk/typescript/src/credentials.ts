@@ -90,7 +90,7 @@ export class Credentials {
   /** A node that was given has TLS. */
   readonly #tls: boolean;
   readonly #authority: { text: string; source: string } | undefined;
-  /** The text of the authority; undefined until a node with TLS is met. */
+  /** The text of the CA; undefined until a node with TLS is met. */
   #trusted: string | undefined;
   #fingerprint = "";
   #context: SecureContext | undefined;
@@ -106,14 +106,14 @@ export class Credentials {
     for (const node of nodes) this.#check(node);
   }
 
-  /** Undefined while it has only a fingerprint, and no node has shown that authority. */
+  /** Undefined while it has only a fingerprint, and no node has presented that CA. */
   get context(): SecureContext | undefined {
     if (!this.#fingerprint) this.#context ??= createSecureContext({ minVersion: "TLSv1.2" });
     return this.#context;
   }
 
   /**
-   * Reads the files of the token and the authority again, and returns `tokenVersion`. A file that is missing or
+   * Reads the files of the token and the CA again, and returns `tokenVersion`. A file that is missing or
    * damaged may be half written, so what it had before stays.
    */
   reload(): number {
@@ -150,7 +150,7 @@ export class Credentials {
   /** Trusts the certificate with the fingerprint, which has to be in the chain of a handshake that verified nothing. */
   recognise(shown: TLSSocket): void {
     let one = shown.getPeerCertificate(true);
-    // An authority is its own issuer.
+    // A root CA is its own issuer.
     for (let depth = 0; one?.raw && depth < 16; depth++) {
       if (createHash("sha256").update(one.raw).digest("hex") === this.#fingerprint) {
         this.#context = contextOf([one.raw]);

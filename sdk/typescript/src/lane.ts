@@ -8,7 +8,7 @@ import { Writer } from "./protobuf.js";
 import { backoffMs, onAbort } from "./wait.js";
 import { type Answer, type Call, Code, Kind, writeCall } from "./wire.js";
 
-/** A message is full from here on; with the largest call behind it, it is still below 1 MiB. */
+/** A message is full from here on; with the largest call added, it is still below 1 MiB. */
 const BATCH_BYTES = 512 << 10;
 const SILENCE_MS = 2000;
 const FIRST_TRY_MS = 2000;

@@ -58,7 +58,7 @@ export const TORN = "torn: the function committed part of a page; rebuild";
 /** @internal */
 export const hashOf = (text: string) => createHash("sha256").update(Buffer.from(text)).digest("hex").slice(0, 12);
 
-/** Python packages that know no versions can read this form for `wait`, but no node lets them go on from it. */
+/** Python packages that know no versions can read this form for `wait`, but no node lets them resume from it. */
 function fenced(position: string): string {
   const [, first = "", ...rest] = position.split(".");
   return ["f1", first.includes("-") ? first : (first || "0") + NO_MARK, ...rest].join(".");

@@ -104,7 +104,9 @@ class NodePort implements Port {
 
   async #backOff(why: string, waitMs: number, error?: unknown): Promise<void> {
     if (this.consumer.isNews(this.cause, why))
-      this.consumer.warn(`retries at ${showEvent(this.cause)}: ${why}${traceOf(error)}`);
+      this.consumer.warn(
+        `retries a command or step for the event at ${showEvent(this.cause)}: ${why}${traceOf(error)}`,
+      );
     this.session.report({ ticket: this.ticket, status: Status.retrying, error: why });
     await pause(waitMs, this.session.signal);
   }
@@ -151,7 +153,7 @@ export class ProcessConsumer extends Consumer {
       const what = `${showEvent(envelope)}: ${textOf(error)}`;
       if (error instanceof Refused) this.member.log.warn(`${this.name} did not catch a refusal at ${what}`);
       else {
-        const advice = `; troupe process skip ${this.name} ${envelope.shard}:${envelope.offset} leaves that event out`;
+        const advice = `; troupe process skip ${this.name} ${envelope.shard}:${envelope.offset} skips that event`;
         if (this.isNews(envelope, error instanceof Differs ? "differs" : "fails"))
           this.member.log.error(
             `${this.name} stops at ${what}${error instanceof Differs ? "" : advice + traceOf(error)}`,

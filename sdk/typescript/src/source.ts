@@ -40,7 +40,7 @@ function matchAt(pattern: RegExp, text: string, at: number): string | undefined 
 const endsValue = (token = ""): boolean =>
   /[\w$\u0080-\uffff)\]"'`]$|^\+\+$|^--$/.test(token) && (!KEYWORDS.has(token) || token === "this");
 
-/** Without comments, blanks and trailing commas, and with one kind of quotes. */
+/** Without comments, whitespace and trailing commas, and with one kind of quotes. */
 export function tokensOf(text: string): string[] {
   const tokens: string[] = [];
   const open: string[] = [];

@@ -66,7 +66,7 @@ export class Budget {
 
   constructor(private readonly mostBytes: number) {}
 
-  /** After a turn. A state is measured anew when it may have doubled, which keeps the cost per event constant. */
+  /** After a turn. A state is measured again when it may have doubled, which keeps the cost per event constant. */
   use(kept: Kept): void {
     if (kept.grown >= kept.measured) {
       kept.measured = ENTRY_BYTES + bytesOf(kept.state);
