@@ -32,15 +32,13 @@ static const struct troupe_command_type commands[] = {
 static const struct troupe_query_type queries[] = {{0}};
 static const struct troupe_event_type events[] = {
 	{AC_CATALOG_EVENT, 1, &troupe__work__type__descriptor, NULL}, {0}};
-static const struct troupe_aggregate catalog_aggregate = {.name = AC_CATALOG_TYPE,
+const struct troupe_aggregate ac_catalog_aggregate = {.name = AC_CATALOG_TYPE,
 	.state_size = 1,
 	.commands = commands,
 	.queries = queries,
 	.events = events,
 	.decide = catalog_decide,
 	.evolve = catalog_evolve};
-const struct ac_type ac_catalog_type = {
-	.aggregate = &catalog_aggregate, .name_size = sizeof(AC_CATALOG_TYPE) - 1};
 
 /* ---- the copy ---- */
 struct ac_catalog *ac_catalog_new(void)
@@ -53,7 +51,7 @@ struct ac_catalog *ac_catalog_new(void)
 
 struct ac_releases *ac_catalog_releases(const struct ac_registry *registry)
 {
-	return ac_registry_catalog(registry)->releases;
+	return registry->catalog->releases;
 }
 
 static void catalog_forget(struct ac_catalog *catalog)
@@ -79,9 +77,8 @@ void ac_catalog_free(struct ac_catalog *catalog)
 
 struct ac_catalog *ac_catalog_lock(const struct ac_registry *registry)
 {
-	struct ac_catalog *catalog = ac_registry_catalog(registry);
-	pthread_mutex_lock(&catalog->mutex);
-	return catalog;
+	pthread_mutex_lock(&registry->catalog->mutex);
+	return registry->catalog;
 }
 
 static bool catalog_is_namesake(const struct ac_catalog_entry *entry, const struct ac_type *type)
@@ -171,9 +168,8 @@ const char *ac_catalog_first_token(const struct ac_catalog *catalog, const struc
 
 void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packed, uint64_t stub)
 {
-	struct ac_catalog *catalog = ac_registry_catalog(registry);
-	void *copy = memcpy(RT_MUST(malloc(packed.size)), packed.data, packed.size);
-	struct ac_catalog_entry entry = {.packed = rt_bytes_of(copy, packed.size)};
+	struct ac_catalog *catalog = registry->catalog;
+	struct ac_catalog_entry entry = {.packed = rt_bytes_dup(packed)};
 	struct rt_errinfo info = {.text = "it is malformed"};
 	Troupe__Work__Type *declared =
 		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);

@@ -45,8 +45,7 @@ static uint32_t limits_index(const struct ac_registry *registry, const struct ac
 static size_t limits_find_token(const struct ac_catalog_sums *sums, struct rt_bytes name)
 {
 	size_t at = 0;
-	while (at < sums->token_count &&
-		!rt_bytes_equal(rt_bytes_str(sums->tokens[at].name), name)) {
+	while (at < sums->token_count && !rt_bytes_is(name, sums->tokens[at].name)) {
 		at++;
 	}
 	return at;
@@ -105,7 +104,7 @@ static rt_err limits_admit_type(const struct ac_registry *registry,
 	const char *name = type->aggregate->name;
 	uint32_t index = limits_index(registry, type);
 	uint64_t held = index != UINT32_MAX ? sums->type_bytes[index] : 0;
-	uint64_t share = ac_declared_budget(registry) / TYPE_PARTS;
+	uint64_t share = registry->budget_bytes / TYPE_PARTS;
 	if (held >= share) {
 		return rt_errinfo_set(info, RT_E_FULL,
 			"type %s: its releases take %" PRIu64
@@ -147,7 +146,7 @@ static rt_err limits_admit_token(const struct ac_catalog_sums *sums, uint64_t bu
 static rt_err limits_admit_total(const struct ac_registry *registry,
 	const struct ac_catalog_sums *sums, const struct demand *demand, struct rt_errinfo *info)
 {
-	uint64_t budget = ac_declared_budget(registry);
+	uint64_t budget = registry->budget_bytes;
 	uint64_t names = ac_registry_published_count(registry) + demand->names;
 	if (sums->bytes + demand->bytes > budget) {
 		return rt_errinfo_set(info, RT_E_FULL,
@@ -193,8 +192,7 @@ rt_err ac_catalog_admit(const struct ac_registry *registry, const struct ac_type
 	if (err == RT_OK && first != NULL) {
 		err = limits_admit_total(registry, sums, &demand, info);
 		if (err == RT_OK && by.size > 0) {
-			err = limits_admit_token(
-				sums, ac_declared_budget(registry), by, &demand, info);
+			err = limits_admit_token(sums, registry->budget_bytes, by, &demand, info);
 		}
 		err = err == RT_OK ? err : rt_errinfo_wrap(info, err, "type %s", first);
 	}
@@ -209,13 +207,13 @@ bool ac_catalog_may_repeat(const struct ac_registry *registry, const struct ac_t
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	const struct ac_catalog_sums *sums = limits_sum(catalog);
 	uint32_t index = limits_index(registry, type);
-	bool may = index != UINT32_MAX && sums->bytes < ac_declared_budget(registry) &&
-		   sums->type_bytes[index] < 2 * ac_declared_budget(registry) / TYPE_PARTS;
+	bool may = index != UINT32_MAX && sums->bytes < registry->budget_bytes &&
+		   sums->type_bytes[index] < 2 * registry->budget_bytes / TYPE_PARTS;
 	const char *by = ac_catalog_first_token(catalog, type);
 	size_t at = by != NULL ? limits_find_token(sums, rt_bytes_str(by)) : sums->token_count;
 	if (may && at < sums->token_count) {
 		uint64_t held = sums->tokens[at].bytes;
-		may = held < ac_fair_share(held, sums->bytes, ac_declared_budget(registry));
+		may = held < ac_fair_share(held, sums->bytes, registry->budget_bytes);
 	}
 	pthread_mutex_unlock(&catalog->mutex);
 	return may;
@@ -241,7 +239,7 @@ void ac_catalog_status(const struct ac_registry *registry, struct pr_buffer *out
 {
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
 	const struct ac_catalog_sums *sums = limits_sum(catalog);
-	uint64_t budget = ac_declared_budget(registry);
+	uint64_t budget = registry->budget_bytes;
 	uint32_t names = ac_registry_published_count(registry);
 	struct fullest fullest = {0, "all", " types"};
 	fullest_note(&fullest, sums->bytes, budget, "all", " types");

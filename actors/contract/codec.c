@@ -27,10 +27,7 @@ void ac_codec_done(struct ac_codec *codec)
 static rt_err codec_upcast(struct ac_codec *codec, const struct troupe_event_type *type,
 	const struct ps_event *stored, struct rt_bytes *payload, struct rt_errinfo *info)
 {
-	const struct troupe_upcast *step = type->upcasts;
-	while (step != NULL && step->from != NULL && step->from_version != stored->version) {
-		step++;
-	}
+	const struct troupe_upcast *step = ac_event_upcaster(type, stored->version);
 	for (; step != NULL && step->from != NULL; step++) {
 		RT_TRY(pr_validate_large(step->from, *payload, info));
 		ProtobufCMessage *old = protobuf_c_message_unpack(
@@ -75,8 +72,8 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 			shown, name);
 	}
 	if (stored->version != event->version) {
-		const char *outer =
-			rt_crash_context.what; /* The caller may have said what it does. */
+		/* The caller may have set a crash context of its own. */
+		const char *outer = rt_crash_context.what;
 		if (outer == NULL) {
 			RT_TRY(ac_blame_upcast(ac_type_aggregate(type), id, stored, info));
 		}

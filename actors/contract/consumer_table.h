@@ -26,8 +26,7 @@
 
 static inline bool ac_consumers_is_call(const struct pr_call *in)
 {
-	return rt_bytes_equal(
-		in->type, rt_bytes_of(AC_CONSUMERS_TYPE, sizeof(AC_CONSUMERS_TYPE) - 1));
+	return rt_bytes_is(in->type, AC_CONSUMERS_TYPE);
 }
 
 extern const struct troupe_aggregate ac_consumer_table_aggregate;

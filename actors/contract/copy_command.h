@@ -18,13 +18,12 @@
 
 static inline bool ac_copy_is_command(struct rt_bytes name)
 {
-	return rt_bytes_equal(name, rt_bytes_of(AC_COPY_COMMAND, sizeof(AC_COPY_COMMAND) - 1));
+	return rt_bytes_is(name, AC_COPY_COMMAND);
 }
 
 static inline bool ac_copy_is_by(struct rt_bytes by)
 {
-	const size_t size = sizeof(AC_COPY_BY) - 1;
-	return by.size >= size && memcmp(by.data, AC_COPY_BY, size) == 0;
+	return rt_bytes_has_prefix(by, AC_COPY_BY);
 }
 
 #endif

@@ -7,11 +7,6 @@
 #include "actors/contract/fair_share.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/memory.h"
-
-#define BUDGET_PARTS 32u /* the budget is one of so many parts of the memory limit */
-#define BUDGET_MIN   (UINT64_C(16) << 20)
-#define BUDGET_MAX   (UINT64_C(256) << 20)
 
 struct declared_type {
 	struct ac_type type; /* first */
@@ -28,7 +23,6 @@ struct declared_type {
 struct ac_declared {
 	pthread_mutex_t mutex; /* of all who write */
 	struct declared_type *all;
-	uint64_t budget_bytes;
 	_Atomic uint32_t count; /* grows after the entry is there */
 	_Atomic(const struct ac_type *) published[AC_PUBLISHED_MAX];
 };
@@ -37,10 +31,6 @@ struct ac_declared *ac_declared_new(void)
 {
 	struct ac_declared *declared = RT_MUST(calloc(1, sizeof(*declared)));
 	pthread_mutex_init(&declared->mutex, NULL);
-	uint64_t part = rt_memory_limit() / BUDGET_PARTS;
-	declared->budget_bytes = part < BUDGET_MIN   ? BUDGET_MIN
-				 : part < BUDGET_MAX ? part
-						     : BUDGET_MAX;
 	return declared;
 }
 
@@ -151,16 +141,6 @@ static rt_err declared_build(
 	return declared_pack(one, said, info);
 }
 
-uint64_t ac_declared_budget(const struct ac_registry *registry)
-{
-	return ac_registry_declared(registry)->budget_bytes;
-}
-
-void ac_declared_set_budget(const struct ac_registry *registry, uint64_t bytes)
-{
-	ac_registry_declared(registry)->budget_bytes = bytes;
-}
-
 static struct declared_type *declared_type_of(const struct ac_type *type)
 {
 	return (struct declared_type *)(uintptr_t)type;
@@ -173,29 +153,31 @@ uint64_t ac_declared_bytes(const struct ac_type *type)
 }
 
 /* Under the lock. */
-static bool declared_may_hold(const struct ac_declared *declared, struct rt_bytes by)
+static bool declared_may_hold(const struct ac_registry *registry, struct rt_bytes by)
 {
 	uint64_t all = 0, own = 0;
-	for (const struct declared_type *each = declared->all; each != NULL; each = each->next) {
+	for (const struct declared_type *each = registry->declared->all; each != NULL;
+		each = each->next) {
 		uint64_t bytes = each->permanent ? 0 : ac_declared_bytes(&each->type);
 		all += bytes;
 		own += rt_bytes_equal(each->by, by) ? bytes : 0;
 	}
-	return by.size > 0 ? own < ac_fair_share(own, all, declared->budget_bytes)
-			   : all < declared->budget_bytes;
+	return by.size > 0 ? own < ac_fair_share(own, all, registry->budget_bytes)
+			   : all < registry->budget_bytes;
 }
 
-/* Returns the same declaration if it is there, else `one`, which is kept then. NULL: it is only to be
- * held, and its token holds enough. */
+/* Returns an equal declaration if one exists. Otherwise keeps and returns `one`, unless it is only
+ * to be held and its token has used up its share; the result is then NULL. */
 static const struct declared_type *declared_intern(
-	struct ac_declared *declared, struct declared_type *one)
+	const struct ac_registry *registry, struct declared_type *one)
 {
+	struct ac_declared *declared = registry->declared;
 	pthread_mutex_lock(&declared->mutex);
 	struct declared_type *same = declared->all;
 	while (same != NULL && !rt_bytes_equal(same->packed, one->packed)) {
 		same = same->next;
 	}
-	if (same == NULL && (one->permanent || declared_may_hold(declared, one->by))) {
+	if (same == NULL && (one->permanent || declared_may_hold(registry, one->by))) {
 		one->next = declared->all;
 		same = declared->all = one;
 	}
@@ -230,12 +212,10 @@ static rt_err declared_add(const struct ac_registry *registry,
 	rt_arena_init(&one->arena, 2048, 0);
 	one->permanent = by == NULL;
 	if (by != NULL && by->size > 0) {
-		one->by = rt_bytes_of(
-			memcpy(RT_MUST(malloc(by->size)), by->data, by->size), by->size);
+		one->by = rt_bytes_dup(*by);
 	}
 	rt_err err = declared_build(one, declaration, info);
-	const struct declared_type *kept =
-		err == RT_OK ? declared_intern(ac_registry_declared(registry), one) : NULL;
+	const struct declared_type *kept = err == RT_OK ? declared_intern(registry, one) : NULL;
 	if (kept != one) {
 		declared_type_free(one);
 	}
@@ -267,7 +247,7 @@ rt_err ac_registry_hold(const struct ac_registry *registry, const Troupe__Work__
 
 void ac_registry_retain(const struct ac_registry *registry, const struct ac_type *type)
 {
-	struct ac_declared *declared = ac_registry_declared(registry);
+	struct ac_declared *declared = registry->declared;
 	struct declared_type *one = declared_type_of(type);
 	pthread_mutex_lock(&declared->mutex);
 	one->holds += !one->permanent;
@@ -279,7 +259,7 @@ void ac_registry_release(const struct ac_registry *registry, const struct ac_typ
 	if (type == NULL) {
 		return;
 	}
-	struct ac_declared *declared = ac_registry_declared(registry);
+	struct ac_declared *declared = registry->declared;
 	struct declared_type *one = declared_type_of(type);
 	pthread_mutex_lock(&declared->mutex);
 	if (!one->permanent && --one->holds == 0) {
@@ -295,7 +275,7 @@ void ac_registry_release(const struct ac_registry *registry, const struct ac_typ
 
 uint64_t ac_registry_declared_bytes(const struct ac_registry *registry)
 {
-	struct ac_declared *declared = ac_registry_declared(registry);
+	struct ac_declared *declared = registry->declared;
 	uint64_t bytes = 0;
 	pthread_mutex_lock(&declared->mutex);
 	for (const struct declared_type *each = declared->all; each != NULL; each = each->next) {
@@ -307,18 +287,18 @@ uint64_t ac_registry_declared_bytes(const struct ac_registry *registry)
 
 uint32_t ac_registry_published_count(const struct ac_registry *registry)
 {
-	return ac_registry_declared(registry)->count;
+	return registry->declared->count;
 }
 
 const struct ac_type *ac_registry_published_at(const struct ac_registry *registry, uint32_t index)
 {
-	struct ac_declared *declared = ac_registry_declared(registry);
+	struct ac_declared *declared = registry->declared;
 	return index < declared->count ? declared->published[index] : NULL;
 }
 
 uint32_t ac_registry_published_index(const struct ac_registry *registry, struct rt_bytes name)
 {
-	struct ac_declared *declared = ac_registry_declared(registry);
+	struct ac_declared *declared = registry->declared;
 	uint32_t count = declared->count;
 	for (uint32_t i = 0; i < count; i++) {
 		const struct ac_type *type = declared->published[i];
@@ -331,7 +311,7 @@ uint32_t ac_registry_published_index(const struct ac_registry *registry, struct 
 
 void ac_registry_publish(const struct ac_registry *registry, const struct ac_type *type)
 {
-	struct ac_declared *declared = ac_registry_declared(registry);
+	struct ac_declared *declared = registry->declared;
 	pthread_mutex_lock(&declared->mutex);
 	uint32_t index = ac_registry_published_index(registry, rt_bytes_str(type->aggregate->name));
 	if (index != UINT32_MAX) {

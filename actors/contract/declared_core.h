@@ -11,6 +11,7 @@
 #define ACTORS_CONTRACT_DECLARED_CORE_H
 
 #include "actors/contract/declared.h"
+#include "proto/json.h"
 #include "runtime/base/arena.h"
 
 struct ac_release;
@@ -25,14 +26,35 @@ struct ac_type {
 	_Atomic(const struct ac_release *) *release;
 };
 
+struct ac_registry {
+	_Atomic uint32_t feature_level; /* see features.h */
+	/* The names of stored types that have no aggregate here, each followed by a NUL. They change
+	 * only before the shard threads start. */
+	struct pr_buffer *stored;
+	struct ac_declared *declared;
+	struct ac_catalog *catalog;
+	/* The memory budget of the catalog's releases. Types that are only held have a second budget
+	 * of the same size. */
+	uint64_t budget_bytes;
+	struct ac_type types[AC_TYPES_MAX];
+	uint32_t count;
+	const struct troupe_projection *projections[AC_PROJECTIONS_MAX];
+	uint32_t projection_count;
+	const struct troupe_application *applications[AC_APPLICATIONS_MAX];
+	uint32_t application_count;
+	void *modules[AC_TYPES_MAX]; /* handles from dlopen */
+	uint32_t module_count;
+	struct troupe_aggregate *adapted[AC_TYPES_MAX]; /* built by ac_rules_adapt; owned */
+	uint32_t adapted_count;
+	const char *adding; /* the application or module whose types are being added, or NULL */
+};
+
 /* ---- registry.c ---- */
-struct ac_declared *ac_registry_declared(const struct ac_registry *registry);
-struct ac_catalog *ac_registry_catalog(const struct ac_registry *registry);
 _Atomic uint32_t *ac_registry_feature_level(const struct ac_registry *registry);
 bool ac_message_name_is_good(const char *name);
 
 /* ---- catalog.c ---- */
-extern const struct ac_type ac_catalog_type;
+extern const struct troupe_aggregate ac_catalog_aggregate;
 struct ac_catalog *ac_catalog_new(void);
 void ac_catalog_free(struct ac_catalog *catalog);
 struct ac_releases *ac_catalog_releases(const struct ac_registry *registry);
@@ -49,12 +71,6 @@ void ac_releases_enter(const struct ac_registry *registry, const struct ac_type 
 /* ---- declared.c ---- */
 struct ac_declared *ac_declared_new(void);
 void ac_declared_free(struct ac_declared *declared);
-/* Returns the memory budget, in bytes, of the catalog's releases. Types that are only held have a
- * second budget of the same size. */
-uint64_t ac_declared_budget(const struct ac_registry *registry);
-/* Overrides the budget that is derived from the machine's memory. Call it before other threads
- * run. */
-void ac_declared_set_budget(const struct ac_registry *registry, uint64_t bytes);
 uint64_t ac_declared_bytes(const struct ac_type *type);
 /* Allocates a zeroed array of count + 1 items. The extra item terminates a table. */
 void *ac_declared_table(struct rt_arena *arena, size_t count, size_t size);

@@ -6,40 +6,31 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/arena.h"
 
+/* Integer types that differ only in their encoding get the same name. */
 static const char *field_type(const ProtobufCFieldDescriptor *field)
 {
-	switch (field->type) {
-	case PROTOBUF_C_TYPE_INT32:
-	case PROTOBUF_C_TYPE_SINT32:
-	case PROTOBUF_C_TYPE_SFIXED32:
-		return "int32";
-	case PROTOBUF_C_TYPE_INT64:
-	case PROTOBUF_C_TYPE_SINT64:
-	case PROTOBUF_C_TYPE_SFIXED64:
-		return "int64";
-	case PROTOBUF_C_TYPE_UINT32:
-	case PROTOBUF_C_TYPE_FIXED32:
-		return "uint32";
-	case PROTOBUF_C_TYPE_UINT64:
-	case PROTOBUF_C_TYPE_FIXED64:
-		return "uint64";
-	case PROTOBUF_C_TYPE_FLOAT:
-		return "float";
-	case PROTOBUF_C_TYPE_DOUBLE:
-		return "double";
-	case PROTOBUF_C_TYPE_BOOL:
-		return "bool";
-	case PROTOBUF_C_TYPE_ENUM:
+	static const char *const scalars[] = {[PROTOBUF_C_TYPE_INT32] = "int32",
+		[PROTOBUF_C_TYPE_SINT32] = "int32",
+		[PROTOBUF_C_TYPE_SFIXED32] = "int32",
+		[PROTOBUF_C_TYPE_INT64] = "int64",
+		[PROTOBUF_C_TYPE_SINT64] = "int64",
+		[PROTOBUF_C_TYPE_SFIXED64] = "int64",
+		[PROTOBUF_C_TYPE_UINT32] = "uint32",
+		[PROTOBUF_C_TYPE_FIXED32] = "uint32",
+		[PROTOBUF_C_TYPE_UINT64] = "uint64",
+		[PROTOBUF_C_TYPE_FIXED64] = "uint64",
+		[PROTOBUF_C_TYPE_FLOAT] = "float",
+		[PROTOBUF_C_TYPE_DOUBLE] = "double",
+		[PROTOBUF_C_TYPE_BOOL] = "bool",
+		[PROTOBUF_C_TYPE_STRING] = "string",
+		[PROTOBUF_C_TYPE_BYTES] = "bytes"};
+	if (field->type == PROTOBUF_C_TYPE_ENUM) {
 		return ((const ProtobufCEnumDescriptor *)field->descriptor)->name;
-	case PROTOBUF_C_TYPE_STRING:
-		return "string";
-	case PROTOBUF_C_TYPE_BYTES:
-		return "bytes";
-	case PROTOBUF_C_TYPE_MESSAGE:
-		return ((const ProtobufCMessageDescriptor *)field->descriptor)->name;
-	default:
-		return "unknown";
 	}
+	if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
+		return ((const ProtobufCMessageDescriptor *)field->descriptor)->name;
+	}
+	return field->type <= PROTOBUF_C_TYPE_BYTES ? scalars[field->type] : "unknown";
 }
 
 static size_t describe_fields(
@@ -75,7 +66,7 @@ static Troupe__MessageType *describe_message(struct rt_arena *arena, const char 
 	return out;
 }
 
-/* ---- what workers say in JSON ---- */
+/* ---- the messages of workers that use JSON ---- */
 static size_t describe_shape(struct rt_arena *arena, const Troupe__Work__Type *declared,
 	const char *name, Troupe__FieldType ***out)
 {
@@ -126,9 +117,6 @@ static Troupe__MessageType *describe_event(struct rt_arena *arena, struct ac_cat
 static Troupe__AggregateType *describe_type(
 	struct rt_arena *arena, const struct ac_registry *registry, const struct ac_type *type)
 {
-	enum {
-		TABLE_MAX = 256
-	};
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
 	const Troupe__Work__Type *declared = ac_type_declaration(type);
 	struct ac_catalog_event events[AC_CATALOG_EVENTS];
@@ -137,15 +125,15 @@ static Troupe__AggregateType *describe_type(
 	out->name = (char *)(uintptr_t)aggregate->name;
 	out->workers = declared != NULL;
 	out->json = declared != NULL && !declared->protobuf;
-	out->commands = rt_arena_alloc(arena, TABLE_MAX * sizeof(*out->commands));
-	out->queries = rt_arena_alloc(arena, TABLE_MAX * sizeof(*out->queries));
+	out->commands = rt_arena_alloc(arena, AC_RELEASE_MESSAGES * sizeof(*out->commands));
+	out->queries = rt_arena_alloc(arena, AC_RELEASE_MESSAGES * sizeof(*out->queries));
 	for (const struct troupe_command_type *c = aggregate->commands;
-		c->name != NULL && out->n_commands < TABLE_MAX; c++) {
+		c->name != NULL && out->n_commands < AC_RELEASE_MESSAGES; c++) {
 		out->commands[out->n_commands++] =
 			describe_message(arena, c->name, c->message, c->reply);
 	}
 	for (const struct troupe_query_type *q = aggregate->queries;
-		q->name != NULL && out->n_queries < TABLE_MAX; q++) {
+		q->name != NULL && out->n_queries < AC_RELEASE_MESSAGES; q++) {
 		out->queries[out->n_queries++] =
 			describe_message(arena, q->name, q->message, q->reply);
 	}
@@ -194,9 +182,9 @@ static void describe_types(const struct ac_registry *registry, const struct ac_t
 
 void ac_call_no_type(struct ac_call *call, bool sure)
 {
-	call->out.retry_after_ms = sure ? 0 : 100;
-	ac_call_fail(call, sure ? TROUPE__CODE__CODE_NOT_FOUND : TROUPE__CODE__CODE_UNAVAILABLE,
-		AC_NO_TYPE " \"%.*s\" here%s", (int)call->in.type.size,
+	ac_call_fail_retry(call,
+		sure ? TROUPE__CODE__CODE_NOT_FOUND : TROUPE__CODE__CODE_UNAVAILABLE,
+		sure ? 0 : 100, AC_NO_TYPE " \"%.*s\" here%s", (int)call->in.type.size,
 		call->in.type.size > 0 ? (const char *)call->in.type.data : "",
 		sure ? "" : ", and the coordinator cannot be asked whether workers have it");
 }

@@ -50,12 +50,7 @@ static char **effect_headers(const struct troupe_effect *effect, size_t *out_cou
 	return headers;
 }
 
-struct rt_bytes ac_effect_pack(const struct troupe_effect *effect)
-{
-	return ac_effect_pack_handling(effect, NULL);
-}
-
-struct rt_bytes ac_effect_pack_handling(const struct troupe_effect *effect, const uint32_t *handled)
+struct rt_bytes ac_effect_pack(const struct troupe_effect *effect, const uint32_t *handled)
 {
 	Troupe__Work__Effect all = TROUPE__WORK__EFFECT__INIT;
 	struct pr_buffer json = {0};

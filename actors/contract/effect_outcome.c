@@ -2,6 +2,7 @@
  * goes into those fields of the command that have the expected names and types. */
 #include "actors/contract/declared.h"
 #include "actors/contract/plans.h"
+#include "actors/contract/schema_core.h"
 #include "proto/field.h"
 #include "runtime/base/assert.h"
 
@@ -39,7 +40,7 @@ static enum fill_kind outcome_kind_of(int type)
 	}
 }
 
-/* ---- protobuf: of a field that stands twice the later counts ---- */
+/* ---- protobuf: if a field occurs twice, the later value counts ---- */
 static void outcome_add_varint(struct pr_buffer *out, uint64_t value)
 {
 	uint8_t bytes[VARINT_SIZE];
@@ -51,12 +52,8 @@ static void outcome_as_protobuf(const ProtobufCMessageDescriptor *message, struc
 {
 	pr_buffer_add(out, (const char *)given.data, given.size);
 	for (const struct fill *fill = fills; fill < fills + FILLS; fill++) {
-		const ProtobufCFieldDescriptor *field = NULL;
-		for (unsigned i = 0; i < message->n_fields; i++) {
-			field = strcmp(message->fields[i].name, fill->name) == 0
-					? &message->fields[i]
-					: field;
-		}
+		const ProtobufCFieldDescriptor *field =
+			protobuf_c_message_descriptor_get_field_by_name(message, fill->name);
 		if (field == NULL || field->label == PROTOBUF_C_LABEL_REPEATED ||
 			outcome_kind_of((int)field->type) != fill->kind) {
 			continue;
@@ -69,19 +66,16 @@ static void outcome_as_protobuf(const ProtobufCMessageDescriptor *message, struc
 	}
 }
 
-/* ---- JSON: no member may stand twice ---- */
+/* ---- JSON: no member may occur twice ---- */
 static bool outcome_fits(const Troupe__Work__Shape *shape, const struct fill *fill)
 {
-	for (size_t i = 0; i < shape->n_fields; i++) {
-		const Troupe__Work__Field *field = shape->fields[i];
-		if (strcmp(field->name, fill->name) == 0 && !field->repeated && !field->map) {
-			int type = ac_declared_scalar(field->type);
-			return outcome_kind_of(type) == fill->kind ||
-			       strcmp(field->type, "any") == 0 ||
-			       (type == PROTOBUF_C_TYPE_DOUBLE && fill->kind == FILL_NUMBER);
-		}
+	const Troupe__Work__Field *field = ac_shape_field(shape, fill->name);
+	if (field == NULL || field->repeated || field->map) {
+		return false;
 	}
-	return false;
+	int type = ac_declared_scalar(field->type);
+	return outcome_kind_of(type) == fill->kind || strcmp(field->type, "any") == 0 ||
+	       (type == PROTOBUF_C_TYPE_DOUBLE && fill->kind == FILL_NUMBER);
 }
 
 /* The next member of an object that was checked, from the quote of its name on; size 0: none. */
@@ -162,10 +156,9 @@ struct rt_bytes ac_outcome_payload(const struct ac_type *type, const struct ps_t
 	if (message != NULL) {
 		outcome_as_protobuf(message, effect->payload, fills, &text);
 	} else {
-		const Troupe__Work__Type *declared = ac_type_declaration(type);
-		int shape = ac_declared_shape(declared, declared->commands[index]->message);
-		outcome_as_json(shape < 0 ? NULL : declared->messages[shape], effect->payload,
-			fills, &text);
+		const Troupe__Work__Shape *shape =
+			ac_schema_shape(ac_type_declaration(type), AC_MESSAGE_COMMAND, index, 0);
+		outcome_as_json(shape, effect->payload, fills, &text);
 	}
 	struct rt_bytes payload =
 		rt_bytes_of(RT_MUST(rt_arena_copy(arena, text.data, text.size)), text.size);

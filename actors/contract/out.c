@@ -96,20 +96,14 @@ static int event_index(const struct troupe_aggregate *aggregate, const void *des
 
 void troupe_emit(struct troupe_out *out, const ProtobufCMessage *event)
 {
-	int index = 0;
-	if (out->only != NULL) {
-		if (out->only != event->descriptor) {
-			ac_out_defect(
-				out, "upcaster emits another message", event->descriptor->name);
-			return;
-		}
-	} else {
-		index = event_index(out->aggregate, event->descriptor);
-		if (index < 0) {
-			ac_out_defect(
-				out, "not an event of this aggregate", event->descriptor->name);
-			return;
-		}
+	if (out->only != NULL && out->only != event->descriptor) {
+		ac_out_defect(out, "upcaster emits another message", event->descriptor->name);
+		return;
+	}
+	int index = out->only != NULL ? 0 : event_index(out->aggregate, event->descriptor);
+	if (index < 0) {
+		ac_out_defect(out, "not an event of this aggregate", event->descriptor->name);
+		return;
 	}
 	if (out->event_count == AC_EMIT_MAX) {
 		ac_out_defect(out, "more than 1000 events of one command",

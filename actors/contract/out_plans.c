@@ -95,7 +95,7 @@ void troupe_effect_handling(
 	struct troupe_out *out, const struct troupe_effect *effect, const uint32_t *handled)
 {
 	out_check_message(out, effect->command, effect->message);
-	struct rt_bytes packed = ac_effect_pack_handling(effect, handled);
+	struct rt_bytes packed = ac_effect_pack(effect, handled);
 	uint8_t *at = out_plan_reserve(out, AC_OUTCOME_EFFECT, packed.size);
 	if (at != NULL) {
 		memcpy(at, packed.data, packed.size);

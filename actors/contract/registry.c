@@ -16,50 +16,25 @@
 #include "actors/contract/rules.h"
 #include "persistence/view/view.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/memory.h"
 
 #define NAME_MAX_BYTES 64u
-
-/* Types without an aggregate, one behind the other, a zero byte behind each. */
-struct stored {
-	char *names;
-	size_t size;
-};
-
-struct ac_registry {
-	_Atomic uint32_t feature_level; /* features.h */
-	struct stored *stored;          /* its content changes before workers start */
-	struct ac_declared *declared;
-	struct ac_catalog *catalog;
-	struct ac_type types[AC_TYPES_MAX];
-	uint32_t count;
-	const struct troupe_projection *projections[AC_PROJECTIONS_MAX];
-	uint32_t projection_count;
-	const struct troupe_application *applications[AC_APPLICATIONS_MAX];
-	uint32_t application_count;
-	void *modules[AC_TYPES_MAX];
-	uint32_t module_count;
-	struct troupe_aggregate *adapted[AC_TYPES_MAX]; /* made of troupe_rules; owned */
-	uint32_t adapted_count;
-	const char *adding; /* the application or module whose types are added; NULL: none */
-};
+#define BUDGET_PARTS   32u /* the catalog's budget is the memory limit divided by this */
+#define BUDGET_MIN     (UINT64_C(16) << 20)
+#define BUDGET_MAX     (UINT64_C(256) << 20)
 
 struct ac_registry *ac_registry_new(void)
 {
 	struct ac_registry *registry = RT_MUST(calloc(1, sizeof(*registry)));
-	registry->stored = RT_MUST(calloc(1, sizeof(struct stored)));
+	uint64_t part = rt_memory_limit() / BUDGET_PARTS;
+	registry->budget_bytes = part < BUDGET_MIN   ? BUDGET_MIN
+				 : part < BUDGET_MAX ? part
+						     : BUDGET_MAX;
+	registry->stored = RT_MUST(calloc(1, sizeof(*registry->stored)));
+	registry->stored->limit = SIZE_MAX;
 	registry->declared = ac_declared_new();
 	registry->catalog = ac_catalog_new();
 	return registry;
-}
-
-struct ac_declared *ac_registry_declared(const struct ac_registry *registry)
-{
-	return registry->declared;
-}
-
-struct ac_catalog *ac_registry_catalog(const struct ac_registry *registry)
-{
-	return registry->catalog;
 }
 
 _Atomic uint32_t *ac_registry_feature_level(const struct ac_registry *registry)
@@ -80,7 +55,7 @@ void ac_registry_free(struct ac_registry *registry)
 	}
 	ac_catalog_free(registry->catalog);
 	ac_declared_free(registry->declared);
-	free(registry->stored->names);
+	pr_buffer_clear(registry->stored);
 	free(registry->stored);
 	free(registry);
 }
@@ -122,16 +97,15 @@ static rt_err check_events(const struct troupe_aggregate *a, struct rt_errinfo *
 		if (!ac_message_name_is_good(event->name) || event->message == NULL ||
 			event->version == 0) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"aggregate %s: event %u: needs a name, a version from 1 and a "
+				"event %u: needs a name, a version from 1 and a "
 				"message",
-				a->name, i);
+				i);
 		}
 		for (uint32_t k = 0; k < i; k++) {
 			if (strcmp(a->events[k].name, event->name) == 0 ||
 				a->events[k].message == event->message) {
 				return rt_errinfo_set(info, RT_E_INVAL,
-					"aggregate %s: event %s: its name or message stands twice",
-					a->name, event->name);
+					"event %s: its name or message stands twice", event->name);
 			}
 		}
 		uint32_t expected = 0;
@@ -140,17 +114,17 @@ static rt_err check_events(const struct troupe_aggregate *a, struct rt_errinfo *
 			if (step->step == NULL ||
 				(expected != 0 && step->from_version != expected)) {
 				return rt_errinfo_set(info, RT_E_INVAL,
-					"aggregate %s: event %s: upcasters must go up one version "
+					"event %s: upcasters must go up one version "
 					"a step",
-					a->name, event->name);
+					event->name);
 			}
 			expected = step->from_version + 1;
 		}
 		if (expected != 0 && expected != event->version) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"aggregate %s: event %s: upcasters end at version %u, the event is "
+				"event %s: upcasters end at version %u, the event is "
 				"version %u",
-				a->name, event->name, expected, event->version);
+				event->name, expected, event->version);
 		}
 	}
 	return RT_OK;
@@ -158,11 +132,6 @@ static rt_err check_events(const struct troupe_aggregate *a, struct rt_errinfo *
 
 static rt_err registry_check(const struct troupe_aggregate *a, struct rt_errinfo *info)
 {
-	if (!type_name_is_good(a->name)) {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"aggregate name \"%s\": needs [a-z][a-z0-9_-]{0,31}",
-			a->name ? a->name : "");
-	}
 	const char *missing = a->commands == NULL                               ? "commands"
 			      : a->queries == NULL                              ? "queries"
 			      : a->events == NULL                               ? "events"
@@ -172,31 +141,28 @@ static rt_err registry_check(const struct troupe_aggregate *a, struct rt_errinfo
 										: NULL;
 	if (missing != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"aggregate %s: %s is missing (of a table without entries, its end is "
+			"%s is missing (of a table without entries, its end is "
 			"needed)",
-			a->name, missing);
+			missing);
 	}
 	if (a->state_size == 0 || a->state_size > 1024u * 1024u) {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"aggregate %s: state size must be 1 byte to 1 MiB", a->name);
+		return rt_errinfo_set(info, RT_E_INVAL, "state size must be 1 byte to 1 MiB");
 	}
 	if ((a->save == NULL) != (a->restore == NULL) || (a->save != NULL && a->snapshot == NULL)) {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"aggregate %s: snapshot, save and restore come together", a->name);
+		return rt_errinfo_set(info, RT_E_INVAL, "snapshot, save and restore come together");
 	}
 	for (uint32_t i = 0; a->commands[i].name != NULL; i++) {
 		if (!ac_message_name_is_good(a->commands[i].name) ||
 			a->commands[i].message == NULL) {
-			return rt_errinfo_set(info, RT_E_INVAL,
-				"aggregate %s: command %u: needs a name and a message", a->name, i);
+			return rt_errinfo_set(
+				info, RT_E_INVAL, "command %u: needs a name and a message", i);
 		}
 	}
 	for (uint32_t i = 0; a->queries[i].name != NULL; i++) {
 		if (!ac_message_name_is_good(a->queries[i].name) || a->queries[i].message == NULL ||
 			a->queries[i].reply == NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"aggregate %s: query %u: needs a name, a message and a reply",
-				a->name, i);
+				"query %u: needs a name, a message and a reply", i);
 		}
 	}
 	return check_events(a, info);
@@ -205,7 +171,14 @@ static rt_err registry_check(const struct troupe_aggregate *a, struct rt_errinfo
 static rt_err registry_add_ordinary(struct ac_registry *registry,
 	const struct troupe_aggregate *aggregate, struct rt_errinfo *info)
 {
-	RT_TRY(registry_check(aggregate, info));
+	if (!type_name_is_good(aggregate->name)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"aggregate name \"%s\": needs [a-z][a-z0-9_-]{0,31}",
+			aggregate->name ? aggregate->name : "");
+	}
+	if (registry_check(aggregate, info) != RT_OK) {
+		return rt_errinfo_wrap(info, RT_E_INVAL, "aggregate %s", aggregate->name);
+	}
 	const struct ac_type *same = ac_registry_find(registry, rt_bytes_str(aggregate->name));
 	if (same != NULL) {
 		return rt_errinfo_set(info, RT_E_EXISTS, "aggregate %s: the name is taken by %s%s",
@@ -287,7 +260,7 @@ static rt_err check_process(const struct ac_registry *registry,
 	return RT_OK;
 }
 
-/* How far process managers are is kept by an entity like others. */
+/* The checkpoints of process managers are stored by an ordinary aggregate (progress.h). */
 static rt_err add_processes(struct ac_registry *registry,
 	const struct troupe_application *application, struct rt_errinfo *info)
 {
@@ -316,15 +289,6 @@ rt_err ac_registry_add_all(struct ac_registry *registry, const char *from,
 	return err;
 }
 
-bool ac_registry_keep(struct ac_registry *registry, void *module)
-{
-	bool space = registry->module_count < AC_TYPES_MAX;
-	if (space) {
-		registry->modules[registry->module_count++] = module;
-	}
-	return space;
-}
-
 rt_err ac_registry_add_application(struct ac_registry *registry,
 	const struct troupe_application *application, struct rt_errinfo *info)
 {
@@ -348,50 +312,42 @@ rt_err ac_registry_add_application(struct ac_registry *registry,
 	return RT_OK;
 }
 
-/* Every node has these. No module can have their names, and no list of types shows them. */
-static const struct ac_type *registry_find_unlisted(struct rt_bytes name)
-{
-	static const struct ac_type tokens = {
-		.aggregate = &ac_tokens_aggregate, .name_size = sizeof(AC_TOKENS_TYPE) - 1};
-	static const struct ac_type audit_log = {
-		.aggregate = &ac_audit_log_aggregate, .name_size = sizeof(AC_AUDIT_LOG_TYPE) - 1};
-	static const struct ac_type journal = {
-		.aggregate = &ac_journal_aggregate, .name_size = sizeof(AC_JOURNAL_TYPE) - 1};
-	static const struct ac_type consumers = {.aggregate = &ac_consumer_table_aggregate,
-		.name_size = sizeof(AC_CONSUMER_TABLE_TYPE) - 1};
-	static const struct ac_type backups = {
-		.aggregate = &ac_backups_aggregate, .name_size = sizeof(AC_BACKUPS_TYPE) - 1};
-	if (rt_bytes_equal(name, rt_bytes_str(AC_BACKUPS_TYPE))) {
-		return &backups;
-	}
-	if (rt_bytes_equal(name, rt_bytes_str(AC_CONSUMER_TABLE_TYPE))) {
-		return &consumers;
-	}
-	if (rt_bytes_equal(name, rt_bytes_str(AC_JOURNAL_TYPE))) {
-		return &journal;
-	}
-	return rt_bytes_equal(name, rt_bytes_str(AC_CATALOG_TYPE))     ? &ac_catalog_type
-	       : rt_bytes_equal(name, rt_bytes_str(AC_TOKENS_TYPE))    ? &tokens
-	       : rt_bytes_equal(name, rt_bytes_str(AC_AUDIT_LOG_TYPE)) ? &audit_log
-								       : NULL;
-}
+/* The built-in types of every node. No module can use their names, and no list of types shows
+ * them. */
+static const struct ac_type unlisted[] = {
+	{.aggregate = &ac_backups_aggregate, .name_size = sizeof(AC_BACKUPS_TYPE) - 1},
+	{.aggregate = &ac_consumer_table_aggregate,
+		.name_size = sizeof(AC_CONSUMER_TABLE_TYPE) - 1},
+	{.aggregate = &ac_journal_aggregate, .name_size = sizeof(AC_JOURNAL_TYPE) - 1},
+	{.aggregate = &ac_catalog_aggregate, .name_size = sizeof(AC_CATALOG_TYPE) - 1},
+	{.aggregate = &ac_tokens_aggregate, .name_size = sizeof(AC_TOKENS_TYPE) - 1},
+	{.aggregate = &ac_audit_log_aggregate, .name_size = sizeof(AC_AUDIT_LOG_TYPE) - 1},
+};
 
-const struct ac_type *ac_registry_find(const struct ac_registry *registry, struct rt_bytes name)
+static const struct ac_type *registry_find_in(
+	const struct ac_type *types, size_t count, struct rt_bytes name)
 {
-	for (uint32_t i = 0; i < registry->count; i++) {
-		const struct ac_type *type = &registry->types[i];
+	for (const struct ac_type *type = types; type < types + count; type++) {
 		if (type->name_size == name.size &&
 			memcmp(type->aggregate->name, name.data, name.size) == 0) {
 			return type;
 		}
 	}
-	return registry_find_unlisted(name);
+	return NULL;
 }
 
-static bool is_stored(const struct stored *stored, struct rt_bytes type)
+const struct ac_type *ac_registry_find(const struct ac_registry *registry, struct rt_bytes name)
 {
-	for (size_t at = 0; at < stored->size; at += strlen(stored->names + at) + 1) {
-		if (rt_bytes_equal(rt_bytes_str(stored->names + at), type)) {
+	const struct ac_type *type = registry_find_in(registry->types, registry->count, name);
+	return type != NULL
+		       ? type
+		       : registry_find_in(unlisted, sizeof(unlisted) / sizeof(unlisted[0]), name);
+}
+
+static bool is_stored(const struct pr_buffer *stored, struct rt_bytes type)
+{
+	for (size_t at = 0; at < stored->size; at += strlen(stored->data + at) + 1) {
+		if (rt_bytes_is(type, stored->data + at)) {
 			return true;
 		}
 	}
@@ -400,12 +356,10 @@ static bool is_stored(const struct stored *stored, struct rt_bytes type)
 
 void ac_registry_note_stored(const struct ac_registry *registry, struct rt_bytes type)
 {
-	struct stored *stored = registry->stored;
-	if (!is_stored(stored, type)) {
-		stored->names = RT_MUST(realloc(stored->names, stored->size + type.size + 1));
-		memcpy(stored->names + stored->size, type.data, type.size);
-		stored->names[stored->size + type.size] = '\0';
-		stored->size += type.size + 1;
+	if (!is_stored(registry->stored, type)) {
+		pr_buffer_add(registry->stored, (const char *)type.data, type.size);
+		pr_buffer_add(registry->stored, "", 1);
+		RT_ASSERT(!registry->stored->failed);
 	}
 }
 
@@ -506,13 +460,14 @@ const struct troupe_application *ac_registry_application_at(
 	return registry->applications[index];
 }
 
-static bool has_upcaster(const struct troupe_event_type *event, uint32_t version)
+const struct troupe_upcast *ac_event_upcaster(
+	const struct troupe_event_type *event, uint32_t version)
 {
 	const struct troupe_upcast *step = event->upcasts;
 	while (step != NULL && step->from != NULL && step->from_version != version) {
 		step++;
 	}
-	return step != NULL && step->from != NULL;
+	return step != NULL && step->from != NULL ? step : NULL;
 }
 
 rt_err ac_type_reads(const struct ac_type *type, struct rt_bytes manifest, uint32_t version,
@@ -531,8 +486,9 @@ rt_err ac_type_reads(const struct ac_type *type, struct rt_bytes manifest, uint3
 			"event %.*s has version %u, %s knows up to %u", shown, name, version,
 			type->declaration != NULL ? "the worker" : "this node", event->version);
 	}
-	if (type->declaration != NULL ? version < type->declaration->events[index]->oldest
-				      : version < event->version && !has_upcaster(event, version)) {
+	if (type->declaration != NULL
+			? version < type->declaration->events[index]->oldest
+			: version < event->version && ac_event_upcaster(event, version) == NULL) {
 		return rt_errinfo_set(info, RT_E_VERSION,
 			"event %.*s has version %u and no upcaster leads to %u", shown, name,
 			version, event->version);

@@ -52,10 +52,6 @@ RT_NODISCARD rt_err ac_registry_load(
  * to the program itself. */
 const char *ac_registry_module_of(const void *object);
 
-/* Takes a handle from dlopen, and closes it when the registry is freed. Returns false, without
- * taking the handle, if the registry has too many modules. */
-RT_NODISCARD bool ac_registry_keep(struct ac_registry *registry, void *module);
-
 /* Returns true if `name` is a valid aggregate type name: [a-z][a-z0-9_-]{0,31}. */
 bool ac_type_name_is_good(struct rt_bytes name);
 
@@ -90,6 +86,9 @@ uint32_t ac_registry_application_count(const struct ac_registry *registry);
 const struct troupe_application *ac_registry_application_at(
 	const struct ac_registry *registry, uint32_t index);
 
+/* Returns the upcaster that reads this version of the event, or NULL if there is none. */
+const struct troupe_upcast *ac_event_upcaster(
+	const struct troupe_event_type *event, uint32_t version);
 /* Checks whether the type can read a stored event, and sets *out_index to the event's index in its
  * table. Returns RT_E_VERSION, with the reason in `info`, if the event is unknown, its version is
  * too new, or no upcaster leads from its version to the current one. */

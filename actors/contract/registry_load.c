@@ -50,40 +50,23 @@ static rt_err check_file(const char *file, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-static rt_err add_aggregates(
-	struct ac_registry *registry, const struct troupe_module *module, struct rt_errinfo *info)
+static rt_err check_abi(
+	const char *interface, uint32_t built_for, uint32_t supported, struct rt_errinfo *info)
 {
-	if (module->abi != TROUPE_ABI) {
-		return rt_errinfo_set(info, RT_E_VERSION,
-			"built for aggregate interface %u, this node has %u", module->abi,
-			TROUPE_ABI);
-	}
-	return ac_registry_add_all(registry, module->name, module->aggregates, info);
+	return built_for == supported ? RT_OK
+				      : rt_errinfo_set(info, RT_E_VERSION,
+						"built for %s interface %u, this node has %u",
+						interface, built_for, supported);
 }
 
 static rt_err add_projections(struct ac_registry *registry, const struct troupe_projections *module,
 	struct rt_errinfo *info)
 {
-	if (module->abi != TROUPE_PROJECTION_ABI) {
-		return rt_errinfo_set(info, RT_E_VERSION,
-			"built for projection interface %u, this node has %u", module->abi,
-			TROUPE_PROJECTION_ABI);
-	}
+	RT_TRY(check_abi("projection", module->abi, TROUPE_PROJECTION_ABI, info));
 	for (uint32_t i = 0; module->projections != NULL && module->projections[i] != NULL; i++) {
 		RT_TRY(ac_registry_add_projection(registry, module->projections[i], info));
 	}
 	return RT_OK;
-}
-
-static rt_err add_application(struct ac_registry *registry,
-	const struct troupe_application *application, struct rt_errinfo *info)
-{
-	if (application->abi != TROUPE_APPLICATION_ABI) {
-		return rt_errinfo_set(info, RT_E_VERSION,
-			"built for application interface %u, this node has %u", application->abi,
-			TROUPE_APPLICATION_ABI);
-	}
-	return ac_registry_add_application(registry, application, info);
 }
 
 /* The error text of dlopen begins with the path, which is said already. */
@@ -110,10 +93,11 @@ static rt_err module_load(struct ac_registry *registry, const char *file, struct
 	void *handle = NULL;
 	RT_TRY(check_file(file, info));
 	RT_TRY(open_module(file, &handle, info));
-	if (!ac_registry_keep(registry, handle)) {
+	if (registry->module_count == AC_TYPES_MAX) {
 		dlclose(handle);
 		return rt_errinfo_set(info, RT_E_FULL, "more than %u modules", AC_TYPES_MAX);
 	}
+	registry->modules[registry->module_count++] = handle;
 	const struct troupe_module *module = dlsym(handle, "troupe_module");
 	const struct troupe_projections *projections = dlsym(handle, "troupe_projections");
 	const struct troupe_application *application = dlsym(handle, "troupe_application");
@@ -123,12 +107,17 @@ static rt_err module_load(struct ac_registry *registry, const char *file, struct
 			"troupe_application");
 	}
 	if (module != NULL) {
-		RT_TRY(add_aggregates(registry, module, info));
+		RT_TRY(check_abi("aggregate", module->abi, TROUPE_ABI, info));
+		RT_TRY(ac_registry_add_all(registry, module->name, module->aggregates, info));
 	}
 	if (projections != NULL) {
 		RT_TRY(add_projections(registry, projections, info));
 	}
-	return application == NULL ? RT_OK : add_application(registry, application, info);
+	if (application != NULL) {
+		RT_TRY(check_abi("application", application->abi, TROUPE_APPLICATION_ABI, info));
+		RT_TRY(ac_registry_add_application(registry, application, info));
+	}
+	return RT_OK;
 }
 
 rt_err ac_registry_load(struct ac_registry *registry, const char *file, struct rt_errinfo *info)
@@ -138,8 +127,7 @@ rt_err ac_registry_load(struct ac_registry *registry, const char *file, struct r
 	rt_err err = module_load(registry, file, info);
 	err = err == RT_OK ? ac_module_digest(file, &code, info) : err;
 	for (uint32_t i = first; i < ac_registry_count(registry); i++) {
-		/* The registry is not const here, and no other thread reads it yet. */
-		struct ac_type *type = (struct ac_type *)(uintptr_t)ac_registry_at(registry, i);
+		struct ac_type *type = &registry->types[i];
 		type->code = type->aggregate != &ac_progress_aggregate ? code : 0;
 	}
 	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "module %s", file);

@@ -3,6 +3,7 @@
 #include "actors/contract/releases.h"
 
 #include "actors/contract/declared_core.h"
+#include "proto/pack.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
@@ -205,8 +206,8 @@ static void event_reader_update(struct ac_event_reader *reader, const struct ac_
 
 bool ac_event_reader_may_misread(struct ac_event_reader *reader, const struct ac_registry *registry)
 {
-	*reader = (struct ac_event_reader){
-		.type = reader->type}; /* Releases may have been dropped. */
+	/* Start over, because releases may have been dropped. */
+	*reader = (struct ac_event_reader){.type = reader->type};
 	event_reader_update(reader, registry);
 	return reader->may_misread_any;
 }
@@ -312,9 +313,9 @@ void ac_releases_forget(struct ac_releases *releases)
 
 static uint64_t release_hash_message(uint64_t hash, const ProtobufCMessage *message)
 {
-	uint8_t *packed = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
-	hash = rt_hash_mix(hash * 31 + rt_hash(packed, protobuf_c_message_pack(message, packed)));
-	free(packed);
+	struct rt_bytes packed = pr_pack(message);
+	hash = rt_hash_mix(hash * 31 + rt_hash(packed.data, packed.size));
+	rt_bytes_free(packed);
 	return hash;
 }
 

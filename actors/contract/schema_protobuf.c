@@ -10,21 +10,7 @@ static uint32_t walk_wire_of(struct ac_form form)
 	if (form.kind != AC_FORM_SCALAR) {
 		return form.kind == AC_FORM_ENUM ? PR_WIRE_VARINT : PR_WIRE_BYTES;
 	}
-	switch (form.index) {
-	case PROTOBUF_C_TYPE_SFIXED32:
-	case PROTOBUF_C_TYPE_FIXED32:
-	case PROTOBUF_C_TYPE_FLOAT:
-		return PR_WIRE_32;
-	case PROTOBUF_C_TYPE_SFIXED64:
-	case PROTOBUF_C_TYPE_FIXED64:
-	case PROTOBUF_C_TYPE_DOUBLE:
-		return PR_WIRE_64;
-	case PROTOBUF_C_TYPE_STRING:
-	case PROTOBUF_C_TYPE_BYTES:
-		return PR_WIRE_BYTES;
-	default:
-		return PR_WIRE_VARINT;
-	}
+	return pr_wire_type_of((ProtobufCType)form.index);
 }
 
 static const char *walk_value_name(struct ac_form form, uint64_t number)

@@ -17,12 +17,12 @@
 
 static inline bool ac_timers_is_call(const struct pr_call *in)
 {
-	return rt_bytes_equal(in->type, rt_bytes_of(AC_TIMERS_TYPE, sizeof(AC_TIMERS_TYPE) - 1));
+	return rt_bytes_is(in->type, AC_TIMERS_TYPE);
 }
 
 static inline bool ac_effect_is_command(struct rt_bytes name)
 {
-	return rt_bytes_equal(name, rt_bytes_of(AC_EFFECT_COMMAND, sizeof(AC_EFFECT_COMMAND) - 1));
+	return rt_bytes_is(name, AC_EFFECT_COMMAND);
 }
 
 /* Returns the path and query string of an effect's URL, in the form that Skip.path

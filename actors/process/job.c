@@ -241,7 +241,7 @@ void troupe_order_effect(struct troupe_orders *orders, uint32_t tag, const char 
 		orders->defect = wrong;
 		return;
 	}
-	struct rt_bytes packed = ac_effect_pack(effect);
+	struct rt_bytes packed = ac_effect_pack(effect, NULL);
 	memcpy(job_add_command(orders, tag, type, id, AC_EFFECT_COMMAND, packed.size), packed.data,
 		packed.size);
 	rt_bytes_free(packed);

@@ -83,7 +83,7 @@ static void restart(void)
 {
 	ac_registry_free(registry);
 	registry = ac_registry_new();
-	ac_declared_set_budget(registry, BUDGET);
+	registry->budget_bytes = BUDGET;
 	ac_catalog_load(registry, entries.at, entries.count);
 }
 
@@ -183,7 +183,7 @@ static void one_token_cannot_take_all_names_and_dropped_ones_are_free(void **sta
 {
 	(void)state;
 	unsigned count = 0;
-	ac_declared_set_budget(registry, 64 * BUDGET);
+	registry->budget_bytes = 64 * BUDGET;
 	while (hello("wide", numbered(count), 0, 0)) {
 		count++;
 	}
