@@ -38,8 +38,7 @@ void cmd_event_add(struct pr_buffer *line, const struct pr_event *event)
 {
 	pr_buffer_str(line, "{\"type\":");
 	pr_buffer_json_string(line, event->type);
-	pr_buffer_str(line, ",\"id\":");
-	pr_buffer_json_string(line, event->id);
+	pr_json_bytes(line, "id", event->id);
 	pr_buffer_printf(line, ",\"seq\":%" PRIu64 ",\"event\":", event->seq);
 	pr_buffer_json_string(line, event->manifest);
 	pr_buffer_printf(line, ",\"version\":%u,\"data\":", event->version);
@@ -52,16 +51,13 @@ void cmd_event_add(struct pr_buffer *line, const struct pr_event *event)
 	cmd_command_id_add(line, event->command_id.data, event->command_id.size);
 	event_json_add_tags(line, event);
 	if (event->depends_on.size > 0) {
-		pr_buffer_str(line, ",\"dependsOn\":");
-		pr_buffer_json_string(line, event->depends_on);
+		pr_json_bytes(line, "dependsOn", event->depends_on);
 	}
 	if (event->by.size > 0) {
-		pr_buffer_str(line, ",\"by\":");
-		pr_buffer_json_string(line, event->by);
+		pr_json_bytes(line, "by", event->by);
 	}
 	if (event->traceparent.size > 0) {
-		pr_buffer_str(line, ",\"traceparent\":");
-		pr_buffer_json_string(line, event->traceparent);
+		pr_json_bytes(line, "traceparent", event->traceparent);
 	}
 	pr_buffer_printf(line, ",\"shard\":%u,\"offset\":%" PRIu64, event->shard, event->offset);
 }

@@ -1,15 +1,11 @@
 /* suggest.c - finds the closest known word to a mistyped one, by edit distance. */
 #include "cmd/suggest.h"
 
-#include <stddef.h>
+#include <ctype.h>
+#include <stdint.h>
 #include <string.h>
 
 #define WORD_MAX 64u
-
-static char suggest_lower(char c)
-{
-	return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
-}
 
 static unsigned suggest_least(unsigned a, unsigned b)
 {
@@ -28,11 +24,13 @@ static unsigned suggest_distance(const char *a, size_t a_size, const char *b, si
 	for (size_t i = 1; i <= a_size; i++) {
 		row[0] = (unsigned)i;
 		for (size_t j = 1; j <= b_size; j++) {
-			unsigned cost = suggest_lower(a[i - 1]) == suggest_lower(b[j - 1]) ? 0 : 1;
+			unsigned cost =
+				tolower((uint8_t)a[i - 1]) == tolower((uint8_t)b[j - 1]) ? 0 : 1;
 			row[j] = suggest_least(
 				suggest_least(row[j - 1], last[j]) + 1, last[j - 1] + cost);
-			if (i > 1 && j > 1 && suggest_lower(a[i - 1]) == suggest_lower(b[j - 2]) &&
-				suggest_lower(a[i - 2]) == suggest_lower(b[j - 1])) {
+			if (i > 1 && j > 1 &&
+				tolower((uint8_t)a[i - 1]) == tolower((uint8_t)b[j - 2]) &&
+				tolower((uint8_t)a[i - 2]) == tolower((uint8_t)b[j - 1])) {
 				row[j] = suggest_least(row[j], before[j - 2] + 1);
 			}
 		}

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/json.h"
 #include "proto/status_fields.h"
 
 /* Parses a decimal number that consists only of digits and fits 64 bits. Returns false for any
@@ -61,6 +62,14 @@ static inline bool cmd_flag_of(const json_t *object, const char *name)
 static inline json_t *cmd_json_parse(const void *text, size_t size)
 {
 	return size == 0 ? NULL : json_loadb(text, size, JSON_ALLOW_NUL, NULL);
+}
+
+/* Parses a buffer like cmd_json_parse, and clears the buffer. */
+static inline json_t *cmd_json_take(struct pr_buffer *text)
+{
+	json_t *parsed = cmd_json_parse(text->data, text->size);
+	pr_buffer_clear(text);
+	return parsed;
 }
 
 /* Returns the list of shard threads in a node's status, or NULL if the status lacks it. Nodes before

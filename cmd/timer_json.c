@@ -4,28 +4,17 @@
 #include <inttypes.h>
 #include <jansson.h>
 
-static void timer_json_add_text(struct pr_buffer *text, const char *name, const char *value)
-{
-	pr_buffer_printf(text, ",\"%s\":", name);
-	pr_buffer_json_string(text, rt_bytes_str(value));
-}
-
-static void timer_json_add_number(struct pr_buffer *text, const char *name, uint64_t value)
-{
-	pr_buffer_printf(text, ",\"%s\":%" PRIu64, name, value);
-}
-
 /* It is not printed anew, so that its numbers keep their digits. One that the node has cut, or
  * cannot read, is text. */
 static void timer_json_add_payload(struct pr_buffer *text, const char *payload)
 {
 	json_t *whole = json_loads(payload, JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
 	if (whole == NULL) {
-		timer_json_add_text(text, "payloadText", payload);
+		pr_json_text(text, "payloadText", payload);
 		return;
 	}
 	json_decref(whole);
-	pr_buffer_str(text, ",\"payload\":");
+	pr_json_key(text, "payload");
 	for (const char *at = payload; *at != '\0'; at += strspn(at, "\t\r\n")) {
 		size_t size = strcspn(at, "\t\r\n");
 		pr_buffer_add(text, at, size);
@@ -36,7 +25,7 @@ static void timer_json_add_payload(struct pr_buffer *text, const char *payload)
 static void timer_json_add_texts(
 	struct pr_buffer *text, const char *name, char *const *values, size_t count)
 {
-	pr_buffer_printf(text, ",\"%s\":[", name);
+	pr_json_raw(text, name, "[");
 	for (size_t i = 0; i < count; i++) {
 		pr_buffer_str(text, i > 0 ? "," : "");
 		pr_buffer_json_string(text, rt_bytes_str(values[i]));
@@ -46,10 +35,10 @@ static void timer_json_add_texts(
 
 static void timer_json_add_schedule(struct pr_buffer *text, const Troupe__Timers__Item *item)
 {
-	timer_json_add_text(text, "rule", item->rule);
-	timer_json_add_text(text, "missed", item->missed);
-	timer_json_add_number(text, "lastMs", item->last_ms);
-	pr_buffer_str(text, ",\"nextMs\":[");
+	pr_json_text(text, "rule", item->rule);
+	pr_json_text(text, "missed", item->missed);
+	pr_json_uint(text, "lastMs", item->last_ms);
+	pr_json_raw(text, "nextMs", "[");
 	for (size_t i = 0; i < item->n_next_ms; i++) {
 		pr_buffer_printf(text, "%s%" PRIu64, i > 0 ? "," : "", item->next_ms[i]);
 	}
@@ -61,25 +50,25 @@ static void timer_json_add_schedule(struct pr_buffer *text, const Troupe__Timers
 void cmd_timer_json_add(
 	struct pr_buffer *text, enum cmd_timer_kind kind, const Troupe__Timers__Item *item)
 {
-	pr_buffer_str(text, kind == CMD_EFFECTS ? "{\"key\":" : "{\"name\":");
-	pr_buffer_json_string(text, rt_bytes_str(item->name));
-	timer_json_add_text(text, "entity", item->entity);
-	timer_json_add_text(text, "state", item->state);
-	timer_json_add_number(text, "dueMs", item->due_ms);
-	timer_json_add_text(text, "command", item->command);
+	pr_buffer_str(text, "{");
+	pr_json_text(text, kind == CMD_EFFECTS ? "key" : "name", item->name);
+	pr_json_text(text, "entity", item->entity);
+	pr_json_text(text, "state", item->state);
+	pr_json_uint(text, "dueMs", item->due_ms);
+	pr_json_text(text, "command", item->command);
 	if (kind == CMD_EFFECTS) {
-		timer_json_add_text(text, "method", item->method);
-		timer_json_add_text(text, "url", item->url);
-		timer_json_add_text(text, "destination", item->destination);
-		timer_json_add_number(text, "askedMs", item->asked_ms);
+		pr_json_text(text, "method", item->method);
+		pr_json_text(text, "url", item->url);
+		pr_json_text(text, "destination", item->destination);
+		pr_json_uint(text, "askedMs", item->asked_ms);
 	} else {
 		timer_json_add_payload(text, item->payload);
 	}
 	if (kind == CMD_SCHEDULES) {
 		timer_json_add_schedule(text, item);
 	}
-	timer_json_add_number(text, "tries", item->tries);
-	timer_json_add_text(text, "error", item->error);
-	timer_json_add_text(text, "by", item->by);
+	pr_json_uint(text, "tries", item->tries);
+	pr_json_text(text, "error", item->error);
+	pr_json_text(text, "by", item->by);
 	pr_buffer_str(text, "}");
 }

@@ -202,29 +202,26 @@ size_t cmd_value_password_end(const char *url)
 }
 
 #define NAME_MAX_BYTES 64u
+#define DIGITS         "0123456789"
+#define LETTERS        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
-/* People say a node's name or its number in the same places, so a name is no number. */
+/* Commands accept a node's name or its number in the same place, so a name must not be a number. */
 rt_err cmd_value_check_name(const char *name, struct rt_errinfo *info)
 {
-	bool digits = true;
-	size_t size = 0;
-	for (; name != NULL && name[size] != '\0'; size++) {
-		char c = name[size];
-		bool digit = c >= '0' && c <= '9';
-		digits = digits && digit;
-		if (!digit && !(c >= 'a' && c <= 'z') && !(c >= 'A' && c <= 'Z') &&
-			strchr("._-", c) == NULL) {
-			return rt_errinfo_set(info, RT_E_INVAL,
-				"name: letters, digits, dots, dashes and underscores only, found "
-				"\"%.80s\"",
-				name);
-		}
+	const char *rule = NULL;
+	if (name == NULL) {
+		return RT_OK;
 	}
-	if (name != NULL && (digits || size > NAME_MAX_BYTES)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "name: %s, found \"%.80s\"",
-			digits ? "not a number" : "at most 64 bytes", name);
+	if (name[strspn(name, DIGITS LETTERS "._-")] != '\0') {
+		rule = "must have only letters, digits, dots, dashes and underscores";
+	} else if (name[strspn(name, DIGITS)] == '\0') {
+		rule = "must not be a number";
+	} else if (strlen(name) > NAME_MAX_BYTES) {
+		rule = "must have at most 64 bytes";
 	}
-	return RT_OK;
+	return rule == NULL
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_INVAL, "name: %s, found \"%.80s\"", rule, name);
 }
 
 /* Appends the parameters behind a ? that say where, and for whom. */

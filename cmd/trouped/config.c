@@ -14,7 +14,6 @@
 #include "cmd/suggest.h"
 #include "cmd/trouped/listen_addresses.h"
 #include "cmd/trouped/node_roles.h"
-#include "cmd/trouped/rpc/origins.h"
 #include "cmd/trouped/security_config.h"
 #include "cmd/trouped/traces/traces.h"
 #include "persistence/store.h"
@@ -500,34 +499,12 @@ static rt_err config_check_traces(const struct td_config *config, struct rt_erri
 	return config->otlp != NULL ? td_traces_check(config->otlp, info) : RT_OK;
 }
 
-static rt_err config_check_origins(struct td_config *config, struct rt_errinfo *info)
-{
-	for (size_t i = 0; i < config->allowed_hosts.count; i++) {
-		if (td_origins_parse_host(config->allowed_hosts.items[i], info) != RT_OK) {
-			return rt_errinfo_wrap(info, RT_E_INVAL, "allowed-hosts");
-		}
-	}
-	for (size_t i = 0; i < config->allowed_origins.count; i++) {
-		char *origin = config->allowed_origins.items[i];
-		if (td_origins_parse_origin(origin, info) != RT_OK) {
-			return rt_errinfo_wrap(info, RT_E_INVAL, "allowed-origins");
-		}
-		if (strcmp(origin, "*") == 0 && !config->security.required) {
-			return rt_errinfo_set(info, RT_E_INVAL,
-				"allowed-origins: * would let every web page command this node; "
-				"list "
-				"the origins, or add --tokens required");
-		}
-	}
-	return RT_OK;
-}
-
 static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 {
 	RT_TRY(check_timing(config, info));
 	RT_TRY(config_check_traces(config, info));
 	RT_TRY(cmd_value_check_name(config->name, info));
-	RT_TRY(config_check_origins(config, info));
+	RT_TRY(td_security_check_origins(config, info));
 	RT_TRY(td_role_check(config, info));
 	return td_address_check(config, info);
 }

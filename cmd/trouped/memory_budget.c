@@ -115,8 +115,7 @@ void td_memory_budget_status(const struct td_memory_budget *budget, struct pr_bu
 	pr_json_uint(fields, PR_FIELD(limitBytes), rt_memory_limit());
 	pr_json_raw(fields, PR_FIELD(budgets), "{");
 	for (size_t i = 0; i < BUDGET_PARTS; i++) {
-		pr_buffer_printf(fields, "%s\"%s\":%" PRIu64, i == 0 ? "" : ",", names[i],
-			parts[i] < INT64_MAX ? parts[i] : INT64_MAX);
+		pr_json_uint(fields, names[i], parts[i] < INT64_MAX ? parts[i] : INT64_MAX);
 	}
 	pr_buffer_str(fields, "}},");
 }

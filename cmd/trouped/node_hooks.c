@@ -12,22 +12,23 @@
 
 static bool hooks_answer(void *arg, struct ac_call *call)
 {
-	struct sh_node_hooks cert_hooks = td_certs_hooks(((struct td_node_hooks *)arg)->certs);
-	return cert_hooks.answer(cert_hooks.arg, call);
+	return td_certs_answer(((struct td_node_hooks *)arg)->certs, call);
 }
 
-static void hooks_status(void *arg, struct pr_buffer *fields, struct pr_buffer *attention)
+static void hooks_add_fields(struct td_node_hooks *hooks, struct pr_buffer *fields)
 {
-	struct td_node_hooks *hooks = arg;
-	struct sh_node_hooks cert_hooks = td_certs_hooks(hooks->certs);
-	if (cert_hooks.status != NULL) {
-		cert_hooks.status(cert_hooks.arg, fields, attention);
-	}
 	td_traces_status(hooks->traces, fields);
 	td_effects_status(hooks->effects, fields);
 	td_auth_status(hooks->auth, fields);
 	td_views_add_bytes(hooks->views, fields);
 	td_memory_budget_status(hooks->budget, fields);
+}
+
+static void hooks_status(void *arg, struct pr_buffer *fields, struct pr_buffer *attention)
+{
+	struct td_node_hooks *hooks = arg;
+	td_certs_status(hooks->certs, fields, attention);
+	hooks_add_fields(hooks, fields);
 }
 
 static void hooks_follow(void *arg, struct ac_call *call)
@@ -37,10 +38,18 @@ static void hooks_follow(void *arg, struct ac_call *call)
 
 static void hooks_respond_status(struct td_node_hooks *hooks, struct ac_call *call)
 {
-	struct pr_buffer text = {0};
+	struct pr_buffer text = {0}, tls = {0}, attention = {0};
 	uint64_t behind = 0;
 	bool views = hooks->views != NULL, effects = hooks->effects != NULL;
+	td_certs_status(hooks->certs, &tls, &attention);
 	pr_buffer_str(&text, "{");
+	if (attention.size > 0) {
+		pr_json_key(&text, PR_FIELD(attention));
+		pr_buffer_printf(&text, "[%.*s],", (int)attention.size, attention.data);
+	}
+	pr_buffer_add(&text, tls.data, tls.size);
+	pr_buffer_clear(&attention);
+	pr_buffer_clear(&tls);
 	sh_version_add_json(&text);
 	pr_json_key(&text, PR_FIELD(roles));
 	pr_buffer_printf(&text, "[%s%s%s]", views ? "\"view\"" : "", views && effects ? "," : "",
@@ -49,18 +58,13 @@ static void hooks_respond_status(struct td_node_hooks *hooks, struct ac_call *ca
 	pr_json_text(&text, PR_FIELD(commandsAt), hooks->elsewhere);
 	pr_json_bool(&text, PR_FIELD(ready), !views || td_views_caught_up(hooks->views, &behind));
 	pr_buffer_str(&text, ",");
-	td_traces_status(hooks->traces, &text);
-	td_effects_status(hooks->effects, &text);
-	td_auth_status(hooks->auth, &text);
-	td_views_add_bytes(hooks->views, &text);
-	td_memory_budget_status(hooks->budget, &text);
+	hooks_add_fields(hooks, &text);
 	text.data[text.size - 1] = '}';
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }
 
-static void hooks_dispatch_without_node(void *arg, struct ac_call *call)
+void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call)
 {
-	struct td_node_hooks *hooks = arg;
 	bool views = hooks->views != NULL;
 	if (views && (pr_kind_of(call->in.kind)->by == PR_BY_VIEWS ||
 			     call->in.kind == TROUPE__KIND__KIND_TYPES)) {
@@ -71,7 +75,8 @@ static void hooks_dispatch_without_node(void *arg, struct ac_call *call)
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
 	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		hooks_respond_status(hooks, call);
-	} else {
+	} else if (call->in.kind != TROUPE__KIND__KIND_CLUSTER || hooks->certs == NULL ||
+		   !td_certs_answer(hooks->certs, call)) {
 		call->out.retry_after_ms = RETRY_MS;
 		call->out.lasting = true;
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
@@ -90,9 +95,4 @@ struct sh_node_hooks td_node_hooks_table(struct td_node_hooks *hooks)
 		.status = hooks_status,
 		.follow = hooks->traces != NULL ? hooks_follow : NULL,
 		.arg = hooks};
-}
-
-void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call)
-{
-	td_certs_dispatch(hooks->certs, call, hooks_dispatch_without_node, hooks);
 }

@@ -1,5 +1,5 @@
-/* security_config.c - validates the TLS, invitation and token options, and masks secrets in the
- * process's arguments. */
+/* security_config.c - validates the TLS, invitation, token and CORS options, and masks secrets in
+ * the process's arguments. */
 #include "cmd/trouped/security_config.h"
 
 #include <ctype.h>
@@ -8,6 +8,7 @@
 #include <sys/resource.h>
 
 #include "cmd/settings/values.h"
+#include "cmd/trouped/rpc/origins.h"
 #include "runtime/base/text.h"
 #include "runtime/tls/ca.h"
 
@@ -124,6 +125,28 @@ rt_err td_security_derive(struct td_config *config, struct rt_errinfo *info)
 		}
 	}
 	return security_check_names(security, info);
+}
+
+rt_err td_security_check_origins(struct td_config *config, struct rt_errinfo *info)
+{
+	for (size_t i = 0; i < config->allowed_hosts.count; i++) {
+		if (td_origins_parse_host(config->allowed_hosts.items[i], info) != RT_OK) {
+			return rt_errinfo_wrap(info, RT_E_INVAL, "allowed-hosts");
+		}
+	}
+	for (size_t i = 0; i < config->allowed_origins.count; i++) {
+		char *origin = config->allowed_origins.items[i];
+		if (td_origins_parse_origin(origin, info) != RT_OK) {
+			return rt_errinfo_wrap(info, RT_E_INVAL, "allowed-origins");
+		}
+		if (strcmp(origin, "*") == 0 && !config->security.required) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"allowed-origins: * would let every web page command this node; "
+				"list "
+				"the origins, or add --tokens required");
+		}
+	}
+	return RT_OK;
 }
 
 /* ---- secrets ---- */

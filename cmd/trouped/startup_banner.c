@@ -3,14 +3,13 @@
 #include "cmd/trouped/startup_banner.h"
 
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "cmd/settings/values.h"
+#include "cmd/text.h"
 #include "cmd/trouped/listen_addresses.h"
-#include "proto/status_fields.h"
 #include "runtime/base/memory.h"
 #include "runtime/base/version.h"
 
@@ -49,7 +48,7 @@ static void print_store(const struct td_banner *banner, FILE *to)
 {
 	struct pr_buffer text = {0};
 	sh_node_status(banner->node, &text);
-	json_t *status = json_loadb(text.data != NULL ? text.data : "", text.size, 0, NULL);
+	json_t *status = cmd_json_take(&text);
 	const json_t *store = json_object_get(status, PR_FIELD(store));
 	const char *id = json_string_value(json_object_get(store, PR_FIELD(id)));
 	char *path = realpath(banner->config->data, NULL);
@@ -59,7 +58,6 @@ static void print_store(const struct td_banner *banner, FILE *to)
 		json_array_size(json_object_get(status, PR_FIELD(shards))));
 	free(path);
 	json_decref(status);
-	pr_buffer_clear(&text);
 }
 
 static void print_memory(const struct td_banner *banner, FILE *to)

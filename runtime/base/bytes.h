@@ -55,6 +55,12 @@ static inline bool rt_bytes_has_prefix(struct rt_bytes bytes, const char *prefix
 	return bytes.size >= size && rt_bytes_is(rt_bytes_of(bytes.data, size), prefix);
 }
 
+static inline bool rt_bytes_has_suffix(struct rt_bytes bytes, const char *suffix)
+{
+	size_t size = strlen(suffix);
+	return bytes.size >= size && memcmp(bytes.data + bytes.size - size, suffix, size) == 0;
+}
+
 /* Copies the bytes to `at`, and returns the address after them. Unlike memcpy, it accepts an empty
  * slice whose data is NULL. */
 static inline uint8_t *rt_bytes_put(void *at, struct rt_bytes bytes)

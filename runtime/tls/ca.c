@@ -6,10 +6,10 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/rand.h>
-#include <openssl/x509v3.h>
 #include <stdio.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/tls/tls_core.h"
 
 #define CA_LIFETIME_MS (UINT64_C(20) * 365 * 86400000)
 #define SERIAL_BITS    127
@@ -93,11 +93,6 @@ char *rt_secret_concat(const char *first, const char *second)
 	return both;
 }
 
-static BIO *pem_writer(void)
-{
-	return RT_MUST(BIO_new(BIO_s_secmem()));
-}
-
 /* Frees the writer. */
 static char *pem_written(BIO *writer)
 {
@@ -117,7 +112,7 @@ static void pem_read_done(BIO *reader)
 }
 
 /* A password is given, or OpenSSL would ask the terminal for one. */
-static EVP_PKEY *pem_key(const char *pem, bool public)
+EVP_PKEY *rt_key_parse(const char *pem, bool public)
 {
 	char none[] = "";
 	BIO *reader = RT_MUST(BIO_new_mem_buf(pem, -1));
@@ -138,11 +133,11 @@ static X509 *pem_first(const char *pem)
 
 char *rt_key_public(const char *pem)
 {
-	EVP_PKEY *key = pem_key(pem, false);
+	EVP_PKEY *key = rt_key_parse(pem, false);
 	if (key == NULL) {
 		return NULL;
 	}
-	BIO *writer = pem_writer();
+	BIO *writer = RT_MUST(BIO_new(BIO_s_secmem()));
 	ca_must(PEM_write_bio_PUBKEY(writer, key));
 	EVP_PKEY_free(key);
 	return pem_written(writer);
@@ -150,13 +145,17 @@ char *rt_key_public(const char *pem)
 
 /* ---- making ---- */
 
-char *rt_key_generate(void)
+char *rt_key_take_pem(EVP_PKEY *key)
 {
-	EVP_PKEY *key = RT_MUST(EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256"));
-	BIO *writer = pem_writer();
+	BIO *writer = RT_MUST(BIO_new(BIO_s_secmem()));
 	ca_must(PEM_write_bio_PrivateKey(writer, key, NULL, NULL, 0, NULL, NULL));
 	EVP_PKEY_free(key);
 	return pem_written(writer);
+}
+
+char *rt_key_generate(void)
+{
+	return rt_key_take_pem(RT_MUST(EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256")));
 }
 
 /* Creates an unsigned certificate. The subject ends in random digits, so that one trust store can
@@ -195,7 +194,7 @@ static void certificate_extend(X509 *certificate, X509 *issuer, int nid, const c
 char *rt_ca_generate(uint64_t now_ms)
 {
 	char *text = rt_key_generate();
-	EVP_PKEY *key = RT_MUST(pem_key(text, false));
+	EVP_PKEY *key = RT_MUST(rt_key_parse(text, false));
 	X509 *certificate = certificate_new(key, "authority", now_ms, CA_LIFETIME_MS);
 	ca_must(X509_set_issuer_name(certificate, X509_get_subject_name(certificate)));
 	certificate_extend(
@@ -203,7 +202,7 @@ char *rt_ca_generate(uint64_t now_ms)
 	certificate_extend(certificate, certificate, NID_key_usage, "critical,keyCertSign,cRLSign");
 	certificate_extend(certificate, certificate, NID_subject_key_identifier, "hash");
 	ca_must(X509_sign(certificate, key, EVP_sha256()));
-	BIO *writer = pem_writer();
+	BIO *writer = RT_MUST(BIO_new(BIO_s_secmem()));
 	ca_must(BIO_puts(writer, text));
 	ca_must(PEM_write_bio_X509(writer, certificate));
 	X509_free(certificate);
@@ -227,7 +226,7 @@ static void signer_done(struct signer *signer)
 /* Parses a CA's key and certificate. The caller must call signer_done even after a failure. */
 static rt_err signer_init(struct signer *signer, const char *pem, struct rt_errinfo *info)
 {
-	*signer = (struct signer){pem_key(pem, false), pem_first(pem)};
+	*signer = (struct signer){rt_key_parse(pem, false), pem_first(pem)};
 	if (signer->key == NULL || signer->certificate == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "it has no %s",
 			signer->key == NULL ? "key that can be read" : "certificate");
@@ -291,7 +290,7 @@ static rt_err signer_sign(const struct signer *signer, EVP_PKEY *key,
 	ca_add_alt_names(certificate, request->names);
 	bool done = X509_sign(certificate, signer->key, EVP_sha256()) > 0;
 	if (done) {
-		BIO *writer = pem_writer();
+		BIO *writer = RT_MUST(BIO_new(BIO_s_secmem()));
 		ca_must(PEM_write_bio_X509(writer, certificate));
 		ca_must(PEM_write_bio_X509(writer, issuer));
 		*out = pem_written(writer);
@@ -312,7 +311,7 @@ rt_err rt_ca_sign(const char *ca, const struct rt_certificate_request *request, 
 	struct rt_errinfo *info)
 {
 	struct signer signer;
-	EVP_PKEY *key = pem_key(request->public_key, true);
+	EVP_PKEY *key = rt_key_parse(request->public_key, true);
 	rt_err err = signer_init(&signer, ca, info);
 	if (err == RT_OK && (!ca_accepts_key(key) || request->names->count == 0)) {
 		err = rt_errinfo_set(info, RT_E_INVAL,

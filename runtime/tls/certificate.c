@@ -16,11 +16,8 @@ void rt_certificate_fingerprint(const X509 *certificate, char out[RT_TLS_FINGERP
 	uint8_t digest[EVP_MAX_MD_SIZE];
 	unsigned size = 0;
 	memcpy(out, RT_TLS_DIGEST, sizeof RT_TLS_DIGEST);
-	if (X509_digest(certificate, EVP_sha256(), digest, &size) != 1) {
-		return;
-	}
-	for (size_t i = 0; i < size; i++) {
-		(void)snprintf(out + strlen(RT_TLS_DIGEST) + 2 * i, 3, "%02x", digest[i]);
+	if (X509_digest(certificate, EVP_sha256(), digest, &size) == 1) {
+		*rt_put_hex(out + strlen(RT_TLS_DIGEST), rt_bytes_of(digest, size)) = '\0';
 	}
 }
 

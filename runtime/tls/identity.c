@@ -2,9 +2,9 @@
 #include "runtime/tls/identity.h"
 
 #include <openssl/err.h>
-#include <openssl/pem.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/tls/tls_core.h"
 
 struct rt_identity {
 	EVP_PKEY *key;
@@ -12,15 +12,6 @@ struct rt_identity {
 };
 
 static const char digits[] = "0123456789abcdef";
-
-static void identity_print(const uint8_t *bytes, size_t size, char *out)
-{
-	for (size_t i = 0; i < size; i++) {
-		out[2 * i] = digits[bytes[i] >> 4];
-		out[2 * i + 1] = digits[bytes[i] & 15];
-	}
-	out[2 * size] = '\0';
-}
 
 static bool identity_scan(const char *text, uint8_t *out, size_t size)
 {
@@ -36,28 +27,16 @@ static bool identity_scan(const char *text, uint8_t *out, size_t size)
 
 char *rt_identity_generate(void)
 {
-	char *data = NULL;
-	EVP_PKEY *key = RT_MUST(EVP_PKEY_Q_keygen(NULL, NULL, "ED25519"));
-	BIO *writer = RT_MUST(BIO_new(BIO_s_secmem()));
-	int done = PEM_write_bio_PrivateKey(writer, key, NULL, NULL, 0, NULL, NULL);
-	long size = BIO_get_mem_data(writer, &data);
-	RT_ASSERT(done == 1 && size > 0);
-	char *pem = RT_MUST(strndup(data, (size_t)size));
-	BIO_free(writer);
-	EVP_PKEY_free(key);
-	return pem;
+	return rt_key_take_pem(RT_MUST(EVP_PKEY_Q_keygen(NULL, NULL, "ED25519")));
 }
 
 struct rt_identity *rt_identity_new(const char *pem)
 {
-	char no_password[] = "";
 	uint8_t raw[RT_IDENTITY_CHARS / 2];
 	size_t size = sizeof(raw);
-	BIO *reader = RT_MUST(BIO_new_mem_buf(pem, -1));
-	EVP_PKEY *key = PEM_read_bio_PrivateKey(reader, NULL, NULL, no_password);
+	EVP_PKEY *key = rt_key_parse(pem, false);
 	bool good = key != NULL && EVP_PKEY_is_a(key, "ED25519") == 1 &&
 		    EVP_PKEY_get_raw_public_key(key, raw, &size) == 1;
-	BIO_free(reader);
 	ERR_clear_error();
 	if (!good) {
 		EVP_PKEY_free(key);
@@ -65,7 +44,7 @@ struct rt_identity *rt_identity_new(const char *pem)
 	}
 	struct rt_identity *identity = RT_MUST(calloc(1, sizeof(*identity)));
 	identity->key = key;
-	identity_print(raw, sizeof(raw), identity->public);
+	rt_put_hex(identity->public, rt_bytes_of(raw, sizeof(raw)));
 	return identity;
 }
 
@@ -88,9 +67,7 @@ static struct rt_bytes identity_message(const char *purpose, struct rt_bytes wha
 	size_t head = strlen(purpose) + 1;
 	uint8_t *message = RT_MUST(malloc(head + what.size));
 	memcpy(message, purpose, head);
-	if (what.size > 0) {
-		memcpy(message + head, what.data, what.size);
-	}
+	rt_bytes_put(message + head, what);
 	return rt_bytes_of(message, head + what.size);
 }
 
@@ -106,7 +83,7 @@ void rt_identity_sign(const struct rt_identity *identity, const char *purpose, s
 	RT_ASSERT(done && size == sizeof(signature));
 	EVP_MD_CTX_free(context);
 	rt_bytes_free(message);
-	identity_print(signature, sizeof(signature), out);
+	*rt_put_hex(out, rt_bytes_of(signature, sizeof(signature))) = '\0';
 }
 
 bool rt_identity_verify(

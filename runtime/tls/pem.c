@@ -102,8 +102,7 @@ static rt_err pem_next(struct pem *pem, struct rt_errinfo *info)
 
 static bool pem_is(const struct pem *pem, const char *ending)
 {
-	const size_t has = strlen(pem->label), size = strlen(ending);
-	return has >= size && strcmp(pem->label + has - size, ending) == 0;
+	return rt_bytes_has_suffix(rt_bytes_str(pem->label), ending);
 }
 
 /* Bytes in pem->der; 0: the block is not base64. Line ends may be written \n, as in JSON. */

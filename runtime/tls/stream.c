@@ -473,11 +473,6 @@ const char *rt_tls_end_reason(const struct rt_tls_stream *stream)
 	return stream->trust.end == RT_TLS_OPEN ? "the connection is open" : "out of memory";
 }
 
-char *rt_tls_peer(const struct rt_tls_stream *stream)
-{
-	return rt_certificate_pem(stream->trust.peer);
-}
-
 char *rt_tls_peer_ca(const struct rt_tls_stream *stream)
 {
 	return rt_certificate_pem(stream->trust.authority);

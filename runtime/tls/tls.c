@@ -343,14 +343,6 @@ rt_err rt_tls_set(
 	return err;
 }
 
-bool rt_tls_is_set(struct rt_tls *tls)
-{
-	pthread_mutex_lock(&tls->lock);
-	const bool set = tls->context != NULL;
-	pthread_mutex_unlock(&tls->lock);
-	return set;
-}
-
 bool rt_tls_first_expiring_ca(struct rt_tls *tls, struct rt_certificate_info *out)
 {
 	pthread_mutex_lock(&tls->lock);

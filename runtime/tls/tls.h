@@ -60,7 +60,6 @@ void rt_tls_free(struct rt_tls *tls); /* does nothing if tls is NULL */
  * unusable; info then says which setting and why. */
 RT_NODISCARD rt_err rt_tls_set(
 	struct rt_tls *tls, const struct rt_tls_settings *settings, struct rt_errinfo *info);
-bool rt_tls_is_set(struct rt_tls *tls);
 /* Returns the certificate that this side currently presents, as PEM that the caller frees, or NULL
  * if there is none. */
 char *rt_tls_own(struct rt_tls *tls);
@@ -121,11 +120,9 @@ enum rt_tls_end rt_tls_end(const struct rt_tls_stream *stream);
 /* Returns a message that explains why the stream ended. The message is valid until the stream is
  * closed. */
 const char *rt_tls_end_reason(const struct rt_tls_stream *stream);
-/* Returns the peer's certificate as PEM that the caller frees, or NULL if the peer presented none.
- * This also works after a failed handshake, when the certificate is unverified, so that a user can
- * be asked whether to trust it. */
-char *rt_tls_peer(const struct rt_tls_stream *stream);
-/* Returns the certificate of the CA at the top of the peer's chain. Otherwise like rt_tls_peer. */
+/* Returns the certificate of the CA at the top of the peer's chain, as PEM that the caller frees,
+ * or NULL if the peer presented none. This also works after a failed handshake, when the
+ * certificate is unverified, so that a user can be asked whether to trust it. */
 char *rt_tls_peer_ca(const struct rt_tls_stream *stream);
 /* Writes the channel binding (RFC 9266): bytes that both ends of this connection share and that no
  * other connection has. Returns false if the handshake is not complete or the connection has no

@@ -16,6 +16,12 @@ RT_NODISCARD rt_err rt_pem_certificates(
 void rt_pem_free(STACK_OF(X509) * certificates);
 RT_NODISCARD rt_err rt_pem_key(struct rt_bytes file, EVP_PKEY **out, struct rt_errinfo *info);
 
+/* ---- ca.c: keys that Troupe itself has written; aborts if memory runs out ---- */
+/* Parses the public or the private key in strictly formatted PEM. Returns NULL if there is none. */
+EVP_PKEY *rt_key_parse(const char *pem, bool public);
+/* Frees the private key, and returns it as PEM that the caller frees with rt_secret_free. */
+char *rt_key_take_pem(EVP_PKEY *key);
+
 /* ---- certificate.c ---- */
 void rt_certificate_fingerprint(const X509 *certificate, char out[RT_TLS_FINGERPRINT]);
 void rt_certificate_describe(X509 *certificate, struct rt_certificate_info *out);
@@ -39,9 +45,7 @@ struct rt_trust {
 	bool has_store; /* true if CAs other than the pinned one are trusted */
 	/* The host that the peer's certificate must match, or NULL. The struct owns the string. */
 	char *host;
-	/* The peer's certificate and its top CA, or NULL until the peer presents them. Both are
-	 * owned. */
-	X509 *peer, *authority;
+	X509 *authority; /* the top CA of the peer's chain, or NULL until it arrives; owned */
 	enum rt_tls_end end;
 	char *why; /* the message for rt_tls_end_reason; owned */
 };

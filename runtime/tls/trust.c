@@ -29,16 +29,9 @@ void rt_trust_end(struct rt_trust *trust, enum rt_tls_end end, const char *forma
 
 void rt_trust_done(struct rt_trust *trust)
 {
-	X509_free(trust->peer);
 	X509_free(trust->authority);
 	free(trust->host);
 	free(trust->why);
-}
-
-static void trust_keep(X509 **place, X509 *certificate)
-{
-	X509_free(*place);
-	*place = certificate != NULL && X509_up_ref(certificate) == 1 ? certificate : NULL;
 }
 
 static X509 *trust_top(X509 *certificate, STACK_OF(X509) * shown)
@@ -138,7 +131,6 @@ int rt_trust_verify(X509_STORE_CTX *check, void *unused)
 	STACK_OF(X509) *shown = X509_STORE_CTX_get0_untrusted(check);
 	X509 *pinned = trust_pinned(trust, shown);
 	X509 *top = trust_top(X509_STORE_CTX_get0_cert(check), shown);
-	trust_keep(&trust->peer, X509_STORE_CTX_get0_cert(check));
 	STACK_OF(X509) *anchors = sk_X509_new_null();
 	if (anchors == NULL || (pinned != NULL && sk_X509_push(anchors, pinned) <= 0)) {
 		sk_X509_free(anchors);
@@ -155,7 +147,8 @@ int rt_trust_verify(X509_STORE_CTX *check, void *unused)
 	} else {
 		trust_refuse(trust, check, top);
 	}
-	trust_keep(&trust->authority, top);
+	X509_free(trust->authority);
+	trust->authority = top != NULL && X509_up_ref(top) == 1 ? top : NULL;
 	X509_STORE_CTX_set0_trusted_stack(check, NULL);
 	sk_X509_free(anchors);
 	return good;

@@ -126,10 +126,11 @@ static void put_attention(struct status_walk *walk)
 }
 
 /* Repeats the list of threads under its old name "workers". A STATUS call with the name "threads"
- * declares that its caller knows the new name, and gets the list only once. */
+ * declares that its caller knows the new name, and gets the list only once, as does the caller of
+ * sh_node_status. */
 static void status_add_old_name(struct status_walk *walk)
 {
-	if (walk->call != NULL && rt_bytes_is(walk->call->in.name, PR_FIELD(threads))) {
+	if (walk->call == NULL || rt_bytes_is(walk->call->in.name, PR_FIELD(threads))) {
 		return;
 	}
 	/* A copy, because appending may move the text. */

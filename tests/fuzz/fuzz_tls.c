@@ -269,7 +269,6 @@ static void fuzz_stream(uint32_t choice, struct rt_bytes script)
 	}
 	RT_ASSERT(run.meddled || !run.may_trust ||
 		  (rt_tls_established(run.ours) && !run.ended && run.heard == run.said));
-	free(rt_tls_peer(run.ours));
 	free(rt_tls_peer_ca(run.ours));
 	rt_tls_close(run.ours);
 	SSL_free(run.other);

@@ -9,29 +9,20 @@
 #include <sys/prctl.h>
 #include <uv.h>
 
-#include "cmd/text.h"
 #include "cmd/trouped/alerts/instant_rules.h"
 #include "cmd/trouped/alerts/last_backup.h"
 #include "cmd/trouped/alerts/peer_rules.h"
+#include "cmd/trouped/alerts/status_probe.h"
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "cmd/trouped/alerts/worker_rules.h"
 #include "cmd/trouped/consumers/consumers.h"
-#include "proto/status_fields.h"
-#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 #include "sharding/node/node.h"
 
 #define CHECK_NS  (1000 * RT_NS_PER_MS)
-#define ANSWER_NS (500 * RT_NS_PER_MS) /* timeout for the shard threads' status */
 #define ATTENTION "{\"attention\":"
-
-enum alerts_question {
-	QUESTION_NONE,
-	QUESTION_ASKED,
-	QUESTION_ANSWERED
-};
 
 struct td_alerts {
 	struct td_alerts_options options;
@@ -46,7 +37,7 @@ struct td_alerts {
 	struct td_peer_rules peer_rules;
 	struct td_alert_list own; /* the alerts in this node's last gossip message */
 	uint32_t logged;          /* a bit for each kind */
-	struct ac_call call;      /* the status call; the node owns it while it is in flight */
+	struct td_status_probe probe;
 
 	/* Guards the fields below; the alerts thread may read the first four without it. */
 	uv_mutex_t lock;
@@ -55,9 +46,7 @@ struct td_alerts {
 	/* Results of the last check; `lasting` includes the alerts of other nodes. */
 	struct td_alert_list instant, lasting;
 	struct pr_buffer peers;
-	/* These two always need the lock. */
-	enum alerts_question question;
-	bool stopping;
+	bool stopping; /* always needs the lock */
 };
 
 static void alerts_add_projections(const struct td_alerts *alerts, json_t *status)
@@ -66,13 +55,11 @@ static void alerts_add_projections(const struct td_alerts *alerts, json_t *statu
 		json_object_get(status, PR_FIELD(projections)) == NULL) {
 		struct pr_buffer text = {0};
 		alerts->options.projections(alerts->options.arg, &text);
-		(void)json_object_set_new(
-			status, PR_FIELD(projections), cmd_json_parse(text.data, text.size));
-		pr_buffer_clear(&text);
+		(void)json_object_set_new(status, PR_FIELD(projections), cmd_json_take(&text));
 	}
 }
 
-/* ---- telling ---- */
+/* ---- adding the alerts to a status ---- */
 
 /* The fields of a status, without its brace and its own "attention". They are not printed anew, so
  * that they stay as they are. */
@@ -161,85 +148,43 @@ uint64_t td_alerts_silent_ms(const struct td_alerts *alerts)
 	return alerts == NULL ? 0 : atomic_load(&alerts->silent_ms);
 }
 
-/* ---- looking ---- */
+/* ---- the check, once a second ---- */
 
-static void alerts_answered(struct ac_call *call)
-{
-	struct td_alerts *alerts = call->owner;
-	uv_mutex_lock(&alerts->lock);
-	alerts->question = QUESTION_ANSWERED;
-	uv_cond_broadcast(&alerts->changed);
-	uv_mutex_unlock(&alerts->lock);
-}
-
-/* False: it stops. */
-static bool alerts_wait(struct td_alerts *alerts, uint64_t until_ns, bool for_answer)
+/* Sleeps until the given time. Returns false if the thread must stop. */
+static bool alerts_wait(struct td_alerts *alerts, uint64_t until_ns)
 {
 	uint64_t now_ns = 0;
 	uv_mutex_lock(&alerts->lock);
-	while (!alerts->stopping && !(for_answer && alerts->question == QUESTION_ANSWERED) &&
-		(now_ns = rt_clock_now_ns()) < until_ns) {
+	while (!alerts->stopping && (now_ns = rt_clock_now_ns()) < until_ns) {
 		(void)uv_cond_timedwait(&alerts->changed, &alerts->lock, until_ns - now_ns);
 	}
-	bool goes_on = !alerts->stopping;
+	bool stopping = alerts->stopping;
 	uv_mutex_unlock(&alerts->lock);
-	return goes_on;
-}
-
-/* False: the question was in another state, and stays so. */
-static bool alerts_transition(
-	struct td_alerts *alerts, enum alerts_question from, enum alerts_question to)
-{
-	uv_mutex_lock(&alerts->lock);
-	bool turns = alerts->question == from;
-	alerts->question = turns ? to : alerts->question;
-	uv_mutex_unlock(&alerts->lock);
-	return turns;
-}
-
-static json_t *alerts_status_alone(const struct td_alerts_options *options)
-{
-	struct pr_buffer text = {0};
-	pr_buffer_str(&text, "{");
-	options->memory(options->arg, &text);
-	pr_buffer_str(&text, "\"roles\":[\"view\"]}");
-	json_t *status = cmd_json_parse(text.data, text.size);
-	pr_buffer_clear(&text);
-	return status;
+	return !stopping;
 }
 
 /* Gets the node's status. A stuck shard thread must not silence the alerts, so after a timeout the
  * status without "threads" is used. */
 static json_t *alerts_status(struct td_alerts *alerts)
 {
-	struct sh_node *node = alerts->options.node;
-	struct ac_call *call = &alerts->call;
-	json_t *status = NULL;
-	if (node == NULL) {
-		return alerts_status_alone(&alerts->options);
+	const struct td_alerts_options *options = &alerts->options;
+	struct pr_buffer text = {0};
+	if (options->node == NULL) {
+		pr_buffer_str(&text, "{");
+		options->memory(options->arg, &text);
+		pr_json_raw(&text, PR_FIELD(roles), "[\"view\"]}");
+		return cmd_json_take(&text);
 	}
-	if (alerts_transition(alerts, QUESTION_ANSWERED, QUESTION_NONE)) {
-		ac_call_clear(call); /* It came late. */
+	struct ac_call *call = td_status_probe_begin(&alerts->probe);
+	if (call != NULL) {
+		sh_node_submit(options->node, call);
 	}
-	if (alerts_transition(alerts, QUESTION_NONE, QUESTION_ASKED)) {
-		*call = (struct ac_call){.in = {.kind = TROUPE__KIND__KIND_STATUS,
-						 .name = rt_bytes_str(PR_FIELD(threads))},
-			.done = alerts_answered,
-			.owner = alerts};
-		sh_node_submit(node, call);
+	json_t *status = td_status_probe_wait(&alerts->probe);
+	if (status != NULL) {
+		return status;
 	}
-	(void)alerts_wait(alerts, rt_clock_now_ns() + ANSWER_NS, true);
-	if (alerts_transition(alerts, QUESTION_ANSWERED, QUESTION_NONE)) {
-		status = cmd_json_parse(call->out.payload.data, call->out.payload.size);
-		ac_call_clear(call);
-	}
-	if (status == NULL) {
-		struct pr_buffer text = {0};
-		sh_node_status_brief(node, &text);
-		status = cmd_json_parse(text.data, text.size);
-		pr_buffer_clear(&text);
-	}
-	return status;
+	sh_node_status_brief(options->node, &text);
+	return cmd_json_take(&text);
 }
 
 static void alerts_receive_gossip(struct td_alerts *alerts, const json_t *status)
@@ -276,13 +221,13 @@ static void alerts_log(struct td_alerts *alerts, const struct td_alert_list *las
 	for (uint32_t i = 0; i < lasting->count; i++) {
 		uint32_t bit = 1u << lasting->items[i].kind;
 		if (((kinds | alerts->logged) & bit) == 0) {
-			rt_log(RT_LOG_WARN, "troubles", "%s", lasting->items[i].text);
+			rt_log(RT_LOG_WARN, "alerts", "%s", lasting->items[i].text);
 		}
 		kinds |= bit;
 	}
 	for (uint32_t kind = 0; kind < TD_ALERT_KINDS; kind++) {
 		if (((alerts->logged & ~kinds) >> kind & 1) != 0) {
-			rt_log(RT_LOG_INFO, "troubles", "%s is over", td_alert_kinds[kind]);
+			rt_log(RT_LOG_INFO, "alerts", "%s is over", td_alert_kinds[kind]);
 		}
 	}
 	alerts->logged = kinds;
@@ -325,7 +270,8 @@ static void alerts_check(struct td_alerts *alerts)
 		td_consumers_refresh(options->consumers);
 	}
 	json_t *status = alerts_status(alerts);
-	if (json_object_get(status, PR_FIELD(threads)) != NULL) {
+	const json_t *threads = json_object_get(status, PR_FIELD(threads));
+	if (threads != NULL) {
 		td_last_backup_refresh(&alerts->last_backup, options->node,
 			td_count_of(status, PR_FIELD(metaOffset)));
 	}
@@ -333,9 +279,7 @@ static void alerts_check(struct td_alerts *alerts)
 	alerts_add_projections(alerts, status);
 	alerts_receive_gossip(alerts, status);
 	td_instant_rules_check(status, &alerts->subject, &instant);
-	for (uint32_t i = 0;
-		json_object_get(status, PR_FIELD(threads)) == NULL && i < alerts->instant.count;
-		i++) {
+	for (uint32_t i = 0; threads == NULL && i < alerts->instant.count; i++) {
 		/* Only the shard threads know whether these alerts have ended. */
 		const struct td_alert *old = &alerts->instant.items[i];
 		if (old->kind == TD_PROCESS_STOPPED || old->kind == TD_QUARANTINED) {
@@ -346,8 +290,7 @@ static void alerts_check(struct td_alerts *alerts)
 		&alerts->subject, &lasting);
 	td_worker_rules_check_types(
 		&alerts->types, json_object_get(status, PR_FIELD(workerTypes)), &lasting);
-	td_peer_rules_check_lag(
-		&alerts->peer_rules, json_object_get(status, PR_FIELD(threads)), &lasting);
+	td_peer_rules_check_lag(&alerts->peer_rules, threads, &lasting);
 	td_alert_list_clear(&alerts->own);
 	td_alert_list_add_all(&alerts->own, &instant);
 	td_alert_list_add_all(&alerts->own, &lasting);
@@ -362,20 +305,21 @@ static void alerts_run(void *arg)
 {
 	struct td_alerts *alerts = arg;
 	uint64_t next_ns = 0;
-	(void)prctl(PR_SET_NAME, "td-troubles");
-	while (alerts_wait(alerts, next_ns, false)) {
+	(void)prctl(PR_SET_NAME, "td-alerts");
+	while (alerts_wait(alerts, next_ns)) {
 		next_ns = rt_clock_now_ns() + CHECK_NS;
 		alerts_check(alerts);
 	}
 }
 
-/* ---- life ---- */
+/* ---- life cycle ---- */
 
 struct td_alerts *td_alerts_new(const struct td_alerts_options *options)
 {
 	struct td_alerts *alerts = RT_MUST(calloc(1, sizeof(*alerts)));
 	alerts->options = *options;
 	td_shell_quote(options->data, &alerts->subject.data);
+	td_status_probe_init(&alerts->probe);
 	uv_mutex_init(&alerts->lock);
 	uv_cond_init(&alerts->changed);
 	return alerts;
@@ -419,9 +363,7 @@ void td_alerts_free(struct td_alerts *alerts)
 		return;
 	}
 	RT_ASSERT(!alerts->running);
-	if (alerts->question == QUESTION_ANSWERED) {
-		ac_call_clear(&alerts->call);
-	}
+	td_status_probe_done(&alerts->probe);
 	td_peer_rules_done(&alerts->peer_rules);
 	td_alert_list_clear(&alerts->own);
 	td_alert_list_clear(&alerts->instant);

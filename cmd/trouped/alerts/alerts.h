@@ -9,7 +9,7 @@
  * Threads:  call new, start, stop and free from one thread, and the rest from any.
  * Order:    start after the node has started; stop before the node hands over its shards; free
  *           after the node is closed.
- * Blocking: only td_alerts_stop blocks, briefly.
+ * Blocking: only td_alerts_stop blocks, for at most half a second.
  */
 #ifndef CMD_TROUPED_ALERTS_ALERTS_H
 #define CMD_TROUPED_ALERTS_ALERTS_H

@@ -9,11 +9,6 @@
 #include "proto/status_fields.h"
 #include "runtime/base/instant.h"
 
-static bool instant_begins(const char *text, const char *with)
-{
-	return strncmp(text, with, strlen(with)) == 0;
-}
-
 /* The parts of a node that speak for themselves. Process managers and crashes are the cluster's:
  * their sentences name no node. */
 static void instant_attention(
@@ -24,10 +19,10 @@ static void instant_attention(
 		if (text == NULL) {
 			continue;
 		}
-		if (instant_begins(text, "The process manager ") ||
-			instant_begins(text, "A process manager ")) {
+		if (rt_bytes_has_prefix(rt_bytes_str(text), "The process manager ") ||
+			rt_bytes_has_prefix(rt_bytes_str(text), "A process manager ")) {
 			td_alert_list_add(out, TD_PROCESS_STOPPED, "%s", text);
-		} else if (instant_begins(text, "the certificate ")) {
+		} else if (rt_bytes_has_prefix(rt_bytes_str(text), "the certificate ")) {
 			td_alert_list_add(out, TD_CERTIFICATE_ENDING, "%s%s", subject->on, text);
 		} else {
 			td_alert_list_add(out, TD_QUARANTINED,

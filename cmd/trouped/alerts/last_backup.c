@@ -2,8 +2,6 @@
  * completed backup. */
 #include "cmd/trouped/alerts/last_backup.h"
 
-#include <string.h>
-
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "actors/contract/registry.h"
@@ -16,13 +14,6 @@
 /* A node without a replica of the meta group does not see its log grow. */
 #define REFRESH_MS 30000u
 
-/* An old release leads the meta group, and does not know the entity's type. */
-static bool last_backup_is_unknown_type(const struct pr_answer *answer)
-{
-	const size_t size = sizeof(AC_NO_TYPE) - 1;
-	return answer->error.size >= size && memcmp(answer->error.data, AC_NO_TYPE, size) == 0;
-}
-
 /* Runs on any thread. */
 static void last_backup_answered(struct ac_call *call)
 {
@@ -34,7 +25,8 @@ static void last_backup_answered(struct ac_call *call)
 			? pr_validate_unpack(
 				  &troupe__access__backup__descriptor, NULL, answer->payload)
 			: NULL;
-	if (backup != NULL || (missing && !last_backup_is_unknown_type(answer))) {
+	/* With AC_NO_TYPE an old release leads the meta group, and does not know the entity. */
+	if (backup != NULL || (missing && !rt_bytes_has_prefix(answer->error, AC_NO_TYPE))) {
 		last->time_ms = backup != NULL ? backup->time_ms : 0;
 		last->known = true;
 	}

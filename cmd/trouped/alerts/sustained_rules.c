@@ -7,6 +7,7 @@
 
 #include "cmd/text.h"
 #include "proto/status_fields.h"
+#include "runtime/base/text.h"
 
 /* Consecutive checks (one a second) before an alert fires: enough to ignore elections, restarts and
  * bursts, and few enough for every node to know of the alert within 10 s. */
@@ -233,16 +234,13 @@ static struct td_timer_totals sustained_timer_totals(const json_t *threads)
 			json_object_get(json_array_get(threads, i), PR_FIELD(timers));
 		unsigned long long late_ms = td_count_of(timers, PR_FIELD(lateMs));
 		const char *error = cmd_text_of(timers, PR_FIELD(error));
-		size_t size = strnlen(error, sizeof(totals.error) - 1);
 		totals.failing += td_count_of(timers, PR_FIELD(failing));
 		totals.parked += td_count_of(timers, PR_FIELD(parked));
 		totals.unsent += td_count_of(timers, PR_FIELD(unsent));
 		totals.late_ms = late_ms > totals.late_ms ? late_ms : totals.late_ms;
-		while (size > 0 && (error[size] & 0xc0) == 0x80) {
-			size--;
-		}
 		if (totals.error[0] == '\0') {
-			memcpy(totals.error, error, size);
+			rt_bytes_put(totals.error,
+				rt_text_truncate(rt_bytes_str(error), sizeof(totals.error) - 1));
 		}
 	}
 	return totals;

@@ -9,6 +9,7 @@
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "proto/status_fields.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/text.h"
 
 #define ABSENT_MS      5000u /* long enough to ignore a worker's restart or a new leader */
 #define UNOWNED_MS     3000u /* likewise, for a consumer, whose lease has had to end before */
@@ -39,10 +40,7 @@ static struct excerpt worker_rules_excerpt(
 	struct excerpt out = {""};
 	const char *text =
 		cmd_text_of(object, name)[0] != '\0' ? cmd_text_of(object, name) : otherwise;
-	size_t size = strnlen(text, EXCERPT_BYTES);
-	while (size > 0 && (text[size] & 0xc0) == 0x80) {
-		size--;
-	}
+	size_t size = rt_text_truncate(rt_bytes_str(text), EXCERPT_BYTES).size;
 	char *to = out.text;
 	for (size_t i = 0; i < size;) {
 		size_t unprintable = worker_rules_unprintable((const unsigned char *)text + i);

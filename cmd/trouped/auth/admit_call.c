@@ -87,8 +87,7 @@ void td_auth_charge(const struct td_caller *caller)
 
 static bool admit_asks_who_calls(const struct pr_call *in)
 {
-	return in->kind == TROUPE__KIND__KIND_CLUSTER &&
-	       rt_bytes_equal(in->name, rt_bytes_str("caller"));
+	return in->kind == TROUPE__KIND__KIND_CLUSTER && rt_bytes_is(in->name, "caller");
 }
 
 /* The rate counts before the permission, whose check may parse the payload, so forbidden calls count
@@ -111,7 +110,7 @@ static bool admit_rate(const struct td_caller *caller, struct ac_call *call)
 static bool admit_is_consumers(const struct pr_call *in, const char *query)
 {
 	return in->kind == TROUPE__KIND__KIND_QUERY && ac_consumers_is_call(in) &&
-	       rt_bytes_equal(in->name, rt_bytes_str(query));
+	       rt_bytes_is(in->name, query);
 }
 
 /* Reads of events have a limit of their own: those that wait must not keep commands out. */
@@ -191,8 +190,7 @@ static void wrapper_audited_done(struct ac_call *call)
 	admit_leave(principal, &call->in);
 	td_audit_operation(principal->auth, &wrapper->caller, call);
 	call->done = wrapper_deliver;
-	if (call->out.code == TROUPE__CODE__CODE_OK &&
-		rt_bytes_equal(call->in.type, rt_bytes_str(AC_TOKENS_TYPE))) {
+	if (call->out.code == TROUPE__CODE__CODE_OK && rt_bytes_is(call->in.type, AC_TOKENS_TYPE)) {
 		td_token_waiters_add(principal->auth, call,
 			0); /* Who is told of a revocation finds it in force here. */
 	} else {
@@ -271,9 +269,7 @@ static struct ac_call *wrapper_reader(const struct td_caller *caller, struct ac_
 		&own->depends_on, &own->position, &own->payload};
 	uint8_t *at = wrapper->bytes;
 	for (size_t i = 0; i < sizeof(views) / sizeof(views[0]); i++) {
-		if (views[i]->size > 0) {
-			memcpy(at, views[i]->data, views[i]->size);
-		}
+		rt_bytes_put(at, *views[i]);
 		views[i]->data = at;
 		at += views[i]->size;
 	}
@@ -320,7 +316,7 @@ static bool admit_may_wait(const struct pr_call *in)
 	return admit_reads_events(in) || admit_is_consumers(in, "Wait") ||
 	       (in->kind == TROUPE__KIND__KIND_VIEW && in->position.size > 0) ||
 	       (in->kind == TROUPE__KIND__KIND_QUERY && ac_timers_is_call(in) &&
-		       rt_bytes_equal(in->name, rt_bytes_str("Take")));
+		       rt_bytes_is(in->name, "Take"));
 }
 
 /* A session of a consumer belongs to the token that has opened it (actors/consumer/consumers.h). */

@@ -97,8 +97,8 @@ static const ProtobufCMessageDescriptor *audit_message_of(const struct pr_call *
 	for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
 		for (const struct troupe_command_type *command = all[i]->commands;
 			command->name != NULL; command++) {
-			if (rt_bytes_equal(in->type, rt_bytes_str(all[i]->name)) &&
-				rt_bytes_equal(in->name, rt_bytes_str(command->name))) {
+			if (rt_bytes_is(in->type, all[i]->name) &&
+				rt_bytes_is(in->name, command->name)) {
 				return command->message;
 			}
 		}

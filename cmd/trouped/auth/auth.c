@@ -21,7 +21,7 @@
 static void auth_warn(struct td_auth *auth, const struct pr_answer *answer)
 {
 	if (!auth->tokens.warned) {
-		rt_log(RT_LOG_WARN, "guard", "the cluster's tokens cannot be read, so %s: %.*s",
+		rt_log(RT_LOG_WARN, "auth", "the cluster's tokens cannot be read, so %s: %.*s",
 			auth->tokens.loaded ? "those that were known last count" : "none is taken",
 			(int)answer->error.size,
 			answer->error.size > 0 ? (const char *)answer->error.data : "");
@@ -33,11 +33,9 @@ static void auth_warn(struct td_auth *auth, const struct pr_answer *answer)
 static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answer)
 {
 	const Troupe__Access__Tokens none = TROUPE__ACCESS__TOKENS__INIT;
-	const size_t words = sizeof(AC_NO_TYPE) - 1;
 	if (answer->code == TROUPE__CODE__CODE_NOT_FOUND) {
 		/* Under a coordinator of a release without tokens none is added or revoked. */
-		if (answer->error.size < words ||
-			memcmp(answer->error.data, AC_NO_TYPE, words) != 0) {
+		if (!rt_bytes_has_prefix(answer->error, AC_NO_TYPE)) {
 			td_principals_set(auth, &none);
 		}
 		return true;
@@ -112,7 +110,7 @@ static void auth_run(void *arg)
 	uint64_t end_ms = UINT64_MAX;
 	uint64_t tended_ms = 0;
 	uint64_t version = 0;
-	pthread_setname_np(pthread_self(), "guard");
+	pthread_setname_np(pthread_self(), "auth");
 	uv_mutex_lock(&auth->lock);
 	while (!auth->active && !auth->stopping) {
 		uv_cond_wait(&auth->wakeup, &auth->lock);

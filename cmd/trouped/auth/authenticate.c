@@ -236,8 +236,8 @@ static enum td_auth_result authenticate_identify_local(struct td_auth *auth, str
 	bool waited, struct td_caller *out, struct pr_answer *refusal)
 {
 	const size_t word = sizeof(PR_TOKEN_AS) - 1;
-	if (token.size < word || memcmp(token.data, PR_TOKEN_AS, word) != 0 ||
-		rt_bytes_equal(token, rt_bytes_str(PR_TOKEN_AS AC_TOKEN_LOCAL))) {
+	if (!rt_bytes_has_prefix(token, PR_TOKEN_AS) ||
+		rt_bytes_is(token, PR_TOKEN_AS AC_TOKEN_LOCAL)) {
 		out->principal = auth->local;
 		return TD_AUTH_OK;
 	}

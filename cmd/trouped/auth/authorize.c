@@ -29,8 +29,6 @@
 
 #define SEARCH_SCOPE 1u /* of find.proto */
 
-#define text_is(bytes, word) rt_bytes_equal(bytes, rt_bytes_of(word, sizeof(word) - 1))
-
 /* One permission check of a call against a principal. */
 struct check {
 	const struct td_principal *principal;
@@ -104,7 +102,7 @@ static enum ac_verb authorize_verb_of(const struct pr_call *in)
 static bool authorize_is_own_type(struct rt_bytes type)
 {
 	return type.size > 0 &&
-	       (text_is(type, SH_CLUSTER_TYPE) || text_is(type, AC_PROGRESS_TYPE) ||
+	       (rt_bytes_is(type, SH_CLUSTER_TYPE) || rt_bytes_is(type, AC_PROGRESS_TYPE) ||
 		       type.data[0] == '$' || memchr(type.data, '.', type.size) != NULL);
 }
 
@@ -115,7 +113,7 @@ static bool authorize_names_process(const struct check *check)
 	for (uint32_t i = 0; i < check->principal->right_count; i++) {
 		const struct ac_permission *right = &check->principal->rights[i];
 		if (right->verb == authorize_verb_of(in) && !right->parts[0].open &&
-			text_is(right->parts[0].text, AC_PROGRESS_TYPE) &&
+			rt_bytes_is(right->parts[0].text, AC_PROGRESS_TYPE) &&
 			ac_pattern_covers(&right->parts[1], in->id) &&
 			ac_pattern_covers(&right->parts[2], in->name)) {
 			return true;
@@ -129,7 +127,7 @@ static bool authorize_process(const struct check *check, bool writes)
 	const struct td_principal *principal = check->principal;
 	return (!writes && td_principal_has(principal->some, AC_MAY_STATUS)) ||
 	       (td_principal_has(principal->all, AC_MAY_WORK) &&
-		       !text_is(check->in->name, "Skip")) ||
+		       !rt_bytes_is(check->in->name, "Skip")) ||
 	       authorize_names_process(check) ||
 	       authorize_permission(check, AC_MAY_PROCESS, &check->in->id, 1);
 }
@@ -141,10 +139,10 @@ static bool authorize_tokens(const struct check *check, bool writes)
 		return td_principal_has(check->principal->some, AC_MAY_GATE) ||
 		       authorize_verb(check, AC_MAY_TOKENS);
 	}
-	return text_is(name, "Add") || text_is(name, "Revoke")
+	return rt_bytes_is(name, "Add") || rt_bytes_is(name, "Revoke")
 		       ? authorize_verb(check, AC_MAY_TOKENS)
-	       : text_is(name, "Use") ? authorize_verb(check, AC_MAY_GATE)
-				      : authorize_admin(check);
+	       : rt_bytes_is(name, "Use") ? authorize_verb(check, AC_MAY_GATE)
+					  : authorize_admin(check);
 }
 
 /* A search looks at its scopes and no further. A * in one is covered by that of a right only. */
@@ -186,7 +184,7 @@ static const char *authorize_process_in_node(const struct ac_registry *registry,
 static const struct ac_pattern *authorize_process_pattern(const struct ac_permission *right)
 {
 	bool names_progress = right->verb == AC_MAY_COMMAND && !right->parts[0].open &&
-			      text_is(right->parts[0].text, AC_PROGRESS_TYPE);
+			      rt_bytes_is(right->parts[0].text, AC_PROGRESS_TYPE);
 	return right->verb == AC_MAY_PROCESS ? &right->parts[0]
 	       : names_progress              ? &right->parts[1]
 					     : NULL;
@@ -290,23 +288,25 @@ static bool authorize_timers(const struct check *check)
 	struct rt_bytes name = in->name;
 	bool asks = in->kind == TROUPE__KIND__KIND_QUERY;
 	bool orders = in->kind == TROUPE__KIND__KIND_COMMAND;
-	if (!text_is(in->id, AC_TIMERS_ALL)) {
-		return (asks && text_is(name, "Take")) || (orders && text_is(name, "Report"))
+	if (!rt_bytes_is(in->id, AC_TIMERS_ALL)) {
+		return (asks && rt_bytes_is(name, "Take")) ||
+				       (orders && rt_bytes_is(name, "Report"))
 			       ? authorize_verb(check, AC_MAY_EFFECTS)
 			       : authorize_admin(check);
 	}
-	if (asks && text_is(name, "Timers")) {
+	if (asks && rt_bytes_is(name, "Timers")) {
 		return td_principal_has(check->principal->some, AC_MAY_TIMERS) ||
 		       authorize_own_timers(check);
 	}
-	if (orders && text_is(name, "Add")) {
+	if (orders && rt_bytes_is(name, "Add")) {
 		return authorize_verb(check, AC_MAY_TIMERS) && authorize_new_schedule(check);
 	}
-	bool known = asks ? text_is(name, "Effects") || text_is(name, "Schedules")
-			  : orders && (text_is(name, "Clear") || text_is(name, "Retry") ||
-					      text_is(name, "Drop") || text_is(name, "Pause") ||
-					      text_is(name, "Resume") || text_is(name, "Run") ||
-					      text_is(name, "Remove"));
+	bool known =
+		asks ? rt_bytes_is(name, "Effects") || rt_bytes_is(name, "Schedules")
+		     : orders && (rt_bytes_is(name, "Clear") || rt_bytes_is(name, "Retry") ||
+					 rt_bytes_is(name, "Drop") || rt_bytes_is(name, "Pause") ||
+					 rt_bytes_is(name, "Resume") || rt_bytes_is(name, "Run") ||
+					 rt_bytes_is(name, "Remove"));
 	return known ? authorize_verb(check, AC_MAY_TIMERS) : authorize_admin(check);
 }
 
@@ -333,8 +333,8 @@ static bool authorize_consumer_command(const struct check *check)
 	const struct pr_call *in = check->in;
 	Troupe__Consumers__Ask *ask = authorize_parse(in, &troupe__consumers__ask__descriptor);
 	const char *kind = ask != NULL ? ask->kind : "";
-	if (text_is(in->name, "Order") || text_is(in->name, "Continue")) {
-		kind = text_is(in->name, "Order") ? "projection" : "process";
+	if (rt_bytes_is(in->name, "Order") || rt_bytes_is(in->name, "Continue")) {
+		kind = rt_bytes_is(in->name, "Order") ? "projection" : "process";
 	}
 	bool met = (strcmp(kind, "projection") == 0 ||
 			   authorize_permission(check, AC_MAY_PROCESS, &in->id, 1)) &&
@@ -352,18 +352,18 @@ static bool authorize_consumers(const struct check *check)
 	if (in->kind == TROUPE__KIND__KIND_COMMAND) {
 		return authorize_consumer_command(check);
 	}
-	if (text_is(name, "Join")) {
+	if (rt_bytes_is(name, "Join")) {
 		return authorize_join(check);
 	}
 	/* These reach only a session that the same token has opened. */
-	if (text_is(name, "Poll") || text_is(name, "Report") || text_is(name, "Step") ||
-		text_is(name, "Record")) {
+	if (rt_bytes_is(name, "Poll") || rt_bytes_is(name, "Report") || rt_bytes_is(name, "Step") ||
+		rt_bytes_is(name, "Record")) {
 		return authorize_verb(check, AC_MAY_FEED);
 	}
-	if (text_is(name, "Wait")) {
+	if (rt_bytes_is(name, "Wait")) {
 		return td_principal_has(some, AC_MAY_COMMAND) || authorize_process(check, false);
 	}
-	if (text_is(name, "List")) {
+	if (rt_bytes_is(name, "List")) {
 		return td_principal_has(some, AC_MAY_GATE) ||
 		       td_principal_has(some, AC_MAY_PROCESS) ||
 		       td_principal_has(some, AC_MAY_PROJECTION) ||
@@ -377,8 +377,8 @@ static bool authorize_consumers(const struct check *check)
 static bool authorize_catalog(const struct check *check, bool writes)
 {
 	if (writes) {
-		return text_is(check->in->name, "Drop") ? authorize_verb(check, AC_MAY_CLUSTER)
-							: authorize_admin(check);
+		return rt_bytes_is(check->in->name, "Drop") ? authorize_verb(check, AC_MAY_CLUSTER)
+							    : authorize_admin(check);
 	}
 	return check->in->kind == TROUPE__KIND__KIND_QUERY ? authorize_verb(check, AC_MAY_STATUS)
 							   : authorize_token(check);
@@ -388,13 +388,14 @@ static bool authorize_own_entity(const struct check *check)
 {
 	const struct pr_call *in = check->in;
 	bool writes = in->kind == TROUPE__KIND__KIND_COMMAND;
-	if (text_is(in->type, SH_CLUSTER_TYPE)) {
-		bool operates = !writes || text_is(in->name, "Drain") ||
-				text_is(in->name, "Move") || text_is(in->name, "Remove") ||
-				text_is(in->name, "Configure") || text_is(in->name, "Upgrade");
+	if (rt_bytes_is(in->type, SH_CLUSTER_TYPE)) {
+		bool operates = !writes || rt_bytes_is(in->name, "Drain") ||
+				rt_bytes_is(in->name, "Move") || rt_bytes_is(in->name, "Remove") ||
+				rt_bytes_is(in->name, "Configure") ||
+				rt_bytes_is(in->name, "Upgrade");
 		return operates ? authorize_verb(check, AC_MAY_CLUSTER) : authorize_admin(check);
 	}
-	if (text_is(in->type, AC_PROGRESS_TYPE)) {
+	if (rt_bytes_is(in->type, AC_PROGRESS_TYPE)) {
 		return authorize_process(check, writes);
 	}
 	if (ac_timers_is_call(in)) {
@@ -406,17 +407,17 @@ static bool authorize_own_entity(const struct check *check)
 	if (sh_find_is_call(in)) {
 		return authorize_search(check);
 	}
-	if (text_is(in->type, AC_TOKENS_TYPE)) {
+	if (rt_bytes_is(in->type, AC_TOKENS_TYPE)) {
 		return authorize_tokens(check, writes);
 	}
-	if (text_is(in->type, AC_AUDIT_LOG_TYPE)) {
+	if (rt_bytes_is(in->type, AC_AUDIT_LOG_TYPE)) {
 		return authorize_verb(check, writes ? AC_MAY_GATE : AC_MAY_AUDIT);
 	}
-	if (sh_log_is_call(in) || text_is(in->type, AC_BACKUPS_TYPE)) {
+	if (sh_log_is_call(in) || rt_bytes_is(in->type, AC_BACKUPS_TYPE)) {
 		return authorize_verb(check, AC_MAY_BACKUP);
 	}
-	return text_is(in->type, AC_CATALOG_TYPE) ? authorize_catalog(check, writes)
-						  : authorize_admin(check);
+	return rt_bytes_is(in->type, AC_CATALOG_TYPE) ? authorize_catalog(check, writes)
+						      : authorize_admin(check);
 }
 
 static bool authorize_entity(const struct check *check)
@@ -438,19 +439,20 @@ static bool authorize_entity(const struct check *check)
 static bool authorize_cluster(const struct check *check)
 {
 	struct rt_bytes name = check->in->name;
-	if (text_is(name, "presence") || text_is(name, "caller") || text_is(name, "authority")) {
+	if (rt_bytes_is(name, "presence") || rt_bytes_is(name, "caller") ||
+		rt_bytes_is(name, "authority")) {
 		return true;
 	}
-	return text_is(name, "status") || text_is(name, "hash")
+	return rt_bytes_is(name, "status") || rt_bytes_is(name, "hash")
 		       ? authorize_verb(check, AC_MAY_STATUS)
-	       : text_is(name, "enter")   ? authorize_verb(check, AC_MAY_JOIN)
-	       : text_is(name, "certify") ? authorize_verb(check, AC_MAY_GATE)
-					  : authorize_admin(check);
+	       : rt_bytes_is(name, "enter")   ? authorize_verb(check, AC_MAY_JOIN)
+	       : rt_bytes_is(name, "certify") ? authorize_verb(check, AC_MAY_GATE)
+					      : authorize_admin(check);
 }
 
 static bool authorize_is_read_only(struct rt_bytes verb)
 {
-	return text_is(verb, "list") || text_is(verb, "status");
+	return rt_bytes_is(verb, "list") || rt_bytes_is(verb, "status");
 }
 
 /* Its name is read as ac_projections_call reads it. */
@@ -491,7 +493,8 @@ static bool authorize_types(const struct check *check, struct rt_bytes hello)
 static bool authorize_work(const struct check *check)
 {
 	const struct pr_call *in = check->in;
-	if (!text_is(in->name, "hello") || !td_principal_has(check->principal->some, AC_MAY_WORK)) {
+	if (!rt_bytes_is(in->name, "hello") ||
+		!td_principal_has(check->principal->some, AC_MAY_WORK)) {
 		return authorize_verb(check, AC_MAY_WORK);
 	}
 	struct rt_bytes packed = {0};
@@ -539,26 +542,26 @@ bool td_authorize_call(const struct td_principal *principal, const struct pr_cal
 bool td_authorize_is_public(const struct pr_call *in)
 {
 	return in->kind == TROUPE__KIND__KIND_PING ||
-	       (in->kind == TROUPE__KIND__KIND_CLUSTER && text_is(in->name, "presence"));
+	       (in->kind == TROUPE__KIND__KIND_CLUSTER && rt_bytes_is(in->name, "presence"));
 }
 
 bool td_authorize_is_audited(const struct pr_call *in)
 {
 	switch (in->kind) {
 	case TROUPE__KIND__KIND_COMMAND:
-		return text_is(in->type, SH_CLUSTER_TYPE) || text_is(in->type, AC_CATALOG_TYPE) ||
-		       ac_consumers_is_call(in) ||
-		       (ac_timers_is_call(in) && !text_is(in->name, "Report")) ||
+		return rt_bytes_is(in->type, SH_CLUSTER_TYPE) ||
+		       rt_bytes_is(in->type, AC_CATALOG_TYPE) || ac_consumers_is_call(in) ||
+		       (ac_timers_is_call(in) && !rt_bytes_is(in->name, "Report")) ||
 		       (ac_copy_is_command(in->name) && in->expected <= 1) ||
-		       (text_is(in->type, AC_PROGRESS_TYPE) && text_is(in->name, "Skip")) ||
-		       (text_is(in->type, AC_TOKENS_TYPE) && !text_is(in->name, "Use"));
+		       (rt_bytes_is(in->type, AC_PROGRESS_TYPE) && rt_bytes_is(in->name, "Skip")) ||
+		       (rt_bytes_is(in->type, AC_TOKENS_TYPE) && !rt_bytes_is(in->name, "Use"));
 	case TROUPE__KIND__KIND_QUERY: /* a backup begins with it */
-		return sh_log_is_call(in) && text_is(in->id, SH_LOG_META) &&
-		       text_is(in->name, SH_LOG_END);
+		return sh_log_is_call(in) && rt_bytes_is(in->id, SH_LOG_META) &&
+		       rt_bytes_is(in->name, SH_LOG_END);
 	case TROUPE__KIND__KIND_CLUSTER:
-		return text_is(in->name, "enter") || text_is(in->name, "certify");
+		return rt_bytes_is(in->name, "enter") || rt_bytes_is(in->name, "certify");
 	case TROUPE__KIND__KIND_PROJECTION:
-		return !authorize_is_read_only(in->name) && !text_is(in->name, "parked");
+		return !authorize_is_read_only(in->name) && !rt_bytes_is(in->name, "parked");
 	default:
 		return false;
 	}

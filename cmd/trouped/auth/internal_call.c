@@ -3,6 +3,7 @@
 #include <troupe/client.h>
 
 #include "cmd/trouped/auth/auth_core.h"
+#include "proto/pack.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -41,8 +42,7 @@ void td_internal_call_drop(struct td_internal_call *internal)
 void td_internal_call_load(struct td_internal_call *internal, const ProtobufCMessage *message)
 {
 	td_internal_call_drop(internal);
-	uint8_t *packed = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
-	internal->payload = rt_bytes_of(packed, protobuf_c_message_pack(message, packed));
+	internal->payload = pr_pack(message);
 	int failed = uv_random(NULL, NULL, internal->id, sizeof(internal->id), 0, NULL);
 	RT_ASSERT(failed == 0);
 }
@@ -96,7 +96,7 @@ bool td_internal_call_is_due(struct td_internal_call *internal, uint64_t now_ms)
 			      answer->code == TROUPE__CODE__CODE_TIMEOUT ||
 			      answer->code == TROUPE__CODE__CODE_NOT_FOUND;
 		if (!passes && answer->code != TROUPE__CODE__CODE_OK) {
-			rt_log(RT_LOG_WARN, "guard", "%.*s is not written: %.*s",
+			rt_log(RT_LOG_WARN, "auth", "%.*s is not written: %.*s",
 				(int)internal->call.in.type.size,
 				(const char *)internal->call.in.type.data, (int)answer->error.size,
 				(const char *)answer->error.data);

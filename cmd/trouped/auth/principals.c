@@ -309,10 +309,10 @@ void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, stru
 	uint32_t count = principal != NULL        ? principal->right_count
 			 : td_auth_required(auth) ? 0
 						  : ac_permission_expand("admin", all);
-	pr_buffer_str(out, "{\"name\":");
-	pr_buffer_json_string(out, principal != NULL ? principal->name : rt_bytes_str(""));
-	pr_buffer_printf(
-		out, ",\"required\":%s,\"rights\":[", td_auth_required(auth) ? "true" : "false");
+	pr_buffer_str(out, "{");
+	pr_json_bytes(out, "name", principal != NULL ? principal->name : rt_bytes_str(""));
+	pr_json_bool(out, "required", td_auth_required(auth));
+	pr_json_raw(out, "rights", "[");
 	for (size_t i = 0; principal != NULL && i < principal->token->n_rights; i++) {
 		pr_buffer_str(out, i > 0 ? "," : "");
 		pr_buffer_json_string(out, rt_bytes_str(principal->token->rights[i]));

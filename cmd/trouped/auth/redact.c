@@ -287,8 +287,7 @@ static void redact_listing(const struct td_principal *principal, struct ac_call 
 			redact_consumer(consumer);
 		}
 	}
-	uint8_t *packed = RT_MUST(malloc(troupe__consumers__listing__get_packed_size(listing) + 1));
-	ac_call_payload_take(call, packed, troupe__consumers__listing__pack(listing, packed));
+	ac_call_reply(call, &listing->base);
 	troupe__consumers__listing__free_unpacked(listing, NULL);
 }
 
@@ -303,19 +302,17 @@ bool td_redact_applies(const struct td_principal *principal, const struct pr_cal
 {
 	if (in->kind == TROUPE__KIND__KIND_PROJECTION) {
 		return !redact_is_admin(principal) &&
-		       (rt_bytes_equal(in->name, rt_bytes_str("list")) ||
-			       rt_bytes_equal(in->name, rt_bytes_str("status")));
+		       (rt_bytes_is(in->name, "list") || rt_bytes_is(in->name, "status"));
 	}
 	if (in->kind == TROUPE__KIND__KIND_COMMAND || redact_is_admin(principal)) {
 		return false;
 	}
 	if (ac_consumers_is_call(in)) {
 		/* A node without the write role keeps a copy, and redacts it for its own callers. */
-		return rt_bytes_equal(in->name, rt_bytes_str("List")) &&
+		return rt_bytes_is(in->name, "List") &&
 		       !td_principal_has(principal->some, AC_MAY_GATE);
 	}
-	return rt_bytes_equal(in->type, rt_bytes_str(AC_CATALOG_TYPE)) &&
-	       rt_bytes_equal(in->name, rt_bytes_str(AC_CATALOG_RELEASES));
+	return rt_bytes_is(in->type, AC_CATALOG_TYPE) && rt_bytes_is(in->name, AC_CATALOG_RELEASES);
 }
 
 void td_redact_answer(const struct td_principal *principal, struct ac_call *call)

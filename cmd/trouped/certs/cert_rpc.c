@@ -1,12 +1,10 @@
 /* cert_rpc.c - serves the CLUSTER calls "authority" (get the CA certificate) and "certify" (sign a
  * certificate), and adds the field "tls" to the status. */
-#include <inttypes.h>
 #include <jansson.h>
 
 #include "cmd/trouped/certs/certs_core.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
 #define RETRY_MS 500u
@@ -80,9 +78,9 @@ static void cert_rpc_sign(const struct td_certs *certs, const char *authority, s
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
 	} else {
 		struct pr_buffer text = {0};
-		pr_buffer_printf(
-			&text, "{\"lifetimeMs\":%" PRIu64 ",\"chain\":", order.lifetime_ms);
-		pr_buffer_json_string(&text, rt_bytes_str(chain));
+		pr_buffer_str(&text, "{");
+		pr_json_uint(&text, "lifetimeMs", order.lifetime_ms);
+		pr_json_text(&text, "chain", chain);
 		pr_buffer_str(&text, "}");
 		cert_rpc_respond(call, &text);
 	}
@@ -105,19 +103,19 @@ static void cert_rpc_certify(struct td_certs *certs, struct ac_call *call)
 	rt_secret_free(authority);
 }
 
-static bool cert_rpc_answer(void *arg, struct ac_call *call)
+bool td_certs_answer(struct td_certs *certs, struct ac_call *call)
 {
-	bool certify = rt_bytes_equal(call->in.name, rt_bytes_str("certify"));
-	if (!certify && !rt_bytes_equal(call->in.name, rt_bytes_str("authority"))) {
+	bool certify = rt_bytes_is(call->in.name, "certify");
+	if (!certify && !rt_bytes_is(call->in.name, "authority")) {
 		return false;
 	}
-	if (arg == NULL) {
+	if (certs == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
 			"this node has no TLS: start it with --tls auto");
 	} else if (certify) {
-		cert_rpc_certify(arg, call);
+		cert_rpc_certify(certs, call);
 	} else {
-		cert_rpc_authority(arg, call);
+		cert_rpc_authority(certs, call);
 	}
 	return true;
 }
@@ -133,10 +131,12 @@ static void cert_rpc_describe_expiry(const struct td_certs *certs, struct pr_buf
 	pr_json_text(fields, PR_FIELD(renewalError), certs->renewal_error);
 }
 
-static void cert_rpc_status(void *arg, struct pr_buffer *fields, struct pr_buffer *attention)
+void td_certs_status(struct td_certs *certs, struct pr_buffer *fields, struct pr_buffer *attention)
 {
-	struct td_certs *certs = arg;
 	char warning[TD_CERTS_WARNING];
+	if (certs == NULL) {
+		return;
+	}
 	uv_mutex_lock(&certs->lock);
 	pr_json_key(fields, PR_FIELD(tls));
 	cert_rpc_describe(certs, fields);
@@ -159,51 +159,4 @@ static void cert_rpc_status(void *arg, struct pr_buffer *fields, struct pr_buffe
 		pr_buffer_json_string(attention, rt_bytes_str(warning));
 	}
 	uv_mutex_unlock(&certs->lock);
-}
-
-struct sh_node_hooks td_certs_hooks(struct td_certs *certs)
-{
-	return (struct sh_node_hooks){.answer = cert_rpc_answer,
-		.status = certs == NULL ? NULL : cert_rpc_status,
-		.arg = certs};
-}
-
-static void cert_rpc_answered(struct ac_call *call)
-{
-	(void)call;
-}
-
-void td_certs_dispatch(struct td_certs *certs, struct ac_call *call,
-	void (*take)(void *arg, struct ac_call *call), void *arg)
-{
-	if (certs == NULL || (call->in.kind != TROUPE__KIND__KIND_STATUS &&
-				     call->in.kind != TROUPE__KIND__KIND_CLUSTER)) {
-		take(arg, call);
-		return;
-	}
-	call->heap = NULL;
-	call->out = (struct pr_answer){.call_id = call->in.call_id};
-	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
-		struct ac_call rest = {.in = call->in, .done = cert_rpc_answered};
-		struct pr_buffer text = {0}, fields = {0}, attention = {0};
-		take(arg, &rest);
-		pr_buffer_str(&text, "{");
-		cert_rpc_status(certs, &fields, &attention);
-		if (attention.size > 0) {
-			pr_json_key(&text, PR_FIELD(attention));
-			pr_buffer_printf(&text, "[%.*s],", (int)attention.size, attention.data);
-		}
-		pr_buffer_add(&text, fields.data, fields.size);
-		RT_ASSERT(rest.out.payload.size > 1);
-		pr_buffer_add(
-			&text, (const char *)rest.out.payload.data + 1, rest.out.payload.size - 1);
-		cert_rpc_respond(call, &text);
-		pr_buffer_clear(&fields);
-		pr_buffer_clear(&attention);
-		ac_call_clear(&rest);
-	} else if (!cert_rpc_answer(certs, call)) {
-		take(arg, call);
-		return;
-	}
-	call->done(call);
 }

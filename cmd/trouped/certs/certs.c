@@ -11,6 +11,7 @@
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/instant.h"
 #include "runtime/base/log.h"
 
 #define IDENTITY       "identity.pem"
@@ -151,13 +152,12 @@ struct rt_certificate_info td_certs_facts(struct rt_tls *tls)
 	return certs_facts_of(rt_tls_own(tls));
 }
 
-/* 2026-01-31 12:00:00 UTC */
+/* Writes a time as 2026-01-31 12:00:00 UTC. */
 static void certs_format_time(uint64_t ms, char out[32])
 {
-	struct tm parts = {0};
-	time_t seconds = (time_t)(ms / 1000);
-	(void)gmtime_r(&seconds, &parts);
-	(void)strftime(out, 32, "%Y-%m-%d %H:%M:%S UTC", &parts);
+	char instant[RT_INSTANT_CHARS];
+	rt_instant_print(ms, instant);
+	snprintf(out, 32, "%.10s %.8s UTC", instant, instant + 11);
 }
 
 /* A short-lived authority that outlasts the certificate is replaced by the next renewal, so it is
@@ -212,58 +212,42 @@ uint64_t td_certs_expires_ms(const struct td_certs *certs)
 							  : active->until_ms;
 }
 
-static void certs_warn_of_issuer(
-	const struct td_certs *certs, uint64_t now_ms, char *out, size_t capacity)
-{
-	const struct td_config_security *security = &certs->config->security;
-	bool ended = now_ms >= certs->active.issuer.until_ms;
-	char until[32];
-	struct td_shell_word file = {"troupe cluster authority"};
-	certs_format_time(certs->active.issuer.until_ms, until);
-	if (security->certificate != NULL) {
-		td_shell_quote(security->certificate, &file);
-	}
-	snprintf(out, capacity,
-		"the certificate of the authority '%s', on which that of this node rests, %s %s, "
-		"and "
-		"%snobody can connect; %s%.400s",
-		certs->active.issuer.name, ended ? "has ended at" : "ends at", until,
-		ended ? "" : "then ",
-		security->certificate != NULL
-			? "put a renewed one in its place, in --tls-ca and at the clients if it is "
-			  "there "
-			  "too; no restart is needed: cp NEW.pem "
-			: "change the cluster's authority as docs/tls.md says; which it is now: ",
-		file.text);
-}
-
 bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity)
 {
-	char until[32];
+	/* By whether a CA expires, and whether the operator's files are used. */
+	static const char *const advice[2][2] = {
+		{"automatic renewal keeps failing, and the log says why: journalctl -u trouped -g "
+		 "module=tls",
+			"replace the certificate file, and the key file if the key is new; no "
+			"restart is needed: cp NEW.pem "},
+		{"replace the cluster's CA as docs/tls.md describes; to see the current CA: troupe "
+		 "cluster authority",
+			"install a renewed CA certificate in the chain, and in --tls-ca and at the "
+			"clients if they have the old one; no restart is needed: cp NEW.pem "}};
 	const struct td_active_cert *active = &certs->active;
+	const char *path = certs->config->security.certificate;
 	uint64_t now_ms = rt_clock_wall_ms();
-	if (active->ca != NULL && now_ms >= active->issuer.warn_ms &&
-		(active->issuer.until_ms <= active->until_ms || now_ms < active->warn_ms)) {
-		certs_warn_of_issuer(certs, now_ms, out, capacity);
-		return true;
-	}
-	certs_format_time(certs->active.until_ms, until);
-	if (certs->active.ca == NULL || now_ms < certs->active.warn_ms) {
+	bool ca = now_ms >= active->issuer.warn_ms &&
+		  (active->issuer.until_ms <= active->until_ms || now_ms < active->warn_ms);
+	if (active->ca == NULL || (!ca && now_ms < active->warn_ms)) {
 		return false;
 	}
-	struct td_shell_word file = {"journalctl -u trouped -g module=tls"};
-	bool given = certs->config->security.certificate != NULL;
-	if (given) {
-		td_shell_quote(certs->config->security.certificate, &file);
+	uint64_t until_ms = ca ? active->issuer.until_ms : active->until_ms;
+	char whose[192] = "this node", until[32];
+	struct td_shell_word file = {""};
+	if (ca) {
+		snprintf(whose, sizeof(whose),
+			"the CA '%s', on which this node's certificate depends,",
+			active->issuer.name);
 	}
-	snprintf(out, capacity, "the certificate of this node %s %s, and %s; %s%s",
-		now_ms < certs->active.until_ms ? "ends at" : "has ended at", until,
-		now_ms < certs->active.until_ms ? "then nobody can connect" : "nobody can connect",
-		given ? "replace its file, and that of its key if it is another; no restart is "
-			"needed: cp NEW.pem "
-		      : "it could not be renewed, which is tried again and again, and the log says "
-			"why: ",
-		file.text);
+	if (path != NULL) {
+		td_shell_quote(path, &file);
+	}
+	certs_format_time(until_ms, until);
+	snprintf(out, capacity,
+		"the certificate of %s %s at %s, and %snobody can connect; %s%.500s", whose,
+		now_ms < until_ms ? "expires" : "has expired", until,
+		now_ms < until_ms ? "then " : "", advice[ca][path != NULL], file.text);
 	return true;
 }
 
@@ -363,7 +347,7 @@ static void certs_run(void *arg)
 	struct td_certs *certs = arg;
 	struct rt_errinfo reported = {0};
 	uint32_t steps = 0;
-	(void)prctl(PR_SET_NAME, "td-keys");
+	(void)prctl(PR_SET_NAME, "td-certs");
 	uv_mutex_lock(&certs->lock);
 	while (!certs->stopping) {
 		struct sh_node *node = certs->announced ? NULL : certs->node;

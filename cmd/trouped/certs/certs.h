@@ -24,13 +24,12 @@ RT_NODISCARD rt_err td_certs_open(const struct td_config *config, const char *fe
 	struct td_certs **out, struct rt_errinfo *info);
 struct rt_tls *td_certs_tls(const struct td_certs *certs);
 struct sh_node_keys td_certs_for_node(struct td_certs *certs);
-/* Returns node callbacks that serve the CLUSTER calls "authority" and "certify", and add the field
- * "tls" to the status. */
-struct sh_node_hooks td_certs_hooks(struct td_certs *certs);
-/* Serves the certificate calls, and adds "tls" to the status, on a node without the write role. All
- * other calls go to `take`, which must complete a STATUS call before it returns. */
-void td_certs_dispatch(struct td_certs *certs, struct ac_call *call,
-	void (*take)(void *arg, struct ac_call *call), void *arg);
+/* Sets the response of the CLUSTER calls "authority" and "certify", without completing the call.
+ * Returns false if the call has another name. */
+bool td_certs_answer(struct td_certs *certs, struct ac_call *call);
+/* Appends the status field "tls" and a comma to `fields`, and the certificate's alerts, as JSON
+ * strings separated by commas, to `attention`. */
+void td_certs_status(struct td_certs *certs, struct pr_buffer *fields, struct pr_buffer *attention);
 /* Hands over the started node, through which the certificate's CA is announced to the cluster. The
  * node is used until td_certs_stop. */
 void td_certs_attach(struct td_certs *certs, struct sh_node *node);

@@ -123,9 +123,7 @@ struct td_thread_counters *td_counters_add_thread(struct td_counters *counters)
 
 void td_counters_add_route(struct td_counters *counters, const char *method, const char *pattern)
 {
-	bool reserved =
-		RT_ARRAY_RESERVE(counters->routes, counters->route_cap, counters->route_count + 1);
-	RT_ASSERT(reserved);
+	RT_ARRAY_GROW(counters->routes, counters->route_cap, counters->route_count + 1);
 	counters->routes[counters->route_count++] =
 		(struct route){.method = method, .pattern = pattern};
 }
@@ -198,8 +196,8 @@ void td_thread_counters_refusal(
 static bool counters_is_uncounted(const struct pr_call *in)
 {
 	return in->type.size > 0 && in->type.data[0] == '$' &&
-	       ((ac_timers_is_call(in) && !rt_bytes_equal(in->id, rt_bytes_str(AC_TIMERS_ALL))) ||
-		       rt_bytes_equal(in->type, rt_bytes_str(AC_CONSUMERS_TYPE)));
+	       ((ac_timers_is_call(in) && !rt_bytes_is(in->id, AC_TIMERS_ALL)) ||
+		       rt_bytes_is(in->type, AC_CONSUMERS_TYPE));
 }
 
 void td_thread_counters_calls(struct td_thread_counters *thread_counters,

@@ -58,11 +58,6 @@ enum td_metrics_form td_metrics_form_of(const char *accept)
 }
 
 /* ---- writing ---- */
-static bool exposition_ends_with(const char *name, size_t size, const char *end)
-{
-	return size > strlen(end) && memcmp(name + size - strlen(end), end, strlen(end)) == 0;
-}
-
 void td_exposition_family(
 	struct td_exposition *out, enum td_metric_type type, const char *name, const char *help)
 {
@@ -74,7 +69,7 @@ void td_exposition_family(
 	pr_buffer_printf(&out->text, "# HELP %.*s %s\n# TYPE %.*s %s\n", (int)size, name, help,
 		(int)size, name, types[type == TD_INFO && !out->open ? TD_GAUGE : type]);
 	for (size_t i = 0; out->open && i < sizeof(units) / sizeof(units[0]); i++) {
-		if (exposition_ends_with(name, size, units[i])) {
+		if (rt_bytes_has_suffix(rt_bytes_of(name, size), units[i])) {
 			pr_buffer_printf(
 				&out->text, "# UNIT %.*s %s\n", (int)size, name, units[i] + 1);
 		}

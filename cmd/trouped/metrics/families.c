@@ -239,12 +239,7 @@ static const struct family families[] = {
 };
 #define FAMILIES (sizeof(families) / sizeof(families[0]))
 
-/* ---- from the STATUS ---- */
-static bool families_end_with(const char *text, const char *end)
-{
-	return strlen(text) >= strlen(end) && strcmp(text + strlen(text) - strlen(end), end) == 0;
-}
-
+/* ---- from the status ---- */
 static double families_number(const struct family *family, const char *field, const json_t *object)
 {
 	const json_t *value = json_object_get(object, field);
@@ -253,7 +248,8 @@ static double families_number(const struct family *family, const char *field, co
 		return family->is != NULL ? strcmp(text, family->is) == 0 : text[0] != '\0';
 	}
 	if (json_is_number(value)) {
-		return json_number_value(value) / (families_end_with(field, "Ms") ? 1000 : 1);
+		return json_number_value(value) /
+		       (rt_bytes_has_suffix(rt_bytes_str(field), "Ms") ? 1000 : 1);
 	}
 	return json_is_array(value)     ? (double)json_array_size(value)
 	       : json_is_boolean(value) ? json_is_true(value)
@@ -355,7 +351,7 @@ struct rt_latency_snapshot td_families_syncs(const struct td_metrics_sample *sam
 /* ---- as metrics ---- */
 static enum td_metric_type families_type_of(const char *name)
 {
-	return families_end_with(name, "_total") ? TD_COUNTER : TD_GAUGE;
+	return rt_bytes_has_suffix(rt_bytes_str(name), "_total") ? TD_COUNTER : TD_GAUGE;
 }
 
 static void families_expose_one(

@@ -6,21 +6,13 @@
 #include <string.h>
 
 #include "cmd/text.h"
+#include "cmd/trouped/alerts/status_probe.h"
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "proto/client/monotonic.h"
-#include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
-
-#define STATUS_TIMEOUT_MS 500u /* for the shard threads' status */
-
-enum question {
-	QUESTION_NONE,
-	QUESTION_OUT, /* one at a time, however long it takes */
-	QUESTION_BACK
-};
 
 struct td_metrics {
 	struct td_metrics_options options;
@@ -30,63 +22,17 @@ struct td_metrics {
 	pthread_mutex_t lock;
 	pthread_cond_t changed;
 	struct ac_calls waiting[TD_METRICS_FORMS];
-	enum question question;
 	bool ending;
 
 	/* Only the metrics thread uses these fields. */
-	struct ac_call call; /* the status call; the node owns it while it is in flight */
+	struct td_status_probe probe;
 	uint64_t started_ms;
-	json_t *last; /* the last answer */
+	json_t *last; /* "threads" and "nodes" of the last complete status */
 	struct td_usage_files files;
 	struct td_charts charts;
 };
 
 /* ---- reading the node ---- */
-static void metrics_wait_until(struct td_metrics *metrics, uint64_t until_ms)
-{
-	uint64_t now_ms = rt_clock_now_ms();
-	const struct timespec until =
-		pr_wait_until(until_ms > now_ms ? (uint32_t)(until_ms - now_ms) : 0);
-	(void)pthread_cond_timedwait(&metrics->changed, &metrics->lock, &until);
-}
-
-static void metrics_answered(struct ac_call *call)
-{
-	struct td_metrics *metrics = call->owner;
-	pthread_mutex_lock(&metrics->lock);
-	metrics->question = QUESTION_BACK;
-	pthread_cond_broadcast(&metrics->changed);
-	pthread_mutex_unlock(&metrics->lock);
-}
-
-/* NULL: no answer in time. One that comes too late is of another time, and is dropped. */
-static json_t *metrics_ask_node(struct td_metrics *metrics)
-{
-	struct ac_call *call = &metrics->call;
-	pthread_mutex_lock(&metrics->lock);
-	bool asks = metrics->question != QUESTION_OUT;
-	metrics->question = QUESTION_OUT;
-	pthread_mutex_unlock(&metrics->lock);
-	if (!asks) {
-		return NULL;
-	}
-	ac_call_clear(call);
-	*call = (struct ac_call){
-		.in = {.kind = TROUPE__KIND__KIND_STATUS, .name = rt_bytes_str(PR_FIELD(threads))},
-		.done = metrics_answered,
-		.owner = metrics};
-	uint64_t until_ms = rt_clock_now_ms() + STATUS_TIMEOUT_MS;
-	metrics->options.status(metrics->options.arg, call);
-	pthread_mutex_lock(&metrics->lock);
-	while (metrics->question == QUESTION_OUT && rt_clock_now_ms() < until_ms) {
-		metrics_wait_until(metrics, until_ms);
-	}
-	bool back = metrics->question == QUESTION_BACK;
-	pthread_mutex_unlock(&metrics->lock);
-	return back && call->out.code == TROUPE__CODE__CODE_OK
-		       ? cmd_json_parse(call->out.payload.data, call->out.payload.size)
-		       : NULL;
-}
 
 /* Returns the status that is known without the shard threads. Calls wait while the node opens its
  * store. */
@@ -98,16 +44,19 @@ static json_t *metrics_partial_status(struct sh_node *node)
 		return json_pack("{s:b}", PR_FIELD(serving), false);
 	}
 	sh_node_status_brief(node, &text);
-	json_t *status = cmd_json_parse(text.data, text.size);
-	pr_buffer_clear(&text);
-	return status;
+	return cmd_json_take(&text);
 }
 
 /* Returns the node's status. If the shard threads did not respond in time, their last numbers are
  * filled in. */
 static json_t *metrics_status(struct td_metrics *metrics)
 {
-	json_t *status = metrics_ask_node(metrics);
+	json_t *status = NULL;
+	struct ac_call *call = td_status_probe_begin(&metrics->probe);
+	if (call != NULL) {
+		metrics->options.status(metrics->options.arg, call);
+		status = td_status_probe_wait(&metrics->probe);
+	}
 	if (status == NULL && metrics->options.node != NULL) {
 		status = metrics_partial_status(metrics->options.node);
 	}
@@ -117,7 +66,7 @@ static json_t *metrics_status(struct td_metrics *metrics)
 		metrics->last = json_pack("{s:O,s:O*}", PR_FIELD(threads), threads, PR_FIELD(nodes),
 			json_object_get(status, PR_FIELD(nodes)));
 		(void)json_object_set_new(status, PR_FIELD(late), json_false());
-		/* Our own question is none of its clients'. */
+		/* The probe's own call does not count. */
 		json_t *calls = json_object_get(status, PR_FIELD(callsUnderWay));
 		(void)json_integer_set(calls, json_integer_value(calls) - 1);
 	} else if (json_object_get(status, PR_FIELD(store)) != NULL) {
@@ -127,15 +76,14 @@ static json_t *metrics_status(struct td_metrics *metrics)
 	return status;
 }
 
-/* Takes the status. */
+/* Takes ownership of `status`, and returns it with the alerts added. */
 static json_t *metrics_add_alerts(struct td_alerts *alerts, json_t *status)
 {
 	char *text = RT_MUST(json_dumps(status, JSON_COMPACT));
 	struct pr_buffer told = {0};
 	td_alerts_add_to_status(alerts, rt_bytes_str(text), &told);
-	json_t *with = cmd_json_parse(told.data, told.size);
+	json_t *with = cmd_json_take(&told);
 	free(text);
-	pr_buffer_clear(&told);
 	json_decref(with != NULL ? status : NULL);
 	return with != NULL ? with : status;
 }
@@ -183,9 +131,7 @@ static struct td_metrics_sample metrics_read(struct td_metrics *metrics)
 	struct pr_buffer views = {0};
 	sample.status = sample.status != NULL ? sample.status : RT_MUST(json_object());
 	options->views(options->arg, &views);
-	(void)json_object_set_new(
-		sample.status, PR_FIELD(projections), cmd_json_parse(views.data, views.size));
-	pr_buffer_clear(&views);
+	(void)json_object_set_new(sample.status, PR_FIELD(projections), cmd_json_take(&views));
 	sample.status = metrics_add_alerts(options->alerts, sample.status);
 	metrics_add_consumers(sample.status);
 	options->server_stats(options->arg, &sample.server_stats);
@@ -250,8 +196,11 @@ static void *metrics_run(void *arg)
 	pthread_setname_np(pthread_self(), "metrics");
 	pthread_mutex_lock(&metrics->lock);
 	while (!metrics->ending || metrics_are_wanted(metrics)) {
-		if (!metrics_are_wanted(metrics) && rt_clock_now_ms() < metrics->charts.due_ms) {
-			metrics_wait_until(metrics, metrics->charts.due_ms);
+		uint64_t now_ms = rt_clock_now_ms();
+		if (!metrics_are_wanted(metrics) && now_ms < metrics->charts.due_ms) {
+			const struct timespec until =
+				pr_wait_until(metrics->charts.due_ms - now_ms);
+			(void)pthread_cond_timedwait(&metrics->changed, &metrics->lock, &until);
 			continue;
 		}
 		struct ac_calls calls[TD_METRICS_FORMS];
@@ -288,6 +237,7 @@ rt_err td_metrics_open(
 	metrics->options = *options;
 	metrics->started_ms = rt_clock_wall_ms();
 	pr_wait_init(&metrics->lock, &metrics->changed);
+	td_status_probe_init(&metrics->probe);
 	td_usage_open(&metrics->files);
 	td_charts_init(&metrics->charts, rt_clock_now_ms());
 	metrics->runs = pthread_create(&metrics->thread, NULL, metrics_run, metrics) == 0;
@@ -318,12 +268,7 @@ void td_metrics_free(struct td_metrics *metrics)
 		return;
 	}
 	td_metrics_stop(metrics);
-	pthread_mutex_lock(&metrics->lock);
-	while (metrics->question == QUESTION_OUT) {
-		pthread_cond_wait(&metrics->changed, &metrics->lock);
-	}
-	pthread_mutex_unlock(&metrics->lock);
-	ac_call_clear(&metrics->call);
+	td_status_probe_done(&metrics->probe);
 	json_decref(metrics->last);
 	td_usage_close(&metrics->files);
 	pthread_cond_destroy(&metrics->changed);

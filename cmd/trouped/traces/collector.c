@@ -39,7 +39,7 @@ static void collector_add_path(CURLU *url)
 	while (size > 0 && path[size - 1] == '/') {
 		path[--size] = '\0';
 	}
-	bool has = size >= strlen(PATH) && strcmp(path + size - strlen(PATH), PATH) == 0;
+	bool has = rt_bytes_has_suffix(rt_bytes_str(path), PATH);
 	char *whole = RT_MUST(malloc(size + sizeof(PATH)));
 	snprintf(whole, size + sizeof(PATH), "%s%s", path, has ? "" : PATH);
 	(void)curl_url_set(url, CURLUPART_PATH, whole, 0);
@@ -202,11 +202,9 @@ static rt_err collector_describe(
 	free(service);
 	RT_TRY(collector_pairs(collector, "OTEL_RESOURCE_ATTRIBUTES", collector_resource, info));
 	collector_resource(collector, "service.name", "troupe");
-	char value[64];
-	snprintf(value, sizeof(value), "%s", rt_version());
-	collector_resource(collector, "service.version", value);
-	snprintf(value, sizeof(value), "%s", rt_version_commit());
-	collector_resource(collector, "troupe.commit", value);
+	collector_resource(collector, "service.version", rt_version());
+	collector_resource(collector, "troupe.commit", rt_version_commit());
+	char value[16];
 	snprintf(value, sizeof(value), "%u", PS_STORE_FORMAT);
 	collector_resource(collector, "troupe.store_format", value);
 	collector_resource(collector, "service.instance.id", instance);

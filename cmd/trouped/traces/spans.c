@@ -84,23 +84,15 @@ void td_traces_served(
 	spans_end(traces, &said);
 }
 
-/* NULL: such calls have no span. */
+/* Returns the name of a kind of call, or NULL if such calls get no span. */
 static const char *spans_kind(uint32_t kind)
 {
-	switch (kind) {
-	case TROUPE__KIND__KIND_COMMAND:
-		return "command";
-	case TROUPE__KIND__KIND_QUERY:
-		return "query";
-	case TROUPE__KIND__KIND_EVENTS:
-		return "events";
-	case TROUPE__KIND__KIND_STATE:
-		return "state";
-	case TROUPE__KIND__KIND_VIEW:
-		return "view";
-	default:
-		return NULL;
-	}
+	static const char *const names[] = {[TROUPE__KIND__KIND_COMMAND] = "command",
+		[TROUPE__KIND__KIND_QUERY] = "query",
+		[TROUPE__KIND__KIND_EVENTS] = "events",
+		[TROUPE__KIND__KIND_STATE] = "state",
+		[TROUPE__KIND__KIND_VIEW] = "view"};
+	return kind < sizeof(names) / sizeof(names[0]) ? names[kind] : NULL;
 }
 
 /* The node's fault, as 5xx is over HTTP. A refusal is an answer like any other. */
@@ -162,7 +154,7 @@ static bool spans_may_begin(const struct pr_call *in)
 	       in->type.size > 0 && in->type.data[0] != '$' &&
 	       !(in->type.size > strlen(OWN_TYPES) &&
 		       memcmp(in->type.data, OWN_TYPES, strlen(OWN_TYPES)) == 0) &&
-	       !rt_bytes_equal(in->type, rt_bytes_str(AC_PROGRESS_TYPE));
+	       !rt_bytes_is(in->type, AC_PROGRESS_TYPE);
 }
 
 void td_traces_follow(struct td_traces *traces, struct ac_call *call)

@@ -104,12 +104,10 @@ static void shows_the_authority_of_a_stranger(void **state)
 	struct pair pair = sending(pair_with_server(client_tls, "localhost", &its), &other);
 	assert_null(rt_tls_peer_ca(pair.client));
 	assert_false(pair_shake(&pair));
-	char *own = rt_tls_peer(pair.client), *top = rt_tls_peer_ca(pair.client);
-	assert_string_equal(own, its.pem);
+	char *top = rt_tls_peer_ca(pair.client);
 	assert_string_equal(top, other.pem);
 	assert_says(rt_tls_end_reason(pair.client), other.fingerprint);
 	expect(pair, RT_TLS_UNTRUSTED, "'other?[2J'");
-	free(own);
 	free(top);
 	papers_done(&its);
 	papers_done(&other);
@@ -203,7 +201,6 @@ static void new_settings_hold_for_new_streams_and_bad_ones_change_nothing(void *
 {
 	(void)state;
 	struct rt_tls *tls = rt_tls_new();
-	assert_false(rt_tls_is_set(tls));
 	assert_null(rt_tls_accept(tls, -1, false));
 	struct rt_tls_settings settings = {rt_bytes_str(node.pem), rt_bytes_str(node.key_pem),
 		rt_bytes_str(authority.pem), NULL};
