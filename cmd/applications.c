@@ -44,7 +44,7 @@ rt_err cmd_applications_load(
 	if (err == RT_E_EXISTS && examples) {
 		size_t size = strlen(info->text);
 		snprintf(info->text + size, sizeof(info->text) - size,
-			" (--examples no leaves out those that are built in)");
+			" (--examples no disables the built-in examples)");
 	}
 	return err;
 }

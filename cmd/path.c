@@ -83,24 +83,24 @@ rt_err cmd_path_check(const char *path, const char *remote_advice, struct rt_err
 {
 	const char *what = NULL, *advice = "write the absolute path";
 	if (path_is_quoted(path) || rt_text_space_size(rt_bytes_str(path)) > 0) {
-		what = "begins with a quote or a blank";
-		advice = "leave that out";
+		what = "begins with a quote or whitespace";
+		advice = "remove that character";
 	} else if (path_is_of_windows(path)) {
-		what = "is a path of Windows";
+		what = "is a Windows path";
 		advice = "write the path that it has on this system";
 	} else if (strncasecmp(path, "file:/", 6) == 0) {
 		what = "is a URL, not a path";
 		advice = "leave out file://";
 	} else if (path_has_variable(path)) {
-		what = "has a variable that no shell has replaced";
+		what = "contains a variable that the shell did not expand";
 		advice = "write its value";
 	} else if (path_is_remote(path)) {
 		what = "names another machine or a service, not a local path";
 		advice = remote_advice != NULL ? remote_advice : "name a path on this machine";
 	} else if (path[0] == '~') {
-		what = "has a ~ that no shell has replaced";
+		what = "begins with a ~ that the shell did not expand";
 	} else if (path[0] == '-') {
-		what = path[1] == '\0' ? "stands for a pipe, which cannot be used here"
+		what = path[1] == '\0' ? "means standard input or output, which cannot be used here"
 				       : "looks like an option";
 	} else {
 		return RT_OK;
@@ -136,8 +136,8 @@ bool cmd_path_lacks_parent(const char *path, struct rt_errinfo *out_warning)
 		}
 		if (!path_exists_through(path, at) && errno == ENOENT) {
 			(void)rt_errinfo_set(out_warning, RT_E_NOTFOUND,
-				"%.*s does not exist, and is created for %s. If that is not meant, "
-				"check the spelling and the mounts",
+				"%.*s does not exist, and is created for %s. If that is not "
+				"intended, check the spelling and the mounts",
 				(int)(end - path), path, path);
 			return true;
 		}

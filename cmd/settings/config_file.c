@@ -35,7 +35,8 @@ static rt_err lines_read_file(
 	bool failed = *out == NULL || ferror(file) != 0;
 	fclose(file);
 	if (*out_size > FILE_MAX) {
-		return rt_errinfo_set(info, RT_E_IO, "%s: over %u bytes", path, FILE_MAX);
+		return rt_errinfo_set(info, RT_E_IO,
+			"%s: the file is larger than the limit of %u bytes", path, FILE_MAX);
 	}
 	return failed ? rt_errinfo_set(info, RT_E_IO, "%s: cannot be read", path) : RT_OK;
 }
@@ -74,7 +75,8 @@ static rt_err lines_take_text(struct cmd_config_file *lines, const char *path, s
 	if (strlen(lines->text) == file.size && rest.size == 0) {
 		return RT_OK;
 	}
-	return rt_errinfo_set(info, RT_E_IO, "%s:%u: is no text: %s; save the file as UTF-8", path,
+	return rt_errinfo_set(info, RT_E_IO,
+		"%s:%u: the file is not valid text: %s; save the file as UTF-8", path,
 		lines_count(lines->text),
 		rest.size > 0 ? "it begins as UTF-16 and ends in half a character"
 			      : "it has a zero byte, as in UTF-16 without a byte order mark");
@@ -171,7 +173,7 @@ static rt_err take_value(
 	struct rt_bytes rest = lines_trim(quote + closing, end);
 	if (!lines_is_empty_or_comment(rest)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"expected nothing or a comment behind the closing %.*s, found \"%.*s\"",
+			"expected nothing or a comment after the closing %.*s, found \"%.*s\"",
 			(int)closing, quote, (int)(rest.size < 60 ? rest.size : 60),
 			(const char *)rest.data);
 	}
@@ -244,7 +246,8 @@ rt_err cmd_config_file_check_value(const struct cmd_config_line *line, struct rt
 	const char *text = line->value + line->literal;
 	const size_t size = strlen(text);
 	if (!pr_utf8_valid(rt_bytes_of(text, size))) {
-		return rt_errinfo_set(info, RT_E_INVAL, "it is not UTF-8; save the file as UTF-8");
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "the value is not UTF-8; save the file as UTF-8");
 	}
 	const char *mark = size > 0 && text[size - 1] == ';' ? ";" : NULL;
 	for (size_t i = 0; i < sizeof(marks) / sizeof(marks[0]); i++) {
@@ -252,8 +255,8 @@ rt_err cmd_config_file_check_value(const struct cmd_config_line *line, struct rt
 	}
 	if (mark != NULL && !line->quoted) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"the value has \"%s\": begin a comment with a blank and #, or put the "
-			"value between quotes",
+			"the value contains \"%s\", which looks like a comment: begin a comment "
+			"with a space and #, or put the value in quotes",
 			mark);
 	}
 	return RT_OK;

@@ -32,7 +32,8 @@ void cmd_list_clear(struct cmd_list *list)
 rt_err cmd_list_add(struct cmd_list *list, const char *value, struct rt_errinfo *info)
 {
 	if (list->count == CMD_LIST_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "at most %u of them", CMD_LIST_MAX);
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "too many values; at most %u are allowed", CMD_LIST_MAX);
 	}
 	cmd_value_text(&list->items[list->count++], value);
 	return RT_OK;
@@ -85,12 +86,12 @@ rt_err cmd_value_number(const struct cmd_value_range *range, uint64_t *field, co
 			range->bytes ? "bytes such as 256M" : "a number", value);
 	}
 	if (number > range->max >> shift) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%s is too large; at most %llu", value,
-			(unsigned long long)range->max);
+		return rt_errinfo_set(info, RT_E_INVAL, "%s is too large; it must be at most %llu",
+			value, (unsigned long long)range->max);
 	}
 	if (number << shift < range->min) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%s is too small; at least %llu", value,
-			(unsigned long long)range->min);
+		return rt_errinfo_set(info, RT_E_INVAL, "%s is too small; it must be at least %llu",
+			value, (unsigned long long)range->min);
 	}
 	*field = number << shift;
 	return RT_OK;
@@ -130,11 +131,12 @@ rt_err cmd_value_path(const char *value, char *out, size_t capacity, struct rt_e
 	}
 	if (home == NULL || (path[0] == '$' && access(path, F_OK) != 0)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "\"%s\": %s; write the path itself", value,
-			home == NULL ? "there is no HOME" : "variables are not replaced");
+			home == NULL ? "~ cannot be expanded, because HOME is not set"
+				     : "variables are not expanded here");
 	}
 	int size = snprintf(out, capacity, "%.*s%s%s", (int)head, value, home, path);
 	return size < (int)capacity ? RT_OK
-				    : rt_errinfo_set(info, RT_E_INVAL, "a path is too long");
+				    : rt_errinfo_set(info, RT_E_INVAL, "the path is too long");
 }
 
 static const char *without_sqlite(const char *value)
@@ -155,8 +157,8 @@ rt_err cmd_value_check_ambiguous(const char *raw, const char *value, struct rt_e
 		return RT_OK;
 	}
 	return rt_errinfo_set(info, RT_E_INVAL,
-		"\"%s\" is meant, but there is also one called \"%s\": rename that, or write the "
-		"one that is meant between quotes in a file of --config",
+		"ambiguous value: it is read as \"%s\", but a file named \"%s\" exists too; rename "
+		"that file, or put the intended name in quotes in a --config file",
 		value, raw);
 }
 

@@ -13,7 +13,8 @@ void td_assertion_failed(const char *what, const char *file, unsigned line, cons
 {
 	if (strstr(function, "GetStatusForPrevError") != NULL) {
 		rt_log(RT_LOG_ERROR, "trouped",
-			"storage failed, ending at once: a file of the store could not be written");
+			"storage failed, exiting immediately: a file of the store could not be "
+			"written");
 		_exit(TD_EXIT_STORAGE); /* exit would wait for locks of other threads. */
 	}
 	(void)fprintf(stderr, "%s:%u: %s: assertion failed: %s\n", file, line, function, what);

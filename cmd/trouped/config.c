@@ -300,7 +300,7 @@ static rt_err config_apply(struct td_config *config, const struct setting *setti
 	for (const char *at = value; *at != '\0'; at++) {
 		if ((unsigned char)*at < ' ' || *at == 0x7f) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"the byte 0x%02x stands in the value, at character %zu", *at,
+				"the value has the control character 0x%02x at position %zu", *at,
 				(size_t)(at - value) + 1);
 		}
 	}
@@ -333,7 +333,8 @@ static rt_err next_flag(
 {
 	const char *word = argv[(*at)++];
 	if (strncmp(word, "--", 2) != 0) {
-		return rt_errinfo_set(info, RT_E_INVAL, "unexpected word \"%s\"", word);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"unexpected argument \"%s\"; options begin with --", word);
 	}
 	size_t size = strcspn(word + 2, "=\r"); /* of a script with the line ends of Windows */
 	out->setting = config_find(word + 2, size);
@@ -413,8 +414,8 @@ static rt_err trim_value(const struct setting *setting, struct cmd_config_file *
 	}
 	if (cmd_config_file_cut_semicolon(lines, line) && is_list(setting)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"; may begin a comment or another item: write # before a comment, and a "
-			"line for each item");
+			"a semicolon may begin a comment or another item here: write # before a "
+			"comment, and one line for each item");
 	}
 	return cmd_config_file_check_value(line, info);
 }
@@ -436,8 +437,9 @@ static rt_err apply_line(struct td_config *config, struct cmd_config_file *lines
 	if (!is_list(setting) && before->line > 0 && strcmp(before->value, line->value) != 0) {
 		char shown[64];
 		cmd_value_redact_view_url(before->value, shown, sizeof(shown));
-		return rt_errinfo_set(info, RT_E_INVAL, "%s: line %u says \"%s\" already",
-			setting->name, before->line, shown);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s: line %u already sets this key to \"%s\"", setting->name, before->line,
+			shown);
 	}
 	*before = (struct seen){line->number, line->value};
 	rt_err err = config_apply(config, setting, line->raw, line->value, info);
@@ -483,7 +485,7 @@ static rt_err check_timing(const struct td_config *config, struct rt_errinfo *in
 {
 	if (config->node.heartbeat_ms * 2 >= config->node.election_ms) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"heartbeat-ms: %llu is too slow for election-ms %llu; less than half of it",
+			"heartbeat-ms: %llu must be less than half of election-ms, which is %llu",
 			(unsigned long long)config->node.heartbeat_ms,
 			(unsigned long long)config->node.election_ms);
 	}
@@ -494,7 +496,7 @@ static rt_err config_check_traces(const struct td_config *config, struct rt_erri
 {
 	if (config->otlp == NULL && config->otlp_sample != 0) {
 		return rt_errinfo_set(
-			info, RT_E_INVAL, "otlp-sample: say with --otlp where the spans go");
+			info, RT_E_INVAL, "otlp-sample: requires --otlp, the URL of the collector");
 	}
 	return config->otlp != NULL ? td_traces_check(config->otlp, info) : RT_OK;
 }

@@ -154,7 +154,7 @@ static rt_err derive_cluster(struct td_config *config, struct rt_errinfo *info)
 	unsigned long port = strtoul(rpc.port, &end, 10);
 	if (rpc.port[0] < '0' || rpc.port[0] > '9' || *end != '\0' || port >= 65535) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"cluster: no port follows from %s; say where other nodes call with "
+			"cluster: cannot derive a port for other nodes from the RPC URL %s; set "
 			"--cluster",
 			url);
 	}
@@ -234,8 +234,8 @@ static rt_err derive_rpc(struct td_config *config, struct rt_errinfo *info)
 	}
 	if (host[0] == '\0') {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"join: this machine knows no way to %s, so it cannot tell where to listen; "
-			"say that with --rpc",
+			"join: this machine has no route to %s, so it cannot choose an address to "
+			"listen on; set --rpc",
 			config->join.items[0]);
 	}
 	snprintf(
@@ -312,11 +312,11 @@ static rt_err check_listen(
 	if (!loopback && !config->listen_anywhere && !(encrypted && security->required)) {
 		security->exposed = true;
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s: other machines can reach %s, %s; if that is meant, add "
+			"%s: other machines can reach %s, %s; if that is intended, add "
 			"--insecure-listen-anywhere",
 			name, url,
 			encrypted ? "and would need no token"
-				  : "and nothing there would be encrypted");
+				  : "and the traffic would not be encrypted");
 	}
 	if (address_is_tls(url) && !security->encrypts) {
 		return rt_errinfo_set(
@@ -347,7 +347,7 @@ static rt_err check_http(struct td_config *config, struct rt_errinfo *info)
 	}
 	if (memchr(address.host, ':', address.host_size) != NULL && address.host[0] != '[') {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"http: an IPv6 address stands in brackets: [%.*s]:%s",
+			"http: an IPv6 address must be in brackets: [%.*s]:%s",
 			(int)address.host_size, address.host, address.port);
 	}
 	RT_TRY(check_listen(config, "http", url, info));
@@ -365,7 +365,8 @@ static rt_err check_advertised(const char *name, const char *url, struct rt_erri
 	}
 	rt_err err = td_url_check(url, &loopback, info);
 	if (err == RT_OK && is_wildcard(url)) {
-		err = rt_errinfo_set(info, RT_E_INVAL, "nobody can call %s", url);
+		err = rt_errinfo_set(info, RT_E_INVAL,
+			"%s is a wildcard address, which nobody can connect to", url);
 	}
 	if (err == RT_OK && (address_is_plain(url) || address_is_tls(url)) &&
 		(!address_of(url, &address) || strtoul(address.port, NULL, 10) == 0)) {
@@ -385,14 +386,14 @@ static rt_err check_reachable(const struct td_config *config, struct rt_errinfo 
 	}
 	if (config->advertise_cluster == NULL && is_wildcard(config->cluster)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"cluster: other nodes cannot call %s; say what they can call with "
-			"--advertise-cluster",
+			"cluster: other nodes cannot connect to the wildcard address %s; give this "
+			"node's address with --advertise-cluster",
 			config->cluster);
 	}
 	if (config->advertise_rpc == NULL && is_wildcard(config->rpc.items[0])) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"rpc: clients cannot be told to call %s; say what they can call with "
-			"--advertise-rpc",
+			"rpc: clients cannot connect to the wildcard address %s; give this node's "
+			"address with --advertise-rpc",
 			config->rpc.items[0]);
 	}
 	return RT_OK;
@@ -408,7 +409,7 @@ rt_err td_address_check(struct td_config *config, struct rt_errinfo *info)
 	RT_TRY(check_http(config, info));
 	if (strncmp(config->cluster, "ws", 2) == 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"cluster: \"%s\": nodes talk over tcp or ipc", config->cluster);
+			"cluster: \"%s\": nodes talk over tcp or ipc, not ws", config->cluster);
 	}
 	for (size_t i = 0; i < config->join.count; i++) {
 		rt_err err = td_url_check(config->join.items[i], &loopback, info);

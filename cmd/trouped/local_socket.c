@@ -49,7 +49,9 @@ rt_err td_local_socket_open(const struct td_config *config,
 	if (err != RT_OK) {
 		td_local_socket_close(local);
 		return rt_errinfo_wrap(info, err,
-			"%s/" PR_LOCAL_SOCKET ": does another node use this folder?", config->data);
+			"%s/" PR_LOCAL_SOCKET
+			": cannot listen; does another node use this data directory?",
+			config->data);
 	}
 	*out = local;
 	return fchmodat(dir_fd, PR_LOCAL_SOCKET, S_IRUSR | S_IWUSR, 0) == 0

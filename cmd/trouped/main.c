@@ -97,7 +97,8 @@ static rt_err daemon_with_commas(
 		size_t space = URLS_MAX - at;
 		int size = snprintf(out + at, space, "%s%s", i == 0 ? "" : ",", urls->items[i]);
 		if (size < 0 || (size_t)size >= space) {
-			return rt_errinfo_set(info, RT_E_TOOLARGE, "%s: too many URLs", name);
+			return rt_errinfo_set(
+				info, RT_E_TOOLARGE, "%s: the URLs are too long in total", name);
 		}
 		at += (size_t)size;
 	}
@@ -351,7 +352,8 @@ static rt_err no_projection(const struct server *server, const char *name, struc
 	}
 	const char *near = cmd_suggest(name, names);
 	return rt_errinfo_set(info, RT_E_INVAL,
-		"projection: there is none called \"%.60s\", compiled in or in a module%s%s%s",
+		"projection: no built-in application or module has a projection called "
+		"\"%.60s\"%s%s%s",
 		name, near != NULL ? "; did you mean " : "", near != NULL ? near : "",
 		near != NULL ? "?" : "");
 }
@@ -496,7 +498,8 @@ static void wait_until_led(struct server *server)
 	}
 	if (!ready) {
 		rt_log(RT_LOG_WARN, "trouped",
-			"not every shard has a leader that is known here yet; calls wait for one");
+			"this node does not know the leader of every shard yet; calls to those "
+			"shards wait for a leader");
 	}
 }
 

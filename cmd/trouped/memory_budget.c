@@ -96,9 +96,10 @@ void td_memory_budget_check(const struct td_memory_budget *budget)
 	uint64_t sum = td_memory_budget_sum(budget);
 	if (sum > rt_memory_limit()) {
 		rt_log(RT_LOG_WARN, "trouped",
-			"the budgets add up to %" PRIu64 " MiB, but this process may have %" PRIu64
-			" MiB: under load the system may end it. Allow it more, or say less in "
-			"--memory, --connections and --http-connections",
+			"the memory budgets add up to %" PRIu64
+			" MiB, but this process is limited to %" PRIu64
+			" MiB, so it may be killed under load. Raise the limit, or lower --memory, "
+			"--connections and --http-connections",
 			sum >> 20, rt_memory_limit() >> 20);
 	}
 }

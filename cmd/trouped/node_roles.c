@@ -58,20 +58,20 @@ static rt_err check_view_only(const struct td_config *config, struct rt_errinfo 
 							 : NULL;
 	if (!config->views && (beside != NULL || config->feed.count == 0)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s: a node with the role effects only is in no cluster, and takes effects "
-			"from the nodes of --feed URL,...",
+			"%s: a node with the role effects only is not a cluster member; it leases "
+			"effects from the nodes given with --feed URL,...",
 			beside != NULL ? beside : "feed");
 	}
 	if (beside != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s: makes no sense with the view role only: such a node is in no cluster "
-			"and is there for its projections",
+			"%s: cannot be used on a node with the view role only, which is not a "
+			"cluster member and only runs projections",
 			beside);
 	}
 	if (config->feed.count == 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"feed: a node with the view role only reads events from others: say from "
-			"which with --feed URL,...");
+			"feed: a node with the view role only reads events from other nodes; name "
+			"them with --feed URL,...");
 	}
 	return RT_OK;
 }
@@ -104,13 +104,13 @@ static rt_err check_effects(const struct td_config_effects *effects, struct rt_e
 							  : NULL;
 	if (effects->allow.count == 0 && (effects->on || said != NULL)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s: no effect is sent without --effects-allow HOST[:PORT],..., which says "
-			"where they may go",
+			"%s: no effect is sent without --effects-allow HOST[:PORT],..., which "
+			"lists the allowed hosts",
 			effects->on ? "roles" : said);
 	}
 	if (!effects->on && said != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s: this node has not the role effects; add that to --roles", said);
+			"%s: this node lacks the role effects; add effects to --roles", said);
 	}
 	for (size_t i = 0; i < effects->allow.count; i++) {
 		RT_TRY(td_effects_check(effects->allow.items[i], info));
@@ -130,8 +130,8 @@ rt_err td_role_check(const struct td_config *config, struct rt_errinfo *info)
 		}
 	}
 	if (config->no_projections && config->projections.count > 1) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "projection: none, or names; not both at once");
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"projection: none cannot be combined with names of projections");
 	}
 	if (!config->writes) {
 		RT_TRY(check_view_only(config, info));
@@ -139,7 +139,7 @@ rt_err td_role_check(const struct td_config *config, struct rt_errinfo *info)
 	bool feed = config->writes && config->feed.count > 0;
 	if (!config->views && (config->projections.count > 0 || feed)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s: says something about projections, and this node has not the view role",
+			"%s: this option is for projections, but this node lacks the view role",
 			feed ? "feed" : "projection");
 	}
 	return RT_OK;

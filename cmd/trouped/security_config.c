@@ -43,13 +43,14 @@ static rt_err security_read_invitation(
 	size_t head = (size_t)(dot - all.data);
 	const char *why = pr_token_read(rt_bytes_of(all.data, head), security->token);
 	if (why != NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL, "in front of the dot: %s", why);
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "the token before the dot is invalid: %s", why);
 	}
 	snprintf(digits, sizeof(digits), "%.*s", (int)(all.size - head - 1), (const char *)dot + 1);
 	if (rt_tls_fingerprint_parse(digits, security->fingerprint, NULL) != RT_OK) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"expected 64 hexadecimal digits behind the dot, found %zu characters; is "
-			"the line whole?",
+			"expected 64 hexadecimal digits after the dot, found %zu characters; was "
+			"the whole invitation copied?",
 			all.size - head - 1);
 	}
 	return RT_OK;
@@ -69,7 +70,8 @@ static rt_err security_take_invitation(struct td_config *config, struct rt_errin
 	free(security->invite);
 	security->invite = NULL;
 	if (err == RT_OK && config->join.count == 0) {
-		err = rt_errinfo_set(info, RT_E_INVAL, "says nothing without --join");
+		err = rt_errinfo_set(
+			info, RT_E_INVAL, "an invitation cannot be used without --join");
 	}
 	if (security->certificate == NULL && security->tls == NULL) {
 		cmd_value_text(&security->tls, "auto");
@@ -84,7 +86,7 @@ static rt_err security_check_names(
 	for (size_t i = 0; i < security->names.count; i++) {
 		if (!security->automatic) {
 			return rt_errinfo_set(
-				info, RT_E_INVAL, "tls-name: says nothing without --tls auto");
+				info, RT_E_INVAL, "tls-name: cannot be used without --tls auto");
 		}
 		if (!rt_hostnames_add(&names, rt_bytes_str(security->names.items[i]))) {
 			return rt_errinfo_set(info, RT_E_INVAL,
@@ -104,11 +106,12 @@ rt_err td_security_derive(struct td_config *config, struct rt_errinfo *info)
 			info, RT_E_INVAL, "tls: expected auto, found \"%.60s\"", security->tls);
 	}
 	if (security->tls != NULL && security->certificate != NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL, "tls: auto, or tls-cert; not both at once");
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "tls: --tls auto and --tls-cert cannot be used together");
 	}
 	if (security->certificate == NULL &&
 		(security->key != NULL || security->authorities != NULL)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%s: says nothing without tls-cert",
+		return rt_errinfo_set(info, RT_E_INVAL, "%s: cannot be used without --tls-cert",
 			security->key != NULL ? "tls-key" : "tls-ca");
 	}
 	RT_TRY(security_take_invitation(config, info));
@@ -141,9 +144,8 @@ rt_err td_security_check_origins(struct td_config *config, struct rt_errinfo *in
 		}
 		if (strcmp(origin, "*") == 0 && !config->security.required) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"allowed-origins: * would let every web page command this node; "
-				"list "
-				"the origins, or add --tokens required");
+				"allowed-origins: * would let every web page send commands to this "
+				"node; list the origins, or add --tokens required");
 		}
 	}
 	return RT_OK;

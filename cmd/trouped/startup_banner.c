@@ -66,7 +66,7 @@ static void print_memory(const struct td_banner *banner, FILE *to)
 		banner->budget_bytes >> 20, rt_memory_limit() >> 20);
 	if (banner->node != NULL) {
 		uint32_t workers = rt_system_thread_count(sh_node_threads(banner->node));
-		fprintf(to, "; %u worker thread%s", workers, workers == 1 ? "" : "s");
+		fprintf(to, "; %u shard thread%s", workers, workers == 1 ? "" : "s");
 	}
 	fputc('\n', to);
 }
@@ -172,11 +172,11 @@ static void print_security(const struct td_banner *banner, FILE *to)
 		fprintf(to, "  authority     %s\n",
 			td_certs_fingerprint(banner->certs, fingerprint)
 				? fingerprint
-				: "none yet; the log will name it");
+				: "none yet; the log will show its fingerprint");
 	}
 	if (security->encrypts || security->required) {
 		fprintf(to, "  tokens        %s%s\n", security->required ? "required" : "optional",
-			security->lenient ? "; connections without TLS are taken too" : "");
+			security->lenient ? "; connections without TLS are accepted too" : "");
 	}
 }
 
@@ -191,7 +191,7 @@ static void print_next(const struct td_banner *banner, FILE *to)
 	if (banner->node == NULL) {
 		return;
 	}
-	fprintf(to, "In another terminal of this machine no token is needed:\n");
+	fprintf(to, "In another terminal on this machine, no token is needed:\n");
 	print_local(config,
 		config->join.count == 0 ? "token add admin --role admin" : "cluster status", to);
 	if (config->security.encrypts) {
@@ -315,18 +315,18 @@ void td_banner_print_insecure(
 	const struct td_config *config, const char *const *argv, const char *why, FILE *to)
 {
 	fprintf(to,
-		"trouped: %s.\n\nTwo commands make it safe. The first starts it with encryption "
-		"and tokens, the second,\n"
-		"in another terminal of this machine, prints the first token:\n\n",
+		"trouped: %s.\n\nTwo commands secure the node. The first starts it with TLS and "
+		"tokens. The second,\nin another terminal on this machine, prints the first "
+		"token:\n\n",
 		why);
 	exposed_print_line(config, argv, to);
 	print_local(config, "token add admin --role admin", to);
 	if (config->join.count > 0) {
-		fprintf(to, "\nA new node joins a safe cluster with the line that `troupe cluster "
-			    "invite` prints there.");
+		fprintf(to, "\nTo join a secured cluster, use the line that `troupe cluster "
+			    "invite` prints on one of its nodes.");
 	}
 	if (config->join.count > 0 || sh_node_has_data(config->data)) {
-		fprintf(to, "\nA cluster of several that is open becomes safe node by node: "
+		fprintf(to, "\nTo secure an existing open cluster one node at a time, see "
 			    "docs/tls.md.\n");
 	}
 }

@@ -228,14 +228,15 @@ static rt_err signer_init(struct signer *signer, const char *pem, struct rt_erri
 {
 	*signer = (struct signer){rt_key_parse(pem, false), pem_first(pem)};
 	if (signer->key == NULL || signer->certificate == NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL, "it has no %s",
-			signer->key == NULL ? "key that can be read" : "certificate");
+		return rt_errinfo_set(info, RT_E_INVAL, "the CA's PEM text has no %s",
+			signer->key == NULL ? "readable private key" : "certificate");
 	}
 	if (X509_check_private_key(signer->certificate, signer->key) != 1 ||
 		X509_check_ca(signer->certificate) != 1 ||
 		X509_get0_subject_key_id(signer->certificate) == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"its certificate is not that of an authority with its key");
+			"the certificate is not a CA certificate, or does not match the private "
+			"key");
 	}
 	return RT_OK;
 }
@@ -297,7 +298,7 @@ static rt_err signer_sign(const struct signer *signer, EVP_PKEY *key,
 	}
 	X509_free(certificate);
 	return done ? RT_OK
-		    : rt_errinfo_set(info, RT_E_INVAL, "the authority's key signs no SHA-256");
+		    : rt_errinfo_set(info, RT_E_INVAL, "the CA's key cannot sign with SHA-256");
 }
 
 static bool ca_accepts_key(const EVP_PKEY *key)
@@ -315,7 +316,8 @@ rt_err rt_ca_sign(const char *ca, const struct rt_certificate_request *request, 
 	rt_err err = signer_init(&signer, ca, info);
 	if (err == RT_OK && (!ca_accepts_key(key) || request->names->count == 0)) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
-			"a certificate needs a public key of P-256 as PEM, and a name");
+			"a certificate request needs a P-256 public key as PEM, and at least one "
+			"host name");
 	}
 	if (err == RT_OK) {
 		err = signer_sign(&signer, key, request, out, info);

@@ -103,7 +103,7 @@ bool rt_certificate_is_current(X509 *certificate, char *why, size_t size)
 	rt_instant_print(certificate_ms(early ? from : until), when);
 	(void)snprintf(why, size, "%s %.10s at %.8s UTC%s",
 		early ? "becomes valid only on" : "expired on", when, when + 11,
-		early ? " (are the clocks right?)" : "");
+		early ? " (are the clocks correct?)" : "");
 	return false;
 }
 

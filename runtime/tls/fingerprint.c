@@ -10,7 +10,7 @@
 #include "runtime/tls/tls.h"
 
 #define DIGITS 64u
-#define RULE   "a fingerprint is sha256: and 64 hexadecimal digits"
+#define RULE   "a fingerprint must be sha256: and 64 hexadecimal digits"
 
 static struct rt_bytes fingerprint_without(struct rt_bytes text, const char *word)
 {

@@ -37,11 +37,11 @@ static rt_err pem_init(struct pem *pem, struct rt_bytes file, struct rt_errinfo 
 {
 	*pem = (struct pem){.line = 1};
 	if (file.size > RT_TLS_PEM_BYTES) {
-		return rt_errinfo_set(info, RT_E_INVAL, "it has %zu bytes, and the limit is %u",
-			file.size, RT_TLS_PEM_BYTES);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the file has %zu bytes, and the limit is %u", file.size, RT_TLS_PEM_BYTES);
 	}
 	if (file.size == 0) {
-		return rt_errinfo_set(info, RT_E_INVAL, "it is empty");
+		return rt_errinfo_set(info, RT_E_INVAL, "the file is empty");
 	}
 	pem->capacity = 2 * file.size + 8;
 	pem->at = pem->text = OPENSSL_zalloc(pem->capacity);
@@ -93,7 +93,7 @@ static rt_err pem_next(struct pem *pem, struct rt_errinfo *info)
 	}
 	if (end == NULL || strncmp(end, END, strlen(END)) != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"the %s that begins in line %u is cut off: its line -----END is missing",
+			"the %s that begins in line %u is cut off: its -----END line is missing",
 			pem->label, pem->line);
 	}
 	pem->body = rt_bytes_of(body, (size_t)(end - body));
@@ -143,18 +143,20 @@ static rt_err pem_lacks(
 	const struct pem *pem, struct rt_bytes file, const char *what, struct rt_errinfo *info)
 {
 	if (pem->label[0] != '\0') {
-		return rt_errinfo_set(info, RT_E_INVAL, "it holds no %s, but in line %u a block %s",
-			what, pem->line, pem->label);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the file contains no %s; the block in line %u is a %s", what, pem->line,
+			pem->label);
 	}
 	PKCS12 *bundle = d2i_PKCS12(NULL, &file.data, (long)file.size);
 	if (bundle != NULL) {
 		PKCS12_free(bundle);
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"it is PKCS#12; `openssl pkcs12 -in FILE -noenc -out NEW` makes PEM of it");
+			"the file is PKCS#12; convert it to PEM with `openssl pkcs12 -in FILE "
+			"-noenc -out NEW`");
 	}
 	return rt_errinfo_set(info, RT_E_INVAL,
-		"it holds no %s: none of its %zu bytes begins a line -----BEGIN %s-----", what,
-		file.size, what);
+		"the file contains no %s: none of its %zu bytes begins a line -----BEGIN %s-----",
+		what, file.size, what);
 }
 
 static bool pem_add(STACK_OF(X509) * all, const uint8_t *der, long size)
@@ -213,11 +215,12 @@ static rt_err pem_read_key(struct pem *pem, EVP_PKEY **out, struct rt_errinfo *i
 	if (pem_is(pem, "ENCRYPTED PRIVATE KEY") ||
 		memmem(pem->body.data, pem->body.size, "Proc-Type:", 10) != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"it is locked with a password; `openssl pkey -in FILE -out NEW` takes that "
-			"off");
+			"the private key is locked with a password; decrypt it with `openssl pkey "
+			"-in FILE -out NEW`");
 	}
 	if (pem_is(pem, "OPENSSH PRIVATE KEY")) {
-		return rt_errinfo_set(info, RT_E_INVAL, "it is a key of ssh, not of a certificate");
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "the file is an OpenSSH key, not a TLS private key");
 	}
 	const uint8_t *der = pem->der;
 	*out = d2i_AutoPrivateKey(NULL, &der, pem_decode(pem));

@@ -115,7 +115,7 @@ static void stream_look_at_first(struct rt_tls_stream *stream, const uint8_t *by
 		const int announced = bytes[6] << 16 | bytes[7] << 8 | bytes[8];
 		if (announced > RT_TLS_CHAIN_BYTES) {
 			rt_trust_end(&stream->trust, RT_TLS_BROKEN,
-				"its hello has %d bytes, and the limit is %d", announced,
+				"the peer's TLS hello has %d bytes, and the limit is %d", announced,
 				RT_TLS_CHAIN_BYTES);
 			stream->hung_up = true;
 		}
@@ -248,7 +248,7 @@ struct rt_tls_stream *rt_tls_connect(struct rt_tls *tls, int fd, const char *hos
 	SSL_set_connect_state(stream->ssl);
 	if (host != NULL && !stream_expect(stream, stream->trust.host)) {
 		rt_trust_end(&stream->trust, RT_TLS_BAD_CERTIFICATE,
-			"no certificate can be for '%.64s'", host);
+			"'%.64s' is not a valid host name, so no certificate can match it", host);
 		stream->failed = true;
 	}
 	ERR_clear_error();
@@ -282,15 +282,16 @@ static void stream_cut(struct rt_tls_stream *stream, int error)
 {
 	char buffer[64];
 	if (stream->foreign) {
-		rt_trust_end(&stream->trust, RT_TLS_NOT_TLS, "the other side does not speak TLS");
+		rt_trust_end(&stream->trust, RT_TLS_NOT_TLS, "the peer does not speak TLS");
 	} else if (!stream->heard && (error == 0 || error == ECONNRESET || error == EPIPE)) {
 		rt_trust_end(&stream->trust, RT_TLS_NOT_TLS,
-			"the other side hung up without a word: it does not speak TLS, or not yet");
+			"the peer closed the connection without sending anything: it does not "
+			"speak TLS, or not yet");
 	} else if (error != 0) {
 		rt_trust_end(&stream->trust, RT_TLS_DISCONNECTED, "the connection failed: %s",
 			strerror_r(error, buffer, sizeof buffer));
 	} else {
-		rt_trust_end(&stream->trust, RT_TLS_DISCONNECTED, "the other side hung up %s",
+		rt_trust_end(&stream->trust, RT_TLS_DISCONNECTED, "the peer disconnected %s",
 			stream->established ? "without closing TLS" : "during the handshake");
 	}
 }
@@ -305,7 +306,7 @@ static void stream_stopped(struct rt_tls_stream *stream, int result)
 			stream->read_ended = true;
 		}
 	} else if (error == SSL_ERROR_ZERO_RETURN) {
-		rt_trust_end(&stream->trust, RT_TLS_CLOSED, "the other side closed the connection");
+		rt_trust_end(&stream->trust, RT_TLS_CLOSED, "the peer closed the connection");
 		stream->read_ended = true;
 	} else {
 		rt_trust_explain(&stream->trust);
@@ -327,7 +328,7 @@ static void stream_on_message(
 	if ((type == SSL3_RT_ALERT || (type == SSL3_RT_HANDSHAKE && !sent)) &&
 		++stream->control_messages > CONTROL_MESSAGES + stream->carried / BATCH_BYTES) {
 		rt_trust_end(&stream->trust, RT_TLS_BROKEN,
-			"it sends more than %u messages of TLS itself and hardly any data",
+			"the peer sent more than %u TLS control messages and hardly any data",
 			CONTROL_MESSAGES);
 		SSL_set_shutdown(ssl, SSL_SENT_SHUTDOWN | SSL_RECEIVED_SHUTDOWN);
 	}

@@ -153,8 +153,8 @@ static rt_err tls_parse(
 		RT_TRY(tls_about(rt_pem_key(key, &parts->key, info), "the key", info));
 	}
 	if (settings->trust.size > 0) {
-		RT_TRY(tls_about(rt_pem_certificates(settings->trust, &parts->trust, info),
-			"the authority", info));
+		RT_TRY(tls_about(
+			rt_pem_certificates(settings->trust, &parts->trust, info), "the CA", info));
 	}
 	if (settings->fingerprint != NULL) {
 		RT_TRY(rt_tls_fingerprint_parse(settings->fingerprint, parts->fingerprint, info));
@@ -178,7 +178,8 @@ static rt_err tls_refused(X509 *certificate, struct rt_errinfo *info)
 	char why[128];
 	if (reason == SSL_R_EE_KEY_TOO_SMALL || reason == SSL_R_CA_KEY_TOO_SMALL) {
 		(void)snprintf(why, sizeof why,
-			"has a key of %d bits; RSA needs 2048, and a curve 256",
+			"has a key of %d bits; RSA keys need at least 2048, and elliptic curve "
+			"keys 256",
 			EVP_PKEY_get_bits(X509_get0_pubkey(certificate)));
 	} else if (reason == SSL_R_CA_MD_TOO_WEAK) {
 		(void)snprintf(why, sizeof why, "is signed with %s; SHA-256 or better is needed",
@@ -239,7 +240,7 @@ static rt_err tls_present_issuers(
 	}
 	if (bytes > RT_TLS_CHAIN_BYTES) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"the certificate and its authorities have %ld bytes, and the limit is %d",
+			"the certificate and its CA chain have %ld bytes, and the limit is %d",
 			bytes, RT_TLS_CHAIN_BYTES);
 	}
 	return RT_OK;
@@ -251,14 +252,14 @@ static rt_err tls_present(SSL_CTX *context, const struct parts *parts, struct rt
 	char why[96];
 	if (own == NULL) {
 		return tls_bad_certificate(
-			sk_X509_value(parts->chain, 0), "was made for another key", info);
+			sk_X509_value(parts->chain, 0), "does not match the private key", info);
 	}
 	if (!rt_certificate_is_current(own, why, sizeof why)) {
 		return tls_bad_certificate(own, why, info);
 	}
 	if (EVP_PKEY_is_a(parts->key, "DSA")) {
 		return tls_bad_certificate(
-			own, "has a key of DSA; RSA, a curve or Ed25519 is needed", info);
+			own, "has a DSA key; use an RSA, elliptic curve or Ed25519 key", info);
 	}
 	if (SSL_CTX_use_certificate(context, own) != 1 ||
 		SSL_CTX_use_PrivateKey(context, parts->key) != 1) {
@@ -270,7 +271,7 @@ static rt_err tls_present(SSL_CTX *context, const struct parts *parts, struct rt
 static rt_err tls_fill(SSL_CTX *context, const struct parts *parts, struct rt_errinfo *info)
 {
 	if (context == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "OpenSSL cannot make a context");
+		return rt_errinfo_set(info, RT_E_NOMEM, "OpenSSL cannot create a TLS context");
 	}
 	for (int i = 0; i < sk_X509_num(parts->trust); i++) {
 		X509 *authority = sk_X509_value(parts->trust, i);

@@ -66,15 +66,16 @@ static void trust_refuse_unknown_ca(struct rt_trust *trust, X509 *top)
 	const bool pinned = trust->fingerprint[0] != '\0';
 	if (X509_check_issued(top, top) == X509_V_OK) {
 		rt_trust_end(trust, RT_TLS_UNTRUSTED,
-			"its certificate is from the authority '%s' (%s), which is not trusted "
+			"the peer's certificate is from the CA '%s' (%s), which is not trusted "
 			"here%s%s",
-			described.subject, described.fingerprint, pinned ? ": trusted is " : "",
-			trust->fingerprint);
+			described.subject, described.fingerprint,
+			pinned ? ": the trusted CA is " : "", trust->fingerprint);
 		return;
 	}
 	rt_trust_end(trust, RT_TLS_UNTRUSTED,
-		"its certificate is from the authority '%s', which %s%s", described.issuer,
-		pinned ? "it does not send along, so that cannot be compared with "
+		"the peer's certificate is from the CA '%s', which %s%s", described.issuer,
+		pinned ? "the peer does not send along, so it cannot be compared with the trusted "
+			 "fingerprint "
 		       : "is not trusted here",
 		trust->fingerprint);
 }
@@ -84,15 +85,16 @@ static void trust_refuse(struct rt_trust *trust, X509_STORE_CTX *check, X509 *to
 	X509 *faulty = X509_STORE_CTX_get_current_cert(check);
 	const int error = X509_STORE_CTX_get_error(check);
 	const char *whose = X509_STORE_CTX_get_error_depth(check) == 0
-				    ? "its certificate"
-				    : "the authority of its certificate";
+				    ? "the peer's certificate"
+				    : "the CA of the peer's certificate";
 	struct rt_certificate_info described;
 	char when[96] = "is not valid now";
 	switch (error) {
 	case X509_V_ERR_HOSTNAME_MISMATCH:
 	case X509_V_ERR_IP_ADDRESS_MISMATCH:
 		rt_certificate_describe(X509_STORE_CTX_get0_cert(check), &described);
-		rt_trust_end(trust, RT_TLS_BAD_CERTIFICATE, "its certificate is for %s, not %s",
+		rt_trust_end(trust, RT_TLS_BAD_CERTIFICATE,
+			"the peer's certificate is for %s, not %s",
 			described.names[0] != '\0' ? described.names : described.subject,
 			trust->host);
 		break;
@@ -115,7 +117,7 @@ static void trust_refuse(struct rt_trust *trust, X509_STORE_CTX *check, X509 *to
 		trust_refuse_unknown_ca(trust, top);
 		break;
 	default:
-		rt_trust_end(trust, RT_TLS_BAD_CERTIFICATE, "%s cannot be taken: %s", whose,
+		rt_trust_end(trust, RT_TLS_BAD_CERTIFICATE, "%s is rejected: %s", whose,
 			X509_verify_cert_error_string(error));
 	}
 }
@@ -156,9 +158,10 @@ int rt_trust_verify(X509_STORE_CTX *check, void *unused)
 
 #define TEXT_OF(number) #number
 #define TEXT(number)    TEXT_OF(number)
-#define NO_VERSION      "the two sides have no version of TLS in common: 1.2 and 1.3 are spoken here"
-#define NO_CIPHER \
-	"the two sides have no cipher in common: ECDHE with AES-GCM or ChaCha20 is spoken here"
+#define NO_VERSION      "the two sides have no version of TLS in common: this side supports 1.2 and 1.3"
+#define NO_CIPHER                                                                           \
+	"the two sides have no cipher in common: this side supports ECDHE with AES-GCM or " \
+	"ChaCha20"
 
 static const struct {
 	int reason;
@@ -170,29 +173,29 @@ static const struct {
 	{SSL_R_TLSV1_ALERT_PROTOCOL_VERSION, RT_TLS_BROKEN, NO_VERSION},
 	{SSL_R_NO_SHARED_CIPHER, RT_TLS_BROKEN, NO_CIPHER},
 	{SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE, RT_TLS_BROKEN,
-		"the other side broke off the handshake: it has no cipher in common with this one, "
-		"or wants a certificate of it"},
+		"the peer aborted the TLS handshake: it has no cipher in common with this side, or "
+		"wants a certificate from this side"},
 	{SSL_R_EXCESSIVE_MESSAGE_SIZE, RT_TLS_BAD_CERTIFICATE,
-		"it announces certificates of more than the limit of " TEXT(
+		"the peer announces a certificate chain over the limit of " TEXT(
 			RT_TLS_CHAIN_BYTES) " bytes"},
 	{SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, RT_TLS_BAD_CERTIFICATE,
-		"it shows no certificate"},
+		"the peer presented no certificate"},
 	{SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED, RT_TLS_REFUSED,
-		"the other side wants a certificate, and there is none here"},
+		"the peer wants a certificate, but this side has none"},
 	{SSL_R_TLSV1_ALERT_UNKNOWN_CA, RT_TLS_REFUSED,
-		"the other side does not trust the authority of the certificate here"},
+		"the peer does not trust the CA of this side's certificate"},
 	{SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED, RT_TLS_REFUSED,
-		"the other side says that the certificate here has expired"},
+		"the peer says that this side's certificate has expired"},
 	{SSL_R_SSLV3_ALERT_BAD_CERTIFICATE, RT_TLS_REFUSED,
-		"the other side does not take the certificate here: is it for that name, and are "
-		"the clocks right?"},
+		"the peer rejected this side's certificate: is it valid for this host name, and "
+		"are the clocks correct?"},
 	{SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN, RT_TLS_REFUSED,
-		"the other side does not take the certificate here"},
+		"the peer rejected this side's certificate"},
 	{SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE, RT_TLS_REFUSED,
-		"the other side says that the certificate here is not for this use: servers need "
-		"the extended key usage serverAuth, and nodes clientAuth too"},
+		"the peer says that this side's certificate is not for this use: servers need the "
+		"extended key usage serverAuth, and nodes clientAuth too"},
 	{SSL_R_DECRYPTION_FAILED_OR_BAD_RECORD_MAC, RT_TLS_BROKEN,
-		"bytes were changed on their way"},
+		"a TLS record failed its integrity check: bytes were changed on their way"},
 };
 
 void rt_trust_explain(struct rt_trust *trust)

@@ -11,8 +11,9 @@
 #include "cmd/trouped/alerts/alerts.h"
 
 #define TD_RESTART "systemctl restart trouped"
-#define TD_DRAIN \
-	"or let the node leave the cluster, best after another has joined: troupe cluster drain "
+#define TD_DRAIN                                                                               \
+	"or take the node out of the cluster, ideally after a replacement has joined: troupe " \
+	"cluster drain "
 
 struct td_alert {
 	enum td_alert_kind kind;

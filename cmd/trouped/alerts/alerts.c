@@ -221,13 +221,14 @@ static void alerts_log(struct td_alerts *alerts, const struct td_alert_list *las
 	for (uint32_t i = 0; i < lasting->count; i++) {
 		uint32_t bit = 1u << lasting->items[i].kind;
 		if (((kinds | alerts->logged) & bit) == 0) {
-			rt_log(RT_LOG_WARN, "alerts", "%s", lasting->items[i].text);
+			rt_log(RT_LOG_WARN, "troubles", "%s", lasting->items[i].text);
 		}
 		kinds |= bit;
 	}
 	for (uint32_t kind = 0; kind < TD_ALERT_KINDS; kind++) {
 		if (((alerts->logged & ~kinds) >> kind & 1) != 0) {
-			rt_log(RT_LOG_INFO, "alerts", "%s is over", td_alert_kinds[kind]);
+			rt_log(RT_LOG_INFO, "troubles", "the alert %s has ended",
+				td_alert_kinds[kind]);
 		}
 	}
 	alerts->logged = kinds;
@@ -340,7 +341,9 @@ rt_err td_alerts_start(struct td_alerts *alerts, const char *url, struct rt_erri
 	uv_mutex_unlock(&alerts->lock);
 	free(data);
 	alerts->running = uv_thread_create(&alerts->thread, alerts_run, alerts) == 0;
-	return alerts->running ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "no thread for troubles");
+	return alerts->running ? RT_OK
+			       : rt_errinfo_set(info, RT_E_NOMEM,
+					 "cannot start the thread that checks for alerts");
 }
 
 void td_alerts_stop(struct td_alerts *alerts, bool on_purpose)

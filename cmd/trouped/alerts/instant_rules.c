@@ -26,8 +26,8 @@ static void instant_attention(
 			td_alert_list_add(out, TD_CERTIFICATE_ENDING, "%s%s", subject->on, text);
 		} else {
 			td_alert_list_add(out, TD_QUARANTINED,
-				"%s; put that in place, and on one node after the "
-				"other: " TD_RESTART,
+				"%s; install that build, then restart the nodes one at a "
+				"time: " TD_RESTART,
 				text);
 		}
 	}
@@ -38,10 +38,9 @@ static void instant_disk(
 {
 	if (cmd_flag_of(store, PR_FIELD(spaceLow))) {
 		td_alert_list_add(out, TD_DISK_FULL,
-			"%sThe disk is full, so this node takes no commands: %llu MiB are free and "
-			"%llu are needed; enlarge it or remove something else than the node's "
-			"data, "
-			"until there is room in: df -h %s",
+			"%sThe disk is full, so this node accepts no commands: %llu MiB are free "
+			"and %llu are needed; enlarge the disk, or delete files other than the "
+			"node's data; to check the free space: df -h %s",
 			subject->on, td_count_of(store, PR_FIELD(freeBytes)) >> 20,
 			td_count_of(store, PR_FIELD(lowBytes)) >> 20, subject->data.text);
 	}
@@ -58,44 +57,41 @@ static void instant_projection(
 	bool stopped = strcmp(state, "stopped") == 0;
 	if (stopped && cmd_flag_of(view, PR_FIELD(inMemory))) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
-			"%sThe read model %s has stopped (%s); put a build in place that can go "
-			"on, "
-			"then: " TD_RESTART,
+			"%sThe read model %s has stopped (%s); install a build that fixes the "
+			"error, then: " TD_RESTART,
 			subject->on, name, error);
 	} else if (stopped) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
-			"%sThe view %s has stopped and answers with old data (%s); mend that and "
-			"resume it, or go on without that event: troupe projection skip %s%s",
+			"%sThe view %s has stopped and serves stale data (%s); fix the cause and "
+			"resume it, or skip the failing event: troupe projection skip %s%s",
 			subject->on, name, error, name, subject->url);
 	} else if (strcmp(state, "outdated") == 0 && !cmd_flag_of(view, PR_FIELD(rebuilding))) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
-			"%sThe view %s is of another version of its projection and is not written "
-			"any more; build it anew: troupe projection rebuild %s%s",
+			"%sThe view %s was built by another version of its projection and is no "
+			"longer updated; rebuild it: troupe projection rebuild %s%s",
 			subject->on, name, name, subject->url);
 	} else if (waits[0] != '\0' && strcmp(state, "running") == 0) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
-			"%sThe view %s stands still (%s); if those will never come, go on without "
-			"them: troupe projection skip %s%s",
+			"%sThe view %s is stalled, waiting for earlier events (%s); if they will "
+			"never arrive, continue without them: troupe projection skip %s%s",
 			subject->on, name, waits, name, subject->url);
 	} else if (parked == 0 && td_count_of(view, PR_FIELD(slot)) > 0) {
 		const char *other = cmd_text_of(view, PR_FIELD(otherCluster));
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
 			"%sThe view %s in this node's --view belongs to another cluster%s%s%s, so "
-			"this "
-			"one answers from its own, %s@%llu, which programs that read the database "
-			"do "
-			"not see. A trial restore needs nothing, or another --view. Only if the "
-			"other "
-			"cluster is gone for good: troupe projection take-over %s%s",
+			"this cluster uses its own copy, %s@%llu, which programs that read the "
+			"database directly do not see. In a trial restore, ignore this or use "
+			"another --view. Only if the other cluster is gone for good: troupe "
+			"projection take-over %s%s",
 			subject->on, name, other[0] != '\0' ? " (" : "", other,
 			other[0] != '\0' ? ")" : "", name, td_count_of(view, PR_FIELD(slot)), name,
 			subject->url);
 	} else if (parked > 0) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
-			"%sThe view %s lacks %llu event%s that it could not apply (troupe "
-			"projection "
-			"parked says why, and drop forgets them); when the reason is gone: troupe "
-			"projection redrive %s%s",
+			"%sThe view %s lacks %llu event%s that it could not apply and has parked "
+			"(troupe projection parked shows the errors, troupe projection drop "
+			"discards the events); once the cause is fixed: troupe projection redrive "
+			"%s%s",
 			subject->on, name, parked, parked == 1 ? "" : "s", name, subject->url);
 	}
 }
@@ -132,9 +128,8 @@ static void instant_quarantined(
 		snprintf(more, sizeof(more), ", like %zu more,", count - 1);
 	}
 	td_alert_list_add(out, TD_QUARANTINED,
-		"%sThe entity %s is quarantined%s and takes no calls (%s); put a build in place "
-		"that "
-		"can read its events (troupe events %s), then: " TD_RESTART,
+		"%sThe entity %s is quarantined%s and accepts no calls (%s); install a build that "
+		"can replay its events (troupe events %s), then: " TD_RESTART,
 		subject->on, word.text, more, cmd_text_of(first, PR_FIELD(reason)), word.text);
 }
 
@@ -149,9 +144,8 @@ static void instant_tokens(const json_t *tokens, struct td_alert_list *out)
 		td_shell_quote(cmd_text_of(token, PR_FIELD(name)), &name);
 		rt_instant_print(td_count_of(token, PR_FIELD(expiresMs)), when);
 		td_alert_list_add(out, TD_TOKEN_EXPIRING,
-			"The token %s %s at %.10s %.8s UTC, and %s refused; give them a new one "
-			"(troupe "
-			"token add), then: troupe token revoke %s",
+			"The token %s %s at %.10s %.8s UTC, and %s refused; give its callers a new "
+			"token (troupe token add), then: troupe token revoke %s",
 			name.text,
 			cmd_flag_of(token, PR_FIELD(expired)) ? "has expired" : "expires", when,
 			when + 11,
@@ -165,9 +159,9 @@ static void instant_versions(const json_t *others, struct td_alert_list *out)
 {
 	if (json_array_size(others) > 0) {
 		td_alert_list_add(out, TD_VERSIONS_DIFFER,
-			"The nodes run different versions, which is meant for the time of an "
-			"upgrade only; "
-			"finish that; which node runs which: troupe cluster status");
+			"The nodes run different versions, which should happen only during an "
+			"upgrade; finish the upgrade; to see each node's version: troupe cluster "
+			"status");
 	}
 }
 
@@ -181,9 +175,8 @@ static void instant_catalog(const json_t *catalog, struct td_alert_list *out)
 	if (percent >= WARN_PERCENT) {
 		td_alert_list_add(out, TD_CATALOG_FILLING,
 			"The catalog of workers' releases is at %llu %% of its limit for %s, and "
-			"at the "
-			"limit new releases are refused; drop unused ones (troupe release drop) "
-			"from: troupe release list",
+			"at the limit new releases are refused; drop unused releases with troupe "
+			"release drop; to find them: troupe release list",
 			percent, cmd_text_of(catalog, PR_FIELD(fullest)));
 	}
 }

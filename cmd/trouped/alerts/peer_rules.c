@@ -147,16 +147,14 @@ static void peer_rules_check_link(const struct td_peer_rules *peers, struct td_p
 	}
 	if (one->dead) {
 		td_alert_list_add(out, TD_NODE_DOWN,
-			"The node %s has been away so long that it counts as dead; start it, or if "
-			"it "
-			"is gone for good, give it up and let a new one join: troupe cluster "
-			"remove %s",
+			"The node %s has been unreachable for so long that it counts as dead; "
+			"start it, or if it is gone for good, remove it and let a new node join: "
+			"troupe cluster remove %s",
 			one->name, one->word);
 	} else {
 		td_alert_list_add(out, TD_NODE_DOWN,
-			"The node %s cannot be reached from %s, so its shards have a replica less; "
-			"mend "
-			"the network, or on its machine: systemctl start trouped",
+			"The node %s cannot be reached from %s, so its shards are missing a "
+			"replica; fix the network, or run on its machine: systemctl start trouped",
 			one->name, subject->name);
 	}
 }
@@ -192,9 +190,8 @@ void td_peer_rules_check_lag(
 		one->lag = lag;
 		if (td_sustained_for(&one->falling, falls, FALLING_CHECKS)) {
 			td_alert_list_add(out, TD_NODE_SLOW,
-				"The node %s falls further and further behind, so its replicas are "
-				"no help "
-				"when another node fails; see to its disk, cores and "
+				"The node %s keeps falling behind in replication, so its replicas "
+				"cannot take over if another node fails; check its disk, CPU and "
 				"network, " TD_DRAIN "%s",
 				one->name, one->word);
 		}
@@ -227,9 +224,9 @@ static void peer_rules_check_clock(
 {
 	if (td_sustained_for(checks, llabs(off_ms) >= OFF_MS, OFF_CHECKS)) {
 		td_alert_list_add(out, TD_CLOCK_OFF,
-			"The clock of %s is %lld s %s that of the other node%s, and the times of "
-			"events, "
-			"tokens and certificates are off with it; on %s: timedatectl set-ntp true",
+			"The clock of %s is %lld s %s that of the other node%s, which skews event "
+			"timestamps and the expiry of tokens and certificates; run on %s: "
+			"timedatectl set-ntp true",
 			name, (llabs(off_ms) + 500) / 1000, off_ms > 0 ? "ahead of" : "behind",
 			two ? "" : "s", two ? "both machines" : "its machine");
 	}

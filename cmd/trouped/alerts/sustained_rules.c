@@ -50,17 +50,16 @@ static void sustained_leaders(struct td_sustained_rules *rules, const json_t *st
 		&rules->leaderless, threads != NULL ? shards > 0 : rules->leaderless > 0, checks);
 	if (lost && missing) {
 		td_alert_list_add(out, TD_MAJORITY_LOST,
-			"%sShards have no majority and serve nothing, since %s cannot be reached; "
-			"nothing is lost (only if they are gone for good, stop this node and run "
-			"troupe cluster recover %s), so mend the network, or on their machines: "
-			"systemctl start trouped",
+			"%sShards have no majority (quorum) and serve no calls, since %s cannot be "
+			"reached; no data is lost (only if those nodes are gone for good, stop "
+			"this node and run troupe cluster recover %s), so fix the network, or run "
+			"on their machines: systemctl start trouped",
 			subject->on, subject->cut_off, subject->data.text);
 	} else if (lost) {
 		td_alert_list_add(out, TD_MAJORITY_LOST,
-			"%sShards have no leader and serve nothing, though all nodes can be "
-			"reached; "
-			"see to what else is said here, and to why in the log: journalctl -e -u "
-			"trouped",
+			"%sShards have no leader and serve no calls, though all nodes can be "
+			"reached; fix the other alerts first, and look for the cause in the log: "
+			"journalctl -e -u trouped",
 			subject->on);
 	}
 }
@@ -90,14 +89,14 @@ static void sustained_syncs(struct td_sustained_rules *rules, const json_t *stor
 	if (rules->slow < SLOW_CHECKS) {
 		return;
 	}
-	char cure[200] = "or move the data to a faster one; who uses it: pidstat -d 1";
+	char cure[200] =
+		"or move the data to a faster disk; to see what uses the disk: pidstat -d 1";
 	if (subject->nodes > 1) {
 		snprintf(cure, sizeof(cure), TD_DRAIN "%s", subject->word);
 	}
 	td_alert_list_add(out, TD_NODE_SLOW,
-		"%sThe disk takes %llu ms for a sync, and commands wait for it; stop what else "
-		"uses "
-		"it, %s",
+		"%sThe disk takes %llu ms for a sync, which delays commands; stop other programs "
+		"that use the disk, %s",
 		subject->on, rules->sync_ms, cure);
 }
 
@@ -107,9 +106,9 @@ static void sustained_threads(struct td_sustained_rules *rules, const json_t *st
 	unsigned long long ms = td_count_of(status, PR_FIELD(silentMs));
 	if (td_sustained_for(&rules->silent, ms >= SILENT_MS, SILENT_CHECKS)) {
 		td_alert_list_add(out, TD_NODE_SLOW,
-			"%sA worker thread has not answered for %llu s, most likely for an endless "
-			"loop in a module, and its shards get no service here; on that "
-			"machine: " TD_RESTART,
+			"%sA shard thread has not responded for %llu s, most likely because of an "
+			"endless loop in a module, so this node does not serve that thread's "
+			"shards; run on that machine: " TD_RESTART,
 			subject->on, ms / 1000);
 	}
 }
@@ -128,9 +127,9 @@ static void sustained_busy(struct td_sustained_rules *rules, uint64_t busy,
 	}
 	if (rules->busy >= BUSY_CHECKS) {
 		td_alert_list_add(out, TD_OVERLOADED,
-			"%sCalls are turned away as BUSY, %llu in a second, and their answers name "
-			"the limit; have the callers send "
-			"fewer at a time, or add a node; who leads how much: troupe cluster status",
+			"%sCalls are rejected as BUSY, %llu in a second, and the errors name the "
+			"limit that was reached; reduce the callers' concurrency, or add a node; "
+			"to see how many shards each node leads: troupe cluster status",
 			subject->on, rules->busy_rate);
 	}
 }
@@ -142,9 +141,9 @@ static void sustained_memory(struct td_sustained_rules *rules, const json_t *mem
 	unsigned long long limit = td_count_of(memory, PR_FIELD(limitBytes));
 	if (td_sustained_for(&rules->large, limit > 0 && resident > limit / 10 * 9, LARGE_CHECKS)) {
 		td_alert_list_add(out, TD_OVERLOADED,
-			"%sThe node holds %llu MiB of memory, with a budget of %llu, and is ended "
-			"at "
-			"%llu; give it more, or a smaller --memory, then: " TD_RESTART,
+			"%sThe node holds %llu MiB of memory, with a budget of %llu MiB, and risks "
+			"being killed at %llu MiB; give it more memory or a smaller --memory, "
+			"then: " TD_RESTART,
 			subject->on, resident >> 20,
 			td_count_of(memory, PR_FIELD(budgetBytes)) >> 20, limit >> 20);
 	}
@@ -181,19 +180,16 @@ static void sustained_view_waits(struct td_view_streaks *streaks, const json_t *
 	const char *error = cmd_text_of(view, PR_FIELD(error));
 	if (unmoved) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
-			"%sThe view %s does not get on and is %llu events behind, since its "
-			"database or "
-			"its own function does not come back; if it is not the "
-			"database: " TD_RESTART,
+			"%sThe view %s makes no progress and is %llu events behind, because its "
+			"database or its projection function hangs; if the database is "
+			"healthy: " TD_RESTART,
 			subject->on, name, lag);
 	} else {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
-			"%sThe view %s stands still, waiting for the %s (%s); it goes on by itself "
-			"when %s back, "
-			"which "
-			"this shows: troupe projection list%s",
+			"%sThe view %s is stalled, waiting for the %s (%s); it resumes "
+			"automatically when %s back; to watch its state: troupe projection list%s",
 			subject->on, name, database ? "database" : "feed",
-			error[0] != '\0' ? error : "no answer",
+			error[0] != '\0' ? error : "no response",
 			database ? "the database is" : "the nodes with the events are",
 			subject->url);
 	}
@@ -211,15 +207,15 @@ static void sustained_view(struct td_view_streaks *streaks, const json_t *view, 
 	if (td_sustained_for(
 		    &streaks->paused, lag > 0 && strcmp(state, "paused") == 0, PAUSED_CHECKS)) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
-			"%sThe view %s was paused and is %llu events behind; let it go on: troupe "
+			"%sThe view %s is paused and is %llu events behind; resume it: troupe "
 			"projection resume %s%s",
 			subject->on, name, lag, name, subject->url);
 	}
 	if (td_sustained_for(&streaks->foreign, foreign, STILL_CHECKS)) {
 		td_alert_list_add(out, TD_PROJECTION_STUCK,
-			"%sThe view %s is of another history than the store and answers nothing; "
-			"build "
-			"it anew: troupe projection rebuild %s%s",
+			"%sThe view %s was built from another history than the store's, as after a "
+			"restore, and serves no queries; rebuild it: troupe projection rebuild "
+			"%s%s",
 			subject->on, name, name, subject->url);
 	}
 }
@@ -253,16 +249,15 @@ static void sustained_timers(struct td_sustained_rules *rules,
 	bool late = td_sustained_for(&rules->late, totals->late_ms >= LATE_MS, TIMER_CHECKS);
 	if (td_sustained_for(&rules->failing, totals->failing > 0, TIMER_CHECKS)) {
 		td_alert_list_add(out, TD_TIMERS_STUCK,
-			"%sTimers or schedules cannot get their commands through, %llu of them "
-			"(%s); none is lost, and they go on when the reason is gone; which they "
-			"are: troupe timers --due 1s; troupe schedule list",
+			"%sTimers or schedules keep failing to run their commands, %llu of them "
+			"(%s); none is lost, and they are retried until the cause is fixed; to "
+			"list them: troupe timers --due 1s; troupe schedule list",
 			subject->on, totals->failing, totals->error);
 	} else if (late) {
 		td_alert_list_add(out, TD_TIMERS_STUCK,
-			"%sTimers fire %llu s late; they catch up by themselves unless more fall "
-			"due "
-			"than the node can take, and then another node helps; which wait: troupe "
-			"timers --due 1s --limit 20",
+			"%sTimers fire %llu s late; they catch up automatically, unless they fall "
+			"due faster than this node can fire them, in which case add a node; to "
+			"list overdue timers: troupe timers --due 1s --limit 20",
 			subject->on, totals->late_ms / 1000);
 	}
 }
@@ -272,16 +267,15 @@ static void sustained_effects(const struct td_timer_totals *totals, struct td_al
 {
 	if (totals->unsent > 0) {
 		td_alert_list_add(out, TD_EFFECTS_UNSENT,
-			"Effects are due, and no node sends them; start one with the role effects "
-			"and --effects-allow HOST,... for the hosts that this shows: troupe "
-			"effects "
-			"list");
+			"Effects are due, but no node sends them; start a node with the role "
+			"effects and --effects-allow HOST,...; to see which hosts to allow: troupe "
+			"effects list");
 	}
 	if (totals->parked > 0) {
 		td_alert_list_add(out, TD_EFFECTS_PARKED,
-			"Effects have failed for good and are parked (troupe effects list --parked "
-			"says why, and drop forgets them); when the reason is gone: troupe effects "
-			"retry --all");
+			"Effects have failed for good and are parked as dead letters (troupe "
+			"effects list --parked shows the errors, troupe effects drop discards the "
+			"effects); once the cause is fixed: troupe effects retry --all");
 	}
 }
 
@@ -293,10 +287,9 @@ static void sustained_effect_capacity(struct td_sustained_rules *rules, const js
 		    full || td_count_of(effects, PR_FIELD(waitingForCapacity)) > 0,
 		    CAPACITY_CHECKS)) {
 		td_alert_list_add(out, TD_EFFECTS_UNSENT,
-			"%sEffects wait, because receivers that hang or fail take up the node's "
-			"%s; fix those "
-			"that effects.destinations of the status shows, or %sadd a node with the "
-			"role effects",
+			"%sEffects are delayed, because receivers that hang or fail use up the "
+			"node's %s; fix the receivers that the status lists in "
+			"effects.destinations, or %sadd a node with the role effects",
 			subject->on, full ? "memory for effects" : "connections or name lookups",
 			full ? "" : "raise ulimit -n, or ");
 	}

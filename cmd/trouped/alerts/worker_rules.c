@@ -73,20 +73,18 @@ static void worker_rules_check_type(
 	td_shell_quote(name, &word);
 	if (!has_workers && td_count_of(type, PR_FIELD(withoutWorkerMs)) >= ABSENT_MS) {
 		td_alert_list_add(out, TD_WORKER_MISSING,
-			"The type %s has no worker, or none that reaches every node, so its calls "
-			"fail; start one, or if the type is not used any more: troupe release drop "
-			"%s",
+			"The type %s has no worker, or none that is connected to every node, so "
+			"its calls fail; start a worker, or if the type is no longer used: troupe "
+			"release drop %s",
 			word.text, word.text);
 	} else if (wait || fail) {
 		td_alert_list_add(out, TD_CALLS_UNSERVED,
 			"Calls to the type %s wait or fail, since no connected worker can read "
-			"them "
-			"(%s); start a worker of a release that can; which there are: troupe "
-			"release "
-			"list",
+			"them (%s); start a worker of a compatible release; to list the releases: "
+			"troupe release list",
 			word.text,
 			worker_rules_excerpt(type, fail ? PR_FIELD(lastUnserved) : "",
-				"the reason shows when one fails")
+				"the reason is shown once a call has timed out")
 				.text);
 	}
 }
@@ -164,23 +162,21 @@ static void worker_rules_say_stopped(
 		/* The error has its own advice, for the worker's log. */
 		const char *advice = strstr(w->error.text, ". Deploy the earlier code");
 		td_alert_list_add(out, w->kind,
-			"%s has stopped%s (%.*s); start the release that began this event, or "
-			"leave the rest out with "
-			"troupe process skip, or send the new commands as well: troupe process "
-			"continue %s %s",
+			"%s has stopped%s (%.*s); start the release that began handling this "
+			"event, or drop the remaining commands with troupe process skip, or send "
+			"the new release's commands as well: troupe process continue %s %s",
 			w->who, w->at,
 			advice != NULL ? (int)(advice - w->error.text) : (int)strlen(w->error.text),
 			w->error.text, w->name.text, place);
 	} else if (w->kind == TD_PROCESS_STOPPED) {
 		td_alert_list_add(out, w->kind,
-			"%s has stopped%s (%s); it goes on when a worker can handle that event, or "
-			"leave the event out: troupe process skip %s %s",
+			"%s has stopped%s (%s); it resumes when a worker can handle that event; or "
+			"skip the event: troupe process skip %s %s",
 			w->who, w->at, w->error.text, w->name.text, place);
 	} else {
 		td_alert_list_add(out, w->kind,
-			"%s has stopped%s, and its tables fall behind (%s); it goes on when a "
-			"worker "
-			"can apply that event, or park the event: troupe projection skip %s",
+			"%s has stopped%s, and its tables fall behind (%s); it resumes when a "
+			"worker can apply that event; or park the event: troupe projection skip %s",
 			w->who, w->at, w->error.text, w->name.text);
 	}
 }
@@ -193,15 +189,14 @@ static void worker_rules_say_stalled(
 		worker_rules_excerpt(one, PR_FIELD(error), "its function has not returned");
 	if (w->kind == TD_PROCESS_STOPPED && place[0] != '\0') {
 		td_alert_list_add(out, w->kind,
-			"%s is stalled%s (%s); it goes on when what it waits for answers; else "
-			"restart "
-			"its worker, or leave the event out: troupe process skip %s %s",
+			"%s is stalled%s (%s); it resumes when the call that it waits for returns; "
+			"otherwise restart its worker, or skip the event: troupe process skip %s "
+			"%s",
 			w->who, w->at, why.text, w->name.text, place);
 	} else {
 		td_alert_list_add(out, w->kind,
-			"%s is stalled%s (%s); it goes on when what it waits for answers; else "
-			"restart "
-			"its worker, which this names: troupe %s %s%s",
+			"%s is stalled%s (%s); it resumes when the call that it waits for returns; "
+			"otherwise restart its worker; to find that worker: troupe %s %s%s",
 			w->who, w->at, why.text, w->verb,
 			w->kind == TD_PROCESS_STOPPED ? "list" : "status ",
 			w->kind == TD_PROCESS_STOPPED ? "" : w->name.text);
@@ -234,20 +229,20 @@ static bool worker_rules_say_unwritten(
 	bool lasts = td_count_of(one, PR_FIELD(stateMs)) >= UNOWNED_MS;
 	if (cmd_text_is(one, PR_FIELD(state), "no worker") && lasts) {
 		td_alert_list_add(out, w->kind,
-			"%s has no worker, so its events wait; start one, or if it is not used any "
-			"more: troupe %s remove %s",
+			"%s has no worker, so its events wait; start a worker, or if it is no "
+			"longer used: troupe %s remove %s",
 			w->who, w->verb, w->name.text);
 	} else if (cmd_text_is(one, PR_FIELD(state), "outdated") && lasts) {
 		td_alert_list_add(out, w->kind,
-			"%s is not written, since its tables are of a higher version than its "
-			"workers; start a worker of that version, or build the tables anew with "
-			"these: troupe projection rebuild %s",
+			"%s is not updated, because its tables were built by a higher version than "
+			"its workers have; start a worker of that version, or rebuild the tables "
+			"with the current workers: troupe projection rebuild %s",
 			w->who, w->name.text);
 	} else if (cmd_text_is(one, PR_FIELD(state), "another history")) {
 		td_alert_list_add(out, w->kind,
-			"%s has rows of another history than the cluster's, and is not written "
-			"(%s); in a trial restore give its workers another database; else build "
-			"it anew: troupe projection rebuild %s",
+			"%s has rows of another history than the cluster's, as after a restore, "
+			"and is not updated (%s); in a trial restore, give its workers another "
+			"database; otherwise rebuild it: troupe projection rebuild %s",
 			w->who, w->error.text, w->name.text);
 	} else {
 		return false;
@@ -272,15 +267,13 @@ static void worker_rules_check_consumer(
 	} else if (cmd_text_is(one, PR_FIELD(state), "paused") &&
 		   td_count_of(one, PR_FIELD(stateMs)) >= PAUSED_MS) {
 		td_alert_list_add(out, w.kind,
-			"%s has been paused for over ten minutes; let it go on: troupe %s resume "
-			"%s",
+			"%s has been paused for over ten minutes; resume it: troupe %s resume %s",
 			w.who, w.verb, w.name.text);
 	} else if (parked > 0) {
 		td_alert_list_add(out, w.kind,
-			"%s lacks %llu event%s that it could not apply (troupe projection parked "
-			"says "
-			"why, and drop forgets them); when the cause is gone: troupe projection "
-			"redrive %s",
+			"%s lacks %llu event%s that it could not apply and has parked (troupe "
+			"projection parked shows the errors, troupe projection drop discards the "
+			"events); once the cause is fixed: troupe projection redrive %s",
 			w.who, parked, parked == 1 ? "" : "s", w.name.text);
 	}
 }

@@ -148,7 +148,7 @@ static bool admit_enter(struct td_principal *principal, struct ac_call *call)
 	}
 	call->out.retry_after_ms = reads ? READER_RETRY_MS : RETRY_MS;
 	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "the token %s may have %u %s at a time", name,
-		most, reads ? "readers" : "calls under way");
+		most, reads ? "readers" : "calls in flight");
 	admit_leave(principal, &call->in);
 	call->auth.limited = true;
 	return false;

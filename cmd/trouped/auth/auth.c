@@ -22,7 +22,8 @@ static void auth_warn(struct td_auth *auth, const struct pr_answer *answer)
 {
 	if (!auth->tokens.warned) {
 		rt_log(RT_LOG_WARN, "auth", "the cluster's tokens cannot be read, so %s: %.*s",
-			auth->tokens.loaded ? "those that were known last count" : "none is taken",
+			auth->tokens.loaded ? "this node keeps using its cached tokens"
+					    : "this node accepts no token",
 			(int)answer->error.size,
 			answer->error.size > 0 ? (const char *)answer->error.data : "");
 	}

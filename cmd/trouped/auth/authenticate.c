@@ -174,7 +174,7 @@ static enum td_auth_result authenticate_refuse(
 static enum td_auth_result authenticate_refuse_unknown(struct pr_answer *refusal)
 {
 	return authenticate_refuse(refusal, TROUPE__CODE__CODE_UNAUTHENTICATED, 0,
-		"the token is not one of this cluster");
+		"the token is not known to this cluster");
 }
 
 static enum td_auth_result authenticate_accept(
@@ -205,7 +205,7 @@ static enum td_auth_result authenticate_look_up(struct td_auth *auth,
 	if (!again && !waited && now_ms < auth_state->blocked_until_ms) {
 		return authenticate_refuse(refusal, TROUPE__CODE__CODE_BUSY,
 			auth_state->blocked_until_ms - now_ms,
-			"this connection has shown a wrong token, and waits before it may show "
+			"this connection has sent a wrong token, and must wait before it sends "
 			"another");
 	}
 	pr_token_hash(token, hash);
@@ -227,8 +227,8 @@ static enum td_auth_result authenticate_look_up(struct td_auth *auth,
 	       : !waited         ? TD_AUTH_PENDING
 	       : sure            ? authenticate_refuse_unknown(refusal)
 		      : authenticate_refuse(refusal, TROUPE__CODE__CODE_UNAVAILABLE, UNSURE_MS,
-				"this node does not know the token, and cannot ask the cluster "
-				"now");
+				"this node does not know the token, and cannot reach the cluster "
+				"to look it up; retry later");
 }
 
 /* At the node's own socket a token of the caller's environment does not count. */

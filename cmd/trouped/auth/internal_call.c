@@ -79,7 +79,8 @@ void td_internal_call_send(struct td_internal_call *internal, uint32_t kind, con
 		auth->options.ask(auth->options.arg, &internal->call);
 	} else if (troupe_client_submit(
 			   auth->elsewhere, &passed, internal_call_on_response, internal) != 0) {
-		ac_call_fail(&internal->call, TROUPE__CODE__CODE_BUSY, "no room for the call");
+		ac_call_fail(&internal->call, TROUPE__CODE__CODE_BUSY,
+			"too many calls to other nodes are in flight");
 		internal_call_done(&internal->call);
 	}
 	uv_mutex_lock(&auth->lock);
@@ -96,7 +97,8 @@ bool td_internal_call_is_due(struct td_internal_call *internal, uint64_t now_ms)
 			      answer->code == TROUPE__CODE__CODE_TIMEOUT ||
 			      answer->code == TROUPE__CODE__CODE_NOT_FOUND;
 		if (!passes && answer->code != TROUPE__CODE__CODE_OK) {
-			rt_log(RT_LOG_WARN, "auth", "%.*s is not written: %.*s",
+			rt_log(RT_LOG_WARN, "auth",
+				"cannot write to %.*s, and the entry is dropped: %.*s",
 				(int)internal->call.in.type.size,
 				(const char *)internal->call.in.type.data, (int)answer->error.size,
 				(const char *)answer->error.data);

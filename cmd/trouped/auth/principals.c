@@ -234,7 +234,7 @@ void td_principals_tick(struct td_auth *auth, uint64_t now_ms)
 
 struct pr_answer td_principal_denial(const struct td_principal *principal)
 {
-	const char *why = principal == NULL ? "this node asks for a token, and none was shown"
+	const char *why = principal == NULL ? "this node requires a token, but the call has none"
 			  : principal->validity == TD_EXPIRED ? "the token has expired"
 							      : "the token was revoked";
 	return (struct pr_answer){

@@ -70,8 +70,9 @@ static const struct {
 	{"catalog_filling", NULL, AC_MAY_STATUS},
 	{"calls_unserved", "Calls wait or fail, since no connected worker can read them",
 		AC_MAY_EVENTS},
-	{"process_stopped", "A process manager has stopped or stalls", AC_MAY_PROCESS},
-	{"projection_stuck", "A projection has stopped, stalls or lacks events", AC_MAY_PROJECTION},
+	{"process_stopped", "A process manager has stopped or is stalled", AC_MAY_PROCESS},
+	{"projection_stuck", "A projection has stopped, is stalled or lacks events",
+		AC_MAY_PROJECTION},
 	{"quarantined", "An entity is quarantined", AC_MAY_EVENTS},
 	{"timers_stuck", "Timers or schedules fail or are late", AC_MAY_TIMERS},
 	{"effects_unsent", "Effects are due and are not sent", AC_MAY_TIMERS},
@@ -196,7 +197,7 @@ static json_t *redact_sentence(const struct td_principal *principal, json_t *ale
 		return json_string(cmd_text_of(alert, PR_FIELD(text)));
 	}
 	return json_sprintf(
-		"%s; a token with the role operate is told more: troupe status", summary);
+		"%s; for details, use a token with the role operate: troupe status", summary);
 }
 
 /* Builds "attention" and "troubles" anew from the alerts, each sentence once. */
@@ -277,7 +278,7 @@ static void redact_listing(const struct td_principal *principal, struct ac_call 
 		&troupe__consumers__listing__descriptor, NULL, call->out.payload);
 	if (listing == NULL) {
 		ac_call_fail(
-			call, TROUPE__CODE__CODE_INTERNAL, "the list of consumers cannot be read");
+			call, TROUPE__CODE__CODE_INTERNAL, "cannot decode the list of consumers");
 		call->out.payload = (struct rt_bytes){0};
 		return;
 	}

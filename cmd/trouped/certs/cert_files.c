@@ -45,7 +45,7 @@ static rt_err cert_files_read(struct td_certs *certs, struct rt_errinfo *info)
 static bool cert_files_self_test(struct rt_tls *tls, char *why, size_t capacity)
 {
 	int pair[2];
-	snprintf(why, capacity, "there is no room to try it");
+	snprintf(why, capacity, "cannot create a socket pair to test it");
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, pair) != 0) {
 		return false;
 	}
@@ -75,19 +75,20 @@ static rt_err cert_files_install(struct td_certs *certs, struct rt_tls *trial,
 	bool fit = cert_files_self_test(trial, why, sizeof(why));
 	if (now_ms < td_certs_expires_ms(certs) && certs->fit && !fit) {
 		return rt_errinfo_set(
-			info, RT_E_INVAL, "other nodes would not take the new one: %s", why);
+			info, RT_E_INVAL, "other nodes would reject the new certificate: %s", why);
 	}
 	/* It would be a member that nobody hears. */
 	if (!fit && certs->config->join.count > 0 && !sh_node_has_data(certs->config->data)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "other nodes would not take it: %s", why);
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "other nodes would reject this certificate: %s", why);
 	}
 	uint64_t quarter_ms = own.until_ms > own.from_ms ? (own.until_ms - own.from_ms) / 4 : 0;
 	RT_TRY(td_certs_install(certs, settings,
 		quarter_ms < TD_CERTS_WARN_BEFORE_MS ? quarter_ms : TD_CERTS_WARN_BEFORE_MS, info));
 	if (!fit && certs->config->writes) {
 		rt_log(RT_LOG_WARN, "tls",
-			"other nodes would not take this certificate: %s. It has to be of "
-			"--tls-ca, and for servers and clients",
+			"other nodes would reject this certificate: %s. It must be signed by a CA "
+			"in --tls-ca, and be valid for both servers and clients",
 			why);
 	}
 	certs->fit = fit && certs->config->writes;

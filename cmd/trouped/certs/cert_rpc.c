@@ -18,8 +18,8 @@ static void cert_rpc_respond(struct ac_call *call, struct pr_buffer *text)
 static void cert_rpc_not_yet(struct ac_call *call)
 {
 	call->out.retry_after_ms = RETRY_MS;
-	ac_call_fail(
-		call, TROUPE__CODE__CODE_UNAVAILABLE, "this node has not got an authority yet");
+	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		"this node has not received the cluster's CA yet; retry later");
 }
 
 /* Under the lock. */
@@ -72,7 +72,7 @@ static void cert_rpc_sign(const struct td_certs *certs, const char *authority, s
 	if (order.public_key == NULL ||
 		!cert_rpc_names(json_object_get(reported, "names"), &names)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field payload: needs \"key\", and \"names\" with 1 to %u hosts",
+			"field payload: must have \"key\", and \"names\" with 1 to %u hosts",
 			RT_HOSTNAMES_MAX);
 	} else if (rt_ca_sign(authority, &order, &chain, &info) != RT_OK) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
@@ -94,7 +94,8 @@ static void cert_rpc_certify(struct td_certs *certs, struct ac_call *call)
 	char *authority = own.authority(own.arg);
 	if (!own.shares || !certs->config->writes) {
 		ac_call_fail(call, TROUPE__CODE__CODE_REFUSED,
-			"only a member with --tls auto signs certificates");
+			"this node cannot sign certificates; only a cluster member with --tls auto "
+			"can");
 	} else if (authority == NULL) {
 		cert_rpc_not_yet(call);
 	} else {
@@ -125,7 +126,7 @@ static void cert_rpc_describe_expiry(const struct td_certs *certs, struct pr_buf
 {
 	char name[160] = "the certificate of this node";
 	if (certs->active.issuer.until_ms < certs->active.until_ms) {
-		snprintf(name, sizeof(name), "the authority '%s'", certs->active.issuer.name);
+		snprintf(name, sizeof(name), "the CA '%s'", certs->active.issuer.name);
 	}
 	pr_json_text(fields, PR_FIELD(expiring), certs->active.ca != NULL ? name : "");
 	pr_json_text(fields, PR_FIELD(renewalError), certs->renewal_error);
@@ -149,11 +150,9 @@ void td_certs_status(struct td_certs *certs, struct pr_buffer *fields, struct pr
 	}
 	if (certs->renewal_error[0] != '\0') {
 		snprintf(warning, sizeof(warning),
-			"the certificate of this node was not renewed, and stays as it is (%s); it "
-			"is "
-			"tried again by itself when that is fixed, and the log has more: "
-			"journalctl -u "
-			"trouped -g module=tls",
+			"the certificate of this node was not renewed, so the old one stays in use "
+			"(%s); renewal is retried automatically, and the log has details: "
+			"journalctl -u trouped -g module=tls",
 			certs->renewal_error);
 		pr_buffer_str(attention, attention->size > 0 ? "," : "");
 		pr_buffer_json_string(attention, rt_bytes_str(warning));

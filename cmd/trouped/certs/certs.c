@@ -38,11 +38,11 @@ static rt_err certs_read_open(
 {
 	struct stat file;
 	if (fstat(fd, &file) != 0 || !S_ISREG(file.st_mode)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%s is not a plain file", path);
+		return rt_errinfo_set(info, RT_E_INVAL, "%s is not a regular file", path);
 	}
 	size_t size = (size_t)file.st_size;
 	if (size > RT_TLS_PEM_BYTES) {
-		return rt_errinfo_set(info, RT_E_TOOLARGE, "%s has %zu bytes; at most %u are read",
+		return rt_errinfo_set(info, RT_E_TOOLARGE, "%s has %zu bytes, but the limit is %u",
 			path, size, RT_TLS_PEM_BYTES);
 	}
 	uint8_t *data = RT_MUST(calloc(1, size + 1));
@@ -128,8 +128,8 @@ static rt_err certs_open_identity(struct td_certs *certs, struct rt_errinfo *inf
 	certs->identity = rt_identity_new(pem);
 	rt_secret_free(pem);
 	if (certs->identity == NULL) {
-		return rt_errinfo_set(
-			info, RT_E_CORRUPT, "%s/" IDENTITY " holds no key of Ed25519", certs->dir);
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"%s/" IDENTITY " does not contain an Ed25519 private key", certs->dir);
 	}
 	return err;
 }
@@ -200,7 +200,7 @@ rt_err td_certs_install(struct td_certs *certs, const struct rt_tls_settings *se
 	uv_mutex_unlock(&certs->lock);
 	certs->warned_ms = 0;
 	certs_format_time(own.until_ms, until);
-	rt_log(RT_LOG_INFO, "tls", "shows a certificate for %s until %s, of the authority %s",
+	rt_log(RT_LOG_INFO, "tls", "using a certificate for %s, valid until %s, from the CA %s",
 		own.names, until, active.fingerprint);
 	return RT_OK;
 }
@@ -284,7 +284,7 @@ static void certs_refresh(struct td_certs *certs)
 			     : td_cluster_ca_refresh(certs, &info);
 	if (err != RT_OK && err != RT_E_AGAIN && strcmp(certs->reported, info.text) != 0) {
 		rt_log(RT_LOG_WARN, "tls", "%s%s", info.text,
-			certs->active.ca != NULL ? "; the certificate stays as it is" : "");
+			certs->active.ca != NULL ? "; the current certificate stays in use" : "");
 	}
 	if (err != RT_E_AGAIN) {
 		snprintf(certs->reported, sizeof(certs->reported), "%s",
@@ -334,10 +334,11 @@ static void certs_announce(
 		bool cut_off = !holds && certs->config->security.certificate == NULL &&
 			       !certs->config->security.lenient;
 		rt_log(RT_LOG_WARN, "tls",
-			"the keys of this node are not settled with its cluster: %s%s", info.text,
-			cut_off ? ". A member gets the authority while all nodes run with "
-				  "--insecure-listen-anywhere, or as a copy of "
-				  "tls/" TD_CERTS_AUTHORITY " of another"
+			"cannot sync this node's identity key and CA with its cluster yet: %s%s",
+			info.text,
+			cut_off ? ". A member receives the CA while all nodes run with "
+				  "--insecure-listen-anywhere, or you can copy "
+				  "tls/" TD_CERTS_AUTHORITY " from another member"
 				: "");
 	}
 }
@@ -387,7 +388,8 @@ static rt_err certs_build(struct td_certs *certs, struct rt_errinfo *info)
 {
 	const struct td_config *config = certs->config;
 	if (config->writes && !config->create && !sh_node_has_data(config->data)) {
-		return rt_errinfo_set(info, RT_E_NOTFOUND, "no store in %s", config->data);
+		return rt_errinfo_set(
+			info, RT_E_NOTFOUND, "no store in %s, and --create is no", config->data);
 	}
 	RT_TRY(config->security.certificate != NULL ? td_cert_files_refresh(certs, info)
 						    : td_cluster_ca_open(certs, info));
@@ -396,7 +398,9 @@ static rt_err certs_build(struct td_certs *certs, struct rt_errinfo *info)
 	}
 	certs->join_ca = certs_join_ca(certs);
 	certs->running = uv_thread_create(&certs->thread, certs_run, certs) == 0;
-	return certs->running ? RT_OK : rt_errinfo_set(info, RT_E_NOMEM, "tls: no thread");
+	return certs->running ? RT_OK
+			      : rt_errinfo_set(info, RT_E_NOMEM,
+					"tls: cannot start the thread that renews the certificate");
 }
 
 rt_err td_certs_open(const struct td_config *config, const char *feed, struct td_certs **out,
@@ -504,7 +508,9 @@ void td_certs_leave(struct td_certs *certs)
 {
 	struct rt_errinfo info = {0};
 	if (certs != NULL && ps_file_remove(certs->dir, TD_CERTS_AUTHORITY, &info) != RT_OK) {
-		rt_log(RT_LOG_ERROR, "tls", "the authority's key is still here: %s", info.text);
+		rt_log(RT_LOG_ERROR, "tls",
+			"cannot delete the CA's private key after leaving the cluster: %s",
+			info.text);
 	}
 }
 

@@ -121,9 +121,9 @@ rt_err td_cluster_ca_adopt(struct td_certs *certs, const char *authority, struct
 	char *made = NULL;
 	if (authority == NULL && certs->authority == NULL) {
 		authority = made = rt_ca_generate(rt_clock_wall_ms());
-		rt_log(RT_LOG_INFO, "tls", "made the authority of this cluster");
+		rt_log(RT_LOG_INFO, "tls", "created the CA of this cluster");
 	} else if (authority != NULL && rt_ca_check(authority, info) != RT_OK) {
-		return rt_errinfo_wrap(info, RT_E_PROTO, "the authority that a member gave");
+		return rt_errinfo_wrap(info, RT_E_PROTO, "the CA received from a cluster member");
 	}
 	rt_err err = authority == NULL ? RT_OK
 				       : td_certs_save(certs, TD_CERTS_AUTHORITY, authority, info);
@@ -163,7 +163,8 @@ static rt_err cluster_ca_certified(struct td_certs *certs, const char *key,
 	const char *chain = json_string_value(json_object_get(reported, "chain"));
 	json_int_t life_ms = json_integer_value(json_object_get(reported, "lifetimeMs"));
 	char *text = chain == NULL || life_ms <= 0 ? NULL : rt_secret_concat(key, chain);
-	rt_err err = text == NULL ? rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read")
+	rt_err err = text == NULL ? rt_errinfo_set(info, RT_E_PROTO,
+					    "the response has no valid chain and lifetime")
 				  : cluster_ca_install(certs, text, "", (uint64_t)life_ms, info);
 	rt_secret_free(text);
 	json_decref(reported);

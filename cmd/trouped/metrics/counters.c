@@ -428,19 +428,20 @@ void td_counters_expose(
 		void (*expose)(const struct td_counters *, enum part, struct td_exposition *);
 		enum part part;
 	} families[] = {
-		{"troupe_requests_total", "Calls that this node has answered to its clients.",
+		{"troupe_requests_total", "Calls from clients that this node has completed.",
 			counters_expose_calls, COUNTS},
-		{"troupe_request_errors_total",
-			"Calls that were answered with another code than OK.",
+		{"troupe_request_errors_total", "Calls that ended with a code other than OK.",
 			counters_expose_calls, ERRORS},
-		{"troupe_request_failures_total", "Errors that are not the fault of the caller.",
+		{"troupe_request_failures_total",
+			"Calls that failed through no fault of the caller.",
 			counters_expose_failures, COUNTS},
-		{"troupe_request_duration_seconds", "From the arrival of a call to its answer.",
-			counters_expose_calls, TIMES},
-		{"troupe_http_requests_total", "HTTP requests that have got a response.",
+		{"troupe_request_duration_seconds",
+			"Time from the arrival of a call to its response.", counters_expose_calls,
+			TIMES},
+		{"troupe_http_requests_total", "HTTP requests that received a response.",
 			counters_expose_routes, COUNTS},
 		{"troupe_http_request_duration_seconds",
-			"From the header of a request to that of its response.",
+			"Time from the headers of an HTTP request to the headers of its response.",
 			counters_expose_routes, TIMES},
 	};
 	for (size_t i = 0; i < sizeof(families) / sizeof(families[0]); i++) {

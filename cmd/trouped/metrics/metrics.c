@@ -147,7 +147,7 @@ static void metrics_answer(struct ac_calls *calls, struct pr_buffer *text)
 	for (struct ac_call *call; (call = ac_calls_take(calls)) != NULL;) {
 		if (text->failed) {
 			ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL,
-				"the metrics take more than 16 MiB, or than there is memory");
+				"the metrics exceed 16 MiB, or the node is out of memory");
 		} else {
 			ac_call_payload(call, rt_bytes_of(text->data, text->size));
 		}
@@ -243,7 +243,7 @@ rt_err td_metrics_open(
 	metrics->runs = pthread_create(&metrics->thread, NULL, metrics_run, metrics) == 0;
 	if (!metrics->runs) {
 		td_metrics_free(metrics);
-		return rt_errinfo_set(info, RT_E_NOMEM, "metrics: no thread");
+		return rt_errinfo_set(info, RT_E_NOMEM, "cannot start the metrics thread");
 	}
 	*out = metrics;
 	return RT_OK;

@@ -20,7 +20,7 @@
 #define POLL_MS           100
 #define RETRY_AFTER_MAX_S 3600
 #define GRPC_PORT         "4317"
-#define GRPC_HINT         "Troupe sends OTLP over HTTP, which collectors take on port 4318"
+#define GRPC_HINT         "Troupe sends OTLP over HTTP, which collectors accept on port 4318"
 #define TOKEN             "!#$%&'*+-./^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 /* ---- the URL ---- */
@@ -55,9 +55,8 @@ static rt_err collector_read_url(CURLU *url, const char *text, struct rt_errinfo
 	rt_err err = RT_OK;
 	if (user != NULL || (code != CURLUE_OK && strchr(text, '@') != NULL)) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
-			"otlp: a name or password stands in the URL, where other users can read "
-			"it; "
-			"put Authorization into OTEL_EXPORTER_OTLP_HEADERS");
+			"otlp: the URL contains a user name or password, which other users could "
+			"read; put Authorization into OTEL_EXPORTER_OTLP_HEADERS");
 	} else if (code != CURLUE_OK || scheme == NULL ||
 		   (strcmp(scheme, "http") != 0 && strcmp(scheme, "https") != 0)) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
@@ -136,7 +135,8 @@ static const char *collector_pair(
 	int size = 0;
 	char *value = RT_MUST(curl_easy_unescape(collector->easy, escaped, 0, &size));
 	const char *wrong = key[0] == '\0' || key[strspn(key, TOKEN)] != '\0'
-				    ? "its name is empty, or has a blank, a quote or the like"
+				    ? "its name is empty, or has whitespace, a quote or another "
+				      "invalid character"
 				    : NULL;
 	for (int i = 0; i < size; i++) {
 		if ((unsigned char)value[i] < ' ' || value[i] == 0x7f) {
@@ -165,10 +165,11 @@ static rt_err collector_pairs(struct td_collector *collector, const char *name,
 		}
 	}
 	free(all);
-	return wrong == NULL ? RT_OK
-			     : rt_errinfo_set(info, RT_E_INVAL,
-				       "%s: expected name=value,name=value, but of item %u %s",
-				       name, number, wrong);
+	return wrong == NULL
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_INVAL,
+				 "%s: expected name=value,name=value, but item %u is invalid: %s",
+				 name, number, wrong);
 }
 
 static void collector_header(struct td_collector *collector, const char *key, const char *value)
@@ -324,7 +325,7 @@ static void collector_explain_failure(struct td_collector *collector, CURLcode c
 {
 	char cause[CURL_ERROR_SIZE];
 	snprintf(cause, sizeof(cause), "%s",
-		collector->starved          ? "the node has no descriptor to spare (ulimit -n)"
+		collector->starved          ? "the node has no free file descriptor (ulimit -n)"
 		: collector->why[0] != '\0' ? collector->why
 					    : curl_easy_strerror(code));
 	/* A gRPC server opens with a frame of HTTP/2, which libcurl takes for HTTP/0.9. */
@@ -345,8 +346,8 @@ static rt_err collector_judge_response(struct td_collector *collector)
 	curl_easy_getinfo(collector->easy, CURLINFO_RETRY_AFTER, &after_s);
 	/* Over TLS libcurl speaks HTTP/2, and gRPC reports even errors with the status 200. */
 	bool grpc = type != NULL && strncasecmp(type, "application/grpc", 16) == 0;
-	snprintf(collector->why, sizeof(collector->why), "it answers with HTTP status %ld%s",
-		status,
+	snprintf(collector->why, sizeof(collector->why),
+		"the collector responds with HTTP status %ld%s", status,
 		grpc                   ? "; this is a gRPC port. " GRPC_HINT
 		: collector->grpc_port ? "; port " GRPC_PORT " is for gRPC. " GRPC_HINT
 				       : "");

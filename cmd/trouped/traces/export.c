@@ -53,16 +53,17 @@ static void export_note(struct td_traces *traces, rt_err err, uint32_t count)
 	uv_mutex_unlock(&traces->lock);
 	if (err != RT_OK && !failed_before) {
 		rt_log(RT_LOG_WARN, "traces",
-			"cannot send spans to %s: %s. Calls go on; spans may be lost until it "
-			"takes "
-			"them",
+			"cannot send spans to %s: %s. Calls are not affected, but spans may be "
+			"lost until the collector recovers",
 			collector->shown, collector->why);
 	} else if (err == RT_OK && failed_before) {
-		rt_log(RT_LOG_INFO, "traces", "%s takes spans again; %" PRIu64 " are lost so far",
+		rt_log(RT_LOG_INFO, "traces",
+			"%s accepts spans again; %" PRIu64 " spans were lost so far",
 			collector->shown, dropped);
 	} else if (err == RT_OK && dropped > 0 && !traces->said_full) {
 		rt_log(RT_LOG_WARN, "traces",
-			"spans come faster than %s takes them, and some are dropped: sample fewer",
+			"spans are created faster than %s accepts them, so some are dropped; "
+			"sample fewer requests",
 			collector->shown);
 	}
 	traces->said_full = traces->said_full || dropped > 0;

@@ -119,14 +119,14 @@ static uint32_t said_at(const char *status)
 
 static void elections_and_starts_are_no_lost_majority(void **state)
 {
-	const char *none = "{'workers':[{'leaderless':0},{'leaderless':3}]}";
-	const char *all = "{'workers':[{'leaderless':0}]}";
+	const char *none = "{'threads':[{'leaderless':0},{'leaderless':3}]}";
+	const char *all = "{'threads':[{'leaderless':0}]}";
 	(void)state;
 	assert_int_equal(said_at(none), 30);
 	assert_int_equal(look_at(all, 0), 0);
 	assert_int_equal(said_at(none), 7);
 	expect(TD_MAJORITY_LOST, "though all nodes can be reached");
-	assert_int_equal(look_at("{}", 0), 1); /* The workers have not said otherwise. */
+	assert_int_equal(look_at("{}", 0), 1); /* The shard threads have not said otherwise. */
 	assert_int_equal(look_at(all, 0), 0);
 	strcpy(subject.cut_off, "n2");
 	assert_int_equal(said_at(none), 4);
@@ -345,22 +345,22 @@ static void a_replica_that_catches_up_is_not_slow(void **state)
 
 static void timers_are_stuck_if_it_lasts_and_effects_at_once(void **state)
 {
-	const char *calm = "{'workers':[{'timers':{'fired':9,'lateMs':59999,'inMemory':5}}]}";
+	const char *calm = "{'threads':[{'timers':{'fired':9,'lateMs':59999,'inMemory':5}}]}";
 	(void)state;
 	assert_int_equal(said_at(calm), NEVER);
 	assert_int_equal(
-		said_at("{'workers':[{'timers':{'failing':2,'lateMs':70000,'error':'gone'}},"
+		said_at("{'threads':[{'timers':{'failing':2,'lateMs':70000,'error':'gone'}},"
 			"{'timers':{'failing':1,'error':'x'}},{'timers':{'error':''}}]}"),
 		6);
 	expect(TD_TIMERS_STUCK, "3 of them (gone)");
-	assert_int_equal(look_at("{}", 0), 1); /* The workers have not said otherwise. */
+	assert_int_equal(look_at("{}", 0), 1); /* The shard threads have not said otherwise. */
 	assert_int_equal(look_at(calm, 0), 0);
 	assert_int_equal(
-		said_at("{'workers':[{'timers':{'lateMs':61000}},{'timers':{'lateMs':5}}]}"), 6);
+		said_at("{'threads':[{'timers':{'lateMs':61000}},{'timers':{'lateMs':5}}]}"), 6);
 	expect(TD_TIMERS_STUCK, "fire 61 s late");
-	assert_int_equal(look_at("{'workers':[{'timers':{'unsent':1}},{'timers':{}}]}", 0), 1);
+	assert_int_equal(look_at("{'threads':[{'timers':{'unsent':1}},{'timers':{}}]}", 0), 1);
 	expect(TD_EFFECTS_UNSENT, "--effects-allow");
-	assert_int_equal(look_at("{'workers':[{'timers':{'parked':2}},{'timers':{}}]}", 0), 1);
+	assert_int_equal(look_at("{'threads':[{'timers':{'parked':2}},{'timers':{}}]}", 0), 1);
 	expect(TD_EFFECTS_PARKED, ": troupe effects retry --all");
 }
 
