@@ -430,7 +430,7 @@ class Starts(Case):
         os.chmod(shared, 0o644)
         for words, said in ((["--roles", "write,effects"], "no effect is sent without --effects-allow"),
                             (["--effects-secrets", shared], "no effect is sent without --effects-allow"),
-                            (["--roles", "write", *LOOPBACK], "has not the role effects"),
+                            (["--roles", "write", *LOOPBACK], "lacks the role effects"),
                             (["--roles", "effects", *LOOPBACK], "--feed"),
                             (["--effects-allow", "a,http://b"], 'found "http://b"'),
                             (["--effects-secrets", shared, *LOOPBACK], "open to all users"),

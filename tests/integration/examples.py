@@ -53,7 +53,7 @@ class LeftOut(unittest.TestCase):
         folder = self.enterContext(tempfile.TemporaryDirectory())
         ended = subprocess.run([trouped(), "--data", folder + "/data", "--rpc", "tcp://127.0.0.1:0", "--examples", "no",
                                 "--projection", name], capture_output=True, text=True, timeout=60)
-        self.assertIn(f'there is none called "{name}"', ended.stderr)
+        self.assertIn(f'has a projection called "{name}"', ended.stderr)
 
 
 if __name__ == "__main__":

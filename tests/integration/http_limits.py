@@ -68,7 +68,7 @@ class BeforeTheWork(Case):
         for path in ("/v1/account/a/Deposit", "/v1/schedules/add"):
             said = self.ask(token, "POST " + path, "Transfer-Encoding: chunked")
             self.assertEqual(said.status, 403)
-            self.assertIn(b"lacks the right", said.text)
+            self.assertIn(b"lacks the permission", said.text)
 
     def test_a_route_that_reads_no_body_unpacks_none(self) -> None:
         self.assertEqual(ask(self.node, self.admin, "GET", "/v1/status", gzip.compress(bytes(1 << 20)),

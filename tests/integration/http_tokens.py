@@ -264,7 +264,7 @@ class Table(unittest.TestCase):
                 self.assertEqual("Set-Cookie" in response.headers,
                                  door.path == SESSION and door.method != "GET" and response.status < 300)
                 if response.status == 403:
-                    self.assertRegex(json.loads(text)["error"], 'lacks the right "(%s)' % (
+                    self.assertRegex(json.loads(text)["error"], 'lacks the permission "(%s)' % (
                         door.rights[0].split()[0].replace("write", "command|query|events|feed|view")
                         .replace("admin", "admin|cluster|process")))
 
@@ -326,7 +326,7 @@ class OneNode(unittest.TestCase):
         self.assertEqual(board.get(asked, X_Position="account|%s:99" % opened["accountId"]).status, 200,
                          "it cannot count the events of an entity")
         refused = shop.post(path, {"amount": 1}, X_Depends_On="notebook|notes:1")
-        self.assertEqual(refused.body, {"error": 'the token shop lacks the right "events notebook/notes"'})
+        self.assertEqual(refused.body, {"error": 'the token shop lacks the permission "events notebook/notes"'})
         events = json.loads(ask(self.node, self.admin, "GET", "/v1/account/%s/events" % opened["accountId"]).text)
         self.assertEqual([event["by"] for event in events["events"]], ["shop", "shop"])
         self.assertEqual(self.web("lost", "view transfers").get("/transfers/" + UUID).status, 404,

@@ -87,7 +87,7 @@ class SignedIn(unittest.TestCase):
         self.enter("hunter2")
         self.browser.until_text("#wrong-token", "not a token")
         self.enter(new_token())
-        self.browser.until_text("#wrong-token", "not one of this cluster")
+        self.browser.until_text("#wrong-token", "not known to this cluster")
         self.enter(self.node.token("pat", "read"))
         self.browser.until_text("#notes", "milk")
         self.assertEqual(self.browser.run("return document.cookie"), "")

@@ -390,11 +390,11 @@ class Options(unittest.TestCase):
             for words, text in (
                     (["--roles", "reader"], "roles: expected write, view or effects"),
                     (["--roles", "view"], "with --feed"),
-                    (["--roles", "view", "--feed", "tcp://127.0.0.1:1", "--projection", "none"], "makes no sense"),
+                    (["--roles", "view", "--feed", "tcp://127.0.0.1:1", "--projection", "none"], "cannot be used"),
                     (["--roles", "view", "--feed", "nonsense"], "feed: \"nonsense\" is not a URL"),
                     (["--roles", "view", "--feed", "tcp://127.0.0.1:1", "--join", "tcp://127.0.0.1:1"],
-                     "join: makes no sense"),
-                    (["--roles", "write", "--feed", "tcp://127.0.0.1:1"], "has not the view role"),
+                     "join: cannot be used"),
+                    (["--roles", "write", "--feed", "tcp://127.0.0.1:1"], "lacks the view role"),
                     (["--view", "oracle:x"], "view: expected sqlite:DIR or postgresql://")):
                 result = run_trouped("--data", directory + "/d", "--rpc", "tcp://127.0.0.1:0", *words)
                 self.assertEqual((result.code, text in result.err), (2, True), result.err)

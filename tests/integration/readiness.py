@@ -89,11 +89,11 @@ class Expiry(SafeCluster):
         texts = [pathlib.Path(path).read_text() for path in (leaf, short, company.ca)]
         chain.write_text("".join(texts))
         node = self.member("n1", "--tls-cert", str(chain), "--tls-key", leaf_key, "--tls-ca", str(ca)).start()
-        expect("the authority 'middle'", 2, True)
+        expect("the CA 'middle'", 2, True)
         chain.write_text("".join(texts) + reissued("middle", key, 900, "-CA", company.ca, "-CAkey", company.key))
         expect("the certificate of this node", 365, False)
         ca.write_text(reissued("company", company.key, 5))
-        expect("the authority 'company'", 5, True)
+        expect("the CA 'company'", 5, True)
 
         chain.write_text("not a certificate")
         status = self.until(lambda: (status := node.status())["tls"]["renewalError"] and status)

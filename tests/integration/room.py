@@ -69,7 +69,7 @@ class Room(unittest.TestCase):
 
     def test_budgets_beyond_the_limit_are_said(self) -> None:
         node = self.enterContext(Node(args=["--memory", "1000000G"]))
-        until(self, lambda: re.search(r"budgets add up to \d+ MiB, but this process may have \d+ MiB", node.log()))
+        until(self, lambda: re.search(r"budgets add up to \d+ MiB, but this process is limited to \d+ MiB", node.log()))
 
 
 if __name__ == "__main__":

@@ -368,9 +368,9 @@ def a_worker_that_never_comes_back(stage: Stage) -> None:
     stage.cause()
     ask = wire.encode_call(wire.query("faulty", "one", "Ask", {"bad": True}, stale=True), 1)
     stage.until("n3 answers it itself", lambda: "hangs" in n3.log() or not link.send(ask))
-    sentence = stage.seen("node_slow", "^On n3: A worker thread has not answered", [n1, n2])
+    sentence = stage.seen("node_slow", "^On n3: A shard thread has not responded", [n1, n2])
     stage.assertIn("node_slow", n3.alerts() or ())
-    stage.assertIn("A worker thread has not answered", n3.get("/v1/status")[1])
+    stage.assertIn("A shard thread has not responded", n3.get("/v1/status")[1])
     n3.change(older_s=30)
     stage.until("n3 is to be restarted", lambda: n3.get("/health/live")[0] == 503)
     stage.assertEqual(n3.get("/health/ready")[0], 503)
@@ -389,7 +389,7 @@ def too_many_calls(stage: Stage) -> None:
         for _ in range(256):
             link.send(poll)
         with stage.meanwhile(lambda: link.send(poll)):
-            sentence = stage.seen("overloaded", "^Calls are turned away as BUSY")
+            sentence = stage.seen("overloaded", "^Calls are rejected as BUSY")
             stage.assertEqual(wire.decode_answers(link.receive()[1])[0].code, wire.BUSY)
             stage.assertIn("n1", stage.obey(sentence))
     stage.ends()
@@ -464,7 +464,7 @@ def a_node_of_views_that_has_lost_its_feed(stage: Stage) -> None:
     stage.until("it knows its lag", lambda: '"lagEvents":0' in stage.shell("troupe status", n2.url))
     stage.cause()
     n1.kill9()
-    sentence = stage.seen("projection_stuck", "^The view bank_totals stands still, waiting for the feed")
+    sentence = stage.seen("projection_stuck", "^The view bank_totals is stalled, waiting for the feed")
     n1.start()
     stage.ends()
     stage.assertIn("bank_totals", stage.obey(sentence))
@@ -616,10 +616,10 @@ def a_certificate_that_ends(stage: Stage) -> None:
     stage.start()
     stage.cause()
     n1.change(ahead_s=70 * DAY_S)
-    stage.seen("certificate_ending", "^the certificate of this node ends at")
+    stage.seen("certificate_ending", "^the certificate of this node expires at")
     stage.cause()
     n1.change(ahead_s=91 * DAY_S)
-    stage.obey(stage.seen("certificate_ending", "^the certificate of this node has ended at"))
+    stage.obey(stage.seen("certificate_ending", "^the certificate of this node has expired at"))
     stage.ends()
 
 
@@ -651,7 +651,7 @@ def none_while_nodes_start_one_by_one_and_roll(stage: Stage) -> None:
 
 @incident
 def none_for_a_node_that_was_stopped_on_purpose(stage: Stage) -> None:
-    """It has been away for longer than one that was killed after it."""
+    """It has been unreachable for longer than one that was killed after it."""
     n4, n5 = stage.start(5, "--replication", "5")[3:]
     n4.terminate()
     stage.cause()

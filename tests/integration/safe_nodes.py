@@ -112,8 +112,8 @@ class Alone(SafeCluster):
         node.safety += ["--tls-lifetime", "3600"]
         self.assertNotIn("attention", node.restart().status())
         node.safety = ["--tls-cert", shutil.copy(node.file("node.pem"), self.folder + "/own.pem")]
-        self.assertIn("the certificate of this node ends at", node.restart().status()["attention"][0])
-        self.logs(node, "the certificate of this node ends at")
+        self.assertIn("the certificate of this node expires at", node.restart().status()["attention"][0])
+        self.logs(node, "the certificate of this node expires at")
         os.rename(fresh, self.folder + "/own.pem")
         self.until(lambda: "attention" not in node.status())
 
@@ -239,7 +239,7 @@ class Joining(SafeCluster):
         strangers = Company(self.folder, "strangers")
         for k, (options, said) in enumerate(((strangers.options("a"), "does not fit"),
                                              (company.options("b")[:4], "does not fit"),
-                                             (strangers.options("c")[:5] + [company.ca], "would not take it"))):
+                                             (strangers.options("c")[:5] + [company.ca], "would reject this certificate"))):
             self.ends(self.invited(f"other{k}", first, *options, invitation=invitation), 1, said)
         self.spread([first, self.invited("n4", first, *company.options("n4"), invitation=invitation).start()])
 

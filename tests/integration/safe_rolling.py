@@ -55,7 +55,7 @@ class FromOpenToSafe(SafeCluster):
     def test_with_one_authority_though_two_begin_together(self) -> None:
         one, two, three = self.open_cluster()
         self.roll({node: list(AUTO) for node in self.nodes}, [[three, two], [one]], one.file("ca.pem"))
-        self.assertEqual(sum(node.log().count("made the authority") for node in self.nodes), 1)
+        self.assertEqual(sum(node.log().count("created the CA") for node in self.nodes), 1)
 
     def test_with_certificates_of_a_company(self) -> None:
         company = Company(self.folder)
@@ -115,12 +115,12 @@ class Renewal(SafeCluster):
         for path, own in zip(Company(self.folder, "strangers").sign("foreign"), ("n2.pem", "n2.key")):
             os.rename(path, f"{self.folder}/{own}")
         mount("mounted2")
-        self.logs(one, "the certificate stays as it is")
-        self.logs(two, "other nodes would not take the new one")
+        self.logs(one, "the current certificate stays in use")
+        self.logs(two, "other nodes would reject the new certificate")
         self.assertEqual([name_of(one), name_of(two)], ["n1", "n2"])
         shutil.copy(key, f"{self.folder}/n1.key")
         self.until(lambda: [name_of(one), name_of(three)] == ["second", "mounted2"])
-        self.assertEqual(two.log().count("the certificate stays as it is"), 1)
+        self.assertEqual(two.log().count("the current certificate stays in use"), 1)
 
         for path, own in zip(company.sign("third"), ("n2.pem", "n2.key")):
             os.rename(path, f"{self.folder}/{own}")

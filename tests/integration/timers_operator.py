@@ -238,7 +238,7 @@ class Operator(unittest.TestCase):
         with Web(self.node, token=self.node.token("oncall", "operate")) as oncall:
             for path, body in (("/v1/schedules/add", new), ("/v1/$timers/all/Add", dict(
                     new, entity="account/tick", payload="{}"))):
-                self.assertIn('lacks the right "command account/tick Deposit"', oncall.post(path, body)["error"])
+                self.assertIn('lacks the permission "command account/tick Deposit"', oncall.post(path, body)["error"])
             self.assertEqual(self.web.post("/v1/schedules/add", new).status, 200)
             until(self, lambda: self.balance("tick") > 0)
             self.assertEqual(oncall.post("/v1/schedules/pause?name=tick")["schedules"][0]["state"], "paused")

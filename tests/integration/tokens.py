@@ -228,7 +228,7 @@ class OneNode(unittest.TestCase):
                            (call(wire.PROJECTION, name="pause", payload={"projection": "bank_totals"}),
                             "projection bank_totals")]:
             answer = client.send_batch([one])[0]
-            self.assertEqual((answer.code, answer.error), (FORBIDDEN, 'the token narrow lacks the right "%s"' % lacks))
+            self.assertEqual((answer.code, answer.error), (FORBIDDEN, 'the token narrow lacks the permission "%s"' % lacks))
 
     def test_no_schedule_and_no_effect_goes_beyond_the_rights_of_its_maker(self) -> None:
         def add(entity: str, command: str) -> wire.Call:
@@ -417,7 +417,7 @@ class Guessing(unittest.TestCase):
             guesser.link.socket.sendall(b"".join(struct.pack(">QI", 4 + len(m), 1 << 31) + m for m in messages))
             second, first = (wire.decode_answers(guesser.link.receive()[1])[0] for _ in messages)
             self.assertEqual((first.code, second.code), (UNAUTHENTICATED, BUSY))
-            self.assertIn("has shown a wrong token", second.error)
+            self.assertIn("has sent a wrong token", second.error)
             self.assertEqual(ask(node, good, call(wire.STATUS)).code, OK)
             for _ in range(20):  # It stops while some wait.
                 guesser.link.send(wire.encode_call(call(wire.TYPES), 1) + chunk(2, new_token()))

@@ -237,7 +237,7 @@ class Exported(unittest.TestCase):
         until(self, lambda: len(collector.posts) >= 2)
         collector.status = 200
         collector.of(trace, 2)
-        until(self, lambda: "takes spans again" in self.node.log())
+        until(self, lambda: "accepts spans again" in self.node.log())
         self.assertEqual(self.node.log().count("HTTP status 503"), 1)
         self.assertNotIn("secret", self.node.log())
         until(self, lambda: web.get("/v1/status")["traces"] == {"sent": 2, "dropped": 0, "failing": False})
@@ -309,7 +309,7 @@ class Exported(unittest.TestCase):
                 (["--otlp", "localhost:4318"], {}, 'expected http://HOST:4318 or https://..., found "localhost:4318"'),
                 (["--otlp", "ftp://localhost"], {}, "expected http://"),
                 (["--otlp", "http://me:secret@localhost"], {}, "put Authorization into " + headers),
-                (["--otlp-sample", "10"], {}, "say with --otlp"),
+                (["--otlp-sample", "10"], {}, "requires --otlp"),
                 (good, {headers: "a=b,Authorization: secret"}, headers + ": expected name=value,name=value"),
                 (good, {headers: "a=secret%0d%0aHost: x"}, "item 1 its value has a control character"),
                 (good, {"OTEL_EXPORTER_OTLP_CERTIFICATE": folder + "/none"}, "cannot read")):

@@ -306,7 +306,7 @@ void td_auth_deny(struct td_auth *auth, const struct td_caller *caller, struct a
 		(void)td_authorize_call(principal, &call->in, missing);
 		td_audit_sanitize(rt_bytes_str(missing), text, sizeof(text));
 		ac_call_fail(call, TROUPE__CODE__CODE_FORBIDDEN,
-			"the token %s lacks the right \"%s\"", principal->token->name, text);
+			"the token %s lacks the permission \"%s\"", principal->token->name, text);
 	}
 	td_auth_audit_denied_call(auth, caller, &call->in, &call->out);
 }

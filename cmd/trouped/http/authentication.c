@@ -166,7 +166,7 @@ void td_http_auth_forbid(struct td_request *request, const char *permission)
 {
 	char text[400];
 	const char *name = td_caller_name(&request->identity.caller);
-	snprintf(text, sizeof(text), "the token %s lacks the right \"%s\"",
+	snprintf(text, sizeof(text), "the token %s lacks the permission \"%s\"",
 		name == NULL ? "" : name, permission);
 	http_auth_reject_text(request, TROUPE__CODE__CODE_FORBIDDEN, text);
 }

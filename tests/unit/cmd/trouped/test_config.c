@@ -139,14 +139,14 @@ static void refuses_a_line_that_could_mean_two_things(void **state)
 	assert_says(":1: the closing \" is missing");
 	write_file("data = 'a' b\n");
 	assert_err(READ("--config", path), RT_E_INVAL);
-	assert_says("behind the closing ', found \"b\"");
+	assert_says("after the closing ', found \"b\"");
 	write_file("data = # where?\n");
 	assert_err(READ("--config", path), RT_E_INVAL);
 	assert_says("a value is missing");
 	write_file("data = a\x07"
 		   "b\n");
 	assert_err(READ("--config", path), RT_E_INVAL);
-	assert_says("the byte 0x07 stands in the value, at character 2");
+	assert_says("control character 0x07 at position 2");
 }
 
 /* Shells replace these; files and --data=... reach us as they are. */
@@ -163,7 +163,7 @@ static void a_path_may_begin_in_the_home_folder(void **state)
 	assert_string_equal(config.data, "/home/ann");
 	write_file("data = $HOME/store\n");
 	assert_err(READ("--config", path), RT_E_INVAL);
-	assert_says(":1: data: \"$HOME/store\": variables are not replaced");
+	assert_says(":1: data: \"$HOME/store\": variables are not expanded");
 }
 
 /* Who had such a file found the data in a folder that was called like the whole line. */
@@ -227,7 +227,7 @@ static void refuses_values_that_make_no_sense(void **state)
 	assert_err(READ("--passivate", "0"), RT_E_INVAL);
 	assert_says("--passivate: expected at least 1s, found \"0\"");
 	assert_err(READ("--journal", "63K"), RT_E_INVAL);
-	assert_says("--journal: 63K is too small; at least 65536");
+	assert_says("--journal: 63K is too small; it must be at least 65536");
 	assert_err(READ("--journal", "64K"), RT_OK);
 	assert_err(READ("--snapshot-every", "0"), RT_E_INVAL);
 	assert_err(READ("--memory", "0"), RT_E_INVAL);
@@ -324,7 +324,7 @@ static void an_address_for_everybody_needs_one_that_can_be_called(void **state)
 	assert_string_equal(config.cluster, "tcp://0.0.0.0:7471");
 	assert_string_equal(config.advertise_rpc, "tcp://n1:7470");
 	assert_err(READ("--advertise-cluster", "tcp://0.0.0.0:7471"), RT_E_INVAL);
-	assert_says("advertise-cluster: nobody can call");
+	assert_says("is a wildcard address");
 	assert_err(READ("--advertise-rpc", "tcp://n1:0"), RT_E_INVAL);
 	assert_says("advertise-rpc: tcp://n1:0 has no port");
 	assert_err(READ("--advertise-rpc", "n1"), RT_E_INVAL);
@@ -373,7 +373,7 @@ static void a_heartbeat_comes_twice_within_an_election_timeout(void **state)
 	assert_says("less than half");
 	assert_err(READ("--heartbeat-ms", "500"), RT_E_INVAL);
 	assert_err(READ("--replication", "0"), RT_E_INVAL);
-	assert_says("--replication: 0 is too small; at least 1");
+	assert_says("--replication: 0 is too small; it must be at least 1");
 	assert_err(READ("--replication", "6"), RT_E_INVAL);
 	assert_says("at most 5");
 }
@@ -384,9 +384,9 @@ static void a_name_is_no_number(void **state)
 	assert_err(READ("--name", "rack-2.n1_a"), RT_OK);
 	assert_string_equal(config.name, "rack-2.n1_a");
 	assert_err(READ("--name", "12"), RT_E_INVAL);
-	assert_says("name: not a number, found \"12\"");
+	assert_says("name: must not be a number, found \"12\"");
 	assert_err(READ("--name", "a b"), RT_E_INVAL);
-	assert_says("name: letters, digits");
+	assert_says("name: must have only letters, digits");
 	assert_err(
 		READ("--name", "12345678901234567890123456789012345678901234567890123456789012345"
 			       "x"),
@@ -427,16 +427,16 @@ static void a_node_has_views_when_something_is_said_of_them(void **state)
 	assert_err(READ("--projection", "none"), RT_OK);
 	assert_true(config.no_projections);
 	assert_err(READ("--projection", "none", "--projection", "a"), RT_E_INVAL);
-	assert_says("none, or names");
+	assert_says("none cannot be combined");
 	assert_err(READ("--roles", "write", "--projection", "a"), RT_E_INVAL);
-	assert_says("has not the view role");
+	assert_says("lacks the view role");
 }
 
 static void a_view_node_is_told_where_events_come_from(void **state)
 {
 	(void)state;
 	assert_err(READ("--roles", "view"), RT_E_INVAL);
-	assert_says("say from which with --feed");
+	assert_says("name them with --feed");
 	assert_err(READ("--roles", "view", "--feed", "tcp://a:1,tcp://b:2"), RT_OK);
 	assert_false(config.writes);
 	assert_int_equal(config.feed.count, 2);
@@ -444,10 +444,10 @@ static void a_view_node_is_told_where_events_come_from(void **state)
 	assert_says("feed: \"a\" is not a URL");
 	assert_err(
 		READ("--roles", "view", "--feed", "tcp://a:1", "--join", "tcp://a:1"), RT_E_INVAL);
-	assert_says("join: makes no sense with the view role only");
+	assert_says("join: cannot be used on a node with the view role only");
 	assert_err(
 		READ("--roles", "view", "--feed", "tcp://a:1", "--projection", "none"), RT_E_INVAL);
-	assert_says("projection none: makes no sense");
+	assert_says("projection none: cannot be used");
 }
 
 static void no_password_is_shown(void **state)
@@ -550,7 +550,7 @@ static void threads_has_the_old_name_workers(void **state)
 
 	write_file("threads = 4\nworkers = 5\n");
 	assert_err(READ("--config", path), RT_E_INVAL);
-	assert_says("workers: line 1 says \"4\" already");
+	assert_says("workers: line 1 already sets this key to \"4\"");
 }
 
 static void the_help_is_grouped_and_fits_100_columns(void **state)

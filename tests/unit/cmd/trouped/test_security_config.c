@@ -57,11 +57,11 @@ static void an_invitation_is_read_as_it_is_pasted_and_never_shown(void **state)
 		free(printed);
 	}
 	assert_refused(READ(JOIN, "--invite=" TOKEN), "found 55 characters without a dot");
-	assert_refused(READ(JOIN, "--invite=" TOKEN ".ab"), "behind the dot, found 2 characters");
-	assert_refused(READ(JOIN, "--invite=troupe_abcdef01." DIGITS), "in front of the dot");
+	assert_refused(READ(JOIN, "--invite=" TOKEN ".ab"), "after the dot, found 2 characters");
+	assert_refused(READ(JOIN, "--invite=troupe_abcdef01." DIGITS), "before the dot");
 	assert_refused(READ("--invite=" INVITATION), "without --join");
 	assert_refused(READ(JOIN, "--invit=" INVITATION), "did you mean --invite?");
-	assert_refused(READ(JOIN, (INVITATION)), "unexpected word");
+	assert_refused(READ(JOIN, (INVITATION)), "unexpected argument");
 	assert_refused(READ("--join=" INVITATION), "join");
 }
 
@@ -73,9 +73,9 @@ static void other_machines_need_both_encryption_and_tokens(void **state)
 	assert_refused(
 		READ("--tls", "auto", "--rpc", FAR, "--tokens", "optional"), "would need no token");
 	assert_true(config.security.exposed);
-	assert_refused(READ("--tls", "auto", "--rpc", "tcp://192.0.2.1:7470"), "nothing there");
-	assert_refused(READ("--tls", "auto", "--rpc", "ws://192.0.2.1:7470/"), "nothing there");
-	assert_refused(READ("--tokens", "required", "--http", "192.0.2.1:80"), "nothing there");
+	assert_refused(READ("--tls", "auto", "--rpc", "tcp://192.0.2.1:7470"), "not be encrypted");
+	assert_refused(READ("--tls", "auto", "--rpc", "ws://192.0.2.1:7470/"), "not be encrypted");
+	assert_refused(READ("--tokens", "required", "--http", "192.0.2.1:80"), "not be encrypted");
 	assert_refused(READ("--rpc", "tls+tcp://127.0.0.1:7470"), "needs --tls auto");
 	assert_false(config.security.exposed);
 	assert_refused(READ("--tls", "auto", "--tls-name", "*.example"), "tls-name: expected");

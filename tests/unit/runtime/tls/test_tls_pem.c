@@ -109,11 +109,13 @@ static void says_what_a_file_holds_instead(void **state)
 	(void)state;
 	const struct rt_bytes pem = rt_bytes_str(node.pem), key = rt_bytes_str(node.key_pem);
 	refused(key, pem,
-		"the certificate: it holds no CERTIFICATE, but in line 1 a block PRIVATE KEY");
-	refused(pem, pem, "the key: it holds no PRIVATE KEY, but in line 1 a block CERTIFICATE");
-	refused(rt_bytes_str(""), key, "the certificate: it is empty");
+		"the certificate: the file contains no CERTIFICATE, but in line 1 a block PRIVATE "
+		"KEY");
+	refused(pem, pem,
+		"the key: the file contains no PRIVATE KEY, but in line 1 a block CERTIFICATE");
+	refused(rt_bytes_str(""), key, "the certificate: the file is empty");
 	refused(rt_bytes_str("<html>"), key, "none of its 6 bytes");
-	refused(pem, rt_bytes_str(authority.key_pem), "'n1' was made for another key");
+	refused(pem, rt_bytes_str(authority.key_pem), "'n1' does not match the private key");
 	refused(saved("\n\n%.200s", node.pem), key, "line 3 is cut off");
 	refused(saved("%.200s\n%s", authority.pem, node.pem), key, "line 1 is cut off");
 	refused(saved("%.100s%s%s", authority.pem, authority.pem + 104, node.pem), key,

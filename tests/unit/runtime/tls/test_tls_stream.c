@@ -278,7 +278,7 @@ static void ends_one_who_only_changes_keys(void **state)
 		change_keys(pair.other);
 	}
 	assert_int_equal(SSL_write(pair.other, "behind", 6), 6);
-	expect_end(pair.server, RT_TLS_BROKEN, "more than 32 messages");
+	expect_end(pair.server, RT_TLS_BROKEN, "more than 32 TLS control messages");
 	pair_close(&pair);
 }
 

@@ -36,7 +36,7 @@ static void checks_names_and_addresses(void **state)
 		expect(pair_of(node_tls, false, client_tls, bad[i]), RT_TLS_BAD_CERTIFICATE, why);
 	}
 	expect(pair_of(node_tls, false, client_tls, ""), RT_TLS_BAD_CERTIFICATE,
-		"no certificate can be for ''");
+		"'' is not a valid host name");
 	struct papers wide = papers_make((struct wanted){
 		.name = "wide", .issuer = &authority, .hosts = "DNS:*.a.example,DNS:x.b.example"});
 	expect(pair_with_server(client_tls, "n.a.example", &wide), RT_TLS_OPEN, NULL);
@@ -168,11 +168,11 @@ static void says_when_a_certificate_is_valid(void **state)
 	struct papers heir = papers_make((struct wanted){.name = "heir", .issuer = &dead});
 	struct rt_tls *pinned = papers_tls(NULL, NULL, dead.fingerprint);
 	expect(pair_with_server(client_tls, NULL, &old), RT_TLS_BAD_CERTIFICATE,
-		"its certificate expired on 2001-09-09 at 01:46:40 UTC");
+		"the peer's certificate expired on 2001-09-09 at 01:46:40 UTC");
 	expect(pair_with_server(client_tls, NULL, &early), RT_TLS_BAD_CERTIFICATE,
 		"only on 2100-01-01");
 	expect(sending(pair_with_server(pinned, NULL, &heir), &dead), RT_TLS_BAD_CERTIFICATE,
-		"the authority of its certificate expired on 2001");
+		"the CA of the peer's certificate expired on 2001");
 	rt_tls_free(pinned);
 	papers_done(&old);
 	papers_done(&early);

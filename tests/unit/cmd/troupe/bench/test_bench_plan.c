@@ -189,7 +189,7 @@ static void comments_and_quotes_do_not_become_part_of_the_ids(void **state)
 	assert_true(
 		rt_bytes_equal(plan->mix.load.at[0].payload.text, rt_bytes_str("{\"a\":\" ; \"}")));
 	BAD(":1: prefix: the value has \" //\"", "--plan", SAVED("prefix = a- // of ids"));
-	BAD(":2: prefix: it is not UTF-8", "--plan", SAVED("# caf\xe9\nprefix = caf\xe9"));
+	BAD(":2: prefix: the value is not UTF-8", "--plan", SAVED("# caf\xe9\nprefix = caf\xe9"));
 }
 
 /* Whatever is accepted gives calls within their room, at times within the stages. */

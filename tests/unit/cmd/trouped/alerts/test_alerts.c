@@ -217,7 +217,7 @@ static void a_node_of_views_alone_misses_its_feed_soon(void **state)
 	assert_int_equal(said_at(blind), NEVER); /* starting */
 	assert_int_equal(look_at(well, 0), 0);
 	assert_int_equal(said_at(blind), 2);
-	expect(TD_PROJECTION_STUCK, "waiting for the feed (no answer)");
+	expect(TD_PROJECTION_STUCK, "waiting for the feed (no response)");
 	subject.node = 1;
 	assert_int_equal(said_at(blind), NEVER);
 }
