@@ -195,7 +195,7 @@ static void derive_http(struct td_config *config)
 	RT_ASSERT(size >= 0);
 }
 
-/* ---- as they were meant ---- */
+/* ---- normalizing URLs ---- */
 
 static rt_err address_clean(const char *name, char **url, struct rt_errinfo *info)
 {
@@ -269,8 +269,7 @@ static rt_err address_drop_tls(
 	return RT_OK;
 }
 
-/* The lines of an open cluster go on working: a lenient port speaks both, and a member of a safe
- * cluster nothing but TLS. */
+/* Adds or drops "tls+", so that an open cluster's command lines keep working after TLS is enabled. */
 static rt_err derive_schemes(struct td_config *config, struct rt_errinfo *info)
 {
 	const struct td_config_security *security = &config->security;
@@ -375,8 +374,7 @@ static rt_err check_advertised(const char *name, const char *url, struct rt_erri
 	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "%s", name);
 }
 
-/* A node that is or will be one of several says how it is reached: addresses for everybody say
- * nothing to others. */
+/* A cluster member must advertise addresses that others can connect to, not wildcards. */
 static rt_err check_reachable(const struct td_config *config, struct rt_errinfo *info)
 {
 	bool loopback = true;

@@ -136,7 +136,7 @@ static const struct troupe_aggregate *first_type(const struct ac_registry *regis
 	return NULL;
 }
 
-/* A blank, and the word as a shell reads it back. */
+/* Prints a space and the word, quoted for a shell. */
 static void print_word(const char *word, FILE *to)
 {
 	static const char plain[] =

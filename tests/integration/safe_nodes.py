@@ -239,7 +239,7 @@ class Joining(SafeCluster):
         strangers = Company(self.folder, "strangers")
         for k, (options, said) in enumerate(((strangers.options("a"), "does not fit"),
                                              (company.options("b")[:4], "does not fit"),
-                                             (strangers.options("c")[:5] + [company.ca], "would reject this certificate"))):
+                                             (strangers.options("c")[:5] + [company.ca], "would reject this"))):
             self.ends(self.invited(f"other{k}", first, *options, invitation=invitation), 1, said)
         self.spread([first, self.invited("n4", first, *company.options("n4"), invitation=invitation).start()])
 

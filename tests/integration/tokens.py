@@ -228,7 +228,8 @@ class OneNode(unittest.TestCase):
                            (call(wire.PROJECTION, name="pause", payload={"projection": "bank_totals"}),
                             "projection bank_totals")]:
             answer = client.send_batch([one])[0]
-            self.assertEqual((answer.code, answer.error), (FORBIDDEN, 'the token narrow lacks the permission "%s"' % lacks))
+            self.assertEqual((answer.code, answer.error),
+                             (FORBIDDEN, 'the token narrow lacks the permission "%s"' % lacks))
 
     def test_no_schedule_and_no_effect_goes_beyond_the_rights_of_its_maker(self) -> None:
         def add(entity: str, command: str) -> wire.Call:

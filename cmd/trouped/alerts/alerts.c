@@ -61,8 +61,8 @@ static void alerts_add_projections(const struct td_alerts *alerts, json_t *statu
 
 /* ---- adding the alerts to a status ---- */
 
-/* The fields of a status, without its brace and its own "attention". They are not printed anew, so
- * that they stay as they are. */
+/* Returns the text of a status after its opening brace and its own "attention". The fields are not
+ * reformatted, so numbers keep their digits. */
 static struct rt_bytes alerts_fields(struct rt_bytes status)
 {
 	size_t at = 1;

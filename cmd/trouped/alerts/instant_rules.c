@@ -9,8 +9,8 @@
 #include "proto/status_fields.h"
 #include "runtime/base/instant.h"
 
-/* The parts of a node that speak for themselves. Process managers and crashes are the cluster's:
- * their sentences name no node. */
+/* Classifies the alerts that other modules have written into "attention". Those about process
+ * managers and crashes concern the whole cluster, so their sentences name no node. */
 static void instant_attention(
 	const json_t *attention, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -96,7 +96,8 @@ static void instant_projection(
 	}
 }
 
-/* One sentence for all of them. Those that have ended nodes have theirs already. */
+/* Adds one alert for all quarantined entities, except those that crashed a node, which have their
+ * own alert. */
 static void instant_quarantined(
 	const json_t *threads, const struct td_alert_subject *subject, struct td_alert_list *out)
 {

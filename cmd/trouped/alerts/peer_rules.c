@@ -21,7 +21,7 @@
 #define OFF_MS          2000
 #define TOLD_OF_A_KIND  4u
 
-/* ---- who they are ---- */
+/* ---- membership ---- */
 
 static struct td_peer_health *peer_rules_find(struct td_peer_rules *peers, uint64_t node)
 {
@@ -49,7 +49,7 @@ static void peer_health_hear(struct td_peer_health *peer, const struct sh_health
 	}
 }
 
-/* Its name, unless that could be taken for another node, a number or an option. */
+/* Writes the node's name, or its number if the name is ambiguous or does not begin with a letter. */
 static void peer_rules_word(const struct sh_health *all, uint32_t count,
 	const struct sh_health *one, char out[TD_NODE_ARG_BYTES])
 {
@@ -122,7 +122,8 @@ void td_peer_rules_done(struct td_peer_rules *peers)
 
 /* ---- down ---- */
 
-/* A node that has just started does not know how long another one has been away. */
+/* Returns true if a peer reports the node as down. This node may have just started, and then does
+ * not know how long the other has been unreachable. */
 static bool peer_rules_miss(const struct td_peer_rules *peers, uint64_t node)
 {
 	for (uint32_t i = 0; i < peers->count; i++) {
@@ -159,7 +160,7 @@ static void peer_rules_check_link(const struct td_peer_rules *peers, struct td_p
 	}
 }
 
-/* ---- behind ---- */
+/* ---- replication lag ---- */
 
 static unsigned long long peer_rules_lag(const json_t *threads, uint64_t node)
 {
@@ -264,7 +265,7 @@ void td_peer_rules_check(struct td_peer_rules *peers, const struct td_alert_subj
 	peer_rules_check_clocks(peers, subject, out);
 }
 
-/* ---- what is said of them ---- */
+/* ---- JSON ---- */
 
 void td_peer_rules_print_gossip(const struct td_peer_rules *peers, const struct td_alert_list *own,
 	bool leaving, struct pr_buffer *out)

@@ -64,9 +64,9 @@ static void sustained_leaders(struct td_sustained_rules *rules, const json_t *st
 	}
 }
 
-/* ---- too slow ---- */
+/* ---- slow disk or thread ---- */
 
-/* A second without a sync says nothing of the disk. */
+/* A check without any sync neither extends nor ends a series of slow syncs. */
 static void sustained_syncs(struct td_sustained_rules *rules, const json_t *store,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -113,7 +113,7 @@ static void sustained_threads(struct td_sustained_rules *rules, const json_t *st
 	}
 }
 
-/* ---- too much ---- */
+/* ---- overload ---- */
 
 static void sustained_busy(struct td_sustained_rules *rules, uint64_t busy,
 	const struct td_alert_subject *subject, struct td_alert_list *out)
@@ -262,7 +262,7 @@ static void sustained_timers(struct td_sustained_rules *rules,
 	}
 }
 
-/* What helps is the same at every node, so they name none, and are said once for the cluster. */
+/* The fix is the same on every node, so these alerts name no node and appear once per cluster. */
 static void sustained_effects(const struct td_timer_totals *totals, struct td_alert_list *out)
 {
 	if (totals->unsent > 0) {

@@ -23,8 +23,8 @@ struct excerpt {
 	char text[EXCERPT_BYTES + sizeof("...")];
 };
 
-/* The bytes of a control character at the start of a UTF-8 text, or of a mark that would turn the rest
- * of the sentence around; 0: it is neither. */
+/* Returns the size of the control character or bidirectional override at the start of a UTF-8
+ * text, or 0 if the text starts with neither. */
 static size_t worker_rules_unprintable(const unsigned char *at)
 {
 	bool turns = at[0] == 0xe2 && ((at[1] == 0x80 && at[2] >= 0xa8 && at[2] <= 0xae) ||
@@ -203,8 +203,8 @@ static void worker_rules_say_stalled(
 	}
 }
 
-/* Do other workers write the same database, in another generation or version? Those that cannot
- * reach their database do not know which it is, and have a sentence of their own. */
+/* Returns true if other workers write the same database, in another generation or version. A worker
+ * that cannot reach its database reports none, and has its own alert. */
 static bool worker_rules_is_replaced(const json_t *list, const json_t *one)
 {
 	for (size_t i = 0; i < json_array_size(list); i++) {

@@ -136,7 +136,7 @@ static void admit_leave(struct td_principal *principal, const struct pr_call *in
 	}
 }
 
-/* False: it is over a limit, and has failed. */
+/* Counts the call as in flight. Returns false, having failed the call, if that exceeds the limit. */
 static bool admit_enter(struct td_principal *principal, struct ac_call *call)
 {
 	const char *name = principal->token->name;
@@ -154,7 +154,7 @@ static bool admit_enter(struct td_principal *principal, struct ac_call *call)
 	return false;
 }
 
-/* What was read for a token that has ended meanwhile is not shown. */
+/* Discards the result of a read if the token has expired or was revoked meanwhile. */
 static void admit_withhold(const struct td_principal *principal, struct ac_call *call)
 {
 	if (atomic_load_explicit(&principal->validity, memory_order_relaxed) != TD_VALID &&
@@ -192,7 +192,7 @@ static void wrapper_audited_done(struct ac_call *call)
 	call->done = wrapper_deliver;
 	if (call->out.code == TROUPE__CODE__CODE_OK && rt_bytes_is(call->in.type, AC_TOKENS_TYPE)) {
 		td_token_waiters_add(principal->auth, call,
-			0); /* Who is told of a revocation finds it in force here. */
+			0); /* so that a revocation is in force here when it is confirmed */
 	} else {
 		wrapper_deliver(call);
 	}

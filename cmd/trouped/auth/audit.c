@@ -131,8 +131,8 @@ static void audit_drop_defaults(struct pr_buffer *text)
 	json_decref(fields);
 }
 
-/* What an operator said. Not of a node that joins, which says its key; of a new token what was made of
- * it, which is without the hash. */
+/* Writes the arguments of an operator's command. Omits those of a joining node, which contain its
+ * key. For a new token, writes the response instead, which lacks the token's hash. */
 static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 {
 	const struct pr_call *in = &call->in;
@@ -182,7 +182,7 @@ static void audit_queue_add(struct td_auth *auth, struct td_audit_queue *entries
 	entries->all[entries->count++] = entry;
 }
 
-/* The oldest ones. */
+/* Frees the oldest `count` entries. */
 static void audit_queue_drop(struct td_audit_queue *entries, size_t count)
 {
 	for (size_t i = 0; i < entries->count; i++) {

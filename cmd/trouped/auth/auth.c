@@ -30,7 +30,7 @@ static void auth_warn(struct td_auth *auth, const struct pr_answer *answer)
 	auth->tokens.warned = true;
 }
 
-/* False: it does not say which tokens there are. */
+/* Updates the token cache from a response. Returns false if the response does not list the tokens. */
 static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answer)
 {
 	const Troupe__Access__Tokens none = TROUPE__ACCESS__TOKENS__INIT;
@@ -65,7 +65,7 @@ static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answe
 	return true;
 }
 
-/* Returns when there is more to do. */
+/* Advances the polling of the tokens. Returns the time of its next step. */
 static uint64_t auth_read(struct td_auth *auth, uint64_t now_ms)
 {
 	struct td_internal_call *internal = &auth->token_read;
@@ -98,7 +98,7 @@ static uint64_t auth_earlier(uint64_t a, uint64_t b)
 	return a < b ? a : b;
 }
 
-/* Something has happened while the lock was left. */
+/* Returns true if a call completed or a reload was requested while the lock was released. */
 static bool auth_has_news(const struct td_auth *auth, uint64_t wanted)
 {
 	return auth->token_read.state == TD_INTERNAL_DONE ||

@@ -76,7 +76,8 @@ void td_caller_address(const struct td_caller *caller, char *out, size_t capacit
 
 /* ---- guesses ---- */
 
-/* How long this one waits. Who has one address of IPv6 has the whole network of 64 bits. */
+/* Counts a guess, and returns how long it must wait. IPv6 clients are counted by their /64 network,
+ * since one client usually has all of it. */
 static uint32_t authenticate_count_guess(
 	struct td_auth *auth, const struct td_caller *caller, uint64_t now_ms)
 {
@@ -151,7 +152,7 @@ uint64_t td_token_waiters_release(struct td_auth *auth, uint64_t now_ms)
 
 /* ---- who it is ---- */
 
-/* In a time that does not tell how much is the same: a proxy sends many callers over one connection. */
+/* Compares in constant time, because a proxy sends many callers' tokens over one connection. */
 static bool authenticate_is_cached(const struct td_auth_state *auth_state, const void *token)
 {
 	const char *text = token;

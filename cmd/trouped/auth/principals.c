@@ -93,7 +93,7 @@ void td_principals_free(struct td_auth *auth)
 
 /* ---- finding one ---- */
 
-/* Its time tells of a hash, and so nothing of a token. */
+/* Need not take constant time: timing reveals only the hash, not the token. */
 static int principals_compare_hash(const void *hash, const void *item)
 {
 	return memcmp(
@@ -190,8 +190,9 @@ static bool principal_is_untold(
 		       principal->validity != TD_VALID || principal->auth->stopping);
 }
 
-/* When one is due, those go along that soon would be: busy tokens cost one event a minute together.
- * Uses are told by name, so none of a token that has ended and whose name another one has. */
+/* Builds the report of used tokens. It includes the tokens that would soon be due, so that all busy
+ * tokens together cost one event a minute. The report goes by name, so it omits an invalid token
+ * whose name a valid token has taken. */
 static void principals_gather_uses(struct td_auth *auth, uint64_t now_ms)
 {
 	Troupe__Access__Use use = TROUPE__ACCESS__USE__INIT;

@@ -56,7 +56,7 @@ static bool cert_rpc_names(const json_t *list, struct rt_hostnames *out)
 	return out->count > 0;
 }
 
-/* What it signs is not for the side that connects, so the port of nodes does not take it. */
+/* Signs a certificate without clientAuth, so that its holder cannot connect to the cluster port. */
 static void cert_rpc_sign(const struct td_certs *certs, const char *authority, struct ac_call *call)
 {
 	struct rt_errinfo info = {0};

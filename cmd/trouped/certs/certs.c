@@ -160,8 +160,8 @@ static void certs_format_time(uint64_t ms, char out[32])
 	snprintf(out, 32, "%.10s %.8s UTC", instant, instant + 11);
 }
 
-/* A short-lived authority that outlasts the certificate is replaced by the next renewal, so it is
- * warned of in the last quarter of its life only. */
+/* Records when to warn of the CA that expires first. A short-lived CA that outlasts the certificate
+ * is replaced by the next renewal, so its warning begins in the last quarter of its life. */
 static void certs_note_issuer(struct rt_tls *tls, struct td_active_cert *active)
 {
 	struct rt_certificate_info issuer;

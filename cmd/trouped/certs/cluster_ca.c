@@ -77,7 +77,8 @@ static rt_err cluster_ca_renew(struct td_certs *certs, struct rt_errinfo *info)
 	return err;
 }
 
-/* The file counts: that is how an operator changes the authority. One that is gone is not missed. */
+/* Reloads the CA from its file, which is how an operator replaces the CA. If the file is missing,
+ * the CA in memory stays in use. */
 static rt_err cluster_ca_read_authority(struct td_certs *certs, struct rt_errinfo *info)
 {
 	char *text = NULL;
@@ -98,8 +99,8 @@ static rt_err cluster_ca_read_authority(struct td_certs *certs, struct rt_errinf
 			    : rt_errinfo_wrap(info, err, "%s/" TD_CERTS_AUTHORITY, certs->dir);
 }
 
-/* The certificate of the last run, which a browser may have been told to accept. Without the
- * authority's key it is all there is. What is wrong with it only has it made anew. */
+/* Reuses the certificate of the last run, which a browser may have been told to accept, and which
+ * cannot be replaced without the CA's key. If it is unusable, a new one is issued later. */
 static void cluster_ca_resume(struct td_certs *certs)
 {
 	char *text = NULL;

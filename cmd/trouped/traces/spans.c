@@ -146,8 +146,9 @@ static void spans_call_done(struct ac_call *call)
 	call->done(call);
 }
 
-/* A request has had its chance, an order follows its event, reads of events are mostly polls,
- * and Troupe's own types and the progress of process managers are nobody's request. */
+/* Returns true if a call without a trace may start one. An HTTP request was sampled already, a
+ * process manager's command follows its event's trace, reads of events are mostly polls, and calls
+ * to Troupe's own types are not users' requests. */
 static bool spans_may_begin(const struct pr_call *in)
 {
 	return in->trace.maker == PR_TRACE_CLIENT && in->kind != TROUPE__KIND__KIND_EVENTS &&
