@@ -269,7 +269,7 @@ static rt_err address_drop_tls(
 	return RT_OK;
 }
 
-/* Adds or drops "tls+", so that an open cluster's command lines keep working after TLS is enabled. */
+/* Adds or drops "tls+", so that an open cluster's command lines keep working with TLS. */
 static rt_err derive_schemes(struct td_config *config, struct rt_errinfo *info)
 {
 	const struct td_config_security *security = &config->security;

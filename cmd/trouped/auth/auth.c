@@ -30,7 +30,7 @@ static void auth_warn(struct td_auth *auth, const struct pr_answer *answer)
 	auth->tokens.warned = true;
 }
 
-/* Updates the token cache from a response. Returns false if the response does not list the tokens. */
+/* Updates the token cache from a response. Returns false if it does not list the tokens. */
 static bool auth_take_tokens(struct td_auth *auth, const struct pr_answer *answer)
 {
 	const Troupe__Access__Tokens none = TROUPE__ACCESS__TOKENS__INIT;
