@@ -7,7 +7,7 @@
  * listed here does not compile.
  *
  * The names are public: add new ones, but never rename one. The value of a new string field is
- * hidden from restricted tokens unless cmd/trouped/auth/redact.c lists the field.
+ * hidden from restricted tokens unless cmd/trouped/auth/redact_status.c lists the field.
  */
 #ifndef PROTO_STATUS_FIELDS_H
 #define PROTO_STATUS_FIELDS_H

@@ -22,7 +22,7 @@
 #include "cmd/trouped/listen_addresses.h"
 #include "cmd/trouped/local_socket.h"
 #include "cmd/trouped/memory_budget.h"
-#include "cmd/trouped/node_hooks.h"
+#include "cmd/trouped/node_status_hooks.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "cmd/trouped/security_config.h"
 #include "cmd/trouped/shutdown.h"

@@ -10,7 +10,7 @@
 #include <uv.h>
 
 #include "cmd/trouped/alerts/instant_rules.h"
-#include "cmd/trouped/alerts/last_backup.h"
+#include "cmd/trouped/alerts/last_backup_time.h"
 #include "cmd/trouped/alerts/peer_rules.h"
 #include "cmd/trouped/alerts/status_probe.h"
 #include "cmd/trouped/alerts/sustained_rules.h"

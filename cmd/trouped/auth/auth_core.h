@@ -2,14 +2,14 @@
  * auth_core.h - the state that the sources of auth.h share. Private to this directory.
  *
  *   auth.c           life cycle, and the thread that reloads the tokens four times a second
- *   internal_call.c  that thread's calls to the cluster
- *   principals.c     the token cache, and when each token was last used
+ *   token_audit_client.c  that thread's calls to the cluster
+ *   token_cache.c     the token cache, and when each token was last used
  *   authenticate.c   turns a token into a caller, and delays clients that guess tokens
  *   authorize.c      which permission each call needs
  *   admit_call.c     rate and concurrency limits, and ending the reads of revoked tokens
  *   fair_share.c     keeps one token from taking all connections, streams or buffers
  *   feed_filter.c    removes the events that a feed's reader may not see
- *   redact.c         removes the user data that a status's reader may not see
+ *   redact_status.c         removes the user data that a status's reader may not see
  *   audit.c          queues entries for the audit log
  *
  * A command on a connection that has sent the same token before takes no lock and reads no clock,
@@ -152,7 +152,7 @@ static inline bool td_principal_has(uint32_t verbs, enum ac_verb verb)
 	return (verbs >> verb & 1) != 0;
 }
 
-/* ---- internal_call.c; on the auth thread, under the lock, which `send` releases briefly ---- */
+/* ---- token_audit_client.c; on the auth thread, under the lock, which `send` releases briefly ---- */
 /* Packs the message as the call's payload, and generates a new command id. */
 void td_internal_call_load(struct td_internal_call *internal, const ProtobufCMessage *message);
 void td_internal_call_send(struct td_internal_call *internal, uint32_t kind, const char *type,
@@ -162,7 +162,7 @@ void td_internal_call_send(struct td_internal_call *internal, uint32_t kind, con
 bool td_internal_call_is_due(struct td_internal_call *internal, uint64_t now_ms);
 void td_internal_call_drop(struct td_internal_call *internal);
 
-/* ---- principals.c; under the lock ---- */
+/* ---- token_cache.c; under the lock ---- */
 struct td_principal *td_principal_new(struct td_auth *auth, const Troupe__Access__Token *token);
 struct td_principal *td_principals_find(const struct td_auth *auth, const uint8_t *hash);
 struct td_principal *td_principals_named(const struct td_auth *auth, struct rt_bytes name);
@@ -216,7 +216,7 @@ size_t td_feed_filter_narrow(const struct td_principal *principal, struct rt_byt
 /* Removes the events that the principal may not see from the call's response. */
 void td_feed_filter_page(const struct td_principal *principal, struct ac_call *call);
 
-/* ---- redact.c ---- */
+/* ---- redact_status.c ---- */
 /* Returns true if the response to this call must go through td_redact_answer. */
 bool td_redact_applies(const struct td_principal *principal, const struct pr_call *in);
 void td_redact_answer(const struct td_principal *principal, struct ac_call *call);

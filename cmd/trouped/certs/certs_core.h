@@ -3,8 +3,8 @@
  *
  *   certs.c       life cycle, the renewal thread, the files in DATA/tls/, the node's identity key
  *   cluster_ca.c  --tls auto: the cluster's CA, host names and renewal
- *   cert_files.c  --tls-cert: reloads the operator's files
- *   cert_rpc.c    the calls "authority" and "certify", and the status field "tls"
+ *   cert_file_reload.c  --tls-cert: reloads the operator's files
+ *   cert_signing_rpc.c    the calls "authority" and "certify", and the status field "tls"
  */
 #ifndef CMD_TROUPED_CERTS_CERTS_CORE_H
 #define CMD_TROUPED_CERTS_CERTS_CORE_H
@@ -96,7 +96,7 @@ uint64_t td_certs_expires_ms(const struct td_certs *certs);
  * has expired. The caller holds `lock`. */
 bool td_certs_warning(const struct td_certs *certs, char *out, size_t capacity);
 
-/* ---- cluster_ca.c, cert_files.c; the caller holds refresh_lock ---- */
+/* ---- cluster_ca.c, cert_file_reload.c; the caller holds refresh_lock ---- */
 RT_NODISCARD rt_err td_cluster_ca_open(struct td_certs *certs, struct rt_errinfo *info);
 RT_NODISCARD rt_err td_cluster_ca_refresh(struct td_certs *certs, struct rt_errinfo *info);
 /* Saves and starts to use the CA that a member has sent. If `authority` is NULL, creates a CA

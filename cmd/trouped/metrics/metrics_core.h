@@ -3,9 +3,9 @@
  *
  *   metrics.c         the thread that samples the node and responds to requests
  *   counters.c        the servers' request counters (counters.h)
- *   families.c        maps fields of the node's status to metrics
+ *   status_to_metrics.c        maps fields of the node's status to metrics
  *   process_usage.c   the process's CPU time, memory and file descriptors
- *   exposition.c      writes the OpenMetrics and Prometheus text formats
+ *   prometheus_format.c      writes the OpenMetrics and Prometheus text formats
  *   history_charts.c  keeps the last hour for the charts of the web UI
  */
 #ifndef CMD_TROUPED_METRICS_METRICS_CORE_H
@@ -17,7 +17,7 @@
 #include "cmd/trouped/metrics/metrics.h"
 #include "runtime/base/latency.h"
 
-/* ---- exposition.c ---- */
+/* ---- prometheus_format.c ---- */
 enum td_metric_type {
 	TD_COUNTER, /* a counter's name ends with _total */
 	TD_GAUGE,
@@ -65,7 +65,7 @@ void td_usage_open(struct td_usage_files *files);
 void td_usage_close(struct td_usage_files *files);
 struct td_usage td_usage_read(struct td_usage_files *files);
 
-/* ---- families.c ---- */
+/* ---- status_to_metrics.c ---- */
 /* Everything that is known about the node at one moment. */
 struct td_metrics_sample {
 	/* at_ms is monotonic time; the other two are Unix time. */

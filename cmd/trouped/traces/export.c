@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 
-#include "cmd/trouped/traces/otlp.h"
+#include "cmd/trouped/traces/otlp_encode.h"
 #include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

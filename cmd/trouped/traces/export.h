@@ -9,7 +9,7 @@
 
 #include <uv.h>
 
-#include "cmd/trouped/traces/collector.h"
+#include "cmd/trouped/traces/collector_client.h"
 
 struct td_batch {
 	uint8_t *bytes; /* a buffer of TD_TRACES_BYTES */

@@ -7,7 +7,7 @@
 
 #include "actors/contract/progress.h"
 #include "cmd/trouped/traces/export.h"
-#include "cmd/trouped/traces/otlp.h"
+#include "cmd/trouped/traces/otlp_encode.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

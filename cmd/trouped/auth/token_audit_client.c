@@ -1,4 +1,4 @@
-/* internal_call.c - sends and retries the auth thread's own calls, either to the node in this
+/* token_audit_client.c - sends and retries the auth thread's own calls, either to the node in this
  * process or through a client to other nodes. */
 #include <troupe/client.h>
 

@@ -1,4 +1,4 @@
-/* exposition.c - writes metrics as OpenMetrics or Prometheus text, and picks the format from an
+/* prometheus_format.c - writes metrics as OpenMetrics or Prometheus text, and picks the format from an
  * Accept header. The formats differ only in the lines that introduce a family and in the last
  * line. */
 #include <inttypes.h>

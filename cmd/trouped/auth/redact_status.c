@@ -1,5 +1,5 @@
 /*
- * redact.c - removes user data from the responses that describe a node: its status, and the lists
+ * redact_status.c - removes user data from the responses that describe a node: its status, and the lists
  * of projections, consumers and releases. Error texts quote entity ids, payloads, URLs and
  * passwords, and the permission `status` covers none of these.
  *

@@ -1,4 +1,4 @@
-/* cert_rpc.c - serves the CLUSTER calls "authority" (get the CA certificate) and "certify" (sign a
+/* cert_signing_rpc.c - serves the CLUSTER calls "authority" (get the CA certificate) and "certify" (sign a
  * certificate), and adds the field "tls" to the status. */
 #include <jansson.h>
 

@@ -1,6 +1,6 @@
-/* node_hooks.c - implements the node's callbacks into the daemon, and serves calls in a process
+/* node_status_hooks.c - implements the node's callbacks into the daemon, and serves calls in a process
  * that has no write role. */
-#include "cmd/trouped/node_hooks.h"
+#include "cmd/trouped/node_status_hooks.h"
 
 #include <string.h>
 

@@ -1,12 +1,12 @@
 /*
- * collector.h - the HTTP client for the OpenTelemetry collector: its URL, the OTEL_* environment
+ * collector_client.h - the HTTP client for the OpenTelemetry collector: its URL, the OTEL_* environment
  * variables, and one POST at a time.
  *
  * Threads:  one, except for td_collector_wake.
  * Blocking: td_collector_post and td_collector_wait block.
  */
-#ifndef CMD_TROUPED_TRACES_COLLECTOR_H
-#define CMD_TROUPED_TRACES_COLLECTOR_H
+#ifndef CMD_TROUPED_TRACES_COLLECTOR_CLIENT_H
+#define CMD_TROUPED_TRACES_COLLECTOR_CLIENT_H
 
 #include <curl/curl.h>
 #include <stdatomic.h>

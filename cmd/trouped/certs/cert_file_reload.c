@@ -1,4 +1,4 @@
-/* cert_files.c - reloads the operator's certificate files (--tls-cert). Each check reads the files
+/* cert_file_reload.c - reloads the operator's certificate files (--tls-cert). Each check reads the files
  * whole and by name, so it does not matter how they are replaced. Changed files are installed once
  * two consecutive checks read the same contents, and only if the new certificate is no worse than
  * the current one. */

@@ -1,13 +1,13 @@
-/* collector.c - posts encoded spans to the OpenTelemetry collector with libcurl, configured by
+/* collector_client.c - posts encoded spans to the OpenTelemetry collector with libcurl, configured by
  * --otlp and the OTEL_* environment variables. */
-#include "cmd/trouped/traces/collector.h"
+#include "cmd/trouped/traces/collector_client.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <unistd.h>
 
-#include "cmd/trouped/traces/otlp.h"
+#include "cmd/trouped/traces/otlp_encode.h"
 #include "persistence/store.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

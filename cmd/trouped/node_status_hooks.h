@@ -1,12 +1,12 @@
 /*
- * node_hooks.h - the callbacks through which the daemon adds certificates, tracing, effects and
+ * node_status_hooks.h - the callbacks through which the daemon adds certificates, tracing, effects and
  * memory usage to the node's calls and status.
  *
  * Threads:  any.
  * Memory:   everything that the struct points to is borrowed.
  */
-#ifndef CMD_TROUPED_NODE_HOOKS_H
-#define CMD_TROUPED_NODE_HOOKS_H
+#ifndef CMD_TROUPED_NODE_STATUS_HOOKS_H
+#define CMD_TROUPED_NODE_STATUS_HOOKS_H
 
 #include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/certs/certs.h"

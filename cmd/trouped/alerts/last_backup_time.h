@@ -1,5 +1,5 @@
 /*
- * last_backup.h - a node's copy of the time of the cluster's last completed backup.
+ * last_backup_time.h - a node's copy of the time of the cluster's last completed backup.
  *
  * The time is an entity in the meta group (actors/access/access.h). The copy is refreshed in the
  * background, so that a status never waits for another node.
@@ -7,8 +7,8 @@
  * Threads: refresh from one thread; print from any.
  * Memory:  a query may be in flight until the node is closed; the struct must live that long.
  */
-#ifndef CMD_TROUPED_ALERTS_LAST_BACKUP_H
-#define CMD_TROUPED_ALERTS_LAST_BACKUP_H
+#ifndef CMD_TROUPED_ALERTS_LAST_BACKUP_TIME_H
+#define CMD_TROUPED_ALERTS_LAST_BACKUP_TIME_H
 
 #include <stdatomic.h>
 

@@ -1,4 +1,4 @@
-/* families.c - the table that maps fields of a node's status to metrics. A metric that the node
+/* status_to_metrics.c - the table that maps fields of a node's status to metrics. A metric that the node
  * does not have, because it lacks the role or is still joining, is left out; an unknown value is
  * never reported as 0. */
 #include <math.h>

@@ -1,4 +1,4 @@
-/* principals.c - the cache of the cluster's tokens. A principal is freed only with the whole
+/* token_cache.c - the cache of the cluster's tokens. A principal is freed only with the whole
  * module, so connections and calls point to it without reference counting. The cache grows by one
  * principal for each token that is added while the node runs. */
 #include <inttypes.h>

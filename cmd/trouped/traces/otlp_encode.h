@@ -1,12 +1,12 @@
 /*
- * otlp.h - encodes the parts of OpenTelemetry's ExportTraceServiceRequest that Troupe sends, as
+ * otlp_encode.h - encodes the parts of OpenTelemetry's ExportTraceServiceRequest that Troupe sends, as
  * protobuf.
  *
  * Limits:   strings are truncated to TD_OTLP_TEXT bytes. Invalid UTF-8 is replaced by '?', because
  *           a collector would reject the whole request for one such byte.
  */
-#ifndef CMD_TROUPED_TRACES_OTLP_H
-#define CMD_TROUPED_TRACES_OTLP_H
+#ifndef CMD_TROUPED_TRACES_OTLP_ENCODE_H
+#define CMD_TROUPED_TRACES_OTLP_ENCODE_H
 
 #include "cmd/trouped/traces/traces.h"
 

@@ -1,6 +1,6 @@
-/* last_backup.c - queries the meta group in the background for the time of the cluster's last
+/* last_backup_time.c - queries the meta group in the background for the time of the cluster's last
  * completed backup. */
-#include "cmd/trouped/alerts/last_backup.h"
+#include "cmd/trouped/alerts/last_backup_time.h"
 
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
