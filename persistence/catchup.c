@@ -37,8 +37,9 @@ static void stage_page(struct ps_catchup *catchup)
 		struct ps_record record;
 		if (ps_record_decode(scan->records[i], &record) != RT_OK) {
 			catchup->err = rt_errinfo_set(&catchup->scan.info, RT_E_CORRUPT,
-				"shard %u offset %llu: not a record", catchup->shard,
-				(unsigned long long)scan->offsets[i]);
+				"shard %u offset %llu: the stored bytes are not a record; the log "
+				"is damaged",
+				catchup->shard, (unsigned long long)scan->offsets[i]);
 			return;
 		}
 		last = scan->offsets[i];
@@ -60,8 +61,8 @@ static void page_done(struct ps_job *job)
 		catchup->err = RT_E_FENCED;
 	} else if (catchup->err == RT_OK && scan->next == scan->from) {
 		catchup->err = rt_errinfo_set(&scan->info, RT_E_CORRUPT,
-			"shard %u: the log ends before offset %llu", catchup->shard,
-			(unsigned long long)scan->from);
+			"shard %u: cannot index committed records: the log ends before offset %llu",
+			catchup->shard, (unsigned long long)scan->from);
 	} else if (catchup->err == RT_OK) {
 		stage_page(catchup);
 	}

@@ -97,7 +97,7 @@ static rt_err checkpoint_has_space(const struct checkpoint *checkpoint)
 {
 	ps_store_update_space(checkpoint->store);
 	return ps_store_space_low(checkpoint->store)
-		       ? rt_errinfo_set(checkpoint->info, RT_E_NOSPACE, "%s has little room",
+		       ? rt_errinfo_set(checkpoint->info, RT_E_NOSPACE, "%s is low on disk space",
 				 checkpoint->store->dir)
 		       : RT_OK;
 }
@@ -298,7 +298,8 @@ rt_err ps_checkpoint_load(struct ps_store *store, struct ps_start *out, struct r
 	}
 	rt_bytes_free(row);
 	return good ? RT_OK
-		    : rt_errinfo_set(info, RT_E_CORRUPT, "%s: the journal's row is damaged",
+		    : rt_errinfo_set(info, RT_E_CORRUPT,
+			      "%s: the stored start position of the journal is damaged",
 			      store->db_dir);
 }
 

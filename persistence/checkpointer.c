@@ -85,7 +85,9 @@ static void checkpointer_run(void *arg)
 		bool indexer_disk_full =
 			err == RT_E_NOSPACE && ps_db_writable(store, NULL) == RT_OK;
 		if (indexer_disk_full && !store->checkpoint.waits) {
-			rt_log(RT_LOG_WARN, "store", "the journal waits for room on the disk: %s",
+			rt_log(RT_LOG_WARN, "store",
+				"checkpoints of the journal are paused until there is free disk "
+				"space: %s",
 				info.text);
 		}
 		checkpointer_rest(checkpointer, indexer_disk_full);

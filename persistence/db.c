@@ -177,7 +177,8 @@ rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info)
 		return RT_OK;
 	}
 	uv_mutex_lock(&store->lock);
-	rt_errinfo_set(info, RT_E_CLOSED, "the store failed before: %s", store->failure);
+	rt_errinfo_set(info, RT_E_CLOSED, "the store rejects writes after an earlier failure: %s",
+		store->failure);
 	uv_mutex_unlock(&store->lock);
 	return RT_E_CLOSED;
 }
@@ -414,8 +415,8 @@ rt_err ps_db_decode_number(
 	const struct ps_store *store, struct rt_bytes value, uint64_t *out, struct rt_errinfo *info)
 {
 	if (value.size != 8) {
-		return rt_errinfo_set(
-			info, RT_E_CORRUPT, "%s: a position row is damaged", store->db_dir);
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"%s: a row that stores a log offset is damaged", store->db_dir);
 	}
 	*out = ps_get_u64(value.data);
 	return RT_OK;
@@ -429,7 +430,7 @@ rt_err ps_db_get_number(struct ps_store *store, enum ps_family family, struct rt
 	char *value = rocksdb_get_cf(store->rocks.db, store->rocks.point,
 		store->rocks.family[family], (const char *)key.data, key.size, &size, &message);
 	if (message != NULL) {
-		return ps_db_error(message, info, "read position");
+		return ps_db_error(message, info, "read a stored log offset");
 	}
 	rt_err err = value == NULL
 			     ? RT_OK

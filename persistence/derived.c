@@ -294,7 +294,7 @@ rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_
 			go = visit(arg, ps_key_dedupe_hash(key) | plain, offset);
 		}
 	}
-	return ps_iter_done(&iter, info, "scan dedupe");
+	return ps_iter_done(&iter, info, "scan command ids");
 }
 
 /* Reads the record that a row points to. RT_E_NOTFOUND: it is of another command, or was
@@ -313,8 +313,9 @@ static rt_err derived_take_record(struct ps_store *store, const struct ps_id *id
 	rt_bytes_free(out->record);
 	return err == RT_OK ? RT_E_NOTFOUND
 			    : rt_errinfo_set(info, RT_E_CORRUPT,
-				      "%s: shard %u offset %llu: not a record", store->db_dir,
-				      id->shard, (unsigned long long)offset);
+				      "%s: shard %u offset %llu: the stored bytes are not a "
+				      "record; the log is damaged",
+				      store->db_dir, id->shard, (unsigned long long)offset);
 }
 
 /* Looks through the rows of one hash, of this version or of earlier ones. */

@@ -158,7 +158,8 @@ rt_err ps_file_read_at(
 	for (size_t done = 0; done < size;) {
 		ssize_t got = pread(fd, (uint8_t *)to + done, size - done, (off_t)(at + done));
 		if (got == 0) {
-			return rt_errinfo_set(info, RT_E_CORRUPT, "%s: ends before byte %llu", path,
+			return rt_errinfo_set(info, RT_E_CORRUPT,
+				"%s: the file is too short: it ends before byte %llu", path,
 				(unsigned long long)(at + size));
 		}
 		if (got < 0 && errno != EINTR) {

@@ -145,7 +145,8 @@ rt_err ps_footers_check(rocksdb_t *db, const char *dir, struct rt_errinfo *info)
 		const char *name = rocksdb_livefiles_name(files, i); /* "/000012.sst" */
 		char *path = ps_path(dir, name + (name[0] == '/'));
 		if (!table_is_good(path, false)) {
-			err = rt_errinfo_set(info, RT_E_CORRUPT, "the end of %s is damaged", path);
+			err = rt_errinfo_set(info, RT_E_CORRUPT,
+				"the footer of the table file %s is damaged", path);
 		}
 		free(path);
 	}
@@ -168,8 +169,8 @@ void ps_footers_diagnose(const char *dir, struct rt_errinfo *info)
 		char *path = ps_path(dir, names[i]->d_name);
 		if (!found && !table_is_good(path, true)) {
 			found = true;
-			(void)rt_errinfo_wrap(
-				info, info->code, "the end of %s is damaged", names[i]->d_name);
+			(void)rt_errinfo_wrap(info, info->code,
+				"the footer of the table file %s is damaged", names[i]->d_name);
 		}
 		free(path);
 		free(names[i]);

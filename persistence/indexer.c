@@ -237,8 +237,8 @@ static void indexer_fail(struct ps_indexer *indexer, const char *text)
 static bool indexer_disk_full(struct ps_indexer *indexer, const struct rt_errinfo *info)
 {
 	if (indexer->full_ms == 0) {
-		rt_log(RT_LOG_WARN, "store", "the index waits for room on the disk: %s",
-			info->text);
+		rt_log(RT_LOG_WARN, "store",
+			"indexing is paused until there is free disk space: %s", info->text);
 	}
 	indexer->full_ms = rt_clock_now_ms();
 	uv_mutex_lock(&indexer->store->lock);

@@ -98,8 +98,8 @@ void ps_journal_begin(
 	memset(draft->bytes, 0, PS_GROUP_HEAD);
 	if (most > PS_GROUP_MAX) {
 		draft->err = rt_errinfo_set(info, RT_E_INVAL,
-			"a group of %llu bytes; the journal takes %u", (unsigned long long)most,
-			PS_GROUP_MAX);
+			"a write of %llu bytes exceeds the journal's limit of %u bytes",
+			(unsigned long long)most, PS_GROUP_MAX);
 		return;
 	}
 	bool fits = journal->at + ps_group_bytes(most) <= journal->segments[journal->current]->size;

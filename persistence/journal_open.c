@@ -272,8 +272,8 @@ static rt_err reading_damaged(struct reading *reading)
 		}
 	}
 	return rt_errinfo_set(reading->info, RT_E_CORRUPT,
-		"%s: group %llu at byte %llu%s is damaged or missing, but groups up to %llu were "
-		"synced",
+		"%s: write group %llu at byte %llu%s is damaged or missing, but groups up to %llu "
+		"were synced, so durable data is lost",
 		segment->path, (unsigned long long)journal->number + 1, (unsigned long long)at,
 		other, (unsigned long long)reading->synced);
 }
@@ -286,8 +286,8 @@ static rt_err reading_cut(struct reading *reading)
 		const struct leftover *found = &reading->leftovers[i];
 		if (i == 0) {
 			rt_log(RT_LOG_WARN, "store",
-				"%s: what begins at byte %llu was never synced and is half-written "
-				"after a power cut; it is dropped",
+				"%s: dropping the data from byte %llu on, which was never synced "
+				"and is half-written, as after a power cut",
 				found->segment->path, (unsigned long long)found->at);
 		}
 		RT_TRY(ps_segment_write(found->segment, found->at,

@@ -69,7 +69,8 @@ static rt_err highwater_read(
 	struct highwater_head head;
 	RT_TRY(ps_file_read_at(fd, path, 0, &head, sizeof(head), info));
 	if (!highwater_is_ours(store, &head)) {
-		return rt_errinfo_set(info, RT_E_CORRUPT, "%s: damaged, or of another store", path);
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"%s: the file is damaged, or belongs to another store", path);
 	}
 	for (uint32_t shard = 0; shard < head.log_count; shard++) {
 		struct highwater_slot slots[2];
@@ -84,8 +85,8 @@ static rt_err highwater_read(
 			}
 		}
 		if (!found) {
-			return rt_errinfo_set(
-				info, RT_E_CORRUPT, "%s: damaged at shard %u", path, shard);
+			return rt_errinfo_set(info, RT_E_CORRUPT,
+				"%s: the entry of shard %u is damaged", path, shard);
 		}
 	}
 	return RT_OK;
@@ -95,11 +96,11 @@ static rt_err highwater_load(struct ps_store *store, uint64_t *marks, struct rt_
 {
 	char *path = ps_path(store->db_dir, HIGHWATER);
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
-	rt_err err = fd >= 0           ? highwater_read(store, fd, path, marks, info)
-		     : errno != ENOENT ? ps_file_failed(info, "open", path, -errno)
-				       : rt_errinfo_set(info, RT_E_CORRUPT,
-						 "%s is missing, or %s has lost its end", path,
-						 store->manifest);
+	rt_err err = fd >= 0 ? highwater_read(store, fd, path, marks, info)
+		     : errno != ENOENT
+			     ? ps_file_failed(info, "open", path, -errno)
+			     : rt_errinfo_set(info, RT_E_CORRUPT,
+				       "%s is missing, or %s is truncated", path, store->manifest);
 	if (fd >= 0) {
 		close(fd);
 	}
@@ -201,7 +202,9 @@ rt_err ps_legacy_make_journal(struct ps_store *store, struct rt_errinfo *info)
 	const struct ps_journal_options options = {
 		.home = {store->db_dir, store->id}, .log_count = store->log_count, .start = {1, 1}};
 	struct ps_journal *journal;
-	rt_log(RT_LOG_INFO, "store", "%s gets a journal; older builds will refuse it", store->dir);
+	rt_log(RT_LOG_INFO, "store",
+		"upgrading %s to the format with a journal; older builds will not open it",
+		store->dir);
 	RT_TRY(ps_journal_create(&options.home, info));
 	RT_TRY(ps_journal_open(&options, &journal, info));
 	rt_err err = RT_OK;

@@ -109,7 +109,8 @@ static rt_err plan_rows(struct ps_store *store, struct log_batch *batch, struct 
 		}
 		if (!plan_row(plan, change, row)) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"shard %u: offset %llu is committed and cannot be cut off",
+				"shard %u: cannot truncate the log at offset %llu, which is "
+				"committed",
 				row->shard, (unsigned long long)row->offset);
 		}
 		batch->erases = batch->erases || (change->run.flags & PS_RUN_ERASE) != 0;

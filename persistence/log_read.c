@@ -47,8 +47,9 @@ static bool read_was_cut(const struct log_reader *reader)
 
 static rt_err read_gap(const struct log_reader *reader, uint64_t offset)
 {
-	return rt_errinfo_set(reader->info, RT_E_CORRUPT, "%s: shard %u: offset %llu is missing",
-		reader->store->db_dir, reader->fetch.shard, (unsigned long long)offset);
+	return rt_errinfo_set(reader->info, RT_E_CORRUPT,
+		"%s: shard %u: offset %llu is missing from the log", reader->store->db_dir,
+		reader->fetch.shard, (unsigned long long)offset);
 }
 
 /* ---- the journal ---- */
@@ -170,8 +171,8 @@ rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps
 	uint64_t last = ps_store_last_offset(store, span->shard);
 	if (span->from < first) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
-			"shard %u: offset %llu is trimmed, the log begins at %llu", span->shard,
-			(unsigned long long)span->from, (unsigned long long)first);
+			"shard %u: offset %llu is no longer stored; the log begins at %llu",
+			span->shard, (unsigned long long)span->from, (unsigned long long)first);
 	}
 	uint64_t upto = span->upto < last ? span->upto : last;
 	struct log_visit to = {visit, arg, span->from, true};
@@ -322,7 +323,8 @@ rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_t offset, str
 	read_begin(&reader, store, shard, info);
 	if (offset < ps_store_first_offset(store, shard) ||
 		offset > ps_store_last_offset(store, shard)) {
-		return rt_errinfo_set(info, RT_E_NOTFOUND, "shard %u: no offset %llu", shard,
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"shard %u: the log has no record at offset %llu", shard,
 			(unsigned long long)offset);
 	}
 	rt_err err = pick_all(&reader, &(struct ps_picks){shard, &offset, 1}, pick_copy, out);

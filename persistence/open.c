@@ -103,7 +103,8 @@ static rt_err write_identity(
 	uint8_t random[16];
 	int code = uv_random(NULL, NULL, random, sizeof(random), 0, NULL);
 	if (code != 0) {
-		return rt_errinfo_set(info, RT_E_IO, "no random bytes for the store's id");
+		return rt_errinfo_set(
+			info, RT_E_IO, "cannot generate random bytes for the store's id");
 	}
 	rt_put_hex(store->id, rt_bytes_of(random, sizeof(random)));
 	if (options->first_row != NULL) {
@@ -150,8 +151,9 @@ static rt_err read_identity(struct ps_store *store, const struct ps_store_option
 		store, rt_bytes_of(PS_META_STORE, sizeof(PS_META_STORE) - 1), &row, info);
 	if (err == RT_E_NOTFOUND) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
-			"%s: the format row is missing: %s may have lost its end", store->db_dir,
-			store->manifest);
+			"%s: the row with the store's format version is missing; %s may be "
+			"truncated",
+			store->db_dir, store->manifest);
 	}
 	RT_TRY(err);
 	uint32_t version = row.size >= 4 ? ps_get_u32(row.data) : 0;
@@ -164,18 +166,19 @@ static rt_err read_identity(struct ps_store *store, const struct ps_store_option
 	rt_bytes_free(row);
 	if (version > PS_STORE_FORMAT) {
 		return rt_errinfo_set(info, RT_E_VERSION,
-			"%s has format %u, this build knows up to %u: use a newer build",
+			"%s has format %u, but this build supports only up to %u; use a newer "
+			"build",
 			store->db_dir, version, PS_STORE_FORMAT);
 	}
 	if (version == 0 || size != STORE_ROW_BYTES || store->shard_count == 0 ||
 		store->shard_count > SHARDS_MAX) {
-		return rt_errinfo_set(
-			info, RT_E_CORRUPT, "%s: the format row is damaged", store->db_dir);
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"%s: the row with the store's format version is damaged", store->db_dir);
 	}
 	store->log_count = store->shard_count + 1; /* one more, of the cluster itself */
 	if (options->shard_count != 0 && options->shard_count != store->shard_count) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s was made with %u shards and cannot be opened with %u", store->dir,
+			"%s was created with %u shards and cannot be opened with %u", store->dir,
 			store->shard_count, options->shard_count);
 	}
 	return RT_OK;
@@ -207,8 +210,9 @@ static bool reindex_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct ps_record record;
 	if (ps_record_decode(bytes, &record) != RT_OK) {
 		job->err = rt_errinfo_set(job->info, RT_E_CORRUPT,
-			"%s: shard %u offset %llu: not a record", job->store->db_dir, job->shard,
-			(unsigned long long)offset);
+			"%s: shard %u offset %llu: the stored bytes are not a record; the log is "
+			"damaged",
+			job->store->db_dir, job->shard, (unsigned long long)offset);
 		return false;
 	}
 	struct ps_staged *staged = rt_arena_alloc(&job->staged, ps_staged_size(&record));
@@ -257,8 +261,8 @@ static rt_err opening_reindex(struct ps_store *store, struct rt_errinfo *info)
 	if (behind == 0) {
 		return RT_OK;
 	}
-	rt_log(RT_LOG_INFO, "store", "%s was not closed: indexing %llu records again", store->dir,
-		(unsigned long long)behind);
+	rt_log(RT_LOG_INFO, "store", "%s was not closed cleanly: indexing %llu records again",
+		store->dir, (unsigned long long)behind);
 	struct reindex job = {.store = store, .chunk = ps_chunk_new(store), .info = info};
 	rt_arena_init(&job.staged, 0, 0);
 	rt_err err = reindex_shards(&job);
@@ -310,8 +314,8 @@ static rt_err open_database(struct ps_store *store, const char *wal_names, struc
 		ps_footers_diagnose(store->db_dir, info);
 	}
 	if (err == RT_E_CORRUPT && !names_a_file(info->text)) {
-		return rt_errinfo_wrap(
-			info, err, "%s, or the write-ahead log %s", store->manifest, wal_names);
+		return rt_errinfo_wrap(info, err, "damage in %s or in the write-ahead log %s",
+			store->manifest, wal_names);
 	}
 	return err;
 }
@@ -364,7 +368,7 @@ rt_err ps_store_open(
 	struct rt_errinfo local = {0};
 	info = info == NULL ? &local : info;
 	if (strlen(options->dir) > DIR_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "the directory's name is too long");
+		return rt_errinfo_set(info, RT_E_INVAL, "the data directory's path is too long");
 	}
 	char *db_dir = ps_path(options->dir, "db");
 	bool exists = ps_exists(db_dir);

@@ -60,8 +60,8 @@ struct batch {
 static rt_err not_a_record(const struct batch *batch, uint64_t offset)
 {
 	return rt_errinfo_set(batch->info, RT_E_CORRUPT,
-		"%s: shard %u offset %llu: missing or not a record", batch->store->db_dir,
-		batch->shard, (unsigned long long)offset);
+		"%s: shard %u offset %llu: the log entry is missing or not a record",
+		batch->store->db_dir, batch->shard, (unsigned long long)offset);
 }
 
 static rt_err get_all(const struct batch *batch, const uint64_t *offsets, size_t count,
@@ -99,7 +99,8 @@ static rt_err load_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 			       record.first_seq + record.event_count > loading->next_seq);
 	if (!follows) {
 		return rt_errinfo_set(loading->batch.info, RT_E_CORRUPT,
-			"%s: shard %u offset %llu: sequence number %llu where %llu was expected",
+			"%s: shard %u offset %llu: the record has sequence number %llu, but %llu "
+			"was expected",
 			loading->batch.store->db_dir, load->shard, (unsigned long long)offset,
 			(unsigned long long)record.first_seq,
 			(unsigned long long)loading->next_seq);
@@ -122,7 +123,9 @@ static rt_err find_snapshot(struct ps_load *load, struct ps_store *store)
 		return RT_OK;
 	}
 	if (err == RT_E_CORRUPT) { /* it only saved time */
-		rt_log(RT_LOG_ERROR, "store", "%.*s: snapshot unreadable, its events are used: %s",
+		rt_log(RT_LOG_ERROR, "store",
+			"%.*s: cannot read the snapshot, so the entity's events are replayed "
+			"instead: %s",
 			(int)load->pid.size, (const char *)load->pid.data, load->info.text);
 		load->info = (struct rt_errinfo){0};
 		return RT_OK;

@@ -117,7 +117,8 @@ rt_err ps_reader_start(
 {
 	threads = threads == 0 ? 2 : threads;
 	if (threads > THREADS_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%u reader threads are too many", threads);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"cannot start %u reader threads; the limit is 64", threads);
 	}
 	struct ps_reader *reader = RT_MUST(calloc(1, sizeof(*reader)));
 	uv_thread_t *list = RT_MUST(calloc(threads, sizeof(*list)));

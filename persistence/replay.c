@@ -38,8 +38,10 @@ static void replay_run(void *arg, const struct ps_run *run)
 		ps_tail_cut(&at->tail, run->from);
 	} else {
 		replay->err = rt_errinfo_set(replay->info, RT_E_CORRUPT,
-			"shard %u goes on at offset %llu, but ended before %llu", run->shard,
-			(unsigned long long)run->from, (unsigned long long)ps_tail_end(&at->tail));
+			"the journal has a gap: shard %u continues at offset %llu, but %llu was "
+			"expected",
+			run->shard, (unsigned long long)run->from,
+			(unsigned long long)ps_tail_end(&at->tail));
 	}
 	at->committed = run->committed;
 }
@@ -82,7 +84,7 @@ static rt_err replay_journal(struct replay *replay)
 	/* Which of the two it is cannot be told, so both are named. */
 	return err != RT_E_NOTFOUND ? err
 				    : rt_errinfo_wrap(replay->info, RT_E_CORRUPT,
-					      "%s has lost its end, or", store->manifest);
+					      "%s is truncated, or", store->manifest);
 }
 
 static rt_err replay_join(struct replay *replay, uint32_t shard)
@@ -101,8 +103,7 @@ static rt_err replay_join(struct replay *replay, uint32_t shard)
 	if (at->tail.from > next || end < next || end <= at->watermark) {
 		return rt_errinfo_set(replay->info, RT_E_CORRUPT,
 			"%s: shard %u: the tables of %s end at offset %llu and are indexed to "
-			"%llu, "
-			"but the journal has %llu to %llu",
+			"%llu, which does not match the journal's offsets %llu to %llu",
 			store->db_dir, shard, store->manifest, (unsigned long long)next - 1,
 			(unsigned long long)at->watermark, (unsigned long long)at->tail.from,
 			(unsigned long long)end - 1);

@@ -64,8 +64,9 @@ rt_err ps_scratch_make(const char *dir, char **out, struct rt_errinfo *info)
 	*out = NULL;
 	if (absolute == NULL || mkdtemp(scratch) == NULL) {
 		rt_err err = rt_errinfo_set(info, RT_E_IO,
-			"%s is on a read-only disk, and %s cannot be made to read it", dir,
-			scratch);
+			"%s is on a read-only disk, and the temporary directory %s for a readable "
+			"copy cannot be created",
+			dir, scratch);
 		free(absolute);
 		free(scratch);
 		return err;

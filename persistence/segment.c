@@ -89,7 +89,8 @@ rt_err ps_segment_recycle(struct ps_segment *segment, const struct ps_journal_di
 {
 	uint8_t page[PS_SEGMENT_HEAD] = {0};
 	if (uv_random(NULL, NULL, &segment->salt, sizeof(segment->salt), 0, NULL) != 0) {
-		return rt_errinfo_set(info, RT_E_IO, "no random bytes for %s", segment->path);
+		return rt_errinfo_set(
+			info, RT_E_IO, "cannot generate random bytes for %s", segment->path);
 	}
 	segment_head(page, home, number, segment->salt);
 	ps_segment_forget(segment, 0);
@@ -153,7 +154,7 @@ static rt_err segment_load(
 	uint8_t wanted[HEAD_BYTES];
 	struct stat file;
 	if (fstat(segment->fd, &file) != 0) {
-		return ps_file_failed(info, "look at", segment->path, -errno);
+		return ps_file_failed(info, "stat", segment->path, -errno);
 	}
 	segment->size = (uint64_t)file.st_size;
 	RT_TRY(ps_segment_read(segment, 0, found, sizeof(found), info));
@@ -164,8 +165,8 @@ static rt_err segment_load(
 	}
 	bool whole = ps_get_u64(found + CHECK_AT) == rt_hash(found, CHECK_AT);
 	return rt_errinfo_set(info, RT_E_CORRUPT, "%s: %s", segment->path,
-		whole ? "belongs to another store, or had another name"
-		      : "its head, at byte 0, is damaged");
+		whole ? "belongs to another store, or was renamed"
+		      : "the file's header, at byte 0, is damaged");
 }
 
 rt_err ps_segment_open(const struct ps_journal_dir *home, uint64_t number, struct ps_segment **out,

@@ -47,7 +47,8 @@ static rt_err synced_load(struct ps_synced *synced, struct rt_errinfo *info)
 		}
 	}
 	return found ? RT_OK
-		     : rt_errinfo_set(info, RT_E_CORRUPT, "%s: damaged, or of another store",
+		     : rt_errinfo_set(info, RT_E_CORRUPT,
+			       "%s: the file is damaged, or belongs to another store",
 			       synced->path);
 }
 

@@ -38,7 +38,7 @@ static rt_err rows_close(struct rows *rows)
 	RT_TRY(ps_iter_done(&rows->iter, walk->info, "read timers"));
 	return !rows->damaged ? RT_OK
 			      : rt_errinfo_set(walk->info, RT_E_CORRUPT,
-					"%s: shard %u: a row of timers is damaged",
+					"%s: shard %u: a stored timer is damaged",
 					walk->store->db_dir, walk->shard);
 }
 

@@ -150,7 +150,8 @@ rt_err ps_timers_find(struct ps_store *store, struct rt_errinfo *info)
 		records += store->shards[i].watermark + 1 - store->shards[i].first;
 	}
 	if (records >= SAID_RECORDS) {
-		rt_log(RT_LOG_INFO, "store", "%s gets a new format: reading its %llu records once",
+		rt_log(RT_LOG_INFO, "store",
+			"upgrading the format of %s: reading its %llu records once to index timers",
 			store->dir, (unsigned long long)records);
 	}
 	rt_err err = RT_OK;

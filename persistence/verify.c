@@ -102,7 +102,7 @@ static bool check_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 		verify_say(verify, line);
 	}
 	if (ps_record_decode(bytes, &record) != RT_OK) {
-		verify_problem(verify, offset, "not a record");
+		verify_problem(verify, offset, "the stored bytes are not a record");
 		return true;
 	}
 	verify->report.events += record.event_count;
@@ -167,8 +167,8 @@ static rt_err check_index_row(
 			if (err != RT_OK || ps_record_decode(bytes, &record) != RT_OK ||
 				!rt_bytes_equal(record.pid, pid) || record.first_seq != seq ||
 				record.event_count != events) {
-				verify_problem(
-					verify, offset, "an index row points at something else");
+				verify_problem(verify, offset,
+					"an index row does not match the record that it points to");
 			}
 			verify->indexed_records += events > 0 && offset <= verify->watermark;
 			rt_bytes_free(bytes);
@@ -205,7 +205,7 @@ static rt_err check_index(struct verify *verify, struct rt_errinfo *info)
 	}
 	rt_err ended = ps_iter_done(&iter, info, "verify index");
 	if (verify->indexed_records < verify->indexable_records) {
-		verify_problem(verify, 0, "records without an index row");
+		verify_problem(verify, 0, "some records have no index row");
 	}
 	return ended != RT_OK ? ended : err;
 }

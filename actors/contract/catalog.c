@@ -170,7 +170,7 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 {
 	struct ac_catalog *catalog = registry->catalog;
 	struct ac_catalog_entry entry = {.packed = rt_bytes_dup(packed)};
-	struct rt_errinfo info = {.text = "it is malformed"};
+	struct rt_errinfo info = {.text = "the entry is malformed"};
 	Troupe__Work__Type *declared =
 		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	rt_err err = RT_E_CORRUPT;
@@ -188,7 +188,8 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 		entry.shown = true;
 		ac_registry_publish(registry, entry.type);
 	} else if (err != RT_OK && err != RT_E_EXISTS) {
-		rt_log(RT_LOG_WARN, "catalog", "declaration %zu is left out: %s",
+		rt_log(RT_LOG_WARN, "catalog",
+			"ignoring entry %zu of the catalog of declared types: %s",
 			catalog->count + 1, info.text);
 	}
 	if (err == RT_OK) {

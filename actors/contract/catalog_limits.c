@@ -156,20 +156,20 @@ static rt_err limits_admit_total(const struct ac_registry *registry,
 	}
 	if (sums->types + demand->types > AC_DECLARED_MAX) {
 		return rt_errinfo_set(info, RT_E_FULL,
-			"workers have declared %" PRIu64 " types, and %u is the most; drop unused "
+			"workers have declared %" PRIu64 " types, and the limit is %u; drop unused "
 			"types with `troupe release drop TYPE`",
 			sums->types, AC_DECLARED_MAX);
 	}
 	if (names > AC_DECLARED_MAX && !ac_feature_is_on(registry, AC_FEATURE_DROPPED_TYPES)) {
 		return rt_errinfo_set(info, RT_E_FULL,
-			"workers have declared %u types, counting dropped ones, which is the most "
+			"workers have declared %u types, counting dropped ones, which is the limit "
 			"until `troupe cluster upgrade` has run",
 			ac_registry_published_count(registry));
 	}
 	if (names > AC_PUBLISHED_MAX) {
 		return rt_errinfo_set(info, RT_E_FULL,
-			"workers have used %u names of types, counting dropped ones, and %u is the "
-			"most; use the name of a dropped type",
+			"workers have used %u type names, counting dropped ones, and the limit is "
+			"%u; reuse the name of a dropped type",
 			ac_registry_published_count(registry), AC_PUBLISHED_MAX);
 	}
 	return RT_OK;

@@ -33,7 +33,8 @@ static rt_err codec_upcast(struct ac_codec *codec, const struct troupe_event_typ
 		ProtobufCMessage *old = protobuf_c_message_unpack(
 			step->from, &codec->allocator, payload->size, payload->data);
 		if (old == NULL) {
-			return rt_errinfo_set(info, RT_E_CORRUPT, "cannot be read");
+			return rt_errinfo_set(
+				info, RT_E_CORRUPT, "the stored payload cannot be decoded");
 		}
 		struct troupe_out *out = &codec->scratch;
 		ac_out_begin(out, NULL);
@@ -43,12 +44,13 @@ static rt_err codec_upcast(struct ac_codec *codec, const struct troupe_event_typ
 		if (out->defect[0] != '\0' || out->event_count != 1) {
 			return rt_errinfo_set(info, RT_E_INVAL, "upcaster from version %u: %s",
 				step->from_version,
-				out->defect[0] != '\0' ? out->defect : "must emit one event");
+				out->defect[0] != '\0' ? out->defect
+						       : "an upcaster must emit one event");
 		}
 		struct rt_bytes newer = ac_out_piece(out, &out->events[0]);
 		uint8_t *copy = rt_arena_copy(&codec->arena, newer.data, newer.size);
 		if (copy == NULL) {
-			return rt_errinfo_set(info, RT_E_NOMEM, "event too large");
+			return rt_errinfo_set(info, RT_E_NOMEM, "the upcast event is too large");
 		}
 		*payload = rt_bytes_of(copy, newer.size);
 	}
@@ -68,7 +70,8 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	struct rt_bytes payload = stored->payload;
 	if (ac_codec_is_json(payload)) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
-			"event %.*s is JSON, as workers write it: an aggregate in C reads protobuf",
+			"event %.*s is JSON, as workers write it, but an aggregate in C can only "
+			"read protobuf",
 			shown, name);
 	}
 	if (stored->version != event->version) {
@@ -89,7 +92,8 @@ rt_err ac_codec_read(struct ac_codec *codec, const struct ac_type *type,
 	out->message = protobuf_c_message_unpack(
 		event->message, &codec->allocator, payload.size, payload.data);
 	if (out->message == NULL) {
-		return rt_errinfo_set(info, RT_E_CORRUPT, "event %.*s cannot be read", shown, name);
+		return rt_errinfo_set(
+			info, RT_E_CORRUPT, "event %.*s cannot be decoded", shown, name);
 	}
 	out->index = (uint32_t)index;
 	return RT_OK;

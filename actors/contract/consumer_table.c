@@ -65,8 +65,9 @@ static bool consumer_table_decide(
 	size_t at = consumer_table_find(table, row->key);
 	size_t replaced = at < table->count ? consumer_row_bytes(table->rows[at]) : 0;
 	if (table->bytes - replaced + consumer_row_bytes(row) > AC_CONSUMER_TABLE_BYTES) {
-		return troupe_refuse(
-			out, "a table holds %u bytes at most", AC_CONSUMER_TABLE_BYTES);
+		return troupe_refuse(out,
+			"the table of consumer state is full: its limit is %u bytes",
+			AC_CONSUMER_TABLE_BYTES);
 	}
 	if (at < table->count || row->value.len > 0) {
 		troupe_emit(out, &row->base);

@@ -64,8 +64,8 @@ static const struct ac_crash *crashes_find(uint64_t key, uint64_t command)
 static void crash_explain(const struct ac_crash *crash, struct rt_errinfo *why)
 {
 	(void)rt_errinfo_set(why, RT_E_INVAL,
-		"a defect has ended a node twice: %.320s. That is not tried again until the nodes "
-		"are started with a mended build of %s",
+		"a defect has ended a node twice: %.320s. That work is quarantined until the nodes "
+		"are restarted with a fixed build of %s",
 		crash->text, rt_build_id_file_name(crash->build));
 }
 

@@ -114,8 +114,9 @@ static rt_err declared_pack(
 {
 	size_t size = troupe__work__type__get_packed_size(said);
 	if (size > AC_DECLARATION_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "its declaration has %zu bytes, %u at most",
-			size, AC_DECLARATION_MAX);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the declaration has %zu bytes, but the limit is %u", size,
+			AC_DECLARATION_MAX);
 	}
 	uint8_t *packed = RT_MUST(rt_arena_alloc(&one->arena, size));
 	one->packed = rt_bytes_of(packed, troupe__work__type__pack(said, packed));
@@ -197,7 +198,7 @@ static rt_err declared_add(const struct ac_registry *registry,
 	const char *name = declaration->name;
 	if (!ac_type_name_is_good(rt_bytes_str(name))) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"type \"%s\": its name needs [a-z][a-z0-9_-]{0,31}", name);
+			"type \"%s\": the name must match [a-z][a-z0-9_-]{0,31}", name);
 	}
 	const struct ac_type *own = ac_registry_find(registry, rt_bytes_str(name));
 	if (own != NULL) {
@@ -224,9 +225,8 @@ static rt_err declared_add(const struct ac_registry *registry,
 	}
 	if (kept == NULL) {
 		return rt_errinfo_set(info, RT_E_FULL,
-			"type %s: declarations that are not in the catalog take this caller's "
-			"share of "
-			"memory",
+			"type %s: cannot accept the declaration: this caller's declarations that "
+			"are not in the catalog already use its share of memory",
 			name);
 	}
 	*out = &kept->type;

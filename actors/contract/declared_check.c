@@ -46,8 +46,8 @@ static rt_err declared_check_count(
 	size_t count, uint32_t most, const char *of, struct rt_errinfo *info)
 {
 	return count <= most ? RT_OK
-			     : rt_errinfo_set(
-				       info, RT_E_INVAL, "has %zu %s, %u at most", count, of, most);
+			     : rt_errinfo_set(info, RT_E_INVAL, "has %zu %s, but the limit is %u",
+				       count, of, most);
 }
 
 /* Messages, enums and fields are named by the rules of any language; the names reach terminals. */
@@ -60,14 +60,15 @@ static rt_err declared_check_label(const char *name, struct rt_errinfo *info)
 	}
 	return good ? RT_OK
 		    : rt_errinfo_set(info, RT_E_INVAL,
-			      "its name needs 1 to %u bytes without control characters", LABEL_MAX);
+			      "the name must have 1 to %u bytes, without control characters",
+			      LABEL_MAX);
 }
 
 static rt_err declared_check_type_name(const char *name, bool twice, struct rt_errinfo *info)
 {
 	if (twice || ac_declared_scalar(name) >= 0 || strcmp(name, "any") == 0) {
-		return rt_errinfo_set(info, RT_E_INVAL, "its name %s",
-			twice ? "stands twice" : "is that of a scalar type");
+		return rt_errinfo_set(info, RT_E_INVAL, "the name %s",
+			twice ? "is declared twice" : "is reserved for a scalar type");
 	}
 	return declared_check_label(name, info);
 }
@@ -76,12 +77,13 @@ static rt_err declared_check_protobuf_field(
 	const Troupe__Work__Field *field, struct rt_errinfo *info)
 {
 	if (field->number == 0 || field->number > NUMBER_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "needs a number from 1 to %u, found %u",
-			NUMBER_MAX, field->number);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the field number must be from 1 to %u, but is %u", NUMBER_MAX,
+			field->number);
 	}
 	if (field->map || field->nullable || strcmp(field->type, "any") == 0) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "map, nullable and the type any are for JSON only");
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"map, nullable and the type \"any\" are for JSON only, not for protobuf");
 	}
 	if (field->repeated && field->oneof != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL, "a member of a oneof cannot be repeated");
@@ -97,14 +99,14 @@ static rt_err declared_check_form(
 		ac_declared_shape(type, field->type) < 0 &&
 		ac_declared_enum(type, field->type) < 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"its type \"%s\" is no scalar (string, int64, double, bool, bytes...) and "
-			"not among the messages or enums",
+			"the type \"%s\" is neither a scalar (string, int64, double, bool, "
+			"bytes...) nor a declared message or enum",
 			field->type);
 	}
 	size_t nested = field->n_choices + field->n_tuple;
 	if (type->protobuf && nested + field->n_constants > 0) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "choices, tuple and constants are for JSON only");
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"choices, tuple and constants are for JSON only, not for protobuf");
 	}
 	for (size_t i = 0; i < nested; i++) {
 		RT_TRY(declared_check_form(type,
@@ -124,11 +126,12 @@ static rt_err declared_check_field(const Troupe__Work__Type *type, const Troupe_
 	RT_TRY(declared_check_form(type, field, info));
 	for (size_t i = 0; i < index; i++) {
 		if (strcmp(shape->fields[i]->name, field->name) == 0) {
-			return rt_errinfo_set(info, RT_E_INVAL, "its name stands twice");
+			return rt_errinfo_set(info, RT_E_INVAL, "the name is declared twice");
 		}
 		if (type->protobuf && shape->fields[i]->number == field->number) {
-			return rt_errinfo_set(info, RT_E_INVAL, "its number %u is that of %s",
-				field->number, shape->fields[i]->name);
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"field number %u is already used by %s", field->number,
+				shape->fields[i]->name);
 		}
 	}
 	return type->protobuf ? declared_check_protobuf_field(field, info) : RT_OK;
@@ -159,17 +162,18 @@ static rt_err declared_check_enum(
 	RT_TRY(declared_check_type_name(one->name, twice, info));
 	RT_TRY(declared_check_count(one->n_values, VALUES_MAX, "values", info));
 	if (one->n_values == 0) {
-		return rt_errinfo_set(info, RT_E_INVAL, "has no values");
+		return rt_errinfo_set(info, RT_E_INVAL, "the enum has no values");
 	}
 	if (type->protobuf && one->n_numbers != one->n_values) {
-		return rt_errinfo_set(info, RT_E_INVAL, "has %zu values and %zu numbers",
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"has %zu values but %zu numbers; with protobuf each value needs a number",
 			one->n_values, one->n_numbers);
 	}
 	for (size_t i = 0; i < one->n_values; i++) {
 		for (size_t k = 0; k < i; k++) {
 			if (strcmp(one->values[k], one->values[i]) == 0) {
 				return rt_errinfo_set(info, RT_E_INVAL,
-					"the value \"%s\" stands twice", one->values[i]);
+					"the value \"%s\" is declared twice", one->values[i]);
 			}
 		}
 	}
@@ -180,20 +184,21 @@ static rt_err declared_check_use(
 	const Troupe__Work__Type *type, const char *shape, bool needed, struct rt_errinfo *info)
 {
 	if (shape[0] == '\0') {
-		return needed ? rt_errinfo_set(info, RT_E_INVAL, "with protobuf it needs a message")
+		return needed ? rt_errinfo_set(info, RT_E_INVAL,
+					"with protobuf, a message must be declared for it")
 			      : RT_OK;
 	}
 	return ac_declared_shape(type, shape) >= 0
 		       ? RT_OK
-		       : rt_errinfo_set(
-				 info, RT_E_INVAL, "\"%s\" is not among the messages", shape);
+		       : rt_errinfo_set(info, RT_E_INVAL,
+				 "\"%s\" is not among the declared messages", shape);
 }
 
 static rt_err declared_check_name(const char *name, bool twice, struct rt_errinfo *info)
 {
 	if (twice || !ac_message_name_is_good(name)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "its name %s",
-			twice ? "stands twice" : "needs [A-Za-z0-9_.]{1,64}");
+		return rt_errinfo_set(info, RT_E_INVAL, "the name %s",
+			twice ? "is declared twice" : "must match [A-Za-z0-9_.]{1,64}");
 	}
 	return RT_OK;
 }
@@ -229,13 +234,16 @@ static rt_err declared_check_event(
 	event->version = event->version == 0 ? 1 : event->version;
 	event->oldest = event->oldest == 0 ? event->version : event->oldest;
 	if (event->oldest > event->version) {
-		return rt_errinfo_set(info, RT_E_INVAL, "oldest is %u, above its version %u",
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the oldest readable version (`oldest`) is %u, which is above the current "
+			"version %u",
 			event->oldest, event->version);
 	}
 	if ((type->protobuf || event->n_older > 0) &&
 		event->n_older != event->version - event->oldest) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"older needs a message for each version from %u on and below %u, found %zu",
+			"`older` must list one message for each version from %u up to but "
+			"excluding %u, but has %zu",
 			event->oldest, event->version, event->n_older);
 	}
 	for (size_t i = 0; i < event->n_older; i++) {
@@ -274,8 +282,8 @@ static rt_err declared_check_note(
 			       (strlen(text) <= most && declared_check_label(text, NULL) == RT_OK)
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_INVAL,
-				 "%s: needs %u bytes at most, without control characters", field,
-				 most);
+				 "%s: must have at most %u bytes, without control characters",
+				 field, most);
 }
 
 rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_errinfo *info)

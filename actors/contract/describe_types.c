@@ -186,7 +186,9 @@ void ac_call_no_type(struct ac_call *call, bool sure)
 		sure ? TROUPE__CODE__CODE_NOT_FOUND : TROUPE__CODE__CODE_UNAVAILABLE,
 		sure ? 0 : 100, AC_NO_TYPE " \"%.*s\" here%s", (int)call->in.type.size,
 		call->in.type.size > 0 ? (const char *)call->in.type.data : "",
-		sure ? "" : ", and the coordinator cannot be asked whether workers have it");
+		sure ? ""
+		     : ", and the coordinator cannot be reached to check whether a worker has "
+		       "declared it");
 }
 
 void ac_registry_describe(const struct ac_registry *registry, struct ac_call *call)
@@ -204,7 +206,7 @@ void ac_registry_describe(const struct ac_registry *registry, struct ac_call *ca
 	if (text.failed) {
 		pr_buffer_clear(&text);
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
-			"the description of the types is over 16 MiB: ask for one of them");
+			"the description of the types exceeds 16 MiB; ask for a single type");
 		return;
 	}
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);

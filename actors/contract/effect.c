@@ -100,13 +100,13 @@ static rt_err effect_check_url(const char *url, struct rt_errinfo *info)
 		uint8_t byte = (uint8_t)url[i];
 		if (byte <= ' ' || byte >= 0x7f || byte == '\\') {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"url: byte %zu has to be written %%%02X", i + 1, byte);
+				"url: byte %zu must be percent-encoded as %%%02X", i + 1, byte);
 		}
 	}
 	return strncasecmp(url, "http://", 7) == 0 || strncasecmp(url, "https://", 8) == 0
 		       ? RT_OK
-		       : rt_errinfo_set(
-				 info, RT_E_INVAL, "url: expected http:// or https:// first");
+		       : rt_errinfo_set(info, RT_E_INVAL,
+				 "url: expected http:// or https:// at the start");
 }
 
 /* Of a name, or an address of IPv6 with its brackets; 0: neither. */
@@ -140,8 +140,8 @@ static rt_err effect_destination(
 	}
 	if (size == 0 || size > HOST_MAX || at != end || port == 0 || port > UINT16_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"url: expected a host of up to %u characters, and perhaps a port from 1 to "
-			"65535",
+			"url: expected a host of up to %u characters, and optionally a port from 1 "
+			"to 65535",
 			HOST_MAX);
 	}
 	for (size_t i = 0; i < size; i++) {
@@ -215,12 +215,13 @@ static rt_err effect_check(const Troupe__Work__Effect *effect, struct rt_errinfo
 	RT_TRY(effect_check_statuses("done", effect->done, effect->n_done, info));
 	RT_TRY(effect_check_statuses("handled", effect->handled, effect->n_handled, info));
 	if (effect->n_handled > 0 && effect->command[0] == '\0') {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "has handled statuses, and no command for its outcome");
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"`handled` lists statuses, but there is no command for its outcome");
 	}
 	return effect->payload.len == 0 || effect->command[0] != '\0'
 		       ? RT_OK
-		       : rt_errinfo_set(info, RT_E_INVAL, "has a payload, and no command for it");
+		       : rt_errinfo_set(
+				 info, RT_E_INVAL, "a payload is set, but no command for it");
 }
 
 rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena, struct ps_timer *out,
@@ -233,7 +234,8 @@ rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena, struct ps_
 		troupe__work__effect__unpack(&allocator, packed.size, packed.data);
 	char *destination = rt_arena_alloc(arena, PS_QUEUE_MAX + 1);
 	if (effect == NULL || destination == NULL) {
-		return rt_errinfo_set(info, RT_E_TOOLARGE, "more than a record may hold");
+		return rt_errinfo_set(
+			info, RT_E_TOOLARGE, "the effect is too large for a log record");
 	}
 	RT_TRY(effect_destination(effect->url, destination, info));
 	RT_TRY(effect_check(effect, info));
@@ -248,7 +250,8 @@ rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena, struct ps_
 	effect->timeout_ms = effect->timeout_ms != 0 ? effect->timeout_ms : TIMEOUT_MS;
 	uint8_t *what = rt_arena_alloc(arena, troupe__work__effect__get_packed_size(effect));
 	if (what == NULL) {
-		return rt_errinfo_set(info, RT_E_TOOLARGE, "more than a record may hold");
+		return rt_errinfo_set(
+			info, RT_E_TOOLARGE, "the effect is too large for a log record");
 	}
 	out->what = rt_bytes_of(what, troupe__work__effect__pack(effect, what));
 	return RT_OK;

@@ -25,7 +25,7 @@ static void exchange_set_defect(struct troupe_http *http, const char *what)
 static bool exchange_wants(struct troupe_http *http, enum ac_exchange_want want)
 {
 	if (http->want != AC_EXCHANGE_NOTHING) {
-		exchange_set_defect(http, "asks for more than one thing in one step");
+		exchange_set_defect(http, "makes more than one call or response in one step");
 		return false;
 	}
 	http->want = want;
@@ -136,7 +136,7 @@ void troupe_http_forward(struct troupe_http *http, const char *view, const char 
 	}
 	pr_buffer_add(&json, "}", 2);
 	if (json.failed) {
-		exchange_set_defect(http, "asks a view for too much");
+		exchange_set_defect(http, "passes parameters to a view that are too large");
 	} else {
 		troupe_http_view(http, view, query, json.data);
 	}
@@ -211,7 +211,7 @@ bool troupe_http_number(
 void troupe_http_header(struct troupe_http *http, const char *name, const char *value)
 {
 	if (strpbrk(name, "\r\n") != NULL || strpbrk(value, "\r\n") != NULL) {
-		exchange_set_defect(http, "puts the end of a line into a header");
+		exchange_set_defect(http, "puts a line break into a header");
 		return;
 	}
 	struct ac_exchange_header *header = rt_arena_alloc(http->arena, sizeof(*header));
@@ -280,7 +280,8 @@ static bool rows_of(struct troupe_http *http, const struct troupe_http_answer *a
 	const char *begin = answer->json + strlen(head);
 	const char *end = memrchr(answer->json, ']', answer->json_size);
 	if (answer->json_size < strlen(head) || end == NULL || end < begin) {
-		exchange_set_defect(http, "takes rows from what has none");
+		exchange_set_defect(
+			http, "reads rows from a result that does not come from a view");
 		return false;
 	}
 	*out_rows = rt_bytes_of(begin, (size_t)(end - begin));
@@ -446,7 +447,7 @@ void ac_exchange_step(struct troupe_http *http, const struct troupe_http_request
 	if (http->want == AC_EXCHANGE_NOTHING) {
 		exchange_set_defect(http, "neither calls nor responds");
 	} else if (http->text.failed) {
-		exchange_set_defect(http, "responds with too much");
+		exchange_set_defect(http, "sends a response that is too large");
 	}
 	if (http->defect[0] != '\0') {
 		char defect[sizeof(http->defect)];

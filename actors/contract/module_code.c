@@ -49,8 +49,9 @@ rt_err ac_module_digest(const char *file, uint64_t *out, struct rt_errinfo *info
 	void *data = fd >= 0 && fstat(fd, &status) == 0
 			     ? mmap(NULL, (size_t)status.st_size, PROT_READ, MAP_PRIVATE, fd, 0)
 			     : MAP_FAILED;
-	rt_err err =
-		data != MAP_FAILED ? RT_OK : rt_errinfo_set(info, RT_E_IO, "cannot be read: %m");
+	rt_err err = data != MAP_FAILED
+			     ? RT_OK
+			     : rt_errinfo_set(info, RT_E_IO, "the file cannot be read: %m");
 	if (fd >= 0) {
 		close(fd);
 	}

@@ -57,7 +57,7 @@ void ac_out_defect(struct troupe_out *out, const char *what, const char *name)
 static bool out_reserve(struct troupe_out *out, size_t size, const char *name)
 {
 	if (out->size + size > out->limit) {
-		ac_out_defect(out, "more output than a record may hold", name);
+		ac_out_defect(out, "the command's output is too large for a log record", name);
 		return false;
 	}
 	RT_ARRAY_GROW(out->bytes, out->cap, out->size + size);
@@ -97,7 +97,8 @@ static int event_index(const struct troupe_aggregate *aggregate, const void *des
 void troupe_emit(struct troupe_out *out, const ProtobufCMessage *event)
 {
 	if (out->only != NULL && out->only != event->descriptor) {
-		ac_out_defect(out, "upcaster emits another message", event->descriptor->name);
+		ac_out_defect(
+			out, "the upcaster emits the wrong message type", event->descriptor->name);
 		return;
 	}
 	int index = out->only != NULL ? 0 : event_index(out->aggregate, event->descriptor);
@@ -106,7 +107,7 @@ void troupe_emit(struct troupe_out *out, const ProtobufCMessage *event)
 		return;
 	}
 	if (out->event_count == AC_EMIT_MAX) {
-		ac_out_defect(out, "more than 1000 events of one command",
+		ac_out_defect(out, "one command emits more than 1000 events",
 			out->only != NULL ? out->only->name : out->aggregate->name);
 		return;
 	}
@@ -138,7 +139,8 @@ void troupe_tag(struct troupe_out *out, const char *tag)
 {
 	size_t size = strlen(tag);
 	if (size == 0 || size > AC_TAG_MAX || out->tag_count == AC_TAGS_MAX) {
-		ac_out_defect(out, "tag empty, longer than 64 bytes or over 16", tag);
+		ac_out_defect(
+			out, "a tag must have 1 to 64 bytes, and at most 16 tags are allowed", tag);
 		return;
 	}
 	if (out_reserve(out, size, "tag")) {

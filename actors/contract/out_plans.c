@@ -14,7 +14,8 @@
 static uint8_t *out_plan_reserve(struct troupe_out *out, unsigned field, size_t size)
 {
 	if (out->plans_size + size > AC_OUT_BYTES) {
-		ac_out_defect(out, "more output than a record may hold", "timers and effects");
+		ac_out_defect(out, "the command's output is too large for a log record",
+			"timers and effects");
 		return NULL;
 	}
 	RT_ARRAY_GROW(out->plans, out->plans_cap, out->plans_size + ITEM_HEAD + size);
@@ -32,7 +33,8 @@ static void out_check_message(
 	}
 	if (command != NULL && message != NULL && type->name != NULL &&
 		type->message != message->descriptor) {
-		ac_out_defect(out, "not the message of that command", message->descriptor->name);
+		ac_out_defect(out, "the payload has the wrong message type for its command",
+			message->descriptor->name);
 	}
 }
 

@@ -46,7 +46,8 @@ static int plans_shown(struct rt_bytes text)
 
 static rt_err plans_too_large(const struct reading *reading)
 {
-	return rt_errinfo_set(reading->info, RT_E_TOOLARGE, "more than a record may hold");
+	return rt_errinfo_set(reading->info, RT_E_TOOLARGE,
+		"the timers and effects are too large for a log record");
 }
 
 /* A process manager in another language has JSON for an aggregate with protobuf. */
@@ -73,7 +74,7 @@ static rt_err plans_check_command(const struct reading *reading, struct ps_timer
 	}
 	if (timer->payload.size > AC_TIMER_BYTES) {
 		return rt_errinfo_set(reading->info, RT_E_TOOLARGE,
-			"the payload has %zu bytes, at most %u", timer->payload.size,
+			"the payload has %zu bytes, at most %u are allowed", timer->payload.size,
 			AC_TIMER_BYTES);
 	}
 	const ProtobufCMessageDescriptor *message =
@@ -119,7 +120,7 @@ static rt_err plans_read_timer(
 	struct rt_bytes name = timer->name;
 	if (!ac_timer_name_is_good(name)) {
 		return rt_errinfo_set(reading->info, RT_E_INVAL,
-			"the name of a timer is " AC_TIMER_NAME_NEEDS ", found \"%.*s\"",
+			"the name of a timer must have " AC_TIMER_NAME_NEEDS ", found \"%.*s\"",
 			plans_shown(name), name.size > 0 ? (const char *)name.data : "");
 	}
 	if (timer->command.size == 0) {
@@ -202,7 +203,8 @@ static rt_err plans_encode(const struct reading *reading, const struct ps_timer 
 	uint8_t *at = size > AC_OUT_BYTES ? NULL : rt_arena_alloc(reading->arena, size);
 	if (at == NULL) {
 		return rt_errinfo_set(reading->info, RT_E_TOOLARGE,
-			"timers and effects of %zu bytes, at most %u", size, AC_OUT_BYTES);
+			"the timers and effects have %zu bytes, at most %u are allowed", size,
+			AC_OUT_BYTES);
 	}
 	*out = rt_bytes_of(at, size);
 	for (uint32_t i = 0; i < count; i++) {
@@ -228,7 +230,8 @@ rt_err ac_plans_read(const struct ac_planning *planning, struct rt_bytes outcome
 	}
 	if (count > AC_PLANS_MAX) {
 		return rt_errinfo_set(info, RT_E_TOOLARGE,
-			"%u timers and effects of one command, at most %u", count, AC_PLANS_MAX);
+			"one command has %u timers and effects, at most %u are allowed", count,
+			AC_PLANS_MAX);
 	}
 	if (count == 0) {
 		return RT_OK;

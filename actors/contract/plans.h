@@ -53,7 +53,7 @@ RT_NODISCARD rt_err ac_plans_read(const struct ac_planning *planning, struct rt_
 
 /* Returns true if `name` is a valid name for a timer or a schedule. */
 bool ac_timer_name_is_good(struct rt_bytes name);
-#define AC_TIMER_NAME_NEEDS "1 to 64 bytes of text without blanks, and no $ first"
+#define AC_TIMER_NAME_NEEDS "1 to 64 bytes, without whitespace, control characters or a leading $"
 
 /* ---- effect.c ---- */
 /* Packs an effect as an Effect message (work.proto), which the caller must free. Does not validate

@@ -134,16 +134,19 @@ static bool decide_skip(
 {
 	Troupe__Process__Skipped event = TROUPE__PROCESS__SKIPPED__INIT;
 	if (skip->offset == 0 || skip->shard >= AC_PROGRESS_SHARDS) {
-		return troupe_refuse(out, "needs the shard and the offset of an event");
+		return troupe_refuse(
+			out, "cannot skip: expected the shard and the offset of an event");
 	}
 	if (skip->offset <= offset_of(progress, skip->shard)) {
-		return troupe_refuse(out, "it is beyond that event already");
+		return troupe_refuse(
+			out, "cannot skip: the process manager is already past that event");
 	}
 	if (is_skipped(progress, skip->shard, skip->offset)) {
 		return true;
 	}
 	if (progress->skip_count == AC_PROGRESS_SKIPS) {
-		return troupe_refuse(out, "1024 events are to be skipped already");
+		return troupe_refuse(
+			out, "cannot skip: 1024 events are already waiting to be skipped");
 	}
 	event.shard = skip->shard;
 	event.offset = skip->offset;
@@ -171,7 +174,8 @@ static bool progress_decide(
 	}
 	Troupe__Process__Reached event = TROUPE__PROCESS__REACHED__INIT;
 	if (!is_place_list(reach->n_shards, reach->n_offsets, reach->shards)) {
-		return troupe_refuse(out, "needs an offset for each shard, shards ascending");
+		return troupe_refuse(out, "a checkpoint must have one offset for each shard, with "
+					  "the shards in ascending order");
 	}
 	event.shards = troupe_alloc(reach->n_shards * sizeof(*event.shards) + 1);
 	event.offsets = troupe_alloc(reach->n_shards * sizeof(*event.offsets) + 1);

@@ -97,7 +97,7 @@ static rt_err check_events(const struct troupe_aggregate *a, struct rt_errinfo *
 		if (!ac_message_name_is_good(event->name) || event->message == NULL ||
 			event->version == 0) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"event %u: needs a name, a version from 1 and a "
+				"event %u: needs a valid name, a version of at least 1 and a "
 				"message",
 				i);
 		}
@@ -105,7 +105,8 @@ static rt_err check_events(const struct troupe_aggregate *a, struct rt_errinfo *
 			if (strcmp(a->events[k].name, event->name) == 0 ||
 				a->events[k].message == event->message) {
 				return rt_errinfo_set(info, RT_E_INVAL,
-					"event %s: its name or message stands twice", event->name);
+					"event %s: the name or the message type is declared twice",
+					event->name);
 			}
 		}
 		uint32_t expected = 0;
@@ -114,16 +115,16 @@ static rt_err check_events(const struct troupe_aggregate *a, struct rt_errinfo *
 			if (step->step == NULL ||
 				(expected != 0 && step->from_version != expected)) {
 				return rt_errinfo_set(info, RT_E_INVAL,
-					"event %s: upcasters must go up one version "
-					"a step",
+					"event %s: each upcaster must have a function and advance "
+					"by exactly one version",
 					event->name);
 			}
 			expected = step->from_version + 1;
 		}
 		if (expected != 0 && expected != event->version) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"event %s: upcasters end at version %u, the event is "
-				"version %u",
+				"event %s: upcasters end at version %u, but the event is version "
+				"%u",
 				event->name, expected, event->version);
 		}
 	}
@@ -141,15 +142,15 @@ static rt_err registry_check(const struct troupe_aggregate *a, struct rt_errinfo
 										: NULL;
 	if (missing != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s is missing (of a table without entries, its end is "
-			"needed)",
+			"%s is missing (an empty table still needs its terminating {0} entry)",
 			missing);
 	}
 	if (a->state_size == 0 || a->state_size > 1024u * 1024u) {
 		return rt_errinfo_set(info, RT_E_INVAL, "state size must be 1 byte to 1 MiB");
 	}
 	if ((a->save == NULL) != (a->restore == NULL) || (a->save != NULL && a->snapshot == NULL)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "snapshot, save and restore come together");
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "snapshot, save and restore must be set together");
 	}
 	for (uint32_t i = 0; a->commands[i].name != NULL; i++) {
 		if (!ac_message_name_is_good(a->commands[i].name) ||
@@ -173,7 +174,7 @@ static rt_err registry_add_ordinary(struct ac_registry *registry,
 {
 	if (!type_name_is_good(aggregate->name)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"aggregate name \"%s\": needs [a-z][a-z0-9_-]{0,31}",
+			"aggregate name \"%s\": must match [a-z][a-z0-9_-]{0,31}",
 			aggregate->name ? aggregate->name : "");
 	}
 	if (registry_check(aggregate, info) != RT_OK) {
@@ -186,8 +187,8 @@ static rt_err registry_add_ordinary(struct ac_registry *registry,
 			same->from != NULL ? same->from : "");
 	}
 	if (registry->count == AC_TYPES_MAX) {
-		return rt_errinfo_set(
-			info, RT_E_FULL, "more than %u aggregate types", AC_TYPES_MAX);
+		return rt_errinfo_set(info, RT_E_FULL,
+			"a node cannot have more than %u aggregate types", AC_TYPES_MAX);
 	}
 	struct ac_type *type = &registry->types[registry->count++];
 	type->aggregate = aggregate;
@@ -215,12 +216,12 @@ rt_err ac_registry_add_projection(struct ac_registry *registry,
 {
 	RT_TRY(ps_view_check(projection, info));
 	if (ac_registry_projection(registry, projection->name) != NULL) {
-		return rt_errinfo_set(info, RT_E_EXISTS, "projection %s: the name is known already",
-			projection->name);
+		return rt_errinfo_set(info, RT_E_EXISTS,
+			"projection %s: the name is taken by another projection", projection->name);
 	}
 	if (registry->projection_count == AC_PROJECTIONS_MAX) {
-		return rt_errinfo_set(
-			info, RT_E_FULL, "more than %u projections", AC_PROJECTIONS_MAX);
+		return rt_errinfo_set(info, RT_E_FULL,
+			"a node cannot have more than %u projections", AC_PROJECTIONS_MAX);
 	}
 	registry->projections[registry->projection_count++] = projection;
 	return RT_OK;
@@ -246,16 +247,18 @@ static rt_err check_process(const struct ac_registry *registry,
 {
 	if (!type_name_is_good(process->name) || strchr(process->name, '-') != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"process manager \"%s\": its name needs [a-z][a-z0-9_]{0,31}",
+			"process manager \"%s\": the name must match [a-z][a-z0-9_]{0,31}",
 			process->name != NULL ? process->name : "");
 	}
 	if (process->types == NULL || process->types[0] == NULL || process->react == NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL, "process manager %s: needs types and react",
-			process->name);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"process manager %s: `types` and `react` must be set", process->name);
 	}
 	if (process_name_is_taken(registry, process->name)) {
 		return rt_errinfo_set(info, RT_E_EXISTS,
-			"process manager %s: there is one of that name", process->name);
+			"process manager %s: another process manager has the same name, or a name "
+			"with the same hash",
+			process->name);
 	}
 	return RT_OK;
 }
@@ -302,8 +305,8 @@ rt_err ac_registry_add_application(struct ac_registry *registry,
 		err = add_processes(registry, application, info);
 	}
 	if (err == RT_OK && registry->application_count == AC_APPLICATIONS_MAX) {
-		err = rt_errinfo_set(
-			info, RT_E_FULL, "more than %u applications", AC_APPLICATIONS_MAX);
+		err = rt_errinfo_set(info, RT_E_FULL,
+			"a node cannot have more than %u applications", AC_APPLICATIONS_MAX);
 	}
 	if (err != RT_OK) {
 		return rt_errinfo_wrap(info, err, "application %s", application->name);

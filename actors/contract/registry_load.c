@@ -55,7 +55,8 @@ static rt_err check_abi(
 {
 	return built_for == supported ? RT_OK
 				      : rt_errinfo_set(info, RT_E_VERSION,
-						"built for %s interface %u, this node has %u",
+						"built for %s interface %u, but this node has "
+						"version %u; rebuild the module",
 						interface, built_for, supported);
 }
 
@@ -95,7 +96,8 @@ static rt_err module_load(struct ac_registry *registry, const char *file, struct
 	RT_TRY(open_module(file, &handle, info));
 	if (registry->module_count == AC_TYPES_MAX) {
 		dlclose(handle);
-		return rt_errinfo_set(info, RT_E_FULL, "more than %u modules", AC_TYPES_MAX);
+		return rt_errinfo_set(
+			info, RT_E_FULL, "a node cannot load more than %u modules", AC_TYPES_MAX);
 	}
 	registry->modules[registry->module_count++] = handle;
 	const struct troupe_module *module = dlsym(handle, "troupe_module");

@@ -187,8 +187,8 @@ static rt_err rules_check_events(const struct troupe_rules *rules, struct rt_err
 	for (unsigned i = 0; i < events->n_fields; i++) {
 		if (events->fields[i].type != PROTOBUF_C_TYPE_MESSAGE) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"events: field %s of %s is no message", events->fields[i].name,
-				events->name);
+				"events: field %s of %s must have a message type",
+				events->fields[i].name, events->name);
 		}
 	}
 	for (const struct troupe_event_type *at = rules->versions; at != NULL && at->name != NULL;
@@ -203,7 +203,8 @@ static rt_err rules_check_events(const struct troupe_rules *rules, struct rt_err
 		}
 		if (!found) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"versions: the message of %s is not in %s, or stands twice",
+				"versions: the message of %s is not a field of %s, or is listed "
+				"twice",
 				at->name, events->name);
 		}
 	}

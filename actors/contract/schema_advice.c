@@ -20,7 +20,7 @@ void ac_schema_describe(
 	} else if (why->cause == AC_MISREAD_VERSION) {
 		pr_buffer_printf(out, "does not read version %u of ", message->version);
 	} else if (why->cause == AC_MISREAD_UPCASTER) {
-		pr_buffer_str(out, "has other fields than its unchanged upcaster makes for ");
+		pr_buffer_str(out, "has changed its fields, but has an unchanged upcaster, for ");
 	} else if (why->path[0] == '\0' || strchr(why->path, '?') != NULL) {
 		pr_buffer_str(out, "has other fields for ");
 	} else if (why->value != NULL) {

@@ -57,15 +57,17 @@ rt_err ps_part_head_decode(
 	const uint8_t *at = bytes + sizeof(magic);
 	*out = (struct ps_part_head){.crc = (uint32_t)rt_get_le(bytes + CRC_AT, 4)};
 	if (!layout_has_magic(bytes)) {
-		return rt_errinfo_set(info, RT_E_NOTFOUND, "it does not begin as a backup does");
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"the file does not begin with the header of a Troupe backup");
 	}
 	if (out->crc != ps_part_crc(rt_bytes_of(bytes, CRC_AT))) {
-		return rt_errinfo_set(info, RT_E_CORRUPT, "its head fails its checksum");
+		return rt_errinfo_set(info, RT_E_CORRUPT, "the header's checksum is wrong");
 	}
 	uint32_t format = (uint32_t)layout_take(&at, 4);
 	if (format != FORMAT) {
 		return rt_errinfo_set(info, RT_E_VERSION,
-			"it has format %u, and this program reads format %u", format, FORMAT);
+			"the backup has format %u, but this program reads only format %u", format,
+			FORMAT);
 	}
 	out->number = (uint32_t)layout_take(&at, 4);
 	out->log_count = (uint32_t)layout_take(&at, 4);
@@ -80,7 +82,7 @@ rt_err ps_part_head_decode(
 	return fits && out->log_count >= 2 && out->log_count <= LOGS_MAX &&
 			       strspn(out->cluster, "0123456789abcdef") == strlen(out->cluster)
 		       ? RT_OK
-		       : rt_errinfo_set(info, RT_E_CORRUPT, "its head contradicts itself");
+		       : rt_errinfo_set(info, RT_E_CORRUPT, "the header's fields are inconsistent");
 }
 
 uint64_t ps_part_table_size(const struct ps_part_head *head)

@@ -114,7 +114,7 @@ static rt_err finding_read_head(struct finding *finding, struct rt_errinfo *info
 	}
 	rt_err err = ps_part_head_decode(bytes, &finding->head, info);
 	if (err == RT_OK && finding->head.size == 0) {
-		return alone ? rt_errinfo_set(info, RT_E_CORRUPT, "it is not finished")
+		return alone ? rt_errinfo_set(info, RT_E_CORRUPT, "the file was never finished")
 			     : RT_E_AGAIN;
 	}
 	return err == RT_E_NOTFOUND && (alone || part->number > 1) ? RT_E_CORRUPT : err;
@@ -127,19 +127,22 @@ static rt_err finding_check_head(const struct finding *finding, struct rt_errinf
 	const struct ps_backup_part *last = backup_last(backup);
 	if (head->number != finding->part.number && !backup->is_dir && last == NULL) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
-			"it has only what was new in backup %u; name the folder with all of them",
+			"this incremental file has only what was new in backup %u; pass the "
+			"directory with all backup files instead",
 			head->number);
 	}
 	if (head->number != finding->part.number ||
 		(last != NULL &&
 			(head->before_crc != last->crc || head->log_count != backup->log_count))) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
-			"it does not follow the one before: it is number %u of cluster %s",
+			"the file does not follow the previous backup: it is number %u of cluster "
+			"%s",
 			head->number, head->cluster);
 	}
 	if (head->size > finding->left || (backup->is_dir && head->size < finding->left)) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
-			"it has %" PRIu64 " bytes instead of %" PRIu64, finding->left, head->size);
+			"the file has %" PRIu64 " bytes instead of %" PRIu64, finding->left,
+			head->size);
 	}
 	return RT_OK;
 }
@@ -155,16 +158,16 @@ static rt_err finding_read_table(struct finding *finding, struct rt_errinfo *inf
 	uint64_t zeroes = rt_get_le(last, sizeof(last));
 	uint64_t size = zeroes + ps_part_table_size(head);
 	if (zeroes >= PS_PART_HEAD || size > head->size - PS_PART_HEAD) {
-		return rt_errinfo_set(info, RT_E_CORRUPT, "its table fails its checksum");
+		return rt_errinfo_set(info, RT_E_CORRUPT, "the block table's checksum is wrong");
 	}
 	uint8_t *bytes = RT_MUST(malloc(size));
 	const struct rt_bytes table = rt_bytes_of(bytes, size);
 	rt_err err = ps_file_read_at(finding->fd, part->path, end - size, bytes, size, info);
 	if (err == RT_OK && ps_part_crc(table) != head->table_crc) {
-		err = rt_errinfo_set(info, RT_E_CORRUPT, "its table fails its checksum");
+		err = rt_errinfo_set(info, RT_E_CORRUPT, "the block table's checksum is wrong");
 	} else if (err == RT_OK &&
 		   !ps_part_table_decode(table, head, finding->backup->absent > 0, part)) {
-		err = rt_errinfo_set(info, RT_E_CORRUPT, "its table contradicts itself");
+		err = rt_errinfo_set(info, RT_E_CORRUPT, "the block table is inconsistent");
 	}
 	free(bytes);
 	return err;
@@ -251,9 +254,9 @@ rt_err ps_backup_load(struct ps_backup *backup, uint32_t most, struct rt_errinfo
 	}
 	if (err == RT_E_AGAIN && highest > backup->part_count) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
-			"%s/%06u" PS_PART_ENDING " is missing, and those behind it rest on it. If "
-			"it was moved on purpose, troupe "
-			"backup takes --moved; all other commands need it back",
+			"%s/%06u" PS_PART_ENDING
+			" is missing, and the later backup files depend on it. If it was moved on "
+			"purpose, pass --moved to troupe backup; all other commands need it back",
 			backup->path, backup->part_count + 1);
 	}
 	return err == RT_E_AGAIN ? RT_OK : err;
@@ -284,17 +287,18 @@ rt_err ps_backup_open(
 	struct stat file;
 	if (stat(path, &file) != 0) {
 		return errno == ENOENT ? rt_errinfo_set(info, RT_E_NOTFOUND,
-						 "%s: there is no such file or folder", path)
+						 "%s: there is no such file or directory", path)
 				       : ps_file_failed(info, "open", path, -errno);
 	}
 	if (!S_ISDIR(file.st_mode) && !S_ISREG(file.st_mode)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%s is neither a file nor a folder", path);
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "%s is neither a file nor a directory", path);
 	}
 	struct ps_backup *backup = ps_backup_new(path, S_ISDIR(file.st_mode));
 	rt_err err = ps_backup_load(backup, most, info);
 	if (err == RT_OK && backup->part_count == 0) {
 		err = rt_errinfo_set(
-			info, RT_E_NOTFOUND, "%s has no backup that is finished", path);
+			info, RT_E_NOTFOUND, "%s has no backup that was completed", path);
 	}
 	if (err != RT_OK) {
 		ps_backup_close(backup);

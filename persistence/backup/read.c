@@ -45,13 +45,13 @@ static rt_err block_unpack(struct ps_backup *backup, const struct ps_backup_part
 	RT_TRY(block_open_file(backup, part, info));
 	RT_TRY(ps_file_read_at(files->fd, part->path, block->at, files->packed, block->size, info));
 	if (ps_part_crc(rt_bytes_of(files->packed, block->size)) != block->crc) {
-		return block_damaged(part, block, "fails its checksum", info);
+		return block_damaged(part, block, "has a wrong checksum", info);
 	}
 	files->unpacker = files->unpacker != NULL ? files->unpacker : RT_MUST(ZSTD_createDCtx());
 	size_t size = ZSTD_decompressDCtx(
 		files->unpacker, files->plain, block->plain_size, files->packed, block->size);
 	if (size != block->plain_size) {
-		return block_damaged(part, block, "cannot be unpacked", info);
+		return block_damaged(part, block, "cannot be decompressed", info);
 	}
 	*out = rt_bytes_of(files->plain, size);
 	struct rt_bytes rest = *out, record;
@@ -62,7 +62,7 @@ static rt_err block_unpack(struct ps_backup *backup, const struct ps_backup_part
 	}
 	return got == 0 && count == block->count
 		       ? RT_OK
-		       : block_damaged(part, block, "does not have these records", info);
+		       : block_damaged(part, block, "has the wrong number of records", info);
 }
 
 /* Passes a block's records from offset `from` on to the visitor. Returns false if it stops. */
@@ -118,7 +118,8 @@ rt_err ps_backup_verify(struct ps_backup *backup, uint32_t index, struct rt_erri
 			if (ps_record_decode(bytes, &record) != RT_OK ||
 				(at == end->offset &&
 					rt_hash(bytes.data, bytes.size) != end->hash)) {
-				return block_damaged(part, block, "has a wrong record", info);
+				return block_damaged(
+					part, block, "contains an invalid record", info);
 			}
 		}
 	}

@@ -77,7 +77,7 @@ rt_err ps_backup_lock(const char *path, struct ps_backup **out, struct rt_errinf
 	bool there = stat(path, &file) == 0;
 	if (path[0] == '\0' || (there && !S_ISDIR(file.st_mode) && !S_ISREG(file.st_mode))) {
 		return rt_errinfo_set(
-			info, RT_E_INVAL, "\"%s\" is neither a file nor a folder", path);
+			info, RT_E_INVAL, "\"%s\" is neither a file nor a directory", path);
 	}
 	struct ps_backup *backup =
 		ps_backup_new(path, there ? S_ISDIR(file.st_mode) : !writing_names_a_file(path));
@@ -89,7 +89,7 @@ rt_err ps_backup_lock_newest(const char *path, struct ps_backup **out, struct rt
 	struct stat file;
 	if (stat(path, &file) != 0 || !S_ISDIR(file.st_mode)) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
-			"%s is no directory with a backup; the first run goes without --moved",
+			"%s is not a directory with a backup; run the first backup without --moved",
 			path);
 	}
 	return writing_open(ps_backup_new(path, true), true, out, info);
@@ -190,8 +190,8 @@ rt_err ps_backup_add(
 	}
 	if (records.size > PS_PART_PLAIN_MAX) {
 		return rt_errinfo_set(info, RT_E_TOOLARGE,
-			"%zu bytes of records at a time, at most %u", records.size,
-			PS_PART_PLAIN_MAX);
+			"a block of %zu bytes of records exceeds the limit of %u bytes",
+			records.size, PS_PART_PLAIN_MAX);
 	}
 	size_t size = ZSTD_compressCCtx(files->packer, files->packed,
 		ZSTD_COMPRESSBOUND(PS_PART_PLAIN_MAX), records.data, records.size, LEVEL);

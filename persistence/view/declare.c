@@ -28,17 +28,18 @@ static bool declare_reserved(const char *name)
 static const char *column_fault(const struct troupe_column *column, bool after_keys)
 {
 	if (!name_is(column->name, 48)) {
-		return "the name is not [a-z][a-z0-9_]{0,47}";
+		return "the name must match [a-z][a-z0-9_]{0,47}";
 	}
 	if (column->type < TROUPE_INTEGER || column->type > TROUPE_BLOB) {
-		return "no such type";
+		return "the type must be INTEGER, REAL, TEXT or BLOB";
 	}
 	switch (column->rule) {
 	case TROUPE_KEY:
 		if (after_keys) {
-			return "keys come first";
+			return "KEY columns must come before all other columns";
 		}
-		return column->type == TROUPE_REAL ? "a REAL is no key" : NULL;
+		return column->type == TROUPE_REAL ? "a KEY column cannot have the type REAL"
+						   : NULL;
 	case TROUPE_SET:
 	case TROUPE_KEEP:
 		return NULL;
@@ -47,9 +48,9 @@ static const char *column_fault(const struct troupe_column *column, bool after_k
 	case TROUPE_MIN:
 		return column->type == TROUPE_INTEGER || column->type == TROUPE_REAL
 			       ? NULL
-			       : "ADD, MAX and MIN are for numbers";
+			       : "the rules ADD, MAX and MIN need an INTEGER or REAL column";
 	}
-	return "no such rule";
+	return "the rule must be KEY, SET, KEEP, ADD, MAX or MIN";
 }
 
 static const struct troupe_column *column_named(
@@ -68,17 +69,17 @@ static rt_err check_columns(const struct troupe_table *table, struct rt_errinfo 
 	const struct troupe_column *columns = table->columns;
 	uint32_t count = 0;
 	if (columns == NULL || columns[0].name == NULL || columns[0].rule != TROUPE_KEY) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "table %s: the first column is no KEY", table->name);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"table %s: the first column must have the rule KEY", table->name);
 	}
 	for (; columns[count].name != NULL; count++) {
 		const struct troupe_column *column = &columns[count];
 		bool after_keys = count > 0 && columns[count - 1].rule != TROUPE_KEY;
-		const char *fault = count == COLUMNS_MAX ? "more than 64 columns"
+		const char *fault = count == COLUMNS_MAX ? "the table has more than 64 columns"
 							 : column_fault(column, after_keys);
 		if (fault == NULL &&
 			column_named(columns, column->name, strlen(column->name)) != column) {
-			fault = "there are two of that name";
+			fault = "the name is declared twice";
 		}
 		if (fault != NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL, "table %s: column %s: %s",
@@ -96,8 +97,8 @@ static rt_err check_indexes(const struct troupe_table *table, struct rt_errinfo 
 			size_t length = strcspn(at, ", ");
 			if (column_named(table->columns, at, length) == NULL) {
 				return rt_errinfo_set(info, RT_E_INVAL,
-					"table %s: index \"%s\": no column \"%.*s\"", table->name,
-					table->indexes[i], (int)length, at);
+					"table %s: index \"%s\": the table has no column \"%.*s\"",
+					table->name, table->indexes[i], (int)length, at);
 			}
 			at += length;
 			at += strspn(at, ", ");
@@ -122,13 +123,14 @@ static rt_err check_table(
 	const char *name = tables[index].name;
 	if (!name_is(name, 48) || declare_reserved(name)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"table %s: the name is not [a-z][a-z0-9_]{0,47}, or begins with troupe_, "
-			"sqlite_ or pg_",
+			"table %s: the name must match [a-z][a-z0-9_]{0,47}, and must not begin "
+			"with troupe_, sqlite_ or pg_",
 			name);
 	}
 	if (named_before(tables, index) || index == TABLES_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL, "table %s: %s", name,
-			index == TABLES_MAX ? "more than 64 tables" : "there are two of that name");
+			index == TABLES_MAX ? "the projection has more than 64 tables"
+					    : "the name is declared twice");
 	}
 	RT_TRY(check_columns(&tables[index], info));
 	return check_indexes(&tables[index], info);
@@ -139,15 +141,17 @@ static rt_err check_queries(const struct troupe_view_query *queries, struct rt_e
 	for (; queries != NULL && queries->name != NULL; queries++) {
 		if (!name_is(queries->name, 48) || queries->sql == NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"query %s: the name is not [a-z][a-z0-9_]{0,47}, or it has no SQL",
+				"query %s: a query must have SQL, and a name that matches "
+				"[a-z][a-z0-9_]{0,47}",
 				queries->name);
 		}
 		const struct troupe_parameter *at = queries->parameters;
 		for (; at != NULL && at->name != NULL; at++) {
 			if (at->type < TROUPE_INTEGER || at->type > TROUPE_BLOB) {
 				return rt_errinfo_set(info, RT_E_INVAL,
-					"query %s: parameter %s: no such type", queries->name,
-					at->name);
+					"query %s: parameter %s: the type must be INTEGER, REAL, "
+					"TEXT or BLOB",
+					queries->name, at->name);
 			}
 		}
 	}
@@ -161,8 +165,8 @@ static rt_err check_migrations(const struct troupe_projection *projection, struc
 	for (; at != NULL && at->version != 0; at++) {
 		if (at->version <= before || at->version > projection->version || at->sql == NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"migration to version %u: they ascend from 2 to the projection's "
-				"version %u, each with SQL",
+				"migration to version %u: each migration must have SQL, and their "
+				"versions must ascend between 2 and the projection's version, %u",
 				at->version, projection->version);
 		}
 		before = at->version;
@@ -184,12 +188,13 @@ rt_err ps_view_check(const struct troupe_projection *projection, struct rt_errin
 {
 	if (projection->name == NULL || !name_is(projection->name, 32)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"projection %s: the name is not [a-z][a-z0-9_]{0,31}",
+			"projection %s: the name must match [a-z][a-z0-9_]{0,31}",
 			projection->name == NULL ? "(none)" : projection->name);
 	}
 	if (projection->version == 0 || projection->project == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "projection %s: %s", projection->name,
-			projection->version == 0 ? "the version is 1 or more" : "no function");
+			projection->version == 0 ? "version must be at least 1, but is 0"
+						 : "the function `project` is missing");
 	}
 	rt_err err = check_parts(projection, info);
 	return err == RT_OK ? RT_OK : rt_errinfo_wrap(info, err, "projection %s", projection->name);

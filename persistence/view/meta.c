@@ -131,7 +131,8 @@ static rt_err read_meta(struct ps_sql *sql, struct meta *out, struct rt_errinfo 
 	RT_TRY(ps_meta_get_u32(sql, "version", &out->version, info));
 	RT_TRY(ps_meta_get_u32(sql, "shards", &out->shards, info));
 	if (out->projection == NULL || out->tables == NULL || out->version == 0) {
-		return rt_errinfo_set(info, RT_E_CORRUPT, "rows are missing in troupe_view");
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"the view is damaged: its metadata table troupe_view lacks required rows");
 	}
 	return RT_OK;
 }
@@ -152,21 +153,20 @@ static rt_err check_place(
 	const struct ps_view *view, const struct meta *meta, struct rt_errinfo *info)
 {
 	if (strcmp(meta->projection, view->projection->name) != 0) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "it belongs to projection %s", meta->projection);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the stored tables belong to another projection, %s", meta->projection);
 	}
 	if (meta->shards != view->shard_count) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"it has offsets of %u shards, not of %u: it is of another store; remove "
-			"it, or "
-			"keep views elsewhere",
+			"the view has offsets of %u shards, but this store has %u shards, so the "
+			"view belongs to another store; remove the view, or keep views elsewhere",
 			meta->shards, view->shard_count);
 	}
 	if (meta->version == view->projection->version &&
 		strcmp(meta->tables, view->schema.declaration) != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"version %u was made from other tables: raise the projection's version "
-			"when its tables change",
+			"the declared tables differ from those that version %u was created with; "
+			"increase the projection's version when its tables change",
 			meta->version);
 	}
 	return RT_OK;
@@ -199,7 +199,9 @@ static rt_err meta_probe(struct ps_view *view, struct rt_errinfo *info)
 		err = ps_sql_change(view->sql, view->schema.tables[i].probe, NULL, 0, info);
 	}
 	return err == RT_OK ? RT_OK
-			    : rt_errinfo_wrap(info, err, "after the migrations to version %u",
+			    : rt_errinfo_wrap(info, err,
+				      "a declared table or column is missing after the migrations "
+				      "to version %u",
 				      view->projection->version);
 }
 
@@ -284,8 +286,9 @@ rt_err ps_meta_position(struct ps_sql *sql, const char *query, uint32_t shard_co
 	struct position_rows rows = {.into = out, .instance = instance, .shard_count = shard_count};
 	RT_TRY(ps_sql_each(sql, query, meta_take_shard, &rows, info));
 	if (rows.seen != shard_count) {
-		return rt_errinfo_set(info, RT_E_CORRUPT, "offsets of %u shards, %u are wanted",
-			rows.seen, shard_count);
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"the table troupe_offsets has rows for %u shards, expected %u", rows.seen,
+			shard_count);
 	}
 	return RT_OK;
 }
@@ -309,7 +312,8 @@ rt_err ps_meta_compare(struct ps_view *view, struct ps_sql *live_sql, const char
 	for (uint32_t i = 0; err == RT_OK && i < view->shard_count; i++) {
 		if (next[i] < live[i]) {
 			err = rt_errinfo_set(info, RT_E_AGAIN,
-				"shard %u of the new generation is at %llu, the live one at %llu",
+				"cannot swap yet: shard %u of the new generation is at %llu, "
+				"behind the live generation's offset %llu",
 				i, (unsigned long long)next[i], (unsigned long long)live[i]);
 		}
 	}

@@ -118,7 +118,7 @@ static rt_err postgres_try_lock(
 	RT_TRY(ps_sql_ask(sql, query, &key, 1, &locked, info));
 	return locked != 0 ? RT_OK
 			   : rt_errinfo_set(info, RT_E_AGAIN,
-				     "another instance is building a view of %s", name);
+				     "another instance is rebuilding the view of %s", name);
 }
 
 /* The connection holds the lock, so it is released when a builder dies. */
@@ -203,8 +203,9 @@ static rt_err postgres_check(struct ps_view *view, struct rt_errinfo *info)
 	const char *state = state_words[view->phase];
 	RT_TRY(ps_catalog_find(view->sql, view->name, state, &found, info));
 	if ((uint64_t)found != view->generation) {
-		return rt_errinfo_set(info, RT_E_FENCED, "generation %" PRIu64 " is no longer %s",
-			view->generation, state);
+		return rt_errinfo_set(info, RT_E_FENCED,
+			"the view's generation %" PRIu64 " is no longer %s", view->generation,
+			state);
 	}
 	return RT_OK;
 }
@@ -259,8 +260,8 @@ static rt_err postgres_advance(struct ps_view *view, struct rt_errinfo *info)
 	}
 	if (err == RT_OK && query.changed != view->moved_count) {
 		err = rt_errinfo_set(info, RT_E_FENCED,
-			"not all of %u shards are of instance %s any more, or generation %" PRIu64
-			" is not %s, or of another version",
+			"cannot commit: one of %u shards is no longer assigned to instance %s, or "
+			"the view's generation %" PRIu64 " is no longer %s, or has another version",
 			view->moved_count, view->instance, view->generation,
 			state_words[view->phase]);
 	}
@@ -341,7 +342,8 @@ static rt_err postgres_exchange(struct ps_sql *sql, const char *name, struct rt_
 	RT_TRY(ps_catalog_find(sql, name, "live", &live, info));
 	RT_TRY(ps_catalog_find(sql, name, "kept", &kept, info));
 	if (kept == 0) {
-		return rt_errinfo_set(info, RT_E_NOTFOUND, "no generation of %s is kept", name);
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"cannot swap back: no previous generation of the view %s is kept", name);
 	}
 	RT_TRY(postgres_carry_settings(sql, name, live, kept, info));
 	RT_TRY(ps_catalog_set_state(sql, name, (uint64_t)live, "leaving", info));
@@ -459,7 +461,7 @@ static rt_err postgres_follow(struct ps_view_reader *reader, struct rt_errinfo *
 	rt_err err = ps_catalog_find(reader->sql, reader->name, "live", &live, info);
 	reader->empty = err == RT_E_INVAL || (err == RT_OK && live == 0);
 	if (reader->empty) {
-		return rt_errinfo_set(info, RT_E_AGAIN, "there is no view of it yet");
+		return rt_errinfo_set(info, RT_E_AGAIN, "the view has not been created yet");
 	}
 	if (err == RT_OK && (uint64_t)live != reader->generation) {
 		reader->generation = (uint64_t)live;

@@ -123,7 +123,9 @@ static rt_err postgres_sql_script(struct ps_sql *sql, const char *text, struct r
 	rt_err err = fine ? RT_OK : postgres_sql_failed(postgres, result, info);
 	/* COMMIT of a transaction that has failed is answered with ROLLBACK, and that is fine. */
 	if (fine && strcmp(text, "COMMIT") == 0 && strcmp(PQcmdStatus(result), "COMMIT") != 0) {
-		err = rt_errinfo_set(info, RT_E_INVAL, "PostgreSQL: the transaction had failed");
+		err = rt_errinfo_set(info, RT_E_INVAL,
+			"PostgreSQL: COMMIT rolled back, because a statement of the transaction "
+			"had failed");
 	}
 	PQclear(result);
 	return err;
@@ -253,7 +255,7 @@ static rt_err check_sums(const PGresult *result, struct rt_errinfo *info)
 		if (PQftype(result, i) == OID_NUMERIC && PQgetisnull(result, 0, i) == 0 &&
 			!postgres_sql_numeric(text, &ignored)) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"PostgreSQL: column %s: %.60s has more than 64 bits",
+				"PostgreSQL: column %s: the integer %.60s has more than 64 bits",
 				PQfname(result, i), text);
 		}
 	}
@@ -419,8 +421,8 @@ static rt_err postgres_sql_run(
 	const char *values[PARAMETERS_MAX];
 	int lengths[PARAMETERS_MAX];
 	if (query->count > PARAMETERS_MAX) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "more than %u parameters are given", PARAMETERS_MAX);
+		return rt_errinfo_set(info, RT_E_INVAL, "the statement has more than %u parameters",
+			PARAMETERS_MAX);
 	}
 	for (size_t i = 0; i < query->count; i++) {
 		types[i] = ps_postgres_types[query->parameters[i].type].one;
@@ -464,7 +466,7 @@ static rt_err check_server(struct postgres *postgres, struct rt_errinfo *info)
 	const char *encoding = PQparameterStatus(postgres->conn, "server_encoding");
 	if (encoding == NULL || strcmp(encoding, "UTF8") != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"PostgreSQL: database %s is in %s, it has to be in UTF8",
+			"PostgreSQL: database %s uses %s, but its encoding must be UTF8",
 			PQdb(postgres->conn), encoding == NULL ? "an unknown encoding" : encoding);
 	}
 	/* A process that was stopped within a transaction holds its rows no longer than this. */
@@ -508,9 +510,8 @@ static rt_err check_url(const char *url, struct rt_errinfo *info)
 	return named  ? err
 	       : good ? RT_OK
 		      : rt_errinfo_set(info, RT_E_INVAL,
-				"PostgreSQL: the URL is malformed; in a user's name or a password "
-				"%%, "
-				"/, @, : and ? are written as %%25, %%2F, %%40, %%3A and %%3F");
+				"PostgreSQL: the URL is malformed; in the user name and password, "
+				"write %%, /, @, : and ? as %%25, %%2F, %%40, %%3A and %%3F");
 }
 
 rt_err ps_postgres_connect(

@@ -40,7 +40,8 @@ static rt_err query_check_verb(const char *text, struct rt_errinfo *info)
 			return RT_OK;
 		}
 	}
-	return rt_errinfo_set(info, RT_E_INVAL, "a query is one SELECT, WITH, VALUES or TABLE");
+	return rt_errinfo_set(
+		info, RT_E_INVAL, "a query must be one SELECT, WITH, VALUES or TABLE statement");
 }
 
 rt_err ps_view_reader_open(

@@ -80,7 +80,10 @@ static rt_err open_live(struct ps_view *view, struct ps_current *current, struct
 	RT_TRY(ps_view_lock(view->dir, view->generation, &view->lock, info));
 	rt_err err =
 		sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
-	return err == RT_E_NOTFOUND ? rt_errinfo_wrap(info, RT_E_CORRUPT, "named by CURRENT") : err;
+	return err == RT_E_NOTFOUND
+		       ? rt_errinfo_wrap(info, RT_E_CORRUPT,
+				 "cannot open the database that the view's file CURRENT names")
+		       : err;
 }
 
 static rt_err in_directory(struct ps_view *view,
@@ -245,7 +248,8 @@ static rt_err sqlite_exchange(const char *dir, struct rt_errinfo *info)
 	bool kept = current.kept != 0 && ps_exists(path);
 	free(path);
 	if (!kept) {
-		return rt_errinfo_set(info, RT_E_NOTFOUND, "%s: no generation is kept", dir);
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"%s: cannot swap back: no previous generation of the view is kept", dir);
 	}
 	RT_TRY(carry_to_kept(dir, &current, info));
 	current = (struct ps_current){.live = current.kept, .kept = current.live};
@@ -299,8 +303,8 @@ static rt_err sqlite_drop_unused(
 	RT_TRY(ps_view_scan(view->dir, current, &found, info));
 	uint64_t begun = found.unfinished != 0 ? found.unfinished : found.highest;
 	if (current->live == 0 || (begun != current->live && ps_view_is_locked(view->dir, begun))) {
-		return rt_errinfo_set(
-			info, RT_E_AGAIN, "another instance is building a view of %s", view->name);
+		return rt_errinfo_set(info, RT_E_AGAIN,
+			"another instance is rebuilding the view of %s", view->name);
 	}
 	RT_TRY(sqlite_drop_kept(view->dir, current, info));
 	return ps_view_clean(view->dir, current, current->live, info);
@@ -317,7 +321,8 @@ static rt_err sqlite_empty_slot(const char *dir, struct rt_errinfo *info)
 	struct ps_current current;
 	RT_TRY(ps_current_read(dir, &current, info));
 	if (current.live != 0 && ps_view_is_locked(dir, current.live)) {
-		return rt_errinfo_set(info, RT_E_AGAIN, "%s: another instance is writing it", dir);
+		return rt_errinfo_set(
+			info, RT_E_AGAIN, "%s: another instance is writing this view", dir);
 	}
 	RT_TRY(ps_file_remove(dir, "CURRENT", info));
 	return ps_view_clean(dir, &(struct ps_current){0}, 0, info);
@@ -341,7 +346,8 @@ static rt_err sqlite_reopen(struct ps_view *view, struct rt_errinfo *info)
 {
 	if (view->phase == PS_PHASE_BUILDING) {
 		view->spoiled = true;
-		return rt_errinfo_set(info, RT_E_IO, "the build has to be begun anew");
+		return rt_errinfo_set(
+			info, RT_E_IO, "the view's rebuild has failed and must be restarted");
 	}
 	return sqlite_open_file(view->dir, view->generation, PS_SQLITE_WRITE, &view->sql, info);
 }
@@ -366,7 +372,8 @@ static rt_err sqlite_check(struct ps_view *view, struct rt_errinfo *info)
 	}
 	RT_TRY(ps_current_read(view->dir, &current, info));
 	if (current.live != view->generation) {
-		return rt_errinfo_set(info, RT_E_FENCED, "generation %llu is no longer live",
+		return rt_errinfo_set(info, RT_E_FENCED,
+			"the view's generation %llu is no longer live",
 			(unsigned long long)view->generation);
 	}
 	return RT_OK;
@@ -388,8 +395,9 @@ static rt_err sqlite_advance(struct ps_view *view, struct rt_errinfo *info)
 		RT_TRY(ps_sql_run(view->sql, &query, info));
 		if (query.changed != 1) {
 			return rt_errinfo_set(info, RT_E_FENCED,
-				"shard %u is not of instance %s, or further than %llu", shard,
-				view->instance, (unsigned long long)view->advanced[shard]);
+				"cannot commit: shard %u is not assigned to instance %s, or its "
+				"stored offset is already past %llu",
+				shard, view->instance, (unsigned long long)view->advanced[shard]);
 		}
 	}
 	return RT_OK;
@@ -409,7 +417,8 @@ static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *in
 	RT_TRY(ps_current_read(reader->dir, &current, info));
 	reader->empty = current.live == 0;
 	if (reader->empty) {
-		return rt_errinfo_set(info, RT_E_AGAIN, "%s: there is no view yet", reader->dir);
+		return rt_errinfo_set(
+			info, RT_E_AGAIN, "%s: the view has not been created yet", reader->dir);
 	}
 	rt_err err =
 		sqlite_open_file(reader->dir, current.live, PS_SQLITE_READ, &reader->sql, info);

@@ -55,7 +55,8 @@ static rt_err sqlite_files_parse(
 	sqlite_files_print(&found, expected);
 	if (strcmp(text, expected) != 0 || found.live == 0 || found.live == found.kept) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
-			"%s: does not name the live generation of a view", path);
+			"%s: does not name the live generation of the view; the file is damaged",
+			path);
 	}
 	*out = found;
 	return RT_OK;

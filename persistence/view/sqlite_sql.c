@@ -90,7 +90,7 @@ static rt_err sqlite_sql_failed(struct sqlite *sqlite, int rc, struct rt_errinfo
 	sqlite->sql.blameless = !sqlite_sql_is_of_rows(rc);
 	RT_ASSERT(err != RT_OK);
 	if (err == RT_E_TIMEOUT) {
-		return rt_errinfo_set(info, err, "took longer than allowed");
+		return rt_errinfo_set(info, err, "the query took longer than its timeout");
 	}
 	if (err == RT_E_INVAL) {
 		return rt_errinfo_set(info, err, "%s", sqlite3_errmsg(sqlite->db));
@@ -118,10 +118,10 @@ static rt_err sqlite_sql_prepare(
 	if (rc != SQLITE_OK) {
 		return sqlite_sql_failed(sqlite, rc, info);
 	}
-	const char *fault = *out == NULL              ? "there is no statement"
-			    : !sqlite_sql_blank(tail) ? "more than one statement"
+	const char *fault = *out == NULL              ? "the SQL contains no statement"
+			    : !sqlite_sql_blank(tail) ? "the SQL contains more than one statement"
 			    : sqlite->guarded && sqlite3_stmt_readonly(*out) == 0
-				    ? "it does not only read"
+				    ? "the statement must be read-only"
 				    : NULL;
 	if (fault != NULL) {
 		sqlite3_finalize(*out);
@@ -186,7 +186,8 @@ static rt_err bind_all(struct sqlite *sqlite, sqlite3_stmt *stmt, const struct p
 	int wanted = sqlite3_bind_parameter_count(stmt);
 	if (wanted != (int)query->count) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"the statement has %d parameters, %zu are given", wanted, query->count);
+			"the statement has %d parameters, but %zu were given", wanted,
+			query->count);
 	}
 	for (size_t i = 0; i < query->count; i++) {
 		char name[24];
@@ -242,7 +243,8 @@ static rt_err step_all(struct sqlite *sqlite, sqlite3_stmt *stmt, struct ps_sql_
 {
 	int rc = SQLITE_ROW;
 	if (sqlite3_column_count(stmt) > COLUMNS_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "more than %d columns", COLUMNS_MAX);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the query's result has more than %d columns", COLUMNS_MAX);
 	}
 	while (rc == SQLITE_ROW) {
 		rc = sqlite3_step(stmt);
@@ -376,10 +378,11 @@ static rt_err check_ours(struct sqlite *sqlite, struct rt_errinfo *info)
 	RT_TRY(ps_sql_ask(&sqlite->sql, "PRAGMA user_version", NULL, 0, &version, info));
 	if (id != APPLICATION_ID) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
-			"%s: a database of something else, not a view", sqlite->path);
+			"%s: this SQLite database is not a Troupe view", sqlite->path);
 	}
 	if (version != FORMAT_VERSION) {
-		return rt_errinfo_set(info, RT_E_VERSION, "%s: format %lld, this program knows %d",
+		return rt_errinfo_set(info, RT_E_VERSION,
+			"%s: the view has format %lld, but this build supports only format %d",
 			sqlite->path, (long long)version, FORMAT_VERSION);
 	}
 	return RT_OK;
@@ -391,9 +394,10 @@ static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 	char *result = NULL;
 	RT_TRY(ps_sql_ask_text(&sqlite->sql, "PRAGMA quick_check(1)", NULL, &result, info));
 	const char *text = result != NULL ? result : "";
-	rt_err err = strcmp(text, "ok") == 0 ? RT_OK
-					     : rt_errinfo_set(info, RT_E_CORRUPT,
-						       "%s: damaged: %.255s", sqlite->path, text);
+	rt_err err = strcmp(text, "ok") == 0
+			     ? RT_OK
+			     : rt_errinfo_set(info, RT_E_CORRUPT,
+				       "%s: the database is damaged: %.255s", sqlite->path, text);
 	free(result);
 	return err;
 }
@@ -462,7 +466,7 @@ rt_err ps_sqlite_open(
 	const char *path, enum ps_sqlite_mode mode, struct ps_sql **out, struct rt_errinfo *info)
 {
 	if (mode != PS_SQLITE_BUILD && !ps_exists(path)) {
-		return rt_errinfo_set(info, RT_E_NOTFOUND, "%s: missing", path);
+		return rt_errinfo_set(info, RT_E_NOTFOUND, "%s: the file is missing", path);
 	}
 	bool crashed = mode == PS_SQLITE_WRITE && ps_file_size(path, "-wal") > 0;
 	struct sqlite *sqlite = RT_MUST(calloc(1, sizeof(*sqlite)));

@@ -27,7 +27,7 @@ bool troupe_tx_fail(struct troupe_tx *tx, const char *format, ...)
 static bool no_memory(struct troupe_tx *tx)
 {
 	troupe_tx_fail(
-		tx, "out of memory, or the transaction is over %zu MiB", PS_WRITE_SET_BYTES >> 20);
+		tx, "out of memory, or the transaction exceeds %zu MiB", PS_WRITE_SET_BYTES >> 20);
 	tx->unavailable = true;
 	return false;
 }
@@ -36,13 +36,13 @@ static bool no_memory(struct troupe_tx *tx)
 static const char *value_fault(const struct troupe_column *column, const struct troupe_value *value)
 {
 	if (value->type == TROUPE_NULL) {
-		return column->rule == TROUPE_KEY ? "a key is never null" : NULL;
+		return column->rule == TROUPE_KEY ? "a key must not be null" : NULL;
 	}
 	if (value->type != column->type) {
-		return "a value of another type";
+		return "the value does not have the column's type";
 	}
 	if (value->type == TROUPE_REAL && !isfinite(value->real)) {
-		return "not a finite number";
+		return "the value is not a finite number";
 	}
 	if (value->type == TROUPE_TEXT &&
 		!pr_utf8_valid(rt_bytes_of(value->bytes.data, value->bytes.size))) {
@@ -59,7 +59,7 @@ static const struct ps_view_table *tx_checked(
 		return NULL;
 	}
 	if (index >= tx->schema->table_count) {
-		troupe_tx_fail(tx, "there is no table %u", index);
+		troupe_tx_fail(tx, "the projection has no table with index %u", index);
 		return NULL;
 	}
 	const struct ps_view_table *table = &tx->schema->tables[index];
@@ -161,7 +161,8 @@ static bool tx_look_up(struct troupe_tx *tx, uint32_t index, struct ps_write_set
 	rt_err err =
 		row->fresh ? RT_OK : tx->load(tx->arg, index, row->values, stored, &found, &info);
 	if (err != RT_OK) {
-		troupe_tx_fail(tx, "read a row of %s: %s", table->declared->name, info.text);
+		troupe_tx_fail(
+			tx, "cannot read a row of table %s: %s", table->declared->name, info.text);
 		tx->unavailable = true;
 		return false;
 	}

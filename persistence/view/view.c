@@ -21,7 +21,7 @@ const struct ps_view_backend *ps_backend_of(const char *url, struct rt_errinfo *
 		return &ps_backend_postgres;
 	}
 	rt_errinfo_set(info, RT_E_INVAL,
-		"\"%.*s...\" is no URL of a view: sqlite:DIRECTORY or "
+		"\"%.*s...\" is not a valid view URL; expected sqlite:DIRECTORY or "
 		"postgresql://USER@HOST/DATABASE",
 		(int)(strcspn(url, ":") < 20 ? strcspn(url, ":") : 20), url);
 	return NULL;
@@ -69,8 +69,8 @@ static rt_err check_options(const struct ps_view_options *options, struct rt_err
 {
 	if (options->shard_count == 0 || options->instance == NULL ||
 		options->instance[0] == '\0') {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "a view wants a number of shards and an instance's name");
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"cannot open a view without a shard count and an instance name");
 	}
 	return ps_view_check(options->projection, info);
 }
@@ -112,7 +112,8 @@ rt_err ps_view_still_wanted(const struct ps_view *view, uint64_t live, struct rt
 	return view->instead_of == 0 || live == view->instead_of
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_FENCED,
-				 "generation %llu has been replaced by another instance",
+				 "the view's generation %llu has already been replaced by another "
+				 "instance",
 				 (unsigned long long)view->instead_of);
 }
 
@@ -155,11 +156,13 @@ static rt_err view_usable(struct ps_view *view, struct rt_errinfo *info)
 {
 	if (view->state != PS_VIEW_READY) {
 		return rt_errinfo_set(info, RT_E_VERSION,
-			"view of %s: another version than the projection's; build a new one",
+			"view of %s: the stored version differs from the projection's version; "
+			"rebuild the view",
 			view->projection->name);
 	}
 	if (view->spoiled) {
-		return rt_errinfo_set(info, RT_E_IO, "the build has to be begun anew");
+		return rt_errinfo_set(
+			info, RT_E_IO, "the view's rebuild has failed and must be restarted");
 	}
 	return ps_view_connect(view, info);
 }
@@ -305,7 +308,8 @@ rt_err ps_view_classify_error(const struct ps_view *view, rt_err err)
 static rt_err view_write_all(struct ps_view *view, struct rt_errinfo *info)
 {
 	if (view->tx.failed) {
-		return rt_errinfo_set(info, RT_E_INVAL, "an event failed: %s", view->tx.failure);
+		return rt_errinfo_set(info, RT_E_INVAL, "the projection failed on an event: %s",
+			view->tx.failure);
 	}
 	if (view->moved_count > 0) {
 		RT_TRY(ps_view_enter(view, info));
@@ -363,8 +367,9 @@ static rt_err view_reset(
 			.count = 3};
 		RT_TRY(ps_sql_run(view->sql, &query, info));
 		if (query.changed != 1) {
-			return rt_errinfo_set(info, RT_E_FENCED, "shard %u is not of instance %s",
-				i, view->instance);
+			return rt_errinfo_set(info, RT_E_FENCED,
+				"cannot reset offsets: shard %u is not assigned to instance %s", i,
+				view->instance);
 		}
 	}
 	for (uint32_t i = 0; clear_tables && i < view->schema.table_count; i++) {
@@ -410,8 +415,8 @@ rt_err ps_view_swap(struct ps_view *view, struct rt_errinfo *info)
 {
 	RT_ASSERT(!view->begun);
 	if (view->phase != PS_PHASE_SEALED) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "only a sealed generation can be swapped in");
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"cannot make a generation live before its build is finished (sealed)");
 	}
 	RT_TRY(view_usable(view, info));
 	RT_TRY(view->backend->swap(view, info));

@@ -413,7 +413,7 @@ class Files(Case):
         ann, = self.accounts(1)
         with open(self.folder + "/notes.txt", "w") as file:
             file.write("mine")
-        self.run_it("backup", file.name, code=USAGE, says="notes.txt: it does not begin as a backup does")
+        self.run_it("backup", file.name, code=USAGE, says="notes.txt: the file does not begin with the header")
         self.assertEqual(os.path.getsize(file.name), 4)
         self.run_it("backup", code=USAGE, says=r"backup needs DIR\|FILE")
         self.run_it("backup", self.place, "--url", "ipc://" + self.folder + "/none", "--timeout", "0.1",

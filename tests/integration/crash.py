@@ -96,7 +96,7 @@ class Alone(unittest.TestCase):
         self.twice(function, act, line)
         answer = act()
         self.assertEqual(answer.code, QUARANTINED)
-        self.assertRegex(answer.error, "ended a node twice: signal 6 in %s. .* mended build of faulty.so" % line)
+        self.assertRegex(answer.error, "ended a node twice: signal 6 in %s. .* fixed build of faulty.so" % line)
         self.assertEqual(self.do("other", False).code, OK)
 
     def test_a_command_is_refused_until_another_build(self) -> None:

@@ -481,7 +481,7 @@ def a_module_that_ends_the_node(stage: Stage) -> None:
         n1.wait()
     stage.cause()
     n1.start()
-    sentence = stage.seen("quarantined", "mended build of faulty.so")
+    sentence = stage.seen("quarantined", "fixed build of faulty.so")
     os.rename(shutil.copy(BUILT["mended"], stage.folder), module)
     stage.obey(sentence, n1)
     stage.ends()

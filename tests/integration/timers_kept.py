@@ -173,7 +173,7 @@ class Work(Case):
                           for event in self.client.events("alarm", "c").events[1:]], [(True, 200, "b relay 0 3")])
         wrong = self.client.command("alarm", "d", "Set", {"name": "a blank"})
         self.assertEqual((wrong.code, self.count("d", "set")), (INTERNAL, 1))
-        self.assertIn("the name of a timer is", wrong.error)
+        self.assertIn("the name of a timer must", wrong.error)
         worker.terminate()
         self.assertEqual(worker.wait(60), 0)
         self.node.args += ["--module", alarm()]

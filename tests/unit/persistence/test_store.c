@@ -574,7 +574,7 @@ static void refuses_another_shard_count(void **state)
 	struct rt_errinfo info = {0};
 	struct ps_store_options options = {.dir = world->dir, .shard_count = 9};
 	assert_err(ps_store_open(&options, &world->store, &info), RT_E_INVAL);
-	assert_non_null(strstr(info.text, "made with 4 shards"));
+	assert_non_null(strstr(info.text, "created with 4 shards"));
 	options.shard_count = 0;
 	assert_err(ps_store_open(&options, &world->store, &info), RT_OK);
 	assert_int_equal(ps_store_shard_count(world->store), 4);

@@ -130,13 +130,13 @@ static void answers_500_for_a_defect(void **state)
 	assert_text(500, "{\"error\":\"defect in this route: it neither calls nor responds\"}");
 	step(calls_twice);
 	assert_text(500,
-		"{\"error\":\"defect in this route: it asks for more than one thing in one "
+		"{\"error\":\"defect in this route: it makes more than one call or response in one "
 		"step\"}");
 	step(reads_what_it_did_not_declare);
 	assert_text(500, "{\"error\":\"defect in this route: it reads a parameter that it does not "
 			 "declare\"}");
 	step(splits_the_response);
-	assert_text(500, "{\"error\":\"defect in this route: it puts the end of a line into a "
+	assert_text(500, "{\"error\":\"defect in this route: it puts a line break into a "
 			 "header\"}");
 	assert_null(http.headers);
 }

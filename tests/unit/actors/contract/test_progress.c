@@ -46,7 +46,8 @@ static void only_goes_forward(void **unused)
 static void refuses_what_is_no_place(void **unused)
 {
 	(void)unused;
-	const char *why = "needs an offset for each shard, shards ascending";
+	const char *why = "a checkpoint must have one offset for each shard, with the shards in "
+			  "ascending order";
 	t = troupe_test_aggregate(&ac_progress_aggregate, "transfers");
 	reach((uint32_t[]){1, 2}, 2, (uint64_t[]){10}, 1);
 	troupe_then_refused(t, why);
@@ -90,9 +91,9 @@ static void knows_what_to_skip_until_it_is_beyond(void **unused)
 	leave_out(1, 12);
 	troupe_then_accepted(t, 0);
 	leave_out(1, 10);
-	troupe_then_refused(t, "it is beyond that event already");
+	troupe_then_refused(t, "cannot skip: the process manager is already past that event");
 	leave_out(1, 0);
-	troupe_then_refused(t, "needs the shard and the offset of an event");
+	troupe_then_refused(t, "cannot skip: expected the shard and the offset of an event");
 	reach((uint32_t[]){1}, 1, (uint64_t[]){11}, 1);
 	then_skips((uint64_t[]){0, 11}, 2, 1, 12);
 	troupe_when_replayed(t);

@@ -58,7 +58,7 @@ static void refuses_tables_that_cannot_work(void **state)
 	bad = account_aggregate;
 	bad.save = NULL;
 	assert_err(add(&bad), RT_E_INVAL);
-	assert_non_null(strstr(info.text, "save and restore come together"));
+	assert_non_null(strstr(info.text, "save and restore must be set together"));
 	bad = account_aggregate;
 	bad.state_size = 0;
 	assert_err(add(&bad), RT_E_INVAL);
@@ -90,10 +90,10 @@ static void upcasters_must_lead_to_the_current_version(void **state)
 	events[0].upcasts = upcasts;
 	aggregate.events = events;
 	assert_err(add(&aggregate), RT_E_INVAL);
-	assert_non_null(strstr(info.text, "one version a step"));
+	assert_non_null(strstr(info.text, "exactly one version"));
 	upcasts[1].from_version = 2;
 	assert_err(add(&aggregate), RT_E_INVAL);
-	assert_non_null(strstr(info.text, "end at version 3, the event is version 4"));
+	assert_non_null(strstr(info.text, "end at version 3, but the event is version 4"));
 	events[0].version = 3;
 	assert_err(add(&aggregate), RT_OK);
 }

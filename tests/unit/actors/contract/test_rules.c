@@ -161,10 +161,10 @@ static void says_what_is_wrong_with_rules(void **unused)
 	rules.commands = (const void *)&basket__change__descriptor;
 	then_not_registered(&rules, "commands: needs the descriptor of a service");
 	rules.events = &basket__changed__descriptor;
-	then_not_registered(&rules, "field how of basket.Changed is no message");
+	then_not_registered(&rules, "field how of basket.Changed must have a message type");
 	rules.versions =
 		(struct troupe_event_type[]){{"Odd", 1, &basket__item__descriptor, NULL}, {0}};
-	then_not_registered(&rules, "the message of Odd is not in basket.Event");
+	then_not_registered(&rules, "the message of Odd is not a field of basket.Event");
 	rules.answer = NULL;
 	then_not_registered(&rules, "answer is missing");
 }

@@ -256,12 +256,12 @@ static void judges_claims_about_timers(void **unused)
 static void finds_plans_that_a_node_would_not_store(void **unused)
 {
 	(void)unused;
-	assert_fails(troupe_when(t, SET(.name = "a b")), "Set: the name of a timer is");
+	assert_fails(troupe_when(t, SET(.name = "a b")), "Set: the name of a timer must");
 	assert_fails(troupe_when(t, CALL(.url = "ftp://a")), "Call: effect: url: expected http");
 	assert_fails((planted = "misspelt", troupe_when(t, SET(.name = "x"))),
 		"has no command \"Rnig\"");
 	assert_fails((planted = "other message", troupe_when(t, SET(.name = "x"))),
-		"not the message of that command");
+		"the wrong message type for its command");
 	assert_fails((planted = "clock", troupe_when(t, SET(.name = "x"))),
 		"a different result the second time");
 	assert_fails((planted = "clock", troupe_when(t, CALL(.url = URL, .body = "b"))),

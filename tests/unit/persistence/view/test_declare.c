@@ -47,16 +47,16 @@ static void a_projection_has_a_name_a_version_and_a_function(void **state)
 	struct troupe_projection projection = with(NULL);
 	expect(&projection, NULL);
 	projection.version = 0;
-	expect(&projection, "the version is 1 or more");
+	expect(&projection, "version must be at least 1");
 	projection = with(NULL);
 	projection.project = NULL;
-	expect(&projection, "no function");
+	expect(&projection, "`project` is missing");
 	static const char *const names[] = {
 		NULL, "", "A", "1a", "a-b", "a b", "abcdefghijklmnopqrstuvwxyz0123456"};
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		projection = with(NULL);
 		projection.name = names[i];
-		expect(&projection, "the name is not [a-z]");
+		expect(&projection, "the name must match [a-z]");
 	}
 }
 
@@ -67,40 +67,40 @@ static void tables_have_names_of_their_own(void **state)
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
 		struct troupe_table tables[] = {{names[i], good, NULL}, {0}};
 		struct troupe_projection projection = with(tables);
-		expect(&projection, "the name is not");
+		expect(&projection, "the name must match");
 	}
 	struct troupe_table twins[] = {{"t", good, NULL}, {"t", good, NULL}, {0}};
 	struct troupe_projection projection = with(twins);
-	expect(&projection, "table t: there are two of that name");
+	expect(&projection, "table t: the name is declared twice");
 }
 
 static void columns_have_rules_that_suit_them(void **state)
 {
 	(void)state;
 	with_columns(good, NULL);
-	with_columns(NULL, "the first column is no KEY");
+	with_columns(NULL, "the first column must have the rule KEY");
 	with_columns((struct troupe_column[]){{"a", TROUPE_INTEGER, TROUPE_SET}, {0}},
-		"the first column is no KEY");
+		"the first column must have the rule KEY");
 	with_columns((struct troupe_column[]){{"a", TROUPE_REAL, TROUPE_KEY}, {0}},
-		"column a: a REAL is no key");
+		"column a: a KEY column cannot have the type REAL");
 	with_columns((struct troupe_column[]){{"a", TROUPE_TEXT, TROUPE_KEY},
 			     {"b", TROUPE_TEXT, TROUPE_ADD}, {0}},
-		"column b: ADD, MAX and MIN are for numbers");
+		"column b: the rules ADD, MAX and MIN need");
 	with_columns((struct troupe_column[]){{"a", TROUPE_TEXT, TROUPE_KEY},
 			     {"b", TROUPE_TEXT, TROUPE_SET}, {"c", TROUPE_TEXT, TROUPE_KEY}, {0}},
-		"column c: keys come first");
+		"column c: KEY columns must come before");
 	with_columns((struct troupe_column[]){{"a", TROUPE_TEXT, TROUPE_KEY},
 			     {"a", TROUPE_TEXT, TROUPE_SET}, {0}},
-		"column a: there are two of that name");
+		"column a: the name is declared twice");
 	with_columns((struct troupe_column[]){{"a", TROUPE_TEXT, TROUPE_KEY},
 			     {"b", TROUPE_NULL, TROUPE_SET}, {0}},
-		"column b: no such type");
+		"column b: the type must be");
 	with_columns((struct troupe_column[]){{"a", TROUPE_TEXT, TROUPE_KEY},
 			     {"b", TROUPE_TEXT, (enum troupe_rule)9}, {0}},
-		"column b: no such rule");
+		"column b: the rule must be");
 	with_columns((struct troupe_column[]){{"a", TROUPE_TEXT, TROUPE_KEY},
 			     {"B", TROUPE_TEXT, TROUPE_SET}, {0}},
-		"column B: the name is not");
+		"column B: the name must match");
 	struct troupe_column many[66] = {{"k", TROUPE_TEXT, TROUPE_KEY}};
 	char names[64][8];
 	for (size_t i = 0; i < 64; i++) {
@@ -121,7 +121,7 @@ static void indexes_are_of_columns(void **state)
 	static const struct {
 		const char *text, *why;
 	} cases[] = {{"sum", NULL}, {"best, sum", NULL}, {"best,id", NULL},
-		{"nothing", "index \"nothing\": no column \"nothing\""},
+		{"nothing", "index \"nothing\": the table has no column \"nothing\""},
 		{"sum, x", "no column \"x\""}, {"", "no column \"\""},
 		{"sum DESC", "no column \"DESC\""}};
 	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -145,7 +145,7 @@ static void queries_and_migrations_are_whole(void **state)
 	projection.queries = empty;
 	expect(&projection, "query q:");
 	projection.queries = odd;
-	expect(&projection, "query q: parameter p: no such type");
+	expect(&projection, "query q: parameter p: the type must be");
 	projection = with(NULL);
 	static const struct troupe_migration late[] = {{3, "SELECT 1"}, {0}};
 	static const struct troupe_migration first[] = {{1, "SELECT 1"}, {0}};

@@ -243,9 +243,9 @@ static void a_build_on_a_full_disk_is_told(void **state)
 	err = ps_view_seal(view, &info);
 	disk_full = false;
 	assert_err(err, RT_E_NOSPACE);
-	/* It has to be begun anew. */
+	/* The build must be restarted. */
 	assert_err(ps_view_begin(view, &info), RT_E_IO);
-	assert_non_null(strstr(info.text, "begun anew"));
+	assert_non_null(strstr(info.text, "must be restarted"));
 	ps_view_close(view);
 	assert_true(rebuild(bed, 7));
 	whole(bed);

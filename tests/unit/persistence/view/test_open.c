@@ -121,7 +121,7 @@ static void another_number_of_shards_is_told(void **state)
 	struct viewbed *bed = *state;
 	fill(bed);
 	bed->options.shard_count = BED_SHARDS * 2;
-	fails(bed, RT_E_INVAL, "it has offsets of 8 shards, not of 16");
+	fails(bed, RT_E_INVAL, "has offsets of 8 shards, but this store has 16");
 }
 
 static void urls_that_are_none_are_told(void **state)
@@ -130,7 +130,8 @@ static void urls_that_are_none_are_told(void **state)
 	static const char *const urls[] = {"mysql://secret@x/y", "sqlite:", "", "postgresql:x"};
 	for (size_t i = 0; i < sizeof(urls) / sizeof(urls[0]); i++) {
 		bed->options.url = urls[i];
-		fails(bed, RT_E_INVAL, "is no URL of a view: sqlite:DIRECTORY or postgresql://");
+		fails(bed, RT_E_INVAL,
+			"is not a valid view URL; expected sqlite:DIRECTORY or postgresql://");
 	}
 	bed->options.url = "postgresql:///x?nonsense=1";
 	fails(bed, RT_E_INVAL, "nonsense");
@@ -178,7 +179,7 @@ static void tables_change_with_the_version(void **state)
 	fill(bed);
 	changed.tables = tables;
 	bed->options.projection = &changed;
-	fails(bed, RT_E_INVAL, "version 1 was made from other tables");
+	fails(bed, RT_E_INVAL, "differ from those that version 1 was created with");
 	/* Without migrations it can be queried, not written. */
 	changed.version = 2;
 	assert_err(ps_view_open(&bed->options, &view, &found, NULL), RT_OK);
@@ -309,7 +310,7 @@ static void damaged_files_are_told(void **state)
 	fails(bed, RT_E_VERSION, "format 99");
 	assert_int_equal(sqlite3_exec(db, "PRAGMA application_id=5", NULL, NULL, NULL), SQLITE_OK);
 	assert_int_equal(sqlite3_close(db), SQLITE_OK);
-	fails(bed, RT_E_CORRUPT, "view-1.db: a database of something else");
+	fails(bed, RT_E_CORRUPT, "view-1.db: this SQLite database is not a Troupe view");
 	(void)error;
 }
 
@@ -352,7 +353,7 @@ static void another_encoding_is_told(void **state)
 				  "TEMPLATE template0");
 	snprintf(url, sizeof(url), "postgresql:///latin%s", strchr(bed->url, '?'));
 	bed->options.url = url;
-	fails(bed, RT_E_INVAL, "database latin is in LATIN1, it has to be in UTF8");
+	fails(bed, RT_E_INVAL, "database latin uses LATIN1, but its encoding must be UTF8");
 	snprintf(url, sizeof(url), "postgresql:///nosuch%s", strchr(bed->url, '?'));
 	fails(bed, RT_E_UNAVAILABLE, "database \"nosuch\" does not exist");
 }

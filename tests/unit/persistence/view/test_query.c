@@ -236,7 +236,7 @@ static void without_a_view_one_asks_again(void **state)
 	char text[64];
 	assert_err(
 		viewbed_query(bed, "SELECT 1 AS one", text, sizeof(text), NULL, &info), RT_E_AGAIN);
-	assert_non_null(strstr(info.text, "there is no view"));
+	assert_non_null(strstr(info.text, "has not been created yet"));
 	ps_view_close(viewbed_alone(bed));
 	assert_string_equal(viewbed_ask(bed, "SELECT 1 AS one"), "1");
 }

@@ -229,7 +229,7 @@ static void what_fits_no_column_fails_the_event(void **state)
 	struct bed_item item = bed_item(1);
 	viewbed_begin(view);
 	item.values[ITEM_NAME] = troupe_integer(1);
-	refuses(view, &item, "column name TEXT: a value of another type");
+	refuses(view, &item, "column name TEXT: the value does not have the column's type");
 	item.values[ITEM_NAME] = troupe_bytes(TROUPE_TEXT, "\xff", 1);
 	refuses(view, &item, "not UTF-8");
 	item.values[ITEM_NAME] = troupe_bytes(TROUPE_TEXT, "a\0b", 3);
@@ -239,7 +239,7 @@ static void what_fits_no_column_fails_the_event(void **state)
 	refuses(view, &item, "not a finite number");
 	item = bed_item(1);
 	item.values[ITEM_ID] = troupe_text(NULL);
-	refuses(view, &item, "a key is never null");
+	refuses(view, &item, "a key must not be null");
 	ps_view_mark(view);
 	assert_false(troupe_tx_put(ps_view_tx(view), 7, item.values));
 	ps_view_undo(view);
