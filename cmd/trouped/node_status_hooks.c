@@ -1,5 +1,5 @@
-/* node_status_hooks.c - implements the node's callbacks into the daemon, and serves calls in a process
- * that has no write role. */
+/* node_status_hooks.c - implements the node's callbacks into the daemon, and serves calls in a
+ * process that has no write role. */
 #include "cmd/trouped/node_status_hooks.h"
 
 #include <string.h>

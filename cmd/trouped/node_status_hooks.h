@@ -1,6 +1,6 @@
 /*
- * node_status_hooks.h - the callbacks through which the daemon adds certificates, tracing, effects and
- * memory usage to the node's calls and status.
+ * node_status_hooks.h - the callbacks through which the daemon adds certificates, tracing, effects
+ * and memory usage to the node's calls and status.
  *
  * Threads:  any.
  * Memory:   everything that the struct points to is borrowed.

@@ -1,16 +1,16 @@
 /*
  * auth_core.h - the state that the sources of auth.h share. Private to this directory.
  *
- *   auth.c           life cycle, and the thread that reloads the tokens four times a second
+ *   auth.c                life cycle, and the thread that reloads the tokens four times a second
  *   token_audit_client.c  that thread's calls to the cluster
- *   token_cache.c     the token cache, and when each token was last used
- *   authenticate.c   turns a token into a caller, and delays clients that guess tokens
- *   authorize.c      which permission each call needs
- *   admit_call.c     rate and concurrency limits, and ending the reads of revoked tokens
- *   fair_share.c     keeps one token from taking all connections, streams or buffers
- *   feed_filter.c    removes the events that a feed's reader may not see
- *   redact_status.c         removes the user data that a status's reader may not see
- *   audit.c          queues entries for the audit log
+ *   token_cache.c         the token cache, and when each token was last used
+ *   authenticate.c        turns a token into a caller, and delays clients that guess tokens
+ *   authorize.c           which permission each call needs
+ *   admit_call.c          rate and concurrency limits, and ending the reads of revoked tokens
+ *   fair_share.c          keeps one token from taking all connections, streams or buffers
+ *   feed_filter.c         removes the events that a feed's reader may not see
+ *   redact_status.c       removes the user data that a status's reader may not see
+ *   audit.c               queues entries for the audit log
  *
  * A command on a connection that has sent the same token before takes no lock and reads no clock,
  * unless the token has limits.
@@ -152,7 +152,7 @@ static inline bool td_principal_has(uint32_t verbs, enum ac_verb verb)
 	return (verbs >> verb & 1) != 0;
 }
 
-/* ---- token_audit_client.c; on the auth thread, under the lock, which `send` releases briefly ---- */
+/* ---- token_audit_client.c; auth thread, under the lock, which `send` releases briefly ---- */
 /* Packs the message as the call's payload, and generates a new command id. */
 void td_internal_call_load(struct td_internal_call *internal, const ProtobufCMessage *message);
 void td_internal_call_send(struct td_internal_call *internal, uint32_t kind, const char *type,

@@ -1,6 +1,6 @@
 /*
- * redact_status.c - removes user data from the responses that describe a node: its status, and the lists
- * of projections, consumers and releases. Error texts quote entity ids, payloads, URLs and
+ * redact_status.c - removes user data from the responses that describe a node: its status, and the
+ * lists of projections, consumers and releases. Error texts quote entity ids, payloads, URLs and
  * passwords, and the permission `status` covers none of these.
  *
  * Redaction fails closed. Numbers and booleans pass. A string passes only if its key is listed

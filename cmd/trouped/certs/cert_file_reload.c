@@ -1,7 +1,7 @@
-/* cert_file_reload.c - reloads the operator's certificate files (--tls-cert). Each check reads the files
- * whole and by name, so it does not matter how they are replaced. Changed files are installed once
- * two consecutive checks read the same contents, and only if the new certificate is no worse than
- * the current one. */
+/* cert_file_reload.c - reloads the operator's certificate files (--tls-cert). Each check reads the
+ * files whole and by name, so it does not matter how they are replaced. Changed files are installed
+ * once two consecutive checks read the same contents, and only if the new certificate is no worse
+ * than the current one. */
 #include <sys/socket.h>
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
-/* cert_signing_rpc.c - serves the CLUSTER calls "authority" (get the CA certificate) and "certify" (sign a
- * certificate), and adds the field "tls" to the status. */
+/* cert_signing_rpc.c - serves the CLUSTER calls "authority" (get the CA certificate) and "certify"
+ * (sign a certificate), and adds the field "tls" to the status. */
 #include <jansson.h>
 
 #include "cmd/trouped/certs/certs_core.h"

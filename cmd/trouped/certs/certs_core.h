@@ -1,10 +1,11 @@
 /*
  * certs_core.h - the state that the sources of certs.h share. Private to this directory.
  *
- *   certs.c       life cycle, the renewal thread, the files in DATA/tls/, the node's identity key
- *   cluster_ca.c  --tls auto: the cluster's CA, host names and renewal
+ *   certs.c             life cycle, the renewal thread, the files in DATA/tls/, the node's identity
+ *                       key
+ *   cluster_ca.c        --tls auto: the cluster's CA, host names and renewal
  *   cert_file_reload.c  --tls-cert: reloads the operator's files
- *   cert_signing_rpc.c    the calls "authority" and "certify", and the status field "tls"
+ *   cert_signing_rpc.c  the calls "authority" and "certify", and the status field "tls"
  */
 #ifndef CMD_TROUPED_CERTS_CERTS_CORE_H
 #define CMD_TROUPED_CERTS_CERTS_CORE_H

@@ -88,8 +88,9 @@ static json_t *metrics_add_alerts(struct td_alerts *alerts, json_t *status)
 	return with != NULL ? with : status;
 }
 
-/* Sorts the consumers into the lists that status_to_metrics.c reads. Every node knows those of workers, so
- * only the node that feeds them has their counters, and a sum over the nodes is right. */
+/* Sorts the consumers into the lists that status_to_metrics.c reads. Every node knows those of
+ * workers, so only the node that feeds them has their counters, and a sum over the nodes is
+ * right. */
 static void metrics_add_consumers(json_t *status)
 {
 	json_t *known = RT_MUST(json_array()), *processes = RT_MUST(json_array());

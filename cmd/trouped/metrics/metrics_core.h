@@ -1,12 +1,12 @@
 /*
  * metrics_core.h - what the sources of metrics.h share. Private to this directory.
  *
- *   metrics.c         the thread that samples the node and responds to requests
- *   counters.c        the servers' request counters (counters.h)
- *   status_to_metrics.c        maps fields of the node's status to metrics
- *   process_usage.c   the process's CPU time, memory and file descriptors
- *   prometheus_format.c      writes the OpenMetrics and Prometheus text formats
- *   history_charts.c  keeps the last hour for the charts of the web UI
+ *   metrics.c            the thread that samples the node and responds to requests
+ *   counters.c           the servers' request counters (counters.h)
+ *   status_to_metrics.c  maps fields of the node's status to metrics
+ *   process_usage.c      the process's CPU time, memory and file descriptors
+ *   prometheus_format.c  writes the OpenMetrics and Prometheus text formats
+ *   history_charts.c     keeps the last hour for the charts of the web UI
  */
 #ifndef CMD_TROUPED_METRICS_METRICS_CORE_H
 #define CMD_TROUPED_METRICS_METRICS_CORE_H

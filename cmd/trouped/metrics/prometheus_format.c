@@ -1,5 +1,5 @@
-/* prometheus_format.c - writes metrics as OpenMetrics or Prometheus text, and picks the format from an
- * Accept header. The formats differ only in the lines that introduce a family and in the last
+/* prometheus_format.c - writes metrics as OpenMetrics or Prometheus text, and picks the format from
+ * an Accept header. The formats differ only in the lines that introduce a family and in the last
  * line. */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
-/* status_to_metrics.c - the table that maps fields of a node's status to metrics. A metric that the node
- * does not have, because it lacks the role or is still joining, is left out; an unknown value is
- * never reported as 0. */
+/* status_to_metrics.c - the table that maps fields of a node's status to metrics. A metric that the
+ * node does not have, because it lacks the role or is still joining, is left out; an unknown value
+ * is never reported as 0. */
 #include <math.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,5 @@
-/* collector_client.c - posts encoded spans to the OpenTelemetry collector with libcurl, configured by
- * --otlp and the OTEL_* environment variables. */
+/* collector_client.c - posts encoded spans to the OpenTelemetry collector with libcurl, configured
+ * by --otlp and the OTEL_* environment variables. */
 #include "cmd/trouped/traces/collector_client.h"
 
 #include <stdlib.h>

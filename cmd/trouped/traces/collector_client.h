@@ -1,6 +1,6 @@
 /*
- * collector_client.h - the HTTP client for the OpenTelemetry collector: its URL, the OTEL_* environment
- * variables, and one POST at a time.
+ * collector_client.h - the HTTP client for the OpenTelemetry collector: its URL, the OTEL_*
+ * environment variables, and one POST at a time.
  *
  * Threads:  one, except for td_collector_wake.
  * Blocking: td_collector_post and td_collector_wait block.

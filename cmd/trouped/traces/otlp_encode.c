@@ -1,4 +1,5 @@
-/* otlp_encode.c - writes spans and export requests in OTLP's protobuf encoding, without generated code. */
+/* otlp_encode.c - writes spans and export requests in OTLP's protobuf encoding, without generated
+ * code. */
 #include "cmd/trouped/traces/otlp_encode.h"
 
 #include <string.h>

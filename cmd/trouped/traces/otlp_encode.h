@@ -1,6 +1,6 @@
 /*
- * otlp_encode.h - encodes the parts of OpenTelemetry's ExportTraceServiceRequest that Troupe sends, as
- * protobuf.
+ * otlp_encode.h - encodes the parts of OpenTelemetry's ExportTraceServiceRequest that Troupe sends,
+ * as protobuf.
  *
  * Limits:   strings are truncated to TD_OTLP_TEXT bytes. Invalid UTF-8 is replaced by '?', because
  *           a collector would reject the whole request for one such byte.
