@@ -233,24 +233,37 @@ static bool record_makes_sense(const struct ps_record *record)
 	       record->first_seq <= PS_SEQ_MAX - record->event_count;
 }
 
-rt_err ps_record_decode(struct rt_bytes bytes, struct ps_record *out)
+/* Decodes the fields with numbers up to `upto`, and leaves the later ones in *rest. Returns false
+ * if a field is malformed or out of order. */
+static inline bool record_take_fields(
+	struct rt_bytes *rest, uint32_t upto, struct ps_record *record)
 {
-	if (bytes.size == 0 || bytes.size > PS_RECORD_MAX) {
-		return RT_E_CORRUPT;
-	}
-	struct ps_record record = {0};
-	const uint8_t *at = bytes.data;
-	const uint8_t *end = at + bytes.size;
+	const uint8_t *at = rest->data;
+	const uint8_t *end = at + rest->size;
 	uint32_t last = 0;
 	while (at < end) {
 		struct field f;
-		if (!record_take_field(&at, end, &f) || !in_order(last, f.number, REC_EVENT) ||
-			!record_field(&record, &f, at)) {
-			return RT_E_CORRUPT;
+		if (!record_take_field(&at, end, &f) || !in_order(last, f.number, REC_EVENT)) {
+			return false;
+		}
+		if (f.number > upto) {
+			at = f.start;
+			break;
+		}
+		if (!record_field(record, &f, at)) {
+			return false;
 		}
 		last = f.number;
 	}
-	if (!record_makes_sense(&record)) {
+	*rest = rt_bytes_of(at, (size_t)(end - at));
+	return true;
+}
+
+rt_err ps_record_decode(struct rt_bytes bytes, struct ps_record *out)
+{
+	struct ps_record record = {0};
+	if (bytes.size == 0 || bytes.size > PS_RECORD_MAX ||
+		!record_take_fields(&bytes, UINT32_MAX, &record) || !record_makes_sense(&record)) {
 		return RT_E_CORRUPT;
 	}
 	*out = record;
@@ -301,31 +314,12 @@ static void record_find_causes(struct ps_record *record, const uint8_t *at, cons
 rt_err ps_record_begin(struct rt_bytes bytes, struct ps_record *out)
 {
 	struct ps_record record = {0};
-	const uint8_t *at = bytes.data;
-	const uint8_t *end = at + bytes.size;
-	uint32_t last = 0;
-	if (bytes.size > PS_RECORD_MAX) {
+	if (bytes.size > PS_RECORD_MAX || !record_take_fields(&bytes, REC_COMMAND_ID, &record) ||
+		!record_makes_sense(&record)) {
 		return RT_E_CORRUPT;
 	}
-	while (at < end) {
-		struct field f;
-		if (!record_take_field(&at, end, &f) || !in_order(last, f.number, 0)) {
-			return RT_E_CORRUPT;
-		}
-		if (f.number > REC_COMMAND_ID) {
-			at = f.start;
-			break;
-		}
-		if (!record_field(&record, &f, at)) {
-			return RT_E_CORRUPT;
-		}
-		last = f.number;
-	}
-	record.events = rt_bytes_of(at, (size_t)(end - at));
-	record_find_causes(&record, at, end);
-	if (!record_makes_sense(&record)) {
-		return RT_E_CORRUPT;
-	}
+	record.events = bytes;
+	record_find_causes(&record, bytes.data, bytes.data + bytes.size);
 	*out = record;
 	return RT_OK;
 }
