@@ -27,7 +27,7 @@ static void start_pool(void *arg)
 	rocksdb_env_destroy(env); /* only the handle: the default environment stays */
 }
 
-/* Where no thread can be started, RocksDB tries again itself when it opens. */
+/* If no thread can be started here, RocksDB starts its pool itself when it opens. */
 static void start_once(void)
 {
 	uv_thread_t thread;

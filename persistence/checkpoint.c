@@ -80,7 +80,7 @@ static bool checkpoint_put(void *arg, uint64_t offset, struct rt_bytes record)
 	checkpoint->filled += record.size;
 	if (atomic_load_explicit(&checkpoint->store->checkpoint.asked, memory_order_relaxed)) {
 		checkpoint->err = checkpoint_provide(
-			checkpoint->store, checkpoint->info); /* the writer goes on meanwhile */
+			checkpoint->store, checkpoint->info); /* the writer continues meanwhile */
 	}
 	return checkpoint->err == RT_OK && checkpoint->filled < FILE_BYTES &&
 	       !checkpoint_is_stopped(checkpoint);

@@ -189,11 +189,11 @@ static void sort_by_shard(struct ps_chunk *chunk)
 	for (size_t i = 0; i < chunk->count; i++) {
 		chunk->sorted[start[chunk->items[i]->shard]++] = chunk->items[i];
 	}
-	/* Each start now stands at the end of its shard. */
+	/* Each start now points to the end of its shard. */
 }
 
-/* The records of a shard in the order of their command ids' hashes, or so that those of an entity
- * stand together; by offset where that says nothing. A radix sort keeps that order. */
+/* Sorts a shard's records by the hash of their command id, or of their entity. The radix sort is
+ * stable, so records with equal hashes stay in offset order. */
 static const struct ps_staged **sort_shard(
 	struct ps_chunk *chunk, uint32_t shard, bool by_id, size_t *out_count)
 {

@@ -46,10 +46,10 @@ static const char *const family_names[PS_FAMILIES] = {
 static const char *const family_options[PS_FAMILIES] = {
 	[PS_TIMERS] = COMMON "write_buffer_size=4194304;memtable_whole_key_filtering=true;"
 			     "memtable_prefix_bloom_size_ratio=0.02",
-	/* Files are moved in at the last level and stay there (checkpoint.h). Only what an older
-	 * format left, or an erasure of that, stands above it, and is merged down at once: into
-	 * files of one shard each. Level 1 of ZSTD keeps a twentieth more bytes than the usual 3
-	 * and takes less CPU. */
+	/* Files are ingested at the last level and stay there (checkpoint.h). Higher levels hold
+	 * only what an older format left, or deletions of that, and are compacted at once into
+	 * files of one shard each. ZSTD level 1 needs 5% more space than the usual level 3, and
+	 * less CPU. */
 	[PS_LOG] = COMMON BY_SHARD
 	"write_buffer_size=1048576;level0_file_num_compaction_trigger=1;"
 	"level0_slowdown_writes_trigger=4096;level0_stop_writes_trigger=8192;compression=kZSTD;"
@@ -195,8 +195,8 @@ static rocksdb_cache_t *make_cache(size_t bytes)
 	return cache;
 }
 
-/* RocksDB reads all filters and indexes of a file into the cache when it opens that. In a small one
- * of their own, timers that are not due take no memory from anybody, however many they are. */
+/* RocksDB reads a file's filters and indexes into the cache when it opens the file. With a small
+ * cache of their own, any number of pending timers evict no other data. */
 static void cache_timers_apart(rocksdb_block_based_table_options_t *table)
 {
 	rocksdb_cache_t *cache = make_cache(TIMERS_CACHE);
@@ -335,7 +335,7 @@ rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct r
 		return RT_OK;
 	}
 	store->rocks.db = NULL;
-	/* Not every trouble with the lock's file means that somebody has it. */
+	/* Only these two errors about the lock file mean that the store is in use. */
 	if (strstr(message, "LOCK: Resource temporarily") != NULL ||
 		strstr(message, "lock hold by current process") != NULL) {
 		rocksdb_free(message);

@@ -66,7 +66,7 @@ struct ps_shard {
 static inline void ps_shard_stage(struct ps_shard *shard, uint64_t offset)
 {
 	uint64_t word = (uint64_t)shard->wipes_done << PS_STAGED_BITS | offset;
-	/* Relaxed: it says something of a record that was published long before. */
+	/* Relaxed, because the record was published long before. */
 	atomic_store_explicit(
 		&shard->staged, offset >> PS_STAGED_BITS == 0 ? word : 0, memory_order_relaxed);
 }

@@ -11,7 +11,7 @@
 
 #define SNAPSHOTS_KEPT  2
 #define SNAPSHOT_HEAD   12u   /* offset u64, version u32 */
-#define SNAPSHOT_STEP   1024u /* events between two that a killed process leaves behind */
+#define SNAPSHOT_STEP   1024u /* events between snapshots that survive a kill */
 #define READAHEAD_BYTES (1024u * 1024u)
 
 static uint64_t derived_mum(uint64_t a, uint64_t b)
@@ -55,7 +55,7 @@ static rt_err derived_give(struct ps_offsets list, rt_err err, struct ps_offsets
 	return err;
 }
 
-/* The number at the end of the key at which the iterator stands. */
+/* Returns the number at the end of the iterator's current key. */
 static uint64_t derived_key_number(const struct ps_iter *iter)
 {
 	struct rt_bytes key = ps_iter_key(iter);
@@ -69,8 +69,8 @@ static rt_err derived_damaged(struct ps_store *store, const char *what, uint32_t
 		store->db_dir, shard, what, (int)pid.size, (const char *)pid.data);
 }
 
-/* Seeks the last key at or before this one. False: there is none, or it cannot be read, and
- * *message says why. The error has to be fetched here, since the next seek forgets it. */
+/* Seeks the last key at or before `key`. Returns false if there is none, or after an error, which
+ * is stored in *message because the next seek would clear it. */
 static bool seek_back(struct ps_iter *iter, const uint8_t *key, size_t size, char **message)
 {
 	rocksdb_iter_seek_for_prev(iter->it, (const char *)key, size);
@@ -184,7 +184,8 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 	return derived_give(walk.list, err, out);
 }
 
-/* The offset of the first record of the row at which the iterator stands; 0: damaged. */
+/* Returns the offset of the first record in the iterator's current row, or 0 if the row is
+ * damaged. */
 static uint64_t row_offset(const struct ps_iter *iter)
 {
 	struct rt_bytes value = ps_iter_value(iter);

@@ -120,7 +120,7 @@ static bool properties_are_good(int fd, const uint8_t footer[FOOTER_BYTES])
 
 /* ---- tables ---- */
 
-/* True also for a file that cannot be read: RocksDB says why. */
+/* Returns true for an unreadable file too, because RocksDB reports that error itself. */
 static bool table_is_good(const char *path, bool properties_too)
 {
 	uint8_t footer[FOOTER_BYTES];

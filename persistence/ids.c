@@ -18,7 +18,7 @@ struct ps_ids *ps_ids_open(struct ps_store *store, uint32_t shard)
 {
 	struct ps_ids *ids = RT_MUST(calloc(1, sizeof(*ids)));
 	uint8_t end[PS_KEY_NAMED + 1];
-	*ps_put_u16(ids->key, shard) = 1; /* behind the watermark's rows */
+	*ps_put_u16(ids->key, shard) = 1; /* after the watermark's rows */
 	const struct ps_range range = {
 		rt_bytes_of(ids->key, 3), ps_key_shard_end(end, shard), true, 0};
 	ps_iter_init(&ids->iter, store, PS_INDEX, &range);
@@ -72,7 +72,7 @@ struct rt_bytes ps_ids_next(struct ps_ids *ids)
 		struct rt_bytes key = ps_iter_key(&ids->iter);
 		if (key.size == ids->pid_size + AROUND_PID &&
 			memcmp(key.data, ids->key, size) == 0) {
-			ids->key[size] = 1; /* behind all rows of this entity */
+			ids->key[size] = 1; /* after all rows of this entity */
 			rocksdb_iter_seek(ids->iter.it, (const char *)ids->key, size + 1);
 		}
 	}

@@ -75,7 +75,7 @@ struct ps_indexer {
 	uint64_t unsaved;   /* records indexed since the last flush of the family */
 	uint64_t kept_ms;   /* last housekeeping */
 	uint64_t syncs;     /* of the journal, that the file SYNCED has on disk */
-	uint64_t full_ms;   /* when the disk had no room for the chunk; 0: it has */
+	uint64_t full_ms;   /* when the disk was last full; 0 if it has space */
 	struct ps_barrier *waiting;
 };
 
@@ -232,8 +232,8 @@ static void indexer_fail(struct ps_indexer *indexer, const char *text)
 	(void)ps_db_fail(indexer->store, RT_MUST(strdup(text)), NULL, "index");
 }
 
-/* Keeps the chunk while the disk is full, to try again later. Nothing is lost: the node refuses
- * commands meanwhile, and entities keep in memory what has no rows yet. */
+/* Keeps the chunk while the disk is full, for a later retry. Nothing is lost: the node rejects
+ * commands meanwhile, and entities keep their unindexed events in memory. */
 static bool indexer_disk_full(struct ps_indexer *indexer, const struct rt_errinfo *info)
 {
 	if (indexer->full_ms == 0) {
@@ -390,7 +390,8 @@ static void release_barriers(struct ps_indexer *indexer)
 	}
 }
 
-/* Takes what was published and writes what is ripe. False: the disk is full. */
+/* Takes the published records, and writes the chunk if it is full or old enough, or if `now` is
+ * set. Returns false if the disk is full. */
 static bool write_ripe(struct ps_indexer *indexer, bool now)
 {
 	for (;;) {

@@ -18,7 +18,7 @@
 #define FIRST_BYTES  (256u * 1024u)
 #define WINDOW_BYTES (1024u * 1024u)
 
-/* The head of a group behind the end. */
+/* A group's head that was found after the journal's end. */
 struct leftover {
 	const struct ps_segment *segment;
 	uint64_t at;
@@ -33,7 +33,7 @@ struct reading {
 	uint8_t *window;
 	size_t size, cap;
 	uint64_t from;
-	/* Behind the end. */
+	/* What was found after the journal's end. */
 	uint64_t synced; /* the newest group of which that is known */
 	struct leftover *leftovers;
 	size_t leftover_count, leftover_cap;
@@ -139,7 +139,8 @@ static rt_err reading_head(struct reading *reading, const struct ps_segment *seg
 	return RT_OK;
 }
 
-/* *out: the next group with its head, if it stands there and is whole; else nothing. */
+/* Reads the next group, including its head, at `at`. *out is empty if the group is missing or
+ * incomplete. */
 static rt_err reading_group(struct reading *reading, const struct ps_segment *segment, uint64_t at,
 	struct rt_bytes *out)
 {
@@ -219,7 +220,7 @@ static rt_err reading_groups(struct reading *reading)
 	}
 }
 
-/* ---- behind the end ---- */
+/* ---- after the journal's end ---- */
 
 /* Notes the heads that begin at from or later, and before upto. */
 static rt_err reading_search(
@@ -250,8 +251,8 @@ static rt_err reading_search(
 	return RT_OK;
 }
 
-/* The group is due at the end of the current segment or at the start of the next; its head, if that
- * is left, says where. */
+/* Reports the missing group. It belongs at the end of the current segment or at the start of the
+ * next one; its head shows which, if that has survived. */
 static rt_err reading_damaged(struct reading *reading)
 {
 	const struct ps_journal *journal = reading->journal;
@@ -278,7 +279,7 @@ static rt_err reading_damaged(struct reading *reading)
 		other, (unsigned long long)reading->synced);
 }
 
-/* Their heads go, lest one of them fit behind a new group one day. */
+/* Overwrites the heads of leftover groups, so that none can later appear to follow a new group. */
 static rt_err reading_cut(struct reading *reading)
 {
 	static const uint8_t zeros[PS_GROUP_HEAD];

@@ -11,7 +11,7 @@
 #define PIECE_LONG      128u /* records: a longer read is not worth a place in the cache */
 #define FETCH_BYTES     (256u * 1024u) /* of the journal at a time, and one record more */
 #define PART_ROWS       2u             /* that one thread reads at a time */
-#define PARTS_LEAST     4u             /* fewer are not worth waking anybody */
+#define PARTS_LEAST     4u             /* fewer are not worth waking the pool */
 
 struct log_reader {
 	struct ps_store *store;
@@ -269,7 +269,7 @@ static rt_err pick_some(struct log_reader *reader, const struct ps_picks *picks,
 	size_t count = picks->count - *done < PS_FETCH_MAX ? picks->count - *done : PS_FETCH_MAX;
 	uint64_t settled;
 	memcpy(fetch->offsets, picks->offsets + *done, count * sizeof(*fetch->offsets));
-	reader->sure = UINT64_MAX; /* each stands for itself */
+	reader->sure = UINT64_MAX; /* picked records are independent of each other */
 	RT_TRY(read_journal(reader, count, &settled));
 	for (size_t i = 0; i < fetch->count; i++) {
 		RT_TRY(take(arg, fetch->offsets[i], fetch->records[i]));

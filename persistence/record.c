@@ -48,7 +48,7 @@ static bool take_varint_slowly(const uint8_t **at, const uint8_t *end, uint64_t 
 	return true;
 }
 
-/* Nearly all are of one byte. */
+/* Nearly all varints have one byte. This fast path is why the file does not use pr_field_next. */
 static inline bool take_varint(const uint8_t **at, const uint8_t *end, uint64_t *out)
 {
 	if (*at < end && **at < 0x80) {
@@ -296,7 +296,8 @@ rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out)
 	return RT_OK;
 }
 
-/* What events show of their command stands behind them; they are passed over by their lengths. */
+/* Finds depends_on, by and traceparent, which follow the events. The events are skipped without
+ * being parsed. */
 static void record_find_causes(struct ps_record *record, const uint8_t *at, const uint8_t *end)
 {
 	struct field f;

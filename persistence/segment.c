@@ -20,14 +20,14 @@
 #define SALT_AT     56u
 #define CHECK_AT    64u
 #define HEAD_BYTES  72u
-#define ZEROS_BYTES (512u * 1024u) /* at a time: a group's sync waits behind them at the disk */
+#define ZEROS_BYTES (512u * 1024u) /* per write, since a group's sync queues after it */
 
 char *ps_segment_path(const struct ps_journal_dir *home, uint64_t number)
 {
 	return rt_text_format("%s/%06llu" PS_SEGMENT_ENDING, home->dir, (unsigned long long)number);
 }
 
-/* Takes the path. NULL: it cannot be opened, and *err says why. */
+/* Opens a segment file, and takes ownership of `path`. Returns NULL, and sets *err, on failure. */
 static struct ps_segment *segment_new(char *path, int flags, rt_err *err, struct rt_errinfo *info)
 {
 	int fd = open(path, flags | O_RDWR | O_CLOEXEC, 0640);

@@ -70,7 +70,7 @@ void ps_table_put(struct ps_table *table, struct rt_bytes key, struct rt_bytes v
 	}
 }
 
-/* Nothing of it is in the database yet. A disk that is full now may have room later. */
+/* The file is not in the database yet, so after a full disk it can be written again later. */
 static rt_err fail_file(struct ps_table *table, struct rt_errinfo *info)
 {
 	(void)remove(table->path);
@@ -94,7 +94,8 @@ rt_err ps_table_finish(struct ps_table *table, struct rt_errinfo *info)
 rt_err ps_tables_move_in(struct ps_store *store, enum ps_family family, const char *const *paths,
 	size_t count, struct rt_errinfo *info)
 {
-	/* Rows of the range in the memtable would be flushed with all who write held up. */
+	/* Flush first. Otherwise the ingestion would flush overlapping rows while it blocks all
+	 * writers. */
 	RT_TRY(ps_db_flush(store, family, info));
 	char *message = NULL;
 	rocksdb_ingestexternalfileoptions_t *options = rocksdb_ingestexternalfileoptions_create();

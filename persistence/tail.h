@@ -31,21 +31,21 @@ static inline void ps_tail_push(struct ps_tail *tail, uint64_t place)
 	tail->places[tail->count++] = place;
 }
 
-/* Forgets all from that offset on. */
+/* Removes the records from offset `from` on. */
 static inline void ps_tail_cut(struct ps_tail *tail, uint64_t from)
 {
 	RT_ASSERT(from >= tail->from && from <= ps_tail_end(tail));
 	tail->count = from - tail->from;
 }
 
-/* Forgets all; the next record stands at that offset. */
+/* Empties the tail. Its next record will have the offset `from`. */
 static inline void ps_tail_reset(struct ps_tail *tail, uint64_t from)
 {
 	free(tail->places);
 	*tail = (struct ps_tail){.from = from};
 }
 
-/* Forgets all before that offset, and gives their memory back. */
+/* Removes the records before offset `from`, and frees their memory. */
 static inline void ps_tail_drop(struct ps_tail *tail, uint64_t from)
 {
 	RT_ASSERT(from >= tail->from && from <= ps_tail_end(tail));

@@ -48,7 +48,8 @@ static bool rows_seek(struct rows *rows, struct rt_bytes key)
 	return ps_iter_valid(&rows->iter);
 }
 
-/* Shows the row in a queue that the iterator stands at. False: the walk ends. */
+/* Passes the iterator's current row, which is keyed by due time, to the visitor. Returns false to
+ * end the walk. */
 static bool rows_show(struct rows *rows, struct ps_timer_row *row)
 {
 	struct rt_bytes key = ps_iter_key(&rows->iter), value = ps_iter_value(&rows->iter);

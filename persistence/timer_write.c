@@ -6,7 +6,7 @@
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"
 
-#define SAID_RECORDS 1000000u /* a search through so many is told of */
+#define SAID_RECORDS 1000000u /* a search of this many records is logged */
 
 struct change {
 	struct rt_bytes pid, name, packed;
@@ -130,7 +130,7 @@ rt_err ps_timers_write(struct ps_store *store, const struct ps_staged *const *re
 	return err;
 }
 
-/* Who reads the entity of a record that is none says so. */
+/* A record that cannot be decoded is skipped here. Loading its entity reports the damage. */
 static bool changes_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct changes *changes = arg;

@@ -91,7 +91,7 @@ static bool has_missing_page(const struct rt_bytes *file, size_t from)
 	return false;
 }
 
-/* Does a record begin behind the bad fragment at `at`? Then that is no torn end. */
+/* Returns true if a record begins after the bad fragment at `at`, which then is not a torn end. */
 static bool has_later_record(const struct rt_bytes *file, size_t at)
 {
 	struct fragment bad = torn_look(file, at);

@@ -38,8 +38,8 @@ static bool sender_is_timer_id(struct rt_bytes id)
 	return colons == 2;
 }
 
-/* Is an unmarked command that of a timer, a schedule or a process manager? Commands without a token,
- * and those of earlier releases, are unmarked too. */
+/* Is an unmarked command that of a timer, a schedule or a process manager? Commands without a
+ * token, and those of earlier releases, are unmarked too. */
 static bool sender_is_derived(struct rt_bytes id, uint32_t content, struct rt_bytes depends_on)
 {
 	return sender_is_timer_id(id) ||

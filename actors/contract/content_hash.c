@@ -37,8 +37,8 @@ static bool is_flat(const ProtobufCMessageDescriptor *type)
 	return true;
 }
 
-/* The message is packed anew for this: then known fields stand in order, defaults are left out, and
- * unknown fields stand behind them as they came. Nearly every client sends just these bytes, and
+/* Packing the message again normalizes it: known fields are in order, defaults are left out, and
+ * unknown fields follow as they arrived. Nearly every client already sends exactly these bytes, and
  * then nothing is packed. */
 uint32_t ac_content_of(
 	struct rt_arena *arena, const struct pr_call *call, const ProtobufCMessage *message)

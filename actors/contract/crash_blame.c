@@ -29,7 +29,8 @@ static uint64_t blame_key(uint64_t key, struct rt_bytes one, struct rt_bytes oth
 	return rt_hash_mix(key + rt_hash(other.data, other.size));
 }
 
-/* A route may word one request differently each time; `content` then stands for the request. */
+/* A route may build a different payload for the same request each time; `content` then identifies
+ * the request. */
 static uint64_t blame_words_key(const struct pr_call *call)
 {
 	return blame_key((uint64_t)call->kind << 32 | call->content, call->name,
@@ -41,7 +42,8 @@ static uint64_t blame_call_key(const struct pr_call *call)
 	return blame_key(blame_words_key(call), call->type, call->id);
 }
 
-/* A route may also make up a new entity each time. Requests without body and parameters are too much alike to be known again. */
+/* A route may also generate a new entity id each time. Requests without a body and parameters are
+ * too alike to be recognized. */
 static uint64_t blame_request_key(const struct pr_call *call, uint64_t seq)
 {
 	return call->content > AC_CONTENT_GIVEN && seq == 0

@@ -21,7 +21,7 @@ struct declared_type {
 };
 
 struct ac_declared {
-	pthread_mutex_t mutex; /* of all who write */
+	pthread_mutex_t mutex; /* held by every writer */
 	struct declared_type *all;
 	_Atomic uint32_t count; /* grows after the entry is there */
 	_Atomic(const struct ac_type *) published[AC_PUBLISHED_MAX];

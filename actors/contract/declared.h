@@ -61,6 +61,8 @@ const Troupe__Work__Type *ac_type_declaration(const struct ac_type *type);
  * or -1 if there is none of that name. */
 int ac_declared_shape(const Troupe__Work__Type *type, const char *name);
 int ac_declared_enum(const Troupe__Work__Type *type, const char *name);
+/* The names of the scalar types, indexed by ProtobufCType. Enums and messages have NULL. */
+extern const char *const ac_declared_scalars[PROTOBUF_C_TYPE_MESSAGE + 1];
 /* Returns the ProtobufCType for the name of a scalar type such as "int64", or -1 for any other
  * name. */
 int ac_declared_scalar(const char *name);

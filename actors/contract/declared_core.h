@@ -28,13 +28,13 @@ struct ac_type {
 
 struct ac_registry {
 	_Atomic uint32_t feature_level; /* see features.h */
-	/* The names of stored types that have no aggregate here, each followed by a NUL. They change
-	 * only before the shard threads start. */
+	/* The names of stored types that have no aggregate here, each followed by a NUL. They
+	 * change only before the shard threads start. */
 	struct pr_buffer *stored;
 	struct ac_declared *declared;
 	struct ac_catalog *catalog;
-	/* The memory budget of the catalog's releases. Types that are only held have a second budget
-	 * of the same size. */
+	/* The memory budget of the catalog's releases. Types that are only held have a second
+	 * budget of the same size. */
 	uint64_t budget_bytes;
 	struct ac_type types[AC_TYPES_MAX];
 	uint32_t count;

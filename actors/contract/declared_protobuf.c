@@ -5,7 +5,8 @@
 #include "proto/field.h"
 #include "proto/validate.h"
 
-static const char *const scalars[] = {[PROTOBUF_C_TYPE_INT32] = "int32",
+const char *const ac_declared_scalars[PROTOBUF_C_TYPE_MESSAGE + 1] = {
+	[PROTOBUF_C_TYPE_INT32] = "int32",
 	[PROTOBUF_C_TYPE_SINT32] = "sint32",
 	[PROTOBUF_C_TYPE_SFIXED32] = "sfixed32",
 	[PROTOBUF_C_TYPE_INT64] = "int64",
@@ -23,9 +24,9 @@ static const char *const scalars[] = {[PROTOBUF_C_TYPE_INT32] = "int32",
 
 int ac_declared_scalar(const char *name)
 {
-	for (size_t i = 0; i < sizeof(scalars) / sizeof(scalars[0]); i++) {
-		if (scalars[i] != NULL && strcmp(scalars[i], name) == 0) {
-			return (int)i;
+	for (int i = 0; i < PROTOBUF_C_TYPE_MESSAGE; i++) {
+		if (ac_declared_scalars[i] != NULL && strcmp(ac_declared_scalars[i], name) == 0) {
+			return i;
 		}
 	}
 	return -1;
@@ -65,7 +66,8 @@ static const char *descriptors_short_name(const char *name)
 	return dot == NULL ? name : dot + 1;
 }
 
-/* Numbers come in ascending order. The entry behind the last range holds the count of all. */
+/* Numbers must be added in ascending order. The entry after the last range holds their total
+ * count. */
 static void descriptors_range_add(ProtobufCIntRange *ranges, unsigned *count, int number)
 {
 	unsigned index = ranges[*count].orig_index;

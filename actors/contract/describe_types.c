@@ -9,28 +9,25 @@
 /* Integer types that differ only in their encoding get the same name. */
 static const char *field_type(const ProtobufCFieldDescriptor *field)
 {
-	static const char *const scalars[] = {[PROTOBUF_C_TYPE_INT32] = "int32",
-		[PROTOBUF_C_TYPE_SINT32] = "int32",
-		[PROTOBUF_C_TYPE_SFIXED32] = "int32",
-		[PROTOBUF_C_TYPE_INT64] = "int64",
-		[PROTOBUF_C_TYPE_SINT64] = "int64",
-		[PROTOBUF_C_TYPE_SFIXED64] = "int64",
-		[PROTOBUF_C_TYPE_UINT32] = "uint32",
-		[PROTOBUF_C_TYPE_FIXED32] = "uint32",
-		[PROTOBUF_C_TYPE_UINT64] = "uint64",
-		[PROTOBUF_C_TYPE_FIXED64] = "uint64",
-		[PROTOBUF_C_TYPE_FLOAT] = "float",
-		[PROTOBUF_C_TYPE_DOUBLE] = "double",
-		[PROTOBUF_C_TYPE_BOOL] = "bool",
-		[PROTOBUF_C_TYPE_STRING] = "string",
-		[PROTOBUF_C_TYPE_BYTES] = "bytes"};
-	if (field->type == PROTOBUF_C_TYPE_ENUM) {
+	switch (field->type) {
+	case PROTOBUF_C_TYPE_SINT32:
+	case PROTOBUF_C_TYPE_SFIXED32:
+		return "int32";
+	case PROTOBUF_C_TYPE_SINT64:
+	case PROTOBUF_C_TYPE_SFIXED64:
+		return "int64";
+	case PROTOBUF_C_TYPE_FIXED32:
+		return "uint32";
+	case PROTOBUF_C_TYPE_FIXED64:
+		return "uint64";
+	case PROTOBUF_C_TYPE_ENUM:
 		return ((const ProtobufCEnumDescriptor *)field->descriptor)->name;
-	}
-	if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
+	case PROTOBUF_C_TYPE_MESSAGE:
 		return ((const ProtobufCMessageDescriptor *)field->descriptor)->name;
+	default:
+		return field->type < PROTOBUF_C_TYPE_MESSAGE ? ac_declared_scalars[field->type]
+							     : "unknown";
 	}
-	return field->type <= PROTOBUF_C_TYPE_BYTES ? scalars[field->type] : "unknown";
 }
 
 static size_t describe_fields(

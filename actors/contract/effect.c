@@ -88,7 +88,7 @@ struct rt_bytes ac_effect_pack(const struct troupe_effect *effect, const uint32_
 	return packed;
 }
 
-/* ---- checks. Nothing of a url or of a header's value is quoted: a mistake may have put a secret there ---- */
+/* ---- checks; they never quote a URL or a header's value, which may contain a secret ---- */
 static rt_err effect_check_url(const char *url, struct rt_errinfo *info)
 {
 	size_t size = strlen(url);

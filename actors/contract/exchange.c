@@ -21,7 +21,8 @@ static void exchange_set_defect(struct troupe_http *http, const char *what)
 	}
 }
 
-/* False: something was asked for already, or an event is shown, which answers nothing. */
+/* Records what the handler asks for. Returns false if it has already asked for something in this
+ * step. */
 static bool exchange_wants(struct troupe_http *http, enum ac_exchange_want want)
 {
 	if (http->want != AC_EXCHANGE_NOTHING) {
@@ -267,8 +268,8 @@ void troupe_http_fail(struct troupe_http *http, int status, const char *format, 
 	}
 }
 
-/* What stands between the brackets of a view's answer, {"rows":[...],"position":"..."}. False: the
- * view did not answer so, and the response is an error. */
+/* Finds the text between the brackets of a view's result, {"rows":[...],"position":"..."}. Returns
+ * false, with an error as the response, if the result has another form. */
 static bool rows_of(struct troupe_http *http, const struct troupe_http_answer *answer,
 	struct rt_bytes *out_rows)
 {
@@ -327,8 +328,7 @@ void troupe_http_respond_row(
 		return;
 	}
 	if (row.size == 0 && !http->latest) {
-		/* Asks the view once more: type, name and payload of the last call still stand
-		 * here. */
+		/* Queries the view again; type, name and payload of the last call are still set. */
 		http->latest = exchange_wants(http, AC_EXCHANGE_VIEW);
 	} else if (row.size == 0) {
 		troupe_http_fail(http, 404, "%s", missing);
@@ -359,8 +359,8 @@ static void exchange_add_field(struct troupe_http *http, const char *field, cons
 	pr_buffer_json_string(&http->text, rt_bytes_str(message));
 }
 
-/* The first invalid field stands in "field" and "message", for programs that know of one only. From
- * the second on all of them stand in the list "fields" too, the first one included. */
+/* The first invalid field goes into "field" and "message", for clients that expect only one. If
+ * there are more, the list "fields" has all of them, including the first. */
 void ac_exchange_invalid(struct troupe_http *http, const char *field, const char *message)
 {
 	struct pr_buffer *text = &http->text;

@@ -141,8 +141,8 @@ static rt_err plans_read_timer(
 				      (const char *)name.data);
 }
 
-/* It follows from the command and not from the place of its record: one that is decided again after a
- * restore has the key that the receiver has seen. */
+/* It follows from the command and not from the place of its record: one that is decided again after
+ * a restore has the key that the receiver has seen. */
 static const char *plans_make_key(const struct reading *reading, struct rt_bytes request)
 {
 	const struct ac_planning *planning = reading->planning;

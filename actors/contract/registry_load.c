@@ -70,7 +70,7 @@ static rt_err add_projections(struct ac_registry *registry, const struct troupe_
 	return RT_OK;
 }
 
-/* The error text of dlopen begins with the path, which is said already. */
+/* The error text of dlopen begins with the path, which is removed because the caller adds it. */
 static rt_err open_module(const char *file, void **out_handle, struct rt_errinfo *info)
 {
 	char path[PATH_MAX];

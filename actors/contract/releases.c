@@ -143,8 +143,8 @@ bool ac_release_reads(const struct ac_type *type, const struct ac_message *messa
 	if (reader == NULL || !reader->twin->may_misread[message->kind][index]) {
 		return true;
 	}
-	/* The bytes of protobuf do not tell an int64 from a sint64, so a payload that fits may still be
-	 * a newer release's with another meaning. */
+	/* The bytes of protobuf do not tell an int64 from a sint64, so a payload that fits may
+	 * still be a newer release's with another meaning. */
 	bool fits = ac_schema_fits(type, message, &out->why);
 	if (fits && (!type->declaration->protobuf || message->kind != AC_MESSAGE_EVENT)) {
 		return true;
@@ -319,7 +319,8 @@ static uint64_t release_hash_message(uint64_t hash, const ProtobufCMessage *mess
 	return hash;
 }
 
-/* Of all that says what the type reads. Most releases differ from the one before in code only. */
+/* Hashes the parts of a declaration that determine what the type reads. Most releases differ from
+ * their predecessor only in code. */
 static uint64_t release_hash_messages(const Troupe__Work__Type *declared)
 {
 	Troupe__Work__Type rest = *declared;

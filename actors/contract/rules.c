@@ -255,7 +255,7 @@ static struct troupe_event_type rules_event(
 	return (struct troupe_event_type){dot == NULL ? message->name : dot + 1, 1, message, NULL};
 }
 
-/* An aggregate with nothing but its tables, which lie behind it. */
+/* Returns an aggregate that has only its tables, which follow it in the same allocation. */
 static struct troupe_aggregate *rules_tables(const struct troupe_rules *rules)
 {
 	size_t command_count = rules->commands->n_methods;

@@ -43,8 +43,8 @@ static struct rt_bytes schema_next_part(struct rt_bytes *rest)
 	return rt_text_trim(part);
 }
 
-/* Copies JSON text without the members that `kept`, its parsed value, has lost since. Printing `kept`
- * instead would change the digits of numbers. */
+/* Copies JSON text without the members that `kept`, its parsed value, has lost since. Printing
+ * `kept` instead would change the digits of numbers. */
 static void schema_copy_kept(struct rt_bytes text, const json_t *kept, struct pr_buffer *out)
 {
 	if (!json_is_object(kept) && !json_is_array(kept)) {
@@ -84,7 +84,7 @@ static void schema_copy_kept(struct rt_bytes text, const json_t *kept, struct pr
 struct check {
 	const struct ac_message *message;
 	const struct ac_type *reader, *writer; /* writer NULL: as in struct ac_walk */
-	struct rt_arena *arena;                /* NULL: nobody needs the payload */
+	struct rt_arena *arena;                /* NULL if the caller does not need the payload */
 	struct rt_bytes payload;
 	bool defaults;
 };

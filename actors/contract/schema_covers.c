@@ -129,7 +129,8 @@ struct covering {
 	} * pairs;
 	size_t count, cap;
 	uint32_t steps, depth;
-	/* Of an event a changed default counts. A call may come as JSON, so there names count with protobuf too. */
+	/* True for an event, where a changed default is a mismatch. A call may arrive as JSON, so
+	 * for calls the names of fields matter even with protobuf. */
 	bool event;
 };
 

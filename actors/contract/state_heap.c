@@ -8,7 +8,7 @@
 #include "runtime/base/hash.h"
 
 #define SLACK_BYTES 192u /* the smallest block, and garbage that is not worth a collection */
-#define LIST_SHORT  8u   /* a list of fewer items has no spare room: it is copied to grow */
+#define LIST_SHORT  8u   /* a shorter list has no spare capacity, and is copied to grow */
 #define STACK_BYTES (1u << 20)
 
 struct ac_heap_block {
@@ -99,8 +99,8 @@ static char *heap_pointer_at(const void *field)
 	return pointer;
 }
 
-/* A collection leaves spare room too. Else the next item would copy the list, and that would make
- * the next collection due. */
+/* A collection leaves spare capacity too. Otherwise the next item would copy the list, and that
+ * would make the next collection due. */
 static void heap_move_list(
 	struct ac_heap *heap, void *field, size_t count, size_t wanted, size_t item_size)
 {
@@ -118,7 +118,7 @@ static void heap_move_list(
 
 void ac_heap_grow(struct ac_heap *heap, void *field, size_t count, size_t item_size)
 {
-	/* An emptied list begins anew: another field may have taken its items. */
+	/* An emptied list starts over, because another field may have taken its items. */
 	if (heap->lists != NULL && count > 0) {
 		const struct heap_list *list = heap_slot(heap->lists, field);
 		uintptr_t items = (uintptr_t)heap_pointer_at(field);

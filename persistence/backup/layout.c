@@ -41,7 +41,8 @@ void ps_part_head_encode(struct ps_part_head *head, uint8_t out[PS_PART_HEAD])
 	rt_put_le(out + CRC_AT, head->crc, 4);
 }
 
-/* A flipped bit in the first bytes makes a damaged backup, not a file of somebody else. */
+/* Tolerates two wrong bytes, so that a flipped bit is reported as damage and not as a foreign
+ * file. */
 static bool layout_has_magic(const uint8_t *bytes)
 {
 	uint32_t other = 0;
@@ -91,7 +92,8 @@ uint64_t ps_part_table_size(const struct ps_part_head *head)
 	       4;
 }
 
-/* The zeroes stand first, and how many they are last: so it is found from the part's end. */
+/* The padding comes first and its length last, so that a reader finds the table from the part's
+ * end. */
 struct rt_bytes ps_part_table_encode(const struct ps_backup_part *part, uint32_t log_count)
 {
 	const struct ps_part_head head = {.log_count = log_count, .block_count = part->block_count};

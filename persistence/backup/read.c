@@ -37,7 +37,8 @@ static rt_err block_open_file(
 	return files->fd >= 0 ? RT_OK : ps_file_failed(info, "open", part->path, -errno);
 }
 
-/* out: borrowed until the next block is read; it has as many records as the table says. */
+/* Reads and decompresses a block, and checks its number of records. *out is valid until the next
+ * block is read. */
 static rt_err block_unpack(struct ps_backup *backup, const struct ps_backup_part *part,
 	const struct ps_backup_block *block, struct rt_bytes *out, struct rt_errinfo *info)
 {

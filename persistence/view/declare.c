@@ -24,7 +24,7 @@ static bool declare_reserved(const char *name)
 	       strncmp(name, "pg_", 3) == 0;
 }
 
-/* NULL: nothing is wrong with the column where it stands. */
+/* Returns what is wrong with the column, or NULL if it is valid at its position. */
 static const char *column_fault(const struct troupe_column *column, bool after_keys)
 {
 	if (!name_is(column->name, 48)) {

@@ -75,7 +75,7 @@ struct ps_view_backend {
 	rt_err (*check)(struct ps_view *view, struct rt_errinfo *info);
 	rt_err (*seal)(struct ps_view *view, struct rt_errinfo *info);
 	rt_err (*swap)(struct ps_view *view, struct rt_errinfo *info);
-	rt_err (*swap_back)(const struct ps_view_options *options, struct rt_errinfo *info);
+	rt_err (*swap_back)(const char *url, const char *name, struct rt_errinfo *info);
 	rt_err (*sizes)(struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info);
 	rt_err (*drop_old)(struct ps_view *view, struct rt_errinfo *info);
 	rt_err (*drop_slot)(struct ps_view *view, const char *name, struct rt_errinfo *info);

@@ -55,8 +55,9 @@ rt_err ps_view_owner_put(
 static rt_err owner_probe_snapshot(struct ps_view_reader *reader, uint32_t ttl_ms,
 	struct ps_view_probe *probe, struct rt_errinfo *info)
 {
-	/* The oldest views have no `mark` column, hence "SELECT *". PostgreSQL rejects such a prepared
-	 * statement once its columns change, so the slot's name makes it one statement per slot. */
+	/* The oldest views have no `mark` column, hence "SELECT *". PostgreSQL rejects such a
+	 * prepared statement once its columns change, so the slot's name makes it one statement per
+	 * slot. */
 	char query[PS_SLOT_NAME_MAX + 48];
 	snprintf(query, sizeof(query), "SELECT * FROM troupe_offsets /* %s */", reader->name);
 	RT_TRY(ps_meta_get_u32(reader->sql, "shards", &probe->shard_count, info));

@@ -76,7 +76,7 @@ static rt_err find_or_create(struct ps_view *view, struct rt_errinfo *info)
 	return live == 0 ? postgres_create(view, info) : RT_OK;
 }
 
-/* Runs step in a transaction in which nobody else changes the generations. */
+/* Runs `step` in a transaction during which no other connection changes the generations. */
 static rt_err postgres_in_catalog(struct ps_view *view,
 	rt_err (*step)(struct ps_view *view, struct rt_errinfo *info), struct rt_errinfo *info)
 {
@@ -339,6 +339,7 @@ static rt_err postgres_exchange(struct ps_sql *sql, const char *name, struct rt_
 {
 	int64_t live = 0;
 	int64_t kept = 0;
+	RT_TRY(ps_catalog_begin(sql, info));
 	RT_TRY(ps_catalog_find(sql, name, "live", &live, info));
 	RT_TRY(ps_catalog_find(sql, name, "kept", &kept, info));
 	if (kept == 0) {
@@ -351,17 +352,11 @@ static rt_err postgres_exchange(struct ps_sql *sql, const char *name, struct rt_
 	return ps_catalog_set_state(sql, name, (uint64_t)live, "kept", info);
 }
 
-static rt_err postgres_swap_back(const struct ps_view_options *options, struct rt_errinfo *info)
+static rt_err postgres_swap_back(const char *url, const char *name, struct rt_errinfo *info)
 {
 	struct ps_sql *sql = NULL;
-	RT_TRY(ps_postgres_connect(options->url, "troupe", &sql, info));
-	rt_err err = ps_catalog_begin(sql, info);
-	if (err == RT_OK) {
-		char name[PS_SLOT_NAME_MAX];
-		ps_view_slot_name(name, options->projection->name, options->slot);
-		err = postgres_exchange(sql, name, info);
-	}
-	err = ps_sql_end(sql, err, info);
+	RT_TRY(ps_postgres_connect(url, "troupe", &sql, info));
+	rt_err err = ps_sql_end(sql, postgres_exchange(sql, name, info), info);
 	ps_sql_close(&sql);
 	return err;
 }

@@ -73,7 +73,7 @@ static rt_err postgres_sql_code_of(const char *state)
 	return RT_E_INVAL;
 }
 
-/* libpq's messages have several lines; the first says it. */
+/* libpq's messages have several lines, of which the first is the summary. */
 static rt_err postgres_sql_tell(struct rt_errinfo *info, rt_err err, const char *message)
 {
 	size_t length = strcspn(message, "\n");
@@ -121,7 +121,8 @@ static rt_err postgres_sql_script(struct ps_sql *sql, const char *text, struct r
 	bool fine = status == PGRES_COMMAND_OK || status == PGRES_TUPLES_OK ||
 		    status == PGRES_EMPTY_QUERY;
 	rt_err err = fine ? RT_OK : postgres_sql_failed(postgres, result, info);
-	/* COMMIT of a transaction that has failed is answered with ROLLBACK, and that is fine. */
+	/* The server responds to the COMMIT of a failed transaction with ROLLBACK, not with an
+	 * error. */
 	if (fine && strcmp(text, "COMMIT") == 0 && strcmp(PQcmdStatus(result), "COMMIT") != 0) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
 			"PostgreSQL: COMMIT rolled back, because a statement of the transaction "
@@ -246,7 +247,7 @@ static bool postgres_sql_numeric(const char *text, struct troupe_value *out)
 	return errno != ERANGE;
 }
 
-/* Rounded it would be a wrong number that looks like a right one. */
+/* Rejects integers of more than 64 bits, because a rounded value would look correct. */
 static rt_err check_sums(const PGresult *result, struct rt_errinfo *info)
 {
 	struct troupe_value ignored;

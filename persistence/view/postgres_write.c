@@ -77,7 +77,7 @@ static void postgres_bulk_put_row(
 	}
 }
 
-/* A COPY that was begun has to be ended, so what went wrong is told at the end. */
+/* A COPY must be ended once it has begun, so running out of memory is reported at its end. */
 static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_write_set_row *const *rows,
 	size_t count, struct rt_errinfo *info)
 {

@@ -26,8 +26,8 @@ struct ps_view_table {
 	const struct troupe_table *declared;
 	uint32_t column_count, key_count;
 	/* The statement for each kind of write. In SQLite it writes one row, and ?1 is the first
-	 * column. In PostgreSQL it writes many rows, and $1 is the array of the first column's values;
-	 * there PS_WRITE_NEW is a COPY. */
+	 * column. In PostgreSQL it writes many rows, and $1 is the array of the first column's
+	 * values; there PS_WRITE_NEW is a COPY. */
 	char *write[PS_WRITES];
 	char *select; /* selects the row whose key is $1, $2...; PostgreSQL also locks it */
 	char *probe;  /* selects no row, but fails if the table lacks a declared column */
@@ -39,8 +39,8 @@ struct ps_view_schema {
 	struct ps_view_table *tables;
 	char *create;  /* the CREATE TABLE statements */
 	char *indexes; /* the CREATE INDEX statements */
-	/* Both scripts joined. The view stores this text, in order to detect tables that have changed
-	 * without a new version. */
+	/* Both scripts joined. The view stores this text, in order to detect tables that have
+	 * changed without a new version. */
 	char *declaration;
 };
 

@@ -43,8 +43,8 @@ static rt_err share_see(struct share *share, uint32_t ttl_ms)
 		"INSERT INTO troupe_instances (name, seen_ms) VALUES ($1, $2) "
 		"ON CONFLICT (name) DO UPDATE SET seen_ms = excluded.seen_ms",
 		me, 2));
-	/* An instance that was seen in the future goes too: the database's clock was set back, and
-	 * nobody knows when. */
+	/* An instance that was last seen in the future is removed too: the database's clock was set
+	 * back at an unknown time. */
 	struct troupe_value old[] = {troupe_integer(now_ms - (int64_t)ttl_ms),
 		troupe_integer(now_ms + (int64_t)ttl_ms), troupe_text(share->view->instance)};
 	return ops->lock == NULL

@@ -240,6 +240,17 @@ static rt_err carry_to_kept(
 	return err;
 }
 
+/* Runs `step` on a slot's directory, under the lock that guards its CURRENT. */
+static rt_err sqlite_with_lock(const char *dir,
+	rt_err (*step)(const char *dir, struct rt_errinfo *info), struct rt_errinfo *info)
+{
+	int lock = -1;
+	RT_TRY(ps_view_lock(dir, 0, &lock, info));
+	rt_err err = step(dir, info);
+	sqlite_release(&lock);
+	return err;
+}
+
 static rt_err sqlite_exchange(const char *dir, struct rt_errinfo *info)
 {
 	struct ps_current current;
@@ -256,20 +267,13 @@ static rt_err sqlite_exchange(const char *dir, struct rt_errinfo *info)
 	return ps_current_write(dir, &current, info);
 }
 
-static rt_err sqlite_swap_back(const struct ps_view_options *options, struct rt_errinfo *info)
+static rt_err sqlite_swap_back(const char *url, const char *name, struct rt_errinfo *info)
 {
-	int lock = -1;
-	char name[PS_SLOT_NAME_MAX];
-	ps_view_slot_name(name, options->projection->name, options->slot);
-	char *dir = ps_view_dir(options->url, name);
+	char *dir = ps_view_dir(url, name);
 	rt_err err = ps_dir_make(dir, info);
 	if (err == RT_OK) {
-		err = ps_view_lock(dir, 0, &lock, info);
+		err = sqlite_with_lock(dir, sqlite_exchange, info);
 	}
-	if (err == RT_OK) {
-		err = sqlite_exchange(dir, info);
-	}
-	sqlite_release(&lock);
 	free(dir);
 	return err;
 }
@@ -330,13 +334,8 @@ static rt_err sqlite_empty_slot(const char *dir, struct rt_errinfo *info)
 
 static rt_err sqlite_drop_slot(struct ps_view *view, const char *name, struct rt_errinfo *info)
 {
-	int lock = -1;
 	char *dir = ps_view_dir(view->url, name);
-	rt_err err = ps_view_lock(dir, 0, &lock, info);
-	if (err == RT_OK) {
-		err = sqlite_empty_slot(dir, info);
-	}
-	sqlite_release(&lock);
+	rt_err err = sqlite_with_lock(dir, sqlite_empty_slot, info);
 	free(dir);
 	return err;
 }

@@ -148,8 +148,8 @@ struct listing {
 /* Starts a listing. After RT_OK the caller must call uv_fs_req_cleanup on its `scan`. */
 static rt_err listing_open(struct listing *list, const char *dir, struct rt_errinfo *info)
 {
-	/* Not opendir: ThreadSanitizer sees its descriptor closed but not opened, and reports a race
-	 * with the previous user of that descriptor. */
+	/* Not opendir: ThreadSanitizer sees its descriptor closed but not opened, and reports a
+	 * race with the previous user of that descriptor. */
 	int code = uv_fs_scandir(NULL, &list->scan, dir, 0, NULL);
 	return code < 0 ? ps_file_failed(info, "read directory", dir, code) : RT_OK;
 }
@@ -202,7 +202,8 @@ rt_err ps_view_clean(const char *dir, const struct ps_current *current, uint64_t
 	return err;
 }
 
-/* Nobody has the file open: closing it would drop the locks that SQLite holds for the process. */
+/* SQLite must not have the file open: closing this descriptor would drop the process's locks on
+ * it. */
 static rt_err sqlite_files_sync_file(const char *path, struct rt_errinfo *info)
 {
 	int file = open(path, O_RDWR | O_CLOEXEC);

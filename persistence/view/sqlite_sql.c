@@ -138,8 +138,8 @@ static void sqlite_sql_forget(struct statement *statement)
 	*statement = (struct statement){0};
 }
 
-/* Prepared once; the last STATEMENTS texts are remembered. What is guarded and what is not never
- * share a text: the hash says which it was. */
+/* Returns a prepared statement from a cache of the last STATEMENTS texts. The hash keeps restricted
+ * and unrestricted uses of the same text apart. */
 static rt_err sqlite_sql_statement_of(
 	struct sqlite *sqlite, const char *text, sqlite3_stmt **out, struct rt_errinfo *info)
 {
@@ -402,8 +402,8 @@ static rt_err check_whole(struct sqlite *sqlite, struct rt_errinfo *info)
 	return err;
 }
 
-/* In a build a transaction can be taken back (the journal is in memory), but a crash leaves what
- * nobody can read. The size of pages' cache is what random keys need. */
+/* A build can roll back, since its journal is in memory, but a crash leaves the file unreadable.
+ * Its large page cache is for random keys. */
 static const char build_set_up[] =
 	"PRAGMA journal_mode=MEMORY; PRAGMA synchronous=OFF; PRAGMA locking_mode=EXCLUSIVE; "
 	"PRAGMA application_id=1414682192; PRAGMA user_version=1";

@@ -11,7 +11,7 @@
 
 static const char *const type_names[] = {"NULL", "INTEGER", "REAL", "TEXT", "BLOB"};
 
-/* The first failure of an event is the one that is told. */
+/* Only the first failure of an event is reported. */
 bool troupe_tx_fail(struct troupe_tx *tx, const char *format, ...)
 {
 	if (!tx->failed) {
@@ -87,7 +87,7 @@ static struct ps_write_set_row *tx_row_of(
 	return row;
 }
 
-/* Merges the columns behind the key of next into values. */
+/* Merges the non-key columns of `next` into `values`. */
 static bool tx_merge(struct troupe_tx *tx, const struct ps_view_table *table,
 	struct troupe_value *values, const struct troupe_value *next)
 {

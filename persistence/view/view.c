@@ -434,7 +434,9 @@ rt_err ps_view_swap_back(const struct ps_view_options *options, struct rt_errinf
 {
 	RT_TRY(check_options(options, info));
 	const struct ps_view_backend *backend = ps_backend_of(options->url, info);
-	return backend == NULL ? RT_E_INVAL : backend->swap_back(options, info);
+	char name[PS_SLOT_NAME_MAX];
+	ps_view_slot_name(name, options->projection->name, options->slot);
+	return backend == NULL ? RT_E_INVAL : backend->swap_back(options->url, name, info);
 }
 
 rt_err ps_view_sizes(struct ps_view *view, struct ps_view_sizes *out, struct rt_errinfo *info)

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/contract/declared.h"
 #include "actors/contract/module_code.h"
 #include "proto/json.h"
 #include "proto/work.pb-c.h"
@@ -19,22 +20,6 @@ struct declaring {
 	struct rt_arena arena;
 	struct named messages, enums;
 };
-
-static const char *const scalars[] = {[PROTOBUF_C_TYPE_INT32] = "int32",
-	[PROTOBUF_C_TYPE_SINT32] = "sint32",
-	[PROTOBUF_C_TYPE_SFIXED32] = "sfixed32",
-	[PROTOBUF_C_TYPE_INT64] = "int64",
-	[PROTOBUF_C_TYPE_SINT64] = "sint64",
-	[PROTOBUF_C_TYPE_SFIXED64] = "sfixed64",
-	[PROTOBUF_C_TYPE_UINT32] = "uint32",
-	[PROTOBUF_C_TYPE_FIXED32] = "fixed32",
-	[PROTOBUF_C_TYPE_UINT64] = "uint64",
-	[PROTOBUF_C_TYPE_FIXED64] = "fixed64",
-	[PROTOBUF_C_TYPE_FLOAT] = "float",
-	[PROTOBUF_C_TYPE_DOUBLE] = "double",
-	[PROTOBUF_C_TYPE_BOOL] = "bool",
-	[PROTOBUF_C_TYPE_STRING] = "string",
-	[PROTOBUF_C_TYPE_BYTES] = "bytes"};
 
 static char *hello_text(const char *text)
 {
@@ -110,7 +95,7 @@ static Troupe__Work__Shape *hello_shape(
 			hello_note(&all->enums, values);
 			field->type = hello_text(values->name);
 		} else {
-			field->type = hello_text(scalars[from->type]);
+			field->type = hello_text(ac_declared_scalars[from->type]);
 		}
 		shape->fields[shape->n_fields++] = field;
 	}
