@@ -60,6 +60,9 @@ bool ac_timer_name_is_good(struct rt_bytes name);
  * the body, URL or command. `handled` is NULL, or the zero-terminated list of HTTP statuses that
  * the effect's command handles (see troupe_effect_handling). */
 struct rt_bytes ac_effect_pack(const struct troupe_effect *effect, const uint32_t *handled);
+/* Returns NULL if `line` is a valid "Name: value" header and not one that only the node may set.
+ * Otherwise returns a description of the problem that quotes nothing of the line. */
+const char *ac_effect_check_header(const char *line);
 /* Validates a packed Effect, and fills in `queue`, `what`, `command` and `payload` of the timer
  * that stores it. Does not validate the payload. */
 RT_NODISCARD rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena,
