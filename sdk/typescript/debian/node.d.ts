@@ -69,7 +69,7 @@ declare module "node:assert/strict" {
     match(found: string, expected: RegExp): void;
     ok(value: unknown, message?: string): asserts value;
     rejects(promise: Promise<unknown>, expected: object): Promise<void>;
-    throws(run: () => unknown, expected: object): void;
+    throws(run: () => unknown, expected: object, message?: string): void;
   };
   export default assert;
 }
@@ -100,6 +100,7 @@ declare module "node:fs" {
   export function readdirSync(path: string): string[];
   export function statSync(path: string, options: { throwIfNoEntry: boolean }): { isDirectory(): boolean } | undefined;
   export function readFileSync(path: string): Buffer;
+  export function readFileSync(path: string, encoding: "utf8"): string;
   export function writeFileSync(path: string, data: Uint8Array | string): void;
 }
 declare module "node:http" {

@@ -61,7 +61,7 @@ test("an evolve whose result would be lost fails", () => {
     [/returned a number and changed nothing/, (state, { n }) => sum(state, n)],
     [/returned a state without its field items/, (state, { n }) => next(state, n)],
     [
-      /returned a list, which is no state/,
+      /returned a list, which is not a state/,
       (state, { n }) => {
         const items = [...state.items];
         items.push(n);
@@ -71,9 +71,9 @@ test("an evolve whose result would be lost fails", () => {
     [/returned a number and changed nothing/, (state, { n }) => state.total + n],
     [/returned a number and changed nothing/, (state, { n }) => Number(state.total) + n],
     [/returned a boolean and changed nothing/, (state) => !state.total],
-    [/returned a list, which is no state/, (state, { n }) => [...state.items, n]],
+    [/returned a list, which is not a state/, (state, { n }) => [...state.items, n]],
     [/returned a state without its field items/, (state, { n }) => ({ total: state.total + n })],
-    [/with totla, which is no field/, (state, { n }) => ({ ...state, totla: n })],
+    [/with totla, which is not a field/, (state, { n }) => ({ ...state, totla: n })],
     [/assigns to its variable state/, (state) => void (state = { ...state, total: 1 })],
     [/assigns to its variable total/, ({ total }, { n }) => (total += n)],
     [
@@ -141,7 +141,7 @@ test("a command that forgets emit or throw, and a definition that lacks a part, 
       if (seat > 9) new Refused("no");
       emit("Booked");
     }),
-    /makes a Refused and does not throw it/,
+    /creates a Refused but does not throw it/,
   );
   assert.throws(() => define({ evolve: undefined }), /event Booked has no function in "evolve"/);
   assert.throws(() => define({ evolve: undefined, apply: {} }), /did you mean "evolve"/);

@@ -22,8 +22,8 @@ test("mistakes in timers are named", () => {
     [/^timer "t": expected a duration such as { days: 3 }, found 5$/, 5],
     [/expected a duration/, {}],
     [/expected a duration/, { days: undefined }],
-    [/"day" is no unit; there are days, hours/, { day: 3 }],
-    [/days: expected a finite number from 0 on, found -1/, { days: -1, hours: 48 }],
+    [/"day" is not a unit; the units are days, hours/, { day: 3 }],
+    [/days: expected a finite number of at least 0, found -1/, { days: -1, hours: 48 }],
     [/found NaN/, { ms: NaN }],
     [/found Infinity/, { hours: Infinity }],
     [/found "3"/, { days: "3" }],
@@ -47,7 +47,7 @@ test("mistakes in effects are named", () => {
   const cases: [RegExp, object][] = [
     ...urls.map((url): [RegExp, object] => [/url: expected http/, { url }]),
     ...[..." é\n\\"].map((one): [RegExp, object] => [/url: character 10, .* needs enc/, { url: `http://a/${one}` }]),
-    [/^effect: url: it has a user or password, which would stand in the log$/, { url: "http://a:b@c/" }],
+    [/^effect: url: must not have a user or password, .* event log$/, { url: "http://a:b@c/" }],
     [/2049 characters/, { url: "http://a/".padEnd(2049, "a") }],
     [/field timeoutMs: no such field/, { timeoutMs: 5 }],
     [/method: expected capital letters/, { method: "post" }],
@@ -61,7 +61,7 @@ test("mistakes in effects are named", () => {
     [/field body: expected bytes/, { body: {} }],
     [/the limit is 131072/, { body: new Uint8Array(128 << 10) }],
     [/field done\[0\]: expected a whole number from 200 to 599, found 20/, { done: [20] }],
-    [/done: expected statuses/, { done: [] }],
+    [/done: expected at least one/, { done: [] }],
     [/field tries: expected/, { tries: 0 }],
     [/field within: expected 1 to/, { within: { days: 31 } }],
     [/field timeout: expected 1 to/, { timeout: { ms: 0 } }],
@@ -69,7 +69,7 @@ test("mistakes in effects are named", () => {
     [/the node fills in ok, so/, { outcome: "Settle", data: { ok: true } }],
     [/outcome Hear: field about: expected text/, { outcome: "Hear" }],
     [/outcome Deaf: field body: expected a whole number/, { outcome: "Deaf" }],
-    [/data is for an outcome/, { data: {} }],
+    [/"data" needs an "outcome"/, { data: {} }],
   ];
   for (const [problem, fields] of cases) fails(problem, () => given(alarm).andEffect({ url, ...fields }));
 });

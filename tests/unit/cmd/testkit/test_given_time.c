@@ -335,7 +335,7 @@ static void sees_to_effects_that_are_ordered(void **unused)
 {
 	(void)unused;
 	assert_fails(troupe_then_ordered_effect(t, "bell", "log", "POST", URL, NULL),
-		"found:    no order");
+		"found:    no command");
 	troupe_given_caller(t, "ann");
 	troupe_given_timer(t, "x", 2, "Ring", NULL);
 	troupe_given_caller(t, "bob");

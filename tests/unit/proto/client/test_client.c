@@ -649,7 +649,7 @@ static void a_bad_url_says_why(void **state)
 	assert_non_null(strstr(error, "gopher://x: "));
 	options.url = NULL;
 	assert_null(troupe_client_open(&options, error, sizeof(error)));
-	assert_string_equal(error, "open: no URL");
+	assert_string_equal(error, "open: no URL is given in the options");
 	assert_null(troupe_client_open(&options, NULL, 0));
 }
 

@@ -396,7 +396,7 @@ static void says_why_it_cannot_open(void **state)
 	struct troupe_queue_options options = {
 		.node = log_node_url(node), .load = load, .deliver = deliver};
 	assert_null(troupe_queue_open(&options, error, sizeof(error)));
-	assert_string_equal(error, "open: no URL");
+	assert_string_equal(error, "open: no URL is given; set `node`, and `listen` or `dial`");
 	options.listen = "nonsense://";
 	assert_null(troupe_queue_open(&options, error, sizeof(error)));
 	assert_non_null(strstr(error, "nonsense://"));
