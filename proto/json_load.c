@@ -99,7 +99,7 @@ static rt_err refuse_number(struct rt_bytes json, size_t end, struct rt_errinfo 
 	return rt_errinfo_set(info, RT_E_INVAL, "%s%s%sexpected a number in range, found %.*s%s",
 		size > 0 ? "field " : "", path, size > 0 ? ": " : "",
 		(int)(digits < 60 ? digits : 60), (const char *)json.data + begin,
-		whole ? "; from 2^63 on it is written as text, if it is unsigned" : "");
+		whole ? "; write an unsigned number of 2^63 or more as a string" : "");
 }
 
 /* ---- the text ------------------------------------------------------------------------------ */
@@ -109,7 +109,8 @@ static rt_err load_json(struct rt_bytes text, json_t **out, struct rt_errinfo *i
 	json_error_t why;
 	text = rt_text_strip_bom(text);
 	if (!pr_json_is_shallow(text)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "nested deeper than %u", PR_DEPTH_MAX);
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "JSON is nested deeper than %u levels", PR_DEPTH_MAX);
 	}
 	bool empty = text.size == 0;
 	*out = json_loadb(empty ? "{}" : (const char *)text.data, empty ? 2 : text.size,
@@ -137,8 +138,9 @@ rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
 {
 	enum rt_text_encoding order = rt_text_encoding(text);
 	if (text.size > PR_JSON_MAX) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "text of %zu bytes, at most %zu", text.size, PR_JSON_MAX);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the JSON text has %zu bytes, but may have at most %zu", text.size,
+			PR_JSON_MAX);
 	}
 	if (order == RT_TEXT_NOT_UTF16) {
 		return load_json(text, out, info);

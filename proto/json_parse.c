@@ -156,7 +156,7 @@ static bool put_base64(struct parse *parse, const json_t *value)
 		size -= text[size - 2] == '=' ? 2 : 1;
 	}
 	if (size % 4 == 1) {
-		return parse_fail(parse, "expected base64 text, found a part of one");
+		return parse_fail(parse, "expected base64 text, found truncated base64");
 	}
 	put_varint(parse, size / 4 * 3 + (size % 4 > 0 ? size % 4 - 1 : 0));
 	uint32_t word = 0;
@@ -164,7 +164,8 @@ static bool put_base64(struct parse *parse, const json_t *value)
 	for (size_t i = 0; i < size; i++) {
 		int six = base64_value(text[i]);
 		if (six < 0) {
-			return parse_fail(parse, "expected base64 text, found another character");
+			return parse_fail(
+				parse, "expected base64 text, found an invalid character");
 		}
 		word = word << 6 | (uint32_t)six;
 		bits += 6;
@@ -222,7 +223,7 @@ static bool put_run(struct parse *parse, const ProtobufCFieldDescriptor *field, 
 	size_t size = json_string_length(value);
 	const char *text = json_string_value(value);
 	if (memchr(text, '\0', size) != NULL) {
-		return parse_fail(parse, "text has a NUL");
+		return parse_fail(parse, "text has a NUL character");
 	}
 	put_varint(parse, size);
 	pr_buffer_add(&parse->packed, text, size);
@@ -396,7 +397,7 @@ static bool put_member(struct parse *parse, const ProtobufCMessageDescriptor *de
 		return field->label != PROTOBUF_C_LABEL_REQUIRED || parse_fail(parse, "missing");
 	}
 	return oneof_taken(parse, descriptor, index, object)
-		       ? parse_fail(parse, "only one of its oneof may be given")
+		       ? parse_fail(parse, "only one field of its oneof may be given")
 		       : put_field(parse, field, value);
 }
 

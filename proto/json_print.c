@@ -221,5 +221,7 @@ rt_err pr_json_print(const ProtobufCMessageDescriptor *descriptor, struct rt_byt
 	}
 	pr_json_print_message(message, out);
 	protobuf_c_message_free_unpacked(message, NULL);
-	return out->failed ? rt_errinfo_set(info, RT_E_TOOLARGE, "text over its limit") : RT_OK;
+	return out->failed ? rt_errinfo_set(
+				     info, RT_E_TOOLARGE, "the JSON output exceeds its size limit")
+			   : RT_OK;
 }

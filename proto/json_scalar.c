@@ -90,7 +90,8 @@ static bool bits_of_whole(const json_t *value, const struct range *range, uint64
 	}
 	if (json_is_real(value) && fabs(json_real_value(value)) >= REAL_IS_WHOLE) {
 		snprintf(why, PR_JSON_MISMATCH_MAX,
-			"expected an integer, from 2^53 on without a decimal point");
+			"expected an integer; write numbers of 2^53 or more without a decimal "
+			"point");
 		return false;
 	}
 	return pr_json_mismatch(range->name, value, why);

@@ -208,7 +208,8 @@ rt_err pr_json_make_line(struct rt_bytes *text, struct rt_errinfo *info)
 		return RT_OK;
 	}
 	if (!pr_json_is_shallow(*text)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "nested deeper than %u", PR_DEPTH_MAX);
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "JSON is nested deeper than %u levels", PR_DEPTH_MAX);
 	}
 	json_t *value = json_loadb(text->size == 0 ? "" : (const char *)text->data, text->size,
 		JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, &why);

@@ -43,7 +43,7 @@ static const char *shard_offsets_add(
 	struct pr_shard_offsets *shard_offsets, struct pr_shard_offset place, uint32_t shard_count)
 {
 	if (place.shard >= shard_count) {
-		return "names a shard that is not there";
+		return "names a shard that does not exist";
 	}
 	if (place.offset == 0) {
 		return NULL;

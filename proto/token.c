@@ -78,7 +78,7 @@ const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1])
 	}
 	for (size_t i = 0; i < PR_TOKEN_CHARS; i++) {
 		if (i >= PREFIX_CHARS && !isxdigit(text.data[i])) {
-			return "a token has only 0-9 and a-f behind " PR_TOKEN_PREFIX
+			return "a token has only 0-9 and a-f after " PR_TOKEN_PREFIX
 			       ", and this has other characters";
 		}
 		out[i] = (char)(text.data[i] >= 'A' && text.data[i] <= 'Z' ? text.data[i] | 0x20

@@ -77,8 +77,8 @@ static rt_err cron_field_read_step(
 	if (*out >= 1 && *out <= kind->count) {
 		return RT_OK;
 	}
-	snprintf(expected, sizeof(expected), "a step of 1 to %d (for more there is \"every\")",
-		kind->count);
+	snprintf(expected, sizeof(expected),
+		"a step of 1 to %d (for longer intervals use \"every\")", kind->count);
 	return rt_scan_expected(expected, text, info);
 }
 

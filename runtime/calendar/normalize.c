@@ -55,8 +55,8 @@ rt_err rt_normalize_rule(const char *text, char out[RT_RULE_MAX + 1], struct rt_
 	struct rt_bytes rest = normalize_unquote(
 		normalize_uncomment(rt_text_trim(rt_text_strip_bom(rt_bytes_str(text)))));
 	if (rest.size > RT_RULE_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "a rule has %u bytes at most, this one %zu",
-			RT_RULE_MAX, rest.size);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"a rule may have at most %u bytes, but has %zu", RT_RULE_MAX, rest.size);
 	}
 	memset(out, 0, RT_RULE_MAX + 1);
 	bool joins = true; /* The last character takes no space behind it. */
@@ -67,7 +67,7 @@ rt_err rt_normalize_rule(const char *text, char out[RT_RULE_MAX + 1], struct rt_
 		const uint8_t c = dash > 0 ? '-' : rest.size > 0 ? rest.data[0] : 0;
 		if (c < ' ' || c > '~') {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"behind \"%s\": expected letters, digits and signs of ASCII, "
+				"after \"%s\": expected ASCII letters, digits and punctuation, "
 				"found the byte 0x%02x",
 				out, c);
 		}

@@ -274,7 +274,7 @@ rt_err rt_parse_rule_text(const char *text, struct rt_parsed_rule *out, struct r
 		RT_TRY(rule_parser_check_zone(line.rest, info));
 		if (zone != NULL && *line.rest != '\0') {
 			return rule_parser_expected(
-				"zone", "one, in front of the rule or behind it", line.rest, info);
+				"zone", "only one zone, before or after the rule", line.rest, info);
 		}
 		zone = zone != NULL ? zone : *line.rest != '\0' ? line.rest : "UTC";
 		snprintf(parsed.zone, sizeof(parsed.zone), "%s", zone);

@@ -35,7 +35,8 @@ static rt_err rule_fill(struct rt_rule *rule, const char *text, struct rt_errinf
 		zoned ? " " : "", rule->zone.name);
 	if (size > (int)RT_RULE_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"a rule has %u bytes at most, this one %d with the word cron and its zone",
+			"a rule may have at most %u bytes, but has %d with the word cron and its "
+			"zone",
 			RT_RULE_MAX, size);
 	}
 	return RT_OK;

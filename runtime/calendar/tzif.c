@@ -40,12 +40,12 @@ static rt_err tzif_take_block(
 {
 	const uint8_t *head = file->data;
 	if (file->size < HEAD_BYTES || memcmp(head, "TZif", 4) != 0) {
-		return tzif_damaged(info, "a header of TZif is missing");
+		return tzif_damaged(info, "a TZif header is missing");
 	}
 	if (head[4] < '2' || head[4] > '9') {
 		return head[4] == 0 ? rt_errinfo_set(info, RT_E_VERSION,
 					      "the file is of version 1, which ends in 2038")
-				    : tzif_damaged(info, "its version is no digit from 2 on");
+				    : tzif_damaged(info, "its TZif version is not 2 to 9");
 	}
 	*out = (struct tzif_block){.ut_flags = tzif_number(head + 20, 4),
 		.standard_flags = tzif_number(head + 24, 4),
@@ -89,10 +89,11 @@ static rt_err tzif_check_changes(
 	for (size_t i = 0; i < tzif->changes; i++) {
 		const int64_t time_s = tzif_time_s(tzif, i);
 		if (time_s <= before_s || time_s > TIME_MAX_S) {
-			return tzif_damaged(info, "its changes are not in order");
+			return tzif_damaged(info, "its transitions are not in order");
 		}
 		if (tzif->type_indexes[i] >= block->types) {
-			return tzif_damaged(info, "a change leads to a type that it does not have");
+			return tzif_damaged(
+				info, "a transition refers to a missing local time type");
 		}
 		before_s = time_s;
 	}
@@ -109,19 +110,19 @@ static rt_err tzif_read_footer(struct rt_tzif *tzif, struct rt_bytes rest, struc
 	const struct rt_bytes line = rt_bytes_of(rest.data + 1, (size_t)(end - rest.data) - 1);
 	if (line.size == 0) {
 		tzif->posix_tz.standard.offset_s = tzif_offset_s(tzif, 0);
-		return tzif->changes == 0
-			       ? RT_OK
-			       : rt_errinfo_set(info, RT_E_VERSION,
-					 "the file does not say what holds after its last change");
+		return tzif->changes == 0 ? RT_OK
+					  : rt_errinfo_set(info, RT_E_VERSION,
+						    "the file has no rule for the time after its "
+						    "last transition");
 	}
 	if (!rt_posix_tz_read(line, &tzif->posix_tz)) {
-		return tzif_damaged(info, "its last line is no rule for the years to come");
+		return tzif_damaged(info, "its last line is not a POSIX TZ rule");
 	}
 	const size_t last = tzif->changes - 1;
 	if (tzif->changes > 0 &&
 		rt_posix_tz_at(&tzif->posix_tz, tzif_time_s(tzif, last)).offset_s !=
 			tzif_offset_s(tzif, tzif->type_indexes[last])) {
-		return tzif_damaged(info, "its last line contradicts its last change");
+		return tzif_damaged(info, "its last line contradicts its last transition");
 	}
 	return RT_OK;
 }

@@ -29,8 +29,7 @@ void rt_rule_warn_days(
 	rt_cron_field_print(field, set, days);
 	if (strchr(word, '/') != NULL && set != ALL_DAYS && set != ALL_WEEKDAYS) {
 		snprintf(out, RT_WARNING_CHARS,
-			"the slash in \"%.40s\" is a step that starts anew each %s, so this fires "
-			"on "
+			"the slash in \"%.40s\" is a step that restarts each %s, so this fires on "
 			"%s; list days with commas, or use \"every\" for an even interval",
 			word, field == RT_CRON_DAY ? "month" : "week", days);
 	} else if (field == RT_CRON_DAY && (set & RT_PATTERN_LAST_DAY) == 0 && set >> 29 != 0 &&
@@ -85,12 +84,12 @@ void rt_rule_warn_cron(const char *const words[RT_CRON_FIELDS], const struct rt_
 			words[RT_CRON_HOUR]);
 	} else if (minutes > 0 && 60 % minutes != 0) {
 		snprintf(out, RT_WARNING_CHARS,
-			"*/%ld starts anew each hour, so the gaps are uneven; for even ones write "
+			"*/%ld restarts each hour, so the gaps are uneven; for even ones write "
 			"\"every %ldm\"",
 			minutes, minutes);
 	} else if (hours > 0 && 24 % hours != 0) {
 		snprintf(out, RT_WARNING_CHARS,
-			"*/%ld starts anew each day, so the gaps are uneven; for even ones write "
+			"*/%ld restarts each day, so the gaps are uneven; for even ones write "
 			"\"every %ldh\"",
 			hours, hours);
 	} else {

@@ -146,13 +146,15 @@ rt_err rt_loop_open(struct rt_thread *thread, struct rt_errinfo *info)
 {
 	int failed = uv_loop_init(&thread->loop.uv);
 	if (failed != 0) {
-		return rt_errinfo_set(info, RT_E_IO, "worker loop: %s", uv_strerror(failed));
+		return rt_errinfo_set(info, RT_E_IO, "cannot create a thread's event loop: %s",
+			uv_strerror(failed));
 	}
 	thread->loop.open = true;
 	thread->loop.idle.data = thread->loop.prepare.data = thread->loop.wakeup.data = thread;
 	failed = rt_wake_open(&thread->loop.wake, &thread->loop.uv, loop_on_wake, thread);
 	if (failed != 0) {
-		return rt_errinfo_set(info, RT_E_IO, "worker wake-up: %s", uv_strerror(failed));
+		return rt_errinfo_set(info, RT_E_IO,
+			"cannot create a thread's wake-up descriptor: %s", uv_strerror(failed));
 	}
 	(void)uv_idle_init(&thread->loop.uv, &thread->loop.idle);
 	(void)uv_prepare_init(&thread->loop.uv, &thread->loop.prepare);

@@ -76,7 +76,7 @@ rt_err rt_system_start(struct rt_system *system, struct rt_errinfo *info)
 		struct rt_thread *thread = system->threads[i];
 		int failed = uv_thread_create(&thread->loop.handle, rt_loop_run, thread);
 		if (failed != 0) {
-			rt_err err = rt_errinfo_set(info, RT_E_NOMEM, "start worker %u: %s",
+			rt_err err = rt_errinfo_set(info, RT_E_NOMEM, "cannot start thread %u: %s",
 				(unsigned)i, uv_strerror(failed));
 			rt_system_stop(system);
 			return err;

@@ -1,6 +1,5 @@
 /* cluster.c - defines the aggregate "cluster", and decides its commands about nodes and
  * settings. */
-#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -27,13 +26,9 @@ enum {
 
 static bool is_key(const char *text)
 {
-	size_t size = strlen(text);
-	for (size_t i = 0; i < size; i++) {
-		if (!isalnum((unsigned char)text[i])) {
-			return false;
-		}
-	}
-	return size > 0 && size <= SH_CLUSTER_KEY_MAX;
+	size_t size =
+		strspn(text, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ");
+	return size > 0 && size <= SH_CLUSTER_KEY_MAX && text[size] == '\0';
 }
 
 /* Bytes above ASCII are allowed, because the message's validation has checked that the text is
@@ -113,7 +108,7 @@ static bool refuse_identity(
 	}
 	for (size_t i = 0; state != NULL && i < state->n_members; i++) {
 		if (strcmp(state->members[i]->identity, identity) == 0) {
-			return troupe_refuse(out, "this is the identity of node %" PRIu64,
+			return troupe_refuse(out, "the identity already belongs to node %" PRIu64,
 				state->members[i]->node);
 		}
 	}
@@ -225,11 +220,12 @@ static bool join_again(const Troupe__Cluster__ClusterState *state,
 	Troupe__Cluster__Member member = *known;
 	if (known->state == SH_NODE_LEFT) {
 		return troupe_refuse(out,
-			"node %" PRIu64 " has left the cluster; join with an empty data folder",
+			"node %" PRIu64 " has left the cluster; join with an empty data directory",
 			known->node);
 	}
 	if (strcmp(known->identity, command->identity) != 0 && known->identity[0] != '\0') {
-		return troupe_refuse(out, "node %" PRIu64 " has another identity", known->node);
+		return troupe_refuse(out, "node %" PRIu64 " already has another identity (TLS key)",
+			known->node);
 	}
 	if (command->rpc[0] != '\0' || command->peer[0] != '\0') {
 		Troupe__Cluster__Announce news = TROUPE__CLUSTER__ANNOUNCE__INIT;
@@ -250,7 +246,9 @@ static bool decide_join(const Troupe__Cluster__ClusterState *state,
 	Troupe__Cluster__Member member = TROUPE__CLUSTER__MEMBER__INIT;
 	Troupe__Cluster__NodeJoined event = TROUPE__CLUSTER__NODE_JOINED__INIT;
 	if (command->cluster[0] != '\0' && strcmp(command->cluster, state->cluster) != 0) {
-		return troupe_refuse(out, "this is cluster %s", state->cluster);
+		return troupe_refuse(out,
+			"this is cluster %s, but the joining node belongs to another",
+			state->cluster);
 	}
 	if (!refuse_node(out, command->key, command->name) ||
 		!refuse_urls(out, command->rpc, command->peer) ||
@@ -297,8 +295,9 @@ static bool refuse_authority(const Troupe__Cluster__ClusterState *state,
 		const Troupe__Cluster__Member *other = state->members[i];
 		if (other->node != command->node && other->state != SH_NODE_LEFT &&
 			other->authority[0] != '\0') {
-			return troupe_refuse(
-				out, "node %" PRIu64 " has the authority", other->node);
+			return troupe_refuse(out,
+				"node %" PRIu64 " has the cluster's CA already, or is creating it",
+				other->node);
 		}
 	}
 	return true;
@@ -315,8 +314,9 @@ static bool decide_announce(const Troupe__Cluster__ClusterState *state,
 	}
 	if (command->identity[0] != '\0' && strcmp(member->identity, command->identity) != 0) {
 		if (member->identity[0] != '\0') {
-			return troupe_refuse(
-				out, "node %" PRIu64 " has another identity", member->node);
+			return troupe_refuse(out,
+				"node %" PRIu64 " already has another identity (TLS key)",
+				member->node);
 		}
 		if (!refuse_identity(state, command->identity, out)) {
 			return false;
@@ -341,8 +341,10 @@ static bool refuse_last(const Troupe__Cluster__ClusterState *state,
 	const Troupe__Cluster__Member *member, struct troupe_out *out)
 {
 	if (member->state == SH_NODE_UP && sh_cluster_count(state, SH_NODE_UP) == 1) {
-		return troupe_refuse(
-			out, "node %" PRIu64 " is the last one that is up", member->node);
+		return troupe_refuse(out,
+			"node %" PRIu64
+			" is the last one that is up, so it cannot be taken out of service",
+			member->node);
 	}
 	return true;
 }
@@ -355,7 +357,9 @@ static bool decide_drain(const Troupe__Cluster__ClusterState *state,
 		return false;
 	}
 	if (member->state == SH_NODE_DEAD) {
-		return troupe_refuse(out, "node %" PRIu64 " is dead: remove it", command->node);
+		return troupe_refuse(out,
+			"node %" PRIu64 " is dead and cannot be drained: remove it instead",
+			command->node);
 	}
 	if (command->cancel) {
 		return member->state == SH_NODE_UP ||
@@ -374,7 +378,7 @@ static bool refuse_holder(
 	uint32_t load = sh_cluster_load(state, node);
 	if (load > 0) {
 		return troupe_refuse(
-			out, "node %" PRIu64 " is still to hold %" PRIu32 " shards", node, load);
+			out, "node %" PRIu64 " is still assigned %" PRIu32 " shards", node, load);
 	}
 	return true;
 }
@@ -391,7 +395,8 @@ static bool cluster_decide_leave(const Troupe__Cluster__ClusterState *state,
 		return false;
 	}
 	if (member->state != SH_NODE_DRAINING && !member->drain) {
-		return troupe_refuse(out, "node %" PRIu64 " is not draining", command->node);
+		return troupe_refuse(
+			out, "node %" PRIu64 " is not draining, so it cannot leave", command->node);
 	}
 	return refuse_holder(state, command->node, out) &&
 	       cluster_change(command->node, SH_NODE_LEFT, out);
@@ -409,7 +414,9 @@ static bool decide_remove(const Troupe__Cluster__ClusterState *state,
 		return false;
 	}
 	if (member->state == SH_NODE_UP) {
-		return troupe_refuse(out, "node %" PRIu64 " is up: drain it", command->node);
+		return troupe_refuse(out,
+			"node %" PRIu64 " is up and cannot be removed: drain it instead",
+			command->node);
 	}
 	if (member->state == SH_NODE_DRAINING && !refuse_holder(state, command->node, out)) {
 		return false;

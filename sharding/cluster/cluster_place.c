@@ -44,15 +44,16 @@ bool sh_cluster_decide_place(const Troupe__Cluster__ClusterState *state,
 	for (size_t i = 0; i < command->n_placements; i++) {
 		Troupe__Cluster__Placement *wanted = command->placements[i];
 		if (i > 0 && wanted->shard <= command->placements[i - 1]->shard) {
-			return troupe_refuse(out, "placements are not in the order of shards");
+			return troupe_refuse(
+				out, "placements must be in ascending order of shards");
 		}
 		if (wanted->shard > state->shard_count) {
 			return troupe_refuse(out, "there is no shard %" PRIu32, wanted->shard);
 		}
 		if (!sh_cluster_placement_valid(wanted, state->shard_count)) {
 			return troupe_refuse(out,
-				"shard %" PRIu32 " needs 1 to %u replicas, ascending, and "
-				"one of them preferred",
+				"shard %" PRIu32 " needs 1 to %u replicas in ascending order, and "
+				"one of them as its preferred leader",
 				wanted->shard, SH_CLUSTER_REPLICATION_MAX);
 		}
 		if (!place_refuse_replicas(state, wanted, out)) {

@@ -46,9 +46,8 @@ bool sh_cluster_decide_upgrade(const Troupe__Cluster__ClusterState *state,
 		if (member->state != SH_NODE_LEFT &&
 			sh_build_level(member->build) < command->feature_level) {
 			return troupe_refuse(out,
-				"node %" PRIu64
-				" ran %s when it was last heard: start it with %s or "
-				"later, or remove it",
+				"node %" PRIu64 " ran %s when it last reported: start it with %s "
+				"or later, or remove it",
 				member->node, sh_build_version(member->build), needed);
 		}
 	}

@@ -199,7 +199,8 @@ static void take_state(struct sh_coordinator *coordinator, uint64_t seq, struct 
 		(coordinator->state == NULL &&
 			make_buffers(coordinator, state->shard_count + 1) != RT_OK)) {
 		troupe__cluster__cluster_state__free_unpacked(state, NULL);
-		rt_log(RT_LOG_ERROR, "coordinator", "the state of the cluster cannot be used");
+		rt_log(RT_LOG_ERROR, "coordinator",
+			"ignored the cluster's stored state: it is invalid, or memory ran out");
 		return;
 	}
 	sh_coordinator_note_left(coordinator, state);
@@ -225,8 +226,9 @@ static void answered_command(struct sh_coordinator *coordinator, uint32_t code, 
 {
 	bool moved = seq != coordinator->version;
 	if (code != TROUPE__CODE__CODE_OK && code != TROUPE__CODE__CODE_CONFLICT) {
-		rt_log(RT_LOG_WARN, "coordinator", "command %s: code %" PRIu32, coordinator->doing,
-			code);
+		rt_log(RT_LOG_WARN, "coordinator",
+			"the coordinator's command %s failed with code %" PRIu32,
+			coordinator->doing, code);
 		moved = false;
 	}
 	if (!moved) { /* The state did not change: the same decision would follow at once. */
@@ -290,8 +292,8 @@ void sh_coordinator_report(
 	rt_err err = sh_reports_take(
 		&coordinator->reports, coordinator->state, coordinator->now, from, report);
 	if (err == RT_E_PROTO) {
-		rt_log(RT_LOG_DEBUG, "coordinator", "node %" PRIu64 ": a report makes no sense",
-			from);
+		rt_log(RT_LOG_DEBUG, "coordinator",
+			"node %" PRIu64 ": dropped an invalid status report", from);
 	}
 	if (coordinator->reports.routes != routes && coordinator->push_at == UINT64_MAX) {
 		uint64_t soon = coordinator->now + PUSH_SOON_MS;

@@ -42,7 +42,7 @@ static bool decide_alive(
 	}
 	rt_log(RT_LOG_INFO, "coordinator",
 		dead ? "node %" PRIu64 " is back after %" PRIu64 " ms"
-		     : "node %" PRIu64 " is dead: not heard for %" PRIu64 " ms",
+		     : "node %" PRIu64 " is dead: no report for %" PRIu64 " ms",
 		member->node, silent);
 	return sh_coordinator_command(coordinator, "SetAlive", &message.base);
 }

@@ -7,19 +7,13 @@
 
 static const char *const states[] = {"up", "draining", "dead", "left"};
 
-static void coordinator_status_print_text(struct pr_buffer *out, const char *name, const char *text)
-{
-	pr_buffer_printf(out, ",\"%s\":", name);
-	pr_buffer_json_string(out, rt_bytes_str(text));
-}
-
 static void print_build(const Troupe__Cluster__Build *build, struct pr_buffer *out)
 {
 	if (build != NULL && build->version[0] != '\0') {
-		coordinator_status_print_text(out, "version", build->version);
-		coordinator_status_print_text(out, "commit", build->commit);
-		pr_buffer_printf(out, ",\"storeFormat\":%" PRIu32 ",\"featureLevel\":%" PRIu32,
-			build->store_format, build->feature_level);
+		pr_json_text(out, "version", build->version);
+		pr_json_text(out, "commit", build->commit);
+		pr_json_uint(out, "storeFormat", build->store_format);
+		pr_json_uint(out, "featureLevel", build->feature_level);
 	}
 }
 
@@ -66,23 +60,23 @@ static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms
 		leaders += sh_reports_leader(reports, i, now_ms) == member->node;
 	}
 	pr_buffer_printf(out, "{\"node\":%" PRIu64, member->node);
-	coordinator_status_print_text(out, "name", member->name);
-	coordinator_status_print_text(out, "rpc", member->rpc);
-	coordinator_status_print_text(out, "peer", member->peer);
-	coordinator_status_print_text(out, "state", states[member->state]);
+	pr_json_text(out, "name", member->name);
+	pr_json_text(out, "rpc", member->rpc);
+	pr_json_text(out, "peer", member->peer);
+	pr_json_text(out, "state", states[member->state]);
 	print_build(member->build, out);
 	if (member->identity[0] != '\0') {
-		coordinator_status_print_text(out, "identity", member->identity);
+		pr_json_text(out, "identity", member->identity);
 	}
 	if (member->authority[0] != '\0') {
-		coordinator_status_print_text(out, "authority", member->authority);
+		pr_json_text(out, "authority", member->authority);
 	}
-	pr_buffer_printf(out,
-		",\"reachable\":%s,\"heardMs\":%" PRIu64 ",\"replicas\":%" PRIu32
-		",\"leaders\":%" PRIu32 ",\"spaceLow\":%s}",
-		heard ? "true" : "false",
-		sh_coordinator_silent_ms(coordinator, member->node, now_ms), replicas, leaders,
-		seen != NULL && seen->space_low ? "true" : "false");
+	pr_json_bool(out, "reachable", heard);
+	pr_json_uint(out, "heardMs", sh_coordinator_silent_ms(coordinator, member->node, now_ms));
+	pr_json_uint(out, "replicas", replicas);
+	pr_json_uint(out, "leaders", leaders);
+	pr_json_bool(out, "spaceLow", seen != NULL && seen->space_low);
+	pr_buffer_str(out, "}");
 }
 
 /* led: the leader's report is current. Otherwise nobody knows when a replica was heard. */

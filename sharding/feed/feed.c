@@ -258,7 +258,8 @@ static void read_by_threads(struct sh_feed_request *request)
 	}
 	if (request->pieces_left == 0) {
 		request->call->out.retry_after_ms = 50;
-		sh_feed_fail(request, TROUPE__CODE__CODE_BUSY, "too many reads wait");
+		sh_feed_fail(request, TROUPE__CODE__CODE_BUSY,
+			"too many reads are waiting for the disk; retry later");
 	}
 }
 
@@ -353,7 +354,7 @@ static const char *feed_read_request(struct sh_feed_request *request)
 	struct rt_bytes payload = request->call->in.payload;
 	Troupe__ReadFeed *in = pr_validate_unpack(&troupe__read_feed__descriptor, NULL, payload);
 	if (in == NULL) {
-		return "payload is not a ReadFeed";
+		return "payload is not a ReadFeed message";
 	}
 	const char *wrong = sh_filter_parse(&request->filter, in, feed->options.shard_count);
 	request->marked = in->marked;

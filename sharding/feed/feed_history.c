@@ -10,8 +10,9 @@
 void sh_feed_fail_gone(struct sh_feed_request *request, uint32_t shard)
 {
 	sh_feed_fail(request, TROUPE__CODE__CODE_GONE,
-		"shard %u: offset %llu is not in the history of this store, which was put back "
-		"from a copy or recovered since the position was taken: begin anew",
+		"shard %u: offset %llu is not in the history of this store, which was restored "
+		"from a backup or recovered since the position was taken: read the feed from the "
+		"start",
 		shard, (unsigned long long)request->position[shard]);
 }
 

@@ -366,13 +366,14 @@ static bool is_late(const struct sh_feed_part *part, uint64_t now_ms)
 
 void sh_feed_lost(struct sh_feed *feed, uint64_t node)
 {
-	feed_parts_lose(feed, is_at, node, "the connection to a node broke");
+	feed_parts_lose(feed, is_at, node, "the connection to that node broke");
 }
 
 void sh_parts_tick(struct rt_thread *thread, struct rt_timer *timer)
 {
 	struct sh_feed *feed = RT_CONTAINER(timer, struct sh_feed, tick);
-	feed_parts_lose(feed, is_late, rt_thread_now_ms(thread), "a node did not answer in time");
+	feed_parts_lose(
+		feed, is_late, rt_thread_now_ms(thread), "that node did not respond in time");
 	if (feed->part_count > 0 && !feed->stopped) {
 		rt_timer_start(thread, timer, TICK_MS);
 	}

@@ -40,7 +40,7 @@ static bool feed_read_take_record(void *arg, uint64_t offset, struct rt_bytes by
 	piece->err = feed_read_add_record(read, offset, bytes);
 	if (piece->err != RT_OK) {
 		piece->err = rt_errinfo_set(&piece->info, piece->err,
-			"shard %u: offset %llu: not a record", read->shard,
+			"shard %u: offset %llu: the log record is damaged", read->shard,
 			(unsigned long long)offset);
 		return false;
 	}

@@ -100,8 +100,9 @@ static void feed_remote_fail(struct sh_feed_request *request, uint32_t shard)
 	const char *why = request->remote->why;
 	request->call->out.retry_after_ms = 100;
 	sh_feed_fail(request, TROUPE__CODE__CODE_UNAVAILABLE,
-		request->part ? "shard %u is not held by this node (now)%s%s"
-			      : "shard %u is not here, and no node that has it answers%s%s",
+		request->part
+			? "shard %u is not held by this node at present%s%s"
+			: "shard %u is not on this node, and no node that has it responds%s%s",
 		shard, why[0] == '\0' ? "" : ": ", why);
 }
 

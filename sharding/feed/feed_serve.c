@@ -34,7 +34,8 @@ static void feed_serve_answer(struct sh_feed *feed, uint64_t to, const struct pr
 		/* A command's events are shown whole, and may be many times as long in JSON. */
 		const struct pr_answer why = {.call_id = out->call_id,
 			.code = TROUPE__CODE__CODE_TOO_LARGE,
-			.error = rt_bytes_str("the page is larger than a frame between nodes")};
+			.error = rt_bytes_str(
+				"the feed page is too large to be sent between nodes")};
 		(void)send_answer(feed, to, &why);
 	}
 }

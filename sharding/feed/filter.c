@@ -52,7 +52,7 @@ static const char *read_entity(
 		return NULL;
 	}
 	if (request->type[0] == '\0') {
-		return "field id: needs a type";
+		return "field id: needs a type as well";
 	}
 	filter->pid = filter_join(request->type, request->id);
 	if (filter->pid.size > PS_PID_MAX) {
@@ -71,7 +71,7 @@ static const char *read_entity(
 static const char *read_types(struct sh_filter *filter, const Troupe__ReadFeed *request)
 {
 	if (request->n_types > SH_FILTER_TYPES) {
-		return "field types: too many";
+		return "field types: too many; the limit is 16";
 	}
 	for (size_t i = 0; i < request->n_types; i++) {
 		filter->types[filter->type_count++] = filter_copy(request->types[i]);

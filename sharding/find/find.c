@@ -19,7 +19,7 @@ static bool find_check(struct ac_call *call, const Troupe__Find__Search *search)
 	struct rt_errinfo info = {0};
 	struct sh_words *words = NULL;
 	if (search->limit > SH_FIND_HITS) {
-		ac_call_fail(call, bad, "field limit: is %u, and %u at most", search->limit,
+		ac_call_fail(call, bad, "field limit: is %u, but must be at most %u", search->limit,
 			SH_FIND_HITS);
 	} else if (search->id[0] != '\0' && !ac_id_is_good(rt_bytes_str(search->id))) {
 		ac_call_fail(call, bad, AC_ID_NEEDS, PR_ID_MAX);
@@ -28,7 +28,9 @@ static bool find_check(struct ac_call *call, const Troupe__Find__Search *search)
 	} else if (search->text[0] == '\0' && search->after[0] != '\0' &&
 		   (strchr(search->after, '/') == NULL ||
 			   !ac_id_is_good(rt_bytes_str(strchr(search->after, '/') + 1)))) {
-		ac_call_fail(call, bad, "field after: expected `next` of this search");
+		ac_call_fail(call, bad,
+			"field after: expected the `next` value from the previous page of this "
+			"search");
 	} else {
 		sh_words_free(words);
 		return true;
@@ -41,7 +43,8 @@ Troupe__Find__Search *sh_find_read(struct ac_call *call)
 	Troupe__Find__Search *search =
 		pr_validate_unpack(&troupe__find__search__descriptor, NULL, call->in.payload);
 	if (search == NULL) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field payload: is no search");
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"field payload: is not a valid Search message");
 		return NULL;
 	}
 	if (!find_check(call, search)) {

@@ -65,7 +65,7 @@ static bool text_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	}
 	if (scan->err != RT_OK) {
 		scan->err = rt_errinfo_set(&scan->finding->info, scan->err,
-			"offset %llu: not a record", (unsigned long long)offset);
+			"offset %llu: the log record is damaged", (unsigned long long)offset);
 	}
 	return scan->err == RT_OK && scan->bytes < SH_FIND_BYTES;
 }
@@ -103,7 +103,8 @@ static rt_err text_window(struct scan *scan, struct ps_store *store, uint64_t co
 		found->left -= count;
 		scan->oldest_ms = scan->window_ms;
 	} else if (err == RT_OK && scan->bytes < SH_FIND_BYTES) {
-		err = rt_errinfo_set(&finding->info, RT_E_UNAVAILABLE, "it has moved away");
+		err = rt_errinfo_set(&finding->info, RT_E_UNAVAILABLE,
+			"the shard moved to another node during the search");
 	}
 	return err;
 }

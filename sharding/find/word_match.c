@@ -189,7 +189,7 @@ rt_err sh_words_new(const char *text, struct sh_words **out, struct rt_errinfo *
 {
 	static uv_once_t once = UV_ONCE_INIT;
 	if (strlen(text) > SH_WORDS_BYTES) {
-		return rt_errinfo_set(info, RT_E_INVAL, "has %zu bytes, and %u at most",
+		return rt_errinfo_set(info, RT_E_INVAL, "has %zu bytes, but may have at most %u",
 			strlen(text), SH_WORDS_BYTES);
 	}
 	uv_once(&once, words_find_locale);
@@ -209,8 +209,8 @@ rt_err sh_words_new(const char *text, struct sh_words **out, struct rt_errinfo *
 	uint32_t count = words->count;
 	if (count == 0 || count > SH_WORDS_MAX) {
 		free(words);
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "has %u words, and needs 1 to %u", count, SH_WORDS_MAX);
+		return rt_errinfo_set(info, RT_E_INVAL, "has %u words, but must have 1 to %u",
+			count, SH_WORDS_MAX);
 	}
 	*out = words;
 	return RT_OK;

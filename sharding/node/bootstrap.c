@@ -68,17 +68,17 @@ void sh_bootstrap_explain(const char *dir, const struct sh_foreign_node *who, bo
 {
 	const char *url = who->rpc != NULL && who->rpc[0] != '\0' ? who->rpc : "URL";
 	(void)snprintf(out, capacity,
-		"node %llu of cluster %s calls this node as its node %llu, but there is no data of "
-		"that in %s: is it lost? Nothing is served here, so that no second cluster begins; "
-		"to be in that one again, %sstart with --join %s",
+		"node %llu of cluster %s expects its node %llu at this address, but that node's "
+		"data is not in %s: is it lost? This node serves nothing, so that no second "
+		"cluster starts; to rejoin the first, %sstart with --join %s",
 		(unsigned long long)who->node, who->cluster, (unsigned long long)who->wanted, dir,
-		founded ? "move the folder away and " : "", url);
+		founded ? "move the directory away and " : "", url);
 }
 
 rt_err sh_bootstrap_strand(struct sh_node *node, const char *why)
 {
-	char reason[WHY_MAX] =
-		"nothing is served, and the file " SH_STRANDED ", which says why, cannot be read";
+	char reason[WHY_MAX] = "this node serves nothing, and the file " SH_STRANDED
+			       ", which says why, cannot be read";
 	if (why == NULL) {
 		(void)sh_self_read_file(node->options.dir, SH_STRANDED, reason, sizeof(reason));
 		why = reason;
@@ -86,8 +86,8 @@ rt_err sh_bootstrap_strand(struct sh_node *node, const char *why)
 	bootstrap_wait(node, why, true);
 	rt_log(RT_LOG_ERROR, "node", "%s", why);
 	rt_log(RT_LOG_ERROR, "node",
-		"to have a cluster beside it instead, let that one forget this address (troupe "
-		"cluster remove), remove the file " SH_STRANDED " in %s, and start again",
+		"to run a separate cluster here instead, remove this node from the other cluster "
+		"(troupe cluster remove), delete the file " SH_STRANDED " in %s, and start again",
 		node->options.dir);
 	while (!bootstrap_stopped(node)) {
 		bootstrap_pause(node);

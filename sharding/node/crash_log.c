@@ -141,7 +141,8 @@ rt_err sh_crash_log_start(struct sh_peers *peers, struct rt_errinfo *info)
 	crash_log.peers = peers;
 	crash_log.running = uv_thread_create(&crash_log.thread, crash_log_run, NULL) == 0;
 	if (!crash_log.running) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "no thread for the notes of crashes");
+		return rt_errinfo_set(
+			info, RT_E_NOMEM, "cannot start the thread that records crashes");
 	}
 	ac_blame_report_to(crash_log_record);
 	return RT_OK;

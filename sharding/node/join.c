@@ -55,8 +55,8 @@ static rt_err read_reply(struct sh_joining *joining, const struct troupe_answer 
 	if (joined == NULL || joined->node == 0 || strlen(joined->cluster) != 32 ||
 		joined->shard_count == 0) {
 		troupe__cluster__joined__free_unpacked(joined, NULL);
-		return rt_errinfo_set(
-			&joining->info, RT_E_PROTO, "the cluster's answer cannot be read");
+		return rt_errinfo_set(&joining->info, RT_E_PROTO,
+			"the cluster's response to the join request is malformed");
 	}
 	joining->joined = joined;
 	return RT_OK;
@@ -71,12 +71,15 @@ static rt_err read_refusal(struct sh_joining *joining, const struct troupe_answe
 		answer->code == TROUPE_REFUSED && strcmp(answer->error, SH_CLUSTER_UNFOUNDED) != 0;
 	if (invited && (shut || refused)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"the invitation is not taken: %s. `troupe cluster invite` prints a new one",
+			"the cluster rejected the invitation: %s. `troupe cluster invite` prints a "
+			"new one",
 			answer->error);
 	}
 	if (answer->code == TROUPE_E_CONNECT && strstr(answer->error, PR_NOT_TRUSTED) != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s: %s",
-			invited ? "the invitation does not fit, and was not shown" : "join",
+			invited ? "the cluster's certificate does not match the invitation, so the "
+				  "invitation was not sent"
+				: "join",
 			answer->error);
 	}
 	if (shut) {
@@ -85,7 +88,8 @@ static rt_err read_refusal(struct sh_joining *joining, const struct troupe_answe
 			answer->error);
 	}
 	if (refused) {
-		return rt_errinfo_set(info, RT_E_INVAL, "refused: %s", answer->error);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the cluster refused to admit this node: %s", answer->error);
 	}
 	return rt_errinfo_set(info, RT_E_UNAVAILABLE, "%s%s%s", troupe_code_name(answer->code),
 		answer->error[0] != '\0' ? ": " : "", answer->error);

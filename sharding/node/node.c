@@ -377,7 +377,8 @@ rt_err sh_node_new(const struct sh_node_options *options, const struct ac_regist
 	struct sh_node **out, struct rt_errinfo *info)
 {
 	if (options->shard_count > SH_SHARDS_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%u shards: a store has at most %u",
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"cannot create %u shards: a store can have at most %u",
 			options->shard_count, SH_SHARDS_MAX);
 	}
 	struct sh_node *node = RT_MUST(calloc(1, sizeof(*node)));
@@ -471,7 +472,7 @@ bool sh_node_drain(struct sh_node *node)
 	}
 	uv_mutex_unlock(&node->mutex);
 	if (atomic_load(&node->calls) > 0) {
-		rt_log(RT_LOG_WARN, "node", "%llu calls were still under way",
+		rt_log(RT_LOG_WARN, "node", "shutting down with %llu calls still in flight",
 			(unsigned long long)atomic_load(&node->calls));
 	}
 	return atomic_load(&node->calls) == 0;

@@ -129,8 +129,8 @@ static bool node_calls_admit(struct sh_node *node, struct ac_call *call)
 	}
 	if (atomic_fetch_add_explicit(&node->calls, 1, memory_order_relaxed) >= CALLS_MAX) {
 		atomic_fetch_sub_explicit(&node->calls, 1, memory_order_relaxed);
-		ac_call_fail_retry(
-			call, TROUPE__CODE__CODE_BUSY, 20, "%u calls are under way", CALLS_MAX);
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, 20,
+			"the node is at its limit of %u calls in flight; retry later", CALLS_MAX);
 		return false;
 	}
 	return true;

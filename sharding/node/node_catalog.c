@@ -130,12 +130,12 @@ static void catalog_job_end(struct catalog_job *job, uint32_t code, const char *
 static void catalog_job_fail(struct catalog_job *job)
 {
 	const struct pr_answer *out = &job->call.out;
-	struct rt_bytes error =
-		out->code == TROUPE__CODE__CODE_NOT_FOUND
-			? rt_bytes_str("the coordinator is of a release without workers")
-			: out->error;
+	struct rt_bytes error = out->code == TROUPE__CODE__CODE_NOT_FOUND
+					? rt_bytes_str("the coordinator runs an older Troupe "
+						       "version that does not support workers")
+					: out->error;
 	char why[RT_ERRINFO_TEXT];
-	snprintf(why, sizeof(why), "the cluster cannot take note of the types now: %.*s",
+	snprintf(why, sizeof(why), "the cluster cannot record the worker's types now: %.*s",
 		(int)error.size, error.size > 0 ? (const char *)error.data : "");
 	catalog_job_end(job, TROUPE__CODE__CODE_UNAVAILABLE, why);
 }
@@ -144,8 +144,8 @@ static void catalog_job_say_recoded(struct catalog_job *job, const char *who)
 {
 	const Troupe__Work__Type *said = ac_type_declaration(job->types[0]);
 	snprintf(job->why, sizeof(job->why),
-		"type %s: this program uses %s, but %s %s, and neither reads the other; give the "
-		"type another name",
+		"type %s: this program uses %s, but %s %s, and a type cannot mix the two "
+		"encodings; give the type another name",
 		said->name, said->protobuf ? "protobuf" : "JSON", who,
 		said->protobuf ? "JSON" : "protobuf");
 }
@@ -237,7 +237,7 @@ static void catalog_job_checked(void *arg, enum sh_check_result result, const ch
 	job->result = result;
 	if (result == SH_CHECK_FAILED) {
 		snprintf(job->why, sizeof(job->why),
-			"type %s cannot be checked against what is stored now: %s", name, text);
+			"type %s cannot be checked against the stored data now: %s", name, text);
 	} else if (job->check.goal == SH_CHECK_ENCODING) {
 		catalog_job_say_recoded(job, "its stored events are");
 	} else if (job->check.goal == SH_CHECK_ANY) {
@@ -269,7 +269,8 @@ static bool catalog_job_may_check(struct catalog_job *job)
 	bool waited = job->ticket.retry != NULL;
 	if (waited && rt_clock_now_ms() > job->since_ms + HELLO_MS) {
 		catalog_job_end(job, TROUPE__CODE__CODE_UNAVAILABLE,
-			"this release has waited too long for the checks of other releases");
+			"this release has waited too long for the checks of other releases; retry "
+			"later");
 		return false;
 	}
 	job->ticket = (struct sh_check_ticket){
@@ -277,7 +278,8 @@ static bool catalog_job_may_check(struct catalog_job *job)
 	rt_err err = sh_check_queue_enter(&job->node->catalog.checks, &job->ticket);
 	if (err == RT_E_FULL) {
 		catalog_job_end(job, TROUPE__CODE__CODE_UNAVAILABLE,
-			"too many new releases of this caller wait for their checks");
+			"too many of this caller's new releases are waiting to be checked; retry "
+			"later");
 	}
 	return err == RT_OK;
 }

@@ -160,11 +160,11 @@ static void part_take_answer(struct rt_thread *thread, struct rt_post *post)
 	(void)thread;
 	part->found = sh_node_unpack_reply(&part->call, &troupe__find__found__descriptor);
 	if (part->found == NULL) {
-		struct rt_bytes why = out->code == TROUPE__CODE__CODE_NOT_FOUND
-					      ? rt_bytes_str("its leader is of an older release")
-				      : out->error.size == 0
-					      ? rt_bytes_str("the answer cannot be read")
-					      : out->error;
+		struct rt_bytes why =
+			out->code == TROUPE__CODE__CODE_NOT_FOUND
+				? rt_bytes_str("the shard's leader runs an older release of Troupe")
+			: out->error.size == 0 ? rt_bytes_str("the shard's response is malformed")
+					       : out->error;
 		part->missed.why = RT_MUST(strndup((const char *)why.data, why.size));
 	}
 	ac_call_clear(&part->call);
@@ -268,7 +268,8 @@ static bool step_read(struct step *step)
 	}
 	if (!pr_position_parse(step->search->after, step->upto, shards)) {
 		ac_call_fail(step->call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field after: expected `next` of this search");
+			"field after: expected the `next` value from the previous page of this "
+			"search");
 		return false;
 	}
 	step->search->after[0] = '\0';

@@ -38,7 +38,7 @@ static void hash_end(struct hash_walk *walk)
 		call->out.retry_after_ms = wrong ? 0 : 100;
 		ac_call_fail(call,
 			wrong ? TROUPE__CODE__CODE_BAD_REQUEST : TROUPE__CODE__CODE_UNAVAILABLE,
-			"hash of shard %u: %s", walk->group,
+			"cannot hash shard %u: %s", walk->group,
 			rt_errinfo_text(&walk->info, walk->err));
 	}
 	free(walk->upto);

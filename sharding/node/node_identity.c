@@ -78,7 +78,8 @@ static void identity_announce(struct sh_node *node, const Troupe__Cluster__Membe
 			(const char *)out->error.data);
 	} else if (out->code == TROUPE__CODE__CODE_OK && out->events == 0) {
 		rt_errinfo_set(info, RT_E_VERSION,
-			"the coordinator is of an earlier release: go on with the next node");
+			"the coordinator runs an earlier release, which cannot record TLS "
+			"identities: upgrade the next node");
 	}
 	ac_call_clear(&question.call);
 	rt_bytes_free(packed);
@@ -107,10 +108,10 @@ static void identity_fetch_ca(
 		err = err == RT_E_AGAIN && ms < 2 * ASK_MS ? RT_OK : err;
 	}
 	if (err == RT_E_AGAIN) {
-		rt_errinfo_set(info, err, "it does not answer");
+		rt_errinfo_set(info, err, "no response");
 	}
 	if (err != RT_OK) {
-		rt_errinfo_wrap(info, err, "asking node %llu at %s for the authority",
+		rt_errinfo_wrap(info, err, "cannot get the cluster's CA from node %llu at %s",
 			(unsigned long long)holder->node, url);
 	}
 	troupe__cluster__joined__free_unpacked(joined, NULL);
@@ -162,7 +163,7 @@ static enum sh_identity_step identity_step(struct sh_node *node,
 		return lacks ? SH_IDENTITY_MAKE_CA : SH_IDENTITY_DONE;
 	}
 	if (strcmp(holder->authority, SH_CLUSTER_CLAIMED) == 0) {
-		rt_errinfo_set(info, RT_E_AGAIN, "node %llu is to make the authority",
+		rt_errinfo_set(info, RT_E_AGAIN, "waiting for node %llu to create the cluster's CA",
 			(unsigned long long)holder->node);
 	} else {
 		identity_fetch_ca(node, holder, info);
@@ -180,7 +181,8 @@ enum sh_identity_step sh_node_sync_identity(
 	if (state != NULL) {
 		step = identity_step(node, state, seq, fingerprint, info);
 	} else {
-		rt_errinfo_set(info, RT_E_UNAVAILABLE, "the cluster does not answer");
+		rt_errinfo_set(
+			info, RT_E_UNAVAILABLE, "cannot read the cluster's state: no response");
 	}
 	troupe__cluster__cluster_state__free_unpacked(state, NULL);
 	return step;

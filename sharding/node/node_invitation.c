@@ -175,7 +175,8 @@ static void invite_looked(struct ac_call *step)
 		invite_join(step);
 	} else {
 		invite_fail(invite, TROUPE__CODE__CODE_FORBIDDEN,
-			rt_bytes_str("who is no member needs an invitation"));
+			rt_bytes_str("a node that is not a member needs an invitation to join; "
+				     "`troupe cluster invite` prints one"));
 	}
 }
 
@@ -188,11 +189,12 @@ static const char *invite_check(struct invite *invite, uint32_t *code)
 	if (said == NULL || strlen(said->key) != SH_ID_CHARS ||
 		!rt_identity_verify(
 			said->identity, SH_ENTER_PURPOSE, rt_bytes_str(said->key), said->proof)) {
-		return "field payload: needs an Enter whose identity has signed its key";
+		return "field payload: must be an Enter message whose key is signed by the joining "
+		       "node's identity";
 	}
 	*code = TROUPE__CODE__CODE_REFUSED;
 	if (keys->tls == NULL) {
-		return "this node has no TLS";
+		return "this node has no TLS, so it cannot accept invitations";
 	}
 	if (said->wants_authority && !keys->shares) {
 		return "the nodes of this cluster bring their own certificates: add --tls-cert, "
@@ -200,7 +202,7 @@ static const char *invite_check(struct invite *invite, uint32_t *code)
 	}
 	*code = TROUPE__CODE__CODE_UNAVAILABLE;
 	if (said->wants_authority && (invite->authority = keys->authority(keys->arg)) == NULL) {
-		return "this node has not got the authority yet";
+		return "this node does not have the cluster's CA yet; retry later";
 	}
 	return NULL;
 }

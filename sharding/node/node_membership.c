@@ -78,7 +78,8 @@ static rt_err write_members(
 	table.state = &state;
 	pr_json_print_message(&table.base, &text);
 	pr_buffer_add(&text, "", 1);
-	rt_err err = text.failed ? rt_errinfo_set(info, RT_E_NOMEM, "no memory for the members")
+	rt_err err = text.failed ? rt_errinfo_set(info, RT_E_NOMEM,
+					   "out of memory while saving the cluster's members")
 				 : ps_file_write(dir, MEMBERS, text.data, info);
 	pr_buffer_clear(&text);
 	return err;
@@ -134,7 +135,7 @@ static rt_err make_store(
 		rt_log(RT_LOG_INFO, "node", "joining the cluster at %s", join);
 	}
 	RT_TRY(sh_bootstrap_run(node, &joined, info));
-	sh_admission_set(node, SH_ADMISSION_QUEUE, "the node opens its store");
+	sh_admission_set(node, SH_ADMISSION_QUEUE, "the node is opening its store");
 	store->create = true;
 	rt_err err = joined == NULL ? ps_store_open(store, &node->store, info)
 				    : make_joined(node, store, joined, info);
@@ -155,7 +156,8 @@ static rt_err open_self(struct sh_node *node, bool made, struct rt_errinfo *info
 	RT_TRY(sh_catalog_rows_load(node->store, node->registry, info));
 	RT_TRY(ac_versions_check(node->store, node->registry, info));
 	if (ps_store_shard_count(node->store) > SH_SHARDS_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%u shards: a node serves at most %u",
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the store has %u shards, but a node serves at most %u",
 			ps_store_shard_count(node->store), SH_SHARDS_MAX);
 	}
 	return RT_OK;
@@ -182,7 +184,8 @@ rt_err sh_node_open_store(struct sh_node *node, struct rt_errinfo *info)
 	if (absent && node->self.founder) {
 		rt_log(RT_LOG_INFO, "node", "founded cluster %s", node->self.cluster);
 	} else if (!absent && o->cluster.join != NULL) {
-		rt_log(RT_LOG_INFO, "node", "this data is node %llu of cluster %s: nothing to join",
+		rt_log(RT_LOG_INFO, "node",
+			"this data directory is already node %llu of cluster %s: nothing to join",
 			(unsigned long long)node->self.node, node->self.cluster);
 	}
 	return RT_OK;
@@ -310,9 +313,8 @@ static void take_presence(struct sh_node *node, const char *url, const struct sh
 	} else if (!node->membership.foreign_said) {
 		node->membership.foreign_said = true;
 		rt_log(RT_LOG_WARN, "node",
-			"%s is of cluster %s, but the data in %s is of cluster %s: it does not "
-			"join. "
-			"To be in that cluster, start with an empty folder",
+			"%s belongs to cluster %s, but the data in %s belongs to cluster %s, so it "
+			"does not join. To join that cluster, start with an empty directory",
 			url, heard->cluster, node->options.dir, node->self.cluster);
 	}
 }

@@ -80,15 +80,15 @@ static void request_checked(void *arg, enum sh_check_result result, const char *
 	}
 	if (result == SH_CHECK_FAILED) {
 		ac_call_fail(request->call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"cannot check what is stored: %s", text);
+			"cannot check the stored data: %s", text);
 	} else if (request->first == 0) {
 		ac_call_fail(request->call, TROUPE__CODE__CODE_REFUSED,
 			"%s has events (%s); --force drops the type and keeps them", request->type,
 			text);
 	} else {
 		ac_call_fail(request->call, TROUPE__CODE__CODE_REFUSED,
-			"release %u of %s is still needed: the newest of the others %s; --force "
-			"accepts that loss",
+			"release %u of %s is still needed: the newest remaining release %s; "
+			"--force accepts that loss",
 			request->next->number, request->type, text);
 	}
 	request_end(request);
@@ -189,7 +189,7 @@ static void request_refreshed(void *arg, bool sure)
 	}
 	if (!sure) {
 		ac_call_fail(request->call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"the coordinator does not answer");
+			"cannot read the catalog of releases: the coordinator does not respond");
 	} else if (request_read(request)) {
 		(void)ac_sessions_choose(
 			node->sessions, rt_bytes_str(request->type), request_note_worker, request);
@@ -198,8 +198,8 @@ static void request_refreshed(void *arg, bool sure)
 			return;
 		}
 		ac_call_fail(request->call, TROUPE__CODE__CODE_REFUSED,
-			"release %u of %s has a worker; stop that first", request->next->number,
-			request->type);
+			"release %u of %s has a worker connected; stop that worker first",
+			request->next->number, request->type);
 	}
 	request_end(request);
 }

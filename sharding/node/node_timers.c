@@ -43,14 +43,16 @@ static void fanout_part_read(struct part *part)
 		return;
 	}
 	if (out->error.size == 0) {
-		ac_call_fail(&part->call, TROUPE__CODE__CODE_INTERNAL, "the answer cannot be read");
+		ac_call_fail(&part->call, TROUPE__CODE__CODE_INTERNAL,
+			"the shard's response is malformed");
 	} else if (rt_bytes_has_prefix(out->error, AC_NO_TYPE) ||
 		   rt_bytes_has_prefix(out->error, "field state: expected") ||
 		   rt_bytes_has_prefix(out->error, "field entity: expected") ||
 		   rt_bytes_has_prefix(out->error, "field name: expected")) {
 		/* This node has checked the fields, so only an older leader refuses one. */
 		ac_call_fail(&part->call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"the leader of shard %u is of an older release", part->missed.shard);
+			"the leader of shard %u runs an older release of Troupe",
+			part->missed.shard);
 	}
 	part->missed.why = RT_MUST(strndup((const char *)out->error.data, out->error.size));
 }

@@ -89,7 +89,7 @@ static rt_err greeting_unpack(struct greeting *greeting, struct rt_errinfo *info
 	}
 	rt_bytes_free(packed);
 	return err == RT_OK && greeting->hello == NULL
-		       ? rt_errinfo_set(info, RT_E_PROTO, "payload is not a Hello")
+		       ? rt_errinfo_set(info, RT_E_PROTO, "payload is not a Hello message")
 		       : err;
 }
 
@@ -115,12 +115,13 @@ static rt_err greeting_check(struct greeting *greeting, struct rt_errinfo *info)
 	if (hello->patience_ms != 0 &&
 		(hello->patience_ms < PATIENCE_MIN_MS || hello->patience_ms > PATIENCE_MAX_MS)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"field patience_ms: needs %u to %u, found %u", PATIENCE_MIN_MS,
+			"field patience_ms: must be %u to %u, found %u", PATIENCE_MIN_MS,
 			PATIENCE_MAX_MS, hello->patience_ms);
 	}
 	if (hello->n_types == 0 || hello->n_types > AC_TYPES_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "field types: needs 1 to %u, found %zu",
-			AC_TYPES_MAX, hello->n_types);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"field types: must list 1 to %u types, found %zu", AC_TYPES_MAX,
+			hello->n_types);
 	}
 	for (size_t i = 0; i < hello->n_types; i++) {
 		RT_TRY(greeting_check_name(greeting->node->registry, hello->types[i]->name, info));
@@ -129,7 +130,7 @@ static rt_err greeting_check(struct greeting *greeting, struct rt_errinfo *info)
 		for (size_t k = 0; k < i; k++) {
 			if (strcmp(hello->types[k]->name, hello->types[i]->name) == 0) {
 				return rt_errinfo_set(info, RT_E_INVAL,
-					"field types: %s stands twice", hello->types[i]->name);
+					"field types: %s is listed twice", hello->types[i]->name);
 			}
 		}
 	}
@@ -170,8 +171,8 @@ void sh_node_work(struct sh_node *node, struct ac_call *call, uint64_t connectio
 	call->heap = NULL;
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
 	if (!node_takes_workers(node)) {
-		ac_call_fail_retry(
-			call, TROUPE__CODE__CODE_UNAVAILABLE, 100, "the node does not serve now");
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 100,
+			"the node is not serving now; retry later");
 		sh_node_return(call);
 	} else if (rt_bytes_is(name, "work")) {
 		ac_sessions_work(node->sessions, call);

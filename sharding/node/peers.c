@@ -158,8 +158,8 @@ static void peers_connect(struct sh_peers *peers, uint64_t node, const char *url
 {
 	rt_err err = sh_transport_peer(peers->transport, node, url[0] == '\0' ? NULL : url);
 	if (err != RT_OK) {
-		rt_log(RT_LOG_WARN, "peers", "node %llu at %s: %s", (unsigned long long)node, url,
-			rt_err_text(err));
+		rt_log(RT_LOG_WARN, "peers", "cannot dial node %llu at %s: %s",
+			(unsigned long long)node, url, rt_err_text(err));
 	}
 }
 
@@ -245,14 +245,15 @@ static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t
 		snprintf(why, capacity, "node %llu " LEFT_WORDS, (unsigned long long)who->node);
 	} else if (strcmp(known->key, who->key) != 0) {
 		snprintf(why, capacity,
-			"node %llu has other data than the member of that number: its key differs",
+			"node %llu does not have the data directory of the member with that id: "
+			"its key differs",
 			(unsigned long long)who->node);
 	} else if (!peers_is_it(peers, known, who->identity)) {
 		snprintf(why, capacity, "node %llu %s", (unsigned long long)who->node,
 			known->identity[0] != '\0'
-				? "has another identity than the member of that number"
-				: "has no identity in the cluster's table: that is recorded while "
-				  "nodes run with TLS and --insecure-listen-anywhere");
+				? "has another identity (TLS key) than the member with that id"
+				: "has no identity in the cluster's table; identities are recorded "
+				  "while nodes run with TLS and --insecure-listen-anywhere");
 	} else if (!peers_admit_level(peers, known, who->feature_level)) {
 		char text[SH_MISMATCH_BYTES];
 		const char *last = ac_features_first_version(who->feature_level);

@@ -54,7 +54,7 @@ static void presence_answered(void *arg, const struct troupe_answer *answer)
 	} else if (answer->code != TROUPE_OK ||
 		   !read_answer(rt_bytes_of(answer->payload, answer->payload_size), &heard)) {
 		const char *why = answer->code == TROUPE_E_CONNECT || answer->error[0] == '\0'
-					  ? "nobody answers"
+					  ? "no response"
 					  : answer->error;
 		snprintf(heard.why, sizeof(heard.why), "%s", why);
 	}
@@ -70,9 +70,10 @@ static rt_err presence_add(
 	struct asked *asked = &presences->asked[presences->count];
 	char why[128] = "";
 	if (presences->count == SH_PRESENCE_URLS || strlen(url) >= sizeof(asked->url)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "join: too many URLs, or a long one");
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "join: give at most 16 URLs of at most 255 bytes each");
 	}
-	*asked = (struct asked){.presences = presences, .last.why = "not heard yet"};
+	*asked = (struct asked){.presences = presences, .last.why = "no response yet"};
 	snprintf(asked->url, sizeof(asked->url), "%s", url);
 	const struct troupe_client_options options = {.url = asked->url, .timeout_ms = ASK_MS};
 	const struct troupe_credentials credentials = {.token = "", .ca = ca};

@@ -271,13 +271,13 @@ rt_err sh_recover(struct ps_store *store, bool accept_missing, struct sh_recover
 	err = err == RT_OK ? recover_check_features(&recovery, info) : err;
 	if (err == RT_OK && out->missing_count > 0 && !accept_missing) {
 		err = rt_errinfo_set(info, RT_E_NOTFOUND,
-			"this node has no whole replica of %u of %u shards", out->missing_count,
+			"this node has no complete replica of %u of %u shards", out->missing_count,
 			out->shard_count);
 	}
 	if (err == RT_OK && recovery.groups[out->shard_count].last == 0 && out->records > 0) {
 		rt_log(RT_LOG_WARN, "recover",
-			"this data is without the cluster's own log: tokens are lost, and process "
-			"managers begin at the first event");
+			"this node's data lacks the cluster's own log: tokens are lost, and "
+			"process managers restart at the first event");
 	}
 	if (err == RT_OK) {
 		sh_self_random(recovery.self.cluster);

@@ -94,8 +94,8 @@ static void search_list(struct search *search, char *after)
 	if (rt_clock_now_ms() > search->end_ms) {
 		pr_buffer_printf(&search->text,
 			"has changed or removed the command %s, and there are too many timers to "
-			"rule out "
-			"that one still sends it. Keep it as it was, beside a new command",
+			"rule out that one still sends it. Keep the command unchanged, and add a "
+			"new one",
 			search->commands[0]);
 		search_end(search, SH_CHECK_FOUND);
 		return;
@@ -208,7 +208,8 @@ static void search_give_up(struct search *search)
 	const struct sh_check *check = &search->check;
 	uint32_t index = 0;
 	if (check->goal == SH_CHECK_ANY) {
-		pr_buffer_str(&search->text, "maybe: there are too many events to rule that out");
+		pr_buffer_str(
+			&search->text, "possibly: there are too many events to rule that out");
 		search_end(search, SH_CHECK_FOUND);
 		return;
 	}

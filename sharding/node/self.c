@@ -77,8 +77,8 @@ static rt_err read_row(struct rt_bytes row, struct sh_self *out, struct rt_errin
 {
 	if (row.size != SH_SELF_BYTES || row.data[0] != VERSION || row.data[1] > 1 ||
 		rt_get_le(row.data + 2, 8) == 0) {
-		return rt_errinfo_set(
-			info, RT_E_CORRUPT, "the row that says which node this is cannot be read");
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"the store's record of this node's id and cluster is damaged");
 	}
 	*out = (struct sh_self){.founder = row.data[1] != 0,
 		.node = rt_get_le(row.data + 2, 8),

@@ -53,7 +53,7 @@ static const char *check_depends(const struct ac_call *call, uint32_t shard_coun
 		return NULL;
 	}
 	if (call->in.kind != TROUPE__KIND__KIND_COMMAND) {
-		return "commands only";
+		return "allowed on commands only";
 	}
 	return pr_shard_offsets_parse(call->in.depends_on, shard_count, &places);
 }

@@ -54,7 +54,8 @@ void sh_calls_hold(struct sh_group *group, struct ac_call *call)
 	struct sh_region *region = group->region;
 	if (group->held.count >= HELD_SHARD_MAX || region->calls.held_count >= HELD_REGION_MAX) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, SH_BUSY_MS,
-			"shard %u has no leader yet and many calls wait for one",
+			"shard %u has no leader yet, and too many calls are waiting for one; retry "
+			"later",
 			group->shard.index);
 		sh_calls_answer(region, call);
 		return;
@@ -107,7 +108,7 @@ static void calls_find(struct sh_group *group, struct ac_call *call)
 		sh_find_shard(&region->host, group->serve.committed, call, ac_answer);
 	} else {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			SH_FIND_TYPE " has the ids 0 to %u and " SH_FIND_ALL,
+			SH_FIND_TYPE ": the id must be a shard from 0 to %u, or " SH_FIND_ALL,
 			region->options.shard_count - 1);
 		sh_calls_answer(region, call);
 	}
@@ -119,7 +120,7 @@ static void calls_timers(struct sh_group *group, struct ac_call *call)
 		ac_timers_call(group->shard.timers, call);
 	} else {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			AC_TIMERS_TYPE " has the ids 0 to %u and " AC_TIMERS_ALL,
+			AC_TIMERS_TYPE ": the id must be a shard from 0 to %u, or " AC_TIMERS_ALL,
 			group->region->options.shard_count - 1);
 		sh_calls_answer(group->region, call);
 	}
@@ -150,7 +151,8 @@ static bool calls_are_stuck(const struct sh_group *group)
 static void calls_stuck(struct sh_group *group, struct ac_call *call)
 {
 	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, STUCK_MS,
-		"shard %u is led by a node that cannot read all of it (%s); nothing was written",
+		"shard %u is led by a node that cannot read all of its events (%s); nothing was "
+		"written",
 		group->shard.index, group->serve.unreadable_why);
 	sh_calls_answer(group->region, call);
 }

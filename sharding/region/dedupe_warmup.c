@@ -41,8 +41,8 @@ static void warmup_done(struct ps_job *job)
 	} else {
 		if (warmup_job->err != RT_OK) {
 			rt_log(RT_LOG_WARN, "region",
-				"shard %u: known command ids cannot be read (%s): every "
-				"new id is looked up on disk",
+				"shard %u: cannot load the stored command ids (%s), so "
+				"deduplication looks up every new id on disk",
 				group->shard.index, rt_err_text(warmup_job->err));
 		}
 		ac_filter_clear(&warmup_job->filter);

@@ -16,8 +16,8 @@ static void space_say(struct sh_region *region, bool low)
 	}
 	if (low) {
 		rt_log(RT_LOG_WARN, "region",
-			"disk space is low%s: commands are refused here, and shards go to nodes "
-			"that have room",
+			"disk space is low%s: commands are refused here, and the leadership of "
+			"shards moves to nodes with free space",
 			region->host.space);
 	} else {
 		rt_log(RT_LOG_WARN, "region", "disk space is back: commands are served");

@@ -69,8 +69,8 @@ void sh_forwards_send(struct sh_group *group, struct ac_call *call, uint64_t nod
 	struct sh_region *region = group->region;
 	struct sh_forwards *forwards = &region->forwards;
 	if (forwards->free == forwards->cap && !forwards_grow(region)) {
-		ac_call_fail_retry(
-			call, TROUPE__CODE__CODE_BUSY, SH_BUSY_MS, "too many calls are forwarded");
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, SH_BUSY_MS,
+			"too many calls are being forwarded to other nodes; retry later");
 		sh_calls_answer(region, call);
 		return;
 	}
@@ -202,7 +202,7 @@ void sh_forwards_broken(struct sh_region *region, uint64_t node)
 		const struct sh_forward *slot = &region->forwards.slots[i];
 		if (slot->call != NULL && slot->node == node) {
 			forwards_give_up(region, i, TROUPE__CODE__CODE_UNKNOWN,
-				"the connection to the leading node broke; the outcome is "
+				"the connection to the shard's leader broke; the outcome is "
 				"unknown, repeat with the same command id");
 		}
 	}
@@ -214,7 +214,7 @@ void sh_forwards_sweep(struct sh_region *region, uint64_t now_ms)
 		const struct sh_forward *slot = &region->forwards.slots[i];
 		if (slot->call != NULL && slot->expires_ms <= now_ms) {
 			forwards_give_up(region, i, TROUPE__CODE__CODE_TIMEOUT,
-				"the leading node did not answer in time");
+				"the shard's leader did not respond in time");
 		}
 	}
 }

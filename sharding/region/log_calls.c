@@ -151,9 +151,9 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 		sh_log_of(call->in.id, region->options.shard_count) != call->shard ||
 		!(ends || (reads && log_span_of(call, &span)))) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			SH_LOG_TYPE " has the ids 0 to %u and " SH_LOG_META
-				    ", and the queries " SH_LOG_END " and " SH_LOG_READ
-				    " in protobuf",
+			SH_LOG_TYPE ": the id must be a shard from 0 to %u, or " SH_LOG_META
+				    ", and the call must be the query " SH_LOG_END
+				    " and " SH_LOG_READ " in protobuf",
 			region->options.shard_count - 1);
 		sh_calls_answer(region, call);
 	} else if (reads && sh_group_is_member(group) && span.upto <= log_committed(group)) {
@@ -165,8 +165,9 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 	} else {
 		/* Or this node leads no more, and does not know it yet. */
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, SH_BUSY_MS,
-			"shard %u ends at offset %" PRIu64 " here, before %" PRIu64, call->shard,
-			log_committed(group), span.upto);
+			"cannot read the log: shard %u ends at offset %" PRIu64
+			" on this node, before the requested offset %" PRIu64,
+			call->shard, log_committed(group), span.upto);
 		sh_calls_answer(region, call);
 	}
 	return true;

@@ -188,10 +188,10 @@ void sh_coord_call(struct sh_region *region, struct ac_call *call)
 	uint64_t now_ms = sh_region_now_ms(region);
 	if (!rt_bytes_is(call->in.name, "status")) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field name: \"%.*s\" is not known; there are status and hash",
+			"field name: \"%.*s\" is not known; expected status or hash",
 			(int)call->in.name.size, (const char *)call->in.name.data);
 	} else if (region->coord.coordinator == NULL) {
-		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "this node is in no cluster");
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "this node is not in a cluster");
 	} else if (sh_coordinator_status(region->coord.coordinator, now_ms, &text) != RT_OK) {
 		pr_buffer_clear(&text);
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,

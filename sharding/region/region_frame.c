@@ -13,7 +13,8 @@ void sh_region_bad_message(struct sh_region *region)
 	region->frames.refused++;
 	if (now - region->frames.said_ms >= REFUSED_MS) {
 		region->frames.said_ms = now;
-		rt_log(RT_LOG_WARN, "region", "%llu messages of peers made no sense so far",
+		rt_log(RT_LOG_WARN, "region",
+			"dropped an invalid Raft message from another node (%llu so far)",
 			(unsigned long long)region->frames.refused);
 	}
 }

@@ -66,8 +66,9 @@ static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const
 static bool remote_check(const struct sh_region *region, struct ac_call *call)
 {
 	if (region->remote_count > REMOTE_MAX) {
-		ac_call_fail_retry(
-			call, TROUPE__CODE__CODE_BUSY, SH_BUSY_MS, "too many forwarded calls");
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, SH_BUSY_MS,
+			"the shard's leader has too many calls from other nodes in flight; retry "
+			"later");
 		return false;
 	}
 	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
@@ -75,7 +76,7 @@ static bool remote_check(const struct sh_region *region, struct ac_call *call)
 	}
 	if (pr_kind_of(call->in.kind)->by != PR_BY_ENTITY) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field kind: %u is not forwarded", call->in.kind);
+			"field kind: %u cannot be forwarded between nodes", call->in.kind);
 		return false;
 	}
 	return sh_calls_check(region->host.codec.registry, region->options.shard_count, call);

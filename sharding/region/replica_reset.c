@@ -42,7 +42,8 @@ static void reset_erased(struct ps_job *job)
 		return;
 	}
 	if (erase->err != RT_OK) {
-		rt_log(RT_LOG_ERROR, "region", "removed logs: %s", erase->info.text);
+		rt_log(RT_LOG_ERROR, "region", "cannot erase the logs of removed replicas: %s",
+			erase->info.text);
 		sh_region_fail(region, erase->err);
 		return;
 	}

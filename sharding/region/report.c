@@ -62,7 +62,8 @@ void sh_region_put_meta(struct sh_region *region, struct rt_bytes key, struct rt
 	}
 	struct ps_round *round = region->count == 0 ? NULL : sh_rounds_join(&region->groups[0]);
 	if (round == NULL || ps_round_add_meta(round, key, value) != RT_OK) {
-		rt_log(RT_LOG_WARN, "region", "no memory to keep the cluster's %.*s", (int)key.size,
+		rt_log(RT_LOG_WARN, "region",
+			"out of memory: cannot save the cluster's %.*s in the store", (int)key.size,
 			(const char *)key.data);
 	}
 }

@@ -55,8 +55,8 @@ static void serve_caught_up(struct ps_catchup *catchup, rt_err err)
 		serve->dedupe_epoch++;
 		sh_warmup_restart(&region->warmup);
 	} else if (err != RT_E_FENCED && err != RT_E_CLOSED) {
-		rt_log(RT_LOG_ERROR, "region", "shard %u: %s", group->shard.index,
-			catchup->scan.info.text);
+		rt_log(RT_LOG_ERROR, "region", "shard %u: cannot index the log: %s",
+			group->shard.index, catchup->scan.info.text);
 		sh_region_fail(region, err);
 		return;
 	}
@@ -149,8 +149,8 @@ void sh_serve_cannot_read(struct sh_group *group, const char *why)
 	if (unreadable_why[0] == '\0') {
 		snprintf(unreadable_why, SH_UNREAD_CHARS, "%.*s", (int)SH_UNREAD_CHARS - 1, why);
 		rt_log(RT_LOG_ERROR, "region",
-			"shard %u holds what this node cannot read (%s): it keeps the copy and "
-			"does not serve the shard; start it with the newer module",
+			"shard %u holds what this node cannot read (%s): the node keeps its "
+			"replica and does not serve the shard; start it with the newer module",
 			group->shard.index, why);
 	}
 }

@@ -86,8 +86,9 @@ static rt_err term_at(struct ps_store *store, uint32_t shard, uint64_t offset, u
 	*out_mark = sh_history_mark_of(bytes);
 	rt_bytes_free(bytes);
 	return err == RT_OK ? RT_OK
-			    : rt_errinfo_set(info, err, "shard %u: offset %llu: not a record",
-				      shard, (unsigned long long)offset);
+			    : rt_errinfo_set(info, err,
+				      "shard %u: offset %llu: the log record is damaged", shard,
+				      (unsigned long long)offset);
 }
 
 /* Terms never fall, so a binary search finds the first offset of the term at place->upto. */

@@ -37,11 +37,14 @@ static rt_err read_hard(
 		return RT_OK;
 	}
 	if (err != RT_OK) {
-		return rt_errinfo_wrap(info, err, "shard %u: term and vote", replica->shard);
+		return rt_errinfo_wrap(
+			info, err, "shard %u: cannot read the Raft term and vote", replica->shard);
 	}
 	err = sh_mark_hard_decode(row, out_term, out_vote);
 	rt_bytes_free(row);
-	return err == RT_OK ? RT_OK : restore_corrupt(info, replica, "term and vote: not 16 bytes");
+	return err == RT_OK ? RT_OK
+			    : restore_corrupt(info, replica,
+				      "the stored Raft term and vote are damaged: not 16 bytes");
 }
 
 /* *out_found false: a new shard, or one of before there were marks. */
@@ -57,14 +60,17 @@ static rt_err read_mark(
 		return RT_OK;
 	}
 	if (err != RT_OK) {
-		return rt_errinfo_wrap(info, err, "shard %u: mark", replica->shard);
+		return rt_errinfo_wrap(
+			info, err, "shard %u: cannot read the restart mark", replica->shard);
 	}
 	err = sh_mark_decode(row, out);
 	rt_bytes_free(row);
 	if (err == RT_E_CORRUPT) {
-		return restore_corrupt(info, replica, "the mark is damaged");
+		return restore_corrupt(info, replica, "the restart mark is damaged");
 	}
-	return err == RT_OK ? RT_OK : rt_errinfo_set(info, err, "shard %u: mark", replica->shard);
+	return err == RT_OK ? RT_OK
+			    : rt_errinfo_set(info, err, "shard %u: cannot read the restart mark",
+				      replica->shard);
 }
 
 /* ---- the entries that a mark describes ---- */
@@ -167,7 +173,8 @@ static rt_err restore_read_log(
 	struct scan scan = {.replica = replica, .next = mark->mark + 1};
 	uint64_t first = replica->port->first(replica->arg);
 	if (first > mark->floor + 1) {
-		return restore_corrupt(info, replica, "the log begins above the floor");
+		return restore_corrupt(
+			info, replica, "the log is damaged: its first records are missing");
 	}
 	if (mark->mark > 0 && first <= mark->mark) {
 		scan.next = scan.check = mark->mark;
@@ -175,18 +182,21 @@ static rt_err restore_read_log(
 	}
 	rt_err err = replica->port->scan(replica->arg, scan.next, restore_visit, &scan, info);
 	if (err != RT_OK) {
-		return rt_errinfo_wrap(info, err, "shard %u: log", replica->shard);
+		return rt_errinfo_wrap(info, err, "shard %u: cannot read the log", replica->shard);
 	}
 	if (scan.err == RT_OK) {
 		scan.err = give_gathered(&scan);
 	}
 	if (scan.err == RT_OK && scan.next <= mark->mark && mark->mark > mark->floor) {
-		return restore_corrupt(info, replica, "the log ends below the mark");
+		return restore_corrupt(info, replica,
+			"the log is damaged: it ends before the offset that is known to be "
+			"committed");
 	}
-	return scan.err == RT_OK
-		       ? RT_OK
-		       : rt_errinfo_set(info, scan.err, "shard %u: log: index %llu does not fit",
-				 replica->shard, (unsigned long long)scan.next);
+	return scan.err == RT_OK ? RT_OK
+				 : rt_errinfo_set(info, scan.err,
+					   "shard %u: the log is damaged: index %llu is "
+					   "inconsistent with the records before it",
+					   replica->shard, (unsigned long long)scan.next);
 }
 
 /* ---- open ---- */
@@ -217,8 +227,9 @@ static rt_err restore_normal(struct sh_replica *replica, const struct sh_mark *m
 		err = give_marked(replica, mark);
 	}
 	if (err != RT_OK) {
-		return rt_errinfo_set(
-			info, err, "shard %u: the mark contradicts term and vote", replica->shard);
+		return rt_errinfo_set(info, err,
+			"shard %u: the restart mark contradicts the stored Raft term and vote",
+			replica->shard);
 	}
 	replica->marked = mark->mark;
 	return restore_read_log(replica, mark, info);
@@ -258,7 +269,7 @@ rt_err sh_replica_open(
 {
 	struct sh_replica *replica = calloc(1, sizeof(*replica));
 	if (replica == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "shard %u", options->shard);
+		return rt_errinfo_set(info, RT_E_NOMEM, "shard %u: out of memory", options->shard);
 	}
 	replica->queue = options->queue;
 	replica->port = options->port;

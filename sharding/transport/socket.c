@@ -37,7 +37,7 @@ static void place_path(const char *path, struct sh_address *out)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	if (path[0] == '\0' || strlen(path) >= sizeof(address.sun_path)) {
-		out->why = "its path is empty or too long";
+		out->why = "the socket's path is empty or too long";
 		return;
 	}
 	memcpy(address.sun_path, path, strlen(path) + 1);
@@ -106,7 +106,7 @@ static bool socket_find(const char *url, int flags, uint32_t turn, struct sh_add
 	}
 	const char *rest = tcp_rest(url, &hints.ai_family);
 	if (rest == NULL || !socket_split(rest, host, port)) {
-		out->why = "nodes are reached by tcp://HOST:PORT or ipc:///PATH";
+		out->why = "a node's URL must be tcp://HOST:PORT or ipc:///PATH";
 		return true;
 	}
 	bool any = host[0] == '\0' || strcmp(host, "*") == 0;
@@ -282,7 +282,7 @@ rt_err sh_socket_listen(
 	(void)socket_find(url, AI_PASSIVE, 0, &place);
 	int fd = place.why == NULL ? socket_listen_at(&place) : -1;
 	if (fd < 0) {
-		return rt_errinfo_set(info, RT_E_IO, "listen for nodes on %s: %s", url,
+		return rt_errinfo_set(info, RT_E_IO, "cannot listen for nodes on %s: %s", url,
 			place.why != NULL        ? place.why
 			: errno == EADDRNOTAVAIL ? "this machine has no such address"
 						 : sh_socket_error(errno));

@@ -196,8 +196,8 @@ void sh_remote_update(struct sh_remote *remote, const char *why)
 		rt_log(RT_LOG_INFO, "transport", "node %" PRIu64 ": connected to %s", remote->node,
 			remote->dialled);
 	} else {
-		rt_log(RT_LOG_WARN, "transport", "node %" PRIu64 ": lost %s: %s", remote->node,
-			remote->dialled, why == NULL ? "hung up" : why);
+		rt_log(RT_LOG_WARN, "transport", "node %" PRIu64 ": lost the connection to %s: %s",
+			remote->node, remote->dialled, why == NULL ? "this node closed it" : why);
 	}
 	options->port->changed(options->arg, remote->node, up);
 }
@@ -219,7 +219,7 @@ static void transport_redirect(struct sh_remote *remote)
 		sh_outbound_close(&remote->outbound[i]);
 		sh_outbound_retry_now(&remote->outbound[i]);
 	}
-	sh_remote_update(remote, url[0] == '\0' ? NULL : "it has another URL now");
+	sh_remote_update(remote, url[0] == '\0' ? NULL : "the node has another URL now");
 	memcpy(remote->dialled, url, sizeof(url));
 	if (url[0] == '\0' && remote->inbound[SH_LANE_RAFT] != NULL) {
 		sh_inbound_close(remote->inbound[SH_LANE_RAFT]);
@@ -247,8 +247,8 @@ static void on_accept(struct sh_watch *watch, uint32_t events, uint64_t now)
 	if (fd >= 0) {
 		sh_inbound_accept(transport, fd, now);
 	} else if (errno != EAGAIN && errno != EINTR && errno != ECONNABORTED) {
-		sh_transport_log(transport, 0, SH_NOTE_MS, "accepting on %s: %s", transport->url,
-			sh_socket_error(errno));
+		sh_transport_log(transport, 0, SH_NOTE_MS, "cannot accept a connection on %s: %s",
+			transport->url, sh_socket_error(errno));
 		transport->accept_at = now + ACCEPT_AGAIN_MS;
 		(void)sh_watch_want(transport, watch, 0);
 	}
@@ -398,11 +398,11 @@ static rt_err take_options(struct sh_transport *transport,
 	self->rpc = strdup(options->self.rpc == NULL ? "" : options->self.rpc);
 	self->peer = strdup(options->self.peer == NULL ? transport->url : options->self.peer);
 	if (self->rpc == NULL || self->peer == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "open transport: no memory");
+		return rt_errinfo_set(info, RT_E_NOMEM, "open transport: out of memory");
 	}
 	if (!sh_identity_valid(self)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"open transport: cluster, node, key or URL of this node cannot be said");
+			"open transport: this node's cluster id, node id, key or URL is invalid");
 	}
 	return RT_OK;
 }
@@ -435,7 +435,8 @@ static rt_err transport_build(struct sh_transport *transport,
 	RT_TRY(listen_on(transport, options->listen, options->socket, info));
 	RT_TRY(take_options(transport, options, info));
 	if (uv_thread_create(&transport->io_thread, transport_run, transport) != 0) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "open transport: no thread");
+		return rt_errinfo_set(
+			info, RT_E_NOMEM, "open transport: cannot start the I/O thread");
 	}
 	return RT_OK;
 }
@@ -445,7 +446,7 @@ rt_err sh_transport_open(const struct sh_transport_options *options, struct sh_t
 {
 	struct sh_transport *transport = calloc(1, sizeof(*transport));
 	if (transport == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "open transport: no memory");
+		return rt_errinfo_set(info, RT_E_NOMEM, "open transport: out of memory");
 	}
 	transport->inlets_tail = &transport->inlets;
 	uv_mutex_init(&transport->lock);

@@ -268,7 +268,7 @@ static void inbound_reject(struct sh_inbound *inbound, const char *why)
 static void accept_read_hello(struct sh_inbound *inbound, uint64_t now)
 {
 	char words[SH_REFUSAL_MAX + 1];
-	const char *why = "it said no hello of a node";
+	const char *why = "the caller did not send a Troupe node's handshake";
 	rt_err err = sh_auth_recv(
 		&inbound->watch, inbound->buffer, &inbound->have, inbound->hello, &why);
 	if (err == RT_E_AGAIN) {
@@ -282,9 +282,8 @@ static void accept_read_hello(struct sh_inbound *inbound, uint64_t now)
 	} else if (err != RT_OK || inbound->hello->kind != SH_HELLO) {
 		inbound_reject(inbound, why);
 	} else if (inbound->watch.tls == NULL && sh_auth_is_strict(inbound->transport)) {
-		inbound_refuse(inbound,
-			"this node speaks only TLS with other nodes, and the caller "
-			"has none or no certificate yet");
+		inbound_refuse(inbound, "this node speaks only TLS with other nodes, and the "
+					"caller does not use TLS or has no certificate yet");
 	} else {
 		inbound_authorize(inbound, now);
 	}
@@ -305,7 +304,7 @@ static void accept_first_byte(struct sh_inbound *inbound)
 	}
 	if (inbound->transport->tls_debt_ns[inbound->known_address] >
 		rt_clock_now_ns() + CALLERS_AHEAD_NS) {
-		inbound_reject(inbound, "too many call at a time");
+		inbound_reject(inbound, "too many TLS handshakes at a time");
 		return;
 	}
 	/* A welcome is not to wait until the last words of TLS are acknowledged. */
@@ -374,7 +373,7 @@ void sh_inbound_step(struct sh_inbound *inbound, uint64_t now)
 	if (inbound->state == SH_INBOUND_OPEN) {
 		sh_inbound_tick(inbound, now);
 	} else if (inbound->state <= SH_INBOUND_HELLO && now >= inbound->deadline) {
-		inbound_reject(inbound, "it said no hello in time");
+		inbound_reject(inbound, "the caller did not send its handshake in time");
 	} else if (inbound_unfinished(inbound) && now >= inbound->deadline) {
 		sh_inbound_close(inbound);
 	} else if (inbound_unfinished(inbound)) {

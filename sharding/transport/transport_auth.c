@@ -112,7 +112,7 @@ static bool auth_check_who(struct sh_transport *transport, const struct sh_ident
 {
 	char reason[REASON_BYTES] = "";
 	if (sh_auth_is_strict(transport) && who->identity[0] == '\0') {
-		return auth_refuse(transport, who, why, "it has not proven an identity");
+		return auth_refuse(transport, who, why, "the peer has not proven an identity");
 	}
 	if (!transport->options.port->known(transport->options.arg, who, reason, sizeof(reason))) {
 		reason[sizeof(reason) - 1] = '\0';
@@ -125,8 +125,8 @@ static bool auth_check_who(struct sh_transport *transport, const struct sh_ident
 	const struct sh_remote *remote = sh_transport_remote(transport, who->node);
 	if (remote != NULL && who->incarnation < remote->incarnation) {
 		return auth_refuse(transport, who, why,
-			"an old copy of the data of node %" PRIu64 ": incarnation %" PRIu64
-			", but %" PRIu64 " was here already",
+			"the peer runs on an old copy of the data of node %" PRIu64
+			": incarnation %" PRIu64 ", but %" PRIu64 " has connected before",
 			who->node, who->incarnation, remote->incarnation);
 	}
 	return true;
@@ -147,7 +147,7 @@ bool sh_auth_hello(struct sh_transport *transport, const struct sh_handshake *he
 	}
 	if (hello->target != self->node) {
 		return auth_refuse(transport, who, why,
-			"you wanted node %" PRIu64 ", this is node %" PRIu64, hello->target,
+			"the caller wanted node %" PRIu64 ", this is node %" PRIu64, hello->target,
 			self->node);
 	}
 	if (who->node == self->node) {
@@ -166,8 +166,8 @@ bool sh_auth_welcome(const struct sh_remote *remote, const struct sh_handshake *
 		return sh_auth_version(transport, welcome, why);
 	}
 	if (strcmp(self->cluster, who->cluster) != 0) {
-		return auth_refuse(transport, who, why, "it is of cluster %s, not %s", who->cluster,
-			self->cluster);
+		return auth_refuse(transport, who, why, "the peer belongs to cluster %s, not %s",
+			who->cluster, self->cluster);
 	}
 	if (who->node != remote->node) {
 		return auth_refuse(transport, who, why,

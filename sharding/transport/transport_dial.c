@@ -92,7 +92,7 @@ static void dial_tls_failed(struct sh_outbound *outbound, const char *why, uint6
 		return;
 	}
 	sh_transport_log(remote->transport, remote->node, SH_NOTE_DOWN_MS,
-		"no TLS with %s, so it is dialled without: %s", remote->dialled, why);
+		"TLS with %s failed, so connecting without TLS: %s", remote->dialled, why);
 	sh_outbound_close(outbound);
 	outbound->plain = true;
 	outbound->next_at = now;
@@ -108,7 +108,8 @@ static void dial_refused(
 	bool believed = options->port->believed == NULL ||
 			options->port->believed(options->arg, remote->node, refusal->who.identity);
 	sh_transport_log(remote->transport, remote->node, SH_NOTE_MS, "was refused by %s%s: %s",
-		remote->dialled, believed ? "" : ", where another one answers", refusal->text);
+		remote->dialled, believed ? "" : ", where an unverified node responds",
+		refusal->text);
 	if (believed) {
 		options->port->refused(options->arg, remote->node, refusal->text);
 	}
@@ -154,7 +155,7 @@ static void outbound_dial(struct sh_outbound *outbound, uint64_t now)
 
 static void outbound_looked_up(struct sh_outbound *outbound, uint64_t now)
 {
-	struct sh_address place = {.why = "its name could not be looked up"};
+	struct sh_address place = {.why = "the host name could not be resolved"};
 	(void)recv(outbound->watch.fd, &place, sizeof(place), 0);
 	outbound_connect_to(outbound, &place, now);
 }
@@ -170,7 +171,7 @@ static void outbound_greet(struct sh_outbound *outbound, uint64_t now)
 		.target = remote->node,
 		.who = transport->options.self};
 	if (!sh_auth_send(transport, &outbound->watch, &hello)) {
-		dial_tls_failed(outbound, "it did not take the hello", now);
+		dial_tls_failed(outbound, "the handshake could not be sent", now);
 		return;
 	}
 	outbound->state = SH_DIAL_HELLO_SENT;
@@ -250,8 +251,8 @@ static void outbound_welcomed(
 			remote->dialled, why);
 		outbound_fail(outbound, why, now);
 	} else if (outbound->lane != SH_LANE_RAFT && answer->who.instance != remote->instance) {
-		outbound_fail(
-			&remote->outbound[SH_LANE_RAFT], "another process took its place", now);
+		outbound_fail(&remote->outbound[SH_LANE_RAFT],
+			"another process has replaced the node", now);
 	} else {
 		outbound_establish(outbound, &answer->who, now);
 	}
@@ -260,7 +261,7 @@ static void outbound_welcomed(
 static void outbound_answered(struct sh_outbound *outbound, uint64_t now)
 {
 	struct sh_handshake answer;
-	const char *why = "what it answered is no welcome";
+	const char *why = "the response is not a Troupe node's handshake";
 	rt_err err =
 		sh_auth_recv(&outbound->watch, outbound->buffer, &outbound->have, &answer, &why);
 	if (err == RT_E_AGAIN) {
@@ -287,7 +288,7 @@ static void outbound_watch(struct sh_outbound *outbound, uint64_t now)
 		return;
 	}
 	if (now >= outbound->heard + transport->silence) {
-		outbound_fail(outbound, "it is silent", now);
+		outbound_fail(outbound, "the node stopped responding to pings", now);
 		return;
 	}
 	uint64_t spoke = outbound->heard > outbound->pinged ? outbound->heard : outbound->pinged;
@@ -311,7 +312,8 @@ static void outbound_hear(struct sh_outbound *outbound, uint64_t now)
 	if (got > 0 && memcmp(outbound->buffer, pongs, (size_t)got) == 0) {
 		outbound->heard = now;
 	} else if (got != 0) {
-		outbound_fail(outbound, got > 0 ? "it sent what is no pong" : why, now);
+		outbound_fail(outbound,
+			got > 0 ? "the node sent unexpected data instead of a pong" : why, now);
 	}
 }
 
@@ -361,7 +363,7 @@ void sh_outbound_step(struct sh_outbound *outbound, uint64_t now)
 	if (outbound->state == SH_DIAL_OPEN) {
 		outbound_watch(outbound, now);
 	} else if (outbound->state != SH_DIAL_IDLE && now >= outbound->deadline) {
-		dial_failed(outbound, "no answer in time", now);
+		dial_failed(outbound, "no response in time", now);
 	}
 	if (outbound->state == SH_DIAL_IDLE && outbound_wanted(outbound)) {
 		sh_transport_note_due(transport, outbound->next_at);

@@ -36,7 +36,7 @@ ssize_t sh_watch_read(
 		return 0;
 	}
 	if (got <= 0) {
-		*why = got == 0 ? "it hung up" : sh_socket_error(errno);
+		*why = got == 0 ? "the peer closed the connection" : sh_socket_error(errno);
 		return -1;
 	}
 	return got;

@@ -92,7 +92,7 @@ void sh_frame_release(struct sh_frame *frame)
 static void inbound_broken(struct sh_inbound *inbound, const char *why)
 {
 	sh_transport_log(inbound->transport, inbound->hello->who.node, SH_NOTE_MS,
-		"its connection ended: %s", why);
+		"its inbound connection ended: %s", why);
 	sh_inbound_close(inbound);
 }
 
@@ -134,7 +134,7 @@ static size_t inbound_take(
 		return SH_LENGTH;
 	}
 	if (size > SH_FRAME_MAX) {
-		*why = "a frame is too large, or it is none";
+		*why = "a frame is too large or malformed";
 		return 0;
 	}
 	if (size > rest.size && size < LARGE_BYTES) {
@@ -142,7 +142,7 @@ static size_t inbound_take(
 	}
 	struct sh_box *box = box_new(inbound, size);
 	if (box == NULL) {
-		*why = "no memory for a frame";
+		*why = "out of memory for a frame";
 		return 0;
 	}
 	if (size > rest.size) { /* The rest of the frame is read straight into the box. */
@@ -287,7 +287,7 @@ static void inbound_watch(struct sh_inbound *inbound, uint64_t now)
 	uint64_t silent_at = inbound->heard + 2 * transport->silence;
 	if (now >= silent_at) {
 		sh_transport_log(transport, inbound->hello->who.node, SH_NOTE_MS,
-			"closed its connection: it is silent");
+			"closed its inbound connection, because the node has gone silent");
 		sh_inbound_close(inbound);
 		return;
 	}

@@ -483,7 +483,7 @@ class Sufferer:
 		if not verdict.good():
 			raise Found(verdict.explain())
 		with open(self.daemon.log, encoding="utf-8", errors="replace") as f:
-			forgotten = [line for line in f if "still under way" in line]
+			forgotten = [line for line in f if "calls still in flight" in line]
 		if forgotten:
 			raise Found(f"calls without an answer when the node stopped: {forgotten}")
 		figures = verdict.figures()

@@ -265,7 +265,7 @@ class AsOne(ClusterTest):
         self.assertEqual(alone.code, UNAVAILABLE, alone.out)
         self.assertEqual({e["shard"] for e in alone.lines} - set(here), set())
         self.assertEqual(len(alone.lines), sum(s["shard"] in here for s in opened.values()))
-        self.assertRegex(alone.err, r"shard \d+ is not here, and no node that has it answers")
+        self.assertRegex(alone.err, r"shard \d+ is not on this node, and no node that has it responds")
 
 
 class Losses(ClusterTest):

@@ -208,7 +208,7 @@ class Founders(ClusterTest):
         node.terminate()
         os.mknod(os.path.join(node.data, "stranded"), stat.S_IFSOCK)  # not even root can open it
         node.start(wait=False)
-        wait_until(lambda: "to have a cluster beside it" in node.log() or not node.running(), PATIENCE)
+        wait_until(lambda: "to run a separate cluster here" in node.log() or not node.running(), PATIENCE)
         self.assertIn("the file stranded, which says why, cannot be read", node.log())
 
 

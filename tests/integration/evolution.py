@@ -299,7 +299,7 @@ class Rolling(ClusterTest):
         def ask():
             return run_troupe("send", e, "Write", '{"text":"lost"}', "--timeout", "8", url=n1.url + "," + n2.url)
 
-        told = self.wait_for(lambda r: "cannot read all of it" in r.err, ask)
+        told = self.wait_for(lambda r: "cannot read all of its events" in r.err, ask)
         self.assertEqual(told.code, UNAVAILABLE)
         self.assertIn("event MemoWritten has version 2, this node knows up to 1", told.err)
         self.assertTrue(n1.running() and n2.running(), self.logs())

@@ -207,7 +207,7 @@ class Dropping(Releases):
         self.assertRegex(self.troupe("list").out, r"%s +1 +1  20\S+Z  1 +v1\.0\n" % self.type)
         self.assertIn("release 3 of %s has a worker" % self.type, self.troupe("drop", self.type, "2-3").err)
         self.leave(new)
-        self.assertIn("still needed: the newest of the others lacks field fee", self.troupe("drop", self.type, "3").err)
+        self.assertIn("the newest remaining release lacks field fee", self.troupe("drop", self.type, "3").err)
         self.assertEqual([self.troupe("drop", self.type, word).code for word in ("2", "2", "x", "3-2")], [0, 2, 2, 2])
         self.assertEqual(self.troupe("drop", self.type, "3", "--force").answer, {"dropped": 1})
         self.restart()

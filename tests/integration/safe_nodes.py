@@ -159,18 +159,19 @@ class Joining(SafeCluster):
         first = self.member("n1", *AUTO).start()
         invitation, expired = first.invitation(), first.invitation(lasts_ms=1)
         token, fingerprint = invitation.split(".")
-        self.ends(self.invited("elsewhere", first, invitation=token + "." + "0" * 64), 1, "does not fit")
-        self.ends(self.invited("guessed", first, invitation=new_token() + "." + fingerprint), 1, "is not taken")
+        self.ends(self.invited("elsewhere", first, invitation=token + "." + "0" * 64), 1, "does not match")
+        self.ends(self.invited("guessed", first, invitation=new_token() + "." + fingerprint), 1,
+                  "rejected the invitation")
         self.ends(self.invited("late", first, invitation=expired), 1, "expired")
         self.ends(self.invited("shop", first, invitation=first.token("shop", "write") + "." + fingerprint), 1,
-                  "is not taken")
+                  "rejected the invitation")
         self.ends(self.member("uninvited", *AUTO, "--join", first.url), 1, "needs an invitation")
         self.assertEqual(self.numbers(first), [1])
 
         second = self.invited("n2", first, invitation=invitation).start()
         self.assertEqual(read(second.file("authority.pem")), read(first.file("authority.pem")))
         self.assertNotEqual(read(second.file("identity.pem")), read(first.file("identity.pem")))
-        self.ends(self.invited("again", first, invitation=invitation), 1, "is not taken")
+        self.ends(self.invited("again", first, invitation=invitation), 1, "rejected the invitation")
         self.assertFalse(os.path.exists(self.nodes[-1].file("authority.pem")))
         with first.local() as client:
             joined = [e for e in client.events("cluster", "cluster").events if e.manifest == "NodeJoined"]
@@ -194,7 +195,7 @@ class Joining(SafeCluster):
         os.mkdir(second.file("authority.pem.new"))  # It cannot keep what it is told.
         self.ends(second, 1, "authority.pem.new")
         self.assertEqual(self.numbers(first), [1, 2])
-        self.ends(other, 1, "is not taken")
+        self.ends(other, 1, "rejected the invitation")
 
         os.rmdir(second.file("authority.pem.new"))
         second.start()
@@ -216,7 +217,7 @@ class Joining(SafeCluster):
         env = {"TROUPE_INVITE": " %s\r\n" % first.invitation(nodes=2).upper()}
         others = [self.member(name, "--join", first.url, env=env).start(wait=False) for name in ("n2", "n3")]
         self.spread([first, *others])
-        self.ends(self.member("n4", "--join", first.url, env=env), 1, "is not taken")
+        self.ends(self.member("n4", "--join", first.url, env=env), 1, "rejected the invitation")
 
     def test_a_recovered_cluster_keeps_its_authority_and_invites(self) -> None:
         first, second = self.cluster(2)
@@ -237,8 +238,8 @@ class Joining(SafeCluster):
         invitation = first.invitation()
         self.ends(self.invited("n3", first, invitation=invitation), 1, "bring their own certificates")
         strangers = Company(self.folder, "strangers")
-        for k, (options, said) in enumerate(((strangers.options("a"), "does not fit"),
-                                             (company.options("b")[:4], "does not fit"),
+        for k, (options, said) in enumerate(((strangers.options("a"), "does not match"),
+                                             (company.options("b")[:4], "does not match"),
                                              (strangers.options("c")[:5] + [company.ca], "would reject this"))):
             self.ends(self.invited(f"other{k}", first, *options, invitation=invitation), 1, said)
         self.spread([first, self.invited("n4", first, *company.options("n4"), invitation=invitation).start()])
@@ -291,7 +292,7 @@ class KeptOut(SafeCluster):
         shutil.copy(thief.file("node.pem"), self.folder + "/stolen.pem")
         self.ends(thief, 0, "has left")
         shutil.copy(self.folder + "/stolen.pem", thief.file("node.pem"))
-        for key, said in ((member["n3"]["key"], "has left the cluster"), ("f" * 32, "is not taken")):
+        for key, said in ((member["n3"]["key"], "has left the cluster"), ("f" * 32, "rejected the invitation")):
             again = self.member("again-" + key, *gone.safety)
             shutil.copytree(thief.file(""), again.file(""))
             with open(again.data + "/joining", "w") as file:
@@ -301,13 +302,13 @@ class KeptOut(SafeCluster):
         # As another member, whose key it knows: without an identity, and with its own.
         two.terminate()
         as_two = hello(state["cluster"], member["n2"]["node"], member["n2"]["key"])
-        self.assertIn(b"it has not proven an identity", greet(one, as_two, thief.file("node.pem")))
+        self.assertIn(b"the peer has not proven an identity", greet(one, as_two, thief.file("node.pem")))
         self.assertIn(b"speaks only TLS", greet(one, as_two, None))
         impostor = self.member("impostor", *AUTO)
         shutil.copytree(two.data, impostor.data, ignore=shutil.ignore_patterns("*.sock"))
         shutil.copy(thief.file("identity.pem"), impostor.file("identity.pem"))
         impostor.start(wait=False)
-        self.logs(impostor, "has another identity than the member of that number")
+        self.logs(impostor, "has another identity (TLS key) than the member with that id")
         self.assertNotIn("is connected", impostor.log())
         impostor.kill9()
 
@@ -319,7 +320,7 @@ class KeptOut(SafeCluster):
             with context.wrap_socket(server.accept()[0], server_side=True) as stream:
                 stream.recv(4096)
                 stream.sendall(words(REFUSAL, wire.chunk(12, b"node 1 has left the cluster")))
-                self.logs(one, "where another one answers")
+                self.logs(one, "where an unverified node responds")
         self.spread([one, two.start()])
         self.assertTrue(os.path.exists(one.file("authority.pem")))
 

@@ -247,8 +247,8 @@ class Calls(OneNode):
 
     def test_a_hello_is_told_what_is_wrong_with_it(self) -> None:
         one = Flexible(self.type).declaration
-        for hello, said in (({"types": []}, "found 0"), ({"types": [one, one]}, "stands twice"),
-                            ({"patience_ms": 3}, "patience_ms: needs 100"), ({"name": "x" * 129}, "found 129"),
+        for hello, said in (({"types": []}, "found 0"), ({"types": [one, one]}, "is listed twice"),
+                            ({"patience_ms": 3}, "patience_ms: must be 100"), ({"name": "x" * 129}, "found 129"),
                             ({"typos": []}, "typos"), ({"types": [{**one, "name": "account"}]}, "account")):
             with self.assertRaisesRegex(wire.CallFailed, "BAD_REQUEST.*" + said):
                 Session(self.node.url, Flexible(self.type), **hello)

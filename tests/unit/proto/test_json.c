@@ -167,8 +167,8 @@ static void a_refusal_names_the_field(void **state)
 	assert_refused(all, "{\"u32\":-1}", "field u32: expected an unsigned 32-bit integer");
 	assert_refused(all, "{\"u64\":-1}", "field u64: expected an unsigned integer, found -1");
 	assert_refused(all, "{\"u64\":\"-1\"}", "field u64");
-	assert_refused(
-		all, "{\"s64\":1e30}", "field s64: expected an integer, from 2^53 on without");
+	assert_refused(all, "{\"s64\":1e30}",
+		"field s64: expected an integer; write numbers of 2^53 or more");
 	assert_refused(all, "{\"real\":1e300}", "field real: expected a number in range");
 	assert_refused(all, "{\"wide\":\"NaN\"}", "field wide: expected a number");
 	assert_refused(all, "{\"flag\":1}", "field flag: expected true or false, found 1");
@@ -194,7 +194,8 @@ static void a_number_that_fits_nowhere_has_a_name(void **state)
 {
 	(void)state;
 	assert_refused(pair, "{\"key\":\"a\",\"value\": 9223372036854775808}",
-		"field value: expected a number in range, found 9223372036854775808; from 2^63 on");
+		"field value: expected a number in range, found 9223372036854775808; write an "
+		"unsigned");
 	assert_refused(all,
 		"{\"pairs\":[{\"key\":\"\\\"{,\"},{\"value\":-9223372036854775809}],\"i32\":1}",
 		"field pairs.value: expected a number in range, found -9223372036854775809");
@@ -240,7 +241,7 @@ static void refuses_deep_and_long_text(void **state)
 	char deep[200];
 	memset(deep, '[', sizeof(deep) - 1);
 	deep[sizeof(deep) - 1] = '\0';
-	assert_refused(pair, deep, "nested deeper than 32");
+	assert_refused(pair, deep, "JSON is nested deeper than 32");
 	assert_round(pair, "{\"key\":\"[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[\\\"[[[\"}",
 		"{\"key\":\"[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[\\\"[[[\",\"value\":0}");
 	size_t size = (size_t)PR_PAYLOAD_MAX * 2 + 2;
@@ -248,7 +249,7 @@ static void refuses_deep_and_long_text(void **state)
 	memset(text, ' ', size);
 	memcpy(text, "{}", 2);
 	text[size - 1] = '\0';
-	assert_refused(pair, text, "text of 524289 bytes, at most 524288");
+	assert_refused(pair, text, "the JSON text has 524289 bytes, but may have at most 524288");
 	free(text);
 }
 

@@ -65,11 +65,11 @@ static void refuses_a_shard_twice_or_one_that_is_not_there(void **state)
 	(void)state;
 	assert_non_null(strstr(wrong("3:1,3:2"), "twice"));
 	assert_non_null(strstr(wrong("4:1,3:1,4:2"), "twice"));
-	assert_non_null(strstr(wrong("64:1"), "not there"));
+	assert_non_null(strstr(wrong("64:1"), "does not exist"));
 	char token[3 + 64 + 2] = "f1.";
 	memset(token + 3, '.', 64);
 	token[67] = '1';
-	assert_non_null(strstr(wrong(token), "not there"));
+	assert_non_null(strstr(wrong(token), "does not exist"));
 }
 
 static void refuses_more_than_64_shards_and_more_than_a_kibibyte(void **state)

@@ -432,7 +432,7 @@ static void a_refusal_names_the_rule_that_was_probably_meant(void **state)
 		{"0 9 * * mon#1", "1-7"},
 		{"0 9 * * mon #2", "\"#2\""},
 		{"daily 09:00 # first\ndaily 17:00", "zone"},
-		{"CRON_TZ=UTC 0 9 * * * Europe/Berlin", "in front of the rule or behind it"},
+		{"CRON_TZ=UTC 0 9 * * * Europe/Berlin", "before or after the rule"},
 		{"CRON_TZ= 0 9 * * *", "zone"},
 		{"TZ=Europe/Berlin every 1d", "no zone"},
 	};
@@ -526,9 +526,9 @@ static void what_is_accepted_fits_the_limit_as_it_is_stored(void **state)
 	rt_rule_free(parsed(rt_rule_text(rule)));
 	rt_rule_free(rule);
 	strcat(text, "/1");
-	expect_refusal(text, RT_E_INVAL, "a rule has 200 bytes at most", "202");
+	expect_refusal(text, RT_E_INVAL, "a rule may have at most 200 bytes", "202");
 	strcat(text, " Europe/Berlin");
-	expect_refusal(text, RT_E_INVAL, "a rule has 200 bytes at most", "207");
+	expect_refusal(text, RT_E_INVAL, "a rule may have at most 200 bytes", "207");
 }
 
 static void mistype(char *text, struct rt_random *random)

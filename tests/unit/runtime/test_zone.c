@@ -142,11 +142,11 @@ static void a_file_that_contradicts_itself_is_refused(void **state)
 		{bytes.data + 4, 0, "version 1"},
 		{tzif.times - 12, 0xff, "shorter"},
 		{tzif.times + 8 * 30 + 3, 1, "order"},
-		{tzif.type_indexes + 30, 200, "a type that it does not have"},
+		{tzif.type_indexes + 30, 200, "a missing local time type"},
 		{tzif.types + 1, 2, "out of range"},
 		{line + 4, '2', "contradicts"},
-		{line + 11, '0', "no rule"},
-		{line, '\n', "after its last change"},
+		{line + 11, '0', "not a POSIX TZ rule"},
+		{line, '\n', "after its last transition"},
 	};
 	for (size_t i = 0; i < COUNT(faults); i++) {
 		uint8_t *at = file.data + (faults[i].at - bytes.data);

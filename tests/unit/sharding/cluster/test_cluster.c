@@ -284,11 +284,12 @@ static void refuses_a_key_that_left_and_another_cluster(void **unused)
 	leave(2);
 	troupe_then_accepted(t, 1);
 	join_nth(2);
-	troupe_then_refused(t, "node 2 has left the cluster; join with an empty data folder");
+	troupe_then_refused(t, "node 2 has left the cluster; join with an empty data directory");
 	Troupe__Cluster__Join command = TROUPE__CLUSTER__JOIN__INIT;
 	command.cluster = TEXT("ffffffffffffffffffffffffffffffff");
 	troupe_when(t, &command.base);
-	troupe_then_refused(t, "this is cluster " CLUSTER);
+	troupe_then_refused(
+		t, "this is cluster " CLUSTER ", but the joining node belongs to another");
 	done();
 }
 
@@ -394,11 +395,13 @@ static void refuses_to_drain_the_last_node_that_is_up(void **unused)
 	set_alive(3, false);
 	troupe_then_accepted(t, 1);
 	drain(1, false);
-	troupe_then_refused(t, "node 1 is the last one that is up");
+	troupe_then_refused(
+		t, "node 1 is the last one that is up, so it cannot be taken out of service");
 	set_alive(1, false);
-	troupe_then_refused(t, "node 1 is the last one that is up");
+	troupe_then_refused(
+		t, "node 1 is the last one that is up, so it cannot be taken out of service");
 	drain(3, false);
-	troupe_then_refused(t, "node 3 is dead: remove it");
+	troupe_then_refused(t, "node 3 is dead and cannot be drained: remove it instead");
 	drain(4, false);
 	troupe_then_refused(t, "node 4 is not a member");
 	done();
@@ -443,12 +446,12 @@ static void leaves_only_when_it_is_to_hold_nothing(void **unused)
 	(void)unused;
 	given_nodes(2);
 	leave(2);
-	troupe_then_refused(t, "node 2 is not draining");
+	troupe_then_refused(t, "node 2 is not draining, so it cannot leave");
 	place(3, 2, NODES(1, 2));
 	troupe_then_accepted(t, 1);
 	drain(2, false);
 	leave(2);
-	troupe_then_refused(t, "node 2 is still to hold 1 shards");
+	troupe_then_refused(t, "node 2 is still assigned 1 shards");
 	place(3, 1, NODES(1));
 	leave(2);
 	troupe_then_accepted(t, 1);
@@ -466,7 +469,7 @@ static void removes_the_dead_and_the_drained_only(void **unused)
 	(void)unused;
 	given_nodes(4);
 	remove_node(2);
-	troupe_then_refused(t, "node 2 is up: drain it");
+	troupe_then_refused(t, "node 2 is up and cannot be removed: drain it instead");
 	place(0, 1, NODES(1, 2, 3));
 	set_alive(2, false);
 	remove_node(2);
@@ -475,7 +478,7 @@ static void removes_the_dead_and_the_drained_only(void **unused)
 	troupe_then_accepted(t, 0);
 	drain(3, false);
 	remove_node(3);
-	troupe_then_refused(t, "node 3 is still to hold 1 shards");
+	troupe_then_refused(t, "node 3 is still assigned 1 shards");
 	drain(4, false);
 	remove_node(4);
 	troupe_then_accepted(t, 1);
@@ -541,8 +544,8 @@ static void a_node_that_has_left_may_keep_its_place(void **unused)
 static void refuses_placements_that_cannot_be(void **unused)
 {
 	(void)unused;
-	static const char needs[] =
-		"shard 1 needs 1 to 5 replicas, ascending, and one of them preferred";
+	static const char needs[] = "shard 1 needs 1 to 5 replicas in ascending order, and one of "
+				    "them as its preferred leader";
 	given_nodes(6);
 	place(5, 1, NODES(1));
 	troupe_then_refused(t, "there is no shard 5");
@@ -577,7 +580,7 @@ static void refuses_placements_that_cannot_be(void **unused)
 	twice.placements = list;
 	twice.n_placements = 2;
 	troupe_when(t, &twice.base);
-	troupe_then_refused(t, "placements are not in the order of shards");
+	troupe_then_refused(t, "placements must be in ascending order of shards");
 	done();
 }
 

@@ -64,7 +64,7 @@ static void an_identity_is_recorded_once(void **state)
 	announce(1, "abc", "");
 	troupe_then_refused(t, "identity must be 64 hexadecimal digits");
 	announce(1, DIGITS("b"), "");
-	troupe_then_refused(t, "this is the identity of node 2");
+	troupe_then_refused(t, "the identity already belongs to node 2");
 	announce(1, DIGITS("a"), "");
 	troupe_then_accepted(t, 1);
 	announce(1, "", "");
@@ -72,7 +72,7 @@ static void an_identity_is_recorded_once(void **state)
 	announce(1, DIGITS("a"), "");
 	troupe_then_accepted(t, 0);
 	announce(1, DIGITS("c"), "");
-	troupe_then_refused(t, "node 1 has another identity");
+	troupe_then_refused(t, "node 1 already has another identity (TLS key)");
 }
 
 static void only_the_same_identity_joins_again_and_none_that_has_left(void **state)
@@ -81,12 +81,12 @@ static void only_the_same_identity_joins_again_and_none_that_has_left(void **sta
 	join("key2", DIGITS("b"));
 	troupe_then_accepted(t, 0);
 	join("key2", DIGITS("c"));
-	troupe_then_refused(t, "node 2 has another identity");
+	troupe_then_refused(t, "node 2 already has another identity (TLS key)");
 	join("key2", "");
-	troupe_then_refused(t, "node 2 has another identity");
+	troupe_then_refused(t, "node 2 already has another identity (TLS key)");
 	leave(2);
 	join("key3", DIGITS("b"));
-	troupe_then_refused(t, "this is the identity of node 2");
+	troupe_then_refused(t, "the identity already belongs to node 2");
 }
 
 static void one_node_is_to_make_the_authority(void **state)
@@ -95,13 +95,13 @@ static void one_node_is_to_make_the_authority(void **state)
 	announce(2, "", SH_CLUSTER_CLAIMED);
 	troupe_then_accepted(t, 1);
 	announce(1, "", SH_CLUSTER_CLAIMED);
-	troupe_then_refused(t, "node 2 has the authority");
+	troupe_then_refused(t, "node 2 has the cluster's CA already, or is creating it");
 	announce(2, "", "sha256:1");
 	troupe_then_refused(t, "authority must be sha256: and 64 hexadecimal digits");
 	announce(2, "", "sha256:" DIGITS("f"));
 	troupe_then_accepted(t, 1);
 	announce(1, "", SH_CLUSTER_CLAIMED);
-	troupe_then_refused(t, "node 2 has the authority");
+	troupe_then_refused(t, "node 2 has the cluster's CA already, or is creating it");
 	leave(2);
 	announce(1, "", SH_CLUSTER_CLAIMED);
 	troupe_then_accepted(t, 1);

@@ -8,7 +8,7 @@
 
 #define TEXT(x) ((char *)(uintptr_t)(x))
 #define RAN_OLD \
-	"ran 0.7.0 or older when it was last heard: start it with 0.8.0 or later, or remove it"
+	"ran 0.7.0 or older when it last reported: start it with 0.8.0 or later, or remove it"
 
 static struct troupe_test *t;
 static Troupe__Cluster__Build current, old = TROUPE__CLUSTER__BUILD__INIT;

@@ -109,7 +109,7 @@ static void a_position_of_another_past_is_gone(void **state)
 	struct asked old = ask(&t, after.at, false, -1);
 	assert_int_equal(old.code, TROUPE__CODE__CODE_GONE);
 	assert_non_null(strstr(old.error, "shard 0: offset "));
-	assert_non_null(strstr(old.error, "put back"));
+	assert_non_null(strstr(old.error, "restored from a backup"));
 	for (int i = 0; i < (int)SHARDS; i++) {
 		assert_int_equal(ask(&t, after.at, true, i).code, TROUPE__CODE__CODE_GONE);
 	}

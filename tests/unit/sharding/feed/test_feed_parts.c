@@ -418,7 +418,7 @@ static void what_is_here_goes_on_without_the_rest(void **state)
 	request.position = seen.position;
 	send_ask(&ask, bed.hosts[0].feed, &request, 100);
 	assert_int_equal(wait_ask(&ask), TROUPE__CODE__CODE_UNAVAILABLE);
-	assert_non_null(strstr(ask.error, "shard 7 is not here"));
+	assert_non_null(strstr(ask.error, "shard 7 is not on this node"));
 	end_ask(&ask);
 
 	/* Now a host has the shard. */

@@ -76,7 +76,7 @@ static void refuses_more_shards_than_it_can_serve(void **state)
 	struct sh_node *node = NULL;
 	struct rt_errinfo info = {0};
 	assert_int_equal(sh_node_new(&options, NULL, &node, &info), RT_E_INVAL);
-	assert_string_equal(info.text, "1025 shards: a store has at most 1024");
+	assert_string_equal(info.text, "cannot create 1025 shards: a store can have at most 1024");
 	assert_null(node);
 }
 

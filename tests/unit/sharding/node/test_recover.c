@@ -329,7 +329,7 @@ static void a_shard_that_is_not_whole_begins_empty_if_told_to(void **state)
 	}
 	free((void *)(uintptr_t)bytes.data);
 	assert_err(sh_recover(store, false, &done, &info), RT_E_NOTFOUND);
-	assert_string_equal(info.text, "this node has no whole replica of 4 of 4 shards");
+	assert_string_equal(info.text, "this node has no complete replica of 4 of 4 shards");
 	assert_int_equal(done.missing_count, SHARDS);
 	assert_int_equal(done.missing[3], 3);
 	assert_string_equal(done.cluster, "");
@@ -354,7 +354,7 @@ static void names_the_shard_that_is_damaged(void **state)
 	struct sh_recovered done;
 	write_mark(store, 2, rt_bytes_str("no mark"));
 	assert_err(sh_recover(store, true, &done, &info), RT_E_CORRUPT);
-	assert_string_equal(info.text, "shard 2: the mark is damaged");
+	assert_string_equal(info.text, "shard 2: the restart mark is damaged");
 	ps_store_close(store);
 	end(&done);
 }

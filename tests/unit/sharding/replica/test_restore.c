@@ -335,7 +335,7 @@ static void no_row_no_guess(void **state)
 	(void)state;
 	bed->row_fails = "raft";
 	assert_err(replicabed_try_open(bed, &info), RT_E_IO);
-	assert_non_null(strstr(info.text, "shard 7: mark: planted"));
+	assert_non_null(strstr(info.text, "shard 7: cannot read the restart mark: planted"));
 	bed->row_fails = NULL;
 	replicabed_open(bed);
 	replicabed_free(bed);
@@ -352,7 +352,7 @@ static void a_disk_that_cannot_be_read_is_an_error(void **state)
 	bed->read_full = false;
 	bed->write_fails = 1;
 	assert_err(replicabed_try_open(bed, &info), RT_E_IO);
-	assert_non_null(strstr(info.text, "shard 7: term and vote: planted"));
+	assert_non_null(strstr(info.text, "shard 7: cannot read the Raft term and vote: planted"));
 	bed->write_fails = 0;
 	replicabed_open(bed);
 	replicabed_free(bed);

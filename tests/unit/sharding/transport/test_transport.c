@@ -290,7 +290,7 @@ static void names_the_url_it_cannot_listen_on(void **state)
 	assert_non_null(strstr(info.text, "in use"));
 	options.listen = "tls+tcp://127.0.0.1:0";
 	assert_err(sh_transport_open(&options, &transport, &info), RT_E_IO);
-	assert_non_null(strstr(info.text, "nodes are reached by tcp://HOST:PORT"));
+	assert_non_null(strstr(info.text, "a node's URL must be tcp://HOST:PORT"));
 	options.listen = "tcp://127.0.0.1:0";
 	options.self.cluster[3] = 'X';
 	assert_err(sh_transport_open(&options, &transport, &info), RT_E_INVAL);

@@ -89,7 +89,7 @@ static void refuses_who_wanted_another_node(void **state)
 	bed_start(&one);
 	bed_start(&two);
 	assert_err(sh_transport_peer(two.transport, 3, sh_transport_url(one.transport)), RT_OK);
-	bed_wait_refusal(&two, "you wanted node 3, this is node 1");
+	bed_wait_refusal(&two, "the caller wanted node 3, this is node 1");
 	bed_wait_log("refused 127.0.0.1: ");
 	all_done();
 }
@@ -108,7 +108,8 @@ static void refuses_an_old_copy(void **state)
 	two.options.self.incarnation = 4;
 	two.options.self.instance++;
 	bed_start(&two);
-	check_refused("an old copy of the data of node 2: incarnation 4, but 5 was here already");
+	check_refused(
+		"an old copy of the data of node 2: incarnation 4, but 5 has connected before");
 	all_done();
 }
 
@@ -261,7 +262,7 @@ static void checks_the_answer_of_whom_it_dialled(void **state)
 	words.version_max = 9;
 	check_answer_refused(words, "not 9 to 9");
 	words = bed_hello(3, 3, SH_LANE_RAFT); /* an echo */
-	check_answer_refused(words, "what it answered is no welcome");
+	check_answer_refused(words, "the response is not a Troupe node's handshake");
 }
 
 /* ---- strangers ---- */
@@ -282,7 +283,8 @@ static void closes_who_says_nothing_that_makes_sense(void **state)
 		assert_int_equal(bed_fake_recv(&fake, SH_LANE_RAFT, &byte, 1), 0);
 		bed_fake_done(&fake);
 	}
-	bed_wait_log("closed a connection from 127.0.0.1: it said no hello of a node");
+	bed_wait_log("closed a connection from 127.0.0.1: the caller did not send a Troupe node's "
+		     "handshake");
 	bed_start(&two);
 	bed_connect(&one, &two);
 	all_done();
@@ -303,7 +305,8 @@ static void closes_who_stops_in_the_middle_of_a_hello(void **state)
 	bed_fake_send(&fake, SH_LANE_RAFT, bytes, size - 1);
 	bed_connect(&one, &two);
 	assert_int_equal(bed_fake_recv(&fake, SH_LANE_RAFT, bytes, 1), 0);
-	bed_wait_log("closed a connection from 127.0.0.1: it said no hello in time");
+	bed_wait_log("closed a connection from 127.0.0.1: the caller did not send its handshake in "
+		     "time");
 	bed_fake_done(&fake);
 	all_done();
 }
@@ -325,7 +328,8 @@ static void closes_who_never_gets_to_the_end_of_a_hello(void **state)
 		at++;
 	}
 	assert_true(at < size);
-	bed_wait_log("closed a connection from 127.0.0.1: it said no hello in time");
+	bed_wait_log("closed a connection from 127.0.0.1: the caller did not send its handshake in "
+		     "time");
 	bed_fake_done(&fake);
 	all_done();
 }

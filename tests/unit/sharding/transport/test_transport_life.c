@@ -179,7 +179,7 @@ static void notices_a_silent_peer_and_dials_again(void **state)
 	fake_open(&fake, SILENCE_MS);
 	bed_wait_up(&one, 3, false);
 	assert_in_range(ms() - begin, SILENCE_MS, 5000);
-	bed_wait_log("it is silent");
+	bed_wait_log("stopped responding to pings");
 	bed_fake_serve(&fake, 3);
 	bed_wait_up(&one, 3, true);
 	bed_fake_done(&fake);
@@ -193,7 +193,7 @@ static void a_word_that_is_no_pong_ends_the_connection(void **state)
 	fake_open(&fake, LONG_MS);
 	bed_fake_send(&fake, SH_LANE_CALL, "hello", 5);
 	bed_wait_up(&one, 3, false);
-	bed_wait_log("what is no pong");
+	bed_wait_log("instead of a pong");
 	bed_fake_done(&fake);
 	pair_done();
 }
@@ -262,7 +262,7 @@ static void closes_an_accepted_connection_that_is_silent(void **state)
 	bed_fake_greet(&fake, SH_LANE_RAFT, bed_hello(3, 1, SH_LANE_RAFT));
 	assert_int_equal(bed_fake_recv(&fake, SH_LANE_RAFT, &byte, 1), 0);
 	assert_in_range(ms() - begin, 2 * SILENCE_MS, 10000);
-	bed_wait_log("closed its connection: it is silent");
+	bed_wait_log("the node has gone silent");
 	bed_fake_done(&fake);
 	pair_done();
 }

@@ -129,7 +129,7 @@ static void a_lenient_node_talks_to_all_kinds(void **state)
 		pair_prepare(true, kinds[i]);
 		pair_start();
 		bed_connect(&one, &two);
-		assert_int_equal(bed_logged("so it is dialled without"), kinds[i] != trusted);
+		assert_int_equal(bed_logged("so connecting without TLS"), kinds[i] != trusted);
 		pair_done();
 	}
 }
