@@ -13,7 +13,7 @@
 #define PATH_MAX_BYTES 192
 #define NAME_BYTES     128
 
-/* Packed protobuf grows here; a pr_buffer is a buffer of bytes as good as any. */
+/* The state of one parse; `packed` collects the serialized protobuf. */
 struct parse {
 	struct pr_buffer packed;
 	struct rt_errinfo *info;

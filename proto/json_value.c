@@ -166,7 +166,7 @@ static bool plain_value(struct plain *scan, uint32_t depth, uint64_t *hash)
 	       plain_number(scan, hash);
 }
 
-/* Without blanks around it. */
+/* Returns true if the text is plain JSON without whitespace around it. */
 static bool json_value_is_plain(struct rt_bytes text, uint64_t *hash)
 {
 	if (text.size == 0 || text.data[0] == ' ') {

@@ -14,7 +14,7 @@
 #include "runtime/base/container.h"
 #include "sharding/transport/outgoing.h"
 
-#define ANSWER_MS 10000u /* a part that has not come by then is lost, though nothing broke */
+#define ANSWER_MS 10000u /* a part without a response by then counts as lost */
 #define KEPT_MS   10000u /* for so long a page may be taken over */
 #define TICK_MS   1000u
 
@@ -210,7 +210,7 @@ void sh_parts_ask(
 
 /* ---- from one request to the next ---- */
 
-/* The part has come and has no request: its page waits for the next one, if it is of use. */
+/* Keeps the page of a part without a request for the reader's next request, if it has events. */
 static void feed_parts_shelve(struct sh_feed *feed, struct sh_feed_part *part)
 {
 	feed->kept_bytes += part->bytes.size;

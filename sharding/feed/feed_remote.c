@@ -132,9 +132,9 @@ static bool is_open(const struct sh_feed_request *request, uint32_t shard, bool 
 	       (!clear || sh_bits_has(remote->clear, shard)) && request->feed->routes[shard] != 0;
 }
 
-/* Asks the other nodes, each once, for the shards that were not asked for yet. With wait_ms, only
- * for those that are known to have nothing now. What is read for another node asks nobody. False:
- * there was no such shard. */
+/* Sends one part to each node that has shards which were not requested yet. With wait_ms, only
+ * shards known to have no events now are requested. A request from another node is never passed on.
+ * Returns false if there was no such shard. */
 static bool feed_remote_ask(struct sh_feed_request *request, uint32_t wait_ms)
 {
 	struct sh_feed *feed = request->feed;
@@ -231,9 +231,10 @@ static void feed_remote_inquire(struct rt_thread *thread, struct rt_post *post)
 	rt_thread_post(rt_system_thread(system, lookup->thread % threads), post);
 }
 
-/* If the position is ahead of the log here, only the leader knows more. If the shard is not here,
- * the node that had it last will do. What is read for another node is here or nowhere: two nodes
- * that each believe the other has a shard would ask each other for ever. */
+/* Returns true if the shard's location must be looked up. If the position is ahead of the local
+ * log, only the leader knows more; if the shard is not local, the node that last had it will do. A
+ * request from another node is served locally or not at all, or two nodes could ask each other
+ * forever. */
 static bool has_to_be_placed(const struct sh_feed_request *request, uint32_t shard, bool here)
 {
 	const struct sh_feed_remote *remote = request->remote;

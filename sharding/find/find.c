@@ -104,7 +104,7 @@ static void find_read_scopes(struct sh_find_job *finding)
 	}
 }
 
-/* No * of a right stands for these. */
+/* Returns true for Troupe's internal types, which no wildcard of a permission covers. */
 bool sh_find_is_internal(struct rt_bytes type)
 {
 	return type.size == 0 || type.data[0] == '$' || memchr(type.data, '.', type.size) != NULL ||

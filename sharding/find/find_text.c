@@ -70,7 +70,8 @@ static bool text_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return scan->err == RT_OK && scan->bytes < SH_FIND_BYTES;
 }
 
-/* The hits of a window that is through join the others, the newest first. */
+/* Appends the hits of a completely read window, newest first, or frees those of an incomplete
+ * window. */
 static void text_take_hits(struct scan *scan, bool through)
 {
 	struct sh_find_job *finding = scan->finding;
@@ -85,7 +86,7 @@ static void text_take_hits(struct scan *scan, bool through)
 	}
 }
 
-/* So many records up to found.left, which moves back if all of them were read. */
+/* Searches the `count` records up to found.left, and moves found.left back if all were read. */
 static rt_err text_window(struct scan *scan, struct ps_store *store, uint64_t count)
 {
 	struct sh_find_job *finding = scan->finding;

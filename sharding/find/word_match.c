@@ -318,7 +318,7 @@ static bool words_is_packed_in(const struct word *word, struct rt_bytes payload)
 	return is;
 }
 
-/* False: it is sure that one of the wanted words is not there. */
+/* Returns false if one of the wanted words is certainly absent. */
 static bool words_may_be_in(
 	struct sh_words *words, uint32_t wanted, uint32_t hidden, struct rt_bytes payload)
 {
@@ -340,7 +340,7 @@ static bool words_may_be_in(
 }
 
 /* ---- the JSON ---- */
-/* Of \uXXXX; 0: there is none. */
+/* Returns the code unit of the \uXXXX escape at `at`, or 0 if there is none. */
 static uint32_t words_escaped_char(struct rt_bytes json, size_t at)
 {
 	char digits[5] = "";

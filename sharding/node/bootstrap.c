@@ -26,14 +26,14 @@ static bool bootstrap_stopped(const struct sh_node *node)
 	return options->cluster.stopped != NULL && options->cluster.stopped(options->arg);
 }
 
-/* Callers of the node are told why it waits. */
+/* Closes admission, so that callers are told why the node waits. */
 static void bootstrap_wait(struct sh_node *node, const char *why, bool stranded)
 {
 	atomic_store(&node->admission.stranded, stranded);
 	sh_admission_set(node, SH_ADMISSION_CLOSED, why);
 }
 
-/* Nodes of an old cluster may know the port where this one listens. */
+/* Returns true if nodes of an old cluster could know this node's port. */
 static bool bootstrap_knows_port(const struct sh_node *node)
 {
 	const struct sh_node_cluster *cluster = &node->options.cluster;
@@ -50,7 +50,7 @@ static int bootstrap_probe_socket(const struct sh_node *node)
 	return keys->tls != NULL && !keys->lenient ? -1 : node->membership.socket;
 }
 
-/* Nodes that call meanwhile are told that this one is new. */
+/* Sleeps briefly. Nodes that dial in meanwhile are told that this node is new. */
 static void bootstrap_pause(struct sh_node *node)
 {
 	struct sh_handshake caller;
@@ -120,7 +120,7 @@ static rt_err bootstrap_found(struct sh_node *node, struct rt_errinfo *info)
 
 /* ---- joining ---- */
 
-/* All nodes of the list are new, and agree that this one is to found the cluster. */
+/* Returns true if all listed nodes are new, and agree that this node founds the cluster. */
 static bool is_to_found(struct sh_node *node, struct sh_presences *others)
 {
 	struct sh_presence heard;

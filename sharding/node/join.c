@@ -15,7 +15,7 @@
 #include "sharding/cluster/cluster.h"
 #include "sharding/cluster/version.h"
 
-#define TRY_MS 10000u /* then the cluster is asked again */
+#define TRY_MS 10000u /* timeout of one attempt */
 
 struct sh_joining {
 	struct sh_node_keys keys;
@@ -23,7 +23,7 @@ struct sh_joining {
 	struct troupe_client *client;
 	struct rt_bytes payload;
 
-	uv_mutex_t lock; /* of what follows */
+	uv_mutex_t lock; /* protects the fields below */
 	bool asking;
 	rt_err err;
 	Troupe__Cluster__Joined *joined;

@@ -11,7 +11,7 @@
 #include "runtime/base/clock.h"
 #include "sharding/transport/transport.h"
 
-#define HELLO_MS 200u /* it comes with the connection */
+#define HELLO_MS 200u /* a hello follows the connect at once */
 #define NEAR_MS  (2u * SH_RETRY_MS * SH_RETRY_TIMES)
 #define FAR_MS   (SH_CONNECT_MS + NEAR_MS) /* the machine may have been down, too */
 
@@ -43,7 +43,8 @@ static bool probe_hear(int fd, struct sh_handshake *out)
 	       (err == RT_E_VERSION && out->who.cluster[0] != '\0');
 }
 
-/* Waits until the other side has read the refusal and hangs up: closing first could discard it. */
+/* Sends the refusal, and waits until the peer closes the connection, since closing first could
+ * discard the refusal. */
 static void probe_refuse(int fd)
 {
 	static const struct sh_handshake words = {.kind = SH_REFUSAL,

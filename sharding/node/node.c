@@ -67,7 +67,8 @@ void sh_node_answered(struct sh_node *node, struct ac_call *call)
 	}
 	call->out.call_id = call->in.call_id;
 	call->done(call);
-	/* The call is its listener's again. The last one wakes the thread that closes the node. */
+	/* The call belongs to its submitter again. The last call wakes the thread that closes the
+	 * node. */
 	if (atomic_fetch_sub_explicit(&node->calls, 1, memory_order_acq_rel) == 1 &&
 		atomic_load_explicit(&node->closing, memory_order_acquire)) {
 		uv_mutex_lock(&node->mutex);
@@ -484,7 +485,7 @@ void sh_node_close(struct sh_node *node)
 		return;
 	}
 	(void)sh_node_drain(node);
-	/* Other nodes go on sending: the regions must be silent before the writer can end. */
+	/* Other nodes keep sending, so the regions must stop writing before the writer ends. */
 	if (node->running) {
 		sh_node_on_threads(node, drop_rest);
 	}

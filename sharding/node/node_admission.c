@@ -23,7 +23,8 @@ bool sh_node_is_presence(const struct ac_call *call)
 	       rt_bytes_is(call->in.name, "presence");
 }
 
-/* Anybody may ask, so a node with keys does not tell what it joins with. */
+/* Any caller may ask for the presence, so a TLS node gives its public identity instead of its join
+ * key. */
 void sh_node_alias(const struct sh_node *node, char out[SH_ID_CHARS + 1])
 {
 	const struct rt_identity *identity = node->options.keys.identity;

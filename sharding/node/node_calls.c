@@ -10,7 +10,7 @@
 #include "sharding/node/node_core.h"
 #include "sharding/node/node_find.h"
 
-#define CALLS_MAX 65536u /* under way on the node */
+#define CALLS_MAX 65536u /* in flight on the node */
 
 void sh_node_return(struct ac_call *call)
 {
@@ -64,7 +64,8 @@ static bool check_entity_call(struct sh_node *node, struct ac_call *call, enum p
 		call->in.type = call->in.id = rt_bytes_str("cluster");
 	}
 	sh_region_address(call, node->shard_count);
-	/* Here too, since a shard that has lost two leaders may find no third. */
+	/* Checked here too, because a shard whose two leaders crashed on the call may not elect a
+	 * third. */
 	return !ac_blame_refuses(call);
 }
 
@@ -141,7 +142,8 @@ static bool is_about_cluster(const struct ac_call *call, const char *name)
 	return call->in.kind == TROUPE__KIND__KIND_CLUSTER && rt_bytes_is(call->in.name, name);
 }
 
-/* False: it is for an entity, or the coordinator. */
+/* Serves the calls that the node handles itself. Returns false for a call to an entity or the
+ * coordinator. */
 static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {

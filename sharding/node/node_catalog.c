@@ -24,14 +24,14 @@
 #include "sharding/node/node_core.h"
 #include "sharding/node/release_check.h"
 
-#define READ_MS     500u   /* clients take a second of silence for a node that is gone */
-#define DECLARE_MS  1500u  /* of each call; less than a node that stops waits for it */
-#define HELLO_MS    5000u  /* workers wait so long for the answer to a hello */
-#define SLOW_MS     3000u  /* of a check or a hello; then its worker may miss the answer */
-#define REMEMBER_MS 15000u /* what a slow check has found */
+#define READ_MS     500u   /* clients consider a node gone after a second of silence */
+#define DECLARE_MS  1500u  /* per call; shorter than a shutdown waits */
+#define HELLO_MS    5000u  /* how long workers wait for a hello's response */
+#define SLOW_MS     3000u  /* after this, the worker may miss the response */
+#define REMEMBER_MS 15000u /* how long the result of a slow check is kept */
 #define TICK_MS     1000u
 #define QUIET_TICKS 30u    /* between reads while the meta group's log stays as it is */
-#define CHECK_MS    60000u /* then a check is over, or its job has failed */
+#define CHECK_MS    60000u /* by then a check has ended, or its job failed */
 #define GONE_TICKS  5u     /* until a program without a worker is no longer the one that is shown */
 
 struct catalog_job {
@@ -51,14 +51,14 @@ struct catalog_job {
 		const struct ac_release *against;
 	} * verdicts;
 	struct sh_check_ticket ticket; /* runs from the job's first check to its end */
-	uint64_t entries;              /* of the catalog when the first of them was looked at */
-	const struct ac_type *show;    /* is to be entered again */
+	uint64_t entries;              /* the catalog's length when the decision was made */
+	const struct ac_type *show;    /* a release to record again as the one that is shown */
 	const struct ac_type *drop;    /* is to be dropped */
 	const Troupe__Work__Hello *hello;
 	struct sh_check check; /* the last one */
 	const struct ac_release *checked_against;
 	enum sh_check_result result;
-	char why[SH_REJECTION_TEXT]; /* unless that is clean */
+	char why[SH_REJECTION_TEXT]; /* the reason, unless `result` is clean */
 	void (*declared)(void *arg, uint32_t code, const char *why);
 	void (*fresh)(void *arg, bool sure);
 	void *arg;
@@ -117,7 +117,8 @@ static void catalog_job_end(struct catalog_job *job, uint32_t code, const char *
 	if (job->declared != NULL) {
 		job->declared(job->arg, code, why);
 	} else if (job->fresh != NULL) {
-		/* A release without a catalog leads the meta group: nothing is declared meanwhile. */
+		/* NOT_FOUND means that a version without a catalog leads the meta group, so no type
+		 * can have been declared. */
 		job->fresh(job->arg, code == TROUPE__CODE__CODE_OK ||
 					     job->call.out.code == TROUPE__CODE__CODE_NOT_FOUND);
 	}
@@ -284,7 +285,8 @@ static bool catalog_job_may_check(struct catalog_job *job)
 	return err == RT_OK;
 }
 
-/* before NULL: the type is the first of its name and encoding. False: nothing has to be checked. */
+/* Starts the check against `before`, which is NULL for the first type of its name and encoding.
+ * Returns false if no check is needed. */
 static bool catalog_job_check(struct catalog_job *job, const struct ac_type *before)
 {
 	const struct ac_type *type = job->types[0];
@@ -336,8 +338,8 @@ static void catalog_job_remember(struct catalog_job *job)
 	}
 }
 
-/* After a rollback the release that is shown has written beside the newest one, which may not read
- * that. False: it was checked, or is the newest one. */
+/* After a rollback, the release that is shown has written events that the newest release may not
+ * read, so it is checked too. Returns false if that check is done or not needed. */
 static bool catalog_job_check_shown(struct catalog_job *job, const struct ac_release *current)
 {
 	const struct ac_type *shown =
@@ -363,8 +365,8 @@ static bool catalog_job_check_current(
 	return catalog_job_check(job, follows ? current->type : NULL);
 }
 
-/* The first type is not entered yet. Returns true if it has passed its checks; else the job goes on
- * elsewhere, or has ended. */
+/* Checks the job's next type, which is not in the catalog yet. Returns true if the type has passed.
+ * Otherwise the job continues asynchronously, or has ended. */
 static bool catalog_job_admit(struct catalog_job *job, enum ac_catalog_state standing)
 {
 	const struct ac_type *type = job->types[0];
@@ -394,7 +396,7 @@ static bool catalog_job_admit(struct catalog_job *job, enum ac_catalog_state sta
 	return false;
 }
 
-/* Passes the types that are entered, and says how the next one stands. */
+/* Skips the types that are already in the catalog, and returns the state of the next type. */
 static enum ac_catalog_state catalog_job_advance(struct catalog_job *job)
 {
 	for (; job->count > 0; job->count--, job->types++) {
@@ -550,8 +552,8 @@ void sh_catalog_refresh(void *node, void (*done)(void *arg, bool sure), void *ar
 
 /* ---- once a second ---- */
 
-/* After a deploy was taken back, the program that runs is shown again. Only the coordinator looks
- * at its workers, so that nodes which are reached by different ones do not take turns. */
+/* After a rollback, shows the release that actually runs. Only the coordinator does so, since nodes
+ * with workers of different releases would otherwise alternate. */
 static void node_catalog_follow_workers(struct sh_node *node, bool coordinates)
 {
 	for (uint32_t i = 0; i < ac_registry_published_count(node->registry); i++) {

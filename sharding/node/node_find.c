@@ -15,15 +15,15 @@
 
 #define STEP_LOOKS  262144u /* records of all shards */
 #define LEAST_LOOKS 64u     /* of one */
-#define READS_MAX   4u      /* by text, here at a time: feeds wait in the same line */
-#define PATIENCE_MS 3000u   /* with other nodes */
+#define READS_MAX   4u      /* local text searches at a time; feeds share the queue */
+#define PATIENCE_MS 3000u   /* timeout of a search at another node */
 #define FROM_END    UINT64_MAX
 
 struct part {
 	struct ac_call call; /* first */
 	struct rt_post back;
 	struct step *step;
-	uint64_t committed; /* here; 0: another node is asked */
+	uint64_t committed; /* on this node; 0 if another node is asked */
 	char id[12];
 	struct rt_bytes payload; /* its data is NULL if nothing is left of the shard */
 	Troupe__Find__Found *found;
@@ -37,7 +37,7 @@ struct step {
 	struct ac_call *call;
 	Troupe__Find__Search *search;
 	bool by_text;
-	uint64_t *upto; /* of each shard: from there back nothing has been looked at */
+	uint64_t *upto; /* for each shard, the newest offset that is not searched yet */
 	struct part *parts;
 	uint32_t begun, reads, in_flight;
 };
@@ -226,7 +226,8 @@ static void part_begin(struct step *step, uint32_t shard, uint64_t now_ms)
 	}
 }
 
-/* Each shard gives the same share of what is left of it, so they go back in time together. */
+/* Each shard searches the same fraction of its remaining records, so all shards go back in time
+ * together. */
 static void step_divide(struct step *step, uint64_t now_ms)
 {
 	struct sh_node *node = step->node;

@@ -24,7 +24,7 @@ static void identity_answered(struct ac_call *call)
 	uv_sem_post(&((struct question *)call)->answered);
 }
 
-/* The answer is in the call: ac_call_clear. */
+/* Calls the entity "cluster" and waits. Free the response with ac_call_clear. */
 static void identity_call(struct sh_node *node, struct question *question, struct pr_call in)
 {
 	in.type = in.id = rt_bytes_str(SH_CLUSTER_TYPE);
@@ -36,7 +36,7 @@ static void identity_call(struct sh_node *node, struct question *question, struc
 	uv_sem_destroy(&question->answered);
 }
 
-/* NULL: the cluster does not say it now. */
+/* Returns NULL if the cluster's state cannot be read now. */
 static Troupe__Cluster__ClusterState *identity_read_state(struct sh_node *node, uint64_t *out_seq)
 {
 	struct question question;
@@ -55,7 +55,8 @@ static char *identity_rpc_url(struct sh_node *node)
 	return rpc != NULL ? rpc : (char *)(uintptr_t) "";
 }
 
-/* With its addresses, which an invitation names as soon as the node says that it is ready. */
+/* Announces the identity together with the node's addresses, because invitations name them as soon
+ * as the node is ready. */
 static void identity_announce(struct sh_node *node, const Troupe__Cluster__Member *self,
 	uint64_t seq, const char *authority, struct rt_errinfo *info)
 {
@@ -85,7 +86,7 @@ static void identity_announce(struct sh_node *node, const Troupe__Cluster__Membe
 	rt_bytes_free(packed);
 }
 
-/* By TLS, though a lenient node advertises a plain URL. */
+/* Asks `holder` for the CA over TLS, even though a lenient node advertises a plain URL. */
 static void identity_fetch_ca(
 	struct sh_node *node, const Troupe__Cluster__Member *holder, struct rt_errinfo *info)
 {
@@ -118,7 +119,8 @@ static void identity_fetch_ca(
 	sh_joining_end(joining);
 }
 
-/* Another member that has the authority, any of them; else one that is to make it; else NULL. */
+/* Returns a random other member that has the CA, or else the member that is to create it, or else
+ * NULL. */
 static const Troupe__Cluster__Member *identity_ca_holder(
 	const Troupe__Cluster__ClusterState *state, uint64_t self)
 {

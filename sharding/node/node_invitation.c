@@ -26,11 +26,11 @@ struct invite {
 	struct sh_node *node;
 	struct ac_call *call;
 	Troupe__Cluster__Enter *said;
-	char *authority;         /* NULL: it wants none */
+	char *authority;         /* NULL if the new node does not want the CA */
 	struct rt_bytes payload; /* of the current step; malloc'd */
 };
 
-/* The call has its answer. */
+/* Completes the call, whose response is set, and frees the invitation. */
 static void invite_end(struct invite *invite)
 {
 	struct sh_node *node = invite->node;
@@ -51,7 +51,7 @@ static void invite_fail(struct invite *invite, uint32_t code, struct rt_bytes wh
 	invite_end(invite);
 }
 
-/* True: the last step did not succeed, and that was the answer. */
+/* If the last step failed, fails the call with its error and returns true. */
 static bool invite_failed(struct invite *invite)
 {
 	const struct pr_answer *out = &invite->step.out;
@@ -180,7 +180,8 @@ static void invite_looked(struct ac_call *step)
 	}
 }
 
-/* What can be refused without the cluster; before the invitation is used up. */
+/* Makes the checks that need no cluster, before the invitation is used up. Returns the error and
+ * sets *code, or returns NULL. */
 static const char *invite_check(struct invite *invite, uint32_t *code)
 {
 	const struct sh_node_keys *keys = &invite->node->options.keys;

@@ -64,7 +64,8 @@ bool sh_node_is_blank(const char *dir)
 	return !sh_node_has_data(dir) && !membership_file_exists(dir, SH_JOINING);
 }
 
-/* A node that knows no members lets none of them in, and so would never get a table. */
+/* Saves the members from the join response. A node that knew no members would refuse them all, and
+ * so never get a table. */
 static rt_err write_members(
 	const char *dir, const Troupe__Cluster__Joined *joined, struct rt_errinfo *info)
 {
@@ -102,8 +103,8 @@ static rt_err keep_members(struct sh_node *node, struct rt_errinfo *info)
 	return err == RT_OK ? ps_file_remove(node->options.dir, MEMBERS, info) : err;
 }
 
-/* The store is made with the row "self" in it: if the node is killed now, it must not take itself
- * for a founder afterwards. */
+/* Creates the store with the row "self" already in it, so that a node which is killed now does not
+ * later mistake itself for a founder. */
 static rt_err make_joined(struct sh_node *node, struct ps_store_options *store,
 	const Troupe__Cluster__Joined *joined, struct rt_errinfo *info)
 {
@@ -209,9 +210,9 @@ static void peers_left(void *arg)
 	}
 }
 
-/* A node of another cluster calls. If this one founded its cluster moments ago and is alone in it,
- * it most likely had data of the other one before, and stops serving. If it is older, it only has
- * an address that a node of the other cluster had once. */
+/* Handles a connection from a node of another cluster. If this node founded its cluster moments ago
+ * and is alone in it, it has most likely lost its data, and stops serving. An older node merely has
+ * an address that the other cluster once used. */
 static void membership_on_foreign(void *arg, const struct sh_foreign_node *who)
 {
 	struct sh_node *node = arg;

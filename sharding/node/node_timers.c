@@ -14,7 +14,7 @@
 struct part {
 	struct ac_call call; /* first */
 	struct fanout *fanout;
-	Troupe__Timers__Listing *listing; /* NULL: the shard has none to give */
+	Troupe__Timers__Listing *listing; /* NULL if the shard's call failed */
 	Troupe__Timers__Missed missed;
 	size_t taken; /* of its items */
 	char id[12];
@@ -57,8 +57,8 @@ static void fanout_part_read(struct part *part)
 	part->missed.why = RT_MUST(strndup((const char *)out->error.data, out->error.size));
 }
 
-/* The part whose next item is the first. NULL: none, or a shard may have an earlier one than it
- * gave. */
+/* Returns the part whose next item sorts first. Returns NULL if no item is left, or if a shard may
+ * have an earlier item than those it returned. */
 static struct part *fanout_first(const struct fanout *fanout)
 {
 	struct part *first = NULL;

@@ -12,7 +12,7 @@
 #define PATIENCE_MIN_MS 100u
 #define PATIENCE_MAX_MS 3600000u
 
-/* A hello, while the cluster takes note of its types. */
+/* A worker's hello, while the cluster records its types. */
 struct greeting {
 	struct sh_node *node;
 	struct ac_call *call;
@@ -25,7 +25,8 @@ static void greeting_welcome(const struct greeting *greeting)
 {
 	const Troupe__Work__Hello *hello = greeting->hello;
 	struct ac_call *call = greeting->call;
-	/* Random, so that the node does not take a session of its last run for one of this. */
+	/* The id is random, so that a session from before a restart is not mistaken for a new
+	 * one. */
 	const struct ac_session_options options = {.id = sh_node_random() >> 12 | 1,
 		.connection = greeting->connection,
 		.name = hello->name[0] != '\0' ? hello->name : "without a name",
@@ -52,7 +53,7 @@ static void greeting_welcome(const struct greeting *greeting)
 	}
 }
 
-/* The call has its answer. The types of a session are the catalog's, and need no hold. */
+/* Completes the call, whose response is set. The catalog keeps the session's types alive. */
 static void greeting_free(struct greeting *greeting)
 {
 	for (size_t i = 0; i < AC_TYPES_MAX; i++) {

@@ -20,13 +20,13 @@
 #include "sharding/transport/outgoing.h"
 #include "sharding/transport/transport.h"
 
-#define REFUSED_FOR_MS 10000u /* all nodes refuse this one for so long: it is said */
+#define REFUSED_FOR_MS 10000u /* reported once all nodes have refused for this long */
 #define TEXT_MAX       256u
 #define LEFT_WORDS     "has left the cluster"
 
-/* A node knows best where it is: the cluster's table gets its new address only after nodes have
- * found each other. So an address of the table counts only when it differs from that of the last
- * table. */
+/* A known member. A node's own claim of its address is newer than the cluster table, which only
+ * changes after the nodes have found each other. So the table's address is used only when it
+ * differs from that of the previous table. */
 struct known {
 	uint64_t node;
 	char key[SH_ID_CHARS + 1];
@@ -153,7 +153,7 @@ static void on_changed(void *arg, uint64_t node, bool up)
 
 /* ---- which node is which ---- */
 
-/* Dials the node there; "": hangs up. */
+/* Dials the node at the URL, or disconnects it if the URL is empty. */
 static void peers_connect(struct sh_peers *peers, uint64_t node, const char *url)
 {
 	rt_err err = sh_transport_peer(peers->transport, node, url[0] == '\0' ? NULL : url);
@@ -176,7 +176,7 @@ static void peers_dial(struct rt_thread *thread, struct rt_post *post)
 {
 	struct dial *dial = (struct dial *)post;
 	(void)thread;
-	/* Else this would take back the hanging up, maybe before that is done. */
+	/* Dialling a node that has left would undo its disconnection. */
 	uv_mutex_lock(&dial->peers->lock);
 	bool left = peers_find(dial->peers, dial->node)->left;
 	uv_mutex_unlock(&dial->peers->lock);
@@ -194,7 +194,8 @@ static void dial_later(struct sh_peers *peers, uint64_t node, const char *url)
 	rt_thread_post(rt_system_thread(peers->options.system, 0), &later->post);
 }
 
-/* A lenient node takes who proves nothing, but not who proves to be another. */
+/* Returns true if the proven identity fits the member. A lenient node accepts a peer that proves
+ * none, but never a peer that proves a different identity. */
 static bool peers_is_it(
 	const struct sh_peers *peers, const struct known *known, const char *identity)
 {
@@ -222,7 +223,8 @@ static bool peers_admit_level(const struct sh_peers *peers, struct known *known,
 	return level >= peers->feature_level;
 }
 
-/* The handshake counts first: under an old coordinator the table has no versions, or stale ones. */
+/* The handshake takes precedence, because under an old coordinator the table has no versions, or
+ * stale ones. */
 static const char *peers_version_of(const struct known *known)
 {
 	if (known->greeted && known->feature_level == 0) {
@@ -262,7 +264,8 @@ static bool on_known(void *arg, const struct sh_identity *who, char *why, size_t
 		snprintf(why, capacity, "%s", text);
 	} else {
 		good = true;
-		/* Unless the node is connected: then a copy of it may say so. */
+		/* A connected node's address is not changed, since the claim may come from a
+		 * clone. */
 		moved = !known->up && who->peer != NULL && who->peer[0] != '\0' &&
 			(known->hung_up || strcmp(known->url, who->peer) != 0);
 		if (moved) {
@@ -294,7 +297,7 @@ static void peers_on_refused(void *arg, uint64_t node, const char *why)
 	peers->refused_said = peers->refused_said || say;
 	uv_mutex_unlock(&peers->lock);
 	(void)node;
-	/* The last table may not have reached this node; what the other one says does as well. */
+	/* The table that says so may never reach this node, so the peer's refusal counts too. */
 	if (strstr(why, LEFT_WORDS) != NULL) {
 		peers->options.left(peers->options.arg);
 	} else if (say) {
@@ -324,7 +327,8 @@ static const struct sh_transport_port port = {
 	.foreign = on_foreign,
 };
 
-/* True: it is to be dialled at this URL; "": hang up. */
+/* Records the member. Returns true if it must be dialled at `url`, or disconnected if `url` is
+ * empty. */
 static bool peers_take_node(
 	struct sh_peers *peers, const Troupe__Cluster__Member *member, char url[TEXT_MAX])
 {
@@ -339,7 +343,7 @@ static bool peers_take_node(
 	known->health.dead = member->state == TROUPE__CLUSTER__NODE_STATE__NODE_DEAD;
 	snprintf(known->version, sizeof(known->version), "%s",
 		member->build != NULL ? member->build->version : "");
-	/* Both are for good, also if a table comes that is older, or of an earlier release. */
+	/* The identity and `left` are permanent, even if an older table arrives later. */
 	if (known->identity[0] == '\0') {
 		snprintf(known->identity, sizeof(known->identity), "%s", member->identity);
 	}

@@ -21,7 +21,7 @@
 #include "sharding/replica/replica.h"
 #include "sharding/replica/restart_mark.h"
 
-/* One log: what is there, and the rows that make it this node's alone. */
+/* One group's log, and the rows that make this node its only member. */
 struct group {
 	struct ps_store *store;
 	uint32_t number;

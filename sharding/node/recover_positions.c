@@ -96,9 +96,9 @@ static bool positions_take_record(void *arg, uint64_t offset, struct rt_bytes by
 }
 
 /* ---- where to go on ---- */
-/* Others will have the offsets of events that are lost. *whole_ms: no later than the end of a log
- * that has lost some. One that begins empty has lost its entities too, so nothing is ordered anew
- * for its sake. */
+/* Clamps the positions to the ends of the logs, since new events will reuse the offsets of lost
+ * ones. Lowers *whole_ms to the end time of each log that has lost events. A log that starts empty
+ * has lost its entities too, so no command is resent for its sake. */
 static rt_err positions_end_at_logs(struct ps_store *store, struct sh_positions *positions,
 	uint64_t *whole_ms, struct rt_errinfo *info)
 {
@@ -187,7 +187,7 @@ static struct rt_bytes pack_reached(
 	return packed;
 }
 
-/* Not one that is lost: another event will stand there. */
+/* A skip of a lost event is dropped, because another event will get its offset. */
 static bool is_still_to_skip(const struct sh_positions *positions,
 	const struct sh_manager_position *position, struct rt_bytes payload)
 {

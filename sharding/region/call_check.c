@@ -11,7 +11,7 @@
 #include "sharding/region/region_core.h"
 #include "sharding/shard.h"
 
-/* What the cluster keeps for itself stands in the meta group, and so in no feed of a shard. */
+/* The cluster's own entities live in the meta group, so they appear in no shard's feed. */
 static bool check_is_cluster(const struct ac_call *call)
 {
 	return call->in.kind == TROUPE__KIND__KIND_CLUSTER || ac_consumers_is_call(&call->in) ||

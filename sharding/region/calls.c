@@ -141,7 +141,8 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 	}
 }
 
-/* This node leads and cannot read what a newer one wrote, and there is none to pass it on to. */
+/* Returns true if this node leads the shard, cannot read what a newer node wrote, and has no node
+ * to transfer leadership to. */
 static bool calls_are_stuck(const struct sh_group *group)
 {
 	return group->serve.state == SH_PREPARING && group->serve.unreadable_why[0] != '\0' &&
@@ -232,8 +233,8 @@ void sh_calls_turn(struct sh_region *region)
 }
 
 /* ---- time ---- */
-/* The node stops, and the others have hung up already, as they do on one that left the cluster: a
- * client gets its answer sooner elsewhere. */
+/* Returns true if the node is stopping and all peers have disconnected, as they do from a node that
+ * has left. A client then gets a response sooner at another node. */
 static bool calls_are_cut_off(const struct sh_group *group)
 {
 	const struct sh_region *region = group->region;

@@ -7,9 +7,9 @@
 #include "runtime/base/hash.h"
 #include "sharding/region/region_core.h"
 
-#define GRACE_MS     500u /* the other node counts the same time and answers first */
+#define GRACE_MS     500u /* lets the other node's own timeout respond first */
 #define FORWARDS_MAX 65536u
-#define MOVES_MAX    2u /* at once; then by the clock: two nodes may point at each other */
+#define MOVES_MAX    2u /* immediate redirects; two nodes may point at each other */
 
 /* The id of a forwarded call packs thread, slot and generation, so that the response finds its
  * call. */
@@ -110,7 +110,8 @@ void sh_forwards_lost(struct sh_region *region, uint64_t node)
 	}
 }
 
-/* No answer will come. A read may be asked again; whether a command ran is not known. */
+/* Ends a forwarded call that will get no response. A read may be retried; a command's outcome is
+ * unknown. */
 static void forwards_give_up(
 	struct sh_region *region, uint32_t place, uint32_t code, const char *why)
 {
@@ -165,7 +166,7 @@ static void forwards_moved(struct sh_region *region, struct ac_call *call, uint6
 	}
 }
 
-/* NULL: it comes late, and the caller was answered. */
+/* Returns NULL for a late response, whose call has already been completed. */
 static struct ac_call *forwards_find(struct sh_region *region, uint64_t from, uint64_t call_id)
 {
 	struct sh_forwards *forwards = &region->forwards;

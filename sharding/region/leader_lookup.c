@@ -10,9 +10,9 @@ bool sh_group_is_member(const struct sh_group *group)
 	       sh_members_find(&set->members, raft->settings.node) >= 0;
 }
 
-/* A member hears it from the leader itself; other nodes hear it from outside. A member that was
- * removed and never heard of it goes on believing in an old leader, or looks for one for ever: so
- * what others say of a newer term counts more, and of the same term if no leader was heard here. */
+/* Returns true if this node's replica knows the leader better than a report of `term` does. A
+ * removed member may believe in an old leader forever, so a report of a newer term wins, as does a
+ * report of the same term if the replica knows no leader. */
 static bool leader_is_heard(const struct sh_group *group, uint64_t term)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
@@ -95,8 +95,8 @@ void sh_leader_hint(struct sh_group *group, uint64_t node, uint64_t term)
 }
 
 /* ---- for feeds ---- */
-/* A place that was given out was committed before it was asked about: a node that leads for sure
- * has it in its log. */
+/* Returns true if the offset was never committed. A position is committed before it is given out,
+ * so a node that certainly leads has it in its log. */
 static bool leader_is_over(const struct sh_group *group, uint64_t offset)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);

@@ -170,8 +170,8 @@ static bool transfer_is_due(const struct sh_group *group)
 	return sh_raft_leads(raft) && transfer_best(raft, true) != 0;
 }
 
-/* Leadership of everything is to leave this node. Goes on behind the one that began last, so that
- * one which fails again and again does not keep the others here. */
+/* Transfers all leaderships away. Resumes after the group that began last, so that a transfer which
+ * keeps failing does not block the others. */
 static void transfers_leave(struct sh_region *region, uint64_t now_ms)
 {
 	struct sh_transfers *all = &region->transfers;

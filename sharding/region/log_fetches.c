@@ -92,7 +92,7 @@ static void fetch_done(struct ps_job *job)
 	fetches_begin(region);
 }
 
-/* False: later, by the clock or when the one under way is done. */
+/* Returns false if the next read must wait for the timer, or for the read in flight. */
 static bool fetches_may_begin(struct sh_region *region)
 {
 	struct sh_fetches *fetches = &region->fetches;
@@ -108,7 +108,7 @@ static bool fetches_may_begin(struct sh_region *region)
 	return fetches->busy == 0 && wait_ns == 0;
 }
 
-/* In advance, so that all that commands write while it is read counts for it. */
+/* Charges the read in advance, so that what commands write meanwhile counts towards it. */
 static void fetch_pay(struct sh_region *region, struct sh_fetch *fetch)
 {
 	struct sh_replica_read *read = &fetch->read;

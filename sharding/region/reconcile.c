@@ -7,7 +7,7 @@
 
 #define MEMBERS_SPARE 1u
 
-/* Without one more of them the voters still have a majority that answers. */
+/* Returns true if the voters without member `at` still have a responding majority. */
 static bool reconcile_may_go(const struct sh_members *set, uint32_t alive, int at)
 {
 	uint32_t without = set->voters & ~(1u << at);
@@ -89,9 +89,8 @@ static void reconcile_step(
 	}
 }
 
-/* A replica that was removed while it could not be told, and whose other voters do not lead,
- * would look for a leader for ever; one without a vote, or whose log does not name it, never looks
- * for one. It speaks to the node that leads now, as others say, and is told by it. */
+/* A replica that missed its own removal would look for a leader forever, and a learner never looks
+ * for one. So such a replica asks the node that others name as leader whether it was removed. */
 static void reconcile_ask_leader(struct sh_group *group, uint64_t now_ms)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);

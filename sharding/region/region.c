@@ -17,7 +17,7 @@ void sh_region_fail(struct sh_region *region, rt_err err)
 	sh_region_drop(region, "a write to the store failed; its outcome is unknown until restart");
 }
 
-/* Short memory is like a lost message. */
+/* Running out of memory is treated like a lost message. */
 void sh_region_check(struct sh_group *group, rt_err err)
 {
 	struct sh_region *region = group->region;

@@ -4,7 +4,7 @@
 #include "runtime/base/container.h"
 #include "sharding/region/region_core.h"
 
-/* The answer may not leave, and nothing of it must be left when another is made. */
+/* Discards a response that must not be sent, and routes the call again. */
 static void host_withdraw(struct ac_host *host, struct ac_call *call)
 {
 	ac_call_rewind(call);
@@ -51,8 +51,8 @@ static void host_answered(struct ac_host *host, struct ac_call *call)
 	region->options.host.answered(host, call);
 }
 
-/* An answer that rests on what this node knows may leave only if nobody else can have led by the
- * time it was made: the clock is read again, since a node may have been stopped in between. */
+/* A response from local state may be sent only if no other node can have led when it was made. The
+ * clock is read again, because the process may have been suspended in between. */
 static bool host_confirm(struct ac_host *host, struct ac_shard *shard, struct ac_call *call)
 {
 	struct sh_region *region = (struct sh_region *)(void *)host;

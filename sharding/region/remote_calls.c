@@ -62,7 +62,7 @@ static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const
 	return call;
 }
 
-/* False: why not is its answer. */
+/* Returns false, with the error set as the response, if the call is rejected. */
 static bool remote_check(const struct sh_region *region, struct ac_call *call)
 {
 	if (region->remote_count > REMOTE_MAX) {

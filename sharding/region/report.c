@@ -139,8 +139,8 @@ struct report_buffer {
 	} * entries;
 };
 
-/* The members as committed: a change that is not yet may never be, and a node that is to go must
- * not leave before. */
+/* Reports the committed members. An uncommitted change may never take effect, and a draining node
+ * must not leave before it does. */
 static void report_describe_members(const struct sh_raft *raft, struct report_entry *entry)
 {
 	Troupe__Cluster__ReplicaReport *out = &entry->replica;

@@ -224,8 +224,7 @@ bool sh_socket_probe(const char *url, char *why, size_t capacity)
 	return code != 0;
 }
 
-/* A path that is in use although nobody listens there was left by a process that was killed. It is
- * taken over. */
+/* Takes over a socket path on which no process listens, since a killed process left it behind. */
 static bool take_path(int fd, const struct sh_address *place)
 {
 	const struct sockaddr *address = (const struct sockaddr *)&place->address;

@@ -66,8 +66,8 @@ static bool inbound_is_known(const struct sh_inbound *inbound)
 	return false;
 }
 
-/* The oldest connection that has not finished its handshake makes room: honest nodes need an instant
- * for it. Those from their addresses go last. */
+/* Evicts the oldest connection that has not finished its handshake, which real nodes do in an
+ * instant. Connections from the addresses of known nodes are evicted last. */
 static void inbound_make_room(struct sh_transport *transport)
 {
 	struct sh_inbound *oldest = NULL;
@@ -289,7 +289,8 @@ static void accept_read_hello(struct sh_inbound *inbound, uint64_t now)
 	}
 }
 
-/* Of a plain caller a strict node hears the hello too, so that it can be told why it is refused. */
+/* A node that requires TLS still reads a plain caller's hello, so that it can say why it
+ * refuses. */
 static void accept_first_byte(struct sh_inbound *inbound)
 {
 	uint8_t first = 0;
@@ -307,7 +308,7 @@ static void accept_first_byte(struct sh_inbound *inbound)
 		inbound_reject(inbound, "too many TLS handshakes at a time");
 		return;
 	}
-	/* A welcome is not to wait until the last words of TLS are acknowledged. */
+	/* The welcome must not wait until the last TLS handshake message is acknowledged. */
 	(void)setsockopt(inbound->watch.fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
 	inbound->state = SH_INBOUND_TLS;
 	inbound->watch.tls =

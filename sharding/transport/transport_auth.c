@@ -10,7 +10,8 @@
 
 #define REASON_BYTES 512u
 
-/* So that a hello is of no use as a welcome. */
+/* Each kind of message is signed for its own purpose, so a hello cannot be replayed as a
+ * welcome. */
 static const char *const purposes[] = {[SH_HELLO] = "troupe node hello",
 	[SH_WELCOME] = "troupe node welcome",
 	[SH_REFUSAL] = "troupe node refusal"};
@@ -66,7 +67,8 @@ rt_err sh_auth_recv(struct sh_watch *watch, uint8_t *buffer, size_t *have, struc
 	return err;
 }
 
-/* Where it can be found: a node that serves no clients yet names no URL for them. */
+/* Returns a URL that identifies the node in a message. A node that serves no clients yet has no
+ * client URL. */
 static const char *auth_place_of(const struct sh_identity *who)
 {
 	if (who->rpc != NULL && who->rpc[0] != '\0') {

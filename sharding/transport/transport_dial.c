@@ -12,7 +12,7 @@
 #include "sharding/transport/socket.h"
 #include "sharding/transport/transport_core.h"
 
-/* ---- a try ---- */
+/* ---- one attempt to connect ---- */
 
 void sh_outbound_close(struct sh_outbound *outbound)
 {
@@ -43,7 +43,8 @@ void sh_outbound_retry_now(struct sh_outbound *outbound)
 	outbound->backoff = retry_ms(outbound);
 }
 
-/* since: when the try began; one that ran into its time limit has waited already. */
+/* Schedules the next attempt, counted from `since`, so that an attempt which timed out does not
+ * wait again. */
 static void outbound_later(struct sh_outbound *outbound, uint64_t since)
 {
 	uint64_t most = SH_RETRY_TIMES * retry_ms(outbound);
@@ -51,11 +52,12 @@ static void outbound_later(struct sh_outbound *outbound, uint64_t since)
 	outbound->backoff = outbound->backoff * 2 < most ? outbound->backoff * 2 : most;
 }
 
-/* Ends a try or a connection. Only the RAFT lane shows whether a node lives, so the others close
- * with it. */
+/* Ends an attempt or a connection. Only the RAFT lane shows whether a node is alive, so the other
+ * lanes close with it. */
 static void outbound_fail(struct sh_outbound *outbound, const char *why, uint64_t now)
 {
-	char said[SH_REFUSAL_MAX + 1]; /* The words may be those of the stream, which goes. */
+	char said[SH_REFUSAL_MAX +
+		  1]; /* `why` may belong to the TLS stream, which is about to be freed. */
 	(void)snprintf(said, sizeof(said), "%s", why);
 	struct sh_remote *remote = outbound->remote;
 	bool opened = outbound->state == SH_DIAL_OPEN;
@@ -99,7 +101,7 @@ static void dial_tls_failed(struct sh_outbound *outbound, const char *why, uint6
 	remote->transport->changed = true;
 }
 
-/* Whoever has the node's address now can refuse, and say that this one has left. */
+/* Any process at the node's address can send a refusal, so only a proven identity is believed. */
 static void dial_refused(
 	struct sh_outbound *outbound, const struct sh_handshake *refusal, uint64_t now)
 {
@@ -116,7 +118,7 @@ static void dial_refused(
 	outbound_fail(outbound, refusal->text, now);
 }
 
-/* The socket of the next step of the try. */
+/* Replaces the socket by that of the attempt's next step. */
 static bool outbound_wait_for(struct sh_outbound *outbound, int fd, enum sh_dial_state state,
 	uint32_t events, uint64_t deadline)
 {
@@ -279,7 +281,7 @@ static void outbound_answered(struct sh_outbound *outbound, uint64_t now)
 	}
 }
 
-/* ---- a connection that stands ---- */
+/* ---- an open connection ---- */
 
 static void outbound_watch(struct sh_outbound *outbound, uint64_t now)
 {

@@ -87,7 +87,7 @@ void sh_frame_release(struct sh_frame *frame)
 	sh_inbound_release(inbound);
 }
 
-/* ---- a connection that stands ---- */
+/* ---- an open connection ---- */
 
 static void inbound_broken(struct sh_inbound *inbound, const char *why)
 {
@@ -185,7 +185,7 @@ static bool pause_full(struct sh_inbound *inbound)
 	return paused;
 }
 
-/* *more: it filled all its room. */
+/* Sets *more if the read filled its buffers, so that more may be waiting. */
 static ssize_t read_some(struct sh_inbound *inbound, bool *more, const char **why)
 {
 	struct iovec iov[2];
@@ -204,7 +204,7 @@ static ssize_t read_some(struct sh_inbound *inbound, bool *more, const char **wh
 	return got;
 }
 
-/* NULL: all is well; else why the connection is over. */
+/* Returns NULL, or why the connection has ended. */
 static const char *inbound_read(struct sh_inbound *inbound, uint64_t now, bool *more)
 {
 	bool pinged = false;

@@ -244,7 +244,8 @@ void sh_outbound_ping(struct sh_outbound *outbound)
 	}
 }
 
-/* It stops waiting for room before it writes: afterwards another thread may have begun to send. */
+/* Stops polling for EPOLLOUT before it writes, because afterwards another thread may have begun to
+ * send. */
 void sh_outbound_writable(struct sh_outbound *outbound)
 {
 	uv_mutex_lock(&outbound->lock);
