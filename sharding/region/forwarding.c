@@ -110,8 +110,7 @@ void sh_forwards_lost(struct sh_region *region, uint64_t node)
 	}
 }
 
-/* Ends a forwarded call that will get no response. A read may be retried; a command's outcome is
- * unknown. */
+/* No answer will come. A read may be retried, but a command's outcome is unknown. */
 static void forwards_give_up(
 	struct sh_region *region, uint32_t place, uint32_t code, const char *why)
 {

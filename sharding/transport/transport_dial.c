@@ -56,8 +56,8 @@ static void outbound_later(struct sh_outbound *outbound, uint64_t since)
  * lanes close with it. */
 static void outbound_fail(struct sh_outbound *outbound, const char *why, uint64_t now)
 {
-	char said[SH_REFUSAL_MAX +
-		  1]; /* `why` may belong to the TLS stream, which is about to be freed. */
+	/* `why` may belong to the TLS stream, which is freed below. */
+	char said[SH_REFUSAL_MAX + 1];
 	(void)snprintf(said, sizeof(said), "%s", why);
 	struct sh_remote *remote = outbound->remote;
 	bool opened = outbound->state == SH_DIAL_OPEN;
