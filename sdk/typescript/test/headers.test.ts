@@ -6,10 +6,10 @@ import { given } from "troupe/testing";
 import { alarm } from "./alarm.js";
 
 test("headers follow the rules of all languages", () => {
-  const text = readFileSync(process.env.HEADER_CASES ?? "tests/fixtures/effect_headers.json", "utf8");
+  const text = readFileSync(process.env.HEADER_CASES ?? "tests/fixtures/effect_headers.json").toString();
   for (const { name, value, valid } of JSON.parse(text) as { name: string; value: string; valid: boolean }[]) {
     const make = () => given(alarm).andEffect({ url: "https://mail.example/send", headers: { [name]: value } });
     if (valid) make();
-    else assert.throws(make, { message: /header/ }, `${name}: ${value}`);
+    else assert.throws(make, { message: /header/ });
   }
 });
