@@ -51,6 +51,13 @@ static inline json_int_t cmd_number_of(const json_t *object, const char *name)
 	return json_integer_value(json_object_get(object, name));
 }
 
+/* Like cmd_number_of, for a member that cannot be negative. Returns 0 if it is. */
+static inline uint64_t cmd_count_of(const json_t *object, const char *name)
+{
+	const json_int_t value = cmd_number_of(object, name);
+	return value > 0 ? (uint64_t)value : 0;
+}
+
 /* Returns true if the named member of a JSON object is the value true. */
 static inline bool cmd_flag_of(const json_t *object, const char *name)
 {

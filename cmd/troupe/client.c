@@ -10,7 +10,6 @@
 #include "cmd/troupe/terminal.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
-#include "runtime/base/assert.h"
 
 #define NAMES_MAX 256u
 
@@ -23,8 +22,7 @@ struct troupe_client *tr_client_open(const struct tr_options *options)
 	if (client == NULL) {
 		const char *set =
 			getenv("TROUPE_URL"); /* NOLINT(concurrency-mt-unsafe): read only */
-		fprintf(stderr, "troupe: %s: %s\n", options->url == set ? "TROUPE_URL" : "--url",
-			error);
+		tr_terminal_error("%s: %s", options->url == set ? "TROUPE_URL" : "--url", error);
 	} else {
 		/* NOLINTNEXTLINE(concurrency-mt-unsafe): read only */
 		(void)troupe_client_trace(client, getenv("TRACEPARENT"));
@@ -32,18 +30,30 @@ struct troupe_client *tr_client_open(const struct tr_options *options)
 	return client;
 }
 
-bool tr_entity_of(const char *word, char **out_type, const char **out_id)
+bool tr_entity_of(const char *word, struct tr_entity *out)
 {
 	const char *slash = strchr(word, '/');
 	if (slash == NULL || slash == word || slash[1] == '\0') {
-		tr_terminal_error("expected TYPE/ID such as account/alice, found \"%s\"", word);
-		return false;
+		return TR_FAIL(false, "expected TYPE/ID such as account/alice, found \"%s\"", word);
 	}
-	char *copy = RT_MUST(strdup(word));
-	copy[slash - word] = '\0';
-	*out_type = copy;
-	*out_id = copy + (slash - word) + 1;
+	snprintf(out->type, sizeof(out->type), "%.*s", (int)(slash - word), word);
+	out->id = slash + 1;
 	return true;
+}
+
+const struct troupe_call tr_status_call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
+
+struct troupe_call tr_json_call(enum troupe_kind kind, const char *type, const char *id,
+	const char *name, struct rt_bytes json)
+{
+	return (struct troupe_call){.kind = kind,
+		.type = type,
+		.id = id,
+		.name = name,
+		.payload = json.data,
+		.payload_size = json.size,
+		.json = true,
+		.expected = -1};
 }
 
 enum tr_exit tr_exit_of_store(rt_err err)
@@ -81,59 +91,41 @@ enum tr_exit tr_exit_of(int code)
 	}
 }
 
-static void cli_call_collect(const char **names, size_t *count, const char *name)
-{
-	if (*count + 1 < NAMES_MAX) {
-		names[(*count)++] = name;
-		names[*count] = NULL;
-	}
-}
-
-/* Nothing when the word itself is known: then it is not the word that is wrong. */
-static const char *nearest_other(const char *word, const char *const *names)
-{
-	const char *near = cmd_suggest(word, names);
-	return near != NULL && strcmp(near, word) == 0 ? NULL : near;
-}
-
+/* Returns the known name that is nearest to the call's type or, if that type exists, to the call's
+ * command or query. Returns NULL if no name is near, or if the call's names are all known. */
 static const char *nearest_in(const Troupe__TypeList *list, const struct troupe_call *call)
 {
-	const char *names[NAMES_MAX] = {NULL};
-	size_t count = 0;
+	const char *names[NAMES_MAX + 1] = {NULL};
+	const char *word = call->type;
 	const Troupe__AggregateType *known = NULL;
 	for (size_t i = 0; i < list->n_types; i++) {
-		cli_call_collect(names, &count, list->types[i]->name);
-		if (strcmp(list->types[i]->name, call->type) == 0) {
-			known = list->types[i];
+		known = strcmp(list->types[i]->name, call->type) == 0 ? list->types[i] : known;
+	}
+	for (size_t i = 0; known == NULL && i < list->n_types && i < NAMES_MAX; i++) {
+		names[i] = list->types[i]->name;
+	}
+	if (known != NULL && call->name != NULL) {
+		const bool query = call->kind == TROUPE_QUERY;
+		const size_t count = query ? known->n_queries : known->n_commands;
+		for (size_t i = 0; i < count && i < NAMES_MAX; i++) {
+			names[i] = (query ? known->queries : known->commands)[i]->name;
 		}
+		word = call->name;
 	}
-	if (known == NULL) {
-		return nearest_other(call->type, names);
-	}
-	count = 0;
-	names[0] = NULL;
-	if (call->name == NULL) {
-		return NULL;
-	}
-	size_t all = call->kind == TROUPE_QUERY ? known->n_queries : known->n_commands;
-	for (size_t i = 0; i < all; i++) {
-		cli_call_collect(names, &count,
-			(call->kind == TROUPE_QUERY ? known->queries : known->commands)[i]->name);
-	}
-	return nearest_other(call->name, names);
+	const char *near = cmd_suggest(word, names);
+	return near != NULL && strcmp(near, word) != 0 ? near : NULL;
 }
 
-/* "; did you mean ...?" for the part of the call that the node does not know, else "". */
-static void cli_call_suggest(const struct tr_options *options, struct troupe_client *client,
-	const struct troupe_call *call, char *out, size_t capacity)
+/* Writes "; did you mean ...?" for the part of the call that the node does not know, if a known
+ * name is similar. */
+static void cli_call_suggest(
+	struct troupe_client *client, const struct troupe_call *call, char *out, size_t capacity)
 {
-	const struct troupe_call types = {
-		.kind = TROUPE_TYPES, .expected = -1, .timeout_ms = (uint32_t)options->timeout_ms};
+	const struct troupe_call types = {.kind = TROUPE_TYPES, .expected = -1};
 	struct troupe_answer answer;
-	out[0] = '\0';
 	if (troupe_client_call(client, &types, &answer) == TROUPE_OK) {
-		Troupe__TypeList *list = pr_validate_unpack(&troupe__type_list__descriptor, NULL,
-			rt_bytes_of(answer.payload, answer.payload_size));
+		Troupe__TypeList *list = pr_validate_unpack(
+			&troupe__type_list__descriptor, NULL, tr_payload(&answer));
 		const char *near = list != NULL ? nearest_in(list, call) : NULL;
 		if (near != NULL) {
 			snprintf(out, capacity, "; did you mean %s?", near);
@@ -147,7 +139,7 @@ void tr_client_denied(int code, const char *why)
 {
 	tr_terminal_error("%s: %s", troupe_code_name(code), why);
 	if (strstr(why, "tls+tcp://") == NULL) { /* else it is the URL that is wrong */
-		fprintf(stderr, "troupe: %s\n", tr_endpoint_advice(code));
+		tr_terminal_error("%s", tr_endpoint_advice(code));
 	}
 }
 
@@ -161,8 +153,7 @@ static void cli_call_explain(const struct tr_options *options, struct troupe_cli
 		return;
 	}
 	if (answer->code == TROUPE_E_CONNECT) {
-		fprintf(stderr,
-			"troupe: no node answered at %s within %g s; is trouped running there?\n",
+		tr_terminal_error("no node answered at %s within %g s; is trouped running there?",
 			options->url, (double)options->timeout_ms / 1000);
 		return;
 	}
@@ -171,7 +162,7 @@ static void cli_call_explain(const struct tr_options *options, struct troupe_cli
 		return;
 	}
 	if (answer->code == TROUPE_NOT_FOUND && call->kind <= TROUPE_TYPES && call->type != NULL) {
-		cli_call_suggest(options, client, call, hint, sizeof(hint));
+		cli_call_suggest(client, call, hint, sizeof(hint));
 	}
 	char name[40];
 	snprintf(name, sizeof(name), "%s", troupe_code_name(answer->code));
@@ -194,7 +185,7 @@ enum tr_exit tr_client_report(const struct tr_options *options, struct troupe_cl
 enum tr_exit tr_client_call(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, struct troupe_answer *out)
 {
-	out->code = troupe_client_call(client, call, out);
+	(void)troupe_client_call(client, call, out);
 	return tr_client_report(options, client, call, out);
 }
 
@@ -211,28 +202,53 @@ enum tr_exit tr_client_call_once(
 	return code;
 }
 
+json_t *tr_client_try(const struct tr_options *options, const struct troupe_call *call)
+{
+	struct troupe_answer answer = {0};
+	struct troupe_client *client = tr_client_open(options);
+	json_t *json = NULL;
+	if (client != NULL && troupe_client_call(client, call, &answer) == TROUPE_OK) {
+		json = json_loadb(answer.payload, answer.payload_size, 0, NULL);
+	}
+	troupe_answer_free(&answer);
+	troupe_client_close(client);
+	return json;
+}
+
+enum tr_exit tr_client_malformed(void)
+{
+	return TR_FAIL(TR_UNAVAILABLE, "the node's response is malformed; check that troupe and "
+				       "trouped have the same version");
+}
+
 enum tr_exit tr_check_after(const struct tr_options *options, const struct troupe_answer *answer)
 {
 	if (options->after.shard < 0 || options->after.shard == (int64_t)answer->shard) {
 		return TR_DONE;
 	}
-	fprintf(stderr, "troupe: --after: %s is in shard %u, not in %" PRId64 "\n",
+	return TR_FAIL(TR_USAGE, "--after: %s is in shard %u, not in %" PRId64 "",
 		options->words[0], answer->shard, options->after.shard);
-	return TR_USAGE;
 }
 
 bool tr_print_text(struct pr_buffer *text)
 {
 	bool written = text->size == 0 || fwrite(text->data, 1, text->size, stdout) == text->size;
 	bool good = !text->failed && written && fflush(stdout) == 0;
-	text->size = 0;
+	pr_buffer_clear(text);
 	return good;
 }
 
 bool tr_print_line(struct pr_buffer *line)
 {
 	pr_buffer_str(line, "\n");
-	return !line->failed && tr_print_text(line);
+	line->size = line->failed ? 0 : line->size; /* An incomplete line is not printed. */
+	return tr_print_text(line);
+}
+
+void tr_add_json_string(struct pr_buffer *line, const char *before, const char *text)
+{
+	pr_buffer_str(line, before);
+	pr_buffer_json_string(line, rt_bytes_str(text));
 }
 
 void tr_print_payload(const struct troupe_answer *answer)

@@ -8,19 +8,38 @@
 #ifndef CMD_TROUPE_CLIENT_H
 #define CMD_TROUPE_CLIENT_H
 
+#include <jansson.h>
 #include <troupe/client.h>
 
 #include "cmd/troupe/options.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/event_page.h"
 #include "proto/json.h"
+#include "proto/wire.h"
 
 /* Opens a client for options->url. Prints the reason on standard error and returns NULL on
  * failure. */
 struct troupe_client *tr_client_open(const struct tr_options *options);
 
-/* Splits TYPE/ID. The caller frees *out_type; *out_id points into the same allocation. Prints an
- * error and returns false if the word has another form. */
-bool tr_entity_of(const char *word, char **out_type, const char **out_id);
+struct tr_entity {
+	/* A longer type is truncated, and is then still rejected as too long. */
+	char type[2 * PR_TYPE_MAX];
+	const char *id; /* points into the word that was parsed */
+};
+/* Splits TYPE/ID. Prints an error and returns false if the word has another form. */
+bool tr_entity_of(const char *word, struct tr_entity *out);
+
+/* Builds a call whose payload and response are JSON. It borrows all arguments. `type`, `id` and
+ * `name` may be NULL if the kind of call has none. */
+struct troupe_call tr_json_call(enum troupe_kind kind, const char *type, const char *id,
+	const char *name, struct rt_bytes json);
+/* The call that fetches a node's status. */
+extern const struct troupe_call tr_status_call;
+
+static inline struct rt_bytes tr_payload(const struct troupe_answer *answer)
+{
+	return rt_bytes_of(answer->payload, answer->payload_size);
+}
 
 /* Makes a call and returns the exit code for its response. Prints the error on standard error
  * unless the response is OK, a refusal or a conflict. The caller always frees *out. */
@@ -29,10 +48,15 @@ enum tr_exit tr_client_call(const struct tr_options *options, struct troupe_clie
 /* Like tr_client_call, but opens and closes a client for this one call. */
 enum tr_exit tr_client_call_once(const struct tr_options *options, const struct troupe_call *call,
 	struct troupe_answer *out);
+/* Makes one call whose failure is acceptable. Returns the parsed JSON response, which the caller
+ * releases, or NULL without reporting the failed call. */
+json_t *tr_client_try(const struct tr_options *options, const struct troupe_call *call);
 /* Prints the error and returns the exit code as tr_client_call does, for a response that has
  * already arrived. */
 enum tr_exit tr_client_report(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, const struct troupe_answer *answer);
+/* Reports a malformed response, and returns TR_UNAVAILABLE. */
+enum tr_exit tr_client_malformed(void);
 /* Prints why the node rejected the token, and what the user can do about it. */
 void tr_client_denied(int code, const char *why);
 /* Returns the exit code for the code of a response. */
@@ -59,11 +83,13 @@ typedef void tr_event_fn(
 enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
 	uint64_t from_seq, tr_event_fn *add);
 
-/* Prints the text on standard output and empties it. Returns false if the write fails, for example
+/* Prints the text on standard output and frees it. Returns false if the write fails, for example
  * because the pipe is closed. */
 bool tr_print_text(struct pr_buffer *text);
 /* Like tr_print_text, but adds a newline. */
 bool tr_print_line(struct pr_buffer *line);
+/* Appends `before` as it is, and then `text` as a quoted JSON string. */
+void tr_add_json_string(struct pr_buffer *line, const char *before, const char *text);
 /* Prints the payload of a response on standard output, followed by a newline. */
 void tr_print_payload(const struct troupe_answer *answer);
 

@@ -69,7 +69,7 @@ const struct tr_command tr_commands[] = {
 	{"types", "", "list the aggregate types", "Prints one line per type.\n", 0, 0,
 		TR_FLAG_CLIENT, tr_types},
 	{"describe", "TYPE", "show a type's commands, queries, events and their fields",
-		"  troupe describe account\n", 1, 1, TR_FLAG_CLIENT, tr_describe},
+		"  troupe describe account\n", 1, 1, TR_FLAG_CLIENT, tr_types},
 	{"release list", "", "list the releases of the types that workers run",
 		"A release is one version of the program that implements a type. The newest is\n"
 		"listed first. WORKERS are the workers connected to the node that you call, and\n"
@@ -185,37 +185,35 @@ const struct tr_command tr_commands[] = {
 		"and errors. Lists the projections of all workers, and those inside the node\n"
 		"that you call.\n"
 		"  troupe projection list --watch\n",
-		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_projection_list},
+		0, 0, TR_FLAG_CLIENT | TR_FLAG_WATCH | TR_FLAG_JSON, tr_projection},
 	{"projection status", "NAME", "show the details of a projection", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WATCH | TR_FLAG_JSON,
-		tr_projection_status},
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WATCH | TR_FLAG_JSON, tr_projection},
 	{"projection pause", "NAME", "stop applying events until the projection is resumed",
 		"The view still answers queries. The projection stays paused across restarts.\n", 1,
-		1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
+		1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"projection resume", "NAME", "resume a paused or stopped projection", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"projection reset", "NAME", "move a projection to another position in the feed",
 		"A reset to the beginning empties the tables first, unless --keep is given.\n"
 		"Queries then see the tables fill again; projection rebuild avoids that by\n"
 		"filling new tables beside the old ones.\n"
 		"  troupe projection reset account_list --to beginning\n"
 		"  troupe projection reset account_list --to 2026-11-29T12:00:00Z\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESET | TR_FLAG_JSON, tr_projection_reset},
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESET | TR_FLAG_JSON, tr_projection},
 	{"projection skip", "NAME", "park the event that stopped a projection, and continue", "", 1,
-		1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
+		1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"projection parked", "NAME", "list the events that could not be applied (dead letters)",
 		"Shows each event with its position, its attempts and the error.\n", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_LIMIT | TR_FLAG_JSON,
-		tr_projection_parked},
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_LIMIT | TR_FLAG_JSON, tr_projection},
 	{"projection redrive", "NAME [EVENT]", "retry parked events now, one or all",
 		"EVENT is SHARD:OFFSET or SHARD:OFFSET:INDEX. Events that fail again stay\n"
 		"parked.\n"
 		"  troupe projection redrive account_list 12:345\n",
 		1, 2, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_ALL | TR_FLAG_JSON,
-		tr_projection_redrive},
+		tr_projection},
 	{"projection drop", "NAME [EVENT]", "discard parked events, one or --all",
 		"The projection never applies them. They stay in the event log.\n", 1, 2,
-		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection_drop},
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection},
 	{"projection rebuild", "NAME", "build a new view from all events, then switch to it",
 		"The old view answers queries until the new one has caught up, and is kept for\n"
 		"swap-back. Interrupting --wait does not stop the rebuild.\n"
@@ -223,15 +221,15 @@ const struct tr_command tr_commands[] = {
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_WAIT | TR_FLAG_JSON,
 		tr_projection_rebuild},
 	{"projection abort", "NAME", "cancel a rebuild and keep the current view", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_control},
+		TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"projection swap-back", "NAME", "switch back to the view from before the last rebuild", "",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_projection_control},
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_projection},
 	{"projection drop-old", "NAME", "delete the view from before the last rebuild",
 		"Also deletes what an aborted rebuild left. swap-back is no longer possible\n"
 		"afterwards.\n"
 		"--all also deletes the views that other clusters, such as trial restores, have\n"
 		"built in the same database, if those clusters are not running.\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection_drop_old},
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_ALL | TR_FLAG_JSON, tr_projection},
 	{"projection take-over", "NAME", "replace the view of a cluster that is permanently lost",
 		"After a restore, the database still holds the lost cluster's view. This command\n"
 		"replaces it with this cluster's view. It is refused while the other cluster\n"
@@ -242,7 +240,7 @@ const struct tr_command tr_commands[] = {
 	{"projection remove", "NAME", "unregister a projection that no worker runs any more",
 		"Its tables stay in their database. A worker that has the projection registers\n"
 		"it again.\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection_remove},
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_DATABASE | TR_FLAG_JSON, tr_projection},
 	{"process list", "", "list the process managers with their state",
 		"Lists the process managers of all workers, and those inside the node that you\n"
 		"call, for the shards that it leads.\n",
@@ -284,32 +282,32 @@ const struct tr_command tr_commands[] = {
 		"An existing schedule of that name is replaced. It stays paused if it was\n"
 		"paused, and keeps a run that is already due.\n"
 		"  troupe schedule add close-day 'daily 02:30 Europe/Berlin' report/daily Close\n",
-		4, 5, TR_FLAG_CLIENT | TR_FLAG_SCHEDULE | TR_FLAG_JSON, tr_schedule_add},
+		4, 5, TR_FLAG_CLIENT | TR_FLAG_SCHEDULE | TR_FLAG_JSON, tr_timers},
 	{"schedule list", "", "list the schedules, and when each fires next", "Times are UTC.\n", 0,
-		0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_list},
+		0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
 	{"schedule next", "NAME", "show the next times at which a schedule fires",
 		"Shows each time in UTC and in the rule's time zone.\n", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_TIMES | TR_FLAG_JSON, tr_schedule_next},
+		TR_FLAG_CLIENT | TR_FLAG_TIMES | TR_FLAG_JSON, tr_timers},
 	{"schedule pause", "NAME", "pause a schedule until it is resumed", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_control},
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
 	{"schedule resume", "NAME", "resume a schedule at its next time from now", "", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_control},
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
 	{"schedule run", "NAME", "send the command of a schedule now",
 		"This also works for a paused schedule, and does not change its next time.\n", 1, 1,
-		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_schedule_control},
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_timers},
 	{"schedule remove", "NAME", "remove a schedule", "", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
-		tr_schedule_control},
+		tr_timers},
 	{"effects list", "[TYPE/ID]", "list the outgoing HTTP requests that are pending or parked",
 		"Lists the oldest first, each with the error of its last attempt. Times are UTC.\n"
 		"  troupe effects list --parked --to api.mail.example:443\n",
-		0, 1, TR_FLAG_CLIENT | TR_FLAG_EFFECTS | TR_FLAG_JSON, tr_effects_list},
+		0, 1, TR_FLAG_CLIENT | TR_FLAG_EFFECTS | TR_FLAG_JSON, tr_timers},
 	{"effects retry", "[KEY]", "retry parked effects: one, --to or --all",
 		"Each effect keeps its idempotency key. Its limits on attempts and time start\n"
 		"again.\n",
-		0, 1, TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_control},
+		0, 1, TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_timers},
 	{"effects drop", "[KEY]", "discard parked effects: one, --to or --all",
 		"With KEY, a pending effect can be discarded too.\n", 0, 1,
-		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_effects_control},
+		TR_FLAG_CLIENT | TR_FLAG_PARKED | TR_FLAG_JSON, tr_timers},
 	{"load ssim", "FILE", "load an airline's schedule into the flight example",
 		"FILE is a schedule in IATA's SSIM format, chapter 7. All files may be\n"
 		"compressed with gzip. Errors are reported line by line, and then nothing is\n"

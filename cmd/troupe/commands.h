@@ -14,8 +14,8 @@ enum tr_exit tr_state(const struct tr_options *options);
 enum tr_exit tr_feed(const struct tr_options *options);
 enum tr_exit tr_view(const struct tr_options *options);
 enum tr_exit tr_queue(const struct tr_options *options);
+/* Runs `types` or `describe`. */
 enum tr_exit tr_types(const struct tr_options *options);
-enum tr_exit tr_describe(const struct tr_options *options);
 enum tr_exit tr_release_list(const struct tr_options *options);
 enum tr_exit tr_release_drop(const struct tr_options *options);
 enum tr_exit tr_status(const struct tr_options *options);
@@ -56,29 +56,13 @@ enum tr_exit tr_cluster_recover(const struct tr_options *options);
 enum tr_exit tr_cluster_up(const struct tr_options *options);
 
 /* ---- timers/ ---- */
+/* Runs `timers`, and all subcommands of `schedule` and `effects`. */
 enum tr_exit tr_timers(const struct tr_options *options);
-enum tr_exit tr_schedule_add(const struct tr_options *options);
-enum tr_exit tr_schedule_list(const struct tr_options *options);
-enum tr_exit tr_schedule_next(const struct tr_options *options);
-/* Runs `schedule` pause, resume, run or remove. */
-enum tr_exit tr_schedule_control(const struct tr_options *options);
-enum tr_exit tr_effects_list(const struct tr_options *options);
-/* Runs `effects` retry or drop. */
-enum tr_exit tr_effects_control(const struct tr_options *options);
 
 /* ---- projection/ ---- */
-enum tr_exit tr_projection_list(const struct tr_options *options);
-enum tr_exit tr_projection_status(const struct tr_options *options);
+/* Runs `projection` rebuild or take-over. */
 enum tr_exit tr_projection_rebuild(const struct tr_options *options);
-
-enum tr_exit tr_projection_drop_old(const struct tr_options *options);
-/* Runs `projection` pause, resume, skip, abort or swap-back, as the command's second word says. */
-enum tr_exit tr_projection_control(const struct tr_options *options);
-enum tr_exit tr_projection_reset(const struct tr_options *options);
-enum tr_exit tr_projection_remove(const struct tr_options *options);
-
-enum tr_exit tr_projection_parked(const struct tr_options *options);
-enum tr_exit tr_projection_redrive(const struct tr_options *options);
-enum tr_exit tr_projection_drop(const struct tr_options *options);
+/* Runs any subcommand of `projection` as a single call, and prints the response. */
+enum tr_exit tr_projection(const struct tr_options *options);
 
 #endif

@@ -8,10 +8,23 @@
 #include "cmd/troupe/flags.h"
 #include "runtime/base/duration.h"
 #include "runtime/base/instant.h"
+#include "runtime/base/scan.h"
 
 static rt_err not_a(const char *what, const char *value, struct rt_errinfo *info)
 {
-	return rt_errinfo_set(info, RT_E_INVAL, "expected %s, found \"%.60s\"", what, value);
+	return rt_scan_expected(what, rt_bytes_str(value), info);
+}
+
+/* Parses two numbers with `separator` between them, such as 12:345. */
+static bool parse_pair(const char *text, char separator, uint64_t *out_first, uint64_t *out_second)
+{
+	char first[24];
+	const char *middle = strchr(text, separator);
+	if (middle == NULL || middle - text >= (ptrdiff_t)sizeof(first)) {
+		return false;
+	}
+	snprintf(first, sizeof(first), "%.*s", (int)(middle - text), text);
+	return cmd_text_number(first, out_first) && cmd_text_number(middle + 1, out_second);
 }
 
 static rt_err set_number(uint64_t *field, const char *value, struct rt_errinfo *info)
@@ -37,19 +50,13 @@ static rt_err set_duration(
 
 static rt_err set_position(struct tr_after *field, const char *value, struct rt_errinfo *info)
 {
-	const char *colon = strchr(value, ':');
-	char shard[24] = "0";
-	uint64_t number = 0;
-	if (colon != NULL) {
-		snprintf(shard, sizeof(shard), "%.*s", (int)(colon - value), value);
-	}
-	if (!cmd_text_number(shard, &number) || number > UINT32_MAX ||
-		(colon != NULL && colon - value >= (ptrdiff_t)sizeof(shard)) ||
-		!cmd_text_number(colon != NULL ? colon + 1 : value, &field->offset) ||
+	uint64_t shard = 0;
+	const bool has_shard = parse_pair(value, ':', &shard, &field->offset);
+	if (!(has_shard || cmd_text_number(value, &field->offset)) || shard > UINT32_MAX ||
 		field->offset == 0) {
 		return not_a("SHARD:OFFSET or OFFSET", value, info);
 	}
-	field->shard = colon != NULL ? (int64_t)number : -1;
+	field->shard = has_shard ? (int64_t)shard : -1;
 	return RT_OK;
 }
 
@@ -69,15 +76,8 @@ static rt_err set_moment(struct tr_at *field, const char *value, struct rt_errin
 
 static rt_err set_part(struct tr_part *field, const char *value, struct rt_errinfo *info)
 {
-	const char *slash = strchr(value, '/');
-	char index[24] = "";
-	uint64_t k = 0;
-	uint64_t n = 0;
-	if (slash != NULL && slash - value < (ptrdiff_t)sizeof(index)) {
-		snprintf(index, sizeof(index), "%.*s", (int)(slash - value), value);
-	}
-	if (!cmd_text_number(index, &k) || !cmd_text_number(slash + 1, &n) || k >= n ||
-		n > UINT32_MAX) {
+	uint64_t k = 0, n = 0;
+	if (!parse_pair(value, '/', &k, &n) || k >= n || n > UINT32_MAX) {
 		return not_a("K/N with K less than N", value, info);
 	}
 	*field = (struct tr_part){(uint32_t)k, (uint32_t)n};

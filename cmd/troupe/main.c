@@ -61,7 +61,7 @@ static enum tr_exit cli_run(struct tr_options *options)
 	return cli_help(options);
 }
 
-/* A script that was saved with the line ends of Windows puts half of one behind its last word. */
+/* Removes the carriage return that a script with Windows line ends leaves after its last word. */
 static void cut_line_end(char *word)
 {
 	size_t size = strlen(word);
@@ -75,7 +75,7 @@ int main(int argc, char **argv)
 	for (int i = 1; i < argc; i++) {
 		cut_line_end(argv[i]);
 	}
-	signal(SIGPIPE, SIG_IGN); /* a node that goes away is an answer, not our end */
+	signal(SIGPIPE, SIG_IGN); /* A closed connection is an error to report. */
 	rt_log_set_level(RT_LOG_WARN);
 	if (argc == 2 && strcmp(argv[1], "--version") == 0) {
 		sh_version_print("troupe");

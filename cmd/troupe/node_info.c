@@ -5,9 +5,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
@@ -17,8 +19,7 @@ static void add_names(
 {
 	pr_buffer_printf(line, ",\"%s\":[", label);
 	for (size_t i = 0; i < count; i++) {
-		pr_buffer_str(line, i > 0 ? "," : "");
-		pr_buffer_json_string(line, rt_bytes_str(types[i]->name));
+		tr_add_json_string(line, i > 0 ? "," : "", types[i]->name);
 	}
 	pr_buffer_str(line, "]");
 }
@@ -28,14 +29,12 @@ static void add_fields(
 {
 	pr_buffer_printf(line, ",\"%s\":{", label);
 	for (size_t i = 0; i < count; i++) {
-		pr_buffer_str(line, i > 0 ? "," : "");
-		pr_buffer_json_string(line, rt_bytes_str(fields[i]->name));
+		tr_add_json_string(line, i > 0 ? "," : "", fields[i]->name);
 		char type[512];
 		snprintf(type, sizeof(type), "%s%s%s%s%s", fields[i]->optional ? "optional " : "",
 			fields[i]->repeated ? "repeated " : "", fields[i]->map ? "map of " : "",
 			fields[i]->type, fields[i]->nullable ? " or null" : "");
-		pr_buffer_str(line, ":");
-		pr_buffer_json_string(line, rt_bytes_str(type));
+		tr_add_json_string(line, ":", type);
 	}
 	pr_buffer_str(line, "}");
 }
@@ -46,8 +45,7 @@ static void add_messages(
 	pr_buffer_printf(line, ",\"%s\":[", label);
 	for (size_t i = 0; i < count; i++) {
 		const Troupe__MessageType *type = types[i];
-		pr_buffer_str(line, i > 0 ? ",{\"name\":" : "{\"name\":");
-		pr_buffer_json_string(line, rt_bytes_str(type->name));
+		tr_add_json_string(line, i > 0 ? ",{\"name\":" : "{\"name\":", type->name);
 		if (type->version > 0) {
 			pr_buffer_printf(line, ",\"version\":%u", type->version);
 		}
@@ -65,8 +63,7 @@ static void print_type(const Troupe__AggregateType *type, bool all)
 	struct pr_buffer line = {0};
 	void (*add)(struct pr_buffer *, const char *, Troupe__MessageType *const *, size_t) =
 		all ? add_messages : add_names;
-	pr_buffer_str(&line, "{\"type\":");
-	pr_buffer_json_string(&line, rt_bytes_str(type->name));
+	tr_add_json_string(&line, "{\"type\":", type->name);
 	if (type->workers) {
 		pr_buffer_printf(&line, ",\"workers\":\"%s\"", type->json ? "json" : "protobuf");
 	}
@@ -75,47 +72,30 @@ static void print_type(const Troupe__AggregateType *type, bool all)
 	add(&line, "events", type->events, type->n_events);
 	pr_buffer_str(&line, "}");
 	tr_print_line(&line);
-	pr_buffer_clear(&line);
-}
-
-static enum tr_exit cli_node_print_types(const struct troupe_answer *answer, bool all)
-{
-	Troupe__TypeList *list = pr_validate_unpack(&troupe__type_list__descriptor, NULL,
-		rt_bytes_of(answer->payload, answer->payload_size));
-	if (list == NULL) {
-		fprintf(stderr, "troupe: the node's answer cannot be read\n");
-		return TR_UNAVAILABLE;
-	}
-	for (size_t i = 0; i < list->n_types; i++) {
-		print_type(list->types[i], all);
-	}
-	troupe__type_list__free_unpacked(list, NULL);
-	return TR_DONE;
-}
-
-static enum tr_exit types_of(const struct tr_options *options, const char *type)
-{
-	const struct troupe_call call = {.kind = TROUPE_TYPES, .type = type, .expected = -1};
-	struct troupe_answer answer;
-	enum tr_exit code = tr_client_call_once(options, &call, &answer);
-	if (code == TR_DONE) {
-		code = cli_node_print_types(&answer, type != NULL);
-	}
-	troupe_answer_free(&answer);
-	return code;
 }
 
 enum tr_exit tr_types(const struct tr_options *options)
 {
-	return types_of(options, NULL);
+	const char *type = options->words[0]; /* NULL for `troupe types` */
+	const struct troupe_call call = {.kind = TROUPE_TYPES, .type = type, .expected = -1};
+	struct troupe_answer answer;
+	Troupe__TypeList *list = NULL;
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
+	if (code == TR_DONE) {
+		list = pr_validate_unpack(
+			&troupe__type_list__descriptor, NULL, tr_payload(&answer));
+		code = list != NULL ? TR_DONE : tr_client_malformed();
+	}
+	for (size_t i = 0; list != NULL && i < list->n_types; i++) {
+		print_type(list->types[i], type != NULL);
+	}
+	troupe__type_list__free_unpacked(list, NULL);
+	troupe_answer_free(&answer);
+	return code;
 }
 
-enum tr_exit tr_describe(const struct tr_options *options)
-{
-	return types_of(options, options->words[0]);
-}
-
-/* The command behind the last colon gets a line of its own, so that it can be pasted. */
+/* Appends an alert. The command after its last colon gets a line of its own, so that it can be
+ * pasted. */
 static void cli_node_add_sentence(struct pr_buffer *out, const char *sentence)
 {
 	const char *colon = NULL;
@@ -131,10 +111,11 @@ static void cli_node_add_sentence(struct pr_buffer *out, const char *sentence)
 	pr_buffer_str(out, "\n\n");
 }
 
-/* The numbers would push them off the screen. False: all is well. */
+/* Prints only the alerts, which the counters would push off the screen. Returns false if there are
+ * none. */
 static bool cli_node_print_attention(const struct troupe_answer *answer)
 {
-	json_t *status = json_loadb(answer->payload, answer->payload_size, JSON_ALLOW_NUL, NULL);
+	json_t *status = cmd_json_parse(answer->payload, answer->payload_size);
 	const json_t *attention = json_object_get(status, PR_FIELD(attention));
 	struct pr_buffer text = {0};
 	for (size_t i = 0; i < json_array_size(attention); i++) {
@@ -146,22 +127,19 @@ static bool cli_node_print_attention(const struct troupe_answer *answer)
 		pr_buffer_str(&text, "The node's numbers: troupe status --json\n");
 		tr_print_text(&text);
 	}
-	pr_buffer_clear(&text);
 	json_decref(status);
 	return any;
 }
 
 enum tr_exit tr_status(const struct tr_options *options)
 {
-	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_call_once(options, &call, &answer);
+	enum tr_exit code = tr_client_call_once(options, &tr_status_call, &answer);
 	bool terminal = isatty(STDOUT_FILENO) == 1 && !options->json;
 	if (code == TR_DONE && !(terminal && cli_node_print_attention(&answer))) {
-		struct pr_buffer line = {0}; /* It has the errors of users' programs. */
-		tr_escape_add(&line, rt_bytes_of(answer.payload, answer.payload_size));
+		struct pr_buffer line = {0}; /* The status quotes errors of users' programs. */
+		tr_escape_add(&line, tr_payload(&answer));
 		tr_print_line(&line);
-		pr_buffer_clear(&line);
 	}
 	troupe_answer_free(&answer);
 	return code;

@@ -62,7 +62,8 @@ static rt_err unknown_flag(
 		info, RT_E_INVAL, "%s has no option --%s; did you mean --%s?", of, name, near);
 }
 
-/* The words that may stand there, a group's name once. */
+/* Lists the words that may follow `group`, or the first words of all commands if it is NULL,
+ * without duplicates. */
 static void list_words(const char *group, char (*words)[NAME_ROOM], const char **names)
 {
 	size_t count = 0;
@@ -106,7 +107,7 @@ static rt_err take_flag(int argc, const char *const *argv, int *at, struct tr_op
 	if (flag == NULL) {
 		return unknown_flag(word, size, options->command, info);
 	}
-	const char *value = "yes"; /* of a flag that takes none */
+	const char *value = "yes"; /* for a flag without a value */
 	if (word[2 + size] == '=') {
 		value = word + 2 + size + 1;
 		if (flag->value == NULL) {
@@ -123,7 +124,7 @@ static rt_err take_flag(int argc, const char *const *argv, int *at, struct tr_op
 	return err == RT_OK ? err : rt_errinfo_wrap(info, err, "--%s", flag->name);
 }
 
-/* The word, or two of them, that name the command. */
+/* Takes the first or the second word of the command's name. */
 static rt_err take_command(struct tr_options *options, const char *word, struct rt_errinfo *info)
 {
 	char name[2 * NAME_ROOM];
@@ -138,7 +139,7 @@ static rt_err take_command(struct tr_options *options, const char *word, struct 
 	return options->command != NULL ? RT_OK : unknown_command(options->group, word, info);
 }
 
-/* "backup" is a command, and the first word of some. */
+/* Treats the group's word as the whole command, if there is such a command: "backup" is both. */
 static bool options_fall_back(struct tr_options *options)
 {
 	options->command = options->group != NULL ? tr_command_find(options->group) : NULL;
@@ -187,7 +188,8 @@ static rt_err options_check(const struct tr_options *options, struct rt_errinfo 
 	return RT_OK;
 }
 
-/* Behind "--" all is words, or for a command that hands them on its rest. */
+/* Stores the arguments after "--" for a command that passes them to another program. Returns false
+ * for other commands. */
 static bool take_rest(int argc, const char *const *argv, int at, struct tr_options *out)
 {
 	if (out->command == NULL || (out->command->flags & (TR_FLAG_UP | TR_FLAG_REHEARSE)) == 0) {
@@ -198,7 +200,8 @@ static bool take_rest(int argc, const char *const *argv, int at, struct tr_optio
 	return true;
 }
 
-/* Before any word can be repeated in a message, or sent as a name. */
+/* Rejects a token on the command line, before an error message can repeat it or a call can send it
+ * as a name. */
 static rt_err options_refuse_tokens(int argc, const char *const *argv, struct rt_errinfo *info)
 {
 	char token[PR_TOKEN_CHARS + 1];
@@ -208,9 +211,8 @@ static rt_err options_refuse_tokens(int argc, const char *const *argv, struct rt
 			NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
 				"word %d is a token, which others can read on a command line: put "
-				"it in "
-				"TROUPE_TOKEN, or in a file for --token-file. To revoke one, give "
-				"its name",
+				"it in TROUPE_TOKEN, or in a file for --token-file. To revoke one, "
+				"give its name",
 				at);
 		}
 	}

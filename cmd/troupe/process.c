@@ -1,15 +1,19 @@
 /* process.c - troupe process: lists and controls process managers, both in nodes and in workers. */
 #include <ctype.h>
+#include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <uv.h>
 
 #include "actors/contract/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/format.h"
 #include "cmd/troupe/projection/request.h"
 #include "cmd/troupe/projection/table.h"
+#include "cmd/troupe/terminal.h"
 #include "cmd/troupe/watch.h"
 #include "proto/status_fields.h"
 
@@ -17,10 +21,10 @@
 #define ONLY_PROCESS  "\"kind\":\"process\""
 #define LINE          "%-16s %-9s %10s %10s %8s %10s %10s %7s\n"
 
-/* One process manager of a node, over its workers. */
+/* The totals of one process manager over a node's threads. */
 struct row {
 	const char *name, *again;
-	json_int_t shards, events, orders, refused, under_way, behind_ms;
+	uint64_t shards, events, orders, refused, in_flight, behind_ms;
 	size_t halted;
 };
 
@@ -44,60 +48,46 @@ static struct row *cli_process_row_of(struct rows *rows, const char *name)
 	return &rows->at[rows->count++];
 }
 
-static json_int_t cli_process_number(const json_t *object, const char *name)
-{
-	return json_integer_value(json_object_get(object, name));
-}
-
 static void add_process(struct rows *rows, const json_t *process)
 {
 	const char *name = json_string_value(json_object_get(process, PR_FIELD(name)));
-	const char *again = json_string_value(json_object_get(process, PR_FIELD(triesAgain)));
+	const char *again = cmd_text_of(process, PR_FIELD(triesAgain));
 	struct row *row = name == NULL ? NULL : cli_process_row_of(rows, name);
 	if (row == NULL) {
 		return;
 	}
-	json_int_t behind = cli_process_number(process, PR_FIELD(behindMs));
-	row->shards += cli_process_number(process, PR_FIELD(shards));
-	row->events += cli_process_number(process, PR_FIELD(events));
-	row->orders += cli_process_number(process, PR_FIELD(orders));
-	row->refused += cli_process_number(process, PR_FIELD(refused));
-	row->under_way += cli_process_number(process, PR_FIELD(underWay));
+	uint64_t behind = cmd_count_of(process, PR_FIELD(behindMs));
+	row->shards += cmd_count_of(process, PR_FIELD(shards));
+	row->events += cmd_count_of(process, PR_FIELD(events));
+	row->orders += cmd_count_of(process, PR_FIELD(orders));
+	row->refused += cmd_count_of(process, PR_FIELD(refused));
+	row->in_flight += cmd_count_of(process, PR_FIELD(underWay));
 	row->behind_ms = behind > row->behind_ms ? behind : row->behind_ms;
 	row->halted += json_array_size(json_object_get(process, PR_FIELD(haltedAt)));
-	row->again = again != NULL && again[0] != '\0' ? again : row->again;
+	row->again = again[0] != '\0' ? again : row->again;
 }
 
-/* False: it is no status. */
+/* Parses a node's status. Returns false if the JSON is not an object. */
 static bool cli_process_read_rows(struct rt_bytes json, struct rows *out)
 {
-	size_t i;
-	size_t j;
-	json_t *worker;
-	json_t *process;
-	*out = (struct rows){
-		.status = json_loadb((const char *)json.data, json.size, JSON_ALLOW_NUL, NULL)};
-	json_array_foreach(cmd_status_threads(out->status), i, worker)
-	{
-		json_array_foreach(json_object_get(worker, PR_FIELD(processes)), j, process)
-		{
-			add_process(out, process);
+	*out = (struct rows){.status = cmd_json_parse(json.data, json.size)};
+	const json_t *threads = cmd_status_threads(out->status);
+	for (size_t i = 0; i < json_array_size(threads); i++) {
+		const json_t *processes =
+			json_object_get(json_array_get(threads, i), PR_FIELD(processes));
+		for (size_t k = 0; k < json_array_size(processes); k++) {
+			add_process(out, json_array_get(processes, k));
 		}
 	}
 	return json_is_object(out->status);
 }
 
-struct cell {
-	char text[24];
-};
-
-/* "?": it is not known. */
-static struct cell cli_process_cell(const json_t *object, const char *name)
+/* Formats an integer member, or "?" if it is missing. */
+static struct tr_formatted cli_process_cell(const json_t *object, const char *name)
 {
-	struct cell cell = {"?"};
+	struct tr_formatted cell = {"?"};
 	if (json_is_integer(json_object_get(object, name))) {
-		snprintf(cell.text, sizeof(cell.text), "%" JSON_INTEGER_FORMAT,
-			cli_process_number(object, name));
+		snprintf(cell.text, sizeof(cell.text), "%" PRIu64, cmd_count_of(object, name));
 	}
 	return cell;
 }
@@ -105,19 +95,19 @@ static struct cell cli_process_cell(const json_t *object, const char *name)
 static void cli_process_add_line(const char *label, const char *text, struct pr_buffer *out)
 {
 	if (text[0] != '\0') {
-		pr_buffer_str(out, label);
-		tr_escape_add(out, rt_bytes_str(text));
+		tr_escape_printf(out, "%s%s", label, text);
 		pr_buffer_str(out, "\n");
 	}
 }
 
 static bool cli_process_is_in_workers(const json_t *consumer)
 {
-	return strcmp(cmd_text_of(consumer, PR_FIELD(kind)), "process") == 0 &&
-	       strcmp(cmd_text_of(consumer, PR_FIELD(runsIn)), "worker") == 0;
+	return cmd_text_is(consumer, PR_FIELD(kind), "process") &&
+	       cmd_text_is(consumer, PR_FIELD(runsIn), "worker");
 }
 
-/* The error of one that does not run is in its sentence below the table. */
+/* Appends the process managers that run in workers. The error of a stopped or stalled one is shown
+ * in its alert below the table instead. */
 static void cli_process_add_workers(const json_t *consumers, struct pr_buffer *out)
 {
 	for (size_t i = 0; i < json_array_size(consumers); i++) {
@@ -156,11 +146,10 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 	for (i = 0; i < rows.count; i++) {
 		const struct row *row = &rows.at[i];
 		pr_buffer_printf(out,
-			"%-16s %-9s %10" JSON_INTEGER_FORMAT " %10" JSON_INTEGER_FORMAT
-			" %8" JSON_INTEGER_FORMAT " %10" JSON_INTEGER_FORMAT
-			" %10" JSON_INTEGER_FORMAT " %7" JSON_INTEGER_FORMAT "\n",
+			"%-16s %-9s %10" PRIu64 " %10" PRIu64 " %8" PRIu64 " %10" PRIu64
+			" %10" PRIu64 " %7" PRIu64 "\n",
 			row->name, row->halted > 0 ? "stopped" : "running", row->events,
-			row->orders, row->refused, row->under_way, row->behind_ms, row->shards);
+			row->orders, row->refused, row->in_flight, row->behind_ms, row->shards);
 		cli_process_add_line("  tries again and again: ", row->again, out);
 	}
 	if (json_object_get(rows.status, PR_FIELD(consumers)) == NULL &&
@@ -169,12 +158,12 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 				   "state process/NAME.\n");
 	}
 	/* A node of an earlier release has only the sentences. */
-	const json_t *troubles = json_object_get(rows.status, PR_FIELD(troubles));
+	const json_t *alerts = json_object_get(rows.status, PR_FIELD(troubles));
 	json_array_foreach(json_object_get(rows.status, PR_FIELD(attention)), i, sentence)
 	{
-		const char *kind = cmd_text_of(json_array_get(troubles, i), PR_FIELD(kind));
+		const char *kind = cmd_text_of(json_array_get(alerts, i), PR_FIELD(kind));
 		if (json_is_string(sentence) &&
-			(troubles == NULL || strcmp(kind, "process_stopped") == 0)) {
+			(alerts == NULL || strcmp(kind, "process_stopped") == 0)) {
 			tr_escape_add(out, rt_bytes_str(json_string_value(sentence)));
 			pr_buffer_str(out, "\n");
 		}
@@ -185,36 +174,26 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 
 enum tr_exit tr_process_list(const struct tr_options *options)
 {
-	const struct tr_watch watch = {
-		.call = {.kind = TROUPE_STATUS, .json = true, .expected = -1},
-		.add = cli_process_add_table};
+	const struct tr_watch watch = {.call = tr_status_call, .add = cli_process_add_table};
 	return tr_watch(options, &watch);
 }
 
 /* ---- in the nodes ---- */
 
-/* Of workers with an earlier package the cluster knows only the progress that they saved. */
+/* Returns true if a worker with an older SDK may run the process manager. The cluster knows only
+ * the progress that such a worker has saved. */
 static bool cli_process_may_be_in_worker(
 	const struct tr_options *options, const char *name, const json_t *status)
 {
-	const struct troupe_call call = {.kind = TROUPE_QUERY,
-		.type = "process",
-		.id = name,
-		.name = "Offsets",
-		.expected = -1};
-	struct troupe_answer answer = {0};
-	struct troupe_client *client = tr_client_open(options);
-	if (client == NULL) {
-		return false;
-	}
-	bool saved = troupe_client_call(client, &call, &answer) == TROUPE_OK;
+	const struct troupe_call call =
+		tr_json_call(TROUPE_QUERY, "process", name, "Offsets", rt_bytes_str(""));
+	json_t *offsets = tr_client_try(options, &call);
+	bool saved = offsets != NULL;
 	bool workers = json_array_size(json_object_get(status, PR_FIELD(sessions))) > 0;
-	troupe_answer_free(&answer);
-	troupe_client_close(client);
+	json_decref(offsets);
 	if (!saved && workers) {
-		fprintf(stderr,
-			"troupe: no process manager \"%s\" has saved progress yet; check the name "
-			"in the worker's log\n",
+		tr_terminal_error("no process manager \"%s\" has saved progress yet; check the "
+				  "name in the worker's log",
 			name);
 	}
 	return saved || workers;
@@ -243,22 +222,18 @@ static void cli_process_say_unknown(const char *name, const struct rows *rows)
 static enum tr_exit cli_process_check_name(
 	const struct tr_options *options, const char *name, bool skips)
 {
-	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
 	struct troupe_answer answer;
 	struct rows rows;
-	enum tr_exit code = tr_client_call_once(options, &call, &answer);
-	if (code == TR_DONE &&
-		cli_process_read_rows(rt_bytes_of(answer.payload, answer.payload_size), &rows)) {
+	enum tr_exit code = tr_client_call_once(options, &tr_status_call, &answer);
+	if (code == TR_DONE && cli_process_read_rows(tr_payload(&answer), &rows)) {
 		bool known = false;
 		for (size_t i = 0; i < rows.count; i++) {
 			known = known || strcmp(rows.at[i].name, name) == 0;
 		}
 		if (known && !skips) {
-			code = TR_USAGE;
-			fprintf(stderr,
-				"troupe: %s does not apply to \"%s\", which runs in the nodes; "
-				"only "
-				"process skip does\n",
+			code = TR_FAIL(TR_USAGE,
+				"%s does not apply to \"%s\", which runs in the nodes; only "
+				"process skip does",
 				options->command->name, name);
 		} else if (!known &&
 			   !(skips && cli_process_may_be_in_worker(options, name, rows.status))) {
@@ -271,7 +246,7 @@ static enum tr_exit cli_process_check_name(
 	return code;
 }
 
-/* ---- orders ---- */
+/* ---- control commands ---- */
 
 #define PLACE_CHARS 32u
 #define LOOK_MS     20u
@@ -279,22 +254,16 @@ static enum tr_exit cli_process_check_name(
 
 struct found {
 	bool in_workers;
-	char differs_at
-		[PLACE_CHARS]; /* SHARD:OFFSET of the event that it has stopped at, if its run differs */
+	/* SHARD:OFFSET of the event at which it has stalled because its run differs, or "". */
+	char differs_at[PLACE_CHARS];
 };
 
 /* NOT_FOUND is no failure: it also comes from nodes of a release without consumers. */
 static enum tr_exit cli_process_find(
 	const struct tr_options *options, const char *name, struct found *out)
 {
-	const struct troupe_call call = {.kind = TROUPE_QUERY,
-		.type = AC_CONSUMERS_TYPE,
-		.id = name,
-		.name = "List",
-		.payload = "{" ONLY_PROCESS "}",
-		.payload_size = strlen("{" ONLY_PROCESS "}"),
-		.json = true,
-		.expected = -1};
+	const struct troupe_call call = tr_json_call(
+		TROUPE_QUERY, AC_CONSUMERS_TYPE, name, "List", rt_bytes_str("{" ONLY_PROCESS "}"));
 	struct troupe_answer answer = {0};
 	struct troupe_client *client = tr_client_open(options);
 	if (client == NULL) {
@@ -303,15 +272,12 @@ static enum tr_exit cli_process_find(
 	int answered = troupe_client_call(client, &call, &answer);
 	bool unknown = answered == TROUPE_NOT_FOUND || answered == TROUPE_BAD_REQUEST;
 	enum tr_exit code = unknown ? TR_DONE : tr_client_report(options, client, &call, &answer);
-	json_t *listing = answered == TROUPE_OK ? json_loadb(answer.payload, answer.payload_size,
-							  JSON_ALLOW_NUL, NULL)
-						: NULL;
+	json_t *listing =
+		answered == TROUPE_OK ? cmd_json_parse(answer.payload, answer.payload_size) : NULL;
 	const json_t *first = json_array_get(json_object_get(listing, PR_FIELD(consumers)), 0);
-	out->in_workers = strcmp(cmd_text_of(first, PR_FIELD(name)), name) == 0;
+	out->in_workers = cmd_text_is(first, PR_FIELD(name), name);
 	snprintf(out->differs_at, sizeof(out->differs_at), "%s",
-		json_is_true(json_object_get(first, PR_FIELD(differs)))
-			? cmd_text_of(first, "stopped_at")
-			: "");
+		cmd_flag_of(first, PR_FIELD(differs)) ? cmd_text_of(first, "stopped_at") : "");
 	json_decref(listing);
 	troupe_answer_free(&answer);
 	troupe_client_close(client);
@@ -325,31 +291,22 @@ static enum tr_exit cli_process_order_workers(
 	snprintf(command, sizeof(command), "%c%s", toupper((unsigned char)verb[0]), verb + 1);
 	if (json_object_size(event) > 0) {
 		snprintf(json, sizeof(json),
-			"{" ONLY_PROCESS ",\"position\":\"%" JSON_INTEGER_FORMAT
-			":%" JSON_INTEGER_FORMAT "\"}",
-			cli_process_number(event, "shard"), cli_process_number(event, "offset"));
+			"{" ONLY_PROCESS ",\"position\":\"%" PRIu64 ":%" PRIu64 "\"}",
+			cmd_count_of(event, "shard"), cmd_count_of(event, "offset"));
 	}
-	const struct troupe_call call = {.kind = TROUPE_COMMAND,
-		.type = AC_CONSUMERS_TYPE,
-		.id = options->words[0],
-		.name = command,
-		.payload = json,
-		.payload_size = strlen(json),
-		.json = true,
-		.expected = -1};
+	const struct troupe_call call = tr_json_call(
+		TROUPE_COMMAND, AC_CONSUMERS_TYPE, options->words[0], command, rt_bytes_str(json));
 	struct troupe_answer answer;
 	struct pr_buffer text = {0};
 	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE) {
 		/* As for a process manager in the nodes, the answer is a line of JSON. */
-		pr_buffer_str(&text, "{\"process\":");
-		pr_buffer_json_string(&text, rt_bytes_str(options->words[0]));
+		tr_add_json_string(&text, "{\"process\":", options->words[0]);
 		pr_buffer_printf(&text, ",\"done\":\"%s\"}", verb);
 		tr_print_line(&text);
 	} else if (code == TR_REFUSED) {
-		tr_print_refusal(answer.error);
+		tr_terminal_error("refused: %s", answer.error);
 	}
-	pr_buffer_clear(&text);
 	troupe_answer_free(&answer);
 	return code;
 }
@@ -367,7 +324,7 @@ static enum tr_exit cli_process_order_nodes(
 	return code;
 }
 
-/* Continues one event after the other, until the oldest one that fails does so for another reason. */
+/* Continues one event after the other, until the oldest failing event fails for another reason. */
 static enum tr_exit cli_process_continue_all(const struct tr_options *options)
 {
 	struct found found, before = {0};
@@ -376,7 +333,7 @@ static enum tr_exit cli_process_continue_all(const struct tr_options *options)
 	while ((code = cli_process_find(options, options->words[0], &found)) == TR_DONE &&
 		found.differs_at[0] != '\0' && looks++ < LOOKS_MAX) {
 		if (strcmp(found.differs_at, before.differs_at) == 0) {
-			tr_pause_ms(LOOK_MS);
+			uv_sleep(LOOK_MS);
 			continue;
 		}
 		json_t *event = json_object();
@@ -390,13 +347,17 @@ static enum tr_exit cli_process_continue_all(const struct tr_options *options)
 		before = found;
 		looks = 0;
 	}
-	if (code == TR_DONE && (!found.in_workers || found.differs_at[0] != '\0')) {
-		fprintf(stderr, "troupe: %s %s\n", options->words[0],
-			found.in_workers ? "does not get on with the event that was continued: see "
-					   "troupe process list"
-					 : "is no process manager of workers: name the event as "
-					   "SHARD:OFFSET");
-		return found.in_workers ? TR_UNAVAILABLE : TR_USAGE;
+	if (code == TR_DONE && !found.in_workers) {
+		return TR_FAIL(TR_USAGE,
+			"%s is not a process manager that runs in workers: name the event as "
+			"SHARD:OFFSET",
+			options->words[0]);
+	}
+	if (code == TR_DONE && found.differs_at[0] != '\0') {
+		return TR_FAIL(TR_UNAVAILABLE,
+			"%s is still stalled at the event that was continued: see troupe process "
+			"list",
+			options->words[0]);
 	}
 	return code;
 }

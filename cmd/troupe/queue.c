@@ -18,7 +18,7 @@
 struct senders {
 	struct pr_sender *list[SENDERS_MAX];
 	uint32_t count;
-	bool distrusted; /* it has been said that the node is not trusted */
+	bool distrusted; /* true once the untrusted node has been reported */
 };
 
 /* FILE for the first receiver, FILE.2 for the next one. */
@@ -32,7 +32,8 @@ static const char *state_path(
 	return out;
 }
 
-/* What is pushed has left the node's protection. A URL that is wrong is the sender's to explain. */
+/* Rejects pushing an access-controlled feed to another machine without TLS. An invalid URL passes,
+ * because the sender reports it. */
 static bool cli_queue_may_push(const struct tr_options *options, const char *url)
 {
 	char read[PR_URL_MAX], why[PR_URL_MAX];
@@ -43,10 +44,8 @@ static bool cli_queue_may_push(const struct tr_options *options, const char *url
 	}
 	fprintf(stderr,
 		"troupe: %s: events of a guarded feed would go to the network unencrypted, to "
-		"anybody "
-		"there.\nRun troupe queue on the receiver's machine and push to loopback or ipc, "
-		"or say "
-		"--insecure-push.\n",
+		"anybody there.\nRun troupe queue on the receiver's machine and push to loopback "
+		"or ipc, or say --insecure-push.\n",
 		read);
 	return false;
 }
@@ -57,8 +56,7 @@ static bool open_one(
 	char state[4096];
 	struct rt_errinfo info = {0};
 	if (senders->count == SENDERS_MAX) {
-		fprintf(stderr, "troupe: at most %u receivers\n", SENDERS_MAX);
-		return false;
+		return TR_FAIL(false, "at most %u receivers", SENDERS_MAX);
 	}
 	if (!cli_queue_may_push(options, url)) {
 		return false;
@@ -74,8 +72,7 @@ static bool open_one(
 		.state = state_path(options, senders->count, state, sizeof(state)),
 		.heads_ms = (uint32_t)options->queue.heads_ms};
 	if (pr_sender_open(&o, &senders->list[senders->count], &info) != RT_OK) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-		return false;
+		return TR_FAIL(false, "%s", info.text);
 	}
 	senders->count++;
 	return true;
@@ -88,8 +85,7 @@ static bool cli_queue_open_all(
 	while (urls != NULL && *urls != '\0') {
 		size_t size = strcspn(urls, ",");
 		if (size >= sizeof(url)) {
-			fprintf(stderr, "troupe: URL too long\n");
-			return false;
+			return TR_FAIL(false, "URL too long");
 		}
 		snprintf(url, sizeof(url), "%.*s", (int)size, urls);
 		if (!open_one(options, senders, url, listen)) {
@@ -100,7 +96,7 @@ static bool cli_queue_open_all(
 	return true;
 }
 
-/* TR_DONE: all senders run. */
+/* Returns TR_DONE if all senders still run. Otherwise prints why one has stopped. */
 static enum tr_exit cli_queue_look(struct senders *senders)
 {
 	struct pr_sender_stats stats;
@@ -108,8 +104,8 @@ static enum tr_exit cli_queue_look(struct senders *senders)
 	for (uint32_t i = 0; i < senders->count; i++) {
 		pr_sender_stats(senders->list[i], &stats);
 		if (stats.distrust[0] != '\0' && !distrusted && !senders->distrusted) {
-			fprintf(stderr, "troupe: %s; trying again (TROUPE_CA says whom to trust)\n",
-				stats.distrust);
+			tr_terminal_error(
+				"%s; trying again (TROUPE_CA says whom to trust)", stats.distrust);
 		}
 		distrusted = distrusted || stats.distrust[0] != '\0';
 		if (stats.denied != 0) {
@@ -117,8 +113,7 @@ static enum tr_exit cli_queue_look(struct senders *senders)
 			return TR_DENIED;
 		}
 		if (stats.failed != RT_OK) {
-			tr_terminal_error("%s", stats.error);
-			return TR_USAGE;
+			return TR_FAIL(TR_USAGE, "%s", stats.error);
 		}
 	}
 	senders->distrusted = distrusted;
@@ -136,7 +131,7 @@ static void print_stats(struct pr_sender *sender)
 	fflush(stdout);
 }
 
-/* Unless it is TR_DONE, a sender cannot go on, and has said why. */
+/* Waits for a signal, and returns TR_DONE, or for a sender to fail permanently. */
 static enum tr_exit wait_for_end(struct senders *senders, const sigset_t *signals)
 {
 	const struct timespec turn = {.tv_nsec = 200000000};
@@ -152,13 +147,12 @@ enum tr_exit tr_queue(const struct tr_options *options)
 	struct senders senders = {.count = 0};
 	sigset_t signals;
 	if (options->queue.push == NULL && options->queue.listen == NULL) {
-		fprintf(stderr, "troupe: queue needs --push or --listen\n");
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "queue needs --push or --listen");
 	}
 	sigemptyset(&signals);
 	sigaddset(&signals, SIGINT);
 	sigaddset(&signals, SIGTERM);
-	pthread_sigmask(SIG_BLOCK, &signals, NULL); /* of all threads that are made from here on */
+	pthread_sigmask(SIG_BLOCK, &signals, NULL); /* New threads inherit the mask. */
 	bool good = cli_queue_open_all(options, &senders, options->queue.push, false) &&
 		    cli_queue_open_all(options, &senders, options->queue.listen, true);
 	enum tr_exit code = good ? wait_for_end(&senders, &signals) : TR_USAGE;

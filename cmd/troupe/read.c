@@ -6,37 +6,35 @@
 #include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/event_page.h"
+#include "proto/pack.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
-#include "runtime/base/assert.h"
 
-#define FOLLOW_WAIT_MS 20000u /* of one long poll; then the next one is sent */
-#define LIMIT_MAX      UINT32_MAX
+#define FOLLOW_WAIT_MS 20000u /* the length of one long poll */
 
-/* A read that goes on page by page. */
+/* A read that continues page by page. */
 struct reading {
 	const struct tr_options *options;
 	struct troupe_client *client;
 	struct troupe_call call;
 	uint64_t left; /* events until --limit; UINT64_MAX: no limit */
 	uint64_t next_seq;
-	char *position; /* feed; malloc'd */
-	uint8_t *request;
+	char *position;   /* feed; malloc'd */
 	tr_event_fn *add; /* NULL: JSON */
 	bool feed, stop;
-	bool gone; /* the position is of another past of the store */
+	bool gone; /* the position belongs to a different history of the cluster */
 };
 
-/* The position stands on a page's last event: a reader that goes on from its newest position
- * misses nothing. */
+/* Appends an event as JSON. `ends` is its page if the event is the last of a feed's page: the line
+ * then carries the position, from which a reader can resume without a gap. */
 static void cli_read_add_json(
 	const struct pr_event *event, const struct pr_page *ends, struct pr_buffer *line)
 {
 	cmd_event_add(line, event);
 	if (ends != NULL) {
-		pr_buffer_str(line, ",\"position\":");
-		pr_buffer_json_string(line, ends->position);
+		pr_json_bytes(line, "position", ends->position);
 	}
 	pr_buffer_str(line, "}");
 }
@@ -61,68 +59,44 @@ static bool print_page(struct reading *reading, struct rt_bytes body, const stru
 		reading->stop = !tr_print_line(&line);
 		reading->left -= reading->left == UINT64_MAX ? 0 : 1;
 	}
-	pr_buffer_clear(&line);
 	return got == 1;
 }
 
-static uint32_t page_limit(const struct reading *reading)
+/* Requests the next page. */
+static void read_call(struct reading *reading, struct troupe_answer *answer)
 {
-	return reading->left == UINT64_MAX ? 0
-	       : reading->left < LIMIT_MAX ? (uint32_t)reading->left
-					   : LIMIT_MAX;
+	const struct tr_options *options = reading->options;
+	Troupe__ReadFeed feed = TROUPE__READ_FEED__INIT;
+	Troupe__ReadEvents events = TROUPE__READ_EVENTS__INIT;
+	const uint64_t limit = reading->left == UINT64_MAX ? 0 : reading->left;
+	feed.limit = events.limit = limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX;
+	feed.wait_ms = events.wait_ms = options->follow ? FOLLOW_WAIT_MS : 0;
+	events.from_seq = reading->next_seq;
+	feed.position = reading->position;
+	feed.type = cmd_text_field(options->type);
+	feed.tag = cmd_text_field(options->tag);
+	feed.id = cmd_text_field(options->id);
+	feed.shards = (uint32_t *)(uintptr_t)options->only.at;
+	feed.n_shards = options->only.count;
+	feed.part = options->part.index;
+	feed.parts = options->part.of;
+	feed.marked = true; /* Users keep positions, so a position must identify its history. */
+	const struct rt_bytes request = pr_pack(reading->feed ? &feed.base : &events.base);
+	struct troupe_call call = reading->call;
+	call.payload = request.data;
+	call.payload_size = request.size;
+	call.timeout_ms = (uint32_t)options->timeout_ms + feed.wait_ms;
+	(void)troupe_client_call(reading->client, &call, answer);
+	rt_bytes_free(request);
 }
 
-static uint32_t cli_read_wait_ms(const struct reading *reading)
-{
-	return reading->options->follow ? FOLLOW_WAIT_MS : 0;
-}
-
-static size_t cli_read_pack(struct reading *reading, const ProtobufCMessage *message)
-{
-	size_t size = protobuf_c_message_get_packed_size(message);
-	free(reading->request);
-	reading->request = RT_MUST(malloc(size + 1));
-	protobuf_c_message_pack(message, reading->request);
-	return size;
-}
-
-static void next_request(struct reading *reading)
-{
-	if (reading->feed) {
-		Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
-		const struct tr_options *options = reading->options;
-		request.position = reading->position;
-		request.type = cmd_text_field(options->type);
-		request.tag = cmd_text_field(options->tag);
-		request.id = cmd_text_field(options->id);
-		request.shards = (uint32_t *)(uintptr_t)options->only.at;
-		request.n_shards = options->only.count;
-		request.part = options->part.index;
-		request.parts = options->part.of;
-		request.limit = page_limit(reading);
-		request.wait_ms = cli_read_wait_ms(reading);
-		request.marked = true; /* People keep what they are told to go on with. */
-		reading->call.payload_size = cli_read_pack(reading, &request.base);
-	} else {
-		Troupe__ReadEvents request = TROUPE__READ_EVENTS__INIT;
-		request.from_seq = reading->next_seq;
-		request.limit = page_limit(reading);
-		request.wait_ms = cli_read_wait_ms(reading);
-		reading->call.payload_size = cli_read_pack(reading, &request.base);
-	}
-	reading->call.payload = reading->request;
-	reading->call.timeout_ms =
-		(uint32_t)reading->options->timeout_ms + cli_read_wait_ms(reading);
-}
-
-/* Prints the page and remembers where to go on. */
+/* Prints the page and remembers where to continue. */
 static enum tr_exit cli_read_take_page(struct reading *reading, const struct troupe_answer *answer)
 {
-	struct rt_bytes body = rt_bytes_of(answer->payload, answer->payload_size);
+	struct rt_bytes body = tr_payload(answer);
 	struct pr_page page;
 	if (!pr_page_read(body, &page) || !print_page(reading, body, &page)) {
-		fprintf(stderr, "troupe: the node's answer cannot be read\n");
-		return TR_UNAVAILABLE;
+		return tr_client_malformed();
 	}
 	reading->next_seq = page.next_seq;
 	if (reading->feed) {
@@ -135,62 +109,40 @@ static enum tr_exit cli_read_take_page(struct reading *reading, const struct tro
 	return TR_DONE;
 }
 
-/* A misspelt type would be a feed without events. One without an aggregate may have some all the
- * same, from when its module was loaded. */
-static enum tr_exit check_type(const struct reading *reading)
+/* Returns false if the feed is known to have no event of the type. */
+static bool read_has_events(struct troupe_client *client, struct troupe_call call)
 {
-	const char *type = reading->options->type;
-	const struct troupe_call ask = {.kind = TROUPE_EVENTS,
-		.type = type,
-		.id = "-",
-		.expected = -1,
-		.timeout_ms = (uint32_t)reading->options->timeout_ms};
-	struct troupe_answer answer;
-	if (type == NULL) {
-		return TR_DONE;
-	}
-	bool unknown = troupe_client_call(reading->client, &ask, &answer) == TROUPE_NOT_FOUND;
-	troupe_answer_free(&answer);
-	if (!unknown) {
-		return TR_DONE;
-	}
 	Troupe__ReadFeed first = TROUPE__READ_FEED__INIT;
-	first.type = cmd_text_field(type);
-	first.limit = 1;
-	uint8_t packed[300];
-	struct troupe_call feed = ask;
+	struct troupe_answer answer;
 	struct pr_page page = {0};
-	feed.kind = TROUPE_FEED;
-	feed.payload = packed;
-	feed.payload_size = protobuf_c_message_get_packed_size(&first.base);
-	if (feed.payload_size > sizeof(packed)) {
-		return TR_DONE; /* The node says that it is too long. */
-	}
-	protobuf_c_message_pack(&first.base, packed);
-	bool any = troupe_client_call(reading->client, &feed, &answer) != TROUPE_OK ||
-		   !pr_page_read(rt_bytes_of(answer.payload, answer.payload_size), &page) ||
-		   page.events > 0;
+	first.type = cmd_text_field(call.type);
+	first.limit = 1;
+	const struct rt_bytes request = pr_pack(&first.base);
+	call.kind = TROUPE_FEED;
+	call.payload = request.data;
+	call.payload_size = request.size;
+	const bool any = troupe_client_call(client, &call, &answer) != TROUPE_OK ||
+			 !pr_page_read(tr_payload(&answer), &page) || page.events > 0;
 	troupe_answer_free(&answer);
-	enum tr_exit code = TR_DONE;
-	if (!any) {
-		code = tr_client_call(reading->options, reading->client, &ask, &answer);
-		troupe_answer_free(&answer);
-	}
-	return code;
+	rt_bytes_free(request);
+	return any;
 }
 
-/* While nodes are upgraded one after the other, an older one may be asked, which does not know
- * marks. */
-static void cli_read_ask(struct reading *reading, struct troupe_answer *answer)
+/* Reports a misspelt --type, which would otherwise give an empty feed. A type that the node does
+ * not know is accepted if it has events, from a time when its module was loaded. */
+static enum tr_exit check_type(const struct reading *reading)
 {
-	next_request(reading);
-	answer->code = troupe_client_call(reading->client, &reading->call, answer);
-	if (answer->code == TROUPE_BAD_REQUEST && reading->feed &&
-		pr_position_unmark(reading->position)) {
-		troupe_answer_free(answer);
-		next_request(reading);
-		answer->code = troupe_client_call(reading->client, &reading->call, answer);
+	const struct troupe_call call = {
+		.kind = TROUPE_EVENTS, .type = reading->options->type, .id = "-", .expected = -1};
+	struct troupe_answer answer = {0};
+	enum tr_exit code = TR_DONE;
+	if (call.type != NULL &&
+		troupe_client_call(reading->client, &call, &answer) == TROUPE_NOT_FOUND &&
+		!read_has_events(reading->client, call)) {
+		code = tr_client_report(reading->options, reading->client, &call, &answer);
 	}
+	troupe_answer_free(&answer);
+	return code;
 }
 
 static enum tr_exit read_all(struct reading *reading)
@@ -205,7 +157,13 @@ static enum tr_exit read_all(struct reading *reading)
 	enum tr_exit code = check_type(reading);
 	while (code == TR_DONE && !reading->stop) {
 		struct troupe_answer answer;
-		cli_read_ask(reading, &answer);
+		read_call(reading, &answer);
+		/* During a rolling upgrade, an older node rejects a position with history marks. */
+		if (answer.code == TROUPE_BAD_REQUEST && reading->feed &&
+			pr_position_unmark(reading->position)) {
+			troupe_answer_free(&answer);
+			read_call(reading, &answer);
+		}
 		code = tr_client_report(reading->options, reading->client, &reading->call, &answer);
 		if (code == TR_DONE) {
 			code = tr_check_after(reading->options, &answer);
@@ -217,29 +175,26 @@ static enum tr_exit read_all(struct reading *reading)
 		troupe_answer_free(&answer);
 	}
 	troupe_client_close(reading->client);
-	free(reading->request);
 	return code;
 }
 
 enum tr_exit tr_events(const struct tr_options *options)
 {
-	char *type = NULL;
+	struct tr_entity entity;
 	struct reading reading = {.options = options, .next_seq = 1};
 	if (options->from != NULL && !cmd_text_number(options->from, &reading.next_seq)) {
-		fprintf(stderr, "troupe: --from: expected a sequence number, found \"%s\"\n",
+		return TR_FAIL(TR_USAGE, "--from: expected a sequence number, found \"%s\"",
 			options->from);
+	}
+	if (!tr_entity_of(options->words[0], &entity)) {
 		return TR_USAGE;
 	}
-	if (!tr_entity_of(options->words[0], &type, &reading.call.id)) {
-		return TR_USAGE;
-	}
-	reading.call.kind = TROUPE_EVENTS;
-	reading.call.type = type;
-	reading.call.stale = options->stale;
-	reading.call.after = options->after.offset;
-	enum tr_exit code = read_all(&reading);
-	free(type);
-	return code;
+	reading.call = (struct troupe_call){.kind = TROUPE_EVENTS,
+		.type = entity.type,
+		.id = entity.id,
+		.stale = options->stale,
+		.after = options->after.offset};
+	return read_all(&reading);
 }
 
 enum tr_exit tr_read_events(const struct tr_options *options, const char *type, const char *id,
@@ -259,11 +214,11 @@ enum tr_exit tr_feed(const struct tr_options *options)
 	reading.call.kind = TROUPE_FEED;
 	enum tr_exit code = read_all(&reading);
 	if (reading.gone) {
-		fprintf(stderr, "troupe: without --from it begins with the first event, with "
-				"--from end --follow with the next one\n");
+		tr_terminal_error("without --from it begins with the first event, with --from end "
+				  "--follow with the next one");
 	}
 	if (code == TR_DONE && !options->follow && reading.position != NULL) {
-		fprintf(stderr, "troupe: go on with --from %s\n", reading.position);
+		tr_terminal_error("go on with --from %s", reading.position);
 	}
 	free(reading.position);
 	return code;
@@ -271,24 +226,18 @@ enum tr_exit tr_feed(const struct tr_options *options)
 
 enum tr_exit tr_state(const struct tr_options *options)
 {
-	char *type = NULL;
-	const char *id = NULL;
-	if (!tr_entity_of(options->words[0], &type, &id)) {
+	struct tr_entity entity;
+	if (!tr_entity_of(options->words[0], &entity)) {
 		return TR_USAGE;
 	}
 	Troupe__ReadState request = TROUPE__READ_STATE__INIT;
 	uint8_t packed[32];
 	request.at_seq = options->at.seq;
 	request.at_time_ms = options->at.time_ms;
-	struct troupe_call call = {.kind = TROUPE_STATE,
-		.type = type,
-		.id = id,
-		.payload = packed,
-		.payload_size = troupe__read_state__pack(&request, packed),
-		.json = true,
-		.expected = -1,
-		.stale = options->stale,
-		.after = options->after.offset};
+	struct troupe_call call = tr_json_call(TROUPE_STATE, entity.type, entity.id, NULL,
+		rt_bytes_of(packed, troupe__read_state__pack(&request, packed)));
+	call.stale = options->stale;
+	call.after = options->after.offset;
 	struct troupe_answer answer;
 	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE) {
@@ -298,6 +247,5 @@ enum tr_exit tr_state(const struct tr_options *options)
 		tr_print_payload(&answer);
 	}
 	troupe_answer_free(&answer);
-	free(type);
 	return code;
 }

@@ -1,4 +1,5 @@
 /* release.c - troupe release list and drop: the releases of the types that workers run. */
+#include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,40 +14,27 @@
 
 #define CODE_SHOWN 12
 
-static enum tr_exit release_ask(const struct tr_options *options, const char *name,
-	const struct pr_buffer *json, struct troupe_answer *out)
-{
-	const struct troupe_call call = {.kind = json != NULL ? TROUPE_COMMAND : TROUPE_QUERY,
-		.type = AC_CATALOG_TYPE,
-		.id = AC_CATALOG_ID,
-		.name = name,
-		.payload = json != NULL ? json->data : NULL,
-		.payload_size = json != NULL ? json->size : 0,
-		.json = true,
-		.expected = -1};
-	return tr_client_call_once(options, &call, out);
-}
-
 /* Names, labels and digests have no control characters: the node has checked that. */
 static void release_add_row(const char *type, const json_t *release, struct pr_buffer *out)
 {
 	char seen[RT_INSTANT_CHARS] = "-";
-	json_int_t seen_ms = json_integer_value(json_object_get(release, PR_FIELD(firstSeenMs)));
+	uint64_t seen_ms = cmd_count_of(release, PR_FIELD(firstSeenMs));
 	const char *code = cmd_text_of(release, PR_FIELD(code));
 	if (seen_ms > 0) {
-		rt_instant_print((uint64_t)seen_ms, seen);
+		rt_instant_print(seen_ms, seen);
 	}
-	pr_buffer_printf(out,
-		"%-20s %7" JSON_INTEGER_FORMAT " %7" JSON_INTEGER_FORMAT "  %-24s  %-*.*s  %s\n",
-		type, json_integer_value(json_object_get(release, PR_FIELD(release))),
-		json_integer_value(json_object_get(release, PR_FIELD(workers))), seen, CODE_SHOWN,
-		CODE_SHOWN, code[0] != '\0' ? code : "-", cmd_text_of(release, PR_FIELD(label)));
+	pr_buffer_printf(out, "%-20s %7" PRIu64 " %7" PRIu64 "  %-24s  %-*.*s  %s\n", type,
+		cmd_count_of(release, PR_FIELD(release)), cmd_count_of(release, PR_FIELD(workers)),
+		seen, CODE_SHOWN, CODE_SHOWN, code[0] != '\0' ? code : "-",
+		cmd_text_of(release, PR_FIELD(label)));
 }
 
 enum tr_exit tr_release_list(const struct tr_options *options)
 {
+	const struct troupe_call call = tr_json_call(TROUPE_QUERY, AC_CATALOG_TYPE, AC_CATALOG_ID,
+		AC_CATALOG_RELEASES, rt_bytes_str(""));
 	struct troupe_answer answer;
-	enum tr_exit exit = release_ask(options, AC_CATALOG_RELEASES, NULL, &answer);
+	enum tr_exit exit = tr_client_call_once(options, &call, &answer);
 	if (exit == TR_DONE && options->json) {
 		tr_print_payload(&answer);
 	} else if (exit == TR_DONE) {
@@ -71,7 +59,8 @@ enum tr_exit tr_release_list(const struct tr_options *options)
 	return exit;
 }
 
-/* "3" or "1-17". False: it is neither. */
+/* Appends the fields for a release number such as "3", or a range such as "1-17". Returns false for
+ * any other word. */
 static bool release_add_range(const char *word, struct pr_buffer *json)
 {
 	char *end = NULL;
@@ -88,18 +77,18 @@ enum tr_exit tr_release_drop(const struct tr_options *options)
 {
 	struct pr_buffer json = {0};
 	struct troupe_answer answer;
-	pr_buffer_printf(&json, "{\"force\":%s,\"type\":", options->force ? "true" : "false");
-	pr_buffer_json_string(&json, rt_bytes_str(options->words[0]));
+	pr_buffer_printf(&json, "{\"force\":%s", options->force ? "true" : "false");
+	pr_json_text(&json, "type", options->words[0]);
 	if (options->word_count > 1 && !release_add_range(options->words[1], &json)) {
-		fprintf(stderr,
-			"troupe: expected the number of a release, or a range such as 1-17; found "
-			"\"%s\"\n",
-			options->words[1]);
 		pr_buffer_clear(&json);
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE,
+			"expected the number of a release, or a range such as 1-17; found \"%s\"",
+			options->words[1]);
 	}
 	pr_buffer_str(&json, "}");
-	enum tr_exit exit = release_ask(options, AC_CATALOG_DROP, &json, &answer);
+	const struct troupe_call call = tr_json_call(TROUPE_COMMAND, AC_CATALOG_TYPE, AC_CATALOG_ID,
+		AC_CATALOG_DROP, rt_bytes_of(json.data, json.size));
+	enum tr_exit exit = tr_client_call_once(options, &call, &answer);
 	if (exit == TR_DONE) {
 		tr_print_payload(&answer);
 	} else if (answer.code == TROUPE_REFUSED) {

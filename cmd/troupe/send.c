@@ -7,6 +7,7 @@
 #include "cmd/event_json.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/wire.h"
 #include "runtime/base/assert.h"
 
@@ -21,11 +22,10 @@ struct rt_bytes tr_read_json(const char *word)
 	char *text = malloc(cap);
 	size_t size = text != NULL ? fread(text, 1, cap, stdin) : 0;
 	if (text == NULL || ferror(stdin)) {
-		fprintf(stderr, "troupe: standard input: cannot be read\n");
+		tr_terminal_error("standard input: cannot be read");
 	} else if (size == cap) {
-		fprintf(stderr,
-			"troupe: standard input: more than %zu bytes, while a call takes %u at "
-			"most\n",
+		tr_terminal_error(
+			"standard input: more than %zu bytes, while a call takes %u at most",
 			cap - 1, PR_PAYLOAD_MAX);
 	} else {
 		return rt_bytes_of(text, size);
@@ -38,20 +38,19 @@ struct rt_bytes tr_read_json(const char *word)
 static void send_make_id(char out[MADE_ID_BYTES])
 {
 	uint8_t bytes[(MADE_ID_BYTES - 1) / 2];
-	if (getrandom(bytes, sizeof(bytes), 0) != (ssize_t)sizeof(bytes)) {
-		abort(); /* the kernel promises it for up to 256 bytes */
-	}
-	for (size_t i = 0; i < sizeof(bytes); i++) {
-		snprintf(out + 2 * i, 3, "%02x", bytes[i]);
-	}
+	RT_ASSERT(getrandom(bytes, sizeof(bytes), 0) == (ssize_t)sizeof(bytes));
+	*rt_put_hex(out, rt_bytes_of(bytes, sizeof(bytes))) = '\0';
 }
 
-static void add_reply(struct pr_buffer *line, const struct troupe_answer *answer)
+/* Adds the reply, if there is one, and prints the line. */
+static void send_finish_line(struct pr_buffer *line, const struct troupe_answer *answer)
 {
 	if (answer->payload_size > 0) {
 		pr_buffer_str(line, ",\"reply\":");
 		pr_buffer_add(line, answer->payload, answer->payload_size);
 	}
+	pr_buffer_str(line, "}");
+	tr_print_line(line);
 }
 
 static void send_print(const struct troupe_call *call, const struct troupe_answer *answer)
@@ -67,8 +66,7 @@ static void send_print(const struct troupe_call *call, const struct troupe_answe
 			"{\"conflict\":true,\"seq\":%" PRIu64 ",\"expected\":%" PRId64, answer->seq,
 			call->expected);
 	} else {
-		pr_buffer_str(&line, "{\"refused\":");
-		pr_buffer_json_string(&line, rt_bytes_str(answer->error));
+		tr_add_json_string(&line, "{\"refused\":", answer->error);
 		pr_buffer_printf(&line, ",\"seq\":%" PRIu64, answer->seq);
 	}
 	pr_buffer_str(&line, ",\"commandId\":");
@@ -76,43 +74,26 @@ static void send_print(const struct troupe_call *call, const struct troupe_answe
 	if (answer->repeated) {
 		pr_buffer_str(&line, ",\"repeated\":true");
 	}
-	add_reply(&line, answer);
-	pr_buffer_str(&line, "}");
-	tr_print_line(&line);
-	pr_buffer_clear(&line);
+	send_finish_line(&line, answer);
 }
 
-static bool outcome_is_open(int code)
-{
-	return code == TROUPE_UNKNOWN || code == TROUPE_TIMEOUT || code == TROUPE_E_CLOSED ||
-	       code == TROUPE_E_PROTOCOL;
-}
-
-static enum tr_exit send_command(const struct tr_options *options, const char *type, const char *id,
-	const char *name, struct rt_bytes json)
+static enum tr_exit send_command(const struct tr_options *options, struct troupe_call call)
 {
 	char made[MADE_ID_BYTES];
 	send_make_id(made);
 	const char *command_id = options->command_id != NULL ? options->command_id : made;
-	const struct troupe_call call = {.kind = TROUPE_COMMAND,
-		.type = type,
-		.id = id,
-		.name = name,
-		.payload = json.data,
-		.payload_size = json.size,
-		.json = true,
-		.command_id = command_id,
-		.command_id_size = strlen(command_id),
-		.expected = options->expect,
-		.depends_on = options->depends_on};
+	call.command_id = command_id;
+	call.command_id_size = strlen(command_id);
+	call.expected = options->expect;
+	call.depends_on = options->depends_on;
 	struct troupe_answer answer;
 	enum tr_exit code = tr_client_call_once(options, &call, &answer);
 	if (code == TR_DONE || code == TR_REFUSED) {
 		send_print(&call, &answer);
-	} else if (outcome_is_open(answer.code)) {
-		fprintf(stderr,
-			"troupe: it may or may not have been done; repeat it with --command-id "
-			"%s\n",
+	} else if (answer.code == TROUPE_UNKNOWN || answer.code == TROUPE_TIMEOUT ||
+		   answer.code == TROUPE_E_CLOSED || answer.code == TROUPE_E_PROTOCOL) {
+		tr_terminal_error("the command may or may not have been applied; to retry safely, "
+				  "repeat it with --command-id %s",
 			command_id);
 	}
 	troupe_answer_free(&answer);
@@ -124,78 +105,59 @@ enum tr_exit tr_send_command(const struct tr_options *options, const char *type,
 {
 	const struct tr_options plain = {
 		.url = options->url, .timeout_ms = options->timeout_ms, .expect = -1};
-	return send_command(&plain, type, id, name, json);
+	return send_command(&plain, tr_json_call(TROUPE_COMMAND, type, id, name, json));
 }
 
-/* With --stale or --after the line says which node and shard answered. */
-static void add_where(struct pr_buffer *line, const struct tr_options *options,
-	const struct troupe_answer *answer)
+static enum tr_exit send_query(const struct tr_options *options, struct troupe_call call)
 {
-	if ((options->stale || options->after.offset > 0) && answer->node > 0) {
-		pr_buffer_printf(
-			line, ",\"node\":%" PRIu64 ",\"shard\":%u", answer->node, answer->shard);
-	}
-}
-
-static enum tr_exit send_query(const struct tr_options *options, const char *type, const char *id,
-	const char *name, struct rt_bytes json)
-{
-	const struct troupe_call call = {.kind = TROUPE_QUERY,
-		.type = type,
-		.id = id,
-		.name = name,
-		.payload = json.data,
-		.payload_size = json.size,
-		.json = true,
-		.expected = -1,
-		.stale = options->stale,
-		.after = options->after.offset};
 	struct troupe_answer answer;
 	struct pr_buffer line = {0};
+	call.stale = options->stale;
+	call.after = options->after.offset;
 	enum tr_exit code = tr_client_call_once(options, &call, &answer);
-	if (code == TR_DONE) {
-		pr_buffer_printf(&line, "{\"seq\":%" PRIu64, answer.seq);
-	} else if (code == TR_REFUSED) {
-		pr_buffer_str(&line, "{\"refused\":");
-		pr_buffer_json_string(&line, rt_bytes_str(answer.error));
-		pr_buffer_printf(&line, ",\"seq\":%" PRIu64, answer.seq);
-	}
 	if (code == TR_DONE || code == TR_REFUSED) {
-		add_where(&line, options, &answer);
-		add_reply(&line, &answer);
-		pr_buffer_str(&line, "}");
+		if (code == TR_REFUSED) {
+			tr_add_json_string(&line, "{\"refused\":", answer.error);
+		}
+		pr_buffer_printf(
+			&line, "%s\"seq\":%" PRIu64, code == TR_DONE ? "{" : ",", answer.seq);
+		/* With --stale or --after, the line says which node and shard responded. */
+		if ((call.stale || call.after > 0) && answer.node > 0) {
+			pr_buffer_printf(&line, ",\"node\":%" PRIu64 ",\"shard\":%u", answer.node,
+				answer.shard);
+		}
 		code = tr_check_after(options, &answer) == TR_DONE ? code : TR_USAGE;
-		tr_print_line(&line);
+		send_finish_line(&line, &answer);
 	}
-	pr_buffer_clear(&line);
 	troupe_answer_free(&answer);
 	return code;
 }
 
 /* The words are TYPE/ID NAME [JSON]. */
-static enum tr_exit send_words(const struct tr_options *options,
-	enum tr_exit (*send)(const struct tr_options *options, const char *type, const char *id,
-		const char *name, struct rt_bytes json))
+static enum tr_exit send_words(const struct tr_options *options, enum troupe_kind kind)
 {
-	char *type = NULL;
-	const char *id = NULL;
-	if (!tr_entity_of(options->words[0], &type, &id)) {
+	struct tr_entity entity;
+	if (!tr_entity_of(options->words[0], &entity)) {
 		return TR_USAGE;
 	}
-	struct rt_bytes json = tr_read_json(options->words[2]);
+	const struct rt_bytes json = tr_read_json(options->words[2]);
+	if (json.data == NULL) {
+		return TR_USAGE;
+	}
+	const struct troupe_call call =
+		tr_json_call(kind, entity.type, entity.id, options->words[1], json);
 	enum tr_exit code =
-		json.data != NULL ? send(options, type, id, options->words[1], json) : TR_USAGE;
+		kind == TROUPE_QUERY ? send_query(options, call) : send_command(options, call);
 	rt_bytes_free(json);
-	free(type);
 	return code;
 }
 
 enum tr_exit tr_send(const struct tr_options *options)
 {
-	return send_words(options, send_command);
+	return send_words(options, TROUPE_COMMAND);
 }
 
 enum tr_exit tr_query(const struct tr_options *options)
 {
-	return send_words(options, send_query);
+	return send_words(options, TROUPE_QUERY);
 }

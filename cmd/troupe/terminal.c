@@ -49,7 +49,7 @@ static void filter_add_control(struct filter *filter, uint8_t byte)
 	}
 }
 
-/* Takes printable ASCII, and returns how many bytes that are. */
+/* Copies the printable ASCII at the start of `data`, and returns its length. */
 static size_t filter_add_ascii(struct filter *filter, const char *data, size_t size)
 {
 	size_t count = 0;
@@ -129,16 +129,13 @@ static RT_PRINTF(3, 0) void terminal_print_line(
 	const char *before, const char *after, const char *format, va_list args)
 {
 	struct pr_buffer line = {0};
-	char *text = NULL;
-	RT_ASSERT(vasprintf(&text, format, args) >= 0);
 	pr_buffer_str(&line, before);
-	tr_escape_add(&line, rt_bytes_str(text));
+	tr_escape_vprintf(&line, format, args);
 	pr_buffer_str(&line, after);
 	if (!line.failed) {
 		(void)tr_terminal_control(stderr, rt_bytes_of(line.data, line.size));
 	}
 	pr_buffer_clear(&line);
-	free(text);
 }
 
 void tr_terminal_progress(const char *format, ...)

@@ -1,10 +1,13 @@
 /* view.c - troupe view: queries the view of a projection. */
+#include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "cmd/troupe/watch.h"
 
 #define FIXED 2u /* words in front of the parameters */
@@ -15,23 +18,21 @@ static bool cli_view_add_parameter(const char *word, json_t *parameters)
 	const char *equals = strchr(word, '=');
 	char name[64];
 	if (equals == NULL || equals == word || equals - word >= (ptrdiff_t)sizeof(name)) {
-		fprintf(stderr, "troupe: expected NAME=VALUE or a JSON object, found \"%.60s\"\n",
-			word);
-		return false;
+		return TR_FAIL(
+			false, "expected NAME=VALUE or a JSON object, found \"%.60s\"", word);
 	}
 	snprintf(name, sizeof(name), "%.*s", (int)(equals - word), word);
 	if (json_object_get(parameters, name) != NULL) {
-		fprintf(stderr, "troupe: parameter %s stands there twice\n", name);
-		return false;
+		return TR_FAIL(false, "parameter %s stands there twice", name);
 	}
 	if (json_object_set_new(parameters, name, json_string(equals + 1)) != 0) {
-		fprintf(stderr, "troupe: parameter %s: not UTF-8\n", name);
-		return false;
+		return TR_FAIL(false, "parameter %s: not UTF-8", name);
 	}
 	return true;
 }
 
-/* malloc'd JSON text; NULL: said on standard error what is wrong. */
+/* Returns the query's parameters as JSON text, which the caller frees. Prints an error and returns
+ * NULL if they are invalid. */
 static char *parameters_of(const struct tr_options *options)
 {
 	if (options->word_count == FIXED + 1 && options->words[FIXED][0] == '{') {
@@ -47,7 +48,8 @@ static char *parameters_of(const struct tr_options *options)
 	return text;
 }
 
-/* Rows of a view line by line; what a model in memory answers as it is. */
+/* Appends the rows of a view, one per line. The response of an in-memory read model is appended
+ * unchanged. */
 static rt_err cli_view_add_answer(const struct tr_options *options, struct rt_bytes json,
 	struct pr_buffer *out, struct rt_errinfo *info)
 {
@@ -67,12 +69,11 @@ static rt_err cli_view_add_answer(const struct tr_options *options, struct rt_by
 		pr_buffer_str(out, "\n");
 		free(row);
 	}
-	json_int_t parked = json_integer_value(json_object_get(root, "parked"));
+	const uint64_t parked = cmd_count_of(root, "parked");
 	if (parked > 0) {
-		fprintf(stderr,
-			"troupe: the answer lacks %lld events that could not be applied: troupe "
-			"projection parked %s\n",
-			(long long)parked, options->words[0]);
+		tr_terminal_error("the answer lacks %" PRIu64
+				  " events that could not be applied: troupe projection parked %s",
+			parked, options->words[0]);
 	}
 	json_decref(root);
 	return RT_OK;
@@ -84,15 +85,10 @@ enum tr_exit tr_view(const struct tr_options *options)
 	if (parameters == NULL) {
 		return TR_USAGE;
 	}
-	const struct tr_watch watch = {.call = {.kind = TROUPE_VIEW,
-					       .type = options->words[0],
-					       .name = options->words[1],
-					       .payload = parameters,
-					       .payload_size = strlen(parameters),
-					       .json = true,
-					       .expected = -1,
-					       .position = options->projection.position},
+	struct tr_watch watch = {.call = tr_json_call(TROUPE_VIEW, options->words[0], NULL,
+					 options->words[1], rt_bytes_str(parameters)),
 		.add = cli_view_add_answer};
+	watch.call.position = options->projection.position;
 	enum tr_exit code = tr_watch(options, &watch);
 	free(parameters);
 	return code;

@@ -7,12 +7,12 @@
 #include <sys/ioctl.h>
 #include <time.h>
 #include <unistd.h>
+#include <uv.h>
 
-#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/frame.h"
 #include "cmd/troupe/terminal.h"
 
-/* One answer as JSON or as text. */
+/* Appends one response, as JSON or as text. */
 static bool watch_add_answer(const struct tr_options *options, const struct tr_watch *watch,
 	const struct troupe_answer *answer, struct pr_buffer *out, struct rt_errinfo *info)
 {
@@ -21,17 +21,7 @@ static bool watch_add_answer(const struct tr_options *options, const struct tr_w
 		pr_buffer_str(out, "\n");
 		return true;
 	}
-	return watch->add(options, rt_bytes_of(answer->payload, answer->payload_size), out, info) ==
-	       RT_OK;
-}
-
-void tr_print_refusal(const char *reason)
-{
-	struct pr_buffer text = {0};
-	pr_buffer_str(&text, "troupe: refused: ");
-	tr_escape_add(&text, rt_bytes_str(reason));
-	fprintf(stderr, "%.*s\n", (int)text.size, text.data);
-	pr_buffer_clear(&text);
+	return watch->add(options, tr_payload(answer), out, info) == RT_OK;
 }
 
 static enum tr_exit show_once(const struct tr_options *options, const struct tr_watch *watch)
@@ -41,43 +31,38 @@ static enum tr_exit show_once(const struct tr_options *options, const struct tr_
 	struct pr_buffer text = {0};
 	enum tr_exit code = tr_client_call_once(options, &watch->call, &answer);
 	if (code == TR_DONE && !watch_add_answer(options, watch, &answer, &text, &info)) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-		code = TR_UNAVAILABLE;
+		code = TR_FAIL(TR_UNAVAILABLE, "%s", info.text);
 	}
 	if (code == TR_DONE) {
 		tr_print_text(&text);
 	} else if (code == TR_REFUSED) {
-		tr_print_refusal(answer.error);
+		tr_terminal_error("refused: %s", answer.error);
 	}
 	pr_buffer_clear(&text);
 	troupe_answer_free(&answer);
 	return code;
 }
 
-/* ---- again and again ---- */
+/* ---- --watch ---- */
 
 #define SHOW_CURSOR "\033[?25h\033[?7h"
 #define HIDE_CURSOR "\033[?25l\033[?7l" /* and long lines are cut, not wrapped */
 
-/* Exits at once, even if a call is in flight. */
-static void watch_on_leave(int number)
-{
-	(void)number;
-	_Exit(TR_DONE);
-}
+static volatile sig_atomic_t cursor_hidden;
 
-static void on_leave_terminal(int number)
+/* Exits at once, even if a call is in flight. */
+static void watch_on_signal(int number)
 {
 	(void)number;
-	if (write(STDOUT_FILENO, SHOW_CURSOR, strlen(SHOW_CURSOR)) < 0) {
-		_Exit(TR_UNAVAILABLE);
-	}
-	_Exit(TR_DONE);
+	const bool failed =
+		cursor_hidden && write(STDOUT_FILENO, SHOW_CURSOR, strlen(SHOW_CURSOR)) < 0;
+	_Exit(failed ? TR_UNAVAILABLE : TR_DONE);
 }
 
 static void watch_catch_leaving(bool terminal)
 {
-	struct sigaction action = {.sa_handler = terminal ? on_leave_terminal : watch_on_leave};
+	struct sigaction action = {.sa_handler = watch_on_signal};
+	cursor_hidden = terminal;
 	sigemptyset(&action.sa_mask);
 	sigaction(SIGINT, &action, NULL);
 	sigaction(SIGTERM, &action, NULL);
@@ -88,13 +73,6 @@ static size_t terminal_rows(void)
 {
 	struct winsize size = {0};
 	return ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 2 ? size.ws_row : 24;
-}
-
-void tr_pause_ms(uint32_t ms)
-{
-	struct timespec left = {.tv_sec = ms / 1000, .tv_nsec = (long)(ms % 1000) * 1000000};
-	while (nanosleep(&left, &left) != 0) {
-	}
 }
 
 /* Makes one call, and replaces `content` or, on failure, fills `error`. Returns false if the token
@@ -140,7 +118,6 @@ static bool watch_show(const struct tr_options *options, bool terminal,
 	bool good = terminal ? !out.failed &&
 				       tr_terminal_control(stdout, rt_bytes_of(out.data, out.size))
 			     : tr_print_text(&out);
-	pr_buffer_clear(&out);
 	return good;
 }
 
@@ -159,7 +136,7 @@ static enum tr_exit show_for_ever(const struct tr_options *options, const struct
 	bool admitted;
 	while ((admitted = watch_look(options, client, watch, &content, &error)) &&
 		watch_show(options, terminal, &content, &error)) {
-		tr_pause_ms(1000);
+		uv_sleep(1000);
 	}
 	if (terminal) {
 		(void)tr_terminal_control(stdout, rt_bytes_str(SHOW_CURSOR));
@@ -167,7 +144,7 @@ static enum tr_exit show_for_ever(const struct tr_options *options, const struct
 	pr_buffer_clear(&content);
 	pr_buffer_clear(&error);
 	troupe_client_close(client);
-	return admitted ? TR_DONE /* nobody reads on */ : TR_DENIED;
+	return admitted ? TR_DONE /* standard output is closed */ : TR_DENIED;
 }
 
 enum tr_exit tr_watch(const struct tr_options *options, const struct tr_watch *watch)

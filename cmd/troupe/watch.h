@@ -14,7 +14,7 @@
 #include "cmd/troupe/client.h"
 
 /* Appends the JSON payload of a response as text for people. Returns an error, with the reason in
- * info, if the payload cannot be read. */
+ * info, if the payload is malformed. */
 typedef rt_err tr_watch_add(const struct tr_options *options, struct rt_bytes json,
 	struct pr_buffer *out, struct rt_errinfo *info);
 
@@ -24,11 +24,5 @@ struct tr_watch {
 };
 
 enum tr_exit tr_watch(const struct tr_options *options, const struct tr_watch *watch);
-
-/* Prints the reason for a refusal on standard error. It is escaped, since it may come from a
- * worker. */
-void tr_print_refusal(const char *reason);
-
-void tr_pause_ms(uint32_t ms);
 
 #endif

@@ -8,6 +8,7 @@
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/field.h"
 #include "runtime/base/clock.h"
 
@@ -16,8 +17,7 @@ static void audit_add_field(
 {
 	const char *text = cmd_text_of(entry, name);
 	if (text[0] != '\0') {
-		pr_buffer_str(line, before);
-		tr_escape_add(line, rt_bytes_str(text));
+		tr_escape_printf(line, "%s%s", before, text);
 	}
 }
 
@@ -34,19 +34,17 @@ static void audit_add_line(
 		pr_buffer_clear(&json);
 		return;
 	}
-	json_t *entry = json_loadb(
-		(const char *)event->payload.data, event->payload.size, JSON_ALLOW_NUL, NULL);
-	const json_int_t at_ms = json_integer_value(json_object_get(entry, "at_ms"));
-	const json_int_t times = json_integer_value(json_object_get(entry, "times"));
+	json_t *entry = cmd_json_parse(event->payload.data, event->payload.size);
+	const uint64_t at_ms = cmd_count_of(entry, "at_ms"), times = cmd_count_of(entry, "times");
 	pr_buffer_printf(line, "%" PRIu64 "  %s  %-7s  %s", event->seq,
-		tr_date_format(at_ms > 0 ? (uint64_t)at_ms : event->time_ms, time),
+		tr_date_format(at_ms > 0 ? at_ms : event->time_ms, time),
 		rt_bytes_equal(event->manifest, rt_bytes_str("Refused")) ? "refused" : "done",
 		cmd_text_of(entry, "token")[0] == '\0' ? "(no token)" : "");
 	audit_add_field(entry, "token", "", line);
 	audit_add_field(entry, "from", " from ", line);
 	audit_add_field(entry, "node", " at ", line);
 	if (times > 1) {
-		pr_buffer_printf(line, ", %" JSON_INTEGER_FORMAT " times", times);
+		pr_buffer_printf(line, ", %" PRIu64 " times", times);
 	}
 	audit_add_field(entry, "what", ": ", line);
 	audit_add_field(entry, "detail", " ", line);
@@ -54,7 +52,7 @@ static void audit_add_line(
 	json_decref(entry);
 }
 
-/* *out: there is such an entry, and it was written before that time. */
+/* Sets *out to true if the entry `seq` exists and was written before time_ms. */
 static enum tr_exit audit_is_before(const struct tr_options *options, struct troupe_client *client,
 	uint64_t seq, uint64_t time_ms, bool *out)
 {
@@ -69,19 +67,19 @@ static enum tr_exit audit_is_before(const struct tr_options *options, struct tro
 	struct troupe_answer answer;
 	struct pr_event event;
 	enum tr_exit code = tr_client_call(options, client, &call, &answer);
-	struct rt_bytes page = rt_bytes_of(answer.payload, answer.payload_size);
+	struct rt_bytes page = tr_payload(&answer);
 	*out = code == TR_DONE && pr_page_next(&page, &event) == 1 && event.time_ms < time_ms;
 	troupe_answer_free(&answer);
 	return code;
 }
 
-/* The first entry from that time on: in steps that double, then in steps that halve. */
+/* Finds the first entry written at or after time_ms, by exponential and then binary search. */
 static enum tr_exit audit_find(
 	const struct tr_options *options, uint64_t time_ms, uint64_t *out_seq)
 {
 	struct troupe_client *client = tr_client_open(options);
 	enum tr_exit code = client != NULL ? TR_DONE : TR_USAGE;
-	uint64_t last = 0; /* that is known to be before */
+	uint64_t last = 0; /* the last entry known to be earlier */
 	bool grows = true;
 	for (uint64_t step = 1; code == TR_DONE && step > 0; step = grows ? 2 * step : step / 2) {
 		bool before = false;
@@ -109,11 +107,9 @@ static enum tr_exit audit_read_from(const struct tr_options *options, uint64_t *
 	}
 	if (rt_duration_parse(rt_bytes_str(options->from), &rt_duration_long_ms, &ms, &info) !=
 		RT_OK) {
-		fprintf(stderr,
-			"troupe: --from: %s; or a date such as 2027-01-31, an entry's "
-			"number, or end\n",
+		return TR_FAIL(TR_USAGE,
+			"--from: %s; or a date such as 2027-01-31, an entry's number, or end",
 			info.text);
-		return TR_USAGE;
 	}
 	const uint64_t now_ms = rt_clock_wall_ms();
 	return audit_find(options, now_ms > ms ? now_ms - ms : 0, out_seq);

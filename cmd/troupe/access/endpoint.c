@@ -17,6 +17,7 @@
 
 #include "cmd/settings/values.h"
 #include "cmd/troupe/access/trust.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
 
 #define DEFAULT_DATA "./troupe-data"
@@ -73,15 +74,14 @@ static enum tr_exit endpoint_data(struct tr_options *options)
 	char dir[PATH_MAX];
 	struct rt_errinfo info = {0};
 	if (cmd_value_path(options->endpoint.data, dir, sizeof(dir), &info) != RT_OK) {
-		fprintf(stderr, "troupe: --data: %s\n", info.text);
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "--data: %s", info.text);
 	}
 	int error = endpoint_own_socket(dir);
 	if (error == 0) {
 		options->url = endpoint.own;
 		return TR_DONE;
 	}
-	fprintf(stderr, "troupe: --data: %s/" PR_LOCAL_SOCKET ": %s; %s\n", dir, strerror(error),
+	tr_terminal_error("--data: %s/" PR_LOCAL_SOCKET ": %s; %s", dir, strerror(error),
 		error == EACCES ? "run this as the user that trouped runs as"
 				: "a node has that socket while it runs with TLS or --tokens "
 				  "required, others take --url");
@@ -96,8 +96,8 @@ static const char *endpoint_default_url(void)
 	}
 	if (endpoint_own_socket(DEFAULT_DATA) == 0) {
 		if (endpoint.has_token) {
-			fprintf(stderr, "troupe: without TROUPE_URL this calls " DEFAULT_DATA
-					"/" PR_LOCAL_SOCKET ", where the token does not count\n");
+			tr_terminal_error("without TROUPE_URL this calls " DEFAULT_DATA
+					  "/" PR_LOCAL_SOCKET ", where the token does not count");
 		}
 		return endpoint.own;
 	}
@@ -105,7 +105,7 @@ static const char *endpoint_default_url(void)
 						       : "tcp://127.0.0.1:7470";
 }
 
-/* ---- who calls, and who answers ---- */
+/* ---- the token and the CA ---- */
 static rt_err endpoint_read_token(const struct tr_options *options, struct rt_errinfo *info)
 {
 	char token[PR_SHOWN_TOKEN_MAX];
@@ -141,8 +141,9 @@ static bool endpoint_has_tls(const char *urls)
 	return strcasestr(urls, "tls+tcp") != NULL;
 }
 
-/* For a process that will fork. The C library keeps the thread that has looked up a name for a
- * while, and in a child it would wait for that one for ever. */
+/* Establishes trust in a child process, for a process that will fork later. The C library keeps the
+ * thread of a name lookup alive for a while, and a forked child would wait for that thread for
+ * ever. */
 static enum tr_exit endpoint_resolve_apart(const struct tr_options *options, struct pr_trust *trust)
 {
 	struct {
@@ -182,8 +183,7 @@ static enum tr_exit endpoint_resolve_trust(const struct tr_options *options)
 		return TR_DONE;
 	}
 	if (pr_trust_init(&trust, options->endpoint.ca, "--ca", &info) != RT_OK) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "%s", info.text);
 	}
 	bool forks = (options->command->flags & TR_FLAG_WORK) != 0;
 	enum tr_exit code = (forks ? endpoint_resolve_apart : tr_trust_establish)(options, &trust);
@@ -214,8 +214,7 @@ enum tr_exit tr_endpoint_resolve(struct tr_options *options)
 		return TR_DONE;
 	}
 	if (endpoint_read_token(options, &info) != RT_OK) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "%s", info.text);
 	}
 	if (options->endpoint.data == NULL && options->url == NULL) {
 		options->url = endpoint_default_url();
@@ -250,13 +249,10 @@ const char *tr_endpoint_advice(int code)
 		return "troupe whoami shows what this token may; troupe token add makes one that "
 		       "may more";
 	}
-	return endpoint.has_token
-		       ? "ask for a new token: troupe token list shows what became of this "
-			 "one, troupe "
-			 "token add makes another"
-		       : "set TROUPE_TOKEN or --token-file. On a node's machine, troupe "
-			 "token add NAME "
-			 "--role ROLE --data DIR makes one";
+	return endpoint.has_token ? "ask for a new token: troupe token list shows what became of "
+				    "this one, troupe token add makes another"
+				  : "set TROUPE_TOKEN or --token-file. On a node's machine, troupe "
+				    "token add NAME --role ROLE --data DIR makes one";
 }
 
 const char *tr_endpoint_peer_url(const char *url, const char *named, char out[PR_URL_MAX])

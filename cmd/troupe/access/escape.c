@@ -1,20 +1,21 @@
 /* escape.c - escapes untrusted text for a terminal. */
 #include "cmd/troupe/access/escape.h"
 
+#include <stdio.h>
+
 #include "proto/utf8.h"
+#include "runtime/base/assert.h"
 #include "runtime/base/printable.h"
 
 #define REPLACEMENT 0xfffdu
 
-/* How many bytes the first character has; 0: it is none. */
+/* Decodes the first character of the text and returns its size, or 0 if it is not valid UTF-8. */
 static size_t escape_first(struct rt_bytes text, uint32_t *out)
 {
-	const uint8_t first = text.data[0];
-	const size_t size = first < 0x80 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
-	if (size > text.size || !pr_utf8_valid(rt_bytes_of(text.data, size))) {
-		return 0;
+	const size_t size = pr_utf8_length(text);
+	if (size > 0) {
+		*out = size == 1 ? text.data[0] : text.data[0] & (0x7fu >> size);
 	}
-	*out = size == 1 ? first : first & (0x7fu >> size);
 	for (size_t i = 1; i < size; i++) {
 		*out = *out << 6 | (text.data[i] & 0x3fu);
 	}
@@ -34,4 +35,20 @@ void tr_escape_add(struct pr_buffer *out, struct rt_bytes text)
 		size += size == 0;
 		text = rt_bytes_of(text.data + size, text.size - size);
 	}
+}
+
+void tr_escape_vprintf(struct pr_buffer *out, const char *format, va_list args)
+{
+	char *text = NULL;
+	RT_ASSERT(vasprintf(&text, format, args) >= 0);
+	tr_escape_add(out, rt_bytes_str(text));
+	free(text);
+}
+
+void tr_escape_printf(struct pr_buffer *out, const char *format, ...)
+{
+	va_list args;
+	va_start(args, format);
+	tr_escape_vprintf(out, format, args);
+	va_end(args);
 }

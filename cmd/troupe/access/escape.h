@@ -4,10 +4,15 @@
 #ifndef CMD_TROUPE_ACCESS_ESCAPE_H
 #define CMD_TROUPE_ACCESS_ESCAPE_H
 
+#include <stdarg.h>
+
 #include "proto/json.h"
 
 /* Appends the text, with control characters, line breaks and bidirectional text controls written as
  * \uXXXX, and invalid UTF-8 as \ufffd. A line of JSON keeps its value. */
 void tr_escape_add(struct pr_buffer *out, struct rt_bytes text);
+/* Formats a text and appends it as tr_escape_add does. A newline in `format` is escaped too. */
+void tr_escape_printf(struct pr_buffer *out, const char *format, ...) RT_PRINTF(2, 3);
+void tr_escape_vprintf(struct pr_buffer *out, const char *format, va_list args) RT_PRINTF(2, 0);
 
 #endif

@@ -12,7 +12,8 @@
 #include "runtime/base/assert.h"
 #include "runtime/tls/tls.h"
 
-/* Unless it is TR_DONE, the reason is said. *out_pem is from malloc. */
+/* Fetches the cluster's CA certificate. The caller frees *out_pem. Prints the reason unless it
+ * returns TR_DONE. */
 static enum tr_exit invite_ask_authority(
 	const struct tr_options *options, char **out_pem, char fingerprint[RT_TLS_FINGERPRINT])
 {
@@ -28,14 +29,12 @@ static enum tr_exit invite_ask_authority(
 					       fingerprint, &info) != RT_OK ||
 					      rt_tls_clean(rt_bytes_str(cmd_text_of(json, "pem")),
 						      out_pem, &info) != RT_OK)) {
-		fprintf(stderr, "troupe: the node has named no authority: %s\n", info.text);
-		code = TR_UNAVAILABLE;
+		code = TR_FAIL(TR_UNAVAILABLE, "the node has named no authority: %s", info.text);
 	}
 	if (answer.code == TROUPE_REFUSED || answer.code == TROUPE_NOT_FOUND ||
 		answer.code == TROUPE_BAD_REQUEST) {
-		fprintf(stderr,
-			"troupe: that takes nodes with TLS: start them with --tls auto. An open "
-			"cluster is joined with trouped --join URL alone\n");
+		tr_terminal_error("that takes nodes with TLS: start them with --tls auto. An open "
+				  "cluster is joined with trouped --join URL alone");
 	}
 	json_decref(json);
 	troupe_answer_free(&answer);
@@ -49,7 +48,7 @@ enum tr_exit tr_cluster_authority(const struct tr_options *options)
 	if (code == TR_DONE) {
 		fputs(pem, stdout);
 		fflush(stdout);
-		fprintf(stderr, "troupe: TROUPE_CA=%s\n", fingerprint);
+		tr_terminal_error("TROUPE_CA=%s", fingerprint);
 	}
 	free(pem);
 	return code;
@@ -59,20 +58,18 @@ static enum tr_exit invite_find_nodes(const struct tr_options *options, struct p
 {
 	struct tr_topology view;
 	json_decref(tr_token_ask_members(options));
-	enum tr_exit code = tr_cluster_fetch_once(options, &view);
+	enum tr_exit code = tr_cluster_fetch(options, NULL, &view);
 	if (code != TR_DONE) {
 		return code;
 	}
 	if (!tr_token_add_urls(
 		    view.root, options->token.loopback ? TR_URLS_TLS : TR_URLS_TLS_REMOTE, urls)) {
-		fputs(tr_token_add_urls(view.root, TR_URLS_TLS, urls)
-				? "troupe: the nodes listen on loopback, where no other machine "
-				  "reaches "
-				  "them. Start them with --rpc tls+tcp://ADDRESS:7470, or say "
-				  "--loopback for a node on the same machine\n"
-				: "troupe: no node that is up has a tcp address to join at\n",
-			stderr);
-		code = TR_REFUSED;
+		code = TR_FAIL(TR_REFUSED, "cannot invite a node: %s",
+			tr_token_add_urls(view.root, TR_URLS_TLS, urls)
+				? "the nodes listen on loopback, which other machines cannot "
+				  "reach. Start them with --rpc tls+tcp://ADDRESS:7470, or pass "
+				  "--loopback for a node on the same machine"
+				: "no running node has a tcp address to join");
 	}
 	tr_topology_done(&view);
 	return code;
@@ -88,17 +85,15 @@ static enum tr_exit invite_issue(const struct tr_options *options, uint32_t node
 	snprintf(name, sizeof(name), "invite-%08x", suffix);
 	snprintf(fields, sizeof(fields), ",\"nodes\":%u,\"lasts_ms\":%" PRIu64, nodes, lasts_ms);
 	enum tr_exit code = tr_token_issue(options, name, fields, token, &reply);
-	const json_int_t expires_ms = json_integer_value(json_object_get(reply, "expires_ms"));
+	const uint64_t expires_ms = cmd_count_of(reply, "expires_ms");
 	json_decref(reply);
 	if (code == TR_DONE) {
 		printf("trouped --join %s --invite %s.%s\n", urls, token,
 			strchr(fingerprint, ':') + 1);
 		fflush(stdout);
-		fprintf(stderr,
-			"troupe: run this on the new machine before %s. It is good for %u node%s; "
-			"troupe token revoke %s ends it\n",
-			tr_date_format((uint64_t)expires_ms, time), nodes, nodes == 1 ? "" : "s",
-			name);
+		tr_terminal_error("run this on the new machine before %s. It is good for %u "
+				  "node%s; troupe token revoke %s ends it",
+			tr_date_format(expires_ms, time), nodes, nodes == 1 ? "" : "s", name);
 	}
 	return code;
 }
@@ -118,8 +113,7 @@ enum tr_exit tr_cluster_invite(const struct tr_options *options)
 		return TR_USAGE;
 	}
 	if (options->token.expires != NULL && lasts_ms == 0) {
-		fprintf(stderr, "troupe: --expires: an invitation has an end\n");
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "--expires: an invitation has an end");
 	}
 	enum tr_exit code = invite_ask_authority(options, &pem, fingerprint);
 	code = code == TR_DONE ? invite_find_nodes(options, &urls) : code;

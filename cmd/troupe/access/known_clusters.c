@@ -16,7 +16,7 @@ void tr_known_init(struct tr_known *known)
 		getenv("XDG_CONFIG_HOME"); /* NOLINT(concurrency-mt-unsafe): no threads */
 	const char *home = getenv("HOME"); /* NOLINT(concurrency-mt-unsafe) */
 	*known = (struct tr_known){0};
-	if (config != NULL && config[0] == '/') { /* Others do not count, says XDG. */
+	if (config != NULL && config[0] == '/') { /* XDG says to ignore a relative path. */
 		snprintf(known->path, sizeof(known->path), "%s/troupe/known_clusters", config);
 	} else if (home != NULL && home[0] != '\0') {
 		snprintf(
@@ -29,8 +29,8 @@ static const char *known_address(const char *url)
 	return strstr(url, "://") + 3;
 }
 
-/* What follows the address, if the line begins with it; else NULL. */
-static const char *known_behind(char *line, const char *address)
+/* Returns the rest of the line if it begins with the address, and otherwise NULL. */
+static const char *known_rest_after(char *line, const char *address)
 {
 	const struct rt_bytes bare = rt_text_trim(rt_text_strip_bom(rt_bytes_str(line)));
 	const size_t size = strlen(address);
@@ -59,7 +59,7 @@ rt_err tr_known_find(struct tr_known *known, const char *url, struct rt_errinfo 
 	rt_err err = RT_OK;
 	for (uint32_t number = 1; known->line == 0 && getline(&line, &capacity, file) > 0;
 		number++) {
-		const char *typed = known_behind(line, known_address(url));
+		const char *typed = known_rest_after(line, known_address(url));
 		if (rt_text_encoding(rt_bytes_str(line)) != RT_TEXT_NOT_UTF16) {
 			known->line = number;
 			err = rt_errinfo_set(info, RT_E_INVAL, "it was saved as UTF-16, not UTF-8");

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <strings.h>
+#include <uv.h>
 
 #include "actors/access/access.h"
 #include "cmd/text.h"
@@ -12,14 +13,15 @@
 #include "cmd/troupe/bench/number.h"
 #include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/watch.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/client/connections.h"
 #include "runtime/base/clock.h"
 
 #define LOOK_MS     20u
 #define URL_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+-._:/[]%"
 
-/* A refusal is said too. *out: the reply if it is TR_DONE, else NULL. */
+/* Makes one call, and prints its error or refusal. On TR_DONE, *out is the JSON response, which the
+ * caller releases; otherwise it is NULL. */
 static enum tr_exit token_ask(
 	const struct tr_options *options, const struct troupe_call *call, json_t **out)
 {
@@ -27,47 +29,32 @@ static enum tr_exit token_ask(
 	enum tr_exit code = tr_client_call_once(options, call, &answer);
 	*out = code == TR_DONE ? json_loadb(answer.payload, answer.payload_size, 0, NULL) : NULL;
 	if (code == TR_REFUSED) {
-		struct pr_buffer line = {0};
-		tr_escape_add(&line, rt_bytes_str(answer.error));
-		fprintf(stderr, "troupe: %.*s\n", (int)line.size, line.data);
-		pr_buffer_clear(&line);
+		tr_terminal_error("%s", answer.error);
 	} else if (call->kind == TROUPE_COMMAND &&
 		   (answer.code == TROUPE_UNKNOWN || answer.code == TROUPE_TIMEOUT)) {
-		fprintf(stderr,
-			"troupe: it may or may not have been done; see troupe token list\n");
+		tr_terminal_error("it may or may not have been done; see troupe token list");
 	}
 	troupe_answer_free(&answer);
 	return code;
 }
 
-/* Takes the text. */
+/* Calls the entity that stores the tokens, and frees `json`. */
 static enum tr_exit token_call(const struct tr_options *options, enum troupe_kind kind,
 	const char *name, struct pr_buffer *json, json_t **out)
 {
-	const struct troupe_call call = {.kind = kind,
-		.type = AC_TOKENS_TYPE,
-		.id = AC_TOKENS_ID,
-		.name = name,
-		.payload = json->data,
-		.payload_size = json->size,
-		.json = true,
-		.expected = -1};
+	const struct troupe_call call = tr_json_call(
+		kind, AC_TOKENS_TYPE, AC_TOKENS_ID, name, rt_bytes_of(json->data, json->size));
 	enum tr_exit code = token_ask(options, &call, out);
 	pr_buffer_clear(json);
 	return code;
 }
 
-static uint64_t token_number(const json_t *object, const char *name)
-{
-	return (uint64_t)json_integer_value(json_object_get(object, name));
-}
-
-static void token_add_rights(const json_t *permissions, struct pr_buffer *out)
+static void token_add_permissions(const json_t *permissions, struct pr_buffer *out)
 {
 	for (size_t i = 0; i < json_array_size(permissions); i++) {
-		const char *right = json_string_value(json_array_get(permissions, i));
-		pr_buffer_str(out, i > 0 ? ", " : "");
-		tr_escape_add(out, rt_bytes_str(right != NULL ? right : "?"));
+		const char *permission = json_string_value(json_array_get(permissions, i));
+		tr_escape_printf(
+			out, "%s%s", i > 0 ? ", " : "", permission != NULL ? permission : "?");
 	}
 }
 
@@ -80,12 +67,10 @@ enum tr_exit tr_token_issue(const struct tr_options *options, const char *name, 
 	tr_endpoint_protect_secrets();
 	pr_token_make(out);
 	pr_token_hash(out, hash);
-	pr_buffer_str(&json, "{\"name\":");
-	pr_buffer_json_string(&json, rt_bytes_str(name));
+	tr_add_json_string(&json, "{\"name\":", name);
 	pr_buffer_str(&json, ",\"hash\":");
 	pr_buffer_json_base64(&json, rt_bytes_of(hash, sizeof(hash)));
-	pr_buffer_str(&json, fields);
-	pr_buffer_str(&json, "}");
+	pr_buffer_printf(&json, "%s}", fields);
 	return token_call(options, TROUPE_COMMAND, "Add", &json, out_reply);
 }
 
@@ -103,8 +88,7 @@ bool tr_token_read_count(const char *flag, const char *text, uint32_t *out)
 		err = rt_scan_expected("a whole number from 1", rt_bytes_str(text), &info);
 	}
 	if (err != RT_OK) {
-		fprintf(stderr, "troupe: --%s: %s\n", flag, info.text);
-		return false;
+		return TR_FAIL(false, "--%s: %s", flag, info.text);
 	}
 	*out = (uint32_t)number;
 	return true;
@@ -113,7 +97,7 @@ bool tr_token_read_count(const char *flag, const char *text, uint32_t *out)
 json_t *tr_token_ask_members(const struct tr_options *options)
 {
 	const uint64_t until_ms = rt_clock_now_ms() + options->timeout_ms;
-	for (;; tr_pause_ms(LOOK_MS)) {
+	for (;; uv_sleep(LOOK_MS)) {
 		json_t *status = tr_cluster_try(options, "status", "");
 		const json_t *nodes = json_object_get(status, "nodes");
 		bool known = status == NULL || rt_clock_now_ms() >= until_ms;
@@ -139,7 +123,7 @@ bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_buffe
 		if (which != TR_URLS_ALL) {
 			pr_url_add_tls(url);
 		}
-		if (strcmp(cmd_text_of(node, "state"), "up") == 0 && strstr(url, "://") != NULL &&
+		if (cmd_text_is(node, "state", "up") && strstr(url, "://") != NULL &&
 			url[strspn(url, URL_LETTERS)] == '\0' &&
 			(which == TR_URLS_ALL || pr_url_is_tls(url)) &&
 			(which != TR_URLS_TLS_REMOTE || !pr_url_is_local(url))) {
@@ -167,19 +151,17 @@ bool tr_token_read_expiry(const char *text, uint64_t *out_ms)
 	}
 	if (tr_date_parse(text, &at_ms)) {
 		if (at_ms <= now_ms) {
-			fprintf(stderr, "troupe: --expires: %s is over\n", text);
-			return false;
+			return TR_FAIL(false, "--expires: %s is over", text);
 		}
 		*out_ms = at_ms - now_ms;
 	} else if (rt_duration_parse(rt_bytes_str(text), &rt_duration_long_ms, out_ms, &info) !=
 		   RT_OK) {
-		fprintf(stderr, "troupe: --expires: %s; or a date such as 2027-01-31\n", info.text);
-		return false;
+		return TR_FAIL(false, "--expires: %s; or a date such as 2027-01-31", info.text);
 	}
 	return true;
 }
 
-static void token_put_rights(const struct tr_options *options, struct pr_buffer *out)
+static void token_put_permissions(const struct tr_options *options, struct pr_buffer *out)
 {
 	const char *comma = "";
 	pr_buffer_str(out, ",\"rights\":[");
@@ -192,8 +174,7 @@ static void token_put_rights(const struct tr_options *options, struct pr_buffer 
 		}
 	}
 	for (uint32_t i = 0; i < options->token.permissions.count; i++, comma = ",") {
-		pr_buffer_str(out, comma);
-		pr_buffer_json_string(out, rt_bytes_str(options->token.permissions.at[i]));
+		tr_add_json_string(out, comma, options->token.permissions.at[i]);
 	}
 	pr_buffer_str(out, "]");
 }
@@ -206,15 +187,12 @@ static bool token_put_fields(const struct tr_options *options, struct pr_buffer 
 	uint32_t limits[3] = {0};
 	uint64_t lasts_ms = 0;
 	if (options->bench.settings.count > 0) {
-		fprintf(stderr, "troupe: --%s belongs behind the words token add\n",
+		return TR_FAIL(false, "--%s belongs behind the words token add",
 			options->bench.settings.at[0].name);
-		return false;
 	}
 	if (options->token.roles.count + options->token.permissions.count == 0) {
-		fprintf(stderr,
-			"troupe: token add needs --role (read, write, operate, admin) or --may "
-			"RIGHT; troupe help token add names the rights\n");
-		return false;
+		return TR_FAIL(false, "token add needs --role (read, write, operate, admin) or "
+				      "--may RIGHT; troupe help token add names the rights");
 	}
 	for (size_t i = 0; i < 3; i++) {
 		if (given[i] != NULL && !tr_token_read_count(flags[i], given[i], &limits[i])) {
@@ -225,7 +203,7 @@ static bool token_put_fields(const struct tr_options *options, struct pr_buffer 
 		!tr_token_read_expiry(options->token.expires, &lasts_ms)) {
 		return false;
 	}
-	token_put_rights(options, out);
+	token_put_permissions(options, out);
 	pr_buffer_printf(out,
 		",\"limits\":{\"rate\":%u,\"calls\":%u,\"readers\":%u},\"lasts_ms\":%" PRIu64,
 		limits[0], limits[1], limits[2], lasts_ms);
@@ -242,19 +220,16 @@ static void token_explain(const struct tr_options *options, const json_t *token)
 	const char *fingerprint = cmd_text_of(authority, "fingerprint");
 	bool named = tr_token_add_urls(
 		status, fingerprint[0] != '\0' ? TR_URLS_TLS : TR_URLS_ALL, &urls);
-	pr_buffer_str(&text, "troupe: token ");
-	tr_escape_add(&text, rt_bytes_str(cmd_text_of(token, "name")));
-	pr_buffer_str(&text, " (");
-	token_add_rights(json_object_get(token, "rights"), &text);
+	tr_escape_printf(&text, "troupe: token %s (", cmd_text_of(token, "name"));
+	token_add_permissions(json_object_get(token, "rights"), &text);
 	pr_buffer_printf(&text,
 		"), expires %s. It is shown only this once. Where it is used:\n"
 		"  export TROUPE_TOKEN=<the token> TROUPE_URL=%s",
-		tr_date_format(token_number(token, "expires_ms"), time),
+		tr_date_format(cmd_count_of(token, "expires_ms"), time),
 		named                                ? urls.data
 		: tr_endpoint_is_local(options->url) ? "<a node>"
 						     : options->url);
-	pr_buffer_str(&text, fingerprint[0] != '\0' ? " TROUPE_CA=" : "");
-	tr_escape_add(&text, rt_bytes_str(fingerprint));
+	tr_escape_printf(&text, "%s%s", fingerprint[0] != '\0' ? " TROUPE_CA=" : "", fingerprint);
 	fprintf(stderr, "%.*s\n", (int)text.size, text.data);
 	pr_buffer_clear(&text);
 	pr_buffer_clear(&urls);
@@ -286,12 +261,11 @@ enum tr_exit tr_token_revoke(const struct tr_options *options)
 {
 	struct pr_buffer json = {0};
 	json_t *reply = NULL;
-	pr_buffer_str(&json, "{\"name\":");
-	pr_buffer_json_string(&json, rt_bytes_str(options->words[0]));
+	tr_add_json_string(&json, "{\"name\":", options->words[0]);
 	pr_buffer_str(&json, "}");
 	enum tr_exit code = token_call(options, TROUPE_COMMAND, "Revoke", &json, &reply);
 	if (code == TR_DONE) {
-		fprintf(stderr, "troupe: %s is revoked\n", options->words[0]);
+		tr_terminal_error("%s is revoked", options->words[0]);
 	}
 	json_decref(reply);
 	return code;
@@ -300,9 +274,9 @@ enum tr_exit tr_token_revoke(const struct tr_options *options)
 /* ---- list ---- */
 static const char *token_state(const json_t *token)
 {
-	const uint64_t expires_ms = token_number(token, "expires_ms"),
-		       nodes = token_number(token, "nodes");
-	if (token_number(token, "revoked_ms") != 0) {
+	const uint64_t expires_ms = cmd_count_of(token, "expires_ms"),
+		       nodes = cmd_count_of(token, "nodes");
+	if (cmd_count_of(token, "revoked_ms") != 0) {
 		return "revoked";
 	}
 	if (nodes > 0 && json_array_size(json_object_get(token, "keys")) >= nodes) {
@@ -315,40 +289,37 @@ static void token_add_row(const json_t *token, int width, struct pr_buffer *out)
 {
 	static const char *const limits[] = {"rate", "calls", "readers"};
 	char expires[RT_INSTANT_CHARS], used[RT_INSTANT_CHARS];
-	const size_t begin = out->size;
-	tr_escape_add(out, rt_bytes_str(cmd_text_of(token, "name")));
-	pr_buffer_printf(out, "%*s  %-7s  %-20s  %-20s  ", width - (int)(out->size - begin), "",
-		token_state(token), tr_date_format(token_number(token, "expires_ms"), expires),
-		tr_date_format(token_number(token, "used_ms"), used));
-	token_add_rights(json_object_get(token, "rights"), out);
-	if (token_number(token, "nodes") > 0) {
+	tr_escape_printf(out, "%-*s  %-7s  %-20s  %-20s  ", width, cmd_text_of(token, "name"),
+		token_state(token), tr_date_format(cmd_count_of(token, "expires_ms"), expires),
+		tr_date_format(cmd_count_of(token, "used_ms"), used));
+	token_add_permissions(json_object_get(token, "rights"), out);
+	if (cmd_count_of(token, "nodes") > 0) {
 		pr_buffer_printf(out, ", an invitation: %zu of %" PRIu64 " joined",
 			json_array_size(json_object_get(token, "keys")),
-			token_number(token, "nodes"));
+			cmd_count_of(token, "nodes"));
 	}
 	for (size_t i = 0; i < 3; i++) {
-		uint64_t limit = token_number(json_object_get(token, "limits"), limits[i]);
+		uint64_t limit = cmd_count_of(json_object_get(token, "limits"), limits[i]);
 		if (limit > 0) {
 			pr_buffer_printf(out, "; %s %" PRIu64, limits[i], limit);
 		}
 	}
 }
 
-static void token_add_json(const json_t *token, struct pr_buffer *out)
+static void token_print_json(const json_t *token)
 {
 	static const char *const times[][2] = {{"added_ms", "addedMs"}, {"expires_ms", "expiresMs"},
 		{"revoked_ms", "revokedMs"}, {"used_ms", "usedMs"}};
 	json_t *line = json_pack("{ss ss sO* sO* sI sI}", "name", cmd_text_of(token, "name"),
 		"state", token_state(token), "rights", json_object_get(token, "rights"), "limits",
-		json_object_get(token, "limits"), "nodes", (json_int_t)token_number(token, "nodes"),
+		json_object_get(token, "limits"), "nodes", (json_int_t)cmd_count_of(token, "nodes"),
 		"joined", (json_int_t)json_array_size(json_object_get(token, "keys")));
 	for (size_t i = 0; i < sizeof(times) / sizeof(times[0]); i++) {
 		json_object_set_new(line, times[i][1],
-			json_integer((json_int_t)token_number(token, times[i][0])));
+			json_integer((json_int_t)cmd_count_of(token, times[i][0])));
 	}
-	char *text = json_dumps(line, JSON_COMPACT);
-	tr_escape_add(out, rt_bytes_str(text != NULL ? text : "{}"));
-	free(text);
+	json_dumpf(line, stdout, JSON_COMPACT);
+	putchar('\n');
 	json_decref(line);
 }
 
@@ -369,13 +340,12 @@ enum tr_exit tr_token_list(const struct tr_options *options)
 	}
 	for (size_t i = 0; i < json_array_size(tokens); i++) {
 		if (options->json) {
-			token_add_json(json_array_get(tokens, i), &line);
+			token_print_json(json_array_get(tokens, i));
 		} else {
 			token_add_row(json_array_get(tokens, i), width, &line);
+			tr_print_line(&line);
 		}
-		tr_print_line(&line);
 	}
-	pr_buffer_clear(&line);
 	json_decref(reply);
 	return code;
 }
@@ -394,13 +364,13 @@ static void token_add_caller(const json_t *caller, struct pr_buffer *out)
 	}
 	tr_escape_add(out, rt_bytes_str(name));
 	pr_buffer_str(out, "\nrights:  ");
-	token_add_rights(permissions, out);
+	token_add_permissions(permissions, out);
 	if (!json_equal(permissions, may)) {
 		pr_buffer_str(out, "\nthat is: ");
-		token_add_rights(may, out);
+		token_add_permissions(may, out);
 	}
 	pr_buffer_printf(
-		out, "\nexpires: %s", tr_date_format(token_number(caller, "expiresMs"), time));
+		out, "\nexpires: %s", tr_date_format(cmd_count_of(caller, "expiresMs"), time));
 }
 
 enum tr_exit tr_whoami(const struct tr_options *options)
@@ -410,21 +380,17 @@ enum tr_exit tr_whoami(const struct tr_options *options)
 	json_t *caller = NULL;
 	enum tr_exit code = token_ask(options, &call, &caller);
 	if (code == TR_DONE && cmd_text_of(caller, "name")[0] == '\0' &&
-		json_is_true(json_object_get(caller, "required"))) {
+		cmd_flag_of(caller, "required")) {
 		tr_client_denied(TROUPE_UNAUTHENTICATED, "this node asks for a token");
 		code = TR_DENIED;
 	}
 	if (code == TR_DONE && options->json) {
-		char *text = json_dumps(caller, JSON_COMPACT);
-		tr_escape_add(&line, rt_bytes_str(text != NULL ? text : "{}"));
-		free(text);
+		json_dumpf(caller, stdout, JSON_COMPACT);
+		putchar('\n');
 	} else if (code == TR_DONE) {
 		token_add_caller(caller, &line);
-	}
-	if (code == TR_DONE) {
 		tr_print_line(&line);
 	}
-	pr_buffer_clear(&line);
 	json_decref(caller);
 	return code;
 }

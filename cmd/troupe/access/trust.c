@@ -12,7 +12,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/text.h"
 
-#define OTHERS_MS 1000u /* that nodes get to answer, when there is no need to wait for them */
+#define OTHERS_MS 1000u /* time limit for handshakes if no node has to respond */
 #define AGAIN_MS  100u
 #define LOOK_MS   5
 
@@ -23,18 +23,18 @@ struct trust_node {
 	uint64_t again_ms;
 };
 
-/* A handshake with each node, until one is through. */
+/* Concurrent handshakes with all nodes, until one of them succeeds. */
 struct trust_visit {
 	struct trust_node nodes[PR_CONNECTIONS_MAX];
 	uint32_t count;
-	const char *trusted; /* the URL at which that happened; NULL: none */
-	const char *url;     /* of the failure that says most; NULL: none */
+	const char *trusted; /* the URL whose handshake succeeded, or NULL */
+	const char *url;     /* the URL of the most informative failure, or NULL */
 	char why[RT_ERRINFO_TEXT];
-	bool permanent, unknown;           /* unknown: nobody who is trusted has signed */
-	struct rt_certificate_info signer; /* then: who has, if that was sent along */
+	bool permanent, unknown;           /* unknown: no trusted CA has signed */
+	struct rt_certificate_info signer; /* the untrusted CA, if the node sent it */
 };
 
-/* What is wrong with a URL, the client says. */
+/* Collects the TLS URLs. An invalid URL is skipped, because the client reports it. */
 static void trust_list_nodes(struct trust_visit *visit, const char *urls)
 {
 	while (urls != NULL && visit->count < PR_CONNECTIONS_MAX) {
@@ -89,7 +89,8 @@ static void trust_move_node(
 	}
 }
 
-/* wait_ms: for a node that says anything at all; 0: no need to. */
+/* Runs the handshakes. Waits up to wait_ms for any node to respond; with 0, returns once all have
+ * failed. */
 static void trust_handshake(struct trust_visit *visit, struct rt_tls *tls, uint64_t wait_ms)
 {
 	struct pollfd wishes[PR_CONNECTIONS_MAX] = {0};
@@ -119,8 +120,7 @@ static bool trust_visit_nodes(
 	struct rt_errinfo info = {0};
 	struct rt_tls *tls = pr_link_trust(trust, &info);
 	if (tls == NULL) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-		return false;
+		return TR_FAIL(false, "%s", info.text);
 	}
 	visit->trusted = visit->url = NULL;
 	visit->permanent = visit->unknown = false;
@@ -148,7 +148,7 @@ static enum tr_exit trust_give_up(const struct trust_visit *visit, const char *u
 
 /* ---- an unknown CA ---- */
 
-/* Where a person answers; NULL: there is none. */
+/* Opens the user's terminal for a prompt. Returns NULL if there is none. */
 static FILE *trust_open_terminal(void)
 {
 	if (isatty(STDERR_FILENO) != 1) {
@@ -185,15 +185,13 @@ static enum tr_exit trust_first_use(const struct tr_options *options, struct tru
 	FILE *terminal = visit->signer.fingerprint[0] != '\0' ? trust_open_terminal() : NULL;
 	if (terminal == NULL) {
 		(void)trust_give_up(visit, options->url);
-		fprintf(stderr, "troupe: set TROUPE_CA to the fingerprint or the file that troupe "
-				"cluster authority prints on a node's machine\n");
-		return TR_DENIED;
+		return TR_FAIL(TR_DENIED, "set TROUPE_CA to the fingerprint or the file that "
+					  "troupe cluster authority prints on a node's machine");
 	}
 	bool agreed = trust_ask_person(terminal, visit);
 	(void)fclose(terminal);
 	if (!agreed) {
-		fprintf(stderr, "troupe: not trusted; nothing was sent\n");
-		return TR_DENIED;
+		return TR_FAIL(TR_DENIED, "not trusted; nothing was sent");
 	}
 	/* Anybody can present a CA certificate. Only this handshake proves that the CA has signed
 	 * the node's. */
@@ -206,7 +204,7 @@ static enum tr_exit trust_first_use(const struct tr_options *options, struct tru
 		return trust_give_up(visit, options->url);
 	}
 	if (tr_known_add(known, url, trust->fingerprint, &info) != RT_OK) {
-		fprintf(stderr, "troupe: the answer cannot be remembered: %s\n", info.text);
+		tr_terminal_error("the answer cannot be remembered: %s", info.text);
 	}
 	return TR_DONE;
 }
@@ -233,8 +231,7 @@ static enum tr_exit trust_verify(
 	tr_known_init(&known);
 	for (uint32_t i = 0; !given && known.line == 0 && i < visit->count; i++) {
 		if (tr_known_find(&known, visit->nodes[i].url, &info) != RT_OK) {
-			fprintf(stderr, "troupe: %s\n", info.text);
-			return TR_USAGE;
+			return TR_FAIL(TR_USAGE, "%s", info.text);
 		}
 		memcpy(trust->fingerprint, known.fingerprint, sizeof(trust->fingerprint));
 	}

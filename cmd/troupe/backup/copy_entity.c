@@ -8,6 +8,7 @@
 #include "cmd/troupe/backup/call_group.h"
 #include "cmd/troupe/backup/list.h"
 #include "cmd/troupe/client.h"
+#include "cmd/troupe/terminal.h"
 #include "persistence/events.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/instant.h"
@@ -16,7 +17,7 @@
 #define CALL_GROUP_CALLS 128u
 #define CALL_GROUP_BYTES (2u * 1024u * 1024u)
 
-/* A command's id follows from its events, so a copy that was cut off goes on when it is begun again. */
+/* One copy command. Its id is derived from its events, so an interrupted copy can be run again. */
 struct piece {
 	struct troupe_call call;
 	uint64_t id[2];
@@ -27,8 +28,7 @@ struct copying {
 	const struct tr_options *options;
 	struct tr_point *point;
 	struct troupe_client *client; /* NULL: events are counted only */
-	char *type, *as_type;
-	const char *id, *as_id;
+	struct tr_entity target;
 	struct rt_bytes pid;
 	uint32_t shard;
 	uint64_t events, time_ms; /* so far; of the last */
@@ -56,16 +56,17 @@ static enum tr_exit copying_send_alone(struct copying *copying, const struct tro
 	struct troupe_answer answer;
 	enum tr_exit code = tr_client_call(copying->options, copying->client, call, &answer);
 	if (answer.code == TROUPE_CONFLICT) {
-		fprintf(stderr,
-			"troupe: %s has %" PRIu64 " events, and from number %" PRId64
-			" on they are not those of this copy; name a new entity with --as\n",
+		tr_terminal_error(
+			"%s has %" PRIu64 " events, and from number %" PRId64
+			" on they are not those of this copy; name a new entity with --as",
 			copying_target(copying), answer.seq, call->expected + 1);
 	}
 	troupe_answer_free(&answer);
 	return code;
 }
 
-/* Calls that were sent again may have overtaken each other. Those that failed go one by one. */
+/* Sends the pending commands concurrently. Retries may reorder them, so those that failed are then
+ * sent again one by one. */
 static void copying_send(struct copying *copying)
 {
 	struct tr_call_group group;
@@ -89,9 +90,8 @@ static void copying_add(
 	size_t size = ps_record_size(head, events);
 	if (size > PR_PAYLOAD_MAX) {
 		copying->err = rt_errinfo_set(&copying->info, RT_E_INVAL,
-			"event %" PRIu64
-			" of %s takes %zu bytes, and a copy %u at most: restore with "
-			"--data instead",
+			"event %" PRIu64 " of %s takes %zu bytes, and a copy %u at most: restore "
+					 "with --data instead",
 			head->first_seq, copying->options->backup.only, size, PR_PAYLOAD_MAX);
 	}
 	if (copying->err != RT_OK || copying->code != TR_DONE || copying->client == NULL) {
@@ -101,15 +101,16 @@ static void copying_add(
 	uint8_t *bytes = RT_MUST(rt_arena_alloc(&copying->arena, size));
 	ps_record_encode(bytes, head, events);
 	*piece = (struct piece){.id = {rt_hash(bytes, size), head->first_seq},
-		.call = {.type = copying->as_type,
-			.id = copying->as_id,
+		.call = {.type = copying->target.type,
+			.id = copying->target.id,
 			.name = AC_COPY_COMMAND,
 			.payload = bytes,
 			.payload_size = size,
 			.command_id = piece->id,
 			.command_id_size = sizeof(piece->id),
 			.expected = (int64_t)head->first_seq - 1}};
-	/* The first alone: behind the events of another entity a later one would fit too. */
+	/* The first command is sent alone, to prove that the target is empty: the expected sequence
+	 * number of a later command could also match an entity with other events. */
 	if (head->first_seq == 1 || copying->piece_count == CALL_GROUP_CALLS ||
 		copying->arena.used_bytes >= CALL_GROUP_BYTES) {
 		copying_send(copying);
@@ -187,8 +188,7 @@ static void copying_print(const struct copying *copying)
 	char time[RT_INSTANT_CHARS];
 	rt_instant_print(copying->time_ms, time);
 	if (copying->options->json) {
-		pr_buffer_str(&line, "{\"ok\":true,\"entity\":");
-		pr_buffer_json_string(&line, rt_bytes_str(copying_target(copying)));
+		tr_add_json_string(&line, "{\"ok\":true,\"entity\":", copying_target(copying));
 		pr_buffer_printf(&line, ",\"seq\":%" PRIu64 ",\"timeMs\":%" PRIu64 "}",
 			copying->events, copying->time_ms);
 	} else {
@@ -197,24 +197,24 @@ static void copying_print(const struct copying *copying)
 			time);
 	}
 	(void)tr_print_line(&line);
-	pr_buffer_clear(&line);
 }
 
-/* All is read before anything is written: damage must not leave half a copy. */
+/* Reads the whole history once before it writes anything, so that a damaged backup does not leave
+ * half a copy. */
 static enum tr_exit copying_run(struct copying *copying, struct ps_backup *backup)
 {
 	const struct tr_options *options = copying->options;
 	char pid[PS_PID_MAX + 1];
-	if (!tr_entity_of(options->backup.only, &copying->type, &copying->id) ||
-		!tr_entity_of(copying_target(copying), &copying->as_type, &copying->as_id)) {
+	struct tr_entity source;
+	if (!tr_entity_of(options->backup.only, &source) ||
+		!tr_entity_of(copying_target(copying), &copying->target)) {
 		return TR_USAGE;
 	}
-	if (strcmp(copying->type, copying->as_type) != 0) {
-		fprintf(stderr, "troupe: --as: a copy is of the same type, %s, found \"%s\"\n",
-			copying->type, options->backup.as);
-		return TR_USAGE;
+	if (strcmp(source.type, copying->target.type) != 0) {
+		return TR_FAIL(TR_USAGE, "--as: a copy is of the same type, %s, found \"%s\"",
+			source.type, options->backup.as);
 	}
-	snprintf(pid, sizeof(pid), "%s|%s", copying->type, copying->id);
+	snprintf(pid, sizeof(pid), "%s|%s", source.type, source.id);
 	copying->pid = rt_bytes_str(pid);
 	copying->shard = sh_shard_of(copying->pid, backup->log_count - 1);
 	enum tr_exit code = copying_read(copying, backup);
@@ -237,12 +237,8 @@ enum tr_exit tr_copy_entity(
 	if (code == TR_DONE) {
 		copying_print(copying);
 	}
-	if (copying->client != NULL) {
-		troupe_client_close(copying->client);
-	}
+	troupe_client_close(copying->client);
 	rt_arena_done(&copying->arena);
-	free(copying->type);
-	free(copying->as_type);
 	free(copying);
 	return code;
 }

@@ -20,12 +20,12 @@
 #include "sharding/region/log_calls.h"
 #include "sharding/shard.h"
 
-#define TICK_MS     2u /* more than a step of the clock of records */
+#define TICK_MS     2u /* longer than one tick of the records' timestamps */
 #define SAY_MS      1000u
-#define LOOK_MS     100u /* so long the node's CPU time is watched, at least */
-#define REST_MOST   7.0  /* times as long as it has worked, while the node is busy */
-#define BUSY_SHARE  0.2  /* of its cores, from which on a node is */
-#define SENT_COSTS  1.6  /* times what it costs the node to read a page */
+#define LOOK_MS     100u /* shortest interval for measuring the node's CPU use */
+#define REST_MOST   7.0  /* ratio of pause to work while the node is busy */
+#define BUSY_SHARE  0.2  /* share of its cores from which a node counts as busy */
+#define SENT_COSTS  1.6  /* a page's total CPU cost, relative to reading it */
 #define REST_MAX_MS 1000u
 #define PAGE_RECORD 1u /* fields of a Page */
 #define PAGE_BUSY   2u
@@ -72,19 +72,12 @@ static struct troupe_call backup_job_call(const struct backup_job *job, uint32_t
 static enum tr_exit backup_job_ask(
 	struct backup_job *job, const struct troupe_call *call, struct troupe_answer *out)
 {
-	out->code = troupe_client_call(job->client, call, out);
-	if (out->code == TROUPE_NOT_FOUND) {
-		fprintf(stderr, "troupe: a node is of a release without backups: upgrade all nodes "
-				"first, or copy the folder of a stopped one\n");
-		return TR_UNAVAILABLE;
+	if (troupe_client_call(job->client, call, out) == TROUPE_NOT_FOUND) {
+		return TR_FAIL(
+			TR_UNAVAILABLE, "a node is of a release without backups: upgrade all nodes "
+					"first, or copy the folder of a stopped one");
 	}
 	return tr_client_report(job->options, job->client, call, out);
-}
-
-static enum tr_exit backup_job_unreadable(void)
-{
-	fprintf(stderr, "troupe: an answer of the node cannot be read\n");
-	return TR_UNAVAILABLE;
 }
 
 /* ---- where the logs end ---- */
@@ -93,11 +86,10 @@ static enum tr_exit backup_job_unreadable(void)
 static void backup_job_hear_end(void *arg, uint32_t log, const struct troupe_answer *answer)
 {
 	struct backup_job *job = arg;
-	Troupe__Log__End *end =
-		answer->code != TROUPE_OK
-			? NULL
-			: pr_validate_unpack(&troupe__log__end__descriptor, NULL,
-				  rt_bytes_of(answer->payload, answer->payload_size));
+	Troupe__Log__End *end = answer->code != TROUPE_OK
+					? NULL
+					: pr_validate_unpack(&troupe__log__end__descriptor, NULL,
+						  tr_payload(answer));
 	if (end != NULL && job->shards == 0 && end->shards > 0 && end->shards <= SH_SHARDS_MAX) {
 		snprintf(job->cluster, sizeof(job->cluster), "%s", end->cluster);
 		job->shards = end->shards;
@@ -119,14 +111,14 @@ static enum tr_exit backup_job_ask_end(struct backup_job *job, uint32_t log)
 	backup_job_hear_end(job, log, &answer);
 	troupe_answer_free(&answer);
 	if (code == TR_DONE && !job->asked[log].known) {
-		fprintf(stderr, "troupe: the nodes at %s are not of one cluster\n",
-			job->options->url);
-		return TR_USAGE;
+		return TR_FAIL(
+			TR_USAGE, "the nodes at %s are not of one cluster", job->options->url);
 	}
 	return code;
 }
 
-/* Of the logs 0 to count - 1 at once. One that fails is asked alone, which says why. */
+/* Requests the ends of the logs 0 to count - 1 concurrently. A request that fails is repeated
+ * alone, which reports the reason. */
 static enum tr_exit backup_job_ask_ends(struct backup_job *job, uint32_t count)
 {
 	struct tr_call_group group;
@@ -168,7 +160,7 @@ static enum tr_exit backup_job_ask_thrice(struct backup_job *job, uint64_t *out_
 	for (uint32_t i = 0; code == TR_DONE && i <= shards; i++) {
 		if (ends[i].first_asked > ends[i].second_asked ||
 			ends[i].second_asked > ends[i].offset) {
-			code = backup_job_unreadable();
+			code = tr_client_malformed();
 		}
 	}
 	return code;
@@ -214,18 +206,18 @@ static void backup_job_rest(struct backup_job *job, uint64_t began_ns)
 static enum tr_exit backup_job_other_future(
 	const struct backup_job *job, uint32_t log, uint64_t offset)
 {
-	fprintf(stderr,
-		"troupe: %s has another history than this cluster, whose data was put back from a "
-		"copy: they differ at %u:%" PRIu64 ". Back up to a new folder or file\n",
+	return TR_FAIL(TR_USAGE,
+		"%s has another history than this cluster, whose data was put back from a copy: "
+		"they differ at %u:%" PRIu64 ". Back up to a new folder or file",
 		job->backup->path, log, offset);
-	return TR_USAGE;
 }
 
-/* known: the first record is the last of the part before. *at moves behind the page. */
+/* Adds a page of records to the backup, and advances *at past them. The record at known->offset is
+ * the last of the previous part: it is only compared with its hash. */
 static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 	const struct ps_backup_end *known, const struct troupe_answer *answer, uint64_t *at)
 {
-	struct rt_bytes rest = rt_bytes_of(answer->payload, answer->payload_size);
+	struct rt_bytes rest = tr_payload(answer);
 	const uint8_t *begin = rest.data, *end = begin;
 	struct rt_errinfo info = {0};
 	struct pr_field field;
@@ -247,7 +239,7 @@ static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 		*at += is_record;
 	}
 	if (rest.size > 0 || *at == from || *at > job->ends[log].offset + 1) {
-		return backup_job_unreadable();
+		return tr_client_malformed();
 	}
 	throttle_look(&job->throttle, &load_sample);
 	return tr_backup_end(
@@ -334,12 +326,10 @@ static enum tr_exit backup_job_run(struct backup_job *job)
 	const struct ps_backup *backup = job->backup;
 	if (backup->part_count > 0 && (strcmp(backup->cluster, job->cluster) != 0 ||
 					      backup->log_count != job->shards + 1)) {
-		fprintf(stderr,
-			"troupe: %s is of cluster %s, and this is %s. Back up to a new folder or "
-			"file: "
-			"a cluster that was restored or recovered is another one\n",
+		return TR_FAIL(TR_USAGE,
+			"%s is of cluster %s, and this is %s. Back up to a new folder or file: a "
+			"cluster that was restored or recovered is another one",
 			backup->path, backup->cluster, job->cluster);
-		return TR_USAGE;
 	}
 	code = backup_job_ask_end(job, job->shards);
 	return code == TR_DONE ? backup_job_add_part(job) : code;
@@ -362,10 +352,8 @@ static void backup_job_record(const struct backup_job *job)
 	int code = troupe_client_call(job->client, &call, &answer);
 	if (code != TROUPE_OK) {
 		bool old = code == TROUPE_NOT_FOUND || code == TROUPE_FORBIDDEN;
-		fprintf(stderr,
-			"troupe: the backup is complete, but the cluster could not record its "
-			"time, so its "
-			"status and alerts do not count it: %s\n",
+		tr_terminal_error("the backup is complete, but the cluster could not record its "
+				  "time, so its status and alerts do not count it: %s",
 			old ? "a node is older than 0.8.0" : troupe_code_name(code));
 	}
 	troupe_answer_free(&answer);
@@ -391,9 +379,7 @@ enum tr_exit tr_backup(const struct tr_options *options)
 		backup_job_record(&job);
 	}
 	ps_backup_close(job.backup);
-	if (job.client != NULL) {
-		troupe_client_close(job.client);
-	}
+	troupe_client_close(job.client);
 	free(job.ends);
 	free(job.asked);
 	return code;

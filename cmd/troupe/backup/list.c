@@ -27,8 +27,7 @@ const char *tr_backup_path(const char *word, char out[PATH_MAX])
 		    "a backup is a local directory; copy it there and back with rclone copy "
 		    "--immutable or rsync (see backup.md)",
 		    &info) != RT_OK) {
-		tr_terminal_error("%s", info.text);
-		return NULL;
+		return TR_FAIL(NULL, "%s", info.text);
 	}
 	return cmd_path_absolute(word, out);
 }
@@ -45,7 +44,7 @@ void tr_backup_add_position(struct pr_buffer *text, const uint64_t *offsets, uin
 {
 	char *position = RT_MUST(malloc(PR_POSITION_MAX(shard_count)));
 	pr_position_print(offsets, shard_count, position);
-	pr_buffer_json_string(text, rt_bytes_str(position));
+	pr_json_text(text, "position", position);
 	free(position);
 }
 
@@ -59,10 +58,9 @@ static void list_add_json(
 	}
 	pr_buffer_printf(line,
 		"{\"backup\":%u,\"timeMs\":%" PRIu64 ",\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
-		",\"cluster\":\"%s\",\"shards\":%u,\"file\":",
+		",\"cluster\":\"%s\",\"shards\":%u",
 		part->number, part->time_ms, part->records, part->bytes, backup->cluster, shards);
-	pr_buffer_json_string(line, rt_bytes_str(part->path));
-	pr_buffer_str(line, ",\"position\":");
+	pr_json_text(line, "file", part->path);
 	tr_backup_add_position(line, offsets, shards);
 	pr_buffer_str(line, "}");
 	free(offsets);
@@ -82,14 +80,13 @@ void tr_backup_print(
 			part->number, time, part->records, (double)part->bytes / 1e6, part->path);
 	}
 	(void)tr_print_line(&line);
-	pr_buffer_clear(&line);
 }
 
 static void list_say_unfinished(const struct ps_backup *backup)
 {
 	if (backup->unfinished) {
-		fprintf(stderr, "troupe: backup %u is not finished, and does not count\n",
-			backup->part_count + 1);
+		tr_terminal_error(
+			"backup %u is not finished, and does not count", backup->part_count + 1);
 	}
 }
 
@@ -142,8 +139,7 @@ enum tr_exit tr_backup_verify(const struct tr_options *options)
 	ps_backup_close(backup);
 	enum tr_exit code = tr_backup_end(err, &info);
 	if (err == RT_E_CORRUPT && sound > 0) {
-		fprintf(stderr, "troupe: those before it are sound: restore takes --backup %u\n",
-			sound);
+		tr_terminal_error("those before it are sound: restore takes --backup %u", sound);
 	}
 	return code;
 }

@@ -13,7 +13,7 @@
 /* Prints one line about the backup part with this index on standard output. */
 void tr_backup_print(
 	const struct tr_options *options, const struct ps_backup *backup, uint32_t index);
-/* Appends the shards' offsets as a feed position, in a JSON string. */
+/* Appends the shards' offsets as the JSON member "position", after a comma. */
 void tr_backup_add_position(struct pr_buffer *text, const uint64_t *offsets, uint32_t shard_count);
 /* Returns the exit code for `err`, and prints the error unless it is RT_OK. */
 enum tr_exit tr_backup_end(rt_err err, const struct rt_errinfo *info);

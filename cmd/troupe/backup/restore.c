@@ -2,9 +2,9 @@
  * The store is built in a temporary directory, and renamed into place when it is complete. */
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "actors/entity/event_versions.h"
@@ -18,6 +18,7 @@
 #include "persistence/bulk_load.h"
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/file.h"
 #include "runtime/base/instant.h"
 #include "sharding/node/node.h"
 #include "sharding/node/recover.h"
@@ -74,7 +75,8 @@ static bool restoring_take_own(void *arg, uint64_t offset, struct rt_bytes bytes
 	return restoring->err == RT_OK;
 }
 
-/* The log is committed and node 1's alone. Who held it in the past is not read again. */
+/* Marks a log as committed, with node 1 as its only member, so that its earlier memberships are
+ * never read. */
 static rt_err restoring_mark(struct restoring *restoring, uint32_t log)
 {
 	uint64_t last = ps_store_last_offset(restoring->store, log);
@@ -132,17 +134,9 @@ static rt_err restoring_make(struct restoring *restoring)
 	return err;
 }
 
-static int restoring_remove(const char *path, const struct stat *file, int kind, struct FTW *place)
-{
-	(void)file, (void)kind, (void)place;
-	return remove(path);
-}
-
 static rt_err restoring_clear(const struct restoring *restoring, struct rt_errinfo *info)
 {
-	/* NOLINTNEXTLINE(concurrency-mt-unsafe): only with FTW_CHDIR. */
-	int failed = nftw(restoring->beside, restoring_remove, 8, FTW_DEPTH | FTW_PHYS);
-	return failed == 0 || errno == ENOENT
+	return rt_tree_remove(restoring->beside) == 0 || errno == ENOENT
 		       ? RT_OK
 		       : ps_file_failed(info, "remove", restoring->beside, -errno);
 }
@@ -163,8 +157,7 @@ static rt_err restoring_run(struct restoring *restoring)
 	} else if (!sh_node_is_blank(restoring->dir)) {
 		err = rt_errinfo_set(info, RT_E_EXISTS,
 			"%s has the data of a node, which a restore never replaces: move it aside, "
-			"or "
-			"name a new folder",
+			"or name a new folder",
 			restoring->dir);
 	} else if ((err = restoring_clear(restoring, info)) == RT_OK) {
 		err = restoring_make(restoring);
@@ -184,7 +177,7 @@ static void restoring_print(const struct tr_options *options, const struct resto
 	if (options->json) {
 		pr_buffer_printf(&line,
 			"{\"ok\":true,\"cluster\":\"%s\",\"shards\":%u,\"backup\":%u,\"records\":"
-			"%" PRIu64 ",\"causes\":%" PRIu64 ",\"position\":",
+			"%" PRIu64 ",\"causes\":%" PRIu64,
 			restoring->recovered.cluster, cut->backup->log_count - 1, cut->part + 1,
 			restoring->records, cut->causes);
 		tr_backup_add_position(&line, cut->ends, cut->backup->log_count - 1);
@@ -200,12 +193,10 @@ static void restoring_print(const struct tr_options *options, const struct resto
 		}
 		pr_buffer_printf(&line,
 			"\nIt is node 1 of the new cluster %s. Start trouped with this --data; "
-			"further "
-			"nodes join with empty folders.",
+			"further nodes join with empty folders.",
 			restoring->recovered.cluster);
 	}
 	(void)tr_print_line(&line);
-	pr_buffer_clear(&line);
 }
 
 /* Warns if root owns the data, as after sudo. Changing the owner here would make root act in a
@@ -213,15 +204,13 @@ static void restoring_print(const struct tr_options *options, const struct resto
 static void restore_check_owner(const char *dir)
 {
 	char *parent = ps_path(dir, "..");
-	const char *const folders[] = {dir, parent};
-	struct stat folder;
+	const char *const dirs[] = {dir, parent};
+	struct stat status;
 	for (size_t i = 0; i < 2 && geteuid() == 0; i++) {
-		if (stat(folders[i], &folder) == 0 && folder.st_uid != 0) {
-			fprintf(stderr,
-				"troupe: the data belongs to root. If the node runs as the owner "
-				"of the folder "
-				"around it: chown -R %u:%u '%s'\n",
-				(unsigned)folder.st_uid, (unsigned)folder.st_gid, dir);
+		if (stat(dirs[i], &status) == 0 && status.st_uid != 0) {
+			tr_terminal_error("the data belongs to root. If the node runs as the owner "
+					  "of the folder around it: chown -R %u:%u '%s'",
+				(unsigned)status.st_uid, (unsigned)status.st_gid, dir);
 			break;
 		}
 	}
@@ -283,8 +272,8 @@ static rt_err restore_open(const struct tr_options *options, const char *path,
 	if (whole && out_point->seq != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"--at: a number like %" PRIu64
-			" is an event of the entity of --only; a time is "
-			"written 2026-11-29T12:00:00Z, or in Unix milliseconds",
+			" is an event of the entity of --only; a time is written "
+			"2026-11-29T12:00:00Z, or in Unix milliseconds",
 			out_point->seq);
 	}
 	return RT_OK;

@@ -12,12 +12,6 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
-static enum tr_exit bench_refuse(const char *why)
-{
-	tr_terminal_error("%s", why);
-	return TR_USAGE;
-}
-
 static void bench_print_comparison(const struct tr_options *options, json_t *comparison)
 {
 	struct pr_buffer text = {0};
@@ -28,7 +22,6 @@ static void bench_print_comparison(const struct tr_options *options, json_t *com
 		tr_compare_table(comparison, &text);
 	}
 	tr_print_text(&text);
-	pr_buffer_clear(&text);
 	json_decref(comparison);
 }
 
@@ -36,13 +29,12 @@ static enum tr_exit bench_compare(const struct tr_options *options)
 {
 	struct rt_errinfo info = {0};
 	if (strcmp(options->words[0], "compare") != 0) {
-		rt_errinfo_set(&info, RT_E_INVAL,
+		return TR_FAIL(TR_USAGE,
 			"bench: unexpected word \"%.60s\"; it takes --plan FILE, or compare A B",
 			options->words[0]);
-		return bench_refuse(info.text);
 	}
 	if (options->word_count != 3 || options->bench.settings.count > 0) {
-		return bench_refuse("bench compare takes two files of results, and no load");
+		return TR_FAIL(TR_USAGE, "bench compare takes two files of results, and no load");
 	}
 	json_t *a = NULL, *b = NULL;
 	bool read = tr_compare_read(options->words[1], &a, &info) == RT_OK &&
@@ -52,7 +44,7 @@ static enum tr_exit bench_compare(const struct tr_options *options)
 	}
 	json_decref(a);
 	json_decref(b);
-	return read ? TR_DONE : bench_refuse(info.text);
+	return read ? TR_DONE : TR_FAIL(TR_USAGE, "%s", info.text);
 }
 
 /* Prints warnings about anything that makes the results less reliable than they look. */
@@ -60,21 +52,17 @@ static void bench_warn(const struct tr_options *options, const struct tr_result 
 {
 	const struct tr_counters *all = &result->all;
 	if (all->dropped > 0) {
-		fprintf(stderr,
-			"troupe: %" PRIu64 " calls were dropped, over %g s behind the schedule; "
-			"the latencies lack them\n",
+		tr_terminal_error("%" PRIu64 " calls were dropped, over %g s behind the schedule; "
+					     "the latencies lack them",
 			all->dropped, (double)options->timeout_ms / 1000);
 	}
 	if (all->codes[TROUPE_OK] == 0 && all->codes[TROUPE_REFUSED] > 0) {
-		struct pr_buffer why = {0};
-		tr_format_escaped(all->refusal, &why);
-		fprintf(stderr, "troupe: no call was done (%.*s); is a --setup missing?\n",
-			(int)why.size, why.size > 0 ? why.data : "");
-		pr_buffer_clear(&why);
+		tr_terminal_error(
+			"every call was refused (%s); is a --setup missing?", all->refusal);
 	}
 }
 
-/* Whoever sits at a terminal sees the table, wherever the JSON goes. */
+/* Prints the result. If standard error is a terminal, the table is shown there besides the JSON. */
 static void bench_print(const struct tr_options *options, const struct tr_plan *plan,
 	const struct tr_result *result)
 {
@@ -90,17 +78,16 @@ static void bench_print(const struct tr_options *options, const struct tr_plan *
 		}
 	}
 	pr_buffer_clear(&table);
-	pr_buffer_clear(&json);
 	bench_warn(options, result);
 }
 
 enum tr_exit tr_bench(const struct tr_options *options)
 {
 	if (options->json && options->bench.table) {
-		return bench_refuse("--json or --table, not both");
+		return TR_FAIL(TR_USAGE, "--json or --table, not both");
 	}
 	if (options->type != NULL) {
-		return bench_refuse("--type belongs behind the word bench");
+		return TR_FAIL(TR_USAGE, "--type belongs behind the word bench");
 	}
 	if (options->word_count > 0) {
 		return bench_compare(options);
@@ -110,7 +97,7 @@ enum tr_exit tr_bench(const struct tr_options *options)
 	uint64_t state = rt_clock_now_ns();
 	if (tr_plan_new(&options->bench.settings, rt_random_splitmix(&state) >> 32, &plan, &info) !=
 		RT_OK) {
-		return bench_refuse(info.text);
+		return TR_FAIL(TR_USAGE, "%s", info.text);
 	}
 	struct tr_result *result = RT_MUST(calloc(1, sizeof(*result)));
 	enum tr_exit code = tr_run(options, plan, result);
@@ -122,7 +109,7 @@ enum tr_exit tr_bench(const struct tr_options *options)
 	free(result);
 	tr_plan_free(plan);
 	if (interrupted) {
-		raise(SIGINT); /* A loop of the shell around us ends too. */
+		raise(SIGINT); /* This also ends a shell loop that runs troupe. */
 	}
 	return code;
 }

@@ -4,6 +4,7 @@
 #include <math.h>
 
 #include "cmd/text.h"
+#include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/bench/number.h"
 #include "cmd/troupe/bench/result.h"
 #include "proto/json_load.h"
@@ -38,7 +39,8 @@ static bool compare_is_result(const json_t *value)
 	       json_is_number(json_object_get(value, "p50Us"));
 }
 
-/* Takes the first value, or line of a message, out of *text. On failure *text begins at the fault. */
+/* Consumes the first JSON value, or one message line of troupe, from *text. On failure *text begins
+ * at the error. */
 static rt_err compare_take(struct rt_bytes *text, json_t *results, struct rt_errinfo *info)
 {
 	if (text->size > 8 && memcmp(text->data, "troupe: ", 8) == 0) {
@@ -126,12 +128,12 @@ struct spread {
 	double least, median, most;
 };
 
-/* The result itself for "". */
+/* Returns the part of a result for one operation, or the whole result for "". */
 static const json_t *compare_part(const json_t *result, const char *operation)
 {
 	const json_t *operations = json_object_get(result, "operations");
 	for (size_t i = 0; operation[0] != '\0' && i < json_array_size(operations); i++) {
-		if (strcmp(cmd_text_of(json_array_get(operations, i), "name"), operation) == 0) {
+		if (cmd_text_is(json_array_get(operations, i), "name", operation)) {
 			return json_array_get(operations, i);
 		}
 	}
@@ -197,7 +199,8 @@ static bool compare_lists(const json_t *a, const json_t *b, const char *one, con
 	return same;
 }
 
-/* What either does not say, as results of earlier versions, is no difference. */
+/* Returns true if all results of a side have the same setting as `first`. A setting that a result
+ * lacks, as those of earlier versions do, counts as the same. */
 static bool compare_agrees(const json_t *first, const json_t *side, const char *name)
 {
 	const json_t *a = json_object_get(first, name);
@@ -272,7 +275,7 @@ void tr_compare_table(const json_t *comparison, struct pr_buffer *out)
 	for (size_t i = 0; i < json_array_size(rows); i++) {
 		const char *of = cmd_text_of(json_array_get(rows, i), "of");
 		if (strcmp(of, last) != 0) {
-			tr_format_escaped(of, out);
+			tr_escape_add(out, rt_bytes_str(of));
 			pr_buffer_str(out, "\n");
 			last = of;
 		}

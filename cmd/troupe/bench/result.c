@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <math.h>
 
+#include "cmd/troupe/access/escape.h"
+
 #define LABEL_BYTES (PR_TYPE_MAX + PR_NAME_MAX + 16)
 
 /* ---- counting ---- */
@@ -35,7 +37,7 @@ static double result_rate(const struct tr_counters *counters, double seconds)
 	return seconds > 0 ? (double)counters->done / seconds : 0;
 }
 
-/* As far as the run came. The last stage lasts until the last answer. */
+/* Returns how long a stage really ran. The last stage lasts until the last response. */
 static double result_stage_seconds(
 	const struct tr_plan *plan, const struct tr_result *result, uint32_t index)
 {
@@ -45,8 +47,8 @@ static double result_stage_seconds(
 	return fmax(0, end - (double)stage->begin_ns) / 1e9;
 }
 
-/* The name of an operation; its type in front unless it is the usual one, and a number behind from
- * the second of that name on. */
+/* Writes the name of an operation. The type is added if it is not the mix's type, and a number if
+ * an earlier operation has the same name. */
 static void result_label(const struct tr_mix *mix, uint32_t index, char out[LABEL_BYTES])
 {
 	const struct tr_operation *operation = &mix->load.at[index];
@@ -65,28 +67,21 @@ static void result_label(const struct tr_mix *mix, uint32_t index, char out[LABE
 
 /* ---- JSON ---- */
 
-static void result_json_text(const char *name, const char *text, struct pr_buffer *out)
-{
-	pr_buffer_printf(out, "\"%s\":", name);
-	pr_buffer_json_string(out, rt_bytes_str(text));
-	pr_buffer_str(out, ",");
-}
-
 static void result_json_counters(
 	const struct tr_counters *counters, double seconds, struct pr_buffer *out)
 {
 	const struct rt_hist *h = &counters->latency;
 	pr_buffer_printf(out,
 		"\"seconds\":%.3f,\"perSecond\":%.0f,\"p50Us\":%.0f,\"p90Us\":%.0f,\"p99Us\":%.0f,"
-		"\"p999Us\":%.0f,\"maxUs\":%.0f,\"meanUs\":%.0f,",
+		"\"p999Us\":%.0f,\"maxUs\":%.0f,\"meanUs\":%.0f",
 		seconds, result_rate(counters, seconds), result_us(h, 50), result_us(h, 90),
 		result_us(h, 99), result_us(h, 99.9), (double)h->max / 1e3,
 		(double)h->sum / 1e3 / fmax(1, (double)h->count));
 	if (counters->codes[TROUPE_REFUSED] > 0) {
-		result_json_text("firstRefusal", counters->refusal, out);
+		pr_json_text(out, "firstRefusal", counters->refusal);
 	}
 	pr_buffer_printf(out,
-		"\"calls\":%" PRIu64 ",\"refused\":%" PRIu64 ",\"failed\":%" PRIu64
+		",\"calls\":%" PRIu64 ",\"refused\":%" PRIu64 ",\"failed\":%" PRIu64
 		",\"dropped\":%" PRIu64 ",\"retried\":%" PRIu64 ",\"outcomes\":{",
 		h->count, counters->codes[TROUPE_REFUSED], tr_counters_failed(counters),
 		counters->dropped, counters->retried);
@@ -110,13 +105,13 @@ static void result_json_plan(const struct tr_plan *plan, struct pr_buffer *out)
 	if (!plan->mix.load.at[0].json) {
 		pr_buffer_printf(out, "\"payload\":%zu,", plan->mix.load.at[0].payload.text.size);
 	}
-	result_json_text("model", plan->open ? "open" : "closed", out);
+	pr_json_text(out, "model", plan->open ? "open" : "closed");
 	if (plan->open) {
-		result_json_text("arrivals", plan->poisson ? "poisson" : "constant", out);
+		pr_json_text(out, "arrivals", plan->poisson ? "poisson" : "constant");
 	}
-	result_json_text("type", plan->mix.type, out);
-	result_json_text("keys", keys, out);
-	pr_buffer_printf(out, "\"seed\":%" PRIu64 ",\"connections\":%u,\"warmUpSeconds\":%g,",
+	pr_json_text(out, "type", plan->mix.type);
+	pr_json_text(out, "keys", keys);
+	pr_buffer_printf(out, ",\"seed\":%" PRIu64 ",\"connections\":%u,\"warmUpSeconds\":%g,",
 		plan->mix.seed, plan->connections, (double)plan->stages.at[0].end_ns / 1e9);
 }
 
@@ -145,10 +140,9 @@ void tr_result_json(
 		char label[LABEL_BYTES];
 		result_label(&plan->mix, i, label);
 		pr_buffer_str(out, i > 0 ? "},{" : "{");
-		result_json_text("name", label, out);
-		result_json_text(
-			"kind", load->at[i].kind == TROUPE_QUERY ? "query" : "command", out);
-		pr_buffer_printf(out, "\"weight\":%g,", load->at[i].weight);
+		pr_json_text(out, "name", label);
+		pr_json_text(out, "kind", load->at[i].kind == TROUPE_QUERY ? "query" : "command");
+		pr_buffer_printf(out, ",\"weight\":%g,", load->at[i].weight);
 		result_json_counters(&result->operations[i], seconds, out);
 	}
 	pr_buffer_str(out, "}],\"stages\":[");
@@ -162,46 +156,6 @@ void tr_result_json(
 }
 
 /* ---- for people ---- */
-
-struct tr_formatted tr_format_count(double count)
-{
-	struct tr_formatted figure = {{0}};
-	char digits[20];
-	if (count < 100 && count != floor(count)) {
-		snprintf(figure.text, sizeof(figure.text), "%.3g", count);
-		return figure;
-	}
-	snprintf(digits, sizeof(digits), "%.0f", count);
-	char *at = figure.text;
-	for (size_t i = 0, size = strlen(digits); i < size; i++) {
-		if (i > 0 && (size - i) % 3 == 0) {
-			*at++ = ',';
-		}
-		*at++ = digits[i];
-	}
-	return figure;
-}
-
-struct tr_formatted tr_format_time(double us)
-{
-	struct tr_formatted figure;
-	double value = us < 999.5 ? us : us < 999500 ? us / 1e3 : us / 1e6;
-	int decimals = value >= 99.95 || value == floor(us) ? 0 : value >= 9.995 ? 1 : 2;
-	snprintf(figure.text, sizeof(figure.text), "%.*f %s", decimals, value,
-		us < 999.5    ? "us"
-		: us < 999500 ? "ms"
-			      : "s");
-	return figure;
-}
-
-void tr_format_escaped(const char *text, struct pr_buffer *out)
-{
-	for (const char *at = text; *at != '\0'; at++) {
-		bool c1 = (uint8_t)at[0] == 0xc2 && ((uint8_t)at[1] & 0xe0) == 0x80;
-		pr_buffer_add(out, c1 || (uint8_t)*at < ' ' || *at == 0x7f ? "?" : at, 1);
-		at += c1 ? 1 : 0;
-	}
-}
 
 static void result_failures(const char *name, uint64_t count, struct pr_buffer *out)
 {
@@ -268,8 +222,8 @@ static void result_foot(
 	}
 	for (uint32_t i = 0; i < plan->mix.load.count; i++) {
 		if (result->operations[i].codes[TROUPE_REFUSED] > 0) {
-			pr_buffer_printf(out, "first refusal of %s: ", plan->mix.load.at[i].name);
-			tr_format_escaped(result->operations[i].refusal, out);
+			tr_escape_printf(out, "first refusal of %s: %s", plan->mix.load.at[i].name,
+				result->operations[i].refusal);
 			pr_buffer_str(out, "\n");
 		}
 	}

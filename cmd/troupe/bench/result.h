@@ -13,6 +13,7 @@
 #define CMD_TROUPE_BENCH_RESULT_H
 
 #include "cmd/troupe/bench/plan.h"
+#include "cmd/troupe/format.h"
 #include "runtime/base/hist.h"
 
 #define TR_CODES        (TROUPE_E_PROTOCOL + 1)
@@ -49,15 +50,5 @@ void tr_result_json(
 	const struct tr_plan *plan, const struct tr_result *result, struct pr_buffer *out);
 void tr_result_table(
 	const struct tr_plan *plan, const struct tr_result *result, struct pr_buffer *out);
-
-/* A number formatted for people: a count such as "12,345", or a time such as "870 us" or "3.10
- * s". */
-struct tr_formatted {
-	char text[32];
-};
-struct tr_formatted tr_format_count(double count);
-struct tr_formatted tr_format_time(double us);
-/* Appends untrusted text, made safe so that it cannot control a terminal. */
-void tr_format_escaped(const char *text, struct pr_buffer *out);
 
 #endif

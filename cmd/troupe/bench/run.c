@@ -24,7 +24,8 @@
 
 struct run;
 
-/* One call at a time. Between taking and ending it belongs to whoever sends or answers that. */
+/* A slot for one call. From run_take to run_end it belongs to the thread that sends the call or
+ * receives its response. */
 struct caller {
 	struct run *run;
 	struct caller *next; /* of those that are idle */
@@ -55,7 +56,7 @@ struct run {
 	struct tr_counters recent; /* since the last line of progress */
 	struct tr_arrivals arrivals;
 	struct caller *idle;
-	uint32_t under_way, allowed;
+	uint32_t in_flight, allowed;
 	uint64_t next_number, end_number, end_ns, told_ns;
 	bool stop;
 	struct failure first;
@@ -77,7 +78,7 @@ static uint64_t run_due(const struct run *run)
 	return scheduled && run->arrivals.due_ns < run->end_ns ? run->arrivals.due_ns : TR_NEVER;
 }
 
-/* Whoever wanted these calls has given up by now. */
+/* Drops the calls that are more than --timeout late: a real client would have given up on them. */
 static void run_drop_overdue(struct run *run, uint64_t now)
 {
 	uint64_t timeout_ns = run->options->timeout_ms * RT_NS_PER_MS;
@@ -98,19 +99,20 @@ static void run_follow_stages(struct run *run, uint64_t now)
 	}
 }
 
-/* A caller with the next call that is to go now; NULL: there is none, or nobody is free. */
+/* Assigns the next call that is due to a free caller. Returns NULL if no call is due or no caller
+ * is free. */
 static struct caller *run_take(struct run *run, uint64_t now)
 {
 	bool scheduled = run->plan->open && !run->setup;
 	run_drop_overdue(run, now);
 	run_follow_stages(run, now);
-	if (run->stop || run->under_way >= run->allowed || run->next_number >= run->end_number ||
+	if (run->stop || run->in_flight >= run->allowed || run->next_number >= run->end_number ||
 		(scheduled ? run_due(run) > now : now >= run->end_ns)) {
 		return NULL;
 	}
 	struct caller *caller = run->idle;
 	run->idle = caller->next;
-	run->under_way++;
+	run->in_flight++;
 	caller->number = run->next_number++;
 	caller->sent_ns = now;
 	caller->due_ns = scheduled ? run->arrivals.due_ns : now;
@@ -156,12 +158,12 @@ static void run_end(
 	}
 	caller->next = run->idle;
 	run->idle = caller;
-	run->under_way--;
+	run->in_flight--;
 }
 
 static bool run_is_over(const struct run *run, uint64_t now)
 {
-	return run->under_way == 0 && (run->stop || run->next_number >= run->end_number ||
+	return run->in_flight == 0 && (run->stop || run->next_number >= run->end_number ||
 					      (now >= run->end_ns && run_due(run) == TR_NEVER));
 }
 
@@ -175,7 +177,7 @@ static void run_answered(void *arg, const struct troupe_answer *answer)
 	struct run *run = caller->run;
 	uint64_t now = run_now(run);
 	pthread_mutex_lock(&run->lock);
-	bool was_full = run->under_way == run->allowed;
+	bool was_full = run->in_flight == run->allowed;
 	run_end(run, caller, answer, now);
 	caller = run_take(run, now);
 	/* While all were busy the schedule's thread had no reason to wake at the next call. */
@@ -216,7 +218,7 @@ static void run_progress_text(const struct run *run, uint64_t now, struct pr_buf
 	pr_buffer_printf(line, "%6.1f s ", (double)now / 1e9);
 	if (run->setup) {
 		uint32_t entities = run->plan->mix.keys.count;
-		uint64_t left = run->end_number - run->next_number + run->under_way;
+		uint64_t left = run->end_number - run->next_number + run->in_flight;
 		pr_buffer_printf(line, "set-up %3.0f%%", 100 - 100.0 * (double)left / entities);
 	} else {
 		pr_buffer_printf(line, "%s%7s%s", now < stages->at[0].end_ns ? "warm-up " : "",
@@ -245,7 +247,8 @@ static void run_print_progress(const struct pr_buffer *line, bool stays)
 	}
 }
 
-/* With --progress line after line; else, on a terminal, one over the other. */
+/* Prints the progress: a new line with --progress, and otherwise over the previous line of a
+ * terminal. */
 static void run_tell(struct run *run, uint64_t now)
 {
 	bool stays = run->plan->progress_ns > 0;
@@ -284,7 +287,7 @@ static void run_sleep(struct run *run, uint64_t woke)
 	const struct tr_stages *stages = &run->plan->stages;
 	uint64_t border = stages->at[tr_stages_index(stages, now)].end_ns;
 	until = !run->setup && border > now && border < until ? border : until;
-	if (run->under_way < run->allowed && run_due(run) < until) {
+	if (run->in_flight < run->allowed && run_due(run) < until) {
 		until = run_due(run) > woke + NAP_MIN_NS ? run_due(run) : woke + NAP_MIN_NS;
 	}
 	if (until > now && !run_is_over(run, now)) {
@@ -344,10 +347,10 @@ static void run_set_up(struct run *run)
 	run->setup = true;
 	for (uint32_t i = 0; i < mix->setup.count && !run->stop && !run->result->interrupted; i++) {
 		if (mix->setup.at[i].json) {
-			fprintf(stderr, "troupe: %s to %" PRIu64 " entities\n",
-				mix->setup.at[i].name, entities);
+			tr_terminal_error(
+				"%s to %" PRIu64 " entities", mix->setup.at[i].name, entities);
 		} else {
-			fprintf(stderr, "troupe: opening %" PRIu64 " accounts\n", entities);
+			tr_terminal_error("opening %" PRIu64 " accounts", entities);
 		}
 		run_phase(run, i * entities, (i + 1) * entities, TR_NEVER);
 	}
@@ -358,14 +361,14 @@ static void run_load(struct run *run)
 {
 	const struct tr_plan *plan = run->plan;
 	uint64_t end_ns = plan->stages.at[plan->stages.count - 1].end_ns;
-	fprintf(stderr, "troupe: %s for %g s with %s%u callers\n",
+	tr_terminal_error("%s for %g s with %s%u callers",
 		plan->mix.load.at[0].json ? "calling" : "depositing", (double)end_ns / 1e9,
 		plan->open || plan->stages.count > 2 ? "up to " : "", plan->callers);
 	tr_arrivals_init(&run->arrivals, &plan->stages, plan->poisson, plan->mix.seed);
 	run_phase(run, 0, UINT64_MAX, end_ns);
 }
 
-/* Says what the first failure was, and what may have been meant. */
+/* Reports the first failed call, if there was one, and returns the exit code. */
 static enum tr_exit run_verdict(struct run *run)
 {
 	if (run->first.code == TROUPE_OK) {

@@ -1,32 +1,34 @@
 /* admin.c - troupe cluster status, drain, move, remove and configure. */
 #include <inttypes.h>
+#include <uv.h>
 
+#include "cmd/text.h"
 #include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/cluster/table.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "cmd/troupe/watch.h"
 
 #define LOOK_EVERY_MS 500
 
-/* The node of a word, by a look at the cluster. 0: said on standard error why not. */
-static uint64_t admin_node_of(const struct tr_topology *topology, const char *word)
+/* Looks up the number of the node that the word names. Prints the reason unless it returns
+ * TR_DONE. */
+static enum tr_exit admin_find_node(
+	const struct tr_topology *topology, const char *word, uint64_t *out)
 {
 	struct rt_errinfo info = {0};
 	const struct tr_member *member = tr_topology_find(topology, word, &info);
-	if (member == NULL) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-	}
-	return member != NULL ? member->node : 0;
+	*out = member != NULL ? member->node : 0;
+	return member != NULL ? TR_DONE : TR_FAIL(TR_USAGE, "%s", info.text);
 }
 
-/* Which node the word names in the cluster that answers. */
-static enum tr_exit find_node(const struct tr_options *options, const char *word, uint64_t *out)
+/* Like admin_find_node for the command's first argument, in a status that it fetches. */
+static enum tr_exit admin_fetch_node(const struct tr_options *options, uint64_t *out)
 {
 	struct tr_topology topology;
-	enum tr_exit code = tr_cluster_fetch_once(options, &topology);
+	enum tr_exit code = tr_cluster_fetch(options, NULL, &topology);
 	if (code == TR_DONE) {
-		*out = admin_node_of(&topology, word);
-		code = *out != 0 ? TR_DONE : TR_USAGE;
+		code = admin_find_node(&topology, options->words[0], out);
 		tr_topology_done(&topology);
 	}
 	return code;
@@ -43,23 +45,22 @@ static enum tr_exit admin_send(const struct tr_options *options, const char *nam
 static void admin_set_version(struct tr_topology *topology, const json_t *of)
 {
 	const char *version = json_string_value(json_object_get(of, "version"));
-	const char *commit = json_string_value(json_object_get(of, "commit"));
-	uint64_t node = (uint64_t)json_integer_value(json_object_get(of, "node"));
+	uint64_t node = cmd_count_of(of, "node");
 	for (size_t i = 0; version != NULL && i < topology->member_count; i++) {
 		if (topology->members[i].node == node && topology->members[i].version[0] == '\0') {
 			topology->members[i].version = version;
-			topology->members[i].commit = commit != NULL ? commit : "";
+			topology->members[i].commit = cmd_text_of(of, "commit");
 		}
 	}
 }
 
-/* A coordinator of 0.7.0 or older records no versions. A newer node that is asked knows its own, and
- * which of its peers are older. The view borrows from the result, which may be NULL. */
+/* Fills in the versions if the coordinator runs 0.7.0 or older and records none. The node that is
+ * called knows its own version, and which of its peers are older. The topology borrows from the
+ * result, which may be NULL. */
 static json_t *admin_learn_versions(const struct tr_options *options, struct tr_topology *topology)
 {
-	const struct troupe_call call = {.kind = TROUPE_STATUS, .json = true, .expected = -1};
 	json_t *status = json_object_get(topology->root, "features") == NULL
-				 ? tr_cluster_try_call(options, &call)
+				 ? tr_client_try(options, &tr_status_call)
 				 : NULL;
 	const json_t *others = json_object_get(status, "otherVersions");
 	if (others != NULL) {
@@ -92,30 +93,29 @@ enum tr_exit tr_cluster_status(const struct tr_options *options)
 
 /* ---- drain ---- */
 
-/* One look at a draining node. TR_DONE with *out_left: it is gone. */
+/* Polls a draining node once, and prints its progress. Sets *out_left if it has left the
+ * cluster. */
 static enum tr_exit see_drain(const struct tr_options *options, struct troupe_client *client,
 	uint64_t node, uint64_t *replicas, bool *out_left)
 {
 	struct tr_topology topology;
-	char name[80];
 	enum tr_exit code = tr_cluster_fetch(options, client, &topology);
 	if (code != TR_DONE) {
-		fprintf(stderr, "troupe: the drain goes on without us\n");
-		return code;
+		return TR_FAIL(code,
+			"stopped waiting, but the drain continues; see troupe cluster status");
 	}
 	const struct tr_member *member = tr_topology_member(&topology, node);
 	*out_left = member == NULL || tr_member_is(member, "left");
 	if (member != NULL) {
-		tr_table_member(member, name, sizeof(name));
+		const struct tr_member_name name = tr_table_member(member);
 		if (*out_left) {
-			fprintf(stderr, "troupe: %s has left\n", name);
+			tr_terminal_error("%s has left", name.text);
 		} else if (!tr_member_is(member, "draining")) {
-			fprintf(stderr, "troupe: %s drains no longer; it is %s\n", name,
+			code = TR_FAIL(TR_REFUSED, "%s drains no longer; it is %s", name.text,
 				member->state);
-			code = TR_REFUSED;
 		} else if (member->replicas != *replicas) {
-			fprintf(stderr, "troupe: %s: %" PRIu64 " replicas left\n", name,
-				member->replicas);
+			tr_terminal_error(
+				"%s: %" PRIu64 " replicas left", name.text, member->replicas);
 		}
 		*replicas = member->replicas;
 	}
@@ -133,7 +133,7 @@ static enum tr_exit wait_drained(const struct tr_options *options, uint64_t node
 	}
 	enum tr_exit code = see_drain(options, client, node, &replicas, &left);
 	while (code == TR_DONE && !left) {
-		tr_pause_ms(LOOK_EVERY_MS);
+		uv_sleep(LOOK_EVERY_MS);
 		code = see_drain(options, client, node, &replicas, &left);
 	}
 	troupe_client_close(client);
@@ -145,10 +145,9 @@ enum tr_exit tr_cluster_drain(const struct tr_options *options)
 	uint64_t node = 0;
 	char json[96];
 	if (options->cluster.cancel && options->wait) {
-		fprintf(stderr, "troupe: --cancel ends at once; there is nothing to --wait for\n");
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "--cancel ends at once; there is nothing to --wait for");
 	}
-	enum tr_exit code = find_node(options, options->words[0], &node);
+	enum tr_exit code = admin_fetch_node(options, &node);
 	if (code == TR_DONE) {
 		snprintf(json, sizeof(json), "{\"node\":%" PRIu64 ",\"cancel\":%s}", node,
 			options->cluster.cancel ? "true" : "false");
@@ -164,28 +163,27 @@ enum tr_exit tr_cluster_move(const struct tr_options *options)
 	struct tr_topology topology;
 	struct rt_errinfo info = {0};
 	char json[96];
-	enum tr_exit code = tr_cluster_fetch_once(options, &topology);
+	enum tr_exit code = tr_cluster_fetch(options, NULL, &topology);
 	if (code != TR_DONE) {
 		return code;
 	}
 	const struct tr_group *group = tr_topology_shard(&topology, options->words[0], &info);
-	if (group == NULL) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-	}
-	uint64_t node = group != NULL ? admin_node_of(&topology, options->words[1]) : 0;
-	if (node != 0) {
+	uint64_t node = 0;
+	code = group != NULL ? admin_find_node(&topology, options->words[1], &node)
+			     : TR_FAIL(TR_USAGE, "%s", info.text);
+	if (code == TR_DONE) {
 		snprintf(json, sizeof(json), "{\"shard\":%" PRIu32 ",\"node\":%" PRIu64 "}",
 			group->shard, node);
 	}
 	tr_topology_done(&topology);
-	return node != 0 ? admin_send(options, "Move", json) : TR_USAGE;
+	return code == TR_DONE ? admin_send(options, "Move", json) : code;
 }
 
 enum tr_exit tr_cluster_remove(const struct tr_options *options)
 {
 	uint64_t node = 0;
 	char json[48];
-	enum tr_exit code = find_node(options, options->words[0], &node);
+	enum tr_exit code = admin_fetch_node(options, &node);
 	if (code != TR_DONE) {
 		return code;
 	}
@@ -193,27 +191,20 @@ enum tr_exit tr_cluster_remove(const struct tr_options *options)
 	return admin_send(options, "Remove", json);
 }
 
-static bool is_at_most(const char *flag, uint64_t value, uint64_t most)
-{
-	if (value > most) {
-		fprintf(stderr, "troupe: --%s: at most %" PRIu64 "\n", flag, most);
-	}
-	return value <= most;
-}
-
 enum tr_exit tr_cluster_configure(const struct tr_options *options)
 {
 	char json[128];
 	if (options->cluster.replication == 0 && options->cluster.moves_max == 0 &&
 		options->cluster.dead_after_s == 0) {
-		fprintf(stderr, "troupe: cluster configure needs --replication, --moves-max or "
-				"--dead-after\n");
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE,
+			"cluster configure needs --replication, --moves-max or --dead-after");
 	}
-	if (!is_at_most("replication", options->cluster.replication, 5) ||
-		!is_at_most("moves-max", options->cluster.moves_max, UINT32_MAX) ||
-		!is_at_most("dead-after", options->cluster.dead_after_s, UINT32_MAX / 1000)) {
-		return TR_USAGE;
+	if (options->cluster.replication > 5) {
+		return TR_FAIL(TR_USAGE, "--replication must be at most 5, but is %" PRIu64,
+			options->cluster.replication);
+	}
+	if (options->cluster.moves_max > UINT32_MAX) {
+		return TR_FAIL(TR_USAGE, "--moves-max must be at most %" PRIu32, UINT32_MAX);
 	}
 	snprintf(json, sizeof(json),
 		"{\"replication\":%" PRIu64 ",\"moves_max\":%" PRIu64 ",\"dead_after_ms\":%" PRIu64

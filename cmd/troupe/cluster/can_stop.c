@@ -1,12 +1,14 @@
 /* can_stop.c - troupe cluster can-stop: polls the cluster's status until it shows that a node can
  * be stopped safely. */
+#include <uv.h>
+
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/cluster/quorum.h"
 #include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/cluster/table.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/watch.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/clock.h"
 
 #define POLL_MS     200u
@@ -17,7 +19,7 @@ struct stop_check {
 	const struct tr_options *options;
 	struct troupe_client *client;
 	uint64_t deadline_ms;
-	char name[80]; /* of the node, for messages */
+	struct tr_member_name name; /* of the node, for messages */
 	struct pr_buffer reasons;
 	bool hopeless;   /* only an operator can change the answer */
 	bool unanswered; /* the last request for the status failed */
@@ -29,23 +31,19 @@ static enum tr_exit stop_check_fetch(struct stop_check *check, struct tr_topolog
 {
 	const struct troupe_call call = tr_cluster_call("status", "");
 	struct troupe_answer answer;
-	struct rt_errinfo info = {0};
-	answer.code = troupe_client_call(check->client, &call, &answer);
+	(void)troupe_client_call(check->client, &call, &answer);
 	enum tr_exit code = tr_exit_of(answer.code);
 	check->unanswered = code == TR_UNAVAILABLE;
 	if (check->unanswered && rt_clock_now_ms() < check->deadline_ms) {
 		check->reasons.size = 0;
-		pr_buffer_printf(&check->reasons,
-			"  the cluster does not answer: %s: ", troupe_code_name(answer.code));
-		tr_escape_add(&check->reasons, rt_bytes_str(answer.error));
+		tr_escape_printf(&check->reasons, "  the cluster does not answer: %s: %s",
+			troupe_code_name(answer.code), answer.error);
 		pr_buffer_str(&check->reasons, "\n");
 		code = TR_REFUSED;
 	} else if (code != TR_DONE) {
 		code = tr_client_report(check->options, check->client, &call, &answer);
-	} else if (tr_topology_read(rt_bytes_of(answer.payload, answer.payload_size), out, &info) !=
-		   RT_OK) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-		code = TR_UNAVAILABLE;
+	} else {
+		code = tr_cluster_parse(&answer, out);
 	}
 	troupe_answer_free(&answer);
 	return code;
@@ -61,15 +59,10 @@ static enum tr_exit stop_check_judge(
 		struct rt_errinfo info = {0};
 		member = tr_topology_find(evidence->later, check->options->words[0], &info);
 		if (member == NULL) {
-			fprintf(stderr, "troupe: %s\n", info.text);
-			return TR_USAGE;
+			return TR_FAIL(TR_USAGE, "%s", info.text);
 		}
 		by_name = !cmd_text_number(check->options->words[0], &number);
-		if (by_name) {
-			snprintf(check->name, sizeof(check->name), "%s", member->name);
-		} else {
-			tr_table_member(member, check->name, sizeof(check->name));
-		}
+		check->name = tr_table_member(member);
 	}
 	check->reasons.size = 0;
 	uint64_t node = member != NULL ? member->node : 0;
@@ -93,13 +86,13 @@ static enum tr_exit stop_check_round(struct stop_check *check)
 	struct tr_topology earlier, later;
 	enum tr_exit code = stop_check_fetch(check, &earlier);
 	if (code != TR_DONE) {
-		tr_pause_ms(code == TR_REFUSED ? POLL_MS : 0);
+		uv_sleep(code == TR_REFUSED ? POLL_MS : 0);
 		return code;
 	}
 	uint64_t began_ms = rt_clock_now_ms(), round_ms = ROUND_MS;
 	struct tr_quorum_evidence evidence = {.earlier = &earlier, .later = &later};
 	do {
-		tr_pause_ms(POLL_MS);
+		uv_sleep(POLL_MS);
 		evidence.elapsed_ms = rt_clock_now_ms() - began_ms;
 		code = stop_check_fetch(check, &later);
 		if (code == TR_DONE) {
@@ -115,7 +108,7 @@ static enum tr_exit stop_check_round(struct stop_check *check)
 
 static void stop_check_say(const struct stop_check *check, const char *verdict)
 {
-	fprintf(stderr, "troupe: %s %s:\n%.*s", check->name, verdict, (int)check->reasons.size,
+	fprintf(stderr, "troupe: %s %s:\n%.*s", check->name.text, verdict, (int)check->reasons.size,
 		check->reasons.size > 0 ? check->reasons.data : "");
 }
 
@@ -124,7 +117,7 @@ enum tr_exit tr_cluster_can_stop(const struct tr_options *options)
 	struct stop_check check = {.options = options,
 		.client = tr_client_open(options),
 		.deadline_ms = rt_clock_now_ms() + options->cluster.wait_ms,
-		.name = "the next node"};
+		.name = {"the next node"}};
 	if (check.client == NULL) {
 		return TR_USAGE;
 	}
@@ -139,7 +132,7 @@ enum tr_exit tr_cluster_can_stop(const struct tr_options *options)
 	}
 	if (code == TR_DONE) {
 		printf("%s may be stopped: every group keeps a caught-up majority\n",
-			options->word_count > 0 ? check.name : "any one node");
+			options->word_count > 0 ? check.name.text : "any one node");
 	} else if (code == TR_REFUSED) {
 		stop_check_say(&check, "may not be stopped");
 		code = check.unanswered ? TR_UNAVAILABLE : code;

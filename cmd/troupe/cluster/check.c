@@ -23,12 +23,11 @@ struct check {
 
 static void say_not_compared(const struct tr_member *member, const char *why)
 {
-	char name[80];
-	tr_table_member(member, name, sizeof(name));
-	tr_terminal_error("%s %s; its replicas were not compared", name, why);
+	tr_terminal_error(
+		"%s %s; its replicas were not compared", tr_table_member(member).text, why);
 }
 
-/* Asks one node. What it does not answer is said on standard error. */
+/* Requests hashes from one node. Prints an error and returns false on failure. */
 static bool check_ask(struct check *check, const struct tr_member *member, const char *question,
 	struct tr_hashes *hashes)
 {
@@ -42,17 +41,15 @@ static bool check_ask(struct check *check, const struct tr_member *member, const
 	enum tr_exit code = tr_client_call_once(&there, &call, &answer);
 	bool good = code == TR_DONE;
 	check->denied = check->denied || code == TR_DENIED;
-	if (good && tr_hashes_read(hashes, rt_bytes_of(answer.payload, answer.payload_size),
-			    &info) != RT_OK) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-		good = false;
+	if (good && tr_hashes_read(hashes, tr_payload(&answer), &info) != RT_OK) {
+		good = TR_FAIL(false, "%s", info.text);
 	}
 	troupe_answer_free(&answer);
 	return good;
 }
 
-/* The hashes of all that each node has. A node that the cluster has given up is no reason to fail,
- * one that only does not answer is. */
+/* Requests the hashes of all replicas from every node. A node that the cluster has declared dead is
+ * skipped; any other node that does not respond fails the check. */
 static void ask_all(struct check *check)
 {
 	const struct tr_topology *topology = &check->topology;
@@ -78,8 +75,8 @@ static void ask_all(struct check *check)
 	}
 }
 
-/* The longer ones once more, up to where the shortest ends. The ends are settled before the first
- * question: an answer must not move them. */
+/* Asks the nodes with longer replicas again, for hashes up to the end of the shortest replica. All
+ * requests are built first, because a response must not move those ends. */
 static bool ask_again(struct check *check)
 {
 	struct pr_buffer *questions = RT_MUST(calloc(check->count + 1, sizeof(*questions)));
@@ -103,7 +100,7 @@ static bool ask_again(struct check *check)
 	return good;
 }
 
-/* A voter of a shard that has records, on a node that answered and shows none of them. */
+/* Returns a node that is a voter of a shard with records but reported no hash for it, or 0. */
 static uint64_t missing_at(const struct check *check, const struct tr_group *group)
 {
 	for (size_t i = 0; i < check->count && group->commit > 0 && !group->moving; i++) {
@@ -125,10 +122,9 @@ static void check_add_json(
 		const struct tr_hash *hash = &check->all[i].of[group->shard];
 		if (hash->there) {
 			pr_buffer_printf(line,
-				"%s{\"node\":%" PRIu64 ",\"first\":%" PRIu64 ",\"upto\":%" PRIu64
-				",\"hash\":",
+				"%s{\"node\":%" PRIu64 ",\"first\":%" PRIu64 ",\"upto\":%" PRIu64,
 				comma, check->all[i].node, hash->first, hash->upto);
-			pr_buffer_json_string(line, rt_bytes_str(hash->hash));
+			pr_json_text(line, "hash", hash->hash);
 			pr_buffer_str(line, "}");
 			comma = ",";
 		}
@@ -176,22 +172,20 @@ static void check_report(struct check *check, const struct tr_group *group)
 		}
 	}
 	tr_print_line(&line);
-	pr_buffer_clear(&line);
 }
 
 static enum tr_exit check_compare(struct check *check)
 {
 	ask_all(check);
 	if (!ask_again(check)) {
-		fprintf(stderr, "troupe: nothing was compared\n");
-		return TR_UNAVAILABLE;
+		return TR_FAIL(TR_UNAVAILABLE, "nothing was compared");
 	}
 	for (size_t i = 0; i < check->topology.group_count; i++) {
 		if (check->topology.groups[i].shard < check->topology.group_count) {
 			check_report(check, &check->topology.groups[i]);
 		}
 	}
-	fprintf(stderr, "troupe: %zu shards on %zu nodes: %zu equal, %zu differ\n",
+	tr_terminal_error("%zu shards on %zu nodes: %zu equal, %zu differ",
 		check->topology.group_count, check->count,
 		check->topology.group_count - check->differing, check->differing);
 	if (check->differing > 0 || check->denied) {
@@ -205,7 +199,7 @@ static void check_ask_own(struct check *check)
 {
 	json_t *hashes = tr_cluster_try(check->options, "hash", "{\"shards\":[0]}");
 	json_t *authority = tr_cluster_try(check->options, "authority", "");
-	check->own = (uint64_t)json_integer_value(json_object_get(hashes, "node"));
+	check->own = cmd_count_of(hashes, "node");
 	tr_endpoint_learn_ca(cmd_text_of(authority, "pem"));
 	json_decref(hashes);
 	json_decref(authority);
@@ -214,7 +208,7 @@ static void check_ask_own(struct check *check)
 enum tr_exit tr_cluster_check(const struct tr_options *options)
 {
 	struct check check = {.options = options};
-	enum tr_exit code = tr_cluster_fetch_once(options, &check.topology);
+	enum tr_exit code = tr_cluster_fetch(options, NULL, &check.topology);
 	if (code != TR_DONE) {
 		return code;
 	}

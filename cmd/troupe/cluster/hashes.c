@@ -20,7 +20,7 @@ void tr_hashes_done(struct tr_hashes *hashes)
 	*hashes = (struct tr_hashes){0};
 }
 
-/* -1: not one. */
+/* Returns an integer member, or -1 if there is none. */
 static json_int_t hashes_number_of(const json_t *object, const char *name)
 {
 	const json_t *value = json_object_get(object, name);
@@ -50,7 +50,8 @@ static rt_err read_one(
 	return RT_OK;
 }
 
-/* What was asked for once more counts only if it is answered. */
+/* Discards the hashes that were requested again, so that they count only if the new response has
+ * them. Returns true if there were any. */
 static bool forget_asked(struct tr_hashes *hashes)
 {
 	bool some = false;

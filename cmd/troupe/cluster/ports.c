@@ -35,16 +35,15 @@ static uint16_t ports_from_number(unsigned long number)
 	return number > UINT16_MAX ? 0 : (uint16_t)number;
 }
 
-/* Lines "RPC PEER", one a node. What is not there stays 0. */
-static rt_err ports_load(
-	const char *path, size_t count, struct tr_ports *out, struct rt_errinfo *info)
+/* Reads a line "RPC PEER" for each node. The ports of nodes without a line stay 0. */
+static rt_err ports_load(const char *path, struct tr_ports *out, struct rt_errinfo *info)
 {
 	FILE *file = fopen(path, "re");
 	if (file == NULL) {
 		return errno == ENOENT ? RT_OK : rt_errinfo_set(info, RT_E_IO, "%s: %m", path);
 	}
 	char line[32];
-	for (size_t i = 0; i < count && fgets(line, sizeof(line), file) != NULL; i++) {
+	for (size_t i = 0; i < TR_NODES_MAX && fgets(line, sizeof(line), file) != NULL; i++) {
 		char *end = NULL;
 		out[i].rpc = ports_from_number(strtoul(line, &end, 10));
 		out[i].peer = ports_from_number(strtoul(end, NULL, 10));
@@ -53,12 +52,11 @@ static rt_err ports_load(
 	return RT_OK;
 }
 
-/* More nodes than this time keep theirs. */
-static rt_err ports_save(
-	const char *path, size_t count, const struct tr_ports *ports, struct rt_errinfo *info)
+/* Saves all ports, including those of nodes that are not started this time. */
+static rt_err ports_save(const char *path, const struct tr_ports *ports, struct rt_errinfo *info)
 {
 	FILE *file = fopen(path, "we");
-	for (size_t i = 0; file != NULL && i < count; i++) {
+	for (size_t i = 0; file != NULL && i < TR_NODES_MAX; i++) {
 		if (ports[i].rpc != 0) {
 			fprintf(file, "%u %u\n", ports[i].rpc, ports[i].peer);
 		}
@@ -69,9 +67,9 @@ static rt_err ports_save(
 	return RT_OK;
 }
 
-static bool is_taken(const struct tr_ports *ports, size_t count, uint16_t port)
+static bool is_taken(const struct tr_ports *ports, uint16_t port)
 {
-	for (size_t i = 0; i < count; i++) {
+	for (size_t i = 0; i < TR_NODES_MAX; i++) {
 		if (ports[i].rpc == port || ports[i].peer == port) {
 			return true;
 		}
@@ -84,8 +82,8 @@ static rt_err ports_find_pair(struct tr_ports *all, size_t index, struct rt_erri
 	all[index] = (struct tr_ports){0};
 	for (uint16_t port = FIRST_PORT; port < LAST_PORT; port = (uint16_t)(port + 2)) {
 		uint16_t next = (uint16_t)(port + 1);
-		if (!is_taken(all, TR_NODES_MAX, port) && !is_taken(all, TR_NODES_MAX, next) &&
-			ports_is_free(port) && ports_is_free(next)) {
+		if (!is_taken(all, port) && !is_taken(all, next) && ports_is_free(port) &&
+			ports_is_free(next)) {
 			all[index] = (struct tr_ports){.rpc = port, .peer = next};
 			return RT_OK;
 		}
@@ -114,7 +112,7 @@ rt_err tr_ports_assign(const char *file, size_t count, uint64_t base, struct tr_
 	struct rt_errinfo *info)
 {
 	struct tr_ports all[TR_NODES_MAX] = {{0}};
-	RT_TRY(ports_load(file, TR_NODES_MAX, all, info));
+	RT_TRY(ports_load(file, all, info));
 	if (base != 0) {
 		RT_TRY(take_from(base, count, all, info));
 	}
@@ -124,5 +122,5 @@ rt_err tr_ports_assign(const char *file, size_t count, uint64_t base, struct tr_
 		}
 	}
 	memcpy(out, all, count * sizeof(*out));
-	return ports_save(file, TR_NODES_MAX, all, info);
+	return ports_save(file, all, info);
 }

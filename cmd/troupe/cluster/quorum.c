@@ -115,13 +115,12 @@ static void quorum_explain_replica(const struct tr_quorum_evidence *evidence,
 		[REPLICA_NO_SPACE] = "has a full disk",
 		[REPLICA_NOT_HEARD] = "has not answered the leader lately"};
 	enum replica_state state = quorum_replica_state(evidence, group, member->node);
-	char name[80];
-	tr_table_member(member, name, sizeof(name));
+	const struct tr_member_name name = tr_table_member(member);
 	if (state == REPLICA_BEHIND) {
-		pr_buffer_printf(out, "; %s is %" PRIu64 " records behind", name,
+		pr_buffer_printf(out, "; %s is %" PRIu64 " records behind", name.text,
 			tr_group_replica(group, member->node)->lag);
 	} else if (state != REPLICA_CAUGHT_UP) {
-		pr_buffer_printf(out, "; %s %s", name, words[state]);
+		pr_buffer_printf(out, "; %s %s", name.text, words[state]);
 	}
 }
 
@@ -139,11 +138,10 @@ static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
 		if (left > all / 2) {
 			continue;
 		}
-		char name[80];
-		tr_table_member(stopped, name, sizeof(name));
 		pr_buffer_printf(reason,
-			"without %s, %zu of %zu replicas are caught up and %zu are needed%s", name,
-			left, all, all / 2 + 1, which != MEMBERS_VOTERS ? " during its move" : "");
+			"without %s, %zu of %zu replicas are caught up and %zu are needed%s",
+			tr_table_member(stopped).text, left, all, all / 2 + 1,
+			which != MEMBERS_VOTERS ? " during its move" : "");
 		for (size_t i = 0; i < topology->member_count; i++) {
 			const struct tr_member *member = &topology->members[i];
 			if (member != stopped && quorum_includes(group, which, member->node)) {

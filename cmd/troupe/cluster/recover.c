@@ -7,6 +7,7 @@
 
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "persistence/files.h"
 #include "sharding/node/bootstrap.h"
 
@@ -41,7 +42,7 @@ enum tr_exit tr_cluster_recover(const struct tr_options *options)
 	}
 	bool missing = err == RT_E_NOTFOUND && done.missing_count > 0;
 	if (err != RT_OK) {
-		fprintf(stderr, "troupe: %s: %s%s\n", options->words[0],
+		tr_terminal_error("%s: %s%s", options->words[0],
 			info.text[0] != '\0' ? info.text : rt_err_text(err),
 			missing ? ": use the data of another node, or --accept-loss" : "");
 	}

@@ -15,15 +15,14 @@
 struct troupe_call tr_cluster_call(const char *name, const char *payload);
 
 /* Fetches and parses the cluster's status. On TR_DONE the caller releases *out with
- * tr_topology_done. Errors are printed on standard error. */
+ * tr_topology_done. Errors are printed on standard error. If `client` is NULL, a client is opened
+ * for this one call. */
 enum tr_exit tr_cluster_fetch(
 	const struct tr_options *options, struct troupe_client *client, struct tr_topology *out);
-/* Like tr_cluster_fetch, but opens and closes a client for this one call. */
-enum tr_exit tr_cluster_fetch_once(const struct tr_options *options, struct tr_topology *out);
+/* Parses the status in a successful response, as tr_cluster_fetch does. */
+enum tr_exit tr_cluster_parse(const struct troupe_answer *answer, struct tr_topology *out);
 
-/* These make a call whose failure is acceptable. They return the response as JSON, which the caller
- * releases, or NULL without reporting the failed call. */
+/* Makes a cluster call with tr_client_try. */
 json_t *tr_cluster_try(const struct tr_options *options, const char *name, const char *payload);
-json_t *tr_cluster_try_call(const struct tr_options *options, const struct troupe_call *call);
 
 #endif

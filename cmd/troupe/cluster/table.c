@@ -26,13 +26,15 @@ static void add_age(uint64_t ms, struct pr_buffer *out)
 	pr_buffer_printf(out, "%8s", text);
 }
 
-void tr_table_member(const struct tr_member *member, char *out, size_t capacity)
+struct tr_member_name tr_table_member(const struct tr_member *member)
 {
+	struct tr_member_name name;
 	if (member->name[0] != '\0') {
-		snprintf(out, capacity, "%s", member->name);
+		snprintf(name.text, sizeof(name.text), "%s", member->name);
 	} else {
-		snprintf(out, capacity, "node %" PRIu64, member->node);
+		snprintf(name.text, sizeof(name.text), "node %" PRIu64, member->node);
 	}
+	return name;
 }
 
 /* ---- the head ---- */
@@ -40,13 +42,10 @@ void tr_table_member(const struct tr_member *member, char *out, size_t capacity)
 static void add_head(const struct tr_topology *topology, struct pr_buffer *out)
 {
 	const struct tr_member *coordinator = tr_topology_member(topology, topology->coordinator);
-	char name[80] = "none";
-	if (coordinator != NULL) {
-		tr_table_member(coordinator, name, sizeof(name));
-	}
 	pr_buffer_printf(out,
 		"cluster %s, version %" PRIu64 "; coordinator %s in term %" PRIu64 "\n",
-		topology->cluster, topology->version, name, topology->term);
+		topology->cluster, topology->version,
+		coordinator != NULL ? tr_table_member(coordinator).text : "none", topology->term);
 	pr_buffer_printf(out,
 		"%" PRIu64 " shards and the meta group, %" PRIu64 " replicas of each; %" PRIu64
 		" moves at a time; a node is dead after %" PRIu64 " s\n\n",
@@ -124,20 +123,14 @@ static void add_members(const struct tr_topology *topology, struct pr_buffer *ou
 
 /* ---- all shards in a few lines ---- */
 
-typedef bool group_test(const struct tr_topology *topology, const struct tr_group *group);
-
-static bool is_unled(const struct tr_topology *topology, const struct tr_group *group)
-{
-	(void)topology;
-	return group->leader == 0;
-}
-
-/* Not as many reachable voters as it should have holders. */
-static bool is_short(const struct tr_topology *topology, const struct tr_group *group)
-{
-	return tr_group_reachable_voters(topology, group) < group->target_count ||
-	       group->target_count < topology->replication;
-}
+/* The conditions of a group that the summary reports. */
+enum group_condition {
+	GROUP_NO_LEADER,
+	GROUP_UNDER_REPLICATED, /* it has fewer reachable voters than it should */
+	GROUP_MOVING,
+	GROUP_OTHER_LEADER, /* its leader is not the preferred one */
+	GROUP_LAGGING
+};
 
 static bool replica_is_behind(const struct tr_replica *replica)
 {
@@ -145,9 +138,24 @@ static bool replica_is_behind(const struct tr_replica *replica)
 	return replica->lag > (silent ? 0 : IN_FLIGHT_RECORDS);
 }
 
-static bool is_behind(const struct tr_topology *topology, const struct tr_group *group)
+static bool group_is(
+	const struct tr_topology *topology, size_t index, enum group_condition condition)
 {
-	(void)topology;
+	const struct tr_group *group = &topology->groups[index];
+	switch (condition) {
+	case GROUP_NO_LEADER:
+		return group->leader == 0;
+	case GROUP_UNDER_REPLICATED:
+		return tr_group_reachable_voters(topology, group) < group->target_count ||
+		       group->target_count < topology->replication;
+	case GROUP_MOVING:
+		return !tr_group_is_placed(group);
+	case GROUP_OTHER_LEADER:
+		return group->leader != 0 && group->preferred != 0 &&
+		       group->leader != group->preferred;
+	case GROUP_LAGGING:
+		break;
+	}
 	for (size_t i = 0; i < group->replica_count; i++) {
 		if (replica_is_behind(&group->replicas[i])) {
 			return true;
@@ -156,34 +164,25 @@ static bool is_behind(const struct tr_topology *topology, const struct tr_group 
 	return false;
 }
 
-static bool is_moving(const struct tr_topology *topology, const struct tr_group *group)
-{
-	(void)topology;
-	return !tr_group_is_placed(group);
-}
-
-static bool is_led_elsewhere(const struct tr_topology *topology, const struct tr_group *group)
-{
-	(void)topology;
-	return group->leader != 0 && group->preferred != 0 && group->leader != group->preferred;
-}
-
-static size_t cluster_table_count_groups(const struct tr_topology *topology, group_test *test)
+static size_t cluster_table_count_groups(
+	const struct tr_topology *topology, enum group_condition condition)
 {
 	size_t count = 0;
 	for (size_t i = 0; i < topology->group_count; i++) {
-		count += test(topology, &topology->groups[i]) ? 1 : 0;
+		count += group_is(topology, i, condition) ? 1 : 0;
 	}
 	return count;
 }
 
-/* "0, 4-7, meta"; beyond RANGES_MAX ranges the rest is a number. */
-static void add_ranges(const struct tr_topology *topology, group_test *test, struct pr_buffer *out)
+/* Appends the groups with this condition, as in "0, 4-7, meta". After RANGES_MAX ranges, the rest
+ * is only counted. */
+static void add_ranges(
+	const struct tr_topology *topology, enum group_condition condition, struct pr_buffer *out)
 {
 	size_t ranges = 0, shown = 0;
 	for (size_t i = 0; i < topology->group_count && ranges < RANGES_MAX; i++) {
 		size_t end = i;
-		while (end < topology->group_count && test(topology, &topology->groups[end])) {
+		while (end < topology->group_count && group_is(topology, end, condition)) {
 			end++;
 		}
 		if (end == i) {
@@ -197,18 +196,18 @@ static void add_ranges(const struct tr_topology *topology, group_test *test, str
 		shown += end - i;
 		i = end;
 	}
-	size_t more = cluster_table_count_groups(topology, test) - shown;
+	size_t more = cluster_table_count_groups(topology, condition) - shown;
 	if (more > 0) {
 		pr_buffer_printf(out, " and %zu more", more);
 	}
 }
 
-static void add_those(const struct tr_topology *topology, const char *label, group_test *test,
-	struct pr_buffer *out)
+static void add_those(const struct tr_topology *topology, const char *label,
+	enum group_condition condition, struct pr_buffer *out)
 {
-	if (cluster_table_count_groups(topology, test) > 0) {
+	if (cluster_table_count_groups(topology, condition) > 0) {
 		pr_buffer_printf(out, "  %-18s  ", label);
-		add_ranges(topology, test, out);
+		add_ranges(topology, condition, out);
 		pr_buffer_str(out, "\n");
 	}
 }
@@ -218,17 +217,16 @@ static void add_members_behind(const struct tr_topology *topology, struct pr_buf
 	for (size_t i = 0; i < topology->member_count; i++) {
 		const struct tr_member *member = &topology->members[i];
 		size_t groups = 0;
-		char name[80];
 		for (size_t g = 0; g < topology->group_count; g++) {
 			const struct tr_replica *replica =
 				tr_group_replica(&topology->groups[g], member->node);
 			groups += replica != NULL && replica_is_behind(replica);
 		}
 		if (groups > 0) {
-			tr_table_member(member, name, sizeof(name));
 			pr_buffer_printf(out,
-				"%s is behind in %zu group%s, by %" PRIu64 " records\n", name,
-				groups, groups == 1 ? "" : "s", member_lag(topology, member->node));
+				"%s is behind in %zu group%s, by %" PRIu64 " records\n",
+				tr_table_member(member).text, groups, groups == 1 ? "" : "s",
+				member_lag(topology, member->node));
 		}
 	}
 }
@@ -237,15 +235,17 @@ static void add_summary(const struct tr_topology *topology, struct pr_buffer *ou
 {
 	pr_buffer_printf(out, "%zu groups: %zu led, %zu with all replicas, %zu moving%s\n",
 		topology->group_count,
-		topology->group_count - cluster_table_count_groups(topology, is_unled),
-		topology->group_count - cluster_table_count_groups(topology, is_short),
-		cluster_table_count_groups(topology, is_moving),
-		cluster_table_count_groups(topology, is_behind) > 0 ? "; replicas are behind" : "");
-	add_those(topology, "without a leader", is_unled, out);
-	add_those(topology, "short of replicas", is_short, out);
-	add_those(topology, "moving", is_moving, out);
-	add_those(topology, "led by another", is_led_elsewhere, out);
-	add_those(topology, "a replica behind", is_behind, out);
+		topology->group_count - cluster_table_count_groups(topology, GROUP_NO_LEADER),
+		topology->group_count -
+			cluster_table_count_groups(topology, GROUP_UNDER_REPLICATED),
+		cluster_table_count_groups(topology, GROUP_MOVING),
+		cluster_table_count_groups(topology, GROUP_LAGGING) > 0 ? "; replicas are behind"
+									: "");
+	add_those(topology, "without a leader", GROUP_NO_LEADER, out);
+	add_those(topology, "short of replicas", GROUP_UNDER_REPLICATED, out);
+	add_those(topology, "moving", GROUP_MOVING, out);
+	add_those(topology, "led by another", GROUP_OTHER_LEADER, out);
+	add_those(topology, "a replica behind", GROUP_LAGGING, out);
 	add_members_behind(topology, out);
 }
 
@@ -278,7 +278,7 @@ static void add_target(const struct tr_group *group, struct pr_buffer *out)
 	pr_buffer_printf(out, "%*s", size < 11 ? (int)(11 - size) : 0, "");
 }
 
-/* What its leader still has to do: "+4 -1 vote 3 lead 2". */
+/* Appends the changes that the group's leader still has to make, such as "+4 -1 vote 3 lead 2". */
 static void add_pending(const struct tr_group *group, struct pr_buffer *out)
 {
 	const char *blank = "";
@@ -321,8 +321,8 @@ static void add_groups(const struct tr_topology *topology, struct pr_buffer *out
 		pr_buffer_str(out, "  ");
 		add_pending(group, out);
 	}
-	pr_buffer_str(out, "replicas: 2*: without a vote yet; 2!: not reachable; 2-40: 40 records "
-			   "behind\n");
+	pr_buffer_str(out,
+		"replicas: 2*: without a vote yet; 2!: not reachable; 2-40: 40 records behind\n");
 }
 
 static void add_features(const struct tr_topology *topology, struct pr_buffer *out)

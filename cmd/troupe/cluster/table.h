@@ -11,7 +11,10 @@
 /* Appends the whole status. If `groups` is true, adds a line for each Raft group. */
 void tr_table_add(const struct tr_topology *topology, bool groups, struct pr_buffer *out);
 
-/* Writes a member's name, such as "n1", or "node 1" if it has no name. */
-void tr_table_member(const struct tr_member *member, char *out, size_t capacity);
+struct tr_member_name {
+	char text[80];
+};
+/* Returns a member's name, such as "n1", or "node 1" if it has no name. */
+struct tr_member_name tr_table_member(const struct tr_member *member);
 
 #endif

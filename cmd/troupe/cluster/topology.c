@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cmd/text.h"
+#include "runtime/base/assert.h"
 
 /* ---- reading ---- */
 
@@ -15,90 +16,72 @@ static rt_err not_as_expected(const char *what, const char *why, struct rt_errin
 		info, RT_E_PROTO, "the status of the cluster cannot be read: %s: %s", what, why);
 }
 
-/* Unsigned numbers of an object by name; the list ends with NULL. */
-struct number {
+/* A required member of a JSON object, and where to store it. Exactly one of the three pointers is
+ * set. A list of fields ends with a NULL name. */
+struct status_field {
 	const char *name;
-	uint64_t *out;
+	uint64_t *number;
+	const char **text;
+	bool *flag;
 };
 
-static rt_err read_numbers(const json_t *object, const struct number *numbers, const char *what,
+static rt_err read_fields(const json_t *object, const struct status_field *field, const char *what,
 	struct rt_errinfo *info)
 {
-	for (; numbers->name != NULL; numbers++) {
-		const json_t *value = json_object_get(object, numbers->name);
-		if (!json_is_integer(value) || json_integer_value(value) < 0) {
-			return not_as_expected(what, numbers->name, info);
+	for (; field->name != NULL; field++) {
+		const json_t *value = json_object_get(object, field->name);
+		if (field->number != NULL && json_is_integer(value) &&
+			json_integer_value(value) >= 0) {
+			*field->number = (uint64_t)json_integer_value(value);
+		} else if (field->text != NULL && json_is_string(value)) {
+			*field->text = json_string_value(value);
+		} else if (field->flag != NULL && json_is_boolean(value)) {
+			*field->flag = json_is_true(value);
+		} else {
+			return not_as_expected(what, field->name, info);
 		}
-		*numbers->out = (uint64_t)json_integer_value(value);
 	}
 	return RT_OK;
 }
 
-static rt_err read_text(const json_t *object, const char *name, const char **out, const char *what,
-	struct rt_errinfo *info)
-{
-	*out = json_string_value(json_object_get(object, name));
-	return *out != NULL ? RT_OK : not_as_expected(what, name, info);
-}
-
-static rt_err read_bool(const json_t *object, const char *name, bool *out, const char *what,
-	struct rt_errinfo *info)
-{
-	const json_t *value = json_object_get(object, name);
-	*out = json_is_true(value);
-	return json_is_boolean(value) ? RT_OK : not_as_expected(what, name, info);
-}
-
 static rt_err read_member(const json_t *object, struct tr_member *out, struct rt_errinfo *info)
 {
-	const struct number numbers[] = {{"node", &out->node}, {"heardMs", &out->heard_ms},
-		{"replicas", &out->replicas}, {"leaders", &out->leaders}, {NULL, NULL}};
-	RT_TRY(read_numbers(object, numbers, "a node", info));
-	RT_TRY(read_text(object, "name", &out->name, "a node", info));
-	RT_TRY(read_text(object, "rpc", &out->rpc, "a node", info));
-	RT_TRY(read_text(object, "peer", &out->peer, "a node", info));
-	RT_TRY(read_text(object, "state", &out->state, "a node", info));
+	const struct status_field fields[] = {{"node", .number = &out->node},
+		{"heardMs", .number = &out->heard_ms}, {"replicas", .number = &out->replicas},
+		{"leaders", .number = &out->leaders}, {"name", .text = &out->name},
+		{"rpc", .text = &out->rpc}, {"peer", .text = &out->peer},
+		{"state", .text = &out->state}, {"reachable", .flag = &out->reachable}, {0}};
 	out->version = cmd_text_of(object, "version");
 	out->commit = cmd_text_of(object, "commit");
-	out->space_low = json_is_true(json_object_get(object, "spaceLow"));
-	return read_bool(object, "reachable", &out->reachable, "a node", info);
+	out->space_low = cmd_flag_of(object, "spaceLow");
+	return read_fields(object, fields, "a node", info);
 }
 
 static rt_err read_replica(const json_t *object, struct tr_replica *out, struct rt_errinfo *info)
 {
-	const struct number numbers[] = {{"node", &out->node}, {"lag", &out->lag}, {NULL, NULL}};
-	RT_TRY(read_numbers(object, numbers, "a replica", info));
+	const struct status_field fields[] = {{"node", .number = &out->node},
+		{"lag", .number = &out->lag}, {"voter", .flag = &out->voter}, {0}};
 	const json_t *heard = json_object_get(object, "heardMs");
 	out->has_heard_ms = heard != NULL;
 	out->heard_ms = json_is_integer(heard) ? (uint64_t)json_integer_value(heard) : UINT64_MAX;
-	return read_bool(object, "voter", &out->voter, "a replica", info);
+	return read_fields(object, fields, "a replica", info);
 }
 
 static rt_err read_group(const json_t *object, struct tr_group *out, struct rt_errinfo *info)
 {
 	uint64_t shard = 0;
-	const struct number numbers[] = {{"shard", &shard}, {"leader", &out->leader},
-		{"term", &out->term}, {"commit", &out->commit}, {"preferred", &out->preferred},
-		{NULL, NULL}};
-	RT_TRY(read_numbers(object, numbers, "a group", info));
-	RT_TRY(read_text(object, "name", &out->name, "a group", info));
-	RT_TRY(read_bool(object, "moving", &out->moving, "a group", info));
-	out->shard = (uint32_t)shard;
-	return shard > UINT32_MAX ? not_as_expected("a group", "shard", info) : RT_OK;
-}
-
-/* Its replicas and target. */
-static rt_err read_holders(const json_t *object, struct tr_group *out, struct rt_errinfo *info)
-{
+	const struct status_field fields[] = {{"shard", .number = &shard},
+		{"leader", .number = &out->leader}, {"term", .number = &out->term},
+		{"commit", .number = &out->commit}, {"preferred", .number = &out->preferred},
+		{"name", .text = &out->name}, {"moving", .flag = &out->moving}, {0}};
 	const json_t *replicas = json_object_get(object, "replicas");
 	const json_t *target = json_object_get(object, "target");
+	RT_TRY(read_fields(object, fields, "a group", info));
+	out->shard = (uint32_t)shard;
 	out->replica_count = json_array_size(replicas);
 	out->target_count = json_array_size(target);
-	out->replicas = calloc(out->replica_count + 1, sizeof(*out->replicas));
-	out->target = calloc(out->target_count + 1, sizeof(*out->target));
-	if (out->replicas == NULL || out->target == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
+	out->replicas = RT_MUST(calloc(out->replica_count + 1, sizeof(*out->replicas)));
+	out->target = RT_MUST(calloc(out->target_count + 1, sizeof(*out->target)));
 	for (size_t i = 0; i < out->replica_count; i++) {
 		RT_TRY(read_replica(json_array_get(replicas, i), &out->replicas[i], info));
 	}
@@ -109,36 +92,35 @@ static rt_err read_holders(const json_t *object, struct tr_group *out, struct rt
 		}
 		out->target[i] = (uint64_t)json_integer_value(node);
 	}
-	return RT_OK;
+	return shard > UINT32_MAX ? not_as_expected("a group", "shard", info) : RT_OK;
 }
 
 static rt_err read_view(struct tr_topology *topology, struct rt_errinfo *info)
 {
-	const struct number numbers[] = {{"version", &topology->version},
-		{"coordinator", &topology->coordinator}, {"term", &topology->term},
-		{"replication", &topology->replication}, {"shards", &topology->shards},
-		{"movesMax", &topology->moves_max}, {"deadAfterMs", &topology->dead_after_ms},
-		{"moves", &topology->moves}, {NULL, NULL}};
+	const struct status_field fields[] = {{"version", .number = &topology->version},
+		{"coordinator", .number = &topology->coordinator},
+		{"term", .number = &topology->term},
+		{"replication", .number = &topology->replication},
+		{"shards", .number = &topology->shards},
+		{"movesMax", .number = &topology->moves_max},
+		{"deadAfterMs", .number = &topology->dead_after_ms},
+		{"moves", .number = &topology->moves}, {"cluster", .text = &topology->cluster},
+		{0}};
 	const json_t *nodes = json_object_get(topology->root, "nodes");
 	const json_t *groups = json_object_get(topology->root, "groups");
-	RT_TRY(read_numbers(topology->root, numbers, "cluster", info));
-	RT_TRY(read_text(topology->root, "cluster", &topology->cluster, "cluster", info));
+	RT_TRY(read_fields(topology->root, fields, "cluster", info));
 	if (!json_is_array(nodes) || !json_is_array(groups)) {
 		return not_as_expected("cluster", json_is_array(nodes) ? "groups" : "nodes", info);
 	}
-	topology->members = calloc(json_array_size(nodes) + 1, sizeof(*topology->members));
-	topology->groups = calloc(json_array_size(groups) + 1, sizeof(*topology->groups));
-	if (topology->members == NULL || topology->groups == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
 	topology->member_count = json_array_size(nodes);
 	topology->group_count = json_array_size(groups);
+	topology->members = RT_MUST(calloc(topology->member_count + 1, sizeof(*topology->members)));
+	topology->groups = RT_MUST(calloc(topology->group_count + 1, sizeof(*topology->groups)));
 	for (size_t i = 0; i < topology->member_count; i++) {
 		RT_TRY(read_member(json_array_get(nodes, i), &topology->members[i], info));
 	}
 	for (size_t i = 0; i < topology->group_count; i++) {
 		RT_TRY(read_group(json_array_get(groups, i), &topology->groups[i], info));
-		RT_TRY(read_holders(json_array_get(groups, i), &topology->groups[i], info));
 	}
 	return RT_OK;
 }
@@ -168,7 +150,7 @@ void tr_topology_done(struct tr_topology *topology)
 	*topology = (struct tr_topology){0};
 }
 
-/* ---- looking ---- */
+/* ---- lookups ---- */
 
 const struct tr_member *tr_topology_member(const struct tr_topology *topology, uint64_t node)
 {
@@ -240,7 +222,7 @@ bool tr_member_is(const struct tr_member *member, const char *state)
 	return strcmp(member->state, state) == 0;
 }
 
-/* ---- judging ---- */
+/* ---- placement ---- */
 
 bool tr_group_targets(const struct tr_group *group, uint64_t node)
 {

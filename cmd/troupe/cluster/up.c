@@ -16,6 +16,7 @@
 #include "cmd/troupe/cluster/ports.h"
 #include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
@@ -66,8 +67,8 @@ static bool is_filled(const char *path)
 	return filled;
 }
 
-/* The first node founds the cluster, unless there is one already: then it is found by its oldest
- * node, and new nodes join that. */
+/* Returns the index of the node that new nodes join: the first node with data from an earlier run,
+ * or else the first node, which founds the cluster. */
 static size_t founder_of(const struct up *up)
 {
 	for (size_t i = 0; i < up->count; i++) {
@@ -100,9 +101,8 @@ static void warn_of_others(const struct up *up)
 	char path[600];
 	snprintf(path, sizeof(path), "%s/n%zu", up->dir, up->count + 1);
 	if (is_filled(path)) {
-		fprintf(stderr,
-			"troupe: %s was a node of this cluster, too, and stays down; shards that "
-			"need it do not serve\n",
+		tr_terminal_error("%s was a node of this cluster, too, and stays down; shards that "
+				  "need it do not serve",
 			path);
 	}
 }
@@ -156,14 +156,14 @@ static void say_ended(const struct up *up, const struct up_node *node)
 	char ending[64];
 	tr_child_describe_exit(child, ending, sizeof(ending));
 	if (up->stops == 0) {
-		fprintf(stderr, "troupe: %s %s; %s has more%s%s\n", child->name, ending,
-			child->log_path, child->last[0] != '\0' ? ": " : "", child->last);
+		tr_terminal_error("%s %s; %s has more%s%s", child->name, ending, child->log_path,
+			child->last[0] != '\0' ? ": " : "", child->last);
 	} else if (child->status != 0) {
-		fprintf(stderr, "troupe: %s %s\n", child->name, ending);
+		tr_terminal_error("%s %s", child->name, ending);
 	}
 }
 
-/* Waits for something to happen, at most so long, and takes it in. */
+/* Waits up to wait_ms for signals and for the nodes' output, and handles them. */
 static void up_pump(struct up *up, uint64_t wait_ms)
 {
 	struct pollfd polls[TR_NODES_MAX + 1] = {{.fd = up->signals, .events = POLLIN}};
@@ -183,7 +183,7 @@ static void up_pump(struct up *up, uint64_t wait_ms)
 		if (tr_child_reap(&node->child)) {
 			say_ended(up, node);
 		} else if (node->child.ready && !was_ready) {
-			fprintf(stderr, "troupe: %s serves at %s\n", node->child.name, node->rpc);
+			tr_terminal_error("%s serves at %s", node->child.name, node->rpc);
 		}
 	}
 }
@@ -207,7 +207,8 @@ static size_t add_words(const char **argv, size_t at, const char *const *words)
 	return at;
 }
 
-/* A node serves HTTP ten ports above clients, where another one of many may be called. */
+/* Returns true if the node's default HTTP port, ten above its RPC port, is a port of another
+ * node. */
 static bool is_called_there(const struct up *up, const struct up_node *node)
 {
 	int http = node->ports.rpc + 10;
@@ -242,13 +243,13 @@ static bool start_node(struct up *up, struct up_node *node)
 	argv[at] = NULL;
 	node->started = true;
 	if (tr_child_start(&node->child, argv, &info) != RT_OK) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-		return false;
+		return TR_FAIL(false, "%s", info.text);
 	}
 	return true;
 }
 
-/* Waits for all that were started. False: one has ended or takes too long, or we are to stop. */
+/* Waits until all started nodes are ready. Returns false if a node exits or takes too long, or on a
+ * signal to stop. */
 static bool wait_ready(struct up *up)
 {
 	uint64_t deadline = rt_clock_now_ms() + READY_WITHIN_MS;
@@ -268,10 +269,9 @@ static bool wait_ready(struct up *up)
 			return up->stops == 0;
 		}
 		if (now >= deadline) {
-			fprintf(stderr, "troupe: %s is not ready after %u s; see %s\n",
+			return TR_FAIL(false, "%s is not ready after %u s; see %s",
 				missing->child.name, READY_WITHIN_MS / 1000,
 				missing->child.log_path);
-			return false;
 		}
 		up_pump(up, deadline - now);
 	}
@@ -317,7 +317,8 @@ static void say_progress(
 		reachable, nodes, topology->group_count, placed, led);
 }
 
-/* True: all is spread. False: not yet; text says how far it is. */
+/* Fetches the status, and describes the progress in `text`. Returns true if the cluster is
+ * balanced. */
 static bool up_look(struct troupe_client *client, size_t nodes, struct tr_topology *topology,
 	char *text, size_t capacity)
 {
@@ -330,8 +331,7 @@ static bool up_look(struct troupe_client *client, size_t nodes, struct tr_topolo
 	if (troupe_client_call(client, &call, &answer) != TROUPE_OK) {
 		snprintf(text, capacity, "no status: %s",
 			answer.error[0] != '\0' ? answer.error : troupe_code_name(answer.code));
-	} else if (tr_topology_read(rt_bytes_of(answer.payload, answer.payload_size), topology,
-			   &info) != RT_OK) {
+	} else if (tr_topology_read(tr_payload(&answer), topology, &info) != RT_OK) {
 		snprintf(text, capacity, "%.200s", info.text);
 	} else {
 		say_progress(topology, nodes, text, capacity);
@@ -351,11 +351,11 @@ static bool up_wait_balanced(
 			return true;
 		}
 		if (strcmp(text, last) != 0) {
-			fprintf(stderr, "troupe: %s\n", text);
+			tr_terminal_error("%s", text);
 			snprintf(last, sizeof(last), "%s", text);
 		}
 		if (rt_clock_now_ms() >= deadline) {
-			fprintf(stderr, "troupe: the shards are not spread evenly after %u s\n",
+			tr_terminal_error("the shards are not spread evenly after %u s",
 				EVEN_WITHIN_MS / 1000);
 			return topology->root != NULL;
 		}
@@ -411,7 +411,7 @@ static void up_stop(struct up *up)
 	uint64_t deadline = rt_clock_now_ms() + STOP_WITHIN_MS;
 	unsigned stops = up->stops;
 	if (up_running(up) > 0) {
-		fprintf(stderr, "troupe: stopping %zu nodes\n", up_running(up));
+		tr_terminal_error("stopping %zu nodes", up_running(up));
 	}
 	up->stops += up->stops == 0 ? 1 : 0;
 	signal_all(up, SIGTERM);
@@ -478,13 +478,12 @@ static enum tr_exit up_run(struct up *up)
 	return up->killed ? TR_UNAVAILABLE : code;
 }
 
-/* Options that differ from node to node are ours. */
+/* Rejects the options for trouped that cluster up sets itself. */
 static bool check_rest(const struct tr_options *options)
 {
 	static const char *const ours[] = {"--data", "--rpc", "--cluster", "--name", "--join"};
 	if (options->up.rest_count > ARGS_MAX - 20) {
-		fprintf(stderr, "troupe: too many options for trouped\n");
-		return false;
+		return TR_FAIL(false, "too many options for trouped");
 	}
 	for (uint64_t i = 0; i < options->up.rest_count; i++) {
 		for (size_t j = 0; j < sizeof(ours) / sizeof(ours[0]); j++) {
@@ -492,8 +491,7 @@ static bool check_rest(const struct tr_options *options)
 			const char *word = options->up.rest[i];
 			if (strncmp(word, ours[j], size) == 0 &&
 				(word[size] == '\0' || word[size] == '=')) {
-				fprintf(stderr, "troupe: cluster up sets %s itself\n", ours[j]);
-				return false;
+				return TR_FAIL(false, "cluster up sets %s itself", ours[j]);
 			}
 		}
 	}
@@ -505,9 +503,8 @@ enum tr_exit tr_cluster_up(const struct tr_options *options)
 	struct rt_errinfo info = {0};
 	uint64_t count = 0;
 	if (!cmd_text_number(options->words[0], &count) || count == 0 || count > TR_NODES_MAX) {
-		fprintf(stderr, "troupe: expected how many nodes, 1 to %u, found \"%s\"\n",
+		return TR_FAIL(TR_USAGE, "expected how many nodes, 1 to %u, found \"%s\"",
 			TR_NODES_MAX, options->words[0]);
-		return TR_USAGE;
 	}
 	if (!check_rest(options)) {
 		return TR_USAGE;
@@ -520,7 +517,7 @@ enum tr_exit tr_cluster_up(const struct tr_options *options)
 	if (up_prepare(up, &info) == RT_OK) {
 		code = up_run(up);
 	} else {
-		fprintf(stderr, "troupe: %s\n", info.text);
+		tr_terminal_error("%s", info.text);
 	}
 	free(up);
 	return code;

@@ -1,4 +1,4 @@
-/* commands.c - the subcommands of troupe projection, except rebuild and take-over. */
+/* commands.c - the subcommands of troupe projection, each of which is a single call. */
 #include "cmd/troupe/commands.h"
 
 #include <stdlib.h>
@@ -6,65 +6,23 @@
 
 #include "cmd/troupe/projection/request.h"
 #include "cmd/troupe/projection/table.h"
+#include "cmd/troupe/terminal.h"
 #include "cmd/troupe/watch.h"
+#include "runtime/base/assert.h"
 
-static enum tr_exit cli_projection_show(
-	const struct tr_options *options, const char *verb, json_t *args, tr_watch_add *add)
-{
-	struct tr_projection_call order = tr_projection_call_new(verb, args);
-	const struct tr_watch watch = {.call = order.call, .add = add};
-	enum tr_exit code = tr_watch(options, &watch);
-	free(order.payload);
-	return code;
-}
-
-static rt_err cli_projection_add_list(const struct tr_options *options, struct rt_bytes json,
+static rt_err cli_projection_add_status(const struct tr_options *options, struct rt_bytes json,
 	struct pr_buffer *out, struct rt_errinfo *info)
 {
-	(void)options;
+	const char *name = options->command->name;
 	struct tr_model_list models;
 	RT_TRY(tr_model_list_read(json, &models, info));
-	tr_projection_table(&models, out);
-	tr_model_list_done(&models);
-	return RT_OK;
-}
-
-enum tr_exit tr_projection_list(const struct tr_options *options)
-{
-	return cli_projection_show(options, "list", NULL, cli_projection_add_list);
-}
-
-static rt_err cli_projection_add_details(const struct tr_options *options, struct rt_bytes json,
-	struct pr_buffer *out, struct rt_errinfo *info)
-{
-	(void)options;
-	struct tr_model_list models;
-	RT_TRY(tr_model_list_read(json, &models, info));
-	tr_projection_details(&models.items[0], out);
-	tr_model_list_done(&models);
-	return RT_OK;
-}
-
-enum tr_exit tr_projection_status(const struct tr_options *options)
-{
-	return cli_projection_show(
-		options, "status", tr_projection_args(options), cli_projection_add_details);
-}
-
-enum tr_exit tr_projection_control(const struct tr_options *options)
-{
-	const char *verb = strchr(options->command->name, ' ') + 1;
-	return cli_projection_show(
-		options, verb, tr_projection_args(options), cli_projection_add_list);
-}
-
-enum tr_exit tr_projection_drop_old(const struct tr_options *options)
-{
-	json_t *args = tr_projection_args(options);
-	if (options->all) {
-		json_object_set_new(args, "all", json_true());
+	if (strcmp(name, "projection status") == 0 || strcmp(name, "projection drop-old") == 0) {
+		tr_projection_details(&models.items[0], out);
+	} else {
+		tr_projection_table(&models, out);
 	}
-	return cli_projection_show(options, "drop-old", args, cli_projection_add_details);
+	tr_model_list_done(&models);
+	return RT_OK;
 }
 
 static rt_err cli_projection_add_removed(const struct tr_options *options, struct rt_bytes json,
@@ -77,33 +35,6 @@ static rt_err cli_projection_add_removed(const struct tr_options *options, struc
 	return RT_OK;
 }
 
-enum tr_exit tr_projection_remove(const struct tr_options *options)
-{
-	return cli_projection_show(
-		options, "remove", tr_projection_args(options), cli_projection_add_removed);
-}
-
-enum tr_exit tr_projection_reset(const struct tr_options *options)
-{
-	if (options->to == NULL || (options->projection.clear && options->projection.keep)) {
-		fprintf(stderr, "troupe: projection reset: %s\n",
-			options->to == NULL ? "where to? Say --to beginning, end, a position or a "
-					      "time"
-					    : "--clear or --keep, not both");
-		return TR_USAGE;
-	}
-	json_t *args = tr_projection_args(options);
-	if (!tr_projection_parse_to(options->to, args)) {
-		json_decref(args);
-		return TR_USAGE;
-	}
-	if (options->projection.clear || options->projection.keep) {
-		json_object_set_new(args, "clear", json_boolean(options->projection.clear));
-	}
-	return cli_projection_show(options, "reset", args, cli_projection_add_list);
-}
-
-/* ---- parked events ---- */
 static rt_err cli_projection_add_parked(const struct tr_options *options, struct rt_bytes json,
 	struct pr_buffer *out, struct rt_errinfo *info)
 {
@@ -111,16 +42,7 @@ static rt_err cli_projection_add_parked(const struct tr_options *options, struct
 	return tr_parked_table(json, out, info);
 }
 
-enum tr_exit tr_projection_parked(const struct tr_options *options)
-{
-	json_t *args = tr_projection_args(options);
-	if (options->limit > 0) {
-		json_object_set_new(args, "limit", json_integer((json_int_t)options->limit));
-	}
-	return cli_projection_show(options, "parked", args, cli_projection_add_parked);
-}
-
-/* "applied 3, failed 1" */
+/* Appends the counts of a redrive or a drop, such as "applied 3, failed 1". */
 static rt_err add_counts(const struct tr_options *options, struct rt_bytes json,
 	struct pr_buffer *out, struct rt_errinfo *info)
 {
@@ -142,33 +64,64 @@ static rt_err add_counts(const struct tr_options *options, struct rt_bytes json,
 	return RT_OK;
 }
 
-static enum tr_exit order_events(
-	const struct tr_options *options, const char *verb, bool need_choice)
+/* Adds the arguments of `projection reset`. Prints an error and returns false if they are
+ * invalid. */
+static bool cli_projection_read_reset(const struct tr_options *options, json_t *args)
 {
-	bool one = options->word_count > 1;
-	if (one == options->all && (need_choice || one)) {
-		fprintf(stderr,
-			"troupe: projection %s: an event as SHARD:OFFSET[:INDEX], or --all%s\n",
-			verb, one ? ", not both" : "");
-		return TR_USAGE;
+	if (options->to == NULL) {
+		return TR_FAIL(false,
+			"projection reset needs --to with beginning, end, a position or a time");
 	}
+	if (options->projection.clear && options->projection.keep) {
+		return TR_FAIL(false, "projection reset takes --clear or --keep, not both");
+	}
+	if (options->projection.clear || options->projection.keep) {
+		json_object_set_new(args, "clear", json_boolean(options->projection.clear));
+	}
+	return tr_projection_parse_to(options->to, args);
+}
+
+/* Adds the event of `projection redrive` or `drop`. Only redrive may have neither an event nor
+ * --all. Prints an error and returns false if the arguments are invalid. */
+static bool cli_projection_read_event(
+	const struct tr_options *options, const char *verb, json_t *args)
+{
+	const bool one = options->word_count > 1;
+	if (one == options->all && (one || strcmp(verb, "drop") == 0)) {
+		return TR_FAIL(false,
+			"projection %s needs an event as SHARD:OFFSET[:INDEX], or --all%s", verb,
+			one ? ", not both" : "");
+	}
+	return !one || tr_projection_parse_event(options->words[1], args);
+}
+
+enum tr_exit tr_projection(const struct tr_options *options)
+{
+	const char *verb = strchr(options->command->name, ' ') + 1;
+	struct tr_watch watch = {.add = cli_projection_add_status};
 	json_t *args = tr_projection_args(options);
-	if (one && !tr_projection_parse_event(options->words[1], args)) {
-		json_decref(args);
-		return TR_USAGE;
+	bool valid = true;
+	if (strcmp(verb, "reset") == 0) {
+		valid = cli_projection_read_reset(options, args);
+	} else if (strcmp(verb, "redrive") == 0 || strcmp(verb, "drop") == 0) {
+		valid = cli_projection_read_event(options, verb, args);
+		watch.add = add_counts;
+	} else if (strcmp(verb, "parked") == 0) {
+		if (options->limit > 0) {
+			json_object_set_new(
+				args, "limit", json_integer((json_int_t)options->limit));
+		}
+		watch.add = cli_projection_add_parked;
+	} else if (strcmp(verb, "remove") == 0) {
+		watch.add = cli_projection_add_removed;
 	}
-	if (options->all) {
+	if (options->all && (options->command->flags & TR_FLAG_ALL) != 0) {
 		json_object_set_new(args, "all", json_true());
 	}
-	return cli_projection_show(options, verb, args, add_counts);
-}
-
-enum tr_exit tr_projection_redrive(const struct tr_options *options)
-{
-	return order_events(options, "redrive", false);
-}
-
-enum tr_exit tr_projection_drop(const struct tr_options *options)
-{
-	return order_events(options, "drop", true);
+	char *json = RT_MUST(json_dumps(args, JSON_COMPACT));
+	watch.call = tr_json_call(TROUPE_PROJECTION, NULL, NULL, verb, rt_bytes_str(json));
+	const enum tr_exit code = valid ? tr_watch(options, &watch) : TR_USAGE;
+	free(json);
+	json_decref(args);
+	return code;
 }

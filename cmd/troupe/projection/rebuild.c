@@ -4,22 +4,24 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>
+#include <uv.h>
 
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/projection/request.h"
 #include "cmd/troupe/projection/table.h"
 #include "cmd/troupe/terminal.h"
-#include "cmd/troupe/watch.h"
+#include "runtime/base/assert.h"
 
 #define LOOK_EVERY_MS 250u
-#define SAY_EVERY     8u  /* looks, where there is no bar */
-#define SETTLE        40u /* looks until the new generation shows */
+#define SAY_EVERY     8u  /* polls between progress lines, without a terminal */
+#define SETTLE        40u /* polls to wait for the new generation to appear */
 #define BAR           30u
 #define INTERRUPTED   130
 
 struct waiting {
 	const struct tr_options *options;
 	struct troupe_client *client;
+	char *args; /* the JSON arguments of all calls */
 	bool terminal;
 	const char *verb; /* rebuild or take-over */
 	uint64_t before;  /* generation that was live */
@@ -27,12 +29,11 @@ struct waiting {
 	bool done;
 };
 
-/* ---- leaving ---- */
+/* ---- signals ---- */
 static void cli_rebuild_on_leave(int number)
 {
 	static const char text[] =
-		"\ntroupe: the rebuild goes on; troupe projection list shows how "
-		"far it is\n";
+		"\ntroupe: the rebuild goes on; troupe projection list shows how far it is\n";
 	(void)number;
 	if (write(STDERR_FILENO, text, sizeof(text) - 1) < 0) {
 		_Exit(TR_UNAVAILABLE);
@@ -48,7 +49,7 @@ static void cli_rebuild_catch_leaving(void)
 	sigaction(SIGTERM, &action, NULL);
 }
 
-/* ---- telling ---- */
+/* ---- progress ---- */
 /* Each slot numbers its generations anew. A projection in workers has no slots. */
 static bool cli_rebuild_is_live(const struct waiting *waiting, const struct tr_model_status *model)
 {
@@ -69,7 +70,6 @@ static void cli_rebuild_say(const struct waiting *waiting, const struct tr_rebui
 		tr_terminal_error(
 			"%s: %.*s", waiting->options->words[0], (int)line.size, line.data);
 	}
-	fflush(stderr);
 	pr_buffer_clear(&line);
 }
 
@@ -81,18 +81,15 @@ static enum tr_exit cli_rebuild_ended(
 		tr_terminal_clear_progress();
 	}
 	if (model->rebuild.failed) {
-		tr_terminal_error("%s: the rebuild ended: %s", name, model->rebuild.last);
-		return TR_REFUSED;
+		return TR_FAIL(TR_REFUSED, "%s: the rebuild ended: %s", name, model->rebuild.last);
 	}
 	if (!cli_rebuild_is_live(waiting, model)) {
-		fprintf(stderr, "troupe: %s: the rebuild was aborted\n", name);
-		return TR_REFUSED;
+		return TR_FAIL(TR_REFUSED, "%s: the rebuild was aborted", name);
 	}
-	fprintf(stderr, "troupe: %s: generation %" PRIu64 " is live\n", name, model->generation);
-	return TR_DONE;
+	return TR_FAIL(TR_DONE, "%s: generation %" PRIu64 " is live", name, model->generation);
 }
 
-/* One look at it. */
+/* Handles one status: shows the progress, or reports how the rebuild has ended. */
 static enum tr_exit cli_rebuild_see(struct waiting *waiting, const struct tr_model_status *model)
 {
 	const struct tr_rebuild *rebuild = &model->rebuild;
@@ -101,7 +98,7 @@ static enum tr_exit cli_rebuild_see(struct waiting *waiting, const struct tr_mod
 		waiting->looks++;
 		return TR_DONE;
 	}
-	/* The live one opens the new generation a moment after the builder is gone. */
+	/* The new generation becomes live a moment after the builder has ended. */
 	if (!rebuild->failed && !cli_rebuild_is_live(waiting, model) &&
 		++waiting->ended_looks < SETTLE) {
 		return TR_DONE;
@@ -113,20 +110,17 @@ static enum tr_exit cli_rebuild_see(struct waiting *waiting, const struct tr_mod
 static enum tr_exit cli_rebuild_ask(
 	struct waiting *waiting, const char *verb, struct tr_model_list *out)
 {
-	struct tr_projection_call order =
-		tr_projection_call_new(verb, tr_projection_args(waiting->options));
+	const struct troupe_call call =
+		tr_json_call(TROUPE_PROJECTION, NULL, NULL, verb, rt_bytes_str(waiting->args));
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_call(waiting->options, waiting->client, &order.call, &answer);
-	if (code == TR_DONE && tr_model_list_read(rt_bytes_of(answer.payload, answer.payload_size),
-				       out, &info) != RT_OK) {
-		fprintf(stderr, "troupe: %s\n", info.text);
-		code = TR_UNAVAILABLE;
+	enum tr_exit code = tr_client_call(waiting->options, waiting->client, &call, &answer);
+	if (code == TR_DONE && tr_model_list_read(tr_payload(&answer), out, &info) != RT_OK) {
+		code = TR_FAIL(TR_UNAVAILABLE, "%s", info.text);
 	} else if (code == TR_REFUSED) {
-		tr_print_refusal(answer.error);
+		tr_terminal_error("refused: %s", answer.error);
 	}
 	troupe_answer_free(&answer);
-	free(order.payload);
 	return code;
 }
 
@@ -135,13 +129,13 @@ static enum tr_exit wait_for_it(struct waiting *waiting)
 	struct tr_model_list models;
 	enum tr_exit code = TR_DONE;
 	while (code == TR_DONE && !waiting->done) {
-		tr_pause_ms(LOOK_EVERY_MS);
+		uv_sleep(LOOK_EVERY_MS);
 		code = cli_rebuild_ask(waiting, "status", &models);
 		if (code == TR_DONE) {
 			code = cli_rebuild_see(waiting, &models.items[0]);
 			tr_model_list_done(&models);
 		} else {
-			fprintf(stderr, "troupe: the rebuild goes on without us\n");
+			tr_terminal_error("the rebuild goes on without us");
 		}
 	}
 	return code;
@@ -167,16 +161,17 @@ static enum tr_exit rebuild_and_wait(struct waiting *waiting)
 enum tr_exit tr_projection_rebuild(const struct tr_options *options)
 {
 	if (!options->wait) {
-		return tr_projection_control(options);
+		return tr_projection(options);
 	}
 	struct waiting waiting = {.options = options,
 		.client = tr_client_open(options),
 		.verb = strchr(options->command->name, ' ') + 1,
 		.terminal = isatty(STDERR_FILENO) == 1};
-	if (waiting.client == NULL) {
-		return TR_USAGE;
-	}
-	enum tr_exit code = rebuild_and_wait(&waiting);
+	json_t *args = tr_projection_args(options);
+	waiting.args = RT_MUST(json_dumps(args, JSON_COMPACT));
+	enum tr_exit code = waiting.client != NULL ? rebuild_and_wait(&waiting) : TR_USAGE;
+	free(waiting.args);
+	json_decref(args);
 	troupe_client_close(waiting.client);
 	return code;
 }

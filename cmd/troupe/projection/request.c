@@ -5,33 +5,23 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/troupe/terminal.h"
 #include "runtime/base/instant.h"
 
 json_t *tr_projection_args(const struct tr_options *options)
 {
 	json_t *args = json_object();
-	json_object_set_new(args, "projection", json_string(options->words[0]));
+	if (options->word_count > 0) {
+		json_object_set_new(args, "projection", json_string(options->words[0]));
+	}
 	if (options->projection.database != NULL) {
 		json_object_set_new(args, "database", json_string(options->projection.database));
 	}
 	return args;
 }
 
-struct tr_projection_call tr_projection_call_new(const char *verb, json_t *args)
-{
-	char *payload = args != NULL ? json_dumps(args, JSON_COMPACT) : strdup("{}");
-	json_decref(args);
-	return (struct tr_projection_call){
-		.call = {.kind = TROUPE_PROJECTION,
-			.name = verb,
-			.payload = payload,
-			.payload_size = payload != NULL ? strlen(payload) : 0,
-			.json = true,
-			.expected = -1},
-		.payload = payload};
-}
-
-/* Digits up to the end of the part; moves on behind the colon after them. */
+/* Parses the number at *at, which must end at a colon or at the end of the text, and advances past
+ * both. */
 static bool cli_ask_take_number(const char **at, json_int_t *out)
 {
 	char *end = NULL;
@@ -53,11 +43,10 @@ bool tr_projection_parse_event(const char *word, json_t *args)
 		    (at[0] == '\0' || cli_ask_take_number(&at, &index)) && at[0] == '\0' &&
 		    offset > 0;
 	if (!good) {
-		fprintf(stderr,
-			"troupe: expected SHARD:OFFSET or SHARD:OFFSET:INDEX as \"parked\" shows "
-			"them, found \"%s\"\n",
+		return TR_FAIL(false,
+			"expected SHARD:OFFSET or SHARD:OFFSET:INDEX as \"parked\" shows them, "
+			"found \"%s\"",
 			word);
-		return false;
 	}
 	json_object_set_new(args, "shard", json_integer(shard));
 	json_object_set_new(args, "offset", json_integer(offset));
@@ -65,7 +54,8 @@ bool tr_projection_parse_event(const char *word, json_t *args)
 	return true;
 }
 
-/* A feed's token begins with f and a digit; places are numbers with colons and commas. */
+/* A feed position begins with f and a digit; a list of SHARD:OFFSET has only digits, colons and
+ * commas. */
 static bool is_position(const char *word)
 {
 	bool token = word[0] == 'f' && word[1] >= '0' && word[1] <= '9';
@@ -81,11 +71,10 @@ bool tr_projection_parse_to(const char *word, json_t *args)
 		   is_position(word)) {
 		json_object_set_new(args, "to", json_string(word));
 	} else {
-		fprintf(stderr,
-			"troupe: --to: expected beginning, end, a position or a time such as "
-			"2026-11-29T12:00:00Z, found \"%.60s\"\n",
+		return TR_FAIL(false,
+			"--to: expected beginning, end, a position or a time such as "
+			"2026-11-29T12:00:00Z, found \"%.60s\"",
 			word);
-		return false;
 	}
 	return true;
 }

@@ -1,7 +1,6 @@
 /*
  * request.h - builds the calls about projections from the command line.
  *
- * Memory:  a call's arguments are a jansson object, which tr_projection_call_new takes over.
  * Threads: one.
  */
 #ifndef CMD_TROUPE_PROJECTION_REQUEST_H
@@ -11,17 +10,9 @@
 
 #include "cmd/troupe/client.h"
 
-/* A call, and the JSON text that is its payload. */
-struct tr_projection_call {
-	struct troupe_call call;
-	char *payload; /* the caller frees it */
-};
-
-/* Returns new arguments {"projection":NAME} from the command's first argument, with "database" if
- * --database was given. */
+/* Returns new arguments {"projection":NAME} from the command's first argument, if it has one,
+ * with "database" if --database was given. */
 json_t *tr_projection_args(const struct tr_options *options);
-/* Builds a call. Borrows `verb`, and takes over `args`, which may be NULL. */
-struct tr_projection_call tr_projection_call_new(const char *verb, json_t *args);
 
 /* Parses SHARD:OFFSET or SHARD:OFFSET:INDEX into `args`. Prints an error and returns false for any
  * other text. */

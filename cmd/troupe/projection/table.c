@@ -8,40 +8,22 @@
 
 #include "cmd/text.h"
 #include "cmd/troupe/access/escape.h"
+#include "cmd/troupe/format.h"
 #include "runtime/base/instant.h"
 
 #define NAME_WIDTH_MAX 32
 
 /* ---- words and numbers ---- */
-struct digits {
-	char text[32];
-};
 
-/* 1,234,567 */
-static struct digits projection_table_with_commas(uint64_t number)
+static struct tr_formatted projection_table_rate(double rate)
 {
-	struct digits plain, out;
-	int size = snprintf(plain.text, sizeof(plain.text), "%" PRIu64, number);
-	int at = 0;
-	for (int i = 0; i < size; i++) {
-		if (i > 0 && (size - i) % 3 == 0) {
-			out.text[at++] = ',';
-		}
-		out.text[at++] = plain.text[i];
-	}
-	out.text[at] = '\0';
-	return out;
+	return tr_format_integer(rate > 0 && rate < 1e18 ? (uint64_t)(rate + 0.5) : 0);
 }
 
-static uint64_t projection_table_whole(double number)
+/* Formats a remaining time, rounded up. */
+static struct tr_formatted projection_table_span(uint64_t ms)
 {
-	return number > 0 && number < 1e18 ? (uint64_t)(number + 0.5) : 0;
-}
-
-/* A time that is left. */
-static struct digits projection_table_span(uint64_t ms)
-{
-	struct digits out;
+	struct tr_formatted out;
 	uint64_t seconds = (ms + 999) / 1000;
 	if (seconds < 120) {
 		snprintf(out.text, sizeof(out.text), "%" PRIu64 " s", seconds);
@@ -53,7 +35,7 @@ static struct digits projection_table_span(uint64_t ms)
 	return out;
 }
 
-/* Words behind a label, broken between them at the width of the table. */
+/* Appends the label and the words, wrapped at the width of the table. */
 static void add_wrapped(const char *label, const char *words, struct pr_buffer *out)
 {
 	size_t column = strlen(label);
@@ -85,11 +67,10 @@ static double projection_table_percent(const struct tr_rebuild *rebuild)
 void tr_projection_progress(const struct tr_rebuild *rebuild, struct pr_buffer *out)
 {
 	pr_buffer_printf(out, "%.1f %%, %s of %s events", projection_table_percent(rebuild),
-		projection_table_with_commas(rebuild->done).text,
-		projection_table_with_commas(rebuild->done + rebuild->left).text);
+		tr_format_integer(rebuild->done).text,
+		tr_format_integer(rebuild->done + rebuild->left).text);
 	if (rebuild->rate_known) {
-		pr_buffer_printf(out, ", %s/s",
-			projection_table_with_commas(projection_table_whole(rebuild->rate)).text);
+		pr_buffer_printf(out, ", %s/s", projection_table_rate(rebuild->rate).text);
 	}
 	if (rebuild->left > 0 && rebuild->left_ms > 0) {
 		pr_buffer_printf(out, ", %s left", projection_table_span(rebuild->left_ms).text);
@@ -107,7 +88,7 @@ void tr_projection_bar(const struct tr_rebuild *rebuild, uint32_t width, struct 
 	tr_projection_progress(rebuild, out);
 }
 
-/* ---- how they stand ---- */
+/* ---- the status ---- */
 static void add_below(const struct tr_model_status *model, struct pr_buffer *out)
 {
 	const struct tr_rebuild *rebuild = &model->rebuild;
@@ -149,12 +130,10 @@ static void projection_table_add_line(
 	snprintf(shards, sizeof(shards), "%" PRIu64 "/%" PRIu64, model->shards, model->shard_count);
 	pr_buffer_printf(out, "%-*s  %-*s  %12s  %10s  %9s  %7s  %9s  %3" PRIu64 "\n", name,
 		model->name, state, model->state,
-		model->lag_known ? projection_table_with_commas(model->lag_events).text : "?",
-		model->lag_known ? projection_table_with_commas(model->lag_ms).text : "?",
-		model->in_workers
-			? "-"
-			: projection_table_with_commas(projection_table_whole(model->rate)).text,
-		projection_table_with_commas(model->parked).text, shards, model->generation);
+		model->lag_known ? tr_format_integer(model->lag_events).text : "?",
+		model->lag_known ? tr_format_integer(model->lag_ms).text : "?",
+		model->in_workers ? "-" : projection_table_rate(model->rate).text,
+		tr_format_integer(model->parked).text, shards, model->generation);
 	add_below(model, out);
 }
 
@@ -197,9 +176,8 @@ static void projection_table_add_own(const struct tr_model_status *model, struct
 		"  parked      %s\n"
 		"  generation  %" PRIu64 "\n"
 		"  shards      %" PRIu64 " of %" PRIu64 ", instance %s of %" PRIu64 "\n",
-		projection_table_with_commas(projection_table_whole(model->rate)).text,
-		projection_table_with_commas(model->applied).text,
-		projection_table_with_commas(model->parked).text, model->generation, model->shards,
+		projection_table_rate(model->rate).text, tr_format_integer(model->applied).text,
+		tr_format_integer(model->parked).text, model->generation, model->shards,
 		model->shard_count, model->instance, model->instances);
 	projection_table_add_size("size", model->bytes, out);
 	projection_table_add_size("old size", model->old_bytes, out);
@@ -210,8 +188,8 @@ static void projection_table_add_own(const struct tr_model_status *model, struct
 static void projection_table_add_workers(const struct tr_model_status *model, struct pr_buffer *out)
 {
 	pr_buffer_printf(out, "  applied     %s\n  parked      %s\n  generation  %" PRIu64 "\n",
-		projection_table_with_commas(model->applied).text,
-		projection_table_with_commas(model->parked).text, model->generation);
+		tr_format_integer(model->applied).text, tr_format_integer(model->parked).text,
+		model->generation);
 	tr_owners_add(model->owners, "  worker      ", out);
 }
 
@@ -219,14 +197,13 @@ void tr_owners_add(const json_t *owners, const char *label, struct pr_buffer *ou
 {
 	for (size_t i = 0; i < json_array_size(owners); i++) {
 		const json_t *owner = json_array_get(owners, i);
-		json_int_t shards = json_integer_value(json_object_get(owner, "shards"));
-		pr_buffer_str(out, label);
-		tr_escape_add(out, rt_bytes_str(cmd_text_of(owner, "worker")));
-		pr_buffer_str(out, cmd_text_of(owner, "label")[0] != '\0' ? ", release " : "");
-		tr_escape_add(out, rt_bytes_str(cmd_text_of(owner, "label")));
+		const uint64_t shards = cmd_count_of(owner, "shards");
+		const char *release = cmd_text_of(owner, "label");
+		tr_escape_printf(out, "%s%s%s%s", label, cmd_text_of(owner, "worker"),
+			release[0] != '\0' ? ", release " : "", release);
 		if (shards > 0) {
-			pr_buffer_printf(out, ", %" JSON_INTEGER_FORMAT " shard%s\n", shards,
-				shards == 1 ? "" : "s");
+			pr_buffer_printf(
+				out, ", %" PRIu64 " shard%s\n", shards, shards == 1 ? "" : "s");
 		} else {
 			pr_buffer_str(out, ", stands by\n");
 		}
@@ -239,8 +216,8 @@ void tr_projection_details(const struct tr_model_status *model, struct pr_buffer
 		model->name, model->version, model->state, model->caught_up ? "" : ", catching up");
 	if (model->lag_known) {
 		pr_buffer_printf(out, "%s events, %s ms\n",
-			projection_table_with_commas(model->lag_events).text,
-			projection_table_with_commas(model->lag_ms).text);
+			tr_format_integer(model->lag_events).text,
+			tr_format_integer(model->lag_ms).text);
 	} else {
 		pr_buffer_str(out, "unknown\n");
 	}
@@ -257,24 +234,16 @@ void tr_projection_details(const struct tr_model_status *model, struct pr_buffer
 }
 
 /* ---- parked events ---- */
-static uint64_t projection_table_number(const json_t *object, const char *name)
-{
-	return (uint64_t)json_integer_value(json_object_get(object, name));
-}
 
 static void projection_table_add_parked(const json_t *event, struct pr_buffer *out)
 {
 	char time[RT_INSTANT_CHARS];
-	uint64_t attempts = projection_table_number(event, "attempts");
-	rt_instant_print(projection_table_number(event, "timeMs"), time);
-	struct pr_buffer line = {0};
-	pr_buffer_printf(&line, "%" PRIu64 ":%" PRIu64 ":%" PRIu64 "  %s/%s  %" PRIu64 "  %s  %s",
-		projection_table_number(event, "shard"), projection_table_number(event, "offset"),
-		projection_table_number(event, "index"), cmd_text_of(event, "type"),
-		cmd_text_of(event, "id"), projection_table_number(event, "seq"),
-		cmd_text_of(event, "event"), time);
-	tr_escape_add(out, rt_bytes_of(line.data, line.size));
-	pr_buffer_clear(&line);
+	uint64_t attempts = cmd_count_of(event, "attempts");
+	rt_instant_print(cmd_count_of(event, "timeMs"), time);
+	tr_escape_printf(out, "%" PRIu64 ":%" PRIu64 ":%" PRIu64 "  %s/%s  %" PRIu64 "  %s  %s",
+		cmd_count_of(event, "shard"), cmd_count_of(event, "offset"),
+		cmd_count_of(event, "index"), cmd_text_of(event, "type"), cmd_text_of(event, "id"),
+		cmd_count_of(event, "seq"), cmd_text_of(event, "event"), time);
 	pr_buffer_printf(out, "\n  tried %" PRIu64 " time%s: ", attempts, attempts == 1 ? "" : "s");
 	add_wrapped("", cmd_text_of(event, "error"), out);
 	char *payload =
@@ -289,7 +258,7 @@ static void projection_table_add_parked(const json_t *event, struct pr_buffer *o
 
 rt_err tr_parked_table(struct rt_bytes json, struct pr_buffer *out, struct rt_errinfo *info)
 {
-	json_t *root = json_loadb((const char *)json.data, json.size, JSON_ALLOW_NUL, NULL);
+	json_t *root = cmd_json_parse(json.data, json.size);
 	const json_t *list = json_object_get(root, "parked");
 	if (!json_is_array(list)) {
 		json_decref(root);
@@ -299,7 +268,7 @@ rt_err tr_parked_table(struct rt_bytes json, struct pr_buffer *out, struct rt_er
 	for (size_t i = 0; i < shown; i++) {
 		projection_table_add_parked(json_array_get(list, i), out);
 	}
-	uint64_t count = projection_table_number(root, "count");
+	uint64_t count = cmd_count_of(root, "count");
 	if (count > shown) {
 		pr_buffer_printf(out, "... %" PRIu64 " more; --limit shows more\n", count - shown);
 	} else if (shown == 0) {

@@ -3,6 +3,7 @@
 #include <sys/wait.h>
 
 #include "cmd/troupe/rehearse/rehearsal.h"
+#include "proto/pack.h"
 
 /* Returns when the process has ended or, if it is a node, is ready. False: it has failed. */
 static bool restored_run(struct tr_rehearsal *rehearsal, const char *const *argv, const char *what)
@@ -51,12 +52,11 @@ void tr_backup_node_declare(struct tr_rehearsal *rehearsal, const struct ac_type
 	/* Packing only reads it. */
 	hello.types = (Troupe__Work__Type *[]){(void *)(uintptr_t)ac_type_declaration(type)};
 	hello.n_types = 1;
-	uint8_t *packed = RT_MUST(malloc(troupe__work__hello__get_packed_size(&hello)));
 	const struct pr_call call = {.kind = TROUPE__KIND__KIND_WORK,
 		.name = rt_bytes_str("hello"),
-		.payload = rt_bytes_of(packed, troupe__work__hello__pack(&hello, packed))};
+		.payload = pr_pack(&hello.base)};
 	tr_source_call(&rehearsal->source, request, &call);
-	free(packed);
+	rt_bytes_free(call.payload);
 	while (request->pending && tr_rehearsal_wait(rehearsal, UINT32_MAX)) {
 	}
 	if (!request->pending && request->code != TROUPE_OK) {

@@ -1,12 +1,13 @@
 /* command.c - troupe rehearse: checks the options, starts the programs, and replays each type
  * (rehearsal.h). */
-#include <ftw.h>
 #include <inttypes.h>
 #include <unistd.h>
 
 #include "cmd/suggest.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/rehearse/replay.h"
+#include "cmd/troupe/terminal.h"
+#include "runtime/base/file.h"
 
 #define LISTED_USUALLY 100u
 
@@ -39,15 +40,13 @@ static bool rehearse_check_options(struct tr_rehearsal *rehearsal, struct sample
 	if (!sample_size_read(options->rehearse.sample, out_size)) {
 		tr_rehearsal_fail(rehearsal, TR_USAGE,
 			"--sample: expected a number of entities or a percentage such as 5%%, "
-			"found "
-			"\"%.60s\"",
+			"found \"%.60s\"",
 			options->rehearse.sample);
 	} else if ((options->up.rest_count > 0) == (options->work.modules.count > 0) ||
 		   options->word_count > 0) {
 		tr_rehearsal_fail(rehearsal, TR_USAGE,
 			"rehearse needs either a program behind --, as in troupe rehearse -- "
-			"python "
-			"app.py, or --module FILE.so");
+			"python app.py, or --module FILE.so");
 	} else if (options->rehearse.backup != NULL &&
 		   (options->url != NULL || options->endpoint.data != NULL)) {
 		tr_rehearsal_fail(rehearsal, TR_USAGE,
@@ -106,17 +105,10 @@ static bool rehearse_make_directory(struct tr_rehearsal *rehearsal, char *out, s
 	return out[0] != '\0';
 }
 
-static int rehearse_remove(const char *path, const struct stat *file, int kind, struct FTW *place)
-{
-	(void)file, (void)kind, (void)place;
-	return remove(path);
-}
-
 static void rehearse_remove_directory(const char *path)
 {
-	/* NOLINTNEXTLINE(concurrency-mt-unsafe): only with FTW_CHDIR. */
-	if (path[0] != '\0' && nftw(path, rehearse_remove, 8, FTW_DEPTH | FTW_PHYS) != 0) {
-		fprintf(stderr, "troupe: cannot remove %s: %m\n", path);
+	if (path[0] != '\0' && rt_tree_remove(path) != 0) {
+		tr_terminal_error("cannot remove %s: %m", path);
 	}
 }
 
@@ -209,7 +201,8 @@ static uint64_t rehearse_count(struct tr_rehearsal *rehearsal, const char *type,
 	return count;
 }
 
-/* Was the type in this program's hands? Else it is likely to be that of another program. */
+/* Returns true if an earlier release of this program served the type. Otherwise the type probably
+ * belongs to another program. */
 static bool rehearse_has_lost(const struct tr_rehearsal *rehearsal, const char *type)
 {
 	const Troupe__Work__Hello *hello = rehearsal->programs[TR_NEW].hello;

@@ -5,6 +5,7 @@
 
 #include "proto/json.h"
 #include "runtime/base/array.h"
+#include "runtime/base/text.h"
 
 #define LOAD_FLAGS (JSON_DECODE_ANY | JSON_ALLOW_NUL)
 #define EXACT_MAX  9007199254740992.0 /* 2^53 */
@@ -181,10 +182,8 @@ static void value_print(const json_t *value, char out[TR_VALUE_BYTES])
 		}
 	}
 	if (snprintf(out, TR_VALUE_BYTES, "%s", text != NULL ? text : "") >= (int)TR_VALUE_BYTES) {
-		size_t end = TR_VALUE_BYTES - sizeof("...");
-		while (((uint8_t)out[end] & 0xc0) == 0x80) {
-			end--;
-		}
+		const size_t end =
+			rt_text_truncate(rt_bytes_str(out), TR_VALUE_BYTES - sizeof("...")).size;
 		memcpy(out + end, "...", sizeof("..."));
 	}
 	free(text);

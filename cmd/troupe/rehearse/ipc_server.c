@@ -145,9 +145,7 @@ static void server_accept(struct tr_ipc_server *server)
 		struct tr_peer *peer = &server->peers[i];
 		if (peer->fd < 0) {
 			peer->fd = fd;
-			memcpy(tr_buffer_reserve(&peer->out, GREETING_BYTES), greeting,
-				GREETING_BYTES);
-			peer->out.size = GREETING_BYTES;
+			tr_buffer_add(&peer->out, rt_bytes_of(greeting, GREETING_BYTES));
 			return;
 		}
 	}

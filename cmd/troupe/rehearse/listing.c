@@ -11,7 +11,7 @@ static void listing_answered(struct tr_request *request)
 	struct tr_listing *listing = RT_CONTAINER(request, struct tr_listing, request);
 	if (request->code == TROUPE_OK) {
 		listing->found = pr_validate_unpack(
-			&troupe__find__found__descriptor, NULL, tr_request_answer(request));
+			&troupe__find__found__descriptor, NULL, tr_buffer_bytes(&request->answer));
 		request->code = listing->found != NULL ? TROUPE_OK : TROUPE_E_PROTOCOL;
 	}
 	listing->ended = request->code != TROUPE_OK;

@@ -5,6 +5,7 @@
 #include <signal.h>
 #include <troupe/client.h>
 
+#include "cmd/troupe/work/fields.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/clock.h"
@@ -16,16 +17,6 @@
 #define RETRY_MS     1000u
 #define EXIT_WAIT_MS 500u /* for a program that has closed its connection */
 #define RESTARTS_MAX 12u
-
-/* The numbers of fields in proto/work.proto, a message a line. */
-/* clang-format off */
-enum {
-	TURNS_BATCH = 1, TURNS_TURN, TURNS_FORGET,
-	RESULTS_RESULT = 1,
-	RESULT_OUTCOME = 1, RESULT_MISSING = 3, RESULT_BROKEN,
-	OUTCOME_CODE = 1, OUTCOME_REPLY = 3, OUTCOME_ERROR
-};
-/* clang-format on */
 
 /* ---- turns ---- */
 void tr_program_submit(struct tr_program *program, struct tr_turn *turn)
@@ -112,7 +103,7 @@ static bool program_send_batch(struct tr_program *program)
 	payload->size = 0;
 	batch->number = ++program->batch_count;
 	tr_buffer_number(payload, TURNS_BATCH, batch->number);
-	tr_buffer_add(payload, rt_bytes_of(program->forget.data, program->forget.size));
+	tr_buffer_add(payload, tr_buffer_bytes(&program->forget));
 	program->forget.size = 0;
 	do {
 		struct tr_turn *turn = turn_list_take(queue);
@@ -120,7 +111,7 @@ static bool program_send_batch(struct tr_program *program)
 		STAILQ_INSERT_TAIL(&batch->turns, turn, next);
 	} while (!alone && !STAILQ_EMPTY(queue) && payload->size < BATCH_BYTES);
 	program->heard_ms = in_flight == 0 ? rt_clock_now_ms() : program->heard_ms;
-	program_answer_poll(program, rt_bytes_of(payload->data, payload->size));
+	program_answer_poll(program, tr_buffer_bytes(payload));
 	return true;
 }
 
@@ -154,7 +145,7 @@ static void program_take_results(struct tr_program *program, const Troupe__Work_
 			"%s sends more than %u MiB of states at once", program->name,
 			RESULTS_MAX >> 20);
 	} else if (!work->more) {
-		program_end_batch(program, batch, rt_bytes_of(results->data, results->size));
+		program_end_batch(program, batch, tr_buffer_bytes(results));
 		results->size = 0;
 	}
 }
@@ -256,8 +247,7 @@ static struct pr_answer program_greet(
 		payload->size =
 			troupe__work__welcome__pack(&welcome, tr_buffer_reserve(payload, 64));
 	}
-	return (struct pr_answer){
-		.call_id = call->call_id, .payload = rt_bytes_of(payload->data, payload->size)};
+	return (struct pr_answer){.call_id = call->call_id, .payload = tr_buffer_bytes(payload)};
 }
 
 /* "work" or "bye". False: the call is a long poll, and is answered later. */
@@ -372,8 +362,7 @@ static void program_check_time(struct tr_program *program)
 				? "It makes calls as a client, which a rehearsal does not serve: "
 				  "leave them out when TROUPE_REHEARSAL is set"
 				: "It must serve an aggregate at the URL in TROUPE_REHEARSAL; if "
-				  "it "
-				  "is slow to start, raise --timeout");
+				  "it is slow to start, raise --timeout");
 	} else if (program->peer != NULL && !owes) {
 		program->heard_ms += silent_ms;
 	} else if (program->peer != NULL && silent_ms > patience_ms) {

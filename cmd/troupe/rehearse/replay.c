@@ -4,6 +4,7 @@
 
 #include "actors/contract/schema.h"
 #include "cmd/troupe/rehearse/replay_core.h"
+#include "cmd/troupe/work/fields.h"
 
 #define CRASHES_MAX   3u /* entities that end or hang a program; each costs two restarts */
 #define EVICTIONS_MAX 8u
@@ -13,20 +14,6 @@
 #define EVERY_EVENT_CLUSTER 128u
 #define EVERY_EVENT_PROGRAM 10000u
 #define EVERY_EVENT_BYTES   (16u << 20)
-
-/* The numbers of fields in proto/work.proto, a message a line. */
-/* clang-format off */
-enum {
-	TURN_KEY = 1, TURN_TYPE, TURN_ID, TURN_SEQ, TURN_EVENT = 6, TURN_ASK,
-	EVENT_NAME = 1, EVENT_VERSION, EVENT_PAYLOAD, EVENT_TIME = 5,
-	ASK_KIND = 1
-};
-/* clang-format on */
-
-static struct rt_bytes turn_text(const struct tr_turn *turn)
-{
-	return rt_bytes_of(turn->text.data, turn->text.size);
-}
 
 static bool replay_uses_old_program(const struct tr_replay *replay)
 {
@@ -259,7 +246,7 @@ void tr_replay_send_turn(struct tr_replay *replay)
 	replay->turns[TR_OLD].result = TR_TURN_APPLIED;
 	for (uint32_t side = replay_uses_old_program(replay) ? TR_OLD : TR_NEW; side < TR_SIDES;
 		side++) {
-		replay->turns[side].body = rt_bytes_of(turn->data, turn->size);
+		replay->turns[side].body = tr_buffer_bytes(turn);
 		replay->turns[side].alone = replay->alone;
 		replay->turns_pending++;
 		tr_program_submit(&replayer->rehearsal->programs[side], &replay->turns[side]);
@@ -271,7 +258,7 @@ void tr_replay_take_page(struct tr_replay *replay)
 	struct tr_replayer *replayer = replay->replayer;
 	char what[PR_TYPE_MAX + PR_ID_MAX + 32];
 	struct pr_page page = {0};
-	replay->unsent = tr_request_answer(&replay->read);
+	replay->unsent = tr_buffer_bytes(&replay->read.answer);
 	if (replay->read.code == TROUPE_OK && !pr_page_read(replay->unsent, &page)) {
 		replay->read.code = TROUPE_E_PROTOCOL;
 		replay->read.answer.size = 0;
@@ -326,7 +313,8 @@ static void replay_search_on(struct tr_replay *replay)
 static void replay_compare(struct tr_replay *replay, struct rt_bytes old)
 {
 	struct tr_replayer *replayer = replay->replayer;
-	const struct rt_bytes states[TR_SIDES] = {old, turn_text(&replay->turns[TR_NEW])};
+	const struct rt_bytes states[TR_SIDES] = {
+		old, tr_buffer_bytes(&replay->turns[TR_NEW].text)};
 	struct tr_search *search = replay->search;
 	struct tr_divergence found = {.event = replay->event};
 	enum tr_verdict verdict = tr_comparer_compare(
@@ -360,7 +348,7 @@ void tr_replay_take_state(struct tr_replay *replay)
 	static const char key[] =
 		",\"state\":"; /* the last field; in an id its quotes are escaped */
 	struct tr_replayer *replayer = replay->replayer;
-	const struct rt_bytes answer = tr_request_answer(&replay->state);
+	const struct rt_bytes answer = tr_buffer_bytes(&replay->state.answer);
 	const int code = replay->state.code;
 	const uint8_t *state = code == TROUPE_OK && answer.size > 0
 				       ? memmem(answer.data, answer.size - 1, key, sizeof(key) - 1)
@@ -432,7 +420,7 @@ static bool replay_check_results(struct tr_replay *replay)
 	const bool crashed = new->result == TR_TURN_CRASHED;
 	if (new->result == TR_TURN_BROKEN || crashed) {
 		if ((!crashed && !replay_list(replay)) || replay_locate_failure(replay, crashed)) {
-			replay_is_unreadable(replay, turn_text(new));
+			replay_is_unreadable(replay, tr_buffer_bytes(&new->text));
 			if (crashed) {
 				replay_count_crash(replayer);
 			}
@@ -450,9 +438,9 @@ static bool replay_check_results(struct tr_replay *replay)
 		replay_count_crash(replayer);
 	}
 	if (old->result != TR_TURN_APPLIED) {
-		replay_stop_comparing(replay, "the old program", turn_text(old));
+		replay_stop_comparing(replay, "the old program", tr_buffer_bytes(&old->text));
 	} else if (new->result == TR_TURN_NO_STATE) {
-		replay_stop_comparing(replay, "the program", turn_text(new));
+		replay_stop_comparing(replay, "the program", tr_buffer_bytes(&new->text));
 	}
 	return true;
 }
@@ -466,7 +454,7 @@ void tr_replay_take_result(struct tr_turn *turn)
 	if (!replay->asked || !replay->compares) {
 		replay_go_on(replay);
 	} else if (replay_uses_old_program(replay)) {
-		replay_compare(replay, turn_text(&replay->turns[TR_OLD]));
+		replay_compare(replay, tr_buffer_bytes(&replay->turns[TR_OLD].text));
 	} else {
 		STAILQ_INSERT_TAIL(&replay->replayer->to_ask, replay, next);
 	}

@@ -82,7 +82,7 @@ void tr_report_progress(struct tr_report *report, const char *type)
 	if (report->terminal) {
 		report_draw_bar(report, percent, text);
 	} else {
-		fprintf(stderr, "troupe: %s\n", text);
+		tr_terminal_error("%s", text);
 	}
 }
 
@@ -93,14 +93,7 @@ static void report_print(struct tr_report *report)
 	tr_report_clear_progress(report);
 	tr_escape_add(&plain, rt_bytes_of(report->line.data, report->line.size));
 	(void)tr_print_line(&plain);
-	pr_buffer_clear(&plain);
 	report->line.size = 0;
-}
-
-static void report_add_text(struct tr_report *report, const char *key, struct rt_bytes text)
-{
-	pr_buffer_printf(&report->line, ",\"%s\":", key);
-	pr_buffer_json_string(&report->line, text);
 }
 
 static void report_begin_json(
@@ -108,21 +101,22 @@ static void report_begin_json(
 {
 	pr_buffer_printf(&report->line, "{\"kind\":\"%s\",\"type\":\"%s\"", kind, type);
 	if (id != NULL) {
-		report_add_text(report, "id", rt_bytes_str(id));
+		pr_json_text(&report->line, "id", id);
 	}
 }
 
 static void report_add_event(struct tr_report *report, const struct tr_event_ref *event)
 {
 	if (report->json) {
-		pr_buffer_printf(&report->line, "\"seq\":%" PRIu64, event->seq);
-		report_add_text(report, "event", rt_bytes_str(event->name));
+		pr_json_uint(&report->line, "seq", event->seq);
+		pr_json_text(&report->line, "event", event->name);
 	} else {
 		pr_buffer_printf(&report->line, "event %" PRIu64 " (%s)", event->seq, event->name);
 	}
 }
 
-/* The packages begin their errors with "event 7: ", which the line has said already. */
+/* Removes the "event 7: " with which the SDKs begin an error, since the line already names the
+ * event. */
 static struct rt_bytes error_without_seq(struct rt_bytes error, uint64_t seq)
 {
 	char prefix[32];
@@ -138,9 +132,8 @@ void tr_report_unreadable(struct tr_report *report, const char *type, const char
 	error = error_without_seq(error, event->seq);
 	if (report->json) {
 		report_begin_json(report, "unreadable", type, id);
-		pr_buffer_str(&report->line, ",");
 		report_add_event(report, event);
-		report_add_text(report, "error", error);
+		pr_json_bytes(&report->line, "error", error);
 		pr_buffer_str(&report->line, "}");
 	} else {
 		pr_buffer_printf(&report->line, "%s/%s cannot be read at ", type, id);
@@ -157,9 +150,9 @@ static void report_add_divergence(struct tr_report *report, const struct tr_dive
 	const char *old = difference->values[TR_OLD], *new = difference->values[TR_NEW];
 	report_add_event(report, &divergence->event);
 	if (report->json) {
-		report_add_text(report, "field", rt_bytes_str(difference->path));
-		report_add_text(report, "old", rt_bytes_str(old));
-		report_add_text(report, "new", rt_bytes_str(new));
+		pr_json_text(&report->line, "field", difference->path);
+		pr_json_text(&report->line, "old", old);
+		pr_json_text(&report->line, "new", new);
 	} else {
 		pr_buffer_printf(&report->line, ": %s was %s, and would be %s",
 			difference->path[0] != '\0' ? difference->path : "the state",
@@ -172,7 +165,7 @@ void tr_report_different(struct tr_report *report, const char *type, const char 
 {
 	if (report->json) {
 		report_begin_json(report, "different", type, id);
-		pr_buffer_printf(&report->line, ",\"exact\":%s,", exact ? "true" : "false");
+		pr_json_bool(&report->line, "exact", exact);
 		report_add_divergence(report, first);
 		pr_buffer_str(&report->line, ",\"last\":{");
 		report_add_divergence(report, last);
@@ -218,7 +211,7 @@ void tr_report_type(
 	report->type_findings += finding ? 1 : 0;
 	if (report->json) {
 		report_begin_json(report, finding ? "type" : "note", type, NULL);
-		report_add_text(report, "text", rt_bytes_str(text));
+		pr_json_text(&report->line, "text", text);
 		pr_buffer_str(&report->line, "}");
 	} else {
 		pr_buffer_printf(&report->line, "%s%s: %s", finding ? "" : "note: ", type, text);

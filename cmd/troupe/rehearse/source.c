@@ -6,6 +6,7 @@
 
 #include "actors/contract/catalog.h"
 #include "cmd/text.h"
+#include "cmd/troupe/terminal.h"
 #include "proto/client/relay.h"
 #include "proto/status_fields.h"
 #include "proto/validate.h"
@@ -23,9 +24,8 @@ static void source_queue_answer(void *arg, const struct troupe_answer *answer)
 	struct tr_source *source = request->source;
 	request->code = answer->code;
 	request->answer.size = 0;
-	tr_buffer_add(&request->answer, answer->code == TROUPE_OK
-						? rt_bytes_of(answer->payload, answer->payload_size)
-						: rt_bytes_str(answer->error));
+	tr_buffer_add(&request->answer,
+		answer->code == TROUPE_OK ? tr_payload(answer) : rt_bytes_str(answer->error));
 	uv_mutex_lock(&source->mutex);
 	bool first = STAILQ_EMPTY(&source->answered);
 	STAILQ_INSERT_TAIL(&source->answered, request, next);
@@ -73,8 +73,7 @@ static uint64_t status_commands(const json_t *status)
 	const json_t *threads = cmd_status_threads(status);
 	uint64_t sum = 0;
 	for (size_t i = 0; i < json_array_size(threads); i++) {
-		sum += (uint64_t)json_integer_value(
-			json_object_get(json_array_get(threads, i), PR_FIELD(commands)));
+		sum += cmd_count_of(json_array_get(threads, i), PR_FIELD(commands));
 	}
 	return sum;
 }
@@ -130,21 +129,20 @@ static enum tr_exit source_learn(struct tr_source *source, const struct tr_optio
 			json_object_get(source->status, PR_FIELD(shards)));
 		source->commands = status_commands(source->status);
 		source->status_ms = rt_clock_now_ms();
-		source->types = pr_validate_unpack(&troupe__type_list__descriptor, NULL,
-			rt_bytes_of(types.payload, types.payload_size));
+		source->types = pr_validate_unpack(
+			&troupe__type_list__descriptor, NULL, tr_payload(&types));
 	}
 	troupe_answer_free(&status);
 	troupe_answer_free(&types);
 	if (code == TR_DONE && (source->shard_count == 0 || source->types == NULL)) {
-		fprintf(stderr, "troupe: %s holds no shards; name a node with the role write\n",
+		return TR_FAIL(TR_USAGE, "%s holds no shards; name a node with the role write",
 			options->url);
-		return TR_USAGE;
 	}
 	for (uint32_t tries = 1;
 		code == TR_DONE && !ac_catalog_fetch(source->catalog, source->client); tries++) {
 		if (tries == CATALOG_TRIES) {
-			fprintf(stderr, "troupe: the cluster's catalog of types cannot be read\n");
-			code = TR_UNAVAILABLE;
+			code = TR_FAIL(
+				TR_UNAVAILABLE, "the cluster's catalog of types cannot be read");
 		}
 	}
 	return code;
@@ -173,9 +171,7 @@ void tr_source_close(struct tr_source *source)
 	if (source->catalog == NULL) {
 		return;
 	}
-	if (source->client != NULL) {
-		troupe_client_close(source->client);
-	}
+	troupe_client_close(source->client);
 	close(source->wake);
 	uv_mutex_destroy(&source->mutex);
 	json_decref(source->status);

@@ -69,9 +69,4 @@ void tr_source_call(
 /* Runs the `done` callbacks of the requests whose responses have arrived. */
 void tr_source_step(struct tr_source *source);
 
-static inline struct rt_bytes tr_request_answer(const struct tr_request *request)
-{
-	return rt_bytes_of(request->answer.data, request->answer.size);
-}
-
 #endif

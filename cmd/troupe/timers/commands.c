@@ -16,11 +16,11 @@
 #include "runtime/base/duration.h"
 #include "runtime/base/text.h"
 
-#define PAGE_ITEMS   1000u /* the most of timers.proto */
+#define PAGE_ITEMS   1000u /* the limit in timers.proto */
 #define TIMES_MAX    100u
 #define TIMES_SHOWN  5u
-#define POLL_US      500000u /* while timers that are due have not been tried yet */
-#define MOMENT_CHARS 33u     /* of a time and its distance, and the gap behind them */
+#define POLL_US      500000u /* pause while due timers await their first attempt */
+#define MOMENT_CHARS 33u     /* width of the column with a time and its distance */
 
 static void timers_print_warnings(const Troupe__Timers__Listing *listing)
 {
@@ -31,7 +31,7 @@ static void timers_print_warnings(const Troupe__Timers__Listing *listing)
 	}
 }
 
-/* All pages, up to --limit. */
+/* Prints all pages of a listing, up to --limit. */
 static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_timer_kind kind)
 {
 	static const char *const queries[] = {"Timers", "Schedules", "Effects"};
@@ -49,20 +49,21 @@ static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_timer_kind ki
 		last = page;
 		more = page != NULL && tr_timetable_print(&table, page) && page->more;
 		if (more && page->n_items >= left) {
-			fprintf(stderr, "troupe: there are more than these\n");
+			tr_terminal_error("there are more than these");
 			more = false;
 		}
 		left -= more ? page->n_items : 0;
 	}
 	troupe__timers__listing__free_unpacked(last, NULL);
 	if (code == TR_DONE && !options->json && !table.headed && !rpc->incomplete) {
-		fprintf(stderr, "troupe: there are none\n");
+		tr_terminal_error("there are none");
 	}
 	return code;
 }
 
-/* Prints the schedule as it is afterwards, or how many have changed. Those effects that are parked
- * while it goes on stay: they may be the very ones that it has sent again. */
+/* Sends a command until the node has applied it to all items. Prints the resulting schedule if
+ * `done` is NULL, and otherwise the number of changes followed by `done`. Effects that are parked
+ * meanwhile are left alone, since they may be the ones just retried. */
 static enum tr_exit timers_order(struct tr_timer_rpc *rpc, const char *name, const char *done)
 {
 	struct tr_timetable table = {.kind = CMD_SCHEDULES, .json = rpc->options->json};
@@ -110,8 +111,7 @@ static const char *timers_check_clear(const struct tr_options *options)
 		return options->word_count == 0 || selects || options->timers.clear_all ||
 				       options->timers.due != NULL
 			       ? "--clear needs TYPE/ID, and takes no other filter; to end many "
-				 "timers, "
-				 "write --clear-all with --type, --name or --failing"
+				 "timers, write --clear-all with --type, --name or --failing"
 			       : NULL;
 	}
 	if (!options->timers.clear_all) {
@@ -136,8 +136,7 @@ static enum tr_exit timers_run(struct tr_timer_rpc *rpc)
 		return TR_USAGE;
 	}
 	if (wrong != NULL) {
-		fprintf(stderr, "troupe: %s\n", wrong);
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "%s", wrong);
 	}
 	const bool filters =
 		options->timers.clear_all || options->type != NULL || options->timers.name != NULL;
@@ -147,24 +146,10 @@ static enum tr_exit timers_run(struct tr_timer_rpc *rpc)
 	rpc->fields.all = options->timers.clear_all;
 	if (due != NULL && rt_duration_parse(rt_bytes_str(due), &rt_duration_long_ms,
 				   &rpc->fields.within_ms, &info) != RT_OK) {
-		fprintf(stderr, "troupe: --due: %s\n", info.text);
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "--due: %s", info.text);
 	}
 	return clear != NULL || options->timers.clear_all ? timers_order(rpc, "Clear", "cleared")
 							  : timers_list(rpc, CMD_TIMERS);
-}
-
-static enum tr_exit timers_with(
-	const struct tr_options *options, enum tr_exit (*run)(struct tr_timer_rpc *rpc))
-{
-	struct tr_timer_rpc rpc;
-	tr_timer_rpc_init(&rpc, options);
-	return tr_timer_rpc_done(&rpc, run(&rpc));
-}
-
-enum tr_exit tr_timers(const struct tr_options *options)
-{
-	return timers_with(options, timers_run);
 }
 
 /* The call that a subcommand makes is named like its second word. */
@@ -178,7 +163,8 @@ static const char *timers_call_of(struct tr_timer_rpc *rpc)
 
 /* ---- schedules ---- */
 
-/* As UTF-8 without marks, which a string of protobuf can hold. False: said why not. */
+/* Reads the JSON argument as UTF-8 without a byte order mark, which a protobuf string can hold.
+ * Prints an error and returns false on failure. */
 static bool schedule_read_payload(struct tr_timer_rpc *rpc, const char *word)
 {
 	struct rt_bytes read = tr_read_json(word), text = read;
@@ -193,7 +179,7 @@ static bool schedule_read_payload(struct tr_timer_rpc *rpc, const char *word)
 	rpc->fields.payload = RT_MUST(rt_arena_copy(&rpc->words, text.data, text.size));
 	size_t size = strlen(rpc->fields.payload);
 	if (size < text.size) {
-		fprintf(stderr, "troupe: standard input: not JSON: a NUL at byte %zu\n", size + 1);
+		tr_terminal_error("standard input: not JSON: a NUL at byte %zu", size + 1);
 	}
 	free(buffer);
 	rt_bytes_free(read);
@@ -211,26 +197,10 @@ static enum tr_exit schedule_add(struct tr_timer_rpc *rpc)
 		return TR_USAGE;
 	}
 	if (!tr_timer_rpc_entity(rpc, options->words[2])) {
-		fprintf(stderr, "troupe: a rule of several words stands in quotes: 'every 15m'\n");
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "a rule of several words stands in quotes: 'every 15m'");
 	}
 	return schedule_read_payload(rpc, options->words[4]) ? timers_order(rpc, "Add", NULL)
 							     : TR_USAGE;
-}
-
-enum tr_exit tr_schedule_add(const struct tr_options *options)
-{
-	return timers_with(options, schedule_add);
-}
-
-static enum tr_exit schedule_list(struct tr_timer_rpc *rpc)
-{
-	return timers_list(rpc, CMD_SCHEDULES);
-}
-
-enum tr_exit tr_schedule_list(const struct tr_options *options)
-{
-	return timers_with(options, schedule_list);
 }
 
 /* Appends "Mon 2027-01-04T09:00:00+01:00 Europe/Berlin" as a column. A stored rule ends with its zone. */
@@ -245,15 +215,14 @@ static void schedule_add_local(struct pr_buffer *line, const char *local, const 
 	pr_buffer_printf(line, "%*s%s ",
 		line->size < MOMENT_CHARS ? (int)(MOMENT_CHARS - line->size) : 2, "",
 		weekdays[rt_date_weekday(day) - 1]);
-	tr_escape_add(line, rt_bytes_str(local));
-	tr_escape_add(line, rt_bytes_str(zone));
+	tr_escape_printf(line, "%s%s", local, zone);
 }
 
 static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_ms)
 {
 	struct pr_buffer line = {0};
 	if (strcmp(item->state, "paused") == 0) {
-		fprintf(stderr, "troupe: it is paused; these would be its times\n");
+		tr_terminal_error("it is paused; these would be its times");
 	}
 	for (size_t i = 0; i < item->n_next_ms; i++) {
 		tr_timetable_add_time(&line, item->next_ms[i], now_ms);
@@ -262,7 +231,6 @@ static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_
 		}
 		(void)tr_print_line(&line);
 	}
-	pr_buffer_clear(&line);
 }
 
 static enum tr_exit schedule_next(struct tr_timer_rpc *rpc)
@@ -271,9 +239,8 @@ static enum tr_exit schedule_next(struct tr_timer_rpc *rpc)
 	struct tr_timetable table = {.kind = CMD_SCHEDULES, .json = true};
 	Troupe__Timers__Listing *answer = NULL;
 	if (options->limit > TIMES_MAX) {
-		fprintf(stderr, "troupe: --limit: %u at most, found %" PRIu64 "\n", TIMES_MAX,
+		return TR_FAIL(TR_USAGE, "--limit: %u at most, found %" PRIu64 "", TIMES_MAX,
 			options->limit);
-		return TR_USAGE;
 	}
 	if (!tr_timer_rpc_word(rpc, "NAME", options->words[0], &rpc->fields.name)) {
 		return TR_USAGE;
@@ -286,16 +253,10 @@ static enum tr_exit schedule_next(struct tr_timer_rpc *rpc)
 		schedule_print_times(answer->items[0], answer->now_ms);
 		timers_print_warnings(answer);
 	} else if (answer != NULL && !rpc->incomplete) {
-		fprintf(stderr, "troupe: there is no such schedule; see troupe schedule list\n");
-		code = TR_USAGE;
+		code = TR_FAIL(TR_USAGE, "there is no such schedule; see troupe schedule list");
 	}
 	troupe__timers__listing__free_unpacked(answer, NULL);
 	return code;
-}
-
-enum tr_exit tr_schedule_next(const struct tr_options *options)
-{
-	return timers_with(options, schedule_next);
 }
 
 static enum tr_exit schedule_order(struct tr_timer_rpc *rpc)
@@ -304,11 +265,6 @@ static enum tr_exit schedule_order(struct tr_timer_rpc *rpc)
 	return tr_timer_rpc_word(rpc, "NAME", rpc->options->words[0], &rpc->fields.name)
 		       ? timers_order(rpc, name, strcmp(name, "Remove") == 0 ? "removed" : NULL)
 		       : TR_USAGE;
-}
-
-enum tr_exit tr_schedule_control(const struct tr_options *options)
-{
-	return timers_with(options, schedule_order);
 }
 
 /* ---- effects ---- */
@@ -323,19 +279,13 @@ static enum tr_exit effects_list(struct tr_timer_rpc *rpc)
 		       : TR_USAGE;
 }
 
-enum tr_exit tr_effects_list(const struct tr_options *options)
-{
-	return timers_with(options, effects_list);
-}
-
 static enum tr_exit effects_order(struct tr_timer_rpc *rpc)
 {
 	const struct tr_options *options = rpc->options;
 	const char *name = timers_call_of(rpc);
 	if ((options->word_count > 0) + (options->to != NULL) + options->all != 1) {
-		fprintf(stderr, "troupe: %s needs one of KEY, --to HOST:PORT and --all\n",
+		return TR_FAIL(TR_USAGE, "%s needs one of KEY, --to HOST:PORT and --all",
 			options->command->name);
-		return TR_USAGE;
 	}
 	rpc->fields.all = options->all;
 	if (!tr_timer_rpc_word(rpc, "KEY", options->words[0], &rpc->fields.key) ||
@@ -345,7 +295,30 @@ static enum tr_exit effects_order(struct tr_timer_rpc *rpc)
 	return timers_order(rpc, name, strcmp(name, "Drop") == 0 ? "dropped" : "to be sent again");
 }
 
-enum tr_exit tr_effects_control(const struct tr_options *options)
+static enum tr_exit timers_dispatch(struct tr_timer_rpc *rpc, const char *command)
 {
-	return timers_with(options, effects_order);
+	if (strcmp(command, "timers") == 0) {
+		return timers_run(rpc);
+	}
+	if (tr_command_is_of(rpc->options->command, "effects")) {
+		return strcmp(command, "effects list") == 0 ? effects_list(rpc)
+							    : effects_order(rpc);
+	}
+	if (strcmp(command, "schedule list") == 0) {
+		return timers_list(rpc, CMD_SCHEDULES);
+	}
+	if (strcmp(command, "schedule add") == 0) {
+		return schedule_add(rpc);
+	}
+	return strcmp(command, "schedule next") == 0 ? schedule_next(rpc) : schedule_order(rpc);
+}
+
+enum tr_exit tr_timers(const struct tr_options *options)
+{
+	struct tr_timer_rpc rpc = {.options = options, .fields = TROUPE__TIMERS__ASK__INIT};
+	rt_arena_init(&rpc.words, 0, 0);
+	const enum tr_exit code = timers_dispatch(&rpc, options->command->name);
+	troupe_client_close(rpc.client);
+	rt_arena_done(&rpc.words);
+	return code == TR_DONE && rpc.incomplete ? TR_UNAVAILABLE : code;
 }

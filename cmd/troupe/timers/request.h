@@ -18,13 +18,8 @@ struct tr_timer_rpc {
 	struct rt_arena words;
 	struct troupe_client *client;
 	bool missed[TR_SHARDS_MAX]; /* shards already reported as left out */
-	bool incomplete;
+	bool incomplete;            /* true if a shard did not respond */
 };
-
-void tr_timer_rpc_init(struct tr_timer_rpc *rpc, const struct tr_options *options);
-/* Releases the struct and returns the exit code: `code`, or TR_UNAVAILABLE instead of TR_DONE if a
- * shard could not be asked. */
-enum tr_exit tr_timer_rpc_done(struct tr_timer_rpc *rpc, enum tr_exit code);
 
 /* Copies the argument `typed` to *out without surrounding whitespace; NULL becomes "". If the
  * argument was given but is empty, prints an error that names `what` and returns false. */

@@ -6,6 +6,7 @@
 #include "cmd/troupe/access/date.h"
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"
+#include "runtime/base/text.h"
 
 #define PAYLOAD_SHOWN 60u /* bytes */
 
@@ -17,7 +18,7 @@ static const char *const heads[][TR_COLUMNS_MAX + 1] = {
 
 /* ---- cells ---- */
 
-/* Rounded, in the largest unit of which it has two. */
+/* Appends the distance of a time from now, rounded, in the largest unit that gives at least 2. */
 static void timetable_add_distance(struct pr_buffer *out, uint64_t ms, uint64_t now_ms)
 {
 	static const struct {
@@ -57,15 +58,11 @@ static void timetable_add_plain(struct pr_buffer *out, const char *text)
 
 static void timetable_add_command(struct pr_buffer *out, const Troupe__Timers__Item *item)
 {
-	size_t size = strnlen(item->payload, PAYLOAD_SHOWN);
-	while (size > 0 && (item->payload[size] & 0xc0) == 0x80) {
-		size--;
-	}
+	const size_t size = rt_text_truncate(rt_bytes_str(item->payload), PAYLOAD_SHOWN).size;
 	timetable_add_plain(out, item->command);
 	if (size > 0 && strcmp(item->payload, "{}") != 0) {
-		pr_buffer_str(out, " ");
-		tr_escape_add(out, rt_bytes_of(item->payload, size));
-		pr_buffer_str(out, item->payload[size] != '\0' ? "..." : "");
+		tr_escape_printf(out, " %.*s%s", (int)size, item->payload,
+			item->payload[size] != '\0' ? "..." : "");
 	}
 }
 
@@ -104,9 +101,7 @@ static void timetable_fill_effect(
 	tr_timetable_add_time(cell++, item->due_ms, now_ms);
 	pr_buffer_number(cell++, item->tries);
 	timetable_add_plain(cell++, item->entity);
-	timetable_add_plain(cell, item->method);
-	pr_buffer_str(cell, " ");
-	timetable_add_plain(cell, item->url);
+	tr_escape_printf(cell, "%s %s", item->method, item->url);
 }
 
 /* ---- lines ---- */
@@ -120,7 +115,8 @@ static size_t timetable_width_of(const struct pr_buffer *cell)
 	return width;
 }
 
-/* item NULL: the heads. out NULL: it is only measured. */
+/* Appends the row of an item, or the column heads if `item` is NULL. If `out` is NULL, only widens
+ * the columns to fit. */
 static void timetable_add_row(struct tr_timetable *table, const Troupe__Timers__Item *item,
 	uint64_t now_ms, struct pr_buffer *out)
 {
@@ -177,6 +173,5 @@ bool tr_timetable_print(struct tr_timetable *table, const Troupe__Timers__Listin
 		}
 		read = tr_print_line(&line);
 	}
-	pr_buffer_clear(&line);
 	return read;
 }

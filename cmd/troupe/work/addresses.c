@@ -3,14 +3,13 @@
 
 #include <stdio.h>
 
+#include "cmd/troupe/work/fields.h"
 #include "proto/client/link.h"
 #include "proto/field.h"
 #include "proto/validate.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
-
-#define TURNS_NODES 4u /* the number of that field */
 
 static rt_err addresses_read_url(struct rt_bytes text, char *out, struct rt_errinfo *info)
 {
@@ -81,7 +80,7 @@ static uint32_t addresses_named(
 {
 	struct rt_bytes body;
 	uint32_t count = 0;
-	while (count < TR_ADDRESSES_MAX && pr_item_next(&turns, TURNS_NODES, &body) > 0) {
+	while (count < TR_ADDRESSES_MAX && pr_item_next(&turns, TURNS_NODE, &body) > 0) {
 		struct rt_errinfo info = {.text = "its address is malformed"};
 		Troupe__Work__Node *node =
 			pr_validate_unpack(&troupe__work__node__descriptor, NULL, body);

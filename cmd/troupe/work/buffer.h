@@ -3,6 +3,9 @@
  *
  * Memory: a zeroed struct is an empty buffer; free(data) releases it. The process aborts if memory
  *         runs out.
+ *
+ * Unlike struct pr_buffer, it has no size limit and no failed state, and its functions are inline,
+ * because a worker calls them for every field of every turn.
  */
 #ifndef CMD_TROUPE_WORK_BUFFER_H
 #define CMD_TROUPE_WORK_BUFFER_H
@@ -16,6 +19,11 @@ struct tr_buffer {
 	uint8_t *data;
 	size_t size, cap;
 };
+
+static inline struct rt_bytes tr_buffer_bytes(const struct tr_buffer *buffer)
+{
+	return rt_bytes_of(buffer->data, buffer->size);
+}
 
 /* Makes space for `more` bytes at the end and returns a pointer to them. `size` does not change. */
 static inline uint8_t *tr_buffer_reserve(struct tr_buffer *buffer, size_t more)

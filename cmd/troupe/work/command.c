@@ -11,6 +11,7 @@
 #include "cmd/settings/values.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/flags.h"
+#include "cmd/troupe/terminal.h"
 #include "cmd/troupe/work/hello.h"
 #include "cmd/troupe/work/work.h"
 #include "proto/client/link.h"
@@ -44,7 +45,8 @@ static rt_err work_read_environment(
 	const char *turn_timeout = work_variable("TROUPE_PATIENCE");
 	struct tr_options given = {.work.turn_timeout_ms = options->work.turn_timeout_ms};
 	if (given.work.turn_timeout_ms == 0 && turn_timeout[0] != '\0' &&
-		tr_flag_set(&given, tr_flag_find("patience", strlen("patience"), options->command),
+		tr_flag_set(&given,
+			tr_flag_find("turn-timeout", strlen("turn-timeout"), options->command),
 			turn_timeout, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL, "TROUPE_PATIENCE");
 	}
@@ -117,15 +119,16 @@ static rt_err work_read_credentials(struct tr_work *work, struct rt_errinfo *inf
 static void work_declare(
 	struct tr_work *work, const struct tr_options *options, struct pr_buffer *said)
 {
-	char name[NAME_BYTES + 1], host[HOST_NAME_MAX + 1] = "";
+	char host[HOST_NAME_MAX + 1] = "";
 	const char *file = basename(options->work.modules.at[0]);
 	(void)gethostname(host, sizeof(host) - 1);
-	snprintf(name, sizeof(name), "%.*s@%.48s:%d", (int)strcspn(file, "."), file, host,
-		work->parent);
-	snprintf(work->name, sizeof(work->name), "%s",
-		options->work.name != NULL ? options->work.name : name);
-	tr_hello_begin(&work->hello, options->work.name != NULL ? options->work.name : name,
-		work->turn_timeout_ms);
+	if (options->work.name != NULL) {
+		snprintf(work->name, sizeof(work->name), "%s", options->work.name);
+	} else {
+		snprintf(work->name, sizeof(work->name), "%.*s@%.48s:%d", (int)strcspn(file, "."),
+			file, host, work->parent);
+	}
+	tr_hello_begin(&work->hello, work->name, work->turn_timeout_ms);
 	for (uint32_t i = 0; i < ac_registry_count(work->registry); i++) {
 		const struct ac_type *type = ac_registry_at(work->registry, i);
 		const struct troupe_aggregate *aggregate = ac_type_aggregate(type);
@@ -321,7 +324,7 @@ enum tr_exit tr_work(const struct tr_options *options)
 		work_load(&work, options, &said, &info) == RT_OK) {
 		code = work_supervise(&work);
 	} else {
-		fprintf(stderr, "troupe: %s\n", info.text);
+		tr_terminal_error("%s", info.text);
 	}
 	pr_buffer_clear(&said);
 	free(work.hello.data);

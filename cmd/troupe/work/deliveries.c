@@ -9,6 +9,7 @@
 
 #include "actors/contract/consumer_table.h"
 #include "proto/client/relay.h"
+#include "proto/pack.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/hash.h"
@@ -76,15 +77,15 @@ static void request_ignore_answer(void *arg, const struct troupe_answer *answer)
 static void delivery_ask(const struct delivery *delivery, const char *name,
 	const ProtobufCMessage *message, struct request *request)
 {
-	uint8_t *packed = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
+	const struct rt_bytes packed = pr_pack(message);
 	const struct pr_call call = {.kind = TROUPE_QUERY,
 		.type = rt_bytes_str(AC_CONSUMERS_TYPE),
 		.id = rt_bytes_str(delivery->home->runner.process->name),
 		.name = rt_bytes_str(name),
-		.payload = rt_bytes_of(packed, protobuf_c_message_pack(message, packed))};
+		.payload = packed};
 	pr_client_relay(delivery->home->client, &call, CALL_MS,
 		request != NULL ? request_take_answer : request_ignore_answer, request);
-	free(packed);
+	rt_bytes_free(packed);
 }
 
 static void request_retry(struct rt_thread *thread, struct rt_timer *timer)

@@ -6,7 +6,9 @@
 
 #include "actors/contract/declared.h"
 #include "actors/contract/module_code.h"
+#include "cmd/text.h"
 #include "proto/json.h"
+#include "proto/pack.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/arena.h"
 
@@ -20,11 +22,6 @@ struct declaring {
 	struct rt_arena arena;
 	struct named messages, enums;
 };
-
-static char *hello_text(const char *text)
-{
-	return (char *)(uintptr_t)text; /* Packing only reads it. */
-}
 
 static void *hello_list(struct declaring *all, size_t count)
 {
@@ -53,10 +50,10 @@ static void hello_note(struct named *named, const void *descriptor)
 static char *hello_mention(struct declaring *all, const ProtobufCMessageDescriptor *message)
 {
 	if (message == NULL) {
-		return hello_text("");
+		return cmd_text_field("");
 	}
 	hello_note(&all->messages, message);
-	return hello_text(message->name);
+	return cmd_text_field(message->name);
 }
 
 /* The members of a oneof share the place of its case; it has the number of the first one. */
@@ -77,12 +74,12 @@ static Troupe__Work__Shape *hello_shape(
 	struct declaring *all, const ProtobufCMessageDescriptor *message)
 {
 	Troupe__Work__Shape *shape = hello_new(all, &troupe__work__shape__descriptor);
-	shape->name = hello_text(message->name);
+	shape->name = cmd_text_field(message->name);
 	shape->fields = hello_list(all, message->n_fields);
 	for (unsigned i = 0; i < message->n_fields; i++) {
 		const ProtobufCFieldDescriptor *from = &message->fields[i];
 		Troupe__Work__Field *field = hello_new(all, &troupe__work__field__descriptor);
-		field->name = hello_text(from->name);
+		field->name = cmd_text_field(from->name);
 		field->number = from->id;
 		field->repeated = from->label == PROTOBUF_C_LABEL_REPEATED;
 		/* A required field is written even if it is zero, like an optional one. */
@@ -93,9 +90,9 @@ static Troupe__Work__Shape *hello_shape(
 		} else if (from->type == PROTOBUF_C_TYPE_ENUM) {
 			const ProtobufCEnumDescriptor *values = from->descriptor;
 			hello_note(&all->enums, values);
-			field->type = hello_text(values->name);
+			field->type = cmd_text_field(values->name);
 		} else {
-			field->type = hello_text(ac_declared_scalars[from->type]);
+			field->type = cmd_text_field(ac_declared_scalars[from->type]);
 		}
 		shape->fields[shape->n_fields++] = field;
 	}
@@ -105,17 +102,17 @@ static Troupe__Work__Shape *hello_shape(
 static Troupe__Work__Enum *hello_enum(struct declaring *all, const ProtobufCEnumDescriptor *from)
 {
 	Troupe__Work__Enum *values = hello_new(all, &troupe__work__enum__descriptor);
-	values->name = hello_text(from->name);
+	values->name = cmd_text_field(from->name);
 	values->values = hello_list(all, from->n_value_names);
 	values->numbers = hello_list(all, from->n_value_names);
 	for (unsigned i = 0; i < from->n_values; i++) {
-		values->values[values->n_values++] = hello_text(from->values[i].name);
+		values->values[values->n_values++] = cmd_text_field(from->values[i].name);
 		values->numbers[values->n_numbers++] = from->values[i].value;
 	}
 	for (unsigned i = 0; i < from->n_value_names; i++) {
 		const ProtobufCEnumValueIndex *alias = &from->values_by_name[i];
 		if (strcmp(alias->name, from->values[alias->index].name) != 0) {
-			values->values[values->n_values++] = hello_text(alias->name);
+			values->values[values->n_values++] = cmd_text_field(alias->name);
 			values->numbers[values->n_numbers++] = from->values[alias->index].value;
 		}
 	}
@@ -126,7 +123,7 @@ static Troupe__Work__Signature *hello_signature(struct declaring *all, const cha
 	const ProtobufCMessageDescriptor *message, const ProtobufCMessageDescriptor *reply)
 {
 	Troupe__Work__Signature *signature = hello_new(all, &troupe__work__signature__descriptor);
-	signature->name = hello_text(name);
+	signature->name = cmd_text_field(name);
 	signature->message = hello_mention(all, message);
 	signature->reply = hello_mention(all, reply);
 	return signature;
@@ -137,7 +134,7 @@ static Troupe__Work__EventType *hello_event(
 {
 	Troupe__Work__EventType *event = hello_new(all, &troupe__work__event_type__descriptor);
 	const struct troupe_upcast *step = from->upcasts;
-	event->name = hello_text(from->name);
+	event->name = cmd_text_field(from->name);
 	event->version = from->version;
 	event->message = hello_mention(all, from->message);
 	if (step != NULL && step->from != NULL) {
@@ -179,7 +176,8 @@ static void hello_fill(
 	}
 }
 
-/* Two packed messages, one behind the other, are one with the fields of both. */
+/* Appends a packed Hello. Concatenated protobuf messages parse as one message with the fields of
+ * both. */
 static void hello_append(struct tr_buffer *hello, const Troupe__Work__Hello *part)
 {
 	uint8_t *at = tr_buffer_reserve(hello, troupe__work__hello__get_packed_size(part));
@@ -189,9 +187,9 @@ static void hello_append(struct tr_buffer *hello, const Troupe__Work__Hello *par
 void tr_hello_begin(struct tr_buffer *hello, const char *name, uint32_t patience_ms)
 {
 	Troupe__Work__Hello part = TROUPE__WORK__HELLO__INIT;
-	part.name = hello_text(name);
+	part.name = cmd_text_field(name);
 	part.patience_ms = patience_ms;
-	part.language = hello_text("c");
+	part.language = cmd_text_field("c");
 	hello_append(hello, &part);
 }
 
@@ -204,7 +202,7 @@ void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const cha
 	Troupe__Work__Hello part = TROUPE__WORK__HELLO__INIT;
 	rt_arena_init(&all.arena, 0, 0);
 	Troupe__Work__Type *type = hello_new(&all, &troupe__work__type__descriptor);
-	type->name = hello_text(aggregate->name);
+	type->name = cmd_text_field(aggregate->name);
 	type->protobuf = true;
 	if (aggregate->save != NULL) {
 		/* In C 0 is a version like others; to the node it means "no snapshots". */
@@ -214,7 +212,7 @@ void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const cha
 	hello_fill(&all, aggregate, type);
 	snprintf(code, sizeof(code), "%016" PRIx64, digest);
 	type->code = code;
-	type->label = hello_text(label);
+	type->label = cmd_text_field(label);
 	/* Machine code does not show what belongs to which event, so each has the module's digest. */
 	for (size_t i = 0; i < type->n_events; i++) {
 		type->events[i]->evolve_code = (uint32_t)digest != 0 ? (uint32_t)digest : 1;
@@ -240,13 +238,10 @@ char *tr_hello_print_type(const struct tr_buffer *hello, const char *name)
 	for (size_t i = 0; i < all->n_types; i++) {
 		const Troupe__Work__Type *type = all->types[i];
 		if (strcmp(type->name, name) == 0) {
-			uint8_t *packed =
-				RT_MUST(malloc(troupe__work__type__get_packed_size(type)));
-			rt_err err = pr_json_print(type->base.descriptor,
-				rt_bytes_of(packed, troupe__work__type__pack(type, packed)), &text,
-				NULL);
+			const struct rt_bytes packed = pr_pack(&type->base);
+			rt_err err = pr_json_print(type->base.descriptor, packed, &text, NULL);
 			RT_ASSERT(err == RT_OK);
-			free(packed);
+			rt_bytes_free(packed);
 		}
 	}
 	troupe__work__hello__free_unpacked(all, NULL);

@@ -10,6 +10,7 @@
 #include "cmd/troupe/work/deliveries.h"
 #include "cmd/troupe/work/hello.h"
 #include "cmd/troupe/work/work.h"
+#include "proto/pack.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 
@@ -91,22 +92,23 @@ static int consumer_call(const struct consumer *consumer, const char *name,
 	const ProtobufCMessage *message, struct troupe_answer *answer)
 {
 	bool leaves = message->descriptor == &troupe__consumers__report__descriptor;
-	uint8_t *packed = RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
+	const struct rt_bytes packed = pr_pack(message);
 	const struct troupe_call call = {.kind = TROUPE_QUERY,
 		.type = AC_CONSUMERS_TYPE,
 		.id = consumer->deliveries.runner.process->name,
 		.name = name,
-		.payload = packed,
-		.payload_size = protobuf_c_message_pack(message, packed),
+		.payload = packed.data,
+		.payload_size = packed.size,
 		.expected = -1,
 		.timeout_ms = leaves ? LEAVE_MS : CALL_MS};
 	int code = troupe_client_call(
 		leaves ? consumer->deliveries.client : consumer->polls, &call, answer);
-	free(packed);
+	rt_bytes_free(packed);
 	return code;
 }
 
-/* Ends the child if trying again would not help. Otherwise it says why, once, and pauses. */
+/* Handles a failed call: exits if a retry would not help, and otherwise logs a new reason and
+ * pauses. */
 static void consumer_fail(struct consumer *consumer, const struct troupe_answer *answer)
 {
 	const char *name = consumer->deliveries.runner.process->name;

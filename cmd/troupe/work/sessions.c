@@ -132,7 +132,7 @@ static void session_call(struct session *session, const char *name, const struct
 	const struct pr_call call = {.call_id = 1,
 		.kind = TROUPE__KIND__KIND_WORK,
 		.name = rt_bytes_str(name),
-		.payload = rt_bytes_of(payload->data, payload->size)};
+		.payload = tr_buffer_bytes(payload)};
 	session->request = session->request % PR_LINK_REQUEST_MAX + 1;
 	session->due_ms = rt_clock_now_ms() + SILENCE_MS;
 	const struct rt_bytes token = rt_bytes_str(session->all->work->token);

@@ -8,6 +8,7 @@
 #include <troupe/client.h>
 
 #include "cmd/troupe/work/fault.h"
+#include "cmd/troupe/work/fields.h"
 #include "proto/validate.h"
 #include "runtime/base/crash.h"
 
@@ -16,20 +17,6 @@
 #define TOO_OLD                                                                                   \
 	"this command has timers or effects, and the node that leads its entity is of a release " \
 	"that would lose them: upgrade the node"
-
-/* The numbers of fields in proto/work.proto, a message a line. */
-/* clang-format off */
-enum {
-	TURNS_BATCH = 1, TURNS_TURN, TURNS_FORGET, TURNS_NODE,
-	TURN_KEY = 1, TURN_TYPE, TURN_ID, TURN_SEQ, TURN_SNAPSHOT, TURN_EVENT, TURN_ASK, TURN_TIME,
-		TURN_SAVE_AT, TURN_FIELDS,
-	EVENT_NAME = 1, EVENT_VERSION, EVENT_PAYLOAD, EVENT_TAG, EVENT_TIME, EVENT_FIELDS,
-	ASK_KIND = 1, ASK_NAME, ASK_PAYLOAD, ASK_COMMAND_ID, ASK_RANDOM, ASK_FIELDS,
-	RESULTS_RESULT = 1,
-	RESULT_OUTCOME = 1, RESULT_SNAPSHOT, RESULT_MISSING, RESULT_BROKEN,
-	OUTCOME_CODE = 1, OUTCOME_EVENT, OUTCOME_REPLY, OUTCOME_ERROR
-};
-/* clang-format on */
 
 /* A message taken apart: the last field of each number. Absent ones have the number 0. */
 struct turn_ask {
@@ -51,13 +38,13 @@ struct turn {
 	struct tr_state *state;
 	const struct troupe_aggregate *aggregate;
 	enum turn_stage stage;
-	size_t outcome;             /* where the one at hand begins in the results */
-	struct rt_bytes command_id; /* of the ask at hand */
+	size_t outcome;             /* offset of the current outcome in the results */
+	struct rt_bytes command_id; /* of the current ask */
 	bool malformed;
 	sigjmp_buf *way_out;
 };
 
-static const struct turn *at_hand; /* for signal handlers */
+static const struct turn *current_turn; /* for signal handlers */
 
 static bool turn_split(struct rt_bytes message, struct pr_field *fields, uint32_t count)
 {
@@ -78,8 +65,8 @@ static void turn_witness(struct rt_crash_text *text)
 {
 	rt_crash_add(text, " of ", rt_crash_context.entity);
 	rt_crash_add(text, rt_crash_context.message.size > 0 ? ", " : "", rt_crash_context.message);
-	if (at_hand->stage == STAGE_ASK && at_hand->command_id.size > 0) {
-		rt_crash_add_id(text, ", command id ", at_hand->command_id);
+	if (current_turn->stage == STAGE_ASK && current_turn->command_id.size > 0) {
+		rt_crash_add_id(text, ", command id ", current_turn->command_id);
 	}
 }
 
@@ -326,9 +313,7 @@ static const char *turn_decide(struct turn *turn, const struct turn_ask *ask)
 		defect = turn_apply(turn, &out->events[i], name);
 	}
 	if (defect == NULL && out->plans_size > 0) { /* The node checks them. */
-		memcpy(tr_buffer_reserve(turn->results, out->plans_size), out->plans,
-			out->plans_size);
-		turn->results->size += out->plans_size;
+		tr_buffer_add(turn->results, rt_bytes_of(out->plans, out->plans_size));
 	}
 	return defect;
 }
@@ -451,17 +436,17 @@ static void turn_run(struct turn *turn)
 
 void tr_turns_failed(void)
 {
-	if (at_hand == NULL) {
+	if (current_turn == NULL) {
 		tr_fault_end();
 	}
-	siglongjmp(*at_hand->way_out, 1);
+	siglongjmp(*current_turn->way_out, 1);
 }
 
 static void turn_try(struct turn *turn)
 {
 	sigjmp_buf here;
 	turn->way_out = &here;
-	at_hand = turn;
+	current_turn = turn;
 	if (sigsetjmp(here, 0) == 0) {
 		turn_run(turn);
 	} else if (turn->stage == STAGE_HISTORY) {
@@ -471,7 +456,7 @@ static void turn_try(struct turn *turn)
 		tr_buffer_end(turn->results, turn->outcome);
 	}
 	turn->way_out = NULL;
-	at_hand = NULL;
+	current_turn = NULL;
 	ac_memory_account(NULL);
 }
 

@@ -1,0 +1,42 @@
+/* format.c - formats counts and latencies for people. */
+#include "cmd/troupe/format.h"
+
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+
+struct tr_formatted tr_format_integer(uint64_t number)
+{
+	struct tr_formatted out = {{0}};
+	char digits[21], *at = out.text;
+	const int size = snprintf(digits, sizeof(digits), "%" PRIu64, number);
+	for (int i = 0; i < size; i++) {
+		if (i > 0 && (size - i) % 3 == 0) {
+			*at++ = ',';
+		}
+		*at++ = digits[i];
+	}
+	return out;
+}
+
+struct tr_formatted tr_format_count(double count)
+{
+	struct tr_formatted out;
+	if (count >= 0 && count < 1e19 && (count >= 100 || count == floor(count))) {
+		return tr_format_integer((uint64_t)rint(count));
+	}
+	snprintf(out.text, sizeof(out.text), "%.3g", count);
+	return out;
+}
+
+struct tr_formatted tr_format_time(double us)
+{
+	struct tr_formatted out;
+	double value = us < 999.5 ? us : us < 999500 ? us / 1e3 : us / 1e6;
+	int decimals = value >= 99.95 || value == floor(us) ? 0 : value >= 9.995 ? 1 : 2;
+	snprintf(out.text, sizeof(out.text), "%.*f %s", decimals, value,
+		us < 999.5    ? "us"
+		: us < 999500 ? "ms"
+			      : "s");
+	return out;
+}

@@ -1,0 +1,21 @@
+/*
+ * format.h - formats counts and latencies for people.
+ */
+#ifndef CMD_TROUPE_FORMAT_H
+#define CMD_TROUPE_FORMAT_H
+
+#include <stdint.h>
+
+/* A formatted number. It is returned by value, so that it can be used directly in a printf. */
+struct tr_formatted {
+	char text[32];
+};
+
+/* Formats a number with commas between thousands: "12,345". */
+struct tr_formatted tr_format_integer(uint64_t number);
+/* Like tr_format_integer, but keeps three significant digits of a fraction below 100. */
+struct tr_formatted tr_format_count(double count);
+/* Formats microseconds in a suitable unit: "870 us" or "3.10 s". */
+struct tr_formatted tr_format_time(double us);
+
+#endif
