@@ -153,7 +153,8 @@ static void cli_call_explain(const struct tr_options *options, struct troupe_cli
 		return;
 	}
 	if (answer->code == TROUPE_E_CONNECT) {
-		tr_terminal_error("no node answered at %s within %g s; is trouped running there?",
+		tr_terminal_error(
+			"no node answered at %s within %g s; check that trouped is running there",
 			options->url, (double)options->timeout_ms / 1000);
 		return;
 	}
@@ -226,7 +227,8 @@ enum tr_exit tr_check_after(const struct tr_options *options, const struct troup
 	if (options->after.shard < 0 || options->after.shard == (int64_t)answer->shard) {
 		return TR_DONE;
 	}
-	return TR_FAIL(TR_USAGE, "--after: %s is in shard %u, not in %" PRId64 "",
+	return TR_FAIL(TR_USAGE,
+		"--after names the wrong shard: %s is in shard %u, not in %" PRId64 "",
 		options->words[0], answer->shard, options->after.shard);
 }
 

@@ -102,19 +102,20 @@ static rt_err set_shards(struct tr_shards *field, const char *value, struct rt_e
 			break;
 		}
 	}
-	return not_a("numbers of shards with commas", value, info);
+	return not_a("shard numbers separated by commas", value, info);
 }
 
 static rt_err set_port(uint64_t *field, const char *value, struct rt_errinfo *info)
 {
 	bool good = cmd_text_number(value, field) && *field > 0 && *field <= 65535;
-	return good ? RT_OK : not_a("a port", value, info);
+	return good ? RT_OK : not_a("a port from 1 to 65535", value, info);
 }
 
 static rt_err options_add_text(struct tr_texts *field, const char *value, struct rt_errinfo *info)
 {
 	if (field->count == TR_TEXTS_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "at most %u of them", TR_TEXTS_MAX);
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "the option may be given at most %u times", TR_TEXTS_MAX);
 	}
 	field->at[field->count++] = value;
 	return RT_OK;
@@ -124,7 +125,8 @@ static rt_err options_add_setting(
 	struct tr_settings *field, const char *name, const char *value, struct rt_errinfo *info)
 {
 	if (field->count == TR_SETTINGS_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "at most %u options", TR_SETTINGS_MAX);
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "the command takes at most %u options", TR_SETTINGS_MAX);
 	}
 	field->at[field->count].name = name;
 	field->at[field->count++].value = value;

@@ -124,7 +124,7 @@ static bool cli_node_print_attention(const struct troupe_answer *answer)
 	}
 	bool any = text.size > 0;
 	if (any) {
-		pr_buffer_str(&text, "The node's numbers: troupe status --json\n");
+		pr_buffer_str(&text, "For the node's metrics: troupe status --json\n");
 		tr_print_text(&text);
 	}
 	json_decref(status);

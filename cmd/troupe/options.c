@@ -156,7 +156,7 @@ static rt_err take_word(struct tr_options *options, const char *word, struct rt_
 		}
 	}
 	if (options->word_count == options->command->words_max) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%s: unexpected word \"%.60s\"",
+		return rt_errinfo_set(info, RT_E_INVAL, "%s: unexpected argument \"%.60s\"",
 			options->command->name, word);
 	}
 	options->words[options->word_count++] = word;
@@ -170,20 +170,19 @@ static rt_err options_check(const struct tr_options *options, struct rt_errinfo 
 		return RT_OK;
 	}
 	if (command == NULL) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "%s what? It takes one more word", options->group);
+		return rt_errinfo_set(info, RT_E_INVAL, "%s needs a subcommand", options->group);
 	}
 	if (options->word_count < command->words_min) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "%s needs %s", command->name, command->words);
 	}
 	if (options->url != NULL && options->endpoint.data != NULL) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "--url and --data name a node each; give one");
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--url and --data both name a node; give only one of them");
 	}
 	if (options->command_id != NULL &&
 		(options->command_id[0] == '\0' || strlen(options->command_id) > 64)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "--command-id: 1 to 64 bytes");
+		return rt_errinfo_set(info, RT_E_INVAL, "--command-id must have 1 to 64 bytes");
 	}
 	return RT_OK;
 }
@@ -210,9 +209,9 @@ static rt_err options_refuse_tokens(int argc, const char *const *argv, struct rt
 		if (pr_token_read(rt_bytes_str(value != NULL ? value + 1 : argv[at]), token) ==
 			NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"word %d is a token, which others can read on a command line: put "
-				"it in TROUPE_TOKEN, or in a file for --token-file. To revoke one, "
-				"give its name",
+				"argument %d is a token, which other users can read on a command "
+				"line: put it in TROUPE_TOKEN, or in a file for --token-file. To "
+				"revoke a token, give its name",
 				at);
 		}
 	}

@@ -138,10 +138,10 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 	json_t *sentence;
 	(void)options;
 	if (!cli_process_read_rows(json, &rows)) {
-		return rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read");
+		return rt_errinfo_set(info, RT_E_PROTO, "the node's status is not a JSON object");
 	}
-	pr_buffer_printf(out, LINE, "PROCESS", "STATE", "EVENTS", "ORDERS", "REFUSED", "UNDER WAY",
-		"BEHIND MS", "SHARDS");
+	pr_buffer_printf(out, LINE, "PROCESS", "STATE", "EVENTS", "COMMANDS", "REFUSED",
+		"IN FLIGHT", "LAG MS", "SHARDS");
 	cli_process_add_workers(json_object_get(rows.status, PR_FIELD(consumers)), out);
 	for (i = 0; i < rows.count; i++) {
 		const struct row *row = &rows.at[i];
@@ -150,12 +150,12 @@ static rt_err cli_process_add_table(const struct tr_options *options, struct rt_
 			" %10" PRIu64 " %7" PRIu64 "\n",
 			row->name, row->halted > 0 ? "stopped" : "running", row->events,
 			row->orders, row->refused, row->in_flight, row->behind_ms, row->shards);
-		cli_process_add_line("  tries again and again: ", row->again, out);
+		cli_process_add_line("  keeps retrying: ", row->again, out);
 	}
 	if (json_object_get(rows.status, PR_FIELD(consumers)) == NULL &&
 		json_array_size(json_object_get(rows.status, PR_FIELD(sessions))) > 0) {
-		pr_buffer_str(out, "Those in workers are not listed: see their logs, and troupe "
-				   "state process/NAME.\n");
+		pr_buffer_str(out, "This node is too old to list the process managers in workers: "
+				   "see the workers' logs, and troupe state process/NAME.\n");
 	}
 	/* A node of an earlier release has only the sentences. */
 	const json_t *alerts = json_object_get(rows.status, PR_FIELD(troubles));
@@ -203,7 +203,7 @@ static void cli_process_say_unknown(const char *name, const struct rows *rows)
 {
 	const json_t *consumers = json_object_get(rows->status, PR_FIELD(consumers));
 	const char *before = "; there are ";
-	fprintf(stderr, "troupe: no process manager \"%s\" runs there", name);
+	fprintf(stderr, "troupe: no process manager \"%s\" is known to the node", name);
 	for (size_t i = 0; i < json_array_size(consumers); i++) {
 		if (cli_process_is_in_workers(json_array_get(consumers, i))) {
 			fprintf(stderr, "%s%s", before,

@@ -43,9 +43,9 @@ static bool cli_queue_may_push(const struct tr_options *options, const char *url
 		return true;
 	}
 	fprintf(stderr,
-		"troupe: %s: events of a guarded feed would go to the network unencrypted, to "
-		"anybody there.\nRun troupe queue on the receiver's machine and push to loopback "
-		"or ipc, or say --insecure-push.\n",
+		"troupe: %s: events of an access-controlled feed would be sent unencrypted over "
+		"the network.\nRun troupe queue on the receiver's machine and push to loopback or "
+		"ipc, or pass --insecure-push.\n",
 		read);
 	return false;
 }
@@ -56,7 +56,8 @@ static bool open_one(
 	char state[4096];
 	struct rt_errinfo info = {0};
 	if (senders->count == SENDERS_MAX) {
-		return TR_FAIL(false, "at most %u receivers", SENDERS_MAX);
+		return TR_FAIL(false, "--push and --listen may name at most %u receivers together",
+			SENDERS_MAX);
 	}
 	if (!cli_queue_may_push(options, url)) {
 		return false;
@@ -85,7 +86,7 @@ static bool cli_queue_open_all(
 	while (urls != NULL && *urls != '\0') {
 		size_t size = strcspn(urls, ",");
 		if (size >= sizeof(url)) {
-			return TR_FAIL(false, "URL too long");
+			return TR_FAIL(false, "a URL of --push or --listen is too long");
 		}
 		snprintf(url, sizeof(url), "%.*s", (int)size, urls);
 		if (!open_one(options, senders, url, listen)) {
@@ -105,7 +106,7 @@ static enum tr_exit cli_queue_look(struct senders *senders)
 		pr_sender_stats(senders->list[i], &stats);
 		if (stats.distrust[0] != '\0' && !distrusted && !senders->distrusted) {
 			tr_terminal_error(
-				"%s; trying again (TROUPE_CA says whom to trust)", stats.distrust);
+				"%s; retrying (TROUPE_CA sets the trusted CA)", stats.distrust);
 		}
 		distrusted = distrusted || stats.distrust[0] != '\0';
 		if (stats.denied != 0) {

@@ -214,8 +214,9 @@ enum tr_exit tr_feed(const struct tr_options *options)
 	reading.call.kind = TROUPE_FEED;
 	enum tr_exit code = read_all(&reading);
 	if (reading.gone) {
-		tr_terminal_error("without --from it begins with the first event, with --from end "
-				  "--follow with the next one");
+		tr_terminal_error(
+			"the position is no longer valid; run without --from to start at the first "
+			"event, or with --from end --follow for new events only");
 	}
 	if (code == TR_DONE && !options->follow && reading.position != NULL) {
 		tr_terminal_error("go on with --from %s", reading.position);

@@ -22,10 +22,10 @@ struct rt_bytes tr_read_json(const char *word)
 	char *text = malloc(cap);
 	size_t size = text != NULL ? fread(text, 1, cap, stdin) : 0;
 	if (text == NULL || ferror(stdin)) {
-		tr_terminal_error("standard input: cannot be read");
+		tr_terminal_error("cannot read the JSON from standard input");
 	} else if (size == cap) {
 		tr_terminal_error(
-			"standard input: more than %zu bytes, while a call takes %u at most",
+			"standard input has more than %zu bytes, but a payload may have at most %u",
 			cap - 1, PR_PAYLOAD_MAX);
 	} else {
 		return rt_bytes_of(text, size);

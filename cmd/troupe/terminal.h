@@ -33,8 +33,8 @@ bool tr_terminal_control(FILE *stream, struct rt_bytes sequences);
 void tr_terminal_progress(const char *format, ...) RT_PRINTF(1, 2);
 void tr_terminal_clear_progress(void);
 
-/* Prints "troupe: " and the message on stderr. Newlines in the arguments are escaped, so it is
- * always one line. */
+/* Prints "troupe: " and an error or a notice on stderr. Newlines in the arguments are escaped, so
+ * it is always one line. */
 void tr_terminal_error(const char *format, ...) RT_PRINTF(1, 2);
 /* Prints an error as tr_terminal_error does, and evaluates to `result`, so that a caller can write
  * `return TR_FAIL(TR_USAGE, "...")`. It is a macro so that `result` may have any type. */

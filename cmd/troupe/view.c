@@ -23,10 +23,10 @@ static bool cli_view_add_parameter(const char *word, json_t *parameters)
 	}
 	snprintf(name, sizeof(name), "%.*s", (int)(equals - word), word);
 	if (json_object_get(parameters, name) != NULL) {
-		return TR_FAIL(false, "parameter %s stands there twice", name);
+		return TR_FAIL(false, "parameter %s is given twice", name);
 	}
 	if (json_object_set_new(parameters, name, json_string(equals + 1)) != 0) {
-		return TR_FAIL(false, "parameter %s: not UTF-8", name);
+		return TR_FAIL(false, "the value of parameter %s is not UTF-8", name);
 	}
 	return true;
 }
@@ -71,8 +71,8 @@ static rt_err cli_view_add_answer(const struct tr_options *options, struct rt_by
 	}
 	const uint64_t parked = cmd_count_of(root, "parked");
 	if (parked > 0) {
-		tr_terminal_error("the answer lacks %" PRIu64
-				  " events that could not be applied: troupe projection parked %s",
+		tr_terminal_error("the result may be incomplete, because %" PRIu64
+				  " events could not be applied: see troupe projection parked %s",
 			parked, options->words[0]);
 	}
 	json_decref(root);

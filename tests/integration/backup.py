@@ -204,15 +204,15 @@ class Moments(Case):
         self.open()
         self.accounts(1)
         made = self.backup()
-        for at, says in ((str(made["timeMs"] + 1), "is after backup 1 of 20"), ("0:999", "0:999 is after backup 1"),
-                         ("f1.1.1.1.1.1", "position of these 4 shards, found \"f1.1.1.1.1.1\""),
+        for at, says in ((str(made["timeMs"] + 1), "is after backup 1, which was taken at 20"), ("0:999", "0:999 is after backup 1"),
+                         ("f1.1.1.1.1.1", "position with 4 shards, found \"f1.1.1.1.1.1\""),
                          ("9:1", "found \"9:1\""),
-                         ("2026-11-29 12:00", "with its zone"), ("17", "an event of the entity of --only"),
-                         ("f2.1-123456...", "of another history .* 0:1"), ("", "found \"\"")):
+                         ("2026-11-29 12:00", "with its zone"), ("17", "a sequence number, which needs --only"),
+                         ("f2.1-123456...", "a different history .* 0:1"), ("", "found \"\"")):
             data = self.folder + "/none"
             self.run_it("restore", self.place, "--data", data, "--at", at, code=USAGE, says=says)
             self.assertFalse(os.path.exists(data) and os.listdir(data), at)
-        self.run_it("restore", self.place, "--data", data, "--backup", "2", code=USAGE, says="has 1 to 1, found 2")
+        self.run_it("restore", self.place, "--data", data, "--backup", "2", code=USAGE, says="backups 1 to 1, found 2")
         self.run_it("restore", self.place, code=USAGE, says="needs --data DIR")
         self.run_it("restore", self.place, "--data", self.node.data, code=USAGE, says="never replaces")
         self.run_it("restore", self.node.data, "--data", data, code=USAGE, says="has no backup")
@@ -227,7 +227,7 @@ class Moments(Case):
         first_ms, data = min(event.time_ms for event in all_events(self.client)), self.folder + "/none"
         for at in "2001-01-01T00:00:00Z", str(first_ms - 1):
             self.run_it("restore", self.place, "--data", data, "--at", at, code=USAGE,
-                        says="is before the first event, of 20")
+                        says="is before the first event, which is from 20")
             self.assertFalse(os.path.exists(data))
         self.restore("--at", str(first_ms))
 
@@ -362,7 +362,7 @@ class Files(Case):
         client = self.enterContext(wire.RetryingClient(self.enterContext(Node(data=self.restore(place=away)[0])).url))
         self.assertEqual(all_events(client), all_events(self.client))
         self.open()
-        self.run_it("backup", self.place, "--moved", code=USAGE, says="is of cluster")
+        self.run_it("backup", self.place, "--moved", code=USAGE, says="belongs to cluster")
 
     def test_a_word_for_another_place_creates_nothing(self) -> None:
         """tests/unit/cmd/test_path.c has all forms; here are all options."""
@@ -431,10 +431,10 @@ class Files(Case):
         self.node = self.enterContext(Node(data=self.folder + "/copy"))
         self.client = self.enterContext(wire.RetryingClient(self.node.url))
         for _ in range(2):  # first it is shorter, then as long
-            self.run_it("backup", self.place, code=USAGE, says="has another history")
+            self.run_it("backup", self.place, code=USAGE, says="has a different history")
             self.do(ann, "Deposit", amount=1)
         self.open()
-        self.run_it("backup", self.place, code=USAGE, says="is of cluster .* a new folder")
+        self.run_it("backup", self.place, code=USAGE, says="belongs to cluster .* a new directory")
         self.assertEqual(sorted(os.listdir(self.place)), ["000001.backup", "lock"])
 
 

@@ -192,7 +192,7 @@ class Decisions(ClusterTest):
 
     def test_drain_tells_when_somebody_cancels_it(self):
         result = self.drain(self.cluster(count=2), [("up", 3), ("draining", 3), ("up", 3)], code=REFUSED)
-        self.assertIn("drains no longer; it is up", result.err)
+        self.assertIn("is no longer draining; its state is up", result.err)
 
 
 class Check(ClusterTest):
@@ -230,7 +230,7 @@ class Check(ClusterTest):
     def test_a_voter_without_its_records_is_a_difference(self):
         cluster = self.cluster(count=2)
         cluster.hashes = {1: self.replica([9, 4, 2]), 2: self.replica([9, 0, 2])}
-        self.assertIn("shard 1      DIFFERS on 1 (1 to 4: same@4); nothing on 2",
+        self.assertIn("shard 1      DIFFERS on 1 (1 to 4: same@4); no replica on node 2",
                       self.call(cluster, "cluster", "check", code=REFUSED).out)
         cluster.groups[1] = {"moving": True}
         self.call(cluster, "cluster", "check")
@@ -344,7 +344,7 @@ class Up(unittest.TestCase):
     def test_a_node_that_cannot_start_is_quoted(self):
         run = self.up("2", fake="dies")
         self.assertEqual(run.end(), UNAVAILABLE)
-        self.assertRegex(run.text, r"n2 ended with exit code 1; \S+/n2.log has more: trouped: the disk is on fire")
+        self.assertRegex(run.text, r"n2 ended with exit code 1; see \S+/n2.log; last line: trouped: the disk is on fire")
 
     def test_a_second_interrupt_kills(self):
         run = self.up("2", fake="stubborn")
@@ -358,7 +358,7 @@ class Up(unittest.TestCase):
 
     def test_can_be_interrupted_before_all_is_well(self):
         run = self.up("2", fake="uneven")
-        run.until(r"^troupe: 2 of 2 nodes are reachable; of 2 groups 0 have all replicas, 2 are led by who should")
+        run.until(r"^troupe: 2 of 2 nodes are reachable; of 2 groups 0 have all replicas, 2 have their preferred leader")
         run.process.send_signal(signal.SIGTERM)
         self.assertEqual(run.end(), DONE)
 

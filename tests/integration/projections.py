@@ -220,7 +220,7 @@ class Orders(WithProjections):
         self.call("projection", "reset", "account_list", "--to", "beginning")
         self.assertEqual(len(self.client.view_page("account_list", "account", {"id": "early"}, end, 20000)["rows"]), 1)
         self.call("projection", "reset", "account_list", "--to", "end", "--keep")
-        self.assertIn("where to?", self.call("projection", "reset", "account_list", code=USAGE).err)
+        self.assertIn("needs --to", self.call("projection", "reset", "account_list", code=USAGE).err)
         self.assertIn("not both", self.call("projection", "reset", "account_list", "--to", "end", "--keep",
                                             "--clear", code=USAGE).err)
         self.assertIn("--to: expected", self.call("projection", "reset", "account_list", "--to", "soon",
@@ -273,7 +273,7 @@ class Orders(WithProjections):
             return
         self.assertEqual(code, 130)
         self.assertRegex(shown.decode(), r"\[[#.]{30}\] +\d+\.\d %, ")
-        self.assertIn(b"the rebuild goes on", shown)
+        self.assertIn(b"the rebuild continues", shown)
         until(self, lambda: not isinstance(self.standing("event_browser")["rebuild"], dict))
 
     def test_what_cannot_be_done_is_said(self):
@@ -416,7 +416,7 @@ class Options(unittest.TestCase):
         with Node(args=["--projection", "bank_totals"]) as node, t.TroupeClient(node.host, node.port) as client:
             self.assertEqual([p["name"] for p in client.projection()["projections"]], ["bank_totals"])
         with Node(args=["--projection", "none"]) as node:
-            self.assertIn("no projections run there", run_troupe("projection", "list", url=node.url).out)
+            self.assertIn("no projections are running", run_troupe("projection", "list", url=node.url).out)
             self.assertEqual(run_troupe("projection", "list", "--json", url=node.url).answer, {"projections": []})
 
 

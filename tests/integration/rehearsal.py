@@ -295,7 +295,7 @@ class Python(Case):
                 (["--timeout", "15", "--", *self.program, "send"], ["makes calls as a client"]),
                 (["--type", "crat", "--", *self.program], ['does not serve "crat"; it serves cart']),
                 (["--sample", "5 %", "--", "true"], ["--sample: expected"]),
-                (self.program, ["a program behind --"])):
+                (self.program, ["a program after --"])):
             error = self.rehearse(USAGE, *words).error
             for text in texts:
                 self.assertIn(text, error)

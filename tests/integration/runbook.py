@@ -415,7 +415,7 @@ def a_process_manager_that_has_stopped(stage: Stage) -> None:
         return text.decode()
 
     what, command = sentence.rsplit(": ", 1)
-    lines = [what + ":", "    " + command, "", "The node's numbers: troupe status --json"]
+    lines = [what + ":", "    " + command, "", "For the node's metrics: troupe status --json"]
     stage.until("a terminal shows it", lambda: on_a_terminal().splitlines() == lines)
     stage.assertIn("store", json.loads(on_a_terminal("--json")))
     stage.obey(sentence)

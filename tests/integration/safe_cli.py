@@ -72,7 +72,7 @@ class Tokens(Case):
         self.assertRegex(out, r"\Atroupe_[0-9a-f]{48}\n\Z")
         token = out.strip()
         self.assertNotIn(token, self.said)
-        self.assertRegex(self.do("whoami", token), r"\Ashop\nrights: +read, command account/\*\n")
+        self.assertRegex(self.do("whoami", token), r"\Ashop\npermissions: +read, command account/\*\n")
         self.do("send account/a Open", token)
         self.assertEqual(json.loads(self.do("events account/a", token))["by"], "shop")
         self.do("status", token, DENIED, '(?s)forbidden: .*"status".*troupe whoami')
@@ -88,16 +88,16 @@ class Tokens(Case):
             self.assertRegex(pathlib.Path(f"/proc/{follower.pid}/limits").read_text(), r"core file size +0 +0 ")
         self.local("token revoke shop", TROUPE_TOKEN=token)
         for follower in followers:
-            self.ends(follower, DENIED, "(?s)revoked.*ask for a new token")
+            self.ends(follower, DENIED, "(?s)revoked.*you need a new token")
         self.assertRegex(self.local("token list"), r"\nshop +revoked +\d{4}-.* read, command account/\*; rate 2000")
 
     def test_mistakes_are_explained_and_show_no_token(self) -> None:
         token = self.node.token("careless", "admin")
         for line, says in [("token add a", "needs --role"), ("token add a --role read --expires 90", "with its unit"),
-                           ("token add a --role read --expires 2001-01-01", "is over"),
+                           ("token add a --role read --expires 2001-01-01", "is in the past"),
                            ("token add a --role read --rate 0.5", "whole number"),
-                           ("--rate 5 token add a --role read", "belongs behind"),
-                           (f"token revoke {token}", "word 3 is a token"), (f"status --token={token}", "is a token"),
+                           ("--rate 5 token add a --role read", "must come after"),
+                           (f"token revoke {token}", "argument 3 is a token"), (f"status --token={token}", "is a token"),
                            ("status --token-file none", "No such file"), ("status --ca sha256:12", "64 hex")]:
             self.do(line, token, USAGE, says)
             self.assertNotIn(token, self.said)
@@ -118,7 +118,7 @@ class Tokens(Case):
         (self.home / ("deep" * 40)).symlink_to(self.node.data)
         for line in ("whoami", "whoami --data " + "deep" * 40):
             self.assertRegex(self.do(line), r"\Alocal\n")
-        self.do("whoami", says="token does not count", TROUPE_TOKEN=self.node.token("idle", "read"))
+        self.do("whoami", says="ignores your token", TROUPE_TOKEN=self.node.token("idle", "read"))
 
     def test_the_trail_is_plain_text_and_can_be_followed(self) -> None:
         token = self.node.token("auditor", "audit")
@@ -187,7 +187,7 @@ class Services(Case):
         line += f" --url tls+tcp://localhost:{self.node.port}"  # The name is looked up before a fork, and after.
         worker = self.start(line, self.node.token("worker", "work *", "feed rough", "command rough", "status"))
         assert worker.stderr
-        self.assertIn("works for node", next(said for said in worker.stderr if re.search("works for|no answer", said)))
+        self.assertIn("works for node", next(said for said in worker.stderr if re.search("works for|no response", said)))
         self.local("""send rough/a Do '{"to": "b"}'""")
         self.assertEqual(json.loads(self.local("events rough/b --follow --limit 1"))["by"], "worker")
         self.node.revoke("worker")

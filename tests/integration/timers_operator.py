@@ -154,7 +154,7 @@ class Operator(unittest.TestCase):
         self.assertEqual((cleared["changed"], cleared.headers["X-Position"]), (1, None))
         self.assertEqual(self.web.post("/v1/timers/clear?entity=alarm/ann&name=remind").status, 404)
         none = self.troupe("timers", "alarm/ann")
-        self.assertEqual((none.out, none.err), ("", "troupe: there are none\n"))
+        self.assertEqual((none.out, none.err), ("", "troupe: no matching items were found\n"))
 
     def test_what_is_due_comes_in_order_over_all_pages(self) -> None:
         for i in range(3):
@@ -165,7 +165,8 @@ class Operator(unittest.TestCase):
                          sorted(("alarm/many-%d" % i, "n%d" % n) for i in range(3) for n in range(700)))
         self.assertEqual(listed, sorted(listed, key=lambda one: one["dueMs"]))
         some = self.troupe("timers", "--limit", "1001")
-        self.assertEqual((len(some.out.splitlines()), some.err), (1002, "troupe: there are more than these\n"))
+        self.assertEqual((len(some.out.splitlines()), some.err),
+                         (1002, "troupe: the list was cut off at --limit; more items exist\n"))
         first = self.web.get("/v1/timers?due=3h&limit=30")
         second = self.web.get("/v1/timers?due=3h&after=" + first["next"])
         self.assertEqual(first["timers"] + second["timers"], listed[:130])
@@ -296,7 +297,7 @@ class Operator(unittest.TestCase):
                 ([*add, "daily 25:00", "account/a", "Open"], "25"), ([*add, "every 1h", "account/a", "Opn"], "Opn"),
                 ([*add, "every 1h", "account/a", "Deposit", '{"amout": 1}'], "amout"),
                 ([*add, "every 1h", "account/a", "Open", "--missed", "twice"], "twice"),
-                (["schedule", "next", "x", "--limit", "101"], "100 at most, found 101")]:
+                (["schedule", "next", "x", "--limit", "101"], "at most 100, but is 101")]:
             self.assertRegex(self.troupe(*words, code=USAGE).err, said)
         new = {"name": "x", "rule": "every 1h", "entity": "account/a", "command": "Open"}
         for method, path, body, field in [

@@ -66,7 +66,7 @@ class Worker:
         if self.process.returncode is None:
             self.process.terminate()
             self.test.assertEqual(self.process.wait(60), 0, self.log())
-        self.test.assertNotRegex(self.log(), "Sanitizer|runtime error|it starts again|is killed")
+        self.test.assertNotRegex(self.log(), "Sanitizer|runtime error|restarting it|killing it")
 
 
 class Case(unittest.TestCase):
@@ -177,7 +177,7 @@ class Aggregates(Case):
                             (rough + ["--memory", "1T"], '--memory: expected bytes such as 256M, found "1T"'),
                             (rough + ["--patience", "0.05"], "at least 0.1"), (rough + ["--name", ""], "--name"),
                             (rough + ["--url", "ws://127.0.0.1:%d/" % node.port], "needs tcp, tls+tcp or ipc"),
-                            (rough, "does not take this worker")]:
+                            (rough, "rejects this worker")]:
             result = run_troupe("work", *words, url=node.url)
             self.assertEqual(result.code, USAGE, result.err)
             self.assertIn(said, result.err)
@@ -215,7 +215,7 @@ class Faults(Case):
     def test_a_function_that_does_not_return_is_ended(self) -> None:
         worker = Worker(self, self.open().url, "--patience", "0.4")
         self.assertEqual(self.do("a", how="loop").code, INTERNAL)
-        worker.says("ran out of --patience in decide of rough/a, Do")
+        worker.says("exceeded --turn-timeout in decide of rough/a, Do")
         self.assertEqual(self.do("a").seq, 1)
 
     def test_a_stored_event_quarantines_its_entity_only(self) -> None:

@@ -108,7 +108,8 @@ static enum tr_exit audit_read_from(const struct tr_options *options, uint64_t *
 	if (rt_duration_parse(rt_bytes_str(options->from), &rt_duration_long_ms, &ms, &info) !=
 		RT_OK) {
 		return TR_FAIL(TR_USAGE,
-			"--from: %s; or a date such as 2027-01-31, an entry's number, or end",
+			"--from: %s; it also accepts a date such as 2027-01-31, an entry's number, "
+			"or end",
 			info.text);
 	}
 	const uint64_t now_ms = rt_clock_wall_ms();

@@ -83,8 +83,8 @@ static enum tr_exit endpoint_data(struct tr_options *options)
 	}
 	tr_terminal_error("--data: %s/" PR_LOCAL_SOCKET ": %s; %s", dir, strerror(error),
 		error == EACCES ? "run this as the user that trouped runs as"
-				: "a node has that socket while it runs with TLS or --tokens "
-				  "required, others take --url");
+				: "only a node that runs with TLS or --tokens required has this "
+				  "socket; call other nodes with --url");
 	return error == EACCES ? TR_DENIED : TR_UNAVAILABLE;
 }
 
@@ -96,8 +96,9 @@ static const char *endpoint_default_url(void)
 	}
 	if (endpoint_own_socket(DEFAULT_DATA) == 0) {
 		if (endpoint.has_token) {
-			tr_terminal_error("without TROUPE_URL this calls " DEFAULT_DATA
-					  "/" PR_LOCAL_SOCKET ", where the token does not count");
+			tr_terminal_error("TROUPE_URL is not set, so troupe calls the local "
+					  "socket " DEFAULT_DATA "/" PR_LOCAL_SOCKET
+					  ", which ignores your token");
 		}
 		return endpoint.own;
 	}
@@ -162,7 +163,7 @@ static enum tr_exit endpoint_resolve_apart(const struct tr_options *options, str
 		_exit(0);
 	}
 	if (pid < 0) {
-		perror("troupe: fork");
+		perror("troupe: cannot start a process to check the node's certificate");
 	}
 	while (pid > 0 && waitpid(pid, NULL, 0) < 0 && errno == EINTR) {
 	}
@@ -246,13 +247,14 @@ bool tr_endpoint_needs_auth(const char *url)
 const char *tr_endpoint_advice(int code)
 {
 	if (code == TROUPE_FORBIDDEN) {
-		return "troupe whoami shows what this token may; troupe token add makes one that "
-		       "may more";
+		return "troupe whoami shows this token's permissions; troupe token add creates a "
+		       "token with more";
 	}
-	return endpoint.has_token ? "ask for a new token: troupe token list shows what became of "
-				    "this one, troupe token add makes another"
-				  : "set TROUPE_TOKEN or --token-file. On a node's machine, troupe "
-				    "token add NAME --role ROLE --data DIR makes one";
+	return endpoint.has_token
+		       ? "you need a new token: troupe token list shows whether this token expired "
+			 "or was revoked, and troupe token add creates another"
+		       : "set TROUPE_TOKEN or --token-file. On a node's machine, troupe token add "
+			 "NAME --role ROLE --data DIR creates a token";
 }
 
 const char *tr_endpoint_peer_url(const char *url, const char *named, char out[PR_URL_MAX])

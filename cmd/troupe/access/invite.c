@@ -29,12 +29,14 @@ static enum tr_exit invite_ask_authority(
 					       fingerprint, &info) != RT_OK ||
 					      rt_tls_clean(rt_bytes_str(cmd_text_of(json, "pem")),
 						      out_pem, &info) != RT_OK)) {
-		code = TR_FAIL(TR_UNAVAILABLE, "the node has named no authority: %s", info.text);
+		code = TR_FAIL(
+			TR_UNAVAILABLE, "the node returned no valid CA certificate: %s", info.text);
 	}
 	if (answer.code == TROUPE_REFUSED || answer.code == TROUPE_NOT_FOUND ||
 		answer.code == TROUPE_BAD_REQUEST) {
-		tr_terminal_error("that takes nodes with TLS: start them with --tls auto. An open "
-				  "cluster is joined with trouped --join URL alone");
+		tr_terminal_error(
+			"this command needs nodes with TLS: start them with --tls auto. A cluster "
+			"without TLS needs no invitation: join it with trouped --join URL");
 	}
 	json_decref(json);
 	troupe_answer_free(&answer);
@@ -91,8 +93,8 @@ static enum tr_exit invite_issue(const struct tr_options *options, uint32_t node
 		printf("trouped --join %s --invite %s.%s\n", urls, token,
 			strchr(fingerprint, ':') + 1);
 		fflush(stdout);
-		tr_terminal_error("run this on the new machine before %s. It is good for %u "
-				  "node%s; troupe token revoke %s ends it",
+		tr_terminal_error("run this on the new machine before %s. The invitation is valid "
+				  "for %u node%s; troupe token revoke %s cancels it",
 			tr_date_format(expires_ms, time), nodes, nodes == 1 ? "" : "s", name);
 	}
 	return code;
@@ -113,7 +115,8 @@ enum tr_exit tr_cluster_invite(const struct tr_options *options)
 		return TR_USAGE;
 	}
 	if (options->token.expires != NULL && lasts_ms == 0) {
-		return TR_FAIL(TR_USAGE, "--expires: an invitation has an end");
+		return TR_FAIL(TR_USAGE,
+			"--expires: an invitation must expire; give a duration such as 1h");
 	}
 	enum tr_exit code = invite_ask_authority(options, &pem, fingerprint);
 	code = code == TR_DONE ? invite_find_nodes(options, &urls) : code;

@@ -62,7 +62,8 @@ rt_err tr_known_find(struct tr_known *known, const char *url, struct rt_errinfo 
 		const char *typed = known_rest_after(line, known_address(url));
 		if (rt_text_encoding(rt_bytes_str(line)) != RT_TEXT_NOT_UTF16) {
 			known->line = number;
-			err = rt_errinfo_set(info, RT_E_INVAL, "it was saved as UTF-16, not UTF-8");
+			err = rt_errinfo_set(info, RT_E_INVAL,
+				"the file must be UTF-8, but was saved as UTF-16");
 		} else if (typed != NULL) {
 			known->line = number;
 			err = rt_tls_fingerprint_parse(typed, known->fingerprint, info);

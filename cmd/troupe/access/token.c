@@ -32,7 +32,8 @@ static enum tr_exit token_ask(
 		tr_terminal_error("%s", answer.error);
 	} else if (call->kind == TROUPE_COMMAND &&
 		   (answer.code == TROUPE_UNKNOWN || answer.code == TROUPE_TIMEOUT)) {
-		tr_terminal_error("it may or may not have been done; see troupe token list");
+		tr_terminal_error(
+			"the change may or may not have been applied; see troupe token list");
 	}
 	troupe_answer_free(&answer);
 	return code;
@@ -85,7 +86,7 @@ bool tr_token_read_count(const char *flag, const char *text, uint32_t *out)
 	}
 	if (err == RT_OK && (rest.size > 0 || number < 1 || number > UINT32_MAX ||
 				    number != (double)(uint32_t)number)) {
-		err = rt_scan_expected("a whole number from 1", rt_bytes_str(text), &info);
+		err = rt_scan_expected("a whole number of at least 1", rt_bytes_str(text), &info);
 	}
 	if (err != RT_OK) {
 		return TR_FAIL(false, "--%s: %s", flag, info.text);
@@ -151,12 +152,13 @@ bool tr_token_read_expiry(const char *text, uint64_t *out_ms)
 	}
 	if (tr_date_parse(text, &at_ms)) {
 		if (at_ms <= now_ms) {
-			return TR_FAIL(false, "--expires: %s is over", text);
+			return TR_FAIL(false, "--expires: %s is in the past", text);
 		}
 		*out_ms = at_ms - now_ms;
 	} else if (rt_duration_parse(rt_bytes_str(text), &rt_duration_long_ms, out_ms, &info) !=
 		   RT_OK) {
-		return TR_FAIL(false, "--expires: %s; or a date such as 2027-01-31", info.text);
+		return TR_FAIL(false, "--expires: %s; it also accepts a date such as 2027-01-31",
+			info.text);
 	}
 	return true;
 }
@@ -187,12 +189,13 @@ static bool token_put_fields(const struct tr_options *options, struct pr_buffer 
 	uint32_t limits[3] = {0};
 	uint64_t lasts_ms = 0;
 	if (options->bench.settings.count > 0) {
-		return TR_FAIL(false, "--%s belongs behind the words token add",
+		return TR_FAIL(false, "--%s must come after the words token add",
 			options->bench.settings.at[0].name);
 	}
 	if (options->token.roles.count + options->token.permissions.count == 0) {
-		return TR_FAIL(false, "token add needs --role (read, write, operate, admin) or "
-				      "--may RIGHT; troupe help token add names the rights");
+		return TR_FAIL(false,
+			"token add needs --role (read, write, operate, admin) or --allow "
+			"PERMISSION; troupe help token add lists the permissions");
 	}
 	for (size_t i = 0; i < 3; i++) {
 		if (given[i] != NULL && !tr_token_read_count(flags[i], given[i], &limits[i])) {
@@ -223,7 +226,7 @@ static void token_explain(const struct tr_options *options, const json_t *token)
 	tr_escape_printf(&text, "troupe: token %s (", cmd_text_of(token, "name"));
 	token_add_permissions(json_object_get(token, "rights"), &text);
 	pr_buffer_printf(&text,
-		"), expires %s. It is shown only this once. Where it is used:\n"
+		"), expires %s. The token is shown only once. To use it:\n"
 		"  export TROUPE_TOKEN=<the token> TROUPE_URL=%s",
 		tr_date_format(cmd_count_of(token, "expires_ms"), time),
 		named                                ? urls.data
@@ -247,7 +250,8 @@ enum tr_exit tr_token_add(const struct tr_options *options)
 			? tr_token_issue(options, options->words[0], fields.data, token, &reply)
 			: TR_USAGE;
 	if (code == TR_DONE && (puts(token) < 0 || fflush(stdout) != 0)) {
-		perror("troupe: the token was made, but is lost: revoke it. Standard output");
+		perror("troupe: the token was created but could not be printed, so revoke it. "
+		       "Standard output");
 		code = TR_UNAVAILABLE;
 	} else if (code == TR_DONE) {
 		token_explain(options, reply);
@@ -265,7 +269,7 @@ enum tr_exit tr_token_revoke(const struct tr_options *options)
 	pr_buffer_str(&json, "}");
 	enum tr_exit code = token_call(options, TROUPE_COMMAND, "Revoke", &json, &reply);
 	if (code == TR_DONE) {
-		tr_terminal_error("%s is revoked", options->words[0]);
+		tr_terminal_error("token %s is revoked", options->words[0]);
 	}
 	json_decref(reply);
 	return code;
@@ -336,7 +340,7 @@ enum tr_exit tr_token_list(const struct tr_options *options)
 	}
 	if (code == TR_DONE && !options->json) {
 		printf("%-*s  %-7s  %-20s  %-20s  %s\n", width, "NAME", "STATE", "EXPIRES",
-			"LAST USE", "RIGHTS AND LIMITS");
+			"LAST USE", "PERMISSIONS AND LIMITS");
 	}
 	for (size_t i = 0; i < json_array_size(tokens); i++) {
 		if (options->json) {
@@ -358,19 +362,18 @@ static void token_add_caller(const json_t *caller, struct pr_buffer *out)
 	const json_t *permissions = json_object_get(caller, "rights"),
 		     *may = json_object_get(caller, "may");
 	if (name[0] == '\0') {
-		pr_buffer_str(
-			out, "nobody: this node asks for no token, and lets you do everything");
+		pr_buffer_str(out, "nobody: this node requires no token, and allows every call");
 		return;
 	}
 	tr_escape_add(out, rt_bytes_str(name));
-	pr_buffer_str(out, "\nrights:  ");
+	pr_buffer_str(out, "\npermissions: ");
 	token_add_permissions(permissions, out);
 	if (!json_equal(permissions, may)) {
-		pr_buffer_str(out, "\nthat is: ");
+		pr_buffer_str(out, "\nexpanded to: ");
 		token_add_permissions(may, out);
 	}
 	pr_buffer_printf(
-		out, "\nexpires: %s", tr_date_format(cmd_count_of(caller, "expiresMs"), time));
+		out, "\nexpires:     %s", tr_date_format(cmd_count_of(caller, "expiresMs"), time));
 }
 
 enum tr_exit tr_whoami(const struct tr_options *options)
@@ -381,7 +384,7 @@ enum tr_exit tr_whoami(const struct tr_options *options)
 	enum tr_exit code = token_ask(options, &call, &caller);
 	if (code == TR_DONE && cmd_text_of(caller, "name")[0] == '\0' &&
 		cmd_flag_of(caller, "required")) {
-		tr_client_denied(TROUPE_UNAUTHENTICATED, "this node asks for a token");
+		tr_client_denied(TROUPE_UNAUTHENTICATED, "this node requires a token");
 		code = TR_DENIED;
 	}
 	if (code == TR_DONE && options->json) {

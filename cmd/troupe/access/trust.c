@@ -142,7 +142,8 @@ static enum tr_exit trust_give_up(const struct trust_visit *visit, const char *u
 {
 	tr_terminal_error("%s%s%s: %s", visit->permanent ? "" : "no node answered: ",
 		visit->url != NULL ? visit->url : urls, visit->permanent ? PR_NOT_TRUSTED : "",
-		visit->url != NULL ? visit->why : "no word within --timeout");
+		visit->url != NULL ? visit->why
+				   : "no response to the TLS handshake within --timeout");
 	return visit->permanent ? TR_DENIED : TR_UNAVAILABLE;
 }
 
@@ -161,7 +162,7 @@ static bool trust_ask_person(FILE *terminal, const struct trust_visit *visit)
 {
 	char line[256], pasted[RT_TLS_FINGERPRINT];
 	fprintf(stderr,
-		"%s is not known yet. Its authority is \"%s\", with the fingerprint\n  %s\n"
+		"%s is not known yet. Its CA is \"%s\", with the fingerprint\n  %s\n"
 		"Compare it with what trouped printed, or troupe cluster authority on a node's "
 		"machine.\nTrust it (yes, no, or paste the fingerprint)? ",
 		visit->url, visit->signer.subject, visit->signer.fingerprint);
@@ -170,7 +171,8 @@ static bool trust_ask_person(FILE *terminal, const struct trust_visit *visit)
 	}
 	if (rt_tls_fingerprint_parse(line, pasted, NULL) == RT_OK) {
 		bool same = strcmp(pasted, visit->signer.fingerprint) == 0;
-		fputs(same ? "" : "troupe: that is another fingerprint\n", stderr);
+		fputs(same ? "" : "troupe: the pasted fingerprint does not match the node's CA\n",
+			stderr);
 		return same;
 	}
 	const struct rt_bytes word = rt_text_trim(rt_bytes_str(line));
@@ -191,7 +193,7 @@ static enum tr_exit trust_first_use(const struct tr_options *options, struct tru
 	bool agreed = trust_ask_person(terminal, visit);
 	(void)fclose(terminal);
 	if (!agreed) {
-		return TR_FAIL(TR_DENIED, "not trusted; nothing was sent");
+		return TR_FAIL(TR_DENIED, "the node's CA is not trusted; nothing was sent");
 	}
 	/* Anybody can present a CA certificate. Only this handshake proves that the CA has signed
 	 * the node's. */
@@ -204,7 +206,9 @@ static enum tr_exit trust_first_use(const struct tr_options *options, struct tru
 		return trust_give_up(visit, options->url);
 	}
 	if (tr_known_add(known, url, trust->fingerprint, &info) != RT_OK) {
-		tr_terminal_error("the answer cannot be remembered: %s", info.text);
+		tr_terminal_error(
+			"cannot save the accepted CA, so troupe will ask again next time: %s",
+			info.text);
 	}
 	return TR_DONE;
 }
@@ -212,10 +216,10 @@ static enum tr_exit trust_first_use(const struct tr_options *options, struct tru
 static enum tr_exit trust_warn(const struct trust_visit *visit, const struct tr_known *known)
 {
 	fprintf(stderr,
-		"troupe: WARNING: THE AUTHORITY AT %s HAS CHANGED. Nothing was sent.\n"
+		"troupe: WARNING: THE CERTIFICATE AUTHORITY AT %s HAS CHANGED. Nothing was sent.\n"
 		"  known:  %s\n  now:    %s\n"
-		"Somebody may stand between you and the node. If the cluster was made anew, remove "
-		"line %u of\n%s.\n",
+		"This may be a man-in-the-middle attack. If the cluster was recreated, remove line "
+		"%u of\n%s.\n",
 		visit->url, known->fingerprint,
 		visit->signer.fingerprint[0] != '\0' ? visit->signer.fingerprint : "not shown",
 		known->line, known->path);

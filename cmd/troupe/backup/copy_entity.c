@@ -56,9 +56,8 @@ static enum tr_exit copying_send_alone(struct copying *copying, const struct tro
 	struct troupe_answer answer;
 	enum tr_exit code = tr_client_call(copying->options, copying->client, call, &answer);
 	if (answer.code == TROUPE_CONFLICT) {
-		tr_terminal_error(
-			"%s has %" PRIu64 " events, and from number %" PRId64
-			" on they are not those of this copy; name a new entity with --as",
+		tr_terminal_error("%s has %" PRIu64 " events, and from event %" PRId64
+				  " on they differ from the backup; name a new entity with --as",
 			copying_target(copying), answer.seq, call->expected + 1);
 	}
 	troupe_answer_free(&answer);
@@ -90,8 +89,8 @@ static void copying_add(
 	size_t size = ps_record_size(head, events);
 	if (size > PR_PAYLOAD_MAX) {
 		copying->err = rt_errinfo_set(&copying->info, RT_E_INVAL,
-			"event %" PRIu64 " of %s takes %zu bytes, and a copy %u at most: restore "
-					 "with --data instead",
+			"event %" PRIu64 " of %s has %zu bytes, but --only can copy at most %u: "
+			"restore with --data instead",
 			head->first_seq, copying->options->backup.only, size, PR_PAYLOAD_MAX);
 	}
 	if (copying->err != RT_OK || copying->code != TR_DONE || copying->client == NULL) {
@@ -211,8 +210,9 @@ static enum tr_exit copying_run(struct copying *copying, struct ps_backup *backu
 		return TR_USAGE;
 	}
 	if (strcmp(source.type, copying->target.type) != 0) {
-		return TR_FAIL(TR_USAGE, "--as: a copy is of the same type, %s, found \"%s\"",
-			source.type, options->backup.as);
+		return TR_FAIL(TR_USAGE,
+			"--as must name an entity of the same type, %s, but is \"%s\"", source.type,
+			options->backup.as);
 	}
 	snprintf(pid, sizeof(pid), "%s|%s", source.type, source.id);
 	copying->pid = rt_bytes_str(pid);

@@ -73,9 +73,9 @@ static enum tr_exit backup_job_ask(
 	struct backup_job *job, const struct troupe_call *call, struct troupe_answer *out)
 {
 	if (troupe_client_call(job->client, call, out) == TROUPE_NOT_FOUND) {
-		return TR_FAIL(
-			TR_UNAVAILABLE, "a node is of a release without backups: upgrade all nodes "
-					"first, or copy the folder of a stopped one");
+		return TR_FAIL(TR_UNAVAILABLE,
+			"a node's version does not support backups: upgrade all nodes first, or "
+			"copy the data directory of a stopped node");
 	}
 	return tr_client_report(job->options, job->client, call, out);
 }
@@ -111,8 +111,8 @@ static enum tr_exit backup_job_ask_end(struct backup_job *job, uint32_t log)
 	backup_job_hear_end(job, log, &answer);
 	troupe_answer_free(&answer);
 	if (code == TR_DONE && !job->asked[log].known) {
-		return TR_FAIL(
-			TR_USAGE, "the nodes at %s are not of one cluster", job->options->url);
+		return TR_FAIL(TR_USAGE, "the nodes at %s belong to different clusters",
+			job->options->url);
 	}
 	return code;
 }
@@ -207,8 +207,8 @@ static enum tr_exit backup_job_other_future(
 	const struct backup_job *job, uint32_t log, uint64_t offset)
 {
 	return TR_FAIL(TR_USAGE,
-		"%s has another history than this cluster, whose data was put back from a copy: "
-		"they differ at %u:%" PRIu64 ". Back up to a new folder or file",
+		"%s has a different history than this cluster, whose data was replaced by an older "
+		"copy: they differ at %u:%" PRIu64 ". Back up to a new directory or file",
 		job->backup->path, log, offset);
 }
 
@@ -327,8 +327,9 @@ static enum tr_exit backup_job_run(struct backup_job *job)
 	if (backup->part_count > 0 && (strcmp(backup->cluster, job->cluster) != 0 ||
 					      backup->log_count != job->shards + 1)) {
 		return TR_FAIL(TR_USAGE,
-			"%s is of cluster %s, and this is %s. Back up to a new folder or file: a "
-			"cluster that was restored or recovered is another one",
+			"%s belongs to cluster %s, but this is cluster %s. Back up to a new "
+			"directory or file; a restored or recovered cluster counts as a new "
+			"cluster",
 			backup->path, backup->cluster, job->cluster);
 	}
 	code = backup_job_ask_end(job, job->shards);

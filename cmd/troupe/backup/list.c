@@ -86,7 +86,7 @@ static void list_say_unfinished(const struct ps_backup *backup)
 {
 	if (backup->unfinished) {
 		tr_terminal_error(
-			"backup %u is not finished, and does not count", backup->part_count + 1);
+			"backup %u is not finished, and is ignored", backup->part_count + 1);
 	}
 }
 
@@ -139,7 +139,9 @@ enum tr_exit tr_backup_verify(const struct tr_options *options)
 	ps_backup_close(backup);
 	enum tr_exit code = tr_backup_end(err, &info);
 	if (err == RT_E_CORRUPT && sound > 0) {
-		tr_terminal_error("those before it are sound: restore takes --backup %u", sound);
+		tr_terminal_error(
+			"the earlier backups are intact; to use them, restore with --backup %u",
+			sound);
 	}
 	return code;
 }

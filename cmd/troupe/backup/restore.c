@@ -152,12 +152,12 @@ static rt_err restoring_run(struct restoring *restoring)
 	}
 	rt_err err = RT_OK;
 	if (flock(lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-		err = rt_errinfo_set(
-			info, RT_E_FENCED, "%s: another restore is writing there", restoring->dir);
+		err = rt_errinfo_set(info, RT_E_FENCED, "another restore is already writing to %s",
+			restoring->dir);
 	} else if (!sh_node_is_blank(restoring->dir)) {
 		err = rt_errinfo_set(info, RT_E_EXISTS,
-			"%s has the data of a node, which a restore never replaces: move it aside, "
-			"or name a new folder",
+			"%s already has the data of a node, which a restore never replaces: move "
+			"it aside, or name a new directory",
 			restoring->dir);
 	} else if ((err = restoring_clear(restoring, info)) == RT_OK) {
 		err = restoring_make(restoring);
@@ -188,12 +188,13 @@ static void restoring_print(const struct tr_options *options, const struct resto
 			cut->point->time_ms != 0 ? time : "that position");
 		if (cut->causes > 0) {
 			pr_buffer_printf(&line,
-				"\n%" PRIu64 " of them are later: others rest on them",
+				"\n%" PRIu64 " of them are newer, and are included because other "
+				"records depend on them",
 				cut->causes);
 		}
 		pr_buffer_printf(&line,
 			"\nIt is node 1 of the new cluster %s. Start trouped with this --data; "
-			"further nodes join with empty folders.",
+			"further nodes join with empty directories.",
 			restoring->recovered.cluster);
 	}
 	(void)tr_print_line(&line);
@@ -208,8 +209,9 @@ static void restore_check_owner(const char *dir)
 	struct stat status;
 	for (size_t i = 0; i < 2 && geteuid() == 0; i++) {
 		if (stat(dirs[i], &status) == 0 && status.st_uid != 0) {
-			tr_terminal_error("the data belongs to root. If the node runs as the owner "
-					  "of the folder around it: chown -R %u:%u '%s'",
+			tr_terminal_error(
+				"the restored data belongs to root. If the node runs as the owner "
+				"of the enclosing directory, run: chown -R %u:%u '%s'",
 				(unsigned)status.st_uid, (unsigned)status.st_gid, dir);
 			break;
 		}
@@ -265,15 +267,15 @@ static rt_err restore_open(const struct tr_options *options, const char *path,
 		number > 0 && number < UINT32_MAX ? (uint32_t)number : UINT32_MAX, out_backup,
 		info));
 	if (number > (*out_backup)->part_count) {
-		return rt_errinfo_set(info, RT_E_INVAL, "--backup: %s has 1 to %u, found %" PRIu64,
-			path, (*out_backup)->part_count, number);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--backup: %s has the backups 1 to %u, found %" PRIu64, path,
+			(*out_backup)->part_count, number);
 	}
 	RT_TRY(tr_point_read(*out_backup, options->backup.at, out_point, info));
 	if (whole && out_point->seq != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"--at: a number like %" PRIu64
-			" is an event of the entity of --only; a time is written "
-			"2026-11-29T12:00:00Z, or in Unix milliseconds",
+			"--at: %" PRIu64 " is a sequence number, which needs --only; write a time "
+			"as 2026-11-29T12:00:00Z, or in Unix milliseconds",
 			out_point->seq);
 	}
 	return RT_OK;

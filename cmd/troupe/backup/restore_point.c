@@ -30,8 +30,9 @@ rt_err tr_stored_decode(struct tr_stored *stored, struct rt_errinfo *info)
 	return ps_record_decode(stored->bytes, &stored->record) == RT_OK
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_CORRUPT,
-				 "%u:%" PRIu64 " of the backup is no record", stored->shard,
-				 stored->offset);
+				 "the backup is damaged: the record at %u:%" PRIu64
+				 " cannot be decoded",
+				 stored->shard, stored->offset);
 }
 
 static rt_err point_check_mark(
@@ -44,8 +45,8 @@ static rt_err point_check_mark(
 	}
 	if (stored->offset == point->least[shard] && term->mark != point->marks[shard]) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"--at: the position is of another history than this backup: they differ at "
-			"%u:%" PRIu64,
+			"--at: the position belongs to a different history than this backup: they "
+			"differ at %u:%" PRIu64,
 			shard, stored->offset);
 	}
 	return RT_OK;
@@ -119,7 +120,8 @@ static rt_err point_check_not_empty(
 	rt_instant_print(point->time_ms, wanted);
 	rt_instant_print(begin_ms, begin);
 	return rt_errinfo_set(info, RT_E_INVAL,
-		"%s is before the first event, of %s: nothing would be restored; check the date",
+		"%s is before the first event, which is from %s: nothing would be restored; check "
+		"the date",
 		wanted, begin);
 }
 
@@ -132,8 +134,9 @@ static rt_err point_read_time(
 		rt_instant_print(time_ms, wanted);
 		rt_instant_print(end_ms, end);
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s is after backup %u of %s; take a new one, or leave out --at", wanted,
-			backup->part_count, end);
+			"%s is after backup %u, which was taken at %s; take a new backup, or leave "
+			"out --at",
+			wanted, backup->part_count, end);
 	}
 	point_set_time(backup, time_ms, out);
 	return point_check_not_empty(backup, out, info);
@@ -208,8 +211,8 @@ static rt_err point_parse(
 		return point_read_places(backup, &places, out, info);
 	}
 	return rt_errinfo_set(info, RT_E_INVAL,
-		"expected a time with its zone like 2026-11-29T12:00:00Z, SHARD:OFFSET or a feed's "
-		"position of these %u shards, found \"%.60s\"",
+		"expected a time with its zone like 2026-11-29T12:00:00Z, SHARD:OFFSET or a feed "
+		"position with %u shards, found \"%.60s\"",
 		shards, text);
 }
 

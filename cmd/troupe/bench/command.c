@@ -30,11 +30,13 @@ static enum tr_exit bench_compare(const struct tr_options *options)
 	struct rt_errinfo info = {0};
 	if (strcmp(options->words[0], "compare") != 0) {
 		return TR_FAIL(TR_USAGE,
-			"bench: unexpected word \"%.60s\"; it takes --plan FILE, or compare A B",
+			"bench: unexpected argument \"%.60s\"; it takes --plan FILE, or compare A "
+			"B",
 			options->words[0]);
 	}
 	if (options->word_count != 3 || options->bench.settings.count > 0) {
-		return TR_FAIL(TR_USAGE, "bench compare takes two files of results, and no load");
+		return TR_FAIL(
+			TR_USAGE, "bench compare takes two files of results, and no load options");
 	}
 	json_t *a = NULL, *b = NULL;
 	bool read = tr_compare_read(options->words[1], &a, &info) == RT_OK &&
@@ -52,8 +54,8 @@ static void bench_warn(const struct tr_options *options, const struct tr_result 
 {
 	const struct tr_counters *all = &result->all;
 	if (all->dropped > 0) {
-		tr_terminal_error("%" PRIu64 " calls were dropped, over %g s behind the schedule; "
-					     "the latencies lack them",
+		tr_terminal_error("%" PRIu64 " calls were dropped because they were over %g s "
+				  "behind schedule; the latencies do not include them",
 			all->dropped, (double)options->timeout_ms / 1000);
 	}
 	if (all->codes[TROUPE_OK] == 0 && all->codes[TROUPE_REFUSED] > 0) {
@@ -84,10 +86,10 @@ static void bench_print(const struct tr_options *options, const struct tr_plan *
 enum tr_exit tr_bench(const struct tr_options *options)
 {
 	if (options->json && options->bench.table) {
-		return TR_FAIL(TR_USAGE, "--json or --table, not both");
+		return TR_FAIL(TR_USAGE, "give --json or --table, not both");
 	}
 	if (options->type != NULL) {
-		return TR_FAIL(TR_USAGE, "--type belongs behind the word bench");
+		return TR_FAIL(TR_USAGE, "--type must come after the word bench");
 	}
 	if (options->word_count > 0) {
 		return bench_compare(options);

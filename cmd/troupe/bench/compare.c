@@ -83,8 +83,9 @@ static rt_err compare_take_all(struct rt_bytes all, json_t *results, struct rt_e
 			return rt_errinfo_wrap(info, RT_E_INVAL, "line %zu", line);
 		}
 	}
-	return json_array_size(results) > 0 ? RT_OK
-					    : rt_errinfo_set(info, RT_E_INVAL, "it has no result");
+	return json_array_size(results) > 0
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_INVAL, "the file has no result of troupe bench");
 }
 
 rt_err tr_compare_parse(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
@@ -114,7 +115,8 @@ rt_err tr_compare_read(const char *path, json_t **out, struct rt_errinfo *info)
 	char *text = RT_MUST(malloc(FILE_MAX + 1));
 	size_t size = fread(text, 1, FILE_MAX + 1, file);
 	rt_err err = ferror(file)      ? rt_errinfo_set(info, RT_E_IO, "%m")
-		     : size > FILE_MAX ? rt_errinfo_set(info, RT_E_INVAL, "over %u bytes", FILE_MAX)
+		     : size > FILE_MAX ? rt_errinfo_set(info, RT_E_INVAL,
+						 "the file is larger than %u bytes", FILE_MAX)
 				       : tr_compare_parse(rt_bytes_of(text, size), out, info);
 	fclose(file);
 	free(text);
@@ -284,7 +286,9 @@ void tr_compare_table(const json_t *comparison, struct pr_buffer *out)
 	json_int_t a = json_integer_value(json_array_get(runs, 0));
 	json_int_t b = json_integer_value(json_array_get(runs, 1));
 	pr_buffer_printf(out, "\nmedians of %lld and %lld runs%s\n", a, b,
-		a < CLEAR_RUNS || b < CLEAR_RUNS ? "; three of each tell a change from noise" : "");
+		a < CLEAR_RUNS || b < CLEAR_RUNS
+			? "; at least three of each are needed to tell a change from noise"
+			: "");
 	for (size_t i = 0; i < json_array_size(differs); i++) {
 		pr_buffer_printf(out, "%s%s%s", i == 0 ? "the loads differ in: " : ", ",
 			json_string_value(json_array_get(differs, i)),

@@ -29,7 +29,8 @@ static rt_err keys_read_more(struct rt_bytes *text, struct tr_keys *out, struct 
 	}
 	RT_TRY(keys_read_share(text, &out->hot_entities, info));
 	if (!rt_scan_word(text, ":")) {
-		return rt_scan_expected("shares of entities and of calls: 10%:90%", all, info);
+		return rt_scan_expected(
+			"the shares of entities and of calls, such as 10%:90%", all, info);
 	}
 	return keys_read_share(text, &out->hot_calls, info);
 }

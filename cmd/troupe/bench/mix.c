@@ -45,8 +45,8 @@ static rt_err mix_take_name(
 		return rt_scan_expected("[WEIGHT] [TYPE/]NAME [JSON]", *text, info);
 	}
 	if (size >= capacity) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "a name of %zu bytes, at most %zu", size, capacity - 1);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"a name has %zu bytes, but at most %zu are allowed", size, capacity - 1);
 	}
 	*(char *)mempcpy(out, text->data, size) = '\0';
 	*text = rt_scan_advance(*text, size);
@@ -57,7 +57,8 @@ rt_err tr_operations_add(struct tr_operations *operations, enum troupe_kind kind
 	struct rt_bytes text, struct rt_errinfo *info)
 {
 	if (operations->count == TR_OPERATIONS_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "at most %u operations", TR_OPERATIONS_MAX);
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "at most %u operations are allowed", TR_OPERATIONS_MAX);
 	}
 	struct tr_operation *operation = &operations->at[operations->count++];
 	*operation = (struct tr_operation){.kind = kind, .json = true};
@@ -69,10 +70,10 @@ rt_err tr_operations_add(struct tr_operations *operations, enum troupe_kind kind
 	}
 	RT_TRY(mix_take_name(&text, operation->name, sizeof(operation->name), info));
 	if (text.size > 2 && text.data[0] == '\'' && text.data[text.size - 1] == '\'') {
-		text = rt_bytes_of(text.data + 1, text.size - 2); /* as behind troupe send */
+		text = rt_bytes_of(text.data + 1, text.size - 2); /* quoted as for troupe send */
 	}
 	if (text.size > 0 && text.data[0] != '{') {
-		return rt_scan_expected("a JSON object behind the name", text, info);
+		return rt_scan_expected("a JSON object after the name", text, info);
 	}
 	return tr_template_read(text, &operation->payload, info);
 }
@@ -132,10 +133,13 @@ rt_err tr_mix_prepare(struct tr_mix *mix, uint32_t entities, struct rt_errinfo *
 	}
 	pr_buffer_json_string(&mix->escaped_prefix, rt_bytes_str(mix->prefix));
 	if (mix->escaped_prefix.failed || mix->escaped_prefix.size - 2 > PR_ID_MAX) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "--prefix: over %u bytes as JSON text", PR_ID_MAX);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--prefix must have at most %u bytes when escaped for JSON", PR_ID_MAX);
 	}
-	return mix->weights > 0 ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "all weights are 0");
+	return mix->weights > 0 ? RT_OK
+				: rt_errinfo_set(info, RT_E_INVAL,
+					  "all weights are 0; at least one --command or --query "
+					  "needs a weight above 0");
 }
 
 static uint32_t mix_choose(const struct tr_mix *mix, struct rt_random *random)

@@ -7,7 +7,7 @@
 
 rt_err tr_number_expect_end(struct rt_bytes text, struct rt_errinfo *info)
 {
-	return text.size == 0 ? RT_OK : rt_scan_expected("nothing more", text, info);
+	return text.size == 0 ? RT_OK : rt_scan_expected("the end of the value", text, info);
 }
 
 static int number_at(struct rt_bytes text, size_t at)
@@ -70,7 +70,7 @@ rt_err tr_number_parse(struct rt_bytes *text, double *out, struct rt_errinfo *in
 	} else if (whole > 0 && whole <= 3 && size == whole + 4 && all.data[whole] == '.' &&
 		   all.data[0] != '0') {
 		return rt_scan_expected(
-			"thousands without a point, or other than three decimals", all, info);
+			"an unambiguous number (write 2500 or 2.5, not 2.500)", all, info);
 	}
 	for (; power > 0; power--) {
 		*out *= 10;

@@ -70,7 +70,7 @@ static rt_err plan_whole(
 	if (rest.size > 0 || fabs(number - round(number)) > 1e-6 || number < (double)least ||
 		number > (double)most) {
 		char what[80];
-		snprintf(what, sizeof(what), "a whole number, %.0f to %.0f", (double)least,
+		snprintf(what, sizeof(what), "a whole number from %.0f to %.0f", (double)least,
 			(double)most);
 		return rt_scan_expected(what, text, info);
 	}
@@ -127,7 +127,7 @@ static rt_err plan_stages(struct draft *draft, struct rt_bytes text, struct rt_e
 		double level = 0;
 		if (draft->stages.count == TR_STAGES_MAX) {
 			return rt_errinfo_set(
-				info, RT_E_INVAL, "at most %u of them", TR_STAGES_MAX);
+				info, RT_E_INVAL, "at most %u stages are allowed", TR_STAGES_MAX);
 		}
 		const uint8_t *colon = memchr(stage.data, ':', stage.size);
 		if (colon == NULL) {
@@ -158,11 +158,13 @@ static rt_err plan_either(
 static rt_err plan_text(struct rt_bytes text, char *out, size_t capacity, struct rt_errinfo *info)
 {
 	if (text.size >= capacity) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "%zu bytes, at most %zu", text.size, capacity - 1);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the value has %zu bytes, but at most %zu are allowed", text.size,
+			capacity - 1);
 	}
 	*(char *)mempcpy(out, text.data, text.size) = '\0';
-	return pr_utf8_valid(text) ? RT_OK : rt_errinfo_set(info, RT_E_INVAL, "it is not UTF-8");
+	return pr_utf8_valid(text) ? RT_OK
+				   : rt_errinfo_set(info, RT_E_INVAL, "the value is not UTF-8");
 }
 
 /* Operations among the options stand for those of the file, not beside them. */
@@ -179,7 +181,9 @@ static rt_err plan_operation(
 		operations, setting == SET_QUERY ? TROUPE_QUERY : TROUPE_COMMAND, text, info));
 	return !setup || operations->at[operations->count - 1].weight == 1
 		       ? RT_OK
-		       : rt_scan_expected("no weight: it goes to each entity once", text, info);
+		       : rt_scan_expected(
+				 "no weight, since a set-up call is sent to each entity once", text,
+				 info);
 }
 
 static rt_err plan_value(
@@ -243,7 +247,7 @@ static rt_err plan_find(const char *name, enum setting *out, struct rt_errinfo *
 		}
 	}
 	const char *near = cmd_suggest(plain, names);
-	return rt_errinfo_set(info, RT_E_INVAL, "a plan has no \"%.40s\"%s%s%s", name,
+	return rt_errinfo_set(info, RT_E_INVAL, "a plan has no setting \"%.40s\"%s%s%s", name,
 		near != NULL ? "; did you mean " : "", near != NULL ? near : "",
 		near != NULL ? "?" : "");
 }
@@ -317,7 +321,7 @@ static rt_err plan_read_file(struct draft *draft, const char *path, struct rt_er
 			return RT_OK;
 		}
 	}
-	return rt_errinfo_set(info, RT_E_INVAL, "%s: it sets nothing", path);
+	return rt_errinfo_set(info, RT_E_INVAL, "%s: the plan file has no settings", path);
 }
 
 static rt_err plan_read(
@@ -328,7 +332,7 @@ static rt_err plan_read(
 			continue;
 		}
 		if (draft->source == FROM_FILE) {
-			return rt_errinfo_set(info, RT_E_INVAL, "--plan: one file at most");
+			return rt_errinfo_set(info, RT_E_INVAL, "--plan may be given only once");
 		}
 		RT_TRY(plan_read_file(draft, settings->at[i].value, info));
 	}
@@ -352,7 +356,7 @@ static rt_err plan_lay_stages(struct draft *draft, struct rt_errinfo *info)
 	bool staged = draft->given[SET_STAGES] > draft->given[SET_SECONDS];
 	if (draft->given[SET_STAGES] != FROM_NOWHERE &&
 		draft->given[SET_STAGES] == draft->given[SET_SECONDS]) {
-		return rt_errinfo_set(info, RT_E_INVAL, "--seconds or --stages, not both");
+		return rt_errinfo_set(info, RT_E_INVAL, "give --seconds or --stages, not both");
 	}
 	plan->open = draft->given[SET_RATE] != FROM_NOWHERE || draft->stages_of_rates;
 	double level = plan->open ? draft->rate : (double)draft->callers;
@@ -375,14 +379,14 @@ static rt_err plan_lay_stages(struct draft *draft, struct rt_errinfo *info)
 		most = fmax(most, level);
 	}
 	if (area == 0) {
-		return rt_errinfo_set(info, RT_E_INVAL, "no load: %s",
-			staged ? "no stage has both a time and a level above 0"
-			       : "it takes a --rate above 0");
+		return rt_errinfo_set(info, RT_E_INVAL, "the test has no load: %s",
+			staged ? "no stage has both a duration and a level above 0"
+			       : "--rate must be above 0");
 	}
 	if (!plan->open && most > CALLERS_MAX) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"--stages: %.0f callers, at most %u; a rate is written %.0f/s", most,
-			CALLERS_MAX, most);
+			"--stages: %.0f callers exceed the limit of %u; for a rate, write %.0f/s",
+			most, CALLERS_MAX, most);
 	}
 	plan->callers = plan->open ? (uint32_t)draft->callers : (uint32_t)ceil(most);
 	return RT_OK;
@@ -397,7 +401,8 @@ static rt_err plan_resolve(struct draft *draft, struct rt_errinfo *info)
 	}
 	if (plan->mix.load.count > 0 && draft->given[SET_PAYLOAD] != FROM_NOWHERE) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"--payload is of the built-in deposits; a command has {{text LENGTH}}");
+			"--payload applies only to the built-in deposits; in a --command, use "
+			"{{text LENGTH}}");
 	}
 	if (plan->mix.load.count == 0 && strcmp(plan->mix.type, "account") != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL, "--type needs a --command or a --query");

@@ -203,7 +203,8 @@ static void run_send(struct caller *caller)
 		&drawn.call, run_answered, caller);
 	free(large);
 	if (code != TROUPE_OK) {
-		const struct troupe_answer own = {.code = code, .error = "it was not sent"};
+		const struct troupe_answer own = {.code = code,
+			.error = "the client library rejected the call without sending it"};
 		pthread_mutex_lock(&run->lock);
 		run_end(run, caller, &own, run_now(run));
 		pthread_mutex_unlock(&run->lock);
@@ -347,8 +348,8 @@ static void run_set_up(struct run *run)
 	run->setup = true;
 	for (uint32_t i = 0; i < mix->setup.count && !run->stop && !run->result->interrupted; i++) {
 		if (mix->setup.at[i].json) {
-			tr_terminal_error(
-				"%s to %" PRIu64 " entities", mix->setup.at[i].name, entities);
+			tr_terminal_error("set-up: sending %s to %" PRIu64 " entities",
+				mix->setup.at[i].name, entities);
 		} else {
 			tr_terminal_error("opening %" PRIu64 " accounts", entities);
 		}

@@ -179,7 +179,8 @@ static rt_err template_placeholder(
 		out->count += text.data[i] == '|' ? 1 : 0;
 	}
 	if (out->count > CHOICES_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%zu choices, at most %u",
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"a placeholder has %zu choices, but at most %u are allowed",
 			(size_t)out->count, CHOICES_MAX);
 	}
 	if (out->count > 1 || template_is_named(text, out)) {
@@ -200,7 +201,8 @@ static rt_err template_placeholder(
 	if (good && text.size == 0) {
 		return RT_OK;
 	}
-	return rt_scan_expected("in {{ }} id, key, other, n, uuid, LEAST..MOST, text LENGTH or A|B",
+	return rt_scan_expected(
+		"a placeholder in {{ }}: id, key, other, n, uuid, LEAST..MOST, text LENGTH or A|B",
 		out->text, info);
 }
 
@@ -229,7 +231,7 @@ static rt_err template_take(struct rt_bytes *text, struct tr_piece *out, struct 
 	if (size == 0) {
 		const uint8_t *close = memmem(text->data, text->size, "}}", 2);
 		if (close == NULL) {
-			return rt_scan_expected("}} behind a placeholder", *text, info);
+			return rt_scan_expected("}} after a placeholder", *text, info);
 		}
 		size = (size_t)(close - text->data);
 		RT_TRY(template_placeholder(
@@ -271,7 +273,7 @@ static rt_err template_check(
 			char what[sizeof(error.text) + 16];
 			snprintf(what, sizeof(what), "JSON (%s)",
 				template_names_blank(error.text)
-					? "with plain blanks, not no-break ones"
+					? "with plain spaces, not no-break spaces"
 					: error.text);
 			return rt_scan_expected(
 				what, rt_bytes_of(buffer, (size_t)(at - buffer)), info);
@@ -287,14 +289,15 @@ rt_err tr_template_read(struct rt_bytes text, struct tr_template *out, struct rt
 		.text = text, .pieces = RT_MUST(calloc(PIECES_MAX, sizeof(*out->pieces)))};
 	for (; text.size > 0; out->count++) {
 		if (out->count == PIECES_MAX) {
-			return rt_errinfo_set(
-				info, RT_E_INVAL, "at most %u placeholders", PIECES_MAX / 2 - 1);
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"at most %u placeholders are allowed", PIECES_MAX / 2 - 1);
 		}
 		RT_TRY(template_take(&text, &out->pieces[out->count], info));
 		out->size_max += template_size_max(&out->pieces[out->count]);
 	}
 	if (out->size_max > PR_PAYLOAD_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "up to %zu bytes, while a call takes %u",
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the filled payload can reach %zu bytes, but a call may have at most %u",
 			out->size_max, PR_PAYLOAD_MAX);
 	}
 	char *buffer = RT_MUST(malloc(out->size_max + 1));

@@ -111,8 +111,8 @@ static enum tr_exit see_drain(const struct tr_options *options, struct troupe_cl
 		if (*out_left) {
 			tr_terminal_error("%s has left", name.text);
 		} else if (!tr_member_is(member, "draining")) {
-			code = TR_FAIL(TR_REFUSED, "%s drains no longer; it is %s", name.text,
-				member->state);
+			code = TR_FAIL(TR_REFUSED, "%s is no longer draining; its state is %s",
+				name.text, member->state);
 		} else if (member->replicas != *replicas) {
 			tr_terminal_error(
 				"%s: %" PRIu64 " replicas left", name.text, member->replicas);
@@ -145,7 +145,8 @@ enum tr_exit tr_cluster_drain(const struct tr_options *options)
 	uint64_t node = 0;
 	char json[96];
 	if (options->cluster.cancel && options->wait) {
-		return TR_FAIL(TR_USAGE, "--cancel ends at once; there is nothing to --wait for");
+		return TR_FAIL(TR_USAGE,
+			"--cancel takes effect at once, so it cannot be combined with --wait");
 	}
 	enum tr_exit code = admin_fetch_node(options, &node);
 	if (code == TR_DONE) {
@@ -169,9 +170,9 @@ enum tr_exit tr_cluster_move(const struct tr_options *options)
 	}
 	const struct tr_group *group = tr_topology_shard(&topology, options->words[0], &info);
 	uint64_t node = 0;
-	code = group != NULL ? admin_find_node(&topology, options->words[1], &node)
-			     : TR_FAIL(TR_USAGE, "%s", info.text);
-	if (code == TR_DONE) {
+	if (group == NULL) {
+		code = TR_FAIL(TR_USAGE, "%s", info.text);
+	} else if ((code = admin_find_node(&topology, options->words[1], &node)) == TR_DONE) {
 		snprintf(json, sizeof(json), "{\"shard\":%" PRIu32 ",\"node\":%" PRIu64 "}",
 			group->shard, node);
 	}

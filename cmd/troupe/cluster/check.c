@@ -168,7 +168,7 @@ static void check_report(struct check *check, const struct tr_group *group)
 			&line, "shard %-5s  %-7s", group->name, equal ? "equal" : "DIFFERS");
 		check_add_replicas(check, group, equal, &line);
 		if (missing != 0) {
-			pr_buffer_printf(&line, "; nothing on %" PRIu64, missing);
+			pr_buffer_printf(&line, "; no replica on node %" PRIu64, missing);
 		}
 	}
 	tr_print_line(&line);
@@ -178,7 +178,8 @@ static enum tr_exit check_compare(struct check *check)
 {
 	ask_all(check);
 	if (!ask_again(check)) {
-		return TR_FAIL(TR_UNAVAILABLE, "nothing was compared");
+		return TR_FAIL(TR_UNAVAILABLE,
+			"no replicas were compared, because a node did not return its hashes");
 	}
 	for (size_t i = 0; i < check->topology.group_count; i++) {
 		if (check->topology.groups[i].shard < check->topology.group_count) {

@@ -53,7 +53,7 @@ static void child_become(const char *const *argv, int out, pid_t parent)
 		_exit(EXIT_NO_PROGRAM);
 	}
 	execvp(argv[0], (char *const *)(uintptr_t)argv);
-	static const char why[] = "cannot be run\n";
+	static const char why[] = "the program cannot be run; check its path and permissions\n";
 	if (write(STDERR_FILENO, why, sizeof(why) - 1) < 0) {
 		_exit(EXIT_NO_PROGRAM);
 	}
@@ -70,10 +70,11 @@ rt_err tr_child_start(struct tr_child *child, const char *const *argv, struct rt
 		child->log = fopen(child->log_path, "ae");
 	}
 	if (child->log == NULL) {
-		return rt_errinfo_set(info, RT_E_IO, "%s: %m", child->log_path);
+		return rt_errinfo_set(info, RT_E_IO, "cannot open the log %s: %m", child->log_path);
 	}
 	if (pipe2(ends, O_CLOEXEC) != 0 || fcntl(ends[0], F_SETFL, O_NONBLOCK) != 0) {
-		return rt_errinfo_set(info, RT_E_IO, "%s: no pipe: %m", child->name);
+		return rt_errinfo_set(info, RT_E_IO,
+			"cannot create a pipe for the output of %s: %m", child->name);
 	}
 	pid_t parent = getpid();
 	pid_t pid = fork();

@@ -36,8 +36,8 @@ static rt_err read_one(
 	const char *hash = json_string_value(json_object_get(object, "hash"));
 	if (shard < 0 || (size_t)shard >= hashes->count || first < 0 || upto < 0 || hash == NULL ||
 		strlen(hash) > TR_HASH_MAX) {
-		return rt_errinfo_set(info, RT_E_PROTO, "a hash of node %" PRIu64 " cannot be read",
-			hashes->node);
+		return rt_errinfo_set(info, RT_E_PROTO,
+			"node %" PRIu64 " returned a malformed replica hash", hashes->node);
 	}
 	struct tr_hash *out = &hashes->of[shard];
 	if (again && !out->asked) {
@@ -70,7 +70,7 @@ rt_err tr_hashes_read(struct tr_hashes *hashes, struct rt_bytes json, struct rt_
 	rt_err err = RT_OK;
 	if (!json_is_array(shards)) {
 		err = rt_errinfo_set(info, RT_E_PROTO,
-			"the hashes of node %" PRIu64 " cannot be read", hashes->node);
+			"node %" PRIu64 " returned no list of replica hashes", hashes->node);
 	}
 	bool again = err == RT_OK && forget_asked(hashes);
 	for (size_t i = 0; err == RT_OK && i < json_array_size(shards); i++) {

@@ -88,14 +88,15 @@ static rt_err ports_find_pair(struct tr_ports *all, size_t index, struct rt_erri
 			return RT_OK;
 		}
 	}
-	return rt_errinfo_set(info, RT_E_FULL, "no free ports");
+	return rt_errinfo_set(info, RT_E_FULL, "cannot find two free ports for a node");
 }
 
 static rt_err take_from(uint64_t base, size_t count, struct tr_ports *all, struct rt_errinfo *info)
 {
 	if (base + 2 * count > 65536) {
-		return rt_errinfo_set(
-			info, RT_E_FULL, "no %zu ports from %u on", 2 * count, (unsigned)base);
+		return rt_errinfo_set(info, RT_E_FULL,
+			"the nodes need %zu ports, but from --base-port %u they would exceed 65535",
+			2 * count, (unsigned)base);
 	}
 	for (size_t i = 0; i < count; i++) {
 		uint16_t port = (uint16_t)(base + 2 * i);

@@ -149,7 +149,8 @@ static bool quorum_group_survives(const struct tr_quorum_evidence *evidence,
 			}
 		}
 		if (all < 3 && which == MEMBERS_VOTERS) {
-			pr_buffer_str(reason, "; a group needs three replicas to spare one");
+			pr_buffer_str(reason,
+				"; a group needs three replicas to keep its majority without one");
 		}
 		return false;
 	}
@@ -162,7 +163,7 @@ bool tr_quorum_survives(
 	const struct tr_topology *topology = evidence->later;
 	size_t failed = 0;
 	if (topology->group_count != topology->shards + 1 || topology->member_count == 0) {
-		pr_buffer_str(reasons, "  the coordinator does not know all groups yet\n");
+		pr_buffer_str(reasons, "  the coordinator does not know all groups (shards) yet\n");
 		return false;
 	}
 	for (size_t g = 0; g < topology->group_count; g++) {

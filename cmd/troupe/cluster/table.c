@@ -242,9 +242,9 @@ static void add_summary(const struct tr_topology *topology, struct pr_buffer *ou
 		cluster_table_count_groups(topology, GROUP_LAGGING) > 0 ? "; replicas are behind"
 									: "");
 	add_those(topology, "without a leader", GROUP_NO_LEADER, out);
-	add_those(topology, "short of replicas", GROUP_UNDER_REPLICATED, out);
+	add_those(topology, "under-replicated", GROUP_UNDER_REPLICATED, out);
 	add_those(topology, "moving", GROUP_MOVING, out);
-	add_those(topology, "led by another", GROUP_OTHER_LEADER, out);
+	add_those(topology, "unpreferred leader", GROUP_OTHER_LEADER, out);
 	add_those(topology, "a replica behind", GROUP_LAGGING, out);
 	add_members_behind(topology, out);
 }
@@ -321,8 +321,8 @@ static void add_groups(const struct tr_topology *topology, struct pr_buffer *out
 		pr_buffer_str(out, "  ");
 		add_pending(group, out);
 	}
-	pr_buffer_str(out,
-		"replicas: 2*: without a vote yet; 2!: not reachable; 2-40: 40 records behind\n");
+	pr_buffer_str(out, "replicas: 2*: learner, without a vote yet; 2!: not reachable; 2-40: 40 "
+			   "records behind\n");
 }
 
 static void add_features(const struct tr_topology *topology, struct pr_buffer *out)

@@ -10,10 +10,11 @@
 
 /* ---- reading ---- */
 
-static rt_err not_as_expected(const char *what, const char *why, struct rt_errinfo *info)
+static rt_err not_as_expected(const char *what, const char *field, struct rt_errinfo *info)
 {
-	return rt_errinfo_set(
-		info, RT_E_PROTO, "the status of the cluster cannot be read: %s: %s", what, why);
+	return rt_errinfo_set(info, RT_E_PROTO,
+		"the status of the cluster cannot be read: %s has no valid field \"%s\"", what,
+		field);
 }
 
 /* A required member of a JSON object, and where to store it. Exactly one of the three pointers is
@@ -108,9 +109,10 @@ static rt_err read_view(struct tr_topology *topology, struct rt_errinfo *info)
 		{0}};
 	const json_t *nodes = json_object_get(topology->root, "nodes");
 	const json_t *groups = json_object_get(topology->root, "groups");
-	RT_TRY(read_fields(topology->root, fields, "cluster", info));
+	RT_TRY(read_fields(topology->root, fields, "the cluster", info));
 	if (!json_is_array(nodes) || !json_is_array(groups)) {
-		return not_as_expected("cluster", json_is_array(nodes) ? "groups" : "nodes", info);
+		return not_as_expected(
+			"the cluster", json_is_array(nodes) ? "groups" : "nodes", info);
 	}
 	topology->member_count = json_array_size(nodes);
 	topology->group_count = json_array_size(groups);
@@ -130,8 +132,12 @@ rt_err tr_topology_read(struct rt_bytes json, struct tr_topology *out, struct rt
 	json_error_t error;
 	*out = (struct tr_topology){.root = json_loadb((const char *)json.data, json.size,
 					    JSON_REJECT_DUPLICATES, &error)};
-	rt_err err = out->root != NULL ? read_view(out, info)
-				       : not_as_expected("no JSON", error.text, info);
+	rt_err err =
+		out->root != NULL
+			? read_view(out, info)
+			: rt_errinfo_set(info, RT_E_PROTO,
+				  "the status of the cluster cannot be read: it is not JSON: %s",
+				  error.text);
 	if (err != RT_OK) {
 		tr_topology_done(out);
 	}

@@ -89,7 +89,7 @@ static rt_err name_node(
 	int log = snprintf(
 		out->child.log_path, sizeof(out->child.log_path), "%s/%s.log", up->dir, name);
 	if (data >= (int)sizeof(out->data) || log >= (int)sizeof(out->child.log_path)) {
-		return rt_errinfo_set(info, RT_E_INVAL, "--dir: too long");
+		return rt_errinfo_set(info, RT_E_INVAL, "--dir: the path is too long");
 	}
 	memcpy(out->child.name, name, sizeof(name));
 	out->old = is_filled(out->data);
@@ -101,8 +101,8 @@ static void warn_of_others(const struct up *up)
 	char path[600];
 	snprintf(path, sizeof(path), "%s/n%zu", up->dir, up->count + 1);
 	if (is_filled(path)) {
-		tr_terminal_error("%s was a node of this cluster, too, and stays down; shards that "
-				  "need it do not serve",
+		tr_terminal_error("%s holds another node of this cluster, which is not started; "
+				  "shards that need it for a majority will be unavailable",
 			path);
 	}
 }
@@ -129,7 +129,7 @@ static rt_err up_prepare(struct up *up, struct rt_errinfo *info)
 {
 	tr_child_find_trouped(up->options->up.trouped, up->trouped, sizeof(up->trouped));
 	if (mkdir(up->dir, 0777) != 0 && errno != EEXIST) {
-		return rt_errinfo_set(info, RT_E_IO, "%s: %m", up->dir);
+		return rt_errinfo_set(info, RT_E_IO, "cannot create %s: %m", up->dir);
 	}
 	for (size_t i = 0; i < up->count; i++) {
 		RT_TRY(name_node(up, (uint8_t)(i + 1), &up->nodes[i], info));
@@ -156,8 +156,8 @@ static void say_ended(const struct up *up, const struct up_node *node)
 	char ending[64];
 	tr_child_describe_exit(child, ending, sizeof(ending));
 	if (up->stops == 0) {
-		tr_terminal_error("%s %s; %s has more%s%s", child->name, ending, child->log_path,
-			child->last[0] != '\0' ? ": " : "", child->last);
+		tr_terminal_error("%s %s; see %s%s%s", child->name, ending, child->log_path,
+			child->last[0] != '\0' ? "; last line: " : "", child->last);
 	} else if (child->status != 0) {
 		tr_terminal_error("%s %s", child->name, ending);
 	}
@@ -312,8 +312,8 @@ static void say_progress(
 		led += group->leader != 0 && group->leader == group->preferred ? 1 : 0;
 	}
 	snprintf(text, capacity,
-		"%zu of %zu nodes are reachable; of %zu groups %zu have all replicas, %zu are led "
-		"by who should",
+		"%zu of %zu nodes are reachable; of %zu groups %zu have all replicas, %zu have "
+		"their preferred leader",
 		reachable, nodes, topology->group_count, placed, led);
 }
 
@@ -329,7 +329,7 @@ static bool up_look(struct troupe_client *client, size_t nodes, struct tr_topolo
 	bool even = false;
 	tr_topology_done(topology);
 	if (troupe_client_call(client, &call, &answer) != TROUPE_OK) {
-		snprintf(text, capacity, "no status: %s",
+		snprintf(text, capacity, "cannot fetch the cluster's status yet: %s",
 			answer.error[0] != '\0' ? answer.error : troupe_code_name(answer.code));
 	} else if (tr_topology_read(tr_payload(&answer), topology, &info) != RT_OK) {
 		snprintf(text, capacity, "%.200s", info.text);
@@ -483,7 +483,7 @@ static bool check_rest(const struct tr_options *options)
 {
 	static const char *const ours[] = {"--data", "--rpc", "--cluster", "--name", "--join"};
 	if (options->up.rest_count > ARGS_MAX - 20) {
-		return TR_FAIL(false, "too many options for trouped");
+		return TR_FAIL(false, "too many options for trouped after --");
 	}
 	for (uint64_t i = 0; i < options->up.rest_count; i++) {
 		for (size_t j = 0; j < sizeof(ours) / sizeof(ours[0]); j++) {
@@ -491,7 +491,10 @@ static bool check_rest(const struct tr_options *options)
 			const char *word = options->up.rest[i];
 			if (strncmp(word, ours[j], size) == 0 &&
 				(word[size] == '\0' || word[size] == '=')) {
-				return TR_FAIL(false, "cluster up sets %s itself", ours[j]);
+				return TR_FAIL(false,
+					"cluster up sets %s itself for each node; remove it after "
+					"--",
+					ours[j]);
 			}
 		}
 	}
@@ -503,7 +506,7 @@ enum tr_exit tr_cluster_up(const struct tr_options *options)
 	struct rt_errinfo info = {0};
 	uint64_t count = 0;
 	if (!cmd_text_number(options->words[0], &count) || count == 0 || count > TR_NODES_MAX) {
-		return TR_FAIL(TR_USAGE, "expected how many nodes, 1 to %u, found \"%s\"",
+		return TR_FAIL(TR_USAGE, "expected a number of nodes from 1 to %u, found \"%s\"",
 			TR_NODES_MAX, options->words[0]);
 	}
 	if (!check_rest(options)) {

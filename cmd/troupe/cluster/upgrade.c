@@ -32,7 +32,8 @@ static enum tr_exit upgrade_cluster(
 	}
 	uint64_t level = cmd_count_of(features, "supported");
 	if (cmd_count_of(features, "level") >= level) {
-		return TR_FAIL(TR_DONE, "all features of the coordinator's version are on");
+		return TR_FAIL(TR_DONE,
+			"nothing to upgrade: all features of the coordinator's version are on");
 	}
 	for (size_t i = 0; i < json_array_size(holding); i++) {
 		upgrade_explain_node(topology, json_integer_value(json_array_get(holding, i)));
@@ -45,7 +46,8 @@ static enum tr_exit upgrade_cluster(
 	enum tr_exit code =
 		tr_send_command(options, "cluster", "cluster", "Upgrade", rt_bytes_str(json));
 	if (code == TR_DONE) {
-		tr_terminal_error("all features are on; older versions are refused from now on");
+		tr_terminal_error(
+			"all features are on; nodes of older versions are rejected from now on");
 	}
 	return code;
 }

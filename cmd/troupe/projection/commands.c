@@ -52,7 +52,7 @@ static rt_err add_counts(const struct tr_options *options, struct rt_bytes json,
 	json_t *counts = json_loadb((const char *)json.data, json.size, 0, NULL);
 	if (!json_is_object(counts)) {
 		json_decref(counts);
-		return rt_errinfo_set(info, RT_E_PROTO, "the answer cannot be read");
+		return rt_errinfo_set(info, RT_E_PROTO, "the node's response is not a JSON object");
 	}
 	json_object_foreach(counts, name, value)
 	{

@@ -33,7 +33,7 @@ struct waiting {
 static void cli_rebuild_on_leave(int number)
 {
 	static const char text[] =
-		"\ntroupe: the rebuild goes on; troupe projection list shows how far it is\n";
+		"\ntroupe: the rebuild continues; troupe projection list shows its progress\n";
 	(void)number;
 	if (write(STDERR_FILENO, text, sizeof(text) - 1) < 0) {
 		_Exit(TR_UNAVAILABLE);
@@ -81,7 +81,8 @@ static enum tr_exit cli_rebuild_ended(
 		tr_terminal_clear_progress();
 	}
 	if (model->rebuild.failed) {
-		return TR_FAIL(TR_REFUSED, "%s: the rebuild ended: %s", name, model->rebuild.last);
+		return TR_FAIL(TR_REFUSED, "%s: the rebuild ended with an error: %s", name,
+			model->rebuild.last);
 	}
 	if (!cli_rebuild_is_live(waiting, model)) {
 		return TR_FAIL(TR_REFUSED, "%s: the rebuild was aborted", name);
@@ -135,7 +136,8 @@ static enum tr_exit wait_for_it(struct waiting *waiting)
 			code = cli_rebuild_see(waiting, &models.items[0]);
 			tr_model_list_done(&models);
 		} else {
-			tr_terminal_error("the rebuild goes on without us");
+			tr_terminal_error("stopped waiting, but the rebuild continues; see troupe "
+					  "projection list");
 		}
 	}
 	return code;

@@ -44,8 +44,8 @@ bool tr_projection_parse_event(const char *word, json_t *args)
 		    offset > 0;
 	if (!good) {
 		return TR_FAIL(false,
-			"expected SHARD:OFFSET or SHARD:OFFSET:INDEX as \"parked\" shows them, "
-			"found \"%s\"",
+			"expected SHARD:OFFSET or SHARD:OFFSET:INDEX as troupe projection parked "
+			"prints it, found \"%s\"",
 			word);
 	}
 	json_object_set_new(args, "shard", json_integer(shard));

@@ -72,7 +72,7 @@ rt_err tr_model_list_read(struct rt_bytes json, struct tr_model_list *out, struc
 	if (!one && !json_is_array(list)) {
 		tr_model_list_done(out);
 		return rt_errinfo_set(
-			info, RT_E_PROTO, "how projections stand cannot be read from the answer");
+			info, RT_E_PROTO, "the node's response is not a status of projections");
 	}
 	size_t count = one ? 1 : json_array_size(list);
 	out->items = RT_MUST(calloc(count + 1, sizeof(*out->items)));

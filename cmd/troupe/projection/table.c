@@ -148,7 +148,7 @@ void tr_projection_table(const struct tr_model_list *models, struct pr_buffer *o
 {
 	int name = (int)strlen("PROJECTION"), state = (int)strlen("running");
 	if (models->count == 0) {
-		pr_buffer_str(out, "no projections run there\n");
+		pr_buffer_str(out, "no projections are running\n");
 		return;
 	}
 	for (size_t i = 0; i < models->count; i++) {
@@ -172,7 +172,7 @@ static void projection_table_add_size(const char *what, uint64_t bytes, struct p
 static void projection_table_add_own(const struct tr_model_status *model, struct pr_buffer *out)
 {
 	pr_buffer_printf(out,
-		"  rate        %s events/s; %s since the process began\n"
+		"  rate        %s events/s; %s since the node started\n"
 		"  parked      %s\n"
 		"  generation  %" PRIu64 "\n"
 		"  shards      %" PRIu64 " of %" PRIu64 ", instance %s of %" PRIu64 "\n",
@@ -205,7 +205,7 @@ void tr_owners_add(const json_t *owners, const char *label, struct pr_buffer *ou
 			pr_buffer_printf(
 				out, ", %" PRIu64 " shard%s\n", shards, shards == 1 ? "" : "s");
 		} else {
-			pr_buffer_str(out, ", stands by\n");
+			pr_buffer_str(out, ", standby\n");
 		}
 	}
 }
@@ -262,7 +262,8 @@ rt_err tr_parked_table(struct rt_bytes json, struct pr_buffer *out, struct rt_er
 	const json_t *list = json_object_get(root, "parked");
 	if (!json_is_array(list)) {
 		json_decref(root);
-		return rt_errinfo_set(info, RT_E_PROTO, "the answer is no list of parked events");
+		return rt_errinfo_set(
+			info, RT_E_PROTO, "the node's response is not a list of parked events");
 	}
 	size_t shown = json_array_size(list);
 	for (size_t i = 0; i < shown; i++) {

@@ -45,12 +45,12 @@ static bool rehearse_check_options(struct tr_rehearsal *rehearsal, struct sample
 	} else if ((options->up.rest_count > 0) == (options->work.modules.count > 0) ||
 		   options->word_count > 0) {
 		tr_rehearsal_fail(rehearsal, TR_USAGE,
-			"rehearse needs either a program behind --, as in troupe rehearse -- "
-			"python app.py, or --module FILE.so");
+			"rehearse needs either a program after --, as in troupe rehearse -- python "
+			"app.py, or --module FILE.so");
 	} else if (options->rehearse.backup != NULL &&
 		   (options->url != NULL || options->endpoint.data != NULL)) {
 		tr_rehearsal_fail(rehearsal, TR_USAGE,
-			"--backup and %s name a source each; give one",
+			"--backup and %s both name a source of events; give only one of them",
 			options->url != NULL ? "--url" : "--data");
 	}
 	return rehearsal->failure == TR_DONE;
@@ -99,7 +99,8 @@ static bool rehearse_make_directory(struct tr_rehearsal *rehearsal, char *out, s
 		snprintf(out, capacity, "/tmp/troupe-rehearsal-XXXXXX");
 	}
 	if (mkdtemp(out) == NULL) {
-		tr_rehearsal_fail(rehearsal, TR_UNAVAILABLE, "cannot make %s: %m", out);
+		tr_rehearsal_fail(rehearsal, TR_UNAVAILABLE,
+			"cannot create the temporary directory %s: %m", out);
 		out[0] = '\0';
 	}
 	return out[0] != '\0';
@@ -230,9 +231,10 @@ static void rehearse_report_other_types(struct tr_rehearsal *rehearsal)
 			rehearse_count(rehearsal, name, NULL) > 0) {
 			const bool lost = rehearse_has_lost(rehearsal, name);
 			tr_report_type(&rehearsal->report, lost, name, "%s",
-				lost ? "it has stored events, and the program no longer serves it"
-				     : "it has stored events, but is not rehearsed: the program "
-				       "does not serve it");
+				lost ? "the type has stored events, and the program no longer "
+				       "serves it"
+				     : "the type has stored events, but is not rehearsed: the "
+				       "program does not serve it");
 		}
 	}
 }
@@ -279,7 +281,8 @@ static bool rehearse_plan(
 		return false;
 	}
 	if (count == 0) {
-		tr_report_type(&rehearsal->report, false, plan->name, "it has no stored events");
+		tr_report_type(
+			&rehearsal->report, false, plan->name, "the type has no stored events");
 		return false;
 	}
 	rehearse_choose_reference(rehearsal, plan);
@@ -320,8 +323,8 @@ static void rehearse_types(struct tr_rehearsal *rehearsal, struct tr_replayer *r
 	}
 	if (program->unserved[0] != '\0') {
 		tr_report_type(&rehearsal->report, false, program->unserved,
-			"it is not rehearsed: the program has several workers, and only the first "
-			"that connects gets turns");
+			"the type is not rehearsed: the program has several workers, and only the "
+			"first that connects is rehearsed");
 	}
 	tr_report_summary(&rehearsal->report,
 		rehearsal->failure == TR_DONE && !rehearsal->incomplete, rehearsal->unlisted);

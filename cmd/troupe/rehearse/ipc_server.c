@@ -25,7 +25,7 @@ rt_err tr_ipc_server_open(struct tr_ipc_server *server, const char *path, struct
 	}
 	server->listener = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	if (server->listener < 0) {
-		return rt_errinfo_set(info, RT_E_IO, "cannot make a socket: %m");
+		return rt_errinfo_set(info, RT_E_IO, "cannot create a socket for the program: %m");
 	}
 	if (bind(server->listener, (struct sockaddr *)&address, sizeof(address)) != 0 ||
 		listen(server->listener, TR_PEERS_MAX) != 0) {

@@ -366,8 +366,8 @@ void tr_replay_take_state(struct tr_replay *replay)
 		replayer->rehearsal->incomplete = true;
 		replayer->told_not_compared = true;
 		tr_report_type(&replayer->rehearsal->report, false, replayer->plan.name,
-			"the cluster gives no state of %s/%s, so no further entities are compared; "
-			"--against needs no worker there: %s: %.*s",
+			"the cluster did not return the state of %s/%s, so no further entities are "
+			"compared; use --against to compare with the old program instead: %s: %.*s",
 			replayer->plan.name, replay->id, troupe_code_name(code), (int)answer.size,
 			answer.size > 0 ? (const char *)answer.data : "");
 	}
@@ -394,7 +394,7 @@ static void replay_count_crash(struct tr_replayer *replayer)
 {
 	if (++replayer->crashes == CRASHES_MAX) {
 		tr_rehearsal_fail(replayer->rehearsal, TR_UNAVAILABLE,
-			"%u entities have ended or hung a program, so the rehearsal stops here; "
+			"%u entities have crashed or hung a program, so the rehearsal stops here; "
 			"--verbose shows its output",
 			CRASHES_MAX);
 	}

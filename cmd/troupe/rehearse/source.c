@@ -135,7 +135,7 @@ static enum tr_exit source_learn(struct tr_source *source, const struct tr_optio
 	troupe_answer_free(&status);
 	troupe_answer_free(&types);
 	if (code == TR_DONE && (source->shard_count == 0 || source->types == NULL)) {
-		return TR_FAIL(TR_USAGE, "%s holds no shards; name a node with the role write",
+		return TR_FAIL(TR_USAGE, "%s holds no shards; call a node that has the role write",
 			options->url);
 	}
 	for (uint32_t tries = 1;

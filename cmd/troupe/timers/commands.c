@@ -49,14 +49,14 @@ static enum tr_exit timers_list(struct tr_timer_rpc *rpc, enum cmd_timer_kind ki
 		last = page;
 		more = page != NULL && tr_timetable_print(&table, page) && page->more;
 		if (more && page->n_items >= left) {
-			tr_terminal_error("there are more than these");
+			tr_terminal_error("the list was cut off at --limit; more items exist");
 			more = false;
 		}
 		left -= more ? page->n_items : 0;
 	}
 	troupe__timers__listing__free_unpacked(last, NULL);
 	if (code == TR_DONE && !options->json && !table.headed && !rpc->incomplete) {
-		tr_terminal_error("there are none");
+		tr_terminal_error("no matching items were found");
 	}
 	return code;
 }
@@ -110,8 +110,8 @@ static const char *timers_check_clear(const struct tr_options *options)
 	if (options->timers.clear != NULL) {
 		return options->word_count == 0 || selects || options->timers.clear_all ||
 				       options->timers.due != NULL
-			       ? "--clear needs TYPE/ID, and takes no other filter; to end many "
-				 "timers, write --clear-all with --type, --name or --failing"
+			       ? "--clear needs TYPE/ID, and takes no other filter; to cancel many "
+				 "timers, use --clear-all with --type, --name or --failing"
 			       : NULL;
 	}
 	if (!options->timers.clear_all) {
@@ -179,7 +179,7 @@ static bool schedule_read_payload(struct tr_timer_rpc *rpc, const char *word)
 	rpc->fields.payload = RT_MUST(rt_arena_copy(&rpc->words, text.data, text.size));
 	size_t size = strlen(rpc->fields.payload);
 	if (size < text.size) {
-		tr_terminal_error("standard input: not JSON: a NUL at byte %zu", size + 1);
+		tr_terminal_error("standard input is not JSON: it has a NUL at byte %zu", size + 1);
 	}
 	free(buffer);
 	rt_bytes_free(read);
@@ -197,7 +197,7 @@ static enum tr_exit schedule_add(struct tr_timer_rpc *rpc)
 		return TR_USAGE;
 	}
 	if (!tr_timer_rpc_entity(rpc, options->words[2])) {
-		return TR_FAIL(TR_USAGE, "a rule of several words stands in quotes: 'every 15m'");
+		return TR_FAIL(TR_USAGE, "a rule of several words must be in quotes: 'every 15m'");
 	}
 	return schedule_read_payload(rpc, options->words[4]) ? timers_order(rpc, "Add", NULL)
 							     : TR_USAGE;
@@ -222,7 +222,8 @@ static void schedule_print_times(const Troupe__Timers__Item *item, uint64_t now_
 {
 	struct pr_buffer line = {0};
 	if (strcmp(item->state, "paused") == 0) {
-		tr_terminal_error("it is paused; these would be its times");
+		tr_terminal_error(
+			"the schedule is paused; it would fire at these times if resumed");
 	}
 	for (size_t i = 0; i < item->n_next_ms; i++) {
 		tr_timetable_add_time(&line, item->next_ms[i], now_ms);
@@ -239,8 +240,8 @@ static enum tr_exit schedule_next(struct tr_timer_rpc *rpc)
 	struct tr_timetable table = {.kind = CMD_SCHEDULES, .json = true};
 	Troupe__Timers__Listing *answer = NULL;
 	if (options->limit > TIMES_MAX) {
-		return TR_FAIL(TR_USAGE, "--limit: %u at most, found %" PRIu64 "", TIMES_MAX,
-			options->limit);
+		return TR_FAIL(TR_USAGE, "--limit must be at most %u, but is %" PRIu64 "",
+			TIMES_MAX, options->limit);
 	}
 	if (!tr_timer_rpc_word(rpc, "NAME", options->words[0], &rpc->fields.name)) {
 		return TR_USAGE;

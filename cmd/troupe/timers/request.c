@@ -16,7 +16,7 @@ bool tr_timer_rpc_word(struct tr_timer_rpc *rpc, const char *what, const char *t
 	struct rt_bytes bare = rt_text_trim(rt_bytes_str(cmd_text_field(typed)));
 	*out = RT_MUST(rt_arena_copy(&rpc->words, bare.data, bare.size));
 	if (typed != NULL && bare.size == 0) {
-		return TR_FAIL(false, "%s is empty", what);
+		return TR_FAIL(false, "%s is empty, but needs a value", what);
 	}
 	return true;
 }
@@ -34,7 +34,8 @@ static void rpc_say_missed(struct tr_timer_rpc *rpc, const Troupe__Timers__Listi
 		const Troupe__Timers__Missed *missed = listing->missed[i];
 		bool *said = &rpc->missed[missed->shard % TR_SHARDS_MAX];
 		if (!*said) {
-			tr_terminal_error("shard %u is left out: %s", missed->shard, missed->why);
+			tr_terminal_error("shard %u is left out: %s; the result is incomplete",
+				missed->shard, missed->why);
 		}
 		*said = rpc->incomplete = true;
 	}

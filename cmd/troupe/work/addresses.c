@@ -27,7 +27,8 @@ rt_err tr_addresses_init(struct tr_addresses *addresses, const char *urls, struc
 	do {
 		size_t size = strcspn(urls, ",");
 		if (addresses->given == TR_GIVEN_MAX) {
-			return rt_errinfo_set(info, RT_E_INVAL, "more than %u URLs", TR_GIVEN_MAX);
+			return rt_errinfo_set(
+				info, RT_E_INVAL, "at most %u URLs are allowed", TR_GIVEN_MAX);
 		}
 		RT_TRY(addresses_read_url(
 			rt_bytes_of(urls, size), addresses->at[addresses->given].url, info));
@@ -88,7 +89,9 @@ static uint32_t addresses_named(
 			addresses_follow(addresses, node->url, out[count].url, &info) == RT_OK) {
 			out[count++].node = node->node;
 		} else {
-			rt_log(RT_LOG_WARN, "work", "a node is reached by --url only: %s",
+			rt_log(RT_LOG_WARN, "work",
+				"ignoring the address that the cluster reports for a node, so it "
+				"can be reached only through --url: %s",
 				info.text);
 		}
 		troupe__work__node__free_unpacked(node, NULL);

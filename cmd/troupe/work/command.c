@@ -54,8 +54,9 @@ static rt_err work_read_environment(
 					? (uint32_t)given.work.turn_timeout_ms
 					: TURN_TIMEOUT_MS;
 	if (work->turn_timeout_ms < TURN_TIMEOUT_MIN_MS) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%s: at least 0.1 seconds, found %g",
-			options->work.turn_timeout_ms != 0 ? "--patience" : "TROUPE_PATIENCE",
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s must be at least 0.1 seconds, but is %g",
+			options->work.turn_timeout_ms != 0 ? "--turn-timeout" : "TROUPE_PATIENCE",
 			work->turn_timeout_ms / 1000.0);
 	}
 	work->rehearsal = work_variable("TROUPE_REHEARSAL")[0] != '\0';
@@ -160,8 +161,8 @@ static rt_err work_add_process(
 	struct tr_work *work, const struct troupe_process *process, struct rt_errinfo *info)
 {
 	if (work->process_count == TR_PROCESSES_MAX) {
-		return rt_errinfo_set(
-			info, RT_E_FULL, "more than %u process managers", TR_PROCESSES_MAX);
+		return rt_errinfo_set(info, RT_E_FULL,
+			"a worker can run at most %u process managers", TR_PROCESSES_MAX);
 	}
 	if (work->process_count == 0) {
 		RT_TRY(work_know_built_in(work, info));
@@ -169,8 +170,8 @@ static rt_err work_add_process(
 	for (const char *const *type = process->types; *type != NULL; type++) {
 		if (ac_registry_find(work->registry, rt_bytes_str(*type)) == NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"process manager %s reads events of %s: give the --module that has "
-				"it too",
+				"process manager %s reads events of %s: also give the --module "
+				"that defines that aggregate",
 				process->name, *type);
 		}
 	}
@@ -226,7 +227,8 @@ static bool work_start_child(const struct tr_work *work, struct work_child *chil
 		exit(getppid() == work->parent ? child->run(work) : TR_DONE);
 	}
 	if (pid < 0) {
-		rt_log(RT_LOG_ERROR, "work", "no process for the %s: %m", child->runs);
+		rt_log(RT_LOG_ERROR, "work", "cannot start the child process for the %s: %m",
+			child->runs);
 		return false;
 	}
 	child->pid = pid;
@@ -240,7 +242,8 @@ static void work_stop_child(struct work_child *child)
 		for (uint32_t ms = 0; waitpid(child->pid, NULL, WNOHANG) == 0; ms++) {
 			if (ms == STOP_MS) {
 				rt_log(RT_LOG_WARN, "work",
-					"the process of the %s does not end, and is killed",
+					"the child process for the %s did not stop in time; "
+					"killing it",
 					child->runs);
 				(void)kill(child->pid, SIGKILL);
 			}
@@ -263,8 +266,8 @@ static enum tr_exit work_keep_child(struct tr_work *work, struct work_child *chi
 		}
 		if (code != TR_EXIT_RESTART) {
 			rt_log(RT_LOG_ERROR, "work",
-				"the process of the %s ended %s %d; it starts again", child->runs,
-				code < 0 ? "by signal" : "with code",
+				"the child process for the %s ended %s %d; restarting it",
+				child->runs, code < 0 ? "by signal" : "with code",
 				code < 0 ? WTERMSIG(status) : code);
 			uv_sleep(PAUSE_MS);
 		}

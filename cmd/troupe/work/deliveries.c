@@ -181,7 +181,7 @@ static void delivery_fail(struct delivery *delivery)
 	if (delivery_is_news(delivery, true)) {
 		rt_log(RT_LOG_ERROR, "process",
 			"%s stops at %" PRIu32 ":%" PRIu64 ": %s; troupe process skip %s %" PRIu32
-			":%" PRIu64 " leaves that event out",
+			":%" PRIu64 " skips that event",
 			name, delivery->shard, delivery->offset, delivery->why.text, name,
 			delivery->shard, delivery->offset);
 	}
@@ -237,7 +237,8 @@ static void delivery_retry_or_fail(struct request *request, bool is_final)
 		delivery_fail(delivery);
 	} else {
 		if (delivery_is_news(delivery, false)) {
-			rt_log(RT_LOG_WARN, "process", "%s retries at %s: %s",
+			rt_log(RT_LOG_WARN, "process",
+				"%s retries a command for the event at %s: %s",
 				delivery->home->runner.process->name, request->order->cause,
 				why.text);
 		}
@@ -332,7 +333,8 @@ static void delivery_begin(const struct arrival *arrival, const Troupe__Consumer
 	}
 	rt_err err = ac_projection_page_read(&page, bytes, given->events.len);
 	if (err != RT_OK || page.count != 1) {
-		err = rt_errinfo_set(&delivery->why, RT_E_PROTO, "the delivery cannot be read");
+		err = rt_errinfo_set(
+			&delivery->why, RT_E_PROTO, "the node delivered a malformed event");
 	} else if (delivery_is_followed(arrival->home->runner.process, page.events[0].type)) {
 		delivery->shard = page.events[0].shard;
 		delivery->offset = page.events[0].offset;

@@ -142,7 +142,7 @@ static void fault_ticked(int number)
 {
 	(void)number;
 	if (rt_crash_context.what != NULL && fault.text.size == 0 && ++fault.ticks == TICKS - 1) {
-		rt_crash_add(&fault.text, "ran out of --patience", (struct rt_bytes){0});
+		rt_crash_add(&fault.text, "exceeded --turn-timeout", (struct rt_bytes){0});
 		fault_report(true);
 	}
 }

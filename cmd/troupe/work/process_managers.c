@@ -114,17 +114,18 @@ static void consumer_fail(struct consumer *consumer, const struct troupe_answer 
 	const char *name = consumer->deliveries.runner.process->name;
 	bool is_old = strncmp(answer->error, AC_NO_TYPE, strlen(AC_NO_TYPE)) == 0;
 	if (answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN) {
-		rt_log(RT_LOG_ERROR, "process", "the nodes do not take this worker's token: %s: %s",
+		rt_log(RT_LOG_ERROR, "process", "the nodes reject this worker's token: %s: %s",
 			troupe_code_name(answer->code), answer->error);
 		_exit(TR_DENIED);
 	}
 	if (answer->code == TROUPE_BAD_REQUEST) {
-		rt_log(RT_LOG_ERROR, "process", "the nodes reject %s: %s", name, answer->error);
+		rt_log(RT_LOG_ERROR, "process", "the nodes reject process manager %s: %s", name,
+			answer->error);
 		_exit(TR_USAGE);
 	}
 	if (strncmp(consumer->said, answer->error, sizeof(consumer->said) - 1) != 0) {
 		snprintf(consumer->said, sizeof(consumer->said), "%s", answer->error);
-		rt_log(RT_LOG_WARN, "process", "%s: %s; trying again", name,
+		rt_log(RT_LOG_WARN, "process", "%s: %s; retrying", name,
 			is_old ? "the node is too old for the process managers of this program; "
 				 "upgrade the nodes first"
 			       : answer->error);
@@ -279,7 +280,8 @@ int tr_process_managers_run(const struct tr_work *work)
 	rt_thread_post(rt_system_thread(system, 0), &watch);
 	for (uint32_t i = 0; i < work->process_count; i++) {
 		if (!consumer_start(&consumers[i], i, rt_system_thread(system, 0))) {
-			rt_log(RT_LOG_ERROR, "process", "no thread for %s",
+			rt_log(RT_LOG_ERROR, "process",
+				"cannot start a thread for process manager %s",
 				work->processes[i]->name);
 			_exit(TR_UNAVAILABLE);
 		}

@@ -91,12 +91,13 @@ static void session_close(struct session *session, const char *why)
 		return; /* The heap is left alone. */
 	}
 	if (pr_link_reload_trust(&session->link, &all->ca_file)) {
-		rt_log(RT_LOG_INFO, "work", "%s has changed, and is trusted as it is now",
+		rt_log(RT_LOG_INFO, "work", "the CA file %s has changed, and was reloaded",
 			all->ca_file.path);
 	} else if (why != NULL && news && all->leave_ms == 0) {
-		rt_log(RT_LOG_WARN, "work", "%s%s: %s; trying again%s", session->url,
+		rt_log(RT_LOG_WARN, "work", "%s%s: %s; retrying%s", session->url,
 			distrusted ? PR_NOT_TRUSTED : "", why,
-			distrusted ? " (TROUPE_CA says whom to trust, TROUPE_TOKEN who calls)"
+			distrusted ? " (TROUPE_CA sets the trusted CA, and TROUPE_TOKEN this "
+				     "worker's token)"
 				   : "");
 	}
 	pr_link_close(&session->link);
@@ -208,7 +209,7 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 		return;
 	}
 	if (!session->rejected) {
-		rt_log(RT_LOG_ERROR, "work", "%s does not take this worker: %s", session->url, why);
+		rt_log(RT_LOG_ERROR, "work", "%s rejects this worker: %s", session->url, why);
 	}
 	/* While a module moves out of the nodes, some of them still have it, or are too old for
 	 * workers. So the worker gives up only if all that it was given reject it from the start,
@@ -231,7 +232,7 @@ static void session_welcomed(struct session *session, struct rt_bytes payload)
 	Troupe__Work__Welcome *welcome =
 		pr_validate_unpack(&troupe__work__welcome__descriptor, NULL, payload);
 	if (welcome == NULL) {
-		session_close(session, "its welcome cannot be read");
+		session_close(session, "the node's Welcome message is malformed");
 		return;
 	}
 	session->rejected = false;
@@ -272,7 +273,7 @@ static void session_take_turns(
 		(void)kill(all->work->parent, SIGUSR1);
 	}
 	if (!good) {
-		session_close(session, "its turns cannot be read");
+		session_close(session, "the node's Turns message is malformed");
 	}
 }
 
@@ -304,7 +305,7 @@ static void session_listen(struct session *session, short allowed)
 	pr_link_process(&session->link, allowed);
 	while (session->stage != CLOSED && pr_link_next(&session->link, &request, &answers)) {
 		if (pr_answers_next(&answers, &answer) != 1) {
-			session_close(session, "its answer cannot be read");
+			session_close(session, "the node's response is malformed");
 		} else if (session->stage == WORKING) {
 			session_polled(session, request, &answer);
 		} else if (request != session->request) {
@@ -349,7 +350,7 @@ static uint64_t session_tend(struct session *session)
 	if (session->link.broken != NULL || (session->stage == HELLO && unwanted)) {
 		session_close(session, session->link.broken);
 	} else if (session->due_ms <= all->now_ms) {
-		session_close(session, "no answer for 5 s");
+		session_close(session, "no response from the node for 5 s");
 	}
 	uint64_t next_ms = session->link.lookup != NULL ? all->now_ms + PAUSE_MS : session->due_ms;
 	for (uint32_t i = 0; i < POLLS; i++) {

@@ -15,8 +15,8 @@
 /* With results of this size each further turn answers its first ask only. */
 #define ENOUGH_BYTES (4u * 1024u * 1024u)
 #define TOO_OLD                                                                                   \
-	"this command has timers or effects, and the node that leads its entity is of a release " \
-	"that would lose them: upgrade the node"
+	"this command has timers or effects, but its node is too old to store them: upgrade the " \
+	"node"
 
 /* A message taken apart: the last field of each number. Absent ones have the number 0. */
 struct turn_ask {
@@ -159,7 +159,7 @@ static rt_err turn_replay_event(struct turn *turn, struct rt_bytes body, struct 
 	struct pr_field at[EVENT_FIELDS];
 	if (!turn_split(body, at, EVENT_FIELDS) || !pr_utf8_valid(at[EVENT_NAME].bytes)) {
 		turn->malformed = true;
-		return rt_errinfo_set(info, RT_E_PROTO, "an event is malformed");
+		return rt_errinfo_set(info, RT_E_PROTO, "the node sent a malformed event");
 	}
 	const struct ps_event stored = {.manifest = at[EVENT_NAME].bytes,
 		.version = (uint32_t)at[EVENT_VERSION].value,
@@ -287,7 +287,7 @@ static const char *turn_decide(struct turn *turn, const struct turn_ask *ask)
 	struct rt_bytes name = ask->at[ASK_NAME].bytes, random = ask->at[ASK_RANDOM].bytes;
 	int index = ac_type_command(turn->state->type, name);
 	if (index < 0) {
-		return "it has no such command";
+		return "the aggregate has no such command";
 	}
 	const struct troupe_command command = {
 		.message = turn_payload(turn, ask, turn->aggregate->commands[index].message),
@@ -323,7 +323,7 @@ static const char *turn_query(struct turn *turn, const struct turn_ask *ask)
 	struct troupe_out *out = &turn->turns->out;
 	int index = ac_type_query(turn->state->type, ask->at[ASK_NAME].bytes);
 	if (index < 0) {
-		return "it has no such query";
+		return "the aggregate has no such query";
 	}
 	ProtobufCMessage *message =
 		turn_payload(turn, ask, turn->aggregate->queries[index].message);

@@ -66,7 +66,7 @@ static void reads_the_filters_of_a_feed(void **state)
 	static const char *const lists[] = {"", ",", "1,", ",1", "1,,2", "x", "1024", "-1", "1 2"};
 	for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
 		assert_err(READ("feed", "--shard", lists[i]), RT_E_INVAL);
-		assert_non_null(strstr(info.text, "--shard: expected numbers of shards"));
+		assert_non_null(strstr(info.text, "--shard: expected shard numbers"));
 	}
 }
 
@@ -111,7 +111,7 @@ static void refuses_too_few_and_too_many_words(void **state)
 	assert_err(READ("send", "a/b"), RT_E_INVAL);
 	assert_says("send needs TYPE/ID COMMAND [JSON]");
 	assert_err(READ("send", "a/b", "C", "{}", "more"), RT_E_INVAL);
-	assert_says("send: unexpected word \"more\"");
+	assert_says("send: unexpected argument \"more\"");
 	assert_err(READ("send", "--help"), RT_OK);
 	assert_true(options.help);
 }
@@ -129,7 +129,7 @@ static void refuses_values_that_make_no_sense(void **state)
 	assert_err(READ("send", "a/b", "C", "--command-id",
 			   "12345678901234567890123456789012345678901234567890123456789012345"),
 		RT_E_INVAL);
-	assert_says("--command-id: 1 to 64 bytes");
+	assert_says("--command-id must have 1 to 64 bytes");
 	assert_err(READ("events", "a/b", "--follow=yes"), RT_E_INVAL);
 	assert_err(READ("events", "a/b", "--limit", "99999999999999999999"), RT_E_INVAL);
 }
@@ -170,7 +170,7 @@ static void two_words_name_a_command_of_the_cluster(void **state)
 	assert_null(options.command);
 	assert_string_equal(options.group, "cluster");
 	assert_err(READ("cluster"), RT_E_INVAL);
-	assert_says("cluster what? It takes one more word");
+	assert_says("cluster needs a subcommand");
 	assert_err(READ("cluster", "stauts"), RT_E_INVAL);
 	assert_says("unknown command \"cluster stauts\"; did you mean cluster status?");
 	assert_err(READ("cluster", "bananas"), RT_E_INVAL);
@@ -210,7 +210,7 @@ static void what_stands_behind_two_dashes_is_for_the_nodes(void **state)
 	assert_err(READ("cluster", "up", "--", "3"), RT_E_INVAL);
 	assert_says("cluster up needs N");
 	assert_err(READ("cluster", "up", "3", "--base-port", "65536"), RT_E_INVAL);
-	assert_says("--base-port: expected a port, found \"65536\"");
+	assert_says("--base-port: expected a port from 1 to 65535, found \"65536\"");
 	assert_err(READ("cluster", "up", "3", "--base-port", "0"), RT_E_INVAL);
 }
 

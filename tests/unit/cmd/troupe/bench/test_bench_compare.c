@@ -57,7 +57,8 @@ static void says_what_differs_and_shows_names_as_text(void **state)
 		"  p50              5 us       5 us    1.00x\n"
 		"\\u001b[2J\n"
 		"  p50             10 us     2.50 s 250000.00x\n"
-		"\nmedians of 1 and 1 runs; three of each tell a change from noise\n"
+		"\nmedians of 1 and 1 runs; at least three of each are needed to tell a change "
+		"from noise\n"
 		"the loads differ in: callers\n");
 }
 

@@ -87,7 +87,7 @@ static void reads_numbers_and_times_as_they_are_typed(void **state)
 static void refuses_what_could_mean_two_things_or_none(void **state)
 {
 	(void)state;
-	BAD("--rate: expected thousands without a point", "--rate", "2.500");
+	BAD("--rate: expected an unambiguous number", "--rate", "2.500");
 	BAD("found \"2,5\"", "--rate", "2,5");
 	BAD("found \"0,500\"", "--rate", "0,500");
 	BAD("found \"1m\"", "--rate", "1m");
@@ -98,12 +98,13 @@ static void refuses_what_could_mean_two_things_or_none(void **state)
 	BAD("found \"1m30\"", "--seconds", "1m30");
 	BAD("at most 1d", "--seconds", "25h");
 	BAD("at least 10ms", "--seconds", "0");
-	BAD("--callers: expected a whole number, 1 to 65536, found \"1.5\"", "--callers", "1.5");
+	BAD("--callers: expected a whole number from 1 to 65536, found \"1.5\"", "--callers",
+		"1.5");
 	BAD("a number, found \"-1\"", "--entities", "-1");
 	BAD("a share", "--keys", "hot:0.1:0.9");
 	BAD("found \"gauss\"", "--keys", "gauss");
 	BAD("not both", "--seconds", "1", "--stages", "1s:1");
-	BAD("a rate is written 70000/s", "--stages", "1s:70k");
+	BAD("for a rate, write 70000/s", "--stages", "1s:70k");
 	BAD("a comma between", "--stages", "1s:1 2s:2");
 	BAD("needs a --rate", "--arrivals", "poisson");
 	BAD("needs a --command", "--type", "note");
@@ -115,7 +116,7 @@ static void refuses_what_could_mean_two_things_or_none(void **state)
 	BAD("found \"9..1\"", "--command", "Deposit {\"a\":{{9..1}}}");
 	BAD("expected JSON", "--command", "Deposit {\"to\":{{other}}}");
 	BAD("found \"{\"a\":x}\"", "--command", "Deposit {\"a\":{{1|2|x}}}");
-	BAD("up to 300008 bytes, while a call takes 262144", "--command",
+	BAD("can reach 300008 bytes, but a call may have at most 262144", "--command",
 		"D {\"a\":\"{{text 300000}}\"}");
 }
 
@@ -169,9 +170,10 @@ static void reads_a_file_however_it_was_saved(void **state)
 	assert_int_equal(plan->mix.load.count, 1);
 	assert_string_equal(plan->mix.load.at[0].name, "Other");
 
-	BAD(":2: a plan has no \"rtae\"; did you mean rate?", "--plan", SAVED("\nrtae = 5"));
-	BAD("it sets nothing", "--plan", SAVED("# rate = 5\n"));
-	BAD("not no-break ones", "--plan", SAVED("query = A {\"a\":\xc2\xa0 1}"));
+	BAD(":2: a plan has no setting \"rtae\"; did you mean rate?", "--plan",
+		SAVED("\nrtae = 5"));
+	BAD("has no settings", "--plan", SAVED("# rate = 5\n"));
+	BAD("not no-break spaces", "--plan", SAVED("query = A {\"a\":\xc2\xa0 1}"));
 	BAD(":2: rate is set twice", "--plan", SAVED("rate = 5\nrate = 6"));
 	BAD(":1: keys: expected uniform", "--plan", SAVED("keys ="));
 }

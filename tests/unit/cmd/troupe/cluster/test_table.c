@@ -54,9 +54,9 @@ static const char *const table =
 	"\n"
 	"5 groups: 4 led, 2 with all replicas, 3 moving; replicas are behind\n"
 	"  without a leader    2\n"
-	"  short of replicas   2-meta\n"
+	"  under-replicated    2-meta\n"
 	"  moving              1-2, meta\n"
-	"  led by another      1, 3\n"
+	"  unpreferred leader  1, 3\n"
 	"  a replica behind    1\n"
 	"node 2 is behind in 1 group, by 40 records\n";
 
@@ -68,7 +68,7 @@ static const char *const lines =
 	"    2       -       0             0                        1 2          +1 +2 lead 1\n"
 	"    3       1       3             5  1 2!                  1 2          lead 2\n"
 	" meta       1       3             5  1 2!                  1 2          ending\n"
-	"replicas: 2*: without a vote yet; 2!: not reachable; 2-40: 40 records behind\n";
+	"replicas: 2*: learner, without a vote yet; 2!: not reachable; 2-40: 40 records behind\n";
 
 static char *render(const char *json, bool groups)
 {
@@ -121,7 +121,7 @@ static void counts_what_it_does_not_list(void **state)
 	assert_non_null(strstr(text, "coordinator none in term 0\n"));
 	assert_non_null(
 		strstr(text, "  without a leader    0, 2, 4, 6, 8, 10, 12, 14 and 12 more\n"));
-	assert_non_null(strstr(text, "  short of replicas   0-39\n"));
+	assert_non_null(strstr(text, "  under-replicated    0-39\n"));
 	free(text);
 	pr_buffer_clear(&json);
 }

@@ -72,21 +72,21 @@ static void names_what_is_missing(void **state)
 	assert_err(read_view("{"), RT_E_PROTO);
 	assert_err(read_view("[]"), RT_E_PROTO);
 	assert_err(read_view("{}"), RT_E_PROTO);
-	assert_non_null(strstr(info.text, "cluster: version"));
+	assert_non_null(strstr(info.text, "cluster has no valid field \"version\""));
 	assert_err(read_view(HEAD "\"groups\":[]}"), RT_E_PROTO);
-	assert_non_null(strstr(info.text, "cluster: nodes"));
+	assert_non_null(strstr(info.text, "cluster has no valid field \"nodes\""));
 	assert_err(read_view(HEAD "\"nodes\":[{}],\"groups\":[]}"), RT_E_PROTO);
-	assert_non_null(strstr(info.text, "a node: node"));
+	assert_non_null(strstr(info.text, "a node has no valid field \"node\""));
 	assert_err(read_view(HEAD "\"nodes\":[],\"groups\":[{}]}"), RT_E_PROTO);
-	assert_non_null(strstr(info.text, "a group: shard"));
+	assert_non_null(strstr(info.text, "a group has no valid field \"shard\""));
 	assert_err(read_view(groups_of_three(GROUP(1, "1", 2, "{\"node\":1}", "1", 2, true))),
 		RT_E_PROTO);
-	assert_non_null(strstr(info.text, "a replica: lag"));
+	assert_non_null(strstr(info.text, "a replica has no valid field \"lag\""));
 	assert_err(
 		read_view(groups_of_three(GROUP(1, "1", 2, BOTH, "\"x\"", 2, true))), RT_E_PROTO);
-	assert_non_null(strstr(info.text, "a group: target"));
+	assert_non_null(strstr(info.text, "a group has no valid field \"target\""));
 	assert_err(read_view(groups_of_three(GROUP(1, "1", -2, BOTH, "1", 2, true))), RT_E_PROTO);
-	assert_non_null(strstr(info.text, "a group: leader"));
+	assert_non_null(strstr(info.text, "a group has no valid field \"leader\""));
 	assert_null(view.root);
 }
 

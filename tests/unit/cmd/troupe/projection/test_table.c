@@ -72,7 +72,7 @@ static void lines_stay_within_the_width(void **state)
 	assert_non_null(strstr(text, "  rebuild: failed: because"));
 	free(text);
 	text = render("{\"projections\":[]}");
-	assert_string_equal(text, "no projections run there\n");
+	assert_string_equal(text, "no projections are running\n");
 	free(text);
 }
 
