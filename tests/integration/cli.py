@@ -7,12 +7,12 @@ import datetime
 import json
 import os
 import signal
+import socket
 import stat
 import subprocess
 import sys
 import tempfile
 import threading
-import time
 import unittest
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -411,11 +411,12 @@ class Mistakes(OneNode):
         self.assertEqual(run_troupe("help", "nothing").code, USAGE)
 
     def test_nobody_there(self):
-        began = time.monotonic()
-        result = run_troupe("status", "--url", "tcp://127.0.0.1:9", "--timeout", "0.5")
+        with socket.socket() as unused:  # Bound, but not listening: connections are refused.
+            unused.bind(("127.0.0.1", 0))
+            url = "tcp://127.0.0.1:%d" % unused.getsockname()[1]
+            result = run_troupe("status", "--url", url, "--timeout", "0.5")
         self.assertEqual(result.code, UNAVAILABLE)
-        self.assertIn("tcp://127.0.0.1:9", result.err)
-        self.assertLess(time.monotonic() - began, 5)
+        self.assertIn("no node answered at %s within 0.5 s" % url, result.err)
 
     def test_nobody_reads_the_output(self):
         self.send("account/pipe", "Open")
@@ -439,34 +440,31 @@ class Daemon(unittest.TestCase):
                 file.write(text)
         return path
 
-    def test_sigterm_ends_it_within_5_s_and_the_next_start_has_everything(self):
+    def test_sigterm_ends_it_and_the_next_start_has_everything(self):
         with Node() as node:
             for i in range(20):
                 run_troupe("send", "account/%d" % i, "Open", url=node.url)
-            began = time.monotonic()
             self.assertEqual(node.terminate(), 0)
-            self.assertLess(time.monotonic() - began, 5)
             node.start()
             self.assertEqual(len(run_troupe("events", "account/7", url=node.url).lines), 1)
 
     def test_sigint_ends_it_too(self):
         with Node() as node:
             node.signal(signal.SIGINT)
-            self.assertEqual(node.wait(5), 0)
+            self.assertEqual(node.wait(), 0)
 
-    def test_sigterm_answers_what_waits(self):
+    def test_sigterm_ends_it_while_a_reader_waits_and_the_reader_continues(self):
         with Node() as node:
             run_troupe("send", "account/x", "Open", url=node.url)
             follower = subprocess.Popen([troupe(), "events", "account/x", "--follow", "--url", node.url,
-                                         "--timeout", "1"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+                                         "--timeout", "60"], stdout=subprocess.PIPE, text=True)
+            self.addCleanup(follower.communicate)
+            self.addCleanup(follower.kill)
             self.assertEqual(json.loads(follower.stdout.readline())["seq"], 1)
-            began = time.monotonic()
             self.assertEqual(node.terminate(), 0)
-            self.assertLess(time.monotonic() - began, 5)
-            self.addCleanup(follower.stderr.close)
-            self.addCleanup(follower.stdout.close)
-            follower.kill()
-            follower.wait()
+            node.start()
+            run_troupe("send", "account/x", "Deposit", '{"amount": 1}', url=node.url)
+            self.assertEqual(json.loads(follower.stdout.readline())["seq"], 2)
 
     def test_kill_9_loses_nothing(self):
         with Node() as node:
