@@ -203,7 +203,7 @@ static void cli_process_say_unknown(const char *name, const struct rows *rows)
 {
 	const json_t *consumers = json_object_get(rows->status, PR_FIELD(consumers));
 	const char *before = "; there are ";
-	fprintf(stderr, "troupe: no process manager \"%s\" is known to the node", name);
+	fprintf(stderr, "troupe: no process manager \"%s\" is known", name);
 	for (size_t i = 0; i < json_array_size(consumers); i++) {
 		if (cli_process_is_in_workers(json_array_get(consumers, i))) {
 			fprintf(stderr, "%s%s", before,

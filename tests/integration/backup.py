@@ -565,7 +565,7 @@ class OneEntity(Case):
         self.passed(self.client)
         self.assertEqual(self.balance(self.client, bob), 1300)
 
-        self.copy(f"account/{ann}", f"account/{bob}", code=REFUSED, says="has 3 events, and from number 1 on")
+        self.copy(f"account/{ann}", f"account/{bob}", code=REFUSED, says="has 3 events, and from event 1 on")
         self.assertEqual(len(self.history("account", bob)), 3)
         self.copy(f"account/{ann}", "note/x", code=USAGE, says="of the same type")
         self.copy("account/nobody", "account/x", code=USAGE, says="account/nobody has 0 events")

@@ -181,7 +181,7 @@ class Watched(cluster.ClusterTest):
                 ("projection remove orders", writer, REFUSED, "worker"),
                 ("projection pause fulfil", viewer, USAGE, 'no projection "fulfil"'),
                 ("process pause transfers", writer, USAGE, "runs in the nodes; only process skip does"),
-                ("process pause orders", writer, USAGE, 'no process manager "orders" runs there; there are fulfil'),
+                ("process pause orders", writer, USAGE, 'no process manager "orders" is known; there are fulfil'),
                 ("process remove fulfil", writer, REFUSED, "worker")):
             with self.subTest(words):
                 self.assertIn(said, self.call(*words.split(), url=node.url, code=code).err)
