@@ -339,28 +339,6 @@ class OneNode(unittest.TestCase):
                     for web, amount in ((owner, 1), (other, 1), (other, 2), (owner, 2))]
         self.assertEqual(statuses, [200, 403, 403, 422])
 
-    def test_a_projection_has_the_same_operations_and_permissions_under_its_old_paths(self) -> None:
-        operator = self.node.token("operator", "projection notes")
-        other = self.node.token("other-operator", "status", "projection transfers")
-
-        def both(token: str | None, method: str, tail: str) -> tuple[int, Any]:
-            old, new = (ask(self.node, token, method, start + tail) for start in ("/models/", "/v1/projections/"))
-            self.assertEqual((old.status, old.text), (new.status, new.text), tail)
-            return new.status, json.loads(new.text)
-
-        for operation in ("pause", "resume", "rebuild", "abort", "swap-back", "skip", "reset?to=end", "parked",
-                          "redrive?event=all", "drop?event=all", "remove"):
-            method = "GET" if operation == "parked" else "POST"
-            self.assertEqual([both(token, method, "notes/" + operation)[0] for token in (None, other)], [401, 403])
-            self.assertEqual(both(self.admin, method, "nothing/" + operation)[0], 404, operation)
-        self.assertEqual(both(operator, "GET", "notes/parked")[1]["parked"], [])
-        self.assertEqual(both(operator, "POST", "notes/reset?to=end&clear=perhaps")[0], 400)
-        for start in ("/models/", "/v1/projections/"):
-            for operation, paused in (("pause", True), ("resume", False)):
-                said = json.loads(ask(self.node, operator, "POST", start + "notes/" + operation).text)
-                self.assertEqual((said["name"], said["state"] == "paused"), ("notes", paused))
-        self.assertEqual(ask(self.node, operator, "POST", "/v1/projections/rebuild").status, 403)
-
     def test_nothing_is_rebuilt_for_one_who_may_rebuild_some(self) -> None:
         names = [view["name"] for view in views_of(self.node, self.admin) if view["strategy"] == "transactional"]
         some = self.web("some", *("projection " + name for name in names[:-1]))
@@ -437,6 +415,32 @@ class OneNode(unittest.TestCase):
                          "a page without TLS could have set it")
         self.assertEqual(ask(self.node, None, "POST", SESSION, Cookie=cookie, Origin=here).status, 401,
                          "no script gets the cookie said again")
+
+
+class Projections(unittest.TestCase):
+    def test_a_projection_has_the_same_operations_and_permissions_under_its_old_paths(self) -> None:
+        node = self.enterContext(SafeNode(args=["--roles", "write,view", "--shards", "1"]))
+        admin = node.token("admin", "admin")
+        operator = node.token("operator", "projection notes")
+        other = node.token("other-operator", "status", "projection transfers")
+
+        def both(token: str | None, method: str, tail: str) -> tuple[int, Any]:
+            old, new = (ask(node, token, method, start + tail) for start in ("/models/", "/v1/projections/"))
+            self.assertEqual((old.status, old.text), (new.status, new.text), tail)
+            return new.status, json.loads(new.text)
+
+        for operation in ("pause", "resume", "rebuild", "abort", "swap-back", "skip", "reset?to=end", "parked",
+                          "redrive?event=all", "drop?event=all", "remove"):
+            method = "GET" if operation == "parked" else "POST"
+            self.assertEqual([both(token, method, "notes/" + operation)[0] for token in (None, other)], [401, 403])
+            self.assertEqual(both(admin, method, "nothing/" + operation)[0], 404, operation)
+        self.assertEqual(both(operator, "GET", "notes/parked")[1]["parked"], [])
+        self.assertEqual(both(operator, "POST", "notes/reset?to=end&clear=perhaps")[0], 400)
+        for start in ("/models/", "/v1/projections/"):
+            for operation, paused in (("pause", True), ("resume", False)):
+                said = json.loads(ask(node, operator, "POST", start + "notes/" + operation).text)
+                self.assertEqual((said["name"], said["state"] == "paused"), ("notes", paused))
+        self.assertEqual(ask(node, operator, "POST", "/v1/projections/rebuild").status, 403)
 
 
 class Loads(unittest.TestCase):
