@@ -21,17 +21,6 @@ struct senders {
 	bool distrusted; /* true once the untrusted node has been reported */
 };
 
-/* FILE for the first receiver, FILE.2 for the next one. */
-static const char *state_path(
-	const struct tr_options *options, uint32_t index, char *out, size_t capacity)
-{
-	if (options->queue.state == NULL || index == 0) {
-		return options->queue.state;
-	}
-	snprintf(out, capacity, "%s.%u", options->queue.state, index + 1);
-	return out;
-}
-
 /* Rejects pushing an access-controlled feed to another machine without TLS. An invalid URL passes,
  * because the sender reports it. */
 static bool cli_queue_may_push(const struct tr_options *options, const char *url)
@@ -62,6 +51,12 @@ static bool open_one(
 	if (!cli_queue_may_push(options, url)) {
 		return false;
 	}
+	/* The first receiver's position is kept in FILE, the second's in FILE.2, and so on. */
+	const char *path = options->queue.state;
+	if (path != NULL && senders->count > 0) {
+		snprintf(state, sizeof(state), "%s.%u", path, senders->count + 1);
+		path = state;
+	}
 	bool begin = options->from == NULL || strcmp(options->from, "begin") == 0;
 	const struct pr_sender_options o = {.node = options->url,
 		.push = url,
@@ -70,7 +65,7 @@ static bool open_one(
 		.from = begin ? "" : options->from,
 		.type = options->type,
 		.tag = options->tag,
-		.state = state_path(options, senders->count, state, sizeof(state)),
+		.state = path,
 		.heads_ms = (uint32_t)options->queue.heads_ms};
 	if (pr_sender_open(&o, &senders->list[senders->count], &info) != RT_OK) {
 		return TR_FAIL(false, "%s", info.text);

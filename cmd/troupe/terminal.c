@@ -36,7 +36,8 @@ static void filter_add_high_byte(struct filter *filter, uint8_t byte)
 	}
 }
 
-/* Between the tokens of JSON a tab or a carriage return is white space, and an escape is an error. */
+/* Outside a JSON string, a tab or a carriage return becomes a space, because an escape there would
+ * make the JSON invalid. */
 static void filter_add_control(struct filter *filter, uint8_t byte)
 {
 	if (byte == '\n') {

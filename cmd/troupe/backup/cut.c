@@ -51,7 +51,8 @@ static void walk_want(struct walk *walk, uint32_t shard, uint64_t offset)
 
 /* ---- causes that records name ---- */
 
-/* Nobody checks a depends_on. One beyond what was there after the record is no cause. */
+/* Extends the cut to the records in depends_on. Nodes do not validate that field, so an offset that
+ * did not exist yet is ignored. */
 static void walk_want_causes(struct walk *walk, const struct tr_stored *stored)
 {
 	const struct tr_cut *cut = walk->cut;
@@ -94,7 +95,7 @@ static bool cut_lacks(const struct walk *walk)
 	return lacks;
 }
 
-/* all: each shard is looked at, not only those of which more is wanted. */
+/* Extends the cut in the shards that lack records, or in every shard if `all` is true. */
 static rt_err cut_grow(struct walk *walk, bool all)
 {
 	const struct tr_cut *cut = walk->cut;

@@ -13,8 +13,8 @@
 #include "runtime/base/text.h"
 #include "sharding/replica/history.h"
 
-/* A copy of an event has the time of the original, and came when it was copied. 0: a leader's own
- * record, which goes by no calendar. */
+/* Returns when a record was written. For a copied event that is the time of the copy, not of the
+ * original. Returns 0 for a leader's own record, which has no wall-clock time. */
 static uint64_t point_time_of(const struct ps_record *record)
 {
 	if (record->kind != PS_KIND_COMMAND) {
@@ -64,7 +64,8 @@ rt_err tr_point_includes(
 	return point->marks[shard] != 0 ? point_check_mark(point, stored, info) : RT_OK;
 }
 
-/* All that a backup was sure of by then is there, whatever the clock of some node said. */
+/* Selects a time. The records of every backup taken by then are included, whatever the clock of a
+ * node said. */
 static void point_set_time(const struct ps_backup *backup, uint64_t time_ms, struct tr_point *out)
 {
 	const struct ps_backup_part *last = &backup->parts[backup->part_count - 1];
@@ -95,7 +96,7 @@ static bool point_find_event(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return false;
 }
 
-/* A time before all events is a slip in the date: nobody restores in order to have nothing. */
+/* Rejects a time before all events, which is almost certainly a mistyped date. */
 static rt_err point_check_not_empty(
 	struct ps_backup *backup, const struct tr_point *point, struct rt_errinfo *info)
 {
@@ -166,7 +167,7 @@ static bool point_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
 	return false;
 }
 
-/* The last moment at which none of these shards had gone further. */
+/* Selects the last moment at which none of these shards had gone beyond its offset. */
 static rt_err point_read_places(struct ps_backup *backup, const struct pr_shard_offsets *places,
 	struct tr_point *out, struct rt_errinfo *info)
 {

@@ -89,7 +89,8 @@ static rt_err plan_time(
 	return rt_duration_parse(text, &limits, out_ns, info);
 }
 
-/* Callers, or calls in a second, minute or hour: then *out_is_rate is set. */
+/* Parses a number of callers, or a rate per second, minute or hour, for which it sets
+ * *out_is_rate. */
 static rt_err plan_level(
 	struct rt_bytes *text, double *out, bool *out_is_rate, struct rt_errinfo *info)
 {
@@ -167,7 +168,7 @@ static rt_err plan_text(struct rt_bytes text, char *out, size_t capacity, struct
 				   : rt_errinfo_set(info, RT_E_INVAL, "the value is not UTF-8");
 }
 
-/* Operations among the options stand for those of the file, not beside them. */
+/* Adds an operation. Operations given as options replace those of the file. */
 static rt_err plan_operation(
 	struct draft *draft, enum setting setting, struct rt_bytes text, struct rt_errinfo *info)
 {
@@ -233,7 +234,8 @@ static bool plan_is_operation(enum setting setting)
 	return setting == SET_SETUP || setting == SET_COMMAND || setting == SET_QUERY;
 }
 
-/* In either letter case, with dashes in front or not, and with _ or a blank for a dash within. */
+/* Finds a setting by name, ignoring letter case and leading dashes; _ or a space may replace a
+ * dash. */
 static rt_err plan_find(const char *name, enum setting *out, struct rt_errinfo *info)
 {
 	char plain[32];

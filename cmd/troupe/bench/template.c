@@ -52,7 +52,8 @@ static char *template_id(char *at, const struct tr_filling *filling, uint32_t ke
 	return tr_template_digits(mempcpy(at, filling->prefix.data, filling->prefix.size), key);
 }
 
-/* Drawn like the entity itself; its neighbour when that comes out. */
+/* Draws another entity from the same distribution. If that gives the entity itself, takes the next
+ * one. */
 static uint32_t template_other(struct tr_filling *filling)
 {
 	uint32_t key = tr_keys_draw(filling->keys, filling->key, &filling->random);
@@ -242,14 +243,15 @@ static rt_err template_take(struct rt_bytes *text, struct tr_piece *out, struct 
 	return RT_OK;
 }
 
-/* Is it a blank that the parser complains of? Nobody would see that in its message. */
+/* Returns true if the parser's error quotes a Unicode space, which would be invisible in the
+ * message. */
 static bool template_names_blank(const char *complaint)
 {
 	const char *quote = strstr(complaint, "near '");
 	return quote != NULL && rt_text_space_size(rt_bytes_str(quote + strlen("near '"))) > 1;
 }
 
-/* Fills it as often as it takes for every choice to stand there once. */
+/* Checks that the filled template is JSON, filling it often enough to try every choice once. */
 static rt_err template_check(
 	const struct tr_template *template, char *buffer, struct rt_errinfo *info)
 {

@@ -131,10 +131,9 @@ static enum tr_exit wait_drained(const struct tr_options *options, uint64_t node
 	if (client == NULL) {
 		return TR_USAGE;
 	}
-	enum tr_exit code = see_drain(options, client, node, &replicas, &left);
-	while (code == TR_DONE && !left) {
+	enum tr_exit code;
+	while ((code = see_drain(options, client, node, &replicas, &left)) == TR_DONE && !left) {
 		uv_sleep(LOOK_EVERY_MS);
-		code = see_drain(options, client, node, &replicas, &left);
 	}
 	troupe_client_close(client);
 	return code;

@@ -117,6 +117,14 @@ static void child_take(struct tr_child *child, const char *data, size_t size)
 	}
 }
 
+static void child_close_output(struct tr_child *child)
+{
+	if (child->out >= 0) {
+		close(child->out);
+		child->out = -1;
+	}
+}
+
 void tr_child_read(struct tr_child *child)
 {
 	char data[4096];
@@ -125,8 +133,7 @@ void tr_child_read(struct tr_child *child)
 		if (size > 0) {
 			child_take(child, data, (size_t)size);
 		} else if (size == 0 || (errno != EAGAIN && errno != EINTR)) {
-			close(child->out);
-			child->out = -1;
+			child_close_output(child);
 		} else if (errno == EAGAIN) {
 			break;
 		}
@@ -143,10 +150,7 @@ bool tr_child_reap(struct tr_child *child)
 	if (child->line_size > 0) {
 		child_take_line(child);
 	}
-	if (child->out >= 0) {
-		close(child->out);
-		child->out = -1;
-	}
+	child_close_output(child);
 	child->pid = 0;
 	return true;
 }
@@ -169,10 +173,7 @@ void tr_child_describe_exit(const struct tr_child *child, char *out, size_t capa
 
 void tr_child_done(struct tr_child *child)
 {
-	if (child->out >= 0) {
-		close(child->out);
-		child->out = -1;
-	}
+	child_close_output(child);
 	if (child->log != NULL) {
 		fclose(child->log);
 		child->log = NULL;

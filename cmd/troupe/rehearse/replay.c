@@ -10,7 +10,7 @@
 #define EVICTIONS_MAX 8u
 
 /* The search compares the states after every event, up to these limits. Beyond them its steps grow,
- * and it bisects the first step with a difference. A state from the cluster costs a replay there. */
+ * and it bisects the first step with a difference. Each state costs the cluster a replay. */
 #define EVERY_EVENT_CLUSTER 128u
 #define EVERY_EVENT_PROGRAM 10000u
 #define EVERY_EVENT_BYTES   (16u << 20)
@@ -377,7 +377,8 @@ void tr_replay_take_state(struct tr_replay *replay)
 
 /* ---- results ---- */
 
-/* The turn has failed. True: its event is known; else the events are sent again one by one. */
+/* Handles a failed turn. Returns true if the failing event is known; otherwise the events are sent
+ * again one by one. */
 static bool replay_locate_failure(struct tr_replay *replay, bool crashed)
 {
 	if (replay->event.seq <= replay->seq_before + 1 && (!crashed || replay->alone)) {
@@ -412,7 +413,7 @@ static void replay_is_missing(struct tr_replay *replay)
 	replay_rewind(replay);
 }
 
-/* False: the entity is finished, or begins again. */
+/* Handles failed turns. Returns false if the entity is finished or is replayed from the start. */
 static bool replay_check_results(struct tr_replay *replay)
 {
 	struct tr_replayer *replayer = replay->replayer;

@@ -203,7 +203,8 @@ static enum tr_exit schedule_add(struct tr_timer_rpc *rpc)
 							     : TR_USAGE;
 }
 
-/* Appends "Mon 2027-01-04T09:00:00+01:00 Europe/Berlin" as a column. A stored rule ends with its zone. */
+/* Appends a column such as "Mon 2027-01-04T09:00:00+01:00 Europe/Berlin". The zone is the last word
+ * of a stored rule. */
 static void schedule_add_local(struct pr_buffer *line, const char *local, const char *rule)
 {
 	static const char *const weekdays[] = {"Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"};

@@ -40,7 +40,8 @@ rt_err tr_addresses_init(struct tr_addresses *addresses, const char *urls, struc
 	return RT_OK;
 }
 
-/* A given address counts for the node that answered there, whatever the cluster calls it. */
+/* An address that the user gave counts for the node that responded there, whichever address the
+ * cluster reports for that node. */
 static bool addresses_lead_to(
 	const struct tr_addresses *addresses, uint32_t index, const struct tr_address *node)
 {

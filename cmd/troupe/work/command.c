@@ -253,7 +253,7 @@ static void work_stop_child(struct work_child *child)
 	}
 }
 
-/* TR_DONE: the child runs, again perhaps, or is not needed. */
+/* Starts the child if it is needed and not running. Returns TR_DONE unless the worker must exit. */
 static enum tr_exit work_keep_child(struct tr_work *work, struct work_child *child)
 {
 	int status = 0;

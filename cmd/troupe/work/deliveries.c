@@ -73,7 +73,7 @@ static void request_ignore_answer(void *arg, const struct troupe_answer *answer)
 	(void)answer;
 }
 
-/* request NULL: the answer does not matter. */
+/* Calls the "$consumers" service. If `request` is NULL, the response is ignored. */
 static void delivery_ask(const struct delivery *delivery, const char *name,
 	const ProtobufCMessage *message, struct request *request)
 {
@@ -163,7 +163,8 @@ static void delivery_report(struct request *request)
 		delivery_trim_error(delivery->why.text), request);
 }
 
-/* True the first time that this is asked for the event, unless many others fail too. */
+/* Returns true the first time that it is called for an event. The table is small, so an event may
+ * be logged again when many others fail too. */
 static bool delivery_is_news(const struct delivery *delivery, bool failed)
 {
 	uint64_t hash = rt_hash_mix(delivery->offset << 17 | delivery->shard << 1 | failed);
@@ -173,7 +174,7 @@ static bool delivery_is_news(const struct delivery *delivery, bool failed)
 	return is_news;
 }
 
-/* Its reason is in `why`. */
+/* Fails the delivery. The reason must already be in delivery->why. */
 static void delivery_fail(struct delivery *delivery)
 {
 	const char *name = delivery->home->runner.process->name;
@@ -217,7 +218,7 @@ static void delivery_end_order(struct request *request)
 	delivery_advance(delivery);
 }
 
-/* For an answer that is no decision. */
+/* Handles a response that is neither a success nor a refusal of the command. */
 static void delivery_retry_or_fail(struct request *request, bool is_final)
 {
 	struct delivery *delivery = request->delivery;

@@ -102,7 +102,7 @@ void tr_fault_end(void)
 	_exit(TR_EXIT_RESTART);
 }
 
-/* The text says how it has failed, so far. */
+/* Completes fault.text, which so far says how the code failed, and calls the `failed` callback. */
 static void fault_report(bool hangs)
 {
 	(void)alarm(LAST_SECONDS);

@@ -46,7 +46,7 @@ static void hello_note(struct named *named, const void *descriptor)
 	named->at[named->count++] = descriptor;
 }
 
-/* The name of a message, whose shape is declared later. */
+/* Returns the name of a message, and notes that its shape must be declared. */
 static char *hello_mention(struct declaring *all, const ProtobufCMessageDescriptor *message)
 {
 	if (message == NULL) {
@@ -56,7 +56,8 @@ static char *hello_mention(struct declaring *all, const ProtobufCMessageDescript
 	return cmd_text_field(message->name);
 }
 
-/* The members of a oneof share the place of its case; it has the number of the first one. */
+/* Returns the id of the field's oneof, which is the position of its first member counted from 1, or
+ * 0 if the field is in none. */
 static uint32_t hello_oneof(
 	const ProtobufCMessageDescriptor *message, const ProtobufCFieldDescriptor *field)
 {
@@ -213,7 +214,7 @@ void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const cha
 	snprintf(code, sizeof(code), "%016" PRIx64, digest);
 	type->code = code;
 	type->label = cmd_text_field(label);
-	/* Machine code does not show what belongs to which event, so each has the module's digest. */
+	/* Machine code cannot be attributed to events, so each gets the module's digest. */
 	for (size_t i = 0; i < type->n_events; i++) {
 		type->events[i]->evolve_code = (uint32_t)digest != 0 ? (uint32_t)digest : 1;
 	}

@@ -77,8 +77,9 @@ static void sessions_leave(struct sessions *all)
 	}
 }
 
-/* why NULL: as it was meant to. Of tries that fail in a row the first is logged, and the first at which
- * the node is not trusted: after a restart that follows a refused connection. */
+/* Closes the session, and schedules a reconnect with backoff. `why` is NULL for an intended close.
+ * Of consecutive failures only the first is logged, and also the first that is due to an untrusted
+ * certificate, which after a restart of the node follows a refused connection. */
 static void session_close(struct session *session, const char *why)
 {
 	struct sessions *all = session->all;
@@ -114,7 +115,7 @@ static void session_close(struct session *session, const char *why)
 	}
 }
 
-/* Two addresses may lead to one node. */
+/* Returns true if the node already has a working session through another address. */
 static bool session_has_twin(const struct session *session)
 {
 	const struct tr_addresses *addresses = session->all->addresses;
@@ -172,7 +173,8 @@ static void session_say_bye(struct session *session, const struct session_poll *
 	session_send_work(session, "bye", last);
 }
 
-/* Sends the polls that are due. True: some results are not sent yet, or left with the bye. */
+/* Sends the polls that are due. Returns true if some results are still unsent, or were sent with
+ * the bye. */
 static bool session_send_polls(struct session *session)
 {
 	bool owes = false;
@@ -325,7 +327,7 @@ static void session_listen(struct session *session, short allowed)
 
 /* ---- time ---- */
 
-/* Does what is due, and returns when something is next. */
+/* Does the session's work that is due, and returns the time of its next deadline. */
 static uint64_t session_tend(struct session *session)
 {
 	struct sessions *all = session->all;

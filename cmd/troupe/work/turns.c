@@ -70,7 +70,7 @@ static void turn_witness(struct rt_crash_text *text)
 	}
 }
 
-/* A function of the module is called next; rt_crash_leave says that it has returned. */
+/* Call it before each function of the module, and rt_crash_leave after that has returned. */
 static void turn_enter(const struct turn *turn, const char *function, struct rt_bytes with)
 {
 	tr_fault_reset_timer();
@@ -78,7 +78,7 @@ static void turn_enter(const struct turn *turn, const char *function, struct rt_
 	rt_crash_context.describe = turn_witness;
 }
 
-/* Texts of a module may be cut within a character, or be no UTF-8 at all. */
+/* Appends a module's text as a field. Bytes that are not valid UTF-8 become '?'. */
 static void turn_put_text(struct turn *turn, unsigned number, const char *text)
 {
 	size_t left = strlen(text);
@@ -93,6 +93,8 @@ static void turn_put_text(struct turn *turn, unsigned number, const char *text)
 
 /* The text begins with the entity. Faults of the same `kind` and `name` in a type are counted as one. */
 RT_PRINTF(4, 5)
+/* Logs a fault, prefixed with the entity. Faults of one type with the same `kind` and `name` count
+ * as repeats. */
 static void turn_log(
 	const struct turn *turn, const char *kind, struct rt_bytes name, const char *format, ...)
 {
@@ -122,7 +124,8 @@ static bool turn_restore(struct turn *turn)
 	return good;
 }
 
-/* Finds or makes the state. False: it is missing. */
+/* Finds or creates the state. Returns false if the state is missing or at another sequence
+ * number. */
 static bool turn_open(struct turn *turn)
 {
 	struct tr_states *states = &turn->turns->states;
@@ -179,7 +182,7 @@ static rt_err turn_replay_event(struct turn *turn, struct rt_bytes body, struct 
 	return err;
 }
 
-/* False: the result is `broken`. */
+/* Applies the events of the turn. Returns false, and marks the result as `broken`, on failure. */
 static bool turn_replay(struct turn *turn)
 {
 	struct rt_bytes cursor = turn->body, body;
@@ -198,7 +201,7 @@ static bool turn_replay(struct turn *turn)
 
 /* ---- asks: each function returns a defect of the aggregate, or NULL ---- */
 
-/* In the place of what the outcome holds so far. */
+/* Replaces what the current outcome holds so far with an error. */
 static void turn_fail(struct turn *turn, uint32_t code, const char *text)
 {
 	turn->results->size = turn->outcome;
@@ -213,7 +216,7 @@ static void turn_put_defect(struct turn *turn, const char *what)
 	turn_fail(turn, TROUPE_INTERNAL, text);
 }
 
-/* NULL: the outcome says why. */
+/* Unpacks the payload of an ask. Returns NULL, with the error in the outcome, if it is invalid. */
 static ProtobufCMessage *turn_payload(
 	struct turn *turn, const struct turn_ask *ask, const ProtobufCMessageDescriptor *descriptor)
 {
@@ -371,7 +374,7 @@ static const char *turn_show(struct turn *turn)
 	return defect;
 }
 
-/* Adds the outcome. False: the state is of no use any more. */
+/* Runs one ask and appends its outcome. Returns false if the state must be dropped. */
 static bool turn_answer(struct turn *turn, struct rt_bytes body)
 {
 	struct turn_ask ask = {0};
