@@ -204,7 +204,8 @@ class Moments(Case):
         self.open()
         self.accounts(1)
         made = self.backup()
-        for at, says in ((str(made["timeMs"] + 1), "is after backup 1, which was taken at 20"), ("0:999", "0:999 is after backup 1"),
+        for at, says in ((str(made["timeMs"] + 1), "is after backup 1, which was taken at 20"),
+                         ("0:999", "0:999 is after backup 1"),
                          ("f1.1.1.1.1.1", "position with 4 shards, found \"f1.1.1.1.1.1\""),
                          ("9:1", "found \"9:1\""),
                          ("2026-11-29 12:00", "with its zone"), ("17", "a sequence number, which needs --only"),

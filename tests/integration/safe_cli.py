@@ -97,7 +97,8 @@ class Tokens(Case):
                            ("token add a --role read --expires 2001-01-01", "is in the past"),
                            ("token add a --role read --rate 0.5", "whole number"),
                            ("--rate 5 token add a --role read", "must come after"),
-                           (f"token revoke {token}", "argument 3 is a token"), (f"status --token={token}", "is a token"),
+                           (f"token revoke {token}", "argument 3 is a token"),
+                           (f"status --token={token}", "is a token"),
                            ("status --token-file none", "No such file"), ("status --ca sha256:12", "64 hex")]:
             self.do(line, token, USAGE, says)
             self.assertNotIn(token, self.said)
@@ -187,7 +188,8 @@ class Services(Case):
         line += f" --url tls+tcp://localhost:{self.node.port}"  # The name is looked up before a fork, and after.
         worker = self.start(line, self.node.token("worker", "work *", "feed rough", "command rough", "status"))
         assert worker.stderr
-        self.assertIn("works for node", next(said for said in worker.stderr if re.search("works for|no response", said)))
+        self.assertIn("works for node",
+                      next(said for said in worker.stderr if re.search("works for|no response", said)))
         self.local("""send rough/a Do '{"to": "b"}'""")
         self.assertEqual(json.loads(self.local("events rough/b --follow --limit 1"))["by"], "worker")
         self.node.revoke("worker")
