@@ -400,7 +400,7 @@ class Options(unittest.TestCase):
                 self.assertEqual((result.code, text in result.err), (2, True), result.err)
             result = run_trouped("--data", directory + "/d", "--rpc", "tcp://127.0.0.1:0", "--projection", "bank_totls")
             self.assertEqual(result.code, 1)
-            self.assertIn("there is none called \"bank_totls\"", result.err)
+            self.assertIn("has a projection called \"bank_totls\"", result.err)
             self.assertIn("did you mean bank_totals?", result.err)
             self.assertFalse(os.path.exists(directory + "/d"))
 

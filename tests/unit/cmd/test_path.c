@@ -20,13 +20,13 @@ static void refuses_a_word_that_means_another_place(void **state)
 		{"remote:", "use rclone"}, {":s3:bucket", "use rclone"},
 		{"arn:aws:s3:::bucket", "use rclone"}, {"file:///backup", "leave out file://"},
 		{"C:\\backup", "Windows"}, {"d:/backup", "Windows"},
-		{"\\\\server\\share", "Windows"}, {".\\backup", "Windows"}, {"~", "has a ~"},
-		{"~/shop", "has a ~"}, {"~ann/shop", "has a ~"}, {"$HOME/shop", "variable"},
+		{"\\\\server\\share", "Windows"}, {".\\backup", "Windows"}, {"~", "with a ~"},
+		{"~/shop", "with a ~"}, {"~ann/shop", "with a ~"}, {"$HOME/shop", "variable"},
 		{"/tmp/${NAME}/x", "variable"}, {"/tmp/shop-$(date +%F)", "variable"},
 		{"/tmp/`date`", "variable"}, {"%USERPROFILE%/shop", "variable"},
 		{"/tmp/{{ name }}", "variable"}, {"\"/backup\"", "quote"},
-		{"\u201c/backup\u201d", "quote"}, {" /backup", "blank"}, {"\u00a0/backup", "blank"},
-		{"-", "pipe"}, {"-h", "option"}};
+		{"\u201c/backup\u201d", "quote"}, {" /backup", "whitespace"},
+		{"\u00a0/backup", "whitespace"}, {"-", "standard input"}, {"-h", "option"}};
 	(void)state;
 	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
 		if (cmd_path_check(words[i][0], "use rclone", &info) != RT_E_INVAL ||

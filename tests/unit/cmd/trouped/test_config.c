@@ -133,7 +133,7 @@ static void refuses_a_line_that_could_mean_two_things(void **state)
 	(void)state;
 	write_file("data = a\n\ndata = b\n");
 	assert_err(READ("--config", path), RT_E_INVAL);
-	assert_says(":3: data: line 1 says \"a\" already");
+	assert_says(":3: data: line 1 already sets this key to \"a\"");
 	write_file("data = \"a\n");
 	assert_err(READ("--config", path), RT_E_INVAL);
 	assert_says(":1: the closing \" is missing");
@@ -202,7 +202,7 @@ static void refuses_an_unknown_key_with_its_line_and_the_nearest(void **state)
 	assert_err(READ("--dta", "x"), RT_E_INVAL);
 	assert_says("unknown option --dta; did you mean --data?");
 	assert_err(READ("data"), RT_E_INVAL);
-	assert_says("unexpected word \"data\"");
+	assert_says("unexpected argument \"data\"");
 }
 
 static void refuses_values_that_make_no_sense(void **state)

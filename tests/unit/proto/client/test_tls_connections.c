@@ -114,7 +114,7 @@ static void who_is_not_verified_gets_no_byte_and_the_caller_is_told_why(void **s
 	struct papers papers[] = {papers_make((struct wanted){.name = "n", .issuer = &other}),
 		papers_make((struct wanted){
 			.name = "n", .issuer = &authority, .hosts = "DNS:localhost"})};
-	const char *const words[] = {"authority", "127.0.0.1"};
+	const char *const words[] = {"the CA", "127.0.0.1"};
 	struct server *server = server_start(ECHO, 0, NULL);
 	(void)state;
 	for (size_t i = 0; i < 4; i++) {

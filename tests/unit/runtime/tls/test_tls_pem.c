@@ -109,10 +109,10 @@ static void says_what_a_file_holds_instead(void **state)
 	(void)state;
 	const struct rt_bytes pem = rt_bytes_str(node.pem), key = rt_bytes_str(node.key_pem);
 	refused(key, pem,
-		"the certificate: the file contains no CERTIFICATE, but in line 1 a block PRIVATE "
-		"KEY");
+		"the certificate: the file contains no CERTIFICATE; the block in line 1 is a "
+		"PRIVATE KEY");
 	refused(pem, pem,
-		"the key: the file contains no PRIVATE KEY, but in line 1 a block CERTIFICATE");
+		"the key: the file contains no PRIVATE KEY; the block in line 1 is a CERTIFICATE");
 	refused(rt_bytes_str(""), key, "the certificate: the file is empty");
 	refused(rt_bytes_str("<html>"), key, "none of its 6 bytes");
 	refused(pem, rt_bytes_str(authority.key_pem), "'n1' does not match the private key");

@@ -190,7 +190,7 @@ static void comments_and_quotes_do_not_become_part_of_the_ids(void **state)
 	assert_string_equal(plan->mix.prefix, "a-");
 	assert_true(
 		rt_bytes_equal(plan->mix.load.at[0].payload.text, rt_bytes_str("{\"a\":\" ; \"}")));
-	BAD(":1: prefix: the value has \" //\"", "--plan", SAVED("prefix = a- // of ids"));
+	BAD(":1: prefix: the value contains \" //\"", "--plan", SAVED("prefix = a- // of ids"));
 	BAD(":2: prefix: the value is not UTF-8", "--plan", SAVED("# caf\xe9\nprefix = caf\xe9"));
 }
 
