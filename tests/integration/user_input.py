@@ -94,7 +94,8 @@ class Settings(unittest.TestCase):
                           ("data = “/srv/a".encode(), "closing “ is missing"),
                           (b"effects-allow = a.example ; b.example", "a comment or another item"),
                           (b"data = /srv/${NAME}", "variable"), (b"view = sqlite://views", "takes no host"),
-                          (b"Workers = 4", 'line 1 already sets this key to "3"'), ("data = a".encode("utf-16"), "zero byte")):
+                          (b"Workers = 4", 'line 1 already sets this key to "3"'),
+                          ("data = a".encode("utf-16"), "zero byte")):
             self.assertRegex(str(settings(file=b"workers = 3\r\n" + line)), "stdin:2: .*" + re.escape(why))
         self.assertIn("half a character", settings(file="data = a\n#".encode("utf-16") + b"\nworkers=3\n"))
 
