@@ -164,7 +164,7 @@ test("a trace is logged once with a count, and a slow command is named with the 
     async (logged) => {
       const sending = new AbortController();
       void client.send(slow, "a", "Stop", {}, { timeoutMs: 60_000, signal: sending.signal }).catch(() => undefined);
-      await logged(/slow\/a: Stop took \d+ ms, but the node waits 100 ms.*TROUPE_PATIENCE/);
+      await logged(/slow\/a: Stop took \d+ ms, but the turn timeout is 100 ms.*TROUPE_PATIENCE/);
       sending.abort();
     },
     { patienceMs: 100 },

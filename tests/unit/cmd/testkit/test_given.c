@@ -301,7 +301,7 @@ static void finds_planted_faults(void **unused)
 	assert_fails(run_with("forgotten"), "a different result on the state from a snapshot");
 	assert_fails(run_with("leak"), "sum leaks");
 	assert_fails(run_with("double free"), "frees memory twice");
-	assert_fails(run_with("true refusal"), "returns true after troupe_refuse");
+	assert_fails(run_with("true refusal"), "returns true after calling troupe_refuse");
 	assert_fails(run_with("other reply"), "declared to reply basket.Count");
 	assert_fails(run_with("other event"), "not an event of this aggregate");
 	assert_fails(run_with("stack"), "points the field name");
@@ -334,8 +334,8 @@ static void judges_claims_about_aggregates(void **unused)
 	assert_fails(troupe_then_reply(t, COUNT(5)), "the reply differs");
 	assert_fails(troupe_then_state(t, COUNT(5)), "the state differs");
 	assert_fails(troupe_then_tags(t, "x"), "the tags differ");
-	assert_fails(troupe_then_contradicts(t, CHANGED(1)), "evolve takes");
-	assert_fails(troupe_then_contradicts(t, COUNT(1)), "restore takes");
+	assert_fails(troupe_then_contradicts(t, CHANGED(1)), "evolve accepts");
+	assert_fails(troupe_then_contradicts(t, COUNT(1)), "restore accepts");
 	assert_fails(troupe_given(t, CHANGED(-1)), "evolve returns false");
 	assert_fails(troupe_given_version(t, "Changed", 2, CHANGED(1)), "has version 2");
 	assert_fails(troupe_when(t, COUNT(1)), "0 commands and queries that take basket.Count");

@@ -280,7 +280,7 @@ static void judges_claims_about_effects(void **unused)
 	(void)unused;
 	troupe_then_no_effects(t);
 	assert_fails(troupe_then_effect(t, "POST", URL, NULL), "found:    no effect");
-	assert_fails(troupe_when_effect_ends(t, NULL), "no effect of bell/a waits");
+	assert_fails(troupe_when_effect_ends(t, NULL), "no effect of bell/a is pending");
 	troupe_when(t, CALL(.url = URL, .mark = 7));
 	troupe_when(t, CALL(.url = URL "2", .body = "plain"));
 	troupe_then_effect(t, NULL, URL, TROUPE_QUOTE({"mark" : 7, "url" : "", "to" : "ann"}));
@@ -345,7 +345,7 @@ static void sees_to_effects_that_are_ordered(void **unused)
 	assert_fails(
 		(planted = "clock", troupe_then_no_orders(t)), "posting sends different commands");
 	assert_fails((planted = "address", troupe_when_delivered(t)),
-		"ordered for bell/log: url: expected http");
+		"invalid effect for bell/log: url: expected http");
 	assert_fails((planted = "misspelt", troupe_when_delivered(t)),
 		"bell/log: effect: bell has no command \"Claled\"");
 	troupe_then_ordered_effect(t, "bell", "log", "POST", URL, "b by bob");

@@ -413,7 +413,8 @@ static void a_bad_list_says_which_url(void **state)
 		struct troupe_client_options options = {.url = urls};
 		struct troupe_client *client = troupe_client_open(&options, error, sizeof(error));
 		assert_int_equal(client != NULL, i <= PR_NODES_MAX);
-		assert_string_equal(error, i <= PR_NODES_MAX ? "" : "more than 16 URLs");
+		assert_string_equal(error,
+			i <= PR_NODES_MAX ? "" : "more than 16 URLs are given, which is the limit");
 		troupe_client_close(client);
 	}
 }
