@@ -476,6 +476,9 @@ static rt_err daemon_start(struct server *server, struct rt_errinfo *info)
 		RT_TRY(sh_node_start(server->node, info));
 		atomic_store(&server->budget.shards, sh_node_shard_count(server->node));
 		td_rpc_server_use_threads(server->rpc_server, sh_node_threads(server->node));
+		if (server->gateway != NULL) {
+			td_http_server_use_threads(server->gateway, sh_node_threads(server->node));
+		}
 		td_certs_attach(server->certs, server->node);
 	} else if (!config->security.lenient) {
 		RT_TRY(wait_for_certificate(server, info));

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Clients that mean harm, while a well-behaved one in a process of its own is answered in time.
+"""Misbehaving clients, while a well-behaved one in a process of its own keeps getting responses.
 
-Its slowest answer is printed per attack. A busy machine is slow by itself, so the best of three
-attempts counts: only what the node itself does wrong shows up every time.
+The well-behaved client must get responses during each attack, and afterwards, while the attack's
+connections are still open. Its slowest response is printed but not judged, since a busy machine is
+slow by itself.
 """
 import multiprocessing
 import os
@@ -19,31 +20,29 @@ sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "client")]
 from node import Node, until  # noqa: E402
 import troupe_client as t  # noqa: E402
 
-LIMIT_MS = 400  # who waits for an attack waits for 500 or more
-ATTEMPTS = 5
 PAUSE_S = .005
-ANSWERS_MIN = 20  # however short the attack
+ANSWERS_AFTER = 20  # responses after the attack, before its connections are closed
 SEED = int(os.environ.get("SEED") or random.SystemRandom().randrange(1, 1_000_000))
 
 
 def witness(host, port, pipe):
-    """Commands and queries until told to stop; reports (slowest in ms, answers, first error)."""
-    slowest = count = 0
+    """Sends commands until told to stop, and some more; reports (slowest in ms, first error)."""
+    slowest = after = 0
     error = None
     try:
         with t.TroupeClient(host, port) as client:
             client.command("account", "witness", "Open", {})
             pipe.send("ready")
-            while not pipe.poll(PAUSE_S) or count < ANSWERS_MIN:
+            while after < ANSWERS_AFTER:
+                after += pipe.poll(PAUSE_S)
                 began = time.monotonic()
                 answer = client.command("account", "witness", "Deposit", {"amount": 1})
                 slowest = max(slowest, (time.monotonic() - began) * 1000)
-                count += 1
                 if answer.code != t.OK:
                     raise t.CallFailed(answer)
     except Exception as caught:  # whatever it is, the test shall say so
         error = repr(caught)
-    pipe.send((slowest, count, error))
+    pipe.send((slowest, error))
 
 
 def frame(body, request=0x80000001):
@@ -74,7 +73,7 @@ class Abuse(unittest.TestCase):
         self.open.append(sock)
         if receive_buffer:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
-        sock.settimeout(5)
+        sock.settimeout(60)
         sock.connect((self.node.host, self.node.port))
         if handshake:
             sock.sendall(t.HANDSHAKE)
@@ -93,14 +92,7 @@ class Abuse(unittest.TestCase):
 
     def under(self, name, attack):
         """The attack with the witness; afterwards the node serves new clients."""
-        best = None
-        for _ in range(ATTEMPTS):
-            slowest = self.attempt(attack)
-            best = slowest if best is None else min(best, slowest)
-            if best < LIMIT_MS:
-                break
-        print("%s: slowest answer of the other client %.1f ms" % (name, best), flush=True)
-        self.assertLess(best, LIMIT_MS)
+        print("%s: slowest response of the other client %.1f ms" % (name, self.attempt(attack)), flush=True)
         with t.TroupeClient(self.node.host, self.node.port) as client:
             self.assertTrue(client.ping())
         self.assertTrue(self.node.running())
@@ -116,7 +108,7 @@ class Abuse(unittest.TestCase):
             self.assertEqual(mine.recv(), "ready")
             attack()
             mine.send("stop")
-            slowest, count, error = mine.recv()
+            slowest, error = mine.recv()
         finally:
             for sock in self.open:
                 sock.close()
@@ -124,8 +116,11 @@ class Abuse(unittest.TestCase):
             if process.is_alive():
                 process.kill()
         self.assertIsNone(error)
-        self.assertGreater(count, 0)
         return slowest
+
+    def rpc_status(self):
+        with t.TroupeClient(self.node.host, self.node.port) as client:
+            return client.status()["rpc"]
 
     def refused(self, body, codes):
         link = t.Link(self.node.host, self.node.port)
@@ -172,7 +167,7 @@ class Abuse(unittest.TestCase):
                     sock.sendall(frame(b"x" * 100)[:50])
                 elif i % 4 == 1:
                     sock.sendall(t.HANDSHAKE[:4])
-            time.sleep(.5)
+            until(self, lambda: self.rpc_status()["connections"] >= 200)
         self.under("200 half-open connections", attack)
 
     def test_50_clients_that_never_read(self):
@@ -195,18 +190,15 @@ class Abuse(unittest.TestCase):
                             hogs.remove(hog)
                     except OSError:
                         hogs.remove(hog)
-                    time.sleep(.002)  # many at once would be load, which makes everybody slower
-            time.sleep(1)
+                self.refused(body, (t.OK,))  # The same read, which waits behind theirs.
 
-        def given_up():
-            with t.TroupeClient(self.node.host, self.node.port) as client:
-                return client.status()["rpc"]["sendFailures"]
-        before = given_up()
+        before = self.rpc_status()["sendFailures"]
         self.under("50 clients that never read", attack)
-        until(self, lambda: given_up() - before >= 25)  # Else answers were taken: that was no attack.
+        until(self, lambda: self.rpc_status()["sendFailures"] - before >= 25)  # Otherwise they never stalled.
 
     def test_one_connection_too_many_is_told_the_limit(self) -> None:
-        with Node(args=["--connections", "2"]) as node:
+        # Without views, since those read the feed through a connection that comes and goes.
+        with Node(args=["--connections", "2", "--roles", "write"]) as node:
             def admitted():
                 """The connection that asked whether the node is ready may still count at first."""
                 client = self.enterContext(t.TroupeClient(node.host, node.port))

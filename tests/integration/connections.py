@@ -38,7 +38,7 @@ def hear(sock: socket.socket, end: bytes) -> bytes:
 class Case(unittest.TestCase):
     def start(self, descriptors: int = HARD) -> None:
         self.node: Any = self.enterContext(Node(
-            args=["--workers", "2"],
+            args=["--threads", "2"],
             preexec=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))))
         self.address = self.node.http
 
@@ -58,6 +58,13 @@ class Case(unittest.TestCase):
         with response(sock) as heard:
             self.assertEqual((heard.status, heard.headers["Retry-After"]), (503, "1"))
             self.assertIn(why, json.load(heard)["error"])
+
+    def has_read_everything(self) -> bool:
+        """No byte is queued in the kernel on any connection to the HTTP port."""
+        port = ":%04X" % self.address[1]
+        with open("/proc/net/tcp", encoding="ascii") as table:
+            return all(row[4] == "00000000:00000000" for row in map(str.split, table)
+                       if port in (row[1][-5:], row[2][-5:]))
 
     def descriptors(self) -> int:
         return len(os.listdir(f"/proc/{self.node.pid}/fd"))
@@ -101,8 +108,7 @@ class Limits(Case):
         polls = socks[:89]
         for poll in polls:
             poll.sendall(POLL)
-        socks[-1].sendall(LIVE)  # Behind them.
-        hear(socks[-1], b"}")
+        until(self, self.has_read_everything)
         self.assert_refused(self.dial(POLL), "follow events: this node takes 100")
         self.assertRegex(hear(self.dial(FOLLOW), b"\n\n"), rb"(?s)200 OK.*retry: 5000\n: too many .* 100")
         self.assertIn(b"200 OK", hear(self.dial(OPEN), b"}}"))
@@ -114,17 +120,16 @@ class Limits(Case):
         self.start()
         begun = OPEN[:-2] + b"Content-Length: 524288\r\n\r\n" + b" " * 524287
         socks = [self.dial(begun) for _ in range(1100)]
-        for _ in range(50):  # Turns of the gateway, in which it reads them.
-            self.served()
+        until(self, self.has_read_everything, 120)
         for sock in socks:
             sock.sendall(b" ")
-        self.assertIn(b"too many bodies are under way", b"".join(hear(sock, b"}") for sock in socks))
+        self.assertIn(b"too many request bodies are in flight", b"".join(hear(sock, b"}") for sock in socks))
         self.assertIn(b" 413 ", hear(self.dial(begun + b" "), b"}"))  # It is looked at again.
 
     def test_the_last_descriptors_are_the_stores(self) -> None:
         self.start(428)
         first = self.served()
-        others = []  # Clients of the other door.
+        others = []  # RPC clients.
         while (had := self.descriptors()) < 200:
             others.append(self.enterContext(socket.create_connection((self.node.host, self.node.port))))
             others[-1].sendall(b"\0SP\0\0\x30\0\0")
@@ -162,7 +167,7 @@ class OneConnection(Case):
         sock = self.dial(b"GET /openapi.json HTTP/1.1\r\nHost: a\r\n\r\n" * count + OPEN)
         sock.shutdown(socket.SHUT_WR)
         sock.recv(1, socket.MSG_PEEK)
-        self.served()  # So the gateway has turned from the first one.
+        self.served()  # So the server has turned to another connection.
         with sock.makefile("rb") as file:
             everything = file.read()
         self.assertEqual(everything.count(document), count)

@@ -325,7 +325,7 @@ class Operator(unittest.TestCase):
             self.assertEqual(web.get("/v1/schedules").body, "own")
             self.assertEqual(web.post("/relay/account/ann/Open").status, 200)
             for path in ("account/ann/$Effect", "$timers/all/Drop"):
-                self.assertIn("calls neither", web.post("/relay/" + path)["error"])
+                self.assertIn("may not call", web.post("/relay/" + path)["error"])
 
     @staticmethod
     def list_without_a_node() -> tuple[Result, set[int], set[str]]:

@@ -66,6 +66,8 @@ border sharding/transport transport.h transport_core.h sharding/cluster cluster.
 border sharding/cluster coordinator.h coordinator_core.h sharding/region region.h
 border sharding/region region.h region_core.h sharding/feed feed.h
 border sharding/feed feed.h feed_core.h sharding/node node.h
+border cmd/trouped/net net.h net_core.h cmd/trouped/rpc rpc_server.h
+border cmd/trouped/net net.h net_core.h cmd/trouped/http http_server.h
 border cmd/trouped/rpc rpc_server.h peers.h cmd/trouped/http http_server.h
 layers 'the daemon reads a private header of flights' 1 cmd/trouped/main.c '#include "cmd/flight/job.h"'
 layers 'main.c wires flights in' 0 cmd/trouped/main.c '#include "cmd/flight/loads.h"'

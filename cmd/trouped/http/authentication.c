@@ -18,7 +18,8 @@
 
 /* ---- where the token stands ---- */
 
-/* Cookies know no ports, and the node at another port may be of another cluster. */
+/* Puts the port into the cookie's name. Browsers do not separate cookies by port, and the node at
+ * another port may belong to another cluster. */
 static void cookie_name(const struct td_request *request, bool secure, char out[COOKIE_CHARS])
 {
 	const char *host = request->head.known[TD_HEADER_HOST];
@@ -29,7 +30,7 @@ static void cookie_name(const struct td_request *request, bool secure, char out[
 		has ? port + 1 : "");
 }
 
-/* NAME=VALUE; empty: there is no more. */
+/* Returns the next NAME=VALUE, or empty bytes after the last one. */
 static struct rt_bytes cookie_next(const char **rest)
 {
 	const char *begin = *rest + strspn(*rest, "; \t");
@@ -84,7 +85,7 @@ static void http_auth_find_token(struct td_request *request)
 		return;
 	}
 	identity->token = cookie_find(request, true);
-	if (identity->token.size == 0 && request->conn->tls == NULL) {
+	if (identity->token.size == 0 && request->conn->base.stream.tls == NULL) {
 		identity->token = cookie_find(request, false);
 	}
 	identity->by_cookie = identity->token.size > 0;
@@ -92,7 +93,7 @@ static void http_auth_find_token(struct td_request *request)
 }
 
 /* ---- what applications see ---- */
-/* NULL: there are none. */
+/* Returns the cookies other than the login cookie, or NULL if there are none. */
 static char *http_auth_other_cookies(struct td_request *request, const char *rest)
 {
 	char *others = RT_MUST(rt_arena_alloc(&request->arena, 2 * strlen(rest) + 1));
@@ -191,7 +192,7 @@ static bool http_auth_check_page(struct td_request *request)
 	const char *origin = request->head.known[TD_HEADER_ORIGIN];
 	const char *host = request->head.known[TD_HEADER_HOST];
 	bool ours = origin != NULL && td_origins_same(origin, host) &&
-		    (request->conn->tls == NULL || strncmp(origin, "https:", 6) == 0);
+		    (request->conn->base.stream.tls == NULL || strncmp(origin, "https:", 6) == 0);
 	const char *method = request->head.method;
 	request->identity.trusted_origin = site != NULL ? strcmp(site, "same-origin") == 0 : ours;
 	return request->identity.trusted_origin ||
@@ -199,19 +200,19 @@ static bool http_auth_check_page(struct td_request *request)
 		       (site == NULL || strcmp(site, "none") == 0));
 }
 
-/* True: the request waits. */
+/* Returns true if the request has to wait for a token lookup. */
 static bool http_auth_check_token(struct td_request *request, struct pr_answer *out_refusal)
 {
 	struct td_http_server *server = request->server;
 	struct td_http_identity *identity = &request->identity;
 	struct td_auth_state *auth_state = &request->conn->auth_state;
-	bool waited = identity->awaits || server->awaiting >= TD_AWAITING_MAX || server->stopping;
+	bool waited =
+		identity->awaits || server->awaiting >= TD_AWAITING_MAX || server->net.stopping;
 	enum td_auth_result found = td_auth_identify(server->options.auth, auth_state,
 		identity->token, waited, &identity->caller, out_refusal);
 	identity->awaits = found == TD_AUTH_PENDING;
 	if (identity->awaits) {
 		server->awaiting++;
-		request->state = TD_CALLING;
 		td_auth_await(server->options.auth, auth_state, td_http_deferred_call(request));
 	} else if (found == TD_AUTH_OK) {
 		out_refusal->code = TROUPE__CODE__CODE_OK;
@@ -250,7 +251,7 @@ bool td_http_authenticate(struct td_request *request)
 	/* Every token may ask which types there are; an invitation may not. */
 	bool good = refusal.code == TROUPE__CODE__CODE_OK &&
 		    td_http_auth_may(request, TROUPE__KIND__KIND_TYPES, "", "", "");
-	td_http_admission_set_trusted(request->conn, good || !required);
+	td_http_conn_set_trusted(request->conn, good || !required);
 	identity->trusted_origin = !identity->by_cookie;
 	if (route != NULL && route->builtin != NULL && route->builtin->open) {
 		identity->refusal = refusal.error.size == 0
@@ -266,7 +267,7 @@ bool td_http_authenticate(struct td_request *request)
 		http_auth_reject(request, &refusal);
 	} else if (!good && identity->caller.principal != NULL) {
 		http_auth_reject_text(request, TROUPE__CODE__CODE_FORBIDDEN,
-			"an invitation is good for joining only");
+			"this token is an invitation, which can only be used to join the cluster");
 	} else if (!good) {
 		http_auth_reject_text(request, TROUPE__CODE__CODE_UNAUTHENTICATED,
 			"this node needs a token: send Authorization: Bearer TOKEN");
@@ -292,7 +293,7 @@ static void login_set_cookie(struct td_request *request, const char *token, bool
 static bool login_is_secure(const struct td_request *request)
 {
 	const char *origin = request->head.known[TD_HEADER_ORIGIN];
-	return (request->conn != NULL && request->conn->tls != NULL) ||
+	return request->conn->base.stream.tls != NULL ||
 	       (origin != NULL && strncmp(origin, "https:", 6) == 0);
 }
 
@@ -321,7 +322,7 @@ void td_login_begin(struct td_request *request)
 	if (identity->by_cookie || identity->caller.principal == NULL ||
 		pr_token_read(identity->token, token) != NULL) {
 		http_auth_reject_text(request, TROUPE__CODE__CODE_UNAUTHENTICATED,
-			"signing in needs a token, as troupe token add shows it, in Authorization: "
+			"signing in needs a token from troupe token add; send it as Authorization: "
 			"Bearer TOKEN");
 		return;
 	}

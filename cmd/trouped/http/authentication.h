@@ -7,7 +7,7 @@
  * cross-site request forgery, the cookie permits writes only if the browser says that the page is
  * one of the node's own.
  *
- * Threads: the HTTP server's thread.
+ * Threads: the thread of the request's connection.
  * Limits:  at most TD_AWAITING_MAX requests wait for the cluster to look up an unknown token.
  */
 #ifndef CMD_TROUPED_HTTP_AUTHENTICATION_H

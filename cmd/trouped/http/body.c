@@ -43,7 +43,7 @@ static void begin_gzip(struct td_request *request)
 	if (inflateInit2(request->body.gzip, GZIP_WINDOW) != Z_OK) {
 		free(request->body.gzip);
 		request->body.gzip = NULL;
-		td_request_fail(request, 503, "no memory to unpack the body");
+		td_request_fail(request, 503, "the node has no memory to decompress the body");
 	}
 }
 
@@ -80,7 +80,8 @@ void td_body_begin(struct td_request *request)
 	} else if (coded && is_gzip(coding) && route->upload == NULL) {
 		begin_gzip(request);
 	} else if (coded) {
-		td_request_fail(request, 415, "Content-Encoding is not one that this path takes");
+		td_request_fail(
+			request, 415, "this path does not support the request's Content-Encoding");
 	}
 }
 
@@ -90,8 +91,10 @@ static void body_keep(struct td_request *request, const char *data, size_t size)
 		td_body_too_large(request, 0, TD_BODY_MAX);
 	} else if (request->server->body_bytes + size > TD_HELD_MAX) {
 		troupe_http_header(&request->http, "Retry-After", "1");
-		td_request_fail(
-			request, 503, "too many bodies are under way: this node holds 512 MiB");
+		troupe_http_fail(&request->http, 503,
+			"too many request bodies are in flight: this node buffers at most %" PRIu64
+			" MiB; retry later",
+			(uint64_t)TD_HELD_MAX >> 20);
 	} else if (!td_share_take(request->body.owner, TD_SHARE_BODY_BYTES, size, TD_HELD_MAX)) {
 		td_limits_reject_share(request, "memory for bodies");
 	} else {
@@ -121,7 +124,7 @@ static void body_unpack(struct td_request *request, const char *data, size_t siz
 			 (got == Z_STREAM_END && gzip->avail_in > 0)) &&
 		 request->http.want == AC_EXCHANGE_NOTHING);
 	if (got != Z_OK && got != Z_BUF_ERROR && !request->body.unpacked) {
-		td_request_fail(request, 400, "the body is not what gzip writes");
+		td_request_fail(request, 400, "the body is not valid gzip data");
 	}
 }
 
@@ -153,7 +156,7 @@ void td_body_end(struct td_request *request)
 	if (request->body.too_large) {
 		td_body_too_large(request, request->body.size, td_body_limit(request));
 	} else if (request->body.gzip != NULL && !request->body.unpacked) {
-		td_request_fail(request, 400, "the body ends in the middle of what gzip wrote");
+		td_request_fail(request, 400, "the body's gzip data is truncated");
 	} else if (request->body.files != NULL) {
 		td_files_end(request);
 	}
@@ -167,7 +170,9 @@ void td_body_free(struct td_request *request)
 		request->body.gzip = NULL;
 	}
 	request->body.unpacked = false;
-	request->server->body_bytes -= request->body.held;
+	if (request->body.held > 0) {
+		request->server->body_bytes -= request->body.held;
+	}
 	td_share_release(request->body.owner, TD_SHARE_BODY_BYTES, request->body.held);
 	request->body.held = 0;
 	td_files_free(request);

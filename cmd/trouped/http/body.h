@@ -1,7 +1,7 @@
 /*
  * body.h - receives the body of a request: buffers it, decompresses it, or writes it to files.
  *
- * Threads: the HTTP server's thread.
+ * Threads: the thread of the request's connection.
  * Limits:  TD_BODY_MAX bytes after decompression, against compression bombs. An upload route sets
  *          its own limit.
  */

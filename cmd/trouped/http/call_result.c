@@ -89,9 +89,8 @@ static void respond_conflict(struct td_request *request)
 void td_answer_reused(struct td_request *request)
 {
 	static const char text[] =
-		"{\"error\":\"this Idempotency-Key was used before, with another content; a "
-		"request that "
-		"is not a repeat needs a key of its own\",\"field\":\"Idempotency-Key\"}";
+		"{\"error\":\"this Idempotency-Key was used before, with another content; use a "
+		"new key for each request that is not a retry\",\"field\":\"Idempotency-Key\"}";
 	troupe_http_respond_text(&request->http, 422, NULL, text, sizeof(text) - 1);
 }
 
@@ -128,7 +127,7 @@ bool td_answer_failed(struct td_request *request)
 	return true;
 }
 
-/* Of the reply to the call that was made; NULL: it has none. */
+/* Returns the descriptor of the reply to the completed call, or NULL if the call has no reply. */
 static const ProtobufCMessageDescriptor *answer_reply_of(const struct td_request *request)
 {
 	const struct pr_call *in = &request->call.in;
@@ -155,7 +154,7 @@ static void answer_take_message(struct td_request *request, struct troupe_http_a
 	}
 }
 
-/* Events that a view could not take are missing in every answer that it gives. */
+/* Returns the number of parked events, which the view's result does not reflect. */
 static uint64_t parked_in(struct rt_bytes view)
 {
 	static const char name[] = "],\"position\":";

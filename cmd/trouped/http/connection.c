@@ -1,192 +1,157 @@
-/* connection.c - the I/O of one HTTP connection: reading, writing, the TLS handshake, and
- * timeouts. */
+/* connection.c - serves HTTP on one connection: reading, writing, timeouts, rejecting a connection
+ * over the limit, and choosing its thread. */
 #include "cmd/trouped/http/connection.h"
 
-#include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
-#include <sys/socket.h>
-#include <unistd.h>
+#include <sys/param.h>
 
 #include "cmd/trouped/http/http_core.h"
-#include "runtime/base/assert.h"
-#include "runtime/base/container.h"
 
 #define IDLE_MS              60000u
-#define BODY_MS              10000u /* and more for what has come, */
-#define BODY_RATE            16u    /* a millisecond for so many bytes of it */
-#define RETRY_MS             1000u  /* the least that Retry-After can say */
-#define UNTRUSTED_READ_BYTES 4096u  /* of one read */
+/* A body may take BODY_MS, and a millisecond more for each BODY_RATE bytes that have arrived. */
+#define BODY_MS              10000u
+#define BODY_RATE            16u
+#define RETRY_MS             1000u /* the least that Retry-After can say */
 #define LINGER_MS            10000u /* at most, for a client that sends its whole body before it reads */
-#define ENDING_MS            1000u /* the timeout of each state during shutdown */
+#define ENDING_MS            1000u /* the longest timeout during shutdown */
+#define OVERFLOW_MS          250u /* how long an overflow connection waits for its request header */
+#define UNTRUSTED_READ_BYTES 4096u
+/* The light requests in a row after which a connection moves to a shard thread. Moving costs more
+ * than it saves a client that makes only one. */
+#define LIGHT_REQUESTS       2u
 
-/* The same for all of a state, so its list is in the order in which their time is up. */
+/* The timeout of each state, or 0 if it has none. */
 static const uint32_t limits_ms[TD_CONN_STATES] = {
 	[TD_CONN_IDLE] = IDLE_MS,
 	[TD_CONN_HEADER] = 5000, /* from its first byte to its last */
-	[TD_CONN_BODY] = 1000,   /* until it is looked at again */
+	[TD_CONN_BODY] = 1000,   /* until its progress is checked again */
 	[TD_CONN_SENDING] = 60000,
 	[TD_CONN_LINGERING] = 2000,
 	[TD_CONN_THROTTLED] = 200,
 	[TD_CONN_HANDSHAKE] = 5000,
 };
 
+static struct td_http_conn *http_conn_of(struct td_net_conn *base)
+{
+	return RT_CONTAINER(base, struct td_http_conn, base);
+}
+
+/* ---- states ---- */
+
+static uint64_t http_conn_state_ends_ms(const struct td_http_conn *conn)
+{
+	uint32_t limit = limits_ms[conn->state];
+	if (limit == 0) {
+		return UINT64_MAX;
+	}
+	return conn->since_ms + (conn->server->closing ? MIN(limit, ENDING_MS) : limit);
+}
+
+/* Makes the timer fire no later than the connection's next timeout. A timer that fires earlier is
+ * left running, so a busy connection restarts its timer only once a minute. */
+static void http_conn_start_timer(struct td_http_conn *conn)
+{
+	const struct td_http_loop *loop = td_http_loop_of(conn);
+	uint64_t due_ms = http_conn_state_ends_ms(conn);
+	if (conn->base.slot == TD_SLOT_OVERFLOW) {
+		due_ms = MIN(due_ms, conn->base.accepted_ms + OVERFLOW_MS);
+	}
+	if (due_ms < conn->timer_ms) {
+		conn->timer_ms = due_ms;
+		rt_timer_start(
+			loop->base.thread, &conn->base.timer, due_ms - MIN(due_ms, loop->now_ms));
+	}
+}
+
 void td_http_conn_set_state(struct td_http_conn *conn, enum td_http_conn_state state)
 {
-	struct td_http_server *server = conn->server;
 	if (conn->state != TD_CONN_CLOSED) {
-		TAILQ_REMOVE(&server->conns[conn->state], conn, link);
-		TAILQ_INSERT_TAIL(&server->conns[state], conn, link);
 		conn->state = state;
-		conn->since_ms = server->now_ms;
+		conn->since_ms = td_http_loop_of(conn)->now_ms;
+		td_net_conn_set_stalled(&conn->base, false); /* so that it goes to the list's end */
+		td_net_conn_set_stalled(&conn->base, state == TD_CONN_SENDING);
+		http_conn_start_timer(conn);
 	}
 }
 
-bool td_http_conn_open(struct td_http_server *server, int fd, struct td_http_conn **out)
+/* On a shard thread this only sets the flag, and td_http_conn_continue then moves an untrusted
+ * connection to the accept loop. */
+void td_http_conn_set_trusted(struct td_http_conn *conn, bool trusted)
 {
-	struct td_http_conn *conn = RT_MUST(malloc(sizeof(*conn)));
-	struct epoll_event event = {.events = EPOLLIN, .data.ptr = conn};
-	if (epoll_ctl(server->epoll, EPOLL_CTL_ADD, fd, &event) != 0) {
-		free(conn);
-		return false;
-	}
-	*conn = (struct td_http_conn){.server = server,
-		.fd = fd,
-		.events = EPOLLIN,
-		.since_ms = server->now_ms,
-		.began_ms = server->now_ms,
-		.protocol_unknown = server->options.tls != NULL,
-		.out.limit = SIZE_MAX / 2};
-	td_auth_state_init(&conn->auth_state, fd, false);
-	TAILQ_INSERT_TAIL(&server->conns[TD_CONN_IDLE], conn, link);
-	*out = conn;
-	return true;
-}
-
-static void http_conn_forget_out(struct td_http_conn *conn)
-{
-	conn->server->unsent_bytes -= conn->out.size;
-	pr_buffer_clear(&conn->out);
-	conn->sent = 0;
-}
-
-void td_http_conn_close(struct td_http_conn *conn)
-{
-	if (conn->state != TD_CONN_CLOSED) {
-		/* A child that is being started has the socket too, and would keep it in epoll. */
-		(void)epoll_ctl(conn->server->epoll, EPOLL_CTL_DEL, conn->fd, NULL);
-		rt_tls_close(conn->tls);
-		conn->tls = NULL;
-		close(conn->fd);
-		http_conn_forget_out(conn);
-		td_http_admission_set_trusted(conn, true);
-		td_http_admission_leave(conn);
-		td_http_conn_set_state(conn, TD_CONN_CLOSED);
+	struct td_net_conn *base = &conn->base;
+	conn->trusted = trusted;
+	if (trusted) {
+		rt_handshake_queue_leave(&conn->server->net.handshakes, &base->unauth);
+	} else if (base->unauth.origin == NULL && base->state == TD_NET_SERVED &&
+		   td_net_loop_accepts(td_net_conn_loop(base))) {
+		rt_handshake_queue_join(
+			&conn->server->net.handshakes, &base->unauth, base->stream.fd);
 	}
 }
 
-static bool http_conn_wants_input(const struct td_http_conn *conn)
+static bool http_conn_is_light(const struct td_http_conn *conn)
 {
-	return (conn->state <= TD_CONN_BODY && !conn->unauth.queued) ||
-	       conn->state == TD_CONN_LINGERING;
+	return conn->trusted && conn->light_requests >= LIGHT_REQUESTS;
 }
 
-static void http_conn_set_events(struct td_http_conn *conn, uint32_t events)
+static bool http_conn_must_leave_shard(const struct td_http_conn *conn)
 {
-	struct epoll_event event = {.events = events, .data.ptr = conn};
-	if (events != conn->events && conn->state != TD_CONN_CLOSED) {
-		conn->events = events;
-		if (epoll_ctl(conn->server->epoll, EPOLL_CTL_MOD, conn->fd, &event) != 0) {
-			td_http_conn_close(conn);
-		}
+	return !td_net_loop_accepts(td_net_conn_loop(&conn->base)) && !http_conn_is_light(conn);
+}
+
+bool td_http_conn_throttle(struct td_http_conn *conn)
+{
+	uint64_t now = td_http_loop_of(conn)->now_ms;
+	bool delays = conn->state != TD_CONN_THROTTLED && conn->limited_ms != 0 &&
+		      now - conn->limited_ms < RETRY_MS;
+	conn->limited_ms = now;
+	if (delays) {
+		td_http_conn_set_state(conn, TD_CONN_THROTTLED);
 	}
+	return delays;
 }
 
-/* It stays asked for input while it waits, until some comes: mostly none does. No poll tells of what
- * TLS has taken from the socket already; that the socket has room does, in the next turn. */
-static void http_conn_watch(struct td_http_conn *conn, bool input)
-{
-	bool output = conn->out.size > 0 || (conn->unread && http_conn_wants_input(conn));
-	http_conn_set_events(conn, (input ? EPOLLIN : 0) | (output ? EPOLLOUT : 0));
-}
+/* ---- output ---- */
 
-/* ---- out ---- */
-
-/* How many bytes it has taken; below 0: it never will. */
-static ssize_t http_conn_put(struct td_http_conn *conn, struct iovec *parts, size_t count)
-{
-	if (conn->tls != NULL) {
-		const uint8_t *data = parts->iov_base;
-		size_t at = 0;
-		ssize_t sent = 1;
-		while (at < parts->iov_len && sent > 0) {
-			sent = rt_tls_write(conn->tls, rt_bytes_of(data + at, parts->iov_len - at));
-			at += sent > 0 ? (size_t)sent : 0;
-		}
-		conn->unread = conn->unread || rt_tls_has_input(conn->tls);
-		return sent < 0 ? sent : (ssize_t)at;
-	}
-	const struct msghdr message = {.msg_iov = parts, .msg_iovlen = count};
-	ssize_t sent = count == 1 ? send(conn->fd, parts->iov_base, parts->iov_len, MSG_NOSIGNAL)
-				  : sendmsg(conn->fd, &message, MSG_NOSIGNAL);
-	return sent < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : sent;
-}
-
-/* False: it has not taken a byte. */
+/* Writes the buffered output. Returns true if the kernel has accepted any of it. */
 static bool http_conn_flush(struct td_http_conn *conn)
 {
-	struct iovec rest = {conn->out.data + conn->sent, conn->out.size - conn->sent};
-	ssize_t sent = http_conn_put(conn, &rest, 1);
+	struct td_stream *stream = &conn->base.stream;
+	ssize_t sent = td_stream_flush(stream);
 	if (sent < 0) {
-		td_http_conn_close(conn);
-		return false;
-	}
-	conn->sent += (size_t)sent;
-	if (conn->sent == conn->out.size) {
-		http_conn_forget_out(conn);
+		td_net_conn_close(&conn->base);
+	} else {
+		td_net_conn_hold(&conn->base, stream->output_size);
 	}
 	return sent > 0;
 }
 
-void td_http_conn_send(struct td_http_conn *conn, struct iovec *parts, size_t count)
+void td_http_conn_send(struct td_http_conn *conn, const struct rt_bytes *parts, size_t count)
 {
-	struct td_http_server *server = conn->server;
-	if (conn->state == TD_CONN_CLOSED) {
+	struct td_net_loop *loop = td_net_conn_loop(&conn->base);
+	size_t size = 0;
+	for (size_t i = 0; i < count; i++) {
+		size += parts[i].size;
+	}
+	if (conn->state == TD_CONN_CLOSED || size == 0) {
 		return;
 	}
-	bool joins = conn->tls != NULL && count > 1; /* or each part would be a record */
-	ssize_t sent = conn->out.size > 0 || joins ? 0 : http_conn_put(conn, parts, count);
-	bool failed = sent < 0;
-	size_t skip = sent < 0 ? 0 : (size_t)sent, before = conn->out.size;
-	for (size_t i = 0; i < count && !failed; i++) {
-		size_t gone = skip < parts[i].iov_len ? skip : parts[i].iov_len;
-		skip -= gone;
-		if (gone < parts[i].iov_len) {
-			pr_buffer_add(&conn->out, (const char *)parts[i].iov_base + gone,
-				parts[i].iov_len - gone);
-		}
+	uint8_t *at = td_stream_append(&conn->base.stream, size);
+	if (at == NULL) {
+		td_net_conn_close(&conn->base);
+		return;
 	}
-	size_t newest = conn->out.size - before; /* it may be over the limit by itself */
-	server->unsent_bytes += newest;
-	if (failed || conn->out.failed) {
-		td_http_conn_close(conn);
-	} else if (joins && conn->out.size > 0) {
-		(void)http_conn_flush(conn);
+	for (size_t i = 0; i < count; i++) {
+		at = rt_bytes_put(at, parts[i]);
 	}
-	while (server->unsent_bytes > (newest > TD_HELD_MAX ? newest + TD_HELD_MAX : TD_HELD_MAX) &&
-		!TAILQ_EMPTY(&server->conns[TD_CONN_SENDING])) {
-		td_http_conn_close(TAILQ_FIRST(&server->conns[TD_CONN_SENDING]));
+	(void)http_conn_flush(conn);
+	/* A response that exceeds the limit all by itself does not evict the others. */
+	size_t most = size > TD_HELD_MAX ? size + TD_HELD_MAX : TD_HELD_MAX;
+	while (!TAILQ_EMPTY(&loop->stalled) && td_net_loop_holds_too_much(loop, most)) {
+		td_net_conn_close(TAILQ_FIRST(&loop->stalled));
 	}
-}
-
-/* TLS ends here: what still comes is not looked at. */
-static bool http_conn_shutdown_write(struct td_http_conn *conn)
-{
-	rt_tls_close(conn->tls);
-	conn->tls = NULL;
-	conn->unread = false;
-	return shutdown(conn->fd, SHUT_WR) == 0;
 }
 
 void td_http_conn_sent(struct td_http_conn *conn)
@@ -194,40 +159,43 @@ void td_http_conn_sent(struct td_http_conn *conn)
 	if (conn->state == TD_CONN_CLOSED) {
 		return;
 	}
-	if (conn->out.size > 0) {
+	if (td_stream_unsent(&conn->base.stream) > 0) {
 		td_http_conn_set_state(conn, TD_CONN_SENDING);
 	} else if (conn->request != NULL) {
 		td_http_conn_set_state(conn, TD_CONN_WAITING);
 		td_response_continue(conn->request);
 	} else if (!conn->close_after) {
 		td_http_conn_set_state(conn, TD_CONN_IDLE);
-	} else if (conn->lingers && http_conn_shutdown_write(conn)) {
-		conn->linger_until_ms = conn->server->now_ms + LINGER_MS;
+	} else if (conn->lingers && td_stream_shutdown(&conn->base.stream)) {
+		conn->linger_until_ms = td_http_loop_of(conn)->now_ms + LINGER_MS;
 		td_http_conn_set_state(conn, TD_CONN_LINGERING);
 	} else {
-		td_http_conn_close(conn);
+		td_net_conn_close(&conn->base);
 	}
 }
 
 static void http_conn_write(struct td_http_conn *conn)
 {
-	bool some = http_conn_flush(conn), all = conn->out.size == 0;
-	/* A stream's time begins anew with all that it takes. */
+	bool some = http_conn_flush(conn), all = td_stream_unsent(&conn->base.stream) == 0;
+	/* Any progress restarts the timeout of an event stream. */
 	if (conn->state == TD_CONN_SENDING && (all || (some && conn->request != NULL))) {
 		td_http_conn_sent(conn);
 	}
 }
 
-/* ---- in ---- */
+/* ---- input ---- */
 
-/* 0: more has to come. */
+/* Returns the number of bytes consumed, or 0 if the header is incomplete or has to wait. */
 static size_t http_conn_take_header(struct td_http_conn *conn, const char *data, size_t size)
 {
 	if (data[0] == '\r' || data[0] == '\n') {
-		return 1; /* behind a body, of some clients */
+		return 1; /* Some clients send a line break after a body. */
 	}
-	if (conn->served_once && conn->unauth.origin != NULL) {
-		rt_handshake_queue_push(&conn->server->admission.handshakes, &conn->unauth);
+	if (http_conn_must_leave_shard(conn)) {
+		return 0;
+	}
+	if (conn->served_once && !conn->trusted) {
+		rt_handshake_queue_push(&conn->server->net.handshakes, &conn->base.unauth);
 		return 0;
 	}
 	size_t taken = td_parser_head_size(data, size, conn->looked);
@@ -253,55 +221,34 @@ static size_t http_conn_take(struct td_http_conn *conn, const char *data, size_t
 	return at;
 }
 
-void td_http_conn_continue(struct td_http_conn *conn)
+/* Returns true until it is known that the client speaks plaintext, or its TLS is established. */
+static bool http_conn_is_opening(const struct td_http_conn *conn)
 {
-	struct pr_buffer *in = &conn->in;
-	if (in->size > 0) {
-		conn->taken += http_conn_take(conn, in->data + conn->taken, in->size - conn->taken);
-	}
-	if (in->size > 0 && (conn->taken == in->size || conn->state == TD_CONN_LINGERING)) {
-		pr_buffer_clear(in);
-		conn->taken = 0;
-	}
-	http_conn_watch(conn, http_conn_wants_input(conn) || (conn->events & EPOLLIN) != 0);
-}
-
-/* 0: nothing now; below: nothing more. An end behind some bytes is found again by the next read. */
-static ssize_t http_conn_get(struct td_http_conn *conn, char *into, size_t room)
-{
-	if (conn->tls == NULL) {
-		ssize_t got = recv(conn->fd, into, room, 0);
-		return got > 0 ? got : got < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : -1;
-	}
-	size_t size = 0;
-	ssize_t got;
-	do {
-		got = rt_tls_read(conn->tls, (uint8_t *)into + size, room - size);
-		size += got > 0 ? (size_t)got : 0;
-		conn->unread = got < 0 || (got == 0 ? rt_tls_wants_write(conn->tls)
-						    : rt_tls_has_input(conn->tls));
-	} while (got > 0 && conn->unread && size < room);
-	return size > 0 ? (ssize_t)size : got;
+	return conn->base.stream.offer != NULL || td_stream_in_handshake(&conn->base.stream);
 }
 
 static void http_conn_read(struct td_http_conn *conn)
 {
+	const struct td_http_loop *loop = td_http_loop_of(conn);
+	const char *data = (const char *)loop->base.input;
 	struct pr_buffer *in = &conn->in;
-	char *data = conn->server->read_buffer;
-	ssize_t got = http_conn_get(conn, data,
-		conn->unauth.origin != NULL ? UNTRUSTED_READ_BYTES
-					    : sizeof(conn->server->read_buffer));
+	ssize_t got = td_net_conn_read(
+		&conn->base, conn->trusted ? TD_NET_READ_BYTES : UNTRUSTED_READ_BYTES);
 	if (got < 0) {
-		td_http_conn_close(conn);
-	}
-	if (got > 0 && conn->state == TD_CONN_LINGERING && !conn->server->closing &&
-		conn->server->now_ms < conn->linger_until_ms) {
-		td_http_conn_set_state(conn, TD_CONN_LINGERING); /* its time begins anew */
+		td_net_conn_close(&conn->base);
+	} else if (conn->state == TD_CONN_HANDSHAKE && !http_conn_is_opening(conn)) {
+		td_http_conn_set_state(conn, TD_CONN_IDLE);
+		td_http_conn_set_trusted(
+			conn, conn->base.stream.tls != NULL &&
+				      !td_auth_required(conn->server->options.auth));
+	} else if (got > 0 && conn->state == TD_CONN_LINGERING && !conn->server->closing &&
+		   loop->now_ms < conn->linger_until_ms) {
+		td_http_conn_set_state(conn, TD_CONN_LINGERING); /* restarts the timeout */
 	}
 	if (got <= 0 || conn->state == TD_CONN_LINGERING) {
 		return;
 	}
-	conn->last_read_ms = conn->server->now_ms;
+	conn->last_read_ms = loop->now_ms;
 	size_t taken = in->size > 0 ? 0 : http_conn_take(conn, data, (size_t)got);
 	if (conn->taken > 0) {
 		in->size -= conn->taken;
@@ -310,152 +257,236 @@ static void http_conn_read(struct td_http_conn *conn)
 	}
 	pr_buffer_add(in, data + taken, (size_t)got - taken);
 	if (in->failed) {
-		td_http_conn_close(conn);
+		td_net_conn_close(&conn->base);
 	}
 }
 
-/* ---- handshakes ---- */
-static void http_conn_handshake(struct td_http_conn *conn)
+static bool http_conn_wants_input(const struct td_http_conn *conn)
 {
-	struct rt_unauth_conn *unauth = &conn->unauth;
-	struct rt_handshake_queue *handshakes = &conn->server->admission.handshakes;
-	if (conn->tls == NULL) {
-		struct rt_unauth_conn *other =
-			rt_handshake_queue_set_open(handshakes, unauth, true);
-		if (other != NULL) {
-			td_http_conn_close(RT_CONTAINER(other, struct td_http_conn, unauth));
-		}
-		conn->tls = rt_tls_accept(conn->server->options.tls, conn->fd, false);
-	}
-	int done = conn->tls == NULL ? -1 : rt_tls_handshake(conn->tls);
-	if (done < 0) {
-		td_http_conn_close(conn);
-	} else if (done == 0) {
-		http_conn_set_events(conn, rt_tls_wants_write(conn->tls) ? EPOLLOUT : EPOLLIN);
-	} else {
-		(void)rt_handshake_queue_set_open(handshakes, unauth, false);
-		td_http_conn_set_state(conn, TD_CONN_IDLE);
-		td_http_admission_set_trusted(conn, !td_auth_required(conn->server->options.auth));
-		td_http_conn_ready(conn, EPOLLIN);
-	}
+	bool parses = conn->state <= TD_CONN_BODY || conn->state == TD_CONN_HANDSHAKE;
+	return (parses && !conn->base.unauth.queued) || conn->state == TD_CONN_LINGERING;
 }
 
-void td_http_conn_serve_queued(struct rt_unauth_conn *unauth)
+/* A connection that wants no input still polls for it, until some arrives. Mostly none does, which
+ * saves four system calls for each request. After that it polls for urgent data, only because libuv
+ * reports a reset to no handle that polls for nothing. */
+static void http_conn_watch(struct td_http_conn *conn, bool input_waits)
 {
-	struct td_http_conn *conn = RT_CONTAINER(unauth, struct td_http_conn, unauth);
-	conn->served_once = false;
-	if (conn->state == TD_CONN_HANDSHAKE) {
-		http_conn_handshake(conn);
-	} else {
-		td_http_conn_continue(conn);
-	}
+	bool reads = http_conn_wants_input(conn);
+	bool stays = reads || (!input_waits && (conn->base.events & UV_READABLE) != 0);
+	td_net_conn_watch(&conn->base, reads, stays ? UV_READABLE : UV_PRIORITIZED);
 }
 
-/* False: nothing has come after all. */
-static bool http_conn_detect_tls(struct td_http_conn *conn)
+static bool http_conn_should_move(const struct td_http_conn *conn)
 {
-	uint8_t first = 0;
-	ssize_t got = recv(conn->fd, &first, 1, MSG_PEEK);
-	conn->protocol_unknown = got < 0 && (errno == EAGAIN || errno == EINTR);
-	if (first == RT_TLS_FIRST_BYTE) {
-		td_http_conn_set_state(conn, TD_CONN_HANDSHAKE);
-	}
-	return !conn->protocol_unknown;
+	return http_conn_must_leave_shard(conn) ||
+	       (conn->state == TD_CONN_IDLE && http_conn_is_light(conn) &&
+		       td_net_conn_may_move(&conn->base));
 }
 
-static void http_conn_queue_handshake(struct td_http_conn *conn, uint32_t events)
+void td_http_conn_continue(struct td_http_conn *conn)
 {
-	if ((events & (EPOLLERR | EPOLLHUP)) != 0) {
-		td_http_conn_close(conn);
-	} else {
-		rt_handshake_queue_push(&conn->server->admission.handshakes, &conn->unauth);
-		http_conn_set_events(conn, 0);
+	struct pr_buffer *in = &conn->in;
+	if (in->size > 0) {
+		conn->taken += http_conn_take(conn, in->data + conn->taken, in->size - conn->taken);
 	}
-}
-
-void td_http_conn_ready(struct td_http_conn *conn, uint32_t events)
-{
-	if (conn->state == TD_CONN_CLOSED ||
-		(conn->protocol_unknown && !http_conn_detect_tls(conn))) {
-		return;
+	if (conn->taken == in->size || conn->state == TD_CONN_LINGERING ||
+		conn->state == TD_CONN_CLOSED) {
+		pr_buffer_clear(in);
+		conn->taken = 0;
 	}
-	if (conn->state == TD_CONN_HANDSHAKE) {
-		http_conn_queue_handshake(conn, events);
-		return;
-	}
-	if (http_conn_wants_input(conn) && ((events & ~(uint32_t)EPOLLOUT) != 0 || conn->unread)) {
-		http_conn_read(conn);
-	} else if ((events & (EPOLLERR | EPOLLHUP)) != 0) {
-		td_http_conn_close(conn);
-	} else if ((events & EPOLLIN) != 0) {
+	if (conn->base.state == TD_NET_CLOSED && conn->request == NULL) {
+		free(conn);
+	} else if (conn->base.state == TD_NET_SERVED && http_conn_should_move(conn)) {
+		td_net_conn_move(&conn->base);
+	} else if (conn->base.state == TD_NET_SERVED) {
 		http_conn_watch(conn, false);
 	}
-	if ((events & EPOLLOUT) != 0 && conn->out.size > 0) {
+}
+
+/* ---- the connection limit ---- */
+
+bool td_http_conn_fd_allowed(const struct td_http_conn *conn)
+{
+	return conn->base.stream.fd < conn->server->net.options.limits.ceiling;
+}
+
+bool td_http_conn_claim_slot(struct td_http_conn *conn, char *why, size_t why_size)
+{
+	const struct td_net *net = &conn->server->net;
+	const struct td_net_limits *limits = &net->options.limits;
+	if (conn->base.slot != TD_SLOT_OVERFLOW ||
+		(td_http_conn_fd_allowed(conn) && td_net_admit(&conn->base))) {
+		return true;
+	}
+	if (atomic_load(&net->connections) < limits->connections) {
+		snprintf(why, why_size,
+			"too many connections: this node has none to spare of its %u descriptors",
+			limits->descriptors);
+	} else {
+		snprintf(why, why_size, "too many connections: this node takes %u",
+			limits->connections);
+	}
+	return false;
+}
+
+static void http_conn_ready(struct td_net_conn *base, int events);
+
+/* Serves what has arrived; closing over unread input would reset the connection anyway. Then
+ * responds with 503 if there is still neither a slot nor a request. */
+static void http_conn_reject(struct td_net_conn *base)
+{
+	struct td_http_conn *conn = http_conn_of(base);
+	char why[128], text[384];
+	http_conn_ready(base, http_conn_is_opening(conn) ? 0 : UV_READABLE);
+	if (td_http_conn_claim_slot(conn, why, sizeof(why)) || conn->state > TD_CONN_HEADER) {
+		return;
+	}
+	conn->server->metrics.refused_connections++;
+	int size = snprintf(text, sizeof(text),
+		"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nRetry-After: 1\r\n"
+		"Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n{\"error\":\"%s\"}",
+		strlen(why) + strlen("{\"error\":\"\"}"), why);
+	const struct rt_bytes response = rt_bytes_of(text, (size_t)size);
+	td_http_conn_send(conn, &response, 1); /* writes nothing while TLS is not established */
+	if (conn->state != TD_CONN_CLOSED && !http_conn_is_opening(conn)) {
+		(void)td_net_conn_read(base, TD_NET_READ_BYTES);
+	}
+}
+
+/* ---- the other callbacks of net/ ---- */
+
+static void http_conn_ready(struct td_net_conn *base, int events)
+{
+	struct td_http_conn *conn = http_conn_of(base);
+	bool readable = (events & UV_READABLE) != 0 || td_stream_has_input(&base->stream);
+	td_http_loop_read_clock(td_http_loop_of(conn));
+	if ((events & UV_PRIORITIZED) != 0) { /* a hang-up or urgent data; see http_conn_watch */
+		td_net_conn_close(base);
+	} else if (!http_conn_wants_input(conn)) {
+		http_conn_watch(conn, (events & UV_READABLE) != 0);
+	} else if (http_conn_is_opening(conn) && events != 0) {
+		if (conn->state == TD_CONN_IDLE) {
+			td_http_conn_set_state(conn, TD_CONN_HANDSHAKE);
+		}
+		rt_handshake_queue_push(&conn->server->net.handshakes, &base->unauth);
+	} else if (readable) {
+		http_conn_read(conn);
+	}
+	if ((events & UV_WRITABLE) != 0 && td_stream_unsent(&base->stream) > 0) {
 		http_conn_write(conn);
 	}
 	td_http_conn_continue(conn);
 }
 
-/* ---- time ---- */
-bool td_http_conn_throttle(struct td_http_conn *conn)
+/* Serves one step of the TLS handshake, or one request. */
+static void http_conn_serve_queued(struct td_net_conn *base)
 {
-	uint64_t now = conn->server->now_ms;
-	bool rests = conn->state != TD_CONN_THROTTLED && conn->limited_ms != 0 &&
-		     now - conn->limited_ms < RETRY_MS;
-	conn->limited_ms = now;
-	if (rests) {
-		td_http_conn_set_state(conn, TD_CONN_THROTTLED);
+	struct td_http_conn *conn = http_conn_of(base);
+	td_http_loop_read_clock(td_http_loop_of(conn));
+	conn->served_once = false;
+	if (conn->state == TD_CONN_HANDSHAKE) {
+		http_conn_read(conn);
 	}
-	return rests;
+	td_http_conn_continue(conn);
 }
 
-static bool http_conn_body_on_time(const struct td_http_conn *conn)
+static bool http_conn_body_on_time(const struct td_http_conn *conn, uint64_t now_ms)
 {
-	uint64_t now = conn->server->now_ms;
 	return conn->state == TD_CONN_BODY && !conn->server->closing &&
-	       now - conn->began_ms <= BODY_MS + conn->body_bytes / BODY_RATE &&
-	       now - conn->last_read_ms <= IDLE_MS;
+	       now_ms - conn->began_ms <= BODY_MS + conn->body_bytes / BODY_RATE &&
+	       now_ms - conn->last_read_ms <= IDLE_MS;
 }
 
-static uint64_t http_conn_sweep_state(struct td_http_server *server, enum td_http_conn_state state)
+static void http_conn_timeout(struct td_net_conn *base)
 {
-	uint64_t limit = server->closing ? ENDING_MS : limits_ms[state];
-	struct td_http_conn *conn;
-	while ((conn = TAILQ_FIRST(&server->conns[state])) != NULL) {
-		if (conn->since_ms + limit > server->now_ms) {
-			return conn->since_ms + limit;
-		}
-		if (http_conn_body_on_time(conn)) {
-			td_http_conn_set_state(conn, state);
-		} else if (state == TD_CONN_THROTTLED) {
-			td_response_send(conn->request);
-			td_http_conn_continue(conn);
-		} else {
-			td_http_conn_close(conn);
-		}
+	struct td_http_conn *conn = http_conn_of(base);
+	struct td_http_loop *loop = td_http_loop_of(conn);
+	conn->timer_ms = UINT64_MAX;
+	/* Polls once more, in case this thread has stalled and not the client. */
+	http_conn_ready(base, http_conn_is_opening(conn) ? 0 : base->events & ~UV_PRIORITIZED);
+	if (base->slot == TD_SLOT_OVERFLOW && base->accepted_ms + OVERFLOW_MS <= loop->now_ms) {
+		td_net_reject(base);
 	}
-	return UINT64_MAX;
+	if (base->state != TD_NET_SERVED) {
+		return;
+	}
+	if (http_conn_state_ends_ms(conn) > loop->now_ms) {
+		http_conn_start_timer(conn);
+	} else if (http_conn_body_on_time(conn, loop->now_ms)) {
+		td_http_conn_set_state(conn, TD_CONN_BODY);
+	} else if (conn->state == TD_CONN_THROTTLED) {
+		td_response_send(conn->request);
+		td_http_conn_continue(conn);
+	} else {
+		td_net_conn_close(base);
+	}
 }
 
-uint64_t td_http_conn_sweep(struct td_http_server *server)
+static void http_conn_accepted(struct td_net_conn *base, const struct td_listen_socket *socket)
 {
-	/* First, since they go on to other states. */
-	uint64_t next = http_conn_sweep_state(server, TD_CONN_THROTTLED);
-	for (enum td_http_conn_state state = 0; state < TD_CONN_STATES; state++) {
-		uint64_t due = limits_ms[state] == 0 ? next : http_conn_sweep_state(server, state);
-		next = due < next ? due : next;
-	}
-	struct td_http_conn *conn = TAILQ_FIRST(&server->conns[TD_CONN_CLOSED]);
-	TAILQ_INIT(&server->conns[TD_CONN_CLOSED]);
-	while (conn != NULL) {
-		struct td_http_conn *after = TAILQ_NEXT(conn, link);
-		if (conn->request != NULL) {
-			td_request_disconnected(conn->request);
-		}
-		td_share_release(conn->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
-		pr_buffer_clear(&conn->in);
-		free(conn);
-		conn = after;
-	}
-	return next;
+	struct td_http_conn *conn = http_conn_of(base);
+	(void)socket;
+	conn->server = td_http_server_of(td_net_conn_loop(base));
+	conn->trusted = base->unauth.origin == NULL;
+	conn->since_ms = base->accepted_ms;
+	td_auth_state_init(&conn->auth_state, base->stream.fd, false);
 }
+
+static void http_conn_arrived(struct td_net_conn *base)
+{
+	struct td_http_conn *conn = http_conn_of(base);
+	td_http_loop_read_clock(td_http_loop_of(conn));
+	td_net_conn_set_stalled(base, conn->state == TD_CONN_SENDING);
+	td_net_conn_hold(base, base->stream.output_size);
+	td_http_conn_set_trusted(conn, conn->trusted);
+	conn->timer_ms = UINT64_MAX;
+	http_conn_start_timer(conn);
+	td_http_conn_continue(conn);
+}
+
+static void http_conn_leaving(struct td_net_conn *base)
+{
+	if (base->state == TD_NET_CLOSING) {
+		http_conn_of(base)->state = TD_CONN_CLOSED;
+	}
+}
+
+/* A request whose call is in flight keeps the connection until the call completes. */
+static void http_conn_closed(struct td_net_conn *base)
+{
+	struct td_http_conn *conn = http_conn_of(base);
+	conn->state = TD_CONN_CLOSED;
+	if (conn->request != NULL && conn->request->state != TD_CALLING) {
+		td_request_end(conn->request);
+	}
+	td_share_release(conn->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
+	conn->owner = NULL;
+	td_http_conn_continue(conn);
+}
+
+void td_http_conn_begin_closing(struct td_net_loop *accept_loop, void *arg)
+{
+	struct td_net_conn *base;
+	(void)arg;
+	td_http_server_of(accept_loop)->closing = true;
+	td_http_loop_read_clock(RT_CONTAINER(accept_loop, struct td_http_loop, base));
+	TAILQ_FOREACH (base, &accept_loop->all, in_all) {
+		http_conn_start_timer(http_conn_of(base));
+	}
+}
+
+const struct td_net_ops td_http_net_ops = {
+	.loop_size = sizeof(struct td_http_loop),
+	.conn_size = sizeof(struct td_http_conn),
+	.init_loop = td_http_loop_init,
+	.clear_loop = td_http_loop_clear,
+	.accepted = http_conn_accepted,
+	.arrived = http_conn_arrived,
+	.leaving = http_conn_leaving,
+	.closed = http_conn_closed,
+	.ready = http_conn_ready,
+	.serve_queued = http_conn_serve_queued,
+	.timeout = http_conn_timeout,
+	.reject = http_conn_reject,
+};

@@ -56,7 +56,8 @@ static bool cors_admit_host(struct td_request *request, const char *host)
 	const struct td_http_server_options *options = &request->server->options;
 	const struct td_sender sender = {.browser = cors_is_browser(&request->head),
 		.loopback = td_caller_is_loopback(&request->conn->auth_state.caller),
-		.verified = request->conn->tls != NULL || td_auth_required(options->auth)};
+		.verified =
+			request->conn->base.stream.tls != NULL || td_auth_required(options->auth)};
 	if (host == NULL || td_origins_allow_host(&options->origins, host, sender)) {
 		return true;
 	}

@@ -4,7 +4,7 @@
  * rpc/origins.h has the settings. An allowed origin never gets credentials: its pages send a token
  * in Authorization, and the cookie stays with the node's own pages.
  *
- * Threads: the HTTP server's thread.
+ * Threads: the thread of the request's connection.
  */
 #ifndef CMD_TROUPED_HTTP_CORS_H
 #define CMD_TROUPED_HTTP_CORS_H

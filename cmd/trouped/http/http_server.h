@@ -2,8 +2,9 @@
  * http_server.h - the HTTP server. It serves the routes of all applications, the generic routes of
  * every aggregate and view, the routes for operators, and the web pages.
  *
- * Threads:  call open, stop and close from one thread. Everything else runs in one event loop on
- *           the server's own thread, which receives the node's responses in batches.
+ * Threads:  call open, use_threads, stop and close from one thread that is not a shard thread. The
+ *           server's own thread accepts connections and serves the requests that may take long.
+ *           Connections that send commands and queries move to the shard threads.
  * Limits:   TD_CONNECTIONS_MAX and the options below; docs/http.md says how a client sees them.
  * Blocking: close waits for the calls in flight, so the node must still complete them.
  */
@@ -75,14 +76,15 @@ RT_NODISCARD rt_err td_http_server_open(const struct td_http_server_options *opt
 /* Returns the server's base URL with the port that was bound, such as "http://127.0.0.1:7480". The
  * string is valid until close. */
 const char *td_http_server_url(const struct td_http_server *server);
-/* Returns true if the server serves the route group `group`, which is a word of --routes. */
-bool td_http_server_serves(const struct td_http_server *server, const char *group);
+/* Distributes connections among these shard threads from now on. The threads must run until
+ * td_http_server_stop has returned. Call it at most once. */
+void td_http_server_use_threads(struct td_http_server *server, struct rt_system *threads);
 /* Returns how many calls, requests and connections were rejected for lack of capacity since the
  * server was opened. Any thread may call it. */
 uint64_t td_http_server_busy(const struct td_http_server *server);
 
-/* Stops passing calls to the node. Once it has returned, new calls get 503. Calls in flight
- * continue. Idempotent. */
+/* Stops passing calls to the node. Once it has returned, new calls get 503 and the shard threads
+ * are no longer used. Calls in flight continue. Idempotent. */
 void td_http_server_stop(struct td_http_server *server);
 /* Stops the server, waits until all requests in flight have their responses, then closes all
  * connections and frees the server. NULL is a no-op. */

@@ -7,8 +7,8 @@
  * that accepted a write remembers what each token sent with each key. A newer key may evict an
  * older one.
  *
- * Threads: one.
- * Memory:  1 MiB, allocated for the first key.
+ * Threads: any. A mutex is held while one entry is read or written.
+ * Memory:  1 MiB, of which only the pages with entries are touched.
  * Limits:  TD_IDEMPOTENCY_KEYS_MAX keys, which are lost on a restart.
  */
 #ifndef CMD_TROUPED_HTTP_IDEMPOTENCY_CACHE_H
@@ -19,20 +19,17 @@
 
 #define TD_IDEMPOTENCY_KEYS_MAX 65536u
 
-/* The cache. A NULL pointer is an empty cache; release it with free(). */
 struct td_idempotency_cache;
+
+struct td_idempotency_cache *td_idempotency_new(void);
+void td_idempotency_free(struct td_idempotency_cache *keys);
 
 /* Returns the cache key for a token's name (NULL if there is no token) and the 16-byte command id
  * that was derived from the method, the path and the Idempotency-Key. */
 uint64_t td_idempotency_id(const char *token, const uint8_t *command_id);
-/* Stores the hash `content` under `id`, and allocates *keys if necessary. */
-void td_idempotency_put(struct td_idempotency_cache **keys, uint64_t id, uint64_t content);
-enum td_idempotency_match {
-	TD_IDEMPOTENCY_UNKNOWN,
-	TD_IDEMPOTENCY_SAME,
-	TD_IDEMPOTENCY_DIFFERS
-};
-enum td_idempotency_match td_idempotency_check(
-	const struct td_idempotency_cache *keys, uint64_t id, uint64_t content);
+/* Stores the hash `content` under `id`. */
+void td_idempotency_put(struct td_idempotency_cache *keys, uint64_t id, uint64_t content);
+/* Returns true if `id` is stored with another hash than `content`. */
+bool td_idempotency_differs(struct td_idempotency_cache *keys, uint64_t id, uint64_t content);
 
 #endif

@@ -32,7 +32,8 @@ bool td_json_body_read(struct td_request *request)
 		protobuf_c_message_unpack(descriptor, &allocator, packed.size, packed.data);
 	rt_bytes_free(packed);
 	if (request->in.body == NULL) {
-		troupe_http_fail(&request->http, 500, "the body was not understood");
+		troupe_http_fail(
+			&request->http, 500, "cannot convert the JSON body to the route's message");
 	}
 	return request->in.body != NULL;
 }

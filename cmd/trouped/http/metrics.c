@@ -4,8 +4,6 @@
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/route_groups.h"
 #include "proto/troupe.pb-c.h"
-#include "runtime/base/clock.h"
-#include "runtime/base/latency.h"
 
 /* The first route indexes of the counters; the router's routes follow. */
 enum {
@@ -38,18 +36,17 @@ static void http_metrics_views(void *arg, struct pr_buffer *out)
 static void http_metrics_connections(void *arg, struct td_server_stats *out)
 {
 	const struct td_http_server *server = arg;
-	const struct td_http_metrics *metrics = &server->metrics;
+	const struct td_net_limits *limits = &server->net.options.limits;
+	uint32_t streams = server->streams;
 	struct td_rpc_server_stats rpc = {0};
 	if (server->options.rpc_server != NULL) {
 		td_rpc_server_stats(server->options.rpc_server, &rpc);
 	}
 	*out = (struct td_server_stats){
 		.rpc = {rpc.connections, rpc.connections_max, rpc.refused_connections},
-		.http = {metrics->connections,
-			server->admission.most[TD_SLOT_REQUESTS] +
-				server->admission.most[TD_SLOT_STREAM],
-			metrics->refused_connections},
-		.streams = metrics->streams,
+		.http = {server->net.connections + streams, limits->connections + limits->streams,
+			server->metrics.refused_connections},
+		.streams = streams,
 		.malformed = rpc.malformed};
 }
 
@@ -61,18 +58,22 @@ uint64_t td_http_server_busy(const struct td_http_server *server)
 }
 
 /* ---- life ---- */
-rt_err td_http_metrics_open(struct td_http_server *server, struct rt_errinfo *info)
+void td_http_metrics_init(struct td_http_server *server)
 {
-	const struct td_http_server_options *given = &server->options;
 	struct td_http_metrics *metrics = &server->metrics;
-	metrics->counters = td_counters_new("http", given->registry);
-	metrics->thread_counters = td_counters_add_thread(metrics->counters);
+	metrics->counters = td_counters_new("http", server->options.registry);
 	td_counters_add_route(metrics->counters, "", "none");
 	td_counters_add_route(metrics->counters, "GET", "page");
 	for (uint32_t i = 0; i < td_router_count(server->router); i++) {
 		const struct troupe_route *route = td_router_at(server->router, i)->route;
 		td_counters_add_route(metrics->counters, route->method, route->path);
 	}
+}
+
+rt_err td_http_metrics_start(struct td_http_server *server, struct rt_errinfo *info)
+{
+	const struct td_http_server_options *given = &server->options;
+	struct td_http_metrics *metrics = &server->metrics;
 	const struct td_metrics_options options = {.node = given->node,
 		.alerts = given->alerts,
 		.status = http_metrics_status,
@@ -99,40 +100,34 @@ void td_http_metrics_close(struct td_http_server *server)
 }
 
 /* ---- counting ---- */
-void td_http_metrics_publish(struct td_http_server *server)
-{
-	const uint32_t *taken = server->admission.taken;
-	atomic_store_explicit(&server->metrics.connections,
-		taken[TD_SLOT_REQUESTS] + taken[TD_SLOT_STREAM], memory_order_relaxed);
-	atomic_store_explicit(&server->metrics.streams, server->streams, memory_order_relaxed);
-}
-
 void td_http_metrics_count_call(struct td_request *request)
 {
-	struct td_http_server *server = request->server;
+	const struct td_http_loop *loop = td_http_loop_of(request->conn);
 	if (request->called_ns != 0) {
-		td_thread_counters_calls(server->metrics.thread_counters, &request->call, 1,
-			server->now_ns - request->called_ns);
+		td_thread_counters_calls(loop->thread_counters, &request->call, 1,
+			loop->now_ns - request->called_ns);
 	}
 	request->called_ns = 0;
 }
 
-/* The clock is read only for a response in the turn of its request: the work on it would be lost. */
+/* Reads the clock only if the request began in this callback, where its latency would be 0. */
 void td_http_metrics_count_response(struct td_request *request, int status)
 {
 	struct td_http_server *server = request->server;
+	const struct td_http_loop *loop = td_http_loop_of(request->conn);
 	const struct td_route *route = request->match.route;
 	if (request->began_ns == 0) {
 		return;
 	}
-	uint64_t now_ns = request->began_ns == server->now_ns ? rt_clock_now_ns() : server->now_ns;
+	uint64_t now_ns = request->began_ns == loop->now_ns ? rt_clock_now_ns() : loop->now_ns;
 	uint32_t index = status < 400 && request->stream == NULL ? PAGE : NO_ROUTE;
 	if (route != NULL) {
 		index = FIRST_ROUTE + (uint32_t)(route - td_router_at(server->router, 0));
 	} else if (status == 503) {
-		rt_count(&server->metrics.unrouted, 1);
+		server->metrics.unrouted++;
 	}
-	td_counters_response(server->metrics.counters, index, status, now_ns - request->began_ns);
+	td_thread_counters_response(
+		loop->thread_counters, index, status, now_ns - request->began_ns);
 	request->began_ns = 0;
 }
 
@@ -152,7 +147,6 @@ static void http_metrics_respond(struct td_request *request, enum td_metrics_for
 	} else {
 		struct ac_call *call = td_http_deferred_call(request);
 		call->in.kind = TROUPE__KIND__KIND_PING; /* its answer changes nothing here */
-		request->state = TD_CALLING;
 		td_metrics_ask(request->server->metrics.metrics, form, call);
 	}
 }

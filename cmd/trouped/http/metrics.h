@@ -1,7 +1,8 @@
 /*
  * metrics.h - the HTTP server's counters, and the handlers of /metrics and /v1/history.
  *
- * Threads: the HTTP server's thread; open, stop and close run on the thread that opens the server.
+ * Threads: init, start, stop and close run on the thread that opens the server, and the rest on the
+ *          thread of the request's connection.
  */
 #ifndef CMD_TROUPED_HTTP_METRICS_H
 #define CMD_TROUPED_HTTP_METRICS_H
@@ -15,24 +16,20 @@ struct td_request;
 
 struct td_http_metrics {
 	struct td_counters *counters;
-	struct td_thread_counters *thread_counters;
 	struct td_metrics *metrics; /* NULL if /metrics is not served */
-	/* Other threads read the remaining fields. */
-	_Atomic uint64_t connections, streams; /* as of the last loop iteration */
 	_Atomic uint64_t refused_connections;
 	/* Requests that got 503 for lack of capacity before they were routed. */
 	_Atomic uint64_t unrouted;
 };
 
-/* Creates the counters and, if /metrics is served, the metrics. Call it after the routes and the
- * connection limits are set up. */
-RT_NODISCARD rt_err td_http_metrics_open(struct td_http_server *server, struct rt_errinfo *info);
+/* Creates the counters. Call it after the routes are added, and before any loop is created. */
+void td_http_metrics_init(struct td_http_server *server);
+/* Starts the metrics, if /metrics is served. Call it after the connection limits are set. */
+RT_NODISCARD rt_err td_http_metrics_start(struct td_http_server *server, struct rt_errinfo *info);
 /* Stops reading metrics from the node. */
 void td_http_metrics_stop(struct td_http_server *server);
 void td_http_metrics_close(struct td_http_server *server);
 
-/* Publishes the counts of connections and streams. Call it at the end of each loop iteration. */
-void td_http_metrics_publish(struct td_http_server *server);
 void td_http_metrics_count_call(struct td_request *request);
 /* Counts the request's response and its latency. Further calls for the same request do nothing. */
 void td_http_metrics_count_response(struct td_request *request, int status);

@@ -8,7 +8,7 @@
 
 #include "runtime/base/assert.h"
 
-#define LINE_END "a line of the header does not end with CR LF, or is continued"
+#define LINE_END "a header line does not end with CR LF, or is folded"
 
 #define NAME(text)                     \
 	{                              \
@@ -101,7 +101,7 @@ static void parser_check_lines(struct td_parser *head, const char *text, size_t 
 			continue;
 		}
 		if (c != '\r' && c != '\n') {
-			parser_bad_request(head, "a header holds a control character");
+			parser_bad_request(head, "a header contains a control character");
 		} else if (c == '\n' || text[++i] != '\n' || text[i + 1] == ' ' ||
 			   text[i + 1] == '\t') {
 			parser_bad_request(head, LINE_END);
@@ -177,27 +177,28 @@ static void parser_validate(struct reading *reading)
 		reading->codings > 0 ? td_fields_find(head->headers, "transfer-encoding") : NULL;
 	head->http10 = parser->http_minor == 0;
 	if (reading->lengths > 1) {
-		parser_bad_request(head, "more than one Content-Length");
+		parser_bad_request(head, "the request has more than one Content-Length");
 	} else if (reading->codings > 1) {
-		parser_bad_request(head, "more than one Transfer-Encoding");
+		parser_bad_request(head, "the request has more than one Transfer-Encoding");
 	} else if (reading->lengths > 0 && coding != NULL) {
-		parser_bad_request(head, "Content-Length and Transfer-Encoding");
+		parser_bad_request(
+			head, "the request has both Content-Length and Transfer-Encoding");
 	} else if (coding != NULL && strcasecmp(coding, "chunked") != 0) {
 		parser_bad_request(head, "Transfer-Encoding is not \"chunked\"");
 	} else if (coding != NULL && head->http10) {
 		parser_bad_request(head, "Transfer-Encoding needs HTTP/1.1");
 	} else if (parser->http_errno == HPE_INVALID_CONTENT_LENGTH) {
-		parser_bad_request(head, "Content-Length is no number");
+		parser_bad_request(head, "Content-Length is not a number");
 	} else if (parser->http_errno == HPE_INVALID_HEADER_TOKEN) {
 		parser_bad_request(head, "the name of a header is malformed");
 	} else if (parser->http_errno == HPE_INVALID_CONSTANT && head->path != NULL) {
-		parser_bad_request(head, "there is a blank in the path");
+		parser_bad_request(head, "the path contains whitespace; write a space as %20");
 	} else if (parser->http_errno != HPE_OK || !reading->ended || parser->http_major == 0) {
 		parser_bad_request(head, "the request is malformed");
 	} else if (parser->http_major != 1) {
-		parser_fail(head, 505, "this server speaks HTTP/1.1");
+		parser_fail(head, 505, "this server supports only HTTP/1.0 and HTTP/1.1");
 	} else if (reading->hosts > 1 || (reading->hosts == 0 && !head->http10)) {
-		parser_bad_request(head, "exactly one Host is needed");
+		parser_bad_request(head, "the request must have exactly one Host header");
 	}
 }
 
@@ -253,7 +254,7 @@ static void parser_frame(struct reading *reading, size_t size)
 		const char *length = td_fields_find(head->headers, "content-length");
 		size_t digits = strspn(length, "0123456789");
 		if (digits == 0 || digits > 18 || length[digits] != '\0') {
-			parser_bad_request(head, "Content-Length is no number");
+			parser_bad_request(head, "Content-Length is not a number");
 		}
 		head->left = head->content_length = head->parser.content_length;
 	}
@@ -284,7 +285,7 @@ static void parser_split_url(struct reading *reading)
 	uint32_t count = 0;
 	rest[reading->path_size] = '\0';
 	if (strchr(rest, '\t') != NULL) {
-		parser_bad_request(head, "there is a blank in the path");
+		parser_bad_request(head, "the path contains whitespace; write a space as %20");
 	}
 	(void)strsep(&rest, "?");
 	while ((name = strsep(&rest, "&")) != NULL) {
@@ -319,8 +320,8 @@ void td_parser_read_head(
 	char *text = RT_MUST(rt_arena_copy(arena, bytes, size));
 	size_t method = parser_token(text, size);
 	if (method == 0 || text[method] != ' ' || line_end == NULL) {
-		parser_bad_request(
-			head, "the request does not begin with a method; this is plain HTTP");
+		parser_bad_request(head,
+			"the request does not begin with a method; this port expects plain HTTP");
 		return;
 	}
 	parser_check_lines(head, text, size);

@@ -31,7 +31,7 @@ static bool lookup_may_know(const struct td_request *request, const struct td_po
 	return may;
 }
 
-/* One event, or a wait for it. */
+/* Reads the named event, and waits for it unless the lookup is blind. */
 static void lookup_ask(struct td_request *request, bool rests)
 {
 	const struct td_position *position = request->positions.looking;
@@ -61,7 +61,7 @@ static void lookup_ask(struct td_request *request, bool rests)
 	td_request_call_internal(request, TD_POSITION_WAIT_MS + 1000);
 }
 
-/* All that was named, as one position of a feed. */
+/* Prints all positions that the header has named as one feed position. */
 static void lookup_end(struct td_request *request, struct rt_bytes *out)
 {
 	char token[PR_POSITION_MAX(SH_SHARDS_MAX)];
@@ -71,7 +71,7 @@ static void lookup_end(struct td_request *request, struct rt_bytes *out)
 	*out = rt_bytes_of(rt_arena_copy(&request->arena, token, strlen(token)), strlen(token));
 }
 
-/* True: see td_lookup. */
+/* Resolves the header's next item. Returns what td_lookup does. */
 static bool lookup_go_on(struct td_request *request, const char *header, struct rt_bytes *out)
 {
 	switch (td_position_next(request->positions.looking)) {
@@ -80,8 +80,8 @@ static bool lookup_go_on(struct td_request *request, const char *header, struct 
 		return true;
 	case TD_POSITION_MALFORMED:
 		ac_exchange_invalid(&request->http, header,
-			"needs TYPE|ID:SEQ as a write answered it, SHARD:OFFSET or a feed's "
-			"position (up to 64 of those); several with commas");
+			"must be a comma-separated list of TYPE|ID:SEQ (from the response to a "
+			"write), SHARD:OFFSET, or up to 64 feed positions");
 		return true;
 	default:
 		lookup_end(request, out);

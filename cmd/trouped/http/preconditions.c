@@ -39,12 +39,12 @@ static bool idempotency_key_has_text(const char *key)
 static void preconditions_identify(struct td_request *request, const char *method, const char *path)
 {
 	const char *key = request->head.known[TD_HEADER_IDEMPOTENCY_KEY];
-	struct rt_random *random = &request->server->random;
+	struct rt_random *random = &td_http_loop_of(request->conn)->random;
 	uint64_t words[2] = {rt_random_next(random), rt_random_next(random)};
 	uint8_t version = 0x40; /* random */
 	if (key != NULL && request->preconditions.writes && !idempotency_key_has_text(key)) {
 		ac_exchange_invalid(&request->http, "Idempotency-Key",
-			"is empty: give each request that is not a repeat a text of its own");
+			"is empty: give each request a unique key, and reuse it only for retries");
 	} else if (key != NULL) {
 		preconditions_hash_key(request, method, path, key, words);
 		version = 0x80; /* of our own making */
@@ -116,7 +116,7 @@ static void read_match(struct td_request *request)
 	}
 	if (preconditions->writes && none != NULL && !preconditions->is_new) {
 		ac_exchange_invalid(&request->http, "If-None-Match",
-			"writes take * only: the entity must not be there yet");
+			"must be * in a write, which means that the entity must not exist yet");
 	} else if (preconditions->is_new && match != NULL) {
 		ac_exchange_invalid(&request->http, "If-None-Match", "contradicts If-Match");
 	}
@@ -132,7 +132,8 @@ bool td_preconditions_reject_unsupported(struct td_request *request)
 		return false;
 	}
 	ac_exchange_invalid(&request->http, preconditions->is_new ? "If-None-Match" : "If-Match",
-		"what this path writes has no sequence number");
+		"is not supported here: this path does not write to an entity, so there is no "
+		"sequence number");
 	return true;
 }
 

@@ -3,7 +3,7 @@
  * earlier request. If-Match and If-None-Match give optimistic concurrency control on the entity of
  * the request's first command.
  *
- * Threads: the HTTP server's thread.
+ * Threads: the thread of the request's connection.
  */
 #ifndef CMD_TROUPED_HTTP_PRECONDITIONS_H
 #define CMD_TROUPED_HTTP_PRECONDITIONS_H

@@ -24,7 +24,8 @@ static void proxy_on_answer(void *arg, const struct troupe_answer *answer)
 	if (code == TROUPE__CODE__CODE_UNAUTHENTICATED || code == TROUPE__CODE__CODE_FORBIDDEN) {
 		/* The caller's token is good. */
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"the nodes that have the events refuse this node's own token: %s",
+			"cannot forward the read: the nodes that store the events refuse this "
+			"node's own token: %s",
 			answer->error);
 	} else if (code == TROUPE__CODE__CODE_OK) {
 		ac_call_payload(call, rt_bytes_of(answer->payload, answer->payload_size));

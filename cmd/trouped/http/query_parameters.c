@@ -25,14 +25,14 @@ const char *td_parameters_find(void *arg, const char *name)
 	return NULL;
 }
 
-/* What cannot be read is not taken for what was not given. */
+/* Returns false, and responds with 400, if the parameter is malformed or not declared. */
 static bool check_parameter(struct td_request *request, const char *name, const char *value)
 {
 	const char *read = td_decode(&request->arena, name, strlen(name), true);
 	if (read == NULL ||
 		(value != NULL && td_decode(&request->arena, value, strlen(value), true) == NULL)) {
 		ac_exchange_invalid(&request->http, read == NULL ? "" : read,
-			"expected UTF-8, with %XX for what has a meaning in URLs");
+			"expected UTF-8, with reserved characters percent-encoded as %XX");
 		return false;
 	}
 	/* Another value is another request. */

@@ -18,7 +18,6 @@
 #include "cmd/trouped/http/token_limits.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/clock.h"
 
 /* ---- life ---- */
 void td_request_reset(struct td_request *request)
@@ -57,29 +56,19 @@ void td_request_end(struct td_request *request)
 {
 	struct td_http_conn *conn = request->conn;
 	td_tracing_end(request);
-	request->server->streams -= request->waits ? 1 : 0;
 	td_share_release(request->stream_owner, TD_SHARE_STREAMS, 1);
-	if (conn != NULL) {
-		conn->request = NULL;
-		if (request->waits) {
-			td_share_release(conn->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
-			conn->owner = request->stream_owner;
-			td_share_add(conn->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
-			td_http_admission_move(conn, TD_SLOT_REQUESTS);
-		}
+	if (request->waits) {
+		request->server->streams--;
+	}
+	if (request->waits && conn->state != TD_CONN_CLOSED) {
+		conn->owner = request->stream_owner;
+		td_share_add(conn->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
+		td_net_set_slot(&conn->base, TD_SLOT_ADMITTED);
 	}
 	td_http_request_release(request);
 }
 
-void td_request_disconnected(struct td_request *request)
-{
-	request->conn = NULL;
-	if (request->state != TD_CALLING) {
-		td_request_end(request);
-	}
-}
-
-/* ---- room ---- */
+/* ---- limits ---- */
 bool td_request_wants_sse(const struct td_request *request)
 {
 	const char *accept = request->head.known[TD_HEADER_ACCEPT];
@@ -105,49 +94,47 @@ static void request_respond_busy(struct td_request *request, bool follows, const
 bool td_request_count_as_stream(struct td_request *request, bool follows)
 {
 	struct td_http_server *server = request->server;
-	uint32_t most = server->admission.most[TD_SLOT_STREAM];
-	if (!request->waits && server->streams >= most) {
+	struct td_http_conn *conn = request->conn;
+	uint32_t most = server->net.options.limits.streams;
+	struct td_principal *owner = td_share_owner(&request->identity.caller);
+	if (!request->waits && atomic_fetch_add(&server->streams, 1) >= most) {
 		char why[80];
+		server->streams--;
 		snprintf(why, sizeof(why), "too many clients follow events: this node takes %u",
 			most);
 		request_respond_busy(request, follows, why);
 		return false;
 	}
-	if (request->stream_owner == NULL) {
-		struct td_principal *owner = td_share_owner(&request->identity.caller);
-		if (!td_share_take(owner, TD_SHARE_STREAMS, 1, most)) {
-			td_limits_reject_share(request, "streams");
-			return false;
-		}
-		request->stream_owner = owner;
+	if (request->stream_owner == NULL && !td_share_take(owner, TD_SHARE_STREAMS, 1, most)) {
+		server->streams -= request->waits ? 0 : 1;
+		td_limits_reject_share(request, "streams");
+		return false;
 	}
-	server->streams += request->waits ? 0 : 1;
+	request->stream_owner = owner;
 	request->waits = true;
-	if (request->conn != NULL) {
-		td_share_release(request->conn->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
-		request->conn->owner = NULL;
-		td_http_admission_move(request->conn, TD_SLOT_STREAM);
-	}
+	td_share_release(conn->owner, TD_SHARE_HTTP_CONNECTIONS, 1);
+	conn->owner = NULL;
+	td_net_set_slot(&conn->base, TD_SLOT_NONE);
 	return true;
 }
 
-/* False: the response says that there is none. Who comes for events needs none among requests. */
+/* Returns false, and sets the response, if the limit on connections or requests is reached. A
+ * request that will wait for events needs only a stream slot. */
 static bool request_find_slot(struct td_request *request)
 {
 	struct td_http_server *server = request->server;
 	uint32_t most = server->options.requests_max;
 	char why[128];
-	if (td_http_admission_claim(request->conn, why, sizeof(why)) == NULL) {
-		if (server->requests.in_flight <= most + server->streams + server->awaiting) {
+	if (td_http_conn_claim_slot(request->conn, why, sizeof(why))) {
+		if (server->in_flight <= most + server->streams + server->awaiting) {
 			return true;
 		}
-		snprintf(why, sizeof(why), "too many requests are under way: this node takes %u",
+		snprintf(why, sizeof(why), "too many requests are in flight: this node takes %u",
 			most);
 	}
 	bool follows = td_request_wants_sse(request);
 	request->conn->close_after = true;
-	if (td_http_admission_fd_allowed(request->conn) &&
-		strcmp(request->head.method, "GET") == 0 &&
+	if (td_http_conn_fd_allowed(request->conn) && strcmp(request->head.method, "GET") == 0 &&
 		(follows || td_parameters_find(request, "wait") != NULL)) {
 		return td_request_count_as_stream(request, follows);
 	}
@@ -226,8 +213,8 @@ static void request_forbid_system_calls(struct troupe_http *http)
 			     strcmp(http->name, AC_EFFECT_COMMAND) == 0)) {
 		ac_exchange_begin(http);
 		troupe_http_fail(http, 404,
-			"a route of an application calls neither " AC_TIMERS_TYPE
-			" nor " AC_CONSUMERS_TYPE " nor " AC_EFFECT_COMMAND);
+			"an application's route may not call " AC_TIMERS_TYPE ", " AC_CONSUMERS_TYPE
+			" or " AC_EFFECT_COMMAND);
 	}
 }
 
@@ -252,7 +239,7 @@ static void request_run_step(struct td_request *request)
 		size_t size = http->payload.size;
 		ac_exchange_begin(http);
 		troupe_http_fail(http, 413,
-			"the command is too large: it has %zu bytes, one takes %u at most", size,
+			"the command is too large: it has %zu bytes, and the limit is %u", size,
 			PR_PAYLOAD_MAX);
 	}
 	switch (http->want) {
@@ -313,25 +300,24 @@ static bool request_retry_if_match(struct td_request *request)
 
 static void request_admit(struct td_request *request);
 
-/* Resumes a request after its token has been looked up. */
-static void request_awaited(struct td_request *request)
+/* Resumes a request after it has moved, or after its token has been looked up. */
+static void http_request_resume(struct td_request *request)
 {
-	struct td_http_conn *conn = request->conn;
-	request->server->awaiting--;
+	request->server->awaiting -= request->moves ? 0 : 1;
+	request->moves = false;
 	request->state = TD_READING;
-	if (conn == NULL) {
+	if (request->conn->state == TD_CONN_CLOSED) {
 		td_request_end(request);
 	} else {
 		request_admit(request);
-		td_http_conn_continue(conn);
 	}
 }
 
 void td_request_answered(struct td_request *request)
 {
 	RT_ASSERT(request->state == TD_CALLING);
-	if (request->identity.awaits) {
-		request_awaited(request);
+	if (request->moves || request->identity.awaits) {
+		http_request_resume(request);
 		return;
 	}
 	request->state = TD_WORKING;
@@ -361,12 +347,8 @@ void td_request_answered(struct td_request *request)
 		request->in.step++;
 		request_run_step(request);
 	}
-	struct td_http_conn *conn = request->conn;
 	if (request->state == TD_ANSWERED) {
 		td_response_send(request);
-	}
-	if (conn != NULL) {
-		td_http_conn_continue(conn);
 	}
 }
 
@@ -392,7 +374,8 @@ static bool has_a_slash_too_many(struct td_request *request, const char *path)
 	return other.route != NULL || other.allow[0] != '\0';
 }
 
-/* False: it is a page, which is the same for everybody. */
+/* Finds the route, or sets an error response. Returns false if the path is a web page, which needs
+ * no authentication. */
 static bool find_route(struct td_request *request, const char *method, const char *path)
 {
 	struct td_route_match *match = &request->match;
@@ -415,7 +398,7 @@ static bool find_route(struct td_request *request, const char *method, const cha
 			&request->http, 405, "this path takes %s, not %s", match->allow, method);
 	} else if (match->route == NULL && has_a_slash_too_many(request, path)) {
 		td_request_fail(request, 404,
-			"there is nothing at this path, but there is without the slash at its end");
+			"there is nothing at this path; try it without the slash at its end");
 	} else if (match->route == NULL) {
 		td_request_fail(request, 404, "there is nothing at this path");
 	} else if ((match->route->route->body != NULL || match->route->builtin != NULL) &&
@@ -427,9 +410,7 @@ static bool find_route(struct td_request *request, const char *method, const cha
 
 static struct td_request *request_new(struct td_http_conn *conn)
 {
-	struct td_request *request = td_http_request_acquire(conn->server);
-	conn->request = request;
-	request->conn = conn;
+	struct td_request *request = td_http_request_acquire(conn);
 	request->state = TD_READING;
 	request->waits = request->head_sent = request->limited = false;
 	request->match.route = NULL;
@@ -462,15 +443,16 @@ static struct td_request *request_new(struct td_http_conn *conn)
 	return request;
 }
 
-/* A key that came with another content is a mistake of the client's: its first answer would say
- * that this one was done. One with a token is told so only if it may make the call. */
+/* Rejects an Idempotency-Key that was used with different content, since replaying the first
+ * response would claim that this request was done. A caller with a token is told so only if it may
+ * make the call. */
 static bool request_key_reused(struct td_request *request)
 {
 	if (!request->preconditions.keyed || request->match.route->builtin != NULL ||
-		td_idempotency_check(request->server->idempotency,
+		!td_idempotency_differs(request->server->idempotency,
 			td_idempotency_id(
 				td_caller_name(&request->identity.caller), request->command_id),
-			request->content) != TD_IDEMPOTENCY_DIFFERS) {
+			request->content)) {
 		return false;
 	}
 	if (request->identity.caller.principal != NULL && request->match.route->upload == NULL) {
@@ -481,7 +463,7 @@ static bool request_key_reused(struct td_request *request)
 	return true;
 }
 
-/* All of it is there. */
+/* Runs the handler, once the whole body has arrived. */
 static void request_serve(struct td_request *request)
 {
 	request->state = TD_WORKING;
@@ -505,7 +487,8 @@ static void request_serve(struct td_request *request)
 	}
 }
 
-/* Where the next request begins is not certain, or too far away. */
+/* Responds and closes the connection, because the start of the next request is unknown or too far
+ * away. */
 static void request_refuse_at_once(struct td_request *request)
 {
 	request->conn->close_after = true;
@@ -514,7 +497,6 @@ static void request_refuse_at_once(struct td_request *request)
 
 static void request_take_body(struct td_request *request)
 {
-	static char go_on[] = "HTTP/1.1 100 Continue\r\n\r\n";
 	struct td_http_conn *conn = request->conn;
 	const struct td_parser *head = &request->head;
 	if (head->content_length > td_body_limit(request) + (head->expects ? 0 : TD_DRAIN_MAX)) {
@@ -531,15 +513,17 @@ static void request_take_body(struct td_request *request)
 		request_serve(request);
 		return;
 	}
-	conn->began_ms = conn->last_read_ms = conn->server->now_ms;
+	conn->began_ms = conn->last_read_ms = td_http_loop_of(conn)->now_ms;
 	conn->body_bytes = 0;
 	td_http_conn_set_state(conn, TD_CONN_BODY);
 	if (head->expects) {
-		td_http_conn_send(conn, &(struct iovec){go_on, sizeof(go_on) - 1}, 1);
+		const struct rt_bytes interim = rt_bytes_str("HTTP/1.1 100 Continue\r\n\r\n");
+		td_http_conn_send(conn, &interim, 1);
 	}
 }
 
-/* The response is made. Nothing of the body is kept, and only a small one is waited for. */
+/* Sends the rejection that is already set. A small body is read and discarded first, which keeps
+ * the connection usable. */
 static void request_reject(struct td_request *request)
 {
 	const struct td_parser *head = &request->head;
@@ -564,6 +548,37 @@ static void request_admit(struct td_request *request)
 	}
 }
 
+/* Returns true if a shard thread may serve the request; see http_core.h. */
+static bool request_is_light(const struct td_request *request)
+{
+	const struct td_route *route = request->match.route;
+	const struct td_parser *head = &request->head;
+	if (route == NULL || route->upload != NULL || head->chunked ||
+		head->content_length > TD_LIGHT_BYTES ||
+		head->known[TD_HEADER_CONTENT_ENCODING] != NULL) {
+		return false;
+	}
+	return route->builtin == NULL || route->builtin->handle == td_v1_command ||
+	       route->builtin->handle == td_v1_query;
+}
+
+/* Admits a light request on any thread. Any other request first has to be on the accept loop; a
+ * call that is complete at once takes it there. */
+static void request_choose_thread(struct td_request *request)
+{
+	struct td_http_conn *conn = request->conn;
+	bool light = request_is_light(request);
+	conn->light_requests = light ? conn->light_requests + 1 : 0;
+	if (light || td_net_loop_accepts(td_net_conn_loop(&conn->base))) {
+		request_admit(request);
+		return;
+	}
+	struct ac_call *call = td_http_deferred_call(request);
+	request->moves = true;
+	td_http_conn_set_state(conn, TD_CONN_WAITING);
+	call->done(call);
+}
+
 void td_request_begin(struct td_http_conn *conn, const char *data, size_t size)
 {
 	const struct td_http_server_options *options = &conn->server->options;
@@ -574,7 +589,7 @@ void td_request_begin(struct td_http_conn *conn, const char *data, size_t size)
 	td_tracing_begin(request);
 	td_cors_begin(request);
 	request->is_head = strcmp(head->method, "HEAD") == 0;
-	if (options->tls != NULL && conn->tls == NULL && !options->lenient) {
+	if (options->tls != NULL && conn->base.stream.tls == NULL && !options->lenient) {
 		td_request_fail(request, 400, "this port speaks TLS: use https://");
 		request_refuse_at_once(request);
 	} else if (head->error != NULL) {
@@ -585,8 +600,9 @@ void td_request_begin(struct td_http_conn *conn, const char *data, size_t size)
 	} else if (!td_cors_admit(request)) {
 		request_reject(request);
 	} else if (find_route(request, head->method, request->path)) {
-		request_admit(request);
+		request_choose_thread(request);
 	} else {
+		conn->light_requests = 0;
 		request_take_body(request);
 	}
 }

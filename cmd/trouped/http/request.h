@@ -4,10 +4,11 @@
  *
  *   READING --body complete--> WORKING --call--> CALLING --result--> WORKING ... --> ANSWERED
  *
- * While a request is CALLING, its connection is not read and has no timeout, and the request stays
- * alive even if the connection closes.
+ * While a request is CALLING, its connection is not read and has no timeout, and both stay
+ * allocated even if the connection closes.
  *
- * Threads: the HTTP server's thread; `call` belongs to the node while the request is CALLING.
+ * Threads: the thread of the request's connection, which may move while the request is in flight.
+ *          `call` belongs to the node while the request is CALLING.
  * Memory:  everything that lives as long as the request is in its arena. Request structs are
  *          reused.
  */
@@ -24,6 +25,7 @@
 #include "cmd/trouped/http/preconditions.h"
 #include "cmd/trouped/http/router.h"
 #include "cmd/trouped/http/tracing.h"
+#include "runtime/sched/thread.h"
 
 #define TD_BODY_MAX         (512u * 1024u) /* the largest JSON body */
 /* How much of an oversized body is read and discarded, so that the client can receive the 413. */
@@ -79,8 +81,10 @@ struct td_request_positions {
 struct td_request {
 	struct td_request *next; /* in the free list */
 	struct td_http_server *server;
-	struct td_http_conn *conn; /* NULL once the client has disconnected */
+	struct td_http_conn *conn;
 	enum td_request_state state;
+	/* The request has only been routed, and waits until it is on the accept loop. */
+	bool moves;
 	/* The request waits for events and is counted as a stream. */
 	bool waits;
 	/* The token whose fair share the stream counts against, or NULL. */
@@ -106,6 +110,7 @@ struct td_request {
 	uint8_t command_id[17];
 
 	struct ac_call call;
+	struct rt_post post; /* carries the completed call to the connection's thread */
 	struct td_preconditions preconditions;
 	/* A hash of the request's content, to detect a reused Idempotency-Key. 0 if there is none,
 	 * or if the entity checks it. */
@@ -139,15 +144,13 @@ struct td_request {
 void td_request_begin(struct td_http_conn *conn, const char *data, size_t size);
 /* Consumes bytes of the request's body, and returns how many were used. */
 size_t td_request_feed_body(struct td_request *request, const char *data, size_t size);
-/* Detaches the request from its connection, which is being freed. The request ends now, or when its
- * call completes. */
-void td_request_disconnected(struct td_request *request);
 /* Finishes the request, and returns its struct for reuse. */
 void td_request_end(struct td_request *request);
 /* Counts the request against the limit on streams from now on. Returns false, and sets a response,
  * if that limit is reached. `follows` is true for server-sent events, false for a long poll. */
 RT_NODISCARD bool td_request_count_as_stream(struct td_request *request, bool follows);
-/* Runs the request's next step after its call has completed. */
+/* Runs the request's next step after its call has completed. The request may have ended when this
+ * returns. */
 void td_request_answered(struct td_request *request);
 /* td_request_reset clears the request but keeps its small buffers for reuse; td_request_free frees
  * everything. */

@@ -9,7 +9,6 @@
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/sse.h"
 #include "proto/troupe.pb-c.h"
-#include "runtime/base/clock.h"
 
 static void response_add(struct pr_buffer *head_text, const char *name, const char *value)
 {
@@ -19,20 +18,19 @@ static void response_add(struct pr_buffer *head_text, const char *name, const ch
 	pr_buffer_add(head_text, "\r\n", 2);
 }
 
-static const char *response_date(struct td_http_server *server)
+static const char *response_date(struct td_http_loop *loop)
 {
 	time_t now = time(NULL);
 	struct tm parts;
-	if ((uint64_t)now != server->date_s && gmtime_r(&now, &parts) != NULL) {
-		server->date_s = (uint64_t)now;
-		(void)strftime(
-			server->date, sizeof(server->date), "%a, %d %b %Y %H:%M:%S GMT", &parts);
+	if ((uint64_t)now != loop->date_s && gmtime_r(&now, &parts) != NULL) {
+		loop->date_s = (uint64_t)now;
+		(void)strftime(loop->date, sizeof(loop->date), "%a, %d %b %Y %H:%M:%S GMT", &parts);
 	}
-	return server->date;
+	return loop->date;
 }
 
-/* What a client can build on: that this happened before, and at which sequence number an entity was
- * seen, which If-Match takes. */
+/* Adds Idempotent-Replayed for a retry, and the entity's sequence number as the ETag that If-Match
+ * takes. */
 static void response_add_validators(struct td_request *request, struct pr_buffer *head_text)
 {
 	const struct td_preconditions *preconditions = &request->preconditions;
@@ -49,7 +47,7 @@ static void response_add_validators(struct td_request *request, struct pr_buffer
 	}
 }
 
-/* Where the response ends is not for a route to say. */
+/* Adds the handler's headers, except those that delimit the response. */
 static void response_add_given(struct td_request *request, struct pr_buffer *head_text)
 {
 	const struct ac_exchange_header *header = request->http.headers;
@@ -75,11 +73,11 @@ static void response_add_given(struct td_request *request, struct pr_buffer *hea
 		}
 	}
 	if (!dated) {
-		response_add(head_text, "Date", response_date(request->server));
+		response_add(head_text, "Date", response_date(td_http_loop_of(request->conn)));
 	}
 }
 
-/* False: no content may follow. */
+/* Writes the status line and the headers. Returns false if no body may follow. */
 static bool response_head(struct td_request *request, struct pr_buffer *head_text)
 {
 	const struct troupe_http *http = &request->http;
@@ -119,7 +117,7 @@ static bool response_head(struct td_request *request, struct pr_buffer *head_tex
 		pr_buffer_printf(head_text, "X-Parked: %" PRIu64 "\r\n", request->parked);
 	}
 	response_add_validators(request, head_text);
-	conn->close_after = conn->close_after || head->closes || request->server->stopping ||
+	conn->close_after = conn->close_after || head->closes || request->server->net.stopping ||
 			    (head->http10 && request->stream != NULL);
 	conn->lingers =
 		conn->close_after && (!head->closes || !head->complete || head->error != NULL);
@@ -129,14 +127,14 @@ static bool response_head(struct td_request *request, struct pr_buffer *head_tex
 	return !empty && !request->is_head;
 }
 
-/* Whether its client hears of it or not: the key is used. */
+/* Remembers the Idempotency-Key of a completed write, even if its client has disconnected. */
 static void response_note_key(struct td_request *request)
 {
 	const struct td_preconditions *preconditions = &request->preconditions;
 	if (preconditions->keyed &&
 		(preconditions->done > 0 ||
 			(request->http.status < 300 && request->match.route->upload != NULL))) {
-		td_idempotency_put(&request->server->idempotency,
+		td_idempotency_put(request->server->idempotency,
 			td_idempotency_id(
 				td_caller_name(&request->identity.caller), request->command_id),
 			request->content);
@@ -146,11 +144,11 @@ static void response_note_key(struct td_request *request)
 void td_response_send(struct td_request *request)
 {
 	struct td_http_conn *conn = request->conn;
-	struct pr_buffer *head_text = &request->server->head_text;
+	struct pr_buffer *head_text = &td_http_loop_of(conn)->head_text;
 	struct pr_buffer *text = &request->http.text;
 	request->state = TD_ANSWERED;
 	response_note_key(request);
-	if (conn == NULL) {
+	if (conn->state == TD_CONN_CLOSED) {
 		td_http_metrics_count_response(request, TD_STATUS_CLIENT_CLOSED);
 		td_request_end(request);
 		return;
@@ -163,21 +161,17 @@ void td_response_send(struct td_request *request)
 	size_t size = request->head_sent || response_head(request, head_text) ? text->size : 0;
 	bool chunks = request->stream != NULL && !request->head.http10;
 	bool last = request->stream == NULL || td_sse_ends(request);
-	static char tail[] = "\r\n0\r\n\r\n";
-	struct iovec parts[3] = {{0}, {text->data, size}, {tail + (size > 0 ? 0 : 2), 0}};
 	if (chunks && size > 0) {
 		pr_buffer_printf(head_text, "%zx\r\n", size);
-		parts[2].iov_len = 2;
 	}
-	parts[2].iov_len += chunks && last ? 5 : 0;
-	bool joined = !chunks && size <= TD_TEXT_KEPT; /* a copy costs less than a second part */
-	pr_buffer_add(head_text, text->data, joined ? size : 0);
-	parts[0] = (struct iovec){head_text->data, head_text->size};
+	const struct rt_bytes parts[] = {rt_bytes_of(head_text->data, head_text->size),
+		rt_bytes_of(text->data, size), rt_bytes_str(chunks && size > 0 ? "\r\n" : ""),
+		rt_bytes_str(chunks && last ? "0\r\n\r\n" : "")};
 	request->head_sent = true;
 	if (head_text->failed) {
-		td_http_conn_close(conn);
+		td_net_conn_close(&conn->base);
 	}
-	td_http_conn_send(conn, parts, chunks ? 3 : joined ? 1 : 2);
+	td_http_conn_send(conn, parts, sizeof(parts) / sizeof(parts[0]));
 	if (last) {
 		td_request_end(request);
 	} else if (text->cap > TD_TEXT_KEPT) {

@@ -10,7 +10,7 @@
 
 #define ROUTES_MAX 332u /* including the built-in routes */
 
-/* Sorted: those that are more exact stand in front. */
+/* The routes are sorted, more specific ones first. */
 struct td_router {
 	struct td_route routes[ROUTES_MAX];
 	uint32_t count;
@@ -65,7 +65,7 @@ static bool router_take_apart(char *words, struct td_route *route)
 	return names <= TD_PATH_NAMES;
 }
 
-/* Below 0: a is the more exact one. 0: the same requests fit both. */
+/* Returns a negative number if `a` is more specific, and 0 if both match the same requests. */
 static int router_compare(const struct td_route *a, const struct td_route *b)
 {
 	if (a->segment_count != b->segment_count) {
@@ -99,17 +99,19 @@ rt_err td_router_add(
 	struct td_router *router, const struct td_route *given, struct rt_errinfo *info)
 {
 	const struct troupe_route *route = given->route;
-	const char *whose = given->application == NULL ? "the gateway" : given->application;
+	const char *whose = given->application == NULL ? "the HTTP server" : given->application;
 	struct td_route added = *given;
 	added.segment_count = 0;
 	char *words = router->count < ROUTES_MAX ? strdup(route->path) : NULL;
 	struct td_route *routes = router->routes;
 	if (words == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "too many routes");
+		return rt_errinfo_set(
+			info, RT_E_NOMEM, "too many HTTP routes: the limit is %u", ROUTES_MAX);
 	}
 	if (!is_method(route->method) || !router_take_apart(words, &added)) {
 		free(words);
-		return rt_errinfo_set(info, RT_E_INVAL, "%s: no route can be %s %s", whose,
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"%s: the route %s %s has an unsupported method or an invalid path", whose,
 			route->method, route->path);
 	}
 	uint32_t at = 0;
@@ -121,7 +123,7 @@ rt_err td_router_add(
 		free(words);
 		return rt_errinfo_set(info, RT_E_EXISTS, "%s: %s %s is a route of %s already (%s)",
 			whose, route->method, route->path,
-			routes[at].application == NULL ? "the gateway" : routes[at].application,
+			routes[at].application == NULL ? "the HTTP server" : routes[at].application,
 			routes[at].route->path);
 	}
 	memmove(&routes[at + 1], &routes[at], (router->count - at) * sizeof(*routes));

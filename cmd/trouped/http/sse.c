@@ -29,7 +29,8 @@ struct td_sse {
 	uint64_t id_ms; /* when the last one was said */
 };
 
-/* Where the stream stands whose page is being shown, and where that ends; one for all of them. */
+/* The position within the page that is being formatted, and that page's end. All streams share one
+ * cursor. */
 struct td_sse_cursor {
 	uint64_t offsets[SH_SHARDS_MAX], end_offsets[SH_SHARDS_MAX];
 	uint32_t marks[SH_SHARDS_MAX], end_marks[SH_SHARDS_MAX];
@@ -81,7 +82,6 @@ void td_sse_respond_retry(struct td_request *request, const char *why)
 
 void td_sse_start(struct td_request *request, const char *position)
 {
-	struct td_http_server *server = request->server;
 	const char *last = request->head.known[TD_HEADER_LAST_EVENT_ID];
 	if (last != NULL && last[0] != '\0') {
 		position = last;
@@ -92,9 +92,6 @@ void td_sse_start(struct td_request *request, const char *position)
 	}
 	if (!td_request_count_as_stream(request, true)) {
 		return;
-	}
-	if (server->sse_cursor == NULL) {
-		server->sse_cursor = RT_MUST(calloc(1, sizeof(*server->sse_cursor)));
 	}
 	request->stream = RT_MUST(calloc(1, sizeof(*request->stream)));
 	position = position == NULL ? "end" : position[0] == '\0' ? "f1." : position;
@@ -192,7 +189,7 @@ static void move_shard(struct td_sse_cursor *sse_cursor, uint32_t shard, uint64_
 	}
 }
 
-/* Behind the last event of a record. */
+/* Advances the cursor past a record, and sends the new position as an id if an event was shown. */
 static void end_record(struct td_request *request, const struct pr_event *event)
 {
 	struct td_sse *stream = request->stream;
@@ -207,7 +204,7 @@ static void end_record(struct td_request *request, const struct pr_event *event)
 	}
 }
 
-/* Once, when all that there was has been told. */
+/* Tells the client, once, that the stream has reached the end of the feed. */
 static void say_caught_up(struct td_request *request)
 {
 	struct td_sse *stream = request->stream;
@@ -239,11 +236,15 @@ static bool sse_begin_page(
 
 static bool show_page(struct td_request *request, struct rt_bytes body)
 {
+	struct td_http_server *server = request->server;
 	struct td_sse *stream = request->stream;
 	struct pr_page page;
 	struct pr_event event, next;
+	if (server->sse_cursor == NULL) {
+		server->sse_cursor = RT_MUST(calloc(1, sizeof(*server->sse_cursor)));
+	}
 	if (!pr_page_read(body, &page) ||
-		!sse_begin_page(stream, request->server->sse_cursor, page.position)) {
+		!sse_begin_page(stream, server->sse_cursor, page.position)) {
 		return false;
 	}
 	int more = pr_page_next(&body, &event);
@@ -290,7 +291,7 @@ static void sse_refuse(struct td_request *request)
 	}
 }
 
-/* Of the first page only the position counts: what is in it comes again at once. */
+/* Begins the response. Only the position of the first page is used; its events are read again. */
 static void sse_begin(struct td_request *request)
 {
 	struct td_sse *stream = request->stream;
@@ -311,8 +312,8 @@ static void sse_begin(struct td_request *request)
 	}
 }
 
-/* Nothing of what happened was for this client. From time to time it is told how far that was, so
- * that it does not have to be looked through again. */
+/* Sends a comment for a page without matching events. Now and then sends the position instead, so
+ * that a client which reconnects does not scan those events again. */
 static void say_alive(struct td_request *request)
 {
 	struct td_sse *stream = request->stream;
@@ -323,7 +324,8 @@ static void say_alive(struct td_request *request)
 	}
 }
 
-/* An EventSource would come again in vain, or at once. */
+/* Tells the client why its token was rejected, since an EventSource would otherwise reconnect in
+ * vain. */
 static void sse_say_why(struct td_request *request)
 {
 	const struct ac_call *call = &request->call;
@@ -364,5 +366,5 @@ void td_sse_answered(struct td_request *request)
 
 bool td_sse_ends(const struct td_request *request)
 {
-	return request->stream->ended || request->server->stopping;
+	return request->stream->ended || request->server->net.stopping;
 }

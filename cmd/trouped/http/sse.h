@@ -11,7 +11,7 @@
  * A browser's EventSource never reconnects after a status other than 200. So a transient failure is
  * reported as a stream that ends at once.
  *
- * Threads: the HTTP server's thread.
+ * Threads: a stream may start on a shard thread, but its pages are formatted on the accept loop.
  */
 #ifndef CMD_TROUPED_HTTP_SSE_H
 #define CMD_TROUPED_HTTP_SSE_H

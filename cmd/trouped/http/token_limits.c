@@ -38,19 +38,18 @@ void td_limits_reject_share(struct td_request *request, const char *what)
 static bool limits_admit_connection(struct td_request *request)
 {
 	struct td_http_conn *conn = request->conn;
-	const struct td_http_admission *admission = &request->server->admission;
+	const struct td_net_limits *limits = &request->server->net.options.limits;
 	struct td_principal *owner = td_share_owner(&request->identity.caller);
-	if (owner == NULL || conn->owner != NULL || conn->slot != TD_SLOT_REQUESTS) {
+	if (owner == NULL || conn->owner != NULL || conn->base.slot != TD_SLOT_ADMITTED) {
 		return true;
 	}
-	if (td_share_has_descriptor(owner, (uint64_t)admission->fd_ceiling) &&
-		td_share_take(
-			owner, TD_SHARE_HTTP_CONNECTIONS, 1, admission->most[TD_SLOT_REQUESTS])) {
+	if (td_share_has_descriptor(owner, (uint64_t)limits->ceiling) &&
+		td_share_take(owner, TD_SHARE_HTTP_CONNECTIONS, 1, limits->connections)) {
 		conn->owner = owner;
 		return true;
 	}
 	conn->close_after = true;
-	td_http_admission_set_trusted(conn, false);
+	td_http_conn_set_trusted(conn, false);
 	td_limits_reject_share(request, "connections");
 	return false;
 }

@@ -5,7 +5,7 @@
  * These checks run before any of the body is stored, decompressed or parsed. The auth module checks
  * each call again; only the first call's rate limit is charged here in advance.
  *
- * Threads: the HTTP server's thread.
+ * Threads: the thread of the request's connection.
  */
 #ifndef CMD_TROUPED_HTTP_TOKEN_LIMITS_H
 #define CMD_TROUPED_HTTP_TOKEN_LIMITS_H

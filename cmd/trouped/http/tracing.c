@@ -37,7 +37,7 @@ void td_tracing_begin(struct td_request *request)
 	if (header != NULL) {
 		(void)pr_trace_read(rt_bytes_str(header), &tracing->trace);
 	}
-	tracing->tls = request->conn->tls != NULL;
+	tracing->tls = request->conn->base.stream.tls != NULL;
 	tracing->spans = traces != NULL && readable &&
 			 (tracing->trace.given || !tracing_is_routine(request->path)) &&
 			 td_traces_begin(traces, &tracing->trace, &tracing->span);

@@ -1,7 +1,7 @@
 /*
  * tracing.h - the distributed trace that an HTTP request belongs to, and the request's span.
  *
- * Threads: the HTTP server's thread.
+ * Threads: the thread of the request's connection.
  */
 #ifndef CMD_TROUPED_HTTP_TRACING_H
 #define CMD_TROUPED_HTTP_TRACING_H

@@ -88,8 +88,10 @@ static struct td_upload_part *begin_part(
 	dir = dir == NULL ? "/tmp" : dir;
 	int fd = td_files_open(dir, O_TMPFILE, &files->paths[files->count]);
 	if (fd < 0) {
-		rt_log(RT_LOG_WARN, "http", "no file for an upload in %s: %m", dir);
-		td_request_fail(request, 503, "there is no room for files now");
+		rt_log(RT_LOG_WARN, "http",
+			"cannot create a temporary file for an upload in %s: %m", dir);
+		td_request_fail(
+			request, 503, "the node cannot store the upload now; its disk may be full");
 		return NULL;
 	}
 	struct td_upload_part *part = &files->parts[files->count++];
@@ -106,7 +108,8 @@ static bool write_part(
 	while (size > 0) {
 		ssize_t written = write(part->fd, data, size);
 		if (written < 0 && errno != EINTR) {
-			td_request_fail(request, 503, "there is no room for files now");
+			td_request_fail(request, 503,
+				"the node cannot store the upload now; its disk may be full");
 			return false;
 		}
 		size_t done = written < 0 ? 0 : (size_t)written;
@@ -151,7 +154,7 @@ void td_files_begin(struct td_request *request)
 	const char *type = request->head.known[TD_HEADER_CONTENT_TYPE];
 	if (server->uploads == TD_UPLOADS_MAX) {
 		troupe_http_header(&request->http, "Retry-After", "5");
-		td_request_fail(request, 503, "too many files are being sent");
+		td_request_fail(request, 503, "too many uploads are in progress; retry later");
 		return;
 	}
 	if (!td_share_take(request->body.owner, TD_SHARE_UPLOADS, 1, TD_UPLOADS_MAX)) {
@@ -181,7 +184,7 @@ void td_files_feed(struct td_request *request, const char *data, size_t size)
 	if (files->form == NULL) {
 		(void)write_part(request, &files->parts[0], data, size);
 	} else if (!td_multipart_feed(files->form, data, size)) {
-		td_request_fail(request, 400, "the form is malformed");
+		td_request_fail(request, 400, "the multipart form is malformed");
 	}
 }
 
@@ -189,7 +192,7 @@ void td_files_end(struct td_request *request)
 {
 	struct td_files *files = request->body.files;
 	if (files->form != NULL && !td_multipart_complete(files->form)) {
-		td_request_fail(request, 400, "the form is cut off");
+		td_request_fail(request, 400, "the multipart form is truncated");
 	}
 	for (uint32_t i = 0; i < files->count; i++) {
 		(void)lseek(files->parts[i].fd, 0, SEEK_SET);
@@ -234,9 +237,7 @@ struct td_upload_later {
 
 struct td_upload_later *td_upload_later(struct td_upload *upload)
 {
-	struct td_request *request = upload->http->arg;
-	request->state = TD_CALLING;
-	return (struct td_upload_later *)(void *)td_http_deferred_call(request);
+	return (struct td_upload_later *)(void *)td_http_deferred_call(upload->http->arg);
 }
 
 void td_upload_respond(struct td_upload_later *later, int status, const char *json, size_t size)
@@ -273,6 +274,6 @@ void td_files_serve(struct td_request *request)
 	route->take(route->arg, &upload);
 	explicit_bzero(token, sizeof(token));
 	if (request->state != TD_CALLING && request->http.want != AC_EXCHANGE_RESPONSE) {
-		td_request_fail(request, 500, "this route does not respond");
+		td_request_fail(request, 500, "the route's handler set no response");
 	}
 }

@@ -5,8 +5,8 @@
  * part of a multipart/form-data body gets one file; any other body gets a single file. The files
  * are anonymous: a file that the handler does not keep is deleted with the request.
  *
- * Threads: the route's `take` runs on the HTTP server's thread and must not block. It passes slow
- *          work to another thread, which responds with td_upload_respond.
+ * Threads: the route's `take` runs on the HTTP server's own thread and must not block. It passes
+ *          slow work to another thread, which responds with td_upload_respond.
  * Limits:  a body over bytes_max gets 413, more than TD_UPLOAD_PARTS files get 400, and more than
  *          TD_UPLOADS_MAX concurrent uploads get 503.
  */

@@ -41,7 +41,8 @@ struct td_thread_counters {
 	/* The last type that was found, since a thread's calls are often for the same one. */
 	struct rt_bytes type;
 	size_t first_of_type;
-	_Atomic(struct cell *) cells[CELLS]; /* stored with release, when they are made */
+	_Atomic(struct cell *) cells[CELLS];     /* stored with release, when they are made */
+	_Atomic(struct responses *) responses[]; /* one for each route; stored like the cells */
 };
 
 struct responses {
@@ -51,7 +52,6 @@ struct responses {
 
 struct route {
 	const char *method, *pattern;
-	_Atomic(struct responses *) responses; /* as a cell */
 };
 
 struct td_counters {
@@ -101,10 +101,10 @@ void td_counters_free(struct td_counters *counters)
 		for (size_t i = 0; i < CELLS; i++) {
 			free(thread_counters->cells[i]);
 		}
+		for (uint32_t i = 0; i < counters->route_count; i++) {
+			free(thread_counters->responses[i]);
+		}
 		free(thread_counters);
-	}
-	for (uint32_t i = 0; i < counters->route_count; i++) {
-		free(counters->routes[i].responses);
 	}
 	free(counters->routes);
 	free(counters);
@@ -112,7 +112,9 @@ void td_counters_free(struct td_counters *counters)
 
 struct td_thread_counters *td_counters_add_thread(struct td_counters *counters)
 {
-	struct td_thread_counters *thread_counters = RT_MUST(calloc(1, sizeof(*thread_counters)));
+	size_t responses_size = counters->route_count * sizeof(_Atomic(struct responses *));
+	struct td_thread_counters *thread_counters =
+		RT_MUST(calloc(1, sizeof(*thread_counters) + responses_size));
 	thread_counters->counters = counters;
 	thread_counters->next = atomic_load(&counters->threads);
 	while (!atomic_compare_exchange_weak(
@@ -222,10 +224,12 @@ void td_thread_counters_calls(struct td_thread_counters *thread_counters,
 	}
 }
 
-void td_counters_response(struct td_counters *counters, uint32_t route, int status, uint64_t ns)
+void td_thread_counters_response(
+	struct td_thread_counters *thread_counters, uint32_t route, int status, uint64_t ns)
 {
-	RT_ASSERT(route < counters->route_count && (unsigned)(status - STATUS_FIRST) < STATUSES);
-	_Atomic(struct responses *) *place = &counters->routes[route].responses;
+	RT_ASSERT(route < thread_counters->counters->route_count &&
+		  (unsigned)(status - STATUS_FIRST) < STATUSES);
+	_Atomic(struct responses *) *place = &thread_counters->responses[route];
 	struct responses *responses = atomic_load_explicit(place, memory_order_relaxed);
 	if (responses == NULL) {
 		responses = RT_MUST(calloc(1, sizeof(*responses)));
@@ -382,28 +386,53 @@ static void counters_label_route(const struct route *route, struct td_exposition
 	td_exposition_label(out, "route", route->pattern);
 }
 
+struct route_read {
+	struct rt_latency_snapshot times;
+	uint64_t statuses[STATUSES];
+};
+
+/* Sums one route's responses over all threads. Returns false if the route has had none. */
+static bool counters_read_route(
+	const struct td_counters *counters, uint32_t route, struct route_read *out)
+{
+	bool some = false;
+	*out = (struct route_read){0};
+	for (const struct td_thread_counters *thread_counters = counters->threads;
+		thread_counters != NULL; thread_counters = thread_counters->next) {
+		const struct responses *responses = thread_counters->responses[route];
+		if (responses == NULL) {
+			continue;
+		}
+		some = true;
+		rt_latency_snapshot(&responses->times, &out->times);
+		for (uint32_t i = 0; i < STATUSES; i++) {
+			out->statuses[i] +=
+				atomic_load_explicit(&responses->statuses[i], memory_order_relaxed);
+		}
+	}
+	return some;
+}
+
 static void counters_expose_routes(
 	const struct td_counters *counters, enum part part, struct td_exposition *out)
 {
 	for (uint32_t i = 0; i < counters->route_count; i++) {
 		const struct route *route = &counters->routes[i];
-		const struct responses *responses =
-			atomic_load_explicit(&route->responses, memory_order_acquire);
-		if (responses != NULL && part == TIMES) {
-			struct rt_latency_snapshot times = {0};
-			rt_latency_snapshot(&responses->times, &times);
-			counters_label_route(route, out);
-			td_exposition_histogram(out, &times);
+		struct route_read sum;
+		if (!counters_read_route(counters, i, &sum)) {
+			continue;
 		}
-		for (uint32_t j = 0; responses != NULL && part == COUNTS && j < STATUSES; j++) {
-			uint64_t count =
-				atomic_load_explicit(&responses->statuses[j], memory_order_relaxed);
-			if (count > 0) {
+		if (part == TIMES) {
+			counters_label_route(route, out);
+			td_exposition_histogram(out, &sum.times);
+		}
+		for (uint32_t j = 0; part == COUNTS && j < STATUSES; j++) {
+			if (sum.statuses[j] > 0) {
 				char status[8];
 				snprintf(status, sizeof(status), "%u", j + STATUS_FIRST);
 				counters_label_route(route, out);
 				td_exposition_label(out, "code", status);
-				td_exposition_value(out, (double)count);
+				td_exposition_value(out, (double)sum.statuses[j]);
 			}
 		}
 	}

@@ -7,7 +7,8 @@
  *
  * Threads:  each thread that responds has its own td_thread_counters, so counting takes no lock and
  *           shares no cache line with another core. Any thread may read at the same time.
- * Memory:   half a KiB for each kind and type that a thread has seen, and 7 KiB for each route.
+ * Memory:   half a KiB for each kind and type that a thread has seen, and 7 KiB for each route
+ *           that it has served.
  */
 #ifndef CMD_TROUPED_METRICS_COUNTERS_H
 #define CMD_TROUPED_METRICS_COUNTERS_H
@@ -41,10 +42,11 @@ void td_thread_counters_calls(struct td_thread_counters *thread_counters,
 uint64_t td_counters_busy(const struct td_counters *counters);
 
 /* Registers an HTTP route; routes are numbered from 0 in the order of these calls. Call it before
- * anything is counted or read. The strings must outlive the counters. */
+ * any thread is added. The strings must outlive the counters. */
 void td_counters_add_route(struct td_counters *counters, const char *method, const char *pattern);
 /* Counts one HTTP response for a route, with its status (200 to 999) and its latency in
- * nanoseconds. Only one thread may call it. */
-void td_counters_response(struct td_counters *counters, uint32_t route, int status, uint64_t ns);
+ * nanoseconds. */
+void td_thread_counters_response(
+	struct td_thread_counters *thread_counters, uint32_t route, int status, uint64_t ns);
 
 #endif

@@ -1,62 +1,36 @@
-/*
- * acceptor.c - accepts RPC connections and enforces the connection limit.
- *
- * A connection over the limit is accepted too, as an overflow connection: its calls get BUSY, and
- * it is admitted once a slot is free. Overflow connections have a small limit of their own, at
- * which the oldest is closed. Where tokens are required, a connection may be evicted until it has
- * shown a valid token.
- */
+/* acceptor.c - accepts connections, enforces the connection limit, and evicts unauthenticated and
+ * overflow connections. Runs on the accept loop. */
 #include <errno.h>
 #include <fcntl.h>
-#include <sys/resource.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "cmd/trouped/rpc/rpc_core.h"
-#include "proto/troupe.pb-c.h"
-#include "runtime/base/budget.h"
+#include "cmd/trouped/net/net_core.h"
 #include "runtime/base/container.h"
-#include "runtime/base/log.h"
 
-#define ACCEPTS         32u /* before those that are here have their turn */
-#define OVERFLOW_MAX    1024u
-/* How long a new connection is safe from eviction, so that it can send a message and get a
- * response. */
-#define GRACE_MS        100u
+#define ACCEPTS       32u /* in a row, before the existing connections are served again */
 /* The most evictions for one slot. Evicting an overflow connection frees no slot. */
-#define EVICTIONS_MAX   4u
-#define PAUSE_MS        10u
-#define WARN_EVERY_MS   60000u
-#define DESCRIPTORS_MAX (1u << 24)
+#define EVICTIONS_MAX 4u
+#define PAUSE_MS      10u
 
-/* ---- how many ---- */
+/* ---- slots ---- */
 
-static uint32_t acceptor_min(uint64_t a, uint64_t b)
+void td_net_set_slot(struct td_net_conn *conn, enum td_net_slot slot)
 {
-	return (uint32_t)(a < b ? a : b);
-}
-
-static void acceptor_set_limits(struct td_rpc_server *server)
-{
-	struct td_rpc_server_options *options = &server->options;
-	struct td_acceptor *acceptor = &server->acceptor;
-	struct rlimit limit = {.rlim_cur = DESCRIPTORS_MAX};
-	(void)getrlimit(RLIMIT_NOFILE, &limit);
-	uint32_t all = acceptor_min(limit.rlim_cur, DESCRIPTORS_MAX);
-	acceptor->overflow_max = acceptor_min(all / 32 + 1, OVERFLOW_MAX);
-	uint32_t most = all - all / 8 - acceptor->overflow_max;
-	acceptor->descriptor_max = (int)most;
-	if (options->connections_max == 0) {
-		options->connections_max = acceptor_min(
-			most - acceptor_min(options->descriptors_wanted, all / 4),
-			rt_budget(RT_BUDGET_CONNECTIONS) * 2 / 3 / /* the rest is for HTTP */
-				(options->tls != NULL ? RT_BUDGET_TLS_BYTES
-						      : RT_BUDGET_CONNECTION_BYTES));
-	} else if (options->connections_max > most) {
-		rt_log(RT_LOG_WARN, "listener",
-			"%u connections were asked for, but %u open files (ulimit -n) allow %u",
-			options->connections_max, all, most);
-		options->connections_max = most;
+	struct td_net *net = td_net_conn_loop(conn)->net;
+	if (conn->slot == TD_SLOT_ADMITTED) {
+		atomic_fetch_sub(&net->connections, 1);
+	} else if (conn->slot == TD_SLOT_OVERFLOW) {
+		TAILQ_REMOVE(&net->overflow, conn, in_overflow);
+		net->overflow_count--;
+	}
+	conn->slot = slot;
+	if (slot == TD_SLOT_ADMITTED) {
+		atomic_fetch_add(&net->connections, 1);
+	} else if (slot == TD_SLOT_OVERFLOW) {
+		TAILQ_INSERT_TAIL(&net->overflow, conn, in_overflow);
+		net->overflow_count++;
 	}
 }
 
@@ -65,229 +39,239 @@ static int acceptor_new_descriptor(void)
 	return open("/", O_PATH | O_CLOEXEC);
 }
 
-/* The kernel gives out the lowest descriptor that is free, so a new one tells how many the process
- * has, whoever holds them. */
-static bool acceptor_has_descriptors(const struct td_acceptor *acceptor)
+/* The kernel hands out the lowest free descriptor, so a new one shows how many are in use, by any
+ * part of the process. */
+static bool acceptor_has_slot(const struct td_net *net)
 {
+	const struct td_net_limits *limits = &net->options.limits;
+	if (atomic_load(&net->connections) >= limits->connections) {
+		return false;
+	}
 	int fd = acceptor_new_descriptor();
 	if (fd >= 0) {
 		close(fd);
 	}
-	return fd >= 0 && fd < acceptor->descriptor_max;
+	return fd >= 0 && fd < limits->ceiling;
 }
 
-/* Closes one unauthenticated connection to free a slot for peer. While there are few of them, each
- * gets GRACE_MS to send its token; otherwise new clients would keep evicting each other. */
-static bool acceptor_evict_unauthenticated(const struct td_peer *peer)
+static bool acceptor_is_in_grace(const struct td_net *net, const struct td_net_conn *conn)
 {
-	const struct td_acceptor *acceptor = &peer->server->acceptor;
-	return td_auth_required(peer->server->options.auth) &&
-	       (td_unauthenticated_evict(
-			peer, acceptor->handshakes.count >
-					      acceptor->overflow_count + acceptor->overflow_max
-				      ? 0
-				      : GRACE_MS) ||
-		       td_ws_evict(peer->server->ws, peer, GRACE_MS));
+	return conn->accepted_ms + net->options.grace_ms >
+	       rt_thread_now_ms(net->accept_loop->thread);
 }
 
-static bool acceptor_has_slot(const struct td_rpc_server *server)
+/* Closes one unauthenticated connection to free a slot for `favoured`. While there are few of them,
+ * each gets grace_ms to send its token; otherwise new clients would keep evicting each other. */
+static bool acceptor_evict_unauthenticated(struct td_net *net, const struct td_net_conn *favoured)
 {
-	return atomic_load(&server->connections) < server->options.connections_max &&
-	       acceptor_has_descriptors(&server->acceptor);
-}
-
-bool td_acceptor_admit(struct td_peer *peer)
-{
-	struct td_rpc_server *server = peer->server;
-	bool has_slot = acceptor_has_slot(server);
-	for (uint32_t i = 0; !has_slot && i < EVICTIONS_MAX && acceptor_evict_unauthenticated(peer);
-		i++) {
-		has_slot = acceptor_has_slot(server);
+	const struct td_net_options *options = &net->options;
+	struct rt_unauth_conn *unauth = rt_handshake_queue_victim(&net->handshakes);
+	if (unauth != NULL && unauth != &favoured->unauth) {
+		struct td_net_conn *victim = RT_CONTAINER(unauth, struct td_net_conn, unauth);
+		bool many = net->handshakes.count > net->overflow_count + options->limits.overflow;
+		if (many || !acceptor_is_in_grace(net, victim)) {
+			td_net_conn_close(victim);
+			return true;
+		}
 	}
-	peer->admitted = has_slot;
-	atomic_fetch_add(&server->connections, peer->admitted);
-	return peer->admitted;
+	return options->ops->evict_other != NULL && options->ops->evict_other(favoured);
 }
 
-void td_acceptor_add_peer(struct td_rpc_server *server, struct td_peer *peer)
+bool td_net_admit(struct td_net_conn *conn)
 {
-	struct td_acceptor *acceptor = &server->acceptor;
-	peer->server = server;
-	peer->id = ++acceptor->last_id;
-	atomic_init(&peer->loop, server->accept_loop);
-	if (td_acceptor_admit(peer)) {
-		return;
+	struct td_net *net = td_net_conn_loop(conn)->net;
+	for (uint32_t evicted = 0; !acceptor_has_slot(net); evicted++) {
+		if (!net->options.evicts || evicted == EVICTIONS_MAX ||
+			!acceptor_evict_unauthenticated(net, conn)) {
+			return false;
+		}
 	}
-	atomic_fetch_add_explicit(&server->refused, 1, memory_order_relaxed);
-	uint64_t now_ms = rt_thread_now_ms(server->accept_loop->thread);
-	if (acceptor->warned_ms == 0 || now_ms >= acceptor->warned_ms + WARN_EVERY_MS) {
-		acceptor->warned_ms = now_ms;
-		rt_log(RT_LOG_WARN, "listener",
-			"new clients are told BUSY: %u are connected, of at most %u "
-			"(--connections, "
-			"ulimit -n)",
-			atomic_load(&server->connections), server->options.connections_max);
+	td_net_set_slot(conn, TD_SLOT_ADMITTED);
+	return true;
+}
+
+void td_net_reject(struct td_net_conn *conn)
+{
+	td_net_conn_loop(conn)->net->options.ops->reject(conn);
+	if (conn->slot == TD_SLOT_OVERFLOW) {
+		td_net_conn_close(conn);
 	}
 }
 
-/* In plain words, which are the only ones that such a client can show to its user. */
-void td_acceptor_reject_plaintext(
-	struct td_peer *peer, const struct td_reply_route *route, struct rt_bytes body)
+/* Rejects the oldest overflow connection. Returns false if there is none, or if it is too new. */
+static bool acceptor_evict_overflow(struct td_net *net)
 {
-	struct pr_answer one = {.code = TROUPE__CODE__CODE_UNAUTHENTICATED,
-		.error = rt_bytes_str("this port speaks TLS: use tls+tcp:// in place of tcp://")};
-	struct pr_call call;
-	size_t size = 0;
-	uint32_t count = 0;
-	for (struct rt_bytes rest = body; count < PR_CALLS_MAX && pr_batch_next(&rest, &call) == 1;
-		count++) {
-		one.call_id = call.call_id;
-		size += pr_answer_size(&one);
+	struct td_net_conn *oldest = TAILQ_FIRST(&net->overflow);
+	if (oldest == NULL || acceptor_is_in_grace(net, oldest)) {
+		return false;
 	}
-	uint8_t *at = peer->ops->reserve(peer, route, size);
-	for (; at != NULL && count > 0 && pr_batch_next(&body, &call) == 1; count--) {
-		one.call_id = call.call_id;
-		at = pr_answer_put(at, &one);
-	}
-	peer->ops->send(peer, route);
+	td_net_reject(oldest);
+	return true;
+}
+
+static bool acceptor_overflow_full(const struct td_net *net)
+{
+	return net->overflow_count > net->options.limits.overflow;
 }
 
 /* ---- accepting ---- */
 
-static void acceptor_keep_spares(struct td_acceptor *acceptor)
+static void acceptor_keep_spares(struct td_net *net)
 {
-	for (int fd; acceptor->spare_count < TD_SPARES && (fd = acceptor_new_descriptor()) >= 0;) {
-		acceptor->spares[acceptor->spare_count++] = fd;
+	for (int fd; net->spare_count < TD_NET_SPARES && (fd = acceptor_new_descriptor()) >= 0;) {
+		net->spares[net->spare_count++] = fd;
 	}
 }
 
-static bool acceptor_spend_spare(struct td_acceptor *acceptor)
+static bool acceptor_spend_spare(struct td_net *net)
 {
-	if (acceptor->spare_count == 0) {
+	if (net->spare_count == 0) {
 		return false;
 	}
-	close(acceptor->spares[--acceptor->spare_count]);
+	close(net->spares[--net->spare_count]);
 	return true;
 }
 
-static void acceptor_on_readable(uv_poll_t *poll, int status, int events);
-
-static void acceptor_resume(struct rt_thread *thread, struct rt_timer *timer)
+/* Replaces a descriptor that is reserved for the store by the one that an eviction has freed. */
+static int acceptor_leave_reserve(const struct td_net *net, int fd)
 {
-	struct td_acceptor *acceptor = RT_CONTAINER(timer, struct td_acceptor, pause);
-	(void)thread;
-	for (uint32_t i = 0; i < acceptor->socket_count; i++) {
-		(void)uv_poll_start(&acceptor->sockets[i].poll, UV_READABLE, acceptor_on_readable);
+	int lower = fd < net->options.limits.ceiling ? -1 : fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	if (lower < 0) {
+		return fd;
 	}
+	close(fd);
+	return lower;
 }
 
-/* A port stays readable while somebody waits there, and the loop would spin. */
-static void acceptor_pause(struct td_rpc_server *server)
+/* Accepts one connection. Returns 0, or an errno value. */
+static int acceptor_accept(struct td_net *net, const struct td_listen_socket *socket)
 {
-	struct td_acceptor *acceptor = &server->acceptor;
-	for (uint32_t i = 0; i < acceptor->socket_count; i++) {
-		(void)uv_poll_stop(&acceptor->sockets[i].poll);
-	}
-	rt_timer_start(server->accept_loop->thread, &acceptor->pause, PAUSE_MS);
-}
-
-static int acceptor_accept(const struct td_listen_socket *port)
-{
-	return accept4(port->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
-}
-
-static bool acceptor_overflow_full(const struct td_acceptor *acceptor)
-{
-	return acceptor->overflow_count > acceptor->overflow_max;
-}
-
-/* Somebody waits, and is let in whatever it takes. False: nothing can be done now. */
-static bool acceptor_accept_first(struct td_rpc_server *server, const struct td_listen_socket *port)
-{
-	struct td_acceptor *acceptor = &server->acceptor;
-	if (acceptor_overflow_full(acceptor) && !td_overflow_evict(server->accept_loop, GRACE_MS)) {
-		return false;
-	}
-	acceptor_keep_spares(acceptor);
-	int fd = acceptor_accept(port);
-	if (fd < 0 && (errno == EMFILE || errno == ENFILE)) {
-		if (!acceptor_spend_spare(acceptor) &&
-			!td_overflow_evict(server->accept_loop, GRACE_MS)) {
-			return false;
-		}
-		fd = acceptor_accept(port);
-	}
+	const struct td_net_options *options = &net->options;
+	int fd = accept4(socket->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 	if (fd < 0) {
-		return errno == EAGAIN || errno == ECONNABORTED || errno == EINTR;
+		return errno;
 	}
-	td_connection_open(server, fd, port);
-	return true;
+	struct td_net_conn *conn = calloc(1, options->ops->conn_size);
+	if (conn == NULL) {
+		close(fd);
+		return ENOMEM;
+	}
+	atomic_init(&conn->loop, net->accept_loop);
+	conn->accepted_ms = rt_thread_now_ms(net->accept_loop->thread);
+	if (td_net_admit(conn)) {
+		fd = acceptor_leave_reserve(net, fd);
+	} else {
+		td_net_set_slot(conn, TD_SLOT_OVERFLOW);
+	}
+	conn->stream.fd = fd;
+	conn->stream.offer = socket->ipc ? NULL : options->tls;
+	if (options->queues) {
+		rt_handshake_queue_join(&net->handshakes, &conn->unauth, fd);
+	}
+	options->ops->accepted(conn, socket);
+	td_net_conn_open(conn);
+	return 0;
+}
+
+/* Accepts a client that is known to wait, at the cost of an overflow connection or of a spare
+ * descriptor if necessary. Returns false if that is not possible now. */
+static bool acceptor_accept_first(struct td_net *net, const struct td_listen_socket *socket)
+{
+	if (acceptor_overflow_full(net) && !acceptor_evict_overflow(net)) {
+		return false;
+	}
+	acceptor_keep_spares(net);
+	int code = acceptor_accept(net, socket);
+	if ((code == EMFILE || code == ENFILE) &&
+		(acceptor_spend_spare(net) || acceptor_evict_overflow(net))) {
+		code = acceptor_accept(net, socket);
+	}
+	return code == 0 || code == EAGAIN || code == ECONNABORTED || code == EINTR;
+}
+
+/* Stops accepting for a moment. A socket stays readable while a client waits there, so the loop
+ * would spin otherwise. */
+static void acceptor_pause(struct td_net *net)
+{
+	for (uint32_t i = 0; i < net->sockets.count; i++) {
+		(void)uv_poll_stop(&net->sockets.at[i].poll);
+	}
+	rt_timer_start(net->accept_loop->thread, &net->resume, PAUSE_MS);
 }
 
 static void acceptor_on_readable(uv_poll_t *poll, int status, int events)
 {
-	struct td_rpc_server *server = poll->data;
-	const struct td_listen_socket *port = RT_CONTAINER(poll, struct td_listen_socket, poll);
+	struct td_net *net = poll->data;
+	const struct td_listen_socket *socket = RT_CONTAINER(poll, struct td_listen_socket, poll);
 	(void)events;
-	if (status != 0 || !acceptor_accept_first(server, port)) {
-		acceptor_pause(server);
+	if (status != 0 || !acceptor_accept_first(net, socket)) {
+		acceptor_pause(net);
 		return;
 	}
-	/* The kernel's queue knows no turns, so nobody is left to wait there for others' handshakes. */
-	uint32_t most = TAILQ_EMPTY(&server->acceptor.handshakes.waiting) ? ACCEPTS : 8 * ACCEPTS;
-	for (uint32_t i = 1; i < most && !acceptor_overflow_full(&server->acceptor); i++) {
-		int fd = acceptor_accept(port);
-		if (fd < 0) {
+	/* The kernel's queue is not fair, so it is drained faster while handshakes are queued. */
+	uint32_t most = TAILQ_EMPTY(&net->handshakes.waiting) ? ACCEPTS : 8 * ACCEPTS;
+	for (uint32_t i = 1; i < most; i++) {
+		if (acceptor_overflow_full(net) || acceptor_accept(net, socket) != 0) {
 			return;
 		}
-		td_connection_open(server, fd, port);
 	}
 }
 
-/* ---- life ---- */
-
-void td_acceptor_init(struct td_rpc_server *server)
+static void acceptor_resume(struct rt_thread *thread, struct rt_timer *timer)
 {
-	TAILQ_INIT(&server->acceptor.overflow);
-	rt_timer_init(&server->acceptor.pause, acceptor_resume);
-	acceptor_set_limits(server);
+	struct td_net *net = RT_CONTAINER(timer, struct td_net, resume);
+	(void)thread;
+	for (uint32_t i = 0; i < net->sockets.count; i++) {
+		(void)uv_poll_start(&net->sockets.at[i].poll, UV_READABLE, acceptor_on_readable);
+	}
 }
 
-rt_err td_acceptor_start(struct td_rpc_server *server, struct rt_errinfo *info)
+static void acceptor_serve_queued(struct rt_unauth_conn *unauth)
 {
-	struct td_acceptor *acceptor = &server->acceptor;
-	const struct td_rpc_server_options *options = &server->options;
-	acceptor->uses_handshake_queue = options->beside == NULL &&
-					 (options->tls != NULL || td_auth_required(options->auth));
-	rt_handshake_queue_init(&acceptor->handshakes, rt_thread_loop(server->accept_loop->thread),
-		td_unauthenticated_serve);
-	for (uint32_t i = 0; i < acceptor->socket_count; i++) {
-		struct td_listen_socket *port = &acceptor->sockets[i];
-		int failed = uv_poll_init(
-			rt_thread_loop(server->accept_loop->thread), &port->poll, port->fd);
+	struct td_net_conn *conn = RT_CONTAINER(unauth, struct td_net_conn, unauth);
+	struct td_net *net = td_net_conn_loop(conn)->net;
+	net->options.ops->serve_queued(conn);
+	struct rt_unauth_conn *one_too_many = rt_handshake_queue_set_open(
+		&net->handshakes, unauth, td_stream_in_handshake(&conn->stream));
+	if (one_too_many != NULL) {
+		td_net_conn_close(RT_CONTAINER(one_too_many, struct td_net_conn, unauth));
+	}
+}
+
+/* ---- life cycle ---- */
+
+rt_err td_acceptor_start(struct td_net *net, struct rt_errinfo *info)
+{
+	uv_loop_t *loop = rt_thread_loop(net->accept_loop->thread);
+	TAILQ_INIT(&net->overflow);
+	rt_timer_init(&net->resume, acceptor_resume);
+	rt_handshake_queue_init(&net->handshakes, loop, acceptor_serve_queued);
+	for (uint32_t i = 0; i < net->sockets.count; i++) {
+		struct td_listen_socket *socket = &net->sockets.at[i];
+		int failed = uv_poll_init(loop, &socket->poll, socket->fd);
 		if (failed != 0) {
-			return rt_errinfo_set(info, RT_E_IO, "listen: %s", uv_strerror(failed));
+			return rt_errinfo_set(info, RT_E_IO, "cannot poll a listening socket: %s",
+				uv_strerror(failed));
 		}
-		port->poll.data = server;
+		socket->poll.data = net;
 	}
-	acceptor_keep_spares(acceptor);
-	acceptor_resume(NULL, &acceptor->pause);
+	acceptor_keep_spares(net);
+	acceptor_resume(NULL, &net->resume);
 	return RT_OK;
 }
 
-void td_acceptor_stop(struct td_rpc_server *server)
+void td_acceptor_stop(struct td_net *net)
 {
-	struct td_acceptor *acceptor = &server->acceptor;
-	if (server->running) {
-		rt_timer_stop(server->accept_loop->thread, &acceptor->pause);
+	if (net->running) {
+		rt_timer_stop(net->accept_loop->thread, &net->resume);
 	}
-	for (; acceptor->socket_count > 0; acceptor->socket_count--) {
-		struct td_listen_socket *port = &acceptor->sockets[acceptor->socket_count - 1];
-		if (port->poll.data != NULL) {
-			uv_close((uv_handle_t *)&port->poll, NULL);
+	while (net->sockets.count > 0) {
+		struct td_listen_socket *socket = &net->sockets.at[--net->sockets.count];
+		if (socket->poll.data != NULL) {
+			uv_close((uv_handle_t *)&socket->poll, NULL);
 		}
-		td_listen_close(port);
+		td_listen_close(socket);
 	}
-	while (acceptor_spend_spare(acceptor)) {
+	while (acceptor_spend_spare(net)) {
 	}
 }

@@ -1,11 +1,14 @@
-/* listen.c - opens the listening TCP and Unix sockets of the RPC server. nng parses the URLs, so
- * that a node and its clients interpret them alike. */
+/* listen.c - opens listening TCP and Unix sockets. nng parses the URLs, so that a node and its
+ * clients interpret them alike. */
+#include "cmd/trouped/net/listen.h"
+
 #include <ctype.h>
 #include <errno.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <nng/nng.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -13,8 +16,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "cmd/trouped/rpc/rpc_core.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/log.h"
 
 #define BACKLOG      65535        /* the kernel takes net.core.somaxconn if that is less */
 #define UNSENT_BYTES (512 * 1024) /* that the kernel keeps for a client which does not read */
@@ -29,48 +32,44 @@ static void listen_set(int fd, int level, int name, int value)
 	(void)setsockopt(fd, level, name, &value, sizeof(value));
 }
 
-/* Listens on a socket that was bound, or closes it. 0, or errno. */
-static int listen_add(struct td_acceptor *acceptor, int fd, bool bound, bool ipc)
+/* Listens on a socket that was bound, or closes it. Returns 0 or an errno value. */
+static int listen_add(struct td_listen_sockets *sockets, int fd, bool bound, bool ipc)
 {
 	if (!bound || listen(fd, BACKLOG) != 0) {
 		int code = errno;
 		close(fd);
 		return code;
 	}
-	RT_ASSERT(acceptor->socket_count < TD_LISTEN_SOCKETS_MAX);
-	acceptor->sockets[acceptor->socket_count++] =
-		(struct td_listen_socket){.fd = fd, .ipc = ipc};
+	RT_ASSERT(sockets->count < sizeof(sockets->at) / sizeof(sockets->at[0]));
+	sockets->at[sockets->count++] = (struct td_listen_socket){.fd = fd, .ipc = ipc};
 	return 0;
 }
 
-void td_listen_close(struct td_listen_socket *port)
+void td_listen_close(struct td_listen_socket *socket)
 {
-	if (port->path != NULL) {
-		(void)unlink(port->path);
-		free(port->path);
-		port->path = NULL;
+	if (socket->path != NULL) {
+		(void)unlink(socket->path);
+		free(socket->path);
 	}
-	if (port->fd >= 0) {
-		close(port->fd);
-		port->fd = -1;
-	}
+	close(socket->fd);
 }
 
 /* ---- tcp ---- */
 
-/* Of IPv6 the port is at the same place. */
+/* An IPv6 address has its port at the same offset. */
 static in_port_t *listen_number_in(void *address)
 {
 	return &((struct sockaddr_in *)address)->sin_port;
 }
 
-static int listen_open_address(struct td_acceptor *acceptor, const struct addrinfo *at, int *port)
+static int listen_open_address(
+	struct td_listen_sockets *sockets, const struct addrinfo *at, int *port)
 {
 	int fd = listen_socket(at->ai_family);
 	if (fd < 0) {
 		return errno;
 	}
-	/* Connections inherit these. A dead peer would keep its place for ever. */
+	/* Connections inherit these. Without keepalive a dead client would keep its slot. */
 	listen_set(fd, SOL_SOCKET, SO_REUSEADDR, 1);
 	listen_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 	listen_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
@@ -84,7 +83,7 @@ static int listen_open_address(struct td_acceptor *acceptor, const struct addrin
 	bool bound = bind(fd, (struct sockaddr *)&address, size) == 0 &&
 		     getsockname(fd, (struct sockaddr *)&address, &size) == 0;
 	*port = bound ? ntohs(*listen_number_in(&address)) : *port;
-	return listen_add(acceptor, fd, bound, false);
+	return listen_add(sockets, fd, bound, false);
 }
 
 static bool listen_came_before(const struct addrinfo *all, const struct addrinfo *at)
@@ -98,16 +97,16 @@ static bool listen_came_before(const struct addrinfo *all, const struct addrinfo
 	return false;
 }
 
-/* At those that are this machine's, and on one port. */
+/* Listens on up to `most` of the addresses that this machine has, all on the same port. */
 static int listen_open_addresses(
-	struct td_acceptor *acceptor, const struct addrinfo *all, uint32_t most, int *port)
+	struct td_listen_sockets *sockets, const struct addrinfo *all, uint32_t most, int *port)
 {
 	uint32_t there = 0;
 	for (const struct addrinfo *at = all; at != NULL && there < most; at = at->ai_next) {
 		if (listen_came_before(all, at)) {
 			continue;
 		}
-		int code = listen_open_address(acceptor, at, port);
+		int code = listen_open_address(sockets, at, port);
 		if (code != 0 && code != EADDRNOTAVAIL && code != EAFNOSUPPORT) {
 			return code;
 		}
@@ -116,44 +115,74 @@ static int listen_open_addresses(
 	return there > 0 ? 0 : EADDRNOTAVAIL;
 }
 
+/* Listens on a host's addresses; "" means all interfaces. Returns 0, an errno value, or a negative
+ * error of getaddrinfo. */
+static int listen_open_host(struct td_listen_sockets *sockets, const char *host,
+	const char *service, int family, uint32_t most, int *port)
+{
+	const struct addrinfo hints = {
+		.ai_flags = AI_PASSIVE, .ai_socktype = SOCK_STREAM, .ai_family = family};
+	bool any = host[0] == '\0';
+	struct addrinfo *all = NULL;
+	int code = getaddrinfo(any ? NULL : host, service[0] != '\0' ? service : "0", &hints, &all);
+	if (code == 0) {
+		code = listen_open_addresses(sockets, all, any ? 1 : most, port);
+		freeaddrinfo(all);
+	}
+	return code;
+}
+
 static const char *listen_error_text(int code)
 {
 	return code == 0               ? NULL
+	       : code < 0              ? gai_strerror(code)
 	       : code == EADDRNOTAVAIL ? "this machine has no such address"
 				       : strerrordesc_np(code);
 }
 
-/* NULL, or what is wrong; so also the next. */
-static const char *listen_open_tcp(struct td_acceptor *acceptor, const nng_url *url, int *port)
+/* Returns NULL, or why it failed, as do the functions for ipc below. */
+static const char *listen_open_tcp(struct td_listen_sockets *sockets, const nng_url *url, int *port)
 {
 	if ((url->u_path[0] != '\0' && strcmp(url->u_path, "/") != 0) || url->u_query != NULL ||
 		url->u_fragment != NULL || url->u_userinfo != NULL) {
-		return "a tcp URL has a host and a port, and nothing else";
+		return "a tcp URL must have only a host and a port";
 	}
 	if (strtoul(url->u_port, NULL, 10) > UINT16_MAX) {
-		return "a port is 65535 at most";
+		return "the port must be at most 65535";
 	}
 	char version = url->u_scheme[strlen(url->u_scheme) - 1];
-	const struct addrinfo hints = {.ai_flags = AI_PASSIVE,
-		.ai_socktype = SOCK_STREAM,
-		.ai_family = version == '4'   ? AF_INET
-			     : version == '6' ? AF_INET6
-					      : AF_UNSPEC};
-	bool any = url->u_hostname[0] == '\0';
-	struct addrinfo *all = NULL;
-	int failed = getaddrinfo(any ? NULL : url->u_hostname,
-		url->u_port[0] != '\0' ? url->u_port : "0", &hints, &all);
-	if (failed != 0) {
-		return gai_strerror(failed);
+	int family = version == '4' ? AF_INET : version == '6' ? AF_INET6 : AF_UNSPEC;
+	return listen_error_text(listen_open_host(
+		sockets, url->u_hostname, url->u_port, family, PR_ADDRESSES_MAX, port));
+}
+
+rt_err td_listen_address(struct td_listen_sockets *sockets, const char *address, bool any_port,
+	int *port, struct rt_errinfo *info)
+{
+	const char *colon = strrchr(address, ':');
+	char host[256];
+	if (colon == NULL || (size_t)(colon - address) >= sizeof(host)) {
+		return rt_errinfo_set(info, RT_E_INVAL, "\"%s\" is not HOST:PORT", address);
 	}
-	int code = listen_open_addresses(acceptor, all, any ? 1 : PR_ADDRESSES_MAX, port);
-	freeaddrinfo(all);
-	return listen_error_text(code);
+	int brackets = address[0] == '[' && colon[-1] == ']' ? 1 : 0; /* around an IPv6 address */
+	snprintf(host, sizeof(host), "%.*s", (int)(colon - address) - 2 * brackets,
+		address + brackets);
+	const char *name = strcmp(host, "*") == 0 ? "" : host;
+	int code = listen_open_host(sockets, name, colon + 1, AF_UNSPEC, 1, port);
+	if (code == EADDRINUSE && any_port) {
+		rt_log(RT_LOG_WARN, "http", "%s is in use; taking a free port (see --http)",
+			address);
+		code = listen_open_host(sockets, name, "0", AF_UNSPEC, 1, port);
+	}
+	return code == 0 ? RT_OK
+			 : rt_errinfo_set(info, code < 0 ? RT_E_INVAL : RT_E_IO, "listen on %s: %s",
+				   address, listen_error_text(code));
 }
 
 /* ---- ipc ---- */
 
-/* Nobody listens there, and nothing is lost with the file: a process that was killed left it. */
+/* Returns true if no process listens on the file, and deleting it loses nothing: a killed process
+ * has left it behind. */
 static bool listen_is_stale(const struct sockaddr_un *address)
 {
 	struct stat file;
@@ -172,47 +201,48 @@ static bool listen_is_stale(const struct sockaddr_un *address)
 }
 
 static int listen_open_local(
-	struct td_acceptor *acceptor, const struct sockaddr_un *address, size_t size)
+	struct td_listen_sockets *sockets, const struct sockaddr_un *address, size_t size)
 {
 	int fd = listen_socket(AF_UNIX);
 	if (fd < 0) {
 		return errno;
 	}
 	bool bound = bind(fd, (const struct sockaddr *)address, (socklen_t)size) == 0;
-	return listen_add(acceptor, fd, bound, true);
+	return listen_add(sockets, fd, bound, true);
 }
 
-static const char *listen_open_file(struct td_acceptor *acceptor, const char *path)
+static const char *listen_open_file(struct td_listen_sockets *sockets, const char *path)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	if (path[0] == '\0' || strlen(path) >= sizeof(address.sun_path)) {
-		return "its path needs 1 to 107 bytes";
+		return "the socket's path must have 1 to 107 bytes";
 	}
 	memcpy(address.sun_path, path, strlen(path));
-	int code = listen_open_local(acceptor, &address, sizeof(address));
+	int code = listen_open_local(sockets, &address, sizeof(address));
 	if (code == EADDRINUSE && listen_is_stale(&address) && unlink(path) == 0) {
-		code = listen_open_local(acceptor, &address, sizeof(address));
+		code = listen_open_local(sockets, &address, sizeof(address));
 	}
 	if (code == 0) {
-		acceptor->sockets[acceptor->socket_count - 1].path = RT_MUST(strdup(path));
+		sockets->at[sockets->count - 1].path = RT_MUST(strdup(path));
 	}
 	return listen_error_text(code);
 }
 
-/* A name of Linux's that has no file; %XX stands for a byte. Without one the kernel chooses. */
-static const char *listen_open_abstract(struct td_acceptor *acceptor, const char *name)
+/* Listens on a name in Linux's abstract namespace, where %XX stands for a byte. If the name is
+ * empty, the kernel chooses one. */
+static const char *listen_open_abstract(struct td_listen_sockets *sockets, const char *name)
 {
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	size_t size = name[0] != '\0' ? 1 : 0;
 	for (; *name != '\0'; name++) {
 		char byte = *name;
 		if (size == sizeof(address.sun_path)) {
-			return "its name has more than 107 bytes";
+			return "the socket's name must have at most 107 bytes";
 		}
 		if (byte == '%') {
 			if (!isxdigit((unsigned char)name[1]) ||
 				!isxdigit((unsigned char)name[2])) {
-				return "two hexadecimal digits follow a % in its name";
+				return "two hexadecimal digits must follow each % in the name";
 			}
 			byte = (char)strtoul((const char[]){name[1], name[2], '\0'}, NULL, 16);
 			name += 2;
@@ -220,27 +250,27 @@ static const char *listen_open_abstract(struct td_acceptor *acceptor, const char
 		address.sun_path[size++] = byte;
 	}
 	return listen_error_text(listen_open_local(
-		acceptor, &address, offsetof(struct sockaddr_un, sun_path) + size));
+		sockets, &address, offsetof(struct sockaddr_un, sun_path) + size));
 }
 
-rt_err td_listen_open(
-	struct td_acceptor *acceptor, const char *url, int *port, struct rt_errinfo *info)
+rt_err td_listen_url(
+	struct td_listen_sockets *sockets, const char *url, int *port, struct rt_errinfo *info)
 {
 	nng_url *parsed = NULL;
 	if (nng_url_parse(&parsed, url) != 0) {
-		return rt_errinfo_set(info, RT_E_INVAL, "listen on %s: that is not a URL", url);
+		return rt_errinfo_set(info, RT_E_INVAL, "listen on %s: not a valid URL", url);
 	}
 	const char *why = NULL;
 	if (strstr(parsed->u_scheme, "tcp") != NULL) {
-		uint32_t first = acceptor->socket_count;
-		why = listen_open_tcp(acceptor, parsed, port);
-		for (uint32_t i = first; i < acceptor->socket_count; i++) {
-			acceptor->sockets[i].tls = td_url_is_tls(url);
+		uint32_t first = sockets->count;
+		why = listen_open_tcp(sockets, parsed, port);
+		for (uint32_t i = first; i < sockets->count; i++) {
+			sockets->at[i].tls = strstr(parsed->u_scheme, "tls") != NULL;
 		}
 	} else if (strcmp(parsed->u_scheme, "abstract") == 0) {
-		why = listen_open_abstract(acceptor, parsed->u_path);
+		why = listen_open_abstract(sockets, parsed->u_path);
 	} else {
-		why = listen_open_file(acceptor, parsed->u_path);
+		why = listen_open_file(sockets, parsed->u_path);
 	}
 	nng_url_free(parsed);
 	return why == NULL ? RT_OK : rt_errinfo_set(info, RT_E_IO, "listen on %s: %s", url, why);

@@ -1,6 +1,6 @@
-/* socket_io.c - non-blocking reads and buffered writes on a connection's socket. Detects TLS by the
+/* stream.c - non-blocking reads and buffered writes on a connection's socket. Detects TLS by the
  * client's first byte. */
-#include "cmd/trouped/rpc/socket_io.h"
+#include "cmd/trouped/net/stream.h"
 
 #include <errno.h>
 #include <sys/socket.h>
@@ -8,115 +8,124 @@
 
 #define OUTPUT_FIRST_BYTES 1000u
 
-static ssize_t socket_io_receive(int fd, uint8_t *into, size_t capacity, int flags)
+static ssize_t stream_receive(int fd, uint8_t *into, size_t capacity, int flags)
 {
 	ssize_t size = recv(fd, into, capacity, flags);
 	return size > 0 ? size : size < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : -1;
 }
 
-/* 1: it is known now what the client speaks. While there is no certificate TLS is the end. */
-static ssize_t socket_io_choose(struct td_socket_io *sock)
+/* Chooses TLS or plaintext. Returns 1 once that is decided, and otherwise what a read would. A TLS
+ * client is disconnected while the node has no certificate. */
+static ssize_t stream_choose(struct td_stream *stream)
 {
 	uint8_t first = 0;
-	ssize_t size = socket_io_receive(sock->fd, &first, 1, MSG_PEEK);
+	ssize_t size = stream_receive(stream->fd, &first, 1, MSG_PEEK);
 	if (size <= 0) {
 		return size;
 	}
 	if (first == RT_TLS_FIRST_BYTE) {
-		sock->tls = rt_tls_accept(sock->offer, sock->fd, false);
-		if (sock->tls == NULL) {
+		stream->tls = rt_tls_accept(stream->offer, stream->fd, false);
+		if (stream->tls == NULL) {
 			return -1;
 		}
 	}
-	sock->offer = NULL;
+	stream->offer = NULL;
 	return 1;
 }
 
-ssize_t td_socket_io_read(struct td_socket_io *sock, uint8_t *into, size_t capacity)
+ssize_t td_stream_read(struct td_stream *stream, uint8_t *into, size_t capacity)
 {
-	ssize_t known = sock->offer != NULL ? socket_io_choose(sock) : 1;
+	ssize_t known = stream->offer != NULL ? stream_choose(stream) : 1;
 	if (known <= 0) {
 		return known;
 	}
-	if (sock->tls == NULL) {
-		return socket_io_receive(sock->fd, into, capacity, 0);
+	if (stream->tls == NULL) {
+		return stream_receive(stream->fd, into, capacity, 0);
 	}
-	const bool shook = td_socket_io_in_handshake(sock);
-	ssize_t size = rt_tls_read(sock->tls, into, capacity);
-	if (shook) {
-		sock->blocked = rt_tls_wants_write(sock->tls);
+	const bool handshaking = td_stream_in_handshake(stream);
+	ssize_t size = rt_tls_read(stream->tls, into, capacity);
+	if (handshaking) {
+		stream->blocked = rt_tls_wants_write(stream->tls);
 	}
 	return size;
 }
 
-static void socket_io_drop_output(struct td_socket_io *sock)
+static void stream_drop_output(struct td_stream *stream)
 {
-	free(sock->output);
-	sock->output = NULL;
-	sock->output_sent = sock->output_size = sock->output_cap = 0;
+	free(stream->output);
+	stream->output = NULL;
+	stream->output_sent = stream->output_size = stream->output_cap = 0;
 }
 
-uint8_t *td_socket_io_append(struct td_socket_io *sock, size_t size)
+uint8_t *td_stream_append(struct td_stream *stream, size_t size)
 {
-	size_t unsent = td_socket_io_unsent(sock);
-	if (size > sock->output_cap - sock->output_size) {
+	size_t unsent = td_stream_unsent(stream);
+	if (size > stream->output_cap - stream->output_size) {
 		size_t cap = 2 * unsent + size + OUTPUT_FIRST_BYTES;
 		uint8_t *larger = malloc(cap);
 		if (larger == NULL) {
 			return NULL;
 		}
 		if (unsent > 0) {
-			memcpy(larger, sock->output + sock->output_sent, unsent);
+			memcpy(larger, stream->output + stream->output_sent, unsent);
 		}
-		socket_io_drop_output(sock);
-		sock->output = larger;
-		sock->output_size = unsent;
-		sock->output_cap = cap;
+		stream_drop_output(stream);
+		stream->output = larger;
+		stream->output_size = unsent;
+		stream->output_cap = cap;
 	}
-	sock->output_size += size;
-	return sock->output + sock->output_size - size;
+	stream->output_size += size;
+	return stream->output + stream->output_size - size;
 }
 
-static ssize_t socket_io_write(const struct td_socket_io *sock, struct rt_bytes bytes)
+static ssize_t stream_write(const struct td_stream *stream, struct rt_bytes bytes)
 {
-	if (sock->tls != NULL) {
-		return rt_tls_write(sock->tls, bytes);
+	if (stream->tls != NULL) {
+		return rt_tls_write(stream->tls, bytes);
 	}
-	ssize_t size = send(sock->fd, bytes.data, bytes.size, MSG_NOSIGNAL);
+	ssize_t size = send(stream->fd, bytes.data, bytes.size, MSG_NOSIGNAL);
 	return size < 0 && (errno == EAGAIN || errno == EINTR) ? 0 : size;
 }
 
-ssize_t td_socket_io_flush(struct td_socket_io *sock)
+ssize_t td_stream_flush(struct td_stream *stream)
 {
-	size_t unsent = td_socket_io_unsent(sock);
+	size_t unsent = td_stream_unsent(stream);
 	/* A handshake advances on reads, which wait in the handshake queue, unless it is blocked on
 	 * a write. */
-	if (unsent == 0 || sock->offer != NULL ||
-		(td_socket_io_in_handshake(sock) && !sock->blocked)) {
+	if (unsent == 0 || stream->offer != NULL ||
+		(td_stream_in_handshake(stream) && !stream->blocked)) {
 		return 0;
 	}
-	ssize_t size = socket_io_write(sock, rt_bytes_of(sock->output + sock->output_sent, unsent));
+	ssize_t size =
+		stream_write(stream, rt_bytes_of(stream->output + stream->output_sent, unsent));
 	if (size < 0) {
 		return -1;
 	}
-	sock->output_sent += (size_t)size;
-	sock->blocked = td_socket_io_in_handshake(sock) ? rt_tls_wants_write(sock->tls)
-							: (size_t)size < unsent;
+	stream->output_sent += (size_t)size;
+	stream->blocked = td_stream_in_handshake(stream) ? rt_tls_wants_write(stream->tls)
+							 : (size_t)size < unsent;
 	if ((size_t)size == unsent) {
-		socket_io_drop_output(sock);
+		stream_drop_output(stream);
 	}
 	return size;
 }
 
-void td_socket_io_close(struct td_socket_io *sock)
+bool td_stream_shutdown(struct td_stream *stream)
 {
-	if (sock->blocked) {
-		/* Else the kernel goes on offering what it has. */
+	rt_tls_close(stream->tls);
+	stream->tls = NULL;
+	return shutdown(stream->fd, SHUT_WR) == 0;
+}
+
+void td_stream_close(struct td_stream *stream)
+{
+	if (stream->blocked) {
+		/* Otherwise the kernel would keep the unsent bytes, and keep retrying. */
 		const struct linger at_once = {.l_onoff = 1, .l_linger = 0};
-		(void)setsockopt(sock->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
+		(void)setsockopt(stream->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof(at_once));
 	}
-	rt_tls_close(sock->tls);
-	sock->tls = NULL;
-	close(sock->fd);
-	socket_io_drop_output(sock);
+	rt_tls_close(stream->tls);
+	stream->tls = NULL;
+	close(stream->fd);
+	stream_drop_output(stream);
 }

@@ -1,17 +1,17 @@
 /*
- * socket_io.h - reads and buffered writes on the socket of an RPC connection, in plaintext or with
- * TLS. The rest of the RPC server need not know which is used.
+ * stream.h - reads and buffered writes on a client's socket, in plaintext or with TLS. The servers
+ * need not know which is used.
  *
- * Memory:   the caller provides the struct, zeroed except for `fd` and `offer`. An idle socket has
+ * Memory:   the caller provides the struct, zeroed except for `fd` and `offer`. An idle stream has
  *           no buffer.
  * Blocking: never.
  */
-#ifndef CMD_TROUPED_RPC_SOCKET_IO_H
-#define CMD_TROUPED_RPC_SOCKET_IO_H
+#ifndef CMD_TROUPED_NET_STREAM_H
+#define CMD_TROUPED_NET_STREAM_H
 
 #include "runtime/tls/tls.h"
 
-struct td_socket_io {
+struct td_stream {
 	int fd;
 	/* The TLS context on offer. It is non-NULL, and nothing is written, until the client's
 	 * first byte shows whether the client speaks TLS. */
@@ -24,35 +24,39 @@ struct td_socket_io {
 
 /* Both return the number of bytes transferred, 0 if the socket is not ready, or a negative number
  * if the connection has ended. */
-ssize_t td_socket_io_read(struct td_socket_io *sock, uint8_t *into, size_t capacity);
-ssize_t td_socket_io_flush(struct td_socket_io *sock);
+ssize_t td_stream_read(struct td_stream *stream, uint8_t *into, size_t capacity);
+ssize_t td_stream_flush(struct td_stream *stream);
 /* Reserves `size` bytes of output for the next flush, and returns their address. Returns NULL if
  * memory runs out. */
-uint8_t *td_socket_io_append(struct td_socket_io *sock, size_t size);
-void td_socket_io_close(struct td_socket_io *sock);
+uint8_t *td_stream_append(struct td_stream *stream, size_t size);
+/* Ends TLS and shuts down the sending side. Later reads return the bytes undecrypted. Returns false
+ * if the connection has ended. */
+bool td_stream_shutdown(struct td_stream *stream);
+/* Closes the socket, and resets the connection if output is blocked. */
+void td_stream_close(struct td_stream *stream);
 
-static inline size_t td_socket_io_unsent(const struct td_socket_io *sock)
+static inline size_t td_stream_unsent(const struct td_stream *stream)
 {
-	return sock->output_size - sock->output_sent;
+	return stream->output_size - stream->output_sent;
 }
 
 /* Returns true if TLS has buffered input, so that a read would return data although the socket is
  * not readable. */
-static inline bool td_socket_io_has_input(const struct td_socket_io *sock)
+static inline bool td_stream_has_input(const struct td_stream *stream)
 {
-	return sock->tls != NULL && rt_tls_has_input(sock->tls);
+	return stream->tls != NULL && rt_tls_has_input(stream->tls);
 }
 
-static inline bool td_socket_io_in_handshake(const struct td_socket_io *sock)
+static inline bool td_stream_in_handshake(const struct td_stream *stream)
 {
-	return sock->tls != NULL && !rt_tls_established(sock->tls);
+	return stream->tls != NULL && !rt_tls_established(stream->tls);
 }
 
 /* Returns the bytes that are buffered because the client has stalled in sending or in reading. */
-static inline size_t td_socket_io_held(const struct td_socket_io *sock)
+static inline size_t td_stream_held(const struct td_stream *stream)
 {
-	return (sock->blocked ? sock->output_size : 0) +
-	       (sock->tls != NULL ? rt_tls_buffered(sock->tls) : 0);
+	return (stream->blocked ? stream->output_size : 0) +
+	       (stream->tls != NULL ? rt_tls_buffered(stream->tls) : 0);
 }
 
 #endif

@@ -8,12 +8,67 @@
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/budget.h"
+#include "runtime/base/log.h"
 
 #define MIB            ((size_t)1 << 20)
 #define BYTES_MAX      ((size_t)rt_budget(RT_BUDGET_MESSAGES) / 2) /* of all messages in flight */
 #define PEER_BYTES_MAX (32 * MIB)
-#define WORKERS_CALLS  4096u     /* beyond the limit, */
-#define WORKERS_BYTES  BYTES_MAX /* likewise */
+/* The capacity for workers' calls beyond the node's limits. */
+#define WORKERS_CALLS  4096u
+#define WORKERS_BYTES  BYTES_MAX
+#define WARN_EVERY_MS  60000u
+
+void td_admission_add_peer(struct td_peer *peer, const struct td_peer_ops *ops)
+{
+	struct td_rpc_server *server = td_rpc_server_of(td_net_conn_loop(&peer->conn));
+	uint64_t now_ms = peer->conn.accepted_ms;
+	peer->server = server;
+	peer->ops = ops;
+	peer->id = ++server->last_id;
+	if (peer->conn.slot == TD_SLOT_ADMITTED) {
+		return;
+	}
+	atomic_fetch_add_explicit(&server->refused, 1, memory_order_relaxed);
+	if (server->warned_ms == 0 || now_ms >= server->warned_ms + WARN_EVERY_MS) {
+		server->warned_ms = now_ms;
+		rt_log(RT_LOG_WARN, "rpc",
+			"rejecting new clients with BUSY: %u are connected, and the limit is %u; "
+			"raise --connections or ulimit -n",
+			atomic_load(&server->net.connections),
+			server->net.options.limits.connections);
+	}
+}
+
+/* Writes the same response for each call of the message, or for the first PR_CALLS_MAX. */
+static void admission_put_for_each_call(const struct td_incoming *request, struct pr_answer one)
+{
+	struct td_peer *peer = request->peer;
+	struct rt_bytes rest = request->body;
+	struct pr_call call;
+	size_t size = 0;
+	uint32_t count = 0;
+	for (; count < PR_CALLS_MAX && pr_batch_next(&rest, &call) == 1; count++) {
+		one.call_id = call.call_id;
+		size += pr_answer_size(&one);
+	}
+	uint8_t *at = peer->ops->reserve(peer, request->route, size);
+	rest = request->body;
+	for (; at != NULL && count > 0 && pr_batch_next(&rest, &call) == 1; count--) {
+		one.call_id = call.call_id;
+		at = pr_answer_put(at, &one);
+	}
+}
+
+/* Responds in plaintext, since that is all that such a client can show to its user. */
+void td_admission_reject_plaintext(
+	struct td_peer *peer, const struct td_reply_route *route, struct rt_bytes body)
+{
+	const struct td_incoming request = {.peer = peer, .route = route, .body = body};
+	const struct pr_answer one = {.code = TROUPE__CODE__CODE_UNAUTHENTICATED,
+		.error = rt_bytes_str("this port speaks TLS: use tls+tcp:// in place of tcp://")};
+	admission_put_for_each_call(&request, one);
+	peer->ops->send(peer, route);
+}
 
 void td_admission_reject_message(const struct td_incoming *request, uint32_t code, const char *text)
 {
@@ -36,24 +91,16 @@ void td_admission_reject_calls(const struct td_incoming *request, uint32_t code,
 	va_start(args, format);
 	vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	struct pr_answer one = {
+	const struct pr_answer one = {
 		.code = code, .error = rt_bytes_str(text), .retry_after_ms = retry_after_ms};
 	struct pr_call call;
-	size_t size = 0;
 	for (struct rt_bytes cursor = request->body; pr_batch_next(&cursor, &call) == 1;) {
-		one.call_id = call.call_id;
-		size += pr_answer_size(&one);
 		td_thread_counters_refusal(td_peer_counters(peer), &call, code);
 	}
 	atomic_fetch_add_explicit(&peer->server->busy,
 		code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE,
 		memory_order_relaxed);
-	uint8_t *at = peer->ops->reserve(peer, request->route, size);
-	for (struct rt_bytes cursor = request->body;
-		at != NULL && pr_batch_next(&cursor, &call) == 1;) {
-		one.call_id = call.call_id;
-		at = pr_answer_put(at, &one);
-	}
+	admission_put_for_each_call(request, one);
 	if (code == TROUPE__CODE__CODE_UNAUTHENTICATED) {
 		peer->ops->pause_reads(peer, TD_REFUSED_PAUSE_MS);
 	}
@@ -66,14 +113,14 @@ bool td_admission_reject_malformed(const struct td_incoming *request, uint32_t c
 	rt_err err = RT_OK;
 	if (request->body.size > PR_FRAME_MAX) {
 		err = rt_errinfo_set(
-			&info, RT_E_TOOLARGE, "a message holds at most %u bytes", PR_FRAME_MAX);
+			&info, RT_E_TOOLARGE, "a message may hold at most %u bytes", PR_FRAME_MAX);
 	} else {
 		info.text[0] = '\0';
 		err = pr_validate(&troupe__batch__descriptor, request->body, &info);
 	}
 	if (err == RT_OK && count > PR_CALLS_MAX) {
 		err = rt_errinfo_set(
-			&info, RT_E_TOOLARGE, "a message holds at most %u calls", PR_CALLS_MAX);
+			&info, RT_E_TOOLARGE, "a message may hold at most %u calls", PR_CALLS_MAX);
 	}
 	if (err != RT_OK) {
 		td_admission_reject_message(request,
@@ -86,9 +133,9 @@ bool td_admission_reject_malformed(const struct td_incoming *request, uint32_t c
 
 static void admission_reject_overflow(const struct td_incoming *request)
 {
-	const struct td_rpc_server *server = request->peer->server;
-	uint32_t now = atomic_load(&server->connections);
-	if (now < server->options.connections_max) {
+	const struct td_net *net = &request->peer->server->net;
+	uint32_t now = atomic_load(&net->connections);
+	if (now < net->options.limits.connections) {
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
 			"this node has %u connections, and its limit of open files (ulimit -n) "
 			"allows no more",
@@ -96,7 +143,7 @@ static void admission_reject_overflow(const struct td_incoming *request)
 	} else {
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
 			"this node takes at most %u connections (--connections)",
-			server->options.connections_max);
+			net->options.limits.connections);
 	}
 }
 
@@ -130,14 +177,13 @@ void td_admission_release_shares(const struct td_message *message)
 
 bool td_admission_own_connection(struct td_peer *peer, const struct td_caller *caller)
 {
-	const struct td_rpc_server *server = peer->server;
+	const struct td_net_limits *limits = &peer->server->net.options.limits;
 	if (peer->trusted || peer->closed) {
 		return true;
 	}
 	struct td_principal *owner = td_share_owner(caller);
-	if (!td_share_has_descriptor(owner, (uint64_t)server->acceptor.descriptor_max) ||
-		!td_share_take(
-			owner, TD_SHARE_RPC_CONNECTIONS, 1, server->options.connections_max)) {
+	if (!td_share_has_descriptor(owner, (uint64_t)limits->ceiling) ||
+		!td_share_take(owner, TD_SHARE_RPC_CONNECTIONS, 1, limits->connections)) {
 		return false;
 	}
 	if (peer->ops->is_ws && !td_share_take(owner, TD_SHARE_WS_CLIENTS, 1, TD_WS_CLIENTS_MAX)) {
@@ -166,22 +212,23 @@ bool td_admission_reject_excess(const struct td_incoming *request, struct td_mes
 		message->count == 1 && message->calls[0].in.kind == TROUPE__KIND__KIND_WORK;
 	uint32_t calls = atomic_load_explicit(&server->open_calls, memory_order_relaxed);
 	uint64_t bytes = atomic_load_explicit(&server->bytes, memory_order_relaxed);
-	if (atomic_load(&server->stopping)) {
+	if (atomic_load(&server->net.stopping)) {
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_UNAVAILABLE,
 			TD_RETRY_LATER_MS, "the node is shutting down");
-	} else if (!peer->admitted) {
+	} else if (peer->conn.slot != TD_SLOT_ADMITTED) {
 		admission_reject_overflow(request);
 	} else if (calls + message->count > options->calls_max + (is_worker ? WORKERS_CALLS : 0) ||
 		   bytes + message->size > BYTES_MAX + (is_worker ? WORKERS_BYTES : 0)) {
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
-			"too many calls are under way on this node: at most %u, and %zu MiB",
+			"too many calls are in flight on this node: the limits are %u calls and "
+			"%zu MiB",
 			options->calls_max, BYTES_MAX / MIB);
 	} else if (peer->messages == TD_PEER_MESSAGES_MAX ||
 		   peer->calls + message->count > options->client_calls_max ||
 		   peer->bytes + message->size > PEER_BYTES_MAX) {
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
-			"too many calls of this connection are under way: at most %u, in %u "
-			"messages and %zu MiB",
+			"too many calls are in flight on this connection: the limits are %u calls, "
+			"%u messages and %zu MiB",
 			options->client_calls_max, TD_PEER_MESSAGES_MAX, PEER_BYTES_MAX / MIB);
 	} else if (!is_worker && !admission_take_share(message, calls, bytes)) {
 		td_admission_reject_calls(request, TROUPE__CODE__CODE_BUSY, TD_BUSY_RETRY_MS,
@@ -192,7 +239,7 @@ bool td_admission_reject_excess(const struct td_incoming *request, struct td_mes
 	return true;
 }
 
-/* Long polls are looked at again with every commit. */
+/* Long polls have a limit, because each is checked again after every commit. */
 bool td_admission_reject_poll(struct td_message *message, struct ac_call *call)
 {
 	struct td_rpc_server *server = message->server;
@@ -202,7 +249,7 @@ bool td_admission_reject_poll(struct td_message *message, struct ac_call *call)
 	}
 	if (atomic_fetch_add_explicit(&server->polls, 1, memory_order_relaxed) >= most) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BUSY,
-			"too many readers wait for events: at most %u", most);
+			"too many readers wait for events (long polls): at most %u", most);
 	} else if (!td_share_take(td_share_owner(&message->caller), TD_SHARE_POLLS, 1, most)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, TD_SHARE_EXCEEDED,
 			td_caller_name(&message->caller), "waiting readers");

@@ -3,7 +3,7 @@
  *
  * Limits apply to the node, to each connection, and to each token (auth/fair_share.h).
  *
- * Threads: the thread of the peer's I/O loop.
+ * Threads: the thread of the peer's loop.
  */
 #ifndef CMD_TROUPED_RPC_ADMISSION_H
 #define CMD_TROUPED_RPC_ADMISSION_H
@@ -21,7 +21,7 @@ struct td_message {
 	struct td_peer *peer;
 	struct td_rpc_server *server;
 	struct td_reply_route route;
-	/* Carries the message back to the I/O loop of its peer. */
+	/* Carries the message back to the loop of its peer. */
 	struct rt_post post;
 	uint32_t size, count;
 	uint64_t received_ns;
@@ -43,9 +43,15 @@ struct td_incoming {
 
 static inline struct td_thread_counters *td_peer_counters(const struct td_peer *peer)
 {
-	return atomic_load_explicit(&peer->loop, memory_order_relaxed)->thread_counters;
+	return td_peer_loop(peer)->thread_counters;
 }
 
+/* Initializes a new peer on the accept loop, after td_net_admit. Counts and logs a peer that was
+ * not admitted. */
+void td_admission_add_peer(struct td_peer *peer, const struct td_peer_ops *ops);
+/* Responds with UNAUTHENTICATED to a plaintext message on a port that requires TLS. */
+void td_admission_reject_plaintext(
+	struct td_peer *peer, const struct td_reply_route *route, struct rt_bytes body);
 /* Sends one error response for a whole message whose calls cannot be parsed. */
 void td_admission_reject_message(
 	const struct td_incoming *request, uint32_t code, const char *text);

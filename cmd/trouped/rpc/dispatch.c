@@ -28,7 +28,7 @@ static void dispatch_count(_Atomic uint64_t *counter, uint64_t by)
 
 /* ---- answers ---- */
 
-/* So a client that does not listen to a refusal takes little from the others. */
+/* Pauses reading, so that a client which ignores rejections costs the others little. */
 static void dispatch_pause(struct td_peer *peer, uint32_t ms)
 {
 	if (ms > 0) {
@@ -55,8 +55,8 @@ static size_t dispatch_answers_size(struct td_message *message)
 			ac_call_clear(call);
 			call->out = (struct pr_answer){.call_id = call->in.call_id,
 				.code = TROUPE__CODE__CODE_TOO_LARGE,
-				.error = rt_bytes_str("answers of one message exceed 32 MiB; "
-						      "ask for less at a time")};
+				.error = rt_bytes_str("the responses to one message exceed 32 MiB; "
+						      "send fewer reads in each message")};
 			one = pr_answer_size(&call->out);
 		}
 		size += one;
@@ -64,7 +64,7 @@ static size_t dispatch_answers_size(struct td_message *message)
 	return size;
 }
 
-/* All calls are done: one message with their answers, in the order of the calls. */
+/* Sends one message with the responses of all calls, in the order of the calls. */
 static void dispatch_answer(struct td_message *message)
 {
 	struct td_peer *peer = message->peer;
@@ -96,33 +96,31 @@ static void dispatch_answer(struct td_message *message)
 	dispatch_pause(peer, pause_ms);
 	peer->ops->send(peer, &message->route);
 	free(message);
-	atomic_fetch_sub(&server->active, 1); /* Last: until then close waits. */
+	atomic_fetch_sub(&server->active, 1); /* last, since close waits for this */
 }
 
-/* Posts the message to the thread of its peer. Counting `posting` keeps the server, and the loop
- * that was read, alive meanwhile. */
+/* Posts the message to the thread of its peer. */
 static void dispatch_post(
 	struct td_message *message, void (*run)(struct rt_thread *, struct rt_post *))
 {
-	struct td_rpc_server *server = message->server;
-	atomic_fetch_add(&server->posting, 1);
 	message->post = (struct rt_post){.run = run};
-	rt_thread_post(atomic_load(&message->peer->loop)->thread, &message->post);
-	atomic_fetch_sub(&server->posting, 1);
+	td_net_post(&message->peer->conn, &message->post);
 }
 
-/* On any thread, until it is that of the peer, which may move meanwhile. */
+/* Runs on any thread, and posts the message on until it reaches the thread of its peer, which may
+ * move meanwhile. */
 static void dispatch_deliver(struct rt_thread *here, struct rt_post *post)
 {
 	struct td_message *message = RT_CONTAINER(post, struct td_message, post);
-	if (atomic_load(&message->peer->loop)->thread == here) {
+	if (td_net_conn_loop(&message->peer->conn)->thread == here) {
 		dispatch_answer(message);
 	} else {
 		dispatch_post(message, dispatch_deliver);
 	}
 }
 
-/* Release: the answer is written before the count falls; acquire: the last one sees all answers. */
+/* Release order publishes a response before the count falls; acquire order lets the last thread see
+ * all responses. */
 static void dispatch_unref(struct td_message *message, uint32_t count)
 {
 	if (atomic_fetch_sub_explicit(&message->remaining, count, memory_order_acq_rel) == count) {
@@ -170,7 +168,8 @@ static void dispatch_add_stats(
 	td_auth_redact_status(caller, &told);
 	if (told.failed) {
 		pr_buffer_clear(&told);
-		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL, "the status is too large");
+		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL,
+			"the node's status is too large to send");
 		call->out.payload = (struct rt_bytes){0};
 	} else {
 		ac_call_payload_take(call, (uint8_t *)told.data, told.size);
@@ -186,7 +185,7 @@ static void dispatch_status_done(struct ac_call *call)
 
 /* ---- handing calls on ---- */
 
-/* True: answered here. */
+/* Returns true if the call has its response without going to the node or the views. */
 static bool dispatch_answer_at_once(struct td_message *message, struct ac_call *call)
 {
 	const struct pr_kind *kind = pr_kind_of(call->in.kind);
@@ -248,7 +247,7 @@ static void dispatch_submit(struct td_message *message)
 
 /* ---- taking apart ---- */
 
-/* NULL: no memory. */
+/* Returns NULL if memory runs out. */
 static struct td_message *dispatch_message_new(const struct td_incoming *request, uint32_t count)
 {
 	size_t head = sizeof(struct td_message) + count * sizeof(struct ac_call);
@@ -271,7 +270,7 @@ static struct td_message *dispatch_message_new(const struct td_incoming *request
 	return message;
 }
 
-/* False: malformed. */
+/* Returns false if a call is malformed. */
 static bool dispatch_parse_calls(struct td_message *message)
 {
 	struct rt_bytes body = rt_bytes_of(&message->calls[message->count], message->size);
@@ -315,13 +314,13 @@ static size_t dispatch_pending_bytes(const struct td_message *message)
 	return sizeof(*message) + message->count * sizeof(struct ac_call) + message->size;
 }
 
-/* On any thread, until it is that of the peer; as dispatch_deliver. */
+/* Continues after a token lookup. Finds the peer's thread as dispatch_deliver does. */
 static void dispatch_resume(struct rt_thread *here, struct rt_post *post)
 {
 	struct td_message *message = RT_CONTAINER(post, struct td_message, post);
 	struct td_rpc_server *server = message->server;
 	struct td_peer *peer = message->peer;
-	if (atomic_load(&peer->loop)->thread != here) {
+	if (td_net_conn_loop(&peer->conn)->thread != here) {
 		dispatch_post(message, dispatch_resume);
 		return;
 	}
@@ -342,7 +341,8 @@ static void dispatch_on_token(struct ac_call *call)
 	dispatch_resume(rt_thread_self(), &((struct td_message *)call->owner)->post);
 }
 
-/* Such messages have room of their own: anybody can send them. False: there is none. */
+/* Parks a message until its token has been looked up. Such messages have a limit of their own,
+ * since anybody can send them. Returns false if that limit is reached. */
 static bool dispatch_await_token(struct td_message *message)
 {
 	struct td_peer *peer = message->peer;
@@ -363,7 +363,7 @@ static bool dispatch_await_token(struct td_message *message)
 	return true;
 }
 
-/* Takes the message. */
+/* Takes ownership of the message. */
 static void dispatch_authenticate(
 	const struct td_incoming *request, struct td_message *message, bool waited)
 {
@@ -403,6 +403,9 @@ void td_dispatch_message(
 {
 	struct td_incoming request = {.peer = peer, .route = route, .body = body};
 	uint32_t count = 0;
+	if (peer->conn.slot != TD_SLOT_ADMITTED) {
+		(void)td_net_admit(&peer->conn);
+	}
 	dispatch_count(&peer->server->messages, 1);
 	/* A body that the batch parser accepts is valid unless it has too many fields, and each
 	 * field takes at least two bytes. So the full validation runs only for large messages, and
@@ -416,12 +419,12 @@ void td_dispatch_message(
 	struct td_message *message = dispatch_message_new(&request, count);
 	if (message == NULL) {
 		td_admission_reject_calls(&request, TROUPE__CODE__CODE_BUSY, TD_RETRY_LATER_MS,
-			"this node has no memory left");
+			"this node is out of memory; retry later");
 	} else if (!dispatch_parse_calls(message)) {
 		free(message);
 		if (!td_admission_reject_malformed(&request, count)) {
-			td_admission_reject_message(
-				&request, TROUPE__CODE__CODE_BAD_REQUEST, "malformed");
+			td_admission_reject_message(&request, TROUPE__CODE__CODE_BAD_REQUEST,
+				"the message is not a valid batch of calls");
 		}
 	} else {
 		dispatch_authenticate(&request, message, false);
@@ -432,7 +435,7 @@ void td_dispatch_disconnected(struct td_peer *peer)
 {
 	td_admission_release_connection(peer);
 	peer->closed = true;
-	if (peer->is_worker && !atomic_load(&peer->server->stopping)) {
+	if (peer->is_worker && !atomic_load(&peer->server->net.stopping)) {
 		sh_node_hung_up(peer->server->options.node, peer->id);
 	}
 }

@@ -1,5 +1,4 @@
-/* rpc_server.c - opens, stops and closes the RPC server and its I/O loops, and reports its
- * statistics. */
+/* rpc_server.c - opens, stops and closes the RPC server and reports its statistics. */
 #include "cmd/trouped/rpc/rpc_server.h"
 
 #include <stdio.h>
@@ -10,49 +9,9 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
-#include "runtime/base/container.h"
 
-#define SEND_WITHIN_MS 250u /* the last answers, at close */
+#define SEND_WITHIN_MS 250u /* for the last responses, at close */
 #define LINGER_MS      20u
-
-/* ---- running a step on an I/O loop ---- */
-
-struct loop_step {
-	struct rt_post post;
-	struct td_io_loop *loop;
-	void (*run)(struct td_io_loop *loop, void *arg);
-	void *arg;
-	uv_sem_t done;
-};
-
-static void rpc_server_run_step(struct rt_thread *thread, struct rt_post *post)
-{
-	struct loop_step *step = RT_CONTAINER(post, struct loop_step, post);
-	(void)thread;
-	if (step->run != NULL) {
-		step->run(step->loop, step->arg);
-	}
-	uv_sem_post(&step->done);
-}
-
-/* Runs a function on the loop's thread, after everything posted there before, and waits for it. */
-static void rpc_server_step(
-	struct td_io_loop *loop, void (*run)(struct td_io_loop *, void *), void *arg)
-{
-	struct loop_step step = {
-		.post.run = rpc_server_run_step, .loop = loop, .run = run, .arg = arg};
-	RT_ASSERT(uv_sem_init(&step.done, 0) == 0);
-	rt_thread_post(loop->thread, &step.post);
-	uv_sem_wait(&step.done);
-	uv_sem_destroy(&step.done);
-}
-
-static void rpc_server_wait_for_none(const _Atomic uint32_t *count)
-{
-	while (atomic_load(count) > 0) {
-		uv_sleep(1);
-	}
-}
 
 /* ---- open ---- */
 
@@ -67,7 +26,7 @@ static void rpc_server_defaults(struct td_rpc_server_options *options)
 #undef OR
 }
 
-/* What clients dial: the port that the system chose in place of 0. */
+/* Returns a copy of the URL in which a port of 0 is replaced by the port that was bound. */
 static char *rpc_server_dialable(const char *url, int port)
 {
 	char *text = NULL;
@@ -84,33 +43,38 @@ static char *rpc_server_dialable(const char *url, int port)
 
 static rt_err rpc_server_set_up(struct td_rpc_server *server, struct rt_errinfo *info)
 {
-	const struct rt_system_options one = {.threads = 1};
-	RT_TRY(rt_system_new(&one, &server->own, info));
-	server->accept_loop = RT_MUST(calloc(1, sizeof(*server->accept_loop)));
-	td_io_loop_init(server->accept_loop, server, rt_system_thread(server->own, 0));
-	for (size_t i = 0; i < server->options.url_count; i++) {
-		const char *url = server->options.urls[i];
+	const struct td_rpc_server_options *options = &server->options;
+	bool needs_tokens = td_auth_required(options->auth);
+	const struct td_net_options net = {.ops = &td_rpc_net_ops,
+		.limits = td_net_limits_for_rpc(options->connections_max,
+			options->descriptors_wanted, options->tls != NULL),
+		.tls = options->tls,
+		.queues = options->beside == NULL && (options->tls != NULL || needs_tokens),
+		.evicts = needs_tokens,
+		.grace_ms = TD_GRACE_MS};
+	RT_TRY(td_net_init(&server->net, &net, info));
+	for (size_t i = 0; i < options->url_count; i++) {
+		const char *url = options->urls[i];
 		int port = 0;
-		if (td_url_is_tls(url) && server->options.tls == NULL) {
+		if (td_url_is_tls(url) && options->tls == NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"listen on %s: that needs --tls auto, or --tls-cert and --tls-key",
+				"listen on %s: a TLS URL needs --tls auto, or --tls-cert and "
+				"--tls-key",
 				url);
 		}
 		RT_TRY(td_url_is_nngs(url) ? td_ws_listen(server, url, &port, info)
-					   : td_listen_open(&server->acceptor, url, &port, info));
+					   : td_listen_url(&server->net.sockets, url, &port, info));
 		server->urls[i] = rpc_server_dialable(url, port);
 	}
-	RT_TRY(td_acceptor_start(server, info));
-	RT_TRY(rt_system_start(server->own, info));
-	server->running = true;
-	return RT_OK;
+	return td_net_start(&server->net, info);
 }
 
 rt_err td_rpc_server_open(const struct td_rpc_server_options *options, struct td_rpc_server **out,
 	struct rt_errinfo *info)
 {
 	if (options->url_count == 0 || options->url_count > TD_URLS_MAX) {
-		return rt_errinfo_set(info, RT_E_INVAL, "1 to %u URLs", TD_URLS_MAX);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the RPC server needs 1 to %u URLs to listen on", TD_URLS_MAX);
 	}
 	struct td_rpc_server *server = RT_MUST(aligned_alloc(RT_CACHELINE, sizeof(*server)));
 	memset(server, 0, sizeof(*server));
@@ -120,7 +84,6 @@ rt_err td_rpc_server_open(const struct td_rpc_server_options *options, struct td
 						   : td_counters_new("rpc", options->registry);
 	server->options.alerts =
 		options->beside != NULL ? options->beside->options.alerts : options->alerts;
-	td_acceptor_init(server);
 	rt_err err = rpc_server_set_up(server, info);
 	if (err != RT_OK) {
 		td_rpc_server_close(server);
@@ -135,87 +98,33 @@ const char *td_rpc_server_url(const struct td_rpc_server *server, size_t index)
 	return index < server->options.url_count ? server->urls[index] : NULL;
 }
 
-static void rpc_server_add_loops(struct td_io_loop *accept_loop, void *threads)
-{
-	struct td_rpc_server *server = accept_loop->server;
-	uint32_t count = rt_system_thread_count(threads);
-	RT_ASSERT(server->loops == NULL && !atomic_load(&server->stopping));
-	server->loops = RT_MUST(calloc(count, sizeof(*server->loops)));
-	server->loop_count = count;
-	for (uint32_t i = 0; i < count; i++) {
-		td_io_loop_init(&server->loops[i], server, rt_system_thread(threads, i));
-	}
-}
-
 void td_rpc_server_use_threads(struct td_rpc_server *server, struct rt_system *threads)
 {
-	rpc_server_step(server->accept_loop, rpc_server_add_loops, threads);
+	td_net_use_threads(&server->net, threads);
 }
 
 /* ---- close ---- */
 
-static void rpc_server_stop_accepting(struct td_io_loop *accept_loop, void *arg)
-{
-	(void)arg;
-	td_acceptor_stop(accept_loop->server);
-}
-
-static void rpc_server_evacuate(struct td_io_loop *loop, void *arg)
-{
-	(void)arg;
-	td_io_loop_evacuate(loop);
-}
-
-/* A loop has seen `stopping` once its step has run. So no connection leaves the accept loop after
- * the first step, and one that has left arrives before the step of its new loop. */
 void td_rpc_server_stop(struct td_rpc_server *server)
 {
-	if (atomic_exchange(&server->stopping, true)) {
-		return;
-	}
-	if (!server->running) {
-		td_acceptor_stop(server);
-		return;
-	}
-	rpc_server_step(server->accept_loop, rpc_server_stop_accepting, NULL);
-	for (uint32_t i = 0; i < server->loop_count; i++) {
-		rpc_server_step(&server->loops[i], rpc_server_evacuate, NULL);
-	}
-	for (uint32_t i = 0; i < server->loop_count; i++) {
-		rpc_server_wait_for_none(&server->loops[i].count);
-	}
-	rpc_server_wait_for_none(&server->posting);
-	for (uint32_t i = 0; i < server->loop_count; i++) {
-		rpc_server_step(&server->loops[i], NULL, NULL);
-	}
-}
-
-static void rpc_server_look_for_unsent(struct td_io_loop *accept_loop, void *found)
-{
-	*(bool *)found =
-		td_io_loop_has_unsent(accept_loop) || td_ws_has_unsent(accept_loop->server->ws);
-}
-
-static void rpc_server_hang_up(struct td_io_loop *accept_loop, void *arg)
-{
-	(void)arg;
-	td_io_loop_close_all(accept_loop);
+	td_net_stop_accepting(&server->net);
+	td_net_stop(&server->net);
 }
 
 static void rpc_server_send_the_rest(struct td_rpc_server *server)
 {
-	rpc_server_wait_for_none(&server->active);
-	rpc_server_wait_for_none(&server->posting);
-	uint64_t end_ms = rt_clock_now_ms() + SEND_WITHIN_MS;
-	for (bool unsent = true; unsent && rt_clock_now_ms() < end_ms; uv_sleep(unsent ? 1 : 0)) {
-		rpc_server_step(server->accept_loop, rpc_server_look_for_unsent, &unsent);
+	while (atomic_load(&server->active) > 0) {
+		uv_sleep(1);
 	}
-	if (atomic_load(&server->connections) > 0) {
-		/* nng's REQ forgets an answer if the connection ends before it is asked for. */
+	uint64_t end_ms = rt_clock_now_ms() + SEND_WITHIN_MS;
+	while ((td_net_has_unsent(&server->net) || td_ws_has_unsent(server->ws)) &&
+		rt_clock_now_ms() < end_ms) {
+		uv_sleep(1);
+	}
+	if (atomic_load(&server->net.connections) > 0) {
+		/* nng's REQ socket drops a response if the connection ends before it is received. */
 		uv_sleep(LINGER_MS);
 	}
-	rpc_server_step(server->accept_loop, rpc_server_hang_up, NULL);
-	rpc_server_wait_for_none(&server->accept_loop->count);
 }
 
 void td_rpc_server_close(struct td_rpc_server *server)
@@ -224,19 +133,18 @@ void td_rpc_server_close(struct td_rpc_server *server)
 		return;
 	}
 	td_rpc_server_stop(server);
-	if (server->running) {
+	if (server->net.running) {
 		rpc_server_send_the_rest(server);
 	}
-	if (server->ws != NULL && !td_ws_close(server->ws)) {
-		return;
-	}
-	if (server->own != NULL) {
-		rt_system_stop(server->own);
-	}
+	td_net_close(&server->net);
 	if (server->ws != NULL) {
+		if (!td_ws_close(server->ws)) {
+			return;
+		}
+		rt_system_stop(server->net.own);
 		td_ws_stop_callbacks(server->ws);
 	}
-	rt_system_free(server->own);
+	td_net_done(&server->net);
 	if (server->ws != NULL) {
 		td_ws_free(server->ws);
 	}
@@ -244,16 +152,14 @@ void td_rpc_server_close(struct td_rpc_server *server)
 		free(server->urls[i]);
 	}
 	td_counters_free(server->options.beside == NULL ? server->counters : NULL);
-	free(server->loops);
-	free(server->accept_loop);
 	free(server);
 }
 
 void td_rpc_server_stats(const struct td_rpc_server *server, struct td_rpc_server_stats *out)
 {
 	*out = (struct td_rpc_server_stats){
-		.connections = atomic_load(&server->connections),
-		.connections_max = server->options.connections_max,
+		.connections = atomic_load(&server->net.connections),
+		.connections_max = server->net.options.limits.connections,
 		.messages_in_flight = atomic_load(&server->active),
 		.messages = atomic_load(&server->messages),
 		.calls = atomic_load(&server->calls),

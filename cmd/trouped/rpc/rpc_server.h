@@ -24,13 +24,12 @@
 #include "cmd/trouped/alerts/alerts.h"
 #include "cmd/trouped/auth/auth.h"
 #include "cmd/trouped/metrics/counters.h"
+#include "cmd/trouped/net/listen.h"
 #include "cmd/trouped/rpc/origins.h"
 #include "proto/json.h"
 #include "runtime/base/err.h"
 #include "runtime/tls/tls.h"
 #include "sharding/node/node.h"
-
-#define TD_URLS_MAX 16u
 
 struct td_rpc_server;
 

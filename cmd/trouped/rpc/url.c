@@ -58,7 +58,7 @@ rt_err td_url_check(const char *url, bool *out_loopback, struct rt_errinfo *info
 		*out_loopback = host_loopback(parsed->u_hostname);
 	} else {
 		err = rt_errinfo_set(info, RT_E_INVAL,
-			"\"%s\": transport %s is not offered; use %s", url, parsed->u_scheme,
+			"\"%s\": transport %s is not supported; use %s", url, parsed->u_scheme,
 			strncmp(parsed->u_scheme, "wss", 3) == 0 ||
 					strstr(parsed->u_scheme, "tls") != NULL
 				? "tls+tcp for encryption"

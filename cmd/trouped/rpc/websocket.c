@@ -7,7 +7,7 @@
 #include <semaphore.h>
 #include <stdlib.h>
 
-#include "cmd/trouped/rpc/rpc_core.h"
+#include "cmd/trouped/rpc/admission.h"
 #include "proto/client/monotonic.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -25,7 +25,6 @@ struct ws_client {
 	struct td_peer peer;
 	LIST_ENTRY(ws_client) in_bucket;
 	nng_pipe pipe;
-	uint64_t accepted_ms;
 	bool gone;
 };
 
@@ -64,12 +63,12 @@ struct td_ws {
 
 static void ws_post(struct td_ws *ws, struct rt_post *post)
 {
-	rt_thread_post(ws->server->accept_loop->thread, post);
+	rt_thread_post(ws->server->net.accept_loop->thread, post);
 }
 
 /* ---- clients ---- */
 
-/* NULL: it is gone. */
+/* Returns NULL if the client has disconnected. */
 static struct ws_client *ws_find(struct td_ws *ws, nng_pipe pipe)
 {
 	struct ws_client *client;
@@ -93,7 +92,7 @@ static void ws_forget(struct td_ws *ws, struct ws_client *client)
 	LIST_REMOVE(client, in_bucket);
 	client->gone = true;
 	atomic_fetch_sub(&ws->count, 1);
-	atomic_fetch_sub(&ws->server->connections, client->peer.admitted);
+	td_net_set_slot(&client->peer.conn, TD_SLOT_NONE);
 	td_dispatch_disconnected(&client->peer);
 	ws_free_if_unused(client);
 }
@@ -107,16 +106,16 @@ static void ws_cut_off(struct td_ws *ws, nng_pipe pipe)
 	}
 }
 
-/* NULL: every client but `favoured` is authenticated. */
+/* Returns NULL if every client but `favoured` is authenticated. */
 static struct ws_client *ws_oldest_unauthenticated(
-	struct td_ws *ws, const struct td_peer *favoured, bool only_admitted)
+	struct td_ws *ws, const struct td_net_conn *favoured, bool only_admitted)
 {
 	struct ws_client *oldest = NULL, *client;
 	for (uint32_t i = 0; i < BUCKETS; i++) {
 		LIST_FOREACH (client, &ws->clients[i], in_bucket) {
 			const struct td_peer *peer = &client->peer;
-			if (!peer->trusted && peer != favoured &&
-				(peer->admitted || !only_admitted) &&
+			if (!peer->trusted && &peer->conn != favoured &&
+				(peer->conn.slot == TD_SLOT_ADMITTED || !only_admitted) &&
 				(oldest == NULL || peer->id < oldest->peer.id)) {
 				oldest = client;
 			}
@@ -125,12 +124,14 @@ static struct ws_client *ws_oldest_unauthenticated(
 	return oldest;
 }
 
-bool td_ws_evict(struct td_ws *ws, const struct td_peer *favoured, uint64_t age_ms)
+bool td_ws_evict(const struct td_net_conn *favoured)
 {
+	const struct td_net_loop *loop = td_net_conn_loop(favoured);
+	struct td_ws *ws = td_rpc_server_of(loop)->ws;
 	struct ws_client *oldest =
 		ws != NULL ? ws_oldest_unauthenticated(ws, favoured, true) : NULL;
 	if (oldest == NULL ||
-		oldest->accepted_ms + age_ms > rt_thread_now_ms(ws->server->accept_loop->thread)) {
+		oldest->peer.conn.accepted_ms + TD_GRACE_MS > rt_thread_now_ms(loop->thread)) {
 		return false;
 	}
 	ws_cut_off(ws, oldest->pipe);
@@ -138,7 +139,7 @@ bool td_ws_evict(struct td_ws *ws, const struct td_peer *favoured, uint64_t age_
 }
 
 /* nng's threads reject a client when all places are taken, so places are freed before that. */
-static void ws_keep_spare_slots(struct td_ws *ws, const struct td_peer *newcomer)
+static void ws_keep_spare_slots(struct td_ws *ws, const struct td_net_conn *newcomer)
 {
 	if (atomic_load(&ws->count) > TD_WS_CLIENTS_MAX - CLIENTS_SPARE &&
 		td_auth_required(ws->server->options.auth)) {
@@ -161,7 +162,7 @@ static void ws_on_aio(void *arg)
 	ws_post(exchange->ws, &exchange->post);
 }
 
-/* NULL: no memory, or the socket is closed. */
+/* Returns NULL if memory runs out or the socket is closed. */
 static struct ws_exchange *ws_exchange_take(struct td_ws *ws)
 {
 	struct ws_exchange *exchange = ws->idle;
@@ -215,7 +216,7 @@ static void ws_send(struct td_peer *peer, const struct td_reply_route *route)
 {
 	struct ws_exchange *exchange = route->exchange;
 	if (exchange->answer == NULL) {
-		nng_pipe_close(exchange->pipe); /* So that a client that is there asks again. */
+		nng_pipe_close(exchange->pipe); /* Disconnecting makes the client retry. */
 		ws_exchange_release(exchange);
 	} else {
 		atomic_fetch_add(&exchange->ws->unsent, 1);
@@ -249,9 +250,6 @@ static void ws_received(struct ws_exchange *exchange, nng_msg *message)
 		ws_exchange_release(exchange);
 	} else {
 		ws_receive(exchange->ws);
-		if (!client->peer.admitted) {
-			(void)td_acceptor_admit(&client->peer);
-		}
 		td_dispatch_message(&client->peer, &(struct td_reply_route){.exchange = exchange},
 			rt_bytes_of(nng_msg_body(message), nng_msg_len(message)));
 	}
@@ -274,7 +272,7 @@ static void ws_on_completion(struct rt_thread *thread, struct rt_post *post)
 	}
 }
 
-/* nng reads all of them. */
+/* Does nothing, because nng cannot pause one client. */
 static void ws_read_on(struct td_peer *peer, uint32_t ms)
 {
 	(void)peer, (void)ms;
@@ -290,11 +288,12 @@ static void ws_on_connect(struct rt_thread *thread, struct rt_post *post)
 	struct td_ws *ws = event->ws;
 	struct ws_client *client = RT_MUST(calloc(1, sizeof(*client)));
 	client->pipe = event->pipe;
-	client->accepted_ms = rt_thread_now_ms(thread);
-	client->peer.ops = &ops;
-	td_acceptor_add_peer(ws->server, &client->peer);
+	client->peer.conn.accepted_ms = rt_thread_now_ms(thread);
+	atomic_init(&client->peer.conn.loop, ws->server->net.accept_loop);
+	(void)td_net_admit(&client->peer.conn);
+	td_admission_add_peer(&client->peer, &ops);
 	LIST_INSERT_HEAD(&ws->clients[event->pipe.id % BUCKETS], client, in_bucket);
-	ws_keep_spare_slots(ws, &client->peer);
+	ws_keep_spare_slots(ws, &client->peer.conn);
 	ws_receive(ws);
 	free(event);
 }
@@ -348,7 +347,7 @@ static bool ws_admit(struct td_ws *ws, nng_pipe pipe)
 	uint64_t now_ms = rt_clock_now_ms(), warned_ms = atomic_load(&ws->warned_ms);
 	if (setting != NULL && (warned_ms == 0 || now_ms >= warned_ms + WARN_EVERY_MS)) {
 		atomic_store(&ws->warned_ms, now_ms);
-		rt_log(RT_LOG_WARN, "listener",
+		rt_log(RT_LOG_WARN, "rpc",
 			"rejected a WebSocket from a page of %.100s to the host %.100s; see %s",
 			ws_printable(origin), ws_printable(host), setting);
 	}
@@ -363,7 +362,7 @@ static void ws_on_pipe(nng_pipe pipe, nng_pipe_ev what, void *arg)
 	struct td_ws *ws = arg;
 	bool comes = what == NNG_PIPE_EV_ADD_PRE;
 	if (comes && (atomic_fetch_add(&ws->count, 1) >= TD_WS_CLIENTS_MAX ||
-			     atomic_load(&ws->server->stopping) || !ws_admit(ws, pipe))) {
+			     atomic_load(&ws->server->net.stopping) || !ws_admit(ws, pipe))) {
 		atomic_fetch_sub(&ws->count, 1);
 		atomic_fetch_add_explicit(&ws->server->refused, 1, memory_order_relaxed);
 		nng_pipe_close(pipe);
@@ -445,8 +444,9 @@ bool td_ws_close(struct td_ws *ws)
 	}
 	if (result != 0) {
 		pthread_detach(thread);
-		rt_log(RT_LOG_WARN, "listener",
-			"nng does not close its connections; left as they are");
+		rt_log(RT_LOG_WARN, "rpc",
+			"the WebSocket connections did not close within a second; leaving them "
+			"open");
 		return false;
 	}
 	pthread_join(thread, NULL);

@@ -212,7 +212,7 @@ static bool health_respond_cached(struct td_request *request, const struct td_re
 {
 	const struct td_http_server *server = request->server;
 	if (last->at_ms == 0 || health_may_see(request) ||
-		server->now_ms - last->at_ms >=
+		td_http_loop_of(request->conn)->now_ms - last->at_ms >=
 			(server->status_asked_ms != 0 ? STALE_MS : FRESH_MS)) {
 		return false;
 	}
@@ -235,7 +235,8 @@ void td_health_ready(struct td_request *request)
 		troupe_http_invalid(&request->http, "role", "expected write or view");
 	} else if (request->in.step > 0) {
 		health_evaluate(request, writes, views);
-		*cached = (struct td_ready_cache){server->now_ms, request->http.status == 200};
+		*cached = (struct td_ready_cache){
+			td_http_loop_of(request->conn)->now_ms, request->http.status == 200};
 	} else if (health_fail_not_open(request) || health_respond_cached(request, cached)) {
 		/* The response is set without a status call. */
 	} else if (!td_auth_ready(server->options.auth)) {

@@ -9,7 +9,7 @@
 #define GET      "GET / HTTP/1.1\r\nHost: a\r\n"
 #define POST     "POST / HTTP/1.1\r\nHost: a\r\n"
 #define CHUNKED  POST "Transfer-Encoding: chunked\r\n\r\n"
-#define LINE_END "a line of the header does not end with CR LF, or is continued"
+#define LINE_END "a header line does not end with CR LF, or is folded"
 
 static struct rt_arena arena;
 static struct td_parser head;
@@ -82,12 +82,13 @@ static void refuses_lengths_that_contradict(void **state)
 {
 	(void)state;
 	SAYS(POST "Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n",
-		"Content-Length and Transfer-Encoding");
-	SAYS(POST "Content-Length: 1\r\ncontent-length: 1\r\n\r\n", "more than one Content-Length");
-	SAYS(POST "Content-Length: +1\r\n\r\n", "Content-Length is no number");
-	SAYS(POST "Content-Length: 1 2\r\n\r\n", "Content-Length is no number");
-	SAYS(POST "Content-Length:\r\n\r\n", "Content-Length is no number");
-	SAYS(POST "Content-Length: 99999999999999999999\r\n\r\n", "Content-Length is no number");
+		"the request has both Content-Length and Transfer-Encoding");
+	SAYS(POST "Content-Length: 1\r\ncontent-length: 1\r\n\r\n",
+		"the request has more than one Content-Length");
+	SAYS(POST "Content-Length: +1\r\n\r\n", "Content-Length is not a number");
+	SAYS(POST "Content-Length: 1 2\r\n\r\n", "Content-Length is not a number");
+	SAYS(POST "Content-Length:\r\n\r\n", "Content-Length is not a number");
+	SAYS(POST "Content-Length: 99999999999999999999\r\n\r\n", "Content-Length is not a number");
 	SAYS(POST "Transfer-Encoding: identity, chunked\r\n\r\n",
 		"Transfer-Encoding is not \"chunked\"");
 	SAYS("POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n",
@@ -97,8 +98,8 @@ static void refuses_lengths_that_contradict(void **state)
 static void refuses_no_host_and_two(void **state)
 {
 	(void)state;
-	SAYS("GET / HTTP/1.1\r\n\r\n", "exactly one Host is needed");
-	SAYS(GET "Host: a\r\n\r\n", "exactly one Host is needed");
+	SAYS("GET / HTTP/1.1\r\n\r\n", "the request must have exactly one Host header");
+	SAYS(GET "Host: a\r\n\r\n", "the request must have exactly one Host header");
 }
 
 static void refuses_lines_that_do_not_end(void **state)
@@ -109,10 +110,11 @@ static void refuses_lines_that_do_not_end(void **state)
 	SAYS(GET "X: b\r\n\n", LINE_END);
 	SAYS(GET "X: b\rY: c\r\n\r\n", LINE_END);
 	SAYS(GET "X: b\r\n c\r\n\r\n", LINE_END);
-	SAYS(GET "X: b\0c\r\n\r\n", "a header holds a control character");
+	SAYS(GET "X: b\0c\r\n\r\n", "a header contains a control character");
 	SAYS(GET "X : b\r\n\r\n", "the name of a header is malformed");
 	SAYS(GET "X\r\n\r\n", "the name of a header is malformed");
-	SAYS("GET /a b HTTP/1.1\r\nHost: a\r\n\r\n", "there is a blank in the path");
+	SAYS("GET /a b HTTP/1.1\r\nHost: a\r\n\r\n",
+		"the path contains whitespace; write a space as %20");
 	SAYS(CHUNKED "2\r\nabXX0\r\n\r\n", "a chunk of the body is malformed");
 	SAYS(CHUNKED "2;a\nb\r\nab\r\n0\r\n\r\n", "a chunk of the body is malformed");
 	SAYS(CHUNKED "2\rXab\r\n0\r\n\r\n", "a chunk of the body is malformed");
@@ -122,8 +124,10 @@ static void refuses_lines_that_do_not_end(void **state)
 static void refuses_other_protocols_at_once(void **state)
 {
 	(void)state;
-	SAYS("\x16\x03\x01", "the request does not begin with a method; this is plain HTTP");
-	SAYS("GET / HTTP/2.0\r\nHost: a\r\n\r\n", "this server speaks HTTP/1.1");
+	SAYS("\x16\x03\x01",
+		"the request does not begin with a method; this port expects plain HTTP");
+	SAYS("GET / HTTP/2.0\r\nHost: a\r\n\r\n",
+		"this server supports only HTTP/1.0 and HTTP/1.1");
 	assert_int_equal(head.status, 505);
 }
 

@@ -95,7 +95,7 @@ static void refuses_two_routes_for_one_request(void **state)
 		{.method = "GET", .path = "/{a}/{b}/{c}/{d}/{e}/{f}/{g}/{h}/{i}"}};
 	struct rt_errinfo info = {0};
 	assert_err(td_router_add(router, &(struct td_route){.route = &same}, &info), RT_E_EXISTS);
-	assert_string_equal(info.text, "the gateway: GET /accounts/{name} is a route of test "
+	assert_string_equal(info.text, "the HTTP server: GET /accounts/{name} is a route of test "
 				       "already (/accounts/{id})");
 	for (size_t i = 0; i < 3; i++) {
 		assert_err(td_router_add(router, &(struct td_route){.route = &wrong[i]}, &info),

@@ -118,10 +118,10 @@ static void says_what_is_wrong_with_a_url(void **state)
 	(void)state;
 	char url[140] = "ipc:///";
 	memset(url + 7, 'x', 107);
-	expect_refused(url, "its path needs 1 to 107 bytes");
-	expect_refused("tcp://127.0.0.1:65536", "a port is 65535 at most");
-	expect_refused("tcp://127.0.0.1:0/x", "a tcp URL has a host and a port, and nothing else");
-	expect_refused("abstract://a%2", "two hexadecimal digits follow a % in its name");
+	expect_refused(url, "the socket's path must have 1 to 107 bytes");
+	expect_refused("tcp://127.0.0.1:65536", "the port must be at most 65535");
+	expect_refused("tcp://127.0.0.1:0/x", "a tcp URL must have only a host and a port");
+	expect_refused("abstract://a%2", "two hexadecimal digits must follow each % in the name");
 }
 
 static void *run_device(void *arg)

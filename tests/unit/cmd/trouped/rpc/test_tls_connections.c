@@ -1,4 +1,5 @@
-/* test_socket_io.c - the RPC server with TLS, called by nng (whose TLS is mbedTLS) and by hand. */
+/* test_tls_connections.c - the RPC server with TLS, called by nng (which uses mbedTLS) and by
+ * hand. */
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
 #include <nng/nng.h>

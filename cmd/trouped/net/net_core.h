@@ -1,0 +1,15 @@
+/* net_core.h - what the files of the connection layer (net.h) call in each other. */
+#ifndef CMD_TROUPED_NET_NET_CORE_H
+#define CMD_TROUPED_NET_NET_CORE_H
+
+#include "cmd/trouped/net/net.h"
+
+/* ---- acceptor.c; on the accept loop, or while that does not run ---- */
+RT_NODISCARD rt_err td_acceptor_start(struct td_net *net, struct rt_errinfo *info);
+void td_acceptor_stop(struct td_net *net);
+
+/* ---- connection.c ---- */
+/* Starts to serve a connection that the acceptor has set up, on the accept loop. */
+void td_net_conn_open(struct td_net_conn *conn);
+
+#endif
