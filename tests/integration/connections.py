@@ -12,11 +12,13 @@ from typing import Any
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 
 from node import Node, until  # noqa: E402
+from web import Web  # noqa: E402
 
 LIVE = b"GET /health/live HTTP/1.1\r\nHost: a\r\n\r\n"
 FOLLOW = b"GET /v1/feed?id=a&type=account HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n"
 POLL = b"GET /v1/account/a/events?wait=25000 HTTP/1.1\r\nHost: a\r\n\r\n"
 OPEN = b"POST /v1/account/a/Open HTTP/1.1\r\nHost: a\r\n\r\n"
+ESTABLISHED = "01"  # in /proc/net/tcp
 HARD = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
 resource.setrlimit(resource.RLIMIT_NOFILE, (HARD, HARD))
 
@@ -64,7 +66,7 @@ class Case(unittest.TestCase):
         port = ":%04X" % self.address[1]
         with open("/proc/net/tcp", encoding="ascii") as table:
             return all(row[4] == "00000000:00000000" for row in map(str.split, table)
-                       if port in (row[1][-5:], row[2][-5:]))
+                       if port in (row[1][-5:], row[2][-5:]) and row[3] == ESTABLISHED)
 
     def descriptors(self) -> int:
         return len(os.listdir(f"/proc/{self.node.pid}/fd"))
@@ -75,8 +77,10 @@ class Limits(Case):
     def test_ten_thousand_have_a_request_under_way(self) -> None:
         self.start()
         before = self.descriptors()
-        socks = [self.dial(b"POST /v1/account/a%d/Open HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n%s\r\n{"
-                           % (i, b"Connection: close\r\n" * (i % 2))) for i in range(10000)]
+        socks = [self.dial() for _ in range(10000)]  # First, since a body that has begun has only 10 s.
+        for i, sock in enumerate(socks):
+            sock.sendall(b"POST /v1/account/a%d/Open HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n%s\r\n{"
+                         % (i, b"Connection: close\r\n" * (i % 2)))
         for sock in socks:
             sock.sendall(b"}")
         self.assertEqual({hear(sock, b"}}")[:15] for sock in socks}, {b"HTTP/1.1 200 OK"})
@@ -144,6 +148,10 @@ class Limits(Case):
     def test_without_any_descriptor_it_still_says_so(self) -> None:
         self.start(428)
         first = self.served()
+        # The store needs descriptors for its first writes, of which the node's own address is the last.
+        with Web(self.node) as web:
+            until(self, lambda: self.node.url in str(web.get("/v1/cluster").body))
+            self.assertEqual(web.post("/v1/account/a/Open").status, 200)
         taken = {int(name) for name in os.listdir(f"/proc/{self.node.pid}/fd")}
         resource.prlimit(self.node.pid, resource.RLIMIT_NOFILE, (max(taken) + 1, 428))
         # The store opens and closes files meanwhile, so how many still fit is not known.
