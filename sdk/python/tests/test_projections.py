@@ -377,7 +377,7 @@ class OnlySqlite(Projected):
             connection.create_function("same", 1, int)
             return connection
 
-        await WithSqlite.rebuilds_in_place(self, "has same", connect=connect,
+        await WithSqlite.rebuilds_in_place(self, "same exists only", connect=connect,
                                            insert="INSERT INTO seen VALUES (same({n}), 1)")
 
     async def test_an_event_that_is_newer_than_the_program_is_not_parked(self) -> None:
