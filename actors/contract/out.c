@@ -107,7 +107,7 @@ void troupe_emit(struct troupe_out *out, const ProtobufCMessage *event)
 		return;
 	}
 	if (out->event_count == AC_EMIT_MAX) {
-		ac_out_defect(out, "one command emits more than 1000 events",
+		ac_out_defect(out, "more than 1000 events are emitted at once",
 			out->only != NULL ? out->only->name : out->aggregate->name);
 		return;
 	}

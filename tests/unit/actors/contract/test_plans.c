@@ -101,7 +101,7 @@ static void what_is_wrong_is_named(void **state)
 {
 	(void)state;
 	static const char *const rows[][2] = {
-		{TIMER({"name" : "$a", "command" : "Told"}), "no $ first, found \"$a\""},
+		{TIMER({"name" : "$a", "command" : "Told"}), "a leading $, found \"$a\""},
 		{TIMER({"name" : "a", "command" : "Tell"}), "timer a: t has no command \"Tell\""},
 		{TIMER({"name" : "a", "command" : "Told", "after_ms" : "18446744073709551615"}),
 			"beyond the year 9999"},

@@ -91,6 +91,9 @@ static void rows_and_offsets_agree_after_a_kill(void **state)
 			write_for_ever(bed, pipes[1]);
 		}
 		close(pipes[1]);
+		if (round == ROUNDS - 1) { /* At least one commit, however busy the machine is. */
+			assert_int_equal(read(pipes[0], &told, sizeof(told)), sizeof(told));
+		}
 		usleep(20000 + rt_random_below(&dice, 100000));
 		kill(pid, SIGKILL);
 		while (read(pipes[0], &told, sizeof(told)) == (ssize_t)sizeof(told)) {

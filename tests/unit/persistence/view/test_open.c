@@ -286,7 +286,7 @@ static void damaged_files_are_told(void **state)
 	overwrite(bed, "CURRENT", -1, "troupe view 1\nlive x\n");
 	fails(bed, RT_E_CORRUPT, "bed/CURRENT: does not name the live generation");
 	overwrite(bed, "CURRENT", -1, "troupe view 1\nlive 7\nkept 0\n");
-	fails(bed, RT_E_CORRUPT, "bed/view-7.db: missing");
+	fails(bed, RT_E_CORRUPT, "bed/view-7.db: the file is missing");
 	struct rt_errinfo info = {0};
 	assert_err(
 		viewbed_query(bed, "SELECT 1 AS one", text, sizeof(text), NULL, &info), RT_E_AGAIN);
