@@ -81,7 +81,7 @@ class Kit(unittest.TestCase):
         async def manager(event: Stored[Added], send: Send) -> None:
             pass
 
-        self.assertRaisesRegex(Unreadable, "read the event: why", react, manager, "a", Raw("Added", {"unreadable": "why"}, 2))
+        self.assertRaisesRegex(Unreadable, "event: why", react, manager, "a", Raw("Added", {"unreadable": "why"}, 2))
 
 
 class Declarations(unittest.TestCase):
