@@ -120,8 +120,7 @@ static const char *permissions_check_part(
 	if (part->text.size > (type ? 32 : id ? 128 : 64)) {
 		return "a type has 32 bytes at most, an id 128 and a name 64";
 	}
-	if (verb == &verbs[AC_MAY_COMMAND] && index == 2 &&
-		rt_bytes_equal(part->text, rt_bytes_str("$Effect"))) {
+	if (verb == &verbs[AC_MAY_COMMAND] && index == 2 && rt_bytes_is(part->text, "$Effect")) {
 		return NULL;
 	}
 	for (size_t i = 0; i < part->text.size; i++) {
@@ -187,9 +186,7 @@ void ac_permission_print(const struct ac_permission *permission, char out[AC_PER
 	for (uint32_t i = 0; i < parts && at < AC_PERMISSION_TEXT; i++) {
 		const struct ac_pattern *part = &permission->parts[i];
 		at += (size_t)snprintf(out + at, AC_PERMISSION_TEXT - at, "%c%.*s%s", before[i],
-			(int)part->text.size,
-			part->text.size > 0 ? (const char *)part->text.data : "",
-			part->open ? "*" : "");
+			RT_BYTES_ARG(part->text), part->open ? "*" : "");
 	}
 }
 

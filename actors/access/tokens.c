@@ -123,14 +123,10 @@ static void tokens_evict_ended(struct tokens *tokens, uint64_t now_ms)
 
 /* ---- commands ---- */
 
-/* So much of a text that no character is cut. */
-static int tokens_shown(const char *text)
+/* Returns the part of a caller's text that a refusal quotes. */
+static struct rt_bytes tokens_shown(const char *text)
 {
-	size_t size = strnlen(text, 80);
-	while (size > 0 && ((uint8_t)text[size] & 0xc0) == 0x80) {
-		size--;
-	}
-	return (int)size;
+	return rt_text_truncate(rt_bytes_str(text), 80);
 }
 
 /* False: refused. A text that may be a token is not said again. */
@@ -154,7 +150,7 @@ static bool tokens_name(
 	return good || troupe_refuse(answer,
 			       "field name: 1 to %u letters, digits and . _ @ -, the first a "
 			       "letter or digit; found \"%.*s\"",
-			       AC_TOKEN_NAME_MAX, tokens_shown(typed), typed);
+			       AC_TOKEN_NAME_MAX, RT_BYTES_ARG(tokens_shown(typed)));
 }
 
 struct permission_list {
@@ -183,7 +179,7 @@ static bool tokens_read_permissions(
 		char *text = rights->texts[rights->count];
 		if (ac_permission_normalize(add->rights[i], text, &info) != RT_OK) {
 			return troupe_refuse(out, "right %zu, \"%.*s\": %s", i + 1,
-				tokens_shown(add->rights[i]), add->rights[i], info.text);
+				RT_BYTES_ARG(tokens_shown(add->rights[i])), info.text);
 		}
 		size_t same = 0;
 		while (same < rights->count && strcmp(rights->list[same], text) != 0) {

@@ -19,7 +19,7 @@
 
 static void *claims_copy(const ProtobufCMessage *message)
 {
-	struct rt_bytes packed = ac_request_pack(message);
+	struct rt_bytes packed = pr_pack(message);
 	void *copy = RT_MUST(
 		protobuf_c_message_unpack(message->descriptor, NULL, packed.size, packed.data));
 	rt_bytes_free(packed);
@@ -28,19 +28,11 @@ static void *claims_copy(const ProtobufCMessage *message)
 
 /* ---- loading and saving ---- */
 
-Troupe__Consumer__Table *ac_claims_table_of(const struct ac_call *call)
-{
-	uint32_t code = call->out.code;
-	return code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_NOT_FOUND
-		       ? pr_validate_unpack_large(
-				 &troupe__consumer__table__descriptor, NULL, call->out.payload)
-		       : NULL;
-}
-
 static void claims_loaded(void *owner, const struct ac_call *call)
 {
 	struct ac_consumers *host = owner;
-	Troupe__Consumer__Table *table = ac_claims_table_of(call);
+	Troupe__Consumer__Table *table =
+		ac_request_state(call, &troupe__consumer__table__descriptor);
 	if (table == NULL) {
 		host->retry_ms = ac_consumers_now_ms(host) + RETRY_MS;
 		return;
@@ -88,14 +80,14 @@ static void claims_save(struct ac_consumer *consumer)
 	char key[KEY_MAX];
 	(void)snprintf(key, sizeof(key), "%s %s %u %s", consumer->kind->name, entry->name,
 		entry->generation, entry->database);
-	struct rt_bytes value = ac_request_pack(&entry->base);
+	struct rt_bytes value = pr_pack(&entry->base);
 	Troupe__Consumer__Row row = TROUPE__CONSUMER__ROW__INIT;
 	row.key = key;
 	row.value = (ProtobufCBinaryData){
 		consumer->removed ? 0 : value.size, (uint8_t *)(uintptr_t)value.data};
 	consumer->dirty = false;
 	host->saving = consumer;
-	ac_request_table(host, &host->request, REGISTRY_ID, &row.base, claims_saved, host);
+	ac_request_table(&host->port, &host->request, REGISTRY_ID, &row.base, claims_saved, host);
 	rt_bytes_free(value);
 }
 
@@ -118,7 +110,8 @@ void ac_claims_run(struct ac_consumers *host)
 	if (dirty != NULL) {
 		claims_save(dirty);
 	} else if (!host->loaded && host->waiter_count > 0) {
-		ac_request_table(host, &host->request, REGISTRY_ID, NULL, claims_loaded, host);
+		ac_request_table(
+			&host->port, &host->request, REGISTRY_ID, NULL, claims_loaded, host);
 	}
 }
 
@@ -418,8 +411,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	const Troupe__Consumer__Release claim = claims_release_of(join);
 	Troupe__Consumer__Registration key = TROUPE__CONSUMER__REGISTRATION__INIT;
 	char by[PR_NAME_MAX + 1];
-	(void)snprintf(by, sizeof(by), "%.*s", (int)call->in.by.size,
-		call->in.by.size > 0 ? (const char *)call->in.by.data : "");
+	(void)snprintf(by, sizeof(by), "%.*s", RT_BYTES_ARG(call->in.by));
 	key.by = by;
 	key.name = (char *)(uintptr_t)name;
 	key.projection = join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION;

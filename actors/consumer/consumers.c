@@ -4,13 +4,15 @@
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"
-#include "proto/validate.h"
+#include "actors/entity/reply.h"
 #include "runtime/base/container.h"
+#include "runtime/base/text.h"
 
 #define TICK_MS      50u
 #define WAITERS_MAX  8192u
 #define CALL_MS      10000u /* of a call that names no time */
 #define RETRY_MS     50u
+#define REQUEST_MS   10000u /* timeout of the service's own calls */
 #define TEXT_MAX     1000u
 #define UNCLAIMED_MS 60000u /* a consumer whose first Join never got through is freed then */
 
@@ -47,48 +49,24 @@ void ac_consumers_answer(struct ac_consumers *host, struct ac_call *call)
 
 void ac_consumers_keep_text(char **text, struct rt_bytes value)
 {
-	size_t size = value.size < TEXT_MAX ? value.size : TEXT_MAX;
-	while (size > 0 && size < value.size && (value.data[size] & 0xc0) == 0x80) {
-		size--;
-	}
-	char *copy = RT_MUST(strndup(size > 0 ? (const char *)value.data : "", size));
+	struct rt_bytes kept = rt_text_truncate(value, TEXT_MAX);
+	char *copy = RT_MUST(strndup(rt_bytes_chars(kept), kept.size));
 	free(*text);
 	*text = copy;
 }
 
 bool ac_consumers_fail(struct ac_call *call, uint32_t code, const char *format, ...)
 {
-	char whole[2 * TEXT_MAX];
-	char *text = NULL;
+	char text[2 * TEXT_MAX];
 	va_list args;
 	va_start(args, format);
-	(void)vsnprintf(whole, sizeof(whole), format, args);
+	(void)vsnprintf(text, sizeof(text), format, args);
 	va_end(args);
-	ac_consumers_keep_text(&text, rt_bytes_str(whole));
+	text[rt_text_truncate(rt_bytes_str(text), TEXT_MAX).size] = '\0';
 	ac_call_refuse(call, code, text, (struct rt_bytes){0});
-	free(text);
 	bool passes = code == TROUPE__CODE__CODE_UNAVAILABLE || code == TROUPE__CODE__CODE_BUSY;
 	call->out.retry_after_ms = passes ? RETRY_MS : 0;
 	return true;
-}
-
-bool ac_consumers_reply(struct ac_call *call, const ProtobufCMessage *message)
-{
-	if (call->in.json) {
-		struct pr_buffer text = {0};
-		pr_json_print_message(message, &text);
-		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
-	} else {
-		struct rt_bytes packed = ac_request_pack(message);
-		ac_call_payload_take(call, (uint8_t *)(uintptr_t)packed.data, packed.size);
-	}
-	return true;
-}
-
-uint64_t ac_consumers_backoff_ms(uint32_t failures, uint64_t first_ms, uint64_t most_ms)
-{
-	uint64_t ms = failures == 0 ? 0 : first_ms << (failures < 20 ? failures - 1 : 19);
-	return ms < most_ms ? ms : most_ms;
 }
 
 /* ---- consumers ---- */
@@ -187,37 +165,15 @@ static bool waiter_try(struct ac_consumer_waiter *waiter)
 	return true;
 }
 
-/* Returns NULL, with the call failed, if the payload is no such message. */
-static void *consumers_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor)
-{
-	struct rt_errinfo info = {0};
-	struct rt_bytes packed = {0};
-	rt_err err = call->in.json ? pr_json_parse(descriptor, call->in.payload, &packed, &info)
-				   : pr_validate(descriptor, call->in.payload, &info);
-	struct rt_bytes bytes = call->in.json ? packed : call->in.payload;
-	void *message = err == RT_OK ? pr_validate_unpack(descriptor, NULL, bytes) : NULL;
-	rt_bytes_free(packed);
-	if (message == NULL) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s",
-			err != RT_OK ? info.text : "the payload cannot be read");
-	}
-	return message;
-}
-
 /* Returns NULL, with the call failed, if there is no such verb. */
 static const struct ac_consumer_verb *consumers_verb_of(struct ac_call *call)
 {
 	for (size_t i = 0; i < sizeof(verbs) / sizeof(verbs[0]); i++) {
-		if (call->in.kind == verbs[i].kind &&
-			rt_bytes_equal(call->in.name, rt_bytes_str(verbs[i].name))) {
+		if (call->in.kind == verbs[i].kind && rt_bytes_is(call->in.name, verbs[i].name)) {
 			return &verbs[i];
 		}
 	}
-	bool shown = call->in.name.size > 0 && call->in.name.size <= PR_NAME_MAX;
-	(void)ac_consumers_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
-		AC_CONSUMERS_TYPE " has no %s \"%.*s\"",
-		call->in.kind == COMMAND ? "command" : "query", shown ? (int)call->in.name.size : 0,
-		shown ? (const char *)call->in.name.data : "");
+	ac_reply_unknown_name(call, AC_CONSUMERS_TYPE);
 	return NULL;
 }
 
@@ -230,7 +186,7 @@ void ac_consumers_call(struct ac_consumers *host, struct ac_call *call)
 		return;
 	}
 	const struct ac_consumer_verb *verb = consumers_verb_of(call);
-	void *message = verb != NULL ? consumers_unpack(call, verb->payload) : NULL;
+	void *message = verb != NULL ? ac_payload_unpack(call, verb->payload) : NULL;
 	if (message == NULL) {
 		ac_consumers_answer(host, call);
 		return;
@@ -346,6 +302,8 @@ struct ac_consumers *ac_consumers_new(const struct ac_consumers_options *options
 		.submit = options->submit,
 		.answered = options->answered,
 		.arg = options->arg};
+	host->port = (struct ac_request_port){
+		options->thread, options->submit, options->arg, REQUEST_MS};
 	rt_random_seed(&host->random, options->seed);
 	rt_timer_init(&host->timer, consumers_tick);
 	TAILQ_INIT(&host->consumers);

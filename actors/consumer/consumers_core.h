@@ -2,7 +2,6 @@
  * consumers_core.h - private declarations of the consumer service (consumers.h).
  *
  *   consumers.c       life cycle, the dispatch of calls, and the loop that runs consumers
- *   request.c         the service's own calls to the node
  *   claims.c          the registry: who owns a name, the order of releases, loading and saving
  *   session.c         Join, Poll and Report; leases; which worker gets which shard
  *   stream.c          reads the feed ahead into a queue for each shard
@@ -30,11 +29,13 @@
 #include "actors/consumer/consumers.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.pb-c.h"
-#include "actors/contract/progress.pb-c.h"
+#include "actors/contract/progress.h"
 #include "actors/contract/releases.h"
+#include "actors/process/request.h"
 #include "actors/process/steps.h"
 #include "proto/consumers.pb-c.h"
 #include "proto/event_page.h"
+#include "proto/pack.h"
 #include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -51,7 +52,6 @@
 
 struct ac_consumer;
 struct ac_consumer_session;
-struct ac_request;
 struct ac_start;
 
 /* An event that has been read from the feed and is not finished yet. */
@@ -299,6 +299,7 @@ struct ac_consumer_waiter {
 struct ac_consumers {
 	struct ac_consumers_options options;
 	struct ac_steps_port steps_port;
+	struct ac_request_port port;
 	struct rt_random random;
 	bool leading;
 	uint64_t led_ms;
@@ -387,41 +388,15 @@ struct ac_consumer *ac_consumers_find_process(struct ac_consumers *host, const c
 void ac_consumers_wake(struct ac_consumers *host);
 void ac_consumer_wake(struct ac_consumer *consumer);
 void ac_consumers_answer(struct ac_consumers *host, struct ac_call *call);
-/* Set a call's response. Both return true, so that a handler can `return
- * ac_consumers_fail(...)`. */
+/* Fails the call. Returns true, so that a handler can `return ac_consumers_fail(...)`. */
 bool ac_consumers_fail(struct ac_call *call, uint32_t code, const char *format, ...)
 	RT_PRINTF(3, 4);
-bool ac_consumers_reply(struct ac_call *call, const ProtobufCMessage *message);
 /* Replaces *text by a copy of at most 1,000 bytes of whole characters. */
 void ac_consumers_keep_text(char **text, struct rt_bytes value);
-/* Returns 0 for no failure, and otherwise first_ms, doubled for each further failure, up to
- * most_ms. */
-uint64_t ac_consumers_backoff_ms(uint32_t failures, uint64_t first_ms, uint64_t most_ms);
-
-/* ---- request.c ---- */
-/* Packs a message into bytes that the caller must free. */
-struct rt_bytes ac_request_pack(const ProtobufCMessage *message);
-/* Submits a copy of the call. *slot points to the request until `done` runs on the service's
- * thread, and is NULL from then on. */
-void ac_request_send(struct ac_consumers *host, struct ac_request **slot, const struct pr_call *in,
-	void (*done)(void *owner, const struct ac_call *call), void *owner);
-/* Call the entity process/ID, or a table of consumer_table.h. If `message` is given, it is sent as
- * a command; NULL queries the whole state. */
-void ac_request_progress(struct ac_consumers *host, struct ac_request **slot, const char *id,
-	const ProtobufCMessage *message, void (*done)(void *owner, const struct ac_call *call),
-	void *owner);
-void ac_request_table(struct ac_consumers *host, struct ac_request **slot, const char *id,
-	const ProtobufCMessage *message, void (*done)(void *owner, const struct ac_call *call),
-	void *owner);
-/* Cancels a request, so that its `done` does not run. Does nothing if *slot is NULL. */
-void ac_request_cancel(struct ac_request **slot);
 
 /* ---- claims.c ---- */
 /* Loads the registry when it is needed, and saves what has changed. */
 void ac_claims_run(struct ac_consumers *host);
-/* Unpacks the response to the query Rows. The table is empty if it does not exist. Returns NULL if
- * the query failed. */
-Troupe__Consumer__Table *ac_claims_table_of(const struct ac_call *call);
 bool ac_claims_are_saved(const struct ac_consumers *host);
 /* Returns the consumer for a Join, and creates it if necessary. Returns NULL, with the call failed,
  * if the name is taken or the registry is full. */
@@ -454,8 +429,6 @@ bool ac_consumer_session_is_newer(
 void ac_consumer_assign(struct ac_consumer *consumer);
 /* Responds to the polls for which there is work, and to polls that have timed out. */
 void ac_consumer_serve(struct ac_consumer *consumer);
-/* Appends the tag and length of a protobuf field to a Work message. */
-void ac_consumer_work_item(struct pr_buffer *work, unsigned number, size_t size);
 
 /* ---- stream.c ---- */
 void ac_selection_init(struct ac_selection *selection, char **types, size_t type_count, char *tag,
@@ -472,10 +445,14 @@ void ac_stream_run(struct ac_consumer *consumer);
  * advance. */
 void ac_stream_hurry(struct ac_consumer *consumer);
 void ac_stream_remove(struct ac_consumer *consumer, struct ac_queued_event *pending);
+/* Parses the position at which a page of the feed ends; `marks` may be NULL. Returns false if the
+ * position is malformed. */
+bool ac_stream_page_end(
+	const struct pr_page *page, uint32_t shard_count, uint64_t *offsets, uint32_t *marks);
 /* Makes the stream skip the shard's events up to `offset` from now on. */
 void ac_stream_pass(struct ac_consumer *consumer, uint32_t shard, uint64_t offset, uint32_t mark);
-/* Describes an event for messages, such as "order/17 event 3 (Placed)". */
-void ac_queued_event_label(const struct ac_queued_event *pending, char out[AC_CONSUMER_LABEL]);
+/* Describes an event for messages, such as "order/17 event 3 (Placed)". Returns `out`. */
+char *ac_queued_event_label(const struct ac_queued_event *pending, char out[AC_CONSUMER_LABEL]);
 
 /* ---- event_readers.c ---- */
 /* Sets `reads` and `ignored` of the Join's release. The caller frees `ignored`. */
@@ -514,9 +491,6 @@ void ac_consumer_process_drop(struct ac_consumer *consumer);
 /* ---- progress.c ---- */
 /* Reads and saves the checkpoint, and finds a first position. */
 void ac_consumer_progress_run(struct ac_consumer *consumer);
-/* Unpacks the response to the query Offsets. The checkpoint is empty if none exists. Returns NULL
- * if the query failed. */
-Troupe__Process__Progress *ac_consumer_progress_of(const struct ac_call *call);
 
 /* ---- finished.c ---- */
 /* Load and save the rows of finished events. Both use process.request, which must be free. */

@@ -151,7 +151,8 @@ bool ac_readers_are_ready(struct ac_consumer *consumer)
 			.id = rt_bytes_str(AC_CATALOG_ID),
 			.payload =
 				rt_bytes_of(host->catalog.read.payload, host->catalog.read.size)};
-		ac_request_send(host, &host->catalog.request, &in, readers_catalog_answered, host);
+		ac_request_send(
+			&host->port, &host->catalog.request, &in, readers_catalog_answered, host);
 	}
 	return false;
 }
@@ -173,7 +174,7 @@ static bool readers_ignore(
 	uint32_t hash = readers_hash_event(ac_type_aggregate(type)->name, name);
 	bool here = ac_type_event(type, name) < 0, there = false;
 	for (size_t i = 0; !here && i < reads->n_ignored; i++) {
-		here = rt_bytes_equal(rt_bytes_str(reads->ignored[i]), name);
+		here = rt_bytes_is(name, reads->ignored[i]);
 	}
 	for (size_t i = 0; here && !there && i < newest->n_ignored; i++) {
 		there = newest->ignored[i] == hash;

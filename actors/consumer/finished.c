@@ -9,8 +9,8 @@
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"
-#include "actors/contract/progress.h"
 #include "proto/validate.h"
+#include "runtime/base/array.h"
 
 #define STUCK_MS 500u
 #define SAVE_MS  1000u /* between two rows of a shard */
@@ -38,7 +38,8 @@ static void finished_keep(struct ac_consumer *consumer, struct rt_bytes packed)
 static void finished_loaded(void *owner, const struct ac_call *call)
 {
 	struct ac_consumer *consumer = owner;
-	Troupe__Consumer__Table *table = ac_claims_table_of(call);
+	Troupe__Consumer__Table *table =
+		ac_request_state(call, &troupe__consumer__table__descriptor);
 	if (table == NULL) {
 		consumer->process.read_ms = ac_consumers_now_ms(consumer->host) + RETRY_MS;
 		return;
@@ -56,14 +57,8 @@ void ac_finished_load(struct ac_consumer *consumer)
 {
 	char id[ID_TEXT];
 	finished_entity_of(consumer, id);
-	ac_request_table(
-		consumer->host, &consumer->process.request, id, NULL, finished_loaded, consumer);
-}
-
-static int finished_compare(const void *a, const void *b)
-{
-	uint64_t one = *(const uint64_t *)a, other = *(const uint64_t *)b;
-	return (one > other) - (one < other);
+	ac_request_table(&consumer->host->port, &consumer->process.request, id, NULL,
+		finished_loaded, consumer);
 }
 
 bool ac_finished_has(const struct ac_consumer *consumer, const struct pr_event *event)
@@ -72,7 +67,7 @@ bool ac_finished_has(const struct ac_consumer *consumer, const struct pr_event *
 	return row != NULL && event->offset <= row->upto && row->n_except > 0 &&
 	       row->partings == consumer->process.progress->n_parted &&
 	       bsearch(&event->offset, row->except, row->n_except, sizeof(uint64_t),
-		       finished_compare) == NULL;
+		       rt_compare_u64) == NULL;
 }
 
 static void finished_saved(void *owner, const struct ac_call *call)
@@ -98,7 +93,7 @@ static void finished_put(struct ac_consumer *consumer, uint32_t index)
 	for (; pending != NULL; pending = TAILQ_NEXT(pending, in_shard)) {
 		finished.except[finished.n_except++] = pending->event.offset;
 	}
-	struct rt_bytes value = ac_request_pack(&finished.base);
+	struct rt_bytes value = pr_pack(&finished.base);
 	char id[ID_TEXT], key[ID_TEXT];
 	finished_entity_of(consumer, id);
 	(void)snprintf(key, sizeof(key), "%u", index);
@@ -106,8 +101,8 @@ static void finished_put(struct ac_consumer *consumer, uint32_t index)
 	row.key = key;
 	row.value = (ProtobufCBinaryData){value.size, (uint8_t *)(uintptr_t)value.data};
 	consumer->process.finished_shard = index;
-	ac_request_table(consumer->host, &consumer->process.request, id, &row.base, finished_saved,
-		consumer);
+	ac_request_table(&consumer->host->port, &consumer->process.request, id, &row.base,
+		finished_saved, consumer);
 	finished_keep(consumer, value);
 	rt_bytes_free(value);
 	free(finished.except);

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "actors/consumer/consumers_core.h"
+#include "actors/entity/reply.h"
 #include "proto/position.h"
 #include "runtime/base/arena.h"
 #include "runtime/base/clock.h"
@@ -164,10 +165,10 @@ static void listing_add_stop(const struct ac_consumer *consumer, Troupe__Consume
 	out->error = consumer->error != NULL ? consumer->error : out->error;
 	if (pending != NULL) {
 		out->stopped_at = listing_alloc(arena, PLACE_TEXT);
-		out->stopped_event = listing_alloc(arena, AC_CONSUMER_LABEL);
 		(void)snprintf(out->stopped_at, PLACE_TEXT, "%u:%llu", pending->event.shard,
 			(unsigned long long)pending->event.offset);
-		ac_queued_event_label(pending, out->stopped_event);
+		out->stopped_event =
+			ac_queued_event_label(pending, listing_alloc(arena, AC_CONSUMER_LABEL));
 		out->differs = !consumer->entry->projection && pending->process.differs;
 		out->error = pending->error != NULL ? pending->error : out->error;
 	}
@@ -231,7 +232,7 @@ bool ac_consumer_list(struct ac_consumer_waiter *waiter)
 			all[listing.n_consumers++] = listing_entry_of(consumer, &arena);
 		}
 	}
-	(void)ac_consumers_reply(waiter->call, &listing.base);
+	ac_reply_message(waiter->call, &listing.base);
 	rt_arena_done(&arena);
 	return true;
 }

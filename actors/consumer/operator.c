@@ -1,27 +1,19 @@
 /* operator.c - the operators' commands for consumers: Pause, Resume, Remove, Skip, Continue and
  * Order. Stage 0 of each handler acts, and later stages wait for the outcome. */
 #include "actors/consumer/consumers_core.h"
-#include "runtime/base/container.h"
+#include "actors/entity/reply.h"
 
-/* The first consumer that the call names, from `consumer` on; NULL: there is none. */
+/* Returns the next consumer that the call names after `previous`, or the first one if `previous` is
+ * NULL. Returns NULL if there is none. */
 static struct ac_consumer *operator_next(
-	const struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
+	const struct ac_consumer_waiter *waiter, struct ac_consumer *previous)
 {
+	struct ac_consumer *consumer = previous != NULL ? TAILQ_NEXT(previous, in_host)
+							: TAILQ_FIRST(&waiter->host->consumers);
 	while (consumer != NULL && !ac_consumer_is_asked(consumer, waiter)) {
 		consumer = TAILQ_NEXT(consumer, in_host);
 	}
 	return consumer;
-}
-
-static struct ac_consumer *operator_first(const struct ac_consumer_waiter *waiter)
-{
-	return operator_next(waiter, TAILQ_FIRST(&waiter->host->consumers));
-}
-
-static struct ac_consumer *operator_after(
-	const struct ac_consumer_waiter *waiter, struct ac_consumer *consumer)
-{
-	return operator_next(waiter, TAILQ_NEXT(consumer, in_host));
 }
 
 static bool operator_fail_unknown(const struct ac_consumer_waiter *waiter)
@@ -45,12 +37,11 @@ static bool operator_list_when_saved(struct ac_consumer_waiter *waiter)
 
 static bool operator_set_paused(struct ac_consumer_waiter *waiter, bool paused)
 {
-	struct ac_consumer *consumer = operator_first(waiter);
+	struct ac_consumer *consumer = operator_next(waiter, NULL);
 	if (waiter->stage == 0 && consumer == NULL) {
 		return operator_fail_unknown(waiter);
 	}
-	for (; waiter->stage == 0 && consumer != NULL;
-		consumer = operator_after(waiter, consumer)) {
+	for (; waiter->stage == 0 && consumer != NULL; consumer = operator_next(waiter, consumer)) {
 		consumer->dirty = consumer->dirty || (consumer->entry->paused != 0) != paused;
 		consumer->entry->paused = paused;
 		consumer->joined = consumer->joined || !paused;
@@ -73,9 +64,9 @@ bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 {
 	const struct ac_consumer_session *session = NULL;
 	bool removed = waiter->stage > 0;
-	for (struct ac_consumer *consumer = operator_first(waiter);
+	for (struct ac_consumer *consumer = operator_next(waiter, NULL);
 		waiter->stage == 0 && consumer != NULL;
-		consumer = operator_after(waiter, consumer)) {
+		consumer = operator_next(waiter, consumer)) {
 		if (consumer->session_count == 0) {
 			ac_claims_remove(consumer);
 			removed = true;
@@ -149,8 +140,8 @@ static bool operator_skip_in_projection(struct ac_consumer_waiter *waiter)
 	if (named && !operator_place_of(waiter, NULL, &place)) {
 		return true;
 	}
-	for (struct ac_consumer *consumer = operator_first(waiter); consumer != NULL;
-		consumer = operator_after(waiter, consumer)) {
+	for (struct ac_consumer *consumer = operator_next(waiter, NULL); consumer != NULL;
+		consumer = operator_next(waiter, consumer)) {
 		parked = operator_park(consumer, named ? &place : NULL) || parked;
 	}
 	return parked ? ac_consumer_list(waiter)
@@ -164,8 +155,8 @@ static void operator_skipped(void *owner, const struct ac_call *call)
 	struct ac_consumer_waiter *waiter = owner;
 	struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
 	if (call->out.code != TROUPE__CODE__CODE_OK) {
-		waiter->finished = ac_consumers_fail(waiter->call, call->out.code, "%.*s",
-			(int)call->out.error.size, (const char *)call->out.error.data);
+		waiter->finished = ac_consumers_fail(
+			waiter->call, call->out.code, "%.*s", RT_BYTES_ARG(call->out.error));
 	} else if (consumer != NULL) {
 		consumer->process.read_ms = 0;
 		ac_consumer_wake(consumer);
@@ -184,8 +175,8 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 		       ac_consumer_list(waiter);
 	}
 	if (strcmp(ask->kind, "process") != 0 && (ask->kind[0] != '\0' || consumer == NULL)) {
-		return operator_first(waiter) != NULL ? operator_skip_in_projection(waiter)
-						      : operator_fail_unknown(waiter);
+		return operator_next(waiter, NULL) != NULL ? operator_skip_in_projection(waiter)
+							   : operator_fail_unknown(waiter);
 	}
 	struct pr_shard_offset place = {0};
 	if (!operator_place_of(waiter, consumer, &place)) {
@@ -195,52 +186,32 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 	skip.shard = place.shard;
 	skip.offset = place.offset;
 	waiter->stage = 1;
-	ac_request_progress(
-		waiter->host, &waiter->request, waiter->name, &skip.base, operator_skipped, waiter);
+	ac_request_progress(&waiter->host->port, &waiter->request, waiter->name, &skip.base,
+		operator_skipped, waiter);
 	return false;
 }
 
 /* A Continue on its way into the journal. It may outlast the leadership. */
 struct operator_continuing {
-	struct ac_steps_port port;
 	struct ac_consumers *host;
 	struct pr_shard_offset place;
 	char name[PR_ID_MAX + 1];
-	struct rt_post post;
-	struct ac_call *call;
 };
 
-static void operator_continue_submit(void *arg, struct ac_call *chain)
+static void operator_continued(void *arg, struct ac_call *call)
 {
-	const struct operator_continuing *continuing = arg;
-	continuing->host->options.submit(continuing->host->options.arg, chain);
-}
-
-static void operator_continue_finish(struct rt_thread *thread, struct rt_post *post)
-{
-	struct operator_continuing *continuing =
-		RT_CONTAINER(post, struct operator_continuing, post);
+	struct operator_continuing *continuing = arg;
 	struct ac_consumer *consumer =
 		ac_consumers_find_process(continuing->host, continuing->name);
 	const Troupe__Consumers__Listing nothing = TROUPE__CONSUMERS__LISTING__INIT;
-	(void)thread;
-	if (continuing->call->out.code == TROUPE__CODE__CODE_OK) {
-		(void)ac_consumers_reply(continuing->call, &nothing.base);
+	if (call->out.code == TROUPE__CODE__CODE_OK) {
+		ac_reply_message(call, &nothing.base);
 		if (consumer != NULL) {
 			ac_consumer_process_retry(consumer, &continuing->place);
 		}
 	}
-	ac_consumers_answer(continuing->host, continuing->call);
+	ac_consumers_answer(continuing->host, call);
 	free(continuing);
-}
-
-/* The port must outlive this callback. */
-static void operator_continue_answered(void *arg, struct ac_call *call)
-{
-	struct operator_continuing *continuing = arg;
-	continuing->call = call;
-	continuing->post.run = operator_continue_finish;
-	rt_thread_post(continuing->port.thread, &continuing->post);
 }
 
 bool ac_consumer_continue(struct ac_consumer_waiter *waiter)
@@ -251,16 +222,11 @@ bool ac_consumer_continue(struct ac_consumer_waiter *waiter)
 		return true;
 	}
 	struct operator_continuing *continuing = RT_MUST(malloc(sizeof(*continuing)));
-	*continuing = (struct operator_continuing){.port = {.thread = host->options.thread,
-							   .submit = operator_continue_submit,
-							   .answered = operator_continue_answered,
-							   .arg = continuing},
-		.host = host,
-		.place = place};
+	*continuing = (struct operator_continuing){.host = host, .place = place};
 	memcpy(continuing->name, waiter->name, sizeof(continuing->name));
 	const struct ac_steps_event event = {
 		.process = continuing->name, .shard = place.shard, .offset = place.offset};
-	ac_steps_continue(&continuing->port, &event, waiter->call);
+	ac_steps_continue(&host->steps_port, &event, waiter->call, operator_continued, continuing);
 	waiter->call = NULL;
 	return true;
 }
@@ -289,8 +255,8 @@ static struct ac_consumer_session *operator_choose(const struct ac_consumer_wait
 {
 	struct ac_consumer_session *session, *best = NULL;
 	bool known = false;
-	for (struct ac_consumer *consumer = operator_first(waiter); consumer != NULL;
-		consumer = operator_after(waiter, consumer)) {
+	for (struct ac_consumer *consumer = operator_next(waiter, NULL); consumer != NULL;
+		consumer = operator_next(waiter, consumer)) {
 		if (!consumer->entry->projection) {
 			continue;
 		}
@@ -360,7 +326,8 @@ void ac_consumer_action_end(
 		Troupe__Consumers__Listing listing = TROUPE__CONSUMERS__LISTING__INIT;
 		listing.reply = result->reply;
 		session->verify = true; /* Its next result says how many events are parked now. */
-		waiter->finished = ac_consumers_reply(waiter->call, &listing.base);
+		ac_reply_message(waiter->call, &listing.base);
+		waiter->finished = true;
 	} else if (result != NULL) {
 		waiter->finished = ac_consumers_fail(
 			waiter->call, TROUPE__CODE__CODE_REFUSED, "%s", result->error);

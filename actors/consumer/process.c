@@ -8,7 +8,8 @@
  *                                      |--> ready again, if the session ends
  */
 #include "actors/consumer/consumers_core.h"
-#include "proto/field.h"
+#include "proto/buffer_fields.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
@@ -164,18 +165,14 @@ static bool process_is_skipped(
 		(pending->since_ms == 0 || now - pending->since_ms < AC_CONSUMER_STALL_MS)) {
 		return false;
 	}
-	for (size_t i = 0; i < progress->n_skipped; i++) {
-		if (progress->skipped[i]->shard == pending->event.shard &&
-			progress->skipped[i]->offset == pending->event.offset) {
-			char label[AC_CONSUMER_LABEL];
-			ac_queued_event_label(pending, label);
-			rt_log(RT_LOG_WARN, "consumer", "%s skips %u:%llu, %s",
-				consumer->entry->name, pending->event.shard,
-				(unsigned long long)pending->event.offset, label);
-			return true;
-		}
+	if (!ac_progress_skips(progress, pending->event.shard, pending->event.offset)) {
+		return false;
 	}
-	return false;
+	char label[AC_CONSUMER_LABEL];
+	rt_log(RT_LOG_WARN, "consumer", "%s skips %u:%llu, %s", consumer->entry->name,
+		pending->event.shard, (unsigned long long)pending->event.offset,
+		ac_queued_event_label(pending, label));
+	return true;
 }
 
 void ac_consumer_process_drop(struct ac_consumer *consumer)
@@ -224,7 +221,7 @@ static void process_fail(struct ac_consumer *consumer, struct ac_queued_event *p
 	process_land(pending);
 	process_move(pending, &consumer->process.failed);
 	pending->due_ms = ac_consumers_now_ms(consumer->host) +
-			  ac_consumers_backoff_ms(pending->failures, RETRY_MS, RETRY_MAX_MS);
+			  rt_backoff_ms(pending->failures - 1, RETRY_MS, RETRY_MAX_MS);
 	if (pending->due_ms < consumer->process.retry_ms) {
 		consumer->process.retry_ms = pending->due_ms;
 	}
@@ -299,19 +296,6 @@ static void process_run(struct ac_consumer *consumer)
 
 /* ---- deliveries ---- */
 
-/* How often the shard's log went on otherwise before the event: command ids count that. */
-static uint32_t process_history_of(const struct ac_consumer *consumer, const struct pr_event *event)
-{
-	const Troupe__Process__Progress *progress = consumer->process.progress;
-	uint32_t history = 0;
-	for (size_t i = 0; i < progress->n_parted; i++) {
-		const Troupe__Process__Parted *parted = progress->parted[i];
-		history += event->offset >
-			   (event->shard < parted->n_offsets ? parted->offsets[event->shard] : 0);
-	}
-	return history;
-}
-
 static void process_send(struct ac_consumer_session *session, struct ac_queued_event *pending,
 	struct pr_buffer *work)
 {
@@ -322,7 +306,8 @@ static void process_send(struct ac_consumer_session *session, struct ac_queued_e
 		.time_ms = pending->event.time_ms,
 		.shard = pending->event.shard,
 		.index = pending->event.index,
-		.history = process_history_of(consumer, &pending->event)};
+		.history = ac_progress_forks_before(
+			consumer->process.progress, pending->event.shard, pending->event.offset)};
 	while (session->flight[session->next_slot] != NULL) {
 		session->next_slot = (session->next_slot + 1) % FLIGHT_MAX;
 	}
@@ -335,12 +320,11 @@ static void process_send(struct ac_consumer_session *session, struct ac_queued_e
 	pending->process.steps = ac_steps_new(&host->steps_port, &event);
 	pending->since_ms = pending->since_ms != 0 ? pending->since_ms : ac_consumers_now_ms(host);
 
-	uint8_t head[2 * PR_EVENT_HEAD];
-	uint8_t *end = pr_number_put(head, DELIVERY_TICKET, pending->process.ticket);
-	size_t size = (size_t)(pr_item_begin(end, DELIVERY_EVENTS, pending->size) - head);
-	ac_consumer_work_item(work, WORK_DELIVERY, size + pending->size);
-	pr_buffer_add(work, (const char *)head, size);
-	pr_buffer_add(work, (const char *)pending->bytes, pending->size);
+	struct rt_bytes events = rt_bytes_of(pending->bytes, pending->size);
+	pr_buffer_item(work, WORK_DELIVERY,
+		pr_number_size(pending->process.ticket) + pr_bytes_size(events));
+	pr_buffer_varint(work, DELIVERY_TICKET, pending->process.ticket);
+	pr_buffer_bytes(work, DELIVERY_EVENTS, events);
 }
 
 /* Returns false when the session or the Work is full. */

@@ -7,22 +7,11 @@
  * write.
  */
 #include "actors/consumer/consumers_core.h"
-#include "proto/validate.h"
 
 #define READ_MS    1000u
 #define SAVE_MS    200u
 #define RETRY_MS   100u
 #define PASSED_MAX 10000u /* offsets of other events after which the position is saved */
-
-Troupe__Process__Progress *ac_consumer_progress_of(const struct ac_call *call)
-{
-	if (call->out.code != TROUPE__CODE__CODE_OK &&
-		call->out.code != TROUPE__CODE__CODE_NOT_FOUND) {
-		return NULL;
-	}
-	return pr_validate_unpack_large(
-		&troupe__process__progress__descriptor, NULL, call->out.payload);
-}
 
 /* `start` counts for a name that has neither progress nor an entry in the registry. */
 static void progress_begin(struct ac_consumer *consumer, bool has_progress)
@@ -38,7 +27,8 @@ static void progress_begin(struct ac_consumer *consumer, bool has_progress)
 static void progress_was_read(void *owner, const struct ac_call *call)
 {
 	struct ac_consumer *consumer = owner;
-	Troupe__Process__Progress *progress = ac_consumer_progress_of(call);
+	Troupe__Process__Progress *progress =
+		ac_request_state(call, &troupe__process__progress__descriptor);
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	if (progress == NULL) {
 		consumer->process.read_ms = now + RETRY_MS;
@@ -106,8 +96,8 @@ static void progress_reach(struct ac_consumer *consumer)
 		}
 	}
 	consumer->process.saving = consumer->process.finished;
-	ac_request_progress(consumer->host, &consumer->process.request, consumer->entry->name,
-		&reach.base, progress_was_saved, consumer);
+	ac_request_progress(&consumer->host->port, &consumer->process.request,
+		consumer->entry->name, &reach.base, progress_was_saved, consumer);
 	free(reach.offsets);
 	free(reach.shards);
 }
@@ -138,7 +128,7 @@ void ac_consumer_progress_run(struct ac_consumer *consumer)
 		ac_finished_load(consumer);
 	} else if (now >= consumer->process.read_ms) {
 		consumer->process.read_ms = now + READ_MS;
-		ac_request_progress(consumer->host, &consumer->process.request,
+		ac_request_progress(&consumer->host->port, &consumer->process.request,
 			consumer->entry->name, NULL, progress_was_read, consumer);
 	} else if (now >= consumer->process.save_ms && progress_is_due(consumer)) {
 		consumer->process.save_ms = now + SAVE_MS;

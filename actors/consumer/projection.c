@@ -7,10 +7,13 @@
  * undoing.
  */
 #include "actors/consumer/consumers_core.h"
+#include "proto/buffer_fields.h"
 #include "proto/position.h"
 #include "runtime/base/array.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
+#include "runtime/base/text.h"
 
 #define EVENTS_MAX    2000u /* of a delivery, and one record more */
 #define EMPTY_MS      100u  /* between deliveries that only move the position */
@@ -76,14 +79,12 @@ static void projection_position_free(struct projection_position position)
 
 static void projection_reject_position(struct ac_consumer *consumer, const char *text)
 {
-	struct pr_buffer why = {0};
-	pr_buffer_printf(&why,
-		"the stored position is not one of this cluster's feed, so the tables need a "
-		"rebuild: %s",
+	char *why = rt_text_format("the stored position is not one of this cluster's feed, so the "
+				   "tables need a rebuild: %s",
 		text);
-	ac_consumers_keep_text(&consumer->stream.gone, rt_bytes_of(why.data, why.size));
-	ac_consumers_keep_text(&consumer->error, rt_bytes_of(why.data, why.size));
-	pr_buffer_clear(&why);
+	ac_consumers_keep_text(&consumer->stream.gone, rt_bytes_str(why));
+	ac_consumers_keep_text(&consumer->error, rt_bytes_str(why));
+	free(why);
 }
 
 void ac_consumer_projection_set_position(
@@ -230,7 +231,7 @@ static void projection_count_failure(struct ac_consumer *consumer, struct ac_que
 {
 	consumer->failing += pending->failures++ == 0;
 	pending->due_ms = ac_consumers_now_ms(consumer->host) +
-			  ac_consumers_backoff_ms(pending->failures, RETRY_MS, RETRY_MAX_MS);
+			  rt_backoff_ms(pending->failures - 1, RETRY_MS, RETRY_MAX_MS);
 }
 
 /* May the session get the record that begins with `first`? An event that it would misread stops the
@@ -390,10 +391,7 @@ static void projection_pack(struct ac_consumer_session *session, struct pr_buffe
 			delivery.park[delivery.n_park++] = park;
 		}
 	}
-	struct rt_bytes packed = ac_request_pack(&delivery.base);
-	ac_consumer_work_item(work, WORK_DELIVERY, packed.size);
-	pr_buffer_add(work, (const char *)packed.data, packed.size);
-	rt_bytes_free(packed);
+	pr_buffer_message(work, WORK_DELIVERY, &delivery.base);
 	free(delivery.events.data);
 	free(delivery.shards);
 	free(delivery.to);
@@ -465,7 +463,7 @@ static void projection_event_failed(
 static void projection_back_off(struct ac_consumer_session *session)
 {
 	session->retry_ms = ac_consumers_now_ms(session->consumer->host) +
-			    ac_consumers_backoff_ms(++session->failures, RETRY_MS, RETRY_MAX_MS);
+			    rt_backoff_ms(session->failures++, RETRY_MS, RETRY_MAX_MS);
 	session->verify = true;
 }
 

@@ -2,8 +2,9 @@
  * which worker gets the events of which shard. */
 #include "actors/consumer/consumers_core.h"
 #include "actors/contract/fair_share.h"
+#include "actors/entity/reply.h"
 #include "persistence/record.h"
-#include "proto/field.h"
+#include "proto/buffer_fields.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
@@ -189,9 +190,7 @@ static struct ac_consumer_session *session_new(
 	session->release = release;
 	session->verify = true;
 	session->id = rt_random_next(&consumer->host->random) >> (64 - SESSION_BITS) | 1;
-	session->by = rt_bytes_of(
-		RT_MUST(strndup(in->by.size > 0 ? (const char *)in->by.data : "", in->by.size)),
-		in->by.size);
+	session->by = rt_bytes_dup(in->by);
 	ac_selection_init(&session->selection, join->types, join->n_types, join->tag, in->position,
 		join->json);
 	ac_readers_init(session);
@@ -284,7 +283,8 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 	}
 	consumer->joined = true;
 	ac_consumer_wake(consumer);
-	return ac_consumers_reply(call, &joined.base);
+	ac_reply_message(call, &joined.base);
+	return true;
 }
 
 /* ---- who gets which shard ---- */
@@ -407,23 +407,6 @@ void ac_consumer_assign(struct ac_consumer *consumer)
 
 /* ---- Poll ---- */
 
-void ac_consumer_work_item(struct pr_buffer *work, unsigned number, size_t size)
-{
-	uint8_t head[PR_EVENT_HEAD];
-	pr_buffer_add(work, (const char *)head, (size_t)(pr_item_begin(head, number, size) - head));
-}
-
-static void session_add_message(
-	struct pr_buffer *work, unsigned number, const ProtobufCMessage *message)
-{
-	struct rt_bytes packed = ac_request_pack(message);
-	if (number != 0) {
-		ac_consumer_work_item(work, number, packed.size);
-	}
-	pr_buffer_add(work, (const char *)packed.data, packed.size);
-	rt_bytes_free(packed);
-}
-
 static void session_add_action(struct ac_consumer_session *session, struct pr_buffer *work)
 {
 	const Troupe__Consumers__Ask *ask = session->action->message;
@@ -431,7 +414,7 @@ static void session_add_action(struct ac_consumer_session *session, struct pr_bu
 	action.ticket = session->action_ticket = ++session->consumer->host->tickets;
 	action.verb = ask->verb;
 	action.arguments = ask->arguments;
-	session_add_message(work, WORK_ORDER, &action.base);
+	pr_buffer_message(work, WORK_ORDER, &action.base);
 }
 
 static void session_reply_work(struct ac_consumer_session *session, struct rt_bytes work)
@@ -471,7 +454,9 @@ static void session_serve(struct ac_consumer_session *session)
 		return;
 	}
 	work.warning = session->warning != NULL ? session->warning : work.warning;
-	session_add_message(&bytes, 0, &work.base);
+	struct rt_bytes rest = pr_pack(&work.base);
+	pr_buffer_add(&bytes, rt_bytes_chars(rest), rest.size);
+	rt_bytes_free(rest);
 	free(session->warning);
 	session->warning = NULL;
 	RT_ASSERT(!bytes.failed);

@@ -2,7 +2,6 @@
  * binary search in each shard. Times grow within a shard unless a clock was set back; the search
  * then finds one of the offsets at which the times cross the given time. */
 #include "actors/consumer/consumers_core.h"
-#include "proto/position.h"
 
 #define RETRY_MS 100u
 
@@ -45,10 +44,8 @@ static void start_answered(void *owner, const struct ac_call *call)
 	if (call->out.code != TROUPE__CODE__CODE_OK || !pr_page_read(bytes, &page)) {
 		start->retry_ms = ac_consumers_now_ms(start->consumer->host) + RETRY_MS;
 	} else if (!start->has_end) {
-		char *end = RT_MUST(strndup((const char *)page.position.data, page.position.size));
-		start->has_end = pr_position_parse(
-			end, start->offsets, ac_consumer_shard_count(start->consumer));
-		free(end);
+		start->has_end = ac_stream_page_end(
+			&page, ac_consumer_shard_count(start->consumer), start->offsets, NULL);
 	} else if (pr_page_next(&bytes, &event) == 1 && event.time_ms < start->time_ms) {
 		uint64_t high = start->offsets[start->shard];
 		start->low = event.offset < high ? event.offset : high;
@@ -57,31 +54,22 @@ static void start_answered(void *owner, const struct ac_call *call)
 	}
 }
 
-/* Asks for the end, or for the first event behind the middle of what is left. */
+/* Reads the feed's end or, once that is known, the first event after the middle of the range that
+ * is left. */
 static void start_ask(struct ac_start *start)
 {
-	uint32_t count = ac_consumer_shard_count(start->consumer);
-	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
-	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
-	request.position = RT_MUST(malloc(PR_POSITION_MAX(count)));
-	request.limit = 1;
-	memcpy(request.position, "end", sizeof("end"));
+	struct ac_projection_feed_request ask = {
+		.shard_count = ac_consumer_shard_count(start->consumer), .limit = 1};
+	struct pr_shard_offset middle = {.shard = start->shard};
 	if (start->has_end) {
-		start->probe = start->low + (start->offsets[start->shard] - start->low) / 2;
-		offsets[start->shard] = start->probe;
-		pr_position_print(offsets, count, request.position);
-		request.n_shards = 1;
-		request.shards = &start->shard;
+		middle.offset = start->probe =
+			start->low + (start->offsets[start->shard] - start->low) / 2;
+		ask.only = &middle;
 	} else {
 		/* No type has this name, so the position is the end even if an event comes now. */
-		request.type = (char *)(uintptr_t)AC_CONSUMERS_TYPE;
+		ask.type = AC_CONSUMERS_TYPE;
 	}
-	const struct pr_call in = {
-		.kind = TROUPE__KIND__KIND_FEED, .payload = ac_request_pack(&request.base)};
-	ac_request_send(start->consumer->host, &start->request, &in, start_answered, start);
-	rt_bytes_free(in.payload);
-	free(request.position);
-	free(offsets);
+	ac_request_feed(&start->consumer->host->port, &start->request, &ask, start_answered, start);
 }
 
 const uint64_t *ac_start_run(struct ac_start *start)

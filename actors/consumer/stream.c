@@ -27,13 +27,6 @@
 
 /* ---- selections ---- */
 
-static struct rt_bytes selection_copy(struct rt_bytes bytes)
-{
-	uint8_t *copy = RT_MUST(calloc(1, bytes.size + 1));
-	return rt_bytes_of(
-		bytes.size > 0 ? memcpy(copy, bytes.data, bytes.size) : copy, bytes.size);
-}
-
 void ac_selection_init(struct ac_selection *selection, char **types, size_t type_count, char *tag,
 	struct rt_bytes permissions, bool json)
 {
@@ -41,8 +34,7 @@ void ac_selection_init(struct ac_selection *selection, char **types, size_t type
 	filter.types = types;
 	filter.n_types = type_count;
 	filter.tag = tag;
-	*selection = (struct ac_selection){
-		ac_request_pack(&filter.base), selection_copy(permissions), json};
+	*selection = (struct ac_selection){pr_pack(&filter.base), rt_bytes_dup(permissions), json};
 }
 
 void ac_selection_done(struct ac_selection *selection)
@@ -94,13 +86,13 @@ static bool stream_may_read(const struct ac_stream *stream, const struct pr_even
 
 /* ---- queues ---- */
 
-void ac_queued_event_label(const struct ac_queued_event *pending, char out[AC_CONSUMER_LABEL])
+char *ac_queued_event_label(const struct ac_queued_event *pending, char out[AC_CONSUMER_LABEL])
 {
 	const struct pr_event *event = &pending->event;
-	(void)snprintf(out, AC_CONSUMER_LABEL, "%.*s/%.*s event %llu (%.*s)", (int)event->type.size,
-		(const char *)event->type.data, (int)event->id.size, (const char *)event->id.data,
-		(unsigned long long)event->seq, (int)event->manifest.size,
-		(const char *)event->manifest.data);
+	(void)snprintf(out, AC_CONSUMER_LABEL, "%.*s/%.*s event %llu (%.*s)",
+		RT_BYTES_ARG(event->type), RT_BYTES_ARG(event->id), (unsigned long long)event->seq,
+		RT_BYTES_ARG(event->manifest));
+	return out;
 }
 
 void ac_stream_remove(struct ac_consumer *consumer, struct ac_queued_event *pending)
@@ -160,6 +152,15 @@ static void stream_add(
 
 /* ---- reads ---- */
 
+bool ac_stream_page_end(
+	const struct pr_page *page, uint32_t shard_count, uint64_t *offsets, uint32_t *marks)
+{
+	char *position = RT_MUST(strndup(rt_bytes_chars(page->position), page->position.size));
+	bool valid = pr_position_parse_marked(position, offsets, marks, shard_count);
+	free(position);
+	return valid;
+}
+
 static void stream_take_page(struct ac_consumer *consumer, struct rt_bytes bytes)
 {
 	struct ac_stream *stream = &consumer->stream;
@@ -169,8 +170,7 @@ static void stream_take_page(struct ac_consumer *consumer, struct rt_bytes bytes
 	struct pr_page page;
 	bool read = pr_page_read(bytes, &page);
 	RT_ASSERT(read);
-	char *position = RT_MUST(strndup((const char *)page.position.data, page.position.size));
-	read = pr_position_parse_marked(position, offsets, marks, count);
+	read = ac_stream_page_end(&page, count, offsets, marks);
 	RT_ASSERT(read);
 	struct pr_field field;
 	for (const uint8_t *at = bytes.data; pr_field_next(&bytes, &field) > 0; at = bytes.data) {
@@ -188,7 +188,6 @@ static void stream_take_page(struct ac_consumer *consumer, struct rt_bytes bytes
 		}
 	}
 	stream->hurry = stream->hurry || page.more;
-	free(position);
 	free(marks);
 	free(offsets);
 }
@@ -245,7 +244,7 @@ static void stream_submit_read(struct ac_consumer *consumer, Troupe__ReadFeed *r
 	stream->long_poll = request->wait_ms > 0;
 	stream->hurry = false;
 	stream->began_ms = rt_clock_wall_ms();
-	ac_request_send(consumer->host, &stream->request, &in, stream_answered, consumer);
+	ac_request_send(&consumer->host->port, &stream->request, &in, stream_answered, consumer);
 	free(bytes);
 }
 
@@ -333,8 +332,8 @@ void ac_stream_open(struct ac_consumer *consumer, const struct ac_selection *sel
 	free(stream->gone);
 	*stream = (struct ac_stream){.open = true,
 		.hurry = true,
-		.selection = {selection_copy(selection->filter),
-			selection_copy(selection->permissions), selection->json}};
+		.selection = {rt_bytes_dup(selection->filter), rt_bytes_dup(selection->permissions),
+			selection->json}};
 	stream_read_permissions(stream);
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		struct ac_consumer_shard *shard = &consumer->shards[i];

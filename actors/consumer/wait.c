@@ -9,7 +9,6 @@
 #include <troupe/process.h>
 
 #include "actors/consumer/consumers_core.h"
-#include "proto/position.h"
 
 #define WAIT_MS     1000u
 #define WAIT_MAX_MS 60000u
@@ -89,7 +88,7 @@ static bool wait_fail_consumer(struct ac_consumer_waiter *waiter, struct ac_cons
 		ac_queued_event_label(pending, label);
 	}
 	ac_consumer_update_state(consumer);
-	if (rt_bytes_equal(waiter->call->in.position, rt_bytes_str(AC_CONSUMERS_NO_DETAILS))) {
+	if (rt_bytes_is(waiter->call->in.position, AC_CONSUMERS_NO_DETAILS)) {
 		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_TIMEOUT,
 			"process manager %s (%s) has not finished with %u:%llu; troupe process "
 			"list says why",
@@ -110,7 +109,8 @@ static bool wait_fail_consumer(struct ac_consumer_waiter *waiter, struct ac_cons
 static void wait_progress_read(void *owner, const struct ac_call *call)
 {
 	struct ac_consumer_waiter *waiter = owner;
-	Troupe__Process__Progress *progress = ac_consumer_progress_of(call);
+	Troupe__Process__Progress *progress =
+		ac_request_state(call, &troupe__process__progress__descriptor);
 	if (progress == NULL) {
 		return;
 	}
@@ -146,39 +146,26 @@ static void wait_probed(void *owner, const struct ac_call *call)
 	}
 	uint32_t count = waiter->host->options.shard_count;
 	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
-	char *position = RT_MUST(strndup((const char *)page.position.data, page.position.size));
-	if (pr_position_parse(position, offsets, count) && offsets[place.shard] >= place.offset) {
+	if (ac_stream_page_end(&page, count, offsets, NULL) &&
+		offsets[place.shard] >= place.offset) {
 		wait_drop_place(waiter, 0);
 		waiter->again_ms = 0;
 		ac_consumers_wake(waiter->host);
 	}
-	free(position);
 	free(offsets);
 }
 
 /* Asks whether the first place has an event that the process manager follows. */
 static void wait_probe(struct ac_consumer_waiter *waiter, const struct troupe_process *process)
 {
-	struct pr_shard_offset place = waiter->places->at[0];
-	uint32_t count = waiter->host->options.shard_count;
-	uint64_t *offsets = RT_MUST(calloc(count, sizeof(*offsets)));
-	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
-	request.position = RT_MUST(malloc(PR_POSITION_MAX(count)));
-	offsets[place.shard] = wait_is_for_all_before(waiter) ? waiter->goal : place.offset - 1;
-	pr_position_print(offsets, count, request.position);
-	request.n_shards = request.limit = 1;
-	request.shards = &place.shard;
-	request.tag = (char *)(uintptr_t)process->tag;
-	request.types = (char **)(uintptr_t)process->types;
-	while (process->types[request.n_types] != NULL) {
-		request.n_types++;
-	}
-	const struct pr_call in = {
-		.kind = TROUPE__KIND__KIND_FEED, .payload = ac_request_pack(&request.base)};
-	ac_request_send(waiter->host, &waiter->request, &in, wait_probed, waiter);
-	rt_bytes_free(in.payload);
-	free(request.position);
-	free(offsets);
+	struct pr_shard_offset after = waiter->places->at[0];
+	after.offset = wait_is_for_all_before(waiter) ? waiter->goal : after.offset - 1;
+	const struct ac_projection_feed_request ask = {.only = &after,
+		.shard_count = waiter->host->options.shard_count,
+		.types = process->types,
+		.tag = process->tag,
+		.limit = 1};
+	ac_request_feed(&waiter->host->port, &waiter->request, &ask, wait_probed, waiter);
 }
 
 static void wait_check_progress(struct ac_consumer_waiter *waiter)
@@ -195,7 +182,7 @@ static void wait_check_progress(struct ac_consumer_waiter *waiter)
 		wait_probe(waiter, process);
 	} else if (now >= waiter->again_ms) {
 		waiter->again_ms = now + POLL_MS;
-		ac_request_progress(waiter->host, &waiter->request, waiter->name, NULL,
+		ac_request_progress(&waiter->host->port, &waiter->request, waiter->name, NULL,
 			wait_progress_read, waiter);
 	}
 }

@@ -45,8 +45,7 @@ static rt_err copy_write(struct ac_entity *entity, struct ac_call *call,
 	char by[PS_BY_MAX + 1];
 	uint8_t now[AC_COPY_TIME_BYTES];
 	rt_put_le(now, ac_host_wall_ms(host), sizeof(now));
-	snprintf(by, sizeof(by), AC_COPY_BY "%.*s", (int)token.size,
-		token.size > 0 ? (const char *)token.data : "");
+	snprintf(by, sizeof(by), AC_COPY_BY "%.*s", RT_BYTES_ARG(token));
 	const struct ac_decision decision = {.events = ps_events_of(record, &host->codec.arena),
 		.event_count = record->event_count,
 		.reply = rt_bytes_of(now, sizeof(now)),

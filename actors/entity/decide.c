@@ -136,9 +136,7 @@ static const uint8_t *decision_end_timer(
 	RT_ASSERT(!call->firing->over);
 	if (all != NULL) {
 		ps_timer_put(all, &none);
-		if (timers->size > 0) {
-			memcpy(all + size, timers->data, timers->size);
-		}
+		rt_bytes_put(all + size, *timers);
 		*timers = rt_bytes_of(all, size + timers->size);
 	}
 	return all;
@@ -223,10 +221,7 @@ uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *
 	for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
 		size_t size = parts[i].size < PR_ID_MAX ? parts[i].size : PR_ID_MAX;
 		*at++ = (uint8_t)size;
-		if (size > 0) {
-			memcpy(at, parts[i].data, size);
-			at += size;
-		}
+		at = rt_bytes_put(at, rt_bytes_of(parts[i].data, size));
 	}
 	return rt_hash_keyed(shard->secret, text, (size_t)(at - text));
 }
@@ -302,9 +297,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 	struct ac_host *host = entity->shard->host;
 	int index = ac_type_command(entity->type, call->in.name);
 	if (index < 0 && !ac_entity_is_builtin_command(call)) {
-		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no command \"%.*s\"",
-			entity->aggregate->name, (int)call->in.name.size,
-			(const char *)call->in.name.data);
+		ac_reply_unknown_name(call, entity->aggregate->name);
 		ac_answer(host, call);
 		return;
 	}
@@ -392,10 +385,7 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		} else if (host->read_only &&
 			   !ac_reserve_take(&host->reserve, ac_reserve_use_of(&call->in),
 				   call->in.payload.size)) {
-			call->out.retry_after_ms = 1000;
-			ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-				"disk space is low%s: the node only reads; nothing was written",
-				host->space);
+			ac_reply_disk_full(call, host);
 			ac_answer(host, call);
 		} else if (entity->proxy != NULL) {
 			ac_proxy_add(entity->proxy, call);

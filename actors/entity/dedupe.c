@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "persistence/store.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/hash.h"
@@ -215,23 +216,14 @@ static void place_all(struct ac_dedupe *dedupe)
 	}
 }
 
-/* The ring doubles, and the slots, four times as many, are filled anew. */
+/* Doubles the full ring, and rebuilds the hash table with four slots for each of its entries. */
 static void dedupe_grow(struct ac_dedupe *dedupe)
 {
-	uint32_t size = dedupe->order == NULL ? 64 : (dedupe->order_mask + 1) * 2;
-	struct ac_recent *order = RT_MUST(malloc(size * sizeof(*order)));
-	uint32_t *slots = RT_MUST(calloc((size_t)size * 4, sizeof(*slots)));
-	RT_ASSERT(dedupe->order != NULL || dedupe->order_count == 0);
-	for (uint32_t i = 0; i < dedupe->order_count; i++) {
-		order[i] = dedupe->order[(dedupe->order_head + i) & dedupe->order_mask];
-	}
-	free(dedupe->order);
+	RT_ASSERT(RT_RING_GROW(dedupe->order, dedupe->order_head, dedupe->order_mask));
+	uint32_t slot_count = (dedupe->order_mask + 1) * 4;
 	free(dedupe->slots);
-	dedupe->order = order;
-	dedupe->order_head = 0;
-	dedupe->order_mask = size - 1;
-	dedupe->slots = slots;
-	dedupe->slot_mask = size * 4 - 1;
+	dedupe->slots = RT_MUST(calloc(slot_count, sizeof(*dedupe->slots)));
+	dedupe->slot_mask = slot_count - 1;
 	place_all(dedupe);
 }
 

@@ -29,11 +29,6 @@ void ac_reserve_reset(struct ac_reserve *reserve)
 	memset(reserve->spent_bytes, 0, sizeof(reserve->spent_bytes));
 }
 
-static bool reserve_is(struct rt_bytes name, const char *word)
-{
-	return rt_bytes_equal(name, rt_bytes_str(word));
-}
-
 /* The catalog has one command for what workers declare and what operators drop. */
 static bool reserve_drops_release(struct rt_bytes payload)
 {
@@ -49,23 +44,23 @@ static bool reserve_drops_release(struct rt_bytes payload)
 
 enum ac_reserve_use ac_reserve_use_of(const struct pr_call *in)
 {
-	if (reserve_is(in->type, AC_TOKENS_TYPE)) {
+	if (rt_bytes_is(in->type, AC_TOKENS_TYPE)) {
 		/* Every caller moves the time of its token's last use. */
-		return reserve_is(in->name, "Use") ? AC_RESERVE_NONE : AC_RESERVE_OPERATOR;
+		return rt_bytes_is(in->name, "Use") ? AC_RESERVE_NONE : AC_RESERVE_OPERATOR;
 	}
-	if (reserve_is(in->type, AC_CATALOG_TYPE)) {
+	if (rt_bytes_is(in->type, AC_CATALOG_TYPE)) {
 		return reserve_drops_release(in->payload) ? AC_RESERVE_OPERATOR : AC_RESERVE_NONE;
 	}
-	if (reserve_is(in->type, AC_CONSUMER_TABLE_TYPE) ||
-		reserve_is(in->type, AC_PROGRESS_TYPE)) {
+	if (rt_bytes_is(in->type, AC_CONSUMER_TABLE_TYPE) ||
+		rt_bytes_is(in->type, AC_PROGRESS_TYPE)) {
 		return AC_RESERVE_CONSUMERS;
 	}
-	if (reserve_is(in->type, AC_BACKUPS_TYPE)) {
+	if (rt_bytes_is(in->type, AC_BACKUPS_TYPE)) {
 		return AC_RESERVE_BACKUPS;
 	}
-	return reserve_is(in->type, CLUSTER_TYPE)        ? AC_RESERVE_OPERATOR
-	       : reserve_is(in->type, AC_AUDIT_LOG_TYPE) ? AC_RESERVE_AUDIT
-							 : AC_RESERVE_NONE;
+	return rt_bytes_is(in->type, CLUSTER_TYPE)        ? AC_RESERVE_OPERATOR
+	       : rt_bytes_is(in->type, AC_AUDIT_LOG_TYPE) ? AC_RESERVE_AUDIT
+							  : AC_RESERVE_NONE;
 }
 
 bool ac_reserve_take(struct ac_reserve *reserve, enum ac_reserve_use use, uint64_t payload_bytes)

@@ -1,6 +1,5 @@
 /* effect_command.c - the built-in command "$Effect", with which a process manager adds an effect to
  * an entity (actors/contract/timer_calls.h). */
-#include "actors/contract/content_hash.h"
 #include "actors/contract/plans.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
@@ -40,6 +39,6 @@ void ac_effect_command_handle(struct ac_entity *entity, struct ac_call *call)
 	}
 	/* Logged, because a process manager need not look at the outcome of its command. */
 	rt_log(RT_LOG_WARN, "entity", "%s: an effect is refused: %.*s", entity->pid,
-		(int)call->out.error.size, (const char *)call->out.error.data);
+		RT_BYTES_ARG(call->out.error));
 	ac_answer(host, call);
 }

@@ -2,12 +2,9 @@
  * the shard's table of entities. */
 #include "actors/entity/entity.h"
 
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/crash_blame.h"
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -16,13 +13,13 @@
 
 /* An allowance for each entity's share of the hash table and for the allocator's overhead. */
 #define OVERHEAD_BYTES 120u
+#define REASON_MAX     399u /* most bytes kept of the reason for a quarantine */
 
 static void wait_for_state(struct ac_entity *entity, struct ac_call *call)
 {
 	if (entity->waiting.count >= AC_WAITING_MAX) {
-		call->out.retry_after_ms = 20;
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "%u calls wait for this entity already",
-			AC_WAITING_MAX);
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, 20,
+			"%u calls wait for this entity already", AC_WAITING_MAX);
 		ac_answer(entity->shard->host, call);
 		return;
 	}
@@ -38,8 +35,7 @@ static bool entity_is_open(const struct ac_entity *entity)
 static void entity_take(struct ac_entity *entity, struct ac_call *call)
 {
 	if (entity->leaving) {
-		ac_hand_back(entity->shard->host, call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"the shard is no longer served here");
+		ac_hand_back(entity->shard->host, call);
 	} else if (entity->status == AC_QUARANTINED) {
 		ac_call_fail(call, TROUPE__CODE__CODE_QUARANTINED, "%s", entity->reason);
 		ac_answer(entity->shard->host, call);
@@ -79,8 +75,7 @@ void ac_entity_tell(struct ac_entity *entity, struct ac_call *call)
 		entity->queued++;
 		return;
 	}
-	call->out.retry_after_ms = 20;
-	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "the entity's mailbox is full");
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, 20, "the entity's mailbox is full");
 	ac_answer(entity->shard->host, call);
 }
 
@@ -177,13 +172,9 @@ struct ac_entity *ac_entity_get(
 
 static void entity_drop_state(struct ac_entity *entity)
 {
-	if (entity->aggregate->done != NULL) {
-		size_t *last = ac_memory_account(&entity->memory);
-		ac_blame_entity("done", entity->aggregate, ac_entity_pid(entity));
-		entity->aggregate->done(entity->state);
-		rt_crash_leave();
-		ac_memory_account(last);
-	}
+	size_t *last = ac_memory_account(&entity->memory);
+	ac_state_done(entity->aggregate, ac_entity_pid(entity), entity->state);
+	ac_memory_account(last);
 }
 
 void ac_entity_free(struct ac_entity *entity)
@@ -278,16 +269,11 @@ void ac_entity_resume(struct ac_entity *entity)
 	ac_entity_update(entity);
 }
 
-void ac_entity_quarantine(struct ac_entity *entity, const char *format, ...)
+void ac_entity_quarantine(struct ac_entity *entity, const char *why)
 {
 	struct ac_host *host = entity->shard->host;
-	char text[400];
-	va_list args;
-	va_start(args, format);
-	vsnprintf(text, sizeof(text), format, args);
-	va_end(args);
-	rt_log(RT_LOG_ERROR, "entity", "%s is quarantined: %s", entity->pid, text);
-	entity->reason = RT_MUST(strdup(text));
+	entity->reason = RT_MUST(strndup(why, REASON_MAX));
+	rt_log(RT_LOG_ERROR, "entity", "%s is quarantined: %s", entity->pid, entity->reason);
 	entity->status = AC_QUARANTINED;
 	LIST_INSERT_HEAD(&host->quarantined, entity, quarantine);
 	ac_count(&host->count.quarantined, 1);

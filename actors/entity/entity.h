@@ -86,9 +86,15 @@ void ac_entity_leave(struct ac_entity *entity);
 void ac_entity_update(struct ac_entity *entity);
 /* Makes the entity ready, handles the calls that waited, and then calls ac_entity_update. */
 void ac_entity_resume(struct ac_entity *entity);
-void ac_entity_quarantine(struct ac_entity *entity, const char *format, ...) RT_PRINTF(2, 3);
+void ac_entity_quarantine(struct ac_entity *entity, const char *why);
 struct rt_bytes ac_entity_pid(const struct ac_entity *entity);
 const char *ac_entity_id(const struct ac_entity *entity);
+
+/* Call the aggregate's `init` or `done` function, if it has one, for a state of the entity `pid`.
+ * `id` is that entity's id. */
+void ac_state_init(
+	const struct troupe_aggregate *aggregate, struct rt_bytes pid, const char *id, void *state);
+void ac_state_done(const struct troupe_aggregate *aggregate, struct rt_bytes pid, void *state);
 
 /* Starts recovering the entity's state from the store (recover.c). */
 void ac_entity_load(struct ac_entity *entity);

@@ -19,8 +19,7 @@ static const char prefix[] = "event"; /* with its NUL */
 
 struct ac_version {
 	uint64_t hash;
-	uint8_t *key; /* NULL: free */
-	size_t size;
+	struct rt_bytes key; /* owned; its data is NULL in a free slot */
 	bool readable;
 };
 
@@ -29,29 +28,16 @@ struct event_name {
 	uint32_t version;
 };
 
-static uint8_t *versions_put(uint8_t *at, struct rt_bytes part)
-{
-	if (part.size > 0) {
-		memcpy(at, part.data, part.size);
-	}
-	at[part.size] = 0;
-	return at + part.size + 1;
-}
-
-static struct rt_bytes versions_key_of(
-	uint8_t key[AC_VERSIONS_KEY_BYTES], const struct event_name *name)
-{
-	RT_ASSERT(name->type.size <= PS_PID_MAX && name->manifest.size <= PS_MANIFEST_MAX);
-	memcpy(key, prefix, sizeof(prefix));
-	uint8_t *at = versions_put(versions_put(key + sizeof(prefix), name->type), name->manifest);
-	at = ps_put_u32(at, name->version);
-	return rt_bytes_of(key, (size_t)(at - key));
-}
-
 struct rt_bytes ac_versions_key(uint8_t key[AC_VERSIONS_KEY_BYTES], struct rt_bytes type,
 	struct rt_bytes manifest, uint32_t version)
 {
-	return versions_key_of(key, &(struct event_name){type, manifest, version});
+	RT_ASSERT(type.size <= PS_PID_MAX && manifest.size <= PS_MANIFEST_MAX);
+	memcpy(key, prefix, sizeof(prefix));
+	uint8_t *at = rt_bytes_put(key + sizeof(prefix), type);
+	*at++ = '\0';
+	at = rt_bytes_put(at, manifest);
+	*at++ = '\0';
+	return rt_bytes_of(key, (size_t)(ps_put_u32(at, version) - key));
 }
 
 /* ---- while events are written ---- */
@@ -65,9 +51,8 @@ static struct ac_version *versions_place_of(
 	}
 	for (uint32_t at = (uint32_t)hash & versions->mask;; at = (at + 1) & versions->mask) {
 		struct ac_version *version = &versions->table[at];
-		bool same = version->hash == hash &&
-			    rt_bytes_equal(rt_bytes_of(version->key, version->size), key);
-		if (version->key == NULL || same) {
+		bool same = version->hash == hash && rt_bytes_equal(version->key, key);
+		if (version->key.data == NULL || same) {
 			return version;
 		}
 	}
@@ -80,9 +65,8 @@ static void versions_grow(struct ac_versions *versions)
 	bigger.table = RT_MUST(calloc(size, sizeof(*bigger.table)));
 	for (uint32_t i = 0; versions->table != NULL && i <= versions->mask; i++) {
 		const struct ac_version *old = &versions->table[i];
-		if (old->key != NULL) {
-			*versions_place_of(&bigger, rt_bytes_of(old->key, old->size), old->hash) =
-				*old;
+		if (old->key.data != NULL) {
+			*versions_place_of(&bigger, old->key, old->hash) = *old;
 		}
 	}
 	free(versions->table);
@@ -98,18 +82,15 @@ static void versions_remember(
 	if (versions->table == NULL || versions->count >= versions->mask / 2) {
 		versions_grow(versions);
 	}
-	struct ac_version *place = versions_place_of(versions, key, hash);
-	uint8_t *copy = RT_MUST(malloc(key.size));
-	memcpy(copy, key.data, key.size);
-	*place = (struct ac_version){
-		.hash = hash, .key = copy, .size = key.size, .readable = readable};
+	*versions_place_of(versions, key, hash) =
+		(struct ac_version){hash, rt_bytes_dup(key), readable};
 	versions->count++;
 }
 
 void ac_versions_done(struct ac_versions *versions)
 {
 	for (uint32_t i = 0; versions->table != NULL && i <= versions->mask; i++) {
-		free(versions->table[i].key);
+		rt_bytes_free(versions->table[i].key);
 	}
 	free(versions->table);
 	*versions = (struct ac_versions){0};
@@ -130,9 +111,9 @@ static rt_err versions_readable(
 	rt_err err = type == NULL
 			     ? RT_OK
 			     : ac_type_reads(type, name->manifest, name->version, &index, info);
-	return err == RT_OK ? err
-			    : rt_errinfo_wrap(info, err, "aggregate %.*s", (int)name->type.size,
-				      (const char *)name->type.data);
+	return err == RT_OK
+		       ? err
+		       : rt_errinfo_wrap(info, err, "aggregate %.*s", RT_BYTES_ARG(name->type));
 }
 
 /* An event on its way to the log; registry NULL: this node made it, so it can read it. */
@@ -140,10 +121,10 @@ static rt_err versions_note(struct ac_versions *versions, struct ps_round *round
 	const struct ac_registry *registry, const struct event_name *name, struct rt_errinfo *info)
 {
 	uint8_t bytes[AC_VERSIONS_KEY_BYTES];
-	struct rt_bytes key = versions_key_of(bytes, name);
+	struct rt_bytes key = ac_versions_key(bytes, name->type, name->manifest, name->version);
 	uint64_t hash = rt_hash(key.data, key.size);
 	const struct ac_version *known = versions_place_of(versions, key, hash);
-	bool is_known = known != NULL && known->key != NULL;
+	bool is_known = known != NULL && known->key.data != NULL;
 	if (is_known && known->readable) {
 		return RT_OK;
 	}
@@ -191,13 +172,14 @@ rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
 	struct rt_bytes rest = record->events;
 	struct ps_event event;
 	while (ps_record_next_event(&rest, &event)) {
-		const struct event_name name = {
-			versions_type_of(record->pid), event.manifest, event.version};
 		uint8_t bytes[AC_VERSIONS_KEY_BYTES];
-		const struct ps_meta_row row = {versions_key_of(bytes, &name), rt_bytes_of("", 1)};
+		const struct ps_meta_row row = {
+			ac_versions_key(bytes, versions_type_of(record->pid), event.manifest,
+				event.version),
+			rt_bytes_of("", 1)};
 		uint64_t hash = rt_hash(row.key.data, row.key.size);
 		const struct ac_version *known = versions_place_of(versions, row.key, hash);
-		if (known == NULL || known->key == NULL) {
+		if (known == NULL || known->key.data == NULL) {
 			RT_TRY(ps_store_append(store, NULL, 0, &row, 1, info));
 			versions_remember(versions, row.key, hash, true);
 		}
@@ -227,11 +209,10 @@ static bool take_part(struct rt_bytes *key, struct rt_bytes *out)
 
 static void versions_warn_unknown_type(struct check *check, struct rt_bytes type)
 {
-	if (rt_bytes_equal(rt_bytes_str(check->unknown_type), type)) {
+	if (rt_bytes_is(type, check->unknown_type)) {
 		return;
 	}
-	snprintf(check->unknown_type, sizeof(check->unknown_type), "%.*s", (int)type.size,
-		(const char *)type.data);
+	snprintf(check->unknown_type, sizeof(check->unknown_type), "%.*s", RT_BYTES_ARG(type));
 	rt_log(RT_LOG_WARN, "node",
 		"events of aggregate %s may be stored here, and no module that is loaded has it, "
 		"nor has a worker declared it: they are kept and copied, and cannot be read",

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "actors/entity/entity.h"
+#include "actors/entity/shard.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
@@ -90,6 +90,6 @@ void ac_offset_wait_drop(struct ac_shard *shard, struct ac_calls *dropped)
 	for (struct ac_offset_wait *after = TAILQ_FIRST(&shard->offset_waits), *next; after != NULL;
 		after = next) {
 		next = TAILQ_NEXT(after, place);
-		ac_calls_drop(dropped, offset_wait_end(after), TROUPE__CODE__CODE_UNAVAILABLE);
+		ac_calls_add(dropped, offset_wait_end(after));
 	}
 }

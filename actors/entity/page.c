@@ -34,21 +34,10 @@ void ac_page_event_json(struct ac_codec *codec, struct rt_bytes type_name,
 {
 	struct rt_errinfo info = {0};
 	if (ac_codec_print(codec, type_name, stored, text, &info) != RT_OK) {
-		pr_buffer_str(text, "{\"unreadable\":");
-		pr_buffer_json_string(text, rt_bytes_str(info.text));
+		pr_buffer_str(text, "{");
+		pr_json_text(text, "unreadable", info.text);
 		pr_buffer_str(text, "}");
 	}
-}
-
-static bool page_has_tag(const struct ps_event *event, struct rt_bytes wanted)
-{
-	struct rt_bytes cursor = event->tags, tag;
-	while (wanted.size > 0 && ps_record_next_tag(&cursor, &tag)) {
-		if (rt_bytes_equal(tag, wanted)) {
-			return true;
-		}
-	}
-	return wanted.size == 0;
 }
 
 static void page_put(struct ac_page *page, const struct pr_event *event)
@@ -97,7 +86,7 @@ rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec, const struct ac
 	int got;
 	for (; (got = ps_record_step(&cursor, &stored)) == 1; event.seq++, event.index++) {
 		if ((from_seq != NULL && event.seq < *from_seq) ||
-			!page_has_tag(&stored, row->tag)) {
+			(row->tag.size > 0 && !ps_event_has_tag(&stored, row->tag))) {
 			continue;
 		}
 		if (from_seq != NULL && ac_page_full(page)) {

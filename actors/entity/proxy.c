@@ -129,7 +129,7 @@ void ac_proxy_drop(struct ac_proxy *proxy, struct ac_calls *dropped)
 	ac_proxy_unassign(proxy);
 	ac_proxy_count_waiting(proxy, 0, NULL);
 	while ((call = ac_calls_take(&proxy->calls)) != NULL) {
-		ac_calls_drop(dropped, call, TROUPE__CODE__CODE_UNAVAILABLE);
+		ac_calls_add(dropped, call);
 	}
 }
 
@@ -183,12 +183,10 @@ void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call)
 		char why[RT_ERRINFO_TEXT];
 		size_t size = (size_t)snprintf(why, sizeof(why),
 			"no release of %.*s reads the %.*s of a process manager",
-			(int)in->type.size, (const char *)in->type.data, (int)in->name.size,
-			(const char *)in->name.data);
+			RT_BYTES_ARG(in->type), RT_BYTES_ARG(in->name));
 		/* The status is not told the worker's words, which may quote the payload. */
 		ac_sessions_unserved(proxy->shard->host->proxies.sessions, in->type, why);
-		snprintf(why + size, sizeof(why) - size, ": %.*s", (int)said.size,
-			said.size > 0 ? (const char *)said.data : "");
+		snprintf(why + size, sizeof(why) - size, ": %.*s", RT_BYTES_ARG(said));
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
 	}
 	ac_proxy_answer(proxy, call, false);

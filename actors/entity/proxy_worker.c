@@ -71,13 +71,11 @@ void ac_proxy_misread(struct ac_proxy *proxy, struct rt_bytes pid, const struct 
 	struct pr_buffer text = {0};
 	char what[PS_MANIFEST_MAX + 64], unfit[sizeof(what) + 32];
 	need->event = *event;
-	need->event.name.data = memcpy(need->bytes, event->name.data, event->name.size);
+	need->event.name.data = need->bytes;
 	need->event.payload.data = need->bytes + event->name.size;
-	if (event->payload.size > 0) {
-		memcpy(need->bytes + event->name.size, event->payload.data, event->payload.size);
-	}
-	snprintf(what, sizeof(what), "event %.*s of version %u", (int)event->name.size,
-		(const char *)event->name.data, event->version);
+	rt_bytes_put(rt_bytes_put(need->bytes, event->name), event->payload);
+	snprintf(what, sizeof(what), "event %.*s of version %u", RT_BYTES_ARG(event->name),
+		event->version);
 	if (fit->why.cause == AC_MISREAD_NAME || fit->why.cause == AC_MISREAD_VERSION) {
 		pr_buffer_printf(&text, "%s, which this entity has: ", what);
 	} else {
@@ -205,9 +203,7 @@ static void proxy_without_reader(
 		.kind = command ? AC_MESSAGE_COMMAND : AC_MESSAGE_QUERY, .name = call->in.name};
 	struct pr_buffer why = {0};
 	if (search->fit.writer == NULL) {
-		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no %s \"%.*s\"", type,
-			command ? "command" : "query", (int)call->in.name.size,
-			(const char *)call->in.name.data);
+		ac_reply_unknown_name(call, type);
 		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), false);
 		return;
 	}

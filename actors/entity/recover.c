@@ -48,7 +48,7 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 		if (!good) {
 			return rt_errinfo_set(info, RT_E_CORRUPT,
 				"event %llu (%.*s) contradicts the state", (unsigned long long)at,
-				(int)stored.manifest.size, (const char *)stored.manifest.data);
+				RT_BYTES_ARG(stored.manifest));
 		}
 		*seq = at;
 	}
@@ -83,11 +83,21 @@ static bool recovery_restore(struct ac_entity *entity, const struct ps_snapshot 
 	return true;
 }
 
-static void init_state(struct ac_entity *entity)
+void ac_state_init(
+	const struct troupe_aggregate *aggregate, struct rt_bytes pid, const char *id, void *state)
 {
-	if (entity->aggregate->init != NULL) {
-		ac_blame_entity("init", entity->aggregate, ac_entity_pid(entity));
-		entity->aggregate->init(entity->state, ac_entity_id(entity));
+	if (aggregate->init != NULL) {
+		ac_blame_entity("init", aggregate, pid);
+		aggregate->init(state, id);
+		rt_crash_leave();
+	}
+}
+
+void ac_state_done(const struct troupe_aggregate *aggregate, struct rt_bytes pid, void *state)
+{
+	if (aggregate->done != NULL) {
+		ac_blame_entity("done", aggregate, pid);
+		aggregate->done(state);
 		rt_crash_leave();
 	}
 }
@@ -95,13 +105,10 @@ static void init_state(struct ac_entity *entity)
 /* An empty state again, after a snapshot that could not be restored, or only in part. */
 static void renew_state(struct ac_entity *entity)
 {
-	if (entity->aggregate->done != NULL) {
-		ac_blame_entity("done", entity->aggregate, ac_entity_pid(entity));
-		entity->aggregate->done(entity->state);
-		rt_crash_leave();
-	}
+	ac_state_done(entity->aggregate, ac_entity_pid(entity), entity->state);
 	memset(entity->state, 0, entity->aggregate->state_size);
-	init_state(entity);
+	ac_state_init(
+		entity->aggregate, ac_entity_pid(entity), ac_entity_id(entity), entity->state);
 	entity->seq = 0;
 }
 
@@ -116,9 +123,8 @@ static void recovery_give_up(struct recovery *recovery)
 	}
 	struct ac_call *call;
 	while ((call = ac_calls_take(&entity->waiting)) != NULL) {
-		call->out.retry_after_ms = 100;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "entity cannot be read: %s",
-			info->text);
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 100,
+			"entity cannot be read: %s", info->text);
 		ac_answer(host, call);
 	}
 	entity->status = AC_READY;
@@ -128,14 +134,10 @@ static void recovery_give_up(struct recovery *recovery)
 	}
 }
 
-static void recovery_finish(struct recovery *recovery)
+static void recovery_free(struct recovery *recovery)
 {
-	struct ac_entity *entity = recovery->entity;
 	ac_read_done(&recovery->read);
 	free(recovery);
-	ac_count(&entity->shard->host->count.recoveries, 1);
-	ac_snapshot_if_due(entity); /* The next load is faster, even if no command comes. */
-	ac_entity_resume(entity);
 }
 
 static void page_read(struct ac_read *read)
@@ -144,16 +146,14 @@ static void page_read(struct ac_read *read)
 	struct ac_entity *entity = recovery->entity;
 	struct ac_host *host = entity->shard->host;
 	if (entity->leaving) {
-		ac_read_done(read);
-		free(recovery);
+		recovery_free(recovery);
 		entity->status = AC_READY;
 		ac_entity_update(entity);
 		return;
 	}
 	if (read->load.err != RT_OK) {
 		recovery_give_up(recovery);
-		ac_read_done(read);
-		free(recovery);
+		recovery_free(recovery);
 		return;
 	}
 	size_t *last = ac_memory_account(&entity->memory);
@@ -180,13 +180,15 @@ static void page_read(struct ac_read *read)
 	ac_memory_account(last);
 	rt_arena_reset(&host->codec.arena);
 	if (err != RT_OK) {
-		ac_read_done(read);
-		free(recovery);
-		ac_entity_quarantine(entity, "%s", info.text);
+		recovery_free(recovery);
+		ac_entity_quarantine(entity, info.text);
 	} else if (read->load.more) {
 		ac_read_from(read, host, read->load.next_seq);
 	} else {
-		recovery_finish(recovery);
+		recovery_free(recovery);
+		ac_count(&host->count.recoveries, 1);
+		ac_snapshot_if_due(entity); /* The next load is faster, even if no command comes. */
+		ac_entity_resume(entity);
 	}
 }
 
@@ -219,7 +221,8 @@ void ac_entity_load(struct ac_entity *entity)
 	entity->snapshots.events = 0;
 	entity->snapshots.bytes = 0;
 	size_t *last = ac_memory_account(&entity->memory);
-	init_state(entity);
+	ac_state_init(
+		entity->aggregate, ac_entity_pid(entity), ac_entity_id(entity), entity->state);
 	if (restore_known(entity)) {
 		recovery->read.load.from_seq = entity->seq + 1;
 		recovery->read.covered = entity->last_offset;

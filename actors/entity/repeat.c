@@ -68,8 +68,7 @@ static void answer_from(struct repeat *repeat, const struct troupe_command_type 
 	char why[PS_REFUSAL_MAX + 1];
 	bool refused = record->refusal.size > 0;
 	if (refused) {
-		snprintf(why, sizeof(why), "%.*s", (int)record->refusal.size,
-			(const char *)record->refusal.data);
+		snprintf(why, sizeof(why), "%.*s", RT_BYTES_ARG(record->refusal));
 	}
 	ac_reply_put(call, command == NULL ? NULL : command->reply, record->answer,
 		refused ? why : NULL);
@@ -106,15 +105,6 @@ static bool repeat_match(struct repeat *repeat, const struct ps_record *record)
 	return match != AC_SENDER_OTHER;
 }
 
-static void repeat_resume(struct ac_entity *entity)
-{
-	if (entity->status == AC_PAUSED && !entity->leaving) {
-		ac_entity_resume(entity);
-	} else {
-		ac_entity_update(entity);
-	}
-}
-
 /* True: an older record is being read, and the entity stays paused. */
 static bool repeat_take(struct repeat *repeat)
 {
@@ -129,8 +119,7 @@ static bool repeat_take(struct repeat *repeat)
 		/* The record is committed, so this is the answer whichever node leads by now. */
 		ac_answer(host, call);
 	} else if (entity->leaving || entity->status != AC_PAUSED) {
-		ac_hand_back(host, call, TROUPE__CODE__CODE_UNKNOWN,
-			"the shard is no longer served here");
+		ac_hand_back(host, call);
 	} else if (found) {
 		const struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
 		repeat_read(entity, call,
@@ -159,10 +148,10 @@ static void repeat_looked_up(struct ps_job *job)
 	ps_lookup_clear(&repeat->lookup);
 	free(repeat);
 	entity->pending--;
-	if (reading) {
-		ac_entity_update(entity);
+	if (!reading && entity->status == AC_PAUSED && !entity->leaving) {
+		ac_entity_resume(entity);
 	} else {
-		repeat_resume(entity);
+		ac_entity_update(entity);
 	}
 }
 
@@ -194,8 +183,7 @@ static void repeat_read(
 		return;
 	}
 	free(repeat);
-	call->out.retry_after_ms = 50;
-	ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "too many reads wait");
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, 50, "too many reads wait");
 	ac_answer(host, call);
 	if (entity->status == AC_PAUSED && !entity->leaving) {
 		ac_entity_resume(entity);

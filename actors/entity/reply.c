@@ -7,6 +7,9 @@
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/log.h"
+#include "runtime/base/text.h"
+
+#define NAME_SHOWN 80u /* most bytes of an unknown name that an error quotes */
 
 ProtobufCMessage *ac_payload_read(
 	struct ac_codec *codec, struct ac_call *call, const ProtobufCMessageDescriptor *descriptor)
@@ -32,6 +35,22 @@ ProtobufCMessage *ac_payload_read(
 	rt_bytes_free(packed);
 	if (message == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
+	}
+	return message;
+}
+
+void *ac_payload_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor)
+{
+	struct rt_errinfo info = {0};
+	struct rt_bytes packed = {0};
+	rt_err err = call->in.json ? pr_json_parse(descriptor, call->in.payload, &packed, &info)
+				   : pr_validate(descriptor, call->in.payload, &info);
+	struct rt_bytes bytes = call->in.json ? packed : call->in.payload;
+	void *message = err == RT_OK ? pr_validate_unpack(descriptor, NULL, bytes) : NULL;
+	rt_bytes_free(packed);
+	if (message == NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s",
+			err != RT_OK ? info.text : "the payload cannot be read");
 	}
 	return message;
 }
@@ -121,13 +140,38 @@ void ac_reply_put(struct ac_call *call, const ProtobufCMessageDescriptor *descri
 	pr_buffer_clear(&text);
 }
 
+void ac_reply_message(struct ac_call *call, const ProtobufCMessage *message)
+{
+	if (!call->in.json) {
+		ac_call_reply(call, message);
+		return;
+	}
+	struct pr_buffer text = {0};
+	pr_json_print_message(message, &text);
+	call->out.code = TROUPE__CODE__CODE_OK;
+	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+}
+
+void ac_reply_unknown_name(struct ac_call *call, const char *type)
+{
+	struct rt_bytes name = rt_text_truncate(call->in.name, NAME_SHOWN);
+	ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no %s \"%.*s\"", type,
+		call->in.kind == TROUPE__KIND__KIND_COMMAND ? "command" : "query",
+		RT_BYTES_ARG(name));
+}
+
+void ac_reply_disk_full(struct ac_call *call, const struct ac_host *host)
+{
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 1000,
+		"disk space is low%s: the node only reads; nothing was written", host->space);
+}
+
 void ac_reply_defect(
 	struct ac_call *call, const struct troupe_aggregate *aggregate, const char *what)
 {
 	const struct pr_call *in = &call->in;
 	rt_log(RT_LOG_ERROR, "entity", "%s|%.*s: call %.*s: defect in the aggregate: %s",
-		aggregate->name, (int)in->id.size, (const char *)in->id.data, (int)in->name.size,
-		(const char *)in->name.data, what);
+		aggregate->name, RT_BYTES_ARG(in->id), RT_BYTES_ARG(in->name), what);
 	ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL, "defect in aggregate %s: %s",
 		aggregate->name, what);
 }
@@ -137,8 +181,7 @@ bool ac_query_has_events(struct ac_call *call, uint64_t seq)
 	const struct pr_call *in = &call->in;
 	if (seq == 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%.*s/%.*s has no events",
-			(int)in->type.size, (const char *)in->type.data, (int)in->id.size,
-			(const char *)in->id.data);
+			RT_BYTES_ARG(in->type), RT_BYTES_ARG(in->id));
 	}
 	return seq > 0;
 }
@@ -152,8 +195,7 @@ bool ac_query(struct ac_host *host, const struct ac_type *type, const void *stat
 	ac_count(&host->count.queries, 1);
 	call->out.seq = seq;
 	if (index < 0) {
-		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "%s has no query \"%.*s\"",
-			aggregate->name, (int)in->name.size, (const char *)in->name.data);
+		ac_reply_unknown_name(call, aggregate->name);
 		return false;
 	}
 	if (!ac_query_has_events(call, seq)) {

@@ -15,6 +15,9 @@
  * BAD_REQUEST, if it is malformed; the caller must then send the response. */
 ProtobufCMessage *ac_payload_read(
 	struct ac_codec *codec, struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
+/* Like ac_payload_read, but returns a malloc'd message, which the caller frees with
+ * protobuf_c_message_free_unpacked. Any thread may call this. */
+void *ac_payload_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
 /* Validates the call's payload without returning a message, and sets call->content. Pass NULL for
  * `descriptor` if the type uses JSON. *out is the payload in the type's encoding. Returns false,
  * with the call failed, if the payload is malformed. */
@@ -24,6 +27,12 @@ bool ac_payload_check(struct ac_codec *codec, struct ac_call *call,
  * is given. `refusal` is the reason for a refusal, or NULL for success. */
 void ac_reply_put(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes reply, const char *refusal);
+/* Sets the call's response to OK with the message, as JSON if the call asks for JSON. */
+void ac_reply_message(struct ac_call *call, const ProtobufCMessage *message);
+/* Fails a command or query with NOT_FOUND, because `type` has none of that name. */
+void ac_reply_unknown_name(struct ac_call *call, const char *type);
+/* Fails a call that would write a record with UNAVAILABLE, because disk space is low. */
+void ac_reply_disk_full(struct ac_call *call, const struct ac_host *host);
 /* Logs a bug of the aggregate, and fails the call with INTERNAL. */
 void ac_reply_defect(
 	struct ac_call *call, const struct troupe_aggregate *aggregate, const char *what);

@@ -145,16 +145,10 @@ void ac_shard_answer(struct ac_shard *shard, struct ac_call *call)
 	}
 }
 
-void ac_hand_back(struct ac_host *host, struct ac_call *call, uint32_t code, const char *why)
+void ac_hand_back(struct ac_host *host, struct ac_call *call)
 {
-	if (host->moved != NULL) {
-		ac_call_rewind(call);
-		host->moved(host, call);
-		return;
-	}
-	call->out.events = 0;
-	ac_call_fail(call, code, "%s", why);
-	ac_answer(host, call);
+	ac_call_rewind(call);
+	host->moved(host, call);
 }
 
 static bool is_stream_call(const struct ac_call *call)
@@ -198,8 +192,7 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 		entity = ac_entity_get(shard, type, call);
 	}
 	if (entity == NULL) {
-		call->out.retry_after_ms = 100;
-		ac_call_fail(call, TROUPE__CODE__CODE_BUSY, "no memory for the entity");
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, 100, "no memory for the entity");
 		ac_answer(host, call);
 		return;
 	}
@@ -265,25 +258,11 @@ uint64_t ac_shard_append(
 	return shard->tail;
 }
 
-static void grow_pending(struct ac_shard *shard)
-{
-	uint32_t size = shard->pending == NULL ? 64 : (shard->pending_mask + 1) * 2;
-	struct ac_pending *ring = RT_MUST(malloc(size * sizeof(*ring)));
-	RT_ASSERT(shard->pending != NULL || shard->pending_count == 0);
-	for (uint32_t i = 0; i < shard->pending_count; i++) {
-		ring[i] = shard->pending[(shard->pending_head + i) & shard->pending_mask];
-	}
-	free(shard->pending);
-	shard->pending = ring;
-	shard->pending_head = 0;
-	shard->pending_mask = size - 1;
-}
-
 void ac_shard_hold(struct ac_shard *shard, enum ac_pending_kind kind, uint64_t offset,
 	struct ac_entity *entity, struct ac_call *call)
 {
 	if (shard->pending == NULL || shard->pending_count > shard->pending_mask) {
-		grow_pending(shard);
+		RT_ASSERT(RT_RING_GROW(shard->pending, shard->pending_head, shard->pending_mask));
 	}
 	if (entity != NULL) {
 		entity->pending++;
@@ -367,14 +346,8 @@ static void drop_pending(struct ac_shard *shard, struct ac_calls *dropped, uint6
 		if (item.entity != NULL) {
 			item.entity->pending--;
 		}
-		if (item.kind == AC_PENDING_RECORD && item.offset <= kept_upto) {
-			ac_calls_drop(unknown, item.call, TROUPE__CODE__CODE_UNKNOWN);
-		} else { /* The first command of a repeat may have been written. */
-			bool repeat = item.kind == AC_PENDING_REPEAT;
-			ac_calls_drop(dropped, item.call,
-				repeat ? TROUPE__CODE__CODE_UNKNOWN
-				       : TROUPE__CODE__CODE_UNAVAILABLE);
-		}
+		bool may_commit = item.kind == AC_PENDING_RECORD && item.offset <= kept_upto;
+		ac_calls_add(may_commit ? unknown : dropped, item.call);
 	}
 }
 
@@ -383,12 +356,12 @@ static void drop_entities(struct ac_shard *shard, struct ac_calls *dropped)
 	for (uint32_t i = 0; shard->table != NULL && i <= shard->table_mask; i++) {
 		struct ac_entity *entity;
 		while ((entity = LIST_FIRST(&shard->table[i])) != NULL) {
-			struct ac_call *call;
 			if (entity->proxy != NULL) {
 				ac_proxy_drop(entity->proxy, dropped);
 			}
+			struct ac_call *call;
 			while ((call = ac_calls_take(&entity->waiting)) != NULL) {
-				ac_calls_drop(dropped, call, TROUPE__CODE__CODE_UNAVAILABLE);
+				ac_calls_add(dropped, call);
 			}
 			ac_entity_leave(entity);
 		}
@@ -396,11 +369,11 @@ static void drop_entities(struct ac_shard *shard, struct ac_calls *dropped)
 	RT_ASSERT(shard->entity_count == 0);
 }
 
-static void hand_back_all(struct ac_shard *shard, struct ac_calls *dropped, const char *why)
+static void hand_back_all(struct ac_shard *shard, struct ac_calls *dropped)
 {
 	struct ac_call *call;
 	while ((call = ac_calls_take(dropped)) != NULL) {
-		ac_hand_back(shard->host, call, call->out.code, why);
+		ac_hand_back(shard->host, call);
 	}
 }
 
@@ -421,7 +394,7 @@ void ac_shard_drop(struct ac_shard *shard, const char *why, uint64_t kept_upto)
 		ac_call_fail(call, TROUPE__CODE__CODE_UNKNOWN, "%s", why);
 		ac_answer(host, call);
 	}
-	hand_back_all(shard, &dropped, why);
+	hand_back_all(shard, &dropped);
 }
 
 /* ---- while another node leads ---- */
@@ -462,5 +435,5 @@ void ac_shard_reset(struct ac_shard *shard)
 	shard->committed = 0;
 	shard->tail = 0;
 	shard->timers_offset = 0;
-	hand_back_all(shard, &dropped, "the shard's log was replaced here");
+	hand_back_all(shard, &dropped);
 }

@@ -82,8 +82,7 @@ struct ac_host {
 	void (*answered)(struct ac_host *host, struct ac_call *call);
 	/* Callback that takes over a call whose shard was dropped before anything was written for
 	 * it. The call has been rewound; the callback must respond to it or have it handled again,
-	 * on this node or another. It is never called from inside ac_shard_call. If it is NULL,
-	 * such a call fails with UNAVAILABLE. */
+	 * on this node or another. It is never called from inside ac_shard_call. */
 	void (*moved)(struct ac_host *host, struct ac_call *call);
 	/* Callback that confirms leadership before sending a response that depends only on the
 	 * state and has no record of its own. Returns true if the response may be sent now. Returns
@@ -269,17 +268,8 @@ void ac_shard_hold(struct ac_shard *shard, enum ac_pending_kind kind, uint64_t o
 void ac_answer(struct ac_host *host, struct ac_call *call);
 /* Sends a response that depends on committed state, once host->confirm allows it. */
 void ac_shard_answer(struct ac_shard *shard, struct ac_call *call);
-/* Passes a call whose shard was dropped to host->moved. Without that callback, fails the call with
- * `code` and `why`. */
-void ac_hand_back(struct ac_host *host, struct ac_call *call, uint32_t code, const char *why);
-
-/* Adds a call to the list of calls that leave a shard that is being dropped. `code` is the call's
- * response if host->moved is not set. */
-static inline void ac_calls_drop(struct ac_calls *dropped, struct ac_call *call, uint32_t code)
-{
-	call->out.code = code;
-	ac_calls_add(dropped, call);
-}
+/* Rewinds a call whose shard was dropped, and passes it to host->moved. */
+void ac_hand_back(struct ac_host *host, struct ac_call *call);
 
 /* Makes a read wait until its in.after is committed (offset_wait.c). Returns true if the call now
  * waits; it is then handled again later. Returns false if it need not wait. */

@@ -51,9 +51,7 @@ void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t 
 	if (copy == NULL) {
 		return;
 	}
-	if (state.size > 0) {
-		memcpy(copy, state.data, state.size);
-	}
+	rt_bytes_put(copy, state);
 	rt_bytes_free(entity->snapshots.taken.state);
 	entity->snapshots.taken = (struct ps_snapshot){.seq = entity->seq,
 		.offset = entity->last_offset,

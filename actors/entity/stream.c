@@ -49,12 +49,10 @@ static void stream_start(struct ac_waiter *waiter);
 
 static void clear_state(struct ac_waiter *waiter)
 {
-	const struct troupe_aggregate *aggregate = ac_type_aggregate(waiter->type);
-	if (waiter->state != NULL && aggregate->done != NULL) {
-		uint8_t pid[PS_PID_MAX];
-		ac_blame_entity("done", aggregate, ac_call_pid(waiter->call, pid));
-		aggregate->done(waiter->state);
-		rt_crash_leave();
+	uint8_t pid[PS_PID_MAX];
+	if (waiter->state != NULL) {
+		ac_state_done(ac_type_aggregate(waiter->type), ac_call_pid(waiter->call, pid),
+			waiter->state);
 	}
 	free(waiter->state);
 	waiter->state = NULL;
@@ -69,14 +67,10 @@ static void make_state(struct ac_waiter *waiter)
 	clear_state(waiter);
 	waiter->seq = 0;
 	waiter->state = RT_MUST(calloc(1, aggregate->state_size));
-	if (aggregate->init != NULL) {
-		char id[PR_ID_MAX + 1] = {0};
-		memcpy(id, waiter->call->in.id.data, waiter->call->in.id.size);
-		uint8_t pid[PS_PID_MAX];
-		ac_blame_entity("init", aggregate, ac_call_pid(waiter->call, pid));
-		aggregate->init(waiter->state, id);
-		rt_crash_leave();
-	}
+	char id[PR_ID_MAX + 1] = {0};
+	uint8_t pid[PS_PID_MAX];
+	rt_bytes_put(id, waiter->call->in.id);
+	ac_state_init(aggregate, ac_call_pid(waiter->call, pid), id, waiter->state);
 }
 
 /* Ends the request. The call is the caller's. */
@@ -128,8 +122,7 @@ static bool is_overtaken(struct ac_waiter *waiter)
 	if (waiter->stale ? same : shard->leading && shard->term == waiter->term) {
 		return false;
 	}
-	ac_hand_back(shard->host, stream_end(waiter), TROUPE__CODE__CODE_UNAVAILABLE,
-		"the shard is no longer served here");
+	ac_hand_back(shard->host, stream_end(waiter));
 	return true;
 }
 
@@ -194,7 +187,7 @@ void ac_stream_drop(struct ac_shard *shard, struct ac_calls *dropped)
 		waiter = next) {
 		next = LIST_NEXT(waiter, place);
 		if (waiter->waiting || waiter->proxy != NULL) {
-			ac_calls_drop(dropped, stream_end(waiter), TROUPE__CODE__CODE_UNAVAILABLE);
+			ac_calls_add(dropped, stream_end(waiter));
 		}
 	}
 }
@@ -214,11 +207,11 @@ void ac_stream_cut(struct ac_shard *shard, const char *why)
 void ac_stream_show_state(struct ac_call *call, uint64_t seq, struct rt_bytes json)
 {
 	struct pr_buffer text = {.limit = SIZE_MAX};
-	pr_buffer_str(&text, "{\"type\":");
-	pr_buffer_json_string(&text, call->in.type);
-	pr_buffer_str(&text, ",\"id\":");
-	pr_buffer_json_string(&text, call->in.id);
-	pr_buffer_printf(&text, ",\"seq\":%" PRIu64 ",\"state\":", seq);
+	pr_buffer_str(&text, "{");
+	pr_json_bytes(&text, "type", call->in.type);
+	pr_json_bytes(&text, "id", call->in.id);
+	pr_json_uint(&text, "seq", seq);
+	pr_json_key(&text, "state");
 	pr_buffer_add(&text, (const char *)json.data, json.size);
 	pr_buffer_str(&text, "}");
 	call->out.code = TROUPE__CODE__CODE_OK;

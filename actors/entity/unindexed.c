@@ -3,33 +3,21 @@
 
 #include <stdlib.h>
 
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
-#define ROWS_MIN 64u
+#define ROWS_MIN 64u /* an empty ring is freed if it is larger than this */
 
 static const struct ac_unindexed_row *row_at(const struct ac_unindexed *list, uint32_t i)
 {
 	return &list->rows[(list->head + i) & list->mask];
 }
 
-static void unindexed_grow(struct ac_unindexed *list)
-{
-	uint32_t size = list->rows == NULL ? ROWS_MIN : (list->mask + 1) * 2;
-	struct ac_unindexed_row *rows = RT_MUST(malloc(size * sizeof(*rows)));
-	for (uint32_t i = 0; i < list->count; i++) {
-		rows[i] = *row_at(list, i);
-	}
-	free(list->rows);
-	list->rows = rows;
-	list->mask = size - 1;
-	list->head = 0;
-}
-
 void ac_unindexed_add(struct ac_unindexed *list, uint64_t offset, uint64_t hash)
 {
 	RT_ASSERT(list->count == 0 || row_at(list, list->count - 1)->offset < offset);
 	if (list->rows == NULL || list->count > list->mask) {
-		unindexed_grow(list);
+		RT_ASSERT(RT_RING_GROW(list->rows, list->head, list->mask));
 	}
 	list->rows[(list->head + list->count++) & list->mask] =
 		(struct ac_unindexed_row){offset, hash};

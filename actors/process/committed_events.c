@@ -23,16 +23,6 @@ static bool is_of_type(const struct troupe_process *process, struct rt_bytes pid
 	return false;
 }
 
-static bool committed_has_tag(const struct troupe_process *process, struct rt_bytes tags)
-{
-	struct rt_bytes tag;
-	bool found = process->tag == NULL;
-	while (!found && ps_record_next_tag(&tags, &tag)) {
-		found = rt_bytes_equal(tag, rt_bytes_str(process->tag));
-	}
-	return found;
-}
-
 static const char *committed_ended(struct ac_committed *committed, struct rt_bytes text)
 {
 	return RT_MUST(rt_arena_copy(&committed->texts, text.data, text.size));
@@ -93,11 +83,12 @@ void ac_committed_begin(struct ac_committed *committed, uint32_t shard, uint64_t
 
 bool ac_committed_next(struct ac_committed *committed)
 {
+	const char *tag = committed->process->tag;
 	struct ps_event stored;
 	while (ps_record_next_event(&committed->rest, &stored)) {
 		committed->event.seq++;
 		committed->event.index++;
-		if (committed_has_tag(committed->process, stored.tags)) {
+		if (tag == NULL || ps_event_has_tag(&stored, rt_bytes_str(tag))) {
 			committed_show(committed, &stored);
 			return true;
 		}

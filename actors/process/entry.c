@@ -11,6 +11,7 @@
 #include "proto/field.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/text.h"
 
 #define FIELDS_MAX 64u
 #define PATH_CHARS 64u
@@ -247,10 +248,8 @@ bool ac_entry_is_related(const Troupe__Journal__Entry *a, const Troupe__Journal_
 /* Appends at most `most` bytes, without a part of a character or a control character. */
 static void entry_append(char out[AC_ENTRY_TEXT], ProtobufCBinaryData text, size_t most)
 {
-	size_t size = text.len < most ? text.len : most, at = strlen(out);
-	while (size > 0 && size < text.len && (text.data[size] & 0xc0) == 0x80) {
-		size--;
-	}
+	size_t size = rt_text_truncate(rt_bytes_of(text.data, text.len), most).size;
+	size_t at = strlen(out);
 	for (size_t i = 0; i < size && at + 1 < AC_ENTRY_TEXT; i++) {
 		out[at++] = (char)(text.data[i] < ' ' ? '?' : text.data[i]);
 	}

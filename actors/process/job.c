@@ -37,7 +37,7 @@ void ac_jobs_init(struct ac_jobs *jobs, const struct troupe_process *process,
 void ac_jobs_done(struct ac_jobs *jobs)
 {
 	ac_codec_done(&jobs->codec);
-	free(jobs->fork_points);
+	troupe__process__progress__free_unpacked(jobs->progress, NULL);
 }
 
 /* ---- a copy of an event ---- */
@@ -46,24 +46,17 @@ static size_t text_size(const char *text)
 	return strlen(text) + 1;
 }
 
-static void *job_put(uint8_t **at, const void *from, size_t size)
+/* Copies the bytes to *at, advances *at, and returns the copy. */
+static struct rt_bytes job_put_bytes(uint8_t **at, struct rt_bytes bytes)
 {
-	uint8_t *to = *at;
-	if (size > 0) {
-		memcpy(to, from, size);
-	}
-	*at += size;
-	return to;
+	struct rt_bytes copy = rt_bytes_of(*at, bytes.size);
+	*at = rt_bytes_put(*at, bytes);
+	return copy;
 }
 
 static const char *put_text(uint8_t **at, const char *text)
 {
-	return job_put(at, text, text_size(text));
-}
-
-static struct rt_bytes job_put_bytes(uint8_t **at, struct rt_bytes bytes)
-{
-	return rt_bytes_of(job_put(at, bytes.data, bytes.size), bytes.size);
+	return (const char *)job_put_bytes(at, rt_bytes_of(text, text_size(text))).data;
 }
 
 struct ac_job *ac_job_new(const struct ac_projection_event *event)
@@ -115,16 +108,6 @@ void ac_job_free(struct ac_job *job)
 }
 
 /* ---- commands ---- */
-static uint32_t history_of(const struct ac_jobs *jobs, const struct ac_projection_event *event)
-{
-	uint32_t count = 0;
-	for (uint32_t i = 0; i < jobs->fork_count; i++) {
-		size_t at = (size_t)i * jobs->shard_count + event->shard;
-		count += event->shard < jobs->shard_count && event->offset > jobs->fork_points[at];
-	}
-	return count;
-}
-
 void ac_job_command_id(const struct ac_process_step *event, uint32_t number, uint32_t history,
 	uint8_t out[AC_JOB_COMMAND_ID_BYTES])
 {
@@ -154,7 +137,8 @@ static void job_make_id(const struct ac_jobs *jobs, const struct ac_job *job, ui
 		.shard = job->event.shard,
 		.index = job->event.index,
 		.key = jobs->key};
-	ac_job_command_id(&event, job->count, history_of(jobs, &job->event), out);
+	ac_job_command_id(&event, job->count,
+		ac_progress_forks_before(jobs->progress, event.shard, event.offset), out);
 }
 
 bool ac_job_command_parse_id(
@@ -170,7 +154,7 @@ bool ac_job_command_parse_id(
 		.index = ps_get_u16(id + 12),
 		.key = ps_get_u32(id)};
 	snprintf(cause, sizeof(cause), "%" PRIu32 ":%" PRIu64, out->shard, out->offset);
-	return rt_bytes_equal(depends_on, rt_bytes_str(cause));
+	return rt_bytes_is(depends_on, cause);
 }
 
 static const char *job_check(const struct troupe_orders *orders, const char *type, const char *id,
@@ -242,8 +226,8 @@ void troupe_order_effect(struct troupe_orders *orders, uint32_t tag, const char 
 		return;
 	}
 	struct rt_bytes packed = ac_effect_pack(effect, NULL);
-	memcpy(job_add_command(orders, tag, type, id, AC_EFFECT_COMMAND, packed.size), packed.data,
-		packed.size);
+	rt_bytes_put(
+		job_add_command(orders, tag, type, id, AC_EFFECT_COMMAND, packed.size), packed);
 	rt_bytes_free(packed);
 }
 
@@ -349,8 +333,7 @@ static rt_err tell_one(struct ac_jobs *jobs, struct ac_job *job, const struct ac
 		return RT_OK;
 	}
 	RT_TRY(view_of(jobs, &job->event, job->told + 1, &view, info));
-	snprintf(why, sizeof(why), "%.*s", (int)call->out.error.size,
-		call->out.error.size > 0 ? (const char *)call->out.error.data : "");
+	snprintf(why, sizeof(why), "%.*s", RT_BYTES_ARG(call->out.error));
 	const struct troupe_outcome outcome = {.tag = cmd->tag,
 		.refused = call->out.code != TROUPE__CODE__CODE_OK,
 		.error = why,

@@ -19,6 +19,7 @@
 #include <troupe/process.h>
 
 #include "actors/contract/call.h"
+#include "actors/contract/progress.h"
 #include "actors/process/processes.h"
 #include "actors/projection/event.h"
 
@@ -77,10 +78,9 @@ struct ac_jobs {
 	/* Optional callback, called before each run of react or outcome. It returns NULL to allow
 	 * the run, or an error text to fail it. */
 	const char *(*forbid)(const struct ac_process_step *step);
-	/* The fork points (Parted in progress.proto): for each of the fork_count forks, and each
-	 * shard, the offset after which the log continued with different records. */
-	uint64_t *fork_points;
-	uint32_t fork_count, shard_count;
+	/* The last loaded checkpoint, for its fork points and skips; NULL until the owner has loaded
+	 * one. ac_jobs_done frees it. */
+	Troupe__Process__Progress *progress;
 };
 
 void ac_jobs_init(struct ac_jobs *jobs, const struct troupe_process *process,

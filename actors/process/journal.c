@@ -19,6 +19,7 @@
 #define ENTITIES    1024u /* entries are stored under these, so it never changes */
 #define PLACE_BYTES 12u   /* of a command id: key, shard and offset */
 #define CALL_MS     5000u
+#define OLD_LEADER  "an older node leads its shard; finish the upgrade of the nodes"
 
 struct journal_call {
 	struct ac_call call; /* first */
@@ -97,11 +98,8 @@ static void journal_take_answer(struct rt_thread *thread, struct rt_post *post)
 		bool is_old = answer->code == TROUPE__CODE__CODE_NOT_FOUND;
 		slot->state = AC_SLOT_UNKNOWN;
 		journal->failure = is_old ? answer->code : TROUPE__CODE__CODE_UNAVAILABLE;
-		snprintf(journal->why, sizeof(journal->why), "%s%.*s",
-			is_old ? "an older node leads its shard; finish the upgrade of the nodes"
-			       : "",
-			is_old ? 0 : (int)answer->error.size,
-			answer->error.size > 0 ? (const char *)answer->error.data : "");
+		struct rt_bytes why = is_old ? rt_bytes_str(OLD_LEADER) : answer->error;
+		snprintf(journal->why, sizeof(journal->why), "%.*s", RT_BYTES_ARG(why));
 	}
 	ac_call_clear(&own->call);
 	free(own);
@@ -197,6 +195,12 @@ bool ac_journal_flush(struct ac_journal *journal)
 		journal->port->submit(journal->port->arg, calls.first);
 	}
 	return calls.count > 0;
+}
+
+void ac_journal_fail_call(const struct ac_journal *journal, struct ac_call *call)
+{
+	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the journal of event %s: %s",
+		journal->cause, journal->why);
 }
 
 int ac_journal_find(const struct ac_journal *journal, enum ac_slot_kind kind,

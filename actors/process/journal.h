@@ -89,6 +89,8 @@ void ac_journal_write(struct ac_journal *journal, enum ac_slot_kind kind, uint32
  * queued. */
 bool ac_journal_flush(struct ac_journal *journal);
 
+/* Fails the call with UNAVAILABLE and the reason for the journal's `failure`. */
+void ac_journal_fail_call(const struct ac_journal *journal, struct ac_call *call);
 /* Returns the first unclaimed slot whose entry matches `entry` at least as well as `likeness`, or
  * -1. */
 int ac_journal_find(const struct ac_journal *journal, enum ac_slot_kind kind,

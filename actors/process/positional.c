@@ -21,6 +21,7 @@
 #define NOTES_MAX   16u
 #define NOTE_MS     5000u /* senders try again about once a second */
 #define NOTE_TEXT   512u
+#define RETRY_MS    500u
 
 struct command {
 	struct ac_call *call;
@@ -114,8 +115,7 @@ static void positional_note(struct ac_positional *positional, const struct ac_ca
 	if (note != NULL) {
 		memcpy(note->event, call->in.command_id.data, EVENT_BYTES);
 		note->until_ms = now_ms + NOTE_MS;
-		snprintf(note->text, sizeof(note->text), "%.*s", (int)call->out.error.size,
-			(const char *)call->out.error.data);
+		snprintf(note->text, sizeof(note->text), "%.*s", RT_BYTES_ARG(call->out.error));
 	}
 	uv_mutex_unlock(&positional->mutex);
 }
@@ -141,8 +141,7 @@ bool ac_positional_is_process_command(const struct pr_call *in)
 {
 	struct ac_process_step event;
 	return in->settled && in->content == AC_CONTENT_GIVEN &&
-	       in->kind == TROUPE__KIND__KIND_COMMAND &&
-	       !rt_bytes_equal(in->type, rt_bytes_str(AC_JOURNAL_TYPE)) &&
+	       in->kind == TROUPE__KIND__KIND_COMMAND && !rt_bytes_is(in->type, AC_JOURNAL_TYPE) &&
 	       ac_job_command_parse_id(in->command_id, in->depends_on, &event);
 }
 
@@ -158,12 +157,9 @@ void ac_positional_review(struct ac_positional *positional, struct ac_call *call
 		&(struct pr_call){.type = call->in.type, .id = call->in.id, .name = call->in.name});
 	ac_entry_describe(entry, NULL, command);
 	ac_entry_free(entry);
-	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
 		"%s, for the event at %.*s, is malformed: %.*s", command,
-		(int)call->in.depends_on.size, (const char *)call->in.depends_on.data,
-		(int)call->out.error.size,
-		call->out.error.size > 0 ? (const char *)call->out.error.data : "");
-	call->out.retry_after_ms = 500;
+		RT_BYTES_ARG(call->in.depends_on), RT_BYTES_ARG(call->out.error));
 	positional_note(positional, call);
 }
 
@@ -253,13 +249,12 @@ static void check_hold_back(struct check *check, const struct command *command, 
 	} else {
 		snprintf(before, sizeof(before), "the same as its command %d", shifted + 1);
 	}
-	ac_call_fail(command->call, TROUPE__CODE__CODE_UNAVAILABLE,
+	ac_call_fail_retry(command->call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
 		"this run differs from an earlier one: its command %u is %s, where that had %s. "
 		"Deploy "
 		"the earlier code, or send what is new as well: troupe process continue %s %s",
 		command->number + 1, now, before, sender != NULL ? sender->process->name : "NAME",
 		check->journal.cause);
-	command->call->out.retry_after_ms = 500;
 	positional_note(check->positional, command->call);
 }
 
@@ -271,9 +266,7 @@ static void check_decide(struct check *check, const struct command *command)
 	}
 	if (check->journal.failure != 0) {
 		if (check->journal.failure != TROUPE__CODE__CODE_NOT_FOUND) {
-			ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-				"the journal of event %s: %s", check->journal.cause,
-				check->journal.why);
+			ac_journal_fail_call(&check->journal, call);
 		}
 		return;
 	}

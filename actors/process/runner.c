@@ -5,11 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/contract/progress.h"
 #include "actors/process/runner_core.h"
 #include "proto/position.h"
 #include "proto/troupe.pb-c.h"
-#include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
@@ -48,59 +46,6 @@ static void wake_at(struct ac_process_runner *runner, uint64_t at_ms)
 	}
 }
 
-/* ---- calls ---- */
-static void process_call_done(struct rt_thread *thread, struct rt_post *post)
-{
-	struct ac_internal_call *internal =
-		(struct ac_internal_call *)RT_CONTAINER(post, struct ac_call, post);
-	(void)thread;
-	if (!internal->runner->stopped) {
-		internal->done(internal->runner, internal);
-	}
-	ac_call_clear(&internal->call);
-	free(internal->payload);
-	free(internal);
-}
-
-void ac_process_post_back(struct ac_process_runner *runner, struct ac_call *call,
-	void (*run)(struct rt_thread *, struct rt_post *))
-{
-	call->post = (struct rt_post){.run = run};
-	rt_thread_post(runner->options.thread, &call->post);
-}
-
-static void process_call_answered(struct ac_call *call)
-{
-	ac_process_post_back(((struct ac_internal_call *)call)->runner, call, process_call_done);
-}
-
-/* Sends internal->call. `message` is its payload, or NULL for none. */
-static void process_call_send(struct ac_process_runner *runner, struct ac_internal_call *internal,
-	const ProtobufCMessage *message)
-{
-	if (message != NULL) {
-		internal->payload =
-			RT_MUST(malloc(protobuf_c_message_get_packed_size(message) + 1));
-		size_t size = protobuf_c_message_pack(message, internal->payload);
-		internal->call.in.payload = rt_bytes_of(internal->payload, size);
-	}
-	internal->runner = runner;
-	internal->call.done = process_call_answered;
-	runner->options.submit(runner->options.arg, &internal->call);
-}
-
-/* Sends a command or query to the entity that keeps this process manager's progress. */
-static void ask_progress(struct ac_process_runner *runner, struct ac_internal_call *internal,
-	uint32_t kind, const char *name, const ProtobufCMessage *message)
-{
-	internal->call.in = (struct pr_call){.kind = kind,
-		.type = rt_bytes_str(AC_PROGRESS_TYPE),
-		.id = rt_bytes_str(runner->jobs.process->name),
-		.name = rt_bytes_str(name)};
-	internal->call.deadline_ms = ac_process_now_ms(runner) + ASK_MS;
-	process_call_send(runner, internal, message);
-}
-
 /* ---- the checkpoint ---- */
 void ac_process_moved(struct ac_process_runner *runner)
 {
@@ -117,19 +62,16 @@ static uint64_t process_reached(const struct ac_shard_cursor *cursor)
 	return first != NULL ? first->event.offset - 1 : cursor->read;
 }
 
-static void process_progress_saved(
-	struct ac_process_runner *runner, struct ac_internal_call *internal)
+static void process_progress_saved(void *owner, const struct ac_call *call)
 {
-	const struct ac_progress_save *saving = (const struct ac_progress_save *)internal;
-	bool saved = internal->call.out.code == TROUPE__CODE__CODE_OK;
-	runner->saving = false;
+	struct ac_process_runner *runner = owner;
+	bool saved = call->out.code == TROUPE__CODE__CODE_OK;
 	if (!saved) {
-		ac_process_moved(runner); /* Again, later. */
+		ac_process_moved(runner); /* The save is retried later. */
 	}
-	for (size_t i = 0; saved && i < saving->reach.n_shards; i++) {
-		struct ac_shard_cursor *cursor = &runner->cursors[saving->reach.shards[i]];
-		cursor->saved =
-			saving->offsets[i] > cursor->saved ? saving->offsets[i] : cursor->saved;
+	for (uint32_t i = 0; saved && i < runner->options.shard_count; i++) {
+		struct ac_shard_cursor *cursor = &runner->cursors[i];
+		cursor->saved = cursor->saving > cursor->saved ? cursor->saving : cursor->saved;
 	}
 	ac_process_wake(runner);
 }
@@ -137,27 +79,25 @@ static void process_progress_saved(
 static void process_save_progress(struct ac_process_runner *runner)
 {
 	uint32_t shards = runner->options.shard_count;
-	struct ac_progress_save *saving = RT_MUST(
-		calloc(1, sizeof(*saving) + shards * (sizeof(uint64_t) + sizeof(uint32_t))));
-	Troupe__Process__Reach *reach = &saving->reach;
-	troupe__process__reach__init(reach);
-	reach->offsets = saving->offsets;
-	reach->shards = (uint32_t *)(void *)(saving->offsets + shards);
+	Troupe__Process__Reach reach = TROUPE__PROCESS__REACH__INIT;
+	reach.shards = RT_MUST(calloc(shards, sizeof(*reach.shards)));
+	reach.offsets = RT_MUST(calloc(shards, sizeof(*reach.offsets)));
 	for (uint32_t i = 0; i < shards; i++) {
-		const struct ac_shard_cursor *cursor = &runner->cursors[i];
+		struct ac_shard_cursor *cursor = &runner->cursors[i];
+		cursor->saving = 0;
 		if (cursor->state >= AC_CURSOR_RUNNING && process_reached(cursor) > cursor->saved) {
-			reach->shards[reach->n_shards++] = i;
-			reach->offsets[reach->n_offsets++] = process_reached(cursor);
+			cursor->saving = process_reached(cursor);
+			reach.shards[reach.n_shards++] = i;
+			reach.offsets[reach.n_offsets++] = cursor->saving;
 		}
 	}
 	runner->moved = false;
-	if (reach->n_shards == 0) {
-		free(saving);
-		return;
+	if (reach.n_shards > 0) {
+		ac_request_progress(&runner->port, &runner->saving, runner->jobs.process->name,
+			&reach.base, process_progress_saved, runner);
 	}
-	saving->internal.done = process_progress_saved;
-	runner->saving = true;
-	ask_progress(runner, &saving->internal, TROUPE__KIND__KIND_COMMAND, "Reach", &reach->base);
+	free(reach.offsets);
+	free(reach.shards);
 }
 
 /* ---- the feed ---- */
@@ -199,10 +139,9 @@ static bool begins_record(const struct ac_projection_page *page, size_t index)
 
 /* False: the page cannot be read. */
 static bool process_take_page(struct ac_process_runner *runner, struct ac_projection_page *page,
-	struct ac_poll *poll, bool *out_moved)
+	struct ac_poll *poll, struct rt_bytes payload, bool *out_moved)
 {
 	uint32_t shards = runner->options.shard_count;
-	struct rt_bytes payload = poll->internal.call.out.payload;
 	uint8_t *bytes = RT_MUST(malloc(payload.size + 1));
 	RT_ASSERT(shards > 0);
 	memcpy(bytes, payload.data, payload.size);
@@ -238,11 +177,16 @@ static bool process_take_page(struct ac_process_runner *runner, struct ac_projec
 	return true;
 }
 
-static void process_polled(struct ac_process_runner *runner, struct ac_internal_call *internal)
+static void process_polled(void *owner, const struct ac_call *call)
 {
-	struct ac_poll *poll = (struct ac_poll *)internal;
+	struct ac_poll *poll = owner;
+	struct ac_process_runner *runner = poll->runner;
 	struct ac_projection_page page = {0};
 	bool moved = false;
+	if (runner->stopped) {
+		free(poll);
+		return;
+	}
 	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
 		struct ac_shard_cursor *cursor = &runner->cursors[i];
 		bool asked = cursor->poll == poll;
@@ -251,9 +195,9 @@ static void process_polled(struct ac_process_runner *runner, struct ac_internal_
 			poll->from[i] = UINT64_MAX;
 		}
 	}
-	if (internal->call.out.code != TROUPE__CODE__CODE_OK) {
+	if (call->out.code != TROUPE__CODE__CODE_OK) {
 		runner->poll_ms = ac_process_now_ms(runner) + ASK_AGAIN_MS;
-	} else if (!process_take_page(runner, &page, poll, &moved)) {
+	} else if (!process_take_page(runner, &page, poll, call->out.payload, &moved)) {
 		rt_log(RT_LOG_ERROR, "process", "%s: a page of the feed cannot be read",
 			runner->jobs.process->name);
 		runner->poll_ms = ac_process_now_ms(runner) + AGAIN_MAX_MS;
@@ -263,6 +207,7 @@ static void process_polled(struct ac_process_runner *runner, struct ac_internal_
 		runner->poll_ms = ac_process_now_ms(runner) + AGAIN_MS;
 	}
 	ac_projection_page_done(&page);
+	free(poll);
 	ac_process_wake(runner);
 }
 
@@ -286,31 +231,25 @@ static void poll_feed(struct ac_process_runner *runner)
 	const struct troupe_process *process = runner->jobs.process;
 	uint32_t shards = runner->options.shard_count;
 	struct ac_poll *poll = RT_MUST(calloc(1, sizeof(*poll) + shards * sizeof(uint64_t)));
-	uint32_t *wanted = RT_MUST(calloc(shards, sizeof(*wanted)));
-	char *position = RT_MUST(malloc(PR_POSITION_MAX(shards)));
-	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
+	bool *wanted = RT_MUST(calloc(shards, sizeof(*wanted)));
+	poll->runner = runner;
 	for (uint32_t i = 0; i < shards; i++) {
-		if (wants_more(runner, &runner->cursors[i])) {
+		wanted[i] = wants_more(runner, &runner->cursors[i]);
+		if (wanted[i]) {
 			runner->cursors[i].poll = poll;
 			poll->from[i] = runner->cursors[i].read;
-			wanted[request.n_shards++] = i;
 		}
 	}
-	pr_position_print(poll->from, shards, position);
-	request.position = position;
-	request.shards = wanted;
-	request.max_bytes = PAGE_BYTES;
-	if (process->types[1] == NULL) {
-		request.type = (char *)(uintptr_t)process->types[0];
-	}
-	if (process->tag != NULL) {
-		request.tag = (char *)(uintptr_t)process->tag;
-	}
-	poll->internal.done = process_polled;
-	poll->internal.call.in.kind = TROUPE__KIND__KIND_FEED;
-	process_call_send(runner, &poll->internal, &request.base);
+	const struct ac_projection_feed_request ask = {.position = poll->from,
+		.shard_count = shards,
+		.shards = wanted,
+		.type = process->types[1] == NULL ? process->types[0] : NULL,
+		.tag = process->tag,
+		.max_bytes = PAGE_BYTES};
+	struct ac_request_port port = runner->port;
+	port.timeout_ms = 0;
+	ac_request_feed(&port, &poll->request, &ask, process_polled, poll);
 	free(wanted);
-	free(position);
 }
 
 /* ---- what is committed now ---- */
@@ -345,64 +284,29 @@ void ac_process_runner_committed(struct ac_process_runner *runner, uint32_t shar
 }
 
 /* ---- where to begin ---- */
-static void process_load_fork_points(
-	struct ac_process_runner *runner, const Troupe__Process__Progress *progress)
+/* A process manager that has no checkpoint yet gets an empty one, and begins with the first event. */
+static void process_progress_loaded(void *owner, const struct ac_call *call)
 {
-	struct ac_jobs *jobs = &runner->jobs;
-	uint32_t shards = runner->options.shard_count;
-	if (jobs->fork_count == progress->n_parted) {
-		return;
-	}
-	free(jobs->fork_points);
-	jobs->fork_points =
-		RT_MUST(calloc(progress->n_parted * shards + 1, sizeof(*jobs->fork_points)));
-	jobs->shard_count = shards;
-	jobs->fork_count = (uint32_t)progress->n_parted;
-	for (size_t i = 0; i < progress->n_parted; i++) {
-		const Troupe__Process__Parted *parted = progress->parted[i];
-		for (size_t k = 0; k < shards && k < parted->n_offsets; k++) {
-			jobs->fork_points[i * shards + k] = parted->offsets[k];
-		}
-	}
-}
-
-static void process_progress_loaded(
-	struct ac_process_runner *runner, struct ac_internal_call *internal)
-{
-	const struct ac_call *call = &internal->call;
-	Troupe__Process__Progress *progress = NULL;
-	struct rt_bytes payload = call->out.payload;
-	runner->asking = runner->stalled = false;
-	if (call->out.code == TROUPE__CODE__CODE_OK) {
-		progress =
-			pr_validate_unpack(&troupe__process__progress__descriptor, NULL, payload);
-	}
+	struct ac_process_runner *runner = owner;
+	Troupe__Process__Progress *progress =
+		ac_request_state(call, &troupe__process__progress__descriptor);
+	runner->stalled = false;
 	if (progress != NULL) {
-		process_load_fork_points(runner, progress);
-		ac_process_learn_skips(runner, progress);
+		troupe__process__progress__free_unpacked(runner->jobs.progress, NULL);
+		runner->jobs.progress = progress;
+		ac_process_restart_skipped(runner);
 	}
-	/* NOT_FOUND: it has kept no progress yet, and begins with the first event. */
-	bool known = progress != NULL || call->out.code == TROUPE__CODE__CODE_NOT_FOUND;
-	for (uint32_t i = 0; known && i < runner->options.shard_count; i++) {
+	for (uint32_t i = 0; progress != NULL && i < runner->options.shard_count; i++) {
 		struct ac_shard_cursor *cursor = &runner->cursors[i];
 		if (cursor->state == AC_CURSOR_LOADING) {
 			cursor->state = AC_CURSOR_RUNNING;
-			cursor->read = cursor->saved = progress != NULL && i < progress->n_offsets
-							       ? progress->offsets[i]
-							       : 0;
+			cursor->read = cursor->saved =
+				i < progress->n_offsets ? progress->offsets[i] : 0;
 		}
 	}
-	runner->ask_ms = known ? 0 : ac_process_now_ms(runner) + ASK_AGAIN_MS;
+	runner->ask_ms = progress != NULL ? 0 : ac_process_now_ms(runner) + ASK_AGAIN_MS;
 	runner->reload_ms = ac_process_now_ms(runner) + RELOAD_MS;
 	ac_process_wake(runner);
-}
-
-static void process_load_progress(struct ac_process_runner *runner)
-{
-	struct ac_internal_call *internal = RT_MUST(calloc(1, sizeof(*internal)));
-	internal->done = process_progress_loaded;
-	runner->asking = true;
-	ask_progress(runner, internal, TROUPE__KIND__KIND_QUERY, "Offsets", NULL);
 }
 
 /* ---- turns ---- */
@@ -428,9 +332,10 @@ static void process_work(struct rt_thread *thread, struct rt_post *post)
 	}
 	ask = ask || ((runner->halted > 0 || runner->stalled) && runner->reload_ms <= now);
 	ac_process_send_out(runner);
-	if (ask && !runner->asking && runner->ask_ms <= now) {
-		process_load_progress(runner);
-	} else if (ask && !runner->asking) {
+	if (ask && runner->loading == NULL && runner->ask_ms <= now) {
+		ac_request_progress(&runner->port, &runner->loading, runner->jobs.process->name,
+			NULL, process_progress_loaded, runner);
+	} else if (ask && runner->loading == NULL) {
 		wake_at(runner, runner->ask_ms);
 	}
 	if (poll && runner->poll_ms <= now) {
@@ -438,9 +343,9 @@ static void process_work(struct rt_thread *thread, struct rt_post *post)
 	} else if (poll) {
 		wake_at(runner, runner->poll_ms);
 	}
-	if (runner->moved && !runner->saving && runner->save_ms <= now) {
+	if (runner->moved && runner->saving == NULL && runner->save_ms <= now) {
 		process_save_progress(runner);
-	} else if (runner->moved && !runner->saving) {
+	} else if (runner->moved && runner->saving == NULL) {
 		wake_at(runner, runner->save_ms);
 	}
 	wake_at(runner, runner->retry_ms);
@@ -461,6 +366,8 @@ struct ac_process_runner *ac_process_runner_new(
 	struct ac_process_runner *runner = RT_MUST(calloc(1, sizeof(*runner)));
 	runner->post.run = process_work;
 	runner->options = *options;
+	runner->port =
+		(struct ac_request_port){options->thread, options->submit, options->arg, ASK_MS};
 	runner->beat_ms = runner->retry_ms = UINT64_MAX;
 	rt_timer_init(&runner->beat, process_beat);
 	ac_committed_init(&runner->committed, process);
@@ -476,10 +383,8 @@ struct ac_process_runner *ac_process_runner_new(
 void ac_process_runner_free(struct ac_process_runner *runner)
 {
 	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
-		ac_process_clear_halt(runner, &runner->cursors[i]);
-		ac_process_drop_all(runner, &runner->cursors[i]);
+		ac_process_runner_leave(runner, i);
 	}
-	troupe__process__progress__free_unpacked(runner->progress, NULL);
 	for (struct ac_job_command *cmd = runner->retries, *next; cmd != NULL; cmd = next) {
 		next = cmd->next_retry;
 		ac_process_release_job(cmd->job);
@@ -507,13 +412,18 @@ void ac_process_runner_lead(struct ac_process_runner *runner, uint32_t shard, ui
 
 void ac_process_runner_leave(struct ac_process_runner *runner, uint32_t shard)
 {
-	ac_process_clear_halt(runner, &runner->cursors[shard]);
-	runner->cursors[shard].state = AC_CURSOR_NOT_LEADING;
-	ac_process_drop_all(runner, &runner->cursors[shard]);
+	struct ac_shard_cursor *cursor = &runner->cursors[shard];
+	runner->halted -= cursor->state == AC_CURSOR_HALTED;
+	free(cursor->why);
+	cursor->why = NULL;
+	cursor->state = AC_CURSOR_NOT_LEADING;
+	ac_process_drop_all(runner, cursor);
 }
 
 void ac_process_runner_stop(struct ac_process_runner *runner)
 {
 	runner->stopped = true;
+	ac_request_cancel(&runner->loading);
+	ac_request_cancel(&runner->saving);
 	rt_timer_stop(runner->options.thread, &runner->beat);
 }

@@ -2,6 +2,7 @@
  * retries commands with backoff. */
 #include "actors/process/runner_core.h"
 #include "proto/troupe.pb-c.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
@@ -16,34 +17,27 @@ void ac_process_add_job(struct ac_process_runner *runner, struct ac_job *job)
 	ac_job_queue_add(&runner->job_queue, job);
 }
 
-/* Starts the job. If it sends no command it is finished, and the entity's next job follows. */
-static void process_begin_job(struct ac_process_runner *runner, struct ac_job *job)
+/* Frees a job that is finished, and starts the entity's next job. A job that sends no command is
+ * finished at once. */
+static void process_end_job(struct ac_process_runner *runner, struct ac_job *job)
 {
-	while (job != NULL) {
+	ac_process_moved(runner);
+	do {
 		struct rt_errinfo info = {0};
+		struct ac_job *after = job->after;
+		ac_job_queue_remove(&runner->job_queue, job);
+		ac_job_free(job);
+		if (after == NULL) {
+			return;
+		}
+		job = after;
 		runner->events++;
 		if (ac_job_react(&runner->jobs, &job->event, &job, &info) != RT_OK &&
 			!ac_process_is_skipped(runner, &job->event, &info)) {
 			ac_process_halt(runner, &job->event, &info);
 			return;
 		}
-		if (job->orders != NULL) {
-			return;
-		}
-		struct ac_job *after = job->after;
-		ac_job_queue_remove(&runner->job_queue, job);
-		ac_job_free(job);
-		job = after;
-	}
-}
-
-static void process_end_job(struct ac_process_runner *runner, struct ac_job *job)
-{
-	struct ac_job *after = job->after;
-	ac_job_queue_remove(&runner->job_queue, job);
-	ac_job_free(job);
-	ac_process_moved(runner);
-	process_begin_job(runner, after);
+	} while (job->orders == NULL);
 }
 
 /* ---- commands ---- */
@@ -69,8 +63,7 @@ static bool process_gives_up(struct ac_process_runner *runner, const struct ac_j
 
 static void process_retry_command(struct ac_process_runner *runner, struct ac_job_command *cmd)
 {
-	uint32_t wait = AGAIN_MS << (cmd->tries < 6 ? cmd->tries : 6);
-	wait = wait < AGAIN_MAX_MS ? wait : AGAIN_MAX_MS;
+	uint32_t wait = rt_backoff_ms(cmd->tries, AGAIN_MS, AGAIN_MAX_MS);
 	wait = wait > cmd->call.out.retry_after_ms ? wait : cmd->call.out.retry_after_ms;
 	cmd->due_ms = ac_process_now_ms(runner) + wait;
 	cmd->next_retry = runner->retries;
@@ -123,8 +116,9 @@ static void process_command_done(struct rt_thread *thread, struct rt_post *post)
 
 void ac_process_command_answered(struct ac_call *call)
 {
-	ac_process_post_back(
-		((struct ac_job_command *)call)->job->owner, call, process_command_done);
+	const struct ac_process_runner *runner = ((struct ac_job_command *)call)->job->owner;
+	call->post = (struct rt_post){.run = process_command_done};
+	rt_thread_post(runner->options.thread, &call->post);
 }
 
 void ac_process_take_due_retries(struct ac_process_runner *runner)

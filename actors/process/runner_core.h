@@ -9,9 +9,10 @@
 #ifndef ACTORS_PROCESS_RUNNER_CORE_H
 #define ACTORS_PROCESS_RUNNER_CORE_H
 
-#include "actors/contract/progress.pb-c.h"
+#include "actors/contract/progress.h"
 #include "actors/process/committed_events.h"
 #include "actors/process/job_queue.h"
+#include "actors/process/request.h"
 #include "actors/process/runner.h"
 
 enum ac_cursor_state {
@@ -28,31 +29,19 @@ struct ac_shard_cursor { /* the runner's position in one shard */
 	uint64_t read;        /* events up to this offset have been taken */
 	uint64_t head;        /* the shard's last committed offset */
 	uint64_t saved;       /* the offset in the saved checkpoint */
+	uint64_t saving;      /* the offset in the save in flight; 0 if that lacks this shard */
 	uint64_t halted;      /* offset of the event at which the shard has halted */
 	char *why;            /* malloc'd reason for the halt, or NULL */
 	struct ac_poll *poll; /* the feed read in flight for this shard, or NULL */
 	const struct ac_job_queue_shard *jobs;
 };
 
-/* A call that the runner makes for itself: a read of the feed, or a load or save of the
- * checkpoint. */
-struct ac_internal_call {
-	struct ac_call call; /* must be first */
-	struct ac_process_runner *runner;
-	void (*done)(struct ac_process_runner *runner, struct ac_internal_call *internal);
-	uint8_t *payload;
-};
-
+/* A read of the feed that is in flight. */
 struct ac_poll {
-	struct ac_internal_call internal; /* must be first */
+	struct ac_process_runner *runner;
+	struct ac_request *request;
 	/* Each shard's start offset; UINT64_MAX if the response is obsolete for that shard. */
 	uint64_t from[];
-};
-
-struct ac_progress_save {
-	struct ac_internal_call internal; /* must be first */
-	Troupe__Process__Reach reach;
-	uint64_t offsets[]; /* followed by the array of shard numbers */
 };
 
 struct ac_process_runner {
@@ -62,7 +51,8 @@ struct ac_process_runner {
 	struct ac_shard_cursor *cursors;
 	struct ac_job_queue job_queue;
 	bool posted, stopped;
-	bool asking, saving;
+	struct ac_request_port port;
+	struct ac_request *loading, *saving; /* the calls for the checkpoint that are in flight */
 	/* Earliest times for the next load of the checkpoint and the next feed read. */
 	uint64_t ask_ms, poll_ms;
 	struct rt_timer beat;
@@ -73,10 +63,8 @@ struct ac_process_runner {
 	uint64_t save_ms;
 	struct ac_committed committed;
 	uint64_t events, orders, refused;
-	/* The last loaded checkpoint, kept for its skips; NULL until one is loaded. */
-	Troupe__Process__Progress *progress;
 	uint32_t halted; /* number of halted shards */
-	bool stalled;    /* true if a command has failed again since `progress` was loaded */
+	bool stalled;    /* true if a command has failed again since jobs.progress was loaded */
 	uint64_t reload_ms;
 };
 
@@ -85,8 +73,6 @@ uint64_t ac_process_now_ms(const struct ac_process_runner *runner);
 /* Schedules the runner's work after the posts that now wait for this thread, so that commands are
  * sent in batches. */
 void ac_process_wake(struct ac_process_runner *runner);
-void ac_process_post_back(struct ac_process_runner *runner, struct ac_call *call,
-	void (*run)(struct rt_thread *, struct rt_post *));
 void ac_process_moved(struct ac_process_runner *runner);
 
 /* ---- runner_commands.c ---- */
@@ -105,11 +91,8 @@ bool ac_process_is_skipped(struct ac_process_runner *runner,
 	const struct ac_projection_event *event, const struct rt_errinfo *info);
 void ac_process_halt(struct ac_process_runner *runner, const struct ac_projection_event *event,
 	const struct rt_errinfo *info);
-/* Clears the record of the shard's halt. The caller sets the cursor's new state. */
-void ac_process_clear_halt(struct ac_process_runner *runner, struct ac_shard_cursor *cursor);
-/* Takes ownership of `progress`, for its skips. Restarts each shard that has halted at a skipped
- * event. */
-void ac_process_learn_skips(struct ac_process_runner *runner, Troupe__Process__Progress *progress);
+/* Restarts each shard that has halted at an event which jobs.progress says to skip. */
+void ac_process_restart_skipped(struct ac_process_runner *runner);
 
 /* ---- runner_status.c ---- */
 void ac_process_describe(const struct ac_job_command *cmd, char *out, size_t size);

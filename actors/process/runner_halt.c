@@ -11,16 +11,13 @@
 bool ac_process_is_skipped(struct ac_process_runner *runner,
 	const struct ac_projection_event *event, const struct rt_errinfo *info)
 {
-	for (size_t i = 0; runner->progress != NULL && i < runner->progress->n_skipped; i++) {
-		const Troupe__Process__Skipped *skip = runner->progress->skipped[i];
-		if (skip->shard == event->shard && skip->offset == event->offset) {
-			rt_log(RT_LOG_WARN, "process", "%s skips %" PRIu32 ":%" PRIu64 ": %s",
-				runner->jobs.process->name, event->shard, event->offset,
-				info->text);
-			return true;
-		}
+	const Troupe__Process__Progress *progress = runner->jobs.progress;
+	if (progress == NULL || !ac_progress_skips(progress, event->shard, event->offset)) {
+		return false;
 	}
-	return false;
+	rt_log(RT_LOG_WARN, "process", "%s skips %" PRIu32 ":%" PRIu64 ": %s",
+		runner->jobs.process->name, event->shard, event->offset, info->text);
+	return true;
 }
 
 void ac_process_halt(struct ac_process_runner *runner, const struct ac_projection_event *event,
@@ -42,30 +39,14 @@ void ac_process_halt(struct ac_process_runner *runner, const struct ac_projectio
 		name, event->shard, event->offset, info->text, name, event->shard, event->offset);
 }
 
-void ac_process_clear_halt(struct ac_process_runner *runner, struct ac_shard_cursor *cursor)
+void ac_process_restart_skipped(struct ac_process_runner *runner)
 {
-	if (cursor->state == AC_CURSOR_HALTED) {
-		runner->halted--;
-		free(cursor->why);
-		cursor->why = NULL;
-	}
-}
-
-void ac_process_learn_skips(struct ac_process_runner *runner, Troupe__Process__Progress *progress)
-{
-	troupe__process__progress__free_unpacked(runner->progress, NULL);
-	runner->progress = progress;
-	for (size_t i = 0; i < progress->n_skipped; i++) {
-		const Troupe__Process__Skipped *skip = progress->skipped[i];
-		if (skip->shard < runner->options.shard_count &&
-			runner->cursors[skip->shard].state == AC_CURSOR_HALTED &&
-			runner->cursors[skip->shard].halted == skip->offset) {
-			/* Restart, as if this thread had just begun to lead the shard. */
-			struct ac_shard_cursor *cursor = &runner->cursors[skip->shard];
-			ac_process_clear_halt(runner, cursor);
-			ac_process_drop_all(runner, cursor);
-			cursor->state = AC_CURSOR_LOADING;
-			cursor->poll = NULL;
+	for (uint32_t i = 0; i < runner->options.shard_count; i++) {
+		struct ac_shard_cursor *cursor = &runner->cursors[i];
+		if (cursor->state == AC_CURSOR_HALTED &&
+			ac_progress_skips(runner->jobs.progress, i, cursor->halted)) {
+			ac_process_runner_leave(runner, i);
+			ac_process_runner_lead(runner, i, cursor->head);
 		}
 	}
 }

@@ -9,11 +9,9 @@
 void ac_process_describe(const struct ac_job_command *cmd, char *out, size_t size)
 {
 	const struct ac_call *call = &cmd->call;
-	snprintf(out, size, "%.*s for %.*s/%.*s, ordered by %s: %.*s", (int)call->in.name.size,
-		(const char *)call->in.name.data, (int)call->in.type.size,
-		(const char *)call->in.type.data, (int)call->in.id.size,
-		(const char *)call->in.id.data, cmd->cause, (int)call->out.error.size,
-		call->out.error.size > 0 ? (const char *)call->out.error.data : "");
+	snprintf(out, size, "%.*s for %.*s/%.*s, ordered by %s: %.*s", RT_BYTES_ARG(call->in.name),
+		RT_BYTES_ARG(call->in.type), RT_BYTES_ARG(call->in.id), cmd->cause,
+		RT_BYTES_ARG(call->out.error));
 }
 
 static void add_waiting(const struct ac_process_runner *runner, struct pr_buffer *out)

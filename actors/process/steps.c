@@ -14,9 +14,9 @@
 #include <string.h>
 
 #include "actors/contract/progress.h"
+#include "actors/entity/reply.h"
 #include "actors/process/job.h"
 #include "actors/process/journal.h"
-#include "proto/json.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
@@ -88,16 +88,22 @@ static void steps_schedule(struct ac_steps *steps)
 	}
 }
 
-struct ac_steps *ac_steps_new(const struct ac_steps_port *port, const struct ac_steps_event *event)
+static void steps_init_journal(struct ac_journal *journal, const struct ac_steps_port *port,
+	const struct ac_steps_event *event, void (*answered)(struct ac_journal *journal))
 {
 	const struct ac_process_step place = {.offset = event->offset,
 		.shard = event->shard,
 		.index = event->index,
 		.key = ac_process_key(event->process)};
-	struct ac_steps *steps = RT_MUST(calloc(1, sizeof(*steps)));
 	uint8_t id[AC_JOB_COMMAND_ID_BYTES];
 	ac_job_command_id(&place, 0, event->history, id);
-	ac_journal_init(&steps->journal, port, id, steps_journal_answered);
+	ac_journal_init(journal, port, id, answered);
+}
+
+struct ac_steps *ac_steps_new(const struct ac_steps_port *port, const struct ac_steps_event *event)
+{
+	struct ac_steps *steps = RT_MUST(calloc(1, sizeof(*steps)));
+	steps_init_journal(&steps->journal, port, event, steps_journal_answered);
 	snprintf(steps->process, sizeof(steps->process), "%s", event->process);
 	steps->time_ms = event->time_ms;
 	steps->requests_end = &steps->requests;
@@ -278,8 +284,7 @@ static bool steps_add(struct ac_steps *steps, const struct request *request, str
 		step->held_ms = step->held_ms != 0 ? step->held_ms : now_ms;
 		if (now_ms - step->held_ms < HOLD_MS) {
 			steps->held = true;
-			request->call->out.retry_after_ms = BUSY_MS;
-			ac_call_fail(request->call, TROUPE__CODE__CODE_BUSY,
+			ac_call_fail_retry(request->call, TROUPE__CODE__CODE_BUSY, BUSY_MS,
 				"it waits for the other steps of this run");
 			return true;
 		}
@@ -306,19 +311,6 @@ static bool steps_add(struct ac_steps *steps, const struct request *request, str
 }
 
 /* ---- answers ---- */
-static void steps_reply(struct ac_call *call, const Troupe__Consumers__Stepped *stepped)
-{
-	struct pr_buffer text = {0};
-	call->out.code = TROUPE__CODE__CODE_OK;
-	if (call->in.json) {
-		pr_json_print_message(&stepped->base, &text);
-		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
-		return;
-	}
-	uint8_t *packed = RT_MUST(malloc(troupe__consumers__stepped__get_packed_size(stepped) + 1));
-	ac_call_payload_take(call, packed, troupe__consumers__stepped__pack(stepped, packed));
-}
-
 /* The event's time is part of the key: after a restore, or in another cluster, a different event
  * may stand in the same place. */
 static void steps_make_key(const struct ac_steps *steps, const struct step *step, char out[33])
@@ -340,7 +332,7 @@ static bool steps_answer(struct ac_steps *steps, struct request *request, const 
 	if (request->kind == AC_SLOT_COMMAND) {
 		ac_journal_command_id(journal, slot, id);
 		stepped.command_id = (ProtobufCBinaryData){sizeof(id), id};
-		steps_reply(request->call, &stepped);
+		ac_reply_message(request->call, &stepped.base);
 		return true;
 	}
 	if (request->result_size > 0) {
@@ -358,7 +350,7 @@ static bool steps_answer(struct ac_steps *steps, struct request *request, const 
 	}
 	steps_make_key(steps, step, key);
 	stepped.key = key;
-	steps_reply(request->call, &stepped);
+	ac_reply_message(request->call, &stepped.base);
 	return true;
 }
 
@@ -381,8 +373,7 @@ static bool steps_decide(struct ac_steps *steps, struct request *request, bool l
 	} else if (request->malformed != NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", request->malformed);
 	} else if (steps->journal.failure != 0) {
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the journal of event %s: %s",
-			steps->journal.cause, steps->journal.why);
+		ac_journal_fail_call(&steps->journal, call);
 	} else if (steps->difference[0] != '\0' && request->result_size == 0) {
 		ac_call_refuse(
 			call, TROUPE__CODE__CODE_REFUSED, steps->difference, (struct rt_bytes){0});
@@ -533,33 +524,28 @@ void ac_steps_record(
 struct continuing {
 	struct ac_journal journal; /* first */
 	struct ac_call *call;
+	void (*done)(void *arg, struct ac_call *call);
+	void *arg;
 };
 
 static void steps_continued(struct ac_journal *journal)
 {
-	const struct ac_steps_port *port = journal->port;
-	struct ac_call *call = ((struct continuing *)journal)->call;
-	call->out.code = TROUPE__CODE__CODE_OK;
+	struct continuing *continuing = (struct continuing *)journal;
+	continuing->call->out.code = TROUPE__CODE__CODE_OK;
 	if (journal->failure != 0) {
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the journal of event %s: %s",
-			journal->cause, journal->why);
+		ac_journal_fail_call(journal, continuing->call);
 	}
 	ac_journal_done(journal);
-	free(journal);
-	port->answered(port->arg, call);
+	continuing->done(continuing->arg, continuing->call);
+	free(continuing);
 }
 
-void ac_steps_continue(
-	const struct ac_steps_port *port, const struct ac_steps_event *event, struct ac_call *call)
+void ac_steps_continue(const struct ac_steps_port *port, const struct ac_steps_event *event,
+	struct ac_call *call, void (*done)(void *arg, struct ac_call *call), void *arg)
 {
-	const struct ac_process_step place = {.offset = event->offset,
-		.shard = event->shard,
-		.key = ac_process_key(event->process)};
 	struct continuing *continuing = RT_MUST(malloc(sizeof(*continuing)));
-	uint8_t id[AC_JOB_COMMAND_ID_BYTES];
-	ac_job_command_id(&place, 0, 0, id);
-	ac_journal_init(&continuing->journal, port, id, steps_continued);
-	continuing->call = call;
+	*continuing = (struct continuing){.call = call, .done = done, .arg = arg};
+	steps_init_journal(&continuing->journal, port, event, steps_continued);
 	ac_journal_write(&continuing->journal, AC_SLOT_CONTINUE, 0, NULL);
 	(void)ac_journal_flush(&continuing->journal);
 }

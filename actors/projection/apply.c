@@ -177,8 +177,6 @@ static enum ac_projection_result apply_begin(struct ac_projection_apply *apply, 
 	ac_projection_tracker_begin(&apply->tracker);
 	apply->open = true;
 	apply->opened_ns = now_ns;
-	apply->events = apply->records = 0;
-	apply->bytes = 0;
 	return AC_PROJECTION_PAGE_DONE;
 }
 

@@ -12,6 +12,12 @@
 #define EXCLUDE_MS 30000u
 #define AGAIN_MS   100u
 
+struct verb_task {
+	struct ac_projection_task task; /* must be the first member */
+	uint64_t *offsets;              /* for reset: the position to continue from */
+	bool clear;                     /* for reset: also empty the tables */
+};
+
 rt_err ac_projection_need_view(struct ac_projection_runner *runner, struct rt_errinfo *info)
 {
 	const struct ac_projection_status *status = &runner->status;
@@ -98,7 +104,7 @@ static rt_err control_skip(struct ac_projection_runner *runner, struct ac_projec
 /* ---- reset ---- */
 static rt_err control_reset(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	const struct ac_projection_verb_task *action = (struct ac_projection_verb_task *)task;
+	const struct verb_task *action = (struct verb_task *)task;
 	RT_TRY(control_need_version(runner, &task->info));
 	RT_TRY(ac_projection_runner_exclude(runner, &task->info));
 	rt_err err = ps_view_reset(runner->view, action->offsets, action->clear, &task->info);
@@ -208,8 +214,6 @@ static rt_err control_take_over(
 
 static rt_err control_drop_old(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	const struct ac_projection_action *action =
-		((struct ac_projection_verb_task *)task)->action;
 	RT_TRY(ac_projection_need_view(runner, &task->info));
 	ac_projection_runner_reap(runner);
 	rt_err err = runner->rebuild.builder != NULL ? RT_E_AGAIN
@@ -219,7 +223,7 @@ static rt_err control_drop_old(struct ac_projection_runner *runner, struct ac_pr
 			"%s is being rebuilt, or its old generation is in use; try again later",
 			runner->options.projection->name);
 	}
-	if (err == RT_OK && json_is_true(json_object_get(action->args, "all"))) {
+	if (err == RT_OK && json_is_true(json_object_get(task->action->args, "all"))) {
 		err = ac_projection_runner_drop_slots(runner, &task->info);
 	}
 	ac_projection_runner_measure(runner);
@@ -291,8 +295,7 @@ static const struct verb *find_verb(const char *name)
 
 /* Tries again while the view is being opened, or other instances have yet to give up their
  * shards. */
-static rt_err control_run_with_retry(
-	struct ac_projection_runner *runner, struct ac_projection_verb_task *task)
+static rt_err control_run_with_retry(struct ac_projection_runner *runner, struct verb_task *task)
 {
 	uint64_t until = rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS;
 	for (;;) {
@@ -307,9 +310,9 @@ static rt_err control_run_with_retry(
 	}
 }
 
-static rt_err prepare_reset(struct ac_projection_verb_task *task, struct rt_errinfo *info)
+static rt_err prepare_reset(struct verb_task *task, struct rt_errinfo *info)
 {
-	const struct ac_projection_action *action = task->action;
+	const struct ac_projection_action *action = task->task.action;
 	uint32_t count = 0;
 	RT_TRY(ac_projection_runner_shards(
 		action->runner, rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS, &count, info));
@@ -345,7 +348,7 @@ rt_err ac_projection_action_run(const struct ac_projection_action *action, struc
 		return rt_errinfo_set(
 			info, RT_E_NOTFOUND, "projections have no verb \"%.40s\"", action->verb);
 	}
-	struct ac_projection_verb_task task = {.task.run = verb->run, .action = action};
+	struct verb_task task = {.task = {.run = verb->run, .action = action}};
 	RT_TRY(check_selection(action, info));
 	rt_err err = verb->run == control_reset ? prepare_reset(&task, info) : RT_OK;
 	if (err == RT_OK) {

@@ -6,13 +6,6 @@
 
 #include "actors/projection/control.h"
 
-struct ac_projection_verb_task {
-	struct ac_projection_task task; /* must be the first member */
-	const struct ac_projection_action *action;
-	uint64_t *offsets; /* for reset: the position to continue from */
-	bool clear;        /* for reset: also empty the tables */
-};
-
 /* Returns RT_OK if the runner's view is open, RT_E_AGAIN if it is still being opened, or
  * RT_E_UNAVAILABLE, with the reason in `info`, if it cannot be opened. */
 RT_NODISCARD rt_err ac_projection_need_view(

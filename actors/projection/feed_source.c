@@ -11,7 +11,8 @@
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
-#define CALL_MS 5000u /* for an answer, beyond the time that a poll may wait */
+#define CALL_MS        5000u /* for an answer, beyond the time that a poll may wait */
+#define MALFORMED_PAGE "the event feed returned a malformed page"
 
 /* One question and its answer. */
 struct lane {
@@ -70,44 +71,6 @@ void ac_projection_source_close(struct ac_projection_source *source)
 		}
 		free(source);
 	}
-}
-
-/* A packed ReadFeed, malloc'd. */
-static struct rt_bytes source_pack(const struct ac_projection_feed_request *ask)
-{
-	static char end[] = "end";
-	Troupe__ReadFeed request = TROUPE__READ_FEED__INIT;
-	char *position = RT_MUST(malloc(PR_POSITION_MAX(ask->shard_count)));
-	uint32_t *shards = RT_MUST(calloc(ask->shard_count, sizeof(*shards)));
-	for (uint32_t i = 0; ask->shards != NULL && i < ask->shard_count; i++) {
-		if (ask->shards[i]) {
-			shards[request.n_shards++] = i;
-		}
-	}
-	request.shards = shards;
-	if (request.n_shards == ask->shard_count) {
-		request.n_shards = 0;
-	}
-	request.position = end;
-	if (ask->position != NULL) {
-		pr_position_print_marked(ask->position, ask->marks, ask->shard_count, position);
-		request.position = position;
-	}
-	request.type = ask->type != NULL ? (char *)(uintptr_t)ask->type : request.type;
-	request.tag = ask->tag != NULL ? (char *)(uintptr_t)ask->tag : request.tag;
-	request.types = (char **)(uintptr_t)ask->types;
-	while (ask->types != NULL && ask->types[request.n_types] != NULL) {
-		request.n_types++;
-	}
-	request.limit = ask->limit;
-	request.wait_ms = ask->wait_ms;
-	request.max_bytes = ask->max_bytes;
-	request.marked = ask->marks != NULL;
-	uint8_t *bytes = RT_MUST(malloc(troupe__read_feed__get_packed_size(&request) + 1));
-	struct rt_bytes packed = rt_bytes_of(bytes, troupe__read_feed__pack(&request, bytes));
-	free(shards);
-	free(position);
-	return packed;
 }
 
 static struct troupe_call call_of(struct rt_bytes packed, uint32_t timeout_ms)
@@ -209,7 +172,7 @@ void ac_projection_source_request(struct ac_projection_source *source,
 	*flight = (struct flight){.source = source,
 		.lane = lane,
 		.turn = lane->turn,
-		.request = source_pack(ask),
+		.request = ac_projection_feed_request_pack(ask),
 		.timeout_ms = ask->wait_ms + CALL_MS};
 	/* The callback does not run inside, where the lock is held. */
 	int code = send_off(flight);
@@ -274,7 +237,7 @@ int ac_projection_source_take_page(struct ac_projection_source *source,
 int ac_projection_source_read(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, struct troupe_answer *out)
 {
-	struct rt_bytes packed = source_pack(ask);
+	struct rt_bytes packed = ac_projection_feed_request_pack(ask);
 	const uint32_t timeout_ms =
 		ask->wait_ms + (ask->timeout_ms != 0 ? ask->timeout_ms : CALL_MS);
 	struct troupe_call call = call_of(packed, timeout_ms);
@@ -288,6 +251,25 @@ int ac_projection_source_read(struct ac_projection_source *source,
 	return code;
 }
 
+static rt_err source_fail(const struct troupe_answer *answer, struct rt_errinfo *info)
+{
+	return rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
+		troupe_code_name(answer->code), answer->error);
+}
+
+rt_err ac_projection_source_has(struct ac_projection_source *source,
+	const struct ac_projection_feed_request *position, bool *out, struct rt_errinfo *info)
+{
+	struct troupe_answer answer;
+	struct ac_projection_feed_request ask = *position;
+	ask.limit = 1;
+	int code = ac_projection_source_read(source, &ask, &answer);
+	rt_err err = code == TROUPE_OK || code == TROUPE_GONE ? RT_OK : source_fail(&answer, info);
+	*out = code == TROUPE_OK;
+	troupe_answer_free(&answer);
+	return err;
+}
+
 rt_err ac_projection_source_fetch(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, struct ac_projection_page *page,
 	struct rt_errinfo *info)
@@ -296,8 +278,7 @@ rt_err ac_projection_source_fetch(struct ac_projection_source *source,
 	uint8_t *bytes;
 	rt_err err;
 	if (ac_projection_source_read(source, ask, &answer) != TROUPE_OK) {
-		err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
-			troupe_code_name(answer.code), answer.error);
+		err = source_fail(&answer, info);
 	} else if ((bytes = malloc(answer.payload_size + 1)) == NULL) {
 		err = rt_errinfo_set(info, RT_E_NOMEM, "no memory");
 	} else {
@@ -305,6 +286,20 @@ rt_err ac_projection_source_fetch(struct ac_projection_source *source,
 		err = ac_projection_page_read(page, bytes, answer.payload_size);
 	}
 	troupe_answer_free(&answer);
+	return err == RT_E_PROTO ? rt_errinfo_set(info, err, MALFORMED_PAGE) : err;
+}
+
+rt_err ac_projection_source_position(struct ac_projection_source *source,
+	const struct ac_projection_feed_request *ask, uint64_t *offsets, uint32_t *marks,
+	struct rt_errinfo *info)
+{
+	struct ac_projection_page page = {0};
+	rt_err err = ac_projection_source_fetch(source, ask, &page, info);
+	if (err == RT_OK &&
+		!pr_position_parse_marked(page.position, offsets, marks, ask->shard_count)) {
+		err = rt_errinfo_set(info, RT_E_PROTO, MALFORMED_PAGE);
+	}
+	ac_projection_page_done(&page);
 	return err;
 }
 
@@ -312,14 +307,7 @@ rt_err ac_projection_source_end(struct ac_projection_source *source, uint32_t sh
 	uint64_t *offsets, struct rt_errinfo *info)
 {
 	const struct ac_projection_feed_request ask = {.shard_count = shard_count, .limit = 1};
-	struct ac_projection_page page = {0};
-	rt_err err = ac_projection_source_fetch(source, &ask, &page, info);
-	if (err == RT_E_PROTO ||
-		(err == RT_OK && !pr_position_parse(page.position, offsets, shard_count))) {
-		err = rt_errinfo_set(info, RT_E_PROTO, "feed: the page cannot be read");
-	}
-	ac_projection_page_done(&page);
-	return err;
+	return ac_projection_source_position(source, &ask, offsets, NULL, info);
 }
 
 uint64_t *ac_projection_source_head(
@@ -334,19 +322,22 @@ uint64_t *ac_projection_source_head(
 	return head;
 }
 
-/* *out is NULL if the answer is no JSON. */
-static rt_err source_status(
-	struct ac_projection_source *source, json_t **out, struct rt_errinfo *info)
+/* Reads the cluster's id and its number of shards from a node's status. */
+static rt_err source_status(struct ac_projection_source *source, char id[AC_PROJECTION_ID_MAX],
+	size_t *out_shards, struct rt_errinfo *info)
 {
 	const struct troupe_call call = {
 		.kind = TROUPE_STATUS, .expected = -1, .timeout_ms = CALL_MS};
 	struct troupe_answer answer;
 	rt_err err = RT_OK;
 	if (troupe_client_call(source->client, &call, &answer) != TROUPE_OK) {
-		err = rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
-			troupe_code_name(answer.code), answer.error);
+		err = source_fail(&answer, info);
 	} else {
-		*out = json_loadb(answer.payload, answer.payload_size, 0, NULL);
+		json_t *status = json_loadb(answer.payload, answer.payload_size, 0, NULL);
+		const char *cluster = json_string_value(json_object_get(status, "cluster"));
+		snprintf(id, AC_PROJECTION_ID_MAX, "%s", cluster != NULL ? cluster : "");
+		*out_shards = json_array_size(json_object_get(status, "shards"));
+		json_decref(status);
 	}
 	troupe_answer_free(&answer);
 	return err;
@@ -355,23 +346,18 @@ static rt_err source_status(
 rt_err ac_projection_source_cluster(struct ac_projection_source *source,
 	char out[AC_PROJECTION_ID_MAX], struct rt_errinfo *info)
 {
-	json_t *status = NULL;
-	RT_TRY(source_status(source, &status, info));
-	const char *id = json_string_value(json_object_get(status, "cluster"));
-	bool serves = json_array_size(json_object_get(status, "shards")) > 0;
-	snprintf(out, AC_PROJECTION_ID_MAX, "%s", id != NULL ? id : "");
-	json_decref(status);
-	return serves ? RT_OK
-		      : rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: the node is starting");
+	size_t shards = 0;
+	RT_TRY(source_status(source, out, &shards, info));
+	return shards > 0 ? RT_OK
+			  : rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: the node is starting");
 }
 
 rt_err ac_projection_source_shards(
 	struct ac_projection_source *source, uint32_t *out, struct rt_errinfo *info)
 {
-	json_t *status = NULL;
-	RT_TRY(source_status(source, &status, info));
-	size_t shards = json_array_size(json_object_get(status, "shards"));
-	json_decref(status);
+	char id[AC_PROJECTION_ID_MAX];
+	size_t shards = 0;
+	RT_TRY(source_status(source, id, &shards, info));
 	if (shards < 1 || shards > UINT16_MAX) {
 		return rt_errinfo_set(
 			info, RT_E_PROTO, "feed: the node does not say how many shards there are");

@@ -21,6 +21,7 @@
 #include <troupe/client.h>
 #include <uv.h>
 
+#include "actors/projection/feed_request.h"
 #include "actors/projection/page.h"
 #include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
@@ -36,31 +37,14 @@ enum ac_projection_lane {
 };
 
 /* Opens a client for the nodes at `url`. `lock` and `wakeup` belong to the owner; `wakeup` is
- * signalled when a response has arrived. */
+ * signalled when a response has arrived. Both may be NULL if the source only makes blocking
+ * reads. */
 RT_NODISCARD rt_err ac_projection_source_open(const char *url, uv_mutex_t *lock, uv_cond_t *wakeup,
 	struct ac_projection_source **out, struct rt_errinfo *info);
 /* Closes the client and frees the source. Call it without the owner's lock. */
 void ac_projection_source_close(struct ac_projection_source *source);
 struct troupe_client *ac_projection_source_client(const struct ac_projection_source *source);
 
-struct ac_projection_feed_request {
-	/* The offsets after which to read, one for each shard. NULL means the feed's current
-	 * end. */
-	const uint64_t *position;
-	/* The history marks of `position`, or NULL if they are unknown or not to be checked. */
-	const uint32_t *marks;
-	uint32_t shard_count;
-	/* One flag for each shard, true to read that shard. NULL reads all shards. */
-	const bool *shards;
-	/* Read only events of this aggregate type, and with this tag. NULL disables the filter. */
-	const char *type, *tag;
-	/* Read only events of these aggregate types (a NULL-terminated list). NULL disables the
-	 * filter. */
-	const char *const *types;
-	uint32_t limit, wait_ms, max_bytes;
-	/* The timeout of a blocking read, in addition to wait_ms. 0 means 5,000. */
-	uint32_t timeout_ms;
-};
 /* Sends a request in the lane, and drops the lane's previous request or response. The caller holds
  * the owner's lock. */
 void ac_projection_source_request(struct ac_projection_source *source, enum ac_projection_lane lane,
@@ -92,9 +76,18 @@ int ac_projection_source_take_page(struct ac_projection_source *source,
 int ac_projection_source_read(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, struct troupe_answer *out);
 /* Reads one page into *page, blocking. Returns RT_E_UNAVAILABLE if the feed did not respond with a
- * page, RT_E_NOMEM, or RT_E_PROTO if the page is malformed; RT_E_PROTO does not set `info`. */
+ * page, RT_E_NOMEM, or RT_E_PROTO if the page is malformed. */
 RT_NODISCARD rt_err ac_projection_source_fetch(struct ac_projection_source *source,
 	const struct ac_projection_feed_request *ask, struct ac_projection_page *page,
+	struct rt_errinfo *info);
+/* Asks the feed whether the request's position is part of its history, and stores the result in
+ * *out. Returns RT_E_UNAVAILABLE if the feed cannot tell now. Blocks. */
+RT_NODISCARD rt_err ac_projection_source_has(struct ac_projection_source *source,
+	const struct ac_projection_feed_request *position, bool *out, struct rt_errinfo *info);
+/* Makes the blocking read `ask`, and parses the position at which its page ends. `marks` may be
+ * NULL. */
+RT_NODISCARD rt_err ac_projection_source_position(struct ac_projection_source *source,
+	const struct ac_projection_feed_request *ask, uint64_t *offsets, uint32_t *marks,
 	struct rt_errinfo *info);
 /* Fetches the position of the feed's current end into offsets[0..shard_count). Blocks. */
 RT_NODISCARD rt_err ac_projection_source_end(struct ac_projection_source *source,

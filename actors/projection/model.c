@@ -82,7 +82,7 @@ static bool apply_run(struct ac_model *model, uint64_t *out_applied)
 	while (good && page->at < page->count &&
 		(page->at < end || model_same_record(&events[page->at - 1], &events[page->at]))) {
 		const struct ac_projection_event *event = &events[page->at++];
-		if (event->offset > model->at[event->shard]) {
+		if (event->offset > model->status.reached[event->shard]) {
 			good = apply_one(model, event);
 			*out_applied += good;
 		}
@@ -91,15 +91,18 @@ static bool apply_run(struct ac_model *model, uint64_t *out_applied)
 	return good;
 }
 
-static void model_publish(struct ac_model *model, uint64_t applied)
+/* `whole` says that the model did not stop within the page. */
+static void model_publish(struct ac_model *model, uint64_t applied, bool whole)
 {
 	struct ac_model_status *status = &model->status;
 	const struct ac_projection_page *page = &model->page;
 	bool caught_up = true;
 	uv_mutex_lock(&model->lock);
 	for (uint32_t i = 0; i < status->shard_count; i++) {
-		status->reached[i] = model->at[i];
-		caught_up = caught_up && model->at[i] >= model->head[i];
+		if (whole && page->upto[i] > status->reached[i]) {
+			status->reached[i] = page->upto[i];
+		}
+		caught_up = caught_up && status->reached[i] >= model->head[i];
 	}
 	status->more = page->more;
 	status->applied += applied;
@@ -122,22 +125,18 @@ static void model_publish(struct ac_model *model, uint64_t applied)
 
 static void apply_page(struct ac_model *model)
 {
-	const uint64_t *upto = model->page.upto;
 	uint64_t applied = 0;
 	bool good = true;
 	while (good && model->page.at < model->page.count) {
 		good = apply_run(model, &applied);
 	}
-	for (uint32_t i = 0; good && i < model->status.shard_count; i++) {
-		model->at[i] = upto[i] > model->at[i] ? upto[i] : model->at[i];
-	}
-	model_publish(model, applied);
+	model_publish(model, applied, good);
 }
 
 /* ---- the feed ---- */
 static void model_feed_failed(struct ac_model *model, const char *error)
 {
-	model->backoff_ms = ac_projection_backoff(model->backoff_ms, BACKOFF_MS, BACKOFF_MAX_MS);
+	model->backoff_ms = rt_backoff_next_ms(model->backoff_ms, BACKOFF_MS, BACKOFF_MAX_MS);
 	model->retry_ns = rt_clock_now_ns() + model->backoff_ms * RT_NS_PER_MS;
 	uv_mutex_lock(&model->lock);
 	model->status.feed_waits = true;
@@ -177,7 +176,6 @@ static void model_forget_all(struct ac_model *model, void *state)
 	uint32_t count = status->shard_count;
 	model_close_state(model);
 	model->state = state;
-	memset(model->at, 0, count * sizeof(*model->at));
 	memset(model->next, 0, count * sizeof(*model->next));
 	memset(model->marks, 0, count * sizeof(*model->marks));
 	uv_mutex_lock(&model->lock);
@@ -315,7 +313,6 @@ static bool model_begin(struct ac_model *model)
 	if (closing) {
 		return false;
 	}
-	model->at = RT_MUST(calloc(count, sizeof(*model->at)));
 	model->next = RT_MUST(calloc(count, sizeof(*model->next)));
 	model->marks = RT_MUST(calloc(count, sizeof(*model->marks)));
 	model->page.upto = RT_MUST(calloc(count, sizeof(*model->page.upto)));
@@ -386,7 +383,6 @@ static void free_model(struct ac_model *model)
 	uv_rwlock_destroy(&model->state_lock);
 	uv_mutex_destroy(&model->gate);
 	free(model->status.reached);
-	free(model->at);
 	free(model->next);
 	free(model->marks);
 	free(model->head);

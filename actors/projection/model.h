@@ -50,7 +50,6 @@ RT_NODISCARD rt_err ac_model_open(
 void ac_model_stop(struct ac_model *model);
 /* Stops the model, joins its thread and frees it. NULL is a no-op. */
 void ac_model_close(struct ac_model *model);
-const char *ac_model_name(const struct ac_model *model);
 
 /* ac_model_reached checks whether the model has reached a position, and ac_model_query runs a
  * query. They return the same errors as their counterparts in query.h, and also RT_E_UNAVAILABLE if

@@ -11,7 +11,8 @@ struct ac_model_status {
 	bool more; /* the feed had more events after the last page */
 	char error[512];
 	uint32_t shard_count;
-	/* The position reached; NULL until the number of shards is known. */
+	/* The position reached; NULL until the number of shards is known. Events at or below it are
+	 * duplicates. Only the model's thread writes it, and so may read it without the lock. */
 	uint64_t *reached;
 	uint64_t applied, newest_ms;
 	uint64_t started_ns;
@@ -38,8 +39,6 @@ struct ac_model {
 	/* Only the model's thread uses the remaining fields. */
 	struct ac_codec codec;
 	struct ac_projection_page page;
-	/* The offsets applied; events at or below them are duplicates. */
-	uint64_t *at;
 	uint64_t *next;  /* the position to request the next page from */
 	uint32_t *marks; /* the history marks of `next` */
 	uint64_t *head;  /* the feed's end when the model started */

@@ -7,8 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/projection/control.h"
 #include "actors/projection/model_core.h"
-#include "proto/position.h"
+#include "actors/projection/query_parameters.h"
+#include "actors/projection/rows.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/crash.h"
@@ -31,22 +33,10 @@ void troupe_text_add(struct troupe_text *out, const char *data, size_t size)
 
 void troupe_text_printf(struct troupe_text *out, const char *format, ...)
 {
-	char small[512];
-	va_list list;
-	va_start(list, format);
-	int size = vsnprintf(small, sizeof(small), format, list);
-	va_end(list);
-	RT_ASSERT(size >= 0);
-	if ((size_t)size < sizeof(small)) {
-		pr_buffer_add(out->text, small, (size_t)size);
-		return;
-	}
-	char *large = RT_MUST(malloc((size_t)size + 1));
-	va_start(list, format);
-	(void)vsnprintf(large, (size_t)size + 1, format, list);
-	va_end(list);
-	pr_buffer_add(out->text, large, (size_t)size);
-	free(large);
+	va_list args;
+	va_start(args, format);
+	pr_buffer_vprintf(out->text, format, args);
+	va_end(args);
 }
 
 void troupe_text_string(struct troupe_text *out, const char *string)
@@ -57,15 +47,12 @@ void troupe_text_string(struct troupe_text *out, const char *string)
 void ac_model_add_position(struct ac_model *model, struct pr_buffer *out)
 {
 	uv_mutex_lock(&model->lock);
-	uint32_t count = model->status.reached == NULL ? 0 : model->status.shard_count;
-	char *token = RT_MUST(malloc(PR_POSITION_MAX(count + 1)));
-	token[0] = '\0';
-	if (count > 0) {
-		pr_position_print(model->status.reached, count, token);
+	if (model->status.reached != NULL) {
+		ac_projection_put_position(out, model->status.reached, model->status.shard_count);
+	} else {
+		pr_buffer_str(out, "\"\"");
 	}
 	uv_mutex_unlock(&model->lock);
-	pr_buffer_json_string(out, rt_bytes_str(token));
-	free(token);
 }
 
 void troupe_text_position(struct troupe_text *out)
@@ -218,17 +205,13 @@ rt_err ac_model_reached(struct ac_model *model, const char *position, struct rt_
 static rt_err find_query(
 	const struct troupe_model *model, const char *name, uint32_t *out, struct rt_errinfo *info)
 {
-	char names[256] = "";
-	size_t size = 0;
+	char names[AC_NAMES_TEXT] = "";
 	for (uint32_t i = 0; model->queries[i] != NULL; i++) {
 		if (strcmp(model->queries[i], name) == 0) {
 			*out = i;
 			return RT_OK;
 		}
-		if (size < sizeof(names)) {
-			size += (size_t)snprintf(names + size, sizeof(names) - size, "%s%s",
-				size > 0 ? ", " : "; it has ", model->queries[i]);
-		}
+		ac_names_add(names, "; it has ", model->queries[i]);
 	}
 	return rt_errinfo_set(
 		info, RT_E_NOTFOUND, "model %s has no query \"%.60s\"%s", model->name, name, names);
@@ -269,20 +252,13 @@ static rt_err model_query_run(struct ac_model *model, uint32_t query, const json
 rt_err ac_model_query(struct ac_model *model, const struct ac_projection_query *question,
 	struct pr_buffer *out, struct rt_errinfo *info)
 {
-	struct rt_bytes text = question->parameters;
 	uint64_t until_ns = rt_clock_now_ns() + question->timeout_ms * RT_NS_PER_MS;
 	uint32_t query = 0;
 	RT_TRY(find_query(model->options.model, question->query, &query, info));
-	json_t *given = text.size == 0 ? json_object()
-				       : json_loadb((const char *)text.data, text.size,
-						 JSON_REJECT_DUPLICATES, NULL);
-	rt_err err;
-	if (!json_is_object(given)) {
-		err = rt_errinfo_set(info, RT_E_INVAL, "parameters: expected a JSON object");
-	} else {
-		err = model_query_reach(model, question->position, until_ns, info);
-		err = err == RT_E_AGAIN ? RT_E_TIMEOUT : err;
-	}
+	json_t *given = NULL;
+	RT_TRY(ac_projection_parameters_parse(question->parameters, &given, info));
+	rt_err err = model_query_reach(model, question->position, until_ns, info);
+	err = err == RT_E_AGAIN ? RT_E_TIMEOUT : err;
 	if (err == RT_OK) {
 		err = model_query_run(model, query, given, out, info);
 	}

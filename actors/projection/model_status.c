@@ -6,11 +6,6 @@
 #include "proto/status_fields.h"
 #include "runtime/base/clock.h"
 
-const char *ac_model_name(const struct ac_model *model)
-{
-	return model->options.model->name;
-}
-
 uint32_t ac_model_shard_count(struct ac_model *model)
 {
 	uv_mutex_lock(&model->lock);

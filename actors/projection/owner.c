@@ -30,15 +30,7 @@ rt_err ac_projection_owner_fetch(struct ac_projection_owner *owner,
 		.shard_count = owner->shard_count,
 		.limit = 1,
 		.timeout_ms = timeout_ms};
-	struct ac_projection_page page = {0};
-	rt_err err = ac_projection_source_fetch(source, &ask, &page, info);
-	if (err == RT_E_PROTO ||
-		(err == RT_OK && !pr_position_parse_marked(page.position, owner->offsets,
-					 owner->marks, owner->shard_count))) {
-		err = rt_errinfo_set(info, RT_E_PROTO, "feed: the page cannot be read");
-	}
-	ac_projection_page_done(&page);
-	return err;
+	return ac_projection_source_position(source, &ask, owner->offsets, owner->marks, info);
 }
 
 char *ac_projection_owner_print(const struct ac_projection_owner *owner)
@@ -66,22 +58,6 @@ bool ac_projection_owner_parse(struct ac_projection_owner *owner, const char *te
 bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, const uint32_t *marks)
 {
 	return memcmp(owner->marks, marks, owner->shard_count * sizeof(*marks)) == 0;
-}
-
-rt_err ac_projection_feed_has(struct ac_projection_source *source,
-	const struct ac_projection_feed_request *position, bool *out, struct rt_errinfo *info)
-{
-	struct troupe_answer answer;
-	struct ac_projection_feed_request ask = *position;
-	ask.limit = 1;
-	int code = ac_projection_source_read(source, &ask, &answer);
-	rt_err err = code == TROUPE_OK || code == TROUPE_GONE
-			     ? RT_OK
-			     : rt_errinfo_set(info, RT_E_UNAVAILABLE, "feed: %s: %s",
-				       troupe_code_name(code), answer.error);
-	*out = code == TROUPE_OK;
-	troupe_answer_free(&answer);
-	return err;
 }
 
 /* What is known of a slot that is not empty. */
@@ -120,11 +96,11 @@ static rt_err owner_ask_feed(struct ac_projection_source *source,
 {
 	struct ac_projection_feed_request ask = {
 		.position = rows->offsets, .marks = rows->marks, .shard_count = owner->shard_count};
-	RT_TRY(ac_projection_feed_has(source, &ask, &facts->rows_known, info));
+	RT_TRY(ac_projection_source_has(source, &ask, &facts->rows_known, info));
 	facts->owner_known = true;
 	ask.position = owner->offsets;
 	ask.marks = owner->marks;
-	return facts->claimed ? ac_projection_feed_has(source, &ask, &facts->owner_known, info)
+	return facts->claimed ? ac_projection_source_has(source, &ask, &facts->owner_known, info)
 			      : RT_OK;
 }
 

@@ -44,11 +44,6 @@ bool ac_projection_owner_parse(struct ac_projection_owner *owner, const char *te
  * term. */
 bool ac_projection_owner_has_terms(const struct ac_projection_owner *owner, const uint32_t *marks);
 
-/* Asks the feed whether a position is part of its history, and stores the result in *out. Returns
- * RT_E_UNAVAILABLE if the feed cannot tell now. */
-RT_NODISCARD rt_err ac_projection_feed_has(struct ac_projection_source *source,
-	const struct ac_projection_feed_request *position, bool *out, struct rt_errinfo *info);
-
 /* Whose view a slot of the database holds, from this node's point of view. */
 enum ac_projection_verdict {
 	AC_SLOT_EMPTY,

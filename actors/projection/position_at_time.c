@@ -1,10 +1,7 @@
 /* position_at_time.c - searches the feed for the position of a wall-clock time. Timestamps grow
  * within a shard unless a clock was set back. In that case the first event at or after the time
  * counts, and all later events are included whatever their timestamps. */
-#include <stdlib.h>
-
 #include "actors/projection/control.h"
-#include "runtime/base/assert.h"
 
 #define PROBES     32u
 #define SCANNED    4096u /* at most so many records are looked at one by one */
@@ -13,21 +10,21 @@
 
 struct search {
 	struct ac_projection_source *source;
-	struct ac_projection_feed_request ask; /* of one shard */
+	uint32_t shard_count, shard;
 	struct ac_projection_page page;
-	uint64_t *position;
-	uint32_t shard;
 	uint64_t time_ms;
 };
 
-/* Reads search->page from behind the offset. */
-static rt_err read_behind(
+/* Reads search->page with the events after the offset. */
+static rt_err read_after(
 	struct search *search, uint64_t offset, uint32_t limit, struct rt_errinfo *info)
 {
-	search->position[search->shard] = offset;
-	search->ask.limit = limit;
-	rt_err err = ac_projection_source_fetch(search->source, &search->ask, &search->page, info);
-	return err == RT_E_PROTO ? rt_errinfo_set(info, err, "feed: a page cannot be read") : err;
+	const struct ac_projection_feed_request ask = {
+		.only = &(struct pr_shard_offset){search->shard, offset},
+		.shard_count = search->shard_count,
+		.limit = limit,
+		.max_bytes = PAGE_BYTES};
+	return ac_projection_source_fetch(search->source, &ask, &search->page, info);
 }
 
 /* Looks at one event after the other. */
@@ -37,7 +34,7 @@ static rt_err scan_all(struct search *search, uint64_t low, uint64_t high, uint6
 	uint64_t from;
 	do {
 		from = low;
-		RT_TRY(read_behind(search, from, 0, info));
+		RT_TRY(read_after(search, from, 0, info));
 		for (size_t i = 0; i < search->page.count && low < high; i++) {
 			const struct ac_projection_event *event = &search->page.events[i];
 			if (event->time_ms >= search->time_ms && event->offset <= high) {
@@ -68,7 +65,7 @@ static rt_err position_at_find(struct search *search, uint64_t low, uint64_t hig
 		if (at <= before) {
 			continue;
 		}
-		RT_TRY(read_behind(search, at - 1, 1, info));
+		RT_TRY(read_after(search, at - 1, 1, info));
 		uint64_t offset = search->page.count > 0 ? search->page.events[0].offset : 0;
 		uint64_t time_ms = search->page.count > 0 ? search->page.events[0].time_ms : 0;
 		bool ends = offset == 0 || offset > high;
@@ -92,25 +89,14 @@ static rt_err position_at_find(struct search *search, uint64_t low, uint64_t hig
 rt_err ac_projection_position_at(struct ac_projection_source *source, uint32_t shard_count,
 	uint64_t time_ms, uint64_t *offsets, struct rt_errinfo *info)
 {
-	struct search search = {.source = source, .time_ms = time_ms};
-	bool *shards = RT_MUST(calloc(shard_count, sizeof(*shards)));
-	search.position = RT_MUST(calloc(shard_count, sizeof(*search.position)));
-	search.ask = (struct ac_projection_feed_request){.position = search.position,
-		.shard_count = shard_count,
-		.shards = shards,
-		.max_bytes = PAGE_BYTES};
+	struct search search = {.source = source, .shard_count = shard_count, .time_ms = time_ms};
 	rt_err err = ac_projection_source_end(source, shard_count, offsets, info);
 	for (uint32_t i = 0; err == RT_OK && i < shard_count; i++) {
 		uint64_t found = 0;
 		search.shard = i;
-		shards[i] = true;
 		err = position_at_find(&search, 0, offsets[i], &found, info);
 		offsets[i] = found != 0 ? found - 1 : offsets[i];
-		shards[i] = false;
-		search.position[i] = 0;
 	}
 	ac_projection_page_done(&search.page);
-	free(search.position);
-	free(shards);
 	return err;
 }

@@ -2,30 +2,29 @@
  * queries to them by name. */
 #include "actors/projection/projections.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "actors/projection/control.h"
 #include "actors/projection/model.h"
+#include "actors/projection/rows.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
-struct one {
+/* A projection, which has a runner and its queries, or else a read model. */
+struct entry {
+	const char *name;
 	struct ac_projection_runner *runner;
 	struct ac_projection_queries *queries;
+	struct ac_model *model;
 };
 
 struct ac_projections {
 	char *view_url, *feed_url, *instance;
-	struct one all[AC_PROJECTIONS_MAX];
-	uint32_t count;
-	struct ac_model *models[AC_PROJECTIONS_MAX];
-	uint32_t model_count;
-	/* For blocking reads on the callers' threads. The source needs a lock and a condition
-	 * variable for polls, although it makes none here. */
-	struct ac_projection_source *source;
+	struct entry *all; /* the projections first, and then the read models */
+	uint32_t count, cap, model_count;
+	struct ac_projection_source *source; /* for blocking reads on the callers' threads */
 	uv_mutex_t lock;
-	uv_cond_t wakeup;
 	/* The feed's end as ac_projections_refresh_head found it; under the lock. */
 	uint64_t *head;
 	uint32_t head_count;
@@ -47,10 +46,14 @@ static rt_err projections_add(struct ac_projections *projections,
 		.is_private = options->is_private,
 		.moved = options->moved,
 		.arg = options->arg};
-	struct one *one = &projections->all[projections->count];
-	RT_TRY(ac_projection_runner_open(&own, NULL, &one->runner, info));
-	one->queries = ac_projection_queries_open(one->runner);
-	projections->count++;
+	struct entry entry = {.name = projection->name};
+	RT_TRY(ac_projection_runner_open(&own, NULL, &entry.runner, info));
+	entry.queries = ac_projection_queries_open(entry.runner);
+	RT_ARRAY_GROW(projections->all, projections->cap, projections->count + 1);
+	uint32_t at = projections->count++ - projections->model_count;
+	memmove(&projections->all[at + 1], &projections->all[at],
+		projections->model_count * sizeof(entry));
+	projections->all[at] = entry;
 	return RT_OK;
 }
 
@@ -68,7 +71,10 @@ static rt_err add_model(struct ac_projections *projections,
 	if (projections->model_count == AC_PROJECTIONS_MAX) {
 		return rt_errinfo_set(info, RT_E_FULL, "over %u models", AC_PROJECTIONS_MAX);
 	}
-	RT_TRY(ac_model_open(&own, &projections->models[projections->model_count], info));
+	struct entry entry = {.name = model->name};
+	RT_TRY(ac_model_open(&own, &entry.model, info));
+	RT_ARRAY_GROW(projections->all, projections->cap, projections->count + 1);
+	projections->all[projections->count++] = entry;
 	projections->model_count++;
 	return RT_OK;
 }
@@ -105,16 +111,6 @@ static rt_err add_named(struct ac_projections *projections,
 	return RT_OK;
 }
 
-static rt_err add_all_models(struct ac_projections *projections,
-	const struct ac_projections_options *options, const struct troupe_model *const *models,
-	struct rt_errinfo *info)
-{
-	for (; models != NULL && *models != NULL; models++) {
-		RT_TRY(add_model(projections, options, *models, info));
-	}
-	return RT_OK;
-}
-
 static rt_err add_all(struct ac_projections *projections,
 	const struct ac_projections_options *options, struct rt_errinfo *info)
 {
@@ -124,8 +120,11 @@ static rt_err add_all(struct ac_projections *projections,
 			projections, options, ac_registry_projection_at(registry, i), info));
 	}
 	for (uint32_t i = 0; i < ac_registry_application_count(registry); i++) {
-		RT_TRY(add_all_models(projections, options,
-			ac_registry_application_at(registry, i)->models, info));
+		const struct troupe_model *const *model =
+			ac_registry_application_at(registry, i)->models;
+		for (; model != NULL && *model != NULL; model++) {
+			RT_TRY(add_model(projections, options, *model, info));
+		}
 	}
 	return RT_OK;
 }
@@ -135,12 +134,11 @@ rt_err ac_projections_open(const struct ac_projections_options *options,
 {
 	struct ac_projections *projections = RT_MUST(calloc(1, sizeof(*projections)));
 	uv_mutex_init(&projections->lock);
-	uv_cond_init(&projections->wakeup);
 	projections->view_url = RT_MUST(strdup(options->view_url));
 	projections->feed_url = RT_MUST(strdup(options->feed_url));
 	projections->instance = RT_MUST(strdup(options->instance));
-	rt_err err = ac_projection_source_open(projections->feed_url, &projections->lock,
-		&projections->wakeup, &projections->source, info);
+	rt_err err = ac_projection_source_open(
+		projections->feed_url, NULL, NULL, &projections->source, info);
 	if (err == RT_OK) {
 		err = options->names != NULL ? add_named(projections, options, info)
 					     : add_all(projections, options, info);
@@ -153,33 +151,27 @@ rt_err ac_projections_open(const struct ac_projections_options *options,
 	return RT_OK;
 }
 
-/* Tells all to end; does not wait. */
-static void projections_stop(struct ac_projections *projections)
-{
-	for (uint32_t i = 0; i < projections->count; i++) {
-		ac_projection_runner_stop(projections->all[i].runner);
-	}
-	for (uint32_t i = 0; i < projections->model_count; i++) {
-		ac_model_stop(projections->models[i]);
-	}
-}
-
 void ac_projections_close(struct ac_projections *projections)
 {
 	if (projections == NULL) {
 		return;
 	}
-	projections_stop(projections); /* They end side by side. */
+	/* All threads are told to end before the first is joined, so that they end concurrently. */
+	for (uint32_t i = 0; i < projections->count; i++) {
+		if (projections->all[i].model != NULL) {
+			ac_model_stop(projections->all[i].model);
+		} else {
+			ac_projection_runner_stop(projections->all[i].runner);
+		}
+	}
 	for (uint32_t i = 0; i < projections->count; i++) {
 		ac_projection_queries_close(projections->all[i].queries);
 		ac_projection_runner_close(projections->all[i].runner);
-	}
-	for (uint32_t i = 0; i < projections->model_count; i++) {
-		ac_model_close(projections->models[i]);
+		ac_model_close(projections->all[i].model);
 	}
 	ac_projection_source_close(projections->source);
-	uv_cond_destroy(&projections->wakeup);
 	uv_mutex_destroy(&projections->lock);
+	free(projections->all);
 	free(projections->head);
 	free(projections->instance);
 	free(projections->feed_url);
@@ -187,20 +179,25 @@ void ac_projections_close(struct ac_projections *projections)
 	free(projections);
 }
 
+static bool entry_is_caught_up(const struct entry *entry)
+{
+	if (entry->model != NULL) {
+		return ac_model_caught_up(entry->model);
+	}
+	const struct ac_projection_status *status = &entry->runner->status;
+	uv_mutex_lock(&entry->runner->lock);
+	bool caught_up = status->caught_up || status->state == AC_PROJECTION_PAUSED ||
+			 status->state == AC_PROJECTION_STOPPED ||
+			 status->state == AC_PROJECTION_OUTDATED;
+	uv_mutex_unlock(&entry->runner->lock);
+	return caught_up;
+}
+
 bool ac_projections_caught_up(struct ac_projections *projections)
 {
 	bool all = true;
-	for (uint32_t i = 0; i < projections->count; i++) {
-		struct ac_projection_runner *runner = projections->all[i].runner;
-		const struct ac_projection_status *status = &runner->status;
-		uv_mutex_lock(&runner->lock);
-		all = all && (status->caught_up || status->state == AC_PROJECTION_PAUSED ||
-				     status->state == AC_PROJECTION_STOPPED ||
-				     status->state == AC_PROJECTION_OUTDATED);
-		uv_mutex_unlock(&runner->lock);
-	}
-	for (uint32_t i = 0; all && i < projections->model_count; i++) {
-		all = ac_model_caught_up(projections->models[i]);
+	for (uint32_t i = 0; all && i < projections->count; i++) {
+		all = entry_is_caught_up(&projections->all[i]);
 	}
 	return all;
 }
@@ -208,8 +205,8 @@ bool ac_projections_caught_up(struct ac_projections *projections)
 uint64_t ac_projections_disk_bytes(struct ac_projections *projections)
 {
 	uint64_t sum = 0;
-	for (uint32_t i = 0; ps_view_is_on_disk(projections->view_url) && i < projections->count;
-		i++) {
+	uint32_t views = projections->count - projections->model_count;
+	for (uint32_t i = 0; i < views && ps_view_is_on_disk(projections->view_url); i++) {
 		struct ac_projection_runner *runner = projections->all[i].runner;
 		const struct ps_view_sizes *sizes = &runner->status.sizes;
 		uv_mutex_lock(&runner->lock);
@@ -219,25 +216,22 @@ uint64_t ac_projections_disk_bytes(struct ac_projections *projections)
 	return sum;
 }
 
-static const struct one *projections_find(
-	const struct ac_projections *projections, const char *name)
+/* Returns the projection or read model of this name; a read model wins if there are both. Returns
+ * NULL if there is neither, and `info` then lists those that exist. */
+static const struct entry *projections_find(
+	const struct ac_projections *projections, const char *name, struct rt_errinfo *info)
 {
-	for (uint32_t i = 0; name != NULL && i < projections->count; i++) {
-		const struct one *one = &projections->all[i];
-		if (strcmp(one->runner->options.projection->name, name) == 0) {
-			return one;
+	char names[AC_NAMES_TEXT] = "";
+	for (uint32_t i = projections->count; name != NULL && i-- > 0;) {
+		if (strcmp(projections->all[i].name, name) == 0) {
+			return &projections->all[i];
 		}
 	}
-	return NULL;
-}
-
-static struct ac_model *find_model(const struct ac_projections *projections, const char *name)
-{
-	for (uint32_t i = 0; name != NULL && i < projections->model_count; i++) {
-		if (strcmp(ac_model_name(projections->models[i]), name) == 0) {
-			return projections->models[i];
-		}
+	for (uint32_t i = 0; i < projections->count; i++) {
+		ac_names_add(names, "; there are ", projections->all[i].name);
 	}
+	rt_errinfo_set(info, RT_E_NOTFOUND, "no projection \"%.60s\" runs here%s",
+		name == NULL ? "" : name, names);
 	return NULL;
 }
 
@@ -245,44 +239,15 @@ static void projections_list(struct ac_projections *projections, struct pr_buffe
 {
 	pr_buffer_str(out, "{\"projections\":[");
 	for (uint32_t i = 0; i < projections->count; i++) {
+		const struct entry *entry = &projections->all[i];
 		pr_buffer_str(out, i == 0 ? "" : ",");
-		ac_projection_print_status(projections->all[i].runner, projections->source, out);
-	}
-	for (uint32_t i = 0; i < projections->model_count; i++) {
-		pr_buffer_str(out, i + projections->count == 0 ? "" : ",");
-		ac_model_print_status(projections->models[i], projections->source, out);
+		if (entry->model != NULL) {
+			ac_model_print_status(entry->model, projections->source, out);
+		} else {
+			ac_projection_print_status(entry->runner, projections->source, out);
+		}
 	}
 	pr_buffer_str(out, "]}");
-}
-
-static rt_err projections_not_here(
-	const struct ac_projections *projections, const char *name, struct rt_errinfo *info)
-{
-	char names[256] = "";
-	size_t size = 0;
-	uint32_t count = projections->count + projections->model_count;
-	for (uint32_t i = 0; i < count && size < sizeof(names); i++) {
-		size += (size_t)snprintf(names + size, sizeof(names) - size, "%s%s",
-			i > 0 ? ", " : "; there are ",
-			i < projections->count
-				? projections->all[i].runner->options.projection->name
-				: ac_model_name(projections->models[i - projections->count]));
-	}
-	return rt_errinfo_set(info, RT_E_NOTFOUND, "no projection \"%.60s\" runs here%s",
-		name == NULL ? "" : name, names);
-}
-
-static rt_err call_model(struct ac_projections *projections, struct ac_model *model,
-	const char *verb, struct pr_buffer *out, struct rt_errinfo *info)
-{
-	if (strcmp(verb, "status") != 0) {
-		return rt_errinfo_set(info, RT_E_INVAL,
-			"%s is a model in memory, built from the first event at every start: there "
-			"is nothing to %.40s",
-			ac_model_name(model), verb);
-	}
-	ac_model_print_status(model, projections->source, out);
-	return RT_OK;
 }
 
 rt_err ac_projections_call(struct ac_projections *projections, const char *name,
@@ -294,25 +259,29 @@ rt_err ac_projections_call(struct ac_projections *projections, const char *name,
 	}
 	json_t *args = json_loadb((const char *)json.data, json.size, JSON_REJECT_DUPLICATES, NULL);
 	const char *which = json_string_value(json_object_get(args, "projection"));
-	const struct one *one = projections_find(projections, which);
-	struct ac_model *model = find_model(projections, which);
+	const struct entry *entry = NULL;
 	rt_err err = RT_OK;
 	if (!json_is_object(args) || which == NULL) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
 			"expected a JSON object with the name of a \"projection\"");
-	} else if (model != NULL) {
-		err = call_model(projections, model, name, out, info);
-	} else if (one == NULL) {
-		err = projections_not_here(projections, which, info);
+	} else if ((entry = projections_find(projections, which, info)) == NULL) {
+		err = RT_E_NOTFOUND;
+	} else if (entry->model != NULL && strcmp(name, "status") == 0) {
+		ac_model_print_status(entry->model, projections->source, out);
+	} else if (entry->model != NULL) {
+		err = rt_errinfo_set(info, RT_E_INVAL,
+			"%s is a model in memory, built from the first event at every start: there "
+			"is nothing to %.40s",
+			entry->name, name);
 	} else {
-		const struct ac_projection_action action = {.runner = one->runner,
+		const struct ac_projection_action action = {.runner = entry->runner,
 			.source = projections->source,
 			.verb = name,
 			.args = args,
 			.out = out};
 		err = ac_projection_action_run(&action, info);
 		if (strcmp(name, "drop-old") == 0) {
-			ac_projection_queries_trim(one->queries);
+			ac_projection_queries_trim(entry->queries);
 		}
 	}
 	json_decref(args);
@@ -322,63 +291,66 @@ rt_err ac_projections_call(struct ac_projections *projections, const char *name,
 rt_err ac_projections_query(struct ac_projections *projections, const char *projection,
 	const struct ac_projection_query *question, struct pr_buffer *out, struct rt_errinfo *info)
 {
-	const struct one *one = projections_find(projections, projection);
-	struct ac_model *model = find_model(projections, projection);
-	return model != NULL ? ac_model_query(model, question, out, info)
-	       : one != NULL ? ac_projection_queries_run(one->queries, question, out, info)
-			     : projections_not_here(projections, projection, info);
+	const struct entry *entry = projections_find(projections, projection, info);
+	return entry == NULL ? RT_E_NOTFOUND
+	       : entry->model != NULL
+		       ? ac_model_query(entry->model, question, out, info)
+		       : ac_projection_queries_run(entry->queries, question, out, info);
 }
 
 rt_err ac_projections_reached(struct ac_projections *projections, const char *projection,
 	const char *position, struct rt_errinfo *info)
 {
-	const struct one *one = projections_find(projections, projection);
-	struct ac_model *model = find_model(projections, projection);
-	return model != NULL ? ac_model_reached(model, position, info)
-	       : one != NULL ? ac_projection_queries_reached(one->queries, position, info)
-			     : projections_not_here(projections, projection, info);
+	const struct entry *entry = projections_find(projections, projection, info);
+	return entry == NULL ? RT_E_NOTFOUND
+	       : entry->model != NULL
+		       ? ac_model_reached(entry->model, position, info)
+		       : ac_projection_queries_reached(entry->queries, position, info);
 }
 
 /* ---- in short ---- */
 
-/* 0: no projection or model knows it yet. */
+/* Returns the cluster's number of shards, or 0 if no projection or read model knows it yet. */
 static uint32_t shard_count(struct ac_projections *projections)
 {
 	uint32_t count = 0;
 	for (uint32_t i = 0; i < projections->count && count == 0; i++) {
-		struct ac_projection_runner *runner = projections->all[i].runner;
-		uv_mutex_lock(&runner->lock);
-		count = runner->status.shard_count;
-		uv_mutex_unlock(&runner->lock);
-	}
-	for (uint32_t i = 0; i < projections->model_count && count == 0; i++) {
-		count = ac_model_shard_count(projections->models[i]);
+		const struct entry *entry = &projections->all[i];
+		if (entry->model != NULL) {
+			count = ac_model_shard_count(entry->model);
+		} else if (ac_projection_runner_shards(entry->runner, 0, &count, NULL) != RT_OK) {
+			count = 0;
+		}
 	}
 	return count;
 }
 
-/* A projection that only lacks events of other types hears that they are there when it is told to
- * look. */
+/* Appends the entry's short status, and returns its lag in events. */
+static uint64_t entry_summary(
+	const struct ac_projections *projections, const struct entry *entry, struct pr_buffer *out)
+{
+	const uint64_t *head = projections->head;
+	return entry->model != NULL
+		       ? ac_model_summary(entry->model, head, projections->head_count, out)
+		       : ac_projection_summary(entry->runner, head, projections->head_count, out);
+}
+
+/* Makes whatever lags read the feed now. It may only lack events of other types, for which its long
+ * poll does not return. */
 static void projections_nudge(struct ac_projections *projections)
 {
 	for (uint32_t i = 0; i < projections->count; i++) {
-		struct ac_projection_runner *runner = projections->all[i].runner;
+		const struct entry *entry = &projections->all[i];
 		struct pr_buffer ignored = {0};
-		if (ac_projection_summary(
-			    runner, projections->head, projections->head_count, &ignored) > 0) {
-			uv_mutex_lock(&runner->lock);
-			ac_projection_runner_nudge(runner);
-			uv_mutex_unlock(&runner->lock);
-		}
+		bool lags = entry_summary(projections, entry, &ignored) > 0;
 		pr_buffer_clear(&ignored);
-	}
-	for (uint32_t i = 0; i < projections->model_count; i++) {
-		struct pr_buffer ignored = {0};
-		if (ac_model_summary(projections->models[i], projections->head,
-			    projections->head_count, &ignored) > 0) {
-			ac_model_nudge(projections->models[i]);
+		if (lags && entry->model != NULL) {
+			ac_model_nudge(entry->model);
+		} else if (lags) {
+			uv_mutex_lock(&entry->runner->lock);
+			ac_projection_runner_nudge(entry->runner);
+			uv_mutex_unlock(&entry->runner->lock);
 		}
-		pr_buffer_clear(&ignored);
 	}
 }
 
@@ -403,13 +375,7 @@ uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_bu
 	uv_mutex_lock(&projections->lock);
 	for (uint32_t i = 0; i < projections->count; i++) {
 		pr_buffer_str(out, i == 0 ? "" : ",");
-		behind += ac_projection_summary(projections->all[i].runner, projections->head,
-			projections->head_count, out);
-	}
-	for (uint32_t i = 0; i < projections->model_count; i++) {
-		pr_buffer_str(out, i + projections->count == 0 ? "" : ",");
-		behind += ac_model_summary(
-			projections->models[i], projections->head, projections->head_count, out);
+		behind += entry_summary(projections, &projections->all[i], out);
 	}
 	uv_mutex_unlock(&projections->lock);
 	pr_buffer_str(out, "]");

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/projection/control.h"
 #include "actors/projection/query_parameters.h"
 #include "actors/projection/rows.h"
-#include "proto/position.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
@@ -38,10 +38,11 @@ struct ac_projection_queries *ac_projection_queries_open(struct ac_projection_ru
 
 void ac_projection_queries_close(struct ac_projection_queries *queries)
 {
-	RT_ASSERT(queries->free_count == queries->open_count);
-	for (uint32_t i = 0; i < queries->free_count; i++) {
-		ps_view_reader_close(queries->free[i]);
+	if (queries == NULL) {
+		return;
 	}
+	RT_ASSERT(queries->free_count == queries->open_count);
+	ac_projection_queries_trim(queries);
 	uv_cond_destroy(&queries->given_back);
 	uv_mutex_destroy(&queries->lock);
 	free(queries);
@@ -53,9 +54,7 @@ void ac_projection_queries_trim(struct ac_projection_queries *queries)
 	struct ps_view_reader *idle[AC_PROJECTION_READERS];
 	uv_mutex_lock(&queries->lock);
 	uint32_t count = queries->free_count;
-	for (uint32_t i = 0; i < count; i++) {
-		idle[i] = queries->free[i];
-	}
+	memcpy(idle, queries->free, sizeof(idle));
 	queries->free_count = 0;
 	queries->open_count -= count;
 	uv_cond_broadcast(&queries->given_back);
@@ -215,7 +214,7 @@ static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait 
 			if (err != RT_OK && err != RT_E_AGAIN) {
 				return err;
 			}
-			pause_ms = ac_projection_backoff(pause_ms, RETRY_MS, RETRY_MAX_MS);
+			pause_ms = rt_backoff_next_ms(pause_ms, RETRY_MS, RETRY_MAX_MS);
 			uv_mutex_lock(&runner->lock);
 		}
 	}
@@ -240,12 +239,10 @@ static rt_err query_check_once(
 		if (err != RT_OK && err != RT_E_AGAIN) { /* AGAIN: there is no view yet. */
 			return err;
 		}
-		uv_mutex_lock(&runner->lock);
-		there = is_there(runner, wait);
-		uv_mutex_unlock(&runner->lock);
 	}
 	uv_mutex_lock(&runner->lock);
-	rt_err err = there ? RT_OK : too_late(runner, wait, RT_E_AGAIN, info);
+	rt_err err =
+		there || is_there(runner, wait) ? RT_OK : too_late(runner, wait, RT_E_AGAIN, info);
 	uv_mutex_unlock(&runner->lock);
 	return err;
 }
@@ -359,18 +356,15 @@ static void query_see(struct ac_projection_runner *runner, struct seen *seen, ui
 static void query_add_position(struct seen *seen, uint32_t count, struct pr_buffer *out)
 {
 	const uint64_t *stored = seen->offsets + count;
-	char *token = RT_MUST(malloc(PR_POSITION_MAX(count)));
 	for (uint32_t i = 0; i < count; i++) {
 		seen->offsets[i] = seen->offsets[i] > stored[i] ? seen->offsets[i] : stored[i];
 	}
-	pr_position_print(seen->offsets, count, token);
 	pr_buffer_str(out, "],\"position\":");
-	pr_buffer_json_string(out, rt_bytes_str(token));
+	ac_projection_put_position(out, seen->offsets, count);
 	if (seen->parked > 0) {
-		pr_buffer_printf(out, ",\"parked\":%" PRIu64, seen->parked);
+		pr_json_uint(out, "parked", seen->parked);
 	}
 	pr_buffer_str(out, "}");
-	free(token);
 }
 
 /* With the runner's lock: leaves in the position only what this node cannot vouch for, and says
@@ -424,7 +418,7 @@ static rt_err query_verify(const struct asked *asked, const struct ps_view_posit
 	if (!unknown) {
 		return RT_OK;
 	}
-	RT_TRY(ac_projection_feed_has(runner->options.control, &ask, &ours, info));
+	RT_TRY(ac_projection_source_has(runner->options.control, &ask, &ours, info));
 	uv_mutex_lock(&runner->lock);
 	if (ours) {
 		query_remember(asked->queries, at, count);
@@ -484,7 +478,7 @@ static rt_err run_until(const struct asked *asked, struct pr_buffer *out, struct
 		uv_mutex_lock(&runner->lock);
 		uv_cond_timedwait(&runner->changed, &runner->lock, pause_ms * RT_NS_PER_MS);
 		uv_mutex_unlock(&runner->lock);
-		pause_ms = ac_projection_backoff(pause_ms, RETRY_MS, RETRY_MAX_MS);
+		pause_ms = rt_backoff_next_ms(pause_ms, RETRY_MS, RETRY_MAX_MS);
 	}
 }
 
@@ -498,17 +492,11 @@ rt_err ac_projection_queries_run(struct ac_projection_queries *queries,
 	if (asked.query == NULL) {
 		return RT_E_NOTFOUND;
 	}
-	struct rt_bytes text = question->parameters;
+	json_t *given = NULL;
+	RT_TRY(ac_projection_parameters_parse(question->parameters, &given, info));
 	json_t *fallbacks = json_array();
-	json_error_t wrong = {.text = ""};
-	json_t *given = text.size == 0 ? json_object()
-				       : json_loadb((const char *)text.data, text.size,
-						 JSON_REJECT_DUPLICATES, &wrong);
-	rt_err err = json_is_object(given) ? ac_projection_parameters(asked.query, given, fallbacks,
-						     asked.values, &asked.count, info)
-					   : rt_errinfo_set(info, RT_E_INVAL,
-						     "parameters: expected a JSON object%s%.200s",
-						     wrong.text[0] == '\0' ? "" : ": ", wrong.text);
+	rt_err err = ac_projection_parameters(
+		asked.query, given, fallbacks, asked.values, &asked.count, info);
 	if (err == RT_OK && question->position[0] != '\0') {
 		err = wait_for_position(queries, question->position, asked.until_ns, info);
 	}

@@ -21,7 +21,8 @@
 struct ac_projection_queries;
 
 struct ac_projection_queries *ac_projection_queries_open(struct ac_projection_runner *runner);
-/* Closes the database readers and frees the object. No query may be in progress. */
+/* Closes the database readers and frees the object. No query may be in progress. NULL is a
+ * no-op. */
 void ac_projection_queries_close(struct ac_projection_queries *queries);
 /* Closes the idle database readers. The file of a dropped generation keeps its disk space as long
  * as a reader has it open. */

@@ -7,6 +7,22 @@
 #include <stdlib.h>
 #include <string.h>
 
+rt_err ac_projection_parameters_parse(struct rt_bytes text, json_t **out, struct rt_errinfo *info)
+{
+	json_error_t wrong = {.text = ""};
+	json_t *given = text.size == 0 ? json_object()
+				       : json_loadb((const char *)text.data, text.size,
+						 JSON_REJECT_DUPLICATES, &wrong);
+	if (!json_is_object(given)) {
+		json_decref(given);
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"parameters: expected a JSON object%s%.200s",
+			wrong.text[0] == '\0' ? "" : ": ", wrong.text);
+	}
+	*out = given;
+	return RT_OK;
+}
+
 static rt_err value_of(const struct troupe_parameter *parameter, const json_t *json,
 	struct troupe_value *out, struct rt_errinfo *info)
 {

@@ -15,15 +15,9 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-/* From the builder's thread to the live runner's. */
-struct handover {
-	struct ac_projection_task task; /* first */
-	struct ac_projection_runner *builder;
-};
-
 static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projection_task *task)
 {
-	const struct ac_projection_runner *builder = ((struct handover *)task)->builder;
+	const struct ac_projection_runner *builder = task->builder;
 	RT_TRY(ac_projection_runner_exclude(live, &task->info));
 	if (!live->outdated) {
 		/* Else the rebuild would begin again if this generation were swapped back. */
@@ -53,7 +47,7 @@ static rt_err rebuild_let_go(struct ac_projection_runner *live, struct ac_projec
  * between the generations. The builder waits meanwhile. */
 static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_projection_task *task)
 {
-	struct ac_projection_runner *builder = ((struct handover *)task)->builder;
+	struct ac_projection_runner *builder = task->builder;
 	bool takes_over = builder->options.takes_over;
 	if (takes_over) {
 		RT_TRY(ac_projection_runner_may_take_over(live, &task->info));
@@ -94,12 +88,12 @@ static void rebuild_give_up(struct ac_projection_runner *runner, const char *why
 /* Makes the live runner stop writing. False: it has not yet. */
 static bool hold_live(struct ac_projection_runner *runner)
 {
-	struct handover handover = {.task.run = rebuild_hold, .builder = runner};
+	struct ac_projection_task task = {.run = rebuild_hold, .builder = runner};
 	if (runner->takeover.target == NULL) {
 		runner->takeover.target = RT_MUST(calloc(runner->shard_count, sizeof(uint64_t)));
 		runner->takeover.marks = RT_MUST(calloc(runner->shard_count, sizeof(uint32_t)));
 	}
-	rt_err err = ac_projection_runner_run_task(runner->live, &handover.task);
+	rt_err err = ac_projection_runner_run_task(runner->live, &task);
 	if (err == RT_E_CLOSED) {
 		ac_projection_runner_set_state(
 			runner, AC_PROJECTION_ENDED, "the projection is closing");
@@ -109,43 +103,32 @@ static bool hold_live(struct ac_projection_runner *runner)
 	return runner->takeover.live_held;
 }
 
-/* Asks the feed whether its log has these offsets. A code of the client. */
-static int ask_for(
-	struct ac_projection_runner *runner, const uint64_t *offsets, const uint32_t *marks)
-{
-	const struct ac_projection_feed_request ask = {.position = offsets,
-		.marks = marks,
-		.shard_count = runner->shard_count,
-		.limit = 1};
-	struct troupe_answer answer;
-	int code = ac_projection_source_read(runner->feed.source, &ask, &answer);
-	if (code != TROUPE_OK && code != TROUPE_GONE) {
-		ac_projection_runner_feed_failed(runner, answer.error);
-	}
-	troupe_answer_free(&answer);
-	return code;
-}
-
-/* If the log does not have the live view's offsets, the builder need not reach them. But then its
- * own offsets must be of the log: the store may have begun anew during the build. False: not known
- * yet. */
+/* Checks that the feed's history has the live view's offsets. If it has not, the builder need not
+ * reach them, but its own offsets must then be in that history, because the store may have been
+ * replaced during the build. Returns false until the feed has told. */
 static bool check_target(struct ac_projection_runner *runner)
 {
-	const struct ac_projection_tracker *tracker = &runner->apply.tracker;
-	if (runner->takeover.known) {
+	struct ac_projection_takeover *takeover = &runner->takeover;
+	struct ac_projection_feed_request ask = {.position = takeover->target,
+		.marks = takeover->marks,
+		.shard_count = runner->shard_count};
+	struct rt_errinfo info = {0};
+	if (takeover->known) {
 		return true;
 	}
-	int code = ask_for(runner, runner->takeover.target, runner->takeover.marks);
-	runner->takeover.gone = code == TROUPE_GONE;
-	if (runner->takeover.gone) {
-		code = ask_for(runner, tracker->applied, tracker->marks);
-		if (code == TROUPE_GONE) {
-			ac_projection_runner_gone(runner);
-			return false;
-		}
+	rt_err err = ac_projection_source_has(runner->feed.source, &ask, &takeover->known, &info);
+	takeover->gone = err == RT_OK && !takeover->known;
+	if (takeover->gone) {
+		ask.position = runner->apply.tracker.applied;
+		ask.marks = runner->apply.tracker.marks;
+		err = ac_projection_source_has(runner->feed.source, &ask, &takeover->known, &info);
 	}
-	runner->takeover.known = code == TROUPE_OK;
-	return runner->takeover.known;
+	if (err != RT_OK) {
+		ac_projection_runner_feed_failed(runner, info.text);
+	} else if (!takeover->known) {
+		ac_projection_runner_gone(runner);
+	}
+	return takeover->known;
 }
 
 static bool reached_target(const struct ac_projection_runner *runner)
@@ -160,17 +143,17 @@ static bool reached_target(const struct ac_projection_runner *runner)
 
 static void rebuild_take_over(struct ac_projection_runner *runner)
 {
-	struct handover handover = {.task.run = rebuild_take_place, .builder = runner};
+	struct ac_projection_task task = {.run = rebuild_take_place, .builder = runner};
 	if (!ac_projection_runner_commit(runner)) {
 		return;
 	}
 	uint64_t generation = ps_view_generation(runner->view);
-	rt_err err = ac_projection_runner_run_task(runner->live, &handover.task);
+	rt_err err = ac_projection_runner_run_task(runner->live, &task);
 	if (err == RT_E_TIMEOUT && runner->view != NULL) {
 		return; /* it did not run: the next step tries again */
 	}
 	if (err != RT_OK) {
-		rebuild_give_up(runner, handover.task.info.text);
+		rebuild_give_up(runner, task.info.text);
 		return;
 	}
 	runner->takeover.live_held = false;

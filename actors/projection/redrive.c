@@ -46,12 +46,12 @@ static bool add_item(void *arg, const struct ps_view_parked *parked)
 	return true;
 }
 
-static rt_err list_parked(struct ac_projection_runner *runner,
-	struct ac_projection_verb_task *action, struct parked_list *out, struct rt_errinfo *info)
+static rt_err list_parked(struct ac_projection_runner *runner, struct ac_projection_task *task,
+	struct parked_list *out)
 {
-	*out = (struct parked_list){.args = action->action->args};
-	RT_TRY(ac_projection_need_view(runner, info));
-	return ps_view_parked_each(runner->view, add_item, out, info);
+	*out = (struct parked_list){.args = task->action->args};
+	RT_TRY(ac_projection_need_view(runner, &task->info));
+	return ps_view_parked_each(runner->view, add_item, out, &task->info);
 }
 
 /* Commits the transaction, or rolls it back after an error. */
@@ -67,9 +67,8 @@ static rt_err redrive_finish(
 
 rt_err ac_projection_verb_drop(struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	struct ac_projection_verb_task *action = (struct ac_projection_verb_task *)task;
 	struct parked_list list;
-	rt_err err = list_parked(runner, action, &list, &task->info);
+	rt_err err = list_parked(runner, task, &list);
 	if (err == RT_OK) {
 		err = ps_view_begin(runner->view, &task->info);
 	}
@@ -82,7 +81,7 @@ rt_err ac_projection_verb_drop(struct ac_projection_runner *runner, struct ac_pr
 	}
 	if (err == RT_OK) {
 		runner->apply.parked -= list.count;
-		pr_buffer_printf(action->action->out, "{\"dropped\":%zu}", list.count);
+		pr_buffer_printf(task->action->out, "{\"dropped\":%zu}", list.count);
 		ac_projection_runner_publish(runner);
 	}
 	free(list.items);
@@ -107,16 +106,10 @@ static const struct ac_projection_event *find_event(
 static rt_err redrive_fetch(struct ac_projection_runner *runner, const struct parked_item *item,
 	struct ac_projection_page *page, struct rt_errinfo *info)
 {
-	uint32_t count = runner->shard_count;
-	uint64_t *position = RT_MUST(calloc(count, sizeof(*position)));
-	bool *shards = RT_MUST(calloc(count, sizeof(*shards)));
-	position[item->shard] = item->offset - 1;
-	shards[item->shard] = true;
+	const struct pr_shard_offset before = {item->shard, item->offset - 1};
 	const struct ac_projection_feed_request ask = {
-		.position = position, .shard_count = count, .shards = shards, .limit = 1};
+		.only = &before, .shard_count = runner->shard_count, .limit = 1};
 	rt_err err = ac_projection_source_fetch(runner->feed.source, &ask, page, info);
-	free(position);
-	free(shards);
 	if (err == RT_OK && find_event(page, item) == NULL) {
 		err = rt_errinfo_set(info, RT_E_NOTFOUND,
 			"shard %u offset %" PRIu64 ": the log has no such event", item->shard,
@@ -156,11 +149,10 @@ static rt_err redrive_one(struct ac_projection_runner *runner, const struct park
 rt_err ac_projection_verb_redrive(
 	struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	struct ac_projection_verb_task *action = (struct ac_projection_verb_task *)task;
 	struct ac_projection_page page = {0};
 	struct parked_list list;
 	size_t applied = 0;
-	rt_err err = list_parked(runner, action, &list, &task->info);
+	rt_err err = list_parked(runner, task, &list);
 	for (size_t i = 0; err == RT_OK && i < list.count; i++) {
 		bool good = false;
 		err = redrive_one(runner, &list.items[i], &page, &good, &task->info);
@@ -169,7 +161,7 @@ rt_err ac_projection_verb_redrive(
 	runner->apply.parked -= applied;
 	ac_projection_runner_publish(runner);
 	if (err == RT_OK) {
-		pr_buffer_printf(action->action->out, "{\"applied\":%zu,\"failed\":%zu}", applied,
+		pr_buffer_printf(task->action->out, "{\"applied\":%zu,\"failed\":%zu}", applied,
 			list.count - applied);
 	}
 	ac_projection_page_done(&page);
@@ -184,35 +176,31 @@ struct shown {
 	bool first;
 };
 
-static void add_payload(struct shown *shown, const struct ps_view_parked *parked)
-{
-	struct ac_codec *codec = &shown->runner->apply.codec;
-	const struct ps_event stored = {.manifest = rt_bytes_str(parked->manifest),
-		.version = parked->version,
-		.payload = rt_bytes_of(parked->payload, parked->payload_size)};
-	pr_buffer_str(shown->out, ",\"payload\":");
-	codec->id = rt_bytes_str(parked->id);
-	ac_page_event_json(codec, rt_bytes_str(parked->type), &stored, shown->out);
-	rt_arena_reset(&codec->arena);
-}
-
 static bool redrive_show(void *arg, const struct ps_view_parked *parked)
 {
 	struct shown *shown = arg;
 	struct pr_buffer *out = shown->out;
-	pr_buffer_printf(out, "%s{\"shard\":%u,\"offset\":%" PRIu64 ",\"index\":%u,\"type\":",
-		shown->first ? "" : ",", parked->shard, parked->offset, parked->index);
-	pr_buffer_json_string(out, rt_bytes_str(parked->type));
-	pr_buffer_str(out, ",\"id\":");
-	pr_buffer_json_string(out, rt_bytes_str(parked->id));
-	pr_buffer_printf(out, ",\"seq\":%" PRIu64 ",\"event\":", parked->seq);
-	pr_buffer_json_string(out, rt_bytes_str(parked->manifest));
-	pr_buffer_printf(out,
-		",\"version\":%u,\"timeMs\":%" PRIu64 ",\"attempts\":%u,\"parkedMs\":%" PRIu64
-		",\"error\":",
-		parked->version, parked->time_ms, parked->attempts, parked->parked_ms);
-	pr_buffer_json_string(out, rt_bytes_str(parked->error));
-	add_payload(shown, parked);
+	struct ac_codec *codec = &shown->runner->apply.codec;
+	const struct ps_event stored = {.manifest = rt_bytes_str(parked->manifest),
+		.version = parked->version,
+		.payload = rt_bytes_of(parked->payload, parked->payload_size)};
+	pr_buffer_str(out, shown->first ? "{" : ",{");
+	pr_json_uint(out, "shard", parked->shard);
+	pr_json_uint(out, "offset", parked->offset);
+	pr_json_uint(out, "index", parked->index);
+	pr_json_text(out, "type", parked->type);
+	pr_json_text(out, "id", parked->id);
+	pr_json_uint(out, "seq", parked->seq);
+	pr_json_text(out, "event", parked->manifest);
+	pr_json_uint(out, "version", parked->version);
+	pr_json_uint(out, "timeMs", parked->time_ms);
+	pr_json_uint(out, "attempts", parked->attempts);
+	pr_json_uint(out, "parkedMs", parked->parked_ms);
+	pr_json_text(out, "error", parked->error);
+	pr_json_key(out, "payload");
+	codec->id = rt_bytes_str(parked->id);
+	ac_page_event_json(codec, rt_bytes_str(parked->type), &stored, out);
+	rt_arena_reset(&codec->arena);
 	pr_buffer_str(out, "}");
 	shown->first = false;
 	return --shown->left > 0 && !out->failed;
@@ -221,8 +209,7 @@ static bool redrive_show(void *arg, const struct ps_view_parked *parked)
 rt_err ac_projection_verb_parked(
 	struct ac_projection_runner *runner, struct ac_projection_task *task)
 {
-	const struct ac_projection_action *action =
-		((struct ac_projection_verb_task *)task)->action;
+	const struct ac_projection_action *action = task->action;
 	json_int_t limit = json_integer_value(json_object_get(action->args, "limit"));
 	struct shown shown = {.runner = runner,
 		.out = action->out,

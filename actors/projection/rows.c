@@ -52,6 +52,12 @@ bool ac_rows_add(void *arg, const struct ps_view_row *row)
 	return !out->failed;
 }
 
+void ac_names_add(char list[AC_NAMES_TEXT], const char *intro, const char *name)
+{
+	size_t size = strlen(list);
+	snprintf(list + size, AC_NAMES_TEXT - size, "%s%s", size > 0 ? ", " : intro, name);
+}
+
 const struct troupe_view_query *ac_rows_query(
 	const struct troupe_projection *projection, const char *name, struct rt_errinfo *info)
 {
@@ -61,12 +67,9 @@ const struct troupe_view_query *ac_rows_query(
 			return at;
 		}
 	}
-	char names[256] = "";
-	size_t size = 0;
-	for (at = projection->queries; at != NULL && at->name != NULL && size < sizeof(names);
-		at++) {
-		size += (size_t)snprintf(names + size, sizeof(names) - size, "%s%s",
-			size > 0 ? ", " : "; it has ", at->name);
+	char names[AC_NAMES_TEXT] = "";
+	for (at = projection->queries; at != NULL && at->name != NULL; at++) {
+		ac_names_add(names, "; it has ", at->name);
 	}
 	rt_errinfo_set(info, RT_E_NOTFOUND, "projection %s has no query \"%.60s\"%s",
 		projection->name, name, names);

@@ -6,6 +6,12 @@
 #include "persistence/view/view.h"
 #include "proto/json.h"
 
+#define AC_NAMES_TEXT 256u
+
+/* Appends a name to a comma-separated list for an error message, which begins with `intro`. The
+ * list is truncated when it is full. */
+void ac_names_add(char list[AC_NAMES_TEXT], const char *intro, const char *name);
+
 /* Returns the projection's query of this name. Returns NULL if there is none; `info` then lists the
  * queries that exist. */
 const struct troupe_view_query *ac_rows_query(

@@ -92,7 +92,7 @@ void ac_projection_runner_set_state(
 /* ---- failures ---- */
 static uint64_t runner_next_retry_ns(uint32_t *backoff_ms)
 {
-	*backoff_ms = ac_projection_backoff(*backoff_ms, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
+	*backoff_ms = rt_backoff_next_ms(*backoff_ms, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
 	return rt_clock_now_ns() + *backoff_ms * RT_NS_PER_MS;
 }
 

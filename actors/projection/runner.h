@@ -37,6 +37,7 @@
 #include "actors/projection/apply.h"
 #include "actors/projection/feed_source.h"
 #include "actors/projection/owner.h"
+#include "runtime/base/backoff.h"
 
 #define AC_PROJECTION_GONE_TEXT                                                                  \
 	"it is of another history than the store, which was put back from a copy, recovered or " \
@@ -125,9 +126,13 @@ struct ac_projection_status {
 	struct ps_view_sizes sizes;
 };
 
+struct ac_projection_action;
 struct ac_projection_runner;
 struct ac_projection_task {
 	rt_err (*run)(struct ac_projection_runner *runner, struct ac_projection_task *task);
+	/* The argument of `run`: an operator's verb (control.h), or the builder that hands over. */
+	const struct ac_projection_action *action;
+	struct ac_projection_runner *builder;
 	rt_err err;
 	struct rt_errinfo info;
 	bool begun, done;
@@ -287,14 +292,6 @@ RT_NODISCARD rt_err ac_projection_runner_shards(struct ac_projection_runner *run
 /* Makes an idle runner read the feed now, for a caller that waits for a position. The caller holds
  * the runner's lock. */
 void ac_projection_runner_nudge(struct ac_projection_runner *runner);
-
-/* Returns the next delay of an exponential backoff: least_ms if last_ms is 0, else twice last_ms,
- * but at most most_ms. */
-static inline uint32_t ac_projection_backoff(uint32_t last_ms, uint32_t least_ms, uint32_t most_ms)
-{
-	uint32_t next_ms = last_ms == 0 ? least_ms : last_ms * 2;
-	return next_ms < most_ms ? next_ms : most_ms;
-}
 
 /* ---- on the runner's thread ---- */
 /* Commits the open transaction and publishes the progress. Returns false if the commit failed; the

@@ -131,7 +131,7 @@ static void look_at_holds(struct ac_projection_runner *runner, uint64_t now_ns)
 			ac_projection_runner_database_failed(runner, info.text);
 			return;
 		}
-		runner->feed.others_wait_ms = ac_projection_backoff(
+		runner->feed.others_wait_ms = rt_backoff_next_ms(
 			runner->feed.others_wait_ms, HELD_LOOK_MS, HELD_LOOK_MAX_MS);
 		runner->feed.others_ns = now_ns + runner->feed.others_wait_ms * RT_NS_PER_MS;
 	}

@@ -290,7 +290,7 @@ static rt_err slot_renew(struct ac_projection_runner *runner, struct ac_projecti
 		return RT_OK;
 	}
 	if (strcmp(*stored, slot_state->stored) != 0) {
-		if (ours && ac_projection_feed_has(runner->options.control, &ask, &ours, NULL) !=
+		if (ours && ac_projection_source_has(runner->options.control, &ask, &ours, NULL) !=
 				    RT_OK) {
 			return RT_OK;
 		}

@@ -123,11 +123,11 @@ static bool status_lag(struct ac_projection_runner *runner, struct ac_projection
 	return known && !view->status.gone; /* which may have turned out meanwhile */
 }
 
-static void status_add_position(struct pr_buffer *out, const struct status_copy *view)
+void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, uint32_t count)
 {
-	char *token = RT_MUST(malloc(PR_POSITION_MAX(view->count + 1)));
-	pr_position_print(view->at, view->count, token);
-	pr_json_text(out, PR_FIELD(position), token);
+	char *token = RT_MUST(malloc(PR_POSITION_MAX(count + 1)));
+	pr_position_print(offsets, count, token);
+	pr_buffer_json_string(out, rt_bytes_str(token));
 	free(token);
 }
 
@@ -259,7 +259,8 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 	pr_json_uint(out, PR_FIELD(instances), status->instances);
 	pr_json_uint(out, PR_FIELD(shards), status->mine);
 	pr_json_uint(out, PR_FIELD(shardCount), status->shard_count);
-	status_add_position(out, &view);
+	pr_json_key(out, PR_FIELD(position));
+	ac_projection_put_position(out, view.at, view.count);
 	ac_projection_put_lag(out, known, events, ms);
 	pr_json_bool(out, PR_FIELD(caughtUp), status->caught_up);
 	pr_json_uint(out, PR_FIELD(applied), status->applied);

@@ -3,8 +3,8 @@
 #include <ctype.h>
 #include <stdio.h>
 
+#include "actors/entity/reply.h"
 #include "actors/timers/timers_core.h"
-#include "proto/validate.h"
 #include "runtime/base/assert.h"
 
 #define LIMIT_USUAL 100u
@@ -20,28 +20,11 @@ enum ac_ask_verb ac_ask_verb_of(const struct pr_call *in)
 	for (int verb = 0; verb < AC_ASK_VERBS; verb++) {
 		uint32_t kind =
 			verb < AC_ASK_CLEAR ? TROUPE__KIND__KIND_QUERY : TROUPE__KIND__KIND_COMMAND;
-		if (in->kind == kind && rt_bytes_equal(in->name, rt_bytes_str(verbs[verb]))) {
+		if (in->kind == kind && rt_bytes_is(in->name, verbs[verb])) {
 			return (enum ac_ask_verb)verb;
 		}
 	}
 	return AC_ASK_VERBS;
-}
-
-void *ac_ask_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor)
-{
-	struct rt_errinfo info = {0};
-	struct rt_bytes packed = {0};
-	rt_err err = call->in.json ? pr_json_parse(descriptor, call->in.payload, &packed, &info)
-				   : pr_validate(descriptor, call->in.payload, &info);
-	void *message = err != RT_OK ? NULL
-				     : pr_validate_unpack(descriptor, NULL,
-					       call->in.json ? packed : call->in.payload);
-	rt_bytes_free(packed);
-	if (message == NULL) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s",
-			err != RT_OK ? info.text : "the payload cannot be read");
-	}
-	return message;
 }
 
 struct rt_bytes ac_ask_pid(const Troupe__Timers__Ask *ask, uint8_t at[PS_PID_MAX])
@@ -177,14 +160,10 @@ Troupe__Timers__Ask *ac_timers_read_ask(struct ac_call *call, enum ac_timers_rea
 {
 	enum ac_ask_verb verb = ac_ask_verb_of(&call->in);
 	if (verb == AC_ASK_VERBS) {
-		struct rt_bytes name = ac_timers_truncate(call->in.name, SHOWN);
-		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
-			AC_TIMERS_TYPE " has no %s \"%.*s\"",
-			call->in.kind == TROUPE__KIND__KIND_COMMAND ? "command" : "query",
-			(int)name.size, name.size > 0 ? (const char *)name.data : "");
+		ac_reply_unknown_name(call, AC_TIMERS_TYPE);
 		return NULL;
 	}
-	Troupe__Timers__Ask *ask = ac_ask_unpack(call, &troupe__timers__ask__descriptor);
+	Troupe__Timers__Ask *ask = ac_payload_unpack(call, &troupe__timers__ask__descriptor);
 	if (ask == NULL) {
 		return NULL;
 	}

@@ -8,10 +8,10 @@
 
 enum ac_queue_kind ac_queue_kind_of(struct rt_bytes name)
 {
-	return name.size == 0                                           ? AC_OF_TIMERS
-	       : name.data[0] != '$'                                    ? AC_OF_EFFECTS
-	       : rt_bytes_equal(name, rt_bytes_str(AC_QUEUE_SCHEDULES)) ? AC_OF_SCHEDULES
-									: AC_OF_INACTIVE;
+	return name.size == 0                          ? AC_OF_TIMERS
+	       : name.data[0] != '$'                   ? AC_OF_EFFECTS
+	       : rt_bytes_is(name, AC_QUEUE_SCHEDULES) ? AC_OF_SCHEDULES
+						       : AC_OF_INACTIVE;
 }
 
 static uint64_t cache_hash(struct rt_bytes pid, struct rt_bytes name)
@@ -151,9 +151,7 @@ struct ac_queue *ac_timer_cache_queue(struct ac_timer_cache *cache, struct rt_by
 		.front = AC_NOWHERE,
 		.again = AC_NOWHERE,
 		.name = rt_bytes_of(queue->bytes, name.size)};
-	if (name.size > 0) {
-		memcpy(queue->bytes, name.data, name.size);
-	}
+	rt_bytes_put(queue->bytes, name);
 	TAILQ_INSERT_TAIL(&cache->queues, queue, place);
 	return queue;
 }

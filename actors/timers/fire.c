@@ -11,6 +11,7 @@
 #include "actors/timers/timers_core.h"
 #include "actors/work/sessions.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
 
@@ -32,11 +33,9 @@ static void fire_put_off(struct ac_timers *timers, struct ac_timer *timer, uint6
 {
 	struct ac_queue *queue = timer->queue;
 	if (queue->again.ms == UINT64_MAX) {
-		uint32_t backoff_ms =
-			time_ms > queue->again_ms + AC_BACKOFF_MAX_MS ? 0 : 2 * queue->backoff_ms;
-		queue->backoff_ms = backoff_ms == 0                  ? AGAIN_MS
-				    : backoff_ms < AC_BACKOFF_MAX_MS ? backoff_ms
-								     : AC_BACKOFF_MAX_MS;
+		uint32_t last_ms =
+			time_ms > queue->again_ms + AC_BACKOFF_MAX_MS ? 0 : queue->backoff_ms;
+		queue->backoff_ms = rt_backoff_next_ms(last_ms, AGAIN_MS, AC_BACKOFF_MAX_MS);
 		queue->again_ms = time_ms + queue->backoff_ms;
 	}
 	queue->again = ps_due_before(timer->due, queue->again) ? timer->due : queue->again;
@@ -50,17 +49,14 @@ static void fire_say_why(
 	char text[PS_PID_MAX + PS_TIMER_NAME_MAX + AC_TIMER_ERROR_MAX + 16];
 	ac_pid_split(timer->pid, &type, &id);
 	if (timer->queue->kind == AC_OF_SCHEDULES) {
-		snprintf(text, sizeof(text), "schedule %.*s: %.*s", (int)timer->name.size,
-			(const char *)timer->name.data, (int)why.size, (const char *)why.data);
+		snprintf(text, sizeof(text), "schedule %.*s: %.*s", RT_BYTES_ARG(timer->name),
+			RT_BYTES_ARG(why));
 	} else {
-		snprintf(text, sizeof(text), "%.*s/%.*s %.*s: %.*s", (int)type.size,
-			(const char *)type.data, (int)id.size, (const char *)id.data,
-			(int)timer->name.size, (const char *)timer->name.data, (int)why.size,
-			(const char *)why.data);
+		snprintf(text, sizeof(text), "%.*s/%.*s %.*s: %.*s", RT_BYTES_ARG(type),
+			RT_BYTES_ARG(id), RT_BYTES_ARG(timer->name), RT_BYTES_ARG(why));
 	}
-	size_t size = ac_timers_truncate(rt_bytes_str(text), AC_TIMER_ERROR_MAX).size;
-	memcpy(timers->error, text, size);
-	timers->error[size] = '\0';
+	*rt_bytes_put(timers->error, ac_timers_truncate(rt_bytes_str(text), AC_TIMER_ERROR_MAX)) =
+		'\0';
 	if (timer->failures == FAILURES_LOGGED && ac_timers_may_warn(timers)) {
 		rt_log(RT_LOG_WARN, "timers", "tried again and again: %s", timers->error);
 	}
@@ -78,14 +74,13 @@ void ac_fire_failed(struct ac_timers *timers, struct ac_timer *timer, struct rt_
 	timers->cache.failing += timer->error == NULL;
 	free(timer->error);
 	timer->error = RT_MUST(strndup((const char *)why.data, why.size));
-	uint32_t wait_ms = AGAIN_MS << (timer->failures < 8 ? timer->failures : 8);
-	timer->failures++;
+	uint32_t wait_ms = rt_backoff_ms(timer->failures++, AGAIN_MS, AC_BACKOFF_MAX_MS);
 	fire_say_why(timers, timer, why);
 	if (timers->cache.failing > FAILING_MAX && !timer->unindexed) {
 		fire_put_off(timers, timer, time_ms);
 		return;
 	}
-	time_ms += wait_ms < AC_BACKOFF_MAX_MS ? wait_ms : AC_BACKOFF_MAX_MS;
+	time_ms += wait_ms;
 	ac_timer_cache_return(timer, time_ms > timer->due.ms ? time_ms : timer->due.ms);
 }
 
@@ -139,8 +134,7 @@ void ac_fire_timer(struct ac_timers *timers, struct ac_timer *timer)
 	ac_pid_split(timer->pid, &type, &id);
 	if (!fire_is_served(ac_timers_host(timers), type)) {
 		char why[PS_PID_MAX + 40];
-		snprintf(why, sizeof(why), "no module or worker serves %.*s", (int)type.size,
-			(const char *)type.data);
+		snprintf(why, sizeof(why), "no module or worker serves %.*s", RT_BYTES_ARG(type));
 		ac_fire_failed(timers, timer, rt_bytes_str(why));
 		return;
 	}

@@ -9,9 +9,10 @@
 #include "actors/timers/skips.h"
 #include "actors/timers/timers_core.h"
 #include "proto/buffer_fields.h"
-#include "proto/field.h"
 #include "proto/validate.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/hash.h"
 
 #define WAIT_MAX_MS  30000u
@@ -27,20 +28,9 @@
 #define STATUS_CONFLICT  409u
 #define CONFLICT_RETRIES 8u /* their pauses add up to three minutes or more */
 
-enum {
-	TASKS_TASK = 1,
-	TASKS_SHARDS
-};
-enum {
-	TASK_TICKET = 1,
-	TASK_KEY,
-	TASK_ENTITY,
-	TASK_DESTINATION,
-	TASK_EFFECT,
-	TASK_TRIES,
-	TASK_LEFT,
-	TASK_TRACE
-};
+/* Field numbers of troupe.timers.Tasks, which is built task by task up to a size limit. */
+#define TASKS_TASK   1u
+#define TASKS_SHARDS 2u
 
 /* A sender's long poll (Take) that waits for effects. */
 struct ac_effect_sender {
@@ -76,23 +66,18 @@ static void leases_put_task(struct ac_timers *timers, const struct ac_timer *tim
 {
 	struct rt_arena *arena = &ac_timers_host(timers)->codec.arena;
 	const struct ps_timer effect = ac_timer_decode(timer);
-	const Troupe__Work__Effect *request = ac_leases_unpack_effect(&effect, arena);
-	uint64_t end_ms = effect.since_ms + (request != NULL ? request->within_ms : 0);
-	uint64_t left_ms = end_ms > time_ms ? end_ms - time_ms : 0;
-	struct rt_bytes entity = rt_bytes_str(ac_timers_entity(effect.to, arena));
-	pr_buffer_item(out, TASKS_TASK,
-		pr_number_size(timer->due.ticket) + pr_bytes_size(effect.name) +
-			pr_bytes_size(entity) + pr_bytes_size(effect.queue) +
-			pr_bytes_size(effect.what) + pr_number_size(effect.tries) +
-			pr_number_size(left_ms) + pr_bytes_size(effect.traceparent));
-	pr_buffer_varint(out, TASK_TICKET, timer->due.ticket);
-	pr_buffer_bytes(out, TASK_KEY, effect.name);
-	pr_buffer_bytes(out, TASK_ENTITY, entity);
-	pr_buffer_bytes(out, TASK_DESTINATION, effect.queue);
-	pr_buffer_bytes(out, TASK_EFFECT, effect.what);
-	pr_buffer_varint(out, TASK_TRIES, effect.tries);
-	pr_buffer_varint(out, TASK_LEFT, left_ms);
-	pr_buffer_bytes(out, TASK_TRACE, effect.traceparent);
+	Troupe__Timers__Task task = TROUPE__TIMERS__TASK__INIT;
+	task.ticket = timer->due.ticket;
+	task.key = RT_MUST(rt_arena_copy(arena, effect.name.data, effect.name.size));
+	task.entity = ac_timers_entity(effect.to, arena);
+	task.destination = RT_MUST(rt_arena_copy(arena, effect.queue.data, effect.queue.size));
+	task.effect = ac_leases_unpack_effect(&effect, arena);
+	task.tries = effect.tries;
+	uint64_t end_ms = effect.since_ms + (task.effect != NULL ? task.effect->within_ms : 0);
+	task.left_ms = end_ms > time_ms ? end_ms - time_ms : 0;
+	task.traceparent =
+		RT_MUST(rt_arena_copy(arena, effect.traceparent.data, effect.traceparent.size));
+	pr_buffer_message(out, TASKS_TASK, &task.base);
 	rt_arena_reset(arena);
 }
 
@@ -210,18 +195,12 @@ uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms)
 	return next_ms == UINT64_MAX ? next_ms : next_ms - now_ms;
 }
 
-static int leases_compare_tickets(const void *left, const void *right)
-{
-	const uint64_t *a = left, *b = right;
-	return (*a > *b) - (*a < *b);
-}
-
 /* Renews the sender's leases. An effect that the sender does not name was leased in a response that
  * it never got. */
 static void leases_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 {
 	if (take->n_holds > 1) {
-		qsort(take->holds, take->n_holds, sizeof(*take->holds), leases_compare_tickets);
+		qsort(take->holds, take->n_holds, sizeof(*take->holds), rt_compare_u64);
 	}
 	for (struct ac_timer *timer = LIST_FIRST(&timers->cache.leased), *next; timer != NULL;
 		timer = next) {
@@ -233,9 +212,8 @@ static void leases_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 		if (take->most == 0 && take->wait_ms == 0) { /* The sender is shutting down. */
 			leases_note_unreported(timers, timer);
 		}
-		if (take->n_holds == 0 ||
-			bsearch(&timer->due.ticket, take->holds, take->n_holds,
-				sizeof(*take->holds), leases_compare_tickets) == NULL) {
+		if (take->n_holds == 0 || bsearch(&timer->due.ticket, take->holds, take->n_holds,
+						  sizeof(*take->holds), rt_compare_u64) == NULL) {
 			ac_timer_cache_return(timer, timer->due.ms);
 		}
 	}
@@ -260,8 +238,7 @@ static bool leases_admit(struct ac_timers *timers, struct ac_call *call, Troupe_
 		}
 	}
 	if (timers->closing || others >= SENDERS_MAX) {
-		call->out.retry_after_ms = 1000;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 1000, "%s",
 			timers->closing ? "the node is shutting down" : "too many takers wait");
 		return false;
 	}
@@ -291,18 +268,18 @@ void ac_leases_take(struct ac_timers *timers, struct ac_call *call)
 	}
 }
 
-void ac_leases_end(struct ac_timers *timers, const char *why)
+void ac_leases_end(struct ac_timers *timers)
 {
 	for (struct ac_effect_sender *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
 		sender = next) {
 		next = LIST_NEXT(sender, place);
-		if (why == NULL) {
+		if (timers->leading) {
 			leases_end_poll(timers, sender, &(struct pr_buffer){0});
 			continue;
 		}
 		struct ac_call *call = sender->call;
 		leases_remove_sender(sender);
-		ac_hand_back(ac_timers_host(timers), call, TROUPE__CODE__CODE_UNAVAILABLE, why);
+		ac_hand_back(ac_timers_host(timers), call);
 	}
 }
 
@@ -317,8 +294,8 @@ void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	if (effect->command.size > 0) {
 		ac_pid_split(effect->to, &type, &id);
 		/* An effect that is sent again may have its second outcome before the first is told. */
-		snprintf(name, sizeof(name), "$%.*s.%" PRIu64, (int)effect->name.size,
-			(const char *)effect->name.data, timers->shard->tail + 1);
+		snprintf(name, sizeof(name), "$%.*s.%" PRIu64, RT_BYTES_ARG(effect->name),
+			timers->shard->tail + 1);
 		list[1] = (struct ps_timer){.name = rt_bytes_str(name),
 			.pid = effect->to,
 			.due_ms = ac_timers_due_now(timers),
@@ -334,8 +311,7 @@ void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 /* Random jitter keeps effects that failed together from being retried together. */
 static uint64_t leases_backoff_ms(const struct ps_timer *effect, uint64_t asked_ms)
 {
-	uint64_t pause_ms = (uint64_t)PAUSE_MS << (effect->tries <= 10 ? effect->tries - 1 : 10);
-	pause_ms = pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS;
+	uint64_t pause_ms = rt_backoff_ms(effect->tries - 1, PAUSE_MS, PAUSE_MAX_MS);
 	pause_ms -= rt_hash_mix(rt_hash(effect->name.data, effect->name.size) + effect->tries) %
 		    (pause_ms / 4);
 	return pause_ms > asked_ms         ? pause_ms
@@ -412,11 +388,11 @@ static void leases_write_attempt(
 	struct rt_bytes said = ac_timers_truncate(rt_bytes_str(attempt->error), AC_TIMER_ERROR_MAX);
 	struct rt_bytes before = ac_timers_truncate(effect.error, untried ? AC_TIMER_ERROR_MAX : 0);
 	char error[2 * AC_TIMER_ERROR_MAX + 16];
-	snprintf(error, sizeof(error), "%.*s%s%.*s", (int)said.size, (const char *)said.data,
+	snprintf(error, sizeof(error), "%.*s%s%.*s", RT_BYTES_ARG(said),
 		in_progress       ? "; an earlier attempt got no response and may still succeed"
 		: before.size > 0 ? "; before that: "
 				  : "",
-		(int)before.size, before.size > 0 ? (const char *)before.data : "");
+		RT_BYTES_ARG(before));
 	becomes.tries += !untried;
 	becomes.error = rt_bytes_str(error);
 	const struct ac_outcome outcome = {
@@ -454,7 +430,8 @@ static void leases_take_report(struct ac_timers *timers, const Troupe__Timers__R
 
 void ac_leases_report(struct ac_timers *timers, struct ac_call *call)
 {
-	Troupe__Timers__Report *report = ac_ask_unpack(call, &troupe__timers__report__descriptor);
+	Troupe__Timers__Report *report =
+		ac_payload_unpack(call, &troupe__timers__report__descriptor);
 	if (report != NULL && report->n_tries > TRIES_MAX) {
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE, "field tries: has %zu, at most %u",
 			report->n_tries, TRIES_MAX);

@@ -145,7 +145,7 @@ Troupe__Timers__Item *ac_listing_item(struct ac_scan *scan, const struct ps_time
 	item->tries = timer->tries;
 	item->error = listing_text(scan, timer->error);
 	item->by = listing_text(scan, timer->by);
-	if (rt_bytes_equal(timer->pid, rt_bytes_str(AC_EFFECTS_PID))) {
+	if (rt_bytes_is(timer->pid, AC_EFFECTS_PID)) {
 		listing_fill_effect(scan, timer, item);
 		if (scan->ask->type[0] != '\0') {
 			item->payload = listing_payload(scan, timer, pid);
@@ -199,11 +199,10 @@ static bool gathering_visit_named(void *arg, const struct ps_timer_row *row)
 	const Troupe__Timers__Ask *ask = scan->ask;
 	struct rt_bytes name = row->timer.name;
 	const char *only = ask->key[0] != '\0' ? ask->key : ask->name;
-	if (only[0] != '\0' && !rt_bytes_equal(name, rt_bytes_str(only))) {
+	if (only[0] != '\0' && !rt_bytes_is(name, only)) {
 		return false;
 	}
-	if (!rt_bytes_equal(name, rt_bytes_str(ask->after)) &&
-		memchr(name.data, AC_RUN_MARK, name.size) == NULL &&
+	if (!rt_bytes_is(name, ask->after) && memchr(name.data, AC_RUN_MARK, name.size) == NULL &&
 		ac_selection_judge(scan, row) == AC_SELECTED_YES) {
 		(void)gathering_add(gathering, &row->timer);
 	}
@@ -246,7 +245,7 @@ static bool gathering_visit_front(void *arg, const struct ps_timer_row *row)
 	Troupe__Timers__Ask destination = TROUPE__TIMERS__ASK__INIT;
 	destination.destination = ask->destination;
 	bool wanted =
-		rt_bytes_equal(queue, rt_bytes_str(AC_QUEUE_PARKED))
+		rt_bytes_is(queue, AC_QUEUE_PARKED)
 			? strcmp(ask->state, "waiting") != 0
 			: ac_queue_kind_of(queue) == AC_OF_EFFECTS &&
 				  strcmp(ask->state, "parked") != 0 &&
@@ -358,11 +357,7 @@ void ac_timers_answer(struct ac_call *call, Troupe__Timers__Listing *listing, ui
 	if (listing->more && count > 0) {
 		listing->next = listing->items[count - 1]->place;
 	}
-	uint8_t *packed = RT_MUST(malloc(troupe__timers__listing__get_packed_size(listing) + 1));
-	call->out.code = TROUPE__CODE__CODE_OK;
-	ac_reply_put(call, &troupe__timers__listing__descriptor,
-		rt_bytes_of(packed, troupe__timers__listing__pack(listing, packed)), NULL);
-	free(packed);
+	ac_reply_message(call, &listing->base);
 }
 
 static void listing_done(struct ac_scan *scan)

@@ -99,11 +99,10 @@ static void scan_fail(struct ac_scan *scan)
 	ac_scans_add(scan);
 }
 
-static void scan_hand_back(struct ac_scan *scan, const char *why)
+static void scan_hand_back(struct ac_scan *scan)
 {
 	if (scan->call != NULL) {
-		ac_hand_back(ac_timers_host(scan->timers), scan->call,
-			TROUPE__CODE__CODE_UNAVAILABLE, why);
+		ac_hand_back(ac_timers_host(scan->timers), scan->call);
 	}
 	ac_scan_free(scan);
 }
@@ -115,7 +114,7 @@ static void scan_is_read(struct ps_job *job)
 	timers->scans.reading = false;
 	ac_timers_wake(timers);
 	if (scan->term != timers->term) {
-		scan_hand_back(scan, "the shard is no longer served here");
+		scan_hand_back(scan);
 	} else if (scan->err != RT_OK) {
 		scan_fail(scan);
 	} else {
@@ -178,16 +177,16 @@ void ac_scans_run(struct ac_timers *timers)
 	}
 }
 
-void ac_scans_end(struct ac_timers *timers, const char *why)
+void ac_scans_end(struct ac_timers *timers)
 {
 	struct ac_scans *scans = &timers->scans;
 	struct ac_scan *scan = TAILQ_FIRST(&scans->waiting);
 	TAILQ_INIT(&scans->waiting);
-	scans->pages = scans->pages && why == NULL;
+	scans->pages = scans->pages && timers->leading;
 	for (struct ac_scan *next; scan != NULL; scan = next) {
 		next = TAILQ_NEXT(scan, place);
-		if (why != NULL) {
-			scan_hand_back(scan, why);
+		if (!timers->leading) {
+			scan_hand_back(scan);
 		} else if (scan->call != NULL && scan->call->deadline_ms != 0 &&
 			   scan->call->deadline_ms < ac_timers_now_ms(timers)) {
 			scan->err = rt_errinfo_set(&scan->info, RT_E_AGAIN,
@@ -230,8 +229,7 @@ static void survey_note_parked(struct ac_scan *scan)
 	struct ac_timers *timers = scan->timers;
 	timers->parked = timers->parked > scan->offset ? timers->parked : 0;
 	for (const struct front *front = scan->result; front != NULL; front = front->next) {
-		if (timers->parked == 0 &&
-			rt_bytes_equal(front->queue, rt_bytes_str(AC_QUEUE_PARKED))) {
+		if (timers->parked == 0 && rt_bytes_is(front->queue, AC_QUEUE_PARKED)) {
 			timers->parked = ps_ticket_offset(front->due.ticket);
 		}
 	}

@@ -21,7 +21,6 @@
 struct sending {
 	struct ac_call call; /* first */
 	struct ps_job job;
-	struct rt_post back;
 	struct ac_firing firing;
 	struct ac_timers *timers;
 	struct rt_thread *thread;
@@ -72,7 +71,7 @@ static void sending_end(struct sending *sending, struct rt_bytes why)
 
 static void sending_take_answer(struct rt_thread *thread, struct rt_post *post)
 {
-	struct sending *sending = RT_CONTAINER(post, struct sending, back);
+	struct sending *sending = RT_CONTAINER(post, struct sending, call.post);
 	const struct pr_answer *out = &sending->call.out;
 	(void)thread;
 	if (out->code != TROUPE__CODE__CODE_OK && out->code != TROUPE__CODE__CODE_REFUSED) {
@@ -90,9 +89,8 @@ static void sending_take_answer(struct rt_thread *thread, struct rt_post *post)
 /* Any thread. */
 static void sending_answered(struct ac_call *call)
 {
-	struct sending *sending = (struct sending *)call;
-	sending->back = (struct rt_post){.run = sending_take_answer};
-	rt_thread_post(sending->thread, &sending->back);
+	call->post = (struct rt_post){.run = sending_take_answer};
+	rt_thread_post(((struct sending *)call)->thread, &call->post);
 }
 
 static void sending_send(struct sending *sending)
@@ -187,8 +185,7 @@ rt_err ac_schedule_rule(
 	const struct ps_timer *schedule, struct rt_rule **out, struct rt_errinfo *info)
 {
 	char text[RT_RULE_MAX + 1];
-	snprintf(text, sizeof(text), "%.*s", (int)schedule->what.size,
-		(const char *)schedule->what.data);
+	snprintf(text, sizeof(text), "%.*s", RT_BYTES_ARG(schedule->what));
 	return rt_rule_parse(text, out, info);
 }
 

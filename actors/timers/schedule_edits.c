@@ -269,7 +269,7 @@ static bool edit_check_command(struct ac_scan *scan, struct rt_bytes *out_payloa
 	const Troupe__Timers__Ask *ask = scan->ask;
 	struct rt_bytes name = rt_bytes_of(ask->entity, strcspn(ask->entity, "/"));
 	const struct ac_type *type = ac_registry_known(codec->registry, name);
-	if (type == NULL || rt_bytes_equal(name, rt_bytes_str("cluster")) ||
+	if (type == NULL || rt_bytes_is(name, "cluster") ||
 		ac_type_aggregate(type) == &ac_progress_aggregate) {
 		ac_call_fail(scan->call, TROUPE__CODE__CODE_NOT_FOUND,
 			"field entity: no application has the type \"%.*s\"", (int)name.size,
@@ -297,8 +297,8 @@ static bool edit_check_command(struct ac_scan *scan, struct rt_bytes *out_payloa
 		codec, &probe, ac_type_aggregate(type)->commands[index].message, &checked);
 	rt_arena_reset(&codec->arena);
 	if (!good) {
-		ac_call_fail(scan->call, probe.out.code, "payload: %.*s", (int)probe.out.error.size,
-			(const char *)probe.out.error.data);
+		ac_call_fail(
+			scan->call, probe.out.code, "payload: %.*s", RT_BYTES_ARG(probe.out.error));
 	}
 	ac_call_clear(&probe);
 	return good;

@@ -5,10 +5,11 @@
  * thread notes the failing timers just before the read.
  */
 #include "actors/timers/timers_core.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
 struct known {
-	uint64_t ticket;
+	uint64_t ticket; /* must be first, for rt_compare_u64 */
 	bool failed;
 };
 
@@ -20,12 +21,6 @@ struct ac_failures {
 	struct ps_due from, to;
 	uint64_t due_ms; /* no later timer counts */
 };
-
-static int selection_compare(const void *left, const void *right)
-{
-	const struct known *a = left, *b = right;
-	return (a->ticket > b->ticket) - (a->ticket < b->ticket);
-}
 
 static void selection_note_failures(struct ac_scan *scan)
 {
@@ -65,11 +60,11 @@ static bool selection_has_failed(struct ac_failures *failures, const struct ps_t
 {
 	const struct ps_due due = {row->timer.due_ms, row->ticket};
 	if (!failures->sorted) {
-		qsort(failures->known, failures->count, sizeof(struct known), selection_compare);
+		qsort(failures->known, failures->count, sizeof(struct known), rt_compare_u64);
 		failures->sorted = true;
 	}
 	const struct known *known = bsearch(&(struct known){.ticket = row->ticket}, failures->known,
-		failures->count, sizeof(struct known), selection_compare);
+		failures->count, sizeof(struct known), rt_compare_u64);
 	return known != NULL
 		       ? known->failed
 		       : !ps_due_before(due, failures->from) && ps_due_before(due, failures->to);
@@ -88,10 +83,10 @@ enum ac_selected ac_selection_judge(struct ac_scan *scan, const struct ps_timer_
 	ac_pid_split(timer->to.size > 0 ? timer->to : timer->pid, &type, &id);
 	bool sends = ask->n_commands == 0;
 	for (size_t i = 0; !sends && i < ask->n_commands; i++) {
-		sends = rt_bytes_equal(timer->command, rt_bytes_str(ask->commands[i]));
+		sends = rt_bytes_is(timer->command, ask->commands[i]);
 	}
-	if ((ask->type[0] != '\0' && (!sends || !rt_bytes_equal(type, rt_bytes_str(ask->type)))) ||
-		(ask->name[0] != '\0' && !rt_bytes_equal(timer->name, rt_bytes_str(ask->name)))) {
+	if ((ask->type[0] != '\0' && (!sends || !rt_bytes_is(type, ask->type))) ||
+		(ask->name[0] != '\0' && !rt_bytes_is(timer->name, ask->name))) {
 		return AC_SELECTED_NO;
 	}
 	return scan->failures == NULL || selection_has_failed(scan->failures, row)

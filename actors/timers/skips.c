@@ -38,16 +38,11 @@ static struct effect_facts skips_read_effect(const struct ac_timer *timer)
 	return facts;
 }
 
-static int skips_compare_bytes(struct rt_bytes a, struct rt_bytes b)
-{
-	return a.size != b.size ? (a.size < b.size ? -1 : 1) : memcmp(a.data, b.data, a.size);
-}
-
 static int skips_compare(const void *left, const void *right)
 {
 	const struct ac_skip *a = left, *b = right;
-	int order = skips_compare_bytes(a->destination, b->destination);
-	order = order != 0 ? order : skips_compare_bytes(a->path, b->path);
+	int order = rt_bytes_compare(a->destination, b->destination);
+	order = order != 0 ? order : rt_bytes_compare(a->path, b->path);
 	return order != 0 ? order : a->exact - b->exact;
 }
 
@@ -85,7 +80,7 @@ struct ac_skips ac_skips_of(struct ac_skips all, const struct ac_queue *queue)
 	size_t first = 0, end = all.count;
 	while (first < end) {
 		size_t middle = (first + end) / 2;
-		if (skips_compare_bytes(all.items[middle].destination, queue->name) < 0) {
+		if (rt_bytes_compare(all.items[middle].destination, queue->name) < 0) {
 			first = middle + 1;
 		} else {
 			end = middle;

@@ -1,5 +1,6 @@
 /* timers.c - the loop that fires a shard's due timers and reads ahead. Also writes timer records,
  * dispatches calls, and handles changes of leadership. */
+#include "actors/entity/reply.h"
 #include "actors/timers/timers_core.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
@@ -151,7 +152,7 @@ void ac_timers_tick(struct ac_timers *timers)
 	if (!timers->leading) {
 		return;
 	}
-	ac_scans_end(timers, NULL);
+	ac_scans_end(timers);
 	const struct ac_time *time = ac_host_time(ac_timers_host(timers));
 	if (time->earliest_ms == 0 || ac_timers_ahead_ms(time) == 0) {
 		timers->agreed_ms = ac_timers_now_ms(timers);
@@ -175,7 +176,7 @@ void ac_timers_note(struct ac_shard *shard, uint64_t offset, const struct ps_rec
 		row.ticket = ps_ticket(offset, i);
 		row.timer.pid = row.timer.pid.size > 0 ? row.timer.pid : record->pid;
 		ac_timer_cache_put(&timers->cache, ac_timer_new(&row));
-		if (rt_bytes_equal(row.timer.queue, rt_bytes_str(AC_QUEUE_PARKED))) {
+		if (rt_bytes_is(row.timer.queue, AC_QUEUE_PARKED)) {
 			timers->parked = offset;
 		}
 	}
@@ -206,10 +207,7 @@ bool ac_timers_may_write(const struct ac_timers *timers, struct ac_call *call)
 			ac_reserve_take(&host->reserve, AC_RESERVE_TIMERS, call->in.payload.size)) {
 			return true;
 		}
-		call->out.retry_after_ms = 1000;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"disk space is low%s: the node only reads; nothing was written",
-			host->space);
+		ac_reply_disk_full(call, host);
 	}
 	return !host->read_only;
 }
@@ -293,7 +291,7 @@ struct rt_bytes ac_timers_truncate(struct rt_bytes text, size_t most)
 /* ---- calls ---- */
 static bool timers_is(const struct ac_call *call, uint32_t kind, const char *name)
 {
-	return call->in.kind == kind && rt_bytes_equal(call->in.name, rt_bytes_str(name));
+	return call->in.kind == kind && rt_bytes_is(call->in.name, name);
 }
 
 /* False: the call has failed. */
@@ -393,7 +391,7 @@ void ac_timers_lead(struct ac_timers *timers)
 	ac_scans_survey(timers);
 }
 
-void ac_timers_leave(struct ac_timers *timers, const char *why)
+void ac_timers_leave(struct ac_timers *timers)
 {
 	if (!timers->leading) {
 		return;
@@ -403,12 +401,12 @@ void ac_timers_leave(struct ac_timers *timers, const char *why)
 	timers->parked = 0;
 	rt_timer_stop(ac_timers_host(timers)->thread, &timers->wake);
 	ac_timer_cache_clear(&timers->cache);
-	ac_scans_end(timers, why);
-	ac_leases_end(timers, why);
+	ac_scans_end(timers);
+	ac_leases_end(timers);
 }
 
 void ac_timers_close(struct ac_timers *timers)
 {
 	timers->closing = true;
-	ac_leases_end(timers, NULL);
+	ac_leases_end(timers);
 }

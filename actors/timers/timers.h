@@ -36,7 +36,7 @@ void ac_timers_free(struct ac_timers *timers); /* does nothing if `timers` is NU
 /* Start and stop the timers when leadership changes. Call ac_timers_lead after ac_shard_lead. Call
  * ac_timers_leave after ac_shard_drop; it hands waiting calls back. */
 void ac_timers_lead(struct ac_timers *timers);
-void ac_timers_leave(struct ac_timers *timers, const char *why);
+void ac_timers_leave(struct ac_timers *timers);
 /* Ends the long polls and stops all firing, because the node is shutting down. */
 void ac_timers_close(struct ac_timers *timers);
 /* Caches the timers of a record that was just appended. This is the callback for

@@ -81,9 +81,9 @@ void ac_scans_recount(struct ac_timers *timers);
 /* Starts a scan that reads, from the front of the queue, a page of the timers due by `until_ms`. */
 void ac_scans_page(struct ac_timers *timers, const struct ac_queue *queue, uint64_t until_ms);
 void ac_scans_run(struct ac_timers *timers);
-/* If `why` is NULL, fails the queued scans whose calls are past their deadline. Otherwise cancels
- * all queued scans, and hands their calls back. */
-void ac_scans_end(struct ac_timers *timers, const char *why);
+/* While this node leads, fails the queued scans whose calls are past their deadline. Otherwise
+ * cancels all queued scans, and hands their calls back. */
+void ac_scans_end(struct ac_timers *timers);
 
 /* ---- timers.c ---- */
 struct ac_timers {
@@ -155,7 +155,8 @@ uint64_t ac_timers_due_now(const struct ac_timers *timers);
 bool ac_timers_may_warn(struct ac_timers *timers);
 /* Converts a persistence id to "TYPE/ID", allocated in the arena. */
 char *ac_timers_entity(struct rt_bytes pid, struct rt_arena *arena);
-/* Truncates the text to at most `most` bytes, at a UTF-8 character boundary. */
+/* Returns the longest prefix of at most `most` bytes that is valid UTF-8 without NUL, and so may
+ * go into a protobuf string. */
 struct rt_bytes ac_timers_truncate(struct rt_bytes text, size_t most);
 
 /* ---- fire.c ---- */
@@ -180,9 +181,9 @@ void ac_leases_report(struct ac_timers *timers, struct ac_call *call);
 uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms);
 /* Returns true if a node that sends effects is polling, or has polled recently. */
 bool ac_leases_have_sender(const struct ac_timers *timers);
-/* Ends the senders' polls: with an empty response if `why` is NULL, and otherwise by handing the
- * calls back. */
-void ac_leases_end(struct ac_timers *timers, const char *why);
+/* Ends the senders' polls: with an empty response while this node leads, and otherwise by handing
+ * the calls back. */
+void ac_leases_end(struct ac_timers *timers);
 /* Unpacks a stored effect's request into the arena. Returns NULL if it is malformed. */
 Troupe__Work__Effect *ac_leases_unpack_effect(
 	const struct ps_timer *effect, struct rt_arena *arena);
@@ -208,9 +209,6 @@ enum ac_ask_verb {
 };
 /* Returns AC_ASK_VERBS if the call is no operator's request. */
 enum ac_ask_verb ac_ask_verb_of(const struct pr_call *in);
-/* Unpacks the call's payload; free it with protobuf_c_message_free_unpacked. Returns NULL, with the
- * call failed, if it is malformed. */
-void *ac_ask_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
 struct rt_bytes ac_ask_pid(const Troupe__Timers__Ask *ask, uint8_t at[PS_PID_MAX]);
 /* Returns true if the effect matches the request's filters on entity and destination. */
 bool ac_ask_covers(

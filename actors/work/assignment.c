@@ -15,7 +15,7 @@ static struct ac_served *assignment_served(struct ac_session *session, struct rt
 {
 	for (size_t i = 0; i < session->type_count; i++) {
 		const char *name = ac_type_aggregate(session->types[i].type)->name;
-		if (rt_bytes_equal(rt_bytes_str(name), type)) {
+		if (rt_bytes_is(type, name)) {
 			return &session->types[i];
 		}
 	}

@@ -31,7 +31,7 @@ void ac_session_free_if_unused(struct ac_session *session)
 		pr_buffer_clear(&session->forget);
 		free(session->unfit_why);
 		free(session->name);
-		free(session->by);
+		rt_bytes_free(session->by);
 		free(session);
 	}
 }
@@ -161,8 +161,7 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 	session->id = options->id;
 	session->connection = options->connection;
 	session->name = RT_MUST(strdup(options->name));
-	session->by = RT_MUST(strndup(
-		options->by.size > 0 ? (const char *)options->by.data : "", options->by.size));
+	session->by = rt_bytes_dup(options->by);
 	session->patience_ms = options->patience_ms;
 	session->batch_limit = AC_BATCH_LIMIT_INITIAL;
 	session->begun_ms = session->owes_since_ms = rt_clock_now_ms();
@@ -190,7 +189,7 @@ static rt_err sessions_admit(
 	const struct ac_session *session;
 	uint32_t own = 0;
 	TAILQ_FOREACH (session, &sessions->all, place) {
-		own += rt_bytes_equal(rt_bytes_str(session->by), by);
+		own += rt_bytes_equal(session->by, by);
 	}
 	if (own < AC_SESSIONS_PER_TOKEN &&
 		own < ac_fair_share(own, sessions->count, AC_SESSIONS_MAX)) {
@@ -202,7 +201,7 @@ static rt_err sessions_admit(
 	}
 	return rt_errinfo_set(info, RT_E_FULL,
 		"%u workers are connected already with the token %.*s, which is its share", own,
-		(int)by.size, (const char *)by.data);
+		RT_BYTES_ARG(by));
 }
 
 rt_err ac_sessions_admit(struct ac_sessions *sessions, struct rt_bytes by, struct rt_errinfo *info)
@@ -246,8 +245,7 @@ void ac_session_unfit(struct ac_session *session, struct rt_bytes pid, const cha
 	struct rt_bytes type, id;
 	char text[768];
 	ac_pid_split(pid, &type, &id);
-	snprintf(text, sizeof(text), "%.*s/%.*s: %s", (int)type.size, (const char *)type.data,
-		(int)id.size, (const char *)id.data, why);
+	snprintf(text, sizeof(text), "%.*s/%.*s: %s", RT_BYTES_ARG(type), RT_BYTES_ARG(id), why);
 	uv_mutex_lock(&session->sessions->mutex);
 	bool first = session->unfit++ == 0;
 	free(session->unfit_why);

@@ -36,7 +36,7 @@ struct ac_session {
 	TAILQ_ENTRY(ac_session) place;
 	uint64_t id, connection;
 	char *name;
-	char *by; /* name of the worker's token; empty if it has none */
+	struct rt_bytes by; /* name of the worker's token; empty if it has none */
 	uint32_t patience_ms;
 	_Atomic bool ended;
 	_Atomic uint32_t batch_limit;

@@ -6,18 +6,19 @@
 #include "actors/work/sessions_core.h"
 #include "proto/status_fields.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
-#define RELEASES_SHOWN    16u    /* of a type in the status, beside those that have workers */
-#define BACKOFF_MS        60000u /* after a call has ended three workers; it doubles */
-#define BACKOFF_DOUBLINGS 6u
+#define RELEASES_SHOWN 16u    /* of a type in the status, beside those that have workers */
+#define BACKOFF_MS     60000u /* after a call has ended three workers; it doubles */
+#define BACKOFF_MAX_MS (64u * BACKOFF_MS)
 
 /* Under the lock. There is one for each published name at most. */
 static struct ac_type_status *type_status_of(struct ac_sessions *sessions, struct rt_bytes type)
 {
 	struct ac_type_status *status = sessions->type_statuses;
-	while (status != NULL && !rt_bytes_equal(rt_bytes_str(status->type), type)) {
+	while (status != NULL && !rt_bytes_is(type, status->type)) {
 		status = status->next;
 	}
 	if (status == NULL) {
@@ -79,7 +80,7 @@ void ac_session_defect(struct ac_session *session, const struct ac_call *call)
 	struct ac_type_status *status = type_status_of(session->sessions, call->in.type);
 	status->defects++;
 	snprintf(status->defect_why, sizeof(status->defect_why), "%.*s failed in worker %s",
-		(int)name.size, (const char *)name.data, session->name);
+		RT_BYTES_ARG(name), session->name);
 	ac_sessions_unlock(session->sessions);
 }
 
@@ -106,8 +107,7 @@ void ac_sessions_note_fatal(
 				: fatal;
 	}
 	uint32_t before = fatal->key == key && fatal->type == type ? fatal->count : 0;
-	uint64_t backoff_ms = (uint64_t)BACKOFF_MS
-			      << (before < BACKOFF_DOUBLINGS ? before : BACKOFF_DOUBLINGS);
+	uint64_t backoff_ms = rt_backoff_ms(before, BACKOFF_MS, BACKOFF_MAX_MS);
 	*fatal = (struct ac_fatal_call){key, rt_clock_now_ms() + backoff_ms, type, before + 1};
 	if (fatal->until_ms > sessions->fatal_until_ms) {
 		sessions->fatal_until_ms = fatal->until_ms;

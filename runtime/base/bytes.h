@@ -30,6 +30,15 @@ static inline struct rt_bytes rt_bytes_str(const char *text)
 	return rt_bytes_of(text, strlen(text));
 }
 
+/* Returns the data as characters, which are not NUL-terminated. Never returns NULL. */
+static inline const char *rt_bytes_chars(struct rt_bytes bytes)
+{
+	return bytes.size > 0 ? (const char *)bytes.data : "";
+}
+
+/* Expands to the two arguments of printf's "%.*s". Evaluates `bytes` twice. */
+#define RT_BYTES_ARG(bytes) (int)(bytes).size, rt_bytes_chars(bytes)
+
 static inline bool rt_bytes_equal(struct rt_bytes a, struct rt_bytes b)
 {
 	return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);

@@ -211,7 +211,7 @@ void sh_serve_lead(struct sh_group *group, uint64_t term)
 static void serve_drop_shard(struct ac_shard *shard, const char *why, uint64_t kept_upto)
 {
 	if (shard->timers != NULL) {
-		ac_timers_leave(shard->timers, why);
+		ac_timers_leave(shard->timers);
 	}
 	ac_shard_drop(shard, why, kept_upto);
 }

@@ -241,24 +241,6 @@ static void a_record_that_was_taken_back_was_not_written(void **state)
 	bed_end(&open);
 }
 
-static void without_a_place_to_move_to_calls_are_answered(void **state)
-{
-	(void)state;
-	struct pending p;
-	bed.host.moved = NULL;
-	make_pending(&p);
-	bed_drop(&bed);
-	assert_int_equal(bed_wait(&p.unknown), TROUPE__CODE__CODE_UNKNOWN);
-	assert_int_equal(bed_wait(&p.query), TROUPE__CODE__CODE_UNAVAILABLE);
-	assert_int_equal(bed_wait(&p.refused), TROUPE__CODE__CODE_UNAVAILABLE);
-	/* Nothing of it was written, but what it repeats may have been. */
-	assert_int_equal(bed_wait(&p.repeat), TROUPE__CODE__CODE_UNKNOWN);
-	assert_string_equal(p.repeat.text, "dropped");
-	assert_int_equal(p.query.call.out.events, 0);
-	end_pending(&p);
-	assert_nothing_left();
-}
-
 static void submit_and_drop(struct bed *of, void *arg)
 {
 	bed_submit(of, arg);
@@ -692,7 +674,6 @@ int main(void)
 		TEST(what_is_lost_is_forgotten_whole),
 		TEST(what_was_unknown_may_be_there_and_is_not_done_twice),
 		TEST(a_record_that_was_taken_back_was_not_written),
-		TEST(without_a_place_to_move_to_calls_are_answered),
 		TEST(a_message_in_the_mailbox_is_handed_back_at_its_turn),
 		TEST(a_load_that_is_overtaken_is_thrown_away),
 		TEST(a_pause_at_the_drop_ends_with_the_calls_handed_back),

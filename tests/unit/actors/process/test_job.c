@@ -148,15 +148,19 @@ static void a_log_that_went_on_otherwise_has_other_ids(void **state)
 	(void)state;
 	uint8_t ids[3][6][AC_JOB_COMMAND_ID_BYTES];
 	play((const uint32_t[]){0, 1, 2}, ids[0]);
-	jobs.shard_count = 4;
-	jobs.fork_count = 1;
-	jobs.fork_points = calloc(4, sizeof(*jobs.fork_points));
-	assert_non_null(jobs.fork_points);
-	jobs.fork_points[3] = 17; /* the event stands there: it was kept */
+	uint64_t offsets[4] = {[3] = 17}; /* the event is at this offset, so it was kept */
+	Troupe__Process__Parted fork = TROUPE__PROCESS__PARTED__INIT, *forks = &fork;
+	Troupe__Process__Progress progress = TROUPE__PROCESS__PROGRESS__INIT;
+	fork.offsets = offsets;
+	fork.n_offsets = 4;
+	progress.parted = &forks;
+	progress.n_parted = 1;
+	jobs.progress = &progress;
 	play((const uint32_t[]){0, 1, 2}, ids[1]);
 	assert_memory_equal(ids[0], ids[1], sizeof(ids[0]));
-	jobs.fork_points[3] = 16;
+	offsets[3] = 16;
 	play((const uint32_t[]){0, 1, 2}, ids[2]);
+	jobs.progress = NULL;
 	for (uint32_t i = 0; i < 6; i++) {
 		assert_memory_not_equal(ids[0][i], ids[2][i], AC_JOB_COMMAND_ID_BYTES);
 	}

@@ -65,7 +65,7 @@ static void lead(struct bed *bed, void *arg)
 static void leave(struct bed *bed, void *arg)
 {
 	(void)arg;
-	ac_timers_leave(bed->shard.timers, "the test is over");
+	ac_timers_leave(bed->shard.timers);
 }
 
 static void committed(struct bed *bed, void *upto)

@@ -1,0 +1,112 @@
+/* request.c - submits a call to the node, and posts its response back to the caller's thread. */
+#include "actors/process/request.h"
+
+#include "actors/contract/consumer_table.h"
+#include "actors/contract/progress.h"
+#include "proto/pack.h"
+#include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
+#include "runtime/base/container.h"
+
+struct ac_request {
+	struct ac_call call; /* must be first */
+	struct rt_thread *thread;
+	struct ac_request **slot; /* NULL if the request was cancelled */
+	ac_request_done *done;
+	void *owner;
+	uint8_t bytes[]; /* the call's id and payload */
+};
+
+static void request_back(struct rt_thread *thread, struct rt_post *post)
+{
+	struct ac_request *request = RT_CONTAINER(post, struct ac_request, call.post);
+	(void)thread;
+	if (request->slot != NULL) {
+		*request->slot = NULL;
+		request->done(request->owner, &request->call);
+	}
+	ac_call_clear(&request->call);
+	free(request);
+}
+
+/* Runs on any thread. */
+static void request_answered(struct ac_call *call)
+{
+	call->post = (struct rt_post){.run = request_back};
+	rt_thread_post(((struct ac_request *)call)->thread, &call->post);
+}
+
+void ac_request_send(const struct ac_request_port *port, struct ac_request **slot,
+	const struct pr_call *in, ac_request_done *done, void *owner)
+{
+	RT_ASSERT(*slot == NULL);
+	struct ac_request *request =
+		RT_MUST(malloc(sizeof(*request) + in->id.size + in->payload.size));
+	*request = (struct ac_request){.call = {.in = *in, .done = request_answered},
+		.thread = port->thread,
+		.slot = slot,
+		.done = done,
+		.owner = owner};
+	if (port->timeout_ms != 0) {
+		request->call.deadline_ms = rt_thread_now_ms(port->thread) + port->timeout_ms;
+	}
+	rt_bytes_put(rt_bytes_put(request->bytes, in->id), in->payload);
+	request->call.in.id.data = request->bytes;
+	request->call.in.payload.data = request->bytes + in->id.size;
+	*slot = request;
+	port->submit(port->arg, &request->call);
+}
+
+void ac_request_feed(const struct ac_request_port *port, struct ac_request **slot,
+	const struct ac_projection_feed_request *ask, ac_request_done *done, void *owner)
+{
+	const struct pr_call in = {
+		.kind = TROUPE__KIND__KIND_FEED, .payload = ac_projection_feed_request_pack(ask)};
+	ac_request_send(port, slot, &in, done, owner);
+	rt_bytes_free(in.payload);
+}
+
+/* The caller frees the payload. */
+static struct pr_call request_call_to(
+	const char *type, const char *id, const char *name, const ProtobufCMessage *message)
+{
+	return (struct pr_call){
+		.kind = message != NULL ? TROUPE__KIND__KIND_COMMAND : TROUPE__KIND__KIND_QUERY,
+		.type = rt_bytes_str(type),
+		.id = rt_bytes_str(id),
+		.name = rt_bytes_str(name),
+		.payload = message != NULL ? pr_pack(message) : (struct rt_bytes){0}};
+}
+
+void ac_request_progress(const struct ac_request_port *port, struct ac_request **slot,
+	const char *id, const ProtobufCMessage *message, ac_request_done *done, void *owner)
+{
+	const char *name = message != NULL ? message->descriptor->short_name : "Offsets";
+	const struct pr_call in = request_call_to(AC_PROGRESS_TYPE, id, name, message);
+	ac_request_send(port, slot, &in, done, owner);
+	rt_bytes_free(in.payload);
+}
+
+void ac_request_table(const struct ac_request_port *port, struct ac_request **slot, const char *id,
+	const ProtobufCMessage *message, ac_request_done *done, void *owner)
+{
+	const char *name = message != NULL ? "Put" : "Rows";
+	const struct pr_call in = request_call_to(AC_CONSUMER_TABLE_TYPE, id, name, message);
+	ac_request_send(port, slot, &in, done, owner);
+	rt_bytes_free(in.payload);
+}
+
+void *ac_request_state(const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor)
+{
+	bool known = call->out.code == TROUPE__CODE__CODE_OK ||
+		     call->out.code == TROUPE__CODE__CODE_NOT_FOUND;
+	return known ? pr_validate_unpack_large(descriptor, NULL, call->out.payload) : NULL;
+}
+
+void ac_request_cancel(struct ac_request **slot)
+{
+	if (*slot != NULL) {
+		(*slot)->slot = NULL;
+		*slot = NULL;
+	}
+}

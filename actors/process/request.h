@@ -1,0 +1,45 @@
+/*
+ * request.h - the calls that process managers and the consumer service make to their own node.
+ *
+ * Threads: the port's thread. A response arrives on any thread, and is posted to the port's thread.
+ * Memory:  a request copies the call's id and payload; its type and name must be constants. The
+ *          request is freed after `done`, or when the response to a cancelled request arrives.
+ */
+#ifndef ACTORS_PROCESS_REQUEST_H
+#define ACTORS_PROCESS_REQUEST_H
+
+#include "actors/contract/call.h"
+#include "actors/projection/feed_request.h"
+
+struct ac_request;
+
+struct ac_request_port {
+	struct rt_thread *thread;
+	/* Submits a chain of calls. The `done` of each runs exactly once, on any thread. */
+	void (*submit)(void *arg, struct ac_call *chain);
+	void *arg;
+	uint32_t timeout_ms; /* 0 sets no deadline */
+};
+
+typedef void ac_request_done(void *owner, const struct ac_call *call);
+
+/* Submits a copy of the call. *slot points to the request until `done` runs, and is NULL from then
+ * on. */
+void ac_request_send(const struct ac_request_port *port, struct ac_request **slot,
+	const struct pr_call *in, ac_request_done *done, void *owner);
+/* Reads a page of the feed. */
+void ac_request_feed(const struct ac_request_port *port, struct ac_request **slot,
+	const struct ac_projection_feed_request *ask, ac_request_done *done, void *owner);
+/* Call the entity process/ID, or a table of consumer_table.h. If `message` is given, it is sent as
+ * a command; NULL queries the whole state. */
+void ac_request_progress(const struct ac_request_port *port, struct ac_request **slot,
+	const char *id, const ProtobufCMessage *message, ac_request_done *done, void *owner);
+void ac_request_table(const struct ac_request_port *port, struct ac_request **slot, const char *id,
+	const ProtobufCMessage *message, ac_request_done *done, void *owner);
+/* Unpacks the response to such a query into a malloc'd message, which is empty if the entity does
+ * not exist. Returns NULL if the query failed. */
+void *ac_request_state(const struct ac_call *call, const ProtobufCMessageDescriptor *descriptor);
+/* Cancels a request, so that its `done` does not run. Does nothing if *slot is NULL. */
+void ac_request_cancel(struct ac_request **slot);
+
+#endif
