@@ -509,6 +509,11 @@ static void exactly_answers_that_rest_on_the_state_are_confirmed(void **state)
 	assert_int_equal(bed.confirms, 0);
 }
 
+static void is_kept(struct bed *of, void *arg)
+{
+	*(bool *)arg = of->kept != NULL;
+}
+
 static void confirmed(struct bed *of, void *arg)
 {
 	(void)arg;
@@ -544,9 +549,9 @@ static void an_answer_asks_when_what_it_rests_on_is_committed(void **state)
 		bed.kept = NULL;
 		bed_call(&p.query, QUERY, "a", "Balance", "");
 		bed_do(&bed, bed_submit, &p.query);
-		do {
-			bed_do(&bed, pending_at_least, (uint32_t[2]){0});
-		} while (bed.kept == NULL);
+		for (bool kept = false; !kept;) {
+			bed_do(&bed, is_kept, &kept);
+		}
 		assert_false(bed_is_over(&p.query));
 		bed_do(&bed, i == 0 ? confirmed : handle_anew, NULL);
 		assert_int_equal(bed_wait(&p.query), 0);

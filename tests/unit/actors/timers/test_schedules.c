@@ -1,6 +1,7 @@
 /* Schedules on one real shard. The test sets the clocks, commits the log, and stands in for the
  * entities that get the commands. */
 #include <inttypes.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -15,10 +16,11 @@
 
 static struct {
 	struct bed bed;
-	uint64_t wall_ms;
-	bool unserved; /* commands fail */
-	char sent
-		[512]; /* commands that got through, as "ENTITY PAYLOAD @MINUTES " since START_MS */
+	uint64_t wall_ms;     /* changed only inside bed_do */
+	atomic_bool unserved; /* while true, commands fail */
+	/* The commands that got through, as "ENTITY PAYLOAD @MINUTES " since START_MS. Only the shard
+	 * thread uses `sent`; the test reads the copy `seen`. */
+	char sent[512], seen[512];
 	char answer[512];
 } the;
 
@@ -103,13 +105,21 @@ static uint32_t ask(uint32_t kind, const char *name, const char *json)
 	return code;
 }
 
+static void copy_sent(struct bed *bed, void *arg)
+{
+	(void)bed;
+	(void)arg;
+	memcpy(the.seen, the.sent, sizeof(the.seen));
+}
+
 /* Returns what has been sent, once all that is due has had its turns. */
 static const char *settle(void)
 {
 	for (uint32_t i = 0; i < ROUNDS; i++) {
 		assert_int_equal(ask(TROUPE__KIND__KIND_QUERY, "Schedules", "{}"), 0);
 	}
-	return the.sent;
+	bed_do(&the.bed, copy_sent, NULL);
+	return the.seen;
 }
 
 static void add(const char *rule, const char *id, int amount, const char *missed)
