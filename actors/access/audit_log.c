@@ -13,10 +13,11 @@ static bool audit_log_decide(
 	const Troupe__Access__Note *note = (const void *)command->message;
 	(void)state;
 	if (strcmp(command->entity_id, AC_AUDIT_LOG_ID) != 0) {
-		return troupe_refuse(out, "the trail is " AC_AUDIT_LOG_TYPE "/" AC_AUDIT_LOG_ID);
+		return troupe_refuse(
+			out, "the audit log is the entity " AC_AUDIT_LOG_TYPE "/" AC_AUDIT_LOG_ID);
 	}
 	if (note->n_done + note->n_refused > AC_AUDIT_NOTE_ENTRIES_MAX) {
-		return troupe_refuse(out, "a note has %u entries at most, found %zu",
+		return troupe_refuse(out, "a Note may have at most %u audit entries, but has %zu",
 			AC_AUDIT_NOTE_ENTRIES_MAX, note->n_done + note->n_refused);
 	}
 	for (size_t i = 0; i < note->n_refused; i++) {

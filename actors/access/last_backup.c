@@ -36,7 +36,8 @@ static bool backups_restore(void *state, const ProtobufCMessage *message)
 	return true;
 }
 
-/* The last report counts, not the greatest time, so that a clock that was wrong does no lasting harm. */
+/* The last report counts, not the greatest time, so that a clock that was wrong does no lasting
+ * harm. */
 static bool backups_evolve(void *state, const struct troupe_event *event)
 {
 	return backups_restore(state, event->message);

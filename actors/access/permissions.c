@@ -108,17 +108,17 @@ static bool permissions_is_plain(uint8_t sign)
 	       (sign >= '0' && sign <= '9') || sign == '_' || sign == '-';
 }
 
-/* NULL, or what is wrong with it. */
+/* Returns NULL if the part is valid, and otherwise the error text. */
 static const char *permissions_check_part(
 	const struct verb *verb, uint32_t index, const struct ac_pattern *part)
 {
 	bool type = verb->typed && index == 0;
 	bool id = verb->typed && index == 1;
 	if (part->text.size == 0 && !part->open) {
-		return "nothing stands on one side of its /";
+		return "one side of the / is empty";
 	}
 	if (part->text.size > (type ? 32 : id ? 128 : 64)) {
-		return "a type has 32 bytes at most, an id 128 and a name 64";
+		return "a type may have 32 bytes at most, an id 128 and a name 64";
 	}
 	if (verb == &verbs[AC_MAY_COMMAND] && index == 2 && rt_bytes_is(part->text, "$Effect")) {
 		return NULL;
@@ -126,19 +126,20 @@ static const char *permissions_check_part(
 	for (size_t i = 0; i < part->text.size; i++) {
 		uint8_t sign = part->text.data[i];
 		if (sign == '*') {
-			return "a * stands at the end of a part only";
+			return "a * is allowed at the end of a part only";
 		}
 		if (id && (sign <= ' ' || sign == '|' || sign == 0x7f)) {
-			return "an id has no | and no control characters";
+			return "an id must not contain | or control characters";
 		}
 		if (!id && !permissions_is_plain(sign) && (type || sign != '.')) {
-			return "a type or a name has letters, digits, - and _ only";
+			return "a type or a name may contain only letters, digits, - and _";
 		}
 	}
 	return NULL;
 }
 
-/* NULL, or what is wrong with it; out->verb is AC_VERBS if that is the first word. */
+/* Returns NULL on success, and otherwise the error text. out->verb is AC_VERBS if the first word is
+ * unknown. */
 static const char *permissions_parse(
 	const struct rt_bytes *words, uint32_t count, struct ac_permission *out)
 {
@@ -148,14 +149,14 @@ static const char *permissions_parse(
 		out->verb++;
 	}
 	if (out->verb == AC_VERBS) {
-		return "no such right or role";
+		return "no such permission or role";
 	}
 	const struct verb *verb = &verbs[out->verb];
 	if (count == 1) {
-		return verb->parts == 0 ? NULL : "it does not say of what";
+		return verb->parts == 0 ? NULL : "the permission lacks its target";
 	}
 	if (count > (verb->parts == 0 ? 1u : verb->parts < 3 ? 2u : 3u)) {
-		return "it has too many words; give each right by itself";
+		return "the permission has too many words; give each permission separately";
 	}
 	struct rt_bytes what = words[1];
 	const uint8_t *slash = verb->parts > 1 ? memchr(what.data, '/', what.size) : NULL;
@@ -211,20 +212,20 @@ rt_err ac_permission_normalize(
 	}
 	if (role != NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"the role %s is about everything; for less give rights such as "
+			"the role %s takes no target; to limit access, give permissions such as "
 			"\"command order/*\", \"query order/*\" or \"feed order\"",
 			role->name);
 	}
 	const char *wrong = permissions_parse(words, count, &permission);
 	if (permission.verb >= AC_MAY_JOIN) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"no such right or role; rights begin with command, query, events, feed, "
-			"view, work, projection, process, status, cluster, timers, audit, tokens, "
-			"backup or gate, and roles are read, write, operate, admin, view-node and "
-			"effects");
+			"no such permission or role; permissions begin with command, query, "
+			"events, feed, view, work, projection, process, status, cluster, timers, "
+			"audit, tokens, backup or gate, and roles are read, write, operate, admin, "
+			"view-node and effects");
 	}
 	if (wrong != NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%s; it is written like %s", wrong,
+		return rt_errinfo_set(info, RT_E_INVAL, "%s; for example: %s", wrong,
 			verbs[permission.verb].example);
 	}
 	ac_permission_print(&permission, out);

@@ -129,14 +129,15 @@ static struct rt_bytes tokens_shown(const char *text)
 	return rt_text_truncate(rt_bytes_str(text), 80);
 }
 
-/* False: refused. A text that may be a token is not said again. */
+/* Normalizes a token name. Returns false if it is refused; text that may be a secret is not
+ * quoted. */
 static bool tokens_name(
 	const char *typed, char out[AC_TOKEN_NAME_MAX + 1], struct troupe_out *answer)
 {
 	struct rt_bytes name = rt_text_trim(rt_bytes_str(typed));
 	if (pr_token_is_meant(name)) {
-		return troupe_refuse(answer,
-			"field name: that is a token or begins like one; its name is wanted");
+		return troupe_refuse(answer, "field name: that is a token or begins like one; give "
+					     "the token's name instead");
 	}
 	bool good = name.size > 0 && name.size <= AC_TOKEN_NAME_MAX;
 	for (size_t i = 0; good && i < name.size; i++) {
@@ -148,8 +149,8 @@ static bool tokens_name(
 		out[i + 1] = '\0';
 	}
 	return good || troupe_refuse(answer,
-			       "field name: 1 to %u letters, digits and . _ @ -, the first a "
-			       "letter or digit; found \"%.*s\"",
+			       "field name: must have 1 to %u letters, digits and . _ @ -, and "
+			       "begin with a letter or digit; found \"%.*s\"",
 			       AC_TOKEN_NAME_MAX, RT_BYTES_ARG(tokens_shown(typed)));
 }
 
@@ -167,18 +168,20 @@ static bool tokens_read_permissions(
 			strcpy(rights->texts[0], ac_verb_name(AC_MAY_JOIN)); /* NOLINT: short */
 		return (add->n_rights == 0 && add->nodes <= AC_INVITATION_NODES) ||
 		       troupe_refuse(out,
-			       "an invitation has no rights, and is for %u nodes at most",
+			       "an invitation must have no permissions, and may admit at most %u "
+			       "nodes",
 			       AC_INVITATION_NODES);
 	}
 	if (add->n_rights == 0 || add->n_rights > AC_TOKEN_PERMISSIONS_MAX) {
-		return troupe_refuse(out, "a token has 1 to %u roles and rights, found %zu",
+		return troupe_refuse(out,
+			"a token must have 1 to %u roles and permissions, but has %zu",
 			AC_TOKEN_PERMISSIONS_MAX, add->n_rights);
 	}
 	for (size_t i = 0; i < add->n_rights; i++) {
 		struct rt_errinfo info = {0};
 		char *text = rights->texts[rights->count];
 		if (ac_permission_normalize(add->rights[i], text, &info) != RT_OK) {
-			return troupe_refuse(out, "right %zu, \"%.*s\": %s", i + 1,
+			return troupe_refuse(out, "permission %zu, \"%.*s\": %s", i + 1,
 				RT_BYTES_ARG(tokens_shown(add->rights[i])), info.text);
 		}
 		size_t same = 0;
@@ -208,7 +211,8 @@ static bool tokens_check_capacity(
 		}
 		if (strcmp(other->name, token->name) == 0) {
 			return troupe_refuse(out,
-				"there is a token called %s; revoke it first, or take another name",
+				"there is a token called %s; revoke it first, or choose another "
+				"name",
 				token->name);
 		}
 		count++;
@@ -216,8 +220,8 @@ static bool tokens_check_capacity(
 	}
 	return (count <= AC_TOKENS_MAX && bytes <= AC_TOKENS_BYTES) ||
 	       troupe_refuse(out,
-		       "a cluster has %u tokens and %u KiB of them at most, and these would be %zu "
-		       "and %zu KiB; revoke some",
+		       "a cluster may have at most %u tokens in %u KiB, but would have %zu in %zu "
+		       "KiB; revoke some",
 		       AC_TOKENS_MAX, AC_TOKENS_BYTES / 1024, count, (bytes + 1023) / 1024);
 }
 
@@ -231,15 +235,17 @@ static bool tokens_add(
 		return false;
 	}
 	if (strcmp(name, AC_TOKEN_LOCAL) == 0) {
-		return troupe_refuse(
-			out, "field name: " AC_TOKEN_LOCAL " is who calls at a node's own socket");
+		return troupe_refuse(out, "field name: " AC_TOKEN_LOCAL
+					  " is reserved for callers on a node's own socket");
 	}
 	if (add->hash.len != PR_TOKEN_HASH_BYTES) {
-		return troupe_refuse(out, "field hash: the %u bytes of a SHA-256, found %zu",
+		return troupe_refuse(out,
+			"field hash: must be a SHA-256 hash of %u bytes, but has %zu",
 			PR_TOKEN_HASH_BYTES, add->hash.len);
 	}
 	if (add->lasts_ms > LASTS_MAX_MS) {
-		return troupe_refuse(out, "field lasts_ms: a hundred years at most, or 0 for ever");
+		return troupe_refuse(
+			out, "field lasts_ms: must be at most a hundred years, or 0 for no expiry");
 	}
 	uint64_t lasts_ms = add->lasts_ms == 0 && add->nodes > 0 ? AC_INVITATION_MS : add->lasts_ms;
 	Troupe__Access__Limits limits = TROUPE__ACCESS__LIMITS__INIT;
@@ -292,10 +298,10 @@ static bool tokens_redeem(
 	const Troupe__Access__Redeem *redeem = (const void *)command->message;
 	const Troupe__Access__Token *token = tokens_find(tokens, redeem->name);
 	if (redeem->key[0] == '\0' || strlen(redeem->key) > KEY_MAX) {
-		return troupe_refuse(out, "field key: 1 to %u bytes", KEY_MAX);
+		return troupe_refuse(out, "field key: must have 1 to %u bytes", KEY_MAX);
 	}
 	if (token == NULL || token->nodes == 0) {
-		return troupe_refuse(out, "that is no invitation");
+		return troupe_refuse(out, "there is no invitation with that name");
 	}
 	if (token_has_ended(token, command->time_ms)) {
 		return troupe_refuse(out, "the invitation %s; ask for another",
@@ -329,7 +335,8 @@ static bool tokens_decide(
 	default:
 		if (((const Troupe__Access__Use *)(const void *)command->message)->n_names >
 			AC_TOKENS_MAX) {
-			return troupe_refuse(out, "field names: %u at most", AC_TOKENS_MAX);
+			return troupe_refuse(
+				out, "field names: may have at most %u items", AC_TOKENS_MAX);
 		}
 		troupe_emit(out, command->message);
 		return true;

@@ -24,7 +24,9 @@ static void causes_give_up(const struct ac_consumer *consumer, struct ac_queued_
 {
 	char label[AC_CONSUMER_LABEL];
 	ac_queued_event_label(pending, label);
-	rt_log(RT_LOG_WARN, "consumer", "projection %s gets %s without its missing cause %u:%llu",
+	rt_log(RT_LOG_WARN, "consumer",
+		"projection %s gets %s, although the event at %u:%llu that it depends on is "
+		"missing",
 		consumer->entry->name, label, pending->projection.awaited.shard,
 		(unsigned long long)pending->projection.awaited.offset);
 	pending->projection.ignored |= UINT64_C(1) << pending->projection.awaited_index;
@@ -101,8 +103,8 @@ static uint64_t causes_distance(
 	return cause.offset - ac_consumer_reached(&consumer->shards[cause.shard]);
 }
 
-/* A command in the cycle has named its own future. That is the oldest one; within one millisecond, the
- * one whose cause is furthest ahead. */
+/* A command in the cycle has named its own future. That is the oldest one; within one millisecond,
+ * the one whose cause is furthest ahead. */
 static void causes_break(const struct ac_consumer *consumer, struct ac_queued_event *start)
 {
 	struct ac_queued_event *oldest = start, *pending = start;

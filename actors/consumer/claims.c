@@ -61,7 +61,7 @@ static void claims_saved(void *owner, const struct ac_call *call)
 	host->saving = NULL;
 	if (call->out.code == TROUPE__CODE__CODE_REFUSED) {
 		rt_log(RT_LOG_ERROR, "consumer",
-			"cannot record %s: the registry is full; remove consumers that are unused",
+			"cannot register %s: the registry of consumers is full; remove unused ones",
 			consumer->entry->name);
 	} else if (call->out.code != TROUPE__CODE__CODE_OK) {
 		consumer->dirty = true;
@@ -309,7 +309,8 @@ static struct usage claims_usage(const struct ac_consumers *host, const char *by
 	return usage;
 }
 
-/* A token beyond its share of the registry keeps fewer old releases, so that others can register. */
+/* A token beyond its share of the registry keeps fewer old releases, so that others can
+ * register. */
 static bool claims_is_over_share(const struct ac_consumer *consumer)
 {
 	struct usage usage = claims_usage(consumer->host, consumer->entry->by);
@@ -375,8 +376,8 @@ static void claims_reject(const struct ac_consumer *consumer,
 	claims_describe(holder, has);
 	claims_describe(claim, wants);
 	(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-		"the name \"%s\" belongs to the %s of %s, and %s claims it too. If they are two "
-		"things, give this one another name. If this one replaces the other, raise its "
+		"the name \"%s\" belongs to the %s of %s, and %s claims it too. If they are "
+		"unrelated, give this one another name. If this one replaces the other, raise its "
 		"version to %u",
 		consumer->entry->name,
 		consumer->entry->projection ? "projection" : "process manager", has, wants,
@@ -398,8 +399,7 @@ static bool claims_admit_new(const struct ac_consumers *host,
 		usage.own_bytes >= ac_fair_share(usage.own_bytes, usage.bytes, NEW_BYTES_MAX)) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
 			"cannot add \"%s\": the token %s has registered %llu consumers, which is "
-			"its "
-			"share; " REMOVE_ADVICE,
+			"its share of the registry; " REMOVE_ADVICE,
 			key->name, key->by, (unsigned long long)usage.own_count);
 	}
 	return true;
@@ -422,8 +422,8 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	} else if (ac_consumers_in_node(host, name) != NULL) {
 		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"the name \"%s\" belongs to a process manager that the nodes run "
-			"themselves. "
-			"Give this one another name, or start the nodes without that module",
+			"themselves. Give this one another name, or start the nodes without that "
+			"module",
 			name);
 		return NULL;
 	}
@@ -489,7 +489,8 @@ void ac_claims_forget_replaced(struct ac_consumer *consumer)
 		return;
 	}
 	TAILQ_FOREACH (other, &consumer->host->consumers, in_host) {
-		/* An entry without a database only stood for workers that could not reach theirs. */
+		/* An entry without a database only stood for workers that could not reach
+		 * theirs. */
 		if (consumer->entry->database[0] == '\0' || claims_replaces(other, consumer)) {
 			ac_claims_remove(consumer);
 			return;

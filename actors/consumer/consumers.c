@@ -160,8 +160,8 @@ static bool waiter_try(struct ac_consumer_waiter *waiter)
 		return false;
 	}
 	waiter_give_up(waiter, waiter->verb->handle == ac_consumer_action
-				       ? "no worker has answered in time"
-				       : "the cluster has not answered in time");
+				       ? "no worker responded in time"
+				       : "the cluster did not respond in time");
 	return true;
 }
 
@@ -205,8 +205,8 @@ void ac_consumers_call(struct ac_consumers *host, struct ac_call *call)
 	if (waiter_try(waiter)) {
 		waiter_finish(waiter);
 	} else if (host->waiter_count >= WAITERS_MAX && verb->handle == ac_consumer_wait) {
-		(void)ac_consumers_fail(
-			call, TROUPE__CODE__CODE_BUSY, "%u calls wait for consumers", WAITERS_MAX);
+		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BUSY,
+			"%u calls are already waiting for process managers", WAITERS_MAX);
 		waiter_finish(waiter);
 	} else {
 		TAILQ_INSERT_TAIL(&host->waiters, waiter, in_host);
@@ -330,7 +330,8 @@ void ac_consumers_leave(struct ac_consumers *host)
 		waiter = next) {
 		next = TAILQ_NEXT(waiter, in_host);
 		if (!waiter->finished) {
-			waiter_give_up(waiter, "this node no longer feeds the consumers");
+			waiter_give_up(waiter, "this node no longer runs the service that delivers "
+					       "events to workers");
 		}
 		waiter_finish(waiter);
 	}

@@ -48,7 +48,7 @@ static Troupe__Work__Type *readers_parse(
 		pr_validate_unpack(&troupe__work__type__descriptor, NULL, packed);
 	rt_bytes_free(packed);
 	if (type == NULL) {
-		(void)rt_errinfo_set(info, RT_E_INVAL, "it is no Type");
+		(void)rt_errinfo_set(info, RT_E_INVAL, "is not a valid Type message");
 	}
 	return type;
 }
@@ -57,7 +57,8 @@ bool ac_readers_check(const Troupe__Consumers__Join *join, struct ac_call *call)
 {
 	if (join->n_reads > READS_MAX) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field reads: has %zu items, and %u at most", join->n_reads, READS_MAX);
+			"field reads: has %zu items, but the limit is %u", join->n_reads,
+			READS_MAX);
 	}
 	for (size_t i = 0; i < join->n_reads; i++) {
 		struct rt_errinfo info = {0};
@@ -100,7 +101,8 @@ void ac_readers_init(struct ac_consumer_session *session)
 		rt_err err = ac_registry_hold(session->consumer->host->options.registry, type,
 			session->by, &session->readers[i].type, &info);
 		if (err != RT_OK && err != RT_E_EXISTS) {
-			(void)rt_errinfo_wrap(&info, err, "gets events unchecked");
+			(void)rt_errinfo_wrap(
+				&info, err, "gets events without a check that it can read them");
 			ac_consumers_keep_text(&session->warning, rt_bytes_str(info.text));
 		}
 		troupe__work__type__free_unpacked(type, NULL);

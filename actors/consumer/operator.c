@@ -110,7 +110,8 @@ static bool operator_place_of(const struct ac_consumer_waiter *waiter,
 		rt_bytes_str(ask->position), waiter->host->options.shard_count, &places);
 	if (wrong != NULL || places.count != 1) {
 		return !ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field position: %s", wrong != NULL ? wrong : "needs one SHARD:OFFSET");
+			"field position: %s",
+			wrong != NULL ? wrong : "must be exactly one SHARD:OFFSET");
 	}
 	*out = places.at[0];
 	return true;
@@ -191,7 +192,7 @@ bool ac_consumer_skip(struct ac_consumer_waiter *waiter)
 	return false;
 }
 
-/* A Continue on its way into the journal. It may outlast the leadership. */
+/* A Continue that is being written to the journal. It may outlast the leadership. */
 struct operator_continuing {
 	struct ac_consumers *host;
 	struct pr_shard_offset place;
@@ -300,8 +301,8 @@ bool ac_consumer_action(struct ac_consumer_waiter *waiter)
 	if (type != NULL) {
 		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
 			"worker %s may misread parked events, since a newer release of %s has "
-			"other "
-			"events or fields; start a worker of that release (troupe release list)",
+			"other events or fields; start a worker of that release (troupe release "
+			"list)",
 			session->join->worker, type);
 	}
 	if (session != NULL && session->action == NULL) {
@@ -333,7 +334,7 @@ void ac_consumer_action_end(
 			waiter->call, TROUPE__CODE__CODE_REFUSED, "%s", result->error);
 	} else if (session->action_ticket != 0) {
 		waiter->finished = ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_UNKNOWN,
-			"the worker %s has left before it answered", session->join->worker);
+			"the worker %s disconnected before it responded", session->join->worker);
 	}
 	waiter->session = NULL;
 	session->action = NULL;

@@ -2,7 +2,7 @@
  * process.c - delivers events to the workers of a process manager. An event goes through these
  * states.
  *
- *   read --> blocked, behind an earlier event of its entity
+ *   read --> blocked, after an earlier event of its entity
  *        --> ready in its shard --> in flight --> finished
  *                                      |--> failed --due--> among a session's retries --> in flight
  *                                      |--> ready again, if the session ends
@@ -108,7 +108,7 @@ static void process_remove(struct ac_consumer *consumer, struct ac_queued_event 
 	ac_stream_remove(consumer, pending);
 }
 
-/* The same, and the progress is to be saved. */
+/* Like process_remove, and marks the checkpoint to be saved. */
 static void process_finish(struct ac_consumer *consumer, struct ac_queued_event *pending)
 {
 	struct ac_consumer_shard *shard = &consumer->shards[pending->event.shard];
@@ -133,7 +133,7 @@ static void process_release(struct ac_consumer_session *session)
 	consumer->process.save_ms = 0;
 }
 
-/* No event is in flight. Events behind the last saved progress come again. */
+/* No event is in flight. Events after the last saved checkpoint are delivered again. */
 static void process_rewind(struct ac_consumer *consumer)
 {
 	struct ac_consumer_session *session;
@@ -155,7 +155,7 @@ static void process_rewind(struct ac_consumer *consumer)
 
 /* ---- failures ---- */
 
-/* An event that is not in trouble runs, even if an operator has asked to skip it. */
+/* An event that is neither failing nor stalled runs, even if an operator has asked to skip it. */
 static bool process_is_skipped(
 	const struct ac_consumer *consumer, const struct ac_queued_event *pending)
 {
@@ -189,7 +189,8 @@ void ac_consumer_process_drop(struct ac_consumer *consumer)
 			if (pending->process.blocked) {
 				continue;
 			}
-			/* Saving for what another worker has done would make that worker step back. */
+			/* Saving for what another worker has done would make that worker step
+			 * back. */
 			if (passed) {
 				process_remove(consumer, pending);
 			} else if (process_is_skipped(consumer, pending)) {
@@ -372,8 +373,8 @@ static struct ac_queued_event *process_in_flight(
 	return pending != NULL && pending->process.ticket == ticket ? pending : NULL;
 }
 
-/* An older release that sends nothing for an event at which the newest one fails may just not know the
- * event. Taking that for success would lose what the newest one is to do. */
+/* An older release that sends nothing for an event at which the newest one fails may just not know
+ * the event. Taking that for success would lose what the newest one is to do. */
 static bool process_was_ignored(
 	const struct ac_consumer_session *session, const struct ac_queued_event *pending)
 {

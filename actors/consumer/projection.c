@@ -79,8 +79,8 @@ static void projection_position_free(struct projection_position position)
 
 static void projection_reject_position(struct ac_consumer *consumer, const char *text)
 {
-	char *why = rt_text_format("the stored position is not one of this cluster's feed, so the "
-				   "tables need a rebuild: %s",
+	char *why = rt_text_format("the stored position does not belong to this cluster's feed, so "
+				   "the tables need a rebuild: %s",
 		text);
 	ac_consumers_keep_text(&consumer->stream.gone, rt_bytes_str(why));
 	ac_consumers_keep_text(&consumer->error, rt_bytes_str(why));
@@ -306,8 +306,9 @@ static void projection_take_events(struct ac_consumer_session *session)
 	}
 }
 
-/* The first position of a projection that starts later than the beginning is stored by one transaction
- * for all shards: a position with some of them at 0 would mean "from the beginning" there. */
+/* The first position of a projection that starts later than the beginning is stored by one
+ * transaction for all shards: a position with some of them at 0 would mean "from the beginning"
+ * there. */
 static uint32_t projection_begin(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
@@ -342,7 +343,7 @@ static bool projection_cut(struct ac_consumer *consumer)
 	return moves;
 }
 
-/* Allocated. */
+/* Returns the stored position or, with `to`, the position after the delivery, as malloc'd text. */
 static char *projection_print(const struct ac_consumer *consumer, bool to)
 {
 	uint32_t count = ac_consumer_shard_count(consumer);
@@ -452,8 +453,7 @@ static void projection_event_failed(
 		ac_queued_event_label(pending, label);
 		rt_log(RT_LOG_ERROR, "consumer",
 			"projection %s stops at %u:%llu, %s: %s; troupe projection skip %s parks "
-			"that "
-			"event",
+			"that event",
 			consumer->entry->name, pending->event.shard,
 			(unsigned long long)pending->event.offset, label, pending->error,
 			consumer->entry->name);
@@ -467,8 +467,8 @@ static void projection_back_off(struct ac_consumer_session *session)
 	session->verify = true;
 }
 
-/* If the delivery's shards have only gone ahead, another writer has applied those events. Otherwise the
- * tables were reset or put back, and nothing that is known about any shard holds any more. */
+/* If the delivery's shards have only gone ahead, another writer has applied those events. Otherwise
+ * the tables were reset or put back, and nothing that is known about any shard holds any more. */
 static void projection_stale(struct ac_consumer_session *session, const char *position)
 {
 	struct ac_consumer *consumer = session->consumer;

@@ -124,7 +124,7 @@ static bool join_check_types(Troupe__Consumers__Join *join, struct ac_call *call
 	join->n_types = kept;
 	if (kept > AC_CONSUMER_TYPES_MAX) {
 		return !ac_consumers_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field types: a consumer names %u types at most, found %zu",
+			"field types: a consumer may follow at most %u types, but lists %zu",
 			AC_CONSUMER_TYPES_MAX, kept);
 	}
 	for (size_t i = 0; i < kept; i++) {
@@ -150,7 +150,7 @@ static bool join_check(Troupe__Consumers__Join *join, struct ac_call *call)
 	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
 		if (strlen(texts[i].text) > texts[i].most) {
 			return !ac_consumers_fail(call, bad,
-				"field %s: has %zu bytes, and %zu at most", texts[i].name,
+				"field %s: has %zu bytes, but the limit is %zu", texts[i].name,
 				strlen(texts[i].text), texts[i].most);
 		}
 	}
@@ -163,11 +163,12 @@ static bool join_check(Troupe__Consumers__Join *join, struct ac_call *call)
 			call, bad, "field kind: %d is not known", (int)join->kind);
 	}
 	if (join->lease_ms < LEASE_MIN_MS || join->lease_ms > LEASE_MAX_MS) {
-		return !ac_consumers_fail(call, bad, "field lease_ms: is %u, and needs %u to %u",
-			join->lease_ms, LEASE_MIN_MS, LEASE_MAX_MS);
+		return !ac_consumers_fail(call, bad,
+			"field lease_ms: is %u, but must be from %u to %u", join->lease_ms,
+			LEASE_MIN_MS, LEASE_MAX_MS);
 	}
 	if (join->start_now && join->start_time_ms != 0) {
-		return !ac_consumers_fail(call, bad, "needs start_now or start_time_ms, not both");
+		return !ac_consumers_fail(call, bad, "set start_now or start_time_ms, not both");
 	}
 	if (join->start_time_ms > rt_clock_wall_ms() + CLOCK_SLACK_MS) {
 		return !ac_consumers_fail(call, bad,
@@ -221,8 +222,8 @@ static bool join_has_writer(const struct ac_consumer *consumer)
 	return session != NULL;
 }
 
-/* Returns false while the consumer's first position is not known. Beside other workers the position in
- * a Join may be outdated already; if it is not, the first delivery is STALE. */
+/* Returns false while the consumer's first position is not known. Beside other workers the position
+ * in a Join may be outdated already; if it is not, the first delivery is STALE. */
 static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Join *join = waiter->message;
@@ -241,8 +242,8 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_
 	return consumer->start == NULL;
 }
 
-/* A Join is answered when its start is fixed and its claim is durable. So every event after the answer
- * reaches a consumer that starts now. */
+/* A Join is answered when its start is fixed and its claim is durable. So every event after the
+ * answer reaches a consumer that starts now. */
 bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 {
 	struct ac_call *call = waiter->call;
@@ -264,8 +265,9 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 	ac_consumer_touch(consumer);
 	consumer->joining = true;
 	if (!join_has_capacity(consumer, call->in.by)) {
-		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BUSY, "%s has %u workers already",
-			waiter->name, consumer->session_count);
+		(void)ac_consumers_fail(call, TROUPE__CODE__CODE_BUSY,
+			"%s has %u workers already, which is the limit", waiter->name,
+			consumer->session_count);
 		call->out.retry_after_ms = POLL_MS;
 		return true;
 	}
@@ -309,8 +311,8 @@ static struct ac_consumer_session *session_preferred(const struct ac_consumer *c
 	return best;
 }
 
-/* Before the stream is read anew for other types, the events in flight get some time to finish. Returns
- * true when none is left. */
+/* Before the stream is read anew for other types, the events in flight get some time to finish.
+ * Returns true when none is left. */
 static bool session_drain(struct ac_consumer *consumer)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);
@@ -323,16 +325,16 @@ static bool session_drain(struct ac_consumer *consumer)
 			continue;
 		}
 		if (now - consumer->draining_ms >= AC_CONSUMER_STALL_MS) {
-			ac_consumer_session_end(
-				session, "has not finished in time for a new release");
+			ac_consumer_session_end(session,
+				"did not finish its events in time for a new release to take over");
 		}
 		drained = false;
 	}
 	return drained;
 }
 
-/* After a change of leader all workers join again, in any order. An older release that happens to be
- * first must not get the events of the newest one, some of which it may not know. */
+/* After a change of leader all workers join again, in any order. An older release that happens to
+ * be first must not get the events of the newest one, some of which it may not know. */
 static bool session_is_premature(
 	const struct ac_consumer *consumer, const struct ac_consumer_session *best)
 {
@@ -352,7 +354,7 @@ static void session_open_idle_stream(struct ac_consumer *consumer)
 	ac_selection_done(&selection);
 }
 
-/* A worker whose database fails gets no shards during its backoff, so that the others go on. */
+/* A worker whose database fails gets no shards during its backoff, so that the others continue. */
 static void session_share_out(struct ac_consumer *consumer, const struct ac_consumer_session *best)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);

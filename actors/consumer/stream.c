@@ -13,7 +13,7 @@
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define SPAN_MAX         4096u /* events of a shard behind its oldest unfinished one */
+#define SPAN_MAX         4096u /* most events of a shard after its oldest unfinished one */
 #define STREAM_BYTES     (8u << 20)
 #define HOST_BYTES       (64u << 20)
 #define PAGE_BYTES       (512u * 1024u)
@@ -213,7 +213,7 @@ static void stream_answered(void *owner, const struct ac_call *call)
 	}
 	if (gone && stream->gone == NULL) {
 		ac_consumers_keep_text(&stream->gone, call->out.error);
-		rt_log(RT_LOG_ERROR, "consumer", "%s %s cannot go on: %s", consumer->kind->name,
+		rt_log(RT_LOG_ERROR, "consumer", "%s %s cannot continue: %s", consumer->kind->name,
 			consumer->entry->name, stream->gone);
 	}
 }

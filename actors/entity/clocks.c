@@ -2,7 +2,7 @@
 #include "actors/entity/clocks.h"
 
 #define CLOSE_MS  500   /* clocks agree */
-#define AHEAD_MS  30000 /* no frame is under way for so long */
+#define AHEAD_MS  30000 /* no frame is in flight for this long */
 #define APART_MS  60000 /* one clock does not confirm the other */
 #define WINDOW_MS 900u  /* a reading counts for one to two of these */
 #define EXPECT_MS 2000u
@@ -71,9 +71,9 @@ static int64_t clocks_nth(const struct ac_clocks *clocks, uint32_t index, int64_
 									 : own_ms;
 }
 
-/* A middle clock that no other confirms may be the wrong one. When the nodes resume after a suspend,
- * the readings from before it are behind, and can put a wrong clock in the middle. An even number
- * of clocks has two in the middle, whose difference shows in earliest_ms and latest_ms. */
+/* A middle clock that no other confirms may be the wrong one. When the nodes resume after a
+ * suspend, the readings from before it are behind, and can put a wrong clock in the middle. An even
+ * number of clocks has two in the middle, whose difference shows in earliest_ms and latest_ms. */
 static uint64_t clocks_rival_ms(const struct ac_clocks *clocks, int64_t own_ms, int64_t now_ms)
 {
 	if (clocks->count % 2 != 0) {

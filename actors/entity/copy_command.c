@@ -13,8 +13,9 @@ static rt_err copy_check(const struct ac_entity *entity, const struct ac_call *c
 {
 	if (call->in.json || ps_record_decode(call->in.payload, record) != RT_OK ||
 		record->event_count == 0 || record->first_seq != entity->seq + 1) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "field payload: not a record with the next events");
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"field payload: is not a record with the entity's next events, so it "
+			"cannot be copied");
 	}
 	struct rt_bytes rest = record->events;
 	struct ps_event event;
@@ -53,7 +54,7 @@ static rt_err copy_write(struct ac_entity *entity, struct ac_call *call,
 		.time_ms = record->time_ms};
 	call->in.by = rt_bytes_str(by);
 	const char *wrong = decision.events == NULL
-				    ? "too many events"
+				    ? "the record has too many events to copy"
 				    : ac_decision_write(entity, call, &key, &decision);
 	call->in.by = token;
 	return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_TOOLARGE, "%s", wrong);

@@ -68,7 +68,8 @@ static const char *evolve_all(struct ac_entity *entity, const struct ac_call *ca
 		aggregate->tags(&event, tags);
 		rt_crash_leave();
 		if (tags->defect[0] != '\0') {
-			return "tags";
+			return "the aggregate's tags function added an invalid tag, or too many "
+			       "tags";
 		}
 		struct rt_bytes *list =
 			rt_arena_alloc(&host->codec.arena, sizeof(*list) * (AC_TAGS_MAX + 1));
@@ -122,7 +123,8 @@ bool ac_decision_is_outdated(struct ac_call *call)
 	if (call->firing == NULL || !call->firing->over) {
 		return false;
 	}
-	ac_call_fail(call, TROUPE__CODE__CODE_CONFLICT, "the timer is no more");
+	ac_call_fail(call, TROUPE__CODE__CODE_CONFLICT,
+		"the timer that sent this command has been cleared or replaced");
 	return true;
 }
 
@@ -210,8 +212,8 @@ bool ac_decision_is_expected(struct ac_call *call, uint64_t seq)
 	return true;
 }
 
-/* Whoever sends the same id to the same entity, as another token or with another command, learns
- * nothing about this number. */
+/* A caller who sends the same id to the same entity, with another token or command, learns nothing
+ * about this number. */
 uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *call)
 {
 	const struct pr_call *in = &call->in;
@@ -233,7 +235,7 @@ static void decision_apply(struct ac_entity *entity, struct ac_call *call, const
 	struct ps_event_out *events = rt_arena_alloc(
 		&entity->shard->host->codec.arena, decision->event_count * sizeof(*events) + 1);
 	size_t *last = ac_memory_account(&entity->memory);
-	const char *wrong = events == NULL ? "too many events"
+	const char *wrong = events == NULL ? "the command emitted too many events"
 					   : evolve_all(entity, call, decision->time_ms, events);
 	ac_memory_account(last);
 	decision->events = events;
@@ -365,7 +367,8 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 	struct ac_host *host = entity->shard->host;
 	if (call->deadline_ms != 0 && rt_thread_now_ms(host->thread) > call->deadline_ms) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
-			"the deadline passed before it ran; nothing was written");
+			"the call's deadline passed before the entity could run it; nothing was "
+			"written");
 		ac_answer(host, call);
 		return;
 	}
@@ -379,7 +382,8 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		/* One that is back from a lookup on disk has been counted. */
 		ac_count(&host->count.commands, !call->out.repeated);
 		if (call->firing == NULL && decision_take_repeat(entity, call, &key)) {
-			/* The call was taken. That of a timer is no repeat while the timer is there. */
+			/* The call was taken. A timer's command is new as long as the timer is
+			 * set. */
 		} else if (ac_decision_is_outdated(call)) {
 			ac_answer(host, call);
 		} else if (host->read_only &&

@@ -251,7 +251,7 @@ void ac_dedupe_add(struct ac_dedupe *dedupe, const struct ac_key *key, uint64_t 
 	ac_filter_add(&dedupe->filter[0], key->hash);
 }
 
-/* Frees a slot and moves the entries behind it back, so that no search stops too early. */
+/* Frees a slot and moves the entries after it back, so that no search stops too early. */
 static void dedupe_erase(struct ac_dedupe *dedupe, uint32_t at)
 {
 	uint32_t hole = at;

@@ -18,7 +18,7 @@ static rt_err effect_command_write(struct ac_entity *entity, struct ac_call *cal
 	struct ac_decision decision = {.time_ms = ac_host_wall_ms(host), .content = call->content};
 	uint8_t *plans = rt_arena_alloc(&host->codec.arena, ITEM_HEAD + effect.size);
 	if (plans == NULL) {
-		return rt_errinfo_set(info, RT_E_TOOLARGE, "the payload has too many parts");
+		return rt_errinfo_set(info, RT_E_TOOLARGE, "the payload is too large to decode");
 	}
 	size_t size = (size_t)(pr_item_put(plans, AC_OUTCOME_EFFECT, effect) - plans);
 	RT_TRY(ac_decision_plan(entity, call, rt_bytes_of(plans, size), &decision, info));
@@ -38,7 +38,7 @@ void ac_effect_command_handle(struct ac_entity *entity, struct ac_call *call)
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", info.text);
 	}
 	/* Logged, because a process manager need not look at the outcome of its command. */
-	rt_log(RT_LOG_WARN, "entity", "%s: an effect is refused: %.*s", entity->pid,
+	rt_log(RT_LOG_WARN, "entity", "%s: cannot add an effect: %.*s", entity->pid,
 		RT_BYTES_ARG(call->out.error));
 	ac_answer(host, call);
 }

@@ -19,7 +19,8 @@ static void wait_for_state(struct ac_entity *entity, struct ac_call *call)
 {
 	if (entity->waiting.count >= AC_WAITING_MAX) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, 20,
-			"%u calls wait for this entity already", AC_WAITING_MAX);
+			"%u calls are already waiting for this entity; retry later",
+			AC_WAITING_MAX);
 		ac_answer(entity->shard->host, call);
 		return;
 	}
@@ -75,7 +76,8 @@ void ac_entity_tell(struct ac_entity *entity, struct ac_call *call)
 		entity->queued++;
 		return;
 	}
-	ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, 20, "the entity's mailbox is full");
+	ac_call_fail_retry(
+		call, TROUPE__CODE__CODE_BUSY, 20, "the entity's mailbox is full; retry later");
 	ac_answer(entity->shard->host, call);
 }
 

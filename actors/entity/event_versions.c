@@ -215,7 +215,8 @@ static void versions_warn_unknown_type(struct check *check, struct rt_bytes type
 	snprintf(check->unknown_type, sizeof(check->unknown_type), "%.*s", RT_BYTES_ARG(type));
 	rt_log(RT_LOG_WARN, "node",
 		"events of aggregate %s may be stored here, and no module that is loaded has it, "
-		"nor has a worker declared it: they are kept and copied, and cannot be read",
+		"nor has a worker declared it: the events are kept and replicated, but cannot be "
+		"read",
 		check->unknown_type);
 }
 
@@ -227,8 +228,8 @@ static bool versions_check_row(void *arg, struct rt_bytes key, struct rt_bytes v
 	(void)value;
 	if (!take_part(&key, &event) || !take_part(&key, &name.type) ||
 		!take_part(&key, &name.manifest) || key.size != 4) {
-		check->err = rt_errinfo_set(
-			check->info, RT_E_CORRUPT, "the row of an event type's version is damaged");
+		check->err = rt_errinfo_set(check->info, RT_E_CORRUPT,
+			"the store's list of event versions has a corrupt entry");
 		return false;
 	}
 	name.version = ps_get_u32(key.data);

@@ -38,7 +38,8 @@ static void offset_wait_time_is_up(struct rt_thread *thread, struct rt_timer *ti
 	struct ac_call *call = offset_wait_end(after);
 	(void)thread;
 	ac_call_fail(call, TROUPE__CODE__CODE_TIMEOUT,
-		"offset %" PRIu64 " of shard %u cannot be seen here yet (committed: %" PRIu64 ")",
+		"offset %" PRIu64
+		" of shard %u was not committed on this node in time (committed: %" PRIu64 ")",
 		call->in.after, shard->index, shard->committed);
 	ac_answer(shard->host, call);
 }

@@ -267,7 +267,7 @@ static void proxy_step(struct ac_proxy *proxy)
 	}
 	uint32_t count = proxy->calls.count;
 	proxy_expire(proxy, now_ms,
-		"the deadline passed before a worker came to it; nothing was written");
+		"the call's deadline passed before a worker could run it; nothing was written");
 	if (proxy->calls.count < count) {
 		return; /* Another call may be the first. */
 	}

@@ -74,8 +74,8 @@ static rt_err result_check_payload(const ProtobufCMessageDescriptor *descriptor,
 	struct rt_bytes *payload, size_t most, struct rt_errinfo *info)
 {
 	if (payload->size > most) {
-		return rt_errinfo_set(
-			info, RT_E_TOOLARGE, "%zu bytes, at most %zu", payload->size, most);
+		return rt_errinfo_set(info, RT_E_TOOLARGE, "has %zu bytes, at most %zu are allowed",
+			payload->size, most);
 	}
 	return descriptor != NULL ? pr_validate(descriptor, *payload, info)
 				  : pr_json_make_line(payload, info);
@@ -85,15 +85,16 @@ static rt_err result_read_tags(struct rt_arena *arena, struct rt_bytes packed,
 	struct ps_event_out *event, struct rt_errinfo *info)
 {
 	if (event->tag_count > AC_TAGS_MAX) {
-		return rt_errinfo_set(
-			info, RT_E_TOOLARGE, "%u tags, at most %u", event->tag_count, AC_TAGS_MAX);
+		return rt_errinfo_set(info, RT_E_TOOLARGE, "has %u tags, but the limit is %u",
+			event->tag_count, AC_TAGS_MAX);
 	}
 	struct rt_bytes *tag = RT_MUST(rt_arena_alloc(arena, event->tag_count * sizeof(*tag)));
 	event->tags = tag;
 	for (; pr_item_next(&packed, AC_EVENT_TAG, tag) == 1; tag++) {
 		if (tag->size == 0 || tag->size > AC_TAG_MAX || !pr_utf8_valid(*tag)) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"a tag is text of 1 to %u bytes, found %zu", AC_TAG_MAX, tag->size);
+				"a tag is invalid: it must be UTF-8 of 1 to %u bytes, and has %zu",
+				AC_TAG_MAX, tag->size);
 		}
 	}
 	return RT_OK;
@@ -137,8 +138,9 @@ static rt_err result_read_events(struct ac_proxy *proxy, struct rt_bytes outcome
 {
 	struct rt_bytes packed;
 	if (decision->event_count > AC_EMIT_MAX) {
-		return rt_errinfo_set(info, RT_E_TOOLARGE, "%u events of one command, at most %u",
-			decision->event_count, AC_EMIT_MAX);
+		return rt_errinfo_set(info, RT_E_TOOLARGE,
+			"%u events of one command exceed the limit of %u", decision->event_count,
+			AC_EMIT_MAX);
 	}
 	struct ps_event_out *event = RT_MUST(rt_arena_alloc(
 		&proxy->shard->host->codec.arena, decision->event_count * sizeof(*event) + 1));
@@ -148,7 +150,8 @@ static rt_err result_read_events(struct ac_proxy *proxy, struct rt_bytes outcome
 		decision->size += event->payload.size;
 	}
 	if (decision->size > AC_OUT_BYTES) {
-		return rt_errinfo_set(info, RT_E_TOOLARGE, "%zu bytes of one command, at most %u",
+		return rt_errinfo_set(info, RT_E_TOOLARGE,
+			"one command's events and reply have %zu bytes, but at most %u are allowed",
 			decision->size, AC_OUT_BYTES);
 	}
 	return RT_OK;
@@ -203,7 +206,8 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 	struct fields fields;
 	char why[TEXT_BYTES];
 	if (!result_read_fields(packed, OUTCOME_CODE, &fields)) {
-		return rt_errinfo_set(info, RT_E_PROTO, "the outcome is malformed");
+		return rt_errinfo_set(
+			info, RT_E_PROTO, "the worker's Outcome message is malformed");
 	}
 	uint64_t code = fields.at[OUTCOME_CODE].value;
 	struct ac_decision decision = {.event_count = fields.count[OUTCOME_EVENT],
@@ -214,8 +218,8 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 	call->out.seq = proxy->seq;
 	if ((decision.event_count > 0 || fields.plans) &&
 		(code != TROUPE__CODE__CODE_OK || call->in.kind != TROUPE__KIND__KIND_COMMAND)) {
-		return rt_errinfo_set(
-			info, RT_E_PROTO, "only an accepted command has events, timers or effects");
+		return rt_errinfo_set(info, RT_E_PROTO,
+			"only an accepted command may have events, timers or effects");
 	}
 	if (code == TROUPE__CODE__CODE_BAD_REQUEST && call->in.kind == TROUPE__KIND__KIND_STATE) {
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE, "%s", why);
@@ -242,7 +246,8 @@ static rt_err result_take_outcome(struct ac_proxy *proxy, struct ac_call *call,
 	if (code == TROUPE__CODE__CODE_REFUSED) {
 		decision.refusal = why[0] != '\0' ? why : "refused";
 	} else if (code != TROUPE__CODE__CODE_OK) {
-		return rt_errinfo_set(info, RT_E_PROTO, "the code of an outcome is 0, 1, 3 or 11");
+		return rt_errinfo_set(
+			info, RT_E_PROTO, "the code of an outcome must be 0, 1, 3 or 11");
 	}
 	RT_TRY(result_read_reply(proxy, call, &decision, info));
 	RT_TRY(result_read_events(proxy, packed, &decision, info));
@@ -308,18 +313,19 @@ static void result_take(struct ac_proxy *proxy, struct rt_bytes result)
 {
 	struct fields fields;
 	if (!result_read_fields(result, RESULT_MISSING, &fields)) {
-		result_defect(proxy, "the result is malformed");
+		result_defect(proxy, "the worker's Result message is malformed");
 	} else if (fields.count[RESULT_BROKEN] > 0) {
 		result_broken(proxy, fields.at[RESULT_BROKEN].bytes);
 	} else if (fields.at[RESULT_MISSING].value != 0 && !proxy->begun && !proxy->restoring) {
-		result_defect(proxy, "a new state cannot be missing");
+		result_defect(proxy, "the worker reported a lost entity state, but a new state "
+				     "cannot be missing");
 	} else if (fields.at[RESULT_MISSING].value != 0) {
 		proxy->replays = proxy->replays || !proxy->begun;
 		ac_proxy_restart_state(proxy);
 	} else if (fields.count[RESULT_OUTCOME] > proxy->asked.count ||
 		   (fields.count[RESULT_OUTCOME] == 0 && proxy->asked.count > 0)) {
-		result_defect(
-			proxy, "a result has at least one outcome, and at most one for each ask");
+		result_defect(proxy, "a worker's result must have at least one outcome, and at "
+				     "most one for each call");
 	} else {
 		proxy->begun = true;
 		result_take_outcomes(proxy, result);
@@ -340,8 +346,8 @@ static void result_lost(struct ac_proxy *proxy, uint64_t now_ms)
 			ac_sessions_note_fatal(proxy->shard->host->proxies.sessions,
 				proxy->assignment.type, proxy->calls.first);
 		}
-		result_defect(
-			proxy, "three workers ended or hung over this call; nothing was written");
+		result_defect(proxy,
+			"three workers ended or hung while running this call; nothing was written");
 		return;
 	}
 	/* Many workers may be killed at once, through no fault of a call. The last try waits until

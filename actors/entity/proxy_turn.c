@@ -128,7 +128,7 @@ static bool turn_has_nul(struct rt_bytes json)
 	return false;
 }
 
-/* False: the call has failed. */
+/* Returns false if the call has failed. */
 static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 	const struct ac_fit *fit, struct rt_bytes *out)
 {
@@ -145,7 +145,8 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 			return false;
 		}
 	}
-	/* No text of PostgreSQL can hold it. What timers and process managers pass on is stored already. */
+	/* No text of PostgreSQL can hold it. What timers and process managers pass on is stored
+	 * already. */
 	if (signature.message == NULL && call->in.kind == TROUPE__KIND__KIND_COMMAND &&
 		call->firing == NULL && !ac_call_is_of_process(call) && turn_has_nul(*out)) {
 		ac_call_fail(

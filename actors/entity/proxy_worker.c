@@ -162,8 +162,8 @@ static void proxy_fail_first(struct ac_proxy *proxy, const char *why)
 	ac_proxy_answer(proxy, call, false);
 }
 
-/* Fails the calls whose wait is over, and parks the proxy if all others go on waiting. all: the reason
- * holds for every call, and not only for the first. */
+/* Fails the calls whose wait has ended, and parks the proxy if the others keep waiting. `all` says
+ * that the reason holds for every call, and not only for the first. */
 static void proxy_wait(struct ac_proxy *proxy, const char *why, bool all)
 {
 	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->thread);
@@ -177,8 +177,8 @@ static void proxy_wait(struct ac_proxy *proxy, const char *why, bool all)
 	uint32_t before = proxy->calls.count;
 	for (uint32_t left = all ? before : 1; left > 0 && proxy->calls.count > 0; left--) {
 		const struct ac_call *call = proxy->calls.first;
-		/* Early, so that the reason reaches a caller who gives up at the deadline. A timer is tried
-		 * again anyway, and would keep the other timers of its shard waiting. */
+		/* Early, so that the reason reaches a caller who gives up at the deadline. A timer
+		 * is retried anyway, and would keep the other timers of its shard waiting. */
 		if (over || call->firing != NULL ||
 			(call->deadline_ms != 0 &&
 				call->deadline_ms < now_ms + 2 * AC_PROXY_SWEEP_MS)) {
@@ -258,9 +258,8 @@ static bool proxy_is_fatal(struct ac_proxy *proxy)
 		rt_thread_now_ms(proxy->shard->host->thread));
 	if (left_ms > 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_INTERNAL,
-			"defect in aggregate %s: three workers ended or hung over this call; it is "
-			"tried again "
-			"by a new release, or in %" PRIu64 " s",
+			"defect in aggregate %s: three workers ended or hung while running this "
+			"call; it is retried by a new release, or in %" PRIu64 " s",
 			ac_type_aggregate(proxy->assignment.type)->name, left_ms / 1000 + 1);
 		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), false);
 	}

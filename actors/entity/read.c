@@ -117,7 +117,8 @@ void ac_read_start(struct ac_read *read, struct ac_host *host)
 	read->load.job.done = read_finish;
 	rt_err err = ac_host_read(host, &read->load.job);
 	if (err != RT_OK) {
-		read->load.err = rt_errinfo_set(&read->load.info, err, "too many reads wait");
+		read->load.err =
+			rt_errinfo_set(&read->load.info, err, "the queue of disk reads is full");
 		read->load.job.post = (struct rt_post){.run = read_refused};
 		rt_thread_post(host->thread, &read->load.job.post);
 	}

@@ -22,7 +22,7 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 {
 	struct ps_record head;
 	if (ps_record_decode(record, &head) != RT_OK) {
-		return rt_errinfo_set(info, RT_E_CORRUPT, "record cannot be read");
+		return rt_errinfo_set(info, RT_E_CORRUPT, "a stored record cannot be decoded");
 	}
 	struct rt_bytes cursor = head.events, type_name, id;
 	ac_pid_split(head.pid, &type_name, &id);
@@ -35,7 +35,8 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 			return RT_OK;
 		}
 		if (at != *seq + 1) {
-			return rt_errinfo_set(info, RT_E_CORRUPT, "event %llu follows event %llu",
+			return rt_errinfo_set(info, RT_E_CORRUPT,
+				"the history has a gap: event %llu follows event %llu",
 				(unsigned long long)at, (unsigned long long)*seq);
 		}
 		struct troupe_event event = {.seq = at, .time_ms = head.time_ms};

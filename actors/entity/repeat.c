@@ -43,7 +43,8 @@ static bool repeat_compute_content(
 {
 	struct ac_codec *codec = &entity->shard->host->codec;
 	struct rt_bytes payload;
-	/* Since an upgrade there may be no command of this name: then only a named content is known. */
+	/* Since an upgrade there may be no command of this name: then only a named content is
+	 * known. */
 	call->content = call->in.content != 0 ? ac_content_of_hash(&call->in, 0) : 0;
 	bool good = true;
 	if (command != NULL) {
@@ -75,7 +76,7 @@ static void answer_from(struct repeat *repeat, const struct troupe_command_type 
 	ac_count(&repeat->entity->shard->host->count.repeated, 1);
 }
 
-/* True: the call has its answer. False: the record is another sender's. */
+/* Returns true if the call has its response. False: the record is another sender's. */
 static bool repeat_match(struct repeat *repeat, const struct ps_record *record)
 {
 	struct ac_entity *entity = repeat->entity;
@@ -98,8 +99,7 @@ static bool repeat_match(struct repeat *repeat, const struct ps_record *record)
 		rt_instant_print(record->time_ms, when);
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field commandId: the command id was used before, at %s, with other "
-			"content; "
-			"another command needs an id of its own",
+			"content; another command needs an id of its own",
 			when);
 	}
 	return match != AC_SENDER_OTHER;
@@ -134,7 +134,8 @@ static bool repeat_take(struct repeat *repeat)
 		ac_calls_add_first(&entity->waiting, call);
 	} else {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNKNOWN,
-			"the first answer cannot be read: %s", lookup->info.text);
+			"cannot read the stored response to the first command with this id: %s",
+			lookup->info.text);
 		ac_answer(host, call);
 	}
 	return false;
@@ -183,7 +184,7 @@ static void repeat_read(
 		return;
 	}
 	free(repeat);
-	ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, 50, "too many reads wait");
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, 50, "the queue of disk reads is full");
 	ac_answer(host, call);
 	if (entity->status == AC_PAUSED && !entity->leaving) {
 		ac_entity_resume(entity);

@@ -50,7 +50,7 @@ void *ac_payload_unpack(struct ac_call *call, const ProtobufCMessageDescriptor *
 	rt_bytes_free(packed);
 	if (message == NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s",
-			err != RT_OK ? info.text : "the payload cannot be read");
+			err != RT_OK ? info.text : "the payload cannot be decoded");
 	}
 	return message;
 }
@@ -85,8 +85,9 @@ bool ac_payload_is_whole(struct ac_call *call, const ProtobufCMessage *message)
 	uint32_t number = ac_call_is_of_process(call) ? reply_unknown_field(message) : 0;
 	if (number != 0) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"field %u is not known to %s, and would be lost", number,
-			message->descriptor->name);
+			"field %u is not known to %s, and would be lost; deploy an aggregate that "
+			"has it",
+			number, message->descriptor->name);
 	}
 	return number == 0;
 }
@@ -116,7 +117,7 @@ bool ac_payload_check(struct ac_codec *codec, struct ac_call *call,
 		uint8_t *packed = rt_arena_alloc(&codec->arena, size);
 		if (packed == NULL) {
 			ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
-				"the payload has too many parts");
+				"the payload is too large to decode");
 			return false;
 		}
 		*out = rt_bytes_of(packed, protobuf_c_message_pack(message, packed));

@@ -159,8 +159,8 @@ static bool is_stream_call(const struct ac_call *call)
 
 static void not_served(struct ac_shard *shard, struct ac_call *call)
 {
-	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "shard %u is not served here now",
-		shard->index);
+	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		"this node does not serve shard %u at the moment", shard->index);
 	ac_answer(shard->host, call);
 }
 
@@ -210,7 +210,8 @@ void ac_shard_read(struct ac_shard *shard, struct ac_call *call)
 	if (host->failed) {
 		not_served(shard, call);
 	} else if (!is_stream_call(call) && call->in.kind != TROUPE__KIND__KIND_QUERY) {
-		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field stale: reads only");
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"field stale: is allowed only for reads");
 		ac_answer(host, call);
 	} else if (!ac_offset_wait_begin(shard, call, true)) {
 		const struct ac_type *type = ac_registry_known(host->codec.registry, call->in.type);

@@ -43,8 +43,8 @@ void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t 
 {
 	snapshot_count_anew(entity, state.size);
 	if (state.size > AC_STATE_BYTES) {
-		rt_log(RT_LOG_ERROR, "entity", "%s: snapshot: %zu bytes, at most %u", entity->pid,
-			state.size, AC_STATE_BYTES);
+		rt_log(RT_LOG_ERROR, "entity", "%s: snapshot: has %zu bytes, but the limit is %u",
+			entity->pid, state.size, AC_STATE_BYTES);
 		return;
 	}
 	uint8_t *copy = entity->seq == 0 ? NULL : malloc(state.size + 1);
@@ -66,7 +66,7 @@ static void snapshot_take(struct ac_entity *entity)
 		ac_snapshot_keep(entity, ac_out_piece(out, &out->reply),
 			ac_type_snapshot_version(entity->type));
 	} else {
-		/* Not tried again at every command: saving a large state takes time. */
+		/* Not retried at every command: saving a large state takes time. */
 		snapshot_count_anew(entity, AC_STATE_BYTES);
 	}
 }

@@ -280,7 +280,7 @@ static void not_yet(struct ac_waiter *waiter)
 	rt_instant_print(waiter->at_time_ms, then);
 	rt_instant_print(waiter->first_ms, first);
 	ac_call_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
-		"the entity had no events at %s: its first one is of %s", then, first);
+		"the entity had no events at %s: its first event was written at %s", then, first);
 	stream_finish(waiter);
 }
 
@@ -332,7 +332,7 @@ static void state_read(struct ac_waiter *waiter)
 }
 
 /* Sets upto_seq to the last event with a time up to at_time_ms. Clocks of nodes differ and may be
- * set back, so such an event may stand behind a later one: all are looked at. */
+ * set back, so such an event may follow one with a later time, and all events are examined. */
 static void look_for_time(struct ac_waiter *waiter)
 {
 	size_t cursor = 0;
@@ -471,7 +471,7 @@ static const char *read_state_request(struct ac_waiter *waiter)
 	bool both = request->at_seq != 0 && request->at_time_ms != 0;
 	troupe__read_state__free_unpacked(request, NULL);
 	if (both) {
-		return "field at_time_ms: at_seq is given too";
+		return "field at_time_ms: cannot be combined with at_seq";
 	}
 	if (waiter->at_time_ms > ac_host_wall_ms(waiter->shard->host) + FUTURE_MS) {
 		return "field at_time_ms: lies in the future";

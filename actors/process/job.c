@@ -161,7 +161,7 @@ static const char *job_check(const struct troupe_orders *orders, const char *typ
 	const char *command, const void *message)
 {
 	if (type == NULL || id == NULL || command == NULL || message == NULL) {
-		return "an order needs type, id, command and message";
+		return "a process manager's command must have a type, id, name and message";
 	}
 	return orders->job != NULL && orders->job->count == AC_JOB_COMMANDS_MAX
 		       ? "more than 1000 orders for one event"

@@ -126,7 +126,8 @@ static void journal_queue(struct ac_journal *journal, enum ac_slot_kind kind, ui
 	own->journal = journal;
 	own->kind = kind;
 	own->slot = slot;
-	/* The entry of a command has the command's own id, by which a backup keeps the two together. */
+	/* The entry of a command has the command's own id, by which a backup keeps the two
+	 * together. */
 	ac_journal_command_id(journal, slot, own->id);
 	own->id[AC_JOURNAL_ID] = (uint8_t)kind;
 	if (kind == AC_SLOT_CONTINUE) { /* An operator names no more than the place. */
@@ -199,8 +200,9 @@ bool ac_journal_flush(struct ac_journal *journal)
 
 void ac_journal_fail_call(const struct ac_journal *journal, struct ac_call *call)
 {
-	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the journal of event %s: %s",
-		journal->cause, journal->why);
+	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		"cannot reach the process manager's journal for event %s: %s", journal->cause,
+		journal->why);
 }
 
 int ac_journal_find(const struct ac_journal *journal, enum ac_slot_kind kind,

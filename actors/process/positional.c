@@ -19,7 +19,7 @@
 #define BUCKETS     1024u
 #define EVENT_BYTES 14u /* of a command id: key, shard, offset and index */
 #define NOTES_MAX   16u
-#define NOTE_MS     5000u /* senders try again about once a second */
+#define NOTE_MS     5000u /* senders retry about once a second */
 #define NOTE_TEXT   512u
 #define RETRY_MS    500u
 
@@ -29,7 +29,8 @@ struct command {
 	uint32_t number;
 };
 
-/* The commands for one event. They are checked in batches, each with a fresh view of the journal. */
+/* The commands for one event. They are checked in batches, each with a fresh view of the
+ * journal. */
 struct check {
 	struct ac_journal journal; /* first */
 	struct rt_post post;
@@ -251,8 +252,8 @@ static void check_hold_back(struct check *check, const struct command *command, 
 	}
 	ac_call_fail_retry(command->call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
 		"this run differs from an earlier one: its command %u is %s, where that had %s. "
-		"Deploy "
-		"the earlier code, or send what is new as well: troupe process continue %s %s",
+		"Deploy the earlier code, or send the new commands as well: troupe process "
+		"continue %s %s",
 		command->number + 1, now, before, sender != NULL ? sender->process->name : "NAME",
 		check->journal.cause);
 	positional_note(check->positional, command->call);

@@ -198,7 +198,7 @@ static void process_polled(void *owner, const struct ac_call *call)
 	if (call->out.code != TROUPE__CODE__CODE_OK) {
 		runner->poll_ms = ac_process_now_ms(runner) + ASK_AGAIN_MS;
 	} else if (!process_take_page(runner, &page, poll, call->out.payload, &moved)) {
-		rt_log(RT_LOG_ERROR, "process", "%s: a page of the feed cannot be read",
+		rt_log(RT_LOG_ERROR, "process", "%s: the event feed returned a malformed page",
 			runner->jobs.process->name);
 		runner->poll_ms = ac_process_now_ms(runner) + AGAIN_MAX_MS;
 	} else if (moved) {
@@ -284,7 +284,8 @@ void ac_process_runner_committed(struct ac_process_runner *runner, uint32_t shar
 }
 
 /* ---- where to begin ---- */
-/* A process manager that has no checkpoint yet gets an empty one, and begins with the first event. */
+/* A process manager that has no checkpoint yet gets an empty one, and begins with the first
+ * event. */
 static void process_progress_loaded(void *owner, const struct ac_call *call)
 {
 	struct ac_process_runner *runner = owner;

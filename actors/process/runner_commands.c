@@ -72,7 +72,7 @@ static void process_retry_command(struct ac_process_runner *runner, struct ac_jo
 	if (++cmd->tries == TRIES_LOGGED) {
 		char text[600];
 		ac_process_describe(cmd, text, sizeof(text));
-		rt_log(RT_LOG_WARN, "process", "%s tries again and again: %s",
+		rt_log(RT_LOG_WARN, "process", "%s keeps retrying a command: %s",
 			runner->jobs.process->name, text);
 	}
 }

@@ -87,9 +87,9 @@ bool ac_process_runner_add_alerts(
 			continue;
 		}
 		snprintf(text, sizeof(text),
-			"The process manager %s stands still in shard %" PRIu32
-			": %.500s. Start the node with a program that can do better, or leave that "
-			"event out: troupe process skip %s %" PRIu32 ":%" PRIu64,
+			"The process manager %s has stopped in shard %" PRIu32
+			": %.500s. Restart the node with fixed code, or skip that event: troupe "
+			"process skip %s %" PRIu32 ":%" PRIu64,
 			name, i, cursor->why, name, i, cursor->halted);
 		pr_buffer_str(out, first ? "" : ",");
 		pr_buffer_json_string(out, rt_bytes_str(text));

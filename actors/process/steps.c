@@ -149,9 +149,8 @@ static void steps_differ(struct ac_steps *steps, const Troupe__Journal__Entry *n
 	ac_entry_describe(before, NULL, missing);
 	snprintf(steps->difference, sizeof(steps->difference),
 		"this run differs from an earlier one: it has %s, which %s, where that had %s, "
-		"which "
-		"may have taken effect. Deploy the earlier code, or %s: troupe process continue %s "
-		"%s, or leave out the rest of the event: troupe process skip %s %s",
+		"which may have taken effect. Deploy the earlier code, or %s: troupe process "
+		"continue %s %s, or leave out the rest of the event: troupe process skip %s %s",
 		added, done ? "is done" : "is held back", missing, done ? "accept both" : "do both",
 		steps->process, steps->journal.cause, steps->process, steps->journal.cause);
 }
@@ -271,7 +270,7 @@ static bool steps_is_early(const struct ac_steps *steps, const struct request *r
 	return early;
 }
 
-/* For a step that is not in the journal. True: the call has its answer. */
+/* For a step that is not in the journal. Returns true if the call has its response. */
 static bool steps_add(struct ac_steps *steps, const struct request *request, struct step *step)
 {
 	struct ac_journal *journal = &steps->journal;
@@ -285,7 +284,7 @@ static bool steps_add(struct ac_steps *steps, const struct request *request, str
 		if (now_ms - step->held_ms < HOLD_MS) {
 			steps->held = true;
 			ac_call_fail_retry(request->call, TROUPE__CODE__CODE_BUSY, BUSY_MS,
-				"it waits for the other steps of this run");
+				"this step waits for the other steps of the run; retry shortly");
 			return true;
 		}
 	}
@@ -298,8 +297,7 @@ static bool steps_add(struct ac_steps *steps, const struct request *request, str
 	} else if (slot == AC_JOURNAL_SLOTS) {
 		snprintf(steps->difference, sizeof(steps->difference),
 			"the runs for this event have over %u different steps; troupe process skip "
-			"%s "
-			"%s leaves out the rest",
+			"%s %s leaves out the rest",
 			AC_JOURNAL_SLOTS, steps->process, journal->cause);
 	} else {
 		steps_write(steps, request->kind, slot, step);
@@ -321,7 +319,7 @@ static void steps_make_key(const struct ac_steps *steps, const struct step *step
 		rt_hash_mix(name + rt_hash_mix(steps->time_ms)));
 }
 
-/* For a step that has its slot. True: the call has its answer. */
+/* For a step that has its slot. Returns true if the call has its response. */
 static bool steps_answer(struct ac_steps *steps, struct request *request, const struct step *step)
 {
 	Troupe__Consumers__Stepped stepped = TROUPE__CONSUMERS__STEPPED__INIT;
@@ -364,12 +362,13 @@ static bool steps_is_repeat(const struct ac_steps *steps, const struct request *
 	return at != request;
 }
 
-/* True: the call has its answer. */
+/* Returns true if the call has its response. */
 static bool steps_decide(struct ac_steps *steps, struct request *request, bool loaded)
 {
 	struct ac_call *call = request->call;
 	if (steps->freed) {
-		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND, "the delivery has ended");
+		ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+			"the delivery of this event to the worker has ended");
 	} else if (request->malformed != NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", request->malformed);
 	} else if (steps->journal.failure != 0) {
@@ -447,9 +446,11 @@ static struct request *steps_add_request(struct ac_steps *steps, struct ac_call 
 	struct request *request = RT_MUST(calloc(1, sizeof(*request) + result_size));
 	*request = (struct request){.call = call, .kind = kind, .number = number};
 	if (number >= AC_JOB_COMMANDS_MAX) {
-		request->malformed = "field number: a run has 1000 commands and 1000 steps at most";
+		request->malformed =
+			"field number: a run may have at most 1000 commands and 1000 steps";
 	} else if (steps->request_count >= REQUESTS_MAX) {
-		request->malformed = "over 4096 calls wait for one delivery";
+		request->malformed =
+			"more than 4096 calls are waiting for one delivery of an event";
 	}
 	steps->request_count++;
 	*steps->requests_end = request;
@@ -461,7 +462,7 @@ static struct request *steps_add_request(struct ac_steps *steps, struct ac_call 
 static const char *steps_check_name(const struct ac_steps *steps, struct rt_bytes name)
 {
 	if (name.size == 0 || name.size > PR_ID_MAX) {
-		return "field name: the name of a step has 1 to 128 bytes";
+		return "field name: the name of a step must have 1 to 128 bytes";
 	}
 	for (uint32_t i = 0; i < steps->steps[AC_SLOT_STEP].count; i++) {
 		const Troupe__Journal__Entry *entry = steps->steps[AC_SLOT_STEP].at[i].entry;
@@ -510,10 +511,12 @@ void ac_steps_record(
 	struct request *request =
 		steps_add_request(steps, call, AC_SLOT_STEP, record->number, size);
 	if (size == 0) {
-		request->malformed = "field result: the result of a step has 1 byte to 128 KiB";
+		request->malformed =
+			"field result: the result of a step must have 1 byte to 128 KiB";
 	} else if (record->number >= steps->steps[AC_SLOT_STEP].count ||
 		   steps->steps[AC_SLOT_STEP].at[record->number].slot < 0) {
-		request->malformed = "field number: no Step with that number was answered";
+		request->malformed =
+			"field number: no Step call with that number has succeeded in this run";
 	} else {
 		request->result_size = size;
 		memcpy(request->result, record->result.data, size);

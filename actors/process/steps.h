@@ -65,8 +65,8 @@ uint32_t ac_steps_commands(const struct ac_steps *steps);
 /* Implements `troupe process continue`: records durably in the journal that the events at this
  * shard and offset may proceed despite differences between runs. That applies to all later runs,
  * including those of process managers in the node or in workers with older SDK packages. Sets the
- * call's code, and then passes the call to `done` instead of port->answered. The event's `index` and
- * `history` must be 0. */
+ * call's code, and then passes the call to `done` instead of port->answered. The event's `index`
+ * and `history` must be 0. */
 void ac_steps_continue(const struct ac_steps_port *port, const struct ac_steps_event *event,
 	struct ac_call *call, void (*done)(void *arg, struct ac_call *call), void *arg);
 

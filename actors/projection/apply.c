@@ -107,7 +107,8 @@ static rt_err apply_project(
 	}
 	if (err != RT_OK && !apply_add_json(apply, &view)) {
 		snprintf(apply->error, sizeof(apply->error),
-			"the coordinator cannot be asked what workers declared of %s", event->type);
+			"cannot fetch the declaration of the type %s from the coordinator",
+			event->type);
 		return RT_E_IO;
 	}
 	if (ac_blame_event("project", apply->projection->name, &view, &info) != RT_OK) {
@@ -124,7 +125,7 @@ static rt_err apply_project(
 	}
 	snprintf(apply->error, sizeof(apply->error), "%s/%s event %llu (%s): %.300s", event->type,
 		event->id, (unsigned long long)event->seq, event->manifest,
-		failure != NULL ? failure : "project said false without a reason");
+		failure != NULL ? failure : "the project function returned false without a reason");
 	return ps_view_unavailable(apply->view) ? RT_E_IO : RT_E_INVAL;
 }
 
@@ -385,7 +386,7 @@ static enum ac_projection_result check_causes(struct ac_projection_apply *apply,
 	}
 	if (!ac_projection_parse_position(tracker->count, token, apply->cause)) {
 		snprintf(apply->error, sizeof(apply->error),
-			"%s/%s event %llu: depends_on is no position of this cluster",
+			"%s/%s event %llu: depends_on is not a valid position in this cluster",
 			record->events[0].type, record->events[0].id,
 			(unsigned long long)record->events[0].seq);
 		return AC_PROJECTION_STOP;
@@ -524,8 +525,8 @@ enum ac_projection_result ac_projection_apply_page(
 			struct record record = record_at(page, page->at);
 			if (record.shard >= tracker->count) {
 				snprintf(apply->error, sizeof(apply->error),
-					"the feed has shard %u, the view %u shards", record.shard,
-					tracker->count);
+					"an event is in shard %u, but the view has only %u shards",
+					record.shard, tracker->count);
 				ac_projection_apply_rollback(apply);
 				return AC_PROJECTION_STOP;
 			}

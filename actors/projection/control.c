@@ -37,8 +37,8 @@ static rt_err control_need_version(struct ac_projection_runner *runner, struct r
 {
 	RT_TRY(ac_projection_need_view(runner, info));
 	if (runner->outdated) {
-		return rt_errinfo_set(
-			info, RT_E_VERSION, "the view is of another version: rebuild it");
+		return rt_errinfo_set(info, RT_E_VERSION,
+			"the view was built by another version of the projection; rebuild it");
 	}
 	return RT_OK;
 }
@@ -96,7 +96,8 @@ static rt_err control_skip(struct ac_projection_runner *runner, struct ac_projec
 		ac_projection_runner_drop_page(runner);
 	} else {
 		return rt_errinfo_set(&task->info, RT_E_INVAL,
-			"there is nothing to skip: no event has stopped it and none waits");
+			"there is nothing to skip: the projection is neither stopped at an event "
+			"nor waiting for one");
 	}
 	return RT_OK;
 }
@@ -109,7 +110,7 @@ static rt_err control_reset(struct ac_projection_runner *runner, struct ac_proje
 	RT_TRY(ac_projection_runner_exclude(runner, &task->info));
 	rt_err err = ps_view_reset(runner->view, action->offsets, action->clear, &task->info);
 	if (err == RT_OK && runner->status.gone) {
-		/* The operator chose where it goes on: no builder replaces it. */
+		/* The operator chose the position, so no builder replaces the view. */
 		err = put_setting(runner, "gone", NULL, &task->info);
 		if (runner->rebuild.builder != NULL) {
 			ac_projection_runner_stop(runner->rebuild.builder);
@@ -161,7 +162,7 @@ static rt_err reset_position(const struct ac_projection_action *action, uint32_t
 	*clear = to != NULL && strcmp(to, "beginning") == 0;
 	if ((to == NULL) == (time == NULL) || (time != NULL && !json_is_integer(time))) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
-			"reset wants \"to\" (beginning, end or a position) or \"time_ms\"");
+			"reset needs either \"to\" (beginning, end or a position) or \"time_ms\"");
 	} else if (time != NULL) {
 		err = ac_projection_position_at(
 			action->source, count, (uint64_t)json_integer_value(time), offsets, info);
@@ -169,7 +170,7 @@ static rt_err reset_position(const struct ac_projection_action *action, uint32_t
 		err = ac_projection_source_end(action->source, count, offsets, info);
 	} else if (!*clear && !ac_projection_parse_position(count, to, offsets)) {
 		err = rt_errinfo_set(info, RT_E_INVAL,
-			"field to: beginning, end or a position, found \"%.60s\"", to);
+			"field to: expected beginning, end or a position, found \"%.60s\"", to);
 	} else if (!*clear) {
 		err = control_check_position(action, to, count, offsets, info);
 	}
@@ -220,7 +221,7 @@ static rt_err control_drop_old(struct ac_projection_runner *runner, struct ac_pr
 						     : ps_view_drop_old(runner->view, &task->info);
 	if (err == RT_E_AGAIN) {
 		return rt_errinfo_set(&task->info, RT_E_EXISTS,
-			"%s is being rebuilt, or its old generation is in use; try again later",
+			"%s is being rebuilt, or its old generation is in use; retry later",
 			runner->options.projection->name);
 	}
 	if (err == RT_OK && json_is_true(json_object_get(task->action->args, "all"))) {
@@ -235,7 +236,7 @@ static rt_err abort_build(struct ac_projection_runner *runner, struct ac_project
 	ac_projection_runner_reap(runner);
 	struct ac_projection_runner *builder = runner->rebuild.builder;
 	if (builder == NULL) {
-		return rt_errinfo_set(&task->info, RT_E_NOTFOUND, "it is not being rebuilt");
+		return rt_errinfo_set(&task->info, RT_E_NOTFOUND, "the view is not being rebuilt");
 	}
 	ac_projection_runner_stop(builder);
 	runner->rebuild.after_ns = UINT64_MAX; /* Only an operator begins the next one. */
@@ -249,7 +250,7 @@ static rt_err control_swap_back(
 	const struct ps_view_options options = ac_projection_runner_view_options(runner);
 	ac_projection_runner_reap(runner);
 	if (runner->rebuild.builder != NULL) {
-		return rt_errinfo_set(&task->info, RT_E_EXISTS, "it is being rebuilt");
+		return rt_errinfo_set(&task->info, RT_E_EXISTS, "the view is being rebuilt");
 	}
 	rt_err err = ac_projection_need_view(runner, &task->info);
 	if (err == RT_OK) {
@@ -293,8 +294,7 @@ static const struct verb *find_verb(const char *name)
 	return NULL;
 }
 
-/* Tries again while the view is being opened, or other instances have yet to give up their
- * shards. */
+/* Retries while the view is being opened, or other instances have yet to give up their shards. */
 static rt_err control_run_with_retry(struct ac_projection_runner *runner, struct verb_task *task)
 {
 	uint64_t until = rt_clock_now_ns() + EXCLUDE_MS * RT_NS_PER_MS;
@@ -327,12 +327,11 @@ static rt_err check_selection(const struct ac_projection_action *action, struct 
 	if (shard == NULL && strcmp(action->verb, "drop") == 0 &&
 		!json_is_true(json_object_get(action->args, "all"))) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"drop wants shard, offset and index of one event, or \"all\":true");
+			"drop needs the shard, offset and index of one event, or \"all\":true");
 	}
 	if (shard != NULL && (!json_is_integer(shard) ||
 				     !json_is_integer(json_object_get(action->args, "offset")))) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "shard, offset and index are whole numbers");
+		return rt_errinfo_set(info, RT_E_INVAL, "shard, offset and index must be integers");
 	}
 	return RT_OK;
 }
@@ -345,8 +344,8 @@ rt_err ac_projection_action_run(const struct ac_projection_action *action, struc
 	}
 	const struct verb *verb = find_verb(action->verb);
 	if (verb == NULL) {
-		return rt_errinfo_set(
-			info, RT_E_NOTFOUND, "projections have no verb \"%.40s\"", action->verb);
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"there is no projection command \"%.40s\"", action->verb);
 	}
 	struct verb_task task = {.task = {.run = verb->run, .action = action}};
 	RT_TRY(check_selection(action, info));

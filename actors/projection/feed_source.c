@@ -228,7 +228,8 @@ int ac_projection_source_take_page(struct ac_projection_source *source,
 	if (ac_projection_page_read(page, taken.bytes, taken.size) != RT_OK ||
 		!ac_projection_page_fits(page, shard_count) ||
 		!pr_position_parse_marked(page->position, page->upto, page->marks, shard_count)) {
-		snprintf(error, 320, "a page of the feed cannot be read, or is of another cluster");
+		snprintf(error, 320,
+			"a page of the feed is malformed, or comes from another cluster");
 		return TROUPE_E_PROTOCOL;
 	}
 	return TROUPE_OK;
@@ -280,7 +281,7 @@ rt_err ac_projection_source_fetch(struct ac_projection_source *source,
 	if (ac_projection_source_read(source, ask, &answer) != TROUPE_OK) {
 		err = source_fail(&answer, info);
 	} else if ((bytes = malloc(answer.payload_size + 1)) == NULL) {
-		err = rt_errinfo_set(info, RT_E_NOMEM, "no memory");
+		err = rt_errinfo_set(info, RT_E_NOMEM, "no memory for a page of the feed");
 	} else {
 		memcpy(bytes, answer.payload, answer.payload_size);
 		err = ac_projection_page_read(page, bytes, answer.payload_size);
@@ -360,7 +361,7 @@ rt_err ac_projection_source_shards(
 	RT_TRY(source_status(source, id, &shards, info));
 	if (shards < 1 || shards > UINT16_MAX) {
 		return rt_errinfo_set(
-			info, RT_E_PROTO, "feed: the node does not say how many shards there are");
+			info, RT_E_PROTO, "feed: the node's status lacks the number of shards");
 	}
 	*out = (uint32_t)shards;
 	return RT_OK;

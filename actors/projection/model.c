@@ -53,9 +53,9 @@ static bool apply_one(struct ac_model *model, const struct ac_projection_event *
 		uv_mutex_lock(&model->lock);
 		model->status.stopped = true;
 		snprintf(model->status.error, sizeof(model->status.error),
-			"it stopped at %s/%s event %llu (%s): %.300s", event->type, event->id,
+			"stopped at %s/%s event %llu (%s): %.300s", event->type, event->id,
 			(unsigned long long)event->seq, event->manifest,
-			err == RT_OK ? "that contradicts what it has" : info.text);
+			err == RT_OK ? "the model's apply function rejected the event" : info.text);
 		uv_mutex_unlock(&model->lock);
 		rt_log(RT_LOG_ERROR, "model", "%s: %s", model->options.model->name,
 			model->status.error);
@@ -193,10 +193,11 @@ static void model_reset(struct ac_model *model)
 	struct rt_errinfo info = {0};
 	void *state = model_open_state(model);
 	rt_log(RT_LOG_WARN, "model",
-		"%s: the store was put back from a copy, recovered or made anew: it begins anew",
+		"%s: the store was restored from a backup, recovered or recreated, so the read "
+		"model is rebuilt from the first event",
 		model->options.model->name);
 	if (state == NULL) {
-		model_feed_failed(model, "no memory");
+		model_feed_failed(model, "no memory for the read model's state");
 		return;
 	}
 	uv_mutex_lock(&model->gate);
@@ -206,11 +207,11 @@ static void model_reset(struct ac_model *model)
 	uv_rwlock_wrunlock(&model->state_lock);
 	if (ac_projection_source_end(
 		    model->source, model->status.shard_count, model->head, &info) != RT_OK) {
-		model_feed_failed(model, info.text); /* it is ready a little early then */
+		model_feed_failed(model, info.text); /* the model then counts as caught up early */
 	}
 }
 
-/* Makes the answer the page at hand, and asks for the next one. */
+/* Makes the lane's response the current page, and asks for the next one. */
 static bool model_take_page(struct ac_model *model, enum ac_projection_lane lane)
 {
 	uint32_t count = model->status.shard_count;
@@ -344,7 +345,8 @@ static rt_err model_check(const struct ac_model_options *options, struct rt_erri
 		model->open == NULL || model->close == NULL || model->apply == NULL ||
 		model->answer == NULL) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"model %.60s: name, types, queries and four functions are needed",
+			"model %.60s: must have a name, types, queries and the functions open, "
+			"close, apply and answer",
 			model->name == NULL ? "" : model->name);
 	}
 	for (size_t i = 0; model->types[i] != NULL; i++) {
@@ -396,13 +398,15 @@ rt_err ac_model_open(
 	struct ac_model *model = RT_MUST(calloc(1, sizeof(*model)));
 	model_init(model, options);
 	model->state = model_open_state(model);
-	rt_err err = model->state == NULL ? rt_errinfo_set(info, RT_E_NOMEM, "no memory") : RT_OK;
+	rt_err err = model->state == NULL ? rt_errinfo_set(info, RT_E_NOMEM,
+						    "no memory for the read model's state")
+					  : RT_OK;
 	if (err == RT_OK) {
 		err = ac_projection_source_open(
 			options->feed_url, &model->lock, &model->wakeup, &model->source, info);
 	}
 	if (err == RT_OK && uv_thread_create(&model->thread, model_run, model) != 0) {
-		err = rt_errinfo_set(info, RT_E_NOMEM, "no thread for a model");
+		err = rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread for a read model");
 	}
 	if (err != RT_OK) {
 		free_model(model);

@@ -131,15 +131,15 @@ static rt_err model_query_look(
 	if (model->closing || status->stopped) {
 		return rt_errinfo_set(info, RT_E_UNAVAILABLE, "model %s: %s",
 			model->options.model->name,
-			status->stopped ? status->error : "it is closing");
+			status->stopped ? status->error : "the node is shutting down");
 	}
 	for (uint32_t i = 0; wants != NULL && i < status->shard_count; i++) {
 		if (status->reached[i] < wants[i]) {
 			model->nudged = true;
 			uv_cond_signal(&model->wakeup);
 			return rt_errinfo_set(info, RT_E_AGAIN,
-				"model %s is at %u:%" PRIu64 " only", model->options.model->name, i,
-				status->reached[i]);
+				"model %s is at %u:%" PRIu64 " only, before the requested position",
+				model->options.model->name, i, status->reached[i]);
 		}
 	}
 	return RT_OK;
@@ -185,7 +185,8 @@ static rt_err model_query_reach(
 		wants = RT_MUST(calloc(count, sizeof(*wants)));
 		if (!ac_projection_parse_position(count, position, wants)) {
 			err = rt_errinfo_set(info, RT_E_INVAL,
-				"position: neither a feed's token nor SHARD:OFFSET");
+				"position: neither a position from the event feed nor "
+				"SHARD:OFFSET");
 		}
 	}
 	if (err == RT_OK) {
@@ -245,7 +246,7 @@ static rt_err model_query_run(struct ac_model *model, uint32_t query, const json
 	}
 	return !out->failed ? RT_OK
 			    : rt_errinfo_set(info, RT_E_TOOLARGE,
-				      "the answer is over %u MiB: ask for less at a time",
+				      "the result is over %u MiB: ask for less at a time",
 				      AC_MODEL_RESULT_MAX >> 20);
 }
 

@@ -7,7 +7,7 @@
 
 static char nothing[] = ""; /* an absent string; never written */
 
-/* The text as a string: its end is written over the byte behind it. */
+/* The text as a string: its NUL overwrites the byte after it. */
 static const char *projection_page_ended(struct rt_bytes text)
 {
 	if (text.size == 0) {

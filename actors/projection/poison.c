@@ -24,7 +24,7 @@ void ac_projection_poisons_clear(struct ac_projection_poisons *poisons)
 	*poisons = (struct ac_projection_poisons){0};
 }
 
-/* Makes room for another record. What was given up in this one stays given up. */
+/* Sets the current record aside for another one, and remembers its given-up events. */
 static void poison_put_by(struct ac_projection_poisons *poisons)
 {
 	if (poisons->now.given_up_count > 0) {

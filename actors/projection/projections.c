@@ -69,7 +69,8 @@ static rt_err add_model(struct ac_projections *projections,
 		.moved = options->moved,
 		.arg = options->arg};
 	if (projections->model_count == AC_PROJECTIONS_MAX) {
-		return rt_errinfo_set(info, RT_E_FULL, "over %u models", AC_PROJECTIONS_MAX);
+		return rt_errinfo_set(
+			info, RT_E_FULL, "cannot run more than %u read models", AC_PROJECTIONS_MAX);
 	}
 	struct entry entry = {.name = model->name};
 	RT_TRY(ac_model_open(&own, &entry.model, info));

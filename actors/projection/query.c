@@ -73,7 +73,9 @@ static rt_err take_reader(struct ac_projection_queries *queries, uint64_t until_
 		uint64_t now = rt_clock_now_ns();
 		if (now >= until_ns) {
 			uv_mutex_unlock(&queries->lock);
-			return rt_errinfo_set(info, RT_E_TIMEOUT, "other queries take too long");
+			return rt_errinfo_set(info, RT_E_TIMEOUT,
+				"timed out waiting for a database connection, because other "
+				"queries take too long");
 		}
 		uv_cond_timedwait(&queries->given_back, &queries->lock, until_ns - now);
 	}
@@ -181,8 +183,8 @@ static rt_err too_late(const struct ac_projection_runner *runner, const struct w
 				size > 0 ? "," : "", i, wait->has[i]);
 		}
 	}
-	return rt_errinfo_set(
-		info, err, "the view is at %s%s only", at, shown > SHOWN ? ",..." : "");
+	return rt_errinfo_set(info, err, "the view is at %s%s only, before the requested position",
+		at, shown > SHOWN ? ",..." : "");
 }
 
 static rt_err query_wait_for(struct ac_projection_queries *queries, struct wait *wait,
@@ -288,7 +290,8 @@ static rt_err query_read_position(struct wait *wait, const char *position, struc
 	return ac_projection_parse_position(wait->count, position, wait->wants)
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_INVAL,
-				 "position: neither a feed's token nor SHARD:OFFSET");
+				 "position: neither a position from the event feed nor "
+				 "SHARD:OFFSET");
 }
 
 static rt_err wait_for_position(struct ac_projection_queries *queries, const char *position,
@@ -338,7 +341,7 @@ struct asked {
 /* What the runner has published by now: the snapshot that is taken next has it. The database's
  * offsets may be behind it by events that the filter passed over. */
 struct seen {
-	uint64_t *offsets; /* and behind them those of the database */
+	uint64_t *offsets; /* followed by the database's offsets */
 	uint64_t parked;
 };
 
@@ -368,8 +371,8 @@ static void query_add_position(struct seen *seen, uint32_t count, struct pr_buff
 }
 
 /* With the runner's lock: leaves in the position only what this node cannot vouch for, and says
- * whether there is any. It can for the feed's current terms, for what the feed has confirmed, and for
- * offsets without a mark in shards that it writes itself. */
+ * whether there is any. It can for the feed's current terms, for what the feed has confirmed, and
+ * for offsets without a mark in shards that it writes itself. */
 static bool query_keep_unknown(const struct ac_projection_queries *queries,
 	const struct ps_view_position *at, uint32_t count)
 {
@@ -458,12 +461,12 @@ static rt_err query_run(const struct asked *asked, uint32_t shard_count, struct 
 	return err != RT_OK || !out->failed
 		       ? err
 		       : rt_errinfo_set(info, RT_E_TOOLARGE,
-				 "the answer is over %u MiB: ask for less at a time",
+				 "the result is over %u MiB: ask for less at a time",
 				 AC_PROJECTION_RESULT_MAX >> 20);
 }
 
-/* Another generation has taken its place, or the database is busy: tried again while there is
- * time. */
+/* Runs the query, and retries it until its deadline if another generation has become live or the
+ * database is busy. */
 static rt_err run_until(const struct asked *asked, struct pr_buffer *out, struct rt_errinfo *info)
 {
 	struct ac_projection_runner *runner = asked->queries->runner;

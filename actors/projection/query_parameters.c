@@ -112,12 +112,13 @@ rt_err ac_projection_parameters(const struct troupe_view_query *query, json_t *g
 			json_array_append_new(fallbacks, json);
 		}
 		if (json == NULL) {
-			return rt_errinfo_set(info, RT_E_INVAL, "query %s wants a parameter %s",
+			return rt_errinfo_set(info, RT_E_INVAL, "query %s needs the parameter %s",
 				query->name, at->name);
 		}
 		if (count == AC_PROJECTION_PARAMETERS) {
-			return rt_errinfo_set(info, RT_E_TOOLARGE, "query %s: over %u parameters",
-				query->name, AC_PROJECTION_PARAMETERS);
+			return rt_errinfo_set(info, RT_E_TOOLARGE,
+				"query %s has more than %u parameters", query->name,
+				AC_PROJECTION_PARAMETERS);
 		}
 		RT_TRY(value_of(at, json, &values[count++], info));
 	}

@@ -32,7 +32,7 @@ static rt_err rebuild_hold(struct ac_projection_runner *live, struct ac_projecti
 	return RT_OK;
 }
 
-/* The live runner goes on, on the generation that is live now. */
+/* Makes the live runner continue, on the generation that is live now. */
 static rt_err rebuild_let_go(struct ac_projection_runner *live, struct ac_projection_task *task)
 {
 	(void)task;
@@ -52,7 +52,8 @@ static rt_err rebuild_take_place(struct ac_projection_runner *live, struct ac_pr
 	if (takes_over) {
 		RT_TRY(ac_projection_runner_may_take_over(live, &task->info));
 	} else if (builder->options.slot != live->slot_state.slot) {
-		return rt_errinfo_set(&task->info, RT_E_FENCED, "another cluster has the view now");
+		return rt_errinfo_set(
+			&task->info, RT_E_FENCED, "another cluster has taken the view over");
 	}
 	RT_TRY(ac_projection_runner_claim_built(live, builder->view, &task->info));
 	RT_TRY(builder->takeover.gone || takes_over ? ps_view_replace(builder->view, &task->info)
@@ -78,7 +79,7 @@ void ac_projection_runner_build_end(struct ac_projection_runner *runner)
 
 static void rebuild_give_up(struct ac_projection_runner *runner, const char *why)
 {
-	rt_log(RT_LOG_ERROR, "projection", "%s: rebuild ended: %s",
+	rt_log(RT_LOG_ERROR, "projection", "%s: rebuild failed: %s",
 		runner->options.projection->name, why);
 	ac_projection_runner_reopen(runner);
 	ac_projection_runner_build_end(runner);
@@ -150,7 +151,7 @@ static void rebuild_take_over(struct ac_projection_runner *runner)
 	uint64_t generation = ps_view_generation(runner->view);
 	rt_err err = ac_projection_runner_run_task(runner->live, &task);
 	if (err == RT_E_TIMEOUT && runner->view != NULL) {
-		return; /* it did not run: the next step tries again */
+		return; /* The task did not run, and the next step retries it. */
 	}
 	if (err != RT_OK) {
 		rebuild_give_up(runner, task.info.text);
@@ -220,8 +221,8 @@ void ac_projection_runner_build_over(struct ac_projection_runner *runner)
 	uv_mutex_unlock(&live->lock);
 }
 
-/* Frees the builder only when its thread has said that it is over: until then it may hold the live
- * runner, and has to tell it to go on. */
+/* Frees the builder only when its thread has said that it has ended: until then it may hold the
+ * live runner, and has to release it. */
 void ac_projection_runner_reap(struct ac_projection_runner *runner)
 {
 	uv_mutex_lock(&runner->lock);
@@ -269,7 +270,9 @@ void ac_projection_runner_include(struct ac_projection_runner *runner)
 	bool tell = runner->share.excludes && runner->view != NULL && !runner->outdated;
 	runner->share.excludes = false;
 	if (tell && ps_view_setting_put(runner->view, "hold", "", &info) != RT_OK) {
-		rt_log(RT_LOG_WARN, "projection", "%s: others wait a minute: %s",
+		rt_log(RT_LOG_WARN, "projection",
+			"%s: cannot tell other instances to resume, so they wait up to a minute: "
+			"%s",
 			runner->options.projection->name, info.text);
 	}
 }

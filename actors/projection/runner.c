@@ -328,7 +328,8 @@ rt_err ac_projection_runner_run_task(
 		if (now >= until && !task->begun) {
 			TAILQ_REMOVE(&runner->task.queue, task, place);
 			task->err = rt_errinfo_set(&task->info, RT_E_TIMEOUT,
-				"the projection is busy: an event or the database takes long");
+				"the projection is busy: applying an event, or the database, is "
+				"slow; retry later");
 			break;
 		}
 		uv_cond_timedwait(&runner->changed, &runner->lock,
@@ -478,8 +479,8 @@ rt_err ac_projection_runner_open(const struct ac_projection_options *options,
 	rt_err err = ac_projection_source_open(
 		options->feed_url, &runner->lock, &runner->wakeup, &runner->feed.source, info);
 	if (err == RT_OK && uv_thread_create(&runner->thread, runner_run, runner) != 0) {
-		err = rt_errinfo_set(
-			info, RT_E_NOMEM, "projection %s: no thread", options->projection->name);
+		err = rt_errinfo_set(info, RT_E_NOMEM, "cannot start a thread for projection %s",
+			options->projection->name);
 	}
 	if (err != RT_OK) {
 		free_runner(runner);

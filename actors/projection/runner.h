@@ -39,9 +39,9 @@
 #include "actors/projection/owner.h"
 #include "runtime/base/backoff.h"
 
-#define AC_PROJECTION_GONE_TEXT                                                                  \
-	"it is of another history than the store, which was put back from a copy, recovered or " \
-	"made anew; it is being built anew"
+#define AC_PROJECTION_GONE_TEXT                                                                   \
+	"the view does not match the store's event history, because the store was restored from " \
+	"a backup, recovered or recreated; it is being rebuilt"
 
 enum ac_projection_state {
 	AC_PROJECTION_STARTING,

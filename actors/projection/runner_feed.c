@@ -88,7 +88,7 @@ static void runner_feed_vouch(struct ac_projection_runner *runner)
 	uv_mutex_unlock(&runner->lock);
 }
 
-/* Makes the answer the page at hand. */
+/* Makes the lane's response the current page. */
 static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_projection_lane lane)
 {
 	struct ac_projection_page *page = &runner->feed.page;
@@ -152,7 +152,7 @@ static void tell_holds(struct ac_projection_runner *runner, uint64_t now_ns)
 		const struct ac_projection_hold *hold = &tracker->holds[i];
 		if (hold->held && now_ns - hold->since_ns >= HELD_BOUND_MS * RT_NS_PER_MS) {
 			snprintf(text, sizeof(text),
-				"shard %u waits since %llu s at offset %llu for events that its "
+				"shard %u has waited %llu s at offset %llu for events that its "
 				"command depends on",
 				i,
 				(unsigned long long)((now_ns - hold->since_ns) /
@@ -253,7 +253,7 @@ static void runner_feed_idle(struct ac_projection_runner *runner)
 static bool runner_feed_waits_for_space(struct ac_projection_runner *runner)
 {
 	static const char text[] =
-		"disk space is low: it goes on when half of --disk-reserve is free";
+		"disk space is low: the projection continues when half of --disk-reserve is free";
 	const struct ac_projection_options *options = &runner->options;
 	bool low = runner->feed.more &&
 		   ps_view_free_bytes(options->view_url) < options->reserve_bytes / 2;

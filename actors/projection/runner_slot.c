@@ -105,7 +105,8 @@ static rt_err survey_take(
 }
 
 /* ---- choosing ---- */
-/* PS_VIEW_SLOTS: none has that verdict. Of several the one that was claimed last, else the first. */
+/* PS_VIEW_SLOTS: none has that verdict. Of several the one that was claimed last, else the
+ * first. */
 static uint32_t survey_find(const struct survey *survey, enum ac_projection_verdict verdict)
 {
 	uint32_t found = PS_VIEW_SLOTS;
@@ -123,8 +124,9 @@ static uint32_t survey_find(const struct survey *survey, enum ac_projection_verd
 
 static uint32_t survey_best(const struct survey *survey)
 {
-	/* In a rolling upgrade, old nodes that write nothing cannot show their cluster, so new nodes
-	 * build beside them. The last node to be upgraded claims slot 0, and the others follow it. */
+	/* In a rolling upgrade, old nodes that write nothing cannot show their cluster, so new
+	 * nodes build beside them. The last node to be upgraded claims slot 0, and the others
+	 * follow it. */
 	const struct ac_projection_slot_check *first = &survey->slots[0];
 	bool first_wins = first->proven || (first->verdict == AC_SLOT_OURS && !first->claimed);
 	uint32_t slot = first_wins ? 0 : survey_find(survey, AC_SLOT_OURS);
@@ -164,8 +166,7 @@ static void slot_enter(struct ac_projection_runner *runner, uint32_t slot, struc
 	if (moved && slot > 0) {
 		rt_log(RT_LOG_WARN, "projection",
 			"%s: the view in its database belongs to another cluster, and is left "
-			"alone; "
-			"this cluster keeps its own as %s@%u",
+			"alone; this cluster keeps its own as %s@%u",
 			runner->options.projection->name, runner->options.projection->name, slot);
 	}
 	uv_mutex_lock(&runner->lock);
@@ -203,8 +204,8 @@ static bool slot_choose(struct ac_projection_runner *runner, struct survey *surv
 	if (slot == PS_VIEW_SLOTS) {
 		ac_projection_runner_set_state(runner, AC_PROJECTION_STOPPED,
 			"its database holds the views of eight other clusters; give this node "
-			"another "
-			"--view, or run `troupe projection drop-old NAME --all` at one of them");
+			"another --view, or run `troupe projection drop-old NAME --all` at one of "
+			"them");
 		return false;
 	}
 	slot_enter(runner, slot, survey);
@@ -320,7 +321,8 @@ bool ac_projection_runner_reclaim(struct ac_projection_runner *runner)
 	if (err != RT_OK) {
 		return slot_give_up(runner, err, info.text);
 	}
-	/* Other nodes of this cluster then wait for the new generation, and build none beside it. */
+	/* Other nodes of this cluster then wait for the new generation, and build none beside
+	 * it. */
 	if (slot_learn_self(runner, RENEW_CALL_MS, NULL) == RT_OK) {
 		err = slot_store_owner(runner, &info);
 	}
@@ -396,8 +398,7 @@ rt_err ac_projection_runner_may_take_over(
 		const char *cluster = survey.slots[0].cluster;
 		err = rt_errinfo_set(info, RT_E_EXISTS,
 			"the view %s belongs to %s%s, which is running or was within the last %u "
-			"s; "
-			"stop that cluster first, or give this one another --view",
+			"s; stop that cluster first, or give this one another --view",
 			runner->options.projection->name,
 			cluster[0] != '\0' ? "the cluster " : "another cluster", cluster,
 			IN_USE_MS / 1000);

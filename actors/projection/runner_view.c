@@ -103,7 +103,7 @@ static void resume_build(struct ac_projection_runner *runner)
 	if (runner->live == NULL && runner->rebuild.builder == NULL &&
 		runner_view_flag(runner, "rebuild", &wanted, &info) == RT_OK && wanted &&
 		ac_projection_runner_build(runner, runner->slot_state.slot, &info) != RT_OK) {
-		rt_log(RT_LOG_WARN, "projection", "%s: its rebuild does not go on: %s",
+		rt_log(RT_LOG_WARN, "projection", "%s: cannot resume the interrupted rebuild: %s",
 			runner->options.projection->name, info.text);
 	}
 }
@@ -151,11 +151,17 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 	}
 	if (state == PS_VIEW_NEWER) {
 		snprintf(text, sizeof(text),
-			"the view is of a newer version than %u, which this program has", version);
+			"the view was built by a newer version of the projection than this "
+			"program's %u",
+			version);
 		ac_projection_runner_set_state(runner, AC_PROJECTION_STOPPED, text);
 	} else if (state == PS_VIEW_OLDER) {
-		snprintf(text, sizeof(text), "the view is of an older version than %u%s", version,
-			runner->rebuild.swapped_back ? ", swapped back; rebuild to go on" : "");
+		snprintf(text, sizeof(text),
+			"the view was built by an older version of the projection than %u%s",
+			version,
+			runner->rebuild.swapped_back
+				? ", and was swapped back; rebuild it to continue"
+				: "");
 		ac_projection_runner_set_state(runner, AC_PROJECTION_OUTDATED, text);
 	} else if (runner->state == AC_PROJECTION_STARTING ||
 		   runner->state == AC_PROJECTION_OUTDATED) {

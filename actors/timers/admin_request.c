@@ -55,7 +55,8 @@ bool ac_ask_covers(
 }
 
 /* ---- checks ---- */
-/* In place. An empty text is protobuf-c's constant. */
+/* Trims and lower-cases the text in place. Never writes to an empty text, which is a constant of
+ * protobuf-c. */
 static void ask_tidy(char *text)
 {
 	size_t from = strspn(text, " \t\r\n"), size = strlen(text + from);
@@ -88,7 +89,7 @@ static bool ask_is_entity(const char *text)
 	       ac_id_is_good(rt_bytes_str(text + size + 1));
 }
 
-/* The timers of outcomes have names of the node's. */
+/* The node gives the timers that deliver outcomes names that begin with '$'. */
 static bool ask_is_name(enum ac_ask_verb verb, const char *name)
 {
 	return (verb == AC_ASK_CLEAR || verb == AC_ASK_TIMERS) && name[0] == '$'
@@ -137,19 +138,20 @@ static bool ask_check(struct ac_call *call, enum ac_ask_verb verb, Troupe__Timer
 	int which = (ask->key[0] != '\0') + (ask->destination[0] != '\0') + (ask->all != 0);
 	bool narrowed = ask->type[0] != '\0' || ask->state[0] != '\0';
 	if (ask->limit > LIMIT_MAX) {
-		ac_call_fail(
-			call, bad, "field limit: is %u, and %u at most", ask->limit, LIMIT_MAX);
+		ac_call_fail(call, bad, "field limit: is %u, but must be at most %u", ask->limit,
+			LIMIT_MAX);
 	} else if (ask->times > TIMES_MAX) {
-		ac_call_fail(
-			call, bad, "field times: is %u, and %u at most", ask->times, TIMES_MAX);
+		ac_call_fail(call, bad, "field times: is %u, but must be at most %u", ask->times,
+			TIMES_MAX);
 	} else if ((verb == AC_ASK_RETRY || verb == AC_ASK_DROP) && which != 1) {
-		ac_call_fail(call, bad, "needs one of the fields key, destination and all");
+		ac_call_fail(call, bad,
+			"needs one of the fields key, destination and all, and only one");
 	} else if (verb == AC_ASK_CLEAR && ask->all && !narrowed && ask->entity[0] == '\0' &&
 		   ask->name[0] == '\0') {
-		ac_call_fail(
-			call, bad, "needs one of the fields entity, type, name and state with all");
+		ac_call_fail(call, bad,
+			"clearing all timers needs one of the fields entity, type, name and state");
 	} else if (verb == AC_ASK_CLEAR && !ask->all && narrowed) {
-		ac_call_fail(call, bad, "the fields type and state need the field all");
+		ac_call_fail(call, bad, "to clear timers by type or state, set the field all too");
 	} else {
 		return ask_check_texts(call, verb, ask);
 	}

@@ -51,7 +51,7 @@ static bool heap_before(const struct ac_timer *a, const struct ac_timer *b)
 		(struct ps_due){a->at_ms, a->due.ticket}, (struct ps_due){b->at_ms, b->due.ticket});
 }
 
-/* Puts the timer where it belongs, from a free place. */
+/* Sifts the timer up or down from the free position `at`. */
 static void heap_sift(struct ac_queue *queue, uint32_t at, struct ac_timer *timer)
 {
 	struct ac_timer **heap = queue->heap;

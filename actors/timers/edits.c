@@ -10,7 +10,7 @@ static bool edits_visit_one(void *arg, const struct ps_timer_row *row)
 	return false;
 }
 
-/* The row of that name, if there is one; else maybe another. */
+/* Reads the row of that name. If there is none, the scan may get another row. */
 static rt_err edits_read_named(
 	struct ps_timer_walk *walk, struct rt_bytes pid, struct rt_bytes name)
 {
@@ -70,8 +70,8 @@ struct clearing {
 	bool untried; /* some that are due may still turn out to fail */
 };
 
-/* The outcome of an effect is delivered by a timer with a name of the node's. Such a timer is cleared
- * only by its name, or because it is failing. */
+/* The outcome of an effect is delivered by a timer with a name of the node's. Such a timer is
+ * cleared only by its name, or because it is failing. */
 static bool edits_visit_selected(void *arg, const struct ps_timer_row *row)
 {
 	struct clearing *clearing = arg;
@@ -163,7 +163,7 @@ static bool edits_retry(struct ac_timers *timers, struct ps_timer *effect)
 	return true;
 }
 
-/* True: it is written. */
+/* Retries or drops the effect. Returns true if a record was written. */
 static bool edits_change(struct ac_scan *scan, const struct ac_timer *timer)
 {
 	struct ps_timer effect = ac_timer_decode(timer);

@@ -28,7 +28,8 @@ struct firing {
 	char id[PR_COMMAND_ID_MAX];
 };
 
-/* Too many fail to keep them all: this one is read again after a while, with all behind it. */
+/* Evicts a failing timer because too many fail. It is read again after a backoff, with all later
+ * timers. */
 static void fire_put_off(struct ac_timers *timers, struct ac_timer *timer, uint64_t time_ms)
 {
 	struct ac_queue *queue = timer->queue;
@@ -58,7 +59,8 @@ static void fire_say_why(
 	*rt_bytes_put(timers->error, ac_timers_truncate(rt_bytes_str(text), AC_TIMER_ERROR_MAX)) =
 		'\0';
 	if (timer->failures == FAILURES_LOGGED && ac_timers_may_warn(timers)) {
-		rt_log(RT_LOG_WARN, "timers", "tried again and again: %s", timers->error);
+		rt_log(RT_LOG_WARN, "timers", "a timer keeps failing, and is being retried: %s",
+			timers->error);
 	}
 }
 

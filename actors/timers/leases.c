@@ -81,7 +81,7 @@ static void leases_put_task(struct ac_timers *timers, const struct ac_timer *tim
 	rt_arena_reset(arena);
 }
 
-/* One of each destination in turn. */
+/* Leases effects to the sender, round-robin over the destinations. */
 static void leases_grant(struct ac_timers *timers, const struct ac_effect_sender *sender,
 	uint64_t time_ms, struct pr_buffer *out)
 {
@@ -117,7 +117,7 @@ static void leases_grant(struct ac_timers *timers, const struct ac_effect_sender
 	}
 }
 
-/* Clears the text. */
+/* Responds to the poll with `tasks`, and clears that buffer. */
 static void leases_end_poll(
 	struct ac_timers *timers, struct ac_effect_sender *sender, struct pr_buffer *tasks)
 {
@@ -219,14 +219,15 @@ static void leases_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 	}
 }
 
-/* False: the call has failed. */
+/* Returns false if the call has failed. */
 static bool leases_admit(struct ac_timers *timers, struct ac_call *call, Troupe__Timers__Take *take)
 {
 	uint64_t now_ms = ac_timers_now_ms(timers);
 	uint32_t others = 0;
 	if (take->taker == 0 || take->wait_ms > WAIT_MAX_MS) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
-			"a Take needs a taker, and waits %u ms at most", WAIT_MAX_MS);
+			"a Take call must have a nonzero taker, and a wait_ms of at most %u",
+			WAIT_MAX_MS);
 		return false;
 	}
 	for (struct ac_effect_sender *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
@@ -239,7 +240,8 @@ static bool leases_admit(struct ac_timers *timers, struct ac_call *call, Troupe_
 	}
 	if (timers->closing || others >= SENDERS_MAX) {
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, 1000, "%s",
-			timers->closing ? "the node is shutting down" : "too many takers wait");
+			timers->closing ? "the node is shutting down"
+					: "too many nodes are polling this shard for effects");
 		return false;
 	}
 	leases_renew(timers, take);
@@ -293,7 +295,7 @@ void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 	char name[PS_TIMER_NAME_MAX + 1];
 	if (effect->command.size > 0) {
 		ac_pid_split(effect->to, &type, &id);
-		/* An effect that is sent again may have its second outcome before the first is told. */
+		/* A resent effect may have its second outcome before the first is delivered. */
 		snprintf(name, sizeof(name), "$%.*s.%" PRIu64, RT_BYTES_ARG(effect->name),
 			timers->shard->tail + 1);
 		list[1] = (struct ps_timer){.name = rt_bytes_str(name),
@@ -319,7 +321,7 @@ static uint64_t leases_backoff_ms(const struct ps_timer *effect, uint64_t asked_
 					   : AC_TIME_MAX_MS;
 }
 
-/* True: it is to be tried again, and has the time of that. */
+/* Returns true if the effect is to be retried; its due time is then that of the retry. */
 static bool leases_schedule_retry(
 	struct ac_timers *timers, struct ps_timer *effect, const Troupe__Timers__Try *attempt)
 {
@@ -329,14 +331,14 @@ static bool leases_schedule_retry(
 		(request->tries != 0 && effect->tries >= request->tries)) {
 		return false;
 	}
-	/* Where clocks differ it is neither tried too soon nor given up too soon. */
+	/* If clocks differ, the effect is neither retried nor given up too soon. */
 	const struct ac_time *time = ac_host_time(host);
 	uint64_t pause_ms = leases_backoff_ms(effect, attempt->retry_after_ms);
 	effect->due_ms = time->latest_ms + pause_ms;
 	return ac_timers_due_now(timers) + pause_ms <= effect->since_ms + request->within_ms;
 }
 
-/* Is the status a "no" that the effect's command handles? */
+/* Returns true if the effect's command handles this HTTP error status. */
 static bool leases_is_handled(
 	struct ac_timers *timers, const struct ps_timer *effect, uint32_t status)
 {
@@ -358,8 +360,8 @@ static bool leases_is_unanswered(const Troupe__Timers__Try *attempt)
 	       (attempt->status < 400 || attempt->status == 502 || attempt->status == 504);
 }
 
-/* A receiver answers 409 while it works on an earlier request with the same Idempotency-Key. Returns
- * true if this response may mean that, and keeps count in effect->conflict_retries. */
+/* A receiver answers 409 while it works on an earlier request with the same Idempotency-Key.
+ * Returns true if this response may mean that, and keeps count in effect->conflict_retries. */
 static bool leases_may_be_in_progress(const struct ac_timers *timers, const struct ac_timer *timer,
 	const Troupe__Timers__Try *attempt, struct ps_timer *effect)
 {
@@ -433,8 +435,9 @@ void ac_leases_report(struct ac_timers *timers, struct ac_call *call)
 	Troupe__Timers__Report *report =
 		ac_payload_unpack(call, &troupe__timers__report__descriptor);
 	if (report != NULL && report->n_tries > TRIES_MAX) {
-		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE, "field tries: has %zu, at most %u",
-			report->n_tries, TRIES_MAX);
+		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,
+			"field tries: has %zu items, but the limit is %u", report->n_tries,
+			TRIES_MAX);
 	} else if (report != NULL && ac_timers_may_write(timers, call)) {
 		leases_take_report(timers, report);
 		troupe__timers__report__free_unpacked(report, NULL);

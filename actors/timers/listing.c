@@ -21,9 +21,9 @@
 struct gathering {
 	struct ac_scan *scan;
 	const struct ps_timer_walk *walk;
-	Troupe__Timers__Item **items; /* room for twice the limit, and two */
+	Troupe__Timers__Item **items; /* has capacity for twice the limit, plus two */
 	uint32_t count;
-	const char *beyond; /* no item at or behind this place is needed; NULL: any may be */
+	const char *beyond; /* no item at or after this place is needed; may be NULL */
 	struct ps_due from;
 	uint32_t of_queue; /* items so far */
 	struct rt_arena scratch;

@@ -190,7 +190,8 @@ void ac_scans_end(struct ac_timers *timers)
 		} else if (scan->call != NULL && scan->call->deadline_ms != 0 &&
 			   scan->call->deadline_ms < ac_timers_now_ms(timers)) {
 			scan->err = rt_errinfo_set(&scan->info, RT_E_AGAIN,
-				"the index did not catch up in time; nothing was written");
+				"the timer index did not catch up with the log in time; nothing "
+				"was written");
 			scan_fail(scan);
 		} else {
 			TAILQ_INSERT_TAIL(&scans->waiting, scan, place);

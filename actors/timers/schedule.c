@@ -11,7 +11,8 @@
 #include "runtime/base/hash.h"
 #include "runtime/calendar/rule.h"
 
-/* The longest that a run waits for clocks to agree: one that was missed, and one that must not be. */
+/* The longest that a run waits for clocks to agree: one that was missed, and one that must not
+ * be. */
 #define DEFER_MISSED_MS 600000u
 #define DEFER_DUE_MS    45000u
 #define DEFER_STEP_MS   1000u
@@ -35,8 +36,8 @@ struct sending {
 	char id[PR_COMMAND_ID_MAX];
 };
 
-/* The record names that of the command, which stands in another log: a restore that had only this one
- * would never send it. */
+/* The record depends on the command's record, which is in another log. Otherwise a restore that had
+ * only this record would never send the command. */
 static void sending_write(struct sending *sending)
 {
 	const struct pr_answer *out = &sending->call.out;
@@ -50,7 +51,7 @@ static void sending_write(struct sending *sending)
 		rt_bytes_str(cause));
 }
 
-/* why: size 0: it went well, and the schedule becomes `set`. */
+/* Ends the run. If `why` is empty the run succeeded, and the schedule is stored as `set`. */
 static void sending_end(struct sending *sending, struct rt_bytes why)
 {
 	struct ac_timers *timers = sending->timers;
@@ -75,7 +76,9 @@ static void sending_take_answer(struct rt_thread *thread, struct rt_post *post)
 	const struct pr_answer *out = &sending->call.out;
 	(void)thread;
 	if (out->code != TROUPE__CODE__CODE_OK && out->code != TROUPE__CODE__CODE_REFUSED) {
-		sending_end(sending, out->error.size > 0 ? out->error : rt_bytes_str("no answer"));
+		sending_end(sending, out->error.size > 0
+					     ? out->error
+					     : rt_bytes_str("the command got no response"));
 		return;
 	}
 	sending->timers->fired += !out->repeated;
@@ -173,7 +176,8 @@ static void sending_has_rule(struct ps_job *job)
 	} else if (sending_defer(sending, late)) {
 		return;
 	} else if (late && several) {
-		/* They become one time first, so that the next leader too knows what a command is for. */
+		/* The missed runs are first merged into one due time, so that the next leader
+		 * derives the same command id. */
 		sending->set.due_ms = sending->time_ms;
 		sending_end(sending, (struct rt_bytes){0});
 	} else {
@@ -206,6 +210,6 @@ void ac_schedule_fire(struct ac_timers *timers, struct ac_timer *timer)
 	if (sending->set.what.size == 0) {
 		sending_send(sending);
 	} else if (ac_host_read(host, &sending->job) != RT_OK) {
-		sending_end(sending, rt_bytes_str("too many reads wait"));
+		sending_end(sending, rt_bytes_str("the queue of disk reads is full"));
 	}
 }

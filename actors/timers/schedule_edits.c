@@ -38,7 +38,7 @@ static size_t schedule_skip_blanks(struct rt_bytes json, size_t at)
 	return at;
 }
 
-/* Compares valid JSON without the blanks between its tokens. An empty payload is {}. */
+/* Compares valid JSON, ignoring whitespace between tokens. An empty payload is {}. */
 static bool schedule_payloads_equal(struct rt_bytes one, struct rt_bytes other)
 {
 	bool quoted = false, escaped = false;
@@ -64,8 +64,8 @@ static bool schedule_is_unchanged(const struct ps_timer *added, const struct ps_
 	       schedule_payloads_equal(added->payload, old->payload) && added->skips == old->skips;
 }
 
-/* An Add replaces the definition of a schedule, and keeps its progress: the pause, the last run, and a
- * run that is due. That run keeps its time, and with it its command id. */
+/* An Add replaces the definition of a schedule, and keeps its progress: the pause, the last run,
+ * and a run that is due. That run keeps its time, and with it its command id. */
 static struct ps_timer schedule_merge(
 	struct ps_timer added, const struct ps_timer *old, uint64_t now_ms)
 {
@@ -93,7 +93,7 @@ static rt_err edit_add(struct ac_scan *scan, struct edit *edit, const struct rt_
 	schedule->by = scan->call->in.by;
 	schedule->skips = strcmp(ask->missed, "skip") == 0;
 	if (schedule->due_ms == 0) {
-		return rt_errinfo_set(&scan->info, RT_E_INVAL, "field rule: has no next time");
+		return rt_errinfo_set(&scan->info, RT_E_INVAL, "field rule: never fires again");
 	}
 	struct ps_timer shown = *schedule;
 	if (edit->ticket != 0) {
@@ -129,9 +129,9 @@ static rt_err edit_resume(struct ac_scan *scan, struct ps_timer *schedule)
 	schedule->due_ms = rt_rule_next(rule, scan->now_ms);
 	schedule->carried = false;
 	rt_rule_free(rule);
-	return schedule->due_ms != 0
-		       ? RT_OK
-		       : rt_errinfo_set(&scan->info, RT_E_INVAL, "its rule has no next time");
+	return schedule->due_ms != 0 ? RT_OK
+				     : rt_errinfo_set(&scan->info, RT_E_INVAL,
+					       "the schedule's rule never fires again");
 }
 
 /* A schedule and its runs, whose names follow its own. */
@@ -287,7 +287,7 @@ static bool edit_check_command(struct ac_scan *scan, struct rt_bytes *out_payloa
 	*out_payload = rt_bytes_str(ask->payload);
 	if (out_payload->size > AC_TIMER_BYTES) {
 		ac_call_fail(scan->call, TROUPE__CODE__CODE_TOO_LARGE,
-			"field payload: has %zu bytes, at most %u", out_payload->size,
+			"field payload: has %zu bytes, but the limit is %u", out_payload->size,
 			AC_TIMER_BYTES);
 		return false;
 	}

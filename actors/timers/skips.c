@@ -128,7 +128,8 @@ static uint64_t skips_hash(struct ac_skips skips)
 }
 
 /* The queue is read again when the effect expires, so that it is parked. Effects that have waited
- * long may be parked up to a minute late: else a backlog that expires would be read all the time. */
+ * long may be parked up to a minute late: else a backlog that expires would be read all the
+ * time. */
 static void skips_pass_over(struct ac_timer_cache *cache, struct ac_timer *timer,
 	const struct effect_facts *facts, uint64_t time_ms)
 {

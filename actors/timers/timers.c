@@ -53,7 +53,7 @@ static void timers_fire_due(struct timers_turn *turn, struct ac_queue *queue)
 	}
 }
 
-/* Those that failed are read again when all others that are due have been. */
+/* Timers that failed are read again once all other due timers have been read. */
 static void timers_read_ahead(struct timers_turn *turn, struct ac_queue *queue)
 {
 	struct ac_timers *timers = turn->timers;
@@ -89,7 +89,7 @@ static void timers_age(struct ac_timers *timers)
 	}
 }
 
-/* What is due and cannot go on waits for something that calls ac_timers_wake. */
+/* A due timer that cannot fire now waits for the next ac_timers_wake. */
 static void timers_turn_queues(struct timers_turn *turn)
 {
 	struct ac_timers *timers = turn->timers;
@@ -294,7 +294,7 @@ static bool timers_is(const struct ac_call *call, uint32_t kind, const char *nam
 	return call->in.kind == kind && rt_bytes_is(call->in.name, name);
 }
 
-/* False: the call has failed. */
+/* Returns false if the call has failed. */
 static bool timers_take_ask(struct ac_timers *timers, struct ac_call *call)
 {
 	enum ac_timers_reach reach;

@@ -9,7 +9,7 @@
 #define TURNS_FORGET 3u
 #define BUSY_MS      100u /* without a moment between batches */
 #define LOADED_TURNS 320u /* of `recent_turns`: about 200 a second */
-#define MOVE_EVENTS  50u  /* behind the snapshot of an entity, about */
+#define MOVE_EVENTS  50u  /* typical number of events after an entity's snapshot */
 
 static struct ac_served *assignment_served(struct ac_session *session, struct rt_bytes type)
 {

@@ -171,7 +171,7 @@ static bool batch_share_out(struct ac_batch *batch, struct rt_bytes results)
 	return pr_item_next(&results, RESULTS_RESULT, &one) == 0;
 }
 
-/* NULL, or what is wrong. */
+/* Takes a batch's results. Returns NULL on success, and otherwise the error text. */
 static const char *batch_take(struct ac_session *session, const struct work *work, uint64_t now_ms)
 {
 	struct ac_batch *batch = STAILQ_FIRST(&session->batches);
@@ -179,7 +179,7 @@ static const char *batch_take(struct ac_session *session, const struct work *wor
 		batch = STAILQ_NEXT(batch, place);
 	}
 	if (batch == NULL) {
-		return "field batch: no such batch is under way";
+		return "field batch: no such batch is in flight";
 	}
 	if (batch == STAILQ_FIRST(&session->batches)) {
 		session->owes_since_ms = now_ms;
@@ -196,7 +196,8 @@ static const char *batch_take(struct ac_session *session, const struct work *wor
 		return NULL;
 	}
 	if (!batch_share_out(batch, results)) {
-		return "field results: needs at least one, and at most one Result for each turn";
+		return "field results: must not be empty, and may have at most one Result for each "
+		       "turn";
 	}
 	session->turns += batch->count;
 	batch_adapt(session, batch, now_ms);
@@ -245,7 +246,7 @@ static bool batches_poll(struct ac_session *session, const struct work *work, st
 	uint64_t now_ms = rt_clock_now_ms();
 	const char *wrong = work->batch == 0 ? NULL : batch_take(session, work, now_ms);
 	if (wrong == NULL && session->polls.count == POLLS_MAX) {
-		wrong = "more than two calls are in flight";
+		wrong = "the worker has more than two calls in flight";
 	}
 	if (wrong != NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", wrong);

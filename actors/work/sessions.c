@@ -100,7 +100,7 @@ static void sessions_tick(struct rt_thread *thread, struct rt_timer *timer)
 		bool owes = !STAILQ_EMPTY(&session->batches) || session->polls.count == 0;
 		if (owes && now_ms > session->owes_since_ms + session->patience_ms) {
 			char why[64];
-			snprintf(why, sizeof(why), "no answer for %u ms", session->patience_ms);
+			snprintf(why, sizeof(why), "no response for %u ms", session->patience_ms);
 			ac_session_end(session, true, why);
 		} else {
 			ac_batches_send(session, now_ms);
@@ -179,7 +179,7 @@ static void session_begin(struct ac_sessions *sessions, const struct ac_session_
 		sessions->start = (struct rt_post){.run = sessions_start_ticking};
 		rt_thread_post(sessions->thread, &sessions->start);
 	}
-	rt_log(RT_LOG_INFO, "work", "worker %s has come", session->name);
+	rt_log(RT_LOG_INFO, "work", "worker %s has connected", session->name);
 }
 
 /* Under the lock. */
@@ -200,8 +200,9 @@ static rt_err sessions_admit(
 			info, RT_E_FULL, "%u workers are connected already", sessions->count);
 	}
 	return rt_errinfo_set(info, RT_E_FULL,
-		"%u workers are connected already with the token %.*s, which is its share", own,
-		RT_BYTES_ARG(by));
+		"%u workers are connected already with the token %.*s, which is its share of the "
+		"limit",
+		own, RT_BYTES_ARG(by));
 }
 
 rt_err ac_sessions_admit(struct ac_sessions *sessions, struct rt_bytes by, struct rt_errinfo *info)

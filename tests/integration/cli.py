@@ -125,7 +125,7 @@ class AccountRegister(OneNode):
                 ms / 1000, datetime.timezone(datetime.timedelta(hours=-3, minutes=-30))).isoformat(timespec="milliseconds")
             self.assertEqual(self.call("state", entity, "--at", zoned).answer, there)
         self.assertIn("had no events at", self.call("state", entity, "--at", str(times[0] - 1), code=USAGE).err)
-        self.assertIn("its first one is of", self.call("state", entity, "--at", "1999-12-31T23:59:59Z", code=USAGE).err)
+        self.assertIn("its first event was written at", self.call("state", entity, "--at", "1999-12-31T23:59:59Z", code=USAGE).err)
         self.assertIn("there is no event 5", self.call("state", entity, "--at", "5", code=USAGE).err)
         self.assertIn("lies in the future", self.call("state", entity, "--at", "9999-01-01T00:00:00Z", code=USAGE).err)
         self.assertIn("no events", self.call("state", "account/nobody", "--at", str(times[0]), code=USAGE).err)

@@ -194,7 +194,7 @@ class Alone(unittest.TestCase):
 
     def test_a_model_stops(self) -> None:
         self.event_stops("apply", "apply of mind for faulty/bad, event 1 Done, command id one")
-        until(self, lambda: "mind: it stopped at faulty/bad" in self.node.log())
+        until(self, lambda: "mind: stopped at faulty/bad" in self.node.log())
 
     def test_an_event_that_ends_its_upcaster_is_unreadable(self) -> None:
         self.start()

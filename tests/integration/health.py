@@ -77,7 +77,7 @@ class Health(unittest.TestCase):
         self.assertHealth("live", 200)
         # The status begins with the command that helps.
         status = run_troupe("status", url=self.node.url)
-        self.assertTrue(status.out.startswith('{"attention":["The process manager faulty stands still'), status.out)
+        self.assertTrue(status.out.startswith('{"attention":["The process manager faulty has stopped'), status.out)
         command = status.answer["attention"][0].rsplit("troupe ", 1)[1]
         self.assertIn(command, run_troupe("process", "list", url=self.node.url).out)
         place = command.rsplit(" ", 1)[1]

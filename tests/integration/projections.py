@@ -123,7 +123,7 @@ class Views(WithProjections):
         for call, code, text in (
                 (t.view("accounts", "account"), t.NOT_FOUND, "no projection \"accounts\" runs here; there are"),
                 (t.view("account_list", "acount"), t.NOT_FOUND, "has no query \"acount\"; it has account, accounts"),
-                (t.view("account_list", "account"), t.BAD_REQUEST, "wants a parameter id"),
+                (t.view("account_list", "account"), t.BAD_REQUEST, "needs the parameter id"),
                 (t.view("account_list", "account", {"id": 5}), t.BAD_REQUEST, "parameter id: expected text"),
                 (t.view("account_list", "account", {"id": "x", "y": 1}), t.BAD_REQUEST, "no parameter \"y\""),
                 (t.view("account_list", "accounts", {}, "here"), t.BAD_REQUEST, "position: neither"),

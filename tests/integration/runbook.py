@@ -400,7 +400,7 @@ def a_process_manager_that_has_stopped(stage: Stage) -> None:
     n1 = stage.start(2, "--module", BUILT["greedy"])[0]
     stage.cause()
     stage.send("account/greedy")
-    sentence = stage.seen("process_stopped", "^The process manager faulty stands still")
+    sentence = stage.seen("process_stopped", "^The process manager faulty has stopped")
 
     # On a terminal it stands alone, with the command in a line of its own.
     def on_a_terminal(*words: str) -> str:

@@ -83,21 +83,21 @@ class History(Views):
         with self.node() as node:
             self.assertEqual(until(self, lambda: self.asked(node)), (0, 1))
             self.assertEqual(self.row(node, self.do(node, amount=100)), (100, 2))
-            self.assertIn("account_list: it is of another history than the store", node.log())
+            self.assertIn("account_list: the view does not match the store's event history", node.log())
             generation = self.standing(node)["generation"]
             self.assertEqual(run_troupe("projection", "rebuild", "account_list", "--wait", url=node.url).code, DONE)
             self.assertEqual(self.standing(node)["generation"], generation + 1)
             self.assertEqual(self.row(node), (100, 2))
         with self.node() as node:  # Now it is the view's own history.
             self.assertEqual(self.row(node, self.do(node, amount=1)), (101, 3))
-            self.assertNotIn("another history", node.log())
+            self.assertNotIn("does not match the store's event history", node.log())
 
     def asked(self, node):
         """What the view says, or nothing while it is built: never the other past."""
         try:
             return self.row(node)
         except CallFailed as failed:
-            self.assertIn("it is being built anew", str(failed))
+            self.assertIn("it is being rebuilt", str(failed))
             return None
 
     def test_it_goes_on_beyond_where_the_view_was(self):
@@ -149,7 +149,7 @@ class Neighbors(Views):
             try:
                 return [self.row(node)]
             except CallFailed as failed:
-                self.assertIn("it is being built anew", str(failed))
+                self.assertIn("it is being rebuilt", str(failed))
                 return None
         self.assertEqual(until(self, asked), [wanted])
 

@@ -93,7 +93,7 @@ static void refuses_with_the_place_and_never_repeats_a_token(void **unused)
 	add("local", "read", 0);
 	refused_with("own socket");
 	add("shop", "comand order", 0);
-	refused_with("right 1, \"comand order\": no such right");
+	refused_with("permission 1, \"comand order\": no such permission");
 	add("shop", "read", UINT64_MAX);
 	refused_with("a hundred years");
 	add("troupe_0123456789abcdef", "read", 0);
@@ -158,7 +158,7 @@ static void only_tokens_that_have_ended_make_room(void **unused)
 	full.version = 1;
 	troupe_given_state(t, AC_TOKENS_MAX, &full.base);
 	add("more", "read", 0);
-	refused_with("2048 tokens and 768 KiB of them at most, and these would be 2049");
+	refused_with("at most 2048 tokens in 768 KiB, but would have 2049");
 	troupe_when(t, TROUPE_JSON(t, troupe__access__revoke, {"name" : "token-1"}));
 	add("more", "read", 0);
 	const Troupe__Access__Tokens *now = table(0);

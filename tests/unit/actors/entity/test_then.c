@@ -113,7 +113,7 @@ static void before_the_first_event_there_was_nothing(void **state)
 	ten_events_in_ten_seconds();
 	assert_int_equal(ask(0, BASE_MS + 9999), NOT_FOUND);
 	assert_string_equal(text, "the entity had no events at 2026-11-29T12:00:09.999Z: its first "
-				  "one is of 2026-11-29T12:00:10.000Z");
+				  "event was written at 2026-11-29T12:00:10.000Z");
 }
 
 static void after_the_newest_event_there_is_nothing_yet(void **state)
@@ -126,7 +126,7 @@ static void after_the_newest_event_there_is_nothing_yet(void **state)
 	assert_int_equal(ask(0, NEVER), BAD);
 	assert_string_equal(text, "field at_time_ms: lies in the future");
 	assert_int_equal(ask(3, BASE_MS), BAD);
-	assert_string_equal(text, "field at_time_ms: at_seq is given too");
+	assert_string_equal(text, "field at_time_ms: cannot be combined with at_seq");
 }
 
 static void clocks_that_are_set_back_hide_nothing(void **state)

@@ -210,7 +210,7 @@ static void stops_at_an_event_that_it_cannot_take(void **state)
 	readbed_do(&bed, "a", "Open", "{}");
 	readbed_do(&bed, "a", "Deposit", "{\"amount\":666}");
 	readbed_wait_status(&bed, "bank", "\"state\":\"stopped\"");
-	assert_non_null(strstr(bed.text.data, "it stopped at account/a event 2 (MoneyDeposited)"));
+	assert_non_null(strstr(bed.text.data, "stopped at account/a event 2 (MoneyDeposited)"));
 	assert_err(readbed_ask(&bed, "bank", "totals", "", ""), RT_E_UNAVAILABLE);
 	assert_non_null(strstr(bed.text.data, "account/a event 2"));
 	assert_err(readbed_ask(&bed, "bank", "totals", "", bed.position), RT_E_UNAVAILABLE);

@@ -94,7 +94,7 @@ static void names_what_is_wrong(void **state)
 	assert_err(readbed_ask(&bed, "sums", "all", "", ""), RT_E_NOTFOUND);
 	assert_err(readbed_ask(&bed, "account_list", "none", "", ""), RT_E_NOTFOUND);
 	assert_err(readbed_ask(&bed, "account_list", "account", "", bed.position), RT_E_INVAL);
-	assert_string_equal(bed.text.data, "query account wants a parameter id");
+	assert_string_equal(bed.text.data, "query account needs the parameter id");
 	assert_err(readbed_ask(&bed, "account_list", "account", "{\"id\":5}", ""), RT_E_INVAL);
 	assert_string_equal(bed.text.data, "parameter id: expected text");
 	assert_err(readbed_ask(&bed, "account_list", "account", "{\"x\":5}", ""), RT_E_INVAL);
@@ -530,7 +530,7 @@ static void a_view_of_another_history_is_refused_until_it_is_made_good(void **st
 		.query = "all", .position = "", .timeout_ms = 20};
 	assert_err(ac_projections_query(bed.projections, "slow", &question, &bed.text, &bed.info),
 		RT_E_UNAVAILABLE);
-	assert_non_null(strstr(bed.info.text, "of another history than the store"));
+	assert_non_null(strstr(bed.info.text, "does not match the store's event history"));
 	assert_err(readbed_call(&bed, "reset", "slow", "\"to\":\"beginning\""), RT_OK);
 	atomic_store(&sums_pause_ms, 0);
 	sums_check(&bed, "slow", 300, 310);

@@ -18,8 +18,8 @@ static struct {
 	struct bed bed;
 	uint64_t wall_ms;     /* changed only inside bed_do */
 	atomic_bool unserved; /* while true, commands fail */
-	/* The commands that got through, as "ENTITY PAYLOAD @MINUTES " since START_MS. Only the shard
-	 * thread uses `sent`; the test reads the copy `seen`. */
+	/* The commands that got through, as "ENTITY PAYLOAD @MINUTES " since START_MS. Only the
+	 * shard thread uses `sent`; the test reads the copy `seen`. */
 	char sent[512], seen[512];
 	char answer[512];
 } the;

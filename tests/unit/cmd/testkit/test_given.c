@@ -373,7 +373,7 @@ static void judges_claims_about_process_managers_and_views(void **unused)
 		TROUPE_QUOTE([ {"total" : 107, "id" : "c"} ]));
 	troupe_then_view(t, "tally", "events", TROUPE_QUOTE({"times" : 2}), "10");
 	assert_fails(troupe_then_view(t, "tally", "events", NULL, "10"), "found:    5");
-	assert_fails(troupe_then_view(t, "sums", "one", NULL, "[]"), "wants a parameter id");
+	assert_fails(troupe_then_view(t, "sums", "one", NULL, "[]"), "needs the parameter id");
 	assert_fails(
 		troupe_then_rows(t, "sums", "SELECT count(*) AS n FROM sums", "[]"), "[{\"n\":2}]");
 	troupe_test_free(t);
