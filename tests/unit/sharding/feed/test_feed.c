@@ -429,7 +429,7 @@ static void names_what_is_wrong(void **state)
 	refused(&t, &request, "field part: must be less than parts");
 	request.part = request.parts = 0;
 	request.id = long_tag;
-	refused(&t, &request, "field id: needs a type");
+	refused(&t, &request, "field id: needs a type as well");
 	request.type = (char *)(uintptr_t) "coin";
 	refused(&t, &request, "field id: too long");
 	request.type = long_tag;

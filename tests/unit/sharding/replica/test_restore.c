@@ -348,7 +348,7 @@ static void a_disk_that_cannot_be_read_is_an_error(void **state)
 	(void)state;
 	bed->read_full = true;
 	assert_err(replicabed_try_open(bed, &info), RT_E_IO);
-	assert_non_null(strstr(info.text, "shard 7: log: planted"));
+	assert_non_null(strstr(info.text, "shard 7: cannot read the log: planted"));
 	bed->read_full = false;
 	bed->write_fails = 1;
 	assert_err(replicabed_try_open(bed, &info), RT_E_IO);

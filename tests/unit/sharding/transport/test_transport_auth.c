@@ -246,8 +246,8 @@ static void checks_the_answer_of_whom_it_dialled(void **state)
 	words.kind = SH_WELCOME;
 	words.who.cluster[0] = 'f';
 	char part[128];
-	(void)snprintf(part, sizeof(part), "it is of cluster f%s, not %s", bed_cluster() + 1,
-		bed_cluster());
+	(void)snprintf(part, sizeof(part), "the peer belongs to cluster f%s, not %s",
+		bed_cluster() + 1, bed_cluster());
 	check_answer_refused(words, part);
 	words = bed_hello(4, 4, SH_LANE_RAFT);
 	words.kind = SH_WELCOME;
