@@ -311,7 +311,7 @@ class Exported(unittest.TestCase):
                 (["--otlp", "http://me:secret@localhost"], {}, "put Authorization into " + headers),
                 (["--otlp-sample", "10"], {}, "requires --otlp"),
                 (good, {headers: "a=b,Authorization: secret"}, headers + ": expected name=value,name=value"),
-                (good, {headers: "a=secret%0d%0aHost: x"}, "item 1 its value has a control character"),
+                (good, {headers: "a=secret%0d%0aHost: x"}, "item 1 is invalid: its value has a control character"),
                 (good, {"OTEL_EXPORTER_OTLP_CERTIFICATE": folder + "/none"}, "cannot read")):
             ended = subprocess.run([trouped(), "--data", folder + "/data", "--rpc", "tcp://127.0.0.1:0", *args],
                                    env={**os.environ, **env}, capture_output=True, text=True, timeout=60)

@@ -62,7 +62,7 @@ static json_t *admin_learn_versions(const struct tr_options *options, struct tr_
 	json_t *status = json_object_get(topology->root, "features") == NULL
 				 ? tr_client_try(options, &tr_status_call)
 				 : NULL;
-	const json_t *others = json_object_get(status, "otherVersions");
+	const json_t *others = json_object_get(status, PR_FIELD(otherVersions));
 	if (others != NULL) {
 		admin_set_version(topology, status);
 	}
