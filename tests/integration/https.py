@@ -133,7 +133,8 @@ class Https(Case):
             for sock in crowd[:1050]:
                 sock.sendall(first)
                 self.assertEqual(sock.recv(1), b"\x16")
-            self.assertTrue(all(map(has_ended, crowd[:1050 - 1024])), "the oldest have made room")
+            # The oldest is closed just after the step of the newest, so the last eviction may be pending.
+            self.assertTrue(all(map(has_ended, crowd[:1049 - 1024])), "the oldest have been evicted")
             self.assertFalse(has_ended(crowd[1049]))
             for size, sock in enumerate(crowd[1050:], 1):
                 sock.sendall(first[:size])
