@@ -335,11 +335,7 @@ static void connection_closed(struct td_net_conn *conn)
 {
 	struct td_connection *connection = connection_of(conn);
 	td_frames_done(&connection->frames);
-	/* Ending a worker's sessions completes its last messages, which would free the
-	 * connection. */
-	connection->peer.messages++;
 	td_dispatch_disconnected(&connection->peer);
-	connection->peer.messages--;
 	connection_free_if_unused(&connection->peer);
 }
 

@@ -436,6 +436,9 @@ void td_dispatch_disconnected(struct td_peer *peer)
 	td_admission_release_connection(peer);
 	peer->closed = true;
 	if (peer->is_worker && !atomic_load(&peer->server->net.stopping)) {
+		/* This may complete the peer's last message, which must not free the peer yet. */
+		peer->messages++;
 		sh_node_hung_up(peer->server->options.node, peer->id);
+		peer->messages--;
 	}
 }
