@@ -242,9 +242,8 @@ static void consumers_loop(struct rt_thread *thread, struct rt_post *post)
 			consumers_run_one(consumer);
 		}
 	}
-	for (struct ac_consumer_waiter *waiter = TAILQ_FIRST(&host->waiters), *next; waiter != NULL;
-		waiter = next) {
-		next = TAILQ_NEXT(waiter, in_host);
+	struct ac_consumer_waiter *waiter, *next;
+	TAILQ_FOREACH_SAFE (waiter, &host->waiters, in_host, next) {
 		if (waiter_try(waiter)) {
 			TAILQ_REMOVE(&host->waiters, waiter, in_host);
 			host->waiter_count--;
@@ -278,9 +277,8 @@ static void consumers_tick(struct rt_thread *thread, struct rt_timer *timer)
 	struct ac_consumers *host = RT_CONTAINER(timer, struct ac_consumers, timer);
 	uint64_t now = rt_thread_now_ms(thread);
 	host->ticking = false;
-	for (struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers), *next; consumer != NULL;
-		consumer = next) {
-		next = TAILQ_NEXT(consumer, in_host);
+	struct ac_consumer *consumer, *next;
+	TAILQ_FOREACH_SAFE (consumer, &host->consumers, in_host, next) {
 		if (consumer->entry->n_releases == 0 && now > consumer->heard_ms + UNCLAIMED_MS) {
 			ac_consumer_free(consumer);
 			continue;
@@ -326,9 +324,8 @@ void ac_consumers_lead(struct ac_consumers *host)
 void ac_consumers_leave(struct ac_consumers *host)
 {
 	host->leading = false;
-	for (struct ac_consumer_waiter *waiter = TAILQ_FIRST(&host->waiters), *next; waiter != NULL;
-		waiter = next) {
-		next = TAILQ_NEXT(waiter, in_host);
+	struct ac_consumer_waiter *waiter, *next;
+	TAILQ_FOREACH_SAFE (waiter, &host->waiters, in_host, next) {
 		if (!waiter->finished) {
 			waiter_give_up(waiter, "this node no longer runs the service that delivers "
 					       "events to workers");
@@ -337,9 +334,8 @@ void ac_consumers_leave(struct ac_consumers *host)
 	}
 	TAILQ_INIT(&host->waiters);
 	host->waiter_count = 0;
-	for (struct ac_consumer *consumer = TAILQ_FIRST(&host->consumers), *next; consumer != NULL;
-		consumer = next) {
-		next = TAILQ_NEXT(consumer, in_host);
+	struct ac_consumer *consumer, *next;
+	TAILQ_FOREACH_SAFE (consumer, &host->consumers, in_host, next) {
 		ac_consumer_free(consumer);
 	}
 	ac_request_cancel(&host->request);

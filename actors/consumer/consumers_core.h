@@ -23,8 +23,6 @@
 #ifndef ACTORS_CONSUMER_CONSUMERS_CORE_H
 #define ACTORS_CONSUMER_CONSUMERS_CORE_H
 
-#include <sys/queue.h>
-
 #include "actors/access/permissions.h"
 #include "actors/consumer/consumers.h"
 #include "actors/contract/catalog.h"
@@ -39,6 +37,7 @@
 #include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/queue.h"
 #include "runtime/base/random.h"
 
 #define AC_CONSUMERS_MAX           256u

@@ -230,9 +230,8 @@ static void process_fail(struct ac_consumer *consumer, struct ac_queued_event *p
 
 void ac_consumer_process_retry(struct ac_consumer *consumer, const struct pr_shard_offset *place)
 {
-	for (struct ac_queued_event *pending = TAILQ_FIRST(&consumer->process.failed), *next;
-		pending != NULL; pending = next) {
-		next = TAILQ_NEXT(pending, process.in_list);
+	struct ac_queued_event *pending, *next;
+	TAILQ_FOREACH_SAFE (pending, &consumer->process.failed, process.in_list, next) {
 		if (place == NULL || (place->shard == pending->event.shard &&
 					     place->offset == pending->event.offset)) {
 			pending->failures = 1; /* Its backoff begins anew. */
@@ -268,9 +267,8 @@ static void process_retry_due(struct ac_consumer *consumer)
 	uint32_t count = process_older_releases(consumer, older);
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	consumer->process.retry_ms = UINT64_MAX;
-	for (struct ac_queued_event *pending = TAILQ_FIRST(&consumer->process.failed), *next;
-		pending != NULL; pending = next) {
-		next = TAILQ_NEXT(pending, process.in_list);
+	struct ac_queued_event *pending, *next;
+	TAILQ_FOREACH_SAFE (pending, &consumer->process.failed, process.in_list, next) {
 		uint32_t turn = pending->process.newest_only ? 0 : pending->failures % (count + 1);
 		if (pending->due_ms <= now && turn > 0) {
 			process_move(pending, &older[turn - 1]->retries);

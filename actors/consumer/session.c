@@ -318,9 +318,8 @@ static bool session_drain(struct ac_consumer *consumer)
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	bool drained = true;
 	consumer->draining_ms = consumer->draining_ms != 0 ? consumer->draining_ms : now;
-	for (struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions), *next;
-		session != NULL; session = next) {
-		next = TAILQ_NEXT(session, in_consumer);
+	struct ac_consumer_session *session, *next;
+	TAILQ_FOREACH_SAFE (session, &consumer->sessions, in_consumer, next) {
 		if (session->flight_count == 0) {
 			continue;
 		}
@@ -374,9 +373,8 @@ void ac_consumer_assign(struct ac_consumer *consumer)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);
 	consumer->owner_count = 0;
-	for (struct ac_consumer_session *session = TAILQ_FIRST(&consumer->sessions), *next;
-		session != NULL; session = next) {
-		next = TAILQ_NEXT(session, in_consumer);
+	struct ac_consumer_session *session, *next;
+	TAILQ_FOREACH_SAFE (session, &consumer->sessions, in_consumer, next) {
 		session->share = 0;
 		if (session->poll == NULL && now >= session->lease_until_ms) {
 			ac_consumer_session_end(session, "has lost its lease");

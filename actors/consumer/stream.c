@@ -351,10 +351,8 @@ void ac_stream_close(struct ac_consumer *consumer)
 	}
 	consumer->kind->rewind(consumer);
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
-		for (struct ac_queued_event *pending = TAILQ_FIRST(&consumer->shards[i].queue),
-					    *next;
-			pending != NULL; pending = next) {
-			next = TAILQ_NEXT(pending, in_shard);
+		struct ac_queued_event *pending, *next;
+		TAILQ_FOREACH_SAFE (pending, &consumer->shards[i].queue, in_shard, next) {
 			ac_stream_remove(consumer, pending);
 		}
 	}

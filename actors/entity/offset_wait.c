@@ -70,9 +70,8 @@ void ac_offset_wait_wake(struct ac_shard *shard)
 {
 	struct ac_calls stale = {0}, fresh = {0};
 	struct ac_call *call;
-	for (struct ac_offset_wait *after = TAILQ_FIRST(&shard->offset_waits), *next; after != NULL;
-		after = next) {
-		next = TAILQ_NEXT(after, place);
+	struct ac_offset_wait *after, *next;
+	TAILQ_FOREACH_SAFE (after, &shard->offset_waits, place, next) {
 		if (offset_wait_is_over(shard, after->call)) {
 			struct ac_calls *ripe = after->stale ? &stale : &fresh;
 			ac_calls_add(ripe, offset_wait_end(after));
@@ -88,9 +87,8 @@ void ac_offset_wait_wake(struct ac_shard *shard)
 
 void ac_offset_wait_drop(struct ac_shard *shard, struct ac_calls *dropped)
 {
-	for (struct ac_offset_wait *after = TAILQ_FIRST(&shard->offset_waits), *next; after != NULL;
-		after = next) {
-		next = TAILQ_NEXT(after, place);
+	struct ac_offset_wait *after, *next;
+	TAILQ_FOREACH_SAFE (after, &shard->offset_waits, place, next) {
 		ac_calls_add(dropped, offset_wait_end(after));
 	}
 }

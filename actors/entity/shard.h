@@ -17,7 +17,6 @@
 #define ACTORS_ENTITY_SHARD_H
 
 #include <stdatomic.h>
-#include <sys/queue.h>
 
 #include "actors/contract/call.h"
 #include "actors/contract/codec.h"
@@ -29,6 +28,7 @@
 #include "persistence/indexer.h"
 #include "persistence/reader.h"
 #include "persistence/writer.h"
+#include "runtime/base/queue.h"
 #include "runtime/sched/mailbox.h"
 
 struct ac_entity;

@@ -169,9 +169,8 @@ static void stream_time_is_up(struct rt_thread *thread, struct rt_timer *timer)
 
 void ac_stream_wake(struct ac_shard *shard, const struct ac_entity *entity)
 {
-	for (struct ac_waiter *waiter = LIST_FIRST(&shard->waiters), *next; waiter != NULL;
-		waiter = next) {
-		next = LIST_NEXT(waiter, place);
+	struct ac_waiter *waiter, *next;
+	LIST_FOREACH_SAFE (waiter, &shard->waiters, place, next) {
 		if (rt_bytes_equal(waiter->read.load.pid, ac_entity_pid(entity))) {
 			waiter->wake = true;
 			if (waiter->waiting) {
@@ -183,9 +182,8 @@ void ac_stream_wake(struct ac_shard *shard, const struct ac_entity *entity)
 
 void ac_stream_drop(struct ac_shard *shard, struct ac_calls *dropped)
 {
-	for (struct ac_waiter *waiter = LIST_FIRST(&shard->waiters), *next; waiter != NULL;
-		waiter = next) {
-		next = LIST_NEXT(waiter, place);
+	struct ac_waiter *waiter, *next;
+	LIST_FOREACH_SAFE (waiter, &shard->waiters, place, next) {
 		if (waiter->waiting || waiter->proxy != NULL) {
 			ac_calls_add(dropped, stream_end(waiter));
 		}

@@ -332,9 +332,8 @@ void ac_timer_cache_clear(struct ac_timer_cache *cache)
 			ac_timer_cache_remove(cache, timer);
 		}
 	}
-	for (struct ac_queue *queue = TAILQ_FIRST(&cache->queues), *next; queue != NULL;
-		queue = next) {
-		next = TAILQ_NEXT(queue, place);
+	struct ac_queue *queue, *next;
+	TAILQ_FOREACH_SAFE (queue, &cache->queues, place, next) {
 		free(queue->heap);
 		free(queue);
 	}

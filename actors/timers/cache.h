@@ -16,10 +16,9 @@
 #ifndef ACTORS_TIMERS_CACHE_H
 #define ACTORS_TIMERS_CACHE_H
 
-#include <sys/queue.h>
-
 #include "actors/contract/call.h"
 #include "persistence/timer_rows.h"
+#include "runtime/base/queue.h"
 
 #define AC_BACKOFF_MAX_MS 10000u /* longest backoff between two attempts to fire a timer */
 

@@ -168,9 +168,8 @@ static void leases_note_unreported(struct ac_timers *timers, const struct ac_tim
 uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms)
 {
 	uint64_t now_ms = ac_timers_now_ms(timers), next_ms = UINT64_MAX;
-	for (struct ac_timer *timer = LIST_FIRST(&timers->cache.leased), *next; timer != NULL;
-		timer = next) {
-		next = LIST_NEXT(timer, leased);
+	struct ac_timer *timer, *next;
+	LIST_FOREACH_SAFE (timer, &timers->cache.leased, leased, next) {
 		if (timer->at_ms <= now_ms) {
 			leases_note_unreported(timers, timer);
 			ac_timer_cache_return(timer, timer->due.ms);
@@ -202,9 +201,8 @@ static void leases_renew(struct ac_timers *timers, Troupe__Timers__Take *take)
 	if (take->n_holds > 1) {
 		qsort(take->holds, take->n_holds, sizeof(*take->holds), rt_compare_u64);
 	}
-	for (struct ac_timer *timer = LIST_FIRST(&timers->cache.leased), *next; timer != NULL;
-		timer = next) {
-		next = LIST_NEXT(timer, leased);
+	struct ac_timer *timer, *next;
+	LIST_FOREACH_SAFE (timer, &timers->cache.leased, leased, next) {
 		if (timer->sender != take->taker) {
 			continue;
 		}
@@ -230,9 +228,8 @@ static bool leases_admit(struct ac_timers *timers, struct ac_call *call, Troupe_
 			WAIT_MAX_MS);
 		return false;
 	}
-	for (struct ac_effect_sender *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
-		sender = next) {
-		next = LIST_NEXT(sender, place);
+	struct ac_effect_sender *sender, *next;
+	LIST_FOREACH_SAFE (sender, &timers->senders, place, next) {
 		others += sender->id != take->taker;
 		if (sender->id == take->taker) {
 			leases_end_poll(timers, sender, &(struct pr_buffer){0});
@@ -272,9 +269,8 @@ void ac_leases_take(struct ac_timers *timers, struct ac_call *call)
 
 void ac_leases_end(struct ac_timers *timers)
 {
-	for (struct ac_effect_sender *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
-		sender = next) {
-		next = LIST_NEXT(sender, place);
+	struct ac_effect_sender *sender, *next;
+	LIST_FOREACH_SAFE (sender, &timers->senders, place, next) {
 		if (timers->leading) {
 			leases_end_poll(timers, sender, &(struct pr_buffer){0});
 			continue;

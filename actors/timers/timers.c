@@ -95,9 +95,8 @@ static void timers_turn_queues(struct timers_turn *turn)
 	struct ac_timers *timers = turn->timers;
 	uint64_t leases_ms = ac_leases_run(timers, turn->time_ms);
 	turn->after_ms = leases_ms < turn->after_ms ? leases_ms : turn->after_ms;
-	for (struct ac_queue *queue = TAILQ_FIRST(&timers->cache.queues), *next; queue != NULL;
-		queue = next) {
-		next = TAILQ_NEXT(queue, place);
+	struct ac_queue *queue, *next;
+	TAILQ_FOREACH_SAFE (queue, &timers->cache.queues, place, next) {
 		ac_queue_limit_backoffs(queue, turn->time_ms);
 		if (queue->kind != AC_OF_EFFECTS) {
 			timers_fire_due(turn, queue);

@@ -63,9 +63,8 @@ bool ac_session_has_ended(const struct ac_session *session)
 void ac_sessions_hung_up(struct ac_sessions *sessions, uint64_t connection)
 {
 	uv_mutex_lock(&sessions->mutex);
-	for (struct ac_session *session = TAILQ_FIRST(&sessions->all), *next; session != NULL;
-		session = next) {
-		next = TAILQ_NEXT(session, place);
+	struct ac_session *session, *next;
+	TAILQ_FOREACH_SAFE (session, &sessions->all, place, next) {
 		if (session->connection == connection) {
 			ac_session_end(session, true, "its connection was closed");
 		}
@@ -90,9 +89,8 @@ static void sessions_tick(struct rt_thread *thread, struct rt_timer *timer)
 	struct ac_sessions *sessions = RT_CONTAINER(timer, struct ac_sessions, timer);
 	uv_mutex_lock(&sessions->mutex);
 	uint64_t now_ms = rt_clock_now_ms(), share = sessions_replay_share(sessions);
-	for (struct ac_session *session = TAILQ_FIRST(&sessions->all), *next; session != NULL;
-		session = next) {
-		next = TAILQ_NEXT(session, place);
+	struct ac_session *session, *next;
+	TAILQ_FOREACH_SAFE (session, &sessions->all, place, next) {
 		session->replayed -= session->replayed < share ? session->replayed : share;
 		session->recent_turns +=
 			session->turns - session->ticked_turns - (session->recent_turns + 31) / 32;
@@ -133,9 +131,8 @@ void ac_sessions_stop(struct ac_sessions *sessions)
 {
 	uv_mutex_lock(&sessions->mutex);
 	sessions->stopped = true;
-	for (struct ac_session *session = TAILQ_FIRST(&sessions->all), *next; session != NULL;
-		session = next) {
-		next = TAILQ_NEXT(session, place);
+	struct ac_session *session, *next;
+	TAILQ_FOREACH_SAFE (session, &sessions->all, place, next) {
 		ac_session_end(session, false, "the node is shutting down");
 	}
 	rt_timer_stop(sessions->thread, &sessions->timer);

@@ -16,10 +16,9 @@
 #ifndef ACTORS_WORK_SESSIONS_H
 #define ACTORS_WORK_SESSIONS_H
 
-#include <sys/queue.h>
-
 #include "actors/contract/call.h"
 #include "actors/contract/declared.h"
+#include "runtime/base/queue.h"
 
 #define AC_SESSIONS_MAX       256u
 /* Most sessions of one token; workers without a token count as one token. */

@@ -464,9 +464,8 @@ void sh_feed_stop(struct sh_feed *feed)
 	feed->stopped = true;
 	rt_timer_stop(feed->options.host->thread, &feed->quiet);
 	rt_timer_stop(feed->options.host->thread, &feed->tick);
-	for (struct sh_feed_request *request = LIST_FIRST(&feed->requests), *next; request != NULL;
-		request = next) {
-		next = LIST_NEXT(request, at);
+	struct sh_feed_request *request, *next;
+	LIST_FOREACH_SAFE (request, &feed->requests, at, next) {
 		if (request->waiting) {
 			sh_feed_stop_waiting(request);
 			sh_feed_finish_empty(request);

@@ -13,9 +13,8 @@
 #ifndef SHARDING_FEED_FEED_CORE_H
 #define SHARDING_FEED_FEED_CORE_H
 
-#include <sys/queue.h>
-
 #include "actors/entity/page.h"
+#include "runtime/base/queue.h"
 #include "sharding/feed/feed.h"
 #include "sharding/feed/filter.h"
 #include "sharding/replica/history.h"

@@ -140,8 +140,8 @@ static bool is_for(const struct scan *scan, const struct sh_feed_request *reques
 
 static void wake_list(struct scan *scan, const struct sh_feed_links *list)
 {
-	for (struct sh_feed_link *link = LIST_FIRST(list), *next; link != NULL; link = next) {
-		next = LIST_NEXT(link, at);
+	struct sh_feed_link *link, *next;
+	LIST_FOREACH_SAFE (link, list, at, next) {
 		if (is_for(scan, link->request)) {
 			feed_wait_wake(scan, link->request);
 		}
