@@ -76,6 +76,8 @@ static bool type_name_is_good(const char *name)
 	return name != NULL && ac_type_name_is_good(rt_bytes_str(name));
 }
 
+#define NAME_RULE "a name of 1 to 64 letters, digits, '_' or '.'"
+
 bool ac_message_name_is_good(const char *name)
 {
 	size_t size = strlen(name);
@@ -156,14 +158,14 @@ static rt_err registry_check(const struct troupe_aggregate *a, struct rt_errinfo
 		if (!ac_message_name_is_good(a->commands[i].name) ||
 			a->commands[i].message == NULL) {
 			return rt_errinfo_set(
-				info, RT_E_INVAL, "command %u: needs a name and a message", i);
+				info, RT_E_INVAL, "command %u: needs a message and " NAME_RULE, i);
 		}
 	}
 	for (uint32_t i = 0; a->queries[i].name != NULL; i++) {
 		if (!ac_message_name_is_good(a->queries[i].name) || a->queries[i].message == NULL ||
 			a->queries[i].reply == NULL) {
 			return rt_errinfo_set(info, RT_E_INVAL,
-				"query %u: needs a name, a message and a reply", i);
+				"query %u: needs a message, a reply and " NAME_RULE, i);
 		}
 	}
 	return check_events(a, info);

@@ -1,4 +1,5 @@
-/* assignment.c - parses and formats the rows of an assignment file. */
+/* assignment.c - parses the CSV rows that assign a leg to a rotation and, optionally, to an
+ * airplane, and formats a row's leg for people. */
 #include "cmd/flight/assignment.h"
 
 #include <stdio.h>

@@ -32,8 +32,9 @@ bool td_json_body_read(struct td_request *request)
 		protobuf_c_message_unpack(descriptor, &allocator, packed.size, packed.data);
 	rt_bytes_free(packed);
 	if (request->in.body == NULL) {
-		troupe_http_fail(
-			&request->http, 500, "cannot convert the JSON body to the route's message");
+		troupe_http_fail(&request->http, 500,
+			"internal error: cannot decode the message that was built from the valid "
+			"JSON body");
 	}
 	return request->in.body != NULL;
 }
