@@ -324,8 +324,8 @@ void ac_consumers_lead(struct ac_consumers *host)
 void ac_consumers_leave(struct ac_consumers *host)
 {
 	host->leading = false;
-	struct ac_consumer_waiter *waiter, *next;
-	TAILQ_FOREACH_SAFE (waiter, &host->waiters, in_host, next) {
+	struct ac_consumer_waiter *waiter, *next_waiter;
+	TAILQ_FOREACH_SAFE (waiter, &host->waiters, in_host, next_waiter) {
 		if (!waiter->finished) {
 			waiter_give_up(waiter, "this node no longer runs the service that delivers "
 					       "events to workers");

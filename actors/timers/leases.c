@@ -168,8 +168,8 @@ static void leases_note_unreported(struct ac_timers *timers, const struct ac_tim
 uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms)
 {
 	uint64_t now_ms = ac_timers_now_ms(timers), next_ms = UINT64_MAX;
-	struct ac_timer *timer, *next;
-	LIST_FOREACH_SAFE (timer, &timers->cache.leased, leased, next) {
+	struct ac_timer *timer, *next_leased;
+	LIST_FOREACH_SAFE (timer, &timers->cache.leased, leased, next_leased) {
 		if (timer->at_ms <= now_ms) {
 			leases_note_unreported(timers, timer);
 			ac_timer_cache_return(timer, timer->due.ms);
@@ -187,7 +187,6 @@ uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms)
 			next_ms = sender->until_ms;
 		}
 	}
-	const struct ac_timer *timer;
 	LIST_FOREACH (timer, &timers->cache.leased, leased) {
 		next_ms = timer->at_ms < next_ms ? timer->at_ms : next_ms;
 	}
@@ -242,7 +241,7 @@ static bool leases_admit(struct ac_timers *timers, struct ac_call *call, Troupe_
 		return false;
 	}
 	leases_renew(timers, take);
-	struct ac_effect_sender *sender = RT_MUST(malloc(sizeof(*sender)));
+	sender = RT_MUST(malloc(sizeof(*sender)));
 	*sender = (struct ac_effect_sender){.call = call,
 		.id = take->taker,
 		.until_ms = now_ms + take->wait_ms,
