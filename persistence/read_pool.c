@@ -54,7 +54,7 @@ static void read_pool_take_part(struct ps_read_pool *read_pool, struct ps_read_p
 static void read_pool_work(void *arg)
 {
 	struct ps_read_pool *read_pool = arg;
-	prctl(PR_SET_NAME, "ps-crew");
+	prctl(PR_SET_NAME, "ps-read-pool");
 	rocksdb_set_perf_level(rocksdb_disable);
 	uv_mutex_lock(&read_pool->lock);
 	while (!read_pool->stopping) {
