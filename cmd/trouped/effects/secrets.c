@@ -10,7 +10,7 @@
 
 #include "actors/contract/plans.h"
 #include "cmd/trouped/effects/request_headers.h"
-#include "cmd/trouped/effects/secret_typo_check.h"
+#include "cmd/trouped/effects/secret_value_check.h"
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"

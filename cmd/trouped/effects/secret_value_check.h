@@ -1,11 +1,11 @@
 /*
- * secret_typo_check.h - finds mistakes in a `header` line of the secrets file that a receiver would
+ * secret_value_check.h - finds mistakes in a `header` line of the secrets file that a receiver would
  * only report as HTTP 401: comments, placeholders, stray quotes and invisible characters.
  *
  * Threads:  any.
  */
-#ifndef CMD_TROUPED_EFFECTS_SECRET_TYPO_CHECK_H
-#define CMD_TROUPED_EFFECTS_SECRET_TYPO_CHECK_H
+#ifndef CMD_TROUPED_EFFECTS_SECRET_VALUE_CHECK_H
+#define CMD_TROUPED_EFFECTS_SECRET_VALUE_CHECK_H
 
 #include "cmd/settings/config_file.h"
 

@@ -1,6 +1,6 @@
-/* secret_typo_check.c - heuristics that detect copy-and-paste mistakes in the value of a secret
+/* secret_value_check.c - heuristics that detect copy-and-paste mistakes in the value of a secret
  * header. */
-#include "cmd/trouped/effects/secret_typo_check.h"
+#include "cmd/trouped/effects/secret_value_check.h"
 
 #include <string.h>
 #include <strings.h>
