@@ -106,6 +106,19 @@ rt_err ps_dir_sync(const char *dir, struct rt_errinfo *info)
 	return rt_dir_sync(dir) == 0 ? RT_OK : ps_file_failed(info, "sync", dir, -errno);
 }
 
+bool ps_file_read_text(const char *dir, const char *name, char *out, size_t capacity)
+{
+	char *path = ps_path(dir, name);
+	FILE *file = fopen(path, "re");
+	free(path);
+	if (file == NULL) {
+		return false;
+	}
+	out[fread(out, 1, capacity - 1, file)] = '\0';
+	(void)fclose(file);
+	return true;
+}
+
 rt_err ps_file_write(const char *dir, const char *name, const char *text, struct rt_errinfo *info)
 {
 	char *path = ps_path(dir, name);

@@ -32,6 +32,9 @@ RT_NODISCARD rt_err ps_dir_rename(
 	const char *dir, const char *from, const char *to, struct rt_errinfo *info);
 /* Syncs a directory, so that the names of its entries survive a crash. */
 RT_NODISCARD rt_err ps_dir_sync(const char *dir, struct rt_errinfo *info);
+/* Reads the small text file dir/name into out, truncated to fit. Returns false if the file cannot
+ * be opened. */
+bool ps_file_read_text(const char *dir, const char *name, char *out, size_t capacity);
 /* Replaces a file atomically and durably: after a crash it has either the old or the new
  * content. */
 RT_NODISCARD rt_err ps_file_write(

@@ -1,7 +1,8 @@
 /* log_rows.c - finds the end of a log in RocksDB, and deletes its rows. */
 #include "persistence/log_rows.h"
 
-rt_err ps_rows_last(struct ps_store *store, uint32_t shard, uint64_t end, uint64_t *out,
+/* Finds the offset of the last row before `end`, or 0 if there is none. */
+static rt_err rows_find_last(struct ps_store *store, uint32_t shard, uint64_t end, uint64_t *out,
 	struct rt_errinfo *info)
 {
 	uint8_t low[PS_KEY_LOG];
@@ -46,7 +47,7 @@ rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from, uint
 	if (message != NULL) {
 		return ps_db_fail(store, message, info, "drop files");
 	}
-	RT_TRY(ps_rows_last(store, shard, end, &left, info));
+	RT_TRY(rows_find_last(store, shard, end, &left, info));
 	return left < from ? RT_OK
 			   : rows_delete_range(store, PS_LOG, rt_bytes_of(low, sizeof(low)),
 				     ps_key_log(high, shard, left + 1), info);
@@ -79,7 +80,7 @@ rt_err ps_rows_load(struct ps_store *store, uint32_t shard, struct rt_errinfo *i
 	RT_TRY(ps_db_get_number(store, PS_INDEX, ps_key_mark(key, shard, false), &watermark, info));
 	RT_TRY(ps_db_get_number(
 		store, PS_INDEX, ps_key_mark(key, shard, true), &at->chunk_end, info));
-	RT_TRY(ps_rows_last(store, shard, UINT64_MAX, &last, info));
+	RT_TRY(rows_find_last(store, shard, UINT64_MAX, &last, info));
 	at->first = first;
 	at->watermark = watermark > first - 1 ? watermark : first - 1;
 	at->last = last > first - 1 ? last : first - 1;

@@ -11,9 +11,6 @@
 
 #include "persistence/db.h"
 
-/* Finds the offset of the last row before `end`, or 0 if there is none. */
-RT_NODISCARD rt_err ps_rows_last(struct ps_store *store, uint32_t shard, uint64_t end,
-	uint64_t *out, struct rt_errinfo *info);
 /* Deletes the rows from `from` up to, but not including, `end`. */
 RT_NODISCARD rt_err ps_rows_erase(struct ps_store *store, uint32_t shard, uint64_t from,
 	uint64_t end, struct rt_errinfo *info);

@@ -170,17 +170,10 @@ static rt_err torn_repair(const char *dir, const char *name, bool *out_repaired)
 
 static void manifest_name(const char *dir, char name[NAME_MAX_])
 {
-	char *path = ps_path(dir, "CURRENT");
-	FILE *file = fopen(path, "re");
-	free(path);
-	name[0] = '\0';
-	if (file == NULL) {
-		return;
-	}
-	if (fgets(name, NAME_MAX_, file) == NULL || strncmp(name, "MANIFEST-", 9) != 0) {
+	if (!ps_file_read_text(dir, "CURRENT", name, NAME_MAX_) ||
+		strncmp(name, "MANIFEST-", 9) != 0) {
 		name[0] = '\0';
 	}
-	fclose(file);
 	name[strspn(name, "MANIFEST-0123456789")] = '\0';
 }
 

@@ -48,6 +48,24 @@ void pr_json_bool(struct pr_buffer *out, const char *name, bool value);
 void pr_json_text(struct pr_buffer *out, const char *name, const char *value);
 void pr_json_bytes(struct pr_buffer *out, const char *name, struct rt_bytes value); /* as text */
 
+/* Returns the size of the member or list item at the start of well-formed JSON text: the bytes
+ * before the comma or '}' that ends it, or all bytes if there is none. */
+static inline size_t pr_json_part_size(struct rt_bytes json)
+{
+	bool quoted = false;
+	int depth = 0;
+	for (size_t at = 0; at < json.size; at++) {
+		uint8_t c = json.data[at];
+		if (!quoted && depth <= 0 && (c == ',' || c == '}')) {
+			return at;
+		}
+		quoted ^= c == '"';
+		depth += quoted ? 0 : (c == '{' || c == '[') - (c == '}' || c == ']');
+		at += quoted && c == '\\';
+	}
+	return json.size;
+}
+
 /* Converts JSON into serialized protobuf in malloc'd memory. Empty text is read as "{}". Returns
  * RT_E_INVAL for bad input, with a text in `info` such as: field amount: expected an integer, found
  * "x". */

@@ -19,4 +19,15 @@ static inline struct rt_bytes pr_pack(const ProtobufCMessage *message)
 	return rt_bytes_of(data, protobuf_c_message_pack(message, data));
 }
 
+/* Returns a deep copy of the message, from `allocator`, or from malloc if that is NULL. The caller
+ * frees it with protobuf_c_message_free_unpacked. */
+static inline void *pr_copy(const ProtobufCMessage *message, ProtobufCAllocator *allocator)
+{
+	struct rt_bytes packed = pr_pack(message);
+	void *copy =
+		protobuf_c_message_unpack(message->descriptor, allocator, packed.size, packed.data);
+	rt_bytes_free(packed);
+	return RT_MUST(copy);
+}
+
 #endif

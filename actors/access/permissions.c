@@ -94,12 +94,6 @@ static struct ac_permission permissions_about_all(enum ac_verb verb)
 	return (struct ac_permission){verb, {{.open = true}, {.open = true}, {.open = true}}};
 }
 
-static struct ac_pattern permissions_pattern(struct rt_bytes word)
-{
-	bool open = word.size > 0 && word.data[word.size - 1] == '*';
-	return (struct ac_pattern){rt_bytes_of(word.data, word.size - open), open};
-}
-
 /* ---- one permission ---- */
 
 static bool permissions_is_plain(uint8_t sign)
@@ -161,12 +155,12 @@ static const char *permissions_parse(
 	struct rt_bytes what = words[1];
 	const uint8_t *slash = verb->parts > 1 ? memchr(what.data, '/', what.size) : NULL;
 	size_t first = slash != NULL ? (size_t)(slash - what.data) : what.size;
-	out->parts[0] = permissions_pattern(rt_bytes_of(what.data, first));
+	out->parts[0] = ac_pattern_of(rt_bytes_of(what.data, first));
 	if (slash != NULL) {
-		out->parts[1] = permissions_pattern(rt_bytes_of(slash + 1, what.size - first - 1));
+		out->parts[1] = ac_pattern_of(rt_bytes_of(slash + 1, what.size - first - 1));
 	}
 	if (count == 3) {
-		out->parts[2] = permissions_pattern(words[2]);
+		out->parts[2] = ac_pattern_of(words[2]);
 	}
 	const char *wrong = NULL;
 	for (uint32_t i = 0; wrong == NULL && i < verb->parts; i++) {

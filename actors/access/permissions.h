@@ -59,6 +59,13 @@ RT_NODISCARD rt_err ac_permission_normalize(
 uint32_t ac_permission_expand(const char *stored, struct ac_permission out[AC_VERBS]);
 void ac_permission_print(const struct ac_permission *permission, char out[AC_PERMISSION_TEXT]);
 
+/* Reads a word as a pattern, which is open if the word ends with '*'. Borrows the word. */
+static inline struct ac_pattern ac_pattern_of(struct rt_bytes word)
+{
+	bool open = word.size > 0 && word.data[word.size - 1] == '*';
+	return (struct ac_pattern){rt_bytes_of(word.data, word.size - open), open};
+}
+
 static inline bool ac_pattern_covers(const struct ac_pattern *pattern, struct rt_bytes text)
 {
 	size_t size = pattern->text.size;

@@ -5,6 +5,7 @@
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "actors/access/permissions.h"
+#include "proto/pack.h"
 #include "proto/token.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
@@ -55,12 +56,8 @@ static ProtobufCAllocator allocator = {tokens_alloc, tokens_free, NULL};
 
 static void tokens_append(struct tokens *tokens, const Troupe__Access__Token *token)
 {
-	uint8_t *packed = troupe_alloc(troupe__access__token__get_packed_size(token) + 1);
-	size_t size = troupe__access__token__pack(token, packed);
 	tokens->all = troupe_realloc(tokens->all, (tokens->count + 1) * sizeof(void *));
-	tokens->all[tokens->count++] =
-		RT_MUST(troupe__access__token__unpack(&allocator, size, packed));
-	troupe_free(packed);
+	tokens->all[tokens->count++] = pr_copy(&token->base, &allocator);
 }
 
 static void tokens_done(void *state)

@@ -17,15 +17,6 @@
 #define NEW_BYTES_MAX (AC_CONSUMER_TABLE_BYTES / 2)
 #define REMOVE_ADVICE "remove unused ones with troupe process remove or troupe projection remove"
 
-static void *claims_copy(const ProtobufCMessage *message)
-{
-	struct rt_bytes packed = pr_pack(message);
-	void *copy = RT_MUST(
-		protobuf_c_message_unpack(message->descriptor, NULL, packed.size, packed.data));
-	rt_bytes_free(packed);
-	return copy;
-}
-
 /* ---- loading and saving ---- */
 
 static void claims_loaded(void *owner, const struct ac_call *call)
@@ -257,7 +248,7 @@ static void claims_append(
 {
 	entry->releases = RT_MUST(realloc(
 		entry->releases, (entry->n_releases + 1) * sizeof(Troupe__Consumer__Release *)));
-	entry->releases[entry->n_releases++] = claims_copy(&release->base);
+	entry->releases[entry->n_releases++] = pr_copy(&release->base, NULL);
 }
 
 /* Is it the consumer of that name and kind, in that database? Its generation may be any. */
@@ -445,7 +436,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 		found = same ? consumer : found;
 	}
 	if (found == NULL && claims_admit_new(host, &key, call)) {
-		found = ac_consumer_new(host, claims_copy(&key.base));
+		found = ac_consumer_new(host, pr_copy(&key.base, NULL));
 		found->created = host->calls;
 		found->process.start_now = join->start_now;
 		found->process.start_time_ms = join->start_time_ms;

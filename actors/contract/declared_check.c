@@ -1,5 +1,6 @@
 /* declared_check.c - validates a worker's declaration: names, counts, fields and event versions. */
 #include "actors/contract/declared_core.h"
+#include "runtime/base/printable.h"
 
 #define TABLE_MAX  256u /* commands, queries, events */
 #define FIELDS_MAX 512u
@@ -54,10 +55,7 @@ static rt_err declared_check_count(
 static rt_err declared_check_label(const char *name, struct rt_errinfo *info)
 {
 	size_t size = strlen(name);
-	bool good = size >= 1 && size <= LABEL_MAX;
-	for (size_t i = 0; i < size; i++) {
-		good = good && (unsigned char)name[i] >= ' ' && name[i] != 0x7f;
-	}
+	bool good = size >= 1 && size <= LABEL_MAX && !rt_has_ascii_control(rt_bytes_str(name));
 	return good ? RT_OK
 		    : rt_errinfo_set(info, RT_E_INVAL,
 			      "the name must have 1 to %u bytes, without control characters",

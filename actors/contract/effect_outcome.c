@@ -83,18 +83,12 @@ static struct rt_bytes outcome_next_member(struct rt_bytes *rest)
 {
 	const uint8_t *end = rest->data + rest->size;
 	const uint8_t *first = rest->size == 0 ? NULL : memchr(rest->data, '"', rest->size);
-	const uint8_t *at = first;
 	if (first == NULL) {
 		return (struct rt_bytes){0};
 	}
-	bool quoted = false;
-	for (int depth = 0; at < end && (quoted || depth > 0 || (*at != ',' && *at != '}')); at++) {
-		quoted ^= *at == '"';
-		depth += quoted ? 0 : (*at == '{' || *at == '[') - (*at == '}' || *at == ']');
-		at += quoted && *at == '\\' && at + 1 < end;
-	}
-	*rest = rt_bytes_of(at, (size_t)(end - at));
-	return rt_bytes_of(first, (size_t)(at - first));
+	size_t left = (size_t)(end - first), size = pr_json_part_size(rt_bytes_of(first, left));
+	*rest = rt_bytes_of(first + size, left - size);
+	return rt_bytes_of(first, size);
 }
 
 static bool outcome_is_filled(struct rt_bytes member, const struct fill *fills)
@@ -119,13 +113,12 @@ static void outcome_as_json(const Troupe__Work__Shape *shape, struct rt_bytes gi
 			fill->kind = FILL_NONE;
 			continue;
 		}
-		pr_buffer_printf(out, "%s\"%s\":", out->size > 1 ? "," : "", fill->name);
 		if (fill->kind == FILL_TEXT) {
-			pr_buffer_json_string(out, fill->text);
+			pr_json_bytes(out, fill->name, fill->text);
 		} else if (fill->kind == FILL_NUMBER) {
-			pr_buffer_number(out, fill->number);
+			pr_json_uint(out, fill->name, fill->number);
 		} else {
-			pr_buffer_str(out, fill->number != 0 ? "true" : "false");
+			pr_json_bool(out, fill->name, fill->number != 0);
 		}
 	}
 	for (struct rt_bytes member; (member = outcome_next_member(&given)).size > 0;) {

@@ -289,20 +289,6 @@ static bool rows_of(struct troupe_http *http, const struct troupe_http_answer *a
 	return true;
 }
 
-/* The end of the member of a flat object that begins at `at`: a comma or the bracket. */
-static size_t member_end(struct rt_bytes row, size_t at)
-{
-	bool quoted = false;
-	for (; quoted || (row.data[at] != ',' && row.data[at] != '}'); at++) {
-		if (row.data[at] == '"') {
-			quoted = !quoted;
-		} else if (row.data[at] == '\\') {
-			at++;
-		}
-	}
-	return at;
-}
-
 /* Members that are null are left out, as in the JSON of a message. */
 static void exchange_add_row(struct pr_buffer *text, struct rt_bytes row)
 {
@@ -310,7 +296,7 @@ static void exchange_add_row(struct pr_buffer *text, struct rt_bytes row)
 	const size_t size = strlen(none);
 	const char *before = "{";
 	for (size_t at = 1, end; at < row.size; at = end + 1) {
-		end = member_end(row, at);
+		end = at + pr_json_part_size(rt_bytes_of(row.data + at, row.size - at));
 		if (end - at < size || memcmp(&row.data[end - size], none, size) != 0) {
 			pr_buffer_str(text, before);
 			pr_buffer_add(text, (const char *)&row.data[at], end - at);

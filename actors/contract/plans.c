@@ -11,6 +11,7 @@
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
+#include "runtime/base/printable.h"
 
 enum {
 	PLAN_NAME = 1,
@@ -29,12 +30,8 @@ struct reading {
 
 bool ac_timer_name_is_good(struct rt_bytes name)
 {
-	for (size_t i = 0; i < name.size; i++) {
-		if (name.data[i] <= ' ' || name.data[i] == 0x7f) {
-			return false;
-		}
-	}
 	return name.size > 0 && name.size <= AC_TIMER_NAME_MAX && name.data[0] != '$' &&
+	       !rt_has_ascii_control(name) && memchr(name.data, ' ', name.size) == NULL &&
 	       pr_utf8_valid(name);
 }
 

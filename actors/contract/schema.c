@@ -28,15 +28,7 @@ static struct rt_bytes schema_keep(struct rt_arena *arena, const void *data, siz
 /* Takes the next item or member off the inside of a well-formed list or object. */
 static struct rt_bytes schema_next_part(struct rt_bytes *rest)
 {
-	size_t size = 0;
-	bool quoted = false;
-	for (int depth = 0; size < rest->size && (quoted || depth > 0 || rest->data[size] != ',');
-		size++) {
-		uint8_t c = rest->data[size];
-		quoted ^= c == '"';
-		depth += quoted ? 0 : (c == '{' || c == '[') - (c == '}' || c == ']');
-		size += quoted && c == '\\';
-	}
+	size_t size = pr_json_part_size(*rest);
 	struct rt_bytes part = rt_bytes_of(rest->data, size);
 	size += size < rest->size;
 	*rest = rt_bytes_of(rest->data + size, rest->size - size);

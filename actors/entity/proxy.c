@@ -216,7 +216,9 @@ static void proxy_expire(struct ac_proxy *proxy, uint64_t time_ms, const char *w
 	}
 }
 
-bool ac_proxy_passes(const struct ac_proxy *proxy, struct ac_call *call)
+/* Makes the checks that need only the sequence number, such as the expected version. Returns false
+ * if the call has failed; the caller must then send its response. */
+static bool proxy_passes(const struct ac_proxy *proxy, struct ac_call *call)
 {
 	call->out.seq = proxy->seq;
 	switch (call->in.kind) {
@@ -274,7 +276,7 @@ static void proxy_step(struct ac_proxy *proxy)
 	bool own = ac_entity_is_builtin_command(proxy->calls.first);
 	if (proxy->outrun && !own) {
 		ac_proxy_restart_state(proxy);
-	} else if (proxy->whole && ac_proxy_passes(proxy, proxy->calls.first)) {
+	} else if (proxy->whole && proxy_passes(proxy, proxy->calls.first)) {
 		(own ? proxy_take_own : ac_proxy_ask)(proxy);
 	} else if (proxy->whole) {
 		ac_proxy_answer(proxy, ac_calls_take(&proxy->calls), true);

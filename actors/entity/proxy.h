@@ -120,9 +120,6 @@ void ac_proxy_unask(struct ac_proxy *proxy);
  * depends on the state, and so must wait until the entity's records are committed. */
 void ac_proxy_answer(struct ac_proxy *proxy, struct ac_call *call, bool needs_commit);
 void ac_proxy_fail_all(struct ac_proxy *proxy, uint32_t code, const char *why);
-/* Makes the checks that need only the sequence number, such as the expected version. Returns false
- * if the call has failed; the caller must then send its response. */
-bool ac_proxy_passes(const struct ac_proxy *proxy, struct ac_call *call);
 /* Looks up the message types of the call's command or query. Returns false if the type has no
  * command or query of that name. */
 bool ac_proxy_signature(

@@ -103,7 +103,7 @@ static void turn_put_ask(struct pr_buffer *text, const struct ac_shard *shard,
 	}
 }
 
-/* Will ac_proxy_passes hold when the worker comes to the call? moving: commands go before it, so
+/* Will proxy_passes hold when the worker comes to the call? moving: commands go before it, so
  * the sequence number may be higher by then. */
 static bool turn_may_have(const struct ac_proxy *proxy, const struct ac_call *call, bool moving)
 {

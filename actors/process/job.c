@@ -46,17 +46,9 @@ static size_t text_size(const char *text)
 	return strlen(text) + 1;
 }
 
-/* Copies the bytes to *at, advances *at, and returns the copy. */
-static struct rt_bytes job_put_bytes(uint8_t **at, struct rt_bytes bytes)
-{
-	struct rt_bytes copy = rt_bytes_of(*at, bytes.size);
-	*at = rt_bytes_put(*at, bytes);
-	return copy;
-}
-
 static const char *put_text(uint8_t **at, const char *text)
 {
-	return (const char *)job_put_bytes(at, rt_bytes_of(text, text_size(text))).data;
+	return (const char *)rt_bytes_append(at, rt_bytes_of(text, text_size(text))).data;
 }
 
 struct ac_job *ac_job_new(const struct ac_projection_event *event)
@@ -81,8 +73,8 @@ struct ac_job *ac_job_new(const struct ac_projection_event *event)
 	if (event->traceparent != NULL && event->traceparent[0] != '\0') {
 		(void)pr_trace_read(rt_bytes_str(event->traceparent), &job->trace);
 	}
-	job->event.payload = job_put_bytes(&at, event->payload);
-	job->event.command_id = job_put_bytes(&at, event->command_id);
+	job->event.payload = rt_bytes_append(&at, event->payload);
+	job->event.command_id = rt_bytes_append(&at, event->command_id);
 	for (size_t i = 0; i < event->tag_count; i++) {
 		job->tags[i] = put_text(&at, event->tags[i]);
 	}
@@ -187,9 +179,9 @@ static uint8_t *job_add_command(struct troupe_orders *orders, uint32_t tag, cons
 	cmd->job = job;
 	cmd->tag = tag;
 	cmd->call.in = (struct pr_call){.kind = TROUPE__KIND__KIND_COMMAND,
-		.type = job_put_bytes(&at, rt_bytes_str(type)),
-		.id = job_put_bytes(&at, rt_bytes_str(id)),
-		.name = job_put_bytes(&at, rt_bytes_str(command)),
+		.type = rt_bytes_append(&at, rt_bytes_str(type)),
+		.id = rt_bytes_append(&at, rt_bytes_str(id)),
+		.name = rt_bytes_append(&at, rt_bytes_str(command)),
 		.payload = rt_bytes_of(cmd->bytes + names, payload),
 		.command_id = rt_bytes_of(cmd->id, sizeof(cmd->id)),
 		.depends_on = rt_bytes_of((const uint8_t *)cmd->cause, (size_t)cause),

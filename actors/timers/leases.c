@@ -176,10 +176,9 @@ uint64_t ac_leases_run(struct ac_timers *timers, uint64_t time_ms)
 		}
 	}
 	leases_apply_skips(timers, time_ms);
-	for (struct ac_effect_sender *sender = LIST_FIRST(&timers->senders), *next; sender != NULL;
-		sender = next) {
+	struct ac_effect_sender *sender, *next;
+	LIST_FOREACH_SAFE (sender, &timers->senders, place, next) {
 		struct pr_buffer tasks = {0};
-		next = LIST_NEXT(sender, place);
 		leases_grant(timers, sender, time_ms, &tasks);
 		if (tasks.size > 0 || sender->until_ms <= now_ms) {
 			leases_end_poll(timers, sender, &tasks);

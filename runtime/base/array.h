@@ -39,6 +39,17 @@ static inline int rt_compare_u64(const void *left, const void *right)
 	return (*a > *b) - (*a < *b);
 }
 
+/* Returns true if `value` is one of the first `count` items, which need not be sorted. */
+static inline bool rt_array_has_u64(const uint64_t *items, size_t count, uint64_t value)
+{
+	for (size_t i = 0; i < count; i++) {
+		if (items[i] == value) {
+			return true;
+		}
+	}
+	return false;
+}
+
 /* An array of malloc'd slices, which owns them. All zero is an empty list. */
 struct rt_byte_list {
 	struct rt_bytes *at;

@@ -80,6 +80,14 @@ static inline uint8_t *rt_bytes_put(void *at, struct rt_bytes bytes)
 	return (uint8_t *)at + bytes.size;
 }
 
+/* Copies the bytes to *at, advances *at past them, and returns the copy. */
+static inline struct rt_bytes rt_bytes_append(uint8_t **at, struct rt_bytes bytes)
+{
+	struct rt_bytes copy = rt_bytes_of(*at, bytes.size);
+	*at = rt_bytes_put(*at, bytes);
+	return copy;
+}
+
 /* Returns a malloc'd copy, followed by a NUL that its size does not include. Aborts the process if
  * memory runs out. */
 static inline struct rt_bytes rt_bytes_dup(struct rt_bytes bytes)
@@ -99,6 +107,22 @@ static inline char *rt_put_hex(void *at, struct rt_bytes bytes)
 		*out++ = "0123456789abcdef"[bytes.data[i] & 15];
 	}
 	return out;
+}
+
+/* Writes the number in decimal, at most 20 digits and no NUL. Returns the address after them.
+ * Unlike snprintf, it may be used in a signal handler and in an application. */
+static inline char *rt_put_decimal(char *at, uint64_t number)
+{
+	char digits[20];
+	size_t count = 0;
+	do {
+		digits[count++] = (char)('0' + number % 10);
+		number /= 10;
+	} while (number > 0);
+	while (count > 0) {
+		*at++ = digits[--count];
+	}
+	return at;
 }
 
 /* Returns the value of a lower-case hexadecimal digit, or -1 for any other character. */

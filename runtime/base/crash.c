@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "runtime/base/log.h"
+#include "runtime/base/printable.h"
 
 #define STACK_BYTES  65536
 #define LINE_SECONDS 3
@@ -35,20 +36,13 @@ void rt_crash_add(struct rt_crash_text *text, const char *before, struct rt_byte
 void rt_crash_add_number(struct rt_crash_text *text, const char *before, uint64_t number)
 {
 	char digits[20];
-	size_t at = sizeof(digits);
-	do {
-		digits[--at] = (char)('0' + number % 10);
-		number /= 10;
-	} while (number > 0);
-	rt_crash_add(text, before, rt_bytes_of(digits + at, sizeof(digits) - at));
+	size_t count = (size_t)(rt_put_decimal(digits, number) - digits);
+	rt_crash_add(text, before, rt_bytes_of(digits, count));
 }
 
 void rt_crash_add_id(struct rt_crash_text *text, const char *before, struct rt_bytes id)
 {
-	bool printable = true;
-	for (size_t i = 0; i < id.size; i++) {
-		printable = printable && id.data[i] >= ' ' && id.data[i] < 0x7f;
-	}
+	bool printable = rt_is_printable_ascii(id);
 	rt_crash_add(text, before, printable ? id : (struct rt_bytes){0});
 	for (size_t i = 0; !printable && i < id.size; i++) {
 		char digits[2];

@@ -2,6 +2,7 @@
  * the nodes. */
 #include "sharding/cluster/allocate.h"
 
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 
 #define NOWHERE UINT32_MAX
@@ -19,12 +20,7 @@ struct plan {
 
 bool sh_placement_has(const struct sh_placement *placement, uint64_t node)
 {
-	for (uint32_t i = 0; i < placement->count; i++) {
-		if (placement->node[i] == node) {
-			return true;
-		}
-	}
-	return false;
+	return rt_array_has_u64(placement->node, placement->count, node);
 }
 
 static bool same_replicas(const struct sh_placement *a, const struct sh_placement *b)

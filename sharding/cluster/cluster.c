@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "actors/contract/features.h"
+#include "runtime/base/printable.h"
 #include "sharding/cluster/cluster_state.h"
 #include "sharding/cluster/version.h"
 
@@ -35,13 +36,7 @@ static bool is_key(const char *text)
  * UTF-8. */
 static bool cluster_is_name(const char *text)
 {
-	size_t size = strlen(text);
-	for (size_t i = 0; i < size; i++) {
-		if ((unsigned char)text[i] < ' ' || text[i] == 127) {
-			return false;
-		}
-	}
-	return size <= SH_CLUSTER_NAME_MAX;
+	return strlen(text) <= SH_CLUSTER_NAME_MAX && !rt_has_ascii_control(rt_bytes_str(text));
 }
 
 static bool refuse_settings(

@@ -5,6 +5,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "proto/pack.h"
+#include "runtime/base/array.h"
+#include "runtime/base/printable.h"
+
 /* ---- what is valid ---- */
 
 bool sh_cluster_id_valid(const char *text)
@@ -15,13 +19,8 @@ bool sh_cluster_id_valid(const char *text)
 
 bool sh_cluster_url_valid(const char *url)
 {
-	size_t size = strlen(url);
-	for (size_t i = 0; i < size; i++) {
-		if (url[i] <= ' ' || url[i] > '~') {
-			return false;
-		}
-	}
-	return size <= SH_CLUSTER_URL_MAX && strstr(url, "://") != NULL;
+	return strlen(url) <= SH_CLUSTER_URL_MAX && rt_is_printable_ascii(rt_bytes_str(url)) &&
+	       strchr(url, ' ') == NULL && strstr(url, "://") != NULL;
 }
 
 bool sh_cluster_placement_valid(const Troupe__Cluster__Placement *placement, uint32_t shard_count)
@@ -117,12 +116,7 @@ uint32_t sh_cluster_size(const Troupe__Cluster__ClusterState *state)
 
 bool sh_cluster_holds(const Troupe__Cluster__Placement *placement, uint64_t node)
 {
-	for (size_t i = 0; i < placement->n_replicas; i++) {
-		if (placement->replicas[i] == node) {
-			return true;
-		}
-	}
-	return false;
+	return rt_array_has_u64(placement->replicas, placement->n_replicas, node);
 }
 
 uint32_t sh_cluster_load(const Troupe__Cluster__ClusterState *state, uint64_t node)
@@ -149,16 +143,6 @@ static void cluster_state_give(void *unused, void *block)
 }
 
 static ProtobufCAllocator allocator = {cluster_state_take, cluster_state_give, NULL};
-
-/* A copy that belongs to the state. */
-static void *cluster_state_copy_of(const ProtobufCMessage *message)
-{
-	uint8_t *packed = troupe_alloc(protobuf_c_message_get_packed_size(message) + 1);
-	size_t size = protobuf_c_message_pack(message, packed);
-	void *copy = protobuf_c_message_unpack(message->descriptor, &allocator, size, packed);
-	troupe_free(packed);
-	return copy;
-}
 
 static void cluster_state_drop(void *message)
 {
@@ -189,7 +173,7 @@ static Troupe__Cluster__Placement *first_placement(uint32_t shard, uint64_t node
 	placement.replicas = &node;
 	placement.n_replicas = 1;
 	placement.preferred = node;
-	return cluster_state_copy_of(&placement.base);
+	return pr_copy(&placement.base, &allocator);
 }
 
 static bool apply_founded(struct sh_cluster *cluster, const Troupe__Cluster__ClusterFounded *event)
@@ -209,7 +193,7 @@ static bool apply_founded(struct sh_cluster *cluster, const Troupe__Cluster__Clu
 	at->dead_after_ms = event->dead_after_ms;
 	at->next_node = 2;
 	at->members = troupe_alloc(sizeof(*at->members));
-	at->members[0] = cluster_state_copy_of(&event->founder->base);
+	at->members[0] = pr_copy(&event->founder->base, &allocator);
 	at->n_members = 1;
 	at->n_placements = at->shard_count + 1;
 	at->placements = troupe_alloc(at->n_placements * sizeof(*at->placements));
@@ -249,7 +233,7 @@ static bool apply_joined(
 		return false;
 	}
 	at->members = troupe_realloc(at->members, (at->n_members + 1) * sizeof(*at->members));
-	at->members[at->n_members++] = cluster_state_copy_of(&event->member->base);
+	at->members[at->n_members++] = pr_copy(&event->member->base, &allocator);
 	at->next_node++;
 	return true;
 }
@@ -271,7 +255,7 @@ static bool apply_announced(
 	}
 	if (event->build != NULL) {
 		cluster_state_drop(member->build);
-		member->build = cluster_state_copy_of(&event->build->base);
+		member->build = pr_copy(&event->build->base, &allocator);
 	}
 	return true;
 }
@@ -305,7 +289,7 @@ static bool apply_placed(
 			return false;
 		}
 		cluster_state_drop(at->placements[placed->shard]);
-		at->placements[placed->shard] = cluster_state_copy_of(&placed->base);
+		at->placements[placed->shard] = pr_copy(&placed->base, &allocator);
 	}
 	return true;
 }
@@ -393,6 +377,6 @@ bool sh_cluster_restore(void *state, const ProtobufCMessage *snapshot)
 	if (!sh_cluster_valid(saved)) {
 		return false;
 	}
-	cluster->at = cluster_state_copy_of(snapshot);
+	cluster->at = pr_copy(snapshot, &allocator);
 	return true;
 }

@@ -76,12 +76,6 @@ Troupe__Find__Hit *sh_find_hit_new(const struct rt_bytes texts[4])
 }
 
 /* ---- scopes ---- */
-static struct ac_pattern find_pattern(const char *text, size_t size)
-{
-	bool open = size > 0 && text[size - 1] == '*';
-	return (struct ac_pattern){rt_bytes_of(text, size - open), open};
-}
-
 static void find_read_scopes(struct sh_find_job *finding)
 {
 	const Troupe__Find__Search *search = finding->search;
@@ -93,8 +87,9 @@ static void find_read_scopes(struct sh_find_job *finding)
 		if (slash == NULL) {
 			continue;
 		}
-		struct sh_find_scope scope = {find_pattern(text, (size_t)(slash - text)),
-			find_pattern(slash + 1, strlen(slash + 1))};
+		struct sh_find_scope scope = {
+			ac_pattern_of(rt_bytes_of(text, (size_t)(slash - text))),
+			ac_pattern_of(rt_bytes_str(slash + 1))};
 		if (scope.id.open && ac_pattern_covers(&scope.id, asked.text)) {
 			scope.id = asked;
 		}

@@ -7,18 +7,11 @@
 #include "persistence/ids.h"
 #include "sharding/find/find_core.h"
 
-static int ids_order(struct rt_bytes a, struct rt_bytes b)
-{
-	size_t size = a.size < b.size ? a.size : b.size;
-	int order = size == 0 ? 0 : memcmp(a.data, b.data, size);
-	return order != 0 ? order : (a.size > b.size) - (a.size < b.size);
-}
-
 /* That of sh_find_compare. */
 static int ids_compare(struct rt_bytes type, struct rt_bytes id, const Troupe__Find__Hit *hit)
 {
-	int order = ids_order(id, rt_bytes_str(hit->id));
-	return order != 0 ? order : ids_order(type, rt_bytes_str(hit->type));
+	int order = rt_bytes_compare(id, rt_bytes_str(hit->id));
+	return order != 0 ? order : rt_bytes_compare(type, rt_bytes_str(hit->type));
 }
 
 struct listing {
@@ -58,7 +51,7 @@ static void ids_of_scope(struct listing *listing, struct ps_ids *ids,
 	const struct sh_find_scope *scope, uint8_t *pid, size_t type_size)
 {
 	struct rt_bytes after = rt_bytes_str(listing->after->id);
-	struct rt_bytes from = ids_order(after, scope->id.text) > 0 ? after : scope->id.text;
+	struct rt_bytes from = rt_bytes_compare(after, scope->id.text) > 0 ? after : scope->id.text;
 	struct rt_bytes type, id;
 	rt_bytes_put(pid + type_size + 1, from);
 	for (struct rt_bytes at = ps_ids_seek(ids, rt_bytes_of(pid, type_size + 1 + from.size));

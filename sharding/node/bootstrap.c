@@ -80,7 +80,7 @@ rt_err sh_bootstrap_strand(struct sh_node *node, const char *why)
 	char reason[WHY_MAX] = "this node serves nothing, and the file " SH_STRANDED
 			       ", which says why, cannot be read";
 	if (why == NULL) {
-		(void)sh_self_read_file(node->options.dir, SH_STRANDED, reason, sizeof(reason));
+		(void)ps_file_read_text(node->options.dir, SH_STRANDED, reason, sizeof(reason));
 		why = reason;
 	}
 	bootstrap_wait(node, why, true);
@@ -99,7 +99,7 @@ static rt_err bootstrap_found(struct sh_node *node, struct rt_errinfo *info)
 {
 	struct sh_handshake caller;
 	char why[WHY_MAX];
-	if (sh_self_read_file(node->options.dir, SH_STRANDED, why, sizeof(why))) {
+	if (ps_file_read_text(node->options.dir, SH_STRANDED, why, sizeof(why))) {
 		return sh_bootstrap_strand(node, why);
 	}
 	int socket = bootstrap_probe_socket(node);

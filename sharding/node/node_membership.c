@@ -92,7 +92,7 @@ static rt_err keep_members(struct sh_node *node, struct rt_errinfo *info)
 	char *text = RT_MUST(malloc(MEMBERS_BYTES));
 	rt_err err = RT_OK;
 	if (!node->self.founder &&
-		sh_self_read_file(node->options.dir, MEMBERS, text, MEMBERS_BYTES) &&
+		ps_file_read_text(node->options.dir, MEMBERS, text, MEMBERS_BYTES) &&
 		pr_json_parse(&troupe__cluster__cluster_table__descriptor, rt_bytes_str(text),
 			&row.value, info) == RT_OK) {
 		err = ps_store_append(node->store, NULL, 0, &row, 1, info);

@@ -1,5 +1,6 @@
 /* node_work.c - handles the calls of workers (docs/workers.md). A hello creates a session, and the
  * other calls go to their session. */
+#include "actors/entity/reply.h"
 #include "proto/buffer_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
@@ -44,12 +45,8 @@ static void greeting_welcome(const struct greeting *greeting)
 		ac_call_fail_retry(call, TROUPE__CODE__CODE_BUSY, BUSY_RETRY_MS, "%s", info.text);
 	} else if (err != RT_OK) {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the node is shutting down");
-	} else if (call->in.json) {
-		struct pr_buffer text = {0};
-		pr_json_print_message(&welcome.base, &text);
-		ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 	} else {
-		ac_call_reply(call, &welcome.base);
+		ac_reply_message(call, &welcome.base);
 	}
 }
 

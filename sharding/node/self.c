@@ -2,7 +2,6 @@
  * feature level. */
 #include "sharding/node/self.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uv.h>
@@ -24,23 +23,10 @@ void sh_self_random(char out[SH_ID_CHARS + 1])
 	*rt_put_hex(out, rt_bytes_of(bytes, sizeof(bytes))) = '\0';
 }
 
-bool sh_self_read_file(const char *dir, const char *name, char *out, size_t capacity)
-{
-	char *path = ps_path(dir, name);
-	FILE *file = fopen(path, "re");
-	free(path);
-	if (file == NULL) {
-		return false;
-	}
-	out[fread(out, 1, capacity - 1, file)] = '\0';
-	(void)fclose(file);
-	return true;
-}
-
 rt_err sh_self_join_key(const char *dir, char out[SH_ID_CHARS + 1], struct rt_errinfo *info)
 {
 	/* A file that cannot be read is as good as none. */
-	if (sh_self_read_file(dir, SH_JOINING, out, SH_ID_CHARS + 1) &&
+	if (ps_file_read_text(dir, SH_JOINING, out, SH_ID_CHARS + 1) &&
 		strspn(out, "0123456789abcdef") == SH_ID_CHARS) {
 		return RT_OK;
 	}

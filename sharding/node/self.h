@@ -32,9 +32,6 @@ struct sh_self {
 void sh_self_encode(const struct sh_self *self, uint8_t out[SH_SELF_BYTES]);
 /* Writes 32 random hexadecimal digits and a NUL to out. */
 void sh_self_random(char out[SH_ID_CHARS + 1]);
-/* Reads the small text file dir/name into out, truncated to fit. Returns false if the file cannot
- * be opened. */
-bool sh_self_read_file(const char *dir, const char *name, char *out, size_t capacity);
 /* Writes the key to join with to out, and creates the key if necessary. Until the store exists, the
  * key is kept in a file in dir. So a node that is killed while joining retries with the same key,
  * under which it may already be a member. */

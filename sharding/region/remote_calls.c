@@ -29,13 +29,6 @@ static void remote_done(struct ac_call *call)
 	free(remote);
 }
 
-static struct rt_bytes remote_copy(uint8_t **at, struct rt_bytes view)
-{
-	struct rt_bytes copy = rt_bytes_of(*at, view.size);
-	*at = rt_bytes_put(*at, view);
-	return copy;
-}
-
 static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const struct pr_call *in)
 {
 	size_t size = in->type.size + in->id.size + in->name.size + in->payload.size +
@@ -45,14 +38,14 @@ static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const
 	uint8_t *at = remote->bytes;
 	struct ac_call *call = &remote->call;
 	call->in = *in;
-	call->in.type = remote_copy(&at, in->type);
-	call->in.id = remote_copy(&at, in->id);
-	call->in.name = remote_copy(&at, in->name);
-	call->in.payload = remote_copy(&at, in->payload);
-	call->in.command_id = remote_copy(&at, in->command_id);
-	call->in.depends_on = remote_copy(&at, in->depends_on);
-	call->in.by = remote_copy(&at, in->by);
-	call->in.position = remote_copy(&at, in->position);
+	call->in.type = rt_bytes_append(&at, in->type);
+	call->in.id = rt_bytes_append(&at, in->id);
+	call->in.name = rt_bytes_append(&at, in->name);
+	call->in.payload = rt_bytes_append(&at, in->payload);
+	call->in.command_id = rt_bytes_append(&at, in->command_id);
+	call->in.depends_on = rt_bytes_append(&at, in->depends_on);
+	call->in.by = rt_bytes_append(&at, in->by);
+	call->in.position = rt_bytes_append(&at, in->position);
 	call->deadline_ms = sh_region_now_ms(region) + in->timeout_ms;
 	call->done = remote_done;
 	call->forwarded = true;

@@ -5,6 +5,7 @@
 #include "persistence/writer.h"
 #include "proto/field.h"
 #include "proto/validate.h"
+#include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
 #include "sharding/cluster/reports.h"
@@ -214,12 +215,8 @@ static void report_fill(struct sh_region *region, struct report_buffer *buffer)
 
 static bool report_is_up(const struct sh_region *region, uint64_t node)
 {
-	for (uint32_t i = 0; i < region->report.up_count; i++) {
-		if (region->report.up[i] == node) {
-			return true;
-		}
-	}
-	return node == region->options.node;
+	return node == region->options.node ||
+	       rt_array_has_u64(region->report.up, region->report.up_count, node);
 }
 
 void sh_report_link(struct sh_region *region, uint64_t node, bool up)

@@ -5,6 +5,7 @@
 
 #include "proto/field.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/printable.h"
 
 /* Tags of all of them fit one byte. */
 enum {
@@ -43,12 +44,8 @@ static const uint8_t magic[4] = {'T', 'R', 'P', 'N'};
 
 static bool handshake_is_name(const char *text, size_t size)
 {
-	for (size_t i = 0; i < size; i++) {
-		if (text[i] <= ' ' || text[i] > '~') {
-			return false;
-		}
-	}
-	return size > 0;
+	return size > 0 && rt_is_printable_ascii(rt_bytes_of(text, size)) &&
+	       memchr(text, ' ', size) == NULL;
 }
 
 static bool is_cluster(const char *text)

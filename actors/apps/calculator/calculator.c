@@ -5,6 +5,7 @@
 
 #include "actors/apps/calculator/calculator.pb-c.h"
 #include "runtime/base/bytes.h"
+#include "runtime/base/printable.h"
 
 #define COMMAND_ID_MAX 64u
 #define PARENT_ID_SIZE (2u * COMMAND_ID_MAX + 1u)
@@ -30,15 +31,12 @@ static char *parent_id(const struct troupe_command *command, char *given, char t
 {
 	size_t size = command->command_id_size < COMMAND_ID_MAX ? command->command_id_size
 								: COMMAND_ID_MAX;
-	bool printable = true;
 	if (given != NULL) {
 		return given;
 	}
-	for (size_t i = 0; i < size; i++) {
-		printable &= command->command_id[i] >= 0x20 && command->command_id[i] < 0x7f;
-	}
 	struct rt_bytes id = rt_bytes_of(command->command_id, size);
-	char *end = printable ? (char *)rt_bytes_put(text, id) : rt_put_hex(text, id);
+	char *end =
+		rt_is_printable_ascii(id) ? (char *)rt_bytes_put(text, id) : rt_put_hex(text, id);
 	*end = '\0';
 	return text;
 }

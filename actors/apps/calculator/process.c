@@ -7,6 +7,7 @@
 
 #include "actors/apps/calculator/calculator.pb-c.h"
 #include "actors/apps/calculator/commands.h"
+#include "runtime/base/bytes.h"
 
 #define EVENT_ID_SIZE 160u /* an entity's id, a colon, a number */
 
@@ -41,18 +42,10 @@ static void calculator_process_react(
 /* ID:SEQ */
 static void name_event(const char *id, uint64_t seq, char out[EVENT_ID_SIZE])
 {
-	char digits[20];
-	size_t size = strnlen(id, EVENT_ID_SIZE - sizeof(digits) - 2), count = 0;
-	do {
-		digits[count++] = (char)('0' + seq % 10);
-		seq /= 10;
-	} while (seq > 0);
+	size_t size = strnlen(id, EVENT_ID_SIZE - sizeof(":18446744073709551615"));
 	memcpy(out, id, size);
-	out[size++] = ':';
-	while (count > 0) {
-		out[size++] = digits[--count];
-	}
-	out[size] = '\0';
+	out[size] = ':';
+	*rt_put_decimal(out + size + 1, seq) = '\0';
 }
 
 static void calculator_process_outcome(const struct troupe_view_event *event,

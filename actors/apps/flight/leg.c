@@ -104,20 +104,6 @@ bool flight_leg_read(struct flight_leg *leg, const Flight__Leg *message)
 	return flight_uuid_read(leg->id, message->leg_id);
 }
 
-char *flight_digits(char *at, uint32_t number)
-{
-	char digits[10];
-	size_t count = 0;
-	do {
-		digits[count++] = (char)('0' + number % 10);
-		number /= 10;
-	} while (number > 0);
-	while (count > 0) {
-		*at++ = digits[--count];
-	}
-	return at;
-}
-
 int32_t flight_leg_day(const struct flight_leg *leg)
 {
 	return day_of(leg->departure) + leg->origin;
@@ -145,14 +131,6 @@ void flight_leg_write(
 
 /* ---- UUIDs --------------------------------------------------------------------------------- */
 
-static int nibble_of(char c)
-{
-	if (c >= '0' && c <= '9') {
-		return c - '0';
-	}
-	return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 static bool hyphen_before(size_t byte)
 {
 	return byte == 4 || byte == 6 || byte == 8 || byte == 10;
@@ -164,8 +142,8 @@ bool flight_uuid_read(uint8_t id[16], const char *text)
 		if (hyphen_before(i) && *text++ != '-') {
 			return false;
 		}
-		int high = nibble_of(text[0]);
-		int low = high < 0 ? -1 : nibble_of(text[1]);
+		int high = rt_hex_digit(text[0]);
+		int low = high < 0 ? -1 : rt_hex_digit(text[1]);
 		if (low < 0) {
 			return false;
 		}

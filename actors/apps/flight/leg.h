@@ -33,10 +33,6 @@ static inline int32_t flight_leg_arrival(const struct flight_leg *leg)
 /* Returns the day of origin of the leg's flight, in days since 1970. */
 int32_t flight_leg_day(const struct flight_leg *leg);
 
-/* Writes number in decimal to `at`, which must have space for 10 digits. Adds no NUL. Returns a
- * pointer past the last digit. */
-char *flight_digits(char *at, uint32_t number);
-
 /* ---- fields ---- */
 enum flight_field {
 	FLIGHT_LEG_ID,

@@ -6,6 +6,7 @@
 
 #include "actors/apps/flight/flight.h"
 #include "actors/apps/flight/leg.h"
+#include "runtime/base/printable.h"
 
 enum {
 	ADD_AIRPLANE,
@@ -24,14 +25,9 @@ struct registration {
 
 bool flight_registration_valid(const char *text)
 {
-	size_t size = 0;
-	while (text[size] != '\0') {
-		unsigned char c = (unsigned char)text[size++];
-		if (c <= ' ' || c == 0x7f || c == '|') {
-			return false;
-		}
-	}
-	return size > 0 && size <= FLIGHT_LABEL_MAX;
+	size_t size = strlen(text);
+	return size > 0 && size <= FLIGHT_LABEL_MAX && !rt_has_ascii_control(rt_bytes_str(text)) &&
+	       strchr(text, ' ') == NULL && strchr(text, '|') == NULL;
 }
 
 bool flight_registration_capitals(const char *text, char out[FLIGHT_LABEL_MAX + 1])

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "actors/apps/flight/leg.h"
+#include "runtime/base/bytes.h"
 #include "runtime/base/date.h"
 #include "runtime/base/hash.h"
 
@@ -40,7 +41,7 @@ static void ssim_say(struct flight_ssim *ssim, enum flight_code code, uint32_t c
 static void say_length(struct flight_ssim *ssim)
 {
 	struct flight_diagnostic diagnostic = {.code = FLIGHT_E_LENGTH};
-	(void)flight_digits(diagnostic.found, ssim->length);
+	(void)rt_put_decimal(diagnostic.found, ssim->length);
 	ssim_report(ssim, diagnostic);
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <troupe/aggregate.h>
 
+#include "runtime/base/bytes.h"
 #include "runtime/base/container.h"
 #include "runtime/base/date.h"
 #include "runtime/base/hash.h"
@@ -23,7 +24,7 @@ static char *add_chars(char *at, const char *chars, size_t max)
 void flight_designator(const struct flight_leg *leg, char out[FLIGHT_DESIGNATOR])
 {
 	char *at = add_chars(out, leg->carrier, sizeof(leg->carrier));
-	at = flight_digits(at, leg->number);
+	at = rt_put_decimal(at, leg->number);
 	at = add_chars(at, &leg->suffix, 1);
 	*at++ = '/';
 	at = add_chars(at, leg->from, sizeof(leg->from));

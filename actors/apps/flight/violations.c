@@ -7,6 +7,7 @@
 #include <string.h>
 #include <troupe/aggregate.h>
 
+#include "runtime/base/bytes.h"
 #include "runtime/base/container.h"
 
 /* ---- checks of pairs ----------------------------------------------------------------------- */
@@ -56,7 +57,7 @@ static void print_cursor(const struct pair *pair, char *out)
 		*out++ = '-';
 		minute = -minute;
 	}
-	out = flight_digits(out, (uint32_t)minute);
+	out = rt_put_decimal(out, (uint32_t)minute);
 	*out++ = ':';
 	memcpy(out, pair->rotation->id, strlen(pair->rotation->id) + 1);
 }
@@ -162,7 +163,7 @@ static char *violations_append(char *at, const char *text, char end)
 
 static char *append_number(char *at, uint32_t number, char end)
 {
-	at = flight_digits(at, number);
+	at = rt_put_decimal(at, number);
 	*at = end;
 	return at + 1;
 }

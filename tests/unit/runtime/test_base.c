@@ -12,6 +12,7 @@
 #include "runtime/base/hash.h"
 #include "runtime/base/hist.h"
 #include "runtime/base/log.h"
+#include "runtime/base/printable.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
 
@@ -207,6 +208,28 @@ static void must_gives_the_pointer_or_stops_the_process(void **state)
 	assert_int_equal(WTERMSIG(status), SIGABRT);
 }
 
+static void decimals_have_1_to_20_digits(void **state)
+{
+	(void)state;
+	char text[21];
+	*rt_put_decimal(text, 0) = '\0';
+	assert_string_equal(text, "0");
+	*rt_put_decimal(text, UINT64_MAX) = '\0';
+	assert_string_equal(text, "18446744073709551615");
+}
+
+static void utf8_is_neither_printable_ascii_nor_control(void **state)
+{
+	(void)state;
+	assert_true(rt_is_printable_ascii(rt_bytes_str(" a~")));
+	assert_false(rt_is_printable_ascii(rt_bytes_str("a\x1f")));
+	assert_false(rt_is_printable_ascii(rt_bytes_str("a\x7f")));
+	assert_false(rt_is_printable_ascii(rt_bytes_str("\xc3\xa4")));
+	assert_false(rt_has_ascii_control(rt_bytes_str(" ~\xc3\xa4")));
+	assert_true(rt_has_ascii_control(rt_bytes_str("a\x1f")));
+	assert_true(rt_has_ascii_control(rt_bytes_str("a\x7f")));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -221,6 +244,8 @@ int main(void)
 		cmocka_unit_test(clocks_go_forward),
 		cmocka_unit_test(try_returns_the_first_error_and_runs_each_step_once),
 		cmocka_unit_test(must_gives_the_pointer_or_stops_the_process),
+		cmocka_unit_test(decimals_have_1_to_20_digits),
+		cmocka_unit_test(utf8_is_neither_printable_ascii_nor_control),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
