@@ -137,7 +137,7 @@ class Table(unittest.TestCase):
         kinds = {int(n) for n in re.findall(r"^ +KIND_\w+ = (\d+);", read("proto/troupe.proto"), re.M)}
         self.assertEqual({door.call.kind for door in DOORS}, kinds)
         source = read("cmd/trouped/auth/authorize.c")
-        named = set(re.findall(r'text_is\(name, "([a-z]+)"\)', source))
+        named = set(re.findall(r'rt_bytes_is\(name, "([a-z]+)"\)', source))
         self.assertGreater(len(named), 4)
         self.assertLessEqual(named, {door.call.name for door in DOORS if door.call.kind == wire.CLUSTER})
         documented = set(re.findall(r"^\| `([a-z]+)[ A-Z/]*` \|", read("docs/security.md").split("| role |")[0], re.M))
