@@ -289,13 +289,13 @@ static bool rows_of(struct troupe_http *http, const struct troupe_http_answer *a
 	return true;
 }
 
-/* Members that are null are left out, as in the JSON of a message. */
+/* Adds the first of the rows. Members that are null are left out, as in the JSON of a message. */
 static void exchange_add_row(struct pr_buffer *text, struct rt_bytes row)
 {
 	static const char none[] = ":null";
 	const size_t size = strlen(none);
 	const char *before = "{";
-	for (size_t at = 1, end; at < row.size; at = end + 1) {
+	for (size_t at = 1, end = 0; at < row.size && row.data[end] != '}'; at = end + 1) {
 		end = at + pr_json_part_size(rt_bytes_of(row.data + at, row.size - at));
 		if (end - at < size || memcmp(&row.data[end - size], none, size) != 0) {
 			pr_buffer_str(text, before);

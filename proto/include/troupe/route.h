@@ -111,7 +111,7 @@ void troupe_http_respond(struct troupe_http *http, int status, const ProtobufCMe
 /* Responds with `text` as the body. `type` is the Content-Type; NULL means JSON. */
 void troupe_http_respond_text(
 	struct troupe_http *http, int status, const char *type, const char *text, size_t size);
-/* Responds with 200 and the single row of a view's result, leaving out null columns. If there is no
+/* Responds with 200 and the first row of a view's result, leaving out null columns. If there is no
  * row, responds with 404 and the text `missing`. Before a 404 the view is queried once more, after
  * it has caught up with all that is committed, so a client always finds what was acknowledged to
  * it. */

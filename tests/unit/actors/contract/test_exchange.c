@@ -216,6 +216,14 @@ static void shows_a_row_without_nulls(void **state)
 	assert_text(200, "{\"things\":[{\"a\":null}]}");
 }
 
+static void shows_the_first_of_several_rows(void **state)
+{
+	(void)state;
+	rows = "{\"rows\":[{\"a\":\"}\",\"b\":null},{\"a\":\"y\",\"b\":2}],\"position\":\"f1.1\"}";
+	step(shows_a_row);
+	assert_text(200, "{\"a\":\"}\"}");
+}
+
 static void looks_twice_for_a_row(void **state)
 {
 	(void)state;
@@ -279,6 +287,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			refuses_a_parameter_that_the_route_does_not_declare, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(shows_a_row_without_nulls, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(shows_the_first_of_several_rows, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(looks_twice_for_a_row, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(reads_numbers_within_bounds, set_up, tear_down),
 	};
