@@ -3,6 +3,7 @@
 
 #include <ctype.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #define WORD_MAX 64u
@@ -62,4 +63,14 @@ const char *cmd_suggest(const char *word, const char *const *words)
 		}
 	}
 	return best;
+}
+
+struct cmd_hint cmd_suggest_hint(const char *word, const char *const *words, const char *prefix)
+{
+	struct cmd_hint hint = {""};
+	const char *near = cmd_suggest(word, words);
+	if (near != NULL) {
+		snprintf(hint.text, sizeof(hint.text), "; did you mean %s%s?", prefix, near);
+	}
+	return hint;
 }

@@ -58,6 +58,16 @@ static inline uint64_t cmd_count_of(const json_t *object, const char *name)
 	return value > 0 ? (uint64_t)value : 0;
 }
 
+/* Returns the sum of cmd_count_of over the objects of a JSON array, or 0 if it is no array. */
+static inline uint64_t cmd_sum_of(const json_t *array, const char *name)
+{
+	uint64_t sum = 0;
+	for (size_t i = 0; i < json_array_size(array); i++) {
+		sum += cmd_count_of(json_array_get(array, i), name);
+	}
+	return sum;
+}
+
 /* Returns true if the named member of a JSON object is the value true. */
 static inline bool cmd_flag_of(const json_t *object, const char *name)
 {

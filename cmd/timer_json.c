@@ -27,8 +27,7 @@ static void timer_json_add_texts(
 {
 	pr_json_raw(text, name, "[");
 	for (size_t i = 0; i < count; i++) {
-		pr_buffer_str(text, i > 0 ? "," : "");
-		pr_buffer_json_string(text, rt_bytes_str(values[i]));
+		pr_json_item(text, rt_bytes_str(values[i]));
 	}
 	pr_buffer_str(text, "]");
 }

@@ -170,3 +170,11 @@ void pr_json_bytes(struct pr_buffer *out, const char *name, struct rt_bytes valu
 	pr_json_key(out, name);
 	pr_buffer_json_string(out, value);
 }
+
+void pr_json_item(struct pr_buffer *out, struct rt_bytes value)
+{
+	bool separated = out->size == 0 || out->data[out->size - 1] == '[' ||
+			 out->data[out->size - 1] == ',';
+	pr_buffer_str(out, separated ? "" : ",");
+	pr_buffer_json_string(out, value);
+}

@@ -127,11 +127,7 @@ static rt_err load_json(struct rt_bytes text, json_t **out, struct rt_errinfo *i
 struct rt_bytes pr_json_from_utf16(struct rt_bytes text, char *capacity)
 {
 	enum rt_text_encoding order = rt_text_encoding(text);
-	size_t size = 0;
-	for (size_t more; (more = rt_text_utf16_next(&text, order, capacity + size)) > 0;) {
-		size += more;
-	}
-	return rt_bytes_of(capacity, size);
+	return rt_bytes_of(capacity, rt_text_utf16_decode(&text, order, capacity));
 }
 
 rt_err pr_json_load(struct rt_bytes text, json_t **out, struct rt_errinfo *info)

@@ -18,15 +18,6 @@ static size_t decimal_size(uint64_t number)
 	return size;
 }
 
-static char *decimal_put(char *at, uint64_t number)
-{
-	size_t size = decimal_size(number);
-	for (char *digit = at + size; digit > at; number /= 10) {
-		*--digit = (char)('0' + number % 10);
-	}
-	return at + size;
-}
-
 /* With the comma in front of all but the first. */
 static size_t written_size(const struct pr_shard_offsets *shard_offsets)
 {
@@ -168,9 +159,9 @@ size_t pr_shard_offsets_print(
 		if (i > 0) {
 			*at++ = ',';
 		}
-		at = decimal_put(at, shard_offsets->at[i].shard);
+		at = rt_put_decimal(at, shard_offsets->at[i].shard);
 		*at++ = ':';
-		at = decimal_put(at, shard_offsets->at[i].offset);
+		at = rt_put_decimal(at, shard_offsets->at[i].offset);
 	}
 	return (size_t)(at - out);
 }

@@ -19,34 +19,20 @@ void pr_token_make(char out[PR_TOKEN_CHARS + 1])
 	*rt_put_hex(out + PREFIX_CHARS, rt_bytes_of(entropy, sizeof(entropy))) = '\0';
 }
 
-static bool token_begins(struct rt_bytes text, const char *with)
-{
-	return text.size >= strlen(with) &&
-	       strncasecmp((const char *)text.data, with, strlen(with)) == 0;
-}
-
-static struct rt_bytes token_unquoted(struct rt_bytes text)
-{
-	text = rt_text_trim(text);
-	bool quoted = text.size >= 2 && (text.data[0] == '"' || text.data[0] == '\'') &&
-		      text.data[text.size - 1] == text.data[0];
-	return quoted ? rt_text_trim(rt_bytes_of(text.data + 1, text.size - 2)) : text;
-}
-
 static struct rt_bytes token_bare(struct rt_bytes text)
 {
 	const size_t word = sizeof("bearer") - 1;
-	text = token_unquoted(rt_text_strip_bom(text));
-	if (token_begins(text, "bearer") &&
+	text = rt_text_unquote(rt_text_strip_bom(text));
+	if (rt_text_begins(text, "bearer") &&
 		rt_text_space_size(rt_bytes_of(text.data + word, text.size - word)) > 0) {
-		text = token_unquoted(rt_bytes_of(text.data + word, text.size - word));
+		text = rt_text_unquote(rt_bytes_of(text.data + word, text.size - word));
 	}
 	return text;
 }
 
 bool pr_token_is_meant(struct rt_bytes text)
 {
-	return token_begins(token_bare(text), PR_TOKEN_PREFIX);
+	return rt_text_begins(token_bare(text), PR_TOKEN_PREFIX);
 }
 
 char *pr_token_find(const char *text, size_t digits)
@@ -66,7 +52,7 @@ const char *pr_token_read(struct rt_bytes text, char out[PR_TOKEN_CHARS + 1])
 		return "the token is saved as UTF-16; save it as UTF-8";
 	}
 	text = token_bare(text);
-	if (!token_begins(text, PR_TOKEN_PREFIX)) {
+	if (!rt_text_begins(text, PR_TOKEN_PREFIX)) {
 		return text.size == 0 ? "the token is empty"
 				      : "a token begins with " PR_TOKEN_PREFIX
 					", and this does not";

@@ -65,3 +65,14 @@ bool pr_utf8_valid(struct rt_bytes text)
 		text = rt_bytes_of(text.data + step, text.size - step);
 	}
 }
+
+void pr_utf8_sanitize(char *text, size_t size)
+{
+	for (size_t at = 0; at < size;) {
+		size_t length = pr_utf8_length(rt_bytes_of(text + at, size - at));
+		if (length == 0) {
+			text[at] = '?';
+		}
+		at += length == 0 ? 1 : length;
+	}
+}

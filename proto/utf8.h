@@ -15,4 +15,7 @@ bool pr_utf8_valid(struct rt_bytes text);
 /* Returns the length, 1 to 4 bytes, of the first character of `text`, or 0 if it is invalid. */
 size_t pr_utf8_length(struct rt_bytes text);
 
+/* Replaces zero bytes, and bytes that are not UTF-8, with '?'. */
+void pr_utf8_sanitize(char *text, size_t size);
+
 #endif

@@ -5,7 +5,6 @@
 
 /* Batch and Answers have the same shape: this field, repeated. Others are from the future. */
 #define ITEM             1u
-#define BATCH_TOKEN      2u
 #define CALL_BY          18u
 #define CALL_TRACE       19u
 #define CALL_PERMISSIONS 20u
@@ -114,7 +113,7 @@ static int wire_call_next(struct rt_bytes *cursor, struct rt_bytes *body, struct
 		if (field.number == ITEM) {
 			return pr_field_bytes(&field, body) ? 1 : -1;
 		}
-		if (field.number == BATCH_TOKEN && !pr_field_text(&field, token)) {
+		if (field.number == PR_BATCH_TOKEN && !pr_field_text(&field, token)) {
 			return -1;
 		}
 	}

@@ -17,6 +17,7 @@
 #include "runtime/base/err.h"
 
 #define PR_CALLS_MAX      1024u
+#define PR_BATCH_TOKEN    2u /* the number of the field Batch.token */
 #define PR_ID_MAX         128u
 #define PR_TYPE_MAX       32u
 #define PR_NAME_MAX       64u

@@ -185,8 +185,7 @@ static enum tr_exit ssim_load_plan(const struct tr_options *options, const struc
 	if (options->load.resume == NULL) {
 		ld_id_make(run.id);
 	} else if (!flight_uuid_read(run.id, options->load.resume)) {
-		fprintf(stderr, "troupe: --resume: expected the UUID of a load\n");
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "--resume: expected the UUID of a load");
 	}
 	run.client = tr_client_open(options);
 	if (run.client == NULL) {
@@ -215,15 +214,13 @@ enum tr_exit tr_load_ssim(const struct tr_options *options)
 		.lenient = options->load.lenient,
 		.horizon = FLIGHT_OPEN};
 	if (options->load.assign == NULL && !options->load.dry_run) {
-		fprintf(stderr,
-			"troupe: --assign FILE is missing; only --dry-run works without it\n");
-		return TR_USAGE;
+		return TR_FAIL(
+			TR_USAGE, "--assign FILE is missing; only --dry-run works without it");
 	}
 	if (options->load.horizon != NULL &&
 		(strlen(options->load.horizon) != RT_DATE_CHARS - 1 ||
 			!rt_date_parse(options->load.horizon, &files.horizon))) {
-		fprintf(stderr, "troupe: --horizon: expected a date like 2026-10-24\n");
-		return TR_USAGE;
+		return TR_FAIL(TR_USAGE, "--horizon: expected a date like 2026-10-24");
 	}
 	if (ld_plan_make(&files, &plan, &info) != RT_OK) {
 		fprintf(stderr, "troupe: %s\n", info.text);

@@ -69,8 +69,7 @@ static void wait_for_all(struct run *run)
 	const struct ld_lanes *lanes = run->lanes;
 	pthread_mutex_lock(&run->lock);
 	while (run->in_flight > 0) {
-		const struct timespec until = pr_wait_until(PROGRESS_MS);
-		pthread_cond_timedwait(&run->finished, &run->lock, &until);
+		pr_wait_ms(&run->finished, &run->lock, PROGRESS_MS);
 		if (atomic_load(lanes->stop)) {
 			lanes_fail(run, TROUPE_E_CLOSED, "stopped before all commands were sent");
 		}

@@ -109,8 +109,7 @@ bool ld_dir_same(const struct ld_dir *load_dir, int schedule_fd, int assignment_
 	struct pr_buffer kept = {0};
 	bool known = read_whole(load_dir, "content", &kept) == RT_OK && kept.size > 0;
 	hash_content(schedule_fd, assignment_fd, content);
-	bool same =
-		!known || rt_bytes_equal(rt_bytes_of(kept.data, kept.size), rt_bytes_str(content));
+	bool same = !known || rt_bytes_is(rt_bytes_of(kept.data, kept.size), content);
 	pr_buffer_clear(&kept);
 	return same;
 }

@@ -13,16 +13,13 @@ static void add_what(struct pr_buffer *out, const struct flight_diagnostic *diag
 		pr_buffer_printf(out, ",\"column\":%u", diagnostic->column);
 	}
 	if (diagnostic->name != NULL) {
-		pr_buffer_str(out, ",\"name\":");
-		pr_buffer_json_string(out, rt_bytes_str(diagnostic->name));
+		pr_json_text(out, "name", diagnostic->name);
 	}
 	if (ld_kind_found(diagnostic)) {
-		pr_buffer_str(out, ",\"found\":");
-		pr_buffer_json_string(out, rt_bytes_str(diagnostic->found));
+		pr_json_text(out, "found", diagnostic->found);
 	}
-	pr_buffer_str(out, ",\"message\":");
 	ld_kind_message(&message, diagnostic);
-	pr_buffer_json_string(out, rt_bytes_of(message.data, message.size));
+	pr_json_bytes(out, "message", rt_bytes_of(message.data, message.size));
 	pr_buffer_clear(&message);
 }
 
@@ -78,8 +75,7 @@ void ld_report(struct pr_buffer *out, const char *state, const struct ld_plan *p
 		ld_plan_unassigned(plan), plan->rotation_count, counters->accepted,
 		counters->rejected, counters->refused, counters->commands, counters->seconds);
 	if (why != NULL || counters->refused > 0) {
-		pr_buffer_str(out, "\"error\":");
-		pr_buffer_json_string(out, rt_bytes_str(why != NULL ? why : counters->refusal));
+		pr_json_text(out, "error", why != NULL ? why : counters->refusal);
 		pr_buffer_str(out, ",");
 	}
 	if (plan->unmatched > 0) {

@@ -121,16 +121,15 @@ static rt_err load_source_begin(struct ld_text_file *source, struct rt_errinfo *
 	static const char workbook[] = "\xd0\xcf\x11\xe0";
 	(void)load_source_fill(source);
 	struct rt_bytes rest = source->rest;
-	if (rest.size >= 4 &&
-		(memcmp(rest.data, archive, 4) == 0 || memcmp(rest.data, workbook, 4) == 0)) {
+	if (rt_bytes_has_prefix(rest, archive) || rt_bytes_has_prefix(rest, workbook)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"the file is a workbook or a zip archive, not text: save the sheet as CSV, "
 			"or unpack the file");
 	}
 	source->order = rt_text_encoding(rest);
-	load_source_skip(source, source->order != RT_TEXT_NOT_UTF16                  ? 2
-				 : rest.size >= 3 && memcmp(rest.data, mark, 3) == 0 ? 3
-										     : 0);
+	load_source_skip(source, source->order != RT_TEXT_NOT_UTF16 ? 2
+				 : rt_bytes_has_prefix(rest, mark)  ? 3
+								    : 0);
 	return RT_OK;
 }
 

@@ -13,16 +13,6 @@
 
 /* ---- the file ---- */
 
-/* Editors of Windows save files so, under the name of Unicode. *from keeps an incomplete end. */
-static size_t take_utf16(struct rt_bytes *from, enum rt_text_encoding order, char *to)
-{
-	size_t size = 0;
-	for (size_t more; (more = rt_text_utf16_next(from, order, to + size)) > 0;) {
-		size += more;
-	}
-	return size;
-}
-
 static rt_err lines_read_file(
 	const char *path, char **out, size_t *out_size, struct rt_errinfo *info)
 {
@@ -65,7 +55,7 @@ static rt_err lines_take_text(struct cmd_config_file *lines, const char *path, s
 	}
 	if (order != RT_TEXT_NOT_UTF16) {
 		rest = file;
-		file = rt_bytes_of(lines->parts, take_utf16(&rest, order, lines->parts));
+		file = rt_bytes_of(lines->parts, rt_text_utf16_decode(&rest, order, lines->parts));
 	}
 	file = rt_text_strip_bom(file);
 	memcpy(lines->text, file.data, file.size);

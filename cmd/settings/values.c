@@ -42,15 +42,14 @@ rt_err cmd_list_add(struct cmd_list *list, const char *value, struct rt_errinfo 
 rt_err cmd_list_add_all(struct cmd_list *list, const char *value, struct rt_errinfo *info)
 {
 	rt_err err = RT_OK;
-	for (const char *item = value; err == RT_OK && item != NULL;) {
-		size_t size = strcspn(item, ",");
-		struct rt_bytes text = rt_text_trim(rt_bytes_of(item, size));
+	const char *rest = value;
+	for (struct rt_bytes text; err == RT_OK && rt_text_next_item(&rest, &text);) {
+		text = rt_text_trim(text);
 		char *copy = RT_MUST(strndup((const char *)text.data, text.size));
 		err = text.size == 0
 			      ? rt_errinfo_set(info, RT_E_INVAL, "\"%s\" has an empty item", value)
 			      : cmd_list_add(list, copy, info);
 		free(copy);
-		item = item[size] == ',' ? item + size + 1 : NULL;
 	}
 	return err;
 }

@@ -17,7 +17,7 @@ const char *tk_plan_show_command(struct tk_entity *entity, const struct ps_timer
 
 static bool plan_is_effect(const struct ps_timer *plan)
 {
-	return rt_bytes_equal(plan->pid, rt_bytes_str(AC_EFFECTS_PID));
+	return rt_bytes_is(plan->pid, AC_EFFECTS_PID);
 }
 
 struct rt_bytes tk_plans_read(struct tk_entity *entity, const char *who, struct rt_bytes outcome)

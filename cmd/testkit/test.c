@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/text.h"
 
 #define SHOWN_BYTES 600 /* of a text, around the first difference */
 
@@ -100,12 +101,10 @@ const char *tk_take(struct troupe_test *test, struct pr_buffer *text)
 
 const char *tk_format(struct troupe_test *test, const char *format, ...)
 {
-	char *text;
 	va_list args;
 	va_start(args, format);
-	int size = vasprintf(&text, format, args);
+	char *text = rt_text_vformat(format, args);
 	va_end(args);
-	RT_ASSERT(size >= 0);
 	const char *copy = tk_copy(test, rt_bytes_str(text));
 	free(text);
 	return copy;

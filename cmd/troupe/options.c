@@ -53,13 +53,9 @@ static rt_err unknown_flag(
 	names[count] = NULL;
 	char name[72];
 	snprintf(name, sizeof(name), "%.*s", (int)size, word + 2);
-	const char *near = cmd_suggest(name, names);
 	const char *of = command != NULL ? command->name : "troupe";
-	if (near == NULL) {
-		return rt_errinfo_set(info, RT_E_INVAL, "%s has no option --%s", of, name);
-	}
-	return rt_errinfo_set(
-		info, RT_E_INVAL, "%s has no option --%s; did you mean --%s?", of, name, near);
+	return rt_errinfo_set(info, RT_E_INVAL, "%s has no option --%s%s", of, name,
+		cmd_suggest_hint(name, names, "--").text);
 }
 
 /* Lists the words that may follow `group`, or the first words of all commands if it is NULL,
@@ -86,15 +82,12 @@ static rt_err unknown_command(const char *group, const char *word, struct rt_err
 	char words[NAMES_MAX][NAME_ROOM];
 	const char *names[NAMES_MAX + 1];
 	list_words(group, words, names);
-	const char *near = cmd_suggest(word, names);
-	const char *before = group != NULL ? group : "", *blank = group != NULL ? " " : "";
-	if (near == NULL) {
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "unknown command \"%s%s%.60s\"", before, blank, word);
+	char prefix[NAME_ROOM] = "";
+	if (group != NULL) {
+		snprintf(prefix, sizeof(prefix), "%s ", group);
 	}
-	return rt_errinfo_set(info, RT_E_INVAL,
-		"unknown command \"%s%s%.60s\"; did you mean %s%s%s?", before, blank, word, before,
-		blank, near);
+	return rt_errinfo_set(info, RT_E_INVAL, "unknown command \"%s%.60s\"%s", prefix, word,
+		cmd_suggest_hint(word, names, prefix).text);
 }
 
 /* Reads the flag at argv[*at] and moves past it and its value. */

@@ -18,8 +18,7 @@ enum tr_exit tr_verify(const struct tr_options *options)
 	struct rt_errinfo info = {0};
 	rt_err err = ps_store_verify(options->words[0], print_progress, NULL, &report, &info);
 	if (err != RT_OK) {
-		tr_terminal_error("%s: %s", options->words[0],
-			info.text[0] != '\0' ? info.text : rt_err_text(err));
+		tr_terminal_error("%s: %s", options->words[0], rt_errinfo_text(&info, err));
 	}
 	if (err != RT_OK && err != RT_E_CORRUPT) {
 		return tr_exit_of_store(err);

@@ -226,8 +226,7 @@ static const struct setting *config_find(const char *name, size_t size)
 	return NULL;
 }
 
-/* ", did you mean ...?" or nothing. */
-static void config_suggest(const char *name, bool in_file, char *out, size_t capacity)
+static struct cmd_hint config_suggest(const char *name, bool in_file)
 {
 	const char *names[SETTING_COUNT + 1];
 	size_t count = 0;
@@ -237,11 +236,7 @@ static void config_suggest(const char *name, bool in_file, char *out, size_t cap
 		}
 	}
 	names[count] = NULL;
-	const char *near = cmd_suggest(name, names);
-	out[0] = '\0';
-	if (near != NULL) {
-		snprintf(out, capacity, "; did you mean %s%s?", in_file ? "" : "--", near);
-	}
+	return cmd_suggest_hint(name, names, in_file ? "" : "--");
 }
 
 static rt_err config_set_duration(
@@ -339,11 +334,10 @@ static rt_err next_flag(
 	size_t size = strcspn(word + 2, "=\r"); /* of a script with the line ends of Windows */
 	out->setting = config_find(word + 2, size);
 	if (out->setting == NULL) {
-		char hint[80];
 		char name[72];
 		snprintf(name, sizeof(name), "%.*s", (int)size, word + 2);
-		config_suggest(name, false, hint, sizeof(hint));
-		return rt_errinfo_set(info, RT_E_INVAL, "unknown option %s%s", word, hint);
+		return rt_errinfo_set(info, RT_E_INVAL, "unknown option %s%s", word,
+			config_suggest(name, false).text);
 	}
 	if (word[2 + size] == '=') {
 		out->value = word + 2 + size + 1;
@@ -425,10 +419,8 @@ static rt_err apply_line(struct td_config *config, struct cmd_config_file *lines
 {
 	const struct setting *setting = config_find(line->name, strlen(line->name));
 	if (setting == NULL || setting->usage == FLAG_ONLY) {
-		char hint[80];
-		config_suggest(line->name, true, hint, sizeof(hint));
-		return rt_errinfo_set(
-			info, RT_E_INVAL, "unknown key \"%.60s\"%s", line->name, hint);
+		return rt_errinfo_set(info, RT_E_INVAL, "unknown key \"%.60s\"%s", line->name,
+			config_suggest(line->name, true).text);
 	}
 	if (trim_value(setting, lines, line, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL, "%s", setting->name);

@@ -13,6 +13,7 @@
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "proto/client/url.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/text.h"
 
 /* The parts of a tcp or http URL, borrowed from it. A host in brackets keeps them. */
 struct address {
@@ -50,8 +51,7 @@ static bool is_wildcard(const char *url)
 		return false;
 	}
 	for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
-		if (strlen(all[i]) == address.host_size &&
-			memcmp(all[i], address.host, address.host_size) == 0) {
+		if (rt_bytes_is(rt_bytes_of(address.host, address.host_size), all[i])) {
 			return true;
 		}
 	}
@@ -190,9 +190,8 @@ static void derive_http(struct td_config *config)
 	port = port == 0 || port > 65525 ? 0 : port + 10;
 	bool loopback = is_wildcard(url);
 	const char *host = loopback ? pr_url_loopback() : rpc.host;
-	int size = asprintf(&config->http, "%.*s:%lu",
-		(int)(loopback ? strlen(host) : rpc.host_size), host, port);
-	RT_ASSERT(size >= 0);
+	config->http = rt_text_format(
+		"%.*s:%lu", (int)(loopback ? strlen(host) : rpc.host_size), host, port);
 }
 
 /* ---- normalizing URLs ---- */

@@ -150,8 +150,7 @@ static void dispatch_view_call(void *arg, struct ac_call *call)
 	}
 	call->out.call_id = call->in.call_id;
 	if (server->node != NULL && sh_node_unavailable(server->node, why, sizeof(why))) {
-		call->out.retry_after_ms = SEEK_MS;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", why);
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, SEEK_MS, "%s", why);
 		call->done(call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_PROJECTION &&
 		   (server->node != NULL || server->views != NULL)) {
@@ -350,12 +349,10 @@ static rt_err no_projection(const struct server *server, const char *name, struc
 	for (uint32_t i = 0; i < count; i++) {
 		names[i] = ac_registry_projection_at(server->registry, i)->name;
 	}
-	const char *near = cmd_suggest(name, names);
 	return rt_errinfo_set(info, RT_E_INVAL,
 		"projection: no built-in application or module has a projection called "
-		"\"%.60s\"%s%s%s",
-		name, near != NULL ? "; did you mean " : "", near != NULL ? near : "",
-		near != NULL ? "?" : "");
+		"\"%.60s\"%s",
+		name, cmd_suggest_hint(name, names, "").text);
 }
 
 /* Checks --projection before the store is opened, so that a mistake is reported at once. */
@@ -645,7 +642,7 @@ static int daemon_run(struct server *server)
 	if (err == RT_E_CLOSED && td_shutdown_requested(NULL)) {
 		code = td_shutdown_await();
 	} else if (err != RT_OK) {
-		daemon_print_error(info.text[0] != '\0' ? info.text : rt_err_text(err));
+		daemon_print_error(rt_errinfo_text(&info, err));
 	} else {
 		code = daemon_serve(server);
 	}

@@ -9,6 +9,7 @@
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/text.h"
 
 /* Views cost what they hold, so a node has them when something is said about them. */
 static rt_err take_roles(struct td_config *config, struct rt_errinfo *info)
@@ -43,8 +44,7 @@ rt_err td_role_derive(struct td_config *config, struct rt_errinfo *info)
 		}
 	}
 	if (config->view == NULL) {
-		int size = asprintf(&config->view, "sqlite:%s/views", config->data);
-		RT_ASSERT(size >= 0);
+		config->view = rt_text_format("sqlite:%s/views", config->data);
 	}
 	return RT_OK;
 }

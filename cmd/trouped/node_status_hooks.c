@@ -77,9 +77,8 @@ void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call)
 		hooks_respond_status(hooks, call);
 	} else if (call->in.kind != TROUPE__KIND__KIND_CLUSTER || hooks->certs == NULL ||
 		   !td_certs_answer(hooks->certs, call)) {
-		call->out.retry_after_ms = RETRY_MS;
 		call->out.lasting = true;
-		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+		ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
 			"this node has the %s only; ask %s%.300s",
 			!views                   ? "role effects"
 			: hooks->effects != NULL ? "roles view and effects"

@@ -28,8 +28,7 @@ static void *keep_time(void *arg)
 			pthread_cond_wait(&client->clock_wake, &client->lock);
 			continue;
 		}
-		const struct timespec until = pr_wait_until(PR_WHEEL_TICK_MS);
-		(void)pthread_cond_timedwait(&client->clock_wake, &client->lock, &until);
+		pr_wait_ms(&client->clock_wake, &client->lock, PR_WHEEL_TICK_MS);
 		pr_client_tick(client);
 	}
 	pthread_mutex_unlock(&client->lock);

@@ -11,6 +11,7 @@
 #include "proto/client/link.h"
 #include "proto/client/monotonic.h"
 #include "proto/client/thread.h"
+#include "runtime/base/backoff.h"
 
 #define PAUSE_MS     20u /* first reconnect backoff; doubles */
 #define PAUSE_MAX_MS 500u
@@ -129,9 +130,7 @@ static void connection_drop(struct pr_connection *connection, const char *why, u
 	pr_link_close(&connection->link);
 	connection->stage = CONNECTION_BACKOFF;
 	connection->pause_ms =
-		stood || connection->pause_ms == 0 ? PAUSE_MS : 2 * connection->pause_ms;
-	connection->pause_ms =
-		connection->pause_ms < PAUSE_MAX_MS ? connection->pause_ms : PAUSE_MAX_MS;
+		rt_backoff_next_ms(stood ? 0 : connection->pause_ms, PAUSE_MS, PAUSE_MAX_MS);
 	/* Jitter, so that the clients of a node do not all reconnect at once. */
 	connection->due_ms = now_ms + connection->pause_ms / 2 +
 			     (now_ms + (uint64_t)gettid()) % (connection->pause_ms / 2);

@@ -13,21 +13,9 @@
 #define TOKEN_FILE_MAX 4096u
 #define PEM_FILE_MAX   (4u * 1024u * 1024u)
 
-static const char *credentials_from_environment(const char *name)
-{
-	const char *value = getenv(name); /* NOLINT(concurrency-mt-unsafe): read only */
-	return value != NULL ? value : "";
-}
-
 static bool credentials_have(struct rt_bytes text, const char *part)
 {
 	return text.size > 0 && memmem(text.data, text.size, part, strlen(part)) != NULL;
-}
-
-static bool credentials_begin(struct rt_bytes text, const char *word)
-{
-	return text.size >= strlen(word) &&
-	       strncasecmp((const char *)text.data, word, strlen(word)) == 0;
 }
 
 /* ---- files ---- */
@@ -41,11 +29,7 @@ static struct rt_bytes credentials_narrow(struct rt_bytes file)
 	}
 	char *text = malloc(2 * file.size + 4);
 	struct rt_bytes rest = rt_bytes_of(file.data + 2, file.size - 2);
-	size_t size = 0, more = 1;
-	while (text != NULL && more > 0) {
-		more = rt_text_utf16_next(&rest, order, text + size);
-		size += more;
-	}
+	size_t size = text != NULL ? rt_text_utf16_decode(&rest, order, text) : 0;
 	rt_bytes_free(file);
 	return rt_bytes_of(text, size);
 }
@@ -54,7 +38,7 @@ static rt_err credentials_load(struct rt_bytes given, const char *source, size_t
 	struct rt_bytes *out, struct rt_errinfo *info)
 {
 	char path[PR_PATH_MAX];
-	snprintf(path, sizeof(path), "%.*s", (int)given.size, (const char *)given.data);
+	snprintf(path, sizeof(path), "%.*s", RT_BYTES_ARG(given));
 	FILE *file = fopen(path, "rbe");
 	if (file == NULL && pr_token_is_meant(given)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
@@ -84,8 +68,8 @@ static rt_err credentials_load(struct rt_bytes given, const char *source, size_t
 static rt_err credentials_clean(struct rt_bytes text, const char *source,
 	char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info)
 {
-	if (credentials_begin(text, PR_TOKEN_AS) && text.size < PR_SHOWN_TOKEN_MAX) {
-		snprintf(out, PR_SHOWN_TOKEN_MAX, "%.*s", (int)text.size, (const char *)text.data);
+	if (rt_text_begins(text, PR_TOKEN_AS) && text.size < PR_SHOWN_TOKEN_MAX) {
+		snprintf(out, PR_SHOWN_TOKEN_MAX, "%.*s", RT_BYTES_ARG(text));
 		return RT_OK;
 	}
 	const char *wrong = pr_token_read(text, out);
@@ -97,7 +81,7 @@ rt_err pr_credentials_token_file(
 {
 	struct rt_bytes file = {0};
 	RT_TRY(credentials_load(
-		pr_url_bare(rt_bytes_str(path)), source, TOKEN_FILE_MAX, &file, info));
+		rt_text_unquote(rt_bytes_str(path)), source, TOKEN_FILE_MAX, &file, info));
 	struct rt_bytes text = rt_text_trim(rt_text_strip_bom(file));
 	rt_err err = text.size > 0 ? credentials_clean(text, source, out, info)
 				   : rt_errinfo_set(
@@ -118,9 +102,9 @@ rt_err pr_credentials_token(
 	const char *given, char out[PR_SHOWN_TOKEN_MAX], struct rt_errinfo *info)
 {
 	const char *source = given != NULL ? "the token" : "TROUPE_TOKEN";
-	const char *path = given != NULL ? "" : credentials_from_environment("TROUPE_TOKEN_FILE");
-	struct rt_bytes text = pr_url_bare(
-		rt_bytes_str(given != NULL ? given : credentials_from_environment(source)));
+	const char *path = given != NULL ? "" : rt_text_getenv("TROUPE_TOKEN_FILE");
+	struct rt_bytes text =
+		rt_text_unquote(rt_bytes_str(given != NULL ? given : rt_text_getenv(source)));
 	out[0] = '\0';
 	if (text.size > 0) {
 		return credentials_clean(text, source, out, info);
@@ -133,13 +117,12 @@ rt_err pr_credentials_token(
 
 static struct rt_bytes trust_given(const char *given)
 {
-	return pr_url_bare(
-		rt_bytes_str(given != NULL ? given : credentials_from_environment("TROUPE_CA")));
+	return rt_text_unquote(rt_bytes_str(given != NULL ? given : rt_text_getenv("TROUPE_CA")));
 }
 
 static bool trust_is_none(struct rt_bytes text)
 {
-	return text.size == strlen("none") && credentials_begin(text, "none");
+	return text.size == strlen("none") && rt_text_begins(text, "none");
 }
 
 /* RT_E_NOTFOUND: the text is neither PEM nor a fingerprint. */
@@ -153,16 +136,15 @@ static rt_err trust_take(struct pr_trust *trust, struct rt_bytes text, struct rt
 	}
 	char typed[4 * RT_TLS_FINGERPRINT];
 	struct rt_errinfo why = {0};
-	int size = snprintf(typed, sizeof(typed), "%.*s", (int)text.size, (const char *)text.data);
+	int size = snprintf(typed, sizeof(typed), "%.*s", RT_BYTES_ARG(text));
 	if (size >= (int)sizeof(typed) || strlen(typed) != text.size) {
 		return RT_E_NOTFOUND;
 	}
 	if (rt_tls_fingerprint_parse(typed, trust->fingerprint, &why) == RT_OK) {
 		return RT_OK;
 	}
-	bool meant = credentials_begin(text, RT_TLS_DIGEST) ||
-		     credentials_begin(text, "sha-256:") ||
-		     credentials_begin(text, "sha256 fingerprint=");
+	bool meant = rt_text_begins(text, RT_TLS_DIGEST) || rt_text_begins(text, "sha-256:") ||
+		     rt_text_begins(text, "sha256 fingerprint=");
 	return meant ? rt_errinfo_set(info, RT_E_INVAL, "%s: %s", trust->source, why.text)
 		     : RT_E_NOTFOUND;
 }
@@ -171,7 +153,7 @@ static void trust_note_file(
 	struct pr_trust_file *out, struct rt_bytes path, struct rt_bytes content)
 {
 	struct stat status;
-	snprintf(out->path, sizeof(out->path), "%.*s", (int)path.size, (const char *)path.data);
+	snprintf(out->path, sizeof(out->path), "%.*s", RT_BYTES_ARG(path));
 	out->hash = rt_hash(content.data, content.size);
 	if (stat(out->path, &status) != 0 || !S_ISREG(status.st_mode)) {
 		out->path[0] = '\0';

@@ -17,6 +17,7 @@
 
 #include "proto/client/credentials.h"
 #include "proto/client/url.h"
+#include "proto/field.h"
 
 #define PR_LINK_REQUEST_MAX 0x7fffffffu
 
@@ -68,5 +69,18 @@ void pr_link_flush(struct pr_link *link);
 /* Takes the next received message. Returns false if no complete message has arrived. The body is
  * valid until the next pr_link_process or pr_link_close. */
 bool pr_link_next(struct pr_link *link, uint32_t *out_request_id, struct rt_bytes *out);
+
+/* Queues a message with the token and one call, unless the link is broken. Advances *request_id to
+ * the id of that message. It is inline because the TLS member of libtroupe.a lacks wire.c. */
+static inline void pr_link_add_call(
+	struct pr_link *link, uint32_t *request_id, const char *token, const struct pr_call *call)
+{
+	const struct rt_bytes sent = rt_bytes_str(token);
+	*request_id = *request_id % PR_LINK_REQUEST_MAX + 1;
+	uint8_t *at = pr_link_add(link, *request_id, pr_bytes_size(sent) + pr_call_size(call));
+	if (at != NULL) {
+		pr_call_put(pr_bytes_put(at, PR_BATCH_TOKEN, sent), call);
+	}
+}
 
 #endif

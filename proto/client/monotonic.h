@@ -43,6 +43,13 @@ static inline struct timespec pr_wait_until(uint64_t ms)
 	return at;
 }
 
+/* Waits once, for at most `ms`, on a condition variable from pr_wait_init. */
+static inline void pr_wait_ms(pthread_cond_t *wake, pthread_mutex_t *lock, uint64_t ms)
+{
+	const struct timespec until = pr_wait_until(ms);
+	(void)pthread_cond_timedwait(wake, lock, &until);
+}
+
 /* Returns the backoff that follows pause_ms: it starts at 10 ms and doubles up to 1 s. */
 static inline uint64_t pr_next_backoff_ms(uint64_t pause_ms)
 {

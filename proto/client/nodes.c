@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/text.h"
 
 #ifdef PR_LIBRARY
 #pragma weak troupe_tls /* libtroupe.a has it in a member of its own, which needs OpenSSL. */
@@ -419,11 +420,9 @@ static rt_err nodes_add_url(struct pr_nodes *nodes, struct rt_bytes text,
 rt_err pr_nodes_open(struct pr_nodes *nodes, const char *urls,
 	const struct troupe_credentials *credentials, uint64_t random, struct rt_errinfo *info)
 {
-	do {
-		size_t size = strcspn(urls, ",");
-		RT_TRY(nodes_add_url(nodes, rt_bytes_of(urls, size), credentials, info));
-		urls = urls[size] == ',' ? urls + size + 1 : NULL;
-	} while (urls != NULL);
+	for (struct rt_bytes item; rt_text_next_item(&urls, &item);) {
+		RT_TRY(nodes_add_url(nodes, item, credentials, info));
+	}
 	uint32_t given = nodes->count;
 	for (uint32_t i = 0; i < given; i++) {
 		RT_TRY(add_addresses(nodes, i, info));

@@ -8,6 +8,7 @@
 #include "proto/field.h"
 #include "proto/position.h"
 #include "proto/shard_offsets.h"
+#include "runtime/base/queue.h"
 
 #define POSITION_MAX   PR_POSITION_MAX(4096u)
 #define VIEW_MARGIN_MS 50u /* lets a view's TIMEOUT arrive before the call's own deadline */
@@ -174,10 +175,7 @@ void pr_pending_finish_answered(struct pr_pending *pending, const struct pr_answ
 	/* The text has to end with a NUL; only refusals have one. */
 	char text[512];
 	size_t size = view->error.size < sizeof(text) ? view->error.size : sizeof(text) - 1;
-	if (size > 0) {
-		memcpy(text, view->error.data, size);
-	}
-	text[size] = '\0';
+	*rt_bytes_put(text, rt_bytes_of(view->error.data, size)) = '\0';
 	if (pending_is_in_doubt(pending, view->code)) {
 		char doubt[640];
 		snprintf(doubt, sizeof(doubt),
@@ -247,15 +245,14 @@ struct pr_pending *pr_wheel_due(struct pr_wheel *wheel, uint64_t now_ms)
 	}
 	while (wheel->tick < now) {
 		wheel->tick++;
-		struct pr_pending *at = LIST_FIRST(&wheel->slots[wheel->tick % PR_WHEEL_SLOTS]);
-		while (at != NULL) {
-			struct pr_pending *next = LIST_NEXT(at, in_wheel);
+		struct pr_pending *at, *next;
+		LIST_FOREACH_SAFE (
+			at, &wheel->slots[wheel->tick % PR_WHEEL_SLOTS], in_wheel, next) {
 			if (at->due_ms <= now_ms) {
 				pr_wheel_remove(wheel, at);
 				at->next = due;
 				due = at;
 			}
-			at = next;
 		}
 	}
 	return due;

@@ -10,11 +10,11 @@
 #include "proto/field.h"
 #include "proto/validate.h"
 #include "proto/wire.h"
+#include "runtime/base/queue.h"
 #include "runtime/base/random.h"
 
 #define MESSAGE_SOFT   ((size_t)PR_FRAME_MAX / 2) /* no further call once a message is larger */
 #define SPREAD_AT      8u                         /* fewer calls than this go out together */
-#define BATCH_TOKEN    2u                         /* the number of that field */
 #define BACKOFF_MIN_MS 10u
 #define BACKOFF_MAX_MS 1000u
 #define GRACE_MS       100u /* an aio outlives the deadlines of its calls, which the wheel keeps */
@@ -45,7 +45,7 @@ static bool requests_build(struct pr_request *request, size_t capacity, uint64_t
 		return false;
 	}
 	uint8_t *start = nng_msg_body(request->message);
-	uint8_t *at = pr_bytes_put(start, BATCH_TOKEN, token);
+	uint8_t *at = pr_bytes_put(start, PR_BATCH_TOKEN, token);
 	for (uint32_t i = 0; i < request->count; i++) {
 		struct pr_pending *pending = request->calls[i];
 		uint32_t most = request->slow ? UINT32_MAX
@@ -463,9 +463,8 @@ static struct pr_pending *take_expired(struct troupe_client *client, uint64_t no
 static struct pr_pending *take_unsent(
 	struct troupe_client *client, struct pr_queue *queue, struct pr_pending *over)
 {
-	for (struct pr_pending *pending = TAILQ_FIRST(&queue->calls), *next; pending != NULL;
-		pending = next) {
-		next = TAILQ_NEXT(pending, in_queue);
+	struct pr_pending *pending, *next;
+	TAILQ_FOREACH_SAFE (pending, &queue->calls, in_queue, next) {
 		if (pending->attempts == 0) {
 			pr_queue_remove(queue, pending);
 			pr_wheel_remove(&client->wheel, pending);

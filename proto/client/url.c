@@ -28,14 +28,6 @@ static RT_PRINTF(3, 4) bool url_refuse(char *why, size_t why_size, const char *f
 	return false;
 }
 
-struct rt_bytes pr_url_bare(struct rt_bytes text)
-{
-	text = rt_text_trim(text);
-	uint8_t first = text.size > 1 ? text.data[0] : 0;
-	bool quoted = (first == '"' || first == '\'') && text.data[text.size - 1] == first;
-	return quoted ? rt_text_trim(rt_bytes_of(text.data + 1, text.size - 2)) : text;
-}
-
 static bool is_port(const char *text)
 {
 	size_t size = strlen(text);
@@ -75,7 +67,7 @@ static bool is_address(const char *text)
 bool pr_url_read(struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t why_size)
 {
 	char given[PR_URL_MAX - 8];
-	text = pr_url_bare(text);
+	text = rt_text_unquote(text);
 	if (text.size == 0 || text.size >= sizeof(given)) {
 		return url_refuse(
 			why, why_size, text.size == 0 ? "a URL is empty" : "a URL is too long");

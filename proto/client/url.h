@@ -26,10 +26,6 @@
 RT_NODISCARD bool pr_url_read(
 	struct rt_bytes text, char out[PR_URL_MAX], char *why, size_t why_size);
 
-/* Returns the text without surrounding whitespace and quotes, which the settings files of
- * containers leave in place. */
-struct rt_bytes pr_url_bare(struct rt_bytes text);
-
 /* Inspect a URL that pr_url_read has normalized. pr_url_host returns the host without IPv6
  * brackets. A URL is local if its traffic does not leave this machine. */
 bool pr_url_is_tls(const char *url);

@@ -10,6 +10,7 @@
 #include "proto/json.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/file.h"
+#include "runtime/base/text.h"
 
 #define FIRST_LINE "troupe-queue 1\n"
 
@@ -58,7 +59,7 @@ static bool bookmark_read_file(struct pr_bookmark *b, FILE *file)
 static rt_err open_path(struct pr_bookmark *b, const char *path, struct rt_errinfo *info)
 {
 	b->path = RT_MUST(strdup(path));
-	RT_ASSERT(asprintf(&b->path_new, "%s.new", path) > 0);
+	b->path_new = rt_text_format("%s.new", path);
 	FILE *file = fopen(path, "re");
 	if (file == NULL) {
 		return errno == ENOENT ? RT_OK

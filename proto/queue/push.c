@@ -81,7 +81,6 @@ bool pr_push_send(struct pr_push *push, nng_msg *msg)
 {
 	size_t size = nng_msg_len(msg);
 	if (push->bytes + size > push->bytes_max) {
-		push->stats->dropped_messages++;
 		nng_msg_free(msg);
 		return false;
 	}

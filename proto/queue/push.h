@@ -21,7 +21,7 @@ struct pr_push {
 	size_t bytes, bytes_max;
 	bool sending;
 	STAILQ_HEAD(, pr_pushed) queue;
-	struct pr_sender_stats *stats; /* the owner's: messages, bytes, dropped_messages */
+	struct pr_sender_stats *stats; /* the owner's: messages and bytes */
 };
 
 /* Opens the socket. The caller sets the name and the limits first. */

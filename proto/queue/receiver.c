@@ -340,8 +340,8 @@ static struct pr_entity *entity_of(struct troupe_queue *q, struct rt_bytes type,
 	}
 	char type_text[PR_TYPE_MAX + 1], id_text[PR_ID_MAX + 1];
 	uint64_t current = 0;
-	snprintf(type_text, sizeof(type_text), "%.*s", (int)type.size, (const char *)type.data);
-	snprintf(id_text, sizeof(id_text), "%.*s", (int)id.size, (const char *)id.data);
+	snprintf(type_text, sizeof(type_text), "%.*s", RT_BYTES_ARG(type));
+	snprintf(id_text, sizeof(id_text), "%.*s", RT_BYTES_ARG(id));
 	return receiver_load(q, type_text, id_text, &current) ? add_entity(q, type, id, current)
 							      : NULL;
 }

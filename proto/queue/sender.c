@@ -174,8 +174,7 @@ static void note_all(struct pr_sender *s, struct rt_bytes page)
 static void sender_stop(struct pr_sender *s, rt_err err, struct rt_bytes why)
 {
 	s->stats.failed = err;
-	snprintf(s->stats.error, sizeof(s->stats.error), "%.*s", (int)why.size,
-		(const char *)why.data);
+	snprintf(s->stats.error, sizeof(s->stats.error), "%.*s", RT_BYTES_ARG(why));
 }
 
 /* Only an operator can decide to start again, because that resends every event. */
@@ -183,8 +182,7 @@ static void stop_gone(struct pr_sender *s, struct rt_bytes why)
 {
 	const char *path = s->cursor.bookmark.path;
 	s->stats.failed = RT_E_INVAL;
-	snprintf(s->stats.error, sizeof(s->stats.error), "%.*s%s%s", (int)why.size,
-		(const char *)why.data,
+	snprintf(s->stats.error, sizeof(s->stats.error), "%.*s%s%s", RT_BYTES_ARG(why),
 		path == NULL ? "" : "; to start again, remove the state file ",
 		path == NULL ? "" : path);
 }

@@ -44,7 +44,7 @@ struct pr_sender_options {
 
 struct pr_sender_stats {
 	uint64_t events, messages, bytes; /* totals that were sent or are queued to be sent */
-	uint64_t dropped_events, dropped_messages;
+	uint64_t dropped_events;
 	uint64_t heads; /* announcements of an entity's latest sequence number */
 	uint64_t pages; /* feed reads that got a response */
 	uint64_t connections;

@@ -3,6 +3,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <strings.h>
 
 #define DOS_END 0x1a
 #define BOM     "\xef\xbb\xbf" /* U+FEFF */
@@ -66,6 +67,14 @@ struct rt_bytes rt_text_trim(struct rt_bytes text)
 	return text;
 }
 
+struct rt_bytes rt_text_unquote(struct rt_bytes text)
+{
+	text = rt_text_trim(text);
+	bool quoted = text.size >= 2 && (text.data[0] == '"' || text.data[0] == '\'') &&
+		      text.data[text.size - 1] == text.data[0];
+	return quoted ? rt_text_trim(rt_bytes_of(text.data + 1, text.size - 2)) : text;
+}
+
 /* ---- UTF-16 ---- */
 
 enum rt_text_encoding rt_text_encoding(struct rt_bytes file)
@@ -116,13 +125,50 @@ size_t rt_text_utf16_next(struct rt_bytes *text, enum rt_text_encoding encoding,
 	return rt_text_put_utf8(out, code);
 }
 
-char *rt_text_format(const char *format, ...)
+char *rt_text_vformat(const char *format, va_list args)
 {
 	char *text = NULL;
-	va_list args;
-	va_start(args, format);
 	int size = vasprintf(&text, format, args);
-	va_end(args);
 	RT_ASSERT(size >= 0);
 	return text;
+}
+
+char *rt_text_format(const char *format, ...)
+{
+	va_list args;
+	va_start(args, format);
+	char *text = rt_text_vformat(format, args);
+	va_end(args);
+	return text;
+}
+
+bool rt_text_begins(struct rt_bytes text, const char *prefix)
+{
+	const size_t size = strlen(prefix);
+	return text.size >= size && strncasecmp(rt_bytes_chars(text), prefix, size) == 0;
+}
+
+const char *rt_text_getenv(const char *name)
+{
+	const char *value = getenv(name); /* NOLINT(concurrency-mt-unsafe): read only */
+	return value != NULL ? value : "";
+}
+
+bool rt_text_next_item(const char **list, struct rt_bytes *out)
+{
+	if (*list == NULL) {
+		return false;
+	}
+	*out = rt_bytes_of(*list, strcspn(*list, ","));
+	*list = (*list)[out->size] == ',' ? *list + out->size + 1 : NULL;
+	return true;
+}
+
+size_t rt_text_utf16_decode(struct rt_bytes *text, enum rt_text_encoding encoding, char *out)
+{
+	size_t size = 0;
+	for (size_t more; (more = rt_text_utf16_next(text, encoding, out + size)) > 0;) {
+		size += more;
+	}
+	return size;
 }

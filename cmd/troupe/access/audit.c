@@ -38,7 +38,7 @@ static void audit_add_line(
 	const uint64_t at_ms = cmd_count_of(entry, "at_ms"), times = cmd_count_of(entry, "times");
 	pr_buffer_printf(line, "%" PRIu64 "  %s  %-7s  %s", event->seq,
 		tr_date_format(at_ms > 0 ? at_ms : event->time_ms, time),
-		rt_bytes_equal(event->manifest, rt_bytes_str("Refused")) ? "refused" : "done",
+		rt_bytes_is(event->manifest, "Refused") ? "refused" : "done",
 		cmd_text_of(entry, "token")[0] == '\0' ? "(no token)" : "");
 	audit_add_field(entry, "token", "", line);
 	audit_add_field(entry, "from", " from ", line);

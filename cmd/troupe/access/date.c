@@ -9,7 +9,7 @@ bool tr_date_parse(const char *text, uint64_t *out_ms)
 {
 	const struct rt_bytes bare = rt_text_trim(rt_bytes_str(text));
 	char time[64];
-	int size = snprintf(time, sizeof(time), "%.*s%s", (int)bare.size, (const char *)bare.data,
+	int size = snprintf(time, sizeof(time), "%.*s%s", RT_BYTES_ARG(bare),
 		bare.size == strlen("2027-01-31") ? "T00:00:00Z" : "");
 	return size < (int)sizeof(time) && rt_instant_parse(time, out_ms);
 }

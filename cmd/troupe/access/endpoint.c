@@ -19,6 +19,7 @@
 #include "cmd/troupe/access/trust.h"
 #include "cmd/troupe/terminal.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/text.h"
 
 #define DEFAULT_DATA "./troupe-data"
 
@@ -90,8 +91,8 @@ static enum tr_exit endpoint_data(struct tr_options *options)
 
 static const char *endpoint_default_url(void)
 {
-	const char *url = getenv("TROUPE_URL");
-	if (url != NULL && url[0] != '\0') {
+	const char *url = rt_text_getenv("TROUPE_URL");
+	if (url[0] != '\0') {
 		return url;
 	}
 	if (endpoint_own_socket(DEFAULT_DATA) == 0) {
@@ -208,9 +209,8 @@ enum tr_exit tr_endpoint_resolve(struct tr_options *options)
 	if (!endpoint_calls_a_node(options)) {
 		return TR_DONE;
 	}
-	const char *rehearsal = getenv("TROUPE_REHEARSAL");
-	if ((options->command->flags & TR_FLAG_WORK) != 0 && rehearsal != NULL &&
-		rehearsal[0] != '\0') {
+	const char *rehearsal = rt_text_getenv("TROUPE_REHEARSAL");
+	if ((options->command->flags & TR_FLAG_WORK) != 0 && rehearsal[0] != '\0') {
 		options->url = rehearsal;
 		return TR_DONE;
 	}
@@ -226,8 +226,7 @@ enum tr_exit tr_endpoint_resolve(struct tr_options *options)
 
 void tr_endpoint_learn_ca(const char *pem)
 {
-	const char *given = getenv("TROUPE_CA");
-	if (pem[0] != '\0' && (given == NULL || given[0] == '\0')) {
+	if (pem[0] != '\0' && rt_text_getenv("TROUPE_CA")[0] == '\0') {
 		RT_ASSERT(setenv("TROUPE_CA", pem, 1) == 0);
 	}
 }

@@ -6,6 +6,7 @@
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/printable.h"
+#include "runtime/base/text.h"
 
 #define REPLACEMENT 0xfffdu
 
@@ -39,8 +40,7 @@ void tr_escape_add(struct pr_buffer *out, struct rt_bytes text)
 
 void tr_escape_vprintf(struct pr_buffer *out, const char *format, va_list args)
 {
-	char *text = NULL;
-	RT_ASSERT(vasprintf(&text, format, args) >= 0);
+	char *text = rt_text_vformat(format, args);
 	tr_escape_add(out, rt_bytes_str(text));
 	free(text);
 }

@@ -12,13 +12,12 @@
 
 void tr_known_init(struct tr_known *known)
 {
-	const char *config =
-		getenv("XDG_CONFIG_HOME"); /* NOLINT(concurrency-mt-unsafe): no threads */
-	const char *home = getenv("HOME"); /* NOLINT(concurrency-mt-unsafe) */
+	const char *config = rt_text_getenv("XDG_CONFIG_HOME");
+	const char *home = rt_text_getenv("HOME");
 	*known = (struct tr_known){0};
-	if (config != NULL && config[0] == '/') { /* XDG says to ignore a relative path. */
+	if (config[0] == '/') { /* XDG says to ignore a relative path. */
 		snprintf(known->path, sizeof(known->path), "%s/troupe/known_clusters", config);
-	} else if (home != NULL && home[0] != '\0') {
+	} else if (home[0] != '\0') {
 		snprintf(
 			known->path, sizeof(known->path), "%s/.config/troupe/known_clusters", home);
 	}

@@ -16,6 +16,7 @@
 #include "cmd/troupe/terminal.h"
 #include "proto/client/connections.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/text.h"
 
 #define LOOK_MS     20u
 #define URL_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+-._:/[]%"
@@ -78,7 +79,7 @@ enum tr_exit tr_token_issue(const struct tr_options *options, const char *name, 
 bool tr_token_read_count(const char *flag, const char *text, uint32_t *out)
 {
 	struct rt_errinfo info = {0};
-	struct rt_bytes rest = pr_url_bare(rt_bytes_str(text));
+	struct rt_bytes rest = rt_text_unquote(rt_bytes_str(text));
 	double number = 0;
 	rt_err err = tr_number_parse(&rest, &number, &info);
 	if (err == RT_OK && strcmp(flag, "rate") == 0) {
@@ -144,7 +145,7 @@ bool tr_token_add_urls(const json_t *status, enum tr_urls which, struct pr_buffe
 bool tr_token_read_expiry(const char *text, uint64_t *out_ms)
 {
 	struct rt_errinfo info = {0};
-	struct rt_bytes word = pr_url_bare(rt_bytes_str(text));
+	struct rt_bytes word = rt_text_unquote(rt_bytes_str(text));
 	const uint64_t now_ms = rt_clock_wall_ms();
 	uint64_t at_ms = 0;
 	if (rt_scan_word(&word, "never") && word.size == 0) {
@@ -165,18 +166,15 @@ bool tr_token_read_expiry(const char *text, uint64_t *out_ms)
 
 static void token_put_permissions(const struct tr_options *options, struct pr_buffer *out)
 {
-	const char *comma = "";
 	pr_buffer_str(out, ",\"rights\":[");
 	for (uint32_t i = 0; i < options->token.roles.count; i++) {
-		for (const char *at = options->token.roles.at[i]; at != NULL; comma = ",") {
-			size_t size = strcspn(at, ",");
-			pr_buffer_str(out, comma);
-			pr_buffer_json_string(out, rt_bytes_of(at, size));
-			at = at[size] == ',' ? at + size + 1 : NULL;
+		const char *roles = options->token.roles.at[i];
+		for (struct rt_bytes role; rt_text_next_item(&roles, &role);) {
+			pr_json_item(out, role);
 		}
 	}
-	for (uint32_t i = 0; i < options->token.permissions.count; i++, comma = ",") {
-		tr_add_json_string(out, comma, options->token.permissions.at[i]);
+	for (uint32_t i = 0; i < options->token.permissions.count; i++) {
+		pr_json_item(out, rt_bytes_str(options->token.permissions.at[i]));
 	}
 	pr_buffer_str(out, "]");
 }

@@ -37,12 +37,10 @@ struct trust_visit {
 /* Collects the TLS URLs. An invalid URL is skipped, because the client reports it. */
 static void trust_list_nodes(struct trust_visit *visit, const char *urls)
 {
-	while (urls != NULL && visit->count < PR_CONNECTIONS_MAX) {
+	struct rt_bytes item;
+	while (visit->count < PR_CONNECTIONS_MAX && rt_text_next_item(&urls, &item)) {
 		char *url = visit->nodes[visit->count].url, why[PR_URL_MAX];
-		size_t size = strcspn(urls, ",");
-		visit->count += pr_url_read(rt_bytes_of(urls, size), url, why, sizeof(why)) &&
-				pr_url_is_tls(url);
-		urls = urls[size] == ',' ? urls + size + 1 : NULL;
+		visit->count += pr_url_read(item, url, why, sizeof(why)) && pr_url_is_tls(url);
 	}
 }
 

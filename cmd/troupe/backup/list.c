@@ -16,7 +16,7 @@ enum tr_exit tr_backup_end(rt_err err, const struct rt_errinfo *info)
 	if (err == RT_OK) {
 		return TR_DONE;
 	}
-	tr_terminal_error("%s", info->text[0] != '\0' ? info->text : rt_err_text(err));
+	tr_terminal_error("%s", rt_errinfo_text(info, err));
 	return err == RT_E_EXISTS ? TR_USAGE : tr_exit_of_store(err);
 }
 

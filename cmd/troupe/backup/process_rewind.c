@@ -22,7 +22,7 @@ bool tr_order_of(const struct tr_stored *stored, struct tr_order *out)
 	struct rt_bytes type, id;
 	ac_pid_split(stored->record.pid, &type, &id);
 	out->number = 2 * ac_job_command_number(stored->record.command_id) +
-		      !rt_bytes_equal(type, rt_bytes_str(AC_JOURNAL_TYPE));
+		      !rt_bytes_is(type, AC_JOURNAL_TYPE);
 	return true;
 }
 
@@ -119,13 +119,13 @@ struct rt_bytes tr_orders_rewind_progress(
 	if (record->event_count > 0) {
 		ac_pid_split(record->pid, &type, &id);
 	}
-	if (!rt_bytes_equal(type, rt_bytes_str(AC_PROGRESS_TYPE))) {
+	if (!rt_bytes_is(type, AC_PROGRESS_TYPE)) {
 		return stored->bytes;
 	}
 	uint32_t key = ac_process_key(RT_MUST(rt_arena_copy(arena, id.data, id.size)));
 	struct ps_event_out *events = RT_MUST(ps_events_of(record, arena));
 	for (uint32_t i = 0; i < record->event_count; i++) {
-		if (rt_bytes_equal(events[i].manifest, rt_bytes_str("Reached"))) {
+		if (rt_bytes_is(events[i].manifest, "Reached")) {
 			events[i].payload = orders_lower(orders, key, events[i].payload, arena);
 		}
 	}

@@ -172,7 +172,7 @@ void tr_mix_draw(
 	}
 	const struct tr_operation *operation =
 		&(setup ? &mix->setup : &mix->load)->at[out->operation];
-	*tr_template_digits(stpcpy(out->id, mix->prefix), filling.key) = '\0';
+	*rt_put_decimal(stpcpy(out->id, mix->prefix), filling.key) = '\0';
 	struct rt_bytes payload = tr_template_fill(&operation->payload, &filling, buffer);
 	out->call = (struct troupe_call){.kind = operation->kind,
 		.type = operation->type,

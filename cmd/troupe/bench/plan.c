@@ -248,10 +248,8 @@ static rt_err plan_find(const char *name, enum setting *out, struct rt_errinfo *
 			return RT_OK;
 		}
 	}
-	const char *near = cmd_suggest(plain, names);
-	return rt_errinfo_set(info, RT_E_INVAL, "a plan has no setting \"%.40s\"%s%s%s", name,
-		near != NULL ? "; did you mean " : "", near != NULL ? near : "",
-		near != NULL ? "?" : "");
+	return rt_errinfo_set(info, RT_E_INVAL, "a plan has no setting \"%.40s\"%s", name,
+		cmd_suggest_hint(plain, names, "").text);
 }
 
 static rt_err plan_set(

@@ -21,7 +21,7 @@ void tr_counters_add(
 	rt_hist_add(&counters->latency, latency_ns);
 }
 
-uint64_t tr_counters_failed(const struct tr_counters *counters)
+static uint64_t result_count_failed(const struct tr_counters *counters)
 {
 	return counters->latency.count - counters->codes[TROUPE_OK] -
 	       counters->codes[TROUPE_REFUSED];
@@ -83,7 +83,7 @@ static void result_json_counters(
 	pr_buffer_printf(out,
 		",\"calls\":%" PRIu64 ",\"refused\":%" PRIu64 ",\"failed\":%" PRIu64
 		",\"dropped\":%" PRIu64 ",\"retried\":%" PRIu64 ",\"outcomes\":{",
-		h->count, counters->codes[TROUPE_REFUSED], tr_counters_failed(counters),
+		h->count, counters->codes[TROUPE_REFUSED], result_count_failed(counters),
 		counters->dropped, counters->retried);
 	const char *comma = "";
 	for (int code = 0; code < TR_CODES; code++) {
@@ -173,7 +173,7 @@ void tr_counters_line(const struct tr_counters *counters, double seconds, struct
 			tr_format_time(result_us(&counters->latency, 99)).text);
 	}
 	result_failures("refused", counters->codes[TROUPE_REFUSED], out);
-	result_failures("failed", tr_counters_failed(counters), out);
+	result_failures("failed", result_count_failed(counters), out);
 	result_failures("dropped", counters->dropped, out);
 }
 

@@ -40,8 +40,6 @@ struct tr_result {
 
 void tr_counters_add(
 	struct tr_counters *counters, const struct troupe_answer *answer, uint64_t latency_ns);
-/* Returns the number of calls that neither succeeded nor were refused. */
-uint64_t tr_counters_failed(const struct tr_counters *counters);
 /* Appends a summary such as "8,210/s  p50 1.20 ms  p99 ...", for counters that cover `seconds`. */
 void tr_counters_line(const struct tr_counters *counters, double seconds, struct pr_buffer *out);
 

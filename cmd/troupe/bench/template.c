@@ -36,20 +36,9 @@ struct tr_piece {
 
 /* ---- filling ---- */
 
-char *tr_template_digits(char *at, uint64_t number)
-{
-	char digits[20];
-	size_t from = sizeof(digits);
-	do {
-		digits[--from] = (char)('0' + number % 10);
-		number /= 10;
-	} while (number > 0);
-	return mempcpy(at, digits + from, sizeof(digits) - from);
-}
-
 static char *template_id(char *at, const struct tr_filling *filling, uint32_t key)
 {
-	return tr_template_digits(mempcpy(at, filling->prefix.data, filling->prefix.size), key);
+	return rt_put_decimal(mempcpy(at, filling->prefix.data, filling->prefix.size), key);
 }
 
 /* Draws another entity from the same distribution. If that gives the entity itself, takes the next
@@ -68,7 +57,7 @@ static char *template_range(char *at, const struct tr_piece *piece, uint64_t ran
 		*at++ = '-';
 		number = -number;
 	}
-	return tr_template_digits(at, number);
+	return rt_put_decimal(at, number);
 }
 
 static char *template_letters(char *at, uint64_t count, struct rt_random *random)
@@ -110,11 +99,11 @@ static char *template_put(char *at, const struct tr_piece *piece, struct tr_fill
 	case PIECE_ID:
 		return template_id(at, filling, filling->key);
 	case PIECE_KEY:
-		return tr_template_digits(at, filling->key);
+		return rt_put_decimal(at, filling->key);
 	case PIECE_OTHER:
 		return template_id(at, filling, template_other(filling));
 	case PIECE_NUMBER:
-		return tr_template_digits(at, filling->number + 1);
+		return rt_put_decimal(at, filling->number + 1);
 	case PIECE_UUID:
 		return template_uuid(at, &filling->random);
 	case PIECE_RANGE:

@@ -44,7 +44,4 @@ struct rt_bytes tr_template_fill(
 	const struct tr_template *template, struct tr_filling *filling, char *buffer);
 void tr_template_done(struct tr_template *template);
 
-/* Writes the number in decimal, at most 20 digits, and returns a pointer past the last digit. */
-char *tr_template_digits(char *at, uint64_t number);
-
 #endif

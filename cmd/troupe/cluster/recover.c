@@ -42,8 +42,7 @@ enum tr_exit tr_cluster_recover(const struct tr_options *options)
 	}
 	bool missing = err == RT_E_NOTFOUND && done.missing_count > 0;
 	if (err != RT_OK) {
-		tr_terminal_error("%s: %s%s", options->words[0],
-			info.text[0] != '\0' ? info.text : rt_err_text(err),
+		tr_terminal_error("%s: %s%s", options->words[0], rt_errinfo_text(&info, err),
 			missing ? ": use the data of another node, or --accept-loss" : "");
 	}
 	if (done.shard_count > 0) {

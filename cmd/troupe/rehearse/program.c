@@ -254,7 +254,7 @@ static struct pr_answer program_greet(
 static bool program_take_work(struct tr_program *program, struct tr_peer *peer, uint32_t request,
 	const struct pr_call *call, struct pr_answer *out)
 {
-	const bool bye = rt_bytes_equal(call->name, rt_bytes_str("bye"));
+	const bool bye = rt_bytes_is(call->name, "bye");
 	Troupe__Work__Work *work =
 		pr_validate_unpack(&troupe__work__work__descriptor, NULL, call->payload);
 	bool known = work != NULL && peer == program->peer && work->session == program->session;
@@ -288,7 +288,7 @@ static void program_received(
 			program->refused_calls = true;
 			answers[count++] = program_refusal(
 				&call, "this is a rehearsal, which serves no calls of clients");
-		} else if (rt_bytes_equal(call.name, rt_bytes_str("hello"))) {
+		} else if (rt_bytes_is(call.name, "hello")) {
 			answers[count++] = program_greet(program, peer, &call);
 		} else if (program_take_work(program, peer, request, &call, &answers[count])) {
 			count++;

@@ -42,8 +42,7 @@ void tr_rehearsal_fail_request(
 	const enum tr_exit code = tr_exit_of(request->code);
 	tr_rehearsal_fail(rehearsal, code == TR_DENIED ? code : TR_UNAVAILABLE,
 		"cannot %s: %s: %.*s", what, troupe_code_name(request->code),
-		(int)request->answer.size,
-		request->answer.size > 0 ? (const char *)request->answer.data : "");
+		RT_BYTES_ARG(tr_buffer_bytes(&request->answer)));
 }
 
 static void rehearsal_step_program(

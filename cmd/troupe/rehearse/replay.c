@@ -99,8 +99,7 @@ static void replay_stop_comparing(struct tr_replay *replay, const char *who, str
 		replayer->told_not_compared = true;
 		tr_report_type(&replayer->rehearsal->report, false, replayer->plan.name,
 			"%s/%s is the first entity that cannot be compared: %s: %.*s",
-			replayer->plan.name, replay->id, who, (int)why.size,
-			why.size > 0 ? (const char *)why.data : "");
+			replayer->plan.name, replay->id, who, RT_BYTES_ARG(why));
 	}
 	if (replay_uses_old_program(replay)) {
 		tr_program_forget(&replayer->rehearsal->programs[TR_OLD], replay->key);
@@ -368,8 +367,8 @@ void tr_replay_take_state(struct tr_replay *replay)
 		tr_report_type(&replayer->rehearsal->report, false, replayer->plan.name,
 			"the cluster did not return the state of %s/%s, so no further entities are "
 			"compared; use --against to compare with the old program instead: %s: %.*s",
-			replayer->plan.name, replay->id, troupe_code_name(code), (int)answer.size,
-			answer.size > 0 ? (const char *)answer.data : "");
+			replayer->plan.name, replay->id, troupe_code_name(code),
+			RT_BYTES_ARG(answer));
 	}
 	replay_stop_comparing(replay, "the running release", answer);
 	replay_go_on(replay);

@@ -138,8 +138,7 @@ void tr_report_unreadable(struct tr_report *report, const char *type, const char
 	} else {
 		pr_buffer_printf(&report->line, "%s/%s cannot be read at ", type, id);
 		report_add_event(report, event);
-		pr_buffer_printf(
-			&report->line, ": %.*s", (int)error.size, (const char *)error.data);
+		pr_buffer_printf(&report->line, ": %.*s", RT_BYTES_ARG(error));
 	}
 	report_print(report);
 }

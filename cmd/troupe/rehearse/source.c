@@ -70,12 +70,7 @@ void tr_source_step(struct tr_source *source)
 /* ---- the status ---- */
 static uint64_t status_commands(const json_t *status)
 {
-	const json_t *threads = cmd_status_threads(status);
-	uint64_t sum = 0;
-	for (size_t i = 0; i < json_array_size(threads); i++) {
-		sum += cmd_count_of(json_array_get(threads, i), PR_FIELD(commands));
-	}
-	return sum;
+	return cmd_sum_of(cmd_status_threads(status), PR_FIELD(commands));
 }
 
 static void source_take_status(struct tr_request *request)

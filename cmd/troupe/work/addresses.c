@@ -10,6 +10,7 @@
 #include "proto/work.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
+#include "runtime/base/text.h"
 
 static rt_err addresses_read_url(struct rt_bytes text, char *out, struct rt_errinfo *info)
 {
@@ -24,19 +25,16 @@ static rt_err addresses_read_url(struct rt_bytes text, char *out, struct rt_erri
 rt_err tr_addresses_init(struct tr_addresses *addresses, const char *urls, struct rt_errinfo *info)
 {
 	memset(addresses, 0, sizeof(*addresses));
-	do {
-		size_t size = strcspn(urls, ",");
+	for (struct rt_bytes item; rt_text_next_item(&urls, &item);) {
 		if (addresses->given == TR_GIVEN_MAX) {
 			return rt_errinfo_set(
 				info, RT_E_INVAL, "at most %u URLs are allowed", TR_GIVEN_MAX);
 		}
-		RT_TRY(addresses_read_url(
-			rt_bytes_of(urls, size), addresses->at[addresses->given].url, info));
+		RT_TRY(addresses_read_url(item, addresses->at[addresses->given].url, info));
 		addresses->tls =
 			addresses->tls || pr_url_is_tls(addresses->at[addresses->given].url);
 		addresses->count = ++addresses->given;
-		urls = urls[size] == ',' ? urls + size + 1 : NULL;
-	} while (urls != NULL);
+	}
 	return RT_OK;
 }
 

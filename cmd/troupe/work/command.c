@@ -17,6 +17,7 @@
 #include "proto/client/link.h"
 #include "runtime/base/log.h"
 #include "runtime/base/memory.h"
+#include "runtime/base/text.h"
 
 #define MEMORY_BYTES        (UINT64_C(256) << 20)
 #define TURN_TIMEOUT_MS     3000u
@@ -33,16 +34,10 @@ struct work_child {
 };
 
 /* ---- what is served ---- */
-static const char *work_variable(const char *name)
-{
-	const char *value = getenv(name); /* NOLINT(concurrency-mt-unsafe): no threads */
-	return value != NULL ? value : "";
-}
-
 static rt_err work_read_environment(
 	struct tr_work *work, const struct tr_options *options, struct rt_errinfo *info)
 {
-	const char *turn_timeout = work_variable("TROUPE_PATIENCE");
+	const char *turn_timeout = rt_text_getenv("TROUPE_PATIENCE");
 	struct tr_options given = {.work.turn_timeout_ms = options->work.turn_timeout_ms};
 	if (given.work.turn_timeout_ms == 0 && turn_timeout[0] != '\0' &&
 		tr_flag_set(&given,
@@ -59,8 +54,8 @@ static rt_err work_read_environment(
 			options->work.turn_timeout_ms != 0 ? "--turn-timeout" : "TROUPE_PATIENCE",
 			work->turn_timeout_ms / 1000.0);
 	}
-	work->rehearsal = work_variable("TROUPE_REHEARSAL")[0] != '\0';
-	work->label = work_variable("TROUPE_RELEASE");
+	work->rehearsal = rt_text_getenv("TROUPE_REHEARSAL")[0] != '\0';
+	work->label = rt_text_getenv("TROUPE_RELEASE");
 	if (strlen(work->label) > LABEL_BYTES || !pr_utf8_valid(rt_bytes_str(work->label))) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"TROUPE_RELEASE: expected at most %u bytes of UTF-8, found %zu",
@@ -91,9 +86,9 @@ static rt_err work_read_options(
 	}
 	if (tr_addresses_init(&work->shared->addresses, options->url, info) != RT_OK) {
 		return rt_errinfo_wrap(info, RT_E_INVAL,
-			work->rehearsal                               ? "TROUPE_REHEARSAL"
-			: options->url == work_variable("TROUPE_URL") ? "TROUPE_URL"
-								      : "--url");
+			work->rehearsal                                ? "TROUPE_REHEARSAL"
+			: options->url == rt_text_getenv("TROUPE_URL") ? "TROUPE_URL"
+								       : "--url");
 	}
 	return RT_OK;
 }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "actors/contract/consumer_table.h"
+#include "actors/projection/event.h"
 #include "proto/client/relay.h"
 #include "proto/pack.h"
 #include "runtime/base/assert.h"
@@ -225,10 +226,8 @@ static void delivery_retry_or_fail(struct request *request, bool is_final)
 	const struct pr_call *in = &request->order->call.in;
 	const struct pr_answer *out = &request->call.out;
 	struct rt_errinfo why = {0};
-	(void)rt_errinfo_set(&why, RT_E_INVAL, "%.*s to %.*s/%.*s: %.*s", (int)in->name.size,
-		(const char *)in->name.data, (int)in->type.size, (const char *)in->type.data,
-		(int)in->id.size, (const char *)in->id.data, (int)out->error.size,
-		(const char *)out->error.data);
+	(void)rt_errinfo_set(&why, RT_E_INVAL, "%.*s to %.*s/%.*s: %.*s", RT_BYTES_ARG(in->name),
+		RT_BYTES_ARG(in->type), RT_BYTES_ARG(in->id), RT_BYTES_ARG(out->error));
 	bool is_over =
 		out->code == TROUPE_NOT_FOUND || strstr(why.text, "the delivery is over") != NULL;
 	if (delivery->failed || (is_final && is_over) || !delivery_is_current(delivery)) {
@@ -312,16 +311,6 @@ static void delivery_step(struct request *request)
 }
 
 /* ---- events ---- */
-/* A process manager with more types than a Join can name gets the events of all types. */
-static bool delivery_is_followed(const struct troupe_process *process, const char *type)
-{
-	const char *const *each = process->types;
-	while (*each != NULL && strcmp(*each, type) != 0) {
-		each++;
-	}
-	return *each != NULL;
-}
-
 static void delivery_begin(const struct arrival *arrival, const Troupe__Consumers__Delivery *given)
 {
 	struct delivery *delivery = RT_MUST(malloc(sizeof(*delivery)));
@@ -329,14 +318,14 @@ static void delivery_begin(const struct arrival *arrival, const Troupe__Consumer
 	uint8_t *bytes = RT_MUST(malloc(given->events.len + 1));
 	*delivery = (struct delivery){
 		.home = arrival->home, .session = arrival->session, .ticket = given->ticket};
-	if (given->events.len > 0) {
-		memcpy(bytes, given->events.data, given->events.len);
-	}
+	rt_bytes_put(bytes, rt_bytes_of(given->events.data, given->events.len));
+	/* A process manager with more types than a Join can name gets the events of all types. */
+	const char *const *followed = arrival->home->runner.process->types;
 	rt_err err = ac_projection_page_read(&page, bytes, given->events.len);
 	if (err != RT_OK || page.count != 1) {
 		err = rt_errinfo_set(
 			&delivery->why, RT_E_PROTO, "the node delivered a malformed event");
-	} else if (delivery_is_followed(arrival->home->runner.process, page.events[0].type)) {
+	} else if (ac_projection_event_is(&page.events[0], followed, NULL)) {
 		delivery->shard = page.events[0].shard;
 		delivery->offset = page.events[0].offset;
 		err = ac_job_react(

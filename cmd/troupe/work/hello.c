@@ -8,7 +8,6 @@
 #include "actors/contract/module_code.h"
 #include "cmd/text.h"
 #include "proto/json.h"
-#include "proto/pack.h"
 #include "proto/work.pb-c.h"
 #include "runtime/base/arena.h"
 
@@ -239,10 +238,8 @@ char *tr_hello_print_type(const struct tr_buffer *hello, const char *name)
 	for (size_t i = 0; i < all->n_types; i++) {
 		const Troupe__Work__Type *type = all->types[i];
 		if (strcmp(type->name, name) == 0) {
-			const struct rt_bytes packed = pr_pack(&type->base);
-			rt_err err = pr_json_print(type->base.descriptor, packed, &text, NULL);
-			RT_ASSERT(err == RT_OK);
-			rt_bytes_free(packed);
+			pr_json_print_message(&type->base, &text);
+			RT_ASSERT(!text.failed);
 		}
 	}
 	troupe__work__hello__free_unpacked(all, NULL);

@@ -13,6 +13,7 @@
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "proto/work.pb-c.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
@@ -22,7 +23,6 @@
 #define PAUSE_MS     10u /* doubles */
 #define PAUSE_MAX_MS 500u
 #define LEAVE_MS     1000u
-#define BATCH_TOKEN  2u /* the number of that field */
 
 /*   CLOSED --> HELLO --> WORKING --> BYE; from each back to CLOSED */
 enum session_stage {
@@ -107,8 +107,7 @@ static void session_close(struct session *session, const char *why)
 		session->polls[i] = (struct session_poll){0};
 	}
 	session->sending = NULL;
-	session->pause_ms = session->pause_ms == 0 ? PAUSE_MS : 2 * session->pause_ms;
-	session->pause_ms = session->pause_ms < PAUSE_MAX_MS ? session->pause_ms : PAUSE_MAX_MS;
+	session->pause_ms = rt_backoff_next_ms(session->pause_ms, PAUSE_MS, PAUSE_MAX_MS);
 	session->due_ms = all->now_ms + session->pause_ms;
 	if (had_states) {
 		tr_states_drop_session(&all->turns.states, session->index);
@@ -135,14 +134,8 @@ static void session_call(struct session *session, const char *name, const struct
 		.kind = TROUPE__KIND__KIND_WORK,
 		.name = rt_bytes_str(name),
 		.payload = tr_buffer_bytes(payload)};
-	session->request = session->request % PR_LINK_REQUEST_MAX + 1;
 	session->due_ms = rt_clock_now_ms() + SILENCE_MS;
-	const struct rt_bytes token = rt_bytes_str(session->all->work->token);
-	uint8_t *at = pr_link_add(
-		&session->link, session->request, pr_bytes_size(token) + pr_call_size(&call));
-	if (at != NULL) {
-		pr_call_put(pr_bytes_put(at, BATCH_TOKEN, token), &call);
-	}
+	pr_link_add_call(&session->link, &session->request, session->all->work->token, &call);
 	pr_link_flush(&session->link);
 }
 
@@ -202,8 +195,7 @@ static void session_refused(struct session *session, const struct pr_answer *ans
 {
 	char why[RT_ERRINFO_TEXT];
 	snprintf(why, sizeof(why), "%s: %.*s", troupe_code_name((int)answer->code),
-		(int)answer->error.size,
-		answer->error.size > 0 ? (const char *)answer->error.data : "");
+		RT_BYTES_ARG(answer->error));
 	bool denied = answer->code == TROUPE_UNAUTHENTICATED || answer->code == TROUPE_FORBIDDEN;
 	if (!denied && (session->stage != HELLO || (answer->code != TROUPE_BAD_REQUEST &&
 							   answer->code != TROUPE_TOO_LARGE))) {

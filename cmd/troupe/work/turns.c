@@ -81,14 +81,9 @@ static void turn_enter(const struct turn *turn, const char *function, struct rt_
 /* Appends a module's text as a field. Bytes that are not valid UTF-8 become '?'. */
 static void turn_put_text(struct turn *turn, unsigned number, const char *text)
 {
-	size_t left = strlen(text);
-	tr_buffer_item(turn->results, number, rt_bytes_of(text, left));
-	while (left > 0) {
-		uint8_t *at = turn->results->data + turn->results->size - left;
-		size_t size = pr_utf8_length(rt_bytes_of(at, left));
-		*at = size == 0 ? '?' : *at;
-		left -= size == 0 ? 1 : size;
-	}
+	const size_t size = strlen(text);
+	tr_buffer_item(turn->results, number, rt_bytes_of(text, size));
+	pr_utf8_sanitize((char *)turn->results->data + turn->results->size - size, size);
 }
 
 /* The text begins with the entity. Faults of the same `kind` and `name` in a type are counted as one. */
@@ -175,7 +170,7 @@ static rt_err turn_replay_event(struct turn *turn, struct rt_bytes body, struct 
 	if (err == RT_OK && !turn->aggregate->evolve(turn->state->data, &event)) {
 		err = rt_errinfo_set(info, RT_E_CORRUPT,
 			"event %" PRIu64 " (%.*s) contradicts the state", event.seq,
-			(int)stored.manifest.size, (const char *)stored.manifest.data);
+			RT_BYTES_ARG(stored.manifest));
 	}
 	rt_crash_leave();
 	rt_arena_reset(&turn->turns->codec.arena);
@@ -393,7 +388,7 @@ static bool turn_answer(struct turn *turn, struct rt_bytes body)
 	if (defect != NULL) {
 		struct rt_bytes name = ask.at[ASK_NAME].bytes;
 		turn_log(turn, defect, name, "call %.*s: defect in the aggregate: %s",
-			(int)name.size, (const char *)name.data, defect);
+			RT_BYTES_ARG(name), defect);
 		turn_put_defect(turn, defect);
 	}
 	tr_buffer_end(turn->results, turn->outcome);

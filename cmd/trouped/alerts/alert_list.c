@@ -11,6 +11,7 @@
 #include "proto/status_fields.h"
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/text.h"
 
 const char *const td_alert_kinds[TD_ALERT_KINDS] = {"majority_lost", "disk_full", "node_down",
 	"node_slow", "overloaded", "worker_missing", "calls_unserved", "process_stopped",
@@ -21,14 +22,12 @@ const char *const td_alert_kinds[TD_ALERT_KINDS] = {"majority_lost", "disk_full"
 
 void td_alert_list_add(struct td_alert_list *list, enum td_alert_kind kind, const char *format, ...)
 {
-	char *text = NULL;
 	va_list args;
 	va_start(args, format);
-	int size = vasprintf(&text, format, args);
+	char *text = rt_text_vformat(format, args);
 	va_end(args);
-	RT_ASSERT(size >= 0);
 	/* Each node has another example of an unserved call, in parentheses. */
-	size_t compared = kind == TD_CALLS_UNSERVED ? strcspn(text, "(") : (size_t)size + 1;
+	size_t compared = kind == TD_CALLS_UNSERVED ? strcspn(text, "(") : strlen(text) + 1;
 	for (uint32_t i = 0; i < list->count && i < ALIKE_WITHIN; i++) {
 		if (strncmp(list->items[i].text, text, compared) == 0) {
 			free(text);

@@ -16,6 +16,7 @@
 #include "cmd/trouped/alerts/sustained_rules.h"
 #include "cmd/trouped/alerts/worker_rules.h"
 #include "cmd/trouped/consumers/consumers.h"
+#include "proto/client/thread.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -66,8 +67,7 @@ static void alerts_add_projections(const struct td_alerts *alerts, json_t *statu
 static struct rt_bytes alerts_fields(struct rt_bytes status)
 {
 	size_t at = 1;
-	if (status.size > strlen(ATTENTION) &&
-		memcmp(status.data, ATTENTION, strlen(ATTENTION)) == 0) {
+	if (status.size > strlen(ATTENTION) && rt_bytes_has_prefix(status, ATTENTION)) {
 		json_error_t end;
 		at = strlen(ATTENTION);
 		json_decref(json_loadb((const char *)status.data + at, status.size - at,
@@ -351,11 +351,7 @@ void td_alerts_stop(struct td_alerts *alerts, bool on_purpose)
 	if (alerts == NULL || !alerts->running) {
 		return;
 	}
-	uv_mutex_lock(&alerts->lock);
-	alerts->stopping = true;
-	uv_cond_broadcast(&alerts->changed);
-	uv_mutex_unlock(&alerts->lock);
-	uv_thread_join(&alerts->thread);
+	pr_thread_stop(alerts->thread, &alerts->lock, &alerts->changed, &alerts->stopping);
 	alerts->running = false;
 	alerts_send_gossip(alerts, on_purpose);
 }

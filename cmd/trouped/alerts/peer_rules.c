@@ -35,9 +35,7 @@ static struct td_peer_health *peer_rules_find(struct td_peer_rules *peers, uint6
 
 static void peer_health_hear(struct td_peer_health *peer, const struct sh_health *bulletin)
 {
-	json_t *gossip = bulletin->text.size == 0 ? NULL
-						  : json_loadb((const char *)bulletin->text.data,
-							    bulletin->text.size, 0, NULL);
+	json_t *gossip = json_loadb(rt_bytes_chars(bulletin->text), bulletin->text.size, 0, NULL);
 	memcpy(peer->name, bulletin->name, sizeof(peer->name));
 	peer->linked = bulletin->linked;
 	peer->dead = bulletin->dead;

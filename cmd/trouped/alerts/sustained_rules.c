@@ -37,10 +37,7 @@ static void sustained_leaders(struct td_sustained_rules *rules, const json_t *st
 	const struct td_alert_subject *subject, struct td_alert_list *out)
 {
 	const json_t *threads = json_object_get(status, PR_FIELD(threads));
-	unsigned long long shards = 0;
-	for (size_t i = 0; i < json_array_size(threads); i++) {
-		shards += td_count_of(json_array_get(threads, i), PR_FIELD(leaderless));
-	}
+	uint64_t shards = cmd_sum_of(threads, PR_FIELD(leaderless));
 	rules->led = rules->led || (threads != NULL && shards == 0);
 	bool missing = subject->cut_off[0] != '\0';
 	uint32_t checks = !rules->led ? STARTING_CHECKS

@@ -17,6 +17,7 @@
 #include "proto/call_kinds.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/queue.h"
 
 #define NS_PER_S             UINT64_C(1000000000)
 #define BURST_CALLS          100u /* at once: those of a second up to so many, then of a tenth */
@@ -226,9 +227,8 @@ static void wrapper_reader_done(struct ac_call *call)
 void td_readers_end(struct td_auth *auth)
 {
 	struct ac_calls ended = {0};
-	for (struct td_call_wrapper *wrapper = LIST_FIRST(&auth->readers), *next; wrapper != NULL;
-		wrapper = next) {
-		next = LIST_NEXT(wrapper, place);
+	struct td_call_wrapper *wrapper, *next;
+	LIST_FOREACH_SAFE (wrapper, &auth->readers, place, next) {
 		if (wrapper->caller.principal->validity != TD_VALID) {
 			wrapper->outer->out = td_principal_denial(wrapper->caller.principal);
 			ac_calls_add(&ended, wrapper->outer);

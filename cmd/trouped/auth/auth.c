@@ -24,8 +24,7 @@ static void auth_warn(struct td_auth *auth, const struct pr_answer *answer)
 		rt_log(RT_LOG_WARN, "auth", "the cluster's tokens cannot be read, so %s: %.*s",
 			auth->tokens.loaded ? "this node keeps using its cached tokens"
 					    : "this node accepts no token",
-			(int)answer->error.size,
-			answer->error.size > 0 ? (const char *)answer->error.data : "");
+			RT_BYTES_ARG(answer->error));
 	}
 	auth->tokens.warned = true;
 }

@@ -9,6 +9,7 @@
 
 #include "cmd/trouped/auth/auth_core.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/hash.h"
 
@@ -91,8 +92,7 @@ static uint32_t authenticate_count_guess(
 	if (guesser->guesses <= FREE_GUESSES) {
 		return 0;
 	}
-	uint32_t wait_ms = FIRST_MS << (guesser->guesses - FREE_GUESSES - 1);
-	return wait_ms < LONGEST_MS ? wait_ms : LONGEST_MS;
+	return rt_backoff_ms(guesser->guesses - FREE_GUESSES - 1, FIRST_MS, LONGEST_MS);
 }
 
 void td_token_waiters_add(struct td_auth *auth, struct ac_call *call, uint64_t due_ms)

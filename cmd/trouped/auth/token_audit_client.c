@@ -3,6 +3,7 @@
 #include <troupe/client.h>
 
 #include "cmd/trouped/auth/auth_core.h"
+#include "proto/client/pending.h"
 #include "proto/pack.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -91,17 +92,12 @@ bool td_internal_call_is_due(struct td_internal_call *internal, uint64_t now_ms)
 	const struct pr_answer *answer = &internal->call.out;
 	if (internal->state == TD_INTERNAL_DONE) {
 		/* NOT_FOUND: a release without these entities coordinates, until it is upgraded. */
-		bool passes = answer->code == TROUPE__CODE__CODE_BUSY ||
-			      answer->code == TROUPE__CODE__CODE_UNAVAILABLE ||
-			      answer->code == TROUPE__CODE__CODE_UNKNOWN ||
-			      answer->code == TROUPE__CODE__CODE_TIMEOUT ||
-			      answer->code == TROUPE__CODE__CODE_NOT_FOUND;
+		bool passes =
+			pr_may_retry(answer->code) || answer->code == TROUPE__CODE__CODE_NOT_FOUND;
 		if (!passes && answer->code != TROUPE__CODE__CODE_OK) {
 			rt_log(RT_LOG_WARN, "auth",
 				"cannot write to %.*s, and the entry is dropped: %.*s",
-				(int)internal->call.in.type.size,
-				(const char *)internal->call.in.type.data, (int)answer->error.size,
-				(const char *)answer->error.data);
+				RT_BYTES_ARG(internal->call.in.type), RT_BYTES_ARG(answer->error));
 		}
 		internal->state = TD_INTERNAL_IDLE;
 		internal->next_ms = passes ? now_ms + AGAIN_MS : 0;

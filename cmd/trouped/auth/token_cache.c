@@ -315,15 +315,13 @@ void td_auth_describe(struct td_auth *auth, const struct td_caller *caller, stru
 	pr_json_bool(out, "required", td_auth_required(auth));
 	pr_json_raw(out, "rights", "[");
 	for (size_t i = 0; principal != NULL && i < principal->token->n_rights; i++) {
-		pr_buffer_str(out, i > 0 ? "," : "");
-		pr_buffer_json_string(out, rt_bytes_str(principal->token->rights[i]));
+		pr_json_item(out, rt_bytes_str(principal->token->rights[i]));
 	}
 	pr_buffer_str(out, "],\"may\":[");
 	for (uint32_t i = 0; i < count; i++) {
 		char text[AC_PERMISSION_TEXT];
 		ac_permission_print(&rights[i], text);
-		pr_buffer_str(out, i > 0 ? "," : "");
-		pr_buffer_json_string(out, rt_bytes_str(text));
+		pr_json_item(out, rt_bytes_str(text));
 	}
 	pr_buffer_printf(out, "],\"expiresMs\":%" PRIu64 "}",
 		principal != NULL ? principal->token->expires_ms : 0);

@@ -17,8 +17,7 @@ static void cert_rpc_respond(struct ac_call *call, struct pr_buffer *text)
 
 static void cert_rpc_not_yet(struct ac_call *call)
 {
-	call->out.retry_after_ms = RETRY_MS;
-	ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE,
+	ac_call_fail_retry(call, TROUPE__CODE__CODE_UNAVAILABLE, RETRY_MS,
 		"this node has not received the cluster's CA yet; retry later");
 }
 
@@ -145,8 +144,7 @@ void td_certs_status(struct td_certs *certs, struct pr_buffer *fields, struct pr
 	pr_json_bool(fields, PR_FIELD(lenient), certs->config->security.lenient);
 	pr_buffer_str(fields, "},");
 	if (td_certs_warning(certs, warning, sizeof(warning))) {
-		pr_buffer_str(attention, attention->size > 0 ? "," : "");
-		pr_buffer_json_string(attention, rt_bytes_str(warning));
+		pr_json_item(attention, rt_bytes_str(warning));
 	}
 	if (certs->renewal_error[0] != '\0') {
 		snprintf(warning, sizeof(warning),
@@ -154,8 +152,7 @@ void td_certs_status(struct td_certs *certs, struct pr_buffer *fields, struct pr
 			"(%s); renewal is retried automatically, and the log has details: "
 			"journalctl -u trouped -g module=tls",
 			certs->renewal_error);
-		pr_buffer_str(attention, attention->size > 0 ? "," : "");
-		pr_buffer_json_string(attention, rt_bytes_str(warning));
+		pr_json_item(attention, rt_bytes_str(warning));
 	}
 	uv_mutex_unlock(&certs->lock);
 }

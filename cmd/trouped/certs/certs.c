@@ -9,6 +9,7 @@
 #include "cmd/trouped/alerts/alerts.h"
 #include "cmd/trouped/certs/certs_core.h"
 #include "persistence/files.h"
+#include "proto/client/thread.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/instant.h"
@@ -496,11 +497,7 @@ void td_certs_stop(struct td_certs *certs)
 	if (certs == NULL || !certs->running) {
 		return;
 	}
-	uv_mutex_lock(&certs->lock);
-	certs->stopping = true;
-	uv_cond_signal(&certs->woken);
-	uv_mutex_unlock(&certs->lock);
-	(void)uv_thread_join(&certs->thread);
+	pr_thread_stop(certs->thread, &certs->lock, &certs->woken, &certs->stopping);
 	certs->running = false;
 }
 

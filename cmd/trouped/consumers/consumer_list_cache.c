@@ -146,8 +146,8 @@ static void request_await(struct request *request, uint64_t deadline_ms, struct 
 	pthread_mutex_lock(&consumers->lock);
 	while (!request->answered && !consumers->stopping &&
 		(now_ms = rt_clock_now_ms()) < deadline_ms) {
-		const struct timespec until = pr_wait_until((uint32_t)(deadline_ms - now_ms));
-		(void)pthread_cond_timedwait(&consumers->answered, &consumers->lock, &until);
+		pr_wait_ms(
+			&consumers->answered, &consumers->lock, (uint32_t)(deadline_ms - now_ms));
 	}
 	bool answered = request->answered;
 	bool changes = request->call.in.kind == TROUPE__KIND__KIND_COMMAND;
@@ -283,9 +283,7 @@ void td_consumers_free(struct td_consumers *consumers)
 	}
 	td_consumers_stop(consumers);
 	td_call_pool_close(consumers->pool);
-	if (consumers->client != NULL) {
-		troupe_client_close(consumers->client);
-	}
+	troupe_client_close(consumers->client);
 	rt_bytes_free(consumers->listing);
 	pthread_cond_destroy(&consumers->answered);
 	pthread_mutex_destroy(&consumers->lock);

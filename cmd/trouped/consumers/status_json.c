@@ -87,9 +87,7 @@ static json_t *listing_of_worker(json_t *given, uint64_t fed_by, bool stale)
 json_t *td_consumers_read(struct rt_bytes listing, uint64_t fed_by, bool stale)
 {
 	json_t *list = RT_MUST(json_array()), *given;
-	json_t *parsed = listing.size == 0 ? NULL
-					   : json_loadb((const char *)listing.data, listing.size,
-						     JSON_ALLOW_NUL, NULL);
+	json_t *parsed = cmd_json_parse(listing.data, listing.size);
 	size_t i;
 	json_array_foreach(json_object_get(parsed, PR_FIELD(consumers)), i, given)
 	{
@@ -266,14 +264,9 @@ static json_t *listing_rebuild(const json_t *builder)
 /* live NULL: the first tables are being built, or the workers of the old ones have gone. */
 static json_t *listing_projection(json_t *live, json_t *builder)
 {
-	json_t *one = RT_MUST(json_copy(live != NULL ? live : builder)), *owner;
+	json_t *one = RT_MUST(json_copy(live != NULL ? live : builder));
 	const json_t *owners = json_object_get(one, PR_FIELD(owners));
-	json_int_t shards = 0;
-	size_t i;
-	json_array_foreach(owners, i, owner)
-	{
-		shards += cmd_number_of(owner, PR_FIELD(shards));
-	}
+	const json_int_t shards = (json_int_t)cmd_sum_of(owners, PR_FIELD(shards));
 	listing_set(one, PR_FIELD(instance),
 		json_string(cmd_text_of(json_array_get(owners, 0), PR_FIELD(worker))));
 	listing_set(one, PR_FIELD(instances), json_integer((json_int_t)json_array_size(owners)));

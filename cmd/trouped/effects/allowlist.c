@@ -9,9 +9,8 @@
 
 rt_err td_allowlist_add(struct td_allowlist *allow, const char *list, struct rt_errinfo *info)
 {
-	for (const char *item = list; item != NULL;) {
-		size_t size = strcspn(item, ",");
-		struct rt_bytes text = rt_text_trim(rt_bytes_of(item, size));
+	for (struct rt_bytes text; rt_text_next_item(&list, &text);) {
+		text = rt_text_trim(text);
 		RT_ARRAY_GROW(allow->patterns, allow->cap, allow->count + 1);
 		const char *wrong = td_target_read(text, &allow->patterns[allow->count]);
 		if (wrong != NULL) {
@@ -21,7 +20,6 @@ rt_err td_allowlist_add(struct td_allowlist *allow, const char *list, struct rt_
 				wrong);
 		}
 		allow->count++;
-		item = item[size] == ',' ? item + size + 1 : NULL;
 	}
 	return RT_OK;
 }

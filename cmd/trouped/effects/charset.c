@@ -7,16 +7,13 @@
 #include <string.h>
 #include <strings.h>
 
-#include "proto/utf8.h"
-
 #define NAME_BYTES 40u
 #define NAME_CHARS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:"
 
 static bool charset_take_mark(struct rt_bytes *body, const char *mark)
 {
-	size_t size = strlen(mark);
-	bool found = body->size >= size && memcmp(body->data, mark, size) == 0;
-	*body = found ? rt_bytes_of(body->data + size, body->size - size) : *body;
+	bool found = rt_bytes_has_prefix(*body, mark);
+	*body = found ? rt_bytes_of(body->data + strlen(mark), body->size - strlen(mark)) : *body;
 	return found;
 }
 
@@ -88,15 +85,4 @@ size_t td_charset_to_utf8(
 	memcpy(out, body.data, size);
 	*cut = *cut || size < body.size;
 	return size;
-}
-
-void td_charset_sanitize(char *text, size_t size)
-{
-	for (size_t at = 0; at < size;) {
-		size_t length = pr_utf8_length(rt_bytes_of(text + at, size - at));
-		if (length == 0) {
-			text[at] = '?';
-		}
-		at += length == 0 ? 1 : length;
-	}
 }

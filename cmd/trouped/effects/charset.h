@@ -15,7 +15,5 @@
  * Returns the size written, and sets *cut if the body was truncated. */
 size_t td_charset_to_utf8(
 	const char *content_type, struct rt_bytes body, char *out, size_t capacity, bool *cut);
-/* Replaces zero bytes, and bytes that are not UTF-8, with '?'. */
-void td_charset_sanitize(char *text, size_t size);
 
 #endif

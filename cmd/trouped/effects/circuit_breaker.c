@@ -4,6 +4,8 @@
 
 #include <stddef.h>
 
+#include "runtime/base/backoff.h"
+
 bool td_breaker_admits(const struct td_breaker *breaker, uint64_t now_ms)
 {
 	return !td_breaker_is_open(breaker) ||
@@ -25,9 +27,7 @@ void td_breaker_end(struct td_breaker *breaker, const void *request, bool failed
 	if (failed && !td_breaker_is_open(breaker) && ++breaker->failures >= TD_BREAKER_FAILURES) {
 		breaker->pause_ms = TD_BREAKER_PAUSE_MS;
 	} else if (failed && probe) {
-		breaker->pause_ms = breaker->pause_ms < TD_BREAKER_PAUSE_MAX_MS / 2
-					    ? breaker->pause_ms * 2
-					    : TD_BREAKER_PAUSE_MAX_MS;
+		breaker->pause_ms = rt_backoff_ms(1, breaker->pause_ms, TD_BREAKER_PAUSE_MAX_MS);
 	} else {
 		return;
 	}

@@ -75,15 +75,20 @@ static int transfers_set_time(CURLM *multi, long ms, void *arg)
 		      : uv_timer_start(&transfers->timer, transfers_on_time, (uint64_t)ms, 0);
 }
 
-static void transfers_free_socket(uv_handle_t *handle)
+static void handle_free_data(uv_handle_t *handle)
 {
 	free(handle->data);
+}
+
+void td_handle_close_and_free(void *handle)
+{
+	uv_close(handle, handle_free_data);
 }
 
 static void transfers_forget(struct td_socket *socket)
 {
 	LIST_REMOVE(socket, list);
-	uv_close((uv_handle_t *)&socket->poll, transfers_free_socket);
+	td_handle_close_and_free(&socket->poll);
 }
 
 /* NULL: it cannot be watched, and its transfer runs out of time. */

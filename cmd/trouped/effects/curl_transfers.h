@@ -38,4 +38,7 @@ void td_transfer_stop(struct td_transfers *transfers, struct td_transfer *transf
  * on to the name's next address. */
 void td_transfer_limit_connect(curl_socket_t fd, uint64_t ms);
 
+/* Closes a libuv handle, and then frees its `data`, which is the struct that contains it. */
+void td_handle_close_and_free(void *handle);
+
 #endif

@@ -8,6 +8,7 @@
 #include "actors/contract/timer_calls.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
+#include "runtime/base/queue.h"
 
 #define IDLE_MAX        256u
 #define IDLE_OPEN_MAX   4096u
@@ -247,25 +248,20 @@ static void destination_on_result(void *arg)
 
 /* ---- all ---- */
 
-static void destination_free(uv_handle_t *timer)
-{
-	free(timer->data);
-}
-
 static void destinations_forget(struct td_destination *destination)
 {
 	RT_ASSERT(destination->held == 0);
 	td_path_root_done(&destination->all->paths, &destination->root);
 	TAILQ_REMOVE(&destination->all->list, destination, list);
 	td_effect_stats_remove(destination->all->stats, &destination->row);
-	uv_close((uv_handle_t *)&destination->timer, destination_free);
+	td_handle_close_and_free(&destination->timer);
 }
 
 static void destinations_trim(struct td_destinations *all, uint32_t idle_max, uint32_t open_max)
 {
 	uint32_t idle = 0, open = 0;
-	for (struct td_destination *at = TAILQ_FIRST(&all->list), *next; at != NULL; at = next) {
-		next = TAILQ_NEXT(at, list);
+	struct td_destination *at, *next;
+	TAILQ_FOREACH_SAFE (at, &all->list, list, next) {
 		if (at->held == 0 && (at->root.open > 0 ? ++open > open_max : ++idle > idle_max)) {
 			destinations_forget(at);
 		}

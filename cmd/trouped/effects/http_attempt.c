@@ -12,6 +12,7 @@
 #include "cmd/trouped/effects/request_headers.h"
 #include "cmd/trouped/effects/url.h"
 #include "proto/json.h"
+#include "proto/utf8.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
@@ -79,7 +80,7 @@ void td_attempt_result_set(
 	va_start(args, format);
 	vsnprintf(result->error, sizeof(result->error), format, args);
 	va_end(args);
-	td_charset_sanitize(result->error, strlen(result->error));
+	pr_utf8_sanitize(result->error, strlen(result->error));
 	result->verdict = verdict;
 }
 
@@ -491,16 +492,11 @@ static void attempt_keep_body(struct td_attempt *attempt)
 	size_t size = td_charset_to_utf8(
 		type, rt_bytes_of(body->data, body->size), text, sizeof(text), &cut);
 	(void)td_secrets_mask(attempt->secrets, text, size, cut);
-	td_charset_sanitize(text, size);
+	pr_utf8_sanitize(text, size);
 	attempt->result->body = RT_MUST(strndup(text, size));
 }
 
 /* ---- life ---- */
-
-static void attempt_on_closed(uv_handle_t *timer)
-{
-	free(timer->data);
-}
 
 static void attempt_free(struct td_attempt *attempt)
 {
@@ -509,7 +505,7 @@ static void attempt_free(struct td_attempt *attempt)
 	curl_easy_cleanup(attempt->transfer.easy);
 	attempt_hop_done(&attempt->hop);
 	td_secrets_release(attempt->secrets);
-	uv_close((uv_handle_t *)&attempt->timeout, attempt_on_closed);
+	td_handle_close_and_free(&attempt->timeout);
 }
 
 void td_attempt_cancel(struct td_attempt *attempt)
@@ -528,7 +524,7 @@ static void attempt_finish(struct td_attempt *attempt)
 	char *error = attempt->result->error;
 	(void)td_secrets_mask(attempt->secrets, error, strlen(error),
 		strlen(error) == TD_ATTEMPT_ERROR_BYTES - 1);
-	td_charset_sanitize(error, strlen(error));
+	pr_utf8_sanitize(error, strlen(error));
 	void (*done)(void *arg) = attempt->done;
 	void *arg = attempt->arg;
 	td_attempt_cancel(attempt);

@@ -13,11 +13,11 @@
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/container.h"
+#include "runtime/base/text.h"
 
 #define CONN_SHARDS 64u /* with three messages each; a node takes 256 of a connection */
 #define CONNS       64u
 #define URLS        16u
-#define BATCH_TOKEN 2u /* the number of that field */
 #define GREETING_MS 3000u
 #define GRACE_MS    1000u
 #define LOOKUP_MS   10u
@@ -211,15 +211,9 @@ static void remote_transport_ask(
 {
 	struct remote *remote = RT_CONTAINER(transport, struct remote, transport);
 	struct conn *conn = remote_conn(remote, leader_call->shard);
-	const struct rt_bytes token = rt_bytes_str(remote->token);
 	struct pr_call call = leader_call->call;
 	call.call_id = 1;
-	conn->request = conn->request % PR_LINK_REQUEST_MAX + 1;
-	uint8_t *at =
-		pr_link_add(&conn->link, conn->request, pr_bytes_size(token) + pr_call_size(&call));
-	if (at != NULL) {
-		pr_call_put(pr_bytes_put(at, BATCH_TOKEN, token), &call);
-	}
+	pr_link_add_call(&conn->link, &conn->request, remote->token, &call);
 	RT_ARRAY_GROW(conn->pending, conn->cap, conn->count + 1);
 	conn->pending[conn->count++] = (struct pending){.request = conn->request,
 		.overdue_ms = rt_clock_now_ms() + call.timeout_ms + GRACE_MS,
@@ -288,10 +282,8 @@ rt_err td_transport_remote(
 		remote_transport_ask, remote_transport_close, remote_transport_free};
 	remote->loop = loop;
 	rt_err err = pr_credentials_token(NULL, remote->token, info);
-	while (err == RT_OK && urls != NULL) {
-		size_t size = strcspn(urls, ",");
-		err = remote_add_url(remote, rt_bytes_of(urls, size), info);
-		urls = urls[size] == ',' ? urls + size + 1 : NULL;
+	for (struct rt_bytes url; err == RT_OK && rt_text_next_item(&urls, &url);) {
+		err = remote_add_url(remote, url, info);
 	}
 	if (err != RT_OK) {
 		remote_transport_free(&remote->transport);

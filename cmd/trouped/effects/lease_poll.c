@@ -12,8 +12,10 @@
 #include "proto/pack.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
+#include "runtime/base/backoff.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
+#include "runtime/base/queue.h"
 
 #define IDLE_WAIT_MS     20000u
 #define HOLD_WAIT_MS     2000u
@@ -114,8 +116,8 @@ static void lease_poll_drop(struct held *held)
 
 static void lease_poll_drop_all(struct td_polled_shard *shard)
 {
-	for (struct held *held = TAILQ_FIRST(&shard->held), *next; held != NULL; held = next) {
-		next = TAILQ_NEXT(held, list);
+	struct held *held, *next;
+	TAILQ_FOREACH_SAFE (held, &shard->held, list, next) {
 		lease_poll_drop(held);
 	}
 	RT_ASSERT(TAILQ_EMPTY(&shard->held));
@@ -190,8 +192,8 @@ static uint32_t lease_poll_most(const struct td_polled_shard *shard)
 
 static void lease_poll_clear_counts(const struct td_polled_shard *shard)
 {
-	for (struct held *held = TAILQ_FIRST(&shard->held); held != NULL;
-		held = TAILQ_NEXT(held, list)) {
+	struct held *held;
+	TAILQ_FOREACH (held, &shard->held, list) {
 		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): it cannot follow TAILQ_REMOVE */
 		held->task.destination->counted = 0;
 	}
@@ -201,8 +203,8 @@ static void lease_poll_clear_counts(const struct td_polled_shard *shard)
 static bool lease_poll_wants_more(const struct td_polled_shard *shard)
 {
 	bool few = false;
-	for (struct held *held = TAILQ_FIRST(&shard->held); held != NULL;
-		held = TAILQ_NEXT(held, list)) {
+	struct held *held;
+	TAILQ_FOREACH (held, &shard->held, list) {
 		struct td_destination *destination = held->task.destination;
 		few = few || (++destination->counted >= lease_poll_most(shard) &&
 				     destination->held < 2 * shard->poller->destinations.limit &&
@@ -284,8 +286,7 @@ static void lease_poll_complain(struct td_lease_poll *poller, const struct pr_an
 	struct td_effect_stats *stats = poller->destinations.stats;
 	char text[RT_ERRINFO_TEXT];
 	snprintf(text, sizeof(text), "%s: %.*s", troupe_code_name((int)answer->code),
-		(int)answer->error.size,
-		answer->error.size > 0 ? (const char *)answer->error.data : "");
+		RT_BYTES_ARG(answer->error));
 	td_effect_stats_note_leaders(stats, text);
 	if (poller->failing++ == 0) {
 		rt_log(RT_LOG_WARN, "effects",
@@ -301,9 +302,8 @@ static void lease_poll_note(struct td_polled_shard *shard, struct call_state *ca
 	call_state->in_flight--;
 	lease_poll_wake(shard);
 	if (answer->code != TROUPE_OK && !older) {
-		uint32_t ms = PAUSE_MIN_MS << (call_state->failures < 8 ? call_state->failures : 8);
-		call_state->not_before_ms =
-			lease_poll_now_ms(poller) + (ms < PAUSE_MAX_MS ? ms : PAUSE_MAX_MS);
+		uint32_t ms = rt_backoff_ms(call_state->failures, PAUSE_MIN_MS, PAUSE_MAX_MS);
+		call_state->not_before_ms = lease_poll_now_ms(poller) + ms;
 		if (++call_state->failures == FAILURES_QUIET) {
 			lease_poll_complain(poller, answer);
 		}
@@ -351,8 +351,8 @@ static void lease_poll_send_take(struct td_polled_shard *shard)
 		return;
 	}
 	size_t cap = 0;
-	for (struct held *held = TAILQ_FIRST(&shard->held); held != NULL;
-		held = TAILQ_NEXT(held, list)) {
+	struct held *held;
+	TAILQ_FOREACH (held, &shard->held, list) {
 		RT_ARRAY_GROW(take.holds, cap, take.n_holds + 1);
 		take.holds[take.n_holds++] = held->task.given->ticket;
 	}
@@ -375,8 +375,8 @@ static void lease_poll_reported(void *arg, const struct pr_answer *answer)
 {
 	struct td_polled_shard *shard = arg;
 	lease_poll_note(shard, &shard->report, answer);
-	for (struct held *held = TAILQ_FIRST(&shard->held), *next; held != NULL; held = next) {
-		next = TAILQ_NEXT(held, list);
+	struct held *held, *next;
+	TAILQ_FOREACH_SAFE (held, &shard->held, list, next) {
 		if (held->reported && answer->code == TROUPE_OK) {
 			lease_poll_drop(held);
 		} else {
@@ -485,16 +485,11 @@ bool td_lease_poll_is_idle(const struct td_lease_poll *poller)
 	return poller->destinations.in_flight == 0;
 }
 
-static void lease_poll_free_shard(uv_handle_t *timer)
-{
-	free(timer->data);
-}
-
 void td_lease_poll_close(struct td_lease_poll *poller)
 {
 	RT_ASSERT(poller->leaving && poller->tasks == 0);
 	for (uint32_t i = 0; i < poller->shard_count; i++) {
-		uv_close((uv_handle_t *)&poller->shards[i]->timer, lease_poll_free_shard);
+		td_handle_close_and_free(&poller->shards[i]->timer);
 	}
 	free(poller->shards);
 	td_destinations_done(&poller->destinations);

@@ -9,6 +9,7 @@
 
 #include "proto/json.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/text.h"
 #include "runtime/tls/hmac.h"
 
 bool td_header_is(const char *line, const char *name)
@@ -30,7 +31,7 @@ bool td_header_is_false_coding(struct rt_bytes line)
 	static const char *const codings[] = {
 		"gzip", "deflate", "br", "zstd", "compress", "identity", NULL};
 	char text[128] = "";
-	snprintf(text, sizeof(text), "%.*s", (int)line.size, (const char *)line.data);
+	snprintf(text, sizeof(text), "%.*s", RT_BYTES_ARG(line));
 	bool found = td_header_is(text, "Content-Encoding") &&
 		     text[17 + strspn(text + 17, " \t\r\n")] != '\0';
 	for (const char *const *coding = codings; found && *coding != NULL; coding++) {
@@ -41,12 +42,10 @@ bool td_header_is_false_coding(struct rt_bytes line)
 
 static RT_PRINTF(2, 3) void headers_add(struct curl_slist **list, const char *format, ...)
 {
-	char *line = NULL;
 	va_list args;
 	va_start(args, format);
-	int size = vasprintf(&line, format, args);
+	char *line = rt_text_vformat(format, args);
 	va_end(args);
-	RT_ASSERT(size >= 0);
 	*list = RT_MUST(curl_slist_append(*list, line));
 	free(line);
 }

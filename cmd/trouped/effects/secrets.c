@@ -74,9 +74,7 @@ static const char *secrets_read_header(const struct cmd_config_line *line, struc
 	if (out->warning != NULL && certain) {
 		return out->warning;
 	}
-	int size = asprintf(
-		&out->text, "%.*s: %.*s", name, text, (int)value.size, (const char *)value.data);
-	RT_ASSERT(size > 0);
+	out->text = rt_text_format("%.*s: %.*s", name, text, RT_BYTES_ARG(value));
 	return NULL;
 }
 

@@ -10,6 +10,7 @@
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/metrics/metrics_core.h"
 #include "proto/client/monotonic.h"
+#include "proto/client/thread.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -199,9 +200,8 @@ static void *metrics_run(void *arg)
 	while (!metrics->ending || metrics_are_wanted(metrics)) {
 		uint64_t now_ms = rt_clock_now_ms();
 		if (!metrics_are_wanted(metrics) && now_ms < metrics->charts.due_ms) {
-			const struct timespec until =
-				pr_wait_until(metrics->charts.due_ms - now_ms);
-			(void)pthread_cond_timedwait(&metrics->changed, &metrics->lock, &until);
+			pr_wait_ms(
+				&metrics->changed, &metrics->lock, metrics->charts.due_ms - now_ms);
 			continue;
 		}
 		struct ac_calls calls[TD_METRICS_FORMS];
@@ -255,11 +255,7 @@ void td_metrics_stop(struct td_metrics *metrics)
 	if (metrics == NULL || !metrics->runs) {
 		return;
 	}
-	pthread_mutex_lock(&metrics->lock);
-	metrics->ending = true;
-	pthread_cond_broadcast(&metrics->changed);
-	pthread_mutex_unlock(&metrics->lock);
-	pthread_join(metrics->thread, NULL);
+	pr_thread_stop(metrics->thread, &metrics->lock, &metrics->changed, &metrics->ending);
 	metrics->runs = false;
 }
 

@@ -40,8 +40,7 @@ static void collector_add_path(CURLU *url)
 		path[--size] = '\0';
 	}
 	bool has = rt_bytes_has_suffix(rt_bytes_str(path), PATH);
-	char *whole = RT_MUST(malloc(size + sizeof(PATH)));
-	snprintf(whole, size + sizeof(PATH), "%s%s", path, has ? "" : PATH);
+	char *whole = rt_text_format("%s%s", path, has ? "" : PATH);
 	(void)curl_url_set(url, CURLUPART_PATH, whole, 0);
 	free(whole);
 	curl_free(path);
@@ -101,14 +100,14 @@ static rt_err collector_set_url(
 static char *collector_trimmed(const char *text, size_t size)
 {
 	struct rt_bytes rest = rt_text_trim(rt_bytes_of(text, size));
-	return RT_MUST(strndup(rest.size > 0 ? (const char *)rest.data : "", rest.size));
+	return RT_MUST(strndup(rt_bytes_chars(rest), rest.size));
 }
 
 /* Without blanks around it, to be freed. One that is not set is empty. */
 static char *collector_variable(const char *name)
 {
-	const char *text = getenv(name); /* NOLINT(concurrency-mt-unsafe): nobody sets any */
-	return text == NULL ? RT_MUST(strdup("")) : collector_trimmed(text, strlen(text));
+	const char *text = rt_text_getenv(name);
+	return collector_trimmed(text, strlen(text));
 }
 
 /* The name of the variable for traces if that is set, else of the one for all signals. */
@@ -174,9 +173,7 @@ static rt_err collector_pairs(struct td_collector *collector, const char *name,
 
 static void collector_header(struct td_collector *collector, const char *key, const char *value)
 {
-	size_t size = strlen(key) + strlen(value) + 3;
-	char *line = RT_MUST(malloc(size));
-	snprintf(line, size, "%s: %s", key, value);
+	char *line = rt_text_format("%s: %s", key, value);
 	collector->headers = RT_MUST(curl_slist_append(collector->headers, line));
 	free(line);
 }

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "proto/field.h"
+#include "proto/buffer_fields.h"
 #include "proto/utf8.h"
 #include "runtime/base/clock.h"
 
@@ -130,23 +130,17 @@ void td_otlp_resource_add(struct pr_buffer *resource, const struct td_attribute 
 	pr_buffer_add(resource, (const char *)buffer, (size_t)(end - buffer));
 }
 
-static void otlp_begin(struct pr_buffer *out, unsigned number, size_t size)
-{
-	uint8_t head[HEAD_BYTES];
-	pr_buffer_add(out, (const char *)head, (size_t)(pr_item_begin(head, number, size) - head));
-}
-
 void td_otlp_request(struct pr_buffer *out, struct rt_bytes resource, struct rt_bytes spans)
 {
 	uint8_t scope[32];
 	uint8_t *end = pr_bytes_put(scope + HEAD_BYTES, SCOPE_NAME, rt_bytes_str("troupe"));
 	size_t scope_size = (size_t)(otlp_close(scope, SCOPE_SPANS_SCOPE, end) - scope);
 	size_t size = scope_size + spans.size;
-	otlp_begin(out, REQUEST_RESOURCE_SPANS,
+	pr_buffer_item(out, REQUEST_RESOURCE_SPANS,
 		pr_bytes_size(resource) + 1 + pr_varint_size(size) + size);
-	otlp_begin(out, RESOURCE_SPANS_RESOURCE, resource.size);
+	pr_buffer_item(out, RESOURCE_SPANS_RESOURCE, resource.size);
 	pr_buffer_add(out, (const char *)resource.data, resource.size);
-	otlp_begin(out, RESOURCE_SPANS_SCOPE_SPANS, size);
+	pr_buffer_item(out, RESOURCE_SPANS_SCOPE_SPANS, size);
 	pr_buffer_add(out, (const char *)scope, scope_size);
 	pr_buffer_add(out, (const char *)spans.data, spans.size);
 }

@@ -106,9 +106,7 @@ static bool spans_failed(uint32_t code)
 static void spans_name(const struct pr_call *in, char name[TD_OTLP_TEXT])
 {
 	struct rt_bytes what = in->name.size > 0 ? in->name : rt_bytes_str(spans_kind(in->kind));
-	snprintf(name, TD_OTLP_TEXT, "%.*s %.*s", (int)in->type.size,
-		in->type.size > 0 ? (const char *)in->type.data : "", (int)what.size,
-		(const char *)what.data);
+	snprintf(name, TD_OTLP_TEXT, "%.*s %.*s", RT_BYTES_ARG(in->type), RT_BYTES_ARG(what));
 }
 
 static void spans_call_done(struct ac_call *call)
@@ -153,8 +151,7 @@ static bool spans_may_begin(const struct pr_call *in)
 {
 	return in->trace.maker == PR_TRACE_CLIENT && in->kind != TROUPE__KIND__KIND_EVENTS &&
 	       in->type.size > 0 && in->type.data[0] != '$' &&
-	       !(in->type.size > strlen(OWN_TYPES) &&
-		       memcmp(in->type.data, OWN_TYPES, strlen(OWN_TYPES)) == 0) &&
+	       !(in->type.size > strlen(OWN_TYPES) && rt_bytes_has_prefix(in->type, OWN_TYPES)) &&
 	       !rt_bytes_is(in->type, AC_PROGRESS_TYPE);
 }
 

@@ -39,8 +39,7 @@ static void call_pool_wait_for_work(struct td_call_pool *pool)
 		pthread_cond_wait(&pool->changed, &pool->lock);
 		return;
 	}
-	const struct timespec until = pr_wait_until(TD_CALL_POOL_RETRY_MS);
-	(void)pthread_cond_timedwait(&pool->changed, &pool->lock, &until);
+	pr_wait_ms(&pool->changed, &pool->lock, TD_CALL_POOL_RETRY_MS);
 }
 
 /* Calls that wait are looked at again even if the threads always have others to serve. */

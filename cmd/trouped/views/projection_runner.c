@@ -90,8 +90,7 @@ static void views_answer(
 	}
 	uint32_t code = views_code_of(err);
 	bool transient = code == TROUPE__CODE__CODE_BUSY || code == TROUPE__CODE__CODE_UNAVAILABLE;
-	ac_call_fail_retry(call, code, transient ? RETRY_MS : 0, "%s",
-		info->text[0] != '\0' ? info->text : rt_err_text(err));
+	ac_call_fail_retry(call, code, transient ? RETRY_MS : 0, "%s", rt_errinfo_text(info, err));
 }
 
 /* A NUL-terminated copy of a name, or "" if the name is too long to be valid. */
@@ -222,9 +221,8 @@ static void *views_poll_head(void *arg)
 		bool caught_up = ac_projections_caught_up(projections);
 		pthread_mutex_lock(&views->lock);
 		if (!views->ending) {
-			const struct timespec until =
-				pr_wait_until(caught_up ? POLL_MS : POLL_BEHIND_MS);
-			(void)pthread_cond_timedwait(&views->ends, &views->lock, &until);
+			pr_wait_ms(
+				&views->ends, &views->lock, caught_up ? POLL_MS : POLL_BEHIND_MS);
 		}
 	}
 	pthread_mutex_unlock(&views->lock);
@@ -378,9 +376,7 @@ void td_views_free(struct td_views *views)
 	td_views_stop(views);
 	td_call_pool_close(views->queries);
 	td_call_pool_close(views->actions);
-	if (views->cluster != NULL) {
-		troupe_client_close(views->cluster);
-	}
+	troupe_client_close(views->cluster);
 	pthread_cond_destroy(&views->ends);
 	pthread_mutex_destroy(&views->lock);
 	free(views);

@@ -127,9 +127,42 @@ static void formatted_text_may_have_any_length(void **state)
 	free(text);
 }
 
+static void splits_a_list_and_keeps_empty_items(void **state)
+{
+	(void)state;
+	const char *list = "a,, b,";
+	static const char *const items[] = {"a", "", " b", ""};
+	struct rt_bytes item;
+	for (size_t i = 0; i < sizeof(items) / sizeof(items[0]); i++) {
+		assert_true(rt_text_next_item(&list, &item));
+		assert_true(rt_bytes_is(item, items[i]));
+	}
+	assert_false(rt_text_next_item(&list, &item));
+}
+
+static void matches_a_prefix_in_either_case(void **state)
+{
+	(void)state;
+	assert_true(rt_text_begins(rt_bytes_str("BEARER x"), "bearer"));
+	assert_false(rt_text_begins(rt_bytes_of("bearer", 5), "bearer"));
+}
+
+static void writes_decimal_numbers(void **state)
+{
+	(void)state;
+	char text[24];
+	*rt_put_decimal(rt_put_decimal(text, 0), 10) = '\0';
+	assert_string_equal(text, "010");
+	*rt_put_decimal(text, UINT64_MAX) = '\0';
+	assert_string_equal(text, "18446744073709551615");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(splits_a_list_and_keeps_empty_items),
+		cmocka_unit_test(matches_a_prefix_in_either_case),
+		cmocka_unit_test(writes_decimal_numbers),
 		cmocka_unit_test(marks_and_the_end_of_dos_are_no_part_of_a_file),
 		cmocka_unit_test(blanks_of_every_kind_are_taken_off),
 		cmocka_unit_test(truncation_cuts_no_character),

@@ -160,13 +160,7 @@ static bool health_fail_stalled(struct td_request *request)
  * thread. */
 static bool health_fail_leaderless(struct td_request *request, const json_t *status)
 {
-	size_t i;
-	json_int_t sum = 0;
-	json_t *thread;
-	json_array_foreach(json_object_get(status, PR_FIELD(threads)), i, thread)
-	{
-		sum += cmd_number_of(thread, PR_FIELD(leaderless));
-	}
+	uint64_t sum = cmd_sum_of(json_object_get(status, PR_FIELD(threads)), PR_FIELD(leaderless));
 	if (sum > 0) {
 		health_unavailable(request, "this node knows no leader for some shards");
 	}

@@ -69,8 +69,7 @@ static void add_enum(struct pr_buffer *out, const ProtobufCEnumDescriptor *type,
 {
 	pr_buffer_str(out, "{\"type\":\"string\",\"enum\":[");
 	for (unsigned i = 0; i < type->n_values; i++) {
-		pr_buffer_str(out, i > 0 ? "," : "");
-		pr_buffer_json_string(out, rt_bytes_str(type->values[i].name));
+		pr_json_item(out, rt_bytes_str(type->values[i].name));
 	}
 	pr_buffer_str(out, nullable ? ",null],\"nullable\":true}" : "]}");
 }
