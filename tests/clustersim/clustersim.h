@@ -22,11 +22,11 @@
 #include "actors/contract/registry.h"
 #include "proto/position.h"
 #include "runtime/base/random.h"
-#include "runtime/sched/sim.h"
 #include "sharding/feed/feed.h"
 #include "sharding/region/region.h"
 #include "tests/clustersim/mem.h"
 #include "tests/support/seeds.h"
+#include "tests/support/sim_threads.h"
 
 #define CS_NODES    10u /* ids that are given in the life of a world */
 #define CS_WORKERS  3u

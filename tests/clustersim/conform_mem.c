@@ -2,9 +2,9 @@
 #include <stdlib.h>
 
 #include "runtime/base/assert.h"
-#include "runtime/sched/sim.h"
 #include "tests/clustersim/conform.h"
 #include "tests/clustersim/mem.h"
+#include "tests/support/sim_threads.h"
 
 struct inside {
 	uint64_t now_us;

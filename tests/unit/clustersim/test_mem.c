@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "runtime/base/assert.h"
-#include "runtime/sched/sim.h"
 #include "tests/clustersim/mem.h"
+#include "tests/support/sim_threads.h"
 #include "tests/support/test.h"
 
 #define ROUNDS 40u

@@ -3,7 +3,7 @@
 
 #include "runtime/base/container.h"
 #include "runtime/sched/mailbox.h"
-#include "runtime/sched/sim.h"
+#include "tests/support/sim_threads.h"
 #include "tests/support/test.h"
 
 #define SEEDS    40u

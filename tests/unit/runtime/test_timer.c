@@ -1,6 +1,6 @@
 /* The heap against a plain list, with given time. */
 #include "runtime/base/random.h"
-#include "runtime/sched/sim.h"
+#include "tests/support/sim_threads.h"
 #include "tests/support/test.h"
 
 #define TIMERS 60u

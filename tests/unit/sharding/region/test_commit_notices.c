@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "runtime/sched/sim.h"
 #include "sharding/region/region_core.h"
+#include "tests/support/sim_threads.h"
 #include "tests/support/test.h"
 
 static struct {

@@ -1,9 +1,9 @@
 /* Nodes without a coordinator tell each other who the members are. The regions have no groups. */
 #include <string.h>
 
-#include "runtime/sched/sim.h"
 #include "sharding/cluster/reports.h"
 #include "sharding/region/region_core.h"
+#include "tests/support/sim_threads.h"
 #include "tests/support/test.h"
 
 #define START_MS 1000u

@@ -2,8 +2,8 @@
 #include <string.h>
 
 #include "runtime/base/clock.h"
-#include "runtime/sched/sim.h"
 #include "sharding/region/region_core.h"
+#include "tests/support/sim_threads.h"
 #include "tests/support/test.h"
 
 #define HOUR_MS UINT64_C(3600000)

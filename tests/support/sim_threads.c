@@ -1,5 +1,5 @@
-/* sim.c - drives simulated threads in an order that a seed decides. Only tests use this file. */
-#include "runtime/sched/sim.h"
+/* sim_threads.c - drives simulated threads in an order that a seed decides. */
+#include "tests/support/sim_threads.h"
 
 #include <stdlib.h>
 

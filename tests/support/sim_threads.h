@@ -1,13 +1,13 @@
 /*
- * sim.h - runs the threads of an rt_system deterministically, all in the caller's thread.
+ * sim_threads.h - runs the threads of an rt_system deterministically, all in the caller's thread.
  *
  * A seed decides which thread runs next and how much work each round does. The scheduler is the
  * real one from rt_slice down, but there are no event loops, real clocks or real threads. The same
  * seed and the same inputs give the same order of events. Memory ordering is not simulated; the
  * stress tests cover that under ThreadSanitizer.
  */
-#ifndef RUNTIME_SCHED_SIM_H
-#define RUNTIME_SCHED_SIM_H
+#ifndef TESTS_SUPPORT_SIM_THREADS_H
+#define TESTS_SUPPORT_SIM_THREADS_H
 
 #include "runtime/base/random.h"
 #include "runtime/sched/thread.h"
