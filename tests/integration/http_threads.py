@@ -79,6 +79,13 @@ class Threads(Case):
         self.assertEqual([webs[1].get("/accounts/a%d" % i)["balance"] for i in range(10)], [30] * 10)
         self.assertEqual(scrape(self.node).one("troupe_http_requests_total", route="/accounts/{id}/deposits"), 300)
 
+    def test_a_single_shard_thread_shares_the_connections_with_the_accept_loop(self) -> None:
+        self.start(Node(args=["--threads", "1", "--roles", "write"]))
+        webs = [self.enterContext(Web(self.node)) for _ in range(8)]
+        for web in webs:
+            self.assertEqual([web.get("/accounts/nobody").status for _ in range(3)], [404] * 3)
+        self.assertIn([loop_of(self.node, web) for web in webs].count(self.accept_loop), (3, 4))
+
     def test_slow_work_goes_back_to_the_accept_loop(self) -> None:
         self.start(Node(args=ARGS))
         web = self.on_a_shard_thread()

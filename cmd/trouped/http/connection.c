@@ -277,11 +277,19 @@ static void http_conn_watch(struct td_http_conn *conn, bool input_waits)
 	td_net_conn_watch(&conn->base, reads, stays ? UV_READABLE : UV_PRIORITIZED);
 }
 
+/* A single shard thread would become the bottleneck if it served all connections, so it shares
+ * them with the accept loop. */
+static bool http_conn_shard_is_busier(const struct td_http_conn *conn)
+{
+	const struct td_net *net = &conn->server->net;
+	return net->loop_count == 1 && net->loops[0]->count >= net->accept_loop->count;
+}
+
 static bool http_conn_should_move(const struct td_http_conn *conn)
 {
 	return http_conn_must_leave_shard(conn) ||
 	       (conn->state == TD_CONN_IDLE && http_conn_is_light(conn) &&
-		       td_net_conn_may_move(&conn->base));
+		       td_net_conn_may_move(&conn->base) && !http_conn_shard_is_busier(conn));
 }
 
 void td_http_conn_continue(struct td_http_conn *conn)
