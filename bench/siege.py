@@ -35,7 +35,7 @@ import time
 from multiprocessing.connection import Connection
 from typing import Callable, NamedTuple
 
-from crowd import wire
+from disconnects import wire
 from node import Absent, end_cleanly
 from secured import Secured
 
