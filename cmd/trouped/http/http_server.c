@@ -12,7 +12,7 @@
 #include "cmd/applications.h"
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_core.h"
-#include "cmd/trouped/http/proxy.h"
+#include "cmd/trouped/http/read_forwarding.h"
 #include "cmd/trouped/http/route_groups.h"
 #include "cmd/trouped/http/upload.h"
 #include "proto/call_kinds.h"

@@ -1,5 +1,5 @@
-/* proxy.c - forwards reads through the client library to the nodes that store the events. */
-#include "cmd/trouped/http/proxy.h"
+/* read_forwarding.c - forwards reads through the client library to the nodes that store the events. */
+#include "cmd/trouped/http/read_forwarding.h"
 
 #include <stdio.h>
 #include <troupe/client.h>

@@ -1,5 +1,5 @@
 /*
- * proxy.h - forwards reads from a node without the write role to the nodes that store the events:
+ * read_forwarding.h - forwards reads from a node without the write role to the nodes that store the events:
  * an entity's events and state, feeds and queries. Commands are not forwarded; their error names a
  * node to send them to.
  *
@@ -7,8 +7,8 @@
  *           client library.
  * Blocking: closing the client waits at most 250 ms for the calls in flight.
  */
-#ifndef CMD_TROUPED_HTTP_PROXY_H
-#define CMD_TROUPED_HTTP_PROXY_H
+#ifndef CMD_TROUPED_HTTP_READ_FORWARDING_H
+#define CMD_TROUPED_HTTP_READ_FORWARDING_H
 
 #include "actors/contract/call.h"
 #include "runtime/base/err.h"

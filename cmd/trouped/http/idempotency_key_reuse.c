@@ -1,6 +1,6 @@
-/* idempotency_cache.c - a direct-mapped hash table from Idempotency-Keys to hashes of their
+/* idempotency_key_reuse.c - a direct-mapped hash table from Idempotency-Keys to hashes of their
  * requests' content. */
-#include "cmd/trouped/http/idempotency_cache.h"
+#include "cmd/trouped/http/idempotency_key_reuse.h"
 
 #include <pthread.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /*
- * idempotency_cache.h - remembers a hash of the content that was sent with each recent
+ * idempotency_key_reuse.h - remembers a hash of the content that was sent with each recent
  * Idempotency-Key.
  *
  * An entity rejects a known command id that comes with different content. But different content may
@@ -11,8 +11,8 @@
  * Memory:  1 MiB, of which only the pages with entries are touched.
  * Limits:  TD_IDEMPOTENCY_KEYS_MAX keys, which are lost on a restart.
  */
-#ifndef CMD_TROUPED_HTTP_IDEMPOTENCY_CACHE_H
-#define CMD_TROUPED_HTTP_IDEMPOTENCY_CACHE_H
+#ifndef CMD_TROUPED_HTTP_IDEMPOTENCY_KEY_REUSE_H
+#define CMD_TROUPED_HTTP_IDEMPOTENCY_KEY_REUSE_H
 
 #include <stdbool.h>
 #include <stdint.h>
