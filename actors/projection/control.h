@@ -34,8 +34,6 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 /* Appends the JSON members ,"lagEvents":N,"lagMs":N. Both are null if `known` is false; lagMs alone
  * is null if ms is UINT64_MAX. */
 void ac_projection_put_lag(struct pr_buffer *out, bool known, uint64_t events, uint64_t ms);
-/* Appends a position as a JSON string. */
-void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, uint32_t count);
 /* Appends a short status ({"name","state","lagEvents","lagMs","caughtUp",...}) without making any
  * call. `head` is a recent position of the feed's end with shard_count offsets, or NULL if that is
  * not known. Returns the lag in events. */

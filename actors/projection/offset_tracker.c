@@ -25,6 +25,14 @@ bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *of
 	return true;
 }
 
+void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, uint32_t count)
+{
+	char *token = RT_MUST(malloc(PR_POSITION_MAX(count + 1)));
+	pr_position_print(offsets, count, token);
+	pr_buffer_json_string(out, rt_bytes_str(token));
+	free(token);
+}
+
 void ac_projection_tracker_init(struct ac_projection_tracker *tracker, uint32_t count)
 {
 	*tracker = (struct ac_projection_tracker){.count = count};

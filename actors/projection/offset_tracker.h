@@ -19,6 +19,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "proto/json.h"
 #include "runtime/base/err.h"
 
 struct ac_projection_hold {
@@ -52,6 +53,8 @@ struct ac_projection_tracker {
 /* Parses a feed's position token, or a list SHARD:OFFSET,..., into offsets[0..count). Returns false
  * if the text is neither. */
 bool ac_projection_parse_position(uint32_t count, const char *text, uint64_t *offsets);
+/* Appends a position as a JSON string. */
+void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, uint32_t count);
 
 void ac_projection_tracker_init(struct ac_projection_tracker *tracker, uint32_t count);
 void ac_projection_tracker_done(struct ac_projection_tracker *tracker);

@@ -123,14 +123,6 @@ static bool status_lag(struct ac_projection_runner *runner, struct ac_projection
 	return known && !view->status.gone; /* which may have turned out meanwhile */
 }
 
-void ac_projection_put_position(struct pr_buffer *out, const uint64_t *offsets, uint32_t count)
-{
-	char *token = RT_MUST(malloc(PR_POSITION_MAX(count + 1)));
-	pr_position_print(offsets, count, token);
-	pr_buffer_json_string(out, rt_bytes_str(token));
-	free(token);
-}
-
 /* The slot that the view has in its database, and what it takes there. */
 static void status_add_storage(struct pr_buffer *out, const struct ac_projection_status *status)
 {
