@@ -1,4 +1,5 @@
-/* read_forwarding.c - forwards reads through the client library to the nodes that store the events. */
+/* read_forwarding.c - forwards reads through the client library to the nodes that store the
+ * events. */
 #include "cmd/trouped/http/read_forwarding.h"
 
 #include <stdio.h>

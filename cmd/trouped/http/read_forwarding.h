@@ -1,7 +1,7 @@
 /*
- * read_forwarding.h - forwards reads from a node without the write role to the nodes that store the events:
- * an entity's events and state, feeds and queries. Commands are not forwarded; their error names a
- * node to send them to.
+ * read_forwarding.h - forwards reads from a node without the write role to the nodes that store
+ * the events: an entity's events and state, feeds and queries. Commands are not forwarded; their
+ * error names a node to send them to.
  *
  * Threads:  any thread may forward calls or close the client. Calls complete on threads of the
  *           client library.
