@@ -14,7 +14,7 @@
 #define BODY_MS              10000u
 #define BODY_RATE            16u
 #define RETRY_MS             1000u /* the least that Retry-After can say */
-#define LINGER_MS            10000u /* at most, for a client that sends its whole body before it reads */
+#define LINGER_MS            10000u /* at most, for a client that sends before it reads */
 #define ENDING_MS            1000u /* the longest timeout during shutdown */
 #define OVERFLOW_MS          250u /* how long an overflow connection waits for its request header */
 #define UNTRUSTED_READ_BYTES 4096u

@@ -122,7 +122,7 @@ static void rpc_server_send_the_rest(struct td_rpc_server *server)
 		uv_sleep(1);
 	}
 	if (atomic_load(&server->net.connections) > 0) {
-		/* nng's REQ socket drops a response if the connection ends before it is received. */
+		/* nng's REQ socket drops an unread response when its connection ends. */
 		uv_sleep(LINGER_MS);
 	}
 }
