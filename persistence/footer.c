@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "persistence/files.h"
-#include "persistence/key.h"
 #include "proto/wire.h"
 
 /* The kind of checksum, where metaindex and index are, version, magic number. */

@@ -1,5 +1,4 @@
 /* open.c - creates, opens, upgrades and closes a store, and rebuilds missing index rows. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "persistence/checkpoint.h"

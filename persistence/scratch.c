@@ -9,7 +9,6 @@
 #include <uv.h>
 
 #include "persistence/files.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/file.h"
 
 bool ps_scratch_needed(const char *dir)

@@ -2,7 +2,6 @@
 #include "proto/token.h"
 
 #include <ctype.h>
-#include <strings.h>
 #include <unistd.h>
 
 #include "runtime/base/assert.h"

@@ -13,7 +13,6 @@
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"
-#include "runtime/base/err.h"
 
 #define PR_TOKEN_PREFIX     "troupe_"
 #define PR_TOKEN_DIGITS     48u

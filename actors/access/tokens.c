@@ -1,13 +1,11 @@
 /* tokens.c - the aggregate that holds a cluster's tokens and invitations. It stores only hashes:
  * the caller who adds a token has generated the secret. */
-#include <stdio.h>
 
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "actors/access/permissions.h"
 #include "proto/pack.h"
 #include "proto/token.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 

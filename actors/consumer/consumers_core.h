@@ -36,7 +36,6 @@
 #include "proto/pack.h"
 #include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/queue.h"
 #include "runtime/base/random.h"
 

@@ -1,6 +1,5 @@
 /* out_plans.c - implements troupe_timer_at, troupe_effect and their relatives. plans.c validates
  * the result, as it does a worker's; this file checks only what the packed bytes no longer show. */
-#include <stdio.h>
 
 #include "actors/contract/out.h"
 #include "actors/contract/plans.h"

@@ -9,7 +9,6 @@
 #include "proto/field.h"
 #include "proto/json_value.h"
 #include "proto/validate.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/printable.h"
 

@@ -17,7 +17,6 @@
 #define ACTORS_ENTITY_DEDUPE_H
 
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdint.h>
 
 #include "runtime/base/bytes.h"

@@ -1,6 +1,5 @@
 /* proxy_result.c - validates a worker's Result message (work.proto), and turns it into records and
  * responses. Nothing in a Result is trusted. */
-#include <stdio.h>
 
 #include "actors/contract/plans.h"
 #include "actors/entity/proxy.h"

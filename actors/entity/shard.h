@@ -29,7 +29,6 @@
 #include "persistence/reader.h"
 #include "persistence/writer.h"
 #include "runtime/base/queue.h"
-#include "runtime/sched/mailbox.h"
 
 struct ac_entity;
 struct ac_shard;

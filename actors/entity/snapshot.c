@@ -1,7 +1,6 @@
 /* snapshot.c - takes snapshots of an entity's state in memory, and stores each one once its events
  * are committed. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "actors/contract/crash_blame.h"
 #include "actors/contract/module_code.h"

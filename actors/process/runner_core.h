@@ -9,7 +9,6 @@
 #ifndef ACTORS_PROCESS_RUNNER_CORE_H
 #define ACTORS_PROCESS_RUNNER_CORE_H
 
-#include "actors/contract/progress.h"
 #include "actors/process/committed_events.h"
 #include "actors/process/job_queue.h"
 #include "actors/process/request.h"

@@ -1,7 +1,6 @@
 /* runner_halt.c - halts a process manager in a shard at an event that fails, and skips events at an
  * operator's request. */
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "actors/process/runner_core.h"

@@ -23,7 +23,6 @@
 
 #include "actors/projection/feed_request.h"
 #include "actors/projection/page.h"
-#include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
 #define AC_PROJECTION_ID_MAX 40u

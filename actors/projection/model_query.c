@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/projection/control.h"
 #include "actors/projection/model_core.h"
 #include "actors/projection/query_parameters.h"
 #include "actors/projection/rows.h"

@@ -20,7 +20,6 @@
 #include <stdint.h>
 
 #include "proto/json.h"
-#include "runtime/base/err.h"
 
 struct ac_projection_hold {
 	bool held;

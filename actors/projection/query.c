@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/projection/control.h"
 #include "actors/projection/query_parameters.h"
 #include "actors/projection/rows.h"
 #include "runtime/base/assert.h"

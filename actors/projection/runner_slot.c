@@ -7,7 +7,6 @@
  * one, so slot 0 changes its owner only when an operator runs take-over, or when a node finds the
  * view of its own previous store (owner.h).
  */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "actors/projection/control.h"
-#include "proto/position.h"
 #include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"

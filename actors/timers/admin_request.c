@@ -1,11 +1,9 @@
 /* admin_request.c - unpacks, normalizes and validates operators' requests about timers, schedules
  * and effects (Ask in proto/timers.proto). */
 #include <ctype.h>
-#include <stdio.h>
 
 #include "actors/entity/reply.h"
 #include "actors/timers/timers_core.h"
-#include "runtime/base/assert.h"
 
 #define LIMIT_USUAL 100u
 #define LIMIT_MAX   1000u

@@ -12,7 +12,6 @@
 #include <troupe/client.h>
 
 #include "cmd/troupe/options.h"
-#include "cmd/troupe/terminal.h"
 #include "proto/event_page.h"
 #include "proto/json.h"
 #include "proto/wire.h"

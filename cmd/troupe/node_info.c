@@ -9,7 +9,6 @@
 #include "cmd/troupe/access/escape.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
-#include "cmd/troupe/terminal.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"

@@ -3,7 +3,6 @@
 #include "cmd/troupe/options.h"
 
 #include <stddef.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/suggest.h"

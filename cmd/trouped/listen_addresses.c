@@ -12,7 +12,6 @@
 #include "cmd/trouped/host_addresses.h"
 #include "cmd/trouped/rpc/rpc_server.h"
 #include "proto/client/url.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
 /* The parts of a tcp or http URL, borrowed from it. A host in brackets keeps them. */

@@ -2,13 +2,11 @@
  * combinations that make no sense. */
 #include "cmd/trouped/node_roles.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "cmd/settings/values.h"
 #include "cmd/trouped/effects/effects.h"
 #include "cmd/trouped/rpc/rpc_server.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
 /* Views cost what they hold, so a node has them when something is said about them. */

@@ -1,6 +1,5 @@
 /* owner.c - names slots, and stores and probes the owner of the generation in each. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "persistence/view/handle.h"

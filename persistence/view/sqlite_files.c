@@ -15,7 +15,6 @@
 
 #include "persistence/files.h"
 #include "persistence/view/sqlite.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 

@@ -33,7 +33,6 @@
 
 #include <troupe/projection.h>
 
-#include "runtime/base/bytes.h"
 #include "runtime/base/err.h"
 
 #define PS_VIEW_SLOTS 8u

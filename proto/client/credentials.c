@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <strings.h>
 #include <sys/stat.h>
 
 #include "proto/client/url.h"

@@ -9,7 +9,6 @@
 #ifndef PROTO_CLIENT_URL_H
 #define PROTO_CLIENT_URL_H
 
-#include <netdb.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>

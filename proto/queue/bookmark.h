@@ -11,7 +11,6 @@
 #ifndef PROTO_QUEUE_BOOKMARK_H
 #define PROTO_QUEUE_BOOKMARK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 /* cores.c - reads the CPU quota of cgroups, versions 1 and 2. */
 #include "runtime/base/cores.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <uv.h>
 

@@ -12,7 +12,6 @@
 #ifndef RUNTIME_SCHED_THREAD_H
 #define RUNTIME_SCHED_THREAD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

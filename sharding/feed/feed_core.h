@@ -14,7 +14,6 @@
 #define SHARDING_FEED_FEED_CORE_H
 
 #include "actors/entity/page.h"
-#include "runtime/base/queue.h"
 #include "sharding/feed/feed.h"
 #include "sharding/feed/filter.h"
 #include "sharding/replica/history.h"

@@ -2,7 +2,6 @@
  * log can only be read forwards, so it is read in windows, each before the previous one. The
  * windows grow, so a frequent word costs little and a rare word costs few seeks. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "sharding/find/find_core.h"
 #include "sharding/find/word_match.h"

@@ -4,7 +4,6 @@
 
 #include "persistence/key.h"
 #include "runtime/base/array.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 
 #define PID AC_CATALOG_TYPE "|" AC_CATALOG_ID

@@ -6,7 +6,6 @@
 
 #include "proto/pack.h"
 #include "proto/troupe.pb-c.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "sharding/node/join.h"
 #include "sharding/node/node_core.h"

@@ -2,7 +2,6 @@
  * feature level. */
 #include "sharding/node/self.h"
 
-#include <stdlib.h>
 #include <string.h>
 #include <uv.h>
 

@@ -1,6 +1,5 @@
 /* raft_lead.c - the Raft leader: check-quorum, commits, membership changes, leadership transfer,
  * read index and lease. Replication to the peers is in raft_peers.c. */
-#include "runtime/base/assert.h"
 #include "sharding/raft/raft_core.h"
 
 #define LIVE_ENTRIES 64u /* that a member may still lack when it gets a vote */

@@ -3,7 +3,6 @@
 
 #include "proto/status_fields.h"
 #include "runtime/base/clock.h"
-#include "runtime/base/container.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/region/region_core.h"
 

@@ -8,7 +8,6 @@
 #define ACTORS_APPS_FLIGHT_LEG_H
 
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdint.h>
 
 #include "actors/apps/flight/flight.pb-c.h"

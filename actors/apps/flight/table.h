@@ -9,7 +9,6 @@
 #ifndef ACTORS_APPS_FLIGHT_TABLE_H
 #define ACTORS_APPS_FLIGHT_TABLE_H
 
-#include <stddef.h>
 #include <stdint.h>
 
 struct flight_link {

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "actors/apps/notes/answers.h"
-#include "actors/apps/notes/notebook.h"
 #include "actors/apps/notes/sharded.pb-c.h"
 #include "actors/apps/notes/subject.h"
 

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "proto/utf8.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/printable.h"
 #include "runtime/base/text.h"
 

@@ -2,7 +2,6 @@
 #include "cmd/troupe/access/token.h"
 
 #include <inttypes.h>
-#include <strings.h>
 #include <uv.h>
 
 #include "actors/access/access.h"

@@ -3,7 +3,6 @@
 
 #include <inttypes.h>
 
-#include "actors/contract/call.h"
 #include "actors/contract/copy_command.h"
 #include "cmd/troupe/backup/call_group.h"
 #include "cmd/troupe/backup/list.h"

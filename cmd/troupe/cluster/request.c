@@ -1,8 +1,6 @@
 /* request.c - sends requests about the cluster to a node. */
 #include "cmd/troupe/cluster/request.h"
 
-#include <string.h>
-
 #include "cmd/troupe/terminal.h"
 
 struct troupe_call tr_cluster_call(const char *name, const char *payload)

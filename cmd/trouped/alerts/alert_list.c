@@ -10,7 +10,6 @@
 #include "cmd/text.h"
 #include "proto/status_fields.h"
 #include "runtime/base/array.h"
-#include "runtime/base/assert.h"
 #include "runtime/base/text.h"
 
 const char *const td_alert_kinds[TD_ALERT_KINDS] = {"majority_lost", "disk_full", "node_down",

@@ -1,7 +1,6 @@
 /* status_json.c - converts the consumers of workers and of the node to one JSON form, for the
  * status and for `troupe projection`. */
 #include <ctype.h>
-#include <stdio.h>
 #include <string.h>
 #include <troupe/application.h>
 

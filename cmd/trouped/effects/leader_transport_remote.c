@@ -8,7 +8,6 @@
 
 #include "cmd/trouped/effects/leader_transport.h"
 #include "proto/client/link.h"
-#include "proto/field.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
