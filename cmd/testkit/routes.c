@@ -213,7 +213,7 @@ void troupe_when_request(
 {
 	struct tk_routes *routes = request_routes(test);
 	const char *path = tk_copy(test, rt_bytes_of(target, strcspn(target, "?")));
-	td_router_find(routes->router, method, path, &test->arena, &routes->routed);
+	td_router_find(routes->router, NULL, method, path, &test->arena, &routes->routed);
 	if (routes->routed.route == NULL) {
 		tk_fail("the test has no route for %s %s", method, path);
 	}

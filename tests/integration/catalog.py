@@ -167,8 +167,13 @@ class OneNode(unittest.TestCase):
                   for parts in [path.split("/")] if parts[1] == "v1" and parts[2] != "{type}"
                   and (len(parts) == 5 or (len(parts) == 4 and method == "get"))}
         self.assertIn("views", hidden)
-        for name in hidden:
+        for name in hidden - {"projections"}:
             self.assert_refused(program(name=name), "the name is taken")
+
+    def test_a_type_named_projections_keeps_its_commands(self) -> None:
+        declaration = dict(program(name="projections", protobuf=False), commands=[{"name": "pause", "message": "M"}])
+        echoed(self.node, declaration, "POST", "/v1/projections/a/pause", {"n": 1})
+        self.assertEqual(run_troupe("events", "projections/a", url=self.node.url).answer["event"], "WasSet")
 
     def test_a_type_moves_from_the_node_to_workers_and_back(self) -> None:
         account = dict(program(name="account"), events=[{"name": "AccountOpened", "message": "M"}])

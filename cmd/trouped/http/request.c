@@ -370,8 +370,18 @@ static bool has_a_slash_too_many(struct td_request *request, const char *path)
 	if (shorter == NULL) {
 		return false;
 	}
-	td_router_find(request->server->router, "GET", shorter, &request->arena, &other);
+	td_router_find(request->server->router, NULL, "GET", shorter, &request->arena, &other);
 	return other.route != NULL || other.allow[0] != '\0';
+}
+
+/* Returns true if the route would hide a command or query of an aggregate named "projections".
+ * Such an aggregate may be older than these routes, so it takes precedence. */
+static bool hides_an_aggregate(const struct td_request *request, const struct td_route *route)
+{
+	return route != NULL && route->builtin != NULL &&
+	       rt_bytes_has_prefix(rt_bytes_str(route->route->path), "/v1/projections/{name}/") &&
+	       ac_registry_find(request->server->options.registry, rt_bytes_str("projections")) !=
+		       NULL;
 }
 
 /* Finds the route, or sets an error response. Returns false if the path is a web page, which needs
@@ -382,13 +392,18 @@ static bool find_route(struct td_request *request, const char *method, const cha
 	if (method[0] == 'O' && strcmp(method, "OPTIONS") == 0 && td_health_is_path(path)) {
 		method = "GET"; /* HAProxy's default for a health check */
 	}
-	td_router_find(request->server->router, method, path, &request->arena, match);
+	td_router_find(request->server->router, NULL, method, path, &request->arena, match);
+	if (hides_an_aggregate(request, match->route)) {
+		td_router_find(request->server->router, match->route, method, path, &request->arena,
+			match);
+	}
 	bool reads = strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0;
 	if (reads && match->route == NULL && !match->malformed && td_pages_show(request, path)) {
 		return false;
 	}
 	if (match->route == NULL && strcmp(path, "/") == 0) {
-		td_router_find(request->server->router, method, "/routes", &request->arena, match);
+		td_router_find(
+			request->server->router, NULL, method, "/routes", &request->arena, match);
 	}
 	if (match->malformed) {
 		td_request_fail(request, 400, "the path is malformed");

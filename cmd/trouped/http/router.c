@@ -217,8 +217,8 @@ static void router_allow(struct td_route_match *out, const char *method)
 	}
 }
 
-void td_router_find(const struct td_router *router, const char *method, const char *path,
-	struct rt_arena *arena, struct td_route_match *out)
+void td_router_find(const struct td_router *router, const struct td_route *after,
+	const char *method, const char *path, struct rt_arena *arena, struct td_route_match *out)
 {
 	const char *segments[TD_PATH_SEGMENTS];
 	uint32_t count = 0;
@@ -228,7 +228,8 @@ void td_router_find(const struct td_router *router, const char *method, const ch
 		return;
 	}
 	method = strcmp(method, "HEAD") == 0 ? "GET" : method;
-	for (uint32_t i = 0; i < router->count && out->route == NULL; i++) {
+	uint32_t first = after == NULL ? 0 : (uint32_t)(after - router->routes) + 1;
+	for (uint32_t i = first; i < router->count && out->route == NULL; i++) {
 		const struct td_route *route = &router->routes[i];
 		if (router_fits(route, segments, count)) {
 			router_allow(out, route->route->method);

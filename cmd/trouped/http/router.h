@@ -90,9 +90,9 @@ struct td_route_match {
 };
 /* Finds the route for a request and fills *out. `path` is still percent-encoded and has no query
  * string. The values of the {name} placeholders are decoded into the arena. HEAD matches the GET
- * routes. */
-void td_router_find(const struct td_router *router, const char *method, const char *path,
-	struct rt_arena *arena, struct td_route_match *out);
+ * routes. If `after` is not NULL, only the routes that rank below it are searched. */
+void td_router_find(const struct td_router *router, const struct td_route *after,
+	const char *method, const char *path, struct rt_arena *arena, struct td_route_match *out);
 
 uint32_t td_router_count(const struct td_router *router);
 const struct td_route *td_router_at(const struct td_router *router, uint32_t index);

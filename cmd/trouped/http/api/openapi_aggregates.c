@@ -356,7 +356,7 @@ static bool openapi_type_is_routed(const struct typed *typed, const char *name, 
 	struct rt_arena arena;
 	snprintf(path, sizeof(path), "/v1/%s/0/%s", ac_type_aggregate(typed->type)->name, name);
 	rt_arena_init(&arena, 1024, 0);
-	td_router_find(typed->router, command ? "POST" : "GET", path, &arena, &match);
+	td_router_find(typed->router, NULL, command ? "POST" : "GET", path, &arena, &match);
 	rt_arena_done(&arena);
 	return match.route != NULL && match.route->builtin != NULL &&
 	       match.route->builtin->handle == (command ? td_v1_command : td_v1_query);

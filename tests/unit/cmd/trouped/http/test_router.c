@@ -40,7 +40,7 @@ static int tear_down(void **state)
 
 static const char *path_for(const char *method, const char *path, struct td_route_match *out)
 {
-	td_router_find(router, method, path, &arena, out);
+	td_router_find(router, NULL, method, path, &arena, out);
 	return out->route == NULL ? "none" : out->route->route->path;
 }
 
