@@ -98,7 +98,7 @@ class Environment(Case):
             done = subprocess.run([troupe(), "work", "--url", self.open().url, "--module", release("first")],
                                   env=os.environ | {name: value}, capture_output=True, text=True, timeout=60)
             self.assertEqual(done.returncode, USAGE)
-            self.assertIn(name + ": ", done.stderr)
+            self.assertIn("troupe: " + name, done.stderr)
 
     def test_a_repeated_fault_is_logged_once_and_then_counted(self) -> None:
         worker = Worker(self, self.open().url)
