@@ -13,9 +13,9 @@
 /* A body may take BODY_MS, and a millisecond more for each BODY_RATE bytes that have arrived. */
 #define BODY_MS              10000u
 #define BODY_RATE            16u
-#define RETRY_MS             1000u /* the least that Retry-After can say */
+#define RETRY_MS             1000u  /* the least that Retry-After can say */
 #define LINGER_MS            10000u /* at most, for a client that sends before it reads */
-#define ENDING_MS            1000u /* the longest timeout during shutdown */
+#define ENDING_MS            1000u  /* the longest timeout during shutdown */
 #define OVERFLOW_MS          250u /* how long an overflow connection waits for its request header */
 #define UNTRUSTED_READ_BYTES 4096u
 /* The light requests in a row after which a connection moves to a shard thread. Moving costs more
