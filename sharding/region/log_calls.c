@@ -153,7 +153,7 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			SH_LOG_TYPE ": the id must be a shard from 0 to %u, or " SH_LOG_META
 				    ", and the call must be the query " SH_LOG_END
-				    " and " SH_LOG_READ " in protobuf",
+				    " or " SH_LOG_READ " in protobuf",
 			region->options.shard_count - 1);
 		sh_calls_answer(region, call);
 	} else if (reads && sh_group_is_member(group) && span.upto <= log_committed(group)) {

@@ -47,8 +47,7 @@ static const struct section sections[] = {
 	{PR_FIELD(tokens), AC_MAY_TOKENS, false, true},
 	{PR_FIELD(processes), AC_MAY_PROCESS, true, false},
 	{PR_FIELD(projections), AC_MAY_PROJECTION, true, false},
-	{PR_FIELD(consumers), AC_MAY_PROJECTION, true,
-		false}, /* or `process`, by their PR_FIELD(kind) */
+	{PR_FIELD(consumers), AC_MAY_PROJECTION, true, false}, /* or `process`, by their "kind" */
 	{PR_FIELD(workerTypes), AC_MAY_EVENTS, true, false},
 	{PR_FIELD(types), AC_MAY_EVENTS, true, false}, /* the same in the list of releases */
 };

@@ -42,7 +42,7 @@ void td_consumers_free(struct td_consumers *consumers);
 void td_consumers_refresh(struct td_consumers *consumers);
 /* Returns the "consumers" array of the node's status (docs/operate.md); the caller owns it. The
  * array has the consumers of workers, from the cache, followed by the node's own, which are read
- * from "workers" and "projections" in `status`. */
+ * from "threads" and "projections" in `status`. */
 json_t *td_consumers_list(struct td_consumers *consumers, const json_t *status);
 /* Selects the projections of workers from a result of td_consumers_list, in the form that the verb
  * "status" shows: one entry for each name and database, with the generation being built under
