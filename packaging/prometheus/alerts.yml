@@ -11,7 +11,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Shards of {{ $labels.job }} have no majority: they serve nothing."
+          summary: "Shards of {{ $labels.job }} have no quorum, and serve no calls."
           runbook: docs/operate.md#troupemajoritylost
       - alert: TroupeScrapeFailing
         expr: max by (job) (up{job=~"troupe.*"}) == 0
@@ -49,7 +49,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A node of {{ $labels.job }} does not answer."
+          summary: "A node of {{ $labels.job }} does not respond."
           runbook: docs/operate.md#troupenodedown
       - alert: TroupeReplicaBehind
         expr: sum by (job, peer) (troupe_replicas_behind) > 0
@@ -73,7 +73,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} turns calls away, or is short of memory."
+          summary: "{{ $labels.job }} rejects calls, or is short of memory."
           runbook: docs/operate.md#troupeoverloaded
       - alert: TroupeRequestsFailing
         expr: |
@@ -85,7 +85,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "More than 5 % of the calls to {{ $labels.job }} fail, and not by the callers' fault."
+          summary: "More than 5 % of the calls to {{ $labels.job }} fail with server errors."
           runbook: docs/operate.md#trouperequestsfailing
       - alert: TroupeWorkerMissing
         expr: max by (job) (troupe_trouble{kind="worker_missing"}) == 1
@@ -103,7 +103,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Calls to {{ $labels.job }} wait in vain for a worker that can read them."
+          summary: "Calls to {{ $labels.job }} fail because no connected worker can read them."
           runbook: docs/operate.md#troupecallsunserved
       - alert: TroupeProcessStopped
         expr: max by (job) (troupe_trouble{kind="process_stopped"}) == 1
@@ -111,7 +111,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A process manager of {{ $labels.job }} stands still."
+          summary: "A process manager of {{ $labels.job }} is halted or stalled."
           runbook: docs/operate.md#troupeprocessstopped
       - alert: TroupeProjectionStuck
         expr: max by (job) (troupe_trouble{kind="projection_stuck"}) == 1
@@ -119,7 +119,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A view of {{ $labels.job }} stands still or lacks events."
+          summary: "A view of {{ $labels.job }} is stalled or has parked events."
           runbook: docs/operate.md#troupeprojectionstuck
       - alert: TroupeQuarantined
         expr: max by (job) (troupe_trouble{kind="quarantined"}) == 1
@@ -127,7 +127,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} has set an entity aside."
+          summary: "{{ $labels.job }} has quarantined an entity."
           runbook: docs/operate.md#troupequarantined
       - alert: TroupeTimersStuck
         expr: max by (job) (troupe_trouble{kind="timers_stuck"}) == 1
@@ -151,7 +151,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Effects of {{ $labels.job }} have failed for good."
+          summary: "Effects of {{ $labels.job }} have used up their retries."
           runbook: docs/operate.md#troupeeffectsparked
       - alert: TroupeCertificateEnding
         expr: max by (job) (troupe_trouble{kind="certificate_ending"}) == 1
@@ -159,7 +159,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A certificate of {{ $labels.job }} ends soon, has ended, or was not renewed."
+          summary: "A certificate of {{ $labels.job }} expires soon, has expired, or was not renewed."
           runbook: docs/operate.md#troupecertificateending
       - alert: TroupeTokenExpiring
         expr: max by (job) (troupe_trouble{kind="token_expiring"}) == 1

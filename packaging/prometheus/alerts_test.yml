@@ -77,7 +77,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: warning}
             exp_annotations:
-              summary: "Effects of troupe have failed for good."
+              summary: "Effects of troupe have used up their retries."
               runbook: docs/operate.md#troupeeffectsparked
       - {alertname: TroupeMajorityLost, eval_time: 2m}
       - {alertname: TroupeMajorityLost, eval_time: 10m}
@@ -86,7 +86,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: critical}
             exp_annotations:
-              summary: "Shards of troupe have no majority: they serve nothing."
+              summary: "Shards of troupe have no quorum, and serve no calls."
               runbook: docs/operate.md#troupemajoritylost
       - {alertname: TroupeDiskFull, eval_time: 12m}
       - {alertname: TroupeDiskFull, eval_time: 20m}
@@ -104,7 +104,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: warning}
             exp_annotations:
-              summary: "A node of troupe does not answer."
+              summary: "A node of troupe does not respond."
               runbook: docs/operate.md#troupenodedown
       - {alertname: TroupeNodeSlow, eval_time: 32m}
       - {alertname: TroupeNodeSlow, eval_time: 40m}
@@ -122,7 +122,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: warning}
             exp_annotations:
-              summary: "troupe turns calls away, or is short of memory."
+              summary: "troupe rejects calls, or is short of memory."
               runbook: docs/operate.md#troupeoverloaded
       - {alertname: TroupeProcessStopped, eval_time: 52m}
       - {alertname: TroupeProcessStopped, eval_time: 60m}
@@ -131,7 +131,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: critical}
             exp_annotations:
-              summary: "A process manager of troupe stands still."
+              summary: "A process manager of troupe is halted or stalled."
               runbook: docs/operate.md#troupeprocessstopped
       - {alertname: TroupeProjectionStuck, eval_time: 62m}
       - {alertname: TroupeProjectionStuck, eval_time: 70m}
@@ -140,7 +140,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: critical}
             exp_annotations:
-              summary: "A view of troupe stands still or lacks events."
+              summary: "A view of troupe is stalled or has parked events."
               runbook: docs/operate.md#troupeprojectionstuck
       - {alertname: TroupeQuarantined, eval_time: 72m}
       - {alertname: TroupeQuarantined, eval_time: 80m}
@@ -149,7 +149,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: warning}
             exp_annotations:
-              summary: "troupe has set an entity aside."
+              summary: "troupe has quarantined an entity."
               runbook: docs/operate.md#troupequarantined
       - {alertname: TroupeCertificateEnding, eval_time: 82m}
       - {alertname: TroupeCertificateEnding, eval_time: 90m}
@@ -158,7 +158,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: warning}
             exp_annotations:
-              summary: "A certificate of troupe ends soon, has ended, or was not renewed."
+              summary: "A certificate of troupe expires soon, has expired, or was not renewed."
               runbook: docs/operate.md#troupecertificateending
       - {alertname: TroupeClockOff, eval_time: 92m}
       - {alertname: TroupeClockOff, eval_time: 100m}
@@ -251,7 +251,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: critical}
             exp_annotations:
-              summary: "Calls to troupe wait in vain for a worker that can read them."
+              summary: "Calls to troupe fail because no connected worker can read them."
               runbook: docs/operate.md#troupecallsunserved
 
   - name: calls that keep waiting in vain for a worker; not those of one deploy
@@ -269,7 +269,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: critical}
             exp_annotations:
-              summary: "Calls to troupe wait in vain for a worker that can read them."
+              summary: "Calls to troupe fail because no connected worker can read them."
               runbook: docs/operate.md#troupecallsunserved
 
   - name: a tenth of the calls fails; not a hundredth, a few on an idle cluster, or one burst
@@ -301,7 +301,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: critical}
             exp_annotations:
-              summary: "More than 5 % of the calls to troupe fail, and not by the callers' fault."
+              summary: "More than 5 % of the calls to troupe fail with server errors."
               runbook: docs/operate.md#trouperequestsfailing
 
   - name: a replica that stays behind; not one that catches up after a restart
