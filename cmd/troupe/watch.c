@@ -117,6 +117,7 @@ static bool watch_show(const struct tr_options *options, bool terminal,
 	bool good = terminal ? !out.failed &&
 				       tr_terminal_control(stdout, rt_bytes_of(out.data, out.size))
 			     : tr_print_text(&out);
+	pr_buffer_clear(&out);
 	return good;
 }
 
