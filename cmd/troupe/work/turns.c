@@ -86,10 +86,9 @@ static void turn_put_text(struct turn *turn, unsigned number, const char *text)
 	pr_utf8_sanitize((char *)turn->results->data + turn->results->size - size, size);
 }
 
-/* The text begins with the entity. Faults of the same `kind` and `name` in a type are counted as one. */
-RT_PRINTF(4, 5)
 /* Logs a fault, prefixed with the entity. Faults of one type with the same `kind` and `name` count
  * as repeats. */
+RT_PRINTF(4, 5)
 static void turn_log(
 	const struct turn *turn, const char *kind, struct rt_bytes name, const char *format, ...)
 {
