@@ -151,7 +151,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Effects of {{ $labels.job }} have used up their retries."
+          summary: "Effects of {{ $labels.job }} have failed, and are parked."
           runbook: docs/operate.md#troupeeffectsparked
       - alert: TroupeCertificateEnding
         expr: max by (job) (troupe_trouble{kind="certificate_ending"}) == 1

@@ -77,7 +77,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: troupe, severity: warning}
             exp_annotations:
-              summary: "Effects of troupe have used up their retries."
+              summary: "Effects of troupe have failed, and are parked."
               runbook: docs/operate.md#troupeeffectsparked
       - {alertname: TroupeMajorityLost, eval_time: 2m}
       - {alertname: TroupeMajorityLost, eval_time: 10m}
