@@ -37,11 +37,23 @@ def binaries(variant, programs):
     return ["build/%s/%s" % (variant, p) for p in programs]
 
 
-def unit_stage(driver, variant):
-    """Builds only the programs that it runs, because linking everything takes a minute in each build."""
-    programs = units(variant)
+def unit_stage(driver, variant, meanwhile=lambda: None):
+    """Builds only the programs that it runs, because linking everything takes a minute in each build.
+    The long tests of the store start first."""
+    programs = sorted(units(variant), key=lambda program: not re.search("persistence|projection", program))
     driver.make("V=" + variant, *binaries(variant, programs), log="build-" + variant)
-    return driver.run_units(variant, programs, 600)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        pool.submit(meanwhile)
+        return driver.run_units(variant, programs, 600)
+
+
+def stage_unit(driver):
+    """In a whole tier, builds the release for the next stage while the tests wait for the disk."""
+    def build_release():
+        if not driver.args.only:
+            driver.execute(["make", "-k", "-j%d" % driver.args.jobs, "V=release", "tools"], "ahead-release", 1800)
+
+    return unit_stage(driver, "debug", build_release)
 
 
 def stage_lint(driver):
@@ -248,7 +260,7 @@ def stage_mutants(driver):
 
 
 STAGES = {
-    "unit": (lambda driver: unit_stage(driver, "debug"), "unit tests, debug build"),
+    "unit": (stage_unit, "unit tests, debug build"),
     "smoke": (stage_smoke, "the short tests of real nodes and the command line"),
     "release": (lambda driver: unit_stage(driver, "release"), "unit tests, release build"),
     "lint": (stage_lint, "format, layers, names, headers, prefixes, purity, clang-tidy, cppcheck"),

@@ -22,9 +22,9 @@
 #define FOOTER_CHECKSUM 0
 #define FOOTER_VERSION  41
 
-/* A child of an instrumented build takes ten times as long: it looks at every tenth place, and at
- * one footer. */
-#if defined(__SANITIZE_ADDRESS__) || defined(__clang__)
+/* Debug and sanitizer builds damage every tenth place and one footer. `make t V=release T=damage`
+ * damages all of them, which takes minutes. */
+#if defined(RT_DEBUG) || defined(__clang__)
 #define STRIDE  10
 #define FOOTERS 1
 #else
