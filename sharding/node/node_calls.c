@@ -148,14 +148,12 @@ static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		sh_node_answer_status(node, call);
-	} else if (call->in.kind == TROUPE__KIND__KIND_TYPES) {
+	} else if (call->in.kind == TROUPE__KIND__KIND_TYPES || sh_node_is_releases(call)) {
 		sh_node_answer_catalog(node, call);
 	} else if (is_about_cluster(call, "hash")) {
 		sh_node_answer_hash(node, call);
 	} else if (is_about_cluster(call, "enter")) {
 		sh_node_answer_enter(node, call);
-	} else if (sh_node_is_releases(call)) {
-		sh_node_answer_catalog(node, call);
 	} else if (sh_node_is_find(call)) {
 		sh_node_answer_find(node, call);
 	} else if (sh_node_is_timers(call)) {

@@ -292,7 +292,8 @@ static bool http_conn_should_move(const struct td_http_conn *conn)
 		       td_net_conn_may_move(&conn->base) && !http_conn_shard_is_busier(conn));
 }
 
-void td_http_conn_continue(struct td_http_conn *conn)
+/* Processes the pipelined input, and then polls or moves the connection. */
+static void http_conn_advance(struct td_http_conn *conn)
 {
 	struct pr_buffer *in = &conn->in;
 	if (in->size > 0) {
@@ -303,12 +304,18 @@ void td_http_conn_continue(struct td_http_conn *conn)
 		pr_buffer_clear(in);
 		conn->taken = 0;
 	}
-	if (conn->base.state == TD_NET_CLOSED && conn->request == NULL) {
-		free(conn);
-	} else if (conn->base.state == TD_NET_SERVED && http_conn_should_move(conn)) {
+	if (conn->base.state == TD_NET_SERVED && http_conn_should_move(conn)) {
 		td_net_conn_move(&conn->base);
 	} else if (conn->base.state == TD_NET_SERVED) {
 		http_conn_watch(conn, false);
+	}
+}
+
+void td_http_conn_continue(struct td_http_conn *conn)
+{
+	http_conn_advance(conn);
+	if (conn->base.state == TD_NET_CLOSED && conn->request == NULL) {
+		free(conn);
 	}
 }
 
@@ -384,7 +391,7 @@ static void http_conn_ready(struct td_net_conn *base, int events)
 	if ((events & UV_WRITABLE) != 0 && td_stream_unsent(&base->stream) > 0) {
 		http_conn_write(conn);
 	}
-	td_http_conn_continue(conn);
+	http_conn_advance(conn);
 }
 
 /* Serves one step of the TLS handshake, or one request. */

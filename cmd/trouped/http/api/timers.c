@@ -24,7 +24,8 @@ static const char *const kind_names[] = {
 static enum cmd_timer_kind timers_kind(const struct td_request *request)
 {
 	enum cmd_timer_kind kind = CMD_TIMERS;
-	while (strcmp(kind_names[kind], request->match.route->segments[1]) != 0) {
+	while (kind < CMD_EFFECTS &&
+		strcmp(kind_names[kind], request->match.route->segments[1]) != 0) {
 		kind++;
 	}
 	return kind;
