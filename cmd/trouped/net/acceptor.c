@@ -158,7 +158,11 @@ static int acceptor_accept(struct td_net *net, const struct td_listen_socket *so
 	}
 	atomic_init(&conn->loop, net->accept_loop);
 	conn->accepted_ms = rt_thread_now_ms(net->accept_loop->thread);
-	if (td_net_admit(conn)) {
+	/* A low descriptor shows that there are enough, without the probe of td_net_admit. */
+	if (fd < options->limits.ceiling / 2 &&
+		atomic_load(&net->connections) < options->limits.connections) {
+		td_net_set_slot(conn, TD_SLOT_ADMITTED);
+	} else if (td_net_admit(conn)) {
 		fd = acceptor_leave_reserve(net, fd);
 	} else {
 		td_net_set_slot(conn, TD_SLOT_OVERFLOW);
@@ -209,7 +213,7 @@ static void acceptor_on_readable(uv_poll_t *poll, int status, int events)
 		return;
 	}
 	/* The kernel's queue is not fair, so it is drained faster while handshakes are queued. */
-	uint32_t most = TAILQ_EMPTY(&net->handshakes.waiting) ? ACCEPTS : 8 * ACCEPTS;
+	uint32_t most = TAILQ_EMPTY(&net->handshakes.waiting) ? ACCEPTS : 32 * ACCEPTS;
 	for (uint32_t i = 1; i < most; i++) {
 		if (acceptor_overflow_full(net) || acceptor_accept(net, socket) != 0) {
 			return;
