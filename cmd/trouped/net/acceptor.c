@@ -158,11 +158,7 @@ static int acceptor_accept(struct td_net *net, const struct td_listen_socket *so
 	}
 	atomic_init(&conn->loop, net->accept_loop);
 	conn->accepted_ms = rt_thread_now_ms(net->accept_loop->thread);
-	/* A low descriptor shows that there are enough, without the probe of td_net_admit. */
-	if (fd < options->limits.ceiling / 2 &&
-		atomic_load(&net->connections) < options->limits.connections) {
-		td_net_set_slot(conn, TD_SLOT_ADMITTED);
-	} else if (td_net_admit(conn)) {
+	if (td_net_admit(conn)) {
 		fd = acceptor_leave_reserve(net, fd);
 	} else {
 		td_net_set_slot(conn, TD_SLOT_OVERFLOW);
