@@ -8,6 +8,7 @@
 
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/content_hash.h"
+#include "actors/contract/declared.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
 #include "cmd/trouped/http/body.h"
@@ -380,7 +381,7 @@ static bool hides_an_aggregate(const struct td_request *request, const struct td
 {
 	return route != NULL && route->builtin != NULL &&
 	       rt_bytes_has_prefix(rt_bytes_str(route->route->path), "/v1/projections/{name}/") &&
-	       ac_registry_find(request->server->options.registry, rt_bytes_str("projections")) !=
+	       ac_registry_known(request->server->options.registry, rt_bytes_str("projections")) !=
 		       NULL;
 }
 
