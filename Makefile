@@ -39,6 +39,7 @@ MAKEFLAGS += --no-builtin-rules
 .SUFFIXES:
 .DELETE_ON_ERROR:
 comma := ,
+hash  := \#
 
 # Each release raises the minor version; tests/lint/versions.py lists the other places that name it.
 VERSION := 0.9.0
@@ -63,13 +64,21 @@ include $(MODULES:%=%/module.mk) cmd/module.mk tests/module.mk bench/module.mk
 
 # ---- flags ----------------------------------------------------------------------------------
 GEN      := $(B)/gen
-STD      := -std=c11 -D_GNU_SOURCE -I. -Iproto/include -I$(GEN) -isystem /usr/include/postgresql
+# pkg-config says where the libraries are. Each is asked for alone, because some distributions have no .pc
+# file for some of them. nng and http-parser have none at all, and are looked for beside the others.
+PKG_CONFIG ?= pkg-config
+PACKAGES := libprotobuf-c rocksdb libuv jansson sqlite3 libpq openssl zlib libzstd libcurl
+FOUND    := $(sort $(shell ask() { $(PKG_CONFIG) --cflags-only-I --libs-only-L "$$@" 2>/dev/null; }; \
+            ask $(PACKAGES) || for package in $(PACKAGES); do ask $$package; done))
+INCLUDES := -I. -Iproto/include -I$(GEN) $(patsubst -I%,-isystem %,$(filter -I%,$(FOUND)))
+STD      := -std=c11 -D_GNU_SOURCE $(INCLUDES) $(CPPFLAGS)
 WARN     := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
             -Wmissing-prototypes -Wold-style-definition -Wvla -Wundef -Wcast-align \
             -Wwrite-strings -Wformat=2 -Wimplicit-fallthrough -fno-common
 # Lines are all that a sanitizer's report needs, and a fifth of the compiler's time less.
 DEBUGGER := $(if $(filter asan tsan ubsan cov,$(V)),-g1,-g) -fno-omit-frame-pointer
-LIBS     := -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -lzstd -ldl -lpthread -lm
+LIBS     := $(filter -L%,$(FOUND)) \
+            -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -lzstd -ldl -lpthread -lm
 
 CC_debug      := gcc
 CC_release    := gcc
@@ -78,8 +87,7 @@ CC_tsan       := clang
 CC_ubsan      := clang
 CC_cov        := clang
 CFLAGS_debug   := -O0 -DRT_DEBUG
-CFLAGS_release := -O2 -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fstack-clash-protection \
-                  -fcf-protection -fPIE
+CFLAGS_release  = -O2 -fPIE $(HARDENING)
 LDFLAGS_release := -pie -Wl,-z,relro,-z,now
 # Of unit tests and fuzzers alike: what guides those costs the tests little, and a second build a lot.
 # That NULL + 0 is an overflow is clang's view alone, and no longer the standard's.
@@ -103,8 +111,16 @@ WARN += -Wno-gnu-zero-variadic-macro-arguments
 else
 WARN += -Wlogical-op -Wduplicated-cond
 endif
-WERROR ?= -Werror
-ALL_CFLAGS  = $(STD) $(WARN) $(WERROR) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
+# Expands to the first of the given flags that the compiler accepts for its target without a warning.
+probe = $(shell for flag in $(1); do echo '$(hash)include <errno.h>' | \
+	$(CC) -O2 -Werror -U_FORTIFY_SOURCE $$flag -fsyntax-only -x c - 2>/dev/null && echo $$flag && break; done)
+ifeq ($(V),release)
+HARDENING := -U_FORTIFY_SOURCE $(call probe,-D_FORTIFY_SOURCE=3 -D_FORTIFY_SOURCE=2) -fstack-protector-strong \
+             $(call probe,-fstack-clash-protection) $(call probe,-fcf-protection -mbranch-protection=standard)
+endif
+# .ci/run sets WERROR=-Werror. For users a new compiler's new warning is no reason to stop.
+WERROR ?=
+ALL_CFLAGS  = $(STD) $(WARN) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
 # Under a sanitizer a unit test takes longer to optimize than to run, and no fuzzer needs guidance there.
 CHEAPER = $(and $(filter asan tsan,$(V)),$(filter tests/unit/%,$*),-O0) \
@@ -123,13 +139,14 @@ Q := $(if $(VERBOSE),,@)
 say = $(if $(VERBOSE),,@printf '  %-6s %s\n' '$(1)' '$(patsubst $(B)/%,%,$@)')
 
 # ---- rules ----------------------------------------------------------------------------------
+PROTOC     ?= $(if $(shell command -v protoc-c),protoc-c,protoc)
 PROTOS     := $(foreach m,$(MODULES) tests,$($(m)_PROTOS))
 PB_HEADERS := $(PROTOS:%.proto=$(GEN)/%.pb-c.h)
 
 $(GEN)/%.pb-c.c $(GEN)/%.pb-c.h &: %.proto
 	$(call say,PROTO)
 	@mkdir -p $(@D)
-	$(Q)protoc-c --c_out=$(GEN) $<
+	$(Q)$(PROTOC) --c_out=$(GEN) $<
 
 $(GEN)/%.pb-c.o: $(GEN)/%.pb-c.c $(B)/.flags
 	$(call say,CC)
@@ -138,7 +155,7 @@ $(GEN)/%.pb-c.o: $(GEN)/%.pb-c.c $(B)/.flags
 $(B)/%.o: %.c $(B)/.flags | $(PB_HEADERS)
 	$(call say,CC)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(ALL_CFLAGS) $(CHEAPER) $($*_CFLAGS) -MMD -MP -c $< -o $@
+	$(Q)$(CC) $(ALL_CFLAGS) $(WERROR) $(CHEAPER) $($*_CFLAGS) -MMD -MP -c $< -o $@
 
 # Version and commit are in one object each. Their files are rewritten only when the value changes.
 # COMMIT=hash names the commit of a tree that cannot tell it, such as the context of a container build.
@@ -161,7 +178,7 @@ objects = $($(1)_SRCS:%.c=$(B)/%.o) $($(1)_PROTOS:%.proto=$(GEN)/%.pb-c.o)
 define module_rule
 $(B)/lib$(1).a: $(objects)
 	$$(call say,AR)
-	$$(Q)rm -f $$@ && ar rcs $$@ $$^
+	$$(Q)rm -f $$@ && $(AR) rcs $$@ $$^
 $(B)/lib$(1).so: $(objects) $(SHARED)
 	$$(call say,LD)
 	$$(Q)$(CC) $$(ALL_LDFLAGS) -shared -Wl,--as-needed -o $$@ $$^ $($(1)_LIBS) $(LIBS)
@@ -247,7 +264,7 @@ versions:
 	$(Q)$(PYTHON) tests/lint/versions.py
 $(B)/%.h.ok: %.h $(B)/.flags | $(PB_HEADERS)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(ALL_CFLAGS) -fsyntax-only -x c $< && touch $@
+	$(Q)$(CC) $(ALL_CFLAGS) -Werror -fsyntax-only -x c $< && touch $@
 headers: $(H_FILES:%=$(B)/%.ok)
 DOMAIN_OBJS := $(patsubst %.c,$(B)/%.o,$(actors_DOMAIN_SRCS))
 purity: $(DOMAIN_OBJS)
@@ -276,7 +293,7 @@ lint: fmt-check layers names versions headers prefixes purity tidy cppcheck lint
 compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk bench/module.mk \
 		$(sort $(dir $(ALL_SRCS))) | $(PB_HEADERS)
 	$(file >$@,[)
-	$(foreach s,$(ALL_SRCS),$(file >>$@,{"directory":"$(CURDIR)"$(comma)"file":"$(s)"$(comma)"command":"clang -std=c11 -D_GNU_SOURCE -I. -Iproto/include -I$(GEN) -isystem /usr/include/postgresql -Wall -Wextra -DRT_DEBUG -c $(s)"}$(if $(filter $(s),$(lastword $(ALL_SRCS))),,$(comma))))
+	$(foreach s,$(ALL_SRCS),$(file >>$@,{"directory":"$(CURDIR)"$(comma)"file":"$(s)"$(comma)"command":"clang -std=c11 -D_GNU_SOURCE $(INCLUDES) -Wall -Wextra -DRT_DEBUG -c $(s)"}$(if $(filter $(s),$(lastword $(ALL_SRCS))),,$(comma))))
 	$(file >>$@,])
 
 include packaging/module.mk

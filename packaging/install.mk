@@ -21,7 +21,7 @@ LIB_SO      := libtroupe.so.$(LIB_VERSION)
 LIBRARIES   := $(B)/lib/libtroupe.a $(B)/lib/$(LIB_SO) $(B)/lib/libtroupe-given.a
 
 # Their own objects: shared code cannot be position-independent for executables only.
-LIB_CFLAGS = $(filter-out -fPIE,$(ALL_CFLAGS)) -fPIC -DPR_LIBRARY
+LIB_CFLAGS = $(filter-out -fPIE,$(ALL_CFLAGS)) $(WERROR) -fPIC -DPR_LIBRARY
 $(B)/lib/%.o: %.c $(B)/.flags | $(PB_HEADERS)
 	$(call say,CC)
 	@mkdir -p $(@D)
