@@ -251,9 +251,7 @@ static void claims_append(
 	entry->releases[entry->n_releases++] = pr_copy(&release->base, NULL);
 }
 
-/* Is it the consumer of that name and kind, in that database? Its generation may be any. */
-static bool claims_is_of(
-	const struct ac_consumer *consumer, const Troupe__Consumer__Registration *key)
+bool ac_claims_is_of(const struct ac_consumer *consumer, const Troupe__Consumer__Registration *key)
 {
 	const Troupe__Consumer__Registration *entry = consumer->entry;
 	return !consumer->removed && entry->projection == key->projection &&
@@ -265,7 +263,7 @@ static void claims_inherit(struct ac_consumer *consumer)
 {
 	const struct ac_consumer *other, *last = NULL;
 	TAILQ_FOREACH (other, &consumer->host->consumers, in_host) {
-		if (other != consumer && claims_is_of(other, consumer->entry) &&
+		if (other != consumer && ac_claims_is_of(other, consumer->entry) &&
 			(last == NULL || other->entry->generation > last->entry->generation)) {
 			last = other;
 		}
@@ -420,7 +418,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	}
 	struct ac_consumer *consumer, *found = NULL;
 	TAILQ_FOREACH (consumer, &host->consumers, in_host) {
-		if (!claims_is_of(consumer, &key)) {
+		if (!ac_claims_is_of(consumer, &key)) {
 			continue;
 		}
 		/* A worker that gets no events cannot mix anything up. */

@@ -11,6 +11,7 @@
  *   progress.c        a process manager's checkpoint, the entity process/NAME
  *   finished.c        the events that a process manager has finished after a stuck one
  *   projection.c      delivers transactions to projections
+ *   rebuild.c         decides when a projection's new tables may replace the live ones
  *   causes.c          holds an event of a projection back until its causes are applied
  *   wait.c            the call Wait
  *   listing.c         the state of a consumer, and the call List
@@ -267,7 +268,12 @@ struct ac_consumer {
 	} process;
 	struct {
 		bool starting; /* the database does not have the first position yet */
+		/* While a delivery is built: the result of ac_rebuild_ceiling. */
+		const struct ac_consumer_shard *ceiling;
+		/* Used by rebuild.c. */
+		bool holds_live; /* the live tables get only what this rebuild has committed */
 		bool caught_up;
+		uint64_t moved_ms;    /* when the rebuild last committed, or had nothing to do */
 		struct ac_start *end; /* the search for the next goal */
 		uint64_t goal_ms; /* when the goal was the end of the feed; 0 if there is no goal */
 		uint32_t rounds;  /* number of goals reached so far */
@@ -406,6 +412,8 @@ uint32_t ac_claims_record(struct ac_consumer *consumer, const Troupe__Consumers_
 const Troupe__Consumer__Release *ac_claims_newest(const Troupe__Consumer__Registration *entry);
 /* Returns the release that the workers run, or else the one that would be preferred. */
 const Troupe__Consumer__Release *ac_claims_current(const struct ac_consumer *consumer);
+/* Returns true if the consumer has the key's name, kind and database, in any generation. */
+bool ac_claims_is_of(const struct ac_consumer *consumer, const Troupe__Consumer__Registration *key);
 void ac_claims_remove(struct ac_consumer *consumer);
 /* Removes a projection without workers if other tables have replaced its own. */
 void ac_claims_forget_replaced(struct ac_consumer *consumer);
@@ -503,6 +511,14 @@ void ac_consumer_projection_set_position(
 	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position);
 /* Marks a failing event to be parked (dead-lettered) with its next delivery. */
 void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_event *pending);
+
+/* ---- rebuild.c ---- */
+/* Advances a rebuild toward `caught_up`. Does nothing for live tables. */
+void ac_rebuild_run(struct ac_consumer *consumer);
+/* Forgets how far a rebuild has caught up, and lets the live tables go on. */
+void ac_rebuild_reset(struct ac_consumer *consumer);
+/* Returns the shards of a rebuild whose `stored` offsets these tables must not pass, or NULL. */
+const struct ac_consumer_shard *ac_rebuild_ceiling(const struct ac_consumer *live);
 
 /* ---- causes.c ---- */
 /* Returns true if the causes of the record that begins with `first` are applied, or are in the

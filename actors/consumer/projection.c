@@ -19,10 +19,8 @@
 #define EMPTY_MS      100u  /* between deliveries that only move the position */
 #define RETRY_MS      100u
 #define RETRY_MAX_MS  5000u
-#define ATTEMPTS      3u    /* before an event is parked */
-#define CAUGHT_UP_MS  1000u /* a rebuild that reaches the end of so long ago has caught up */
-#define ROUNDS_MAX    10u   /* and so has one that has reached so many ends */
-#define WORK_DELIVERY 2u    /* field of Work */
+#define ATTEMPTS      3u /* before an event is parked */
+#define WORK_DELIVERY 2u /* field of Work */
 
 /* ---- positions ---- */
 
@@ -49,10 +47,7 @@ static void projection_rewind(struct ac_consumer *consumer)
 		!consumer->projection.starting && i < ac_consumer_shard_count(consumer); i++) {
 		consumer->shards[i].origin = consumer->shards[i].stored;
 	}
-	ac_start_free(&consumer->projection.end);
-	consumer->projection.caught_up = false;
-	consumer->projection.goal_ms = 0;
-	consumer->projection.rounds = 0;
+	ac_rebuild_reset(consumer);
 }
 
 /* A position that a worker has found in its database. */
@@ -140,38 +135,6 @@ static void projection_store(
 	ac_stream_pass(consumer, index, offset, mark);
 }
 
-/* ---- catching up ---- */
-
-/* A rebuild chases the end of the feed in rounds, until one is short. */
-static void projection_chase(struct ac_consumer *consumer)
-{
-	uint32_t count = ac_consumer_shard_count(consumer);
-	uint64_t now = ac_consumers_now_ms(consumer->host);
-	if (consumer->projection.goal_ms == 0) {
-		if (consumer->projection.end == NULL) {
-			consumer->projection.end = ac_start_new(consumer, 0);
-		}
-		const uint64_t *end = ac_start_run(consumer->projection.end);
-		if (end == NULL) {
-			return;
-		}
-		for (uint32_t i = 0; i < count; i++) {
-			consumer->shards[i].goal = end[i];
-		}
-		ac_start_free(&consumer->projection.end);
-		consumer->projection.goal_ms = now;
-		ac_stream_hurry(consumer);
-	}
-	for (uint32_t i = 0; i < count; i++) {
-		if (consumer->shards[i].stored < consumer->shards[i].goal) {
-			return;
-		}
-	}
-	consumer->projection.caught_up = now - consumer->projection.goal_ms < CAUGHT_UP_MS ||
-					 ++consumer->projection.rounds >= ROUNDS_MAX;
-	consumer->projection.goal_ms = 0;
-}
-
 static void projection_run(struct ac_consumer *consumer)
 {
 	uint32_t count = ac_consumer_shard_count(consumer);
@@ -192,13 +155,7 @@ static void projection_run(struct ac_consumer *consumer)
 		}
 	}
 	consumer->joined = false;
-	if (consumer->owner_count == 0 || consumer->entry->paused) {
-		consumer->projection.caught_up = false; /* It falls behind meanwhile. */
-		consumer->projection.rounds = 0;
-	} else if (consumer->owners[0]->join->rebuilding && !consumer->projection.caught_up &&
-		   !consumer->projection.starting) {
-		projection_chase(consumer);
-	}
+	ac_rebuild_run(consumer);
 	ac_causes_break_cycles(consumer);
 }
 
@@ -238,6 +195,10 @@ static void projection_count_failure(struct ac_consumer *consumer, struct ac_que
  * projection and is not parked, since another release reads it. */
 static bool projection_admits(struct ac_consumer_session *session, struct ac_queued_event *first)
 {
+	const struct ac_consumer_shard *ceiling = session->consumer->projection.ceiling;
+	if (ceiling != NULL && first->event.offset > ceiling[first->event.shard].stored) {
+		return false;
+	}
 	for (struct ac_queued_event *pending = first;
 		pending != NULL && pending->event.offset == first->event.offset;
 		pending = TAILQ_NEXT(pending, in_shard)) {
@@ -328,6 +289,7 @@ static uint32_t projection_begin(struct ac_consumer_session *session)
 /* Sets `to` of the shards that are being built. Returns whether any of them moves. */
 static bool projection_cut(struct ac_consumer *consumer)
 {
+	const struct ac_consumer_shard *ceiling = consumer->projection.ceiling;
 	bool moves = false;
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		struct ac_consumer_shard *shard = &consumer->shards[i];
@@ -337,6 +299,12 @@ static bool projection_cut(struct ac_consumer *consumer)
 			shard->to_mark = shard->to == shard->stored ? shard->stored_mark
 					 : shard->cursor != NULL    ? shard->cursor->mark
 								    : shard->mark;
+			if (ceiling != NULL && shard->to > ceiling[i].stored) {
+				const struct ac_consumer_shard *limit =
+					ceiling[i].stored > shard->stored ? &ceiling[i] : shard;
+				shard->to = limit->stored;
+				shard->to_mark = limit->stored_mark;
+			}
 			moves = moves || shard->to != shard->stored;
 		}
 	}
@@ -408,6 +376,7 @@ static void projection_deliver(struct ac_consumer_session *session, struct pr_bu
 	if (session->ticket != 0 || session->share == 0 || projection_begin(session) == 0) {
 		return;
 	}
+	consumer->projection.ceiling = ac_rebuild_ceiling(consumer);
 	/* Retries and other events take turns, so that neither starves the other. */
 	session->retried = projection_take_retry(session);
 	if (!session->retried) {
@@ -424,6 +393,7 @@ static void projection_deliver(struct ac_consumer_session *session, struct pr_bu
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		consumer->shards[i].building = false;
 	}
+	consumer->projection.ceiling = NULL;
 }
 
 /* ---- results ---- */
@@ -509,6 +479,7 @@ static void projection_committed(struct ac_consumer_session *session, uint64_t p
 		}
 	}
 	session->failures = 0;
+	consumer->projection.moved_ms = ac_consumers_now_ms(consumer->host);
 }
 
 static void projection_result(

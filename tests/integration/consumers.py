@@ -586,6 +586,24 @@ class Projections(OneNode):
         self.run_until(lambda: projector.last["caught_up"], projector)
         self.assertEqual(len(db.applied), 1000)
 
+    def test_the_live_tables_do_not_overtake_a_rebuild_that_has_caught_up(self):
+        """Otherwise the swap would take rows away from readers."""
+        old, new = Database(), Database()
+        self.open("ann")
+        live, rebuild = self.projector(old), self.projector(new, generation=2, rebuilding=True)
+        self.run_until(lambda: old.applied and rebuild.last.get("caught_up"), live, rebuild)
+        self.open("bob")
+        # The rebuild's worker hangs now. The cluster withdraws `caught_up` before the live tables go on.
+        held = rebuild.take()
+        self.run_until(lambda: rebuild.poll(1) and "bob/1" in old.applied, live)
+        self.assertFalse(rebuild.poll(1)["caught_up"])
+        rebuild.apply(*held)
+        rebuild.last = {}
+        self.run_until(lambda: rebuild.last.get("caught_up"), live, rebuild)
+        self.open("eve")
+        self.run_until(lambda: "eve/1" in old.applied, live, rebuild)
+        self.assertEqual((old.applied, new.applied), (["ann/1", "bob/1", "eve/1"],) * 2)
+
     def test_a_position_of_another_history_is_gone(self):
         for position in ("f1.ffffff...", "f1.1.2.3.4.5", "torn: rebuild"):
             db = Database(position)
