@@ -26,7 +26,7 @@ class Node:
 	def __init__(self, folder, fault):
 		self.lock, self.fault = threading.Lock(), fault
 		self.streams, self.money, self.ids, self.log = {}, {}, {}, []
-		self.old, self.buffer = {}, []
+		self.old, self.buffer, self.refused = {}, [], {}
 		os.makedirs(folder, exist_ok=True)
 		path = os.path.join(folder, "log")
 		if fault == "short-start" and os.path.exists(path):
@@ -54,6 +54,9 @@ class Node:
 			self.file.write(b"".join(out))
 
 	def apply(self, entity, cid, kind, amount):
+		if kind.startswith("refused:"):
+			self.refused[cid] = (*map(int, kind.split(":")[1:]), amount)
+			return None
 		stream = self.streams.setdefault(entity, [])
 		self.old[entity] = (len(stream), self.money.get(entity, 0))
 		money = self.money.get(entity, 0)
@@ -64,18 +67,28 @@ class Node:
 		self.ids[cid] = event
 		return event
 
+	def refuse(self, n, code, seq, money):
+		if code == w.CONFLICT:
+			return w.answer(n, code, seq)
+		return w.answer(n, code, seq, w.number(1, money), "insufficient funds")
+
 	def command(self, n, f):
 		entity, cid, kind = f[3].decode(), f[6].decode(), NAMES[f[4].decode()]
 		body = dict(w.fields(f.get(5, b"")))
 		amount = 0 if kind == "open" else body.get(2 if kind == "check" else 1, 0)
 		seq = len(self.streams.get(entity, []))
 		seen = self.ids.get(cid)
+		if cid in self.refused:
+			return self.refuse(n, *self.refused[cid])
 		if seen is None:
-			if f.get(7, 0) not in (0, seq + 1):
-				return w.answer(n, w.CONFLICT, seq)
 			money = self.money.get(entity, 0)
-			if kind in ("check", "atm") and money < amount:
-				return w.answer(n, w.REFUSED, seq, w.number(1, money), "insufficient funds")
+			code = w.CONFLICT if f.get(7, 0) not in (0, seq + 1) else \
+				w.REFUSED if kind in ("check", "atm") and money < amount else w.OK
+			if code != w.OK:
+				if f.get(15):  # settled: an earlier attempt that arrives late is refused too
+					self.apply(entity, cid, f"refused:{code}:{seq}", money)
+					self.pending.append(f"{entity} {cid} refused:{code}:{seq} {money}\n".encode())
+				return self.refuse(n, code, seq, money)
 			event = self.apply(entity, cid, kind, amount)
 			line = f"{entity} {cid} {kind} {amount}\n".encode()
 			if self.fault == "early-answer":

@@ -68,7 +68,8 @@ class ClusterHarness(unittest.TestCase):
 		self.assertRegex(said, text)
 
 	def test_a_cluster_that_is_right_passes(self):
-		code, said = cluster_run("none")
+		# A paused fake node may hold the lock of all, and pauses can follow each other.
+		code, said = cluster_run("none", 4, "--patience", "60")
 		self.assertEqual(code, 0, said)
 		self.assertIn("violations=0", said)
 		self.assertIn("SKIPPED isolate", said)

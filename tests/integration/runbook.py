@@ -575,14 +575,15 @@ def a_rollback_under_new_callers_and_a_type_without_a_worker(stage: Stage) -> No
     with stage.meanwhile(call):
         stage.assertIn("counter", stage.obey(stage.seen("calls_unserved", "^Calls to the type counter wait or fail")))
         stage.until("the reason is said", lambda: stage.says(nodes[1], "calls_unserved", "label"))
-        stage.assertEqual(len(json.loads(nodes[1].get("/v1/status")[1])["attention"]), 1)
+        stage.until("nothing else is said", lambda: nodes[1].alerts() == {"calls_unserved"})
         new = work(Labelled(), 2)
+    stage.assertEqual(stage.send("counter/c0", "Add", {"n": 1, "label": "x"}), wire.OK)
     stage.ends()
     stage.cause()
     old.close()
     new.close()
     sentence = stage.seen("worker_missing", "^The type counter has no worker")
-    stage.assertEqual([node.get("/health/ready")[0] for node in nodes], [200] * 3)
+    stage.until("all are ready", lambda: [node.get("/health/ready")[0] for node in nodes] == [200] * 3)
     stage.assertIn("--force", stage.obey(sentence + " 2>&1 || true"))  # It has events.
     stage.obey(sentence + " --force")
     stage.ends()
