@@ -11,9 +11,8 @@
 
 #include "runtime/base/scan.h"
 
-#define ZONEINFO_DIR "/usr/share/zoneinfo"
-#define FILE_MAX     (1 << 20) /* real ones have 4 KB at most */
-#define LETTERS      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+#define FILE_MAX (1 << 20) /* real ones have 4 KB at most */
+#define LETTERS  "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 /* Validates a zone name. A name has no dot and no leading slash, so it cannot lead out of the zone
  * directory. */
@@ -126,6 +125,23 @@ static rt_err zone_load(struct rt_zone *zone, int fd, struct rt_errinfo *info)
 	return rt_tzif_read(rt_bytes_of(zone->file, have), &zone->tzif, info);
 }
 
+/* Returns $TZDIR, or else the first of the usual directories that exists. */
+static const char *zone_directory(void)
+{
+	static const char *const usual[] = {
+		"/usr/share/zoneinfo", "/usr/lib/zoneinfo", "/etc/zoneinfo"};
+	const char *dir = getenv("TZDIR");
+	if (dir != NULL && dir[0] != '\0') {
+		return dir;
+	}
+	for (size_t i = 0; i < sizeof(usual) / sizeof(*usual); i++) {
+		if (access(usual[i], X_OK) == 0) {
+			return usual[i];
+		}
+	}
+	return usual[0];
+}
+
 rt_err rt_zone_init(struct rt_zone *zone, const char *name, struct rt_errinfo *info)
 {
 	*zone = (struct rt_zone){.name = "UTC"};
@@ -134,8 +150,7 @@ rt_err rt_zone_init(struct rt_zone *zone, const char *name, struct rt_errinfo *i
 	}
 	RT_TRY(zone_check_name(name, info));
 	snprintf(zone->name, sizeof(zone->name), "%s", name);
-	const char *dir = getenv("TZDIR");
-	dir = dir != NULL && dir[0] != '\0' ? dir : ZONEINFO_DIR;
+	const char *dir = zone_directory();
 	const int fd = zone_find(dir, zone->name);
 	const rt_err err = fd < 0 ? zone_failed(-fd, info) : zone_load(zone, fd, info);
 	if (fd >= 0) {

@@ -8,6 +8,7 @@
 
 #include "cmd/trouped/effects/lease_poll.h"
 #include "runtime/base/assert.h"
+#include "runtime/tls/system_ca.h"
 
 #define FINISH_MS 2000u
 #define LEAVE_MS  500u
@@ -109,9 +110,10 @@ static rt_err effects_configure(struct td_effects *effects,
 	RT_TRY(td_secrets_file_init(
 		&effects->tries.secrets, options->secrets, &effects->tries.allow, info));
 	td_effect_stats_note_secrets(&effects->stats, &effects->tries.secrets);
-	effects->tries.authorities = options->authorities != NULL
-					     ? options->authorities
-					     : curl_version_info(CURLVERSION_NOW)->cainfo;
+	effects->tries.authorities =
+		options->authorities != NULL
+			? options->authorities
+			: rt_system_ca_file(curl_version_info(CURLVERSION_NOW)->cainfo);
 	if (options->authorities != NULL) {
 		RT_TRY(effects_check_authorities(options->authorities, info));
 	}

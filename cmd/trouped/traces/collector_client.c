@@ -12,6 +12,7 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/descriptors.h"
+#include "runtime/tls/system_ca.h"
 #include "runtime/base/text.h"
 #include "runtime/base/version.h"
 
@@ -220,6 +221,9 @@ static rt_err collector_trust(struct td_collector *collector, struct rt_errinfo 
 	} else if (file[0] != '\0') {
 		curl_easy_setopt(collector->easy, CURLOPT_CAINFO, file);
 		curl_easy_setopt(collector->easy, CURLOPT_CAPATH, NULL);
+	} else {
+		curl_easy_setopt(collector->easy, CURLOPT_CAINFO,
+			rt_system_ca_file(curl_version_info(CURLVERSION_NOW)->cainfo));
 	}
 	free(file);
 	return err;
