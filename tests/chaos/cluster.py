@@ -241,7 +241,7 @@ class Round:
 				                        limit, self.got, viewer, self.receiver)
 				self.epochs.append(epoch)
 				try:
-					epoch.run(max(min(self.got.epoch, left), 3))
+					epoch.run(max(min(self.got.epoch, left), 3), least=1500 if epoch.plants else 0)
 				except BaseException:
 					epoch.abandon()
 					raise
