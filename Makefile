@@ -245,8 +245,8 @@ sim: $(B)/tests/sim/sim $(B)/tests/clustersim/clustersim
 
 coverage:
 	$(Q)$(MAKE) --no-print-directory V=cov check
-	$(Q)llvm-profdata-14 merge -sparse -o build/cov/all.profdata build/cov/*.profraw
-	$(Q)llvm-cov-14 report build/cov/$(firstword $(UNIT_TESTS)) \
+	$(Q)llvm-profdata merge -sparse -o build/cov/all.profdata build/cov/*.profraw
+	$(Q)llvm-cov report build/cov/$(firstword $(UNIT_TESTS)) \
 	  $(patsubst %,--object build/cov/%,$(wordlist 2,99,$(UNIT_TESTS))) \
 	  --instr-profile=build/cov/all.profdata $(filter-out tests/% bench/% cmd/%,$(ALL_SRCS))
 

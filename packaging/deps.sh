@@ -13,9 +13,33 @@ packages) groups="build|deb|packages" ;;
 esac
 packages=$(awk -v groups="^($groups)\$" '$1 ~ groups { print $2 }' "$here/deps.txt")
 packages=$(echo $packages)
+
+# Without apt nothing is installed. Each library and program of the build is looked for, with the
+# compiler and the include paths that make passes in CC and INCLUDES.
+is_present() {
+	case $1 in
+	*.h) echo "#include <$1>" | ${CC:-gcc} $INCLUDES -E -x c - > /dev/null 2>&1 ;;
+	gcc) command -v ${CC:-gcc} > /dev/null ;;
+	*) command -v "$1" > /dev/null ;;
+	esac
+}
+list_missing() {
+	missing=$(awk '$1 == "build" && $3 != "" && $3 != "#" { print $2, $3 }' "$here/deps.txt" |
+		while read -r package sign; do
+			is_present "$sign" || printf '  %-26s (Debian: %s)\n' "$sign" "$package"
+		done)
+	if [ -n "$missing" ]; then
+		echo "deps: these headers and programs are missing; install the packages that have them:" >&2
+		echo "$missing" >&2
+		return 1
+	fi
+	[ "$groups" = "build|build" ] ||
+		echo "deps: cannot check without apt; this target needs the equivalents of: $packages" >&2
+}
+
 if ! command -v dpkg-query > /dev/null || ! command -v apt-get > /dev/null; then
-	echo "deps: this is not Debian; please install the equivalents of: $packages" >&2
-	exit 0
+	list_missing
+	exit
 fi
 missing=
 for package in $packages; do

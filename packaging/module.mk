@@ -1,11 +1,12 @@
 # What a newcomer types: deps, run, test. Installation is in install.mk.
 .PHONY: deps deps-build deps-test run demo test test-full
+DEPS = CC='$(CC)' INCLUDES='$(INCLUDES) $(CPPFLAGS)' sh packaging/deps.sh
 deps:
-	$(Q)sh packaging/deps.sh full
+	$(Q)$(DEPS) full
 deps-test:
-	$(Q)sh packaging/deps.sh test
+	$(Q)$(DEPS) test
 deps-build:
-	$(Q)sh packaging/deps.sh build
+	$(Q)$(DEPS) build
 
 RUN_DIR ?= run
 run: deps-build
@@ -22,7 +23,7 @@ demo: deps-build
 test: deps-test
 	$(Q)exec $(PYTHON) tests/run.py --tier quick $(TEST_ARGS)
 test-full: test
-	$(Q)sh packaging/deps.sh full
+	$(Q)$(DEPS) full
 	$(Q)exec $(PYTHON) tests/run.py --tier full --resume $(TEST_ARGS)
 
 -include packaging/install.mk packaging/deb.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/typescript.mk

@@ -251,6 +251,27 @@ static void fit_memtables(rocksdb_options_t *options)
 		options, (int)(count < TABLES_MAX ? count : TABLES_MAX));
 }
 
+/* RocksDB 11 has dropped the argument `in_range`. Its C header has no version number, so the type
+ * of the function decides how it is called. */
+static rocksdb_slicetransform_t *named_transform(void)
+{
+	typedef char *prefix_fn(void *, const char *, size_t, size_t *);
+	typedef unsigned char test_fn(void *, const char *, size_t);
+	typedef rocksdb_slicetransform_t *with_range(void *, void (*)(void *), prefix_fn *,
+		test_fn *, test_fn *, const char *(*)(void *));
+	typedef rocksdb_slicetransform_t *without_range(
+		void *, void (*)(void *), prefix_fn *, test_fn *, const char *(*)(void *));
+	void (*create)(void) = (void (*)(void))rocksdb_slicetransform_create;
+	if (_Generic(&rocksdb_slicetransform_create, with_range *
+		     : true, without_range *
+		     : false)) {
+		return ((with_range *)create)(NULL, no_destructor, named_prefix, named_in_domain,
+			named_in_range, named_name);
+	}
+	return ((without_range *)create)(
+		NULL, no_destructor, named_prefix, named_in_domain, named_name);
+}
+
 static rocksdb_options_t *family_option(
 	struct ps_store *store, enum ps_family family, struct rt_errinfo *info)
 {
@@ -269,9 +290,7 @@ static rocksdb_options_t *family_option(
 	rocksdb_options_set_block_based_table_factory(options, table);
 	rocksdb_block_based_options_destroy(table);
 	if (family == PS_INDEX || family == PS_SNAPSHOTS) {
-		rocksdb_options_set_prefix_extractor(
-			options, rocksdb_slicetransform_create(NULL, no_destructor, named_prefix,
-					 named_in_domain, named_in_range, named_name));
+		rocksdb_options_set_prefix_extractor(options, named_transform());
 	} else if (family == PS_DEDUPE) {
 		rocksdb_options_set_prefix_extractor(
 			options, rocksdb_slicetransform_create_fixed_prefix(8));

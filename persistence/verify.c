@@ -41,7 +41,7 @@ static void verify_say(struct verify *verify, const char *line)
 
 static void verify_problem(struct verify *verify, uint64_t offset, const char *what)
 {
-	char line[200];
+	char line[RT_ERRINFO_TEXT + 64];
 	verify->report.problems++;
 	snprintf(line, sizeof(line), "shard %u offset %llu: %s", verify->shard,
 		(unsigned long long)offset, what);

@@ -83,7 +83,7 @@ static rt_err copy_rows(struct ps_sql *sql, uint32_t columns, struct ps_write_se
 {
 	/* Signature, no flags, no extension; the end is a row of -1 columns. */
 	static const char head[19] = "PGCOPY\n\377\r\n";
-	static const char tail[2] = "\377\377";
+	static const char tail[2] = {'\377', '\377'};
 	struct pr_buffer piece = {.limit = BYTES_MAX};
 	rt_err err = RT_OK;
 	pr_buffer_add(&piece, head, sizeof(head));

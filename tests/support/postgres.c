@@ -15,8 +15,8 @@
 
 #define WORDS_MAX 24u
 
-static const char *const folders[] = {
-	"/usr/lib/postgresql/15/bin", "/usr/lib/postgresql/16/bin", "/usr/local/bin", "/usr/bin"};
+static const char *const folders[] = {"/usr/lib/postgresql/15/bin", "/usr/lib/postgresql/16/bin",
+	"/usr/lib/postgresql/17/bin", "/usr/lib/postgresql/18/bin", "/usr/local/bin", "/usr/bin"};
 static const char *bin; /* folder of the server's programs */
 static char dir[64];
 static pid_t server;
