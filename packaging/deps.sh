@@ -37,8 +37,19 @@ list_missing() {
 		echo "deps: cannot check without apt; this target needs the equivalents of: $packages" >&2
 }
 
+# Stops with a message, rather than in the compiler, where a library is older than Debian 12's.
+check_versions() {
+	for need in rocksdb:7.8 libcurl:7.87 openssl:3.0; do
+		found=$(pkg-config --modversion "${need%:*}" 2> /dev/null) || continue
+		pkg-config --atleast-version="${need#*:}" "${need%:*}" && continue
+		echo "deps: ${need%:*} $found is too old; the build needs ${need#*:} or later." \
+			"The downloads of docs/install.md bring their own libraries" >&2
+		return 1
+	done
+}
+
 if ! command -v dpkg-query > /dev/null || ! command -v apt-get > /dev/null; then
-	list_missing
+	list_missing && check_versions
 	exit
 fi
 missing=
@@ -46,7 +57,10 @@ for package in $packages; do
 	state=$(dpkg-query -W -f '${db:Status-Status}' "$package" 2> /dev/null)
 	[ "$state" = installed ] || missing="$missing $package"
 done
-[ -n "$missing" ] || exit 0
+if [ -z "$missing" ]; then
+	check_versions
+	exit
+fi
 
 echo "deps: installing$missing"
 root=
@@ -65,7 +79,8 @@ log=$(mktemp) || exit 1
 trap 'rm -f "$log"' EXIT
 # Stale lists are the usual reason for a first failure.
 if install > "$log" 2>&1 || { $root apt-get update -q && install; } > "$log" 2>&1; then
-	exit 0
+	check_versions
+	exit
 fi
 tail -n 15 "$log" >&2
 echo "deps: could not install$missing" >&2
