@@ -1,13 +1,15 @@
 #!/bin/sh
 # Installs the missing packages of packaging/deps.txt: deps.sh GROUP. Does nothing, and needs
-# no network and no privileges, when all are there.
+# no network and no privileges, when all are there. `deps.sh check` only lists what the build lacks.
 here=$(dirname "$0")
 case $1 in
 build | test | deb) groups="build|$1" ;;
+check) groups="build|build" ;;
+dist) groups="dist" ;;
 full) groups="build|test|full" ;;
 packages) groups="build|deb|packages" ;;
 *)
-	echo "usage: deps.sh build|test|full|deb|packages" >&2
+	echo "usage: deps.sh build|test|full|deb|dist|packages|check" >&2
 	exit 2
 	;;
 esac
@@ -48,7 +50,7 @@ check_versions() {
 	done
 }
 
-if ! command -v dpkg-query > /dev/null || ! command -v apt-get > /dev/null; then
+if [ "$1" = check ] || ! command -v dpkg-query > /dev/null || ! command -v apt-get > /dev/null; then
 	list_missing && check_versions
 	exit
 fi

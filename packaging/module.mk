@@ -1,5 +1,5 @@
 # What a newcomer types: deps, run, test. Installation is in install.mk.
-.PHONY: deps deps-build deps-test run demo test test-full
+.PHONY: deps deps-build deps-check deps-test run demo test test-full
 DEPS = CC='$(CC)' INCLUDES='$(INCLUDES) $(CPPFLAGS)' sh packaging/deps.sh
 deps:
 	$(Q)$(DEPS) full
@@ -7,6 +7,8 @@ deps-test:
 	$(Q)$(DEPS) test
 deps-build:
 	$(Q)$(DEPS) build
+deps-check:
+	$(Q)$(DEPS) check
 
 RUN_DIR ?= run
 run: deps-build
@@ -26,4 +28,4 @@ test-full: test
 	$(Q)$(DEPS) full
 	$(Q)exec $(PYTHON) tests/run.py --tier full --resume $(TEST_ARGS)
 
--include packaging/install.mk packaging/deb.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/typescript.mk
+-include packaging/install.mk packaging/deb.mk packaging/chaos.mk packaging/interop.mk packaging/sdk.mk packaging/dist.mk packaging/typescript.mk

@@ -1,4 +1,5 @@
-# The packages for Python and TypeScript. pip fetches setuptools for the build, so `make test-full` does not make them.
+# The SDKs for Python and TypeScript, without the node (dist.mk adds it).
+# pip fetches setuptools for the build, so `make test-full` does not make them.
 SDK := build/sdk
 
 .PHONY: sdk sdk-python sdk-typescript lint-python
@@ -7,8 +8,8 @@ sdk: sdk-python sdk-typescript
 # From a copy: setuptools writes beside the source, and would pack what an earlier build left there.
 sdk-python:
 	$(Q)rm -rf $(SDK)/python $(SDK)/*.whl && mkdir -p $(SDK)/python
-	$(Q)cp -r $(addprefix sdk/python/,troupe pyproject.toml README.md LICENSE) $(SDK)/python
-	$(Q)python3 -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir $(SDK) ./$(SDK)/python
+	$(Q)cp -r $(addprefix sdk/python/,troupe troupe_launcher.py build_backend.py pyproject.toml README.md LICENSE) $(SDK)/python
+	$(Q)TROUPE_BUILD_NODE=0 python3 -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir $(SDK) ./$(SDK)/python
 	$(Q)rm -rf $(SDK)/python && ls $(SDK)/*.whl
 
 sdk-typescript:
@@ -19,4 +20,4 @@ sdk-typescript:
 lint-python:
 	$(Q)flake8
 	$(Q)mypy --strict --python-version 3.9 --cache-dir build/mypy --no-error-summary \
-	  sdk/python/troupe sdk/python/examples sdk/python/tests/mistakes.py sdk/python/tests/alarm.py docs/shop/python
+	  sdk/python/troupe sdk/python/troupe_launcher.py sdk/python/examples sdk/python/tests/mistakes.py sdk/python/tests/alarm.py docs/shop/python

@@ -55,7 +55,7 @@ class Installed(unittest.TestCase):
 
     def test_the_shop_with_the_package_from_git(self) -> None:
         for text in ("cp -r docs/shop/python ~/shop && cd ~/shop && python3 -m venv ~/venv && . ~/venv/bin/activate",
-                     f'pip install "git+{Path(ROOT).as_uri()}#subdirectory=sdk/python"',
+                     f'TROUPE_BUILD_NODE=0 pip install "git+{Path(ROOT).as_uri()}#subdirectory=sdk/python"',
                      'test "$(pip freeze | wc -l)" = 1', "python -m unittest"):
             self.reader.do(Command(None, text))
 

@@ -72,7 +72,7 @@ class Installed(unittest.TestCase):
 
     def test_the_package_from_git(self) -> None:
         (self.home / "package.json").write_text('{"type": "module"}')
-        do(self.home, *INSTALL, f"git+{Path(ROOT).as_uri()}")
+        do(self.home, "env", "TROUPE_BUILD_NODE=0", *INSTALL, f"git+{Path(ROOT).as_uri()}")
         self.assertEqual([path.name for path in self.home.glob("node_modules/[!.]*")], ["troupe"])
         do(self.home, *INSTALL, "typescript", "@types/node@20")
         for _, content, name in Page("docs/typescript.md").blocks:
