@@ -22,6 +22,7 @@ enum {
 	REC_TRACE,
 	REC_TIMERS,
 	REC_SENDER,
+	REC_METADATA,
 };
 #define SENDER_BYTES 12u
 enum {
@@ -193,6 +194,9 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 	case REC_TRACE:
 		record->traceparent = f->bytes;
 		return record_is_text(f, PS_TRACE_MAX);
+	case REC_METADATA:
+		record->metadata = f->bytes;
+		return record_is_text(f, PR_METADATA_MAX);
 	case REC_TIMERS:
 		record->timers = f->bytes;
 		return f->wire == PR_WIRE_BYTES && ps_timers_check(f->bytes);
@@ -296,18 +300,20 @@ rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out)
 	return RT_OK;
 }
 
-/* Finds depends_on, by and traceparent, which follow the events. The events are skipped without
+/* Finds depends_on, by, traceparent and metadata, which follow the events. The events are skipped without
  * being parsed. */
 static void record_find_causes(struct ps_record *record, const uint8_t *at, const uint8_t *end)
 {
 	struct field f;
-	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_TRACE) {
+	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_METADATA) {
 		if (f.number == REC_DEPENDS && record_is_text(&f, PS_DEPENDS_MAX)) {
 			record->depends_on = f.bytes;
 		} else if (f.number == REC_BY && record_is_text(&f, PS_BY_MAX)) {
 			record->by = f.bytes;
 		} else if (f.number == REC_TRACE && record_is_text(&f, PS_TRACE_MAX)) {
 			record->traceparent = f.bytes;
+		} else if (f.number == REC_METADATA && record_is_text(&f, PR_METADATA_MAX)) {
+			record->metadata = f.bytes;
 		}
 	}
 }
@@ -386,7 +392,9 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 		      pr_bytes_size(head->answer) + pr_bytes_size(head->depends_on) +
 		      pr_bytes_size(head->refusal) + (head->content == 0 ? 0 : 5) +
 		      pr_bytes_size(head->by) + pr_bytes_size(head->traceparent) +
-		      pr_bytes_size(head->timers) + (head->permissions == 0 ? 0 : 2 + SENDER_BYTES);
+		      pr_bytes_size(head->timers) +
+		      (head->permissions == 0 ? 0 : 2 + SENDER_BYTES) +
+		      pr_wide_bytes_size(head->metadata);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		size_t body = event_size(&events[i]);
 		size += 1 + pr_varint_size(body) + body;
@@ -439,6 +447,7 @@ uint8_t *ps_record_encode(
 		at = pr_item_begin(at, REC_SENDER, SENDER_BYTES);
 		at = rt_put_le(rt_put_le(at, head->permissions, 4), head->fingerprint, 8);
 	}
+	at = pr_wide_bytes_put(at, REC_METADATA, head->metadata);
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));
 	return at;
 }

@@ -66,6 +66,7 @@ struct ps_record {
 	struct rt_bytes depends_on;
 	struct rt_bytes by;          /* name of the token that sent the command; empty if none */
 	struct rt_bytes traceparent; /* the W3C traceparent; empty if the command was not traced */
+	struct rt_bytes metadata;    /* the caller's own metadata as JSON; empty if none */
 	struct rt_bytes timers;      /* the encoded timers; see timer.h */
 	/* Fingerprint of what the command asked for; 0 if the record has none. */
 	uint32_t content;

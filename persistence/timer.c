@@ -24,7 +24,8 @@ enum {
 	TIMER_TRACE,
 	TIMER_SKIPS,
 	TIMER_CONFLICT_RETRIES,
-	TIMER_CARRIED
+	TIMER_CARRIED,
+	TIMER_METADATA
 };
 
 static bool timer_text(const struct pr_field *field, size_t most, struct rt_bytes *out)
@@ -70,6 +71,8 @@ static bool timer_field(struct ps_timer *timer, const struct pr_field *field)
 		return pr_field_u32(field, &timer->conflict_retries);
 	case TIMER_CARRIED:
 		return pr_field_bool(field, &timer->carried);
+	case TIMER_METADATA:
+		return timer_text(field, PR_METADATA_MAX, &timer->metadata);
 	default:
 		return true;
 	}
@@ -133,7 +136,8 @@ static size_t timer_body_size(const struct ps_timer *timer)
 	       pr_bytes_size(timer->what) + pr_number_size(timer->tries) +
 	       pr_bytes_size(timer->error) + pr_number_size(timer->since_ms) +
 	       pr_bytes_size(timer->traceparent) + pr_number_size(timer->skips) +
-	       timer_wide_size(timer->conflict_retries) + timer_wide_size(timer->carried);
+	       timer_wide_size(timer->conflict_retries) + timer_wide_size(timer->carried) +
+	       pr_wide_bytes_size(timer->metadata);
 }
 
 size_t ps_timer_size(const struct ps_timer *timer)
@@ -161,5 +165,6 @@ uint8_t *ps_timer_put(uint8_t *at, const struct ps_timer *timer)
 	at = pr_bytes_put(at, TIMER_TRACE, timer->traceparent);
 	at = pr_number_put(at, TIMER_SKIPS, timer->skips);
 	at = timer_wide_put(at, TIMER_CONFLICT_RETRIES, timer->conflict_retries);
-	return timer_wide_put(at, TIMER_CARRIED, timer->carried);
+	at = timer_wide_put(at, TIMER_CARRIED, timer->carried);
+	return pr_wide_bytes_put(at, TIMER_METADATA, timer->metadata);
 }

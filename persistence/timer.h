@@ -20,7 +20,7 @@
 struct ps_timer {
 	struct rt_bytes name, queue, pid;
 	struct rt_bytes command, payload, by, to;
-	struct rt_bytes what, error, traceparent;
+	struct rt_bytes what, error, traceparent, metadata;
 	uint64_t due_ms; /* due time in Unix milliseconds; 0 clears the timer with this name */
 	uint64_t since_ms;
 	uint32_t tries, conflict_retries;

@@ -2,7 +2,7 @@
 #include "proto/call_kinds.h"
 
 /* The last one stands for all numbers that are no kind. */
-const struct pr_kind pr_kinds[TROUPE__KIND__KIND_WORK + 2] = {
+const struct pr_kind pr_kinds[PR_KIND_LAST + 2] = {
 	[TROUPE__KIND__KIND_COMMAND] = {PR_BY_ENTITY, false, PR_WAITS_NEVER},
 	[TROUPE__KIND__KIND_QUERY] = {PR_BY_ENTITY, true, PR_WAITS_NEVER},
 	[TROUPE__KIND__KIND_EVENTS] = {PR_BY_ENTITY, true, PR_WAITS_FOR_EVENTS},
@@ -15,5 +15,6 @@ const struct pr_kind pr_kinds[TROUPE__KIND__KIND_WORK + 2] = {
 	[TROUPE__KIND__KIND_PROJECTION] = {PR_BY_VIEWS, false, PR_WAITS_FOR_POSITION},
 	[TROUPE__KIND__KIND_VIEW] = {PR_BY_VIEWS, true, PR_WAITS_FOR_POSITION},
 	[TROUPE__KIND__KIND_WORK] = {PR_BY_SESSION, false, PR_WAITS_NEVER},
-	[TROUPE__KIND__KIND_WORK + 1] = {PR_BY_NOBODY, false, PR_WAITS_NEVER},
+	[TROUPE__KIND__KIND_ENTITIES] = {PR_BY_NOBODY, false, PR_WAITS_NEVER},
+	[PR_KIND_LAST + 1] = {PR_BY_NOBODY, false, PR_WAITS_NEVER},
 };

@@ -36,12 +36,13 @@ struct pr_kind {
 	enum pr_waits waits;
 };
 
-extern const struct pr_kind pr_kinds[TROUPE__KIND__KIND_WORK + 2];
+#define PR_KIND_LAST TROUPE__KIND__KIND_ENTITIES
+extern const struct pr_kind pr_kinds[PR_KIND_LAST + 2];
 
 /* Returns the table entry for a kind, never NULL. An unknown kind has PR_BY_NOBODY. */
 static inline const struct pr_kind *pr_kind_of(uint32_t kind)
 {
-	return &pr_kinds[kind <= TROUPE__KIND__KIND_WORK ? kind : TROUPE__KIND__KIND_WORK + 1];
+	return &pr_kinds[kind <= PR_KIND_LAST ? kind : PR_KIND_LAST + 1];
 }
 
 #endif

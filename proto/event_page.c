@@ -22,6 +22,7 @@ enum {
 	EV_INDEX,
 	EV_BY,
 	EV_TRACEPARENT,
+	EV_METADATA,
 };
 enum {
 	PAGE_EVENT = 1,
@@ -77,6 +78,8 @@ static bool event_page_field(
 		return pr_field_text(field, &out->by);
 	case EV_TRACEPARENT:
 		return pr_field_text(field, &out->traceparent);
+	case EV_METADATA:
+		return pr_field_text(field, &out->metadata);
 	default:
 		return true;
 	}
@@ -195,7 +198,8 @@ size_t pr_event_body_size(const struct pr_event *event)
 	       pr_bytes_size(event->payload) + pr_number_size(event->time_ms) +
 	       pr_bytes_size(event->command_id) + event->tags.size +
 	       pr_bytes_size(event->depends_on) + pr_number_size(event->index) +
-	       pr_bytes_size(event->by) + pr_bytes_size(event->traceparent);
+	       pr_bytes_size(event->by) + pr_bytes_size(event->traceparent) +
+	       pr_wide_bytes_size(event->metadata);
 }
 
 uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_size)
@@ -215,7 +219,8 @@ uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_siz
 	at = pr_bytes_put(at, EV_DEPENDS_ON, event->depends_on);
 	at = pr_number_put(at, EV_INDEX, event->index);
 	at = pr_bytes_put(at, EV_BY, event->by);
-	return pr_bytes_put(at, EV_TRACEPARENT, event->traceparent);
+	at = pr_bytes_put(at, EV_TRACEPARENT, event->traceparent);
+	return pr_wide_bytes_put(at, EV_METADATA, event->metadata);
 }
 
 size_t pr_page_rest_size(const struct pr_page *page)

@@ -165,4 +165,20 @@ static inline uint8_t *pr_bytes_put(uint8_t *at, unsigned number, struct rt_byte
 	return bytes.size == 0 ? at : pr_item_put(at, number, bytes);
 }
 
+/* Like pr_bytes_size and pr_bytes_put, for field numbers from 16 to 2,047, whose tags take two
+ * bytes. */
+static inline size_t pr_wide_bytes_size(struct rt_bytes bytes)
+{
+	return bytes.size == 0 ? 0 : 2 + pr_varint_size(bytes.size) + bytes.size;
+}
+
+static inline uint8_t *pr_wide_bytes_put(uint8_t *at, unsigned number, struct rt_bytes bytes)
+{
+	if (bytes.size == 0) {
+		return at;
+	}
+	at = pr_varint_put(at, number << 3 | PR_WIRE_BYTES);
+	return rt_bytes_put(pr_varint_put(at, bytes.size), bytes);
+}
+
 #endif

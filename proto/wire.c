@@ -9,6 +9,7 @@
 #define CALL_TRACE       19u
 #define CALL_PERMISSIONS 20u
 #define CALL_FINGERPRINT 21u
+#define CALL_METADATA    22u
 
 static bool call_trace(const struct pr_field *field, struct pr_trace *out)
 {
@@ -65,6 +66,8 @@ static bool call_field(const struct pr_field *field, struct pr_call *out)
 		return pr_field_u32(field, &out->permissions);
 	case CALL_FINGERPRINT:
 		return pr_field_u64(field, &out->fingerprint);
+	case CALL_METADATA:
+		return pr_field_text(field, &out->metadata);
 	default:
 		return true;
 	}
@@ -189,9 +192,9 @@ size_t pr_call_body_size(const struct pr_call *call)
 	       pr_number_size(call->timeout_ms) + pr_number_size(call->stale) +
 	       pr_number_size(call->after) + pr_bytes_size(call->depends_on) +
 	       pr_bytes_size(call->position) + pr_number_size(call->settled) +
-	       long_size(call->content) + long_size(call->made) + long_size(call->by.size) +
-	       call->by.size + (call->trace.given ? 3 + PR_TRACE_CHARS : 0) +
-	       long_size(call->permissions) + long_size(call->fingerprint);
+	       long_size(call->content) + long_size(call->made) + pr_wide_bytes_size(call->by) +
+	       (call->trace.given ? 3 + PR_TRACE_CHARS : 0) + long_size(call->permissions) +
+	       long_size(call->fingerprint) + pr_wide_bytes_size(call->metadata);
 }
 
 static size_t wire_answer_size(const struct pr_answer *answer)
@@ -236,18 +239,15 @@ uint8_t *pr_call_body_put(uint8_t *at, const struct pr_call *call)
 	at = pr_number_put(at, 15, call->settled);
 	at = long_put(at, 16, call->content);
 	at = long_put(at, 17, call->made);
-	if (call->by.size > 0) {
-		at = pr_varint_put(at, CALL_BY << 3 | PR_WIRE_BYTES);
-		at = pr_varint_put(at, call->by.size);
-		at = rt_bytes_put(at, call->by);
-	}
+	at = pr_wide_bytes_put(at, CALL_BY, call->by);
 	if (call->trace.given) {
 		at = pr_varint_put(at, CALL_TRACE << 3 | PR_WIRE_BYTES);
 		at = pr_varint_put(at, PR_TRACE_CHARS);
 		at += pr_trace_print(&call->trace, at).size;
 	}
 	at = long_put(at, CALL_PERMISSIONS, call->permissions);
-	return long_put(at, CALL_FINGERPRINT, call->fingerprint);
+	at = long_put(at, CALL_FINGERPRINT, call->fingerprint);
+	return pr_wide_bytes_put(at, CALL_METADATA, call->metadata);
 }
 
 uint8_t *pr_answer_put(uint8_t *at, const struct pr_answer *answer)

@@ -23,6 +23,7 @@
 #define PR_NAME_MAX       64u
 #define PR_COMMAND_ID_MAX 64u
 #define PR_BY_MAX         64u
+#define PR_METADATA_MAX   2048u
 #define PR_PAYLOAD_MAX    (256u * 1024u)
 
 struct pr_call {
@@ -33,6 +34,8 @@ struct pr_call {
 	/* The position that a view must have reached; empty for any position. */
 	struct rt_bytes position;
 	struct rt_bytes by; /* name of the caller's token; empty if there is none */
+	/* The caller's own metadata of a command (metadata.h); empty if there is none. */
+	struct rt_bytes metadata;
 	/* The sequence number that the entity must be at, plus 1; 0 for no check. */
 	uint64_t expected;
 	/* An offset in the entity's shard that a read must reflect; 0 for no such condition. */

@@ -37,7 +37,7 @@
  * requested while it decided one command. */
 struct ac_planning {
 	const struct ac_type *type;
-	struct rt_bytes pid, command_id, by, traceparent;
+	struct rt_bytes pid, command_id, by, traceparent, metadata;
 	/* The entity's sequence number before the command; goes into the idempotency keys of
 	 * effects. */
 	uint64_t seq;

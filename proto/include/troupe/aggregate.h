@@ -51,6 +51,9 @@ struct troupe_command {
 	uint64_t time_ms; /* when the node accepted the command, in Unix milliseconds */
 	/* A random number that is the same each time this particular command is run. */
 	uint64_t random;
+	/* The caller's own metadata as a JSON object; "" if there is none. Read its values with
+	 * troupe_metadata of <troupe/metadata.h>. */
+	const char *metadata;
 };
 
 /* An event, as it is passed to evolve. */

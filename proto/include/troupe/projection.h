@@ -148,6 +148,9 @@ struct troupe_view_event {
 	const char *json;
 	size_t json_size;
 	const char *by; /* name of the token that sent the command; "" if there was none */
+	/* The command's metadata as a JSON object; "" if it had none. Read its values with
+	 * troupe_metadata of <troupe/metadata.h>. */
+	const char *metadata;
 };
 
 /* A parameter of a view query. The query's SQL is a single statement that runs on a snapshot. Its

@@ -323,7 +323,7 @@ static void refuses_what_no_encoder_writes(void **state)
 static void skips_fields_of_a_newer_build(void **state)
 {
 	(void)state;
-	static const char bytes[] = "\x10\x01\x22\x01x\x28\x01\x78\x05\x82\x01\x02yz";
+	static const char bytes[] = "\x10\x01\x22\x01x\x28\x01\x78\x05\x8a\x01\x02yz";
 	struct ps_record got;
 	assert_err(ps_record_decode(rt_bytes_of(bytes, sizeof(bytes) - 1), &got), RT_OK);
 	assert_int_equal(got.first_seq, 1);
