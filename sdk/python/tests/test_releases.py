@@ -194,10 +194,10 @@ class Lives(Bed):
 
     async def test_arguments_that_cannot_be_used_are_not_passed_over(self) -> None:
         client: AsyncClient = self.client
-        for said, call in [("id: expected", client.page(Tally, id=0)), ("id: expected", client.page(Tally, id=7)),
+        for said, call in [("one entity", client.page(Tally, id=False)), ("one entity", client.page(Tally, id=[])),
                            ("tag: expected", client.page(Tally, tag=[])), (r"write \*types", client.page([Tally])),
                            ("needs parts", client.page(Tally, part=1)), ("type comes first", client.state("a", Tally)),
-                           ("command_id: expected text", client.send("a", Tally.add(), command_id=uuid.uuid4()))]:
+                           ("expected command_id", client.send("a", Tally.add(), command_id=1.5))]:
             with self.assertRaisesRegex((TypeError, ValueError), said):
                 await call
-        self.assertRaisesRegex(TypeError, r"str\(id\)", given, Tally, id=uuid.uuid4())
+        self.assertRaisesRegex(TypeError, "str, UUID or int", given, Tally, id=None)

@@ -8,18 +8,20 @@ from ._aggregate import Aggregate, Command, Context, Query, Reply, command, even
 from ._blocking import Client
 from ._client import AsyncClient
 from ._effects import Effect
-from ._errors import (BadRequest, Busy, Conflict, Error, Forbidden, Gone, Internal, Invalid, NotFound, Quarantined,
-                      Refused, Timeout, TooLarge, Unauthenticated, Unavailable, Unknown, Unreadable)
+from ._errors import (BadRequest, Busy, Conflict, EntityExists, EntityNotFound, Error, Forbidden, Gone, Internal,
+                      Invalid, NotFound, Quarantined, Refused, Timeout, TooLarge, Unauthenticated, Unavailable, Unknown,
+                      Unreadable)
 from ._process import Process, Send, Step, process
 from ._projection import Projection, projection
 from ._results import Page, Position, Rows, Sent, Stored
+from ._schedules import Schedule
 from ._timers import Timer
 from ._worker import Worker, run
 
 __all__ = [
-    "Aggregate", "AsyncClient", "BadRequest", "Busy", "Client", "Command", "Conflict", "Context", "Effect", "Error",
-    "Forbidden", "Gone", "Internal", "Invalid", "NotFound", "Page", "Position", "Process", "Projection", "Quarantined",
-    "Query", "Refused", "Reply", "Rows", "Send", "Sent", "Step", "Stored", "Timeout", "Timer", "TooLarge",
-    "Unauthenticated", "Unavailable", "Unknown", "Unreadable", "Worker", "command", "event", "process", "projection",
-    "query", "require", "run",
+    "Aggregate", "AsyncClient", "BadRequest", "Busy", "Client", "Command", "Conflict", "Context", "Effect",
+    "EntityExists", "EntityNotFound", "Error", "Forbidden", "Gone", "Internal", "Invalid", "NotFound", "Page",
+    "Position", "Process", "Projection", "Quarantined", "Query", "Refused", "Reply", "Rows", "Schedule", "Send", "Sent",
+    "Step", "Stored", "Timeout", "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unknown", "Unreadable",
+    "Worker", "command", "event", "process", "projection", "query", "require", "run",
 ]

@@ -9,7 +9,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping
 from datetime import datetime, timedelta, timezone
 from inspect import Signature
 from random import Random
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar, Union, overload
 from uuid import UUID
 
 from . import _hints as hints
@@ -24,6 +24,7 @@ T = TypeVar("T")
 A = TypeVar("A", bound="Aggregate")
 R = TypeVar("R", covariant=True)
 E = TypeVar("E", covariant=True)
+Id = Union[str, UUID, int]
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _parse_time = wire.parser([0] * 5)
 
@@ -40,7 +41,7 @@ class Context:
 
     def __init__(self, id: str, seq: int = 0) -> None:
         self.id = id
-        """The entity's id."""
+        """The entity's id, always as text."""
         self.seq = seq
         """The sequence number of the entity's newest event. In `evolve`, that of the event being applied."""
         self._time: int | bytes = 0  # or the end of an Event of work.proto, which few aggregates need decoded
@@ -189,10 +190,15 @@ class Query(_Message, Generic[R]):
         return Query(type, name, dumps_typed(dict(fields or {})).encode())
 
 
-def checked_id(id: str) -> str:
-    if not isinstance(id, str):
-        raise TypeError(f"expected the entity's id as text, found {id!r:.80}; write str(id)")
-    return id
+def checked_id(id: Id, what: str = "the entity's id") -> str:
+    """Returns the text that stands for an id: a UUID in lower case with hyphens, an int in decimal."""
+    if isinstance(id, str):
+        return id
+    if isinstance(id, UUID):
+        return UUID.__str__(id)
+    if isinstance(id, int) and not isinstance(id, bool):
+        return int.__repr__(id)
+    raise TypeError(f"expected {what} as a str, UUID or int, found {id!r:.80}")
 
 
 class _Marked:
@@ -200,8 +206,9 @@ class _Marked:
 
     troupe_handler = True
 
-    def __init__(self, kind: int, function: Any) -> None:
+    def __init__(self, kind: int, function: Any, exists: bool | None = None) -> None:
         self.troupe_kind = kind
+        self.exists = exists
         self.function = function
 
     def __get__(self, instance: object, owner: type) -> Any:
@@ -238,6 +245,15 @@ if TYPE_CHECKING:
         def __get__(self, instance: Aggregate, owner: Any) -> Callable[P, E]:
             ...
 
+    class CommandDecorator(Protocol):
+        @overload
+        def __call__(self, method: Callable[Concatenate[A, P], Reply[T, E]]) -> Method[P, Command[T], Reply[T, E]]:
+            ...
+
+        @overload
+        def __call__(self, method: Callable[Concatenate[A, P], T]) -> Method[P, Command[object], T]:
+            ...
+
 
 @overload
 def command(method: Callable[Concatenate[A, P], Reply[T, E]]) -> Method[P, Command[T], Reply[T, E]]:
@@ -249,14 +265,29 @@ def command(method: Callable[Concatenate[A, P], T]) -> Method[P, Command[object]
     ...
 
 
-def command(method: Any) -> Any:
+@overload
+def command(*, must_exist: bool = False, must_be_new: bool = False) -> CommandDecorator:
+    ...
+
+
+def command(method: Any = None, *, must_exist: bool = False, must_be_new: bool = False) -> Any:
     """Marks a method as a command. `add_line` is named `AddLine` on the wire, and its parameters are the fields.
 
     The method must not change the state. It returns an event, several events (in a list, or by `yield`), None or a
     `Reply`, or it raises `Refused`. Events are data classes, and must be declared in the return hint. Return a `Timer`
     or an `Effect` in the same way as an event.
+
+    With `must_exist`, an entity without events refuses the command with `EntityNotFound`. With `must_be_new`, an entity
+    that has events refuses it with `EntityExists`.
     """
-    return _Marked(wire.COMMAND, method)
+    if type(must_exist) is not bool or type(must_be_new) is not bool or must_exist and must_be_new:
+        raise TypeError("@command: expected either must_exist=True or must_be_new=True")
+    if isinstance(method, (str, bool)):
+        raise TypeError(f"@command: expected must_exist=True or must_be_new=True, found {method!r:.80}")
+    exists = must_exist if must_exist or must_be_new else None
+    if method is None:
+        return functools.partial(_Marked, wire.COMMAND, exists=exists)
+    return _Marked(wire.COMMAND, method, exists)
 
 
 def query(method: Callable[Concatenate[A, P], T]) -> Method[P, Query[T], T]:
@@ -288,7 +319,7 @@ def event(name: str = "", *, version: int = 1, tags: Iterable[str] | Callable[[A
     return mark
 
 
-def require(condition: object, reason: str) -> None:
-    """Raises `Refused(reason)` if `condition` is false, which refuses the current command or query."""
+def require(condition: object, reason: str | Refused | type[Refused]) -> None:
+    """Refuses the current command or query if `condition` is false. `reason` is a text, or the `Refused` to raise."""
     if not condition:
-        raise Refused(reason)
+        raise reason if isinstance(reason, (Refused, type)) else Refused(reason)

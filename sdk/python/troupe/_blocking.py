@@ -7,16 +7,17 @@ import threading
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from datetime import datetime
-from typing import Any, TypeVar, overload
+from typing import Any, Literal, TypeVar, overload
 
 from . import _slips as slips
-from ._aggregate import Aggregate, Command, Query
-from ._client import AsyncClient, _seconds
+from ._aggregate import Aggregate, Command, Id, Query
+from ._client import AsyncClient, _seconds, timed
 from ._credentials import Address, Authority, Credentials
 from ._feed import Interest, Source
 from ._link import Nodes, addresses
 from ._process import Process
 from ._results import Page, Position, Positions, Rows, Sent, Stored
+from ._schedules import Schedule
 from ._sessions import SERVING
 
 T = TypeVar("T")
@@ -87,7 +88,7 @@ class Client:
             self._stop()
             self._background.join()
 
-    def send(self, id: str, command: Command[T], *, command_id: str | bytes | None = None,
+    def send(self, id: Id, command: Command[T], *, command_id: Id | bytes | None = None,
              expected: int | None = None, depends_on: Positions = "", settled: bool = False,
              timeout: float | None = None, traceparent: str | None = None) -> Sent[T]:
         """Sends a command to the entity `id`, and returns once its events are durable.
@@ -105,7 +106,7 @@ class Client:
                                                      depends_on=depends_on, settled=settled, timeout=timeout,
                                                      traceparent=traceparent))
 
-    def query(self, id: str, query: Query[T], *, stale: bool = False, after: Position | str = "",
+    def query(self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
               timeout: float | None = None, traceparent: str | None = None) -> T:
         """Sends a query to the entity `id` and returns the reply, which reflects every command acknowledged so far.
 
@@ -116,16 +117,16 @@ class Client:
                                                       traceparent=traceparent))
 
     @overload
-    def state(self, type: type[A], id: str, *, at: int | datetime | None = None, stale: bool = False,
+    def state(self, type: type[A], id: Id, *, at: int | datetime | None = None, stale: bool = False,
               after: Position | str = "", timeout: float | None = None) -> A:
         ...
 
     @overload
-    def state(self, type: str, id: str, *, at: int | datetime | None = None, stale: bool = False,
+    def state(self, type: str, id: Id, *, at: int | datetime | None = None, stale: bool = False,
               after: Position | str = "", timeout: float | None = None) -> dict[str, Any]:
         ...
 
-    def state(self, type: Source, id: str, *, at: int | datetime | None = None, stale: bool = False,
+    def state(self, type: Source, id: Id, *, at: int | datetime | None = None, stale: bool = False,
               after: Position | str = "", timeout: float | None = None) -> Any:
         """Returns an entity's current state, or its past state `at` a sequence number or a time.
 
@@ -134,31 +135,34 @@ class Client:
         """
         return self._wait(lambda client: client.state(type, id, at=at, stale=stale, after=after, timeout=timeout))
 
-    def events(self, type: Source, id: str, *, from_seq: int = 1, follow: bool = False, stale: bool = False,
-               after: Position | str = "") -> Iterator[Stored[Any]]:
+    def events(self, type: Source, id: Id, *, from_seq: int = 1, follow: bool = False, stale: bool = False,
+               after: Position | str = "", timeout: float | None = None) -> Iterator[Stored[Any]]:
         """Iterates over an entity's events in order, starting at the sequence number `from_seq`.
 
         With `follow`, the iterator waits for new events and resumes after any outage. `stale` and `after` work as in
-        `query`, but `stale` cannot be combined with `follow`.
+        `query`, but `stale` cannot be combined with `follow`. The iterator raises `Timeout` if it has waited `timeout`
+        seconds for the next event.
         """
         pages = self._started().client._event_pages(type, id, from_seq, follow, stale, after)
-        return self._flat(Interest([type]), pages)
+        return self._flat(Interest([type]), timed(pages, timeout))
 
-    def feed(self, *types: Source, position: str = "", follow: bool = True, tag: str = "", id: str = "",
-             part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Iterator[Stored[Any]]:
+    def feed(self, *types: Source, position: str = "", follow: bool = True, tag: str = "", id: Id = "",
+             part: int = 0, parts: int = 0, shards: Iterable[int] = (),
+             timeout: float | None = None) -> Iterator[Stored[Any]]:
         """Iterates over the events of all entities of the given types, or of all types if none is given.
 
         The feed starts after `position`: "" for the beginning, "end" for new events only, or the `resume` value of an
         earlier event. Each entity's events arrive in order. With `follow`, the iterator waits for new events and
         resumes after any outage. `tag`, `id` and `shards` filter the events. To split a feed among several readers,
-        give them all the same `parts` and each a different `part`, counted from 0.
+        give them all the same `parts` and each a different `part`, counted from 0. The iterator raises `Timeout` if
+        it has waited `timeout` seconds for the next event.
         """
         interest = Interest(types, tag)
         pages = self._started().client._feed_pages(interest, position, follow, id, part, parts, shards)
-        return self._flat(interest, pages)
+        return self._flat(interest, timed(pages, timeout))
 
     def page(self, *types: Source, position: str = "", wait: float = 0, limit: int = 0, tag: str = "",
-             id: str = "", part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Page:
+             id: Id = "", part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Page:
         """Returns one page of about `limit` events of the feed. See `feed` for the other arguments.
 
         If there are no events yet, the call waits up to `wait` seconds (at most 60) for some.
@@ -177,6 +181,35 @@ class Client:
         Raises `Timeout`, whose message says what is still pending, if that takes more than `timeout` seconds.
         """
         self._wait(lambda client: client.wait_for(process, position, timeout=timeout))
+
+    def add_schedule(self, name: str, rule: str, id: Id, command: Command[Any], *,
+                     missed: Literal["once", "skip"] = "once") -> Schedule:
+        """Adds a schedule that sends `command` to the entity `id` by `rule`, such as "daily 02:30 Europe/Berlin".
+
+        A schedule with the same name is replaced and keeps its progress, so a program can add its schedules at every
+        start. `missed` says whether the runs that an outage prevented are made up for once, or skipped.
+        """
+        return self._wait(lambda client: client.add_schedule(name, rule, id, command, missed=missed))
+
+    def remove_schedule(self, name: str) -> None:
+        """Removes a schedule. Raises `NotFound` if there is none with that name."""
+        self._wait(lambda client: client.remove_schedule(name))
+
+    def pause_schedule(self, name: str) -> Schedule:
+        """Keeps a schedule from firing until it is resumed."""
+        return self._wait(lambda client: client.pause_schedule(name))
+
+    def resume_schedule(self, name: str) -> Schedule:
+        """Lets a paused schedule continue with its next time."""
+        return self._wait(lambda client: client.resume_schedule(name))
+
+    def run_schedule(self, name: str) -> Schedule:
+        """Makes a schedule fire now, even if it is paused. Does not wait for the command's result."""
+        return self._wait(lambda client: client.run_schedule(name))
+
+    def schedules(self) -> list[Schedule]:
+        """Lists all schedules by name."""
+        return self._wait(AsyncClient.schedules)
 
     def types(self, type: Source = "") -> list[dict[str, Any]]:
         """Lists the aggregate types that the cluster knows. Given a `type`, describes it with its message fields."""

@@ -9,11 +9,13 @@ import math
 import os
 from collections.abc import AsyncIterator, Iterable, Mapping
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
+from . import _refusals as refusals
+from . import _schedules as schedules
 from . import _slips as slips
 from . import _wire as wire
-from ._aggregate import Aggregate, Command, Context, Query, checked_id, epoch_ms
+from ._aggregate import Aggregate, Command, Context, Id, Query, checked_id, epoch_ms
 from ._calls import Calls
 from ._credentials import Address, Authority, Credentials
 from ._errors import BY_CODE, Busy, Error, Refused, Timeout, Unavailable, Unknown
@@ -22,6 +24,7 @@ from ._link import Nodes, addresses
 from ._model import model_of
 from ._results import Page, Position, Positions, Rows, Sent, Stored, offsets_of, text_of
 from ._scalars import dumps, loads
+from ._schedules import Schedule
 
 if TYPE_CHECKING:
     from ._process import Process
@@ -39,13 +42,19 @@ def reply_to(message: Command[Any] | Query[Any] | None, payload: bytes) -> Any:
     return codec.decode(payload) if codec else json.loads(payload)
 
 
+def refusal_of(message: Command[Any] | Query[Any] | None, text: str, payload: bytes) -> Refused:
+    refusal = refusals.parse(text, message._handler.function if message and message._handler else None)
+    vars(refusal)["reply"] = reply_to(message, payload)
+    return refusal
+
+
 def _checked(answer: wire.Answer, message: Command[Any] | Query[Any] | None = None, id: bytes = b"") -> wire.Answer:
     if not answer.code:
         return answer
-    error = BY_CODE.get(answer.code, Error)(answer.why or f"error code {answer.code} at sequence number {answer.seq}")
-    error.seq, error.command_id = answer.seq, id
-    if isinstance(error, Refused):
-        error.reply = reply_to(message, answer.payload)
+    why = answer.why or f"error code {answer.code} at sequence number {answer.seq}"
+    error = (refusal_of(message, why, answer.payload) if answer.code == Refused.code
+             else BY_CODE.get(answer.code, Error)(why))
+    vars(error).update(seq=answer.seq, command_id=id)
     raise error
 
 
@@ -54,7 +63,7 @@ def _type_first(type: Source, id: object) -> None:
         raise TypeError(f"the type comes first, then the entity's id: write ({id.__name__}, {type!r:.80})")
 
 
-def _call(type: str, id: str = "", name: str = "", payload: bytes = b"") -> bytes:
+def _call(type: str, id: Id = "", name: str = "", payload: bytes = b"") -> bytes:
     return wire.text(2, type) + wire.text(3, checked_id(id)) + wire.text(4, name) + wire.blob(5, payload)
 
 
@@ -70,16 +79,15 @@ def _reading(stale: bool, after: Position | str) -> bytes:
     return wire.number(11, stale) + wire.number(12, sum(offsets.values()))
 
 
-def _narrowed(id: str, part: int, parts: int, shards: Iterable[int]) -> bytes:
+def _narrowed(id: Id | None, part: int, parts: int, shards: Iterable[int]) -> bytes:
     """A filter that cannot be used must not be taken for none."""
     if id is None:
         slips.report("a feed was asked for with id=None, which gives the events of all entities: leave id out if that "
                      "is meant")
-    elif not isinstance(id, str):
-        raise TypeError(f"id: expected the id of one entity as text, found {id!r:.80}")
+    entity = "" if id is None else checked_id(id, "the id of one entity")
     if part and not parts:
         raise ValueError(f"part={part} needs parts, the number of readers that share the feed")
-    return wire.text(7, id) + wire.number(8, part) + wire.number(9, parts) + only_shards(shards)
+    return wire.text(7, entity) + wire.number(8, part) + wire.number(9, parts) + only_shards(shards)
 
 
 def _seconds(timeout: float) -> float:
@@ -122,7 +130,7 @@ class AsyncClient:
         """Closes the connections. Calls that are still in flight fail."""
         await self._calls.close()
 
-    async def send(self, id: str, command: Command[T], *, command_id: str | bytes | None = None,
+    async def send(self, id: Id, command: Command[T], *, command_id: Id | bytes | None = None,
                    expected: int | None = None, depends_on: Positions = "", settled: bool = False,
                    timeout: float | None = None, traceparent: str | None = None) -> Sent[T]:
         """Sends a command to the entity `id`, and returns once its events are durable.
@@ -136,18 +144,17 @@ class AsyncClient:
         - `depends_on`: the positions of events that projections must apply before this command's events.
         - `traceparent`: a W3C traceparent, which is stored with the events and passed to the commands they cause.
         """
-        if not isinstance(command_id, (str, bytes, bytearray, type(None))):
-            raise TypeError(f"command_id: expected text or bytes, found {command_id!r:.80}; write str(...)")
+        if command_id is not None and not isinstance(command_id, (bytes, bytearray)):
+            command_id = checked_id(command_id, "command_id").encode()
         if command_id is not None and not command_id:
             raise ValueError("command_id: expected 1 to 64 bytes, found none")
         if expected is not None and expected < 0:
             raise ValueError(f"`expected` must be a sequence number of 0 or more, found {expected}")
         options = (wire.number(7, 0 if expected is None else expected + 1) + wire.text(13, text_of(depends_on))
                    + wire.number(15, settled) + wire.number(17, command_id is None) + _traced(traceparent))
-        chosen = command_id.encode() if isinstance(command_id, str) else command_id or os.urandom(16)
-        return await self._send(id, command, chosen, options, timeout)
+        return await self._send(id, command, command_id or os.urandom(16), options, timeout)
 
-    async def query(self, id: str, query: Query[T], *, stale: bool = False, after: Position | str = "",
+    async def query(self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
                     timeout: float | None = None, traceparent: str | None = None) -> T:
         """Sends a query to the entity `id` and returns the reply, which reflects every command acknowledged so far.
 
@@ -158,16 +165,16 @@ class AsyncClient:
         return reply
 
     @overload
-    async def state(self, type: type[A], id: str, *, at: int | datetime | None = None, stale: bool = False,
+    async def state(self, type: type[A], id: Id, *, at: int | datetime | None = None, stale: bool = False,
                     after: Position | str = "", timeout: float | None = None) -> A:
         ...
 
     @overload
-    async def state(self, type: str, id: str, *, at: int | datetime | None = None, stale: bool = False,
+    async def state(self, type: str, id: Id, *, at: int | datetime | None = None, stale: bool = False,
                     after: Position | str = "", timeout: float | None = None) -> dict[str, Any]:
         ...
 
-    async def state(self, type: Source, id: str, *, at: int | datetime | None = None, stale: bool = False,
+    async def state(self, type: Source, id: Id, *, at: int | datetime | None = None, stale: bool = False,
                     after: Position | str = "", timeout: float | None = None) -> Any:
         """Returns an entity's current state, or its past state `at` a sequence number or a time.
 
@@ -186,33 +193,36 @@ class AsyncClient:
         if isinstance(type, str):
             return json.loads(answer.payload)["state"]
         state = model_of(type).shown_state.read(loads(answer.payload)["state"])
-        state.context = Context(id, answer.seq)
+        state.context = Context(checked_id(id), answer.seq)
         state.context.time_ms = epoch_ms(at if isinstance(at, datetime) else datetime.now(timezone.utc))
         return state
 
-    def events(self, type: Source, id: str, *, from_seq: int = 1, follow: bool = False, stale: bool = False,
-               after: Position | str = "") -> AsyncIterator[Stored[Any]]:
+    def events(self, type: Source, id: Id, *, from_seq: int = 1, follow: bool = False, stale: bool = False,
+               after: Position | str = "", timeout: float | None = None) -> AsyncIterator[Stored[Any]]:
         """Iterates over an entity's events in order, starting at the sequence number `from_seq`.
 
         With `follow`, the iterator waits for new events and resumes after any outage. `stale` and `after` work as in
-        `query`, but `stale` cannot be combined with `follow`.
+        `query`, but `stale` cannot be combined with `follow`. The iterator raises `Timeout` if it has waited `timeout`
+        seconds for the next event.
         """
-        return _flat(Interest([type]), self._event_pages(type, id, from_seq, follow, stale, after))
+        return _flat(Interest([type]), timed(self._event_pages(type, id, from_seq, follow, stale, after), timeout))
 
-    def feed(self, *types: Source, position: str = "", follow: bool = True, tag: str = "", id: str = "",
-             part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> AsyncIterator[Stored[Any]]:
+    def feed(self, *types: Source, position: str = "", follow: bool = True, tag: str = "", id: Id = "",
+             part: int = 0, parts: int = 0, shards: Iterable[int] = (),
+             timeout: float | None = None) -> AsyncIterator[Stored[Any]]:
         """Iterates over the events of all entities of the given types, or of all types if none is given.
 
         The feed starts after `position`: "" for the beginning, "end" for new events only, or the `resume` value of an
         earlier event. Each entity's events arrive in order. With `follow`, the iterator waits for new events and
         resumes after any outage. `tag`, `id` and `shards` filter the events. To split a feed among several readers,
-        give them all the same `parts` and each a different `part`, counted from 0.
+        give them all the same `parts` and each a different `part`, counted from 0. The iterator raises `Timeout` if
+        it has waited `timeout` seconds for the next event.
         """
         interest = Interest(types, tag)
-        return _flat(interest, self._feed_pages(interest, position, follow, id, part, parts, shards))
+        return _flat(interest, timed(self._feed_pages(interest, position, follow, id, part, parts, shards), timeout))
 
     async def page(self, *types: Source, position: str = "", wait: float = 0, limit: int = 0, tag: str = "",
-                   id: str = "", part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Page:
+                   id: Id = "", part: int = 0, parts: int = 0, shards: Iterable[int] = ()) -> Page:
         """Returns one page of about `limit` events of the feed. See `feed` for the other arguments.
 
         If there are no events yet, the call waits up to `wait` seconds (at most 60) for some.
@@ -249,6 +259,42 @@ class AsyncClient:
                     break
             _checked(answer)
 
+    async def add_schedule(self, name: str, rule: str, id: Id, command: Command[Any], *,
+                           missed: Literal["once", "skip"] = "once") -> Schedule:
+        """Adds a schedule that sends `command` to the entity `id` by `rule`, such as "daily 02:30 Europe/Berlin".
+
+        A schedule with the same name is replaced and keeps its progress, so a program can add its schedules at every
+        start. `missed` says whether the runs that an outage prevented are made up for once, or skipped.
+        """
+        added = await self._schedule("Add", schedules.definition(name, rule, id, command, missed))
+        for warning in added.warnings:
+            log.warning("schedule %s: %s", name, warning)
+        return added
+
+    async def remove_schedule(self, name: str) -> None:
+        """Removes a schedule. Raises `NotFound` if there is none with that name."""
+        await self._ask_timers(wire.COMMAND, "Remove", schedules.named(name))
+
+    async def pause_schedule(self, name: str) -> Schedule:
+        """Keeps a schedule from firing until it is resumed."""
+        return await self._schedule("Pause", schedules.named(name))
+
+    async def resume_schedule(self, name: str) -> Schedule:
+        """Lets a paused schedule continue with its next time."""
+        return await self._schedule("Resume", schedules.named(name))
+
+    async def run_schedule(self, name: str) -> Schedule:
+        """Makes a schedule fire now, even if it is paused. Does not wait for the command's result."""
+        return await self._schedule("Run", schedules.named(name))
+
+    async def schedules(self) -> list[Schedule]:
+        """Lists all schedules by name."""
+        found, after = await self._ask_timers(wire.QUERY, "Schedules", {})
+        while after:
+            more, after = await self._ask_timers(wire.QUERY, "Schedules", {"after": after})
+            found += more
+        return found
+
     async def types(self, type: Source = "") -> list[dict[str, Any]]:
         """Lists the aggregate types that the cluster knows. Given a `type`, describes it with its message fields."""
         return list(json.loads(_checked(await self._ask(wire.TYPES, _call(name_of(type)))).payload)["types"])
@@ -260,7 +306,15 @@ class AsyncClient:
     async def _ask(self, kind: int, body: bytes, timeout: float | None = None, apart: bool = False) -> wire.Answer:
         return await self._calls.call(kind, body, self._timeout if timeout is None else _seconds(timeout), apart=apart)
 
-    async def _send(self, id: str, command: Command[T], command_id: bytes, options: bytes,
+    async def _ask_timers(self, kind: int, name: str, ask: dict[str, Any]) -> tuple[list[Schedule], str]:
+        body = _call("$timers", "all", name, dumps(ask).encode())
+        body += wire.blob(6, os.urandom(16)) if kind == wire.COMMAND else b""
+        return schedules.read_listing(_checked(await self._ask(kind, body)).payload)
+
+    async def _schedule(self, verb: str, ask: dict[str, Any]) -> Schedule:
+        return (await self._ask_timers(wire.COMMAND, verb, ask))[0][0]
+
+    async def _send(self, id: Id, command: Command[T], command_id: bytes, options: bytes,
                     timeout: float | None = None) -> Sent[T]:
         if not isinstance(command, Command):
             raise TypeError(f"expected a command such as Order.pay(500), found {command!r:.80}")
@@ -269,7 +323,7 @@ class AsyncClient:
         return Sent(reply_to(command, answer.payload), answer.seq, answer.events,
                     Position(answer.shard, answer.offset), command_id, bool(answer.repeated))
 
-    async def _query(self, id: str, query: Query[Any], stale: bool = False, after: Position | str = "",
+    async def _query(self, id: Id, query: Query[Any], stale: bool = False, after: Position | str = "",
                      timeout: float | None = None, traceparent: str | None = None) -> wire.Answer:
         if not isinstance(query, Query):
             raise TypeError(f"expected a query such as Account.balance(), found {query!r:.80}")
@@ -297,14 +351,14 @@ class AsyncClient:
             event.resume = page.position if event is page.events[-1] else position
         return page
 
-    async def _feed_pages(self, interest: Interest, position: str, follow: bool, id: str, part: int, parts: int,
+    async def _feed_pages(self, interest: Interest, position: str, follow: bool, id: Id, part: int, parts: int,
                           shards: Iterable[int]) -> AsyncIterator[Page]:
         filter, page = interest.filter + _narrowed(id, part, parts, shards), Page([], position, True)
         while page.more or follow:
             page = await self._page(filter, page.position, _POLL if follow else 0, follow)
             yield page
 
-    async def _event_pages(self, type: Source, id: str, seq: int, follow: bool, stale: bool,
+    async def _event_pages(self, type: Source, id: Id, seq: int, follow: bool, stale: bool,
                            after: Position | str) -> AsyncIterator[Page]:
         _type_first(type, id)
         if follow and stale:
@@ -315,6 +369,24 @@ class AsyncClient:
             page = await self._read(wire.EVENTS, body + _reading(stale, after), wait, follow)
             seq, more = page.events[-1].seq + 1 if page.events else seq, page.more
             yield page
+
+
+def timed(pages: AsyncIterator[Page], timeout: float | None) -> AsyncIterator[Page]:
+    return pages if timeout is None else _within(pages, _seconds(timeout))
+
+
+async def _within(pages: AsyncIterator[Page], timeout: float) -> AsyncIterator[Page]:
+    async def next_with_events() -> Page | None:
+        async for page in pages:
+            if page.events:
+                return page
+        return None
+
+    try:
+        while page := await asyncio.wait_for(next_with_events(), timeout):
+            yield page
+    except asyncio.TimeoutError:
+        raise Timeout(f"no event has arrived in {timeout:g} s") from None
 
 
 async def _flat(interest: Interest, pages: AsyncIterator[Page]) -> AsyncIterator[Stored[Any]]:

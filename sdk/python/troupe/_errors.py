@@ -1,7 +1,7 @@
 """The package's exceptions: one for each error code of the protocol, and two for values that fail validation."""
 from __future__ import annotations
 
-from typing import Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 
 class Error(Exception):
@@ -18,14 +18,49 @@ class Refused(Error):
     """A business rule refused the command or query, and nothing was written.
 
     Raise it in a command or query. The caller receives it with the same `reason` and `reply`.
+
+    A subclass arrives as that class, with its public attributes, if the caller's program defines the class too.
     """
 
     code = 1
+    _OWN = ("reason", "reply", "seq", "command_id")
+    _foreign: tuple[str, dict[str, Any]] = "", {}  # the kind and fields of a class that this program lacks
 
-    def __init__(self, reason: str, reply: Any = None) -> None:
+    def __init__(self, reason: str = "", reply: Any = None) -> None:
         super().__init__(reason)
         self.reason = reason
         self.reply = reply
+
+    def _fields(self) -> dict[str, Any]:
+        if type(self) is Refused:
+            return dict(self._foreign[1])
+        slots = [name for base in type(self).__mro__ for name in vars(base).get("__slots__", ()) if hasattr(self, name)]
+        return {name: getattr(self, name) for name in (*vars(self), *slots)
+                if not name.startswith("_") and name not in self._OWN}
+
+    if TYPE_CHECKING:
+        kind: Any
+        """The name of the refusal's class, or "" for a plain `Refused`."""
+        fields: Any
+        """The refusal's public attributes as a dict; plain JSON values if this program lacks the class."""
+    else:
+        # Not properties: a subclass may have fields with these names, or a constructor that does not call ours.
+        def __getattr__(self, name: str) -> Any:
+            if name == "kind":
+                return self._foreign[0] if type(self) is Refused else type(self).__name__
+            if name == "fields":
+                return self._fields()
+            if name in ("reason", "reply"):
+                return "" if name == "reason" else None
+            raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}")
+
+
+class EntityNotFound(Refused):
+    """A command that is marked `must_exist` was sent to an entity without events."""
+
+
+class EntityExists(Refused):
+    """A command that is marked `must_be_new` was sent to an entity that has events."""
 
 
 class Conflict(Error):

@@ -40,6 +40,7 @@ class Handler:
     check: Check | None  # of the arguments
     may_return_none: bool
     needs_reply: bool
+    exists: bool | None = None  # True: the entity must have events; False: it must have none
     # The rest is set by the review.
     watched: tuple[str, ...] = ()  # fields of the state that it might change in place
     copied_defaults: dict[str, Any] = dataclasses.field(default_factory=dict)  # mutable ones, of parameters
@@ -159,6 +160,7 @@ class Model:
         for name, member in {k: v for base in reversed(cls.__mro__) for k, v in vars(base).items()}.items():
             if hasattr(member, "troupe_kind"):
                 self._add_handler(name, member.troupe_kind, member.function)
+                self.by_function[member.function].exists = member.exists
         if inspect.iscoroutinefunction(cls.evolve):
             raise TypeError(f"{cls.__name__}.evolve cannot be async")
         for name in list(inspect.signature(cls.evolve).parameters)[1:]:
@@ -301,6 +303,7 @@ class Model:
         return {
             **declared, "snapshot_version": self.snapshot_version, "commands": commands, "queries": queries,
             "code": digest(self.cls, *self.classes, inspect.getattr_static(self.cls, "evolve"), *self.by_function,
+                           *[(one.name, one.exists) for one in self.by_function.values() if one.exists is not None],
                            *[(one.upcast, one.tags) for one in self.events.values()]).hex()[:16],
             "label": os.environ.get("TROUPE_RELEASE", "").strip().encode(errors="replace")[:64].decode(errors="ignore"),
             # It tells a class that was renamed, so it is left out where the name is not that of the class.

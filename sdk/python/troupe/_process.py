@@ -12,7 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Protocol, TypeVar, overload
 
 from . import _hints as hints
-from ._aggregate import Command, checked_id
+from . import _refusals as refusals
+from ._aggregate import Command, Id, checked_id
 from ._codec import Codec, Schema
 from ._consumer import Start, start_fields
 from ._errors import Refused
@@ -71,8 +72,13 @@ class StepFunction:
 
     def encode(self, value: Any) -> bytes:
         try:
-            stored = (dumps({"refused": value.reason, "reply": value.reply}) if isinstance(value, Refused)
-                      else '{"value":%s}' % self._codec.write(value)).encode()
+            if isinstance(value, Refused):
+                parts = {"refused": dumps(refusals.reason_of(value)), "reply": dumps(value.reply)}
+                if kind := refusals.kind_of(value):
+                    parts.update(kind=dumps(kind), fields=refusals.as_object(refusals.written_fields(value)))
+            else:
+                parts = {"value": self._codec.write(value)}
+            stored = refusals.as_object(parts).encode()
         except ValueError as error:
             raise TypeError(f"step {self.name!r}: its result cannot be stored: {error}; return plain JSON, "
                             "or give the function a return hint") from None
@@ -83,7 +89,10 @@ class StepFunction:
     def decode(self, stored: bytes) -> Any:
         outcome = loads(stored)
         if "refused" in outcome:
-            raise Refused(outcome["refused"], _codec_of(Any).read(outcome.get("reply")))
+            refusal = refusals.rebuild(outcome["refused"], outcome.get("kind", ""), outcome.get("fields", {}),
+                                       getattr(self._function, "func", self._function))
+            vars(refusal)["reply"] = _codec_of(Any).read(outcome.get("reply"))
+            raise refusal
         try:
             return self._codec.read(outcome.get("value"))
         except ValueError as error:
@@ -155,7 +164,7 @@ class Send:
         self._run, self._count = run, 0
         self._last: asyncio.Task[Any] | None = None
 
-    def __call__(self, id: str, command: Command[T]) -> Awaitable[Sent[T]]:
+    def __call__(self, id: Id, command: Command[T]) -> Awaitable[Sent[T]]:
         """Sends a command to the entity `id`, and retries until it is accepted or raises `Refused`.
 
         The command takes effect only once. Several commands may be in flight (`asyncio.gather`); their results are
@@ -164,10 +173,10 @@ class Send:
         number = self._count
 
         def send() -> Awaitable[Sent[Any]]:
-            checked_id(id)
+            entity = checked_id(id)
             if not isinstance(command, Command):
                 raise TypeError(f"expected a command such as Order.pay(500), found {command!r:.80}")
-            return self._run.port.send(number, id, command)
+            return self._run.port.send(number, entity, command)
 
         self._last, self._count = self._run.start(number, send, self._last), number + 1
         return self._last

@@ -13,10 +13,11 @@ from time import monotonic
 from types import GeneratorType
 from typing import Any
 
+from . import _refusals as refusals
 from . import _slips as slips
 from ._aggregate import Aggregate, Context, Reply
 from ._effects import Effect
-from ._errors import BadRequest, Internal, Invalid, Refused
+from ._errors import BadRequest, EntityExists, EntityNotFound, Internal, Invalid, Refused
 from ._failures import Failures
 from ._guard import Watch
 from ._model import MODELS, Handler, Model, packed_tags
@@ -50,6 +51,9 @@ def decide(model: Model, state: Aggregate, handler: Handler, ask: list[Any],
            arguments: dict[str, Any]) -> tuple[Sequence[object], bytes]:
     """Runs a command or query: its events, and its reply as JSON."""
     context = state.context
+    if handler.exists is not None and handler.exists != bool(context.seq):
+        entity = f"{model.name}/{context.id}"
+        raise EntityExists(f"{entity} already exists") if context.seq else EntityNotFound(f"{entity} does not exist")
     context._ask = ask
     try:
         result = handler.function(state, **arguments)
@@ -177,7 +181,7 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> by
         reply = b"" if refusal.reply is None else blob(3, reply_of(handler, refusal.reply))
         if watch:
             _undo(handler, watch, False)
-        return number(1, Refused.code) + reply + _text(4, str(refusal) or "refused")
+        return number(1, Refused.code) + reply + _text(4, refusals.text_of(refusal))
     out = [b"\x1a", varint(len(reply)), reply] if reply else []
     context, copies = state.context, []
     plans: list[Any] = []

@@ -18,10 +18,11 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from typing import Any, Generic, NamedTuple, TypeVar
 
+from . import _refusals as refusals
 from . import _slips as slips
 from . import _wire as wire
-from ._aggregate import EPOCH, Aggregate, Command, Context, Query, checked_id, epoch_ms
-from ._client import reply_to
+from ._aggregate import EPOCH, Aggregate, Command, Context, Id, Query, checked_id, epoch_ms
+from ._client import refusal_of, reply_to
 from ._effects import Answer, Effect, EffectCommand
 from ._errors import Invalid, Refused
 from ._feed import Interest
@@ -37,6 +38,7 @@ __all__ = ["Raw", "Scenario", "given", "project", "react"]
 __unittest = __tracebackhide__ = True  # unittest and pytest show the line of the test.
 A = TypeVar("A", bound=Aggregate)
 C = TypeVar("C")
+K = TypeVar("K", bound=Id)
 _TIME = datetime(2030, 1, 1, tzinfo=timezone.utc)
 _AT_ONCE_MAX = 1000
 
@@ -54,7 +56,7 @@ class Raw(NamedTuple):
 class _Outcome(NamedTuple):
     events: list[object]
     reply: Any
-    refusal: str | None
+    refusal: str | None  # as a worker sends it
     plans: Sequence[Timer | Effect] = ()
 
 
@@ -86,13 +88,14 @@ def _encoded(model: Model | None, event: object) -> list[Any]:
 class Scenario(Generic[A]):
     """One entity under test, created by `given`. Steps can be chained, and each `when` continues from the last."""
 
-    def __init__(self, aggregate: type[A], events: Iterable[object], id: str, time: datetime) -> None:
+    def __init__(self, aggregate: type[A], events: Iterable[object], id: Id, time: datetime) -> None:
         self._model = model_of(aggregate)
         if self._model.review.slips:
             raise AssertionError("\n".join(self._model.review.slips))
         self._outcome: _Outcome | None = None
         self._unseen = False
         self._steps = 0
+        self._refused: Refused | None = None  # the first refusal of the last step
         self._fired: list[Command[Any]] = []
         self._timers: dict[str, Timer] = {}  # in the order in which they were set
         self._effects: list[tuple[str, Effect]] = []  # with their keys
@@ -175,11 +178,19 @@ class Scenario(Generic[A]):
         _same(self._accepted().events, list(events), "the command emitted other events than expected")
         return self
 
-    def then_refused(self, reason: str = "") -> Scenario[A]:
-        """Asserts that the command or query was refused, with a reason that contains the text `reason`."""
-        outcome, self._unseen = self._last(), False
-        if outcome.refusal is None or reason not in outcome.refusal:
-            raise AssertionError(f"expected the refusal {reason!r}, found {outcome.refusal or outcome.events!r}")
+    def then_refused(self, reason: str | type[Refused] = "", /, **fields: object) -> Scenario[A]:
+        """Asserts that the command or query was refused, and that the refusal has these values in its `fields`.
+
+        `reason` is a text that the refusal's reason must contain, or the subclass of `Refused` that the caller gets.
+        """
+        wanted: Any = reason or fields.pop("reason", "")
+        if not isinstance(wanted, (str, type)):
+            raise TypeError(f"expected a text or a class, as in then_refused(SoldOut, left=0), found {wanted!r:.80}")
+        outcome, refusal, self._unseen = self._last(), self._refused, False
+        if refusal is None or not (wanted in refusal.reason if isinstance(wanted, str)
+                                   else isinstance(refusal, wanted)):
+            raise AssertionError(f"expected the refusal {wanted!r}, found {outcome.refusal or outcome.events!r}")
+        _same({name: getattr(refusal, name) for name in fields}, fields, "the refusal differs")
         return self
 
     def then_reply(self, reply: object) -> Scenario[A]:
@@ -236,6 +247,7 @@ class Scenario(Generic[A]):
     def _begin(self) -> None:
         self._reject_unseen_refusal()
         self._outcome, self._unseen, self._fired = _Outcome([], None, None), True, []
+        self._refused = None
 
     def _run(self, message: Command[Any] | Query[Any]) -> _Outcome:
         if isinstance(message, EffectCommand):
@@ -300,7 +312,10 @@ class Scenario(Generic[A]):
             outcome = _Outcome(copy.deepcopy(events), reply_to(message, reply), None, plans)
         except Refused as refusal:
             reply = b"" if refusal.reply is None else reply_of(handler, refusal.reply)
-            outcome = _Outcome([], reply_to(message, reply), str(refusal))
+            with slips.strict():
+                outcome = _Outcome([], reply_to(message, reply), text := refusals.text_of(refusal))
+                if self._refused is None:
+                    self._refused = refusal_of(message, text, reply)
         _same(vars(state), before, f"{message.name} changes the state, which only evolve may do")
         return outcome
 
@@ -329,22 +344,22 @@ class Scenario(Generic[A]):
             twin = self._restored()
 
 
-def given(aggregate: type[A], *events: object, id: str = "test", time: datetime = _TIME) -> Scenario[A]:
+def given(aggregate: type[A], *events: object, id: Id = "test", time: datetime = _TIME) -> Scenario[A]:
     """Starts a test of an entity whose history is `events`. Include a `Timer` or `Effect` to make it pending."""
     return Scenario(aggregate, events, id, time)
 
 
-def _stored(interest: Interest, events: Iterable[tuple[str, object]]) -> list[Stored[bytes]]:
+def _stored(interest: Interest, events: Iterable[tuple[Id, object]]) -> list[Stored[bytes]]:
     """Those that the feed would bring."""
     interest.check()
     found = []
     seqs: Counter[tuple[str, str]] = Counter()
-    for offset, (id, event) in enumerate(events, 1):
+    for offset, (given_id, event) in enumerate(events, 1):
         sources = [name for name, model in interest.models.items()
                    if (event.type in ("", name) if isinstance(event, Raw) else model and type(event) in model.by_class)]
         if not sources:
             raise AssertionError(f"{event!r} is not an event of {', '.join(interest.models)}")
-        checked_id(id)
+        id = checked_id(given_id)
         name, version, payload, tags = _encoded(interest.models[sources[0]], event)
         seqs[sources[0], id] += 1
         stored = Stored(payload, sources[0], id, seqs[sources[0], id], name.decode(), version, epoch_ms(_TIME),
@@ -376,13 +391,14 @@ class _Outcomes:
         return self.recorded[step.name]
 
 
-def react(process: Process, id: str, event: object, *outcomes: object,
+def react(process: Process, id: Id, event: object, *outcomes: object,
           steps: Mapping[str, object] | None = None) -> list[tuple[str, Command[Any]]]:
     """Runs a process manager on one event of the entity `id`, and returns the (id, command) pairs that it sends.
 
     `outcomes` are the results of its first commands, each a reply, None or a `Refused`. Later commands are accepted.
-    `steps` maps the names of recorded steps to a result or a `Refused`. The function of any other step is called, once.
-    The process manager runs twice, and the test fails unless both runs send the same commands.
+    The returned ids are text. `steps` maps the names of recorded steps to a result or a `Refused`. The function of
+    any other step is called, once. The process manager runs twice, and the test fails unless both runs send the same
+    commands.
     """
     port = _Outcomes(outcomes, steps or {})
 
@@ -402,7 +418,7 @@ def react(process: Process, id: str, event: object, *outcomes: object,
     return first
 
 
-def project(projection: Projection, connection: C, events: Mapping[str, Sequence[object]]) -> C:
+def project(projection: Projection, connection: C, events: Mapping[K, Sequence[object]]) -> C:
     """Creates the projection's tables in `connection`, applies `events` (by entity id), and returns `connection`."""
     projection._fill(connection, _stored(projection._interest, [(id, one) for id in events for one in events[id]]))
     return connection
