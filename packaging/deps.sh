@@ -5,7 +5,7 @@ here=$(dirname "$0")
 case $1 in
 build | test | deb) groups="build|$1" ;;
 check) groups="build|build" ;;
-dist) groups="dist" ;;
+dist) groups="dist" ;; # further arguments are further packages
 full) groups="build|test|full" ;;
 packages) groups="build|deb|packages" ;;
 *)
@@ -14,7 +14,9 @@ packages) groups="build|deb|packages" ;;
 	;;
 esac
 packages=$(awk -v groups="^($groups)\$" '$1 ~ groups { print $2 }' "$here/deps.txt")
-packages=$(echo $packages)
+goal=$1
+shift
+packages=$(echo $packages "$@")
 
 # Without apt nothing is installed. Each library and program of the build is looked for, with the
 # compiler and the include paths that make passes in CC and INCLUDES.
@@ -50,7 +52,7 @@ check_versions() {
 	done
 }
 
-if [ "$1" = check ] || ! command -v dpkg-query > /dev/null || ! command -v apt-get > /dev/null; then
+if [ "$goal" = check ] || ! command -v dpkg-query > /dev/null || ! command -v apt-get > /dev/null; then
 	list_missing && check_versions
 	exit
 fi

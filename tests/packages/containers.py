@@ -34,8 +34,11 @@ def image() -> Image:
 class Played(unittest.TestCase):
     """A bridge in a namespace of its own. Each start of a container has a new address there."""
 
+    def make_image(self) -> Image:
+        return image()
+
     def setUp(self) -> None:
-        self.image = image()
+        self.image = self.make_image()
         self.folder = tempfile.mkdtemp(dir=KEPT, prefix="run-")
         self.addCleanup(shutil.rmtree, self.folder)
         self.starts = 0

@@ -1,4 +1,4 @@
-"""Bare Debian 12 trees, made of layers that are kept in build/packages, and programs that run in them."""
+"""Bare Debian trees, made of layers that are kept in build/packages, and programs that run in them."""
 import glob
 import hashlib
 import os
@@ -58,12 +58,12 @@ class Tree:
     layers: tuple[str, ...]  # the lowest last
 
     @staticmethod
-    def bare() -> "Tree":
-        path = os.path.join(KEPT, "bare")
+    def bare(suite: str = "bookworm") -> "Tree":
+        path = os.path.join(KEPT, "bare" if suite == "bookworm" else "bare-" + suite)
         if not os.path.exists(path):
             shutil.rmtree(path + ".new", ignore_errors=True)
             os.makedirs(KEPT, exist_ok=True)
-            run("env", *map("=".join, proxies().items()), "debootstrap", "--variant=minbase", "bookworm",
+            run("env", *map("=".join, proxies().items()), "debootstrap", "--variant=minbase", suite,
                 path + ".new", mirror())
             os.rename(path + ".new", path)
         return Tree((path,))

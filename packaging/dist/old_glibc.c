@@ -1,0 +1,66 @@
+/*
+ * old_glibc.c - the two functions that Debian 12's libstdc++ and libgcc_s need beyond glibc 2.34.
+ *
+ * The programs of `make dist` export these, and bundle.py makes the two libraries ask for them
+ * without a version. They are used with every glibc, so all systems run the code that was tested.
+ */
+#include <dlfcn.h>
+#include <errno.h>
+#include <link.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/random.h>
+
+uint32_t arc4random(void)
+{
+	uint32_t value;
+	while (getrandom(&value, sizeof(value), 0) != (ssize_t)sizeof(value)) {
+		if (errno != EINTR) {
+			abort();
+		}
+	}
+	return value;
+}
+
+struct object_search {
+	uintptr_t address;
+	struct dl_find_object *result;
+};
+
+/* Fills in the result and returns 1 if the address lies in this loaded object. */
+static int object_match(struct dl_phdr_info *object, size_t size, void *context)
+{
+	(void)size;
+	const struct object_search *search = context;
+	uintptr_t start = UINTPTR_MAX;
+	uintptr_t end = 0;
+	uintptr_t eh_frame = 0;
+	bool found = false;
+	for (size_t i = 0; i < object->dlpi_phnum; i++) {
+		const ElfW(Phdr) *segment = &object->dlpi_phdr[i];
+		uintptr_t from = object->dlpi_addr + segment->p_vaddr;
+		uintptr_t to = from + segment->p_memsz;
+		if (segment->p_type == PT_GNU_EH_FRAME) {
+			eh_frame = from;
+		} else if (segment->p_type == PT_LOAD) {
+			found = found || (from <= search->address && search->address < to);
+			start = from < start ? from : start;
+			end = to > end ? to : end;
+		}
+	}
+	if (found) {
+		*search->result = (struct dl_find_object){.dlfo_map_start = (void *)start,
+			.dlfo_map_end = (void *)end,
+			.dlfo_eh_frame = (void *)eh_frame};
+	}
+	return found;
+}
+
+/* Finds the unwind tables for an address, as libgcc_s itself does on an older glibc. dlfo_link_map
+ * stays NULL, because the unwinder does not read it. */
+int _dl_find_object(void *address, struct dl_find_object *result)
+{
+	struct object_search search = {(uintptr_t)address, result};
+	return dl_iterate_phdr(object_match, &search) == 1 ? 0 : -1;
+}

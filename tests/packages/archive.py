@@ -1,0 +1,142 @@
+"""The relocatable archives: in a tree that has nothing but glibc, and for the other architecture under qemu-user."""
+import glob
+import json
+import os
+import platform
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+import unittest
+
+from tree import KEPT, PATIENCE, ROOT, run, until
+
+ARCHS = {"x86_64": "amd64", "aarch64": "arm64"}
+OTHER, = set(ARCHS) - {platform.machine()}
+WORKER = """
+from dataclasses import dataclass
+from troupe import Aggregate, command, run
+
+@dataclass
+class Added:
+    n: int
+
+class Counter(Aggregate):
+    total: int = 0
+
+    @command
+    def add(self, n: int) -> Added:
+        return Added(n)
+
+    def evolve(self, event: Added) -> None:
+        self.total += event.n
+
+run(Counter)
+"""
+
+
+def download(pattern: str) -> str:
+    found = glob.glob(os.path.join(ROOT, "build/dist", pattern))
+    if not found:
+        raise unittest.SkipTest("build/dist has no " + pattern)
+    return found[0]
+
+
+def free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return int(probe.getsockname()[1])
+
+
+class Installation:
+    """An archive, unpacked beside glibc into a directory whose name has a space."""
+
+    def __init__(self, case: unittest.TestCase, root: str, machine: str) -> None:
+        self.case, self.root, self.home = case, root, root + "/my tools"
+        for directory in ("my tools", "proc", "tmp"):
+            os.makedirs(os.path.join(root, directory))
+        run("tar", "-xf", download("*-%s.tar.gz" % machine), "--strip-components=1", "-C", self.home)
+        sysroot = os.path.join(ROOT, "build/sysroot", ARCHS[machine])
+        with open(sysroot + "/packages/libc6") as file:
+            glibc = [path for path in file.read().split() if path.startswith("./lib") and not path.endswith("/")]
+        run("cp", "--parents", "--no-dereference", *glibc, root, cwd=sysroot + "/root")
+        self.native = machine == platform.machine()
+        self.data = "/data" if self.native else root + "/data"
+        self.url = "tcp://127.0.0.1:%d" % free_port()
+
+    def command(self, program: str, *words: str) -> list[str]:
+        if self.native:
+            return ["unshare", "--mount", "--root", self.root, "--mount-proc", "/my tools/bin/" + program, *words]
+        return ["qemu-%s-static" % OTHER, "-L", self.root, self.home + "/bin/" + program, *words]
+
+    def spawn(self, *command: str, **env: str) -> "subprocess.Popen[bytes]":
+        with open(self.root + "/log", "a") as log:
+            process = subprocess.Popen(command, env={**os.environ, **env}, stdout=log, stderr=log)
+        self.case.addCleanup(process.wait)
+        self.case.addCleanup(process.kill)
+        return process
+
+    def start(self, *words: str) -> "subprocess.Popen[bytes]":
+        node = self.spawn(*self.command("trouped", "--data", self.data, "--shards=4", "--rpc=" + self.url,
+                                        "--http=127.0.0.1:%d" % free_port(), *words))
+        until("the node responds", lambda: node.poll() is not None or self.responds("types"))
+        self.case.assertIsNone(node.poll(), run("tail", self.root + "/log"))
+        return node
+
+    def stop_and_verify(self, node: "subprocess.Popen[bytes]") -> None:
+        node.terminate()
+        self.case.assertEqual(node.wait(PATIENCE), 0)
+        run(*self.command("troupe", "verify", self.data))
+
+    def client(self, *words: str) -> list[str]:
+        return ["env", "TROUPE_URL=" + self.url, *self.command("troupe", *words)]
+
+    def responds(self, *words: str) -> bool:
+        return subprocess.run(self.client(*words), capture_output=True).returncode == 0
+
+    def send(self, *words: str) -> int:
+        """Returns the entity's sequence number."""
+        return int(json.loads(run(*self.client("send", *words, "--timeout", "120")))["seq"])
+
+
+class Archive(unittest.TestCase):
+    def install(self, machine: str) -> Installation:
+        root = tempfile.mkdtemp(dir=KEPT, prefix="run-")
+        self.addCleanup(shutil.rmtree, root)
+        return Installation(self, root, machine)
+
+    def test_with_nothing_but_glibc_it_runs_and_loads_a_module(self) -> None:
+        here = self.install(platform.machine())
+        run("protoc-c", "--c_out=" + here.root, "todo.proto", cwd=ROOT + "/docs/tutorial")
+        run("cc", "-shared", "-fPIC", "-I.", "-I" + here.home + "/include", "-I" + here.home + "/include/troupe",
+            "-o", "todo.so", ROOT + "/docs/tutorial/todo.c", "todo.pb-c.c", cwd=here.root)
+        node = here.start("--module=/todo.so")
+        self.assertEqual(here.send("todo/home", "Add", '{"text": "milk"}'), 1)
+        self.assertEqual(here.send("account/alice", "Open"), 1)
+        here.stop_and_verify(node)
+
+    def test_the_other_architecture_serves_a_worker_and_survives_kill_9(self) -> None:
+        other = self.install(OTHER)
+        node = other.start()
+        other.spawn(sys.executable, "-c", WORKER, PYTHONPATH=ROOT + "/sdk/python", TROUPE_URL=other.url)
+        until("the worker's type", lambda: other.responds("describe", "counter"))
+        self.assertEqual([other.send("counter/a", "Add", '{"n": 1}') for _ in range(3)], [1, 2, 3])
+        node.kill()
+        node.wait()
+        node = other.start()
+        self.assertEqual(other.send("counter/a", "Add", '{"n": 1}'), 4)
+        other.stop_and_verify(node)
+
+    def test_a_store_moves_between_the_architectures(self) -> None:
+        here, other = self.install(platform.machine()), self.install(OTHER)
+        node = here.start()
+        here.send("account/alice", "Open", "--command-id", "open")
+        for seq, (source, target) in enumerate([(here, other), (other, here)], 2):
+            source.stop_and_verify(node)
+            os.rename(source.root + "/data", target.root + "/data")
+            node = target.start()
+            self.assertEqual(target.send("account/alice", "Open", "--command-id", "open"), 1)
+            self.assertEqual(target.send("account/alice", "Deposit", '{"amount": 5}'), seq)
+        self.assertIn('"balance":10', run(*here.client("query", "account/alice", "Balance")))
+        here.stop_and_verify(node)

@@ -1,0 +1,117 @@
+"""The wheel and the npm tarball as a newcomer installs them: in bare trees with only Python, or only Node.js."""
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import time
+import unittest
+
+from tree import KEPT, PATIENCE, ROOT, Box, Tree, proxies, run, until
+
+APT = "apt-get update && apt-get install -y --no-install-recommends "
+CA_FILE = "/etc/ssl/certs/ca-certificates.crt"
+ONLINE = ["%s:%s:ro" % (path, path) for path in ("/etc/hosts", "/etc/resolv.conf", CA_FILE)]
+# The README assumes that the clone is ~/troupe.
+CLONE = ["%s/%s:/root/troupe/%s:ro" % (ROOT, path, path) for path in ("build/dist", ".git")]
+ENV = {"HOME": "/root", "PIP_CERT": CA_FILE, "NODE_EXTRA_CA_CERTS": CA_FILE}
+
+
+def readme_lines(word: str) -> list[str]:
+    """The lines of that code block of the README which has `troupe init` and the word."""
+    with open(os.path.join(ROOT, "README.md")) as file:
+        blocks = re.findall(r"(?ms)^```\w+\n(.*?)^```", file.read())
+    block, = [block for block in blocks if "troupe init" in block and word in block]
+    return list(block.splitlines())
+
+
+class Cases(unittest.TestCase):
+    language: str  # as `troupe init` names it
+    packages: str  # of Debian
+    troupe: str  # the installed launcher
+    install_from_git: str
+    import_sdk: str
+
+    def setUp(self) -> None:
+        self.folder = tempfile.mkdtemp(dir=KEPT, prefix="run-")
+        self.addCleanup(shutil.rmtree, self.folder)
+        os.makedirs(self.folder + "/upper/root/app")
+
+    def shell(self, tree: Tree, script: str, network: str | None = None) -> Box:
+        """Each shell has the files and variables that the one before it left."""
+        script = "[ ! -f ~/env ] || . ~/env\n%s\nexport -p > ~/env" % script
+        box = Box(tree, self.folder, ["bash", "-ec", script], network, ONLINE + CLONE, workdir="/root/app",
+                  env={**proxies(), **ENV})
+        self.addCleanup(box.close)
+        return box
+
+    def type(self, tree: Tree, line: str, exit_code: int = 0) -> str:
+        box = self.shell(tree, "{ %s\n} || exit" % line)
+        self.assertEqual(box.process.wait(5 * PATIENCE), exit_code, "%s\n%s" % (line, box.said()[-4000:]))
+        return box.said()
+
+    def private_network(self) -> str:
+        """The default ports are free in it."""
+        name = "troupe-quickstart-%d" % os.getpid()
+        run("ip", "netns", "add", name)
+        self.addCleanup(run, "ip", "netns", "delete", name)
+        run("ip", "-n", name, "link", "set", "lo", "up")
+        return name
+
+    def follow_readme(self, suite: str) -> None:
+        tree = Tree.bare(suite).after(APT + self.packages)
+        self.type(tree, "! command -v cc gcc make")
+        *preparation, dev, send = lines = readme_lines("init " + self.language)
+        self.assertLessEqual(len(lines), 5)
+        start = time.monotonic()
+        for line in preparation:
+            self.type(tree, line)
+        box = self.shell(tree, dev + "\nwait $!", self.private_network())
+        until("the console's address", lambda: "http://" in box.said() or box.process.poll() is not None)
+        self.assertIn('"ok":true', box.sh("bash -c '. /root/env && eval \"$0\"' '%s'" % send.replace("'", "'\\''")))
+        print("%.0f s ... " % (time.monotonic() - start), end="", flush=True)
+
+    def test_the_readme_on_debian_12(self) -> None:
+        self.follow_readme("bookworm")
+
+    def test_the_readme_on_debian_13(self) -> None:
+        self.follow_readme("trixie")
+
+    def test_the_launcher_becomes_the_program(self) -> None:
+        tree = Tree.bare().after(APT + self.packages)
+        for line in readme_lines("init " + self.language):
+            if "troupe init" in line:
+                break
+            self.type(tree, line)
+        self.assertIn("many", self.type(tree, self.troupe + "d --shards=many", exit_code=2))
+        box = self.shell(tree, "exec %sd --data /root/data" % self.troupe, self.private_network())
+        until("the node responds", lambda: box.succeeds("cd /root/app && %s types" % self.troupe))
+        self.assertTrue(box.sh("readlink /proc/1/exe").endswith("native/bin/trouped"))
+        self.assertFalse(box.succeeds("grep -q LD_ /proc/1/environ"))
+        self.assertEqual(box.stop(signal.SIGTERM), 0)
+
+    def test_from_git_without_a_compiler_the_sdk_is_installed_alone(self) -> None:
+        tree = Tree.bare().after(APT + self.packages).after(APT + "git")
+        self.type(tree, self.install_from_git % "/root/troupe")
+        self.type(tree, self.import_sdk)
+        self.assertRegex(self.type(tree, self.troupe + " status", exit_code=127),
+                         "(?s)has only the SDK.*make is missing.*librocksdb-dev")
+
+    def test_from_git_with_a_compiler_the_node_is_built(self) -> None:
+        """On this machine, and without optimization, which would take minutes."""
+        script = "%s && %sd --version && %s --version" % (self.install_from_git % ROOT, self.troupe, self.troupe)
+        subprocess.run(["bash", "-c", script], cwd=self.folder, env={**os.environ, "CFLAGS": "-O0 -g0"}, check=True,
+                       stdout=subprocess.DEVNULL)
+
+
+class Python(Cases):
+    language, packages, troupe = "python", "python3-venv", ".venv/bin/troupe"
+    install_from_git = 'python3 -m venv .venv && .venv/bin/pip install "git+file://%s#subdirectory=sdk/python"'
+    import_sdk = ".venv/bin/python -c 'import troupe'"
+
+
+class Node(Cases):
+    language, packages, troupe = "typescript", "nodejs npm", "node_modules/.bin/troupe"
+    install_from_git = "npm init -y && npm install git+file://%s"
+    import_sdk = "node --input-type=module -e 'import \"troupe\"'"
