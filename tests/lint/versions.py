@@ -16,6 +16,7 @@ PLACES = {
     "sdk/python/pyproject.toml": r'^version = "' + NUMBER,
     "sdk/typescript/package.json": r'^  "version": "' + NUMBER,
     "packaging/container/kubernetes.yaml": r"/troupe:" + NUMBER,
+    "docs/install.md": r"troupe(?:_runtime)?[-:]" + NUMBER,
     "docs/python.md": r"troupe_runtime-" + NUMBER,
     "docs/typescript.md": r"troupe-" + NUMBER,
     "docs/shop/typescript/package.json": r"troupe-" + NUMBER,
