@@ -6,7 +6,8 @@
 #   make test-full  the same, and then all other tests that CI runs
 #   make            trouped and troupe, release build     make install  PREFIX=/usr/local, DESTDIR=
 #   make deb        the packages troupe and troupe-dev, into build/deb
-#   make sdk        the packages for Python and TypeScript, into build/sdk
+#   make dist       archive, wheel, npm tarball and image, for x86-64 and arm64, into build/dist
+#   make sdk        the packages for Python and TypeScript without the node, into build/sdk
 #
 # After a change:
 #   make t T=node   build and run the C or Python test of that name; C=word: only cases with that word
@@ -25,6 +26,7 @@
 #   make bench      the tables of bench/                  make coverage lines that unit tests reach
 #   make profile    a flame graph of one of their rows: BENCH=rpc.many
 #   make test-packages  as root: packages, unit and container in a bare Debian tree
+#   make test-dist  as root: the files of make dist in bare Debian trees
 #   make deps       install all that test-full needs      make clean    remove build/
 #
 # V = debug release asan tsan ubsan cov. Each keeps its own build/$(V); t, check and stress are debug
