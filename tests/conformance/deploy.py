@@ -358,7 +358,9 @@ class Deploy:
             state, error = consumer.get("state"), consumer.get("error", "")
             if state in ("stopped", "outdated") and self._names_cause(error) and "parked" not in self._accepted[0]:
                 return Cell("halted", f"{state}: {error}")
-            if state == "stalled" and self._names_cause(error) and self._change.halt_cure == "depot":
+            # After the cure, `error` is still the last error, and a depot that restarts may stall the consumer.
+            lacks_cure = self._change.halt_cure == "depot" and self._depot_release is self._before
+            if state == "stalled" and self._names_cause(error) and lacks_cure:
                 return Cell("waits", f"{state}: {error}")
             if int(consumer.get("parked", 0)) == len(findings) and not self.cells:
                 if self._names_cause(parked := self._troupe("projection", "parked", "payments")):
