@@ -23,3 +23,6 @@ $(B)/gen/cmd/trouped/http/pages.inc: $(cmd_PAGES) cmd/trouped/http/web cmd/modul
 	@i=0; for page in $(notdir $(cmd_PAGES)); do \
 	  echo "PAGE($$i, \"$$page\")"; i=$$((i + 1)); done > $@
 $(B)/cmd/trouped/http/pages.o: $(B)/gen/cmd/trouped/http/pages.inc
+
+# The files that `troupe init` writes are compiled in too.
+$(B)/cmd/troupe/dev/init.o: $(wildcard cmd/troupe/dev/templates/*/*.*)

@@ -8,7 +8,7 @@ sdk: sdk-python sdk-typescript
 # From a copy: setuptools writes beside the source, and would pack what an earlier build left there.
 sdk-python:
 	$(Q)rm -rf $(SDK)/python $(SDK)/*.whl && mkdir -p $(SDK)/python
-	$(Q)cp -r $(addprefix sdk/python/,troupe troupe_launcher.py build_backend.py pyproject.toml README.md LICENSE) $(SDK)/python
+	$(Q)cp -r $(addprefix sdk/python/,troupe troupe_launcher.py troupe_pytest.py build_backend.py pyproject.toml README.md LICENSE) $(SDK)/python
 	$(Q)TROUPE_BUILD_NODE=0 python3 -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir $(SDK) ./$(SDK)/python
 	$(Q)rm -rf $(SDK)/python && ls $(SDK)/*.whl
 
@@ -20,4 +20,4 @@ sdk-typescript:
 lint-python:
 	$(Q)flake8
 	$(Q)mypy --strict --python-version 3.9 --cache-dir build/mypy --no-error-summary \
-	  sdk/python/troupe sdk/python/troupe_launcher.py sdk/python/examples sdk/python/tests/mistakes.py sdk/python/tests/alarm.py docs/shop/python
+	  sdk/python/troupe sdk/python/troupe_launcher.py cmd/troupe/dev/templates/python sdk/python/examples sdk/python/tests/mistakes.py sdk/python/tests/alarm.py docs/shop/python

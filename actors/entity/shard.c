@@ -10,6 +10,7 @@
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/clock_skip.h"
 #include "runtime/base/hash.h"
 
 #define TRIM_TRIES 64u
@@ -39,11 +40,12 @@ void ac_host_read_or_fail(struct ac_host *host, struct ps_job *job, rt_err *job_
 const struct ac_time *ac_host_time(struct ac_host *host)
 {
 	uint64_t now_ms = rt_thread_now_ms(host->thread);
+	const uint64_t skipped_ms = rt_clock_skipped_ms();
 	if (host->wall_clock_ms != NULL) {
 		host->time = ac_clocks_time(&host->clocks, host->wall_clock_ms(), now_ms);
-	} else if (host->time.wall_ms == 0 || host->time_asked_ms != now_ms) {
-		host->time_asked_ms = now_ms;
-		host->time = ac_clocks_time(&host->clocks, rt_clock_wall_ms(), now_ms);
+	} else if (host->time.wall_ms == 0 || host->time_asked_ms != now_ms + skipped_ms) {
+		host->time_asked_ms = now_ms + skipped_ms;
+		host->time = ac_clocks_time(&host->clocks, rt_clock_wall_ms() + skipped_ms, now_ms);
 	}
 	return &host->time;
 }

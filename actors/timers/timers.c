@@ -4,6 +4,7 @@
 #include "actors/timers/timers_core.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/clock_skip.h"
 #include "runtime/base/container.h"
 
 #define RECORD_PID    AC_TIMERS_TYPE "|" AC_TIMERS_ALL
@@ -317,6 +318,10 @@ static bool timers_take_ask(struct ac_timers *timers, struct ac_call *call)
 void ac_timers_call(struct ac_timers *timers, struct ac_call *call)
 {
 	call->out.shard = timers->shard->index;
+	if (rt_clock_skipped_ms() != 0 && llabs(timers_lead_ms(timers) - timers->lead_ms) > 1) {
+		/* A test has moved the clock and lists the timers, so it need not wait for the next tick. */
+		ac_timers_wake(timers);
+	}
 	if (timers_is(call, TROUPE__KIND__KIND_QUERY, "Take")) {
 		ac_leases_take(timers, call);
 	} else if (timers_is(call, TROUPE__KIND__KIND_COMMAND, "Report")) {

@@ -48,6 +48,18 @@ const struct tr_command tr_commands[] = {
 		"--state file overrides it.\n"
 		"  troupe queue --push tcp://127.0.0.1:7490 --type account --from begin\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_FILTER | TR_FLAG_QUEUE, tr_queue},
+	{"init", "python|typescript", "write a small project with tests",
+		"Writes into the current directory. It overwrites no file, and only adds to an\n"
+		"existing package.json.\n"
+		"  troupe init python\n",
+		1, 1, 0, tr_init},
+	{"dev", "FILE", "run a worker on a throw-away node, and reload it",
+		"Runs the Python, TypeScript or JavaScript program, and restarts it whenever a\n"
+		"source file below the current directory changes. The node's data is removed at\n"
+		"the end. Options after -- go to the node.\n"
+		"  troupe dev app.py\n"
+		"  troupe dev app.ts -- --effects-allow 127.0.0.1:8000\n",
+		1, 1, TR_FLAG_DEV, tr_dev},
 	{"work", "", "run C modules as a worker, outside of the nodes",
 		"Serves the modules' aggregates and process managers for all nodes, until\n"
 		"interrupted. The nodes need not load the modules, and a crash in a module fails\n"

@@ -55,6 +55,10 @@ enum tr_exit tr_cluster_check(const struct tr_options *options);
 enum tr_exit tr_cluster_recover(const struct tr_options *options);
 enum tr_exit tr_cluster_up(const struct tr_options *options);
 
+/* ---- dev/ ---- */
+enum tr_exit tr_init(const struct tr_options *options);
+enum tr_exit tr_dev(const struct tr_options *options);
+
 /* ---- timers/ ---- */
 /* Runs `timers`, and all subcommands of `schedule` and `effects`. */
 enum tr_exit tr_timers(const struct tr_options *options);

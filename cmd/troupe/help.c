@@ -13,6 +13,7 @@ static const struct help_section {
 	const char *title;
 	const char *words[8]; /* ends with NULL */
 } help_sections[] = {
+	{"Development", {"init", "dev"}},
 	{"Entities", {"send", "query", "events", "state", "types", "describe"}},
 	{"Event feeds", {"feed", "queue"}},
 	{"Projections and their views", {"view", "projection"}},

@@ -183,7 +183,8 @@ static rt_err options_check(const struct tr_options *options, struct rt_errinfo 
  * for other commands. */
 static bool take_rest(int argc, const char *const *argv, int at, struct tr_options *out)
 {
-	if (out->command == NULL || (out->command->flags & (TR_FLAG_UP | TR_FLAG_REHEARSE)) == 0) {
+	if (out->command == NULL ||
+		(out->command->flags & (TR_FLAG_UP | TR_FLAG_REHEARSE | TR_FLAG_DEV)) == 0) {
 		return false;
 	}
 	out->up.rest = argv + at;

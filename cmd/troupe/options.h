@@ -195,8 +195,9 @@ struct tr_command {
 #define TR_FLAG_EFFECTS   UINT64_C(0x100000000) /* --parked --to --limit */
 #define TR_FLAG_PARKED    UINT64_C(0x200000000) /* --to --all */
 #define TR_FLAG_DATABASE  UINT64_C(0x8000000000)
-#define TR_FLAG_REHEARSE  UINT64_C(0x10000000000) /* its options, and arguments after "--" */
-#define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)  /* --wait DURATION */
+#define TR_FLAG_REHEARSE  UINT64_C(0x10000000000)    /* its options, and arguments after "--" */
+#define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)     /* --wait DURATION */
+#define TR_FLAG_DEV       UINT64_C(0x10000000000000) /* arguments after "--" */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The table of subcommands. The last entry has a NULL name. */

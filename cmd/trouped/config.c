@@ -12,6 +12,7 @@
 #include "cmd/settings/config_file.h"
 #include "cmd/settings/values.h"
 #include "cmd/suggest.h"
+#include "cmd/trouped/ephemeral.h"
 #include "cmd/trouped/listen_addresses.h"
 #include "cmd/trouped/node_roles.h"
 #include "cmd/trouped/security_config.h"
@@ -191,6 +192,9 @@ static const struct setting settings[] = {
 
 	{"config", TEXT, FLAG_ONLY, AT(file), 0, 0, "FILE",
 		"read settings from a file; options on the command line override it"},
+	{"ephemeral", SWITCH, FLAG_ONLY, AT(ephemeral), 0, 0, NULL,
+		"run a throw-away node for tests, on temporary data and free ports, until standard "
+		"input ends"},
 	{"print-config", SWITCH, FLAG_ONLY, AT(print_config), 0, 0, NULL,
 		"print the effective settings in the file's format, and exit"},
 	{"help", SWITCH, FLAG_ONLY, AT(help), 0, 0, NULL, "print this help and exit"},
@@ -503,14 +507,15 @@ static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 	return td_address_check(config, info);
 }
 
-/* The file's name must be known before the file is read, and its settings before the flags'. */
-static rt_err find_file(
+/* --config and --ephemeral provide the settings that the other flags override. */
+static rt_err apply_first_flags(
 	int argc, const char *const *argv, struct td_config *config, struct rt_errinfo *info)
 {
 	for (int at = 1; at < argc;) {
 		struct flag flag;
 		RT_TRY(next_flag(argc, argv, &at, &flag, info));
-		if (strcmp(flag.setting->name, "config") == 0) {
+		if (strcmp(flag.setting->name, "config") == 0 ||
+			strcmp(flag.setting->name, "ephemeral") == 0) {
 			RT_TRY(apply_flag(config, &flag, info));
 		}
 	}
@@ -531,11 +536,15 @@ static rt_err config_read(
 		.dead_after_s = 60};
 	out->effects.limit = 16;
 	out->security.lifetime_s = UINT64_C(90) * 86400;
-	RT_TRY(find_file(argc, argv, out, info));
+	RT_TRY(apply_first_flags(argc, argv, out, info));
 	if (out->file != NULL) {
 		RT_TRY(apply_file(out, out->file, info));
 	}
+	if (out->ephemeral) {
+		td_ephemeral_defaults(out);
+	}
 	RT_TRY(apply_flags(argc, argv, out, info));
+	RT_TRY(out->ephemeral ? td_ephemeral_derive(out, info) : RT_OK);
 	RT_TRY(apply_defaults(out, info));
 	return config_check(out, info);
 }

@@ -97,7 +97,7 @@ struct td_config {
 
 	/* The following fields can be set only on the command line. */
 	char *file;
-	bool print_config, help, version;
+	bool ephemeral, print_config, help, version;
 };
 
 /* Reads the command line and the config file into *out, fills in defaults and validates the result.

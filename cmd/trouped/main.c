@@ -18,6 +18,7 @@
 #include "cmd/trouped/config.h"
 #include "cmd/trouped/consumers/consumers.h"
 #include "cmd/trouped/effects/effects.h"
+#include "cmd/trouped/ephemeral.h"
 #include "cmd/trouped/http/http_server.h"
 #include "cmd/trouped/listen_addresses.h"
 #include "cmd/trouped/local_socket.h"
@@ -599,6 +600,12 @@ static int daemon_serve(struct server *server)
 	} else if (server->views != NULL) {
 		wait_until_caught_up(server);
 	}
+	if (server->config.ephemeral) {
+		char url[URLS_MAX];
+		own_url(server, url);
+		td_ephemeral_serve(&server->config, url, banner.http);
+		return td_shutdown_requested(NULL) ? td_shutdown_await() : EXIT_SUCCESS;
+	}
 	td_banner_print(&banner, stdout);
 	/* The other nodes may have new addresses: it asks for them until it has found its cluster. */
 	while (server->node != NULL && !sh_node_find_peers(server->node) &&
@@ -636,6 +643,10 @@ static int daemon_run(struct server *server)
 		rt_log(RT_LOG_INFO, "trouped", "%s", warning.text);
 	}
 	td_shutdown_catch_signals();
+	if (server->config.ephemeral && td_ephemeral_create(&server->config, &info) != RT_OK) {
+		daemon_print_error(info.text);
+		return EXIT_FAILURE;
+	}
 	rt_err err = daemon_start(server, &info);
 	td_shutdown_end_startup();
 	int code = EXIT_FAILURE;
@@ -649,6 +660,9 @@ static int daemon_run(struct server *server)
 	td_shutdown_begin(code);
 	td_alerts_stop(server->alerts, code == EXIT_SUCCESS);
 	daemon_stop(server);
+	if (server->config.ephemeral) {
+		td_ephemeral_remove(&server->config);
+	}
 	return td_shutdown_exit_code(code);
 }
 

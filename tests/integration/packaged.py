@@ -40,7 +40,7 @@ class Settings(unittest.TestCase):
     def test_every_option_stands_there_once(self) -> None:
         known = set(re.findall(r"^  --([a-z-]+)", helps()["trouped"], re.M))
         self.assertEqual(sorted(found(r"^#?([a-z-]+) = ", SETTINGS)),
-                         sorted(known - {"config", "print-config", "help", "version", "workers"}))
+                         sorted(known - {"config", "ephemeral", "print-config", "help", "version", "workers"}))
 
     def test_only_the_folder_and_the_examples_are_set(self) -> None:
         self.assertEqual(settings(text(SETTINGS)), {**settings("data = /var/lib/troupe/data"), "examples": "no"})

@@ -13,7 +13,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import cluster  # noqa: E402
-from node import ROOT, Node, troupe  # noqa: E402
+from node import ROOT, Node, troupe, trouped  # noqa: E402
 from safe import SafeNode  # noqa: E402
 
 BUILT = os.path.join(ROOT, "build", "typescript")
@@ -56,6 +56,9 @@ class TypeScript(cluster.ClusterTest):
 
     def test_slips(self) -> None:
         run_file(f"{BUILT}/test/slips.test.js")
+
+    def test_the_node_of_users_tests(self) -> None:
+        run_file(f"{BUILT}/test/ephemeral.test.js", TROUPED=os.path.abspath(trouped()))
 
     def test_kit(self) -> None:
         run_file(f"{BUILT}/test/kit.test.js")

@@ -24,6 +24,7 @@ from . import _wire as wire
 from ._aggregate import EPOCH, Aggregate, Command, Context, Id, Query, checked_id, epoch_ms
 from ._client import refusal_of, reply_to
 from ._effects import Answer, Effect, EffectCommand
+from ._ephemeral import StartNode, TestNode
 from ._errors import Invalid, Refused
 from ._feed import Interest
 from ._model import Model, model_of
@@ -34,7 +35,7 @@ from ._scalars import dumps
 from ._timers import Timer, meaning, milliseconds, unix_ms
 from ._turns import check_evolved, check_shared, decide, pack_plans, parse_event, read_arguments, record, reply_of
 
-__all__ = ["Raw", "Scenario", "given", "project", "react"]
+__all__ = ["Raw", "Scenario", "StartNode", "TestNode", "given", "project", "react"]
 __unittest = __tracebackhide__ = True  # unittest and pytest show the line of the test.
 A = TypeVar("A", bound=Aggregate)
 C = TypeVar("C")

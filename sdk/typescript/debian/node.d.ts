@@ -77,6 +77,23 @@ declare module "node:child_process" {
   type Done = (error: Error | null, out: string, err: string) => void;
   export function execFile(program: string, words: string[], done: Done): unknown;
   export function execFileSync(program: string, words: string[], options?: object): Buffer;
+  interface Output {
+    setEncoding(encoding: "utf8"): { on(event: "data", listener: (text: string) => void): unknown };
+  }
+  export interface ChildProcessWithoutNullStreams {
+    stdin: { on(event: "error", listener: () => void): unknown; write(text: string): boolean };
+    stdout: Output;
+    stderr: Output;
+    kill(signal: string): boolean;
+    on(event: "error" | "close", listener: (error: Error) => void): this;
+  }
+  export function spawn(program: string, words: string[], options: object): ChildProcessWithoutNullStreams;
+}
+interface ImportMeta {
+  url: string;
+}
+declare module "node:url" {
+  export function fileURLToPath(url: string): string;
 }
 declare module "node:crypto" {
   export class X509Certificate {

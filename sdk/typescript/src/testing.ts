@@ -19,6 +19,8 @@ import { checkOptions, strictly } from "./slips.js";
 import { type Duration, type Timer, isDate, millisecondsOf } from "./timers.js";
 import type { View } from "./view.js";
 
+export { type TestNode, type TestNodeOptions, startNode } from "./ephemeral.js";
+
 /** An event's data, keyed by the event's name: `{ Paid: { amount: 5 } }`. */
 export type Event<T extends Types> = { [K in Name<T["emitted"]>]?: T["emitted"][K] };
 

@@ -1,0 +1,147 @@
+/* init.c - `troupe init`: writes a small project from the files in templates/. */
+#include <jansson.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+
+#include "cmd/troupe/commands.h"
+#include "cmd/troupe/terminal.h"
+
+#define EMBED(symbol, path)                                                                \
+	__asm__(".section .rodata\n" #symbol ":\n.incbin \"cmd/troupe/dev/templates/" path \
+		"\"\n.byte 0\n.previous\n");                                               \
+	extern const char symbol[]
+
+/* NOLINTBEGIN(bugprone-macro-parentheses) */
+EMBED(tr_init_app_py, "python/app.py");
+EMBED(tr_init_test_py, "python/test_app.py");
+EMBED(tr_init_app_ts, "typescript/app.ts");
+EMBED(tr_init_counter_ts, "typescript/counter.ts");
+EMBED(tr_init_test_ts, "typescript/counter.test.ts");
+EMBED(tr_init_tsconfig, "typescript/tsconfig.json");
+/* NOLINTEND(bugprone-macro-parentheses) */
+
+struct template_file {
+	const char *name, *text;
+	bool optional; /* an existing file of this name is kept */
+};
+
+static const struct template_file python_files[] = {{"app.py", tr_init_app_py, false},
+	{"test_app.py", tr_init_test_py, false}, {".gitignore", ".venv/\n__pycache__/\n", true},
+	{0}};
+static const struct template_file typescript_files[] = {{"app.ts", tr_init_app_ts, false},
+	{"counter.ts", tr_init_counter_ts, false}, {"counter.test.ts", tr_init_test_ts, false},
+	{"tsconfig.json", tr_init_tsconfig, true}, {".gitignore", "node_modules/\n", true}, {0}};
+
+static bool init_exists(const char *name)
+{
+	struct stat status;
+	return lstat(name, &status) == 0;
+}
+
+static enum tr_exit init_write(const char *name, const char *text)
+{
+	FILE *file = fopen(name, "wxe");
+	const bool written = file != NULL && fputs(text, file) >= 0;
+	if (file == NULL || fclose(file) != 0 || !written) {
+		return TR_FAIL(TR_USAGE, "cannot write %s: %m", name);
+	}
+	printf("wrote %s\n", name);
+	return TR_DONE;
+}
+
+/* Adds the members that `object` lacks in its member `section`, and releases `members`. */
+static void init_complete(json_t *object, const char *section, json_t *members)
+{
+	if (json_object_update_missing(json_object_get(object, section), members) != 0) {
+		(void)json_object_set(object, section, members);
+	}
+	json_decref(members);
+}
+
+/* Adds the tools and scripts to the package.json that `npm install` has made, or to the user's own.
+ * It never adds a dependency on troupe, which npm would look for in its registry. */
+static enum tr_exit init_package(json_t *package)
+{
+	if (json_object_size(package) == (json_object_get(package, "dependencies") != NULL)) {
+		(void)json_object_set_new(package, "type", json_string("module"));
+	}
+	json_t *scripts = json_object_get(package, "scripts");
+	const char *test = json_string_value(json_object_get(scripts, "test"));
+	if (test != NULL && strstr(test, "no test specified") != NULL) {
+		(void)json_object_del(scripts, "test"); /* the filler of `npm init` */
+	}
+	init_complete(package, "scripts",
+		json_pack("{ss ss}", "test", "node --import tsx --test counter.test.ts", "check",
+			"tsc"));
+	init_complete(package, "devDependencies",
+		json_pack("{ss ss ss}", "@types/node", "^20.19.0", "tsx", "^4.20.0", "typescript",
+			"^5.9.0"));
+	FILE *file = fopen("package.json", "we");
+	const bool written = file != NULL && json_dumpf(package, file, JSON_INDENT(2)) == 0 &&
+			     fputc('\n', file) != EOF;
+	if (file == NULL || fclose(file) != 0 || !written) {
+		return TR_FAIL(TR_USAGE, "cannot write package.json: %m");
+	}
+	printf("wrote package.json\n");
+	return TR_DONE;
+}
+
+static enum tr_exit init_write_all(const struct template_file *files)
+{
+	for (const struct template_file *file = files; file->name != NULL; file++) {
+		if (!file->optional && init_exists(file->name)) {
+			return TR_FAIL(TR_USAGE,
+				"%s exists already, so nothing was written; run troupe init in an "
+				"empty directory",
+				file->name);
+		}
+	}
+	enum tr_exit code = TR_DONE;
+	for (const struct template_file *file = files; code == TR_DONE && file->name != NULL;
+		file++) {
+		code = init_exists(file->name) ? TR_DONE : init_write(file->name, file->text);
+	}
+	return code;
+}
+
+static enum tr_exit init_typescript(void)
+{
+	json_error_t error = {.text = "expected an object"};
+	json_t *package = init_exists("package.json") ? json_load_file("package.json", 0, &error)
+						      : json_object();
+	enum tr_exit code = TR_DONE;
+	if (!json_is_object(package)) {
+		code = TR_FAIL(TR_USAGE,
+			"package.json is not a JSON object, so nothing was written: line %d: %s",
+			error.line, error.text);
+	}
+	code = code == TR_DONE ? init_write_all(typescript_files) : code;
+	code = code == TR_DONE ? init_package(package) : code;
+	if (code == TR_DONE) {
+		if (!init_exists("node_modules/troupe")) {
+			printf("\nFirst install Troupe's package here, from its file: npm install "
+			       "PATH/troupe-*.tgz\n");
+		}
+		printf("\nNext:\n  npm install && npm test\n  npx --no troupe dev app.ts\n");
+	}
+	json_decref(package);
+	return code;
+}
+
+enum tr_exit tr_init(const struct tr_options *options)
+{
+	const char *language = options->words[0];
+	if (strcasecmp(language, "typescript") == 0) {
+		return init_typescript();
+	}
+	if (strcasecmp(language, "python") != 0) {
+		return TR_FAIL(
+			TR_USAGE, "expected python or typescript, found \"%.60s\"", language);
+	}
+	const enum tr_exit code = init_write_all(python_files);
+	if (code == TR_DONE) {
+		printf("\nNext:\n  pip install pytest && pytest\n  troupe dev app.py\n");
+	}
+	return code;
+}

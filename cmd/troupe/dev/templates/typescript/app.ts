@@ -1,0 +1,4 @@
+import { work } from "troupe";
+import { counter } from "./counter.js";
+
+void work([counter]);

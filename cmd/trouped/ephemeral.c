@@ -1,0 +1,161 @@
+/* ephemeral.c - the settings, the directory and the request loop of `trouped --ephemeral`. */
+#include "cmd/trouped/ephemeral.h"
+
+#include <ftw.h>
+#include <jansson.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cmd/trouped/idle.h"
+#include "cmd/trouped/shutdown.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/text.h"
+
+#define POLL_MS        50
+#define REQUEST_MAX    512u
+#define ADVANCE_MAX_MS (INT64_C(365000) * 86400000)
+
+void td_ephemeral_defaults(struct td_config *config)
+{
+	config->examples = false;
+	config->log_level = RT_LOG_WARN;
+	config->node.shards = 4;
+	config->node.threads = 1;
+	config->node.journal_bytes = 4u << 20;
+	config->node.reserve_bytes = 16u << 20;
+}
+
+rt_err td_ephemeral_derive(struct td_config *config, struct rt_errinfo *info)
+{
+	const char *other = config->data != NULL                   ? "data"
+			    : config->file != NULL                 ? "config"
+			    : config->join.count > 0               ? "join"
+			    : config->feed.count > 0               ? "feed"
+			    : config->cluster != NULL              ? "cluster"
+			    : config->view != NULL                 ? "view"
+			    : config->roles.count > 0              ? "roles"
+			    : config->security.tokens != NULL      ? "tokens"
+			    : config->security.tls != NULL         ? "tls"
+			    : config->security.certificate != NULL ? "tls-cert"
+								   : NULL;
+	if (other != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"--%s cannot be used with --ephemeral, which runs a single open node on "
+			"temporary data",
+			other);
+	}
+	const char *temporary = rt_text_getenv("TMPDIR");
+	config->data = rt_text_format(
+		"%s/troupe-ephemeral-XXXXXX", temporary[0] != '\0' ? temporary : "/tmp");
+	cmd_value_text(&config->cluster, "tcp://127.0.0.1:0");
+	if (config->rpc.count == 0) {
+		return cmd_list_add(&config->rpc, "tcp://127.0.0.1:0", info);
+	}
+	return RT_OK;
+}
+
+rt_err td_ephemeral_create(struct td_config *config, struct rt_errinfo *info)
+{
+	if (mkdtemp(config->data) == NULL) {
+		return rt_errinfo_set(info, RT_E_IO,
+			"cannot create the temporary directory %s: %m; set TMPDIR to another place",
+			config->data);
+	}
+	return RT_OK;
+}
+
+static int ephemeral_remove_one(
+	const char *path, const struct stat *status, int kind, struct FTW *at)
+{
+	(void)status;
+	(void)kind;
+	(void)at;
+	(void)remove(path);
+	return 0;
+}
+
+void td_ephemeral_remove(const struct td_config *config)
+{
+	/* NOLINTNEXTLINE(concurrency-mt-unsafe): without FTW_CHDIR it is safe. */
+	(void)nftw(config->data, ephemeral_remove_one, 8, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+}
+
+/* Prints the response as one line, and releases it. */
+static void ephemeral_respond(json_t *response)
+{
+	(void)json_dumpf(RT_MUST(response), stdout, JSON_COMPACT);
+	(void)putchar('\n');
+	(void)fflush(stdout);
+	json_decref(response);
+}
+
+static rt_err ephemeral_run(struct td_idle *idle, const char *line, struct rt_errinfo *info)
+{
+	json_int_t advance_ms = 0, timeout_ms = 10000, consumers = 0;
+	json_error_t error;
+	json_t *request = json_loads(line, 0, &error);
+	const bool parsed =
+		request != NULL &&
+		json_unpack_ex(request, &error, JSON_STRICT, "{s?I s?I s?I}", "advanceMs",
+			&advance_ms, "timeoutMs", &timeout_ms, "consumers", &consumers) == 0;
+	json_decref(request);
+	if (!parsed) {
+		return rt_errinfo_set(info, RT_E_INVAL, "the request is not valid: %s", error.text);
+	}
+	if (advance_ms < 0 || advance_ms > ADVANCE_MAX_MS || timeout_ms < 0 || consumers < 0) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"the clock moves only forward, by at most 365,000 days, and no number may "
+			"be negative");
+	}
+	idle->consumers = (uint64_t)consumers;
+	idle->timeout_ms = (uint64_t)timeout_ms;
+	return td_idle_advance(idle, (uint64_t)advance_ms, info);
+}
+
+/* Returns false at the end of the input, or if the node is to stop. A long line is cut. */
+static bool ephemeral_read_line(char line[REQUEST_MAX])
+{
+	size_t size = 0;
+	while (!td_shutdown_requested(NULL)) {
+		char byte = 0;
+		if (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, POLL_MS) <= 0) {
+			continue;
+		}
+		if (read(STDIN_FILENO, &byte, 1) != 1) {
+			return false;
+		}
+		if (byte == '\n') {
+			line[size] = '\0';
+			return true;
+		}
+		line[size] = byte;
+		size += size < REQUEST_MAX - 1;
+	}
+	return false;
+}
+
+void td_ephemeral_serve(const struct td_config *config, const char *url, const char *http)
+{
+	char line[REQUEST_MAX];
+	struct td_idle idle = {.url = url, .effects = config->effects.on};
+	ephemeral_respond(json_pack("{ss ss?}", "url", url, "http", http));
+	while (ephemeral_read_line(line)) {
+		struct rt_errinfo info = {0};
+		const rt_err err = ephemeral_run(&idle, line, &info);
+		if (err == RT_OK) {
+			ephemeral_respond(
+				json_pack("{sI}", "timeMs", (json_int_t)td_idle_time_ms()));
+			continue;
+		}
+		/* The text may have been cut within a character. */
+		const char *text = rt_errinfo_text(&info, err);
+		json_t *error = NULL;
+		for (size_t size = strlen(text); error == NULL; size--) {
+			error = json_stringn(text, size);
+		}
+		ephemeral_respond(json_pack("{so}", "error", error));
+	}
+	td_idle_done(&idle);
+}

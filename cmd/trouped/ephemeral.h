@@ -1,0 +1,29 @@
+/*
+ * ephemeral.h - the throw-away node of tests and of `troupe dev`: its temporary data directory, and
+ * the requests of the process that started it. docs/develop.md describes the protocol.
+ *
+ * The parent controls the node through standard input and output. So no client can move a clock,
+ * and the node stops when its parent dies, however that happens.
+ *
+ * Threads: the main thread.
+ */
+#ifndef CMD_TROUPED_EPHEMERAL_H
+#define CMD_TROUPED_EPHEMERAL_H
+
+#include "cmd/trouped/config.h"
+
+/* Sets the defaults of --ephemeral, before the other flags are read. */
+void td_ephemeral_defaults(struct td_config *config);
+/* Rejects the settings that could connect the node to real data or to a cluster, and completes the
+ * others. Call it after the flags are read. */
+RT_NODISCARD rt_err td_ephemeral_derive(struct td_config *config, struct rt_errinfo *info);
+
+/* Creates the directory whose template is config->data, and puts its name there. */
+RT_NODISCARD rt_err td_ephemeral_create(struct td_config *config, struct rt_errinfo *info);
+void td_ephemeral_remove(const struct td_config *config);
+
+/* Prints the node's addresses, and serves requests until standard input ends or the node is told to
+ * stop. `http` is NULL if HTTP is off. */
+void td_ephemeral_serve(const struct td_config *config, const char *url, const char *http);
+
+#endif

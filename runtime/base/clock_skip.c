@@ -1,0 +1,16 @@
+/* clock_skip.c - keeps the sum of the skipped time. */
+#include "runtime/base/clock_skip.h"
+
+#include <stdatomic.h>
+
+static _Atomic uint64_t skipped_ms;
+
+void rt_clock_skip(uint64_t ms)
+{
+	atomic_fetch_add(&skipped_ms, ms);
+}
+
+uint64_t rt_clock_skipped_ms(void)
+{
+	return atomic_load(&skipped_ms);
+}

@@ -1,0 +1,42 @@
+// `startNode`, the real node in users' tests.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { aggregate, processManager, t } from "troupe";
+import { startNode } from "troupe/testing";
+
+const bell = aggregate("bell", {
+  state: {},
+  commands: { Ring: { day: t.int } },
+  events: { Rung: { day: t.int } },
+  decide: { Ring: (_, { day }, { timer }) => timer("again", { days: 1 }, "Ring", { day: day + 1 }).emit("Rung", { day }) },
+  evolve: { Rung: () => undefined },
+});
+const account = aggregate("account", {
+  state: { days: t.array(t.int).default([]) },
+  commands: { Note: { day: t.int } },
+  events: { Noted: { day: t.int } },
+  decide: { Note: (_, { day }, { emit }) => emit("Noted", { day }) },
+  evolve: { Noted: (state, { day }) => state.days.push(day) },
+});
+const listen = processManager("listen").on(bell, { Rung: ({ day }, { send }) => send(account, "log", "Note", { day }) });
+
+void test("timers fire at their own times, and all that follows is done", async () => {
+  const node = await startNode([bell, account, listen], { timeoutMs: 120_000 });
+  try {
+    await node.client.send(bell, "b", "Ring", { day: 0 });
+    const begun = await node.idle();
+    assert.deepEqual((await node.client.state(account, "log")).state.days, [0]);
+    const now = await node.advance({ days: 3 });
+    assert.deepEqual((await node.client.state(account, "log")).state.days, [0, 1, 2, 3]);
+    assert.equal(Math.floor((now.getTime() - begun.getTime()) / 86_400_000), 3);
+    await assert.rejects(node.advance({ days: -1 }), { message: /at least 0/ });
+  } finally {
+    await node.stop();
+  }
+  await assert.rejects(node.idle(), { message: /has stopped/ });
+});
+
+void test("a node that cannot start, or a wrong part, is an error that says why", async () => {
+  await assert.rejects(startNode([bell], { options: ["--join", "tcp://127.0.0.1:9"] }), { message: /--join cannot/ });
+  await assert.rejects(startNode([bell, bell]), { message: /given twice/ });
+});
