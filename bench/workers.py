@@ -32,10 +32,11 @@ class Served:
         module = ["--module", f"{build}/bench/account.so"] if kind == "module" else []
         self.node = Node(data, "--examples", "no", *module, *options, build=build)
 
-    def start_worker(self, *options: str) -> "Served":
+    def start_worker(self, *options: str, command: list[str] | None = None) -> "Served":
         if self.kind == "module":
             return self
-        self.worker = subprocess.Popen([*program(self.kind, self.build), *options], stdout=self.node.log,
+        command = command or program(self.kind, self.build)
+        self.worker = subprocess.Popen([*command, *options], stdout=self.node.log,
                                        stderr=self.node.log, env={**os.environ, "TROUPE_URL": self.node.url})
         with wire.RetryingClient(self.node.url) as client:
             while not client.status()["sessions"]:

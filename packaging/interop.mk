@@ -16,6 +16,8 @@ interop: sdk interop-metrics
 	  $(if $(shell command -v go),"$(INTEROP)/mangos")
 	$(Q)python3 tests/interop/python.py
 	$(Q)python3 tests/interop/typescript.py
+	$(Q)$(MAKE) --no-print-directory typescript
+	$(Q)python3 tests/interop/typescript_schemas.py
 
 # The metrics, the alerts and the dashboard with the tools of Prometheus and the types of Grafana. Debian's packages
 # are unpacked, not installed: that would start a server.

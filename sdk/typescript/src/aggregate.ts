@@ -3,7 +3,7 @@ import type { Effect } from "./effects.js";
 import { BadRequest, Refused } from "./errors.js";
 import type { Json } from "./json.js";
 import { Rules } from "./rules.js";
-import { type Fields, type Infer, type Input, show } from "./schema.js";
+import { type Infer, type Input, type Message, type Schema, show } from "./schema.js";
 import type { Duration } from "./timers.js";
 import type { Versions } from "./versions.js";
 
@@ -43,7 +43,11 @@ export type Args<Data, Options = never> =
   Record<string, never> extends Data ? [data?: Data, options?: Options] : [data: Data, options?: Options];
 
 /** A deeply read-only version of `T`. */
-export type Frozen<T> = Json extends T ? T : T extends Date ? T : { readonly [K in keyof T]: Frozen<T[K]> };
+export type Frozen<T> = Json extends T
+  ? T
+  : T extends Date | string | number | bigint | boolean
+    ? T
+    : { readonly [K in keyof T]: Frozen<T[K]> };
 
 /** The entity's id, sequence number and time, as passed to every handler. */
 export interface Context {
@@ -90,7 +94,7 @@ export interface DecideContext<Events = Types["emitted"], Commands = Types["comm
   readonly effect: (effect: Effect<Commands>) => DecideContext<Events, Commands>;
 }
 
-type Messages = Record<string, Fields>;
+type Messages = Record<string, Message>;
 type None = Record<never, never>;
 type Inputs<M> = { [K in keyof M]: Input<M[K]> };
 type Reply<R, K, Else> = K extends keyof R ? Input<R[K]> : Else;
@@ -104,7 +108,10 @@ type Assigned =
 
 /** The messages and handlers of an aggregate. All handlers must be synchronous and do no I/O. */
 export interface Definition<S, C, E, Q, R> {
-  /** The fields of the state. Each needs `.optional()` or `.default(...)`, which gives a new entity its value. */
+  /**
+   * The fields of the state. Each needs `.optional()` or `.default(...)`, which gives a new entity its value. The state
+   * may also be an object or a discriminated union that has a default as a whole.
+   */
   state: S;
   /** The fields of each command. */
   commands: C;
@@ -148,9 +155,9 @@ export interface Definition<S, C, E, Q, R> {
  */
 export function aggregate<
   N extends string,
-  S extends Fields,
+  S extends Message | Schema,
   C extends Messages,
-  E extends Record<string, Fields | Versions>,
+  E extends Record<string, Message | Versions>,
   Q extends Messages = None,
   R extends Messages = None,
 >(

@@ -56,12 +56,19 @@ class Shapes {
     const union = inner[UNION_TAG];
     const detail = "detail" in inner ? inner.detail : undefined;
     if (inner !== form && type === "any") {
-      const item = inner.kind === "any" && !union ? undefined : { ...inner, optional: undefined, initial: undefined };
+      const item =
+        inner.kind === "any" && !(union ?? inner.choices ?? inner.tuple)
+          ? undefined
+          : { ...inner, optional: undefined, initial: undefined };
       return { ...field, default_json: initial, item: item && this.#field(item, wish) };
     }
-    const choices = union?.values.map((value, i) => ({
-      type: this.typeOf((detail as Form[])[i], wish + capital(value), [union.field, value]),
-    }));
+    const each = (forms?: Form[]) => forms?.map((one) => this.#field(one, wish));
+    if (form.tuple) return { ...field, repeated: true, default_json: initial, tuple: each(form.tuple) };
+    const choices =
+      each(form.choices) ??
+      union?.values.map((value, i) => ({
+        type: this.typeOf((detail as Form[])[i], wish + capital(value), [union.field, value]),
+      }));
     return {
       ...field,
       default_json: initial,

@@ -2,7 +2,7 @@
 // other return value is either the incidental result of an assignment or a call, or a mistake.
 import type { Context } from "./aggregate.js";
 import { type EvolveHabits, evolveHabits } from "./habits.js";
-import { type Fields, show } from "./schema.js";
+import { type Form, UNION_TAG, show } from "./schema.js";
 import { changeIn, copyAny, unshare } from "./state-copy.js";
 
 export type Handler = (state: unknown, data: unknown, context: Context) => unknown;
@@ -20,12 +20,32 @@ export function synchronous(result: unknown, name: string): unknown {
   throw new TypeError(`${name} returned a promise: the functions of an aggregate must be synchronous`);
 }
 
+interface StateLayout {
+  /** Undefined if the state is a union, and the value has none of its tags. */
+  fields: Record<string, Form> | undefined;
+  /** The fields that every such state has. */
+  required: string[];
+}
+
+/** Returns a function that finds the layout of a state. A union has one for each variant. */
+function layoutsOf(form: Form): (state: Struct) => StateLayout {
+  const layoutOf = (object: Form): StateLayout => {
+    const fields = object.kind === "object" ? object.fields : {};
+    const required = Object.keys(fields).filter((name) => !fields[name].optional || fields[name].initial !== undefined);
+    return { fields, required };
+  };
+  const union = form[UNION_TAG];
+  const layouts = (union && "detail" in form ? (form.detail as Form[]) : [form]).map(layoutOf);
+  if (!union) return () => layouts[0];
+  return (state) =>
+    layouts[union.values.indexOf(state[union.field] as string)] ?? { fields: undefined, required: [union.field] };
+}
+
 export class Evolver {
   /** The objects outside of the state that the function may put into it. */
   shared: ReadonlySet<unknown> | undefined;
   readonly #habits: EvolveHabits;
-  /** The fields that every state has. */
-  readonly #required: string[];
+  readonly #layoutOf: (state: Struct) => StateLayout;
   /** The text has nothing that could be a slip. */
   readonly #plain: boolean;
   #watched = WATCHED_EVENTS;
@@ -33,11 +53,11 @@ export class Evolver {
   constructor(
     private readonly name: string,
     private readonly handler: Handler,
-    private readonly fields: Fields,
+    form: Form,
     private readonly slip: (message: string) => void,
   ) {
     const { writes, rebinds, discards } = (this.#habits = evolveHabits(handler));
-    this.#required = Object.keys(fields).filter((field) => fields[field].form.initial !== undefined);
+    this.#layoutOf = layoutsOf(form);
     this.#plain = writes && rebinds === undefined && !discards;
   }
 
@@ -74,14 +94,15 @@ export class Evolver {
     // `state.lines.pop()` gives a line, which could pass for a state whose fields are all optional.
     const isPassing = writesState && !returnsLiteral;
     const isStruct = Object.prototype.toString.call(result) === "[object Object]";
-    const unknown = isStruct ? Object.keys(result).find((key) => !Object.hasOwn(this.fields, key)) : undefined;
-    const missing = this.#required.find((field) => result[field] === undefined);
-    if (isStruct && unknown === undefined && missing === undefined) return !isPassing || this.#required.length > 0;
+    const { fields, required } = this.#layoutOf(result);
+    const unknown = isStruct && fields ? Object.keys(result).find((key) => !Object.hasOwn(fields, key)) : undefined;
+    const missing = required.find((field) => !fields || result[field] === undefined);
+    if (isStruct && unknown === undefined && missing === undefined) return !isPassing || required.length > 0;
     if (isPassing || Object.values(state as Struct).some((field) => has(field, result))) return false;
     const problem = !isStruct
       ? `${show(result)}, which is not a state`
       : unknown === undefined
-        ? `a state without its field ${missing as string}`
+        ? `a state without ${fields ? "its" : "a valid"} field ${missing as string}`
         : `an object with ${unknown}, which is not a field of the state`;
     throw new TypeError(`evolve.${this.name} returned ${problem}: ${ADVICE}`);
   }

@@ -38,7 +38,8 @@ export type { ProcessManager, ProcessOptions, ProcessTools, Recorded } from "./p
 export { projection } from "./projection.js";
 export type { Projection, ProjectionOptions, ProjectionTools } from "./projection.js";
 export { Mismatch, t } from "./schema.js";
-export type { Fields, Infer, Input, Schema } from "./schema.js";
+export type { Fields, Infer, Input, Message, Schema, StandardSchema } from "./schema.js";
+export { shaped } from "./standard-shape.js";
 export type { Handlers } from "./subscriber.js";
 export type { Duration } from "./timers.js";
 export { versions } from "./versions.js";

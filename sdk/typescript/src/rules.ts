@@ -7,18 +7,20 @@ import { BadRequest, NotFound, Refused } from "./errors.js";
 import { Evolver, type Handler, synchronous } from "./evolve.js";
 import { dropsRefusal, omissionOf } from "./habits.js";
 import { type Logger, textOf } from "./log.js";
-import { type Fields, type Schema, objectOf, show, t } from "./schema.js";
+import { requestOf, resultOf, stateOf } from "./message.js";
+import { type Fields, type Message, type Schema, show, t } from "./schema.js";
 import { checkOptions, collecting, slip } from "./slips.js";
+import { SchemaDefect } from "./standard.js";
 import { type Copier, changeInFields, copierOf } from "./state-copy.js";
 import { type Duration, type Timer, cleared, timerOf } from "./timers.js";
 import { Versions, versions } from "./versions.js";
 
 interface Definition {
-  state: Fields;
-  commands: Record<string, Fields>;
-  events: Record<string, Fields | Versions>;
-  queries?: Record<string, Fields>;
-  replies?: Record<string, Fields | undefined>;
+  state: Message | Schema;
+  commands: Record<string, Message>;
+  events: Record<string, Message | Versions>;
+  queries?: Record<string, Message>;
+  replies?: Record<string, Message | undefined>;
   decide: Record<string, Handler>;
   evolve: Record<string, Handler>;
   answer?: Record<string, Handler>;
@@ -30,6 +32,8 @@ export interface Signature {
   name: string;
   fields: Fields;
   schema: Schema;
+  /** Makes the handler's argument from a payload. */
+  parse: (text: string) => unknown;
   reply: Schema | undefined;
   handler: Handler;
   /** What it has probably forgotten, if it is accepted without any result. */
@@ -171,7 +175,7 @@ class Deciding implements DecideContext {
 
 function checked(schema: Schema, value: unknown, what: string, name: string): unknown {
   try {
-    return schema.read(value);
+    return schema.accept(value);
   } catch (error) {
     throw new TypeError(`${what} ${name}: ${textOf(error)}`, { cause: error });
   }
@@ -188,6 +192,8 @@ function printReply(schema: Schema | undefined, reply: unknown, name: string): s
 
 export class Rules {
   readonly state: Schema;
+  /** The JSON text of a new entity's state. */
+  readonly initialState: string;
   readonly commands: Table<Signature>;
   readonly queries: Table<Signature>;
   readonly events: Table<EventType>;
@@ -206,23 +212,25 @@ export class Rules {
     if (!/^[a-z][a-z0-9_-]{0,31}$/.test(name)) this.#wrong("its name must match [a-z][a-z0-9_-]{0,31}");
     collecting(this.slips, () => checkOptions(`aggregate "${name}"`, definition, PARTS));
     for (const part of ["state", "commands", "events"] as const)
-      if (typeof definition[part] !== "object") this.#wrong(`it has no "${part}"; write ${part}: {} for none`);
+      if (Object(definition[part]) !== definition[part]) this.#wrong(`it has no "${part}"; write ${part}: {} for none`);
     const { state, commands, decide = {}, events, evolve = {}, queries = {}, answer = {}, replies = {} } = definition;
-    const signature = (otherwise?: Schema) => (name: string, fields: Fields, handler: Handler) => {
+    const signature = (otherwise?: Schema) => (name: string, message: Message, handler: Handler) => {
       const reply = replies[name];
-      return { name, fields, schema: objectOf(fields), reply: reply ? objectOf(reply) : otherwise, handler };
+      return { name, ...requestOf(message), reply: reply ? resultOf(reply) : otherwise, handler };
     };
-    this.state = about(`aggregate "${name}": state`, () => objectOf(state));
+    this.state = about(`aggregate "${name}": state`, () => stateOf(state));
+    this.initialState = this.state.form.initial ?? "{}";
     this.#copy = copierOf(this.state.form) as Copier;
     this.commands = this.#table("command", commands, decide, signature());
     this.queries = this.#table("query", queries, answer, signature(t.json));
     this.events = this.#table("event", events, evolve, (name, fields, handler) => {
-      const evolver = new Evolver(name, handler, state, (message) => this.#slip(message));
+      const evolver = new Evolver(name, handler, this.state.form, (message) => this.#slip(message));
       return { name, versions: fields instanceof Versions ? fields : versions(fields), handler, evolver };
     });
     this.snapshotVersion = definition.snapshotVersion ?? 1;
-    for (const [field, { form }] of Object.entries(state)) {
-      if (!form.optional) this.#wrong(`field ${field} of the state needs .default(...) or .optional()`);
+    for (const [field, { form }] of Object.entries(this.state.fields ?? {})) {
+      if (!form.optional)
+        this.#wrong(`field ${field} of the state needs .default(...) or .optional(); a default must be a constant`);
     }
     for (const reply of Object.keys(replies)) {
       if (!this.commands.has(reply) && !this.queries.has(reply))
@@ -322,8 +330,9 @@ export class Rules {
     const signature = (ask.isQuery ? this.queries : this.commands).find(ask.name);
     let data;
     try {
-      data = signature.schema.parse(ask.payload || "{}");
+      data = signature.parse(ask.payload || "{}");
     } catch (error) {
+      if (error instanceof SchemaDefect) throw error;
       return new BadRequest(textOf(error));
     }
     const lazy = (entity.size ?? 0) >= LARGE_BYTES && !signature.clones;

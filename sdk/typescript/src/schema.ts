@@ -34,6 +34,9 @@ export type Form = Layout & {
   optional?: boolean | undefined;
   nullable?: boolean;
   initial?: string | undefined;
+  /** With the kind "any": the members of a union without a tag, or the items of a tuple. */
+  choices?: Form[];
+  tuple?: Form[];
   [UNION_TAG]?: { field: string; values: string[] };
 };
 
@@ -56,11 +59,17 @@ export class Schema<T = unknown, In = T> {
   readonly read: Read<T>;
   /** @internal The JSON text of what `read` returned. */
   readonly write: Write;
+  /** @internal Like `read`, for a value that enters the system: it also runs another library's validation. */
+  accept: (value: unknown) => T;
+  /** @internal Of an object. */
+  fields: Fields | undefined;
+  /** @internal Of a union that `unionOf` has built. */
+  choices: Schema[] | undefined;
 
   /** @internal */
   constructor(form: Form, read: Read<T>, write = plainly) {
     this.form = form;
-    this.read = read;
+    this.read = this.accept = read;
     this.write = write;
   }
 
@@ -76,7 +85,7 @@ export class Schema<T = unknown, In = T> {
 
   /** Validates a value and returns its JSON text. */
   stringify(value: In): string {
-    return this.write(this.read(value));
+    return this.write(this.accept(value));
   }
 
   /** Returns a schema for a field that may be omitted, in which case it is undefined. */
@@ -108,8 +117,28 @@ brand(Schema, "Schema");
 /** The fields of a message or a state, by name. */
 export type Fields = Record<string, Schema>;
 
+/** A schema of another library that implements Standard Schema, such as zod, valibot or ArkType. */
+export interface StandardSchema<In = unknown, T = In> {
+  readonly "~standard": {
+    readonly version: 1;
+    readonly vendor: string;
+    readonly validate: (value: unknown) => unknown;
+    readonly types?: { readonly input: In; readonly output: T } | undefined;
+  };
+}
+
+/** Describes a command, event, query or reply: by its fields, or by another library's schema of an object. */
+export type Message = Record<string, Schema | StandardSchema> | StandardSchema;
+
+type StandardSide<S extends StandardSchema, K> = NonNullable<S["~standard"]["types"]>[K extends "input"
+  ? "input"
+  : "output"];
 /** Not `Infer` itself: the compiler would unfold that without end for a type parameter. */
-type Side<S, K extends string> = S extends { types: Record<K, infer T> } ? T : never;
+type Side<S, K extends string> = S extends { types: Record<K, infer T> }
+  ? T
+  : S extends StandardSchema
+    ? StandardSide<S, K>
+    : never;
 type Flat<T> = { [K in keyof T]: T[K] } & {};
 type Omissible<T> = { [K in keyof T]: undefined extends T[K] ? K : never }[keyof T];
 type Struct<T> = Flat<Omit<T, Omissible<T>> & Partial<Pick<T, Omissible<T>>>>;
@@ -117,14 +146,25 @@ type Struct<T> = Flat<Omit<T, Omissible<T>> & Partial<Pick<T, Omissible<T>>>>;
 /** The value type of a schema or of a map of fields: `type Line = Infer<typeof line>`. */
 export type Infer<S> = S extends { types: { value: infer T } }
   ? T
-  : Struct<{ -readonly [K in keyof S]: Side<S[K], "value"> }>;
+  : S extends StandardSchema
+    ? StandardSide<S, "value">
+    : Struct<{ -readonly [K in keyof S]: Side<S[K], "value"> }>;
 
 /** Like `Infer`, but for values that you pass in: fields with defaults may be omitted. */
 export type Input<S> = S extends { types: { input: infer T } }
   ? T
+  : S extends StandardSchema
+    ? StandardSide<S, "input">
+    : keyof S extends never
+      ? Record<string, never>
+      : Struct<{ [K in keyof S]: Side<S[K], "input"> }>;
+
+/** What an upcaster returns. Another library's schema does not run on stored events, so this is its output. */
+export type Upcast<S> = S extends StandardSchema
+  ? Infer<S>
   : keyof S extends never
     ? Record<string, never>
-    : Struct<{ [K in keyof S]: Side<S[K], "input"> }>;
+    : Struct<{ [K in keyof S]: Side<S[K], S[K] extends StandardSchema ? "value" : "input"> }>;
 
 const cut = (text: string): string => (text.length > 60 ? `${text.slice(0, 60)}...` : text);
 const tagOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
@@ -241,9 +281,13 @@ function readRecord<T>(value: unknown, read: Read<T>, mode?: Mode): Record<strin
 const isForeign = (value: object): boolean => "~standard" in value || "safeParse" in value;
 
 function showSchema(value: unknown): string {
+  if (Object(value) === value && "~standard" in (value as object))
+    return "a schema of another library, which cannot stand inside one of t; use that library for the whole field";
   if (typeof value === "function") return "a function; t.array, t.record, t.object, t.enum and t.union take arguments";
   if (!isObject(value)) return show(value);
-  return isForeign(value) ? "a schema of another library, such as zod" : "an object; fields go into t.object({...})";
+  return isForeign(value)
+    ? "a schema of another library that lacks Standard Schema, such as zod before 3.24"
+    : "an object; fields go into t.object({...})";
 }
 
 function checkSchema(place: string, value: unknown): void {
@@ -298,7 +342,7 @@ export function objectOf(fields: Fields): Schema {
     }
     return "{" + text + "}";
   };
-  return new Schema({ kind: "object", fields: forms }, read, write);
+  return Object.assign(new Schema({ kind: "object", fields: forms }, read, write), { fields });
 }
 
 /** The schema builder, which has a member for each type that a field can have. */

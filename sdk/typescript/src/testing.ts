@@ -149,7 +149,11 @@ interface Snapshot {
 
 /** The entity after its events. A twin goes through a snapshot after each, and must not differ. */
 function replay(rules: Rules, id: string, history: readonly Stored[], from: Snapshot = { seq: 0, text: "{}" }): Entity {
-  const [entity, twin] = [0, 1].map(() => ({ id, seq: from.seq, state: rules.state.parse(from.text) }));
+  const [entity, twin] = [0, 1].map(() => ({
+    id,
+    seq: from.seq,
+    state: rules.state.parse(from.seq > 0 ? from.text : rules.initialState),
+  }));
   for (const { name, version, text, timeMs } of history.slice(from.seq)) {
     for (const one of [entity, twin])
       strictly(() => rules.evolve(one, rules.events.find(name), rules.upcast(name, version, text), timeMs));

@@ -244,7 +244,7 @@ export class Taker {
         rules,
         id,
         seq,
-        seq > 0 ? rules.state.parse(snapshot) : rules.state.read({}),
+        rules.state.parse(seq > 0 ? snapshot : rules.initialState),
       );
       kept.grown = snapshot.length;
       this.#states.set(key, kept);

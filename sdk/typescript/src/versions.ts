@@ -1,7 +1,8 @@
 // Event versioning: declares each version of an event's fields, and upcasts stored events to the newest version.
 import { brand } from "./brand.js";
 import { parseJson } from "./json.js";
-import { type Fields, type Infer, type Input, type Schema, objectOf, show } from "./schema.js";
+import { resultOf } from "./message.js";
+import { type Infer, type Input, type Message, type Schema, type Upcast, show } from "./schema.js";
 import { checkOptions } from "./slips.js";
 
 interface Step {
@@ -38,12 +39,12 @@ export class Versions<T = unknown, In = unknown> {
   }
 
   /** Adds the next version, given its fields and a function that converts data from the previous version. */
-  next<F extends Fields>(fields: F, upcast: (older: T) => Input<F>): Versions<Infer<F>, Input<F>> {
+  next<F extends Message>(fields: F, upcast: (older: T) => Upcast<F>): Versions<Infer<F>, Input<F>> {
     if (typeof upcast !== "function")
       throw new TypeError(
         `next: expected a function that converts the previous version to this version, found ${show(upcast)}`,
       );
-    return new Versions(this.oldest, [...this.#steps, { schema: objectOf(fields), upcast }]);
+    return new Versions(this.oldest, [...this.#steps, { schema: resultOf(fields), upcast }]);
   }
 
   /** @internal A stored payload as the newest version. Unless `strict`, undeclared fields are ignored. */
@@ -64,7 +65,7 @@ brand(Versions, "Versions");
  * @example
  * versions({ euros: t.int }).next({ cents: t.int }, (old) => ({ cents: old.euros * 100 }))
  */
-export function versions<F extends Fields>(
+export function versions<F extends Message>(
   fields: F,
   options: { oldest?: number | undefined } = {},
 ): Versions<Infer<F>, Input<F>> {
@@ -72,5 +73,5 @@ export function versions<F extends Fields>(
   const { oldest = 1 } = options;
   if (!Number.isInteger(oldest) || oldest < 1)
     throw new RangeError(`oldest: expected a version of at least 1, found ${oldest}`);
-  return new Versions(oldest, [{ schema: objectOf(fields), upcast: (data) => data }]);
+  return new Versions(oldest, [{ schema: resultOf(fields), upcast: (data) => data }]);
 }
