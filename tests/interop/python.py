@@ -40,7 +40,7 @@ class Installed(unittest.TestCase):
                     reader.wait(Staying.has_shown)
                 else:
                     reader.do(command)
-        reader.do(Command(None, "mypy --strict trial.py && python trial.py"))
+        reader.do(Command(None, "mypy --strict trial.py wallet.py && python trial.py && python wallet.py"))
         reader.do(Command(None, f"cp -r {quote(ROOT)}/docs/shop/python shop && cd shop && cp {quote(ROOT)}/sdk/python/"
                                 "{examples/account,tests/mistakes}.py . && mypy --strict . && mypy --strict -p troupe"))
         reader.finish()
@@ -51,6 +51,12 @@ class Installed(unittest.TestCase):
                      "pip install sqlalchemy django 'psycopg[binary]' psycopg2-binary",
                      *(f"PYTHONPATH={quote(paths)} python -m unittest {name}.{kind}"
                        for name in ("test_orms", "test_projections") for kind in ("WithSqlite", "WithPostgres"))):
+            self.reader.do(Command(None, text))
+
+    def test_django_under_gunicorn_with_gevent(self) -> None:
+        paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))
+        for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && pip install django gevent gunicorn",
+                     f"PYTHONPATH={quote(paths)} python tests/interop/gevent_django.py"):
             self.reader.do(Command(None, text))
 
     def test_the_shop_with_the_package_from_git(self) -> None:

@@ -11,6 +11,7 @@ from typing import Any, Literal, TypeVar, overload
 
 from . import _slips as slips
 from ._aggregate import Aggregate, Command, Id, Query
+from ._background import Background, start_background
 from ._client import AsyncClient, _seconds, timed
 from ._credentials import Address, Authority, Credentials
 from ._feed import Interest, Source
@@ -22,27 +23,6 @@ from ._sessions import SERVING
 
 T = TypeVar("T")
 A = TypeVar("A", bound=Aggregate)
-
-
-class _Background(threading.Thread):
-    def __init__(self, client: AsyncClient) -> None:
-        super().__init__(name="troupe-client", daemon=True)
-        self.client, self.pid, self.loop = client, os.getpid(), asyncio.new_event_loop()
-        self.start()
-
-    def run(self) -> None:
-        self.loop.run_forever()
-        self.loop.run_until_complete(self._finish())
-        self.loop.close()
-
-    async def _finish(self) -> None:
-        await self.client.close()
-        await asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()}, return_exceptions=True)
-        await self.loop.shutdown_asyncgens()
-
-    def stop(self) -> None:
-        if self.pid == os.getpid():
-            self.loop.call_soon_threadsafe(self.loop.stop)
 
 
 class Client:
@@ -71,7 +51,7 @@ class Client:
     def _set_up(self, nodes: list[Address], credentials: Credentials, timeout: float) -> None:
         self._nodes, self._credentials, self._timeout = nodes, credentials, timeout
         self._locks: dict[int, threading.RLock] = {}  # by process: a fork may copy one that is held
-        self._background: _Background | None = None
+        self._background: Background | None = None
         self._closed = False
 
     def __enter__(self) -> Client:
@@ -222,12 +202,12 @@ class Client:
     def _lock(self) -> threading.RLock:
         return self._locks.setdefault(os.getpid(), threading.RLock())
 
-    def _started(self) -> _Background:
+    def _started(self) -> Background:
         with self._lock():
             if self._closed:
                 raise RuntimeError("the client is closed")
             if self._background is None or self._background.pid != os.getpid():
-                self._background = _Background(AsyncClient._of(self._nodes, self._credentials, self._timeout))
+                self._background = start_background(AsyncClient._of(self._nodes, self._credentials, self._timeout))
                 self._stop: Callable[[], object] = weakref.finalize(self, self._background.stop)
             return self._background
 
@@ -240,11 +220,8 @@ class Client:
                          "call returns: use AsyncClient there, or asyncio.to_thread")
         with self._lock():
             background = self._started()
-            future = asyncio.run_coroutine_threadsafe(run(background.client), background.loop)
-        try:
-            return future.result()
-        finally:
-            future.cancel()  # after KeyboardInterrupt
+            wait = background.submit(run(background.client))
+        return wait()
 
     def _flat(self, interest: Interest, pages: AsyncIterator[Page]) -> Iterator[Stored[Any]]:
         while True:
