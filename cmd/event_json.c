@@ -3,6 +3,8 @@
 
 #include <inttypes.h>
 
+#include "proto/metadata.h"
+
 void cmd_command_id_add(struct pr_buffer *line, const void *id, size_t size)
 {
 	const uint8_t *bytes = id;
@@ -34,6 +36,21 @@ static void event_json_add_tags(struct pr_buffer *line, const struct pr_event *e
 	pr_buffer_str(line, event->tags.size > 0 ? "]" : "");
 }
 
+/* The stored text may have line breaks between its members, so it is not copied as a whole. */
+static void event_json_add_metadata(struct pr_buffer *line, struct rt_bytes text)
+{
+	struct pr_metadata metadata;
+	if (pr_metadata_parse(text, &metadata, NULL) != RT_OK || metadata.count == 0) {
+		return;
+	}
+	pr_json_raw(line, "metadata", "{");
+	for (uint32_t i = 0; i < metadata.count; i++) {
+		pr_buffer_printf(line, "%s\"%.*s\":\"%.*s\"", i > 0 ? "," : "",
+			RT_BYTES_ARG(metadata.keys[i]), RT_BYTES_ARG(metadata.values[i]));
+	}
+	pr_buffer_str(line, "}");
+}
+
 void cmd_event_add(struct pr_buffer *line, const struct pr_event *event)
 {
 	pr_buffer_str(line, "{\"type\":");
@@ -59,5 +76,6 @@ void cmd_event_add(struct pr_buffer *line, const struct pr_event *event)
 	if (event->traceparent.size > 0) {
 		pr_json_bytes(line, "traceparent", event->traceparent);
 	}
+	event_json_add_metadata(line, event->metadata);
 	pr_buffer_printf(line, ",\"shard\":%u,\"offset\":%" PRIu64, event->shard, event->offset);
 }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/metadata.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/crash.h"
 #include "runtime/base/log.h"
@@ -70,6 +71,14 @@ static void call_entity(struct troupe_http *http, enum ac_exchange_want want, co
 	}
 	protobuf_c_message_pack(message, packed);
 	http->payload = rt_bytes_of(packed, size);
+}
+
+void troupe_http_metadata(struct troupe_http *http, const char *const *metadata)
+{
+	uint8_t room[PR_METADATA_BYTES];
+	const struct rt_bytes text = pr_metadata_encode(metadata, room);
+	http->metadata =
+		rt_bytes_of(RT_MUST(rt_arena_copy(http->arena, text.data, text.size)), text.size);
 }
 
 void troupe_http_command(struct troupe_http *http, const char *type, const char *id,

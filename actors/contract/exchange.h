@@ -51,6 +51,8 @@ struct troupe_http {
 	 * message. If it is VIEW, `type` names the view and `payload` is JSON. */
 	const char *type, *id, *name;
 	struct rt_bytes payload;
+	/* The metadata of the commands, from troupe_http_metadata; `data` is NULL until then. */
+	struct rt_bytes metadata;
 	bool latest; /* for VIEW: the view must include all events that are committed by now */
 
 	/* The HTTP response, if `want` is RESPONSE. */

@@ -14,6 +14,7 @@ static const struct {
 } features[AC_FEATURES] = {
 	[AC_FEATURE_VERSION_CHECKS] = {"version-checks", 1, "0.8.0"},
 	[AC_FEATURE_DROPPED_TYPES] = {"dropped-types-are-free", 1, "0.8.0"},
+	[AC_FEATURE_METADATA] = {"metadata", 2, "0.10.0"},
 };
 
 uint32_t ac_features_level(const struct ac_registry *registry)

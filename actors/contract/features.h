@@ -21,7 +21,7 @@
 #include "actors/contract/registry.h"
 
 /* The highest feature level that this build supports. Versions up to 0.7.0 have level 0. */
-#define AC_FEATURE_LEVEL 1u
+#define AC_FEATURE_LEVEL 2u
 
 enum ac_feature {
 	/* Every member reports its version, and refuses nodes and stores with an incompatible
@@ -30,6 +30,9 @@ enum ac_feature {
 	/* Dropped types do not count toward AC_DECLARED_MAX. This is gated because older nodes
 	 * would not list a type that is declared after 1,024 names. */
 	AC_FEATURE_DROPPED_TYPES,
+	/* Commands may carry metadata. This is gated because an older leader would drop it
+	 * silently. */
+	AC_FEATURE_METADATA,
 	AC_FEATURES
 };
 

@@ -124,6 +124,7 @@ static rt_err plans_read_timer(
 		return RT_OK;
 	}
 	timer->by = planning->by;
+	timer->metadata = planning->metadata;
 	timer->due_ms = at_ms != 0                  ? at_ms
 			: after_ms > AC_TIME_MAX_MS ? after_ms
 						    : planning->after_ms + after_ms;
@@ -171,6 +172,7 @@ static rt_err plans_read_effect(
 	timer->pid = rt_bytes_str(AC_EFFECTS_PID);
 	timer->to = planning->pid;
 	timer->by = planning->by;
+	timer->metadata = planning->metadata;
 	timer->traceparent = planning->traceparent;
 	timer->due_ms = planning->time_ms + (planning->time_ms == 0);
 	timer->since_ms = planning->after_ms;

@@ -6,6 +6,7 @@
 
 #include "actors/entity/entity.h"
 #include "persistence/events.h"
+#include "proto/metadata.h"
 #include "proto/troupe.pb-c.h"
 
 static rt_err copy_check(const struct ac_entity *entity, const struct ac_call *call,
@@ -16,6 +17,10 @@ static rt_err copy_check(const struct ac_entity *entity, const struct ac_call *c
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"field payload: is not a record with the entity's next events, so it "
 			"cannot be copied");
+	}
+	struct pr_metadata metadata;
+	if (pr_metadata_parse(record->metadata, &metadata, info) != RT_OK) {
+		return rt_errinfo_wrap(info, RT_E_INVAL, "field payload: the record's metadata");
 	}
 	struct rt_bytes rest = record->events;
 	struct ps_event event;
@@ -41,7 +46,7 @@ static rt_err copy_write(struct ac_entity *entity, struct ac_call *call,
 	const struct ps_record *record, struct rt_errinfo *info)
 {
 	struct ac_host *host = entity->shard->host;
-	const struct rt_bytes token = call->in.by;
+	const struct rt_bytes token = call->in.by, metadata = call->in.metadata;
 	const struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
 	char by[PS_BY_MAX + 1];
 	uint8_t now[AC_COPY_TIME_BYTES];
@@ -53,10 +58,12 @@ static rt_err copy_write(struct ac_entity *entity, struct ac_call *call,
 		.size = record->events.size,
 		.time_ms = record->time_ms};
 	call->in.by = rt_bytes_str(by);
+	call->in.metadata = record->metadata;
 	const char *wrong = decision.events == NULL
 				    ? "the record has too many events to copy"
 				    : ac_decision_write(entity, call, &key, &decision);
 	call->in.by = token;
+	call->in.metadata = metadata;
 	return wrong == NULL ? RT_OK : rt_errinfo_set(info, RT_E_TOOLARGE, "%s", wrong);
 }
 

@@ -9,6 +9,7 @@
 #include "actors/contract/timer_calls.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
+#include "proto/metadata.h"
 #include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -108,6 +109,7 @@ rt_err ac_decision_plan(struct ac_entity *entity, const struct ac_call *call, st
 		.command_id = call->in.command_id,
 		.by = call->in.by,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
+		.metadata = call->in.metadata,
 		/* A process manager's effect has the same key whenever it arrives. */
 		.seq = ac_effect_is_command(call->in.name) ? 0 : entity->seq,
 		/* A clock that is ahead does not put an effect off. */
@@ -165,6 +167,7 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		.permissions = call->in.permissions,
 		.fingerprint = call->in.fingerprint,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
+		.metadata = call->in.metadata,
 		.depends_on = depends_on(call, places),
 		.timers = decision->timers};
 	if (call->firing != NULL && decision_end_timer(host, call, &head.timers) == NULL) {
@@ -319,13 +322,15 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 		ac_answer(host, call);
 		return;
 	}
+	char metadata[PR_METADATA_BYTES];
 	struct troupe_command command = {.message = message,
 		.index = (uint32_t)index,
 		.entity_id = ac_entity_id(entity),
 		.command_id = call->in.command_id.data,
 		.command_id_size = call->in.command_id.size,
 		.time_ms = ac_call_time_ms(call, ac_host_wall_ms(host)),
-		.random = ac_decision_random(entity->shard, call)};
+		.random = ac_decision_random(entity->shard, call),
+		.metadata = pr_metadata_string(call->in.metadata, metadata)};
 	ac_out_begin(&host->out, entity->aggregate);
 	ac_blame_call("decide", entity->aggregate, &call->in, entity->seq);
 	bool accepted = entity->aggregate->decide(entity->state, &command, &host->out);

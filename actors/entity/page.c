@@ -70,7 +70,8 @@ static struct pr_event page_common(const struct ac_page_row *row)
 		.command_id = row->record->command_id,
 		.depends_on = row->record->depends_on,
 		.by = row->record->by,
-		.traceparent = row->record->traceparent};
+		.traceparent = row->record->traceparent,
+		.metadata = row->record->metadata};
 	ac_pid_split(row->record->pid, &event.type, &event.id);
 	return event;
 }

@@ -29,7 +29,8 @@ enum {
 	ASK_NAME,
 	ASK_PAYLOAD,
 	ASK_COMMAND_ID,
-	ASK_RANDOM
+	ASK_RANDOM,
+	ASK_METADATA
 };
 
 struct ac_history {
@@ -93,13 +94,16 @@ static void turn_put_ask(struct pr_buffer *text, const struct ac_shard *shard,
 	bool command = in->kind == TROUPE__KIND__KIND_COMMAND;
 	pr_buffer_item(text, TURN_ASK,
 		pr_number_size(in->kind) + pr_bytes_size(in->name) + pr_bytes_size(payload) +
-			(command ? pr_bytes_size(in->command_id) + PR_FIXED64_SIZE : 0));
+			(command ? pr_bytes_size(in->command_id) + PR_FIXED64_SIZE +
+						pr_bytes_size(in->metadata)
+				 : 0));
 	pr_buffer_varint(text, ASK_KIND, in->kind);
 	pr_buffer_bytes(text, ASK_NAME, in->name);
 	pr_buffer_bytes(text, ASK_PAYLOAD, payload);
 	if (command) {
 		pr_buffer_bytes(text, ASK_COMMAND_ID, in->command_id);
 		pr_buffer_fixed64(text, ASK_RANDOM, ac_decision_random(shard, call));
+		pr_buffer_bytes(text, ASK_METADATA, in->metadata);
 	}
 }
 

@@ -51,6 +51,8 @@ static void committed_show(struct ac_committed *committed, const struct ps_event
 	event->by = record->by.size > 0 ? committed_ended(committed, record->by) : "";
 	event->traceparent =
 		record->traceparent.size > 0 ? committed_ended(committed, record->traceparent) : "";
+	event->metadata =
+		record->metadata.size > 0 ? committed_ended(committed, record->metadata) : "";
 	event->version = stored->version;
 	event->payload = stored->payload;
 	event->command_id = record->command_id;

@@ -55,8 +55,10 @@ struct ac_job *ac_job_new(const struct ac_projection_event *event)
 {
 	size_t tags = event->tag_count * sizeof(char *);
 	const char *by = event->by != NULL ? event->by : "";
-	size_t size = tags + text_size(by) + text_size(event->type) + text_size(event->id) +
-		      text_size(event->manifest) + event->payload.size + event->command_id.size;
+	const char *metadata = event->metadata != NULL ? event->metadata : "";
+	size_t size = tags + text_size(by) + text_size(metadata) + text_size(event->type) +
+		      text_size(event->id) + text_size(event->manifest) + event->payload.size +
+		      event->command_id.size;
 	for (size_t i = 0; i < event->tag_count; i++) {
 		size += text_size(event->tags[i]);
 	}
@@ -68,6 +70,7 @@ struct ac_job *ac_job_new(const struct ac_projection_event *event)
 	job->event.manifest = put_text(&at, event->manifest);
 	job->event.depends_on = "";
 	job->event.by = put_text(&at, by);
+	job->event.metadata = put_text(&at, metadata);
 	job->event.traceparent = "";
 	job->trace.maker = PR_TRACE_PROCESS;
 	if (event->traceparent != NULL && event->traceparent[0] != '\0') {
@@ -186,6 +189,7 @@ static uint8_t *job_add_command(struct troupe_orders *orders, uint32_t tag, cons
 		.command_id = rt_bytes_of(cmd->id, sizeof(cmd->id)),
 		.depends_on = rt_bytes_of((const uint8_t *)cmd->cause, (size_t)cause),
 		.by = rt_bytes_str(job->event.by),
+		.metadata = rt_bytes_str(job->event.metadata),
 		.trace = job->trace,
 		.settled = true,
 		.content = AC_CONTENT_GIVEN}; /* An upgrade may fill the command in another way. */

@@ -50,6 +50,7 @@ rt_err ac_projection_event_read(struct ac_codec *codec, const struct ac_projecti
 		.command_id_size = event->command_id.size,
 		.tags = event->tags,
 		.tag_count = event->tag_count,
-		.by = event->by != NULL ? event->by : ""};
+		.by = event->by != NULL ? event->by : "",
+		.metadata = event->metadata != NULL ? event->metadata : ""};
 	return err;
 }

@@ -49,6 +49,7 @@ static rt_err projection_page_add(struct ac_projection_page *page, const struct 
 			.depends_on = projection_page_ended(view->depends_on),
 			.by = projection_page_ended(view->by),
 			.traceparent = projection_page_ended(view->traceparent),
+			.metadata = projection_page_ended(view->metadata),
 			.tag_count = page->tag_count - first_tag,
 			.payload = view->payload,
 			.command_id = view->command_id,

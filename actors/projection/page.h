@@ -21,6 +21,8 @@ struct ac_projection_event {
 	const char *by;
 	/* The W3C traceparent of the command; "" or NULL if there was none. */
 	const char *traceparent;
+	/* The metadata of the command as JSON; "" or NULL if there was none. */
+	const char *metadata;
 	const char *const *tags;
 	size_t tag_count;
 	struct rt_bytes payload, command_id;

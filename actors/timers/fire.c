@@ -155,6 +155,7 @@ void ac_fire_timer(struct ac_timers *timers, struct ac_timer *timer)
 						.json = set.json,
 						.command_id = rt_bytes_of(firing->id, (size_t)size),
 						.by = set.by,
+						.metadata = set.metadata,
 						.settled = true,
 						.trace.maker = PR_TRACE_NODE},
 		.deadline_ms = ac_timers_now_ms(timers) + CALL_MS,

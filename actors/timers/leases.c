@@ -299,7 +299,8 @@ void ac_leases_conclude(struct ac_timers *timers, const struct ps_timer *effect,
 			.payload = ac_outcome_payload(ac_registry_known(host->codec.registry, type),
 				effect, outcome, &host->codec.arena),
 			.json = effect->json,
-			.by = effect->by};
+			.by = effect->by,
+			.metadata = effect->metadata};
 	}
 	ac_timers_write(timers, list, 1 + (effect->command.size > 0));
 }

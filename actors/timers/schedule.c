@@ -109,6 +109,7 @@ static void sending_send(struct sending *sending)
 		.json = set->json,
 		.command_id = rt_bytes_of(sending->id, (size_t)size),
 		.by = set->by,
+		.metadata = set->metadata,
 		.settled = true,
 		.content =
 			AC_CONTENT_GIVEN, /* It may have been added anew, with another payload. */

@@ -61,7 +61,8 @@ static bool schedule_is_unchanged(const struct ps_timer *added, const struct ps_
 {
 	return rt_bytes_equal(added->what, old->what) && rt_bytes_equal(added->to, old->to) &&
 	       rt_bytes_equal(added->command, old->command) &&
-	       schedule_payloads_equal(added->payload, old->payload) && added->skips == old->skips;
+	       schedule_payloads_equal(added->payload, old->payload) &&
+	       added->skips == old->skips && rt_bytes_equal(added->metadata, old->metadata);
 }
 
 /* An Add replaces the definition of a schedule, and keeps its progress: the pause, the last run,
@@ -91,6 +92,7 @@ static rt_err edit_add(struct ac_scan *scan, struct edit *edit, const struct rt_
 	schedule->command = rt_bytes_str(ask->command);
 	schedule->json = true;
 	schedule->by = scan->call->in.by;
+	schedule->metadata = scan->call->in.metadata;
 	schedule->skips = strcmp(ask->missed, "skip") == 0;
 	if (schedule->due_ms == 0) {
 		return rt_errinfo_set(&scan->info, RT_E_INVAL, "field rule: never fires again");

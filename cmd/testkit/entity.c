@@ -71,6 +71,7 @@ static struct ac_projection_event entity_next_event(
 		.manifest = name,
 		.depends_on = "",
 		.by = entity->test->caller,
+		.metadata = entity->test->metadata,
 		.version = version,
 		.payload = rt_bytes_of(tk_copy(entity->test, payload), payload.size),
 		.command_id = rt_bytes_str("given"),
@@ -238,7 +239,8 @@ static void entity_ask_once(const struct entity_ask *ask, struct tk_state *state
 		.command_id = ask->command_id.data,
 		.command_id_size = ask->command_id.size,
 		.time_ms = test->time_ms,
-		.random = test->random};
+		.random = test->random,
+		.metadata = test->metadata != NULL ? test->metadata : ""};
 	ac_out_begin(out, aggregate);
 	const void *data = tk_state_enter(state);
 	bool accepted = ask->call->is_query

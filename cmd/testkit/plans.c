@@ -31,6 +31,7 @@ struct rt_bytes tk_plans_read(struct tk_entity *entity, const char *who, struct 
 	const struct ac_planning planning = {.type = entity->type,
 		.pid = rt_bytes_str(tk_format(test, "%s|%s", entity->aggregate->name, entity->id)),
 		.by = rt_bytes_str(test->caller != NULL ? test->caller : ""),
+		.metadata = rt_bytes_str(test->metadata != NULL ? test->metadata : ""),
 		.time_ms = test->time_ms,
 		.after_ms = test->time_ms};
 	if (ac_plans_read(&planning, outcome, &test->arena, &plans, &info) != RT_OK) {
@@ -81,13 +82,15 @@ void tk_plan_fire(
 {
 	struct troupe_test *test = plan->entity->test;
 	struct rt_errinfo info = {0};
-	const char *caller = test->caller;
+	const char *caller = test->caller, *metadata = test->metadata;
 	const struct tk_call call = {.type = plan->entity->aggregate->name,
 		.id = plan->entity->id,
 		.name = tk_copy(test, plan->timer.command),
 		.payload = payload,
 		.command_id = plan->command_id};
 	test->caller = plan->timer.by.size > 0 ? tk_copy(test, plan->timer.by) : NULL;
+	test->metadata = tk_copy(test, plan->timer.metadata);
 	tk_must(tk_entity_call(test, &call, out, &info), &info);
 	test->caller = caller;
+	test->metadata = metadata;
 }

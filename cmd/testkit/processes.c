@@ -240,6 +240,7 @@ static rt_err order_deliver_effect(struct troupe_test *test, const struct tk_cal
 void troupe_when_delivered(struct troupe_test *test)
 {
 	const struct ac_call *order;
+	const char *metadata = test->metadata;
 	tk_begin_when(test);
 	for (uint32_t count = 0; (order = orders_first(test)) != NULL; count++) {
 		const struct tk_call call = order_as_call(test, order);
@@ -250,6 +251,7 @@ void troupe_when_delivered(struct troupe_test *test)
 				"a loop; the next is %s",
 				count, order_show(test, order, NULL));
 		}
+		test->metadata = tk_copy(test, order->in.metadata);
 		if ((ac_effect_is_command(order->in.name) ? order_deliver_effect : tk_entity_call)(
 			    test, &call, &answer, &info) != RT_OK) {
 			answer = (struct troupe_http_answer){.refused = true, .error = info.text};
@@ -259,4 +261,5 @@ void troupe_when_delivered(struct troupe_test *test)
 					       .reply = answer.message,
 					       .seq = answer.seq});
 	}
+	test->metadata = metadata;
 }

@@ -5,6 +5,7 @@
 
 #include "cmd/testkit/test.h"
 #include "cmd/trouped/http/router.h"
+#include "proto/metadata.h"
 #include "proto/troupe.pb-c.h"
 
 #define STEPS_MAX 256u /* the HTTP server has one byte for the step in a command id */
@@ -74,6 +75,23 @@ static const char *request_parameter(void *routes, const char *name)
 void troupe_given_header(struct troupe_test *test, const char *name, const char *value)
 {
 	request_add_pair(test, &request_routes(test)->next_headers, name, value);
+}
+
+/* Returns the text as a string. Fails the test if a node would reject it. */
+static const char *request_metadata(struct troupe_test *test, struct rt_bytes text)
+{
+	struct pr_metadata metadata;
+	struct rt_errinfo info = {0};
+	if (pr_metadata_parse(text, &metadata, &info) != RT_OK) {
+		tk_fail(PR_METADATA_ERROR "%s", info.text);
+	}
+	return metadata.count > 0 ? tk_copy(test, text) : "";
+}
+
+void troupe_given_metadata(struct troupe_test *test, const char *const *metadata)
+{
+	uint8_t room[PR_METADATA_BYTES];
+	test->metadata = request_metadata(test, pr_metadata_encode(metadata, room));
 }
 
 void troupe_given_caller(struct troupe_test *test, const char *name)
@@ -168,7 +186,12 @@ static void request_step(struct troupe_test *test, struct troupe_http_request *r
 		.is_query = http->want == AC_EXCHANGE_QUERY,
 		.wants_defaults = true};
 	if (http->want == AC_EXCHANGE_COMMAND || http->want == AC_EXCHANGE_QUERY) {
+		const char *given = test->metadata;
+		if (http->metadata.data != NULL) {
+			test->metadata = request_metadata(test, http->metadata);
+		}
 		err = tk_entity_call(test, &call, &request->answer, &info);
+		test->metadata = given;
 	} else if (http->want == AC_EXCHANGE_VIEW) {
 		err = request_ask_view(test, &call, &request->answer, &info);
 	} else if (http->want == AC_EXCHANGE_EVENTS) {

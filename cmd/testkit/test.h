@@ -75,7 +75,8 @@ struct troupe_test {
 	uint64_t time_ms, random, commands, records, effects;
 	struct rt_bytes command_id; /* empty to generate ids from a counter */
 
-	const char *caller; /* name of the calling token, or NULL */
+	const char *caller;   /* name of the calling token, or NULL */
+	const char *metadata; /* of the commands, as JSON; NULL or "" for none */
 
 	/* The following fields describe the last `when` step. */
 	bool has_run;

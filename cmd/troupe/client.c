@@ -10,6 +10,7 @@
 #include "cmd/troupe/terminal.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
+#include "runtime/base/assert.h"
 
 #define NAMES_MAX 256u
 
@@ -183,10 +184,28 @@ enum tr_exit tr_client_report(const struct tr_options *options, struct troupe_cl
 	return code;
 }
 
+/* Makes the call with the values of --metadata, which only `troupe send` takes. */
+static void cli_call(const struct tr_texts *metadata, struct troupe_client *client,
+	const struct troupe_call *call, struct troupe_answer *out)
+{
+	char *keys[TR_TEXTS_MAX];
+	const char *pairs[2 * TR_TEXTS_MAX + 1] = {NULL};
+	for (size_t i = 0; i < metadata->count; i++) {
+		size_t size = strcspn(metadata->at[i], "=");
+		pairs[2 * i] = keys[i] = RT_MUST(strndup(metadata->at[i], size));
+		pairs[2 * i + 1] = metadata->at[i] + size + 1;
+	}
+	(void)troupe_client_call_with(
+		client, call, &(struct troupe_context){.metadata = pairs}, out);
+	for (size_t i = 0; i < metadata->count; i++) {
+		free(keys[i]);
+	}
+}
+
 enum tr_exit tr_client_call(const struct tr_options *options, struct troupe_client *client,
 	const struct troupe_call *call, struct troupe_answer *out)
 {
-	(void)troupe_client_call(client, call, out);
+	cli_call(&options->metadata, client, call, out);
 	return tr_client_report(options, client, call, out);
 }
 

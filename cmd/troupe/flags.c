@@ -30,6 +30,8 @@ const struct tr_flag tr_flags[] = {
 	{"depends-on", TR_TEXT, AT(depends_on), TR_FLAG_SEND, "POSITION",
 		"the command's causes, stored with its events: SHARD:OFFSET,... as send "
 		"printed them, or a feed position"},
+	{"metadata", TR_TEXTS, AT(metadata), TR_FLAG_SEND, "KEY=VALUE",
+		"store this with the command's events, such as user=ann; may be repeated"},
 	{"from", TR_TEXT, AT(from), TR_FLAG_FROM, "FROM",
 		"where to start: a sequence number for events; a position, or \"end\" for new "
 		"events only, for feed and queue (default: the first event)"},

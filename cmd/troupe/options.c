@@ -176,6 +176,13 @@ static rt_err options_check(const struct tr_options *options, struct rt_errinfo 
 		(options->command_id[0] == '\0' || strlen(options->command_id) > 64)) {
 		return rt_errinfo_set(info, RT_E_INVAL, "--command-id must have 1 to 64 bytes");
 	}
+	for (uint32_t i = 0; i < options->metadata.count; i++) {
+		if (strchr(options->metadata.at[i], '=') == NULL) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"--metadata needs KEY=VALUE such as user=ann, found \"%s\"",
+				options->metadata.at[i]);
+		}
+	}
 	return RT_OK;
 }
 

@@ -82,9 +82,10 @@ struct tr_options {
 		const char *data, *ca, *token_file;
 	} endpoint;
 	uint64_t timeout_ms;
-	const char *command_id; /* NULL to generate a random id */
-	int64_t expect;         /* the expected sequence number; -1 for any */
-	const char *depends_on; /* NULL if not given */
+	const char *command_id;   /* NULL to generate a random id */
+	int64_t expect;           /* the expected sequence number; -1 for any */
+	const char *depends_on;   /* NULL if not given */
+	struct tr_texts metadata; /* each as KEY=VALUE */
 	const char *from, *type, *tag, *id, *to;
 	uint64_t limit; /* 0 if not given */
 	struct tr_at at;
@@ -161,7 +162,7 @@ struct tr_command {
 };
 
 #define TR_FLAG_CLIENT    0x01u /* --url --data --ca --token-file --timeout */
-#define TR_FLAG_SEND      0x02u /* --command-id --expect --depends-on */
+#define TR_FLAG_SEND      0x02u /* --command-id --expect --depends-on --metadata */
 #define TR_FLAG_FROM      0x04u
 #define TR_FLAG_LIMIT     0x08u
 #define TR_FLAG_FOLLOW    0x10u

@@ -8,7 +8,8 @@
 #include <string.h>
 #include <troupe/client.h>
 
-#include "proto/wire.h"
+#include "proto/client/pending.h"
+#include "proto/metadata.h"
 
 static const char no_text[] = "";
 
@@ -68,10 +69,17 @@ static void blocking_wake(void *arg, const struct troupe_answer *answer)
 }
 
 /* What was not even sent. */
-static void blocking_refuse(const struct troupe_call *call, int code, struct troupe_answer *out)
+static void blocking_refuse(const struct troupe_call *call, const struct troupe_context *context,
+	int code, struct troupe_answer *out)
 {
-	char text[120] = "";
-	if (code == TROUPE_TOO_LARGE) {
+	char text[sizeof(PR_METADATA_ERROR) + RT_ERRINFO_TEXT] = "";
+	uint8_t room[PR_METADATA_BYTES];
+	struct rt_errinfo info = {0};
+	struct rt_bytes metadata =
+		pr_metadata_encode(context != NULL ? context->metadata : NULL, room);
+	if (pr_pending_check_metadata(call, metadata, &info) == code) {
+		snprintf(text, sizeof(text), PR_METADATA_ERROR "%s", info.text);
+	} else if (code == TROUPE_TOO_LARGE) {
 		snprintf(text, sizeof(text),
 			"the payload has %zu bytes, and the limit for a call is %u",
 			call->payload_size, PR_PAYLOAD_MAX);
@@ -91,12 +99,19 @@ int troupe_client_call(
 int troupe_client_call_traced(struct troupe_client *client, const struct troupe_call *call,
 	const char *traceparent, struct troupe_answer *out)
 {
+	return troupe_client_call_with(
+		client, call, &(struct troupe_context){.traceparent = traceparent}, out);
+}
+
+int troupe_client_call_with(struct troupe_client *client, const struct troupe_call *call,
+	const struct troupe_context *context, struct troupe_answer *out)
+{
 	*out = (struct troupe_answer){.error = no_text};
 	struct waiter waiter = {
 		PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, .done = false, .out = out};
-	int code = troupe_client_submit_traced(client, call, traceparent, blocking_wake, &waiter);
+	int code = troupe_client_submit_with(client, call, context, blocking_wake, &waiter);
 	if (code != TROUPE_OK) {
-		blocking_refuse(call, code, out);
+		blocking_refuse(call, context, code, out);
 		return code;
 	}
 	pthread_mutex_lock(&waiter.lock);

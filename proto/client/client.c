@@ -8,6 +8,7 @@
 #include "proto/client/relay.h"
 #include "proto/client/requests.h"
 #include "proto/client/thread.h"
+#include "proto/metadata.h"
 #include "proto/shard_offsets.h"
 #include "proto/utf8.h"
 #include "runtime/base/random.h"
@@ -296,16 +297,31 @@ int troupe_client_submit(struct troupe_client *client, const struct troupe_call 
 int troupe_client_submit_traced(struct troupe_client *client, const struct troupe_call *call,
 	const char *traceparent, troupe_answer_fn *done, void *arg)
 {
+	return troupe_client_submit_with(
+		client, call, &(struct troupe_context){.traceparent = traceparent}, done, arg);
+}
+
+int troupe_client_submit_with(struct troupe_client *client, const struct troupe_call *call,
+	const struct troupe_context *context, troupe_answer_fn *done, void *arg)
+{
+	const char *traceparent = context != NULL ? context->traceparent : NULL;
+	uint8_t room[PR_METADATA_BYTES];
+	struct rt_bytes metadata = {0};
 	struct pr_trace own = {0};
 	bool named = traceparent != NULL && pr_trace_read(rt_bytes_str(traceparent), &own);
 	uint64_t id[2];
 	int code = pr_pending_check(call);
+	if (code == TROUPE_OK && context != NULL && context->metadata != NULL) {
+		metadata = pr_metadata_encode(context->metadata, room);
+		code = pr_pending_check_metadata(call, metadata, NULL);
+	}
 	if (code != TROUPE_OK) {
 		return code;
 	}
 	client_make_id(client, id);
-	return client_accept(client, pr_pending_new(call, named ? &own : &client->trace, id),
-		call->timeout_ms, done, arg);
+	return client_accept(client,
+		pr_pending_new(call, named ? &own : &client->trace, metadata, id), call->timeout_ms,
+		done, arg);
 }
 
 static void client_relay(struct troupe_client *client, const struct pr_call *call, bool may_wait,
@@ -317,7 +333,8 @@ static void client_relay(struct troupe_client *client, const struct pr_call *cal
 	if (!pr_utf8_valid(call->type) || !pr_utf8_valid(call->id) || !pr_utf8_valid(call->name)) {
 		own.code = TROUPE_BAD_REQUEST;
 		own.error = "type, id and name must be UTF-8";
-	} else if (pr_call_size(call) > PR_PAYLOAD_MAX + PR_SHARD_OFFSETS_BYTES) {
+	} else if (pr_call_size(call) - call->metadata.size >
+		   PR_PAYLOAD_MAX + PR_SHARD_OFFSETS_BYTES) {
 		own.code = TROUPE_TOO_LARGE;
 		own.error = "the call is over the limit of 256 KiB";
 	} else {

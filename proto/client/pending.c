@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "proto/field.h"
+#include "proto/metadata.h"
 #include "proto/position.h"
 #include "proto/shard_offsets.h"
 #include "runtime/base/queue.h"
@@ -35,6 +36,19 @@ int pr_pending_check(const struct troupe_call *call)
 	return call->payload_size > PR_PAYLOAD_MAX ? TROUPE_TOO_LARGE : TROUPE_OK;
 }
 
+/* A node would reject the whole message, with the other calls in it, for text that is not UTF-8. */
+int pr_pending_check_metadata(
+	const struct troupe_call *call, struct rt_bytes metadata, struct rt_errinfo *info)
+{
+	struct pr_metadata parsed;
+	rt_err err = metadata.size > 0 && call->kind != TROUPE_COMMAND
+			     ? rt_errinfo_set(info, RT_E_INVAL, "allowed on commands only")
+			     : pr_metadata_parse(metadata, &parsed, info);
+	return err == RT_OK           ? TROUPE_OK
+	       : err == RT_E_TOOLARGE ? TROUPE_TOO_LARGE
+				      : TROUPE_BAD_REQUEST;
+}
+
 static bool is_slow(const struct pr_call *call)
 {
 	return call->kind == TROUPE_EVENTS || call->kind == TROUPE_FEED ||
@@ -42,8 +56,8 @@ static bool is_slow(const struct pr_call *call)
 	       (call->kind == TROUPE_VIEW && call->position.size > 0);
 }
 
-struct pr_pending *pr_pending_new(
-	const struct troupe_call *call, const struct pr_trace *trace, const uint64_t id_number[2])
+struct pr_pending *pr_pending_new(const struct troupe_call *call, const struct pr_trace *trace,
+	struct rt_bytes metadata, const uint64_t id_number[2])
 {
 	struct pr_call body = {.type = text_or_empty(call->type),
 		.id = text_or_empty(call->id),
@@ -57,6 +71,7 @@ struct pr_pending *pr_pending_new(
 		.after = call->after,
 		.depends_on = text_or_empty(call->depends_on),
 		.position = text_or_empty(call->position),
+		.metadata = metadata,
 		.trace = *trace};
 	return pr_pending_of(body, id_number);
 }

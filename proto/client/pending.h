@@ -60,12 +60,15 @@ struct pr_wheel {
 
 /* Returns an encoded copy of a call that passed pr_pending_check, or NULL if out of memory. If the
  * call needs a command id, it is generated from id_number. */
-struct pr_pending *pr_pending_new(
-	const struct troupe_call *call, const struct pr_trace *trace, const uint64_t id_number[2]);
+struct pr_pending *pr_pending_new(const struct troupe_call *call, const struct pr_trace *trace,
+	struct rt_bytes metadata, const uint64_t id_number[2]);
 struct pr_pending *pr_pending_of(struct pr_call body, const uint64_t id_number[2]);
 
 /* TROUPE_OK, TROUPE_BAD_REQUEST or TROUPE_TOO_LARGE. */
 int pr_pending_check(const struct troupe_call *call);
+/* Like pr_pending_check, for the call's encoded metadata. `info` may be NULL. */
+int pr_pending_check_metadata(
+	const struct troupe_call *call, struct rt_bytes metadata, struct rt_errinfo *info);
 /* Encodes one attempt, in at most body_size + PR_PENDING_OVERHEAD bytes. Its call_id is index + 1,
  * its place in the request. Its timeout is the time left until the deadline, but at most most_ms.
  * If an earlier attempt may still be in transit, the node is asked to remember a refusal; otherwise

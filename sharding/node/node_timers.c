@@ -187,6 +187,7 @@ static void fanout_send(struct fanout *fanout, uint32_t first)
 				.payload = fanout->payload,
 				.command_id = in->command_id,
 				.by = in->by,
+				.metadata = in->metadata,
 				.trace.maker = PR_TRACE_NODE},
 			.deadline_ms = rt_clock_now_ms() + PATIENCE_MS,
 			.done = fanout_part_answered};

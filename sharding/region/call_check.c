@@ -1,7 +1,10 @@
 /* call_check.c - finds the shard of a call, and validates the call's names and sizes. */
 #include "actors/access/access.h"
 #include "actors/contract/catalog.h"
+#include "actors/contract/content_hash.h"
+#include "actors/contract/features.h"
 #include "actors/contract/progress.h"
+#include "proto/metadata.h"
 #include "proto/shard_offsets.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/hash.h"
@@ -58,6 +61,40 @@ static const char *check_depends(const struct ac_call *call, uint32_t shard_coun
 	return pr_shard_offsets_parse(call->in.depends_on, shard_count, &places);
 }
 
+/* Returns false if the call has failed. An object without keys becomes no metadata. */
+static bool check_metadata(const struct ac_registry *registry, struct ac_call *call)
+{
+	struct pr_metadata metadata;
+	struct rt_errinfo info = {0};
+	rt_err err = call->in.kind == TROUPE__KIND__KIND_COMMAND
+			     ? pr_metadata_parse(call->in.metadata, &metadata, &info)
+			     : rt_errinfo_set(&info, RT_E_INVAL, "allowed on commands only");
+	if (err != RT_OK) {
+		ac_call_fail(call,
+			err == RT_E_TOOLARGE ? TROUPE__CODE__CODE_TOO_LARGE
+					     : TROUPE__CODE__CODE_BAD_REQUEST,
+			PR_METADATA_ERROR "%s", info.text);
+		return false;
+	}
+	if (metadata.count == 0) {
+		call->in.metadata = (struct rt_bytes){0};
+		return true;
+	}
+	/* The node that forwarded a call has checked the gate, and may know of the upgrade first. */
+	if (call->forwarded || ac_feature_is_on(registry, AC_FEATURE_METADATA)) {
+		return true;
+	}
+	/* A process manager or schedule would take BAD_REQUEST as final. It has to retry instead,
+	 * since this node may only be late in learning of the upgrade. */
+	bool automatic = call->in.settled && call->in.content == AC_CONTENT_GIVEN;
+	ac_call_fail(call,
+		automatic ? TROUPE__CODE__CODE_UNAVAILABLE : TROUPE__CODE__CODE_BAD_REQUEST,
+		PR_METADATA_ERROR
+		"the feature is still off; run `troupe cluster upgrade` once every "
+		"node has version 0.10.0 or later");
+	return false;
+}
+
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call)
 {
 	const char *wrong = check_depends(call, shard_count);
@@ -80,7 +117,7 @@ bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, st
 	} else if (wrong != NULL) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, "field depends_on: %s", wrong);
 	} else {
-		return true;
+		return call->in.metadata.size == 0 || check_metadata(registry, call);
 	}
 	return false;
 }

@@ -32,7 +32,8 @@ static void remote_done(struct ac_call *call)
 static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const struct pr_call *in)
 {
 	size_t size = in->type.size + in->id.size + in->name.size + in->payload.size +
-		      in->command_id.size + in->depends_on.size + in->by.size + in->position.size;
+		      in->command_id.size + in->depends_on.size + in->by.size + in->position.size +
+		      in->metadata.size;
 	struct remote *remote = RT_MUST(malloc(sizeof(*remote) + size));
 	*remote = (struct remote){.region = region, .from = from};
 	uint8_t *at = remote->bytes;
@@ -46,6 +47,7 @@ static struct ac_call *remote_new(struct sh_region *region, uint64_t from, const
 	call->in.depends_on = rt_bytes_append(&at, in->depends_on);
 	call->in.by = rt_bytes_append(&at, in->by);
 	call->in.position = rt_bytes_append(&at, in->position);
+	call->in.metadata = rt_bytes_append(&at, in->metadata);
 	call->deadline_ms = sh_region_now_ms(region) + in->timeout_ms;
 	call->done = remote_done;
 	call->forwarded = true;

@@ -30,6 +30,7 @@ static void write_again(struct pr_event event)
 	same(again.depends_on, event.depends_on);
 	same(again.by, event.by);
 	same(again.traceparent, event.traceparent);
+	same(again.metadata, event.metadata);
 	RT_ASSERT(again.seq == event.seq && again.offset == event.offset &&
 		  again.time_ms == event.time_ms && again.shard == event.shard &&
 		  again.version == event.version && again.index == event.index);

@@ -30,6 +30,7 @@ static void encode_again(const struct ps_record *record, const struct ps_event_o
 	same(again.depends_on, record->depends_on);
 	same(again.by, record->by);
 	same(again.traceparent, record->traceparent);
+	same(again.metadata, record->metadata);
 	same(again.refusal, record->refusal);
 	free(bytes);
 }

@@ -40,6 +40,7 @@ PROGRAM = r"""
 #include <string.h>
 #include <troupe/aggregate.h>
 #include <troupe/client.h>
+#include <troupe/metadata.h>
 #include <troupe/troupe.pb-c.h>
 
 static int command(struct troupe_client *client, const char *name, const char *json)
@@ -55,6 +56,31 @@ static int command(struct troupe_client *client, const char *name, const char *j
 	return code;
 }
 
+static void show(const char *step, int code, struct troupe_answer *answer)
+{
+	printf("%s %s %s%.*s\n", step, troupe_code_name(code), answer->error, (int)answer->payload_size,
+		answer->payload_size > 0 ? (const char *)answer->payload : "");
+	troupe_answer_free(answer);
+}
+
+static void schedules(struct troupe_client *client)
+{
+	const char *const metadata[] = {"user", "ann", NULL};
+	struct troupe_schedule fee = {.name = "fee", .rule = "every 9000h", .entity = "account/installed",
+		.command = "Deposit", .json = "{\"amount\": 1}", .skip_missed = true, .metadata = metadata};
+	struct troupe_answer answer;
+	char user[TROUPE_METADATA_SIZE];
+	printf("user %s\n", troupe_metadata("{\"user\":\"ann\"}", "user", user));
+	show("add", troupe_client_schedule_add(client, &fee, &answer), &answer);
+	show("pause", troupe_client_schedule_change(client, TROUPE_SCHEDULE_PAUSE, "fee", &answer), &answer);
+	show("list", troupe_client_schedule_list(client, NULL, &answer), &answer);
+	show("resume", troupe_client_schedule_change(client, TROUPE_SCHEDULE_RESUME, "fee", &answer), &answer);
+	show("remove", troupe_client_schedule_change(client, TROUPE_SCHEDULE_REMOVE, "fee", &answer), &answer);
+	show("run", troupe_client_schedule_change(client, TROUPE_SCHEDULE_RUN, "fee", &answer), &answer);
+	fee.rule = NULL;
+	show("add", troupe_client_schedule_add(client, &fee, &answer), &answer);
+}
+
 int main(int count, char **words)
 {
 	struct troupe_client_options options = {.url = count > 1 ? words[1] : ""};
@@ -66,6 +92,7 @@ int main(int count, char **words)
 	}
 	command(client, "Open", "{}");
 	command(client, "Nonsense", "{}");
+	schedules(client);
 	struct troupe_call types = {.kind = TROUPE_TYPES, .expected = -1};
 	struct troupe_answer answer;
 	if (troupe_client_call(client, &types, &answer) == TROUPE_OK) {
@@ -132,6 +159,8 @@ class Install(unittest.TestCase):
             out = run(program, "tcp://%s:%d" % (node.host, node.port), env=env)
         self.assertIn("Open ok seq=1", out)
         self.assertIn("Nonsense not_found", out)
+        self.assertRegex(out, r'user ann\nadd ok .*"missed":"skip".*\npause ok .*\nlist ok .*"state":"paused".*\n'
+                              r'resume ok .*"state":"waiting".*\nremove ok .*\nrun not_found .*\nadd bad_request .*rule')
         self.assertIn("type account\n", out)
         self.assertIn("abi 1\n", out)
 
@@ -229,7 +258,8 @@ class Install(unittest.TestCase):
             self.assertEqual(wanted - set(run("nm", shown, "--defined-only", self.path(name)).split()), set())
 
     def test_the_headers_stand_alone(self):
-        for header in ("client.h", "aggregate.h", "projection.h", "queue.h", "application.h", "rules.h", "given.h"):
+        for header in ("client.h", "aggregate.h", "projection.h", "queue.h", "application.h", "rules.h", "given.h",
+                       "metadata.h"):
             source = os.path.join(self.dest, "one.c")
             with open(source, "w") as out:
                 out.write("#include <troupe/%s>\n" % header)

@@ -13,7 +13,7 @@ sys.path[:0] = [HERE, os.path.join(HERE, "..", "client")]
 
 import cluster  # noqa: E402
 import troupe_client as wire  # noqa: E402
-from cli import REFUSED, run_troupe  # noqa: E402
+from cli import REFUSED, USAGE, run_troupe  # noqa: E402
 
 OLD_STORE = os.path.join(HERE, "..", "compat", "d7cc8208", "stores", "killed.tar.gz")
 MISMATCH = "features of Troupe 0.8.0, which version 0.7.0 or older lacks"
@@ -68,13 +68,22 @@ class Gate(cluster.ClusterTest):
         self.assertEqual(kind, REFUSAL)
         self.assertIn(MISMATCH.encode(), body)
 
+        # A member of 0.8.0 would drop metadata, so that feature is still off.
+        with_metadata = ("send", "account/gated", "Open", "--metadata", "user=ann")
+        self.assertIn("troupe cluster upgrade", self.call(*with_metadata, code=USAGE).err)
+        self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.10.0", "feature_level": 2}})
+        self.send("cluster/cluster", "Upgrade", {"feature_level": 2})
+        self.wait_for(lambda features: features["off"] == [], lambda: self.features(first))
+        self.call(*with_metadata)
+
     def test_a_new_cluster_has_all_features_and_shows_the_version_of_each_member(self) -> None:
         first, second = self.add("n1"), self.add("n2")
         self.assertEqual([self.features(node)["off"] for node in (first, second)], [[], []])
         printed = run_troupe("--version").out
         for member in self.wait_status(lambda status: len(status["nodes"]) == 2, "two members")["nodes"]:
             self.assertIn("%(version)s (commit %(commit)s, store format %(storeFormat)d)" % member, printed)
-        self.assertIn(MISMATCH, str(self.send("cluster/cluster", "Join", {"key": "old"}, code=REFUSED)))
+        self.assertIn(MISMATCH.replace("0.8.0", "0.10.0"),
+                      str(self.send("cluster/cluster", "Join", {"key": "old"}, code=REFUSED)))
         self.call("cluster", "upgrade")
 
 

@@ -126,6 +126,7 @@ static void copying_take(struct copying *copying, const struct ps_record *record
 		.time_ms = record->time_ms,
 		.pid = record->pid,
 		.first_seq = record->first_seq,
+		.metadata = record->metadata,
 		.event_count = count};
 	struct rt_arena arena;
 	rt_arena_init(&arena, 0, 0);

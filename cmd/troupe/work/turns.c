@@ -9,6 +9,7 @@
 
 #include "cmd/troupe/work/fault.h"
 #include "cmd/troupe/work/fields.h"
+#include "proto/metadata.h"
 #include "proto/validate.h"
 #include "runtime/base/crash.h"
 
@@ -286,6 +287,7 @@ static const char *turn_decide(struct turn *turn, const struct turn_ask *ask)
 	if (index < 0) {
 		return "the aggregate has no such command";
 	}
+	char metadata[PR_METADATA_BYTES];
 	const struct troupe_command command = {
 		.message = turn_payload(turn, ask, turn->aggregate->commands[index].message),
 		.index = (uint32_t)index,
@@ -293,7 +295,8 @@ static const char *turn_decide(struct turn *turn, const struct turn_ask *ask)
 		.command_id = ask->at[ASK_COMMAND_ID].bytes.data,
 		.command_id_size = ask->at[ASK_COMMAND_ID].bytes.size,
 		.time_ms = turn->at[TURN_TIME].value,
-		.random = random.size == 8 ? rt_get_le(random.data, 8) : 0};
+		.random = random.size == 8 ? rt_get_le(random.data, 8) : 0,
+		.metadata = pr_metadata_string(ask->at[ASK_METADATA].bytes, metadata)};
 	if (command.message == NULL) {
 		return NULL;
 	}

@@ -8,6 +8,7 @@
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/request.h"
+#include "proto/metadata.h"
 #include "proto/troupe.pb-c.h"
 
 static void answer_again(struct td_request *request, uint32_t retry_after_ms)
@@ -66,7 +67,10 @@ void td_answer_refuse(struct td_request *request, const struct pr_answer *refusa
 void td_answer_invalid(struct td_request *request, const char *text, char *out_field, size_t room)
 {
 	out_field[0] = '\0';
-	if (strncmp(text, "field ", 6) == 0) {
+	if (strncmp(text, PR_METADATA_ERROR, strlen(PR_METADATA_ERROR)) == 0) {
+		snprintf(out_field, room, "Troupe-Metadata");
+		text += strlen(PR_METADATA_ERROR);
+	} else if (strncmp(text, "field ", 6) == 0) {
 		size_t size = strcspn(text + 6, ":");
 		snprintf(out_field, room, "%.*s", (int)size, text + 6);
 		text += 6 + size;

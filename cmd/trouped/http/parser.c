@@ -26,6 +26,7 @@ static const struct {
 	[TD_HEADER_CONTENT_TYPE] = NAME("Content-Type"),
 	[TD_HEADER_IDEMPOTENCY_KEY] = NAME("Idempotency-Key"),
 	[TD_HEADER_LAST_EVENT_ID] = NAME("Last-Event-ID"),
+	[TD_HEADER_METADATA] = NAME("Troupe-Metadata"),
 	[TD_HEADER_ACCEPT] = NAME("Accept"),
 	[TD_HEADER_USER_AGENT] = NAME("User-Agent"),
 	[TD_HEADER_CORS_HEADERS] = NAME("Access-Control-Request-Headers"),

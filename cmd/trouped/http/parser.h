@@ -37,6 +37,7 @@ enum td_header {
 	TD_HEADER_CONTENT_TYPE,
 	TD_HEADER_IDEMPOTENCY_KEY,
 	TD_HEADER_LAST_EVENT_ID,
+	TD_HEADER_METADATA,
 	/* This and the following headers are lists, whose lines are joined. */
 	TD_HEADER_ACCEPT,
 	TD_HEADER_USER_AGENT,

@@ -168,6 +168,14 @@ static uint32_t content_of(const struct td_request *request)
 		       : (uint32_t)(request->content >> 32) | AC_CONTENT_GIVEN;
 }
 
+/* Returns what the handler has set, or else the header. The node validates both. */
+static struct rt_bytes request_metadata(const struct td_request *request)
+{
+	const char *header = request->head.known[TD_HEADER_METADATA];
+	return request->http.metadata.data != NULL || header == NULL ? request->http.metadata
+								     : rt_bytes_str(header);
+}
+
 static void request_call(struct td_request *request, uint32_t kind)
 {
 	const struct troupe_http *http = &request->http;
@@ -189,6 +197,10 @@ static void request_call(struct td_request *request, uint32_t kind)
 		in->content = content_of(request);
 		in->made = !request->preconditions.keyed;
 		in->depends_on = request->positions.depends_on;
+		in->metadata = request_metadata(request);
+	} else if (kind == TROUPE__KIND__KIND_QUERY && request->match.route->builtin != NULL) {
+		/* The node rejects it. An application's route may query before it sends a command. */
+		in->metadata = request_metadata(request);
 	} else if (kind == TROUPE__KIND__KIND_VIEW) {
 		in->position = request->positions.must_see;
 	}

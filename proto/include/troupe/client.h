@@ -207,6 +207,51 @@ int troupe_client_call_traced(struct troupe_client *client, const struct troupe_
  * Returns false, and clears the default, if traceparent is NULL or invalid. */
 bool troupe_client_trace(struct troupe_client *client, const char *traceparent);
 
+/* What a call carries besides the members of struct troupe_call. */
+struct troupe_context {
+	const char *traceparent; /* as for troupe_client_submit_traced */
+	/* For commands: a NULL-terminated list of alternating keys and values, which the command's
+	 * events keep, such as TROUPE_METADATA("user", name) of <troupe/metadata.h>. NULL for
+	 * none. */
+	const char *const *metadata;
+};
+/* Like troupe_client_submit and troupe_client_call, with a context, which is copied. Invalid
+ * metadata gives TROUPE_BAD_REQUEST or TROUPE_TOO_LARGE, and nothing is sent. */
+int troupe_client_submit_with(struct troupe_client *client, const struct troupe_call *call,
+	const struct troupe_context *context, troupe_answer_fn *done, void *arg);
+int troupe_client_call_with(struct troupe_client *client, const struct troupe_call *call,
+	const struct troupe_context *context, struct troupe_answer *out);
+
+/* ---- schedules (docs/timers.md) ----
+ * These functions block and return like troupe_client_call. The response's payload is a Listing of
+ * timers.proto as JSON: {"items":[{"name":"nightly","state":"waiting",...}],...}. */
+struct troupe_schedule {
+	const char *name;
+	const char *rule;   /* such as "daily 02:30 Europe/Berlin" */
+	const char *entity; /* the entity that gets the command, as "TYPE/ID" */
+	const char *command;
+	const char *json; /* the command's payload; NULL means {} */
+	bool skip_missed; /* drops the runs missed in an outage, instead of firing once for all */
+	const char *const *metadata; /* of each run, as in struct troupe_context; NULL for none */
+};
+/* Adds a schedule, or replaces the definition of the schedule with that name. */
+int troupe_client_schedule_add(struct troupe_client *client, const struct troupe_schedule *schedule,
+	struct troupe_answer *out);
+
+enum troupe_schedule_action {
+	TROUPE_SCHEDULE_PAUSE,
+	TROUPE_SCHEDULE_RESUME,
+	TROUPE_SCHEDULE_RUN, /* sends the command now, without changing the next time */
+	TROUPE_SCHEDULE_REMOVE
+};
+/* Returns TROUPE_NOT_FOUND if there is no schedule with that name. */
+int troupe_client_schedule_change(struct troupe_client *client, enum troupe_schedule_action action,
+	const char *name, struct troupe_answer *out);
+/* Lists up to 100 schedules by name. `after` is NULL for the first page. While a response has
+ * "more":true, pass its "next". */
+int troupe_client_schedule_list(
+	struct troupe_client *client, const char *after, struct troupe_answer *out);
+
 #ifdef __cplusplus
 }
 #endif

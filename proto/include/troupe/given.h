@@ -187,6 +187,10 @@ void troupe_given_header(struct troupe_test *test, const char *name, const char 
 /* Sets the name that troupe_http_caller returns from now on, which is also the `by` of new events.
  * NULL, the default, means no caller. Permissions are not checked. */
 void troupe_given_caller(struct troupe_test *test, const char *name);
+/* Sets the metadata of commands and new events from now on: a list such as TROUPE_METADATA("user",
+ * "ann") of <troupe/metadata.h>, or NULL for none. Timers, effects and process managers pass it on,
+ * as on a node. */
+void troupe_given_metadata(struct troupe_test *test, const char *const *metadata);
 /* Runs an HTTP request through the application's routes, aggregates and views. target is the path
  * with its query string, such as "/orders?limit=3". body is JSON or NULL. The uuid of the first
  * request is 00000000-0000-4000-8000-000000000001. */
@@ -242,6 +246,7 @@ void troupe_test_at(const char *file, int line);
 #define troupe_then_view(...)           TROUPE_AT(troupe_then_view(__VA_ARGS__))
 #define troupe_then_rows(...)           TROUPE_AT(troupe_then_rows(__VA_ARGS__))
 #define troupe_given_header(...)        TROUPE_AT(troupe_given_header(__VA_ARGS__))
+#define troupe_given_metadata(...)      TROUPE_AT(troupe_given_metadata(__VA_ARGS__))
 #define troupe_given_caller(...)        TROUPE_AT(troupe_given_caller(__VA_ARGS__))
 #define troupe_when_request(...)        TROUPE_AT(troupe_when_request(__VA_ARGS__))
 #define troupe_then_response(...)       TROUPE_AT(troupe_then_response(__VA_ARGS__))

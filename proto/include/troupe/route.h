@@ -86,6 +86,11 @@ const char *troupe_http_caller(struct troupe_http *http);
 bool troupe_http_number(
 	struct troupe_http *http, const char *name, int64_t least, int64_t most, int64_t *number);
 
+/* Sets the metadata of this request's commands, in place of its header Troupe-Metadata. `metadata`
+ * is a list such as TROUPE_METADATA("user", name) of <troupe/metadata.h>, or NULL for none. A
+ * command with invalid metadata ends the request with 400 or 413. */
+void troupe_http_metadata(struct troupe_http *http, const char *const *metadata);
+
 /* ---- calls: each step makes at most one ---- */
 void troupe_http_command(struct troupe_http *http, const char *type, const char *id,
 	const char *name, const ProtobufCMessage *command);

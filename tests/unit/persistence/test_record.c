@@ -40,6 +40,7 @@ static struct ps_record sample_head(void)
 		.depends_on = text("3:17,8:2"),
 		.by = text("shop"),
 		.traceparent = text("00-4bf9-00f0-01"),
+		.metadata = text("{\"a\":\"b\"}"),
 		.permissions = 0x81020304,
 		.fingerprint = UINT64_C(0x8102030405060708),
 		.content = 0x01020380};
@@ -78,6 +79,7 @@ static void what_is_encoded_is_decoded(void **state)
 	assert_true(rt_bytes_equal(got.depends_on, head.depends_on));
 	assert_true(rt_bytes_equal(got.by, head.by));
 	assert_true(rt_bytes_equal(got.traceparent, head.traceparent));
+	assert_true(rt_bytes_equal(got.metadata, head.metadata));
 	assert_int_equal(got.content, 0x01020380);
 	assert_int_equal(got.permissions, 0x81020304);
 	assert_int_equal(got.fingerprint, UINT64_C(0x8102030405060708));
@@ -161,6 +163,7 @@ static void compare_with_protobuf(
 	char *depends_on = strndup((const char *)head->depends_on.data, head->depends_on.size);
 	pb.depends_on = depends_on;
 	pb.by = strndup(head->by.size > 0 ? (const char *)head->by.data : "", head->by.size);
+	pb.metadata = strndup(rt_bytes_chars(head->metadata), head->metadata.size);
 	pb.traceparent =
 		strndup(head->traceparent.size > 0 ? (const char *)head->traceparent.data : "",
 			head->traceparent.size);
@@ -184,6 +187,7 @@ static void compare_with_protobuf(
 	free(depends_on);
 	free(pb.by);
 	free(pb.traceparent);
+	free(pb.metadata);
 	free(refusal);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		pb_event_free(list[i]);
@@ -224,6 +228,7 @@ static void encodes_as_protobuf_does(void **state)
 		head.depends_on.size = rnd() % 2 == 0 ? 0 : head.depends_on.size;
 		head.by = rnd() % 2 == 0 ? random_text(by, sizeof(by)) : text("");
 		head.traceparent = text(rnd() % 2 == 0 ? "00-4bf9-00f0-01" : "");
+		head.metadata = text(rnd() % 2 == 0 ? "{\"a\":\"b\"}" : "");
 		head.content = rnd() % 2 == 0 ? 0 : (uint32_t)rnd();
 		head.event_count = (uint32_t)(rnd() % 16);
 		head.refusal = random_text(refusal, sizeof(refusal));
@@ -266,7 +271,7 @@ static void refuses_every_shortened_record(void **state)
 		free(copy);
 	}
 	/* A cut between the fields after first_seq leaves a smaller record that is well formed. */
-	assert_true(refused >= size - 9);
+	assert_true(refused >= size - 10);
 }
 
 static void survives_every_flipped_bit(void **state)

@@ -29,6 +29,8 @@ static const char parameters[] = "\"parameters\":{"
 		"key has no second effect, and gets the first response.") ","
 	STRING_HEADER("If-Match", "The entity's expected sequence number; 409 if it differs.") ","
 	STRING_HEADER("X-Depends-On", "The X-Position of the events that caused this command.") ","
+	STRING_HEADER("Troupe-Metadata", "A JSON object of strings, such as the acting user, which "
+		"is stored with the command's events.") ","
 	STRING_HEADER("X-Position", "From an earlier response, whose events must be seen.") "},";
 
 static const char responses[] = "\"responses\":{"
@@ -143,7 +145,7 @@ static void add_parameters(struct pr_buffer *out, const struct td_route *at, con
 	pr_buffer_str(out, openapi_reads(route)
 				   ? HEADER("X-Position") "]"
 				   : HEADER("Idempotency-Key") "," HEADER("If-Match") "," HEADER(
-					     "X-Depends-On") "]");
+					     "X-Depends-On") "," HEADER("Troupe-Metadata") "]");
 }
 
 static void add_files(struct pr_buffer *out, const char *const *part)

@@ -403,7 +403,8 @@ static json_t *openapi_type_reply(struct typed *typed, struct form reply)
 static void openapi_type_add_command(
 	struct typed *typed, const char *name, struct form message, struct form reply)
 {
-	static const char *const headers[] = {"Idempotency-Key", "If-Match", "X-Depends-On"};
+	static const char *const headers[] = {
+		"Idempotency-Key", "If-Match", "X-Depends-On", "Troupe-Metadata"};
 	json_t *body = message.name != NULL ? openapi_type_refer(typed, message)
 					    : json_pack("{s:s}", "type", "object");
 	json_t *properties = json_pack("{s:o,s:{s:s,s:s},s:o}", "sequenceNr",

@@ -49,7 +49,8 @@ const step = (id, label, href) => href ? el("a", {id, class: "step", href}, labe
 
 function eventRow(event, chosen, href) {
 	const data = JSON.stringify(event.data);
-	const about = [event.by && `by ${event.by}`, event.version > 1 && `version ${event.version}`].filter(Boolean);
+	const metadata = Object.entries(event.metadata ?? {}).map(([key, value]) => `${key}=${JSON.stringify(value.slice(0, 64))}${value.length > 64 ? "…" : ""}`);
+	const about = [event.by && `by ${event.by}`, event.version > 1 && `version ${event.version}`, ...metadata].filter(Boolean);
 	return el("li", {"aria-current": chosen && "true"},
 		el("a", {href}, el("span", {class: "name"}, el("span", {class: "quiet"}, `#${event.seq} `), event.event),
 			el("span", {class: "when"}, moment(event.timeMs), ...about.map((one) => ` · ${one}`))),

@@ -10,7 +10,8 @@ static struct pr_pending *made(void)
 {
 	static const uint64_t id[2] = {1, 2};
 	struct troupe_call call = {.type = "account", .id = "a", .name = "Open", .expected = -1};
-	struct pr_pending *pending = pr_pending_new(&call, &(struct pr_trace){0}, id);
+	struct pr_pending *pending =
+		pr_pending_new(&call, &(struct pr_trace){0}, (struct rt_bytes){0}, id);
 	assert_non_null(pending);
 	return pending;
 }
@@ -125,7 +126,8 @@ static void each_try_carries_its_place_and_the_time_that_is_left(void **state)
 		.stale = true,
 		.after = 1 << 20,
 		.depends_on = "3:17,8:2"};
-	struct pr_pending *pending = pr_pending_new(&call, &(struct pr_trace){0}, id);
+	struct pr_pending *pending =
+		pr_pending_new(&call, &(struct pr_trace){0}, (struct rt_bytes){0}, id);
 	pending->deadline_ms = 10000;
 	static const uint64_t nows[] = {0, 9000, 0, 9999, 20000};
 	static const uint64_t mosts[] = {UINT64_MAX, 1000, 2000, 2000, 2000};
