@@ -1,0 +1,30 @@
+"""The recipe for unique names in docs/processes.md, as it is printed."""
+import asyncio
+import importlib
+import sys
+import tempfile
+from pathlib import Path
+from unittest import mock
+
+from bed import Bed
+from manual import Page
+
+
+class Names(Bed):
+    async def test_a_name_has_one_owner_and_is_released_by_a_rename(self) -> None:
+        directory = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
+        source = next(content for _, content, name in Page("docs/processes.md").blocks if name == "names.py")
+        Path(directory, "names.py").write_text(source)
+        with mock.patch.object(sys, "path", [directory, *sys.path]):
+            names = importlib.import_module("names")
+        await self.work(names.Name, names.User, names.naming)
+
+        async def request(user: int, name: str) -> str:
+            sent = await self.client.send(user, names.User.request_name(name))
+            await self.client.wait_for(names.naming, sent.position, timeout=60)
+            return (await self.client.state(names.User, user)).name
+
+        got = await asyncio.gather(request(0, "Ann"), request(1, "ann"))
+        self.assertEqual(sorted(got), ["", "ann"])
+        self.assertEqual(await request(got.index("ann"), "bob"), "bob")
+        self.assertEqual(await request(got.index(""), "ann"), "ann")
