@@ -7,10 +7,9 @@ import time
 import unittest
 from collections import defaultdict
 from dataclasses import dataclass, field, make_dataclass, replace
-from datetime import date, timedelta
+from datetime import date
 from decimal import Decimal
-from pathlib import Path
-from typing import Annotated, Any, ClassVar, Final, Iterator, Literal, Optional, Union
+from typing import Annotated, Any, ClassVar, Iterator, Optional, Union
 from unittest import mock
 
 from troupe import Aggregate, Command, Effect, Refused, Reply, Timer, Worker, _slips, command, event, query, require
@@ -433,9 +432,8 @@ class Slips(unittest.TestCase):
         self.assert_warned("cart/: Add took 7.0 s, but the turn timeout is 3 s.*TROUPE_PATIENCE")
 
     def test_messages_name_the_real_mistake(self) -> None:
-        sepa, visa = (make_dataclass(name, [("kind", Literal[name])]) for name in ("Sepa", "Visa"))
-        for hint, said in [(timedelta, "seconds"), (Path, "use a str"), (defaultdict[str, int], "plain dict"),
-                           (Final[int], "leave out Final"), (Union[sepa, visa], "only unions"),
+        for hint, said in [(complex, "register_type"), (defaultdict[str, int], "plain dict"),
+                           (Union[int, str], "only unions"),
                            (str, r"Cart.n: the default does not fit.*\| None")]:
             cls = type("Cart", (Aggregate,), {"__annotations__": {"n": hint}, "n": None})
             self.assertRaisesRegex(TypeError, said, Worker, cls)

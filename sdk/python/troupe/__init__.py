@@ -7,6 +7,7 @@ and `projection` to write events into your own database.
 from ._aggregate import Aggregate, Command, Context, Query, Reply, command, event, query, require
 from ._blocking import Client
 from ._client import AsyncClient
+from ._custom import register_type
 from ._effects import Effect
 from ._errors import (BadRequest, Busy, Conflict, EntityExists, EntityNotFound, Error, Forbidden, Gone, Internal,
                       Invalid, NotFound, Quarantined, Refused, Timeout, TooLarge, Unauthenticated, Unavailable, Unknown,
@@ -23,5 +24,5 @@ __all__ = [
     "EntityExists", "EntityNotFound", "Error", "Forbidden", "Gone", "Internal", "Invalid", "NotFound", "Page",
     "Position", "Process", "Projection", "Quarantined", "Query", "Refused", "Reply", "Rows", "Schedule", "Send", "Sent",
     "Step", "Stored", "Timeout", "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unknown", "Unreadable",
-    "Worker", "command", "event", "process", "projection", "query", "require", "run",
+    "Worker", "command", "event", "process", "projection", "query", "register_type", "require", "run",
 ]

@@ -13,6 +13,7 @@ from fractions import Fraction
 from typing import Annotated, Any, Callable, get_args, get_origin
 
 from . import _hints as hints
+from . import _pydantic as pydantic
 from ._errors import Invalid
 from ._scalars import expected
 
@@ -28,7 +29,7 @@ _LIMITS: dict[str, tuple[str, Callable[[Any, Any], object]]] = {
 }
 # These change no value and reject none that the type itself takes.
 _HARMLESS = frozenset("title description examples documentation unit strict allow_inf_nan extra extra_json_schema "
-                      "json_schema_extra metadata annotation repr".split())
+                      "json_schema_extra metadata annotation repr discriminator".split())
 
 
 def _settings(note: Any) -> dict[str, Any]:
@@ -77,7 +78,12 @@ class Constraints:
             for note in args[1:]:
                 yield from self._limits(note, where)
         elif (choices := hints.choices(hint)) != [hint]:
-            yield from (self.of(one, where) for one in choices if one is not hints.NONE)
+            some = [one for one in choices if one is not hints.NONE]
+            for one in some:
+                check = self.of(one, where)
+                yield _only_for(hints.bare_choices(one), check) if check and len(some) > 1 else check
+        elif pydantic.leaf(hint):
+            yield pydantic.validator(hint)
         elif origin in (dict, abc.Mapping) and args:
             if keys := self.of(args[0], where):
                 yield _items([keys], lambda value: zip(value, value))
@@ -102,7 +108,8 @@ class Constraints:
                 yield _limit(*_LIMITS[name], setting)
             elif name not in _HARMLESS:
                 self.slips.append(f"{where}: {type(note).__name__}({name}=...) in Annotated has no effect; only "
-                                  f"{', '.join(_LIMITS)} are checked, so check it in the command")
+                                  f"{', '.join(_LIMITS)} are checked outside a Pydantic model, so move the field into "
+                                  "a model, or check it in the command")
 
 
 def _limit(words: str, holds: Callable[[Any, Any], object], limit: Any) -> Check:
@@ -110,6 +117,11 @@ def _limit(words: str, holds: Callable[[Any, Any], object], limit: Any) -> Check
         if not holds(value, limit):
             raise expected(words.format(getattr(limit, "pattern", limit)), value)
     return check
+
+
+def _only_for(classes: list[Any], check: Check) -> Check:
+    """For one member of a union."""
+    return lambda value: check(value) if type(value) in classes else None
 
 
 def _items(checks: list[Check | None], pairs: Callable[[Any], abc.Iterable[tuple[Any, Any]]]) -> Check:

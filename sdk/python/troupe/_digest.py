@@ -29,6 +29,8 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any, get_args, get_origin
 
 from . import _hints as hints
+from . import _pydantic as pydantic
+from ._custom import REGISTERED
 from ._source import Slice, cells_of, codes_in, dump, file_of, parameters_of, tree_of
 
 # What is computed with one of these differs from one process to the next.
@@ -153,8 +155,8 @@ class _Walk:
 
     def _library(self, value: Any, name: str) -> str:
         module = sys.modules.get(name if isinstance(value, ModuleType) else getattr(value, "__module__", ""))
-        self.reach.opaque |= _package(value) != "troupe" and name != "troupe" and "-packages" in (
-            getattr(module, "__file__", None) or "")
+        self.reach.opaque |= _package(value) != "troupe" and name != "troupe" and not pydantic.is_ours(value) and (
+            "-packages" in (getattr(module, "__file__", None) or ""))
         self.reach.library_names.add(name)
         return name
 
@@ -237,7 +239,8 @@ class _Walk:
         if get_origin(value):
             return self._values([get_origin(value), *get_args(value)])
         if issubclass(cls, type):
-            return self._class(value) if self._is_own(value) else self._library(value, value.__qualname__)
+            text = self._class(value) if self._is_own(value) else self._library(value, value.__qualname__)
+            return text + (self._values(REGISTERED[value]) if value in REGISTERED else "")
         if issubclass(cls, ModuleType):
             if not self._is_own(value):
                 return self._library(value, value.__name__)
@@ -262,6 +265,8 @@ class _Walk:
             return self._value(value.function)
         if dataclasses.is_dataclass(cls):
             return text + self._values(getattr(value, field.name, None) for field in dataclasses.fields(cls))
+        if pydantic.is_model(cls):
+            return text + self._values(getattr(value, name, None) for name in cls.model_fields)
         if self._is_own(cls) or cls.__name__ in ("SimpleNamespace", "Namespace"):
             slots = {name: getattr(value, name, None) for base in cls.__mro__ for name, member in vars(base).items()
                      if isinstance(member, types.MemberDescriptorType) and name[:2] != "__"}
@@ -282,6 +287,8 @@ class _Walk:
         text = ("" if "_troupe_name" in members else cls.__name__) + self._values(cls.__bases__)
         if issubclass(cls, enum.Enum):
             text += self._values((name, member.value) for name, member in cls.__members__.items())
+        if pydantic.is_model(cls):
+            text += self._values(pydantic.definition(cls))
         if "__dataclass_fields__" in members:
             for field in dataclasses.fields(cls):
                 defaults = [one for one in (field.default, field.default_factory) if one is not dataclasses.MISSING]

@@ -118,7 +118,7 @@ class Effect:
     Return it from a command, alone or among the events. The whole request is stored in the event log, so it must not
     contain secrets.
 
-    - `json`: a JSON value or data class to send as the body; it also sets Content-Type. For other content use `body`.
+    - `json`: a JSON value, data class or Pydantic model to send; it sets Content-Type. For other content use `body`.
     - `done`: the HTTP statuses that count as success (default: 200 to 299).
     - `tries`: the maximum number of attempts.
     - `within`: how long to keep retrying (default: one day).
@@ -220,7 +220,7 @@ class Effect:
         if not self.outcome:
             return None
         handler = handler_in(model, self.outcome, "effect: outcome")
-        filled = {name: value for name, value in answer._asdict().items() if name in handler.signature.parameters}
+        filled = {name: value for name, value in answer._asdict().items() if name in handler.keys}
         payload = dumps({**loads(self.outcome.payload), **filled}).encode()
         try:
             handler.arguments.decode(payload)

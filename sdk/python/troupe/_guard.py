@@ -7,6 +7,7 @@ import types
 from collections.abc import Iterable
 from typing import Any
 
+from . import _pydantic as pydantic
 from ._digest import CONTAINERS, REFLECTION, Reach
 from ._source import bound_by, parameters_of
 
@@ -27,6 +28,8 @@ def is_mutable(value: object) -> bool:
     if hasattr(type(value), "__dataclass_fields__") and not isinstance(value, enum.Enum):
         return not getattr(value, "__dataclass_params__").frozen or any(
             is_mutable(getattr(value, name, None)) for name in getattr(value, "__dataclass_fields__"))
+    if hasattr(type(value), pydantic.MARK):
+        return not pydantic.is_frozen(type(value)) or any(map(is_mutable, vars(value).values()))
     return isinstance(value, CONTAINERS)
 
 
@@ -52,7 +55,8 @@ class Watch:
                     self._keys.append((part, list(part)))
                     part = part.values()
             elif not isinstance(part, (tuple, frozenset)):
-                if not hasattr(type(part), "__dataclass_fields__") and not (part is parts[0] and _is_object(part)):
+                if not (hasattr(type(part), "__dataclass_fields__") or hasattr(type(part), pydantic.MARK)
+                        or part is parts[0] and _is_object(part)):
                     continue
                 self.objects.append((part, fields := _fields(part)))
                 part = fields.values()

@@ -6,7 +6,9 @@ import inspect
 import sys
 import types
 import typing
-from typing import Any, Union, get_args, get_origin
+from typing import Annotated, Any, Final, Union, get_args, get_origin
+
+from . import _pydantic as pydantic
 
 NONE = type(None)
 
@@ -66,11 +68,25 @@ def of_function(function: Any, name: str, owner: type = object, extras: bool = F
 
 
 def choices(hint: Any) -> list[Any]:
-    """The members of a union, or the hint alone; without aliases and NewType."""
-    if type(hint).__name__ == "TypeAliasType":
+    """The members of a union, or the hint alone; without aliases, NewType and Final."""
+    if type(hint).__name__ == "TypeAliasType" and not pydantic.is_ours(hint):
         return choices(hint.__value__)
+    if get_origin(hint) is Final:
+        return choices(get_args(hint)[0])
     if hasattr(hint, "__supertype__"):
         return choices(hint.__supertype__)
     if get_origin(hint) in (Union, getattr(types, "UnionType", Union)):
         return [one for member in get_args(hint) for one in choices(member)]
     return [NONE if hint is None else hint]
+
+
+def bare_choices(hint: Any) -> list[Any]:
+    """Like `choices`, and without Annotated."""
+    return [bare for one in choices(hint)
+            for bare in (bare_choices(get_args(one)[0]) if get_origin(one) is Annotated else [one])]
+
+
+def is_record(hint: Any) -> bool:
+    """Whether the hint is a data class or a Pydantic model, and so is written as an object."""
+    return isinstance(hint, type) and not get_origin(hint) and (
+        hasattr(hint, "__dataclass_fields__") or pydantic.is_model(hint) and not pydantic.is_root(hint))

@@ -12,10 +12,12 @@ from collections.abc import Iterable, Iterator
 from typing import Annotated, Any, NamedTuple, get_args, get_origin
 
 from . import _hints as hints
+from . import _pydantic as pydantic
 from . import _slips as slips
 from . import _wire as wire
-from ._codec import Codec, Member, Schema
+from ._codec import Codec, Member, Schema, Use, members_of
 from ._constraints import Check, Constraints
+from ._custom import REGISTERED
 from ._digest import digest, digest_of_evolve
 from ._errors import Invalid, Unreadable
 from ._guard import Watch
@@ -36,6 +38,7 @@ class Handler:
     function: Any
     signature: inspect.Signature
     arguments: Codec
+    keys: list[str]  # of the payload
     reply: Codec | None
     check: Check | None  # of the arguments
     may_return_none: bool
@@ -61,7 +64,7 @@ def packed_tags(tags: Iterable[str]) -> bytes:
 
 
 def _has_only(cls: Any, *types: type) -> bool:
-    return all(hints.of_field(cls, field.name) in types for field in dataclasses.fields(cls))
+    return dataclasses.is_dataclass(cls) and all(member.hint in types for member in members_of(cls))
 
 
 def _undeclared(owner: object, name: str) -> Invalid:
@@ -78,12 +81,18 @@ def _shape(codec: Codec | None) -> Any:
     return codec.field["type"] if codec and len(codec.field) == 1 and codec.layout[0] == "#" else ""
 
 
+def _whole_payload(name: str, model: Codec) -> Codec:
+    """The arguments of a method whose only parameter, `name`, is a model. An effect's outcome may leave it out."""
+    return model._replace(read=lambda value: {name: model.read(value)},
+                          write=lambda arguments: model.write(arguments[name]) if arguments else "{}")
+
+
 class EventType:
     def __init__(self, cls: Any, codec: Codec, check: Check | None) -> None:
         options: EventOptions = vars(cls).get("_troupe_event", EventOptions())
         declared = [vars(base)["_troupe_event"] for base in cls.__mro__ if "_troupe_event" in vars(base)]
         options = options._replace(tags=next((one.tags for one in declared if one.tags), ()))
-        self._fields = {field.name for field in dataclasses.fields(cls)}
+        self._fields = {member.key for member in members_of(cls)}
         self.check = check
         self.cls = cls
         self.codec = codec
@@ -138,11 +147,14 @@ def _event_classes(hint: Any, where: str) -> Iterator[Any]:
         if get_origin(one):
             for inner in get_args(one):
                 yield from _event_classes(inner, where)
-        elif dataclasses.is_dataclass(one):
+        elif pydantic.is_model(one) and pydantic.is_ours(one):  # BaseModel says as little as `object`.
+            continue
+        elif hints.is_record(one) and one not in REGISTERED:
             yield one
         elif one not in (type(None), ..., Any, object, Timer, Effect):
-            raise TypeError(f"{where}: {one} is not an event: events need @dataclass, and a value for the caller "
-                            "is returned as Reply[Value, Event]")
+            pydantic.reject_v1(one, where)
+            raise TypeError(f"{where}: {one} is not an event: events need @dataclass or Pydantic's BaseModel, and a "
+                            "value for the caller is returned as Reply[Value, Event]")
 
 
 class Model:
@@ -153,7 +165,8 @@ class Model:
         self.by_function: dict[Any, Handler] = {}
         self.events: dict[bytes, EventType] = {}
         self.by_class: dict[type, EventType] = {}
-        self._declared = Schema(strict=True)
+        self._declared = Schema(strict=True, use=Use.DECLARED)
+        self._input = Schema(strict=True, use=Use.INPUT)
         self._tolerant = Schema(strict=False)  # for what a program with more fields may have written
         self._constraints = Constraints()
         self._add_state()
@@ -166,7 +179,7 @@ class Model:
         for name in list(inspect.signature(cls.evolve).parameters)[1:]:
             if name in hints.written(cls.evolve):
                 self._add_events(hints.of_function(cls.evolve, name, cls), f"{cls.__name__}.evolve")
-        self.classes: list[type] = [*self.state_classes, *self._declared.classes()]
+        self.classes: list[type] = [*self.state_classes, *self.state_models, *self._declared.classes()]
         # By the bytes of an Event of work.proto up to the length of its payload, where no upcaster is needed.
         self.readers = {wire.text(1, one.name) + wire.number(2, one.version) + b"\x1a": one.codec.read
                         for one in self.events.values()}
@@ -177,7 +190,8 @@ class Model:
         review = Review(self)
         review.slips += self._constraints.slips
         for where, (default, error) in self._declared.misfits.items():
-            if type(default).__module__.startswith(("pydantic", "msgspec", "fastapi", "dataclasses")):
+            if type(default).__module__.startswith(("pydantic", "msgspec", "fastapi", "dataclasses")) and (
+                    not pydantic.is_model(type(default))):
                 review.slips.append(f"{where}: {type(default).__name__} as a default has no effect; write limits as "
                                     "Annotated[int, Field(gt=0)], and give a plain default")
         for kind in self.events.values():
@@ -190,6 +204,9 @@ class Model:
     def _add_state(self) -> None:
         cls, schema = self.cls, Schema(strict=True)
         self._fields = {field.name for field in dataclasses.fields(cls)}
+        if pydantic.is_model(cls):
+            raise TypeError(f"{cls.__name__}: an aggregate cannot be a Pydantic model itself; keep the model in a "
+                            "field, such as `state: State = State()`")
         if "context" in self._fields:
             raise TypeError(f"{cls.__name__}.context: the name is reserved by Aggregate; rename the field")
         for field in dataclasses.fields(cls):
@@ -201,15 +218,17 @@ class Model:
                 raise TypeError(f"{where}: the default does not fit the hint: {error}"
                                 + "; add `| None` to the hint" * (default is None))
         self.state_classes = [one for one in schema.classes() if dataclasses.is_dataclass(one)]
+        self.state_models = [one for one in schema.classes() if pydantic.is_model(one)]
         self.mutable_fields = [field["name"] for field in next(iter(schema.shapes.values())) if field.get("repeated")
-                               or field.get("map") or field["type"] in ("any", *schema.shapes)]
+                               or field.get("map") or field["type"] in ("any", *schema.shapes)
+                               or pydantic.is_model(hints.of_field(cls, field["name"]))]
         for field in dataclasses.fields(cls):
             hint = hints.of_field(cls, field.name, extras=True)
             if get_origin(hint) is Annotated and Constraints().of(hint, ""):
                 self._constraints.slips.append(f"{cls.__name__}.{field.name}: limits in Annotated are checked for "
                                                "commands and new events, not for the state; use require in commands")
         self.grows = not _has_only(cls, int, float, bool)
-        self.shown_state = self._tolerant.codec(cls, cls.__name__)
+        self.shown_state = Schema(strict=False).codec(cls, cls.__name__)
         meaning = f"python {cls._troupe_snapshots} {schema.layouts} {self.state.write(cls())}"
         self.snapshot_version = (zlib.crc32(meaning.encode()) or 1) if cls._troupe_snapshots else 0
 
@@ -224,7 +243,7 @@ class Model:
         parameters = list(inspect.signature(function).parameters.values())[1:]
         if any(one.kind not in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY) for one in parameters):
             raise TypeError(f"{where}: every parameter must be one that can be passed by name")
-        arguments = self._declared.record(name, [
+        arguments, keys = self._arguments(name, where, [
             Member(one.name, hints.of_function(function, one.name, self.cls), one.default is not one.empty,
                    dataclasses.MISSING if one.default is one.empty else one.default)
             for one in parameters])
@@ -237,14 +256,25 @@ class Model:
             self._add_events(one, where)
         check = self._constraints.of_members({one.name: hints.of_function(function, one.name, self.cls, extras=True)
                                               for one in parameters}, name, dict.get, {})
-        handler = Handler(name, function, inspect.Signature(parameters), arguments, reply, check,
+        handler = Handler(name, function, inspect.Signature(parameters), arguments, keys, reply, check,
                           may_return_none=any(one in (hints.NONE, Any, object) for one in choices),
                           needs_reply=all(get_origin(one) is Reply and hints.NONE not in hints.choices(get_args(one)[0])
                                           for one in choices if one is not hints.NONE) and reply is not None)
         self.handlers[kind][name.encode()] = self.by_function[function] = handler
 
+    def _arguments(self, name: str, where: str, members: list[Member]) -> tuple[Codec, list[str]]:
+        """The codec of a payload, and its keys. As in FastAPI, a sole parameter that is a model is the payload."""
+        cls, *others = hints.choices(members[0].hint) if len(members) == 1 and not members[0].optional else [None]
+        if not others and pydantic.is_model(cls) and hints.is_record(cls) and cls not in REGISTERED:
+            declared, codec = self._declared.codec(cls, where), self._input.codec(cls, where)
+            codec, members = _whole_payload(members[0].name, codec), members_of(cls)
+        else:
+            declared, codec = self._declared.record(name, members), self._input.record(name, members)
+        return declared._replace(read=codec.read, write=codec.write), [member.key for member in members]
+
     def _output(self, hint: Any, where: str) -> Codec:
-        return self._declared.codec(hint, where)._replace(read=self._tolerant.codec(hint, where).read)
+        declared, codec = self._declared.codec(hint, where), self._tolerant.codec(hint, where)
+        return declared._replace(read=codec.read, write=codec.write)
 
     def _add_events(self, hint: Any, where: str) -> None:
         for cls in _event_classes(hint, where):
@@ -260,7 +290,7 @@ class Model:
             raise TypeError(f"the class {event.__name__} was given as an event: write {event.__name__}(...)")
         if isinstance(event, (list, tuple, Iterator)):
             raise TypeError(f"a {type(event).__name__} was given as one event: spread it, as in Reply(value, *events)")
-        if type(event) not in self.by_class and not dataclasses.is_dataclass(event):
+        if type(event) not in self.by_class and not hints.is_record(type(event)):
             raise TypeError(f"expected an event of {self.cls.__name__}, found {event!r:.80}; a value for the caller "
                             "is returned as Reply(value, *events)")
         if type(event) not in self.by_class:
@@ -287,7 +317,7 @@ class Model:
             "name": self.name,
             "events": [{"name": one.name, "version": one.version, "oldest": one.oldest, "message": _shape(one.codec)}
                        for one in self.events.values()],
-            "messages": [{"name": name, "fields": fields} for name, fields in self._declared.shapes.items()],
+            "messages": self._declared.messages(stored=self._tolerant.classes()),
             "enums": [{"name": name, "values": values} for name, values in self._declared.enums.items()],
         }
 

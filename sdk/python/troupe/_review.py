@@ -38,7 +38,8 @@ class Review:
         self._review_evolve(evolve)
         # Attributes that evolve may give to an object within the state, where a snapshot would not keep them.
         self.undeclared = evolve.assigned.difference(*(vars(one)["__dataclass_fields__"] for one in model.state_classes
-                                                       if "__dataclass_fields__" in vars(one)))
+                                                       if "__dataclass_fields__" in vars(one)),
+                                                     *(getattr(one, "model_fields") for one in model.state_models))
         for handler in model.by_function.values():
             self._review_handler(handler)
 
@@ -81,6 +82,10 @@ class Review:
                                   + (f"rename {near[0]} to evolve" if near else "add `def evolve(self, event)`"))
         for function, tree in evolve.functions:
             for node in ast.walk(tree) if tree else ():
+                if (getattr(node, "attr", "") == "model_fields_set"
+                        or isinstance(node, ast.keyword) and node.arg == "exclude_unset"):
+                    self.slips.append(f"{function.__qualname__}, line {getattr(node, 'lineno')}: every field of a "
+                                      "stored model counts as set; decide in the command which fields change")
                 if not isinstance(node, ast.Assign):
                     continue
                 name, target = getattr(node.value, "id", ""), node.targets[0]

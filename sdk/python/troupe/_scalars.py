@@ -9,11 +9,12 @@ import math
 import re
 import reprlib
 from collections.abc import Callable
-from datetime import date, datetime
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
+from . import _pydantic as pydantic
 from ._errors import Invalid
 
 Read = Callable[[Any], Any]  # parsed JSON to a value
@@ -21,6 +22,9 @@ Write = Callable[[Any], str]  # a value to JSON text
 quote: Write = getattr(json.encoder, "encode_basestring")
 _SAFE = 1 << 53
 _TIME = re.compile(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?:(:\d\d)(?:\.(\d{1,6})0*)?)?(Z|[+-]\d\d:[0-5]\d(?::\d\d)?)")
+_CLOCK = re.compile(r"(\d\d:\d\d)(?:(:\d\d)(?:\.(\d{1,6})0*)?)?(Z|[+-]\d\d:[0-5]\d)?")
+_SPAN = re.compile(r"(-?)P(?=.)(?:(\d{1,9})D)?(?:T(?=.)(?:(\d{1,9})H)?(?:(\d{1,9})M)?"
+                   r"(?:(\d{1,12})(?:\.(\d{1,6})0*)?S)?)?")
 
 
 class _Written(float):
@@ -76,6 +80,9 @@ def _exact(value: object) -> Decimal:
 
 def read_str(value: Any) -> str:
     if type(value) is not str:
+        if isinstance(value, enum.Enum):  # It would come back as a str, which prints differently.
+            raise Invalid(f"expected text, found {type(value).__name__}.{value.name}; pass its .value, or use "
+                          f"{type(value).__name__} as the hint")
         raise expected("text", value)
     if not value.isascii() and re.search("[\ud800-\udfff]", value):
         raise expected("text without lone surrogates", value)
@@ -138,17 +145,19 @@ def dumps(value: Any) -> str:
 
 
 def dumps_typed(value: Any) -> str:
-    """`dumps` that also takes enums, data classes and the scalars of SCALARS, and writes them as their hints would."""
+    """`dumps` that also takes enums, data classes, Pydantic models and the scalars of SCALARS."""
     def simple(part: Any) -> Any:
         if isinstance(part, enum.Enum):
             return part.value if type(part.value) is str else part.name
         if dataclasses.is_dataclass(type(part)):
             return {field.name: simple(getattr(part, field.name)) for field in dataclasses.fields(part)}
+        if pydantic.is_model(type(part)):
+            return pydantic.dump(part)
         if isinstance(part, dict):
             return {simple(key): simple(item) for key, item in part.items()}
         if isinstance(part, (list, tuple)):
             return list(map(simple, part))
-        cls = next((cls for cls in (datetime, date, Decimal, UUID, bytes) if isinstance(part, cls)), None)
+        cls = next((cls for cls in (*FORMATS, bytes) if isinstance(part, cls)), None)
         return SCALARS[cls][2](part)[1:-1] if cls else part
     try:
         return dumps(value)
@@ -162,6 +171,34 @@ def _datetime(text: str) -> datetime:
         raise ValueError
     day, minute, second, fraction, zone = found.groups("")
     return datetime.fromisoformat(f"{day}T{minute}{second or ':00'}.{fraction:0<6}{zone.replace('Z', '+00:00')}")
+
+
+def _time(text: str) -> time:
+    if re.search("[zZ+-]", text):
+        return _datetime(f"2000-01-01T{text}").timetz()
+    return _datetime(f"2000-01-01T{text}Z").time()
+
+
+def _write_time(value: time) -> str:
+    if value.tzinfo and value.utcoffset() is None:
+        raise expected("a time without a zone, or with a fixed offset", value)
+    return value.isoformat()
+
+
+def _timedelta(text: str) -> timedelta:
+    sign, *parts, fraction = _SPAN.findall(text.upper())[0]
+    days, hours, minutes, seconds = (int(part or 0) for part in parts)
+    span = timedelta(days, seconds, int(f"{fraction:0<6}"), hours=hours, minutes=minutes)
+    return -span if sign else span
+
+
+def _write_timedelta(value: timedelta) -> str:
+    span = abs(value)
+    seconds = f"{span.seconds % 60}.{span.microseconds:06}".rstrip("0").rstrip(".")
+    parts = (span.seconds // 3600, "H"), (span.seconds // 60 % 60, "M"), (seconds, "S")
+    clock = "".join(f"{count}{unit}" for count, unit in parts if count not in (0, "0"))
+    return ("-P" if value.days < 0 else "P") + (f"{span.days}D" if span.days else "") + (
+        "T" + clock if clock else "" if span.days else "T0S")
 
 
 def _bytes(text: str) -> bytes:
@@ -191,7 +228,7 @@ def _as_text(cls: type, what: str, pattern: str, parse: Read, show: Write) -> tu
     return "bytes" if cls is bytes else "string", read, write
 
 
-FORMATS = {Decimal: "decimal", UUID: "uuid", date: "date", datetime: "date-time"}
+FORMATS = {Decimal: "decimal", UUID: "uuid", datetime: "date-time", date: "date", time: "time", timedelta: "duration"}
 # The name by which nodes know a type, and how it is read and written.
 SCALARS: dict[Any, tuple[str, Read, Write]] = {
     str: ("string", read_str, _write_str),
@@ -206,4 +243,7 @@ SCALARS: dict[Any, tuple[str, Read, Write]] = {
     date: _as_text(date, 'a date such as "2030-01-31"', r"\d{4}-\d\d-\d\d", date.fromisoformat, str),
     datetime: _as_text(datetime, 'a time with its zone, to microseconds at most, such as "2030-01-31T12:00:00Z"',
                        _TIME.pattern, _datetime, datetime.isoformat),
+    time: _as_text(time, 'a time of day such as "09:30:00"', _CLOCK.pattern, _time, _write_time),
+    timedelta: _as_text(timedelta, 'a duration in days, hours, minutes and seconds, such as "P1DT2H30M"',
+                        _SPAN.pattern, _timedelta, _write_timedelta),
 }

@@ -14,6 +14,7 @@ from types import GeneratorType
 from typing import Any
 
 from . import _refusals as refusals
+from . import _pydantic as pydantic
 from . import _slips as slips
 from ._aggregate import Aggregate, Context, Reply
 from ._effects import Effect
@@ -86,7 +87,8 @@ def _events_in(handler: Handler, result: Any) -> Sequence[object]:
             if end.value:
                 slips.report(f"{handler.function.__qualname__} has a yield, so what it returns is dropped: yield it")
     else:
-        events += result if isinstance(result, Iterable) and not isinstance(result, (str, bytes, dict)) else [result]
+        events += result if isinstance(result, Iterable) and not (
+            isinstance(result, (str, bytes, dict)) or hasattr(result, pydantic.MARK)) else [result]
     if not events and handler.forgotten:
         raise TypeError(handler.forgotten)
     if handler.needs_reply and not any(isinstance(one, Exception) for one in events):
@@ -246,6 +248,9 @@ def _weigh(state: Aggregate) -> int:
             elif hasattr(part, "__dataclass_fields__"):
                 size += 100
                 parts += [getattr(part, name, None) for name in part.__dataclass_fields__]
+            elif hasattr(type(part), pydantic.MARK):
+                size += getsizeof(getattr(part, pydantic.MARK)) + getsizeof(vars(part))
+                parts += vars(part).values()
     return size
 
 
