@@ -78,7 +78,7 @@ void troupe_given_header(struct troupe_test *test, const char *name, const char 
 }
 
 /* Returns the text as a string. Fails the test if a node would reject it. */
-static const char *request_metadata(struct troupe_test *test, struct rt_bytes text)
+static const char *request_check_metadata(struct troupe_test *test, struct rt_bytes text)
 {
 	struct pr_metadata metadata;
 	struct rt_errinfo info = {0};
@@ -91,7 +91,7 @@ static const char *request_metadata(struct troupe_test *test, struct rt_bytes te
 void troupe_given_metadata(struct troupe_test *test, const char *const *metadata)
 {
 	uint8_t room[PR_METADATA_BYTES];
-	test->metadata = request_metadata(test, pr_metadata_encode(metadata, room));
+	test->metadata = request_check_metadata(test, pr_metadata_encode(metadata, room));
 }
 
 void troupe_given_caller(struct troupe_test *test, const char *name)
@@ -188,7 +188,7 @@ static void request_step(struct troupe_test *test, struct troupe_http_request *r
 	if (http->want == AC_EXCHANGE_COMMAND || http->want == AC_EXCHANGE_QUERY) {
 		const char *given = test->metadata;
 		if (http->metadata.data != NULL) {
-			test->metadata = request_metadata(test, http->metadata);
+			test->metadata = request_check_metadata(test, http->metadata);
 		}
 		err = tk_entity_call(test, &call, &request->answer, &info);
 		test->metadata = given;
