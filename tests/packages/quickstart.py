@@ -69,7 +69,13 @@ class Cases(unittest.TestCase):
             self.type(tree, line)
         box = self.shell(tree, dev + "\nwait $!", self.private_network())
         until("the console's address", lambda: "http://" in box.said() or box.process.poll() is not None)
-        self.assertIn('"ok":true', box.sh("bash -c '. /root/env && eval \"$0\"' '%s'" % send.replace("'", "'\\''")))
+
+        def beside(line: str) -> "subprocess.CompletedProcess[str]":
+            return box.attempt("bash", "-c", ". /root/env && " + line)
+
+        until("the worker has connected", lambda: "counter" in beside(self.troupe + " types").stdout)
+        done = beside(send)
+        self.assertIn('"ok":true', done.stdout, done.stderr + box.said())
         print("%.0f s ... " % (time.monotonic() - start), end="", flush=True)
 
     def test_the_readme_on_debian_12(self) -> None:
