@@ -78,3 +78,18 @@ struct rt_bytes ps_ids_next(struct ps_ids *ids)
 	}
 	return ids_here(ids);
 }
+
+uint64_t ps_ids_last_row(struct ps_ids *ids, struct rt_bytes pid)
+{
+	RT_ASSERT(pid.size <= PS_PID_MAX);
+	uint8_t last[PS_KEY_NAMED];
+	size_t size = ps_key_named(last, ps_get_u16(ids->key), pid, UINT64_MAX);
+	if (ids->message != NULL) {
+		return 0;
+	}
+	rocksdb_iter_seek_for_prev(ids->iter.it, (const char *)last, size);
+	if (!rt_bytes_equal(ids_here(ids), pid)) {
+		return 0;
+	}
+	return ps_get_u64(ps_iter_key(&ids->iter).data + size - 8);
+}

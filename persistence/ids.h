@@ -23,5 +23,8 @@ RT_NODISCARD rt_err ps_ids_close(struct ps_ids *ids, struct rt_errinfo *info);
 struct rt_bytes ps_ids_seek(struct ps_ids *ids, struct rt_bytes from);
 /* Returns the id after the one returned last, skipping all index rows of that entity. */
 struct rt_bytes ps_ids_next(struct ps_ids *ids);
+/* Returns the sequence number at which the entity's last index row begins, or 0 if it has no row.
+ * Afterwards only ps_ids_seek may continue the iteration. */
+uint64_t ps_ids_last_row(struct ps_ids *ids, struct rt_bytes pid);
 
 #endif

@@ -18,7 +18,7 @@ enum pr_by {
 	 * calls. */
 	PR_BY_ENTITY,
 	PR_BY_FEED,    /* any node, from the events of all shards */
-	PR_BY_NODE,    /* the contacted node, about itself */
+	PR_BY_NODE,    /* the contacted node, which may ask others */
 	PR_BY_CLUSTER, /* the leader of the meta group */
 	PR_BY_SESSION, /* the contacted node, for a worker's session */
 	PR_BY_VIEWS    /* a node that keeps views */

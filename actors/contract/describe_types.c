@@ -2,6 +2,7 @@
  * aggregate types. */
 #include "actors/contract/call.h"
 #include "actors/contract/catalog.h"
+#include "actors/contract/module_declaration.h"
 #include "actors/contract/releases.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/arena.h"
@@ -188,6 +189,23 @@ void ac_call_no_type(struct ac_call *call, bool sure)
 		       "declared it");
 }
 
+/* Prints the type's messages as a Type of work.proto. What is left out about a release needs the
+ * permission `status`. */
+static void describe_declaration(const struct ac_type *type, struct pr_buffer *text)
+{
+	struct rt_arena arena;
+	rt_arena_init(&arena, 0, 0);
+	const Troupe__Work__Type *declared = ac_type_declaration(type);
+	Troupe__Work__Type shown =
+		*(declared != NULL ? declared
+				   : ac_module_declaration(ac_type_aggregate(type), &arena));
+	char empty[] = "";
+	shown.code = shown.label = shown.source = empty;
+	shown.catalog = NULL;
+	pr_json_print_message(&shown.base, text);
+	rt_arena_done(&arena);
+}
+
 void ac_registry_describe(const struct ac_registry *registry, struct ac_call *call)
 {
 	struct pr_buffer text = {0};
@@ -199,7 +217,11 @@ void ac_registry_describe(const struct ac_registry *registry, struct ac_call *ca
 			return;
 		}
 	}
-	describe_types(registry, type, call->in.json, &text);
+	if (type != NULL && rt_bytes_is(call->in.name, "declaration")) {
+		describe_declaration(type, &text);
+	} else {
+		describe_types(registry, type, call->in.json, &text);
+	}
 	if (text.failed) {
 		pr_buffer_clear(&text);
 		ac_call_fail(call, TROUPE__CODE__CODE_TOO_LARGE,

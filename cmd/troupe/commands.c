@@ -22,6 +22,11 @@ const struct tr_command tr_commands[] = {
 		"  troupe state account/alice --at 2\n"
 		"  troupe state account/alice --at 2026-11-29T12:00:00Z\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_AT | TR_FLAG_READ, tr_state},
+	{"entities", "TYPE", "list the entities of a type",
+		"Prints one line per entity, with its id and sequence number, in byte order of\n"
+		"ids.\n"
+		"  troupe entities account --prefix ali\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_ENTITIES, tr_entities},
 	{"feed", "", "read the events of all entities",
 		"Prints the events of each shard in commit order. Some lines carry a position:\n"
 		"pass the newest one to --from to resume without a gap.\n"

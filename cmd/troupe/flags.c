@@ -45,6 +45,10 @@ const struct tr_flag tr_flags[] = {
 		"read from the node that you call, even if it is behind the leader"},
 	{"after", TR_POSITION, AT(after), TR_FLAG_READ, "[SHARD:]OFFSET",
 		"wait until the read includes this record, as send printed it"},
+	{"prefix", TR_TEXT, AT(entities.prefix), TR_FLAG_ENTITIES, "TEXT",
+		"only ids that begin with TEXT"},
+	{"after", TR_TEXT, AT(entities.after), TR_FLAG_ENTITIES, "ID", "start after this id"},
+	{"limit", TR_NUMBER, AT(limit), TR_FLAG_ENTITIES, "N", "stop after N entities"},
 	{"at", TR_SEQ_OR_TIME, AT(at), TR_FLAG_AT, "SEQ|TIME",
 		"show the state after event SEQ, or at a time: 2026-11-29T12:00:00Z or Unix "
 		"milliseconds (default: now)"},

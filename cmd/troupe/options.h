@@ -99,6 +99,13 @@ struct tr_options {
 	/* The remaining options belong to particular commands. An option that was not given is NULL
 	 * or 0. */
 	struct {
+		const char *prefix, *after;
+	} entities;
+	struct {
+		const char *out;
+		bool check, bigint;
+	} generate;
+	struct {
 		struct tr_settings settings;
 		bool table;
 	} bench;
@@ -199,6 +206,8 @@ struct tr_command {
 #define TR_FLAG_REHEARSE  UINT64_C(0x10000000000)    /* its options, and arguments after "--" */
 #define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)     /* --wait DURATION */
 #define TR_FLAG_DEV       UINT64_C(0x10000000000000) /* arguments after "--" */
+#define TR_FLAG_ENTITIES  UINT64_C(0x1000000000000)  /* --prefix --after --limit */
+#define TR_FLAG_GENERATE  UINT64_C(0x2000000000000)  /* --out --check --bigint */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The table of subcommands. The last entry has a NULL name. */

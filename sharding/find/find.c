@@ -18,9 +18,11 @@ static bool find_check(struct ac_call *call, const Troupe__Find__Search *search)
 	const uint32_t bad = TROUPE__CODE__CODE_BAD_REQUEST;
 	struct rt_errinfo info = {0};
 	struct sh_words *words = NULL;
-	if (search->limit > SH_FIND_HITS) {
+	bool lists = sh_find_is_list(&call->in) && search->text[0] == '\0';
+	uint32_t most = lists ? SH_FIND_LIST_HITS : SH_FIND_HITS;
+	if (search->limit > most) {
 		ac_call_fail(call, bad, "field limit: is %u, but must be at most %u", search->limit,
-			SH_FIND_HITS);
+			most);
 	} else if (search->id[0] != '\0' && !ac_id_is_good(rt_bytes_str(search->id))) {
 		ac_call_fail(call, bad, AC_ID_NEEDS, PR_ID_MAX);
 	} else if (search->text[0] != '\0' && sh_words_new(search->text, &words, &info) != RT_OK) {
@@ -99,7 +101,6 @@ static void find_read_scopes(struct sh_find_job *finding)
 	}
 }
 
-/* Returns true for Troupe's internal types, which no wildcard of a permission covers. */
 bool sh_find_is_internal(struct rt_bytes type)
 {
 	return type.size == 0 || type.data[0] == '$' || memchr(type.data, '.', type.size) != NULL ||

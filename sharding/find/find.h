@@ -24,10 +24,23 @@
 #define SH_FIND_LOOKS 16384u
 #define SH_FIND_BYTES (4u * 1024u * 1024u)
 
+/* A search of one shard with this name is part of a list of entities (node_entities.h). It may ask
+ * for more hits, each hit has the entity's sequence number, and the read is linearizable. */
+#define SH_FIND_LIST      "List"
+#define SH_FIND_LIST_HITS 1000u
+
 static inline bool sh_find_is_call(const struct pr_call *in)
 {
 	return in->kind == TROUPE__KIND__KIND_QUERY && rt_bytes_is(in->type, SH_FIND_TYPE);
 }
+
+static inline bool sh_find_is_list(const struct pr_call *in)
+{
+	return rt_bytes_is(in->name, SH_FIND_LIST) && !rt_bytes_is(in->id, SH_FIND_ALL);
+}
+
+/* Returns true for Troupe's internal types, which no wildcard of a permission covers. */
+bool sh_find_is_internal(struct rt_bytes type);
 
 /* Parses and validates the call's Search, and fills in the default limit. Free the result with
  * troupe__find__search__free_unpacked. Returns NULL, with the error set as the call's response, if

@@ -30,12 +30,11 @@ struct sh_find_job {
 
 	/* The reader thread's. Each hit is one allocation. */
 	Troupe__Find__Found found;
-	Troupe__Find__Hit *hits[SH_FIND_HITS + 1];
+	Troupe__Find__Hit *hits[SH_FIND_LIST_HITS + 1];
 	rt_err err;
 	struct rt_errinfo info;
 };
 
-bool sh_find_is_internal(struct rt_bytes type);
 bool sh_find_covers(const struct sh_find_job *finding, struct rt_bytes type, struct rt_bytes id);
 /* texts: type, id, event, excerpt; copied. */
 Troupe__Find__Hit *sh_find_hit_new(const struct rt_bytes texts[4]);

@@ -1,6 +1,7 @@
 /* find_ids.c - lists the entities of a shard whose ids have a given prefix. The index is sorted by
  * type and then by id, so there is one seek for each type and scope. Records that are not indexed
  * yet are read from the log. One hit beyond the limit shows that there are more. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,10 +18,11 @@ static int ids_compare(struct rt_bytes type, struct rt_bytes id, const Troupe__F
 struct listing {
 	struct sh_find_job *finding;
 	Troupe__Find__Hit *after;
+	bool with_seq;
 };
 
-/* False: there are enough that come before it. */
-static bool ids_add(struct listing *listing, struct rt_bytes type, struct rt_bytes id)
+/* `seq` is 0 if it is not known yet. Returns false if enough entities come before this one. */
+static bool ids_add(struct listing *listing, struct rt_bytes type, struct rt_bytes id, uint64_t seq)
 {
 	struct sh_find_job *finding = listing->finding;
 	size_t most = finding->search->limit + 1;
@@ -32,8 +34,12 @@ static bool ids_add(struct listing *listing, struct rt_bytes type, struct rt_byt
 	while (at > 0 && (order = ids_compare(type, id, finding->hits[at - 1])) < 0) {
 		at--;
 	}
-	if (order == 0 || at == most) {
-		return order == 0;
+	if (order == 0) {
+		finding->hits[at - 1]->seq = seq;
+		return true;
+	}
+	if (at == most) {
+		return false;
 	}
 	if (finding->found.n_hits == most) {
 		free(finding->hits[--finding->found.n_hits]);
@@ -42,6 +48,7 @@ static bool ids_add(struct listing *listing, struct rt_bytes type, struct rt_byt
 		finding->hits[i] = finding->hits[i - 1];
 	}
 	finding->hits[at] = sh_find_hit_new((const struct rt_bytes[4]){type, id});
+	finding->hits[at]->seq = seq;
 	return true;
 }
 
@@ -58,7 +65,7 @@ static void ids_of_scope(struct listing *listing, struct ps_ids *ids,
 		at.size > 0; at = ps_ids_next(ids)) {
 		ac_pid_split(at, &type, &id);
 		if (!rt_bytes_equal(type, rt_bytes_of(pid, type_size)) ||
-			!ac_pattern_covers(&scope->id, id) || !ids_add(listing, type, id)) {
+			!ac_pattern_covers(&scope->id, id) || !ids_add(listing, type, id, 0)) {
 			return;
 		}
 	}
@@ -103,19 +110,74 @@ static bool ids_of_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 		if (sh_find_covers(listing->finding, type, id) &&
 			ps_record_begin(bytes, &record) == RT_OK &&
 			ps_record_step(&record.events, &event) == 1) {
-			(void)ids_add(listing, type, id);
+			uint64_t seq = record.first_seq;
+			while (ps_record_step(&record.events, &event) == 1) {
+				seq++;
+			}
+			(void)ids_add(listing, type, id, listing->with_seq ? seq : 0);
 		}
 	}
 	return true;
+}
+
+/* ---- sequence numbers ---- */
+static bool ids_take_seq(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	Troupe__Find__Hit *hit = arg;
+	struct ps_record record;
+	struct ps_event event;
+	(void)offset;
+	if (ps_record_begin(bytes, &record) == RT_OK) {
+		for (uint64_t seq = record.first_seq; ps_record_step(&record.events, &event) == 1;
+			seq++) {
+			hit->seq = seq;
+		}
+	}
+	return true;
+}
+
+/* Reads the last record of the entity's last index row. */
+static rt_err ids_read_seq(struct sh_find_job *finding, struct ps_store *store, struct ps_ids *ids,
+	Troupe__Find__Hit *hit)
+{
+	char pid[PS_PID_MAX + 1];
+	(void)snprintf(pid, sizeof(pid), "%s|%s", hit->type, hit->id);
+	const struct ps_id entity = {.shard = finding->shard, .pid = rt_bytes_str(pid)};
+	struct ps_offsets offsets = {.max = UINT32_MAX};
+	/* This number stays if the row was written so recently that it is above the watermark. */
+	hit->seq = ps_ids_last_row(ids, entity.pid);
+	rt_err err = ps_store_index(store, &entity, hit->seq, &offsets, &finding->info);
+	if (err == RT_OK && offsets.count > 0) {
+		uint64_t last = offsets.at[offsets.count - 1];
+		err = ps_store_read(
+			store, finding->shard, last, last, ids_take_seq, hit, &finding->info);
+	}
+	free(offsets.at);
+	return err;
+}
+
+/* Fills in the sequence number of each hit that has no record above the watermark. */
+static rt_err ids_read_seqs(struct sh_find_job *finding, struct ps_store *store)
+{
+	struct ps_ids *ids = ps_ids_open(store, finding->shard);
+	rt_err err = RT_OK;
+	for (size_t i = 0; err == RT_OK && i < finding->found.n_hits; i++) {
+		if (finding->hits[i]->seq == 0) {
+			err = ids_read_seq(finding, store, ids, finding->hits[i]);
+		}
+	}
+	rt_err closed = ps_ids_close(ids, &finding->info);
+	return err != RT_OK ? err : closed;
 }
 
 rt_err sh_find_ids(struct sh_find_job *finding, struct ps_store *store)
 {
 	const char *after = finding->search->after;
 	size_t type_size = strcspn(after, "/");
-	struct listing listing = {
-		finding, sh_find_hit_new((const struct rt_bytes[4]){rt_bytes_of(after, type_size),
-				 rt_bytes_str(after + type_size + (after[type_size] == '/'))})};
+	struct listing listing = {finding,
+		sh_find_hit_new((const struct rt_bytes[4]){rt_bytes_of(after, type_size),
+			rt_bytes_str(after + type_size + (after[type_size] == '/'))}),
+		sh_find_is_list(&finding->call->in)};
 	/* Before the index is opened, which then has at least so much. */
 	uint64_t indexed = ps_store_index_watermark(store, finding->shard);
 	rt_err err = ids_of_index(&listing, store);
@@ -124,5 +186,5 @@ rt_err sh_find_ids(struct sh_find_job *finding, struct ps_store *store)
 			ids_of_record, &listing, &finding->info);
 	}
 	free(listing.after);
-	return err;
+	return err == RT_OK && listing.with_seq ? ids_read_seqs(finding, store) : err;
 }

@@ -8,6 +8,7 @@
 #include "runtime/base/container.h"
 #include "runtime/base/random.h"
 #include "sharding/node/node_core.h"
+#include "sharding/node/node_entities.h"
 #include "sharding/node/node_find.h"
 
 #define CALLS_MAX 65536u /* in flight on the node */
@@ -154,6 +155,8 @@ static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 		sh_node_answer_hash(node, call);
 	} else if (is_about_cluster(call, "enter")) {
 		sh_node_answer_enter(node, call);
+	} else if (call->in.kind == TROUPE__KIND__KIND_ENTITIES) {
+		sh_node_answer_entities(node, call);
 	} else if (sh_node_is_find(call)) {
 		sh_node_answer_find(node, call);
 	} else if (sh_node_is_timers(call)) {

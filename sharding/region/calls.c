@@ -101,11 +101,28 @@ void sh_calls_link(struct sh_region *region, uint64_t node, bool up)
 }
 
 /* ---- the way ---- */
+/* Responds to a list only if this node is certain that it still leads the shard. */
+static void calls_listed(struct ac_host *host, struct ac_call *call)
+{
+	struct sh_region *region = RT_CONTAINER(host, struct sh_region, host);
+	struct sh_group *group = sh_region_group(region, call->shard);
+	if (call->out.code != TROUPE__CODE__CODE_OK) {
+		ac_answer(host, call);
+	} else if (group->serve.state == SH_SERVING && !sh_region_is_dropped(region)) {
+		ac_shard_answer(&group->shard, call);
+	} else {
+		ac_call_rewind(call);
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "the leader has changed");
+		ac_answer(host, call);
+	}
+}
+
 static void calls_find(struct sh_group *group, struct ac_call *call)
 {
 	struct sh_region *region = group->region;
 	if (call->shard < region->options.shard_count) {
-		sh_find_shard(&region->host, group->serve.committed, call, ac_answer);
+		sh_find_shard(&region->host, group->serve.committed, call,
+			sh_find_is_list(&call->in) ? calls_listed : ac_answer);
 	} else {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			SH_FIND_TYPE ": the id must be a shard from 0 to %u, or " SH_FIND_ALL,

@@ -47,6 +47,7 @@ DOORS = [
     Door(call(wire.QUERY, "account", "ann", "Balance", stale=True), "query account/ann Balance"),
     Door(call(wire.EVENTS, "account", "ann"), "events account/ann"),
     Door(call(wire.STATE, "account", "ann"), "events account/ann"),
+    Door(call(wire.ENTITIES, "account", payload={"prefix": "ann"}), "events account/ann*"),
     Door(call(wire.FEED), "feed account/ann"),
     Door(call(wire.TYPES), ANY),
     Door(call(wire.EVENTS, "$catalog", "types"), ANY),

@@ -22,6 +22,7 @@
 #include "runtime/base/assert.h"
 #include "sharding/cluster/cluster.h"
 #include "sharding/find/find.h"
+#include "sharding/node/node_entities.h"
 #include "sharding/region/log_calls.h"
 
 #define HELLO_TYPE 2u /* fields of work.proto */
@@ -455,6 +456,21 @@ static bool authorize_is_read_only(struct rt_bytes verb)
 	return rt_bytes_is(verb, "list") || rt_bytes_is(verb, "status");
 }
 
+/* A list needs the events of every id that has its prefix. The node rejects an invalid payload. */
+static bool authorize_entities(const struct check *check)
+{
+	struct sh_entities_request request;
+	struct rt_errinfo info = {0};
+	char ids[PR_ID_MAX + 2];
+	if (!td_principal_has(check->principal->some, AC_MAY_EVENTS) ||
+		sh_entities_read(check->in->payload, &request, &info) != RT_OK) {
+		return authorize_permission(check, AC_MAY_EVENTS, &check->in->type, 1);
+	}
+	(void)snprintf(ids, sizeof(ids), "%s*", request.prefix);
+	const struct rt_bytes parts[] = {check->in->type, rt_bytes_str(ids)};
+	return authorize_permission(check, AC_MAY_EVENTS, parts, 2);
+}
+
 /* Its name is read as ac_projections_call reads it. */
 static bool authorize_projection(const struct check *check)
 {
@@ -534,6 +550,8 @@ bool td_authorize_call(const struct td_principal *principal, const struct pr_cal
 			&check, AC_MAY_VIEW, (const struct rt_bytes[]){in->type, in->name}, 2);
 	case TROUPE__KIND__KIND_WORK:
 		return authorize_work(&check);
+	case TROUPE__KIND__KIND_ENTITIES:
+		return authorize_entities(&check);
 	default:
 		return pr_kind_of(in->kind)->by == PR_BY_NOBODY || authorize_admin(&check);
 	}

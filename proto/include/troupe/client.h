@@ -82,7 +82,11 @@ enum troupe_kind {
 	TROUPE_PROJECTION = 9,
 	/* Queries a view. The call's type is the projection and its name is the query; payload and
 	 * response are JSON. */
-	TROUPE_VIEW = 10
+	TROUPE_VIEW = 10,
+	/* Lists one page of the entities of the call's type, in byte order of ids. The payload is
+	 * JSON with the optional fields "after", "limit" and "prefix". The response is
+	 * {"entities":[{"id":"a","seq":3}],"next":"a"}; pass "next" as "after" until it is missing. */
+	TROUPE_ENTITIES = 12
 };
 
 struct troupe_client_options {

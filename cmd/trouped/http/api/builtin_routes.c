@@ -33,6 +33,12 @@ static const struct troupe_http_field state_parameters[] = {
 	{"time", "the state at this time, such as 2024-05-17T09:30:00Z"},
 	{0},
 };
+static const struct troupe_http_field entities_parameters[] = {
+	{"prefix", "only ids that begin with this text"},
+	{"limit", "maximum number of entities, up to 1000 (default: 100)"},
+	{AFTER},
+	{0},
+};
 static const struct troupe_http_field find_parameters[] = {
 	{"id", "an id prefix"},
 	{"text", "words that one event must contain; returns events, newest first"},
@@ -148,6 +154,9 @@ const struct td_builtin_route td_builtin_routes[] = {
 		.route.parameters = events_parameters},
 	{ROUTE("GET", "/v1/{type}/{id}", "Returns an entity's current or past state."),
 		.handle = td_v1_state, V1, .yields = true, .route.parameters = state_parameters},
+	{ROUTE("GET", "/v1/{type}", "Lists the entities of a type, in the order of their ids."),
+		.handle = td_v1_entities, V1, .yields = true,
+		.route.parameters = entities_parameters},
 	{ROUTE("GET", "/v1/find", "Searches for entities by id, or by the text of their events."),
 		.handle = td_v1_find, V1, .yields = true, .route.parameters = find_parameters},
 	{ROUTE("GET", "/v1/feed",

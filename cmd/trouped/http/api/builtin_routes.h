@@ -56,6 +56,7 @@ void td_v1_status(struct td_request *request);
 
 /* ---- entity_state_and_search.c ---- */
 void td_v1_state(struct td_request *request);
+void td_v1_entities(struct td_request *request);
 void td_v1_find(struct td_request *request);
 
 /* ---- projections.c ---- */

@@ -1,5 +1,5 @@
 /* entity_state_and_search.c - the routes that read an entity's current or past state
- * (/v1/{type}/{id}) and that search for entities (/v1/find). */
+ * (/v1/{type}/{id}), list entities (/v1/{type}) and search for them (/v1/find). */
 #include <jansson.h>
 #include <string.h>
 
@@ -34,6 +34,32 @@ void td_v1_state(struct td_request *request)
 		td_v1_call(request, TROUPE__KIND__KIND_STATE, request->in.path[0],
 			request->in.path[1], "", &read.base);
 	}
+}
+
+/* ---- the list ---- */
+void td_v1_entities(struct td_request *request)
+{
+	struct troupe_http *http = &request->http;
+	struct pr_buffer json = {0};
+	uint64_t limit;
+	if (request->in.step > 0) {
+		td_v1_relay(request, 422);
+		return;
+	}
+	if (!td_v1_number(request, "limit", SH_FIND_LIST_HITS, &limit)) {
+		return;
+	}
+	pr_buffer_str(&json, "{");
+	pr_json_text(&json, "after", cmd_text_field(troupe_http_parameter(http, "after")));
+	pr_json_text(&json, "prefix", cmd_text_field(troupe_http_parameter(http, "prefix")));
+	if (limit > 0) {
+		pr_json_uint(&json, "limit", limit);
+	}
+	pr_buffer_str(&json, "}");
+	td_v1_call(request, TROUPE__KIND__KIND_ENTITIES, request->in.path[0], "", "", NULL);
+	http->payload = rt_bytes_of(
+		RT_MUST(rt_arena_copy(&request->arena, json.data, json.size)), json.size);
+	pr_buffer_clear(&json);
 }
 
 /* ---- the search ---- */

@@ -1,0 +1,82 @@
+/* entities.c - troupe entities: lists the entities of a type, page by page. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "cmd/text.h"
+#include "cmd/troupe/client.h"
+#include "cmd/troupe/commands.h"
+
+#define PAGE_ENTITIES 1000u
+
+struct listing {
+	const struct tr_options *options;
+	struct troupe_client *client;
+	char *after;   /* malloc'd; NULL after the last page */
+	uint64_t left; /* entities until --limit */
+};
+
+static enum tr_exit cli_entities_print(struct listing *listing, const json_t *page)
+{
+	const json_t *entities = json_object_get(page, "entities");
+	const char *next = json_string_value(json_object_get(page, "next"));
+	struct pr_buffer text = {0};
+	if (!json_is_array(entities)) {
+		return tr_client_malformed();
+	}
+	for (size_t i = 0; i < json_array_size(entities) && listing->left > 0; i++) {
+		const json_t *entity = json_array_get(entities, i);
+		pr_buffer_str(&text, "{");
+		pr_json_text(&text, "id",
+			cmd_text_field(json_string_value(json_object_get(entity, "id"))));
+		pr_json_uint(
+			&text, "seq", (uint64_t)json_integer_value(json_object_get(entity, "seq")));
+		pr_buffer_str(&text, "}\n");
+		listing->left--;
+	}
+	bool printed = text.size == 0 || tr_print_text(&text);
+	free(listing->after);
+	listing->after = printed && next != NULL && listing->left > 0 ? strdup(next) : NULL;
+	return TR_DONE;
+}
+
+static enum tr_exit cli_entities_page(struct listing *listing)
+{
+	const struct tr_options *options = listing->options;
+	struct pr_buffer request = {0};
+	struct troupe_answer answer;
+	pr_buffer_str(&request, "{");
+	pr_json_text(&request, "after", listing->after);
+	pr_json_text(&request, "prefix", cmd_text_field(options->entities.prefix));
+	pr_json_uint(
+		&request, "limit", listing->left < PAGE_ENTITIES ? listing->left : PAGE_ENTITIES);
+	pr_buffer_str(&request, "}");
+	const struct troupe_call call = tr_json_call(TROUPE_ENTITIES, options->words[0], NULL, NULL,
+		rt_bytes_of(request.data, request.size));
+	enum tr_exit code = tr_client_call(options, listing->client, &call, &answer);
+	if (code == TR_DONE) {
+		json_t *page = json_loadb(answer.payload, answer.payload_size, 0, NULL);
+		code = cli_entities_print(listing, page);
+		json_decref(page);
+	}
+	troupe_answer_free(&answer);
+	pr_buffer_clear(&request);
+	return code;
+}
+
+enum tr_exit tr_entities(const struct tr_options *options)
+{
+	struct listing listing = {.options = options,
+		.client = tr_client_open(options),
+		.left = options->limit > 0 ? options->limit : UINT64_MAX};
+	if (listing.client == NULL) {
+		return TR_USAGE;
+	}
+	enum tr_exit code = TR_DONE;
+	listing.after = strdup(cmd_text_field(options->entities.after));
+	while (code == TR_DONE && listing.after != NULL) {
+		code = cli_entities_page(&listing);
+	}
+	free(listing.after);
+	troupe_client_close(listing.client);
+	return code;
+}
