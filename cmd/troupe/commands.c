@@ -87,6 +87,12 @@ const struct tr_command tr_commands[] = {
 		TR_FLAG_CLIENT, tr_types},
 	{"describe", "TYPE", "show a type's commands, queries, events and their fields",
 		"  troupe describe account\n", 1, 1, TR_FLAG_CLIENT, tr_types},
+	{"generate", "LANGUAGE [TYPE]...", "write a typed client module for python or typescript",
+		"The module has the commands, queries, replies and events of the types (default:\n"
+		"all types that workers run), whatever language they are written in.\n"
+		"  troupe generate typescript order stock --out src/shop.ts\n"
+		"  troupe generate python --out shop.py --check\n",
+		1, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_GENERATE, tr_generate},
 	{"release list", "", "list the releases of the types that workers run",
 		"A release is one version of the program that implements a type. The newest is\n"
 		"listed first. WORKERS are the workers connected to the node that you call, and\n"

@@ -49,6 +49,12 @@ const struct tr_flag tr_flags[] = {
 		"only ids that begin with TEXT"},
 	{"after", TR_TEXT, AT(entities.after), TR_FLAG_ENTITIES, "ID", "start after this id"},
 	{"limit", TR_NUMBER, AT(limit), TR_FLAG_ENTITIES, "N", "stop after N entities"},
+	{"out", TR_TEXT, AT(generate.out), TR_FLAG_GENERATE, "FILE",
+		"write the module to FILE (default: standard output)"},
+	{"check", TR_SWITCH, AT(generate.check), TR_FLAG_GENERATE, NULL,
+		"write nothing, and exit with 1 if the file of --out is out of date"},
+	{"bigint", TR_SWITCH, AT(generate.bigint), TR_FLAG_GENERATE, NULL,
+		"typescript: use bigint instead of number for all 64-bit integers"},
 	{"at", TR_SEQ_OR_TIME, AT(at), TR_FLAG_AT, "SEQ|TIME",
 		"show the state after event SEQ, or at a time: 2026-11-29T12:00:00Z or Unix "
 		"milliseconds (default: now)"},

@@ -11,10 +11,10 @@
  * that begin with it. A command whose first word is missing here is not listed. */
 static const struct help_section {
 	const char *title;
-	const char *words[8]; /* ends with NULL */
+	const char *words[10]; /* ends with NULL */
 } help_sections[] = {
-	{"Development", {"init", "dev"}},
-	{"Entities", {"send", "query", "events", "state", "types", "describe"}},
+	{"Development", {"init", "dev", "generate"}},
+	{"Entities", {"send", "query", "events", "state", "entities", "types", "describe"}},
 	{"Event feeds", {"feed", "queue"}},
 	{"Projections and their views", {"view", "projection"}},
 	{"Process managers (sagas)", {"process"}},

@@ -26,9 +26,9 @@ static bool too_long(const char *text, size_t most)
 
 int pr_pending_check(const struct troupe_call *call)
 {
-	if ((unsigned)call->kind > TROUPE_VIEW || too_long(call->type, PR_TYPE_MAX) ||
-		too_long(call->id, PR_ID_MAX) || too_long(call->name, PR_NAME_MAX) ||
-		call->command_id_size > PR_COMMAND_ID_MAX ||
+	if (((unsigned)call->kind > TROUPE_VIEW && call->kind != TROUPE_ENTITIES) ||
+		too_long(call->type, PR_TYPE_MAX) || too_long(call->id, PR_ID_MAX) ||
+		too_long(call->name, PR_NAME_MAX) || call->command_id_size > PR_COMMAND_ID_MAX ||
 		too_long(call->depends_on, PR_SHARD_OFFSETS_READ_BYTES) ||
 		too_long(call->position, POSITION_MAX)) {
 		return TROUPE_BAD_REQUEST;

@@ -17,6 +17,12 @@ from safe import SafeNode  # noqa: E402
 from web import Web  # noqa: E402
 
 
+def ask(node: Node, payload: Any, timeout_ms: int = 0) -> wire.Answer:
+    with wire.TroupeClient(*wire.parse_urls(node.url)[0], timeout=60) as client:
+        call = wire.Call(wire.ENTITIES, "account", "", "", json.dumps(payload).encode(), b"", None, True, timeout_ms)
+        return client.send_batch([call])[0]
+
+
 def listed(web: Web, **asked: Any) -> list[tuple[str, int]]:
     found: list[tuple[str, int]] = []
     page = {"next": asked.pop("after", "")}
@@ -32,7 +38,7 @@ def listed(web: Web, **asked: Any) -> list[tuple[str, int]]:
 class OneNode(unittest.TestCase):
     def test_pages_have_each_entity_once_with_its_sequence_number(self) -> None:
         node = self.enterContext(Node(args=["--roles", "write", "--shards", "4"]))
-        client = self.enterContext(wire.Client(node.url))
+        client = self.enterContext(wire.TroupeClient(*wire.parse_urls(node.url)[0], timeout=60))
         seqs = {id_: 1 for id_ in ["a", "a-", "a/b", "ab", 'q"\\', "é", "z" * 128, *("n%d" % i for i in range(250))]}
         for id_ in seqs:
             self.assertEqual(client.command("account", id_, "Open", {}).code, wire.OK)
@@ -40,9 +46,9 @@ class OneNode(unittest.TestCase):
         self.assertEqual(client.command("calculator", "other", "Create", {"value": 1}).code, wire.OK)
         for restart in (False, True, False):  # Before a restart the records may be missing from the index.
             if restart:
-                node.stop()
+                node.terminate()
                 node.start()
-                client = self.enterContext(wire.Client(node.url))
+                client = self.enterContext(wire.TroupeClient(*wire.parse_urls(node.url)[0], timeout=60))
             web = self.enterContext(Web(node))
             for id_ in () if restart else ("a", "n7", "n7", "é"):
                 seqs[id_] = client.command("account", id_, "Deposit", {"amount": 1}).seq
@@ -57,8 +63,8 @@ class OneNode(unittest.TestCase):
         for path, status in (("acount", 404), ("process", 404), ("$catalog", 404), ("*", 404),
                              ("account?limit=1001", 400), ("account?after=a%20b", 400), ("account?start=a", 400)):
             self.assertEqual(web.get("/v1/" + path).status, status, path)
-        for payload in ({"limit": 0}, {"limit": "3"}, {"from": "a"}, {"prefix": 7}, {"after": "a\0"}, b"[]"):
-            answer, = client.send_batch([wire.Call(kind=wire.ENTITIES, type="account", payload=payload)])
+        for payload in ({"limit": 0}, {"limit": "3"}, {"from": "a"}, {"prefix": 7}, {"after": "a\0"}, []):
+            answer = ask(node, payload)
             self.assertEqual(answer.code, wire.BAD_REQUEST, payload)
 
     def test_a_token_for_some_ids_lists_only_their_prefix(self) -> None:
@@ -84,8 +90,7 @@ class Cluster(cluster.ClusterTest):
             until(self, lambda: web.post("/v1/account/%s/Open" % id_, {}, Idempotency_Key=id_).status == 200)
         until(self, lambda: [one["id"] for one in web.get("/v1/account").body.get("entities", [])] == ids)
         two.kill9()
-        with wire.Client(one.url) as client:
-            answer, = client.send_batch([wire.Call(kind=wire.ENTITIES, type="account", timeout_ms=200)])
+        answer = ask(one, {}, timeout_ms=200)
         self.assertEqual(answer.code, wire.UNAVAILABLE)
         self.assertIn("cannot list the entities of shard", answer.error)
 

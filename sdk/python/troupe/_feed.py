@@ -95,10 +95,10 @@ class Interest:
         """That field of Join in consumers.proto."""
         fields = b""
         for name, model in self.models.items():
-            if model:
+            if model and (events := model.describe_events()):
                 ignored = [wire.text(3, one.name) for one in model.events.values()
                            if self._wanted is not None and (name, one.name) not in self._wanted]
-                fields += wire.blob(23, wire.text(1, json.dumps(model.describe_events()))
+                fields += wire.blob(23, wire.text(1, json.dumps(events))
                                     + wire.number(2, name in served) + b"".join(ignored))
         return fields
 

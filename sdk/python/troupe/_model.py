@@ -283,6 +283,9 @@ class Model:
                 if self.events.setdefault(kind.name.encode(), kind) is not kind:
                     raise TypeError(f"{where}: two event classes have the same name {kind.name}")
 
+    def check_has_code(self) -> None:
+        """Raises for a generated class, which no worker or test kit can run."""
+
     def event_type(self, event: object) -> EventType:
         if isinstance(event, Exception):
             raise TypeError(f"{event!r:.200} was returned: raise it")

@@ -68,6 +68,8 @@ class Worker:
         self._budget = int(memory_mb * (1 << 20))
         self._followers = [part for part in parts if isinstance(part, (Process, Projection))]
         self._models = [model_of(part) for part in parts if not isinstance(part, (Process, Projection))]
+        for model in self._models:
+            model.check_has_code()
         names = [one.name for one in self._models] + [f"{type(one).__name__} {one.name}" for one in self._followers]
         if not names or len(set(names)) < len(names):
             raise ValueError(f"expected aggregates, process managers or projections, each once; found {names}")

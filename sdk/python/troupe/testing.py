@@ -91,6 +91,7 @@ class Scenario(Generic[A]):
 
     def __init__(self, aggregate: type[A], events: Iterable[object], id: Id, time: datetime) -> None:
         self._model = model_of(aggregate)
+        self._model.check_has_code()
         if self._model.review.slips:
             raise AssertionError("\n".join(self._model.review.slips))
         self._outcome: _Outcome | None = None

@@ -1,4 +1,5 @@
 // Builds the declaration of an aggregate that a worker sends to the nodes: a Type message of work.proto, as JSON.
+import { checkHasCode, declarationOf } from "./contract.js";
 import { Code } from "./digest.js";
 import { hash32 } from "./hash.js";
 import type { EventType, Rules, Signature } from "./rules.js";
@@ -90,6 +91,7 @@ const meaningOf = (form: Form): string =>
  * each evolve function which objects it shares with the rest of the program.
  */
 export function inspectCode(rules: Rules) {
+  checkHasCode(rules);
   const calls = [...rules.commands.values(), ...rules.queries.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   const events = [...rules.events.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   const functions = [...calls, ...events].map(({ handler }) => handler);
@@ -139,6 +141,8 @@ export function declare(rules: Rules, release?: { label: string; code: ReturnTyp
 
 /** The part of the declaration that says how events are read. */
 export function declareEvents(rules: Rules): object {
+  const declared = declarationOf(rules);
+  if (declared) return { ...declared, commands: undefined, queries: undefined };
   const shapes = new Shapes(true);
   const events = [...rules.events.values()].map((one) => shapes.event(one));
   return { name: rules.name, events, messages: shapes.messages, enums: shapes.enums };

@@ -1,5 +1,6 @@
 // The base class of process managers and projections, which holds their event handlers for each aggregate.
 import { type Name, type Target, type Types, nameOf } from "./aggregate.js";
+import { declarationOf } from "./contract.js";
 import { declareEvents } from "./declare.js";
 import { digest } from "./digest.js";
 import { type Envelope, type RawEvent, dataOf } from "./events.js";
@@ -40,7 +41,8 @@ export abstract class Subscriber<Tools> {
   /** @internal Adds the field `reads` to a Join. `served` are the aggregates that the worker runs. */
   writeReads(join: Writer, served: ReadonlySet<string>): Writer {
     for (const [type, { target, handlers }] of this.#sources) {
-      if (typeof target === "string") continue;
+      // The node converts protobuf events to JSON, so it has no JSON declaration to compare with.
+      if (typeof target === "string" || declarationOf(target.rules)?.protobuf) continue;
       const start = join.begin(23);
       join.bytes(1, JSON.stringify(declareEvents(target.rules))).number(2, served.has(type));
       for (const name of target.rules.events.keys()) if (!Object.hasOwn(handlers, name)) join.bytes(3, name);

@@ -2,6 +2,7 @@
 import { hostname } from "node:os";
 import { type Aggregate, nameOf } from "./aggregate.js";
 import { Client, type ClientOptions } from "./client.js";
+import { checkHasCode } from "./contract.js";
 import { Credentials } from "./credentials.js";
 import { Unavailable } from "./errors.js";
 import { helloOf, patienceOf } from "./hello.js";
@@ -82,6 +83,7 @@ function checkParts(parts: readonly Part[]): void {
     }
     const kind = part instanceof ProcessManager ? "process manager" : "rules" in part && "aggregate";
     if (!kind) throw new TypeError(`work: ${name} is not an aggregate, a process manager or projection.into(database)`);
+    if ("rules" in part) checkHasCode(part.rules);
     if (seen.has(kind + name)) throw new TypeError(`work: ${kind} ${name} is given twice`);
     seen.add(kind + name);
   }

@@ -1,0 +1,63 @@
+/*
+ * module.h - what the generators of `troupe generate` share: declarations, names and literals.
+ *
+ * A declaration is a Type of proto/work.proto as JSON. A generated module has static types for its
+ * messages, and a copy of it from which the SDK builds the codecs (contract.ts, _contract.py).
+ *
+ * Text from a declaration reaches a module only as a literal (tr_module_add_literal) or as a name
+ * that was reduced to ASCII letters, digits and '_'. It is never put into a comment.
+ *
+ * Threads: one.
+ */
+#ifndef CMD_TROUPE_GENERATE_MODULE_H
+#define CMD_TROUPE_GENERATE_MODULE_H
+
+#include <jansson.h>
+
+#include "proto/json.h"
+
+#define TR_MODULE_NAME 192u /* the size of an identifier, with its NUL */
+
+/* One aggregate type of the module that is being written. */
+struct tr_module {
+	struct pr_buffer *out;
+	json_t *taken; /* the set of the module's top-level names, shared by all its types */
+	bool bigint;   /* --bigint */
+	json_t *type;  /* the declaration */
+	/* The sets of the messages and enums that callers send, and that they receive. */
+	json_t *sent, *received;
+	json_t *names; /* the identifiers that tr_module_name has given out, by key */
+};
+
+/* Reduces the declaration to what a client needs, spells out the JSON mapping of protobuf, and
+ * fills in `sent`, `received` and `names`. Members that are empty, false or 0 are removed. */
+void tr_module_begin(struct tr_module *module, json_t *type);
+void tr_module_end(struct tr_module *module);
+
+/* Returns a string member, or "" if there is none. */
+const char *tr_module_text(const json_t *object, const char *key);
+/* Returns the entry with this name in the declaration's "messages" or "enums", or NULL. */
+json_t *tr_module_find(const struct tr_module *module, const char *list, const char *name);
+/* Returns the top-level identifier for a name and suffix, such as OrderLineInput for "Line" and
+ * "Input". `group` separates equal names of different things. The same arguments give the same
+ * identifier, and other arguments never do. It begins with a capital, and lives until the end. */
+const char *tr_module_name(
+	struct tr_module *module, const char *group, const char *name, const char *suffix);
+/* Adds a suffix to the name if it is in the set or among the words of `reserved`, which
+ * has a space before and after each, and adds it to the set. */
+void tr_module_claim(json_t *set, const char *reserved, char name[TR_MODULE_NAME]);
+/* Appends the value as a literal of Python or, if `python` is false, of TypeScript. */
+void tr_module_add_literal(struct pr_buffer *out, const json_t *value, bool python);
+/* Appends the declaration as a literal, with one line for each item of its lists. */
+void tr_module_add_declaration(const struct tr_module *module, const char *indent, bool python);
+/* Returns the field's constants as a new array, or NULL unless all are strings, integers or
+ * booleans, which is what both languages have literal types for. */
+json_t *tr_module_constants(const json_t *field);
+
+/* Each of these writes the head of a module, or the part of one type. */
+void tr_typescript_head(struct pr_buffer *out);
+void tr_typescript_type(struct tr_module *module);
+void tr_python_head(struct pr_buffer *out);
+void tr_python_type(struct tr_module *module);
+
+#endif
