@@ -123,7 +123,8 @@ static enum tr_exit init_typescript(void)
 			printf("\nFirst install Troupe's package here, from its file: npm install "
 			       "PATH/troupe-*.tgz\n");
 		}
-		printf("\nNext:\n  npm install && npm test\n  npx --no troupe dev app.ts\n");
+		printf("\nNext:\n  npm install && npm test\n  npx --no-install troupe dev "
+		       "app.ts\n");
 	}
 	json_decref(package);
 	return code;
