@@ -9,10 +9,12 @@ from collections.abc import Callable, Hashable, Iterable, Mapping
 from datetime import datetime, timedelta, timezone
 from inspect import Signature
 from random import Random
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar, Union, overload
 from uuid import UUID
 
 from . import _hints as hints
+from . import _metadata
 from . import _wire as wire
 from ._codec import Copying
 from ._errors import Refused
@@ -69,6 +71,14 @@ class Context:
     def command_id(self) -> bytes:
         """The id of the current command. Raises `RuntimeError` outside a command."""
         return self._of_command(3)
+
+    @property
+    def metadata(self) -> Mapping[str, str]:
+        """The metadata that the current command was sent with. Raises `RuntimeError` outside a command."""
+        if self._ask is None or self._ask[0] != wire.COMMAND:
+            raise RuntimeError("only a command has metadata: put what evolve needs into the event, and what a query "
+                               "needs into its parameters")
+        return MappingProxyType(_metadata.decode(self._ask[5]))
 
     @property
     def random(self) -> Random:

@@ -70,7 +70,8 @@ class Client:
 
     def send(self, id: Id, command: Command[T], *, command_id: Id | bytes | None = None,
              expected: int | None = None, depends_on: Positions = "", settled: bool = False,
-             timeout: float | None = None, traceparent: str | None = None) -> Sent[T]:
+             timeout: float | None = None, traceparent: str | None = None,
+             metadata: Mapping[str, str] | None = None) -> Sent[T]:
         """Sends a command to the entity `id`, and returns once its events are durable.
 
         Raises `Refused` if the aggregate refuses the command.
@@ -81,10 +82,12 @@ class Client:
           Raises `Conflict` if the entity has another.
         - `depends_on`: the positions of events that projections must apply before this command's events.
         - `traceparent`: a W3C traceparent, which is stored with the events and passed to the commands they cause.
+        - `metadata`: your own texts by key, such as the acting user. The events keep it, and so do the commands that
+          they cause.
         """
         return self._wait(lambda client: client.send(id, command, command_id=command_id, expected=expected,
                                                      depends_on=depends_on, settled=settled, timeout=timeout,
-                                                     traceparent=traceparent))
+                                                     traceparent=traceparent, metadata=metadata))
 
     def query(self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
               timeout: float | None = None, traceparent: str | None = None) -> T:
@@ -163,13 +166,15 @@ class Client:
         self._wait(lambda client: client.wait_for(process, position, timeout=timeout))
 
     def add_schedule(self, name: str, rule: str, id: Id, command: Command[Any], *,
-                     missed: Literal["once", "skip"] = "once") -> Schedule:
+                     missed: Literal["once", "skip"] = "once",
+                     metadata: Mapping[str, str] | None = None) -> Schedule:
         """Adds a schedule that sends `command` to the entity `id` by `rule`, such as "daily 02:30 Europe/Berlin".
 
         A schedule with the same name is replaced and keeps its progress, so a program can add its schedules at every
-        start. `missed` says whether the runs that an outage prevented are made up for once, or skipped.
+        start. `missed` says whether the runs that an outage prevented are made up for once, or skipped. Each run's
+        command has the given `metadata`.
         """
-        return self._wait(lambda client: client.add_schedule(name, rule, id, command, missed=missed))
+        return self._wait(lambda client: client.add_schedule(name, rule, id, command, missed=missed, metadata=metadata))
 
     def remove_schedule(self, name: str) -> None:
         """Removes a schedule. Raises `NotFound` if there is none with that name."""

@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Iterable, Mapping
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
 
+from . import _metadata
 from . import _refusals as refusals
 from . import _schedules as schedules
 from . import _slips as slips
@@ -70,6 +71,10 @@ def _call(type: str, id: Id = "", name: str = "", payload: bytes = b"") -> bytes
 def _traced(traceparent: str | None) -> bytes:
     """The node ignores one that is not valid; what could fail a whole message is not sent."""
     return wire.text(19, traceparent) if traceparent and traceparent.isascii() and len(traceparent) <= 512 else b""
+
+
+def _with_metadata(metadata: Mapping[str, str] | None) -> bytes:
+    return b"" if metadata is None else wire.text(22, _metadata.encode(metadata).decode())
 
 
 def _reading(stale: bool, after: Position | str) -> bytes:
@@ -132,7 +137,8 @@ class AsyncClient:
 
     async def send(self, id: Id, command: Command[T], *, command_id: Id | bytes | None = None,
                    expected: int | None = None, depends_on: Positions = "", settled: bool = False,
-                   timeout: float | None = None, traceparent: str | None = None) -> Sent[T]:
+                   timeout: float | None = None, traceparent: str | None = None,
+                   metadata: Mapping[str, str] | None = None) -> Sent[T]:
         """Sends a command to the entity `id`, and returns once its events are durable.
 
         Raises `Refused` if the aggregate refuses the command.
@@ -143,6 +149,8 @@ class AsyncClient:
           Raises `Conflict` if the entity has another.
         - `depends_on`: the positions of events that projections must apply before this command's events.
         - `traceparent`: a W3C traceparent, which is stored with the events and passed to the commands they cause.
+        - `metadata`: your own texts by key, such as the acting user. The events keep it, and so do the commands that
+          they cause.
         """
         if command_id is not None and not isinstance(command_id, (bytes, bytearray)):
             command_id = checked_id(command_id, "command_id").encode()
@@ -151,7 +159,8 @@ class AsyncClient:
         if expected is not None and expected < 0:
             raise ValueError(f"`expected` must be a sequence number of 0 or more, found {expected}")
         options = (wire.number(7, 0 if expected is None else expected + 1) + wire.text(13, text_of(depends_on))
-                   + wire.number(15, settled) + wire.number(17, command_id is None) + _traced(traceparent))
+                   + wire.number(15, settled) + wire.number(17, command_id is None) + _traced(traceparent)
+                   + _with_metadata(metadata))
         return await self._send(id, command, command_id or os.urandom(16), options, timeout)
 
     async def query(self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
@@ -260,13 +269,15 @@ class AsyncClient:
             _checked(answer)
 
     async def add_schedule(self, name: str, rule: str, id: Id, command: Command[Any], *,
-                           missed: Literal["once", "skip"] = "once") -> Schedule:
+                           missed: Literal["once", "skip"] = "once",
+                           metadata: Mapping[str, str] | None = None) -> Schedule:
         """Adds a schedule that sends `command` to the entity `id` by `rule`, such as "daily 02:30 Europe/Berlin".
 
         A schedule with the same name is replaced and keeps its progress, so a program can add its schedules at every
-        start. `missed` says whether the runs that an outage prevented are made up for once, or skipped.
+        start. `missed` says whether the runs that an outage prevented are made up for once, or skipped. Each run's
+        command has the given `metadata`.
         """
-        added = await self._schedule("Add", schedules.definition(name, rule, id, command, missed))
+        added = await self._schedule("Add", schedules.definition(name, rule, id, command, missed), metadata)
         for warning in added.warnings:
             log.warning("schedule %s: %s", name, warning)
         return added
@@ -306,13 +317,14 @@ class AsyncClient:
     async def _ask(self, kind: int, body: bytes, timeout: float | None = None, apart: bool = False) -> wire.Answer:
         return await self._calls.call(kind, body, self._timeout if timeout is None else _seconds(timeout), apart=apart)
 
-    async def _ask_timers(self, kind: int, name: str, ask: dict[str, Any]) -> tuple[list[Schedule], str]:
-        body = _call("$timers", "all", name, dumps(ask).encode())
+    async def _ask_timers(self, kind: int, name: str, ask: dict[str, Any],
+                          metadata: Mapping[str, str] | None = None) -> tuple[list[Schedule], str]:
+        body = _call("$timers", "all", name, dumps(ask).encode()) + _with_metadata(metadata)
         body += wire.blob(6, os.urandom(16)) if kind == wire.COMMAND else b""
         return schedules.read_listing(_checked(await self._ask(kind, body)).payload)
 
-    async def _schedule(self, verb: str, ask: dict[str, Any]) -> Schedule:
-        return (await self._ask_timers(wire.COMMAND, verb, ask))[0][0]
+    async def _schedule(self, verb: str, ask: dict[str, Any], metadata: Mapping[str, str] | None = None) -> Schedule:
+        return (await self._ask_timers(wire.COMMAND, verb, ask, metadata))[0][0]
 
     async def _send(self, id: Id, command: Command[T], command_id: bytes, options: bytes,
                     timeout: float | None = None) -> Sent[T]:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any, Union, get_args, get_origin
 
 from . import _hints as hints
+from . import _metadata
 from . import _wire as wire
 from ._aggregate import Aggregate
 from ._errors import Unreadable
@@ -16,7 +17,7 @@ from ._model import Model, model_of
 from ._results import Page, Position, Stored
 
 Source = Union[type[Aggregate], str]
-_STORED = [b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0, b"", b""]
+_STORED = [b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0, b"", b"", b""]
 
 
 def name_of(source: Source) -> str:
@@ -29,10 +30,10 @@ def read_page(payload: bytes) -> Page:
     events = []
     for one in packed:
         (type, id, seq, shard, offset, name, version, data, time, command, tags, causes, index,
-         by, trace) = wire.parse(one, _STORED)
+         by, trace, metadata) = wire.parse(one, _STORED)
         events.append(Stored(data, type.decode(), id.decode(), seq, name.decode(), version, time,
                              Position(shard, offset), index, command, tuple(map(bytes.decode, tags)), causes.decode(),
-                             "", by.decode(), trace.decode()))
+                             "", by.decode(), trace.decode(), _metadata.decode(metadata)))
     return Page(events, position.decode(), bool(more))
 
 

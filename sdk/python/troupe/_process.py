@@ -7,11 +7,12 @@ import contextvars
 import functools
 import inspect
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Protocol, TypeVar, overload
 
 from . import _hints as hints
+from . import _metadata
 from . import _refusals as refusals
 from ._aggregate import Command, Id, checked_id
 from ._codec import Codec, Schema
@@ -102,7 +103,7 @@ class StepFunction:
 class Port(Protocol):
     """What carries a run out: the node, or the test kit. Commands and recorded steps are numbered apart."""
 
-    async def send(self, number: int, id: str, command: Command[Any]) -> Sent[Any]:
+    async def send(self, number: int, id: str, command: Command[Any], metadata: bytes) -> Sent[Any]:
         ...
 
     async def record(self, number: int, step: StepFunction) -> bytes:
@@ -113,8 +114,9 @@ class _Run:
     """After anything but a decision nothing more is begun, even if the function catches it: what it does then
     would rest on an outcome that is not known."""
 
-    def __init__(self, port: Port) -> None:
+    def __init__(self, port: Port, metadata: Mapping[str, str]) -> None:
         self.port = port
+        self.metadata = dict(metadata)  # of the event
         self.tasks: list[asyncio.Task[Any]] = []
         self.defect: BaseException | None = None
         self.over = False
@@ -164,11 +166,11 @@ class Send:
         self._run, self._count = run, 0
         self._last: asyncio.Task[Any] | None = None
 
-    def __call__(self, id: Id, command: Command[T]) -> Awaitable[Sent[T]]:
+    def __call__(self, id: Id, command: Command[T], *, metadata: Mapping[str, str] | None = None) -> Awaitable[Sent[T]]:
         """Sends a command to the entity `id`, and retries until it is accepted or raises `Refused`.
 
         The command takes effect only once. Several commands may be in flight (`asyncio.gather`); their results are
-        delivered in the order of the calls.
+        delivered in the order of the calls. The command gets the event's metadata, unless `metadata` replaces it.
         """
         number = self._count
 
@@ -176,7 +178,8 @@ class Send:
             entity = checked_id(id)
             if not isinstance(command, Command):
                 raise TypeError(f"expected a command such as Order.pay(500), found {command!r:.80}")
-            return self._run.port.send(number, entity, command)
+            passed = _metadata.encode(self._run.metadata if metadata is None else metadata)
+            return self._run.port.send(number, entity, command, passed)
 
         self._last, self._count = self._run.start(number, send, self._last), number + 1
         return self._last
@@ -245,7 +248,7 @@ class Process:
         """Returns when all commands and steps are decided, also those that the function did not wait for."""
         if event.by.startswith("copy:"):  # of troupe restore --only: it has happened before
             return
-        run = _Run(port)
+        run = _Run(port, event.metadata)
         try:
             try:
                 await self._function(self._interest.decode(event), *(Send(run), Step(run))[:1 + self._takes_step])

@@ -38,12 +38,12 @@ class _NodePort:
         self._consumer, self._ticket, self._event = consumer, delivery.ticket, delivery.events[0]
         self._head = wire.number(1, consumer.session) + wire.number(2, delivery.ticket)
 
-    async def send(self, number: int, id: str, command: Command[Any]) -> Sent[Any]:
+    async def send(self, number: int, id: str, command: Command[Any], metadata: bytes) -> Sent[Any]:
         step = (wire.number(3, number) + wire.text(4, command.type) + wire.text(5, id.replace("\0", " "))
                 + wire.text(6, command.name) + wire.blob(7, command.payload) + wire.number(8, 1))
         # Settled, and with a fixed content: an upgrade may fill the command in another way.
         options = wire.text(13, str(self._event.position)) + wire.number(15, 1) + wire.number(16, 1)
-        options += wire.text(19, self._event.traceparent)
+        options += wire.text(19, self._event.traceparent) + wire.text(22, metadata.decode())
         what = f"{command.name} to {command.type}/{id}"
         for failures in itertools.count():
             command_id, _, _ = await self._ask("Step", step)  # Each time, so that a skip ends the retries.

@@ -68,6 +68,8 @@ class Stored(Generic[T]):
     """The name of the token that caused the event, or "" if there was no token."""
     traceparent: str = ""
     """The W3C traceparent of the event's command, or "" if the command was not traced."""
+    metadata: dict[str, str] = field(default_factory=dict)
+    """The metadata that the event's command was sent with."""
 
     @property
     def time(self) -> datetime:

@@ -29,7 +29,7 @@ from ._wire import FIXED64, MANY, STATE, blob, number, parser, varint
 log = logging.getLogger("troupe")
 parse_event = parser([b"", 1, b"", MANY, 0])
 _parse_turn = parser([0, b"", b"", 0, b"", MANY, MANY, 0, 0])
-_parse_ask = parser([0, b"", b"", b"", FIXED64])
+_parse_ask = parser([0, b"", b"", b"", FIXED64, b""])
 _MISSING = number(3, 1)
 _SNAPSHOT_MAX = 12 << 20
 _ENTRY_BYTES = 700  # of a kept state besides its fields: context, id, key, and a table that is rebuilt now and then

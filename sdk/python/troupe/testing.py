@@ -18,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from typing import Any, Generic, NamedTuple, TypeVar
 
+from . import _metadata
 from . import _refusals as refusals
 from . import _slips as slips
 from . import _wire as wire
@@ -102,6 +103,8 @@ class Scenario(Generic[A]):
         self._timers: dict[str, Timer] = {}  # in the order in which they were set
         self._effects: list[tuple[str, Effect]] = []  # with their keys
         self._keys = 0
+        self._metadata = b""  # of the current command
+        self._inherited: dict[tuple[type, str], bytes] = {}  # metadata, by the name of a timer or the key of an effect
         self.state: A = aggregate()
         """The state after all events so far."""
         self.state.context = Context(checked_id(id))
@@ -112,8 +115,13 @@ class Scenario(Generic[A]):
             plan._packed(self._model)
         self._plan(plans)
 
-    def when(self, message: Command[Any] | Query[Any], *, time: datetime | None = None) -> Scenario[A]:
-        """Runs a command or query and applies its events. `time` sets the clock first, without firing timers."""
+    def when(self, message: Command[Any] | Query[Any], *, time: datetime | None = None,
+             metadata: Mapping[str, str] | None = None) -> Scenario[A]:
+        """Runs a command or query and applies its events. `time` sets the clock first, without firing timers.
+
+        The command is sent with `metadata`, which its timers and effects inherit.
+        """
+        self._metadata = _metadata.encode(metadata)
         self._reject_unseen_refusal()
         _same(message.type, self._model.name, "the message is for another aggregate")
         if isinstance(message, Query) and not self.state.context.seq:
@@ -150,6 +158,7 @@ class Scenario(Generic[A]):
             if at_once[context.time_ms] > _AT_ONCE_MAX:
                 raise AssertionError(f"timer {timer.name} keeps firing while no time passes; give it a delay")
             self._fired.append(timer.command)
+            self._metadata = self._inherited[Timer, timer.name]
             outcomes.append(self._run(timer.command))
         context.time_ms = end
         self._outcome = _Outcome([event for one in outcomes for event in one.events],
@@ -169,6 +178,7 @@ class Scenario(Generic[A]):
         if index is None:
             raise AssertionError(f"{effect!r} is not among {self.effects!r}" if effect else "no effect is pending")
         key, effect = self._effects.pop(index)
+        self._metadata = self._inherited[Effect, key]
         ok = status in (effect.done or range(200, 300))
         error = error or ("" if ok else f"the answer has the status {status}" if status else "no answer")
         outcome = effect._answered(self._model, Answer(ok, status, body, error, tries, key))
@@ -276,10 +286,12 @@ class Scenario(Generic[A]):
             if isinstance(plan, Effect):
                 self._keys += 1
                 self._effects.append((f"effect-{self._keys}", plan))
+                self._inherited[Effect, self._effects[-1][0]] = self._metadata
                 continue
             self._timers.pop(plan.name, None)
             if plan.command:
                 self._timers[plan.name] = self._dated(plan)
+                self._inherited[Timer, plan.name] = self._metadata
 
     def _last(self) -> _Outcome:
         if self._outcome is None:
@@ -309,7 +321,8 @@ class Scenario(Generic[A]):
         try:
             arguments = read_arguments(handler, message.payload)
             with self._checked():
-                returned, reply = decide(self._model, state, handler, [kind, b"", b"", id, id], arguments)
+                ask = [kind, b"", b"", id, id, self._metadata]
+                returned, reply = decide(self._model, state, handler, ask, arguments)
             events, plans = _split(returned)
             outcome = _Outcome(copy.deepcopy(events), reply_to(message, reply), None, plans)
         except Refused as refusal:
@@ -351,7 +364,8 @@ def given(aggregate: type[A], *events: object, id: Id = "test", time: datetime =
     return Scenario(aggregate, events, id, time)
 
 
-def _stored(interest: Interest, events: Iterable[tuple[Id, object]]) -> list[Stored[bytes]]:
+def _stored(interest: Interest, events: Iterable[tuple[Id, object]],
+            metadata: Mapping[str, str] | None) -> list[Stored[bytes]]:
     """Those that the feed would bring."""
     interest.check()
     found = []
@@ -365,7 +379,8 @@ def _stored(interest: Interest, events: Iterable[tuple[Id, object]]) -> list[Sto
         name, version, payload, tags = _encoded(interest.models[sources[0]], event)
         seqs[sources[0], id] += 1
         stored = Stored(payload, sources[0], id, seqs[sources[0], id], name.decode(), version, epoch_ms(_TIME),
-                        Position(0, offset), tags=tuple(map(bytes.decode, tags)))
+                        Position(0, offset), tags=tuple(map(bytes.decode, tags)),
+                        metadata=_metadata.decode(_metadata.encode(metadata)))
         if interest.wants(stored) and (isinstance(event, Raw) or interest.tag in ("", *stored.tags)):
             found.append(stored)
     return found
@@ -379,7 +394,7 @@ class _Outcomes:
         self.sent: list[tuple[str, Command[Any]]] = []
         self.recorded: dict[str, bytes] = {}
 
-    async def send(self, number: int, id: str, command: Command[Any]) -> Sent[Any]:
+    async def send(self, number: int, id: str, command: Command[Any], metadata: bytes) -> Sent[Any]:
         self.sent.append((id, command))
         outcome = self._outcomes[number] if number < len(self._outcomes) else None
         if isinstance(outcome, Refused):
@@ -393,20 +408,20 @@ class _Outcomes:
         return self.recorded[step.name]
 
 
-def react(process: Process, id: Id, event: object, *outcomes: object,
-          steps: Mapping[str, object] | None = None) -> list[tuple[str, Command[Any]]]:
+def react(process: Process, id: Id, event: object, *outcomes: object, steps: Mapping[str, object] | None = None,
+          metadata: Mapping[str, str] | None = None) -> list[tuple[str, Command[Any]]]:
     """Runs a process manager on one event of the entity `id`, and returns the (id, command) pairs that it sends.
 
     `outcomes` are the results of its first commands, each a reply, None or a `Refused`. Later commands are accepted.
     The returned ids are text. `steps` maps the names of recorded steps to a result or a `Refused`. The function of
     any other step is called, once. The process manager runs twice, and the test fails unless both runs send the same
-    commands.
+    commands. `metadata` is that of the event.
     """
     port = _Outcomes(outcomes, steps or {})
 
     async def run() -> list[tuple[str, Command[Any]]]:
         port.sent = []
-        for stored in _stored(process._interest, [(id, event)]):
+        for stored in _stored(process._interest, [(id, event)], metadata):
             await process._react(stored, port)
         return port.sent
 
@@ -420,7 +435,12 @@ def react(process: Process, id: Id, event: object, *outcomes: object,
     return first
 
 
-def project(projection: Projection, connection: C, events: Mapping[K, Sequence[object]]) -> C:
-    """Creates the projection's tables in `connection`, applies `events` (by entity id), and returns `connection`."""
-    projection._fill(connection, _stored(projection._interest, [(id, one) for id in events for one in events[id]]))
+def project(projection: Projection, connection: C, events: Mapping[K, Sequence[object]], *,
+            metadata: Mapping[str, str] | None = None) -> C:
+    """Creates the projection's tables in `connection`, applies `events` (by entity id), and returns `connection`.
+
+    Each event has the given `metadata`.
+    """
+    pairs = [(id, one) for id in events for one in events[id]]
+    projection._fill(connection, _stored(projection._interest, pairs, metadata))
     return connection
