@@ -201,6 +201,9 @@ def _workers() -> list[Row]:
                                          ("restate.256", "restate", 5))]
         rows.append(_before(f"workers.{kind}", ours, "cmd/s", least=0.95))
         rows.append(Row(f"workers.{kind}.cpu", "worker CPU per command", (ours[0], "worker_us"), unit="us"))
+    rows.append(Row("workers.pydantic", "256 callers, a CPython worker with Pydantic models",
+                    ("workers.pydantic.256", "value"), ("workers.python.256", "value"), unit="cmd/s",
+                    peer_name="data classes"))
     for kind, _, _ in kinds:
         one = f"workers.{kind}.1"
         rows += [Row(f"workers.{kind}.one", "one caller, p50", (one, "value"), peer, most=aim, unit="us",

@@ -1,5 +1,6 @@
 """The account of the rows `rpc`, served by a node without examples: as its module, or by one worker."""
 
+import importlib.util
 import json
 import os
 import shutil
@@ -9,7 +10,7 @@ import sys
 import time
 
 from machine import peak_bytes, resident_bytes, tree_seconds
-from node import BUILD, Node, json_lines
+from node import BUILD, Absent, Node, json_lines
 
 sys.path.append("tests/client")
 import troupe_client as wire  # noqa: E402
@@ -19,24 +20,31 @@ Figures = dict[str, float]
 
 def program(kind: str, build: str) -> list[str]:
     """The worker of the tree that has this build, with that tree's package."""
+    if kind == "pydantic":
+        if not importlib.util.find_spec("pydantic"):
+            raise Absent(f"{sys.executable} has no Pydantic")
+        path = f"{build}/bench/account_pydantic.py"
+        subprocess.run([sys.executable, "tests/interop/with_pydantic.py", program("python", build)[1], path],
+                       check=True)
+        return ["env", f"PYTHONPATH={build}/../../sdk/python", sys.executable, path]
     return {"c": [f"{build}/cmd/troupe/troupe", "work", "--module", f"{build}/bench/account.so"],
             "node": ["node", f"{build}/../typescript/examples/account.js"],
             "python": [sys.executable, f"{build}/../../sdk/python/examples/account.py"]}[kind]
 
 
 class Served:
-    """kind: "module", "c", "node" or "python"."""
+    """kind: "module", "c", "node", "python" or "pydantic"."""
 
     def __init__(self, data: str, kind: str, *options: str, build: str = BUILD) -> None:
         self.kind, self.build, self.worker = kind, build, None
+        self.program = [] if kind == "module" else program(kind, build)
         module = ["--module", f"{build}/bench/account.so"] if kind == "module" else []
         self.node = Node(data, "--examples", "no", *module, *options, build=build)
 
     def start_worker(self, *options: str, command: list[str] | None = None) -> "Served":
         if self.kind == "module":
             return self
-        command = command or program(self.kind, self.build)
-        self.worker = subprocess.Popen([*command, *options], stdout=self.node.log,
+        self.worker = subprocess.Popen([*(command or self.program), *options], stdout=self.node.log,
                                        stderr=self.node.log, env={**os.environ, "TROUPE_URL": self.node.url})
         with wire.RetryingClient(self.node.url) as client:
             while not client.status()["sessions"]:
@@ -52,7 +60,7 @@ class Served:
         result = json_lines([f"{self.build}/bench/rpc", "--url", self.node.url, "--callers", str(callers),
                              "--entities", str(entities), "--seconds", str(seconds), "--warm", str(warm),
                              "--server", str(self.node.process.pid),
-                             *(["--json"] if self.kind in ("node", "python") else [])])[-1]
+                             *(["--json"] if self.kind in ("node", "python", "pydantic") else [])])[-1]
         if self.worker:
             commands = entities + result["value"] * (seconds + warm)
             result["worker_us"] = (tree_seconds(self.worker.pid) - before) * 1e6 / commands

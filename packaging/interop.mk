@@ -15,6 +15,7 @@ interop: sdk interop-metrics
 	$(Q)python3 tests/interop/run.py "$(INTEROP)/venv/bin/python tests/interop/pynng_client.py" \
 	  $(if $(shell command -v go),"$(INTEROP)/mangos")
 	$(Q)python3 tests/interop/python.py
+	$(Q)python3 tests/interop/python_types.py
 	$(Q)python3 tests/interop/typescript.py
 	$(Q)$(MAKE) --no-print-directory typescript
 	$(Q)python3 tests/interop/typescript_schemas.py
