@@ -133,8 +133,8 @@ class Declaration:
     def default(self, message: str, name: str) -> Any:
         """Returns the data class field for a default that is not a simple literal."""
         field = next(one for one in self._messages[message]["fields"] if one.get("name", "") == name)
-        return dataclasses.field(
-            default_factory=lambda: self._field(field, False).read(loads(field["default_json"].encode())))
+        make: Any = dataclasses.field
+        return make(default_factory=lambda: self._field(field, False).read(loads(field["default_json"].encode())))
 
     def aggregate(self, cls: C) -> C:
         for kind in ("commands", "queries"):
