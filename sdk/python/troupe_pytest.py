@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from troupe.testing import StartNode, TestNode
+    from troupe.testing import StartNode
 
 
 @pytest.fixture
