@@ -17,6 +17,7 @@ interop: sdk interop-metrics
 	$(Q)python3 tests/interop/python.py
 	$(Q)python3 tests/interop/python_types.py
 	$(Q)python3 tests/interop/typescript.py
+	$(Q)python3 tests/interop/develop.py
 	$(Q)$(MAKE) --no-print-directory typescript
 	$(Q)python3 tests/interop/typescript_schemas.py
 

@@ -12,9 +12,9 @@
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/descriptors.h"
-#include "runtime/tls/system_ca.h"
 #include "runtime/base/text.h"
 #include "runtime/base/version.h"
+#include "runtime/tls/system_ca.h"
 
 #define PATH              "/v1/traces"
 #define POST_MS           10000L /* as OpenTelemetry's own exporters */
