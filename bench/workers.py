@@ -1,6 +1,5 @@
 """The account of the rows `rpc`, served by a node without examples: as its module, or by one worker."""
 
-import importlib.util
 import json
 import os
 import shutil
@@ -21,12 +20,13 @@ Figures = dict[str, float]
 def program(kind: str, build: str) -> list[str]:
     """The worker of the tree that has this build, with that tree's package."""
     if kind == "pydantic":
-        if not importlib.util.find_spec("pydantic"):
-            raise Absent(f"{sys.executable} has no Pydantic")
+        packages = "build/interop/python-{0}.{1}/lib/python{0}.{1}/site-packages".format(*sys.version_info)
+        if not os.path.isdir(packages + "/pydantic"):
+            raise Absent("no Pydantic: `tests/interop/python_types.py -k {}_{}` installs it".format(*sys.version_info))
         path = f"{build}/bench/account_pydantic.py"
         subprocess.run([sys.executable, "tests/interop/with_pydantic.py", program("python", build)[1], path],
                        check=True)
-        return ["env", f"PYTHONPATH={build}/../../sdk/python", sys.executable, path]
+        return ["env", f"PYTHONPATH={build}/../../sdk/python:{packages}", sys.executable, path]
     return {"c": [f"{build}/cmd/troupe/troupe", "work", "--module", f"{build}/bench/account.so"],
             "node": ["node", f"{build}/../typescript/examples/account.js"],
             "python": [sys.executable, f"{build}/../../sdk/python/examples/account.py"]}[kind]

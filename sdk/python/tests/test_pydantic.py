@@ -2,11 +2,15 @@
 import copy
 import enum
 import json
+import re
+import subprocess
+import sys
 import unittest
 import warnings
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
+from pathlib import Path
 from typing import Annotated, Any, Generic, Literal, Optional, TypeVar, Union
 from uuid import UUID, uuid4
 
@@ -286,6 +290,12 @@ class Elsewhere(unittest.TestCase):
 
     def test_a_process_manager_gets_models(self) -> None:
         self.assertEqual(react(notifier, "a", PLACED), [("a", Order.notify("ann@example.com", TEA))])
+
+    def test_the_examples_of_the_manual_run(self) -> None:
+        package = Path(__file__).resolve().parents[1]
+        blocks = re.findall(r"```python\n(.*?)```", (package / "../../docs/python-types.md").read_text(), re.S)
+        code = "\n".join(["from __future__ import annotations", *blocks])
+        subprocess.run([sys.executable, "-B", "-c", code], cwd=package, check=True)
 
 
 class FieldTypes(unittest.TestCase):

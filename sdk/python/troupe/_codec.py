@@ -47,8 +47,8 @@ _INSTEAD: dict[Any, str] = {
     (tuple, list, deque): "use a list, tuple or data class", dict: "use a plain dict, or a data class",
     (str, int, float): "use its base type or a NewType, or call troupe.register_type"}
 # Classes that are made from their str(), each with the format that is declared for it.
-_TEXTS = {Path: "", PurePosixPath: "", ipaddress.IPv4Address: "ipv4", ipaddress.IPv6Address: "ipv6",
-          ipaddress.IPv4Network: "ipv4-network", ipaddress.IPv6Network: "ipv6-network"}
+_TEXTS = {Path: "", PurePosixPath: "", ipaddress.IPv4Address: "ip", ipaddress.IPv6Address: "ip",
+          ipaddress.IPv4Network: "ip", ipaddress.IPv6Network: "ip"}
 
 
 class Use(enum.Enum):
@@ -124,8 +124,8 @@ def members_of(cls: Any) -> list[Member]:
         if not is_model and not field.init:
             raise TypeError(f"{cls.__name__}.{field.name}: a field with init=False cannot be read back")
         optional = any(one is not dataclasses.MISSING for one in (field.default, field.default_factory))
-        members.append(Member(field.name, field.hint if is_model else hints.of_field(cls, field.name), optional,
-                              _constant_default(field), field.key if is_model else ""))
+        hint = hints.of_model_field(cls, field) if is_model else hints.of_field(cls, field.name)
+        members.append(Member(field.name, hint, optional, _constant_default(field), field.key if is_model else ""))
     return members
 
 

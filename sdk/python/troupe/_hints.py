@@ -27,10 +27,22 @@ def resolve(hint: Any, names: dict[str, Any], where: str, extras: bool = False) 
         while isinstance(hint, str):
             tree = ast.fix_missing_locations(_Unions().visit(ast.parse(hint, mode="eval")))
             hint = eval(compile(tree, where, "eval"), {"_troupe_union": Union}, names)
-        holder = type("Holder", (), {"__annotations__": {"hint": hint}})
+        holder = type("Holder", (), {"__annotations__": {"hint": _referring(hint)}})
         return typing.get_type_hints(holder, {}, names, include_extras=extras)["hint"]
     except NameError as error:
         raise undefined(where, error) from None
+
+
+def _referring(hint: Any) -> Any:
+    """Before Python 3.11, the name in `list["Line"]` is only resolved if it is a ForwardRef."""
+    origin, args = get_origin(hint), get_args(hint)
+    if sys.version_info >= (3, 11) or origin in (None, typing.Literal):
+        return hint
+    count = 1 if origin is Annotated else len(args)
+    new = (*(typing.ForwardRef(arg) if isinstance(arg, str) else _referring(arg) for arg in args[:count]),
+           *args[count:])
+    generic: Any = Union if origin is getattr(types, "UnionType", Union) else origin
+    return hint if new == args else generic[new]
 
 
 def undefined(where: str, error: NameError) -> TypeError:
@@ -57,6 +69,15 @@ def of_field(cls: Any, name: str, extras: bool = False) -> Any:
     home = next(base for base in reversed(cls.__mro__) if vars(base).get("__dataclass_fields__", {}).get(name) is field)
     names = {**getattr(sys.modules.get(home.__module__), "__dict__", {}), **_inner(home)}
     return resolve(field.type, names, f"{cls.__name__}.{name}", extras)
+
+
+def of_model_field(cls: type, field: pydantic.Field) -> Any:
+    """Pydantic has resolved the hint, except for what `_referring` describes."""
+    if _referring(field.hint) is field.hint:
+        return field.hint
+    names = {name: value for base in reversed(cls.__mro__) if field.name in written(base)
+             for name, value in getattr(sys.modules.get(base.__module__), "__dict__", {}).items()}
+    return resolve(field.hint, {**names, **_inner(cls)}, f"{cls.__name__}.{field.name}", extras=True)
 
 
 def of_function(function: Any, name: str, owner: type = object, extras: bool = False) -> Any:
