@@ -69,6 +69,18 @@ static bool walk_has_format(const char *text, const char *format)
 	if (strcmp(format, "uuid") == 0) {
 		return size >= 32 && size <= 36 && walk_text_begins(text, "xxxxxxxx");
 	}
+	if (strcmp(format, "time") == 0) {
+		return walk_text_begins(text, "99:99");
+	}
+	if (strcmp(format, "duration") == 0) {
+		return toupper((unsigned char)text[text[0] == '-']) == 'P';
+	}
+	if (strcmp(format, "uri") == 0) {
+		return strchr(text, ':') != NULL;
+	}
+	if (strcmp(format, "ip") == 0) { /* an address or a network */
+		return size > 0 && strcspn(text, "%") <= strspn(text, "0123456789abcdefABCDEF.:/");
+	}
 	return strcmp(format, "decimal") != 0 ||
 	       (size > 0 && strspn(text, "0123456789+-.eE") == size);
 }
