@@ -13,7 +13,7 @@ from shlex import quote
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
 from manual import Command, Page, Reader, Staying, commands  # noqa: E402
-from node import ROOT, Node  # noqa: E402
+from node import ROOT, Node, trouped  # noqa: E402
 
 
 class Installed(unittest.TestCase):
@@ -57,6 +57,12 @@ class Installed(unittest.TestCase):
         paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))
         for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && pip install django gevent gunicorn",
                      f"PYTHONPATH={quote(paths)} python tests/interop/gevent_django.py"):
+            self.reader.do(Command(None, text))
+
+    def test_the_fastapi_example_with_the_wheel(self) -> None:
+        for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && pip install build/sdk/troupe_runtime-*.whl",
+                     f"export TROUPED={quote(trouped())}", "cp -r docs/examples/fastapi ~/workshops && cd ~/workshops",
+                     "pip install -r requirements.txt", "pytest", "mypy --strict ."):
             self.reader.do(Command(None, text))
 
     def test_the_shop_with_the_package_from_git(self) -> None:
