@@ -1,4 +1,4 @@
-"""Refusals with a class, commands that need an existing or a new entity, ids that are not text, and schedules."""
+"""Refusals with a class, commands that need an existing or a new entity, ids that are not text, lists, schedules."""
 from __future__ import annotations
 
 import asyncio
@@ -192,6 +192,19 @@ class WithNode(Bed):
                            client.feed(Purse, id="nobody", timeout=.05)):
                 with self.assertRaisesRegex(troupe.Timeout, "no event has arrived"):
                     await asyncio.to_thread(list, events)
+
+    async def test_the_entities_of_a_type_are_listed_across_pages(self) -> None:
+        await self.work(Purse)
+        ids = [f"é{n:04}" for n in range(1001)]
+        await asyncio.gather(*[self.client.send(id, Purse.open(Decimal(1))) for id in ids])
+        self.assertEqual([one async for one in self.client.entities(Purse, prefix="é")], [(id, 1) for id in ids])
+        with Client(self.node.url) as client:
+            self.assertEqual(len(await asyncio.to_thread(list, client.entities("purse", prefix="é"))), len(ids))
+            page = await asyncio.to_thread(client.entity_page, Purse, after=ids[0], limit=2)
+        self.assertEqual(([one.id for one in page.entities], page.next), (ids[1:3], ids[2]))
+        self.assertEqual(await self.client.entity_page(Purse, prefix="ö"), troupe.EntityPage([], None))
+        with self.assertRaises(troupe.NotFound):
+            await self.client.entity_page("nothing")
 
     async def test_a_client_manages_schedules(self) -> None:
         await self.work(Purse)

@@ -14,15 +14,15 @@ from ._errors import (BadRequest, Busy, Conflict, EntityExists, EntityNotFound, 
                       Unreadable)
 from ._process import Process, Send, Step, process
 from ._projection import Projection, projection
-from ._results import Page, Position, Rows, Sent, Stored
+from ._results import Entity, EntityPage, Page, Position, Rows, Sent, Stored
 from ._schedules import Schedule
 from ._timers import Timer
 from ._worker import Worker, run
 
 __all__ = [
-    "Aggregate", "AsyncClient", "BadRequest", "Busy", "Client", "Command", "Conflict", "Context", "Effect",
-    "EntityExists", "EntityNotFound", "Error", "Forbidden", "Gone", "Internal", "Invalid", "NotFound", "Page",
-    "Position", "Process", "Projection", "Quarantined", "Query", "Refused", "Reply", "Rows", "Schedule", "Send", "Sent",
-    "Step", "Stored", "Timeout", "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unknown", "Unreadable",
+    "Aggregate", "AsyncClient", "BadRequest", "Busy", "Client", "Command", "Conflict", "Context", "Effect", "Entity",
+    "EntityExists", "EntityNotFound", "EntityPage", "Error", "Forbidden", "Gone", "Internal", "Invalid", "NotFound",
+    "Page", "Position", "Process", "Projection", "Quarantined", "Query", "Refused", "Reply", "Rows", "Schedule", "Send",
+    "Sent", "Step", "Stored", "Timeout", "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unknown", "Unreadable",
     "Worker", "command", "event", "process", "projection", "query", "register_type", "require", "run",
 ]

@@ -17,7 +17,7 @@ from ._credentials import Address, Authority, Credentials
 from ._feed import Interest, Source
 from ._link import Nodes, addresses
 from ._process import Process
-from ._results import Page, Position, Positions, Rows, Sent, Stored
+from ._results import Entity, EntityPage, Page, Position, Positions, Rows, Sent, Stored
 from ._schedules import Schedule
 from ._sessions import SERVING
 
@@ -152,6 +152,23 @@ class Client:
         """
         return self._wait(lambda client: client.page(*types, position=position, wait=wait, limit=limit, tag=tag,
                                                      id=id, part=part, parts=parts, shards=shards))
+
+    def entities(self, type: Source, *, prefix: str = "", after: Id | None = None) -> Iterator[Entity]:
+        """Iterates over the entities of a type that have events, in the byte order of their ids as text.
+
+        Only ids that start with `prefix`, and that come after the id `after`, are listed.
+        """
+        while True:
+            page = self.entity_page(type, prefix=prefix, after=after, limit=1000)
+            yield from page.entities
+            if (after := page.next) is None:
+                return
+
+    def entity_page(self, type: Source, *, prefix: str = "", after: Id | None = None, limit: int = 100,
+                    timeout: float | None = None) -> EntityPage:
+        """Returns one page of `entities`, with at most `limit` (1 to 1,000) entries."""
+        return self._wait(lambda client: client.entity_page(type, prefix=prefix, after=after, limit=limit,
+                                                            timeout=timeout))
 
     def view(self, name: str, query: str, parameters: Mapping[str, Any] | None = None, *,
              position: Positions = "", timeout: float | None = None) -> Rows:

@@ -23,7 +23,7 @@ from ._errors import BY_CODE, Busy, Error, Refused, Timeout, Unavailable, Unknow
 from ._feed import Interest, Source, name_of, only_shards, read_page
 from ._link import Nodes, addresses
 from ._model import model_of
-from ._results import Page, Position, Positions, Rows, Sent, Stored, offsets_of, text_of
+from ._results import Entity, EntityPage, Page, Position, Positions, Rows, Sent, Stored, offsets_of, text_of
 from ._scalars import dumps, loads
 from ._schedules import Schedule
 
@@ -242,6 +242,30 @@ class AsyncClient:
         filter = interest.filter + wire.number(4, limit) + _narrowed(id, part, parts, shards)
         page = await self._page(filter, position, wait, insist=False)
         return Page(list(map(interest.decode, page.events)), page.position, page.more)
+
+    async def entities(self, type: Source, *, prefix: str = "", after: Id | None = None) -> AsyncIterator[Entity]:
+        """Iterates over the entities of a type that have events, in the byte order of their ids as text.
+
+        Only ids that start with `prefix`, and that come after the id `after`, are listed.
+        """
+        while True:
+            page = await self.entity_page(type, prefix=prefix, after=after, limit=1000)
+            for entity in page.entities:
+                yield entity
+            if (after := page.next) is None:
+                return
+
+    async def entity_page(self, type: Source, *, prefix: str = "", after: Id | None = None, limit: int = 100,
+                          timeout: float | None = None) -> EntityPage:
+        """Returns one page of `entities`, with at most `limit` (1 to 1,000) entries."""
+        if not isinstance(prefix, str):
+            raise TypeError(f"prefix: expected text, found {prefix!r:.80}")
+        if builtins.type(limit) is not int or not 1 <= limit <= 1000:
+            raise ValueError(f"limit: expected 1 to 1000, found {limit!r:.80}")
+        ask = {"prefix": prefix, "after": "" if after is None else checked_id(after, "after"), "limit": limit}
+        body = _call(name_of(type), payload=dumps({key: value for key, value in ask.items() if value}).encode())
+        page = json.loads(_checked(await self._ask(wire.ENTITIES, body, timeout, True)).payload)
+        return EntityPage([Entity(one["id"], int(one["seq"])) for one in page["entities"]], page.get("next"))
 
     async def view(self, name: str, query: str, parameters: Mapping[str, Any] | None = None, *,
                    position: Positions = "", timeout: float | None = None) -> Rows:

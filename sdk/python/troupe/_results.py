@@ -86,6 +86,21 @@ class Page:
     more: bool
 
 
+class Entity(NamedTuple):
+    """An entity in a list: its `id`, and the sequence number `seq` of its newest event."""
+
+    id: str
+    seq: int
+
+
+@dataclass
+class EntityPage:
+    """One page of a type's `entities`. Pass `next` as `after` to get the following page; it is None on the last."""
+
+    entities: list[Entity]
+    next: str | None
+
+
 @dataclass
 class Rows:
     """The result of a view query: the `rows`, and the `position` that the view had reached."""

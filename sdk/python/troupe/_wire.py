@@ -4,7 +4,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-COMMAND, QUERY, EVENTS, STATE, FEED, TYPES, STATUS, PING, CLUSTER, PROJECTION, VIEW, WORK = range(12)
+COMMAND, QUERY, EVENTS, STATE, FEED, TYPES, STATUS, PING, CLUSTER, PROJECTION, VIEW, WORK, ENTITIES = range(13)
 MANY: tuple[Any, ...] = ()
 FIXED64 = bytes(8)
 _SMALL = [bytes([n]) for n in range(128)] + [bytes([n & 127 | 128, n >> 7]) for n in range(128, 2048)]
