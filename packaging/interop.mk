@@ -20,6 +20,7 @@ interop: sdk interop-metrics
 	$(Q)python3 tests/interop/develop.py
 	$(Q)$(MAKE) --no-print-directory typescript
 	$(Q)python3 tests/interop/typescript_schemas.py
+	$(Q)python3 tests/interop/express.py
 
 # The metrics, the alerts and the dashboard with the tools of Prometheus and the types of Grafana. Debian's packages
 # are unpacked, not installed: that would start a server.

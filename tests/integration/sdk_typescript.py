@@ -35,7 +35,8 @@ def run_with_node(path: str, program: str = "node", **settings: str) -> None:
     with tempfile.TemporaryDirectory(prefix="troupe-test-") as folder:
         with Node(args=["--shards", "4", "--roles", "write,view,effects", "--effects-allow", "127.0.0.1:*",
                         "--rpc", f"ipc://{folder}/node"]) as node:
-            run_file(path, program, TROUPE_URL=node.url, NODE_SOCKET=f"{folder}/node", **settings)
+            run_file(path, program, TROUPE_URL=node.url, NODE_SOCKET=f"{folder}/node",
+                     NODE_HTTP="http://%s:%d" % node.http, **settings)
 
 
 class TypeScript(cluster.ClusterTest):
@@ -46,7 +47,7 @@ class TypeScript(cluster.ClusterTest):
         """These mostly wait, so they do it side by side."""
         pool = cls.enterClassContext(ThreadPoolExecutor())
         cls.runs = {name: pool.submit(run_with_node, f"{BUILT}/test/{name}.test.js")
-                    for name in ("client", "worker", "running", "process", "projection", "timers")}
+                    for name in ("client", "worker", "running", "process", "projection", "timers", "application")}
 
     def test_codecs(self) -> None:
         run_file(f"{BUILT}/test/codecs.test.js")
@@ -92,6 +93,9 @@ class TypeScript(cluster.ClusterTest):
 
     def test_timers_and_effects(self) -> None:
         self.runs["timers"].result()
+
+    def test_metadata_refusals_lists_schedules_and_the_browser_client(self) -> None:
+        self.runs["application"].result()
 
     def test_tokens_and_tls(self) -> None:
         with SafeNode(args=["--shards", "4"]) as node, Node(args=["--shards", "4"]) as plain:

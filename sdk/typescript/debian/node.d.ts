@@ -32,6 +32,13 @@ declare class AbortController {
   abort(reason?: unknown): void;
 }
 
+declare class TextEncoder {
+  encode(text: string): Uint8Array;
+}
+declare class TextDecoder {
+  decode(bytes: Uint8Array, options: { stream: boolean }): string;
+}
+
 interface Timer {
   unref(): this;
 }

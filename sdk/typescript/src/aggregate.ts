@@ -2,6 +2,7 @@
 import type { Effect } from "./effects.js";
 import { BadRequest, Refused } from "./errors.js";
 import type { Json } from "./json.js";
+import type { Metadata } from "./metadata.js";
 import { Rules } from "./rules.js";
 import { type Infer, type Input, type Message, type Schema, show } from "./schema.js";
 import type { Duration } from "./timers.js";
@@ -75,6 +76,8 @@ export interface CommandContext<Events = Types["emitted"]> extends Context {
 
 /** The third argument of a `decide` handler. Its timers and effects are stored atomically with the events. */
 export interface DecideContext<Events = Types["emitted"], Commands = Types["commands"]> extends CommandContext<Events> {
+  /** The metadata that the command was sent with. Its events keep it, and its timers and effects inherit it. */
+  readonly metadata: Metadata;
   /**
    * Schedules `command` to this entity, at a time or after a delay from the current command. The entity receives the
    * command once, and never early. Replaces any timer with the same name. Returns the context for chaining, as
@@ -121,6 +124,10 @@ export interface Definition<S, C, E, Q, R> {
   queries?: Q;
   /** The reply fields of each command and query. If omitted, a command returns nothing and a query any JSON. */
   replies?: R;
+  /** The commands that are refused with `EntityNotFound` if the entity has no events. */
+  mustExist?: readonly Name<C>[];
+  /** The commands that are refused with `EntityExists` if the entity has events. */
+  mustBeNew?: readonly Name<C>[];
   /** A handler for each command. It gets a copy of the state, calls `emit` or `refuse`, and returns the reply. */
   decide: {
     [K in Name<C>]: (

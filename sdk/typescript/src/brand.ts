@@ -1,4 +1,7 @@
-// Makes `instanceof` work for the package's classes when several copies of the package are loaded.
+// Marks by which several loaded copies of the package recognize each other's classes and objects.
+
+/** An object with this property is digested (digest.ts) as the value of the property. */
+export const DIGESTED = Symbol.for("troupe.digested");
 
 /**
  * Gives a class its name, which a minifier would change, and makes `instanceof` hold for instances that another copy

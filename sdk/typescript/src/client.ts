@@ -1,7 +1,12 @@
 // `Client`, which sends commands and queries to a cluster and reads states, events and views.
 import { randomBytes } from "node:crypto";
-import { type Aggregate, type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
+import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
+import { CALL, checkCallOptions, checkFilters, payloadOf, rulesOf } from "./calls.js";
+import type { CallOptions, EventsOptions, FeedEvent, FeedOptions, ReadOptions } from "./calls.js";
+import type { SendOptions, Sent, StateOptions, ViewOptions } from "./calls.js";
 import { type CredentialOptions, Credentials } from "./credentials.js";
+import type { EntitiesOptions, EntityPage, EntityPageOptions, ListedEntity } from "./entities.js";
+import { allEntities, pageRequest } from "./entities.js";
 import { BadRequest, Forbidden, Refused, Timeout, TooLarge, TroupeError } from "./errors.js";
 import { type Page, type StoredEvent, dataOf, readPage } from "./events.js";
 import { type Json, parseJson } from "./json.js";
@@ -9,11 +14,12 @@ import { noteCluster } from "./history.js";
 import { Lane } from "./lane.js";
 import { startOf } from "./lifecycle.js";
 import { textOf } from "./log.js";
+import { printMetadata } from "./metadata.js";
 import { type Address, INT32_MAX, addressesOf, timeoutOf, whole } from "./options.js";
 import { type Position, printPosition } from "./position.js";
 import { Writer } from "./protobuf.js";
-import { type Schema, show, t } from "./schema.js";
-import { checkOptions } from "./slips.js";
+import { Schedules } from "./schedules.js";
+import { type Schema, t } from "./schema.js";
 import { atMost, pause } from "./wait.js";
 import { type Answer, type Call, Code, Kind } from "./wire.js";
 
@@ -25,127 +31,27 @@ export interface ClientOptions extends CredentialOptions {
   timeoutMs?: number | undefined;
 }
 
-/** The options that every call accepts. */
-export interface CallOptions {
-  /** The time limit of this call in milliseconds, including retries on all nodes. */
-  timeoutMs?: number | undefined;
-  /** Aborts the call, which rejects with the signal's reason. An aborted command may still take effect. */
-  signal?: AbortSignal | undefined;
-  /** A W3C traceparent. For a command, it is stored with the events and passed to the commands they cause. */
-  traceparent?: string | undefined;
-}
-
-/** The options of `Client.send`. */
-export interface SendOptions extends CallOptions {
-  /**
-   * An idempotency key. A command takes effect only once per id and entity, and a retry gets the original response.
-   * Default: a generated id.
-   */
-  commandId?: string | undefined;
-  /**
-   * For optimistic concurrency, the sequence number that the entity must have (0 for a new entity). The call rejects
-   * with `Conflict` if the entity has another.
-   */
-  expected?: number | undefined;
-  /** The position of events that projections must apply before this command's events. */
-  dependsOn?: Position | undefined;
-  /** If true, a refusal is remembered too, so a retry with the same `commandId` is refused again. */
-  settled?: boolean | undefined;
-}
-
-/** The consistency options of calls that read one entity. */
-export interface ReadOptions extends CallOptions {
-  /** If true, the node may answer from its own replica, which can lag. */
-  stale?: boolean | undefined;
-  /** With `stale`, the result of an earlier command to this entity that the response must reflect. */
-  after?: { readonly offset: number } | undefined;
-}
-
-/** The options of `Client.state`. */
-export interface StateOptions extends ReadOptions {
-  /** Reads the state as it was after the event with this sequence number. */
-  atSeq?: number | undefined;
-  /** Reads the state as it was at this time. A number means Unix milliseconds. */
-  atTime?: Date | number | undefined;
-}
-
-/** The options of `Client.events`. */
-export interface EventsOptions extends ReadOptions {
-  /** The sequence number of the first event to read. Default: 1. */
-  from?: number | undefined;
-  /** If true, waits for new events instead of ending after the newest, and keeps retrying during an outage. */
-  follow?: boolean | undefined;
-}
-
-/** The options of `Client.feed`. An event must match all filters that are given. */
-export interface FeedOptions extends CallOptions {
-  /** Where to resume: the `position` of an earlier feed event, or "end" for new events only. Default: the start. */
-  from?: string | undefined;
-  /** If true, waits for new events instead of ending after the newest, and keeps retrying during an outage. */
-  follow?: boolean | undefined;
-  /** Selects only the events of this entity. Requires exactly one aggregate. */
-  id?: string | undefined;
-  /** Selects only events with this tag. */
-  tag?: string | undefined;
-  /** Selects only the events of these shards. */
-  shards?: readonly number[] | undefined;
-  /** This reader's partition, from 0 to `parts - 1`, when several readers split a feed. */
-  part?: number | undefined;
-  /** The number of partitions that the feed is split into. */
-  parts?: number | undefined;
-}
-
-/** The options of `Client.view`. */
-export interface ViewOptions extends CallOptions {
-  /** Waits until the view has applied the events at this position. */
-  position?: Position | undefined;
-}
-
-/** The result of a command that was accepted and whose events are durable. It can be passed as a `Position`. */
-export interface Sent<Reply = unknown> {
-  reply: Reply;
-  /** The entity's sequence number after the command. */
-  seq: number;
-  /** The number of events that the command produced. */
-  events: number;
-  shard: number;
-  offset: number;
-  commandId: string;
-  /** True if the command id had been used before, so that this is the original response again. */
-  repeated: boolean;
-}
-
-/** An event as `Client.feed` yields it for the aggregates `A`. */
-export type FeedEvent<A extends Target = string> = StoredEvent<A extends Aggregate<infer T> ? T : Types> & {
-  /** The position to save after handling this event. Resuming there skips no event, but may repeat some. */
-  position: string;
-};
-
 type JsonObject = Record<string, Json>;
 
 const POLL_MS = 10_000;
 /** The longest that a call waits for a worker of this process to start, or for a feed to find its end. */
 const HOLD_MS = 5000;
-const CALL = ["timeoutMs", "signal", "traceparent"];
 const READ = [...CALL, "stale", "after"];
 const OPTIONS = {
   "new Client": ["nodes", "timeoutMs", "token", "ca"],
-  send: [...CALL, "commandId", "expected", "dependsOn", "settled"],
+  send: [...CALL, "commandId", "expected", "dependsOn", "settled", "metadata"],
   query: READ,
   state: [...READ, "atSeq", "atTime"],
   events: [...READ, "from", "follow"],
   feed: [...CALL, "from", "follow", "id", "tag", "shards", "part", "parts"],
+  entities: [...CALL, "prefix", "after"],
+  entityPage: [...CALL, "prefix", "after", "limit"],
   view: [...CALL, "position"],
   waitFor: CALL,
   types: CALL,
   status: CALL,
   cluster: CALL,
 };
-/** A read that passed over one of these would give other events or another state than its caller means. */
-const NARROWING = (
-  "id tag tags type types name names event events aggregate aggregates filter where limit count to toSeq until " +
-  "before reverse backwards direction atSeq atTime"
-).split(" ");
 const LIMITS = [
   ["type", 32],
   ["id", 128],
@@ -172,46 +78,13 @@ function checkCall(call: Call): void {
   }
 }
 
-function check(method: keyof typeof OPTIONS, options: unknown): void {
-  try {
-    checkOptions(method, options, OPTIONS[method], /^(?:query|state|events|feed)$/.test(method) ? NARROWING : []);
-  } catch (error) {
-    throw new BadRequest(textOf(error));
-  }
-}
-
-/** On the wire an empty filter is none, and the feed would have the events of all. */
-function checkFilters(aggregates: unknown, { id, tag, shards, part, parts, from }: FeedOptions): void {
-  const wrong = (name: string, what: string, value: unknown): never => {
-    throw new BadRequest(`feed: ${name}: expected ${what}, found ${show(value)}`);
-  };
-  const isText = (value: unknown): boolean => typeof value === "string" && value !== "" && !/\p{Cs}/u.test(value);
-  if (!Array.isArray(aggregates)) wrong("aggregates", "a list, as in feed([order], options)", aggregates);
-  if ((aggregates as Target[]).some((target) => !nameOf(target))) wrong("aggregates", "names", "");
-  if (id !== undefined && !isText(id)) wrong("id", "text that is not empty", id);
-  if (tag !== undefined && !isText(tag)) wrong("tag", "text that is not empty", tag);
-  if (shards !== undefined && !(Array.isArray(shards) && shards.length > 0 && shards.every(Number.isInteger)))
-    wrong("shards", "a list of at least one number", shards);
-  if (part !== undefined && !parts) wrong("parts", "a number of at least 1 when part is given", parts);
-  if (typeof (from ?? "") !== "string") wrong("from", 'the position of an event, or "end"', from);
-}
-
-/** @internal */
-export function payloadOf(schema: Schema = t.json, data: unknown = {}): string {
-  try {
-    return schema.stringify(data);
-  } catch (error) {
-    throw new BadRequest(textOf(error));
-  }
-}
+const check = (method: keyof typeof OPTIONS, options: unknown): void =>
+  checkCallOptions(method, options, OPTIONS[method]);
 
 /** A newer worker may reply with fields that this program does not know. */
 function replyOf({ payload }: Answer, schema: Schema = t.json): unknown {
   return payload.length > 0 ? schema.read(parseJson(payload.toString()), "lenient") : undefined;
 }
-
-/** @internal */
-export const rulesOf = (target: Target) => (nameOf(target) === target ? undefined : (target as Aggregate).rules);
 
 function readOf(kind: number, target: Target, id: string, { stale, after }: ReadOptions): Call {
   return { kind, type: nameOf(target), id, stale, after: whole("after.offset", after && (after.offset ?? NaN)) };
@@ -222,6 +95,11 @@ function readOf(kind: number, target: Target, id: string, { stale, after }: Read
  * retries them with the same command id, failing over to other nodes. An idle client does not keep the process alive.
  */
 export class Client {
+  /** Adds, lists and operates the cluster's recurring commands. */
+  readonly schedules = new Schedules(async (call, options) => {
+    const [kind, commandId] = call.name === "Schedules" ? [Kind.query] : [Kind.command, this.#newId()];
+    return (await this.call({ ...call, kind, type: "$timers", id: "all", commandId }, options)).payload.toString();
+  });
   /** The lanes share it. */
   readonly #addresses: Address[];
   readonly #credentials: Credentials;
@@ -263,7 +141,7 @@ export class Client {
   ): Promise<Sent<T["replies"][K]>>;
   async send(target: Target, id: string, name: string, data?: unknown, options: SendOptions = {}): Promise<Sent> {
     check("send", options);
-    const { commandId = this.#idPrefix + (this.#idCount++).toString(36), expected } = options;
+    const { commandId = this.#newId(), expected } = options;
     if (!commandId) throw new BadRequest("commandId: must not be empty");
     const signature = rulesOf(target)?.commands.find(name);
     const call = {
@@ -277,8 +155,13 @@ export class Client {
       expected: expected === undefined ? 0 : whole("expected", expected) + 1,
       dependsOn: printPosition(options.dependsOn),
       settled: options.settled,
+      metadata: printMetadata(options.metadata),
     };
     return this.command(call, commandId, options, signature?.reply);
+  }
+
+  #newId(): string {
+    return this.#idPrefix + (this.#idCount++).toString(36);
   }
 
   /** Sends a query to an entity and resolves with the reply, which reflects every command acknowledged so far. */
@@ -381,6 +264,23 @@ export class Client {
     }
   }
 
+  /** Iterates over the entities of an aggregate, sorted by id: `for await (const { id } of client.entities(order))`. */
+  async *entities(aggregate: Target, options: EntitiesOptions = {}): AsyncGenerator<ListedEntity, void> {
+    check("entities", options);
+    yield* allEntities((page) => this.#entityPage(aggregate, page), options);
+  }
+
+  /** Resolves with one page of the entities of an aggregate, sorted by id. */
+  async entityPage(aggregate: Target, options: EntityPageOptions = {}): Promise<EntityPage> {
+    check("entityPage", options);
+    return this.#entityPage(aggregate, options);
+  }
+
+  async #entityPage(aggregate: Target, options: EntityPageOptions): Promise<EntityPage> {
+    const call = { kind: Kind.entities, type: nameOf(aggregate), payload: JSON.stringify(pageRequest(options)) };
+    return replyOf(await this.call(call, options)) as EntityPage;
+  }
+
   /** Runs a named query of a view that the nodes host. The rows are not validated against `Row`. */
   async view<Row = JsonObject>(
     projection: string,
@@ -479,7 +379,8 @@ export class Client {
       await atMost(Promise.all(holds), Math.min(HOLD_MS, timeoutOf(timeoutMs) / 2), signal);
       timeoutMs = Math.max(1, Math.ceil(timeoutMs - (performance.now() - begun)));
     }
-    const isSlow = waitMs > 0 || call.after || call.kind === Kind.events || call.kind === Kind.feed;
+    const isSlow =
+      waitMs > 0 || call.after || call.kind === Kind.events || call.kind === Kind.feed || call.kind === Kind.entities;
     const lane = isSlow ? (this.#apart.find(({ isFull }) => !isFull) ?? this.#apart[0]) : this.#batched;
     const answer = await lane.call(call, timeoutOf(timeoutMs), waitMs, signal);
     if (answer.code === Code.ok) return answer;

@@ -110,8 +110,9 @@ export function inspectCode(rules: Rules) {
         `aggregate "${rules.name}": its functions change and read the variable ${name}, which all entities share ` +
         "and no event restores; keep it in the state",
     );
+    const preconditions = calls.flatMap(({ name, precondition }) => (precondition ? `${precondition} ${name}` : []));
     return {
-      all: code.digest(...roots),
+      all: code.digest(...roots, ...preconditions),
       events: new Map(events.map((event) => [event.name, digestsOf(event)])),
       slips: [...rules.slips, ...slips],
     };

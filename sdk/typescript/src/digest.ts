@@ -8,11 +8,9 @@ import { createHash } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { hostname } from "node:os";
 import { dirname, join, resolve } from "node:path";
+import { DIGESTED } from "./brand.js";
 import { Closures, type Hidden } from "./closures.js";
 import { type Use, tokensOf, usesOf } from "./source.js";
-
-/** An object with this property is digested as the value of the property. */
-export const DIGESTED = Symbol.for("troupe.digested");
 
 const MUTATORS = new Set(["push", "pop", "shift", "unshift", "splice", "set", "add", "delete", "clear"]);
 const COLLECTION = /^(?:Array|(?:Weak)?(?:Map|Set))$/;

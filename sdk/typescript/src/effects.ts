@@ -125,7 +125,7 @@ function readHeaders(given: Record<string, string>, isJson: boolean): string[] {
   return headers.map(([name, value]) => {
     if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name)) wrong(`headers: expected the name of a header, found ${show(name)}`);
     if (OWN_HEADER.test(name)) wrong(`header ${name}: the node sets this header itself, so remove it`);
-    const odd = /(?!\t)[\p{Cc}\p{Cs}]/u.exec(value);
+    const odd = /(?![\t\x80-\x9f])[\p{Cc}\p{Cs}]/u.exec(value);
     if (odd) wrong(`header ${name}: expected one line of text, found ${show(odd[0])} in it`);
     return `${name}: ${value.replace(/^[ \t]+|[ \t]+$/g, "")}`;
   });

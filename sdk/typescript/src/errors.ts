@@ -22,6 +22,10 @@ export class Refused extends TroupeError {
   readonly code = "REFUSED";
   /** The reply that the handler passed as the second argument of `refuse`. */
   reply: unknown;
+  /** The name of a named refusal (see `refusal`), even if this program has no class for it. */
+  declare readonly kind?: string;
+  /** The fields of a named refusal. */
+  declare readonly fields?: unknown;
 }
 
 /** The entity is not at the `expected` sequence number; `seq` holds the actual one. Nothing was written. */
@@ -51,7 +55,7 @@ export class Unavailable extends TroupeError {
 
 /** The command may or may not have taken effect. Retry it with this error's `commandId`. */
 export class Unknown extends TroupeError {
-  readonly code = "UNKNOWN";
+  readonly code: "UNKNOWN" | "TIMEOUT" = "UNKNOWN";
 }
 
 /** The entity is quarantined because its aggregate cannot apply its stored events. */
@@ -65,8 +69,8 @@ export class TooLarge extends TroupeError {
 }
 
 /** The deadline passed. A command may or may not have taken effect; retry it with this error's `commandId`. */
-export class Timeout extends TroupeError {
-  readonly code = "TIMEOUT";
+export class Timeout extends Unknown {
+  override readonly code = "TIMEOUT";
 }
 
 /** The call hit a bug, such as an unexpected exception in `decide`. Nothing was written. */

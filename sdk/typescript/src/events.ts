@@ -1,10 +1,11 @@
 // The types of stored events, and the decoding of the pages of events that nodes send.
 import type { Context, Name, Target, Types } from "./aggregate.js";
+import { type Metadata, NO_METADATA, parseMetadata } from "./metadata.js";
 import { Reader } from "./protobuf.js";
 import { t } from "./schema.js";
 import { showCommandId } from "./wire.js";
 
-/** The metadata that is stored with every event. */
+/** What is stored with every event, beside its data. */
 export interface Envelope extends Context {
   /** The name of the aggregate. */
   readonly type: string;
@@ -24,6 +25,8 @@ export interface Envelope extends Context {
   readonly by?: string;
   /** The W3C traceparent of the event's command, if the command was traced. */
   readonly traceparent?: string;
+  /** The metadata of the event's command. It is empty if the command had none. */
+  readonly metadata: Metadata;
 }
 
 /** Any stored event of an aggregate. Checking `name` narrows the type of `data`. */
@@ -61,6 +64,7 @@ export function blankEnvelope() {
     commandId: "",
     tags,
     dependsOn: "",
+    metadata: NO_METADATA,
   };
 }
 
@@ -83,6 +87,7 @@ function readEvent(from: Reader): RawEvent {
     else if (from.field === 13) envelope.index = from.number;
     else if (from.field === 14) envelope.by = from.text();
     else if (from.field === 15) envelope.traceparent = from.text();
+    else if (from.field === 16) envelope.metadata = parseMetadata(from.text());
   }
   return { envelope, payload };
 }

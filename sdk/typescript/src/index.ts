@@ -11,10 +11,8 @@ export type {
   Target,
   Types,
 } from "./aggregate.js";
-export { Client } from "./client.js";
 export type {
   CallOptions,
-  ClientOptions,
   EventsOptions,
   FeedEvent,
   FeedOptions,
@@ -23,20 +21,27 @@ export type {
   Sent,
   StateOptions,
   ViewOptions,
-} from "./client.js";
+} from "./calls.js";
+export { Client } from "./client.js";
+export type { ClientOptions } from "./client.js";
 export type { CredentialOptions } from "./credentials.js";
 export { postgres, sqlite } from "./database.js";
 export type { Database, Row, Sql, Transaction } from "./database.js";
 export type { Effect, EffectAnswer, EffectRequest } from "./effects.js";
+export type { EntitiesOptions, EntityPage, EntityPageOptions, ListedEntity } from "./entities.js";
 export * from "./errors.js";
 export type { Envelope, StoredEvent } from "./events.js";
 export type { Json } from "./json.js";
 export type { Logger } from "./log.js";
+export type { Metadata } from "./metadata.js";
 export type { Position } from "./position.js";
 export { processManager } from "./process.js";
 export type { ProcessManager, ProcessOptions, ProcessTools, Recorded } from "./process.js";
 export { projection } from "./projection.js";
 export type { Projection, ProjectionOptions, ProjectionTools } from "./projection.js";
+export { EntityExists, EntityNotFound, refusal } from "./refusals.js";
+export type { RefusalClass } from "./refusals.js";
+export type { Schedule, ScheduleOptions, Schedules } from "./schedules.js";
 export { Mismatch, t } from "./schema.js";
 export type { Fields, Infer, Input, Message, Schema, StandardSchema } from "./schema.js";
 export { shaped } from "./standard-shape.js";

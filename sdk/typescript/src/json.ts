@@ -1,6 +1,6 @@
 // Parses and prints JSON without rounding any number.
-import { randomBytes } from "node:crypto";
 import { brand } from "./brand.js";
+import { randomHex } from "./random.js";
 
 /** A number that `JSON.parse` would round to a whole one, as it was written. Its schema decides. */
 export class Numeral {
@@ -16,7 +16,7 @@ brand(Numeral, "Numeral");
 
 const SUSPECT = /\d(?:[\d.]{15}|[eE]-\d{3})/;
 const TOKEN = /\\.|"|-?(\d+)(?:\.(\d+))?(?:[eE]([-+]?\d+))?/g;
-const MARK = randomBytes(16).toString("hex");
+const MARK = randomHex();
 
 function isRounded(text: string, whole: string, fraction = "", exponent = "0"): boolean {
   const value = Number(text);

@@ -1,5 +1,4 @@
 // The `Logger` interface, the default logger, the suppression of repeated entries, and the formatting of errors.
-import { inspect } from "node:util";
 
 /** The destination of a worker's log. `console`, pino and winston all satisfy this type. */
 export type Logger = Record<"info" | "warn" | "error", (message: string) => void>;
@@ -8,10 +7,14 @@ const escape = (character: string): string => `\\x${character.charCodeAt(0).toSt
 
 /** Further lines are indented, so that no text of a caller can pass for an entry. */
 const printer =
-  (level: string) =>
+  (level: keyof Logger) =>
   (message: string): void => {
     const lines = message.split("\n").map((line) => line.replace(/\p{Cc}/gu, escape));
-    process.stderr.write(`${new Date().toISOString()} ${level} ${lines.join("\n  ")}\n`);
+    const entry = `${new Date().toISOString()} ${level} ${lines.join("\n  ")}`;
+    // A browser has no `process`, or only a bundler's stand-in without streams.
+    const host = globalThis as unknown as { process?: Partial<typeof process>; console: Logger };
+    if (host.process?.stderr) host.process.stderr.write(`${entry}\n`);
+    else host.console[level](entry);
   };
 
 export const standardError: Logger = { info: printer("info"), warn: printer("warn"), error: printer("error") };
@@ -52,7 +55,17 @@ export class Repeats {
 /** The words of whatever was thrown. */
 export function textOf(error: unknown): string {
   if (error instanceof AggregateError && !error.message) return error.errors.map(textOf).join(", ");
-  return error instanceof Error ? error.message || error.name : inspect(error);
+  if (error instanceof Error) return error.message || error.name;
+  if (typeof error === "string") return `'${error}'`;
+  if (typeof error !== "object" || error === null) return String(error);
+  const tag = Object.prototype.toString.call(error);
+  // An error from another realm, as in jest, is no instance of this realm's Error.
+  if (tag === "[object Error]") return (error as Error).message || (error as Error).name;
+  try {
+    return tag === "[object Object]" || tag === "[object Array]" ? JSON.stringify(error) : tag;
+  } catch {
+    return tag; // It contains itself, or a bigint.
+  }
 }
 
 /** Where it was thrown: lines to append to an entry. */

@@ -1,5 +1,6 @@
 // The pending timers and effects of a test scenario. Like the scenario, this collection is immutable.
 import type { Asked } from "./effects.js";
+import { type Metadata, NO_METADATA } from "./metadata.js";
 import type { Plans } from "./rules.js";
 import type { Timer } from "./timers.js";
 
@@ -7,28 +8,31 @@ import type { Timer } from "./timers.js";
 export interface Waiting {
   readonly key: string;
   readonly effect: Asked;
+  /** The metadata of the command that requested the effect. */
+  readonly metadata: Metadata;
 }
 
 /** @internal */
 export class Pending {
   constructor(
     /** Each with its `atMs`; the soonest first, and of two with one time the one that was set first. */
-    readonly timers: readonly Timer[] = [],
+    readonly timers: readonly (Timer & { readonly metadata: Metadata })[] = [],
     /** The oldest first. */
     readonly effects: readonly Waiting[] = [],
     private readonly keys = 0,
   ) {}
 
-  /** After a command at that time. */
-  with({ timers = [], effects = [] }: Partial<Plans>, timeMs: number): Pending {
+  /** After a command at that time, whose metadata its timers and effects inherit. */
+  with({ timers = [], effects = [] }: Partial<Plans>, timeMs: number, metadata = NO_METADATA): Pending {
     const named = new Map(this.timers.map((timer) => [timer.name, timer]));
     for (const timer of timers) {
       named.delete(timer.name);
-      if (timer.command) named.set(timer.name, { ...timer, atMs: timer.atMs || timeMs + timer.afterMs, afterMs: 0 });
+      if (timer.command)
+        named.set(timer.name, { ...timer, atMs: timer.atMs || timeMs + timer.afterMs, afterMs: 0, metadata });
     }
     return new Pending(
       [...named.values()].sort((one, other) => one.atMs - other.atMs),
-      [...this.effects, ...effects.map((effect, i) => ({ key: `effect-${this.keys + i + 1}`, effect }))],
+      [...this.effects, ...effects.map((effect, i) => ({ key: `effect-${this.keys + i + 1}`, effect, metadata }))],
       this.keys + effects.length,
     );
   }

@@ -5,9 +5,9 @@ import { BadRequest, Busy, NotFound, Refused, TooLarge, TroupeError } from "./er
 import { type Envelope, showEvent } from "./events.js";
 import { textOf, traceOf } from "./log.js";
 import type { Order, Port, ProcessManager, StepFunction } from "./process.js";
-import { EMPTY, Reader, Writer } from "./protobuf.js";
+import { Reader, Writer } from "./protobuf.js";
 import { backoffMs, pause } from "./wait.js";
-import { Kind, isDenial } from "./wire.js";
+import { EMPTY, Kind, isDenial } from "./wire.js";
 
 /** The node says after 5 s why no worker takes a command. */
 const SEND_MS = 7000;
@@ -30,7 +30,7 @@ class NodePort implements Port {
     private readonly cause: Envelope,
   ) {}
 
-  async send({ number, reply, type, id, name, payload }: Order): Promise<unknown> {
+  async send({ number, reply, type, id, name, payload, metadata }: Order): Promise<unknown> {
     const step = this.#fields(number).bytes(4, type).bytes(5, id.replaceAll("\0", " ")).bytes(6, name);
     step.bytes(7, payload).number(8, true);
     const dependsOn = `${this.cause.shard}:${this.cause.offset}`;
@@ -41,7 +41,7 @@ class NodePort implements Port {
       // With `content` a repeat is known even if a newer program words it otherwise.
       const call = { kind: Kind.command, type, id, name, payload, commandId, dependsOn, settled: true, content: 1 };
       try {
-        return (await this.client.command(call, commandId.toString("hex"), options, reply)).reply;
+        return (await this.client.command({ ...call, metadata }, commandId.toString("hex"), options, reply)).reply;
       } catch (error) {
         if (
           error instanceof BadRequest &&

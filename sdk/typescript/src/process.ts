@@ -1,14 +1,16 @@
 // The API for defining process managers (sagas), and the code that runs a process manager for one event.
 import { setImmediate } from "node:timers/promises";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { payloadOf, rulesOf } from "./client.js";
+import { payloadOf, rulesOf } from "./calls.js";
 import { type Start, writeStart } from "./consumer.js";
 import { type Asked, EFFECT, type Effect, effectOf, printEffect } from "./effects.js";
 import { Refused } from "./errors.js";
 import type { RawEvent } from "./events.js";
 import { textOf } from "./log.js";
+import { type Metadata, printMetadata } from "./metadata.js";
 import { checkName, whole } from "./options.js";
 import { Writer } from "./protobuf.js";
+import { parseRefusal, printRefusal } from "./refusals.js";
 import { about } from "./rules.js";
 import { type Schema, t } from "./schema.js";
 import { checkOptions } from "./slips.js";
@@ -36,13 +38,13 @@ export interface ProcessTools {
   /**
    * Sends a command and resolves with its reply, retrying until the command is accepted or refused. The command takes
    * effect only once, even if the event is delivered again. A refusal rejects with `Refused`, and later runs get the
-   * same refusal.
+   * same refusal. The command carries the event's metadata, unless the option `metadata` replaces it.
    */
   readonly send: <T extends Types, K extends Name<T["commands"]>>(
     aggregate: Target<T>,
     id: string,
     command: K,
-    ...args: Args<T["commands"][K]>
+    ...args: Args<T["commands"][K], { metadata?: Metadata | undefined }>
   ) => Promise<T["replies"][K]>;
   /**
    * Sends a command that requests an effect for the entity `id`, as if the entity's `decide` had requested it. Resolves
@@ -68,6 +70,8 @@ export interface Order {
   name: string;
   payload: string;
   reply: Schema | undefined;
+  /** JSON text; empty for none. */
+  metadata: string;
   /** What the payload says, if it is one. */
   effect?: Asked;
 }
@@ -76,7 +80,7 @@ export interface Order {
 export const effectFor = (target: Target, effect: unknown): Asked =>
   about("effect", () => effectOf(rulesOf(target), effect));
 
-type Wording = Pick<Order, "name" | "payload" | "reply" | "effect">;
+type Wording = Pick<Order, "name" | "payload" | "reply" | "metadata" | "effect">;
 
 const ORDERS_MAX = 1000;
 const RESULT_MAX = 128 << 10;
@@ -106,7 +110,9 @@ export class StepFunction {
   encode(value: unknown): string {
     let stored;
     try {
-      stored = t.json.stringify(value instanceof Refused ? { refused: value.message, reply: value.reply } : { value });
+      stored = t.json.stringify(
+        value instanceof Refused ? { refused: printRefusal(value), reply: value.reply } : { value },
+      );
     } catch (error) {
       throw new TypeError(`step "${this.name}": its result cannot be stored: ${textOf(error)}`, { cause: error });
     }
@@ -117,7 +123,7 @@ export class StepFunction {
 
   decode(stored: string): unknown {
     const { refused, reply, value } = t.json.parse(stored) as { refused?: string; reply?: unknown; value?: unknown };
-    if (refused !== undefined) throw Object.assign(new Refused(refused), { reply });
+    if (refused !== undefined) throw Object.assign(parseRefusal(refused), { reply });
     return value;
   }
 }
@@ -140,18 +146,28 @@ class Run {
   constructor(
     private readonly name: string,
     private readonly port: Port,
+    private readonly metadata: Metadata,
   ) {}
 
   tools(): ProcessTools {
-    const send = (target: Target, id: string, name: string, data?: unknown): Promise<unknown> =>
+    const send = (
+      target: Target,
+      id: string,
+      name: string,
+      data?: unknown,
+      options?: { metadata?: Metadata },
+    ): Promise<unknown> =>
       this.#order(target, id, () => {
+        checkOptions("send", options, ["metadata"]);
+        const metadata = printMetadata(options?.metadata ?? this.metadata);
         const signature = rulesOf(target)?.commands.find(name);
-        return { name, payload: payloadOf(signature?.schema, data), reply: signature?.reply };
+        return { name, payload: payloadOf(signature?.schema, data), reply: signature?.reply, metadata };
       });
     const effect = (target: Target, id: string, request: unknown): Promise<unknown> =>
       this.#order(target, id, () => {
         const asked = effectFor(target, request);
-        return { name: EFFECT, payload: printEffect(asked), reply: undefined, effect: asked };
+        const metadata = printMetadata(this.metadata);
+        return { name: EFFECT, payload: printEffect(asked), reply: undefined, metadata, effect: asked };
       });
     const step = (name: string, run: (key: string) => unknown): Promise<unknown> => this.#step(name, run);
     return { send, effect, step } as ProcessTools;
@@ -226,7 +242,7 @@ export class ProcessManager extends Subscriber<ProcessTools> {
   /** @internal Runs the function for an event, until all its commands and steps are decided. */
   async react(event: RawEvent, port: Port): Promise<void> {
     if (event.envelope.by?.startsWith("copy:")) return; // of troupe restore --only: it has happened before
-    const run = new Run(this.name, port);
+    const run = new Run(this.name, port, event.envelope.metadata);
     const handling = async (): Promise<unknown> => await this.handle(event, run.tools());
     const [handled] = await Promise.allSettled([handling()]);
     await run.finish();

@@ -1,7 +1,5 @@
 // A minimal protobuf reader and writer, sufficient for Troupe's protocol. Numbers must be below 2^53.
 
-export const EMPTY = Buffer.alloc(0);
-
 function malformed(at: number): never {
   throw new RangeError(`a message from the node is malformed or truncated at byte ${at}`);
 }

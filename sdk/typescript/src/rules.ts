@@ -1,13 +1,14 @@
 // Validates an aggregate's definition and runs its handlers. The worker and the test kit both use this module.
-import { createHash } from "node:crypto";
 import type { CommandContext, DecideContext } from "./aggregate.js";
-import { DIGESTED } from "./digest.js";
+import { DIGESTED } from "./brand.js";
 import { type Asked, effectOf } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
 import { Evolver, type Handler, synchronous } from "./evolve.js";
 import { dropsRefusal, omissionOf } from "./habits.js";
 import { type Logger, textOf } from "./log.js";
 import { requestOf, resultOf, stateOf } from "./message.js";
+import { type Metadata, parseMetadata } from "./metadata.js";
+import { EntityExists, EntityNotFound, printRefusal } from "./refusals.js";
 import { type Fields, type Message, type Schema, show, t } from "./schema.js";
 import { checkOptions, collecting, slip } from "./slips.js";
 import { SchemaDefect } from "./standard.js";
@@ -25,6 +26,8 @@ interface Definition {
   evolve: Record<string, Handler>;
   answer?: Record<string, Handler>;
   snapshotVersion?: number;
+  mustExist?: readonly string[];
+  mustBeNew?: readonly string[];
 }
 
 /** A command or a query. */
@@ -40,6 +43,8 @@ export interface Signature {
   omission?: string | undefined;
   /** It needs a copy of the state without proxies. */
   clones?: boolean;
+  /** What a command requires of its entity. */
+  precondition?: "mustExist" | "mustBeNew";
 }
 
 export interface EventType {
@@ -85,6 +90,9 @@ export interface Ask {
   readonly payload: string;
   readonly commandId: string;
   readonly random: number;
+  /** JSON text; empty for none. */
+  readonly metadata: string;
+  readonly uuidOf: (seed: string) => string;
 }
 
 /** Messages of one kind, each with its function. */
@@ -105,7 +113,19 @@ const NO_TAGS: readonly string[] = [];
 const PLANS_MAX = 1000;
 /** From this size on a state is copied only as far as it is read. */
 const LARGE_BYTES = 2048;
-const PARTS = ["state", "commands", "events", "queries", "replies", "decide", "evolve", "answer", "snapshotVersion"];
+const PRECONDITIONS = ["mustExist", "mustBeNew"] as const;
+const PARTS = [
+  "state",
+  "commands",
+  "events",
+  "queries",
+  "replies",
+  "decide",
+  "evolve",
+  "answer",
+  "snapshotVersion",
+  ...PRECONDITIONS,
+];
 const EMIT_OPTIONS = ["tags"];
 const TAGS = t.array(t.string);
 
@@ -141,12 +161,11 @@ class Deciding implements DecideContext {
   }
 
   get uuid(): DecideContext["uuid"] {
-    return () => {
-      const seed = JSON.stringify([this.rules.name, this.id, this.commandId, this.random, this.uuids++]);
-      const hex = createHash("sha256").update(seed).digest("hex");
-      const variant = "89ab"[parseInt(hex[16], 16) & 3];
-      return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20, 32)}`;
-    };
+    return () => this.ask.uuidOf(JSON.stringify([this.rules.name, this.id, this.commandId, this.random, this.uuids++]));
+  }
+
+  get metadata(): Metadata {
+    return parseMetadata(this.ask.metadata);
   }
 
   get timer(): DecideContext["timer"] {
@@ -237,6 +256,19 @@ export class Rules {
         this.#wrong(`reply ${reply} belongs to no command or query`);
     }
     this.#readCommands();
+    this.#readPreconditions(definition);
+  }
+
+  #readPreconditions(definition: Definition): void {
+    for (const precondition of PRECONDITIONS) {
+      const names: unknown = definition[precondition] ?? [];
+      if (!Array.isArray(names)) this.#wrong(`${precondition}: expected a list of commands, found ${show(names)}`);
+      for (const name of new Set(names as string[])) {
+        const command = about(`aggregate "${this.name}": ${precondition}`, () => this.commands.find(name));
+        if (command.precondition) this.#wrong(`${name} is in both mustExist and mustBeNew, so it could never run`);
+        command.precondition = precondition;
+      }
+    }
   }
 
   #readCommands(): void {
@@ -355,7 +387,7 @@ export class Rules {
   }
 
   #run(signature: Signature, { id, seq }: Entity, state: unknown, data: unknown, ask: Ask, timeMs: number): Decision {
-    const { name, reply, handler, omission } = signature;
+    const { name, reply, handler, omission, precondition } = signature;
     const events: Emitted[] = [];
     let isOver = false;
     const emit: CommandContext["emit"] = (event, fields, options) => {
@@ -364,6 +396,8 @@ export class Rules {
       events.push(this.encode(event, fields, options?.tags));
     };
     try {
+      if (precondition === "mustExist" && seq === 0) throw new EntityNotFound(`${this.name}/${id} does not exist`);
+      if (precondition === "mustBeNew" && seq > 0) throw new EntityExists(`${this.name}/${id} already exists`);
       const context = ask.isQuery ? undefined : new Deciding(id, seq, timeMs, emit, ask, this);
       const result = synchronous(handler(state, data, context ?? { id, seq, timeMs }), name);
       const text = printReply(reply, result === context ? undefined : result, name);
@@ -372,7 +406,7 @@ export class Rules {
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
       const text = error.reply === undefined ? "" : printReply(reply ?? t.json, error.reply, name);
-      return { events: [], plans: undefined, reply: text, refusal: error.message || "refused" };
+      return { events: [], plans: undefined, reply: text, refusal: printRefusal(error) };
     } finally {
       isOver = true;
     }

@@ -1,6 +1,5 @@
 // The schema builder `t`. One schema gives a message its static type, its validation and its declaration to nodes.
-import { brand } from "./brand.js";
-import { DIGESTED } from "./digest.js";
+import { DIGESTED, brand } from "./brand.js";
 import { type Json, Numeral, parseJson, printJson } from "./json.js";
 
 /** The error thrown when a value does not match its schema. */

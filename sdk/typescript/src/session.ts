@@ -4,10 +4,10 @@ import type { Credentials } from "./credentials.js";
 import { BadRequest } from "./errors.js";
 import type { Hello } from "./hello.js";
 import type { Address } from "./options.js";
-import { EMPTY, Writer } from "./protobuf.js";
+import { Writer } from "./protobuf.js";
 import type { Member, Taker } from "./turns.js";
 import { pause } from "./wait.js";
-import { Code, Kind } from "./wire.js";
+import { Code, EMPTY, Kind } from "./wire.js";
 
 const SILENCE_MS = 5000;
 const BYE_MS = 1000;

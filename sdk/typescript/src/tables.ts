@@ -5,6 +5,7 @@ import { type RawEvent, showEvent } from "./events.js";
 import type { Generations } from "./generations.js";
 import { type Generation, TORN } from "./layout.js";
 import { textOf } from "./log.js";
+import { type Metadata, NO_METADATA } from "./metadata.js";
 import { offsetsOf } from "./position.js";
 import { CannotShadow, type Shadow } from "./shadow.js";
 import { pause } from "./wait.js";
@@ -35,13 +36,13 @@ export class EventFailed extends Error {
 }
 
 /** The JSON in troupe_parked. */
-interface Parked extends Omit<RawEvent["envelope"], "name" | "commandId" | "tags" | "dependsOn"> {
+interface Parked extends Omit<RawEvent["envelope"], "name" | "commandId" | "tags" | "dependsOn" | "metadata"> {
   event: string;
   attempts: number;
   parkedMs: number;
   error: string;
   payload: string;
-  envelope: Pick<RawEvent["envelope"], "commandId" | "tags" | "dependsOn">;
+  envelope: Pick<RawEvent["envelope"], "commandId" | "tags" | "dependsOn"> & { metadata?: Metadata };
 }
 
 function parkedText({ envelope: all, payload }: RawEvent, error: string, attempts: number): string {
@@ -53,7 +54,8 @@ function parkedText({ envelope: all, payload }: RawEvent, error: string, attempt
 
 function parkedEvent(one: Parked): RawEvent {
   const { shard, offset, index, type, id, seq, event: name, version, timeMs, envelope, payload } = one;
-  return { envelope: { shard, offset, index, type, id, seq, name, version, timeMs, ...envelope }, payload };
+  const { metadata = NO_METADATA } = envelope; // Releases before 0.10.0 stored none.
+  return { envelope: { shard, offset, index, type, id, seq, name, version, timeMs, ...envelope, metadata }, payload };
 }
 
 /** `position` with the delivery's shards at its end; throws Stale unless they are at its beginning. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { inspect, isDeepStrictEqual } from "node:util";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
-import { payloadOf, rulesOf } from "./client.js";
+import { payloadOf, rulesOf } from "./calls.js";
 import type { Database } from "./database.js";
 import { inspectCode } from "./declare.js";
 import { type Asked, EFFECT, type Effect, answered } from "./effects.js";
@@ -10,13 +10,16 @@ import { BadRequest, NotFound, Refused } from "./errors.js";
 import { type RawEvent, blankEnvelope } from "./events.js";
 import { textOf } from "./log.js";
 import { plain, resolved, same } from "./matching.js";
+import { type Metadata, NO_METADATA, parseMetadata, printMetadata } from "./metadata.js";
 import { Pending } from "./pending.js";
 import { type Order, type ProcessManager, type StepFunction, effectFor } from "./process.js";
 import type { Projection } from "./projection.js";
+import { parseRefusal, printRefusal } from "./refusals.js";
 import type { Entity, Plans, Rules } from "./rules.js";
 import { t } from "./schema.js";
 import { checkOptions, strictly } from "./slips.js";
 import { type Duration, type Timer, isDate, millisecondsOf } from "./timers.js";
+import { uuidOf } from "./uuid.js";
 import type { View } from "./view.js";
 
 export { type TestNode, type TestNodeOptions, startNode } from "./ephemeral.js";
@@ -80,6 +83,8 @@ export interface Setting {
   commandId: string;
   /** Default: 0.5. */
   random: number;
+  /** The metadata of later commands and events. Default: none. */
+  metadata?: Metadata;
 }
 
 interface Stored {
@@ -88,9 +93,16 @@ interface Stored {
   text: string;
   tags: readonly string[];
   timeMs: number;
+  metadata: Metadata;
 }
 
-const SETTING: Setting = { id: "test", timeMs: Date.UTC(2030, 0), commandId: "test-command", random: 0.5 };
+const SETTING: Setting = {
+  id: "test",
+  timeMs: Date.UTC(2030, 0),
+  commandId: "test-command",
+  random: 0.5,
+  metadata: NO_METADATA,
+};
 const AT_ONCE_MAX = 1000;
 const NOTHING: Result = { events: [], fired: [], effects: [], reply: undefined, refusal: undefined };
 
@@ -107,12 +119,21 @@ function checkDefinition(rules: Rules | undefined): void {
 const check = (place: string, options: unknown, known: string[]): void =>
   strictly(() => checkOptions(place, options, known));
 
-function store(target: Target, events: object[], timeMs: number): Stored[] {
+/** The time and the metadata that an event gets in this setting. */
+const stampOf = ({ timeMs, metadata }: Setting) => ({ timeMs, metadata: parseMetadata(printMetadata(metadata)) });
+
+function store(target: Target, events: object[], setting: Setting): Stored[] {
   return events
     .flatMap((event) => Object.entries(event))
     .map(([name, data]) => {
       const versions = rulesOf(target)?.events.find(name).versions;
-      return { name, version: versions?.newest ?? 1, text: payloadOf(versions?.schema, data), tags: [], timeMs };
+      return {
+        name,
+        version: versions?.newest ?? 1,
+        text: payloadOf(versions?.schema, data),
+        tags: [],
+        ...stampOf(setting),
+      };
     });
 }
 
@@ -217,7 +238,7 @@ export class Scenario<T extends Types> {
     return this.#pending.effects.map(({ effect }) => requested(effect));
   }
 
-  /** Sets the entity's id, or the time, command id or random number for later steps, without firing timers. */
+  /** Sets the entity's id, or the time, command id, random number or metadata for later steps, without firing timers. */
   with(setting: Partial<Setting>): Scenario<T> {
     check("with", setting, Object.keys(SETTING));
     this.goOn();
@@ -229,7 +250,7 @@ export class Scenario<T extends Types> {
     this.goOn();
     return new Scenario(
       this.target,
-      [...this.#history, ...store(this.target, events, this.#setting.timeMs)],
+      [...this.#history, ...store(this.target, events, this.#setting)],
       this.#setting,
       this.#pending,
     );
@@ -244,7 +265,7 @@ export class Scenario<T extends Types> {
     check("andStored", options, ["version", "tags"]);
     this.goOn();
     const { version = 1, tags = [] } = options;
-    const event = { name, version, text: t.json.stringify(data), tags, timeMs: this.#setting.timeMs };
+    const event = { name, version, text: t.json.stringify(data), tags, ...stampOf(this.#setting) };
     return new Scenario(this.target, [...this.#history, event], this.#setting, this.#pending);
   }
 
@@ -288,6 +309,7 @@ export class Scenario<T extends Types> {
         ...this.#setting,
         timeMs: Math.max(timer.atMs, now.#setting.timeMs),
         commandId: `timer:${all.fired.length + 1}:${timer.atMs}`,
+        metadata: timer.metadata,
       };
       atOnce = setting.timeMs > now.#setting.timeMs ? 0 : atOnce + Number(!before.has(timer));
       if (atOnce > AT_ONCE_MAX) assert.fail(`timer ${timer.name} keeps firing while no time passes; give it a delay`);
@@ -319,7 +341,8 @@ export class Scenario<T extends Types> {
     const ok = done.length > 0 ? done.includes(status) : status >= 200 && status < 300;
     const error = ending.error ?? (ok ? "" : status ? `the answer has the status ${status}` : "no answer");
     const payload = answered(this.rules, waiting.effect, { ok, status, body, error, tries, key: waiting.key });
-    const ended = new Scenario<T>(this.target, this.#history, this.#setting, pending);
+    const setting = { ...this.#setting, metadata: waiting.metadata };
+    const ended = new Scenario<T>(this.target, this.#history, setting, pending);
     return this.#outcome(ended.#decide(false, command, payload));
   }
 
@@ -351,7 +374,8 @@ export class Scenario<T extends Types> {
   }
 
   #planning(plans: Partial<Plans>): Scenario<T> {
-    return new Scenario(this.target, this.#history, this.#setting, this.#pending.with(plans, this.#setting.timeMs));
+    const { timeMs, metadata } = this.#setting;
+    return new Scenario(this.target, this.#history, this.#setting, this.#pending.with(plans, timeMs, metadata));
   }
 
   #show({ timers }: Pending): SetTimer[] {
@@ -369,16 +393,16 @@ export class Scenario<T extends Types> {
 
   #decide(isQuery: boolean, name: string, payload: string, from?: Snapshot): Step {
     const { rules } = this;
-    const { id, timeMs } = this.#setting;
+    const { id, timeMs, metadata } = this.#setting;
     const signature = (isQuery ? rules.queries : rules.commands).find(name);
-    const ask = { ...this.#setting, isQuery, name, payload };
+    const ask = { ...this.#setting, isQuery, name, payload, metadata: printMetadata(metadata), uuidOf };
     const decide = (): Result & Plans => {
       const entity = replay(rules, id, this.#history, from);
       const decision = strictly(() => rules.decide(entity, ask, timeMs));
       if (decision instanceof BadRequest) throw decision;
       const events = decision.events.map(({ type: { name, versions }, data, text, tags }) => {
         same(versions.schema.parse(text), data, `${name} does not survive its encoding`);
-        return { name, version: versions.newest, text, tags, timeMs };
+        return { name, version: versions.newest, text, tags, ...stampOf(this.#setting) };
       });
       return {
         events,
@@ -394,7 +418,11 @@ export class Scenario<T extends Types> {
       result,
       `${name} decides differently the second time; take timeMs and random from the context`,
     );
-    return { result, history: [...this.#history, ...result.events], pending: this.#pending.with(result, timeMs) };
+    return {
+      result,
+      history: [...this.#history, ...result.events],
+      pending: this.#pending.with(result, timeMs, metadata),
+    };
   }
 
   #outcome<Reply>({ result, history, pending }: Step, timeMs = this.#setting.timeMs): Outcome<T, Reply> {
@@ -465,7 +493,7 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
     const found = this.#show(this.#accepted().events);
     const each = events.flatMap((event) => Object.entries(event).map(([name, data]) => ({ [name]: data })));
     const problem = "the command emitted other events than expected";
-    same(found, this.#show(store(this.target, resolved(each, found, problem), 0)), problem);
+    same(found, this.#show(store(this.target, resolved(each, found, problem), SETTING)), problem);
     return this;
   }
 
@@ -497,14 +525,21 @@ export class Outcome<T extends Types, Reply> extends Scenario<T> {
     return this;
   }
 
-  /** Asserts that the command or query was refused. Also checks `reason` and `reply` if they are given. */
-  refuses(reason: string | RegExp = /^/, reply?: Reply): this {
+  /**
+   * Asserts that the command or query was refused. Also checks `reason` and `reply` if they are given. In place of the
+   * reason you can pass a named refusal's class, or an instance, whose reason and fields must then be equal too.
+   */
+  refuses(reason: string | RegExp | Refused | (new (...args: never[]) => Refused) = /^/, reply?: Reply): this {
     const { refusal, events } = this.#result;
     if (refusal === undefined)
       assert.fail(`expected a refusal, but the call was accepted, with ${inspect(this.#show(events), { depth: 8 })}`);
     this.#refusalSeen = true;
-    if (typeof reason === "string") same(refusal, reason, "the reason of the refusal differs");
-    else assert.match(refusal, reason);
+    const found = parseRefusal(refusal);
+    if (typeof reason === "string") same(found.message, reason, "the reason of the refusal differs");
+    else if (typeof reason === "function")
+      assert.ok(found instanceof reason, `expected ${reason.name}, found: ${refusal}`);
+    else if (reason instanceof Refused) same(refusal, printRefusal(reason), "the refusal differs");
+    else assert.match(found.message, reason);
     if (reply !== undefined) same(this.#result.reply, reply, "the reply differs");
     return this;
   }
@@ -530,7 +565,9 @@ export interface History {
 /** A command that a process manager is expected to send. */
 export interface Expected {
   readonly command: { type: string; id: string; name: string; data: unknown };
-  readonly refused?: string | undefined;
+  readonly refused?: string | Refused | undefined;
+  /** The metadata that the command must carry. If omitted, the metadata is not checked. */
+  readonly metadata?: Metadata | undefined;
   readonly reply?: unknown;
 }
 
@@ -539,7 +576,10 @@ export function sends<T extends Types, K extends Name<T["commands"]>>(
   aggregate: Target<T>,
   id: string,
   name: K,
-  ...[data, answer]: Args<T["commands"][K], { refused?: string; reply?: T["replies"][K] }>
+  ...[data, answer]: Args<
+    T["commands"][K],
+    { refused?: string | Refused; reply?: T["replies"][K]; metadata?: Metadata }
+  >
 ): Expected {
   const payload = payloadOf(rulesOf(aggregate)?.commands.find(name).schema, data);
   return { command: { type: nameOf(aggregate), id, name, data: t.json.parse(payload) }, ...answer };
@@ -575,12 +615,14 @@ export async function reacts(
   const recorded = new Map<string, string>();
   for (const problem of ["different commands than expected", "different commands the second time"]) {
     const sent: Expected["command"][] = [];
-    const send = ({ type, id, name, payload, effect }: Order): Promise<unknown> => {
-      const { refused, reply }: Partial<Expected> = expected.at(sent.length) ?? {};
+    const send = ({ type, id, name, payload, effect, metadata }: Order): Promise<unknown> => {
+      const { refused, reply, metadata: wanted }: Partial<Expected> = expected.at(sent.length) ?? {};
+      if (wanted)
+        same(parseMetadata(metadata), parseMetadata(printMetadata(wanted)), `the metadata of ${name} differs`);
       sent.push({ type, id, name, data: effect ? requested(effect) : t.json.parse(payload) });
       return refused === undefined
         ? Promise.resolve(reply)
-        : Promise.reject(Object.assign(new Refused(refused), { reply }));
+        : Promise.reject(Object.assign(typeof refused === "string" ? new Refused(refused) : refused, { reply }));
     };
     for (const [i, event] of scenario.feed(manager.tag).entries()) {
       const record = async (_: number, step: StepFunction): Promise<string> => {

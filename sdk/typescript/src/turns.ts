@@ -5,6 +5,7 @@ import { Reader, Writer } from "./protobuf.js";
 import type { Ask, Plans, Rules } from "./rules.js";
 import { type Budget, Kept } from "./states.js";
 import { writeTimer } from "./timers.js";
+import { uuidOf } from "./uuid.js";
 import { Code, Kind, showCommandId } from "./wire.js";
 
 const SNAPSHOT_MAX = 12 << 20;
@@ -21,6 +22,8 @@ class WireAsk implements Ask {
   kind = Kind.command;
   name = "";
   payload = "";
+  metadata = "";
+  readonly uuidOf = uuidOf;
   private readonly buffer: Buffer;
   private idStart = 0;
   private idEnd = 0;
@@ -33,6 +36,7 @@ class WireAsk implements Ask {
       else if (from.field === 2) this.name = lastAsk = from.textLike(lastAsk);
       else if (from.field === 3) this.payload = from.text();
       else if (from.field === 5) this.randomAt = from.start;
+      else if (from.field === 6) this.metadata = from.text();
       else if (from.field === 4) {
         this.idStart = from.start;
         this.idEnd = from.at;

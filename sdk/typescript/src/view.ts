@@ -1,5 +1,6 @@
 // `View`, a projection bound to one database. It reads the tables, waits for a position and requests rebuilds.
-import type { CallOptions, Client } from "./client.js";
+import type { CallOptions } from "./calls.js";
+import type { Client } from "./client.js";
 import type { Member } from "./consumer.js";
 import { type Database, type Row, withSql } from "./database.js";
 import { Gone, Timeout } from "./errors.js";

@@ -1,6 +1,9 @@
 // Encodes the calls and decodes the responses of troupe.proto.
 import { Forbidden, TroupeError, Unauthenticated } from "./errors.js";
-import { EMPTY, Reader, Writer } from "./protobuf.js";
+import { Reader, Writer } from "./protobuf.js";
+import { parseRefusal } from "./refusals.js";
+
+export const EMPTY = Buffer.alloc(0);
 
 export const Kind = {
   command: 0,
@@ -14,6 +17,7 @@ export const Kind = {
   cluster: 8,
   view: 10,
   work: 11,
+  entities: 12,
 };
 export const Code = {
   ok: 0,
@@ -50,6 +54,8 @@ export interface Call {
   content?: number;
   made?: boolean;
   traceparent?: string | undefined;
+  /** JSON text; empty for none. */
+  metadata?: string;
 }
 
 export function writeCall(batch: Writer, callId: number, call: Call, timeoutMs = 0): Writer {
@@ -59,7 +65,7 @@ export function writeCall(batch: Writer, callId: number, call: Call, timeoutMs =
   batch.number(8, call.kind).number(9, !call.binary).number(10, timeoutMs);
   batch.number(11, call.stale).number(12, call.after).bytes(13, call.dependsOn).bytes(14, call.position);
   batch.number(15, call.settled).number(16, call.content).number(17, call.made).bytes(19, call.traceparent);
-  return batch.end(start);
+  return batch.bytes(22, call.metadata).end(start);
 }
 
 export class Answer {
@@ -93,7 +99,7 @@ export class Answer {
 
   /** Of an answer that is not OK. */
   toError(): TroupeError {
-    const error = TroupeError.ofCode(this.code, this.error);
+    const error = this.code === Code.refused ? parseRefusal(this.error) : TroupeError.ofCode(this.code, this.error);
     error.seq = this.seq;
     return error;
   }
