@@ -404,3 +404,17 @@ struct rt_bytes ps_ids_next(struct ps_ids *ids)
 {
 	return least_id(ids, ids->last, true);
 }
+
+/* Each record counts as an index row of its own. */
+uint64_t ps_ids_last_row(struct ps_ids *ids, struct rt_bytes pid)
+{
+	const struct mem_record *record;
+	uint64_t seq = 0;
+	for (uint64_t at = shard_of(ids->store, ids->shard)->first;
+		(record = indexed(ids->store, ids->shard, at)) != NULL; at++) {
+		if (record->head.event_count > 0 && rt_bytes_equal(record->head.pid, pid)) {
+			seq = record->head.first_seq;
+		}
+	}
+	return seq;
+}

@@ -125,6 +125,7 @@ static enum tr_exit generate_write(const struct generating *all, const char *pat
 	FILE *file = fopen(path, "wb");
 	bool written = file != NULL && fwrite(text.data, 1, text.size, file) == text.size;
 	if (file == NULL || fclose(file) != 0 || !written) {
+		/* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread calls strerror */
 		return TR_FAIL(TR_USAGE, "cannot write %s: %s", path, strerror(errno));
 	}
 	return TR_DONE;
