@@ -14,6 +14,7 @@ export type Level =
   | { kind: "constants"; values: readonly unknown[] }
   | { kind: "object"; fields: Record<string, unknown> }
   | { kind: "union" | "tuple"; parts: readonly unknown[] }
+  | { kind: "nonoptional"; part: unknown }
   /** With "default" the input is optional and the output is not. "converted" is one side of a transform. */
   | { kind: "array" | "record" | "optional" | "default" | "nullable" | "same" | "converted"; part: unknown }
   | { kind: "unknown"; what: string };
@@ -81,6 +82,7 @@ function zodLevel(schema: Loose, side: Side): Level {
     case "nativeenum":
       return { kind: "constants", values: enumValues((def.entries ?? def.values) as object) };
     case "optional":
+    case "nonoptional":
     case "nullable":
       return { kind, part: def.innerType };
     case "default":
@@ -169,6 +171,8 @@ const ARKTYPE_OPTIONS = {
   fallback: {
     date: () => ({ type: "date" }),
     domain: ({ domain }: Loose) => ({ type: domain }),
+    unit: ({ unit }: Loose) => ({ type: typeof unit }),
+    morph: ({ base }: Loose) => ({ ...(base as Loose), converts: true }),
     defaultValue: ({ value }: Loose) => value,
     predicate: ({ base }: Loose) => base,
     patternIntersection: ({ base }: Loose) => base,
@@ -190,15 +194,17 @@ export class JsonPart {
     const { vendor, jsonSchema } = propsOf(schema);
     if (!jsonSchema) return undefined;
     const libraryOptions = vendor === "arktype" ? ARKTYPE_OPTIONS : undefined;
-    const convert = (one: Side) => jsonSchema[one]({ target: "draft-2020-12", libraryOptions }) as Loose;
+    // Only ArkType's own method shows which inputs are converted and, in its version 2, their defaults.
+    const convert = (one: Side) =>
+      libraryOptions && one === "input"
+        ? (schema as { toJsonSchema(options: object): Loose }).toJsonSchema(libraryOptions)
+        : (jsonSchema[one]({ target: "draft-2020-12", libraryOptions }) as Loose);
     return new JsonPart(convert(side), convert("input"), () => convert("input"));
   }
 
   /** The default of a field. It is undefined if the schema converts the default, because the result is not known. */
   initial(): unknown {
-    const text = (json: Loose | undefined) =>
-      JSON.stringify(json, (key, value: unknown) => (key === "default" || key === "required" ? undefined : value));
-    return text(this.json) === text(this.input) ? this.inputs()?.default : undefined;
+    return outline(this.json) === outline(this.input) ? this.inputs()?.default : undefined;
   }
 
   level(): Level {
@@ -235,6 +241,16 @@ export class JsonPart {
     const inputs = () => follow(this.inputs(), path);
     return new JsonPart(follow(this.json, path) ?? {}, follow(this.input, path), inputs, wrapper);
   }
+}
+
+/** The text of a JSON Schema without its defaults and their consequences, and with its keys in order. */
+function outline(json: unknown): string {
+  if (typeof json !== "object" || json === null) return String(json);
+  const entries = Object.entries(json).filter(([key]) => key !== "default" && key !== "required");
+  return `{${entries
+    .map(([key, value]) => `${key}:${outline(value)}`)
+    .sort()
+    .join()}}`;
 }
 
 function follow(json: Loose | undefined, path: string[]): Loose | undefined {

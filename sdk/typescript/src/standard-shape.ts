@@ -137,6 +137,8 @@ class Deriver {
       case "optional":
       case "nullable":
         return { ...inner(level.part), [level.kind]: true };
+      case "nonoptional":
+        return { ...inner(level.part), optional: false };
       case "default":
         return { ...inner(level.part), optional: false, hasDefault: true };
       case "converted":

@@ -195,6 +195,17 @@ test("a default that varies is not declared as a constant", () => {
   );
 });
 
+test("a default that a schema converts is never stored unconverted", () => {
+  const double = (n: number) => n * 2;
+  const converted = z.number().transform(double).pipe(z.number()).prefault(1);
+  assert.deepEqual(formOf({ n: converted }), formOf({ n: t.number.default(2) }));
+  assert.deepEqual(
+    formOf(type({ n: type("number").pipe(double, type("number")).default(1) })),
+    formOf({ n: t.number }),
+  );
+  assert.deepEqual(formOf(z.object({ n: z.int().optional() }).required()), formOf({ n: t.int }));
+});
+
 test("an upcaster returns the stored form, and the state may be a union", () => {
   const Open = z.object({ status: z.literal("open"), cents: z.int() });
   const tab = aggregate("tab", {
