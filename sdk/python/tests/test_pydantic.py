@@ -60,6 +60,11 @@ class Place(Camel):
     note: Optional[str] = "none"
     password: SecretStr = SecretStr("default")
 
+    @pydantic.model_validator(mode="after")
+    def not_empty(self) -> Any:
+        assert self.model_fields_set  # Unlike evolve, a validator may ask.
+        return self
+
 
 @event(tags=["orders"])
 class Placed(Camel):

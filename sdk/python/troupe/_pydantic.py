@@ -222,11 +222,19 @@ def definition(cls: Any) -> Iterator[object]:
     yield sorted((name, value) for name, value in cls.model_config.items() if "json_schema" not in name)
     for name, info in cls.model_fields.items():
         yield name, _settings(info)
-    for kind in _DECORATORS:
-        for one in getattr(cls.__pydantic_decorators__, kind).values():
-            yield one.func, getattr(one.info, "fields", ()), getattr(one.info, "mode", "")
+    for one in _decorators(cls):
+        yield one.func, getattr(one.info, "fields", ()), getattr(one.info, "mode", "")
     yield vars(cls).get("model_post_init")
     yield [(name, one.default, one.default_factory) for name, one in cls.__private_attributes__.items()]
+
+
+def hooks_of(cls: Any) -> list[Any]:
+    """The functions of a model that Pydantic calls itself: validators, serializers and the like."""
+    return [vars(cls).get("model_post_init"), *(getattr(one.func, "__func__", one.func) for one in _decorators(cls))]
+
+
+def _decorators(cls: Any) -> list[Any]:
+    return [one for kind in _DECORATORS for one in getattr(cls.__pydantic_decorators__, kind).values()]
 
 
 def _settings(note: Any) -> object:

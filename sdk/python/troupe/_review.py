@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
 from . import _hints as hints
+from . import _pydantic as pydantic
 from ._digest import CONTAINERS, Reach, reach_of
 from ._errors import Refused
 from ._guard import Watch, is_mutable, may_write
@@ -80,10 +81,11 @@ class Review:
             if near or dataclasses.fields(cls):
                 self.slips.append(f"{cls.__name__} has events and no evolve, so its state never changes: "
                                   + (f"rename {near[0]} to evolve" if near else "add `def evolve(self, event)`"))
+        hooks = [hook for one in self._model.classes if pydantic.is_model(one) for hook in pydantic.hooks_of(one)]
         for function, tree in evolve.functions:
             for node in ast.walk(tree) if tree else ():
-                if (getattr(node, "attr", "") == "model_fields_set"
-                        or isinstance(node, ast.keyword) and node.arg == "exclude_unset"):
+                if function not in hooks and (getattr(node, "attr", "") == "model_fields_set"
+                                              or isinstance(node, ast.keyword) and node.arg == "exclude_unset"):
                     self.slips.append(f"{function.__qualname__}, line {getattr(node, 'lineno')}: every field of a "
                                       "stored model counts as set; decide in the command which fields change")
                 if not isinstance(node, ast.Assign):
