@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import asyncio
+import pickle
 import unittest
 from dataclasses import dataclass
 from decimal import Decimal
@@ -108,6 +109,10 @@ class WithoutNode(unittest.TestCase):
     def test_the_kit_reports_a_field_that_would_be_lost(self) -> None:
         self.assertRaisesRegex(AssertionError, "Banned.kind does not reach", given(Purse).when,
                                Purse.fail("banned", "x" * 400))
+
+    def test_a_refusal_survives_pickle_as_task_queues_need(self) -> None:
+        copy = pickle.loads(pickle.dumps(InsufficientFunds(Decimal(1), Decimal(2))))
+        self.assertEqual((str(copy), copy.wanted, copy.reply), ("only 1 left", 2, Left(Decimal(1))))
 
     def test_react_takes_any_id_and_returns_text(self) -> None:
         seen.clear()

@@ -31,6 +31,11 @@ class Refused(Error):
         self.reason = reason
         self.reply = reply
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        # The default would pass the reason to a subclass's constructor, which may take other parameters.
+        slots = {} if type(self) is Refused else self._fields()
+        return _without_constructor, (type(self), self.args), {**slots, **vars(self)}
+
     def _fields(self) -> dict[str, Any]:
         if type(self) is Refused:
             return dict(self._foreign[1])
@@ -53,6 +58,10 @@ class Refused(Error):
             if name in ("reason", "reply"):
                 return "" if name == "reason" else None
             raise AttributeError(f"{type(self).__name__!r} object has no attribute {name!r}")
+
+
+def _without_constructor(cls: type[Refused], args: tuple[Any, ...]) -> Refused:
+    return cls.__new__(cls, *args)
 
 
 class EntityNotFound(Refused):
