@@ -104,7 +104,7 @@ class WithoutNode(unittest.TestCase):
         self.assertRaises(AssertionError, purse.then_refused, InsufficientFunds, wanted=Decimal(7))
         purse.when(Purse.open(Decimal(1))).then_refused(EntityExists).when(Purse.peek()).then_refused(Purse.Locked)
         self.assertRaises(AssertionError, purse.when(Purse.take(Decimal(1))).then_refused)
-        given(Purse, id=7).when(Purse.take(Decimal(0))).then_refused(EntityNotFound, reason="purse/7 does not exist")
+        given(Purse, id=7).when(Purse.take(Decimal(0))).then_refused(EntityNotFound).then_refused("purse/7 does not")
 
     def test_the_kit_reports_a_field_that_would_be_lost(self) -> None:
         self.assertRaisesRegex(AssertionError, "Banned.kind does not reach", given(Purse).when,

@@ -190,18 +190,17 @@ class Scenario(Generic[A]):
         _same(self._accepted().events, list(events), "the command emitted other events than expected")
         return self
 
-    def then_refused(self, reason: str | type[Refused] = "", /, **fields: object) -> Scenario[A]:
+    def then_refused(self, reason: str | type[Refused] = "", **fields: object) -> Scenario[A]:
         """Asserts that the command or query was refused, and that the refusal has these values in its `fields`.
 
         `reason` is a text that the refusal's reason must contain, or the subclass of `Refused` that the caller gets.
         """
-        wanted: Any = reason or fields.pop("reason", "")
-        if not isinstance(wanted, (str, type)):
-            raise TypeError(f"expected a text or a class, as in then_refused(SoldOut, left=0), found {wanted!r:.80}")
+        if not isinstance(reason, (str, type)):
+            raise TypeError(f"expected a text or a class, as in then_refused(SoldOut, left=0), found {reason!r:.80}")
         outcome, refusal, self._unseen = self._last(), self._refused, False
-        if refusal is None or not (wanted in refusal.reason if isinstance(wanted, str)
-                                   else isinstance(refusal, wanted)):
-            raise AssertionError(f"expected the refusal {wanted!r}, found {outcome.refusal or outcome.events!r}")
+        if refusal is None or not (reason in refusal.reason if isinstance(reason, str)
+                                   else isinstance(refusal, reason)):
+            raise AssertionError(f"expected the refusal {reason!r}, found {outcome.refusal or outcome.events!r}")
         _same({name: getattr(refusal, name) for name in fields}, fields, "the refusal differs")
         return self
 
