@@ -21,7 +21,7 @@ def is_native(path: str) -> bool:
 
 def find(name: str) -> Optional[str]:
     paths = (os.path.join(directory, name) for directory in (os.path.join(NATIVE, "bin"), *os.get_exec_path()))
-    return next(filter(is_native, paths), None)
+    return next((path for path in paths if is_native(path)), None)
 
 
 def explain_missing(name: str) -> str:
