@@ -69,7 +69,7 @@ function integerOf(value: unknown): bigint | undefined {
 }
 
 const UINT64 = schemaOf((value) => {
-  const integer = integerOf(value) ?? -1n;
+  const integer = integerOf(value) ?? BigInt(-1);
   return BigInt.asUintN(64, integer) === integer ? integer : expected("an unsigned whole number of 64 bits", value);
 }, t.bigint.write);
 
