@@ -61,6 +61,7 @@ class Express(unittest.TestCase):
         call("POST", "lamp/bids", "ann", euros=5)
         browser.until_text("ol", "ann bids €5", seconds=120)
         self.assertEqual(browser.errors(), [])
+        node.args += ["--http", "%s:%d" % node.http]  # Otherwise it takes another free port.
         node.restart()
         call("POST", "lamp/bids", "bob", euros=7)
         browser.until_text("ol", "bob bids €7", seconds=120)
