@@ -3,7 +3,7 @@ from typing import Literal
 
 from pydantic import BaseModel, Field
 
-from troupe import Aggregate, Refused, Reply, Timer, command, require
+from troupe import Aggregate, NamedRefusal, Reply, Timer, command, require
 
 
 class Details(BaseModel):
@@ -36,7 +36,7 @@ class Expired(Guest):
     pass
 
 
-class SoldOut(Refused):
+class SoldOut(NamedRefusal):
     def __init__(self, seats: int) -> None:
         super().__init__(f"all {seats} seats are taken")
         self.seats = seats

@@ -11,8 +11,8 @@ from uuid import UUID, uuid4
 
 import troupe
 from bed import Bed
-from troupe import (Aggregate, Client, Command, EntityExists, EntityNotFound, Refused, Reply, Send, Step, Stored,
-                    _refusals, command, process, query, require)
+from troupe import (Aggregate, Client, Command, EntityExists, EntityNotFound, NamedRefusal, Refused, Reply, Send, Step,
+                    Stored, _refusals, command, process, query, require)
 from troupe._model import model_of
 from troupe.testing import given, react
 
@@ -27,14 +27,14 @@ class Left:
     balance: Decimal
 
 
-class InsufficientFunds(Refused):
+class InsufficientFunds(NamedRefusal):
     def __init__(self, balance: Decimal, wanted: Decimal) -> None:
         super().__init__(f"only {balance} left", Left(balance))
         self.balance, self.wanted = balance, wanted
 
 
 @dataclass
-class Banned(Refused):
+class Banned(NamedRefusal):
     kind: str
     who: UUID | None = None
 
@@ -42,7 +42,7 @@ class Banned(Refused):
 class Purse(Aggregate):
     balance: Decimal = Decimal(0)
 
-    class Locked(Refused):
+    class Locked(NamedRefusal):
         pass
 
     @command(must_be_new=True)
@@ -66,7 +66,7 @@ class Purse(Aggregate):
         self.balance += event.by
 
 
-class Locked(Refused):
+class Locked(NamedRefusal):
     """Has the name of the class in Purse."""
 
 
@@ -118,6 +118,17 @@ class WithoutNode(unittest.TestCase):
         seen.clear()
         id = uuid4()
         self.assertEqual([to for to, _ in react(fees, id, Changed(Decimal(1)))], ["404", str(id)])
+
+    def test_another_subclass_of_refused_sends_only_its_reason(self) -> None:
+        """Earlier programs have such classes, and their callers compare the text."""
+        class Old(Refused):
+            def __init__(self, left: int) -> None:
+                super().__init__(f"only {left} left")
+                self.left = left
+
+        self.assertEqual(_refusals.text_of(Old(5)), "only 5 left")
+        self.assertIs(type(_refusals.parse("no [Old {}]")), Refused)
+        self.assertRaisesRegex(TypeError, "derive it from NamedRefusal", given(Purse).then_refused, Old)
 
     def test_the_text_cannot_name_other_classes_or_attributes(self) -> None:
         for kind in ("SystemExit", "Timeout", "Popen", "Refused"):

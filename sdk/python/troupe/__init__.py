@@ -10,8 +10,8 @@ from ._client import AsyncClient
 from ._custom import register_type
 from ._effects import Effect
 from ._errors import (BadRequest, Busy, Conflict, EntityExists, EntityNotFound, Error, Forbidden, Gone, Internal,
-                      Invalid, NotFound, Quarantined, Refused, Timeout, TooLarge, Unauthenticated, Unavailable, Unknown,
-                      Unreadable)
+                      Invalid, NamedRefusal, NotFound, Quarantined, Refused, Timeout, TooLarge, Unauthenticated,
+                      Unavailable, Unknown, Unreadable)
 from ._process import Process, Send, Step, process
 from ._projection import Projection, projection
 from ._results import Entity, EntityPage, Page, Position, Rows, Sent, Stored
@@ -21,8 +21,9 @@ from ._worker import Worker, run
 
 __all__ = [
     "Aggregate", "AsyncClient", "BadRequest", "Busy", "Client", "Command", "Conflict", "Context", "Effect", "Entity",
-    "EntityExists", "EntityNotFound", "EntityPage", "Error", "Forbidden", "Gone", "Internal", "Invalid", "NotFound",
-    "Page", "Position", "Process", "Projection", "Quarantined", "Query", "Refused", "Reply", "Rows", "Schedule", "Send",
-    "Sent", "Step", "Stored", "Timeout", "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unknown", "Unreadable",
-    "Worker", "command", "event", "process", "projection", "query", "register_type", "require", "run",
+    "EntityExists", "EntityNotFound", "EntityPage", "Error", "Forbidden", "Gone", "Internal", "Invalid", "NamedRefusal",
+    "NotFound", "Page", "Position", "Process", "Projection", "Quarantined", "Query", "Refused", "Reply", "Rows",
+    "Schedule", "Send", "Sent", "Step", "Stored", "Timeout", "Timer", "TooLarge", "Unauthenticated", "Unavailable",
+    "Unknown", "Unreadable", "Worker", "command", "event", "process", "projection", "query", "register_type", "require",
+    "run",
 ]

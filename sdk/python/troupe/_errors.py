@@ -19,7 +19,7 @@ class Refused(Error):
 
     Raise it in a command or query. The caller receives it with the same `reason` and `reply`.
 
-    A subclass arrives as that class, with its public attributes, if the caller's program defines the class too.
+    A subclass arrives as a plain `Refused`, unless it derives from `NamedRefusal`.
     """
 
     code = 1
@@ -52,7 +52,7 @@ class Refused(Error):
         # Not properties: a subclass may have fields with these names, or a constructor that does not call ours.
         def __getattr__(self, name: str) -> Any:
             if name == "kind":
-                return self._foreign[0] if type(self) is Refused else type(self).__name__
+                return type(self).__name__ if isinstance(self, NamedRefusal) else self._foreign[0]
             if name == "fields":
                 return self._fields()
             if name in ("reason", "reply"):
@@ -64,11 +64,15 @@ def _without_constructor(cls: type[Refused], args: tuple[Any, ...]) -> Refused:
     return cls.__new__(cls, *args)
 
 
-class EntityNotFound(Refused):
+class NamedRefusal(Refused):
+    """A subclass of this arrives as that class, with its public attributes, if the caller's program defines it too."""
+
+
+class EntityNotFound(NamedRefusal):
     """A command that is marked `must_exist` was sent to an entity without events."""
 
 
-class EntityExists(Refused):
+class EntityExists(NamedRefusal):
     """A command that is marked `must_be_new` was sent to an entity that has events."""
 
 

@@ -16,7 +16,7 @@ from typing import Any
 from . import _hints as hints
 from . import _slips as slips
 from ._codec import Codec, Schema
-from ._errors import Refused
+from ._errors import NamedRefusal, Refused
 from ._scalars import dumps, loads, plain
 
 _TEXT_MAX = 396  # bytes that a node keeps of a worker's error text
@@ -41,13 +41,13 @@ _codec: Callable[[type, str], Codec] = functools.lru_cache(1024)(_make_codec)
 
 
 def reason_of(refusal: Refused) -> str:
-    own = type(refusal).__str__ is not Exception.__str__
+    own = type(refusal).__str__ is not Exception.__str__ or not isinstance(refusal, NamedRefusal)
     return str(refusal if own else refusal.reason) or kind_of(refusal) or "refused"
 
 
 def kind_of(refusal: Refused) -> str:
     """Returns the kind, also if the class has a field of its own with that name."""
-    return refusal._foreign[0] if type(refusal) is Refused else type(refusal).__name__
+    return type(refusal).__name__ if isinstance(refusal, NamedRefusal) else refusal._foreign[0]
 
 
 def written_fields(refusal: Refused) -> dict[str, str]:
@@ -100,7 +100,7 @@ def _subclasses(base: type[Refused]) -> Iterator[type[Refused]]:
 
 
 def _class_named(kind: str, origin: Any) -> type[Refused] | None:
-    """Finds the subclass of Refused among those that this program has defined. Nothing is imported.
+    """Finds the subclass of NamedRefusal among those that this program has defined. Nothing is imported.
 
     Of several with one name, the class nearest to `origin`, the function that refused, is taken.
     """
@@ -114,7 +114,7 @@ def _class_named(kind: str, origin: Any) -> type[Refused] | None:
                 names.get(kind) is cls, len(os.path.commonprefix([cls.__module__.split("."), module.split(".")])))
 
     # A class that was defined again, as @dataclass(slots=True) does, replaces the earlier one.
-    found = {(cls.__module__, cls.__qualname__): cls for cls in _subclasses(Refused) if cls.__name__ == kind}
+    found = {(cls.__module__, cls.__qualname__): cls for cls in _subclasses(NamedRefusal) if cls.__name__ == kind}
     best = sorted(found.values(), key=nearness, reverse=True)
     if len(best) > 1 and nearness(best[0]) == nearness(best[1]):
         slips.report(f"the refusal {kind} arrives as a plain Refused, because {best[0].__module__} and "

@@ -26,7 +26,7 @@ from ._aggregate import EPOCH, Aggregate, Command, Context, Id, Query, checked_i
 from ._client import refusal_of, reply_to
 from ._effects import Answer, Effect, EffectCommand
 from ._ephemeral import StartNode, TestNode
-from ._errors import Invalid, Refused
+from ._errors import Invalid, NamedRefusal, Refused
 from ._feed import Interest
 from ._model import Model, model_of
 from ._process import Process, StepFunction
@@ -193,10 +193,12 @@ class Scenario(Generic[A]):
     def then_refused(self, reason: str | type[Refused] = "", **fields: object) -> Scenario[A]:
         """Asserts that the command or query was refused, and that the refusal has these values in its `fields`.
 
-        `reason` is a text that the refusal's reason must contain, or the subclass of `Refused` that the caller gets.
+        `reason` is a text that the refusal's reason must contain, or the `NamedRefusal` that the caller gets.
         """
         if not isinstance(reason, (str, type)):
             raise TypeError(f"expected a text or a class, as in then_refused(SoldOut, left=0), found {reason!r:.80}")
+        if isinstance(reason, type) and reason is not Refused and not issubclass(reason, NamedRefusal):
+            raise TypeError(f"callers get {reason.__name__} as a plain Refused; derive it from NamedRefusal")
         outcome, refusal, self._unseen = self._last(), self._refused, False
         if refusal is None or not (reason in refusal.reason if isinstance(reason, str)
                                    else isinstance(refusal, reason)):

@@ -55,7 +55,7 @@ export class Unavailable extends TroupeError {
 
 /** The command may or may not have taken effect. Retry it with this error's `commandId`. */
 export class Unknown extends TroupeError {
-  readonly code: "UNKNOWN" | "TIMEOUT" = "UNKNOWN";
+  readonly code = "UNKNOWN";
 }
 
 /** The entity is quarantined because its aggregate cannot apply its stored events. */
@@ -69,8 +69,8 @@ export class TooLarge extends TroupeError {
 }
 
 /** The deadline passed. A command may or may not have taken effect; retry it with this error's `commandId`. */
-export class Timeout extends Unknown {
-  override readonly code = "TIMEOUT";
+export class Timeout extends TroupeError {
+  readonly code = "TIMEOUT";
 }
 
 /** The call hit a bug, such as an unexpected exception in `decide`. Nothing was written. */

@@ -104,7 +104,6 @@ test("the test kit knows metadata, named refusals and preconditions", async () =
   assert.throws(define({ mustExist: "A" }), { message: /expected a list of commands/ });
   assert.throws(define({ mustExist: ["A"], mustBeNew: ["A"] }), { message: /A is in both/ });
   assert.throws(() => new Short("no", { left: 0.5, at }), { message: /Short: field left/ });
-  assert.ok(new Timeout("") instanceof Unknown && !(new Unknown("") instanceof Timeout));
 });
 
 test("both clients give the same results and errors", () =>
