@@ -10,16 +10,14 @@
 #define EMBED(symbol, path)                                                                \
 	__asm__(".section .rodata\n" #symbol ":\n.incbin \"cmd/troupe/dev/templates/" path \
 		"\"\n.byte 0\n.previous\n");                                               \
-	extern const char symbol[]
+	extern const char(symbol)[]
 
-/* NOLINTBEGIN(bugprone-macro-parentheses) */
 EMBED(tr_init_app_py, "python/app.py");
 EMBED(tr_init_test_py, "python/test_app.py");
 EMBED(tr_init_app_ts, "typescript/app.ts");
 EMBED(tr_init_counter_ts, "typescript/counter.ts");
 EMBED(tr_init_test_ts, "typescript/counter.test.ts");
 EMBED(tr_init_tsconfig, "typescript/tsconfig.json");
-/* NOLINTEND(bugprone-macro-parentheses) */
 
 struct template_file {
 	const char *name, *text;
