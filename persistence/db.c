@@ -262,7 +262,10 @@ static rocksdb_slicetransform_t *named_transform(void)
 	typedef rocksdb_slicetransform_t *without_range(
 		void *, void (*)(void *), prefix_fn *, test_fn *, const char *(*)(void *));
 	void (*create)(void) = (void (*)(void))rocksdb_slicetransform_create;
-	if (__builtin_types_compatible_p(__typeof__(rocksdb_slicetransform_create), with_range)) {
+	bool takes_range = _Generic(&rocksdb_slicetransform_create, with_range *
+				    : true, without_range *
+				    : false);
+	if (takes_range) {
 		return ((with_range *)create)(NULL, no_destructor, named_prefix, named_in_domain,
 			named_in_range, named_name);
 	}
