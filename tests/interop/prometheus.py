@@ -135,6 +135,8 @@ class Scraped(cluster.ClusterTest):
             self.assertIn(label, self.ask(series.replace("$job", "troupe"))[0]["metric"])
         for node in nodes:
             self.assert_formats(node)
+        until(self, lambda: "TroupeBackupOld" in self.firing())
+        run(self, troupe(), "backup", "--url", self.url, os.path.join(self.directory, "backup"))
         self.assertEqual(self.wait_for(lambda firing: not firing, self.firing), set())
         nodes[2].kill9()
         until(self, lambda: "TroupeNodeDown" in self.firing())
