@@ -55,7 +55,7 @@ class Installed(unittest.TestCase):
 
     def test_django_under_gunicorn_with_gevent(self) -> None:
         paths = ":".join(f"{ROOT}/{path}" for path in ("sdk/python", "tests/integration"))
-        for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && pip install django gevent gunicorn",
+        for text in ("python3 -m venv ~/venv && . ~/venv/bin/activate && pip install django 'gunicorn[gevent]'",
                      f"PYTHONPATH={quote(paths)} python tests/interop/gevent_django.py"):
             self.reader.do(Command(None, text))
 

@@ -60,6 +60,8 @@ class Installed(unittest.TestCase):
             if name:
                 Path(reader.type("pwd")[1][0], name).write_text(content)
                 continue
+            if language == "ts":  # a fragment in the reference
+                continue
             self.assertIn(language, ("sh", "console"))
             for command in commands(content.replace("127.0.0.1:7480", "%s:%d" % node.http)):
                 if command.text.endswith(" &"):

@@ -84,7 +84,7 @@ const readOrder = (from: Reader): Order => from.into({ ticket: 0, verb: "", argu
 
 function readWork(from: Reader) {
   const [deliveries, orders]: Reader[][] = [[], []];
-  const work = from.into({ number: 0, deliveries, orders, caughtUp: false as boolean, gone: "", warning: "" });
+  const work = from.into({ number: 0, deliveries, orders, caughtUp: false, gone: "", warning: "" });
   return { ...work, deliveries: deliveries.map(readDelivery), orders: orders.map(readOrder) };
 }
 

@@ -95,7 +95,7 @@ function parametersOf(payload: string, textFields: string[] | undefined): Record
 }
 
 /** A node writes `{}` where a handler gave no reply. */
-const isEmpty = (reply: unknown): boolean => reply === undefined || t.json.stringify(reply as Json) === "{}";
+const isEmpty = (reply: unknown): boolean => reply === undefined || t.json.stringify(reply) === "{}";
 
 function eventOf(target: Target, { event: name, data, ...envelope }: Page["events"][number]): unknown {
   const rules = rulesOf(target);
@@ -243,7 +243,7 @@ export class Client {
     if (options.from !== "end") return this.#feed(aggregates, options, read);
     // "end" is the end at this call, not at the first `next()`.
     const first = read("end", 0);
-    const finding = Promise.allSettled([first]).then(() => this.#findingEnd.delete(finding)) as Promise<unknown>;
+    const finding: Promise<unknown> = Promise.allSettled([first]).then(() => this.#findingEnd.delete(finding));
     this.#findingEnd.add(finding);
     return this.#feed(aggregates, options, read, first);
   }

@@ -93,7 +93,7 @@ export function printRefusal(error: Refused): string {
   const reason = error.message || "refused";
   if (kind === undefined) return reason.replace(/ \[(?=\w+ \{)/g, " [ "); // It must not pass for a named one.
   const known = declared.get(kind);
-  const json = known && error instanceof known.make ? known.schema.write(fields) : t.json.stringify(fields as never);
+  const json = known && error instanceof known.make ? known.schema.write(fields) : t.json.stringify(fields);
   const suffix = ` [${kind} ${json.replaceAll(" [", " \\u005b")}]`;
   const left = TEXT_MAX - bytesOf(suffix).length;
   if (left < REASON_MIN)
@@ -114,7 +114,8 @@ export function parseRefusal(text: string): Refused {
     // The class's own constructor would run the transforms of a library's schema a second time.
     if (known) {
       const fields = known.schema.read(json, "lenient");
-      return Object.assign(Reflect.construct(Refused, [reason], known.make) as Refused, { kind, fields });
+      const refusal: unknown = Reflect.construct(Refused, [reason], known.make);
+      return Object.assign(refusal as Refused, { kind, fields });
     }
   } catch {
     // Another release of the worker has other fields. The command is refused all the same.

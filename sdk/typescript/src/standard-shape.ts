@@ -1,6 +1,6 @@
 // Derives the shape of another library's schema: a `t` schema with the same fields, types and defaults, but without
 // its constraints and transforms. The shape encodes values, reads stored data, and is declared to the nodes.
-import { type Fields, type Form, Mismatch, Schema, type StandardSchema, objectOf, show, t } from "./schema.js";
+import { type Fields, Mismatch, Schema, type StandardSchema, objectOf, show, t } from "./schema.js";
 import { isStandard, validatorOf } from "./standard.js";
 import { JsonPart, type Level, type Side, levelOf } from "./standard-libraries.js";
 import { tupleOf, unionOf } from "./union.js";
@@ -102,7 +102,7 @@ class Deriver {
       // The validator fills in the default: zod would transform and check a default that the caller had filled in.
       const { form, read, write } = shape.optional();
       const initial = part.hasDefault && !isConverted ? constantDefault(schema, shape)?.text : undefined;
-      return new Schema({ ...form, initial } as Form, read, write);
+      return new Schema({ ...form, initial }, read, write);
     }
     const input = isConverted ? new Deriver("input").#part(schema, ancestors) : part;
     const initial = input.hasDefault || (isConverted && input.optional) ? constantDefault(schema, shape) : undefined;

@@ -8,7 +8,9 @@ const bell = aggregate("bell", {
   state: {},
   commands: { Ring: { day: t.int } },
   events: { Rung: { day: t.int } },
-  decide: { Ring: (_, { day }, { timer }) => timer("again", { days: 1 }, "Ring", { day: day + 1 }).emit("Rung", { day }) },
+  decide: {
+    Ring: (_, { day }, { timer }) => timer("again", { days: 1 }, "Ring", { day: day + 1 }).emit("Rung", { day }),
+  },
   evolve: { Rung: () => undefined },
 });
 const account = aggregate("account", {
@@ -18,7 +20,9 @@ const account = aggregate("account", {
   decide: { Note: (_, { day }, { emit }) => emit("Noted", { day }) },
   evolve: { Noted: (state, { day }) => state.days.push(day) },
 });
-const listen = processManager("listen").on(bell, { Rung: ({ day }, { send }) => send(account, "log", "Note", { day }) });
+const listen = processManager("listen").on(bell, {
+  Rung: ({ day }, { send }) => send(account, "log", "Note", { day }),
+});
 
 void test("timers fire at their own times, and all that follows is done", async () => {
   const node = await startNode([bell, account, listen], { timeoutMs: 120_000 });
