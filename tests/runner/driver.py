@@ -1,6 +1,7 @@
 """Builds and runs test programs, and counts the cases in their output."""
 
 import argparse
+import compileall
 import concurrent.futures
 import os
 import re
@@ -67,6 +68,8 @@ class Driver:
 
     def build(self, *more):
         """Builds the release's programs, the tools that scripts use, and the libraries that some of them install."""
+        # Scripts write no bytecode, so each of their many workers would spend 0.25 s on compiling the SDK.
+        compileall.compile_dir(os.path.join(processes.ROOT, "sdk/python/troupe"), quiet=1)
         return self.make("V=release", "tools", "libraries", *more, log="build-" + self.stage)
 
     # ---- cmocka
