@@ -2,7 +2,7 @@
 import type { Effect } from "./effects.js";
 import { BadRequest, Refused } from "./errors.js";
 import type { Json } from "./json.js";
-import type { Metadata } from "./metadata.js";
+import type { Metadata, WithMetadata } from "./metadata.js";
 import { Rules } from "./rules.js";
 import { type Infer, type Input, type Message, type Schema, show } from "./schema.js";
 import type { Duration } from "./timers.js";
@@ -77,7 +77,7 @@ export interface CommandContext<Events = Types["emitted"]> extends Context {
 /** The third argument of a `decide` handler. Its timers and effects are stored atomically with the events. */
 export interface DecideContext<Events = Types["emitted"], Commands = Types["commands"]> extends CommandContext<Events> {
   /** The metadata that the command was sent with. Its events keep it, and its timers and effects inherit it. */
-  readonly metadata: Metadata;
+  readonly metadata?: Metadata;
   /**
    * Schedules `command` to this entity, at a time or after a delay from the current command. The entity receives the
    * command once, and never early. Replaces any timer with the same name. Returns the context for chaining, as
@@ -133,7 +133,7 @@ export interface Definition<S, C, E, Q, R> {
     [K in Name<C>]: (
       state: Frozen<Infer<S>>,
       command: Infer<C[K]>,
-      context: DecideContext<Inputs<E>, Inputs<C>>,
+      context: WithMetadata<DecideContext<Inputs<E>, Inputs<C>>>,
     ) => Reply<R, K, Nothing | Chained>;
   };
   /** A handler for each event. It changes the state in place, or returns the whole new state. */

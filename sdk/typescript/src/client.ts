@@ -14,7 +14,7 @@ import { noteCluster } from "./history.js";
 import { Lane } from "./lane.js";
 import { startOf } from "./lifecycle.js";
 import { textOf } from "./log.js";
-import { printMetadata } from "./metadata.js";
+import { type WithMetadata, printMetadata } from "./metadata.js";
 import { type Address, INT32_MAX, addressesOf, timeoutOf, whole } from "./options.js";
 import { type Position, printPosition } from "./position.js";
 import { Writer } from "./protobuf.js";
@@ -201,7 +201,7 @@ export class Client {
     aggregate: Target<T>,
     id: string,
     options: EventsOptions = {},
-  ): AsyncGenerator<StoredEvent<T>, void> {
+  ): AsyncGenerator<WithMetadata<StoredEvent<T>>, void> {
     check("events", options);
     if (options.follow && options.stale)
       throw new BadRequest("stale cannot be combined with follow: a stale read does not wait for events");
@@ -211,7 +211,7 @@ export class Client {
       const page = await this.#page({ ...readOf(Kind.events, aggregate, id, options), payload }, options, waitMs);
       for (const event of page.events) {
         options.signal?.throwIfAborted();
-        yield { ...event.envelope, data: dataOf(aggregate, event) } as StoredEvent<T>;
+        yield { ...event.envelope, data: dataOf(aggregate, event) } as WithMetadata<StoredEvent<T>>;
       }
       if (!page.more && !options.follow) return;
       from = Math.max(from, page.nextSeq);
@@ -223,9 +223,12 @@ export class Client {
    * entity's events arrive in order, and the feed resumes where it was after a lost connection. Throws `Gone` if `from`
    * refers to event history that the store no longer has.
    */
-  feed(aggregates?: readonly [], options?: FeedOptions): AsyncGenerator<FeedEvent, void>;
-  feed<A extends Target>(aggregates: readonly A[], options?: FeedOptions): AsyncGenerator<FeedEvent<A>, void>;
-  feed(aggregates: readonly Target[] = [], options: FeedOptions = {}): AsyncGenerator<FeedEvent, void> {
+  feed(aggregates?: readonly [], options?: FeedOptions): AsyncGenerator<WithMetadata<FeedEvent>, void>;
+  feed<A extends Target>(
+    aggregates: readonly A[],
+    options?: FeedOptions,
+  ): AsyncGenerator<WithMetadata<FeedEvent<A>>, void>;
+  feed(aggregates: readonly Target[] = [], options: FeedOptions = {}): AsyncGenerator<WithMetadata<FeedEvent>, void> {
     if (String(options.from).trim() !== "end") return this.#feed(aggregates, options);
     // "end" is the end at this call, not at the first `next()`.
     const first = this.#firstPage(aggregates, options);
@@ -249,7 +252,7 @@ export class Client {
     aggregates: readonly Target[],
     options: FeedOptions,
     first?: Promise<Page>,
-  ): AsyncGenerator<FeedEvent, void> {
+  ): AsyncGenerator<WithMetadata<FeedEvent>, void> {
     let page = await (first ?? this.#firstPage(aggregates, options));
     const targets = new Map(aggregates.map((target) => [nameOf(target), target]));
     for (let from = options.from?.trim() ?? ""; ;) {

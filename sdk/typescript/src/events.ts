@@ -1,6 +1,6 @@
 // The types of stored events, and the decoding of the pages of events that nodes send.
 import type { Context, Name, Target, Types } from "./aggregate.js";
-import { type Metadata, NO_METADATA, parseMetadata } from "./metadata.js";
+import { type Metadata, type WithMetadata, NO_METADATA, parseMetadata } from "./metadata.js";
 import { Reader } from "./protobuf.js";
 import { t } from "./schema.js";
 import { showCommandId } from "./wire.js";
@@ -26,7 +26,7 @@ export interface Envelope extends Context {
   /** The W3C traceparent of the event's command, if the command was traced. */
   readonly traceparent?: string;
   /** The metadata of the event's command. It is empty if the command had none. */
-  readonly metadata: Metadata;
+  readonly metadata?: Metadata;
 }
 
 /** Any stored event of an aggregate. Checking `name` narrows the type of `data`. */
@@ -36,7 +36,7 @@ export type StoredEvent<T extends Types = Types> = T extends Types
 
 /** @internal */
 export interface RawEvent {
-  envelope: Envelope;
+  envelope: WithMetadata<Envelope>;
   payload: string;
 }
 

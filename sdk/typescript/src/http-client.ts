@@ -9,7 +9,7 @@ import { BadRequest, Refused, TroupeError } from "./errors.js";
 import type * as stored from "./events.js";
 import { type Fetch, type Request, type Response, type Token, Transport } from "./http.js";
 import type { Json } from "./json.js";
-import { NO_METADATA, printMetadata } from "./metadata.js";
+import { type WithMetadata, NO_METADATA, printMetadata } from "./metadata.js";
 import { timeoutOf, whole } from "./options.js";
 import { randomHex } from "./random.js";
 import { type Schema, show, t } from "./schema.js";
@@ -39,9 +39,9 @@ export type Sent<Reply = unknown> = Omit<rpc.Sent<Reply>, "shard" | "offset">;
 
 type WithoutIndex<E> = E extends unknown ? Omit<E, "index"> : never;
 /** Any stored event of an aggregate. Checking `name` narrows the type of `data`. */
-export type StoredEvent<T extends Types = Types> = WithoutIndex<stored.StoredEvent<T>>;
+export type StoredEvent<T extends Types = Types> = WithoutIndex<WithMetadata<stored.StoredEvent<T>>>;
 /** An event as `Client.feed` yields it for the aggregates `A`. */
-export type FeedEvent<A extends Target = string> = WithoutIndex<rpc.FeedEvent<A>>;
+export type FeedEvent<A extends Target = string> = WithoutIndex<WithMetadata<rpc.FeedEvent<A>>>;
 
 interface Page {
   events: (Omit<stored.Envelope, "name" | "index"> & { event: string; data: Json })[];

@@ -8,6 +8,9 @@ import { show } from "./schema.js";
  */
 export type Metadata = Readonly<Record<string, string | undefined>>;
 
+/** The package always sets `metadata`. It is optional only in the types of objects that tests may build by hand. */
+export type WithMetadata<T> = T & { readonly metadata: Metadata };
+
 /** @internal */
 export const NO_METADATA: Metadata = Object.freeze({});
 

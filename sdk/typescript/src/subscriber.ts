@@ -4,11 +4,12 @@ import { declarationOf } from "./contract.js";
 import { declareEvents } from "./declare.js";
 import { digest } from "./digest.js";
 import { type Envelope, type RawEvent, dataOf } from "./events.js";
+import type { WithMetadata } from "./metadata.js";
 import type { Writer } from "./protobuf.js";
 
 /** The handlers for some of an aggregate's events, keyed by event name. Handlers may be async. */
 export type Handlers<T extends Types, Tools> = {
-  [K in Name<T["events"]>]?: (event: T["events"][K], context: Envelope & Tools) => unknown;
+  [K in Name<T["events"]>]?: (event: T["events"][K], context: WithMetadata<Envelope> & Tools) => unknown;
 };
 
 /** As many as a feed filters by. */

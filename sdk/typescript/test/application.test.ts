@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { BadRequest, Client, NotFound, Refused, Timeout, TooLarge, Unknown, processManager } from "troupe";
+import type { Envelope } from "troupe";
 import * as web from "troupe/browser";
 import { contract } from "troupe/contract";
 import { given, reacts, sends } from "troupe/testing";
@@ -74,6 +75,11 @@ test("troupe/browser imports no module of Node.js", () => {
   }
   assert.ok(files.has("./rules.js"));
 });
+
+// Programs of earlier releases build these by hand, without metadata.
+type Earlier<T> = Omit<T, "metadata">;
+export const asEnvelope = (built: Earlier<Envelope>): Envelope => built;
+export const asContext = (built: Earlier<web.DecideContext>): web.DecideContext => built;
 
 test("the test kit knows metadata, named refusals and preconditions", async () => {
   const opened = given(shelf)
