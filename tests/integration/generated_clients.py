@@ -5,6 +5,7 @@ Compiling caller.ts is a test too: tsc must find the mistakes that it marks.
 """
 import json
 import os
+import pathlib
 import shutil
 import subprocess
 import sys
@@ -88,6 +89,8 @@ class Generated(unittest.TestCase):
     def test_check_finds_a_stale_module_and_no_other_file_is_overwritten(self) -> None:
         generate = troupe(), "generate", "python"
         self.exits(0, *generate, "--out", "all.py")
+        module = pathlib.Path(self.folder, "all.py")
+        module.write_bytes(module.read_bytes().replace(b"\n", b"\r\n"))  # as git's autocrlf does
         self.exits(0, *generate, "parcel", "odd", "basket", "odd", "--out", "all.py", "--check")
         self.assertIn("out of date", self.exits(1, *generate, "parcel", "--out", "all.py", "--check"))
         self.assertIn("was not written by troupe generate", self.exits(2, *generate, "--out", "basket.py"))

@@ -89,13 +89,18 @@ static enum tr_exit generate_type(struct generating *all, json_t *taken, const c
 	return code;
 }
 
-/* Reads at most `most` bytes of the file. The result is empty if there is no such file. */
+/* Reads at most `most` bytes of the file, without the carriage returns that git may have added. The
+ * result is empty if there is no such file. */
 static struct rt_bytes generate_read(const char *path, size_t most)
 {
 	uint8_t *data = RT_MUST(malloc(most));
 	FILE *file = fopen(path, "rb");
-	size_t size = file != NULL ? fread(data, 1, most, file) : 0;
+	size_t size = 0;
 	if (file != NULL) {
+		for (int byte = 0; size < most && (byte = getc(file)) != EOF;) {
+			data[size] = (uint8_t)byte;
+			size += byte != '\r';
+		}
 		(void)fclose(file);
 	}
 	return rt_bytes_of(data, size);
