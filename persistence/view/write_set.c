@@ -4,6 +4,7 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #include "runtime/base/array.h"
 #include "runtime/base/bytes.h"
@@ -13,6 +14,7 @@
 #define SLOTS_KEPT  65536u /* a bigger table is given back after its transaction */
 #define BLOCK_BYTES ((size_t)256 * 1024)
 #define SEEN_BITS   21u /* of 2^n words; up to ten million keys few are taken for seen wrongly */
+#define SEEN_BYTES  (sizeof(uint64_t) << SEEN_BITS)
 
 void ps_write_set_init(struct ps_write_set *write_set, const struct ps_view_schema *schema)
 {
@@ -137,12 +139,17 @@ void ps_write_set_watch(struct ps_write_set *write_set)
 {
 	/* After a failed commit, the tables may be created a second time. */
 	ps_write_set_unwatch(write_set);
-	write_set->seen = RT_MUST(calloc((size_t)1 << SEEN_BITS, sizeof(*write_set->seen)));
+	/* A small view touches few of the pages, while calloc may clear them all. */
+	void *seen =
+		mmap(NULL, SEEN_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	write_set->seen = seen == MAP_FAILED ? NULL : seen;
 }
 
 void ps_write_set_unwatch(struct ps_write_set *write_set)
 {
-	free(write_set->seen);
+	if (write_set->seen != NULL) {
+		(void)munmap(write_set->seen, SEEN_BYTES);
+	}
 	write_set->seen = NULL;
 }
 
