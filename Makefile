@@ -124,8 +124,9 @@ endif
 WERROR ?=
 ALL_CFLAGS  = $(STD) $(WARN) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
-# Under a sanitizer a unit test takes longer to optimize than to run, and no fuzzer needs guidance there.
-CHEAPER = $(and $(filter asan tsan,$(V)),$(filter tests/unit/%,$*),-O0) \
+# Under a sanitizer, most code takes longer to optimize than to run. No fuzzer needs guidance in a test.
+HOT     := runtime/% proto/% persistence/% sharding/raft/% tests/sim/% tests/clustersim/%
+CHEAPER = $(and $(filter asan tsan,$(V)),$(filter-out $(HOT),$*),-O0) \
           $(and $(filter asan,$(V)),$(filter tests/unit/% tests/clustersim/% runtime/sched/%,$*),-fno-sanitize=fuzzer-no-link)
 # Generated code is not ours to warn about.
 GEN_CFLAGS  = $(STD) -w $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
@@ -267,7 +268,11 @@ versions:
 $(B)/%.h.ok: %.h $(B)/.flags | $(PB_HEADERS)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(ALL_CFLAGS) -Werror -fsyntax-only -x c $< && touch $@
-headers: $(H_FILES:%=$(B)/%.ok)
+# A header must compile alone. The build already shows that for one that a C file includes first.
+first_includes = $(shell awk '/^$(hash)(include|define|if)/ { if ($$1 == "$(hash)include") print $$2; nextfile }' \
+	$(ALL_SRCS) | tr -d '"')
+headers:
+	$(Q)$(MAKE) --no-print-directory -s $(patsubst %,$(B)/%.ok,$(filter-out $(first_includes),$(H_FILES)))
 DOMAIN_OBJS := $(patsubst %.c,$(B)/%.o,$(actors_DOMAIN_SRCS))
 purity: $(DOMAIN_OBJS)
 	$(Q)sh tests/lint/purity.sh $^

@@ -6,8 +6,8 @@
 A stage builds what it needs, runs its programs and reports test cases by name. A case counts once,
 however many builds (debug, release, asan, tsan) run it, and passes when it passes in all of them. A
 program that is missing, crashes, hangs or does not build is a failed case of its own. Logs are in
-build/test-logs/; the tail of a failed one is printed, and `seconds` there says how long each program
-took. Standard library only.
+build/test-logs/; the tail of a failed one is printed, and `seconds` there says how much time and
+CPU each program took. Standard library only.
 
 Stages that only compute run in the background, while the others wait for servers and disks.
 """

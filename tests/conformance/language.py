@@ -5,6 +5,7 @@ import os
 import re
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 
@@ -54,7 +55,7 @@ def environment(tree: Path, scratch: Path) -> dict[str, str]:
     env = {name: value for name, value in os.environ.items()
            if not name.startswith("TROUPE") and name != "PYTHONDONTWRITEBYTECODE"}
     return {**env, "TROUPE": str(tree / "build/release/cmd/troupe/troupe"), "TROUPE_TREE": str(tree),
-            "PYTHONPYCACHEPREFIX": str(scratch / "pycache")}
+            "PYTHON": sys.executable, "PYTHONPYCACHEPREFIX": str(scratch / "pycache")}
 
 
 class Release:

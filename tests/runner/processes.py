@@ -4,6 +4,7 @@ import contextlib
 import itertools
 import os
 import re
+import select
 import signal
 import subprocess
 import threading
@@ -86,17 +87,32 @@ def exit_on_signals():
         signal.signal(number, interrupted)
 
 
+def _wait(child: subprocess.Popen, seconds: float | None) -> tuple[int | None, float]:
+    """Returns the exit code, or None after a timeout, and the CPU seconds of the child and the children it reaped."""
+    descriptor = os.pidfd_open(child.pid)
+    try:
+        if not select.select([descriptor], [], [], seconds)[0]:
+            return None, 0
+    finally:
+        os.close(descriptor)
+    _, status, used = os.wait4(child.pid, 0)
+    child.returncode = os.waitstatus_to_exitcode(status)
+    return child.returncode, used.ru_utime + used.ru_stime
+
+
 def supervise(command, out, seconds, env=None):
     """Runs a program in a new session, and returns its exit code, or None if it timed out."""
+    return _supervise(command, out, seconds, env)[0]
+
+
+def _supervise(command, out, seconds, env):
     marker = "TEST_RUN_%d_%d" % (os.getpid(), next(_numbers))
     with _starting:
         child = subprocess.Popen(command, cwd=ROOT, stdout=out, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
                                  start_new_session=True, env={**os.environ, **(env or {}), marker: "1"})
         _running[child.pid] = marker
     try:
-        return child.wait(seconds)
-    except subprocess.TimeoutExpired:
-        return None
+        return _wait(child, seconds)
     finally:
         kill_family(child.pid, marker)
         child.wait()
@@ -105,15 +121,15 @@ def supervise(command, out, seconds, env=None):
 
 
 def execute(command, log, seconds, env=None):
-    """Runs a program with its output in LOGS, and notes in the file `seconds` there how long it took."""
+    """Runs a program with its output in LOGS, and notes its time and its CPU time in the file `seconds` there."""
     path = os.path.join(LOGS, re.sub(r"[^A-Za-z0-9._-]+", "-", log) + ".log")
     began = time.monotonic()
     with open(path, "wb") as out:
-        code = supervise(command, out, seconds, env)
+        code, cpu = _supervise(command, out, seconds, env)
         if code is None:
             out.write(b"\ntimed out after %d s\n" % seconds)
     with open(os.path.join(LOGS, "seconds"), "a") as times:
-        times.write("%6.1f %s\n" % (time.monotonic() - began, log))
+        times.write("%6.1f %6.1f %s\n" % (time.monotonic() - began, cpu, log))
     return Run(code, path)
 
 
