@@ -77,8 +77,8 @@ STD      := -std=c11 -D_GNU_SOURCE $(INCLUDES) $(CPPFLAGS)
 WARN     := -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes \
             -Wmissing-prototypes -Wold-style-definition -Wvla -Wundef -Wcast-align \
             -Wwrite-strings -Wformat=2 -Wimplicit-fallthrough -fno-common
-# Lines are all that a sanitizer's report needs, and a fifth of the compiler's time less.
-DEBUGGER := $(if $(filter asan tsan ubsan cov,$(V)),-g1,-g) -fno-omit-frame-pointer
+# Lines are all that a sanitizer's report needs, and a fifth of the compiler's time less. .ci/run sets LINES_ONLY.
+DEBUGGER := $(if $(filter asan tsan ubsan cov,$(V))$(LINES_ONLY),-g1,-g) -fno-omit-frame-pointer
 LIBS     := $(filter -L%,$(FOUND)) \
             -lprotobuf-c -lrocksdb -luv -lnng -ljansson -lsqlite3 -lpq -lssl -lcrypto -lz -lzstd -ldl -lpthread -lm
 
@@ -124,10 +124,13 @@ endif
 WERROR ?=
 ALL_CFLAGS  = $(STD) $(WARN) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
-# Under a sanitizer, most code takes longer to optimize than to run. No fuzzer needs guidance in a test.
-HOT     := runtime/% proto/% persistence/% sharding/raft/% tests/sim/% tests/clustersim/%
+# Under a sanitizer, most code takes longer to optimize than to run. Only what the fuzzers reach guides them.
+HOT     := runtime/% proto/% persistence/% actors/apps/flight/% sharding/raft/% sharding/cluster/allocate \
+           tests/support/% tests/clustersim/% tests/unit/sharding/raft/bed%
+UNFUZZED := tests/unit/% tests/support/% tests/clustersim/% runtime/sched/% cmd/troupe/% cmd/testkit/% \
+           sharding/cluster/% sharding/node/% sharding/region/% sharding/feed/% sharding/find/%
 CHEAPER = $(and $(filter asan tsan,$(V)),$(filter-out $(HOT),$*),-O0) \
-          $(and $(filter asan,$(V)),$(filter tests/unit/% tests/clustersim/% runtime/sched/%,$*),-fno-sanitize=fuzzer-no-link)
+          $(and $(filter asan,$(V)),$(filter $(UNFUZZED),$*),-fno-sanitize=fuzzer-no-link)
 # Generated code is not ours to warn about.
 GEN_CFLAGS  = $(STD) -w $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 
@@ -279,6 +282,12 @@ purity: $(DOMAIN_OBJS)
 prefixes: $(ARCHIVES)
 	$(Q)$(foreach m,$(MODULES),nm -g --defined-only $(B)/lib$(m).a 2>/dev/null | awk -v p='^($($(m)_PREFIX))_' \
 	  'NF == 3 && $$3 !~ p && $$3 !~ /^__/ { print "$(m)/: symbol without its prefix: " $$3; bad = 1 } END { exit bad }' || exit 1;)
+# SINCE=COMMIT limits tidy and cppcheck to the C files that differ from that commit, or that include a header
+# that does. They check all files if their settings differ, or if the clone does not have the commit.
+changed  = $(shell git diff --name-only $(SINCE) -- 2>/dev/null || echo .clang-tidy; git ls-files -o --exclude-standard)
+users_of = $(if $(1),$(shell grep -lF $(addprefix -e ,$(1:proto/include/%=%)) $(ALL_SRCS)))
+concerns = $(if $(filter .clang-tidy,$(1)),%,$(1) $(call users_of,$(filter %.h,$(1))))
+ANALYZED = $(filter $(if $(SINCE),$(call concerns,$(changed)),%),$(filter-out tests/% bench/%,$(ALL_SRCS)))
 # What was found clean stays so until its object is rebuilt. The analyzer looks at so many states of
 # each function; it knows 225,000 by itself, which takes over five times as long: TIDY_STATES=225000.
 TIDY_STATES ?= 10000
@@ -288,13 +297,12 @@ $(B)/%.tidy: $(B)/%.o .clang-tidy
 	$(Q)clang-tidy --quiet -p . $(TIDY_DEPTH) $*.c 2>$@.log >&2 || { grep -v 'warnings generated' $@.log; exit 1; }
 	@touch $@
 tidy: compile_commands.json
-	$(Q)$(MAKE) --no-print-directory -k -j2 \
-	  $(patsubst %.c,$(B)/%.tidy,$(filter-out tests/% bench/%,$(ALL_SRCS)))
+	$(Q)$(MAKE) --no-print-directory -k -j2 FORCE $(ANALYZED:%.c=$(B)/%.tidy)
 cppcheck: | $(PB_HEADERS)
-	$(Q)cppcheck -j2 --std=c11 --max-configs=1 --suppress=toomanyconfigs \
+	$(Q)echo $(ANALYZED) | xargs -r cppcheck -j2 --std=c11 --max-configs=1 --suppress=toomanyconfigs \
 	  --enable=warning,portability,performance --inline-suppr --quiet \
 	  --error-exitcode=1 -I. -Iproto/include \
-	  --include=$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h)) $(filter-out tests/% bench/%,$(ALL_SRCS))
+	  --include=$(firstword $(wildcard /usr/include/*/sys/queue.h /usr/include/sys/queue.h))
 lint: fmt-check layers names versions headers prefixes purity tidy cppcheck lint-python
 
 compile_commands.json: Makefile $(MODULES:%=%/module.mk) tests/module.mk cmd/module.mk bench/module.mk \

@@ -134,6 +134,8 @@ def main():
             print("no stage is named '%s'; the stages are: %s" % (name, ", ".join(STAGES)), file=sys.stderr)
             return 2
     os.chdir(processes.ROOT)
+    # No test needs the machine's own CAs, and Node.js would spend 0.1 s on reading them at each start.
+    os.environ.pop("NODE_EXTRA_CA_CERTS", None)
     os.makedirs(processes.LOGS, exist_ok=True)
     processes.exit_on_signals()
     if args.test is not None:

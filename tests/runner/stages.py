@@ -56,13 +56,19 @@ def stage_unit(driver):
     return unit_stage(driver, "debug", build_release)
 
 
+def last_release() -> str:
+    with open(os.path.join(ROOT, "docs/storage.md"), encoding="utf-8") as page:
+        return str(re.findall(r"(?m)^\| \d+\.\d+\.\d+ \| (\w+) \|", page.read())[-1])
+
+
 def stage_lint(driver):
-    """One case per check; the guards themselves have to go red on planted faults."""
+    """One case per check; the guards themselves have to go red on planted faults.
+    The C analyzers skip the files that have not changed since the last release, which passed them."""
     count = 0
     for check in ("fmt-check", "layers", "names", "headers", "prefixes", "purity", "tidy", "cppcheck", "lint-python",
                   "lint-typescript", "versions"):
-        run = driver.execute(["make", "--no-print-directory", "-j%d" % driver.args.jobs, check],
-                             "lint-" + check, 1800)
+        run = driver.execute(["make", "--no-print-directory", "-j%d" % driver.args.jobs, check,
+                              "SINCE=" + last_release()], "lint-" + check, 1800)
         if run.code == 0:
             driver.result.add("lint: " + check, True)
             count += 1
