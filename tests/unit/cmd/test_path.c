@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include "cmd/suggest.h"
 #include "tests/support/test.h"
 

@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include "proto/call_kinds.h"
 #include "tests/support/test.h"
 

@@ -1,4 +1,5 @@
 /* What metadata may say, compared with jansson, and that encoded values are read back unchanged. */
+/* Threads: one. */
 #include <jansson.h>
 #include <troupe/metadata.h>
 

@@ -1,4 +1,5 @@
 /* traceparent, against the grammar of W3C Trace Context. */
+/* Threads: one. */
 #include <regex.h>
 #include <string.h>
 

@@ -1,4 +1,5 @@
 /* The delays of an exponential backoff. */
+/* Threads: one. */
 #include "runtime/base/backoff.h"
 #include "tests/support/test.h"
 

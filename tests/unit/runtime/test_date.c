@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include "runtime/base/date.h"
 #include "tests/support/test.h"
 

@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include "runtime/base/duration.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"

@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>

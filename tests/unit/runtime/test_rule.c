@@ -1,5 +1,6 @@
 /* The times of rules, with the zones of tests/fixtures/zones. The changes of clocks in the tables are
  * those that zdump(8) lists. */
+/* Threads: one. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include <string.h>
 
 #include "runtime/base/text.h"

@@ -1,4 +1,5 @@
 /* Names and files of zones; test_rule.c has the times that follow from them. */
+/* Threads: one. */
 #include <stdio.h>
 
 #include "runtime/base/instant.h"

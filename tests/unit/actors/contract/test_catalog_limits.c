@@ -1,4 +1,5 @@
 /* The shares of the catalog, and what comes back when releases are dropped. */
+/* Threads: one. */
 #include <stdio.h>
 
 #include "actors/contract/catalog.h"

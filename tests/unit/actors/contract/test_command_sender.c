@@ -1,5 +1,6 @@
 /* Records without a sender: those of earlier releases, of the node, and of callers without a token.
  * tests/integration/command_ids.py has the rest. */
+/* Threads: one. */
 #include "actors/contract/command_sender.h"
 #include "tests/support/test.h"
 

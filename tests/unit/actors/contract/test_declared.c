@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include <stdio.h>
 
 #include "actors/apps/account/account.h"

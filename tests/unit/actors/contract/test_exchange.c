@@ -1,4 +1,5 @@
 /* What handles of routes may ask for, step by step, without a server. */
+/* Threads: one. */
 #include <string.h>
 
 #include "actors/apps/account/account.pb-c.h"

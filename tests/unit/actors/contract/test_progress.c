@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include "actors/contract/progress.h"
 #include "actors/contract/progress.pb-c.h"
 #include "tests/support/given.h"

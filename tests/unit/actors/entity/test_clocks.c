@@ -1,4 +1,5 @@
 /* What time it is, by three clocks of which one may be wrong. */
+/* Threads: one. */
 #include "actors/entity/clocks.h"
 #include "tests/support/test.h"
 

@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include <stdlib.h>
 
 #include "actors/entity/unindexed.h"

@@ -1,4 +1,5 @@
 /* Which commands of a process manager count as the same. */
+/* Threads: one. */
 #include <stdio.h>
 #include <string.h>
 

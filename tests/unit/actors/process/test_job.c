@@ -1,4 +1,5 @@
 /* One event and its orders: the ids are the same whichever answer comes first. */
+/* Threads: one. */
 #include <stdlib.h>
 #include <string.h>
 

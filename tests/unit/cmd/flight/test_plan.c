@@ -1,4 +1,5 @@
 /* Plans of the schedules in tests/fixtures/flight, against numbers that other programs found. */
+/* Threads: one. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,5 @@
 /* The kit passes metadata on as a node does. Each command is accepted only from the user ann. */
+/* Threads: one. */
 #include <troupe/metadata.h>
 
 #include "tests/fixtures/alarm/alarm.pb-c.h"

@@ -1,4 +1,5 @@
 /* The wheel of deadlines and the queue, with time given. */
+/* Threads: one. */
 #include <stdlib.h>
 #include <string.h>
 

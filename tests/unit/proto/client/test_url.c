@@ -1,4 +1,5 @@
 /* Addresses as people type them, and what a name leads to. */
+/* Threads: one. */
 #include <string.h>
 
 #include "proto/client/url.h"

@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

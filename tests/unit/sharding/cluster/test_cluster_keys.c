@@ -1,4 +1,5 @@
 /* What the cluster records of the keys of its nodes. */
+/* Threads: one. */
 #include "sharding/cluster/cluster.h"
 #include "tests/support/given.h"
 

@@ -1,4 +1,5 @@
 /* The rules of the feature gate in the aggregate "cluster". */
+/* Threads: one. */
 #include <stdio.h>
 
 #include "actors/contract/features.h"

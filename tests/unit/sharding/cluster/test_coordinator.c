@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>

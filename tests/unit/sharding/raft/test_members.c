@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

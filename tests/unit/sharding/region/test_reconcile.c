@@ -1,4 +1,5 @@
 /* The steps of a group from the members it has to those it is to have. */
+/* Threads: one. */
 #include "sharding/region/region_core.h"
 #include "tests/support/test.h"
 

@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include <stdlib.h>
 
 #include "sharding/replica/cache.h"

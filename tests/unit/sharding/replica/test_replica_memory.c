@@ -1,5 +1,6 @@
 /* Every allocation of a replica fails once, in a group that elects, writes, grows and installs:
  * nothing is half-done, and afterwards all goes on. */
+/* Threads: one. */
 #include <stdlib.h>
 #include <string.h>
 

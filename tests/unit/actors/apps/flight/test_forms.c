@@ -1,4 +1,5 @@
 /* Files whose records do not stand in lines as usual. */
+/* Threads: one. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

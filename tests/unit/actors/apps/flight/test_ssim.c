@@ -1,4 +1,5 @@
 /* Every file of tests/fixtures/flight/ssim-made and ssim-samples, against what must be found. */
+/* Threads: one. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

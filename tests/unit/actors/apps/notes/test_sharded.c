@@ -1,5 +1,6 @@
 /* Notes that are an entity each, their subjects, and who finishes what a crash left in the
  * middle. */
+/* Threads: one. */
 #include <stdio.h>
 #include <troupe/projection.h>
 

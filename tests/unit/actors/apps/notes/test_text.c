@@ -1,3 +1,4 @@
+/* Threads: one. */
 #include <string.h>
 
 #include "actors/apps/notes/text.h"
