@@ -126,7 +126,7 @@ ALL_CFLAGS  = $(STD) $(WARN) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
 # Under a sanitizer, most code takes longer to optimize than to run. Only what the fuzzers reach guides them.
 HOT     := runtime/% proto/% persistence/% actors/apps/flight/% sharding/raft/% sharding/cluster/allocate \
-           tests/support/% tests/clustersim/% tests/unit/sharding/raft/bed%
+           tests/support/% tests/clustersim/%
 UNFUZZED := tests/unit/% tests/support/% tests/clustersim/% runtime/sched/% cmd/troupe/% cmd/testkit/% \
            sharding/cluster/% sharding/node/% sharding/region/% sharding/feed/% sharding/find/%
 CHEAPER = $(and $(filter asan tsan,$(V)),$(filter-out $(HOT),$*),-O0) \
