@@ -23,6 +23,7 @@
 #include "runtime/base/duration.h"
 #include "runtime/base/memory.h"
 #include "runtime/base/text.h"
+#include "sharding/cluster/cluster.h"
 
 enum kind {
 	TEXT,
@@ -81,8 +82,8 @@ static const struct setting settings[] = {
 		"threads that run the shards (default: 0, meaning cores - 1)"},
 	{"workers", NUMBER, OLD_NAME, AT(node.threads), 0, 256, "N", "old name of --threads"},
 	{"memory", BYTES, ANYWHERE, AT(node.memory_bytes), 1, UINT64_MAX, "BYTES",
-		"memory budget for loaded entities, with K, M or G (default: 256M, or an eighth "
-		"of the available memory if that is below 2G)"},
+		"memory budget for loaded entities, with K, M or G (default: an eighth of the "
+		"available memory)"},
 	{"passivate", SECONDS, ANYWHERE, AT(node.passivate_s), 1, 4000000, "DURATION",
 		"unload an entity after it has been idle this long (default: 120s)"},
 
@@ -112,6 +113,8 @@ static const struct setting settings[] = {
 		"join the cluster of the nodes at these RPC URLs; repeatable"},
 	{"name", TEXT, ANYWHERE, AT(name), 0, 0, "NAME",
 		"name of this node in commands and messages (default: n and the node's number)"},
+	{"zone", TEXT, ANYWHERE, AT(zone), 0, 0, "NAME",
+		"availability zone or rack of this node; each shard is spread over the zones"},
 	{"cluster", TEXT, ANYWHERE, AT(cluster), 0, 0, "URL",
 		"listen for other nodes on this tcp or ipc URL (default: the host of --rpc and "
 		"its port + 1)"},
@@ -502,6 +505,12 @@ static rt_err config_check(struct td_config *config, struct rt_errinfo *info)
 	RT_TRY(check_timing(config, info));
 	RT_TRY(config_check_traces(config, info));
 	RT_TRY(cmd_value_check_name(config->name, info));
+	if (config->zone != NULL && !sh_cluster_zone_valid(config->zone)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"zone: must have at most %u letters, digits, dots, dashes and underscores, "
+			"found \"%.80s\"",
+			SH_CLUSTER_ZONE_MAX, config->zone);
+	}
 	RT_TRY(td_security_check_origins(config, info));
 	RT_TRY(td_role_check(config, info));
 	return td_address_check(config, info);

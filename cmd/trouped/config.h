@@ -72,7 +72,7 @@ struct td_config {
 	char *http;
 	/* Set if --http was not given, so that any free port may replace one that is in use. */
 	bool http_any_port;
-	char *advertise_rpc, *advertise_cluster, *name; /* NULL if not given */
+	char *advertise_rpc, *advertise_cluster, *name, *zone; /* NULL if not given */
 	struct cmd_list join; /* RPC URLs of members of the cluster to join */
 
 	/* --roles as given; td_role_derive sets `writes`, `views` and `effects.on` from it. */

@@ -125,6 +125,7 @@ static rt_err make_node(struct server *server, struct rt_errinfo *info)
 		.cluster = {.listen = config->cluster,
 			.advertise = config->advertise_cluster,
 			.name = config->name,
+			.zone = config->zone,
 			.join = config->join.count > 0 ? server->join : NULL,
 			.replication = (uint32_t)config->node.replication,
 			.dead_after_ms = (uint32_t)(config->node.dead_after_s * 1000),

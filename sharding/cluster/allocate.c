@@ -1,5 +1,5 @@
-/* allocate.c - the shard allocator: replaces lost replicas, then balances replicas and leaders over
- * the nodes. */
+/* allocate.c - the shard allocator: replaces lost replicas, spreads each group over the zones, and
+ * then balances replicas and leaders over the nodes. */
 #include "sharding/cluster/allocate.h"
 
 #include "runtime/base/array.h"
@@ -96,6 +96,28 @@ static bool is_away(const struct sh_allocation *in, uint64_t node)
 static bool may_take(const struct sh_allocation *in, uint32_t at)
 {
 	return in->nodes[at].usable == SH_NODE_USABLE && in->nodes[at].reachable;
+}
+
+/* Returns how many usable replicas would share a zone with the node at `at`, if that took the place
+ * of the replica `without`, which may be its own or 0. */
+static uint32_t zone_mates(const struct sh_allocation *in, const struct sh_placement *placement,
+	uint32_t at, uint64_t without)
+{
+	uint32_t mates = 0;
+	for (uint32_t i = 0; in->nodes[at].zone != 0 && i < placement->count; i++) {
+		uint32_t other = allocate_usable(in, placement->node[i]);
+		mates += other != NOWHERE && placement->node[i] != without &&
+			 in->nodes[other].zone == in->nodes[at].zone;
+	}
+	return mates;
+}
+
+/* Returns how many fewer pairs of replicas share a zone once `to` has replaced `from`. */
+static int zone_gain(const struct sh_allocation *in, const struct sh_placement *placement,
+	uint32_t from, uint32_t to)
+{
+	const uint64_t old = in->nodes[from].node;
+	return (int)zone_mates(in, placement, from, old) - (int)zone_mates(in, placement, to, old);
 }
 
 static void count_load(struct plan *plan, const struct sh_placement *placement, int by)
@@ -243,29 +265,30 @@ static void spread_leaders(struct plan *plan)
 
 /* ---- groups that miss or lose replicas ---- */
 
-/* The best node to add is a member of the group already, as it has the data; else the emptiest. */
+/* The best node to add is in the zone with the fewest replicas. Among those, it is a member of the
+ * group already, as that has the data, or else the emptiest. */
 static uint32_t best_to_add(const struct plan *plan, const struct sh_placement *placement,
 	const struct sh_members *actual)
 {
 	uint32_t best = NOWHERE;
-	bool best_has = false;
+	uint64_t best_rank = UINT64_MAX;
 	for (uint32_t i = 0; i < plan->in->node_count; i++) {
 		uint64_t node = plan->in->nodes[i].node;
 		if (!may_take(plan->in, i) || sh_placement_has(placement, node)) {
 			continue;
 		}
-		bool has = sh_members_find(actual, node) >= 0;
-		if (best == NOWHERE || (has && !best_has) ||
-			(has == best_has && plan->load[i] < plan->load[best])) {
+		uint64_t rank = (uint64_t)zone_mates(plan->in, placement, i, 0) << 41 |
+				(uint64_t)(sh_members_find(actual, node) < 0) << 40 | plan->load[i];
+		if (rank < best_rank) {
 			best = i;
-			best_has = has;
+			best_rank = rank;
 		}
 	}
 	return best;
 }
 
-/* Of too many replicas, the best to give up is one that was not copied yet, then that of the
- * fullest node, then one that does not lead. */
+/* Of too many replicas, the best to give up is in the zone with the most, then one that was not
+ * copied yet, then that of the fullest node, then one that does not lead. */
 static uint64_t best_to_drop(const struct plan *plan, const struct sh_alloc_group *group,
 	const struct sh_placement *placement)
 {
@@ -275,8 +298,10 @@ static uint64_t best_to_drop(const struct plan *plan, const struct sh_alloc_grou
 		if (placement->pinned && placement->preferred == node) {
 			continue;
 		}
-		uint64_t load = plan->load[allocate_usable(plan->in, node)];
+		uint32_t at = allocate_usable(plan->in, node);
+		uint64_t load = plan->load[at];
 		uint64_t rank =
+			((uint64_t)zone_mates(plan->in, placement, at, node) << 41) +
 			(sh_members_find(&group->actual, node) < 0 ? UINT64_C(1) << 40 : 0) +
 			load * 4 + (group->leader != node ? 2 : 0) +
 			(placement->preferred != node ? 1 : 0);
@@ -364,7 +389,8 @@ static bool choose_better(
 			uint64_t node = in->nodes[to].node;
 			if (may_take(in, to) && plan->load[from] >= plan->load[to] + 2 &&
 				!sh_placement_has(placement, node) &&
-				needs_copy(group, node) <= needs_copy(group, old)) {
+				needs_copy(group, node) <= needs_copy(group, old) &&
+				zone_gain(in, placement, from, to) >= 0) {
 				allocate_take_out(placement, old);
 				allocate_put(placement, node);
 				plan->load[from]--;
@@ -423,7 +449,18 @@ static void repair_all(struct plan *plan)
 	}
 }
 
-/* ---- groups that are whole, on nodes that are too full ---- */
+/* ---- groups that are whole, in too few zones or on nodes that are too full ---- */
+
+static bool may_swap(const struct plan *plan, uint32_t g, uint32_t from, uint32_t to)
+{
+	const struct sh_allocation *in = plan->in;
+	const struct sh_placement *placement = &plan->next[g];
+	const uint64_t old = in->nodes[from].node;
+	return is_converged(&in->groups[g]) && same_replicas(placement, &in->groups[g].target) &&
+	       sh_placement_has(placement, old) &&
+	       !sh_placement_has(placement, in->nodes[to].node) &&
+	       !(placement->pinned && placement->preferred == old);
+}
 
 /* A group that can go from one node to the other, if possible one that the first does not lead. */
 static uint32_t group_to_swap(const struct plan *plan, uint32_t from, uint32_t to)
@@ -434,15 +471,10 @@ static uint32_t group_to_swap(const struct plan *plan, uint32_t from, uint32_t t
 	for (uint32_t i = 0; i < in->group_count; i++) {
 		uint32_t g = nth_group(in, i);
 		const struct sh_placement *placement = &plan->next[g];
-		bool leads = placement->preferred == old;
-		if (!is_converged(&in->groups[g]) ||
-			!same_replicas(placement, &in->groups[g].target) ||
-			!sh_placement_has(placement, old) ||
-			sh_placement_has(placement, in->nodes[to].node) ||
-			(leads && placement->pinned)) {
+		if (!may_swap(plan, g, from, to) || zone_gain(in, placement, from, to) < 0) {
 			continue;
 		}
-		if (!leads && in->groups[g].leader != old) {
+		if (placement->preferred != old && in->groups[g].leader != old) {
 			return g;
 		}
 		second = second == NOWHERE ? g : second;
@@ -459,6 +491,35 @@ static void allocate_swap(struct plan *plan, uint32_t g, uint32_t from, uint32_t
 	plan->load[from]--;
 	plan->load[to]++;
 	plan->budget--;
+}
+
+/* Moves one replica of the group into a zone that has fewer, from a node that is as full as possible
+ * to one that is as empty as possible. */
+static void spread_over_zones(struct plan *plan, uint32_t g)
+{
+	const struct sh_allocation *in = plan->in;
+	const struct sh_placement *placement = &plan->next[g];
+	int64_t best = INT64_MIN;
+	uint32_t best_from = NOWHERE, best_to = NOWHERE;
+	for (uint32_t i = 0; i < placement->count; i++) {
+		const uint32_t from = allocate_usable(in, placement->node[i]);
+		if (from == NOWHERE || zone_mates(in, placement, from, placement->node[i]) == 0) {
+			continue;
+		}
+		for (uint32_t to = 0; to < in->node_count; to++) {
+			const int64_t gain = zone_gain(in, placement, from, to);
+			const int64_t rank = gain * INT32_MAX + plan->load[from] - plan->load[to];
+			if (gain > 0 && rank > best && may_take(in, to) &&
+				may_swap(plan, g, from, to)) {
+				best = rank;
+				best_from = from;
+				best_to = to;
+			}
+		}
+	}
+	if (best_from != NOWHERE) {
+		allocate_swap(plan, g, best_from, best_to);
+	}
 }
 
 /* The pair of nodes with the greatest difference that have a group to swap. */
@@ -507,6 +568,9 @@ static void allocate_plan(const struct sh_allocation *in, struct sh_placement *n
 		fix_preferred(&plan, &next[g]);
 	}
 	repair_all(&plan);
+	for (uint32_t i = 0; i < in->group_count && plan.budget > 0; i++) {
+		spread_over_zones(&plan, nth_group(in, i));
+	}
 	while (plan.budget > 0 && even_out_once(&plan)) {
 	}
 	spread_leaders(&plan);

@@ -32,6 +32,7 @@ struct sh_alloc_node {
 	uint64_t node;
 	enum sh_usable usable;
 	bool reachable; /* an unreachable node gets no new replicas */
+	uint64_t zone; /* the same for all nodes of a zone; 0 if the node shares a zone with none */
 };
 
 struct sh_alloc_group {
@@ -54,8 +55,9 @@ struct sh_allocation {
 /* Writes the next placement of each group to `next`. Returns how many of them differ from the
  * current targets.
  *
- * The plan moves as few replicas as possible so that the nodes' replica counts differ by at most 1,
- * and their leader counts too. The least loaded node replaces a dead node. If too few nodes remain
+ * Each group's replicas are spread over the zones as evenly as the usable nodes allow. As far as that
+ * permits, the plan moves as few replicas as possible so that the nodes' replica counts differ by at
+ * most 1, and their leader counts too. The least loaded node replaces a dead node. If too few nodes remain
  * for that, the dead node keeps its replica when the number of live replicas is even: the quorum is
  * the same without it, and it need not copy the shard when it returns. A pinned leader stays while
  * its node is usable. */

@@ -173,7 +173,10 @@ static void emit_announced(const Troupe__Cluster__Member *member,
 	if (news->build != NULL && !sh_build_equal(member->build, news->build)) {
 		event.build = news->build;
 	}
-	if (event.build != NULL || strcmp(member->rpc, news->rpc) != 0 ||
+	if (news->zone != NULL && strcmp(member->zone, news->zone->name) != 0) {
+		event.zone = news->zone;
+	}
+	if (event.build != NULL || event.zone != NULL || strcmp(member->rpc, news->rpc) != 0 ||
 		strcmp(member->peer, news->peer) != 0 || event.identity[0] != '\0' ||
 		event.authority[0] != '\0') {
 		troupe_emit(out, &event.base);
@@ -306,6 +309,11 @@ static bool decide_announce(const Troupe__Cluster__ClusterState *state,
 		!refuse_authority(state, command, out) ||
 		!sh_cluster_admit_build(NULL, command->build, out)) {
 		return false;
+	}
+	if (command->zone != NULL && !sh_cluster_zone_valid(command->zone->name)) {
+		return troupe_refuse(out,
+			"zone must be at most %u letters, digits, dots, dashes and underscores",
+			SH_CLUSTER_ZONE_MAX);
 	}
 	if (command->identity[0] != '\0' && strcmp(member->identity, command->identity) != 0) {
 		if (member->identity[0] != '\0') {

@@ -43,6 +43,7 @@
 #define SH_CLUSTER_GROUPS_MAX      (SH_SHARDS_MAX + 1u)
 #define SH_CLUSTER_KEY_MAX         32u
 #define SH_CLUSTER_NAME_MAX        64u
+#define SH_CLUSTER_ZONE_MAX        64u
 #define SH_CLUSTER_URL_MAX         255u
 /* Two less than SH_MEMBERS_MAX, because a moving group has extra members for a while. */
 #define SH_CLUSTER_REPLICATION_MAX 5u
@@ -73,6 +74,11 @@ uint32_t sh_cluster_size(const Troupe__Cluster__ClusterState *state);
 bool sh_cluster_valid(const Troupe__Cluster__ClusterState *state);
 bool sh_cluster_holds(const Troupe__Cluster__Placement *placement, uint64_t node);
 bool sh_cluster_url_valid(const char *url);
+/* Returns true for at most SH_CLUSTER_ZONE_MAX letters, digits, dots, dashes and underscores. The
+ * empty name means that a node has no zone. */
+bool sh_cluster_zone_valid(const char *zone);
+/* Returns true if both members have a zone, and the same one. Case does not matter. */
+bool sh_cluster_same_zone(const Troupe__Cluster__Member *one, const Troupe__Cluster__Member *other);
 /* Returns true if the shard exists, has 1 to 5 replicas in ascending order, and its preferred
  * leader is one of them. */
 bool sh_cluster_placement_valid(const Troupe__Cluster__Placement *placement, uint32_t shard_count);

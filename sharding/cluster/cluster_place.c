@@ -69,9 +69,10 @@ bool sh_cluster_decide_place(const Troupe__Cluster__ClusterState *state,
 	return true;
 }
 
-/* Index of the replica that makes room: one whose node is not up, else that of the fullest node. */
-static size_t place_victim(
-	const Troupe__Cluster__ClusterState *state, const Troupe__Cluster__Placement *placement)
+/* Index of the replica that makes room for `node`: one whose node is not up, else one in the same
+ * zone, else that of the fullest node. */
+static size_t place_victim(const Troupe__Cluster__ClusterState *state,
+	const Troupe__Cluster__Placement *placement, uint64_t node)
 {
 	size_t best = 0;
 	uint32_t most = 0;
@@ -82,6 +83,9 @@ static size_t place_victim(
 			return i;
 		}
 		uint32_t load = sh_cluster_load(state, member->node);
+		if (sh_cluster_same_zone(member, sh_cluster_node(state, node))) {
+			load += SH_CLUSTER_GROUPS_MAX;
+		}
 		if (load >= most) {
 			most = load;
 			best = i;
@@ -96,7 +100,8 @@ static void place_put_node(const Troupe__Cluster__ClusterState *state,
 {
 	uint32_t up = sh_cluster_count(state, SH_NODE_UP);
 	uint32_t wanted = up < state->replication ? up : state->replication;
-	size_t out = placement->n_replicas < wanted ? SIZE_MAX : place_victim(state, placement);
+	size_t out =
+		placement->n_replicas < wanted ? SIZE_MAX : place_victim(state, placement, node);
 	size_t count = 0;
 	bool put = false;
 	for (size_t i = 0; i < placement->n_replicas; i++) {

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <strings.h>
 
 #include "proto/pack.h"
 #include "runtime/base/array.h"
@@ -21,6 +22,13 @@ bool sh_cluster_url_valid(const char *url)
 {
 	return strlen(url) <= SH_CLUSTER_URL_MAX && rt_is_printable_ascii(rt_bytes_str(url)) &&
 	       strchr(url, ' ') == NULL && strstr(url, "://") != NULL;
+}
+
+bool sh_cluster_zone_valid(const char *zone)
+{
+	size_t size =
+		strspn(zone, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ._-");
+	return size <= SH_CLUSTER_ZONE_MAX && zone[size] == '\0';
 }
 
 bool sh_cluster_placement_valid(const Troupe__Cluster__Placement *placement, uint32_t shard_count)
@@ -112,6 +120,11 @@ uint32_t sh_cluster_count(
 uint32_t sh_cluster_size(const Troupe__Cluster__ClusterState *state)
 {
 	return (uint32_t)state->n_members - sh_cluster_count(state, SH_NODE_LEFT);
+}
+
+bool sh_cluster_same_zone(const Troupe__Cluster__Member *one, const Troupe__Cluster__Member *other)
+{
+	return one->zone[0] != '\0' && strcasecmp(one->zone, other->zone) == 0;
 }
 
 bool sh_cluster_holds(const Troupe__Cluster__Placement *placement, uint64_t node)
@@ -252,6 +265,9 @@ static bool apply_announced(
 	}
 	if (event->authority[0] != '\0') {
 		set_text(&member->authority, event->authority);
+	}
+	if (event->zone != NULL) {
+		set_text(&member->zone, event->zone->name);
 	}
 	if (event->build != NULL) {
 		cluster_state_drop(member->build);

@@ -1,5 +1,5 @@
 /* coordinator_decide.c - chooses the coordinator's next command: declare a node dead or alive,
- * update its URLs or build, let a drained node leave, or move shards. Only one command is in flight
+ * update its URLs, build or zone, let a drained node leave, or move shards. Only one command is in flight
  * at a time, and each is decided on the state that the previous command produced. */
 #include <inttypes.h>
 
@@ -62,14 +62,17 @@ static bool decide_urls(struct sh_coordinator *coordinator, const Troupe__Cluste
 	return sh_coordinator_command(coordinator, "Announce", &message.base);
 }
 
-static bool decide_build(struct sh_coordinator *coordinator, const Troupe__Cluster__Member *member)
+static bool decide_build_and_zone(
+	struct sh_coordinator *coordinator, const Troupe__Cluster__Member *member)
 {
 	const struct sh_seen_node *seen = sh_reports_node(&coordinator->reports, member->node);
 	if (seen == NULL) {
 		return false;
 	}
 	Troupe__Cluster__Build build = sh_reports_build(seen);
-	if (sh_build_equal(&build, member->build)) {
+	Troupe__Cluster__Zone zone = TROUPE__CLUSTER__ZONE__INIT;
+	zone.name = (char *)(uintptr_t)seen->zone;
+	if (sh_build_equal(&build, member->build) && strcmp(seen->zone, member->zone) == 0) {
 		return false;
 	}
 	Troupe__Cluster__Announce message = TROUPE__CLUSTER__ANNOUNCE__INIT;
@@ -77,6 +80,7 @@ static bool decide_build(struct sh_coordinator *coordinator, const Troupe__Clust
 	message.rpc = member->rpc;
 	message.peer = member->peer;
 	message.build = &build;
+	message.zone = &zone;
 	return sh_coordinator_command(coordinator, "Announce", &message.base);
 }
 
@@ -119,10 +123,11 @@ static bool decide_nodes(struct sh_coordinator *coordinator)
 	uint32_t up = sh_cluster_count(state, SH_NODE_UP);
 	for (size_t i = 0; i < state->n_members; i++) {
 		const Troupe__Cluster__Member *member = state->members[i];
-		if (member->state != SH_NODE_LEFT && (decide_alive(coordinator, member, up) ||
-							     decide_urls(coordinator, member) ||
-							     decide_build(coordinator, member) ||
-							     decide_leave(coordinator, member))) {
+		if (member->state != SH_NODE_LEFT &&
+			(decide_alive(coordinator, member, up) ||
+				decide_urls(coordinator, member) ||
+				decide_build_and_zone(coordinator, member) ||
+				decide_leave(coordinator, member))) {
 			return true;
 		}
 	}
@@ -147,6 +152,18 @@ static bool decide_knows_enough(const struct sh_coordinator *coordinator)
 	return true;
 }
 
+/* Returns the id of the first member in this member's zone, or 0 if it has no zone. */
+static uint64_t decide_zone_of(
+	const Troupe__Cluster__ClusterState *state, const Troupe__Cluster__Member *member)
+{
+	for (size_t i = 0; i < state->n_members; i++) {
+		if (sh_cluster_same_zone(member, state->members[i])) {
+			return state->members[i]->node;
+		}
+	}
+	return 0;
+}
+
 static uint32_t decide_list_nodes(
 	const struct sh_coordinator *coordinator, struct sh_alloc_node nodes[SH_CLUSTER_KNOWN_MAX])
 {
@@ -156,6 +173,7 @@ static uint32_t decide_list_nodes(
 		const Troupe__Cluster__Member *member = state->members[i];
 		if (member->state != SH_NODE_LEFT) {
 			nodes[count++] = (struct sh_alloc_node){.node = member->node,
+				.zone = decide_zone_of(state, member),
 				.usable = decide_is_draining(member)      ? SH_NODE_GONE
 					  : member->state == SH_NODE_DEAD ? SH_NODE_AWAY
 									  : SH_NODE_USABLE,

@@ -64,6 +64,9 @@ static void print_node(const struct sh_coordinator *coordinator, uint64_t now_ms
 	pr_json_text(out, "rpc", member->rpc);
 	pr_json_text(out, "peer", member->peer);
 	pr_json_text(out, "state", states[member->state]);
+	if (member->zone[0] != '\0') {
+		pr_json_text(out, "zone", member->zone);
+	}
 	print_build(member->build, out);
 	if (member->identity[0] != '\0') {
 		pr_json_text(out, "identity", member->identity);

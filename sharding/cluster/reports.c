@@ -115,6 +115,7 @@ static bool report_valid(const Troupe__Cluster__ClusterState *state,
 	if (report->node != from || report->workers > REPORT_THREADS ||
 		report->worker >= report->workers || strlen(report->rpc) > SH_CLUSTER_URL_MAX ||
 		strlen(report->peer) > SH_CLUSTER_URL_MAX || !sh_build_valid(report->build) ||
+		!sh_cluster_zone_valid(report->zone) ||
 		report->n_replicas > (size_t)state->shard_count + 1) {
 		return false;
 	}
@@ -230,6 +231,7 @@ static void reports_take(struct sh_reports *reports, const Troupe__Cluster__Clus
 	reports_take_build(seen, report->build);
 	memcpy(seen->rpc, report->rpc, strlen(report->rpc) + 1);
 	memcpy(seen->peer, report->peer, strlen(report->peer) + 1);
+	memcpy(seen->zone, report->zone, strlen(report->zone) + 1);
 	for (size_t i = 0; i < report->n_replicas; i++) {
 		Troupe__Cluster__ReplicaReport *replica = report->replicas[i];
 		struct sh_seen_group *group = &reports->groups[replica->shard];

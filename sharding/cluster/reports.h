@@ -27,6 +27,7 @@ struct sh_seen_node {
 	uint64_t version;
 	bool space_low;
 	char rpc[SH_CLUSTER_URL_MAX + 1], peer[SH_CLUSTER_URL_MAX + 1];
+	char zone[SH_CLUSTER_ZONE_MAX + 1];
 	struct {
 		char version[SH_BUILD_TEXT_MAX + 1], commit[SH_BUILD_TEXT_MAX + 1];
 		uint32_t store_format, feature_level;

@@ -24,6 +24,7 @@ struct sh_node_cluster {
 	const char *listen;    /* URL at which to listen for other nodes; NULL to not listen */
 	const char *advertise; /* URL that other nodes are told to dial; NULL for the bound URL */
 	const char *name;      /* display name of the node; NULL gives "n" and the node id */
+	const char *zone; /* a valid zone name (cluster.h), borrowed until the close; or NULL */
 	const char *join; /* comma-separated URLs of the nodes that a new node asks to admit it */
 	/* Polled while sh_node_start waits; returning true aborts the start. May be NULL. */
 	bool (*stopped)(void *arg);

@@ -246,6 +246,7 @@ rt_err sh_node_open_peers(struct sh_node *node, struct rt_errinfo *info)
 	membership->build = sh_version_build();
 	membership->coordinator = (struct sh_coordinator_options){.cluster = node->self.cluster,
 		.build = &membership->build,
+		.zone = node->options.cluster.zone,
 		.key = node->self.key,
 		.name = membership->name,
 		.identity = keys->identity == NULL ? NULL : rt_identity_public(keys->identity),

@@ -208,6 +208,8 @@ static void report_fill(struct sh_region *region, struct report_buffer *buffer)
 	buffer->report.space_low = region->host.read_only;
 	if (region->options.coordinator != NULL) {
 		buffer->report.build = region->options.coordinator->build;
+		const char *zone = region->options.coordinator->zone;
+		buffer->report.zone = (char *)(uintptr_t)(zone != NULL ? zone : "");
 	}
 	buffer->report.rpc = (char *)(uintptr_t)rpc; /* protobuf-c only reads it */
 	buffer->report.peer = (char *)(uintptr_t)peer;

@@ -39,6 +39,7 @@ FULL = (
 	("recovery of a node that was behind", ["recovery.py"], 300),
 	("growing and shrinking", ["grow.py"], 900),
 	("fail-over", ["failover.py"], 1800),
+	("loss of a zone", ["zones.py"], 900),
 	("cluster under faults", ["cluster.py"], CLUSTER_SECONDS + 900),
 	("backups under faults, restored into other sizes", ["backups.py"], 3600),
 	("nodes and workers under faults, 100 rounds", ["workers.py"], 3600),

@@ -31,6 +31,24 @@ class Changes(ClusterTest):
         self.wait_even(5, copies=5)
         self.check()
 
+    def test_no_shard_depends_on_one_of_three_zones(self):
+        self.add("n1", args=["--zone", "a"])
+        self.add("n2", args=["--zone", "A"])
+        self.add("n3", args=["--zone", "b"])
+        self.wait_even(3)
+        self.assertRegex(self.call("cluster", "status").out, r"(?s) ZONE .* b +tcp:.*depend on one zone +0-meta")
+        self.add("n4", args=["--zone", "c"])
+        self.wait_status(lambda status: all(group["target"][1:] == [3, 4] and not group["moving"]
+                                            for group in status["groups"]), "each zone had one replica")
+        self.assertNotIn("depend on", self.call("cluster", "status").out)
+        other = 3 - self.status()["groups"][0]["target"][0]
+        self.call("cluster", "move", "0", "n%d" % other)
+        self.assertEqual(self.call("query", "cluster/cluster", "State").answer["reply"]["placements"][0]["replicas"],
+                         [other, 3, 4])
+        for node in self.nodes[:2]:
+            node.kill9()
+        self.assert_open(self.open_accounts("zoned", 12))
+
     def test_a_node_joins_through_one_that_has_just_moved(self):
         """The cluster's answer still names the place where that member was."""
         first = self.start(1)[0]

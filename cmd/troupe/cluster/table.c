@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <strings.h>
 
 #define RANGES_MAX        8u
 /* Under load every follower lacks the few records that are in flight. */
@@ -95,12 +96,31 @@ static int version_width(const struct tr_topology *topology)
 	return width;
 }
 
+/* Appends the column ZONE, unless no node has a zone. */
+static void add_zone(const struct tr_topology *topology, const char *text, struct pr_buffer *out)
+{
+	size_t width = 0;
+	for (size_t i = 0; i < topology->member_count; i++) {
+		size_t size = strlen(topology->members[i].zone);
+		width = size > width ? size : width;
+	}
+	if (width > 0) {
+		pr_buffer_printf(out, "%-*.64s  ",
+			(int)(width < 4      ? 4
+				: width > 64 ? 64
+					     : width),
+			text[0] != '\0' ? text : "-");
+	}
+}
+
 static void add_members(const struct tr_topology *topology, struct pr_buffer *out)
 {
 	int width = name_width(topology), versions = version_width(topology);
-	pr_buffer_printf(out, "%5s  %-*s  %-8s  %-11s  %8s  %7s  %-9s  %8s  %8s  %-*s  %s\n",
-		"NODE", width, "NAME", "STATE", "ROLE", "REPLICAS", "LEADERS", "REACHABLE", "HEARD",
-		"BEHIND", versions, "VERSION", "RPC");
+	pr_buffer_printf(out, "%5s  %-*s  %-8s  %-11s  %8s  %7s  %-9s  %8s  %8s  %-*s  ", "NODE",
+		width, "NAME", "STATE", "ROLE", "REPLICAS", "LEADERS", "REACHABLE", "HEARD",
+		"BEHIND", versions, "VERSION");
+	add_zone(topology, "ZONE", out);
+	pr_buffer_str(out, "RPC\n");
 	for (size_t i = 0; i < topology->member_count; i++) {
 		const struct tr_member *member = &topology->members[i];
 		pr_buffer_printf(out,
@@ -115,8 +135,10 @@ static void add_members(const struct tr_topology *topology, struct pr_buffer *ou
 		add_age(member->heard_ms, out);
 		char version[VERSION_CHARS];
 		(void)member_version(member, version);
-		pr_buffer_printf(out, "  %8" PRIu64 "  %-*s  %s\n",
-			member_lag(topology, member->node), versions, version, member->rpc);
+		pr_buffer_printf(out, "  %8" PRIu64 "  %-*s  ", member_lag(topology, member->node),
+			versions, version);
+		add_zone(topology, member->zone, out);
+		pr_buffer_printf(out, "%s\n", member->rpc);
 	}
 	pr_buffer_str(out, "\n");
 }
@@ -128,6 +150,7 @@ enum group_condition {
 	GROUP_NO_LEADER,
 	GROUP_UNDER_REPLICATED, /* it has fewer reachable voters than it should */
 	GROUP_MOVING,
+	GROUP_ZONE_BOUND,   /* it would have no quorum without one of the zones */
 	GROUP_OTHER_LEADER, /* its leader is not the preferred one */
 	GROUP_LAGGING
 };
@@ -136,6 +159,29 @@ static bool replica_is_behind(const struct tr_replica *replica)
 {
 	bool silent = replica->has_heard_ms && replica->heard_ms >= SILENT_MS;
 	return replica->lag > (silent ? 0 : IN_FLIGHT_RECORDS);
+}
+
+static bool group_depends_on_a_zone(
+	const struct tr_topology *topology, const struct tr_group *group)
+{
+	for (size_t i = 0; i < group->replica_count; i++) {
+		const struct tr_member *lost =
+			tr_topology_member(topology, group->replicas[i].node);
+		size_t voters = 0, left = 0;
+		for (size_t k = 0;
+			lost != NULL && lost->zone[0] != '\0' && k < group->replica_count; k++) {
+			const struct tr_replica *replica = &group->replicas[k];
+			const struct tr_member *member =
+				tr_topology_member(topology, replica->node);
+			voters += replica->voter;
+			left += replica->voter &&
+				(member == NULL || strcasecmp(member->zone, lost->zone) != 0);
+		}
+		if (voters > 0 && left * 2 <= voters) {
+			return true;
+		}
+	}
+	return false;
 }
 
 static bool group_is(
@@ -150,6 +196,8 @@ static bool group_is(
 		       group->target_count < topology->replication;
 	case GROUP_MOVING:
 		return !tr_group_is_placed(group);
+	case GROUP_ZONE_BOUND:
+		return group_depends_on_a_zone(topology, group);
 	case GROUP_OTHER_LEADER:
 		return group->leader != 0 && group->preferred != 0 &&
 		       group->leader != group->preferred;
@@ -244,6 +292,7 @@ static void add_summary(const struct tr_topology *topology, struct pr_buffer *ou
 	add_those(topology, "without a leader", GROUP_NO_LEADER, out);
 	add_those(topology, "under-replicated", GROUP_UNDER_REPLICATED, out);
 	add_those(topology, "moving", GROUP_MOVING, out);
+	add_those(topology, "depend on one zone", GROUP_ZONE_BOUND, out);
 	add_those(topology, "unpreferred leader", GROUP_OTHER_LEADER, out);
 	add_those(topology, "a replica behind", GROUP_LAGGING, out);
 	add_members_behind(topology, out);

@@ -97,7 +97,7 @@ static uint32_t moving(void)
 static void add_node(void)
 {
 	uint64_t node = w.node_count == 0 ? 1 : w.nodes[w.node_count - 1].node + 1;
-	w.nodes[w.node_count++] = (struct sh_alloc_node){node, SH_NODE_USABLE, true};
+	w.nodes[w.node_count++] = (struct sh_alloc_node){node, SH_NODE_USABLE, true, 0};
 }
 
 static void drop_node(uint64_t node)
@@ -625,6 +625,119 @@ static void reaches_an_even_state_from_anywhere(void **unused)
 	}
 }
 
+static uint32_t usable_in_zone(const struct sh_placement *target, uint64_t zone)
+{
+	uint32_t count = 0;
+	for (uint32_t i = 0; i < w.node_count; i++) {
+		count += w.nodes[i].zone == zone && w.nodes[i].usable == SH_NODE_USABLE &&
+			 (target == NULL || sh_placement_has(target, w.nodes[i].node));
+	}
+	return count;
+}
+
+/* No zone has two replicas more than one that could take another. */
+static void then_spread(uint64_t zones)
+{
+	then_whole();
+	for (uint32_t g = 0; g < w.group_count; g++) {
+		uint32_t most = 0, fewest = UINT32_MAX - 1;
+		for (uint64_t zone = 1; zone <= zones; zone++) {
+			uint32_t count = usable_in_zone(&w.groups[g].target, zone);
+			most = count > most ? count : most;
+			fewest = count < usable_in_zone(NULL, zone) && count < fewest ? count
+										      : fewest;
+		}
+		assert_in_range(most, 0, fewest + 1);
+	}
+}
+
+static void a_running_cluster_spreads_over_the_zones_that_it_is_given(void **unused)
+{
+	(void)unused;
+	for (uint32_t nodes = 6; nodes <= 12; nodes += 3) {
+		begin(64, nodes < 12 ? 3 : 5, 8);
+		while (w.node_count < nodes) {
+			add_node();
+			settle();
+		}
+		for (uint32_t i = 0; i < nodes; i++) {
+			w.nodes[i].zone = 1 + i / (nodes / 3);
+			settle();
+		}
+		then_spread(3);
+		then_even(true);
+	}
+}
+
+static void a_lost_zone_takes_no_quorum_and_gets_its_replicas_back(void **unused)
+{
+	(void)unused;
+	begin(64, 3, 8);
+	while (w.node_count < 9) {
+		add_node();
+	}
+	for (uint32_t i = 0; i < 9; i++) {
+		w.nodes[i].zone = 1 + i % 3;
+	}
+	settle();
+	for (uint64_t zone = 1; zone <= 3; zone++) {
+		for (int lost = 1; lost >= 0; lost--) {
+			for (uint64_t node = zone; node <= 9; node += 3) {
+				node_of(node)->usable = lost ? SH_NODE_AWAY : SH_NODE_USABLE;
+			}
+			settle();
+			then_spread(3);
+			then_even(true);
+		}
+	}
+}
+
+static void a_dead_node_is_replaced_within_its_zone(void **unused)
+{
+	(void)unused;
+	begin(64, 3, 8);
+	while (w.node_count < 6) {
+		add_node();
+	}
+	for (uint32_t i = 0; i < 6; i++) {
+		w.nodes[i].zone = 1 + i % 3;
+	}
+	settle();
+	const uint32_t load = load_of(4);
+	w.copies = 0;
+	node_of(4)->usable = SH_NODE_AWAY;
+	settle();
+	assert_int_equal(load_of(1), 65);
+	assert_int_equal(w.copies, load);
+}
+
+static void reaches_a_spread_state_from_anywhere(void **unused)
+{
+	(void)unused;
+	for (uint64_t seed = 1; seed <= 40; seed++) {
+		const uint64_t zones = 2 + seed % 4;
+		print_message("seed %" PRIu64 "\n", seed);
+		w.random.word[0] = seed;
+		begin(1 + (uint32_t)seed, 3, 1 + (uint32_t)seed % 12);
+		for (uint32_t step = 0; step < 30; step++) {
+			something_happens();
+			for (uint32_t i = 0; i < w.node_count; i++) {
+				if (w.nodes[i].zone == 0 || rt_random_below(&w.random, 40) == 0) {
+					w.nodes[i].zone =
+						1 + rt_random_below(&w.random, (uint32_t)zones);
+				}
+			}
+			if (rt_random_below(&w.random, 2) == 0) {
+				settle();
+				then_spread(zones);
+			} else {
+				plan();
+				let_groups_move();
+			}
+		}
+	}
+}
+
 static void plans_for_the_largest_cluster(void **unused)
 {
 	(void)unused;
@@ -660,6 +773,10 @@ int main(void)
 		cmocka_unit_test(a_pinned_preference_stays_while_its_node_lives),
 		cmocka_unit_test(a_move_whose_node_died_goes_where_the_data_is),
 		cmocka_unit_test(reaches_an_even_state_from_anywhere),
+		cmocka_unit_test(a_running_cluster_spreads_over_the_zones_that_it_is_given),
+		cmocka_unit_test(a_lost_zone_takes_no_quorum_and_gets_its_replicas_back),
+		cmocka_unit_test(a_dead_node_is_replaced_within_its_zone),
+		cmocka_unit_test(reaches_a_spread_state_from_anywhere),
 		cmocka_unit_test(plans_for_the_largest_cluster),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
