@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "persistence/id_list.h"
 #include "persistence/table.h"
 #include "persistence/timer_write.h"
 #include "proto/wire.h"
@@ -306,21 +307,33 @@ static rt_err write_index(struct ps_chunk *chunk, const struct ps_staged **items
 	return RT_OK;
 }
 
+static void write_shard_ids(struct ps_chunk *chunk, struct ps_table *table, uint32_t shard)
+{
+	uint8_t key[PS_KEY_ID_LIST];
+	const size_t begin = shard == 0 ? 0 : chunk->start[shard - 1];
+	size_t count = chunk->start[shard] - begin;
+	/* Before they are sorted by id, the records are in the order of their offsets. */
+	const struct rt_bytes list = ps_id_list_encode(
+		ps_store_index_watermark(chunk->store, shard), &chunk->sorted[begin], count);
+	const struct ps_staged **items = sort_shard(chunk, shard, true, &count);
+	for (size_t i = 0; i < count; i++) {
+		if (items[i]->has_id) {
+			ps_table_put(table,
+				ps_key_dedupe(key, shard, items[i]->hash, items[i]->offset),
+				rt_bytes_of("\1", 1));
+		}
+	}
+	ps_table_put(table, ps_key_id_list(key, shard, chunk->last[shard]), list);
+	rt_bytes_free(list);
+}
+
 static rt_err write_dedupe(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	struct ps_table table;
-	ps_table_init(&table, chunk->store, PS_DEDUPE, chunk->count);
+	ps_table_init(&table, chunk->store, PS_DEDUPE, chunk->count + 1);
 	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		size_t count;
-		const struct ps_staged **items = sort_shard(chunk, shard, true, &count);
-		for (size_t i = 0; i < count; i++) {
-			const struct ps_staged *item = items[i];
-			if (!item->has_id) {
-				continue;
-			}
-			uint8_t key[PS_KEY_DEDUPE];
-			ps_table_put(&table, ps_key_dedupe(key, shard, item->hash, item->offset),
-				rt_bytes_of("\1", 1));
+		if (chunk->last[shard] != 0) {
+			write_shard_ids(chunk, &table, shard);
 		}
 	}
 	return ps_table_ingest(&table, info);
@@ -415,7 +428,9 @@ static rt_err write_open(struct ps_chunk *chunk, struct rt_errinfo *info)
 static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	if (chunk->start[chunk->store->log_count - 1] == 0) {
-		return RT_OK; /* only watermarks move, nothing is sorted */
+		/* Only watermarks move. A full disk must not hold that up, and a gap in the lists of
+		 * ids only slows down the next start. */
+		return ps_store_space_low(chunk->store) ? RT_OK : write_dedupe(chunk, info);
 	}
 	RT_TRY(write_dedupe(chunk, info));
 	RT_TRY(write_tags(chunk, info));

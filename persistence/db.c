@@ -62,6 +62,7 @@ static const char *const family_options[PS_FAMILIES] = {
 	[PS_TAGS] = COMMON BY_AGE NEVER_EXPIRES
 	"write_buffer_size=4194304;level0_file_num_compaction_trigger=16",
 	[PS_SNAPSHOTS] = COMMON BY_SHARD
+	"memtable_prefix_bloom_size_ratio=0.02;"
 	"write_buffer_size=33554432;enable_blob_files=true;min_blob_size=4096;"
 	"blob_compression_type=kLZ4Compression;enable_blob_garbage_collection=true",
 	[PS_META] = COMMON "write_buffer_size=1048576",
@@ -109,11 +110,11 @@ static unsigned char dedupe_filter(void *state, int level, const char *key, size
 {
 	(void)level, (void)value, (void)value_size, (void)new_value, (void)new_size, (void)changed;
 	const struct ps_store *store = state;
-	if (key_size != PS_KEY_DEDUPE) {
+	if (key_size != PS_KEY_DEDUPE && key_size != PS_KEY_ID_LIST) {
 		return 0;
 	}
 	uint32_t shard = ps_get_u16((const uint8_t *)key);
-	uint64_t offset = ps_get_u64((const uint8_t *)key + 8);
+	uint64_t offset = ps_get_u64((const uint8_t *)key + key_size - 8);
 	/* Compactions begin inside the open. Acquire: pairs with the release at its end. */
 	if (!atomic_load_explicit(&store->loaded, memory_order_acquire) ||
 		shard >= store->log_count) {

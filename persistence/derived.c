@@ -1,17 +1,12 @@
-/*
- * derived.c - reads the data that is derived from the log (entity index, command ids and tags), and
- * reads and writes snapshots.
- */
+/* derived.c - reads the rows that are derived from the log: entity index, command ids and tags. */
 #include <stdlib.h>
 
 #include "persistence/db.h"
+#include "persistence/id_list.h"
 #include "proto/wire.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
 
-#define SNAPSHOTS_KEPT  2
-#define SNAPSHOT_HEAD   12u   /* offset u64, version u32 */
-#define SNAPSHOT_STEP   1024u /* events between snapshots that survive a kill */
 #define READAHEAD_BYTES (1024u * 1024u)
 
 static uint64_t derived_mum(uint64_t a, uint64_t b)
@@ -278,7 +273,14 @@ static bool in_window(const struct ps_store *store, uint32_t shard, uint64_t off
 rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_fn *visit,
 	void *arg, struct rt_errinfo *info)
 {
-	uint64_t mark = ps_store_index_watermark(store, shard);
+	const uint64_t mark = ps_store_index_watermark(store, shard);
+	const uint64_t expired = mark > PS_DEDUPE_WINDOW ? mark - PS_DEDUPE_WINDOW : 0;
+	const uint64_t trimmed = ps_store_first_offset(store, shard) - 1;
+	struct ps_id_scan scan = {shard, expired > trimmed ? expired : trimmed, mark, visit, arg};
+	RT_TRY(ps_id_list_scan(store, &scan, info));
+	if (scan.after >= mark) {
+		return RT_OK;
+	}
 	uint8_t low[PS_KEY_DEDUPE];
 	uint8_t high[PS_KEY_DEDUPE];
 	struct ps_range range = {ps_key_dedupe(low, shard, 0, 0),
@@ -290,7 +292,7 @@ rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard, ps_visit_id_
 	for (; go && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
 		const uint8_t *key = ps_iter_key(&iter).data;
 		uint64_t offset = ps_get_u64(key + 8);
-		if (in_window(store, shard, offset, mark)) {
+		if (offset > scan.after && offset <= mark) {
 			uint64_t plain = ps_iter_value(&iter).size == 0 ? PS_DEDUPE_PLAIN : 0;
 			go = visit(arg, ps_key_dedupe_hash(key) | plain, offset);
 		}
@@ -394,108 +396,4 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 	}
 	rt_err ended = ps_iter_done(&iter, info, "read tags");
 	return derived_give(list, ended != RT_OK ? ended : err, out);
-}
-
-/* ---- snapshots ---- */
-
-static rt_err take_snapshot(const struct ps_iter *iter, uint64_t last, struct ps_snapshot *out)
-{
-	struct rt_bytes value = ps_iter_value(iter);
-	if (value.size < SNAPSHOT_HEAD) {
-		return RT_E_CORRUPT;
-	}
-	struct ps_snapshot found = {.seq = ~derived_key_number(iter),
-		.offset = ps_get_u64(value.data),
-		.version = ps_get_u32(value.data + 8)};
-	if (found.offset > last) {
-		return RT_E_NOTFOUND; /* of events that this log never made durable */
-	}
-	size_t size = value.size - SNAPSHOT_HEAD;
-	uint8_t *state = malloc(size == 0 ? 1 : size);
-	if (state == NULL) {
-		return RT_E_NOMEM;
-	}
-	memcpy(state, value.data + SNAPSHOT_HEAD, size);
-	found.state = rt_bytes_of(state, size);
-	*out = found;
-	return RT_OK;
-}
-
-rt_err ps_store_snapshot_get(struct ps_store *store, uint32_t shard, struct rt_bytes pid,
-	uint64_t upto_seq, struct ps_snapshot *out, struct rt_errinfo *info)
-{
-	RT_ASSERT(shard < store->log_count && pid.size > 0 && pid.size <= PS_PID_MAX);
-	uint64_t last = ps_store_last_offset(store, shard);
-	struct ps_iter iter;
-	derived_open_named(&iter, store, PS_SNAPSHOTS, &(struct ps_id){.shard = shard, .pid = pid},
-		~upto_seq, UINT64_MAX);
-	ps_iter_rewind(&iter);
-	rt_err err = RT_E_NOTFOUND;
-	for (; err == RT_E_NOTFOUND && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
-		err = take_snapshot(&iter, last, out);
-	}
-	rt_err ended = ps_iter_done(&iter, info, "read snapshot");
-	if (ended != RT_OK && err == RT_OK) {
-		rt_bytes_free(out->state);
-	}
-	if (ended == RT_OK && err == RT_E_CORRUPT) {
-		return derived_damaged(store, "snapshot", shard, pid, info);
-	}
-	return ended != RT_OK ? ended : err;
-}
-
-/* Deletes all but the newest. *newest: the sequence number of the last one; 0: there is none. */
-static rt_err drop_older(struct ps_store *store, const struct ps_id *entity,
-	rocksdb_writebatch_t *batch, uint64_t *newest, struct rt_errinfo *info)
-{
-	struct ps_iter iter;
-	int seen = 0;
-	derived_open_named(&iter, store, PS_SNAPSHOTS, entity, 0, UINT64_MAX);
-	for (ps_iter_rewind(&iter); ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
-		struct rt_bytes key = ps_iter_key(&iter);
-		*newest = seen == 0 ? ~derived_key_number(&iter) : *newest;
-		if (++seen >= SNAPSHOTS_KEPT) {
-			rocksdb_writebatch_delete_cf(batch, store->rocks.family[PS_SNAPSHOTS],
-				(const char *)key.data, key.size);
-		}
-	}
-	return ps_iter_done(&iter, info, "read snapshots");
-}
-
-rt_err ps_store_snapshot_put(struct ps_store *store, uint32_t shard, struct rt_bytes pid,
-	const struct ps_snapshot *snapshot, struct rt_errinfo *info)
-{
-	RT_ASSERT(shard < store->log_count && pid.size > 0 && pid.size <= PS_PID_MAX);
-	RT_TRY(ps_db_writable(store, info));
-	size_t size = SNAPSHOT_HEAD + snapshot->state.size;
-	uint8_t *value = malloc(size);
-	if (value == NULL) {
-		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
-	}
-	uint8_t *at = ps_put_u64(value, snapshot->offset);
-	at = ps_put_u32(at, snapshot->version);
-	memcpy(at, snapshot->state.data, snapshot->state.size);
-	uint8_t key[PS_KEY_NAMED];
-	size_t key_size = ps_key_named(key, shard, pid, ~snapshot->seq);
-	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
-	uint64_t newest = 0;
-	rt_err err = drop_older(
-		store, &(struct ps_id){.shard = shard, .pid = pid}, batch, &newest, info);
-	rocksdb_writebatch_put_cf(batch, store->rocks.family[PS_SNAPSHOTS], (const char *)key,
-		key_size, (const char *)value, size);
-	char *message = NULL;
-	if (err == RT_OK) {
-		/* Most are not worth a place in the write-ahead log; without any, a busy entity's
-		 * events would all be read again after a crash. */
-		bool lasts = snapshot->seq / SNAPSHOT_STEP > newest / SNAPSHOT_STEP;
-		if (lasts) { /* A disk that has just run full would fail the store for it. */
-			ps_store_update_space(store);
-			lasts = !ps_store_space_low(store);
-		}
-		rocksdb_write(store->rocks.db, lasts ? store->rocks.wal : store->rocks.no_wal,
-			batch, &message);
-	}
-	rocksdb_writebatch_destroy(batch);
-	free(value);
-	return message == NULL ? err : ps_db_fail(store, message, info, "write snapshot");
 }

@@ -8,19 +8,20 @@
 #include <sys/prctl.h>
 
 #include "persistence/chunk.h"
+#include "persistence/snapshots.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/budget.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
-#define BLOCK_BYTES      65536u
-#define BLOCKS_KEPT      128u
-#define TICK_MS          250u
-#define HOUSEKEEPING_MS  1000u
-#define RETRY_MS         500u    /* on a full disk */
-#define FLUSH_RECORDS    524288u /* index rows of so many records may be lost in a crash */
-#define SNAPSHOTS_QUEUED 4096u
-#define SNAPSHOT_BYTES   rt_budget(RT_BUDGET_SNAPSHOTS)
+#define BLOCK_BYTES     65536u
+#define BLOCKS_KEPT     128u
+#define TICK_MS         250u
+#define HOUSEKEEPING_MS 1000u
+#define RETRY_MS        500u           /* on a full disk */
+#define FLUSH_RECORDS   524288u        /* index rows of so many records may be lost in a crash */
+#define SNAPSHOT_BATCH  (256u * 1024u) /* bytes of one write; so many wake the indexer */
+#define SNAPSHOT_BYTES  rt_budget(RT_BUDGET_SNAPSHOTS)
 
 /* Staged records, end to end. A shard thread appends, the indexer reads what was published. */
 struct block {
@@ -64,7 +65,7 @@ struct ps_indexer {
 	struct block *spare;
 	uint32_t spare_count;
 	struct snapshot_node *snapshots, **snapshots_tail;
-	size_t snapshot_count, snapshot_bytes;
+	size_t snapshot_bytes;
 	struct ps_barrier *barriers;
 
 	/* Indexer thread. */
@@ -166,8 +167,8 @@ void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes p
 	const struct ps_snapshot *snapshot)
 {
 	struct ps_indexer *indexer = stage->indexer;
-	size_t size = pid.size + snapshot->state.size;
-	struct snapshot_node *node = malloc(sizeof(*node) + size);
+	size_t size = sizeof(struct snapshot_node) + pid.size + snapshot->state.size;
+	struct snapshot_node *node = malloc(size);
 	if (node == NULL) {
 		return;
 	}
@@ -180,15 +181,17 @@ void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes p
 	node->snapshot = *snapshot;
 	node->snapshot.state = rt_bytes_of(node->bytes + pid.size, snapshot->state.size);
 	uv_mutex_lock(&indexer->lock);
-	bool space = indexer->snapshot_count < SNAPSHOTS_QUEUED &&
-		     indexer->snapshot_bytes + size <= SNAPSHOT_BYTES && !indexer->stopping;
+	bool space = indexer->snapshot_bytes + size <= SNAPSHOT_BYTES && !indexer->stopping;
 	if (space) {
 		*indexer->snapshots_tail = node;
 		indexer->snapshots_tail = &node->next;
-		indexer->snapshot_count++;
 		indexer->snapshot_bytes += size;
 	}
+	bool wake = !indexer->woken && indexer->snapshot_bytes >= SNAPSHOT_BATCH;
 	uv_mutex_unlock(&indexer->lock);
+	if (wake) {
+		wake_indexer(indexer);
+	}
 	if (!space) {
 		free(node);
 	}
@@ -310,15 +313,28 @@ static void drain_stage(struct ps_indexer *indexer, struct ps_stage *stage)
 	}
 }
 
-static void write_snapshot(struct ps_store *store, const struct snapshot_node *node)
+/* Writes and frees the first snapshots of the list, and returns the rest. */
+static struct snapshot_node *write_snapshot_batch(
+	struct ps_store *store, struct snapshot_node *node)
 {
+	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
 	uv_mutex_lock(&store->indexing);
-	if (node->wipes == atomic_load(&store->shards[node->shard].wipes)) {
-		rt_err err =
-			ps_store_snapshot_put(store, node->shard, node->pid, &node->snapshot, NULL);
-		RT_MAYBE(err != RT_OK); /* costs time at the next recovery, nothing else */
+	for (size_t bytes = 0; node != NULL && bytes < SNAPSHOT_BATCH;) {
+		struct snapshot_node *next = node->next;
+		if (node->wipes == atomic_load(&store->shards[node->shard].wipes)) {
+			ps_snapshots_add(store, batch,
+				&(struct ps_id){.shard = node->shard, .pid = node->pid},
+				&node->snapshot);
+		}
+		bytes += node->size;
+		free(node);
+		node = next;
 	}
+	rt_err err = ps_snapshots_write(store, batch, NULL);
+	RT_MAYBE(err != RT_OK); /* The store has failed then. */
 	uv_mutex_unlock(&store->indexing);
+	rocksdb_writebatch_destroy(batch);
+	return node;
 }
 
 static void write_snapshots(struct ps_indexer *indexer)
@@ -327,14 +343,10 @@ static void write_snapshots(struct ps_indexer *indexer)
 	struct snapshot_node *node = indexer->snapshots;
 	indexer->snapshots = NULL;
 	indexer->snapshots_tail = &indexer->snapshots;
-	indexer->snapshot_count = 0;
 	indexer->snapshot_bytes = 0;
 	uv_mutex_unlock(&indexer->lock);
 	while (node != NULL) {
-		struct snapshot_node *next = node->next;
-		write_snapshot(indexer->store, node);
-		free(node);
-		node = next;
+		node = write_snapshot_batch(indexer->store, node);
 	}
 }
 

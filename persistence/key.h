@@ -8,8 +8,10 @@
  *              shard u16, 0, 1    how far the chunk that is being written reaches
  *   dedupe     shard u16, hash of entity and command id u48, offset u64
  *              The value is one byte. An empty value means that the hash is of the id alone.
+ *              shard u16, 14 bytes 0xff, last offset u64    the ids of one chunk (id_list.h)
  *   tags       shard u16, tag, 0, offset u64
- *   snapshots  shard u16, pid, 0, ~seq u64    so the newest sorts first
+ *   snapshots  shard u16, pid, 0, 8 bytes 0xff
+ *              shard u16, pid, 0, ~seq u64    as versions before 0.11.0 wrote them
  *   timers     see timer_key.h
  *
  * Pids and tags contain no NUL (record.h), so no key is a prefix of another.
@@ -19,10 +21,11 @@
 
 #include "persistence/record.h"
 
-#define PS_KEY_LOG    10u
-#define PS_KEY_DEDUPE 16u
+#define PS_KEY_LOG     10u
+#define PS_KEY_DEDUPE  16u
+#define PS_KEY_ID_LIST (PS_KEY_DEDUPE + 8u)
 /* Maximum size of a key that contains a pid or a tag. */
-#define PS_KEY_NAMED  (2u + PS_PID_MAX + 1u + 8u)
+#define PS_KEY_NAMED   (2u + PS_PID_MAX + 1u + 8u)
 
 static inline uint8_t *ps_put_u16(uint8_t *at, uint32_t value)
 {
@@ -103,6 +106,15 @@ static inline struct rt_bytes ps_key_dedupe(
 	ps_put_u64(at, hash << 16);
 	ps_put_u64(at + 6, offset);
 	return rt_bytes_of(out, PS_KEY_DEDUPE);
+}
+
+/* The key sorts behind those of all single ids, where older versions never look. */
+static inline struct rt_bytes ps_key_id_list(
+	uint8_t out[PS_KEY_ID_LIST], uint32_t shard, uint64_t last)
+{
+	memset(ps_put_u16(out, shard), 0xff, PS_KEY_DEDUPE - 2);
+	ps_put_u64(out + PS_KEY_DEDUPE, last);
+	return rt_bytes_of(out, PS_KEY_ID_LIST);
 }
 
 static inline uint64_t ps_key_dedupe_hash(const uint8_t *key)

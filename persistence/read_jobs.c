@@ -170,7 +170,8 @@ void ps_load_run(struct ps_load *load, struct ps_store *store)
 		.batch = {store, load->shard, &load->info},
 		.next_seq = load->from_seq,
 		.max_bytes = load->max_bytes == 0 ? LOAD_BYTES : load->max_bytes};
-	if (load->err == RT_OK) {
+	if (load->err == RT_OK &&
+		!(load->has_snapshot && load->snapshot.offset == load->last_offset)) {
 		load->err = load_records(&loading);
 	}
 	load_page_finish(&loading.page);

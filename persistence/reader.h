@@ -53,6 +53,8 @@ struct ps_load {
 	uint64_t from_seq;
 	uint64_t upto_seq; /* the last event to load; UINT64_MAX for all */
 	bool want_snapshot;
+	/* If the snapshot has this offset, the caller knows that no record follows it; or 0. */
+	uint64_t last_offset;
 	size_t max_bytes; /* approximate page size; 0 means 1 MiB */
 	/* The remaining fields are the results, which ps_load_clear frees. */
 	rt_err err;

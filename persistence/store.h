@@ -196,7 +196,7 @@ RT_NODISCARD rt_err ps_store_index_span(struct ps_store *store, const struct ps_
 uint64_t ps_dedupe_hash(uint64_t entity, struct rt_bytes id);
 #define PS_DEDUPE_PLAIN (UINT64_C(1) << 48)
 /* ps_store_dedupe_scan passes the hash and offset of every command id in a shard's deduplication
- * window to a visitor of this type, in hash order. It is used to fill the in-memory filter in the
+ * window to a visitor of this type, in any order. It is used to fill the in-memory filter in the
  * background after a start. The visitor returns false to stop. */
 typedef bool ps_visit_id_fn(void *arg, uint64_t hash, uint64_t offset);
 RT_NODISCARD rt_err ps_store_dedupe_scan(struct ps_store *store, uint32_t shard,
@@ -216,8 +216,8 @@ RT_NODISCARD rt_err ps_store_meta_get(
 	struct ps_store *store, struct rt_bytes key, struct rt_bytes *out, struct rt_errinfo *info);
 
 /* An entity's state after the event `seq`, whose record is at `offset`. Losing a snapshot only
- * costs replay time. ps_store_snapshot_get returns the newest stored snapshot with seq <= upto_seq,
- * with a malloc'd state, or RT_E_NOTFOUND. */
+ * costs replay time. A snapshot replaces the entity's previous one. ps_store_snapshot_get returns it
+ * with a malloc'd state, or RT_E_NOTFOUND if there is none with seq <= upto_seq. */
 struct ps_snapshot {
 	uint64_t seq, offset;
 	uint32_t version; /* version of the aggregate's snapshot format */

@@ -96,8 +96,9 @@ void ac_state_init(
 	const struct troupe_aggregate *aggregate, struct rt_bytes pid, const char *id, void *state);
 void ac_state_done(const struct troupe_aggregate *aggregate, struct rt_bytes pid, void *state);
 
-/* Starts recovering the entity's state from the store (recover.c). */
-void ac_entity_load(struct ac_entity *entity);
+/* Starts recovering the entity's state from the store (recover.c). `last_offset` comes from
+ * ac_passivated_get, or is 0. */
+void ac_entity_load(struct ac_entity *entity, uint64_t last_offset);
 /* Applies the events of one stored record, up to `upto_seq`, to a state whose sequence number is
  * *seq, and advances *seq. Skips events at or below *seq. */
 RT_NODISCARD rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state,
@@ -109,6 +110,9 @@ RT_NODISCARD bool ac_restore(struct ac_codec *codec, const struct ac_type *type,
 
 /* Takes a snapshot if the state has changed enough since the last one (snapshot.c). */
 void ac_snapshot_if_due(struct ac_entity *entity);
+/* Takes and stores a snapshot of an idle entity that is about to be freed, if that makes its next
+ * load cheaper by more than it costs. */
+void ac_snapshot_at_passivation(struct ac_entity *entity);
 /* Returns the sequence number at which the next snapshot is due, or 0 if none is due for now. */
 uint64_t ac_snapshot_due_at(const struct ac_entity *entity);
 /* Keeps a copy of `state`, the entity's serialized current state, as the snapshot to store next. */

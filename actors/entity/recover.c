@@ -212,7 +212,7 @@ static bool restore_known(struct ac_entity *entity)
 	return true;
 }
 
-void ac_entity_load(struct ac_entity *entity)
+void ac_entity_load(struct ac_entity *entity, uint64_t last_offset)
 {
 	struct ac_host *host = entity->shard->host;
 	struct recovery *recovery = RT_MUST(calloc(1, sizeof(*recovery)));
@@ -229,6 +229,7 @@ void ac_entity_load(struct ac_entity *entity)
 		recovery->read.covered = entity->last_offset;
 	} else {
 		recovery->read.load.want_snapshot = entity->aggregate->restore != NULL;
+		recovery->read.load.last_offset = last_offset;
 	}
 	ac_memory_account(last);
 	ac_read_start(&recovery->read, host);

@@ -80,6 +80,8 @@ void ac_host_trim_idle(struct ac_host *host, uint64_t now_ms)
 	while (entity != NULL && tries++ < 4096 &&
 		entity->used_ms + host->passivate_after_ms <= now_ms) {
 		struct ac_entity *next = TAILQ_PREV(entity, ac_uses, use);
+		/* A large state may be saved, which takes as long as several small ones. */
+		tries += entity->snapshots.events > 0 ? entity->snapshots.size / 1024 : 0;
 		(void)ac_entity_passivate(entity);
 		entity = next;
 	}
@@ -99,6 +101,14 @@ void ac_shard_init(struct ac_shard *shard, struct ac_host *host, uint32_t index)
 	host->shards[index] = shard;
 }
 
+static void forget_passivated(struct ac_shard *shard)
+{
+	if (shard->passivated.size > 0) {
+		shard->host->memory -= ac_passivated_bytes(&shard->passivated);
+		ac_passivated_clear(&shard->passivated);
+	}
+}
+
 void ac_shard_done(struct ac_shard *shard)
 {
 	RT_ASSERT(TAILQ_EMPTY(&shard->offset_waits) && shard->pending_count == 0);
@@ -110,6 +120,7 @@ void ac_shard_done(struct ac_shard *shard)
 	while (!LIST_EMPTY(&shard->leaving)) {
 		ac_entity_free(LIST_FIRST(&shard->leaving));
 	}
+	forget_passivated(shard);
 	free(shard->table);
 	free(shard->pending);
 	ac_dedupe_done(&shard->dedupe);
@@ -390,6 +401,7 @@ void ac_shard_drop(struct ac_shard *shard, const char *why, uint64_t kept_upto)
 	ac_stream_drop(shard, &dropped);
 	ac_offset_wait_drop(shard, &dropped);
 	drop_entities(shard, &dropped);
+	forget_passivated(shard);
 	ac_dedupe_cut(&shard->dedupe, shard->committed + 1);
 	/* The calls leave last: whatever their owners do then finds nothing of the lost state. */
 	while ((call = ac_calls_take(&unknown)) != NULL) {

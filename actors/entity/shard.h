@@ -24,6 +24,7 @@
 #include "actors/entity/dedupe.h"
 #include "actors/entity/disk_reserve.h"
 #include "actors/entity/event_versions.h"
+#include "actors/entity/passivated.h"
 #include "actors/entity/unindexed.h"
 #include "persistence/indexer.h"
 #include "persistence/reader.h"
@@ -173,6 +174,7 @@ struct ac_shard {
 	struct ac_entities leaving;
 	struct ac_dedupe dedupe;
 	struct ac_unindexed unindexed;
+	struct ac_passivated passivated; /* its bytes count toward host->memory */
 	/* Reads and long polls of single entities that are in progress. */
 	struct ac_waiters waiters;
 	struct ac_offset_waits offset_waits; /* reads that wait for an offset to be committed */

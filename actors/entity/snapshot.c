@@ -13,6 +13,12 @@
 #define HOT_MAX      256u  /* entities of a shard */
 #define HOT_SCAN_MAX 4096u /* most recently used entities of the thread, in all its shards */
 
+/* A passivated entity gets a snapshot after this share of the usual number of events. */
+#define PASSIVATION_SHARE 25u
+/* Loading an event costs about as much as writing so many bytes of a state, because each event is in
+ * another compressed block. */
+#define EVENT_COST_BYTES  4096u
+
 /* False: this state cannot be saved. */
 static bool snapshot_encode(struct ac_entity *entity)
 {
@@ -102,6 +108,19 @@ void ac_snapshot_store(struct ac_entity *entity)
 	ac_count(&host->count.snapshots, 1);
 	rt_bytes_free(snapshot->state);
 	*snapshot = (struct ps_snapshot){0};
+}
+
+void ac_snapshot_at_passivation(struct ac_entity *entity)
+{
+	const struct ac_host *host = entity->shard->host;
+	const struct ac_snapshots *snapshots = &entity->snapshots;
+	const uint64_t events = snapshots->events;
+	if (entity->aggregate->save != NULL && !entity->reload && !host->read_only &&
+		!host->failed && events * PASSIVATION_SHARE >= host->snapshot_every &&
+		snapshots->bytes + events * EVENT_COST_BYTES >= snapshots->size) {
+		snapshot_take(entity);
+		ac_snapshot_store(entity);
+	}
 }
 
 void ac_shard_snapshot_hot(struct ac_shard *shard)

@@ -19,8 +19,8 @@ static const struct {
 	uint32_t parts, least_mib, usual_mib;
 } lines[RT_BUDGETS] = {
 	[RT_BUDGET_PROGRAM] = {40, 40, 128},
-	[RT_BUDGET_ENTITIES] = {64, 1, 256},
-	[RT_BUDGET_BLOCKS] = {16, 1, 64},
+	[RT_BUDGET_ENTITIES] = {64, 1, UINT32_MAX},
+	[RT_BUDGET_BLOCKS] = {16, 1, 1024},
 	[RT_BUDGET_MEMTABLES] = {40, 8, 440},
 	[RT_BUDGET_UNINDEXED] = {24, 4, 128},
 	[RT_BUDGET_SNAPSHOTS] = {16, 13, 64}, /* the largest state must fit */

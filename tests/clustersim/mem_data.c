@@ -128,7 +128,7 @@ void mem_rows_done(struct mem_rows *rows)
 	*rows = (struct mem_rows){0};
 }
 
-/* ---- snapshots: the two newest of an entity are kept ---- */
+/* ---- snapshots: an entity has one ---- */
 static bool is_of(const struct mem_snapshot *item, uint32_t shard, struct rt_bytes pid)
 {
 	return item->shard == shard &&
@@ -141,29 +141,15 @@ static void remove_at(struct mem_snapshots *list, uint32_t at)
 	list->items[at] = list->items[--list->count];
 }
 
-/* Leaves the newest one that is not `seq` itself. */
-static void drop_older(
-	struct mem_snapshots *list, uint32_t shard, struct rt_bytes pid, uint64_t seq)
-{
-	uint64_t newest = 0;
-	for (uint32_t i = 0; i < list->count; i++) {
-		bool counts = is_of(&list->items[i], shard, pid);
-		newest = counts && list->items[i].seq > newest ? list->items[i].seq : newest;
-	}
-	for (uint32_t i = 0; i < list->count;) {
-		const struct mem_snapshot *item = &list->items[i];
-		if (is_of(item, shard, pid) && (item->seq < newest || item->seq == seq)) {
-			remove_at(list, i);
-		} else {
-			i++;
-		}
-	}
-}
-
 void mem_snapshots_put(struct mem_snapshots *list, uint32_t shard, struct rt_bytes pid,
 	const struct ps_snapshot *snapshot)
 {
-	drop_older(list, shard, pid, snapshot->seq);
+	for (uint32_t i = 0; i < list->count; i++) {
+		if (is_of(&list->items[i], shard, pid)) {
+			remove_at(list, i);
+			break;
+		}
+	}
 	RT_ARRAY_GROW(list->items, list->cap, list->count + 1);
 	list->items[list->count++] = (struct mem_snapshot){.shard = shard,
 		.pid_size = (uint32_t)pid.size,
@@ -177,15 +163,13 @@ void mem_snapshots_put(struct mem_snapshots *list, uint32_t shard, struct rt_byt
 const struct mem_snapshot *mem_snapshots_get(const struct mem_snapshots *list, uint32_t shard,
 	struct rt_bytes pid, uint64_t upto_seq, uint64_t last)
 {
-	const struct mem_snapshot *best = NULL;
 	for (uint32_t i = 0; i < list->count; i++) {
 		const struct mem_snapshot *item = &list->items[i];
-		if (is_of(item, shard, pid) && item->seq <= upto_seq && item->offset <= last &&
-			(best == NULL || item->seq > best->seq)) {
-			best = item;
+		if (is_of(item, shard, pid) && item->seq <= upto_seq && item->offset <= last) {
+			return item;
 		}
 	}
-	return best;
+	return NULL;
 }
 
 void mem_snapshots_wipe(struct mem_snapshots *list, uint32_t shard)

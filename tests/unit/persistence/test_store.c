@@ -218,23 +218,47 @@ static void a_snapshot_replaces_what_came_before(void **state)
 	assert_int_equal(load.snapshot.state.size, 8000);
 	assert_int_equal(load.next_seq, world->seq[0][3] + 1);
 	ps_load_clear(&load);
-	/* The newest two are kept. */
 	struct ps_snapshot got;
 	assert_err(ps_store_snapshot_get(world->store, 0, rt_bytes_str("t|e3"), 39, &got, NULL),
-		RT_OK);
-	assert_int_equal(got.seq, 30);
-	rt_bytes_free(got.state);
-	assert_err(ps_store_snapshot_get(world->store, 0, rt_bytes_str("t|e3"), 29, &got, NULL),
 		RT_E_NOTFOUND);
 }
 
-/* Of a busy entity, which would else be read from its first event. */
-static void a_crash_leaves_a_snapshot_that_is_not_old(void **state)
+static uint64_t snapshot_seq(struct world *world, uint64_t upto_seq)
+{
+	struct ps_snapshot got;
+	assert_err(
+		ps_store_snapshot_get(world->store, 0, rt_bytes_str("t|e3"), upto_seq, &got, NULL),
+		RT_OK);
+	assert_true(rt_bytes_equal(got.state, rt_bytes_str("state")));
+	rt_bytes_free(got.state);
+	return got.seq;
+}
+
+static void snapshots_of_earlier_versions_are_found(void **state)
 {
 	struct world *world = *state;
 	world_open(world);
 	world_fill(world, 50);
-	struct ps_snapshot got;
+	struct ps_rocks *rocks = &world->store->rocks;
+	uint8_t key[PS_KEY_NAMED];
+	size_t size = ps_key_named(key, 0, rt_bytes_str("t|e3"), ~UINT64_C(4));
+	char *message = NULL;
+	rocksdb_put_cf(rocks->db, rocks->wal, rocks->family[PS_SNAPSHOTS], (const char *)key, size,
+		"\0\0\0\0\0\0\0\40\0\0\0\1state", 17, &message);
+	assert_null(message);
+	assert_int_equal(snapshot_seq(world, UINT64_MAX), 4);
+	struct ps_snapshot newer = {.seq = 6, .offset = 48, .state = rt_bytes_str("state")};
+	assert_err(
+		ps_store_snapshot_put(world->store, 0, rt_bytes_str("t|e3"), &newer, NULL), RT_OK);
+	assert_int_equal(snapshot_seq(world, UINT64_MAX), 6);
+	assert_int_equal(snapshot_seq(world, 5), 4);
+}
+
+static void a_crash_leaves_the_newest_snapshot(void **state)
+{
+	struct world *world = *state;
+	world_open(world);
+	world_fill(world, 50);
 	for (uint64_t seq = 50; seq <= 5000; seq += 50) {
 		struct ps_snapshot snapshot = {
 			.seq = seq, .offset = seq / 100, .state = rt_bytes_str("state")};
@@ -245,11 +269,7 @@ static void a_crash_leaves_a_snapshot_that_is_not_old(void **state)
 	assert_err(ps_store_sync(world->store, NULL), RT_OK);
 	world_crash(world);
 	world_open(world);
-	assert_err(ps_store_snapshot_get(
-			   world->store, 0, rt_bytes_str("t|e3"), UINT64_MAX, &got, NULL),
-		RT_OK);
-	assert_true(got.seq >= 4000);
-	rt_bytes_free(got.state);
+	assert_int_equal(snapshot_seq(world, UINT64_MAX), 5000);
 }
 
 static void a_damaged_snapshot_costs_time_only(void **state)
@@ -370,6 +390,60 @@ static void known_ids_can_be_scanned(void **state)
 	assert_int_equal(sum[2], hashes);
 }
 
+/* Deletes the rows of shard 1 in [from, end), as if they had never been written. */
+static void delete_id_rows(struct ps_store *store, struct rt_bytes from, struct rt_bytes end)
+{
+	char *message = NULL;
+	rocksdb_delete_range_cf(store->rocks.db, store->rocks.no_wal,
+		store->rocks.family[PS_DEDUPE], (const char *)from.data, from.size,
+		(const char *)end.data, end.size, &message);
+	assert_null(message);
+}
+
+static void delete_id_lists(struct ps_store *store, uint64_t from, uint64_t end)
+{
+	uint8_t low[PS_KEY_ID_LIST], high[PS_KEY_ID_LIST];
+	delete_id_rows(store, ps_key_id_list(low, 1, from), ps_key_id_list(high, 1, end));
+}
+
+/* Each start indexes a chunk of its own: 1-100, 101-200 and 201-300. */
+static void fill_three_chunks(struct world *world, uint64_t sum[3])
+{
+	world_open(world);
+	for (int chunk = 0; chunk < 3; chunk++) {
+		world_fill(world, 100);
+		reopen(world);
+	}
+	assert_err(ps_store_dedupe_scan(world->store, 1, visit_id, sum, NULL), RT_OK);
+	assert_int_equal(sum[0], 300);
+}
+
+static void a_scan_of_ids_needs_only_their_lists(void **state)
+{
+	struct world *world = *state;
+	uint64_t before[3] = {0}, after[3] = {0};
+	uint8_t low[PS_KEY_DEDUPE], high[PS_KEY_ID_LIST];
+	fill_three_chunks(world, before);
+	delete_id_rows(world->store, ps_key_dedupe(low, 1, 0, 0), ps_key_id_list(high, 1, 0));
+	assert_err(ps_store_dedupe_scan(world->store, 1, visit_id, after, NULL), RT_OK);
+	assert_memory_equal(after, before, sizeof(before));
+}
+
+/* An older version has run in between. */
+static void a_gap_in_the_lists_loses_and_repeats_no_id(void **state)
+{
+	struct world *world = *state;
+	uint64_t before[3] = {0};
+	fill_three_chunks(world, before);
+	static const uint64_t gaps[] = {200, 300, 100};
+	for (size_t i = 0; i < 3; i++) {
+		uint64_t after[3] = {0};
+		delete_id_lists(world->store, gaps[i], gaps[i] + 1);
+		assert_err(ps_store_dedupe_scan(world->store, 1, visit_id, after, NULL), RT_OK);
+		assert_memory_equal(after, before, sizeof(before));
+	}
+}
+
 static bool count_plain(void *arg, uint64_t hash, uint64_t offset)
 {
 	(void)offset;
@@ -390,6 +464,7 @@ static void rows_of_earlier_versions_are_found(void **state)
 	struct rt_bytes pid = rt_bytes_str("t|e3");
 	struct rt_bytes id = rt_bytes_str("s1-o123");
 	char *message = NULL;
+	delete_id_lists(store, 0, UINT64_MAX);
 	ps_key_dedupe(key, 1, ps_dedupe_hash(rt_hash(pid.data, pid.size), id), 123);
 	rocksdb_delete_cf(store->rocks.db, store->rocks.wal, store->rocks.family[PS_DEDUPE],
 		(const char *)key, sizeof(key), &message);
@@ -448,7 +523,9 @@ static void an_id_older_than_the_window_is_forgotten(void **state)
 	rocksdb_iterator_t *iter = rocksdb_create_iterator_cf(world->store->rocks.db,
 		world->store->rocks.point, world->store->rocks.family[PS_DEDUPE]);
 	for (rocksdb_iter_seek_to_first(iter); rocksdb_iter_valid(iter); rocksdb_iter_next(iter)) {
-		keys++;
+		size_t size;
+		(void)rocksdb_iter_key(iter, &size);
+		keys += size == PS_KEY_DEDUPE;
 	}
 	rocksdb_iter_destroy(iter);
 	assert_int_equal(keys, 1);
@@ -764,11 +841,14 @@ int main(void)
 		TEST(an_entity_is_loaded_by_its_index_rows),
 		TEST(an_entity_is_loaded_in_pages_from_any_number),
 		TEST(a_snapshot_replaces_what_came_before),
-		TEST(a_crash_leaves_a_snapshot_that_is_not_old),
+		TEST(a_crash_leaves_the_newest_snapshot),
 		TEST(a_damaged_snapshot_costs_time_only),
 		TEST(a_command_id_is_found_once_indexed),
 		TEST(command_ids_are_found_in_every_part_of_a_filter),
 		TEST(known_ids_can_be_scanned),
+		TEST(a_scan_of_ids_needs_only_their_lists),
+		TEST(a_gap_in_the_lists_loses_and_repeats_no_id),
+		TEST(snapshots_of_earlier_versions_are_found),
 		TEST(rows_of_earlier_versions_are_found),
 		TEST(an_id_older_than_the_window_is_forgotten),
 		TEST(a_feed_is_read_with_filters),

@@ -137,7 +137,8 @@ static void budgets_add_up_to_less_than_the_limit(void **state)
 		assert_in_range(sum, 0, limit);
 	}
 	assert_int_equal(rt_budget_under(RT_BUDGET_ENTITIES, 512 << 20), 64 << 20);
-	assert_int_equal(rt_budget_under(RT_BUDGET_ENTITIES, UINT64_MAX), 256 << 20);
+	assert_int_equal(
+		rt_budget_under(RT_BUDGET_ENTITIES, UINT64_C(24) << 30), UINT64_C(3) << 30);
 }
 
 int main(void)

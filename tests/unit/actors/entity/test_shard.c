@@ -659,6 +659,55 @@ static void what_is_not_indexed_yet_is_read_all_the_same(void **state)
 	assert_non_null(strstr(text, "\"balance\":110"));
 }
 
+static void passivate_a(void)
+{
+	for (bool gone = false; !gone;) {
+		bed_do(&bed, passivate, &gone);
+	}
+	bed_index(&bed);
+	bed_index(&bed); /* Snapshots are written after the first barrier. */
+}
+
+static void passivation_takes_a_snapshot_once_that_pays(void **state)
+{
+	(void)state;
+	passivate_a();
+	assert_int_equal(bed.host.count.snapshots, 1);
+	assert_balance("a", "{\"balance\":100}");
+	passivate_a();
+	for (uint64_t deposits = 1; deposits <= 4; deposits++) {
+		assert_int_equal(run(COMMAND, "a", "Deposit", "{\"amount\":1}", NULL), 0);
+		passivate_a();
+		assert_int_equal(bed.host.count.snapshots, 1 + deposits / 2);
+	}
+	assert_balance("a", "{\"balance\":104}");
+}
+
+/* A commit makes the shard forget the indexed records, so only the index can lead to them. */
+static void open_other(const char *id)
+{
+	assert_int_equal(run(COMMAND, id, "Open", "", NULL), 0);
+}
+
+/* An event follows the snapshot: first after a passivation, and then after a drop. */
+static void a_snapshot_counts_as_current_only_while_it_is(void **state)
+{
+	(void)state;
+	passivate_a();
+	assert_int_equal(ac_passivated_get(&bed.shard.passivated, rt_hash("account|a", 9)), 2);
+	assert_int_equal(run(COMMAND, "a", "Deposit", "{\"amount\":1}", NULL), 0);
+	passivate_a();
+	open_other("b");
+	assert_balance("a", "{\"balance\":101}");
+	assert_int_equal(run(COMMAND, "a", "Deposit", "{\"amount\":1}", NULL), 0);
+	passivate_a();
+	assert_int_equal(run(COMMAND, "a", "Deposit", "{\"amount\":1}", NULL), 0);
+	bed_drop(&bed);
+	bed_lead(&bed, 2);
+	open_other("c");
+	assert_balance("a", "{\"balance\":103}");
+}
+
 /* Also by who leads for years: each row is looked at whenever an entity is read. */
 static void what_is_indexed_is_forgotten(void **state)
 {
@@ -692,6 +741,8 @@ int main(void)
 		TEST(who_asks_may_find_more_committed),
 		TEST(what_is_not_indexed_yet_is_read_all_the_same),
 		TEST(what_is_indexed_is_forgotten),
+		TEST(a_snapshot_counts_as_current_only_while_it_is),
+		TEST(passivation_takes_a_snapshot_once_that_pays),
 	};
 	return cmocka_run_group_tests_name("actors/shard", tests, NULL, NULL);
 }

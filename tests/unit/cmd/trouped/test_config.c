@@ -6,6 +6,7 @@
 
 #include "cmd/settings/values.h"
 #include "cmd/trouped/config.h"
+#include "runtime/base/memory.h"
 #include "tests/support/test.h"
 
 #define ARGS_MAX 32
@@ -70,7 +71,7 @@ static void has_defaults_for_everything(void **state)
 	assert_string_equal(config.data, "./troupe-data");
 	assert_int_equal(config.rpc.count, 1);
 	assert_string_equal(config.rpc.items[0], "tcp://127.0.0.1:7470");
-	assert_int_equal(config.node.memory_bytes, 256u << 20);
+	assert_int_equal(config.node.memory_bytes, rt_memory_limit() / 512 * 64);
 	assert_int_equal(config.node.passivate_s, 120);
 	assert_int_equal(config.node.snapshot_every, 50);
 	assert_true(config.create);

@@ -1,0 +1,20 @@
+/*
+ * snapshots.h - writes many snapshots with one write. Private to this module.
+ *
+ * An entity has one row, which each snapshot replaces without reading it first.
+ *
+ * Threads: any thread that may block. A batch belongs to one thread.
+ */
+#ifndef PERSISTENCE_SNAPSHOTS_H
+#define PERSISTENCE_SNAPSHOTS_H
+
+#include "persistence/db.h"
+
+void ps_snapshots_add(struct ps_store *store, rocksdb_writebatch_t *batch,
+	const struct ps_id *entity, const struct ps_snapshot *snapshot);
+/* Writes the batch, and empties it. The snapshots then survive the end of the process, unless disk
+ * space is low. An error fails the store. */
+RT_NODISCARD rt_err ps_snapshots_write(
+	struct ps_store *store, rocksdb_writebatch_t *batch, struct rt_errinfo *info);
+
+#endif
