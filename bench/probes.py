@@ -11,6 +11,7 @@ import sys
 import tempfile
 import time
 
+import size
 import workers
 from cluster import QUICK, Cluster, call, split
 from machine import Quota, Watch, thread_seconds
@@ -110,6 +111,12 @@ class Probes:
                 who = f"node {i + 1}" if i < len(pids) else "client"
                 print(f"    {who}: {split(threads)}", file=sys.stderr)
         return result
+
+    def _size(self, rest: str) -> dict[str, float]:
+        data = os.path.join(self.folder, "size")
+        if rest in ("killed", "stopped"):
+            return size.started(data, self.build, rest == "killed")
+        return {"many": size.many, "cold": size.cold}[rest](data, self.build, 5 * self.seconds)
 
     def _workers(self, rest: str) -> dict[str, float]:
         """python.256: who serves the accounts, and so many callers."""

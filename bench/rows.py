@@ -83,6 +83,16 @@ def _http() -> list[Row]:
             for peer in ("pekko", "restate")]
 
 
+def _size() -> list[Row]:
+    return [Row(f"size.{name}", text, (f"size.{name}", "value"), (f"size.{name}", "base"), least=least, unit="cmd/s",
+                peer_name=base)
+            for name, text, base, least in (
+                ("many", "1,000,000 entities", "10,000 entities", 0.8),
+                ("cold", "the same, memory for a tenth", "10,000 entities", 0.3),
+                ("killed", "the first 8 s after kill -9", "before it", 0.5),
+                ("stopped", "the first 8 s after a clean stop", "before it", 0.5))]
+
+
 def _storage():
     return [
         Row("store.durable", "durable and indexed events", ("store.durable", "value"),
@@ -219,7 +229,7 @@ def _workers() -> list[Row]:
         Row("workers.wake", "100,000 events, first command", ("workers.wake", "value"), most=50, unit="ms")]
 
 
-ROWS = _idle() + _commands() + _http() + _workers() + _storage() + _replication() + _clusters() + \
+ROWS = _idle() + _commands() + _http() + _workers() + _size() + _storage() + _replication() + _clusters() + \
     _safety() + _schedules()
 
 
