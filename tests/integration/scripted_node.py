@@ -130,12 +130,13 @@ def main():
         json.dump({"name": got.name, "rpc": got.rpc}, f)
     with open(os.path.join(got.data, "args.json"), "w") as f:
         json.dump(sys.argv[1:], f)
-    stop = threading.Event()
-    signal.signal(signal.SIGTERM, signal.SIG_IGN if fault == "stubborn" else lambda *_: stop.set())
+    # A handler would not wake the main thread if another thread got the signal.
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
     folder = os.path.dirname(got.data)
     with FakeNode(lambda call: says(spread_status(folder, fault == "uneven")), int(got.rpc.rsplit(":", 1)[1])):
         print("a screen\nready %s" % got.rpc, flush=True)
-        stop.wait()
+        while signal.sigwait([signal.SIGTERM]) and fault == "stubborn":
+            pass
 
 
 if __name__ == "__main__":

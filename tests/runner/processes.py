@@ -12,6 +12,7 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 LOGS = os.path.join(ROOT, "build", "test-logs")
+PF_KTHREAD = 0x00200000  # among the flags in /proc/PID/stat
 TAIL_LINES = 40
 REPORT_LINES = 30  # holds both stacks of a race
 REPORT = re.compile(r"(WARNING|ERROR): \w+Sanitizer|: runtime error: ")
@@ -42,14 +43,32 @@ class Run:
         return "\n".join(cut + ["    " + line for line in shown])
 
 
+def _inspect(pid: str) -> tuple[list[bytes], bytes]:
+    """Returns the fields of /proc/PID/stat from the state on, and the environment.
+
+    A process has no environment while it execs or exits, so this waits for the end of that, but at most a second.
+    """
+    for _ in range(1000):
+        environment, is_forbidden = b"", False
+        try:
+            with open("/proc/%s/environ" % pid, "rb") as f:
+                environment = f.read()
+        except OSError as error:
+            is_forbidden = isinstance(error, PermissionError)
+        with open("/proc/%s/stat" % pid, "rb") as stat:
+            fields = stat.read().rpartition(b")")[2].split()
+        has_none = fields[47] == fields[48] != b"0"  # env_start and env_end
+        if environment or has_none or is_forbidden or fields[0] == b"Z" or int(fields[6]) & PF_KTHREAD:
+            break
+        time.sleep(0.001)
+    return fields, environment
+
+
 def _processes():
     """Yields (pid, parent, session, environment) of every live process that this user may inspect."""
     for pid in filter(str.isdigit, os.listdir("/proc")):
-        with contextlib.suppress(OSError), open("/proc/%s/stat" % pid, "rb") as stat:
-            state, parent, _, session = stat.read().rpartition(b")")[2].split()[:4]
-            environment = b""
-            with contextlib.suppress(OSError), open("/proc/%s/environ" % pid, "rb") as f:
-                environment = f.read()
+        with contextlib.suppress(OSError):
+            (state, parent, _, session, *_), environment = _inspect(pid)
             if state != b"Z":
                 yield int(pid), int(parent), int(session), environment
 
