@@ -26,10 +26,12 @@ def missing():
     return next((pkg for tool, pkg in PACKAGES.items() if not shutil.which(tool)), None)
 
 
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+def free_port() -> int:
+    """Leaves the port in TIME_WAIT. For a minute the kernel then gives it to no outgoing connection, while a server
+    with SO_REUSEADDR can listen on it."""
+    with socket.create_server(("127.0.0.1", 0)) as probe, socket.create_connection(probe.getsockname()):
+        probe.accept()[0].close()
+        return int(probe.getsockname()[1])
 
 
 class Redis:
