@@ -356,6 +356,8 @@ class Deploy:
             if {owner.get("worker") for owner in consumer.get("owners", [])} - running:
                 continue  # The lease of a worker that was killed has not ended yet.
             state, error = consumer.get("state"), consumer.get("error", "")
+            if state == "stopped" and self.cells and self._change.halt_cure == "next" and self._accepted[1] == "right":
+                continue  # The rollback is the cure, but the state changes only with the event's next delivery.
             if state in ("stopped", "outdated") and self._names_cause(error) and "parked" not in self._accepted[0]:
                 return Cell("halted", f"{state}: {error}")
             # After the cure, `error` is still the last error, and a depot that restarts may stall the consumer.
