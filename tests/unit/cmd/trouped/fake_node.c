@@ -14,7 +14,7 @@ struct sh_node {
 	pthread_t thread;
 	struct ac_call *first, **last;
 	uint32_t seen;
-	bool hold, stop;
+	bool hold, stop, answering;
 };
 
 static void answer(struct ac_call *call)
@@ -38,6 +38,7 @@ static void *serve(void *arg)
 		struct ac_call *call = node->first;
 		node->first = NULL;
 		node->last = &node->first;
+		node->answering = true;
 		pthread_cond_broadcast(&node->changed);
 		pthread_mutex_unlock(&node->lock);
 		while (call != NULL) {
@@ -46,6 +47,8 @@ static void *serve(void *arg)
 			call = next;
 		}
 		pthread_mutex_lock(&node->lock);
+		node->answering = false;
+		pthread_cond_broadcast(&node->changed);
 	}
 	pthread_mutex_unlock(&node->lock);
 	return NULL;
@@ -80,6 +83,15 @@ void fake_node_hold(struct sh_node *node, bool hold)
 	node->hold = hold;
 	pthread_cond_broadcast(&node->changed);
 	while (!hold && node->first != NULL) {
+		pthread_cond_wait(&node->changed, &node->lock);
+	}
+	pthread_mutex_unlock(&node->lock);
+}
+
+void fake_node_wait_idle(struct sh_node *node)
+{
+	pthread_mutex_lock(&node->lock);
+	while (node->answering || (node->first != NULL && !node->hold)) {
 		pthread_cond_wait(&node->changed, &node->lock);
 	}
 	pthread_mutex_unlock(&node->lock);

@@ -25,6 +25,7 @@ struct fixture rpc_fixture_open(struct td_rpc_server_options options)
 void rpc_fixture_stop(struct fixture *fixture)
 {
 	td_rpc_server_stop(fixture->listener);
+	fake_node_wait_idle(fixture->node); /* Its responses are posted to the threads. */
 	rt_system_stop(fixture->workers);
 	rt_system_free(fixture->workers);
 }
