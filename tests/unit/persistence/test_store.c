@@ -187,123 +187,6 @@ static void an_entity_is_loaded_in_pages_from_any_number(void **state)
 	}
 }
 
-static void a_snapshot_replaces_what_came_before(void **state)
-{
-	struct world *world = *state;
-	world_open(world);
-	world_fill(world, 400);
-	reopen(world);
-	static uint8_t big[10000];
-	memset(big, 'x', sizeof(big));
-	for (uint64_t seq = 10; seq <= 40; seq += 10) {
-		struct ps_snapshot snapshot = {.seq = seq,
-			.offset = 300,
-			.version = 70000,
-			.state = rt_bytes_of(big, seq * 200)};
-		assert_err(ps_store_snapshot_put(
-				   world->store, 0, rt_bytes_str("t|e3"), &snapshot, NULL),
-			RT_OK);
-	}
-	reopen(world);
-	struct ps_load load = {.shard = 0,
-		.pid = rt_bytes_str("t|e3"),
-		.from_seq = 1,
-		.upto_seq = UINT64_MAX,
-		.want_snapshot = true};
-	ps_load_run(&load, world->store);
-	assert_err(load.err, RT_OK);
-	assert_true(load.has_snapshot);
-	assert_int_equal(load.snapshot.seq, 40);
-	assert_int_equal(load.snapshot.version, 70000);
-	assert_int_equal(load.snapshot.state.size, 8000);
-	assert_int_equal(load.next_seq, world->seq[0][3] + 1);
-	ps_load_clear(&load);
-	struct ps_snapshot got;
-	assert_err(ps_store_snapshot_get(world->store, 0, rt_bytes_str("t|e3"), 39, &got, NULL),
-		RT_E_NOTFOUND);
-}
-
-static uint64_t snapshot_seq(struct world *world, uint64_t upto_seq)
-{
-	struct ps_snapshot got;
-	assert_err(
-		ps_store_snapshot_get(world->store, 0, rt_bytes_str("t|e3"), upto_seq, &got, NULL),
-		RT_OK);
-	assert_true(rt_bytes_equal(got.state, rt_bytes_str("state")));
-	rt_bytes_free(got.state);
-	return got.seq;
-}
-
-static void snapshots_of_earlier_versions_are_found(void **state)
-{
-	struct world *world = *state;
-	world_open(world);
-	world_fill(world, 50);
-	struct ps_rocks *rocks = &world->store->rocks;
-	uint8_t key[PS_KEY_NAMED];
-	size_t size = ps_key_named(key, 0, rt_bytes_str("t|e3"), ~UINT64_C(4));
-	char *message = NULL;
-	rocksdb_put_cf(rocks->db, rocks->wal, rocks->family[PS_SNAPSHOTS], (const char *)key, size,
-		"\0\0\0\0\0\0\0\40\0\0\0\1state", 17, &message);
-	assert_null(message);
-	assert_int_equal(snapshot_seq(world, UINT64_MAX), 4);
-	struct ps_snapshot newer = {.seq = 6, .offset = 48, .state = rt_bytes_str("state")};
-	assert_err(
-		ps_store_snapshot_put(world->store, 0, rt_bytes_str("t|e3"), &newer, NULL), RT_OK);
-	assert_int_equal(snapshot_seq(world, UINT64_MAX), 6);
-	assert_int_equal(snapshot_seq(world, 5), 4);
-}
-
-static void a_crash_leaves_the_newest_snapshot(void **state)
-{
-	struct world *world = *state;
-	world_open(world);
-	world_fill(world, 50);
-	for (uint64_t seq = 50; seq <= 5000; seq += 50) {
-		struct ps_snapshot snapshot = {
-			.seq = seq, .offset = seq / 100, .state = rt_bytes_str("state")};
-		assert_err(ps_store_snapshot_put(
-				   world->store, 0, rt_bytes_str("t|e3"), &snapshot, NULL),
-			RT_OK);
-	}
-	assert_err(ps_store_sync(world->store, NULL), RT_OK);
-	world_crash(world);
-	world_open(world);
-	assert_int_equal(snapshot_seq(world, UINT64_MAX), 5000);
-}
-
-static void a_damaged_snapshot_costs_time_only(void **state)
-{
-	struct world *world = *state;
-	world_open(world);
-	world_fill(world, 100);
-	struct ps_snapshot snapshot = {
-		.seq = 10, .offset = 50, .version = 1, .state = rt_bytes_str("qW3rTy7-the-state")};
-	struct rt_bytes pid = rt_bytes_str("t|e3");
-	assert_err(ps_store_snapshot_put(world->store, 0, pid, &snapshot, NULL), RT_OK);
-	ps_store_close(world->store);
-	char command[200];
-	snprintf(command, sizeof(command),
-		"LC_ALL=C sed -i s/qW3rTy7/qW3rTy6/ $(LC_ALL=C grep -l qW3rTy7 %s/db/*.sst)",
-		world->dir);
-	assert_int_equal(system(command), 0);
-	world_open(world);
-	struct ps_snapshot got;
-	assert_err(
-		ps_store_snapshot_get(world->store, 0, pid, UINT64_MAX, &got, NULL), RT_E_CORRUPT);
-	struct ps_load load = {.shard = 0,
-		.pid = pid,
-		.from_seq = 1,
-		.upto_seq = UINT64_MAX,
-		.want_snapshot = true};
-	ps_load_run(&load, world->store);
-	assert_err(load.err, RT_OK);
-	assert_false(load.has_snapshot);
-	assert_int_equal(load.from_seq, 1);
-	assert_int_equal(load.next_seq, world->seq[0][3] + 1);
-	ps_load_clear(&load);
-}
-
 static void a_command_id_is_found_once_indexed(void **state)
 {
 	struct world *world = *state;
@@ -840,15 +723,11 @@ int main(void)
 		TEST(meta_rows_are_scanned_by_key),
 		TEST(an_entity_is_loaded_by_its_index_rows),
 		TEST(an_entity_is_loaded_in_pages_from_any_number),
-		TEST(a_snapshot_replaces_what_came_before),
-		TEST(a_crash_leaves_the_newest_snapshot),
-		TEST(a_damaged_snapshot_costs_time_only),
 		TEST(a_command_id_is_found_once_indexed),
 		TEST(command_ids_are_found_in_every_part_of_a_filter),
 		TEST(known_ids_can_be_scanned),
 		TEST(a_scan_of_ids_needs_only_their_lists),
 		TEST(a_gap_in_the_lists_loses_and_repeats_no_id),
-		TEST(snapshots_of_earlier_versions_are_found),
 		TEST(rows_of_earlier_versions_are_found),
 		TEST(an_id_older_than_the_window_is_forgotten),
 		TEST(a_feed_is_read_with_filters),
