@@ -6,6 +6,7 @@ import gzip
 import http.client
 import json
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -33,6 +34,18 @@ def made(name):
 def count_legs(url):
     feed = subprocess.run([troupe(), "feed", "--url", url, "--type", "rotation"], capture_output=True)
     return len(feed.stdout.splitlines())
+
+
+def stop_midway(test, loader, url):
+    """Leaves the loader stopped. It runs only between two counts, because a count would follow it to its end."""
+    def far_enough():
+        loader.send_signal(signal.SIGSTOP)
+        if count_legs(url) > 5000:
+            return True
+        loader.send_signal(signal.SIGCONT)
+
+    until(test, far_enough)
+    test.assertIsNone(loader.poll(), "the load has ended too early")
 
 
 def load(node, *words, **more):
@@ -232,7 +245,7 @@ class Loads(unittest.TestCase):
 
             first = subprocess.Popen(words, stderr=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True)
             load_id = first.stderr.readline().split()[-1]
-            until(self, lambda: count_legs(node.url) > 5000)
+            stop_midway(self, first, node.url)
             first.kill()
             first.communicate()
             second = subprocess.Popen(words + ["--resume", load_id], stderr=subprocess.PIPE,
@@ -253,8 +266,8 @@ class InACluster(ClusterTest):
                  "--timeout", "60", schedule.schedule(BIG), "--assign", assignment(BIG),
                  "--airports", AIRPORTS, "--airplanes", AIRPLANES]
         with subprocess.Popen(words, stderr=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as loading:
-            until(self, lambda: count_legs(nodes[0].url) > 5000)
-            self.assertIsNone(loading.poll(), "it was done before")
+            stop_midway(self, loading, nodes[0].url)
+            loading.send_signal(signal.SIGCONT)
             nodes[1].kill9()
             out, err = loading.communicate(timeout=120)
         self.assertEqual(loading.returncode, 0, err)

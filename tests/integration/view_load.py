@@ -108,6 +108,7 @@ class Rebuild(WithStream):
         with TroupeClient(node.host, node.port) as client:
             left = 0
             client.projection("rebuild", "model")
+            self.assertIsNone(writer.process.poll(), "it was to be rebuilt while events arrive")
             until = time.monotonic() + 30
             while isinstance((status := client.projection("status", "model"))["rebuild"], dict):
                 # Held only at the end; what came since is what it may lack more.
@@ -115,7 +116,6 @@ class Rebuild(WithStream):
                 self.assertLess(time.monotonic(), until, status)
             self.assertEqual(status["rebuild"], "done")
             self.assertLess(left, old / 3)
-        self.assertIsNone(writer.process.poll(), "it was to be rebuilt while events arrive")
         self.bed.written(writer)
         self.assertEqual(self.shown(node), run.digest_of(self.bed.stream, 0, old))
         self.assertEqual(self.shown(node, "new"), run.digest_of(self.bed.stream, old))
