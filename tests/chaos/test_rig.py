@@ -8,8 +8,9 @@ import tempfile
 import unittest
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-# The run ends with its finding. No node is killed meanwhile: another check might then be the first to see it.
-UNTIL_FOUND = (60, "--faults", "move")
+# No node is killed or paused, since another check might then end the run before the one under test.
+CALM = ("--faults", "move")
+UNTIL_FOUND = (60, *CALM)  # the run ends with its finding
 
 
 def fake_run(program, fault, *words):
@@ -34,7 +35,7 @@ def kill_run(fault, rounds):
 def cluster_run(fault, seconds=4, *more):
 	return fake_run("fake_cluster.py", fault, "cluster.py", "--short", "--no-library", "--no-views", "--no-alarms",
 	                "--nodes", "3", "--seconds", str(seconds), "--epoch", str(seconds - 1), "--rate", "800",
-	                "--patience", "6", *more)  # more than the longest pause of a node, 5 s
+	                "--patience", "60", *more)  # A paused fake node may hold the lock of all.
 
 
 class Harness(unittest.TestCase):
@@ -68,8 +69,7 @@ class ClusterHarness(unittest.TestCase):
 		self.assertRegex(said, text)
 
 	def test_a_cluster_that_is_right_passes(self):
-		# A paused fake node may hold the lock of all, and pauses can follow each other.
-		code, said = cluster_run("none", 4, "--patience", "60")
+		code, said = cluster_run("none")
 		self.assertEqual(code, 0, said)
 		self.assertIn("violations=0", said)
 		self.assertIn("SKIPPED isolate", said)
@@ -79,19 +79,19 @@ class ClusterHarness(unittest.TestCase):
 		self.red("early-answer", "VIOLATION |accounts cannot be opened")
 
 	def test_reads_that_lag_are_found(self):
-		self.red("stale-read", "VIOLATION STALE-READ")
+		self.red("stale-read", "VIOLATION STALE-READ", 4, *CALM)
 
 	def test_a_feed_with_a_gap_is_found(self):
-		self.red("feed-gap", "SUBSCRIBER ")
+		self.red("feed-gap", "SUBSCRIBER ", 4, *CALM)
 
 	def test_a_replica_with_another_content_is_found(self):
-		self.red("diverge", "REPLICAS DIFFER")
+		self.red("diverge", "REPLICAS DIFFER", 4, *CALM)
 
 	def test_a_node_that_ends_by_itself_is_found(self):
 		self.red("leave", "ended by itself with 3", *UNTIL_FOUND)
 
 	def test_a_cluster_that_stops_answering_is_found(self):
-		self.red("stuck", "no command was answered", *UNTIL_FOUND)
+		self.red("stuck", "no command was answered", *UNTIL_FOUND, "--patience", "6")
 
 
 if __name__ == "__main__":
