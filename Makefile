@@ -126,7 +126,7 @@ ALL_CFLAGS  = $(STD) $(WARN) $(DEBUGGER) $(PIC) $(CFLAGS_$(V)) $(CFLAGS)
 ALL_LDFLAGS = $(CFLAGS_$(V)) $(LDFLAGS_$(V)) $(LDFLAGS)
 # Under a sanitizer, most code takes longer to optimize than to run. Only what the fuzzers reach guides them.
 HOT     := runtime/% proto/% persistence/% actors/apps/flight/% sharding/raft/% sharding/cluster/allocate \
-           tests/support/% tests/clustersim/%
+           sharding/cluster/copysets tests/support/% tests/clustersim/%
 UNFUZZED := tests/unit/% tests/support/% tests/clustersim/% runtime/sched/% cmd/troupe/% cmd/testkit/% \
            sharding/cluster/% sharding/node/% sharding/region/% sharding/feed/% sharding/find/%
 CHEAPER = $(and $(filter asan tsan,$(V)),$(filter-out $(HOT),$*),-O0) \
@@ -208,7 +208,7 @@ ALL_SRCS := $(sort $(foreach x,$(MODULES) cmd $(ALL_PROGRAMS),$($(x)_SRCS)))
 -include $(ALL_SRCS:%.c=$(B)/%.d) $(UNIT_TESTS:%=$(B)/%.uses)
 
 # ---- what people type -----------------------------------------------------------------------
-.PHONY: all tools check-build check stress t fuzz sim bench coverage lint fmt-check fmt headers layers names versions prefixes \
+.PHONY: all tools check-build check stress t fuzz sim bench coverage lint fmt-check fmt headers syntax layers names versions prefixes \
 	purity tidy cppcheck clean help FORCE
 all: $(notdir $(PROGRAMS))
 define short_name
@@ -282,12 +282,18 @@ purity: $(DOMAIN_OBJS)
 prefixes: $(ARCHIVES)
 	$(Q)$(foreach m,$(MODULES),nm -g --defined-only $(B)/lib$(m).a 2>/dev/null | awk -v p='^($($(m)_PREFIX))_' \
 	  'NF == 3 && $$3 !~ p && $$3 !~ /^__/ { print "$(m)/: symbol without its prefix: " $$3; bad = 1 } END { exit bad }' || exit 1;)
-# SINCE=COMMIT limits tidy and cppcheck to the C files that differ from that commit, or that include a header
+# SINCE=COMMIT limits syntax, tidy and cppcheck to the C files that differ from that commit, or that include a header
 # that does. They check all files if their settings differ, or if the clone does not have the commit.
 changed  = $(shell git diff --name-only $(SINCE) -- 2>/dev/null || echo .clang-tidy; git ls-files -o --exclude-standard)
 users_of = $(if $(1),$(shell grep -lF $(addprefix -e ,$(1:proto/include/%=%)) $(ALL_SRCS)))
 concerns = $(if $(filter .clang-tidy,$(1)),%,$(1) $(call users_of,$(filter %.h,$(1))))
-ANALYZED = $(filter $(if $(SINCE),$(call concerns,$(changed)),%),$(filter-out tests/% bench/%,$(ALL_SRCS)))
+CHECKED  = $(filter $(if $(SINCE),$(call concerns,$(changed)),%),$(ALL_SRCS))
+ANALYZED = $(filter-out tests/% bench/%,$(CHECKED))
+# .ci/run builds the unit tests with clang alone. This shows that the default build would accept them too.
+$(B)/%.c.ok: %.c FORCE | $(PB_HEADERS)
+	$(Q)$(CC) $(ALL_CFLAGS) -Werror $($*_CFLAGS) -fsyntax-only $<
+syntax:
+	$(Q)$(MAKE) --no-print-directory -s V=debug FORCE $(CHECKED:%=build/debug/%.ok)
 # What was found clean stays so until its object is rebuilt. The analyzer looks at so many states of
 # each function; it knows 225,000 by itself, which takes over five times as long: TIDY_STATES=225000.
 TIDY_STATES ?= 10000

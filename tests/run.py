@@ -38,7 +38,7 @@ def arguments():
     parser.add_argument("--resume", action="store_true", help="count the cases of the previous run too")
     parser.add_argument("--test", metavar="NAME", help="run only the tests of this name, and show their output")
     parser.add_argument("--case", default="", metavar="WORD", help="with --test: only cases whose name contains WORD")
-    parser.add_argument("--variant", default="debug", help="with --test: the build of a C test (default: debug)")
+    parser.add_argument("--variant", default="debug", help="the build of the unit tests (default: debug)")
     parser.add_argument("--seconds-per-fuzzer", type=int, default=3, metavar="N")
     parser.add_argument("--jobs", type=int, default=max(2, os.cpu_count() or 2), metavar="N")
     parser.add_argument("--first-seed", type=int, default=random.SystemRandom().randrange(1 << 32, 1 << 48),

@@ -26,7 +26,7 @@ import tomllib
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 OUT = os.path.join("build", "mutants")
-BUILT = os.path.join("build", "debug")
+BUILT = os.path.join("build", "debug")  # or as --variant says
 
 
 class Rotten(Exception):
@@ -62,7 +62,7 @@ class Program:
 
 
 def build(programs):
-    subprocess.run(["make", "--no-print-directory", "-j%d" % (os.cpu_count() or 2), "V=debug",
+    subprocess.run(["make", "--no-print-directory", "-j%d" % (os.cpu_count() or 2), "V=" + os.path.basename(BUILT),
                     *[p.binary for p in programs]], check=True)
 
 
@@ -70,7 +70,7 @@ def link_lines(programs):
     """What make would do if the programs' sources were new."""
     if not programs:
         return
-    command = ["make", "-n", "V=debug", "VERBOSE=1"]
+    command = ["make", "-n", "V=" + os.path.basename(BUILT), "VERBOSE=1"]
     for program in programs:
         command += ["-W", program.source, program.binary]
     text = subprocess.run(command, check=True, text=True, stdout=subprocess.PIPE).stdout
@@ -283,6 +283,7 @@ def report(mutant, killers, failures, seconds):
 
 
 def main():
+    global BUILT
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("--few", action="store_true", help="some per rule, each against its own test, for every merge")
     parser.add_argument("--only", default="", metavar="NAME,NAME")
@@ -291,7 +292,9 @@ def main():
     parser.add_argument("--seeds", type=int, default=100, metavar="N", help="of the simulation")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 2, metavar="N")
     parser.add_argument("--keep", action="store_true", help="keep the broken sources and programs")
+    parser.add_argument("--variant", default="debug", help="the build to use (default: debug)")
     args = parser.parse_args()
+    BUILT = os.path.join("build", args.variant)
     os.chdir(ROOT)
     with open(os.path.join("tests", "mutants", "list.toml"), "rb") as f:
         mutants = tomllib.load(f)["mutant"]

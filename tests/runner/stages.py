@@ -53,7 +53,7 @@ def stage_unit(driver):
         if not driver.args.only:
             driver.execute(["make", "-k", "-j%d" % driver.args.jobs, "V=release", "tools"], "ahead-release", 1800)
 
-    return unit_stage(driver, "debug", build_release)
+    return unit_stage(driver, driver.args.variant, build_release)
 
 
 def last_release() -> str:
@@ -65,8 +65,8 @@ def stage_lint(driver):
     """One case per check; the guards themselves have to go red on planted faults.
     The C analyzers skip the files that have not changed since the last release, which passed them."""
     count = 0
-    for check in ("fmt-check", "layers", "names", "headers", "prefixes", "purity", "tidy", "cppcheck", "lint-python",
-                  "lint-typescript", "versions"):
+    for check in ("fmt-check", "layers", "names", "headers", "syntax", "prefixes", "purity", "tidy", "cppcheck",
+                  "lint-python", "lint-typescript", "versions"):
         run = driver.execute(["make", "--no-print-directory", "-j%d" % driver.args.jobs, check,
                               "SINCE=" + last_release()], "lint-" + check, 1800)
         if run.code == 0:
@@ -88,7 +88,9 @@ def sanitized(driver: Driver, variant: str) -> int:
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         runs = {path: pool.submit(driver.execute, [sys.executable, path, *words], variant + "-" + path, 600, env)
                 for path, words in cases.items()}
-        return unit_stage(driver, variant) + sum(driver.script_cases(path, run.result()) for path, run in runs.items())
+        in_quick_tier = driver.args.resume and variant == driver.args.variant
+        count = 0 if in_quick_tier else unit_stage(driver, variant)
+        return count + sum(driver.script_cases(path, run.result()) for path, run in runs.items())
 
 
 def stage_asan(driver):
@@ -255,7 +257,7 @@ def stage_explore(driver):
 
 def stage_mutants(driver):
     """Rules of consensus broken one at a time; the tests have to notice each."""
-    run = driver.execute([sys.executable, "tests/mutants/mutants.py", "--few"], "mutants", 300)
+    run = driver.execute([sys.executable, "tests/mutants/mutants.py", "--few", "--variant", "release"], "mutants", 300)
     total = re.findall(r"^(\d+) mutants, (\d+) killed$", run.text(), re.M)
     killed = int(total[-1][1]) if total else 0
     for i in range(killed):
@@ -265,17 +267,18 @@ def stage_mutants(driver):
     return killed
 
 
+# The stages that wait the most come first, while the background still has work for an idle core.
 STAGES = {
-    "unit": (stage_unit, "unit tests, debug build"),
+    "unit": (stage_unit, "unit tests, in the build that --variant names"),
     "smoke": (stage_smoke, "the short tests of real nodes and the command line"),
     "release": (lambda driver: unit_stage(driver, "release"), "unit tests, release build"),
     "lint": (stage_lint, "format, layers, names, headers, prefixes, purity, clang-tidy, cppcheck"),
     "integration": (stage_integration, "the other tests of real nodes: clusters, SDKs, manuals, browsers"),
-    "compat": (stage_compat, "stores, programs and responses of earlier releases"),
-    "conformance": (stage_conformance, "each kind of change to an application, as deploy and as rollback"),
     "chaos": (stage_chaos, "kill -9, power cut, damaged files: short forms"),
     "asan": (stage_asan, "unit tests, address and undefined behaviour sanitizers"),
     "tsan": (stage_tsan, "threaded parts, thread sanitizer"),
+    "compat": (stage_compat, "stores, programs and responses of earlier releases"),
+    "conformance": (stage_conformance, "each kind of change to an application, as deploy and as rollback"),
     "spin": (stage_spin, "models of membership change and hand-off, every state"),
     "mutants": (stage_mutants, "some broken rules of consensus, each seen by its test"),
     "explore": (stage_explore, "every order of events in small groups of the real Raft core"),
