@@ -48,13 +48,14 @@ def steps(folder, model, defines):
     return [line.strip() for line in out.splitlines() if re.match(r"\s+(node|a) ", line)]
 
 
-def verify(model, defines, long):
+def verify(model, defines, expected, long):
     """(verdict, line of the table, counterexample)"""
     with tempfile.TemporaryDirectory() as folder:
         shutil.copy(os.path.join(HERE, model + ".pml"), folder)
         began = time.monotonic()
         build = call(["spin", "-a", *defines, model + ".pml"], folder)
-        build += call(["gcc", "-O2", "-w", "-DSAFETY", "-DCOLLAPSE", "-DNOREDUCE",
+        # A fault is found in less time than the compiler would take to optimize the search.
+        build += call(["gcc", "-O2" if expected == "holds" else "-Og", "-w", "-DSAFETY", "-DCOLLAPSE", "-DNOREDUCE",
                        "-DMEMLIM=%d" % MEMORY_MB[long], "-o", "pan", "pan.c"], folder)
         try:
             out = call(["./pan", "-m40000"], folder, SECONDS[long])
@@ -103,7 +104,7 @@ def main():
         return 0
     todo = [(m, d, e) for m in args.model or MODELS for d, e in cases(m, args.long)]
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        found = pool.map(lambda case: verify(case[0], case[1], args.long), todo)
+        found = pool.map(lambda case: verify(*case, args.long), todo)
         good = [report(*case, f, args.trail) for case, f in zip(todo, found)]
     passed, failed = sum(good), len(good) - sum(good)
     print("%d passed, %d failed" % (passed, failed))
