@@ -73,6 +73,21 @@ static bool call_field(const struct pr_field *field, struct pr_call *out)
 	}
 }
 
+bool pr_route_read(struct rt_bytes message, struct pr_route_fields *out)
+{
+	struct pr_field field;
+	int got = 0;
+	bool good = true;
+	*out = (struct pr_route_fields){0};
+	while (good && (got = pr_field_next(&message, &field)) > 0) {
+		good = field.number == 1 ? pr_field_text(&field, &out->url)
+		       : field.number == 2
+			       ? pr_field_u32(&field, &out->shards)
+			       : field.number != 3 || pr_field_u64(&field, &out->identity);
+	}
+	return good && got == 0;
+}
+
 static bool answer_field(const struct pr_field *field, struct pr_answer *out)
 {
 	switch (field->number) {
@@ -102,6 +117,9 @@ static bool answer_field(const struct pr_field *field, struct pr_answer *out)
 		return pr_field_u64(field, &out->node);
 	case 13:
 		return pr_field_bool(field, &out->lasting);
+	case 14:
+		return pr_field_bytes(field, &out->route) &&
+		       pr_route_read(out->route, &(struct pr_route_fields){0});
 	default:
 		return true;
 	}
@@ -205,7 +223,7 @@ static size_t wire_answer_size(const struct pr_answer *answer)
 	       pr_bytes_size(answer->error) + pr_number_size(answer->retry_after_ms) +
 	       pr_number_size(answer->events) + pr_bytes_size(answer->command_id) +
 	       pr_number_size(answer->repeated) + pr_number_size(answer->node) +
-	       pr_number_size(answer->lasting);
+	       pr_number_size(answer->lasting) + pr_bytes_size(answer->route);
 }
 
 size_t pr_call_size(const struct pr_call *call)
@@ -265,7 +283,8 @@ uint8_t *pr_answer_put(uint8_t *at, const struct pr_answer *answer)
 	at = pr_bytes_put(at, 10, answer->command_id);
 	at = pr_number_put(at, 11, answer->repeated);
 	at = pr_number_put(at, 12, answer->node);
-	return pr_number_put(at, 13, answer->lasting);
+	at = pr_number_put(at, 13, answer->lasting);
+	return pr_bytes_put(at, 14, answer->route);
 }
 
 size_t pr_answer_size(const struct pr_answer *answer)

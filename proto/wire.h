@@ -25,6 +25,7 @@
 #define PR_BY_MAX         64u
 #define PR_METADATA_MAX   2048u
 #define PR_PAYLOAD_MAX    (256u * 1024u)
+#define PR_PING_ROUTE     "route" /* the name of a ping that asks for the node's route */
 
 struct pr_call {
 	uint64_t call_id;
@@ -62,9 +63,18 @@ struct pr_answer {
 	uint32_t code, shard, retry_after_ms, events;
 	uint64_t offset, seq, node;
 	struct rt_bytes payload, error, command_id;
+	struct rt_bytes route; /* an encoded Route; empty if there is none */
 	bool repeated;
 	bool lasting; /* with UNAVAILABLE: this node never serves such calls */
 };
+
+struct pr_route_fields {
+	struct rt_bytes url;
+	uint32_t shards;
+	uint64_t identity;
+};
+/* Decodes a Route. Returns false if it is malformed. */
+bool pr_route_read(struct rt_bytes message, struct pr_route_fields *out);
 
 /* Iterates over the calls of a Batch. *cursor starts as the whole message. Returns 1 for a call, 0
  * at the end, and -1 if the message is malformed, after which the caller must stop.

@@ -36,14 +36,20 @@ static void *keep_time(void *arg)
 	return NULL;
 }
 
-static void client_kicked(void *arg)
+static void client_pump(void *arg)
 {
 	struct troupe_client *client = arg;
 	struct pr_deferred deferred = {0};
-	atomic_store(&client->kicked, false);
 	pthread_mutex_lock(&client->lock);
 	pr_client_pump(client, &deferred);
 	pr_client_unlock(client, &deferred);
+}
+
+static void client_kicked(void *arg)
+{
+	struct troupe_client *client = arg;
+	atomic_store(&client->kicked, false);
+	client_pump(client);
 }
 
 /* Runs inside nng: takes no lock, and leaves the work to an aio. */
@@ -69,11 +75,14 @@ static int client_open(struct troupe_client *client, const struct troupe_client_
 	client->request_count = options->in_flight == 0 ? 2 : options->in_flight;
 	client->request_count =
 		client->request_count < PR_REQUESTS_MAX ? client->request_count : PR_REQUESTS_MAX;
+	client->batch = options->batch == 0 ? 128 : options->batch;
+	client->batch = client->batch < PR_CALLS_MAX ? client->batch : PR_CALLS_MAX;
 	client->queue_max = options->queue == 0 ? 65536 : options->queue;
 	client->timeout_ms = options->timeout_ms == 0 ? 10000 : options->timeout_ms;
 	client->wheel.tick = pr_now_ms() / PR_WHEEL_TICK_MS;
 	client->nodes.lock = &client->lock;
 	client->nodes.wake = wake_up;
+	client->nodes.pump = client_pump;
 	client->nodes.arg = client;
 	client->clock_started = pr_thread_start(&client->clock, "troupe:clock", keep_time, client);
 	int result = client->clock_started ? nng_aio_alloc(&client->kick, client_kicked, client)
@@ -81,7 +90,7 @@ static int client_open(struct troupe_client *client, const struct troupe_client_
 	if (result != 0) {
 		return result;
 	}
-	return pr_client_open_requests(client, options);
+	return pr_client_open_requests(client);
 }
 
 static bool client_connect(struct troupe_client *client, const char *urls,
@@ -89,9 +98,12 @@ static bool client_connect(struct troupe_client *client, const char *urls,
 {
 	const struct troupe_credentials read = {
 		.token = client->token, .ca = given != NULL ? given->ca : NULL};
-	return pr_credentials_token(given != NULL ? given->token : NULL, client->token, info) ==
-		       RT_OK &&
-	       pr_nodes_open(&client->nodes, urls, &read, client->random, info) == RT_OK;
+	if (pr_credentials_token(given != NULL ? given->token : NULL, client->token, info) !=
+		RT_OK) {
+		return false;
+	}
+	pr_routes_init(&client->routes, &client->nodes, read.token, read.ca);
+	return pr_nodes_open(&client->nodes, urls, &read, client->random, info) == RT_OK;
 }
 
 struct troupe_client *troupe_client_open_with(const struct troupe_client_options *options,
@@ -130,8 +142,8 @@ struct troupe_client *troupe_client_open(
 static bool is_owed(const struct troupe_client *client, bool lingers)
 {
 	bool owed = false;
-	for (uint32_t i = 0; i < PR_REQUESTS_ALL; i++) {
-		const struct pr_request *request = &client->requests[i];
+	for (const struct pr_request *request = client->all_requests; request != NULL;
+		request = request->next) {
 		owed = owed ||
 		       (request->state != PR_REQUEST_IDLE &&
 			       (lingers ? request->node->connection == NULL : !request->slow) &&
@@ -158,8 +170,9 @@ static void client_drain(struct troupe_client *client)
 static bool is_delivering(const struct troupe_client *client)
 {
 	bool any = false;
-	for (uint32_t i = 0; i < PR_REQUESTS_ALL; i++) {
-		any = any || client->requests[i].state == PR_REQUEST_DELIVERING;
+	for (const struct pr_request *request = client->all_requests; request != NULL;
+		request = request->next) {
+		any = any || request->state == PR_REQUEST_DELIVERING;
 	}
 	return any;
 }
@@ -187,20 +200,27 @@ static void client_end(struct troupe_client *client)
 {
 	nng_aio_stop(client->kick); /* nng accepts NULL here, and in nng_aio_free */
 	pr_nodes_stop(&client->nodes);
-	for (uint32_t i = 0; i < PR_REQUESTS_ALL; i++) {
-		nng_aio_stop(client->requests[i].aio);
-		nng_aio_free(client->requests[i].aio);
+	for (const struct pr_request *request = client->all_requests; request != NULL;
+		request = request->next) {
+		nng_aio_stop(request->aio);
+		nng_aio_free(request->aio);
 	}
 	/* Only now: nng 1.5.2 frees a socket under a thread that is still leaving nng_ctx_send, and
 	 * under its own that ends an aio whose time is up, for which only nng_aio_free waits. */
 	pr_nodes_close(&client->nodes);
 	nng_aio_free(client->kick); /* pipes that end have called it until now */
-	for (uint32_t i = 0; i < PR_REQUESTS_ALL; i++) {
-		free(client->requests[i].calls);
+	for (const struct pr_request *request = client->all_requests; request != NULL;
+		request = request->next) {
+		free(request->calls);
+	}
+	for (uint32_t i = 0; i < client->routes.count; i++) {
+		free(client->routes.all[i]->requests);
+		free(client->routes.all[i]);
 	}
 	pthread_cond_destroy(&client->clock_wake);
 	pthread_mutex_destroy(&client->lock);
 	explicit_bzero(client->token, sizeof(client->token));
+	explicit_bzero(client->routes.ping, sizeof(client->routes.ping));
 	free(client);
 }
 
@@ -275,6 +295,7 @@ static int client_accept(struct troupe_client *client, struct pr_pending *pendin
 		free(pending);
 		return code;
 	}
+	pr_routes_choose(&client->routes, pending);
 	pr_client_enqueue(client, pending);
 	if (!pr_client_in_callback(client)) {
 		pr_client_pump(client, &deferred);
@@ -319,9 +340,12 @@ int troupe_client_submit_with(struct troupe_client *client, const struct troupe_
 		return code;
 	}
 	client_make_id(client, id);
-	return client_accept(client,
-		pr_pending_new(call, named ? &own : &client->trace, metadata, id), call->timeout_ms,
-		done, arg);
+	struct pr_pending *pending =
+		pr_pending_new(call, named ? &own : &client->trace, metadata, id);
+	if (pending != NULL) {
+		pending->hash = pr_routes_hash(call);
+	}
+	return client_accept(client, pending, call->timeout_ms, done, arg);
 }
 
 static void client_relay(struct troupe_client *client, const struct pr_call *call, bool may_wait,

@@ -1,5 +1,5 @@
 /*
- * connections.c - the thread that connects, reconnects and polls a client's TLS connections, and
+ * connections.c - the thread that connects, reconnects and polls a client's connections, and
  * matches responses to requests.
  */
 #include "proto/client/connections.h"
@@ -41,11 +41,14 @@ struct pr_connection {
 	uint32_t request_id;           /* the last one */
 	char last_error[256];
 	bool permanent;
+	bool once; /* a failure leads to IDLE */
 };
 
 struct pr_connections {
 	struct rt_tls *tls;
 	struct pr_trust_file ca_file;
+	void (*delivered)(void *arg);
+	void *arg;
 	int wake_fd; /* wakes the thread */
 	pthread_t thread;
 	bool started;
@@ -53,7 +56,7 @@ struct pr_connections {
 	pthread_mutex_t lock;
 	bool stopping;
 	uint32_t count;
-	struct pr_connection all[PR_CONNECTIONS_MAX];
+	struct pr_connection all[PR_CONNECTIONS_MAX + PR_ROUTES_MAX];
 };
 
 static void connections_wake(struct pr_connections *connections)
@@ -128,7 +131,7 @@ static void connection_drop(struct pr_connection *connection, const char *why, u
 		connection->link.permanent &&
 		!pr_link_reload_trust(&connection->link, &connection->connections->ca_file);
 	pr_link_close(&connection->link);
-	connection->stage = CONNECTION_BACKOFF;
+	connection->stage = connection->once ? CONNECTION_IDLE : CONNECTION_BACKOFF;
 	connection->pause_ms =
 		rt_backoff_next_ms(stood ? 0 : connection->pause_ms, PAUSE_MS, PAUSE_MAX_MS);
 	/* Jitter, so that the clients of a node do not all reconnect at once. */
@@ -139,8 +142,10 @@ static void connection_drop(struct pr_connection *connection, const char *why, u
 	}
 }
 
-static void connection_listen(struct pr_connection *connection, short allowed)
+/* Returns true if a response has arrived. */
+static bool connection_listen(struct pr_connection *connection, short allowed)
 {
+	bool answered = false;
 	struct rt_bytes answer;
 	uint32_t request_id;
 	pr_link_process(&connection->link, allowed);
@@ -151,6 +156,7 @@ static void connection_listen(struct pr_connection *connection, short allowed)
 		}
 		if (*place != NULL) {
 			connection_end_exchange(connection, place, PR_EXCHANGE_ANSWERED, answer);
+			answered = true;
 		}
 	}
 	if (connection->stage == CONNECTION_DIALING && connection->link.greeted &&
@@ -160,6 +166,7 @@ static void connection_listen(struct pr_connection *connection, short allowed)
 		connection->permanent = false;
 		connection_notify(connection, true);
 	}
+	return answered;
 }
 
 /* Does what is due, and returns when something is next. */
@@ -188,7 +195,7 @@ static uint64_t connection_run_due(struct pr_connection *connection, uint64_t no
 /* Runs one loop iteration. Threads that change anything during poll() write to wake_fd. */
 static void connections_turn(struct pr_connections *connections)
 {
-	struct pollfd fds[PR_CONNECTIONS_MAX + 1];
+	struct pollfd fds[PR_CONNECTIONS_MAX + PR_ROUTES_MAX + 1];
 	const uint32_t count = connections->count;
 	uint64_t now_ms = pr_now_ms(), next_ms = UINT64_MAX;
 	for (uint32_t i = 0; i < count; i++) {
@@ -205,10 +212,17 @@ static void connections_turn(struct pr_connections *connections)
 		(void)eventfd_read(connections->wake_fd, &rings);
 	}
 	pthread_mutex_lock(&connections->lock);
+	bool answered = false;
 	for (uint32_t i = 0; i < count; i++) {
 		if (connections->all[i].stage >= CONNECTION_DIALING) {
-			connection_listen(&connections->all[i], fds[i].revents);
+			answered =
+				connection_listen(&connections->all[i], fds[i].revents) || answered;
 		}
+	}
+	if (answered) {
+		pthread_mutex_unlock(&connections->lock);
+		connections->delivered(connections->arg);
+		pthread_mutex_lock(&connections->lock);
 	}
 }
 
@@ -230,6 +244,19 @@ static void connection_dial(struct pr_connection *connection)
 	pthread_mutex_lock(&connection->connections->lock);
 	connection->stage =
 		connection->stage == CONNECTION_IDLE ? CONNECTION_BACKOFF : connection->stage;
+	pthread_mutex_unlock(&connection->connections->lock);
+	connections_wake(connection->connections);
+}
+
+static void connection_dial_once(struct pr_connection *connection, const char *url)
+{
+	pthread_mutex_lock(&connection->connections->lock);
+	if (connection->stage == CONNECTION_IDLE) {
+		snprintf(connection->url, sizeof(connection->url), "%s", url);
+		pr_url_host(url, connection->host);
+		connection->once = true;
+		connection->stage = CONNECTION_BACKOFF;
+	}
 	pthread_mutex_unlock(&connection->connections->lock);
 	connections_wake(connection->connections);
 }
@@ -316,8 +343,8 @@ static void connections_free(struct pr_connections *connections)
 	free(connections);
 }
 
-static struct pr_connections *connections_open(
-	const struct pr_trust *trust, struct rt_errinfo *info)
+static struct pr_connections *connections_open(const struct pr_trust *trust,
+	void (*delivered)(void *arg), void *arg, struct rt_errinfo *info)
 {
 	struct pr_connections *connections = calloc(1, sizeof(*connections));
 	rt_errinfo_set(info, RT_E_NOMEM, "open: out of memory, file descriptors or threads");
@@ -326,11 +353,15 @@ static struct pr_connections *connections_open(
 	}
 	pthread_mutex_init(&connections->lock, NULL);
 	connections->wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-	connections->ca_file = trust->file;
-	connections->tls = pr_link_trust(trust, info);
+	connections->delivered = delivered;
+	connections->arg = arg;
+	if (trust != NULL) {
+		connections->ca_file = trust->file;
+		connections->tls = pr_link_trust(trust, info);
+	}
 	connections->started =
-		connections->wake_fd >= 0 && connections->tls != NULL &&
-		pr_thread_start(&connections->thread, "troupe:tls", connections_run, connections);
+		connections->wake_fd >= 0 && (trust == NULL || connections->tls != NULL) &&
+		pr_thread_start(&connections->thread, "troupe:links", connections_run, connections);
 	if (!connections->started) {
 		connections_free(connections);
 		return NULL;
@@ -341,6 +372,7 @@ static struct pr_connections *connections_open(
 const struct pr_tls_ops troupe_tls = {.open = connections_open,
 	.add = connections_add,
 	.dial = connection_dial,
+	.dial_once = connection_dial_once,
 	.send = connection_send,
 	.cancel = connection_cancel,
 	.last_error = connection_last_error,

@@ -1,6 +1,7 @@
 /*
- * connections.h - a client's TLS connections, and the thread that keeps them connected. For tls+tcp
- * URLs they do what an nng REQ socket does for other URLs.
+ * connections.h - a client's connections over TLS and to leaders (routes.h), and the thread that
+ * keeps them connected. They do what an nng REQ socket does for its other connections, at a
+ * fraction of its cost for each message.
  *
  * All functions are reached through one table, troupe_tls. A program that is linked with
  * libtroupe.a but without OpenSSL simply lacks that table.
@@ -17,7 +18,8 @@
 
 #include "proto/client/credentials.h"
 
-#define PR_CONNECTIONS_MAX 16u
+#define PR_CONNECTIONS_MAX 16u /* to the nodes that a client is given */
+#define PR_ROUTES_MAX      64u /* to the leaders that it learns of */
 
 struct pr_connections;
 struct pr_connection;
@@ -44,13 +46,19 @@ struct pr_exchange {
 typedef void pr_connection_fn(void *arg, bool connected);
 
 struct pr_tls_ops {
-	/* Starts the thread. Returns NULL on failure, with the reason in `info`. */
-	struct pr_connections *(*open)(const struct pr_trust *trust, struct rt_errinfo *info);
+	/* Starts the thread. `trust` is NULL if no connection is to use TLS. `delivered` runs after
+	 * the responses that have arrived together. Returns NULL on failure, with the reason in
+	 * `info`. */
+	struct pr_connections *(*open)(const struct pr_trust *trust, void (*delivered)(void *arg),
+		void *arg, struct rt_errinfo *info);
 	/* Adds a connection, which stays idle until `dial`. The peer's certificate must match
 	 * `host`. */
 	struct pr_connection *(*add)(struct pr_connections *connections, const char *url,
 		const char *host, pr_connection_fn *changed, void *arg);
 	void (*dial)(struct pr_connection *connection);
+	/* Points an idle connection at this URL, and connects it once: after a failure or a break it
+	 * is idle again. */
+	void (*dial_once)(struct pr_connection *connection, const char *url);
 	/* Sends a message. exchange->done runs exactly once. */
 	void (*send)(struct pr_connection *connection, struct pr_exchange *exchange,
 		struct rt_bytes message);

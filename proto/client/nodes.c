@@ -5,7 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "proto/client/pending.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
 #include "runtime/base/text.h"
 
 #ifdef PR_LIBRARY
@@ -27,6 +29,7 @@
 #define DIAL_TICKS       3u /* what a connection may take before the next node is dialled as well */
 #define REDIAL_TICKS     200u
 #define REDIAL_TICKS_MAX 3200u
+#define REASK_TICKS      50u /* after a direct node was too busy to return its route */
 
 /* Longer than an election, so that few calls are sent twice when a leader is lost. */
 #define ATTEMPT_MS      2000u
@@ -37,10 +40,25 @@ bool pr_node_connected(const struct pr_node *node)
 	return atomic_load_explicit(&node->pipes, memory_order_relaxed) > 0;
 }
 
+bool pr_node_has_others(const struct pr_node *node)
+{
+	return node->direct || node->nodes->count > 1;
+}
+
 static bool nodes_usable(const struct pr_node *node)
 {
 	return pr_node_connected(node) &&
-	       (node->nodes->count == 1 || (!node->silent && node->doubt_ticks == 0));
+	       (!pr_node_has_others(node) || (!node->silent && node->doubt_ticks == 0));
+}
+
+static bool nodes_has_told(const struct pr_node *node)
+{
+	return node->told_at == atomic_load(&node->changes);
+}
+
+bool pr_node_has_route(const struct pr_node *node, uint64_t key)
+{
+	return nodes_usable(node) && nodes_has_told(node) && node->route_key == key;
 }
 
 bool pr_nodes_error(const struct pr_nodes *nodes, char *out, size_t size)
@@ -100,7 +118,7 @@ struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_node_actions *ac
 void pr_nodes_fail_over(
 	struct pr_nodes *nodes, struct pr_node *node, struct pr_node_actions *actions)
 {
-	if (node->index != nodes->current) {
+	if (node != &nodes->all[nodes->current]) {
 		return; /* another message's fate has moved the client on already */
 	}
 	for (uint32_t i = 1; i < nodes->count; i++) {
@@ -117,10 +135,10 @@ void pr_nodes_fail_over(
 	}
 }
 
-uint32_t pr_nodes_attempt_timeout_ms(const struct pr_nodes *nodes, uint32_t tries)
+uint32_t pr_node_attempt_timeout_ms(const struct pr_node *node, uint32_t tries)
 {
 	uint32_t doublings = tries < ATTEMPT_DOUBLED ? tries : ATTEMPT_DOUBLED;
-	return nodes->count == 1 ? UINT32_MAX : ATTEMPT_MS << doublings;
+	return pr_node_has_others(node) ? ATTEMPT_MS << doublings : UINT32_MAX;
 }
 
 void pr_node_request_sent(struct pr_node *node, bool soon)
@@ -152,6 +170,7 @@ static void nodes_ask(struct pr_node *node, struct pr_node_actions *actions)
 {
 	if (node->ping == PR_PING_IDLE && pr_node_connected(node)) {
 		node->ping = PR_PING_SENDING;
+		node->asked_at = atomic_load(&node->changes);
 		node->ping_next = actions->ping;
 		actions->ping = node;
 	}
@@ -188,25 +207,31 @@ static void look_at_dialer(struct pr_node *node, struct pr_node_actions *actions
 	}
 }
 
+static void nodes_watch(struct pr_node *node, uint64_t now_ms, struct pr_node_actions *actions)
+{
+	node->doubt_ticks -= node->doubt_ticks > 0;
+	if (!pr_node_connected(node)) {
+		pr_node_heard(node); /* a new connection is a proof of life */
+		return;
+	}
+	if (node->direct && !nodes_has_told(node) && node->doubt_ticks == 0) {
+		nodes_ask(node, actions);
+	}
+	node->quiet = node->outstanding == 0 ? 0 : node->quiet + 1 + (node->outstanding_fast > 0);
+	nodes_judge(node, now_ms, actions);
+}
+
 void pr_nodes_tick(struct pr_nodes *nodes, uint64_t now_ms, struct pr_node_actions *actions)
 {
 	nodes->dial_ticks -= nodes->dial_ticks > 0;
 	for (uint32_t i = 0; i < nodes->count; i++) {
 		look_at_dialer(&nodes->all[i], actions);
 	}
-	if (nodes->count == 1) {
-		return;
+	for (uint32_t i = 0; nodes->count > 1 && i < nodes->count; i++) {
+		nodes_watch(&nodes->all[i], now_ms, actions);
 	}
-	for (uint32_t i = 0; i < nodes->count; i++) {
-		struct pr_node *node = &nodes->all[i];
-		node->doubt_ticks -= node->doubt_ticks > 0;
-		if (!pr_node_connected(node)) {
-			pr_node_heard(node); /* a new connection is a proof of life */
-			continue;
-		}
-		node->quiet =
-			node->outstanding == 0 ? 0 : node->quiet + 1 + (node->outstanding_fast > 0);
-		nodes_judge(node, now_ms, actions);
+	for (struct pr_node *node = nodes->direct; node != NULL; node = node->direct_next) {
+		nodes_watch(node, now_ms, actions);
 	}
 }
 
@@ -234,14 +259,32 @@ static void ping_done(void *arg)
 	}
 }
 
+/* A direct node that has just started may not know its route yet. One that has refused the token is
+ * not asked again. */
+static void ping_answered(struct pr_node *node, struct rt_bytes message)
+{
+	struct pr_answer answer = {0};
+	pr_node_heard(node);
+	if (!node->direct) {
+		return;
+	}
+	bool read = pr_answers_next(&message, &answer) == 1;
+	if (read && answer.route.size == 0 &&
+		(answer.code == TROUPE_OK || pr_may_retry(answer.code))) {
+		node->doubt_ticks = REASK_TICKS;
+		return;
+	}
+	node->told_at = node->asked_at;
+	node->route_key = read ? rt_hash(answer.route.data, answer.route.size) : 0;
+}
+
 static void ping_exchange_done(void *arg, enum pr_exchange_end end, struct rt_bytes answer)
 {
 	struct pr_node *node = arg;
-	(void)answer;
 	pthread_mutex_lock(node->nodes->lock);
 	node->ping = PR_PING_IDLE;
 	if (end == PR_EXCHANGE_ANSWERED) {
-		pr_node_heard(node);
+		ping_answered(node, answer);
 	}
 	pthread_mutex_unlock(node->nodes->lock);
 	node->nodes->wake(node->nodes->arg);
@@ -249,20 +292,19 @@ static void ping_exchange_done(void *arg, enum pr_exchange_end end, struct rt_by
 
 static void send_ping(struct pr_node *node)
 {
-	static const uint8_t ping[] = {0x0a, 4, 0x08, 1, 0x40, 7}; /* one call: id 1, kind PING */
+	const struct rt_bytes ping = node->ping_message;
 	nng_msg *message;
 	if (node->connection != NULL) {
-		node->nodes->tls_ops->send(
-			node->connection, &node->ping_exchange, rt_bytes_of(ping, sizeof(ping)));
+		node->nodes->tls_ops->send(node->connection, &node->ping_exchange, ping);
 		return;
 	}
-	if (nng_msg_alloc(&message, sizeof(ping)) != 0) {
+	if (nng_msg_alloc(&message, ping.size) != 0) {
 		pthread_mutex_lock(node->nodes->lock);
 		node->ping = PR_PING_IDLE;
 		pthread_mutex_unlock(node->nodes->lock);
 		return;
 	}
-	memcpy(nng_msg_body(message), ping, sizeof(ping));
+	memcpy(nng_msg_body(message), ping.data, ping.size);
 	nng_aio_set_msg(node->ping_aio, message);
 	nng_ctx_send(node->ping_context, node->ping_aio);
 }
@@ -295,6 +337,12 @@ static void nodes_dial(struct pr_node *node, bool anew)
 	(void)nng_dialer_start(dialer, NNG_FLAG_NONBLOCK);
 }
 
+void pr_node_dial_direct(struct pr_node *node, const char *url)
+{
+	memcpy(node->url, url, strlen(url) + 1);
+	node->nodes->tls_ops->dial_once(node->connection, url);
+}
+
 void pr_node_actions_run(struct pr_node_actions *actions)
 {
 	if (actions->dial != NULL) {
@@ -314,8 +362,9 @@ void pr_node_actions_run(struct pr_node_actions *actions)
 static void node_changed(void *arg, bool connected)
 {
 	struct pr_node *node = arg;
+	atomic_fetch_add(&node->changes, 1);
 	atomic_fetch_add(&node->pipes, connected ? 1 : -1);
-	if (connected || node->nodes->count > 1) {
+	if (connected || pr_node_has_others(node)) {
 		node->nodes->wake(node->nodes->arg);
 	}
 }
@@ -346,20 +395,47 @@ static int open_node(struct pr_node *node)
 	return make_dialer(node, &node->dialer);
 }
 
+static void nodes_add_connection(struct pr_node *node, const char *host)
+{
+	const struct pr_nodes *nodes = node->nodes;
+	node->ping_exchange = (struct pr_exchange){.done = ping_exchange_done, .arg = node};
+	node->connection =
+		nodes->tls_ops->add(nodes->connections, node->url, host, node_changed, node);
+}
+
+bool pr_node_open_direct(struct pr_node *node, struct pr_nodes *nodes, struct rt_bytes ping)
+{
+	struct rt_errinfo ignored;
+	nodes->tls_ops = &troupe_tls;
+	if (nodes->tls_ops != NULL && nodes->connections == NULL) {
+		nodes->connections = nodes->tls_ops->open(NULL, nodes->pump, nodes->arg, &ignored);
+	}
+	if (nodes->connections == NULL) {
+		return false;
+	}
+	node->nodes = nodes;
+	node->direct = true;
+	node->ping_message = ping;
+	node->direct_next = nodes->direct;
+	nodes->direct = node;
+	nodes_add_connection(node, "");
+	return true;
+}
+
 static rt_err add_node(
 	struct pr_nodes *nodes, const char *url, uint32_t given, struct rt_errinfo *info)
 {
+	static const uint8_t ping[] = {0x0a, 4, 0x08, 1, 0x40, 7}; /* one call: id 1, kind PING */
 	struct pr_node *node = &nodes->all[nodes->count];
 	node->nodes = nodes;
+	node->ping_message = rt_bytes_of(ping, sizeof(ping));
 	node->index = nodes->count++;
 	node->given = given;
 	memcpy(node->url, url, strlen(url) + 1); /* url.c writes none that is longer */
 	if (pr_url_is_tls(url)) {
 		char host[PR_HOST_MAX];
 		pr_url_host(nodes->all[given].url, host);
-		node->ping_exchange = (struct pr_exchange){.done = ping_exchange_done, .arg = node};
-		node->connection =
-			nodes->tls_ops->add(nodes->connections, url, host, node_changed, node);
+		nodes_add_connection(node, host);
 		return RT_OK;
 	}
 	int result = open_node(node);
@@ -394,7 +470,8 @@ static rt_err nodes_open_connections(
 			"-Wl,-u,troupe_tls -lssl -lcrypto");
 	}
 	RT_TRY(pr_trust_init(&trust, ca, "the CA", info));
-	nodes->connections = nodes->tls_ops->open(&trust, info);
+	nodes->tls = true;
+	nodes->connections = nodes->tls_ops->open(&trust, nodes->pump, nodes->arg, info);
 	pr_trust_done(&trust);
 	return nodes->connections != NULL ? RT_OK : RT_E_INVAL;
 }

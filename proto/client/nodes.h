@@ -9,6 +9,9 @@
  * stopped process keeps its connections open), or when a node rejects calls. A silent node is used
  * again once it responds to the outstanding ping. With a single URL there is no failover.
  *
+ * A direct node is a leader that the client has learned of (routes.h). It is watched in the same
+ * way, but takes no part in failover, and is dialled only when a response names it.
+ *
  * Threads: call these functions under the client's lock, except open, stop, close and
  *          pr_node_actions_run, which call nng.
  * Time:    silence is counted in ticks of the client's clock, so a client that was suspended does
@@ -46,7 +49,7 @@ struct pr_node {
 	uint32_t index;
 	/* Index of the URL whose host name resolved to this address; otherwise equal to `index`. */
 	uint32_t given;
-	struct pr_connection *connection; /* for tls+tcp: replaces socket, dialer and aio */
+	struct pr_connection *connection; /* if TLS or direct: replaces socket, dialer and aio */
 	nng_socket socket;
 	nng_dialer dialer;
 	atomic_int pipes; /* Above 0 while connected. Written by nng's threads or the TLS thread. */
@@ -70,19 +73,31 @@ struct pr_node {
 	nng_ctx ping_context;
 	nng_aio *ping_aio;
 	struct pr_exchange ping_exchange;
+	struct rt_bytes ping_message;
+
+	bool direct;
+	struct pr_node *direct_next;
+	atomic_uint changes; /* counts the connections made and lost */
+	/* The value of `changes` when the last ping was sent, and when the last one was sent that
+	 * got a final response. */
+	uint32_t asked_at, told_at;
+	uint64_t route_key; /* the hash of the route in that response; 0 if it had none */
 };
 
 struct pr_nodes {
 	struct pr_node all[PR_NODES_MAX];
 	uint32_t count, current;
-	uint32_t dial_ticks; /* ticks until another node may be dialled */
+	struct pr_node *direct; /* a list, linked by direct_next */
+	uint32_t dial_ticks;    /* ticks until another node may be dialled */
 	pthread_mutex_t *lock;
-	/* This and `connections` are NULL without a tls+tcp URL. */
+	bool tls; /* a given URL is tls+tcp */
+	/* This and `connections` are NULL without such a URL or a direct node. */
 	const struct pr_tls_ops *tls_ops;
 	struct pr_connections *connections;
 	/* Tells the client that it may be able to send now. It takes no lock, and may run inside
 	 * nng. */
 	void (*wake)(void *arg);
+	void (*pump)(void *arg); /* Lets the client send now, on this thread. It takes the lock. */
 	void *arg;
 };
 
@@ -101,6 +116,15 @@ RT_NODISCARD rt_err pr_nodes_open(struct pr_nodes *nodes, const char *urls,
 void pr_nodes_stop(struct pr_nodes *nodes);
 void pr_nodes_close(struct pr_nodes *nodes);
 
+/* Opens a zeroed node as a direct node, which has no URL yet. `ping` is the borrowed message that
+ * asks for its route. Returns false if this client can have none; otherwise the node must live
+ * until pr_nodes_close. */
+bool pr_node_open_direct(struct pr_node *node, struct pr_nodes *nodes, struct rt_bytes ping);
+/* Dials a direct node at this URL, unless it is connected or being dialled. */
+void pr_node_dial_direct(struct pr_node *node, const char *url);
+/* Returns true if a direct node is usable, and has returned the route with this hash. */
+bool pr_node_has_route(const struct pr_node *node, uint64_t key);
+
 bool pr_node_connected(const struct pr_node *node);
 /* While no node is connected, copies a TLS connection's last error; otherwise "". Returns true if
  * the errors of all URLs are permanent. */
@@ -111,10 +135,12 @@ struct pr_node *pr_nodes_pick(struct pr_nodes *nodes, struct pr_node_actions *ac
 /* Fails over from a node that did not serve a call which other nodes might serve. */
 void pr_nodes_fail_over(
 	struct pr_nodes *nodes, struct pr_node *node, struct pr_node_actions *actions);
+/* Returns true if a call that fails at this node has another one to go to. */
+bool pr_node_has_others(const struct pr_node *node);
 /* Returns the timeout for an attempt that follows `tries` earlier ones, or UINT32_MAX for no limit.
  * It applies when there are other nodes to ask. The node is told this timeout, and responds by then
  * if it has not started the call. */
-uint32_t pr_nodes_attempt_timeout_ms(const struct pr_nodes *nodes, uint32_t tries);
+uint32_t pr_node_attempt_timeout_ms(const struct pr_node *node, uint32_t tries);
 /* Track a node's outstanding requests: one was sent, or has ended with a response or by
  * cancellation. `soon` is false for a long poll. */
 void pr_node_request_sent(struct pr_node *node, bool soon);

@@ -22,6 +22,7 @@
 #define PR_PENDING_OVERHEAD 26u /* tag, length, call id, time limit and "settled" */
 
 struct pr_request;
+struct pr_route;
 
 struct pr_pending {
 	TAILQ_ENTRY(pr_pending) in_queue;
@@ -29,6 +30,11 @@ struct pr_pending {
 	struct pr_pending *next;    /* links calls that one thread has taken out of the wheel */
 	struct pr_request *request; /* NULL while the call is not in flight */
 	uint32_t request_index;
+	/* The call's way to the leader (routes.h). */
+	LIST_ENTRY(pr_pending) in_bucket;
+	struct pr_route *route; /* NULL if it goes to one of the given nodes */
+	uint64_t hash;          /* of its entity; 0 if the call is never routed */
+	bool listed;
 	uint64_t due_ms;      /* when the call's timer in the wheel expires */
 	uint64_t deadline_ms; /* by pr_now_ms */
 	troupe_answer_fn *done;

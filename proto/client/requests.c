@@ -22,6 +22,7 @@
 /* A node that passed the call on waits 0.5 s longer for the other one, and then says so. */
 #define ATTEMPT_GRACE_MS 1000u
 #define BUSY_TRIES       4u /* "busy" is mostly about load, which other nodes pass on as well */
+#define HINTS_MAX        64u
 
 /* The client whose callback this thread is running. Calls that a callback submits are only queued,
  * and its request takes them all at once when it is idle again. */
@@ -35,7 +36,8 @@ bool pr_client_in_callback(const struct troupe_client *client)
 /* ---- taking requests ----------------------------------------------------------------------- */
 
 /* Encodes request->calls into a message of its own. False: no memory. */
-static bool requests_build(struct pr_request *request, size_t capacity, uint64_t now)
+static bool requests_build(
+	struct pr_request *request, const struct pr_node *node, size_t capacity, uint64_t now)
 {
 	uint64_t last = now;
 	uint32_t longest = 0;
@@ -49,8 +51,7 @@ static bool requests_build(struct pr_request *request, size_t capacity, uint64_t
 	for (uint32_t i = 0; i < request->count; i++) {
 		struct pr_pending *pending = request->calls[i];
 		uint32_t most = request->slow ? UINT32_MAX
-					      : pr_nodes_attempt_timeout_ms(
-							&request->client->nodes, pending->attempts);
+					      : pr_node_attempt_timeout_ms(node, pending->attempts);
 		longest = most > longest ? most : longest;
 		at = pr_pending_put(at, pending, i, now, most);
 		pending->attempts++;
@@ -78,7 +79,7 @@ static bool requests_load(struct pr_request *request, struct pr_node *node, stru
 		capacity += pending->body_size + PR_PENDING_OVERHEAD;
 	}
 	request->count = request->live = count;
-	if (count > 0 && requests_build(request, capacity, now)) {
+	if (count > 0 && requests_build(request, node, capacity, now)) {
 		request->state = PR_REQUEST_SENDING;
 		request->node = node;
 		request->client->in_flight += count;
@@ -104,19 +105,12 @@ static bool requests_open_context(struct pr_request *request, const struct pr_no
 
 /* Gives waiting calls to idle requests, in even shares so that both sides always have work.
  * Messages with the calls of one shard each, or more and smaller ones, made commands no faster. */
-static void pump_queue(struct troupe_client *client, struct pr_queue *queue, bool slow,
-	struct pr_deferred *deferred)
+static void pump_queue(struct pr_queue *queue, struct pr_node *node, struct pr_request *requests,
+	uint32_t count, struct pr_deferred *deferred)
 {
-	struct pr_node *node =
-		queue->count > 0 ? pr_nodes_pick(&client->nodes, &deferred->actions) : NULL;
-	if (node == NULL) {
-		return;
-	}
-	uint32_t from = slow ? client->request_count : 0;
-	uint32_t to = slow ? from + PR_REQUESTS_SLOW : client->request_count;
 	uint32_t idle = 0;
-	for (uint32_t i = from; i < to && queue->count > 0; i++) {
-		idle += client->requests[i].state == PR_REQUEST_IDLE;
+	for (uint32_t i = 0; node != NULL && i < count; i++) {
+		idle += requests[i].state == PR_REQUEST_IDLE;
 	}
 	if (idle == 0) {
 		return;
@@ -124,14 +118,27 @@ static void pump_queue(struct troupe_client *client, struct pr_queue *queue, boo
 	uint64_t now = pr_now_ms();
 	uint32_t share = (queue->count + idle - 1) / idle;
 	share = share < SPREAD_AT ? SPREAD_AT : share;
-	for (uint32_t i = from; i < to && queue->count > 0; i++) {
-		struct pr_request *request = &client->requests[i];
+	for (uint32_t i = 0; i < count && queue->count > 0; i++) {
+		struct pr_request *request = &requests[i];
 		uint32_t most = share < request->limit ? share : request->limit;
 		if (request->state == PR_REQUEST_IDLE && requests_open_context(request, node) &&
 			requests_load(request, node, queue, most, now)) {
 			request->go_next = deferred->go;
 			deferred->go = request;
 		}
+	}
+}
+
+static bool requests_open_route(struct troupe_client *client, struct pr_route *route);
+
+static void pump_route(
+	struct troupe_client *client, struct pr_route *route, struct pr_deferred *deferred)
+{
+	if (pr_route_usable(route) && requests_open_route(client, route)) {
+		pump_queue(&route->queue, &route->node, route->requests, client->request_count,
+			deferred);
+	} else {
+		pr_routes_drop(&client->routes, route, &client->fast);
 	}
 }
 
@@ -143,8 +150,19 @@ void pr_client_pump(struct troupe_client *client, struct pr_deferred *deferred)
 	if (client->wheel.count > 0 && !client->ticking) {
 		client->ticking = deferred->tick = true;
 	}
-	pump_queue(client, &client->fast, false, deferred);
-	pump_queue(client, &client->slow, true, deferred);
+	for (uint32_t i = 0; i < client->routes.count; i++) {
+		if (client->routes.all[i]->queue.count > 0) {
+			pump_route(client, client->routes.all[i], deferred);
+		}
+	}
+	if (client->fast.count > 0) {
+		pump_queue(&client->fast, pr_nodes_pick(&client->nodes, &deferred->actions),
+			client->requests, client->request_count, deferred);
+	}
+	if (client->slow.count > 0) {
+		pump_queue(&client->slow, pr_nodes_pick(&client->nodes, &deferred->actions),
+			&client->requests[client->request_count], PR_REQUESTS_SLOW, deferred);
+	}
 }
 
 static struct rt_bytes requests_body(nng_msg *message)
@@ -224,10 +242,17 @@ static void back_off(struct troupe_client *client, struct pr_pending *pending, u
 		&client->wheel, pending, due < pending->deadline_ms ? due : pending->deadline_ms);
 }
 
+static struct pr_queue *queue_of(struct troupe_client *client, const struct pr_pending *pending)
+{
+	return pending->route != NULL ? &pending->route->queue
+	       : pending->slow        ? &client->slow
+				      : &client->fast;
+}
+
 void pr_client_enqueue(struct troupe_client *client, struct pr_pending *pending)
 {
 	pending->request = NULL;
-	pr_queue_push(pending->slow ? &client->slow : &client->fast, pending);
+	pr_queue_push(queue_of(client, pending), pending);
 	pr_wheel_add(&client->wheel, pending, pending->deadline_ms);
 }
 
@@ -258,8 +283,18 @@ static struct pr_pending *take_call(struct pr_request *request, uint64_t call_id
 	return pending;
 }
 
+/* The routes that a message has named, as far as there is room; later messages name the others. */
+struct hints {
+	uint32_t count;
+	struct {
+		uint64_t hash;
+		struct rt_bytes route;
+	} all[HINTS_MAX];
+};
+
 /* The request's calls are this thread's alone. Returns the calls to retry. */
-static struct pr_pending *deliver_message(struct pr_request *request, struct rt_bytes cursor)
+static struct pr_pending *deliver_message(
+	struct pr_request *request, struct rt_bytes cursor, struct hints *hints)
 {
 	struct pr_pending *again = NULL;
 	struct pr_answer view;
@@ -268,6 +303,11 @@ static struct pr_pending *deliver_message(struct pr_request *request, struct rt_
 	int got;
 	while ((got = pr_answers_next(&cursor, &view)) > 0) {
 		struct pr_pending *pending = take_call(request, view.call_id);
+		if (pending != NULL && pending->hash != 0 && view.route.size > 0 &&
+			!pr_may_retry(view.code) && hints->count < HINTS_MAX) {
+			hints->all[hints->count].hash = pending->hash;
+			hints->all[hints->count++].route = view.route;
+		}
 		if (pending != NULL) {
 			requests_finish_call(request, pending, &view, &again);
 		} else if (view.call_id == 0 && view.code != TROUPE_OK) {
@@ -294,6 +334,7 @@ static void requests_unhook(struct pr_request *request)
 	for (uint32_t i = 0; i < request->count; i++) {
 		if (request->calls[i] != NULL) {
 			pr_wheel_remove(&request->client->wheel, request->calls[i]);
+			pr_routes_end_attempt(request->calls[i]);
 		}
 	}
 	request->client->in_flight -= request->live;
@@ -302,21 +343,22 @@ static void requests_unhook(struct pr_request *request)
 
 /* Lock held. Schedules the retries. A node that served no call of a message, or keeps rejecting a
  * call, may be partitioned or stopping, so the client fails over. After UNAVAILABLE the first retry
- * goes to the next node without backoff. */
+ * goes to the next node without backoff. A route is dropped at any error but BUSY. */
 static void requests_retry(struct pr_request *request, struct pr_pending *again, uint32_t asked,
 	struct pr_node_actions *actions)
 {
 	struct troupe_client *client = request->client;
-	bool insists = false;
+	bool insists = false, failed = false;
 	uint32_t count = 0;
 	for (const struct pr_pending *at = again; at != NULL; at = at->next) {
 		insists = insists || at->attempts > (at->last_code == TROUPE_BUSY ? BUSY_TRIES : 1);
+		failed = failed || at->last_code != TROUPE_BUSY;
 		count++;
 	}
 	if (count > 0 && (insists || count == asked)) {
 		pr_nodes_fail_over(&client->nodes, request->node, actions);
 	}
-	bool others = client->nodes.count > 1 && count == asked;
+	bool others = pr_node_has_others(request->node) && count == asked;
 	while (again != NULL) {
 		struct pr_pending *pending = again;
 		again = pending->next;
@@ -325,6 +367,9 @@ static void requests_retry(struct pr_request *request, struct pr_pending *again,
 		} else {
 			back_off(client, pending, (uint32_t)pending->due_ms);
 		}
+	}
+	if (failed && request->route != NULL) {
+		pr_routes_drop(&client->routes, request->route, &client->fast);
 	}
 }
 
@@ -340,14 +385,22 @@ static void requests_arrived(struct pr_request *request, struct rt_bytes message
 	pthread_mutex_unlock(&client->lock);
 
 	const struct troupe_client *before = delivering;
+	struct hints hints;
+	hints.count = 0;
 	delivering = client;
-	struct pr_pending *again = deliver_message(request, message);
+	struct pr_pending *again = deliver_message(request, message, &hints);
 	delivering = before;
 
 	pthread_mutex_lock(&client->lock);
 	requests_retry(request, again, asked, &deferred.actions);
 	requests_set_idle(request);
-	pr_client_pump(client, &deferred);
+	for (uint32_t i = 0; i < hints.count && !client->closing; i++) {
+		pr_routes_learn(
+			&client->routes, request->node, hints.all[i].hash, hints.all[i].route);
+	}
+	if (request->node->connection == NULL) { /* else after all responses that came together */
+		pr_client_pump(client, &deferred);
+	}
 	pr_client_unlock(client, &deferred);
 }
 
@@ -372,11 +425,14 @@ static void requests_failed(struct pr_request *request, bool sent, bool broke)
 		} else {
 			pending->outcome_known = false;
 		}
-		if (client->nodes.count > 1 && pending->attempts <= 1) {
+		if (pr_node_has_others(request->node) && pending->attempts <= 1) {
 			pr_client_enqueue(client, pending);
 		} else {
 			back_off(client, pending, 0);
 		}
+	}
+	if (request->route != NULL) {
+		pr_routes_drop(&client->routes, request->route, &client->fast);
 	}
 	requests_set_idle(request);
 	pr_client_pump(client, &deferred);
@@ -432,12 +488,13 @@ void pr_client_withdraw(struct troupe_client *client, struct pr_pending *pending
 {
 	struct pr_request *request = pending->request;
 	if (pending->queued) {
-		pr_queue_remove(pending->slow ? &client->slow : &client->fast, pending);
+		pr_queue_remove(queue_of(client, pending), pending);
 	} else if (request != NULL) {
 		request->calls[pending->request_index] = NULL;
 		request->live--;
 		client->in_flight--;
 	}
+	pr_routes_end_attempt(pending);
 }
 
 /* Lock held. Returns the calls that have run out of time, linked by `next`. */
@@ -466,7 +523,7 @@ static struct pr_pending *take_unsent(
 	struct pr_pending *pending, *next;
 	TAILQ_FOREACH_SAFE (pending, &queue->calls, in_queue, next) {
 		if (pending->attempts == 0) {
-			pr_queue_remove(queue, pending);
+			pr_client_withdraw(client, pending);
 			pr_wheel_remove(&client->wheel, pending);
 			pending->next = over;
 			over = pending;
@@ -480,8 +537,8 @@ static struct pr_pending *take_unsent(
  * of the receive. */
 static void requests_recall(struct troupe_client *client, struct pr_node_actions *actions)
 {
-	for (uint32_t i = 0; i < client->request_count + PR_REQUESTS_SLOW; i++) {
-		struct pr_request *request = &client->requests[i];
+	for (struct pr_request *request = client->all_requests; request != NULL;
+		request = request->next) {
 		if (request->state != PR_REQUEST_SENDING &&
 			request->state != PR_REQUEST_RECEIVING) {
 			continue;
@@ -490,7 +547,7 @@ static void requests_recall(struct troupe_client *client, struct pr_node_actions
 						  request->node->connection != NULL)) {
 			requests_cancel(request);
 		}
-		if (client->nodes.count == 1) {
+		if (!pr_node_has_others(request->node)) {
 			continue;
 		}
 		request->ticks_left -= request->ticks_left > 0;
@@ -535,27 +592,40 @@ void pr_client_tick(struct troupe_client *client)
 
 /* ---- life ---------------------------------------------------------------------------------- */
 
-int pr_client_open_requests(
-	struct troupe_client *client, const struct troupe_client_options *options)
+static int requests_open(struct troupe_client *client, struct pr_request *request, bool slow)
 {
-	uint32_t batch = options->batch == 0 ? 128 : options->batch;
-	TAILQ_INIT(&client->fast.calls);
-	TAILQ_INIT(&client->slow.calls);
-	for (uint32_t i = 0; i < client->request_count + PR_REQUESTS_SLOW; i++) {
-		struct pr_request *request = &client->requests[i];
-		request->client = client;
-		request->exchange =
-			(struct pr_exchange){.done = request_exchange_done, .arg = request};
-		request->slow = i >= client->request_count;
-		request->limit = request->slow ? 1 : batch < PR_CALLS_MAX ? batch : PR_CALLS_MAX;
-		request->calls = calloc(request->limit, sizeof(struct pr_pending *));
-		if (request->calls == NULL) {
-			return NNG_ENOMEM;
-		}
-		int result = nng_aio_alloc(&request->aio, request_done, request);
-		if (result != 0) {
-			return result;
+	request->client = client;
+	request->next = client->all_requests;
+	client->all_requests = request;
+	request->exchange = (struct pr_exchange){.done = request_exchange_done, .arg = request};
+	request->slow = slow;
+	request->limit = slow ? 1 : client->batch;
+	request->calls = calloc(request->limit, sizeof(struct pr_pending *));
+	return request->calls == NULL ? NNG_ENOMEM
+				      : nng_aio_alloc(&request->aio, request_done, request);
+}
+
+/* Returns false if memory has run out, now or at an earlier call. */
+static bool requests_open_route(struct troupe_client *client, struct pr_route *route)
+{
+	if (route->requests == NULL) {
+		route->requests = calloc(client->request_count, sizeof(*route->requests));
+		int result = route->requests == NULL ? NNG_ENOMEM : 0;
+		for (uint32_t i = 0; result == 0 && i < client->request_count; i++) {
+			route->requests[i].route = route;
+			result = requests_open(client, &route->requests[i], false);
 		}
 	}
-	return 0;
+	return route->requests != NULL && route->requests[client->request_count - 1].aio != NULL;
+}
+
+int pr_client_open_requests(struct troupe_client *client)
+{
+	int result = 0;
+	TAILQ_INIT(&client->fast.calls);
+	TAILQ_INIT(&client->slow.calls);
+	for (uint32_t i = 0; result == 0 && i < client->request_count + PR_REQUESTS_SLOW; i++) {
+		result = requests_open(client, &client->requests[i], i >= client->request_count);
+	}
+	return result;
 }

@@ -5,7 +5,7 @@
  * Every accepted call is in the timer wheel, for its deadline or its next retry. It is also in one
  * of three states:
  *
- *	queued    waits for an idle request
+ *	queued    waits for an idle request, in the queue of its route if it has one
  *	in flight is in a message that is being sent or was sent: request->calls[request_index]
  *	neither   backs off before a retry, or is being completed by the thread that holds it
  *
@@ -26,10 +26,10 @@
 
 #include "proto/client/nodes.h"
 #include "proto/client/pending.h"
+#include "proto/client/routes.h"
 
 #define PR_REQUESTS_MAX  64u
 #define PR_REQUESTS_SLOW 8u
-#define PR_REQUESTS_ALL  (PR_REQUESTS_MAX + PR_REQUESTS_SLOW)
 
 enum pr_request_state {
 	PR_REQUEST_IDLE,
@@ -40,7 +40,9 @@ enum pr_request_state {
 
 struct pr_request {
 	struct troupe_client *client;
-	struct pr_node *node; /* the target node; set while the request is not idle */
+	struct pr_request *next; /* in the list of all requests */
+	struct pr_route *route;  /* that the request belongs to; NULL for the given nodes */
+	struct pr_node *node;    /* the target node; set while the request is not idle */
 	nng_ctx contexts[PR_NODES_MAX];
 	bool opened[PR_NODES_MAX];
 	nng_aio *aio;
@@ -60,7 +62,7 @@ struct pr_request {
 
 struct troupe_client {
 	/* Set at creation. */
-	uint32_t queue_max, timeout_ms, request_count;
+	uint32_t queue_max, timeout_ms, request_count, batch;
 	uint64_t id_salt[2];
 	char token[PR_SHOWN_TOKEN_MAX]; /* "" if there is no token */
 	struct pr_trace trace;          /* default trace for calls that have none */
@@ -84,7 +86,9 @@ struct troupe_client {
 	struct pr_nodes nodes;
 	uint32_t in_flight; /* calls in flight; the other calls in the wheel are waiting */
 	uint64_t random;
-	struct pr_request requests[PR_REQUESTS_ALL];
+	struct pr_request *all_requests; /* a list of `requests` and those of the routes */
+	struct pr_request requests[PR_REQUESTS_MAX + PR_REQUESTS_SLOW];
+	struct pr_routes routes;
 };
 
 /* Work that is collected under the lock, and done after it is released. */
@@ -94,9 +98,8 @@ struct pr_deferred {
 	bool tick;
 };
 
-/* Allocates the client's requests. Returns 0 or an nng error. */
-int pr_client_open_requests(
-	struct troupe_client *client, const struct troupe_client_options *options);
+/* Allocates the requests for the given nodes. Returns 0 or an nng error. */
+int pr_client_open_requests(struct troupe_client *client);
 
 /* Queues a call, which then waits for an idle request until its deadline. Needs the lock. */
 void pr_client_enqueue(struct troupe_client *client, struct pr_pending *pending);

@@ -517,6 +517,7 @@ void sh_node_close(struct sh_node *node)
 	ps_store_close(node->store);
 	sh_node_unlisten(node);
 	free(atomic_load(&node->rpc));
+	sh_routes_done(&node->routes);
 	free(node->regions);
 	free(node->committed);
 	free(node->since);

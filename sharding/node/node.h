@@ -138,6 +138,9 @@ void sh_node_identity(
 /* Sets the client URL that this node advertises to the cluster. The URL is copied. Call it only
  * once. */
 void sh_node_advertise(struct sh_node *node, const char *rpc);
+/* Returns the encoded Route for the response to a client's completed call (troupe.proto), or empty
+ * bytes if it has none. They live as long as the node. Any thread may call it. */
+struct rt_bytes sh_node_route(const struct sh_node *node, const struct ac_call *call);
 /* Waits up to timeout_ms until this node knows the leader of every shard. Returns false on timeout.
  * Only one thread at a time may call it. */
 bool sh_node_wait_ready(struct sh_node *node, uint32_t timeout_ms);

@@ -25,6 +25,22 @@ void *sh_node_unpack_reply(const struct ac_call *call, const ProtobufCMessageDes
 	return ok ? pr_validate_unpack(descriptor, NULL, call->out.payload) : NULL;
 }
 
+struct rt_bytes sh_node_route(const struct sh_node *node, const struct ac_call *call)
+{
+	if (call->out.node != 0) {
+		bool forwarded =
+			call->out.node != node->self.node && call->shard < node->shard_count;
+		return forwarded ? sh_routes_find(&node->routes, call->out.node)
+				 : (struct rt_bytes){0};
+	}
+	/* A node that has no table yet may still be learning its id. */
+	bool asks = call->in.kind == TROUPE__KIND__KIND_PING &&
+		    call->out.code == TROUPE__CODE__CODE_OK &&
+		    rt_bytes_is(call->in.name, PR_PING_ROUTE) &&
+		    atomic_load(&node->routes.newest) != NULL;
+	return asks ? sh_routes_find(&node->routes, node->self.node) : (struct rt_bytes){0};
+}
+
 /* A random id for a command that came without one. */
 static void make_command_id(struct ac_call *call)
 {

@@ -29,6 +29,7 @@
 #include "sharding/node/node.h"
 #include "sharding/node/peers.h"
 #include "sharding/node/presence.h"
+#include "sharding/node/routes.h"
 #include "sharding/node/self.h"
 #include "sharding/region/region.h"
 
@@ -98,6 +99,7 @@ struct sh_node {
 	struct sh_admission admission;
 	struct sh_membership membership;
 	struct sh_catalog catalog;
+	struct sh_routes routes;
 
 	struct ps_store *store;
 	struct ps_writer *writer;

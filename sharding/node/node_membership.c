@@ -297,6 +297,7 @@ void sh_node_take_table(void *arg, const void *got, struct rt_bytes packed)
 	sh_node_take_features(node, state);
 	sh_node_take_members(node, state);
 	sh_node_tell_workers(node, state);
+	sh_routes_update(&node->routes, node->self.cluster, state);
 	atomic_store_explicit(&node->membership.heard, true, memory_order_relaxed);
 	if (self != NULL && self->state == SH_NODE_LEFT) {
 		peers_left(node);

@@ -64,6 +64,9 @@ class TypeScript(cluster.ClusterTest):
     def test_standard_schema(self) -> None:
         run_file(f"{BUILT}/test/standard.test.js")
 
+    def test_routes(self) -> None:
+        run_with_node(f"{BUILT}/test/routes.test.js")
+
     def test_kit(self) -> None:
         run_file(f"{BUILT}/test/kit.test.js")
 

@@ -43,11 +43,16 @@ static uint32_t dispatch_pause_after(const struct ac_call *call)
 	return call->auth.limited ? LIMITED_PAUSE_MS : refused ? TD_REFUSED_PAUSE_MS : 0;
 }
 
+/* Completes the responses, and returns their size. */
 static size_t dispatch_answers_size(struct td_message *message)
 {
+	const struct sh_node *node = message->server->options.node;
 	size_t size = 0;
 	for (uint32_t i = 0; i < message->count; i++) {
 		struct ac_call *call = &message->calls[i];
+		if (node != NULL) {
+			call->out.route = sh_node_route(node, call);
+		}
 		size_t one = pr_answer_size(&call->out);
 		if (size > 0 && size + one > ANSWERS_MAX &&
 			call->in.kind != TROUPE__KIND__KIND_COMMAND) {

@@ -2,7 +2,7 @@
  * client.h - the C client library of Troupe: asynchronous calls over nng REQ/REP, with automatic
  * batching, retries and failover.
  *
- * By default at most two messages are in flight. Calls that are submitted meanwhile wait in a queue
+ * By default at most two messages are in flight to a node. Calls that are submitted meanwhile wait in a queue
  * and go into the next message (up to 128 calls), so batching needs no linger time. A call that
  * ends with BUSY, UNAVAILABLE, UNKNOWN or a lost connection is retried with the same command id
  * until its deadline. Long polls (TROUPE_EVENTS, TROUPE_FEED, and TROUPE_VIEW with a position) and
@@ -12,8 +12,11 @@
  * Given several nodes of a cluster, the client talks to one of them, chosen at random. It fails
  * over to another node, with all outstanding calls, if the connection breaks, if the node is silent
  * for 1 s (2 s if only long polls are outstanding), or if the node does not serve a call. With
- * several nodes the first attempt of a call gets 2 s, and later attempts get more. Calls arrive in
- * the order of submission as long as no failover or retry happens.
+ * several nodes the first attempt of a call gets 2 s, and later attempts get more.
+ *
+ * The client also learns which node leads each shard, and sends commands and queries there, unless
+ * the environment has TROUPE_ROUTING=off. An entity's commands and queries arrive in the order of
+ * submission as long as no failover or retry happens.
  *
  * Threads: any thread may call these functions. Callbacks run on the library's threads. They may
  *          submit calls but must not block, so they must not use troupe_client_call or
@@ -94,7 +97,7 @@ struct troupe_client_options {
 	 * to 16 nodes of one cluster may be listed, separated by commas. All addresses of a host
 	 * name are tried; resolving the name delays troupe_client_open by at most one second. */
 	const char *url;
-	uint32_t in_flight;  /* maximum messages in flight, up to 64; 0 means 2 */
+	uint32_t in_flight;  /* maximum messages in flight to a node, up to 64; 0 means 2 */
 	uint32_t batch;      /* maximum calls in one message, up to 1,024; 0 means 128 */
 	uint32_t timeout_ms; /* default timeout of a call; 0 means 10,000 */
 	uint32_t queue;      /* maximum calls that wait to be sent; 0 means 65,536 */

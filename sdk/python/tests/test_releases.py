@@ -164,7 +164,7 @@ class Lives(Bed):
         for id in "abcd":
             waiting.append(asyncio.create_task(self.client.send(id, Slow.wait(), timeout=300)))
             await asyncio.create_task(self.client.send("w", Tally.add()))  # It is made at the same moment.
-        lane, = self.client._calls._lanes[asyncio.get_running_loop()].values()
+        lane, = self.client._calls._lanes[asyncio.get_running_loop()].given.values()
         while any(group.queue for group in lane._groups.values()):
             self.assertFalse(waiting[0].done())
             await self.client.status()

@@ -13,6 +13,7 @@ from . import _wire as wire
 from ._credentials import Address, Credentials, Untrusted
 from ._errors import Busy, Forbidden, Timeout, TooLarge, Unauthenticated, Unavailable, Unknown
 from ._link import Link, address, cancel, pause
+from ._routes import Routes
 from ._wire import Answer
 
 _AGAIN = (Busy.code, Unavailable.code, Unknown.code, Timeout.code)
@@ -22,6 +23,8 @@ _FLIGHTS_MAX = 250  # A node takes 256 messages of one connection.
 _PROMPT_SECONDS = .05
 _TYPE_TAG = 0x12  # of the field that a call of an entity begins with
 _SETTLED = wire.number(15, 1)
+_ASK_ROUTE = wire.batch([wire.text(4, "route") + wire.number(8, wire.PING)])
+_REDIAL_SECONDS, _REDIAL_SECONDS_MAX = .5, 8.
 _EXPIRED = Answer(code=Timeout.code)
 
 called: dict[object, tuple[list[Address], Credentials]] = {}  # the last few clusters, for _history.py
@@ -53,7 +56,7 @@ class _Lane:
     """The calls that share a connection to one node. Each message in flight has a task."""
 
     def __init__(self, calls: Calls, node: Address, apart: bool) -> None:
-        self._calls, self._node = calls, node
+        self._calls, self.node = calls, node
         self._most_prompt, self._most_of_group, self._most_calls = (_FLIGHTS_MAX,) * 2 + (1,) if apart else (2, 32, 128)
         self._groups: dict[bytes, _Group] = {}  # that have calls
         self._flights: set[asyncio.Task[None]] = set()
@@ -83,6 +86,17 @@ class _Lane:
             if self._link:
                 self._link.close()
 
+    async def _tie_to_loop(self) -> None:
+        if not self._closer:
+            self._closer = self._close_with_loop()
+            await self._closer.__anext__()
+
+    async def _open(self) -> Link:
+        return await Link.open(self.node, 1.5 if len(self._calls.nodes) > 1 else 10, self._calls.credentials)
+
+    def _failed(self) -> None:
+        self._calls.leave(self.node)
+
     def _start(self, group: _Group) -> None:
         if (group.queue and len(group.flights) < min(len(group.late) + self._most_prompt, self._most_of_group)
                 and len(self._flights) < _FLIGHTS_MAX):
@@ -95,7 +109,7 @@ class _Lane:
         self._start(group)
 
     def _fail(self, tries: deque[_Try], code: int, why: object) -> None:
-        answer = Answer(code=code, error=f"{self._node.url}: {why}".encode(), lasting=isinstance(why, Untrusted))
+        answer = Answer(code=code, error=f"{self.node.url}: {why}".encode(), lasting=isinstance(why, Untrusted))
         while tries:
             _settle(tries.popleft().answer, answer)
 
@@ -108,14 +122,11 @@ class _Lane:
         flight = asyncio.current_task()
         assert flight
         try:
-            if not self._closer:
-                self._closer = self._close_with_loop()
-                await self._closer.__anext__()
+            await self._tie_to_loop()
             while group.queue and flight not in group.late:
                 async with self._opening:
                     if group.queue and (self._link is None or self._link.broken):
-                        silence = 1.5 if len(self._calls.nodes) > 1 else 10
-                        self._link = await Link.open(self._node, silence, self._calls.credentials)
+                        self._link = await self._open()
                 if self._link:
                     timer = flight.get_loop().call_later(_PROMPT_SECONDS, self._overdue, group, flight)
                     try:
@@ -123,7 +134,7 @@ class _Lane:
                     finally:
                         timer.cancel()
         except OSError as error:
-            self._calls.leave(self._node)
+            self._failed()
             self._fail(taken, Unknown.code, error)
             self._fail_queued(error)
         finally:
@@ -149,9 +160,61 @@ class _Lane:
             reply = await link.request(wire.batch(bodies), max(one.seconds for one in taken) + 1)
             answers = wire.answers(reply, len(taken))
             if all(answer.code in _AGAIN for answer in answers):
-                self._calls.leave(self._node)
+                self._failed()
             for answer in answers:
                 _settle(taken.popleft().answer, answer)
+
+
+class _DirectLane(_Lane):
+    """A lane to a leader. It connects in the background, and gets calls once the node has confirmed its route."""
+
+    def __init__(self, calls: Calls, node: Address, route: bytes) -> None:
+        super().__init__(calls, node, False)
+        self._route = route
+        self._dial_at, self._pause = 0., _REDIAL_SECONDS
+
+    @property
+    def usable(self) -> bool:
+        return bool(self._link and not self._link.broken)
+
+    @property
+    def unused(self) -> bool:
+        return not self.usable and not self._flights
+
+    def dial(self) -> None:
+        now = asyncio.get_running_loop().time()
+        if self.unused and now >= self._dial_at:
+            self._dial_at, self._pause = now + self._pause, min(2 * self._pause, _REDIAL_SECONDS_MAX)
+            task = asyncio.create_task(self._connect())
+            self._flights.add(task)
+            task.add_done_callback(self._flights.discard)
+
+    async def _connect(self) -> None:
+        await self._tie_to_loop()
+        with contextlib.suppress(OSError, ValueError), contextlib.ExitStack() as undo:
+            link = await Link.open(self.node, 1.5, self._calls.credentials)
+            undo.callback(link.close)
+            if wire.answers(await link.request(_ASK_ROUTE, 2), 1)[0].route == self._route:
+                self._link, self._pause = link, _REDIAL_SECONDS
+                undo.pop_all()
+
+    async def _open(self) -> Link:
+        raise ConnectionError("the connection to the shard's leader broke")
+
+    def _failed(self) -> None:
+        """The node in use is not to blame."""
+
+
+class _Lanes:
+    """The lanes of one event loop."""
+
+    def __init__(self, calls: Calls) -> None:
+        self.given: dict[tuple[Address, bool], _Lane] = {}
+        self.routes = Routes(calls.credentials, lambda node, route: _DirectLane(calls, node, route))
+
+    async def close(self) -> None:
+        for lane in [*self.given.values(), *self.routes.ways.values()]:
+            await lane.close()
 
 
 class Calls:
@@ -163,7 +226,7 @@ class Calls:
             called.pop(key, None)
         self._current = random.choice(nodes)
         # An asynchronous view under WSGI has a new event loop for each request.
-        self._lanes: dict[asyncio.AbstractEventLoop, dict[tuple[Address, bool], _Lane]] = {}
+        self._lanes: dict[asyncio.AbstractEventLoop, _Lanes] = {}
         self.closed = False
 
     def leave(self, node: Address) -> None:
@@ -172,13 +235,12 @@ class Calls:
 
     async def close(self) -> None:
         self.closed = True
-        lanes = self._lanes.pop(asyncio.get_running_loop(), {})
-        while lanes:
-            await lanes.popitem()[1].close()
+        if lanes := self._lanes.pop(asyncio.get_running_loop(), None):
+            await lanes.close()
         while self._lanes:
             loop, lanes = self._lanes.popitem()
-            for lane in list(lanes.values()) if loop.is_running() else ():
-                asyncio.run_coroutine_threadsafe(lane.close(), loop)
+            if loop.is_running():
+                asyncio.run_coroutine_threadsafe(lanes.close(), loop)
         await asyncio.sleep(0)  # Transports close their sockets in the next round of the loop.
 
     async def discover(self) -> None:
@@ -197,8 +259,11 @@ class Calls:
             await asyncio.sleep(5)
 
     async def call(self, kind: int, body: bytes, timeout: float, *, apart: bool = False, wait: float = 0,
-                   json: bool = True) -> Answer:
-        """The last answer. Calls that may wait at the node go `apart`; a long poll has `wait` seconds more."""
+                   json: bool = True, entity: bytes = b"") -> Answer:
+        """The last answer. Calls that may wait at the node go `apart`; a long poll has `wait` seconds more.
+
+        With `entity`, the first attempt goes to the leader of its shard if that is known.
+        """
         loop = asyncio.get_running_loop()
         if self.closed:
             raise RuntimeError("the client is closed")
@@ -207,10 +272,18 @@ class Calls:
         body += wire.number(8, kind) + wire.number(9, json)
         deadline, tries, doubt = loop.time() + timeout + wait, 0, False
         answer, never = Answer(), set[Address]()  # nodes that will not serve it, however long it waits
+        lanes = self._lanes.get(loop) or self._new_lanes(loop)
         while True:
-            node, before, token = self._current, answer, self.credentials.field
-            seconds = wait + (2 << min(tries, 5) if len(self.nodes) > 1 else min(timeout, 500))
-            answer = await self._try(node, apart or wait > 0, _Try(body, seconds, deadline, loop.create_future()))
+            before, token = answer, self.credentials.field
+            direct = lanes.routes.begin(entity) if entity and not tries else None
+            lane = direct or self._lane(lanes, apart or wait > 0)
+            node = lane.node
+            seconds = wait + (2 << min(tries, 5) if direct or len(self.nodes) > 1 else min(timeout, 500))
+            try:
+                answer = await self._try(lane, _Try(body, seconds, deadline, loop.create_future()))
+            finally:
+                if entity and not tries:
+                    lanes.routes.end(entity)
             tries += 1
             if answer.code == Unauthenticated.code and self.credentials.refresh().field != token:
                 continue
@@ -218,7 +291,11 @@ class Calls:
                 return answer._replace(code=Unknown.code, error=b"an earlier attempt may have been written, and its "
                                                                 b"retry was denied access: " + answer.error)
             if answer.code not in _AGAIN:
+                if answer.route and entity and node.port and not self.closed:  # The local socket needs no token.
+                    lanes.routes.learn(entity, answer.route)
                 return answer
+            if direct and answer.code != Busy.code:
+                lanes.routes.drop(direct)
             if kind == wire.COMMAND and not doubt and answer.code in (Unknown.code, Timeout.code):
                 doubt, body = True, body + _SETTLED
             if tries > (4 if answer.code == Busy.code else 1):
@@ -237,16 +314,18 @@ class Calls:
             answer = answer._replace(code=Unknown.code)
         return answer._replace(error=answer.error or before.error or f"no response in {timeout + wait:g} s".encode())
 
-    async def _try(self, node: Address, apart: bool, one: _Try) -> Answer:
-        loop = one.answer.get_loop()
-        if loop not in self._lanes:
-            for ended in filter(lambda other: other.is_closed(), list(self._lanes)):
-                self._lanes.pop(ended, None)
-        lanes = self._lanes.setdefault(loop, {})
-        if (node, apart) not in lanes:
-            lanes[node, apart] = _Lane(self, node, apart)
-        lanes[node, apart].add(one)
-        timer = loop.call_at(one.deadline, _settle, one.answer, _EXPIRED)
+    def _new_lanes(self, loop: asyncio.AbstractEventLoop) -> _Lanes:
+        for ended in filter(lambda other: other.is_closed(), list(self._lanes)):
+            self._lanes.pop(ended, None)
+        return self._lanes.setdefault(loop, _Lanes(self))
+
+    def _lane(self, lanes: _Lanes, apart: bool) -> _Lane:
+        key = self._current, apart
+        return lanes.given.get(key) or lanes.given.setdefault(key, _Lane(self, *key))
+
+    async def _try(self, lane: _Lane, one: _Try) -> Answer:
+        lane.add(one)
+        timer = one.answer.get_loop().call_at(one.deadline, _settle, one.answer, _EXPIRED)
         try:
             return await one.answer
         finally:

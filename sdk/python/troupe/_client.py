@@ -68,6 +68,11 @@ def _call(type: str, id: Id = "", name: str = "", payload: bytes = b"") -> bytes
     return wire.text(2, type) + wire.text(3, checked_id(id)) + wire.text(4, name) + wire.blob(5, payload)
 
 
+def _entity(type: str, id: Id, stale: bool = False) -> bytes:
+    """The persistence id by which a call is routed. A stale read is for the node in use."""
+    return b"" if stale else f"{type}|{checked_id(id)}".encode()
+
+
 def _traced(traceparent: str | None) -> bytes:
     """The node ignores one that is not valid; what could fail a whole message is not sent."""
     return wire.text(19, traceparent) if traceparent and traceparent.isascii() and len(traceparent) <= 512 else b""
@@ -198,7 +203,7 @@ class AsyncClient:
         else:
             raise ValueError(f"at: expected a positive sequence number, or a datetime with a time zone; found {at}")
         body = _call(name_of(type), id, "", moment) + _reading(stale, after)
-        answer = _checked(await self._ask(wire.STATE, body, timeout, bool(after)))
+        answer = _checked(await self._ask(wire.STATE, body, timeout, bool(after), _entity(name_of(type), id, stale)))
         if isinstance(type, str):
             return json.loads(answer.payload)["state"]
         state = model_of(type).shown_state.read(loads(answer.payload)["state"])
@@ -338,8 +343,10 @@ class AsyncClient:
         """Returns the status and counters of the node that answers, as `troupe status` shows them."""
         return dict(json.loads(_checked(await self._ask(wire.STATUS, b"")).payload))
 
-    async def _ask(self, kind: int, body: bytes, timeout: float | None = None, apart: bool = False) -> wire.Answer:
-        return await self._calls.call(kind, body, self._timeout if timeout is None else _seconds(timeout), apart=apart)
+    async def _ask(self, kind: int, body: bytes, timeout: float | None = None, apart: bool = False,
+                   entity: bytes = b"") -> wire.Answer:
+        seconds = self._timeout if timeout is None else _seconds(timeout)
+        return await self._calls.call(kind, body, seconds, apart=apart, entity=b"" if apart else entity)
 
     async def _ask_timers(self, kind: int, name: str, ask: dict[str, Any],
                           metadata: Mapping[str, str] | None = None) -> tuple[list[Schedule], str]:
@@ -355,7 +362,8 @@ class AsyncClient:
         if not isinstance(command, Command):
             raise TypeError(f"expected a command such as Order.pay(500), found {command!r:.80}")
         body = _call(command.type, id, command.name, command.payload) + wire.blob(6, command_id) + options
-        answer = _checked(await self._ask(wire.COMMAND, body, timeout), command, command_id)
+        answer = await self._ask(wire.COMMAND, body, timeout, entity=_entity(command.type, id))
+        _checked(answer, command, command_id)
         return Sent(reply_to(command, answer.payload), answer.seq, answer.events,
                     Position(answer.shard, answer.offset), command_id, bool(answer.repeated))
 
@@ -364,7 +372,7 @@ class AsyncClient:
         if not isinstance(query, Query):
             raise TypeError(f"expected a query such as Account.balance(), found {query!r:.80}")
         body = _call(query.type, id, query.name, query.payload) + _reading(stale, after) + _traced(traceparent)
-        return _checked(await self._ask(wire.QUERY, body, timeout, bool(after)), query)
+        return _checked(await self._ask(wire.QUERY, body, timeout, bool(after), _entity(query.type, id, stale)), query)
 
     async def _read(self, kind: int, body: bytes, wait: float, insist: bool) -> Page:
         while True:

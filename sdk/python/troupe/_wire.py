@@ -138,6 +138,7 @@ class Answer(NamedTuple):
     repeated: int = 0
     node: int = 0
     lasting: int = 0
+    route: bytes = b""
 
     @property
     def why(self) -> str:

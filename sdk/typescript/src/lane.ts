@@ -5,6 +5,7 @@ import { Timeout, Unavailable, Unknown } from "./errors.js";
 import { textOf } from "./log.js";
 import { type Address, INT32_MAX } from "./options.js";
 import { Writer } from "./protobuf.js";
+import { type Route, Routes, type Trail } from "./routes.js";
 import { backoffMs, onAbort } from "./wait.js";
 import { type Answer, type Call, Code, Kind, writeCall } from "./wire.js";
 
@@ -25,6 +26,7 @@ interface Pending {
   readonly serial: number;
   readonly deadline: number;
   readonly waitMs: number;
+  readonly trail: Trail | undefined;
   tries: number;
   away: boolean;
   /** A try may have taken effect without our knowing. */
@@ -34,7 +36,7 @@ interface Pending {
   readonly end: (outcome: Answer | undefined, error?: unknown) => void;
 }
 
-/** The calls of one type. A message is answered when all its calls are, so types do not share messages. */
+/** The calls of one type that take one way. A message is answered when all its calls are, so types do not share messages. */
 class Queue {
   /** Calls to send, from `first` on. Those that have ended meanwhile are passed over. */
   calls: Pending[] = [];
@@ -42,11 +44,15 @@ class Queue {
   sorted = true;
   /** When each message in flight was sent. */
   readonly flights: number[] = [];
+
+  /** Without a route, the calls go to the node in use. */
+  constructor(readonly route: Route | undefined) {}
 }
 
 export class Lane {
   readonly #open = new Set<Pending>();
   readonly #queues = new Map<string, Queue>();
+  readonly #routes: Routes | undefined;
   #awaitsOverdue = false;
   #serial = 0;
   #flights = 0;
@@ -63,7 +69,9 @@ export class Lane {
     private readonly credentials: Credentials,
     private node: number,
     private readonly most: { flights: number; calls: number },
-  ) {}
+  ) {
+    if (most.calls > 1) this.#routes = new Routes(credentials);
+  }
 
   /** The next call would wait for others to end. */
   get isFull(): boolean {
@@ -76,7 +84,7 @@ export class Lane {
       signal?.throwIfAborted();
       if (this.#closed) throw new Unavailable("the client is closed");
       const end: Pending["end"] = (answer, error) => {
-        this.#open.delete(pending);
+        if (this.#open.delete(pending) && trail) this.#routes?.end(trail);
         clearTimeout(timer);
         unlisten?.();
         if (answer) resolve(answer);
@@ -84,11 +92,13 @@ export class Lane {
         else reject(error);
       };
       const deadline = performance.now() + timeoutMs;
+      const trail = this.#routes?.begin(call);
       const pending: Pending = {
         call,
         serial: this.#serial++,
         deadline,
         waitMs,
+        trail,
         tries: 0,
         away: false,
         unsure: false,
@@ -106,6 +116,7 @@ export class Lane {
   close(): void {
     this.#closed = true;
     this.#connection?.close();
+    this.#routes?.close();
     for (const { end, away, unsure } of this.#open)
       end(undefined, new (away || unsure ? Unknown : Unavailable)("the client is closed"));
   }
@@ -125,10 +136,11 @@ export class Lane {
     else setImmediate(() => this.#flush());
   }
 
-  #queueOf({ call }: Pending): Queue {
+  #queueOf({ call, trail }: Pending): Queue {
     const type = this.most.calls > 1 ? (call.type ?? "") : "";
-    let queue = this.#queues.get(type);
-    if (!queue) this.#queues.set(type, (queue = new Queue()));
+    const key = trail?.route ? `${trail.route.key} ${type}` : type;
+    let queue = this.#queues.get(key);
+    if (!queue) this.#queues.set(key, (queue = new Queue(trail?.route)));
     return queue;
   }
 
@@ -159,6 +171,7 @@ export class Lane {
   }
 
   #flush(): void {
+    for (const queue of this.#queues.values()) if (queue.route) this.#flushRouted(queue, queue.route);
     this.#scheduled = false;
     this.#tidy();
     if (this.#connection?.failure) {
@@ -170,7 +183,7 @@ export class Lane {
       return;
     }
     for (const queue of this.#queues.values()) {
-      while (queue.first < queue.calls.length && this.#mayFly(queue)) {
+      while (!queue.route && queue.first < queue.calls.length && this.#mayFly(queue)) {
         if (!this.#connection) {
           const address = this.nodes[this.node % this.nodes.length];
           this.#connection = new Connection(address, this.credentials, SILENCE_MS, true);
@@ -180,6 +193,19 @@ export class Lane {
         void this.#fly(this.#connection, queue);
       }
     }
+  }
+
+  #flushRouted(queue: Queue, route: Route): void {
+    const connection = route.usable;
+    if (!connection) this.#unroute(queue);
+    else while (queue.first < queue.calls.length && this.#mayFly(queue)) void this.#fly(connection, queue);
+  }
+
+  /** Gives up the queue's route, and leaves its waiting calls to the node in use. */
+  #unroute(queue: Queue): void {
+    if (!queue.route) return;
+    this.#routes?.drop(queue.route);
+    this.#requeue(queue.calls.splice(queue.first));
   }
 
   /** Calls that were never sent do not wait for nodes of which none is trusted. */
@@ -238,11 +264,14 @@ export class Lane {
     if (!answers) return this.#requeue(calls);
     if (answers[0].code === Code.unauthenticated && this.credentials.reload() !== tokenVersion)
       return this.#requeue(calls);
-    this.#failures = 0;
-    this.#lastError = "";
-    this.#untrusted.clear();
-    const again = calls.filter((pending, i) => !this.#settle(pending, answers[i]));
+    if (!queue.route) {
+      this.#failures = 0;
+      this.#lastError = "";
+      this.#untrusted.clear();
+    }
+    const again = calls.filter((pending, i) => !this.#settle(pending, answers[i], connection));
     if (again.length === 0) return;
+    if (again.some(({ last }) => last?.code !== Code.busy)) this.#unroute(queue);
     const suspect = again.length === calls.length || again.some(({ tries }) => tries > 1);
     if (suspect && this.nodes.length > 1 && connection === this.#connection) this.#moveOn();
     const pauseMs = Math.max(backoffMs(again[0].tries - 1), ...answers.map((answer) => answer.retryAfterMs));
@@ -252,7 +281,7 @@ export class Lane {
   }
 
   /** False: the call is to be sent again. */
-  #settle(pending: Pending, answer: Answer): boolean {
+  #settle(pending: Pending, answer: Answer, { address }: Connection): boolean {
     const isFinal =
       !REPEATED.includes(answer.code) ||
       (answer.lasting && pending.tries >= this.nodes.length && !pending.unsure) ||
@@ -262,6 +291,9 @@ export class Lane {
       const why = `an earlier attempt may have been written, and its retry was denied access: ${answer.error}`;
       pending.end(undefined, new Unknown(why));
     } else if (isFinal) pending.end(answer);
+    // A caller at the local socket needs no token there.
+    if (isFinal && answer.route.length > 0 && pending.trail && "host" in address.socket && !this.#closed)
+      this.#routes?.learn(pending.trail, answer.route);
     pending.last = answer;
     pending.unsure ||= answer.code === Code.unknown || answer.code === Code.timeout;
     return isFinal;
@@ -269,6 +301,7 @@ export class Lane {
 
   #requeue(calls: Pending[]): void {
     for (const pending of calls) {
+      if (pending.trail) pending.trail.route = undefined;
       const queue = this.#queueOf(pending);
       queue.calls.push(pending);
       queue.sorted = false;

@@ -80,6 +80,8 @@ export class Answer {
   events = 0;
   repeated = false;
   lasting = false;
+  /** An encoded Route. */
+  route: Buffer = EMPTY;
 
   constructor(from: Reader) {
     while (from.next()) {
@@ -94,6 +96,7 @@ export class Answer {
       else if (from.field === 9) this.events = from.number;
       else if (from.field === 11) this.repeated = from.number !== 0;
       else if (from.field === 13) this.lasting = from.number !== 0;
+      else if (from.field === 14) this.route = from.bytes();
     }
   }
 

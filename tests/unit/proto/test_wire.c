@@ -191,6 +191,14 @@ static void answers_are_the_bytes_protobuf_c_writes(void **state)
 		message.repeated = answer.repeated;
 		message.lasting = answer.lasting;
 		message.node = answer.node;
+		Troupe__Route route = TROUPE__ROUTE__INIT;
+		uint8_t packed[32];
+		route.shards = 1 + answer.shard;
+		route.identity = rnd_number();
+		if (rnd() % 2 == 0) {
+			message.route = &route;
+			answer.route = rt_bytes_of(packed, troupe__route__pack(&route, packed));
+		}
 		Troupe__Answer *pointer = &message;
 		Troupe__Answers answers = TROUPE__ANSWERS__INIT;
 		answers.n_answers = 1;
@@ -218,6 +226,7 @@ static void answers_are_the_bytes_protobuf_c_writes(void **state)
 		assert_true(rt_bytes_equal(back.payload, answer.payload));
 		assert_true(rt_bytes_equal(back.error, answer.error));
 		assert_true(rt_bytes_equal(back.command_id, answer.command_id));
+		assert_true(rt_bytes_equal(back.route, answer.route));
 		assert_int_equal(pr_answers_next(&cursor, &back), 0);
 	}
 }

@@ -47,6 +47,7 @@ static uint8_t *answer_call(
 		.code = code,
 		.seq = call->expected,
 		.payload = call->payload,
+		.route = rt_bytes_of(server->route, server->route_size),
 		.retry_after_ms = wait_ms,
 		.error = rt_bytes_str(code != 0 ? no : "")};
 	return pr_answer_put(at, &answer);
@@ -247,6 +248,14 @@ void server_set(struct server *server, enum mode mode)
 	pthread_mutex_lock(&lock);
 	server->mode = mode;
 	pthread_cond_broadcast(&change);
+	pthread_mutex_unlock(&lock);
+}
+
+void server_set_route(struct server *server, struct rt_bytes route)
+{
+	pthread_mutex_lock(&lock);
+	rt_bytes_put(server->route, route);
+	server->route_size = route.size;
 	pthread_mutex_unlock(&lock);
 }
 

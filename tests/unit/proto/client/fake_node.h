@@ -12,6 +12,7 @@
 #include <semaphore.h>
 #include <troupe/client.h>
 
+#include "runtime/base/bytes.h"
 #include "tests/support/test.h"
 
 enum {
@@ -50,6 +51,8 @@ struct server {
 	uint32_t timeout_ms; /* of the last call that is no ping */
 	bool settled;        /* likewise */
 	char token[80];      /* of the last message */
+	uint8_t route[96];   /* of every response */
+	size_t route_size;
 	unsigned seen;
 	_Atomic unsigned trace;    /* the first byte of the last call's; 0: none */
 	uint8_t ids[SEEN_MAX][16]; /* command ids in the order of arrival */
@@ -68,6 +71,7 @@ struct server *server_wait_either(struct server *a, struct server *b);
 void server_wait_pings(struct server *server, unsigned pings);
 void server_release(struct server *server);
 void server_set(struct server *server, enum mode mode);
+void server_set_route(struct server *server, struct rt_bytes route);
 unsigned server_messages(struct server *server);
 
 /* A port on which nothing answers until somebody accepts. */
