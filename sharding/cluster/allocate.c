@@ -1,9 +1,10 @@
-/* allocate.c - the shard allocator: replaces lost replicas, spreads each group over the zones, and
- * then balances replicas and leaders over the nodes. */
+/* allocate.c - the shard allocator: replaces lost replicas, gathers each group in a copyset, spreads
+ * it over the zones, and then balances replicas and leaders over the nodes. */
 #include "sharding/cluster/allocate.h"
 
 #include "runtime/base/array.h"
 #include "runtime/base/assert.h"
+#include "sharding/cluster/copysets.h"
 
 #define NOWHERE UINT32_MAX
 
@@ -14,6 +15,7 @@ struct plan {
 	uint32_t usable, wanted; /* nodes; replicas of a group */
 	uint32_t budget;         /* groups that may still begin to move */
 	uint32_t load[SH_CLUSTER_KNOWN_MAX], leads[SH_CLUSTER_KNOWN_MAX];
+	bool in_copysets;
 };
 
 /* ---- placements ---- */
@@ -451,13 +453,19 @@ static void repair_all(struct plan *plan)
 
 /* ---- groups that are whole, in too few zones or on nodes that are too full ---- */
 
+static bool is_outside(const struct plan *plan, uint32_t g, uint32_t at)
+{
+	const struct sh_copysets *copysets = plan->in->copysets;
+	return plan->in_copysets && (copysets->nodes[copysets->of_group[g]] >> at & 1) == 0;
+}
+
 static bool may_swap(const struct plan *plan, uint32_t g, uint32_t from, uint32_t to)
 {
 	const struct sh_allocation *in = plan->in;
 	const struct sh_placement *placement = &plan->next[g];
 	const uint64_t old = in->nodes[from].node;
 	return is_converged(&in->groups[g]) && same_replicas(placement, &in->groups[g].target) &&
-	       sh_placement_has(placement, old) &&
+	       !is_outside(plan, g, to) && sh_placement_has(placement, old) &&
 	       !sh_placement_has(placement, in->nodes[to].node) &&
 	       !(placement->pinned && placement->preferred == old);
 }
@@ -522,6 +530,51 @@ static void spread_over_zones(struct plan *plan, uint32_t g)
 	}
 }
 
+/* Replaces a replica by the emptiest node of the group's copyset that suits the zones best. */
+static void move_into_copyset(struct plan *plan, uint32_t g, uint32_t from)
+{
+	struct sh_placement *placement = &plan->next[g];
+	uint32_t best = NOWHERE;
+	uint64_t best_rank = UINT64_MAX;
+	for (uint32_t to = 0; to < plan->in->node_count; to++) {
+		uint64_t rank =
+			(uint64_t)zone_mates(plan->in, placement, to, 0) << 32 | plan->load[to];
+		if (rank < best_rank && !is_outside(plan, g, to) &&
+			!sh_placement_has(placement, plan->in->nodes[to].node)) {
+			best = to;
+			best_rank = rank;
+		}
+	}
+	RT_ASSERT(best != NOWHERE);
+	allocate_put(placement, plan->in->nodes[best].node);
+	plan->load[from]--;
+	plan->load[best]++;
+}
+
+/* Moves all of a group's replicas into its copyset at once: a group that is halfway would blur the
+ * copysets for the next coordinator. Returns false if it has to wait. */
+static bool gather(struct plan *plan, uint32_t g)
+{
+	struct sh_placement *placement = &plan->next[g];
+	uint32_t outside[SH_CLUSTER_REPLICATION_MAX], count = 0;
+	for (uint32_t i = 0; i < placement->count; i++) {
+		outside[count] = allocate_slot(plan->in, placement->node[i]);
+		count += is_outside(plan, g, outside[count]);
+	}
+	if (count == 0 || plan->budget == 0 || !is_converged(&plan->in->groups[g])) {
+		return count == 0;
+	}
+	for (uint32_t i = 0; i < count; i++) {
+		allocate_take_out(placement, plan->in->nodes[outside[i]].node);
+	}
+	for (uint32_t i = 0; i < count; i++) {
+		move_into_copyset(plan, g, outside[i]);
+	}
+	fix_preferred(plan, placement);
+	plan->budget--;
+	return true;
+}
+
 /* The pair of nodes with the greatest difference that have a group to swap. */
 static bool even_out_once(struct plan *plan)
 {
@@ -568,10 +621,15 @@ static void allocate_plan(const struct sh_allocation *in, struct sh_placement *n
 		fix_preferred(&plan, &next[g]);
 	}
 	repair_all(&plan);
+	plan.in_copysets = sh_copysets_plan(in);
+	bool gathered = true;
+	for (uint32_t i = 0; plan.in_copysets && i < in->group_count; i++) {
+		gathered = gather(&plan, nth_group(in, i)) && gathered;
+	}
 	for (uint32_t i = 0; i < in->group_count && plan.budget > 0; i++) {
 		spread_over_zones(&plan, nth_group(in, i));
 	}
-	while (plan.budget > 0 && even_out_once(&plan)) {
+	while (gathered && plan.budget > 0 && even_out_once(&plan)) {
 	}
 	spread_leaders(&plan);
 }

@@ -2,7 +2,7 @@
  * allocate.h - the shard allocator: decides which nodes should hold and lead each Raft group, a few
  * moves at a time.
  *
- * The allocator is pure and deterministic; ties are broken by number. Called repeatedly with the
+ * The allocator is deterministic; ties are broken by number. Called repeatedly with the
  * outcome of its last plan, it converges to a state that it leaves unchanged. Groups
  * 0..group_count-2 are data shards. The last group is the meta group, which is placed like the
  * others but has priority.
@@ -50,17 +50,19 @@ struct sh_allocation {
 	const struct sh_alloc_group *groups;
 	uint32_t group_count;
 	uint32_t replication, moves_max;
+	struct sh_copysets *copysets; /* zeroed before the first plan, and kept between plans */
 };
 
 /* Writes the next placement of each group to `next`. Returns how many of them differ from the
  * current targets.
  *
- * Each group's replicas are spread over the zones as evenly as the usable nodes allow. As far as that
- * permits, the plan moves as few replicas as possible so that the nodes' replica counts differ by at
- * most 1, and their leader counts too. The least loaded node replaces a dead node. If too few nodes remain
- * for that, the dead node keeps its replica when the number of live replicas is even: the quorum is
- * the same without it, and it need not copy the shard when it returns. A pinned leader stays while
- * its node is usable. */
+ * Each group's replicas are spread over the zones as evenly as the usable nodes allow, and are kept
+ * in one copyset while all nodes are up (copysets.h). As far as that permits, the plan moves as few
+ * replicas as possible so that the nodes' replica counts differ by at most 1, and their leader
+ * counts too. The least loaded node replaces a dead node. If too few nodes remain for that, the
+ * dead node keeps its replica when the number of live replicas is even: the quorum is the same
+ * without it, and it need not copy the shard when it returns. A pinned leader stays while its node
+ * is usable. */
 uint32_t sh_allocate(const struct sh_allocation *in, struct sh_placement *next);
 
 bool sh_placement_equal(const struct sh_placement *a, const struct sh_placement *b);

@@ -273,6 +273,7 @@ void sh_coordinator_lead(struct sh_coordinator *coordinator, uint64_t now_ms, ui
 	sh_coordinator_follow(coordinator);
 	set_now(coordinator, now_ms);
 	coordinator->awake = true;
+	coordinator->copysets.formed_for = 0; /* another coordinator may have chosen others */
 	coordinator->term = term;
 	coordinator->woke = coordinator->tick_at = coordinator->ticked = coordinator->now;
 	coordinator->push_at = UINT64_MAX;

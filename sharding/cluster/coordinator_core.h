@@ -11,6 +11,7 @@
 
 #include "sharding/cluster/allocate.h"
 #include "sharding/cluster/coordinator.h"
+#include "sharding/cluster/copysets.h"
 #include "sharding/cluster/reports.h"
 
 /* A call to the entity "cluster" that is in flight. */
@@ -50,6 +51,7 @@ struct sh_coordinator {
 	struct sh_alloc_group *groups;
 	struct sh_placement *next;
 	uint32_t group_count;
+	struct sh_copysets copysets;
 };
 
 /* ---- coordinator.c ---- */

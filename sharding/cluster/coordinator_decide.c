@@ -192,7 +192,8 @@ static void decide_placements(struct sh_coordinator *coordinator)
 		.groups = coordinator->groups,
 		.group_count = coordinator->group_count,
 		.replication = coordinator->state->replication,
-		.moves_max = coordinator->state->moves_max};
+		.moves_max = coordinator->state->moves_max,
+		.copysets = &coordinator->copysets};
 	Troupe__Cluster__Place message = TROUPE__CLUSTER__PLACE__INIT;
 	for (uint32_t i = 0; i < in.group_count; i++) {
 		sh_coordinator_group(coordinator, i, coordinator->now, &coordinator->groups[i]);

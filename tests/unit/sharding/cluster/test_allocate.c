@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "runtime/base/random.h"
-#include "sharding/cluster/allocate.h"
+#include "sharding/cluster/copysets.h"
 #include "tests/support/test.h"
 
 /* A cluster whose groups do what their targets say, each after a random number of rounds. */
@@ -13,6 +13,7 @@ struct world {
 	uint32_t node_count;
 	struct sh_alloc_group groups[SH_CLUSTER_GROUPS_MAX];
 	struct sh_placement next[SH_CLUSTER_GROUPS_MAX];
+	struct sh_copysets copysets;
 	uint32_t group_count, replication, moves_max;
 	uint32_t copies;    /* replicas that were sent to a node that did not have them */
 	uint32_t handovers; /* changes of preferred */
@@ -30,7 +31,8 @@ static const struct sh_allocation *view(void)
 		.groups = w.groups,
 		.group_count = w.group_count,
 		.replication = w.replication,
-		.moves_max = w.moves_max};
+		.moves_max = w.moves_max,
+		.copysets = &w.copysets};
 	return &in;
 }
 
@@ -237,10 +239,45 @@ static void then_whole(void)
 	}
 }
 
+/* Returns how many other nodes hold a group together with this one. */
+static uint32_t peers_of(uint64_t node)
+{
+	uint32_t peers = 0;
+	for (uint32_t i = 0; i < w.node_count; i++) {
+		bool shares = false;
+		for (uint32_t g = 0; g < w.group_count; g++) {
+			shares = shares ||
+				 (sh_placement_has(&w.groups[g].target, node) &&
+					 sh_placement_has(&w.groups[g].target, w.nodes[i].node));
+		}
+		peers += shares && w.nodes[i].node != node;
+	}
+	return peers;
+}
+
+/* Only the nodes of the one copyset that has the spare nodes have more peers than a group needs. */
+static void then_in_copysets(void)
+{
+	const uint32_t spare = w.node_count % w.replication;
+	uint32_t with_more = 0;
+	for (uint32_t i = 0; i < w.node_count; i++) {
+		assert_in_range(peers_of(w.nodes[i].node), 0, w.replication - 1 + spare);
+		with_more += peers_of(w.nodes[i].node) >= w.replication;
+	}
+	assert_in_range(with_more, 0, w.replication + spare);
+}
+
 static void then_good(void)
 {
+	bool all_up = true;
+	for (uint32_t i = 0; i < w.node_count; i++) {
+		all_up = all_up && w.nodes[i].usable == SH_NODE_USABLE && w.nodes[i].reachable;
+	}
 	then_whole();
 	then_even(true);
+	if (all_up) {
+		then_in_copysets();
+	}
 }
 
 static uint32_t fair_share(void)
@@ -271,7 +308,7 @@ static void a_second_and_third_node_get_everything(void **unused)
 	assert_int_equal(load_of(1), 65);
 }
 
-static void a_new_node_gets_its_fair_share_and_nothing_else_moves(void **unused)
+static void a_new_node_gets_its_fair_share_and_little_else_moves(void **unused)
 {
 	(void)unused;
 	for (uint32_t replication = 1; replication <= 5; replication++) {
@@ -283,8 +320,12 @@ static void a_new_node_gets_its_fair_share_and_nothing_else_moves(void **unused)
 			newest = w.nodes[w.node_count - 1].node;
 			settle();
 			then_good();
-			assert_true(w.copies <= fair_share());
-			assert_int_equal(w.copies, load_of(newest));
+			/* A copyset that has grown to twice its size is split, which moves more. */
+			assert_true(w.copies <= 3 * fair_share());
+			if (replication == 1 || w.node_count < 2 * replication) {
+				assert_true(w.copies <= fair_share());
+				assert_int_equal(w.copies, load_of(newest));
+			}
 		}
 	}
 }
@@ -308,21 +349,23 @@ static void a_new_node_takes_over_its_share_of_leaders_only(void **unused)
 static void replaces_just_what_a_lost_node_held(void **unused)
 {
 	(void)unused;
-	for (int drained = 0; drained <= 1; drained++) {
+	for (int run = 0; run < 4; run++) {
+		const bool drained = run % 2 == 1, copysets = run >= 2;
 		begin(64, 3, 8);
-		for (uint32_t i = 0; i < 5; i++) {
+		while (w.node_count < (copysets ? 6 : 5)) {
 			add_node();
 		}
 		settle();
-		for (uint64_t node = 6; node >= 4; node--) {
+		for (uint64_t node = w.node_count; node >= 4; node--) {
 			uint32_t load = load_of(node);
 			w.copies = 0;
 			node_of(node)->usable = drained ? SH_NODE_GONE : SH_NODE_AWAY;
 			settle();
 			then_good();
 			assert_int_equal(load_of(node), 0);
-			/* One more where the emptiest node has all these groups already. */
-			assert_in_range(w.copies, load, load + 1);
+			/* A few more where the emptiest node has all these groups already. The two that
+			 * remain of a copyset need a share of the other's groups. */
+			assert_in_range(w.copies, load, copysets ? load * 3 / 2 : load + 2);
 			drop_node(node);
 		}
 	}
@@ -437,7 +480,9 @@ static void follows_the_replication_factor(void **unused)
 		w.replication = factors[i];
 		settle();
 		then_good();
-		assert_int_equal(w.copies, w.group_count * more);
+		if (w.replication == 1 || w.node_count < 2 * w.replication) { /* no copysets */
+			assert_int_equal(w.copies, w.group_count * more);
+		}
 		before = factors[i];
 	}
 }
@@ -666,6 +711,88 @@ static void a_running_cluster_spreads_over_the_zones_that_it_is_given(void **unu
 		}
 		then_spread(3);
 		then_even(true);
+		if (w.replication == 3) {
+			then_in_copysets();
+		}
+	}
+}
+
+/* Releases before copysets put a group on any nodes. */
+static void scatter(void)
+{
+	for (uint32_t g = 0; g < w.group_count; g++) {
+		struct sh_placement *target = &w.groups[g].target;
+		target->count = 0;
+		for (uint32_t i = 0; i < w.node_count; i++) {
+			if (rt_random_below(&w.random, w.node_count - i) <
+				w.replication - target->count) {
+				target->node[target->count++] = w.nodes[i].node;
+			}
+		}
+		target->preferred = target->node[0];
+		set_actual(&w.groups[g]);
+	}
+}
+
+static void a_scattered_cluster_gathers_in_copysets_and_stays_there(void **unused)
+{
+	(void)unused;
+	for (uint32_t nodes = 6; nodes <= 32; nodes++) {
+		w.random.word[0] = nodes;
+		begin(nodes % 5 == 0 ? 7 : 64, 3, 8);
+		while (w.node_count < nodes) {
+			add_node();
+		}
+		for (uint32_t i = 0; nodes % 6 == 0 && i < nodes; i++) {
+			w.nodes[i].zone = 1 + i % 3;
+		}
+		scatter();
+		settle();
+		then_good();
+		then_spread(nodes % 6 == 0 ? 3 : 0);
+		assert_in_range(w.copies, 1, 3 * w.group_count); /* no replica moves twice */
+		w.copies = 0;
+		for (uint32_t i = 0; i < 2 * nodes; i++) { /* a rolling restart */
+			w.nodes[i / 2].reachable = i % 2 == 1;
+			w.copysets = (struct sh_copysets){0}; /* a new coordinator */
+			settle();
+		}
+		assert_int_equal(w.copies, 0);
+	}
+}
+
+/* settle() fails if the plans never end. */
+static void copysets_come_to_rest_with_any_zones_and_pins(void **unused)
+{
+	(void)unused;
+	const uint64_t failed_once[] = {2368, 8100};
+	for (uint64_t run = 0; run < 60; run++) {
+		const uint64_t seed = run < 2 ? failed_once[run] : run;
+		const uint32_t zones = 1 + (uint32_t)seed % 6;
+		print_message("seed %" PRIu64 "\n", seed);
+		w.random.word[0] = seed;
+		begin(1 + (uint32_t)seed % 70, 2 + (uint32_t)seed / 6 % 4, 1 + (uint32_t)seed % 9);
+		for (uint32_t step = 0; step < 16; step++) {
+			add_node();
+			w.nodes[w.node_count - 1].zone = 1 + rt_random_below(&w.random, zones);
+			w.nodes[0].zone = 1;
+			w.groups[rt_random_below(&w.random, w.group_count)].target.pinned =
+				seed % 5 == 0;
+			if (rt_random_below(&w.random, 2) == 0) {
+				settle();
+				then_whole();
+			} else {
+				plan();
+				let_groups_move();
+			}
+		}
+		settle();
+		if (seed % 5 != 0) {
+			then_spread(zones);
+		}
+		if (seed % 5 != 0 && zones == 1) {
+			then_good();
+		}
 	}
 }
 
@@ -758,7 +885,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(changes_nothing_in_a_cluster_of_one),
 		cmocka_unit_test(a_second_and_third_node_get_everything),
-		cmocka_unit_test(a_new_node_gets_its_fair_share_and_nothing_else_moves),
+		cmocka_unit_test(a_new_node_gets_its_fair_share_and_little_else_moves),
 		cmocka_unit_test(a_new_node_takes_over_its_share_of_leaders_only),
 		cmocka_unit_test(replaces_just_what_a_lost_node_held),
 		cmocka_unit_test(goes_from_1_to_3_to_5_to_3),
@@ -774,6 +901,8 @@ int main(void)
 		cmocka_unit_test(a_move_whose_node_died_goes_where_the_data_is),
 		cmocka_unit_test(reaches_an_even_state_from_anywhere),
 		cmocka_unit_test(a_running_cluster_spreads_over_the_zones_that_it_is_given),
+		cmocka_unit_test(a_scattered_cluster_gathers_in_copysets_and_stays_there),
+		cmocka_unit_test(copysets_come_to_rest_with_any_zones_and_pins),
 		cmocka_unit_test(a_lost_zone_takes_no_quorum_and_gets_its_replicas_back),
 		cmocka_unit_test(a_dead_node_is_replaced_within_its_zone),
 		cmocka_unit_test(reaches_a_spread_state_from_anywhere),

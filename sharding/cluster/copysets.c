@@ -1,0 +1,306 @@
+/* copysets.c - forms the copysets one by one, and then divides the groups among them. */
+#include "sharding/cluster/copysets.h"
+
+#include "runtime/base/array.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
+
+#define NONE  UINT8_MAX
+#define WHOLE 2520u /* divisible by the size of any copyset */
+
+/* Nodes are named by their positions in in->nodes, and sets of them are bit masks. */
+struct survey {
+	const struct sh_allocation *in;
+	uint64_t zone[SH_CLUSTER_NODES_MAX];      /* the nodes in a node's zone, itself included */
+	uint64_t replicas[SH_CLUSTER_GROUPS_MAX]; /* a group's target */
+	uint16_t shared[SH_CLUSTER_NODES_MAX]
+		       [SH_CLUSTER_NODES_MAX]; /* groups that two nodes hold */
+	uint64_t *sets;                        /* the copysets */
+};
+
+static uint64_t bit(uint32_t at)
+{
+	return UINT64_C(1) << at;
+}
+
+static uint32_t set_size(uint64_t set)
+{
+	return (uint32_t)__builtin_popcountll(set);
+}
+
+static uint32_t set_first(uint64_t set)
+{
+	return (uint32_t)__builtin_ctzll(set);
+}
+
+static uint32_t least(uint32_t a, uint32_t b)
+{
+	return a < b ? a : b;
+}
+
+/* ---- the survey ---- */
+
+static bool survey_nodes(struct survey *survey)
+{
+	const struct sh_allocation *in = survey->in;
+	bool one_zone = true;
+	for (uint32_t i = 0; i < in->node_count; i++) {
+		if (in->nodes[i].usable != SH_NODE_USABLE || !in->nodes[i].reachable) {
+			return false;
+		}
+		one_zone = one_zone && in->nodes[i].zone == in->nodes[0].zone;
+	}
+	for (uint32_t i = 0; i < in->node_count; i++) {
+		survey->zone[i] = bit(i);
+		for (uint32_t k = 0; !one_zone && in->nodes[i].zone != 0 && k < in->node_count;
+			k++) {
+			survey->zone[i] |= in->nodes[k].zone == in->nodes[i].zone ? bit(k) : 0;
+		}
+	}
+	return true;
+}
+
+static uint64_t survey_set_of(const struct survey *survey, const uint64_t *nodes, uint32_t count)
+{
+	uint64_t set = 0;
+	for (uint32_t i = 0; i < survey->in->node_count; i++) {
+		set |= rt_array_has_u64(nodes, count, survey->in->nodes[i].node) ? bit(i) : 0;
+	}
+	return set;
+}
+
+static bool survey_groups(struct survey *survey)
+{
+	const struct sh_allocation *in = survey->in;
+	for (uint32_t g = 0; g < in->group_count; g++) {
+		const struct sh_placement *target = &in->groups[g].target;
+		const uint64_t set = survey_set_of(survey, target->node, target->count);
+		if (target->count != in->replication || set_size(set) != in->replication) {
+			return false;
+		}
+		survey->replicas[g] = set;
+		for (uint64_t a = set; a != 0; a &= a - 1) {
+			for (uint64_t b = set; b != 0; b &= b - 1) {
+				survey->shared[set_first(a)][set_first(b)]++;
+			}
+		}
+	}
+	return true;
+}
+
+/* Returns the sum over the zones of their nodes in `set` times `each`, but at most `most` for one
+ * zone. */
+static uint32_t zone_sum(const struct survey *survey, uint64_t set, uint32_t each, uint32_t most)
+{
+	uint32_t sum = 0;
+	for (; set != 0; set &= ~survey->zone[set_first(set)]) {
+		sum += least(set_size(set & survey->zone[set_first(set)]) * each, most);
+	}
+	return sum;
+}
+
+/* ---- forming ---- */
+
+static uint32_t shared_with(const struct survey *survey, uint32_t node, uint64_t others)
+{
+	uint32_t sum = 0;
+	for (; others != 0; others &= others - 1) {
+		sum += survey->shared[node][set_first(others)];
+	}
+	return sum;
+}
+
+/* Returns whether `set` can grow to a copyset so that the other free nodes have enough zones for
+ * `later` more. A zone gives at most one node to each of those, so any further node of it is spare. */
+static bool form_can_finish(
+	const struct survey *survey, uint64_t set, uint64_t unused, uint32_t later)
+{
+	const uint32_t size = survey->in->replication, missing = size - set_size(set);
+	uint32_t wanted = 0, open = 0, spare = 0;
+	for (; unused != 0; unused &= ~survey->zone[set_first(unused)]) {
+		const uint64_t zone = unused & survey->zone[set_first(unused)];
+		wanted += least(set_size(zone & ~set), later);
+		open += (zone & set) == 0;
+		spare += (zone & set) == 0 && set_size(zone) > later;
+	}
+	return open >= missing && wanted >= size * later + missing - least(spare, missing);
+}
+
+/* Grows one of `left` copysets from a node, by the free nodes that share the most with it. Returns 0
+ * if no copyset with that node leaves enough zones for the others. */
+static uint64_t form_from(
+	const struct survey *survey, uint32_t seed, uint64_t unused, uint32_t left)
+{
+	const uint32_t size = survey->in->replication;
+	uint64_t set = 0;
+	for (uint64_t allowed = bit(seed), barred = 0; set_size(set) < size;
+		allowed = unused & ~barred) {
+		uint32_t best = NONE, most = 0;
+		for (; allowed != 0; allowed &= allowed - 1) {
+			const uint32_t node = set_first(allowed),
+				       shared = shared_with(survey, node, set);
+			if ((best == NONE || shared > most) &&
+				form_can_finish(survey, set | bit(node), unused, left - 1)) {
+				best = node;
+				most = shared;
+			}
+		}
+		if (best == NONE) {
+			return 0;
+		}
+		set |= bit(best);
+		barred |= survey->zone[best];
+	}
+	return set;
+}
+
+/* The best copyset shares the fewest groups with other nodes, and then holds the most. */
+static uint64_t form_best(const struct survey *survey, uint64_t unused, uint32_t left)
+{
+	const uint64_t all = UINT64_MAX >> (64 - survey->in->node_count);
+	uint64_t best = 0;
+	int64_t best_rank = INT64_MAX;
+	for (uint64_t seeds = unused; seeds != 0; seeds &= seeds - 1) {
+		const uint64_t set = form_from(survey, set_first(seeds), unused, left);
+		int64_t rank = 0;
+		for (uint64_t nodes = set; nodes != 0; nodes &= nodes - 1) {
+			rank += ((int64_t)shared_with(survey, set_first(nodes), all & ~set) << 20) -
+				shared_with(survey, set_first(nodes), set);
+		}
+		if (set != 0 && rank < best_rank) {
+			best = set;
+			best_rank = rank;
+		}
+	}
+	return best;
+}
+
+/* Returns false, and changes nothing, if the zones do not allow so many copysets. */
+static bool form_all(struct survey *survey, uint32_t count)
+{
+	uint64_t unused = UINT64_MAX >> (64 - survey->in->node_count);
+	if (zone_sum(survey, unused, 1, count) < survey->in->replication * count) {
+		return false;
+	}
+	for (uint32_t c = 0; c < count; c++) {
+		survey->sets[c] = c + 1 < count ? form_best(survey, unused, count - c) : unused;
+		unused &= ~survey->sets[c];
+		RT_ASSERT(zone_sum(survey, survey->sets[c], 1, 1) >= survey->in->replication);
+	}
+	return true;
+}
+
+/* ---- dividing the groups ---- */
+
+/* Returns the part of a copyset's groups, of WHOLE, that its fullest node has to hold. */
+static uint32_t divide_share(const struct survey *survey, uint64_t set)
+{
+	const uint32_t all = survey->in->replication * WHOLE;
+	uint32_t share = all / set_size(set);
+	while (zone_sum(survey, set, share, WHOLE) < all) {
+		share++;
+	}
+	return share;
+}
+
+/* Gives out the groups one by one to the copyset with the lowest load on a node. Among equals it
+ * prefers one in which no node jumps to two above that, and then one that holds that many already. */
+static void divide_quotas(const struct survey *survey, uint32_t count, uint32_t *quota)
+{
+	uint32_t share[SH_CLUSTER_NODES_MAX], holds[SH_CLUSTER_NODES_MAX] = {0};
+	for (uint32_t c = 0; c < count; c++) {
+		share[c] = divide_share(survey, survey->sets[c]);
+		for (uint32_t g = 0; g < survey->in->group_count; g++) {
+			holds[c] += (survey->replicas[g] & ~survey->sets[c]) == 0;
+		}
+	}
+	for (uint32_t g = 0; g < survey->in->group_count; g++) {
+		uint32_t best = 0, best_rank = UINT32_MAX;
+		for (uint32_t c = 0; c < count; c++) {
+			const uint32_t lowest = quota[c] * share[c] / WHOLE;
+			const bool jumps = (quota[c] + 1) * share[c] > (lowest + 1) * WHOLE;
+			const uint32_t rank = lowest * 4 + jumps * 2u + (holds[c] <= quota[c]);
+			best = rank < best_rank ? c : best;
+			best_rank = least(rank, best_rank);
+		}
+		quota[best]++;
+	}
+}
+
+/* Returns the copyset of the group's pinned leader, or NONE. */
+static uint8_t divide_pinned(const struct survey *survey, uint32_t g)
+{
+	const struct sh_placement *target = &survey->in->groups[g].target;
+	if (!target->pinned) {
+		return NONE;
+	}
+	uint8_t c = 0;
+	while ((survey->sets[c] & survey_set_of(survey, &target->preferred, 1)) == 0) {
+		c++;
+	}
+	return c;
+}
+
+/* Returns a copyset that has quota left and holds `there` of the group's replicas, or NONE. */
+static uint8_t divide_holder(
+	const struct survey *survey, const uint32_t *quota, uint32_t g, uint32_t there)
+{
+	for (uint32_t c = 0; c < survey->in->node_count / survey->in->replication; c++) {
+		if (quota[c] > 0 && set_size(survey->replicas[g] & survey->sets[c]) == there) {
+			return (uint8_t)c;
+		}
+	}
+	return NONE;
+}
+
+static void divide_groups(const struct survey *survey, uint32_t count, uint8_t *of_group)
+{
+	const struct sh_allocation *in = survey->in;
+	uint32_t quota[SH_CLUSTER_NODES_MAX] = {0};
+	divide_quotas(survey, count, quota);
+	for (uint32_t g = 0; g < in->group_count; g++) {
+		of_group[g] = divide_pinned(survey, g);
+		if (of_group[g] != NONE && quota[of_group[g]] > 0) {
+			quota[of_group[g]]--;
+		}
+	}
+	/* The meta group is the last, and chooses first. */
+	for (uint32_t there = in->replication + 1; there-- > 0;) {
+		for (uint32_t g = in->group_count; g-- > 0;) {
+			const uint8_t c =
+				of_group[g] == NONE ? divide_holder(survey, quota, g, there) : NONE;
+			if (c != NONE) {
+				of_group[g] = c;
+				quota[c]--;
+			}
+		}
+	}
+}
+
+static uint64_t copysets_hash_nodes(const struct sh_allocation *in)
+{
+	uint64_t words[3] = {in->replication};
+	for (uint32_t i = 0; i < in->node_count; i++) {
+		words[1] = in->nodes[i].node;
+		words[2] = in->nodes[i].zone;
+		words[0] = rt_hash(words, sizeof(words));
+	}
+	return words[0];
+}
+
+bool sh_copysets_plan(const struct sh_allocation *in)
+{
+	const uint32_t count = in->node_count / in->replication;
+	if (in->replication < 2 || count < 2 || in->node_count > SH_CLUSTER_NODES_MAX) {
+		return false;
+	}
+	struct survey survey = {.in = in, .sets = in->copysets->nodes};
+	const uint64_t nodes = copysets_hash_nodes(in);
+	if (!survey_nodes(&survey) || !survey_groups(&survey) ||
+		(in->copysets->formed_for != nodes && !form_all(&survey, count))) {
+		return false;
+	}
+	in->copysets->formed_for = nodes;
+	divide_groups(&survey, count, in->copysets->of_group);
+	return true;
+}
