@@ -11,6 +11,7 @@ import sys
 import tempfile
 import time
 
+import scale
 import size
 import workers
 from cluster import QUICK, Cluster, call, split
@@ -117,6 +118,11 @@ class Probes:
         if rest in ("killed", "stopped"):
             return size.started(data, self.build, rest == "killed")
         return {"many": size.many, "cold": size.cold}[rest](data, self.build, 5 * self.seconds)
+
+    def _scale(self, rest: str) -> dict[str, float]:
+        http = rest == "http"
+        return scale.efficiency(os.path.join(self.folder, "scale"), self.build, 12 if http else int(rest),
+                                max(1, round(4 * self.seconds)), http)
 
     def _workers(self, rest: str) -> dict[str, float]:
         """python.256: who serves the accounts, and so many callers."""

@@ -93,6 +93,13 @@ def _size() -> list[Row]:
                 ("stopped", "the first 8 s after a clean stop", "before it", 0.5))]
 
 
+def _scale() -> list[Row]:
+    return [Row(f"scale.{name}", text, (f"scale.{name}", "value"), (f"scale.{name}", "base"), least=least,
+                unit="/CPU s", peer_name="clusters of three")
+            for name, text, least in (("6", "commands of 6 nodes", 0.9), ("12", "commands of 12 nodes", 0.85),
+                                      ("24", "commands of 24 nodes", 0.75), ("http", "12 nodes, over HTTP", 0.6))]
+
+
 def _storage():
     return [
         Row("store.durable", "durable and indexed events", ("store.durable", "value"),
@@ -230,7 +237,7 @@ def _workers() -> list[Row]:
 
 
 ROWS = _idle() + _commands() + _http() + _workers() + _size() + _storage() + _replication() + _clusters() + \
-    _safety() + _schedules()
+    _scale() + _safety() + _schedules()
 
 
 def chosen(words, before=False):

@@ -1,5 +1,6 @@
 -- For wrk with one thread: deposits of one cent to URL/aN/Deposit.
--- Arguments: accounts, and a prefix for idempotency keys or none. TROUPE_TOKEN is sent if it is set.
+-- Arguments: accounts, and none or a hexadecimal prefix for idempotency keys, which also seeds the choice of
+-- accounts. TROUPE_TOKEN is sent if it is set.
 local body = '{"amount":1,"ref":"' .. string.rep("r", 124) .. '"}'
 local headers = {["Content-Type"] = "application/json"}
 local token = os.getenv("TROUPE_TOKEN") or ""
@@ -9,6 +10,7 @@ local count = 0
 
 function init(args)
   accounts, prefix = tonumber(args[1]), args[2]
+  math.randomseed(tonumber(prefix or "0", 16))
 end
 
 function request()
