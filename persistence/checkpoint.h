@@ -4,9 +4,9 @@
  *
  * A checkpoint is due whenever the journal has grown by ps_store_options.journal_bytes, or by less
  * if disk space is short. It writes one table file for each shard. These files follow the shard's
- * existing files and overlap nothing, so they go to RocksDB's last level and are never compacted. A
- * tail that is uncommitted, or too short for a file, is rewritten at the end of the journal
- * instead.
+ * existing files and overlap nothing, so they go to RocksDB's last level, where only merge.h
+ * rewrites them. A tail that is uncommitted, or too short for a file, is rewritten at the end of
+ * the journal instead.
  *
  * Order:   the files are ingested, the tails shrink, the journal's new start is saved in RocksDB,
  *          and only then are segments dropped.
@@ -35,7 +35,7 @@ RT_NODISCARD rt_err ps_checkpoint_load(
 
 /* ---- the thread ---- */
 struct ps_checkpointer;
-/* Starts the checkpointer thread. Returns NULL if it cannot be started. */
+/* Starts the threads of checkpointer and merger. Returns NULL if they cannot be started. */
 struct ps_checkpointer *ps_checkpointer_start(struct ps_store *store);
 void ps_checkpointer_stop(struct ps_checkpointer *checkpointer); /* NULL is a no-op */
 /* Accounts for an append of `bytes`. took_spare is true if the append began a new segment. */

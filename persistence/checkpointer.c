@@ -6,15 +6,18 @@
 
 #include "persistence/background.h"
 #include "persistence/checkpoint.h"
+#include "persistence/merge.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
 #define RETRY_MS    500u /* on a full disk */
 #define SPACE_SHARE 8u /* of the space on the disk for a checkpoint: the journal has up to three */
 #define LEAST_BYTES (1024u * 1024u)
+#define MERGE_EVERY 16u /* checkpoints; a plan of merges lists all files */
 
 struct ps_checkpointer {
 	struct ps_store *store;
+	struct ps_merger *merger;
 	uv_thread_t thread;
 	_Atomic bool stopping;
 };
@@ -78,10 +81,14 @@ static void checkpointer_run(void *arg)
 	prctl(PR_SET_NAME, "ps-settler");
 	rocksdb_set_perf_level(rocksdb_disable);
 	ps_background_enter();
-	while (!checkpointer->stopping) {
+	for (uint32_t checkpoints = 0; !checkpointer->stopping;) {
 		struct rt_errinfo info = {0};
+		const uint64_t saved = store->checkpoint.saved;
 		atomic_store(&store->checkpoint.asked, false);
 		rt_err err = ps_checkpoint_step(store, false, &checkpointer->stopping, &info);
+		if (store->checkpoint.saved != saved && checkpoints++ % MERGE_EVERY == 0) {
+			ps_merger_wake(checkpointer->merger);
+		}
 		bool indexer_disk_full =
 			err == RT_E_NOSPACE && ps_db_writable(store, NULL) == RT_OK;
 		if (indexer_disk_full && !store->checkpoint.waits) {
@@ -98,7 +105,10 @@ struct ps_checkpointer *ps_checkpointer_start(struct ps_store *store)
 {
 	struct ps_checkpointer *checkpointer = RT_MUST(calloc(1, sizeof(*checkpointer)));
 	checkpointer->store = store;
-	if (uv_thread_create(&checkpointer->thread, checkpointer_run, checkpointer) != 0) {
+	checkpointer->merger = ps_merger_start(store);
+	if (checkpointer->merger == NULL ||
+		uv_thread_create(&checkpointer->thread, checkpointer_run, checkpointer) != 0) {
+		ps_merger_stop(checkpointer->merger);
 		free(checkpointer);
 		return NULL;
 	}
@@ -111,6 +121,7 @@ void ps_checkpointer_stop(struct ps_checkpointer *checkpointer)
 		checkpointer->stopping = true;
 		checkpointer_wake(checkpointer->store);
 		uv_thread_join(&checkpointer->thread);
+		ps_merger_stop(checkpointer->merger);
 		free(checkpointer);
 	}
 }

@@ -223,10 +223,10 @@ static rocksdb_block_based_table_options_t *table_options(
 			table, rocksdb_filterpolicy_create_ribbon_hybrid(10, 1));
 		rocksdb_block_based_options_set_whole_key_filtering(table, family == PS_TIMERS);
 	}
-	/* The filters of all command ids or timers do not fit the cache, so a lookup must not read
-	 * them whole. Not for the named families: with such parts SeekForPrev misses rows before
-	 * RocksDB 9.5. */
-	if (family == PS_DEDUPE || family == PS_TIMERS) {
+	/* The filters of all command ids or timers, and the indexes of all log files, do not fit the
+	 * cache, so a lookup must not read them whole. Not for the named families: with such parts
+	 * SeekForPrev misses rows before RocksDB 9.5. */
+	if (family == PS_DEDUPE || family == PS_TIMERS || family == PS_LOG) {
 		rocksdb_block_based_options_set_index_type(
 			table, rocksdb_block_based_table_index_type_two_level_index_search);
 		rocksdb_block_based_options_set_partition_filters(table, 1);

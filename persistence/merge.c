@@ -1,0 +1,240 @@
+/* merge.c - chooses runs of small table files, and has RocksDB compact them. */
+#include "persistence/merge.h"
+
+#include <sys/prctl.h>
+
+#include "persistence/background.h"
+#include "runtime/base/log.h"
+
+#define RUN_FILES_MAX 256u
+#define LAST_LEVEL    6
+#define FORCE_OPTIMIZED \
+	3               /* of RocksDB's BottommostLevelCompaction, which its C API does not name */
+#define PAUSE_FACTOR 9u /* times the duration of a merge */
+
+struct ps_merger {
+	struct ps_store *store;
+	uv_thread_t thread;
+	uv_mutex_t lock;
+	uv_cond_t wake;
+	_Atomic bool asked, stopping; /* set under the lock */
+};
+
+/* ---- choosing ---- */
+
+/* Returns the length of the run that begins with files[0], or 0 if it is not due. */
+static size_t merge_run_from(const struct ps_log_file *files, size_t count, struct ps_log_file *out)
+{
+	struct ps_log_file run = files[0];
+	uint64_t largest = run.bytes;
+	size_t length = 1;
+	bool full = false;
+	for (; length < count && length < RUN_FILES_MAX; length++) {
+		const struct ps_log_file *next = &files[length];
+		if (next->shard != run.shard || next->first != run.last + 1) {
+			break;
+		}
+		full = run.bytes + next->bytes > PS_MERGE_BYTES;
+		if (full) {
+			break;
+		}
+		run.last = next->last;
+		run.bytes += next->bytes;
+		largest = next->bytes > largest ? next->bytes : largest;
+	}
+	*out = run;
+	return (full || length >= PS_MERGE_FILES) && run.bytes >= 2 * largest ? length : 0;
+}
+
+size_t ps_merge_choose(struct ps_log_file *files, size_t count)
+{
+	size_t runs = 0;
+	for (size_t i = 0; i < count;) {
+		struct ps_log_file run;
+		const size_t length = merge_run_from(&files[i], count - i, &run);
+		if (length > 0) {
+			files[runs++] = run;
+		}
+		i += length > 0 ? length : 1;
+	}
+	return runs;
+}
+
+static int merge_compare_files(const void *left, const void *right)
+{
+	const struct ps_log_file *a = left, *b = right;
+	if (a->shard != b->shard) {
+		return a->shard < b->shard ? -1 : 1;
+	}
+	return a->first < b->first ? -1 : a->first > b->first;
+}
+
+struct ps_log_file *ps_merge_plan(struct ps_store *store, size_t *out_count)
+{
+	const rocksdb_livefiles_t *live = rocksdb_livefiles(store->rocks.db);
+	const int total = rocksdb_livefiles_count(live);
+	struct ps_log_file *files = RT_MUST(calloc((size_t)total + 1, sizeof(*files)));
+	size_t count = 0;
+	for (int i = 0; i < total; i++) {
+		size_t low_size, high_size;
+		const uint8_t *low =
+			(const uint8_t *)rocksdb_livefiles_smallestkey(live, i, &low_size);
+		const uint8_t *high =
+			(const uint8_t *)rocksdb_livefiles_largestkey(live, i, &high_size);
+		if (strcmp(rocksdb_livefiles_column_family_name(live, i), "log") == 0 &&
+			rocksdb_livefiles_level(live, i) == LAST_LEVEL && low_size == PS_KEY_LOG &&
+			high_size == PS_KEY_LOG && ps_get_u16(low) == ps_get_u16(high) &&
+			ps_get_u16(low) < store->log_count) {
+			files[count++] = (struct ps_log_file){ps_get_u16(low), ps_get_u64(low + 2),
+				ps_get_u64(high + 2), rocksdb_livefiles_size(live, i)};
+		}
+	}
+	rocksdb_livefiles_destroy(live);
+	qsort(files, count, sizeof(*files), merge_compare_files);
+	*out_count = ps_merge_choose(files, count);
+	return files;
+}
+
+/* ---- merging ---- */
+
+struct merge_check {
+	const _Atomic bool *stop;
+	uint64_t records;
+};
+
+static bool merge_count_record(void *arg, uint64_t offset, struct rt_bytes record)
+{
+	struct merge_check *check = arg;
+	(void)offset;
+	(void)record;
+	check->records++;
+	return !atomic_load_explicit(check->stop, memory_order_relaxed);
+}
+
+/* A damaged block or a full disk would fail the compaction, and with it the store, again after each
+ * start. So the run is read first. It is incomplete if the log was wiped since the plan. */
+static bool merge_is_safe(
+	struct ps_store *store, const struct ps_log_file *run, const _Atomic bool *stop)
+{
+	struct rt_errinfo info = {0};
+	struct merge_check check = {stop, 0};
+	if (ps_db_writable(store, NULL) != RT_OK || ps_store_space_low(store)) {
+		return false;
+	}
+	rt_err err = ps_store_read(
+		store, run->shard, run->first, run->last, merge_count_record, &check, &info);
+	if (err != RT_OK && err != RT_E_NOTFOUND) {
+		rt_log(RT_LOG_WARN, "store", "cannot merge table files of shard %u: %s", run->shard,
+			info.text);
+	}
+	ps_store_update_space(store);
+	return err == RT_OK && check.records == run->last - run->first + 1 &&
+	       !ps_store_space_low(store) && store->free_space > 2 * run->bytes;
+}
+
+void ps_merge_run(struct ps_store *store, const struct ps_log_file *run, const _Atomic bool *stop)
+{
+	if (!merge_is_safe(store, run, stop)) {
+		return;
+	}
+	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
+	ps_key_log(low, run->shard, run->first);
+	ps_key_log(high, run->shard, run->last);
+	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
+	rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
+	rocksdb_compactoptions_set_bottommost_level_compaction(options, FORCE_OPTIMIZED);
+	rocksdb_compact_range_cf_opt(store->rocks.db, store->rocks.family[PS_LOG], options,
+		(const char *)low, sizeof(low), (const char *)high, sizeof(high));
+	rocksdb_compactoptions_destroy(options);
+}
+
+/* ---- the thread ---- */
+
+/* Returns false if the thread is to stop. */
+static bool merger_pause(struct ps_merger *merger, uint64_t until_ns)
+{
+	uv_mutex_lock(&merger->lock);
+	for (uint64_t now_ns; !merger->stopping && (now_ns = uv_hrtime()) < until_ns;) {
+		(void)uv_cond_timedwait(&merger->wake, &merger->lock, until_ns - now_ns);
+	}
+	const bool go = !merger->stopping;
+	uv_mutex_unlock(&merger->lock);
+	return go;
+}
+
+/* Returns false if the thread is to stop. */
+static bool merger_wait_for_work(struct ps_merger *merger)
+{
+	uv_mutex_lock(&merger->lock);
+	while (!merger->stopping && !merger->asked) {
+		uv_cond_wait(&merger->wake, &merger->lock);
+	}
+	merger->asked = false;
+	const bool go = !merger->stopping;
+	uv_mutex_unlock(&merger->lock);
+	return go;
+}
+
+static void merger_run(void *arg)
+{
+	struct ps_merger *merger = arg;
+	prctl(PR_SET_NAME, "ps-merger");
+	rocksdb_set_perf_level(rocksdb_disable);
+	ps_background_enter();
+	uint64_t until_ns = 0;
+	while (merger_wait_for_work(merger)) {
+		size_t count;
+		struct ps_log_file *runs = ps_merge_plan(merger->store, &count);
+		for (size_t i = 0; i < count && merger_pause(merger, until_ns); i++) {
+			const uint64_t began_ns = uv_hrtime();
+			ps_merge_run(merger->store, &runs[i], &merger->stopping);
+			until_ns = began_ns + (1 + PAUSE_FACTOR) * (uv_hrtime() - began_ns);
+		}
+		free(runs);
+	}
+}
+
+static void merger_free(struct ps_merger *merger)
+{
+	uv_cond_destroy(&merger->wake);
+	uv_mutex_destroy(&merger->lock);
+	free(merger);
+}
+
+struct ps_merger *ps_merger_start(struct ps_store *store)
+{
+	struct ps_merger *merger = RT_MUST(calloc(1, sizeof(*merger)));
+	const int failed = uv_mutex_init(&merger->lock) | uv_cond_init(&merger->wake);
+	RT_ASSERT(failed == 0);
+	merger->store = store;
+	if (uv_thread_create(&merger->thread, merger_run, merger) != 0) {
+		merger_free(merger);
+		return NULL;
+	}
+	return merger;
+}
+
+static void merger_set(struct ps_merger *merger, _Atomic bool *flag)
+{
+	uv_mutex_lock(&merger->lock);
+	*flag = true;
+	uv_cond_signal(&merger->wake);
+	uv_mutex_unlock(&merger->lock);
+}
+
+void ps_merger_wake(struct ps_merger *merger)
+{
+	merger_set(merger, &merger->asked);
+}
+
+void ps_merger_stop(struct ps_merger *merger)
+{
+	if (merger != NULL) {
+		merger_set(merger, &merger->stopping);
+		rocksdb_disable_manual_compaction(
+			merger->store->rocks.db); /* ends a running merge */
+		uv_thread_join(&merger->thread);
+		rocksdb_enable_manual_compaction(merger->store->rocks.db);
+		merger_free(merger);
+	}
+}

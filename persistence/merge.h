@@ -1,0 +1,41 @@
+/*
+ * merge.h - merges the small table files of a shard's log into large ones. Private to this module.
+ *
+ * Each checkpoint adds a file to each busy shard, so a terabyte of records would make 250,000 files.
+ * A run of neighbouring files is merged when it has PS_MERGE_FILES files or fills a large one, and
+ * only if that at least doubles the size of each record's file. So a record is rewritten few times.
+ *
+ * Threads: the merger has a thread of its own, which works at most a tenth of the time.
+ * Failure: a run that has a damaged block is left as it is, and logged. Nothing is merged while
+ *          disk space is low. RocksDB replaces the files atomically.
+ */
+#ifndef PERSISTENCE_MERGE_H
+#define PERSISTENCE_MERGE_H
+
+#include "persistence/db.h"
+
+#define PS_MERGE_FILES 32u
+#define PS_MERGE_BYTES (60u * 1024u * 1024u) /* RocksDB splits its output at 64 MiB */
+
+/* A table file, or a run of files, with the records first..last of one shard. */
+struct ps_log_file {
+	uint32_t shard;
+	uint64_t first, last, bytes;
+};
+
+/* Takes files that are sorted by shard and offset, and overwrites the start of the array with the
+ * runs that are due. Returns their number. */
+size_t ps_merge_choose(struct ps_log_file *files, size_t count);
+/* Returns the store's runs that are due, in a malloc'd array. */
+struct ps_log_file *ps_merge_plan(struct ps_store *store, size_t *out_count);
+/* Merges the files of a run, and blocks meanwhile. It gives up early when *stop becomes true. */
+void ps_merge_run(struct ps_store *store, const struct ps_log_file *run, const _Atomic bool *stop);
+
+struct ps_merger;
+/* Returns NULL if the thread cannot be started. */
+struct ps_merger *ps_merger_start(struct ps_store *store);
+/* Makes the thread plan again, once it has merged the runs of its current plan. */
+void ps_merger_wake(struct ps_merger *merger);
+void ps_merger_stop(struct ps_merger *merger); /* NULL is a no-op */
+
+#endif
