@@ -30,13 +30,21 @@ struct checkpoint {
 	struct rt_errinfo *info;
 	uint64_t bytes; /* that made it due */
 	uint64_t least; /* of a tail that gets a file */
+	/* Guards the pieces, the first error with `info`, and the making of spare segments. */
+	uv_mutex_t lock;
 	struct piece *pieces;
 	size_t piece_count, piece_cap;
-	/* The file that is being written. */
-	struct ps_table table;
+	_Atomic rt_err err;
+};
+
+/* The work of one thread on one shard. */
+struct checkpoint_part {
+	struct checkpoint *checkpoint;
 	uint32_t shard;
+	struct ps_table table; /* the file that is being written */
 	uint64_t next, filled;
 	rt_err err;
+	struct rt_errinfo info;
 };
 
 /* ---- spares ---- */
@@ -73,16 +81,19 @@ static bool checkpoint_is_stopped(const struct checkpoint *checkpoint)
 
 static bool checkpoint_put(void *arg, uint64_t offset, struct rt_bytes record)
 {
-	struct checkpoint *checkpoint = arg;
+	struct checkpoint_part *part = arg;
+	struct checkpoint *checkpoint = part->checkpoint;
 	uint8_t key[PS_KEY_LOG];
-	ps_table_put(&checkpoint->table, ps_key_log(key, checkpoint->shard, offset), record);
-	checkpoint->next = offset + 1;
-	checkpoint->filled += record.size;
-	if (atomic_load_explicit(&checkpoint->store->checkpoint.asked, memory_order_relaxed)) {
-		checkpoint->err = checkpoint_provide(
-			checkpoint->store, checkpoint->info); /* the writer continues meanwhile */
+	ps_table_put(&part->table, ps_key_log(key, part->shard, offset), record);
+	part->next = offset + 1;
+	part->filled += record.size;
+	/* The writer continues meanwhile, and needs spare segments. */
+	if (atomic_load_explicit(&checkpoint->store->checkpoint.asked, memory_order_relaxed) &&
+		uv_mutex_trylock(&checkpoint->lock) == 0) {
+		part->err = checkpoint_provide(checkpoint->store, &part->info);
+		uv_mutex_unlock(&checkpoint->lock);
 	}
-	return checkpoint->err == RT_OK && checkpoint->filled < FILE_BYTES &&
+	return part->err == RT_OK && part->filled < FILE_BYTES &&
 	       !checkpoint_is_stopped(checkpoint);
 }
 
@@ -93,34 +104,36 @@ static bool checkpoint_was_wiped(
 }
 
 /* A disk that runs full under RocksDB fails the store, so a checkpoint keeps away from that. */
-static rt_err checkpoint_has_space(const struct checkpoint *checkpoint)
+static rt_err checkpoint_has_space(struct ps_store *store, struct rt_errinfo *info)
 {
-	ps_store_update_space(checkpoint->store);
-	return ps_store_space_low(checkpoint->store)
-		       ? rt_errinfo_set(checkpoint->info, RT_E_NOSPACE, "%s is low on disk space",
-				 checkpoint->store->dir)
+	ps_store_update_space(store);
+	return ps_store_space_low(store)
+		       ? rt_errinfo_set(info, RT_E_NOSPACE, "%s is low on disk space", store->dir)
 		       : RT_OK;
 }
 
-static rt_err checkpoint_write_file(struct checkpoint *checkpoint, uint32_t wipes, uint64_t upto)
+static rt_err checkpoint_write_file(struct checkpoint_part *part, uint32_t wipes, uint64_t upto)
 {
+	struct checkpoint *checkpoint = part->checkpoint;
 	struct ps_store *store = checkpoint->store;
-	RT_TRY(checkpoint_has_space(checkpoint));
-	ps_table_init(&checkpoint->table, store, PS_LOG, 0);
-	checkpoint->filled = 0;
-	rt_err err = ps_store_read(store, checkpoint->shard, checkpoint->next, upto, checkpoint_put,
-		checkpoint, checkpoint->info);
-	err = checkpoint_was_wiped(checkpoint, checkpoint->shard, wipes)
+	RT_TRY(checkpoint_has_space(store, &part->info));
+	ps_table_init(&part->table, store, PS_LOG, 0);
+	part->filled = 0;
+	rt_err err = ps_store_read(
+		store, part->shard, part->next, upto, checkpoint_put, part, &part->info);
+	err = checkpoint_was_wiped(checkpoint, part->shard, wipes)
 		      ? RT_OK
-		      : ps_db_stop(store, err, checkpoint->info);
-	if (checkpoint->filled > 0) {
-		RT_TRY(ps_table_finish(&checkpoint->table, checkpoint->info));
+		      : ps_db_stop(store, err, &part->info);
+	if (part->filled > 0) {
+		RT_TRY(ps_table_finish(&part->table, &part->info));
+		uv_mutex_lock(&checkpoint->lock);
 		RT_ARRAY_GROW(
 			checkpoint->pieces, checkpoint->piece_cap, checkpoint->piece_count + 1);
-		checkpoint->pieces[checkpoint->piece_count++] = (struct piece){checkpoint->shard,
-			wipes, checkpoint->next, RT_MUST(strdup(checkpoint->table.path))};
+		checkpoint->pieces[checkpoint->piece_count++] = (struct piece){
+			part->shard, wipes, part->next, RT_MUST(strdup(part->table.path))};
+		uv_mutex_unlock(&checkpoint->lock);
 	}
-	return err != RT_OK ? err : checkpoint->err;
+	return err != RT_OK ? err : part->err;
 }
 
 /* Of the first count records, but it stops counting at enough. */
@@ -133,22 +146,38 @@ static uint64_t checkpoint_tail_bytes(const struct ps_tail *tail, uint64_t count
 	return bytes;
 }
 
-static rt_err checkpoint_write_shard(struct checkpoint *checkpoint)
+static rt_err checkpoint_write_shard(struct checkpoint_part *part)
 {
-	struct ps_shard *at = &checkpoint->store->shards[checkpoint->shard];
+	struct checkpoint *checkpoint = part->checkpoint;
+	struct ps_shard *at = &checkpoint->store->shards[part->shard];
 	uv_mutex_lock(&checkpoint->store->tails);
 	uint32_t wipes = atomic_load(&at->wipes);
 	uint64_t upto = ps_shard_committed(at);
-	checkpoint->next = at->tail.from;
-	bool worth = upto >= checkpoint->next &&
-		     checkpoint_tail_bytes(&at->tail, upto + 1 - checkpoint->next,
-			     checkpoint->least) >= checkpoint->least;
+	part->next = at->tail.from;
+	bool worth = upto >= part->next && checkpoint_tail_bytes(&at->tail, upto + 1 - part->next,
+						   checkpoint->least) >= checkpoint->least;
 	uv_mutex_unlock(&checkpoint->store->tails);
-	while (worth && checkpoint->next <= upto && !checkpoint_is_stopped(checkpoint) &&
-		!checkpoint_was_wiped(checkpoint, checkpoint->shard, wipes)) {
-		RT_TRY(checkpoint_write_file(checkpoint, wipes, upto));
+	while (worth && part->next <= upto && !checkpoint_is_stopped(checkpoint) &&
+		!checkpoint_was_wiped(checkpoint, part->shard, wipes)) {
+		RT_TRY(checkpoint_write_file(part, wipes, upto));
 	}
 	return RT_OK;
+}
+
+static void checkpoint_write_part(void *arg, size_t shard)
+{
+	struct checkpoint *checkpoint = arg;
+	struct checkpoint_part part = {.checkpoint = checkpoint, .shard = (uint32_t)shard};
+	const rt_err err = checkpoint->err == RT_OK ? checkpoint_write_shard(&part) : RT_OK;
+	if (err == RT_OK) {
+		return;
+	}
+	uv_mutex_lock(&checkpoint->lock);
+	if (checkpoint->err == RT_OK) {
+		checkpoint->err = err;
+		*checkpoint->info = part.info;
+	}
+	uv_mutex_unlock(&checkpoint->lock);
 }
 
 /* With `indexing`, so no log is erased meanwhile. */
@@ -181,11 +210,11 @@ static rt_err checkpoint_move_in(struct checkpoint *checkpoint)
 static rt_err checkpoint_write_files(struct checkpoint *checkpoint)
 {
 	struct ps_store *store = checkpoint->store;
-	rt_err err = RT_OK;
-	for (checkpoint->shard = 0; err == RT_OK && checkpoint->shard < store->log_count;
-		checkpoint->shard++) {
-		err = checkpoint_write_shard(checkpoint);
-	}
+	const int failed = uv_mutex_init(&checkpoint->lock);
+	RT_ASSERT(failed == 0);
+	ps_pool_run(&store->checkpoint_pool, store->log_count, checkpoint_write_part, checkpoint);
+	uv_mutex_destroy(&checkpoint->lock);
+	rt_err err = checkpoint->err;
 	if (ps_db_writable(store, NULL) == RT_OK) {
 		uv_mutex_lock(&store->indexing);
 		rt_err moved = checkpoint_move_in(checkpoint);
@@ -364,7 +393,7 @@ static rt_err checkpoint_run(struct checkpoint *checkpoint, bool force)
 	if (checkpoint_is_stopped(checkpoint)) {
 		return RT_OK;
 	}
-	RT_TRY(checkpoint_has_space(checkpoint));
+	RT_TRY(checkpoint_has_space(store, checkpoint->info));
 	RT_TRY(checkpoint_carry(checkpoint, &start));
 	RT_TRY(checkpoint_save_from(store, start, checkpoint->info));
 	/* More than the next checkpoint's bytes: spares are wanted up to its end. */

@@ -13,7 +13,7 @@
  * Limits:  the writer waits while the journal has grown by two checkpoints' worth. The journal and
  *          the tails' memory are thus bounded, however slow the disk is.
  * Threads: one thread at a time runs ps_checkpoint_step: the checkpointer or, in a store without a
- *          writer, the caller.
+ *          writer, the caller. It shares the shards with the store's checkpoint_pool.
  * Failure: on a full disk the checkpoint is retried later. The writer does not wait meanwhile,
  *          since the node already rejects commands. Any other error fails the store.
  */

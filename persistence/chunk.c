@@ -22,13 +22,19 @@ struct chunk_item {
 	const struct ps_staged *staged;
 };
 
-struct ps_chunk {
-	struct ps_store *store;
-	const struct ps_staged **items; /* in order of arrival, then sorted */
+/* The records by shard, and within a shard first by offset and then by a hash. */
+struct chunk_order {
 	const struct ps_staged **sorted;
-	size_t count, cap;
+	size_t cap;
 	struct chunk_item *keyed; /* twice those of a shard */
 	size_t keyed_cap;
+};
+
+struct ps_chunk {
+	struct ps_store *store;
+	const struct ps_staged **items; /* in order of arrival */
+	size_t count, cap;
+	struct chunk_order by_id, by_entity;
 	uint64_t *last;  /* per shard: highest offset, 0 when untouched */
 	uint16_t *wipes; /* per shard: of what was added */
 	size_t *start;   /* per shard: counting sort */
@@ -109,8 +115,10 @@ void ps_chunk_free(struct ps_chunk *chunk)
 {
 	rocksdb_writebatch_destroy(chunk->batch);
 	free(chunk->items);
-	free(chunk->sorted);
-	free(chunk->keyed);
+	free(chunk->by_id.sorted);
+	free(chunk->by_id.keyed);
+	free(chunk->by_entity.sorted);
+	free(chunk->by_entity.keyed);
 	free(chunk->last);
 	free(chunk->wipes);
 	free(chunk->start);
@@ -119,9 +127,10 @@ void ps_chunk_free(struct ps_chunk *chunk)
 
 static bool chunk_reserve(struct ps_chunk *chunk)
 {
-	size_t cap = chunk->cap; /* that of both: they hold the same */
-	return RT_ARRAY_RESERVE(chunk->items, cap, chunk->count + 1) &&
-	       RT_ARRAY_RESERVE(chunk->sorted, chunk->cap, chunk->count + 1);
+	const size_t count = chunk->count + 1;
+	return RT_ARRAY_RESERVE(chunk->items, chunk->cap, count) &&
+	       RT_ARRAY_RESERVE(chunk->by_id.sorted, chunk->by_id.cap, count) &&
+	       RT_ARRAY_RESERVE(chunk->by_entity.sorted, chunk->by_entity.cap, count);
 }
 
 /* Takes the records of a shard out of the chunk. */
@@ -188,7 +197,8 @@ static void sort_by_shard(struct ps_chunk *chunk)
 		start[i + 1] += start[i];
 	}
 	for (size_t i = 0; i < chunk->count; i++) {
-		chunk->sorted[start[chunk->items[i]->shard]++] = chunk->items[i];
+		const size_t at = start[chunk->items[i]->shard]++;
+		chunk->by_id.sorted[at] = chunk->by_entity.sorted[at] = chunk->items[i];
 	}
 	/* Each start now points to the end of its shard. */
 }
@@ -200,12 +210,13 @@ static const struct ps_staged **sort_shard(
 {
 	size_t begin = shard == 0 ? 0 : chunk->start[shard - 1];
 	size_t count = *out_count = chunk->start[shard] - begin;
-	const struct ps_staged **items = &chunk->sorted[begin];
+	struct chunk_order *order = by_id ? &chunk->by_id : &chunk->by_entity;
+	const struct ps_staged **items = &order->sorted[begin];
 	if (count < 2) {
 		return items;
 	}
-	RT_ARRAY_GROW(chunk->keyed, chunk->keyed_cap, 2 * count);
-	struct chunk_item *from = chunk->keyed;
+	RT_ARRAY_GROW(order->keyed, order->keyed_cap, 2 * count);
+	struct chunk_item *from = order->keyed;
 	struct chunk_item *to = from + count;
 	for (size_t i = 0; i < count; i++) {
 		from[i] = (struct chunk_item){by_id ? items[i]->hash : items[i]->entity, items[i]};
@@ -314,7 +325,7 @@ static void write_shard_ids(struct ps_chunk *chunk, struct ps_table *table, uint
 	size_t count = chunk->start[shard] - begin;
 	/* Before they are sorted by id, the records are in the order of their offsets. */
 	const struct rt_bytes list = ps_id_list_encode(
-		ps_store_index_watermark(chunk->store, shard), &chunk->sorted[begin], count);
+		ps_store_index_watermark(chunk->store, shard), &chunk->by_id.sorted[begin], count);
 	const struct ps_staged **items = sort_shard(chunk, shard, true, &count);
 	for (size_t i = 0; i < count; i++) {
 		if (items[i]->has_id) {
@@ -425,6 +436,44 @@ static rt_err write_open(struct ps_chunk *chunk, struct rt_errinfo *info)
 	return ps_db_write(chunk->store, chunk->batch, info);
 }
 
+static rt_err write_tags_and_timers(struct ps_chunk *chunk, struct rt_errinfo *info)
+{
+	RT_TRY(write_tags(chunk, info));
+	return ps_timers_write(chunk->store, chunk->items, chunk->count, info);
+}
+
+static rt_err write_all_index(struct ps_chunk *chunk, struct rt_errinfo *info)
+{
+	RT_TRY(write_open(chunk, info));
+	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
+		size_t count;
+		const struct ps_staged **items = sort_shard(chunk, shard, false, &count);
+		RT_TRY(write_index(chunk, items, count, info));
+	}
+	return ps_db_write(chunk->store, chunk->batch, info);
+}
+
+struct chunk_job {
+	struct ps_chunk *chunk;
+	_Atomic bool failed;
+	rt_err err[PS_CHUNK_PARTS];
+	struct rt_errinfo info[PS_CHUNK_PARTS];
+};
+
+/* After a full disk all parts are written again, which gives the same rows. */
+static void chunk_write_part(void *arg, size_t index)
+{
+	static rt_err (*const parts[PS_CHUNK_PARTS])(struct ps_chunk *, struct rt_errinfo *) = {
+		write_dedupe, write_tags_and_timers, write_all_index};
+	struct chunk_job *job = arg;
+	if (!job->failed) {
+		job->err[index] = parts[index](job->chunk, &job->info[index]);
+	}
+	if (job->err[index] != RT_OK) {
+		job->failed = true;
+	}
+}
+
 static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
 {
 	if (chunk->start[chunk->store->log_count - 1] == 0) {
@@ -432,17 +481,15 @@ static rt_err chunk_write_rows(struct ps_chunk *chunk, struct rt_errinfo *info)
 		 * ids only slows down the next start. */
 		return ps_store_space_low(chunk->store) ? RT_OK : write_dedupe(chunk, info);
 	}
-	RT_TRY(write_dedupe(chunk, info));
-	RT_TRY(write_tags(chunk, info));
-	RT_TRY(ps_timers_write(chunk->store, chunk->items, chunk->count, info));
-	RT_TRY(write_open(chunk, info));
-	sort_by_shard(chunk); /* by offset again */
-	for (uint32_t shard = 0; shard < chunk->store->log_count; shard++) {
-		size_t count;
-		const struct ps_staged **items = sort_shard(chunk, shard, false, &count);
-		RT_TRY(write_index(chunk, items, count, info));
+	struct chunk_job job = {.chunk = chunk};
+	ps_pool_run(&chunk->store->index_pool, PS_CHUNK_PARTS, chunk_write_part, &job);
+	rt_err err = RT_OK;
+	for (size_t i = 0; i < PS_CHUNK_PARTS; i++) {
+		if (job.err[i] != RT_OK && (err == RT_OK || err == RT_E_NOSPACE)) {
+			err = rt_errinfo_set(info, job.err[i], "%s", job.info[i].text);
+		}
 	}
-	return ps_db_write(chunk->store, chunk->batch, info);
+	return err;
 }
 
 static rt_err chunk_write_all(struct ps_chunk *chunk, struct rt_errinfo *info)

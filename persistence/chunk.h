@@ -9,7 +9,7 @@
  *          rows above the watermark can thus be found, however the records are divided into chunks
  *          then.
  * Memory:  a staged record is a header and its bytes in one piece. A chunk borrows staged records.
- * Threads: one thread at a time.
+ * Threads: one thread at a time. ps_chunk_write shares its work with the store's index_pool.
  */
 #ifndef PERSISTENCE_CHUNK_H
 #define PERSISTENCE_CHUNK_H
@@ -44,6 +44,9 @@ static inline uint32_t ps_staged_weight(const struct ps_staged *staged)
 }
 void ps_staged_put(
 	struct ps_staged *at, uint32_t shard, uint64_t offset, const struct ps_record *record);
+
+/* Command ids, index rows, and tags with timers can be written at the same time. */
+#define PS_CHUNK_PARTS 3u
 
 struct ps_chunk;
 struct ps_chunk *ps_chunk_new(struct ps_store *store);

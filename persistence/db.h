@@ -19,7 +19,7 @@
 #include "persistence/journal.h"
 #include "persistence/key.h"
 #include "persistence/meta.h"
-#include "persistence/read_pool.h"
+#include "persistence/pool.h"
 #include "persistence/store.h"
 #include "persistence/tail.h"
 
@@ -118,6 +118,10 @@ struct ps_counts {
 	_Atomic uint64_t sync_began_ns;   /* likewise; 0 if no sync is in progress */
 };
 
+#define PS_READ_POOL_THREADS  7u
+/* The checkpointer and the indexer get one more thread for so many shard threads. */
+#define PS_THREADS_PER_HELPER 3u
+
 struct ps_store {
 	/* Set at open. */
 	struct ps_rocks rocks;
@@ -137,7 +141,10 @@ struct ps_store {
 	struct ps_writing writing;
 	struct ps_checkpoint_state checkpoint;
 	struct ps_meta meta;
-	struct ps_read_pool read_pool;
+	/* RocksDB as packaged runs the reads of one MultiGet one after the other. Without this pool,
+	 * loading a cold entity would cost one disk latency for each record. */
+	struct ps_pool read_pool;
+	struct ps_pool checkpoint_pool, index_pool;
 
 	/* Any thread. */
 	struct ps_counts counts;

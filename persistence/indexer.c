@@ -473,6 +473,8 @@ rt_err ps_indexer_start(
 	indexer->kept_ms = rt_clock_now_ms();
 	indexer->snapshots_tail = &indexer->snapshots;
 	indexer->chunk = ps_chunk_new(store);
+	const uint32_t helpers = threads / PS_THREADS_PER_HELPER;
+	store->index_pool.limit = helpers < PS_CHUNK_PARTS ? helpers : PS_CHUNK_PARTS - 1;
 	indexer->stages = RT_MUST(aligned_alloc(RT_CACHELINE, threads * sizeof(*indexer->stages)));
 	memset(indexer->stages, 0, threads * sizeof(*indexer->stages));
 	indexer->stage_count = threads;

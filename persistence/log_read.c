@@ -221,7 +221,7 @@ static void pick_get_all(struct ps_store *store, struct log_rows *rows)
 	uint64_t began = rt_clock_now_ns();
 	pick_get(rows, 0, PART_ROWS);
 	if (rt_clock_now_ns() - began >= PART_ROWS * store->slow_read_ns) {
-		ps_read_pool_run(&store->read_pool, parts, pick_part, rows);
+		ps_pool_run(&store->read_pool, parts, pick_part, rows);
 	} else {
 		pick_get(rows, PART_ROWS, rows->count);
 	}

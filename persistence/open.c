@@ -43,13 +43,17 @@ static struct ps_store *store_new(const struct ps_store_options *options)
 	store->checkpoint.bytes = store->checkpoint.most;
 	store->slow_read_ns = SLOW_READ_NS;
 	ps_meta_init(&store->meta);
-	ps_read_pool_init(&store->read_pool);
+	ps_pool_init(&store->read_pool, "ps-read-pool", PS_READ_POOL_THREADS);
+	ps_pool_init(&store->checkpoint_pool, "ps-settler-pool", 0);
+	ps_pool_init(&store->index_pool, "ps-index-pool", 0);
 	return store;
 }
 
 static void store_free(struct ps_store *store)
 {
-	ps_read_pool_done(&store->read_pool);
+	ps_pool_done(&store->read_pool);
+	ps_pool_done(&store->checkpoint_pool);
+	ps_pool_done(&store->index_pool);
 	ps_db_close(store);
 	ps_journal_close(store->journal);
 	ps_meta_done(&store->meta);

@@ -375,6 +375,7 @@ rt_err ps_writer_start(struct ps_store *store, struct rt_system *system, struct 
 	writer->start = RT_MUST(calloc(store->log_count + 1u, sizeof(*writer->start)));
 	int failed = uv_mutex_init(&writer->lock) | uv_cond_init(&writer->queued);
 	RT_ASSERT(failed == 0);
+	store->checkpoint_pool.limit = rt_system_thread_count(system) / PS_THREADS_PER_HELPER;
 	writer->checkpointer = ps_checkpointer_start(store);
 	if (writer->checkpointer == NULL ||
 		uv_thread_create(&writer->thread, writer_run, writer) != 0) {

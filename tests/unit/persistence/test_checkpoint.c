@@ -2,6 +2,7 @@
 #include <dlfcn.h>
 #include <sched.h>
 
+#include "persistence/indexer.h"
 #include "persistence/reader.h"
 #include "tests/unit/persistence/world.h"
 
@@ -354,6 +355,61 @@ static void a_reader_misses_nothing_while_records_move(void **state)
 	crash_and_open(world);
 }
 
+struct staging {
+	struct ps_stage *stage;
+	uint32_t shard;
+};
+
+static bool stage_record(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	const struct staging *staging = arg;
+	struct ps_record record;
+	assert_err(ps_record_decode(bytes, &record), RT_OK);
+	ps_stage_record(staging->stage, staging->shard, offset, &record);
+	return true;
+}
+
+static void helper_threads_write_the_same_files_and_rows(void **state)
+{
+	struct world *world = *state;
+	struct ps_store *store = world->store;
+	struct ps_indexer *indexer;
+	store->checkpoint_pool.limit = 3;
+	struct ps_checkpointer *checkpointer = ps_checkpointer_start(store);
+	assert_err(ps_indexer_start(store, 9, &indexer, NULL), RT_OK);
+	for (uint32_t turn = 0; turn < 60 * WORLD_LOGS; turn++) {
+		const uint32_t shard = turn % WORLD_LOGS;
+		while (ps_checkpoint_is_behind(store)) {
+			sched_yield();
+		}
+		assert_err(world_append(world, shard, 20), RT_OK);
+		assert_err(ps_store_sync(store, NULL), RT_OK);
+		assert_err(ps_store_read(store, shard, world->offset[shard] - 19, UINT64_MAX,
+				   stage_record,
+				   &(struct staging){ps_indexer_stage(indexer, 0), shard}, NULL),
+			RT_OK);
+	}
+	ps_stage_flush(ps_indexer_stage(indexer, 0));
+	ps_indexer_stop(indexer);
+	ps_checkpointer_stop(checkpointer);
+	assert_int_equal(store->checkpoint_pool.thread_count, 3);
+	assert_int_equal(store->index_pool.thread_count, 2);
+	for (uint32_t shard = 0; shard < WORLD_LOGS; shard++) {
+		char pid[32], id[32];
+		uint64_t found;
+		struct ps_offsets offsets = {.max = 1000};
+		const struct ps_id entity = {.shard = shard, .pid = world_pid(pid, 1)};
+		assert_err(ps_store_index(store, &entity, 1, &offsets, NULL), RT_OK);
+		assert_int_equal(offsets.count, 1200 / 8);
+		free(offsets.at);
+		snprintf(id, sizeof(id), "s%u-o1200", shard);
+		assert_err(world_find_id(store, shard, id, &found), RT_OK);
+		assert_int_equal(world_rows(world, PS_TAGS, shard), 1200 + 600);
+		assert_in_range(world_rows(world, PS_LOG, shard), 600, 1200);
+	}
+	crash_and_open(world);
+}
+
 static void load_entities(void *arg)
 {
 	struct watcher *watcher = arg;
@@ -431,6 +487,7 @@ int main(void)
 		TEST(the_writer_waits_for_a_pass_but_not_for_room),
 		TEST(a_disk_with_little_room_has_a_short_journal),
 		TEST(a_reader_misses_nothing_while_records_move),
+		TEST(helper_threads_write_the_same_files_and_rows),
 		TEST(from_a_slow_disk_records_are_read_side_by_side),
 		TEST(a_reader_never_sees_half_of_the_old_tail_and_half_of_the_new),
 	};
