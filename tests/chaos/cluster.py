@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """A cluster of real daemons under load and under faults; the clients' histories are the judge.
 
-    cluster.py [--seconds 1800] [--nodes 3|4|5] [--replication 3|5] [--seed N] [--rate 3000] [--epoch 60] [--short]
+    cluster.py [--seconds 1800] [--nodes N] [--replication 3|5] [--seed N] [--rate 3000] [--epoch 60] [--short]
 
-Rounds: a new cluster each, of 3, 4 or 5 nodes, where no node may hold every shard, with a random number
+Rounds: a new cluster each, of 3 to 9 nodes, where no node may hold every shard, with a random number
 of shards and random settings. In every epoch of a round Python clients and the C client library load all nodes, faults run from the
 seed (faults.py), then everything is healed. Within 15 seconds all replicas must be equal by content
 hash; every command has its answer; the streams and the feed of any node explain the histories (history.py);
@@ -35,7 +35,7 @@ import wire as w
 
 HEAL_SECONDS = 15
 TIMING = ["--election-ms", "300"]
-SIZES = (4, 3, 5)
+SIZES = (4, 3, 6, 5, 9)
 
 
 class Found(RuntimeError):
@@ -339,7 +339,7 @@ class Total:
 def main():
 	args = argparse.ArgumentParser(description=__doc__.split("\n")[0])
 	args.add_argument("--seconds", type=float, default=float(os.environ.get("CHAOS_SECONDS") or 1800))
-	args.add_argument("--nodes", type=int, default=0, help="3, 4 or 5; by turns when not given")
+	args.add_argument("--nodes", type=int, default=0, help="3, 4, 5, 6 and 9 by turns when not given")
 	args.add_argument("--replication", type=int, default=0, help="3 mostly, and sometimes 5 of 5 when not given")
 	args.add_argument("--seed", type=int)
 	args.add_argument("--rate", type=int, default=3600, help="operations per second, all clients")
