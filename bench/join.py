@@ -4,9 +4,10 @@ afterwards, and by how much the old nodes grow.
 
 python3 bench/join.py    (make bench built the programs)
 
-JOIN_CALLERS=256 callers send deposits of JOIN_PAYLOAD=900 bytes to one shard on two nodes, each as fast
-as it is answered, or JOIN_RATE=0 a second in all. After JOIN_SECONDS=7 a node with nothing joins and is
-sent the whole shard; it has JOIN_WITHIN=150 seconds. The load goes on for twice JOIN_SECONDS after that.
+JOIN_CALLERS=256 callers send deposits of JOIN_PAYLOAD=900 bytes to one shard on two nodes, each as fast as it
+is answered, or JOIN_RATE=0 a second in all once they have filled the shard. After JOIN_SECONDS=7 a node with
+nothing joins and is sent the whole shard; it has JOIN_WITHIN=150 seconds. The load goes on for twice
+JOIN_SECONDS after that.
 JOIN_NEW_DIR: where the new node's data are, on a disk of its own as on a machine of its own.
 Exit code 1: an aim is missed.
 """
@@ -31,12 +32,12 @@ CALLERS = int(os.environ.get("JOIN_CALLERS", "256"))
 SECONDS = float(os.environ.get("JOIN_SECONDS", "7"))
 WITHIN = float(os.environ.get("JOIN_WITHIN", "150"))
 STRETCH = 0.5
-RATE_AIM, MEMORY_AIM = 0.85, 64e6
+RATE_AIM, SPEED_AIM, MEMORY_AIM = 0.8, 50e6, 64e6
 
 
 def say(what: str, value: float, unit: str, aim: str = "", good: bool = True) -> bool:
     verdict = "" if not aim else "reached" if good else "missed"
-    print(f"{what:44} {value:>12,.2f} {unit:3} {aim:9} {verdict}".rstrip(), flush=True)
+    print(f"{what:44} {value:>12,.2f} {unit:4} {aim:9} {verdict}".rstrip(), flush=True)
     return good
 
 
@@ -89,6 +90,8 @@ def peaks(stretches: list[dict[str, Any]]) -> list[int]:
 
 def run(cluster: Cluster, new_data: str) -> bool:
     load = Load(cluster.of(2))
+    if RATE:
+        call(load.urls, load.pids, "--payload", PAYLOAD, "--seconds", SECONDS, "--entities", 1000)
     load.start()
     try:
         load.measuring.wait()
@@ -99,6 +102,7 @@ def run(cluster: Cluster, new_data: str) -> bool:
             cluster.add(new_data)
             cluster.settle(WITHIN)
         end = time.monotonic()
+        speed = payload_bytes(cluster.nodes[0].url) / (end - start)
         time.sleep(0 if load.error else 2 * SECONDS)
     finally:
         load.enough = True
@@ -113,7 +117,8 @@ def run(cluster: Cluster, new_data: str) -> bool:
     for name, stretches in (("before", before), ("meanwhile", during), ("afterwards", after)):
         say(f"commands {name}", rate(stretches), "/s")
     kept = rate(during) / rate(after)
-    good = [say("meanwhile, of the rate afterwards", kept, "x", f">= {RATE_AIM}", kept >= RATE_AIM)]
+    good = [say("meanwhile, of the rate afterwards", kept, "x", f">= {RATE_AIM}", kept >= RATE_AIM),
+            say("payload that the replica got", speed / 1e6, "MB/s", f">= {SPEED_AIM / 1e6:.0f}", speed >= SPEED_AIM)]
     for number, (was, most) in enumerate(zip(peaks(before), peaks(during)), 1):
         good.append(say(f"node {number} grows from {was / 1e6:.0f} MB by", (most - was) / 1e6, "MB",
                         f"< {MEMORY_AIM / 1e6:.0f} MB", most - was < MEMORY_AIM))

@@ -22,8 +22,9 @@ struct sh_fetch {
 	rt_err err;
 	struct rt_bytes *records;
 	uint32_t count, record_cap;
-	bool paid;      /* in advance, as if it was full */
-	uint8_t *block; /* the records, one behind the other */
+	uint32_t pieces; /* that it may read */
+	bool paid;       /* in advance, as if it was full */
+	uint8_t *block;  /* the records, one behind the other */
 	size_t bytes, cap;
 };
 
@@ -86,7 +87,8 @@ static void fetch_done(struct ps_job *job)
 		sh_pace_refund(pace, now_ns, read->max_count - fetch->count,
 			fetch->bytes < paid ? paid - fetch->bytes : 0);
 	}
-	sh_pace_observe(pace, rt_thread_clock_ms(region->host.thread) - fetch->begun_ms);
+	sh_pace_observe(
+		pace, (rt_thread_clock_ms(region->host.thread) - fetch->begun_ms) / fetch->pieces);
 	region->fetches.pieces = sh_pace_pieces(pace, now_ns, region->fetches.pieces);
 	fetch_end(fetch);
 	fetches_begin(region);
@@ -114,10 +116,9 @@ static void fetch_pay(struct sh_region *region, struct sh_fetch *fetch)
 	struct sh_replica_read *read = &fetch->read;
 	uint64_t now_ns = sh_region_now_ns(region);
 	fetch->paid = !sh_pace_is_idle(region->options.pace, now_ns);
-	if (fetch->paid && read->several) {
-		read->max_count *= region->fetches.pieces;
-		read->max_bytes *= region->fetches.pieces;
-	}
+	fetch->pieces = fetch->paid && read->several ? region->fetches.pieces : 1;
+	read->max_count *= fetch->pieces;
+	read->max_bytes *= fetch->pieces;
 	sh_pace_charge(region->options.pace, now_ns, read->max_count, read->max_bytes);
 }
 

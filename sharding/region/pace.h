@@ -6,7 +6,8 @@
  * group. While commands are being served, pieces are spaced evenly by the generic cell rate
  * algorithm. The rate is nine eighths of what the commands write, so that the peer catches up under
  * any load, plus SH_PACE_BYTES per second. That extra rate grows while pieces are read without
- * delay, which shows spare capacity, and falls quickly otherwise. An idle node has no limit.
+ * delay, which shows spare capacity. It falls quickly after a slow read, or when commands queue up.
+ * An idle node has no limit.
  *
  * Threads: any. All shard threads of a node share one struct.
  */
@@ -22,7 +23,11 @@
 #define SH_PACE_BYTES   (5u * 1024u * 1024u)
 /* A piece that is read within this many ms shows spare capacity. */
 #define SH_PACE_QUICK   2u
-#define SH_PACE_SPARE   (2u * 256u) /* upper limit of sh_pace.spare */
+#define SH_PACE_SPARE   (63u * 256u) /* upper limit of sh_pace.spare */
+/* A round with this many records shows that commands queue up. Such rounds lower
+ * sh_pace.spare to about SH_PACE_LOADED. */
+#define SH_PACE_QUEUE   64u
+#define SH_PACE_LOADED  (4u * 256u)
 /* Bytes charged for each record, in addition to its size. */
 #define SH_PACE_RECORD  512u
 #define SH_PACE_PIECES  16u /* maximum number of pieces in one read */
@@ -52,7 +57,7 @@ static inline uint64_t sh_pace_cost_ns(const struct sh_pace *pace, uint32_t reco
 static inline void sh_pace_observe(struct sh_pace *pace, uint64_t took_ms)
 {
 	uint32_t spare = atomic_load_explicit(&pace->spare, memory_order_relaxed);
-	uint32_t more = spare + (256u + spare) / 64u;
+	uint32_t more = spare + (256u + spare) / 32u;
 	spare = took_ms > SH_PACE_QUICK ? spare - spare / 4u
 		: more < SH_PACE_SPARE  ? more
 					: SH_PACE_SPARE;
@@ -81,6 +86,10 @@ static inline void sh_pace_credit(
 	size_t cost = (size_t)records * SH_PACE_RECORD + bytes;
 	sh_pace_refund(pace, now_ns, 0, cost + cost / 8);
 	atomic_store_explicit(&pace->busy_ns, now_ns, memory_order_relaxed);
+	uint32_t spare = atomic_load_explicit(&pace->spare, memory_order_relaxed);
+	if (records >= SH_PACE_QUEUE && spare > SH_PACE_LOADED) {
+		atomic_store_explicit(&pace->spare, spare - spare / 8u, memory_order_relaxed);
+	}
 }
 
 static inline bool sh_pace_is_idle(struct sh_pace *pace, uint64_t now_ns)

@@ -148,8 +148,14 @@ static void what_is_to_spare_is_used(void **state)
 	(void)state;
 	struct sh_pace pace = {0};
 	assert_in_range(pieces_after(&pace, 1000, SH_PACE_QUICK + 1), 315, 330);
-	assert_in_range(pieces_after(&pace, 45, SH_PACE_QUICK), 550, 700);
-	assert_in_range(pieces_after(&pace, 1000, 0), 3 * 315, 3 * 330);
+	assert_in_range(pieces_after(&pace, 23, SH_PACE_QUICK), 550, 700);
+	assert_in_range(pieces_after(&pace, 1000, 0), 64 * 315, 64 * 330);
+	sh_pace_credit(&pace, 7 * SECOND, SH_PACE_QUEUE - 1, 0);
+	assert_in_range(pieces_after(&pace, 0, 0), 64 * 315, 64 * 330);
+	for (uint32_t i = 0; i < 100; i++) {
+		sh_pace_credit(&pace, 7 * SECOND, SH_PACE_QUEUE, 0);
+	}
+	assert_in_range(pieces_after(&pace, 0, 0), 4 * 330, 5 * 330);
 	assert_in_range(pieces_after(&pace, 20, 100), 315, 340);
 }
 
