@@ -27,7 +27,7 @@ sys.dont_write_bytecode = True
 
 from runner import processes  # noqa: E402
 from runner.driver import SANITIZERS, SCRIPT_ENV, Driver, Result  # noqa: E402
-from runner.stages import BACKGROUND, STAGES, TIERS, binaries, fuzzers, scripts, stresses, units  # noqa: E402
+from runner.stages import BACKGROUND, BESIDE, STAGES, TIERS, binaries, fuzzers, scripts, stresses, units  # noqa: E402
 
 
 def arguments():
@@ -85,10 +85,16 @@ def run_stages(args: argparse.Namespace, result: Result, wanted: list[str]) -> N
         Driver(args, result, "first").build("typescript")
     thread = threading.Thread(target=work_in_background, daemon=True)
     thread.start()
+    beside = {name: other for name, other in BESIDE.items() if name in wanted and other in wanted}
     for name in wanted:
         if event := built.get("asan" if name == "fuzz" else name):
             event.wait()
-        if name not in BACKGROUND:
+        if name in beside:
+            other = threading.Thread(target=run_stage, args=(Driver(args, result, beside[name], True),), daemon=True)
+            other.start()
+            run_stage(Driver(args, result, name))
+            other.join()
+        elif name not in BACKGROUND and name not in beside.values():
             run_stage(Driver(args, result, name))
     thread.join()
 

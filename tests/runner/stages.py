@@ -288,4 +288,6 @@ STAGES = {
 # "release" is in no tier: "unit" and "asan" run the same tests.
 TIERS = {"quick": ["unit", "smoke"], "full": [name for name in STAGES if name not in ("unit", "smoke", "release")]}
 # These stages only compute and have no timeouts of their own, so they can run at the lowest priority.
-BACKGROUND = {"lint", "sim", "explore"}
+BACKGROUND = {"lint", "spin", "sim", "explore"}
+# The first stage leaves most of the CPU idle, so the second runs beside it, at the lowest priority.
+BESIDE = {"chaos": "compat"}
