@@ -22,7 +22,9 @@ test("a call follows the unanswered calls of its entity", async () => {
   const keepAlive = setTimeout(() => undefined, 60_000); // Connections do not keep the process running.
   try {
     assert.ok(await connection.opened);
-    const { route } = await connection.call({ kind: Kind.ping, name: "route" });
+    const askRoute = async () => (await connection.call({ kind: Kind.ping, name: "route" })).route;
+    await until(async () => (await askRoute()).length > 0); // The cluster first has to learn the node's address.
+    const route = await askRoute();
     const ann = begin("ann");
     range(32).forEach(() => routes.learn(ann, route));
     await until(() => range(100).some((i) => hasRoute(`${i}`)));
