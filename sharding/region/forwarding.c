@@ -152,10 +152,7 @@ static void forwards_moved(struct sh_region *region, struct ac_call *call, uint6
 	const struct pr_answer *answer)
 {
 	struct sh_group *group = sh_region_group(region, call->shard);
-	if (answer->node != 0) {
-		sh_leader_hint(group, answer->node, answer->seq);
-	}
-	sh_leader_moved(group, from, answer->node, answer->seq);
+	sh_leader_redirected(group, from, answer->node, answer->seq);
 	uint64_t leader = sh_leader_of(group);
 	if (leader != 0 && leader != from && call->moves < MOVES_MAX) {
 		call->moves++;

@@ -94,6 +94,19 @@ void sh_leader_hint(struct sh_group *group, uint64_t node, uint64_t term)
 	}
 }
 
+/* A node that knows no leader names itself, as in any other response. Believing that would make
+ * sh_leader_hint ignore the term's real leader. */
+void sh_leader_redirected(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term)
+{
+	if (node == from) {
+		return;
+	}
+	if (node != 0) {
+		sh_leader_hint(group, node, term);
+	}
+	sh_leader_moved(group, from, node, term);
+}
+
 /* ---- for feeds ---- */
 /* Returns true if the offset was never committed. A position is committed before it is given out,
  * so a node that certainly leads has it in its log. */

@@ -123,6 +123,8 @@ void sh_leader_set(struct sh_group *group, uint64_t node, uint64_t term);
 void sh_leader_moved(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term);
 /* Records that, according to another node, `node` leads the group in this term. */
 void sh_leader_hint(struct sh_group *group, uint64_t node, uint64_t term);
+/* Records that the node `from` did not serve a forwarded call, and named this node and term. */
+void sh_leader_redirected(struct sh_group *group, uint64_t from, uint64_t node, uint64_t term);
 
 /* ---- region_host.c: callbacks from entities ---- */
 void sh_region_host_init(struct sh_region *region);

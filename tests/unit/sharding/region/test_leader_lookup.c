@@ -69,11 +69,20 @@ static void an_old_table_is_ignored_after_the_connection_to_the_leader_broke(voi
 	assert_int_equal(sh_leader_of(&the.group), 0);
 }
 
+static void a_node_that_knows_no_leader_does_not_pass_for_the_next_one(void **state)
+{
+	(void)state;
+	sh_leader_redirected(&the.group, NEW, NEW, 11);
+	sh_leader_hint(&the.group, OLD, 11);
+	assert_int_equal(sh_leader_of(&the.group), OLD);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		CASE(a_node_that_knows_no_leader_does_not_pass_for_the_next_one),
 		CASE(a_table_corrects_a_late_append_of_the_old_leader),
 		CASE(a_table_corrects_a_late_redirect_to_the_old_leader),
 		CASE(the_old_leader_is_never_named_with_the_new_term),
