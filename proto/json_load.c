@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/json_flat.h"
 #include "runtime/base/text.h"
 
 #define PATH_BYTES 192u
@@ -108,6 +109,10 @@ static rt_err load_json(struct rt_bytes text, json_t **out, struct rt_errinfo *i
 {
 	json_error_t why;
 	text = rt_text_strip_bom(text);
+	*out = pr_json_flat_load(text);
+	if (*out != NULL) {
+		return RT_OK;
+	}
 	if (!pr_json_is_shallow(text)) {
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "JSON is nested deeper than %u levels", PR_DEPTH_MAX);

@@ -1,0 +1,21 @@
+/*
+ * json_flat.h - a fast path for the JSON of most commands: an object of plain strings, integers,
+ * booleans and nulls.
+ *
+ * jansson reads one byte at a time through a callback, which took a tenth of the shard thread's time
+ * for a command over HTTP. This parser reports no errors. It declines whatever it is not sure of,
+ * and leaves that to jansson.
+ *
+ * Threads: any thread.
+ */
+#ifndef PROTO_JSON_FLAT_H
+#define PROTO_JSON_FLAT_H
+
+#include <jansson.h>
+
+#include "runtime/base/bytes.h"
+
+/* Returns the object that jansson would return for this text, or NULL to decline. */
+json_t *pr_json_flat_load(struct rt_bytes text);
+
+#endif
