@@ -428,6 +428,12 @@ static rt_err wire_send(void *arg, uint64_t node, enum sh_lane lane, struct rt_b
 	return sh_transport_send(((struct sh_peers *)arg)->transport, node, lane, frame);
 }
 
+static rt_err wire_send_compressed(
+	void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame)
+{
+	return sh_transport_send_compressed(((struct sh_peers *)arg)->transport, node, lane, frame);
+}
+
 static bool wire_up(void *arg, uint64_t node)
 {
 	return sh_transport_up(((struct sh_peers *)arg)->transport, node);
@@ -492,7 +498,10 @@ rt_err sh_peers_open(
 	while (peers->instance == 0) {
 		(void)uv_random(NULL, NULL, &peers->instance, sizeof(peers->instance), 0, NULL);
 	}
-	peers->wire = (struct sh_wire){.send = wire_send, .up = wire_up, .arg = peers};
+	peers->wire = (struct sh_wire){.send = wire_send,
+		.send_compressed = wire_send_compressed,
+		.up = wire_up,
+		.arg = peers};
 	struct sh_transport_options transport = {.listen = options->listen,
 		.socket = options->socket,
 		.security = options->security,

@@ -78,6 +78,14 @@ static rt_err port_scan(
 }
 
 /* ---- what the replica says ---- */
+/* Returns true if the message has records for a replica that is far behind. No command waits for
+ * those. */
+static bool is_catch_up(const struct sh_raft_message *head)
+{
+	return head->count > 0 &&
+	       (head->type == SH_MSG_CHUNK || head->commit >= head->index + SH_PIECE_RECORDS);
+}
+
 static void port_send(void *arg, const struct sh_message *message)
 {
 	struct sh_group *group = arg;
@@ -94,9 +102,11 @@ static void port_send(void *arg, const struct sh_message *message)
 		message = &stamped;
 	}
 	size_t size = sh_message_size(message);
-	uint8_t *at = (head->flags & SH_FLAG_NOTIFY) != 0
-			      ? sh_notices_alloc(region, head->to, size)
-			      : sh_outgoing_alloc(&region->outgoing, head->to, kind, size);
+	uint8_t *at =
+		(head->flags & SH_FLAG_NOTIFY) != 0 ? sh_notices_alloc(region, head->to, size)
+		: is_catch_up(head)
+			? sh_outgoing_alloc_compressed(&region->outgoing, head->to, kind, size)
+			: sh_outgoing_alloc(&region->outgoing, head->to, kind, size);
 	if (at != NULL) { /* Else it is lost on the way. */
 		sh_message_encode(at, message);
 	}

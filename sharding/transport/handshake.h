@@ -20,8 +20,9 @@
 #include "sharding/transport/transport.h"
 
 /* The range of versions of the node-to-node protocol that this build supports. */
-#define SH_VERSION_MIN 1u
-#define SH_VERSION_MAX 1u
+#define SH_VERSION_MIN         1u
+#define SH_VERSION_MAX         2u
+#define SH_VERSION_COMPRESSION 2u /* the first version with compressed frames */
 
 #define SH_HANDSHAKE_HEAD 8u
 #define SH_HANDSHAKE_MAX  4096u /* maximum bytes of a handshake, header included */

@@ -15,7 +15,8 @@ struct sh_outgoing_peer {
 	struct gathered {
 		uint8_t *bytes;
 		size_t size, cap;
-		bool due;          /* leaves with the next flush */
+		bool due; /* leaves with the next flush */
+		bool compress;
 		uint64_t since_ms; /* of its first message, while it is not due */
 	} frame[SH_OUTGOING_KINDS];
 };
@@ -61,14 +62,17 @@ static void outgoing_send(
 		return;
 	}
 	struct rt_bytes bytes = rt_bytes_of(frame->bytes, frame->size);
-	if (out->wire->send(out->wire->arg, node, lane_of[kind], bytes) != RT_OK) {
+	const struct sh_wire *wire = out->wire;
+	const bool compress = frame->compress && wire->send_compressed != NULL;
+	if ((compress ? wire->send_compressed : wire->send)(
+		    wire->arg, node, lane_of[kind], bytes) != RT_OK) {
 		if (outgoing_may_wait(kind, frame)) {
 			return;
 		}
 		out->lost(out->arg, node, kind);
 	}
 	frame->size = 0;
-	frame->due = false;
+	frame->due = frame->compress = false;
 	if (frame->cap > ROOM_KEPT) { /* After a burst it need not stay large. */
 		free(frame->bytes);
 		*frame = (struct gathered){0};
@@ -111,6 +115,16 @@ uint8_t *sh_outgoing_alloc(
 	frame->due = true;
 	out->dirty = true;
 	return outgoing_extend(frame, size);
+}
+
+uint8_t *sh_outgoing_alloc_compressed(
+	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size)
+{
+	uint8_t *at = sh_outgoing_alloc(out, node, kind, size);
+	if (at != NULL) {
+		outgoing_find(out, node)->frame[kind].compress = true;
+	}
+	return at;
 }
 
 uint8_t *sh_outgoing_piggyback(struct sh_outgoing *out, uint64_t node, size_t size, uint64_t now_ms)

@@ -57,6 +57,9 @@ struct sh_outgoing {
  * to fill. Returns NULL if memory is short or size exceeds a frame. */
 uint8_t *sh_outgoing_alloc(
 	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size);
+/* Like sh_outgoing_alloc, for old records that a lagging replica needs. Their frame is compressed. */
+uint8_t *sh_outgoing_alloc_compressed(
+	struct sh_outgoing *out, uint64_t node, enum sh_outgoing_kind kind, size_t size);
 /* Like sh_outgoing_alloc, for a Raft message that does not justify a frame of its own. The message
  * leaves with the next Raft frame to the node, or after sh_outgoing_mark_due. */
 uint8_t *sh_outgoing_piggyback(

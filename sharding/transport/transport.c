@@ -504,8 +504,8 @@ rt_err sh_transport_peer(struct sh_transport *transport, uint64_t node, const ch
 	return RT_OK;
 }
 
-rt_err sh_transport_send(
-	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame)
+static rt_err transport_send(struct sh_transport *transport, uint64_t node, enum sh_lane lane,
+	struct rt_bytes frame, bool compress)
 {
 	if (frame.size == 0 || lane >= SH_LANES) {
 		return RT_E_INVAL;
@@ -514,7 +514,20 @@ rt_err sh_transport_send(
 		return RT_E_TOOLARGE;
 	}
 	struct sh_remote *remote = transport_find(transport, node);
-	return remote == NULL ? RT_E_CLOSED : sh_outbound_send(&remote->outbound[lane], frame);
+	return remote == NULL ? RT_E_CLOSED
+			      : sh_outbound_send(&remote->outbound[lane], frame, compress);
+}
+
+rt_err sh_transport_send(
+	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame)
+{
+	return transport_send(transport, node, lane, frame, false);
+}
+
+rt_err sh_transport_send_compressed(
+	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame)
+{
+	return transport_send(transport, node, lane, frame, true);
 }
 
 bool sh_transport_up(const struct sh_transport *transport, uint64_t node)

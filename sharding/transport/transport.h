@@ -138,6 +138,10 @@ RT_NODISCARD rt_err sh_transport_peer(
  * After an error nothing was sent. */
 RT_NODISCARD rt_err sh_transport_send(
 	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
+/* Like sh_transport_send, but compresses the frame on the calling thread, if that makes it smaller
+ * and the peer supports compression. The peer's callback gets the original frame. */
+RT_NODISCARD rt_err sh_transport_send_compressed(
+	struct sh_transport *transport, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 bool sh_transport_up(const struct sh_transport *transport, uint64_t node);
 
 /* Lets the caller poll for frames of the RAFT and CALL lanes instead of the transport's thread,

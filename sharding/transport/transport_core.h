@@ -28,18 +28,19 @@
 
 #include "sharding/transport/handshake.h"
 
-#define SH_REMOTES_MAX    2048u /* maximum number of nodes in a transport's lifetime */
-#define SH_SLOTS          4096u
-#define SH_UNFINISHED_MAX 256u /* maximum accepted connections without a valid hello */
-#define SH_HANDSHAKE_MS   2000u
-#define SH_LOOK_UP_MS     10000u /* timeout of a DNS lookup */
+#define SH_REMOTES_MAX       2048u /* maximum number of nodes in a transport's lifetime */
+#define SH_SLOTS             4096u
+#define SH_UNFINISHED_MAX    256u /* maximum accepted connections without a valid hello */
+#define SH_HANDSHAKE_MS      2000u
+#define SH_LOOK_UP_MS        10000u /* timeout of a DNS lookup */
 /* A connection that was open for this long is redialled without backoff. */
-#define SH_STABLE_MS      1000u
-#define SH_NOTES          256u
-#define SH_NOTE_MS        5000u  /* minimum interval between equal log lines about one node */
-#define SH_NOTE_DOWN_MS   60000u /* the same interval for "cannot reach" */
+#define SH_STABLE_MS         1000u
+#define SH_NOTES             256u
+#define SH_NOTE_MS           5000u  /* minimum interval between equal log lines about one node */
+#define SH_NOTE_DOWN_MS      60000u /* the same interval for "cannot reach" */
 /* Bytes of the little-endian length before each frame; length 0 is a ping or pong. */
-#define SH_LENGTH         4u
+#define SH_LENGTH            4u
+#define SH_LENGTH_COMPRESSED (UINT32_C(1) << 31) /* marks a compressed frame (compress.h) */
 
 struct sh_watch {
 	/* Called with the epoll events that occurred. */
@@ -81,6 +82,8 @@ struct sh_outbound {
 
 	/* Protects watch.tls while open: senders write, the I/O thread reads. */
 	uv_mutex_t tls_lock;
+
+	_Atomic bool compresses; /* the peer reads compressed frames; written under `lock` */
 
 	uv_mutex_t lock;               /* protects the fields below */
 	bool is_open;                  /* the connection accepts frames */
@@ -251,7 +254,8 @@ bool sh_auth_welcome(const struct sh_remote *remote, const struct sh_handshake *
 void sh_auth_duplicate(const struct sh_inbound *old, const struct sh_handshake *hello, char *why);
 
 /* ---- transport_send.c ---- */
-RT_NODISCARD rt_err sh_outbound_send(struct sh_outbound *outbound, struct rt_bytes frame);
+RT_NODISCARD rt_err sh_outbound_send(
+	struct sh_outbound *outbound, struct rt_bytes frame, bool compress);
 void sh_outbound_ping(struct sh_outbound *outbound);
 /* Continues writing once the socket is writable again. */
 void sh_outbound_writable(struct sh_outbound *outbound);

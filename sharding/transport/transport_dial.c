@@ -224,8 +224,9 @@ static void outbound_connected(struct sh_outbound *outbound, uint64_t now)
 }
 
 static void outbound_establish(
-	struct sh_outbound *outbound, const struct sh_identity *who, uint64_t now)
+	struct sh_outbound *outbound, const struct sh_handshake *welcome, uint64_t now)
 {
+	const struct sh_identity *who = &welcome->who;
 	struct sh_remote *remote = outbound->remote;
 	if (outbound->lane == SH_LANE_RAFT) {
 		remote->instance = who->instance;
@@ -239,6 +240,7 @@ static void outbound_establish(
 	uv_mutex_lock(&outbound->lock);
 	RT_ASSERT(!outbound->is_open && outbound->queue == NULL && !outbound->sending);
 	outbound->is_open = true;
+	outbound->compresses = welcome->version_max >= SH_VERSION_COMPRESSION;
 	uv_mutex_unlock(&outbound->lock);
 	sh_remote_update(remote, NULL);
 }
@@ -256,7 +258,7 @@ static void outbound_welcomed(
 		outbound_fail(&remote->outbound[SH_LANE_RAFT],
 			"another process has replaced the node", now);
 	} else {
-		outbound_establish(outbound, &answer->who, now);
+		outbound_establish(outbound, answer, now);
 	}
 }
 

@@ -8,6 +8,7 @@
 
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
+#include "sharding/transport/compress.h"
 #include "sharding/transport/socket.h"
 #include "sharding/transport/transport_core.h"
 
@@ -17,19 +18,21 @@
 struct sh_box {
 	struct sh_inbound *inbound;
 	size_t size; /* of the whole box */
+	bool compressed;
 	struct sh_frame frame;
 	uint8_t data[];
 };
 
 /* ---- frames ---- */
 
-static struct sh_box *box_new(struct sh_inbound *inbound, size_t size)
+static struct sh_box *box_new(struct sh_inbound *inbound, size_t size, bool compressed)
 {
 	struct sh_box *box = malloc(sizeof(*box) + size);
 	if (box == NULL) {
 		return NULL;
 	}
 	box->inbound = inbound;
+	box->compressed = compressed;
 	box->size = sizeof(*box) + size;
 	box->frame.from = inbound->hello->who.node;
 	box->frame.lane = inbound->hello->lane;
@@ -39,10 +42,28 @@ static struct sh_box *box_new(struct sh_inbound *inbound, size_t size)
 	return box;
 }
 
-static void inbound_deliver(struct sh_box *box)
+/* Frees the box, and returns one with the original frame. Returns NULL on failure. */
+static struct sh_box *box_decompress(struct sh_box *compressed)
+{
+	const size_t size = sh_decompressed_size(compressed->frame.bytes);
+	struct sh_box *box = size == 0 ? NULL : box_new(compressed->inbound, size, false);
+	if (box != NULL && !sh_decompress(compressed->frame.bytes, box->data, size)) {
+		free(box);
+		box = NULL;
+	}
+	free(compressed);
+	return box;
+}
+
+/* Takes ownership of the box. Sets *why if the connection must be closed. */
+static void inbound_deliver(struct sh_box *box, const char **why)
 {
 	struct sh_inbound *inbound = box->inbound;
 	struct sh_transport *transport = inbound->transport;
+	if (box->compressed && (box = box_decompress(box)) == NULL) {
+		*why = "a frame cannot be decompressed";
+		return;
+	}
 	atomic_fetch_add(&inbound->references, 1);
 	atomic_fetch_add(&inbound->unreleased, box->size);
 	transport->options.port->receive(transport->options.arg, &box->frame);
@@ -104,7 +125,7 @@ static void inbound_pong(struct sh_inbound *inbound, uint64_t now)
 	(void)sh_watch_write(&inbound->watch, &(struct iovec){word, sizeof(word)}, 1);
 }
 
-static size_t big_fill(struct sh_inbound *inbound, size_t size)
+static size_t big_fill(struct sh_inbound *inbound, size_t size, const char **why)
 {
 	struct sh_box *big = inbound->big;
 	if (big == NULL) {
@@ -115,7 +136,7 @@ static size_t big_fill(struct sh_inbound *inbound, size_t size)
 	inbound->big_have += taken;
 	if (taken == left) {
 		inbound->big = NULL;
-		inbound_deliver(big);
+		inbound_deliver(big, why);
 	}
 	return size - taken;
 }
@@ -127,9 +148,10 @@ static size_t inbound_take(
 	if (rest.size < SH_LENGTH) {
 		return 0;
 	}
-	size_t size = rt_get_le(rest.data, SH_LENGTH);
+	const uint64_t word = rt_get_le(rest.data, SH_LENGTH);
+	const size_t size = word & ~SH_LENGTH_COMPRESSED;
 	rest = rt_bytes_of(rest.data + SH_LENGTH, rest.size - SH_LENGTH);
-	if (size == 0) {
+	if (word == 0) {
 		*pinged = true;
 		return SH_LENGTH;
 	}
@@ -140,7 +162,7 @@ static size_t inbound_take(
 	if (size > rest.size && size < LARGE_BYTES) {
 		return 0;
 	}
-	struct sh_box *box = box_new(inbound, size);
+	struct sh_box *box = box_new(inbound, size, size != word);
 	if (box == NULL) {
 		*why = "out of memory for a frame";
 		return 0;
@@ -152,7 +174,7 @@ static size_t inbound_take(
 		return SH_LENGTH + rest.size;
 	}
 	memcpy(box->data, rest.data, size);
-	inbound_deliver(box);
+	inbound_deliver(box, why);
 	return SH_LENGTH + size;
 }
 
@@ -214,8 +236,8 @@ static const char *inbound_read(struct sh_inbound *inbound, uint64_t now, bool *
 		return why;
 	}
 	inbound->heard = now;
-	inbound->have += big_fill(inbound, (size_t)got);
-	why = take_all(inbound, &pinged);
+	inbound->have += big_fill(inbound, (size_t)got, &why);
+	why = why != NULL ? why : take_all(inbound, &pinged);
 	if (why != NULL) {
 		return why;
 	}

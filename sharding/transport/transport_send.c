@@ -6,6 +6,7 @@
 #include <sys/uio.h>
 
 #include "runtime/base/assert.h"
+#include "sharding/transport/compress.h"
 #include "sharding/transport/transport_core.h"
 
 #define CHUNK_BYTES (64u * 1024u)
@@ -22,11 +23,11 @@ static struct sh_chunk *chunk_new(size_t capacity)
 	return chunk;
 }
 
-static void chunk_put(struct sh_chunk *chunk, struct rt_bytes frame)
+static void chunk_put(struct sh_chunk *chunk, struct rt_bytes frame, uint32_t flags)
 {
 	uint8_t *at = chunk->data + chunk->used;
 	RT_ASSERT(SH_LENGTH + frame.size <= chunk->capacity - chunk->used);
-	memcpy(rt_put_le(at, frame.size, SH_LENGTH), frame.data, frame.size);
+	memcpy(rt_put_le(at, frame.size | flags, SH_LENGTH), frame.data, frame.size);
 	chunk->used += SH_LENGTH + frame.size;
 }
 
@@ -37,7 +38,8 @@ static void queue_link(struct sh_outbound *outbound, struct sh_chunk *chunk)
 }
 
 /* own: a chunk that the frame is in already, because it is large. */
-static rt_err queue_put(struct sh_outbound *outbound, struct rt_bytes frame, struct sh_chunk *own)
+static rt_err queue_put(
+	struct sh_outbound *outbound, struct rt_bytes frame, uint32_t flags, struct sh_chunk *own)
 {
 	const struct sh_transport *transport = outbound->remote->transport;
 	size_t need = SH_LENGTH + frame.size;
@@ -59,7 +61,7 @@ static rt_err queue_put(struct sh_outbound *outbound, struct rt_bytes frame, str
 		outbound->spare = NULL;
 		queue_link(outbound, last);
 	}
-	chunk_put(last, frame);
+	chunk_put(last, frame, flags);
 	outbound->queued += need;
 	return RT_OK;
 }
@@ -192,7 +194,7 @@ static void outbound_write(struct sh_outbound *outbound)
 	(void)sh_watch_want(outbound->remote->transport, &outbound->watch, EPOLLIN | EPOLLOUT);
 }
 
-rt_err sh_outbound_send(struct sh_outbound *outbound, struct rt_bytes frame)
+static rt_err outbound_send(struct sh_outbound *outbound, struct rt_bytes frame, uint32_t flags)
 {
 	struct sh_chunk *own = NULL;
 	if (SH_LENGTH + frame.size > CHUNK_BYTES) {
@@ -200,10 +202,12 @@ rt_err sh_outbound_send(struct sh_outbound *outbound, struct rt_bytes frame)
 		if (own == NULL) {
 			return RT_E_NOMEM;
 		}
-		chunk_put(own, frame);
+		chunk_put(own, frame, flags);
 	}
 	uv_mutex_lock(&outbound->lock);
-	rt_err err = outbound->is_open ? queue_put(outbound, frame, own) : RT_E_CLOSED;
+	/* A node of an older version may have replaced the peer since the frame was compressed. */
+	const bool usable = outbound->is_open && (flags == 0 || outbound->compresses);
+	rt_err err = usable ? queue_put(outbound, frame, flags, own) : RT_E_CLOSED;
 	bool start = err == RT_OK && !outbound->sending && flight_load(outbound);
 	if (start) {
 		atomic_fetch_add(&outbound->writers, 1);
@@ -216,6 +220,18 @@ rt_err sh_outbound_send(struct sh_outbound *outbound, struct rt_bytes frame)
 	if (err != RT_OK) {
 		free(own);
 	}
+	return err;
+}
+
+rt_err sh_outbound_send(struct sh_outbound *outbound, struct rt_bytes frame, bool compress)
+{
+	const struct rt_bytes compressed =
+		compress && outbound->compresses ? sh_compress(frame) : (struct rt_bytes){0};
+	if (compressed.data == NULL) {
+		return outbound_send(outbound, frame, 0);
+	}
+	rt_err err = outbound_send(outbound, compressed, SH_LENGTH_COMPRESSED);
+	rt_bytes_free(compressed);
 	return err;
 }
 

@@ -24,6 +24,9 @@ struct sh_wire {
 	/* Sends a copy of the frame to a node. Returns RT_E_CLOSED if the node is not connected,
 	 * and RT_E_FULL if the send queue is full. */
 	rt_err (*send)(void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
+	/* Like `send`, for a frame that is worth compressing. May be NULL. */
+	rt_err (*send_compressed)(
+		void *arg, uint64_t node, enum sh_lane lane, struct rt_bytes frame);
 	/* Returns true if the node is connected, so that a frame could reach it. */
 	bool (*up)(void *arg, uint64_t node);
 	void *arg;

@@ -398,7 +398,7 @@ void cs_node_make(struct cs *cs, uint32_t id, const char *key)
 		.random = &cs->random,
 		.shape = &node->shape};
 	node->disk = mem_disk_new(&options);
-	node->wire = (struct sh_wire){cs_net_send, cs_net_up, node};
+	node->wire = (struct sh_wire){.send = cs_net_send, .up = cs_net_up, .arg = node};
 	node->coordinator = (struct sh_coordinator_options){.cluster = cs->cluster,
 		.key = id == 1 ? node->key : NULL,
 		.name = node->name,

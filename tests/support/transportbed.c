@@ -435,6 +435,9 @@ void bed_fake_welcome(struct bed_fake *fake, uint64_t id)
 {
 	struct sh_handshake words = bed_hello(id, id, SH_LANE_RAFT);
 	words.kind = SH_WELCOME;
+	if (fake->version != 0) {
+		words.version_min = words.version_max = fake->version;
+	}
 	fake_say(fake, fake->heard.lane, &words);
 }
 
@@ -517,7 +520,7 @@ void bed_fake_done(struct bed_fake *fake)
 struct sh_handshake bed_hello(uint64_t id, uint64_t target, enum sh_lane lane)
 {
 	struct sh_handshake hello = {.kind = SH_HELLO,
-		.version_min = SH_VERSION_MIN,
+		.version_min = SH_VERSION_MAX,
 		.version_max = SH_VERSION_MAX,
 		.lane = lane,
 		.target = target,

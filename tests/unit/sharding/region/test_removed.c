@@ -28,7 +28,7 @@ static bool is_up(void *arg, uint64_t node)
 	return true;
 }
 
-static const struct sh_wire wire = {drop_frame, is_up, NULL};
+static const struct sh_wire wire = {.send = drop_frame, .up = is_up};
 
 static const struct sh_raft *raft_of(const struct replicabed *bed)
 {

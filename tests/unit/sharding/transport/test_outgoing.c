@@ -7,7 +7,7 @@
 static struct {
 	struct sh_outgoing out;
 	rt_err takes;
-	uint32_t sent, lost;
+	uint32_t sent, compressed, lost;
 	size_t size;
 	uint8_t bytes[64];
 } the;
@@ -34,7 +34,13 @@ static void lose(void *arg, uint64_t node, enum sh_outgoing_kind kind)
 	the.lost++;
 }
 
-static const struct sh_wire wire = {.send = take};
+static rt_err take_compressed(void *arg, uint64_t to, enum sh_lane lane, struct rt_bytes bytes)
+{
+	the.compressed++;
+	return take(arg, to, lane, bytes);
+}
+
+static const struct sh_wire wire = {.send = take, .send_compressed = take_compressed};
 
 static int setup(void **state)
 {
@@ -124,6 +130,18 @@ static void no_more_answers_wait_than_there_is_room_for(void **state)
 	assert_int_equal(the.size, 2);
 }
 
+static void compresses_only_the_frame_that_asks_for_it(void **state)
+{
+	(void)state;
+	*sh_outgoing_alloc_compressed(&the.out, 2, SH_OUTGOING_CALLS, 1) = 'a';
+	sh_outgoing_flush(&the.out);
+	assert_int_equal(the.compressed, 1);
+	say(SH_OUTGOING_CALLS, "b", 1);
+	sh_outgoing_flush(&the.out);
+	assert_int_equal(the.sent, 2);
+	assert_int_equal(the.compressed, 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -133,6 +151,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(answers_wait_for_a_connection, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			no_more_answers_wait_than_there_is_room_for, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			compresses_only_the_frame_that_asks_for_it, setup, teardown),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
