@@ -1,13 +1,20 @@
 /*
- * background.c - lowers the priority of background threads, and starts RocksDB's compaction
- * threads.
+ * background.c - lowers the priority of background threads, and starts and paces RocksDB's
+ * compaction threads.
  */
 #include "persistence/background.h"
 
 #include <rocksdb/c.h>
 #include <sys/resource.h>
+#include <time.h>
 #include <unistd.h>
 #include <uv.h>
+
+#define REST_PERCENT_MAX 400u
+#define FILES_UNHURRIED  44u /* a compaction of command ids begins at 32 files */
+#define FILES_URGENT     60u /* RocksDB slows down writes at 64 */
+#define PACE_ROWS        512u
+#define PACE_WORK_MAX_NS 2000000u /* a longer time includes the pause between two compactions */
 
 void ps_background_enter(void)
 {
@@ -40,4 +47,30 @@ void ps_background_compactions(void)
 {
 	static uv_once_t once = UV_ONCE_INIT;
 	uv_once(&once, start_once);
+}
+
+uint32_t ps_background_rest_percent(uint64_t files)
+{
+	if (files >= FILES_URGENT) {
+		return 0;
+	}
+	return files <= FILES_UNHURRIED ? REST_PERCENT_MAX
+					: REST_PERCENT_MAX * (FILES_URGENT - (uint32_t)files) /
+						  (FILES_URGENT - FILES_UNHURRIED);
+}
+
+/* A low priority is not enough. While a checkpoint and a compaction occupy two cores, every wake-up
+ * of a shard thread or the writer has to preempt one of them. */
+void ps_background_pace(uint32_t rest_percent)
+{
+	static _Thread_local uint32_t rows;
+	static _Thread_local uint64_t resumed_ns;
+	if (++rows % PACE_ROWS != 0 || rest_percent == 0) {
+		return;
+	}
+	const uint64_t since_ns = uv_hrtime() - resumed_ns;
+	const uint64_t worked_ns = since_ns < PACE_WORK_MAX_NS ? since_ns : PACE_WORK_MAX_NS;
+	(void)nanosleep(
+		&(struct timespec){.tv_nsec = (long)(worked_ns * rest_percent / 100)}, NULL);
+	resumed_ns = uv_hrtime();
 }

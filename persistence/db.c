@@ -29,7 +29,7 @@ static const char *const family_names[PS_FAMILIES] = {
 	"max_background_flushes=1;max_background_compactions=" PS_COMPACTIONS_TEXT ";" \
 	"info_log_level=FATAL_LEVEL;keep_log_file_num=2;"                              \
 	"allow_concurrent_memtable_write=false;avoid_flush_during_shutdown=true;"      \
-	"target_file_size_base=67108864;"                                              \
+	"target_file_size_base=67108864;table_cache_numshardbits=2;"                   \
 	"level_compaction_dynamic_level_bytes=true;skip_stats_update_on_db_open=true;" \
 	"compression=kLZ4Compression;bottommost_compression=kZSTD;compression_opts={level=1};"
 /* Whole shards lie in files of their own, so that a shard can be dropped by the file. */
@@ -43,6 +43,9 @@ static const char *const family_names[PS_FAMILIES] = {
  * whole. That frees nothing where no row expires. */
 #define NEVER_EXPIRES "ttl=0;periodic_compaction_seconds=0;"
 
+/* Loading a cold entity reads one row of such a family, and pays for decompressing a whole block. */
+#define LOOKED_UP "memtable_prefix_bloom_size_ratio=0.02;bottommost_compression=kLZ4Compression;"
+
 static const char *const family_options[PS_FAMILIES] = {
 	[PS_TIMERS] = COMMON "write_buffer_size=4194304;memtable_whole_key_filtering=true;"
 			     "memtable_prefix_bloom_size_ratio=0.02",
@@ -55,14 +58,13 @@ static const char *const family_options[PS_FAMILIES] = {
 	"level0_slowdown_writes_trigger=4096;level0_stop_writes_trigger=8192;compression=kZSTD;"
 	"max_bytes_for_level_base=536870912;max_bytes_for_level_multiplier=1000",
 	/* Many small additions, merged by age: levels would rewrite everything for each few. */
-	[PS_INDEX] = COMMON BY_AGE NEVER_EXPIRES
+	[PS_INDEX] = COMMON BY_AGE NEVER_EXPIRES LOOKED_UP
 	"write_buffer_size=67108864;level0_file_num_compaction_trigger=8",
 	[PS_DEDUPE] =
 		COMMON BY_AGE "write_buffer_size=4194304;level0_file_num_compaction_trigger=32",
 	[PS_TAGS] = COMMON BY_AGE NEVER_EXPIRES
 	"write_buffer_size=4194304;level0_file_num_compaction_trigger=16",
-	[PS_SNAPSHOTS] = COMMON BY_SHARD
-	"memtable_prefix_bloom_size_ratio=0.02;"
+	[PS_SNAPSHOTS] = COMMON BY_SHARD LOOKED_UP
 	"write_buffer_size=33554432;enable_blob_files=true;min_blob_size=4096;"
 	"blob_compression_type=kLZ4Compression;enable_blob_garbage_collection=true",
 	[PS_META] = COMMON "write_buffer_size=1048576",
@@ -101,7 +103,8 @@ static void no_destructor(void *state)
 	(void)state;
 }
 
-/* Dedupe rows older than the window go when a compaction meets them. */
+/* Dedupe rows older than the window go when a compaction meets them. This family has a row for each
+ * command, so its compactions are the longest, and are paced here. */
 /* NOLINTBEGIN(readability-function-size,readability-non-const-parameter): RocksDB's type */
 static unsigned char dedupe_filter(void *state, int level, const char *key, size_t key_size,
 	const char *value, size_t value_size, char **new_value, size_t *new_size,
@@ -110,6 +113,7 @@ static unsigned char dedupe_filter(void *state, int level, const char *key, size
 {
 	(void)level, (void)value, (void)value_size, (void)new_value, (void)new_size, (void)changed;
 	const struct ps_store *store = state;
+	ps_background_pace(atomic_load_explicit(&store->rest_percent, memory_order_relaxed));
 	if (key_size != PS_KEY_DEDUPE && key_size != PS_KEY_ID_LIST) {
 		return 0;
 	}
@@ -211,8 +215,8 @@ static rocksdb_block_based_table_options_t *table_options(
 {
 	rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
 	rocksdb_block_based_options_set_block_cache(table, store->rocks.cache);
-	bool few_rows = family == PS_META;
-	rocksdb_block_based_options_set_block_size(table, few_rows ? 4096 : 8192);
+	bool small = family == PS_META || family == PS_SNAPSHOTS || family == PS_INDEX;
+	rocksdb_block_based_options_set_block_size(table, small ? 4096 : 8192);
 	rocksdb_block_based_options_set_format_version(table, 5);
 	rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
 	rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);

@@ -114,8 +114,9 @@ struct ps_checkpoint_state {
 struct ps_counts {
 	_Atomic uint64_t syncs, appended_records, appended_bytes;
 	_Atomic uint64_t staged, indexed; /* records handed to and done by the indexer */
-	struct rt_latency sync_times;     /* under the journal's lock, */
-	_Atomic uint64_t sync_began_ns;   /* likewise; 0 if no sync is in progress */
+	_Atomic uint64_t stall_ns; /* that the writer has waited for the indexer or a checkpoint */
+	struct rt_latency sync_times;   /* under the journal's lock, */
+	_Atomic uint64_t sync_began_ns; /* likewise; 0 if no sync is in progress */
 };
 
 #define PS_READ_POOL_THREADS  7u
@@ -151,6 +152,7 @@ struct ps_store {
 	_Atomic uint64_t free_space, reserve;
 	_Atomic uint64_t file_number; /* of table files in tmp_dir */
 	_Atomic bool space_low;
+	_Atomic uint32_t rest_percent; /* of compactions of command ids; see background.h */
 	/* True while the indexer waits for disk space. The writer then does not wait for the
 	 * indexer. */
 	_Atomic bool index_waits;
@@ -236,6 +238,8 @@ rt_err ps_log_pick(struct ps_store *store, const struct ps_picks *picks, ps_take
 rt_err ps_log_sync(struct ps_store *store, struct rt_errinfo *info);
 
 void ps_store_update_space(struct ps_store *store);
+/* Returns an integer property of a family, or 0 if RocksDB does not report it. */
+uint64_t ps_db_property(const struct ps_store *store, int family, const char *name);
 uint64_t ps_store_backlog(const struct ps_store *store);
 
 #define PS_META_STORE "\0store" /* format, number of shards, id */

@@ -162,10 +162,19 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 	struct ps_iter iter;
 	derived_open_named(&iter, store, PS_INDEX, entity, 0, UINT64_MAX);
 	uint8_t at[PS_KEY_NAMED];
-	size_t size = ps_key_named(at, entity->shard, entity->pid, from_seq);
 	char *message = NULL;
+	/* After a snapshot, the entity's last row is usually the only one that matters. Reading it
+	 * alone avoids a change of the iterator's direction, which costs a second seek. */
+	const size_t size = ps_key_named(at, entity->shard, entity->pid, UINT64_MAX - 1);
+	if (from_seq > 1 && seek_back(&iter, at, size, &message) &&
+		derived_key_number(&iter) <= from_seq) {
+		rt_err err = walk_row(&walk, derived_key_number(&iter), ps_iter_value(&iter));
+		return derived_give(
+			walk.list, index_end(store, &iter, entity, NULL, err, info), out);
+	}
 	/* The row that from_seq lies in begins at or before it. */
-	if (from_seq <= 1 || !seek_back(&iter, at, size, &message)) {
+	(void)ps_key_named(at, entity->shard, entity->pid, from_seq);
+	if (from_seq <= 1 || message != NULL || !seek_back(&iter, at, size, &message)) {
 		ps_iter_rewind(&iter);
 	}
 	rt_err err = RT_OK;

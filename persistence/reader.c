@@ -5,10 +5,11 @@
 #include <sys/prctl.h>
 
 #include "persistence/db.h"
+#include "persistence/read_share.h"
 #include "runtime/base/assert.h"
 
 #define THREADS_MAX 64u
-#define PASSES      4u /* of others before a low-priority job */
+#define HOLD_NS     1000000u /* how long finished jobs may wait for others */
 
 STAILQ_HEAD(queue, ps_job);
 
@@ -22,7 +23,8 @@ struct ps_reader {
 	uv_mutex_t lock;
 	uv_cond_t queued;
 	struct queue jobs, low_priority;
-	uint32_t waiting_jobs, idle_threads, passed;
+	uint32_t waiting_jobs, idle_threads;
+	struct ps_read_share share;
 	bool stopping;
 };
 
@@ -33,29 +35,72 @@ static void reader_run_done(struct rt_thread *thread, struct rt_post *post)
 	job->done(job);
 }
 
-static struct ps_job *next_job(struct ps_reader *reader)
+/* What one reader thread is doing. */
+struct reader_turn {
+	struct ps_job *job;
+	bool low_priority;
+	uint64_t began_ns; /* 0 unless jobs of both priorities were waiting */
+};
+
+/* Finished jobs of one shard thread, which are handed back together. The shard thread then wakes
+ * once for them, and their commands share a sync. */
+struct reader_held {
+	struct ps_job *first, *last;
+	uint64_t since_ns;
+};
+
+static void reader_hand_back(struct reader_held *held)
 {
-	bool both = !STAILQ_EMPTY(&reader->jobs) && !STAILQ_EMPTY(&reader->low_priority);
-	bool low_priority = both ? reader->passed >= PASSES : STAILQ_EMPTY(&reader->jobs);
-	reader->passed = both && !low_priority ? reader->passed + 1 : 0;
+	if (held->first != NULL) {
+		rt_thread_post(held->first->thread, &held->first->post);
+		held->first = NULL;
+	}
+}
+
+static void reader_hold(struct reader_held *held, struct ps_job *job)
+{
+	if (held->first == NULL) {
+		*held = (struct reader_held){job, job, uv_hrtime()};
+		return;
+	}
+	held->last->post.next = &job->post;
+	held->last = job;
+}
+
+static struct reader_turn reader_next_turn(struct ps_reader *reader)
+{
+	const bool both = !STAILQ_EMPTY(&reader->jobs) && !STAILQ_EMPTY(&reader->low_priority);
+	const bool low_priority =
+		both ? ps_read_share_take(&reader->share) : STAILQ_EMPTY(&reader->jobs);
 	reader->waiting_jobs--;
 	struct queue *queue = low_priority ? &reader->low_priority : &reader->jobs;
 	struct ps_job *job = STAILQ_FIRST(queue);
 	STAILQ_REMOVE_HEAD(queue, next);
-	return job;
+	return (struct reader_turn){job, low_priority, both ? uv_hrtime() : 0};
 }
 
-static struct ps_job *reader_take(struct ps_reader *reader)
+/* Ends the previous turn, and waits for the next. Returns false if the thread is to stop. */
+static bool reader_take(
+	struct ps_reader *reader, struct reader_turn *turn, struct reader_held *held)
 {
 	uv_mutex_lock(&reader->lock);
+	if (turn->began_ns != 0) {
+		ps_read_share_note(&reader->share, turn->low_priority,
+			(int64_t)(uv_hrtime() - turn->began_ns));
+	}
+	if (reader->waiting_jobs == 0 && held->first != NULL) {
+		uv_mutex_unlock(&reader->lock);
+		reader_hand_back(held);
+		uv_mutex_lock(&reader->lock);
+	}
 	while (reader->waiting_jobs == 0 && !reader->stopping) {
 		reader->idle_threads++;
 		uv_cond_wait(&reader->queued, &reader->lock);
 		reader->idle_threads--;
 	}
-	struct ps_job *job = reader->waiting_jobs == 0 ? NULL : next_job(reader);
+	*turn = reader->waiting_jobs == 0 ? (struct reader_turn){0} : reader_next_turn(reader);
 	uv_mutex_unlock(&reader->lock);
-	return job;
+	return turn->job != NULL;
 }
 
 static void reader_run(void *arg)
@@ -63,10 +108,19 @@ static void reader_run(void *arg)
 	struct ps_reader *reader = arg;
 	prctl(PR_SET_NAME, "ps-reader");
 	rocksdb_set_perf_level(rocksdb_disable);
-	struct ps_job *job;
-	while ((job = reader_take(reader)) != NULL) {
-		job->work(job, reader->store);
-		rt_thread_post(job->thread, &job->post);
+	struct reader_turn turn = {0};
+	struct reader_held held = {0};
+	while (reader_take(reader, &turn, &held)) {
+		if (held.first != NULL &&
+			(turn.low_priority || turn.job->thread != held.first->thread ||
+				uv_hrtime() - held.since_ns >= HOLD_NS)) {
+			reader_hand_back(&held);
+		}
+		turn.job->work(turn.job, reader->store);
+		reader_hold(&held, turn.job);
+		if (turn.low_priority) {
+			reader_hand_back(&held);
+		}
 	}
 }
 

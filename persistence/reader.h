@@ -7,8 +7,8 @@
  *
  * Threads: submit and `done` run on the owning shard thread, and `work` on a reader thread.
  * Memory:  the caller owns the job, and must not touch it between submit and `done`.
- * Order:   jobs start in the order of submission, except that up to four other jobs may overtake
- *          each low-priority job.
+ * Order:   jobs start in the order of submission, except that other jobs overtake
+ *          low-priority jobs, which keep a quarter of the time (read_share.h).
  * Limits:  when PS_READS_MAX jobs are waiting, submit returns RT_E_FULL.
  */
 #ifndef PERSISTENCE_READER_H

@@ -9,7 +9,6 @@
 #include <stdlib.h>
 
 #define NUMBERED_HEAD 12u        /* offset u64, version u32 */
-#define CURRENT_HEAD  20u        /* the same, and then seq u64 */
 #define CURRENT       UINT64_MAX /* the number in the key of the current row */
 
 struct snapshot_search {
@@ -24,7 +23,7 @@ struct snapshot_search {
 static rt_err snapshots_take_row(
 	const struct snapshot_search *search, uint64_t number, struct rt_bytes value)
 {
-	const size_t head = number == CURRENT ? CURRENT_HEAD : NUMBERED_HEAD;
+	const size_t head = number == CURRENT ? PS_SNAPSHOT_HEAD : NUMBERED_HEAD;
 	if (value.size < head) {
 		return rt_errinfo_set(search->info, RT_E_CORRUPT,
 			"%s: shard %u: damaged snapshot row of %.*s", search->store->db_dir,
@@ -99,16 +98,22 @@ rt_err ps_store_snapshot_get(struct ps_store *store, uint32_t shard, struct rt_b
 	return err == RT_E_NOTFOUND ? snapshots_get_numbered(&search) : err;
 }
 
+size_t ps_snapshots_row(uint8_t key[PS_KEY_NAMED], uint8_t head[PS_SNAPSHOT_HEAD],
+	const struct ps_id *entity, const struct ps_snapshot *snapshot)
+{
+	ps_put_u64(
+		ps_put_u32(ps_put_u64(head, snapshot->offset), snapshot->version), snapshot->seq);
+	return ps_key_named(key, entity->shard, entity->pid, CURRENT);
+}
+
 void ps_snapshots_add(struct ps_store *store, rocksdb_writebatch_t *batch,
 	const struct ps_id *entity, const struct ps_snapshot *snapshot)
 {
 	RT_ASSERT(entity->shard < store->log_count);
 	RT_ASSERT(entity->pid.size > 0 && entity->pid.size <= PS_PID_MAX);
 	uint8_t key[PS_KEY_NAMED];
-	uint8_t head[CURRENT_HEAD];
-	ps_put_u64(
-		ps_put_u32(ps_put_u64(head, snapshot->offset), snapshot->version), snapshot->seq);
-	const size_t key_size = ps_key_named(key, entity->shard, entity->pid, CURRENT);
+	uint8_t head[PS_SNAPSHOT_HEAD];
+	const size_t key_size = ps_snapshots_row(key, head, entity, snapshot);
 	const char *const keys[] = {(const char *)key};
 	const char *const values[] = {(const char *)head, (const char *)snapshot->state.data};
 	const size_t sizes[] = {sizeof(head), snapshot->state.size};

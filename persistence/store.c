@@ -56,8 +56,7 @@ bool ps_store_space_low(const struct ps_store *store)
 	return atomic_load_explicit(&store->space_low, memory_order_relaxed);
 }
 
-/* Returns an integer property of a family, or 0 if RocksDB does not report it. */
-static uint64_t store_property(const struct ps_store *store, int family, const char *name)
+uint64_t ps_db_property(const struct ps_store *store, int family, const char *name)
 {
 	uint64_t value = 0;
 	int failed =
@@ -74,7 +73,7 @@ static uint64_t store_reserve(const struct ps_store *store)
 		return store->free_low;
 	}
 	for (size_t i = 0; i < sizeof(universal) / sizeof(universal[0]); i++) {
-		uint64_t bytes = store_property(store, universal[i], "rocksdb.live-sst-files-size");
+		uint64_t bytes = ps_db_property(store, universal[i], "rocksdb.live-sst-files-size");
 		most = bytes > most ? bytes : most;
 	}
 	return PS_RESERVE_BYTES + most;
@@ -125,7 +124,7 @@ static uint64_t property_sum(struct ps_store *store, const char *name)
 {
 	uint64_t sum = 0;
 	for (int i = 0; i < PS_FAMILIES; i++) {
-		sum += store_property(store, i, name);
+		sum += ps_db_property(store, i, name);
 	}
 	return sum;
 }
@@ -141,6 +140,7 @@ void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 		.free_space_bytes = store_load(&store->free_space),
 		.reserve_bytes = store_load(&store->reserve),
 		.syncs = store_load(&store->counts.syncs),
+		.stall_ns = store_load(&store->counts.stall_ns),
 		.appended_records = store_load(&store->counts.appended_records),
 		.appended_bytes = store_load(&store->counts.appended_bytes),
 		.space_low = ps_store_space_low(store),

@@ -242,6 +242,7 @@ struct ps_store_stats {
 	uint64_t disk_bytes, memtable_bytes, block_cache_bytes, free_space_bytes, reserve_bytes;
 	uint64_t syncs, appended_records, appended_bytes;
 	struct rt_latency_snapshot sync_times;
+	uint64_t stall_ns;   /* how long writes have waited for indexing or checkpoints, in total */
 	uint64_t syncing_ms; /* how long the sync in progress has been running */
 	bool failed;         /* true if a write or sync failed; `failure` has the reason */
 	bool space_low;

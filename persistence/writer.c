@@ -11,8 +11,9 @@
 #include "persistence/indexer.h"
 #include "runtime/base/array.h"
 
-#define ROUNDS_KEPT 64u /* recycled per writer */
-#define BYTES_KEPT  (2u * 1024 * 1024)
+#define ROUNDS_KEPT   64u /* recycled per writer */
+#define STALL_STEP_NS UINT64_C(250000000)
+#define BYTES_KEPT    (2u * 1024 * 1024)
 
 struct ps_writer {
 	/* Set at start. */
@@ -346,7 +347,10 @@ static void writer_wait_for_space(struct ps_store *store)
 	}
 	uv_mutex_lock(&store->lock);
 	while (writer_is_ahead(store) && !atomic_load(&store->failed)) {
-		uv_cond_wait(&store->space, &store->lock);
+		/* The timeout lets the metric grow during a long stall. */
+		const uint64_t began_ns = uv_hrtime();
+		(void)uv_cond_timedwait(&store->space, &store->lock, STALL_STEP_NS);
+		store->counts.stall_ns += uv_hrtime() - began_ns;
 	}
 	uv_mutex_unlock(&store->lock);
 }

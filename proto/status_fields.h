@@ -27,8 +27,8 @@ struct pr_status_fields {
 	char kind, text, name, state, linked, clockOffsetMs, level, supported, off;
 	/* store and feeds */
 	char id, diskBytes, freeBytes, lowBytes, memtableBytes, blockCacheBytes, syncs, syncNs,
-		syncSteps, syncingMs, records, recordBytes, indexBacklog, spaceLow, failed, failure,
-		waiting, reads, spotPages, threadPages, woken;
+		syncSteps, syncingMs, stalledMs, records, recordBytes, indexBacklog, spaceLow,
+		failed, failure, waiting, reads, spotPages, threadPages, woken;
 	/* memory, backup, tls, tokens and traces */
 	char residentBytes, budgetBytes, limitBytes, budgets, lastMs, fingerprint, expiresMs,
 		expiring, renewalError, lenient, expiringSoon, expired, sent, dropped, failing;

@@ -14,7 +14,7 @@
 #define MIB              (1024u * 1024u)
 #define CLOSE_WAIT_NS    (2000u * RT_NS_PER_MS)
 #define TRANSFER_MS      1000u
-#define READERS          2u
+#define READERS_MIN      2u
 #define MEMORY_DEFAULT   (256u * MIB)
 #define IDLE_DEFAULT     120000u
 #define SNAPSHOT_DEFAULT 50u
@@ -352,7 +352,11 @@ static rt_err open_threads(struct sh_node *node, struct rt_errinfo *info)
 	RT_ASSERT(node->thread_count <= SH_THREADS_MAX); /* rt_system_new allows no more */
 	RT_TRY(ps_indexer_start(node->store, node->thread_count, &node->indexer, info));
 	RT_TRY(ps_writer_start(node->store, node->system, &node->writer, info));
-	return ps_reader_start(node->store, READERS, &node->reader, info);
+	/* Loading a cold entity costs more CPU than its command, so readers grow with the shard
+	 * threads. */
+	const uint32_t readers =
+		node->thread_count > READERS_MIN ? node->thread_count : READERS_MIN;
+	return ps_reader_start(node->store, readers, &node->reader, info);
 }
 
 static rt_err open_parts(struct sh_node *node, struct rt_errinfo *info)

@@ -46,6 +46,7 @@ static void add_store(struct pr_buffer *text, const struct sh_node *node)
 	}
 	pr_buffer_str(text, "]");
 	pr_json_uint(text, PR_FIELD(syncingMs), stats.syncing_ms);
+	pr_json_uint(text, PR_FIELD(stalledMs), stats.stall_ns / RT_NS_PER_MS);
 	pr_json_uint(text, PR_FIELD(records), stats.appended_records);
 	pr_json_uint(text, PR_FIELD(recordBytes), stats.appended_bytes);
 	pr_json_uint(text, PR_FIELD(indexBacklog), ps_indexer_backlog(node->indexer));

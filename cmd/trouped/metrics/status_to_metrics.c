@@ -216,6 +216,8 @@ static const struct family families[] = {
 	{FAMILY("written_records_total", store, records, "Records that were written here.")},
 	{FAMILY("written_bytes_total", store, recordBytes,
 		"Bytes of the records that were written here.")},
+	{FAMILY("write_stall_seconds_total", store, stalledMs,
+		"Time that writes waited for indexing or checkpoints.")},
 	{FAMILY("index_backlog_records", store, indexBacklog, "Records that wait for the index.")},
 	{FAMILY("disk_used_bytes", store, diskBytes,
 		 "The size of the store, and of views in SQLite."),

@@ -2,6 +2,7 @@
 #include <glob.h>
 #include <sys/resource.h>
 
+#include "persistence/background.h"
 #include "tests/unit/persistence/world.h"
 
 /* Of the threads with that name: how many there are, and the niceness of the last. */
@@ -42,8 +43,28 @@ static void compactions_give_way_but_keep_a_share(void **state)
 	world_free(world);
 }
 
+static void compactions_stop_resting_before_writes_are_slowed_down(void **state)
+{
+	(void)state;
+	struct world *world = world_new();
+	world_open(world);
+	rocksdb_options_t *options = world->store->rocks.options[PS_DEDUPE];
+	const int begin = rocksdb_options_get_level0_file_num_compaction_trigger(options);
+	const int slowdown = rocksdb_options_get_level0_slowdown_writes_trigger(options);
+	assert_true(ps_background_rest_percent((uint64_t)begin) >= 300);
+	for (uint64_t files = 0; files < 200; files++) {
+		assert_true(
+			ps_background_rest_percent(files + 1) <= ps_background_rest_percent(files));
+	}
+	assert_int_equal(ps_background_rest_percent((uint64_t)slowdown - 2), 0);
+	world_free(world);
+}
+
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(compactions_give_way_but_keep_a_share)};
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(compactions_give_way_but_keep_a_share),
+		cmocka_unit_test(compactions_stop_resting_before_writes_are_slowed_down),
+	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

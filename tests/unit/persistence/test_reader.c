@@ -1,4 +1,5 @@
 /* Which job comes next. */
+#include "persistence/read_share.h"
 #include "persistence/reader.h"
 #include "runtime/sched/thread.h"
 #include "tests/support/test.h"
@@ -18,6 +19,10 @@ static void work(struct ps_job *job, struct ps_store *store)
 {
 	(void)store;
 	order[ran++] = ((struct job *)job)->name; /* one reader thread */
+	/* The job '-' works for long enough to earn low-priority jobs their turn. */
+	const uint64_t until_ns = uv_hrtime() + PS_READ_SHARE * PS_READ_SHARE_SLICE_NS;
+	while (order[ran - 1] == '-' && uv_hrtime() < until_ns) {
+	}
 }
 
 static void block(struct ps_job *job, struct ps_store *store)
@@ -86,14 +91,31 @@ static void jobs_run_as_they_were_submitted(void **state)
 static void patient_jobs_let_others_pass(void **state)
 {
 	(void)state;
-	run("ABab", "abAB");
-	run("aAbB", "abAB");
+	run("ABa", "aAB");
+	run("AaB", "aAB");
 }
 
-static void four_others_pass_and_no_more(void **state)
+static void a_low_priority_job_is_not_starved(void **state)
 {
 	(void)state;
-	run("ABCabcdefghij", "abcdAefghBijC");
+	run("A-ab", "-Aab");
+}
+
+static void low_priority_jobs_get_a_quarter_of_the_time_however_long_they_are(void **state)
+{
+	(void)state;
+	for (int64_t long_ns = 100000; long_ns <= 10000000; long_ns *= 10) {
+		struct ps_read_share share = {0};
+		int64_t spent_ns[2] = {0};
+		for (int i = 0; i < 1000000; i++) {
+			const bool low_priority = ps_read_share_take(&share);
+			const int64_t took_ns = low_priority ? long_ns : 9000;
+			ps_read_share_note(&share, low_priority, took_ns);
+			spent_ns[low_priority] += took_ns;
+		}
+		assert_in_range(
+			1000 * spent_ns[true] / (spent_ns[false] + spent_ns[true]), 240, 260);
+	}
 }
 
 int main(void)
@@ -101,7 +123,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(jobs_run_as_they_were_submitted),
 		cmocka_unit_test(patient_jobs_let_others_pass),
-		cmocka_unit_test(four_others_pass_and_no_more),
+		cmocka_unit_test(a_low_priority_job_is_not_starved),
+		cmocka_unit_test(low_priority_jobs_get_a_quarter_of_the_time_however_long_they_are),
 	};
 	return cmocka_run_group_tests_name("persistence/reader", tests, NULL, NULL);
 }

@@ -261,7 +261,13 @@ static void a_backlog_of_the_index_holds_the_writer(void **state)
 	for (uint32_t i = 0; i < WORKERS; i++) {
 		uv_sem_wait(&node->finished);
 	}
-	assert_int_equal(atomic_load(&store->counts.syncs), 0);
+	/* The stall shows while it lasts. */
+	struct ps_store_stats stats = {0};
+	for (const uint64_t began_ns = uv_hrtime(); stats.stall_ns == 0; sched_yield()) {
+		assert_true(uv_hrtime() - began_ns < UINT64_C(60000000000));
+		ps_store_stats(store, &stats);
+	}
+	assert_int_equal(stats.syncs, 0);
 	uv_mutex_lock(&store->lock);
 	atomic_fetch_add(&store->counts.indexed, PS_BACKLOG_RECORDS + 1);
 	uv_cond_broadcast(&store->space);

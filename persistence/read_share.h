@@ -1,0 +1,46 @@
+/*
+ * read_share.h - divides the readers' time between reads that commands wait for, and low-priority
+ * reads. Private to this module.
+ *
+ * A low-priority read, such as a page of an old feed, takes a thousand times as long as loading an
+ * entity, so the division is by time and not by the number of reads. While both kinds wait,
+ * low-priority reads get a quarter of the time. Otherwise either kind may use all threads.
+ *
+ * Threads: the caller serializes all calls.
+ */
+#ifndef PERSISTENCE_READ_SHARE_H
+#define PERSISTENCE_READ_SHARE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define PS_READ_SHARE          4
+#define PS_READ_SHARE_SLICE_NS INT64_C(1000000)  /* the credit that a low-priority read needs */
+#define PS_READ_SHARE_MAX_NS   INT64_C(50000000) /* of credit and of debt */
+
+struct ps_read_share {     /* zeroed means new */
+	int64_t credit_ns; /* of low-priority reads */
+};
+
+/* Returns true if a low-priority read should start although other reads wait. It then has used up
+ * the credit, so that the other threads do not all follow. */
+static inline bool ps_read_share_take(struct ps_read_share *share)
+{
+	const bool due = share->credit_ns >= PS_READ_SHARE_SLICE_NS;
+	share->credit_ns = due ? 0 : share->credit_ns;
+	return due;
+}
+
+/* Accounts for a finished read that had started while reads of the other kind waited. */
+static inline void ps_read_share_note(
+	struct ps_read_share *share, bool low_priority, int64_t took_ns)
+{
+	const int64_t credit_ns =
+		share->credit_ns +
+		(low_priority ? PS_READ_SHARE_SLICE_NS - took_ns : took_ns / (PS_READ_SHARE - 1));
+	share->credit_ns = credit_ns > PS_READ_SHARE_MAX_NS    ? PS_READ_SHARE_MAX_NS
+			   : credit_ns < -PS_READ_SHARE_MAX_NS ? -PS_READ_SHARE_MAX_NS
+							       : credit_ns;
+}
+
+#endif

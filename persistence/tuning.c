@@ -1,0 +1,71 @@
+/* tuning.c - derives the cache's size and the compactions' pace from RocksDB's properties. */
+#include "persistence/tuning.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "persistence/background.h"
+#include "runtime/base/budget.h"
+
+/* The cache keeps at most half of its capacity for filters and block indexes. */
+#define METADATA_FACTOR 2u
+#define ENTITY_BYTES    96u  /* of data blocks, for each entity that has a snapshot */
+#define LOG_SHARE       256u /* the log's block indexes take about this part of its files */
+
+/* Returns a property that RocksDB reports only as text, or NULL. Free it with rocksdb_free. */
+static char *tuning_text(const struct ps_store *store, enum ps_family family, const char *name)
+{
+	return rocksdb_property_value_cf(store->rocks.db, store->rocks.family[family], name);
+}
+
+void ps_tuning_pace_compactions(struct ps_store *store)
+{
+	char *files = tuning_text(store, PS_DEDUPE, "rocksdb.num-files-at-level0");
+	atomic_store_explicit(&store->rest_percent,
+		files == NULL ? 0 : ps_background_rest_percent(strtoull(files, NULL, 10)),
+		memory_order_relaxed);
+	rocksdb_free(files);
+}
+
+/* Adds the number of a field like "index block size (...)=123; ". Returns false if it is missing. */
+static bool tuning_add_field(const char *text, const char *name, uint64_t *sum)
+{
+	const char *field = text == NULL ? NULL : strstr(text, name);
+	const char *equals = field == NULL ? NULL : strchr(field, '=');
+	*sum += equals == NULL ? 0 : strtoull(equals + 1, NULL, 10);
+	return equals != NULL;
+}
+
+static bool tuning_add_metadata(const struct ps_store *store, enum ps_family family, uint64_t *sum)
+{
+	char *text = tuning_text(store, family, "rocksdb.aggregated-table-properties");
+	const bool known = tuning_add_field(text, "index block size", sum) &&
+			   tuning_add_field(text, "filter block size", sum);
+	rocksdb_free(text);
+	return known;
+}
+
+static uint64_t tuning_file_bytes(const struct ps_store *store, enum ps_family family)
+{
+	return ps_db_property(store, (int)family, "rocksdb.live-sst-files-size");
+}
+
+void ps_tuning_fit_cache(struct ps_store *store, uint64_t *fitted_bytes)
+{
+	/* One more, so that the first call never finds its own value. */
+	const uint64_t file_bytes =
+		1 + tuning_file_bytes(store, PS_INDEX) + tuning_file_bytes(store, PS_SNAPSHOTS);
+	if (file_bytes == *fitted_bytes) {
+		return;
+	}
+	*fitted_bytes = file_bytes;
+	uint64_t metadata = 0;
+	const bool known = tuning_add_metadata(store, PS_INDEX, &metadata) &&
+			   tuning_add_metadata(store, PS_SNAPSHOTS, &metadata);
+	const uint64_t wanted =
+		PS_CACHE_BASE_BYTES + METADATA_FACTOR * metadata +
+		ENTITY_BYTES * ps_db_property(store, PS_SNAPSHOTS, "rocksdb.estimate-num-keys") +
+		tuning_file_bytes(store, PS_LOG) / LOG_SHARE;
+	const uint64_t budget = rt_budget(RT_BUDGET_BLOCKS);
+	rocksdb_cache_set_capacity(store->rocks.cache, known && wanted < budget ? wanted : budget);
+}
