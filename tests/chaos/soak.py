@@ -13,6 +13,7 @@ p99 with the first third. Each is the median of the minutes. A store keeps its t
 what the process may have: with --files 4096 it comes to that in the first third, and has to go on with it.
 """
 import argparse
+import ctypes.util
 import os
 import random
 import resource
@@ -107,9 +108,10 @@ def judge(minutes: list[Minute]) -> list[tuple[bool, str]]:
 class Weather(faults.Storm):
     """One fault at a time, and nodes that start as they did the first time."""
 
-    def __init__(self, cluster: nodes.Cluster, rnd: random.Random, longest_s: float, journal: str) -> None:
+    def __init__(self, cluster: nodes.Cluster, rnd: random.Random, longest_s: float, journal: str,
+                 heap: str = "") -> None:
         super().__init__(cluster, rnd, 1)
-        self.longest_s, self.journal = longest_s, journal
+        self.longest_s, self.journal, self.heap = longest_s, journal, heap
         network = cluster.network
         self.http = [(n.rpc[0], 7480 if network.can_cut else network.free_port(rnd)) for n in cluster.nodes]
 
@@ -118,7 +120,11 @@ class Weather(faults.Storm):
                 *(VIEWS if n.k in VIEWERS else ["--projection", "none"])]
 
     def environment(self, n: nodes.Node) -> dict[str, str]:
-        return dict(rig.faulty("sync:slow", TRIGGER=n.trigger, SLOW_MS=200))
+        variables = dict(rig.faulty("sync:slow", TRIGGER=n.trigger, SLOW_MS=200))
+        if self.heap and n.k == 1:
+            variables["LD_PRELOAD"] += " libjemalloc.so.2"
+            variables["MALLOC_CONF"] = f"prof:true,lg_prof_sample:17,lg_prof_interval:30,prof_prefix:{self.heap}/n1"
+        return variables
 
     def start(self, n: nodes.Node) -> Iterator[float]:
         n.start(self.environment(n), self.options(n))
@@ -182,7 +188,7 @@ class Weather(faults.Storm):
 class Soak:
     def __init__(self, got: argparse.Namespace, seed: int, cluster: nodes.Cluster) -> None:
         self.got, self.cluster = got, cluster
-        self.weather = Weather(cluster, random.Random(seed), min(5, got.minute / 6), got.journal)
+        self.weather = Weather(cluster, random.Random(seed), min(5, got.minute / 6), got.journal, got.heap)
         self.follower = visitors.Follower(cluster.addresses(), seed)
         self.viewers = [self.weather.http[k - 1] for k in VIEWERS]
         self.visitor = visitors.Visitor(self.weather.http, self.viewers, seed)
@@ -292,6 +298,7 @@ def arguments() -> Any:
     args.add_argument("--rate", type=int, help="calls a second, instead of half of what is measured")
     args.add_argument("--accounts", type=int, default=10_000)
     args.add_argument("--journal", help="of the nodes: with 8M a store gets the files of an hour in minutes")
+    args.add_argument("--heap", type=os.path.abspath, help="a directory for heap profiles of node 1, by jemalloc")
     args.add_argument("--files", type=int, default=4096, help="descriptors that a process may have")
     args.add_argument("--disk", type=float, default=25, help="GB that it may fill")
     args.add_argument("--nice", type=int, default=-10)
@@ -299,6 +306,10 @@ def arguments() -> Any:
     got = args.parse_args()
     if got.minutes < 3:
         args.error("--minutes: at least 3")
+    if got.heap:
+        if not ctypes.util.find_library("jemalloc"):
+            args.error("--heap needs jemalloc: apt-get install libjemalloc-dev")
+        os.makedirs(got.heap, exist_ok=True)
     return got
 
 
