@@ -89,7 +89,7 @@ def again(node, what):
     node.start()
     ready = time.monotonic() - node.started
     say(f"{what}: ready again after", ready, "s", "< 5 s", ready < START_AIM_S)
-    say(f"{what}: a read of its own replica after", answers(node, "acc-00000001"), "s")
+    say(f"{what}: a read of its own replica after", answers(node, "acc-1"), "s")
 
 
 def load(cluster, seconds):

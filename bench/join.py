@@ -1,30 +1,26 @@
-#!/usr/bin/env python3
 """A third replica joins under the fullest load: what commands keep of the rate that three nodes have
 afterwards, and by how much the old nodes grow.
-
-python3 bench/join.py    (make bench built the programs)
 
 JOIN_CALLERS=256 callers send deposits of JOIN_PAYLOAD=900 bytes to one shard on two nodes, each as fast as it
 is answered, or JOIN_RATE=0 a second in all once they have filled the shard. After JOIN_SECONDS=7 a node with
 nothing joins and is sent the whole shard; it has JOIN_WITHIN=150 seconds. The load goes on for twice
 JOIN_SECONDS after that.
 JOIN_NEW_DIR: where the new node's data are, on a disk of its own as on a machine of its own.
-Exit code 1: an aim is missed.
 """
 
+import contextlib
 import json
 import os
 import statistics
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 from typing import Any
 
 from cluster import Cluster, call
-from machine import Watch, resident_bytes
-from node import BUILD, Absent, end_cleanly
+from machine import resident_bytes
+from node import BUILD, Absent
 
 PAYLOAD = int(os.environ.get("JOIN_PAYLOAD", "900"))
 RATE = int(os.environ.get("JOIN_RATE", "0"))
@@ -32,13 +28,6 @@ CALLERS = int(os.environ.get("JOIN_CALLERS", "256"))
 SECONDS = float(os.environ.get("JOIN_SECONDS", "7"))
 WITHIN = float(os.environ.get("JOIN_WITHIN", "150"))
 STRETCH = 0.5
-RATE_AIM, SPEED_AIM, MEMORY_AIM = 0.8, 50e6, 64e6
-
-
-def say(what: str, value: float, unit: str, aim: str = "", good: bool = True) -> bool:
-    verdict = "" if not aim else "reached" if good else "missed"
-    print(f"{what:44} {value:>12,.2f} {unit:4} {aim:9} {verdict}".rstrip(), flush=True)
-    return good
 
 
 def payload_bytes(url: str) -> int:
@@ -88,7 +77,7 @@ def peaks(stretches: list[dict[str, Any]]) -> list[int]:
     return [max(node) for node in zip(*(row["resident"] for row in stretches))]
 
 
-def run(cluster: Cluster, new_data: str) -> bool:
+def run(cluster: Cluster, new_data: str) -> dict[str, float]:
     load = Load(cluster.of(2))
     if RATE:
         call(load.urls, load.pids, "--payload", PAYLOAD, "--seconds", SECONDS, "--entities", 1000)
@@ -96,11 +85,9 @@ def run(cluster: Cluster, new_data: str) -> bool:
     try:
         load.measuring.wait()
         time.sleep(0 if load.error else SECONDS)
-        held = payload_bytes(cluster.nodes[0].url)
         start = time.monotonic()
-        with Watch() as watch:
-            cluster.add(new_data)
-            cluster.settle(WITHIN)
+        cluster.add(new_data)
+        cluster.settle(WITHIN)
         end = time.monotonic()
         speed = payload_bytes(cluster.nodes[0].url) / (end - start)
         time.sleep(0 if load.error else 2 * SECONDS)
@@ -110,36 +97,12 @@ def run(cluster: Cluster, new_data: str) -> bool:
     if load.error:
         raise load.error
     before, during, after = load.between(0, start), load.between(start, end), load.between(end, end + 2 * SECONDS)
-    say("payload in the shard when the node comes", held / 1e6, "MB")
-    say("its replica votes after", end - start, "s")
-    say("CPU of strangers meanwhile, of the machine", watch.others * 100, "%")
-    say("slowest answer meanwhile", max(row["max_us"] for row in during) / 1e3, "ms")
-    for name, stretches in (("before", before), ("meanwhile", during), ("afterwards", after)):
-        say(f"commands {name}", rate(stretches), "/s")
-    kept = rate(during) / rate(after)
-    good = [say("meanwhile, of the rate afterwards", kept, "x", f">= {RATE_AIM}", kept >= RATE_AIM),
-            say("payload that the replica got", speed / 1e6, "MB/s", f">= {SPEED_AIM / 1e6:.0f}", speed >= SPEED_AIM)]
-    for number, (was, most) in enumerate(zip(peaks(before), peaks(during)), 1):
-        good.append(say(f"node {number} grows from {was / 1e6:.0f} MB by", (most - was) / 1e6, "MB",
-                        f"< {MEMORY_AIM / 1e6:.0f} MB", most - was < MEMORY_AIM))
-    return all(good)
+    return {"value": speed / 1e6, "during": rate(during), "after": rate(after),
+            "growth_mb": max(most - was for was, most in zip(peaks(before), peaks(during))) / 1e6}
 
 
-def main() -> int:
-    end_cleanly()
-    if len(sys.argv) > 1:
-        sys.exit(__doc__)
-    where = os.environ.get("BENCH_DIR", "/var/tmp")
-    with tempfile.TemporaryDirectory(prefix="troupe-join.", dir=where) as old, \
-            tempfile.TemporaryDirectory(prefix="troupe-join.", dir=os.environ.get("JOIN_NEW_DIR", where)) as new:
-        cluster = Cluster(old, founding=("--shards", "1"))
-        try:
-            return 0 if run(cluster, os.path.join(new, "node3")) else 1
-        except Absent as reason:
-            sys.exit(str(reason))
-        finally:
-            cluster.close()
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+def measure(folder: str, build: str) -> dict[str, float]:
+    with tempfile.TemporaryDirectory(prefix="troupe-join.", dir=folder) as old, \
+            tempfile.TemporaryDirectory(prefix="troupe-join.", dir=os.environ.get("JOIN_NEW_DIR", folder)) as new, \
+            contextlib.closing(Cluster(old, founding=("--shards", "1"), build=build)) as cluster:
+        return run(cluster, os.path.join(new, "node3"))

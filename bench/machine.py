@@ -158,14 +158,3 @@ class Watch:
         self.ours = ours / room
         self.others = max(0.0, (busy_seconds() - self._busy - ours) / room)
         self.load = os.getloadavg()[0]
-
-
-def drop_caches():
-    """Empties the page cache. False: not allowed (we are not root)."""
-    try:
-        os.sync()
-        with open("/proc/sys/vm/drop_caches", "w", encoding="ascii") as file:
-            file.write("3\n")
-        return True
-    except OSError:
-        return False

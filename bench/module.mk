@@ -16,10 +16,9 @@ bench/raft_SRCS := bench/raft.c bench/raft_group.c bench/raft_one.c bench/raft_s
 BENCHES += bench/view
 bench/view_SRCS := bench/view.c
 
-# A node's callers: rpc for the table, touch for bench/cold.py.
-BENCHES += bench/rpc bench/touch
+# A node's callers.
+BENCHES += bench/rpc
 bench/rpc_SRCS := bench/rpc.c bench/rpc_transport.c
-bench/touch_SRCS := bench/touch.c
 
 # What it costs to check a token.
 BENCHES += bench/auth
@@ -44,8 +43,7 @@ tools: $(B)/bench/account.so
 # BENCH_ROUNDS=3  BENCH_ONLY=row[,row]: rows whose name contains one of the words
 # BENCH_DIR=/var/tmp: where the stores are put; it must be on the disk that is meant
 # BENCH_BEFORE=COMMIT, or a tree that is built: rows of nodes beside that build
-# BENCH_PAGE=yes: the rows that were measured go into docs/benchmarks.md and README.md
-# BENCH_SECONDS=2 of a run  BENCH_WAIT=0  BENCH_LIMIT=2400  BENCH_THREADS=1  PEKKO_WARM=120: see bench/run.py
+# BENCH_SECONDS=2 of a run  BENCH_WAIT=0  BENCH_LIMIT=14400  BENCH_THREADS=1  PEKKO_WARM=600: see bench/run.py
 bench:
 	$(Q)$(MAKE) --no-print-directory --silent V=release all typescript $(BENCHES:%=build/release/%) \
 	  build/release/bench/account.so

@@ -1,22 +1,26 @@
-"""Writes the tables of docs/benchmarks.md and of the README, between two marker comments.
+#!/usr/bin/env python3
+"""Writes one complete run into docs/benchmarks.md and the README, between marker comments.
 
-A run replaces the rows that it has measured and keeps the others. When a table has rows of several runs, a
-letter after each row refers to the notes of its run. Aims, and comparisons with another build of Troupe, are
-for developers, so they appear only in the terminal.
+`make bench` does that at its end. As a program, this file does it again from build/bench.json. Aims, and comparisons
+with another build of Troupe, are for developers, so they appear only in the terminal.
 """
 
-import re
-import string
+import json
+import os
 import sys
 from typing import Any, Optional
 
-PAGE, README = "docs/benchmarks.md", "README.md"
+import growth
+
+PAGE, README, PLOTS, RESULTS = "docs/benchmarks.md", "README.md", "docs/benchmarks", "build/bench.json"
 BEGIN, END = "<!-- make bench writes from here -->\n", "<!-- to here -->\n"
 WORKERS = "<!-- make bench writes the workers from here -->\n"
+MODEL = "<!-- make bench writes the model from here -->\n"
 HEAD = ["row", "what", "Troupe", "ratio"]
 # The rows of the README, in its words.
 SHORT = {"rpc.many": "256 callers, the C client", "rpc.foreign": "64 callers, plain nng without batches",
          "http.many": "256 connections, HTTP and JSON", "http.one": "one connection, HTTP and JSON, p50",
+         "size.many": "256 callers, a million entities", "size.cold": "ten million entities, memory for a tenth",
          "cluster.many": "three nodes on the same cores, 256 callers"}
 Line = dict[str, Any]  # as run.judge makes it
 Cells = list[str]
@@ -51,38 +55,13 @@ def _table(head: Cells, rows: list[Cells]) -> str:
     return "".join("| " + " | ".join(row) + " |\n" for row in [head, ["---"] * len(head), *rows])
 
 
-def _read(text: str) -> tuple[dict[str, tuple[Cells, str]], dict[str, list[str]]]:
-    """{row: (its cells, its run)} and {run: its notes} of what `merged` gave."""
-    rows: dict[str, tuple[Cells, str]] = {}
-    notes: dict[str, list[str]] = {}
-    for line in text.splitlines():
-        if line.startswith("| `"):
-            cells = [cell.strip() for cell in line.split("|")[1:-1]]
-            rows[cells[0].strip("`")] = cells[:len(HEAD)], "".join(cells[len(HEAD):])
-        elif note := re.fullmatch(r"\* (?:Run (\w+): )?(.+)", line):
-            notes.setdefault(note[1] or "", []).append(note[2])
-    return rows, notes
-
-
-def merged(text: str, lines: list[Line], texts: list[str], order: list[str]) -> str:
-    """The table `text` with what these lines have measured. texts: what their figures are of; order: all rows."""
-    rows, notes = _read(text)
-    rows.update({name: (_cells(parts), "new") for name, parts in _measured(lines).items()})
-    kept = [rows[name] for name in dict.fromkeys(order) if name in rows]
-    notes = {"new": texts, **notes}
-    runs = [run for run in notes if any(run == of for _, of in kept)]
-    if len(runs) == 1:
-        return _table(HEAD, [cells for cells, _ in kept]) + "\n" + "".join(f"* {n}\n" for n in notes[runs[0]])
-    letters = dict(zip(runs, string.ascii_uppercase + string.ascii_lowercase))
-    return _table([*HEAD, "run"], [[*cells, letters.get(run, "")] for cells, run in kept]) + "\n" + \
-        "".join(f"* Run {letters[run]}: {'; '.join(notes[run])}\n" for run in runs)
+def table(lines: list[Line]) -> str:
+    return _table(HEAD, [_cells(parts) for parts in _measured(lines).values()])
 
 
 def short(lines: list[Line], method: str) -> str:
-    """The table of the README. Empty: the run has not measured its first row."""
+    """Returns the table of the README."""
     rows = _measured(lines)
-    if next(iter(SHORT)) not in rows:
-        return ""
 
     def cells(name: str) -> Cells:
         first = rows[name][0]
@@ -108,7 +87,7 @@ def between(path: str, begin: str) -> tuple[str, str, str]:
 def check() -> None:
     """Ends the program when marks are missing: better before a run than after it."""
     try:
-        for path, begin in ((PAGE, BEGIN), (PAGE, WORKERS), (README, BEGIN)):
+        for path, begin in ((PAGE, BEGIN), (PAGE, WORKERS), (PAGE, MODEL), (README, BEGIN)):
             between(path, begin)
     except ValueError as error:
         sys.exit(str(error))
@@ -118,14 +97,29 @@ def _replace(path: str, begin: str, text: str) -> None:
     before, _, after = between(path, begin)
     with open(path, "w", encoding="utf-8") as file:
         file.write(before + text + after)
-    print(f"{path} has these figures now")
 
 
-def write(lines: list[Line], texts: list[str], order: list[str], begin: str) -> None:
-    if _measured(lines):
-        _replace(PAGE, begin, merged(between(PAGE, begin)[1], lines, texts, order))
+def publish(run: dict[str, Any]) -> str:
+    """Writes the pages and plots if the run is complete. Returns a sentence about what it has done."""
+    if run["partial"] or run["problems"] or run["rounds"] < 3:
+        return f"{PAGE} is unchanged: it takes only a run of all rows, with all peers and at least 3 rounds"
+    lines, notes = run["rows"], run["notes"]
+    workers = [line for line in lines if line["row"].startswith("workers.")]
+    texts = [(PAGE, BEGIN, table([line for line in lines if line not in workers]) + "\n" +
+              "".join(f"* {note}\n" for note in notes)),
+             (PAGE, WORKERS, table(workers)),
+             (PAGE, MODEL, "\n".join(_table(head, rows) for head, *rows in growth.model(run["runs"]))),
+             (README, BEGIN, short(lines, notes[0] + "."))]
+    plots = growth.plots(run["runs"])
+    for text in texts:
+        _replace(*text)
+    os.makedirs(PLOTS, exist_ok=True)
+    for name, svg in plots.items():
+        with open(os.path.join(PLOTS, name), "w", encoding="utf-8") as file:
+            file.write(svg)
+    return f"{PAGE} and {README} have these figures now"
 
 
-def write_short(lines: list[Line], method: str) -> None:
-    if text := short(lines, method):
-        _replace(README, BEGIN, text)
+if __name__ == "__main__":
+    with open(RESULTS, encoding="utf-8") as results:
+        print(publish(json.load(results)))

@@ -10,10 +10,16 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
+from typing import Any
 
+import cold
+import join
 import scale
 import size
+import sustained
 import workers
+import zones
 from cluster import QUICK, Cluster, call, split
 from machine import Quota, Watch, thread_seconds
 from node import BUILD, Absent, Node, json_lines
@@ -25,6 +31,7 @@ from restate import Restate
 from secured import Pair
 
 SECONDS = float(os.environ.get("BENCH_SECONDS", "2"))
+ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
 QUOTA = 0.4  # of a core: three nodes and a client fit on two
 
 
@@ -36,6 +43,7 @@ class Probes:
         os.chmod(self.folder, 0o755)  # PostgreSQL runs as somebody else when we are root.
         self._servers = {}
         self._rates = {}
+        self._ahead: dict[str, list[dict[str, float]]] = {}
         self._store_lines = None
 
     def close(self):
@@ -113,11 +121,28 @@ class Probes:
                 print(f"    {who}: {split(threads)}", file=sys.stderr)
         return result
 
-    def _size(self, rest: str) -> dict[str, float]:
+    def _next_of(self, name: str, measure: Callable[[], list[dict[str, float]]]) -> dict[str, float]:
+        """For a probe whose set-up takes minutes, and which therefore measures several rounds at once."""
+        if not self._ahead.get(name):
+            with Watch() as watch:
+                results = measure()
+            self._ahead[name] = [{"others": watch.others, **result} for result in results]
+        return self._ahead[name].pop(0)
+
+    def _size(self, rest: str) -> dict[str, Any]:
         data = os.path.join(self.folder, "size")
-        if rest in ("killed", "stopped"):
-            return size.started(data, self.build, rest == "killed")
-        return {"many": size.many, "cold": size.cold}[rest](data, self.build, 5 * self.seconds)
+        if rest == "cold":
+            return self._next_of(rest, lambda: cold.rounds(data, self.build, ROUNDS, 5 * self.seconds))
+        return size.started(data, self.build) if rest == "started" else size.many(data, self.build, 3 * self.seconds)
+
+    def _sustained(self, rest: str) -> dict[str, Any]:
+        return sustained.measure(os.path.join(self.folder, "sustained"), self.build, int(rest), 900)
+
+    def _join(self, _: str) -> dict[str, float]:
+        return join.measure(self.folder, self.build)
+
+    def _zones(self, rest: str) -> dict[str, float]:
+        return self._next_of(f"zones.{rest}", lambda: zones.rounds(self.folder, self.build, int(rest)))
 
     def _scale(self, rest: str) -> dict[str, float]:
         http = rest == "http"

@@ -5,6 +5,8 @@ and must reach `least` (or stay below `most`). Without a peer the value itself i
 A figure is (probe, field) of probes.py. Lines of the same name make one row of the page.
 """
 
+SUSTAINED = "sustained.120"
+
 
 class Row:
     def __init__(self, name, text, ours, peer=None, least=None, most=None, unit="", peer_name=""):
@@ -74,7 +76,7 @@ def _commands():
 def _http() -> list[Row]:
     """Beside those that are called over HTTP, with the same client and the same requests."""
     return [Row(f"http.{name}", text, (f"http.{callers}", field), (f"{peer}.{callers}", field), unit=unit,
-                peer_name=peer)
+                peer_name=peer, least=5 if (name, peer) == ("many", "pekko") else None)
             for name, text, callers, field, unit in (
                 ("many", "HTTP, 256 connections", 256, "value", "cmd/s"),
                 ("many.p99", "HTTP, 256 connections, p99", 256, "p99_us", "us"),
@@ -84,13 +86,32 @@ def _http() -> list[Row]:
 
 
 def _size() -> list[Row]:
-    return [Row(f"size.{name}", text, (f"size.{name}", "value"), (f"size.{name}", "base"), least=least, unit="cmd/s",
-                peer_name=base)
-            for name, text, base, least in (
-                ("many", "1,000,000 entities", "10,000 entities", 0.8),
-                ("cold", "the same, memory for a tenth", "10,000 entities", 0.3),
-                ("killed", "the first 8 s after kill -9", "before it", 0.5),
-                ("stopped", "the first 8 s after a clean stop", "before it", 0.5))]
+    def row(name: str, text: str, probe: str, ours: str, base: str, base_name: str, least: float) -> Row:
+        return Row(name, text, (probe, ours), (probe, base), least=least, unit="cmd/s", peer_name=base_name)
+
+    return [
+        row("size.many", "1,000,000 entities", "size.many", "many", "few", "10,000 entities", 0.8),
+        row("size.cold", "10,000,000, memory for a tenth", "size.cold", "value", "few", "10,000 entities", 0.3),
+        row("size.cold", "", "size.cold", "value", "postgres", "postgresql, same rows", 4),
+        Row("size.cold.start", "start of that node", ("size.cold", "start_s"), most=5, unit="s"),
+        row("size.killed", "the first 8 s after kill -9", "size.started", "killed", "killed_before", "before it", 0.5),
+        row("size.stopped", "the first 8 s after a clean stop", "size.started", "stopped", "stopped_before",
+            "before it", 0.5),
+        row("sustained", "900 bytes for 2 minutes, slowest 5 s", SUSTAINED, "slowest", "mean", "the mean", 0.85),
+        Row("sustained.written", "bytes written / records", (SUSTAINED, "written"), most=1.8, unit="x"),
+        Row("sustained.disk", "disk / compressed records", (SUSTAINED, "kept"), most=1.15, unit="x"),
+    ]
+
+
+def _membership() -> list[Row]:
+    return [
+        Row("join.speed", "a new replica gets payloads at", ("join.third", "value"), least=50, unit="MB/s"),
+        Row("join.commands", "commands meanwhile", ("join.third", "during"), ("join.third", "after"), least=0.8,
+            unit="cmd/s", peer_name="afterwards"),
+        Row("join.memory", "an old node grows by", ("join.third", "growth_mb"), most=64, unit="MB"),
+        *(Row(f"zones.{nodes}", f"{nodes} nodes lose a zone, all serve after", (f"zones.{nodes}", "value"), most=3,
+              unit="s") for nodes in (6, 9)),
+    ]
 
 
 def _scale() -> list[Row]:
@@ -237,7 +258,7 @@ def _workers() -> list[Row]:
 
 
 ROWS = _idle() + _commands() + _http() + _workers() + _size() + _storage() + _replication() + _clusters() + \
-    _scale() + _safety() + _schedules()
+    _scale() + _membership() + _safety() + _schedules()
 
 
 def chosen(words, before=False):

@@ -3,11 +3,11 @@
 
 A round measures all of ours and all of the peers' once, next to each other; a row shows the median of
 the rounds, its ratio is the median of the rounds' own ratios. BENCH_ROUNDS=3 BENCH_ONLY=row,row
-BENCH_SECONDS=2 (of each run) BENCH_LIMIT=2400 (of everything, seconds) BENCH_DIR=/var/tmp
+BENCH_SECONDS=2 (of each run) BENCH_LIMIT=14400 (of everything, seconds) BENCH_DIR=/var/tmp
 BENCH_WAIT=0 (seconds to wait before each run until others use less than a tenth of the machine).
-BENCH_THREADS=1 shows what each thread spends on a command. PEKKO_WARM=120 (seconds of warming up, at most).
+BENCH_THREADS=1 shows what each thread spends on a command. PEKKO_WARM=600 (seconds of warming up, at most).
 BENCH_BEFORE=a commit or a built tree: rows of nodes are measured on that build too, right after ours.
-A run that measured all rows, or any with BENCH_PAGE=yes, puts its rows into docs/benchmarks.md and the README.
+Only a run that has measured all rows at their usual size writes into docs/benchmarks.md and the README.
 """
 
 import json
@@ -23,14 +23,12 @@ import before
 import page
 from machine import CORES, Watch, filesystem, processor
 from node import Absent, end_cleanly
-from probes import Probes
-from rows import ROWS, chosen
+from probes import ROUNDS, Probes
+from rows import chosen
 
-ROUNDS = int(os.environ.get("BENCH_ROUNDS", "3"))
-LIMIT = float(os.environ.get("BENCH_LIMIT", "2400"))
+LIMIT = float(os.environ.get("BENCH_LIMIT", "14400"))
 WAIT = float(os.environ.get("BENCH_WAIT", "0"))
 NOISY = 0.15  # of the cores used by others: nothing can be concluded from such a run
-OUT = "build/bench.json"
 
 
 def note(text):
@@ -59,7 +57,7 @@ class Runs:
             result["cpu_us"] = watch.ours * watch.seconds * CORES * 1e6 / result["count"]
         self.results.setdefault(probe, {})[number] = result
         note(f"  {probe:24} {result.get('value', 0):>14,.2f} {result.get('unit', ''):12}"
-             f" others {result['others']:4.0%}  load {result['load']:.1f}")
+             f" others {result['others']:4.0%}  load {result['load']:.1f}  {watch.seconds:.0f} s")
 
     def series(self, figure):
         """{round: value} of one figure, or of the sum of several."""
@@ -205,7 +203,7 @@ def main():
     words = os.environ.get("BENCH_ONLY", "").replace(",", " ").split()
     if unknown := [word for word in words if not chosen([word])]:
         sys.exit(f"no row is called {', '.join(unknown)}")
-    if os.environ.get("BENCH_PAGE") == "yes":
+    if not words:
         page.check()
     other = before.find(os.environ["BENCH_BEFORE"]) if os.environ.get("BENCH_BEFORE") else None
     rows = chosen(words, before=other is not None)
@@ -236,17 +234,14 @@ def main():
     if other:
         print(f"before: {other.name}")
     warn(lines, runs)
-    os.makedirs(os.path.dirname(OUT), exist_ok=True)
-    with open(OUT, "w", encoding="utf-8") as file:
-        json.dump({"machine": {"cores": CORES, "kernel": platform.release()}, "rounds": ROUNDS,
-                   "seconds": time.monotonic() - start, "rows": lines, "runs": runs.results,
-                   "problems": runs.problems}, file, indent=1)
-    if os.environ.get("BENCH_PAGE") == "yes" or not (words or runs.skipped or runs.problems):
-        for begin in (page.BEGIN, page.WORKERS):
-            names = [row.name for row in ROWS if row.name.startswith("workers.") == (begin == page.WORKERS)]
-            if part := [line for line in lines if line["row"] in names]:
-                page.write(part, [method(part, runs), *machine_text(runs)], names, begin)
-        page.write_short(lines, method(lines, runs) + ".")
+    changed = [name for name in os.environ if name in ("BENCH_ENTITIES", "BENCH_EVENTS") or name.startswith("JOIN_")]
+    run = {"machine": {"cores": CORES, "kernel": platform.release()}, "rounds": ROUNDS,
+           "seconds": time.monotonic() - start, "rows": lines, "runs": runs.results, "problems": runs.problems,
+           "partial": bool(words or runs.skipped or changed), "notes": [method(lines, runs), *machine_text(runs)]}
+    os.makedirs(os.path.dirname(page.RESULTS), exist_ok=True)
+    with open(page.RESULTS, "w", encoding="utf-8") as file:
+        json.dump(run, file, indent=1)
+    print(page.publish(run))
 
 
 if __name__ == "__main__":

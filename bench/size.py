@@ -1,25 +1,23 @@
-"""One node with many entities, with more than its memory holds, and right after a start.
-
-Each function makes a node of its own, and returns the rate as "value" and the rate to compare it with as "base".
-"""
+"""One node with many entities, and right after a start. Each measurement has a node of its own."""
 import contextlib
 import os
 import shutil
 import sys
 from collections.abc import Iterator
+from typing import Any
 
 from cluster import Spent, split
 from node import BUILD, Node, json_lines
 
 FEW = 10_000
-MANY = int(os.environ.get("BENCH_ENTITIES", 1_000_000))
-EVENTS = int(os.environ.get("BENCH_EVENTS", 20))  # of each entity that does not fit into memory
-ACCOUNT_BYTES = 1000  # in memory, with so many events
+SOME = 100_000
+MANY = 1_000_000
+AFTER_START_S = 8
 DEPOSIT = ("--command", 'Deposit {"amount": 5}')
 
 
 @contextlib.contextmanager
-def _node(data: str, build: str, *options: str) -> Iterator[Node]:
+def new_node(data: str, build: str, *options: str) -> Iterator[Node]:
     node = Node(data, *options, build=build)
     try:
         yield node
@@ -28,7 +26,7 @@ def _node(data: str, build: str, *options: str) -> Iterator[Node]:
         shutil.rmtree(data, ignore_errors=True)
 
 
-def _load(node: Node, entities: int, seconds: float, *options: str) -> dict[str, float]:
+def load(node: Node, entities: int, seconds: float, *options: str) -> dict[str, float]:
     spent = Spent([node.process.pid])
     result = json_lines([f"{BUILD}/cmd/troupe/troupe", "bench", "--url", node.url, "--entities", str(entities),
                          "--seconds", f"{seconds:g}s", *options], timeout=3600)[-1]
@@ -38,41 +36,39 @@ def _load(node: Node, entities: int, seconds: float, *options: str) -> dict[str,
     return dict(result)
 
 
-def _fill(node: Node, entities: int, events: int, *options: str) -> None:
+def fill(node: Node, entities: int, events: int, *options: str) -> None:
     """Opens the accounts, and deposits until they have so many events on average."""
-    done = entities + _load(node, entities, 1, *options)["commands"]
+    done = entities + load(node, entities, 1, *options)["commands"]
     while done < entities * events:
-        done += _load(node, entities, 5, *options, *DEPOSIT)["commands"]
+        done += load(node, entities, 5, *options, *DEPOSIT)["commands"]
 
 
-def _rate(node: Node, entities: int, seconds: float, *options: str) -> float:
-    return _load(node, entities, seconds, *options, *DEPOSIT)["perSecond"]
-
-
-def _beside_few(node: Node, events: int, seconds: float) -> dict[str, float]:
-    few = ("--prefix", "few-")
-    _fill(node, FEW, 1, *few)
-    _fill(node, MANY, events)
-    value = _rate(node, MANY, seconds)
-    return {"value": value, "base": _rate(node, FEW, seconds, *few)}
+def rate(node: Node, entities: int, seconds: float, *options: str) -> float:
+    return load(node, entities, seconds, *options, *DEPOSIT)["perSecond"]
 
 
 def many(data: str, build: str, seconds: float) -> dict[str, float]:
-    with _node(data, build) as node:
-        return _beside_few(node, 3, seconds)
+    """Returns the rate for each number of entities."""
+    with new_node(data, build) as node:
+        sizes = {"few": FEW, "some": SOME, "many": MANY}
+        for name, entities in sizes.items():
+            fill(node, entities, 3, "--prefix", name)
+        return {name: rate(node, entities, seconds, "--prefix", name) for name, entities in sizes.items()}
 
 
-def cold(data: str, build: str, seconds: float) -> dict[str, float]:
-    with _node(data, build, "--memory", str(MANY * ACCOUNT_BYTES // 10)) as node:
-        return _beside_few(node, EVENTS, seconds)
+def _after_start(node: Node, how: str) -> dict[str, Any]:
+    before = rate(node, FEW, AFTER_START_S)
+    if how == "killed":
+        node.process.kill()
+    node.close()
+    node.start()
+    seconds = [load(node, FEW, 1, *DEPOSIT) for _ in range(AFTER_START_S)]
+    return {how: sum(one["commands"] for one in seconds) / sum(one["seconds"] for one in seconds),
+            f"{how}_before": before, f"{how}_seconds": [one["perSecond"] for one in seconds]}
 
 
-def started(data: str, build: str, killed: bool) -> dict[str, float]:
-    with _node(data, build) as node:
-        _fill(node, FEW, 400)
-        base = _rate(node, FEW, 8)
-        if killed:
-            node.process.kill()
-        node.close()
-        node.start()
-        return {"value": _rate(node, FEW, 8), "base": base}
+def started(data: str, build: str) -> dict[str, Any]:
+    """Returns the rates before and after kill -9, and before and after a clean stop."""
+    with new_node(data, build) as node:
+        fill(node, FEW, 400)
+        return {**_after_start(node, "killed"), **_after_start(node, "stopped")}

@@ -9,9 +9,9 @@
  *            store afterwards, and --reuse only reads a store that was kept.
  *        store --weigh DIR
  *            Prints the number of records of a stopped node, and their raw and compressed size.
- *        store --generate DIR --entities N --events N [--type account]
+ *        store --generate DIR --entities N --events N [--type account] [--snapshots]
  *            Generates a store with 64 shards that a daemon can open. Each entity has --events
- *            events.
+ *            events, and with --snapshots the snapshot that passivation would have left.
  */
 #include "bench/store.h"
 
@@ -56,7 +56,7 @@ static uint64_t next_random(uint64_t *seed)
 
 void bench_pid(struct bench_record *out, uint64_t entity)
 {
-	int size = snprintf(out->pid_text, sizeof(out->pid_text), "account|acc-%08llu",
+	int size = snprintf(out->pid_text, sizeof(out->pid_text), "account|acc-%llu",
 		(unsigned long long)entity);
 	out->entity = entity;
 	out->pid = rt_bytes_of(out->pid_text, (size_t)size);
@@ -103,7 +103,8 @@ static _Noreturn void usage(void)
 	fputs("usage: store --dir DIR [--entities N] [--events N] [--group N] "
 	      "[--keep | --reuse]\n"
 	      "       store --weigh DIR\n"
-	      "       store --generate DIR --entities N --events N [--type account]\n",
+	      "       store --generate DIR --entities N --events N [--type account] "
+	      "[--snapshots]\n",
 		stderr);
 	exit(2);
 }
@@ -125,7 +126,8 @@ int main(int argc, char **argv)
 		{"entities", required_argument, NULL, 'n'},
 		{"events", required_argument, NULL, 'm'}, {"group", required_argument, NULL, 'b'},
 		{"type", required_argument, NULL, 't'}, {"keep", no_argument, NULL, 'k'},
-		{"reuse", no_argument, NULL, 'r'}, {NULL, 0, NULL, 0}};
+		{"reuse", no_argument, NULL, 'r'}, {"snapshots", no_argument, NULL, 's'},
+		{NULL, 0, NULL, 0}};
 	struct options options = {.entities = 100000, .events = 5000000, .group = 512};
 	int option;
 	while ((option = getopt_long(argc, argv, "", names, NULL)) != -1) {
@@ -154,6 +156,9 @@ int main(int argc, char **argv)
 			if (strcmp(optarg, "account") != 0) {
 				usage();
 			}
+			break;
+		case 's':
+			options.snapshots = true;
 			break;
 		case 'k':
 			options.keep = true;

@@ -12,7 +12,7 @@ struct options {
 	const char *dir; /* where the stores go; generate: the store */
 	uint64_t entities, events;
 	uint32_t group;
-	bool generate, weigh, keep, reuse;
+	bool generate, weigh, keep, reuse, snapshots;
 };
 
 _Noreturn void bench_fail(const char *what, const char *why);

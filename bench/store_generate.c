@@ -4,15 +4,18 @@
  * interleaved, as if all had been used at the same time: the first event of each account, then the
  * second event of each, and so on.
  *
- * Account n is "account|acc-%08n". It has AccountOpened and then deposits of 100 cents, so its
+ * Account n is "account|acc-n". It has AccountOpened and then deposits of 100 cents, so its
  * balance after M events is (M - 1) * 100 cents. Records carry no command id.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/apps/account/account.h"
+#include "actors/apps/account/account.pb-c.h"
 #include "bench/store.h"
 #include "persistence/db.h"
+#include "persistence/snapshots.h"
 #include "persistence/table.h"
 #include "proto/wire.h"
 #include "runtime/base/clock.h"
@@ -23,21 +26,35 @@
 #define FILE_RECORDS  1000000u /* of the log in one table file */
 
 struct shard {
-	uint32_t *accounts; /* their numbers, ascending: so are their names */
+	uint32_t *accounts; /* their numbers, in the order of their names */
 	uint64_t count;
 };
+
+/* Returns the number whose decimal text sorts next, among the numbers from 0 to count - 1. */
+static uint64_t next_by_name(uint64_t number, uint64_t count)
+{
+	if (number > 0 && number * 10 < count) {
+		return number * 10;
+	}
+	while (number % 10 == 9 || (number > 0 && number + 1 >= count)) {
+		number /= 10;
+	}
+	return number + 1;
+}
 
 static void place(const struct options *options, struct shard *shards)
 {
 	struct bench_record record;
 	for (int pass = 0; pass < 2; pass++) {
+		uint64_t account = 0;
 		for (uint64_t i = 0; i < options->entities; i++) {
-			bench_pid(&record, i);
+			bench_pid(&record, account);
 			struct shard *shard = &shards[record.shard];
 			if (pass == 1) {
-				shard->accounts[shard->count] = (uint32_t)i;
+				shard->accounts[shard->count] = (uint32_t)account;
 			}
 			shard->count++;
+			account = next_by_name(account, options->entities);
 		}
 		for (uint32_t i = 0; pass == 0 && i < BENCH_SHARDS; i++) {
 			shards[i].accounts = calloc(shards[i].count + 1, sizeof(uint32_t));
@@ -134,20 +151,63 @@ static void write_index(struct ps_store *store, uint32_t number, const struct sh
 	free(value);
 }
 
-/* The term that the records are of, and whom this node voted for in it: itself. */
-static void write_terms(struct ps_store *store)
+/* Passivation writes a snapshot at every second event. So under a steady load, half of the snapshots
+ * are current, and the others are one event behind. */
+static void write_snapshots(struct ps_store *store, uint32_t number, const struct shard *shard,
+	const struct options *options)
+{
+	Account__Kind kinds[ACCOUNT_LEDGER_KEPT];
+	int64_t deltas[ACCOUNT_LEDGER_KEPT];
+	for (size_t i = 0; i < ACCOUNT_LEDGER_KEPT; i++) {
+		kinds[i] = ACCOUNT__KIND__DEPOSIT;
+		deltas[i] = DEPOSIT_CENTS;
+	}
+	struct ps_table table;
+	ps_table_init(&table, store, PS_SNAPSHOTS, SIZE_MAX);
+	for (uint64_t i = 0; i < shard->count; i++) {
+		Account__State state = ACCOUNT__STATE__INIT;
+		state.open = true;
+		state.last_seq = options->events - (options->events > 1 ? i % 2 : 0);
+		state.deposits = state.last_seq - 1;
+		state.balance = (int64_t)(state.deposits * DEPOSIT_CENTS);
+		state.n_kept_kinds = state.n_kept_deltas =
+			state.deposits < ACCOUNT_LEDGER_KEPT ? state.deposits : ACCOUNT_LEDGER_KEPT;
+		state.kept_kinds = kinds;
+		state.kept_deltas = deltas;
+		const struct ps_snapshot snapshot = {.seq = state.last_seq,
+			.offset = state.deposits * shard->count + i + 1,
+			.version = account_aggregate.snapshot_version};
+		struct bench_record record;
+		uint8_t key[PS_KEY_NAMED];
+		uint8_t value[PS_SNAPSHOT_HEAD + 64 + 4 * ACCOUNT_LEDGER_KEPT];
+		bench_pid(&record, shard->accounts[i]);
+		const size_t key_size = ps_snapshots_row(
+			key, value, &(struct ps_id){.shard = number, .pid = record.pid}, &snapshot);
+		const size_t size = account__state__pack(&state, value + PS_SNAPSHOT_HEAD);
+		ps_table_put(&table, rt_bytes_of(key, key_size),
+			rt_bytes_of(value, PS_SNAPSHOT_HEAD + size));
+	}
+	ingest(&table);
+}
+
+/* Writes the term of the records, this node's vote for itself, and the restart mark, without which
+ * a node reads the whole log at its start. */
+static void write_raft_rows(struct ps_store *store, uint32_t number, uint64_t last)
 {
 	struct rt_errinfo info = {0};
-	struct ps_meta_row rows[BENCH_SHARDS];
-	uint8_t keys[BENCH_SHARDS][SH_KEY_BYTES];
-	uint8_t hard[SH_HARD_BYTES];
+	uint8_t hard_key[SH_KEY_BYTES], mark_key[SH_KEY_BYTES], hard[SH_HARD_BYTES];
+	const struct sh_mark mark = {.mark = last,
+		.base.members = {.node = {1}, .count = 1, .voters = 1},
+		.runs = &(struct sh_raft_run){.first = 1, .term = 1},
+		.run_count = last > 0};
+	struct ps_meta_row rows[] = {
+		{sh_mark_hard_key(number, hard_key), rt_bytes_of(hard, sizeof(hard))},
+		{sh_mark_key(number, mark_key), {0}}};
 	sh_mark_hard_encode(1, 1, hard);
-	for (uint32_t i = 0; i < BENCH_SHARDS; i++) {
-		rows[i] = (struct ps_meta_row){
-			sh_mark_hard_key(i, keys[i]), rt_bytes_of(hard, sizeof(hard))};
-	}
-	bench_check("terms", ps_store_append(store, NULL, 0, rows, BENCH_SHARDS, &info), &info);
-	bench_check("terms", ps_store_sync(store, &info), &info);
+	bench_check("restart mark", sh_mark_encode(&mark, &rows[1].value), &info);
+	bench_check("Raft rows", ps_store_append(store, NULL, 0, rows, 2, &info), &info);
+	bench_check("Raft rows", ps_store_sync(store, &info), &info);
+	rt_bytes_free(rows[1].value);
 }
 
 static struct ps_store *open_store(const char *dir, bool create)
@@ -163,7 +223,7 @@ static struct ps_store *open_store(const char *dir, bool create)
 void bench_generate(const struct options *options)
 {
 	if (options->entities > 100000000) {
-		bench_fail("generate", "names have eight digits");
+		bench_fail("generate", "at most 100,000,000 entities");
 	}
 	uint64_t start = rt_clock_now_ns();
 	struct shard *shards = calloc(BENCH_SHARDS, sizeof(*shards));
@@ -177,9 +237,12 @@ void bench_generate(const struct options *options)
 			write_log(store, i, &shards[i], options);
 			write_index(store, i, &shards[i], options);
 		}
+		if (shards[i].count > 0 && options->snapshots) {
+			write_snapshots(store, i, &shards[i], options);
+		}
+		write_raft_rows(store, i, shards[i].count * options->events);
 		free(shards[i].accounts);
 	}
-	write_terms(store);
 	/* Opening it again takes the positions from the rows. */
 	ps_store_close(store);
 	store = open_store(options->dir, false);

@@ -9,11 +9,15 @@ over the same records compressed by themselves (bench/store_weigh.c). Five minut
 """
 
 import argparse
+import contextlib
 import os
+import shutil
 import statistics
 import sys
 import tempfile
+from typing import Any
 
+from cluster import split
 from machine import Watch, thread_split
 from node import BUILD, Absent, Node, end_cleanly, json_lines
 
@@ -30,33 +34,36 @@ def folder_bytes(folder: str) -> int:
     return sum(os.stat(os.path.join(top, name)).st_blocks * 512 for top, _, names in os.walk(folder) for name in names)
 
 
-def measure(args: argparse.Namespace, data: str) -> None:
-    node = Node(data, build=args.build)
+def measure(data: str, build: str, seconds: int, payload: int) -> dict[str, Any]:
+    """Runs the load on a new node, and removes its data afterwards."""
     try:
-        with Watch() as watch:
-            lines = json_lines([f"{BUILD}/bench/rpc", "--url", node.url, "--payload", str(args.payload), "--fresh",
-                                "--seconds", str(args.seconds + .1), "--every", str(STRETCH_SECONDS),
-                                "--server", str(node.process.pid)], timeout=args.seconds + 120)
-        threads = thread_split(node.process.pid)
-        node.await_rest()
-        written = written_bytes(node.process.pid)
+        with contextlib.closing(Node(data, build=build)) as node:
+            lines = json_lines([f"{BUILD}/bench/rpc", "--url", node.url, "--payload", str(payload), "--fresh",
+                                "--seconds", str(seconds + .1), "--every", str(STRETCH_SECONDS),
+                                "--server", str(node.process.pid)], timeout=seconds + 120)
+            threads = thread_split(node.process.pid)
+            node.await_rest()
+            written = written_bytes(node.process.pid)
+        kept = folder_bytes(data)
+        weight = {line["bench"]: line["value"] for line in json_lines([f"{BUILD}/bench/store", "--weigh", data])}
     finally:
-        node.close()
-    kept = folder_bytes(data)
-    weight = {line["bench"]: line["value"] for line in json_lines([f"{BUILD}/bench/store", "--weigh", data])}
+        shutil.rmtree(data, ignore_errors=True)
     records = weight["store.records"]
     rates = [line["value"] for line in lines if line["bench"] == "rpc.stretch"]
-    whole = lines[-1]
-    print(f"each {STRETCH_SECONDS} s, thousands:", *(f"{rate / 1000:.0f}" for rate in rates))
-    print(f"{whole['value']:,.0f} commands/s, p50 {whole['p50_us']:,.0f} us, p99 {whole['p99_us']:,.0f} us;"
-          f" others used {watch.others:.0%} of the cores")
-    print(f"CPU a command: {whole['server_us']:.1f} us;",
-          ", ".join(f"{name} {seconds * 1e6 / records:.1f}" for name, seconds in sorted(threads.items())))
-    print(f"slowest {STRETCH_SECONDS} s: {min(rates) / statistics.mean(rates):.2f} of the mean (aim >= 0.85)")
-    print(f"written: {written / records / weight['store.record_bytes']:.2f}x of"
-          f" {records * weight['store.record_bytes'] / 1e9:.1f} GB of records (aim <= 1.8)")
-    print(f"on disk: {kept / records / weight['store.compressed_bytes']:.2f}x of"
-          f" {records * weight['store.compressed_bytes'] / 1e9:.1f} GB compressed (aim <= 1.15)")
+    return {**lines[-1], "rates": rates, "slowest": min(rates), "mean": statistics.mean(rates),
+            "threads": [{name: used * 1e6 / records for name, used in threads.items()}],
+            "written": written / records / weight["store.record_bytes"],
+            "kept": kept / records / weight["store.compressed_bytes"]}
+
+
+def report(result: dict[str, Any], others: float) -> None:
+    print(f"each {STRETCH_SECONDS} s, thousands:", *(f"{rate / 1000:.0f}" for rate in result["rates"]))
+    print(f"{result['value']:,.0f} commands/s, p50 {result['p50_us']:,.0f} us, p99 {result['p99_us']:,.0f} us;"
+          f" others used {others:.0%} of the cores")
+    print(f"CPU a command: {result['server_us']:.1f} us; {split(result['threads'][0])}")
+    print(f"slowest {STRETCH_SECONDS} s: {result['slowest'] / result['mean']:.2f} of the mean (aim >= 0.85)")
+    print(f"written: {result['written']:.2f}x of the records (aim <= 1.8)")
+    print(f"on disk: {result['kept']:.2f}x of the compressed records (aim <= 1.15)")
 
 
 def main() -> None:
@@ -70,7 +77,9 @@ def main() -> None:
     end_cleanly()
     with tempfile.TemporaryDirectory(prefix="troupe-sustained-", dir=os.environ.get("BENCH_DIR", "/var/tmp")) as folder:
         try:
-            measure(args, os.path.join(folder, "data"))
+            with Watch() as watch:
+                result = measure(os.path.join(folder, "data"), args.build, args.seconds, args.payload)
+            report(result, watch.others)
         except (Absent, RuntimeError) as error:
             sys.exit(f"sustained: {error}")
 

@@ -1,6 +1,6 @@
 """The account in Apache Pekko (pekko/Bank.java): one node of a cluster, with its journal in a private PostgreSQL.
 
-PEKKO_WARM=120: the most seconds of load before anything is measured; it ends after WARM_COMMANDS, when
+PEKKO_WARM=600 is the most seconds of load before anything is measured. The warm-up ends when the rate is flat, and
 the JVM compiles for less than a twentieth of the time.
 """
 
@@ -25,8 +25,8 @@ from peers.wrk import ENTITIES, Deposits, Figures, need
 SOURCE = "bench/peers/pekko"
 INSTALLED = "build/bench/pekko"
 CLASSPATH = f"{INSTALLED}/classes:{SOURCE}:{INSTALLED}/lib/*"
-WARM_SECONDS = float(os.environ.get("PEKKO_WARM", "120"))
-WARM_COMMANDS = 300_000
+WARM_SECONDS = float(os.environ.get("PEKKO_WARM", "600"))
+FLAT = 1.03  # the rate of 30 s, over that of the 30 s before
 # On two cores the JDK has no common pool unless told so, and starts a thread for each step of a future.
 JVM = ["-Xms2g", "-Xmx2g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch",
        f"-Djava.util.concurrent.ForkJoinPool.common.parallelism={max(2, CORES - 1)}"]
@@ -105,12 +105,13 @@ class Pekko:
 
     def _warm(self) -> bool:
         """The JVM compiles what has run often, not long: on a slow start its compilers rest and are not done."""
-        began, compiled_ms = time.monotonic(), 0
+        began, compiled_ms, rates = time.monotonic(), 0, []
         while time.monotonic() - began < WARM_SECONDS:
             rate = self.deposits.send(256, 10, keys=False)["value"]
             before, compiled_ms = compiled_ms, int(self._ask("/compiled"))
             print(f"    pekko warms up: {rate:,.0f}/s, {compiled_ms - before} ms of compiling", file=sys.stderr)
-            if self.deposits.answered >= WARM_COMMANDS and compiled_ms - before < 500:
+            rates.append(rate)
+            if len(rates) >= 6 and sum(rates[-3:]) <= FLAT * sum(rates[-6:-3]) and compiled_ms - before < 500:
                 return True
         return False
 

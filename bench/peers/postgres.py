@@ -12,13 +12,17 @@ import time
 from peers.redis import free_port
 
 ENTITIES = 10000
-SCHEMA = f"""
-CREATE TABLE head (stream int PRIMARY KEY, seq bigint NOT NULL, state bytea NOT NULL)
+SCHEMA = """
+BEGIN;
+CREATE TABLE head (stream int NOT NULL, seq bigint NOT NULL, state bytea NOT NULL)
     WITH (fillfactor = 50);
-CREATE TABLE event (stream int NOT NULL, seq bigint NOT NULL, body bytea NOT NULL,
-    PRIMARY KEY (stream, seq));
-INSERT INTO head SELECT id, 0, decode(repeat('65', 128), 'hex')
-    FROM generate_series(1, {ENTITIES}) AS id;
+CREATE TABLE event (stream int NOT NULL, seq bigint NOT NULL, body bytea NOT NULL)
+    WITH (autovacuum_enabled = false);
+INSERT INTO head SELECT generate_series(1, {entities}), {events}, decode(repeat('65', {payload}), 'hex');
+INSERT INTO event SELECT stream, generate_series(1, {events}), state FROM head;
+ALTER TABLE head ADD PRIMARY KEY (stream);
+ALTER TABLE event ADD PRIMARY KEY (stream, seq);
+COMMIT;
 CREATE FUNCTION cmd(which int, body bytea) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE version bigint;
 BEGIN
@@ -27,7 +31,7 @@ BEGIN
     INSERT INTO event VALUES (which, version, body);
     RETURN version;
 END $$;
-VACUUM ANALYZE;
+VACUUM ANALYZE head;
 CHECKPOINT;
 """
 SCRIPT = """\\set id random(1, {entities})
@@ -37,6 +41,7 @@ SETTINGS = {
     "listen_addresses": "127.0.0.1", "unix_socket_directories": "", "max_connections": "100",
     "fsync": "on", "synchronous_commit": "on", "full_page_writes": "on",
     "shared_buffers": "1GB", "max_wal_size": "8GB", "checkpoint_timeout": "1h",
+    "wal_level": "minimal", "max_wal_senders": "0", "maintenance_work_mem": "1GB",
     "huge_pages": "off", "logging_collector": "off", "log_min_messages": "fatal",
 }
 
@@ -56,7 +61,9 @@ def missing():
 
 
 class Postgres:
-    def __init__(self, folder):
+    """Starts with so many entities, each with so many events of `payload` bytes."""
+
+    def __init__(self, folder: str, entities: int = ENTITIES, events: int = 0, payload: int = 128) -> None:
         self.bin = _bin()
         self.port = free_port()
         self.data = os.path.join(folder, "postgres")
@@ -78,10 +85,10 @@ class Postgres:
             **dict(quiet, stderr=subprocess.DEVNULL), **self.user)
         try:
             self._await()
-            self.sql(SCHEMA)
+            self.sql(SCHEMA.format(entities=entities, events=events, payload=payload), timeout=3600)
             self.script = os.path.join(folder, "cmd.sql")
             with open(self.script, "w", encoding="ascii") as file:
-                file.write(SCRIPT.format(entities=ENTITIES, body="\\x" + "65" * 128))
+                file.write(SCRIPT.format(entities=entities, body="\\x" + "65" * payload))
         except BaseException:
             self.close()
             raise
@@ -97,21 +104,21 @@ class Postgres:
                 raise RuntimeError("postgres does not answer")
             time.sleep(0.1)
 
-    def sql(self, text):
+    def sql(self, text: str, timeout: float = 60) -> str:
         done = subprocess.run(
             [f"{self.bin}/psql", *self._client(), "-d", "postgres", "-qAtX",
              "-v", "ON_ERROR_STOP=1", "-f", "-"],
-            input=text, check=True, capture_output=True, text=True, timeout=60)
+            input=text, check=True, capture_output=True, text=True, timeout=timeout)
         return done.stdout.strip()
 
     def run(self, connections, seconds):
-        before = int(self.sql("SELECT count(*) FROM event"))
+        before = int(self.sql("SELECT sum(seq) FROM head"))
         out = subprocess.run(
             [f"{self.bin}/pgbench", *self._client(), "-n", "-M", "prepared", "-j", "2",
              "-c", str(connections), "-T", str(seconds), "-f", self.script, "postgres"],
             check=True, capture_output=True, text=True, timeout=60 + seconds).stdout
         count = int(re.search(r"actually processed: (\d+)", out).group(1))
-        after = int(self.sql("SELECT count(*) FROM event"))
+        after = int(self.sql("SELECT sum(seq) FROM head"))
         if after - before != count:
             raise RuntimeError(f"postgres stored {after - before} events of {count} commands")
         return {"value": float(re.search(r"tps = ([\d.]+)", out).group(1)), "unit": "commands/s",

@@ -1,17 +1,22 @@
 #!/usr/bin/env python3
 """What make bench writes into pages, and what make profile makes of samples."""
+import contextlib
+import filecmp
 import os
+import shutil
 import sys
+import tempfile
 import unittest
 from typing import Any
+from xml.etree import ElementTree
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 sys.path[:0] = [os.path.join(ROOT, "bench"), os.path.join(ROOT, "tests", "client")]
 import flame  # noqa: E402
+import growth  # noqa: E402
 import page  # noqa: E402
-from rows import ROWS  # noqa: E402
+from rows import SUSTAINED  # noqa: E402
 
-ORDER = ["a", "b", "c"]
 SAMPLES = """\
 trouped 10/10 1.0:
 \t 1 main (/x/trouped)
@@ -36,32 +41,51 @@ def line(row: str, ours: float, **more: Any) -> page.Line:
             "peer": 2, "ratio": ours / 2, "reached": ours >= 4, **more}
 
 
+def complete_run(**changes: Any) -> dict[str, Any]:
+    threads = {"threads": [{"worker": 7, "ps-writer": 1, "ps-indexer": 2}]}
+    results = {"size.many": {"few": 9, "some": 8, "many": 7}, "size.cold": {"value": 3, "postgres": 1},
+               "postgres.many64": {"value": 2}, "rpc.many256": threads, SUSTAINED: threads,
+               "size.started": {"killed_before": 9, "killed_seconds": [1, 8], "stopped_seconds": [2, 9]},
+               "scale.6": {"value": 40000, "base": 50000}, "scale.12": {"value": 20000, "base": 40000},
+               "scale.24": {"value": 5000, "base": 20000}}
+    rows = [line("rpc.many", 9000, peer_name="before"), line("rpc.many", 9000), line("workers.c", 6)]
+    return {"partial": False, "problems": {}, "rounds": 3, "notes": ["how", "disk"], "rows": rows,
+            "runs": {probe: {1: result} for probe, result in results.items()}, **changes}
+
+
 class Pages(unittest.TestCase):
-    def test_a_partial_run_keeps_the_other_rows_with_their_method(self) -> None:
-        first = page.merged("", [line("a", 1), line("c", 8)], ["old", "disk"], ORDER)
-        unmeasured = {"row": "c", "aim": ">= 2x", "peer_name": ""}
-        second = page.merged(first, [line("b", 6), line("a", 4), line("a", 4, peer_name="before"), unmeasured],
-                             ["new"], ORDER)
-        self.assertEqual(second.splitlines()[2:], [
-            "| `a` | t | 4 u | 2.00 x redis, 64 conn. | A |",
-            "| `b` | t | 6 u | 3.00 x redis, 64 conn. | A |",
-            "| `c` | t | 8 u | 4.00 x redis, 64 conn. | B |", "",
-            "* Run A: new", "* Run B: old; disk"])
-        third = page.merged(second, [line("c", 1)], ["newest"], ORDER)
-        self.assertEqual(third.splitlines()[-2:], ["* Run A: newest", "* Run B: new"])
-        self.assertEqual(page.merged(third, [line("a", 1), line("c", 8)], ["old", "disk"], ["a", "c"]), first)
+    def setUp(self) -> None:
+        self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
+        os.mkdir("docs")
+        for path in (page.PAGE, page.README):
+            shutil.copy(os.path.join(ROOT, path), path)
 
-    def test_the_tables_of_the_page_lose_no_row(self) -> None:
-        for begin in (page.BEGIN, page.WORKERS):
-            text = page.between(os.path.join(ROOT, page.PAGE), begin)[1]
-            again = page.merged(text, [], [], [row.name for row in ROWS])
-            self.assertEqual(again.partition("\n\n")[0], text.partition("\n\n")[0])
+    def test_a_partial_run_changes_nothing(self) -> None:
+        for changes in ({"partial": True}, {"problems": {"pekko.256": "missing"}}, {"rounds": 1}):
+            self.assertIn("is unchanged", page.publish(complete_run(**changes)))
+        for path in (page.PAGE, page.README):
+            self.assertTrue(filecmp.cmp(path, os.path.join(ROOT, path), shallow=False))
+        self.assertFalse(os.path.exists(page.PLOTS))
 
-    def test_the_readme_has_only_what_its_run_measured(self) -> None:
-        self.assertEqual(page.short([line("http.many", 4)], "how"), "")
-        lines = [line("rpc.many", 9000, peer_name="before"), line("rpc.many", 9000, noisy=True), line("rpc.hot", 1)]
-        self.assertEqual(page.short(lines, "how").splitlines()[2:], [
-            "| 256 callers, the C client | 9,000 u | Redis (64 conn.): 2 |", "", "how"])
+    def test_a_complete_run_replaces_all_tables_and_plots(self) -> None:
+        page.publish(complete_run())
+        self.assertEqual(page.between(page.PAGE, page.BEGIN)[1].splitlines()[2:], [
+            "| `rpc.many` | t | 9,000 u | 4500.00 x redis, 64 conn. |", "", "* how", "* disk"])
+        self.assertEqual(page.between(page.PAGE, page.WORKERS)[1].splitlines()[2:], [
+            "| `workers.c` | t | 6 u | 3.00 x redis, 64 conn. |"])
+        self.assertEqual(page.between(page.README, page.BEGIN)[1].splitlines()[2:], [
+            "| 256 callers, the C client | 9,000 u | Redis (64 conn.): 2 |", "", "how."])
+        self.assertEqual(sorted(os.listdir(page.PLOTS)), ["entities.svg", "nodes.svg", "restart.svg"])
+        for name in os.listdir(page.PLOTS):
+            self.assertTrue(ElementTree.parse(f"{page.PLOTS}/{name}").findall("{*}polyline"))
+
+    def test_the_model_is_limited_by_the_cores_and_then_by_one_thread(self) -> None:
+        run = complete_run()
+        run["runs"][SUSTAINED] = {1: {"threads": [{"worker": 37, "ps-writer": 2, "ps-indexer": 1}]}}
+        cores, nodes = growth.model(run["runs"])
+        self.assertEqual(cores[2][1:], ["40.0 us", "2.0 us", "200,000", "400,000", "500,000", "500,000"])
+        self.assertEqual(nodes[1][1:], ["20 us", "25 us", "40 us", "80 us", "160 us", "213 us"])
+        self.assertEqual(nodes[2][1:4], ["150,000", "240,000", "300,000"])
 
 
 class Flames(unittest.TestCase):
