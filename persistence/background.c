@@ -6,9 +6,10 @@
 
 #include <rocksdb/c.h>
 #include <sys/resource.h>
-#include <time.h>
 #include <unistd.h>
 #include <uv.h>
+
+#include "runtime/base/clock.h"
 
 #define REST_PERCENT_MAX 400u
 #define FILES_UNHURRIED  44u /* a compaction of command ids begins at 32 files */
@@ -64,13 +65,14 @@ uint32_t ps_background_rest_percent(uint64_t files)
 void ps_background_pace(uint32_t rest_percent)
 {
 	static _Thread_local uint32_t rows;
-	static _Thread_local uint64_t resumed_ns;
+	static _Thread_local uint64_t resumed_ns, owed_ns;
 	if (++rows % PACE_ROWS != 0 || rest_percent == 0) {
 		return;
 	}
 	const uint64_t since_ns = uv_hrtime() - resumed_ns;
 	const uint64_t worked_ns = since_ns < PACE_WORK_MAX_NS ? since_ns : PACE_WORK_MAX_NS;
-	(void)nanosleep(
-		&(struct timespec){.tv_nsec = (long)(worked_ns * rest_percent / 100)}, NULL);
+	owed_ns += worked_ns * rest_percent / 100;
+	uv_sleep((unsigned)(owed_ns / RT_NS_PER_MS));
+	owed_ns %= RT_NS_PER_MS;
 	resumed_ns = uv_hrtime();
 }

@@ -98,7 +98,10 @@ static bool reader_take(
 		uv_cond_wait(&reader->queued, &reader->lock);
 		reader->idle_threads--;
 	}
-	*turn = reader->waiting_jobs == 0 ? (struct reader_turn){0} : reader_next_turn(reader);
+	turn->job = NULL;
+	if (reader->waiting_jobs > 0) {
+		*turn = reader_next_turn(reader);
+	}
 	uv_mutex_unlock(&reader->lock);
 	return turn->job != NULL;
 }
