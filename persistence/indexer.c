@@ -71,14 +71,14 @@ struct ps_indexer {
 
 	/* Indexer thread. */
 	struct ps_chunk *chunk;
-	struct block *held;    /* read to the end, still pointed into by the chunk */
-	uint64_t pending;      /* records in the chunk, those without rows too */
-	uint64_t since_ms;     /* of the first pending one */
-	uint64_t unsaved;      /* records indexed since the last flush of the family */
-	uint64_t kept_ms;      /* last housekeeping */
-	uint64_t syncs;        /* of the journal, that the file SYNCED has on disk */
-	uint64_t full_ms;      /* when the disk was last full; 0 if it has space */
-	uint64_t fitted_bytes; /* for ps_tuning_fit_cache */
+	struct block *held; /* read to the end, still pointed into by the chunk */
+	uint64_t pending;   /* records in the chunk, those without rows too */
+	uint64_t since_ms;  /* of the first pending one */
+	uint64_t unsaved;   /* records indexed since the last flush of the family */
+	uint64_t kept_ms;   /* last housekeeping */
+	uint64_t syncs;     /* of the journal, that the file SYNCED has on disk */
+	uint64_t full_ms;   /* when the disk was last full; 0 if it has space */
+	struct ps_tuning tuning;
 	struct ps_barrier *waiting;
 };
 
@@ -362,7 +362,7 @@ static void indexer_housekeeping(struct ps_indexer *indexer)
 	}
 	indexer->kept_ms = now;
 	ps_store_update_space(store);
-	ps_tuning_fit_cache(store, &indexer->fitted_bytes);
+	ps_tuning_fit_cache(store, &indexer->tuning);
 	uint64_t syncs = atomic_load_explicit(&store->counts.syncs, memory_order_relaxed);
 	if (syncs != indexer->syncs && ps_db_writable(store, NULL) == RT_OK) {
 		struct rt_errinfo info = {0};

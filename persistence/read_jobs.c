@@ -162,6 +162,7 @@ static rt_err load_records(struct loading *loading)
 void ps_load_run(struct ps_load *load, struct ps_store *store)
 {
 	RT_ASSERT(load->shard < store->log_count);
+	atomic_fetch_add_explicit(&store->counts.loads, 1, memory_order_relaxed);
 	load->has_snapshot = false;
 	load->more = false;
 	load->err = find_snapshot(load, store);

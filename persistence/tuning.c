@@ -9,7 +9,6 @@
 
 /* The cache keeps at most half of its capacity for filters and block indexes. */
 #define METADATA_FACTOR 2u
-#define ENTITY_BYTES    96u  /* of data blocks, for each entity that has a snapshot */
 #define LOG_SHARE       256u /* the log's block indexes take about this part of its files */
 
 /* Returns a property that RocksDB reports only as text, or NULL. Free it with rocksdb_free. */
@@ -50,7 +49,7 @@ static uint64_t tuning_file_bytes(const struct ps_store *store, enum ps_family f
 	return ps_db_property(store, (int)family, "rocksdb.live-sst-files-size");
 }
 
-void ps_tuning_fit_cache(struct ps_store *store, uint64_t *fitted_bytes)
+static void tuning_shrink_cache(struct ps_store *store, uint64_t *fitted_bytes)
 {
 	/* One more, so that the first call never finds its own value. */
 	const uint64_t file_bytes =
@@ -62,10 +61,24 @@ void ps_tuning_fit_cache(struct ps_store *store, uint64_t *fitted_bytes)
 	uint64_t metadata = 0;
 	const bool known = tuning_add_metadata(store, PS_INDEX, &metadata) &&
 			   tuning_add_metadata(store, PS_SNAPSHOTS, &metadata);
-	const uint64_t wanted =
-		PS_CACHE_BASE_BYTES + METADATA_FACTOR * metadata +
-		ENTITY_BYTES * ps_db_property(store, PS_SNAPSHOTS, "rocksdb.estimate-num-keys") +
-		tuning_file_bytes(store, PS_LOG) / LOG_SHARE;
+	const uint64_t wanted = PS_CACHE_BASE_BYTES + METADATA_FACTOR * metadata +
+
+				tuning_file_bytes(store, PS_LOG) / LOG_SHARE;
 	const uint64_t budget = rt_budget(RT_BUDGET_BLOCKS);
 	rocksdb_cache_set_capacity(store->rocks.cache, known && wanted < budget ? wanted : budget);
+}
+
+void ps_tuning_fit_cache(struct ps_store *store, struct ps_tuning *tuning)
+{
+	const uint64_t loads = atomic_load_explicit(&store->counts.loads, memory_order_relaxed);
+	const bool busy = loads - tuning->loads >= PS_CACHE_BUSY_LOADS;
+	tuning->loads = loads;
+	if (busy) {
+		*tuning = (struct ps_tuning){.loads = loads};
+		rocksdb_cache_set_capacity(store->rocks.cache, rt_budget(RT_BUDGET_BLOCKS));
+	} else if (tuning->calm_calls < PS_CACHE_CALM_CALLS) {
+		tuning->calm_calls++;
+	} else {
+		tuning_shrink_cache(store, &tuning->file_bytes);
+	}
 }
