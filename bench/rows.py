@@ -6,6 +6,7 @@ A figure is (probe, field) of probes.py. Lines of the same name make one row of 
 """
 
 SUSTAINED = "sustained.120"
+ON_REQUEST = ("workers.pydantic",)  # needs a library that `make interop` installs
 
 
 class Row:
@@ -262,6 +263,7 @@ ROWS = _idle() + _commands() + _http() + _workers() + _size() + _storage() + _re
 
 
 def chosen(words, before=False):
-    """Rows whose name contains one of the words; all for no words. before: there is a build to compare with."""
-    return [row for row in ROWS if (not words or any(word in row.name for word in words))
+    """Rows whose name contains one of the words; all but ON_REQUEST for no words.
+    before: there is a build to compare with."""
+    return [row for row in ROWS if (any(word in row.name for word in words) if words else row.name not in ON_REQUEST)
             and (before or row.peer_name != "before")]
