@@ -14,6 +14,7 @@
 #include "cmd/trouped/http/body.h"
 #include "cmd/trouped/http/http_server.h"
 #include "cmd/trouped/http/upload.h"
+#include "proto/json_load.h"
 #include "tests/support/test.h"
 #include "tests/unit/cmd/trouped/fake_node.h"
 
@@ -279,7 +280,9 @@ static void parses_a_body_with_many_wrong_fields_once(void **state)
 	}
 	pr_buffer_str(&body, "}");
 	json_allocations = 0;
-	json_decref(json_loadb(body.data, body.size, 0, NULL));
+	json_t *parsed = NULL;
+	assert_err(pr_json_load(rt_bytes_of(body.data, body.size), &parsed, NULL), RT_OK);
+	json_decref(parsed);
 	size_t one_parse = atomic_exchange(&json_allocations, 0);
 	const char *response = ask("POST /accounts/a/deposits", "", body.data, body.size);
 	assert_non_null(strstr(response, "HTTP/1.1 400 "));
