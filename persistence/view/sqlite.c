@@ -423,8 +423,9 @@ static rt_err sqlite_follow(struct ps_view_reader *reader, struct rt_errinfo *in
 		sqlite_open_file(reader->dir, current.live, PS_SQLITE_READ, &reader->sql, info);
 	reader->generation = current.live;
 	reader->stamp = stamp;
-	/* Two swaps since CURRENT was read, and the file is gone. */
-	return err == RT_E_NOTFOUND ? RT_E_AGAIN : err;
+	/* After a swap, the file may have been removed before it was opened, or meanwhile. */
+	bool swapped = err != RT_OK && ps_current_stamp(reader->dir) != stamp;
+	return err == RT_E_NOTFOUND || swapped ? RT_E_AGAIN : err;
 }
 
 static rt_err sqlite_snapshot(
