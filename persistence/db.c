@@ -23,7 +23,8 @@ static const char *const family_names[PS_FAMILIES] = {
 	"default", "log", "index", "dedupe", "tags", "snapshots", "meta"};
 
 /* What holds for the database and is repeated for each family. The info log only speaks when it is
- * fatal: this library is built with assertions and one of them is a full disk under its log. */
+ * fatal: this library is built with assertions and one of them is a full disk under its log.
+ * The table cache has few parts, so that the open files reach their limit early and stay there. */
 #define COMMON                                                                         \
 	"max_total_wal_size=67108864;bytes_per_sync=1048576;"                          \
 	"max_background_flushes=1;max_background_compactions=" PS_COMPACTIONS_TEXT ";" \
@@ -418,6 +419,14 @@ rt_err ps_db_flush(struct ps_store *store, enum ps_family family, struct rt_erri
 rt_err ps_db_flush_soon(struct ps_store *store, enum ps_family family, struct rt_errinfo *info)
 {
 	return db_flush(store, family, false, info);
+}
+
+uint64_t ps_db_property(const struct ps_store *store, int family, const char *name)
+{
+	uint64_t value = 0;
+	int failed =
+		rocksdb_property_int_cf(store->rocks.db, store->rocks.family[family], name, &value);
+	return failed == 0 ? value : 0;
 }
 
 void ps_batch_put(struct ps_store *store, rocksdb_writebatch_t *batch, enum ps_family family,

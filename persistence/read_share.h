@@ -2,7 +2,7 @@
  * read_share.h - divides the readers' time between reads that commands wait for, and low-priority
  * reads. Private to this module.
  *
- * A low-priority read, such as a page of an old feed, takes a thousand times as long as loading an
+ * A low-priority read, such as a page of an old feed, takes far longer than loading an
  * entity, so the division is by time and not by the number of reads. While both kinds wait,
  * low-priority reads get a quarter of the time. Otherwise either kind may use all threads.
  *

@@ -36,7 +36,7 @@ static void reader_run_done(struct rt_thread *thread, struct rt_post *post)
 }
 
 /* What one reader thread is doing. */
-struct reader_turn {
+struct reader_current {
 	struct ps_job *job;
 	bool low_priority;
 	uint64_t began_ns; /* 0 unless jobs of both priorities were waiting */
@@ -67,7 +67,7 @@ static void reader_hold(struct reader_held *held, struct ps_job *job)
 	held->last = job;
 }
 
-static struct reader_turn reader_next_turn(struct ps_reader *reader)
+static struct reader_current reader_next_job(struct ps_reader *reader)
 {
 	const bool both = !STAILQ_EMPTY(&reader->jobs) && !STAILQ_EMPTY(&reader->low_priority);
 	const bool low_priority =
@@ -76,17 +76,17 @@ static struct reader_turn reader_next_turn(struct ps_reader *reader)
 	struct queue *queue = low_priority ? &reader->low_priority : &reader->jobs;
 	struct ps_job *job = STAILQ_FIRST(queue);
 	STAILQ_REMOVE_HEAD(queue, next);
-	return (struct reader_turn){job, low_priority, both ? uv_hrtime() : 0};
+	return (struct reader_current){job, low_priority, both ? uv_hrtime() : 0};
 }
 
-/* Ends the previous turn, and waits for the next. Returns false if the thread is to stop. */
+/* Accounts for the previous job, and waits for the next. Returns false if the thread is to stop. */
 static bool reader_take(
-	struct ps_reader *reader, struct reader_turn *turn, struct reader_held *held)
+	struct ps_reader *reader, struct reader_current *current, struct reader_held *held)
 {
 	uv_mutex_lock(&reader->lock);
-	if (turn->began_ns != 0) {
-		ps_read_share_note(&reader->share, turn->low_priority,
-			(int64_t)(uv_hrtime() - turn->began_ns));
+	if (current->began_ns != 0) {
+		ps_read_share_note(&reader->share, current->low_priority,
+			(int64_t)(uv_hrtime() - current->began_ns));
 	}
 	if (reader->waiting_jobs == 0 && held->first != NULL) {
 		uv_mutex_unlock(&reader->lock);
@@ -98,12 +98,12 @@ static bool reader_take(
 		uv_cond_wait(&reader->queued, &reader->lock);
 		reader->idle_threads--;
 	}
-	turn->job = NULL;
+	current->job = NULL;
 	if (reader->waiting_jobs > 0) {
-		*turn = reader_next_turn(reader);
+		*current = reader_next_job(reader);
 	}
 	uv_mutex_unlock(&reader->lock);
-	return turn->job != NULL;
+	return current->job != NULL;
 }
 
 static void reader_run(void *arg)
@@ -111,17 +111,17 @@ static void reader_run(void *arg)
 	struct ps_reader *reader = arg;
 	prctl(PR_SET_NAME, "ps-reader");
 	rocksdb_set_perf_level(rocksdb_disable);
-	struct reader_turn turn = {0};
+	struct reader_current current = {0};
 	struct reader_held held = {0};
-	while (reader_take(reader, &turn, &held)) {
+	while (reader_take(reader, &current, &held)) {
 		if (held.first != NULL &&
-			(turn.low_priority || turn.job->thread != held.first->thread ||
+			(current.low_priority || current.job->thread != held.first->thread ||
 				uv_hrtime() - held.since_ns >= HOLD_NS)) {
 			reader_hand_back(&held);
 		}
-		turn.job->work(turn.job, reader->store);
-		reader_hold(&held, turn.job);
-		if (turn.low_priority) {
+		current.job->work(current.job, reader->store);
+		reader_hold(&held, current.job);
+		if (current.low_priority) {
 			reader_hand_back(&held);
 		}
 	}

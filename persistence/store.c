@@ -56,14 +56,6 @@ bool ps_store_space_low(const struct ps_store *store)
 	return atomic_load_explicit(&store->space_low, memory_order_relaxed);
 }
 
-uint64_t ps_db_property(const struct ps_store *store, int family, const char *name)
-{
-	uint64_t value = 0;
-	int failed =
-		rocksdb_property_int_cf(store->rocks.db, store->rocks.family[family], name, &value);
-	return failed == 0 ? value : 0;
-}
-
 /* A universal compaction may rewrite a whole family before it frees the old files. */
 static uint64_t store_reserve(const struct ps_store *store)
 {

@@ -62,7 +62,6 @@ static void tuning_shrink_cache(struct ps_store *store, uint64_t *fitted_bytes)
 	const bool known = tuning_add_metadata(store, PS_INDEX, &metadata) &&
 			   tuning_add_metadata(store, PS_SNAPSHOTS, &metadata);
 	const uint64_t wanted = PS_CACHE_BASE_BYTES + METADATA_FACTOR * metadata +
-
 				tuning_file_bytes(store, PS_LOG) / LOG_SHARE;
 	const uint64_t budget = rt_budget(RT_BUDGET_BLOCKS);
 	rocksdb_cache_set_capacity(store->rocks.cache, known && wanted < budget ? wanted : budget);

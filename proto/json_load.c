@@ -1,5 +1,6 @@
 /*
  * json_load.c - parses JSON with jansson, after handling byte order marks and checking the depth.
+ * Flat objects take the fast path of json_flat.h instead.
  */
 #include "proto/json_load.h"
 
