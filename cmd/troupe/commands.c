@@ -82,7 +82,8 @@ const struct tr_command tr_commands[] = {
 		"  troupe rehearse --backup /backup/shop --against 'python old/app.py' -- python "
 		"app.py\n"
 		"  troupe rehearse --module ./shop.so\n",
-		0, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_REHEARSE | TR_FLAG_JSON, tr_rehearse},
+		0, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_REHEARSE | TR_FLAG_DECRYPT | TR_FLAG_JSON,
+		tr_rehearse},
 	{"types", "", "list the aggregate types", "Prints one line per type.\n", 0, 0,
 		TR_FLAG_CLIENT, tr_types},
 	{"describe", "TYPE", "show a type's commands, queries, events and their fields",
@@ -342,23 +343,33 @@ const struct tr_command tr_commands[] = {
 		"Adds the records that are new since the last backup at that path. A new path\n"
 		"becomes a file if it has an extension, and a directory otherwise. The backup is\n"
 		"throttled while the node is busy.\n"
-		"The path must be local: copy it to an object store with rclone. Backups are not\n"
-		"encrypted. See also backup list, backup verify and restore.\n"
-		"  troupe backup /backup/shop\n",
+		"The path must be local: copy it to an object store with rclone. A generation is\n"
+		"a full backup and the incremental ones after it. See also backup list, backup\n"
+		"verify, backup expired and restore.\n"
+		"  troupe backup /backup/shop\n"
+		"  troupe backup /backup/shop --keep 35d --keys /etc/troupe/backup-keys\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_BACKUP | TR_FLAG_JSON, tr_backup},
 	{"backup list", "BACKUP", "list the backups in a directory or file",
 		"Prints one line per backup: its number, its time, and what it added.\n", 1, 1,
 		TR_FLAG_JSON, tr_backup_list},
 	{"backup verify", "BACKUP", "read a whole backup and verify its checksums",
 		"Exits with 1 if the backup is damaged, and says where on standard error.\n", 1, 1,
-		TR_FLAG_JSON, tr_backup_verify},
+		TR_FLAG_DECRYPT | TR_FLAG_JSON, tr_backup_verify},
+	{"backup expired", "DIR", "select the expired files of a backup's remote copy",
+		"Reads file names from standard input, one on each line, and prints those of the\n"
+		"generations that backup --keep has removed from DIR. It needs only the newest\n"
+		"file of DIR, and removes nothing itself.\n"
+		"  rclone lsf remote:shop | troupe backup expired /backup/shop |\n"
+		"    rclone delete --files-from - remote:shop\n",
+		1, 1, 0, tr_backup_expired},
 	{"restore", "BACKUP", "restore a cluster or one entity to a point in time",
 		"Writes the data directory of a new one-node cluster, which other nodes can\n"
 		"join. With --only, copies one entity into a running cluster instead.\n"
 		"  troupe restore /backup/shop --data ./restored\n"
 		"  troupe restore /backup/shop --data ./restored --at 2026-11-29T12:00:00Z\n"
 		"  troupe restore /backup/shop --only order/17 --as order/17-copy\n",
-		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESTORE | TR_FLAG_JSON, tr_restore},
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESTORE | TR_FLAG_DECRYPT | TR_FLAG_JSON,
+		tr_restore},
 	{"verify", "DIR", "check the store of a stopped node",
 		"Verifies all checksums, and checks the index against the log. Exits with 1 if\n"
 		"the store is damaged, and gives the details on standard error.\n"

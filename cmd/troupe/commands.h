@@ -41,6 +41,7 @@ enum tr_exit tr_cluster_invite(const struct tr_options *options);
 
 /* ---- backup/ ---- */
 enum tr_exit tr_backup(const struct tr_options *options);
+enum tr_exit tr_backup_expired(const struct tr_options *options);
 enum tr_exit tr_backup_list(const struct tr_options *options);
 enum tr_exit tr_backup_verify(const struct tr_options *options);
 enum tr_exit tr_restore(const struct tr_options *options);

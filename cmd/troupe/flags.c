@@ -210,6 +210,17 @@ const struct tr_flag tr_flags[] = {
 		"older name of --no-throttle"},
 	{"moved", TR_SWITCH, AT(backup.moved), TR_FLAG_BACKUP, NULL,
 		"accept that all files of DIR but the newest have been moved elsewhere"},
+	{"keep", TR_TEXT, AT(backup.keep), TR_FLAG_BACKUP, "DURATION|latest",
+		"keep the backups of this period, such as 35d, and remove older generations; a new "
+		"generation begins every fifth of it (default: remove nothing)"},
+	{"full", TR_SWITCH, AT(backup.full), TR_FLAG_BACKUP, NULL,
+		"begin a new generation now, with a full backup"},
+	{"keys", TR_NEW_PATH, AT(backup.keys), TR_FLAG_BACKUP, "DIR",
+		"encrypt, with one key file for each generation in this directory"},
+	{"keys", TR_NEW_PATH, AT(backup.keys), TR_FLAG_DECRYPT, "DIR",
+		"the directory with the keys of an encrypted backup"},
+	{"dry-run", TR_SWITCH, AT(backup.dry_run), TR_FLAG_BACKUP, NULL,
+		"print what would be written and removed, and change nothing"},
 	{"at", TR_TEXT, AT(backup.at), TR_FLAG_RESTORE, "TIME|POSITION",
 		"restore to a time (2026-11-29T12:00:00Z), SHARD:OFFSET or a feed position "
 		"(default: the last backup)"},

@@ -148,9 +148,9 @@ struct tr_options {
 		bool loopback;
 	} token;
 	struct {
-		const char *at, *only, *as;
+		const char *at, *only, *as, *keep, *keys;
 		uint64_t number;
-		bool no_throttle, moved;
+		bool no_throttle, moved, full, dry_run;
 	} backup;
 	struct {
 		const char *backup, *against, *sample;
@@ -195,7 +195,7 @@ struct tr_command {
 #define TR_FLAG_TOKEN     0x1000000u  /* --allow --role --expires --rate --calls --readers */
 #define TR_FLAG_INVITE    0x2000000u  /* --nodes --expires --loopback */
 #define TR_FLAG_AUDIT     0x4000000u  /* --from */
-#define TR_FLAG_BACKUP    0x8000000u  /* --no-throttle --moved */
+#define TR_FLAG_BACKUP    0x8000000u  /* --no-throttle --moved --keep --full --keys --dry-run */
 #define TR_FLAG_RESTORE   0x10000000u /* --data --at --backup --only --as */
 #define TR_FLAG_TIMERS    UINT64_C(0x20000000)  /* --due --clear --limit */
 #define TR_FLAG_SCHEDULE  UINT64_C(0x40000000)  /* --missed */
@@ -208,6 +208,7 @@ struct tr_command {
 #define TR_FLAG_DEV       UINT64_C(0x10000000000000) /* arguments after "--" */
 #define TR_FLAG_ENTITIES  UINT64_C(0x1000000000000)  /* --prefix --after --limit */
 #define TR_FLAG_GENERATE  UINT64_C(0x2000000000000)  /* --out --check --bigint */
+#define TR_FLAG_DECRYPT   UINT64_C(0x40000000000)    /* --keys */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The table of subcommands. The last entry has a NULL name. */

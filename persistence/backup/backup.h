@@ -2,10 +2,11 @@
  * backup.h - reads and writes backups. A backup holds the committed records of all logs of one
  * cluster, in incremental parts.
  *
- * Part 1 has the logs from their beginning, and each later part has the records added since. A
- * backup is either a directory with one file for each part, or a single file with the parts
- * concatenated. A finished part never changes, and an unfinished part is treated as absent.
- * docs/backup.md describes the format.
+ * A full part has the logs from their beginning, and each later part has the records added since. A
+ * full part and the parts that follow it are a generation, which depends on no other generation.
+ * Parts are numbered across generations. A backup is either a directory with one file for each
+ * part, or a single file with the parts of one generation concatenated. A finished part never
+ * changes, and an unfinished part is treated as absent. docs/backup.md describes the format.
  *
  * Threads:    one thread. A process that adds a part locks the backup; readers need no lock.
  * Durability: a part is synced when ps_backup_finish returns.
@@ -34,7 +35,19 @@ struct ps_backup_end {
 	/* The end at the third round, which is the log's last record in this part; 0 if the log is
 	 * empty. */
 	uint64_t offset;
-	uint64_t hash; /* rt_hash of the record at `offset` */
+	uint64_t hash; /* ps_backup_hash of the record at `offset` */
+};
+
+struct ps_backup_generation {
+	uint32_t first; /* the number of its full part, which also names the generation */
+	/* The time of that part. It is 0 if the part is from before 0.12.0 and was not read. */
+	uint64_t time_ms;
+};
+
+/* Identifies the key of an encrypted generation. Both fields are 0 if it is not encrypted. */
+struct ps_backup_key_id {
+	uint64_t set;         /* random, and the same for all generations of one backup */
+	uint64_t fingerprint; /* tells a wrong key from a damaged block */
 };
 
 struct ps_backup_part {
@@ -45,6 +58,11 @@ struct ps_backup_part {
 	struct ps_backup_end *ends; /* one for each log */
 	struct ps_backup_block *blocks;
 	uint32_t block_count, block_cap;
+	struct ps_backup_generation generation;
+	/* The earlier generations that had not expired when this part was written, oldest first. */
+	struct ps_backup_generation *earlier;
+	uint32_t earlier_count;
+	struct ps_backup_key_id key;
 	char *path;
 	uint64_t at;  /* where the part starts in the file `path` */
 	uint32_t crc; /* checksum of the part's header, which the next part's header repeats */
@@ -55,22 +73,40 @@ struct ps_backup {
 	bool is_dir;
 	char cluster[PS_BACKUP_CLUSTER + 1];
 	uint32_t log_count; /* one log for each shard, followed by the cluster's own log */
+	/* The parts of one generation. If `newest_only` is set, just the last of them. */
 	struct ps_backup_part *parts;
 	uint32_t part_count, part_cap;
-	/* This many leading parts were not read; their entries in `parts` are zeroed. */
-	uint32_t absent;
+	bool newest_only;
 	/* True if the last part is followed by one that is being written or was abandoned. */
 	bool unfinished;
 	struct ps_backup_files *files;
 };
 
-/* Opens a backup, and reads the block tables (but not the records) of its parts up to number
- * `most`. Returns RT_E_NOTFOUND if there is no backup, and RT_E_VERSION if a later release wrote
- * it. */
+/* Opens the generation that has the part with number `most`, or the newest generation if there are
+ * fewer parts. Reads the block tables (but not the records) of its parts up to that number. Returns
+ * RT_E_NOTFOUND if there is no backup, and RT_E_VERSION if a later release wrote it. */
 RT_NODISCARD rt_err ps_backup_open(
 	const char *path, uint32_t most, struct ps_backup **out, struct rt_errinfo *info);
+/* Like ps_backup_open, but reads only the newest part of a directory. That part lists the
+ * generations. Records cannot be read through this handle. */
+RT_NODISCARD rt_err ps_backup_open_newest(
+	const char *path, struct ps_backup **out, struct rt_errinfo *info);
 /* Closes the backup, abandoning an unfinished part. Does nothing if backup is NULL. */
 void ps_backup_close(struct ps_backup *backup);
+/* Returns the last part that was read or written, or NULL if there is none. */
+const struct ps_backup_part *ps_backup_last(const struct ps_backup *backup);
+/* Returns the number of the part that a file with this name holds, or 0 for any other name. */
+uint32_t ps_backup_number_of(const char *name);
+/* Returns true if a directory has the file of any part from number `first` to `last`. */
+bool ps_backup_has_files(const struct ps_backup *backup, uint32_t first, uint32_t last);
+/* Returns the hash by which `part` recognizes the last record of a log. */
+uint64_t ps_backup_hash(const struct ps_backup_part *part, struct rt_bytes record);
+
+/* Reads the key of the open generation from the directory `keys`, which may be NULL. Call it before
+ * reading records. Does nothing if the generation is not encrypted. Returns RT_E_INVAL if `keys` is
+ * NULL or the key is wrong, and RT_E_NOTFOUND if its file is missing. */
+RT_NODISCARD rt_err ps_backup_unlock(
+	struct ps_backup *backup, const char *keys, struct rt_errinfo *info);
 
 /* A range for ps_backup_read, which passes one log's records to a visitor in order, from offset
  * `from` to the end of the part with index `last`. The records are borrowed. If out_part is not
@@ -87,24 +123,32 @@ RT_NODISCARD rt_err ps_backup_verify(
 	struct ps_backup *backup, uint32_t index, struct rt_errinfo *info);
 
 /* ---- adding a part ---- */
-/* Opens and locks a backup in order to add a part. A missing backup is created: as a single file if
- * the name has an extension, otherwise as a directory. Returns RT_E_FENCED if another process holds
- * the lock. */
+/* Returns true if `path` is a directory, or if it is missing and its name has no extension. */
+bool ps_backup_is_dir(const char *path);
+/* Opens and locks a backup in order to add a part. A missing backup is created, as ps_backup_is_dir
+ * says. With `newest_only`, a directory may lack all files but the newest, because a new part needs
+ * only the header and table of the previous one. Returns RT_E_FENCED if another process holds the
+ * lock. */
 RT_NODISCARD rt_err ps_backup_lock(
-	const char *path, struct ps_backup **out, struct rt_errinfo *info);
-/* Like ps_backup_lock, for a directory from which all files but the newest may have been moved
- * away; a new part needs only the header and table of the previous one. The handle can only be used
- * to add a part. Returns RT_E_NOTFOUND if the directory has no part. */
-RT_NODISCARD rt_err ps_backup_lock_newest(
-	const char *path, struct ps_backup **out, struct rt_errinfo *info);
+	const char *path, bool newest_only, struct ps_backup **out, struct rt_errinfo *info);
+/* What a new part does to the generations. retention.h computes it. */
+struct ps_backup_plan {
+	bool full; /* the part begins a generation; a file has only one */
+	/* The part no longer lists the generations before the one with this number. */
+	uint32_t oldest_kept;
+	/* The directory of the keys, or NULL. It must be set if the last part is encrypted. A full
+	 * part gets a new key there. */
+	const char *keys;
+};
 /* Starts a new part. The first part fixes the backup's cluster id and number of logs. */
-RT_NODISCARD rt_err ps_backup_begin(
-	struct ps_backup *backup, const char *cluster, uint32_t log_count, struct rt_errinfo *info);
+RT_NODISCARD rt_err ps_backup_begin(struct ps_backup *backup, const char *cluster,
+	uint32_t log_count, const struct ps_backup_plan *plan, struct rt_errinfo *info);
 /* Appends the next records of a log. `records` is a protobuf message with each record as a field
  * 1. */
 RT_NODISCARD rt_err ps_backup_add(
 	struct ps_backup *backup, uint32_t log, struct rt_bytes records, struct rt_errinfo *info);
-/* Completes and syncs the part. `asked` has, for each log, its ends at the first two rounds. */
+/* Completes and syncs the part. `asked` has, for each log, its ends at the first two rounds. After
+ * a full part, `parts` has only that part. */
 RT_NODISCARD rt_err ps_backup_finish(struct ps_backup *backup, uint64_t time_ms,
 	const struct ps_backup_end *asked, struct rt_errinfo *info);
 

@@ -4,12 +4,16 @@
 #include <zlib.h>
 
 #include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
 
-#define FORMAT      1u
-#define LOGS_MAX    1025u
-#define END_BYTES   32u
-#define BLOCK_BYTES 20u
-#define CRC_AT      (PS_PART_HEAD - 4u)
+/* Format 2 adds generations and encryption. A part that uses neither is written as format 1, so
+ * that older releases can still read it. */
+#define FORMAT_MAX       2u
+#define GENERATION_BYTES 12u
+#define LOGS_MAX         1025u
+#define END_BYTES        32u
+#define BLOCK_BYTES      20u
+#define CRC_AT           (PS_PART_HEAD - 4u)
 
 static const char magic[16] = "Troupe backup\r\n";
 
@@ -28,7 +32,8 @@ void ps_part_head_encode(struct ps_part_head *head, uint8_t out[PS_PART_HEAD])
 {
 	memset(out, 0, PS_PART_HEAD);
 	memcpy(out, magic, sizeof(magic));
-	uint8_t *at = rt_put_le(out + sizeof(magic), FORMAT, 4);
+	const uint32_t format = head->generation.first == 1 && head->key.set == 0 ? 1 : 2;
+	uint8_t *at = rt_put_le(out + sizeof(magic), format, 4);
 	at = rt_put_le(at, head->number, 4);
 	at = rt_put_le(at, head->log_count, 4);
 	at = rt_put_le(at, head->block_count, 4);
@@ -36,7 +41,12 @@ void ps_part_head_encode(struct ps_part_head *head, uint8_t out[PS_PART_HEAD])
 	at = rt_put_le(at, head->before_crc, 4);
 	at = rt_put_le(at, head->size, 8);
 	at = rt_put_le(at, head->time_ms, 8);
-	memcpy(at, head->cluster, PS_BACKUP_CLUSTER);
+	at = rt_bytes_put(at, rt_bytes_of(head->cluster, PS_BACKUP_CLUSTER));
+	at = rt_put_le(at, head->generation.time_ms, 8);
+	if (format > 1) {
+		at = rt_put_le(rt_put_le(at, head->generation.first, 4), head->earlier_count, 4);
+		rt_put_le(rt_put_le(at, head->key.set, 8), head->key.fingerprint, 8);
+	}
 	head->crc = ps_part_crc(rt_bytes_of(out, CRC_AT));
 	rt_put_le(out + CRC_AT, head->crc, 4);
 }
@@ -65,10 +75,10 @@ rt_err ps_part_head_decode(
 		return rt_errinfo_set(info, RT_E_CORRUPT, "the header's checksum is wrong");
 	}
 	uint32_t format = (uint32_t)layout_take(&at, 4);
-	if (format != FORMAT) {
+	if (format < 1 || format > FORMAT_MAX) {
 		return rt_errinfo_set(info, RT_E_VERSION,
-			"the backup has format %u, but this program reads only format %u", format,
-			FORMAT);
+			"the backup has format %u, but this program reads only formats 1 to %u",
+			format, FORMAT_MAX);
 	}
 	out->number = (uint32_t)layout_take(&at, 4);
 	out->log_count = (uint32_t)layout_take(&at, 4);
@@ -78,9 +88,18 @@ rt_err ps_part_head_decode(
 	out->size = layout_take(&at, 8);
 	out->time_ms = layout_take(&at, 8);
 	memcpy(out->cluster, at, PS_BACKUP_CLUSTER);
+	at += PS_BACKUP_CLUSTER;
+	out->generation = (struct ps_backup_generation){.first = 1, .time_ms = layout_take(&at, 8)};
+	if (format > 1) {
+		out->generation.first = (uint32_t)layout_take(&at, 4);
+		out->earlier_count = (uint32_t)layout_take(&at, 4);
+		out->key.set = layout_take(&at, 8);
+		out->key.fingerprint = layout_take(&at, 8);
+	}
 	bool fits = out->size == 0 || (out->size % PS_PART_HEAD == 0 &&
 					      out->size >= PS_PART_HEAD + ps_part_table_size(out));
 	return fits && out->log_count >= 2 && out->log_count <= LOGS_MAX &&
+			       out->generation.first >= 1 && out->generation.first <= out->number &&
 			       strspn(out->cluster, "0123456789abcdef") == strlen(out->cluster)
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_CORRUPT, "the header's fields are inconsistent");
@@ -89,14 +108,16 @@ rt_err ps_part_head_decode(
 uint64_t ps_part_table_size(const struct ps_part_head *head)
 {
 	return (uint64_t)head->log_count * END_BYTES + (uint64_t)head->block_count * BLOCK_BYTES +
-	       4;
+	       (uint64_t)head->earlier_count * GENERATION_BYTES + 4;
 }
 
 /* The padding comes first and its length last, so that a reader finds the table from the part's
  * end. */
 struct rt_bytes ps_part_table_encode(const struct ps_backup_part *part, uint32_t log_count)
 {
-	const struct ps_part_head head = {.log_count = log_count, .block_count = part->block_count};
+	const struct ps_part_head head = {.log_count = log_count,
+		.block_count = part->block_count,
+		.earlier_count = part->earlier_count};
 	uint64_t least = ps_part_table_size(&head);
 	uint64_t zeroes = (PS_PART_HEAD - (part->bytes + least) % PS_PART_HEAD) % PS_PART_HEAD;
 	uint8_t *table = RT_MUST(calloc(1, zeroes + least));
@@ -112,6 +133,10 @@ struct rt_bytes ps_part_table_encode(const struct ps_backup_part *part, uint32_t
 		at = rt_put_le(rt_put_le(at, block->size, 4), block->plain_size, 4);
 		at = rt_put_le(at, block->crc, 4);
 	}
+	for (uint32_t i = 0; i < part->earlier_count; i++) {
+		at = rt_put_le(
+			rt_put_le(at, part->earlier[i].first, 4), part->earlier[i].time_ms, 8);
+	}
 	rt_put_le(at, zeroes, 4);
 	return rt_bytes_of(table, zeroes + least);
 }
@@ -125,7 +150,7 @@ static bool layout_take_block(const uint8_t **at, uint32_t log_count, struct ps_
 	block->plain_size = (uint32_t)layout_take(at, 4);
 	block->crc = (uint32_t)layout_take(at, 4);
 	if (block->log >= log_count || block->count == 0 || block->plain_size > PS_PART_PLAIN_MAX ||
-		block->size > ZSTD_COMPRESSBOUND(PS_PART_PLAIN_MAX)) {
+		block->size > PS_PART_STORED_MAX) {
 		return false;
 	}
 	block->at = part->at + part->bytes;
@@ -134,6 +159,24 @@ static bool layout_take_block(const uint8_t **at, uint32_t log_count, struct ps_
 	part->bytes += block->size;
 	part->records += block->count;
 	return true;
+}
+
+/* Returns false unless the generations are in order, and before the part's own. */
+static bool layout_take_earlier(
+	const uint8_t **at, const struct ps_part_head *head, struct ps_backup_part *part)
+{
+	uint32_t previous = 0;
+	part->earlier = RT_MUST(calloc(head->earlier_count + 1ull, sizeof(*part->earlier)));
+	while (part->earlier_count < head->earlier_count) {
+		struct ps_backup_generation *generation = &part->earlier[part->earlier_count++];
+		generation->first = (uint32_t)layout_take(at, 4);
+		generation->time_ms = layout_take(at, 8);
+		if (generation->first <= previous) {
+			return false;
+		}
+		previous = generation->first;
+	}
+	return previous < head->generation.first;
 }
 
 bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head, bool alone,
@@ -146,6 +189,7 @@ bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head
 	for (uint32_t i = 0; good && i < head->block_count; i++) {
 		good = layout_take_block(&at, head->log_count, part);
 	}
+	good = good && layout_take_earlier(&at, head, part);
 	for (uint32_t i = 0; good && i < head->log_count; i++) {
 		struct ps_backup_end *end = &part->ends[i];
 		end->first_asked = layout_take(&ends, 8);
@@ -158,4 +202,19 @@ bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head
 	}
 	part->bytes += table.size;
 	return good && part->bytes == head->size;
+}
+
+struct rt_bytes ps_part_block_place(const struct ps_backup_part *part,
+	const struct ps_backup_block *block, uint8_t out[PS_PART_PLACE_BYTES])
+{
+	uint8_t *at = rt_put_le(rt_put_le(out, part->number, 4), block->log, 4);
+	rt_put_le(rt_put_le(at, block->first, 8), block->count, 4);
+	return rt_bytes_of(out, PS_PART_PLACE_BYTES);
+}
+
+/* The table is never encrypted, and rt_hash can be inverted, which would reveal eight bytes of the
+ * record. */
+uint64_t ps_backup_hash(const struct ps_backup_part *part, struct rt_bytes record)
+{
+	return part->key.set != 0 ? ps_cipher_digest(record) : rt_hash(record.data, record.size);
 }

@@ -13,11 +13,13 @@
 #include <zstd.h>
 
 #include "persistence/backup/backup.h"
+#include "persistence/backup/cipher.h"
 
-#define PS_PART_HEAD      512u
-#define PS_PART_RECORD    1u                   /* field number of the records in a block */
-#define PS_PART_PLAIN_MAX (4u * 1024u * 1024u) /* size limit of an uncompressed block */
-#define PS_PART_ENDING    ".backup"
+#define PS_PART_HEAD       512u
+#define PS_PART_RECORD     1u                   /* field number of the records in a block */
+#define PS_PART_PLAIN_MAX  (4u * 1024u * 1024u) /* size limit of an uncompressed block */
+#define PS_PART_STORED_MAX (ZSTD_COMPRESSBOUND(PS_PART_PLAIN_MAX) + PS_CIPHER_OVERHEAD)
+#define PS_PART_ENDING     ".backup"
 
 struct ps_part_head {
 	uint32_t number, log_count, block_count;
@@ -25,6 +27,9 @@ struct ps_part_head {
 	uint64_t size; /* bytes of the whole part; 0 while it is unfinished */
 	uint64_t time_ms;
 	char cluster[PS_BACKUP_CLUSTER + 1];
+	struct ps_backup_generation generation;
+	uint32_t earlier_count;
+	struct ps_backup_key_id key;
 	uint32_t crc; /* checksum of the encoded header */
 };
 
@@ -35,6 +40,7 @@ struct ps_backup_files {
 	uint8_t *packed, *plain; /* buffers for one block, compressed and not */
 	ZSTD_CCtx *packer;
 	ZSTD_DCtx *unpacker;
+	struct ps_cipher *cipher;   /* has the key of the generation in use; NULL without a key */
 	struct ps_backup_part next; /* the part being written; its path is NULL if there is none */
 };
 
@@ -53,15 +59,21 @@ struct rt_bytes ps_part_table_encode(const struct ps_backup_part *part, uint32_t
  * previous part is unknown and the ends start as zeros, so the blocks' offsets are meaningless. */
 bool ps_part_table_decode(struct rt_bytes table, const struct ps_part_head *head, bool alone,
 	struct ps_backup_part *part);
+/* Returns the bytes that tie an encrypted block to its place: its part, log and offsets. */
+#define PS_PART_PLACE_BYTES 20u
+struct rt_bytes ps_part_block_place(const struct ps_backup_part *part,
+	const struct ps_backup_block *block, uint8_t out[PS_PART_PLACE_BYTES]);
 
 /* ---- open.c ---- */
 struct ps_backup *ps_backup_new(const char *path, bool is_dir);
+/* Reads parts as ps_backup_open describes, or only the last of them if backup->newest_only is set.
+ * Succeeds with no parts if the backup is empty. */
 RT_NODISCARD rt_err ps_backup_load(
 	struct ps_backup *backup, uint32_t most, struct rt_errinfo *info);
-RT_NODISCARD rt_err ps_backup_load_newest(struct ps_backup *backup, struct rt_errinfo *info);
-/* Returns an empty part that would follow the last one. */
-struct ps_backup_part ps_backup_next_part(const struct ps_backup *backup);
+/* Returns an empty part with this number, whose logs end where those of the last part do. */
+struct ps_backup_part ps_backup_new_part(const struct ps_backup *backup, uint32_t number);
 void ps_backup_part_done(struct ps_backup_part *part);
+void ps_backup_drop_parts(struct ps_backup *backup);
 /* ---- write.c ---- */
 void ps_backup_give_up(struct ps_backup *backup);
 

@@ -1,5 +1,4 @@
 /* open.c - finds the parts of a backup, and reads their headers and block tables. */
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -8,6 +7,7 @@
 #include <unistd.h>
 
 #include "persistence/backup/layout.h"
+#include "persistence/backup/names.h"
 #include "persistence/files.h"
 #include "runtime/base/array.h"
 
@@ -31,7 +31,7 @@ struct ps_backup *ps_backup_new(const char *path, bool is_dir)
 	backup->files = RT_MUST(malloc(sizeof(*backup->files)));
 	*backup->files = (struct ps_backup_files){.lock = -1,
 		.fd = -1,
-		.packed = RT_MUST(malloc(ZSTD_COMPRESSBOUND(PS_PART_PLAIN_MAX))),
+		.packed = RT_MUST(malloc(PS_PART_STORED_MAX)),
 		.plain = RT_MUST(malloc(PS_PART_PLAIN_MAX))};
 	return backup;
 }
@@ -40,8 +40,16 @@ void ps_backup_part_done(struct ps_backup_part *part)
 {
 	free(part->ends);
 	free(part->blocks);
+	free(part->earlier);
 	free(part->path);
 	*part = (struct ps_backup_part){0};
+}
+
+void ps_backup_drop_parts(struct ps_backup *backup)
+{
+	while (backup->part_count > 0) {
+		ps_backup_part_done(&backup->parts[--backup->part_count]);
+	}
 }
 
 void ps_backup_close(struct ps_backup *backup)
@@ -57,9 +65,8 @@ void ps_backup_close(struct ps_backup *backup)
 	if (files->lock >= 0) {
 		(void)close(files->lock);
 	}
-	for (uint32_t i = 0; i < backup->part_count; i++) {
-		ps_backup_part_done(&backup->parts[i]);
-	}
+	ps_backup_drop_parts(backup);
+	ps_cipher_free(files->cipher);
 	ZSTD_freeCCtx(files->packer);
 	ZSTD_freeDCtx(files->unpacker);
 	free(files->packed);
@@ -70,14 +77,14 @@ void ps_backup_close(struct ps_backup *backup)
 	free(backup);
 }
 
-static const struct ps_backup_part *backup_last(const struct ps_backup *backup)
+const struct ps_backup_part *ps_backup_last(const struct ps_backup *backup)
 {
-	return backup->part_count > backup->absent ? &backup->parts[backup->part_count - 1] : NULL;
+	return backup->part_count > 0 ? &backup->parts[backup->part_count - 1] : NULL;
 }
 
 static struct ps_backup_end *backup_copy_ends(const struct ps_backup *backup)
 {
-	const struct ps_backup_part *last = backup_last(backup);
+	const struct ps_backup_part *last = ps_backup_last(backup);
 	struct ps_backup_end *ends = RT_MUST(calloc(backup->log_count + 1u, sizeof(*ends)));
 	if (last != NULL) {
 		memcpy(ends, last->ends, backup->log_count * sizeof(*ends));
@@ -85,15 +92,13 @@ static struct ps_backup_end *backup_copy_ends(const struct ps_backup *backup)
 	return ends;
 }
 
-struct ps_backup_part ps_backup_next_part(const struct ps_backup *backup)
+struct ps_backup_part ps_backup_new_part(const struct ps_backup *backup, uint32_t number)
 {
-	const struct ps_backup_part *last = backup_last(backup);
-	char name[32];
-	snprintf(name, sizeof(name), "%06u" PS_PART_ENDING, backup->part_count + 1);
-	return (struct ps_backup_part){.number = backup->part_count + 1,
+	const struct ps_backup_part *last = ps_backup_last(backup);
+	return (struct ps_backup_part){.number = number,
 		.bytes = PS_PART_HEAD,
 		.ends = backup_copy_ends(backup),
-		.path = backup->is_dir ? ps_path(backup->path, name)
+		.path = backup->is_dir ? ps_names_part_path(backup->path, number)
 				       : RT_MUST(strdup(backup->path)),
 		.at = backup->is_dir || last == NULL ? 0 : last->at + last->bytes};
 }
@@ -124,16 +129,22 @@ static rt_err finding_check_head(const struct finding *finding, struct rt_errinf
 {
 	const struct ps_part_head *head = &finding->head;
 	const struct ps_backup *backup = finding->backup;
-	const struct ps_backup_part *last = backup_last(backup);
-	if (head->number != finding->part.number && !backup->is_dir && last == NULL) {
+	const struct ps_backup_part *last = ps_backup_last(backup);
+	const bool full = head->number == head->generation.first;
+	if (!full && !backup->is_dir && last == NULL) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND,
 			"this incremental file has only what was new in backup %u; pass the "
 			"directory with all backup files instead",
 			head->number);
 	}
-	if (head->number != finding->part.number ||
-		(last != NULL &&
-			(head->before_crc != last->crc || head->log_count != backup->log_count))) {
+	const bool follows = last == NULL
+				     ? full || backup->newest_only
+				     : head->before_crc == last->crc &&
+					       head->log_count == backup->log_count &&
+					       head->generation.first == last->generation.first &&
+					       head->key.set == last->key.set &&
+					       head->key.fingerprint == last->key.fingerprint;
+	if (head->number != finding->part.number || !follows) {
 		return rt_errinfo_set(info, RT_E_CORRUPT,
 			"the file does not follow the previous backup: it is number %u of cluster "
 			"%s",
@@ -166,7 +177,7 @@ static rt_err finding_read_table(struct finding *finding, struct rt_errinfo *inf
 	if (err == RT_OK && ps_part_crc(table) != head->table_crc) {
 		err = rt_errinfo_set(info, RT_E_CORRUPT, "the block table's checksum is wrong");
 	} else if (err == RT_OK &&
-		   !ps_part_table_decode(table, head, finding->backup->absent > 0, part)) {
+		   !ps_part_table_decode(table, head, finding->backup->newest_only, part)) {
 		err = rt_errinfo_set(info, RT_E_CORRUPT, "the block table is inconsistent");
 	}
 	free(bytes);
@@ -178,8 +189,12 @@ static rt_err finding_read(struct finding *finding, struct rt_errinfo *info)
 	struct ps_backup *backup = finding->backup;
 	struct ps_backup_part *part = &finding->part;
 	RT_TRY(finding_read_head(finding, info));
+	if (!backup->is_dir && ps_backup_last(backup) == NULL) {
+		/* The full part of any generation can be read as a backup of its own. */
+		part->number = finding->head.number;
+	}
 	RT_TRY(finding_check_head(finding, info));
-	if (backup_last(backup) == NULL) {
+	if (ps_backup_last(backup) == NULL) {
 		backup->log_count = finding->head.log_count;
 		memcpy(backup->cluster, finding->head.cluster, sizeof(backup->cluster));
 		free(part->ends);
@@ -187,13 +202,20 @@ static rt_err finding_read(struct finding *finding, struct rt_errinfo *info)
 	}
 	part->time_ms = finding->head.time_ms;
 	part->crc = finding->head.crc;
+	part->key = finding->head.key;
+	part->generation = finding->head.generation;
+	if (ps_backup_last(backup) != NULL) {
+		part->generation = ps_backup_last(backup)->generation;
+	} else if (part->number == part->generation.first) {
+		part->generation.time_ms = part->time_ms;
+	}
 	return finding_read_table(finding, info);
 }
 
-/* RT_E_AGAIN: there is no further one. */
-static rt_err backup_find_part(struct ps_backup *backup, struct rt_errinfo *info)
+/* Reads a part, and appends it to backup->parts. Returns RT_E_AGAIN if it does not exist. */
+static rt_err backup_find_part(struct ps_backup *backup, uint32_t number, struct rt_errinfo *info)
 {
-	struct finding finding = {.backup = backup, .part = ps_backup_next_part(backup)};
+	struct finding finding = {.backup = backup, .part = ps_backup_new_part(backup, number)};
 	const struct ps_backup_part *part = &finding.part;
 	struct stat file;
 	rt_err err = RT_E_AGAIN;
@@ -223,66 +245,73 @@ static rt_err backup_find_part(struct ps_backup *backup, struct rt_errinfo *info
 	return err;
 }
 
-/* ---- all of them ---- */
+/* ---- a generation ---- */
 
-/* The highest number of a part in the directory. */
-static rt_err backup_count_files(struct ps_backup *backup, uint64_t *out, struct rt_errinfo *info)
+static rt_err backup_load_file(struct ps_backup *backup, uint32_t most, struct rt_errinfo *info)
 {
-	DIR *dir = opendir(backup->path);
-	if (dir == NULL) {
-		return ps_file_failed(info, "open", backup->path, -errno);
-	}
-	/* NOLINTNEXTLINE(concurrency-mt-unsafe): nobody else has this DIR. */
-	for (const struct dirent *entry; (entry = readdir(dir)) != NULL;) {
-		char *rest = NULL;
-		uint64_t number = strtoull(entry->d_name, &rest, 10);
-		if (rest - entry->d_name == 6 && strcmp(rest, PS_PART_ENDING) == 0 &&
-			number > *out) {
-			*out = number;
-		}
-	}
-	(void)closedir(dir);
-	return RT_OK;
-}
-
-rt_err ps_backup_load(struct ps_backup *backup, uint32_t most, struct rt_errinfo *info)
-{
-	uint64_t highest = 0;
-	rt_err err = backup->is_dir ? backup_count_files(backup, &highest, info) : RT_OK;
-	while (err == RT_OK && backup->part_count < most) {
-		err = backup_find_part(backup, info);
-	}
-	if (err == RT_E_AGAIN && highest > backup->part_count) {
-		return rt_errinfo_set(info, RT_E_CORRUPT,
-			"%s/%06u" PS_PART_ENDING
-			" is missing, and the later backup files depend on it. If it was moved on "
-			"purpose, pass --moved to troupe backup; all other commands need it back",
-			backup->path, backup->part_count + 1);
+	rt_err err = backup_find_part(backup, 1, info);
+	while (err == RT_OK && ps_backup_last(backup)->number < most) {
+		err = backup_find_part(backup, ps_backup_last(backup)->number + 1, info);
 	}
 	return err == RT_E_AGAIN ? RT_OK : err;
 }
 
-rt_err ps_backup_load_newest(struct ps_backup *backup, struct rt_errinfo *info)
+/* Sets *out to `most`, or to the highest number of a part in the directory if that is lower. */
+static rt_err backup_find_last(
+	const struct ps_backup *backup, uint32_t most, uint32_t *out, struct rt_errinfo *info)
 {
-	uint64_t highest = 0;
-	RT_TRY(backup_count_files(backup, &highest, info));
-	rt_err err = RT_E_AGAIN;
-	if (highest > 0) {
-		RT_ARRAY_GROW(backup->parts, backup->part_cap, (uint32_t)highest);
-		memset(backup->parts, 0, highest * sizeof(*backup->parts));
-		backup->part_count = backup->absent = (uint32_t)highest - 1;
-		err = backup_find_part(backup, info);
+	struct ps_names_scan parts = {0};
+	*out = most;
+	if (!ps_backup_has_files(backup, most, most)) {
+		RT_TRY(ps_names_scan_parts(backup->path, UINT32_MAX, false, &parts, info));
+		*out = parts.highest < most ? parts.highest : most;
 	}
-	return err != RT_E_AGAIN
-		       ? err
-		       : rt_errinfo_set(info, RT_E_NOTFOUND,
-				 "%s has no backup file: copy the newest one back, or leave out "
-				 "--moved to begin a new backup",
-				 backup->path);
+	return RT_OK;
 }
 
-rt_err ps_backup_open(
-	const char *path, uint32_t most, struct ps_backup **out, struct rt_errinfo *info)
+/* The last part is read first, alone, because only its header says where its generation begins. */
+static rt_err backup_load_dir(struct ps_backup *backup, uint32_t most, struct rt_errinfo *info)
+{
+	const bool newest_only = backup->newest_only;
+	uint32_t last = 0;
+	RT_TRY(backup_find_last(backup, most, &last, info));
+	if (last == 0) {
+		return RT_OK;
+	}
+	backup->newest_only = true;
+	rt_err err = backup_find_part(backup, last, info);
+	backup->newest_only = newest_only;
+	if (err == RT_E_AGAIN) {
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"%s/%06u" PS_PART_ENDING " is missing: it has expired, or was moved away",
+			backup->path, last);
+	}
+	if (err != RT_OK || newest_only) {
+		return err;
+	}
+	const uint32_t first = backup->parts[0].generation.first;
+	ps_backup_drop_parts(backup);
+	while (err == RT_OK && backup->part_count <= last - first) {
+		err = backup_find_part(backup, first + backup->part_count, info);
+	}
+	if (err == RT_E_AGAIN) {
+		return rt_errinfo_set(info, RT_E_CORRUPT,
+			"%s/%06u" PS_PART_ENDING
+			" is missing, and the later backup files depend on it. If it was moved on "
+			"purpose, pass --moved to troupe backup; all other commands need it back",
+			backup->path, first + backup->part_count);
+	}
+	return err;
+}
+
+rt_err ps_backup_load(struct ps_backup *backup, uint32_t most, struct rt_errinfo *info)
+{
+	return backup->is_dir ? backup_load_dir(backup, most, info)
+			      : backup_load_file(backup, most, info);
+}
+
+static rt_err backup_open(const char *path, uint32_t most, bool newest_only, struct ps_backup **out,
+	struct rt_errinfo *info)
 {
 	struct stat file;
 	if (stat(path, &file) != 0) {
@@ -295,6 +324,7 @@ rt_err ps_backup_open(
 			info, RT_E_INVAL, "%s is neither a file nor a directory", path);
 	}
 	struct ps_backup *backup = ps_backup_new(path, S_ISDIR(file.st_mode));
+	backup->newest_only = newest_only && backup->is_dir;
 	rt_err err = ps_backup_load(backup, most, info);
 	if (err == RT_OK && backup->part_count == 0) {
 		err = rt_errinfo_set(
@@ -306,4 +336,15 @@ rt_err ps_backup_open(
 	}
 	*out = backup;
 	return RT_OK;
+}
+
+rt_err ps_backup_open(
+	const char *path, uint32_t most, struct ps_backup **out, struct rt_errinfo *info)
+{
+	return backup_open(path, most, false, out, info);
+}
+
+rt_err ps_backup_open_newest(const char *path, struct ps_backup **out, struct rt_errinfo *info)
+{
+	return backup_open(path, UINT32_MAX, true, out, info);
 }

@@ -1,4 +1,4 @@
-/* read.c - decompresses, verifies and visits the records in a backup's blocks. */
+/* read.c - decrypts, decompresses, verifies and visits the records in a backup's blocks. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -9,7 +9,6 @@
 #include "persistence/record.h"
 #include "proto/field.h"
 #include "runtime/base/assert.h"
-#include "runtime/base/hash.h"
 
 static rt_err block_damaged(const struct ps_backup_part *part, const struct ps_backup_block *block,
 	const char *how, struct rt_errinfo *info)
@@ -25,7 +24,7 @@ static rt_err block_open_file(
 	struct ps_backup *backup, const struct ps_backup_part *part, struct rt_errinfo *info)
 {
 	struct ps_backup_files *files = backup->files;
-	RT_ASSERT(files->next.path == NULL);
+	RT_ASSERT(files->next.path == NULL && !backup->newest_only);
 	if (files->fd >= 0 && (files->part == part->number || !backup->is_dir)) {
 		return RT_OK;
 	}
@@ -48,9 +47,17 @@ static rt_err block_unpack(struct ps_backup *backup, const struct ps_backup_part
 	if (ps_part_crc(rt_bytes_of(files->packed, block->size)) != block->crc) {
 		return block_damaged(part, block, "has a wrong checksum", info);
 	}
+	size_t packed_size = block->size;
+	uint8_t place[PS_PART_PLACE_BYTES];
+	RT_ASSERT((part->key.set != 0) == (files->cipher != NULL));
+	if (files->cipher != NULL &&
+		!ps_cipher_decrypt(files->cipher, ps_part_block_place(part, block, place),
+			files->packed, &packed_size)) {
+		return block_damaged(part, block, "was altered after it was encrypted", info);
+	}
 	files->unpacker = files->unpacker != NULL ? files->unpacker : RT_MUST(ZSTD_createDCtx());
 	size_t size = ZSTD_decompressDCtx(
-		files->unpacker, files->plain, block->plain_size, files->packed, block->size);
+		files->unpacker, files->plain, block->plain_size, files->packed, packed_size);
 	if (size != block->plain_size) {
 		return block_damaged(part, block, "cannot be decompressed", info);
 	}
@@ -117,8 +124,7 @@ rt_err ps_backup_verify(struct ps_backup *backup, uint32_t index, struct rt_erri
 		for (uint64_t at = block->first; pr_item_next(&rest, PS_PART_RECORD, &bytes) == 1;
 			at++) {
 			if (ps_record_decode(bytes, &record) != RT_OK ||
-				(at == end->offset &&
-					rt_hash(bytes.data, bytes.size) != end->hash)) {
+				(at == end->offset && ps_backup_hash(part, bytes) != end->hash)) {
 				return block_damaged(
 					part, block, "contains an invalid record", info);
 			}

@@ -6,23 +6,27 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "persistence/backup/keys.h"
 #include "persistence/backup/layout.h"
 #include "persistence/files.h"
 #include "proto/field.h"
 #include "runtime/base/array.h"
-#include "runtime/base/hash.h"
 
 #define LEVEL       1
 #define UNFINISHED  "unfinished" /* the file of a directory that is being written */
 /* Written out at a time. On the disk of a node, its syncs would wait for a whole backup else. */
 #define FLUSH_BYTES (UINT64_C(2) << 20)
 
-static bool writing_names_a_file(const char *path)
+bool ps_backup_is_dir(const char *path)
 {
+	struct stat file;
+	if (stat(path, &file) == 0) {
+		return S_ISDIR(file.st_mode);
+	}
 	const char *slash = strrchr(path, '/');
 	const char *name = slash != NULL ? slash + 1 : path;
 	const char *dot = strrchr(name, '.');
-	return dot != NULL && dot != name && dot[1] != '\0';
+	return dot == NULL || dot == name || dot[1] == '\0';
 }
 
 /* malloc'd. */
@@ -54,24 +58,8 @@ static rt_err writing_lock(struct ps_backup *backup, struct rt_errinfo *info)
 	return err;
 }
 
-/* Takes the backup over, also when it fails. */
-static rt_err writing_open(
-	struct ps_backup *backup, bool only_newest, struct ps_backup **out, struct rt_errinfo *info)
-{
-	rt_err err = writing_lock(backup, info);
-	if (err == RT_OK) {
-		err = only_newest ? ps_backup_load_newest(backup, info)
-				  : ps_backup_load(backup, UINT32_MAX, info);
-	}
-	if (err != RT_OK) {
-		ps_backup_close(backup);
-		return err;
-	}
-	*out = backup;
-	return RT_OK;
-}
-
-rt_err ps_backup_lock(const char *path, struct ps_backup **out, struct rt_errinfo *info)
+rt_err ps_backup_lock(
+	const char *path, bool newest_only, struct ps_backup **out, struct rt_errinfo *info)
 {
 	struct stat file;
 	bool there = stat(path, &file) == 0;
@@ -79,20 +67,16 @@ rt_err ps_backup_lock(const char *path, struct ps_backup **out, struct rt_errinf
 		return rt_errinfo_set(
 			info, RT_E_INVAL, "\"%s\" is neither a file nor a directory", path);
 	}
-	struct ps_backup *backup =
-		ps_backup_new(path, there ? S_ISDIR(file.st_mode) : !writing_names_a_file(path));
-	return writing_open(backup, false, out, info);
-}
-
-rt_err ps_backup_lock_newest(const char *path, struct ps_backup **out, struct rt_errinfo *info)
-{
-	struct stat file;
-	if (stat(path, &file) != 0 || !S_ISDIR(file.st_mode)) {
-		return rt_errinfo_set(info, RT_E_NOTFOUND,
-			"%s is not a directory with a backup; run the first backup without --moved",
-			path);
+	struct ps_backup *backup = ps_backup_new(path, ps_backup_is_dir(path));
+	backup->newest_only = newest_only && backup->is_dir;
+	rt_err err = writing_lock(backup, info);
+	err = err == RT_OK ? ps_backup_load(backup, UINT32_MAX, info) : err;
+	if (err != RT_OK) {
+		ps_backup_close(backup);
+		return err;
 	}
-	return writing_open(ps_backup_new(path, true), true, out, info);
+	*out = backup;
+	return RT_OK;
 }
 
 /* ---- the part ---- */
@@ -103,8 +87,11 @@ static struct ps_part_head writing_head(const struct ps_backup *backup)
 	struct ps_part_head head = {.number = part->number,
 		.log_count = backup->log_count,
 		.block_count = part->block_count,
-		.before_crc = part->number > 1 ? backup->parts[part->number - 2].crc : 0,
-		.time_ms = part->time_ms};
+		.before_crc = backup->part_count > 0 ? ps_backup_last(backup)->crc : 0,
+		.time_ms = part->time_ms,
+		.generation = part->generation,
+		.earlier_count = part->earlier_count,
+		.key = part->key};
 	memcpy(head.cluster, backup->cluster, sizeof(head.cluster));
 	return head;
 }
@@ -120,15 +107,65 @@ static rt_err writing_put_head(
 	return ps_file_sync(files->fd, files->next.path, info);
 }
 
-rt_err ps_backup_begin(
-	struct ps_backup *backup, const char *cluster, uint32_t log_count, struct rt_errinfo *info)
+static bool writing_is_full(const struct ps_backup_part *part)
+{
+	return part->number == part->generation.first;
+}
+
+static void writing_list_earlier(
+	struct ps_backup_part *part, struct ps_backup_generation generation, uint32_t oldest_kept)
+{
+	if (generation.first >= oldest_kept) {
+		part->earlier[part->earlier_count++] = generation;
+	}
+}
+
+/* Returns the empty part that follows the last one according to the plan. */
+static struct ps_backup_part writing_plan_part(
+	const struct ps_backup *backup, const struct ps_backup_plan *plan)
+{
+	static const struct ps_backup_part none;
+	const struct ps_backup_part *last = backup->part_count > 0 ? ps_backup_last(backup) : &none;
+	struct ps_backup_part part = ps_backup_new_part(backup, last->number + 1);
+	part.generation = last->generation;
+	part.key = last->key;
+	part.earlier = RT_MUST(calloc(last->earlier_count + 1ull, sizeof(*part.earlier)));
+	for (uint32_t i = 0; i < last->earlier_count; i++) {
+		writing_list_earlier(&part, last->earlier[i], plan->oldest_kept);
+	}
+	if (plan->full && last != &none) {
+		RT_ASSERT(backup->is_dir);
+		writing_list_earlier(&part, last->generation, plan->oldest_kept);
+	}
+	if (plan->full || last == &none) {
+		part.generation = (struct ps_backup_generation){.first = part.number};
+		memset(part.ends, 0, backup->log_count * sizeof(*part.ends));
+	}
+	return part;
+}
+
+static rt_err writing_get_key(struct ps_backup *backup, const char *keys, struct rt_errinfo *info)
+{
+	struct ps_backup_files *files = backup->files;
+	if (keys == NULL || !writing_is_full(&files->next)) {
+		RT_ASSERT((keys != NULL) == (files->next.key.set != 0));
+		return ps_backup_unlock(backup, keys, info);
+	}
+	ps_cipher_free(files->cipher);
+	files->cipher = NULL;
+	return ps_keys_create(keys, &files->next, &files->cipher, info);
+}
+
+rt_err ps_backup_begin(struct ps_backup *backup, const char *cluster, uint32_t log_count,
+	const struct ps_backup_plan *plan, struct rt_errinfo *info)
 {
 	struct ps_backup_files *files = backup->files;
 	RT_ASSERT(files->lock >= 0 && files->fd < 0);
 	RT_ASSERT(backup->part_count == 0 || backup->log_count == log_count);
 	snprintf(backup->cluster, sizeof(backup->cluster), "%s", cluster);
 	backup->log_count = log_count;
-	files->next = ps_backup_next_part(backup);
+	files->next = writing_plan_part(backup, plan);
+	RT_TRY(writing_get_key(backup, plan->keys, info));
 	files->packer = files->packer != NULL ? files->packer : RT_MUST(ZSTD_createCCtx());
 	char *path =
 		backup->is_dir ? ps_path(backup->path, UNFINISHED) : ps_concat(backup->path, "");
@@ -198,6 +235,11 @@ rt_err ps_backup_add(
 	if (ZSTD_isError(size)) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "compress: %s", ZSTD_getErrorName(size));
 	}
+	if (files->cipher != NULL) {
+		uint8_t place[PS_PART_PLACE_BYTES];
+		RT_TRY(ps_cipher_encrypt(files->cipher, ps_part_block_place(part, &block, place),
+			files->packed, &size, info));
+	}
 	block.size = (uint32_t)size;
 	block.crc = ps_part_crc(rt_bytes_of(files->packed, size));
 	RT_TRY(writing_append(backup, rt_bytes_of(files->packed, size), info));
@@ -205,7 +247,7 @@ rt_err ps_backup_add(
 	part->blocks[part->block_count++] = block;
 	part->records += block.count;
 	part->ends[log].offset += block.count;
-	part->ends[log].hash = rt_hash(last.data, last.size);
+	part->ends[log].hash = ps_backup_hash(part, last);
 	return RT_OK;
 }
 
@@ -226,6 +268,7 @@ rt_err ps_backup_finish(struct ps_backup *backup, uint64_t time_ms,
 	struct ps_backup_files *files = backup->files;
 	struct ps_backup_part *part = &files->next;
 	part->time_ms = time_ms;
+	part->generation.time_ms = writing_is_full(part) ? time_ms : part->generation.time_ms;
 	for (uint32_t i = 0; i < backup->log_count; i++) {
 		RT_ASSERT(asked[i].first_asked <= asked[i].second_asked &&
 			  asked[i].second_asked <= part->ends[i].offset);
@@ -243,6 +286,9 @@ rt_err ps_backup_finish(struct ps_backup *backup, uint64_t time_ms,
 	RT_TRY(writing_put_head(backup, &head, info));
 	RT_TRY(writing_name(backup, info));
 	part->crc = head.crc;
+	if (writing_is_full(part)) {
+		ps_backup_drop_parts(backup);
+	}
 	RT_ARRAY_GROW(backup->parts, backup->part_cap, backup->part_count + 1);
 	backup->parts[backup->part_count++] = *part;
 	backup->unfinished = false;

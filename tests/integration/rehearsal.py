@@ -389,8 +389,9 @@ class Modules(Case):
         self.open(Node(args=BARE + ["--module", release("first")]))
         self.fill()
         self.check()
-        self.assertEqual(self.troupe("backup", self.folder + "/one.backup", "--hurry").code, 0)
-        self.check("--backup", self.folder + "/one.backup", "--against", release("first"))
+        keys = ("--keys", self.folder + "/keys")
+        self.assertEqual(self.troupe("backup", self.folder + "/one.backup", "--hurry", *keys).code, 0)
+        self.check("--backup", self.folder + "/one.backup", *keys, "--against", release("first"))
 
 
 if __name__ == "__main__":

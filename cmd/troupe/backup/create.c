@@ -7,15 +7,16 @@
 #include "actors/access/access.h"
 #include "actors/access/access.pb-c.h"
 #include "cmd/troupe/backup/call_group.h"
+#include "cmd/troupe/backup/keep.h"
 #include "cmd/troupe/backup/list.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
+#include "persistence/files.h"
 #include "proto/field.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
-#include "runtime/base/hash.h"
 #include "sharding/region/log.pb-c.h"
 #include "sharding/region/log_calls.h"
 #include "sharding/shard.h"
@@ -47,6 +48,8 @@ struct backup_job {
 	const char *path;
 	struct troupe_client *client;
 	struct ps_backup *backup;
+	struct ps_retention retention;
+	struct ps_backup_plan plan;
 	char cluster[PS_BACKUP_CLUSTER + 1];
 	uint32_t shards;
 	struct ps_backup_end *ends;
@@ -213,7 +216,7 @@ static enum tr_exit backup_job_other_future(
 }
 
 /* Adds a page of records to the backup, and advances *at past them. The record at known->offset is
- * the last of the previous part: it is only compared with its hash. */
+ * the last of the previous part: it is compared with its hash, and only a full part adds it. */
 static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 	const struct ps_backup_end *known, const struct troupe_answer *answer, uint64_t *at)
 {
@@ -226,16 +229,17 @@ static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 	while (pr_field_next(&rest, &field) == 1) {
 		bool is_record = field.number == PAGE_RECORD && field.wire == PR_WIRE_BYTES;
 		if (is_record && *at == known->offset) {
-			if (rt_hash(field.bytes.data, field.bytes.size) != known->hash) {
+			if (ps_backup_hash(ps_backup_last(job->backup), field.bytes) !=
+				known->hash) {
 				return backup_job_other_future(job, log, *at);
 			}
-			begin = rest.data;
+			begin = job->plan.full ? begin : rest.data;
 		}
 		load_sample.busy_us = field.number == PAGE_BUSY ? field.value : load_sample.busy_us;
 		load_sample.pages_us =
 			field.number == PAGE_PAGES ? field.value : load_sample.pages_us;
 		end = is_record ? rest.data : end;
-		job->left -= is_record && *at != known->offset;
+		job->left -= is_record && (job->plan.full || *at != known->offset);
 		*at += is_record;
 	}
 	if (rest.size > 0 || *at == from || *at > job->ends[log].offset + 1) {
@@ -252,7 +256,7 @@ static enum tr_exit backup_job_copy_log(
 {
 	Troupe__Log__Read read = TROUPE__LOG__READ__INIT;
 	enum tr_exit code = TR_DONE;
-	read.from = known->offset > 0 ? known->offset : 1;
+	read.from = job->plan.full || known->offset == 0 ? 1 : known->offset;
 	read.upto = job->ends[log].offset;
 	while (code == TR_DONE && read.from <= read.upto) {
 		char id[16];
@@ -275,8 +279,8 @@ static enum tr_exit backup_job_copy_log(
 static const struct ps_backup_end *backup_job_known(const struct backup_job *job, uint32_t log)
 {
 	static const struct ps_backup_end nothing;
-	const struct ps_backup *backup = job->backup;
-	return backup->part_count > 0 ? &backup->parts[backup->part_count - 1].ends[log] : &nothing;
+	const struct ps_backup_part *last = ps_backup_last(job->backup);
+	return last != NULL ? &last->ends[log] : &nothing;
 }
 
 static enum tr_exit backup_job_add_part(struct backup_job *job)
@@ -284,15 +288,18 @@ static enum tr_exit backup_job_add_part(struct backup_job *job)
 	struct rt_errinfo info = {0};
 	uint64_t time_ms = 0;
 	enum tr_exit code = backup_job_ask_thrice(job, &time_ms);
+	job->plan = ps_retention_plan(
+		&job->retention, ps_backup_last(job->backup), time_ms, rt_clock_wall_ms());
 	for (uint32_t log = 0; code == TR_DONE && log <= job->shards; log++) {
 		uint64_t known = backup_job_known(job, log)->offset;
-		job->left += job->ends[log].offset - known;
+		job->left += job->ends[log].offset - (job->plan.full ? 0 : known);
 		code = known > job->ends[log].first_asked ? backup_job_other_future(job, log, known)
 							  : code;
 	}
 	if (code == TR_DONE) {
-		code = tr_backup_end(
-			ps_backup_begin(job->backup, job->cluster, job->shards + 1, &info), &info);
+		code = tr_backup_end(ps_backup_begin(job->backup, job->cluster, job->shards + 1,
+					     &job->plan, &info),
+			&info);
 	}
 	for (uint32_t log = 0; code == TR_DONE && log <= job->shards; log++) {
 		code = backup_job_copy_log(job, log, backup_job_known(job, log));
@@ -303,13 +310,25 @@ static enum tr_exit backup_job_add_part(struct backup_job *job)
 				 ps_backup_finish(job->backup, time_ms, job->ends, &info), &info);
 }
 
+/* A full part depends on no earlier one, so --full also works after a file was lost. */
 static rt_err backup_job_lock(struct backup_job *job, struct rt_errinfo *info)
 {
-	if (job->options->backup.moved) {
-		return ps_backup_lock_newest(job->path, &job->backup, info);
+	const bool moved = job->options->backup.moved;
+	if (!moved) {
+		tr_backup_warn_of_parents(job->path);
+	} else if (!ps_backup_is_dir(job->path) || !ps_exists(job->path)) {
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"%s is not a directory with a backup; run the first backup without --moved",
+			job->path);
 	}
-	tr_backup_warn_of_parents(job->path);
-	return ps_backup_lock(job->path, &job->backup, info);
+	RT_TRY(ps_backup_lock(job->path, moved || job->retention.full, &job->backup, info));
+	if (moved && job->backup->part_count == 0) {
+		return rt_errinfo_set(info, RT_E_NOTFOUND,
+			"%s has no backup file: copy the newest one back, or leave out --moved to "
+			"begin a new backup",
+			job->path);
+	}
+	return tr_keep_check_keys(job->backup, &job->retention, info);
 }
 
 /* The node is called first, so that a wrong address leaves no empty directory. */
@@ -342,7 +361,7 @@ static void backup_job_record(const struct backup_job *job)
 	Troupe__Access__Backup completed = TROUPE__ACCESS__BACKUP__INIT;
 	uint8_t packed[16];
 	struct troupe_answer answer;
-	completed.time_ms = job->backup->parts[job->backup->part_count - 1].time_ms;
+	completed.time_ms = ps_backup_last(job->backup)->time_ms;
 	const struct troupe_call call = {.kind = TROUPE_COMMAND,
 		.type = AC_BACKUPS_TYPE,
 		.id = AC_BACKUPS_ID,
@@ -367,8 +386,17 @@ enum tr_exit tr_backup(const struct tr_options *options)
 	if (path == NULL) {
 		return TR_USAGE;
 	}
+	struct ps_retention retention;
+	struct rt_errinfo info = {0};
+	if (tr_keep_read(options, path, &retention, &info) != RT_OK) {
+		return tr_backup_end(RT_E_INVAL, &info);
+	}
+	if (options->backup.dry_run) {
+		return tr_keep_dry_run(options, path, &retention);
+	}
 	struct backup_job job = {.options = options,
 		.path = path,
+		.retention = retention,
 		.client = tr_client_open(options),
 		.ends = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*job.ends))),
 		.asked = RT_MUST(calloc(SH_SHARDS_MAX + 1, sizeof(*job.asked))),
@@ -376,7 +404,7 @@ enum tr_exit tr_backup(const struct tr_options *options)
 		.throttle.rest = REST_MOST};
 	enum tr_exit code = job.client != NULL ? backup_job_run(&job) : TR_USAGE;
 	if (code == TR_DONE) {
-		tr_backup_print(options, job.backup, job.backup->part_count - 1);
+		code = tr_keep_finish(options, job.backup, &job.plan);
 		backup_job_record(&job);
 	}
 	ps_backup_close(job.backup);

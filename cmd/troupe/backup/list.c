@@ -62,86 +62,155 @@ static void list_add_json(
 		part->number, part->time_ms, part->records, part->bytes, backup->cluster, shards);
 	pr_json_text(line, "file", part->path);
 	tr_backup_add_position(line, offsets, shards);
-	pr_buffer_str(line, "}");
+	pr_json_uint(line, "generation", part->generation.first);
+	pr_json_bool(line, "encrypted", part->key.set != 0);
 	free(offsets);
 }
 
-void tr_backup_print(
-	const struct tr_options *options, const struct ps_backup *backup, uint32_t index)
+void tr_backup_add_part(const struct tr_options *options, struct pr_buffer *line,
+	const struct ps_backup *backup, const struct ps_backup_part *part)
 {
-	const struct ps_backup_part *part = &backup->parts[index];
-	struct pr_buffer line = {0};
 	char time[RT_INSTANT_CHARS];
-	rt_instant_print(part->time_ms, time);
 	if (options->json) {
-		list_add_json(&line, backup, part);
-	} else {
-		pr_buffer_printf(&line, "backup %u  %s  %" PRIu64 " new records  %.1f MB  %s",
-			part->number, time, part->records, (double)part->bytes / 1e6, part->path);
+		list_add_json(line, backup, part);
+		return;
 	}
-	(void)tr_print_line(&line);
+	const bool repeats_records = part->number > 1 && part->number == part->generation.first;
+	rt_instant_print(part->time_ms, time);
+	pr_buffer_printf(line, "backup %u  %s  %" PRIu64 " %srecords  %.1f MB  ", part->number,
+		time, part->records, repeats_records ? "" : "new ", (double)part->bytes / 1e6);
+	if (part->generation.first > 1 || part->key.set != 0) {
+		pr_buffer_printf(line, "generation %u%s  ", part->generation.first,
+			part->key.set != 0 ? ", encrypted" : "");
+	}
+	pr_buffer_str(line, part->path);
 }
 
-static void list_say_unfinished(const struct ps_backup *backup)
+/* ---- all generations ---- */
+
+/* One pass over the generations of a backup, oldest first. */
+struct generation_pass {
+	const struct tr_options *options;
+	rt_err (*visit)(struct generation_pass *pass, struct ps_backup *generation,
+		struct rt_errinfo *info);
+	enum tr_exit code;   /* of the first failure */
+	uint32_t sound;      /* parts that were verified */
+	uint64_t records;    /* in those parts */
+	uint32_t last_sound; /* the number of the last of them */
+};
+
+static rt_err pass_visit_generation(struct generation_pass *pass, const struct ps_backup *newest,
+	uint32_t first, uint32_t last, struct rt_errinfo *info)
 {
-	if (backup->unfinished) {
+	struct ps_backup *generation = NULL;
+	if (newest->is_dir && !ps_backup_has_files(newest, first, last)) {
 		tr_terminal_error(
-			"backup %u is not finished, and is ignored", backup->part_count + 1);
+			"generation %u (backups %u to %u) has not expired, but is not in %s", first,
+			first, last, newest->path);
+		return RT_OK;
 	}
+	RT_TRY(ps_backup_open(newest->path, last, &generation, info));
+	const bool belongs = generation->parts[0].number == first &&
+			     strcmp(generation->cluster, newest->cluster) == 0;
+	rt_err err = belongs ? pass->visit(pass, generation, info)
+			     : rt_errinfo_set(info, RT_E_CORRUPT, "%s belongs to another backup",
+				       ps_backup_last(generation)->path);
+	ps_backup_close(generation);
+	return err;
+}
+
+static void pass_note(struct generation_pass *pass, rt_err err, const struct rt_errinfo *info)
+{
+	const enum tr_exit code = tr_backup_end(err, info);
+	pass->code = pass->code == TR_DONE ? code : pass->code;
+}
+
+/* Goes on after a failure, because a generation does not depend on any other. Returns the result of
+ * the newest generation. */
+static rt_err pass_run(struct generation_pass *pass)
+{
+	struct ps_backup *newest = NULL;
+	struct rt_errinfo info = {0};
+	char buffer[PATH_MAX];
+	const char *path = tr_backup_path(pass->options->words[0], buffer);
+	if (path == NULL) {
+		pass->code = TR_USAGE;
+		return RT_E_INVAL;
+	}
+	rt_err err = ps_backup_open_newest(path, &newest, &info);
+	if (err != RT_OK) {
+		pass_note(pass, err, &info);
+		return err;
+	}
+	const struct ps_backup_part *part = ps_backup_last(newest);
+	const uint32_t earlier_count = newest->is_dir ? part->earlier_count : 0;
+	for (uint32_t i = 0; i <= earlier_count; i++) {
+		const uint32_t first =
+			i < earlier_count ? part->earlier[i].first : part->generation.first;
+		const uint32_t next = i + 1 < earlier_count ? part->earlier[i + 1].first
+				      : i < earlier_count   ? part->generation.first
+							    : part->number + 1;
+		info = (struct rt_errinfo){0};
+		err = pass_visit_generation(pass, newest, first, next - 1, &info);
+		pass_note(pass, err, &info);
+	}
+	if (newest->unfinished) {
+		tr_terminal_error("backup %u is not finished, and is ignored", part->number + 1);
+	}
+	ps_backup_close(newest);
+	return err;
+}
+
+static rt_err pass_list(
+	struct generation_pass *pass, struct ps_backup *generation, struct rt_errinfo *info)
+{
+	(void)info;
+	for (uint32_t i = 0; i < generation->part_count; i++) {
+		struct pr_buffer line = {0};
+		tr_backup_add_part(pass->options, &line, generation, &generation->parts[i]);
+		pr_buffer_str(&line, pass->options->json ? "}" : "");
+		(void)tr_print_line(&line);
+	}
+	return RT_OK;
 }
 
 enum tr_exit tr_backup_list(const struct tr_options *options)
 {
-	struct ps_backup *backup = NULL;
-	struct rt_errinfo info = {0};
-	char buffer[PATH_MAX];
-	const char *path = tr_backup_path(options->words[0], buffer);
-	if (path == NULL) {
-		return TR_USAGE;
+	struct generation_pass pass = {.options = options, .visit = pass_list};
+	(void)pass_run(&pass);
+	return pass.code;
+}
+
+static rt_err pass_verify(
+	struct generation_pass *pass, struct ps_backup *generation, struct rt_errinfo *info)
+{
+	RT_TRY(ps_backup_unlock(generation, pass->options->backup.keys, info));
+	for (uint32_t i = 0; i < generation->part_count; i++) {
+		RT_TRY(ps_backup_verify(generation, i, info));
+		pass->sound++;
+		pass->records += generation->parts[i].records;
+		pass->last_sound = generation->parts[i].number;
 	}
-	rt_err err = ps_backup_open(path, UINT32_MAX, &backup, &info);
-	if (err == RT_OK) {
-		for (uint32_t i = 0; i < backup->part_count; i++) {
-			tr_backup_print(options, backup, i);
-		}
-		list_say_unfinished(backup);
-	}
-	ps_backup_close(backup);
-	return tr_backup_end(err, &info);
+	return RT_OK;
 }
 
 enum tr_exit tr_backup_verify(const struct tr_options *options)
 {
-	struct ps_backup *backup = NULL;
-	struct rt_errinfo info = {0};
-	uint64_t records = 0;
-	uint32_t sound = 0;
-	char buffer[PATH_MAX];
-	const char *path = tr_backup_path(options->words[0], buffer);
-	if (path == NULL) {
-		return TR_USAGE;
-	}
-	rt_err err = ps_backup_open(path, UINT32_MAX, &backup, &info);
-	while (err == RT_OK && sound < backup->part_count &&
-		(err = ps_backup_verify(backup, sound, &info)) == RT_OK) {
-		records += backup->parts[sound++].records;
-	}
-	if (options->json && (err == RT_OK || err == RT_E_CORRUPT)) {
+	struct generation_pass pass = {.options = options, .visit = pass_verify};
+	const rt_err newest = pass_run(&pass);
+	if (options->json && (pass.code == TR_DONE || pass.code == TR_REFUSED)) {
 		printf("{\"ok\":%s,\"backups\":%u,\"records\":%" PRIu64 "}\n",
-			err == RT_OK ? "true" : "false", sound, records);
-	} else if (err == RT_OK) {
-		printf("sound: %u backup%s, %" PRIu64 " records\n", sound, sound == 1 ? "" : "s",
-			records);
+			pass.code == TR_DONE ? "true" : "false", pass.sound, pass.records);
+	} else if (pass.code == TR_DONE) {
+		printf("sound: %u backup%s, %" PRIu64 " records\n", pass.sound,
+			pass.sound == 1 ? "" : "s", pass.records);
 	}
-	if (err == RT_OK) {
-		list_say_unfinished(backup);
-	}
-	ps_backup_close(backup);
-	enum tr_exit code = tr_backup_end(err, &info);
-	if (err == RT_E_CORRUPT && sound > 0) {
+	if (newest == RT_OK && pass.code != TR_DONE) {
+		tr_terminal_error("the newest generation is intact, and a restore needs no other");
+	} else if (newest != RT_OK && pass.sound > 0) {
 		tr_terminal_error(
-			"the earlier backups are intact; to use them, restore with --backup %u",
-			sound);
+			"backup %u is the last intact one; to use it, restore with --backup %u",
+			pass.last_sound, pass.last_sound);
 	}
-	return code;
+	return pass.code;
 }

@@ -10,9 +10,10 @@
 #include "persistence/backup/backup.h"
 #include "proto/json.h"
 
-/* Prints one line about the backup part with this index on standard output. */
-void tr_backup_print(
-	const struct tr_options *options, const struct ps_backup *backup, uint32_t index);
+/* Appends one line about a part, without the newline. With --json it is an object that the caller
+ * must close. */
+void tr_backup_add_part(const struct tr_options *options, struct pr_buffer *line,
+	const struct ps_backup *backup, const struct ps_backup_part *part);
 /* Appends the shards' offsets as the JSON member "position", after a comma. */
 void tr_backup_add_position(struct pr_buffer *text, const uint64_t *offsets, uint32_t shard_count);
 /* Returns the exit code for `err`, and prints the error unless it is RT_OK. */

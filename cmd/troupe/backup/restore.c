@@ -15,6 +15,7 @@
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
+#include "persistence/backup/retention.h"
 #include "persistence/bulk_load.h"
 #include "persistence/files.h"
 #include "runtime/base/assert.h"
@@ -178,8 +179,8 @@ static void restoring_print(const struct tr_options *options, const struct resto
 		pr_buffer_printf(&line,
 			"{\"ok\":true,\"cluster\":\"%s\",\"shards\":%u,\"backup\":%u,\"records\":"
 			"%" PRIu64 ",\"causes\":%" PRIu64,
-			restoring->recovered.cluster, cut->backup->log_count - 1, cut->part + 1,
-			restoring->records, cut->causes);
+			restoring->recovered.cluster, cut->backup->log_count - 1,
+			cut->backup->parts[cut->part].number, restoring->records, cut->causes);
 		tr_backup_add_position(&line, cut->ends, cut->backup->log_count - 1);
 		pr_buffer_str(&line, "}");
 	} else {
@@ -266,11 +267,15 @@ static rt_err restore_open(const struct tr_options *options, const char *path,
 	RT_TRY(ps_backup_open(path,
 		number > 0 && number < UINT32_MAX ? (uint32_t)number : UINT32_MAX, out_backup,
 		info));
-	if (number > (*out_backup)->part_count) {
+	const struct ps_backup_part *last = ps_backup_last(*out_backup);
+	if (number != 0 && number != last->number) {
 		return rt_errinfo_set(info, RT_E_INVAL,
-			"--backup: %s has the backups 1 to %u, found %" PRIu64, path,
-			(*out_backup)->part_count, number);
+			"--backup: %s has the backups %u to %u, found %" PRIu64, path,
+			(*out_backup)->is_dir ? ps_retention_oldest_kept(last)
+					      : last->generation.first,
+			last->number, number);
 	}
+	RT_TRY(ps_backup_unlock(*out_backup, options->backup.keys, info));
 	RT_TRY(tr_point_read(*out_backup, options->backup.at, out_point, info));
 	if (whole && out_point->seq != 0) {
 		return rt_errinfo_set(info, RT_E_INVAL,

@@ -68,7 +68,7 @@ rt_err tr_point_includes(
  * node said. */
 static void point_set_time(const struct ps_backup *backup, uint64_t time_ms, struct tr_point *out)
 {
-	const struct ps_backup_part *last = &backup->parts[backup->part_count - 1];
+	const struct ps_backup_part *last = ps_backup_last(backup);
 	const struct ps_backup_part *before = NULL;
 	for (const struct ps_backup_part *part = backup->parts; part <= last; part++) {
 		before = part->time_ms <= time_ms ? part : before;
@@ -130,14 +130,14 @@ static rt_err point_read_time(
 	struct ps_backup *backup, uint64_t time_ms, struct tr_point *out, struct rt_errinfo *info)
 {
 	char wanted[RT_INSTANT_CHARS], end[RT_INSTANT_CHARS];
-	uint64_t end_ms = backup->parts[backup->part_count - 1].time_ms;
+	uint64_t end_ms = ps_backup_last(backup)->time_ms;
 	if (time_ms > end_ms) {
 		rt_instant_print(time_ms, wanted);
 		rt_instant_print(end_ms, end);
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s is after backup %u, which was taken at %s; take a new backup, or leave "
 			"out --at",
-			wanted, backup->part_count, end);
+			wanted, ps_backup_last(backup)->number, end);
 	}
 	point_set_time(backup, time_ms, out);
 	return point_check_not_empty(backup, out, info);
@@ -147,12 +147,12 @@ static rt_err point_read_time(
 static rt_err point_check_place(
 	const struct ps_backup *backup, uint32_t shard, uint64_t offset, struct rt_errinfo *info)
 {
-	uint64_t end = backup->parts[backup->part_count - 1].ends[shard].second_asked;
+	uint64_t end = ps_backup_last(backup)->ends[shard].second_asked;
 	return offset <= end
 		       ? RT_OK
 		       : rt_errinfo_set(info, RT_E_INVAL,
 				 "%u:%" PRIu64 " is after backup %u, which ends at %u:%" PRIu64,
-				 shard, offset, backup->part_count, shard, end);
+				 shard, offset, ps_backup_last(backup)->number, shard, end);
 }
 
 static bool point_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
@@ -171,7 +171,7 @@ static bool point_take_time(void *arg, uint64_t offset, struct rt_bytes bytes)
 static rt_err point_read_places(struct ps_backup *backup, const struct pr_shard_offsets *places,
 	struct tr_point *out, struct rt_errinfo *info)
 {
-	uint64_t time_ms = backup->parts[backup->part_count - 1].time_ms;
+	uint64_t time_ms = ps_backup_last(backup)->time_ms;
 	for (const struct pr_shard_offset *at = places->at; at < places->at + places->count; at++) {
 		const struct ps_backup_span next = {
 			.log = at->shard, .from = at->offset + 1, .last = backup->part_count - 1};
@@ -193,7 +193,7 @@ static rt_err point_parse(
 	uint64_t number = 0;
 	bool is_number = cmd_text_number(text, &number) && number > 0;
 	if (is_number && number < TR_TIMES_FROM_MS) {
-		point_set_time(backup, backup->parts[backup->part_count - 1].time_ms, out);
+		point_set_time(backup, ps_backup_last(backup)->time_ms, out);
 		out->seq = number;
 		return RT_OK;
 	}
@@ -225,7 +225,7 @@ rt_err tr_point_read(
 		.terms = RT_MUST(calloc(backup->log_count, sizeof(*out->terms))),
 		.marks = RT_MUST(calloc(backup->log_count, sizeof(*out->marks)))};
 	if (at == NULL) {
-		point_set_time(backup, backup->parts[backup->part_count - 1].time_ms, out);
+		point_set_time(backup, ps_backup_last(backup)->time_ms, out);
 		return RT_OK;
 	}
 	struct rt_bytes typed = rt_text_trim(rt_bytes_str(at));

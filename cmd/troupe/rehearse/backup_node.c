@@ -37,11 +37,15 @@ bool tr_backup_node_start(struct tr_rehearsal *rehearsal, char out_url[TR_SOCKET
 	tr_child_find_trouped(NULL, trouped, sizeof(trouped));
 	snprintf(out_url, sizeof(peers), "ipc://%s/node", rehearsal->sockets);
 	snprintf(peers, sizeof(peers), "ipc://%s/peers", rehearsal->sockets);
-	const char *const restore[] = {rehearsal->self, "restore", "--data", rehearsal->data, "--",
-		rehearsal->options->rehearse.backup, NULL};
+	const char *backup = rehearsal->options->rehearse.backup,
+		   *keys = rehearsal->options->backup.keys;
+	const char *const plain[] = {
+		rehearsal->self, "restore", "--data", rehearsal->data, "--", backup, NULL};
+	const char *const encrypted[] = {rehearsal->self, "restore", "--data", rehearsal->data,
+		"--keys", keys, "--", backup, NULL};
 	const char *const node[] = {trouped, "--data", rehearsal->data, "--rpc", out_url,
 		"--cluster", peers, "--http", "none", "--examples", "no", NULL};
-	return restored_run(rehearsal, restore, "troupe restore") &&
+	return restored_run(rehearsal, keys != NULL ? encrypted : plain, "troupe restore") &&
 	       restored_run(rehearsal, node, trouped);
 }
 

@@ -52,6 +52,8 @@ static bool rehearse_check_options(struct tr_rehearsal *rehearsal, struct sample
 		tr_rehearsal_fail(rehearsal, TR_USAGE,
 			"--backup and %s both name a source of events; give only one of them",
 			options->url != NULL ? "--url" : "--data");
+	} else if (options->backup.keys != NULL && options->rehearse.backup == NULL) {
+		tr_rehearsal_fail(rehearsal, TR_USAGE, "--keys needs --backup");
 	}
 	return rehearsal->failure == TR_DONE;
 }

@@ -9,6 +9,7 @@
 #include "persistence/files.h"
 #include "persistence/record.h"
 #include "proto/buffer_fields.h"
+#include "runtime/base/file.h"
 #include "runtime/base/random.h"
 #include "tests/support/test.h"
 
@@ -16,7 +17,8 @@
 #define CLUSTER "0123456789abcdef0123456789abcdef"
 
 struct bed {
-	char dir[40], path[64];
+	char dir[40], path[64], keys[64];
+	struct ps_backup_plan plan;
 	struct rt_errinfo info;
 };
 
@@ -26,6 +28,8 @@ static int make_bed(void **state)
 	strcpy(bed->dir, "/tmp/troupe-test-XXXXXX");
 	assert_non_null(mkdtemp(bed->dir));
 	snprintf(bed->path, sizeof(bed->path), "%s/%s", bed->dir, (const char *)*state);
+	snprintf(bed->keys, sizeof(bed->keys), "%s/keys", bed->dir);
+	bed->plan.keys = strstr(*state, "encrypted") != NULL ? bed->keys : NULL;
 	*state = bed;
 	return 0;
 }
@@ -33,10 +37,7 @@ static int make_bed(void **state)
 static int remove_bed(void **state)
 {
 	struct bed *bed = *state;
-	if (unlink(bed->path) != 0) {
-		assert_err(ps_dir_remove(bed->path, NULL), RT_OK);
-	}
-	assert_int_equal(rmdir(bed->dir), 0);
+	assert_int_equal(rt_tree_remove(bed->dir), 0);
 	free(bed);
 	return 0;
 }
@@ -61,9 +62,9 @@ static void add_records(struct ps_backup *backup, uint32_t log, uint64_t from, u
 static struct ps_backup *begin_part(struct bed *bed)
 {
 	struct ps_backup *backup = NULL;
-	assert_err(ps_backup_lock(bed->path, &backup, NULL), RT_OK);
-	assert_err(ps_backup_begin(backup, CLUSTER, LOGS, NULL), RT_OK);
-	uint64_t before = backup->part_count * 10u;
+	assert_err(ps_backup_lock(bed->path, false, &backup, NULL), RT_OK);
+	assert_err(ps_backup_begin(backup, CLUSTER, LOGS, &bed->plan, NULL), RT_OK);
+	uint64_t before = bed->plan.full ? 0 : backup->part_count * 10u;
 	for (uint64_t from = before + 1; from < before + 10; from += 5) {
 		add_records(backup, 0, from, from + 4);
 		add_records(backup, 2, from, from + 4);
@@ -84,6 +85,7 @@ static rt_err verify_all(struct bed *bed, uint32_t *out_parts)
 {
 	struct ps_backup *backup = NULL;
 	rt_err err = ps_backup_open(bed->path, UINT32_MAX, &backup, &bed->info);
+	err = err == RT_OK ? ps_backup_unlock(backup, bed->plan.keys, &bed->info) : err;
 	for (uint32_t i = 0; err == RT_OK && i < backup->part_count; i++) {
 		err = ps_backup_verify(backup, i, &bed->info);
 		*out_parts = i + 1;
@@ -110,6 +112,7 @@ static void what_was_added_comes_back_from_any_offset(void **state)
 		add_part(bed);
 	}
 	assert_err(ps_backup_open(bed->path, UINT32_MAX, &backup, NULL), RT_OK);
+	assert_err(ps_backup_unlock(backup, bed->plan.keys, NULL), RT_OK);
 	assert_string_equal(backup->cluster, CLUSTER);
 	assert_int_equal(backup->parts[1].time_ms, 77);
 	assert_int_equal(backup->parts[1].records, 20);
@@ -190,7 +193,7 @@ static void a_part_that_is_not_finished_is_absent_and_is_written_anew(void **sta
 		uint32_t parts = 0;
 		struct ps_backup *backup = begin_part(bed);
 		add_records(backup, 1, 1, 500);
-		assert_err(ps_backup_lock(bed->path, &other, NULL), RT_E_FENCED);
+		assert_err(ps_backup_lock(bed->path, false, &other, NULL), RT_E_FENCED);
 		ps_backup_part_done(&backup->files->next);
 		ps_backup_close(backup);
 		assert_err(verify_all(bed, &parts), finished == 0 ? RT_E_NOTFOUND : RT_OK);
@@ -198,6 +201,95 @@ static void a_part_that_is_not_finished_is_absent_and_is_written_anew(void **sta
 		add_part(bed);
 		assert_err(verify_all(bed, &parts), RT_OK);
 		assert_int_equal(parts, finished + 1);
+	}
+}
+
+/* Replaces a part's block table, with checksums that fit. */
+static void forge_table(const struct ps_backup_part *part)
+{
+	struct ps_backup_part forged = *part;
+	struct ps_part_head head;
+	uint8_t bytes[PS_PART_HEAD];
+	const struct ps_backup_block *last = &part->blocks[part->block_count - 1];
+	forged.bytes = last->at + last->size;
+	const struct rt_bytes table = ps_part_table_encode(&forged, LOGS);
+	int fd = open(part->path, O_RDWR);
+	assert_int_equal(pread(fd, bytes, sizeof(bytes), 0), sizeof(bytes));
+	assert_err(ps_part_head_decode(bytes, &head, NULL), RT_OK);
+	head.table_crc = ps_part_crc(table);
+	ps_part_head_encode(&head, bytes);
+	assert_int_equal(pwrite(fd, bytes, sizeof(bytes), 0), sizeof(bytes));
+	assert_int_equal(pwrite(fd, table.data, table.size, (off_t)forged.bytes), table.size);
+	rt_bytes_free(table);
+	close(fd);
+}
+
+static void expect_altered(struct bed *bed)
+{
+	uint32_t parts = 0;
+	assert_err(verify_all(bed, &parts), RT_E_CORRUPT);
+	assert_non_null(strstr(bed->info.text, "was altered after it was encrypted"));
+}
+
+static void an_encrypted_block_cannot_be_changed_or_moved(void **state)
+{
+	struct bed *bed = *state;
+	struct ps_backup *backup = NULL;
+	uint8_t stored[256];
+	uint32_t parts = 0;
+	add_part(bed);
+	assert_err(ps_backup_open(bed->path, 1, &backup, NULL), RT_OK);
+	struct ps_backup_part *part = &backup->parts[0];
+	struct ps_backup_block *block = &part->blocks[0];
+	const uint32_t crc = block->crc;
+	int fd = open(part->path, O_RDWR);
+	for (uint32_t i = 0; i < block->size; i++) {
+		flip(fd, (off_t)block->at + i, 1);
+		assert_int_equal(pread(fd, stored, block->size, (off_t)block->at), block->size);
+		block->crc = ps_part_crc(rt_bytes_of(stored, block->size));
+		forge_table(part);
+		expect_altered(bed);
+		flip(fd, (off_t)block->at + i, 1);
+	}
+	block->crc = crc;
+	forge_table(part);
+	assert_err(verify_all(bed, &parts), RT_OK);
+	part->blocks[0].log = 2;
+	part->blocks[1].log = 0;
+	forge_table(part);
+	expect_altered(bed);
+	close(fd);
+	ps_backup_close(backup);
+}
+
+static void generations_that_are_listed_out_of_order_are_damage(void **state)
+{
+	struct bed *bed = *state;
+	struct ps_backup *backup = NULL;
+	uint32_t parts = 0;
+	bed->plan.full = true;
+	for (int i = 0; i < 3; i++) {
+		add_part(bed);
+	}
+	assert_err(ps_backup_open(bed->path, UINT32_MAX, &backup, NULL), RT_OK);
+	assert_int_equal(backup->parts[0].earlier_count, 2);
+	for (uint32_t first = 0; first < 5; first++) {
+		backup->parts[0].earlier[1].first = first;
+		forge_table(&backup->parts[0]);
+		assert_err(verify_all(bed, &parts), first == 2 ? RT_OK : RT_E_CORRUPT);
+	}
+	ps_backup_close(backup);
+}
+
+static void only_names_that_a_backup_writes_have_a_number(void **state)
+{
+	static const char *const others[] = {"", "1.backup", "0000001.backup", "000001.backup.tmp",
+		"+00001.backup", " 00001.backup", "old/000001.backup", "4294967297.backup", "lock"};
+	(void)state;
+	assert_int_equal(ps_backup_number_of("000036.backup"), 36);
+	assert_int_equal(ps_backup_number_of("1000000.backup"), 1000000);
+	for (size_t i = 0; i < sizeof(others) / sizeof(*others); i++) {
+		assert_int_equal(ps_backup_number_of(others[i]), 0);
 	}
 }
 
@@ -251,6 +343,14 @@ int main(void)
 		IN(a_part_that_is_cut_short_is_damaged, "a.file"),
 		IN(a_part_that_is_not_finished_is_absent_and_is_written_anew, "a_folder"),
 		IN(a_part_that_is_not_finished_is_absent_and_is_written_anew, "a.file"),
+		IN(what_was_added_comes_back_from_any_offset, "an_encrypted_folder"),
+		IN(what_was_added_comes_back_from_any_offset, "an_encrypted.file"),
+		IN(a_flipped_bit_in_any_byte_is_refused_by_name, "an_encrypted_folder"),
+		IN(a_part_that_is_not_finished_is_absent_and_is_written_anew,
+			"an_encrypted_folder"),
+		IN(an_encrypted_block_cannot_be_changed_or_moved, "an_encrypted_folder"),
+		IN(generations_that_are_listed_out_of_order_are_damage, "a_folder"),
+		cmocka_unit_test(only_names_that_a_backup_writes_have_a_number),
 		IN(a_table_that_lies_is_refused_or_harmless, "a.file"),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

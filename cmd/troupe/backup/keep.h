@@ -1,0 +1,26 @@
+/*
+ * keep.h - the options of `troupe backup` that concern generations: --keep, --full, --keys and
+ * --dry-run.
+ */
+#ifndef CMD_TROUPE_BACKUP_KEEP_H
+#define CMD_TROUPE_BACKUP_KEEP_H
+
+#include "cmd/troupe/options.h"
+#include "persistence/backup/retention.h"
+#include "proto/json.h"
+
+/* Reads the options for the backup at the absolute `path`. Returns RT_E_INVAL if they are invalid,
+ * or do not suit that path. */
+RT_NODISCARD rt_err tr_keep_read(const struct tr_options *options, const char *path,
+	struct ps_retention *out, struct rt_errinfo *info);
+/* Checks that a part can be added to this backup with these keys, or without any. */
+RT_NODISCARD rt_err tr_keep_check_keys(
+	struct ps_backup *backup, const struct ps_retention *retention, struct rt_errinfo *info);
+/* Prints the part that was just added and, with --keep, removes what has expired. */
+enum tr_exit tr_keep_finish(const struct tr_options *options, const struct ps_backup *backup,
+	const struct ps_backup_plan *plan);
+/* Prints what a run would do, and changes nothing. */
+enum tr_exit tr_keep_dry_run(
+	const struct tr_options *options, const char *path, const struct ps_retention *retention);
+
+#endif

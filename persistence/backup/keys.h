@@ -1,0 +1,18 @@
+/*
+ * keys.h - creates and reads the key files of encrypted generations. Private to this directory.
+ *
+ * A key file holds 64 hexadecimal digits. It is never overwritten, because a copy of the backup may
+ * depend on it.
+ */
+#ifndef PERSISTENCE_BACKUP_KEYS_H
+#define PERSISTENCE_BACKUP_KEYS_H
+
+#include "persistence/backup/backup.h"
+#include "persistence/backup/cipher.h"
+
+/* Gives the generation that begins with `part` a key in the directory `keys`, and sets part->key.
+ * The key is on the disk when this returns. A key that an interrupted run has left is used again. */
+RT_NODISCARD rt_err ps_keys_create(const char *keys, struct ps_backup_part *part,
+	struct ps_cipher **out, struct rt_errinfo *info);
+
+#endif

@@ -1,0 +1,74 @@
+/* retention.c - decides when generations begin and expire, and removes the expired ones. */
+#include "persistence/backup/retention.h"
+
+#include "persistence/backup/names.h"
+#include "runtime/base/assert.h"
+
+uint32_t ps_retention_oldest_kept(const struct ps_backup_part *part)
+{
+	return part->earlier_count > 0 ? part->earlier[0].first : part->generation.first;
+}
+
+/* A generation that a wrong clock has dated far ahead is replaced too, or it would never be. */
+static bool retention_is_due(uint64_t keep_ms, uint64_t began_ms, uint64_t now_ms)
+{
+	const uint64_t age_ms = now_ms > began_ms ? now_ms - began_ms : began_ms - now_ms;
+	return keep_ms != PS_RETENTION_FOREVER && age_ms >= keep_ms / PS_RETENTION_GENERATIONS;
+}
+
+/* Goes from the oldest generation up to the first successor that is too young. A generation that a
+ * wrong clock has dated in the past thus expires none of its predecessors early. One that is dated
+ * in the future is skipped, so that its successor decides instead. */
+static uint32_t retention_find_oldest(
+	const struct ps_backup_part *last, uint64_t keep_ms, uint64_t cluster_ms, uint64_t local_ms)
+{
+	const uint64_t now_ms = cluster_ms < local_ms ? cluster_ms : local_ms;
+	uint32_t oldest = ps_retention_oldest_kept(last);
+	for (uint32_t i = 1; i <= last->earlier_count; i++) {
+		const struct ps_backup_generation *successor =
+			i < last->earlier_count ? &last->earlier[i] : &last->generation;
+		if (successor->time_ms > cluster_ms) {
+			continue;
+		}
+		if (successor->time_ms > now_ms || now_ms - successor->time_ms < keep_ms) {
+			break;
+		}
+		oldest = successor->first;
+	}
+	return oldest;
+}
+
+struct ps_backup_plan ps_retention_plan(const struct ps_retention *retention,
+	const struct ps_backup_part *last, uint64_t cluster_ms, uint64_t local_ms)
+{
+	struct ps_backup_plan plan = {.full = true, .oldest_kept = 1, .keys = retention->keys};
+	if (last == NULL) {
+		return plan;
+	}
+	const uint64_t keep_ms = retention->keep_ms;
+	const bool starts_encrypting = retention->keys != NULL && last->key.set == 0;
+	plan.full = retention->full || starts_encrypting ||
+		    retention_is_due(keep_ms, last->generation.time_ms, cluster_ms);
+	plan.oldest_kept = keep_ms == 0
+				   ? last->number + 1
+				   : retention_find_oldest(last, keep_ms, cluster_ms, local_ms);
+	return plan;
+}
+
+/* The keys go first, because that ends all copies of a generation, wherever they are. */
+rt_err ps_retention_remove(const struct ps_backup *backup, const struct ps_backup_plan *plan,
+	bool dry_run, struct ps_retention_removed *out, struct rt_errinfo *info)
+{
+	const struct ps_backup_part *last = ps_backup_last(backup);
+	struct ps_names_scan keys = {0}, parts = {0};
+	RT_ASSERT(
+		backup->is_dir && (dry_run || plan->oldest_kept <= ps_retention_oldest_kept(last)));
+	if (last->key.set != 0) {
+		RT_TRY(ps_names_scan_keys(
+			plan->keys, last->key.set, plan->oldest_kept, !dry_run, &keys, info));
+	}
+	RT_TRY(ps_names_scan_parts(backup->path, plan->oldest_kept, !dry_run, &parts, info));
+	*out = (struct ps_retention_removed){
+		.parts = parts.files, .keys = keys.files, .bytes = parts.bytes};
+	return RT_OK;
+}
