@@ -402,6 +402,15 @@ class Files(Case):
         client, _ = self.restored()
         self.assertEqual((self.balance(client, "alice"), self.balance(client, "bob")), (300, 200))
 
+    def test_an_encrypted_second_generation_of_format_2_is_restored(self) -> None:
+        """The files are never written again."""
+        self.open()
+        fixture = os.path.join(ROOT, "tests", "fixtures", "backups", "format-2")
+        self.place, keys = fixture + "/shop", ("--keys", fixture + "/keys")
+        self.assertEqual(self.run_it("backup", "verify", self.place, *keys, "--json").answer["backups"], 3)
+        self.assertEqual(self.balance(self.restored(*keys, "--backup", "2")[0], "alice"), 500)
+        self.assertEqual(self.balance(self.restored(*keys)[0], "alice"), 507)
+
     @unittest.skipUnless(os.geteuid() == 0, "only root writes into the folders of others")
     def test_root_is_told_whose_data_it_has_made(self) -> None:
         self.open()

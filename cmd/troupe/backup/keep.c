@@ -111,8 +111,7 @@ rt_err tr_keep_check_keys(
 	if (last->key.set == 0 && retention->keys != NULL && !backup->is_dir) {
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"%s is not encrypted, and a single file cannot change that: back up to a "
-			"new "
-			"file or directory",
+			"new file or directory",
 			backup->path);
 	}
 	rt_err err = ps_backup_unlock(backup, retention->keys, info);

@@ -93,7 +93,7 @@ struct generation_pass {
 	const struct tr_options *options;
 	rt_err (*visit)(struct generation_pass *pass, struct ps_backup *generation,
 		struct rt_errinfo *info);
-	enum tr_exit code;   /* of the first failure */
+	enum tr_exit code;   /* of damage, or else of the first failure */
 	uint32_t sound;      /* parts that were verified */
 	uint64_t records;    /* in those parts */
 	uint32_t last_sound; /* the number of the last of them */
@@ -122,7 +122,7 @@ static rt_err pass_visit_generation(struct generation_pass *pass, const struct p
 static void pass_note(struct generation_pass *pass, rt_err err, const struct rt_errinfo *info)
 {
 	const enum tr_exit code = tr_backup_end(err, info);
-	pass->code = pass->code == TR_DONE ? code : pass->code;
+	pass->code = pass->code == TR_DONE || err == RT_E_CORRUPT ? code : pass->code;
 }
 
 /* Goes on after a failure, because a generation does not depend on any other. Returns the result of
@@ -153,6 +153,9 @@ static rt_err pass_run(struct generation_pass *pass)
 		info = (struct rt_errinfo){0};
 		err = pass_visit_generation(pass, newest, first, next - 1, &info);
 		pass_note(pass, err, &info);
+		if (err == RT_E_INVAL && pass->options->backup.keys == NULL) {
+			break; /* All later generations need --keys too. */
+		}
 	}
 	if (newest->unfinished) {
 		tr_terminal_error("backup %u is not finished, and is ignored", part->number + 1);
@@ -207,7 +210,7 @@ enum tr_exit tr_backup_verify(const struct tr_options *options)
 	}
 	if (newest == RT_OK && pass.code != TR_DONE) {
 		tr_terminal_error("the newest generation is intact, and a restore needs no other");
-	} else if (newest != RT_OK && pass.sound > 0) {
+	} else if (newest == RT_E_CORRUPT && pass.sound > 0) {
 		tr_terminal_error(
 			"backup %u is the last intact one; to use it, restore with --backup %u",
 			pass.last_sound, pass.last_sound);
