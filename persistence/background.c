@@ -13,7 +13,7 @@
 
 #define REST_PERCENT_MAX 400u
 #define FILES_UNHURRIED  44u /* a compaction of command ids begins at 32 files */
-#define FILES_URGENT     60u /* RocksDB slows down writes at 64 */
+#define FILES_URGENT     60u /* a second one begins at 64 */
 #define PACE_ROWS        512u
 #define PACE_WORK_MAX_NS 2000000u /* a longer time includes the pause between two compactions */
 

@@ -14,17 +14,18 @@
 #include <stdint.h>
 
 #define PS_BACKGROUND_NICENESS 5
-/* The number of compaction threads. Compacting all command ids can take minutes. RocksDB uses the
- * second thread when new files pile up meanwhile, and would stall all writes without it. */
-#define PS_COMPACTIONS         2
-#define PS_COMPACTIONS_TEXT    "2"
+/* The number of compaction threads. Compacting all command ids can take minutes, and so can the
+ * index. RocksDB uses more than one thread only when new files pile up meanwhile, and would stall
+ * all writes if none were free. */
+#define PS_COMPACTIONS         3
+#define PS_COMPACTIONS_TEXT    "3"
 
 /* Permanently lowers the priority of the calling thread. */
 void ps_background_enter(void);
 /* Starts the compaction threads that all stores of the process share, unless they are running. */
 void ps_background_compactions(void);
 /* Returns how long a compaction should rest, in percent of the time that it works, while its family
- * has this many files in level 0. The rest shrinks to 0 before RocksDB would slow down writes. */
+ * has this many files in level 0. The rest shrinks to 0 as new files pile up. */
 uint32_t ps_background_rest_percent(uint64_t files);
 /* Called by a compaction for each row. Sleeps now and then, for at most a few milliseconds. */
 void ps_background_pace(uint32_t rest_percent);

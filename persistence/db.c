@@ -36,9 +36,14 @@ static const char *const family_names[PS_FAMILIES] = {
 /* Whole shards lie in files of their own, so that a shard can be dropped by the file. */
 #define BY_SHARD "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=2;};"
 
-#define BY_AGE                                                                          \
-	"compaction_style=kCompactionStyleUniversal;level0_slowdown_writes_trigger=64;" \
-	"level0_stop_writes_trigger=96;"
+/* RocksDB holds up a flush or an ingestion when level 0 is one file short of the slowdown trigger,
+ * and counts the inputs of a running compaction too. But it starts a second compaction only when
+ * the other files alone reach the compaction trigger. So the slowdown trigger has to be well above
+ * twice the compaction trigger, or the indexer waits for the whole of a long compaction. Each
+ * restart during a long compaction adds to its inputs. */
+#define BY_AGE                                                                           \
+	"compaction_style=kCompactionStyleUniversal;level0_slowdown_writes_trigger=512;" \
+	"level0_stop_writes_trigger=768;"
 
 /* RocksDB gives every family a ttl of 30 days, which for a universal one means that it is rewritten
  * whole. That frees nothing where no row expires. */

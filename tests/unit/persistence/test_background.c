@@ -1,8 +1,10 @@
-/* Threads: one. */
+/* Threads: the test's, and RocksDB's compaction threads. */
 #include <glob.h>
 #include <sys/resource.h>
 
 #include "persistence/background.h"
+#include "persistence/table.h"
+#include "runtime/base/clock.h"
 #include "tests/unit/persistence/world.h"
 
 /* Of the threads with that name: how many there are, and the niceness of the last. */
@@ -36,7 +38,7 @@ static void compactions_give_way_but_keep_a_share(void **state)
 	world_open(world);
 	int own = getpriority(PRIO_PROCESS, 0);
 	int niceness = 0;
-	assert_int_equal(threads_named("rocksdb:low", &niceness), 2);
+	assert_int_equal(threads_named("rocksdb:low", &niceness), PS_COMPACTIONS);
 	assert_int_equal(niceness, own + 5 < 19 ? own + 5 : 19);
 	assert_int_equal(threads_named("rocksdb:high", &niceness), 1);
 	assert_int_equal(niceness, own);
@@ -60,11 +62,70 @@ static void compactions_stop_resting_before_writes_are_slowed_down(void **state)
 	world_free(world);
 }
 
+/* Holds the first compaction of command ids, as if it had gigabytes to rewrite. */
+#define PATIENCE_NS (60000 * RT_NS_PER_MS)
+static struct {
+	uv_mutex_t lock;
+	uv_cond_t released;
+	bool wanted, taken, gave_up;
+} hold;
+
+void __wrap_ps_background_pace(uint32_t rest_percent);
+void __wrap_ps_background_pace(uint32_t rest_percent)
+{
+	(void)rest_percent;
+	uv_mutex_lock(&hold.lock);
+	if (hold.wanted && !hold.taken) {
+		hold.taken = true;
+		while (hold.wanted && !hold.gave_up) {
+			hold.gave_up =
+				uv_cond_timedwait(&hold.released, &hold.lock, PATIENCE_NS) != 0;
+		}
+	}
+	uv_mutex_unlock(&hold.lock);
+}
+
+/* Every file spans all others, so each stays in level 0. */
+static void ingest_command_ids(struct ps_store *store, uint64_t offset)
+{
+	struct ps_table table;
+	uint8_t key[PS_KEY_DEDUPE];
+	ps_table_init(&table, store, PS_DEDUPE, 0);
+	ps_table_put(&table, ps_key_dedupe(key, 0, 1, offset), rt_bytes_of("\1", 1));
+	ps_table_put(&table, ps_key_dedupe(key, 0, UINT64_MAX - 1, offset), rt_bytes_of("\1", 1));
+	assert_err(ps_table_ingest(&table, NULL), RT_OK);
+}
+
+/* Without a second compaction, this many files would pass the slowdown trigger. */
+static void a_long_compaction_does_not_hold_up_new_files(void **state)
+{
+	(void)state;
+	struct world *world = world_new();
+	world_open(world);
+	uv_mutex_lock(&hold.lock);
+	hold.wanted = true;
+	uv_mutex_unlock(&hold.lock);
+	for (uint64_t offset = 1; offset <= 600; offset++) {
+		ingest_command_ids(world->store, offset);
+	}
+	uv_mutex_lock(&hold.lock);
+	const bool held_throughout = hold.taken && !hold.gave_up;
+	hold.wanted = false;
+	uv_cond_signal(&hold.released);
+	uv_mutex_unlock(&hold.lock);
+	world_free(world);
+	assert_true(held_throughout);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(compactions_give_way_but_keep_a_share),
 		cmocka_unit_test(compactions_stop_resting_before_writes_are_slowed_down),
+		cmocka_unit_test(a_long_compaction_does_not_hold_up_new_files),
 	};
+	if (uv_mutex_init(&hold.lock) != 0 || uv_cond_init(&hold.released) != 0) {
+		return 1;
+	}
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
