@@ -10,7 +10,7 @@ suffers all that does not end it, and lives through the run: it is the one in wh
 A minute's figures are those of its calm seconds: from the cluster's being settled after the fault to the next one.
 Memory, descriptors and threads of the last third are compared with the middle one, since caches fill in the first; the
 p99 with the first third. Each is the median of the minutes. A store keeps its table files open, up to a sixteenth of
-what the process may have: with --files 4096 it comes to that in the first third, and has to go on with it.
+what the process may have: with --files 2048 it comes to that in the first third, and has to go on with it.
 """
 import argparse
 import ctypes.util
@@ -299,7 +299,7 @@ def arguments() -> Any:
     args.add_argument("--accounts", type=int, default=10_000)
     args.add_argument("--journal", help="of the nodes: with 8M a store gets the files of an hour in minutes")
     args.add_argument("--heap", type=os.path.abspath, help="a directory for heap profiles of node 1, by jemalloc")
-    args.add_argument("--files", type=int, default=4096, help="descriptors that a process may have")
+    args.add_argument("--files", type=int, default=2048, help="descriptors that a process may have")
     args.add_argument("--disk", type=float, default=25, help="GB that it may fill")
     args.add_argument("--nice", type=int, default=-10)
     args.add_argument("--seed", type=int)
