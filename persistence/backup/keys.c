@@ -4,7 +4,6 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <openssl/crypto.h>
 #include <unistd.h>
 
 #include "persistence/backup/layout.h"
@@ -96,7 +95,7 @@ rt_err ps_keys_create(const char *keys, struct ps_backup_part *part, struct ps_c
 		part->key.fingerprint = keys_fingerprint(&buffers);
 		*out = ps_cipher_new(buffers.key);
 	}
-	OPENSSL_cleanse(&buffers, sizeof(buffers));
+	explicit_bzero(&buffers, sizeof(buffers));
 	free(path);
 	return err;
 }
@@ -125,7 +124,7 @@ rt_err ps_backup_unlock(struct ps_backup *backup, const char *keys, struct rt_er
 	} else if (err == RT_OK) {
 		backup->files->cipher = ps_cipher_new(buffers.key);
 	}
-	OPENSSL_cleanse(&buffers, sizeof(buffers));
+	explicit_bzero(&buffers, sizeof(buffers));
 	free(path);
 	return err;
 }
