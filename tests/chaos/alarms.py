@@ -84,6 +84,7 @@ class Evidence(NamedTuple):
     seen_ms: dict[tuple[str, int], int]  # when this process was shown an event, by entity and seq
     keys: dict[str, list[str]]  # of the requests that arrived, by body
     slack_ms: int
+    put_off: frozenset[str] = frozenset()  # the keys of effects whose retry a wrong clock has delayed
 
 
 class Verdict:
@@ -100,7 +101,9 @@ class Verdict:
         for stream in evidence.streams.values():
             for event in stream:
                 getattr(self, "on_" + event.manifest)(event, collections.defaultdict(int, event.payload))
-        self.open = self.asked - self.outcomes.keys()
+        waiting = self.asked - self.outcomes.keys()
+        self.put_off = {body for body in waiting if evidence.put_off.intersection(evidence.keys.get(body, ()))}
+        self.open = waiting - self.put_off
 
     def put(self, entity: str, name: str, timer: Timer) -> None:
         self.counts["timers_set"] += 1
@@ -157,6 +160,8 @@ class Verdict:
                 yield "INVENTED", f"no event asked for '{body}'"
             elif not keys:
                 yield "UNSENT", f"'{body}' never arrived: {outcomes}"
+            elif body in self.put_off:
+                continue
             elif len(outcomes) != 1 or not outcomes[0]["ok"]:
                 yield "OUTCOME", f"'{body}' has the outcomes {outcomes}"
             elif keys != {outcomes[0]["key"]} or owners.setdefault(outcomes[0]["key"], body) != body:
@@ -315,7 +320,8 @@ class Alarms:
             self.read_on(client, streams)
             keys = {body: list(keys) for body, keys in list(self.receiver.keys.items()) if body.split()[0] in streams}
             slack_ms = BELIEVED_MS if self.clocks_set else TURN_MS
-            verdict = Verdict(Evidence(self.orders, streams, self.seen_ms, keys, slack_ms))
+            put_off = self.retries_put_off(client) if self.clocks_set else frozenset()
+            verdict = Verdict(Evidence(self.orders, streams, self.seen_ms, keys, slack_ms, put_off))
             if self.clocks_set:
                 self.allow_for_clocks(client, verdict)
             if not (verdict.open or verdict.due(by_ms)) or verdict.wrong or time.monotonic() > end:
@@ -329,6 +335,12 @@ class Alarms:
             answer, = self.send(client, [tc.query("$timers", "all", "Timers", {"entity": "alarm/" + entity})])
             found.update({(entity, item["name"]): item["due_ms"] for item in answer.payload.get("items", ())})
         return found
+
+    def retries_put_off(self, client: tc.RetryingClient) -> frozenset[str]:
+        """A leader that doubts its clock counts an effect's backoff from the later time too."""
+        answer, = self.send(client, [tc.query("$timers", "all", "Effects", {"limit": 1000})])
+        return frozenset(item["name"] for item in answer.payload.get("items", ()) if item["state"] == "waiting"
+                         and item.get("tries") and item["due_ms"] > now_ms() + FAR_MS)
 
     def allow_for_clocks(self, client: tc.RetryingClient, verdict: Verdict) -> None:
         """A leader that doubts its clock counts `after` from a later time than that of the command."""
@@ -373,7 +385,8 @@ class Alarms:
         self.figures.update(verdict.counts)
         self.figures.update(
             left_for_later=len(verdict.set),
-            put_off_by_clocks=sum(t.due_ms > t.earliest_ms + FAR_MS for t in verdict.set.values()),
+            put_off_by_clocks=sum(t.due_ms > t.earliest_ms + FAR_MS for t in verdict.set.values())
+            + len(verdict.put_off),
             bursts_cut_by_a_kill=sum(was_cut(e, kill_ms) for kill_ms, entities in self.kills for e in entities),
             early=kinds["EARLY"], lost=kinds["LOST"], doubled=kinds["DOUBLED"], effects=len(verdict.asked),
             requests=sum(map(len, verdict.evidence.keys.values())), never_arrived=kinds["UNSENT"],
