@@ -45,20 +45,19 @@ static void compactions_give_way_but_keep_a_share(void **state)
 	world_free(world);
 }
 
-static void compactions_stop_resting_before_writes_are_slowed_down(void **state)
+static void a_compaction_stops_resting_before_a_second_one_is_due(void **state)
 {
 	(void)state;
 	struct world *world = world_new();
 	world_open(world);
 	rocksdb_options_t *options = world->store->rocks.options[PS_DEDUPE];
 	const int begin = rocksdb_options_get_level0_file_num_compaction_trigger(options);
-	const int slowdown = rocksdb_options_get_level0_slowdown_writes_trigger(options);
 	assert_true(ps_background_rest_percent((uint64_t)begin) >= 300);
 	for (uint64_t files = 0; files < 200; files++) {
 		assert_true(
 			ps_background_rest_percent(files + 1) <= ps_background_rest_percent(files));
 	}
-	assert_int_equal(ps_background_rest_percent((uint64_t)slowdown - 2), 0);
+	assert_int_equal(ps_background_rest_percent(2 * (uint64_t)begin), 0);
 	world_free(world);
 }
 
@@ -121,7 +120,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(compactions_give_way_but_keep_a_share),
-		cmocka_unit_test(compactions_stop_resting_before_writes_are_slowed_down),
+		cmocka_unit_test(a_compaction_stops_resting_before_a_second_one_is_due),
 		cmocka_unit_test(a_long_compaction_does_not_hold_up_new_files),
 	};
 	if (uv_mutex_init(&hold.lock) != 0 || uv_cond_init(&hold.released) != 0) {
