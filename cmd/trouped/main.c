@@ -1,7 +1,6 @@
 /* main.c - the entry point of trouped. Reads the settings, then creates, wires, starts and stops
  * the parts of one node. */
 #include <inttypes.h>
-#include <malloc.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +13,7 @@
 #include "cmd/path.h"
 #include "cmd/suggest.h"
 #include "cmd/troupe/terminal.h"
+#include "cmd/trouped/allocator.h"
 #include "cmd/trouped/certs/certs.h"
 #include "cmd/trouped/config.h"
 #include "cmd/trouped/consumers/consumers.h"
@@ -47,8 +47,6 @@
 #define CERTS_STEP_MS   20u
 #define URLS_MAX        2048u
 #define SEEK_MS         1000u
-#define MAPPED_BYTES    (1 << 20) /* of a block of a memtable */
-#define KEPT_BYTES      (8 << 20) /* free at the end of each of the allocator's heaps */
 
 struct server {
 	struct td_config config;
@@ -612,6 +610,7 @@ static int daemon_serve(struct server *server)
 	while (server->node != NULL && !sh_node_find_peers(server->node) &&
 		td_shutdown_sleep(SEEK_MS)) {
 	}
+	td_allocator_trim_until_shutdown();
 	return td_shutdown_await();
 }
 
@@ -667,22 +666,11 @@ static int daemon_run(struct server *server)
 	return td_shutdown_exit_code(code);
 }
 
-/* A memtable that was written out goes back to the system. By itself glibc begins to keep such
- * blocks as soon as the first is freed, between small ones that hold its heaps for good: three
- * times the memory after a node has caught up. */
-static void give_memory_back(void)
-{
-	/* NOLINTBEGIN(concurrency-mt-unsafe): there are no threads yet. */
-	mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES);
-	mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
-	/* NOLINTEND(concurrency-mt-unsafe) */
-}
-
 int main(int argc, char **argv)
 {
 	signal(SIGPIPE, SIG_IGN); /* a peer that leaves must not end the node */
 	rt_crash_install();
-	give_memory_back();
+	td_allocator_configure();
 	struct server server = {0};
 	struct rt_errinfo info = {0};
 	int code = EXIT_SUCCESS;
