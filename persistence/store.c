@@ -121,12 +121,31 @@ static uint64_t property_sum(struct ps_store *store, const char *name)
 	return sum;
 }
 
+static void store_measure_disk(struct ps_store *store, struct ps_store_stats *out)
+{
+	static const struct {
+		const char *name;
+		int family;
+	} families[] = {{"log", PS_LOG}, {"index", PS_INDEX}, {"commandIds", PS_DEDUPE},
+		{"tags", PS_TAGS}, {"timers", PS_TIMERS}, {"snapshots", PS_SNAPSHOTS},
+		{"meta", PS_META}};
+	_Static_assert(sizeof(families) / sizeof(families[0]) == PS_FAMILIES &&
+			       PS_STORE_PARTS == PS_FAMILIES + 1,
+		"each family is a part");
+	out->disk_bytes = store->journal == NULL ? 0 : store_load(&store->journal->bytes);
+	out->parts[0] = (struct ps_store_part){"journal", out->disk_bytes};
+	for (size_t i = 0; i < PS_FAMILIES; i++) {
+		const uint64_t bytes =
+			ps_db_property(store, families[i].family, "rocksdb.total-sst-files-size") +
+			ps_db_property(store, families[i].family, "rocksdb.total-blob-file-size");
+		out->parts[i + 1] = (struct ps_store_part){families[i].name, bytes};
+		out->disk_bytes += bytes;
+	}
+}
+
 void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 {
 	*out = (struct ps_store_stats){
-		.disk_bytes = property_sum(store, "rocksdb.total-sst-files-size") +
-			      property_sum(store, "rocksdb.total-blob-file-size") +
-			      (store->journal == NULL ? 0 : store_load(&store->journal->bytes)),
 		.memtable_bytes = property_sum(store, "rocksdb.cur-size-all-mem-tables"),
 		.block_cache_bytes = rocksdb_cache_get_usage(store->rocks.cache),
 		.free_space_bytes = store_load(&store->free_space),
@@ -138,6 +157,7 @@ void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 		.space_low = ps_store_space_low(store),
 		.failed = atomic_load_explicit(&store->failed, memory_order_acquire),
 	};
+	store_measure_disk(store, out);
 	uint64_t began_ns = store_load(&store->counts.sync_began_ns), now_ns = rt_clock_now_ns();
 	out->syncing_ms =
 		began_ns != 0 && now_ns > began_ns ? (now_ns - began_ns) / RT_NS_PER_MS : 0;

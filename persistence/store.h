@@ -237,8 +237,14 @@ struct ps_verify_report {
 RT_NODISCARD rt_err ps_store_verify(const char *dir, void (*progress)(void *arg, const char *line),
 	void *arg, struct ps_verify_report *out, struct rt_errinfo *info);
 
+#define PS_STORE_PARTS 8u /* the journal, and the column families */
+
 /* The store's metrics. Any thread may call ps_store_stats. */
 struct ps_store_stats {
+	struct ps_store_part {
+		const char *name;
+		uint64_t bytes;
+	} parts[PS_STORE_PARTS]; /* they add up to disk_bytes */
 	uint64_t disk_bytes, memtable_bytes, block_cache_bytes, free_space_bytes, reserve_bytes;
 	uint64_t syncs, appended_records, appended_bytes;
 	struct rt_latency_snapshot sync_times;

@@ -31,6 +31,8 @@ RT_NODISCARD rt_err ac_projection_action_run(
  * the lag. */
 void ac_projection_print_status(struct ac_projection_runner *runner,
 	struct ac_projection_source *source, struct pr_buffer *out);
+/* Appends the sizes of a view's generations as JSON members. */
+void ac_projection_put_sizes(struct pr_buffer *out, const struct ps_view_sizes *sizes);
 /* Appends the JSON members ,"lagEvents":N,"lagMs":N. Both are null if `known` is false; lagMs alone
  * is null if ms is UINT64_MAX. */
 void ac_projection_put_lag(struct pr_buffer *out, bool known, uint64_t events, uint64_t ms);

@@ -217,6 +217,20 @@ uint64_t ac_projections_disk_bytes(struct ac_projections *projections)
 	return sum;
 }
 
+void ac_projections_add_sizes(struct ac_projections *projections, struct pr_buffer *out)
+{
+	for (uint32_t i = 0; i < projections->count - projections->model_count; i++) {
+		struct ac_projection_runner *runner = projections->all[i].runner;
+		pr_buffer_str(out, i > 0 ? ",{" : "{");
+		pr_json_text(out, "name", projections->all[i].name);
+		pr_json_bool(out, "local", ps_view_is_on_disk(projections->view_url));
+		uv_mutex_lock(&runner->lock);
+		ac_projection_put_sizes(out, &runner->status.sizes);
+		uv_mutex_unlock(&runner->lock);
+		pr_buffer_str(out, "}");
+	}
+}
+
 /* Returns the projection or read model of this name; a read model wins if there are both. Returns
  * NULL if there is neither, and `info` then lists those that exist. */
 static const struct entry *projections_find(

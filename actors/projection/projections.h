@@ -95,6 +95,8 @@ void ac_projections_refresh_head(struct ac_projections *projections);
 uint64_t ac_projections_summary(struct ac_projections *projections, struct pr_buffer *out);
 /* Returns the disk space that the SQLite views use on this machine, as last measured. */
 uint64_t ac_projections_disk_bytes(struct ac_projections *projections);
+/* Appends the name and the last measured sizes of each view, as the items of a JSON array. */
+void ac_projections_add_sizes(struct ac_projections *projections, struct pr_buffer *out);
 /* Returns true if every projection has either reached the position where the feed ended when it
  * started to run, or is not running (paused, stopped, or its view is of another version). */
 bool ac_projections_caught_up(struct ac_projections *projections);

@@ -122,14 +122,18 @@ static bool status_lag(struct ac_projection_runner *runner, struct ac_projection
 	return known && !view->status.gone; /* which may have turned out meanwhile */
 }
 
-/* The slot that the view has in its database, and what it takes there. */
-static void status_add_storage(struct pr_buffer *out, const struct ac_projection_status *status)
+void ac_projection_put_sizes(struct pr_buffer *out, const struct ps_view_sizes *sizes)
 {
-	const struct ps_view_sizes *sizes = &status->sizes;
 	pr_json_uint(out, PR_FIELD(bytes), sizes->live);
 	pr_json_uint(out, PR_FIELD(oldBytes), sizes->old);
 	pr_json_uint(out, PR_FIELD(rebuildBytes), sizes->building);
 	pr_json_uint(out, PR_FIELD(otherBytes), sizes->others);
+}
+
+/* The slot that the view has in its database, and what it takes there. */
+static void status_add_storage(struct pr_buffer *out, const struct ac_projection_status *status)
+{
+	ac_projection_put_sizes(out, &status->sizes);
 	pr_json_uint(out, PR_FIELD(slot), status->slot);
 	if (status->slot > 0) {
 		pr_json_text(out, PR_FIELD(otherCluster), status->neighbor);

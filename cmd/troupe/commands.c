@@ -111,6 +111,12 @@ const struct tr_command tr_commands[] = {
 		"prints the alerts and the commands that fix them instead; --json always prints\n"
 		"the object.\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_status},
+	{"usage", "", "show what takes a node's disk, by type and by view",
+		"Covers the replicas and views of the node that you call. The first run after a\n"
+		"start of the node reads all its records, and later runs only the new ones. An\n"
+		"interrupted run continues where it stopped.\n"
+		"  troupe usage --url tcp://10.0.0.2:7470\n",
+		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_usage},
 	{"cluster status", "", "show the nodes of a cluster and the placement of shards",
 		"--shards adds each shard's leader, current and target replicas, and pending\n"
 		"changes.\n"

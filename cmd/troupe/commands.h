@@ -21,6 +21,7 @@ enum tr_exit tr_types(const struct tr_options *options);
 enum tr_exit tr_release_list(const struct tr_options *options);
 enum tr_exit tr_release_drop(const struct tr_options *options);
 enum tr_exit tr_status(const struct tr_options *options);
+enum tr_exit tr_usage(const struct tr_options *options);
 enum tr_exit tr_verify(const struct tr_options *options);
 enum tr_exit tr_work(const struct tr_options *options);
 enum tr_exit tr_rehearse(const struct tr_options *given);

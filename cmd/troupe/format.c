@@ -1,4 +1,4 @@
-/* format.c - formats counts and latencies for people. */
+/* format.c - formats counts, sizes and latencies for people. */
 #include "cmd/troupe/format.h"
 
 #include <inttypes.h>
@@ -26,6 +26,19 @@ struct tr_formatted tr_format_count(double count)
 		return tr_format_integer((uint64_t)rint(count));
 	}
 	snprintf(out.text, sizeof(out.text), "%.3g", count);
+	return out;
+}
+
+struct tr_formatted tr_format_bytes(uint64_t bytes)
+{
+	static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
+	struct tr_formatted out;
+	double value = (double)bytes;
+	size_t unit = 0;
+	for (; value >= 1023.95; unit++) { /* which would be rounded to 1024.0 */
+		value /= 1024;
+	}
+	snprintf(out.text, sizeof(out.text), "%.*f %s", unit > 0, value, units[unit]);
 	return out;
 }
 

@@ -1,5 +1,5 @@
 /*
- * format.h - formats counts and latencies for people.
+ * format.h - formats counts, sizes and latencies for people.
  */
 #ifndef CMD_TROUPE_FORMAT_H
 #define CMD_TROUPE_FORMAT_H
@@ -15,6 +15,8 @@ struct tr_formatted {
 struct tr_formatted tr_format_integer(uint64_t number);
 /* Like tr_format_integer, but keeps three significant digits of a fraction below 100. */
 struct tr_formatted tr_format_count(double count);
+/* Formats a size in a suitable unit: "512 B" or "1.5 GiB". */
+struct tr_formatted tr_format_bytes(uint64_t bytes);
 /* Formats microseconds in a suitable unit: "870 us" or "3.10 s". */
 struct tr_formatted tr_format_time(double us);
 

@@ -20,7 +20,7 @@ static const struct help_section {
 	{"Process managers (sagas)", {"process"}},
 	{"Timers, schedules and effects (outbox)", {"timers", "schedule", "effects"}},
 	{"Workers and releases", {"work", "rehearse", "release"}},
-	{"Nodes and clusters", {"status", "cluster", "verify"}},
+	{"Nodes and clusters", {"status", "usage", "cluster", "verify"}},
 	{"Backup and restore", {"backup", "restore"}},
 	{"Access control", {"token", "whoami", "audit"}},
 	{"Other commands", {"bench", "load", "version", "help"}},

@@ -31,6 +31,11 @@ static void hooks_status(void *arg, struct pr_buffer *fields, struct pr_buffer *
 	hooks_add_fields(hooks, fields);
 }
 
+static void hooks_usage(void *arg, struct pr_buffer *object)
+{
+	td_views_add_usage(((struct td_node_hooks *)arg)->views, object);
+}
+
 static void hooks_follow(void *arg, struct ac_call *call)
 {
 	td_traces_follow(((struct td_node_hooks *)arg)->traces, call);
@@ -63,6 +68,15 @@ static void hooks_respond_status(struct td_node_hooks *hooks, struct ac_call *ca
 	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
 }
 
+static void hooks_respond_usage(struct td_node_hooks *hooks, struct ac_call *call)
+{
+	struct pr_buffer text = {0};
+	pr_buffer_str(&text, "{\"complete\":true");
+	hooks_usage(hooks, &text);
+	pr_buffer_str(&text, "}");
+	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+}
+
 void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call)
 {
 	bool views = hooks->views != NULL;
@@ -75,6 +89,9 @@ void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call)
 	call->out = (struct pr_answer){.call_id = call->in.call_id};
 	if (call->in.kind == TROUPE__KIND__KIND_STATUS) {
 		hooks_respond_status(hooks, call);
+	} else if (call->in.kind == TROUPE__KIND__KIND_CLUSTER &&
+		   rt_bytes_is(call->in.name, "usage")) {
+		hooks_respond_usage(hooks, call);
 	} else if (call->in.kind != TROUPE__KIND__KIND_CLUSTER || hooks->certs == NULL ||
 		   !td_certs_answer(hooks->certs, call)) {
 		call->out.lasting = true;
@@ -92,6 +109,7 @@ struct sh_node_hooks td_node_hooks_table(struct td_node_hooks *hooks)
 {
 	return (struct sh_node_hooks){.answer = hooks_answer,
 		.status = hooks_status,
+		.usage = hooks_usage,
 		.follow = hooks->traces != NULL ? hooks_follow : NULL,
 		.arg = hooks};
 }

@@ -30,7 +30,7 @@ struct td_node_hooks {
 /* Returns the callback table for struct sh_node_options. */
 struct sh_node_hooks td_node_hooks_table(struct td_node_hooks *hooks);
 /* Handles any call in a process that has no write role, and therefore no sh_node: serves the
- * status, views and certificate calls, and fails the rest as UNAVAILABLE. */
+ * status, usage, views and certificate calls, and fails the rest as UNAVAILABLE. */
 void td_node_hooks_dispatch(struct td_node_hooks *hooks, struct ac_call *call);
 
 #endif

@@ -410,6 +410,7 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 	RT_TRY(open_parts(node, info));
 	node->sessions = ac_sessions_new(rt_system_thread(node->system, 0));
 	RT_TRY(sh_crash_log_start(node->membership.peers, info));
+	node->usage = sh_usage_new(node);
 	open_processes(node);
 	open_consumer_service(node);
 	RT_TRY(open_regions(node, info));
@@ -454,6 +455,7 @@ static void end_polls(struct sh_node *node, struct sh_region *region)
 	if (region == node->regions[0]) {
 		sh_feed_stop(node->feed);
 		ac_sessions_stop(node->sessions);
+		sh_usage_stop(node->usage);
 	}
 	ac_processes_stop(node->processes[rt_thread_index(sh_region_host(region)->thread)]);
 	sh_region_end_polls(region);
@@ -518,6 +520,7 @@ void sh_node_close(struct sh_node *node)
 	ac_sessions_free(node->sessions);
 	sh_peers_free(node->membership.peers);
 	sh_tails_free(node->tails);
+	sh_usage_free(node->usage);
 	ps_store_close(node->store);
 	sh_node_unlisten(node);
 	free(atomic_load(&node->rpc));

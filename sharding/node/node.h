@@ -70,6 +70,8 @@ struct sh_node_hooks {
 	/* Adds to the node's status: appends JSON members, each followed by a comma, to `fields`,
 	 * and alerts, as the strings of a JSON array, to `attention`. */
 	void (*status)(void *arg, struct pr_buffer *fields, struct pr_buffer *attention);
+	/* Appends members to the open JSON object that responds to the CLUSTER call "usage". */
+	void (*usage)(void *arg, struct pr_buffer *object);
 	/* Sees each call that is submitted to this node. It may wrap the call's `done` to see the
 	 * response too. */
 	void (*follow)(void *arg, struct ac_call *call);

@@ -169,6 +169,8 @@ static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 		sh_node_answer_catalog(node, call);
 	} else if (is_about_cluster(call, "hash")) {
 		sh_node_answer_hash(node, call);
+	} else if (is_about_cluster(call, "usage")) {
+		sh_node_answer_usage(node, call);
 	} else if (is_about_cluster(call, "enter")) {
 		sh_node_answer_enter(node, call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_ENTITIES) {

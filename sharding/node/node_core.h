@@ -14,6 +14,7 @@
  *   node_work.c        calls from workers, the programs that run aggregates
  *   node_status.c      the node's status as JSON
  *   node_hash.c        hashes the replicas' logs, to compare copies
+ *   node_usage.c       what takes the node's disk
  */
 #ifndef SHARDING_NODE_NODE_CORE_H
 #define SHARDING_NODE_NODE_CORE_H
@@ -115,6 +116,7 @@ struct sh_node {
 	_Atomic uint64_t *committed, *since; /* indexed by group (struct sh_region_options) */
 	struct sh_tails *tails;
 	struct ac_sessions *sessions;
+	struct sh_usage *usage;
 
 	uv_mutex_t mutex;
 	/* Signalled when a step ends on a shard thread, or the last call drains. */
@@ -228,5 +230,14 @@ void sh_node_answer_timers(struct sh_node *node, struct ac_call *call);
  * HashRequest as JSON. Nothing beyond what is committed here is read. The answer is
  * {"node":N,"shards":[{"shard":N,"first":N,"upto":N,"hash":"16 digits"},...]}. */
 void sh_node_answer_hash(struct sh_node *node, struct ac_call *call);
+
+/* ---- node_usage.c ---- */
+/* Call it once the store is open. sh_usage_free does nothing for NULL. */
+struct sh_usage *sh_usage_new(struct sh_node *node);
+void sh_usage_free(struct sh_usage *usage);
+/* Stops pausing between slices, so that no call holds up the close. Call it on shard thread 0. */
+void sh_usage_stop(struct sh_usage *usage);
+/* Responds to an admitted CLUSTER "usage"; docs/protocol.md has the fields. */
+void sh_node_answer_usage(struct sh_node *node, struct ac_call *call);
 
 #endif

@@ -157,7 +157,8 @@ class Console(unittest.TestCase):
             ("entity", {"of": "account/ann", "at": 8, "with": "account/" + MARKUP}, "#state"),
             ("send", {"type": "rotation", "id": "x", "name": "AddLegToRotation"}, "#fields"),
             ("projections", {}, "#projections a"), ("projection", {"name": "picky"}, "#parked li"),
-            ("processes", {}, "#processes li"), ("timers", {"show": "schedules"}, "#schedules li")]
+            ("processes", {}, "#processes li"), ("timers", {"show": "schedules"}, "#schedules li"),
+            ("usage", {}, "#views td")]
         for size in (DESKTOP, PHONE):
             self.browser.emulate(*size, dark=size == PHONE)
             for view, parameters, last in views:
@@ -175,6 +176,24 @@ class Console(unittest.TestCase):
         self.browser.until_text("#charts", "Commands")
         self.browser.press(".chart", LEFT)
         self.assertRegex(self.browser.text(".chart b"), r" at \d\d:\d\d:\d\d")
+
+    def test_the_disk_is_shown_by_part_type_and_view(self) -> None:
+        def shown() -> list[str]:
+            row, = [row.split("\t") for row in self.all("#types tr") if row.startswith("account\t")]
+            return row[3:5]
+        self.browser.emulate(*DESKTOP)
+        self.enter()
+        self.go("now")
+        self.use("#usage")
+        self.settle("usage")
+        before = [int(cell) for cell in shown()]
+        self.assertGreaterEqual(before[1], 54)
+        self.assertIn("journal", self.all("#parts td"))
+        self.assertEqual(sorted(self.all("#views a")), ["account_list", "picky", "strict"])
+        self.assertEqual(self.web.post("/v1/account/one-more/Open", {}).status, 200)
+        self.use("#refresh")
+        self.browser.until("return document.querySelector('#types')?.innerText.includes(arguments[0])",
+                           "\t%d\t%d\t" % (before[0] + 1, before[1] + 1))
 
     def test_an_entity_is_found_and_its_past_is_compared(self) -> None:
         self.enter()

@@ -58,6 +58,7 @@ DOORS = [
     Door(call(wire.CLUSTER, name="authority"), ANY),
     Door(call(wire.CLUSTER, name="status"), "status"),
     Door(call(wire.CLUSTER, name="hash"), "status"),
+    Door(call(wire.CLUSTER, name="usage"), "status"),
     Door(call(wire.CLUSTER, name="enter", payload=b"\xff"), "admin", code=wire.BAD_REQUEST),
     Door(call(wire.CLUSTER, name="certify", payload=b"\xff"), "gate", code=wire.BAD_REQUEST),
     Door(call(wire.CLUSTER, name="new-next-year"), "admin", code=wire.BAD_REQUEST),

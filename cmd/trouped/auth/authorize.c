@@ -444,7 +444,8 @@ static bool authorize_cluster(const struct check *check)
 		rt_bytes_is(name, "authority")) {
 		return true;
 	}
-	return rt_bytes_is(name, "status") || rt_bytes_is(name, "hash")
+	return rt_bytes_is(name, "status") || rt_bytes_is(name, "hash") ||
+			       rt_bytes_is(name, "usage")
 		       ? authorize_verb(check, AC_MAY_STATUS)
 	       : rt_bytes_is(name, "enter")   ? authorize_verb(check, AC_MAY_JOIN)
 	       : rt_bytes_is(name, "certify") ? authorize_verb(check, AC_MAY_GATE)

@@ -253,6 +253,19 @@ void td_views_add_bytes(struct td_views *views, struct pr_buffer *fields)
 	pr_buffer_str(fields, ",");
 }
 
+void td_views_add_usage(struct td_views *views, struct pr_buffer *object)
+{
+	pr_json_raw(object, "views", "[");
+	if (views != NULL) {
+		pthread_mutex_lock(&views->lock);
+		if (views->projections != NULL) {
+			ac_projections_add_sizes(views->projections, object);
+		}
+		pthread_mutex_unlock(&views->lock);
+	}
+	pr_buffer_str(object, "]");
+}
+
 bool td_views_caught_up(struct td_views *views, uint64_t *out_behind)
 {
 	struct pr_buffer ignored = {0};

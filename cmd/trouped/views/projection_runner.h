@@ -57,6 +57,9 @@ void td_views_status(struct td_views *views, struct pr_buffer *out);
 /* Appends the JSON member "viewBytes":N and a comma, where N is the disk space that the views use
  * on this machine. Appends nothing if `views` is NULL. */
 void td_views_add_bytes(struct td_views *views, struct pr_buffer *fields);
+/* Appends the member "views", with the sizes of each view, to an open JSON object. The list is
+ * empty if `views` is NULL. */
+void td_views_add_usage(struct td_views *views, struct pr_buffer *object);
 /* Returns true if every projection that is not paused or stopped has reached the position where the
  * feed ended when the projection started. Sets *out_behind to the total lag in events. */
 bool td_views_caught_up(struct td_views *views, uint64_t *out_behind);

@@ -77,8 +77,8 @@ enum troupe_kind {
 	TROUPE_TYPES = 5,
 	TROUPE_STATUS = 6,
 	TROUPE_PING = 7,
-	/* Asks about the cluster. The call's name is "status" or "hash"; payload and response are
-	 * JSON. */
+	/* Asks about the cluster. The call's name is "status", "hash" or "usage"; payload and
+	 * response are JSON. */
 	TROUPE_CLUSTER = 8,
 	/* Administers projections. The call's name is the operation; payload and response are
 	 * JSON. */

@@ -52,6 +52,7 @@ void td_v1_page(struct td_request *request);
 void td_v1_feed(struct td_request *request);
 void td_v1_view(struct td_request *request);
 void td_v1_cluster(struct td_request *request);
+void td_v1_usage(struct td_request *request);
 void td_v1_status(struct td_request *request);
 
 /* ---- entity_state_and_search.c ---- */

@@ -309,15 +309,25 @@ void td_v1_view(struct td_request *request)
 }
 
 /* ---- status ---- */
-void td_v1_cluster(struct td_request *request)
+static void v1_relay_cluster_call(struct td_request *request, const char *name)
 {
 	const struct troupe_http_answer *answer = &request->in.answer;
 	if (request->in.step == 0) {
-		td_v1_call(request, TROUPE__KIND__KIND_CLUSTER, "", "", "status", NULL);
+		td_v1_call(request, TROUPE__KIND__KIND_CLUSTER, "", "", name, NULL);
 	} else {
 		troupe_http_respond_text(
 			&request->http, 200, NULL, answer->json, answer->json_size);
 	}
+}
+
+void td_v1_cluster(struct td_request *request)
+{
+	v1_relay_cluster_call(request, "status");
+}
+
+void td_v1_usage(struct td_request *request)
+{
+	v1_relay_cluster_call(request, "usage");
 }
 
 /* Responds with the node's status, and adds its projections and alerts. */

@@ -2,7 +2,7 @@
 import {count, el} from "/common.js";
 import {chart} from "/console-chart.js";
 import {inWorkers, isRunning} from "/console-consumers.js";
-import {badge, bytes, every, facts, get, lasting, onStatus, plural, redraw} from "/console-shared.js";
+import {badge, bytes, every, facts, get, lasting, link, onStatus, plural, redraw} from "/console-shared.js";
 
 const SHARDS_LISTED = 8;
 const sum = (list, name) => list?.reduce((all, one) => all + (one[name] ?? 0), 0);
@@ -111,7 +111,8 @@ export function showNow(place, parameters, signal) {
 		redraw(table, cluster && all.open && shardTable(cluster.groups, cluster));
 		all.hidden = !cluster;
 	}
-	place.append(el("h1", {class: "unseen"}, "Now"), own, el("h2", null, "Nodes"), nodes,
+	place.append(el("h1", {class: "unseen"}, "Now"), own,
+		el("p", null, el("a", {id: "usage", href: link("usage")}, "What takes this node's disk")), el("h2", null, "Nodes"), nodes,
 		el("h2", null, "Shards"), shards, all, el("h2", null, "The last hour of this node"), charts);
 	onStatus((heard) => {
 		status = heard;

@@ -10,6 +10,7 @@ import {showProcesses} from "/console-processes.js";
 import {showProjection, showProjections} from "/console-projections.js";
 import {showSend} from "/console-send.js";
 import {showTimers} from "/console-timers.js";
+import {showUsage} from "/console-usage.js";
 
 // Each is shown by show(place, parameters, signal); the signal says that it has been left. Those with `alerts`
 // have all that needs attention above them.
@@ -25,6 +26,7 @@ const VIEWS = [
 		rights: ["status", "projection ?"]},
 	{name: "processes", title: "Processes", show: showProcesses, group: "operations", rights: ["status"]},
 	{name: "timers", title: "Timers", show: showTimers, group: "operations", rights: ["timers"]},
+	{name: "usage", tab: "now", show: showUsage, group: "operations", rights: ["status"]},
 ];
 const isOffered = ({group, rights}) => serves(group) && rights.some(may);
 const hasTab = (view) => view.title && isOffered(view) && (view.when?.() ?? true);
