@@ -14,6 +14,7 @@
 #include "runtime/base/hash.h"
 
 #define TRIM_TRIES 64u
+#define STOP_WORK  32768u /* entities, and KiB of their states, that a thread saves at a stop */
 
 void ac_host_init(struct ac_host *host)
 {
@@ -83,6 +84,19 @@ void ac_host_trim_idle(struct ac_host *host, uint64_t now_ms)
 		/* A large state may be saved, which takes as long as several small ones. */
 		tries += entity->snapshots.events > 0 ? entity->snapshots.size / 1024 : 0;
 		(void)ac_entity_passivate(entity);
+		entity = next;
+	}
+}
+
+void ac_host_passivate_recent(struct ac_host *host)
+{
+	struct ac_entity *entity = TAILQ_FIRST(&host->uses);
+	for (uint32_t work = 0; entity != NULL && work < STOP_WORK; work++) {
+		struct ac_entity *next = TAILQ_NEXT(entity, use);
+		if (entity->proxy == NULL) {
+			work += entity->snapshots.events > 0 ? entity->snapshots.size / 1024 : 0;
+			(void)ac_entity_passivate(entity);
+		}
 		entity = next;
 	}
 }

@@ -201,6 +201,9 @@ void ac_host_prefetch(const struct ac_host *host, const struct ac_call *chain);
  * iteration. ac_host_trim_idle removes idle entities, and runs periodically. */
 void ac_host_trim(struct ac_host *host);
 void ac_host_trim_idle(struct ac_host *host, uint64_t now_ms);
+/* Passivates the most recently used entities that run in the node, so that they have snapshots
+ * after the next start. Call it at a clean stop, before the host has failed. */
+void ac_host_passivate_recent(struct ac_host *host);
 
 void ac_shard_init(struct ac_shard *shard, struct ac_host *host, uint32_t index);
 void ac_shard_done(struct ac_shard *shard);

@@ -426,6 +426,7 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 
 static void drop_rest(struct sh_node *node, struct sh_region *region)
 {
+	ac_host_passivate_recent(sh_region_host(region));
 	sh_region_drop(region, "the node is shutting down");
 	sh_node_step_done(node);
 }
