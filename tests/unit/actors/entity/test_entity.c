@@ -155,6 +155,14 @@ static void open_node(struct t_node *t)
 	open_node_of(t, 0);
 }
 
+/* Starts the node again with a new snapshot_version, so that it replays the events. */
+static void reopen_as_next_release(struct t_node *t)
+{
+	t_node_close(t);
+	probe.snapshot_version++;
+	t_node_reopen(t);
+}
+
 static uint32_t add(struct t_node *t, const char *json)
 {
 	return t_call(t, COMMAND, "probe/p", "Add", json, text, sizeof(text));
@@ -224,11 +232,11 @@ static void reads_events_of_older_versions(void **state)
 	probe.events = events_v1;
 	assert_int_equal(add(&t, "{\"amount\":1,\"times\":5}"), 0);
 	probe.events = events_v3;
-	t_node_reopen(&t);
+	reopen_as_next_release(&t);
 	assert_total(&t, "{\"total\":5005}"); /* five became white */
 	assert_int_equal(add(&t, "{\"amount\":1}"), 0);
 	assert_total(&t, "{\"total\":6005}");
-	t_node_reopen(&t);
+	reopen_as_next_release(&t);
 	assert_total(&t, "{\"total\":6005}");
 	t_node_remove(&t);
 }
@@ -304,8 +312,7 @@ static void a_snapshot_of_another_version_is_left_alone(void **state)
 		assert_int_equal(add(&t, "{\"amount\":1}"), 0);
 	}
 	assert_true(saves > 0);
-	probe.snapshot_version = 2;
-	t_node_reopen(&t);
+	reopen_as_next_release(&t);
 	assert_total(&t, "{\"total\":60000}");
 	assert_int_equal(restores, 0);
 	t_node_remove(&t);
