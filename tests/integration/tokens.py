@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tokens at the door for nng clients: every kind of call with every sort of token, feeds, limits, the trail.
+"""Tokens of nng clients: every kind of call with every sort of token, feeds, limits, the trail.
 HTTP has the same table in a test of its own.
 
     python3 tests/integration/tokens.py        TROUPED names the program, else build/release
@@ -32,7 +32,7 @@ VERBS = ("command *", "query *", "events *", "feed *", "view *", "work *", "proj
          "cluster", "audit", "tokens", "gate", "backup", "timers", "effects")
 
 
-class Door(NamedTuple):
+class Case(NamedTuple):
     """A call, the least right that lets it in, and others that do: a token with all but those is refused."""
     call: wire.Call
     right: str
@@ -41,78 +41,78 @@ class Door(NamedTuple):
 
 
 ANY, NONE = "any token", "no token"
-DOORS = [
-    Door(call(wire.COMMAND, "account", "ann", "Deposit", {"amount": 1}), "command account/ann Deposit"),
-    Door(call(wire.QUERY, "account", "ann", "Balance"), "query account/ann Balance"),
-    Door(call(wire.QUERY, "account", "ann", "Balance", stale=True), "query account/ann Balance"),
-    Door(call(wire.EVENTS, "account", "ann"), "events account/ann"),
-    Door(call(wire.STATE, "account", "ann"), "events account/ann"),
-    Door(call(wire.ENTITIES, "account", payload={"prefix": "ann"}), "events account/ann*"),
-    Door(call(wire.FEED), "feed account/ann"),
-    Door(call(wire.TYPES), ANY),
-    Door(call(wire.EVENTS, "$catalog", "types"), ANY),
-    Door(call(wire.STATUS), "status"),
-    Door(call(wire.PING), NONE),
-    Door(call(wire.CLUSTER, name="presence", json=False), NONE),
-    Door(call(wire.CLUSTER, name="caller"), ANY),
-    Door(call(wire.CLUSTER, name="authority"), ANY),
-    Door(call(wire.CLUSTER, name="status"), "status"),
-    Door(call(wire.CLUSTER, name="hash"), "status"),
-    Door(call(wire.CLUSTER, name="usage"), "status"),
-    Door(call(wire.CLUSTER, name="enter", payload=b"\xff"), "admin", code=wire.BAD_REQUEST),
-    Door(call(wire.CLUSTER, name="certify", payload=b"\xff"), "gate", code=wire.BAD_REQUEST),
-    Door(call(wire.CLUSTER, name="new-next-year"), "admin", code=wire.BAD_REQUEST),
-    Door(call(wire.PROJECTION, name="list"), "status", ("projection",)),
-    Door(call(wire.PROJECTION, name="status", payload={"projection": "bank_totals"}), "status", ("projection",)),
-    Door(call(wire.PROJECTION, name="parked", payload={"projection": "bank_totals"}), "projection bank_totals"),
-    Door(call(wire.PROJECTION, name="resume", payload={"projection": "bank_totals"}), "projection bank_totals"),
-    Door(call(wire.VIEW, "bank_totals", "", "totals"), "view bank_totals/totals"),
-    Door(call(WORK, name="hello", payload={"types": [Counter.declaration]}), "work counter"),
-    Door(call(WORK, name="bye", payload=number(1, 7), json=False), "work counter", code=wire.NOT_FOUND),
-    Door(call(wire.COMMAND, "cluster", "cluster", "Configure", {"moves_max": 9}), "cluster"),
-    Door(call(wire.EVENTS, "cluster", "cluster"), "cluster"),
-    Door(call(wire.COMMAND, "cluster", "cluster", "Join", {}), "admin", code=wire.REFUSED),
-    Door(call(wire.COMMAND, "cluster", "cluster", "Announce", {"node": 9}), "admin", code=wire.REFUSED),
-    Door(call(wire.COMMAND, "process", "mine", "Reach", {"shards": [0], "offsets": [1]}), "process mine", ("work",)),
-    Door(call(wire.COMMAND, "process", "mine", "Skip", {"shard": 0, "offset": 9}), "process mine"),
-    Door(call(wire.QUERY, "process", "mine", "Offsets"), "process mine", ("work", "status")),
-    Door(call(wire.COMMAND, *TOKENS, "Revoke", {"name": "revoked"}), "tokens"),
-    Door(call(wire.COMMAND, *TOKENS, "Add", {}), "tokens", code=wire.REFUSED),
-    Door(call(wire.COMMAND, *TOKENS, "Redeem", {}), "admin", code=wire.REFUSED),
-    Door(call(wire.COMMAND, *TOKENS, "Use", {}), "gate"),
-    Door(call(wire.QUERY, *TOKENS, "List"), "tokens", ("gate",)),
-    Door(call(wire.EVENTS, *TOKENS), "tokens", ("gate",)),
-    Door(call(wire.QUERY, "$log", "0", "End", json=False), "backup"),
-    Door(call(wire.QUERY, "$log", "meta", "Read", number(1, 1) + number(2, 1), json=False), "backup"),
-    Door(call(wire.QUERY, "$log", "1024", "End", json=False), "backup", code=wire.BAD_REQUEST),
-    Door(call(wire.COMMAND, "account", "ann", "$Copy", json=False), "admin", code=wire.BAD_REQUEST),
-    Door(call(wire.QUERY, *TIMERS, "Timers", {"entity": "account/ann"}), "events account/ann", ("timers",)),
-    *(Door(call(wire.QUERY, *TIMERS, name, {}), "timers") for name in ("Timers", "Schedules", "Effects")),
-    Door(call(wire.COMMAND, *TIMERS, "Add", b"\xff", json=False), "timers", code=wire.BAD_REQUEST),
-    Door(call(wire.COMMAND, *TIMERS, "Clear", {"entity": "account/ann", "name": "x"}), "timers", code=wire.NOT_FOUND),
-    *(Door(call(wire.COMMAND, *TIMERS, name, {"name": "x"}), "timers", code=wire.NOT_FOUND)
+CASES = [
+    Case(call(wire.COMMAND, "account", "ann", "Deposit", {"amount": 1}), "command account/ann Deposit"),
+    Case(call(wire.QUERY, "account", "ann", "Balance"), "query account/ann Balance"),
+    Case(call(wire.QUERY, "account", "ann", "Balance", stale=True), "query account/ann Balance"),
+    Case(call(wire.EVENTS, "account", "ann"), "events account/ann"),
+    Case(call(wire.STATE, "account", "ann"), "events account/ann"),
+    Case(call(wire.ENTITIES, "account", payload={"prefix": "ann"}), "events account/ann*"),
+    Case(call(wire.FEED), "feed account/ann"),
+    Case(call(wire.TYPES), ANY),
+    Case(call(wire.EVENTS, "$catalog", "types"), ANY),
+    Case(call(wire.STATUS), "status"),
+    Case(call(wire.PING), NONE),
+    Case(call(wire.CLUSTER, name="presence", json=False), NONE),
+    Case(call(wire.CLUSTER, name="caller"), ANY),
+    Case(call(wire.CLUSTER, name="authority"), ANY),
+    Case(call(wire.CLUSTER, name="status"), "status"),
+    Case(call(wire.CLUSTER, name="hash"), "status"),
+    Case(call(wire.CLUSTER, name="usage"), "status"),
+    Case(call(wire.CLUSTER, name="enter", payload=b"\xff"), "admin", code=wire.BAD_REQUEST),
+    Case(call(wire.CLUSTER, name="certify", payload=b"\xff"), "gate", code=wire.BAD_REQUEST),
+    Case(call(wire.CLUSTER, name="new-next-year"), "admin", code=wire.BAD_REQUEST),
+    Case(call(wire.PROJECTION, name="list"), "status", ("projection",)),
+    Case(call(wire.PROJECTION, name="status", payload={"projection": "bank_totals"}), "status", ("projection",)),
+    Case(call(wire.PROJECTION, name="parked", payload={"projection": "bank_totals"}), "projection bank_totals"),
+    Case(call(wire.PROJECTION, name="resume", payload={"projection": "bank_totals"}), "projection bank_totals"),
+    Case(call(wire.VIEW, "bank_totals", "", "totals"), "view bank_totals/totals"),
+    Case(call(WORK, name="hello", payload={"types": [Counter.declaration]}), "work counter"),
+    Case(call(WORK, name="bye", payload=number(1, 7), json=False), "work counter", code=wire.NOT_FOUND),
+    Case(call(wire.COMMAND, "cluster", "cluster", "Configure", {"moves_max": 9}), "cluster"),
+    Case(call(wire.EVENTS, "cluster", "cluster"), "cluster"),
+    Case(call(wire.COMMAND, "cluster", "cluster", "Join", {}), "admin", code=wire.REFUSED),
+    Case(call(wire.COMMAND, "cluster", "cluster", "Announce", {"node": 9}), "admin", code=wire.REFUSED),
+    Case(call(wire.COMMAND, "process", "mine", "Reach", {"shards": [0], "offsets": [1]}), "process mine", ("work",)),
+    Case(call(wire.COMMAND, "process", "mine", "Skip", {"shard": 0, "offset": 9}), "process mine"),
+    Case(call(wire.QUERY, "process", "mine", "Offsets"), "process mine", ("work", "status")),
+    Case(call(wire.COMMAND, *TOKENS, "Revoke", {"name": "revoked"}), "tokens"),
+    Case(call(wire.COMMAND, *TOKENS, "Add", {}), "tokens", code=wire.REFUSED),
+    Case(call(wire.COMMAND, *TOKENS, "Redeem", {}), "admin", code=wire.REFUSED),
+    Case(call(wire.COMMAND, *TOKENS, "Use", {}), "gate"),
+    Case(call(wire.QUERY, *TOKENS, "List"), "tokens", ("gate",)),
+    Case(call(wire.EVENTS, *TOKENS), "tokens", ("gate",)),
+    Case(call(wire.QUERY, "$log", "0", "End", json=False), "backup"),
+    Case(call(wire.QUERY, "$log", "meta", "Read", number(1, 1) + number(2, 1), json=False), "backup"),
+    Case(call(wire.QUERY, "$log", "1024", "End", json=False), "backup", code=wire.BAD_REQUEST),
+    Case(call(wire.COMMAND, "account", "ann", "$Copy", json=False), "admin", code=wire.BAD_REQUEST),
+    Case(call(wire.QUERY, *TIMERS, "Timers", {"entity": "account/ann"}), "events account/ann", ("timers",)),
+    *(Case(call(wire.QUERY, *TIMERS, name, {}), "timers") for name in ("Timers", "Schedules", "Effects")),
+    Case(call(wire.COMMAND, *TIMERS, "Add", b"\xff", json=False), "timers", code=wire.BAD_REQUEST),
+    Case(call(wire.COMMAND, *TIMERS, "Clear", {"entity": "account/ann", "name": "x"}), "timers", code=wire.NOT_FOUND),
+    *(Case(call(wire.COMMAND, *TIMERS, name, {"name": "x"}), "timers", code=wire.NOT_FOUND)
       for name in ("Pause", "Resume", "Run", "Remove")),
-    *(Door(call(wire.COMMAND, *TIMERS, name, {"all": True}), "timers") for name in ("Retry", "Drop")),
-    Door(call(wire.QUERY, "$timers", "0", "Take", {"taker": 1}), "effects"),
-    Door(call(wire.COMMAND, "$timers", "0", "Report", {}), "effects"),
-    Door(call(wire.QUERY, "$timers", "0", "Timers", b"\xff", json=False), "admin", code=wire.BAD_REQUEST),
-    Door(call(wire.QUERY, "$catalog", "types", "Releases", {}), "status"),
-    Door(call(wire.COMMAND, "$catalog", "types", "Drop", b"\xff", json=False), "cluster", code=wire.BAD_REQUEST),
-    Door(call(wire.QUERY, *MINE, "Join", {"kind": "KIND_PROJECTION", "types": ["account"]}), "feed account/ann"),
-    *(Door(call(wire.QUERY, *MINE, name, {}), "feed account/ann", code=wire.NOT_FOUND)
+    *(Case(call(wire.COMMAND, *TIMERS, name, {"all": True}), "timers") for name in ("Retry", "Drop")),
+    Case(call(wire.QUERY, "$timers", "0", "Take", {"taker": 1}), "effects"),
+    Case(call(wire.COMMAND, "$timers", "0", "Report", {}), "effects"),
+    Case(call(wire.QUERY, "$timers", "0", "Timers", b"\xff", json=False), "admin", code=wire.BAD_REQUEST),
+    Case(call(wire.QUERY, "$catalog", "types", "Releases", {}), "status"),
+    Case(call(wire.COMMAND, "$catalog", "types", "Drop", b"\xff", json=False), "cluster", code=wire.BAD_REQUEST),
+    Case(call(wire.QUERY, *MINE, "Join", {"kind": "KIND_PROJECTION", "types": ["account"]}), "feed account/ann"),
+    *(Case(call(wire.QUERY, *MINE, name, {}), "feed account/ann", code=wire.NOT_FOUND)
       for name in ("Poll", "Report", "Step", "Record")),
-    *(Door(call(wire.QUERY, *MINE, "Wait", {}), right, ("command", "process", "status", "work"))
+    *(Case(call(wire.QUERY, *MINE, "Wait", {}), right, ("command", "process", "status", "work"))
       for right in ("status", "process mine", "command account/ann Balance")),
-    Door(call(wire.QUERY, *MINE, "List", {}), "status", ("gate", "process", "projection")),
-    *(Door(call(wire.COMMAND, "$consumers", "other", name, {"kind": kind}), kind + " other", code=wire.NOT_FOUND)
+    Case(call(wire.QUERY, *MINE, "List", {}), "status", ("gate", "process", "projection")),
+    *(Case(call(wire.COMMAND, "$consumers", "other", name, {"kind": kind}), kind + " other", code=wire.NOT_FOUND)
       for name in ("Pause", "Resume", "Remove") for kind in ("process", "projection")),
-    *(Door(call(wire.COMMAND, *MINE, name, {"kind": "process"}), "process mine", code=wire.REFUSED)
+    *(Case(call(wire.COMMAND, *MINE, name, {"kind": "process"}), "process mine", code=wire.REFUSED)
       for name in ("Skip", "Continue")),
-    Door(call(wire.COMMAND, "$consumers", "other", "Order", {"kind": "process"}), "projection other",
+    Case(call(wire.COMMAND, "$consumers", "other", "Order", {"kind": "process"}), "projection other",
          code=wire.NOT_FOUND),
-    Door(call(wire.COMMAND, "troupe.consumers", "other", "Put", {}), "admin"),
-    Door(call(wire.EVENTS, *TRAIL), "audit"),
-    Door(call(wire.COMMAND, *TRAIL, "Note", {}), "gate"),
+    Case(call(wire.COMMAND, "troupe.consumers", "other", "Put", {}), "admin"),
+    Case(call(wire.EVENTS, *TRAIL), "audit"),
+    Case(call(wire.COMMAND, *TRAIL, "Note", {}), "gate"),
 ]
 
 
@@ -137,15 +137,15 @@ def trail(node: Node) -> list[dict[str, Any]]:
 class Table(unittest.TestCase):
     def test_it_has_every_kind_of_call_and_every_question_to_the_cluster(self) -> None:
         kinds = {int(n) for n in re.findall(r"^ +KIND_\w+ = (\d+);", read("proto/troupe.proto"), re.M)}
-        self.assertEqual({door.call.kind for door in DOORS}, kinds)
+        self.assertEqual({case.call.kind for case in CASES}, kinds)
         source = read("cmd/trouped/auth/authorize.c")
         named = set(re.findall(r'rt_bytes_is\(name, "([a-z]+)"\)', source))
         self.assertGreater(len(named), 4)
-        self.assertLessEqual(named, {door.call.name for door in DOORS if door.call.kind == wire.CLUSTER})
+        self.assertLessEqual(named, {case.call.name for case in CASES if case.call.kind == wire.CLUSTER})
         documented = set(re.findall(r"^\| `([a-z]+)[ A-Z/]*` \|", read("docs/security.md").split("| role |")[0], re.M))
         self.assertEqual(documented, {verb.split()[0] for verb in VERBS})
 
-    def test_every_door_with_every_sort_of_token(self) -> None:
+    def test_every_call_with_every_sort_of_token(self) -> None:
         codes = {name: int(n) for n, name in re.findall(r"^\| (\d+) ([A-Z_]+) \|", read("docs/protocol.md"), re.M)}
         with SafeNode(args=["--projection", "bank_totals", "--log-level", "debug"]) as node:
             tokens: dict[tuple[str, ...], str] = {}
@@ -164,24 +164,24 @@ class Table(unittest.TestCase):
             let_the_clock_move()
             clients = {sort: self.enterContext(node.client(token)) for sort, token in bad.items()}
             said = []
-            for door in DOORS:
-                with self.subTest(door.call):
+            for case in CASES:
+                with self.subTest(case.call):
                     for sort, client in clients.items():
-                        answer = client.send_batch([door.call])[0]
+                        answer = client.send_batch([case.call])[0]
                         said.append(answer)
-                        open_to_all = door.right == NONE and sort == "none"
+                        open_to_all = case.right == NONE and sort == "none"
                         self.assertEqual(answer.code, OK if open_to_all else codes["UNAUTHENTICATED"], sort)
                         self.assertTrue(open_to_all or not answer.payload)
-                    if door.right not in (ANY, NONE):
-                        lets_in = {door.right.split()[0], *door.also}
+                    if case.right not in (ANY, NONE):
+                        lets_in = {case.right.split()[0], *case.also}
                         lets_in |= {"effects"} if "gate" in lets_in else set()  # The role has it.
                         others = having(*(verb for verb in VERBS if verb.split()[0] not in lets_in))
-                        for token in [others] + [invitation] * (door.call.name != "enter"):
-                            said.append(ask(node, token, door.call))
+                        for token in [others] + [invitation] * (case.call.name != "enter"):
+                            said.append(ask(node, token, case.call))
                             self.assertEqual((said[-1].code, said[-1].payload), (codes["FORBIDDEN"], b""), said[-1])
-                    for right in ("audit" if door.right in (ANY, NONE) else door.right, "admin"):
-                        said.append(ask(node, having(right), door.call))
-                        self.assertEqual(said[-1].code, door.code, said[-1])
+                    for right in ("audit" if case.right in (ANY, NONE) else case.right, "admin"):
+                        said.append(ask(node, having(right), case.call))
+                        self.assertEqual(said[-1].code, case.code, said[-1])
             with node.local() as local:
                 self.assertEqual(local.query("account", "ann", "Balance").payload, {"balance": 2})
             self.assertEqual(node.terminate(), 0)
