@@ -45,12 +45,14 @@ def faulty(fault, **more):
 
 def free_port(rnd):
 	"""A free port below the range of outgoing connections, so that no reconnecting client can sit
-	on it while the node is down."""
+	on it while the node is down. The next port, where a node listens for nodes by default, is
+	free too, and is never returned. tests/compat has fixed ports from 27,000 on."""
 	while True:
-		port = rnd.randrange(20_000, 32_000)
-		with socket.socket() as s:
+		port = rnd.randrange(20_000, 27_000, 2)
+		with socket.socket() as rpc, socket.socket() as peers:
 			try:
-				s.bind(("127.0.0.1", port))
+				rpc.bind(("127.0.0.1", port))
+				peers.bind(("127.0.0.1", port + 1))
 				return port
 			except OSError:
 				continue
