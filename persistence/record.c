@@ -23,6 +23,7 @@ enum {
 	REC_TIMERS,
 	REC_SENDER,
 	REC_METADATA,
+	REC_CATALOG_MARK,
 };
 #define SENDER_BYTES 12u
 enum {
@@ -197,6 +198,9 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 	case REC_METADATA:
 		record->metadata = f->bytes;
 		return record_is_text(f, PR_METADATA_MAX);
+	case REC_CATALOG_MARK:
+		record->catalog_mark = f->number_value;
+		return f->wire == PR_WIRE_VARINT;
 	case REC_TIMERS:
 		record->timers = f->bytes;
 		return f->wire == PR_WIRE_BYTES && ps_timers_check(f->bytes);
@@ -394,7 +398,8 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 		      pr_bytes_size(head->by) + pr_bytes_size(head->traceparent) +
 		      pr_bytes_size(head->timers) +
 		      (head->permissions == 0 ? 0 : 2 + SENDER_BYTES) +
-		      pr_wide_bytes_size(head->metadata);
+		      pr_wide_bytes_size(head->metadata) +
+		      (head->catalog_mark == 0 ? 0 : 2 + pr_varint_size(head->catalog_mark));
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		size_t body = event_size(&events[i]);
 		size += 1 + pr_varint_size(body) + body;
@@ -448,6 +453,10 @@ uint8_t *ps_record_encode(
 		at = rt_put_le(rt_put_le(at, head->permissions, 4), head->fingerprint, 8);
 	}
 	at = pr_wide_bytes_put(at, REC_METADATA, head->metadata);
+	if (head->catalog_mark != 0) {
+		at = pr_varint_put(at, REC_CATALOG_MARK << 3 | PR_WIRE_VARINT);
+		at = pr_varint_put(at, head->catalog_mark);
+	}
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));
 	return at;
 }

@@ -73,6 +73,8 @@ struct ps_record {
 	uint32_t permissions; /* hash of the sender's permissions; 0 if not recorded */
 	/* Hash of the command's name and payload; stored only along with `permissions`. */
 	uint64_t fingerprint;
+	/* The number of catalog entries that the leader knew; 0 in nearly all records. */
+	uint64_t catalog_mark;
 };
 
 /* Decodes and validates a whole record, including its events and tags, so that iterating over them

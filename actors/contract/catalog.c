@@ -56,6 +56,7 @@ struct ac_releases *ac_catalog_releases(const struct ac_registry *registry)
 
 static void catalog_forget(struct ac_catalog *catalog)
 {
+	catalog->published = 0;
 	while (catalog->count > 0) {
 		rt_bytes_free(catalog->entries[--catalog->count].packed);
 		free(catalog->entries[catalog->count].by);
@@ -208,6 +209,7 @@ void ac_catalog_append(const struct ac_registry *registry, struct rt_bytes packe
 	troupe__work__type__free_unpacked(declared, NULL);
 	RT_ARRAY_GROW(catalog->entries, catalog->cap, catalog->count + 1);
 	catalog->entries[catalog->count++] = entry;
+	catalog->published = catalog->count;
 }
 
 bool ac_catalog_take(const struct ac_registry *registry, uint64_t seq, struct rt_bytes entry)
@@ -225,7 +227,7 @@ bool ac_catalog_take(const struct ac_registry *registry, uint64_t seq, struct rt
 struct ac_catalog_read ac_catalog_read_begin(const struct ac_registry *registry)
 {
 	struct ac_catalog *catalog = ac_catalog_lock(registry);
-	struct ac_catalog_read read = {.had = catalog->count};
+	struct ac_catalog_read read = {.had = catalog->count, .ticket = catalog->issued};
 	pthread_mutex_unlock(&catalog->mutex);
 	Troupe__ReadEvents request = TROUPE__READ_EVENTS__INIT;
 	request.from_seq = read.had;
@@ -250,8 +252,34 @@ bool ac_catalog_read_end(const struct ac_registry *registry, const struct ac_cat
 		catalog_forget(catalog);
 	}
 	bool again = !same || (head.more && catalog->count != read->had);
+	if (!again && !stale && read->ticket > catalog->served) {
+		catalog->served = read->ticket;
+	}
 	pthread_mutex_unlock(&catalog->mutex);
 	return again;
+}
+
+uint64_t ac_catalog_count(const struct ac_registry *registry)
+{
+	return registry->catalog->published;
+}
+
+struct ac_catalog_need ac_catalog_need(const struct ac_registry *registry, uint64_t entries)
+{
+	struct ac_catalog *catalog = registry->catalog;
+	return (struct ac_catalog_need){
+		entries, entries > catalog->published ? ++catalog->issued : 0};
+}
+
+bool ac_catalog_is_behind(const struct ac_registry *registry)
+{
+	return registry->catalog->served < registry->catalog->issued;
+}
+
+bool ac_catalog_meets(const struct ac_registry *registry, struct ac_catalog_need need)
+{
+	return need.entries <= registry->catalog->published ||
+	       need.ticket <= registry->catalog->served;
 }
 
 void ac_catalog_save(const struct ac_registry *registry,

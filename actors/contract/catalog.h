@@ -44,6 +44,7 @@ void ac_catalog_load(
  * restored from a backup. */
 struct ac_catalog_read {
 	uint64_t had;
+	uint64_t ticket; /* the last one that was issued before the read (ac_catalog_need) */
 	uint8_t payload[16];
 	size_t size;
 };
@@ -56,6 +57,21 @@ bool ac_catalog_read_end(const struct ac_registry *registry, const struct ac_cat
 /* Updates the local copy through a client. Blocks for at most half a second for each page. Returns
  * false if the cluster did not respond. */
 bool ac_catalog_fetch(const struct ac_registry *registry, struct troupe_client *client);
+
+/* Returns the number of entries in the local copy. Takes no lock. */
+uint64_t ac_catalog_count(const struct ac_registry *registry);
+
+/* A caller's need for the first `entries` entries. A zeroed struct needs nothing. */
+struct ac_catalog_need {
+	uint64_t entries, ticket;
+};
+/* Registers a need. If the local copy is shorter, ac_catalog_is_behind returns true until a read
+ * that begins later has fetched all entries from the coordinator. */
+struct ac_catalog_need ac_catalog_need(const struct ac_registry *registry, uint64_t entries);
+bool ac_catalog_is_behind(const struct ac_registry *registry);
+/* Returns true if the local copy has the needed entries, or if the coordinator has turned out to
+ * lack them too, as it may after a recovery. Takes no lock. */
+bool ac_catalog_meets(const struct ac_registry *registry, struct ac_catalog_need need);
 
 /* Calls `keep`, under the catalog's lock, for each entry added since the last save, and then with
  * an empty entry that marks the end. Pass NULL for `keep` if the entries are already stored. */

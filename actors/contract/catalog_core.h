@@ -9,6 +9,7 @@
 #define ACTORS_CONTRACT_CATALOG_CORE_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "actors/contract/catalog.h"
 #include "actors/contract/declared_core.h"
@@ -31,6 +32,9 @@ struct ac_catalog {
 	pthread_mutex_t mutex;
 	struct ac_catalog_entry *entries;
 	size_t count, cap;
+	_Atomic uint64_t published; /* `count`, for readers without the lock */
+	/* The last ticket that was issued for a need, and the last that a read has served. */
+	_Atomic uint64_t issued, served;
 	/* Number of entries that ac_catalog_save has passed on, counting the empty end marker. */
 	size_t saved;
 	struct ac_releases *releases;

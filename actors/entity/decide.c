@@ -7,6 +7,7 @@
 #include "actors/contract/crash_blame.h"
 #include "actors/contract/plans.h"
 #include "actors/contract/timer_calls.h"
+#include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/metadata.h"
@@ -169,7 +170,8 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		.traceparent = pr_trace_print(&call->in.trace, trace),
 		.metadata = call->in.metadata,
 		.depends_on = depends_on(call, places),
-		.timers = decision->timers};
+		.timers = decision->timers,
+		.catalog_mark = entity->proxy != NULL ? ac_catalog_mark_next(shard) : 0};
 	if (call->firing != NULL && decision_end_timer(host, call, &head.timers) == NULL) {
 		return "no memory for the record";
 	}

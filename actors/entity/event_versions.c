@@ -145,17 +145,14 @@ rt_err ac_versions_add(struct ac_versions *versions, struct ps_round *round, str
 }
 
 rt_err ac_versions_record(struct ac_versions *versions, struct ps_round *round,
-	const struct ac_registry *registry, struct rt_bytes record, struct rt_errinfo *info)
+	const struct ac_registry *registry, const struct ps_record *record, struct rt_errinfo *info)
 {
-	struct ps_record head;
+	struct rt_bytes rest = record->events;
 	struct ps_event event;
-	if (ps_record_decode(record, &head) != RT_OK || head.kind != PS_KIND_COMMAND) {
-		return RT_OK; /* It has no events, or nobody can decode it. */
-	}
 	rt_err found = RT_OK;
-	while (ps_record_next_event(&head.events, &event)) {
+	while (ps_record_next_event(&rest, &event)) {
 		const struct event_name name = {
-			versions_type_of(head.pid), event.manifest, event.version};
+			versions_type_of(record->pid), event.manifest, event.version};
 		rt_err err = versions_note(
 			versions, round, registry, &name, found == RT_OK ? info : NULL);
 		if (err != RT_OK && err != RT_E_VERSION) {

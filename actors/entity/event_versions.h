@@ -37,7 +37,8 @@ RT_NODISCARD rt_err ac_versions_add(struct ac_versions *versions, struct ps_roun
  * of a type that the registry lacks are always accepted, because nothing on this node reads
  * them. */
 RT_NODISCARD rt_err ac_versions_record(struct ac_versions *versions, struct ps_round *round,
-	const struct ac_registry *registry, struct rt_bytes record, struct rt_errinfo *info);
+	const struct ac_registry *registry, const struct ps_record *record,
+	struct rt_errinfo *info);
 
 /* ac_versions_key builds the key of an event version's row in a buffer of this size, and returns
  * it. The row's value is one zero byte. */

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/buffer_fields.h"
@@ -328,6 +329,8 @@ static void history_page_read(struct ac_read *read)
 		struct rt_errinfo info = read->load.info;
 		(void)rt_errinfo_wrap(&info, read->load.err, "entity cannot be read");
 		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_UNAVAILABLE, info.text);
+	} else if (!ac_catalog_mark_is_reached(proxy->shard)) {
+		ac_proxy_unassign(proxy); /* A follower gets new records while it reads. */
 	} else if (read->load.has_snapshot && !ac_release_takes_snapshot(proxy->assignment.type,
 						      read->load.snapshot.version)) {
 		proxy->phase = AC_PROXY_READING;

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"
@@ -250,6 +251,17 @@ static void proxy_without_worker(struct ac_proxy *proxy, const struct search *se
 	}
 }
 
+static void proxy_without_catalog(struct ac_proxy *proxy)
+{
+	proxy->waiting_type =
+		ac_registry_known(proxy->shard->host->codec.registry, proxy->calls.first->in.type);
+	ac_proxy_unassign(proxy);
+	proxy_wait(proxy,
+		"a release that this node does not know yet has written to the shard; the node is "
+		"waiting for the coordinator",
+		true);
+}
+
 /* ---- assignments ---- */
 static bool proxy_is_fatal(struct ac_proxy *proxy)
 {
@@ -270,6 +282,10 @@ bool ac_proxy_assign(struct ac_proxy *proxy)
 {
 	struct search search = {.proxy = proxy, .call = proxy->calls.first};
 	struct ac_assignment assignment = {0};
+	if (!ac_catalog_mark_is_reached(proxy->shard)) {
+		proxy_without_catalog(proxy);
+		return false;
+	}
 	if (proxy->assignment.session == NULL || ac_session_has_ended(proxy->assignment.session) ||
 		!proxy_fits(&search, proxy->assignment.type)) {
 		assignment = ac_sessions_choose(

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "actors/contract/crash_blame.h"
+#include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
@@ -261,9 +262,13 @@ uint64_t ac_shard_append(
 			return 0;
 		}
 	}
+	if (ac_catalog_mark_note(shard, round, head) != RT_OK) {
+		return 0;
+	}
 	uint32_t entry;
 	uint8_t *at = ps_round_add(round, shard->index, ps_record_size(head, events), &entry);
 	if (at == NULL) {
+		shard->catalog_term = 0; /* The next record must have the mark. */
 		return 0;
 	}
 	ps_record_encode(at, head, events);

@@ -19,6 +19,7 @@
 #include <stdatomic.h>
 
 #include "actors/contract/call.h"
+#include "actors/contract/catalog.h"
 #include "actors/contract/codec.h"
 #include "actors/entity/clocks.h"
 #include "actors/entity/dedupe.h"
@@ -160,6 +161,9 @@ struct ac_shard {
 	uint64_t timers_offset;
 	struct ac_timers *timers; /* the shard's timers, for use by host->planned */
 	uint64_t secret[2]; /* secret key for ac_decision_random; set it before the shard leads */
+	/* The last catalog mark that was written here, and its record's term (catalog_mark.h). */
+	struct ac_catalog_need catalog_need;
+	uint64_t catalog_term;
 
 	/* These fields link the shard's records in the open round. */
 	struct ac_shard *touched_next;

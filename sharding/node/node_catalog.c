@@ -595,6 +595,9 @@ static void node_catalog_tick(struct rt_thread *thread, struct rt_timer *timer)
 		catalog->committed = committed;
 		catalog_job_start((struct catalog_job){.node = node, .stale = true});
 	}
+	if (ac_catalog_is_behind(node->registry)) {
+		catalog_job_start((struct catalog_job){.node = node});
+	}
 	node_catalog_follow_workers(
 		node, sh_region_serves(rt_thread_data(thread), node->shard_count));
 	rt_timer_start(thread, timer, TICK_MS);

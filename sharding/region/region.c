@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "actors/entity/catalog_mark.h"
 #include "actors/entity/entity.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
@@ -99,6 +100,7 @@ static rt_err region_open_group(struct sh_region *region, uint32_t shard, struct
 	}
 	RT_TRY(sh_replica_open(&replica, &group->replica, info));
 	region->count++;
+	RT_TRY(ac_catalog_mark_load(&group->shard, info));
 	if (!sh_region_is_meta(region, shard)) {
 		group->shard.timers =
 			ac_timers_open(&group->shard, options->shard_count, &sh_time_port);

@@ -3,17 +3,23 @@
  * the struct sh_group. */
 #include <string.h>
 
+#include "actors/entity/catalog_mark.h"
 #include "persistence/writer.h"
 #include "runtime/base/log.h"
 #include "sharding/region/region_core.h"
 
-/* Which events a peer sends is known from here on, also to the next start. */
-static rt_err port_note_versions(struct sh_group *group, struct rt_bytes record)
+/* Notes which event versions and releases a peer's record needs, also for the next start. */
+static rt_err port_note_versions(struct sh_group *group, struct rt_bytes bytes)
 {
 	struct ac_host *host = &group->region->host;
 	struct rt_errinfo info = {0};
+	struct ps_record record;
+	if (ps_record_decode(bytes, &record) != RT_OK) {
+		return RT_OK; /* Nobody can read it. */
+	}
+	RT_TRY(ac_catalog_mark_note(&group->shard, host->round, &record));
 	rt_err err = ac_versions_record(
-		&host->versions, host->round, host->codec.registry, record, &info);
+		&host->versions, host->round, host->codec.registry, &record, &info);
 	if (err == RT_E_VERSION) {
 		sh_serve_cannot_read(group, info.text);
 		return RT_OK;

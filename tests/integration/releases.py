@@ -1,13 +1,17 @@
 #!/usr/bin/env python3
 """Releases in the node: which are let in, which one gets a call or a snapshot, and `troupe release`."""
+import contextlib
 import json
 import os
 import sys
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..", "client")]
+import cluster  # noqa: E402
 import troupe_client as wire  # noqa: E402
 import workers  # noqa: E402
 from cli import run_troupe  # noqa: E402
@@ -223,6 +227,62 @@ class Dropping(Releases):
         self.assertEqual(self.do(self.add()).code, wire.NOT_FOUND)
         self.worker()
         self.assertEqual(self.do(self.add()).code, wire.OK)
+
+
+class LaggingCatalog(cluster.ClusterTest):
+    """A replica gets the records of a new release up to a second before it reads the catalog again."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.start(3)
+        self.pool = self.enterContext(ThreadPoolExecutor(1))
+
+    def old_worker(self, node: cluster.Member, type: str) -> None:
+        """It is connected to this node only."""
+        session = Session(node.url, workers.Flexible(type, **release("1")), patience_ms=60000)
+
+        def serve() -> None:
+            with contextlib.suppress(OSError, wire.CallFailed), contextlib.closing(session.link):
+                turns = session.work()
+                while True:
+                    turns = session.work(turns.number(1), session.results(turns))
+
+        threading.Thread(target=serve, daemon=True).start()
+
+    def store_a_fee(self, type: str) -> tuple[cluster.Member, wire.Call]:
+        """Returns a follower that has the event and an old worker, and a stale query of the entity."""
+        self.old_worker(self.nodes[0], type)
+        with wire.RetryingClient(self.url) as client:
+            number = client.send_batch([wire._call(wire.EVENTS, type, "a")])[0].node
+        leader, follower = self.nodes[number - 1], self.nodes[number % 3]
+        self.old_worker(follower, type)
+        new = workers.Hand(leader.url, workers.Flexible(type, **release("2", stored=[N, FEE])), patience_ms=60000)
+        with contextlib.closing(new.link), wire.TroupeClient(leader.host, leader.port) as client:
+            added = self.pool.submit(client.command, type, "a", "Add", {"n": 1})
+            new.take()
+            new.give(outcome(event(b'{"n":1,"fee":7}')))
+            offset = added.result().offset
+        self.assertEqual(self.ask(follower, wire._call(wire.EVENTS, type, "a", stale=True, after=offset)).code, wire.OK)
+        return follower, wire.query(type, "a", "Total", stale=True, after=offset, timeout_ms=3000)
+
+    def ask(self, node: cluster.Member, call: wire.Call) -> wire.Answer:
+        with wire.TroupeClient(node.host, node.port) as client:
+            return client.send_batch([call])[0]
+
+    def test_an_old_worker_never_gets_the_events_of_a_release_that_its_node_has_not_heard_of(self) -> None:
+        for type in ("one", "two"):
+            answer = self.ask(*self.store_a_fee(type))
+            self.assertEqual(answer.code, wire.UNAVAILABLE, answer.payload)
+            self.assertIn("release 1 lacks field fee of event Added", answer.error)
+
+    def test_nor_after_a_crash_of_its_node(self) -> None:
+        follower, query = self.store_a_fee("one")
+        follower.kill9()
+        follower.start()
+        self.old_worker(follower, "one")
+        answer = self.ask(follower, query)
+        self.assertEqual(answer.code, wire.UNAVAILABLE, answer.payload)
+        self.assertIn("release 1 lacks field fee of event Added", answer.error)
 
 
 if __name__ == "__main__":

@@ -41,6 +41,7 @@ static struct ps_record sample_head(void)
 		.by = text("shop"),
 		.traceparent = text("00-4bf9-00f0-01"),
 		.metadata = text("{\"a\":\"b\"}"),
+		.catalog_mark = 300,
 		.permissions = 0x81020304,
 		.fingerprint = UINT64_C(0x8102030405060708),
 		.content = 0x01020380};
@@ -80,6 +81,7 @@ static void what_is_encoded_is_decoded(void **state)
 	assert_true(rt_bytes_equal(got.by, head.by));
 	assert_true(rt_bytes_equal(got.traceparent, head.traceparent));
 	assert_true(rt_bytes_equal(got.metadata, head.metadata));
+	assert_int_equal(got.catalog_mark, head.catalog_mark);
 	assert_int_equal(got.content, 0x01020380);
 	assert_int_equal(got.permissions, 0x81020304);
 	assert_int_equal(got.fingerprint, UINT64_C(0x8102030405060708));
@@ -156,6 +158,7 @@ static void compare_with_protobuf(
 	pb.time_ms = head->time_ms;
 	pb.pid = pid;
 	pb.first_seq = head->first_seq;
+	pb.catalog_mark = head->catalog_mark;
 	pb.command_id.data = (uint8_t *)(uintptr_t)head->command_id.data;
 	pb.command_id.len = head->command_id.size;
 	pb.answer.data = (uint8_t *)(uintptr_t)head->answer.data;
@@ -229,6 +232,7 @@ static void encodes_as_protobuf_does(void **state)
 		head.by = rnd() % 2 == 0 ? random_text(by, sizeof(by)) : text("");
 		head.traceparent = text(rnd() % 2 == 0 ? "00-4bf9-00f0-01" : "");
 		head.metadata = text(rnd() % 2 == 0 ? "{\"a\":\"b\"}" : "");
+		head.catalog_mark = rnd() % 2 == 0 ? 0 : rnd();
 		head.content = rnd() % 2 == 0 ? 0 : (uint32_t)rnd();
 		head.event_count = (uint32_t)(rnd() % 16);
 		head.refusal = random_text(refusal, sizeof(refusal));
@@ -271,7 +275,7 @@ static void refuses_every_shortened_record(void **state)
 		free(copy);
 	}
 	/* A cut between the fields after first_seq leaves a smaller record that is well formed. */
-	assert_true(refused >= size - 10);
+	assert_true(refused >= size - 11);
 }
 
 static void survives_every_flipped_bit(void **state)
@@ -328,7 +332,7 @@ static void refuses_what_no_encoder_writes(void **state)
 static void skips_fields_of_a_newer_build(void **state)
 {
 	(void)state;
-	static const char bytes[] = "\x10\x01\x22\x01x\x28\x01\x78\x05\x8a\x01\x02yz";
+	static const char bytes[] = "\x10\x01\x22\x01x\x28\x01\x78\x05\x8a\x07\x02yz";
 	struct ps_record got;
 	assert_err(ps_record_decode(rt_bytes_of(bytes, sizeof(bytes) - 1), &got), RT_OK);
 	assert_int_equal(got.first_seq, 1);

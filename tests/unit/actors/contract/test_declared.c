@@ -245,6 +245,25 @@ static void a_copy_of_another_past_is_read_anew(void **state)
 	assert_int_equal(ac_catalog_read_begin(registry).had, 0);
 }
 
+static void a_need_is_met_by_the_entries_or_by_a_later_read_from_the_coordinator(void **state)
+{
+	(void)state;
+	const struct rt_bytes empty = rt_bytes_str("");
+	const struct ac_catalog_read earlier = ac_catalog_read_begin(registry);
+	const struct ac_catalog_need need = ac_catalog_need(registry, 2);
+	const struct ac_catalog_read later = ac_catalog_read_begin(registry);
+	assert_false(ac_catalog_read_end(registry, &earlier, empty, false));
+	assert_false(ac_catalog_read_end(registry, &later, empty, true));
+	assert_true(ac_catalog_is_behind(registry) && !ac_catalog_meets(registry, need));
+	assert_false(ac_catalog_read_end(registry, &later, empty, false));
+	assert_true(!ac_catalog_is_behind(registry) && ac_catalog_meets(registry, need));
+
+	const struct ac_catalog_need next = ac_catalog_need(registry, 1);
+	assert_false(ac_catalog_meets(registry, next));
+	enter("{'name':'t'}");
+	assert_true(ac_catalog_meets(registry, next));
+}
+
 static struct rt_bytes mutate(struct rt_random *random, struct rt_bytes from, uint8_t *to)
 {
 	memcpy(to, from.data, from.size);
@@ -325,6 +344,7 @@ int main(void)
 		CASE(an_older_program_is_shown_only_when_it_is_entered_again),
 		CASE(events_that_were_ever_declared_stay_readable),
 		CASE(a_copy_of_another_past_is_read_anew),
+		CASE(a_need_is_met_by_the_entries_or_by_a_later_read_from_the_coordinator),
 		CASE(a_damaged_declaration_is_refused_or_works),
 	};
 	return cmocka_run_group_tests_name("actors/declared", tests, NULL, NULL);

@@ -71,11 +71,12 @@ static void receive(struct bed *of, void *arg)
 	size_t size = ps_record_size(&head, other->events);
 	RT_ASSERT(size <= sizeof(bytes));
 	ps_record_encode(bytes, &head, other->events);
+	RT_ASSERT(ps_record_decode(rt_bytes_of(bytes, size), &head) == RT_OK);
 	if (host->round == NULL) {
 		host->round = ps_round_acquire(host->writer, host->thread);
 	}
-	other->err = ac_versions_record(&host->versions, host->round, host->codec.registry,
-		rt_bytes_of(bytes, size), &info);
+	other->err = ac_versions_record(
+		&host->versions, host->round, host->codec.registry, &head, &info);
 }
 
 static rt_err receive_from(const char *pid, const char *manifest, uint32_t version)

@@ -1,0 +1,29 @@
+/*
+ * catalog_mark.h - keeps a shard's records from a worker until this node knows the releases that
+ * wrote them.
+ *
+ * A node can tell that a release would misread an event only if its copy of the catalog has the
+ * release that wrote the event (releases.h). That copy may be behind the shard's log. So a leader
+ * writes the length of its own copy, the catalog mark, into its first record for a worker's entity,
+ * and again whenever the copy has grown. Every replica remembers the last mark, also in a metadata
+ * row that is written in the same batch as the record.
+ *
+ * Threads: the thread that owns the shard.
+ */
+#ifndef ACTORS_ENTITY_CATALOG_MARK_H
+#define ACTORS_ENTITY_CATALOG_MARK_H
+
+#include "actors/entity/shard.h"
+
+/* Reads the shard's row at startup. Call it after the catalog has been loaded. */
+RT_NODISCARD rt_err ac_catalog_mark_load(struct ac_shard *shard, struct rt_errinfo *info);
+/* Returns the mark for the leader's next record of a worker's entity, or 0 if it needs none. */
+uint64_t ac_catalog_mark_next(const struct ac_shard *shard);
+/* Notes the mark, if any, of a record that joins the round. Returns RT_E_NOMEM if memory is
+ * short. */
+RT_NODISCARD rt_err ac_catalog_mark_note(
+	struct ac_shard *shard, struct ps_round *round, const struct ps_record *record);
+/* Returns true if this node knows every release that has written to its replica of the shard. */
+bool ac_catalog_mark_is_reached(const struct ac_shard *shard);
+
+#endif
