@@ -231,6 +231,9 @@ static void *client_linger(void *arg)
 	while (is_owed(client, true)) {
 		pthread_cond_wait(&client->clock_wake, &client->lock);
 	}
+	for (uint64_t now_ms; (now_ms = pr_now_ms()) < client->late_until_ms;) {
+		pr_wait_ms(&client->clock_wake, &client->lock, client->late_until_ms - now_ms);
+	}
 	pthread_mutex_unlock(&client->lock);
 	client_end(client);
 	return NULL;
@@ -239,7 +242,8 @@ static void *client_linger(void *arg)
 /* When libnng 1.5.2 closes a connection while a message arrives, it may wait for the rest of that
  * message for ever: it begins the next read on an aio that refuses it (tcptran_pipe_recv_cb and
  * ipc_pipe_recv_cb). So a connection over which an answer is to come is closed only after that, or
- * after its time is up, by a thread that nobody waits for. */
+ * after its time is up, by a thread that nobody waits for. A node responds to a call that has
+ * timed out at about the moment when the client gives it up, so that response counts too. */
 void troupe_client_close(struct troupe_client *client)
 {
 	if (client == NULL) {
@@ -259,7 +263,7 @@ void troupe_client_close(struct troupe_client *client)
 	}
 	client_answer_all(client);
 	pthread_mutex_lock(&client->lock);
-	bool owed = is_owed(client, true);
+	bool owed = is_owed(client, true) || pr_now_ms() < client->late_until_ms;
 	pthread_mutex_unlock(&client->lock);
 	pthread_t thread;
 	if (!owed || !pr_thread_start(&thread, "troupe:end", client_linger, client)) {

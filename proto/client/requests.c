@@ -21,7 +21,8 @@
 
 /* A node that passed the call on waits 0.5 s longer for the other one, and then says so. */
 #define ATTEMPT_GRACE_MS 1000u
-#define BUSY_TRIES       4u /* "busy" is mostly about load, which other nodes pass on as well */
+#define BUSY_TRIES       4u    /* "busy" is mostly about load, which other nodes pass on as well */
+#define LATE_MS          5000u /* after its deadline, a response is no longer expected */
 #define HINTS_MAX        64u
 
 /* The client whose callback this thread is running. Calls that a callback submits are only queued,
@@ -414,6 +415,9 @@ static void requests_failed(struct pr_request *request, bool sent, bool broke)
 	requests_unhook(request);
 	if (broke) {
 		pr_node_broke(request->node);
+	} else if (sent && request->node->connection == NULL &&
+		   request->last_deadline_ms + LATE_MS > client->late_until_ms) {
+		client->late_until_ms = request->last_deadline_ms + LATE_MS;
 	}
 	for (uint32_t i = 0; i < request->count; i++) {
 		struct pr_pending *pending = request->calls[i];

@@ -79,6 +79,8 @@ struct troupe_client {
 	pthread_mutex_t lock;
 	pthread_cond_t clock_wake;
 	bool closing, clock_stop;
+	/* Until this time nng may still receive the response to a request that was given up. */
+	uint64_t late_until_ms;
 	/* True while the clock thread ticks by itself; otherwise it waits for clock_wake. */
 	bool ticking;
 	struct pr_queue fast, slow;

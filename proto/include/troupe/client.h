@@ -177,7 +177,8 @@ struct troupe_client *troupe_client_open_with(const struct troupe_client_options
 	const struct troupe_credentials *credentials, char *error, size_t error_size);
 /* Closes and frees the client. Calls that were already sent, except long polls, get up to 250 ms to
  * complete. All other calls end with TROUPE_E_CLOSED. Waits until all callbacks have returned. A
- * connection with an outstanding long poll stays open until the response arrives or is overdue. */
+ * connection with an outstanding long poll stays open until the response arrives or is overdue.
+ * After a call has timed out, the connections stay open until 5 s after its deadline. */
 void troupe_client_close(struct troupe_client *client);
 
 /* Submits a call. Returns 0 if the call was accepted: `done` then runs exactly once, never from

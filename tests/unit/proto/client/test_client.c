@@ -409,33 +409,47 @@ static void *answer_slowly(void *arg)
 	return NULL;
 }
 
+/* Closes the client when a quarter of a response has arrived, and the call has ended with `code`. */
+static void close_within_a_response(const struct troupe_call *call, int code)
+{
+	char url[64];
+	struct pieces pieces = {.listener = listen_raw(url, sizeof(url))};
+	struct tally tally;
+	struct one one = {.tally = &tally};
+	pthread_t thread;
+	tally_init(&tally);
+	sem_init(&pieces.begun, 0, 0);
+	sem_init(&pieces.go_on, 0, 0);
+	assert_int_equal(pthread_create(&thread, NULL, answer_slowly, &pieces), 0);
+	struct troupe_client *client = client_open(url);
+	assert_int_equal(troupe_client_submit(client, call, count_answer, &one), TROUPE_OK);
+	assert_int_equal(sem_wait(&pieces.begun), 0);
+	tally_wait(&tally, code == TROUPE_E_CLOSED ? 0 : 1);
+	troupe_client_close(client);
+	assert_int_equal(tally.codes[code], 1);
+	sem_post(&pieces.go_on);
+	pthread_join(thread, NULL);
+	assert_true(pieces.whole);
+	sem_destroy(&pieces.begun);
+	sem_destroy(&pieces.go_on);
+}
+
 /* libnng 1.5.2 may wait for ever for the rest of what arrives when it closes. */
 static void close_breaks_no_answer_off(void **state)
 {
 	(void)state;
+	const struct troupe_call feed = {.kind = TROUPE_FEED, .expected = -1};
 	for (int round = 0; round < 10; round++) {
-		char url[64];
-		struct pieces pieces = {.listener = listen_raw(url, sizeof(url))};
-		struct tally tally;
-		struct one one = {.tally = &tally};
-		struct troupe_call feed = {.kind = TROUPE_FEED, .expected = -1};
-		pthread_t thread;
-		tally_init(&tally);
-		sem_init(&pieces.begun, 0, 0);
-		sem_init(&pieces.go_on, 0, 0);
-		assert_int_equal(pthread_create(&thread, NULL, answer_slowly, &pieces), 0);
-		struct troupe_client *client = client_open(url);
-		assert_int_equal(
-			troupe_client_submit(client, &feed, count_answer, &one), TROUPE_OK);
-		assert_int_equal(sem_wait(&pieces.begun), 0);
-		troupe_client_close(client);
-		assert_int_equal(tally.codes[TROUPE_E_CLOSED], 1);
-		sem_post(&pieces.go_on);
-		pthread_join(thread, NULL);
-		assert_true(pieces.whole);
-		sem_destroy(&pieces.begun);
-		sem_destroy(&pieces.go_on);
+		close_within_a_response(&feed, TROUPE_E_CLOSED);
 	}
+}
+
+static void close_lets_the_response_to_an_expired_call_arrive(void **state)
+{
+	(void)state;
+	struct troupe_call call = command("x", 1);
+	call.timeout_ms = 2000;
+	close_within_a_response(&call, TROUPE_TIMEOUT);
 }
 
 static void a_full_queue_refuses_at_once(void **state)
@@ -697,6 +711,7 @@ int main(void)
 		cmocka_unit_test(close_answers_what_is_outstanding),
 		cmocka_unit_test(close_while_answers_arrive),
 		cmocka_unit_test(close_breaks_no_answer_off),
+		cmocka_unit_test(close_lets_the_response_to_an_expired_call_arrive),
 		cmocka_unit_test(a_full_queue_refuses_at_once),
 		cmocka_unit_test(waiting_feeds_hold_up_nobody),
 		cmocka_unit_test(callbacks_submit_and_still_fill_messages),
