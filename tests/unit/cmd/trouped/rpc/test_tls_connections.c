@@ -128,7 +128,8 @@ static uint8_t *request(uint8_t *at, size_t size)
 	return pr_call_put(mempcpy(at, head, HEAD), &call);
 }
 
-static void expect_echo(struct hand hand, size_t size)
+/* Returns the size of the next response's payload. */
+static size_t read_echo(struct hand hand)
 {
 	uint32_t head[3];
 	struct pr_answer answer;
@@ -137,7 +138,7 @@ static void expect_echo(struct hand hand, size_t size)
 	assert_true(get(hand, bytes, body.size));
 	assert_int_equal(pr_answers_next(&body, &answer), 1);
 	assert_int_equal(answer.code, OK);
-	assert_int_equal(answer.payload.size, size);
+	return answer.payload.size;
 }
 
 static void nng_calls_with_small_and_large_messages(void **state)
@@ -189,11 +190,12 @@ static void input_that_tls_has_taken_moves_along(void **state)
 	setsockopt(hand.fd, IPPROTO_TCP, TCP_CORK, &(int){1}, sizeof(int));
 	put(hand, bytes, (size_t)(request(request(bytes, 10), 65536) - bytes));
 	setsockopt(hand.fd, IPPROTO_TCP, TCP_CORK, &(int){0}, sizeof(int));
-	expect_echo(hand, 10);
-	expect_echo(hand, 65536);
+	const size_t first = read_echo(hand); /* Responses may come in any order. */
+	assert_true(first == 10 || first == 65536);
+	assert_int_equal(read_echo(hand), 10 + 65536 - first);
 	for (size_t size = 65400; size < 66600; size += 100) {
 		put(hand, bytes, (size_t)(request(bytes, size) - bytes));
-		expect_echo(hand, size);
+		assert_int_equal(read_echo(hand), size);
 	}
 	rpc_fixture_close(&fixture);
 	leave(hand, RT_TLS_CLOSED);
@@ -215,7 +217,7 @@ static void a_client_that_reads_late_gets_everything(void **state)
 	assert_soon(rpc_fixture_stats(&fixture).messages_in_flight == 0);
 	assert_true(get(hand, bytes, TD_GREETING_BYTES));
 	for (int i = 0; i < 40; i++) {
-		expect_echo(hand, 200000);
+		assert_int_equal(read_echo(hand), 200000);
 	}
 	rpc_fixture_close(&fixture);
 	leave(hand, RT_TLS_CLOSED);
