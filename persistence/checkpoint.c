@@ -29,7 +29,7 @@ struct checkpoint {
 	const _Atomic bool *stop;
 	struct rt_errinfo *info;
 	uint64_t bytes; /* that made it due */
-	uint64_t least; /* of a tail that gets a file */
+	uint64_t least; /* of a tail that gets a file; UINT64_MAX if only sweeps count */
 	/* Guards the pieces, the first error with `info`, and the making of spare segments. */
 	uv_mutex_t lock;
 	struct piece *pieces;
@@ -146,6 +146,22 @@ static uint64_t checkpoint_tail_bytes(const struct ps_tail *tail, uint64_t count
 	return bytes;
 }
 
+/* Needs `tails`. */
+static bool checkpoint_holds_sweep(const struct ps_shard *at)
+{
+	const uint64_t newest = at->sweep.newest;
+	return newest > at->sweep.applied && newest >= at->tail.from &&
+	       newest <= ps_shard_committed(at);
+}
+
+bool ps_checkpoint_is_wanted(struct ps_store *store, uint32_t shard)
+{
+	uv_mutex_lock(&store->tails);
+	const bool wanted = checkpoint_holds_sweep(&store->shards[shard]);
+	uv_mutex_unlock(&store->tails);
+	return wanted;
+}
+
 static rt_err checkpoint_write_shard(struct checkpoint_part *part)
 {
 	struct checkpoint *checkpoint = part->checkpoint;
@@ -154,8 +170,10 @@ static rt_err checkpoint_write_shard(struct checkpoint_part *part)
 	uint32_t wipes = atomic_load(&at->wipes);
 	uint64_t upto = ps_shard_committed(at);
 	part->next = at->tail.from;
-	bool worth = upto >= part->next && checkpoint_tail_bytes(&at->tail, upto + 1 - part->next,
-						   checkpoint->least) >= checkpoint->least;
+	bool worth = checkpoint_holds_sweep(at) ||
+		     (upto >= part->next && checkpoint->least != UINT64_MAX &&
+			     checkpoint_tail_bytes(&at->tail, upto + 1 - part->next,
+				     checkpoint->least) >= checkpoint->least);
 	uv_mutex_unlock(&checkpoint->store->tails);
 	while (worth && part->next <= upto && !checkpoint_is_stopped(checkpoint) &&
 		!checkpoint_was_wiped(checkpoint, part->shard, wipes)) {
@@ -380,7 +398,8 @@ rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo *info)
 
 /* ---- a checkpoint ---- */
 
-static rt_err checkpoint_run(struct checkpoint *checkpoint, bool force)
+/* `recycles` says whether old segments may become spares. */
+static rt_err checkpoint_run(struct checkpoint *checkpoint, bool force, bool recycles)
 {
 	struct ps_store *store = checkpoint->store;
 	struct ps_journal *journal = store->journal;
@@ -398,9 +417,50 @@ static rt_err checkpoint_run(struct checkpoint *checkpoint, bool force)
 	RT_TRY(checkpoint_save_from(store, start, checkpoint->info));
 	/* More than the next checkpoint's bytes: spares are wanted up to its end. */
 	rt_err err = ps_journal_drop(journal, start->number, checkpoint_segment_bytes(store),
-		2 * checkpoint->bytes, checkpoint->info);
+		recycles ? 2 * checkpoint->bytes : 0, checkpoint->info);
 	store->checkpoint.fresh -= fresh;
 	return ps_db_stop(store, err, checkpoint->info);
+}
+
+/* A recycled segment keeps its old bytes, so the spares go too. The journal moves on to a new
+ * segment, and a forced checkpoint then deletes all before that. */
+static rt_err checkpoint_replace_segments(struct checkpoint *checkpoint)
+{
+	struct ps_store *store = checkpoint->store;
+	struct ps_journal *journal = store->journal;
+	RT_TRY(checkpoint_has_space(store, checkpoint->info));
+	RT_TRY(ps_db_stop(
+		store, ps_journal_drop_spares(journal, checkpoint->info), checkpoint->info));
+	const uint64_t first_new = journal->segments[journal->count - 1]->number + 1;
+	RT_TRY(checkpoint_provide(store, checkpoint->info));
+	ps_journal_lock(journal);
+	rt_err err = ps_log_sync(store, checkpoint->info);
+	if (err == RT_OK && journal->segments[journal->current]->number < first_new) {
+		ps_journal_advance(journal);
+	}
+	ps_journal_unlock(journal);
+	RT_TRY(err);
+	RT_TRY(checkpoint_provide(store, checkpoint->info));
+	checkpoint->least = 0;
+	RT_TRY(checkpoint_run(checkpoint, true, false));
+	store->checkpoint.replaced += journal->segments[0]->number >= first_new;
+	return RT_OK;
+}
+
+static rt_err checkpoint_do(struct checkpoint *checkpoint, bool force, uint32_t requests)
+{
+	struct ps_store *store = checkpoint->store;
+	RT_TRY(ps_db_writable(store, checkpoint->info));
+	RT_TRY(checkpoint_provide(store, checkpoint->info));
+	if ((requests & PS_CHECKPOINT_REPLACE) != 0) {
+		return checkpoint_replace_segments(checkpoint);
+	}
+	if (force || store->checkpoint.fresh >= checkpoint->bytes) {
+		checkpoint->least = force ? 0 : checkpoint->bytes / SHORT_SHARE / store->log_count;
+		return checkpoint_run(checkpoint, force, true);
+	}
+	checkpoint->least = UINT64_MAX;
+	return requests != 0 ? checkpoint_write_files(checkpoint) : RT_OK;
 }
 
 rt_err ps_checkpoint_step(
@@ -411,10 +471,8 @@ rt_err ps_checkpoint_step(
 		.stop = stop,
 		.info = info == NULL ? &local : info,
 		.bytes = store->checkpoint.bytes};
-	RT_TRY(ps_db_writable(store, checkpoint.info));
-	RT_TRY(checkpoint_provide(store, checkpoint.info));
-	checkpoint.least = force ? 0 : checkpoint.bytes / SHORT_SHARE / store->log_count;
-	return force || store->checkpoint.fresh >= checkpoint.bytes
-		       ? checkpoint_run(&checkpoint, force)
-		       : RT_OK;
+	const uint32_t requests = store->checkpoint.requests;
+	const rt_err err = checkpoint_do(&checkpoint, force, requests);
+	store->checkpoint.requests &= ~requests;
+	return err;
 }

@@ -27,6 +27,8 @@
  * true. After RT_E_NOSPACE, retry later. */
 RT_NODISCARD rt_err ps_checkpoint_step(
 	struct ps_store *store, bool force, const _Atomic bool *stop, struct rt_errinfo *info);
+/* Returns true if the shard has a sweep to apply that is still in the journal. */
+bool ps_checkpoint_is_wanted(struct ps_store *store, uint32_t shard);
 /* Makes all meta rows and erasures so far durable in RocksDB. */
 RT_NODISCARD rt_err ps_checkpoint_save(struct ps_store *store, struct rt_errinfo *info);
 /* Reads the journal's start as it was last saved. Used during open. */
@@ -35,9 +37,16 @@ RT_NODISCARD rt_err ps_checkpoint_load(
 
 /* ---- the thread ---- */
 struct ps_checkpointer;
-/* Starts the threads of checkpointer and merger. Returns NULL if they cannot be started. */
+/* Starts the threads of checkpointer, merger and sweeper. Returns NULL if they cannot be started. */
 struct ps_checkpointer *ps_checkpointer_start(struct ps_store *store);
 void ps_checkpointer_stop(struct ps_checkpointer *checkpointer); /* NULL is a no-op */
+enum ps_checkpoint_request {
+	PS_CHECKPOINT_SWEEPS = 1, /* a checkpoint for the shards of ps_checkpoint_is_wanted */
+	PS_CHECKPOINT_REPLACE = 2 /* a checkpoint that deletes all segments which exist by then */
+};
+/* Asks the thread for a checkpoint. The request stays in store->checkpoint.requests until the thread
+ * has tried. */
+void ps_checkpoint_request(struct ps_store *store, enum ps_checkpoint_request request);
 /* Accounts for an append of `bytes`. took_spare is true if the append began a new segment. */
 void ps_checkpoint_note(struct ps_store *store, uint64_t bytes, bool took_spare);
 /* Returns true if the writer must wait for a checkpoint. The store's condition `space` is signalled

@@ -7,6 +7,7 @@
 #include "persistence/background.h"
 #include "persistence/checkpoint.h"
 #include "persistence/merge.h"
+#include "persistence/sweeper.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
 
@@ -18,6 +19,7 @@
 struct ps_checkpointer {
 	struct ps_store *store;
 	struct ps_merger *merger;
+	struct ps_sweeper *sweeper;
 	uv_thread_t thread;
 	_Atomic bool stopping;
 };
@@ -28,6 +30,12 @@ static void checkpointer_wake(struct ps_store *store)
 	atomic_store(&store->checkpoint.asked, true);
 	uv_cond_signal(&store->checkpoint.wake);
 	uv_mutex_unlock(&store->lock);
+}
+
+void ps_checkpoint_request(struct ps_store *store, enum ps_checkpoint_request request)
+{
+	store->checkpoint.requests |= request;
+	checkpointer_wake(store);
 }
 
 void ps_checkpoint_note(struct ps_store *store, uint64_t bytes, bool took_spare)
@@ -68,6 +76,7 @@ static void checkpointer_rest(struct ps_checkpointer *checkpointer, bool indexer
 		uv_cond_timedwait(&checkpoint->wake, &store->lock, RETRY_MS * RT_NS_PER_MS);
 	}
 	while (!indexer_disk_full && !checkpointer->stopping && !checkpoint->asked &&
+		checkpoint->requests == 0 &&
 		(checkpoint->fresh < checkpoint->bytes || store->failed)) {
 		uv_cond_wait(&checkpoint->wake, &store->lock);
 	}
@@ -106,8 +115,10 @@ struct ps_checkpointer *ps_checkpointer_start(struct ps_store *store)
 	struct ps_checkpointer *checkpointer = RT_MUST(calloc(1, sizeof(*checkpointer)));
 	checkpointer->store = store;
 	checkpointer->merger = ps_merger_start(store);
-	if (checkpointer->merger == NULL ||
+	checkpointer->sweeper = ps_sweeper_start(store);
+	if (checkpointer->merger == NULL || checkpointer->sweeper == NULL ||
 		uv_thread_create(&checkpointer->thread, checkpointer_run, checkpointer) != 0) {
+		ps_sweeper_stop(checkpointer->sweeper);
 		ps_merger_stop(checkpointer->merger);
 		free(checkpointer);
 		return NULL;
@@ -118,6 +129,7 @@ struct ps_checkpointer *ps_checkpointer_start(struct ps_store *store)
 void ps_checkpointer_stop(struct ps_checkpointer *checkpointer)
 {
 	if (checkpointer != NULL) {
+		ps_sweeper_stop(checkpointer->sweeper);
 		checkpointer->stopping = true;
 		checkpointer_wake(checkpointer->store);
 		uv_thread_join(&checkpointer->thread);

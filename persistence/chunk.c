@@ -7,6 +7,8 @@
 #include <stdlib.h>
 
 #include "persistence/id_list.h"
+#include "persistence/sweep.h"
+#include "persistence/sweep_rows.h"
 #include "persistence/table.h"
 #include "persistence/timer_write.h"
 #include "proto/wire.h"
@@ -55,9 +57,13 @@ static size_t tags_size(const struct ps_record *record)
 	return size;
 }
 
+/* A record of a sweep is staged with a pid of one byte, no events, and the tag PS_SWEEP_TAG. */
+static const char sweep_bytes[] = "$\1" PS_SWEEP_TAG;
+
 size_t ps_staged_size(const struct ps_record *record)
 {
-	size_t size = sizeof(struct ps_staged);
+	size_t size = sizeof(struct ps_staged) +
+		      (ps_record_is_sweep(record) ? sizeof(sweep_bytes) - 1 : 0);
 	if (record->kind == PS_KIND_COMMAND) {
 		size += record->pid.size + tags_size(record) + record->timers.size;
 	}
@@ -74,6 +80,11 @@ void ps_staged_put(
 	struct ps_staged *at, uint32_t shard, uint64_t offset, const struct ps_record *record)
 {
 	*at = (struct ps_staged){.offset = offset, .shard = (uint16_t)shard};
+	if (ps_record_is_sweep(record)) {
+		at->pid_size = 1;
+		at->tags_size = sizeof(sweep_bytes) - 2;
+		memcpy(at->bytes, sweep_bytes, sizeof(sweep_bytes) - 1);
+	}
 	if (record->kind != PS_KIND_COMMAND) {
 		return;
 	}
@@ -499,6 +510,9 @@ static rt_err chunk_write_all(struct ps_chunk *chunk, struct rt_errinfo *info)
 	sort_by_shard(chunk);
 	RT_TRY(chunk_write_rows(chunk, info));
 	for (uint32_t shard = 0; shard < store->log_count; shard++) {
+		if (chunk->last[shard] != 0 && store->shards[shard].sweep.unsaved) {
+			RT_TRY(ps_sweep_rows_save(store, shard, info));
+		}
 		if (chunk->last[shard] != 0) {
 			store->shards[shard].unsaved = chunk->last[shard];
 			/* Release: pairs with readers that look for the rows below it. */

@@ -24,14 +24,15 @@ static const char *const family_names[PS_FAMILIES] = {
 
 /* What holds for the database and is repeated for each family. The info log only speaks when it is
  * fatal: this library is built with assertions and one of them is a full disk under its log.
- * The table cache has few parts, so that the open files reach their limit early and stay there. */
-#define COMMON                                                                         \
-	"max_total_wal_size=67108864;bytes_per_sync=1048576;"                          \
-	"max_background_flushes=1;max_background_compactions=" PS_COMPACTIONS_TEXT ";" \
-	"info_log_level=FATAL_LEVEL;keep_log_file_num=2;"                              \
-	"allow_concurrent_memtable_write=false;avoid_flush_during_shutdown=true;"      \
-	"target_file_size_base=67108864;table_cache_numshardbits=2;"                   \
-	"level_compaction_dynamic_level_bytes=true;skip_stats_update_on_db_open=true;" \
+ * The table cache has few parts, so that the open files reach their limit early and stay there.
+ * The MANIFEST grows with every flush, and by default is written anew only at a gigabyte. */
+#define COMMON                                                                            \
+	"max_total_wal_size=67108864;bytes_per_sync=1048576;"                             \
+	"max_background_flushes=1;max_background_compactions=" PS_COMPACTIONS_TEXT ";"    \
+	"info_log_level=FATAL_LEVEL;keep_log_file_num=2;max_manifest_file_size=16777216;" \
+	"allow_concurrent_memtable_write=false;avoid_flush_during_shutdown=true;"         \
+	"target_file_size_base=67108864;table_cache_numshardbits=2;"                      \
+	"level_compaction_dynamic_level_bytes=true;skip_stats_update_on_db_open=true;"    \
 	"compression=kLZ4Compression;bottommost_compression=kZSTD;compression_opts={level=1};"
 /* Whole shards lie in files of their own, so that a shard can be dropped by the file. */
 #define BY_SHARD "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=2;};"
@@ -192,6 +193,17 @@ rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info)
 		store->failure);
 	uv_mutex_unlock(&store->lock);
 	return RT_E_CLOSED;
+}
+
+rt_err ps_db_check_background(struct ps_store *store, struct rt_errinfo *info)
+{
+	/* RocksDB rejects all writes after such a failure, even of an empty batch. */
+	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
+	char *message = NULL;
+	rocksdb_write(store->rocks.db, store->rocks.no_wal, batch, &message);
+	rocksdb_writebatch_destroy(batch);
+	return message == NULL ? ps_db_writable(store, info)
+			       : ps_db_fail(store, message, info, "compact");
 }
 
 /* A block that is larger than its part of the cache is read again for each use. RocksDB would make

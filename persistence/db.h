@@ -21,6 +21,7 @@
 #include "persistence/meta.h"
 #include "persistence/pool.h"
 #include "persistence/store.h"
+#include "persistence/sweep_state.h"
 #include "persistence/tail.h"
 
 enum ps_family {
@@ -58,6 +59,7 @@ struct ps_shard {
 	/* Wipes that the shard thread has seen complete; it tags staged records with this count. */
 	uint32_t wipes_done;
 	bool dirty; /* the journal's lock: written since the last sync */
+	struct ps_sweep_state sweep;
 };
 
 /* `staged` packs the offset with the low 16 bits of `wipes_done`, which say which incarnation of
@@ -104,10 +106,12 @@ struct ps_checkpoint_state {
 	_Atomic uint64_t fresh; /* bytes appended since the last completed checkpoint began */
 	/* True while waiting for disk space. The writer then does not wait for the checkpoint. */
 	_Atomic bool waits;
-	_Atomic bool asked; /* there is something to do */
-	uv_cond_t wake;     /* with the store's lock */
-	uint64_t saved;     /* RocksDB has the meta rows and erasures up to this group */
-	bool erased;        /* `indexing`: rows were deleted since then */
+	_Atomic bool asked;        /* there is something to do */
+	_Atomic uint32_t requests; /* a set of enum ps_checkpoint_request */
+	_Atomic uint64_t replaced; /* how often PS_CHECKPOINT_REPLACE has succeeded */
+	uv_cond_t wake;            /* with the store's lock */
+	uint64_t saved;            /* RocksDB has the meta rows and erasures up to this group */
+	bool erased;               /* `indexing`: rows were deleted since then */
 };
 
 /* For status pages. */
@@ -157,9 +161,11 @@ struct ps_store {
 	 * indexer. */
 	_Atomic bool index_waits;
 	_Atomic bool failed;
-	uv_mutex_t lock; /* guards `failure`, and goes with the condition `space` */
+	uv_mutex_t lock; /* guards the two texts, and goes with the condition `space` */
 	uv_cond_t space; /* signalled when a backlog shrinks or the store fails */
-	char failure[256];
+	char failure[256], sweep_stall[256];
+	/* The sweeper's: the format says that the store is swept; many command ids were deleted. */
+	bool swept, dedupe_is_stale;
 	uv_mutex_t indexing; /* rows are being added to RocksDB or erased */
 	uv_mutex_t tails;    /* briefly */
 };
@@ -173,6 +179,11 @@ rt_err ps_db_fail(struct ps_store *store, char *message, struct rt_errinfo *info
 rt_err ps_db_stop(struct ps_store *store, rt_err err, const struct rt_errinfo *info);
 /* Returns RT_OK, or RT_E_CLOSED once a write has failed. */
 rt_err ps_db_writable(struct ps_store *store, struct rt_errinfo *info);
+
+/* Fails the store if a flush or compaction of RocksDB has failed. Returns like ps_db_writable. */
+rt_err ps_db_check_background(struct ps_store *store, struct rt_errinfo *info);
+/* Durably raises the store's format, because its logs are about to get gaps. */
+rt_err ps_store_mark_swept(struct ps_store *store, struct rt_errinfo *info);
 
 /* Opens or creates the database in dir with all families; fills db, family, options, cache. */
 rt_err ps_db_open(struct ps_store *store, const char *dir, bool create, struct rt_errinfo *info);

@@ -81,6 +81,7 @@ static bool seek_back(struct ps_iter *iter, const uint8_t *key, size_t size, cha
 struct index_walk {
 	uint64_t from_seq, watermark, next_seq; /* next_seq: what the next row has to begin with */
 	struct ps_offsets list;
+	bool sweeping; /* the log may lack records of the entity; its reader then checks that */
 };
 
 /* Takes the next record of a row: its offset, stored as the distance from the one before, and its
@@ -103,7 +104,7 @@ static rt_err walk_row(struct index_walk *walk, uint64_t seq, struct rt_bytes va
 	if (pr_varint_get(at, end, &offset) != NULL && offset > walk->watermark) {
 		return RT_E_FULL; /* of a chunk that is being written, or was when a crash came */
 	}
-	if (walk->next_seq != 0 && seq != walk->next_seq) {
+	if (walk->next_seq != 0 && seq != walk->next_seq && !walk->sweeping) {
 		return RT_E_CORRUPT; /* rows follow each other without gap or overlap */
 	}
 	offset = 0;
@@ -158,7 +159,9 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 {
 	struct index_walk walk = {.from_seq = from_seq,
 		.watermark = ps_store_index_watermark(store, entity->shard),
-		.list = {.max = out->max}};
+		.list = {.max = out->max},
+		.sweeping = store->shards[entity->shard].sweep.needed >
+			    store->shards[entity->shard].sweep.applied};
 	struct ps_iter iter;
 	derived_open_named(&iter, store, PS_INDEX, entity, 0, UINT64_MAX);
 	uint8_t at[PS_KEY_NAMED];

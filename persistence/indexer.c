@@ -46,6 +46,8 @@ struct snapshot_node {
 	struct snapshot_node *next;
 	uint32_t shard;
 	uint32_t wipes; /* of the shard when it was staged */
+	uint64_t
+		sweep; /* likewise its newest sweep; a later one may remove the snapshot's events */
 	struct rt_bytes pid;
 	struct ps_snapshot snapshot;
 	size_t size;
@@ -147,8 +149,12 @@ void ps_stage_record(
 	}
 	struct ps_staged *staged = (struct ps_staged *)(void *)(block->bytes + block->used);
 	ps_staged_put(staged, shard, offset, record);
-	staged->wipes = (uint16_t)stage->indexer->store->shards[shard].wipes_done;
-	ps_shard_stage(&stage->indexer->store->shards[shard], offset);
+	struct ps_shard *at = &stage->indexer->store->shards[shard];
+	staged->wipes = (uint16_t)at->wipes_done;
+	ps_shard_stage(at, offset);
+	if (at->wipes_done == atomic_load_explicit(&at->wipes, memory_order_relaxed)) {
+		ps_sweep_state_note(&at->sweep, offset, record);
+	}
 	block->used += size;
 	stage->unflushed += ps_staged_weight(staged);
 }
@@ -178,6 +184,7 @@ void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes p
 	node->next = NULL;
 	node->shard = shard;
 	node->wipes = indexer->store->shards[shard].wipes_done;
+	node->sweep = indexer->store->shards[shard].sweep.newest;
 	node->size = size;
 	node->pid = rt_bytes_of(node->bytes, pid.size);
 	node->snapshot = *snapshot;
@@ -324,7 +331,8 @@ static struct snapshot_node *write_snapshot_batch(
 	uv_mutex_lock(&store->indexing);
 	for (size_t bytes = 0; node != NULL && bytes < SNAPSHOT_BATCH;) {
 		struct snapshot_node *next = node->next;
-		if (node->wipes == atomic_load(&store->shards[node->shard].wipes)) {
+		const struct ps_shard *at = &store->shards[node->shard];
+		if (node->wipes == at->wipes && node->sweep == at->sweep.newest) {
 			ps_snapshots_add(store, batch,
 				&(struct ps_id){.shard = node->shard, .pid = node->pid},
 				&node->snapshot);

@@ -378,3 +378,24 @@ rt_err ps_journal_drop(struct ps_journal *journal, uint64_t before, uint64_t siz
 	}
 	return RT_OK;
 }
+
+/* The newest goes first, and durably, so that a crash leaves no hole in the numbers. */
+rt_err ps_journal_drop_spares(struct ps_journal *journal, struct rt_errinfo *info)
+{
+	for (;;) {
+		journal_lock_files(journal);
+		struct ps_segment *spare = journal->count > journal->current + 1
+						   ? journal->segments[--journal->count]
+						   : NULL;
+		journal_unlock_files(journal);
+		if (spare == NULL) {
+			return RT_OK;
+		}
+		journal->bytes -= spare->size;
+		const rt_err err = unlink(spare->path) == 0
+					   ? ps_dir_sync(journal->home.dir, info)
+					   : ps_file_failed(info, "remove", spare->path, -errno);
+		ps_segment_close(spare);
+		RT_TRY(err);
+	}
+}

@@ -138,6 +138,8 @@ RT_NODISCARD rt_err ps_journal_provide(
  * until the spares total `keep` bytes. The others are deleted. */
 RT_NODISCARD rt_err ps_journal_drop(struct ps_journal *journal, uint64_t before, uint64_t size,
 	uint64_t keep, struct rt_errinfo *info);
+/* Deletes the spare segments. */
+RT_NODISCARD rt_err ps_journal_drop_spares(struct ps_journal *journal, struct rt_errinfo *info);
 
 /* For journal_open.c: create a journal without segments, append a segment (which the journal then
  * owns), and make the next segment the current one. */

@@ -6,6 +6,7 @@
  *   index      shard u16, pid, 0, first seq u64
  *              shard u16, 0       the shard's index watermark
  *              shard u16, 0, 1    how far the chunk that is being written reaches
+ *              shard u16, 0, 2    the state of the shard's sweeps (sweep_state.h)
  *   dedupe     shard u16, hash of entity and command id u48, offset u64
  *              The value is one byte. An empty value means that the hash is of the id alone.
  *              shard u16, 14 bytes 0xff, last offset u64    the ids of one chunk (id_list.h)

@@ -1,6 +1,9 @@
 /*
  * log_read.c - reads a shard's log: from RocksDB up to the start of its tail, and from the journal
  * after that. This boundary only moves forward, and only after the rows are in RocksDB.
+ *
+ * A removed record has no row, and is read as a placeholder. That has the term of the row before it,
+ * because no sweep removes the first record of a term.
  */
 #include "persistence/db.h"
 #include "runtime/base/clock.h"
@@ -50,6 +53,47 @@ static rt_err read_gap(const struct log_reader *reader, uint64_t offset)
 	return rt_errinfo_set(reader->info, RT_E_CORRUPT,
 		"%s: shard %u: offset %llu is missing from the log", reader->store->db_dir,
 		reader->fetch.shard, (unsigned long long)offset);
+}
+
+/* ---- removed records ---- */
+
+#define PLACEHOLDER_BYTES 32u
+
+/* Returns true if a row that was missed belongs to a removed record. A sweep raises its reach before
+ * it deletes rows, and so does a wipe with its count. */
+static bool read_is_removed(const struct log_reader *reader, uint64_t offset)
+{
+	return offset <= reader->at->sweep.reach && reader->at->wipes == reader->wipes;
+}
+
+static uint64_t read_term_of(struct rt_bytes bytes)
+{
+	struct ps_record record;
+	return ps_record_peek(bytes, &record) == RT_OK ? record.term : 0;
+}
+
+/* Reads the term of the last row before `offset`. */
+static rt_err read_term_before(const struct log_reader *reader, uint64_t offset, uint64_t *out)
+{
+	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
+	const uint32_t shard = reader->fetch.shard;
+	struct ps_iter iter;
+	ps_iter_init(&iter, reader->store, PS_LOG,
+		&(struct ps_range){
+			ps_key_log(low, shard, 0), ps_key_log(high, shard, offset), true, 0});
+	rocksdb_iter_seek_to_last(iter.it);
+	*out = ps_iter_valid(&iter) ? read_term_of(ps_iter_value(&iter)) : 0;
+	RT_TRY(ps_iter_done(&iter, reader->info, "read log"));
+	return *out != 0 ? RT_OK : read_gap(reader, offset);
+}
+
+static struct rt_bytes read_placeholder(
+	const struct log_reader *reader, uint64_t term, uint8_t out[PLACEHOLDER_BYTES])
+{
+	const struct ps_record record = {.term = term,
+		.kind = PS_KIND_REMOVED,
+		.needs_sweep = ps_sweep_state_source(&reader->at->sweep)};
+	return rt_bytes_of(out, (size_t)(ps_record_encode(out, &record, NULL) - out));
 }
 
 /* ---- the journal ---- */
@@ -117,7 +161,29 @@ struct log_visit {
 	void *arg;
 	uint64_t next;
 	bool go;
+	enum ps_gaps gaps;
+	uint64_t term; /* of the row before `next`; 0 if it is not known */
 };
+
+/* Visits the offsets up to `upto`, whose rows are missing. */
+static rt_err read_missing(struct log_reader *reader, struct log_visit *to, uint64_t upto)
+{
+	uint8_t bytes[PLACEHOLDER_BYTES];
+	rt_err err = read_is_removed(reader, upto) ? RT_OK : read_gap(reader, to->next);
+	if (err == RT_OK && to->term == 0 && to->gaps != PS_GAPS_NONE) {
+		err = read_term_before(reader, to->next, &to->term);
+	}
+	if (err != RT_OK || !read_is_removed(reader, upto)) {
+		to->go = false;
+		return read_was_cut(reader) ? RT_OK : err;
+	}
+	const struct rt_bytes placeholder = read_placeholder(reader, to->term, bytes);
+	to->next = to->gaps == PS_GAPS_EVERY ? to->next : upto + (to->gaps == PS_GAPS_NONE);
+	while (to->go && to->next <= upto) {
+		to->go = to->visit(to->arg, to->next++, placeholder);
+	}
+	return RT_OK;
+}
 
 static rt_err read_rows(
 	struct log_reader *reader, struct log_visit *to, uint64_t upto, size_t bytes)
@@ -129,18 +195,20 @@ static rt_err read_rows(
 		ps_key_log(high, shard, upto + 1), true, ahead_of(upto - to->next + 1, bytes)};
 	struct ps_iter iter;
 	ps_iter_init(&iter, reader->store, PS_LOG, &range);
+	const uint64_t reach = reader->at->sweep.reach;
+	rt_err err = RT_OK;
+	to->term = 0;
 	for (ps_iter_rewind(&iter); to->go && ps_iter_valid(&iter); rocksdb_iter_next(iter.it)) {
-		if (ps_get_u64(ps_iter_key(&iter).data + 2) != to->next) {
+		const uint64_t offset = ps_get_u64(ps_iter_key(&iter).data + 2);
+		err = offset == to->next ? RT_OK : read_missing(reader, to, offset - 1);
+		if (!to->go) {
 			break;
 		}
+		to->term = offset < reach ? read_term_of(ps_iter_value(&iter)) : 0;
 		to->go = to->visit(to->arg, to->next++, ps_iter_value(&iter));
 	}
 	RT_TRY(ps_iter_done(&iter, reader->info, "read log"));
-	if (to->go && to->next <= upto) {
-		to->go = false;
-		return read_was_cut(reader) ? RT_OK : read_gap(reader, to->next);
-	}
-	return RT_OK;
+	return to->go && to->next <= upto ? read_missing(reader, to, upto) : err;
 }
 
 static rt_err read_on(struct log_reader *reader, struct log_visit *to, uint64_t upto, size_t bytes)
@@ -175,7 +243,7 @@ rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps
 			span->shard, (unsigned long long)span->from, (unsigned long long)first);
 	}
 	uint64_t upto = span->upto < last ? span->upto : last;
-	struct log_visit to = {visit, arg, span->from, true};
+	struct log_visit to = {visit, arg, span->from, true, span->gaps, 0};
 	rt_err err = RT_OK;
 	while (err == RT_OK && to.go && to.next <= upto) {
 		err = read_on(&reader, &to, upto, span->bytes);
@@ -227,6 +295,17 @@ static void pick_get_all(struct ps_store *store, struct log_rows *rows)
 	}
 }
 
+static rt_err pick_missing(struct log_reader *reader, uint64_t offset, ps_take_fn *take, void *arg)
+{
+	uint8_t bytes[PLACEHOLDER_BYTES];
+	uint64_t term;
+	if (!read_is_removed(reader, offset)) {
+		return read_gap(reader, offset);
+	}
+	RT_TRY(read_term_before(reader, offset, &term));
+	return take(arg, offset, read_placeholder(reader, term, bytes));
+}
+
 /* The first count of the fetch. */
 static rt_err pick_rows(struct log_reader *reader, size_t count, ps_take_fn *take, void *arg)
 {
@@ -249,7 +328,7 @@ static rt_err pick_rows(struct log_reader *reader, size_t count, ps_take_fn *tak
 		} else if (messages[i] != NULL) {
 			err = ps_db_error(messages[i], reader->info, "read record");
 		} else if (values[i] == NULL) {
-			err = read_gap(reader, offsets[i]);
+			err = pick_missing(reader, offsets[i], take, arg);
 		} else {
 			const char *value = rocksdb_pinnableslice_value(values[i], &size);
 			err = take(arg, offsets[i], rt_bytes_of(value, size));

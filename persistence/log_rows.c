@@ -1,6 +1,8 @@
 /* log_rows.c - finds the end of a log in RocksDB, and deletes its rows. */
 #include "persistence/log_rows.h"
 
+#include "persistence/sweep_rows.h"
+
 /* Finds the offset of the last row before `end`, or 0 if there is none. */
 static rt_err rows_find_last(struct ps_store *store, uint32_t shard, uint64_t end, uint64_t *out,
 	struct rt_errinfo *info)
@@ -62,6 +64,7 @@ rt_err ps_rows_erase_all(struct ps_store *store, uint32_t shard, struct rt_errin
 	ps_put_u16(low, shard);
 	store->shards[shard].chunk_end = 0;
 	store->shards[shard].unsaved = 0;
+	ps_sweep_state_reset(&store->shards[shard].sweep);
 	for (size_t i = 0; i < sizeof(derived) / sizeof(derived[0]); i++) {
 		RT_TRY(rows_delete_range(store, derived[i], rt_bytes_of(low, sizeof(low)),
 			ps_key_shard_end(high, shard), info));
@@ -80,6 +83,7 @@ rt_err ps_rows_load(struct ps_store *store, uint32_t shard, struct rt_errinfo *i
 	RT_TRY(ps_db_get_number(store, PS_INDEX, ps_key_mark(key, shard, false), &watermark, info));
 	RT_TRY(ps_db_get_number(
 		store, PS_INDEX, ps_key_mark(key, shard, true), &at->chunk_end, info));
+	RT_TRY(ps_sweep_rows_load(store, shard, info));
 	RT_TRY(rows_find_last(store, shard, UINT64_MAX, &last, info));
 	at->first = first;
 	at->watermark = watermark > first - 1 ? watermark : first - 1;

@@ -9,8 +9,9 @@
 #define RUN_FILES_MAX 256u
 #define LAST_LEVEL    6
 #define FORCE_OPTIMIZED \
-	3               /* of RocksDB's BottommostLevelCompaction, which its C API does not name */
-#define PAUSE_FACTOR 9u /* times the duration of a merge */
+	3 /* of RocksDB's BottommostLevelCompaction, which its C API does not name */
+#define SWEPT_BYTES  (4u << 20) /* files of swept records are merged up to this size */
+#define PAUSE_FACTOR 9u         /* times the duration of a merge */
 
 struct ps_merger {
 	struct ps_store *store;
@@ -69,7 +70,9 @@ static int merge_compare_files(const void *left, const void *right)
 	return a->first < b->first ? -1 : a->first > b->first;
 }
 
-struct ps_log_file *ps_merge_plan(struct ps_store *store, size_t *out_count)
+/* Returns the log's files in the last level, malloc'd and sorted. A gap of removed records counts as
+ * part of the file after it. */
+static struct ps_log_file *merge_list_files(struct ps_store *store, size_t *out_count)
 {
 	const rocksdb_livefiles_t *live = rocksdb_livefiles(store->rocks.db);
 	const int total = rocksdb_livefiles_count(live);
@@ -91,61 +94,152 @@ struct ps_log_file *ps_merge_plan(struct ps_store *store, size_t *out_count)
 	}
 	rocksdb_livefiles_destroy(live);
 	qsort(files, count, sizeof(*files), merge_compare_files);
-	*out_count = ps_merge_choose(files, count);
+	for (size_t i = 1; i < count; i++) {
+		if (files[i].shard == files[i - 1].shard &&
+			files[i].first - 1 <= store->shards[files[i].shard].sweep.reach) {
+			files[i].first = files[i - 1].last + 1;
+		}
+	}
+	*out_count = count;
+	return files;
+}
+
+struct ps_log_file *ps_merge_plan(struct ps_store *store, size_t *out_count)
+{
+	struct ps_log_file *files = merge_list_files(store, out_count);
+	*out_count = ps_merge_choose(files, *out_count);
 	return files;
 }
 
 /* ---- merging ---- */
 
 struct merge_check {
-	const _Atomic bool *stop;
-	uint64_t records;
+	const _Atomic bool *stop; /* may be NULL */
+	uint64_t last;
 };
 
-static bool merge_count_record(void *arg, uint64_t offset, struct rt_bytes record)
+static bool merge_note_record(void *arg, uint64_t offset, struct rt_bytes record)
 {
 	struct merge_check *check = arg;
-	(void)offset;
 	(void)record;
-	check->records++;
-	return !atomic_load_explicit(check->stop, memory_order_relaxed);
+	check->last = offset;
+	return check->stop == NULL || !atomic_load_explicit(check->stop, memory_order_relaxed);
 }
 
 /* A damaged block or a full disk would fail the compaction, and with it the store, again after each
- * start. So the run is read first. It is incomplete if the log was wiped since the plan. */
-static bool merge_is_safe(
-	struct ps_store *store, const struct ps_log_file *run, const _Atomic bool *stop)
+ * start. So the run is read first. Returns RT_E_NOTFOUND if the log was wiped since the plan. */
+static rt_err merge_check_run(struct ps_store *store, const struct ps_log_file *run,
+	const _Atomic bool *stop, struct rt_errinfo *info)
 {
-	struct rt_errinfo info = {0};
+	const struct ps_span span = {run->shard, run->first, run->last, SIZE_MAX, PS_GAPS_LAST};
 	struct merge_check check = {stop, 0};
-	if (ps_db_writable(store, NULL) != RT_OK || ps_store_space_low(store)) {
-		return false;
+	RT_TRY(ps_db_writable(store, info));
+	if (!ps_store_space_low(store)) {
+		RT_TRY(ps_store_read_span(store, &span, merge_note_record, &check, info));
+		ps_store_update_space(store);
 	}
-	rt_err err = ps_store_read(
-		store, run->shard, run->first, run->last, merge_count_record, &check, &info);
-	if (err != RT_OK && err != RT_E_NOTFOUND) {
-		rt_log(RT_LOG_WARN, "store", "cannot merge table files of shard %u: %s", run->shard,
-			info.text);
+	if (ps_store_space_low(store) || store->free_space <= 2 * run->bytes) {
+		return rt_errinfo_set(info, RT_E_NOSPACE, "%s is low on disk space", store->dir);
 	}
-	ps_store_update_space(store);
-	return err == RT_OK && check.records == run->last - run->first + 1 &&
-	       !ps_store_space_low(store) && store->free_space > 2 * run->bytes;
+	return check.last == run->last ? RT_OK : RT_E_NOTFOUND;
+}
+
+/* Compacts a range of keys, or with `records` NULL the whole family. `force` includes the files that
+ * are in the last level already. */
+static void merge_compact(struct ps_store *store, enum ps_family family,
+	const struct ps_log_file *records, bool force)
+{
+	uint8_t keys[2][PS_KEY_LOG];
+	struct rt_bytes low = {0}, high = {0};
+	if (records != NULL) {
+		low = ps_key_log(keys[0], records->shard, records->first);
+		high = ps_key_log(keys[1], records->shard, records->last);
+	}
+	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
+	rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
+	rocksdb_compactoptions_set_bottommost_level_compaction(
+		options, force ? FORCE_OPTIMIZED : 0);
+	rocksdb_compact_range_cf_opt(store->rocks.db, store->rocks.family[family], options,
+		(const char *)low.data, low.size, (const char *)high.data, high.size);
+	rocksdb_compactoptions_destroy(options);
 }
 
 void ps_merge_run(struct ps_store *store, const struct ps_log_file *run, const _Atomic bool *stop)
 {
-	if (!merge_is_safe(store, run, stop)) {
-		return;
+	struct rt_errinfo info = {0};
+	const rt_err err = merge_check_run(store, run, stop, &info);
+	if (err == RT_OK) {
+		merge_compact(store, PS_LOG, run, true);
+	} else if (err != RT_E_NOTFOUND && err != RT_E_NOSPACE && err != RT_E_CLOSED) {
+		rt_log(RT_LOG_WARN, "store", "cannot merge table files of shard %u: %s", run->shard,
+			info.text);
 	}
+}
+
+/* ---- for sweeps ---- */
+
+uint64_t ps_merge_measure(struct ps_store *store, const struct ps_log_file *records)
+{
 	uint8_t low[PS_KEY_LOG], high[PS_KEY_LOG];
-	ps_key_log(low, run->shard, run->first);
-	ps_key_log(high, run->shard, run->last);
-	rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
-	rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
-	rocksdb_compactoptions_set_bottommost_level_compaction(options, FORCE_OPTIMIZED);
-	rocksdb_compact_range_cf_opt(store->rocks.db, store->rocks.family[PS_LOG], options,
-		(const char *)low, sizeof(low), (const char *)high, sizeof(high));
-	rocksdb_compactoptions_destroy(options);
+	const char *const start =
+		(const char *)ps_key_log(low, records->shard, records->first).data;
+	const char *const limit =
+		(const char *)ps_key_log(high, records->shard, records->last + 1).data;
+	const size_t size = PS_KEY_LOG;
+	uint64_t bytes = 0;
+	char *message = NULL;
+	rocksdb_approximate_sizes_cf(store->rocks.db, store->rocks.family[PS_LOG], 1, &start, &size,
+		&limit, &size, &bytes, &message);
+	rocksdb_free(message); /* The read of the records reports it. */
+	return bytes;
+}
+
+rt_err ps_merge_check(
+	struct ps_store *store, const struct ps_log_file *records, struct rt_errinfo *info)
+{
+	size_t count;
+	struct ps_log_file *files = merge_list_files(store, &count), run = *records;
+	for (const struct ps_log_file *file = files; file < files + count; file++) {
+		if (file->shard == run.shard && file->first <= records->last &&
+			file->last >= records->first) {
+			run.first = file->first < run.first ? file->first : run.first;
+			run.last = file->last > run.last ? file->last : run.last;
+			run.bytes += file->bytes;
+		}
+	}
+	free(files);
+	return merge_check_run(store, &run, NULL, info);
+}
+
+void ps_merge_down(struct ps_store *store, const struct ps_log_file *records)
+{
+	merge_compact(store, PS_LOG, records, false);
+}
+
+void ps_merge_swept(struct ps_store *store, uint32_t shard, const _Atomic bool *stop)
+{
+	size_t count;
+	struct ps_log_file *files = merge_list_files(store, &count);
+	const uint64_t reach = store->shards[shard].sweep.reach;
+	for (size_t i = 0, end; i < count && !*stop; i = end) {
+		struct ps_log_file run = files[i];
+		for (end = i + 1; end < count && run.shard == shard && files[end].shard == shard &&
+				  files[end].first == run.last + 1 && files[end].last <= reach &&
+				  run.bytes + files[end].bytes <= SWEPT_BYTES;
+			end++) {
+			run.last = files[end].last;
+			run.bytes += files[end].bytes;
+		}
+		if (end > i + 1) {
+			ps_merge_run(store, &run, stop);
+		}
+	}
+	free(files);
+}
+
+void ps_merge_family(struct ps_store *store, enum ps_family family)
+{
+	merge_compact(store, family, NULL, true);
 }
 
 /* ---- the thread ---- */

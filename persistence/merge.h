@@ -31,6 +31,20 @@ struct ps_log_file *ps_merge_plan(struct ps_store *store, size_t *out_count);
 /* Merges the files of a run, and blocks meanwhile. It gives up early when *stop becomes true. */
 void ps_merge_run(struct ps_store *store, const struct ps_log_file *run, const _Atomic bool *stop);
 
+/* ---- for sweeps; all of these block ---- */
+/* Returns the approximate bytes that these records take in table files. */
+uint64_t ps_merge_measure(struct ps_store *store, const struct ps_log_file *records);
+/* Checks that the files with these records can be rewritten: all their blocks can be read, and the
+ * disk has space for them. Otherwise the compaction would fail the store, again after each start. */
+RT_NODISCARD rt_err ps_merge_check(
+	struct ps_store *store, const struct ps_log_file *records, struct rt_errinfo *info);
+/* Compacts the changes to these records into the last level, which drops the rows that they replace. */
+void ps_merge_down(struct ps_store *store, const struct ps_log_file *records);
+/* Merges the tiny files that sweeps have left of a shard's old records. */
+void ps_merge_swept(struct ps_store *store, uint32_t shard, const _Atomic bool *stop);
+/* Rewrites all files of a family. */
+void ps_merge_family(struct ps_store *store, enum ps_family family);
+
 struct ps_merger;
 /* Returns NULL if the thread cannot be started. */
 struct ps_merger *ps_merger_start(struct ps_store *store);

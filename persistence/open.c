@@ -18,6 +18,7 @@
 
 #define FORMAT_JOURNAL  3u /* the newest records are in one, of which an older build knows nothing */
 #define FORMAT_TIMERS   4u  /* have rows; an older build would index records without making them */
+#define FORMAT_SWEPT    5u  /* rows of the logs are missing on purpose */
 #define STORE_ROW_BYTES 40u /* version u32, shard count u32, id */
 #define SLOW_READ_NS    35000u /* from the system's cache a block is unpacked in half of that */
 #define DIR_MAX         400u   /* bytes of its path */
@@ -82,22 +83,36 @@ static uint32_t shards_wanted(const struct ps_store_options *options)
 	return options->shard_count == 0 ? SHARDS_DEFAULT : options->shard_count;
 }
 
-/* Durably, with the other meta rows that were put. */
+/* Writes the row durably. During open the other meta rows that were put go with it. Later they may
+ * be ahead of the journal's last sync, and wait for a checkpoint. */
 static rt_err write_format(
 	struct ps_store *store, uint32_t version, uint32_t shards, struct rt_errinfo *info)
 {
-	uint8_t row[STORE_ROW_BYTES];
-	ps_put_u32(row, version);
-	ps_put_u32(row + 4, shards);
-	memcpy(row + 8, store->id, 32);
-	ps_meta_put(
-		store, &(struct ps_meta_row){rt_bytes_of(PS_META_STORE, sizeof(PS_META_STORE) - 1),
-			       rt_bytes_of(row, sizeof(row))});
+	uint8_t value[STORE_ROW_BYTES];
+	const struct ps_meta_row row = {rt_bytes_of(PS_META_STORE, sizeof(PS_META_STORE) - 1),
+		rt_bytes_of(value, sizeof(value))};
+	ps_put_u32(value, version);
+	ps_put_u32(value + 4, shards);
+	memcpy(value + 8, store->id, 32);
+	ps_meta_put(store, &row);
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
-	ps_meta_take_new(store, batch);
+	if (store->loaded) {
+		ps_batch_put(store, batch, PS_META, &row);
+	} else {
+		ps_meta_take_new(store, batch);
+	}
 	rt_err err = ps_db_write(store, batch, info);
 	rocksdb_writebatch_destroy(batch);
 	return err == RT_OK ? ps_db_flush(store, PS_META, info) : err;
+}
+
+rt_err ps_store_mark_swept(struct ps_store *store, struct rt_errinfo *info)
+{
+	if (!store->swept) {
+		RT_TRY(write_format(store, FORMAT_SWEPT, store->shard_count, info));
+		store->swept = true;
+	}
+	return RT_OK;
 }
 
 static rt_err write_identity(
@@ -113,7 +128,7 @@ static rt_err write_identity(
 	if (options->first_row != NULL) {
 		ps_meta_put(store, options->first_row);
 	}
-	return write_format(store, PS_STORE_FORMAT, shards_wanted(options), info);
+	return write_format(store, FORMAT_TIMERS, shards_wanted(options), info);
 }
 
 static rt_err opening_make(struct ps_store *store, const char *fresh,
@@ -224,6 +239,7 @@ static bool reindex_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 		return false;
 	}
 	ps_staged_put(staged, job->shard, offset, &record);
+	ps_sweep_state_note(&job->store->shards[job->shard].sweep, offset, &record);
 	job->count += ps_staged_weight(staged);
 	job->err = ps_chunk_add(job->chunk, staged);
 	if (job->err == RT_OK && job->count >= REINDEX_CHUNK) {

@@ -6,6 +6,7 @@
 
 #include "persistence/db.h"
 #include "persistence/reader.h"
+#include "persistence/sweep.h"
 #include "runtime/base/array.h"
 #include "runtime/base/log.h"
 
@@ -79,7 +80,15 @@ struct loading {
 	struct load_page page;
 	uint64_t next_seq;
 	size_t max_bytes;
+	uint64_t applied; /* the shard's newest applied sweep when the load began */
 };
+
+static bool load_is_being_swept(const struct loading *loading)
+{
+	const struct ps_sweep_status sweeps =
+		ps_sweep_status_of(loading->batch.store, loading->batch.shard);
+	return sweeps.newest > loading->applied || sweeps.needed > loading->applied;
+}
 
 static rt_err load_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
@@ -89,15 +98,28 @@ static rt_err load_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	if (loading->page.used + loading->page.count * RECORD_OVERHEAD >= loading->max_bytes) {
 		return RT_E_FULL;
 	}
-	if (ps_record_decode(bytes, &record) != RT_OK || record.kind != PS_KIND_COMMAND ||
-		!rt_bytes_equal(record.pid, load->pid)) {
+	if (ps_record_decode(bytes, &record) != RT_OK) {
+		return not_a_record(&loading->batch, offset);
+	}
+	if (record.needs_sweep != 0 && record.event_count == 0) {
+		return RT_E_AGAIN; /* A sweep has removed it since the index was read. */
+	}
+	if (record.kind != PS_KIND_COMMAND || !rt_bytes_equal(record.pid, load->pid)) {
 		return not_a_record(&loading->batch, offset);
 	}
 	/* Only the first record may begin before what was asked for. */
 	bool follows = record.first_seq == loading->next_seq ||
 		       (loading->page.count == 0 && record.first_seq < loading->next_seq &&
 			       record.first_seq + record.event_count > loading->next_seq);
-	if (!follows) {
+	const bool skips =
+		record.first_seq > loading->next_seq && record.boundary != PS_BOUNDARY_NONE;
+	if (skips && loading->page.count > 0) {
+		return RT_E_FULL; /* The next page begins with it. */
+	}
+	if (!follows && !skips && load_is_being_swept(loading)) {
+		return RT_E_AGAIN;
+	}
+	if (!follows && !skips) {
 		return rt_errinfo_set(loading->batch.info, RT_E_CORRUPT,
 			"%s: shard %u offset %llu: the record has sequence number %llu, but %llu "
 			"was expected",
@@ -105,7 +127,7 @@ static rt_err load_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 			(unsigned long long)record.first_seq,
 			(unsigned long long)loading->next_seq);
 	}
-	if (record.first_seq > load->upto_seq) {
+	if (record.first_seq > load->upto_seq && !skips) {
 		return RT_E_FULL;
 	}
 	loading->next_seq = record.first_seq + record.event_count;
@@ -149,6 +171,10 @@ static rt_err load_records(struct loading *loading)
 			err = get_all(&loading->batch, found.at, found.count, load_record, loading);
 		}
 		free(found.at);
+		if (err == RT_E_AGAIN) {
+			return rt_errinfo_set(
+				&load->info, err, "a sweep is removing its old events");
+		}
 		if (err != RT_OK) {
 			load->more = err == RT_E_FULL && loading->next_seq <= load->upto_seq;
 			return err == RT_E_FULL ? RT_OK : err;
@@ -170,7 +196,8 @@ void ps_load_run(struct ps_load *load, struct ps_store *store)
 	struct loading loading = {.load = load,
 		.batch = {store, load->shard, &load->info},
 		.next_seq = load->from_seq,
-		.max_bytes = load->max_bytes == 0 ? LOAD_BYTES : load->max_bytes};
+		.max_bytes = load->max_bytes == 0 ? LOAD_BYTES : load->max_bytes,
+		.applied = ps_sweep_status_of(store, load->shard).applied};
 	if (load->err == RT_OK &&
 		!(load->has_snapshot && load->snapshot.offset == load->last_offset)) {
 		load->err = load_records(&loading);
@@ -253,13 +280,38 @@ static rt_err walk_record(void *arg, uint64_t offset, struct rt_bytes record)
 	return walk_visit(arg, offset, record) ? RT_OK : RT_E_FULL;
 }
 
+/* Adds the rows of the walk's other tag, and keeps the first found->max of both. */
+static rt_err find_other_rows(struct walking *walking, uint64_t end, struct ps_offsets *found)
+{
+	const struct ps_walk *walk = walking->walk;
+	struct ps_offsets other = {.max = found->max};
+	RT_TRY(ps_store_tagged(walking->batch.store, walk->shard, walk->other_tag, walk->next, end,
+		&other, walking->batch.info));
+	if (other.count == 0) {
+		return RT_OK;
+	}
+	const size_t total = found->count + other.count;
+	RT_ARRAY_GROW(found->at, found->cap, total);
+	memcpy(found->at + found->count, other.at, other.count * sizeof(*other.at));
+	free(other.at);
+	qsort(found->at, total, sizeof(*found->at), rt_compare_u64);
+	found->count = 1;
+	for (size_t i = 1; i < total && found->count < found->max; i++) {
+		if (found->at[i] != found->at[found->count - 1]) {
+			found->at[found->count++] = found->at[i];
+		}
+	}
+	return RT_OK;
+}
+
 static rt_err find_rows(struct walking *walking, uint64_t end, struct ps_offsets *found)
 {
 	const struct ps_walk *walk = walking->walk;
 	struct ps_store *store = walking->batch.store;
 	if (walk->pid.size == 0) {
-		return ps_store_tagged(
-			store, walk->shard, walk->tag, walk->next, end, found, walking->batch.info);
+		RT_TRY(ps_store_tagged(store, walk->shard, walk->tag, walk->next, end, found,
+			walking->batch.info));
+		return walk->other_tag.size == 0 ? RT_OK : find_other_rows(walking, end, found);
 	}
 	struct ps_entity_span span = {walk->shard, walk->pid, walk->next, end};
 	return ps_store_index_span(store, &span, found, walking->batch.info);
@@ -299,7 +351,8 @@ rt_err ps_walk_run(struct ps_walk *walk, struct ps_store *store, ps_visit_fn *vi
 		err = loading_walk_rows(&walking);
 	}
 	if (err == RT_OK && walk->next <= walk->upto) {
-		struct ps_span span = {walk->shard, walk->next, walk->upto, walk->bytes};
+		struct ps_span span = {
+			walk->shard, walk->next, walk->upto, walk->bytes, PS_GAPS_LAST};
 		err = ps_store_read_span(store, &span, walk_visit, &walking, info);
 	}
 	return err == RT_E_FULL ? RT_OK : err;
@@ -319,7 +372,7 @@ static rt_err scan_record(struct scanning *scanning, uint64_t offset, struct rt_
 	if (ps_record_peek(bytes, &head) != RT_OK) {
 		return not_a_record(&scanning->batch, offset);
 	}
-	if (head.kind == PS_KIND_COMMAND) {
+	if (head.kind != PS_KIND_NOOP && head.kind != PS_KIND_MEMBERS) {
 		RT_TRY(load_page_add(&scanning->page, offset, bytes));
 	}
 	bool full =

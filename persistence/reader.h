@@ -43,7 +43,8 @@ RT_NODISCARD rt_err ps_reader_submit(
 
 /* A job that loads an entity: its newest snapshot with seq <= upto_seq if want_snapshot is set, and
  * the records after that, in pages of about max_bytes. While `more` is set, run it again with
- * from_seq = next_seq. */
+ * from_seq = next_seq. If a sweep has removed the wanted events, the page begins with a later record
+ * that has a boundary. RT_E_AGAIN means that a sweep removed them during the read. */
 struct ps_load {
 	struct ps_job job;
 	uint32_t shard;
@@ -103,6 +104,7 @@ struct ps_walk {
 	uint64_t from, upto;
 	/* Filters, each empty to match all. If both are set, pid is used. */
 	struct rt_bytes tag, pid;
+	struct rt_bytes other_tag; /* with `tag`: records with this tag match too */
 	size_t bytes; /* roughly how many bytes the visitor will take before it stops */
 	/* Output: the offset to continue at; upto + 1 if all records were visited. */
 	uint64_t next;
@@ -110,7 +112,7 @@ struct ps_walk {
 RT_NODISCARD rt_err ps_walk_run(struct ps_walk *walk, struct ps_store *store, ps_visit_fn *visit,
 	void *arg, struct rt_errinfo *info);
 
-/* A job that reads a shard's records from..upto, and keeps copies of the commands' records. */
+/* A job that reads a shard's records from..upto, and keeps copies of all but Raft's own. */
 struct ps_scan {
 	struct ps_job job;
 	uint32_t shard;

@@ -24,7 +24,13 @@ enum {
 	REC_SENDER,
 	REC_METADATA,
 	REC_CATALOG_MARK,
+	REC_BOUNDARY,
+	REC_NEEDS_SWEEP,
 };
+_Static_assert(REC_FIRST_SEQ == (int)PS_FIELD_FIRST_SEQ && REC_DEPENDS == (int)PS_FIELD_DEPENDS &&
+		       REC_TIMERS == (int)PS_FIELD_TIMERS &&
+		       REC_NEEDS_SWEEP == (int)PS_FIELD_NEEDS_SWEEP,
+	"record.h has the same numbers");
 #define SENDER_BYTES 12u
 enum {
 	EV_MANIFEST = 1,
@@ -157,6 +163,23 @@ static bool parse_event(struct rt_bytes bytes, struct ps_event *event)
 	return event->manifest.size > 0 && tags <= PS_TAGS_MAX;
 }
 
+static bool record_rare_field(struct ps_record *record, const struct field *f)
+{
+	switch (f->number) {
+	case REC_CATALOG_MARK:
+		record->catalog_mark = f->number_value;
+		return f->wire == PR_WIRE_VARINT;
+	case REC_BOUNDARY:
+		record->boundary = (uint32_t)f->number_value;
+		return f->wire == PR_WIRE_VARINT && f->number_value <= PS_BOUNDARY_BEGINS;
+	case REC_NEEDS_SWEEP:
+		record->needs_sweep = f->number_value;
+		return f->wire == PR_WIRE_VARINT;
+	default:
+		return true;
+	}
+}
+
 static bool record_field(struct ps_record *record, const struct field *f, const uint8_t *end)
 {
 	struct ps_event event;
@@ -198,9 +221,6 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 	case REC_METADATA:
 		record->metadata = f->bytes;
 		return record_is_text(f, PR_METADATA_MAX);
-	case REC_CATALOG_MARK:
-		record->catalog_mark = f->number_value;
-		return f->wire == PR_WIRE_VARINT;
 	case REC_TIMERS:
 		record->timers = f->bytes;
 		return f->wire == PR_WIRE_BYTES && ps_timers_check(f->bytes);
@@ -221,13 +241,14 @@ static bool record_field(struct ps_record *record, const struct field *f, const 
 		record->content = (uint32_t)rt_get_le(f->bytes.data, 4);
 		return true;
 	default:
-		return true;
+		return record_rare_field(record, f);
 	}
 }
 
 static bool record_makes_sense(const struct ps_record *record)
 {
-	if (record->kind == 0) {
+	if (record->kind == 0 ||
+		(record->boundary != PS_BOUNDARY_NONE && record->event_count == 0)) {
 		return false;
 	}
 	if ((record->kind != PS_KIND_COMMAND || record->refusal.size > 0) &&
@@ -398,8 +419,8 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 		      pr_bytes_size(head->by) + pr_bytes_size(head->traceparent) +
 		      pr_bytes_size(head->timers) +
 		      (head->permissions == 0 ? 0 : 2 + SENDER_BYTES) +
-		      pr_wide_bytes_size(head->metadata) +
-		      (head->catalog_mark == 0 ? 0 : 2 + pr_varint_size(head->catalog_mark));
+		      pr_wide_bytes_size(head->metadata) + pr_wide_number_size(head->catalog_mark) +
+		      pr_wide_number_size(head->boundary) + pr_wide_number_size(head->needs_sweep);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		size_t body = event_size(&events[i]);
 		size += 1 + pr_varint_size(body) + body;
@@ -453,10 +474,9 @@ uint8_t *ps_record_encode(
 		at = rt_put_le(rt_put_le(at, head->permissions, 4), head->fingerprint, 8);
 	}
 	at = pr_wide_bytes_put(at, REC_METADATA, head->metadata);
-	if (head->catalog_mark != 0) {
-		at = pr_varint_put(at, REC_CATALOG_MARK << 3 | PR_WIRE_VARINT);
-		at = pr_varint_put(at, head->catalog_mark);
-	}
+	at = pr_wide_number_put(at, REC_CATALOG_MARK, head->catalog_mark);
+	at = pr_wide_number_put(at, REC_BOUNDARY, head->boundary);
+	at = pr_wide_number_put(at, REC_NEEDS_SWEEP, head->needs_sweep);
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));
 	return at;
 }

@@ -25,6 +25,27 @@ enum ps_kind {
 	/* A change of the Raft group's members. The data is in `answer`, and is opaque to this
 	 * module. */
 	PS_KIND_MEMBERS = 3,
+	PS_KIND_REMOVED = 4, /* the placeholder of a record that a sweep has removed (sweep.h) */
+	/* The records of a sweep. `answer` is a message of sweep.proto. */
+	PS_KIND_SWEEP_RANGE = 5,
+	PS_KIND_SWEEP_END = 6,
+};
+
+/* Says that an entity's earlier records are not needed to load it, so that a sweep may remove them. */
+enum ps_boundary {
+	PS_BOUNDARY_NONE,
+	/* The record is a tombstone: its last event is PS_DELETED_EVENT, and the entity is deleted. */
+	PS_BOUNDARY_ENDS,
+	PS_BOUNDARY_BEGINS /* the record's events alone give the entity's state */
+};
+#define PS_DELETED_EVENT "$Deleted"
+
+/* Field numbers, for code that rewrites a record field by field. */
+enum {
+	PS_FIELD_FIRST_SEQ = 5,
+	PS_FIELD_DEPENDS = 9,
+	PS_FIELD_TIMERS = 14,
+	PS_FIELD_NEEDS_SWEEP = 19
 };
 
 #define PS_PID_MAX        200u /* maximum bytes of a persistence id, "type|id" */
@@ -75,6 +96,9 @@ struct ps_record {
 	uint64_t fingerprint;
 	/* The number of catalog entries that the leader knew; 0 in nearly all records. */
 	uint64_t catalog_mark;
+	uint32_t boundary; /* an enum ps_boundary */
+	/* A log with this record must apply the sweep with this number before it is served; or 0. */
+	uint64_t needs_sweep;
 };
 
 /* Decodes and validates a whole record, including its events and tags, so that iterating over them

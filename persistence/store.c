@@ -1,11 +1,10 @@
-/* store.c - the store's accessors, free space tracking, log hashes and metrics. */
+/* store.c - the store's accessors, free space tracking and metrics. */
 #include <sys/statvfs.h>
 
 #include "persistence/checkpoint.h"
 #include "persistence/db.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
-#include "runtime/base/hash.h"
 
 uint32_t ps_store_shard_count(const struct ps_store *store)
 {
@@ -89,27 +88,8 @@ void ps_store_update_space(struct ps_store *store)
 rt_err ps_store_read(struct ps_store *store, uint32_t shard, uint64_t from, uint64_t upto,
 	ps_visit_fn *visit, void *arg, struct rt_errinfo *info)
 {
-	struct ps_span span = {shard, from, upto, SIZE_MAX};
+	struct ps_span span = {shard, from, upto, SIZE_MAX, PS_GAPS_EVERY};
 	return ps_store_read_span(store, &span, visit, arg, info);
-}
-
-static bool add_to_hash(void *arg, uint64_t offset, struct rt_bytes record)
-{
-	struct ps_log_hash *sum = arg;
-	uint64_t one = rt_hash_mix(rt_hash(record.data, record.size) + offset);
-	sum->hash = rt_hash_mix(sum->hash + one);
-	sum->last = offset;
-	return true;
-}
-
-rt_err ps_store_hash(struct ps_store *store, uint32_t shard, uint64_t upto, struct ps_log_hash *out,
-	struct rt_errinfo *info)
-{
-	uint64_t durable = ps_store_durable_offset(store, shard);
-	uint64_t first = ps_store_first_offset(store, shard);
-	*out = (struct ps_log_hash){.first = first, .last = first - 1};
-	return ps_store_read(
-		store, shard, first, upto < durable ? upto : durable, add_to_hash, out, info);
 }
 
 static uint64_t property_sum(struct ps_store *store, const char *name)
@@ -162,11 +142,10 @@ void ps_store_stats(struct ps_store *store, struct ps_store_stats *out)
 	out->syncing_ms =
 		began_ns != 0 && now_ns > began_ns ? (now_ns - began_ns) / RT_NS_PER_MS : 0;
 	rt_latency_snapshot(&store->counts.sync_times, &out->sync_times);
-	if (out->failed) {
-		uv_mutex_lock(&store->lock);
-		memcpy(out->failure, store->failure, sizeof(out->failure));
-		uv_mutex_unlock(&store->lock);
-	}
+	uv_mutex_lock(&store->lock);
+	memcpy(out->failure, store->failure, sizeof(out->failure));
+	memcpy(out->sweep_stall, store->sweep_stall, sizeof(out->sweep_stall));
+	uv_mutex_unlock(&store->lock);
 }
 
 uint64_t ps_store_backlog(const struct ps_store *store)

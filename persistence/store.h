@@ -43,8 +43,8 @@ struct ps_meta_row {
 	struct rt_bytes key, value;
 };
 
-/* The version of the storage format that this build writes (docs/storage.md). */
-#define PS_STORE_FORMAT 4u
+/* The newest storage format (docs/storage.md). A store has format 4 until its first sweep. */
+#define PS_STORE_FORMAT 5u
 
 #define PS_RESERVE_BYTES (UINT64_C(256) << 20)
 
@@ -133,17 +133,25 @@ RT_NODISCARD rt_err ps_store_append(struct ps_store *store, const struct ps_log_
 RT_NODISCARD rt_err ps_store_sync(struct ps_store *store, struct rt_errinfo *info);
 
 /* ps_store_read passes a shard's records from..upto, inclusive, to a visitor of this type, in
- * order. The bytes are borrowed for the call, and the visitor returns false to stop. A missing
- * offset within the range gives RT_E_CORRUPT. */
+ * order. The bytes are borrowed for the call, and the visitor returns false to stop. A record that
+ * a sweep has removed is passed as a placeholder. Any other missing offset gives RT_E_CORRUPT. */
 typedef bool ps_visit_fn(void *arg, uint64_t offset, struct rt_bytes record);
 RT_NODISCARD rt_err ps_store_read(struct ps_store *store, uint32_t shard, uint64_t from,
 	uint64_t upto, ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
+/* Says for which offsets of a gap, a run of removed records, a visitor gets placeholders. It gets
+ * those that are stored as such in any case. */
+enum ps_gaps {
+	PS_GAPS_EVERY,
+	PS_GAPS_LAST,
+	PS_GAPS_NONE
+};
 /* A range for ps_store_read_span, which is like ps_store_read for a visitor that will stop after
  * about `bytes`. No more than that is read ahead. */
 struct ps_span {
 	uint32_t shard;
 	uint64_t from, upto;
 	size_t bytes;
+	enum ps_gaps gaps;
 };
 RT_NODISCARD rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span,
 	ps_visit_fn *visit, void *arg, struct rt_errinfo *info);
@@ -157,6 +165,10 @@ RT_NODISCARD rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_
 struct ps_log_hash {
 	uint64_t first, last; /* last < first if there are no records */
 	uint64_t hash;
+	/* The newest sweep that was applied. Only hashes with the same one can be compared, and none
+	 * while `sweeping`. */
+	uint64_t sweep;
+	bool sweeping;
 };
 /* Hashes the log from its first record up to `upto`, or to the last durable record if that is
  * lower. It reads all these records, so call it on a reader thread. If the log is cut or wiped
@@ -253,6 +265,7 @@ struct ps_store_stats {
 	bool failed;         /* true if a write or sync failed; `failure` has the reason */
 	bool space_low;
 	char failure[256];
+	char sweep_stall[256]; /* why a sweep or a purge cannot go on; empty if it can */
 };
 void ps_store_stats(struct ps_store *store, struct ps_store_stats *out);
 

@@ -70,6 +70,15 @@ void ps_table_put(struct ps_table *table, struct rt_bytes key, struct rt_bytes v
 	}
 }
 
+void ps_table_delete(struct ps_table *table, struct rt_bytes key)
+{
+	RT_ASSERT(!table->few);
+	if (table_begun(table)) {
+		rocksdb_sstfilewriter_delete(
+			table->writer, (const char *)key.data, key.size, &table->message);
+	}
+}
+
 /* The file is not in the database yet, so after a full disk it can be written again later. */
 static rt_err fail_file(struct ps_table *table, struct rt_errinfo *info)
 {

@@ -35,6 +35,8 @@ struct ps_table {
 void ps_table_init(
 	struct ps_table *table, struct ps_store *store, enum ps_family family, size_t rows);
 void ps_table_put(struct ps_table *table, struct rt_bytes key, struct rt_bytes value);
+/* Deletes a row. The table must be a file. */
+void ps_table_delete(struct ps_table *table, struct rt_bytes key);
 /* Ingests the rows, if there are any, and ends the table. */
 RT_NODISCARD rt_err ps_table_ingest(struct ps_table *table, struct rt_errinfo *info);
 

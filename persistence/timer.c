@@ -115,18 +115,6 @@ bool ps_timers_next(struct rt_bytes *cursor, struct rt_bytes *out_packed, struct
 	return true;
 }
 
-/* From field 16 on, a tag takes two bytes. */
-static size_t timer_wide_size(uint64_t value)
-{
-	return pr_number_size(value) + (value != 0);
-}
-
-static uint8_t *timer_wide_put(uint8_t *at, uint32_t number, uint64_t value)
-{
-	return value == 0 ? at
-			  : pr_varint_put(pr_varint_put(at, number << 3 | PR_WIRE_VARINT), value);
-}
-
 static size_t timer_body_size(const struct ps_timer *timer)
 {
 	return pr_bytes_size(timer->name) + pr_number_size(timer->due_ms) +
@@ -136,7 +124,7 @@ static size_t timer_body_size(const struct ps_timer *timer)
 	       pr_bytes_size(timer->what) + pr_number_size(timer->tries) +
 	       pr_bytes_size(timer->error) + pr_number_size(timer->since_ms) +
 	       pr_bytes_size(timer->traceparent) + pr_number_size(timer->skips) +
-	       timer_wide_size(timer->conflict_retries) + timer_wide_size(timer->carried) +
+	       pr_wide_number_size(timer->conflict_retries) + pr_wide_number_size(timer->carried) +
 	       pr_wide_bytes_size(timer->metadata);
 }
 
@@ -164,7 +152,7 @@ uint8_t *ps_timer_put(uint8_t *at, const struct ps_timer *timer)
 	at = pr_number_put(at, TIMER_SINCE, timer->since_ms);
 	at = pr_bytes_put(at, TIMER_TRACE, timer->traceparent);
 	at = pr_number_put(at, TIMER_SKIPS, timer->skips);
-	at = timer_wide_put(at, TIMER_CONFLICT_RETRIES, timer->conflict_retries);
-	at = timer_wide_put(at, TIMER_CARRIED, timer->carried);
+	at = pr_wide_number_put(at, TIMER_CONFLICT_RETRIES, timer->conflict_retries);
+	at = pr_wide_number_put(at, TIMER_CARRIED, timer->carried);
 	return pr_wide_bytes_put(at, TIMER_METADATA, timer->metadata);
 }

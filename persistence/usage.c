@@ -7,6 +7,7 @@
 
 #include "persistence/db.h"
 #include "persistence/record.h"
+#include "persistence/sweep.h"
 #include "runtime/base/array.h"
 
 struct log_usage {
@@ -14,6 +15,7 @@ struct log_usage {
 	uint64_t first, next,
 		end; /* offsets below `next` are counted; the pass stops before `end` */
 	uint32_t wipes;
+	uint64_t sweep; /* the newest that was applied when the counting began */
 };
 
 struct ps_usage {
@@ -63,6 +65,8 @@ void ps_type_usages_done(struct ps_type_usages *types)
 /* ---- counting ---- */
 
 struct usage_slice {
+	struct ps_store *store;
+	uint32_t shard;
 	struct log_usage *log;
 	size_t bytes_left;
 	bool malformed; /* the record at log->next */
@@ -78,6 +82,23 @@ static struct rt_bytes usage_type_name(const struct ps_record *record)
 			   : rt_bytes_of(record->pid.data, (size_t)(bar - record->pid.data));
 }
 
+/* Returns true for the oldest record that is left of an entity. */
+static bool usage_begins_entity(
+	const struct usage_slice *slice, uint64_t offset, const struct ps_record *record)
+{
+	if (record->event_count == 0 || record->first_seq == 1 ||
+		record->boundary == PS_BOUNDARY_NONE) {
+		return record->event_count > 0 && record->first_seq == 1;
+	}
+	const struct ps_entity_span before = {slice->shard, record->pid, 1, offset - 1};
+	struct ps_offsets found = {.max = 1};
+	const bool is_oldest = offset <= ps_store_index_watermark(slice->store, slice->shard) &&
+			       ps_store_index_span(slice->store, &before, &found, NULL) == RT_OK &&
+			       found.count == 0;
+	free(found.at);
+	return is_oldest;
+}
+
 static bool usage_count_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 {
 	struct usage_slice *slice = arg;
@@ -87,17 +108,19 @@ static bool usage_count_record(void *arg, uint64_t offset, struct rt_bytes bytes
 		return false;
 	}
 	const struct ps_type_usage one = {.type = usage_type_name(&record),
-		.entities = record.event_count > 0 && record.first_seq == 1,
+		.entities = usage_begins_entity(slice, offset, &record),
 		.events = record.event_count,
 		.records = 1,
 		.bytes = bytes.size};
-	usage_add(&slice->log->types, &one);
+	if (record.kind != PS_KIND_REMOVED) {
+		usage_add(&slice->log->types, &one);
+	}
 	slice->log->next = offset + 1;
 	slice->bytes_left -= bytes.size < slice->bytes_left ? bytes.size : slice->bytes_left;
 	return slice->bytes_left > 0;
 }
 
-/* Moves the end of the pass to the log's committed offset. Drops the counts of a wiped log. */
+/* Moves the end of the pass to the log's committed offset. Drops the counts of a wiped or swept log. */
 static void usage_begin_log(struct ps_usage *usage, uint32_t shard)
 {
 	struct ps_store *store = usage->store;
@@ -107,9 +130,11 @@ static void usage_begin_log(struct ps_usage *usage, uint32_t shard)
 	const uint64_t first = ps_store_first_offset(store, shard);
 	const uint64_t committed = ps_shard_committed(&store->shards[shard]);
 	uv_mutex_unlock(&store->tails);
-	if (wipes != log->wipes || first != log->first) {
+	const uint64_t sweep = ps_sweep_status_of(store, shard).applied;
+	if (wipes != log->wipes || first != log->first || sweep != log->sweep) {
 		ps_type_usages_done(&log->types);
-		*log = (struct log_usage){.first = first, .next = first, .wipes = wipes};
+		*log = (struct log_usage){
+			.first = first, .next = first, .wipes = wipes, .sweep = sweep};
 	}
 	log->end = committed < log->next ? log->next : committed + 1;
 }
@@ -120,7 +145,8 @@ static rt_err usage_count_log(
 	struct log_usage *log = slice->log;
 	rt_err err = RT_OK;
 	if (log->next < log->end && slice->bytes_left > 0) {
-		const struct ps_span span = {shard, log->next, log->end - 1, slice->bytes_left};
+		const struct ps_span span = {
+			shard, log->next, log->end - 1, slice->bytes_left, PS_GAPS_LAST};
 		err = ps_store_read_span(usage->store, &span, usage_count_record, slice, info);
 	}
 	if (atomic_load(&usage->store->shards[shard].wipes) != log->wipes) {
@@ -145,7 +171,10 @@ void ps_usage_begin(struct ps_usage *usage)
 rt_err ps_usage_count(struct ps_usage *usage, size_t bytes, struct rt_errinfo *info)
 {
 	for (uint32_t shard = 0; shard < usage->store->log_count; shard++) {
-		struct usage_slice slice = {.log = &usage->logs[shard], .bytes_left = bytes};
+		struct usage_slice slice = {.store = usage->store,
+			.shard = shard,
+			.log = &usage->logs[shard],
+			.bytes_left = bytes};
 		RT_TRY(usage_count_log(usage, shard, &slice, info));
 		bytes = slice.bytes_left;
 	}

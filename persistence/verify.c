@@ -4,6 +4,7 @@
 
 #include "persistence/db.h"
 #include "persistence/scratch.h"
+#include "persistence/sweep.h"
 #include "proto/wire.h"
 #include "runtime/base/hash.h"
 
@@ -25,6 +26,8 @@ struct verify {
 	uint32_t shard;
 	uint64_t trimmed;   /* its log does not begin at 1: first sequence numbers are unknown */
 	uint64_t next;      /* offset */
+	uint64_t applied;   /* the newest sweep that was applied */
+	bool sweeping;      /* a sweep is half done, or was in the log that this one is a copy of */
 	uint64_t watermark; /* what lies above may not be committed, and needs no rows */
 	struct known *known;
 	size_t known_count, known_cap;
@@ -95,13 +98,18 @@ static bool check_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct verify *verify = arg;
 	struct ps_record record;
 	verify->next = offset + 1;
+	const rt_err err = ps_record_decode(bytes, &record);
+	if (err == RT_OK && record.kind == PS_KIND_REMOVED) {
+		verify->sweeping = verify->sweeping || record.needs_sweep > verify->applied;
+		return true;
+	}
 	if (++verify->report.records % PROGRESS_EVERY == 0) {
 		char line[80];
 		snprintf(line, sizeof(line), "%llu records",
 			(unsigned long long)verify->report.records);
 		verify_say(verify, line);
 	}
-	if (ps_record_decode(bytes, &record) != RT_OK) {
+	if (err != RT_OK) {
 		verify_problem(verify, offset, "the stored bytes are not a record");
 		return true;
 	}
@@ -114,12 +122,17 @@ static bool check_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 	if (known == NULL) {
 		return false;
 	}
-	bool follows = record.first_seq == known->seq + 1 || (known->seq == 0 && verify->trimmed);
+	bool follows = record.first_seq == known->seq + 1 || verify->sweeping ||
+		       (known->seq == 0 &&
+			       (verify->trimmed || (verify->applied > 0 &&
+							   record.boundary != PS_BOUNDARY_NONE)));
 	if (!follows) {
 		verify_problem(
 			verify, offset, "sequence number does not follow the entity's last one");
 	}
-	known->seq = record.first_seq + record.event_count - 1;
+	/* After a tombstone that a sweep is about to remove, the id may be used again. */
+	known->seq =
+		record.boundary == PS_BOUNDARY_ENDS ? 0 : record.first_seq + record.event_count - 1;
 	return true;
 }
 
@@ -130,7 +143,11 @@ static rt_err verify_check_log(struct verify *verify, struct rt_errinfo *info)
 	verify->trimmed = first > 1;
 	verify->next = first;
 	verify->watermark = ps_store_index_watermark(store, verify->shard);
-	RT_TRY(ps_store_read(store, verify->shard, first, UINT64_MAX, check_record, verify, info));
+	const struct ps_sweep_status sweeps = ps_sweep_status_of(store, verify->shard);
+	verify->applied = sweeps.applied;
+	verify->sweeping = sweeps.newest > sweeps.applied || sweeps.needed > sweeps.applied;
+	const struct ps_span span = {verify->shard, first, UINT64_MAX, SIZE_MAX, PS_GAPS_LAST};
+	RT_TRY(ps_store_read_span(store, &span, check_record, verify, info));
 	if (verify->next <= ps_store_last_offset(store, verify->shard)) {
 		return rt_errinfo_set(info, RT_E_NOMEM, "out of memory");
 	}
@@ -204,7 +221,7 @@ static rt_err check_index(struct verify *verify, struct rt_errinfo *info)
 		}
 	}
 	rt_err ended = ps_iter_done(&iter, info, "verify index");
-	if (verify->indexed_records < verify->indexable_records) {
+	if (verify->indexed_records < verify->indexable_records && !verify->sweeping) {
 		verify_problem(verify, 0, "some records have no index row");
 	}
 	return ended != RT_OK ? ended : err;

@@ -172,6 +172,17 @@ static inline size_t pr_wide_bytes_size(struct rt_bytes bytes)
 	return bytes.size == 0 ? 0 : 2 + pr_varint_size(bytes.size) + bytes.size;
 }
 
+static inline size_t pr_wide_number_size(uint64_t value)
+{
+	return value == 0 ? 0 : 2 + pr_varint_size(value);
+}
+
+static inline uint8_t *pr_wide_number_put(uint8_t *at, unsigned number, uint64_t value)
+{
+	return value == 0 ? at
+			  : pr_varint_put(pr_varint_put(at, number << 3 | PR_WIRE_VARINT), value);
+}
+
 static inline uint8_t *pr_wide_bytes_put(uint8_t *at, unsigned number, struct rt_bytes bytes)
 {
 	if (bytes.size == 0) {

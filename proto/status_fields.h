@@ -27,8 +27,9 @@ struct pr_status_fields {
 	char kind, text, name, state, linked, clockOffsetMs, level, supported, off;
 	/* store and feeds */
 	char id, diskBytes, freeBytes, lowBytes, memtableBytes, blockCacheBytes, syncs, syncNs,
-		syncSteps, syncingMs, stalledMs, records, recordBytes, indexBacklog, spaceLow,
-		failed, failure, waiting, reads, spotPages, threadPages, woken;
+		syncSteps, syncingMs, stalledMs, records, recordBytes, indexBacklog, sweeping,
+		sweepStall, spaceLow, failed, failure, waiting, reads, spotPages, threadPages,
+		woken;
 	/* memory, backup, tls, tokens and traces */
 	char residentBytes, budgetBytes, limitBytes, budgets, lastMs, fingerprint, expiresMs,
 		expiring, renewalError, lenient, expiringSoon, expired, sent, dropped, failing;
@@ -46,14 +47,14 @@ struct pr_status_fields {
 		code, firstSeenMs;
 	/* threads */
 	char entityBytes, commands, queries, refused, repeated, events, recoveries, takenOver,
-		passivated, snapshots, idLookups, leaderless, groups, followers, quarantined,
-		timers, processes;
+		passivated, snapshots, idLookups, sweepsMissed, leaderless, groups, followers,
+		quarantined, timers, processes;
 	/* A thread's groups, followers, quarantined, timers and processes */
 	char led, underReplicated, unreadable, commits, elections, handOvers, handOversFailed,
 		lagRecords, voterLagRecords, behindShards, entity, reason, fired, lateMs, inMemory,
 		parked, unsent, orders, behindMs, triesAgain, halted, haltedAt;
 	/* projections, and the detailed status of one projection */
-	char lagEvents, lagMs, caughtUp, applied, heldShards, rebuilding, waits, oldBytes,
+	char lagEvents, lagMs, caughtUp, forgets, applied, heldShards, rebuilding, waits, oldBytes,
 		rebuildBytes, otherBytes, slot, otherCluster, generation, instances, shardCount,
 		position, eventsPerSecond, batches, duplicates, rebuild, done, left, leftMs;
 	/* consumers. Those of workers have the fields of Consumer in consumers.proto. */

@@ -32,6 +32,7 @@ static const struct verb {
 	[AC_MAY_BACKUP] = {"backup", 0, false, "backup"},
 	[AC_MAY_TIMERS] = {"timers", 0, false, "timers"},
 	[AC_MAY_EFFECTS] = {"effects", 0, false, "effects"},
+	[AC_MAY_ERASE] = {"erase", 2, true, "erase customer/* or erase *"},
 	[AC_MAY_JOIN] = {"join", 0, false, NULL},
 };
 
@@ -215,7 +216,8 @@ rt_err ac_permission_normalize(
 		return rt_errinfo_set(info, RT_E_INVAL,
 			"no such permission or role; permissions begin with command, query, "
 			"events, feed, view, work, projection, process, status, cluster, timers, "
-			"audit, tokens, backup or gate, and roles are read, write, operate, admin, "
+			"audit, tokens, backup, erase or gate, and roles are read, write, operate, "
+			"admin, "
 			"view-node and effects");
 	}
 	if (wrong != NULL) {

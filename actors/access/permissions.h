@@ -34,7 +34,8 @@ enum ac_verb {
 	AC_MAY_BACKUP,
 	AC_MAY_TIMERS,
 	AC_MAY_EFFECTS,
-	AC_MAY_JOIN, /* lets a node join; only invitations have it, and it cannot be granted */
+	AC_MAY_ERASE, /* parts: aggregate type, entity id */
+	AC_MAY_JOIN,  /* lets a node join; only invitations have it, and it cannot be granted */
 	AC_VERBS
 };
 const char *ac_verb_name(enum ac_verb verb);

@@ -8,7 +8,6 @@
 #include "proto/validate.h"
 #include "runtime/base/log.h"
 
-#define REGISTRY_ID   "registry"
 #define RELEASES_MAX  16u /* of a consumer, beside those that workers run */
 #define KEY_MAX       320u
 #define RETRY_MS      100u
@@ -78,7 +77,8 @@ static void claims_save(struct ac_consumer *consumer)
 		consumer->removed ? 0 : value.size, (uint8_t *)(uintptr_t)value.data};
 	consumer->dirty = false;
 	host->saving = consumer;
-	ac_request_table(&host->port, &host->request, REGISTRY_ID, &row.base, claims_saved, host);
+	ac_request_table(&host->port, &host->request, AC_CONSUMER_REGISTRY_ID, &row.base,
+		claims_saved, host);
 	rt_bytes_free(value);
 }
 
@@ -101,8 +101,8 @@ void ac_claims_run(struct ac_consumers *host)
 	if (dirty != NULL) {
 		claims_save(dirty);
 	} else if (!host->loaded && host->waiter_count > 0) {
-		ac_request_table(
-			&host->port, &host->request, REGISTRY_ID, NULL, claims_loaded, host);
+		ac_request_table(&host->port, &host->request, AC_CONSUMER_REGISTRY_ID, NULL,
+			claims_loaded, host);
 	}
 }
 

@@ -437,8 +437,9 @@ void ac_consumer_assign(struct ac_consumer *consumer);
 void ac_consumer_serve(struct ac_consumer *consumer);
 
 /* ---- stream.c ---- */
-void ac_selection_init(struct ac_selection *selection, char **types, size_t type_count, char *tag,
-	struct rt_bytes permissions, bool json);
+/* Selects what a Join asks for with its fields types, tag, json and forgets. */
+void ac_selection_init(struct ac_selection *selection, const Troupe__Consumers__Join *join,
+	struct rt_bytes permissions);
 void ac_selection_done(struct ac_selection *selection);
 bool ac_selection_equal(const struct ac_selection *a, const struct ac_selection *b);
 /* Opens the stream, which must be closed, at the `origin` of each shard. */

@@ -8,6 +8,7 @@
  * rolled back from other declarations. Otherwise the worker gets the event, and a warning.
  */
 #include "actors/consumer/consumers_core.h"
+#include "actors/contract/sweep_calls.h"
 #include "proto/json.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
@@ -237,7 +238,7 @@ bool ac_readers_admit(struct ac_consumer_session *session, struct ac_queued_even
 		!readers_is_of(&session->readers[index], pending->event.type)) {
 		index++;
 	}
-	if (index == join->n_reads) {
+	if (index == join->n_reads || ac_event_is_deleted(pending->event.manifest)) {
 		return true;
 	}
 	const struct ac_message event = {.kind = AC_MESSAGE_EVENT,

@@ -174,6 +174,16 @@ static void listing_add_stop(const struct ac_consumer *consumer, Troupe__Consume
 	}
 }
 
+static bool listing_forgets(const struct ac_consumer *consumer)
+{
+	const struct ac_consumer_session *session;
+	bool forgets = consumer->session_count > 0;
+	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
+		forgets = forgets && session->join->forgets;
+	}
+	return forgets;
+}
+
 static Troupe__Consumers__Consumer *listing_entry_of(
 	struct ac_consumer *consumer, struct rt_arena *arena)
 {
@@ -196,6 +206,7 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 	out->done = consumer->done;
 	out->commands = consumer->commands;
 	out->parked = consumer->parked;
+	out->forgets = listing_forgets(consumer);
 	out->database = consumer->entry->database;
 	out->generation = consumer->entry->generation;
 	out->rebuilding = consumer->entry->rebuilding;

@@ -192,8 +192,7 @@ static struct ac_consumer_session *session_new(
 	session->verify = true;
 	session->id = rt_random_next(&consumer->host->random) >> (64 - SESSION_BITS) | 1;
 	session->by = rt_bytes_dup(in->by);
-	ac_selection_init(&session->selection, join->types, join->n_types, join->tag, in->position,
-		join->json);
+	ac_selection_init(&session->selection, join, in->position);
 	ac_readers_init(session);
 	TAILQ_INIT(&session->retries);
 	TAILQ_INSERT_TAIL(&consumer->sessions, session, in_consumer);
@@ -347,8 +346,11 @@ static void session_open_idle_stream(struct ac_consumer *consumer)
 {
 	const Troupe__Consumer__Release *release = ac_claims_current(consumer);
 	struct ac_selection selection;
-	ac_selection_init(&selection, release->types, release->n_types, release->tag,
-		(struct rt_bytes){0}, false);
+	Troupe__Consumers__Join join = TROUPE__CONSUMERS__JOIN__INIT;
+	join.types = release->types;
+	join.n_types = release->n_types;
+	join.tag = release->tag;
+	ac_selection_init(&selection, &join, (struct rt_bytes){0});
 	ac_stream_open(consumer, &selection);
 	ac_selection_done(&selection);
 }

@@ -27,14 +27,16 @@
 
 /* ---- selections ---- */
 
-void ac_selection_init(struct ac_selection *selection, char **types, size_t type_count, char *tag,
-	struct rt_bytes permissions, bool json)
+void ac_selection_init(struct ac_selection *selection, const Troupe__Consumers__Join *join,
+	struct rt_bytes permissions)
 {
 	Troupe__ReadFeed filter = TROUPE__READ_FEED__INIT;
-	filter.types = types;
-	filter.n_types = type_count;
-	filter.tag = tag;
-	*selection = (struct ac_selection){pr_pack(&filter.base), rt_bytes_dup(permissions), json};
+	filter.types = join->types;
+	filter.n_types = join->n_types;
+	filter.tag = join->tag;
+	filter.notices = join->forgets && join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION;
+	*selection =
+		(struct ac_selection){pr_pack(&filter.base), rt_bytes_dup(permissions), join->json};
 }
 
 void ac_selection_done(struct ac_selection *selection)

@@ -2,8 +2,8 @@
  * consumer_table.h - names for calls to the consumer service (proto/consumers.proto), and the
  * built-in aggregate in which that service stores the state that must survive a change of leader.
  *
- * Each entity of the aggregate is a table of opaque rows in the meta group. Only the consumer
- * service writes to these tables.
+ * Each entity of the aggregate is a table of opaque rows in the meta group. Only the nodes write
+ * to these tables. One of them holds the retention rules.
  *
  * Purity: like all aggregates, it uses no clock, randomness or I/O.
  */
@@ -21,6 +21,7 @@
  * field, and the response then leaves those details out. */
 #define AC_CONSUMERS_NO_DETAILS "none"
 #define AC_CONSUMER_TABLE_TYPE  "troupe.consumers"
+#define AC_CONSUMER_REGISTRY_ID "registry" /* the table of Registrations */
 /* Size limit of a table's keys and values, so that a whole table fits in one response. */
 #define AC_CONSUMER_TABLE_BYTES (768u * 1024u)
 

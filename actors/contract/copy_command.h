@@ -10,7 +10,7 @@
 #ifndef ACTORS_CONTRACT_COPY_COMMAND_H
 #define ACTORS_CONTRACT_COPY_COMMAND_H
 
-#include "runtime/base/bytes.h"
+#include "persistence/record.h"
 
 #define AC_COPY_COMMAND    "$Copy"
 #define AC_COPY_BY         "copy:" /* prefix of a copied record's `by`; the token's name follows */
@@ -24,6 +24,15 @@ static inline bool ac_copy_is_command(struct rt_bytes name)
 static inline bool ac_copy_is_by(struct rt_bytes by)
 {
 	return rt_bytes_has_prefix(by, AC_COPY_BY);
+}
+
+/* Returns when a command's record was written. For a copied record that is the time of the copy, not
+ * of the original. */
+static inline uint64_t ac_copy_written_ms(const struct ps_record *record)
+{
+	return ac_copy_is_by(record->by) && record->answer.size == AC_COPY_TIME_BYTES
+		       ? rt_get_le(record->answer.data, AC_COPY_TIME_BYTES)
+		       : record->time_ms;
 }
 
 #endif

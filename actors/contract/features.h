@@ -21,7 +21,7 @@
 #include "actors/contract/registry.h"
 
 /* The highest feature level that this build supports. Versions up to 0.7.0 have level 0. */
-#define AC_FEATURE_LEVEL 2u
+#define AC_FEATURE_LEVEL 3u
 
 enum ac_feature {
 	/* Every member reports its version, and refuses nodes and stores with an incompatible
@@ -33,6 +33,9 @@ enum ac_feature {
 	/* Commands may carry metadata. This is gated because an older leader would drop it
 	 * silently. */
 	AC_FEATURE_METADATA,
+	/* Entities may be deleted, and logs swept. This is gated because an older node would serve a
+	 * deleted entity, and keep what the others remove. */
+	AC_FEATURE_SWEEPS,
 	AC_FEATURES
 };
 

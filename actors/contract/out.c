@@ -22,6 +22,7 @@ void ac_out_begin(struct troupe_out *out, const struct troupe_aggregate *aggrega
 	out->plans_size = 0;
 	out->has_reply = false;
 	out->refused = false;
+	out->deletes = false;
 	out->refusal[0] = '\0';
 	out->defect[0] = '\0';
 }

@@ -42,7 +42,7 @@ struct troupe_out {
 	uint32_t event_count, event_cap;
 	struct ac_piece reply;
 	const ProtobufCMessageDescriptor *reply_type;
-	bool has_reply, refused;
+	bool has_reply, refused, deletes;
 	struct ac_piece tags[AC_TAGS_MAX];
 	uint32_t tag_count;
 	/* Requested timers and effects, packed as fields of an Outcome message (plans.h). */

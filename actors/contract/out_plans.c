@@ -87,6 +87,11 @@ void troupe_timer_clear(struct troupe_out *out, const char *name)
 	out_plan_timer(out, &timer, name, NULL, NULL);
 }
 
+void troupe_delete(struct troupe_out *out)
+{
+	out->deletes = true;
+}
+
 void troupe_effect(struct troupe_out *out, const struct troupe_effect *effect)
 {
 	troupe_effect_handling(out, effect, NULL);

@@ -6,6 +6,7 @@
 #include "actors/contract/copy_command.h"
 #include "actors/contract/crash_blame.h"
 #include "actors/contract/plans.h"
+#include "actors/contract/sweep_calls.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"
@@ -147,6 +148,20 @@ static const uint8_t *decision_end_timer(
 	return all;
 }
 
+static enum ps_boundary decision_boundary(
+	const struct ac_call *call, const struct ac_decision *decision)
+{
+	if (decision->event_count == 0) {
+		return PS_BOUNDARY_NONE;
+	}
+	if (ac_event_is_deleted(decision->events[decision->event_count - 1].manifest)) {
+		return PS_BOUNDARY_ENDS;
+	}
+	return call->in.by.size > 0 && rt_bytes_is(call->in.by, AC_RETENTION_BY)
+		       ? PS_BOUNDARY_BEGINS
+		       : PS_BOUNDARY_NONE;
+}
+
 const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key *key, const struct ac_decision *decision)
 {
@@ -171,6 +186,7 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 		.metadata = call->in.metadata,
 		.depends_on = depends_on(call, places),
 		.timers = decision->timers,
+		.boundary = decision_boundary(call, decision),
 		.catalog_mark = entity->proxy != NULL ? ac_catalog_mark_next(shard) : 0};
 	if (call->firing != NULL && decision_end_timer(host, call, &head.timers) == NULL) {
 		return "no memory for the record";
@@ -187,6 +203,9 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 	entity->seq += decision->event_count;
 	entity->snapshots.events += decision->event_count;
 	entity->snapshots.bytes += decision->size;
+	if (head.boundary == PS_BOUNDARY_ENDS) {
+		ac_deletion_note(entity, &(struct ac_deleted){head.time_ms, entity->seq, offset});
+	}
 	ac_count(&host->count.events, decision->event_count);
 	call->out.code = TROUPE__CODE__CODE_OK;
 	call->out.offset = offset;
@@ -243,6 +262,9 @@ static void decision_apply(struct ac_entity *entity, struct ac_call *call, const
 	const char *wrong = events == NULL ? "the command emitted too many events"
 					   : evolve_all(entity, call, decision->time_ms, events);
 	ac_memory_account(last);
+	if (wrong == NULL && entity->shard->host->out.deletes && decision->refusal == NULL) {
+		events[decision->event_count - 1] = ac_deletion_event();
+	}
 	decision->events = events;
 	wrong = wrong != NULL ? wrong : ac_decision_write(entity, call, key, decision);
 	if (wrong == NULL) {
@@ -267,13 +289,20 @@ static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
 		out->event_count = 0; /* The aggregate may have emitted some before it refused. */
 		ac_count(&host->count.refused, 1);
 	}
-	decision.event_count = out->event_count;
+	const bool deletes = out->deletes && decision.refusal == NULL;
+	decision.event_count = out->event_count + deletes;
 	if (out->has_reply) {
 		decision.reply = ac_out_piece(out, &out->reply);
 		decision.reply_type = entity->aggregate->commands[command->index].reply;
 	}
 	if (out->defect[0] != '\0') {
 		decision_defect(entity, call, out->defect);
+	} else if (deletes && out->event_count == AC_EMIT_MAX) {
+		decision_defect(
+			entity, call, "a command that deletes its entity has too many events");
+	} else if (deletes && ac_deletion_check(entity) != NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s", ac_deletion_check(entity));
+		ac_answer(host, call);
 	} else if (out->plans_size > 0 && decision.refusal == NULL &&
 		   ac_decision_plan(entity, call, rt_bytes_of(out->plans, out->plans_size),
 			   &decision, &info) != RT_OK) {
@@ -290,13 +319,19 @@ static void decision_carry_out(struct ac_entity *entity, struct ac_call *call,
 bool ac_entity_is_builtin_command(const struct ac_call *call)
 {
 	return call->in.kind == TROUPE__KIND__KIND_COMMAND &&
-	       (ac_copy_is_command(call->in.name) || ac_effect_is_command(call->in.name));
+	       (ac_copy_is_command(call->in.name) || ac_effect_is_command(call->in.name) ||
+		       ac_delete_is_command(call->in.name));
 }
 
 void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call)
 {
-	(ac_copy_is_command(call->in.name) ? ac_copy_command_handle : ac_effect_command_handle)(
-		entity, call);
+	if (ac_copy_is_command(call->in.name)) {
+		ac_copy_command_handle(entity, call);
+	} else if (ac_effect_is_command(call->in.name)) {
+		ac_effect_command_handle(entity, call);
+	} else {
+		ac_delete_command_handle(entity, call);
+	}
 }
 
 static void decision_make(struct ac_entity *entity, struct ac_call *call, const struct ac_key *key)
@@ -360,7 +395,9 @@ static bool decision_take_repeat(
 static void decision_query(struct ac_entity *entity, struct ac_call *call)
 {
 	struct ac_host *host = entity->shard->host;
-	if (entity->proxy != NULL) {
+	if (entity->deleted_ms != 0) {
+		ac_deletion_answer(entity, call);
+	} else if (entity->proxy != NULL) {
 		ac_proxy_add(entity->proxy, call);
 	} else if (ac_query(host, entity->type, entity->state, entity->seq, call)) {
 		ac_decision_answer(entity, call);
@@ -398,6 +435,8 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 				   call->in.payload.size)) {
 			ac_reply_disk_full(call, host);
 			ac_answer(host, call);
+		} else if (entity->deleted_ms != 0) {
+			ac_deletion_answer(entity, call);
 		} else if (entity->proxy != NULL) {
 			ac_proxy_add(entity->proxy, call);
 		} else {

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/sweep_calls.h"
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -57,11 +58,26 @@ static void entity_touch(struct ac_entity *entity)
 	}
 }
 
+/* A sweep may have removed an old tombstone, so the entity is read again. */
+static void entity_doubt_tombstone(struct ac_entity *entity)
+{
+	if (entity->status != AC_READY || entity->pending > 0 || entity->leaving ||
+		ac_host_wall_ms(entity->shard->host) < entity->deleted_ms + AC_TOMBSTONE_MS) {
+		return;
+	}
+	entity->deleted_ms = entity->seq = 0;
+	entity->reload = entity->proxy == NULL;
+	ac_entity_update(entity);
+}
+
 static void entity_on_message(struct rt_mailbox *mailbox, struct rt_message *message)
 {
 	struct ac_entity *entity = RT_CONTAINER(mailbox, struct ac_entity, mailbox);
 	struct ac_call *call = RT_CONTAINER(message, struct ac_call, mailbox_link);
 	entity_touch(entity);
+	if (entity->deleted_ms != 0) {
+		entity_doubt_tombstone(entity);
+	}
 	entity_take(entity, call);
 	entity->queued--; /* Not earlier: the call may drop the shard, which frees idle entities. */
 	if (entity->leaving) {
@@ -253,6 +269,7 @@ static void load_again(struct ac_entity *entity)
 	entity->reload = false;
 	entity->status = AC_LOADING;
 	entity->seq = 0;
+	entity->deleted_ms = 0;
 	ac_entity_load(entity, 0);
 }
 

@@ -59,6 +59,7 @@ struct ac_entity {
 	uint32_t pending;
 	uint64_t seq; /* sequence number of the last event applied to the state in memory */
 	uint64_t last_offset;
+	uint64_t deleted_ms;     /* when the entity was deleted; 0 if it was not */
 	struct ac_calls waiting; /* calls that wait while the entity is loading or paused */
 	struct ac_snapshots snapshots;
 	size_t memory, counted; /* bytes in use now, and bytes included in the host's total */
@@ -100,7 +101,8 @@ void ac_state_done(const struct troupe_aggregate *aggregate, struct rt_bytes pid
  * ac_passivated_get, or is 0. */
 void ac_entity_load(struct ac_entity *entity, uint64_t last_offset);
 /* Applies the events of one stored record, up to `upto_seq`, to a state whose sequence number is
- * *seq, and advances *seq. Skips events at or below *seq. */
+ * *seq, and advances *seq. Skips events at or below *seq. After a gap, a record that begins
+ * anew (PS_BOUNDARY_BEGINS) is applied to a new state. */
 RT_NODISCARD rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state,
 	uint64_t *seq, uint64_t upto_seq, struct rt_bytes record, struct rt_errinfo *info);
 /* Restores a freshly initialized state from a snapshot. Returns false if the snapshot cannot be
@@ -157,7 +159,7 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
  * committed, and otherwise when they are. */
 void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);
 
-/* Built-in commands ($Copy and $Effect) are accepted by every entity, and the node handles them
+/* Built-in commands ($Copy, $Effect and $Delete) are accepted by every entity, and the node handles them
  * without the aggregate. These functions recognize and handle such a command. */
 bool ac_entity_is_builtin_command(const struct ac_call *call);
 void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call);
@@ -168,12 +170,32 @@ void ac_copy_command_handle(struct ac_entity *entity, struct ac_call *call);
  * caller has checked the command id and the expected version. */
 void ac_effect_command_handle(struct ac_entity *entity, struct ac_call *call);
 
+/* ---- deletion.c ---- */
+/* An entity's tombstone. time_ms is 0 if it has none. */
+struct ac_deleted {
+	uint64_t time_ms, seq, offset;
+};
+/* Handles AC_DELETE_COMMAND. The caller has checked the command id and the expected version. */
+void ac_delete_command_handle(struct ac_entity *entity, struct ac_call *call);
+/* Returns the event that makes a decision delete its entity, if it is the last one. */
+struct ps_event_out ac_deletion_event(void);
+/* Returns NULL if the cluster supports deletion, and otherwise what the operator has to do. */
+const char *ac_deletion_check(const struct ac_entity *entity);
+void ac_deletion_note(struct ac_entity *entity, const struct ac_deleted *deleted);
+/* Responds to a call of a deleted entity, whose command id, if it has one, is new. */
+void ac_deletion_answer(struct ac_entity *entity, struct ac_call *call);
+/* Fails a call because its entity is deleted. The caller sends the response. */
+void ac_deletion_fail(struct ac_call *call, const struct ac_deleted *deleted);
+
 /* Serves a read of an entity's events or state from the store (stream.c). On a shard that this node
  * does not lead, it serves queries too. */
 void ac_stream_call(struct ac_shard *shard, const struct ac_type *type, struct ac_call *call);
 /* Checks a call that asks for the state after event `upto_seq`, given that the entity has `seq`
  * events. Returns false, with the call failed as NOT_FOUND, if there is no such state. */
 bool ac_stream_has_state(struct ac_call *call, uint64_t seq, uint64_t upto_seq);
+/* Fails a call for the state after event `upto_seq`, because the events before first_seq have
+ * expired. */
+void ac_stream_fail_expired(struct ac_call *call, uint64_t first_seq);
 void ac_stream_show_state(struct ac_call *call, uint64_t seq, struct rt_bytes json);
 void ac_stream_wake(struct ac_shard *shard, const struct ac_entity *entity);
 /* Moves the calls that long-poll for an event to `dropped`. Calls whose disk read is in flight are

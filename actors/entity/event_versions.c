@@ -6,6 +6,7 @@
 
 #include "actors/contract/call.h"
 #include "actors/contract/declared.h"
+#include "actors/contract/sweep_calls.h"
 #include "persistence/key.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
@@ -121,6 +122,9 @@ static rt_err versions_note(struct ac_versions *versions, struct ps_round *round
 	const struct ac_registry *registry, const struct event_name *name, struct rt_errinfo *info)
 {
 	uint8_t bytes[AC_VERSIONS_KEY_BYTES];
+	if (ac_event_is_deleted(name->manifest)) {
+		return RT_OK;
+	}
 	struct rt_bytes key = ac_versions_key(bytes, name->type, name->manifest, name->version);
 	uint64_t hash = rt_hash(key.data, key.size);
 	const struct ac_version *known = versions_place_of(versions, key, hash);
@@ -168,7 +172,7 @@ rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
 {
 	struct rt_bytes rest = record->events;
 	struct ps_event event;
-	while (ps_record_next_event(&rest, &event)) {
+	while (ps_record_next_event(&rest, &event) && !ac_event_is_deleted(event.manifest)) {
 		uint8_t bytes[AC_VERSIONS_KEY_BYTES];
 		const struct ps_meta_row row = {
 			ac_versions_key(bytes, versions_type_of(record->pid), event.manifest,

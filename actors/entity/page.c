@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/sweep_calls.h"
 #include "proto/event_page.h"
 #include "runtime/base/array.h"
 
@@ -86,8 +87,11 @@ rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec, const struct ac
 	uint32_t count = page->count;
 	int got;
 	for (; (got = ps_record_step(&cursor, &stored)) == 1; event.seq++, event.index++) {
-		if ((from_seq != NULL && event.seq < *from_seq) ||
-			(row->tag.size > 0 && !ps_event_has_tag(&stored, row->tag))) {
+		const bool is_wanted =
+			ac_event_is_deleted(stored.manifest)
+				? page->notices
+				: row->tag.size == 0 || ps_event_has_tag(&stored, row->tag);
+		if (!is_wanted || (from_seq != NULL && event.seq < *from_seq)) {
 			continue;
 		}
 		if (from_seq != NULL && ac_page_full(page)) {

@@ -25,6 +25,7 @@ struct ac_page {
 	size_t max_bytes;
 	uint32_t count, limit;
 	bool json, more;
+	bool notices; /* the page shows the last events of tombstones */
 	uint64_t next_seq;
 	char *position; /* the feed position to return; malloc'd, or NULL */
 };

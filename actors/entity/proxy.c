@@ -202,6 +202,20 @@ void ac_proxy_fail_all(struct ac_proxy *proxy, uint32_t code, const char *why)
 	}
 }
 
+void ac_proxy_answer_deleted(struct ac_proxy *proxy, const struct ac_deleted *deleted)
+{
+	struct ac_call *call;
+	ac_proxy_unassign(proxy);
+	while ((call = ac_calls_take(&proxy->calls)) != NULL) {
+		proxy->full = false;
+		if (proxy->entity != NULL) {
+			ac_deletion_answer(proxy->entity, call);
+		} else {
+			ac_deletion_fail(call, deleted);
+		}
+	}
+}
+
 /* Fails the calls whose deadline is before that time. */
 static void proxy_expire(struct ac_proxy *proxy, uint64_t time_ms, const char *why)
 {
@@ -255,6 +269,9 @@ static void proxy_take_own(struct ac_proxy *proxy)
 	proxy->outrun = proxy->outrun || ac_copy_is_command(proxy->calls.first->in.name);
 	ac_entity_handle_builtin(proxy->entity, ac_calls_take(&proxy->calls));
 	proxy->seq = proxy->entity->seq;
+	if (proxy->entity->deleted_ms != 0) {
+		ac_proxy_answer_deleted(proxy, NULL);
+	}
 }
 
 static void proxy_step(struct ac_proxy *proxy)

@@ -56,6 +56,7 @@ struct ac_proxy {
 	void (*done)(void *arg);  /* for a single read: called when its call has its response */
 	void *arg;
 	uint64_t upto_seq;
+	uint64_t from_seq; /* of a single read, as in ReadState */
 
 	enum ac_proxy_phase phase;
 	TAILQ_ENTRY(ac_proxy) place; /* link in the list of DUE or of PARKED proxies */
@@ -127,6 +128,9 @@ bool ac_proxy_signature(
 /* Responds to a call that has failed because of a malformed payload. A process manager would take
  * BAD_REQUEST for a business refusal, so it gets UNAVAILABLE instead, and retries. */
 void ac_proxy_answer_malformed(struct ac_proxy *proxy, struct ac_call *call);
+
+/* Responds to all calls, because the entity is deleted. */
+void ac_proxy_answer_deleted(struct ac_proxy *proxy, const struct ac_deleted *deleted);
 
 /* ---- proxy_worker.c ---- */
 /* Returns true if the proxy is assigned to a worker that can handle its first call. Returns false

@@ -2,6 +2,7 @@
  * responses. Nothing in a Result is trusted. */
 
 #include "actors/contract/plans.h"
+#include "actors/contract/sweep_calls.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/field.h"
@@ -99,7 +100,7 @@ static rt_err result_read_tags(struct rt_arena *arena, struct rt_bytes packed,
 	return RT_OK;
 }
 
-static rt_err result_read_event(struct ac_proxy *proxy, struct rt_bytes packed,
+static rt_err result_read_event(struct ac_proxy *proxy, struct rt_bytes packed, bool is_last,
 	struct ps_event_out *out, struct rt_errinfo *info)
 {
 	struct fields fields;
@@ -108,6 +109,10 @@ static rt_err result_read_event(struct ac_proxy *proxy, struct rt_bytes packed,
 	}
 	struct rt_bytes name = fields.at[AC_EVENT_NAME].bytes;
 	uint64_t version = fields.at[AC_EVENT_VERSION].value;
+	if (is_last && ac_event_is_deleted(name)) {
+		*out = ac_deletion_event();
+		return RT_OK;
+	}
 	int index = name.size > 0 && pr_utf8_valid(name)
 			    ? ac_type_event(proxy->assignment.type, name)
 			    : -1;
@@ -145,7 +150,8 @@ static rt_err result_read_events(struct ac_proxy *proxy, struct rt_bytes outcome
 		&proxy->shard->host->codec.arena, decision->event_count * sizeof(*event) + 1));
 	decision->events = event;
 	for (; pr_item_next(&outcome, OUTCOME_EVENT, &packed) == 1; event++) {
-		RT_TRY(result_read_event(proxy, packed, event, info));
+		RT_TRY(result_read_event(proxy, packed,
+			event + 1 == decision->events + decision->event_count, event, info));
 		decision->size += event->payload.size;
 	}
 	if (decision->size > AC_OUT_BYTES) {
@@ -183,6 +189,15 @@ static rt_err result_carry_out(struct ac_proxy *proxy, struct ac_call *call,
 	bool command = call->in.kind == TROUPE__KIND__KIND_COMMAND;
 	ac_count(&count->refused, command && decision->refusal != NULL);
 	ac_count(&count->queries, call->in.kind == TROUPE__KIND__KIND_QUERY);
+	if (decision->event_count > 0 &&
+		ac_event_is_deleted(decision->events[decision->event_count - 1].manifest) &&
+		ac_deletion_check(proxy->entity) != NULL) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
+			ac_deletion_check(proxy->entity));
+		ac_proxy_unassign(proxy); /* The worker has applied the events. */
+		ac_proxy_answer(proxy, call, false);
+		return RT_OK;
+	}
 	if (command && ac_decision_is_kept(call, decision)) {
 		struct ac_key key = ac_key_of(call->hash, call->in.command_id);
 		const char *wrong = ac_decision_write(proxy->entity, call, &key, decision);
@@ -288,6 +303,8 @@ static void result_take_outcomes(struct ac_proxy *proxy, struct rt_bytes result)
 		} else if (result_take_outcome(proxy, call, packed, &info) != RT_OK) {
 			ac_calls_add_first(&proxy->asked, call);
 			result_defect(proxy, info.text);
+		} else if (proxy->entity != NULL && proxy->entity->deleted_ms != 0) {
+			ac_proxy_answer_deleted(proxy, NULL);
 		}
 		rt_arena_reset(&proxy->shard->host->codec.arena);
 	}

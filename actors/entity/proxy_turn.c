@@ -23,7 +23,8 @@ enum {
 	TURN_EVENT,
 	TURN_ASK,
 	TURN_TIME,
-	TURN_SAVE_AT
+	TURN_SAVE_AT,
+	TURN_FRESH
 };
 enum {
 	ASK_KIND = 1,
@@ -274,6 +275,22 @@ static void history_tell(struct ac_proxy *proxy, uint64_t events, size_t bytes, 
 	}
 }
 
+/* The events before first_seq have expired. Returns true if a new state can begin there. */
+static bool history_skip(struct ac_proxy *proxy, uint64_t first_seq)
+{
+	if (first_seq > proxy->upto_seq) {
+		ac_proxy_unassign(proxy);
+		ac_stream_fail_expired(ac_calls_take(&proxy->calls), first_seq);
+		return false;
+	}
+	if (proxy->begun) {
+		ac_proxy_restart_state(proxy);
+		return false;
+	}
+	proxy->seq = first_seq - 1;
+	return true;
+}
+
 static void history_send(struct ac_proxy *proxy, struct ac_read *read)
 {
 	struct ps_snapshot *snapshot = &read->load.snapshot;
@@ -281,8 +298,15 @@ static void history_send(struct ac_proxy *proxy, struct ac_read *read)
 		*snapshot = (struct ps_snapshot){0};
 	}
 	proxy->seq = proxy->begun ? proxy->seq : snapshot->seq;
+	const uint64_t first_seq =
+		proxy->seq < proxy->upto_seq ? ac_read_skips_to(read, proxy->seq) : 0;
+	if (first_seq != 0 && !history_skip(proxy, first_seq)) {
+		return;
+	}
 	struct pr_buffer *text = turn_begin(proxy);
-	pr_buffer_bytes(text, TURN_SNAPSHOT, snapshot->state);
+	pr_buffer_bytes(
+		text, TURN_SNAPSHOT, first_seq == 0 ? snapshot->state : (struct rt_bytes){0});
+	pr_buffer_varint(text, TURN_FRESH, first_seq != 0);
 	uint64_t before = proxy->seq, offset = snapshot->offset;
 	size_t cursor = 0, bytes = 0;
 	struct rt_bytes record;
@@ -292,7 +316,7 @@ static void history_send(struct ac_proxy *proxy, struct ac_read *read)
 		}
 		bytes += record.size;
 	}
-	proxy->restoring = read->load.has_snapshot;
+	proxy->restoring = read->load.has_snapshot && first_seq == 0;
 	proxy->whole = !read->load.more || proxy->seq == proxy->upto_seq;
 	if (proxy->whole && proxy->entity != NULL && proxy->seq < proxy->entity->seq) {
 		history_has_gap(proxy);
@@ -329,6 +353,12 @@ static void history_page_read(struct ac_read *read)
 		struct rt_errinfo info = read->load.info;
 		(void)rt_errinfo_wrap(&info, read->load.err, "entity cannot be read");
 		ac_proxy_fail_all(proxy, TROUPE__CODE__CODE_UNAVAILABLE, info.text);
+	} else if (read->deleted.time_ms != 0) {
+		const struct ac_deleted deleted = read->deleted;
+		if (proxy->entity != NULL) {
+			ac_deletion_note(proxy->entity, &deleted);
+		}
+		ac_proxy_answer_deleted(proxy, &deleted);
 	} else if (!ac_catalog_mark_is_reached(proxy->shard)) {
 		ac_proxy_unassign(proxy); /* A follower gets new records while it reads. */
 	} else if (read->load.has_snapshot && !ac_release_takes_snapshot(proxy->assignment.type,
@@ -357,8 +387,10 @@ void ac_proxy_read(struct ac_proxy *proxy)
 	history->read.done = history_page_read;
 	history->read.load.max_bytes = PAGE_BYTES;
 	history->read.load.upto_seq = proxy->upto_seq;
+	history->read.load.from_seq = proxy->from_seq != 0 ? proxy->from_seq : 1;
 	history->read.load.want_snapshot =
-		!proxy->replays && ac_type_aggregate(proxy->assignment.type)->snapshot_version != 0;
+		!proxy->replays && proxy->from_seq == 0 &&
+		ac_type_aggregate(proxy->assignment.type)->snapshot_version != 0;
 	ac_read_start(&history->read, proxy->shard->host);
 }
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "persistence/ids.h"
 #include "runtime/base/assert.h"
 
 void ac_read_init(
@@ -83,6 +84,81 @@ static void skip_to_time(struct ac_read *read, struct ps_store *store)
 	read->at_time_ms = 0;
 }
 
+/* ---- tombstones ---- */
+
+/* Returns true if the record is the entity's and has events. It is then taken for its last one. */
+static bool read_take_last(struct ac_read *read, uint64_t offset, struct rt_bytes bytes)
+{
+	struct ps_record record;
+	if (ps_record_decode(bytes, &record) != RT_OK || record.event_count == 0 ||
+		!rt_bytes_equal(record.pid, read->load.pid)) {
+		return false;
+	}
+	if (record.boundary == PS_BOUNDARY_ENDS) {
+		read->deleted = (struct ac_deleted){
+			record.time_ms, record.first_seq + record.event_count - 1, offset};
+	}
+	return true;
+}
+
+static rt_err read_get_last(
+	struct ac_read *read, struct ps_store *store, uint64_t offset, bool *found)
+{
+	struct rt_bytes bytes;
+	RT_TRY(ps_store_get(store, read->load.shard, offset, &bytes, &read->load.info));
+	*found = read_take_last(read, offset, bytes);
+	rt_bytes_free(bytes);
+	return RT_OK;
+}
+
+/* Looks at the entity's last record, for a page that need not have it. */
+static rt_err read_look_up_end(struct ac_read *read, struct ps_store *store)
+{
+	struct ps_load *load = &read->load;
+	struct ps_offsets last = {.max = SIZE_MAX};
+	bool found = false;
+	for (uint32_t i = read->tail_count; !found && i-- > 0;) {
+		RT_TRY(read_get_last(read, store, read->tail[i], &found));
+	}
+	if (found) {
+		return RT_OK;
+	}
+	struct ps_ids *ids = ps_ids_open(store, load->shard);
+	const uint64_t seq = ps_ids_last_row(ids, load->pid);
+	RT_TRY(ps_ids_close(ids, &load->info));
+	RT_TRY(ps_store_index(store, &(struct ps_id){.shard = load->shard, .pid = load->pid}, seq,
+		&last, &load->info));
+	const rt_err err = last.count == 0
+				   ? RT_OK
+				   : read_get_last(read, store, last.at[last.count - 1], &found);
+	free(last.at);
+	return err;
+}
+
+/* The usual load reads up to the entity's end, and needs no further read for this. */
+static void read_find_end(struct ac_read *read, struct ps_store *store)
+{
+	struct ps_load *load = &read->load;
+	const bool is_whole = load->err == RT_OK && !load->more && load->upto_seq == UINT64_MAX &&
+			      (load->record_count > 0 || load->from_seq == 1 ||
+				      load->has_snapshot || read->covered != 0);
+	bool found = false;
+	for (uint32_t i = read->tail_read; is_whole && !found && i-- > read->tail_from;) {
+		found = read_take_last(read, read->tail[i], read->tail_records[i]);
+	}
+	if (is_whole && !found && load->record_count > 0) {
+		(void)read_take_last(read, load->offsets[load->record_count - 1],
+			load->records[load->record_count - 1]);
+	}
+	if (!is_whole && (!read->end_is_known || load->err == RT_E_AGAIN)) {
+		const rt_err err = read_look_up_end(read, store);
+		load->err = err != RT_OK || read->deleted.time_ms != 0 ? err : load->err;
+	}
+	read->end_is_known = true;
+}
+
+/* ---- pages ---- */
+
 static void read_work(struct ps_job *job, struct ps_store *store)
 {
 	struct ac_read *read = (struct ac_read *)job;
@@ -92,6 +168,9 @@ static void read_work(struct ps_job *job, struct ps_store *store)
 	ps_load_run(&read->load, store);
 	if (read->load.err == RT_OK && !read->load.more) {
 		read_newest(read, store);
+	}
+	if (read->load.err == RT_OK || read->load.err == RT_E_AGAIN) {
+		read_find_end(read, store);
 	}
 }
 
@@ -122,6 +201,17 @@ void ac_read_start(struct ac_read *read, struct ac_host *host)
 		read->load.job.post = (struct rt_post){.run = read_refused};
 		rt_thread_post(host->thread, &read->load.job.post);
 	}
+}
+
+uint64_t ac_read_skips_to(const struct ac_read *read, uint64_t seq)
+{
+	struct ps_record first;
+	const bool skips = read->load.record_count > 0 &&
+			   ps_record_peek(read->load.records[0], &first) == RT_OK &&
+			   first.first_seq > seq + 1 &&
+			   ps_record_decode(read->load.records[0], &first) == RT_OK &&
+			   first.boundary == PS_BOUNDARY_BEGINS;
+	return skips ? first.first_seq : 0;
 }
 
 bool ac_read_next(const struct ac_read *read, size_t *cursor, uint64_t *out_offset,

@@ -24,6 +24,9 @@ struct ac_read {
 	/* If not 0, the first page starts after the newest snapshot that had been taken by this
 	 * Unix time. */
 	uint64_t at_time_ms;
+	/* Set with the first page. If the entity is deleted, the page is not to be used. */
+	struct ac_deleted deleted;
+	bool end_is_known; /* `deleted` has been looked up */
 	void (*done)(struct ac_read *read);
 };
 
@@ -38,6 +41,9 @@ void ac_read_start(struct ac_read *read, struct ac_host *host);
  * *cursor set to 0. Returns false at the end. */
 bool ac_read_next(const struct ac_read *read, size_t *cursor, uint64_t *out_offset,
 	struct rt_bytes *out_record);
+/* Returns the first sequence number of the page if it begins anew, later than after event `seq`,
+ * because the events in between have expired. Otherwise returns 0. */
+uint64_t ac_read_skips_to(const struct ac_read *read, uint64_t seq);
 /* Frees the current page, and starts reading the page that begins at `from_seq`, without a
  * snapshot. */
 void ac_read_from(struct ac_read *read, struct ac_host *host, uint64_t from_seq);

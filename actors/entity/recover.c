@@ -16,6 +16,18 @@ struct recovery {
 	struct ac_entity *entity;
 };
 
+static void recovery_renew(
+	const struct troupe_aggregate *aggregate, struct rt_bytes pid, void *state)
+{
+	struct rt_bytes type, id;
+	char text[PS_PID_MAX + 1];
+	ac_pid_split(pid, &type, &id);
+	*rt_bytes_put(text, id) = '\0';
+	ac_state_done(aggregate, pid, state);
+	memset(state, 0, aggregate->state_size);
+	ac_state_init(aggregate, pid, text, state);
+}
+
 /* NOLINTNEXTLINE(readability-function-size): a state and its position */
 rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state, uint64_t *seq,
 	uint64_t upto_seq, struct rt_bytes record, struct rt_errinfo *info)
@@ -27,6 +39,12 @@ rt_err ac_replay(struct ac_codec *codec, const struct ac_type *type, void *state
 	struct rt_bytes cursor = head.events, type_name, id;
 	ac_pid_split(head.pid, &type_name, &id);
 	struct ps_event stored;
+	if (head.boundary == PS_BOUNDARY_BEGINS && head.first_seq > *seq + 1) {
+		if (*seq > 0) {
+			recovery_renew(ac_type_aggregate(type), head.pid, state);
+		}
+		*seq = head.first_seq - 1;
+	}
 	for (uint64_t at = head.first_seq; ps_record_next_event(&cursor, &stored); at++) {
 		if (at <= *seq) {
 			continue;
@@ -119,7 +137,7 @@ static void recovery_give_up(struct recovery *recovery)
 	struct ac_entity *entity = recovery->entity;
 	struct ac_host *host = entity->shard->host;
 	const struct rt_errinfo *info = &recovery->read.load.info;
-	if (recovery->read.load.err != RT_E_FULL) {
+	if (recovery->read.load.err != RT_E_FULL && recovery->read.load.err != RT_E_AGAIN) {
 		rt_log(RT_LOG_ERROR, "entity", "%s cannot be read: %s", entity->pid, info->text);
 	}
 	struct ac_call *call;
@@ -155,6 +173,12 @@ static void page_read(struct ac_read *read)
 	if (read->load.err != RT_OK) {
 		recovery_give_up(recovery);
 		recovery_free(recovery);
+		return;
+	}
+	if (read->deleted.time_ms != 0) {
+		ac_deletion_note(entity, &read->deleted);
+		recovery_free(recovery);
+		ac_entity_resume(entity);
 		return;
 	}
 	size_t *last = ac_memory_account(&entity->memory);

@@ -8,6 +8,7 @@
 #include "actors/contract/command_sender.h"
 #include "actors/contract/content_hash.h"
 #include "actors/contract/declared.h"
+#include "actors/contract/sweep_calls.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
@@ -51,6 +52,8 @@ static bool repeat_compute_content(
 		good = ac_payload_check(codec, call, command->message, &payload);
 	} else if (call->content == 0 && ac_effect_is_command(call->in.name)) {
 		good = ac_payload_check(codec, call, &troupe__work__effect__descriptor, &payload);
+	} else if (call->content == 0 && ac_delete_is_command(call->in.name)) {
+		good = ac_payload_check(codec, call, &troupe__sweeps__delete__descriptor, &payload);
 	}
 	rt_arena_reset(&codec->arena);
 	return good;

@@ -52,7 +52,7 @@ void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t 
 			entity->pid, state.size, AC_STATE_BYTES);
 		return;
 	}
-	uint8_t *copy = entity->seq == 0 ? NULL : malloc(state.size + 1);
+	uint8_t *copy = entity->seq == 0 || entity->deleted_ms != 0 ? NULL : malloc(state.size + 1);
 	if (copy == NULL) {
 		return;
 	}
@@ -67,7 +67,7 @@ void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t 
 static void snapshot_take(struct ac_entity *entity)
 {
 	const struct troupe_out *out = &entity->shard->host->codec.scratch;
-	if (snapshot_encode(entity)) {
+	if (entity->deleted_ms == 0 && snapshot_encode(entity)) {
 		ac_snapshot_keep(entity, ac_out_piece(out, &out->reply),
 			ac_type_snapshot_version(entity->type));
 	} else {

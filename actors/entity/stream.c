@@ -271,6 +271,13 @@ bool ac_stream_has_state(struct ac_call *call, uint64_t seq, uint64_t upto_seq)
 	return false;
 }
 
+void ac_stream_fail_expired(struct ac_call *call, uint64_t first_seq)
+{
+	ac_call_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+		"that state is gone: the entity's events before %" PRIu64 " have expired",
+		first_seq);
+}
+
 static void not_yet(struct ac_waiter *waiter)
 {
 	char then[RT_INSTANT_CHARS];
@@ -304,6 +311,12 @@ static void state_read(struct ac_waiter *waiter)
 	struct ac_read *read = &waiter->read;
 	struct ac_host *host = waiter->shard->host;
 	if (!use_snapshot(waiter)) {
+		return;
+	}
+	const uint64_t first_seq = ac_read_skips_to(read, waiter->seq);
+	if (first_seq > waiter->upto_seq && waiter->seq < waiter->upto_seq) {
+		ac_stream_fail_expired(waiter->call, first_seq);
+		stream_finish(waiter);
 		return;
 	}
 	size_t cursor = 0;
@@ -380,6 +393,9 @@ static void stream_page_read(struct ac_read *read)
 	if (read->load.err != RT_OK) {
 		waiter->call->out.retry_after_ms = 100;
 		stream_fail(waiter, TROUPE__CODE__CODE_UNAVAILABLE, read->load.info.text);
+	} else if (read->deleted.time_ms != 0) {
+		ac_deletion_fail(waiter->call, &read->deleted);
+		stream_finish(waiter);
 	} else if (waiter->at_time_ms != 0) {
 		time_read(waiter);
 	} else if (waiter->call->in.kind == TROUPE__KIND__KIND_EVENTS) {
@@ -402,6 +418,7 @@ static void stream_ask_worker(struct ac_waiter *waiter)
 	waiter->proxy->done = stream_worker_answered;
 	waiter->proxy->arg = waiter;
 	waiter->proxy->upto_seq = waiter->upto_seq;
+	waiter->proxy->from_seq = waiter->from_seq;
 	ac_proxy_add(waiter->proxy, waiter->call);
 }
 
@@ -424,10 +441,10 @@ static void stream_start(struct ac_waiter *waiter)
 	}
 	ac_read_init(&waiter->read, shard, ac_call_pid(call, at), call->hash);
 	waiter->read.done = stream_page_read;
-	waiter->read.load.from_seq = events ? waiter->from_seq : 1;
+	waiter->read.load.from_seq = waiter->from_seq != 0 ? waiter->from_seq : 1;
 	waiter->read.load.upto_seq = waiter->upto_seq;
 	waiter->read.load.want_snapshot =
-		!events && ac_type_aggregate(waiter->type)->restore != NULL;
+		waiter->from_seq == 0 && ac_type_aggregate(waiter->type)->restore != NULL;
 	if (waiter->at_time_ms != 0) {
 		waiter->read.at_time_ms = waiter->at_time_ms;
 		waiter->read.load.upto_seq = UINT64_MAX;
@@ -466,10 +483,11 @@ static const char *read_state_request(struct ac_waiter *waiter)
 	}
 	waiter->upto_seq = request->at_seq == 0 ? UINT64_MAX : request->at_seq;
 	waiter->at_time_ms = request->at_time_ms;
-	bool both = request->at_seq != 0 && request->at_time_ms != 0;
+	waiter->from_seq = request->from_seq;
+	bool both = (request->at_seq != 0 || request->from_seq != 0) && request->at_time_ms != 0;
 	troupe__read_state__free_unpacked(request, NULL);
 	if (both) {
-		return "field at_time_ms: cannot be combined with at_seq";
+		return "field at_time_ms: cannot be combined with at_seq or from_seq";
 	}
 	if (waiter->at_time_ms > ac_host_wall_ms(waiter->shard->host) + FUTURE_MS) {
 		return "field at_time_ms: lies in the future";

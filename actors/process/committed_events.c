@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "actors/contract/call.h"
+#include "actors/contract/sweep_calls.h"
 #include "runtime/base/assert.h"
 
 static bool is_of_type(const struct troupe_process *process, struct rt_bytes pid)
@@ -87,7 +88,8 @@ bool ac_committed_next(struct ac_committed *committed)
 {
 	const char *tag = committed->process->tag;
 	struct ps_event stored;
-	while (ps_record_next_event(&committed->rest, &stored)) {
+	while (ps_record_next_event(&committed->rest, &stored) &&
+		!ac_event_is_deleted(stored.manifest)) {
 		committed->event.seq++;
 		committed->event.index++;
 		if (tag == NULL || ps_event_has_tag(&stored, rt_bytes_str(tag))) {

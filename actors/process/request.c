@@ -14,7 +14,7 @@ struct ac_request {
 	struct ac_request **slot; /* NULL if the request was cancelled */
 	ac_request_done *done;
 	void *owner;
-	uint8_t bytes[]; /* the call's id and payload */
+	uint8_t bytes[]; /* the call's type, id, name and payload */
 };
 
 static void request_back(struct rt_thread *thread, struct rt_post *post)
@@ -40,8 +40,8 @@ void ac_request_send(const struct ac_request_port *port, struct ac_request **slo
 	const struct pr_call *in, ac_request_done *done, void *owner)
 {
 	RT_ASSERT(*slot == NULL);
-	struct ac_request *request =
-		RT_MUST(malloc(sizeof(*request) + in->id.size + in->payload.size));
+	struct ac_request *request = RT_MUST(malloc(
+		sizeof(*request) + in->type.size + in->id.size + in->name.size + in->payload.size));
 	*request = (struct ac_request){.call = {.in = *in, .done = request_answered},
 		.thread = port->thread,
 		.slot = slot,
@@ -50,9 +50,14 @@ void ac_request_send(const struct ac_request_port *port, struct ac_request **slo
 	if (port->timeout_ms != 0) {
 		request->call.deadline_ms = rt_thread_now_ms(port->thread) + port->timeout_ms;
 	}
-	rt_bytes_put(rt_bytes_put(request->bytes, in->id), in->payload);
-	request->call.in.id.data = request->bytes;
-	request->call.in.payload.data = request->bytes + in->id.size;
+	struct pr_call *copy = &request->call.in;
+	struct rt_bytes *const fields[] = {&copy->type, &copy->id, &copy->name, &copy->payload};
+	uint8_t *at = request->bytes;
+	for (size_t i = 0; i < sizeof(fields) / sizeof(fields[0]); i++) {
+		rt_bytes_put(at, *fields[i]);
+		fields[i]->data = at;
+		at += fields[i]->size;
+	}
 	*slot = request;
 	port->submit(port->arg, &request->call);
 }

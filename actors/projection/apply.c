@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "actors/contract/crash_blame.h"
+#include "actors/contract/sweep_calls.h"
 #include "actors/projection/event.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/log.h"
@@ -48,7 +49,7 @@ static bool apply_wants(
 		return false;
 	}
 	/* Types that the projection names are known here, or it would not have started. */
-	return projection->raw || projection->types != NULL ||
+	return projection->raw || ac_projection_types_at(projection->types, 0) != NULL ||
 	       ac_registry_find(apply->codec.registry, rt_bytes_str(event->type)) != NULL;
 }
 
@@ -89,6 +90,17 @@ static bool apply_add_json(struct ac_projection_apply *apply, struct troupe_view
 	return true;
 }
 
+static rt_err apply_forget(
+	struct ac_projection_apply *apply, const struct ac_projection_event *event)
+{
+	struct rt_errinfo info = {0};
+	const rt_err err = ps_view_forget(apply->view, event->type, event->id, &info);
+	if (err != RT_OK) {
+		snprintf(apply->error, sizeof(apply->error), "%.500s", rt_errinfo_text(&info, err));
+	}
+	return err == RT_OK ? RT_OK : RT_E_IO;
+}
+
 /* RT_OK; RT_E_INVAL: the event failed; RT_E_VERSION: it is newer than this program; else the
  * database failed. error says how. */
 static rt_err apply_project(
@@ -121,7 +133,9 @@ static rt_err apply_project(
 	const char *failure = ps_view_failure(apply->view);
 	rt_arena_reset(&apply->codec.arena);
 	if (good && failure == NULL) {
-		return RT_OK;
+		return ac_event_is_deleted(rt_bytes_str(event->manifest))
+			       ? apply_forget(apply, event)
+			       : RT_OK;
 	}
 	snprintf(apply->error, sizeof(apply->error), "%s/%s event %llu (%s): %.300s", event->type,
 		event->id, (unsigned long long)event->seq, event->manifest,

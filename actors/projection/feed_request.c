@@ -44,6 +44,7 @@ struct rt_bytes ac_projection_feed_request_pack(const struct ac_projection_feed_
 	while (ask->types != NULL && ask->types[request.n_types] != NULL) {
 		request.n_types++;
 	}
+	request.notices = ask->notices;
 	request.limit = ask->limit;
 	request.wait_ms = ask->wait_ms;
 	request.max_bytes = ask->max_bytes;

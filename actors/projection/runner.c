@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/projection/event.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -447,8 +448,8 @@ static void free_runner(struct ac_projection_runner *runner)
 static rt_err check_types(const struct ac_projection_options *options, struct rt_errinfo *info)
 {
 	const struct troupe_projection *projection = options->projection;
-	for (size_t i = 0; projection->types != NULL && projection->types[i] != NULL; i++) {
-		const char *type = projection->types[i];
+	const char *type;
+	for (size_t i = 0; (type = ac_projection_types_at(projection->types, i)) != NULL; i++) {
 		if (!projection->raw &&
 			ac_registry_find(options->registry, rt_bytes_str(type)) == NULL) {
 			return rt_errinfo_set(info, RT_E_NOTFOUND,

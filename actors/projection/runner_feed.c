@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "actors/projection/event.h"
 #include "actors/projection/runner.h"
 #include "runtime/base/clock.h"
 
@@ -35,8 +36,7 @@ static void runner_feed_ask(
 {
 	const struct troupe_projection *projection = runner->options.projection;
 	const struct ac_projection_tracker *tracker = &runner->apply.tracker;
-	bool one_type = projection->types != NULL && projection->types[0] != NULL &&
-			projection->types[1] == NULL;
+	const bool one_type = ac_projection_types_at(projection->types, 1) == NULL;
 	bool any = false;
 	for (uint32_t i = 0; i < tracker->count; i++) {
 		runner->share.mine[i] = tracker->mine[i] && !tracker->holds[i].held;
@@ -56,7 +56,8 @@ static void runner_feed_ask(
 		.marks = runner->marks,
 		.shard_count = tracker->count,
 		.shards = runner->share.mine,
-		.type = one_type ? projection->types[0] : NULL,
+		.type = one_type ? ac_projection_types_at(projection->types, 0) : NULL,
+		.notices = ac_projection_types_forget(projection->types),
 		.tag = projection->tag,
 		.wait_ms = wait_ms,
 		.max_bytes = runner->live != NULL ? BUILD_PAGE : LIVE_PAGE};

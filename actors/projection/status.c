@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "actors/projection/control.h"
+#include "actors/projection/event.h"
 #include "proto/status_fields.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -140,6 +141,17 @@ static void status_add_storage(struct pr_buffer *out, const struct ac_projection
 	}
 }
 
+static void status_add_types(const char *const *types, struct pr_buffer *out)
+{
+	const char *type;
+	pr_json_bool(out, PR_FIELD(forgets), ac_projection_types_forget(types));
+	pr_json_raw(out, PR_FIELD(types), "[");
+	for (size_t i = 0; (type = ac_projection_types_at(types, i)) != NULL; i++) {
+		pr_json_item(out, rt_bytes_str(type));
+	}
+	pr_buffer_str(out, "]");
+}
+
 static const char *status_state_of(const struct ac_projection_status *status)
 {
 	bool runs =
@@ -248,6 +260,7 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 	pr_buffer_str(out, "{");
 	pr_json_text(out, PR_FIELD(name), runner->options.projection->name);
 	pr_json_uint(out, PR_FIELD(version), runner->options.projection->version);
+	status_add_types(runner->options.projection->types, out);
 	pr_json_uint(out, PR_FIELD(generation), status->generation);
 	pr_json_text(out, PR_FIELD(state), status_state_of(status));
 	pr_json_text(out, PR_FIELD(instance), runner->options.instance);

@@ -114,7 +114,7 @@ static void ssim_load_print_summary(const struct tr_options *options, const stru
 		{"rotations", plan->rotation_count}, {"legs accepted", counters->accepted},
 		{"  rejected, overlap", counters->rejected}};
 	size_t count = sizeof(lines) / sizeof(lines[0]);
-	count -= options->load.assign == NULL ? 7 : options->load.dry_run ? 2 : 0;
+	count -= options->load.assign == NULL ? 7 : options->dry_run ? 2 : 0;
 	for (size_t i = 0; i < count; i++) {
 		printf("%-20s %9u\n", lines[i].name, lines[i].number);
 	}
@@ -213,7 +213,7 @@ enum tr_exit tr_load_ssim(const struct tr_options *options)
 		.assignment = options->load.assign,
 		.lenient = options->load.lenient,
 		.horizon = FLIGHT_OPEN};
-	if (options->load.assign == NULL && !options->load.dry_run) {
+	if (options->load.assign == NULL && !options->dry_run) {
 		return TR_FAIL(
 			TR_USAGE, "--assign FILE is missing; only --dry-run works without it");
 	}
@@ -233,7 +233,7 @@ enum tr_exit tr_load_ssim(const struct tr_options *options)
 		fprintf(stderr, "troupe: nothing was loaded%s\n",
 			some ? "; --lenient skips the invalid records" : "");
 		code = TR_USAGE;
-	} else if (options->load.dry_run) {
+	} else if (options->dry_run) {
 		print_left_out(plan);
 		ssim_load_print_summary(options, plan, &(struct ld_counters){0}, "read");
 	} else {

@@ -252,6 +252,10 @@ static void entity_ask_once(const struct entity_ask *ask, struct tk_state *state
 		tk_fail("%s returns %s calling troupe_refuse", ask->call->name,
 			accepted ? "true after" : "false without");
 	}
+	if (ask->call->is_query && out->deletes) {
+		tk_fail("the query %s deletes its entity, which only commands may do",
+			ask->call->name);
+	}
 	if (ask->call->is_query && out->event_count > 0) {
 		tk_fail("the query %s emits an event, which only commands may do", ask->call->name);
 	}
@@ -266,6 +270,7 @@ static void entity_ask_once(const struct entity_ask *ask, struct tk_state *state
 	out->has_reply = out->has_reply && ask->gives != NULL;
 	out->event_count = accepted ? out->event_count : 0;
 	out->plans_size = accepted ? out->plans_size : 0;
+	out->deletes = out->deletes && accepted;
 }
 
 static struct rt_bytes entity_ask_plans(const struct entity_ask *ask)
@@ -356,6 +361,10 @@ rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 	const struct troupe_out *made = &test->out;
 	struct tk_entity *entity = ask.entity;
 	RT_TRY(pr_validate(ask.takes, call->payload, info));
+	if (entity->is_deleted) {
+		tk_fail("%s/%s is deleted, so a node responds to %s with NOT_FOUND", call->type,
+			call->id, call->name);
+	}
 	if (call->is_query && entity->seq == 0) {
 		*out = (struct troupe_http_answer){
 			.error = tk_format(test, "%s/%s has no events", call->type, call->id)};
@@ -372,6 +381,10 @@ rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 		entity_add_event(entity, event, false);
 	}
 	tk_plans_keep(entity, entity_ask_plans(&ask));
+	if (made->deletes) {
+		entity->is_deleted = true;
+		tk_timers_end(entity);
+	}
 	test->records += made->event_count > 0 || made->plans_size > 0;
 	*out = (struct troupe_http_answer){.refused = made->refused,
 		.found = true,

@@ -35,6 +35,7 @@ struct tk_entity {
 	const struct troupe_aggregate *aggregate;
 	const char *id;
 	uint64_t seq;
+	bool is_deleted;
 	struct tk_state *state;
 	const ProtobufCMessage *origin; /* the snapshot that the entity started from, or NULL */
 	size_t first, end;          /* the range of the test's log that holds the entity's events */
@@ -160,6 +161,7 @@ void tk_plan_fire(
 /* Sets a timer, replacing the entity's timer of the same name. A due time of 0 only clears that
  * timer. */
 void tk_timer_set(struct tk_plan *plan);
+void tk_timers_end(struct tk_entity *entity); /* all of a deleted entity */
 const char *tk_timer_show(struct tk_entity *entity, const struct ps_timer *timer);
 
 /* effects.c. The parameter `what` is a packed Effect. */

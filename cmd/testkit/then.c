@@ -85,6 +85,14 @@ void troupe_then_refused(struct troupe_test *test, const char *text)
 	tk_expect("the result differs", tk_format(test, "refused: %s", text), then_result(test));
 }
 
+void troupe_then_deleted(struct troupe_test *test)
+{
+	const struct tk_entity *entity = tk_entity_chosen(test);
+	if (!entity->is_deleted) {
+		tk_fail("%s/%s is not deleted", entity->aggregate->name, entity->id);
+	}
+}
+
 void troupe_then_reply(struct troupe_test *test, const ProtobufCMessage *reply)
 {
 	const char *refusal = troupe_test_refusal(test);

@@ -75,6 +75,13 @@ void tk_timer_set(struct tk_plan *plan)
 	TAILQ_INSERT_TAIL(&plan->entity->timers, plan, of_entity);
 }
 
+void tk_timers_end(struct tk_entity *entity)
+{
+	while (!TAILQ_EMPTY(&entity->timers)) {
+		timer_remove(TAILQ_FIRST(&entity->timers));
+	}
+}
+
 /* ---- steps ---- */
 
 /* As `decide` would set it. */

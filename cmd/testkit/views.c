@@ -31,29 +31,52 @@ struct troupe_view_event tk_view_event(
 	return read;
 }
 
+/* A projection that forgets is told of a deletion after the entity's last event. */
+static size_t question_events_at(
+	const struct troupe_test *test, size_t index, struct ac_projection_event out[2])
+{
+	const struct tk_entity *entity = test->log[index].entity;
+	out[0] = out[1] = test->log[index].stored;
+	out[1].manifest = TROUPE_DELETED;
+	out[1].payload = rt_bytes_str("");
+	out[1].tag_count = 0;
+	out[1].seq++;
+	return entity->is_deleted && entity->end == index + 1 ? 2 : 1;
+}
+
+static rt_err question_project_event(const struct view_question *question, struct ps_view *view,
+	const struct ac_projection_event *stored, struct rt_errinfo *info)
+{
+	const struct troupe_projection *projection = question->options.projection;
+	if (!ac_projection_event_is(stored, projection->types, projection->tag)) {
+		return RT_OK;
+	}
+	const struct troupe_view_event event = tk_view_event(question->test, stored);
+	ps_view_mark(view);
+	bool good = projection->project(&event, ps_view_tx(view));
+	const char *why = ps_view_failure(view);
+	if (!good || why != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL, "%s/%s event %" PRIu64 " (%s): %s",
+			event.type, event.id, event.seq, event.manifest,
+			why != NULL ? why : "project returns false");
+	}
+	return RT_OK;
+}
+
 static rt_err question_project(
 	struct view_question *question, struct ps_view *view, struct rt_errinfo *info)
 {
-	const struct troupe_projection *projection = question->options.projection;
-	struct troupe_test *test = question->test;
+	const struct troupe_test *test = question->test;
 	bool mine;
 	uint32_t instances;
 	RT_TRY(ps_view_try_queries(view, info));
 	RT_TRY(ps_view_share(view, TIMEOUT_MS, &mine, &instances, info));
 	RT_TRY(ps_view_begin(view, info));
 	for (size_t i = 0; i < test->log_count; i++) {
-		if (!ac_projection_event_is(
-			    &test->log[i].stored, projection->types, projection->tag)) {
-			continue;
-		}
-		const struct troupe_view_event event = tk_view_event(test, &test->log[i].stored);
-		ps_view_mark(view);
-		bool good = projection->project(&event, ps_view_tx(view));
-		const char *why = ps_view_failure(view);
-		if (!good || why != NULL) {
-			return rt_errinfo_set(info, RT_E_INVAL, "%s/%s event %" PRIu64 " (%s): %s",
-				event.type, event.id, event.seq, event.manifest,
-				why != NULL ? why : "project returns false");
+		struct ac_projection_event events[2];
+		const size_t count = question_events_at(test, i, events);
+		for (size_t k = 0; k < count; k++) {
+			RT_TRY(question_project_event(question, view, &events[k], info));
 		}
 	}
 	return ps_view_commit(view, info);

@@ -117,6 +117,30 @@ const struct tr_command tr_commands[] = {
 		"interrupted run continues where it stopped.\n"
 		"  troupe usage --url tcp://10.0.0.2:7470\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_usage},
+	{"delete", "TYPE/ID", "delete an entity and its history",
+		"From then on the entity responds with NOT_FOUND. A daily sweep removes its\n"
+		"history from all nodes within two days. After 35 days its id can be used again.\n"
+		"  troupe delete customer/42 --why 'ticket 4711' --now\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_DELETE, tr_delete},
+	{"keep", "[TYPE DURATION]", "set how long a type's events are kept",
+		"Without arguments it lists the rules. DURATION may be \"forever\". A rule "
+		"replaces\n"
+		"the type's earlier one.\n"
+		"The command of --carry has no parameters, and emits events that alone give the\n"
+		"entity's state. Sweeps send it to entities with old events. They remove those\n"
+		"events only if the state is the same without them.\n"
+		"  troupe keep meter 90d --carry CarryOver --dry-run\n"
+		"  troupe keep cart forever --idle 30d\n",
+		0, 2, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_KEEP, tr_keep},
+	{"sweep", "", "remove what is due to go, and wait until it is gone",
+		"Removes the history of deleted entities, events beyond their retention rule, and\n"
+		"timers and effects that have ended. The cluster does this daily by itself.\n"
+		"Exits with 1 if entities were left alone, and with 3 if a node still has the\n"
+		"data.\n"
+		"  troupe sweep --now --dry-run\n",
+		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_SWEEP, tr_sweep},
+	{"sweep status", "", "show how far the nodes have come with sweeps", "", 0, 0,
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_sweep_status},
 	{"cluster status", "", "show the nodes of a cluster and the placement of shards",
 		"--shards adds each shard's leader, current and target replicas, and pending\n"
 		"changes.\n"

@@ -63,6 +63,12 @@ enum tr_exit tr_cluster_up(const struct tr_options *options);
 enum tr_exit tr_init(const struct tr_options *options);
 enum tr_exit tr_dev(const struct tr_options *options);
 
+/* ---- sweep/ ---- */
+enum tr_exit tr_delete(const struct tr_options *options);
+enum tr_exit tr_keep(const struct tr_options *options);
+enum tr_exit tr_sweep(const struct tr_options *options);
+enum tr_exit tr_sweep_status(const struct tr_options *options);
+
 /* ---- timers/ ---- */
 /* Runs `timers`, and all subcommands of `schedule` and `effects`. */
 enum tr_exit tr_timers(const struct tr_options *options);

@@ -95,7 +95,12 @@ static rt_err take_flag(int argc, const char *const *argv, int *at, struct tr_op
 {
 	const char *word = argv[(*at)++];
 	size_t size = strcspn(word + 2, "=");
-	const struct tr_flag *flag = tr_flag_find(word + 2, size, options->command);
+	/* A group that is also a command, such as "backup", may still turn out to be that command. */
+	const struct tr_command *likely = options->command == NULL && options->group != NULL
+						  ? tr_command_find(options->group)
+						  : options->command;
+	const struct tr_flag *flag = tr_flag_find(word + 2, size, likely);
+	flag = flag != NULL ? flag : tr_flag_find(word + 2, size, options->command);
 	if (flag == NULL) {
 		return unknown_flag(word, size, options->command, info);
 	}

@@ -94,7 +94,7 @@ struct tr_options {
 	bool follow;
 	bool stale;
 	struct tr_after after;
-	bool watch, json, wait, all, force;
+	bool watch, json, wait, all, force, dry_run;
 
 	/* The remaining options belong to particular commands. An option that was not given is NULL
 	 * or 0. */
@@ -135,7 +135,7 @@ struct tr_options {
 	} timers;
 	struct {
 		const char *assign, *airports, *airplanes, *horizon, *resume;
-		bool lenient, dry_run;
+		bool lenient;
 	} load;
 	struct {
 		struct tr_texts modules;
@@ -150,13 +150,17 @@ struct tr_options {
 	struct {
 		const char *at, *only, *as, *keep, *keys;
 		uint64_t number;
-		bool no_throttle, moved, full, dry_run;
+		bool no_throttle, moved, full;
 	} backup;
 	struct {
 		const char *backup, *against, *sample;
 		struct tr_texts types, ignored;
 		bool verbose;
 	} rehearse;
+	struct {
+		const char *why, *carry, *idle;
+		bool now;
+	} sweep;
 };
 
 struct tr_command {
@@ -196,7 +200,7 @@ struct tr_command {
 #define TR_FLAG_INVITE    0x2000000u  /* --nodes --expires --loopback */
 #define TR_FLAG_AUDIT     0x4000000u  /* --from */
 #define TR_FLAG_BACKUP    0x8000000u  /* --no-throttle --moved --keep --full --keys --dry-run */
-#define TR_FLAG_RESTORE   0x10000000u /* --data --at --backup --only --as */
+#define TR_FLAG_RESTORE   0x10000000u /* --data --at --backup --only --as --accept-loss */
 #define TR_FLAG_TIMERS    UINT64_C(0x20000000)  /* --due --clear --limit */
 #define TR_FLAG_SCHEDULE  UINT64_C(0x40000000)  /* --missed */
 #define TR_FLAG_TIMES     UINT64_C(0x80000000)  /* --limit */
@@ -209,6 +213,9 @@ struct tr_command {
 #define TR_FLAG_ENTITIES  UINT64_C(0x1000000000000)  /* --prefix --after --limit */
 #define TR_FLAG_GENERATE  UINT64_C(0x2000000000000)  /* --out --check --bigint */
 #define TR_FLAG_DECRYPT   UINT64_C(0x40000000000)    /* --keys */
+#define TR_FLAG_DELETE    UINT64_C(0x80000000000)    /* --why --now --dry-run */
+#define TR_FLAG_KEEP      UINT64_C(0x100000000000)   /* --carry --idle --dry-run */
+#define TR_FLAG_SWEEP     UINT64_C(0x200000000000)   /* --now --dry-run */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The table of subcommands. The last entry has a NULL name. */

@@ -153,6 +153,14 @@ groups:
         annotations:
           summary: "Effects of {{ $labels.job }} have failed, and are parked."
           runbook: docs/operate.md#troupeeffectsparked
+      - alert: TroupeSweepStuck
+        expr: max by (job) (troupe_trouble{kind="sweep_stuck"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} keeps data that is due to be removed."
+          runbook: docs/operate.md#troupesweepstuck
       - alert: TroupeCertificateEnding
         expr: max by (job) (troupe_trouble{kind="certificate_ending"}) == 1
         for: 1m

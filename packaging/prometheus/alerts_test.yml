@@ -402,3 +402,18 @@ tests:
             exp_annotations:
               summary: "The catalog of troupe is near a limit, at which new releases of workers are refused."
               runbook: docs/operate.md#troupecatalogfilling
+
+  - name: a sweep is stuck
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="sweep_stuck"}
+        values: 0x5 1x30
+    alert_rule_test:
+      - {alertname: TroupeSweepStuck, eval_time: 15m}
+      - alertname: TroupeSweepStuck
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: warning}
+            exp_annotations:
+              summary: "troupe keeps data that is due to be removed."
+              runbook: docs/operate.md#troupesweepstuck

@@ -35,6 +35,7 @@ struct ps_view {
 	int lock;           /* SQLite only: descriptor of the generation's write lock, or -1 */
 
 	bool begun;   /* true between begin and commit or rollback */
+	bool forgets; /* ps_view_forget was called since the last commit */
 	bool in_db;   /* true once the first statement has opened the database's transaction */
 	bool spoiled; /* true for a build that has failed, and must be restarted */
 	bool apart;   /* true if the generation to be replaced belongs to another history */

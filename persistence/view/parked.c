@@ -43,6 +43,16 @@ rt_err ps_view_unpark(struct ps_view *view, uint32_t shard, uint64_t offset, uin
 		NULL);
 }
 
+rt_err ps_view_forget(
+	struct ps_view *view, const char *type, const char *id, struct rt_errinfo *info)
+{
+	struct troupe_value values[] = {troupe_text(type), troupe_text(id)};
+	RT_TRY(ps_view_enter(view, info));
+	view->forgets = true;
+	return ps_sql_change(view->sql, "DELETE FROM troupe_parked WHERE type = $1 AND id = $2",
+		values, 2, info);
+}
+
 struct parked_each {
 	bool (*each)(void *arg, const struct ps_view_parked *parked);
 	void *arg;

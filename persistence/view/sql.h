@@ -27,6 +27,7 @@ struct ps_sql_query {
 
 struct ps_sql_ops {
 	const char *begin; /* the statement that begins a write transaction */
+	const char *purge; /* the statement that drops old versions of rows from files, or NULL */
 	/* The statement that locks other instances out until the transaction ends; NULL if the
 	 * database allows only one instance. */
 	const char *lock;

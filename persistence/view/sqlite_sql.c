@@ -333,6 +333,7 @@ static void sqlite_sql_close(struct ps_sql *sql)
 
 static const struct ps_sql_ops ops = {
 	.begin = "BEGIN IMMEDIATE",
+	.purge = "PRAGMA wal_checkpoint(TRUNCATE)",
 	.lock = NULL,
 	.now_ms = "CAST((julianday('now') - 2440587.5) * 86400000.0 AS INTEGER)",
 	.run = sqlite_sql_run,

@@ -340,6 +340,10 @@ rt_err ps_view_commit(struct ps_view *view, struct rt_errinfo *info)
 	if (view->in_db) {
 		err = ps_sql_end(view->sql, err, info);
 	}
+	if (err == RT_OK && view->forgets && view->sql->ops->purge != NULL) {
+		const rt_err purged = ps_sql_script(view->sql, view->sql->ops->purge, NULL);
+		view->forgets = purged != RT_OK; /* The next commit tries again. */
+	}
 	err = failed ? err : ps_view_classify_error(view, err);
 	view_end(view);
 	return err == RT_OK ? RT_OK

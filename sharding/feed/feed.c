@@ -192,6 +192,7 @@ static void init_piece(struct sh_feed_piece *piece, struct sh_feed_request *requ
 		.job = {.work = feed_work, .done = feed_done}, .request = request};
 	ac_page_init(&piece->page, request->call->in.json, request->limit);
 	piece->page.max_bytes = request->max_bytes / of;
+	piece->page.notices = request->filter.notices;
 	if (request->sized) {
 		piece->page.limit = request->limit == 0 ? UINT32_MAX : request->limit;
 	}

@@ -77,6 +77,7 @@ static bool feed_read_log(struct shard_read *read, uint64_t upto)
 		.upto = upto,
 		.tag = filter->tag,
 		.pid = filter->pid,
+		.other_tag = rt_bytes_str(filter->notices ? PS_DELETED_EVENT : ""),
 		.bytes = read->stop - piece->page.size};
 	rt_err err = ps_walk_run(&walk, piece->store, feed_read_take_record, read, &piece->info);
 	if (piece->err == RT_OK) {

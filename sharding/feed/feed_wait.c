@@ -148,6 +148,17 @@ static void wake_list(struct scan *scan, const struct sh_feed_links *list)
 	}
 }
 
+/* Requests that follow any tag may want a tombstone. */
+static void wake_for_tombstone(struct scan *scan)
+{
+	struct sh_feed_request *request;
+	LIST_FOREACH (request, &scan->feed->requests, at) {
+		if (request->waiting && is_for(scan, request)) {
+			feed_wait_wake(scan, request);
+		}
+	}
+}
+
 static void wake_tags(struct scan *scan)
 {
 	struct rt_bytes events = scan->record.events;
@@ -183,7 +194,7 @@ static void wake_for_record(struct scan *scan, struct rt_bytes bytes)
 			feed_wait_list_of(feed, rt_bytes_of(pid.data, (size_t)(bar - pid.data))));
 	}
 	if (feed->tag_count > 0) {
-		wake_tags(scan);
+		(scan->record.boundary == PS_BOUNDARY_ENDS ? wake_for_tombstone : wake_tags)(scan);
 	}
 }
 

@@ -86,7 +86,8 @@ const char *sh_filter_parse(
 	*filter = (struct sh_filter){.type = filter_copy(request->type),
 		.tag = filter_copy(request->tag),
 		.part = request->part,
-		.parts = request->parts};
+		.parts = request->parts,
+		.notices = request->notices};
 	if (filter->type.size > PS_PID_MAX || filter->tag.size > PS_TAG_MAX) {
 		return filter->tag.size > PS_TAG_MAX ? "field tag: too long"
 						     : "field type: too long";
@@ -156,5 +157,5 @@ bool sh_filter_tagged(const struct sh_filter *filter, const struct ps_record *re
 			}
 		}
 	}
-	return filter->tag.size == 0;
+	return filter->tag.size == 0 || (filter->notices && record->boundary == PS_BOUNDARY_ENDS);
 }

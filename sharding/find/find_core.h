@@ -4,11 +4,14 @@
  *   find.c       parses the call and its scopes, and runs the reader job
  *   find_ids.c   lists entities by id
  *   find_text.c  searches the text of events
+ *   find_deleted.c  recognizes deleted entities
  */
 #ifndef SHARDING_FIND_FIND_CORE_H
 #define SHARDING_FIND_FIND_CORE_H
 
 #include "actors/access/permissions.h"
+#include "persistence/ids.h"
+#include "persistence/pid_table.h"
 #include "sharding/find/find.h"
 
 /* One scope of a search, narrowed to the requested id prefix. */
@@ -38,6 +41,19 @@ struct sh_find_job {
 bool sh_find_covers(const struct sh_find_job *finding, struct rt_bytes type, struct rt_bytes id);
 /* texts: type, id, event, excerpt; copied. */
 Troupe__Find__Hit *sh_find_hit_new(const struct rt_bytes texts[4]);
+
+struct sh_find_deleted {
+	struct sh_find_job *finding;
+	struct ps_store *store;
+	struct ps_pid_table read; /* the entities whose tombstones have been read */
+	struct ps_ids *ids;       /* NULL if the index has no tombstone */
+	rt_err err;
+};
+/* Close it also if the open fails. Closing returns the first error, beginning with `err`. */
+RT_NODISCARD rt_err sh_find_deleted_open(
+	struct sh_find_deleted *deleted, struct sh_find_job *finding, struct ps_store *store);
+bool sh_find_is_deleted(struct sh_find_deleted *deleted, struct rt_bytes pid);
+RT_NODISCARD rt_err sh_find_deleted_close(struct sh_find_deleted *deleted, rt_err err);
 
 RT_NODISCARD rt_err sh_find_ids(struct sh_find_job *finding, struct ps_store *store);
 RT_NODISCARD rt_err sh_find_text(struct sh_find_job *finding, struct ps_store *store);

@@ -19,6 +19,7 @@ struct listing {
 	struct sh_find_job *finding;
 	Troupe__Find__Hit *after;
 	bool with_seq;
+	struct sh_find_deleted deleted;
 };
 
 /* `seq` is 0 if it is not known yet. Returns false if enough entities come before this one. */
@@ -65,7 +66,9 @@ static void ids_of_scope(struct listing *listing, struct ps_ids *ids,
 		at.size > 0; at = ps_ids_next(ids)) {
 		ac_pid_split(at, &type, &id);
 		if (!rt_bytes_equal(type, rt_bytes_of(pid, type_size)) ||
-			!ac_pattern_covers(&scope->id, id) || !ids_add(listing, type, id, 0)) {
+			!ac_pattern_covers(&scope->id, id) ||
+			(!sh_find_is_deleted(&listing->deleted, at) &&
+				!ids_add(listing, type, id, 0))) {
 			return;
 		}
 	}
@@ -108,6 +111,7 @@ static bool ids_of_record(void *arg, uint64_t offset, struct rt_bytes bytes)
 		ac_pid_split(record.pid, &type, &id);
 		/* A refusal that was kept makes no entity. */
 		if (sh_find_covers(listing->finding, type, id) &&
+			ps_pid_table_find(&listing->deleted.read, record.pid) == NULL &&
 			ps_record_begin(bytes, &record) == RT_OK &&
 			ps_record_step(&record.events, &event) == 1) {
 			uint64_t seq = record.first_seq;
@@ -177,14 +181,16 @@ rt_err sh_find_ids(struct sh_find_job *finding, struct ps_store *store)
 	struct listing listing = {finding,
 		sh_find_hit_new((const struct rt_bytes[4]){rt_bytes_of(after, type_size),
 			rt_bytes_str(after + type_size + (after[type_size] == '/'))}),
-		sh_find_is_list(&finding->call->in)};
+		sh_find_is_list(&finding->call->in), {0}};
 	/* Before the index is opened, which then has at least so much. */
 	uint64_t indexed = ps_store_index_watermark(store, finding->shard);
-	rt_err err = ids_of_index(&listing, store);
+	rt_err err = sh_find_deleted_open(&listing.deleted, finding, store);
+	err = err == RT_OK ? ids_of_index(&listing, store) : err;
 	if (err == RT_OK && indexed < finding->committed) {
 		err = ps_store_read(store, finding->shard, indexed + 1, finding->committed,
 			ids_of_record, &listing, &finding->info);
 	}
+	err = sh_find_deleted_close(&listing.deleted, err);
 	free(listing.after);
 	return err == RT_OK && listing.with_seq ? ids_read_seqs(finding, store) : err;
 }

@@ -13,6 +13,7 @@ struct scan {
 	struct sh_find_job *finding;
 	struct sh_words *words;
 	struct ac_codec codec;
+	struct sh_find_deleted deleted;
 	size_t bytes;       /* of all windows */
 	uint64_t oldest_ms; /* of those that are through */
 
@@ -37,6 +38,9 @@ static void text_look(struct scan *scan, uint64_t offset, const struct ps_record
 		seq++) {
 		scan->codec.id = texts[1];
 		if (sh_words_match(scan->words, &scan->codec, texts[0], &event, &texts[3])) {
+			if (sh_find_is_deleted(&scan->deleted, record->pid)) {
+				return;
+			}
 			Troupe__Find__Hit **hit = &scan->ring[scan->hit_count++ % scan->room];
 			free(*hit);
 			texts[2] = event.manifest;
@@ -91,7 +95,7 @@ static rt_err text_window(struct scan *scan, struct ps_store *store, uint64_t co
 	struct sh_find_job *finding = scan->finding;
 	Troupe__Find__Found *found = &finding->found;
 	const struct ps_span span = {
-		finding->shard, found->left - count + 1, found->left, count * 128};
+		finding->shard, found->left - count + 1, found->left, count * 128, PS_GAPS_EVERY};
 	scan->seen = scan->hit_count = 0;
 	scan->window_ms = scan->oldest_ms;
 	scan->room = finding->search->limit - found->n_hits;
@@ -141,8 +145,12 @@ rt_err sh_find_text(struct sh_find_job *finding, struct ps_store *store)
 	RT_TRY(sh_words_new(search->text, &scan.words, &finding->info));
 	ac_codec_init(&scan.codec, finding->registry);
 	found->left = upto;
-	rt_err err = text_windows(
-		&scan, store, search->looks < SH_FIND_LOOKS ? search->looks : SH_FIND_LOOKS);
+	rt_err err = sh_find_deleted_open(&scan.deleted, finding, store);
+	if (err == RT_OK) {
+		err = text_windows(&scan, store,
+			search->looks < SH_FIND_LOOKS ? search->looks : SH_FIND_LOOKS);
+	}
+	err = sh_find_deleted_close(&scan.deleted, err);
 	ac_codec_done(&scan.codec);
 	sh_words_free(scan.words);
 	found->back_to_ms = scan.oldest_ms;

@@ -338,6 +338,7 @@ static void open_processes(struct sh_node *node)
 static void start_region(struct sh_node *node, struct sh_region *region)
 {
 	sh_catalog_start(node, region);
+	sh_sweeps_start(node->sweeps, region);
 	sh_region_start(region, sh_node_step_done, node);
 }
 
@@ -411,6 +412,7 @@ rt_err sh_node_start(struct sh_node *node, struct rt_errinfo *info)
 	node->sessions = ac_sessions_new(rt_system_thread(node->system, 0));
 	RT_TRY(sh_crash_log_start(node->membership.peers, info));
 	node->usage = sh_usage_new(node);
+	node->sweeps = sh_sweeps_new(node);
 	open_processes(node);
 	open_consumer_service(node);
 	RT_TRY(open_regions(node, info));
@@ -459,6 +461,7 @@ static void end_polls(struct sh_node *node, struct sh_region *region)
 		sh_usage_stop(node->usage);
 	}
 	ac_processes_stop(node->processes[rt_thread_index(sh_region_host(region)->thread)]);
+	sh_sweeps_stop(node->sweeps, region);
 	sh_region_end_polls(region);
 	sh_node_step_done(node);
 }
@@ -522,6 +525,7 @@ void sh_node_close(struct sh_node *node)
 	sh_peers_free(node->membership.peers);
 	sh_tails_free(node->tails);
 	sh_usage_free(node->usage);
+	free(node->sweeps);
 	ps_store_close(node->store);
 	sh_node_unlisten(node);
 	free(atomic_load(&node->rpc));

@@ -171,6 +171,10 @@ static bool node_calls_take(struct sh_node *node, struct ac_call *call)
 		sh_node_answer_hash(node, call);
 	} else if (is_about_cluster(call, "usage")) {
 		sh_node_answer_usage(node, call);
+	} else if (is_about_cluster(call, "sweeps")) {
+		sh_node_answer_swept(node, call);
+	} else if (sh_node_is_sweeps(call)) {
+		sh_node_answer_sweeps(node, call);
 	} else if (is_about_cluster(call, "enter")) {
 		sh_node_answer_enter(node, call);
 	} else if (call->in.kind == TROUPE__KIND__KIND_ENTITIES) {

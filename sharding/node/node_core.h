@@ -14,6 +14,7 @@
  *   node_work.c        calls from workers, the programs that run aggregates
  *   node_status.c      the node's status as JSON
  *   node_hash.c        hashes the replicas' logs, to compare copies
+ *   node_sweeps.c      calls about sweeps and retention rules; the daily sweep
  *   node_usage.c       what takes the node's disk
  */
 #ifndef SHARDING_NODE_NODE_CORE_H
@@ -117,6 +118,7 @@ struct sh_node {
 	struct sh_tails *tails;
 	struct ac_sessions *sessions;
 	struct sh_usage *usage;
+	struct sh_sweeps *sweeps;
 
 	uv_mutex_t mutex;
 	/* Signalled when a step ends on a shard thread, or the last call drains. */
@@ -219,11 +221,22 @@ void sh_node_tell_workers(struct sh_node *node, const Troupe__Cluster__ClusterSt
 /* ---- node_status.c ---- */
 /* Answers the call with what sh_node_status says. */
 void sh_node_answer_status(struct sh_node *node, struct ac_call *call);
+/* Responds to the CLUSTER call "sweeps" with how far this node's replicas have come. */
+void sh_node_answer_swept(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_timers.c ---- */
 bool sh_node_is_timers(const struct ac_call *call);
 /* Responds to an admitted call about the timers of all shards (AC_TIMERS_ALL). */
 void sh_node_answer_timers(struct sh_node *node, struct ac_call *call);
+
+/* ---- node_sweeps.c ---- */
+/* Returns a malloc'd struct. Start and stop it on every shard thread. */
+struct sh_sweeps *sh_sweeps_new(struct sh_node *node);
+void sh_sweeps_start(struct sh_sweeps *sweeps, struct sh_region *region);
+void sh_sweeps_stop(struct sh_sweeps *sweeps, struct sh_region *region);
+bool sh_node_is_sweeps(const struct ac_call *call);
+/* Responds to an admitted call for which sh_node_is_sweeps is true. */
+void sh_node_answer_sweeps(struct sh_node *node, struct ac_call *call);
 
 /* ---- node_hash.c ---- */
 /* Answers with a number for the content of each replica, so that copies can be compared. Payload: a

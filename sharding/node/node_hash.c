@@ -63,9 +63,9 @@ static void hash_done(struct ps_job *job)
 	if (walk->got.last >= walk->got.first) {
 		pr_buffer_printf(&walk->text,
 			"%s{\"shard\":%u,\"first\":%" PRIu64 ",\"upto\":%" PRIu64
-			",\"hash\":\"%016" PRIx64 "\"}",
+			",\"hash\":\"%016" PRIx64 "\",\"sweep\":%" PRIu64 ",\"sweeping\":%s}",
 			walk->some ? "," : "", walk->group, walk->got.first, walk->got.last,
-			walk->got.hash);
+			walk->got.hash, walk->got.sweep, walk->got.sweeping ? "true" : "false");
 		walk->some = true;
 	}
 	walk->group++;

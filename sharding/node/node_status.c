@@ -5,6 +5,7 @@
 
 #include "actors/contract/crashes.h"
 #include "actors/contract/features.h"
+#include "persistence/sweep.h"
 #include "proto/status_fields.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
@@ -25,6 +26,17 @@ struct status_walk {
 	size_t threads_at;          /* where the list of threads begins in `text` */
 	uint32_t next;              /* index of the next shard thread to visit */
 };
+
+/* Returns the number of replicas that have a sweep to apply, or files to purge. */
+static uint32_t status_count_sweeping(const struct sh_node *node)
+{
+	uint32_t count = 0;
+	for (uint32_t shard = 0; shard < node->shard_count; shard++) {
+		const struct ps_sweep_status sweeps = ps_sweep_status_of(node->store, shard);
+		count += sweeps.applied < sweeps.newest || sweeps.has_residue;
+	}
+	return count;
+}
 
 static void add_store(struct pr_buffer *text, const struct sh_node *node)
 {
@@ -50,6 +62,8 @@ static void add_store(struct pr_buffer *text, const struct sh_node *node)
 	pr_json_uint(text, PR_FIELD(records), stats.appended_records);
 	pr_json_uint(text, PR_FIELD(recordBytes), stats.appended_bytes);
 	pr_json_uint(text, PR_FIELD(indexBacklog), ps_indexer_backlog(node->indexer));
+	pr_json_uint(text, PR_FIELD(sweeping), status_count_sweeping(node));
+	pr_json_text(text, PR_FIELD(sweepStall), stats.sweep_stall);
 	pr_json_bool(text, PR_FIELD(spaceLow), stats.space_low);
 	pr_json_bool(text, PR_FIELD(failed), stats.failed);
 	pr_json_text(text, PR_FIELD(failure), stats.failure);
@@ -101,6 +115,7 @@ static void add_thread(
 	pr_json_uint(text, PR_FIELD(snapshots), c->snapshots);
 	pr_json_uint(text, PR_FIELD(idLookups), c->id_lookups);
 	pr_json_uint(text, PR_FIELD(leaderless), sh_region_leaderless(region));
+	pr_json_uint(text, PR_FIELD(sweepsMissed), sh_region_sweeps_missed(region));
 	sh_region_status(region, text);
 	pr_json_key(text, PR_FIELD(quarantined));
 	sh_region_quarantined(region, text);
@@ -255,6 +270,30 @@ void sh_node_answer_status(struct sh_node *node, struct ac_call *call)
 	}
 	sh_node_status_brief(node, &walk->text);
 	status_end(walk);
+}
+
+void sh_node_answer_swept(struct sh_node *node, struct ac_call *call)
+{
+	struct pr_buffer text = {0};
+	struct ps_store_stats stats;
+	ps_store_stats(node->store, &stats);
+	pr_buffer_str(&text, "{");
+	pr_json_uint(&text, "node", node->self.node);
+	pr_json_text(&text, "stall", stats.sweep_stall);
+	pr_json_raw(&text, "shards", "[");
+	for (uint32_t shard = 0; shard < node->shard_count; shard++) {
+		const struct ps_sweep_status sweeps = ps_sweep_status_of(node->store, shard);
+		pr_buffer_str(&text, shard > 0 ? ",{" : "{");
+		pr_json_bool(&text, "stored", ps_store_last_offset(node->store, shard) > 0);
+		pr_json_uint(&text, "newest", sweeps.newest);
+		pr_json_uint(&text, "applied", sweeps.applied);
+		pr_json_bool(&text, "purged", !sweeps.has_residue);
+		pr_buffer_str(&text, "}");
+	}
+	pr_buffer_str(&text, "]}");
+	call->out.code = TROUPE__CODE__CODE_OK;
+	ac_call_payload_take(call, (uint8_t *)text.data, text.size);
+	sh_node_answered(node, call);
 }
 
 void sh_node_status(struct sh_node *node, struct pr_buffer *out)

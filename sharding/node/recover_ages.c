@@ -6,25 +6,42 @@
 #include "actors/contract/copy_command.h"
 #include "persistence/record.h"
 
+struct ages_window {
+	uint64_t time_ms, damaged; /* of its last command; the offset of a damaged record, or 0 */
+};
+
+static bool ages_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct ages_window *window = arg;
+	struct ps_record record;
+	if (ps_record_decode(bytes, &record) != RT_OK) {
+		window->damaged = offset;
+	} else if (record.kind == PS_KIND_COMMAND && !ac_copy_is_by(record.by) &&
+		   record.time_ms != 0) {
+		window->time_ms = record.time_ms;
+	}
+	return window->damaged == 0;
+}
+
+/* The windows grow, because a sweep may have left a long gap. */
 rt_err sh_ages_time_of(struct ps_store *store, uint32_t shard, uint64_t offset, uint64_t *out_ms,
 	struct rt_errinfo *info)
 {
-	uint64_t first = ps_store_first_offset(store, shard);
-	for (*out_ms = 0; *out_ms == 0 && offset >= first; offset--) {
-		struct rt_bytes bytes;
-		struct ps_record record;
-		RT_TRY(ps_store_get(store, shard, offset, &bytes, info));
-		rt_err err = ps_record_decode(bytes, &record);
-		if (err == RT_OK && record.kind == PS_KIND_COMMAND && !ac_copy_is_by(record.by)) {
-			*out_ms = record.time_ms;
-		}
-		rt_bytes_free(bytes);
-		if (err != RT_OK) {
+	const uint64_t first = ps_store_first_offset(store, shard);
+	struct ages_window window = {0};
+	for (uint64_t count = 1; window.time_ms == 0 && offset >= first; count *= 2) {
+		const struct ps_span span = {shard,
+			offset - first >= count ? offset + 1 - count : first, offset, SIZE_MAX,
+			PS_GAPS_NONE};
+		RT_TRY(ps_store_read_span(store, &span, ages_visit, &window, info));
+		if (window.damaged != 0) {
 			return rt_errinfo_set(info, RT_E_CORRUPT,
 				"shard %" PRIu32 ": the record at %" PRIu64 " is damaged", shard,
-				offset);
+				window.damaged);
 		}
+		offset = span.from - 1;
 	}
+	*out_ms = window.time_ms;
 	return RT_OK;
 }
 

@@ -30,7 +30,7 @@ static bool check_is_cluster(const struct ac_call *call)
 static bool check_names_shard(const struct ac_call *call)
 {
 	return sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
-	       ac_timers_is_call(&call->in);
+	       ac_timers_is_call(&call->in) || ac_sweeps_is_call(&call->in);
 }
 
 void sh_region_address(struct ac_call *call, uint32_t shard_count)

@@ -13,6 +13,7 @@
  * A call from another node is served, held while this node is about to serve, or else gets the
  * response "moved".
  */
+#include "actors/contract/features.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/container.h"
 #include "sharding/find/find.h"
@@ -143,6 +144,20 @@ static void calls_timers(struct sh_group *group, struct ac_call *call)
 	}
 }
 
+static void calls_sweeps(struct sh_group *group, struct ac_call *call)
+{
+	struct sh_region *region = group->region;
+	if (region->host.proxies.closing ||
+		!ac_feature_is_on(region->host.codec.registry, AC_FEATURE_SWEEPS)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
+			region->host.proxies.closing ? "the node is shutting down"
+						     : AC_SWEEPS_ARE_OFF);
+		sh_calls_answer(region, call);
+	} else {
+		ac_sweeps_call(region->sweeps, &group->shard, call);
+	}
+}
+
 static void calls_serve(struct sh_group *group, struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
@@ -151,6 +166,8 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 		calls_find(group, call);
 	} else if (ac_timers_is_call(&call->in)) {
 		calls_timers(group, call);
+	} else if (ac_sweeps_is_call(&call->in)) {
+		calls_sweeps(group, call);
 	} else if (ac_consumers_is_call(&call->in) && group->region->options.consumers != NULL) {
 		ac_consumers_call(group->region->options.consumers, call);
 	} else {
@@ -207,7 +224,8 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 		/* It was taken. */
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
 		   group->serve.unreadable_why[0] == '\0' && !sh_find_is_call(&call->in) &&
-		   !ac_timers_is_call(&call->in) && !ac_consumers_is_call(&call->in)) {
+		   !ac_timers_is_call(&call->in) && !ac_consumers_is_call(&call->in) &&
+		   !ac_sweeps_is_call(&call->in) && sh_serve_is_consistent(group)) {
 		ac_shard_read(&group->shard, call);
 	} else if (group->serve.state == SH_SERVING && group->transfer.to == 0) {
 		calls_serve(group, call);

@@ -16,6 +16,7 @@
 #define PAGE_RECORDS 1u             /* fields of a Page */
 #define PAGE_BUSY    2u
 #define PAGE_PAGES   3u
+#define PAGE_SWEEP   4u
 
 struct log_read {
 	struct ps_job job; /* first */
@@ -93,6 +94,8 @@ static void log_read_page(struct ps_job *job, struct ps_store *store)
 	cores = cores != 0 ? cores : rt_cores();
 	pr_buffer_varint(&read->page, PAGE_BUSY, log_cpu_us(RUSAGE_SELF) / cores);
 	pr_buffer_varint(&read->page, PAGE_PAGES, own_us / cores);
+	pr_buffer_varint(
+		&read->page, PAGE_SWEEP, ps_sweep_status_of(store, read->span.shard).newest);
 	read->err = read->page.failed ? RT_E_NOMEM : read->err;
 }
 
@@ -127,13 +130,15 @@ static void log_read_span(
 
 /* ---- calls ---- */
 
-static bool log_span_of(const struct ac_call *call, struct ps_span *out)
+static bool log_span_of(const struct ac_call *call, struct ps_span *out, bool *out_sweeps)
 {
 	Troupe__Log__Read *read =
 		pr_validate_unpack(&troupe__log__read__descriptor, NULL, call->in.payload);
 	bool good = read != NULL && read->from > 0 && read->from <= read->upto;
 	if (good) {
-		*out = (struct ps_span){call->shard, read->from, read->upto, PAGE_BYTES};
+		*out = (struct ps_span){
+			call->shard, read->from, read->upto, PAGE_BYTES, PS_GAPS_EVERY};
+		*out_sweeps = read->sweeps;
 	}
 	troupe__log__read__free_unpacked(read, NULL);
 	return good;
@@ -143,18 +148,26 @@ bool sh_log_take(struct sh_group *group, struct ac_call *call)
 {
 	struct sh_region *region = group->region;
 	struct ps_span span = {0};
+	const struct ps_sweep_status sweeps = ps_sweep_status_of(region->host.store, call->shard);
+	bool knows_sweeps = false;
 	bool serves = group->serve.state == SH_SERVING && group->transfer.to == 0;
 	bool ends = rt_bytes_is(call->in.name, SH_LOG_END);
 	bool reads = rt_bytes_is(call->in.name, SH_LOG_READ);
 	call->out.shard = call->shard;
 	if (call->in.kind != TROUPE__KIND__KIND_QUERY || call->in.json || call->in.stale ||
 		sh_log_of(call->in.id, region->options.shard_count) != call->shard ||
-		!(ends || (reads && log_span_of(call, &span)))) {
+		!(ends || (reads && log_span_of(call, &span, &knows_sweeps)))) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			SH_LOG_TYPE ": the id must be a shard from 0 to %u, or " SH_LOG_META
 				    ", and the call must be the query " SH_LOG_END
 				    " or " SH_LOG_READ " in protobuf",
 			region->options.shard_count - 1);
+		sh_calls_answer(region, call);
+	} else if (reads && !knows_sweeps && (sweeps.newest > 0 || sweeps.needed > 0)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"this version of `troupe backup` cannot back up a cluster that has been "
+			"swept; "
+			"use version 0.12.0 or later");
 		sh_calls_answer(region, call);
 	} else if (reads && sh_group_is_member(group) && span.upto <= log_committed(group)) {
 		log_read_span(region, call, &span);

@@ -140,6 +140,8 @@ rt_err sh_region_open(
 	sh_fetches_open(&region->fetches);
 	sh_calls_open(&region->calls);
 	ac_host_init(&region->host);
+	region->sweeps = ac_sweeps_new(&(struct ac_sweeps_options){&region->host,
+		options->shard_count, sh_time_port.is_open, options->submit, options->arg});
 	rt_err err = region_open_groups(region, info);
 	if (err == RT_OK) {
 		err = sh_coord_open(region);
@@ -164,6 +166,7 @@ void sh_region_free(struct sh_region *region)
 		sh_snapshots_drop(&region->groups[i]);
 		ac_timers_free(region->groups[i].shard.timers);
 	}
+	ac_sweeps_free(region->sweeps);
 	sh_rounds_done(&region->rounds);
 	sh_outgoing_done(&region->outgoing);
 	sh_forwards_done(&region->forwards);
@@ -226,6 +229,7 @@ void sh_region_end_polls(struct sh_region *region)
 	region_goes_on(region, SH_CLOSING);
 	region->host.proxies.closing = true;
 	for (uint32_t i = 0; i < region->count; i++) {
+		ac_sweeps_leave(region->sweeps, &region->groups[i].shard);
 		ac_stream_cut(&region->groups[i].shard, "the node is shutting down");
 		if (region->groups[i].shard.timers != NULL) {
 			ac_timers_close(region->groups[i].shard.timers);
@@ -253,6 +257,11 @@ void sh_region_drop(struct sh_region *region, const char *why)
 	}
 }
 
+uint64_t sh_region_sweeps_missed(const struct sh_region *region)
+{
+	return ac_sweeps_missed(region->sweeps);
+}
+
 void sh_region_stop(struct sh_region *region)
 {
 	region_goes_on(region, SH_STOPPED);
@@ -263,6 +272,7 @@ void sh_region_stop(struct sh_region *region)
 	rt_timer_stop(region->host.thread, &region->coord.timer);
 	sh_fetches_stop(region);
 	for (uint32_t i = 0; i < region->count; i++) {
+		ac_sweeps_leave(region->sweeps, &region->groups[i].shard);
 		ac_shard_done(&region->groups[i].shard);
 	}
 	if (region->host.round != NULL) {

@@ -173,6 +173,8 @@ void sh_region_timers(const struct sh_region *region, struct pr_buffer *out);
 /* Returns the shard's replica, or NULL if another thread owns the shard. For the status and the
  * simulator's checks. */
 const struct sh_replica *sh_region_replica(const struct sh_region *region, uint32_t shard);
+/* Returns ac_sweeps_missed for the shards that the region leads. */
+uint64_t sh_region_sweeps_missed(const struct sh_region *region);
 bool sh_region_serves(const struct sh_region *region, uint32_t shard);
 /* Returns how many of the region's groups have no known leader, or are led by this node but not
  * served yet. */

@@ -13,9 +13,11 @@
 #include <sys/queue.h>
 
 #include "actors/entity/shard.h"
+#include "actors/sweep/sweeps.h"
 #include "actors/timers/timers.h"
 #include "persistence/catchup.h"
 #include "persistence/reader.h"
+#include "persistence/sweep.h"
 #include "proto/call_kinds.h"
 #include "sharding/cluster/cluster.pb-c.h"
 #include "sharding/region/region.h"
@@ -189,6 +191,7 @@ struct sh_serve {
 	 * While it is set, the node keeps its copy, does not serve the shard, and gives leadership
 	 * away. */
 	char unreadable_why[SH_UNREAD_CHARS];
+	uint64_t swept; /* the newest applied sweep that the region has taken note of */
 };
 void sh_serve_open(struct sh_group *group);
 /* Updates the replica's flag that tells the leader whether this node could take over and serve at
@@ -214,6 +217,10 @@ void sh_serve_drop(struct sh_group *group, const char *why);
 /* Records that the log holds something that this node cannot decode. Logs that once, until the log
  * is replaced. */
 void sh_serve_cannot_read(struct sh_group *group, const char *why);
+/* Returns true if the replica may serve stale reads, because it does not need a sweep first. */
+bool sh_serve_is_consistent(const struct sh_group *group);
+/* Acts on the sweeps that the store has applied since the last call. */
+void sh_serve_tick(struct sh_region *region);
 /* Notifies the feed of new commits, at the end of each turn. */
 void sh_serve_turn(struct sh_region *region);
 
@@ -510,6 +517,7 @@ struct sh_region {
 	struct sh_report report;
 	struct sh_space space;
 	struct sh_coord coord;
+	struct ac_sweeps *sweeps;
 	size_t snapshot_bytes; /* snapshots.c: of all groups */
 };
 

@@ -25,7 +25,18 @@ void sh_serve_open(struct sh_group *group)
 	group->shard.dedupe.complete = ps_store_last_offset(store, group->shard.index) == 0;
 }
 
-/* This node should not become leader while it catches up or cannot decode the log. Nor during the
+static struct ps_sweep_status serve_sweeps(const struct sh_group *group)
+{
+	return ps_sweep_status_of(group->region->host.store, group->shard.index);
+}
+
+bool sh_serve_is_consistent(const struct sh_group *group)
+{
+	const struct ps_sweep_status sweeps = serve_sweeps(group);
+	return sweeps.applied >= sweeps.needed;
+}
+
+/* This node should not become leader while it catches up, needs a sweep or cannot decode the log. Nor during the
  * dedupe warm-up, whose reads would delay its calls, or while its disk is too full to accept
  * commands. */
 void sh_serve_set_behind(struct sh_group *group)
@@ -33,7 +44,8 @@ void sh_serve_set_behind(struct sh_group *group)
 	const struct sh_region *region = group->region;
 	const struct sh_serve *serve = &group->serve;
 	sh_replica_set_behind(group->replica, serve->catching || serve->unreadable_why[0] != '\0' ||
-						      region->warmup.told || region->space.scarce);
+						      region->warmup.told || region->space.scarce ||
+						      ps_sweep_blocks_leader(serve_sweeps(group)));
 }
 
 /* ---- records that are not in memory ---- */
@@ -88,6 +100,10 @@ static void serve_catch_up(struct sh_group *group)
 		.upto = serve->committed,
 		.done = serve_caught_up,
 		.arg = group};
+	if (!sh_region_is_meta(group->region, group->shard.index)) {
+		sh_tails_clear(group->region->options.tails,
+			group->shard.index); /* A sweep may be among them. */
+	}
 	ps_catchup_start(&serve->catchup);
 }
 
@@ -131,6 +147,10 @@ static void serve_stage(struct sh_group *group)
 		}
 		rt_err err = ps_record_decode(bytes, &record);
 		RT_ASSERT(err == RT_OK); /* It was checked when it came in. */
+		if (record.kind == PS_KIND_SWEEP_END) {
+			sh_tails_clear(region->options.tails,
+				group->shard.index); /* They have what it removes. */
+		}
 		ps_stage_record(region->host.stage, group->shard.index, ++serve->staged, &record);
 		if (!group->shard.leading && record.kind == PS_KIND_COMMAND) {
 			ac_shard_follow_record(&group->shard, serve->staged, &record);
@@ -190,7 +210,8 @@ void sh_serve_prepare(struct sh_group *group)
 	const struct sh_serve *serve = &group->serve;
 	if (serve->state == SH_PREPARING && !serve->catching && !sh_region_is_dropped(region) &&
 		raft->lead.transferee == 0 && serve->staged >= raft->last &&
-		serve->unreadable_why[0] == '\0' && sh_secret_is_ready(group)) {
+		serve->unreadable_why[0] == '\0' && !ps_sweep_blocks_leader(serve_sweeps(group)) &&
+		sh_secret_is_ready(group)) {
 		serve_begin(group);
 	}
 }
@@ -208,8 +229,10 @@ void sh_serve_lead(struct sh_group *group, uint64_t term)
 }
 
 /* The timers go first: what entities answer as they leave finds none of them. */
-static void serve_drop_shard(struct ac_shard *shard, const char *why, uint64_t kept_upto)
+static void serve_drop_shard(struct sh_group *group, const char *why, uint64_t kept_upto)
 {
+	struct ac_shard *shard = &group->shard;
+	ac_sweeps_leave(group->region->sweeps, shard);
 	if (shard->timers != NULL) {
 		ac_timers_leave(shard->timers);
 	}
@@ -221,7 +244,7 @@ static void serve_stop(struct sh_group *group, const char *why)
 	struct ac_shard *shard = &group->shard;
 	if (group->serve.state == SH_SERVING) {
 		/* What was proposed may be committed yet; what waits in the open round will not. */
-		serve_drop_shard(shard, why, ac_shard_proposed(shard));
+		serve_drop_shard(group, why, ac_shard_proposed(shard));
 		if (sh_region_is_meta(group->region, shard->index)) {
 			sh_coord_follow(group);
 		}
@@ -336,8 +359,21 @@ void sh_serve_drop(struct sh_group *group, const char *why)
 	if (serve_consumers(group) != NULL) {
 		ac_consumers_leave(serve_consumers(group));
 	}
-	serve_drop_shard(&group->shard, why, UINT64_MAX);
+	serve_drop_shard(group, why, UINT64_MAX);
 	group->serve.state = SH_NOT_LEADING;
+}
+
+void sh_serve_tick(struct sh_region *region)
+{
+	for (struct sh_group *group = region->groups; group < region->groups + region->count;
+		group++) {
+		const uint64_t applied = serve_sweeps(group).applied;
+		if (applied != group->serve.swept) {
+			group->serve.swept = applied;
+			sh_serve_set_behind(group);
+			sh_serve_prepare(group);
+		}
+	}
 }
 
 void sh_serve_turn(struct sh_region *region)

@@ -111,7 +111,11 @@ static void snapshots_take(struct sh_region *region, const Troupe__Cluster__Enti
 		region->snapshot_bytes > WAITING_MAX) {
 		return;
 	}
-	struct sh_snapshot *kept = snapshots_copy(one);
+	/* A sweep may have removed the events of an older one since it was sent. */
+	const struct ps_sweep_status sweeps = ps_sweep_status_of(region->host.store, one->shard);
+	struct sh_snapshot *kept = one->offset > sweeps.newest && one->offset > sweeps.needed
+					   ? snapshots_copy(one)
+					   : NULL;
 	if (kept == NULL) {
 		return;
 	}

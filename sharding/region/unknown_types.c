@@ -13,7 +13,8 @@ static bool unknown_types_is_known(const struct sh_region *region, const struct 
 {
 	return ac_registry_known(region->host.codec.registry, call->in.type) != NULL ||
 	       sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
-	       ac_timers_is_call(&call->in) || ac_consumers_is_call(&call->in);
+	       ac_timers_is_call(&call->in) || ac_consumers_is_call(&call->in) ||
+	       ac_sweeps_is_call(&call->in);
 }
 
 /* Those whose type was published meanwhile go on, in their order. */

@@ -44,6 +44,7 @@ static void upkeep_run(struct rt_thread *thread, struct rt_timer *timer)
 	}
 	upkeep->wanted = region->transfers.count > 0;
 	sh_secret_tick(region);
+	sh_serve_tick(region);
 	sh_reset_tick(region, now_ms);
 	sh_reconcile(region, now_ms);
 	sh_report_tick(region, now_ms);

@@ -37,6 +37,7 @@ FULL = (
 	("calculator through a cluster, a kill every 5 s", ["calc_cluster.py"], 300),
 	("transfers in a cluster, a kill every 5 s", ["transfers.py"], 300),
 	("recovery of a node that was behind", ["recovery.py"], 300),
+	("sweeps under faults, and a flat disk", ["sweeps.py"], 3600),
 	("growing and shrinking", ["grow.py"], 900),
 	("fail-over", ["failover.py"], 1800),
 	("loss of a zone", ["zones.py"], 900),
@@ -59,6 +60,7 @@ SHORT = (
 	("data of a single node becomes a cluster", ["upgrade.py"], 480),
 	("calculator through a cluster", ["calc_cluster.py", "--every", "4", "--kills", "1"], 480),
 	("transfers in a cluster", ["transfers.py", "--seconds", "8", "--every", "4"], 480),
+	("a sweep on a full disk", ["sweeps.py", "-k", "stalls"], 480),
 	("growing and shrinking", ["grow.py", "--shards", "16", "--rate", "1000", "--seconds", ".5"],
 	 600),
 	("fail-over", ["failover.py", "--rounds", "3", "--planned", "1", "--drains", "0", "--slack", "10"],
@@ -77,7 +79,7 @@ def one(name, words, seconds, seed):
 	"""Runs it; "ok", "FAILED" or "SKIPPED", and its last lines. Its output is indented, so that
 	nobody takes its summary for ours."""
 	script = words[0].endswith(".py")
-	if seed is not None and not words[0].startswith("test_"):
+	if seed is not None and not words[0].startswith(("test_", "sweeps")):
 		words = [*words, "--seed" if script else "-s", str(seed)]
 	begin = time.monotonic()
 	run = subprocess.Popen([sys.executable, os.path.join(HERE, words[0]), *words[1:]] if script else words,

@@ -30,7 +30,8 @@ static void *grown(void *items, uint64_t need, uint64_t *cap, size_t size)
 static bool is_true(const struct cs_truth *truth, uint64_t offset, struct rt_bytes bytes)
 {
 	const struct cs_record *record = &truth->records[offset - 1];
-	return rt_bytes_equal(bytes, rt_bytes_of(record->bytes, record->size));
+	return rt_bytes_equal(bytes, rt_bytes_of(record->bytes, record->size)) ||
+	       cs_sweeps_allow(truth, offset, bytes);
 }
 
 static void add_truth(struct cs_node *node, uint32_t group, struct rt_bytes bytes)
@@ -46,11 +47,12 @@ static void add_truth(struct cs_node *node, uint32_t group, struct rt_bytes byte
 	RT_ASSERT(copy != NULL);
 	memcpy(copy, bytes.data, bytes.size);
 	truth->records[truth->count++] = (struct cs_record){
-		head.term, rt_hash(bytes.data, bytes.size), (uint32_t)bytes.size, copy};
+		head.term, rt_hash(bytes.data, bytes.size), (uint32_t)bytes.size, copy, 0, 0, 0};
 	cs->stats->commits++;
 	CS_TRACE(cs, "n%u g%u commits %" PRIu64 " of term %" PRIu64 " %.*s", node->id, group,
 		truth->count, head.term, (int)head.pid.size, (const char *)head.pid.data);
 	cs_timed_record(cs, truth->count, &head);
+	cs_sweeps_record(node, group, &head);
 }
 
 static struct rt_bytes record_of(const struct cs_node *node, uint32_t group, uint64_t offset)

@@ -90,7 +90,12 @@
 	X(retried)      \
 	X(dropped)      \
 	X(senders_died) \
-	X(scheduled)
+	X(scheduled)    \
+	X(sweeps)       \
+	X(removed)      \
+	X(expired)      \
+	X(deleted)      \
+	X(freed)
 struct cs_stats {
 #define X(name) uint64_t name;
 	CS_STATS(X)
@@ -289,12 +294,15 @@ struct cs_record {
 	uint64_t term, hash;
 	uint32_t size;
 	uint8_t *bytes;
+	uint64_t range, end; /* the last SweepRange that describes it, and that one's SweepEnd */
+	uint8_t effect;      /* enum ps_sweep_effect of the sweeps so far */
 };
 struct cs_truth {                  /* What is known for good of one group. */
 	struct cs_record *records; /* [0] is offset 1 */
 	uint64_t count, cap;
 	uint8_t *leader_of; /* by term */
 	uint64_t term_cap;
+	uint64_t sweep;      /* its newest */
 	uint64_t elected_at; /* when its newest leader was elected */
 };
 
@@ -350,12 +358,13 @@ struct cs {
 	uint32_t leaning; /* of every seed, from 1; 0: as the seed says */
 	uint64_t now;
 	uint64_t lasts; /* a day or a night, beyond the seconds of any world */
-	bool night;
+	bool night, swept;
 	struct rt_random random;
 	struct cs_shape shape;
 	struct cs_day day;
 	struct cs_wall wall;
 	struct cs_timed *timed;
+	struct cs_sweeps *sweeps; /* NULL unless `swept` */
 	struct ac_registry *registry;
 	bool faults, healed, quiet;
 	bool stores_failed;                       /* of any node, ever */
@@ -444,6 +453,19 @@ bool cs_timed_pass_days(struct cs *cs);
 size_t cs_timed_bytes(const struct cs *cs); /* that grow with the length of a life */
 void cs_timed_check(struct cs *cs);         /* in the end */
 void cs_timed_done(struct cs *cs);
+
+/* ---- sweeps.c and sweep_model.c (sweeps.h) ---- */
+void cs_sweeps_start(struct cs *cs);
+/* The record has become the last of the shard's truth. */
+void cs_sweeps_record(struct cs_node *node, uint32_t shard, const struct ps_record *record);
+/* Returns true if sweeps may have turned the record at `offset` into these bytes. */
+bool cs_sweeps_allow(const struct cs_truth *truth, uint64_t offset, struct rt_bytes bytes);
+/* A reader passes over a removed event, or is shown an event. */
+void cs_sweeps_skipped(struct cs *cs, uint32_t reader, uint32_t shard, uint64_t offset);
+void cs_sweeps_shown(struct cs *cs, uint32_t reader, uint32_t shard, uint64_t offset);
+/* Drives the last sweeps of a converged cluster. Returns what is missing, or NULL. */
+const char *cs_sweeps_finish(struct cs *cs);
+void cs_sweeps_end(struct cs *cs);
 
 /* ---- node.c ---- */
 void cs_node_make(struct cs *cs, uint32_t id, const char *key);

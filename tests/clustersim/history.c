@@ -128,12 +128,12 @@ static void add_record(
 	account__standing__free_unpacked(standing, NULL);
 }
 
-/* Those have their own checks: timed.h. */
+/* Those have their own checks: timed.h and sweeps.h. */
 static bool is_timed(struct rt_bytes pid)
 {
 	struct rt_bytes type, id;
 	ac_pid_split(pid, &type, &id);
-	return rt_bytes_equal(type, rt_bytes_str("alarm")) ||
+	return rt_bytes_equal(type, rt_bytes_str("alarm")) || rt_bytes_is(type, "tally") ||
 	       rt_bytes_equal(type, rt_bytes_str("$timers"));
 }
 

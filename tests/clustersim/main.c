@@ -1,5 +1,6 @@
 /* clustersim: its command line is that of tests/support/seeds.h. With `day MINUTES` in front, each
- * seed is one long life (day.c); with `nights`, one night of the table of nights.c, by turns. */
+ * seed is one long life (day.c); with `nights`, one night of the table of nights.c, by turns; with
+ * `sweeps`, a world in which data is removed (sweeps.h). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,7 +15,7 @@
 #define FILTER_BYTES (32u * 1024u)
 
 static uint32_t minutes;
-static bool nights;
+static bool nights, sweeps;
 
 static void run(uint64_t seed, uint32_t leaning, uint64_t *stats, struct seeds_trace *trace)
 {
@@ -24,6 +25,7 @@ static void run(uint64_t seed, uint32_t leaning, uint64_t *stats, struct seeds_t
 	cs->leaning = leaning;
 	cs->day.minutes = minutes;
 	cs->night = nights;
+	cs->swept = sweeps;
 	cs->stats = (struct cs_stats *)(void *)stats;
 	cs->trace = trace;
 	rt_log_set_level(trace->on ? RT_LOG_INFO : RT_LOG_OFF);
@@ -50,8 +52,9 @@ int main(int argc, char **argv)
 		return seeds_main(argc - 2, argv + 2, &program);
 	}
 	ac_filter_fit((uint32_t)(rt_budget(RT_BUDGET_IDS) / 2 / FILTER_BYTES));
-	if (argc > 1 && strcmp(argv[1], "nights") == 0) {
-		nights = true;
+	nights = argc > 1 && strcmp(argv[1], "nights") == 0;
+	sweeps = argc > 1 && strcmp(argv[1], "sweeps") == 0;
+	if (nights || sweeps) {
 		argv[1] = argv[0];
 		return seeds_main(argc - 1, argv + 1, &program);
 	}

@@ -34,6 +34,7 @@ struct mem_shape {
 	uint32_t early_reads;           /* that see the store as it is when they are asked for */
 	uint32_t full_reads, bad_reads; /* refused as RT_E_FULL; failing */
 	uint32_t chunk_us;              /* staged rows wait so long; 0: as the indexer does */
+	uint32_t sweep_step_max;        /* between two steps of a sweep */
 	bool keeps_rows;                /* a crash takes no derived rows back */
 };
 
@@ -78,6 +79,8 @@ struct rt_bytes mem_disk_record(const struct mem_disk *disk, uint32_t shard, uin
 bool mem_disk_exists(const struct mem_disk *disk);
 /* What the running process would read. */
 struct rt_bytes mem_disk_written(const struct mem_disk *disk, uint32_t shard, uint64_t offset);
+/* Returns a hash of a running process's timers, as they are once all its records are indexed. */
+uint64_t mem_disk_timer_sum(const struct mem_disk *disk, uint32_t shard);
 
 /* What malloc counts for a block, or NULL. */
 size_t mem_block_bytes(const void *block);

@@ -22,7 +22,7 @@ struct mem_record *mem_record_new(struct rt_bytes bytes)
 	struct mem_record *record = malloc(sizeof(*record) + bytes.size);
 	RT_ASSERT(record != NULL);
 	record->refs = 1;
-	record->committed = false;
+	record->committed = record->swept = record->missing = record->unindexed = false;
 	record->size = (uint32_t)bytes.size;
 	memcpy(record->bytes, bytes.data, bytes.size);
 	rt_err err = ps_record_decode(rt_bytes_of(record->bytes, bytes.size), &record->head);
@@ -135,7 +135,7 @@ static bool is_of(const struct mem_snapshot *item, uint32_t shard, struct rt_byt
 	       rt_bytes_equal(pid, rt_bytes_of(item->bytes, item->pid_size));
 }
 
-static void remove_at(struct mem_snapshots *list, uint32_t at)
+void mem_snapshots_remove(struct mem_snapshots *list, uint32_t at)
 {
 	free(list->items[at].bytes);
 	list->items[at] = list->items[--list->count];
@@ -146,7 +146,7 @@ void mem_snapshots_put(struct mem_snapshots *list, uint32_t shard, struct rt_byt
 {
 	for (uint32_t i = 0; i < list->count; i++) {
 		if (is_of(&list->items[i], shard, pid)) {
-			remove_at(list, i);
+			mem_snapshots_remove(list, i);
 			break;
 		}
 	}
@@ -176,7 +176,7 @@ void mem_snapshots_wipe(struct mem_snapshots *list, uint32_t shard)
 {
 	for (uint32_t i = 0; i < list->count;) {
 		if (list->items[i].shard == shard) {
-			remove_at(list, i);
+			mem_snapshots_remove(list, i);
 		} else {
 			i++;
 		}
@@ -237,6 +237,7 @@ static void apply(struct mem_image *image, const struct mem_op *op)
 		mem_log_wipe(&image->logs[op->shard], op->offset);
 		image->watermarks[op->shard] = op->offset - 1;
 		mem_snapshots_wipe(&image->snapshots, op->shard);
+		mem_swept_done(&image->swept[op->shard]);
 		break;
 	case MEM_OP_META:
 		mem_rows_put(&image->meta, rt_bytes_of(op->row.bytes, op->row.key_size),

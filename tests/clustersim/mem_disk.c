@@ -59,9 +59,11 @@ void mem_disk_erase(struct mem_disk *disk)
 	RT_ASSERT(disk->store == NULL);
 	for (uint32_t i = 0; i < disk->log_count; i++) {
 		mem_log_done(&disk->image.logs[i]);
+		mem_swept_done(&disk->image.swept[i]);
 	}
 	free(disk->image.logs);
 	free(disk->image.watermarks);
+	free(disk->image.swept);
 	mem_rows_done(&disk->image.meta);
 	mem_snapshots_done(&disk->image.snapshots);
 	disk->image = (struct mem_image){0};
@@ -224,6 +226,10 @@ static void happen(struct mem_store *store, const struct mem_event *event)
 		break;
 	case MEM_EV_CHUNK:
 		mem_indexer_run(event->what);
+		mem_sweeper_wake(store);
+		break;
+	case MEM_EV_SWEEP:
+		mem_sweeper_run(store);
 		break;
 	}
 }
@@ -293,6 +299,7 @@ static void make_new(struct mem_disk *disk, uint32_t shard_count)
 	disk->log_count = disk->shard_count + 1;
 	disk->image.logs = calloc(disk->log_count, sizeof(*disk->image.logs));
 	disk->image.watermarks = calloc(disk->log_count, sizeof(uint64_t));
+	disk->image.swept = RT_MUST(calloc(disk->log_count, sizeof(*disk->image.swept)));
 	RT_ASSERT(disk->image.logs != NULL && disk->image.watermarks != NULL);
 	for (uint32_t i = 0; i < disk->log_count; i++) {
 		disk->image.logs[i].first = 1;
@@ -315,6 +322,7 @@ static void load_shard(struct mem_store *store, uint32_t shard)
 	uint64_t watermark = disk->image.watermarks[shard];
 	at->watermark = watermark > log->first - 1 ? watermark : log->first - 1;
 	RT_ASSERT(at->watermark <= at->last); /* The real store calls that a lost end. */
+	mem_sweeper_load(store, shard);
 }
 
 static struct mem_store *store_new(struct mem_disk *disk)
@@ -360,6 +368,7 @@ rt_err ps_store_open(
 		mem_watermark(store, i, store->base.shards[i].last);
 	}
 	disk->store = store;
+	mem_sweeper_wake(store);
 	*out = &store->base;
 	return RT_OK;
 }
@@ -395,6 +404,7 @@ void ps_store_close(struct ps_store *base)
 	mem_rows_done(&store->meta);
 	mem_snapshots_done(&store->snapshots);
 	mem_ops_done(&store->unsynced);
+	ps_sweep_run_done(&store->sweep);
 	free(store->marks);
 	free(store->heap);
 	free(store->timers);

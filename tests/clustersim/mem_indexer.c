@@ -16,6 +16,7 @@ struct staged {
 struct snapshot {
 	struct snapshot *next;
 	uint32_t shard, wipes, pid_size;
+	uint64_t sweep; /* the shard's newest, when it was staged */
 	struct ps_snapshot snapshot;
 	uint8_t bytes[]; /* pid, state */
 };
@@ -62,10 +63,11 @@ void ps_stage_record(
 	struct mem_store *store = stage->indexer->store;
 	RT_ASSERT(shard < store->disk->log_count && offset > 0);
 	RT_ARRAY_GROW(stage->items, stage->cap, stage->count + 1);
-	const struct ps_shard *at = &store->base.shards[shard];
+	struct ps_shard *at = &store->base.shards[shard];
 	struct mem_record *kept = mem_log_at(&store->logs[shard], offset);
 	if (kept != NULL && at->wipes == at->wipes_done) {
 		kept->committed = true;
+		ps_sweep_state_note(&at->sweep, offset, record);
 	}
 	bool rows = record->kind == PS_KIND_COMMAND;
 	stage->items[stage->count++] = (struct staged){.shard = shard,
@@ -109,6 +111,7 @@ void ps_stage_snapshot(struct ps_stage *stage, uint32_t shard, struct rt_bytes p
 	node->next = NULL;
 	node->shard = shard;
 	node->wipes = indexer->store->base.shards[shard].wipes_done;
+	node->sweep = indexer->store->base.shards[shard].sweep.newest;
 	node->pid_size = (uint32_t)pid.size;
 	node->snapshot = *snapshot;
 	node->snapshot.state = rt_bytes_of(node->bytes + pid.size, snapshot->state.size);
@@ -185,7 +188,8 @@ static void write_snapshots(struct ps_indexer *indexer, bool drop)
 	while (indexer->snapshots != NULL) {
 		struct snapshot *node = indexer->snapshots;
 		indexer->snapshots = node->next;
-		if (!drop && node->wipes == store->base.shards[node->shard].wipes) {
+		const struct ps_shard *at = &store->base.shards[node->shard];
+		if (!drop && node->wipes == at->wipes && node->sweep == at->sweep.newest) {
 			mem_snapshots_put(&store->snapshots, node->shard,
 				rt_bytes_of(node->bytes, node->pid_size), &node->snapshot);
 		}

@@ -2,6 +2,7 @@
 #ifndef TESTS_CLUSTERSIM_MEM_INSIDE_H
 #define TESTS_CLUSTERSIM_MEM_INSIDE_H
 
+#include "persistence/sweep_apply.h"
 #include "persistence/timer_rows.h"
 #include "runtime/base/array.h"
 #include "tests/clustersim/mem.h"
@@ -10,6 +11,8 @@ struct mem_record {
 	uint32_t refs, size;
 	uint64_t pid_hash, id_hash;
 	bool committed; /* the store was told so: the real one may have moved it into RocksDB */
+	/* A sweep on this disk has made it; the real store has no row for it; nor has its index. */
+	bool swept, missing, unindexed;
 	struct ps_record head; /* views of bytes */
 	uint8_t bytes[];
 };
@@ -66,6 +69,7 @@ void mem_snapshots_put(struct mem_snapshots *list, uint32_t shard, struct rt_byt
 /* Newest with seq <= upto_seq and offset <= last; NULL: none. */
 const struct mem_snapshot *mem_snapshots_get(const struct mem_snapshots *list, uint32_t shard,
 	struct rt_bytes pid, uint64_t upto_seq, uint64_t last);
+void mem_snapshots_remove(struct mem_snapshots *list, uint32_t at);
 void mem_snapshots_wipe(struct mem_snapshots *list, uint32_t shard);
 void mem_snapshots_copy(struct mem_snapshots *to, const struct mem_snapshots *from);
 void mem_snapshots_done(struct mem_snapshots *list);
@@ -78,6 +82,14 @@ struct mem_timers { /* The rows of a log up to an offset, by name; they point in
 		*last; /* at upto, with a reference: if the log has another, it was wiped */
 };
 void mem_timers_done(struct mem_timers *timers);
+
+struct mem_swept { /* What sweeps have made durable of one log. */
+	uint64_t newest, applied, needed, begun, reach;
+	struct mem_timers
+		timers;          /* the rows when the last one began, without those that it ended */
+	struct mem_log replaced; /* the records that these rows may point into */
+};
+void mem_swept_done(struct mem_swept *swept);
 
 /* What a round did, until it is in the image. */
 struct mem_op {
@@ -109,7 +121,8 @@ enum mem_event_kind {
 	MEM_EV_SYNC,
 	MEM_EV_NEWS, /* posts reach their workers */
 	MEM_EV_READ,
-	MEM_EV_CHUNK
+	MEM_EV_CHUNK,
+	MEM_EV_SWEEP
 };
 struct mem_event {
 	uint64_t at, order;
@@ -120,6 +133,7 @@ struct mem_event {
 struct mem_image { /* What survives. */
 	struct mem_log *logs;
 	uint64_t *watermarks;
+	struct mem_swept *swept;
 	struct mem_rows meta;
 	struct mem_snapshots snapshots;
 };
@@ -154,6 +168,8 @@ struct mem_store {
 	uint32_t heap_count, heap_cap;
 	uint64_t event_order, news_at;
 	uint32_t reads, news; /* under way */
+	struct ps_sweep_run sweep;
+	bool sweeper_is_due;
 };
 
 static inline struct mem_store *mem_store_of(const struct ps_store *store)
@@ -183,6 +199,14 @@ bool mem_writer_busy(const struct ps_writer *writer);
 void mem_writer_crash(struct ps_writer *writer);
 /* mem_reader.c */
 void mem_reader_run(struct ps_reader *reader, struct ps_job *job);
+/* mem_sweeper.c */
+void mem_sweeper_load(struct mem_store *store, uint32_t shard);
+void mem_sweeper_wake(struct mem_store *store);
+void mem_sweeper_run(struct mem_store *store);
+/* mem_timers.c */
+/* Makes the rows durable, since a swept log no longer gives them. */
+void mem_timers_save(struct mem_store *store, uint32_t shard);
+void mem_timers_end(struct mem_store *store, uint32_t shard, uint64_t ticket);
 /* mem_indexer.c */
 void mem_indexer_run(struct ps_indexer *indexer);
 void mem_watermark(struct mem_store *store, uint32_t shard, uint64_t watermark);

@@ -95,31 +95,36 @@ rt_err ps_store_append(struct ps_store *store, const struct ps_log_row *rows, si
 	return rt_errinfo_set(info, RT_E_INVAL, "a store in memory is written by its writer only");
 }
 
-/* NOLINTNEXTLINE(readability-function-size): a range and its visitor */
-rt_err ps_store_read(struct ps_store *store, uint32_t shard, uint64_t from, uint64_t upto,
-	ps_visit_fn *visit, void *arg, struct rt_errinfo *info)
+rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps_visit_fn *visit,
+	void *arg, struct rt_errinfo *info)
 {
-	const struct ps_shard *at = shard_of(store, shard);
-	if (from < at->first) {
+	const struct ps_shard *at = shard_of(store, span->shard);
+	const struct mem_log *log = &mem_store_of(store)->logs[span->shard];
+	if (span->from < at->first) {
 		return rt_errinfo_set(info, RT_E_NOTFOUND, "shard %u: offset %llu is trimmed",
-			shard, (unsigned long long)from);
+			span->shard, (unsigned long long)span->from);
 	}
-	upto = upto < at->last ? upto : at->last;
-	for (uint64_t offset = from; offset <= upto; offset++) {
-		const struct mem_record *record =
-			mem_log_at(&mem_store_of(store)->logs[shard], offset);
+	const uint64_t upto = span->upto < at->last ? span->upto : at->last;
+	for (uint64_t offset = span->from; offset <= upto; offset++) {
+		const struct mem_record *record = mem_log_at(log, offset);
 		RT_ASSERT(record != NULL);
-		if (!visit(arg, offset, bytes_of(record))) {
+		const bool is_shown =
+			!record->missing || span->gaps == PS_GAPS_EVERY ||
+			(span->gaps == PS_GAPS_LAST &&
+				(offset == upto || !mem_log_at(log, offset + 1)->missing));
+		if (is_shown && !visit(arg, offset, bytes_of(record))) {
 			break;
 		}
 	}
 	return RT_OK;
 }
 
-rt_err ps_store_read_span(struct ps_store *store, const struct ps_span *span, ps_visit_fn *visit,
-	void *arg, struct rt_errinfo *info)
+/* NOLINTNEXTLINE(readability-function-size): a range and its visitor */
+rt_err ps_store_read(struct ps_store *store, uint32_t shard, uint64_t from, uint64_t upto,
+	ps_visit_fn *visit, void *arg, struct rt_errinfo *info)
 {
-	return ps_store_read(store, span->shard, span->from, span->upto, visit, arg, info);
+	const struct ps_span span = {shard, from, upto, SIZE_MAX, PS_GAPS_EVERY};
+	return ps_store_read_span(store, &span, visit, arg, info);
 }
 
 rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_t offset, struct rt_bytes *out,
@@ -132,24 +137,6 @@ rt_err ps_store_get(struct ps_store *store, uint32_t shard, uint64_t offset, str
 			(unsigned long long)offset);
 	}
 	return copied(bytes_of(record), out);
-}
-
-static bool add_to_hash(void *arg, uint64_t offset, struct rt_bytes record)
-{
-	struct ps_log_hash *sum = arg;
-	uint64_t one = rt_hash_mix(rt_hash(record.data, record.size) + offset);
-	sum->hash = rt_hash_mix(sum->hash + one);
-	sum->last = offset;
-	return true;
-}
-
-rt_err ps_store_hash(struct ps_store *store, uint32_t shard, uint64_t upto, struct ps_log_hash *out,
-	struct rt_errinfo *info)
-{
-	const struct ps_shard *at = shard_of(store, shard);
-	*out = (struct ps_log_hash){.first = at->first, .last = at->first - 1};
-	return ps_store_read(store, shard, at->first, upto < at->durable ? upto : at->durable,
-		add_to_hash, out, info);
 }
 
 rt_err ps_store_meta_get(
@@ -201,17 +188,19 @@ rt_err ps_store_index(struct ps_store *store, const struct ps_id *entity, uint64
 	struct rt_bytes pid = entity->pid;
 	uint32_t shard = entity->shard;
 	uint64_t next_seq = 0;
+	const struct ps_sweep_status sweeps = ps_sweep_status_of(store, shard);
 	uint64_t hash = rt_hash(pid.data, pid.size);
 	bool go = list.max > 0;
 	const struct mem_record *record;
 	for (uint64_t at = shard_of(store, shard)->first;
 		go && (record = indexed(store, shard, at)) != NULL; at++) {
 		const struct ps_record *head = &record->head;
-		if (record->pid_hash != hash || head->event_count == 0 ||
+		if (record->pid_hash != hash || head->event_count == 0 || record->unindexed ||
 			head->kind != PS_KIND_COMMAND || !rt_bytes_equal(head->pid, pid)) {
 			continue;
 		}
-		if (next_seq != 0 && head->first_seq != next_seq) {
+		if (next_seq != 0 && head->first_seq != next_seq &&
+			sweeps.needed <= sweeps.applied) {
 			free(list.at);
 			return rt_errinfo_set(info, RT_E_CORRUPT, "damaged index row of %.*s",
 				(int)pid.size, (const char *)pid.data);
@@ -234,7 +223,8 @@ rt_err ps_store_index_span(struct ps_store *store, const struct ps_entity_span *
 	for (uint64_t at = span->from > first ? span->from : first;
 		go && at <= span->upto && (record = indexed(store, span->shard, at)) != NULL;
 		at++) {
-		if (record->head.event_count > 0 && rt_bytes_equal(record->head.pid, span->pid)) {
+		if (record->head.event_count > 0 && !record->unindexed &&
+			rt_bytes_equal(record->head.pid, span->pid)) {
 			go = push(&list, at);
 		}
 	}
@@ -314,7 +304,8 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 	uint64_t first = shard_of(store, shard)->first;
 	for (uint64_t at = from > first ? from : first;
 		go && at <= upto && (record = indexed(store, shard, at)) != NULL; at++) {
-		if (record->head.kind == PS_KIND_COMMAND && has_tag(&record->head, tag)) {
+		if (ps_record_is_sweep(&record->head) ? rt_bytes_is(tag, PS_SWEEP_TAG)
+						      : has_tag(&record->head, tag)) {
 			go = push(&list, at);
 		}
 	}
@@ -386,7 +377,7 @@ static struct rt_bytes least_id(struct ps_ids *ids, struct rt_bytes from, bool b
 	for (uint64_t at = shard_of(ids->store, ids->shard)->first;
 		(record = indexed(ids->store, ids->shard, at)) != NULL; at++) {
 		struct rt_bytes pid = record->head.pid;
-		if (record->head.event_count > 0 &&
+		if (record->head.event_count > 0 && !record->unindexed &&
 			(beyond ? is_before(from, pid) : !is_before(pid, from)) &&
 			(ids->last.size == 0 || is_before(pid, ids->last))) {
 			ids->last = pid;
@@ -412,7 +403,8 @@ uint64_t ps_ids_last_row(struct ps_ids *ids, struct rt_bytes pid)
 	uint64_t seq = 0;
 	for (uint64_t at = shard_of(ids->store, ids->shard)->first;
 		(record = indexed(ids->store, ids->shard, at)) != NULL; at++) {
-		if (record->head.event_count > 0 && rt_bytes_equal(record->head.pid, pid)) {
+		if (record->head.event_count > 0 && !record->unindexed &&
+			rt_bytes_equal(record->head.pid, pid)) {
 			seq = record->head.first_seq;
 		}
 	}

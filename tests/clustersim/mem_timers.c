@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "persistence/timer_rows.h"
+#include "runtime/base/hash.h"
 #include "tests/clustersim/mem_inside.h"
 
 struct table {
@@ -68,6 +69,16 @@ void mem_timers_done(struct mem_timers *timers)
 	*timers = (struct mem_timers){0};
 }
 
+static void copy_rows(struct mem_timers *to, const struct mem_timers *from)
+{
+	mem_timers_done(to);
+	RT_ARRAY_GROW(to->rows, to->cap, from->count + 1);
+	for (; to->count < from->count; to->count++) {
+		to->rows[to->count] = from->rows[to->count];
+	}
+	to->upto = from->upto;
+}
+
 /* Brings the shard's rows up to the watermark; from the start if the log is another one by now. */
 static const struct mem_timers *rows_by_name(const struct ps_timer_walk *walk)
 {
@@ -77,8 +88,8 @@ static const struct mem_timers *rows_by_name(const struct ps_timer_walk *walk)
 	uint64_t watermark = ps_store_index_watermark(walk->store, walk->shard);
 	if (timers->last == NULL || timers->upto > watermark ||
 		mem_log_at(log, timers->upto) != timers->last) {
-		mem_timers_done(timers);
-		timers->upto = log->first - 1;
+		copy_rows(timers, &store->disk->image.swept[walk->shard].timers);
+		timers->upto = timers->upto != 0 ? timers->upto : log->first - 1;
 	}
 	while (timers->upto < watermark && timers->upto < mem_log_last(log)) {
 		mem_record_drop(timers->last);
@@ -94,6 +105,39 @@ static const struct mem_timers *rows_by_name(const struct ps_timer_walk *walk)
 		}
 	}
 	return timers;
+}
+
+void mem_timers_save(struct mem_store *store, uint32_t shard)
+{
+	copy_rows(&store->disk->image.swept[shard].timers,
+		rows_by_name(&(struct ps_timer_walk){.store = &store->base, .shard = shard}));
+}
+
+void mem_timers_end(struct mem_store *store, uint32_t shard, uint64_t ticket)
+{
+	struct mem_timers *saved = &store->disk->image.swept[shard].timers;
+	for (size_t i = 0; i < saved->count; i++) {
+		if (saved->rows[i].ticket == ticket) {
+			memmove(&saved->rows[i], &saved->rows[i + 1],
+				(--saved->count - i) * sizeof(*saved->rows));
+			mem_timers_done(&store->timers[shard]);
+			return;
+		}
+	}
+}
+
+uint64_t mem_disk_timer_sum(const struct mem_disk *disk, uint32_t shard)
+{
+	struct ps_shard *at = &disk->store->base.shards[shard];
+	const uint64_t watermark = atomic_exchange(&at->watermark, at->last);
+	const struct mem_timers *timers =
+		rows_by_name(&(struct ps_timer_walk){.store = &disk->store->base, .shard = shard});
+	uint64_t sum = 0;
+	at->watermark = watermark;
+	for (size_t i = 0; i < timers->count; i++) {
+		sum += rt_hash_mix(timers->rows[i].ticket);
+	}
+	return sum;
 }
 
 /* A copy, for end() to free. */

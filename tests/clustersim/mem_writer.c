@@ -280,6 +280,7 @@ static void show_row(struct mem_store *store, const struct mem_op *op)
 		at->first = op->offset;
 		at->durable = op->offset - 1;
 		at->wipes++;
+		ps_sweep_state_reset(&at->sweep);
 		mem_forget_marks(store, op->shard);
 		at->watermark = op->offset - 1;
 		break;

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "persistence/record.h"
+#include "persistence/sweep_range.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "tests/clustersim/clustersim.h"
@@ -121,6 +121,7 @@ void cs_reader_call(struct cs *cs, const struct cs_event *event)
 	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 	read.position = (char *)(uintptr_t)reader->position;
 	read.wait_ms = question->wait_ms;
+	read.notices = reader->id > 0 && cs->swept;
 	read.limit = 1 + question->number % 7 * 20;
 	size_t size = troupe__read_feed__get_packed_size(&read);
 	struct call *call = calloc(1, sizeof(*call) + size);
@@ -135,23 +136,40 @@ void cs_reader_call(struct cs *cs, const struct cs_event *event)
 }
 
 /* ---- what it is shown ---- */
-static bool has_events(const struct cs_record *stored)
+/* Only the readers after the first ask for the notices of deletions. */
+static bool has_events(const struct cs_reader *reader, const struct cs_record *stored)
 {
 	struct ps_record record;
 	rt_err err = ps_record_decode(rt_bytes_of(stored->bytes, stored->size), &record);
 	RT_ASSERT(err == RT_OK && record.event_count <= 1);
-	return record.event_count > 0;
+	return record.event_count > 0 && (record.boundary != PS_BOUNDARY_ENDS || reader->id > 0);
 }
 
-/* The offset of the first event behind that place; 0: there is none. */
-static uint64_t next_events(const struct cs *cs, uint32_t shard, uint64_t after)
+/* The offset of the reader's next event, or 0 if there is none. It passes over the removed events
+ * before `shown`. */
+static uint64_t next_events(
+	const struct cs *cs, const struct cs_reader *reader, uint32_t shard, uint64_t shown)
 {
 	const struct cs_truth *truth = &cs->truth[shard];
-	uint64_t at = after + 1;
-	while (at <= truth->count && !has_events(&truth->records[at - 1])) {
+	uint64_t at = reader->seen[shard] + 1;
+	while (at <= truth->count &&
+		(!has_events(reader, &truth->records[at - 1]) ||
+			(at < shown && truth->records[at - 1].effect >= PS_SWEEP_REDUCES))) {
 		at++;
 	}
 	return at <= truth->count ? at : 0;
+}
+
+static void skip_removed(struct cs *cs, struct cs_reader *reader, uint32_t shard, uint64_t before)
+{
+	const struct cs_truth *truth = &cs->truth[shard];
+	for (uint64_t at = reader->seen[shard] + 1; at < before && at <= truth->count; at++) {
+		if (truth->records[at - 1].effect >= PS_SWEEP_REDUCES &&
+			has_events(reader, &truth->records[at - 1])) {
+			cs_sweeps_skipped(cs, reader->id, shard, at);
+			reader->taken[shard]++;
+		}
+	}
 }
 
 /* A node whose store failed is not looked at any more, and may say what nobody else knows to be
@@ -162,12 +180,16 @@ static void take(struct cs *cs, struct cs_reader *reader, const Troupe__StoredEv
 		event->shard);
 	const struct cs_truth *truth = &cs->truth[event->shard];
 	uint64_t *seen = &reader->seen[event->shard];
-	uint64_t next = next_events(cs, event->shard, *seen);
+	uint64_t next = next_events(cs, reader, event->shard, event->offset);
 	CS_CHECK(cs,
 		event->offset == next ||
 			(next == 0 && event->offset > *seen && event->offset > truth->count),
 		"reader %u IS SHOWN %u/%" PRIu64 " by n%u after %" PRIu64 ", next is %" PRIu64,
 		reader->id, event->shard, event->offset, reader->node, *seen, next);
+	skip_removed(cs, reader, event->shard, event->offset);
+	if (event->offset == next) {
+		cs_sweeps_shown(cs, reader->id, event->shard, next);
+	}
 	*seen = event->offset;
 	reader->taken[event->shard]++;
 	cs->stats->shown++;
@@ -218,7 +240,7 @@ const char *cs_reader_lacks(const struct cs *cs)
 	for (uint32_t i = 0; i < cs->shape.readers; i++) {
 		const struct cs_reader *reader = &cs->readers[i];
 		for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
-			uint64_t next = next_events(cs, shard, reader->seen[shard]);
+			uint64_t next = next_events(cs, reader, shard, UINT64_MAX);
 			if (next != 0) {
 				snprintf(text, sizeof(text),
 					"reader %u at n%u is not shown %u/%" PRIu64, reader->id,
@@ -233,11 +255,13 @@ const char *cs_reader_lacks(const struct cs *cs)
 void cs_reader_check(struct cs *cs)
 {
 	for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
-		uint64_t events = 0;
-		for (uint64_t at = 0; at < cs->truth[shard].count; at++) {
-			events += has_events(&cs->truth[shard].records[at]);
-		}
 		for (uint32_t i = 0; i < cs->shape.readers; i++) {
+			uint64_t events = 0;
+			for (uint64_t at = 0; at < cs->truth[shard].count; at++) {
+				events +=
+					has_events(&cs->readers[i], &cs->truth[shard].records[at]);
+			}
+			skip_removed(cs, &cs->readers[i], shard, UINT64_MAX);
 			CS_CHECK(cs, cs->readers[i].taken[shard] == events,
 				"reader %u WAS SHOWN %" PRIu64
 				" events of shard %u, there are %" PRIu64,

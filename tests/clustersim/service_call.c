@@ -96,6 +96,7 @@ static void service_call_done(struct ac_call *call)
 	if (!cs->nodes[letter->node].muted && cs_net_reaches(cs, letter->node)) {
 		struct cs_answer *answer = RT_MUST(calloc(1, sizeof(*answer) + out->payload.size));
 		answer->code = out->code;
+		answer->seq = out->seq;
 		answer->retry_after_ms = out->retry_after_ms;
 		answer->size = out->payload.size;
 		snprintf(answer->error, sizeof(answer->error), "%.*s", (int)out->error.size,
@@ -145,6 +146,7 @@ static struct letter *letter_new(
 		.name = rt_bytes_str(service_call->name),
 		.payload = rt_bytes_of(letter->payload, journey->size),
 		.command_id = rt_bytes_str(letter->command_id),
+		.stale = service_call->stale,
 		.kind = service_call->query ? TROUPE__KIND__KIND_QUERY
 					    : TROUPE__KIND__KIND_COMMAND};
 	return letter;

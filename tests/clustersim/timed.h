@@ -29,7 +29,7 @@
 struct cs_service_call {
 	const char *type, *id, *name;    /* id is copied, the others are constants */
 	const ProtobufCMessage *message; /* copied */
-	bool query;
+	bool query, stale;
 	bool once;        /* it is not sent again: silence is TIMEOUT */
 	uint32_t wait_ms; /* that it asks the node for */
 	void (*answered)(struct cs *cs, const struct cs_service_call *service_call,

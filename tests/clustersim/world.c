@@ -170,7 +170,7 @@ static void heal(struct cs *cs)
 		mem_disk_space_low(node->disk, false);
 		mem_disk_stall(node->disk, 0);
 		node->paused_until = 0;
-		node->shape.bad_reads = node->shape.full_reads = 0;
+		node->shape.bad_reads = node->shape.full_reads = node->shape.sweep_step_max = 0;
 		if (node->up && (node->failing || mem_disk_broken(node->disk))) {
 			cs_node_crash(node);
 		}
@@ -215,7 +215,9 @@ static bool poll(struct cs *cs)
 	const char *why = cs_client_idle(cs) ? cs_check_converged(cs) : "calls are under way";
 	why = why == NULL ? cs_reader_lacks(cs) : why;
 	why = why == NULL ? cs_timed_lacks(cs) : why;
-	if (why == NULL && !cs_timed_pass_days(cs)) {
+	const bool ended = why == NULL && !cs_timed_pass_days(cs);
+	why = ended && cs->swept ? cs_sweeps_finish(cs) : why;
+	if (ended && why == NULL) {
 		return true;
 	}
 	if (why != NULL && cs->now > heal_at(cs) + QUIET_AFTER + BOUND) {
@@ -397,6 +399,9 @@ static void begin(struct cs *cs)
 	err = ac_registry_add(cs->registry, troupe_application.aggregates[0], NULL);
 	RT_ASSERT(err == RT_OK);
 	cs_timed_start(cs);
+	if (cs->swept) {
+		cs_sweeps_start(cs);
+	}
 	snprintf(cs->cluster, sizeof(cs->cluster), "%032" PRIx64, cs->seed);
 	for (uint32_t id = 1; id <= CS_NODES; id++) {
 		cs->nodes[id].cs = cs;
@@ -422,6 +427,9 @@ static void end(struct cs *cs)
 	cs_reader_check(cs);
 	cs_history_check(cs);
 	cs_timed_check(cs);
+	if (cs->swept) {
+		cs_sweeps_end(cs);
+	}
 	if (cs->day.minutes > 0) {
 		cs_day_check(cs);
 	}

@@ -15,6 +15,7 @@ from typing import Any
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..", "client")]
 from browser import Browser  # noqa: E402
+from cli import REFUSED, run_troupe  # noqa: E402
 from find import Diary  # noqa: E402
 from node import ROOT, Node, until  # noqa: E402
 from pages_tokens import key_of  # noqa: E402
@@ -194,6 +195,18 @@ class Console(unittest.TestCase):
         self.use("#refresh")
         self.browser.until("return document.querySelector('#types')?.innerText.includes(arguments[0])",
                            "\t%d\t%d\t" % (before[0] + 1, before[1] + 1))
+
+    def test_an_entity_that_a_sweep_leaves_alone_is_counted(self) -> None:
+        with Node(args=["--shards", "1"]) as node:
+            self.open("http://%s:%d" % node.http)
+            self.go("usage")
+            self.browser.until("return document.querySelector('#sweeps dd') !== null")
+            self.assertEqual(self.all("#sweeps dd"), ["0", "0"])
+            run_troupe("send", "account/ann", "Open", url=node.url)
+            run_troupe("keep", "account", "1s", "--carry", "Open", url=node.url)  # A second Open is refused.
+            until(self, lambda: run_troupe("sweep", "--now", url=node.url).code == REFUSED)
+            self.browser.until("return document.querySelector('#sweeps dd.bad')?.innerText === '1'")
+            self.browser.open("about:blank")
 
     def test_an_entity_is_found_and_its_past_is_compared(self) -> None:
         self.enter()

@@ -29,7 +29,7 @@ call = wire._call
 TIMERS = ("$timers", "all")
 MINE = ("$consumers", "mine")
 VERBS = ("command *", "query *", "events *", "feed *", "view *", "work *", "projection *", "process *", "status",
-         "cluster", "audit", "tokens", "gate", "backup", "timers", "effects")
+         "cluster", "audit", "tokens", "gate", "backup", "timers", "erase *", "effects")
 
 
 class Case(NamedTuple):
@@ -59,6 +59,14 @@ CASES = [
     Case(call(wire.CLUSTER, name="status"), "status"),
     Case(call(wire.CLUSTER, name="hash"), "status"),
     Case(call(wire.CLUSTER, name="usage"), "status"),
+    Case(call(wire.CLUSTER, name="sweeps"), "status"),
+    Case(call(wire.COMMAND, "account", "nobody", "$Delete", {}), "erase account/nobody", code=wire.NOT_FOUND),
+    Case(call(wire.COMMAND, "process", "transfers", "$Delete", {}), "admin", code=wire.BAD_REQUEST),
+    Case(call(wire.COMMAND, "$sweeps", "all", "Start", {"id": 1, "dry_run": True}), "erase *"),
+    Case(call(wire.COMMAND, "$sweeps", "all", "Keep", {"type": "account"}), "erase *"),
+    Case(call(wire.QUERY, "$sweeps", "all", "Status"), "erase *"),
+    Case(call(wire.QUERY, "$sweeps", "all", "Rules"), "erase *", ("status",)),
+    Case(call(wire.QUERY, "$sweeps", "0", "Status"), "admin", code=wire.BAD_REQUEST),
     Case(call(wire.CLUSTER, name="enter", payload=b"\xff"), "admin", code=wire.BAD_REQUEST),
     Case(call(wire.CLUSTER, name="certify", payload=b"\xff"), "gate", code=wire.BAD_REQUEST),
     Case(call(wire.CLUSTER, name="new-next-year"), "admin", code=wire.BAD_REQUEST),

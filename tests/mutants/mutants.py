@@ -167,6 +167,9 @@ def lanes(args):
                                        "-j", str(args.jobs)])
         clusters.programs = [Program("tests/clustersim/main.c", "tests/clustersim/clustersim")]
         found.append(clusters)
+        sweeps = Lane("sweeps", [], 600, ["sweeps", "-n", str(7 * args.seeds), "-j", str(args.jobs)])
+        sweeps.programs = clusters.programs
+        found.append(sweeps)
     return [lane for lane in found if lane.programs and lane.name not in args.without.split(",")]
 
 
@@ -230,7 +233,10 @@ def try_mutant(mutant, all_lanes, args):
     named = mutant.get("by") if args.few or not args.all else None
     tries = [(lane, named) for lane in all_lanes if named] + [(lane, None) for lane in all_lanes if not args.few]
     for lane, only in tries:
-        seen = lane.sees(objects) or any(only and only in p.text for p in lane.programs)
+        if mutant["rule"] == "S" or lane.name == "sweeps":  # Only those worlds have sweeps.
+            seen = mutant["rule"] == "S" and lane.name == "sweeps"
+        else:
+            seen = lane.sees(objects) or any(only and only in p.text for p in lane.programs)
         failures = lane.kill(objects, directory, 1, mutant.get("leaning"), only, not args.all) if seen else []
         if failures:
             killers.append(lane.name)

@@ -79,10 +79,12 @@ def stage_lint(driver):
 
 
 def sanitized(driver: Driver, variant: str) -> int:
-    """Unit tests and, beside them, what only a whole daemon does: turns of workers, and calls with tokens."""
+    """Unit tests and, beside them, what only a whole daemon does: turns of workers, tokens and sweeps."""
     driver.make("V=" + variant, "trouped", log="build-daemon-" + variant)
     cases = {"tests/integration/workers.py": ["Calls", "Turns"], "tests/integration/tokens.py": ["OneNode", "Guessing"],
              "tests/integration/consumers.py": ["Projections", "Tokens"],
+             "tests/integration/removing.py": ["InACluster.test_a_view_in_the_node_forgets",
+                                               "OnAFastClock.test_old_events_go_and_the_state_stays"],
              "tests/integration/releases.py": ["Admission", "Dropping"]}
     env = {**SCRIPT_ENV, **SANITIZERS, "TROUPED": "build/%s/cmd/trouped/trouped" % variant}
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
@@ -126,7 +128,7 @@ SMOKE = ["tests/integration/%s.py" % name for name in """
     cluster_commands https tables find health abuse user_input upgrade terms modules driver calls openapi
     streams""".split()] + ["tests/client/test_codec.py"]
 # Scripts that take a minute start first, so that none of them runs alone at the end.
-LONG = r"manuals|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consumers|rehearsal|pages|routing"
+LONG = r"manuals|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consumers|rehearsal|removing|pages|routing"
 
 
 def stage_smoke(driver):
@@ -151,6 +153,7 @@ def stage_compat(driver):
 
 # What: program, new seeds, seconds that they may take.
 SIMULATORS = {"groups": ("tests/sim/sim", 1000, 600), "clusters": ("tests/clustersim/clustersim", 500, 1200)}
+SWEPT_SEEDS = 300
 NIGHTS = 10  # rows of the table in tests/clustersim/nights.c
 
 
@@ -172,6 +175,8 @@ def simulate(driver, what, program, seeds, seconds):
     if what == "clusters":
         nights = [binary, "nights", jobs, "-n", str(NIGHTS)]
         runs["sim of clusters: nights when clocks change"] = driver.execute(nights, log + "nights", 300)
+        sweeps = [binary, "sweeps", jobs, "-s", str(driver.args.first_seed), "-n", str(SWEPT_SEEDS)]
+        runs["sim of clusters: %d seeds with sweeps" % SWEPT_SEEDS] = driver.execute(sweeps, log + "sweeps", 600)
     driver.result.add("sim of %s: two runs of a seed are one" % what, same, driver.stage)
     if not same:
         driver.say("  FAILED sim of %s: two runs of 20 seeds differ: %sdigest-1.log, -2.log" % (what, log))

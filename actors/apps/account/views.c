@@ -4,6 +4,8 @@
  */
 #include "actors/apps/account/views.h"
 
+#include <string.h>
+
 #include "actors/apps/account/account.h"
 #include "actors/apps/account/account.pb-c.h"
 
@@ -139,6 +141,10 @@ static const struct troupe_view_query accounts_queries[] = {
 static bool project_list(const struct troupe_view_event *event, struct troupe_tx *tx)
 {
 	struct change change;
+	if (strcmp(event->manifest, TROUPE_DELETED) == 0) {
+		return troupe_tx_delete(
+			tx, 0, (const struct troupe_value[]){troupe_text(event->id)});
+	}
 	if (!read_change(event->message, &change)) {
 		return troupe_tx_fail(tx, "unknown event %s", event->manifest);
 	}
@@ -150,7 +156,7 @@ static bool project_list(const struct troupe_view_event *event, struct troupe_tx
 
 const struct troupe_projection account_list_projection = {.name = "account_list",
 	.version = 1,
-	.types = types,
+	.types = (const char *const[]){"account", TROUPE_DELETED, NULL},
 	.tables = accounts_tables,
 	.queries = accounts_queries,
 	.project = project_list};

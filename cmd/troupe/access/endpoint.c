@@ -198,9 +198,10 @@ static bool endpoint_calls_a_node(const struct tr_options *options)
 {
 	const uint64_t flags = options->command->flags;
 	bool compares = (flags & TR_FLAG_BENCH) != 0 && options->word_count > 0;
+	bool only_checks = (flags & TR_FLAG_LOAD) != 0 && options->dry_run;
 	bool makes_data = (flags & TR_FLAG_RESTORE) != 0 && options->backup.only == NULL;
 	return (flags & (TR_FLAG_CLIENT | TR_FLAG_WORK)) != 0 && !compares && !makes_data &&
-	       !options->load.dry_run && options->rehearse.backup == NULL;
+	       !only_checks && options->rehearse.backup == NULL;
 }
 
 enum tr_exit tr_endpoint_resolve(struct tr_options *options)

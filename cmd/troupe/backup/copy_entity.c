@@ -31,6 +31,7 @@ struct copying {
 	struct rt_bytes pid;
 	uint32_t shard;
 	uint64_t events, time_ms; /* so far; of the last */
+	uint64_t expired; /* events before the first that the backup has; `events` includes them */
 	struct piece pieces[CALL_GROUP_CALLS];
 	uint32_t piece_count;
 	struct rt_arena arena; /* of their payloads */
@@ -133,12 +134,40 @@ static void copying_take(struct copying *copying, const struct ps_record *record
 	const struct ps_event_out *events = RT_MUST(ps_events_of(record, &arena));
 	head.event_count = ps_record_size(&head, events) <= PR_PAYLOAD_MAX ? count : 1;
 	for (uint32_t i = 0; i < count; i += head.event_count) {
-		head.first_seq = record->first_seq + i;
+		head.first_seq = record->first_seq + i - copying->expired;
 		copying_add(copying, &head, &events[i]);
 	}
 	rt_arena_done(&arena);
 	copying->events += count;
 	copying->time_ms = record->time_ms;
+}
+
+/* Returns an error unless the record has the entity's next events. A history whose beginning has
+ * expired is copied from its oldest carry on. */
+static rt_err copying_check(struct copying *copying, const struct ps_record *record)
+{
+	const char *source = copying->options->backup.only;
+	const uint64_t upto = copying->point->seq != 0 ? copying->point->seq : UINT64_MAX;
+	char time[RT_INSTANT_CHARS];
+	rt_instant_print(record->time_ms, time);
+	if (record->boundary == PS_BOUNDARY_ENDS &&
+		upto >= record->first_seq + record->event_count - 1) {
+		return rt_errinfo_set(&copying->info, RT_E_NOTFOUND,
+			"%s was deleted at %s; to copy what it had before, name an earlier time "
+			"with --at",
+			source, time);
+	}
+	if (copying->events == 0 && record->boundary == PS_BOUNDARY_BEGINS &&
+		record->first_seq <= upto) {
+		copying->events = copying->expired = record->first_seq - 1;
+	}
+	return record->first_seq == copying->events + 1
+		       ? RT_OK
+		       : rt_errinfo_set(&copying->info, RT_E_NOTFOUND,
+				 "a sweep had removed event %" PRIu64
+				 " of %s before it was backed up; name an earlier generation with "
+				 "--backup",
+				 copying->events + 1, source);
 }
 
 static bool copying_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
@@ -152,7 +181,10 @@ static bool copying_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	}
 	if (copying->err == RT_OK && belongs && stored.record.event_count > 0 &&
 		rt_bytes_equal(stored.record.pid, copying->pid)) {
-		copying_take(copying, &stored.record);
+		copying->err = copying_check(copying, &stored.record);
+		if (copying->err == RT_OK) {
+			copying_take(copying, &stored.record);
+		}
 	}
 	return belongs && copying->err == RT_OK && copying->code == TR_DONE &&
 	       (copying->point->seq == 0 || copying->events < copying->point->seq);
@@ -163,7 +195,7 @@ static enum tr_exit copying_read(struct copying *copying, struct ps_backup *back
 	const struct ps_backup_span span = {
 		.log = copying->shard, .last = backup->part_count - 1, .from = 1};
 	uint64_t most = copying->point->most[copying->shard];
-	copying->events = 0;
+	copying->events = copying->expired = 0;
 	rt_err err = ps_backup_read(backup, &span, copying_visit, copying, &copying->info);
 	err = err == RT_OK ? copying->err : err;
 	copying->point->most[copying->shard] = most; /* for the next reading */
@@ -189,11 +221,11 @@ static void copying_print(const struct copying *copying)
 	if (copying->options->json) {
 		tr_add_json_string(&line, "{\"ok\":true,\"entity\":", copying_target(copying));
 		pr_buffer_printf(&line, ",\"seq\":%" PRIu64 ",\"timeMs\":%" PRIu64 "}",
-			copying->events, copying->time_ms);
+			copying->events - copying->expired, copying->time_ms);
 	} else {
 		pr_buffer_printf(&line, "%s has the %" PRIu64 " events that %s had at %s",
-			copying_target(copying), copying->events, copying->options->backup.only,
-			time);
+			copying_target(copying), copying->events - copying->expired,
+			copying->options->backup.only, time);
 	}
 	(void)tr_print_line(&line);
 }

@@ -13,6 +13,7 @@
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
 #include "persistence/files.h"
+#include "persistence/record.h"
 #include "proto/field.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
@@ -31,6 +32,8 @@
 #define PAGE_RECORD 1u /* fields of a Page */
 #define PAGE_BUSY   2u
 #define PAGE_PAGES  3u
+#define PAGE_SWEEP  4u
+#define PARTS_MAX   4u /* that one run adds while sweeps overtake it */
 
 /* What a page says of its node. */
 struct load_sample {
@@ -60,6 +63,8 @@ struct backup_job {
 	uint64_t time_ms;
 	uint64_t left, said_ms; /* records */
 	struct throttle throttle;
+	bool continues; /* the part before this one was overtaken */
+	bool overtaken; /* the part may lack records, and the sweep that has removed them */
 };
 
 static struct troupe_call backup_job_call(const struct backup_job *job, uint32_t log, char id[16])
@@ -215,6 +220,15 @@ static enum tr_exit backup_job_other_future(
 		job->backup->path, log, offset);
 }
 
+/* A record that a sweep has changed cannot be compared. */
+static bool backup_job_continues(
+	const struct backup_job *job, const struct ps_backup_end *known, struct rt_bytes bytes)
+{
+	struct ps_record record;
+	return ps_backup_hash(ps_backup_last(job->backup), bytes) == known->hash ||
+	       (ps_record_decode(bytes, &record) == RT_OK && record.needs_sweep > known->offset);
+}
+
 /* Adds a page of records to the backup, and advances *at past them. The record at known->offset is
  * the last of the previous part: it is compared with its hash, and only a full part adds it. */
 static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
@@ -229,8 +243,7 @@ static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 	while (pr_field_next(&rest, &field) == 1) {
 		bool is_record = field.number == PAGE_RECORD && field.wire == PR_WIRE_BYTES;
 		if (is_record && *at == known->offset) {
-			if (ps_backup_hash(ps_backup_last(job->backup), field.bytes) !=
-				known->hash) {
+			if (!backup_job_continues(job, known, field.bytes)) {
 				return backup_job_other_future(job, log, *at);
 			}
 			begin = job->plan.full ? begin : rest.data;
@@ -238,6 +251,9 @@ static enum tr_exit backup_job_add_page(struct backup_job *job, uint32_t log,
 		load_sample.busy_us = field.number == PAGE_BUSY ? field.value : load_sample.busy_us;
 		load_sample.pages_us =
 			field.number == PAGE_PAGES ? field.value : load_sample.pages_us;
+		job->overtaken =
+			job->overtaken ||
+			(field.number == PAGE_SWEEP && field.value > job->ends[log].first_asked);
 		end = is_record ? rest.data : end;
 		job->left -= is_record && (job->plan.full || *at != known->offset);
 		*at += is_record;
@@ -258,9 +274,10 @@ static enum tr_exit backup_job_copy_log(
 	enum tr_exit code = TR_DONE;
 	read.from = job->plan.full || known->offset == 0 ? 1 : known->offset;
 	read.upto = job->ends[log].offset;
+	read.sweeps = true;
 	while (code == TR_DONE && read.from <= read.upto) {
 		char id[16];
-		uint8_t packed[24];
+		uint8_t packed[32];
 		struct troupe_answer answer;
 		struct troupe_call call = backup_job_call(job, log, id);
 		uint64_t began_ns = rt_clock_now_ns();
@@ -288,8 +305,12 @@ static enum tr_exit backup_job_add_part(struct backup_job *job)
 	struct rt_errinfo info = {0};
 	uint64_t time_ms = 0;
 	enum tr_exit code = backup_job_ask_thrice(job, &time_ms);
-	job->plan = ps_retention_plan(
-		&job->retention, ps_backup_last(job->backup), time_ms, rt_clock_wall_ms());
+	if (job->continues) {
+		job->plan.full = false;
+	} else {
+		job->plan = ps_retention_plan(
+			&job->retention, ps_backup_last(job->backup), time_ms, rt_clock_wall_ms());
+	}
 	for (uint32_t log = 0; code == TR_DONE && log <= job->shards; log++) {
 		uint64_t known = backup_job_known(job, log)->offset;
 		job->left += job->ends[log].offset - (job->plan.full ? 0 : known);
@@ -308,6 +329,23 @@ static enum tr_exit backup_job_add_part(struct backup_job *job)
 		       ? code
 		       : tr_backup_end(
 				 ps_backup_finish(job->backup, time_ms, job->ends, &info), &info);
+}
+
+/* A part that a sweep has overtaken can be restored only together with that sweep, so another part
+ * follows it at once. Nothing expires before that. */
+static enum tr_exit backup_job_add_parts(struct backup_job *job)
+{
+	for (uint32_t i = 0; i < PARTS_MAX; i++) {
+		job->overtaken = false;
+		enum tr_exit code = backup_job_ask_end(job, job->shards);
+		code = code == TR_DONE ? backup_job_add_part(job) : code;
+		if (code != TR_DONE || !job->overtaken) {
+			return code;
+		}
+		job->continues = true;
+	}
+	return TR_FAIL(TR_UNAVAILABLE, "sweeps keep removing records during the backup; run it "
+				       "again when `troupe sweep status` shows none");
 }
 
 /* A full part depends on no earlier one, so --full also works after a file was lost. */
@@ -343,6 +381,7 @@ static enum tr_exit backup_job_run(struct backup_job *job)
 		return code;
 	}
 	const struct ps_backup *backup = job->backup;
+	RT_ASSERT(backup != NULL);
 	if (backup->part_count > 0 && (strcmp(backup->cluster, job->cluster) != 0 ||
 					      backup->log_count != job->shards + 1)) {
 		return TR_FAIL(TR_USAGE,
@@ -351,8 +390,7 @@ static enum tr_exit backup_job_run(struct backup_job *job)
 			"cluster",
 			backup->path, backup->cluster, job->cluster);
 	}
-	code = backup_job_ask_end(job, job->shards);
-	return code == TR_DONE ? backup_job_add_part(job) : code;
+	return backup_job_add_parts(job);
 }
 
 /* Tells the cluster, which shows the time in its status. The backup is good even if this fails. */
@@ -391,7 +429,7 @@ enum tr_exit tr_backup(const struct tr_options *options)
 	if (tr_keep_read(options, path, &retention, &info) != RT_OK) {
 		return tr_backup_end(RT_E_INVAL, &info);
 	}
-	if (options->backup.dry_run) {
+	if (options->dry_run) {
 		return tr_keep_dry_run(options, path, &retention);
 	}
 	struct backup_job job = {.options = options,

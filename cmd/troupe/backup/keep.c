@@ -136,10 +136,10 @@ static void keep_add_removed(const struct tr_options *options, struct pr_buffer 
 	} else if (removed->parts + removed->keys > 0) {
 		pr_buffer_printf(line,
 			"\n%s %u file%s (%.1f MB) and %u key%s; the oldest kept is backup %u",
-			options->backup.dry_run ? "would remove" : "removed", removed->parts,
+			options->dry_run ? "would remove" : "removed", removed->parts,
 			removed->parts == 1 ? "" : "s", (double)removed->bytes / 1e6, removed->keys,
 			removed->keys == 1 ? "" : "s", plan->oldest_kept);
-	} else if (options->backup.dry_run) {
+	} else if (options->dry_run) {
 		pr_buffer_str(line, "\nwould remove nothing");
 	}
 }

@@ -37,6 +37,8 @@ struct restoring {
 	struct ac_versions versions;
 	struct rt_arena arena;
 	uint64_t *terms; /* of each log's last record */
+	uint64_t *needs; /* of each log: the newest sweep that has changed its records */
+	bool accepts_loss;
 	uint64_t records;
 	struct sh_recovered recovered;
 	rt_err err;
@@ -46,6 +48,8 @@ struct restoring {
 static rt_err restoring_take(void *arg, const struct tr_stored *stored, struct rt_errinfo *info)
 {
 	struct restoring *restoring = arg;
+	uint64_t *needs = &restoring->needs[stored->shard];
+	*needs = stored->record.needs_sweep > *needs ? stored->record.needs_sweep : *needs;
 	restoring->terms[stored->shard] = stored->record.term;
 	if (++restoring->records % SAY_EVERY == 0 && isatty(STDERR_FILENO)) {
 		tr_terminal_progress(
@@ -96,6 +100,24 @@ static rt_err restoring_mark(struct restoring *restoring, uint32_t log)
 	return err;
 }
 
+/* Without the records that a later sweep has removed, the point may lack entities, the old events of
+ * others, and timers that were pending. */
+static rt_err restoring_check_sweeps(const struct restoring *restoring)
+{
+	const struct tr_cut *cut = &restoring->cut;
+	for (uint32_t i = 0; !restoring->accepts_loss && i + 1 < cut->backup->log_count; i++) {
+		if (restoring->needs[i] > cut->ends[i]) {
+			return rt_errinfo_set(restoring->info, RT_E_INVAL,
+				"a later sweep, at %u:%" PRIu64
+				", had removed records of this point before they were backed up; "
+				"choose a later --at, or an earlier generation with --backup, or "
+				"restore without them with --accept-loss",
+				i, restoring->needs[i]);
+		}
+	}
+	return RT_OK;
+}
+
 static rt_err restoring_fill(struct restoring *restoring)
 {
 	struct ps_backup *backup = restoring->cut.backup;
@@ -103,6 +125,7 @@ static rt_err restoring_fill(struct restoring *restoring)
 	const struct ps_backup_span own = {
 		.log = backup->log_count - 1, .last = backup->part_count - 1, .from = 1};
 	RT_TRY(tr_cut_make(&restoring->cut, info));
+	RT_TRY(restoring_check_sweeps(restoring));
 	RT_TRY(ps_backup_read(backup, &own, restoring_take_own, restoring, info));
 	RT_TRY(restoring->err);
 	RT_TRY(ps_bulk_load_flush(restoring->fill, info));
@@ -233,6 +256,8 @@ static enum tr_exit restore_data(
 			.take = restoring_take,
 			.arg = &restoring},
 		.terms = RT_MUST(calloc(backup->log_count, sizeof(*restoring.terms))),
+		.needs = RT_MUST(calloc(backup->log_count, sizeof(*restoring.needs))),
+		.accepts_loss = options->cluster.accept_loss,
 		.info = &info};
 	rt_arena_init(&restoring.arena, 0, 0);
 	rt_err err = restoring_run(&restoring);
@@ -245,6 +270,7 @@ static enum tr_exit restore_data(
 	rt_arena_done(&restoring.arena);
 	free(restoring.recovered.missing);
 	free(restoring.terms);
+	free(restoring.needs);
 	free(restoring.beside);
 	return tr_backup_end(err, &info);
 }

@@ -6,6 +6,7 @@
 #include "actors/contract/copy_command.h"
 #include "cmd/text.h"
 #include "cmd/troupe/options.h"
+#include "persistence/sweep.h"
 #include "proto/position.h"
 #include "proto/shard_offsets.h"
 #include "runtime/base/assert.h"
@@ -13,16 +14,12 @@
 #include "runtime/base/text.h"
 #include "sharding/replica/history.h"
 
-/* Returns when a record was written. For a copied event that is the time of the copy, not of the
- * original. Returns 0 for a leader's own record, which has no wall-clock time. */
+/* Returns when a record was written, or 0 for a record without a wall-clock time, such as Raft's. */
 static uint64_t point_time_of(const struct ps_record *record)
 {
-	if (record->kind != PS_KIND_COMMAND) {
-		return 0;
-	}
-	return ac_copy_is_by(record->by) && record->answer.size == AC_COPY_TIME_BYTES
-		       ? rt_get_le(record->answer.data, AC_COPY_TIME_BYTES)
-		       : record->time_ms;
+	return record->kind == PS_KIND_COMMAND || ps_record_is_sweep(record)
+		       ? ac_copy_written_ms(record)
+		       : 0;
 }
 
 rt_err tr_stored_decode(struct tr_stored *stored, struct rt_errinfo *info)

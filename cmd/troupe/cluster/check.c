@@ -2,8 +2,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "cmd/text.h"
-#include "cmd/troupe/access/endpoint.h"
 #include "cmd/troupe/cluster/hashes.h"
 #include "cmd/troupe/cluster/request.h"
 #include "cmd/troupe/cluster/table.h"
@@ -16,7 +14,7 @@ struct check {
 	struct tr_topology topology;
 	struct tr_hashes *all; /* of the nodes that answered */
 	size_t count;
-	size_t silent, differing;
+	size_t silent, differing, sweeping;
 	uint64_t own; /* the node whose local socket is called; 0 if none */
 	bool denied;
 };
@@ -31,14 +29,11 @@ static void say_not_compared(const struct tr_member *member, const char *why)
 static bool check_ask(struct check *check, const struct tr_member *member, const char *question,
 	struct tr_hashes *hashes)
 {
-	struct tr_options there = *check->options;
-	char url[PR_URL_MAX];
-	there.url = member->node == check->own ? there.url
-					       : tr_endpoint_peer_url(there.url, member->rpc, url);
 	const struct troupe_call call = tr_cluster_call("hash", question);
 	struct rt_errinfo info = {0};
 	struct troupe_answer answer;
-	enum tr_exit code = tr_client_call_once(&there, &call, &answer);
+	enum tr_exit code = tr_cluster_ask_member(
+		check->options, member->node == check->own ? NULL : member, &call, &answer);
 	bool good = code == TR_DONE;
 	check->denied = check->denied || code == TR_DENIED;
 	if (good && tr_hashes_read(hashes, tr_payload(&answer), &info) != RT_OK) {
@@ -159,6 +154,13 @@ static void check_report(struct check *check, const struct tr_group *group)
 {
 	struct pr_buffer line = {0};
 	uint64_t missing = missing_at(check, group);
+	if (tr_hashes_are_sweeping(check->all, check->count, group->shard)) {
+		tr_terminal_error(
+			"shard %s is being swept, and was not compared; see `troupe sweep status`",
+			group->name);
+		check->sweeping++;
+		return;
+	}
 	bool equal = missing == 0 && tr_hashes_equal(check->all, check->count, group->shard);
 	check->differing += equal ? 0 : 1;
 	if (check->options->json) {
@@ -188,22 +190,11 @@ static enum tr_exit check_compare(struct check *check)
 	}
 	tr_terminal_error("%zu shards on %zu nodes: %zu equal, %zu differ",
 		check->topology.group_count, check->count,
-		check->topology.group_count - check->differing, check->differing);
+		check->topology.group_count - check->differing - check->sweeping, check->differing);
 	if (check->differing > 0 || check->denied) {
 		return check->differing > 0 ? TR_REFUSED : TR_DENIED;
 	}
-	return check->silent > 0 ? TR_UNAVAILABLE : TR_DONE;
-}
-
-/* Asks a node's local socket which node it is, and which CA to trust for the other nodes. */
-static void check_ask_own(struct check *check)
-{
-	json_t *hashes = tr_cluster_try(check->options, "hash", "{\"shards\":[0]}");
-	json_t *authority = tr_cluster_try(check->options, "authority", "");
-	check->own = cmd_count_of(hashes, "node");
-	tr_endpoint_learn_ca(cmd_text_of(authority, "pem"));
-	json_decref(hashes);
-	json_decref(authority);
+	return check->silent + check->sweeping > 0 ? TR_UNAVAILABLE : TR_DONE;
 }
 
 enum tr_exit tr_cluster_check(const struct tr_options *options)
@@ -213,9 +204,7 @@ enum tr_exit tr_cluster_check(const struct tr_options *options)
 	if (code != TR_DONE) {
 		return code;
 	}
-	if (tr_endpoint_is_local(options->url)) {
-		check_ask_own(&check);
-	}
+	check.own = tr_cluster_own_node(options);
 	code = check_compare(&check);
 	for (size_t i = 0; i < check.count; i++) {
 		tr_hashes_done(&check.all[i]);

@@ -46,6 +46,8 @@ static rt_err read_one(
 	out->there = true;
 	out->first = (uint64_t)first;
 	out->upto = (uint64_t)upto;
+	out->sweep = (uint64_t)json_integer_value(json_object_get(object, "sweep"));
+	out->sweeping = json_is_true(json_object_get(object, "sweeping"));
 	memcpy(out->hash, hash, strlen(hash) + 1);
 	return RT_OK;
 }
@@ -107,6 +109,20 @@ bool tr_hashes_question(const struct tr_hashes *all, size_t count, const struct 
 	}
 	pr_buffer_str(out, "]}");
 	return asked > 0;
+}
+
+bool tr_hashes_are_sweeping(const struct tr_hashes *all, size_t count, size_t shard)
+{
+	const struct tr_hash *last = NULL;
+	for (size_t i = 0; i < count; i++) {
+		const struct tr_hash *hash = &all[i].of[shard];
+		if (hash->there &&
+			(hash->sweeping || (last != NULL && last->sweep != hash->sweep))) {
+			return true;
+		}
+		last = hash->there ? hash : last;
+	}
+	return false;
 }
 
 static bool hashes_same(const struct tr_hash *a, const struct tr_hash *b)

@@ -27,6 +27,8 @@ struct tr_hash {
 	 * it. */
 	bool asked;
 	uint64_t first, upto;
+	uint64_t sweep; /* the newest that the replica has applied */
+	bool sweeping;
 	char hash[TR_HASH_MAX + 1];
 };
 
@@ -50,6 +52,8 @@ RT_NODISCARD rt_err tr_hashes_read(
  * there is no such shard. */
 bool tr_hashes_question(const struct tr_hashes *all, size_t count, const struct tr_hashes *of,
 	struct pr_buffer *out);
+/* Returns true if the shard's replicas cannot be compared, because some have a sweep to apply. */
+bool tr_hashes_are_sweeping(const struct tr_hashes *all, size_t count, size_t shard);
 /* Returns true if all replicas of the shard have the same range and hash, or if it has no
  * replica. */
 bool tr_hashes_equal(const struct tr_hashes *all, size_t count, size_t shard);

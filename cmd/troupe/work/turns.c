@@ -149,7 +149,7 @@ static bool turn_open(struct turn *turn)
 		rt_crash_leave();
 	}
 	turn->state->seq = seq;
-	return seq == 0 || turn_restore(turn);
+	return seq == 0 || turn->at[TURN_FRESH].value != 0 || turn_restore(turn);
 }
 
 static rt_err turn_replay_event(struct turn *turn, struct rt_bytes body, struct rt_errinfo *info)
@@ -234,6 +234,7 @@ static const char *turn_reply(struct turn *turn, bool accepted)
 	if (!accepted || out->refused) {
 		out->event_count = 0; /* The aggregate may have emitted some before it refused. */
 		out->plans_size = 0;
+		out->deletes = false;
 		turn_fail(turn, TROUPE_REFUSED, out->refusal[0] != '\0' ? out->refusal : "refused");
 	}
 	if (out->has_reply) {
@@ -311,6 +312,11 @@ static const char *turn_decide(struct turn *turn, const struct turn_ask *ask)
 	}
 	for (uint32_t i = 0; defect == NULL && i < out->event_count; i++) {
 		defect = turn_apply(turn, &out->events[i], name);
+	}
+	if (defect == NULL && out->deletes) {
+		const size_t begun = tr_buffer_begin(turn->results, OUTCOME_EVENT);
+		tr_buffer_item(turn->results, EVENT_NAME, rt_bytes_str(TROUPE_DELETED));
+		tr_buffer_end(turn->results, begun);
 	}
 	if (defect == NULL && out->plans_size > 0) { /* The node checks them. */
 		tr_buffer_add(turn->results, rt_bytes_of(out->plans, out->plans_size));

@@ -46,6 +46,25 @@ static void instant_disk(
 	}
 }
 
+static void instant_sweeps(
+	const json_t *status, const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	const char *stall =
+		cmd_text_of(json_object_get(status, PR_FIELD(store)), PR_FIELD(sweepStall));
+	if (stall[0] != '\0') {
+		td_alert_list_add(out, TD_SWEEP_STUCK,
+			"%sA sweep is stalled, so removed data is still on the disk (%s); it goes "
+			"on once the cause is gone: troupe sweep status",
+			subject->on, stall);
+	}
+	if (cmd_sum_of(json_object_get(status, PR_FIELD(threads)), PR_FIELD(sweepsMissed)) > 0) {
+		td_alert_list_add(out, TD_SWEEP_STUCK,
+			"%sThe last sweep has left data that is due to go; to try again and see "
+			"why: troupe sweep",
+			subject->on);
+	}
+}
+
 static void instant_projection(
 	const json_t *view, const struct td_alert_subject *subject, struct td_alert_list *out)
 {
@@ -191,6 +210,7 @@ void td_instant_rules_check(
 	}
 	instant_attention(json_object_get(status, PR_FIELD(attention)), subject, out);
 	instant_disk(json_object_get(status, PR_FIELD(store)), subject, out);
+	instant_sweeps(status, subject, out);
 	for (size_t i = 0; i < json_array_size(views); i++) {
 		instant_projection(json_array_get(views, i), subject, out);
 	}

@@ -9,6 +9,7 @@
 
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/progress.h"
+#include "actors/contract/sweep_calls.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/consumers.pb-c.h"
@@ -103,9 +104,14 @@ static const ProtobufCMessageDescriptor *audit_message_of(const struct pr_call *
 			}
 		}
 	}
-	return ac_timers_is_call(in)      ? &troupe__timers__ask__descriptor
-	       : ac_consumers_is_call(in) ? &troupe__consumers__ask__descriptor
-					  : NULL;
+	if (ac_sweeps_is_call(in)) {
+		return rt_bytes_is(in->name, "Keep") ? &troupe__sweeps__rule__descriptor
+						     : &troupe__sweeps__start__descriptor;
+	}
+	return ac_delete_is_command(in->name) ? &troupe__sweeps__delete__descriptor
+	       : ac_timers_is_call(in)        ? &troupe__timers__ask__descriptor
+	       : ac_consumers_is_call(in)     ? &troupe__consumers__ask__descriptor
+					      : NULL;
 }
 
 /* Removes fields with default values: an operator's command about timers or consumers sets only a

@@ -9,6 +9,7 @@
 #include "actors/contract/copy_command.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/registry.h"
+#include "actors/contract/sweep_calls.h"
 #include "actors/contract/timer_calls.h"
 #include "actors/process/positional.h"
 #include "cmd/trouped/auth/auth_core.h"
@@ -221,11 +222,15 @@ static bool authorize_application_entity(const struct check *check, const struct
 	if (ac_copy_is_command(in->name)) {
 		return authorize_admin(check);
 	}
+	if (verb == AC_MAY_COMMAND && ac_delete_is_command(in->name)) {
+		verb = AC_MAY_ERASE;
+	}
 	if (in->command_id.data != NULL && ac_positional_is_process_command(in) &&
 		!authorize_process_id(check, in)) {
 		return false;
 	}
-	return authorize_permission(check, verb, parts, verb == AC_MAY_EVENTS ? 2 : 3) &&
+	return authorize_permission(
+		       check, verb, parts, verb == AC_MAY_EVENTS || verb == AC_MAY_ERASE ? 2 : 3) &&
 	       (verb != AC_MAY_COMMAND || !ac_effect_is_command(in->name) ||
 		       authorize_verb(check, AC_MAY_WORK));
 }
@@ -385,6 +390,18 @@ static bool authorize_catalog(const struct check *check, bool writes)
 							   : authorize_token(check);
 }
 
+/* A sweep removes only what is due anyway, but its report names entities of any type. */
+static bool authorize_sweeps(const struct check *check)
+{
+	const struct rt_bytes all[] = {rt_bytes_str("*"), rt_bytes_str("*")};
+	if (!rt_bytes_is(check->in->id, AC_SWEEPS_ALL)) {
+		return authorize_admin(check);
+	}
+	return (rt_bytes_is(check->in->name, "Rules") &&
+		       td_principal_has(check->principal->some, AC_MAY_STATUS)) ||
+	       authorize_permission(check, AC_MAY_ERASE, all, 2);
+}
+
 static bool authorize_own_entity(const struct check *check)
 {
 	const struct pr_call *in = check->in;
@@ -404,6 +421,9 @@ static bool authorize_own_entity(const struct check *check)
 	}
 	if (ac_consumers_is_call(in)) {
 		return authorize_consumers(check);
+	}
+	if (ac_sweeps_is_call(in)) {
+		return authorize_sweeps(check);
 	}
 	if (sh_find_is_call(in)) {
 		return authorize_search(check);
@@ -430,7 +450,8 @@ static bool authorize_entity(const struct check *check)
 	if (ac_positional_is_process_command(in) && !authorize_process_id(check, in)) {
 		return false;
 	}
-	return ac_copy_is_command(in->name) || ac_effect_is_command(in->name)
+	return ac_copy_is_command(in->name) || ac_effect_is_command(in->name) ||
+			       ac_delete_is_command(in->name)
 		       ? authorize_admin(check)
 		       : authorize_own_entity(check);
 }
@@ -445,7 +466,7 @@ static bool authorize_cluster(const struct check *check)
 		return true;
 	}
 	return rt_bytes_is(name, "status") || rt_bytes_is(name, "hash") ||
-			       rt_bytes_is(name, "usage")
+			       rt_bytes_is(name, "usage") || rt_bytes_is(name, "sweeps")
 		       ? authorize_verb(check, AC_MAY_STATUS)
 	       : rt_bytes_is(name, "enter")   ? authorize_verb(check, AC_MAY_JOIN)
 	       : rt_bytes_is(name, "certify") ? authorize_verb(check, AC_MAY_GATE)
@@ -571,6 +592,7 @@ bool td_authorize_is_audited(const struct pr_call *in)
 		return rt_bytes_is(in->type, SH_CLUSTER_TYPE) ||
 		       rt_bytes_is(in->type, AC_CATALOG_TYPE) || ac_consumers_is_call(in) ||
 		       (ac_timers_is_call(in) && !rt_bytes_is(in->name, "Report")) ||
+		       ac_sweeps_is_call(in) || ac_delete_is_command(in->name) ||
 		       (ac_copy_is_command(in->name) && in->expected <= 1) ||
 		       (rt_bytes_is(in->type, AC_PROGRESS_TYPE) && rt_bytes_is(in->name, "Skip")) ||
 		       (rt_bytes_is(in->type, AC_TOKENS_TYPE) && !rt_bytes_is(in->name, "Use"));

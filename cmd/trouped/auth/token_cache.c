@@ -28,14 +28,16 @@ static void principal_print_feed_rights(struct td_principal *principal)
 	principal->feed_rights = rt_bytes_of(text.data, text.size);
 }
 
-/* Roles are spelled out, so `read` and its four rights have the same hash. */
+/* Roles are spelled out, so `read` and its four rights have the same hash. Records store
+ * it, so it leaves out `erase`, which the role admin has not always had. */
 static uint32_t principal_hash_permissions(const struct td_principal *principal)
 {
 	uint64_t sum = 0;
 	for (uint32_t i = 0; i < principal->right_count; i++) {
 		char right[AC_PERMISSION_TEXT];
 		ac_permission_print(&principal->rights[i], right);
-		sum += rt_hash(right, strlen(right));
+		sum += principal->rights[i].verb != AC_MAY_ERASE ? rt_hash(right, strlen(right))
+								 : 0;
 	}
 	return (uint32_t)sum | 1;
 }

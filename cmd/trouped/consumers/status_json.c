@@ -4,6 +4,7 @@
 #include <string.h>
 #include <troupe/application.h>
 
+#include "actors/projection/event.h"
 #include "cmd/text.h"
 #include "cmd/trouped/consumers/consumers_core.h"
 #include "proto/status_fields.h"
@@ -100,9 +101,10 @@ json_t *td_consumers_read(struct rt_bytes listing, uint64_t fed_by, bool stale)
 
 static void listing_follows(json_t *one, const char *const *types, const char *tag)
 {
-	for (; types != NULL && *types != NULL; types++) {
+	const char *type;
+	for (size_t i = 0; (type = ac_projection_types_at(types, i)) != NULL; i++) {
 		(void)json_array_append_new(
-			json_object_get(one, PR_FIELD(types)), json_string(*types));
+			json_object_get(one, PR_FIELD(types)), json_string(type));
 	}
 	listing_set(one, PR_FIELD(tag), json_string(tag != NULL ? tag : ""));
 }

@@ -75,6 +75,10 @@ void troupe_reply(struct troupe_out *out, const ProtobufCMessage *reply);
  * `return troupe_refuse(out, "insufficient funds")`. */
 bool troupe_refuse(struct troupe_out *out, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+/* Deletes the entity after the events of this command (docs/removing.md). Its timers end, later calls
+ * get NOT_FOUND, and the next sweep removes its history. Call it only from decide. It has no effect
+ * if the command is refused. */
+void troupe_delete(struct troupe_out *out);
 /* Adds a tag to the current event. Call it only from the aggregate's `tags` function. */
 void troupe_tag(struct troupe_out *out, const char *tag);
 

@@ -86,6 +86,8 @@ void troupe_then_events(struct troupe_test *test, const ProtobufCMessage *const 
  * kind. */
 void troupe_then_accepted(struct troupe_test *test, size_t event_count);
 void troupe_then_refused(struct troupe_test *test, const char *text);
+/* The chosen entity has been deleted with troupe_delete. Any further call to it fails the test. */
+void troupe_then_deleted(struct troupe_test *test);
 void troupe_then_reply(struct troupe_test *test, const ProtobufCMessage *reply);
 /* Asserts that the entity's state, or the snapshot that `save` makes of it, equals `state`. */
 void troupe_then_state(struct troupe_test *test, const ProtobufCMessage *state);

@@ -183,6 +183,11 @@ enum troupe_on_poison {
 	TROUPE_STOP = 1
 };
 
+/* Add this to a projection's `types` if it forgets deleted entities (docs/removing.md). For each of
+ * them, `project` then gets an event with this manifest and without a message, whatever `tag` is. As
+ * the only item of `types`, it stands for all types. */
+#define TROUPE_DELETED "$Deleted"
+
 struct troupe_projection {
 	const char *name; /* must match [a-z][a-z0-9_]{0,31} */
 	/* The projection's version, 1 or more. A view of another version is migrated if possible,

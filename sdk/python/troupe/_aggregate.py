@@ -284,8 +284,8 @@ def command(method: Any = None, *, must_exist: bool = False, must_be_new: bool =
     """Marks a method as a command. `add_line` is named `AddLine` on the wire, and its parameters are the fields.
 
     The method must not change the state. It returns an event, several events (in a list, or by `yield`), None or a
-    `Reply`, or it raises `Refused`. Events are data classes, and must be declared in the return hint. Return a `Timer`
-    or an `Effect` in the same way as an event.
+    `Reply`, or it raises `Refused`. Events are data classes, and must be declared in the return hint. Return a
+    `Timer`, an `Effect` or `Delete()` in the same way as an event.
 
     With `must_exist`, an entity without events refuses the command with `EntityNotFound`. With `must_be_new`, an entity
     that has events refuses it with `EntityExists`.

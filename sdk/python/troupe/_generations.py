@@ -43,6 +43,7 @@ class Definition:
     source: str
     version: int = 1
     parallel: bool = False
+    forget: Callable[[Stored[None], Any], object] | None = None
     has_warned: bool = False
 
     @functools.cached_property

@@ -141,13 +141,14 @@ class EventType:
 
 
 def _event_classes(hint: Any, where: str) -> Iterator[Any]:
+    from ._delete import Delete
     from ._effects import Effect
     from ._timers import Timer
     for one in hints.choices(hint):
         if get_origin(one):
             for inner in get_args(one):
                 yield from _event_classes(inner, where)
-        elif pydantic.is_model(one) and pydantic.is_ours(one):  # BaseModel says as little as `object`.
+        elif one is Delete or pydantic.is_model(one) and pydantic.is_ours(one):  # BaseModel says as little as `object`.
             continue
         elif hints.is_record(one) and one not in REGISTERED:
             yield one

@@ -101,10 +101,21 @@ def _source(function: Callable[..., object]) -> str:
     return f"{os.path.basename(code.co_filename) if code else ''}:{getattr(function, '__name__', '')}"
 
 
+def _check_function(function: Callable[..., object]) -> None:
+    name = getattr(function, "__name__", repr(function))
+    if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
+        raise TypeError(f"{name}: a projection must be a plain function, not async or a generator")
+    try:
+        inspect.signature(function).bind(None, None)
+    except TypeError:
+        raise TypeError(f"{name}: a projection must take two arguments, (event, db)") from None
+
+
 def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequence[str] = (),
                reset: str | Sequence[str] = (), name: str = "", tag: str = "", patience: float = 5, version: int = 1,
                tables: str | Sequence[str] = (), on_error: Literal["stop", "park"] = "stop", start: Start = "beginning",
-               parallel: bool = False) -> Callable[[Callable[[Stored[Any], Any], object]], Projection]:
+               parallel: bool = False, forget: Callable[[Stored[None], Any], object] | None = None,
+               ) -> Callable[[Callable[[Stored[Any], Any], object]], Projection]:
     """Turns `def f(event: Stored[Placed], db)` into a projection of the given types' events into your database.
 
     The type hint of `event` and the `tag` select which events the function receives. Each event takes effect exactly
@@ -123,6 +134,7 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     - `patience`: how many seconds an event waits for an event that it depends on, if that event does not exist.
     - `parallel`: lets several workers write to PostgreSQL at once. The function must then not do a read-modify-write on
       a row that events of other entities also change.
+    - `forget`: a function `(deleted, db)` that removes the rows of the deleted entity `deleted.type`/`deleted.id`.
     """
     check_connect(connect)
     start_fields(start)
@@ -135,15 +147,12 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
         raise ValueError(f'on_error: expected "stop" or "park", found {on_error!r:.80}')
     if not patience >= 0:
         raise ValueError(f"patience: expected 0 or more seconds, found {patience}")
+    if forget is not None:
+        _check_function(forget)
 
     def make(function: Callable[[Stored[Any], Any], object]) -> Projection:
-        if inspect.iscoroutinefunction(function) or inspect.isgeneratorfunction(function):
-            raise TypeError(f"{function.__name__}: a projection must be a plain function, not async or a generator")
-        try:
-            inspect.signature(function).bind(None, None)
-        except TypeError:
-            raise TypeError(f"{function.__name__}: a projection must take two arguments, (event, db)") from None
+        _check_function(function)
         definition = Definition(name or function.__name__, Interest([source, *sources], tag, function), function,
-                                schema, _source(function), version, parallel)
+                                schema, _source(function), version, parallel, forget)
         return Projection(definition, connect, min(patience, 86_400), on_error == "park", start)
     return make

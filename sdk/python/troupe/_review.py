@@ -116,6 +116,7 @@ class Review:
     def _discarded(self, handler: Handler) -> Iterator[str]:
         """Statements that make an event, a timer, a reply or a refusal, and do nothing with it."""
         from ._aggregate import Reply
+        from ._delete import Delete
         from ._effects import Effect
         from ._timers import Timer
         function = inspect.unwrap(handler.function)
@@ -132,8 +133,8 @@ class Review:
                 made, verb = value(node.value.func), "return"
                 if isinstance(made, type) and issubclass(made, Refused):
                     verb = "raise"
-                elif getattr(made, "__func__", None) is not Timer.clear and not (
-                        isinstance(made, type) and (made in self._model.by_class or made in (Reply, Timer, Effect))):
+                elif getattr(made, "__func__", None) is not Timer.clear and not (isinstance(made, type) and (
+                        made in self._model.by_class or made in (Reply, Timer, Effect, Delete))):
                     continue
                 yield (f"{function.__qualname__}, line {node.lineno}: {ast.unparse(node.value.func)}(...) is created "
                        f"but not used; {verb} it")

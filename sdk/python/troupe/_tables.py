@@ -7,10 +7,12 @@ import logging
 import os
 import time
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Any
 
 from ._consumer import Delivery
 from ._database import Connection, is_contention, is_outage
+from ._delete import DELETED
 from ._errors import Refused
 from ._feed import label
 from ._generations import TORN, Definition, Generations, Json, Stale, parts_of
@@ -138,7 +140,9 @@ class Tables(Generations):
         interest, self._cannot_shadow = self.definition.interest, ""
         for index, event in events:
             try:
-                if interest.wants(event):
+                if event.name == DELETED:
+                    self._forget(db, handle, event)
+                elif interest.wants(event):
                     self.definition.function(interest.decode(event), handle)
                     db.end_event()
             except Exception as error:
@@ -148,6 +152,20 @@ class Tables(Generations):
                 raise EventFailed(index, f"{label(event)}: {error!r}") from error
             if self._cannot_shadow:
                 raise CannotShadow(self._cannot_shadow)
+
+    def _forget(self, db: Connection, handle: Any, notice: Stored[Any]) -> None:
+        if self.definition.forget:
+            self.definition.forget(replace(notice, data=None), handle)
+            db.end_event()
+
+    def _drop_parked_of(self, db: Connection, prefix: str | None, notices: Sequence[Stored[bytes]]) -> None:
+        """Drops the parked events of deleted entities, which hold their payloads."""
+        ends = {(notice.type, notice.id): notice.position.offset for notice in notices}
+        for one in map(json.loads, db.column(f"SELECT event FROM {prefix or ''}troupe_parked WHERE name = ? AND "
+                                             "shard >= 0", self.name)):
+            if one["offset"] <= ends.get((one["type"], one["id"]), 0) and one["event"] != DELETED:
+                db.execute(f"DELETE FROM {prefix or ''}troupe_parked WHERE {_ONE}", self.name, one["shard"],
+                           one["offset"], one["index"])
 
     def apply(self, generation: Json, delivery: Delivery) -> int:
         """Applies a delivery, and returns the number of parked events."""
@@ -182,6 +200,8 @@ class Tables(Generations):
                 db.execute(f"INSERT INTO {prefix or ''}troupe_parked (name, shard, event_offset, event_index, event) "
                            "VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING", self.name, *event.position, event.index,
                            _parked_text(event, error, attempts))
+            if notices := [event for event in delivery.events if event.name == DELETED]:
+                self._drop_parked_of(db, prefix, notices)
             position = _moved(self._position(db, prefix, generation, last=True), delivery)
             if prefix is None:
                 self._store_position(position, generation["version"])

@@ -17,6 +17,7 @@ from . import _refusals as refusals
 from . import _pydantic as pydantic
 from . import _slips as slips
 from ._aggregate import Aggregate, Context, Reply
+from ._delete import DELETED_EVENT, Delete
 from ._effects import Effect
 from ._errors import BadRequest, EntityExists, EntityNotFound, Internal, Invalid, Refused
 from ._failures import Failures
@@ -28,13 +29,13 @@ from ._wire import FIXED64, MANY, STATE, blob, number, parser, varint
 
 log = logging.getLogger("troupe")
 parse_event = parser([b"", 1, b"", MANY, 0])
-_parse_turn = parser([0, b"", b"", 0, b"", MANY, MANY, 0, 0])
+_parse_turn = parser([0, b"", b"", 0, b"", MANY, MANY, 0, 0, 0])
 _parse_ask = parser([0, b"", b"", b"", FIXED64, b""])
 _MISSING = number(3, 1)
 _SNAPSHOT_MAX = 12 << 20
 _ENTRY_BYTES = 700  # of a kept state besides its fields: context, id, key, and a table that is rebuilt now and then
 _KEY_BITS = 53
-_PLANS = frozenset([Timer, Effect])
+_PLANS = frozenset([Timer, Effect, Delete])
 _PLANS_MAX = 1000
 
 
@@ -195,6 +196,9 @@ def _outcome(model: Model, state: Aggregate, ask: list[Any], timers: bool) -> by
         copies.append(stored)
         out += b"\x12", varint(len(packed)), packed
         context._grown += len(packed)
+    if plans and Delete() in plans:
+        plans = [plan for plan in plans if type(plan) is not Delete]
+        out.append(DELETED_EVENT)
     if plans:
         if not timers:
             raise RuntimeError("the node is too old to store timers and effects, and would lose them; upgrade the node")
@@ -304,10 +308,11 @@ class States:
             self._free_bytes += self._kept.pop(key).context._size
 
     def _turn(self, base: int, turn: bytes, timers: bool) -> bytes:
-        key, type_name, id, seq, snapshot, events, asks, time_ms, save_at = _parse_turn(turn)
+        key, type_name, id, seq, snapshot, events, asks, time_ms, save_at, fresh = _parse_turn(turn)
         key |= base
         if type_name:
-            self._begin(key, self._models[type_name], Context(id.decode(), seq), snapshot)
+            self._begin(key, self._models[type_name], Context(id.decode(), seq),
+                        snapshot if seq and not fresh else None)
         state = self._kept.get(key)
         if state is None or state.context.seq != seq:
             self._drop(key)
@@ -348,10 +353,10 @@ class States:
         for watch in model.review.shared.values():
             watch.undo()
 
-    def _begin(self, key: int, model: Model, context: Context, snapshot: bytes) -> None:
+    def _begin(self, key: int, model: Model, context: Context, snapshot: bytes | None) -> None:
         self._drop(key)
         try:
-            state = model.state.decode(snapshot) if context.seq else model.cls()
+            state = model.cls() if snapshot is None else model.state.decode(snapshot)
         except Exception as error:
             log.warning("%s/%s: the snapshot cannot be read: %s", model.name, context.id, error)
         else:

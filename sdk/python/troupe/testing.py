@@ -24,6 +24,7 @@ from . import _slips as slips
 from . import _wire as wire
 from ._aggregate import EPOCH, Aggregate, Command, Context, Id, Query, checked_id, epoch_ms
 from ._client import refusal_of, reply_to
+from ._delete import DELETED, Delete
 from ._effects import Answer, Effect, EffectCommand
 from ._ephemeral import StartNode, TestNode
 from ._errors import Invalid, NamedRefusal, Refused
@@ -103,6 +104,7 @@ class Scenario(Generic[A]):
         self._timers: dict[str, Timer] = {}  # in the order in which they were set
         self._effects: list[tuple[str, Effect]] = []  # with their keys
         self._keys = 0
+        self._deleted = False
         self._metadata = b""  # of the current command
         self._inherited: dict[tuple[type, str], bytes] = {}  # metadata, by the name of a timer or the key of an effect
         self.state: A = aggregate()
@@ -124,6 +126,8 @@ class Scenario(Generic[A]):
         self._metadata = _metadata.encode(metadata)
         self._reject_unseen_refusal()
         _same(message.type, self._model.name, "the message is for another aggregate")
+        if self._deleted:
+            raise AssertionError("the entity is deleted: a node responds with NotFound")
         if isinstance(message, Query) and not self.state.context.seq:
             raise AssertionError("cannot query an entity without events: a node responds with NotFound")
         if time:
@@ -186,7 +190,7 @@ class Scenario(Generic[A]):
         return self
 
     def then(self, *events: object) -> Scenario[A]:
-        """Asserts that the command was accepted and produced exactly these events."""
+        """Asserts that the command was accepted and produced exactly these events, which may include `Delete()`."""
         _same(self._accepted().events, list(events), "the command emitted other events than expected")
         return self
 
@@ -275,6 +279,8 @@ class Scenario(Generic[A]):
         pack_plans(self._model, outcome.plans)
         self._apply(outcome.events)
         self._plan(outcome.plans)
+        if self._deleted:
+            self._timers.clear()
         return outcome
 
     def _dated(self, timer: Timer) -> Timer:
@@ -349,6 +355,9 @@ class Scenario(Generic[A]):
     def _apply(self, events: Iterable[object]) -> None:
         twin = self._restored()
         for event in events:
+            if isinstance(event, Delete):
+                self._deleted = True
+                continue
             name, version, payload, _ = _encoded(self._model, event)
             for state in (self.state, twin):
                 state.context.seq += 1
@@ -372,6 +381,10 @@ def _stored(interest: Interest, events: Iterable[tuple[Id, object]],
     found = []
     seqs: Counter[tuple[str, str]] = Counter()
     for offset, (given_id, event) in enumerate(events, 1):
+        if isinstance(event, Delete):
+            found += [Stored(b"{}", name, id, seq + 1, DELETED, 1, epoch_ms(_TIME), Position(0, offset))
+                      for (name, id), seq in seqs.items() if id == checked_id(given_id)]
+            continue
         sources = [name for name, model in interest.models.items()
                    if (event.type in ("", name) if isinstance(event, Raw) else model and type(event) in model.by_class)]
         if not sources:
@@ -440,7 +453,7 @@ def project(projection: Projection, connection: C, events: Mapping[K, Sequence[o
             metadata: Mapping[str, str] | None = None) -> C:
     """Creates the projection's tables in `connection`, applies `events` (by entity id), and returns `connection`.
 
-    Each event has the given `metadata`.
+    Each event has the given `metadata`. `Delete()` after an entity's events runs the projection's `forget`.
     """
     pairs = [(id, one) for id in events for one in events[id]]
     projection._fill(connection, _stored(projection._interest, pairs, metadata))

@@ -97,6 +97,15 @@ export interface DecideContext<Events = Types["emitted"], Commands = Types["comm
   readonly effect: (effect: Effect<Commands>) => DecideContext<Events, Commands>;
 }
 
+/** What the third argument of a `decide` handler has beside `DecideContext`. */
+export interface Deleter {
+  /**
+   * Deletes the entity after this command's events. Its timers end, later calls throw `NotFound`, and the next sweep
+   * removes its history.
+   */
+  readonly deleteEntity: () => void;
+}
+
 type Messages = Record<string, Message>;
 type None = Record<never, never>;
 type Inputs<M> = { [K in keyof M]: Input<M[K]> };
@@ -133,7 +142,7 @@ export interface Definition<S, C, E, Q, R> {
     [K in Name<C>]: (
       state: Frozen<Infer<S>>,
       command: Infer<C[K]>,
-      context: WithMetadata<DecideContext<Inputs<E>, Inputs<C>>>,
+      context: WithMetadata<DecideContext<Inputs<E>, Inputs<C>>> & Deleter,
     ) => Reply<R, K, Nothing | Chained>;
   };
   /** A handler for each event. It changes the state in place, or returns the whole new state. */

@@ -7,6 +7,7 @@ export type {
   Context,
   DecideContext,
   Definition,
+  Deleter,
   Frozen,
   Target,
   Types,

@@ -48,6 +48,9 @@ export interface Page {
   more: boolean;
 }
 
+/** @internal The name of the last event of a deleted entity, which only projections that forget get. */
+export const DELETED = "$Deleted";
+
 /** @internal */
 export function blankEnvelope() {
   const tags: string[] = [];

@@ -20,6 +20,7 @@ export class Pending {
     /** The oldest first. */
     readonly effects: readonly Waiting[] = [],
     private readonly keys = 0,
+    readonly isDeleted = false,
   ) {}
 
   /** After a command at that time, whose metadata its timers and effects inherit. */
@@ -34,11 +35,17 @@ export class Pending {
       [...named.values()].sort((one, other) => one.atMs - other.atMs),
       [...this.effects, ...effects.map((effect, i) => ({ key: `effect-${this.keys + i + 1}`, effect, metadata }))],
       this.keys + effects.length,
+      this.isDeleted,
     );
   }
 
   without(ended: Timer | Waiting): Pending {
     const isLeft = (one: Timer | Waiting): boolean => one !== ended;
-    return new Pending(this.timers.filter(isLeft), this.effects.filter(isLeft), this.keys);
+    return new Pending(this.timers.filter(isLeft), this.effects.filter(isLeft), this.keys, this.isDeleted);
+  }
+
+  /** The timers of a deleted entity end, but its effects are still sent. */
+  deleted(): Pending {
+    return new Pending([], this.effects, this.keys, true);
   }
 }

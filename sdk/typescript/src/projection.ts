@@ -1,6 +1,7 @@
 // The API for defining projections, which write events into the application's own database.
 import { type Start, writeStart } from "./consumer.js";
 import type { Database, Sql } from "./database.js";
+import { DELETED, type Envelope, type RawEvent } from "./events.js";
 import { type Claim, hashOf } from "./layout.js";
 import { INT32_MAX, checkName, whole } from "./options.js";
 import { Writer } from "./protobuf.js";
@@ -47,9 +48,11 @@ export interface ProjectionOptions {
   tag?: string;
   /** How long an event waits for an event that it depends on, if that is not in the feed. Default: 5,000 ms. */
   causeWaitMs?: number;
+  /** Removes the rows of a deleted entity: ({ id, sql }) => sql`DELETE FROM t WHERE id = ${id}`. May be async. */
+  forget?: (context: Envelope & ProjectionTools) => unknown;
 }
 
-const OPTIONS = ["create", "drop", "tables", "version", "onError", "start", "parallel", "tag", "causeWaitMs"];
+const OPTIONS = ["create", "drop", "tables", "version", "onError", "start", "parallel", "tag", "causeWaitMs", "forget"];
 const CREATED = /\bCREATE\s+(?:\w+\s+)?TABLE\s+(?:IF\s+NOT\s+EXISTS\s+)?(?:\S+?\.)?["`[]?(\w+)/gi;
 
 /** The module that has called `projection`, unless a bundler may have named it. */
@@ -75,6 +78,18 @@ export class Projection extends Subscriber<ProjectionTools> {
     const shape = hashOf([create, ...tables].join(" ").trim().replace(/\s+/g, " "));
     const lower = [...new Set(names.map((name) => name.toLowerCase()))].sort();
     return { version, types: this.filter.sort(), tag, source: this.source, tables: lower, shape };
+  }
+
+  /** @internal */
+  override reads(event: RawEvent): boolean {
+    return event.envelope.name === DELETED || super.reads(event);
+  }
+
+  /** @internal */
+  override handle(event: RawEvent, tools: ProjectionTools): unknown {
+    const { envelope } = event;
+    if (envelope.name !== DELETED) return super.handle(event, tools);
+    return this.follows(envelope.type) ? this.options.forget?.({ ...envelope, ...tools }) : undefined;
   }
 
   /** Binds the projection to a database. Pass the result to `work`. */
@@ -106,6 +121,8 @@ export function projection(name: string, options: ProjectionOptions = {}): Proje
     throw new TypeError(`${place}: "tables" is for tables that migrations create; with "create", also give "drop"`);
   if (!["stop", "park"].includes(onError))
     throw new TypeError(`${place}: onError: expected "stop" or "park", found ${JSON.stringify(onError)}`);
+  if (options.forget !== undefined && typeof options.forget !== "function")
+    throw new TypeError(`${place}: "forget" must be a function`);
   writeStart(new Writer(), options.start);
   whole("version", options.version ?? 1, 1, INT32_MAX);
   whole("causeWaitMs", options.causeWaitMs);

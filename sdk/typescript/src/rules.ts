@@ -1,5 +1,5 @@
 // Validates an aggregate's definition and runs its handlers. The worker and the test kit both use this module.
-import type { CommandContext, DecideContext } from "./aggregate.js";
+import type { CommandContext, DecideContext, Deleter } from "./aggregate.js";
 import { DIGESTED } from "./brand.js";
 import { type Asked, effectOf } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
@@ -79,6 +79,7 @@ export interface Plans {
 export interface Decision {
   events: Emitted[];
   plans: Plans | undefined;
+  deletes: boolean;
   /** JSON text; empty: none. */
   reply: string;
   refusal: string | undefined;
@@ -139,8 +140,9 @@ export function about<T>(what: string, run: () => T): T {
 }
 
 /** The command id, the random number and the functions for timers and effects are made only for those who look. */
-class Deciding implements DecideContext {
+class Deciding implements DecideContext, Deleter {
   plans: Plans | undefined;
+  deletes = false;
   private uuids = 0;
 
   constructor(
@@ -181,6 +183,12 @@ class Deciding implements DecideContext {
 
   get effect(): DecideContext["effect"] {
     return (effect) => this.add("effects", this.rules.effect(effect));
+  }
+
+  get deleteEntity(): Deleter["deleteEntity"] {
+    return () => {
+      this.deletes = true;
+    };
   }
 
   private add<K extends keyof Plans>(kind: K, plan: Plans[K][number]): this {
@@ -401,12 +409,13 @@ export class Rules {
       const context = ask.isQuery ? undefined : new Deciding(id, seq, timeMs, emit, ask, this);
       const result = synchronous(handler(state, data, context ?? { id, seq, timeMs }), name);
       const text = printReply(reply, result === context ? undefined : result, name);
-      if (omission && events.length === 0 && !context?.plans) this.#slip(`${name} did nothing: ${omission}`);
-      return { events, plans: context?.plans, reply: text, refusal: undefined };
+      const deletes = context?.deletes === true;
+      if (omission && events.length === 0 && !context?.plans && !deletes) this.#slip(`${name} did nothing: ${omission}`);
+      return { events, plans: context?.plans, deletes, reply: text, refusal: undefined };
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
       const text = error.reply === undefined ? "" : printReply(reply ?? t.json, error.reply, name);
-      return { events: [], plans: undefined, reply: text, refusal: printRefusal(error) };
+      return { events: [], plans: undefined, deletes: false, reply: text, refusal: printRefusal(error) };
     } finally {
       isOver = true;
     }

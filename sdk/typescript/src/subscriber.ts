@@ -34,6 +34,11 @@ export abstract class Subscriber<Tools> {
     return this.#sources.size > TYPES_MAX ? [] : [...this.#sources.keys()];
   }
 
+  /** @internal */
+  follows(type: string): boolean {
+    return this.#sources.has(type);
+  }
+
   /** @internal A digest of its functions. */
   get code(): string {
     return digest(...[...this.#sources.values()].map(({ handlers }) => handlers));

@@ -1,7 +1,7 @@
 // Applies events to one generation of a projection's tables in transactions, and manages parked (failed) events.
 import type { Delivery } from "./consumer.js";
 import { type Database, Statements, isContention, withSql } from "./database.js";
-import { type RawEvent, showEvent } from "./events.js";
+import { DELETED, type RawEvent, showEvent } from "./events.js";
 import type { Generations } from "./generations.js";
 import { type Generation, TORN } from "./layout.js";
 import { textOf } from "./log.js";
@@ -175,11 +175,23 @@ export class Tables {
       const text = parkedText(delivery.events[event], error, attempts);
       await db.rows(`INSERT INTO ${prefix}${PARK} ON CONFLICT DO NOTHING`, this.#name, shard, offset, index, text);
     }
+    await this.#dropParkedOf(db, delivery.events.filter(({ envelope }) => envelope.name === DELETED));
     const position = moved(await this.#position(db, true), delivery);
     if (this.#shadow)
       await db.rows(`UPDATE ${prefix}troupe_positions SET position = ? WHERE name = ?`, position, this.#name);
     else await this.generations.layout.storePosition(db, position, this.generation.version);
     return this.#count(db);
+  }
+
+  /** Drops the parked events of deleted entities, which hold their payloads. */
+  async #dropParkedOf(db: Statements, notices: RawEvent[]): Promise<void> {
+    if (notices.length === 0) return;
+    const ends = new Map(notices.map(({ envelope: { type, id, offset } }) => [`${type}/${id}`, offset]));
+    for (const text of await db.column(`SELECT event FROM ${this.#parked} WHERE ${ALL}`, this.#name)) {
+      const { type, id, name, shard, offset, index } = parkedEvent(JSON.parse(text) as Parked).envelope;
+      if (name !== DELETED && offset <= (ends.get(`${type}/${id}`) ?? 0))
+        await db.rows(`DELETE FROM ${this.#parked} WHERE ${ONE}`, this.#name, shard, offset, index);
+    }
   }
 
   parked(limit: number): Promise<{ count: number; parked: object[] }> {

@@ -7,7 +7,7 @@ import type { Database } from "./database.js";
 import { inspectCode } from "./declare.js";
 import { type Asked, EFFECT, type Effect, answered } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
-import { type RawEvent, blankEnvelope } from "./events.js";
+import { DELETED, type RawEvent, blankEnvelope } from "./events.js";
 import { textOf } from "./log.js";
 import { plain, resolved, same } from "./matching.js";
 import { type Metadata, NO_METADATA, parseMetadata, printMetadata } from "./metadata.js";
@@ -356,6 +356,12 @@ export class Scenario<T extends Types> {
     return this;
   }
 
+  /** Asserts that a command has deleted the entity. */
+  isDeleted(): this {
+    assert.ok(this.#pending.isDeleted, "the entity is not deleted");
+    return this;
+  }
+
   /** Asserts that these fields of the state have these values. */
   hasState(expected: Partial<T["state"]>): this {
     const state = this.state as object;
@@ -396,7 +402,8 @@ export class Scenario<T extends Types> {
     const { id, timeMs, metadata } = this.#setting;
     const signature = (isQuery ? rules.queries : rules.commands).find(name);
     const ask = { ...this.#setting, isQuery, name, payload, metadata: printMetadata(metadata), uuidOf };
-    const decide = (): Result & Plans => {
+    if (this.#pending.isDeleted) throw new NotFound("the entity was deleted");
+    const decide = (): Result & Plans & { deletes: boolean } => {
       const entity = replay(rules, id, this.#history, from);
       const decision = strictly(() => rules.decide(entity, ask, timeMs));
       if (decision instanceof BadRequest) throw decision;
@@ -408,6 +415,7 @@ export class Scenario<T extends Types> {
         events,
         fired: [],
         ...(decision.plans ?? { timers: [], effects: [] }),
+        deletes: decision.deletes,
         refusal: decision.refusal,
         reply: decision.reply ? (signature.reply ?? t.json).parse(decision.reply) : undefined,
       };
@@ -418,11 +426,8 @@ export class Scenario<T extends Types> {
       result,
       `${name} decides differently the second time; take timeMs and random from the context`,
     );
-    return {
-      result,
-      history: [...this.#history, ...result.events],
-      pending: this.#pending.with(result, timeMs, metadata),
-    };
+    const pending = this.#pending.with(result, timeMs, metadata);
+    return { result, history: [...this.#history, ...result.events], pending: result.deletes ? pending.deleted() : pending };
   }
 
   #outcome<Reply>({ result, history, pending }: Step, timeMs = this.#setting.timeMs): Outcome<T, Reply> {
@@ -433,6 +438,13 @@ export class Scenario<T extends Types> {
       "evolve gives a different state the second time",
     );
     return outcome;
+  }
+
+  /** @internal The notice that a projection gets of its deletion, if there is one. */
+  notices(): RawEvent[] {
+    const seq = this.#history.length + 1;
+    const envelope = { ...blankEnvelope(), type: nameOf(this.target), id: this.#setting.id, name: DELETED, seq, offset: seq };
+    return this.#pending.isDeleted ? [{ envelope, payload: "{}" }] : [];
   }
 
   /** @internal Its events as a feed brings them. */
@@ -560,6 +572,8 @@ export interface History {
   readonly state: unknown;
   /** @internal */
   feed(tag: string | undefined): RawEvent[];
+  /** @internal */
+  notices(): RawEvent[];
 }
 
 /** A command that a process manager is expected to send. */
@@ -650,7 +664,7 @@ export async function reacts(
  */
 export async function project(projection: Projection, database: Database, ...scenarios: History[]): Promise<View> {
   const view = projection.into(database);
-  if (!(await view.fill(scenarios.flatMap((scenario) => scenario.feed(projection.options.tag)))))
+  if (!(await view.fill(scenarios.flatMap((scenario) => [...scenario.feed(projection.options.tag), ...scenario.notices()]))))
     assert.fail(`a worker has run ${view.name} in this database; give the test a database of its own`);
   return view;
 }

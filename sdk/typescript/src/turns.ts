@@ -1,5 +1,6 @@
 // The worker's hot path: executes the Turns that a node sends, and encodes their Results (work.proto).
 import { writeEffect } from "./effects.js";
+import { DELETED } from "./events.js";
 import { type Repeats, textOf, traceOf } from "./log.js";
 import { Reader, Writer } from "./protobuf.js";
 import type { Ask, Plans, Rules } from "./rules.js";
@@ -67,6 +68,7 @@ class Turn {
   readonly asks: WireAsk[] = [];
   timeMs = 0;
   saveAt = 0;
+  fresh = false;
 
   constructor(from: Reader) {
     while (from.next()) {
@@ -79,6 +81,7 @@ class Turn {
       else if (from.field === 7) this.asks.push(new WireAsk(from.message()));
       else if (from.field === 8) this.timeMs = from.number;
       else if (from.field === 9) this.saveAt = from.number;
+      else if (from.field === 10) this.fresh = from.number !== 0;
     }
   }
 }
@@ -142,6 +145,10 @@ function answer(kept: Kept, ask: WireAsk, timeMs: number, hasTimers: boolean, ou
     out.bytes(1, type.name).number(2, type.versions.newest).bytes(3, text);
     for (const tag of tags) out.bytes(4, tag);
     out.end(event);
+  }
+  if (decision.deletes) {
+    const event = out.begin(2);
+    out.bytes(1, DELETED).end(event);
   }
   return out.bytes(3, decision.reply);
 }
@@ -237,7 +244,7 @@ export class Taker {
     return out;
   }
 
-  #wake({ key, type, id, seq, snapshot }: Turn): Kept | undefined {
+  #wake({ key, type, id, seq, snapshot, fresh }: Turn): Kept | undefined {
     const rules = this.types.get(type);
     if (!rules) throw new Error(`the node sent work for the type ${type}, which this worker does not serve`);
     this.budget.drop(this.#states.get(key));
@@ -248,7 +255,7 @@ export class Taker {
         rules,
         id,
         seq,
-        rules.state.parse(seq > 0 ? snapshot : rules.initialState),
+        rules.state.parse(seq > 0 && !fresh ? snapshot : rules.initialState),
       );
       kept.grown = snapshot.length;
       this.#states.set(key, kept);

@@ -77,4 +77,6 @@ if __name__ == "__main__":
         kit.each([stores.check_events, stores.check_answers], "safe", node)
         kit.each([check_by, check_callers], node)
     kit.each([check_client], data)
+    with kit.Node(data, *OPTIONS[2:]) as node:  # with the examples, for an account to delete
+        kit.each([stores.check_sweep], node)
     kit.end()

@@ -39,6 +39,7 @@ def opened() -> Iterator[Any]:
     with kit.Node(data, "--effects-allow", "%s:%d" % MAIL) as node:
         kit.each([stores.check_events], "workers", node)
         yield node
+        kit.each([stores.check_sweep], node)
 
 
 def check_exactly_once(shop: Shop, when: str) -> None:

@@ -65,4 +65,5 @@ if __name__ == "__main__":
     with kit.Node(data) as node, working(node) as client:
         kit.each([stores.check_events], "metadata", node)
         kit.each([state, inherited], client)
+        kit.each([stores.check_sweep], node)
     kit.end()

@@ -1,6 +1,7 @@
-// The console's view of what takes this node's disk, by part of the store, by type and by view.
+// The console's view of what takes this node's disk, by part of the store, by type and by view,
+// and of how far the node has come with sweeps.
 import {count, el} from "/common.js";
-import {button, bytes, facts, getPrintable, go, link, redraw} from "/console-shared.js";
+import {button, bytes, facts, getPrintable, go, link, onStatus, redraw} from "/console-shared.js";
 
 const share = (part, all) => `${(all ? 100 * part / all : 0).toFixed(1)} %`;
 
@@ -32,9 +33,17 @@ const viewSection = (views) => [
 		[el("a", {href: link("projection", {name: view.name})}, view.name),
 			...[view.bytes, view.oldBytes, view.rebuildBytes, view.otherBytes].map(bytes)]))];
 
+function sweepSection({store, threads}) {
+	const missed = threads.reduce((sum, thread) => sum + thread.sweepsMissed, 0);
+	return [el("h2", null, "Sweeps"),
+		facts([["Replicas sweeping", count(store.sweeping)], ["Stalled", store.sweepStall || null, true],
+			["Entities left alone", count(missed), missed > 0]])];
+}
+
 export async function showUsage(place, parameters, signal) {
-	const body = el("div");
-	place.append(el("div", {class: "title"}, el("h1", null, "Disk usage"), button("Refresh", () => go(link("usage")), {id: "refresh"})), body);
+	const body = el("div"), sweeps = el("div", {id: "sweeps"});
+	place.append(el("div", {class: "title"}, el("h1", null, "Disk usage"), button("Refresh", () => go(link("usage")), {id: "refresh"})), body, sweeps);
+	onStatus((status) => redraw(sweeps, ...status?.store ? sweepSection(status) : []), signal);
 	// Each call counts one more slice of the records, so leaving the view stops the count.
 	for (let usage; !usage?.complete && !signal.aborted;) {
 		usage = await getPrintable("/v1/cluster/usage");

@@ -126,7 +126,7 @@ static void after_the_newest_event_there_is_nothing_yet(void **state)
 	assert_int_equal(ask(0, NEVER), BAD);
 	assert_string_equal(text, "field at_time_ms: lies in the future");
 	assert_int_equal(ask(3, BASE_MS), BAD);
-	assert_string_equal(text, "field at_time_ms: cannot be combined with at_seq");
+	assert_string_equal(text, "field at_time_ms: cannot be combined with at_seq or from_seq");
 }
 
 static void clocks_that_are_set_back_hide_nothing(void **state)

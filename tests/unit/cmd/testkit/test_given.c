@@ -51,6 +51,9 @@ static bool decide(const void *state, const struct troupe_command *command, stru
 					     : COUNT(has("forgotten") ? sum->unsaved : sum->total));
 	troupe_emit(out,
 		has("other event") ? COUNT(1) : CHANGED(has("decide's clock") ? ticks++ : number));
+	if (has("deletes")) {
+		troupe_delete(out);
+	}
 	return true;
 }
 
@@ -159,6 +162,10 @@ static const struct troupe_process passing = {"passing", types, NULL, react, out
 /* ---- views ---- */
 static bool project(const struct troupe_view_event *event, struct troupe_tx *tx)
 {
+	if (strcmp(event->manifest, TROUPE_DELETED) == 0) {
+		return troupe_tx_delete(
+			tx, 0, (const struct troupe_value[]){troupe_text(event->id)});
+	}
 	const struct troupe_value row[] = {troupe_text(event->id),
 		has("column") ? troupe_text("x")
 			      : troupe_integer(TROUPE_AS(basket__changed, event->message)->number)};
@@ -173,7 +180,7 @@ static const struct troupe_view_query selects[] = {
 	{"one", "SELECT * FROM sums WHERE id = $1", by_id}, {0}};
 static const struct troupe_projection sums = {.name = "sums",
 	.version = 1,
-	.types = types,
+	.types = (const char *const[]){"sum", TROUPE_DELETED, NULL},
 	.tables = tables,
 	.queries = selects,
 	.project = project};
@@ -379,6 +386,20 @@ static void judges_claims_about_process_managers_and_views(void **unused)
 	troupe_test_free(t);
 }
 
+static void tells_a_projection_of_a_deletion(void **unused)
+{
+	(void)unused;
+	planted = "";
+	begin();
+	troupe_test_entity(t, "sum", "gone");
+	troupe_when(t, CHANGE(0));
+	planted = "deletes";
+	troupe_when(t, CHANGE(0));
+	planted = "";
+	troupe_then_rows(t, "sums", "SELECT id FROM sums", TROUPE_QUOTE([ {"id" : "a"} ]));
+	troupe_test_free(t);
+}
+
 static void judges_claims_about_routes(void **unused)
 {
 	(void)unused;
@@ -422,6 +443,7 @@ int main(void)
 		cmocka_unit_test(finds_planted_faults),
 		cmocka_unit_test(judges_claims_about_aggregates),
 		cmocka_unit_test(judges_claims_about_process_managers_and_views),
+		cmocka_unit_test(tells_a_projection_of_a_deletion),
 		cmocka_unit_test(judges_claims_about_routes),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

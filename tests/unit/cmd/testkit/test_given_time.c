@@ -42,6 +42,9 @@ static bool on_set(const Alarm__Set *set, struct troupe_out *out)
 		troupe_timer_after(out, set->name, set->after_ms + (has("clock") ? ticks++ : 0),
 			command, ring);
 	}
+	if (has("deletes")) {
+		troupe_delete(out);
+	}
 	return !set->refuse || troupe_refuse(out, "not set");
 }
 
@@ -363,6 +366,20 @@ static void sees_to_effects_that_are_ordered(void **unused)
 	troupe_then(t, ANSWERED(.ok = true, .status = 200, .tries = 1, .key = "k-1"));
 }
 
+static void ends_the_timers_of_a_deleted_entity(void **state)
+{
+	(void)state;
+	troupe_when(t, SET(.name = "a", .after_ms = 10));
+	planted = "deletes";
+	troupe_when(t, SET(.name = "b", .after_ms = 10, .refuse = true));
+	assert_fails(troupe_then_deleted(t), "is not deleted");
+	troupe_when(t, SET(.name = "b", .after_ms = 10));
+	troupe_then_deleted(t);
+	troupe_then_no_timer(t, "a");
+	troupe_then_no_timer(t, "b");
+	assert_fails(troupe_when(t, SET(.name = "c", .after_ms = 10)), "is deleted");
+}
+
 int main(void)
 {
 #define CASE(name) cmocka_unit_test_setup_teardown(name, begin, end)
@@ -376,6 +393,7 @@ int main(void)
 		CASE(judges_claims_about_effects),
 		CASE(gives_an_effect_its_outcome),
 		CASE(sees_to_effects_that_are_ordered),
+		CASE(ends_the_timers_of_a_deleted_entity),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

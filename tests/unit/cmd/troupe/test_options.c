@@ -326,7 +326,8 @@ static void the_help_lists_every_command_once_under_a_heading(void **state)
 	assert_non_null(strstr(text, "\nBackup and restore:\n  backup "));
 	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
 		char start[80];
-		snprintf(start, sizeof(start), "\n  %s %s", c->name, c->words);
+		snprintf(start, sizeof(start), "\n  %s %s", c->name,
+			c->words[0] != '\0' ? c->words : " ");
 		const char *first = strstr(text, start);
 		if (first == NULL || strstr(first + 1, start) != NULL) {
 			fail_msg("%s is not listed exactly once", c->name);

@@ -1,0 +1,157 @@
+/* describe.c - the second half of a plan: says for each record whether it goes, and which of its
+ * timers stay. */
+#include <stdio.h>
+
+#include "actors/sweep/plan.h"
+#include "persistence/timer_rows.h"
+
+#define PENDING_MAX 32768u /* tickets in one range, so that it fits into a record */
+
+struct describing {
+	struct ac_plan *plan;
+	struct ps_sweep_range range;
+	bool changes; /* the range has more to do than earlier sweeps have done */
+};
+
+/* ---- timers ---- */
+
+struct timer_search {
+	struct rt_bytes name;
+	uint64_t ticket;
+	bool found;
+};
+
+static bool describe_visit_timer(void *arg, const struct ps_timer_row *row)
+{
+	struct timer_search *search = arg;
+	search->found =
+		row->ticket == search->ticket && rt_bytes_equal(row->timer.name, search->name);
+	return false;
+}
+
+/* A timer that has ended never comes back, so it does not matter that the rows are newer than the
+ * plan. The timers of a deleted entity end with its history, but its effects belong to the shard. */
+static rt_err describe_find_timer(
+	struct ac_plan *plan, struct rt_bytes owner, struct timer_search *search)
+{
+	const struct ac_plan_entity *entity = ps_pid_table_find(&plan->entities, owner);
+	const struct ps_timer_walk walk = {
+		plan->store, plan->shard, describe_visit_timer, search, &plan->info};
+	if (entity != NULL && entity->ends != 0 && entity->cut >= entity->ends) {
+		return RT_OK;
+	}
+	return ps_timers_named(&walk, owner, search->name);
+}
+
+static rt_err describe_timers(
+	struct describing *describing, uint64_t offset, const struct ps_record *record)
+{
+	struct rt_bytes rest = record->timers, packed;
+	struct ps_timer timer;
+	for (uint32_t i = 0; ps_timers_next(&rest, &packed, &timer); i++) {
+		struct timer_search search = {timer.name, ps_ticket(offset, i), false};
+		if (timer.due_ms == 0) {
+			continue;
+		}
+		RT_TRY(describe_find_timer(
+			describing->plan, timer.pid.size > 0 ? timer.pid : record->pid, &search));
+		if (search.found) {
+			ps_sweep_range_keep_timer(&describing->range, search.ticket);
+		} else {
+			describing->plan->counts.timers++;
+		}
+	}
+	return RT_OK;
+}
+
+/* ---- records ---- */
+
+/* Returns true if a timer sent the record's command. Such a command is never looked up by its id. */
+static bool describe_is_fired(const struct ac_plan *plan, const struct ps_record *record)
+{
+	char prefix[32];
+	struct rt_bytes rest = record->timers, packed;
+	struct ps_timer timer;
+	if (!ps_timers_next(&rest, &packed, &timer) || timer.due_ms != 0) {
+		return false;
+	}
+	snprintf(prefix, sizeof(prefix), "timer:%u:", plan->shard);
+	return rt_bytes_has_prefix(record->command_id, prefix);
+}
+
+/* A record without events is needed only for its pending timers, and to recognize a retry. */
+static bool describe_is_waste(
+	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
+{
+	return record->event_count == 0 &&
+	       (record->command_id.size == 0 || offset + PS_DEDUPE_WINDOW <= plan->upto ||
+		       describe_is_fired(plan, record));
+}
+
+static void describe_count_entity(
+	struct ac_plan *plan, struct ac_plan_entity *entity, uint64_t offset)
+{
+	if (offset == entity->ends) {
+		plan->frees_ids = true;
+		plan->counts.tombstones++;
+	} else if (entity->seq != 0) {
+		*(entity->ends != 0 ? &plan->counts.deleted : &plan->counts.expired) += 1;
+		entity->seq = 0; /* It is counted once. */
+	}
+}
+
+static rt_err describe_command(
+	struct describing *describing, uint64_t offset, size_t size, const struct ps_record *record)
+{
+	struct ac_plan *plan = describing->plan;
+	struct ac_plan_entity *entity = ps_pid_table_find(&plan->entities, record->pid);
+	const bool is_cut = entity != NULL && offset < entity->cut;
+	if (is_cut || describe_is_waste(plan, offset, record)) {
+		ps_sweep_range_remove(&describing->range, offset, offset);
+	}
+	if (is_cut && record->event_count > 0) {
+		describe_count_entity(plan, entity, offset);
+		plan->counts.events += record->event_count - (offset == entity->ends);
+	}
+	RT_TRY(describe_timers(describing, offset, record));
+	const enum ps_sweep_effect effect =
+		ps_sweep_range_effect(&describing->range, offset, record);
+	describing->changes = describing->changes || effect != PS_SWEEP_KEEPS;
+	plan->counts.records += effect == PS_SWEEP_REMOVES;
+	plan->counts.bytes += effect == PS_SWEEP_REMOVES ? size : 0;
+	return describing->range.pending.count < PENDING_MAX ? RT_OK : RT_E_FULL;
+}
+
+static rt_err describe_take(
+	void *arg, uint64_t offset, struct rt_bytes bytes, const struct ps_record *record)
+{
+	struct describing *describing = arg;
+	struct ac_plan *plan = describing->plan;
+	if (record->kind == PS_KIND_COMMAND) {
+		return describe_command(describing, offset, bytes.size, record);
+	}
+	if (record->kind == PS_KIND_REMOVED) {
+		ps_sweep_range_remove(&describing->range, plan->next, offset);
+	} else if (ps_record_is_sweep(record)) {
+		const enum ac_replaced_verdict verdict =
+			ac_replaced_judge(&plan->replaced, offset, describing->range.from);
+		if (verdict != AC_REPLACED_NOT) {
+			ps_sweep_range_remove(&describing->range, offset, offset);
+		}
+		describing->changes = describing->changes || verdict == AC_REPLACED_ALREADY;
+	}
+	return RT_OK;
+}
+
+rt_err ac_plan_describe(struct ac_plan *plan)
+{
+	struct describing describing = {.plan = plan, .range.from = plan->next};
+	const rt_err err = ac_plan_read(plan, plan->upto, describe_take, &describing);
+	describing.range.upto = plan->next - 1;
+	if (err == RT_OK && describing.changes) {
+		plan->packed = ps_sweep_range_pack(&describing.range);
+	}
+	ac_replaced_end_range(&plan->replaced, &describing.range, describing.changes);
+	ps_sweep_range_done(&describing.range);
+	return err != RT_OK ? err : plan->next <= plan->upto ? RT_E_AGAIN : RT_OK;
+}

@@ -1,0 +1,83 @@
+/*
+ * plan.h - decides which records of one shard a sweep removes. docs/removing.md has the rules.
+ *
+ *   survey: reads the log, and notes the entities that are deleted or have a retention rule
+ *   (the leader checks these entities, and sends them commands)
+ *   describe: reads the log again, and makes one SweepRange at a time
+ *
+ * Threads:  the steps block on the disk, and run on a reader thread. One thread at a time.
+ * Requires: the shard has applied all its sweeps, and has indexed the log up to `committed`.
+ * Memory:   AC_PLAN_BYTES for the entities. If they need more, only a part of them is swept.
+ */
+#ifndef ACTORS_SWEEP_PLAN_H
+#define ACTORS_SWEEP_PLAN_H
+
+#include "actors/contract/sweep_calls.h"
+#include "actors/sweep/replaced.h"
+#include "persistence/pid_table.h"
+#include "persistence/sweep_range.h"
+#include "proto/sweeps.pb-c.h"
+
+#define AC_PLAN_BYTES  (32u << 20)
+/* An entity gets the carry command when it has an event that is older than this part of `keep`. */
+#define AC_CARRY_SHARE 4u
+
+/* What the survey has found of an entity. */
+struct ac_plan_entity {
+	struct rt_bytes pid;
+	const Troupe__Sweeps__Rule *rule; /* NULL if its type has none */
+	uint64_t seq;                     /* of its last event */
+	uint64_t cut;      /* its records below this offset are to be removed; 0 if none is */
+	uint64_t cut_seq;  /* the first event that stays, if `cut` is the offset of a carry */
+	uint64_t ends;     /* the offset of its tombstone, or 0 */
+	uint64_t first_ms; /* time of its oldest event after its last carry, or 0 */
+	uint64_t last_ms;  /* time of its last event that is not a carry, or 0 */
+};
+
+struct ac_plan {
+	/* The caller sets these fields, and zeroes the others. */
+	struct ps_store *store;
+	uint32_t shard;
+	const Troupe__Sweeps__Start *request;
+	uint64_t now_ms;
+	uint64_t committed; /* the last offset to look at */
+	size_t bytes_max;   /* for the entities; 0 means AC_PLAN_BYTES */
+
+	uint64_t next; /* the offset at which the next step begins; 0 before the first */
+	uint64_t upto; /* the last record that is old enough to be swept */
+	struct ps_pid_table entities;
+	uint64_t
+		mask; /* only entities whose hash agrees with the request's id in these bits count */
+	/* For each process manager: the first record with an event that it has not handled, and the
+	 * first with a command that it may send again; 0 if there is none. */
+	struct ac_plan_stop {
+		uint64_t event, command;
+	} * stops;
+	struct ac_replaced replaced;
+	Troupe__Sweeps__Counts counts;
+	char spared_why[RT_ERRINFO_TEXT];
+	bool frees_ids;         /* a tombstone is removed */
+	struct rt_bytes packed; /* a SweepRange for the caller to take and free; or empty */
+	struct rt_errinfo info;
+};
+
+/* Each does one step, and returns RT_E_AGAIN while there are more. */
+RT_NODISCARD rt_err ac_plan_survey(struct ac_plan *plan);
+RT_NODISCARD rt_err ac_plan_describe(struct ac_plan *plan);
+void ac_plan_done(struct ac_plan *plan);
+
+/* Counts an entity that the sweep leaves alone although something is due, and keeps the first
+ * reason. */
+void ac_plan_spare(struct ac_plan *plan, struct rt_bytes pid, const char *format, ...)
+	__attribute__((format(printf, 3, 4)));
+
+/* ---- for the two steps ---- */
+/* Passes the next records from plan->next up to `upto` to `take`, and advances plan->next. A gap of
+ * removed records comes as one placeholder at its last offset. `take` may return RT_E_FULL to end the
+ * step after its record. */
+typedef rt_err ac_plan_take_fn(
+	void *arg, uint64_t offset, struct rt_bytes bytes, const struct ps_record *record);
+RT_NODISCARD rt_err ac_plan_read(
+	struct ac_plan *plan, uint64_t upto, ac_plan_take_fn *take, void *arg);
+
+#endif

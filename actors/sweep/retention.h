@@ -1,0 +1,25 @@
+/*
+ * retention.h - what a sweep does to the entities that have a retention rule, between the two halves
+ * of its plan.
+ *
+ * It deletes idle entities, and sends the carry command to those with old events. Before old events
+ * are removed, it reads the entity's state with them and without them, and keeps them if the two
+ * differ. So a wrong carry command, or a deploy that changes `evolve`, loses nothing.
+ *
+ * Threads: the shard's thread.
+ */
+#ifndef ACTORS_SWEEP_RETENTION_H
+#define ACTORS_SWEEP_RETENTION_H
+
+#include "actors/process/request.h"
+#include "actors/sweep/plan.h"
+
+struct ac_retention;
+
+/* Starts the work. `done` runs once it is over, and never inside this call. */
+struct ac_retention *ac_retention_start(struct ac_plan *plan, const struct ac_request_port *port,
+	void (*done)(void *arg), void *arg);
+/* Cancels what is left of the work. Does nothing if `retention` is NULL. */
+void ac_retention_free(struct ac_retention *retention);
+
+#endif

@@ -1,0 +1,229 @@
+/* survey.c - the first half of a plan: finds how far the sweep reaches, what process managers still
+ * need, and where each entity's history may be cut. */
+#include "actors/contract/call.h"
+#include "actors/contract/copy_command.h"
+#include "actors/contract/progress.h"
+#include "actors/contract/sweep_calls.h"
+#include "actors/sweep/plan.h"
+#include "persistence/key.h"
+#include "proto/shard_offsets.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
+
+static uint64_t survey_ago_ms(const struct ac_plan *plan, uint64_t ms)
+{
+	return plan->now_ms > ms ? plan->now_ms - ms : 0;
+}
+
+/* ---- process managers ---- */
+
+static bool process_follows(const Troupe__Sweeps__Process *process, struct rt_bytes type)
+{
+	bool follows = process->n_types == 0;
+	for (size_t i = 0; !follows && i < process->n_types; i++) {
+		follows = rt_bytes_is(type, process->types[i]);
+	}
+	return follows;
+}
+
+static bool process_has_passed(
+	const Troupe__Sweeps__Process *process, uint32_t shard, uint64_t offset)
+{
+	return offset <= (shard < process->n_offsets ? process->offsets[shard] : 0);
+}
+
+static bool process_gets_event(
+	const Troupe__Sweeps__Process *process, const struct ps_record *record)
+{
+	struct rt_bytes rest = record->events;
+	struct ps_event event;
+	while (!ac_copy_is_by(record->by) && ps_record_next_event(&rest, &event)) {
+		if (!ac_event_is_deleted(event.manifest) &&
+			(process->tag[0] == '\0' ||
+				ps_event_has_tag(&event, rt_bytes_str(process->tag)))) {
+			return true;
+		}
+	}
+	return false;
+}
+
+/* A process manager repeats an event's commands until its checkpoint has passed the event, and needs
+ * the first responses then. Its command ids begin with its key. */
+static bool process_may_repeat(
+	const Troupe__Sweeps__Process *process, const struct ps_record *record)
+{
+	struct pr_shard_offsets causes;
+	if (record->depends_on.size == 0 || record->command_id.size < 4 ||
+		ps_get_u32(record->command_id.data) != ac_process_key(process->name) ||
+		pr_shard_offsets_parse(record->depends_on, UINT32_MAX, &causes) != NULL) {
+		return false;
+	}
+	for (size_t i = 0; i < causes.count; i++) {
+		if (!process_has_passed(process, causes.at[i].shard, causes.at[i].offset)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+static void survey_note_stops(
+	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, struct rt_bytes type)
+{
+	for (size_t i = 0; i < plan->request->n_processes; i++) {
+		const Troupe__Sweeps__Process *process = plan->request->processes[i];
+		struct ac_plan_stop *stop = &plan->stops[i];
+		if (stop->event == 0 && !process_has_passed(process, plan->shard, offset) &&
+			process_follows(process, type) && process_gets_event(process, record)) {
+			stop->event = offset;
+		}
+		if (stop->command == 0 && process_may_repeat(process, record)) {
+			stop->command = offset;
+		}
+	}
+}
+
+/* Returns the name of a process manager that may need the entity's records so far, or NULL. */
+static const char *survey_find_holder(const struct ac_plan *plan, struct rt_bytes type)
+{
+	for (size_t i = 0; i < plan->request->n_processes; i++) {
+		const Troupe__Sweeps__Process *process = plan->request->processes[i];
+		if (plan->stops[i].command != 0 ||
+			(plan->stops[i].event != 0 && process_follows(process, type))) {
+			return process->name;
+		}
+	}
+	return NULL;
+}
+
+/* ---- entities ---- */
+
+static bool survey_includes(const struct ac_plan *plan, struct rt_bytes pid)
+{
+	return plan->mask == 0 ||
+	       ((rt_hash_mix(rt_hash(pid.data, pid.size) + 1) ^ plan->request->id) & plan->mask) ==
+		       0;
+}
+
+/* Keeps half of the entities. The ids of consecutive sweeps select all parts in turn. */
+static void survey_halve(struct ac_plan *plan)
+{
+	struct ps_pid_table all = plan->entities;
+	const struct ac_plan_entity *entity;
+	plan->mask = 2 * plan->mask + 1;
+	plan->entities = (struct ps_pid_table){.entry_size = all.entry_size};
+	for (size_t cursor = 0; (entity = ps_pid_table_next(&all, &cursor)) != NULL;) {
+		if (survey_includes(plan, entity->pid)) {
+			struct ac_plan_entity *kept =
+				ps_pid_table_put(&plan->entities, entity->pid);
+			const struct rt_bytes pid = kept->pid;
+			*kept = *entity;
+			kept->pid = pid;
+		}
+	}
+	ps_pid_table_clear(&all);
+}
+
+static const Troupe__Sweeps__Rule *survey_rule_of(const struct ac_plan *plan, struct rt_bytes type)
+{
+	for (size_t i = 0; i < plan->request->n_rules; i++) {
+		if (rt_bytes_is(type, plan->request->rules[i]->type)) {
+			return plan->request->rules[i];
+		}
+	}
+	return NULL;
+}
+
+/* Returns the offset below which the record lets the entity's records go, or 0. */
+static uint64_t survey_cut_at(const struct ac_plan *plan, const struct ac_plan_entity *entity,
+	uint64_t offset, const struct ps_record *record)
+{
+	if (offset != plan->upto) {
+		return 0; /* It is too young. */
+	}
+	if (record->boundary == PS_BOUNDARY_ENDS) {
+		return offset + (record->time_ms <= survey_ago_ms(plan, AC_TOMBSTONE_MS));
+	}
+	const bool expires = record->boundary == PS_BOUNDARY_BEGINS && entity->seq != 0 &&
+			     entity->rule->keep_ms != 0 &&
+			     entity->last_ms <= survey_ago_ms(plan, entity->rule->keep_ms);
+	return expires ? offset : 0;
+}
+
+static void survey_note_events(
+	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, struct rt_bytes type)
+{
+	const Troupe__Sweeps__Rule *rule = survey_rule_of(plan, type);
+	if ((rule == NULL && record->boundary != PS_BOUNDARY_ENDS) ||
+		!survey_includes(plan, record->pid)) {
+		return;
+	}
+	struct ac_plan_entity *entity = ps_pid_table_put(&plan->entities, record->pid);
+	entity->rule = rule;
+	const uint64_t cut = survey_cut_at(plan, entity, offset, record);
+	const char *holder = cut != 0 ? survey_find_holder(plan, type) : NULL;
+	if (holder != NULL) {
+		ac_plan_spare(plan, record->pid,
+			"process manager %s has not handled all earlier events; see `troupe "
+			"process list`",
+			holder);
+	} else if (cut != 0) {
+		entity->cut = cut;
+		entity->cut_seq = record->boundary == PS_BOUNDARY_BEGINS ? record->first_seq : 0;
+	}
+	entity->seq = record->first_seq + record->event_count - 1;
+	entity->ends = record->boundary == PS_BOUNDARY_ENDS ? offset : 0;
+	if (record->boundary == PS_BOUNDARY_BEGINS) {
+		entity->first_ms = 0;
+		entity->last_ms = entity->last_ms != 0 ? entity->last_ms : record->time_ms;
+	} else {
+		entity->last_ms = ac_copy_written_ms(record);
+		entity->first_ms = entity->first_ms != 0 ? entity->first_ms : entity->last_ms;
+		if (rule != NULL && rule->keep_ms != 0 &&
+			entity->last_ms <= survey_ago_ms(plan, rule->keep_ms)) {
+			plan->counts.old_events += record->event_count;
+		}
+	}
+	if (plan->entities.bytes > (plan->bytes_max != 0 ? plan->bytes_max : AC_PLAN_BYTES)) {
+		survey_halve(plan);
+	}
+}
+
+static rt_err survey_take_record(
+	void *arg, uint64_t offset, struct rt_bytes bytes, const struct ps_record *record)
+{
+	struct ac_plan *plan = arg;
+	struct rt_bytes type, id;
+	(void)bytes;
+	if (plan->request->now ||
+		(record->kind == PS_KIND_COMMAND &&
+			ac_copy_written_ms(record) <= survey_ago_ms(plan, AC_DAY_MS))) {
+		plan->upto = offset;
+	}
+	if (record->kind == PS_KIND_COMMAND) {
+		ac_pid_split(record->pid, &type, &id);
+		survey_note_stops(plan, offset, record, type);
+		if (record->event_count > 0) {
+			survey_note_events(plan, offset, record, type);
+		}
+	}
+	return RT_OK;
+}
+
+rt_err ac_plan_survey(struct ac_plan *plan)
+{
+	const uint64_t first = ps_store_first_offset(plan->store, plan->shard);
+	if (plan->next == 0) {
+		troupe__sweeps__counts__init(&plan->counts);
+		plan->entities.entry_size = sizeof(struct ac_plan_entity);
+		plan->stops = RT_MUST(calloc(plan->request->n_processes + 1, sizeof(*plan->stops)));
+		plan->next = first;
+		RT_TRY(ac_replaced_load(
+			&plan->replaced, plan->store, plan->shard, plan->committed, &plan->info));
+	}
+	RT_TRY(ac_plan_read(plan, plan->committed, survey_take_record, plan));
+	if (plan->next <= plan->committed) {
+		return RT_E_AGAIN;
+	}
+	plan->next = first;
+	return RT_OK;
+}

@@ -1,0 +1,373 @@
+/*
+ * sweeps.c - takes a shard's plan through its stages, and reports on it.
+ *
+ *   WAITING --indexed, earlier sweeps applied--> READING --> CHECKING --> PLANNING --> ENDED
+ */
+#include "actors/sweep/sweeps.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/sweep/retention.h"
+#include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/container.h"
+#include "runtime/base/log.h"
+
+#define POLL_MS      50u
+#define CALL_MS      30000u
+#define PAUSE_FACTOR 4u /* times the duration of a step, while the thread handles commands */
+
+enum run_stage {
+	RUN_WAITING,
+	RUN_READING,
+	RUN_CHECKING,
+	RUN_PLANNING,
+	RUN_ENDED
+};
+
+struct run {
+	struct ps_job job;        /* first */
+	struct ac_sweeps *sweeps; /* NULL if the run was dropped while a reader has it */
+	struct ac_shard *shard;
+	TAILQ_ENTRY(run) queued;
+	Troupe__Sweeps__Start *request;
+	enum run_stage stage;
+	bool reading; /* a reader thread owns `plan` and `result` */
+	struct ac_plan plan;
+	rt_err result;                   /* of the last step */
+	uint64_t step_ms, step_commands; /* when that step began */
+	struct ac_retention *retention;
+	uint64_t first, end; /* offsets of the first record that it wrote, and of its SweepEnd */
+	uint32_t percent;
+};
+
+struct ac_sweeps {
+	struct ac_sweeps_options options;
+	struct ac_request_port port;
+	struct rt_timer timer;
+	TAILQ_HEAD(, run) queue; /* the first one is at work */
+	struct shard_sweeps {
+		struct run *run; /* the newest, or NULL */
+		uint64_t missed; /* entities that the last real sweep spared, or 1 if it failed */
+	} shards[];
+};
+
+static void sweeps_wake(struct ac_sweeps *sweeps, uint64_t after_ms)
+{
+	rt_timer_stop(sweeps->port.thread, &sweeps->timer);
+	if (!TAILQ_EMPTY(&sweeps->queue)) {
+		rt_timer_start(sweeps->port.thread, &sweeps->timer, after_ms);
+	}
+}
+
+static void run_free(struct run *run)
+{
+	ac_plan_done(&run->plan);
+	troupe__sweeps__start__free_unpacked(run->request, NULL);
+	free(run);
+}
+
+static void run_conclude(struct run *run, rt_err result)
+{
+	struct ac_sweeps *sweeps = run->sweeps;
+	if (result != RT_OK) {
+		rt_log(RT_LOG_WARN, "sweep", "cannot plan the sweep of shard %u: %s",
+			run->shard->index, rt_errinfo_text(&run->plan.info, result));
+	} else if (run->plan.counts.spared > 0 && !run->request->dry_run) {
+		rt_log(RT_LOG_WARN, "sweep",
+			"shard %u: a sweep left %" PRIu64 " entities alone, such as %s",
+			run->shard->index, run->plan.counts.spared, run->plan.spared_why);
+	}
+	if (!run->request->dry_run) {
+		sweeps->shards[run->shard->index].missed =
+			result != RT_OK ? 1 : run->plan.counts.spared;
+	}
+	run->result = result;
+	run->stage = RUN_ENDED;
+	ac_plan_done(&run->plan);
+	TAILQ_REMOVE(&sweeps->queue, run, queued);
+	sweeps_wake(sweeps, 0);
+}
+
+/* ---- steps on a reader thread ---- */
+
+static void run_work(struct ps_job *job, struct ps_store *store)
+{
+	struct run *run = (struct run *)job;
+	(void)store;
+	run->result = (run->stage == RUN_READING ? ac_plan_survey : ac_plan_describe)(&run->plan);
+}
+
+static uint64_t run_commands(const struct run *run)
+{
+	return atomic_load_explicit(&run->shard->host->count.commands, memory_order_relaxed);
+}
+
+static void run_worked(struct ps_job *job)
+{
+	struct run *run = (struct run *)job;
+	run->reading = false;
+	if (run->sweeps == NULL) {
+		run_free(run);
+		return;
+	}
+	const uint64_t took_ms = rt_thread_now_ms(run->sweeps->port.thread) - run->step_ms;
+	const uint32_t half = run->result != RT_E_AGAIN
+				      ? 50
+				      : (uint32_t)(50 * run->plan.next / (run->plan.committed + 1));
+	run->percent = (run->stage == RUN_READING ? 0 : 50) + half;
+	sweeps_wake(
+		run->sweeps, run_commands(run) != run->step_commands ? PAUSE_FACTOR * took_ms : 0);
+}
+
+static void run_submit_step(struct run *run)
+{
+	run->step_ms = rt_thread_now_ms(run->sweeps->port.thread);
+	run->step_commands = run_commands(run);
+	run->result = RT_E_AGAIN;
+	run->reading = ac_host_read(run->shard->host, &run->job) == RT_OK;
+	if (!run->reading) {
+		sweeps_wake(run->sweeps, POLL_MS);
+	}
+}
+
+/* ---- stages ---- */
+
+/* A plan describes the log as all earlier sweeps have left it. */
+static bool run_may_begin(struct run *run)
+{
+	struct ac_host *host = run->shard->host;
+	const uint32_t shard = run->shard->index;
+	const struct ps_sweep_status status = ps_sweep_status_of(host->store, shard);
+	run->plan.now_ms = ac_host_time(host)->earliest_ms;
+	return ps_store_index_watermark(host->store, shard) >= run->plan.committed &&
+	       status.applied >= status.newest && run->plan.now_ms != 0;
+}
+
+static void run_checked(void *arg)
+{
+	struct run *run = arg;
+	ac_retention_free(run->retention);
+	run->retention = NULL;
+	run->stage = RUN_PLANNING;
+	run_submit_step(run);
+}
+
+/* Takes ownership of `answer`. Returns the record's offset, or 0 if memory is short. */
+static uint64_t run_append(struct run *run, enum ps_kind kind, struct rt_bytes answer)
+{
+	struct ac_shard *shard = run->shard;
+	/* A replica that has a new entity with such an id must not serve the old one's tombstone. */
+	const bool frees_ids = kind == PS_KIND_SWEEP_END && run->plan.frees_ids;
+	const struct ps_record record = {.term = shard->term,
+		.kind = kind,
+		.time_ms = ac_host_wall_ms(shard->host),
+		.answer = answer,
+		.needs_sweep = frees_ids ? shard->tail + 1 : 0};
+	const uint64_t offset = ac_shard_append(shard, &record, NULL);
+	rt_bytes_free(answer);
+	return offset;
+}
+
+/* Writes what the last step has described, and after the last one the end. */
+static rt_err run_write(struct run *run)
+{
+	const struct rt_bytes packed = run->plan.packed;
+	run->plan.packed = (struct rt_bytes){0};
+	if (run->request->dry_run) {
+		rt_bytes_free(packed);
+		return RT_OK;
+	}
+	if (packed.size > 0) {
+		const uint64_t offset = run_append(run, PS_KIND_SWEEP_RANGE, packed);
+		run->first = run->first != 0 ? run->first : offset;
+		if (offset == 0) {
+			return RT_E_NOMEM;
+		}
+	}
+	if (run->result == RT_OK && run->first != 0) {
+		run->end = run_append(run, PS_KIND_SWEEP_END, ps_sweep_end_pack(run->first));
+		return run->end != 0 ? RT_OK : RT_E_NOMEM;
+	}
+	return RT_OK;
+}
+
+static void run_plan_on(struct run *run)
+{
+	const struct ac_sweeps_options *options = &run->sweeps->options;
+	if (!options->is_open(run->shard)) {
+		sweeps_wake(run->sweeps, POLL_MS);
+		return;
+	}
+	if (options->host->read_only && !run->request->dry_run) {
+		run_conclude(run, rt_errinfo_set(&run->plan.info, RT_E_NOSPACE,
+					  "the leader is low on disk space"));
+		return;
+	}
+	const rt_err err = run_write(run);
+	if (err != RT_OK || run->result == RT_OK) {
+		run_conclude(run, err);
+	} else {
+		run_submit_step(run);
+	}
+}
+
+static void sweeps_run(struct rt_thread *thread, struct rt_timer *timer)
+{
+	struct ac_sweeps *sweeps = RT_CONTAINER(timer, struct ac_sweeps, timer);
+	struct run *run = TAILQ_FIRST(&sweeps->queue);
+	(void)thread;
+	if (run == NULL || run->reading || run->stage == RUN_CHECKING) {
+		return;
+	}
+	if (run->stage == RUN_WAITING && !run_may_begin(run)) {
+		sweeps_wake(sweeps, POLL_MS);
+	} else if (run->stage == RUN_WAITING) {
+		run->stage = RUN_READING;
+		run_submit_step(run);
+	} else if (run->result != RT_OK && run->result != RT_E_AGAIN) {
+		run_conclude(run, run->result);
+	} else if (run->stage == RUN_PLANNING) {
+		run_plan_on(run);
+	} else if (run->result == RT_E_AGAIN) {
+		run_submit_step(run);
+	} else {
+		run->stage = RUN_CHECKING;
+		run->retention = ac_retention_start(&run->plan, &sweeps->port, run_checked, run);
+	}
+}
+
+/* ---- calls ---- */
+
+static const char *run_state(const struct run *run)
+{
+	static const char *const names[] = {"waiting", "reading", "checking", "planning", "done"};
+	if (run->stage == RUN_ENDED && run->result != RT_OK) {
+		return "failed";
+	}
+	return names[run->stage == RUN_ENDED && run->end > run->shard->committed ? RUN_PLANNING
+										 : run->stage];
+}
+
+static void sweeps_report(struct run *run, const struct ac_shard *shard, struct ac_call *call)
+{
+	Troupe__Sweeps__Shard report = TROUPE__SWEEPS__SHARD__INIT;
+	report.shard = shard->index;
+	report.state = (char *)(uintptr_t)(run != NULL ? run_state(run) : "idle");
+	if (run != NULL) {
+		report.id = run->request->id;
+		report.dry_run = run->request->dry_run;
+		report.percent = run->percent;
+	}
+	if (run != NULL && run->stage == RUN_ENDED && run->result != RT_OK) {
+		report.error = (char *)(uintptr_t)rt_errinfo_text(&run->plan.info, run->result);
+	} else if (run != NULL && run->stage == RUN_ENDED) {
+		report.sweep = run->end;
+		report.counts = &run->plan.counts;
+		report.spared_why = run->plan.spared_why;
+		report.partial = run->plan.mask != 0;
+	}
+	ac_call_reply(call, &report.base);
+}
+
+/* Takes ownership of the request. A shard that is at work finishes that first. */
+static void sweeps_start(
+	struct ac_sweeps *sweeps, struct ac_shard *shard, Troupe__Sweeps__Start *request)
+{
+	struct run *last = sweeps->shards[shard->index].run;
+	if (last != NULL && (last->stage != RUN_ENDED || last->request->id == request->id)) {
+		troupe__sweeps__start__free_unpacked(request, NULL);
+		return;
+	}
+	if (last != NULL) {
+		run_free(last);
+	}
+	struct run *run = RT_MUST(malloc(sizeof(*run)));
+	*run = (struct run){.job = {.work = run_work, .done = run_worked, .low_priority = true},
+		.sweeps = sweeps,
+		.shard = shard,
+		.request = request,
+		.plan = {.store = shard->host->store,
+			.shard = shard->index,
+			.request = request,
+			.committed = shard->tail}};
+	sweeps->shards[shard->index].run = run;
+	TAILQ_INSERT_TAIL(&sweeps->queue, run, queued);
+	if (TAILQ_FIRST(&sweeps->queue) == run) {
+		sweeps_wake(sweeps, 0);
+	}
+}
+
+void ac_sweeps_call(struct ac_sweeps *sweeps, struct ac_shard *shard, struct ac_call *call)
+{
+	const struct pr_call *in = &call->in;
+	const bool starts =
+		in->kind == TROUPE__KIND__KIND_COMMAND && rt_bytes_is(in->name, "Start");
+	const bool asks = in->kind == TROUPE__KIND__KIND_QUERY && rt_bytes_is(in->name, "Status");
+	Troupe__Sweeps__Start *request =
+		starts && !in->json
+			? pr_validate_unpack(&troupe__sweeps__start__descriptor, NULL, in->payload)
+			: NULL;
+	call->out.shard = shard->index;
+	if (shard->index >= sweeps->options.shard_count || in->json || (request == NULL && !asks)) {
+		troupe__sweeps__start__free_unpacked(request, NULL);
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			AC_SWEEPS_TYPE ": the id must be " AC_SWEEPS_ALL);
+	} else {
+		if (request != NULL) {
+			sweeps_start(sweeps, shard, request);
+		}
+		sweeps_report(sweeps->shards[shard->index].run, shard, call);
+	}
+	ac_answer(shard->host, call);
+}
+
+void ac_sweeps_leave(struct ac_sweeps *sweeps, const struct ac_shard *shard)
+{
+	struct run *run = sweeps->shards[shard->index].run;
+	if (run == NULL) {
+		return;
+	}
+	sweeps->shards[shard->index] = (struct shard_sweeps){0};
+	if (run->stage != RUN_ENDED) {
+		const bool was_first = TAILQ_FIRST(&sweeps->queue) == run;
+		TAILQ_REMOVE(&sweeps->queue, run, queued);
+		if (was_first) {
+			sweeps_wake(sweeps, 0);
+		}
+	}
+	ac_retention_free(run->retention);
+	run->sweeps = NULL;
+	if (!run->reading) {
+		run_free(run);
+	}
+}
+
+uint64_t ac_sweeps_missed(const struct ac_sweeps *sweeps)
+{
+	uint64_t missed = 0;
+	for (uint32_t i = 0; i < sweeps->options.shard_count; i++) {
+		missed += sweeps->shards[i].missed;
+	}
+	return missed;
+}
+
+struct ac_sweeps *ac_sweeps_new(const struct ac_sweeps_options *options)
+{
+	struct ac_sweeps *sweeps = RT_MUST(calloc(
+		1, sizeof(*sweeps) + (options->shard_count + 1) * sizeof(struct shard_sweeps)));
+	sweeps->options = *options;
+	sweeps->port = (struct ac_request_port){
+		options->host->thread, options->submit, options->arg, CALL_MS};
+	rt_timer_init(&sweeps->timer, sweeps_run);
+	TAILQ_INIT(&sweeps->queue);
+	return sweeps;
+}
+
+void ac_sweeps_free(struct ac_sweeps *sweeps)
+{
+	RT_ASSERT(sweeps == NULL || TAILQ_EMPTY(&sweeps->queue));
+	free(sweeps);
+}

@@ -1,0 +1,146 @@
+/* delete.c - troupe delete: deletes an entity, and with --now sweeps its shard. */
+#include <inttypes.h>
+
+#include "actors/contract/sweep_calls.h"
+#include "cmd/text.h"
+#include "cmd/troupe/commands.h"
+#include "cmd/troupe/sweep/sweep.h"
+#include "cmd/troupe/terminal.h"
+#include "runtime/base/text.h"
+
+#define WHY_MAX 200u /* so that the audit log keeps all of it */
+
+static void delete_print(const struct tr_options *options, uint64_t events)
+{
+	struct pr_buffer line = {0};
+	if (options->json) {
+		tr_add_json_string(&line, "{\"ok\":true,\"entity\":", options->words[0]);
+		pr_json_bool(&line, "dry_run", options->dry_run);
+		pr_json_uint(&line, "events", events);
+		pr_buffer_str(&line, "}");
+	} else {
+		pr_buffer_printf(&line, "%s %s deleted after its event %" PRIu64 ".%s",
+			options->words[0], options->dry_run ? "would be" : "is", events,
+			options->sweep.now || options->dry_run
+				? ""
+				: " A daily sweep removes its history within two days.");
+	}
+	(void)tr_print_line(&line);
+}
+
+static bool delete_is_followed(const json_t *projection, const char *type)
+{
+	const json_t *types = json_object_get(projection, "types");
+	bool follows = json_array_size(types) == 0;
+	for (size_t i = 0; i < json_array_size(types); i++) {
+		follows = follows ||
+			  strcmp(cmd_text_field(json_string_value(json_array_get(types, i))),
+				  type) == 0;
+	}
+	return follows;
+}
+
+/* The node knows its own projections and those in workers, but not those of other view nodes. */
+static void delete_name_projections(const struct tr_options *options, const char *type)
+{
+	const struct troupe_call call =
+		tr_json_call(TROUPE_PROJECTION, NULL, NULL, "list", rt_bytes_str("{}"));
+	json_t *list = tr_client_try(options, &call);
+	const json_t *projections = json_object_get(list, "projections");
+	struct pr_buffer names = {0};
+	for (size_t i = 0; i < json_array_size(projections); i++) {
+		const json_t *projection = json_array_get(projections, i);
+		if (!cmd_flag_of(projection, "forgets") && delete_is_followed(projection, type)) {
+			pr_buffer_printf(&names, "%s%s", names.size > 0 ? ", " : "",
+				cmd_text_of(projection, "name"));
+		}
+	}
+	if (names.size > 0) {
+		tr_terminal_error("these projections do not forget deleted entities: %.*s; after "
+				  "the sweep, run "
+				  "`troupe projection rebuild NAME` and then `troupe projection "
+				  "drop-old NAME`",
+			(int)names.size, names.data);
+	}
+	pr_buffer_clear(&names);
+	json_decref(list);
+}
+
+/* The list of entities needs no worker, and an id is the first of all ids that begin with it. */
+static enum tr_exit delete_dry_run(const struct tr_options *options, const struct tr_entity *entity)
+{
+	struct pr_buffer request = {0};
+	struct troupe_answer answer;
+	tr_add_json_string(&request, "{\"limit\":1,\"prefix\":", entity->id);
+	pr_buffer_str(&request, "}");
+	const struct troupe_call call = tr_json_call(
+		TROUPE_ENTITIES, entity->type, NULL, NULL, rt_bytes_of(request.data, request.size));
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
+	json_t *page = code == TR_DONE ? cmd_json_parse(answer.payload, answer.payload_size) : NULL;
+	const json_t *first = json_array_get(json_object_get(page, "entities"), 0);
+	if (code == TR_DONE && strcmp(cmd_text_of(first, "id"), entity->id) != 0) {
+		code = TR_FAIL(
+			TR_USAGE, "%s has no events, or is deleted already", options->words[0]);
+	} else if (code == TR_DONE) {
+		delete_print(options, cmd_count_of(first, "seq"));
+		delete_name_projections(options, entity->type);
+	}
+	json_decref(page);
+	troupe_answer_free(&answer);
+	pr_buffer_clear(&request);
+	return code;
+}
+
+/* An entity that is deleted already has a sequence number, so the command can be run again. */
+static enum tr_exit delete_send(
+	const struct tr_options *options, const struct tr_entity *entity, uint32_t *out_shard)
+{
+	struct troupe_client *client = tr_client_open(options);
+	struct pr_buffer request = {0};
+	struct troupe_answer answer;
+	if (client == NULL) {
+		return TR_USAGE;
+	}
+	tr_add_json_string(&request, "{\"why\":", options->sweep.why);
+	pr_buffer_str(&request, "}");
+	const struct troupe_call call = tr_json_call(TROUPE_COMMAND, entity->type, entity->id,
+		AC_DELETE_COMMAND, rt_bytes_of(request.data, request.size));
+	const int result = troupe_client_call(client, &call, &answer);
+	const enum tr_exit code = result == TROUPE_NOT_FOUND && answer.seq > 0
+					  ? TR_DONE
+					  : tr_client_report(options, client, &call, &answer);
+	if (code == TR_DONE) {
+		delete_print(options, answer.seq - 1);
+		delete_name_projections(options, entity->type);
+	}
+	*out_shard = answer.shard;
+	troupe_answer_free(&answer);
+	pr_buffer_clear(&request);
+	troupe_client_close(client);
+	return code;
+}
+
+enum tr_exit tr_delete(const struct tr_options *options)
+{
+	Troupe__Sweeps__Start start = TROUPE__SWEEPS__START__INIT;
+	const struct rt_bytes why = rt_bytes_str(cmd_text_field(options->sweep.why));
+	struct tr_entity entity;
+	uint32_t shard = 0;
+	if (!tr_entity_of(options->words[0], &entity)) {
+		return TR_USAGE;
+	}
+	if (options->dry_run) {
+		return delete_dry_run(options, &entity);
+	}
+	if (rt_text_trim(why).size == 0 || why.size > WHY_MAX) {
+		return TR_FAIL(TR_USAGE,
+			"a deletion cannot be undone, so it needs a reason of up to %u bytes for "
+			"the audit log: --why 'ticket 4711'",
+			WHY_MAX);
+	}
+	const enum tr_exit code = delete_send(options, &entity, &shard);
+	start.now = true;
+	start.shards = &shard;
+	start.n_shards = 1;
+	return code == TR_DONE && options->sweep.now ? tr_sweep_run(options, &start) : code;
+}

@@ -1,0 +1,36 @@
+/*
+ * sweep.h - what the commands that remove data share (docs/removing.md).
+ *
+ * Threads:  one.
+ * Blocking: until the sweep is complete. Interrupting the command does not stop the sweep.
+ */
+#ifndef CMD_TROUPE_SWEEP_SWEEP_H
+#define CMD_TROUPE_SWEEP_SWEEP_H
+
+#include "cmd/troupe/client.h"
+#include "proto/sweeps.pb-c.h"
+
+#define TR_SWEEP_POLL_MS 100u
+
+/* Calls "$sweeps/all": a command if `message` is given, and otherwise a query. On TR_DONE *out is
+ * the response, which the caller frees with protobuf-c. */
+struct tr_sweep_call {
+	const char *name;
+	const ProtobufCMessage *message;
+	const ProtobufCMessageDescriptor *response;
+};
+enum tr_exit tr_sweep_call(const struct tr_options *options, struct troupe_client *client,
+	const struct tr_sweep_call *call, void **out);
+
+/* Runs a sweep and prints what it removes. Unless it is a dry run, waits until all replicas have
+ * applied it. It chooses start->id. */
+enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Start *start);
+
+/* ---- replicas.c ---- */
+/* Waits until every replica has applied the newest sweep of its shard, and has purged its files.
+ * `least` has a sweep for each shard, which may not have reached any replica yet. */
+enum tr_exit tr_replicas_await(const struct tr_options *options, const uint64_t *least);
+/* Appends a line for each node that says how far it has come, or a JSON array. */
+enum tr_exit tr_replicas_show(const struct tr_options *options, struct pr_buffer *out);
+
+#endif

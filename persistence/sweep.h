@@ -1,0 +1,44 @@
+/*
+ * sweep.h - how far a replica has come with the sweeps in its log (docs/storage.md).
+ *
+ * A sweep is a series of records that says which earlier records go. It is numbered by the offset of
+ * its last record. Each replica applies it in the background, from the newest records to the oldest.
+ * A removed record keeps its offset and term, and is read as a placeholder of the kind
+ * PS_KIND_REMOVED.
+ *
+ * A log that was copied while its source swept has some records from before the sweep, and some
+ * placeholders. Such a log is consistent only once it has applied the sweep itself, so placeholders
+ * and changed records name that sweep in ps_record.needs_sweep.
+ *
+ * Threads: any thread.
+ */
+#ifndef PERSISTENCE_SWEEP_H
+#define PERSISTENCE_SWEEP_H
+
+#include "persistence/record.h"
+#include "persistence/store.h"
+
+/* The index lists a shard's sweep records under this tag. It is not UTF-8, so no event has it. */
+#define PS_SWEEP_TAG "\xff"
+
+struct ps_sweep_status {
+	uint64_t newest;  /* the newest sweep that is committed here; 0 if there is none */
+	uint64_t applied; /* all sweeps up to this one have been applied */
+	uint64_t needed;  /* the log is inconsistent until this sweep has been applied */
+	bool has_residue; /* files may still hold what the applied sweeps have removed */
+};
+struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t shard);
+
+/* Returns true if a leader, whose committed records have all been staged, must wait for a sweep
+ * before it serves. A sweep that the log does not have was lost in a recovery, and does not count. */
+static inline bool ps_sweep_blocks_leader(struct ps_sweep_status status)
+{
+	return status.applied < status.needed && status.applied < status.newest;
+}
+
+static inline bool ps_record_is_sweep(const struct ps_record *record)
+{
+	return record->kind == PS_KIND_SWEEP_RANGE || record->kind == PS_KIND_SWEEP_END;
+}
+
+#endif

@@ -1,0 +1,190 @@
+/* sweep_apply.c - finds a shard's next sweep, and passes the records that it affects to the store. */
+#include "persistence/sweep_apply.h"
+
+#include <inttypes.h>
+
+struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t shard)
+{
+	RT_ASSERT(shard < store->log_count);
+	const struct ps_sweep_state *state = &store->shards[shard].sweep;
+	/* The residue is noted before `applied` rises, so it is read after it. */
+	const uint64_t applied = state->applied;
+	return (struct ps_sweep_status){state->newest, applied, state->needed, state->residue != 0};
+}
+
+bool ps_sweep_is_due(const struct ps_store *store, uint32_t shard)
+{
+	const struct ps_sweep_status status = ps_sweep_status_of(store, shard);
+	return status.applied < status.newest &&
+	       status.newest <= ps_store_index_watermark(store, shard);
+}
+
+/* ---- the next sweep ---- */
+
+static rt_err sweep_list(
+	struct ps_sweep_run *run, uint64_t from, uint64_t upto, struct ps_offsets *out)
+{
+	*out = (struct ps_offsets){.max = SIZE_MAX};
+	return ps_store_tagged(
+		run->store, run->shard, rt_bytes_str(PS_SWEEP_TAG), from, upto, out, &run->info);
+}
+
+/* Sets run->sweep, and *out_first to the offset of its first record. */
+static rt_err sweep_find_end(struct ps_sweep_run *run, uint64_t *out_first)
+{
+	const struct ps_sweep_status status = ps_sweep_status_of(run->store, run->shard);
+	struct ps_offsets found;
+	RT_TRY(sweep_list(run, status.applied + 1, status.newest, &found));
+	rt_err err = RT_OK;
+	run->sweep = *out_first = status.newest;
+	for (size_t i = 0; err == RT_OK && i < found.count; i++) {
+		struct ps_sweep_record record = {.offset = found.at[i]};
+		err = ps_sweep_record_read(run->store, run->shard, &record, &run->info);
+		ps_sweep_range_done(&record.range);
+		if (err == RT_OK && record.kind == PS_KIND_SWEEP_END) {
+			run->sweep = record.offset;
+			*out_first = record.first;
+			break;
+		}
+	}
+	free(found.at);
+	return err;
+}
+
+static rt_err sweep_add_part(struct ps_sweep_run *run, uint64_t offset)
+{
+	struct ps_sweep_record record = {.offset = offset};
+	RT_TRY(ps_sweep_record_read(run->store, run->shard, &record, &run->info));
+	const struct ps_sweep_part part = {offset, record.range.from, record.range.upto};
+	ps_sweep_range_done(&record.range);
+	if (record.kind != PS_KIND_SWEEP_RANGE) {
+		return RT_OK;
+	}
+	if (part.from <= run->reach) {
+		return rt_errinfo_set(&run->info, RT_E_CORRUPT,
+			"shard %u offset %" PRIu64 ": the ranges of a sweep overlap", run->shard,
+			offset);
+	}
+	RT_ARRAY_GROW(run->parts, run->cap, run->count + 1);
+	run->parts[run->count++] = part;
+	run->reach = part.upto;
+	return RT_OK;
+}
+
+static rt_err sweep_begin(struct ps_sweep_run *run)
+{
+	uint64_t first;
+	struct ps_offsets found;
+	run->wipes = run->store->shards[run->shard].wipes;
+	if (!ps_sweep_is_due(run->store, run->shard)) {
+		return RT_E_FENCED;
+	}
+	RT_TRY(sweep_find_end(run, &first));
+	RT_TRY(sweep_list(run, first, run->sweep, &found));
+	rt_err err = RT_OK;
+	for (size_t i = 0; err == RT_OK && i < found.count; i++) {
+		err = sweep_add_part(run, found.at[i]);
+	}
+	free(found.at);
+	return err == RT_OK ? ps_sweep_rows_begin(run) : err;
+}
+
+/* ---- one window ---- */
+
+struct sweep_pass {
+	struct ps_sweep_run *run;
+	struct ps_sweep_window *window;
+	struct ps_sweep_record part;
+	struct pr_buffer replacement;
+	rt_err err;
+};
+
+static rt_err sweep_take_record(struct sweep_pass *pass, uint64_t offset, struct rt_bytes bytes)
+{
+	struct ps_sweep_run *run = pass->run;
+	struct ps_sweep_edit edit = {.offset = offset, .bytes = bytes, .range = &pass->part.range};
+	if (ps_record_decode(bytes, &edit.record) != RT_OK) {
+		return rt_errinfo_set(&run->info, RT_E_CORRUPT,
+			"shard %u offset %" PRIu64 ": the log record is damaged", run->shard,
+			offset);
+	}
+	edit.effect = ps_sweep_range_effect(edit.range, offset, &edit.record);
+	run->examined++;
+	run->removed += edit.effect == PS_SWEEP_REMOVES;
+	if (edit.effect == PS_SWEEP_KEEPS) {
+		return RT_OK;
+	}
+	pass->replacement.size = 0;
+	if (edit.effect != PS_SWEEP_REMOVES) {
+		ps_sweep_rewrite(&edit,
+			ps_sweep_state_source(&run->store->shards[run->shard].sweep),
+			&pass->replacement);
+	}
+	return ps_sweep_window_edit(
+		pass->window, &edit, rt_bytes_of(pass->replacement.data, pass->replacement.size));
+}
+
+static bool sweep_visit_record(void *arg, uint64_t offset, struct rt_bytes bytes)
+{
+	struct sweep_pass *pass = arg;
+	pass->err = sweep_take_record(pass, offset, bytes);
+	return pass->err == RT_OK;
+}
+
+static rt_err sweep_apply_part(
+	struct sweep_pass *pass, const struct ps_sweep_part *part, uint64_t window_from)
+{
+	struct ps_sweep_run *run = pass->run;
+	const struct ps_span span = {.shard = run->shard,
+		.from = part->from > window_from ? part->from : window_from,
+		.upto = part->upto,
+		.bytes = SIZE_MAX,
+		.gaps = PS_GAPS_NONE};
+	pass->part.offset = part->offset;
+	RT_TRY(ps_sweep_record_read(run->store, run->shard, &pass->part, &run->info));
+	const rt_err err =
+		ps_store_read_span(run->store, &span, sweep_visit_record, pass, &run->info);
+	ps_sweep_range_done(&pass->part.range);
+	return err != RT_OK ? err : pass->err;
+}
+
+static rt_err sweep_apply_window(struct ps_sweep_run *run)
+{
+	struct sweep_pass pass = {.run = run, .replacement.limit = SIZE_MAX};
+	uint64_t from;
+	RT_TRY(ps_sweep_window_open(run, run->parts[run->count - 1].upto, &from, &pass.window));
+	size_t first = run->count - 1;
+	while (first > 0 && run->parts[first - 1].upto >= from) {
+		first--;
+	}
+	rt_err err = RT_OK;
+	for (size_t i = first; err == RT_OK && i < run->count; i++) {
+		err = sweep_apply_part(&pass, &run->parts[i], from);
+	}
+	pr_buffer_clear(&pass.replacement);
+	run->parts[first].upto = from - 1;
+	run->count = first + (run->parts[first].from < from);
+	return ps_sweep_window_close(pass.window, err);
+}
+
+rt_err ps_sweep_step(struct ps_sweep_run *run)
+{
+	const bool ends = run->sweep != 0 && run->count == 0;
+	rt_err err = run->sweep == 0 ? sweep_begin(run)
+		     : ends          ? ps_sweep_rows_end(run)
+				     : sweep_apply_window(run);
+	if (run->wipes != run->store->shards[run->shard].wipes) {
+		err = RT_E_FENCED; /* Any error was about the old log. */
+	}
+	if (err == RT_OK && !ends) {
+		return RT_E_AGAIN;
+	}
+	ps_sweep_run_done(run);
+	return err == RT_E_AGAIN ? RT_E_IO : err;
+}
+
+void ps_sweep_run_done(struct ps_sweep_run *run)
+{
+	free(run->parts);
+	*run = (struct ps_sweep_run){.store = run->store, .shard = run->shard, .info = run->info};
+}

@@ -1,0 +1,279 @@
+/* sweep_range.c - packs and unpacks the records of a sweep, and rewrites the records that it changes. */
+#include "persistence/sweep_range.h"
+
+#include <inttypes.h>
+
+#include "persistence/sweep.pb-c.h"
+#include "persistence/timer.h"
+#include "proto/buffer_fields.h"
+#include "proto/field.h"
+#include "proto/pack.h"
+#include "proto/validate.h"
+#include "runtime/base/array.h"
+#include "runtime/base/hash.h"
+
+static void numbers_add(struct ps_numbers *numbers, uint64_t value)
+{
+	RT_ARRAY_GROW(numbers->at, numbers->cap, numbers->count + 1);
+	numbers->at[numbers->count++] = value;
+}
+
+/* Returns how many of the ascending numbers are less than `value`. */
+static size_t numbers_below(const struct ps_numbers *numbers, uint64_t value)
+{
+	size_t low = 0;
+	for (size_t high = numbers->count; low < high;) {
+		const size_t middle = low + (high - low) / 2;
+		if (numbers->at[middle] < value) {
+			low = middle + 1;
+		} else {
+			high = middle;
+		}
+	}
+	return low;
+}
+
+/* ---- building ---- */
+
+void ps_sweep_range_done(struct ps_sweep_range *range)
+{
+	free(range->removed.at);
+	free(range->pending.at);
+	*range = (struct ps_sweep_range){0};
+}
+
+void ps_sweep_range_remove(struct ps_sweep_range *range, uint64_t from, uint64_t upto)
+{
+	struct ps_numbers *removed = &range->removed;
+	if (removed->count > 0 && removed->at[removed->count - 1] == from) {
+		removed->count--;
+	} else {
+		numbers_add(removed, from);
+	}
+	numbers_add(removed, upto + 1);
+}
+
+void ps_sweep_range_keep_timer(struct ps_sweep_range *range, uint64_t ticket)
+{
+	numbers_add(&range->pending, ticket);
+}
+
+/* Returns the malloc'd distances between the numbers, of which the first is measured from `base`. */
+static uint64_t *numbers_distances(const struct ps_numbers *numbers, uint64_t base)
+{
+	uint64_t *distances = RT_MUST(calloc(numbers->count + 1, sizeof(*distances)));
+	for (size_t i = 0; i < numbers->count; i++) {
+		distances[i] = numbers->at[i] - (i == 0 ? base : numbers->at[i - 1]);
+	}
+	return distances;
+}
+
+struct rt_bytes ps_sweep_range_pack(const struct ps_sweep_range *range)
+{
+	Troupe__SweepRange message = TROUPE__SWEEP_RANGE__INIT;
+	message.from = range->from;
+	message.upto = range->upto;
+	message.runs = numbers_distances(&range->removed, range->from);
+	message.n_runs = range->removed.count;
+	message.pending = numbers_distances(&range->pending, 0);
+	message.n_pending = range->pending.count;
+	const struct rt_bytes packed = pr_pack(&message.base);
+	free(message.runs);
+	free(message.pending);
+	return packed;
+}
+
+struct rt_bytes ps_sweep_end_pack(uint64_t first)
+{
+	Troupe__SweepEnd message = TROUPE__SWEEP_END__INIT;
+	message.first = first;
+	return pr_pack(&message.base);
+}
+
+/* ---- reading ---- */
+
+/* Adds up the distances from `base` on. Returns false if a sum exceeds `most`. */
+static bool numbers_sum_up(struct ps_numbers *out, const uint64_t *distances, size_t count,
+	uint64_t base, uint64_t most)
+{
+	for (size_t i = 0; i < count; i++) {
+		if (distances[i] > most - base) {
+			return false;
+		}
+		base += distances[i];
+		numbers_add(out, base);
+	}
+	return true;
+}
+
+static bool sweep_range_unpack(struct rt_bytes packed, struct ps_sweep_record *out)
+{
+	struct ps_sweep_range *range = &out->range;
+	Troupe__SweepRange *message =
+		pr_validate_unpack_large(&troupe__sweep_range__descriptor, NULL, packed);
+	const bool good = message != NULL && message->from > 0 && message->from <= message->upto &&
+			  message->upto < out->offset && message->n_runs % 2 == 0 &&
+			  numbers_sum_up(&range->removed, message->runs, message->n_runs,
+				  message->from, message->upto + 1) &&
+			  numbers_sum_up(&range->pending, message->pending, message->n_pending, 0,
+				  ps_ticket(message->upto + 1, 0));
+	if (good) {
+		range->from = message->from;
+		range->upto = message->upto;
+	} else {
+		ps_sweep_range_done(range);
+	}
+	troupe__sweep_range__free_unpacked(message, NULL);
+	return good;
+}
+
+static bool sweep_end_unpack(struct rt_bytes packed, struct ps_sweep_record *out)
+{
+	Troupe__SweepEnd *message =
+		pr_validate_unpack(&troupe__sweep_end__descriptor, NULL, packed);
+	out->first = message != NULL ? message->first : 0;
+	troupe__sweep_end__free_unpacked(message, NULL);
+	return out->first > 0 && out->first <= out->offset;
+}
+
+bool ps_sweep_record_unpack(struct rt_bytes bytes, struct ps_sweep_record *out)
+{
+	struct ps_record record;
+	if (ps_record_decode(bytes, &record) != RT_OK) {
+		return false;
+	}
+	out->kind = record.kind;
+	return (record.kind != PS_KIND_SWEEP_RANGE || sweep_range_unpack(record.answer, out)) &&
+	       (record.kind != PS_KIND_SWEEP_END || sweep_end_unpack(record.answer, out));
+}
+
+rt_err ps_sweep_record_read(struct ps_store *store, uint32_t shard, struct ps_sweep_record *out,
+	struct rt_errinfo *info)
+{
+	struct rt_bytes bytes;
+	*out = (struct ps_sweep_record){.offset = out->offset};
+	RT_TRY(ps_store_get(store, shard, out->offset, &bytes, info));
+	const bool good = ps_sweep_record_unpack(bytes, out);
+	rt_bytes_free(bytes);
+	return good ? RT_OK
+		    : rt_errinfo_set(info, RT_E_CORRUPT,
+			      "shard %u offset %" PRIu64 ": the record of a sweep is malformed",
+			      shard, out->offset);
+}
+
+/* ---- what becomes of a record ---- */
+
+bool ps_sweep_range_has_timer(const struct ps_sweep_range *range, uint64_t ticket)
+{
+	const size_t at = numbers_below(&range->pending, ticket);
+	return at < range->pending.count && range->pending.at[at] == ticket;
+}
+
+/* Returns true if the record has more than PS_SWEEP_REDUCES leaves of it. Each record of a command
+ * has its id. */
+static bool sweep_record_is_reducible(const struct ps_record *record)
+{
+	return record->event_count > 0 || record->command_id.size > 0;
+}
+
+enum ps_sweep_effect ps_sweep_range_effect(
+	const struct ps_sweep_range *range, uint64_t offset, const struct ps_record *record)
+{
+	if (record->kind == PS_KIND_NOOP || record->kind == PS_KIND_MEMBERS) {
+		return PS_SWEEP_KEEPS;
+	}
+	struct rt_bytes rest = record->timers, packed;
+	struct ps_timer timer;
+	bool has_pending = false, has_ended = false;
+	for (uint32_t i = 0; ps_timers_next(&rest, &packed, &timer); i++) {
+		const bool pending = ps_sweep_range_has_timer(range, ps_ticket(offset, i));
+		has_pending = has_pending || pending;
+		has_ended = has_ended || (timer.due_ms != 0 && !pending);
+	}
+	const bool removed = numbers_below(&range->removed, offset + 1) % 2 == 1;
+	if (removed && !has_pending) {
+		return PS_SWEEP_REMOVES;
+	}
+	if (removed && sweep_record_is_reducible(record)) {
+		return PS_SWEEP_REDUCES;
+	}
+	return has_ended ? PS_SWEEP_CLEARS : PS_SWEEP_KEEPS;
+}
+
+/* Each timer keeps its index, because a pending timer's ticket contains it. */
+static void sweep_put_timers(const struct ps_sweep_edit *edit, struct pr_buffer *out)
+{
+	struct pr_buffer timers = {.limit = SIZE_MAX};
+	struct rt_bytes rest = edit->record.timers, packed;
+	struct ps_timer timer;
+	const uint8_t *item = rest.data;
+	for (uint32_t i = 0; ps_timers_next(&rest, &packed, &timer); i++, item = rest.data) {
+		if (ps_sweep_range_has_timer(edit->range, ps_ticket(edit->offset, i))) {
+			pr_buffer_add(&timers, (const char *)item, (size_t)(rest.data - item));
+		} else {
+			uint8_t clear[PS_PID_MAX + PS_TIMER_NAME_MAX + 16];
+			const uint8_t *end = ps_timer_put(
+				clear, &(struct ps_timer){.name = timer.name, .pid = timer.pid});
+			pr_buffer_add(&timers, (const char *)clear, (size_t)(end - clear));
+		}
+	}
+	RT_ASSERT(!timers.failed);
+	pr_buffer_bytes(out, PS_FIELD_TIMERS, rt_bytes_of(timers.data, timers.size));
+	pr_buffer_clear(&timers);
+}
+
+/* Copies the record's fields with the numbers first..last, including those that this version does
+ * not know. */
+static void sweep_copy_fields(
+	struct rt_bytes bytes, uint32_t first, uint32_t last, struct pr_buffer *out)
+{
+	struct pr_field field;
+	for (const uint8_t *at = bytes.data; pr_field_next(&bytes, &field) == 1; at = bytes.data) {
+		if (field.number >= first && field.number <= last) {
+			pr_buffer_add(out, (const char *)at, (size_t)(bytes.data - at));
+		}
+	}
+}
+
+void ps_sweep_rewrite(const struct ps_sweep_edit *edit, uint64_t sweep, struct pr_buffer *out)
+{
+	const bool whole = edit->effect == PS_SWEEP_CLEARS;
+	uint8_t needs[12];
+	const uint8_t *end = pr_wide_number_put(needs, PS_FIELD_NEEDS_SWEEP, sweep);
+	out->size = 0;
+	sweep_copy_fields(edit->bytes, 1, whole ? PS_FIELD_TIMERS - 1 : PS_FIELD_FIRST_SEQ, out);
+	if (!whole) {
+		sweep_copy_fields(edit->bytes, PS_FIELD_DEPENDS, PS_FIELD_DEPENDS, out);
+	}
+	sweep_put_timers(edit, out);
+	if (whole) {
+		sweep_copy_fields(edit->bytes, PS_FIELD_TIMERS + 1, PS_FIELD_NEEDS_SWEEP - 1, out);
+	}
+	/* This fits nearly always, because an ended timer has lost its due time and its command. */
+	if (out->size + (size_t)(end - needs) <= PS_RECORD_MAX) {
+		pr_buffer_add(out, (const char *)needs, (size_t)(end - needs));
+	}
+	if (whole) {
+		sweep_copy_fields(edit->bytes, PS_FIELD_NEEDS_SWEEP + 1, UINT32_MAX, out);
+	}
+	RT_ASSERT(!out->failed);
+}
+
+uint64_t ps_sweep_hash(struct rt_bytes bytes)
+{
+	struct ps_record record;
+	if (ps_record_decode(bytes, &record) != RT_OK || record.needs_sweep == 0 ||
+		record.kind == PS_KIND_SWEEP_END) {
+		return rt_hash(bytes.data, bytes.size);
+	}
+	if (record.kind == PS_KIND_REMOVED) {
+		return 0;
+	}
+	struct pr_buffer rest = {.limit = SIZE_MAX};
+	sweep_copy_fields(bytes, 1, PS_FIELD_NEEDS_SWEEP - 1, &rest);
+	sweep_copy_fields(bytes, PS_FIELD_NEEDS_SWEEP + 1, UINT32_MAX, &rest);
+	RT_ASSERT(!rest.failed);
+	const uint64_t hash = rt_hash(rest.data, rest.size);
+	pr_buffer_clear(&rest);
+	return hash;
+}

@@ -1,0 +1,59 @@
+/*
+ * sweep_state.h - what the store remembers of one shard's sweeps (sweep.h). Private to this module.
+ *
+ * The state is one row in the index family. So it is never behind the index watermark on disk, and
+ * a wipe erases it.
+ *
+ * Threads: the shard's thread raises `newest` and `needed` as it stages records. The other fields
+ *          change under the lock `indexing`. Any thread may read.
+ */
+#ifndef PERSISTENCE_SWEEP_STATE_H
+#define PERSISTENCE_SWEEP_STATE_H
+
+#include <stdatomic.h>
+
+#include "persistence/record.h"
+
+enum ps_residue {
+	PS_RESIDUE_TIMERS = 1, /* in the journal and the timers' family */
+	PS_RESIDUE_EVENTS = 2  /* also in the index, the tags and the snapshots */
+};
+
+struct ps_sweep_state {
+	_Atomic uint64_t newest, applied, needed; /* as in struct ps_sweep_status */
+	_Atomic uint64_t begun; /* the newest sweep that has begun to be applied */
+	/* Up to this offset a row that is missing from the log is a removed record. */
+	_Atomic uint64_t reach;
+	_Atomic uint64_t residue; /* a set of enum ps_residue */
+	_Atomic bool unsaved;     /* `newest` or `needed` is ahead of the row */
+};
+
+/* Notes a committed record. */
+static inline void ps_sweep_state_note(
+	struct ps_sweep_state *state, uint64_t offset, const struct ps_record *record)
+{
+	if (record->needs_sweep > atomic_load_explicit(&state->needed, memory_order_relaxed)) {
+		state->needed = record->needs_sweep;
+		state->unsaved = true;
+	}
+	if (record->kind == PS_KIND_SWEEP_END && offset > state->newest) {
+		state->newest = offset;
+		state->unsaved = true;
+	}
+}
+
+/* Returns the sweep that a copy of the log's placeholders needs. */
+static inline uint64_t ps_sweep_state_source(const struct ps_sweep_state *state)
+{
+	const uint64_t begun = state->begun, needed = state->needed;
+	return begun > needed ? begun : needed;
+}
+
+static inline void ps_sweep_state_reset(struct ps_sweep_state *state)
+{
+	state->reach = state->begun = state->needed = state->newest = state->applied = 0;
+	state->residue = 0;
+	state->unsaved = false;
+}
+
+#endif

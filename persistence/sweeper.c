@@ -1,0 +1,299 @@
+/* sweeper.c - chooses the next shard to sweep, paces the work, and purges the store's files. */
+#include "persistence/sweeper.h"
+
+#include <stdio.h>
+#include <sys/prctl.h>
+
+#include "persistence/background.h"
+#include "persistence/checkpoint.h"
+#include "persistence/merge.h"
+#include "persistence/sweep_apply.h"
+#include "persistence/sweep_rows.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/log.h"
+
+#define IDLE_MS      250u
+#define WAIT_MS      10u /* for the checkpointer */
+#define RETRY_MS     5000u
+#define PAUSE_FACTOR 4u    /* times the duration of a step */
+#define BUSY_RECORDS 1000u /* appended in a second */
+/* A purge waits this long for the sweeps of further shards, and longer the longer a purge takes. */
+#define QUIET_MS     1000u
+
+struct ps_sweeper {
+	struct ps_store *store;
+	uv_thread_t thread;
+	uv_mutex_t lock;
+	uv_cond_t wake;
+	_Atomic bool stopping; /* set under the lock */
+	struct ps_sweep_run run;
+	uint32_t next_shard;
+	uint64_t purge_at_ms, purge_took_ms;
+};
+
+/* Returns false if the thread is to stop. */
+static bool sweeper_pause(struct ps_sweeper *sweeper, uint64_t ms)
+{
+	const uint64_t until_ns = uv_hrtime() + ms * RT_NS_PER_MS;
+	uv_mutex_lock(&sweeper->lock);
+	for (uint64_t now_ns; !sweeper->stopping && (now_ns = uv_hrtime()) < until_ns;) {
+		(void)uv_cond_timedwait(&sweeper->wake, &sweeper->lock, until_ns - now_ns);
+	}
+	uv_mutex_unlock(&sweeper->lock);
+	return !sweeper->stopping;
+}
+
+/* Publishes why the work is stalled, or with an empty text that it is not. */
+static void sweeper_report(struct ps_sweeper *sweeper, const char *why)
+{
+	struct ps_store *store = sweeper->store;
+	uv_mutex_lock(&store->lock);
+	const bool is_new = why[0] != '\0' && store->sweep_stall[0] == '\0';
+	snprintf(store->sweep_stall, sizeof(store->sweep_stall), "%.255s", why);
+	uv_mutex_unlock(&store->lock);
+	if (is_new) {
+		rt_log(RT_LOG_WARN, "store", "a sweep is stalled, and will be retried: %s", why);
+	}
+}
+
+static rt_err sweeper_check_space(struct ps_store *store, struct rt_errinfo *info)
+{
+	RT_TRY(ps_db_writable(store, info));
+	ps_store_update_space(store);
+	return ps_store_space_low(store)
+		       ? rt_errinfo_set(info, RT_E_NOSPACE, "%s is low on disk space", store->dir)
+		       : RT_OK;
+}
+
+/* ---- sweeps ---- */
+
+static bool sweeper_is_urgent(const struct ps_store *store, uint32_t shard)
+{
+	return ps_sweep_blocks_leader(ps_sweep_status_of(store, shard));
+}
+
+/* Returns the next shard that is due, an urgent one first, or log_count if there is none. */
+static uint32_t sweeper_choose(const struct ps_sweeper *sweeper)
+{
+	const struct ps_store *store = sweeper->store;
+	uint32_t chosen = store->log_count;
+	for (uint32_t i = 0; i < store->log_count; i++) {
+		const uint32_t shard = (sweeper->next_shard + i) % store->log_count;
+		if (ps_sweep_is_due(store, shard) && sweeper_is_urgent(store, shard)) {
+			return shard;
+		}
+		chosen = chosen == store->log_count && ps_sweep_is_due(store, shard) ? shard
+										     : chosen;
+	}
+	return chosen;
+}
+
+static bool sweeper_has_urgent(const struct ps_sweeper *sweeper)
+{
+	const uint32_t shard = sweeper_choose(sweeper);
+	return shard < sweeper->store->log_count && sweeper_is_urgent(sweeper->store, shard);
+}
+
+/* Rests in proportion to the work since began_ms, if the store was busy meanwhile. */
+static void sweeper_rest(struct ps_sweeper *sweeper, uint64_t began_ms, uint64_t appended)
+{
+	const uint64_t now_ms = rt_clock_now_ms(), took_ms = now_ms - began_ms;
+	const uint64_t records = sweeper->store->counts.appended_records - appended;
+	const uint64_t until_ms = now_ms + PAUSE_FACTOR * took_ms;
+	while (records * 1000 > BUSY_RECORDS * (took_ms + 1) && rt_clock_now_ms() < until_ms &&
+		!sweeper_has_urgent(sweeper) && sweeper_pause(sweeper, WAIT_MS)) {
+	}
+}
+
+/* Only rows of RocksDB can be changed, so the shard's sweeps must have left the journal. They then
+ * are its last rows too, by which the next start finds the end of the log. */
+static rt_err sweeper_await_checkpoint(struct ps_sweeper *sweeper)
+{
+	struct ps_sweep_run *run = &sweeper->run;
+	while (ps_checkpoint_is_wanted(run->store, run->shard)) {
+		RT_TRY(sweeper_check_space(run->store, &run->info));
+		ps_checkpoint_request(run->store, PS_CHECKPOINT_SWEEPS);
+		if (!sweeper_pause(sweeper, WAIT_MS)) {
+			return RT_E_CLOSED;
+		}
+	}
+	return RT_OK;
+}
+
+static rt_err sweeper_sweep(struct ps_sweeper *sweeper, uint32_t shard)
+{
+	struct ps_store *store = sweeper->store;
+	struct ps_sweep_run *run = &sweeper->run;
+	*run = (struct ps_sweep_run){.store = store, .shard = shard};
+	sweeper->next_shard = shard + 1;
+	rt_err err = sweeper_check_space(store, &run->info);
+	for (bool more = err == RT_OK; more && !sweeper->stopping;) {
+		const uint64_t began_ms = rt_clock_now_ms(),
+			       appended = store->counts.appended_records;
+		err = run->sweep != 0 ? sweeper_await_checkpoint(sweeper) : RT_OK;
+		err = err == RT_OK ? ps_sweep_step(run) : err;
+		more = err == RT_E_AGAIN;
+		sweeper_rest(sweeper, began_ms, appended);
+	}
+	ps_sweep_run_done(run);
+	if (err == RT_OK) {
+		ps_merge_swept(store, shard, &sweeper->stopping);
+	}
+	sweeper->purge_at_ms = rt_clock_now_ms() + QUIET_MS + PAUSE_FACTOR * sweeper->purge_took_ms;
+	return err == RT_E_FENCED ? RT_OK : err;
+}
+
+/* ---- the purge ---- */
+
+static uint64_t sweeper_residue(const struct ps_store *store)
+{
+	uint64_t residue = 0;
+	for (uint32_t shard = 0; shard < store->log_count; shard++) {
+		residue |= store->shards[shard].sweep.residue;
+	}
+	return residue;
+}
+
+static rt_err sweeper_replace_journal(struct ps_sweeper *sweeper)
+{
+	struct ps_store *store = sweeper->store;
+	const uint64_t before = store->checkpoint.replaced;
+	while (store->checkpoint.replaced == before) {
+		RT_TRY(sweeper_check_space(store, &sweeper->run.info));
+		ps_checkpoint_request(store, PS_CHECKPOINT_REPLACE);
+		while ((store->checkpoint.requests & PS_CHECKPOINT_REPLACE) != 0 &&
+			!store->failed) {
+			if (!sweeper_pause(sweeper, WAIT_MS)) {
+				return RT_E_CLOSED;
+			}
+		}
+		if (store->checkpoint.replaced == before && !sweeper_pause(sweeper, IDLE_MS)) {
+			return RT_E_CLOSED;
+		}
+	}
+	return RT_OK;
+}
+
+/* By default a compaction moves large snapshots only out of the oldest blob files. */
+static rt_err sweeper_set_blob_cutoff(
+	struct ps_store *store, const char *share, struct rt_errinfo *info)
+{
+	const char *const name = "blob_garbage_collection_age_cutoff";
+	char *message = NULL;
+	rocksdb_set_options_cf(
+		store->rocks.db, store->rocks.family[PS_SNAPSHOTS], 1, &name, &share, &message);
+	return message == NULL ? RT_OK : ps_db_error(message, info, "set options");
+}
+
+/* The family's files are rewritten before the old ones are deleted. */
+static rt_err sweeper_compact(struct ps_sweeper *sweeper, enum ps_family family)
+{
+	struct ps_store *store = sweeper->store;
+	struct rt_errinfo *info = &sweeper->run.info;
+	const uint64_t began_ms = rt_clock_now_ms(), appended = store->counts.appended_records;
+	RT_TRY(sweeper_check_space(store, info));
+	if (store->free_space <
+		ps_db_property(store, (int)family, "rocksdb.total-sst-files-size") +
+			ps_db_property(store, (int)family, "rocksdb.total-blob-file-size")) {
+		return rt_errinfo_set(info, RT_E_NOSPACE,
+			"%s has too little disk space for a compaction", store->dir);
+	}
+	RT_TRY(ps_db_flush(store, family, info));
+	ps_merge_family(store, family);
+	sweeper_rest(sweeper, began_ms, appended);
+	/* RocksDB's C API does not return the result of a compaction. */
+	return sweeper->stopping ? RT_E_CLOSED : ps_db_check_background(store, info);
+}
+
+static rt_err sweeper_compact_events(struct ps_sweeper *sweeper)
+{
+	RT_TRY(sweeper_compact(sweeper, PS_INDEX));
+	RT_TRY(sweeper_compact(sweeper, PS_TAGS));
+	if (sweeper->store->dedupe_is_stale) {
+		RT_TRY(sweeper_compact(sweeper, PS_DEDUPE));
+		sweeper->store->dedupe_is_stale = false;
+	}
+	RT_TRY(sweeper_set_blob_cutoff(sweeper->store, "1", &sweeper->run.info));
+	RT_TRY(sweeper_compact(sweeper, PS_SNAPSHOTS));
+	return sweeper_set_blob_cutoff(sweeper->store, "0.25", &sweeper->run.info);
+}
+
+/* Only this thread adds residue, so none is forgotten unpurged. */
+static rt_err sweeper_purge(struct ps_sweeper *sweeper)
+{
+	struct ps_store *store = sweeper->store;
+	const uint64_t began_ms = rt_clock_now_ms();
+	RT_TRY(sweeper_replace_journal(sweeper));
+	RT_TRY(sweeper_compact(sweeper, PS_TIMERS));
+	if ((sweeper_residue(store) & PS_RESIDUE_EVENTS) != 0) {
+		RT_TRY(sweeper_compact_events(sweeper));
+	}
+	rt_err err = RT_OK;
+	uv_mutex_lock(&store->indexing);
+	for (uint32_t shard = 0; err == RT_OK && shard < store->log_count; shard++) {
+		if (atomic_exchange(&store->shards[shard].sweep.residue, 0) != 0) {
+			err = ps_sweep_rows_save(store, shard, &sweeper->run.info);
+		}
+	}
+	uv_mutex_unlock(&store->indexing);
+	sweeper->purge_took_ms = rt_clock_now_ms() - began_ms;
+	return err;
+}
+
+/* ---- the thread ---- */
+
+static void sweeper_run(void *arg)
+{
+	struct ps_sweeper *sweeper = arg;
+	struct ps_store *store = sweeper->store;
+	prctl(PR_SET_NAME, "ps-sweeper");
+	rocksdb_set_perf_level(rocksdb_disable);
+	ps_background_enter();
+	for (uint64_t pause_ms = 0; sweeper_pause(sweeper, pause_ms);) {
+		const uint32_t shard = sweeper_choose(sweeper);
+		const bool purges =
+			rt_clock_now_ms() >= sweeper->purge_at_ms && sweeper_residue(store) != 0;
+		const rt_err err = shard < store->log_count ? sweeper_sweep(sweeper, shard)
+				   : purges                 ? sweeper_purge(sweeper)
+							    : RT_OK;
+		const bool stalled = err != RT_OK && !sweeper->stopping;
+		sweeper_report(sweeper, stalled ? rt_errinfo_text(&sweeper->run.info, err) : "");
+		pause_ms = stalled ? RETRY_MS : shard < store->log_count ? 0 : IDLE_MS;
+	}
+}
+
+static void sweeper_free(struct ps_sweeper *sweeper)
+{
+	uv_cond_destroy(&sweeper->wake);
+	uv_mutex_destroy(&sweeper->lock);
+	free(sweeper);
+}
+
+struct ps_sweeper *ps_sweeper_start(struct ps_store *store)
+{
+	struct ps_sweeper *sweeper = RT_MUST(calloc(1, sizeof(*sweeper)));
+	const int failed = uv_mutex_init(&sweeper->lock) | uv_cond_init(&sweeper->wake);
+	RT_ASSERT(failed == 0);
+	sweeper->store = store;
+	if (uv_thread_create(&sweeper->thread, sweeper_run, sweeper) != 0) {
+		sweeper_free(sweeper);
+		return NULL;
+	}
+	return sweeper;
+}
+
+void ps_sweeper_stop(struct ps_sweeper *sweeper)
+{
+	if (sweeper == NULL) {
+		return;
+	}
+	rocksdb_t *db = sweeper->store->rocks.db;
+	uv_mutex_lock(&sweeper->lock);
+	sweeper->stopping = true;
+	uv_cond_signal(&sweeper->wake);
+	uv_mutex_unlock(&sweeper->lock);
+	rocksdb_disable_manual_compaction(db); /* ends a running compaction */
+	uv_thread_join(&sweeper->thread);
+	rocksdb_enable_manual_compaction(db);
+	sweeper_free(sweeper);
+}
