@@ -142,13 +142,17 @@ static void read_find_end(struct ac_read *read, struct ps_store *store)
 	const bool is_whole = load->err == RT_OK && !load->more && load->upto_seq == UINT64_MAX &&
 			      (load->record_count > 0 || load->from_seq == 1 ||
 				      load->has_snapshot || read->covered != 0);
+	/* The tail was listed before the index was read, so the page may end with a newer record. */
+	const uint64_t indexed = load->err == RT_OK && load->record_count > 0
+					 ? load->offsets[load->record_count - 1]
+					 : 0;
 	bool found = false;
 	for (uint32_t i = read->tail_read; is_whole && !found && i-- > read->tail_from;) {
-		found = read_take_last(read, read->tail[i], read->tail_records[i]);
+		found = read->tail[i] > indexed &&
+			read_take_last(read, read->tail[i], read->tail_records[i]);
 	}
-	if (is_whole && !found && load->record_count > 0) {
-		(void)read_take_last(read, load->offsets[load->record_count - 1],
-			load->records[load->record_count - 1]);
+	if (!found && indexed != 0) {
+		(void)read_take_last(read, indexed, load->records[load->record_count - 1]);
 	}
 	if (!is_whole && (!read->end_is_known || load->err == RT_E_AGAIN)) {
 		const rt_err err = read_look_up_end(read, store);
