@@ -141,7 +141,10 @@ static uint64_t survey_cut_at(const struct ac_plan *plan, const struct ac_plan_e
 		return 0; /* It is too young. */
 	}
 	if (record->boundary == PS_BOUNDARY_ENDS) {
-		return offset + (record->time_ms <= survey_ago_ms(plan, AC_TOMBSTONE_MS));
+		/* The tombstone outlives the sweep that removes the history, because a timer that is
+		 * already due would otherwise create the entity again. */
+		return offset + (entity->seq == 0 &&
+					record->time_ms <= survey_ago_ms(plan, AC_TOMBSTONE_MS));
 	}
 	const bool expires = record->boundary == PS_BOUNDARY_BEGINS && entity->seq != 0 &&
 			     entity->rule->keep_ms != 0 &&

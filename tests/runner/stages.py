@@ -177,6 +177,8 @@ def simulate(driver, what, program, seeds, seconds):
         runs["sim of clusters: nights when clocks change"] = driver.execute(nights, log + "nights", 300)
         sweeps = [binary, "sweeps", jobs, "-s", str(driver.args.first_seed), "-n", str(SWEPT_SEEDS)]
         runs["sim of clusters: %d seeds with sweeps" % SWEPT_SEEDS] = driver.execute(sweeps, log + "sweeps", 600)
+        failed_once = [binary, "sweeps", "-f", "tests/clustersim/sweep_seeds.txt"]
+        runs["sim of clusters: seeds with sweeps that failed once"] = driver.execute(failed_once, log + "swept", 120)
     driver.result.add("sim of %s: two runs of a seed are one" % what, same, driver.stage)
     if not same:
         driver.say("  FAILED sim of %s: two runs of 20 seeds differ: %sdigest-1.log, -2.log" % (what, log))
