@@ -154,7 +154,8 @@ static rt_err verify_check_log(struct verify *verify, struct rt_errinfo *info)
 	return RT_OK;
 }
 
-/* Each row against the log: right entity, right sequence numbers. */
+/* Each row against the log: right entity, right sequence numbers. A row also lists records without
+ * events, which nobody reads by it, and which a sweep may have removed. */
 static rt_err check_index_row(
 	struct verify *verify, struct rt_bytes key, struct rt_bytes value, struct rt_errinfo *info)
 {
@@ -173,7 +174,9 @@ static rt_err check_index_row(
 		if (at == NULL) {
 			break;
 		}
-		if (offset >= first) {
+		if (offset >= first &&
+			(events > 0 ||
+				ps_sweep_status_of(verify->store, verify->shard).newest == 0)) {
 			struct rt_bytes bytes = {0};
 			struct ps_record record;
 			rt_err err =
