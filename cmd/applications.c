@@ -10,6 +10,7 @@
 #include "actors/apps/flight/application.h"
 #include "actors/apps/household/application.h"
 #include "actors/apps/notes/application.h"
+#include "actors/contract/personal.h"
 
 static const struct troupe_application *const examples_all[] = {
 	&account_application,
@@ -25,6 +26,7 @@ rt_err cmd_applications_add(struct ac_registry *registry, bool examples, struct 
 	for (size_t i = 0; examples && examples_all[i] != NULL; i++) {
 		RT_TRY(ac_registry_add_application(registry, examples_all[i], info));
 	}
+	RT_TRY(examples ? ac_registry_add_personal(registry, account_personal, info) : RT_OK);
 	return ac_registry_add_application(registry, &browser_application, info);
 }
 

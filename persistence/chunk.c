@@ -57,15 +57,34 @@ static size_t tags_size(const struct ps_record *record)
 	return size;
 }
 
-/* A record of a sweep is staged with a pid of one byte, no events, and the tag PS_SWEEP_TAG. */
-static const char sweep_bytes[] = "$\1" PS_SWEEP_TAG;
+/* A sweep's record or a patch is staged with a pid of one byte, no events, and its tags. Returns their
+ * size, and writes them if `at` is given. */
+static size_t staged_put_sweep(struct ps_staged *at, const struct ps_record *record)
+{
+	struct ps_sweep_tags tags;
+	size_t size = 0;
+	ps_sweep_tags_of(record, &tags);
+	for (uint32_t i = 0; i < tags.count; size += 1 + tags.at[i++].size) {
+		if (at != NULL) {
+			at->bytes[1 + size] = (uint8_t)tags.at[i].size;
+			rt_bytes_put(at->bytes + 2 + size, tags.at[i]);
+		}
+	}
+	if (at != NULL && size > 0) {
+		at->bytes[0] = '$';
+		at->pid_size = 1;
+		at->tags_size = (uint32_t)size;
+	}
+	return size + (size > 0);
+}
 
 size_t ps_staged_size(const struct ps_record *record)
 {
-	size_t size = sizeof(struct ps_staged) +
-		      (ps_record_is_sweep(record) ? sizeof(sweep_bytes) - 1 : 0);
+	size_t size = sizeof(struct ps_staged);
 	if (record->kind == PS_KIND_COMMAND) {
 		size += record->pid.size + tags_size(record) + record->timers.size;
+	} else {
+		size += staged_put_sweep(NULL, record);
 	}
 	return (size + 7) & ~(size_t)7;
 }
@@ -80,12 +99,8 @@ void ps_staged_put(
 	struct ps_staged *at, uint32_t shard, uint64_t offset, const struct ps_record *record)
 {
 	*at = (struct ps_staged){.offset = offset, .shard = (uint16_t)shard};
-	if (ps_record_is_sweep(record)) {
-		at->pid_size = 1;
-		at->tags_size = sizeof(sweep_bytes) - 2;
-		memcpy(at->bytes, sweep_bytes, sizeof(sweep_bytes) - 1);
-	}
 	if (record->kind != PS_KIND_COMMAND) {
+		(void)staged_put_sweep(at, record);
 		return;
 	}
 	at->first_seq = record->first_seq;

@@ -26,10 +26,11 @@ enum {
 	REC_CATALOG_MARK,
 	REC_BOUNDARY,
 	REC_NEEDS_SWEEP,
+	REC_PATCHES,
+	REC_STRIPPED,
 };
 _Static_assert(REC_FIRST_SEQ == (int)PS_FIELD_FIRST_SEQ && REC_DEPENDS == (int)PS_FIELD_DEPENDS &&
-		       REC_TIMERS == (int)PS_FIELD_TIMERS &&
-		       REC_NEEDS_SWEEP == (int)PS_FIELD_NEEDS_SWEEP,
+		       REC_TIMERS == (int)PS_FIELD_TIMERS && REC_STRIPPED == (int)PS_FIELD_STRIPPED,
 	"record.h has the same numbers");
 #define SENDER_BYTES 12u
 enum {
@@ -175,6 +176,11 @@ static bool record_rare_field(struct ps_record *record, const struct field *f)
 	case REC_NEEDS_SWEEP:
 		record->needs_sweep = f->number_value;
 		return f->wire == PR_WIRE_VARINT;
+	case REC_PATCHES:
+	case REC_STRIPPED:
+		*(f->number == REC_PATCHES ? &record->patches : &record->stripped) =
+			(uint32_t)f->number_value;
+		return f->wire == PR_WIRE_VARINT && f->number_value <= UINT32_MAX;
 	default:
 		return true;
 	}
@@ -256,7 +262,8 @@ static bool record_makes_sense(const struct ps_record *record)
 		return false;
 	}
 	if (record->kind != PS_KIND_COMMAND) {
-		return record->timers.size == 0;
+		return record->timers.size == 0 &&
+		       (record->kind != PS_KIND_PATCH || record->pid.size > 0);
 	}
 	return record->pid.size > 0 && record->first_seq > 0 &&
 	       record->first_seq <= PS_SEQ_MAX - record->event_count;

@@ -29,6 +29,7 @@ enum ps_kind {
 	/* The records of a sweep. `answer` is a message of sweep.proto. */
 	PS_KIND_SWEEP_RANGE = 5,
 	PS_KIND_SWEEP_END = 6,
+	PS_KIND_PATCH = 7, /* changes earlier events of its entity (patch.h) */
 };
 
 /* Says that an entity's earlier records are not needed to load it, so that a sweep may remove them. */
@@ -39,13 +40,26 @@ enum ps_boundary {
 	PS_BOUNDARY_BEGINS /* the record's events alone give the entity's state */
 };
 #define PS_DELETED_EVENT "$Deleted"
+#define PS_CHANGED_EVENT "$Changed" /* as which a feed shows a patch */
+
+enum ps_stripped {
+	PS_STRIPPED_NOT,
+	PS_STRIPPED, /* a sweep has taken out what the command may have echoed; it had no reply */
+	PS_STRIPPED_REPLY
+};
 
 /* Field numbers, for code that rewrites a record field by field. */
 enum {
 	PS_FIELD_FIRST_SEQ = 5,
+	PS_FIELD_EVENT = 7,
 	PS_FIELD_DEPENDS = 9,
+	PS_FIELD_REFUSAL = 10,
+	PS_FIELD_BY = 12,
 	PS_FIELD_TIMERS = 14,
-	PS_FIELD_NEEDS_SWEEP = 19
+	PS_FIELD_METADATA = 16,
+	PS_FIELD_NEEDS_SWEEP = 19,
+	PS_FIELD_PATCHES = 20,
+	PS_FIELD_STRIPPED = 21
 };
 
 #define PS_PID_MAX        200u /* maximum bytes of a persistence id, "type|id" */
@@ -99,6 +113,9 @@ struct ps_record {
 	uint32_t boundary; /* an enum ps_boundary */
 	/* A log with this record must apply the sweep with this number before it is served; or 0. */
 	uint64_t needs_sweep;
+	/* Only patches and sweeps set these two fields. ps_record_encode leaves them out. */
+	uint32_t patches;
+	uint32_t stripped; /* an enum ps_stripped */
 };
 
 /* Decodes and validates a whole record, including its events and tags, so that iterating over them

@@ -18,13 +18,29 @@
 #include "persistence/record.h"
 #include "persistence/store.h"
 
-/* The index lists a shard's sweep records under this tag. It is not UTF-8, so no event has it. */
-#define PS_SWEEP_TAG "\xff"
+/* The index lists a shard's sweep records and its patches under these tags. They are not UTF-8, so no
+ * event has them. */
+#define PS_SWEEP_TAG       "\xff"
+#define PS_PATCH_TAG       "\xfe"
+#define PS_SWEEP_TAGS_MAX  3u
+#define PS_PATCH_TAG_BYTES 18u
+
+/* Returns the tag of one entity's patches, in `out`. `hash` is that of its persistence id. */
+struct rt_bytes ps_patch_tag(char out[PS_PATCH_TAG_BYTES], uint64_t hash);
+/* The tags of a record that is not a command's. */
+struct ps_sweep_tags {
+	struct rt_bytes at[PS_SWEEP_TAGS_MAX];
+	uint32_t count;
+	char own[PS_PATCH_TAG_BYTES];
+};
+void ps_sweep_tags_of(const struct ps_record *record, struct ps_sweep_tags *out);
 
 struct ps_sweep_status {
 	uint64_t newest;  /* the newest sweep that is committed here; 0 if there is none */
 	uint64_t applied; /* all sweeps up to this one have been applied */
 	uint64_t needed;  /* the log is inconsistent until this sweep has been applied */
+	uint64_t
+		patched; /* the newest patch that is committed here; above `applied` it is pending */
 	bool has_residue; /* files may still hold what the applied sweeps have removed */
 };
 struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t shard);

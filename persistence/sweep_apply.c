@@ -2,6 +2,9 @@
 #include "persistence/sweep_apply.h"
 
 #include <inttypes.h>
+#include <stdio.h>
+
+#include "runtime/base/hash.h"
 
 struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t shard)
 {
@@ -9,7 +12,28 @@ struct ps_sweep_status ps_sweep_status_of(const struct ps_store *store, uint32_t
 	const struct ps_sweep_state *state = &store->shards[shard].sweep;
 	/* The residue is noted before `applied` rises, so it is read after it. */
 	const uint64_t applied = state->applied;
-	return (struct ps_sweep_status){state->newest, applied, state->needed, state->residue != 0};
+	return (struct ps_sweep_status){
+		state->newest, applied, state->needed, state->patched, state->residue != 0};
+}
+
+struct rt_bytes ps_patch_tag(char out[PS_PATCH_TAG_BYTES], uint64_t hash)
+{
+	snprintf(out, PS_PATCH_TAG_BYTES, "%s%016" PRIx64, PS_PATCH_TAG, hash);
+	return rt_bytes_str(out);
+}
+
+/* A feed that follows a tag finds patches where it finds tombstones. */
+void ps_sweep_tags_of(const struct ps_record *record, struct ps_sweep_tags *out)
+{
+	out->count = 0;
+	if (ps_record_is_sweep(record)) {
+		out->at[out->count++] = rt_bytes_str(PS_SWEEP_TAG);
+	} else if (record->kind == PS_KIND_PATCH) {
+		out->at[out->count++] = rt_bytes_str(PS_PATCH_TAG);
+		out->at[out->count++] = rt_bytes_str(PS_DELETED_EVENT);
+		out->at[out->count++] =
+			ps_patch_tag(out->own, rt_hash(record->pid.data, record->pid.size));
+	}
 }
 
 bool ps_sweep_is_due(const struct ps_store *store, uint32_t shard)
@@ -71,6 +95,29 @@ static rt_err sweep_add_part(struct ps_sweep_run *run, uint64_t offset)
 	return RT_OK;
 }
 
+static rt_err sweep_read_patches(struct ps_sweep_run *run)
+{
+	struct ps_offsets found = {.max = SIZE_MAX};
+	RT_TRY(ps_store_tagged(run->store, run->shard, rt_bytes_str(PS_PATCH_TAG),
+		ps_sweep_status_of(run->store, run->shard).applied + 1, run->sweep, &found,
+		&run->info));
+	const rt_err err =
+		ps_patches_read(&run->patches, run->store, run->shard, &found, &run->info);
+	const uint64_t last = ps_patches_last_below(&run->patches, run->sweep);
+	free(found.at);
+	run->reach = last > run->reach ? last : run->reach;
+	run->below = run->reach + 1;
+	return err;
+}
+
+/* Returns the newest record that is left to do, or 0. */
+static uint64_t sweep_newest_left(struct ps_sweep_run *run)
+{
+	const uint64_t patched = ps_patches_last_below(&run->patches, run->below);
+	const uint64_t described = run->count > 0 ? run->parts[run->count - 1].upto : 0;
+	return patched > described ? patched : described;
+}
+
 static rt_err sweep_begin(struct ps_sweep_run *run)
 {
 	uint64_t first;
@@ -86,7 +133,9 @@ static rt_err sweep_begin(struct ps_sweep_run *run)
 		err = sweep_add_part(run, found.at[i]);
 	}
 	free(found.at);
-	return err == RT_OK ? ps_sweep_rows_begin(run) : err;
+	RT_TRY(err);
+	RT_TRY(sweep_read_patches(run));
+	return ps_sweep_rows_begin(run);
 }
 
 /* ---- one window ---- */
@@ -95,33 +144,60 @@ struct sweep_pass {
 	struct ps_sweep_run *run;
 	struct ps_sweep_window *window;
 	struct ps_sweep_record part;
+	const struct ps_sweep_range *range; /* NULL outside of the ranges */
 	struct pr_buffer replacement;
 	rt_err err;
 };
 
+static rt_err sweep_edit_record(struct sweep_pass *pass, struct ps_sweep_edit *edit)
+{
+	struct ps_sweep_run *run = pass->run;
+	ps_sweep_edit_judge(edit);
+	run->examined++;
+	run->removed += edit->effect == PS_SWEEP_REMOVES;
+	if (edit->effect == PS_SWEEP_KEEPS) {
+		return RT_OK;
+	}
+	pass->replacement.size = 0;
+	if (edit->effect != PS_SWEEP_REMOVES) {
+		ps_sweep_rewrite(edit, ps_sweep_state_source(&run->store->shards[run->shard].sweep),
+			&pass->replacement);
+	}
+	return ps_sweep_window_edit(
+		pass->window, edit, rt_bytes_of(pass->replacement.data, pass->replacement.size));
+}
+
 static rt_err sweep_take_record(struct sweep_pass *pass, uint64_t offset, struct rt_bytes bytes)
 {
 	struct ps_sweep_run *run = pass->run;
-	struct ps_sweep_edit edit = {.offset = offset, .bytes = bytes, .range = &pass->part.range};
+	struct ps_sweep_edit edit = {.offset = offset, .range = pass->range};
+	struct rt_bytes patched;
 	if (ps_record_decode(bytes, &edit.record) != RT_OK) {
 		return rt_errinfo_set(&run->info, RT_E_CORRUPT,
 			"shard %u offset %" PRIu64 ": the log record is damaged", run->shard,
 			offset);
 	}
-	edit.effect = ps_sweep_range_effect(edit.range, offset, &edit.record);
-	run->examined++;
-	run->removed += edit.effect == PS_SWEEP_REMOVES;
-	if (edit.effect == PS_SWEEP_KEEPS) {
-		return RT_OK;
+	RT_TRY(ps_patches_apply(&run->patches, offset, bytes, &patched, &run->info));
+	edit.patched = patched.size > 0;
+	edit.bytes = edit.patched ? patched : bytes;
+	const rt_err err = sweep_edit_record(pass, &edit);
+	rt_bytes_free(patched);
+	return err;
+}
+
+/* Applies the patches of the records from..upto, which no range describes. */
+static rt_err sweep_apply_patches(struct sweep_pass *pass, uint64_t from, uint64_t upto)
+{
+	struct ps_sweep_run *run = pass->run;
+	pass->range = NULL;
+	for (uint64_t at = from - 1; (at = ps_patches_first_above(&run->patches, at)) <= upto;) {
+		struct rt_bytes bytes;
+		RT_TRY(ps_store_get(run->store, run->shard, at, &bytes, &run->info));
+		const rt_err err = sweep_take_record(pass, at, bytes);
+		rt_bytes_free(bytes);
+		RT_TRY(err);
 	}
-	pass->replacement.size = 0;
-	if (edit.effect != PS_SWEEP_REMOVES) {
-		ps_sweep_rewrite(&edit,
-			ps_sweep_state_source(&run->store->shards[run->shard].sweep),
-			&pass->replacement);
-	}
-	return ps_sweep_window_edit(
-		pass->window, &edit, rt_bytes_of(pass->replacement.data, pass->replacement.size));
+	return RT_OK;
 }
 
 static bool sweep_visit_record(void *arg, uint64_t offset, struct rt_bytes bytes)
@@ -141,6 +217,7 @@ static rt_err sweep_apply_part(
 		.bytes = SIZE_MAX,
 		.gaps = PS_GAPS_NONE};
 	pass->part.offset = part->offset;
+	pass->range = &pass->part.range;
 	RT_TRY(ps_sweep_record_read(run->store, run->shard, &pass->part, &run->info));
 	const rt_err err =
 		ps_store_read_span(run->store, &span, sweep_visit_record, pass, &run->info);
@@ -151,25 +228,30 @@ static rt_err sweep_apply_part(
 static rt_err sweep_apply_window(struct ps_sweep_run *run)
 {
 	struct sweep_pass pass = {.run = run, .replacement.limit = SIZE_MAX};
-	uint64_t from;
-	RT_TRY(ps_sweep_window_open(run, run->parts[run->count - 1].upto, &from, &pass.window));
-	size_t first = run->count - 1;
-	while (first > 0 && run->parts[first - 1].upto >= from) {
+	const uint64_t upto = sweep_newest_left(run);
+	RT_TRY(ps_sweep_window_open(run, upto, &run->below, &pass.window));
+	size_t first = run->count;
+	while (first > 0 && run->parts[first - 1].upto >= run->below) {
 		first--;
 	}
 	rt_err err = RT_OK;
-	for (size_t i = first; err == RT_OK && i < run->count; i++) {
-		err = sweep_apply_part(&pass, &run->parts[i], from);
+	uint64_t next = run->below;
+	for (size_t i = first; err == RT_OK && i < run->count; next = run->parts[i++].upto + 1) {
+		err = sweep_apply_patches(&pass, next, run->parts[i].from - 1);
+		err = err == RT_OK ? sweep_apply_part(&pass, &run->parts[i], run->below) : err;
 	}
+	err = err == RT_OK ? sweep_apply_patches(&pass, next, upto) : err;
 	pr_buffer_clear(&pass.replacement);
-	run->parts[first].upto = from - 1;
-	run->count = first + (run->parts[first].from < from);
+	if (first < run->count) {
+		run->parts[first].upto = run->below - 1;
+		run->count = first + (run->parts[first].from < run->below);
+	}
 	return ps_sweep_window_close(pass.window, err);
 }
 
 rt_err ps_sweep_step(struct ps_sweep_run *run)
 {
-	const bool ends = run->sweep != 0 && run->count == 0;
+	const bool ends = run->sweep != 0 && sweep_newest_left(run) == 0;
 	rt_err err = run->sweep == 0 ? sweep_begin(run)
 		     : ends          ? ps_sweep_rows_end(run)
 				     : sweep_apply_window(run);
@@ -186,5 +268,6 @@ rt_err ps_sweep_step(struct ps_sweep_run *run)
 void ps_sweep_run_done(struct ps_sweep_run *run)
 {
 	free(run->parts);
+	ps_patches_done(&run->patches);
 	*run = (struct ps_sweep_run){.store = run->store, .shard = run->shard, .info = run->info};
 }

@@ -12,6 +12,7 @@
 #define PERSISTENCE_SWEEP_APPLY_H
 
 #include "persistence/db.h"
+#include "persistence/patch.h"
 #include "persistence/sweep_range.h"
 
 /* One sweep that is being applied. Zeroed with `store` and `shard` set, it has not begun. */
@@ -23,6 +24,8 @@ struct ps_sweep_run {
 		uint64_t offset, from, upto;
 	} * parts; /* the ranges that are left, ascending */
 	size_t count, cap;
+	struct ps_patches patches;  /* those since the sweep before */
+	uint64_t below;             /* the records from this offset on are done */
 	uint64_t reach;             /* the highest offset that the sweep describes */
 	uint64_t examined, removed; /* records so far */
 	struct rt_errinfo info;

@@ -108,7 +108,7 @@ static rt_err entity_trim_snapshots(const struct entity_trim *trim)
 	struct ps_snapshot snapshot = {0};
 	const rt_err err = ps_store_snapshot_get(
 		trim->store, trim->shard, trim->removed->pid, trim->removed->seq, &snapshot, NULL);
-	if (err != RT_E_NOTFOUND) {
+	if (err != RT_E_NOTFOUND || trim->removed->patched) {
 		uint8_t key[PS_KEY_NAMED];
 		rocksdb_writebatch_delete_cf(trim->batch, family, (const char *)key,
 			ps_key_named(key, trim->shard, trim->removed->pid, UINT64_MAX));

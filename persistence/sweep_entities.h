@@ -13,6 +13,7 @@
 struct ps_sweep_entity {
 	struct rt_bytes pid;
 	uint64_t offset, seq;
+	bool patched; /* events have changed, so none of its snapshots may stay */
 };
 
 /* A sweep removes a prefix of an entity's history, so this drops all its records up to

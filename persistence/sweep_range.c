@@ -3,14 +3,15 @@
 
 #include <inttypes.h>
 
+#include "persistence/record_fields.h"
 #include "persistence/sweep.pb-c.h"
 #include "persistence/timer.h"
-#include "proto/buffer_fields.h"
-#include "proto/field.h"
 #include "proto/pack.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
 #include "runtime/base/hash.h"
+
+#define STRIPPED_REFUSAL "the reason was erased"
 
 static void numbers_add(struct ps_numbers *numbers, uint64_t value)
 {
@@ -33,12 +34,19 @@ static size_t numbers_below(const struct ps_numbers *numbers, uint64_t value)
 	return low;
 }
 
+static bool numbers_have(const struct ps_numbers *numbers, uint64_t value)
+{
+	const size_t at = numbers_below(numbers, value);
+	return at < numbers->count && numbers->at[at] == value;
+}
+
 /* ---- building ---- */
 
 void ps_sweep_range_done(struct ps_sweep_range *range)
 {
 	free(range->removed.at);
 	free(range->pending.at);
+	free(range->stripped.at);
 	*range = (struct ps_sweep_range){0};
 }
 
@@ -56,6 +64,11 @@ void ps_sweep_range_remove(struct ps_sweep_range *range, uint64_t from, uint64_t
 void ps_sweep_range_keep_timer(struct ps_sweep_range *range, uint64_t ticket)
 {
 	numbers_add(&range->pending, ticket);
+}
+
+void ps_sweep_range_strip(struct ps_sweep_range *range, uint64_t offset)
+{
+	numbers_add(&range->stripped, offset);
 }
 
 /* Returns the malloc'd distances between the numbers, of which the first is measured from `base`. */
@@ -77,7 +90,10 @@ struct rt_bytes ps_sweep_range_pack(const struct ps_sweep_range *range)
 	message.n_runs = range->removed.count;
 	message.pending = numbers_distances(&range->pending, 0);
 	message.n_pending = range->pending.count;
+	message.stripped = numbers_distances(&range->stripped, 0);
+	message.n_stripped = range->stripped.count;
 	const struct rt_bytes packed = pr_pack(&message.base);
+	free(message.stripped);
 	free(message.runs);
 	free(message.pending);
 	return packed;
@@ -116,7 +132,9 @@ static bool sweep_range_unpack(struct rt_bytes packed, struct ps_sweep_record *o
 			  numbers_sum_up(&range->removed, message->runs, message->n_runs,
 				  message->from, message->upto + 1) &&
 			  numbers_sum_up(&range->pending, message->pending, message->n_pending, 0,
-				  ps_ticket(message->upto + 1, 0));
+				  ps_ticket(message->upto + 1, 0)) &&
+			  numbers_sum_up(&range->stripped, message->stripped, message->n_stripped,
+				  0, message->upto);
 	if (good) {
 		range->from = message->from;
 		range->upto = message->upto;
@@ -165,8 +183,14 @@ rt_err ps_sweep_record_read(struct ps_store *store, uint32_t shard, struct ps_sw
 
 bool ps_sweep_range_has_timer(const struct ps_sweep_range *range, uint64_t ticket)
 {
-	const size_t at = numbers_below(&range->pending, ticket);
-	return at < range->pending.count && range->pending.at[at] == ticket;
+	return numbers_have(&range->pending, ticket);
+}
+
+static bool sweep_range_strips(
+	const struct ps_sweep_range *range, uint64_t offset, const struct ps_record *record)
+{
+	return record->stripped == PS_STRIPPED_NOT && record->command_id.size > 0 &&
+	       numbers_have(&range->stripped, offset);
 }
 
 /* Returns true if the record has more than PS_SWEEP_REDUCES leaves of it. Each record of a command
@@ -197,7 +221,21 @@ enum ps_sweep_effect ps_sweep_range_effect(
 	if (removed && sweep_record_is_reducible(record)) {
 		return PS_SWEEP_REDUCES;
 	}
-	return has_ended ? PS_SWEEP_CLEARS : PS_SWEEP_KEEPS;
+	return has_ended || sweep_range_strips(range, offset, record) ? PS_SWEEP_CLEARS
+								      : PS_SWEEP_KEEPS;
+}
+
+void ps_sweep_edit_judge(struct ps_sweep_edit *edit)
+{
+	edit->effect = edit->range != NULL
+			       ? ps_sweep_range_effect(edit->range, edit->offset, &edit->record)
+			       : PS_SWEEP_KEEPS;
+	edit->strips = edit->effect == PS_SWEEP_CLEARS &&
+		       sweep_range_strips(edit->range, edit->offset, &edit->record);
+	if (edit->effect == PS_SWEEP_KEEPS && edit->patched) {
+		edit->effect = PS_SWEEP_CLEARS;
+		edit->range = NULL;
+	}
 }
 
 /* Each timer keeps its index, because a pending timer's ticket contains it. */
@@ -222,41 +260,54 @@ static void sweep_put_timers(const struct ps_sweep_edit *edit, struct pr_buffer 
 	pr_buffer_clear(&timers);
 }
 
-/* Copies the record's fields with the numbers first..last, including those that this version does
- * not know. */
-static void sweep_copy_fields(
-	struct rt_bytes bytes, uint32_t first, uint32_t last, struct pr_buffer *out)
+/* Writes the fields before the timers. The hashes of a command would confirm a guess of its payload. */
+static void sweep_put_head(const struct ps_sweep_edit *edit, struct pr_buffer *out)
 {
-	struct pr_field field;
-	for (const uint8_t *at = bytes.data; pr_field_next(&bytes, &field) == 1; at = bytes.data) {
-		if (field.number >= first && field.number <= last) {
-			pr_buffer_add(out, (const char *)at, (size_t)(bytes.data - at));
-		}
+	const bool whole = edit->effect == PS_SWEEP_CLEARS;
+	if (whole && !edit->strips) {
+		ps_record_copy_fields(edit->bytes, 1, PS_FIELD_TIMERS - 1, out);
+		return;
+	}
+	ps_record_copy_fields(edit->bytes, 1, whole ? PS_FIELD_EVENT : PS_FIELD_FIRST_SEQ, out);
+	ps_record_copy_fields(edit->bytes, PS_FIELD_DEPENDS, PS_FIELD_DEPENDS, out);
+	if (whole && edit->record.refusal.size > 0) {
+		pr_buffer_bytes(out, PS_FIELD_REFUSAL, rt_bytes_str(STRIPPED_REFUSAL));
+	}
+	if (whole) {
+		ps_record_copy_fields(edit->bytes, PS_FIELD_BY, PS_FIELD_TIMERS - 1, out);
 	}
 }
 
 void ps_sweep_rewrite(const struct ps_sweep_edit *edit, uint64_t sweep, struct pr_buffer *out)
 {
 	const bool whole = edit->effect == PS_SWEEP_CLEARS;
-	uint8_t needs[12];
-	const uint8_t *end = pr_wide_number_put(needs, PS_FIELD_NEEDS_SWEEP, sweep);
+	struct pr_buffer last = {0};
 	out->size = 0;
-	sweep_copy_fields(edit->bytes, 1, whole ? PS_FIELD_TIMERS - 1 : PS_FIELD_FIRST_SEQ, out);
-	if (!whole) {
-		sweep_copy_fields(edit->bytes, PS_FIELD_DEPENDS, PS_FIELD_DEPENDS, out);
-	}
-	sweep_put_timers(edit, out);
-	if (whole) {
-		sweep_copy_fields(edit->bytes, PS_FIELD_TIMERS + 1, PS_FIELD_NEEDS_SWEEP - 1, out);
-	}
-	/* This fits nearly always, because an ended timer has lost its due time and its command. */
-	if (out->size + (size_t)(end - needs) <= PS_RECORD_MAX) {
-		pr_buffer_add(out, (const char *)needs, (size_t)(end - needs));
+	sweep_put_head(edit, out);
+	if (edit->range != NULL) {
+		sweep_put_timers(edit, out);
+	} else {
+		pr_buffer_bytes(out, PS_FIELD_TIMERS, edit->record.timers);
 	}
 	if (whole) {
-		sweep_copy_fields(edit->bytes, PS_FIELD_NEEDS_SWEEP + 1, UINT32_MAX, out);
+		ps_record_copy_fields(edit->bytes,
+			edit->strips ? PS_FIELD_METADATA : PS_FIELD_TIMERS + 1,
+			PS_FIELD_NEEDS_SWEEP - 1, out);
+		ps_record_copy_fields(edit->bytes, PS_FIELD_PATCHES, PS_FIELD_PATCHES, &last);
+		ps_record_put_number(&last, PS_FIELD_STRIPPED,
+			!edit->strips                  ? edit->record.stripped
+			: edit->record.answer.size > 0 ? PS_STRIPPED_REPLY
+						       : PS_STRIPPED);
+		ps_record_copy_fields(edit->bytes, PS_FIELD_STRIPPED + 1, UINT32_MAX, &last);
 	}
-	RT_ASSERT(!out->failed);
+	/* This fits nearly always, because the record has lost a timer or a hash, and a patch leaves
+	 * space for it. */
+	if (out->size + pr_wide_number_size(sweep) + last.size <= PS_RECORD_MAX) {
+		ps_record_put_number(out, PS_FIELD_NEEDS_SWEEP, sweep);
+	}
+	pr_buffer_add(out, last.data, last.size);
+	RT_ASSERT(!out->failed && !last.failed);
+	pr_buffer_clear(&last);
 }
 
 uint64_t ps_sweep_hash(struct rt_bytes bytes)
@@ -270,8 +321,8 @@ uint64_t ps_sweep_hash(struct rt_bytes bytes)
 		return 0;
 	}
 	struct pr_buffer rest = {.limit = SIZE_MAX};
-	sweep_copy_fields(bytes, 1, PS_FIELD_NEEDS_SWEEP - 1, &rest);
-	sweep_copy_fields(bytes, PS_FIELD_NEEDS_SWEEP + 1, UINT32_MAX, &rest);
+	ps_record_copy_fields(bytes, 1, PS_FIELD_NEEDS_SWEEP - 1, &rest);
+	ps_record_copy_fields(bytes, PS_FIELD_NEEDS_SWEEP + 1, UINT32_MAX, &rest);
 	RT_ASSERT(!rest.failed);
 	const uint64_t hash = rt_hash(rest.data, rest.size);
 	pr_buffer_clear(&rest);

@@ -20,13 +20,15 @@ struct ps_sweep_range {
 	uint64_t from, upto;
 	/* Ascending pairs of offsets: the first of a removed run, and the one after its last. */
 	struct ps_numbers removed;
-	struct ps_numbers pending; /* ascending tickets */
+	struct ps_numbers pending;  /* ascending tickets */
+	struct ps_numbers stripped; /* ascending offsets */
 };
 void ps_sweep_range_done(struct ps_sweep_range *range);
 
-/* Add removed offsets, or a pending timer. Each must be above all earlier ones. */
+/* Add removed offsets, a pending timer, or a stripped record. Each must be above all earlier ones. */
 void ps_sweep_range_remove(struct ps_sweep_range *range, uint64_t from, uint64_t upto);
 void ps_sweep_range_keep_timer(struct ps_sweep_range *range, uint64_t ticket);
+void ps_sweep_range_strip(struct ps_sweep_range *range, uint64_t offset);
 
 /* Return the malloc'd `answer` of a record of the kind PS_KIND_SWEEP_RANGE or PS_KIND_SWEEP_END. */
 struct rt_bytes ps_sweep_range_pack(const struct ps_sweep_range *range);
@@ -48,7 +50,7 @@ RT_NODISCARD rt_err ps_sweep_record_read(struct ps_store *store, uint32_t shard,
 
 enum ps_sweep_effect {
 	PS_SWEEP_KEEPS,
-	PS_SWEEP_CLEARS,  /* the record stays, but timers that have ended are taken out */
+	PS_SWEEP_CLEARS,  /* the record stays, but is stripped, or loses timers that have ended */
 	PS_SWEEP_REDUCES, /* only the record's timers stay */
 	PS_SWEEP_REMOVES
 };
@@ -60,11 +62,16 @@ bool ps_sweep_range_has_timer(const struct ps_sweep_range *range, uint64_t ticke
 /* A record that a sweep changes or removes. */
 struct ps_sweep_edit {
 	uint64_t offset;
-	struct rt_bytes bytes;
-	struct ps_record record; /* decoded from `bytes` */
-	const struct ps_sweep_range *range;
+	struct rt_bytes bytes;              /* with its patches applied */
+	struct ps_record record;            /* as it is stored */
+	const struct ps_sweep_range *range; /* NULL if the timers stay as they are */
 	enum ps_sweep_effect effect;
+	bool patched; /* `bytes` differ from what is stored */
+	bool strips;
 };
+/* Sets edit->effect and edit->strips by edit->range, which may be NULL. A patched record is
+ * rewritten in any case. */
+void ps_sweep_edit_judge(struct ps_sweep_edit *edit);
 /* Replaces the content of `out` by the record as it is after PS_SWEEP_CLEARS or PS_SWEEP_REDUCES.
  * `sweep` becomes its needs_sweep. */
 void ps_sweep_rewrite(const struct ps_sweep_edit *edit, uint64_t sweep, struct pr_buffer *out);

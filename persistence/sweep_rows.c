@@ -17,7 +17,8 @@
 #include "persistence/timer_key.h"
 #include "runtime/base/hash.h"
 
-#define STATE_NUMBERS    6u
+#define STATE_NUMBERS    7u
+#define STATE_LEAST      6u /* numbers in a stored row */
 #define WINDOW_OFFSETS   (1u << 20)
 #define WINDOW_BYTES     (128u << 20) /* of table files that a window may make RocksDB rewrite */
 #define ENTITIES_BYTES   (8u << 20)
@@ -47,7 +48,7 @@ static struct rt_bytes sweep_state_key(uint8_t out[PS_KEY_MARK + 1], uint32_t sh
 static _Atomic uint64_t *sweep_state_number(struct ps_sweep_state *state, size_t index)
 {
 	_Atomic uint64_t *const numbers[STATE_NUMBERS] = {&state->newest, &state->applied,
-		&state->needed, &state->begun, &state->reach, &state->residue};
+		&state->needed, &state->begun, &state->reach, &state->residue, &state->patched};
 	return numbers[index];
 }
 
@@ -62,8 +63,8 @@ rt_err ps_sweep_rows_load(struct ps_store *store, uint32_t shard, struct rt_erri
 	if (message != NULL) {
 		return ps_db_error(message, info, "read the state of sweeps");
 	}
-	const bool good = row == NULL || size >= STATE_NUMBERS * 8;
-	for (size_t i = 0; good && row != NULL && i < STATE_NUMBERS; i++) {
+	const bool good = row == NULL || size >= STATE_LEAST * 8;
+	for (size_t i = 0; good && row != NULL && i < size / 8 && i < STATE_NUMBERS; i++) {
 		*sweep_state_number(&store->shards[shard].sweep, i) =
 			ps_get_u64((const uint8_t *)row + 8 * i);
 	}
@@ -205,7 +206,7 @@ static rt_err window_end_timers(struct ps_sweep_window *window, const struct ps_
 {
 	struct rt_bytes rest = edit->record.timers, packed;
 	struct ps_timer timer;
-	for (uint32_t i = 0; ps_timers_next(&rest, &packed, &timer); i++) {
+	for (uint32_t i = 0; edit->range != NULL && ps_timers_next(&rest, &packed, &timer); i++) {
 		const uint64_t ticket = ps_ticket(edit->offset, i);
 		uint8_t key[PS_KEY_TIMER];
 		if (timer.due_ms != 0 && !ps_sweep_range_has_timer(edit->range, ticket)) {
@@ -239,24 +240,50 @@ static rt_err window_trim_entities(struct ps_sweep_window *window)
 	return RT_OK;
 }
 
-static void window_forget_events(struct ps_sweep_window *window, const struct ps_sweep_edit *edit)
+static bool window_events_have_tag(struct rt_bytes events, struct rt_bytes tag)
 {
-	const struct ps_record *record = &edit->record;
-	struct rt_bytes rest = record->events, tag;
+	bool found = false;
+	for (struct ps_event event; !found && ps_record_next_event(&events, &event);) {
+		found = ps_event_has_tag(&event, tag);
+	}
+	return found;
+}
+
+/* `left` are the record's events after the sweep. Returns the record's entity. */
+static struct ps_sweep_entity *window_forget_tags(
+	struct ps_sweep_window *window, const struct ps_sweep_edit *edit, struct rt_bytes left)
+{
+	struct rt_bytes rest = edit->record.events, tag;
 	struct ps_event event;
 	while (ps_record_next_event(&rest, &event)) {
 		while (ps_record_next_tag(&event.tags, &tag)) {
-			window_delete_tag(window, tag, edit->offset);
+			if (!window_events_have_tag(left, tag)) {
+				window_delete_tag(window, tag, edit->offset);
+			}
 		}
 	}
-	struct ps_sweep_entity *entity = ps_pid_table_put(&window->entities, record->pid);
-	const uint64_t seq = record->first_seq + record->event_count - 1;
-	entity->offset = edit->offset;
-	entity->seq = seq > entity->seq ? seq : entity->seq;
 	window->residue |= PS_RESIDUE_EVENTS;
+	return ps_pid_table_put(&window->entities, edit->record.pid);
 }
 
-static rt_err window_forget_record(struct ps_sweep_window *window, const struct ps_sweep_edit *edit)
+static void window_forget_events(struct ps_sweep_window *window, const struct ps_sweep_edit *edit)
+{
+	struct ps_sweep_entity *entity = window_forget_tags(window, edit, (struct rt_bytes){0});
+	const uint64_t seq = edit->record.first_seq + edit->record.event_count - 1;
+	entity->offset = edit->offset;
+	entity->seq = seq > entity->seq ? seq : entity->seq;
+	entity->patched = entity->patched || edit->patched;
+}
+
+static void window_forget_patched(struct ps_sweep_window *window, const struct ps_sweep_edit *edit)
+{
+	struct ps_record patched;
+	const rt_err err = ps_record_decode(edit->bytes, &patched);
+	RT_ASSERT(err == RT_OK);
+	window_forget_tags(window, edit, patched.events)->patched = true;
+}
+
+static void window_forget_record(struct ps_sweep_window *window, const struct ps_sweep_edit *edit)
 {
 	const struct ps_record *record = &edit->record;
 	uint8_t key[PS_KEY_DEDUPE];
@@ -269,15 +296,11 @@ static rt_err window_forget_record(struct ps_sweep_window *window, const struct 
 		window_delete(window, PS_DEDUPE,
 			ps_key_dedupe(key, window->run->shard, hash, edit->offset));
 	}
-	if (ps_record_is_sweep(record)) {
-		window_delete_tag(window, rt_bytes_str(PS_SWEEP_TAG), edit->offset);
+	struct ps_sweep_tags tags;
+	ps_sweep_tags_of(record, &tags);
+	for (uint32_t i = 0; i < tags.count; i++) {
+		window_delete_tag(window, tags.at[i], edit->offset);
 	}
-	if (window->entities.bytes >= ENTITIES_BYTES) {
-		RT_TRY(window_trim_entities(window));
-	}
-	return rocksdb_writebatch_count(window->batch) < (int)PS_ROWS_PER_BATCH
-		       ? RT_OK
-		       : window_write_batch(window);
 }
 
 /* ---- windows ---- */
@@ -320,7 +343,17 @@ rt_err ps_sweep_window_edit(struct ps_sweep_window *window, const struct ps_swee
 		ps_table_put(&window->log, row, replacement);
 	}
 	RT_TRY(window_end_timers(window, edit));
-	return edit->effect == PS_SWEEP_CLEARS ? RT_OK : window_forget_record(window, edit);
+	if (edit->effect != PS_SWEEP_CLEARS) {
+		window_forget_record(window, edit);
+	} else if (edit->patched) {
+		window_forget_patched(window, edit);
+	}
+	if (window->entities.bytes >= ENTITIES_BYTES) {
+		RT_TRY(window_trim_entities(window));
+	}
+	return rocksdb_writebatch_count(window->batch) < (int)PS_ROWS_PER_BATCH
+		       ? RT_OK
+		       : window_write_batch(window);
 }
 
 static rt_err window_flush_derived(struct ps_sweep_window *window)

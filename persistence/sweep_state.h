@@ -4,7 +4,7 @@
  * The state is one row in the index family. So it is never behind the index watermark on disk, and
  * a wipe erases it.
  *
- * Threads: the shard's thread raises `newest` and `needed` as it stages records. The other fields
+ * Threads: the shard's thread raises `newest`, `needed` and `patched` as it stages records. The other fields
  *          change under the lock `indexing`. Any thread may read.
  */
 #ifndef PERSISTENCE_SWEEP_STATE_H
@@ -20,12 +20,12 @@ enum ps_residue {
 };
 
 struct ps_sweep_state {
-	_Atomic uint64_t newest, applied, needed; /* as in struct ps_sweep_status */
+	_Atomic uint64_t newest, applied, needed, patched; /* as in struct ps_sweep_status */
 	_Atomic uint64_t begun; /* the newest sweep that has begun to be applied */
 	/* Up to this offset a row that is missing from the log is a removed record. */
 	_Atomic uint64_t reach;
 	_Atomic uint64_t residue; /* a set of enum ps_residue */
-	_Atomic bool unsaved;     /* `newest` or `needed` is ahead of the row */
+	_Atomic bool unsaved;     /* `newest`, `needed` or `patched` is ahead of the row */
 };
 
 /* Notes a committed record. */
@@ -40,6 +40,10 @@ static inline void ps_sweep_state_note(
 		state->newest = offset;
 		state->unsaved = true;
 	}
+	if (record->kind == PS_KIND_PATCH && offset > state->patched) {
+		state->patched = offset;
+		state->unsaved = true;
+	}
 }
 
 /* Returns the sweep that a copy of the log's placeholders needs. */
@@ -52,7 +56,7 @@ static inline uint64_t ps_sweep_state_source(const struct ps_sweep_state *state)
 static inline void ps_sweep_state_reset(struct ps_sweep_state *state)
 {
 	state->reach = state->begun = state->needed = state->newest = state->applied = 0;
-	state->residue = 0;
+	state->patched = state->residue = 0;
 	state->unsaved = false;
 }
 

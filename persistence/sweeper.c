@@ -15,9 +15,9 @@
 #define IDLE_MS      250u
 #define WAIT_MS      10u /* for the checkpointer */
 #define RETRY_MS     5000u
-#define PAUSE_FACTOR 4u    /* times the duration of a step */
+#define PAUSE_FACTOR 9u    /* times the duration of a step */
 #define BUSY_RECORDS 1000u /* appended in a second */
-/* A purge waits this long for the sweeps of further shards, and longer the longer a purge takes. */
+/* A purge waits for the sweeps of further shards: this long, and as long as the last purge took. */
 #define QUIET_MS     1000u
 
 struct ps_sweeper {
@@ -139,7 +139,7 @@ static rt_err sweeper_sweep(struct ps_sweeper *sweeper, uint32_t shard)
 	if (err == RT_OK) {
 		ps_merge_swept(store, shard, &sweeper->stopping);
 	}
-	sweeper->purge_at_ms = rt_clock_now_ms() + QUIET_MS + PAUSE_FACTOR * sweeper->purge_took_ms;
+	sweeper->purge_at_ms = rt_clock_now_ms() + QUIET_MS + sweeper->purge_took_ms;
 	return err == RT_E_FENCED ? RT_OK : err;
 }
 

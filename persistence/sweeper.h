@@ -6,7 +6,7 @@
  * in the files of the derived families, so a purge replaces the segments and compacts those families
  * whole. One purge serves all the shards that were swept shortly before.
  *
- * Threads: the sweeper works at most a fifth of the time while the store is written to, unless a
+ * Threads: the sweeper works at most a tenth of the time while the store is written to, unless a
  *          shard cannot be served without its sweep.
  * Failure: on a full disk or at a damaged block the work is retried later. ps_store_stats has the
  *          reason.

@@ -54,9 +54,10 @@ struct pr_status_fields {
 		lagRecords, voterLagRecords, behindShards, entity, reason, fired, lateMs, inMemory,
 		parked, unsent, orders, behindMs, triesAgain, halted, haltedAt;
 	/* projections, and the detailed status of one projection */
-	char lagEvents, lagMs, caughtUp, forgets, applied, heldShards, rebuilding, waits, oldBytes,
-		rebuildBytes, otherBytes, slot, otherCluster, generation, instances, shardCount,
-		position, eventsPerSecond, batches, duplicates, rebuild, done, left, leftMs;
+	char lagEvents, lagMs, caughtUp, forgets, changes, createdMs, applied, heldShards,
+		rebuilding, waits, oldBytes, rebuildBytes, otherBytes, slot, otherCluster,
+		generation, instances, shardCount, position, eventsPerSecond, batches, duplicates,
+		rebuild, done, left, leftMs;
 	/* consumers. Those of workers have the fields of Consumer in consumers.proto. */
 	char runsIn, tag, stateMs, owners, worker, inFlight, stoppedAt, stoppedEvent, differs,
 		database, fedBy;

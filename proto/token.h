@@ -35,6 +35,7 @@ bool pr_token_is_meant(struct rt_bytes text);
 /* Finds the first token in `text` that has at least `digits` digits. Returns a pointer to its
  * digits, or NULL if there is no such token. */
 char *pr_token_find(const char *text, size_t digits);
+void pr_sha256(struct rt_bytes bytes, uint8_t out[PR_TOKEN_HASH_BYTES]);
 void pr_token_hash(const char token[PR_TOKEN_CHARS + 1], uint8_t out[PR_TOKEN_HASH_BYTES]);
 
 #endif

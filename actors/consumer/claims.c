@@ -6,6 +6,8 @@
 #include "actors/consumer/consumers_core.h"
 #include "actors/contract/fair_share.h"
 #include "proto/validate.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/clock_skip.h"
 #include "runtime/base/log.h"
 
 #define RELEASES_MAX  16u /* of a consumer, beside those that workers run */
@@ -402,6 +404,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	char by[PR_NAME_MAX + 1];
 	(void)snprintf(by, sizeof(by), "%.*s", RT_BYTES_ARG(call->in.by));
 	key.by = by;
+	key.created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
 	key.name = (char *)(uintptr_t)name;
 	key.projection = join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION;
 	if (key.projection) {

@@ -437,7 +437,7 @@ void ac_consumer_assign(struct ac_consumer *consumer);
 void ac_consumer_serve(struct ac_consumer *consumer);
 
 /* ---- stream.c ---- */
-/* Selects what a Join asks for with its fields types, tag, json and forgets. */
+/* Selects what a Join asks for with its fields types, tag, json, forgets and changes. */
 void ac_selection_init(struct ac_selection *selection, const Troupe__Consumers__Join *join,
 	struct rt_bytes permissions);
 void ac_selection_done(struct ac_selection *selection);

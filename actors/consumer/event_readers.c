@@ -238,7 +238,7 @@ bool ac_readers_admit(struct ac_consumer_session *session, struct ac_queued_even
 		!readers_is_of(&session->readers[index], pending->event.type)) {
 		index++;
 	}
-	if (index == join->n_reads || ac_event_is_deleted(pending->event.manifest)) {
+	if (index == join->n_reads || ac_event_is_notice(pending->event.manifest)) {
 		return true;
 	}
 	const struct ac_message event = {.kind = AC_MESSAGE_EVENT,

@@ -174,14 +174,15 @@ static void listing_add_stop(const struct ac_consumer *consumer, Troupe__Consume
 	}
 }
 
-static bool listing_forgets(const struct ac_consumer *consumer)
+static void listing_add_notices(
+	const struct ac_consumer *consumer, Troupe__Consumers__Consumer *out)
 {
 	const struct ac_consumer_session *session;
-	bool forgets = consumer->session_count > 0;
+	out->forgets = out->changes = consumer->session_count > 0;
 	TAILQ_FOREACH (session, &consumer->sessions, in_consumer) {
-		forgets = forgets && session->join->forgets;
+		out->forgets = out->forgets && session->join->forgets;
+		out->changes = out->changes && session->join->changes;
 	}
-	return forgets;
 }
 
 static Troupe__Consumers__Consumer *listing_entry_of(
@@ -206,7 +207,8 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 	out->done = consumer->done;
 	out->commands = consumer->commands;
 	out->parked = consumer->parked;
-	out->forgets = listing_forgets(consumer);
+	listing_add_notices(consumer, out);
+	out->created_ms = consumer->entry->created_ms;
 	out->database = consumer->entry->database;
 	out->generation = consumer->entry->generation;
 	out->rebuilding = consumer->entry->rebuilding;

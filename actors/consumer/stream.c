@@ -35,6 +35,7 @@ void ac_selection_init(struct ac_selection *selection, const Troupe__Consumers__
 	filter.n_types = join->n_types;
 	filter.tag = join->tag;
 	filter.notices = join->forgets && join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION;
+	filter.changes = join->changes && join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION;
 	*selection =
 		(struct ac_selection){pr_pack(&filter.base), rt_bytes_dup(permissions), join->json};
 }

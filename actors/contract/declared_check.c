@@ -1,5 +1,6 @@
 /* declared_check.c - validates a worker's declaration: names, counts, fields and event versions. */
 #include "actors/contract/declared_core.h"
+#include "actors/contract/personal.h"
 #include "runtime/base/printable.h"
 
 #define TABLE_MAX  256u /* commands, queries, events */
@@ -299,6 +300,7 @@ rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_errinfo *info)
 				info, RT_E_INVAL, "event \"%.80s\"", type->events[i]->name);
 		}
 	}
+	RT_TRY(ac_personal_check(type, info));
 	RT_TRY(declared_check_signatures(type, "command", type->commands, type->n_commands, info));
 	return declared_check_signatures(type, "query", type->queries, type->n_queries, info);
 }

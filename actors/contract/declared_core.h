@@ -24,6 +24,10 @@ struct ac_type {
 	const Troupe__Work__Type *declaration; /* NULL if the aggregate runs in the node */
 	/* Points to the type's release; NULL if the aggregate runs in the node. */
 	_Atomic(const struct ac_release *) *release;
+	/* The personal fields of an aggregate in the node (personal.c); owned. */
+	Troupe__Work__Personal **personal;
+	size_t personal_count;
+	const struct troupe_personal *personal_from;
 };
 
 struct ac_registry {

@@ -3,6 +3,7 @@
 #include "actors/contract/call.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/module_declaration.h"
+#include "actors/contract/personal.h"
 #include "actors/contract/releases.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/arena.h"
@@ -202,6 +203,8 @@ static void describe_declaration(const struct ac_type *type, struct pr_buffer *t
 	char empty[] = "";
 	shown.code = shown.label = shown.source = empty;
 	shown.catalog = NULL;
+	shown.personal = ac_type_personal(type).marks;
+	shown.n_personal = ac_type_personal(type).count;
 	pr_json_print_message(&shown.base, text);
 	rt_arena_done(&arena);
 }

@@ -50,6 +50,9 @@ void ac_registry_free(struct ac_registry *registry)
 	for (uint32_t i = 0; i < registry->adapted_count; i++) {
 		free(registry->adapted[i]);
 	}
+	for (uint32_t i = 0; i < registry->count; i++) {
+		free(registry->types[i].personal);
+	}
 	for (uint32_t i = 0; i < registry->module_count; i++) {
 		dlclose(registry->modules[i]);
 	}

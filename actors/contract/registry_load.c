@@ -9,6 +9,7 @@
 
 #include "actors/contract/declared_core.h"
 #include "actors/contract/module_code.h"
+#include "actors/contract/personal.h"
 #include "actors/contract/progress.h"
 
 #define NAME_MAX_BYTES 64u
@@ -119,7 +120,8 @@ static rt_err module_load(struct ac_registry *registry, const char *file, struct
 		RT_TRY(check_abi("application", application->abi, TROUPE_APPLICATION_ABI, info));
 		RT_TRY(ac_registry_add_application(registry, application, info));
 	}
-	return RT_OK;
+	const struct troupe_personal *personal = dlsym(handle, "troupe_personal");
+	return personal != NULL ? ac_registry_add_personal(registry, personal, info) : RT_OK;
 }
 
 rt_err ac_registry_load(struct ac_registry *registry, const char *file, struct rt_errinfo *info)

@@ -10,6 +10,7 @@
  *   schema_covers.c    compares two declarations
  *   schema_json.c      checks a JSON payload against declarations
  *   schema_protobuf.c  checks a protobuf payload against declarations
+ *   schema_personal.c  checks the personal fields of a declaration
  *   schema_advice.c    explains an incompatibility, and suggests the code that fixes it
  *
  * Threads: any thread.

@@ -6,14 +6,23 @@
 #include "proto/sweeps.pb-c.h"
 #include "proto/wire.h"
 
-#define AC_SWEEPS_TYPE    "$sweeps"
-#define AC_SWEEPS_ALL     "all" /* the id in operators' calls; all other ids are shard numbers */
+#define AC_SWEEPS_TYPE     "$sweeps"
+#define AC_SWEEPS_ALL      "all" /* the id in operators' calls; all other ids are shard numbers */
 /* A built-in command of every entity, which deletes it. Its payload is a Delete. */
-#define AC_DELETE_COMMAND "$Delete"
+#define AC_DELETE_COMMAND  "$Delete"
 /* The `by` of the commands that a retention rule sends. No token name can have it. */
-#define AC_RETENTION_BY   "$retention"
-#define AC_DAY_MS         (UINT64_C(24) * 60 * 60 * 1000)
-#define AC_TOMBSTONE_MS   (35 * AC_DAY_MS) /* after which a sweep frees a deleted entity's id */
+#define AC_RETENTION_BY    "$retention"
+/* The `by` of the read with which a sweep tries a patch out. */
+#define AC_TRIAL_BY        "$trial"
+/* The table in which the leaders note when they last removed data. A row's key is one of the two
+ * letters and a type, and its value is the time as eight bytes, little-endian. */
+#define AC_REMOVALS_ID     "removals"
+#define AC_REMOVAL_DELETED 'd'
+#define AC_REMOVAL_CHANGED 'c'
+#define AC_SUBJECTS_MAX    4000u /* of one erasure */
+#define AC_WHY_MAX         200u  /* bytes of a reason, so that the audit log keeps all of it */
+#define AC_DAY_MS          (UINT64_C(24) * 60 * 60 * 1000)
+#define AC_TOMBSTONE_MS    (35 * AC_DAY_MS) /* after which a sweep frees a deleted entity's id */
 #define AC_SWEEPS_ARE_OFF                                                                        \
 	"nothing can be deleted or swept yet; run `troupe cluster upgrade` once every node has " \
 	"version 0.12.0 or later"
@@ -33,6 +42,18 @@ static inline bool ac_event_is_deleted(struct rt_bytes manifest)
 {
 	return manifest.size > 0 && manifest.data[0] == '$' &&
 	       rt_bytes_is(manifest, PS_DELETED_EVENT);
+}
+
+/* Returns true for the events that only projections get, if they ask for them. */
+static inline bool ac_event_is_notice(struct rt_bytes manifest)
+{
+	return ac_event_is_deleted(manifest) || rt_bytes_is(manifest, PS_CHANGED_EVENT);
+}
+
+/* Returns true if the sweep erases people or redacts an event. */
+static inline bool ac_sweep_rewrites(const Troupe__Sweeps__Start *start)
+{
+	return start->n_subjects > 0 || start->redaction != NULL;
 }
 
 /* Returns true if the shard has planned the sweep with this id, or has failed to. */

@@ -197,6 +197,8 @@ bool ac_stream_has_state(struct ac_call *call, uint64_t seq, uint64_t upto_seq);
  * expired. */
 void ac_stream_fail_expired(struct ac_call *call, uint64_t first_seq);
 void ac_stream_show_state(struct ac_call *call, uint64_t seq, struct rt_bytes json);
+/* Returns true if a read of the entity is in flight. A long poll that waits does not count. */
+bool ac_stream_is_reading(const struct ac_shard *shard, struct rt_bytes pid);
 void ac_stream_wake(struct ac_shard *shard, const struct ac_entity *entity);
 /* Moves the calls that long-poll for an event to `dropped`. Calls whose disk read is in flight are
  * handed back when that read ends. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "actors/contract/sweep_calls.h"
+#include "persistence/patch.h"
 #include "proto/event_page.h"
 #include "runtime/base/array.h"
 
@@ -116,6 +117,15 @@ rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec, const struct ac
 		return RT_E_CORRUPT;
 	}
 	return ac_page_full(page) ? RT_E_FULL : RT_OK;
+}
+
+void ac_page_add_patch(struct ac_page *page, const struct ac_page_row *row)
+{
+	struct pr_event event = page_common(row);
+	event.manifest = rt_bytes_str(PS_CHANGED_EVENT);
+	event.version = 1;
+	event.payload = ps_patch_notice(row->record);
+	page_put(page, &event);
 }
 
 void ac_page_add_packed(struct ac_page *page, struct rt_bytes events, uint32_t count)

@@ -51,6 +51,8 @@ static inline bool ac_page_full(const struct ac_page *page)
  * RT_E_CORRUPT, and adds nothing, if the record is malformed. */
 RT_NODISCARD rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec,
 	const struct ac_page_row *row, uint64_t *from_seq);
+/* Adds the notice of a patch, whose record must have been decoded. */
+void ac_page_add_patch(struct ac_page *page, const struct ac_page_row *row);
 /* Appends an event to `text` as JSON, or {"unreadable": reason} if it cannot be decoded. Allocates
  * from the codec's arena. */
 void ac_page_event_json(struct ac_codec *codec, struct rt_bytes type_name,

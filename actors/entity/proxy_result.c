@@ -3,6 +3,7 @@
 
 #include "actors/contract/plans.h"
 #include "actors/contract/sweep_calls.h"
+#include "actors/entity/hold.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
 #include "proto/field.h"
@@ -318,7 +319,7 @@ static void result_broken(struct ac_proxy *proxy, struct rt_bytes said)
 	uint8_t pid[PS_PID_MAX];
 	result_text(said, why, sizeof(why));
 	ac_proxy_unask(proxy);
-	if (proxy->calls.count > 0) {
+	if (proxy->calls.count > 0 && !ac_hold_is_trial(proxy->calls.first)) {
 		ac_session_unfit(
 			proxy->assignment.session, ac_call_pid(proxy->calls.first, pid), why);
 	}

@@ -8,6 +8,89 @@
 #include "persistence/ids.h"
 #include "runtime/base/assert.h"
 
+struct ac_read_patches {
+	uint64_t hash, applied; /* of the entity; the patches after this sweep are pending */
+	struct ps_offsets unindexed;
+	bool loaded;
+	struct ps_patches list;
+	struct rt_arena arena; /* of the page's changed records */
+};
+
+/* ---- pending patches ---- */
+
+static void read_init_patches(struct ac_read *read, const struct ac_shard *shard, uint64_t hash)
+{
+	const struct ps_sweep_status sweeps = ps_sweep_status_of(shard->host->store, shard->index);
+	const struct ac_hold *hold = &shard->hold;
+	const bool is_trial = hold->hash == hash && hold->trial.size > 0;
+	read->swept = sweeps.newest;
+	read->patched = sweeps.patched;
+	if (sweeps.patched <= sweeps.applied && !is_trial) {
+		return;
+	}
+	struct ac_read_patches *patches = read->patches = RT_MUST(calloc(1, sizeof(*patches)));
+	patches->hash = hash;
+	patches->applied = sweeps.applied;
+	patches->unindexed.count = ac_unindexed_find(&shard->patches, hash, &patches->unindexed.at);
+	rt_arena_init(&patches->arena, 0, 0);
+	const bool good = !is_trial || ps_patches_add(&patches->list, hold->trial);
+	RT_ASSERT(good);
+}
+
+static rt_err read_load_patches(struct ac_read *read, struct ps_store *store)
+{
+	struct ac_read_patches *patches = read->patches;
+	struct ps_load *load = &read->load;
+	struct ps_offsets indexed = {.max = SIZE_MAX};
+	char tag[PS_PATCH_TAG_BYTES];
+	if (patches == NULL || patches->loaded) {
+		return RT_OK;
+	}
+	patches->loaded = true;
+	RT_TRY(ps_patches_read(
+		&patches->list, store, load->shard, &patches->unindexed, &load->info));
+	RT_TRY(ps_store_tagged(store, load->shard, ps_patch_tag(tag, patches->hash),
+		patches->applied + 1, UINT64_MAX - 1, &indexed, &load->info));
+	const rt_err err =
+		ps_patches_read(&patches->list, store, load->shard, &indexed, &load->info);
+	free(indexed.at);
+	/* A snapshot may be from before the patches. */
+	load->want_snapshot = load->want_snapshot && patches->list.count == 0;
+	return err;
+}
+
+/* If a sweep applies a patch that the read does not know, only some pages may have it. */
+static rt_err read_apply_patches(struct ac_read *read, struct ps_store *store)
+{
+	struct ps_load *load = &read->load;
+	const struct ps_sweep_status sweeps = ps_sweep_status_of(store, load->shard);
+	struct rt_bytes changed;
+	if (sweeps.patched != read->patched && sweeps.newest != read->swept) {
+		return rt_errinfo_set(&load->info, RT_E_AGAIN, "a sweep is changing events");
+	}
+	for (size_t i = 0; read->patches != NULL && i < load->record_count; i++) {
+		RT_TRY(ps_patches_apply(&read->patches->list, load->offsets[i], load->records[i],
+			&changed, &load->info));
+		if (changed.size > 0) {
+			load->records[i] = rt_bytes_of(RT_MUST(rt_arena_copy(&read->patches->arena,
+							       changed.data, changed.size)),
+				changed.size);
+			rt_bytes_free(changed);
+		}
+	}
+	for (uint32_t i = read->tail_from; read->patches != NULL && i < read->tail_read; i++) {
+		RT_TRY(ps_patches_apply(&read->patches->list, read->tail[i], read->tail_records[i],
+			&changed, &load->info));
+		if (changed.size > 0) {
+			rt_bytes_free(read->tail_records[i]);
+			read->tail_records[i] = changed;
+		}
+	}
+	return RT_OK;
+}
+
+/* ---- records ---- */
+
 void ac_read_init(
 	struct ac_read *read, const struct ac_shard *shard, struct rt_bytes pid, uint64_t hash)
 {
@@ -22,6 +105,7 @@ void ac_read_init(
 	if (read->tail_count > 0) {
 		read->tail_records = RT_MUST(calloc(read->tail_count, sizeof(*read->tail_records)));
 	}
+	read_init_patches(read, shard, hash);
 }
 
 /* Reads the records that the index may not have. Records of another id with the same hash are
@@ -166,6 +250,10 @@ static void read_find_end(struct ac_read *read, struct ps_store *store)
 static void read_work(struct ps_job *job, struct ps_store *store)
 {
 	struct ac_read *read = (struct ac_read *)job;
+	read->load.err = read_load_patches(read, store);
+	if (read->load.err != RT_OK) {
+		return;
+	}
 	if (read->at_time_ms != 0) {
 		skip_to_time(read, store);
 	}
@@ -175,6 +263,9 @@ static void read_work(struct ps_job *job, struct ps_store *store)
 	}
 	if (read->load.err == RT_OK || read->load.err == RT_E_AGAIN) {
 		read_find_end(read, store);
+	}
+	if (read->load.err == RT_OK) {
+		read->load.err = read_apply_patches(read, store);
 	}
 }
 
@@ -246,6 +337,9 @@ static void read_clear(struct ac_read *read)
 	}
 	read->tail_from = 0;
 	read->tail_read = 0;
+	if (read->patches != NULL) {
+		rt_arena_reset(&read->patches->arena);
+	}
 }
 
 void ac_read_from(struct ac_read *read, struct ac_host *host, uint64_t from_seq)
@@ -259,6 +353,13 @@ void ac_read_from(struct ac_read *read, struct ac_host *host, uint64_t from_seq)
 void ac_read_done(struct ac_read *read)
 {
 	read_clear(read);
+	if (read->patches != NULL) {
+		free(read->patches->unindexed.at);
+		ps_patches_done(&read->patches->list);
+		rt_arena_done(&read->patches->arena);
+		free(read->patches);
+		read->patches = NULL;
+	}
 	free(read->tail);
 	free(read->tail_records);
 	read->tail = NULL;

@@ -2,7 +2,7 @@
  * read.h - reads the records of one entity on a reader thread.
  *
  * It reads the indexed records page by page, and then the "tail": the newest records, whose offsets
- * only the shard knows (unindexed.h).
+ * only the shard knows (unindexed.h). It applies the entity's pending patches to all of them.
  *
  * Threads: a read starts and completes on the shard's thread. In between, a reader thread owns it.
  * Memory:  the caller owns the struct. The records of a page stay valid until ac_read_from or
@@ -12,6 +12,7 @@
 #define ACTORS_ENTITY_READ_H
 
 #include "actors/entity/entity.h"
+#include "persistence/patch.h"
 
 struct ac_read {
 	struct ps_load load; /* must be first, so that its job can be cast to this struct */
@@ -26,7 +27,9 @@ struct ac_read {
 	uint64_t at_time_ms;
 	/* Set with the first page. If the entity is deleted, the page is not to be used. */
 	struct ac_deleted deleted;
-	bool end_is_known; /* `deleted` has been looked up */
+	bool end_is_known;       /* `deleted` has been looked up */
+	uint64_t swept, patched; /* the shard's newest sweep and patch when the read began */
+	struct ac_read_patches *patches; /* NULL if the entity can have no pending patch */
 	void (*done)(struct ac_read *read);
 };
 

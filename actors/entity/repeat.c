@@ -76,6 +76,11 @@ static void answer_from(struct repeat *repeat, const struct troupe_command_type 
 	}
 	ac_reply_put(call, command == NULL ? NULL : command->reply, record->answer,
 		refused ? why : NULL);
+	/* An empty reply would be misread. A process manager or schedule needs the outcome to go on. */
+	if (record->stripped == PS_STRIPPED_REPLY && !refused && !call->in.settled) {
+		ac_call_fail(call, TROUPE__CODE__CODE_GONE,
+			"the command has taken effect, but its reply was erased since");
+	}
 	ac_count(&repeat->entity->shard->host->count.repeated, 1);
 }
 

@@ -6,6 +6,7 @@
 
 #include "actors/contract/crash_blame.h"
 #include "actors/entity/catalog_mark.h"
+#include "actors/entity/hold.h"
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
@@ -140,6 +141,7 @@ void ac_shard_done(struct ac_shard *shard)
 	free(shard->pending);
 	ac_dedupe_done(&shard->dedupe);
 	ac_unindexed_clear(&shard->unindexed);
+	ac_unindexed_clear(&shard->patches);
 	shard->host = NULL;
 	shard->table = NULL;
 	shard->pending = NULL;
@@ -205,6 +207,9 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 		return;
 	}
 	if (call->in.after > shard->committed && ac_offset_wait_begin(shard, call, false)) {
+		return;
+	}
+	if (shard->hold.is_on && ac_hold_take(shard, call)) {
 		return;
 	}
 	const struct ac_type *type = ac_registry_known(host->codec.registry, call->in.type);
@@ -319,6 +324,13 @@ static void forget_indexed(struct ac_shard *shard)
 	ac_unindexed_prune(&shard->unindexed, watermark);
 }
 
+void ac_shard_note_patch(struct ac_shard *shard, uint64_t offset, const struct ps_record *record)
+{
+	ac_unindexed_prune(
+		&shard->patches, ps_store_index_watermark(shard->host->store, shard->index));
+	ac_unindexed_add(&shard->patches, offset, rt_hash(record->pid.data, record->pid.size));
+}
+
 /* Tells `unindexed` of all committed records before the first answer leaves, because an answer may
  * lead to a drop of the shard or to another commit. */
 static void note_committed(struct ac_shard *shard)
@@ -368,6 +380,9 @@ void ac_shard_commit(struct ac_shard *shard, uint64_t upto)
 	}
 	forget_indexed(shard);
 	ac_offset_wait_wake(shard);
+	if (shard->hold.until != 0) {
+		ac_hold_end(shard, shard->hold.until);
+	}
 }
 
 /* ---- the end of leadership ---- */
@@ -420,6 +435,10 @@ void ac_shard_drop(struct ac_shard *shard, const char *why, uint64_t kept_upto)
 	ac_stream_drop(shard, &dropped);
 	ac_offset_wait_drop(shard, &dropped);
 	drop_entities(shard, &dropped);
+	while ((call = ac_calls_take(&shard->hold.calls)) != NULL) {
+		ac_calls_add(&dropped, call);
+	}
+	shard->hold = (struct ac_hold){0};
 	forget_passivated(shard);
 	ac_dedupe_cut(&shard->dedupe, shard->committed + 1);
 	/* The calls leave last: whatever their owners do then finds nothing of the lost state. */
@@ -465,6 +484,7 @@ void ac_shard_reset(struct ac_shard *shard)
 	ac_offset_wait_drop(shard, &dropped);
 	ac_dedupe_reset(&shard->dedupe);
 	ac_unindexed_clear(&shard->unindexed);
+	ac_unindexed_clear(&shard->patches);
 	shard->resets++;
 	shard->committed = 0;
 	shard->tail = 0;

@@ -146,6 +146,16 @@ struct ac_pending {
 	enum ac_pending_kind kind;
 };
 
+/* The entity whose calls wait while it is patched (hold.h). */
+struct ac_hold {
+	bool is_on;
+	uint64_t hash;
+	uint64_t until; /* if not 0, the hold ends when this offset is committed */
+	struct ac_calls calls;
+	/* A borrowed, encoded patch that is not in the log, which reads of the entity apply; or empty. */
+	struct rt_bytes trial;
+};
+
 struct ac_shard {
 	struct ac_host *host;
 	uint32_t index;
@@ -178,6 +188,8 @@ struct ac_shard {
 	struct ac_entities leaving;
 	struct ac_dedupe dedupe;
 	struct ac_unindexed unindexed;
+	struct ac_unindexed patches; /* like `unindexed`, for the records of patches */
+	struct ac_hold hold;
 	struct ac_passivated passivated; /* its bytes count toward host->memory */
 	/* Reads and long polls of single entities that are in progress. */
 	struct ac_waiters waiters;
@@ -256,6 +268,9 @@ void ac_shard_snapshot_hot(struct ac_shard *shard);
  * at once; each is freed when it has nothing in flight, and calls that end later are handed back
  * then. On a shard that does not lead, this ends the reads that wait. */
 void ac_shard_drop(struct ac_shard *shard, const char *why, uint64_t kept_upto);
+
+/* Tells a leader or follower about a committed patch, before the commit itself. */
+void ac_shard_note_patch(struct ac_shard *shard, uint64_t offset, const struct ps_record *record);
 
 /* ---- while this node does not lead ---- */
 /* Tells a follower about a committed record, so that it remembers command ids as a leader does.

@@ -7,6 +7,7 @@
 
 #include "actors/contract/crash_blame.h"
 #include "actors/entity/entity.h"
+#include "actors/entity/hold.h"
 #include "actors/entity/page.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
@@ -165,6 +166,18 @@ static void stream_time_is_up(struct rt_thread *thread, struct rt_timer *timer)
 	(void)thread;
 	struct ac_waiter *waiter = RT_CONTAINER(timer, struct ac_waiter, timer);
 	finish_events(waiter);
+}
+
+bool ac_stream_is_reading(const struct ac_shard *shard, struct rt_bytes pid)
+{
+	const struct ac_waiter *waiter;
+	uint8_t at[PS_PID_MAX];
+	LIST_FOREACH (waiter, &shard->waiters, place) {
+		if (!waiter->waiting && rt_bytes_equal(ac_call_pid(waiter->call, at), pid)) {
+			return true;
+		}
+	}
+	return false;
 }
 
 void ac_stream_wake(struct ac_shard *shard, const struct ac_entity *entity)
@@ -335,7 +348,8 @@ static void state_read(struct ac_waiter *waiter)
 		ac_read_from(read, waiter->shard->host, read->load.next_seq);
 	} else if (waiter->call->in.kind == TROUPE__KIND__KIND_QUERY) {
 		answer_query(waiter);
-	} else if (!ac_stream_has_state(waiter->call, waiter->seq, waiter->upto_seq)) {
+	} else if (!ac_stream_has_state(waiter->call, waiter->seq, waiter->upto_seq) ||
+		   ac_hold_is_trial(waiter->call)) {
 		stream_finish(waiter);
 	} else {
 		answer_state(waiter);
@@ -472,7 +486,8 @@ static const char *read_events_request(struct ac_waiter *waiter)
 static const char *read_state_request(struct ac_waiter *waiter)
 {
 	const struct troupe_aggregate *aggregate = ac_type_aggregate(waiter->type);
-	if (aggregate->save == NULL && ac_type_declaration(waiter->type) == NULL) {
+	if (aggregate->save == NULL && ac_type_declaration(waiter->type) == NULL &&
+		!ac_hold_is_trial(waiter->call)) {
 		return "this aggregate has no snapshot message, so its state cannot be shown";
 	}
 	struct rt_bytes payload = waiter->call->in.payload;

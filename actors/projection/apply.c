@@ -2,6 +2,7 @@
  * back the records that cannot be applied. */
 #include "actors/projection/apply.h"
 
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -90,11 +91,20 @@ static bool apply_add_json(struct ac_projection_apply *apply, struct troupe_view
 	return true;
 }
 
+/* Drops the parked events that a notice is about, because they hold their old payloads. */
 static rt_err apply_forget(
 	struct ac_projection_apply *apply, const struct ac_projection_event *event)
 {
 	struct rt_errinfo info = {0};
-	const rt_err err = ps_view_forget(apply->view, event->type, event->id, &info);
+	json_t *notice = json_loadb(rt_bytes_chars(event->payload), event->payload.size, 0, NULL);
+	const json_t *seqs = json_object_get(notice, "seqs");
+	rt_err err = seqs == NULL ? ps_view_forget(apply->view, event->type, event->id, 0, &info)
+				  : RT_OK;
+	for (size_t i = 0; err == RT_OK && i < json_array_size(seqs); i++) {
+		err = ps_view_forget(apply->view, event->type, event->id,
+			(uint64_t)json_integer_value(json_array_get(seqs, i)), &info);
+	}
+	json_decref(notice);
 	if (err != RT_OK) {
 		snprintf(apply->error, sizeof(apply->error), "%.500s", rt_errinfo_text(&info, err));
 	}
@@ -133,7 +143,7 @@ static rt_err apply_project(
 	const char *failure = ps_view_failure(apply->view);
 	rt_arena_reset(&apply->codec.arena);
 	if (good && failure == NULL) {
-		return ac_event_is_deleted(rt_bytes_str(event->manifest))
+		return ac_event_is_notice(rt_bytes_str(event->manifest))
 			       ? apply_forget(apply, event)
 			       : RT_OK;
 	}

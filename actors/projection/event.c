@@ -16,9 +16,9 @@ static bool event_has_tag(const struct ac_projection_event *event, const char *t
 	return false;
 }
 
-bool ac_projection_types_forget(const char *const *types)
+bool ac_projection_types_have(const char *const *types, const char *notice)
 {
-	while (types != NULL && *types != NULL && strcmp(*types, TROUPE_DELETED) != 0) {
+	while (types != NULL && *types != NULL && strcmp(*types, notice) != 0) {
 		types++;
 	}
 	return types != NULL && *types != NULL;
@@ -27,7 +27,7 @@ bool ac_projection_types_forget(const char *const *types)
 const char *ac_projection_types_at(const char *const *types, size_t index)
 {
 	for (; types != NULL && *types != NULL; types++) {
-		if (strcmp(*types, TROUPE_DELETED) != 0 && index-- == 0) {
+		if (!ac_event_is_notice(rt_bytes_str(*types)) && index-- == 0) {
 			return *types;
 		}
 	}
@@ -37,13 +37,13 @@ const char *ac_projection_types_at(const char *const *types, size_t index)
 bool ac_projection_event_is(
 	const struct ac_projection_event *event, const char *const *types, const char *tag)
 {
-	bool wanted = types == NULL ||
-		      (types[0] != NULL && types[1] == NULL && ac_projection_types_forget(types));
+	bool wanted =
+		types == NULL || (types[0] != NULL && ac_projection_types_at(types, 0) == NULL);
 	for (size_t i = 0; !wanted && types[i] != NULL; i++) {
 		wanted = strcmp(types[i], event->type) == 0;
 	}
-	if (ac_event_is_deleted(rt_bytes_str(event->manifest))) {
-		return wanted && ac_projection_types_forget(types);
+	if (ac_event_is_notice(rt_bytes_str(event->manifest))) {
+		return wanted && ac_projection_types_have(types, event->manifest);
 	}
 	return wanted && (tag == NULL || event_has_tag(event, tag));
 }
@@ -57,8 +57,8 @@ rt_err ac_projection_event_read(struct ac_codec *codec, const struct ac_projecti
 		.payload = event->payload};
 	struct troupe_event read = {0};
 	codec->id = rt_bytes_str(event->id);
-	rt_err err = ac_event_is_deleted(stored.manifest) ? RT_OK
-		     : type == NULL                       ? RT_E_VERSION
+	rt_err err = ac_event_is_notice(stored.manifest) ? RT_OK
+		     : type == NULL                      ? RT_E_VERSION
 				    : ac_codec_read(codec, type, &stored, &read, info);
 	*out = (struct troupe_view_event){.type = event->type,
 		.id = event->id,

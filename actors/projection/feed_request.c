@@ -45,6 +45,7 @@ struct rt_bytes ac_projection_feed_request_pack(const struct ac_projection_feed_
 		request.n_types++;
 	}
 	request.notices = ask->notices;
+	request.changes = ask->changes;
 	request.limit = ask->limit;
 	request.wait_ms = ask->wait_ms;
 	request.max_bytes = ask->max_bytes;

@@ -26,7 +26,7 @@ struct ac_projection_feed_request {
 	/* Read only events of these aggregate types (a NULL-terminated list). NULL disables the
 	 * filter. */
 	const char *const *types;
-	bool notices; /* also read the notices of deletions */
+	bool notices, changes; /* also read the notices of deletions, and of patches */
 	uint32_t limit, wait_ms, max_bytes;
 	/* The timeout of a blocking read, in addition to wait_ms. 0 means 5,000. */
 	uint32_t timeout_ms;

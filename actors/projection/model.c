@@ -11,6 +11,7 @@
 #include "actors/projection/model_core.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/clock_skip.h"
 #include "runtime/base/log.h"
 
 #define POLL_MS        5000u
@@ -363,6 +364,7 @@ static void model_init(struct ac_model *model, const struct ac_model_options *op
 {
 	model->options = *options;
 	ac_codec_init(&model->codec, options->registry);
+	model->created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
 	model->status.started_ns = rt_clock_now_ns();
 	uv_mutex_init(&model->gate);
 	uv_rwlock_init(&model->state_lock);

@@ -101,7 +101,7 @@ struct ac_projection_status {
 	/* The outcome of the last rebuild: "done", "failed: ...", or "". */
 	char rebuild[224];
 	uint32_t shard_count, mine, instances, held_shards;
-	uint64_t generation;
+	uint64_t generation, created_ms;
 	/* Events applied, transactions committed and duplicates skipped since the process
 	 * started. */
 	uint64_t applied, batches, duplicates;

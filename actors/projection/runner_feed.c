@@ -57,7 +57,8 @@ static void runner_feed_ask(
 		.shard_count = tracker->count,
 		.shards = runner->share.mine,
 		.type = one_type ? ac_projection_types_at(projection->types, 0) : NULL,
-		.notices = ac_projection_types_forget(projection->types),
+		.notices = ac_projection_types_have(projection->types, TROUPE_DELETED),
+		.changes = ac_projection_types_have(projection->types, TROUPE_CHANGED),
 		.tag = projection->tag,
 		.wait_ms = wait_ms,
 		.max_bytes = runner->live != NULL ? BUILD_PAGE : LIVE_PAGE};

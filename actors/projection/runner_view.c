@@ -145,6 +145,7 @@ static void runner_view_opened(struct ac_projection_runner *runner, enum ps_view
 	runner->apply.arg = runner;
 	uv_mutex_lock(&runner->lock);
 	runner->status.generation = ps_view_generation(runner->view);
+	runner->status.created_ms = ps_view_created_ms(runner->view);
 	uv_mutex_unlock(&runner->lock);
 	if (state == PS_VIEW_OLDER) {
 		read_places(runner);

@@ -141,10 +141,11 @@ static void status_add_storage(struct pr_buffer *out, const struct ac_projection
 	}
 }
 
-static void status_add_types(const char *const *types, struct pr_buffer *out)
+void ac_projection_put_types(struct pr_buffer *out, const char *const *types)
 {
 	const char *type;
-	pr_json_bool(out, PR_FIELD(forgets), ac_projection_types_forget(types));
+	pr_json_bool(out, PR_FIELD(forgets), ac_projection_types_have(types, TROUPE_DELETED));
+	pr_json_bool(out, PR_FIELD(changes), ac_projection_types_have(types, TROUPE_CHANGED));
 	pr_json_raw(out, PR_FIELD(types), "[");
 	for (size_t i = 0; (type = ac_projection_types_at(types, i)) != NULL; i++) {
 		pr_json_item(out, rt_bytes_str(type));
@@ -260,8 +261,9 @@ void ac_projection_print_status(struct ac_projection_runner *runner,
 	pr_buffer_str(out, "{");
 	pr_json_text(out, PR_FIELD(name), runner->options.projection->name);
 	pr_json_uint(out, PR_FIELD(version), runner->options.projection->version);
-	status_add_types(runner->options.projection->types, out);
+	ac_projection_put_types(out, runner->options.projection->types);
 	pr_json_uint(out, PR_FIELD(generation), status->generation);
+	pr_json_uint(out, PR_FIELD(createdMs), status->created_ms);
 	pr_json_text(out, PR_FIELD(state), status_state_of(status));
 	pr_json_text(out, PR_FIELD(instance), runner->options.instance);
 	pr_json_uint(out, PR_FIELD(instances), status->instances);

@@ -1,8 +1,10 @@
-/* describe.c - the second half of a plan: says for each record whether it goes, and which of its
- * timers stay. */
+/* describe.c - the second half of a plan: says for each record whether it goes or is stripped,
+ * and which of its timers stay. */
 #include <stdio.h>
 
+#include "actors/contract/call.h"
 #include "actors/sweep/plan.h"
+#include "persistence/patch.h"
 #include "persistence/timer_rows.h"
 
 #define PENDING_MAX 32768u /* tickets in one range, so that it fits into a record */
@@ -43,6 +45,27 @@ static rt_err describe_find_timer(
 	return ps_timers_named(&walk, owner, search->name);
 }
 
+/* Counts a pending timer, effect or schedule that may hold what the request has replaced. The record of
+ * an effect's later attempt does not belong to its entity. */
+static void describe_note_pending(struct ac_plan *plan, uint64_t offset,
+	const struct ps_record *record, const struct ps_timer *timer)
+{
+	const struct rt_bytes pid = timer->to.size > 0    ? timer->to
+				    : timer->pid.size > 0 ? timer->pid
+							  : record->pid;
+	const struct ac_plan_touched *entity = ps_pid_table_find(&plan->touched, pid);
+	struct rt_bytes type, id;
+	if (entity == NULL || !entity->is_ours ||
+		(offset > entity->patched && rt_bytes_equal(pid, record->pid))) {
+		return;
+	}
+	if (plan->counts.pending++ == 0) {
+		ac_pid_split(pid, &type, &id);
+		snprintf(plan->pending_why, sizeof(plan->pending_why), "%.*s of %.*s/%.*s",
+			RT_BYTES_ARG(timer->name), RT_BYTES_ARG(type), RT_BYTES_ARG(id));
+	}
+}
+
 static rt_err describe_timers(
 	struct describing *describing, uint64_t offset, const struct ps_record *record)
 {
@@ -57,6 +80,7 @@ static rt_err describe_timers(
 			describing->plan, timer.pid.size > 0 ? timer.pid : record->pid, &search));
 		if (search.found) {
 			ps_sweep_range_keep_timer(&describing->range, search.ticket);
+			describe_note_pending(describing->plan, offset, record, &timer);
 		} else {
 			describing->plan->counts.timers++;
 		}
@@ -97,6 +121,29 @@ static void describe_count_entity(
 	} else if (entity->seq != 0) {
 		*(entity->ends != 0 ? &plan->counts.deleted : &plan->counts.expired) += 1;
 		entity->seq = 0; /* It is counted once. */
+		if (entity->ends != 0) {
+			ac_plan_note_removal(plan, entity->pid, false);
+		}
+	}
+}
+
+/* The node cannot tell which replies and refusals of a patched entity repeat what it has replaced. */
+static void describe_strip(
+	struct describing *describing, uint64_t offset, const struct ps_record *record)
+{
+	struct ac_plan *plan = describing->plan;
+	const struct ac_plan_touched *entity = ps_pid_table_find(&plan->touched, record->pid);
+	const bool is_due = record->stripped == PS_STRIPPED_NOT && entity != NULL &&
+			    (offset < entity->patched || entity->is_ours);
+	const char *process = is_due ? ac_plan_find_sender(plan, record) : NULL;
+	if (process != NULL) {
+		ac_plan_spare(plan, record->pid,
+			"a reply stays, because process manager %s may still need it; see `troupe "
+			"process list`",
+			process);
+	} else if (is_due || record->stripped != PS_STRIPPED_NOT) {
+		ps_sweep_range_strip(&describing->range, offset);
+		plan->counts.stripped += is_due && record->answer.size + record->refusal.size > 0;
 	}
 }
 
@@ -108,6 +155,8 @@ static rt_err describe_command(
 	const bool is_cut = entity != NULL && offset < entity->cut;
 	if (is_cut || describe_is_waste(plan, offset, record)) {
 		ps_sweep_range_remove(&describing->range, offset, offset);
+	} else {
+		describe_strip(describing, offset, record);
 	}
 	if (is_cut && record->event_count > 0) {
 		describe_count_entity(plan, entity, offset);
@@ -117,9 +166,39 @@ static rt_err describe_command(
 	const enum ps_sweep_effect effect =
 		ps_sweep_range_effect(&describing->range, offset, record);
 	describing->changes = describing->changes || effect != PS_SWEEP_KEEPS;
+	/* A tombstone outlives the sweep that ends the entity's timers. One that is due would otherwise
+	 * create the entity again. */
+	if (is_cut && effect != PS_SWEEP_KEEPS && offset < entity->ends) {
+		entity->cut = entity->cut > entity->ends ? entity->ends : entity->cut;
+	}
 	plan->counts.records += effect == PS_SWEEP_REMOVES;
 	plan->counts.bytes += effect == PS_SWEEP_REMOVES ? size : 0;
 	return describing->range.pending.count < PENDING_MAX ? RT_OK : RT_E_FULL;
+}
+
+/* A patch stays as long as a record that it has changed, for replicas that were away and for
+ * restores. Like a tombstone, it also stays for projections that are behind. */
+static rt_err describe_patch(
+	struct describing *describing, uint64_t offset, const struct ps_record *record)
+{
+	struct ac_plan *plan = describing->plan;
+	struct ps_record changed = {0};
+	struct rt_bytes bytes;
+	if (record->time_ms + AC_TOMBSTONE_MS > plan->now_ms) {
+		return RT_OK;
+	}
+	Troupe__Patch *patch = ps_patch_unpack(record);
+	const uint64_t last = patch != NULL && patch->n_records > 0
+				      ? patch->records[patch->n_records - 1]->offset
+				      : offset;
+	troupe__patch__free_unpacked(patch, NULL);
+	RT_TRY(ps_store_get(plan->store, plan->shard, last, &bytes, &plan->info));
+	if (ps_record_decode(bytes, &changed) == RT_OK && changed.event_count == 0) {
+		ps_sweep_range_remove(&describing->range, offset, offset);
+		describing->changes = true;
+	}
+	rt_bytes_free(bytes);
+	return RT_OK;
 }
 
 static rt_err describe_take(
@@ -129,6 +208,9 @@ static rt_err describe_take(
 	struct ac_plan *plan = describing->plan;
 	if (record->kind == PS_KIND_COMMAND) {
 		return describe_command(describing, offset, bytes.size, record);
+	}
+	if (record->kind == PS_KIND_PATCH) {
+		return describe_patch(describing, offset, record);
 	}
 	if (record->kind == PS_KIND_REMOVED) {
 		ps_sweep_range_remove(&describing->range, plan->next, offset);

@@ -63,8 +63,27 @@ void ac_plan_spare(struct ac_plan *plan, struct rt_bytes pid, const char *format
 	va_end(arguments);
 }
 
+void ac_plan_note_removal(struct ac_plan *plan, struct rt_bytes pid, bool changed)
+{
+	struct rt_bytes type, id;
+	char key[PS_PID_MAX + 2];
+	ac_pid_split(pid, &type, &id);
+	snprintf(key, sizeof(key), "%c%.*s", changed ? AC_REMOVAL_CHANGED : AC_REMOVAL_DELETED,
+		RT_BYTES_ARG(type));
+	(void)ps_pid_table_put(&plan->removals, rt_bytes_str(key));
+}
+
+void ac_plan_extend(struct ac_plan *plan, uint64_t committed)
+{
+	plan->next = plan->committed + 1;
+	plan->committed = committed;
+}
+
 void ac_plan_done(struct ac_plan *plan)
 {
+	ac_subjects_done(&plan->subjects);
+	ps_pid_table_clear(&plan->touched);
+	ps_pid_table_clear(&plan->removals);
 	ps_pid_table_clear(&plan->entities);
 	ac_replaced_done(&plan->replaced);
 	free(plan->stops);

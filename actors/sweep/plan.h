@@ -2,18 +2,21 @@
  * plan.h - decides which records of one shard a sweep removes. docs/removing.md has the rules.
  *
  *   survey: reads the log, and notes the entities that are deleted or have a retention rule
+ *   (the leader patches the entities of an erasure or redaction, and the survey goes on)
  *   (the leader checks these entities, and sends them commands)
  *   describe: reads the log again, and makes one SweepRange at a time
  *
  * Threads:  the steps block on the disk, and run on a reader thread. One thread at a time.
  * Requires: the shard has applied all its sweeps, and has indexed the log up to `committed`.
  * Memory:   AC_PLAN_BYTES for the entities. If they need more, only a part of them is swept.
+ *           As much again for those that an erasure finds.
  */
 #ifndef ACTORS_SWEEP_PLAN_H
 #define ACTORS_SWEEP_PLAN_H
 
 #include "actors/contract/sweep_calls.h"
 #include "actors/sweep/replaced.h"
+#include "actors/sweep/subjects.h"
 #include "persistence/pid_table.h"
 #include "persistence/sweep_range.h"
 #include "proto/sweeps.pb-c.h"
@@ -34,9 +37,21 @@ struct ac_plan_entity {
 	uint64_t last_ms;  /* time of its last event that is not a carry, or 0 */
 };
 
+/* An entity that has a recent patch, or that the request is about. */
+struct ac_plan_touched {
+	struct rt_bytes pid;
+	uint64_t patched, patched_ms; /* offset and time of its newest patch, or 0 */
+	uint64_t
+		named; /* its last record with events, once one of them has named a subject; or 0 */
+	uint64_t checked; /* its records up to this offset need no further patch */
+	bool is_ours;     /* one of its patches is for this request's subjects or entity */
+	bool is_changed, is_spared;
+};
+
 struct ac_plan {
 	/* The caller sets these fields, and zeroes the others. */
 	struct ps_store *store;
+	const struct ac_registry *registry;
 	uint32_t shard;
 	const Troupe__Sweeps__Start *request;
 	uint64_t now_ms;
@@ -53,6 +68,13 @@ struct ac_plan {
 	struct ac_plan_stop {
 		uint64_t event, command;
 	} * stops;
+	struct ac_subjects subjects;
+	struct ps_pid_table touched;
+	uint64_t patched; /* the newest patch that is for this request */
+	bool is_partial;  /* the sweep or its counts leave out some entities or events */
+	/* The types whose data the sweep removes, as keys of the table AC_REMOVALS_ID. */
+	struct ps_pid_table removals;
+	char pending_why[RT_ERRINFO_TEXT];
 	struct ac_replaced replaced;
 	Troupe__Sweeps__Counts counts;
 	char spared_why[RT_ERRINFO_TEXT];
@@ -64,7 +86,17 @@ struct ac_plan {
 /* Each does one step, and returns RT_E_AGAIN while there are more. */
 RT_NODISCARD rt_err ac_plan_survey(struct ac_plan *plan);
 RT_NODISCARD rt_err ac_plan_describe(struct ac_plan *plan);
+/* Lets a finished survey go on up to the offset `committed`. */
+void ac_plan_extend(struct ac_plan *plan, uint64_t committed);
 void ac_plan_done(struct ac_plan *plan);
+
+/* Return the name of a process manager that has not handled the record's events yet, or that may
+ * send its command again; or NULL. */
+const char *ac_plan_find_reader(
+	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record);
+const char *ac_plan_find_sender(const struct ac_plan *plan, const struct ps_record *record);
+/* Notes that the sweep removes or changes data of the entity's type. */
+void ac_plan_note_removal(struct ac_plan *plan, struct rt_bytes pid, bool changed);
 
 /* Counts an entity that the sweep leaves alone although something is due, and keeps the first
  * reason. */

@@ -1,11 +1,12 @@
 /* survey.c - the first half of a plan: finds how far the sweep reaches, what process managers still
- * need, and where each entity's history may be cut. */
+ * need, where each entity's history may be cut, and which entities an erasure concerns. */
 #include "actors/contract/call.h"
 #include "actors/contract/copy_command.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/sweep_calls.h"
 #include "actors/sweep/plan.h"
 #include "persistence/key.h"
+#include "persistence/patch.h"
 #include "proto/shard_offsets.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
@@ -66,14 +67,44 @@ static bool process_may_repeat(
 	return false;
 }
 
-static void survey_note_stops(
-	struct ac_plan *plan, uint64_t offset, const struct ps_record *record, struct rt_bytes type)
+static bool process_awaits(const Troupe__Sweeps__Process *process, uint32_t shard, uint64_t offset,
+	const struct ps_record *record)
+{
+	struct rt_bytes type, id;
+	if (process_has_passed(process, shard, offset)) {
+		return false;
+	}
+	ac_pid_split(record->pid, &type, &id);
+	return process_follows(process, type) && process_gets_event(process, record);
+}
+
+const char *ac_plan_find_reader(
+	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
+{
+	for (size_t i = 0; i < plan->request->n_processes; i++) {
+		if (process_awaits(plan->request->processes[i], plan->shard, offset, record)) {
+			return plan->request->processes[i]->name;
+		}
+	}
+	return NULL;
+}
+
+const char *ac_plan_find_sender(const struct ac_plan *plan, const struct ps_record *record)
+{
+	for (size_t i = 0; i < plan->request->n_processes; i++) {
+		if (process_may_repeat(plan->request->processes[i], record)) {
+			return plan->request->processes[i]->name;
+		}
+	}
+	return NULL;
+}
+
+static void survey_note_stops(struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {
 	for (size_t i = 0; i < plan->request->n_processes; i++) {
 		const Troupe__Sweeps__Process *process = plan->request->processes[i];
 		struct ac_plan_stop *stop = &plan->stops[i];
-		if (stop->event == 0 && !process_has_passed(process, plan->shard, offset) &&
-			process_follows(process, type) && process_gets_event(process, record)) {
+		if (stop->event == 0 && process_awaits(process, plan->shard, offset, record)) {
 			stop->event = offset;
 		}
 		if (stop->command == 0 && process_may_repeat(process, record)) {
@@ -110,6 +141,7 @@ static void survey_halve(struct ac_plan *plan)
 	struct ps_pid_table all = plan->entities;
 	const struct ac_plan_entity *entity;
 	plan->mask = 2 * plan->mask + 1;
+	plan->is_partial = plan->is_partial || !ac_sweep_rewrites(plan->request);
 	plan->entities = (struct ps_pid_table){.entry_size = all.entry_size};
 	for (size_t cursor = 0; (entity = ps_pid_table_next(&all, &cursor)) != NULL;) {
 		if (survey_includes(plan, entity->pid)) {
@@ -141,10 +173,7 @@ static uint64_t survey_cut_at(const struct ac_plan *plan, const struct ac_plan_e
 		return 0; /* It is too young. */
 	}
 	if (record->boundary == PS_BOUNDARY_ENDS) {
-		/* The tombstone outlives the sweep that removes the history, because a timer that is
-		 * already due would otherwise create the entity again. */
-		return offset + (entity->seq == 0 &&
-					record->time_ms <= survey_ago_ms(plan, AC_TOMBSTONE_MS));
+		return offset + (record->time_ms <= survey_ago_ms(plan, AC_TOMBSTONE_MS));
 	}
 	const bool expires = record->boundary == PS_BOUNDARY_BEGINS && entity->seq != 0 &&
 			     entity->rule->keep_ms != 0 &&
@@ -191,6 +220,67 @@ static void survey_note_events(
 	}
 }
 
+/* ---- erasures and redactions ---- */
+
+static bool survey_is_redacted(const struct ac_plan *plan, struct rt_bytes pid)
+{
+	const Troupe__Sweeps__Redaction *redaction = plan->request->redaction;
+	struct rt_bytes type, id;
+	ac_pid_split(pid, &type, &id);
+	return redaction != NULL && rt_bytes_is(id, redaction->id) &&
+	       rt_bytes_is(type, redaction->type);
+}
+
+static rt_err survey_note_named(
+	struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
+{
+	struct ac_plan_touched *entity = ps_pid_table_find(&plan->touched, record->pid);
+	if ((entity == NULL || entity->named == 0) && !survey_is_redacted(plan, record->pid) &&
+		(plan->request->n_subjects == 0 ||
+			!ac_subjects_are_named(&plan->subjects, record))) {
+		return RT_OK;
+	}
+	entity = entity != NULL ? entity : ps_pid_table_put(&plan->touched, record->pid);
+	plan->counts.found += entity->named == 0 && !entity->is_ours;
+	entity->named = offset;
+	return plan->counts.found * sizeof(*entity) <= AC_PLAN_BYTES / 4
+		       ? RT_OK
+		       : rt_errinfo_set(&plan->info, RT_E_TOOLARGE,
+				 "the subjects have too many entities for one erasure; name fewer "
+				 "of them");
+}
+
+/* The entity of an older patch has been stripped by now, unless no sweep has run since. */
+static rt_err survey_note_patch(
+	struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
+{
+	Troupe__Patch *patch = ps_patch_unpack(record);
+	const bool is_pending = offset > ps_sweep_status_of(plan->store, plan->shard).applied;
+	bool is_ours = survey_is_redacted(plan, record->pid);
+	if (patch == NULL) {
+		return rt_errinfo_set(&plan->info, RT_E_CORRUPT, "a patch is malformed");
+	}
+	for (size_t i = 0; i < patch->n_subjects; i++) {
+		is_ours |= ac_subjects_have_hash(&plan->subjects,
+			rt_bytes_of(patch->subjects[i].data, patch->subjects[i].len));
+	}
+	troupe__patch__free_unpacked(patch, NULL);
+	if (is_pending) {
+		ac_plan_note_removal(plan, record->pid, true);
+	}
+	if (is_ours || is_pending || record->time_ms > survey_ago_ms(plan, AC_TOMBSTONE_MS)) {
+		struct ac_plan_touched *entity = ps_pid_table_put(&plan->touched, record->pid);
+		plan->counts.found += is_ours && entity->named == 0 && !entity->is_ours;
+		plan->patched = is_ours ? offset : plan->patched;
+		entity->patched = offset;
+		entity->patched_ms = record->time_ms;
+		entity->is_ours = entity->is_ours || is_ours;
+	}
+	return RT_OK;
+}
+
+/* ---- the log ---- */
+
 static rt_err survey_take_record(
 	void *arg, uint64_t offset, struct rt_bytes bytes, const struct ps_record *record)
 {
@@ -204,12 +294,15 @@ static rt_err survey_take_record(
 	}
 	if (record->kind == PS_KIND_COMMAND) {
 		ac_pid_split(record->pid, &type, &id);
-		survey_note_stops(plan, offset, record, type);
+		survey_note_stops(plan, offset, record);
 		if (record->event_count > 0) {
 			survey_note_events(plan, offset, record, type);
+			return ac_sweep_rewrites(plan->request)
+				       ? survey_note_named(plan, offset, record)
+				       : RT_OK;
 		}
 	}
-	return RT_OK;
+	return record->kind == PS_KIND_PATCH ? survey_note_patch(plan, offset, record) : RT_OK;
 }
 
 rt_err ac_plan_survey(struct ac_plan *plan)
@@ -218,6 +311,9 @@ rt_err ac_plan_survey(struct ac_plan *plan)
 	if (plan->next == 0) {
 		troupe__sweeps__counts__init(&plan->counts);
 		plan->entities.entry_size = sizeof(struct ac_plan_entity);
+		plan->touched.entry_size = sizeof(struct ac_plan_touched);
+		plan->removals.entry_size = sizeof(struct rt_bytes);
+		ac_subjects_init(&plan->subjects, plan->registry, plan->request);
 		plan->stops = RT_MUST(calloc(plan->request->n_processes + 1, sizeof(*plan->stops)));
 		plan->next = first;
 		RT_TRY(ac_replaced_load(

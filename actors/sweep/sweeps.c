@@ -1,29 +1,37 @@
 /*
  * sweeps.c - takes a shard's plan through its stages, and reports on it.
  *
- *   WAITING --indexed, earlier sweeps applied--> READING --> CHECKING --> PLANNING --> ENDED
+ *   WAITING --indexed, earlier sweeps applied--> READING --> CHECKING --> PLANNING --> NOTING --> ENDED
+ *      ^---------patches were written--- REWRITING <--'  (an erasure or a redaction)
  */
 #include "actors/sweep/sweeps.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/contract/consumer_table.pb-c.h"
 #include "actors/sweep/retention.h"
+#include "actors/sweep/rewrites.h"
+#include "actors/timers/timers.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
 
-#define POLL_MS      50u
-#define CALL_MS      30000u
-#define PAUSE_FACTOR 4u /* times the duration of a step, while the thread handles commands */
+#define POLL_MS       50u
+#define CALL_MS       30000u
+#define ROUNDS_MAX    8u    /* of patches, while new events keep naming the subjects */
+#define PAUSE_FACTOR  9u    /* times the duration of a step, while the thread is busy */
+#define BUSY_COMMANDS 1000u /* in a second */
 
 enum run_stage {
 	RUN_WAITING,
 	RUN_READING,
+	RUN_REWRITING,
 	RUN_CHECKING,
 	RUN_PLANNING,
+	RUN_NOTING,
 	RUN_ENDED
 };
 
@@ -38,7 +46,13 @@ struct run {
 	struct ac_plan plan;
 	rt_err result;                   /* of the last step */
 	uint64_t step_ms, step_commands; /* when that step began */
+	struct ac_catalog_need catalog;
+	struct ac_rewrites *rewrites;
+	uint32_t rounds;
+	uint64_t hurried; /* the offset for which the indexer was last hurried */
 	struct ac_retention *retention;
+	struct ac_request *noting;
+	size_t noted;        /* a cursor in plan.removals */
 	uint64_t first, end; /* offsets of the first record that it wrote, and of its SweepEnd */
 	uint32_t percent;
 };
@@ -47,7 +61,8 @@ struct ac_sweeps {
 	struct ac_sweeps_options options;
 	struct ac_request_port port;
 	struct rt_timer timer;
-	TAILQ_HEAD(, run) queue; /* the first one is at work */
+	struct ps_barrier barrier; /* in flight while its `thread` is set */
+	TAILQ_HEAD(, run) queue;   /* the first one is at work */
 	struct shard_sweeps {
 		struct run *run; /* the newest, or NULL */
 		uint64_t missed; /* entities that the last real sweep spared, or 1 if it failed */
@@ -118,8 +133,9 @@ static void run_worked(struct ps_job *job)
 				      ? 50
 				      : (uint32_t)(50 * run->plan.next / (run->plan.committed + 1));
 	run->percent = (run->stage == RUN_READING ? 0 : 50) + half;
-	sweeps_wake(
-		run->sweeps, run_commands(run) != run->step_commands ? PAUSE_FACTOR * took_ms : 0);
+	const bool is_busy =
+		(run_commands(run) - run->step_commands) * 1000 > BUSY_COMMANDS * (took_ms + 1);
+	sweeps_wake(run->sweeps, is_busy ? PAUSE_FACTOR * took_ms : 0);
 }
 
 static void run_submit_step(struct run *run)
@@ -135,6 +151,32 @@ static void run_submit_step(struct run *run)
 
 /* ---- stages ---- */
 
+static void sweeps_indexed(struct rt_thread *thread, struct rt_post *post)
+{
+	struct ac_sweeps *sweeps = RT_CONTAINER(post, struct ac_sweeps, barrier.post);
+	const struct run *run = TAILQ_FIRST(&sweeps->queue);
+	(void)thread;
+	sweeps->barrier.thread = NULL;
+	if (run != NULL && run->stage == RUN_WAITING) {
+		sweeps_wake(sweeps, 0);
+	}
+}
+
+/* The indexer collects records for seconds, and the thread's shards would each wait for it in turn. */
+static void run_hurry_indexer(struct run *run)
+{
+	struct ac_sweeps *sweeps = run->sweeps;
+	struct ac_host *host = run->shard->host;
+	if (sweeps->barrier.thread == NULL && run->hurried < run->plan.committed &&
+		run->shard->committed >= run->plan.committed &&
+		ps_store_index_watermark(host->store, run->shard->index) < run->plan.committed) {
+		run->hurried = run->plan.committed;
+		sweeps->barrier =
+			(struct ps_barrier){.post.run = sweeps_indexed, .thread = host->thread};
+		ps_stage_barrier(host->stage, &sweeps->barrier);
+	}
+}
+
 /* A plan describes the log as all earlier sweeps have left it. */
 static bool run_may_begin(struct run *run)
 {
@@ -143,7 +185,17 @@ static bool run_may_begin(struct run *run)
 	const struct ps_sweep_status status = ps_sweep_status_of(host->store, shard);
 	run->plan.now_ms = ac_host_time(host)->earliest_ms;
 	return ps_store_index_watermark(host->store, shard) >= run->plan.committed &&
-	       status.applied >= status.newest && run->plan.now_ms != 0;
+	       status.applied >= status.newest && run->plan.now_ms != 0 &&
+	       ac_catalog_meets(run->plan.registry, run->catalog);
+}
+
+/* A timer in memory would create the entity again. */
+static void run_keep_tombstone(void *arg, struct rt_bytes pid)
+{
+	struct ac_plan_entity *entity = ps_pid_table_find(&((struct ac_plan *)arg)->entities, pid);
+	if (entity != NULL && entity->ends != 0 && entity->cut > entity->ends) {
+		entity->cut = entity->ends;
+	}
 }
 
 static void run_checked(void *arg)
@@ -153,6 +205,44 @@ static void run_checked(void *arg)
 	run->retention = NULL;
 	run->stage = RUN_PLANNING;
 	run_submit_step(run);
+}
+
+static void run_check(struct run *run)
+{
+	ac_timers_each_owner(run->shard->timers, run_keep_tombstone, &run->plan);
+	run->stage = RUN_CHECKING;
+	run->retention = ac_retention_start(&run->plan, &run->sweeps->port, run_checked, run);
+}
+
+/* An event may have copied personal data while the entities were patched, so the survey goes on until
+ * it finds nothing. */
+static void run_rewritten(void *arg, bool has_written)
+{
+	struct run *run = arg;
+	struct ac_plan *plan = &run->plan;
+	ac_rewrites_free(run->rewrites);
+	run->rewrites = NULL;
+	if (has_written) {
+		ac_plan_extend(plan, run->shard->tail);
+		run->stage = RUN_WAITING;
+		sweeps_wake(run->sweeps, 0);
+	} else if (plan->patched == 0 && plan->counts.changed == 0) {
+		run_conclude(run, RT_OK);
+	} else {
+		run_check(run);
+	}
+}
+
+static void run_surveyed(struct run *run)
+{
+	if (!ac_sweep_rewrites(run->request) || run->rounds++ == ROUNDS_MAX) {
+		run->plan.is_partial = run->plan.is_partial || run->rounds > ROUNDS_MAX;
+		run_check(run);
+		return;
+	}
+	run->stage = RUN_REWRITING;
+	run->rewrites = ac_rewrites_start(&(struct ac_rewrites_options){&run->plan, run->shard,
+		&run->sweeps->port, run->sweeps->options.is_open, run_rewritten, run});
 }
 
 /* Takes ownership of `answer`. Returns the record's offset, or 0 if memory is short. */
@@ -171,27 +261,64 @@ static uint64_t run_append(struct run *run, enum ps_kind kind, struct rt_bytes a
 	return offset;
 }
 
-/* Writes what the last step has described, and after the last one the end. */
-static rt_err run_write(struct run *run)
+/* Writes what the last step has described. */
+static rt_err run_write_range(struct run *run)
 {
 	const struct rt_bytes packed = run->plan.packed;
 	run->plan.packed = (struct rt_bytes){0};
-	if (run->request->dry_run) {
+	if (run->request->dry_run || packed.size == 0) {
 		rt_bytes_free(packed);
 		return RT_OK;
 	}
-	if (packed.size > 0) {
-		const uint64_t offset = run_append(run, PS_KIND_SWEEP_RANGE, packed);
-		run->first = run->first != 0 ? run->first : offset;
-		if (offset == 0) {
-			return RT_E_NOMEM;
-		}
+	const uint64_t offset = run_append(run, PS_KIND_SWEEP_RANGE, packed);
+	run->first = run->first != 0 ? run->first : offset;
+	return offset != 0 ? RT_OK : RT_E_NOMEM;
+}
+
+static rt_err run_write_end(struct run *run)
+{
+	const struct ps_sweep_status status = ps_sweep_status_of(run->plan.store, run->plan.shard);
+	if (run->request->dry_run || (run->first == 0 && status.patched <= status.applied)) {
+		return RT_OK;
 	}
-	if (run->result == RT_OK && run->first != 0) {
-		run->end = run_append(run, PS_KIND_SWEEP_END, ps_sweep_end_pack(run->first));
-		return run->end != 0 ? RT_OK : RT_E_NOMEM;
+	run->end = run_append(run, PS_KIND_SWEEP_END,
+		ps_sweep_end_pack(run->first != 0 ? run->first : run->shard->tail + 1));
+	return run->end != 0 ? RT_OK : RT_E_NOMEM;
+}
+
+static void run_noted(void *owner, const struct ac_call *call)
+{
+	struct run *run = owner;
+	if (call->out.code != TROUPE__CODE__CODE_OK) {
+		run_conclude(
+			run, rt_errinfo_set(&run->plan.info, RT_E_IO,
+				     "the coordinator cannot store what goes: %.*s",
+				     (int)call->out.error.size, rt_bytes_chars(call->out.error)));
+		return;
 	}
-	return RT_OK;
+	run->stage = RUN_PLANNING;
+	sweeps_wake(run->sweeps, 0);
+}
+
+/* Stores the time of the removal for the next type, by which older projections are found. Returns false
+ * if no type is left. */
+static bool run_note_removal(struct run *run)
+{
+	const struct rt_bytes *key = ps_pid_table_next(&run->plan.removals, &run->noted);
+	Troupe__Consumer__Row row = TROUPE__CONSUMER__ROW__INIT;
+	char text[PS_PID_MAX + 2];
+	uint8_t time[8];
+	if (key == NULL || run->request->dry_run) {
+		return false;
+	}
+	*rt_bytes_put(text, *key) = '\0';
+	rt_put_le(time, ac_host_wall_ms(run->shard->host), 8);
+	row.key = text;
+	row.value = (ProtobufCBinaryData){sizeof(time), time};
+	run->stage = RUN_NOTING;
+	ac_request_table(
+		&run->sweeps->port, &run->noting, AC_REMOVALS_ID, &row.base, run_noted, run);
+	return true;
 }
 
 static void run_plan_on(struct run *run)
@@ -206,11 +333,13 @@ static void run_plan_on(struct run *run)
 					  "the leader is low on disk space"));
 		return;
 	}
-	const rt_err err = run_write(run);
-	if (err != RT_OK || run->result == RT_OK) {
+	const rt_err err = run_write_range(run);
+	if (err != RT_OK) {
 		run_conclude(run, err);
-	} else {
+	} else if (run->result != RT_OK) {
 		run_submit_step(run);
+	} else if (!run_note_removal(run)) {
+		run_conclude(run, run_write_end(run));
 	}
 }
 
@@ -219,10 +348,12 @@ static void sweeps_run(struct rt_thread *thread, struct rt_timer *timer)
 	struct ac_sweeps *sweeps = RT_CONTAINER(timer, struct ac_sweeps, timer);
 	struct run *run = TAILQ_FIRST(&sweeps->queue);
 	(void)thread;
-	if (run == NULL || run->reading || run->stage == RUN_CHECKING) {
+	if (run == NULL || run->reading || run->stage == RUN_REWRITING ||
+		run->stage == RUN_CHECKING || run->stage == RUN_NOTING) {
 		return;
 	}
 	if (run->stage == RUN_WAITING && !run_may_begin(run)) {
+		run_hurry_indexer(run);
 		sweeps_wake(sweeps, POLL_MS);
 	} else if (run->stage == RUN_WAITING) {
 		run->stage = RUN_READING;
@@ -234,8 +365,7 @@ static void sweeps_run(struct rt_thread *thread, struct rt_timer *timer)
 	} else if (run->result == RT_E_AGAIN) {
 		run_submit_step(run);
 	} else {
-		run->stage = RUN_CHECKING;
-		run->retention = ac_retention_start(&run->plan, &sweeps->port, run_checked, run);
+		run_surveyed(run);
 	}
 }
 
@@ -243,7 +373,8 @@ static void sweeps_run(struct rt_thread *thread, struct rt_timer *timer)
 
 static const char *run_state(const struct run *run)
 {
-	static const char *const names[] = {"waiting", "reading", "checking", "planning", "done"};
+	static const char *const names[] = {
+		"waiting", "reading", "rewriting", "checking", "planning", "planning", "done"};
 	if (run->stage == RUN_ENDED && run->result != RT_OK) {
 		return "failed";
 	}
@@ -267,7 +398,12 @@ static void sweeps_report(struct run *run, const struct ac_shard *shard, struct 
 		report.sweep = run->end;
 		report.counts = &run->plan.counts;
 		report.spared_why = run->plan.spared_why;
-		report.partial = run->plan.mask != 0;
+		report.partial = run->plan.is_partial;
+		report.patched = run->plan.patched;
+		report.named = (ProtobufCBinaryData){
+			ac_sweep_rewrites(run->request) ? sizeof(run->plan.subjects.named) : 0,
+			run->plan.subjects.named};
+		report.pending_why = run->plan.pending_why;
 	}
 	ac_call_reply(call, &report.base);
 }
@@ -289,7 +425,9 @@ static void sweeps_start(
 		.sweeps = sweeps,
 		.shard = shard,
 		.request = request,
+		.catalog = ac_catalog_need(shard->host->codec.registry, request->catalog),
 		.plan = {.store = shard->host->store,
+			.registry = shard->host->codec.registry,
 			.shard = shard->index,
 			.request = request,
 			.committed = shard->tail}};
@@ -307,9 +445,9 @@ void ac_sweeps_call(struct ac_sweeps *sweeps, struct ac_shard *shard, struct ac_
 		in->kind == TROUPE__KIND__KIND_COMMAND && rt_bytes_is(in->name, "Start");
 	const bool asks = in->kind == TROUPE__KIND__KIND_QUERY && rt_bytes_is(in->name, "Status");
 	Troupe__Sweeps__Start *request =
-		starts && !in->json
-			? pr_validate_unpack(&troupe__sweeps__start__descriptor, NULL, in->payload)
-			: NULL;
+		starts && !in->json ? pr_validate_unpack_large(
+					      &troupe__sweeps__start__descriptor, NULL, in->payload)
+				    : NULL;
 	call->out.shard = shard->index;
 	if (shard->index >= sweeps->options.shard_count || in->json || (request == NULL && !asks)) {
 		troupe__sweeps__start__free_unpacked(request, NULL);
@@ -338,7 +476,9 @@ void ac_sweeps_leave(struct ac_sweeps *sweeps, const struct ac_shard *shard)
 			sweeps_wake(sweeps, 0);
 		}
 	}
+	ac_rewrites_free(run->rewrites);
 	ac_retention_free(run->retention);
+	ac_request_cancel(&run->noting);
 	run->sweeps = NULL;
 	if (!run->reading) {
 		run_free(run);

@@ -1,6 +1,7 @@
 /* scans.c - runs reads of a shard's timer rows, one at a time. Each scan waits until the index has
  * everything that was committed when the scan was requested, and makes the indexer hurry. */
 #include "actors/timers/timers_core.h"
+#include "persistence/sweep.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "runtime/base/log.h"
@@ -107,6 +108,11 @@ static void scan_hand_back(struct ac_scan *scan)
 	ac_scan_free(scan);
 }
 
+static uint64_t scans_swept(const struct ac_timers *timers)
+{
+	return ps_sweep_status_of(ac_timers_host(timers)->store, timers->shard->index).applied;
+}
+
 static void scan_is_read(struct ps_job *job)
 {
 	struct ac_scan *scan = (struct ac_scan *)job;
@@ -117,6 +123,9 @@ static void scan_is_read(struct ps_job *job)
 		scan_hand_back(scan);
 	} else if (scan->err != RT_OK) {
 		scan_fail(scan);
+	} else if (scan->call == NULL && scan->swept != scans_swept(timers)) {
+		scan_forget_rows(scan); /* They may be timers of deleted entities. */
+		ac_scans_add(scan);
 	} else {
 		scan->done(scan);
 		ac_scan_free(scan);
@@ -163,6 +172,7 @@ void ac_scans_run(struct ac_timers *timers)
 	scan->job = (struct ps_job){
 		.work = scan_work, .done = scan_is_read, .low_priority = scan->call != NULL};
 	scan->term = timers->term;
+	scan->swept = scans_swept(timers);
 	scan->shard = timers->shard->index;
 	scan->now_ms = ac_host_wall_ms(ac_timers_host(timers));
 	scan->registry = ac_timers_host(timers)->codec.registry;

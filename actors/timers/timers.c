@@ -196,6 +196,20 @@ void ac_timers_committed(struct ac_timers *timers, uint64_t upto)
 	}
 }
 
+void ac_timers_each_owner(
+	const struct ac_timers *timers, void (*each)(void *arg, struct rt_bytes pid), void *arg)
+{
+	const struct ac_timer_cache *cache = &timers->cache;
+	for (uint32_t i = 0; cache->buckets != NULL && i <= cache->mask; i++) {
+		for (const struct ac_timer *timer = cache->buckets[i]; timer != NULL;
+			timer = timer->next) {
+			if (timer->due.ms != 0) {
+				each(arg, timer->pid);
+			}
+		}
+	}
+}
+
 bool ac_timers_may_write(const struct ac_timers *timers, struct ac_call *call)
 {
 	struct ac_host *host = ac_timers_host(timers);

@@ -49,6 +49,11 @@ void ac_timers_committed(struct ac_timers *timers, uint64_t upto);
  * set. */
 void ac_timers_tick(struct ac_timers *timers);
 
+/* Calls `each` with the owner of every timer that is in memory, and may therefore still fire although
+ * a sweep has ended it. */
+void ac_timers_each_owner(
+	const struct ac_timers *timers, void (*each)(void *arg, struct rt_bytes pid), void *arg);
+
 /* Handles a call of type AC_TIMERS_TYPE for this shard, which this node must lead. The call always
  * gets a response. */
 void ac_timers_call(struct ac_timers *timers, struct ac_call *call);

@@ -34,6 +34,7 @@ struct ac_scan {
 	TAILQ_ENTRY(ac_scan) place;
 	uint64_t offset; /* the scan waits until the index covers the log up to this offset */
 	uint64_t now_ms; /* wall-clock time at the start of the scan */
+	uint64_t swept;  /* the last applied sweep at the start of the scan */
 	uint32_t term;   /* timers->term at the start of the scan */
 	uint32_t shard;
 	const struct ac_registry *registry;

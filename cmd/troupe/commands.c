@@ -122,6 +122,18 @@ const struct tr_command tr_commands[] = {
 		"history from all nodes within two days. After 35 days its id can be used again.\n"
 		"  troupe delete customer/42 --why 'ticket 4711' --now\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_DELETE, tr_delete},
+	{"erase", "KIND/ID...", "erase a person's data from all events",
+		"Replaces the fields that are marked as this person's, in all entities, and waits\n"
+		"until no node has them. \"-\" reads one person from each line of standard input.\n"
+		"Exits with 1 if something was not reached, and with 3 if a node still has the\n"
+		"data. Run it again once the cause is gone.\n"
+		"  troupe erase customer/42 --why 'ticket 4711'\n",
+		1, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_ERASE, tr_erase},
+	{"redact", "TYPE/ID SEQ", "replace values in one stored event",
+		"The event is changed only if the entity's history still replays. Exits like\n"
+		"`troupe erase`.\n"
+		"  troupe redact account/ann 17 --set ref=removed --why 'a password'\n",
+		2, 2, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_ERASE | TR_FLAG_REDACT, tr_redact},
 	{"keep", "[TYPE DURATION]", "set how long a type's events are kept",
 		"Without arguments it lists the rules. DURATION may be \"forever\". A rule "
 		"replaces\n"
@@ -139,7 +151,7 @@ const struct tr_command tr_commands[] = {
 		"data.\n"
 		"  troupe sweep --now --dry-run\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON | TR_FLAG_SWEEP, tr_sweep},
-	{"sweep status", "", "show how far the nodes have come with sweeps", "", 0, 0,
+	{"sweep status", "", "show which nodes and projections still have removed data", "", 0, 0,
 		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_sweep_status},
 	{"cluster status", "", "show the nodes of a cluster and the placement of shards",
 		"--shards adds each shard's leader, current and target replicas, and pending\n"

@@ -65,6 +65,8 @@ enum tr_exit tr_dev(const struct tr_options *options);
 
 /* ---- sweep/ ---- */
 enum tr_exit tr_delete(const struct tr_options *options);
+enum tr_exit tr_erase(const struct tr_options *options);
+enum tr_exit tr_redact(const struct tr_options *options);
 enum tr_exit tr_keep(const struct tr_options *options);
 enum tr_exit tr_sweep(const struct tr_options *options);
 enum tr_exit tr_sweep_status(const struct tr_options *options);

@@ -22,7 +22,7 @@ static const struct help_section {
 	{"Workers and releases", {"work", "rehearse", "release"}},
 	{"Nodes and clusters", {"status", "usage", "cluster", "verify"}},
 	{"Backup and restore", {"backup", "restore"}},
-	{"Removing data", {"delete", "keep", "sweep"}},
+	{"Removing data", {"delete", "erase", "redact", "keep", "sweep"}},
 	{"Access control", {"token", "whoami", "audit"}},
 	{"Other commands", {"bench", "load", "version", "help"}},
 };

@@ -152,6 +152,12 @@ static rt_err take_word(struct tr_options *options, const char *word, struct rt_
 			return err;
 		}
 	}
+	if (options->word_count == TR_WORDS_MAX && strcmp(options->command->name, "erase") == 0) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"erase: takes up to %u arguments; pass \"-\", and a longer list on "
+			"standard input",
+			TR_WORDS_MAX);
+	}
 	if (options->word_count == options->command->words_max) {
 		return rt_errinfo_set(info, RT_E_INVAL, "%s: unexpected argument \"%.60s\"",
 			options->command->name, word);

@@ -150,7 +150,7 @@ struct tr_options {
 	struct {
 		const char *at, *only, *as, *keep, *keys;
 		uint64_t number;
-		bool no_throttle, moved, full;
+		bool no_throttle, moved, full, undo_erasures;
 	} backup;
 	struct {
 		const char *backup, *against, *sample;
@@ -159,6 +159,7 @@ struct tr_options {
 	} rehearse;
 	struct {
 		const char *why, *carry, *idle;
+		struct tr_texts set;
 		bool now;
 	} sweep;
 };
@@ -200,7 +201,7 @@ struct tr_command {
 #define TR_FLAG_INVITE    0x2000000u  /* --nodes --expires --loopback */
 #define TR_FLAG_AUDIT     0x4000000u  /* --from */
 #define TR_FLAG_BACKUP    0x8000000u  /* --no-throttle --moved --keep --full --keys --dry-run */
-#define TR_FLAG_RESTORE   0x10000000u /* --data --at --backup --only --as --accept-loss */
+#define TR_FLAG_RESTORE   0x10000000u /* --data --at --backup --only --as and others */
 #define TR_FLAG_TIMERS    UINT64_C(0x20000000)  /* --due --clear --limit */
 #define TR_FLAG_SCHEDULE  UINT64_C(0x40000000)  /* --missed */
 #define TR_FLAG_TIMES     UINT64_C(0x80000000)  /* --limit */
@@ -216,6 +217,8 @@ struct tr_command {
 #define TR_FLAG_DELETE    UINT64_C(0x80000000000)    /* --why --now --dry-run */
 #define TR_FLAG_KEEP      UINT64_C(0x100000000000)   /* --carry --idle --dry-run */
 #define TR_FLAG_SWEEP     UINT64_C(0x200000000000)   /* --now --dry-run */
+#define TR_FLAG_ERASE     UINT64_C(0x400000000000)   /* --why --dry-run */
+#define TR_FLAG_REDACT    UINT64_C(0x800000000000)   /* --set */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The table of subcommands. The last entry has a NULL name. */

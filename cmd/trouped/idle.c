@@ -106,6 +106,7 @@ static rt_err idle_check_consumer(
 	read.types = consumer->types;
 	read.tag = consumer->tag;
 	read.notices = consumer->forgets;
+	read.changes = consumer->changes;
 	read.limit = 1;
 	bool busy =
 		consumer->position[0] == '\0' || consumer->rebuilding || consumer->in_flight > 0;

@@ -26,7 +26,7 @@ struct ps_view {
 	uint32_t shard_count;
 	struct ps_view_schema schema;
 
-	uint64_t generation;
+	uint64_t generation, created_ms;
 	uint64_t instead_of; /* as in struct ps_view_options */
 	enum ps_view_phase phase;
 	enum ps_view_state state;

@@ -5,6 +5,8 @@
 
 #include "persistence/view/handle.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/clock_skip.h"
 
 static const char meta_tables[] =
 	"CREATE TABLE troupe_view (name {text} PRIMARY KEY, value {text} NOT NULL) {strict};\n"
@@ -30,10 +32,10 @@ static rt_err meta_put(
 }
 
 static rt_err put_number(
-	struct ps_sql *sql, const char *name, uint32_t number, struct rt_errinfo *info)
+	struct ps_sql *sql, const char *name, uint64_t number, struct rt_errinfo *info)
 {
-	char text[16];
-	snprintf(text, sizeof(text), "%u", number);
+	char text[24];
+	snprintf(text, sizeof(text), "%llu", (unsigned long long)number);
 	return meta_put(sql, name, text, info);
 }
 
@@ -76,6 +78,8 @@ rt_err ps_meta_create(struct ps_view *view, struct rt_errinfo *info)
 	RT_TRY(ps_sql_script(sql, building ? view->schema.create : view->schema.declaration, info));
 	RT_TRY(meta_put(sql, "projection", view->projection->name, info));
 	RT_TRY(put_number(sql, "shards", view->shard_count, info));
+	view->created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
+	RT_TRY(put_number(sql, "created_ms", view->created_ms, info));
 	RT_TRY(put_version(view, info));
 	for (uint32_t i = 0; i < view->shard_count; i++) {
 		struct troupe_value values[] = {
@@ -218,6 +222,15 @@ static rt_err meta_migrate(struct ps_view *view, uint32_t version, struct rt_err
 	return put_version(view, info);
 }
 
+static rt_err meta_read_created(struct ps_view *view, struct rt_errinfo *info)
+{
+	char *text = NULL;
+	RT_TRY(ps_meta_get(view->sql, "created_ms", &text, info));
+	view->created_ms = text == NULL ? 0 : strtoull(text, NULL, 10);
+	free(text);
+	return RT_OK;
+}
+
 static rt_err meta_adopt(struct ps_view *view, struct meta *meta, struct rt_errinfo *info)
 {
 	uint32_t wanted = view->projection->version;
@@ -225,6 +238,7 @@ static rt_err meta_adopt(struct ps_view *view, struct meta *meta, struct rt_erri
 	RT_TRY(read_meta(view->sql, meta, info));
 	RT_TRY(check_place(view, meta, info));
 	RT_TRY(add_marks(view, info));
+	RT_TRY(meta_read_created(view, info));
 	view->state = meta->version > wanted ? PS_VIEW_NEWER : PS_VIEW_READY;
 	if (meta->version < wanted) {
 		if (can_migrate(view, meta->version)) {

@@ -43,14 +43,16 @@ rt_err ps_view_unpark(struct ps_view *view, uint32_t shard, uint64_t offset, uin
 		NULL);
 }
 
-rt_err ps_view_forget(
-	struct ps_view *view, const char *type, const char *id, struct rt_errinfo *info)
+rt_err ps_view_forget(struct ps_view *view, const char *type, const char *id, uint64_t seq,
+	struct rt_errinfo *info)
 {
-	struct troupe_value values[] = {troupe_text(type), troupe_text(id)};
+	struct troupe_value values[] = {troupe_text(type), troupe_text(id),
+		troupe_integer((int64_t)seq), troupe_integer(seq != 0 ? (int64_t)seq : INT64_MAX)};
 	RT_TRY(ps_view_enter(view, info));
 	view->forgets = true;
-	return ps_sql_change(view->sql, "DELETE FROM troupe_parked WHERE type = $1 AND id = $2",
-		values, 2, info);
+	return ps_sql_change(view->sql,
+		"DELETE FROM troupe_parked WHERE type = $1 AND id = $2 AND seq >= $3 AND seq <= $4",
+		values, 4, info);
 }
 
 struct parked_each {

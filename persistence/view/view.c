@@ -140,6 +140,11 @@ void ps_view_close(struct ps_view *view)
 	free(view);
 }
 
+uint64_t ps_view_created_ms(const struct ps_view *view)
+{
+	return view->created_ms;
+}
+
 uint64_t ps_view_generation(const struct ps_view *view)
 {
 	return view->generation;

@@ -90,6 +90,8 @@ RT_NODISCARD rt_err ps_view_build(
 /* Closes the view, and rolls back an open transaction. Does nothing if view is NULL. */
 void ps_view_close(struct ps_view *view);
 uint64_t ps_view_generation(const struct ps_view *view);
+/* Returns when the generation was created, in Unix milliseconds; 0 if an older version did that. */
+uint64_t ps_view_created_ms(const struct ps_view *view);
 
 /* ---- writing ---- */
 /* Starts a transaction. The database's own transaction is opened lazily, by the first statement or
@@ -228,10 +230,10 @@ RT_NODISCARD rt_err ps_view_park(
 	struct ps_view *view, const struct ps_view_parked *parked, struct rt_errinfo *info);
 RT_NODISCARD rt_err ps_view_unpark(
 	struct ps_view *view, uint32_t shard, uint64_t offset, uint32_t index);
-/* Drops the parked events of a deleted entity, in the open transaction. The commit then also clears
- * old pages out of SQLite's write-ahead log, unless a query is reading them. */
-RT_NODISCARD rt_err ps_view_forget(
-	struct ps_view *view, const char *type, const char *id, struct rt_errinfo *info);
+/* Drops an entity's parked event `seq`, or with 0 all of them, in the open transaction. The commit then
+ * also clears old pages out of SQLite's write-ahead log, unless a query is reading them. */
+RT_NODISCARD rt_err ps_view_forget(struct ps_view *view, const char *type, const char *id,
+	uint64_t seq, struct rt_errinfo *info);
 /* Passes each parked event to `each`, ordered by shard, offset and index. The event is borrowed for
  * the call, and `each` returns false to stop. */
 RT_NODISCARD rt_err ps_view_parked_each(struct ps_view *view,

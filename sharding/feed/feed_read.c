@@ -27,6 +27,11 @@ static rt_err feed_read_add_record(struct shard_read *read, uint64_t offset, str
 	}
 	struct ac_page_row row = {
 		.shard = read->shard, .offset = offset, .record = &record, .tag = filter->tag};
+	if (record.kind == PS_KIND_PATCH) {
+		RT_TRY(ps_record_decode(bytes, &record));
+		ac_page_add_patch(&piece->page, &row);
+		return RT_OK;
+	}
 	rt_err err = ac_page_add(&piece->page, piece->codec, &row, NULL);
 	return err == RT_E_FULL ? RT_OK : err;
 }
@@ -77,7 +82,8 @@ static bool feed_read_log(struct shard_read *read, uint64_t upto)
 		.upto = upto,
 		.tag = filter->tag,
 		.pid = filter->pid,
-		.other_tag = rt_bytes_str(filter->notices ? PS_DELETED_EVENT : ""),
+		.other_tag =
+			rt_bytes_str(filter->notices || filter->changes ? PS_DELETED_EVENT : ""),
 		.bytes = read->stop - piece->page.size};
 	rt_err err = ps_walk_run(&walk, piece->store, feed_read_take_record, read, &piece->info);
 	if (piece->err == RT_OK) {

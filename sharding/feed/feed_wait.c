@@ -148,8 +148,8 @@ static void wake_list(struct scan *scan, const struct sh_feed_links *list)
 	}
 }
 
-/* Requests that follow any tag may want a tombstone. */
-static void wake_for_tombstone(struct scan *scan)
+/* Requests that follow any tag may want a tombstone or a patch. */
+static void wake_for_notice(struct scan *scan)
 {
 	struct sh_feed_request *request;
 	LIST_FOREACH (request, &scan->feed->requests, at) {
@@ -178,6 +178,9 @@ static void wake_for_record(struct scan *scan, struct rt_bytes bytes)
 	rt_err err = feed->tag_count > 0 ? ps_record_decode(bytes, &scan->record)
 					 : ps_record_peek(bytes, &scan->record);
 	RT_ASSERT(err == RT_OK);
+	if (scan->record.kind == PS_KIND_PATCH) {
+		wake_for_notice(scan);
+	}
 	if (scan->record.kind != PS_KIND_COMMAND) {
 		return;
 	}
@@ -194,7 +197,7 @@ static void wake_for_record(struct scan *scan, struct rt_bytes bytes)
 			feed_wait_list_of(feed, rt_bytes_of(pid.data, (size_t)(bar - pid.data))));
 	}
 	if (feed->tag_count > 0) {
-		(scan->record.boundary == PS_BOUNDARY_ENDS ? wake_for_tombstone : wake_tags)(scan);
+		(scan->record.boundary == PS_BOUNDARY_ENDS ? wake_for_notice : wake_tags)(scan);
 	}
 }
 

@@ -87,7 +87,8 @@ const char *sh_filter_parse(
 		.tag = filter_copy(request->tag),
 		.part = request->part,
 		.parts = request->parts,
-		.notices = request->notices};
+		.notices = request->notices,
+		.changes = request->changes};
 	if (filter->type.size > PS_PID_MAX || filter->tag.size > PS_TAG_MAX) {
 		return filter->tag.size > PS_TAG_MAX ? "field tag: too long"
 						     : "field type: too long";
@@ -133,7 +134,8 @@ static bool has_one_of(struct rt_bytes pid, const struct sh_filter *filter)
 
 bool sh_filter_matches(const struct sh_filter *filter, const struct ps_record *record)
 {
-	if (record->kind != PS_KIND_COMMAND) {
+	if (record->kind != PS_KIND_COMMAND &&
+		(record->kind != PS_KIND_PATCH || !filter->changes)) {
 		return false;
 	}
 	if (filter->pid.size > 0 ? !rt_bytes_equal(record->pid, filter->pid)
@@ -157,5 +159,6 @@ bool sh_filter_tagged(const struct sh_filter *filter, const struct ps_record *re
 			}
 		}
 	}
-	return filter->tag.size == 0 || (filter->notices && record->boundary == PS_BOUNDARY_ENDS);
+	return filter->tag.size == 0 || record->kind == PS_KIND_PATCH ||
+	       (filter->notices && record->boundary == PS_BOUNDARY_ENDS);
 }

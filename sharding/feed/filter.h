@@ -34,6 +34,7 @@ struct sh_filter {
 	uint32_t type_count;  /* number of entries in types; 0 matches any type */
 	uint32_t part, parts; /* match only partition `part` out of `parts`; parts 0 matches all */
 	bool notices;         /* tombstones pass whatever the tag is */
+	bool changes;         /* so do patches */
 	bool every;           /* the filter includes all shards */
 	uint32_t count;       /* number of shards that can have matching events */
 	uint64_t shards[SH_BITS];

@@ -2,13 +2,15 @@
  * node_sweeps.c - serves the calls to "$sweeps/all" (proto/sweeps.proto), and starts the daily sweep.
  *
  * A Start reads the retention rules, the registered process managers and their checkpoints, and then
- * goes to the leader of each shard. A checkpoint only advances, so an old one does no harm.
+ * goes to the leader of each shard. A checkpoint only advances, so an old one does no harm. A Rewrite
+ * reads the catalog instead of the rules, so that the leaders know the newest personal fields.
  *
  * Threads: the meta group's thread.
  */
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/contract/catalog.h"
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/consumer_table.pb-c.h"
 #include "actors/contract/declared.h"
@@ -17,6 +19,7 @@
 #include "actors/contract/sweep_calls.h"
 #include "actors/entity/reply.h"
 #include "actors/process/request.h"
+#include "actors/sweep/requests.h"
 #include "proto/pack.h"
 #include "proto/sweeps.pb-c.h"
 #include "proto/troupe.pb-c.h"
@@ -26,12 +29,11 @@
 #include "runtime/base/log.h"
 #include "sharding/node/node_core.h"
 
-#define RULES_ID     "keep" /* the table of retention rules; a row's key is its type */
-#define CALL_MS      6000u
-#define TICK_MS      1000u
-#define FIRST_MS     (60u * 60u * 1000u) /* from a node's start to its first daily sweep */
-#define RETRY_MS     10000u
-#define DURATION_MIN 1000u
+#define RULES_ID "keep" /* the table of retention rules; a row's key is its type */
+#define CALL_MS  6000u
+#define TICK_MS  1000u
+#define FIRST_MS (60u * 60u * 1000u) /* from a node's start to its first daily sweep */
+#define RETRY_MS 10000u
 
 struct sweep_part {
 	struct sweep_job *job;
@@ -47,6 +49,7 @@ struct sweep_job {
 	struct rt_arena arena;
 	Troupe__Sweeps__Start *given; /* the caller's; NULL unless this is a Start */
 	Troupe__Sweeps__Start start;  /* for the leaders */
+	struct ac_catalog_read catalog;
 	size_t process_cap, checkpoints;
 	struct sweep_part *parts;
 	uint32_t part_count, parts_left;
@@ -354,38 +357,12 @@ static void sweep_job_rule_stored(void *owner, const struct ac_call *call)
 	}
 }
 
-/* Returns false, with the call failed, if the rule cannot be used. */
-static bool sweep_job_check_rule(struct sweep_job *job, const Troupe__Sweeps__Rule *rule)
-{
-	const struct rt_bytes name = rt_bytes_str(rule->type);
-	const struct ac_type *type = ac_registry_known(job->sweeps->node->registry, name);
-	const uint32_t bad = TROUPE__CODE__CODE_BAD_REQUEST;
-	if (!ac_type_name_is_good(name) || rt_bytes_is(name, SH_CLUSTER_TYPE) ||
-		rt_bytes_is(name, AC_PROGRESS_TYPE) ||
-		(type == NULL && (rule->keep_ms != 0 || rule->idle_ms != 0))) {
-		ac_call_fail(job->call, bad, "field type: there is no aggregate type \"%.40s\"",
-			rule->type);
-	} else if ((rule->keep_ms != 0 && rule->keep_ms < DURATION_MIN) ||
-		   (rule->idle_ms != 0 && rule->idle_ms < DURATION_MIN)) {
-		ac_call_fail(job->call, bad, "field %s: must be at least %u",
-			rule->idle_ms != 0 && rule->idle_ms < DURATION_MIN ? "idle_ms" : "keep_ms",
-			DURATION_MIN);
-	} else if ((rule->keep_ms != 0) != (rule->carry[0] != '\0')) {
-		ac_call_fail(job->call, bad, "field carry: is needed with keep_ms, and only then");
-	} else if (rule->keep_ms != 0 && ac_type_command(type, rt_bytes_str(rule->carry)) < 0) {
-		ac_call_fail(job->call, bad, "field carry: the type %s has no command \"%.64s\"",
-			rule->type, rule->carry);
-	} else {
-		return true;
-	}
-	return false;
-}
-
 static bool sweep_job_keep(struct sweep_job *job)
 {
 	Troupe__Sweeps__Rule *rule =
 		ac_payload_unpack(job->call, &troupe__sweeps__rule__descriptor);
-	const bool good = rule != NULL && sweep_job_check_rule(job, rule);
+	const bool good =
+		rule != NULL && ac_rule_check(job->sweeps->node->registry, rule, job->call);
 	if (good) {
 		const struct rt_bytes packed = pr_pack(&rule->base);
 		Troupe__Consumer__Row row = TROUPE__CONSUMER__ROW__INIT;
@@ -401,37 +378,99 @@ static bool sweep_job_keep(struct sweep_job *job)
 	return good;
 }
 
+/* ---- erasures and redactions ---- */
+
+static void sweep_job_read_catalog(struct sweep_job *job);
+
+static void sweep_job_take_catalog(void *owner, const struct ac_call *call)
+{
+	struct sweep_job *job = owner;
+	struct sh_node *node = job->sweeps->node;
+	const Troupe__Sweeps__Redaction *redaction = job->start.redaction;
+	if (call->out.code != TROUPE__CODE__CODE_OK) {
+		sweep_job_fail(job, call);
+	} else if (ac_catalog_read_end(node->registry, &job->catalog, call->out.payload, false)) {
+		sweep_job_read_catalog(job);
+	} else if (!ac_rewrite_check(node->registry, &job->start, job->call)) {
+		sweep_job_free(job);
+	} else {
+		if (redaction != NULL) {
+			struct ac_call entity = {.in = {.type = rt_bytes_str(redaction->type),
+							 .id = rt_bytes_str(redaction->id)}};
+			sh_region_address(&entity, node->shard_count);
+			job->start.shards = sweep_job_alloc(job, sizeof(*job->start.shards));
+			job->start.shards[0] = entity.shard;
+			job->start.n_shards = 1;
+		}
+		job->start.catalog = ac_catalog_count(node->registry);
+		ac_request_table(&job->sweeps->port, &job->request, AC_CONSUMER_REGISTRY_ID, NULL,
+			sweep_job_take_registry, job);
+	}
+}
+
+static void sweep_job_read_catalog(struct sweep_job *job)
+{
+	job->catalog = ac_catalog_read_begin(job->sweeps->node->registry);
+	const struct pr_call in = {.kind = TROUPE__KIND__KIND_EVENTS,
+		.type = rt_bytes_str(AC_CATALOG_TYPE),
+		.id = rt_bytes_str(AC_CATALOG_ID),
+		.payload = rt_bytes_of(job->catalog.payload, job->catalog.size)};
+	ac_request_send(&job->sweeps->port, &job->request, &in, sweep_job_take_catalog, job);
+}
+
+static void sweep_job_take_removals(void *owner, const struct ac_call *call)
+{
+	struct sweep_job *job = owner;
+	Troupe__Sweeps__Removals all = TROUPE__SWEEPS__REMOVALS__INIT;
+	const Troupe__Consumer__Table *table =
+		sweep_job_state(job, call, &troupe__consumer__table__descriptor);
+	if (table == NULL) {
+		return;
+	}
+	all.removals = sweep_job_alloc(job, table->n_rows * sizeof(Troupe__Sweeps__Removal *));
+	for (size_t i = 0; i < table->n_rows; i++) {
+		const Troupe__Consumer__Row *row = table->rows[i];
+		if (row->key[0] != '\0' && row->value.len >= 8) {
+			Troupe__Sweeps__Removal *removal = sweep_job_alloc(job, sizeof(*removal));
+			troupe__sweeps__removal__init(removal);
+			removal->type = row->key + 1;
+			removal->changed = row->key[0] == AC_REMOVAL_CHANGED;
+			removal->time_ms = rt_get_le(row->value.data, 8);
+			all.removals[all.n_removals++] = removal;
+		}
+	}
+	sweep_job_reply(job, &all.base);
+}
+
 /* ---- calls ---- */
 
 static bool sweep_job_start(struct sweep_job *job)
 {
-	const uint32_t shard_count = job->sweeps->node->shard_count;
-	const Troupe__Sweeps__Start *given = job->given =
-		ac_payload_unpack(job->call, &troupe__sweeps__start__descriptor);
-	if (given == NULL) {
+	const struct sh_node *node = job->sweeps->node;
+	job->given = ac_payload_unpack(job->call, &troupe__sweeps__start__descriptor);
+	if (job->given == NULL ||
+		!ac_start_check(node->registry, job->given, node->shard_count, job->call)) {
 		return false;
 	}
-	const char *wrong = given->id == 0           ? "field id: must not be 0"
-			    : given->n_processes > 0 ? "field processes: must be empty"
-			    : given->n_rules > 0 && !given->dry_run ? "field rules: needs dry_run"
-			    : given->n_shards > shard_count ? "field shards: has too many items"
-							    : NULL;
-	for (size_t i = 0; i < given->n_shards; i++) {
-		wrong = given->shards[i] >= shard_count ? "field shards: there is no such shard"
-							: wrong;
-	}
-	if (wrong != NULL) {
-		ac_call_fail(job->call, TROUPE__CODE__CODE_BAD_REQUEST, "%s", wrong);
-		return false;
-	}
-	for (size_t i = 0; i < given->n_rules; i++) {
-		if (!sweep_job_check_rule(job, given->rules[i])) {
-			return false;
-		}
-	}
-	job->start = *given;
+	job->start = *job->given;
 	job->start.processes = NULL;
-	sweep_job_read_rules(job);
+	(ac_sweep_rewrites(job->given) ? sweep_job_read_catalog : sweep_job_read_rules)(job);
+	return true;
+}
+
+/* Returns false if there is no such query. */
+static bool sweep_job_ask(struct sweep_job *job, struct rt_bytes name)
+{
+	if (rt_bytes_is(name, "Status")) {
+		sweep_job_ask_shards(job);
+	} else if (rt_bytes_is(name, "Rules")) {
+		sweep_job_read_rules(job);
+	} else if (rt_bytes_is(name, "Removals")) {
+		ac_request_table(&job->sweeps->port, &job->request, AC_REMOVALS_ID, NULL,
+			sweep_job_take_removals, job);
+	} else {
+		return false;
+	}
 	return true;
 }
 
@@ -454,15 +493,13 @@ static void sweeps_take_call(struct rt_thread *thread, struct rt_post *post)
 	bool goes_on = false;
 	if (!ac_feature_is_on(node->registry, AC_FEATURE_SWEEPS)) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, AC_SWEEPS_ARE_OFF);
-	} else if (orders && rt_bytes_is(call->in.name, "Start")) {
+	} else if (orders &&
+		   (rt_bytes_is(call->in.name, "Start") || rt_bytes_is(call->in.name, "Rewrite"))) {
 		goes_on = sweep_job_start(job);
 	} else if (orders && rt_bytes_is(call->in.name, "Keep")) {
 		goes_on = sweep_job_keep(job);
-	} else if (asks &&
-		   (rt_bytes_is(call->in.name, "Status") || rt_bytes_is(call->in.name, "Rules"))) {
+	} else if (asks && sweep_job_ask(job, call->in.name)) {
 		goes_on = true;
-		(rt_bytes_is(call->in.name, "Rules") ? sweep_job_read_rules : sweep_job_ask_shards)(
-			job);
 	} else {
 		ac_reply_unknown_name(call, AC_SWEEPS_TYPE);
 	}

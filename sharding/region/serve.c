@@ -154,6 +154,8 @@ static void serve_stage(struct sh_group *group)
 		ps_stage_record(region->host.stage, group->shard.index, ++serve->staged, &record);
 		if (!group->shard.leading && record.kind == PS_KIND_COMMAND) {
 			ac_shard_follow_record(&group->shard, serve->staged, &record);
+		} else if (record.kind == PS_KIND_PATCH) {
+			ac_shard_note_patch(&group->shard, serve->staged, &record);
 		}
 		serve_keep_for_feeds(group, serve->staged);
 		if (processes != NULL) {

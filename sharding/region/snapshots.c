@@ -98,6 +98,14 @@ static struct sh_snapshot *snapshots_copy(const Troupe__Cluster__EntitySnapshot 
 	return kept;
 }
 
+/* Returns true if a sweep or a patch may have removed or changed the events of a snapshot. */
+static bool snapshots_is_outdated(const struct sh_group *group, uint64_t offset)
+{
+	const struct ps_sweep_status sweeps =
+		ps_sweep_status_of(group->region->host.store, group->shard.index);
+	return offset <= sweeps.newest || offset <= sweeps.needed || offset <= sweeps.patched;
+}
+
 static void snapshots_take(struct sh_region *region, const Troupe__Cluster__EntitySnapshot *one)
 {
 	if (!sh_region_owns(region, one->shard) || one->pid.len == 0 || one->pid.len > PS_PID_MAX ||
@@ -111,11 +119,7 @@ static void snapshots_take(struct sh_region *region, const Troupe__Cluster__Enti
 		region->snapshot_bytes > WAITING_MAX) {
 		return;
 	}
-	/* A sweep may have removed the events of an older one since it was sent. */
-	const struct ps_sweep_status sweeps = ps_sweep_status_of(region->host.store, one->shard);
-	struct sh_snapshot *kept = one->offset > sweeps.newest && one->offset > sweeps.needed
-					   ? snapshots_copy(one)
-					   : NULL;
+	struct sh_snapshot *kept = snapshots_copy(one);
 	if (kept == NULL) {
 		return;
 	}
@@ -149,12 +153,14 @@ void sh_snapshots_committed(struct sh_group *group)
 	struct sh_snapshot **at = &group->snapshots;
 	while (*at != NULL) {
 		struct sh_snapshot *kept = *at;
-		if (!kept->staged && kept->snapshot.offset <= group->serve.committed) {
+		const bool is_outdated = snapshots_is_outdated(group, kept->snapshot.offset);
+		if (!kept->staged && !is_outdated &&
+			kept->snapshot.offset <= group->serve.committed) {
 			ps_stage_snapshot(group->region->host.stage, group->shard.index, kept->pid,
 				&kept->snapshot);
 			kept->staged = true;
 		}
-		if (kept->staged && kept->until_ms == 0) {
+		if (is_outdated || (kept->staged && kept->until_ms == 0)) {
 			snapshots_drop_at(group, at);
 		} else {
 			at = &kept->next;
@@ -172,7 +178,9 @@ const struct ps_snapshot *sh_snapshots_known(
 				       !rt_bytes_equal(kept->pid, pid))) {
 		kept = kept->next;
 	}
-	return kept == NULL ? NULL : &kept->snapshot;
+	return kept == NULL || snapshots_is_outdated(group, kept->snapshot.offset)
+		       ? NULL
+		       : &kept->snapshot;
 }
 
 void sh_snapshots_tick(struct sh_region *region)

@@ -95,7 +95,9 @@
 	X(removed)      \
 	X(expired)      \
 	X(deleted)      \
-	X(freed)
+	X(freed)        \
+	X(patches)      \
+	X(managed)
 struct cs_stats {
 #define X(name) uint64_t name;
 	CS_STATS(X)

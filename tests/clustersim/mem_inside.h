@@ -84,7 +84,7 @@ struct mem_timers { /* The rows of a log up to an offset, by name; they point in
 void mem_timers_done(struct mem_timers *timers);
 
 struct mem_swept { /* What sweeps have made durable of one log. */
-	uint64_t newest, applied, needed, begun, reach;
+	uint64_t newest, applied, needed, begun, reach, patched;
 	struct mem_timers
 		timers;          /* the rows when the last one began, without those that it ended */
 	struct mem_log replaced; /* the records that these rows may point into */

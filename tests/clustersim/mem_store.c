@@ -304,8 +304,13 @@ rt_err ps_store_tagged(struct ps_store *store, uint32_t shard, struct rt_bytes t
 	uint64_t first = shard_of(store, shard)->first;
 	for (uint64_t at = from > first ? from : first;
 		go && at <= upto && (record = indexed(store, shard, at)) != NULL; at++) {
-		if (ps_record_is_sweep(&record->head) ? rt_bytes_is(tag, PS_SWEEP_TAG)
-						      : has_tag(&record->head, tag)) {
+		struct ps_sweep_tags own;
+		bool found = has_tag(&record->head, tag);
+		ps_sweep_tags_of(&record->head, &own);
+		for (uint32_t i = 0; i < own.count; i++) {
+			found = found || rt_bytes_equal(own.at[i], tag);
+		}
+		if (found) {
 			go = push(&list, at);
 		}
 	}

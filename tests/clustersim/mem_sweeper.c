@@ -25,6 +25,7 @@ static void sweeper_save(struct mem_store *store, uint32_t shard)
 	saved->needed = state->needed;
 	saved->begun = state->begun;
 	saved->reach = state->reach;
+	saved->patched = state->patched;
 }
 
 void mem_sweeper_load(struct mem_store *store, uint32_t shard)
@@ -36,6 +37,7 @@ void mem_sweeper_load(struct mem_store *store, uint32_t shard)
 	at->sweep.needed = saved->needed;
 	at->sweep.begun = saved->begun;
 	at->sweep.reach = saved->reach;
+	at->sweep.patched = saved->patched;
 	for (uint64_t offset = at->first; offset <= at->watermark; offset++) {
 		const struct mem_record *record = mem_log_at(&store->logs[shard], offset);
 		if (!record->swept) {
@@ -130,10 +132,11 @@ rt_err ps_sweep_window_open(
 }
 
 static void sweeper_drop_snapshot(
-	struct mem_snapshots *list, uint32_t shard, const struct ps_record *head)
+	struct mem_snapshots *list, uint32_t shard, const struct ps_sweep_edit *edit)
 {
-	const struct mem_snapshot *found = mem_snapshots_get(
-		list, shard, head->pid, head->first_seq + head->event_count - 1, UINT64_MAX);
+	const struct ps_record *head = &edit->record;
+	const struct mem_snapshot *found = mem_snapshots_get(list, shard, head->pid,
+		edit->patched ? UINT64_MAX : head->first_seq + head->event_count - 1, UINT64_MAX);
 	if (found != NULL) {
 		mem_snapshots_remove(list, (uint32_t)(found - list->items));
 	}
@@ -149,8 +152,6 @@ static void sweeper_forget_events(const struct ps_sweep_run *run, const struct p
 		record->unindexed =
 			record->unindexed || rt_bytes_equal(record->head.pid, edit->record.pid);
 	}
-	sweeper_drop_snapshot(&store->snapshots, run->shard, &edit->record);
-	sweeper_drop_snapshot(&store->disk->image.snapshots, run->shard, &edit->record);
 }
 
 rt_err ps_sweep_window_edit(struct ps_sweep_window *window, const struct ps_sweep_edit *edit,
@@ -159,14 +160,20 @@ rt_err ps_sweep_window_edit(struct ps_sweep_window *window, const struct ps_swee
 	const struct ps_sweep_run *run = window->run;
 	struct rt_bytes rest = edit->record.timers, packed;
 	struct ps_timer timer;
-	for (uint32_t i = 0; ps_timers_next(&rest, &packed, &timer); i++) {
+	for (uint32_t i = 0; edit->range != NULL && ps_timers_next(&rest, &packed, &timer); i++) {
 		const uint64_t ticket = ps_ticket(edit->offset, i);
 		if (timer.due_ms != 0 && !ps_sweep_range_has_timer(edit->range, ticket)) {
 			mem_timers_end(mem_store_of(run->store), run->shard, ticket);
 		}
 	}
-	if (edit->effect != PS_SWEEP_CLEARS && edit->record.event_count > 0) {
+	const bool loses_events = edit->effect != PS_SWEEP_CLEARS && edit->record.event_count > 0;
+	if (loses_events) {
 		sweeper_forget_events(run, edit);
+	}
+	if (loses_events || edit->patched) {
+		struct mem_store *store = mem_store_of(run->store);
+		sweeper_drop_snapshot(&store->snapshots, run->shard, edit);
+		sweeper_drop_snapshot(&store->disk->image.snapshots, run->shard, edit);
 	}
 	RT_ARRAY_GROW(window->edits, window->cap, window->count + 1);
 	window->edits[window->count++] = (struct mem_edit){edit->offset,

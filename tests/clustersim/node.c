@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/container.h"
 #include "sharding/cluster/cluster.pb-c.h"
@@ -238,9 +239,17 @@ static void take_members(void *arg, const void *state)
 	dial_members(arg, state);
 }
 
+/* Like a real node, it gives an id to a command without one. */
 static void submit(void *arg, struct ac_call *call)
 {
-	cs_node_call(arg, call);
+	struct cs_node *node = arg;
+	if (call->in.kind == TROUPE__KIND__KIND_COMMAND && call->in.command_id.size == 0) {
+		const uint64_t words[2] = {rt_random_next(&node->cs->random), node->id};
+		memcpy(call->made_id, words, sizeof(words));
+		call->in.command_id = rt_bytes_of(call->made_id, sizeof(call->made_id));
+		call->in.made = true;
+	}
+	cs_node_call(node, call);
 }
 
 static void addresses(void *arg, const char **rpc, const char **peer)

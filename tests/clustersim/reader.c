@@ -121,7 +121,7 @@ void cs_reader_call(struct cs *cs, const struct cs_event *event)
 	Troupe__ReadFeed read = TROUPE__READ_FEED__INIT;
 	read.position = (char *)(uintptr_t)reader->position;
 	read.wait_ms = question->wait_ms;
-	read.notices = reader->id > 0 && cs->swept;
+	read.notices = read.changes = reader->id > 0 && cs->swept;
 	read.limit = 1 + question->number % 7 * 20;
 	size_t size = troupe__read_feed__get_packed_size(&read);
 	struct call *call = calloc(1, sizeof(*call) + size);
@@ -136,13 +136,15 @@ void cs_reader_call(struct cs *cs, const struct cs_event *event)
 }
 
 /* ---- what it is shown ---- */
-/* Only the readers after the first ask for the notices of deletions. */
+/* Only the readers after the first ask for the notices of deletions and patches. */
 static bool has_events(const struct cs_reader *reader, const struct cs_record *stored)
 {
 	struct ps_record record;
 	rt_err err = ps_record_decode(rt_bytes_of(stored->bytes, stored->size), &record);
 	RT_ASSERT(err == RT_OK && record.event_count <= 1);
-	return record.event_count > 0 && (record.boundary != PS_BOUNDARY_ENDS || reader->id > 0);
+	return record.kind == PS_KIND_PATCH || record.boundary == PS_BOUNDARY_ENDS
+		       ? reader->id > 0
+		       : record.event_count > 0;
 }
 
 /* The offset of the reader's next event, or 0 if there is none. It passes over the removed events

@@ -20,7 +20,7 @@ struct letter {
 	struct ac_call call; /* first */
 	struct cs *cs;
 	uint32_t number, sending, node, boot;
-	char id[24], command_id[24];
+	char id[24], command_id[24], depends_on[32];
 	uint8_t payload[];
 };
 
@@ -149,6 +149,14 @@ static struct letter *letter_new(
 		.stale = service_call->stale,
 		.kind = service_call->query ? TROUPE__KIND__KIND_QUERY
 					    : TROUPE__KIND__KIND_COMMAND};
+	if (service_call->depends_on[0] != '\0') {
+		memcpy(letter->depends_on, service_call->depends_on, sizeof(letter->depends_on));
+		memcpy(letter->command_id, service_call->process_id,
+			sizeof(service_call->process_id));
+		letter->call.in.command_id.size = sizeof(service_call->process_id);
+		letter->call.in.depends_on = rt_bytes_str(letter->depends_on);
+		letter->call.in.settled = true;
+	}
 	return letter;
 }
 

@@ -1,6 +1,7 @@
 /* sweep_model.c - follows the tallies in the truth, and checks what sweeps remove against it. */
 #include "actors/apps/account/account.pb-c.h"
 #include "persistence/sweep_range.h"
+#include "persistence/timer.h"
 #include "runtime/base/array.h"
 #include "tests/clustersim/sweeps.h"
 
@@ -41,9 +42,13 @@ static int64_t model_take_event(
 			CS_UNPACK(cs, account__money_deposited, event->payload);
 		const bool rings = strcmp(added->ref, CS_TALLY_RINGS) == 0;
 		CS_CHECK(cs, !rings || tally->has_timer, "THE TIMER OF A TALLY RINGS TWICE");
+		const bool armed = strcmp(added->ref, CS_TALLY_ARMED) == 0;
+		CS_CHECK(cs, !armed || tally->is_armed,
+			"A TIMER OF A TALLY OUTLIVES IT, or rings twice");
+		tally->is_armed = tally->is_armed && !armed;
 		tally->has_timer =
 			strcmp(added->ref, CS_TALLY_SETS) == 0 || (tally->has_timer && !rings);
-		*balance += added->amount;
+		*balance += cs_tally_worth(added->amount, added->ref);
 		computed = added->balance;
 		CS_FREE(added);
 	} else if (rt_bytes_is(event->manifest, "Carried")) {
@@ -84,6 +89,7 @@ static void model_take_tally(
 	}
 	tally->last_ms = record->boundary == PS_BOUNDARY_BEGINS ? tally->last_ms : record->time_ms;
 	tally->has_timer = tally->has_timer && !step.deleted;
+	tally->is_armed = tally->is_armed && !step.deleted;
 	tally->freed = false;
 	cs->stats->deleted += step.deleted;
 	RT_ARRAY_GROW(tally->steps, tally->cap, tally->count + 1);
@@ -135,6 +141,13 @@ static void model_take_range(struct cs *cs, struct cs_node *node, uint32_t shard
 				rt_bytes_has_prefix(record.command_id, "timer:") ||
 				(tally != NULL && at < tally->cut),
 			"a sweep removes the command id at %u:%" PRIu64, shard, at);
+		if (record.kind == PS_KIND_PATCH && effect != PS_SWEEP_KEEPS) {
+			cs_patch_model_check_removal(cs, shard, &record);
+		}
+		CS_CHECK(cs,
+			effect != PS_SWEEP_CLEARS || record.timers.size > 0 ||
+				(tally != NULL && tally->is_named),
+			"a sweep strips the record at %u:%" PRIu64, shard, at);
 		cs->stats->removed += effect == PS_SWEEP_REMOVES && known->effect != effect;
 		known->effect = (uint8_t)effect;
 		known->range = range_at;
@@ -158,13 +171,39 @@ static void model_check_descriptions(struct cs *cs, uint32_t shard)
 	}
 }
 
+/* A node that stops in order abandons its sweeps while it still leads. */
+static void model_stop_node(struct cs *cs, struct cs_event *event)
+{
+	struct cs_node *node = &cs->nodes[event->node];
+	if (node->up && node->boot == event->boot && !cs->healed) {
+		cs_node_leave(node);
+	}
+}
+
 void cs_sweeps_record(struct cs_node *node, uint32_t shard, const struct ps_record *record)
 {
 	struct cs *cs = node->cs;
 	struct cs_truth *truth = &cs->truth[shard];
 	struct cs_tally *tally = cs_tally_of(cs, record->pid);
 	if (tally != NULL && record->event_count > 0) {
+		cs_manager_take(cs, record);
 		model_take_tally(cs, tally, truth->count, record);
+	}
+	struct rt_bytes timers = record->timers, packed;
+	struct ps_timer timer;
+	if (tally != NULL && ps_timers_next(&timers, &packed, &timer) && timer.due_ms != 0 &&
+		record->event_count == 0) {
+		tally->is_armed = true;
+	}
+	if (record->kind == PS_KIND_PATCH) {
+		cs_patch_model_take(cs, shard, record);
+		if (cs->faults && cs->shape.every[CS_EV_LEAVE] != 0 && cs_chance(cs, 25)) {
+			cs_at(cs, cs->now + cs_below(cs, CS_MS(30)),
+				(struct cs_event){.run = model_stop_node,
+					.node = node->id,
+					.boot = node->boot});
+		}
+		cs_kill_by(cs, node, cs->shape.crash_install, CS_MS(200));
 	}
 	if (record->kind == PS_KIND_SWEEP_END) {
 		const struct cs_record *stored = &truth->records[truth->count - 1];
@@ -175,6 +214,7 @@ void cs_sweeps_record(struct cs_node *node, uint32_t shard, const struct ps_reco
 			model_take_range(cs, node, shard, at);
 		}
 		model_check_descriptions(cs, shard);
+		CS_TRACE(cs, "g%u has a sweep at %" PRIu64, shard, truth->count);
 		truth->sweep = truth->count;
 		cs->stats->sweeps++;
 		cs_kill_by(cs, node, cs->shape.crash_install, CS_MS(200));
@@ -185,7 +225,8 @@ bool cs_sweeps_allow(const struct cs_truth *truth, uint64_t offset, struct rt_by
 {
 	const struct cs_record *known = &truth->records[offset - 1];
 	struct ps_record record;
-	return known->effect != PS_SWEEP_KEEPS && ps_record_decode(bytes, &record) == RT_OK &&
+	return ps_record_decode(bytes, &record) == RT_OK &&
+	       (known->effect != PS_SWEEP_KEEPS || record.patches > 0) &&
 	       record.needs_sweep > offset && record.term == known->term &&
 	       (record.kind != PS_KIND_REMOVED || known->effect == PS_SWEEP_REMOVES);
 }
@@ -237,6 +278,7 @@ static void model_check_replica(
 					(record.kind == PS_KIND_REMOVED) &&
 				!model_is_due(cs, shard, at, &record),
 			"n%u KEEPS %u:%" PRIu64, node->id, shard, at);
+		cs_patch_model_check_record(cs, shard, at, &record);
 	}
 	CS_CHECK(cs,
 		mem_disk_timer_sum(node->disk, shard) == mem_disk_timer_sum(leader->disk, shard),
@@ -276,7 +318,7 @@ void cs_sweeps_skipped(struct cs *cs, uint32_t reader, uint32_t shard, uint64_t 
 	const struct ps_record record = model_record(&cs->truth[shard], offset);
 	CS_CHECK(cs, reader != 0 || !cs->sweeps->holds,
 		"A PROCESS MANAGER LOSES THE EVENT at %u:%" PRIu64, shard, offset);
-	cs_tally_of(cs, record.pid)->skipped[reader] = true;
+	cs_tally_of(cs, record.pid)->skipped[reader] |= record.kind != PS_KIND_PATCH;
 }
 
 /* A reader that changes nodes may go from a replica that has swept to one that has not. */
@@ -284,11 +326,14 @@ void cs_sweeps_shown(struct cs *cs, uint32_t reader, uint32_t shard, uint64_t of
 {
 	const struct ps_record record = model_record(&cs->truth[shard], offset);
 	struct cs_tally *tally = cs_tally_of(cs, record.pid);
-	if (tally != NULL) {
+	if (tally != NULL && record.kind != PS_KIND_PATCH) {
 		CS_CHECK(cs,
 			!tally->skipped[reader] || record.boundary != PS_BOUNDARY_NONE ||
 				record.first_seq == 1 || cs->nodes[2].exists,
 			"reader %u SEES A HOLE before %u:%" PRIu64, reader, shard, offset);
 		tally->skipped[reader] = false;
+		if (reader == 0 && cs->sweeps->holds) {
+			cs_manager_handle(cs, shard, offset);
+		}
 	}
 }

@@ -1,6 +1,8 @@
 /* tally.c - the aggregate that sweeps remove data of (sweeps.c). It borrows the messages of `account`.
- * Each event has the balance after it, so the log shows what the leader's state was. */
+ * Each event has the balance after it, so the log shows what the leader's state was. The text
+ * `ref` counts toward the balance, so a state from before a patch shows too. */
 #include "actors/apps/account/account.pb-c.h"
+#include "runtime/base/hash.h"
 #include "tests/clustersim/sweeps.h"
 
 enum {
@@ -8,13 +10,19 @@ enum {
 	TALLY_CARRY,
 	TALLY_NOTE, /* a wrong carry command: its event does not hold the state */
 	TALLY_CLOSE,
-	TALLY_TOUCH /* writes a record without events */
+	TALLY_TOUCH, /* writes a record without events */
+	TALLY_ARM    /* sets a timer without an event */
 };
 enum {
 	TALLY_ADDED,
 	TALLY_CARRIED,
 	TALLY_NOTED
 };
+
+int64_t cs_tally_worth(int64_t amount, const char *ref)
+{
+	return amount + (int64_t)(rt_hash(ref, strlen(ref)) % 1000);
+}
 
 static bool tally_decide(
 	const void *state, const struct troupe_command *command, struct troupe_out *out)
@@ -25,6 +33,10 @@ static bool tally_decide(
 		troupe_delete(out);
 	} else if (command->index == TALLY_TOUCH) {
 		troupe_timer_clear(out, "never-set");
+	} else if (command->index == TALLY_ARM) {
+		troupe_timer_after(out, "armed", 10 * (uint64_t)add->amount, "Add",
+			TROUPE_MESSAGE(
+				account__deposit, .amount = 1, .ref = CS_TEXT(CS_TALLY_ARMED)));
 	} else if (command->index == TALLY_CARRY) {
 		troupe_emit(out, TROUPE_MESSAGE(account__standing, .balance = balance));
 	} else if (command->index == TALLY_NOTE) {
@@ -32,7 +44,9 @@ static bool tally_decide(
 		troupe_emit(out, &noted.base);
 	} else {
 		troupe_emit(out, TROUPE_MESSAGE(account__money_deposited, .amount = add->amount,
-					 .balance = balance + add->amount, .ref = add->ref));
+					 .balance = balance + cs_tally_worth(add->amount, add->ref),
+					 .ref = add->ref));
+		troupe_reply(out, TROUPE_MESSAGE(account__standing, .balance = balance + 1));
 		if (strcmp(add->ref, CS_TALLY_SETS) == 0) {
 			troupe_timer_after(out, "t", 10 * (uint64_t)add->amount, "Add",
 				TROUPE_MESSAGE(account__deposit, .amount = 1,
@@ -46,8 +60,11 @@ static bool tally_evolve(void *state, const struct troupe_event *event)
 {
 	int64_t *balance = state;
 	if (event->index == TALLY_ADDED) {
-		*balance += ((const Account__MoneyDeposited *)(const void *)event->message)->amount;
-	} else if (event->index == TALLY_CARRIED) {
+		const Account__MoneyDeposited *added = (const void *)event->message;
+		*balance += cs_tally_worth(added->amount, added->ref);
+		return strcmp(added->ref, CS_TALLY_POISON) != 0;
+	}
+	if (event->index == TALLY_CARRIED) {
 		*balance = ((const Account__Standing *)(const void *)event->message)->balance;
 	}
 	return true;
@@ -76,12 +93,13 @@ static bool tally_restore(void *state, const ProtobufCMessage *snapshot)
 const struct troupe_aggregate cs_tally_aggregate = {
 	.name = CS_TALLY,
 	.state_size = sizeof(int64_t),
-	.commands =
-		(const struct troupe_command_type[]){{"Add", &account__deposit__descriptor, NULL},
-			{"Carry", &account__open__descriptor, NULL},
-			{"Note", &account__open__descriptor, NULL},
-			{"Close", &account__open__descriptor, NULL},
-			{"Touch", &account__open__descriptor, NULL}, {0}},
+	.commands = (const struct troupe_command_type[]){{"Add", &account__deposit__descriptor,
+								 &account__standing__descriptor},
+		{"Carry", &account__open__descriptor, NULL},
+		{"Note", &account__open__descriptor, NULL},
+		{"Close", &account__open__descriptor, NULL},
+		{"Touch", &account__open__descriptor, NULL},
+		{"Arm", &account__deposit__descriptor, NULL}, {0}},
 	.queries = (const struct troupe_query_type[]){{"Balance", &account__open__descriptor,
 							      &account__standing__descriptor},
 		{0}},
@@ -98,3 +116,6 @@ const struct troupe_aggregate cs_tally_aggregate = {
 	.save = tally_save,
 	.restore = tally_restore,
 };
+
+const struct troupe_personal cs_tally_personal[] = {
+	{.type = CS_TALLY, .event = "Added", .field = "ref", .subject = "user"}, {0}};

@@ -32,6 +32,9 @@ struct cs_service_call {
 	bool query, stale;
 	bool once;        /* it is not sent again: silence is TIMEOUT */
 	uint32_t wait_ms; /* that it asks the node for */
+	/* For a process manager's command: its cause, and its command id. */
+	char depends_on[32];
+	uint8_t process_id[8];
 	void (*answered)(struct cs *cs, const struct cs_service_call *service_call,
 		const struct cs_answer *answer);
 	uint32_t who, what; /* the sender's */

@@ -162,6 +162,7 @@ static void heal(struct cs *cs)
 	cs->healed = true;
 	cs_net_heal(cs);
 	cs_wall_heal(cs);
+	cs->shape.disk.sweep_step_max = 0; /* for the nodes that join from now on */
 	for (uint32_t id = 1; id <= CS_NODES; id++) {
 		struct cs_node *node = &cs->nodes[id];
 		if (!node->exists || node->gone) {

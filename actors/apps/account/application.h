@@ -7,5 +7,6 @@
 #include <troupe/application.h>
 
 extern const struct troupe_application account_application;
+extern const struct troupe_personal account_personal[];
 
 #endif

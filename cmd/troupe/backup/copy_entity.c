@@ -26,6 +26,7 @@ struct piece {
 struct copying {
 	const struct tr_options *options;
 	struct tr_point *point;
+	struct tr_erasures *erasures;
 	struct troupe_client *client; /* NULL: events are counted only */
 	struct tr_entity target;
 	struct rt_bytes pid;
@@ -181,7 +182,9 @@ static bool copying_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	}
 	if (copying->err == RT_OK && belongs && stored.record.event_count > 0 &&
 		rt_bytes_equal(stored.record.pid, copying->pid)) {
-		copying->err = copying_check(copying, &stored.record);
+		copying->err = tr_erasures_apply(copying->erasures, &stored, &copying->info);
+		copying->err = copying->err == RT_OK ? copying_check(copying, &stored.record)
+						     : copying->err;
 		if (copying->err == RT_OK) {
 			copying_take(copying, &stored.record);
 		}
@@ -258,12 +261,13 @@ static enum tr_exit copying_run(struct copying *copying, struct ps_backup *backu
 	return code;
 }
 
-enum tr_exit tr_copy_entity(
-	const struct tr_options *options, struct ps_backup *backup, struct tr_point *point)
+enum tr_exit tr_copy_entity(const struct tr_options *options, struct ps_backup *backup,
+	struct tr_point *point, struct tr_erasures *erasures)
 {
 	struct copying *copying = RT_MUST(calloc(1, sizeof(*copying)));
 	copying->options = options;
 	copying->point = point;
+	copying->erasures = erasures;
 	rt_arena_init(&copying->arena, 0, 0);
 	enum tr_exit code = copying_run(copying, backup);
 	if (code == TR_DONE) {

@@ -11,6 +11,7 @@
 #include "cmd/path.h"
 #include "cmd/troupe/backup/copy_entity.h"
 #include "cmd/troupe/backup/cut.h"
+#include "cmd/troupe/backup/erasures.h"
 #include "cmd/troupe/backup/list.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
@@ -38,18 +39,32 @@ struct restoring {
 	struct rt_arena arena;
 	uint64_t *terms; /* of each log's last record */
 	uint64_t *needs; /* of each log: the newest sweep that has changed its records */
-	bool accepts_loss;
+	struct tr_erasures *erasures;
+	bool accepts_loss, undoes_erasures;
 	uint64_t records;
 	struct sh_recovered recovered;
 	rt_err err;
 	struct rt_errinfo *info;
 };
 
-static rt_err restoring_take(void *arg, const struct tr_stored *stored, struct rt_errinfo *info)
+/* A record that a later sweep has only erased lacks nothing that the restore should have. */
+static void restoring_note_sweep(struct restoring *restoring, const struct tr_stored *stored)
+{
+	const struct ps_record *record = &stored->record;
+	uint64_t *needs = &restoring->needs[stored->shard];
+	const bool is_erased = record->patches > 0 || record->stripped != PS_STRIPPED_NOT;
+	if (record->needs_sweep > *needs &&
+		(!is_erased || record->timers.size > 0 || restoring->undoes_erasures)) {
+		*needs = record->needs_sweep;
+	}
+}
+
+static rt_err restoring_take(void *arg, const struct tr_stored *backed_up, struct rt_errinfo *info)
 {
 	struct restoring *restoring = arg;
-	uint64_t *needs = &restoring->needs[stored->shard];
-	*needs = stored->record.needs_sweep > *needs ? stored->record.needs_sweep : *needs;
+	struct tr_stored erased = *backed_up, *stored = &erased;
+	restoring_note_sweep(restoring, backed_up);
+	RT_TRY(tr_erasures_apply(restoring->erasures, stored, info));
 	restoring->terms[stored->shard] = stored->record.term;
 	if (++restoring->records % SAY_EVERY == 0 && isatty(STDERR_FILENO)) {
 		tr_terminal_progress(
@@ -205,6 +220,7 @@ static void restoring_print(const struct tr_options *options, const struct resto
 			restoring->recovered.cluster, cut->backup->log_count - 1,
 			cut->backup->parts[cut->part].number, restoring->records, cut->causes);
 		tr_backup_add_position(&line, cut->ends, cut->backup->log_count - 1);
+		tr_erasures_report(restoring->erasures, cut->ends, true, &line);
 		pr_buffer_str(&line, "}");
 	} else {
 		pr_buffer_printf(&line, "%s has %" PRIu64 " records, as they were at %s",
@@ -216,6 +232,7 @@ static void restoring_print(const struct tr_options *options, const struct resto
 				"records depend on them",
 				cut->causes);
 		}
+		tr_erasures_report(restoring->erasures, cut->ends, false, &line);
 		pr_buffer_printf(&line,
 			"\nIt is node 1 of the new cluster %s. Start trouped with this --data; "
 			"further nodes join with empty directories.",
@@ -243,8 +260,8 @@ static void restore_check_owner(const char *dir)
 	free(parent);
 }
 
-static enum tr_exit restore_data(
-	const struct tr_options *options, struct ps_backup *backup, struct tr_point *point)
+static enum tr_exit restore_data(const struct tr_options *options, struct ps_backup *backup,
+	struct tr_point *point, struct tr_erasures *erasures)
 {
 	struct rt_errinfo info = {0};
 	char buffer[PATH_MAX];
@@ -257,7 +274,9 @@ static enum tr_exit restore_data(
 			.arg = &restoring},
 		.terms = RT_MUST(calloc(backup->log_count, sizeof(*restoring.terms))),
 		.needs = RT_MUST(calloc(backup->log_count, sizeof(*restoring.needs))),
+		.erasures = erasures,
 		.accepts_loss = options->cluster.accept_loss,
+		.undoes_erasures = options->backup.undo_erasures,
 		.info = &info};
 	rt_arena_init(&restoring.arena, 0, 0);
 	rt_err err = restoring_run(&restoring);
@@ -325,8 +344,11 @@ enum tr_exit tr_restore(const struct tr_options *options)
 	enum tr_exit code =
 		tr_backup_end(restore_open(options, path, &backup, &point, &info), &info);
 	if (code == TR_DONE && backup != NULL) {
-		code = options->backup.only != NULL ? tr_copy_entity(options, backup, &point)
-						    : restore_data(options, backup, &point);
+		struct tr_erasures erasures;
+		tr_erasures_read(&erasures, options, backup, &point);
+		code = (options->backup.only != NULL ? tr_copy_entity : restore_data)(
+			options, backup, &point, &erasures);
+		tr_erasures_done(&erasures);
 	}
 	tr_point_done(&point);
 	ps_backup_close(backup);

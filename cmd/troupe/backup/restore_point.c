@@ -17,7 +17,8 @@
 /* Returns when a record was written, or 0 for a record without a wall-clock time, such as Raft's. */
 static uint64_t point_time_of(const struct ps_record *record)
 {
-	return record->kind == PS_KIND_COMMAND || ps_record_is_sweep(record)
+	return record->kind == PS_KIND_COMMAND || record->kind == PS_KIND_PATCH ||
+			       ps_record_is_sweep(record)
 		       ? ac_copy_written_ms(record)
 		       : 0;
 }

@@ -6,9 +6,6 @@
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/sweep/sweep.h"
 #include "cmd/troupe/terminal.h"
-#include "runtime/base/text.h"
-
-#define WHY_MAX 200u /* so that the audit log keeps all of it */
 
 static void delete_print(const struct tr_options *options, uint64_t events)
 {
@@ -28,44 +25,6 @@ static void delete_print(const struct tr_options *options, uint64_t events)
 	(void)tr_print_line(&line);
 }
 
-static bool delete_is_followed(const json_t *projection, const char *type)
-{
-	const json_t *types = json_object_get(projection, "types");
-	bool follows = json_array_size(types) == 0;
-	for (size_t i = 0; i < json_array_size(types); i++) {
-		follows = follows ||
-			  strcmp(cmd_text_field(json_string_value(json_array_get(types, i))),
-				  type) == 0;
-	}
-	return follows;
-}
-
-/* The node knows its own projections and those in workers, but not those of other view nodes. */
-static void delete_name_projections(const struct tr_options *options, const char *type)
-{
-	const struct troupe_call call =
-		tr_json_call(TROUPE_PROJECTION, NULL, NULL, "list", rt_bytes_str("{}"));
-	json_t *list = tr_client_try(options, &call);
-	const json_t *projections = json_object_get(list, "projections");
-	struct pr_buffer names = {0};
-	for (size_t i = 0; i < json_array_size(projections); i++) {
-		const json_t *projection = json_array_get(projections, i);
-		if (!cmd_flag_of(projection, "forgets") && delete_is_followed(projection, type)) {
-			pr_buffer_printf(&names, "%s%s", names.size > 0 ? ", " : "",
-				cmd_text_of(projection, "name"));
-		}
-	}
-	if (names.size > 0) {
-		tr_terminal_error("these projections do not forget deleted entities: %.*s; after "
-				  "the sweep, run "
-				  "`troupe projection rebuild NAME` and then `troupe projection "
-				  "drop-old NAME`",
-			(int)names.size, names.data);
-	}
-	pr_buffer_clear(&names);
-	json_decref(list);
-}
-
 /* The list of entities needs no worker, and an id is the first of all ids that begin with it. */
 static enum tr_exit delete_dry_run(const struct tr_options *options, const struct tr_entity *entity)
 {
@@ -83,7 +42,7 @@ static enum tr_exit delete_dry_run(const struct tr_options *options, const struc
 			TR_USAGE, "%s has no events, or is deleted already", options->words[0]);
 	} else if (code == TR_DONE) {
 		delete_print(options, cmd_count_of(first, "seq"));
-		delete_name_projections(options, entity->type);
+		tr_projections_name_unforgetting(options, entity->type);
 	}
 	json_decref(page);
 	troupe_answer_free(&answer);
@@ -111,7 +70,7 @@ static enum tr_exit delete_send(
 					  : tr_client_report(options, client, &call, &answer);
 	if (code == TR_DONE) {
 		delete_print(options, answer.seq - 1);
-		delete_name_projections(options, entity->type);
+		tr_projections_name_unforgetting(options, entity->type);
 	}
 	*out_shard = answer.shard;
 	troupe_answer_free(&answer);
@@ -123,7 +82,6 @@ static enum tr_exit delete_send(
 enum tr_exit tr_delete(const struct tr_options *options)
 {
 	Troupe__Sweeps__Start start = TROUPE__SWEEPS__START__INIT;
-	const struct rt_bytes why = rt_bytes_str(cmd_text_field(options->sweep.why));
 	struct tr_entity entity;
 	uint32_t shard = 0;
 	if (!tr_entity_of(options->words[0], &entity)) {
@@ -132,11 +90,8 @@ enum tr_exit tr_delete(const struct tr_options *options)
 	if (options->dry_run) {
 		return delete_dry_run(options, &entity);
 	}
-	if (rt_text_trim(why).size == 0 || why.size > WHY_MAX) {
-		return TR_FAIL(TR_USAGE,
-			"a deletion cannot be undone, so it needs a reason of up to %u bytes for "
-			"the audit log: --why 'ticket 4711'",
-			WHY_MAX);
+	if (!tr_sweep_has_reason(options)) {
+		return TR_USAGE;
 	}
 	const enum tr_exit code = delete_send(options, &entity, &shard);
 	start.now = true;

@@ -69,8 +69,9 @@ static void replicas_ask(struct replicas *replicas)
 	}
 }
 
-/* Returns how many of the node's replicas are not complete. */
-static size_t replicas_count_open(const struct replicas *replicas, const struct node_sweeps *node)
+/* Returns how many of the node's replicas have a sweep to apply, or with `or_purge` files to purge. */
+static size_t replicas_count(
+	const struct replicas *replicas, const struct node_sweeps *node, bool or_purge)
 {
 	const json_t *shards = json_object_get(node->seen, "shards");
 	size_t open = 0;
@@ -78,19 +79,19 @@ static size_t replicas_count_open(const struct replicas *replicas, const struct 
 		const json_t *shard = json_array_get(shards, i);
 		open += cmd_flag_of(shard, "stored") &&
 			(cmd_count_of(shard, "applied") < replicas->newest[i] ||
-				!cmd_flag_of(shard, "purged"));
+				(or_purge && !cmd_flag_of(shard, "purged")));
 	}
 	return open;
 }
 
 /* Returns how many replicas are making progress. */
-static size_t replicas_count_working(const struct replicas *replicas)
+static size_t replicas_count_working(const struct replicas *replicas, bool or_purge)
 {
 	size_t working = 0;
 	for (size_t i = 0; i < replicas->topology.member_count; i++) {
 		const struct node_sweeps *node = &replicas->nodes[i];
 		working += cmd_text_of(node->seen, "stall")[0] == '\0'
-				   ? replicas_count_open(replicas, node)
+				   ? replicas_count(replicas, node, or_purge)
 				   : 0;
 	}
 	return working;
@@ -106,7 +107,7 @@ static enum tr_exit replicas_report(const struct replicas *replicas)
 			code = TR_FAIL(TR_UNAVAILABLE,
 				"%s did not respond; it keeps the data until it is back",
 				tr_table_member(member).text);
-		} else if (replicas_count_open(replicas, node) > 0) {
+		} else if (replicas_count(replicas, node, true) > 0) {
 			code = TR_FAIL(TR_UNAVAILABLE, "%s keeps the data until it can go on: %s",
 				tr_table_member(member).text, cmd_text_of(node->seen, "stall"));
 		}
@@ -122,10 +123,11 @@ enum tr_exit tr_replicas_await(const struct tr_options *options, const uint64_t 
 	memcpy(replicas.newest, least, sizeof(replicas.newest));
 	for (size_t working = 1; code == TR_DONE && working > 0;) {
 		replicas_ask(&replicas);
-		working = replicas_count_working(&replicas);
+		working = replicas_count_working(&replicas, true);
 		if (terminal) {
-			tr_terminal_progress(
-				"%zu replicas are removing it from their files", working);
+			tr_terminal_progress("%zu replicas are sweeping, and %zu of them are still "
+					     "rewriting their log",
+				working, replicas_count_working(&replicas, false));
 		}
 		uv_sleep(working > 0 ? TR_SWEEP_POLL_MS : 0);
 	}
@@ -137,10 +139,6 @@ enum tr_exit tr_replicas_await(const struct tr_options *options, const uint64_t 
 	} else {
 		tr_terminal_error("the sweep goes on, but this command cannot follow it");
 	}
-	if (code == TR_DONE && !options->json) {
-		puts("The sweep is complete on every node. Backups keep what they have until they "
-		     "expire.");
-	}
 	replicas_close(&replicas);
 	return code;
 }
@@ -150,12 +148,13 @@ static void replicas_add_node(const struct replicas *replicas, size_t index, str
 	const struct node_sweeps *node = &replicas->nodes[index];
 	const struct tr_member *member = &replicas->topology.members[index];
 	const char *stall = cmd_text_of(node->seen, "stall");
-	const size_t open = replicas_count_open(replicas, node);
+	const size_t open = replicas_count(replicas, node, true);
 	if (replicas->options->json) {
 		pr_buffer_str(out, out->data[out->size - 1] == '[' ? "{" : ",{");
 		pr_json_uint(out, "node", member->node);
 		pr_json_bool(out, "complete", !node->silent && open == 0);
 		pr_json_uint(out, "sweeping", open);
+		pr_json_uint(out, "rewriting", replicas_count(replicas, node, false));
 		pr_json_text(out, "problem", node->silent ? "did not respond" : stall);
 		pr_buffer_str(out, "}");
 		return;
@@ -164,8 +163,11 @@ static void replicas_add_node(const struct replicas *replicas, size_t index, str
 	if (node->silent || open == 0) {
 		pr_buffer_str(out, node->silent ? "did not respond" : "all sweeps are complete");
 	} else {
-		tr_escape_printf(out, "%zu replicas are sweeping%s%s", open,
-			stall[0] != '\0' ? ", but are stalled: " : "", stall);
+		tr_escape_printf(out,
+			"%zu replicas are sweeping, and %zu of them are still rewriting their "
+			"log%s%s",
+			open, replicas_count(replicas, node, false),
+			stall[0] != '\0' ? "; stalled: " : "", stall);
 	}
 	pr_buffer_str(out, "\n");
 }

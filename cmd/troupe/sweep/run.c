@@ -1,11 +1,11 @@
-/* run.c - troupe sweep and troupe sweep status: starts a sweep, follows the shards' leaders while they
- * plan it, and prints what it removes. */
+/* run.c - starts a sweep, follows the shards' leaders while they plan it,
+ * and prints what it removes. */
 #include <inttypes.h>
 #include <unistd.h>
 #include <uv.h>
 
 #include "actors/contract/sweep_calls.h"
-#include "cmd/troupe/access/escape.h"
+#include "cmd/text.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/format.h"
 #include "cmd/troupe/sweep/sweep.h"
@@ -14,6 +14,9 @@
 #include "proto/validate.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
+#include "runtime/base/text.h"
+
+#define NAMED_MAX 10u /* subjects without events that are named */
 
 #define COUNT(field, label)                                    \
 	{                                                      \
@@ -22,7 +25,9 @@
 static const struct {
 	size_t at;
 	const char *label;
-} count_lines[] = {COUNT(records, "records removed"), COUNT(events, "events removed"),
+} count_lines[] = {COUNT(changed_events, "events changed"), COUNT(changed, "entities changed"),
+	COUNT(stripped, "replies and reasons for refusals removed"),
+	COUNT(records, "records removed"), COUNT(events, "events removed"),
 	COUNT(bytes, "bytes removed, before compression"),
 	COUNT(timers, "ended timers, effects, attempts and schedule runs"),
 	COUNT(deleted, "deleted entities whose history goes"),
@@ -44,6 +49,8 @@ struct sweeping {
 	uint32_t again[TR_SHARDS_MAX], again_count; /* shards that must be started again */
 	uint64_t heard_ms;                          /* when all leaders last responded */
 	bool partial;
+	struct tr_patched patched;
+	uint8_t named[AC_SUBJECTS_MAX / 8];
 	enum tr_exit code; /* of the shards that have ended */
 };
 
@@ -78,9 +85,43 @@ enum tr_exit tr_sweep_call(const struct tr_options *options, struct troupe_clien
 	return code == TR_DONE && *out == NULL ? tr_client_malformed() : code;
 }
 
+bool tr_sweep_has_reason(const struct tr_options *options)
+{
+	const struct rt_bytes why = rt_bytes_str(cmd_text_field(options->sweep.why));
+	return (rt_text_trim(why).size > 0 && why.size <= AC_WHY_MAX) ||
+	       TR_FAIL(false,
+		       "this cannot be undone, so it needs a reason of up to %u bytes for the "
+		       "audit "
+		       "log: --why 'ticket 4711'",
+		       AC_WHY_MAX);
+}
+
 static uint64_t *counts_field(Troupe__Sweeps__Counts *counts, size_t line)
 {
 	return (uint64_t *)(void *)((char *)counts + count_lines[line].at);
+}
+
+static void sweeping_fall_short(struct sweeping *sweeping)
+{
+	sweeping->code = sweeping->code == TR_DONE ? TR_REFUSED : sweeping->code;
+}
+
+static void sweeping_take_rewrite(struct sweeping *sweeping, const Troupe__Sweeps__Shard *shard)
+{
+	sweeping->patched.offsets[shard->shard] = shard->patched;
+	sweeping->counts.found += shard->counts->found;
+	sweeping->counts.pending += shard->counts->pending;
+	for (size_t i = 0; i < shard->named.len && i < sizeof(sweeping->named); i++) {
+		sweeping->named[i] |= shard->named.data[i];
+	}
+	if (shard->counts->pending > 0) {
+		tr_terminal_error("shard %u has %" PRIu64
+				  " pending timers, effects or schedules that may "
+				  "hold the old values, such as %s; run this again once they have "
+				  "ended or are dropped",
+			shard->shard, shard->counts->pending, shard->pending_why);
+		sweeping_fall_short(sweeping);
+	}
 }
 
 static void sweeping_take_result(struct sweeping *sweeping, const Troupe__Sweeps__Shard *shard)
@@ -98,10 +139,14 @@ static void sweeping_take_result(struct sweeping *sweeping, const Troupe__Sweeps
 		*counts_field(&sweeping->counts, i) += *counts_field(shard->counts, i);
 	}
 	if (shard->counts->spared > 0) {
-		tr_terminal_error("shard %u leaves %" PRIu64 " entities alone, such as %s",
-			shard->shard, shard->counts->spared, shard->spared_why);
-		sweeping->code = sweeping->code == TR_DONE ? TR_REFUSED : sweeping->code;
+		tr_terminal_error("%s", shard->spared_why);
+		if (shard->counts->spared > 1) {
+			tr_terminal_error("shard %u has %" PRIu64 " more such problems",
+				shard->shard, shard->counts->spared - 1);
+		}
+		sweeping_fall_short(sweeping);
 	}
+	sweeping_take_rewrite(sweeping, shard);
 }
 
 static void sweeping_take_report(
@@ -141,7 +186,9 @@ static enum tr_exit sweeping_plan(struct sweeping *sweeping, Troupe__Sweeps__Sta
 {
 	for (bool first = true; first || sweeping->open_count > 0; first = false) {
 		const bool starts = first || sweeping->again_count > 0;
-		const struct tr_sweep_call call = {starts ? "Start" : "Status",
+		const struct tr_sweep_call call = {!starts                     ? "Status"
+						   : ac_sweep_rewrites(&start) ? "Rewrite"
+									       : "Start",
 			starts ? &start.base : NULL, &troupe__sweeps__report__descriptor};
 		Troupe__Sweeps__Report *report;
 		const enum tr_exit code =
@@ -165,8 +212,12 @@ static enum tr_exit sweeping_plan(struct sweeping *sweeping, Troupe__Sweeps__Sta
 	return TR_DONE;
 }
 
-static void sweeping_print(struct sweeping *sweeping, bool dry_run)
+static void sweeping_print(struct sweeping *sweeping, const Troupe__Sweeps__Start *start)
 {
+	const bool dry_run = start->dry_run;
+	const size_t shown = ac_sweep_rewrites(start)
+				     ? offsetof(Troupe__Sweeps__Counts, changed_events)
+				     : offsetof(Troupe__Sweeps__Counts, records);
 	struct pr_buffer text = {0};
 	const ProtobufCMessageDescriptor *descriptor = &troupe__sweeps__counts__descriptor;
 	if (sweeping->options->json) {
@@ -183,19 +234,87 @@ static void sweeping_print(struct sweeping *sweeping, bool dry_run)
 	}
 	for (size_t i = 0; !sweeping->options->json && i < COUNT_LINES; i++) {
 		const uint64_t count = *counts_field(&sweeping->counts, i);
-		if (i == 0 || count > 0) {
+		if (count_lines[i].at == shown || count > 0) {
 			pr_buffer_printf(&text, "%15s  %s\n", tr_format_integer(count).text,
 				count_lines[i].label);
 		}
 	}
 	(void)tr_print_text(&text);
 	if (sweeping->partial) {
-		tr_terminal_error("a shard has too many entities for one sweep; further sweeps "
-				  "take the others");
+		tr_terminal_error("%s",
+			!ac_sweep_rewrites(start)
+				? "a shard has too many entities for one sweep; further sweeps "
+				  "take the others"
+			: dry_run ? "an entity has more such events than a dry run counts"
+				  : "new events keep bringing the data back; stop their source, "
+				    "and run this again");
 	}
 	if (dry_run) {
 		tr_terminal_error("this was a dry run; nothing has changed");
 	}
+}
+
+/* ---- the end of an erasure or redaction ---- */
+
+/* Nobody can tell a misspelt id from a person without data, so both are reported. */
+static void sweeping_check_found(struct sweeping *sweeping, const Troupe__Sweeps__Start *start)
+{
+	size_t missed = 0;
+	for (size_t i = 0; i < start->n_subjects; i++) {
+		if ((sweeping->named[i / 8] >> i % 8 & 1) == 0 && missed++ < NAMED_MAX) {
+			tr_terminal_error("no event names %s", start->subjects[i]);
+		}
+	}
+	if (missed > NAMED_MAX) {
+		tr_terminal_error("no event names %zu further subjects", missed - NAMED_MAX);
+	}
+	if (start->redaction != NULL && sweeping->counts.found == 0) {
+		tr_terminal_error(
+			"%s/%s has no events", start->redaction->type, start->redaction->id);
+		missed++;
+	}
+	if (missed > 0 || (sweeping->partial && !start->dry_run)) {
+		sweeping_fall_short(sweeping);
+	}
+}
+
+static void sweeping_check_projections(struct sweeping *sweeping)
+{
+	json_t *found = tr_projections_with_data(sweeping->options, &sweeping->patched);
+	for (size_t i = 0; i < json_array_size(found); i++) {
+		tr_terminal_error("projection %s %s", cmd_text_of(json_array_get(found, i), "name"),
+			cmd_text_of(json_array_get(found, i), "problem"));
+	}
+	if (found == NULL || json_array_size(found) > 0) {
+		sweeping_fall_short(sweeping);
+	}
+	json_decref(found);
+}
+
+static enum tr_exit sweeping_await(struct sweeping *sweeping, const Troupe__Sweeps__Start *start)
+{
+	const bool rewrites = ac_sweep_rewrites(start);
+	enum tr_exit code =
+		start->dry_run ? TR_DONE : tr_replicas_await(sweeping->options, sweeping->sweeps);
+	if (rewrites && sweeping->code != TR_UNAVAILABLE) {
+		sweeping_check_found(sweeping, start);
+	}
+	if (rewrites && !start->dry_run && sweeping->counts.found > 0) {
+		sweeping_check_projections(sweeping);
+	}
+	const bool is_complete = code == TR_DONE && (!rewrites || sweeping->code == TR_DONE);
+	if (is_complete && !start->dry_run && !sweeping->options->json) {
+		printf("The %s is complete on every node. %s\n",
+			!rewrites                  ? "sweep"
+			: start->redaction != NULL ? "redaction"
+						   : "erasure",
+			rewrites ? "Take a backup now, so that a restore repeats it."
+				 : "Backups keep what they have until they expire.");
+	} else if (rewrites && !is_complete && !start->dry_run) {
+		tr_terminal_error("the %s is not complete",
+			start->redaction != NULL ? "redaction" : "erasure");
+	}
+	return code;
 }
 
 enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Start *start)
@@ -211,8 +330,8 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 		tr_terminal_clear_progress();
 	}
 	if (code == TR_DONE) {
-		sweeping_print(sweeping, start->dry_run);
-		code = start->dry_run ? TR_DONE : tr_replicas_await(options, sweeping->sweeps);
+		sweeping_print(sweeping, start);
+		code = sweeping_await(sweeping, start);
 	}
 	code = code == TR_DONE ? sweeping->code : code;
 	free(sweeping);
@@ -225,46 +344,4 @@ enum tr_exit tr_sweep(const struct tr_options *options)
 	start.now = options->sweep.now;
 	start.dry_run = options->dry_run;
 	return tr_sweep_run(options, &start);
-}
-
-static void sweep_add_plans(const Troupe__Sweeps__Report *report, bool json, struct pr_buffer *out)
-{
-	for (size_t i = 0; i < report->n_shards; i++) {
-		const Troupe__Sweeps__Shard *shard = report->shards[i];
-		const char *note = shard->error[0] != '\0' ? shard->error : shard->spared_why;
-		if (json) {
-			pr_buffer_str(out, i > 0 ? ",{" : "{");
-			pr_json_uint(out, "shard", shard->shard);
-			pr_json_text(out, "state", shard->state);
-			pr_json_uint(out, "percent", shard->percent);
-			pr_json_text(out, "problem", note);
-			pr_buffer_str(out, "}");
-		} else if (note[0] != '\0' || (shard->id != 0 && shard->counts == NULL)) {
-			tr_escape_printf(out, "shard %u: %s, %u %%%s%s", shard->shard, shard->state,
-				shard->percent, note[0] != '\0' ? ": " : "", note);
-			pr_buffer_str(out, "\n");
-		}
-	}
-}
-
-enum tr_exit tr_sweep_status(const struct tr_options *options)
-{
-	const struct tr_sweep_call call = {"Status", NULL, &troupe__sweeps__report__descriptor};
-	struct troupe_client *client = tr_client_open(options);
-	Troupe__Sweeps__Report *report = NULL;
-	struct pr_buffer text = {0};
-	enum tr_exit code =
-		client != NULL ? tr_sweep_call(options, client, &call, (void **)&report) : TR_USAGE;
-	troupe_client_close(client);
-	if (code != TR_DONE) {
-		return code;
-	}
-	pr_buffer_str(&text, options->json ? "{\"shards\":[" : "");
-	sweep_add_plans(report, options->json, &text);
-	pr_buffer_str(&text, options->json ? "],\"nodes\":" : "");
-	code = tr_replicas_show(options, &text);
-	pr_buffer_str(&text, options->json ? "}\n" : "");
-	(void)tr_print_text(&text);
-	troupe__sweeps__report__free_unpacked(report, NULL);
-	return code;
 }

@@ -7,6 +7,8 @@
 #ifndef CMD_TROUPE_SWEEP_SWEEP_H
 #define CMD_TROUPE_SWEEP_SWEEP_H
 
+#include <jansson.h>
+
 #include "cmd/troupe/client.h"
 #include "proto/sweeps.pb-c.h"
 
@@ -22,6 +24,8 @@ struct tr_sweep_call {
 enum tr_exit tr_sweep_call(const struct tr_options *options, struct troupe_client *client,
 	const struct tr_sweep_call *call, void **out);
 
+/* Returns false, and says why, unless --why gives a reason. */
+bool tr_sweep_has_reason(const struct tr_options *options);
 /* Runs a sweep and prints what it removes. Unless it is a dry run, waits until all replicas have
  * applied it. It chooses start->id. */
 enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Start *start);
@@ -32,5 +36,17 @@ enum tr_exit tr_sweep_run(const struct tr_options *options, Troupe__Sweeps__Star
 enum tr_exit tr_replicas_await(const struct tr_options *options, const uint64_t *least);
 /* Appends a line for each node that says how far it has come, or a JSON array. */
 enum tr_exit tr_replicas_show(const struct tr_options *options, struct pr_buffer *out);
+
+/* ---- projections.c ---- */
+/* Names the projections of a type that do not forget deleted entities, on standard error. */
+void tr_projections_name_unforgetting(const struct tr_options *options, const char *type);
+struct tr_patched {
+	uint64_t offsets[TR_SHARDS_MAX]; /* of each shard's newest patch, or 0 */
+};
+/* Returns an array of the projections that still have removed data, each as {"name", "problem"}; or
+ * NULL if they cannot be listed. With `patched` only erased values count, and it waits a while for
+ * the projections that are told of them. */
+json_t *tr_projections_with_data(
+	const struct tr_options *options, const struct tr_patched *patched);
 
 #endif

@@ -7,6 +7,7 @@
 #include "actors/contract/declared.h"
 #include "actors/contract/module_code.h"
 #include "actors/contract/module_declaration.h"
+#include "actors/contract/personal.h"
 #include "cmd/text.h"
 #include "proto/json.h"
 #include "proto/work.pb-c.h"
@@ -45,6 +46,8 @@ void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const cha
 	}
 	snprintf(code, sizeof(code), "%016" PRIx64, digest);
 	type->code = code;
+	type->personal = ac_type_personal(from).marks;
+	type->n_personal = ac_type_personal(from).count;
 	type->label = cmd_text_field(label);
 	/* Machine code cannot be attributed to events, so each gets the module's digest. */
 	for (size_t i = 0; i < type->n_events; i++) {
@@ -69,7 +72,9 @@ char *tr_hello_print_type(const struct tr_buffer *hello, const char *name)
 		}
 	}
 	troupe__work__hello__free_unpacked(all, NULL);
-	char *json = text.size > 0 ? RT_MUST(strndup(text.data, text.size)) : NULL;
-	pr_buffer_clear(&text);
+	json_t *type = cmd_json_take(&text);
+	(void)json_object_del(type, "personal"); /* A node before 0.12.0 would reject the member. */
+	char *json = json_dumps(type, JSON_COMPACT);
+	json_decref(type);
 	return json;
 }

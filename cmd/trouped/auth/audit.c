@@ -3,6 +3,7 @@
  * run they add at most four entries a second. Unauthenticated clients have a separate budget, so
  * they cannot crowd out the denials of valid tokens. */
 #include <ctype.h>
+#include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <strings.h>
@@ -15,6 +16,7 @@
 #include "proto/consumers.pb-c.h"
 #include "proto/timers.pb-c.h"
 #include "proto/utf8.h"
+#include "proto/validate.h"
 #include "runtime/base/array.h"
 #include "runtime/base/clock.h"
 #include "runtime/base/log.h"
@@ -137,6 +139,39 @@ static void audit_drop_defaults(struct pr_buffer *text)
 	json_decref(fields);
 }
 
+/* An erasure must not leave the ids of its subjects here, so the entry has the start of their SHA-256.
+ * Nor does it have the values of a redaction. */
+static void audit_put_rewrite(const struct pr_call *in, struct pr_buffer *text)
+{
+	struct rt_bytes packed = {0};
+	Troupe__Sweeps__Start *start = NULL;
+	if (!in->json || pr_json_parse(&troupe__sweeps__start__descriptor, in->payload, &packed,
+				 NULL) == RT_OK) {
+		start = pr_validate_unpack_large(
+			&troupe__sweeps__start__descriptor, NULL, in->json ? packed : in->payload);
+	}
+	rt_bytes_free(packed);
+	if (start == NULL) {
+		return;
+	}
+	pr_buffer_printf(text, "%s%.200s:", start->dry_run ? "dry run: " : "", start->why);
+	if (start->redaction != NULL) {
+		pr_buffer_printf(text, " %.32s/%.200s event %" PRIu64, start->redaction->type,
+			start->redaction->id, start->redaction->seq);
+	}
+	for (size_t i = 0; i < start->n_subjects && text->size < DETAIL_TEXT; i++) {
+		uint8_t hash[PR_TOKEN_HASH_BYTES];
+		pr_sha256(rt_bytes_str(start->subjects[i]), hash);
+		if (i == 0) {
+			pr_buffer_printf(text, " %zu subjects, SHA-256", start->n_subjects);
+		}
+		for (size_t k = 0; k < 8; k++) {
+			pr_buffer_printf(text, k == 0 ? " %02x" : "%02x", hash[k]);
+		}
+	}
+	troupe__sweeps__start__free_unpacked(start, NULL);
+}
+
 /* Writes the arguments of an operator's command. Omits those of a joining node, which contain its
  * key. For a new token, writes the response instead, which lacks the token's hash. */
 static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
@@ -147,10 +182,13 @@ static void audit_detail(const struct ac_call *call, char out[DETAIL_TEXT])
 	struct rt_bytes said = adds ? call->out.payload : in->payload;
 	struct pr_buffer text = {0};
 	struct rt_errinfo info = {0};
-	if (in->kind == TROUPE__KIND__KIND_CLUSTER ||
-		message == &troupe__cluster__join__descriptor ||
-		message == &troupe__cluster__found__descriptor ||
-		(message == NULL && in->kind == TROUPE__KIND__KIND_COMMAND)) {
+	if (ac_sweeps_is_call(in) && rt_bytes_is(in->name, "Rewrite")) {
+		audit_put_rewrite(in, &text);
+		said = rt_bytes_of(text.data, text.size);
+	} else if (in->kind == TROUPE__KIND__KIND_CLUSTER ||
+		   message == &troupe__cluster__join__descriptor ||
+		   message == &troupe__cluster__found__descriptor ||
+		   (message == NULL && in->kind == TROUPE__KIND__KIND_COMMAND)) {
 		said = (struct rt_bytes){0};
 	} else if (message != NULL && !in->json && said.size > 0) {
 		bool printed = pr_json_print(adds ? &troupe__access__token__descriptor : message,

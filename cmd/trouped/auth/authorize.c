@@ -390,7 +390,7 @@ static bool authorize_catalog(const struct check *check, bool writes)
 							   : authorize_token(check);
 }
 
-/* A sweep removes only what is due anyway, but its report names entities of any type. */
+/* An erasure reaches all types, and the report of any sweep names their entities. */
 static bool authorize_sweeps(const struct check *check)
 {
 	const struct rt_bytes all[] = {rt_bytes_str("*"), rt_bytes_str("*")};

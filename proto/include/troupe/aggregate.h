@@ -212,6 +212,22 @@ struct troupe_aggregate {
 	bool (*restore)(void *state, const ProtobufCMessage *snapshot);
 };
 
+/* A field of an event that holds personal data, which `troupe erase` replaces (docs/removing.md). A
+ * module exports these as `const struct troupe_personal troupe_personal[]`, which ends with an entry
+ * whose type is NULL. If one version of an event has an entry, each version needs one. */
+struct troupe_personal {
+	const char *type, *event; /* the names of the aggregate and of its event */
+	/* The field's path in the message, such as "lines.note". NULL says that this version of the
+	 * event has no personal data. */
+	const char *field;
+	const char *subject; /* the kind of person, such as "customer" */
+	/* The field that has the person's id: beside the marked field, or else in the entity's latest
+	 * event that has it. NULL means the id of the entity. */
+	const char *by;
+	const char *stand_in; /* the value that replaces the field, as JSON; a string needs none */
+	uint32_t version;     /* of the event as it is stored; 0 means the current one */
+};
+
 /* The list of aggregates in a shared library that is loaded with --module FILE.so. The library
  * exports it as `const struct troupe_module troupe_module`. */
 struct troupe_module {

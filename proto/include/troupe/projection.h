@@ -187,6 +187,9 @@ enum troupe_on_poison {
  * them, `project` then gets an event with this manifest and without a message, whatever `tag` is. As
  * the only item of `types`, it stands for all types. */
 #define TROUPE_DELETED "$Deleted"
+/* Likewise, for an entity whose events were erased or redacted. The payload is a JSON object with the
+ * lists "seqs" (of these events), "fields" (such as "Placed.address") and "subjects". */
+#define TROUPE_CHANGED "$Changed"
 
 struct troupe_projection {
 	const char *name; /* must match [a-z][a-z0-9_]{0,31} */

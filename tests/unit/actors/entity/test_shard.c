@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "actors/entity/entity.h"
+#include "actors/entity/hold.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
@@ -721,6 +722,27 @@ static void what_is_indexed_is_forgotten(void **state)
 	assert_in_range(bed.shard.unindexed.count, 0, 1);
 }
 
+static void hold_until_the_next_commit(struct bed *of, void *call)
+{
+	ac_hold_begin(&of->shard, rt_bytes_str("account|a"));
+	bed_submit(of, call);
+	ac_hold_end(&of->shard, of->shard.tail + 1);
+}
+
+/* A node that stops abandons its sweep, but a patch that it has written may still be committed. */
+static void a_hold_lasts_until_its_patch_is_committed(void **state)
+{
+	(void)state;
+	struct bed_call held;
+	bed_call(&held, QUERY, "a", "Balance", "");
+	bed_do(&bed, hold_until_the_next_commit, &held);
+	assert_int_equal(run(QUERY, "b", "Balance", "", NULL), TROUPE__CODE__CODE_NOT_FOUND);
+	assert_false(bed_is_over(&held));
+	assert_int_equal(run(COMMAND, "b", "Open", "", NULL), 0);
+	assert_int_equal(bed_wait(&held), 0);
+	bed_end(&held);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -743,6 +765,7 @@ int main(void)
 		TEST(what_is_indexed_is_forgotten),
 		TEST(a_snapshot_counts_as_current_only_while_it_is),
 		TEST(passivation_takes_a_snapshot_once_that_pays),
+		TEST(a_hold_lasts_until_its_patch_is_committed),
 	};
 	return cmocka_run_group_tests_name("actors/shard", tests, NULL, NULL);
 }

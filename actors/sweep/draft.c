@@ -1,0 +1,432 @@
+/* draft.c - decides whose each personal value is, chooses its stand-in, and builds the Patch. */
+#include "actors/sweep/draft.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "actors/contract/call.h"
+#include "actors/sweep/splices.h"
+#include "proto/buffer_fields.h"
+#include "runtime/base/array.h"
+#include "runtime/base/hash.h"
+
+#define PATCH_BYTES (512u << 10) /* of its records and their sequence numbers */
+#define NAMES_BYTES (256u << 10) /* of its subjects and the names of its fields */
+#define SEQ_BYTES   20u
+#define SWEEP_SPACE 64 /* bytes by which sweeps may make a patched record longer */
+#define ERASED      "erased-"
+
+enum {
+	PATCH_RECORD = 1,
+	PATCH_SUBJECT,
+	PATCH_NOTICE
+};
+
+struct draft_text {
+	struct rt_bytes key; /* a hash of the text */
+	uint64_t number;
+};
+
+struct draft_name {
+	struct rt_bytes key;
+	const struct ac_subject *subject; /* NULL for the name of a field */
+	bool is_shown;
+};
+
+struct ac_draft {
+	struct ac_plan *plan;
+	const struct ac_type *type;
+	struct ac_personal personal;
+	struct rt_bytes id;
+	uint64_t number, seq;
+	/* For each mark: whom the entity's events have named first and last. */
+	struct draft_owner {
+		const struct ac_subject *first, *last;
+		bool known, missed; /* `missed`: a value came before anybody was named */
+	} * owners;
+	struct ps_pid_table texts, names;
+	struct ac_splices splices;
+	struct pr_buffer old, insert;
+	struct draft_record {
+		struct rt_bytes packed;
+		struct pr_buffer seqs; /* of its changed events, each after a comma */
+		uint32_t events;
+	} * records;
+	size_t first, count, cap, bytes; /* the records before `first` are left out */
+	bool redacted;
+};
+
+/* The values of one mark or replacement in one event. */
+struct draft_visit {
+	struct ac_draft *draft;
+	const struct ps_event *event;
+	const char *field, *json; /* `json` is empty if a text gets a numbered stand-in */
+	const Troupe__Work__Personal *mark;
+	struct draft_owner *owner;
+	bool found;
+	rt_err err;
+	struct rt_errinfo *info;
+};
+
+struct ac_draft *ac_draft_new(struct ac_plan *plan, struct rt_bytes pid, uint64_t number)
+{
+	struct ac_draft *draft = RT_MUST(calloc(1, sizeof(*draft)));
+	struct rt_bytes type;
+	ac_pid_split(pid, &type, &draft->id);
+	draft->plan = plan;
+	draft->number = number;
+	draft->type = ac_registry_known(plan->registry, type);
+	if (draft->type != NULL && plan->request->redaction == NULL) {
+		draft->personal = ac_type_personal(draft->type);
+	}
+	draft->owners = RT_MUST(calloc(draft->personal.count + 1, sizeof(*draft->owners)));
+	draft->texts.entry_size = sizeof(struct draft_text);
+	draft->names.entry_size = sizeof(struct draft_name);
+	return draft;
+}
+
+static void draft_drop_oldest(struct ac_draft *draft)
+{
+	struct draft_record *oldest = &draft->records[draft->first++];
+	draft->bytes -= oldest->packed.size + (size_t)oldest->events * SEQ_BYTES;
+	rt_bytes_free(oldest->packed);
+	pr_buffer_clear(&oldest->seqs);
+}
+
+static void draft_forget_records(struct ac_draft *draft)
+{
+	while (draft->first < draft->count) {
+		draft_drop_oldest(draft);
+	}
+	draft->first = draft->count = 0;
+	ac_splices_done(&draft->splices);
+}
+
+void ac_draft_free(struct ac_draft *draft)
+{
+	if (draft == NULL) {
+		return;
+	}
+	draft_forget_records(draft);
+	ps_pid_table_clear(&draft->texts);
+	ps_pid_table_clear(&draft->names);
+	pr_buffer_clear(&draft->old);
+	pr_buffer_clear(&draft->insert);
+	free(draft->records);
+	free(draft->owners);
+	free(draft);
+}
+
+/* ---- values ---- */
+
+static bool draft_is_stand_in(struct rt_bytes text)
+{
+	size_t at = strlen(ERASED), dashes = 0;
+	if (!rt_bytes_has_prefix(text, ERASED)) {
+		return false;
+	}
+	for (; at < text.size &&
+		(text.data[at] == '-' || (text.data[at] >= '0' && text.data[at] <= '9'));
+		at++) {
+		dashes += text.data[at] == '-';
+	}
+	return at == text.size && dashes == 1;
+}
+
+/* Equal texts get the same stand-in, so that a text which is a key in the state still replays. */
+static void draft_put_stand_in(
+	struct ac_draft *draft, const struct ac_value *value, struct rt_bytes text)
+{
+	const uint64_t hash = rt_hash(text.data, text.size);
+	struct draft_text *known =
+		ps_pid_table_put(&draft->texts, rt_bytes_of(&hash, sizeof(hash)));
+	char stand_in[64];
+	known->number = known->number != 0 ? known->number : draft->texts.count;
+	snprintf(stand_in, sizeof(stand_in), ERASED "%" PRIu64 "-%" PRIu64, draft->number,
+		known->number);
+	ac_value_put_text(value, stand_in, &draft->insert);
+}
+
+/* Returns true if the value changes. */
+static bool draft_replace(struct draft_visit *visit, const struct ac_value *value)
+{
+	struct ac_draft *draft = visit->draft;
+	const enum ac_value_kind kind = ac_value_read(value, &draft->old);
+	const struct rt_bytes text =
+		rt_bytes_of(draft->old.data, kind == AC_VALUE_TEXT ? draft->old.size : 0);
+	draft->insert.size = 0;
+	if (visit->err != RT_OK || (visit->mark != NULL && kind == AC_VALUE_NULL)) {
+		return false;
+	}
+	if (visit->json[0] != '\0') {
+		visit->err = ac_value_put_json(value, visit->json, &draft->insert, visit->info);
+	} else if (kind != AC_VALUE_TEXT) {
+		visit->err = rt_errinfo_set(
+			visit->info, RT_E_INVAL, "it is not text, and has no stand-in");
+	} else if (text.size > 0 && !draft_is_stand_in(text)) {
+		draft_put_stand_in(draft, value, text);
+	} else {
+		return false;
+	}
+	const struct rt_bytes insert = rt_bytes_of(draft->insert.data, draft->insert.size);
+	if (visit->err != RT_OK || rt_bytes_equal(insert, value->encoded)) {
+		return false;
+	}
+	ac_splices_add(&draft->splices, value->encoded, insert);
+	ac_splices_drop_tags(&draft->splices, visit->event, text);
+	draft->insert.size = 0;
+	pr_buffer_printf(
+		&draft->insert, "%.*s.%s", RT_BYTES_ARG(visit->event->manifest), visit->field);
+	(void)ps_pid_table_put(&draft->names, rt_bytes_of(draft->insert.data, draft->insert.size));
+	return true;
+}
+
+static rt_err draft_search(struct draft_visit *visit, struct ac_fields message,
+	void (*each)(void *arg, const struct ac_value *value))
+{
+	ac_fields_find(message, rt_bytes_str(visit->field),
+		&(struct ac_fields_search){visit->json[0] != '\0', each, visit});
+	return visit->err == RT_OK || strncmp(visit->info->text, "field ", 6) == 0
+		       ? visit->err
+		       : rt_errinfo_wrap(visit->info, RT_E_INVAL, "field %.80s", visit->field);
+}
+
+/* ---- an erasure ---- */
+
+/* Returns true if the mark's `by` is itself a personal field, so that no notice may show it. */
+static bool draft_hides_id(const struct ac_draft *draft, const Troupe__Work__Personal *mark)
+{
+	for (size_t i = 0; mark->by[0] != '\0' && i < draft->personal.count; i++) {
+		const char *field = draft->personal.marks[i]->field, *dot = strrchr(field, '.');
+		if (strcmp(dot != NULL ? dot + 1 : field, mark->by) == 0) {
+			return true;
+		}
+	}
+	return false;
+}
+
+static void draft_erase_value(void *arg, const struct ac_value *value)
+{
+	struct draft_visit *visit = arg;
+	struct ac_subjects *subjects = &visit->draft->plan->subjects;
+	const struct ac_subject *owner;
+	if (visit->mark->by[0] == '\0') {
+		owner = ac_subjects_find(subjects, visit->mark, visit->draft->id);
+	} else if (!ac_subjects_read_owner(subjects, visit->mark, value->parent, &owner)) {
+		owner = visit->owner->last;
+		visit->owner->missed = visit->owner->missed || !visit->owner->known;
+	}
+	if (owner != NULL && draft_replace(visit, value)) {
+		struct draft_name *name = ps_pid_table_put(&visit->draft->names, owner->name);
+		name->is_shown = name->subject != NULL ? name->is_shown
+						       : !draft_hides_id(visit->draft, visit->mark);
+		name->subject = owner;
+	}
+}
+
+/* Values from before an entity names anybody, as in a guest's cart, belong to the first whom it names.
+ * Returns RT_E_AGAIN if that is a subject. */
+static rt_err draft_note_owners(struct ac_draft *draft, struct ac_fields message)
+{
+	bool again = false;
+	for (size_t i = 0; i < draft->personal.count; i++) {
+		const Troupe__Work__Personal *mark = draft->personal.marks[i];
+		struct draft_owner *owner = &draft->owners[i];
+		const struct ac_subject *named;
+		if (mark->by[0] == '\0' ||
+			!ac_subjects_read_owner(&draft->plan->subjects, mark, message, &named)) {
+			continue;
+		}
+		again = again || (!owner->known && owner->missed && named != NULL);
+		owner->first = owner->known ? owner->first : named;
+		owner->last = named;
+		owner->known = true;
+	}
+	for (size_t i = 0; again && i < draft->personal.count; i++) {
+		draft->owners[i].last = draft->owners[i].first;
+	}
+	if (again) {
+		draft_forget_records(draft);
+	}
+	return again ? RT_E_AGAIN : RT_OK;
+}
+
+static rt_err draft_erase(struct draft_visit visit, struct ac_fields message)
+{
+	struct ac_draft *draft = visit.draft;
+	if (ac_marks_lack_version(draft->personal, visit.event)) {
+		return rt_errinfo_set(visit.info, RT_E_VERSION,
+			"no personal fields are declared for its version %u", visit.event->version);
+	}
+	RT_TRY(draft_note_owners(draft, message));
+	for (size_t i = 0; i < draft->personal.count; i++) {
+		visit.mark = draft->personal.marks[i];
+		visit.owner = &draft->owners[i];
+		visit.field = visit.mark->field;
+		visit.json = visit.mark->stand_in;
+		if (visit.field[0] != '\0' && ac_mark_is_of(visit.mark, visit.event)) {
+			RT_TRY(draft_search(&visit, message, draft_erase_value));
+		}
+	}
+	return RT_OK;
+}
+
+/* ---- a redaction ---- */
+
+static void draft_redact_value(void *arg, const struct ac_value *value)
+{
+	struct draft_visit *visit = arg;
+	visit->found = true;
+	(void)draft_replace(visit, value);
+}
+
+/* In protobuf an empty value is absent, so a redaction that is run again finds none. */
+static rt_err draft_redact(struct draft_visit visit, struct ac_fields message)
+{
+	const Troupe__Sweeps__Redaction *redaction = visit.draft->plan->request->redaction;
+	visit.draft->redacted = true;
+	for (size_t i = 0; i < redaction->n_fields; i++) {
+		visit.field = redaction->fields[i]->field;
+		visit.json = redaction->fields[i]->value;
+		visit.found = false;
+		RT_TRY(draft_search(&visit, message, draft_redact_value));
+		if (!visit.found && !ac_fields_declare(message, visit.field)) {
+			return rt_errinfo_set(visit.info, RT_E_NOTFOUND,
+				"it has no value at \"%.80s\", as it is stored in version %u",
+				visit.field, visit.event->version);
+		}
+	}
+	return RT_OK;
+}
+
+/* ---- records ---- */
+
+static rt_err draft_take_event(
+	struct ac_draft *draft, const struct ps_event *event, struct rt_errinfo *info)
+{
+	const Troupe__Sweeps__Redaction *redaction = draft->plan->request->redaction;
+	const struct draft_visit visit = {.draft = draft, .event = event, .info = info};
+	struct ac_fields message;
+	if ((redaction != NULL && redaction->seq != draft->seq) ||
+		ac_event_is_deleted(event->manifest)) {
+		return RT_OK;
+	}
+	const rt_err err =
+		draft->type == NULL ||
+				!ac_fields_of(draft->plan->registry, draft->type, event, &message)
+			? rt_errinfo_set(info, RT_E_VERSION, "the leader does not know its fields")
+			: (redaction != NULL ? draft_redact : draft_erase)(visit, message);
+	return err == RT_OK || err == RT_E_AGAIN
+		       ? err
+		       : rt_errinfo_wrap(info, err, "event %" PRIu64 " (%.*s)", draft->seq,
+				 RT_BYTES_ARG(event->manifest));
+}
+
+/* Takes ownership of `changed`. Returns how much longer the record gets. */
+static ptrdiff_t draft_add_record(struct ac_draft *draft, uint64_t offset,
+	const struct ps_record *record, struct draft_record changed)
+{
+	ptrdiff_t growth;
+	changed.packed = ac_splices_pack(
+		&draft->splices, offset, record, draft->plan->request->redaction == NULL, &growth);
+	RT_ARRAY_GROW(draft->records, draft->cap, draft->count + 1);
+	draft->records[draft->count++] = changed;
+	draft->bytes += changed.packed.size + (size_t)changed.events * SEQ_BYTES;
+	while (draft->bytes > PATCH_BYTES && draft->first + 1 < draft->count) {
+		draft_drop_oldest(draft);
+	}
+	return growth;
+}
+
+rt_err ac_draft_take(
+	struct ac_draft *draft, uint64_t offset, struct rt_bytes bytes, struct rt_errinfo *info)
+{
+	struct draft_record changed = {0};
+	struct ps_record record;
+	struct ps_event event;
+	rt_err err = ps_record_decode(bytes, &record);
+	RT_TRY(err);
+	struct rt_bytes rest = record.events;
+	for (uint64_t seq = record.first_seq; err == RT_OK && ps_record_next_event(&rest, &event);
+		seq++) {
+		const size_t before = draft->splices.count;
+		draft->seq = seq;
+		err = draft_take_event(draft, &event, info);
+		if (draft->splices.count > before) {
+			pr_buffer_printf(&changed.seqs, ",%" PRIu64, seq);
+			changed.events++;
+		}
+	}
+	if (err != RT_OK || changed.events == 0) {
+		pr_buffer_clear(&changed.seqs);
+		return err;
+	}
+	const ptrdiff_t size =
+		(ptrdiff_t)bytes.size + draft_add_record(draft, offset, &record, changed);
+	const char *process = ac_plan_find_reader(draft->plan, offset, &record);
+	if (process != NULL) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"process manager %s has not handled event %" PRIu64
+			" yet; see `troupe process list`",
+			process, record.first_seq);
+	}
+	return size + SWEEP_SPACE <= PS_RECORD_MAX && draft->bytes <= PATCH_BYTES &&
+			       draft->names.bytes <= NAMES_BYTES
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_TOOLARGE,
+				 "the change of event %" PRIu64
+				 " does not fit into a record of 1 MiB",
+				 record.first_seq);
+}
+
+/* ---- the patch ---- */
+
+static void draft_put_names(const struct ac_draft *draft, bool subjects, struct pr_buffer *notice)
+{
+	const struct draft_name *name;
+	pr_json_raw(notice, subjects ? "subjects" : "fields", "[");
+	for (size_t cursor = 0; (name = ps_pid_table_next(&draft->names, &cursor)) != NULL;) {
+		if (subjects ? name->is_shown : name->subject == NULL) {
+			pr_json_item(notice, name->key);
+		}
+	}
+	pr_buffer_str(notice, "]");
+}
+
+rt_err ac_draft_finish(struct ac_draft *draft, struct ac_drafted *out, struct rt_errinfo *info)
+{
+	const Troupe__Sweeps__Redaction *redaction = draft->plan->request->redaction;
+	struct pr_buffer patch = {0}, notice = {0};
+	const struct draft_name *name;
+	*out = (struct ac_drafted){.seq = draft->seq, .partial = draft->first > 0};
+	if (redaction != NULL && !draft->redacted) {
+		return rt_errinfo_set(
+			info, RT_E_NOTFOUND, "it has no event %" PRIu64, redaction->seq);
+	}
+	if (draft->count == 0) {
+		return RT_OK;
+	}
+	pr_buffer_str(&notice, "{\"seqs\":[");
+	for (size_t i = draft->first; i < draft->count; i++) {
+		const struct draft_record *record = &draft->records[i];
+		const size_t comma = i == draft->first;
+		pr_buffer_bytes(&patch, PATCH_RECORD, record->packed);
+		pr_buffer_add(&notice, record->seqs.data + comma, record->seqs.size - comma);
+		out->events += record->events;
+	}
+	pr_buffer_str(&notice, "]");
+	draft_put_names(draft, false, &notice);
+	draft_put_names(draft, true, &notice);
+	pr_buffer_str(&notice, "}");
+	for (size_t cursor = 0; (name = ps_pid_table_next(&draft->names, &cursor)) != NULL;) {
+		if (name->subject != NULL) {
+			pr_buffer_bytes(&patch, PATCH_SUBJECT,
+				rt_bytes_of(name->subject->hash, sizeof(name->subject->hash)));
+		}
+	}
+	pr_buffer_bytes(&patch, PATCH_NOTICE, rt_bytes_of(notice.data, notice.size));
+	RT_ASSERT(!patch.failed && !notice.failed);
+	pr_buffer_clear(&notice);
+	out->patch = rt_bytes_of(patch.data, patch.size);
+	return RT_OK;
+}

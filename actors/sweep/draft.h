@@ -1,0 +1,33 @@
+/*
+ * draft.h - computes the patch of one entity from its history: for an erasure, or for a redaction.
+ *
+ * Threads: one thread at a time.
+ * Limits:  a patch must fit into a record. If it does not, it leaves out the oldest events, which a
+ *          further patch can still attribute.
+ */
+#ifndef ACTORS_SWEEP_DRAFT_H
+#define ACTORS_SWEEP_DRAFT_H
+
+#include "actors/sweep/plan.h"
+
+struct ac_draft;
+
+/* `number` makes the stand-ins of texts differ from those of the entity's other patches. */
+struct ac_draft *ac_draft_new(struct ac_plan *plan, struct rt_bytes pid, uint64_t number);
+void ac_draft_free(struct ac_draft *draft); /* does nothing if `draft` is NULL */
+
+/* Takes the entity's next record. Returns RT_E_AGAIN if the history must be passed again from its
+ * start. After any other error the entity cannot be changed, and `info` says why. */
+RT_NODISCARD rt_err ac_draft_take(
+	struct ac_draft *draft, uint64_t offset, struct rt_bytes bytes, struct rt_errinfo *info);
+
+struct ac_drafted {
+	struct rt_bytes patch; /* a malloc'd Patch; empty if nothing has to change */
+	uint64_t events;       /* that it changes */
+	uint64_t seq;          /* of the entity's last event */
+	bool partial;
+};
+RT_NODISCARD rt_err ac_draft_finish(
+	struct ac_draft *draft, struct ac_drafted *out, struct rt_errinfo *info);
+
+#endif

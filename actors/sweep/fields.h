@@ -1,0 +1,58 @@
+/*
+ * fields.h - finds the values at a path in an event's payload, JSON or protobuf, as ranges of its
+ * stored bytes. Everything else in the payload can then stay exactly as it is.
+ *
+ * A path such as "lines.note" passes through all items of a list. "lines.0.note" selects one item,
+ * and "*" stands for all values of a JSON object.
+ *
+ * Threads: any thread.
+ */
+#ifndef ACTORS_SWEEP_FIELDS_H
+#define ACTORS_SWEEP_FIELDS_H
+
+#include "actors/contract/personal.h"
+#include "persistence/record.h"
+#include "proto/field.h"
+
+/* A JSON object, or a protobuf message. */
+struct ac_fields {
+	struct rt_bytes bytes;
+	const ProtobufCMessageDescriptor *descriptor; /* NULL for JSON */
+};
+/* Returns false if the event is protobuf, and this node does not know its message. */
+bool ac_fields_of(const struct ac_registry *registry, const struct ac_type *type,
+	const struct ps_event *event, struct ac_fields *out);
+/* Returns true for a protobuf message that declares the field, which is absent if it is empty. */
+bool ac_fields_declare(struct ac_fields message, const char *name);
+
+struct ac_value {
+	struct rt_bytes encoded; /* with protobuf it includes the tag */
+	struct ac_fields parent;
+	const ProtobufCFieldDescriptor *field; /* NULL for JSON */
+	struct pr_field wire;                  /* of protobuf */
+};
+struct ac_fields_search {
+	bool whole; /* a list at the path's end is one value; otherwise each item is */
+	void (*visit)(void *arg, const struct ac_value *value);
+	void *arg;
+};
+/* Visits the values in the order of their bytes. Malformed bytes end the search. */
+void ac_fields_find(
+	struct ac_fields message, struct rt_bytes path, const struct ac_fields_search *search);
+
+enum ac_value_kind {
+	AC_VALUE_NULL,
+	AC_VALUE_TEXT,
+	AC_VALUE_NUMBER,
+	AC_VALUE_OTHER
+};
+/* Replaces the content of `out` by the value if it is a text, or a number in decimal. */
+enum ac_value_kind ac_value_read(const struct ac_value *value, struct pr_buffer *out);
+/* Appends what replaces value->encoded to give the field this text, which needs no escapes. */
+void ac_value_put_text(const struct ac_value *value, const char *text, struct pr_buffer *out);
+/* Like ac_value_put_text, for a whole field and any JSON value. Returns RT_E_INVAL if that is not
+ * JSON, or does not fit a protobuf field. */
+RT_NODISCARD rt_err ac_value_put_json(const struct ac_value *value, const char *json,
+	struct pr_buffer *out, struct rt_errinfo *info);
+
+#endif

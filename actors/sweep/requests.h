@@ -1,0 +1,24 @@
+/*
+ * requests.h - validates the calls to "$sweeps/all" (proto/sweeps.proto).
+ *
+ * Each function returns false, with the call failed, if the request is invalid.
+ *
+ * Threads: any thread.
+ */
+#ifndef ACTORS_SWEEP_REQUESTS_H
+#define ACTORS_SWEEP_REQUESTS_H
+
+#include "actors/contract/call.h"
+#include "actors/contract/registry.h"
+#include "actors/contract/sweep_calls.h"
+
+bool ac_rule_check(
+	const struct ac_registry *registry, const Troupe__Sweeps__Rule *rule, struct ac_call *call);
+/* Checks the payload of the command Start or Rewrite. */
+bool ac_start_check(const struct ac_registry *registry, const Troupe__Sweeps__Start *start,
+	uint32_t shard_count, struct ac_call *call);
+/* Checks the subjects or the redaction against the types, so the catalog should be up to date. */
+bool ac_rewrite_check(const struct ac_registry *registry, const Troupe__Sweeps__Start *start,
+	struct ac_call *call);
+
+#endif

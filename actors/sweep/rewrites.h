@@ -1,0 +1,31 @@
+/*
+ * rewrites.h - patches the entities that the survey of an erasure or redaction has found.
+ *
+ * One entity at a time is held (actors/entity/hold.h). Its patch is written only if its history
+ * replays with it, so a stand-in that the aggregate cannot bear loses nothing.
+ *
+ * Threads: the shard's thread.
+ */
+#ifndef ACTORS_SWEEP_REWRITES_H
+#define ACTORS_SWEEP_REWRITES_H
+
+#include "actors/entity/shard.h"
+#include "actors/process/request.h"
+#include "actors/sweep/plan.h"
+
+struct ac_rewrites;
+
+struct ac_rewrites_options {
+	struct ac_plan *plan;
+	struct ac_shard *shard;
+	const struct ac_request_port *port;
+	bool (*is_open)(const struct ac_shard *shard);
+	/* Runs once the work is over, and never inside ac_rewrites_start. */
+	void (*done)(void *arg, bool has_written);
+	void *arg;
+};
+struct ac_rewrites *ac_rewrites_start(const struct ac_rewrites_options *options);
+/* Cancels what is left of the work. Does nothing if `rewrites` is NULL. */
+void ac_rewrites_free(struct ac_rewrites *rewrites);
+
+#endif

@@ -1,0 +1,34 @@
+/*
+ * splices.h - collects replacements within the events of one record, and turns them into a RecordPatch
+ * (persistence/sweep.proto).
+ *
+ * Threads: one thread at a time.
+ */
+#ifndef ACTORS_SWEEP_SPLICES_H
+#define ACTORS_SWEEP_SPLICES_H
+
+#include "persistence/record.h"
+#include "proto/json.h"
+
+/* Zeroed, it is empty. */
+struct ac_splices {
+	struct ac_splice {
+		struct rt_bytes old; /* within the record's events */
+		size_t at, size;     /* of the new bytes, in `inserted` */
+	} * list;
+	size_t count, cap;
+	struct pr_buffer inserted;
+};
+void ac_splices_done(struct ac_splices *splices);
+
+/* Replaces a JSON value, or a whole protobuf field. Within another replacement it has no effect. */
+void ac_splices_add(struct ac_splices *splices, struct rt_bytes old, struct rt_bytes insert);
+/* Removes the event's tags that contain the text as a whole word. */
+void ac_splices_drop_tags(
+	struct ac_splices *splices, const struct ps_event *event, struct rt_bytes text);
+/* Returns the malloc'd RecordPatch, and empties the list. It also corrects the lengths of the
+ * protobuf fields around each replacement. Sets *out_growth to how much longer the record gets. */
+struct rt_bytes ac_splices_pack(struct ac_splices *splices, uint64_t offset,
+	const struct ps_record *record, bool drops_metadata, ptrdiff_t *out_growth);
+
+#endif

@@ -1,0 +1,36 @@
+/*
+ * erasures.h - repeats erasures and redactions on the records that are restored, whatever the restore
+ * point is. It also finds the entities that were deleted after that point.
+ *
+ * It uses the patches in the newest run of the backup, so it needs neither the application nor a node.
+ */
+#ifndef CMD_TROUPE_BACKUP_ERASURES_H
+#define CMD_TROUPE_BACKUP_ERASURES_H
+
+#include "cmd/troupe/backup/restore_point.h"
+#include "cmd/troupe/options.h"
+#include "persistence/patch.h"
+#include "persistence/pid_table.h"
+#include "proto/json.h"
+
+struct tr_erasures {
+	struct ps_patches *patches; /* of each shard */
+	uint32_t shard_count;
+	struct ps_pid_table entities;
+	struct pr_buffer record; /* the last one that was changed */
+};
+
+/* Reads the patches. If later runs cannot be read, it says so on standard error and goes on. */
+void tr_erasures_read(struct tr_erasures *erasures, const struct tr_options *options,
+	struct ps_backup *backup, const struct tr_point *point);
+void tr_erasures_done(struct tr_erasures *erasures);
+
+/* Changes the record, whose new bytes are then valid until the next call. */
+RT_NODISCARD rt_err tr_erasures_apply(
+	struct tr_erasures *erasures, struct tr_stored *stored, struct rt_errinfo *info);
+/* Appends what was erased again, and which deleted entities are back, as lines or JSON members.
+ * `ends` has the last restored offset of each shard. */
+void tr_erasures_report(
+	const struct tr_erasures *erasures, const uint64_t *ends, bool json, struct pr_buffer *out);
+
+#endif

@@ -1,0 +1,173 @@
+/*
+ * projections.c - finds the projections that still have data which a sweep has removed or changed.
+ *
+ * A node knows its own projections and those in workers, but not those of other view nodes.
+ */
+#include <uv.h>
+
+#include "cmd/text.h"
+#include "cmd/troupe/sweep/sweep.h"
+#include "cmd/troupe/terminal.h"
+#include "proto/position.h"
+#include "runtime/base/clock.h"
+
+#define REBUILD "run `troupe projection rebuild %s`"
+
+/* Returns NULL if they cannot be listed. A node without views fails if no worker has one either. */
+static json_t *projections_fetch(const struct tr_options *options)
+{
+	const struct troupe_call call =
+		tr_json_call(TROUPE_PROJECTION, NULL, NULL, "list", rt_bytes_str("{}"));
+	struct troupe_client *client = tr_client_open(options);
+	struct troupe_answer answer = {0};
+	const int code =
+		client != NULL ? troupe_client_call(client, &call, &answer) : TROUPE_BAD_REQUEST;
+	json_t *list =
+		code == TROUPE_OK ? cmd_json_parse(answer.payload, answer.payload_size) : NULL;
+	json_t *projections =
+		code == TROUPE_UNAVAILABLE && strstr(answer.error, "the write role only") != NULL
+			? json_array()
+			: json_incref(json_object_get(list, "projections"));
+	json_decref(list);
+	troupe_answer_free(&answer);
+	troupe_client_close(client);
+	return projections;
+}
+
+static bool projection_follows(const json_t *projection, const char *type)
+{
+	const json_t *types = json_object_get(projection, "types");
+	bool follows = json_array_size(types) == 0;
+	for (size_t i = 0; i < json_array_size(types); i++) {
+		follows = follows ||
+			  strcmp(cmd_text_field(json_string_value(json_array_get(types, i))),
+				  type) == 0;
+	}
+	return follows;
+}
+
+void tr_projections_name_unforgetting(const struct tr_options *options, const char *type)
+{
+	json_t *projections = projections_fetch(options);
+	struct pr_buffer names = {0};
+	for (size_t i = 0; i < json_array_size(projections); i++) {
+		const json_t *projection = json_array_get(projections, i);
+		if (!cmd_flag_of(projection, "forgets") && !cmd_flag_of(projection, "inMemory") &&
+			projection_follows(projection, type)) {
+			pr_buffer_printf(&names, "%s%s", names.size > 0 ? ", " : "",
+				cmd_text_of(projection, "name"));
+		}
+	}
+	if (names.size > 0) {
+		tr_terminal_error(
+			"these projections do not forget deleted entities: %.*s; after "
+			"the sweep, run `troupe projection rebuild NAME` and then `troupe "
+			"projection drop-old NAME`",
+			(int)names.size, names.data);
+	}
+	pr_buffer_clear(&names);
+	json_decref(projections);
+}
+
+/* ---- after a sweep ---- */
+
+struct projections_check {
+	const Troupe__Sweeps__Removals *removals;
+	const struct tr_patched *patched; /* NULL to look at all removals */
+	bool is_behind;                   /* a projection that runs has not got a notice yet */
+};
+
+static bool projection_is_behind(const json_t *projection, const struct tr_patched *patched)
+{
+	uint64_t at[TR_SHARDS_MAX];
+	const uint64_t shards = cmd_count_of(projection, "shardCount");
+	bool is_behind =
+		shards > TR_SHARDS_MAX ||
+		!pr_position_parse(cmd_text_of(projection, "position"), at, (uint32_t)shards);
+	for (size_t i = 0; !is_behind && i < shards; i++) {
+		is_behind = at[i] < patched->offsets[i];
+	}
+	return is_behind;
+}
+
+/* Returns what the projection still has of this removal, or NULL. */
+static json_t *projection_judge(struct projections_check *check, const json_t *projection,
+	const Troupe__Sweeps__Removal *removal)
+{
+	const char *name = cmd_text_of(projection, "name");
+	const char *what = removal->changed ? "erased or redacted values" : "deleted entities";
+	const bool is_older = cmd_count_of(projection, "createdMs") <= removal->time_ms;
+	if (is_older && cmd_flag_of(projection, "inMemory")) {
+		return json_sprintf("may still have %s of the type %s in memory; restart its node",
+			what, removal->type);
+	}
+	if (is_older && !cmd_flag_of(projection, removal->changed ? "changes" : "forgets")) {
+		return json_sprintf(
+			"may still have %s of the type %s; " REBUILD, what, removal->type, name);
+	}
+	if (is_older && check->patched != NULL &&
+		projection_is_behind(projection, check->patched)) {
+		check->is_behind = check->is_behind || cmd_text_is(projection, "state", "running");
+		return json_sprintf("has not come to the change yet; its state is %s",
+			cmd_text_of(projection, "state"));
+	}
+	return cmd_count_of(projection, "oldBytes") == 0
+		       ? NULL
+		       : json_sprintf("has an old generation that may have %s; run `troupe "
+				      "projection drop-old %s`",
+				 what, name);
+}
+
+static json_t *projections_judge(struct projections_check *check, const json_t *projections)
+{
+	json_t *found = json_array();
+	check->is_behind = false;
+	for (size_t i = 0; i < json_array_size(projections); i++) {
+		const json_t *projection = json_array_get(projections, i);
+		json_t *problem = NULL;
+		for (size_t k = 0; problem == NULL && k < check->removals->n_removals; k++) {
+			const Troupe__Sweeps__Removal *removal = check->removals->removals[k];
+			if ((removal->changed || check->patched == NULL) &&
+				projection_follows(projection, removal->type)) {
+				problem = projection_judge(check, projection, removal);
+			}
+		}
+		if (problem != NULL) {
+			(void)json_array_append_new(
+				found, json_pack("{ssso}", "name", cmd_text_of(projection, "name"),
+					       "problem", problem));
+		}
+	}
+	return found;
+}
+
+json_t *tr_projections_with_data(const struct tr_options *options, const struct tr_patched *patched)
+{
+	const struct tr_sweep_call call = {"Removals", NULL, &troupe__sweeps__removals__descriptor};
+	const uint64_t until_ms = rt_clock_now_ms() + options->timeout_ms;
+	struct troupe_client *client = tr_client_open(options);
+	Troupe__Sweeps__Removals *removals = NULL;
+	json_t *found = NULL;
+	if (client != NULL) {
+		(void)tr_sweep_call(options, client, &call, (void **)&removals);
+	}
+	troupe_client_close(client);
+	for (struct projections_check check = {removals, patched, removals != NULL};
+		check.is_behind && rt_clock_now_ms() <= until_ms;) {
+		json_t *projections = projections_fetch(options);
+		json_decref(found);
+		found = projections_judge(&check, projections);
+		if (projections == NULL && removals->n_removals > 0) {
+			json_decref(found);
+			found = NULL;
+		}
+		json_decref(projections);
+		uv_sleep(check.is_behind ? TR_SWEEP_POLL_MS : 0);
+	}
+	troupe__sweeps__removals__free_unpacked(removals, NULL);
+	if (found == NULL) {
+		tr_terminal_error(
+			"the projections could not be listed, which needs the permission `status`");
+	}
+	return found;
+}

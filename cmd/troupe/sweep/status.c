@@ -1,0 +1,66 @@
+/* status.c - troupe sweep status: shows the plans of the leaders, and the nodes and projections that
+ * still have removed data. */
+#include "cmd/text.h"
+#include "cmd/troupe/access/escape.h"
+#include "cmd/troupe/commands.h"
+#include "cmd/troupe/sweep/sweep.h"
+
+static void sweep_add_plans(const Troupe__Sweeps__Report *report, bool json, struct pr_buffer *out)
+{
+	for (size_t i = 0; i < report->n_shards; i++) {
+		const Troupe__Sweeps__Shard *shard = report->shards[i];
+		const char *note = shard->error[0] != '\0' ? shard->error : shard->spared_why;
+		if (json) {
+			pr_buffer_str(out, i > 0 ? ",{" : "{");
+			pr_json_uint(out, "shard", shard->shard);
+			pr_json_text(out, "state", shard->state);
+			pr_json_uint(out, "percent", shard->percent);
+			pr_json_text(out, "problem", note);
+			pr_buffer_str(out, "}");
+		} else if (note[0] != '\0' || (shard->id != 0 && shard->counts == NULL)) {
+			tr_escape_printf(out, "shard %u: %s, %u %%%s%s", shard->shard, shard->state,
+				shard->percent, note[0] != '\0' ? ": " : "", note);
+			pr_buffer_str(out, "\n");
+		}
+	}
+}
+
+static void sweep_add_projections(const struct tr_options *options, struct pr_buffer *out)
+{
+	json_t *found = tr_projections_with_data(options, NULL);
+	char *text = options->json && found != NULL ? json_dumps(found, JSON_COMPACT) : NULL;
+	if (options->json) {
+		pr_json_raw(out, "projections", text != NULL ? text : "null");
+	}
+	for (size_t i = 0; !options->json && i < json_array_size(found); i++) {
+		tr_escape_printf(out, "projection %s %s",
+			cmd_text_of(json_array_get(found, i), "name"),
+			cmd_text_of(json_array_get(found, i), "problem"));
+		pr_buffer_str(out, "\n");
+	}
+	free(text);
+	json_decref(found);
+}
+
+enum tr_exit tr_sweep_status(const struct tr_options *options)
+{
+	const struct tr_sweep_call call = {"Status", NULL, &troupe__sweeps__report__descriptor};
+	struct troupe_client *client = tr_client_open(options);
+	Troupe__Sweeps__Report *report = NULL;
+	struct pr_buffer text = {0};
+	enum tr_exit code =
+		client != NULL ? tr_sweep_call(options, client, &call, (void **)&report) : TR_USAGE;
+	troupe_client_close(client);
+	if (code != TR_DONE) {
+		return code;
+	}
+	pr_buffer_str(&text, options->json ? "{\"shards\":[" : "");
+	sweep_add_plans(report, options->json, &text);
+	pr_buffer_str(&text, options->json ? "],\"nodes\":" : "");
+	code = tr_replicas_show(options, &text);
+	sweep_add_projections(options, &text);
+	pr_buffer_str(&text, options->json ? "}\n" : "");
+	(void)tr_print_text(&text);
+	troupe__sweeps__report__free_unpacked(report, NULL);
+	return code;
+}

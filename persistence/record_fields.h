@@ -1,0 +1,29 @@
+/* record_fields.h - rewrites a record field by field, so that fields which this version does not know
+ * stay. Private to this module. */
+#ifndef PERSISTENCE_RECORD_FIELDS_H
+#define PERSISTENCE_RECORD_FIELDS_H
+
+#include "persistence/record.h"
+#include "proto/buffer_fields.h"
+
+/* Appends the record's fields with the numbers first..last. */
+static inline void ps_record_copy_fields(
+	struct rt_bytes bytes, uint32_t first, uint32_t last, struct pr_buffer *out)
+{
+	struct pr_field field;
+	for (const uint8_t *at = bytes.data; pr_field_next(&bytes, &field) == 1; at = bytes.data) {
+		if (field.number >= first && field.number <= last) {
+			pr_buffer_add(out, (const char *)at, (size_t)(bytes.data - at));
+		}
+	}
+}
+
+/* Appends a field with a number from 16 on, unless its value is 0. */
+static inline void ps_record_put_number(struct pr_buffer *out, uint32_t number, uint64_t value)
+{
+	uint8_t field[12] = {0};
+	pr_buffer_add(out, (const char *)field,
+		(size_t)(pr_wide_number_put(field, number, value) - field));
+}
+
+#endif
