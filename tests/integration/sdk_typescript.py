@@ -61,7 +61,7 @@ class TypeScript(cluster.ClusterTest):
     def test_the_node_of_users_tests(self) -> None:
         run_file(f"{BUILT}/test/ephemeral.test.js", TROUPED=os.path.abspath(trouped()))
 
-    def test_deletion_and_retention(self) -> None:
+    def test_deletion_erasure_and_retention(self) -> None:
         run_file(f"{BUILT}/test/removing.test.js", TROUPED=os.path.abspath(trouped()))
 
     def test_standard_schema(self) -> None:

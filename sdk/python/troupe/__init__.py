@@ -8,11 +8,12 @@ from ._aggregate import Aggregate, Command, Context, Query, Reply, command, even
 from ._blocking import Client
 from ._client import AsyncClient
 from ._custom import register_type
-from ._delete import Delete
+from ._delete import Changed, Delete
 from ._effects import Effect
 from ._errors import (BadRequest, Busy, Conflict, EntityExists, EntityNotFound, Error, Forbidden, Gone, Internal,
                       Invalid, NamedRefusal, NotFound, Quarantined, Refused, Timeout, TooLarge, Unauthenticated,
                       Unavailable, Unknown, Unreadable)
+from ._personal import Personal
 from ._process import Process, Send, Step, process
 from ._projection import Projection, projection
 from ._results import Entity, EntityPage, Page, Position, Rows, Sent, Stored
@@ -21,10 +22,10 @@ from ._timers import Timer
 from ._worker import Worker, run
 
 __all__ = [
-    "Aggregate", "AsyncClient", "BadRequest", "Busy", "Client", "Command", "Conflict", "Context", "Delete", "Effect",
-    "Entity", "EntityExists", "EntityNotFound", "EntityPage", "Error", "Forbidden", "Gone", "Internal", "Invalid",
-    "NamedRefusal", "NotFound", "Page", "Position", "Process", "Projection", "Quarantined", "Query", "Refused", "Reply",
-    "Rows", "Schedule", "Send", "Sent", "Step", "Stored", "Timeout", "Timer", "TooLarge", "Unauthenticated",
-    "Unavailable", "Unknown", "Unreadable", "Worker", "command", "event", "process", "projection", "query",
-    "register_type", "require", "run",
+    "Aggregate", "AsyncClient", "BadRequest", "Busy", "Changed", "Client", "Command", "Conflict", "Context", "Delete",
+    "Effect", "Entity", "EntityExists", "EntityNotFound", "EntityPage", "Error", "Forbidden", "Gone", "Internal",
+    "Invalid", "NamedRefusal", "NotFound", "Page", "Personal", "Position", "Process", "Projection", "Quarantined",
+    "Query", "Refused", "Reply", "Rows", "Schedule", "Send", "Sent", "Step", "Stored", "Timeout", "Timer", "TooLarge",
+    "Unauthenticated", "Unavailable", "Unknown", "Unreadable", "Worker", "command", "event", "process", "projection",
+    "query", "register_type", "require", "run",
 ]

@@ -20,6 +20,7 @@ from ._codec import Copying
 from ._errors import Refused
 from ._guard import is_mutable
 from ._model import EventOptions, Handler, model_of
+from ._personal import Personal, check_versions
 from ._scalars import dumps_typed
 
 T = TypeVar("T")
@@ -306,12 +307,14 @@ def query(method: Callable[Concatenate[A, P], T]) -> Method[P, Query[T], T]:
 
 
 def event(name: str = "", *, version: int = 1, tags: Iterable[str] | Callable[[Any], Iterable[str]] = (),
-          upcast: Mapping[int, Callable[[dict[str, Any]], dict[str, Any]]] | None = None) -> Callable[[T], T]:
+          upcast: Mapping[int, Callable[[dict[str, Any]], dict[str, Any]]] | None = None,
+          personal: Mapping[int, Mapping[str, Personal]] | None = None) -> Callable[[T], T]:
     """Sets the stored name, version, upcasters and tags of an event's data class.
 
     `name` is the name under which the event is stored (default: the class name). `upcast[n]` is a function that
     converts the event's JSON from version n to version n + 1. `tags` is a list of tags that feeds can filter by, or a
-    function that returns the tags for an event.
+    function that returns the tags for an event. `personal[n]` has the `Personal` fields of the older version n, by
+    their names in its JSON.
     """
     if not isinstance(name, str):
         raise TypeError("@event needs options, as in @event(version=2, upcast={1: ...}); an event that has none needs "
@@ -322,9 +325,10 @@ def event(name: str = "", *, version: int = 1, tags: Iterable[str] | Callable[[A
     if version <= len(steps) or sorted(steps) != list(range(version - len(steps), version)):
         raise ValueError(f"@event: versions start at 1, and upcast must have a step for each version up to {version} "
                          f"without a gap: found {list(steps)}")
+    check_versions(personal or {})
 
     def mark(cls: T) -> T:
-        setattr(cls, "_troupe_event", EventOptions(name, version, tags, steps))
+        setattr(cls, "_troupe_event", EventOptions(name, version, tags, steps, dict(personal or {})))
         return cls
     return mark
 

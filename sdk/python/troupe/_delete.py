@@ -1,4 +1,4 @@
-"""Defines `Delete`, which a command returns to delete its own entity (docs/removing.md)."""
+"""Defines `Delete`, with which a command deletes its entity, and the notices for projections (docs/removing.md)."""
 from __future__ import annotations
 
 from dataclasses import dataclass
@@ -8,6 +8,8 @@ from . import _wire as wire
 
 DELETED = "$Deleted"
 """The name of the last event of a deleted entity, which only projections that forget get."""
+CHANGED = "$Changed"
+"""The name of the notice that events of an entity were erased or redacted."""
 DELETED_EVENT = wire.blob(2, wire.text(1, DELETED))  # as a field of an Outcome of work.proto
 
 
@@ -18,3 +20,16 @@ class Delete:
 
     The entity's timers end, later calls raise `NotFound`, and the next sweep removes its history.
     """
+
+
+@final
+@dataclass(frozen=True)
+class Changed:
+    """The `data` of the notice that a projection's `changed` gets when events of an entity were erased or redacted."""
+
+    seqs: list[int]
+    """The sequence numbers of these events."""
+    fields: list[str]
+    """The fields whose values were replaced, such as "Placed.address"."""
+    subjects: list[str]
+    """The people who were erased, such as "customer/42". Empty for a redaction, or if the id was erased too."""

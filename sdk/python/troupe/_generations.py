@@ -44,6 +44,7 @@ class Definition:
     version: int = 1
     parallel: bool = False
     forget: Callable[[Stored[None], Any], object] | None = None
+    changed: Callable[[Stored[Any], Any], object] | None = None
     has_warned: bool = False
 
     @functools.cached_property

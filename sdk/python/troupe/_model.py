@@ -21,6 +21,7 @@ from ._custom import REGISTERED
 from ._digest import digest, digest_of_evolve
 from ._errors import Invalid, Unreadable
 from ._guard import Watch
+from ._personal import marks_of
 from ._review import Review
 from ._scalars import Read, loads, plain
 
@@ -30,6 +31,7 @@ class EventOptions(NamedTuple):
     version: int = 1
     tags: Any = ()
     upcast: dict[int, Read] = {}
+    personal: dict[int, Any] = {}
 
 
 @dataclasses.dataclass(eq=False)
@@ -100,6 +102,7 @@ class EventType:
         self.version = options.version
         self.oldest = options.version - len(options.upcast)
         self.upcast = options.upcast
+        self.personal = marks_of(cls, self.name, range(self.oldest, self.version + 1), options.personal)
         self.tags = options.tags
         self.tags_of = options.tags if callable(options.tags) else None
         # An Event of work.proto, up to the length of its payload.
@@ -334,6 +337,8 @@ class Model:
         for event, one in zip(declared["events"], self.events.values()):
             event["evolve_code"] = _short(digest_of_evolve(self.cls, one.cls, one.upcast))
             event["upcast_code"] = _short(digest(*one.upcast.values())) if one.upcast else 0
+        if personal := [mark for one in self.events.values() for mark in one.personal]:  # Older nodes reject the field.
+            declared["personal"] = personal
         return {
             **declared, "snapshot_version": self.snapshot_version, "commands": commands, "queries": queries,
             "code": digest(self.cls, *self.classes, inspect.getattr_static(self.cls, "evolve"), *self.by_function,

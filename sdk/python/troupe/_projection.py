@@ -11,6 +11,7 @@ from typing import Any, Literal
 
 from ._consumer import Delivery, Start, start_fields
 from ._database import borrow, check_connect, open_connection
+from ._delete import Changed
 from ._errors import Gone, Timeout
 from ._feed import Interest, Source
 from ._generations import TORN, Definition
@@ -115,6 +116,7 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
                reset: str | Sequence[str] = (), name: str = "", tag: str = "", patience: float = 5, version: int = 1,
                tables: str | Sequence[str] = (), on_error: Literal["stop", "park"] = "stop", start: Start = "beginning",
                parallel: bool = False, forget: Callable[[Stored[None], Any], object] | None = None,
+               changed: Callable[[Stored[Changed], Any], object] | None = None,
                ) -> Callable[[Callable[[Stored[Any], Any], object]], Projection]:
     """Turns `def f(event: Stored[Placed], db)` into a projection of the given types' events into your database.
 
@@ -135,6 +137,7 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
     - `parallel`: lets several workers write to PostgreSQL at once. The function must then not do a read-modify-write on
       a row that events of other entities also change.
     - `forget`: a function `(deleted, db)` that removes the rows of the deleted entity `deleted.type`/`deleted.id`.
+    - `changed`: a function `(notice, db)` that clears what was erased or redacted in the entity `notice.id`.
     """
     check_connect(connect)
     start_fields(start)
@@ -147,12 +150,13 @@ def projection(source: Source, *sources: Source, connect: Any, setup: str | Sequ
         raise ValueError(f'on_error: expected "stop" or "park", found {on_error!r:.80}')
     if not patience >= 0:
         raise ValueError(f"patience: expected 0 or more seconds, found {patience}")
-    if forget is not None:
-        _check_function(forget)
+    for handler in forget, changed:
+        if handler is not None:
+            _check_function(handler)
 
     def make(function: Callable[[Stored[Any], Any], object]) -> Projection:
         _check_function(function)
         definition = Definition(name or function.__name__, Interest([source, *sources], tag, function), function,
-                                schema, _source(function), version, parallel, forget)
+                                schema, _source(function), version, parallel, forget, changed)
         return Projection(definition, connect, min(patience, 86_400), on_error == "park", start)
     return make

@@ -162,7 +162,8 @@ class _Session(Consumer):
                 + wire.number(15, self._rebuilding) + wire.text(16, position)
                 + wire.number(17, max(1, round(projection._patience * 1000))) + wire.number(18, projection._parks)
                 + wire.number(19, self._parked) + wire.text(20, self._problem) + wire.number(21, plan.outdated)
-                + wire.number(24, bool(foreign)) + wire.number(25, projection._definition.forget is not None))
+                + wire.number(24, bool(foreign)) + wire.number(25, projection._definition.forget is not None)
+                + wire.number(26, projection._definition.changed is not None))
 
     async def polled(self, caught_up: bool, gone: str) -> None:
         if caught_up or gone != (self.gone or ""):
@@ -260,8 +261,8 @@ class _Session(Consumer):
 class _Runner:
     def __init__(self, projection: Projection, member: Member) -> None:
         self.projection, self.member = projection, member
-        forget = projection._definition.forget
-        self.code = digest(projection._function, *[forget] if forget else []).hex()[:32]
+        notices = filter(None, [projection._definition.forget, projection._definition.changed])
+        self.code = digest(projection._function, *notices).hex()[:32]
         self.live = _Thread(projection)
         self.wake = asyncio.Event()
         self._sessions: list[_Session] = []

@@ -12,7 +12,7 @@ from typing import Any
 
 from ._consumer import Delivery
 from ._database import Connection, is_contention, is_outage
-from ._delete import DELETED
+from ._delete import CHANGED, DELETED, Changed
 from ._errors import Refused
 from ._feed import label
 from ._generations import TORN, Definition, Generations, Json, Stale, parts_of
@@ -140,8 +140,8 @@ class Tables(Generations):
         interest, self._cannot_shadow = self.definition.interest, ""
         for index, event in events:
             try:
-                if event.name == DELETED:
-                    self._forget(db, handle, event)
+                if event.name in (DELETED, CHANGED):
+                    self._notify(db, handle, event)
                 elif interest.wants(event):
                     self.definition.function(interest.decode(event), handle)
                     db.end_event()
@@ -153,17 +153,24 @@ class Tables(Generations):
             if self._cannot_shadow:
                 raise CannotShadow(self._cannot_shadow)
 
-    def _forget(self, db: Connection, handle: Any, notice: Stored[Any]) -> None:
-        if self.definition.forget:
+    def _notify(self, db: Connection, handle: Any, notice: Stored[Any]) -> None:
+        if notice.name == DELETED and self.definition.forget:
             self.definition.forget(replace(notice, data=None), handle)
+            db.end_event()
+        elif notice.name == CHANGED and self.definition.changed:
+            said = json.loads(notice.data)
+            changed = Changed(said["seqs"], said["fields"], said["subjects"])
+            self.definition.changed(replace(notice, data=changed), handle)
             db.end_event()
 
     def _drop_parked_of(self, db: Connection, prefix: str | None, notices: Sequence[Stored[bytes]]) -> None:
-        """Drops the parked events of deleted entities, which hold their payloads."""
-        ends = {(notice.type, notice.id): notice.position.offset for notice in notices}
+        """Drops the parked events that were deleted or changed, because they hold their old payloads."""
+        ends = {(one.type, one.id): one.position.offset for one in notices if one.name == DELETED}
+        changed = {(one.type, one.id, seq) for one in notices for seq in json.loads(one.data).get("seqs", ())}
         for one in map(json.loads, db.column(f"SELECT event FROM {prefix or ''}troupe_parked WHERE name = ? AND "
                                              "shard >= 0", self.name)):
-            if one["offset"] <= ends.get((one["type"], one["id"]), 0) and one["event"] != DELETED:
+            if one["event"] not in (DELETED, CHANGED) and (one["offset"] <= ends.get((one["type"], one["id"]), 0) or
+                                                           (one["type"], one["id"], one["seq"]) in changed):
                 db.execute(f"DELETE FROM {prefix or ''}troupe_parked WHERE {_ONE}", self.name, one["shard"],
                            one["offset"], one["index"])
 
@@ -200,7 +207,7 @@ class Tables(Generations):
                 db.execute(f"INSERT INTO {prefix or ''}troupe_parked (name, shard, event_offset, event_index, event) "
                            "VALUES (?, ?, ?, ?, ?) ON CONFLICT DO NOTHING", self.name, *event.position, event.index,
                            _parked_text(event, error, attempts))
-            if notices := [event for event in delivery.events if event.name == DELETED]:
+            if notices := [event for event in delivery.events if event.name in (DELETED, CHANGED)]:
                 self._drop_parked_of(db, prefix, notices)
             position = _moved(self._position(db, prefix, generation, last=True), delivery)
             if prefix is None:

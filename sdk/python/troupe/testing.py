@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import copy
+import json
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -24,7 +25,7 @@ from . import _slips as slips
 from . import _wire as wire
 from ._aggregate import EPOCH, Aggregate, Command, Context, Id, Query, checked_id, epoch_ms
 from ._client import refusal_of, reply_to
-from ._delete import DELETED, Delete
+from ._delete import CHANGED, DELETED, Changed, Delete
 from ._effects import Answer, Effect, EffectCommand
 from ._ephemeral import StartNode, TestNode
 from ._errors import Invalid, NamedRefusal, Refused
@@ -381,8 +382,10 @@ def _stored(interest: Interest, events: Iterable[tuple[Id, object]],
     found = []
     seqs: Counter[tuple[str, str]] = Counter()
     for offset, (given_id, event) in enumerate(events, 1):
-        if isinstance(event, Delete):
-            found += [Stored(b"{}", name, id, seq + 1, DELETED, 1, epoch_ms(_TIME), Position(0, offset))
+        if isinstance(event, (Delete, Changed)):
+            deletes = isinstance(event, Delete)
+            found += [Stored(json.dumps(vars(event)).encode(), name, id, seq + deletes, DELETED if deletes else CHANGED,
+                             1, epoch_ms(_TIME), Position(0, offset))
                       for (name, id), seq in seqs.items() if id == checked_id(given_id)]
             continue
         sources = [name for name, model in interest.models.items()
@@ -453,7 +456,8 @@ def project(projection: Projection, connection: C, events: Mapping[K, Sequence[o
             metadata: Mapping[str, str] | None = None) -> C:
     """Creates the projection's tables in `connection`, applies `events` (by entity id), and returns `connection`.
 
-    Each event has the given `metadata`. `Delete()` after an entity's events runs the projection's `forget`.
+    Each event has the given `metadata`. `Delete()` after an entity's events runs the projection's `forget`, and
+    `Changed(...)` its `changed`.
     """
     pairs = [(id, one) for id in events for one in events[id]]
     projection._fill(connection, _stored(projection._interest, pairs, metadata))

@@ -1,5 +1,6 @@
 // The API for defining an aggregate: `aggregate`, `refuse`, and the types of its handlers.
 import type { Effect } from "./effects.js";
+import type { PersonalOfEvent } from "./personal.js";
 import { BadRequest, Refused } from "./errors.js";
 import type { Json } from "./json.js";
 import type { Metadata, WithMetadata } from "./metadata.js";
@@ -154,6 +155,8 @@ export interface Definition<S, C, E, Q, R> {
    * code are detected automatically.
    */
   snapshotVersion?: number;
+  /** The fields of events that `troupe erase` replaces: `{ Placed: { address: { subject: "customer", by: "id" } } }`. */
+  personal?: { [K in Name<E>]?: PersonalOfEvent };
 }
 
 /**

@@ -37,3 +37,4 @@ export { shaped } from "./standard-shape.js";
 export type { Duration } from "./timers.js";
 export { versions } from "./versions.js";
 export type { Versions } from "./versions.js";
+export type { Personal, PersonalFields, PersonalOfEvent } from "./personal.js";

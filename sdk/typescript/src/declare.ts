@@ -135,6 +135,7 @@ export function declare(rules: Rules, release?: { label: string; code: ReturnTyp
     events: [...rules.events.values()].map((one) => ({ ...shapes.event(one), ...release?.code.events.get(one.name) })),
     messages: shapes.messages,
     enums: shapes.enums,
+    personal: rules.personal.length > 0 ? rules.personal : undefined, // Older nodes reject the field.
     code: release?.code.all,
     label: release?.label,
   };

@@ -50,6 +50,20 @@ export interface Page {
 
 /** @internal The name of the last event of a deleted entity, which only projections that forget get. */
 export const DELETED = "$Deleted";
+/** @internal The name of the notice that events of an entity were erased or redacted. */
+export const CHANGED = "$Changed";
+/** @internal */
+export const isNotice = ({ name }: Envelope): boolean => name === DELETED || name === CHANGED;
+
+/** What a projection's `changed` is told when events of an entity were erased or redacted. */
+export interface Changed {
+  /** The sequence numbers of these events. */
+  seqs: number[];
+  /** The fields whose values were replaced, such as "Placed.address". */
+  fields: string[];
+  /** The people who were erased, such as "customer/42". Empty for a redaction, or if the id was erased too. */
+  subjects: string[];
+}
 
 /** @internal */
 export function blankEnvelope() {

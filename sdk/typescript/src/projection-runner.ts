@@ -108,7 +108,7 @@ class Writing extends Consumer {
   protected async describe(): Promise<Writer> {
     const { generations, code } = this.runner;
     const { database, generation, createdMs, outdated } = this.plan;
-    const { start, causeWaitMs = 5000, onError, forget } = generations.projection.options;
+    const { start, causeWaitMs = 5000, onError, forget, changed } = generations.projection.options;
     const { version, tag, source } = generations.claim;
     await this.runner.identify(this.#ending.signal);
     const { foreign } = this.runner;
@@ -121,7 +121,7 @@ class Writing extends Consumer {
     // A rebuild begins where the first tables did.
     writeStart(join, start === "now" && generation.generation > 1 ? new Date(createdMs) : start);
     join.bytes(13, database).number(14, generation.generation).number(15, !!generation.place).bytes(16, position);
-    join.number(17, Math.max(1, Math.min(causeWaitMs, 86_400_000))).number(18, onError === "park").number(25, !!forget);
+    join.number(17, Math.max(1, Math.min(causeWaitMs, 86_400_000))).number(18, onError === "park").number(25, !!forget).number(26, !!changed);
     return join.number(19, this.#parked).bytes(20, problem).number(21, outdated).number(24, !!foreign);
   }
 

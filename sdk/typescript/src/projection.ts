@@ -1,7 +1,7 @@
 // The API for defining projections, which write events into the application's own database.
 import { type Start, writeStart } from "./consumer.js";
 import type { Database, Sql } from "./database.js";
-import { DELETED, type Envelope, type RawEvent } from "./events.js";
+import { type Changed, DELETED, type Envelope, type RawEvent, isNotice } from "./events.js";
 import { type Claim, hashOf } from "./layout.js";
 import { INT32_MAX, checkName, whole } from "./options.js";
 import { Writer } from "./protobuf.js";
@@ -50,9 +50,11 @@ export interface ProjectionOptions {
   causeWaitMs?: number;
   /** Removes the rows of a deleted entity: ({ id, sql }) => sql`DELETE FROM t WHERE id = ${id}`. May be async. */
   forget?: (context: Envelope & ProjectionTools) => unknown;
+  /** Clears what was erased or redacted in the events of the entity `id`. May be async. */
+  changed?: (notice: Changed, context: Envelope & ProjectionTools) => unknown;
 }
 
-const OPTIONS = ["create", "drop", "tables", "version", "onError", "start", "parallel", "tag", "causeWaitMs", "forget"];
+const OPTIONS = ["create", "drop", "tables", "version", "onError", "start", "parallel", "tag", "causeWaitMs", "forget", "changed"];
 const CREATED = /\bCREATE\s+(?:\w+\s+)?TABLE\s+(?:IF\s+NOT\s+EXISTS\s+)?(?:\S+?\.)?["`[]?(\w+)/gi;
 
 /** The module that has called `projection`, unless a bundler may have named it. */
@@ -82,14 +84,17 @@ export class Projection extends Subscriber<ProjectionTools> {
 
   /** @internal */
   override reads(event: RawEvent): boolean {
-    return event.envelope.name === DELETED || super.reads(event);
+    return isNotice(event.envelope) || super.reads(event);
   }
 
   /** @internal */
   override handle(event: RawEvent, tools: ProjectionTools): unknown {
     const { envelope } = event;
-    if (envelope.name !== DELETED) return super.handle(event, tools);
-    return this.follows(envelope.type) ? this.options.forget?.({ ...envelope, ...tools }) : undefined;
+    if (!isNotice(envelope)) return super.handle(event, tools);
+    if (!this.follows(envelope.type)) return undefined;
+    return envelope.name === DELETED
+      ? this.options.forget?.({ ...envelope, ...tools })
+      : this.options.changed?.(JSON.parse(event.payload) as Changed, { ...envelope, ...tools });
   }
 
   /** Binds the projection to a database. Pass the result to `work`. */
@@ -121,8 +126,9 @@ export function projection(name: string, options: ProjectionOptions = {}): Proje
     throw new TypeError(`${place}: "tables" is for tables that migrations create; with "create", also give "drop"`);
   if (!["stop", "park"].includes(onError))
     throw new TypeError(`${place}: onError: expected "stop" or "park", found ${JSON.stringify(onError)}`);
-  if (options.forget !== undefined && typeof options.forget !== "function")
-    throw new TypeError(`${place}: "forget" must be a function`);
+  for (const handler of ["forget", "changed"] as const)
+    if (options[handler] !== undefined && typeof options[handler] !== "function")
+      throw new TypeError(`${place}: "${handler}" must be a function`);
   writeStart(new Writer(), options.start);
   whole("version", options.version ?? 1, 1, INT32_MAX);
   whole("causeWaitMs", options.causeWaitMs);

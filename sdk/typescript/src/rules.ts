@@ -12,6 +12,7 @@ import { EntityExists, EntityNotFound, printRefusal } from "./refusals.js";
 import { type Fields, type Message, type Schema, show, t } from "./schema.js";
 import { checkOptions, collecting, slip } from "./slips.js";
 import { SchemaDefect } from "./standard.js";
+import { marksOf } from "./personal.js";
 import { type Copier, changeInFields, copierOf } from "./state-copy.js";
 import { type Duration, type Timer, cleared, timerOf } from "./timers.js";
 import { Versions, versions } from "./versions.js";
@@ -26,6 +27,7 @@ interface Definition {
   evolve: Record<string, Handler>;
   answer?: Record<string, Handler>;
   snapshotVersion?: number;
+  personal?: unknown;
   mustExist?: readonly string[];
   mustBeNew?: readonly string[];
 }
@@ -125,6 +127,7 @@ const PARTS = [
   "evolve",
   "answer",
   "snapshotVersion",
+  "personal",
   ...PRECONDITIONS,
 ];
 const EMIT_OPTIONS = ["tags"];
@@ -225,6 +228,8 @@ export class Rules {
   readonly queries: Table<Signature>;
   readonly events: Table<EventType>;
   readonly snapshotVersion: number;
+  /** The Personal messages of work.proto. */
+  readonly personal: object[];
   /** In the definition. A worker warns of them, and the test kit fails. */
   readonly slips: string[] = [];
   /** Where the slips of running functions go. */
@@ -255,6 +260,7 @@ export class Rules {
       return { name, versions: fields instanceof Versions ? fields : versions(fields), handler, evolver };
     });
     this.snapshotVersion = definition.snapshotVersion ?? 1;
+    this.personal = about(`aggregate "${name}": personal`, () => marksOf(definition.personal ?? {}, (event) => this.events.find(event)));
     for (const [field, { form }] of Object.entries(this.state.fields ?? {})) {
       if (!form.optional)
         this.#wrong(`field ${field} of the state needs .default(...) or .optional(); a default must be a constant`);

@@ -1,7 +1,7 @@
 // Applies events to one generation of a projection's tables in transactions, and manages parked (failed) events.
 import type { Delivery } from "./consumer.js";
 import { type Database, Statements, isContention, withSql } from "./database.js";
-import { DELETED, type RawEvent, showEvent } from "./events.js";
+import { type Changed, DELETED, type RawEvent, isNotice, showEvent } from "./events.js";
 import type { Generations } from "./generations.js";
 import { type Generation, TORN } from "./layout.js";
 import { textOf } from "./log.js";
@@ -175,7 +175,7 @@ export class Tables {
       const text = parkedText(delivery.events[event], error, attempts);
       await db.rows(`INSERT INTO ${prefix}${PARK} ON CONFLICT DO NOTHING`, this.#name, shard, offset, index, text);
     }
-    await this.#dropParkedOf(db, delivery.events.filter(({ envelope }) => envelope.name === DELETED));
+    await this.#dropParkedOf(db, delivery.events.filter(({ envelope }) => isNotice(envelope)));
     const position = moved(await this.#position(db, true), delivery);
     if (this.#shadow)
       await db.rows(`UPDATE ${prefix}troupe_positions SET position = ? WHERE name = ?`, position, this.#name);
@@ -183,13 +183,18 @@ export class Tables {
     return this.#count(db);
   }
 
-  /** Drops the parked events of deleted entities, which hold their payloads. */
+  /** Drops the parked events that were deleted or changed, because they hold their old payloads. */
   async #dropParkedOf(db: Statements, notices: RawEvent[]): Promise<void> {
     if (notices.length === 0) return;
-    const ends = new Map(notices.map(({ envelope: { type, id, offset } }) => [`${type}/${id}`, offset]));
+    const [ends, changed] = [new Map<string, number>(), new Set<string>()];
+    for (const { envelope: { type, id, name, offset }, payload } of notices) {
+      if (name === DELETED) ends.set(`${type}/${id}`, offset);
+      else for (const seq of (JSON.parse(payload) as Changed).seqs) changed.add(`${seq} ${type}/${id}`);
+    }
     for (const text of await db.column(`SELECT event FROM ${this.#parked} WHERE ${ALL}`, this.#name)) {
-      const { type, id, name, shard, offset, index } = parkedEvent(JSON.parse(text) as Parked).envelope;
-      if (name !== DELETED && offset <= (ends.get(`${type}/${id}`) ?? 0))
+      const { envelope } = parkedEvent(JSON.parse(text) as Parked);
+      const { type, id, seq, shard, offset, index } = envelope;
+      if (!isNotice(envelope) && (offset <= (ends.get(`${type}/${id}`) ?? 0) || changed.has(`${seq} ${type}/${id}`)))
         await db.rows(`DELETE FROM ${this.#parked} WHERE ${ONE}`, this.#name, shard, offset, index);
     }
   }

@@ -1,9 +1,9 @@
-// Deletion and retention: in the test kit, and in a real node.
+// Deletion, erasure and retention: in the test kit, and in a real node.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import Database from "better-sqlite3";
-import { NotFound, aggregate, projection, refuse, sqlite, t } from "troupe";
+import { NotFound, aggregate, projection, refuse, sqlite, t, versions } from "troupe";
 import { given, project, startNode } from "troupe/testing";
 
 const meter = aggregate("meter", {
@@ -31,6 +31,15 @@ const ticks = projection("ticks", {
   },
 });
 
+const commandLine =
+  (url: string) =>
+  (...words: string[]) =>
+    new Promise<string>((resolve, reject) => {
+      execFile(process.env.TROUPE ?? "", [...words, "--url", url], (error, out) =>
+        error ? reject(error) : resolve(String(out)),
+      );
+    });
+
 void test("the kit knows a deleted entity", async () => {
   const kept = given(meter).with({ id: "kept" }).when("Tick");
   const scrapped = given(meter).when("Tick").when("Scrap").emits().isDeleted().hasTimers({});
@@ -44,12 +53,7 @@ void test("the kit knows a deleted entity", async () => {
 void test("a node deletes, tells the projection, and expires events", async () => {
   const db = new Database(":memory:");
   const node = await startNode([meter, ticks.into(sqlite(db))], { timeoutMs: 120_000 });
-  const troupe = (...words: string[]) =>
-    new Promise<string>((resolve, reject) => {
-      execFile(process.env.TROUPE ?? "", [...words, "--url", node.url], (error, out) =>
-        error ? reject(error) : resolve(String(out)),
-      );
-    });
+  const troupe = commandLine(node.url);
   try {
     for (const id of ["old", "old", "scrap", "scrap"]) await node.client.send(meter, id, "Tick");
     await node.idle();
@@ -62,6 +66,56 @@ void test("a node deletes, tells the projection, and expires events", async () =
     for (let i = 0; i < 2; i++) await troupe("sweep", "--now");
     assert.match(await troupe("events", "meter/old"), /^\{[^\n]*"seq":3,[^\n]*\n$/);
     assert.deepEqual((await node.client.state(meter, "old", { atSeq: 3 })).state, { value: 1002 });
+  } finally {
+    await node.stop();
+  }
+});
+
+const signed = { user: t.int, name: t.string, born: t.date, notes: t.record(t.string) };
+const card = (personal: object) =>
+  aggregate("card", {
+    state: { name: t.string.default("") },
+    commands: { Sign: signed },
+    events: { Signed: versions({ user: t.int, who: t.string }).next(signed, ({ user, who }) => ({ user, name: who, born: new Date(0), notes: {} })) },
+    decide: { Sign: (_, command, { emit }) => emit("Signed", command) },
+    evolve: { Signed: (state, { name }) => (state.name = name) },
+    personal,
+  });
+
+void test("personal fields that would miss data are rejected", () => {
+  const name = { subject: "user" };
+  assert.throws(() => card({ Signd: { name } }), /has no event/);
+  assert.throws(() => card({ Signed: { name } }), /personal fields of each version/);
+  assert.throws(() => card({ Signed: { 1: {}, 2: { name: "user" } } }), /expected \{ subject/);
+  assert.throws(() => card({ Signed: { 1: {}, 2: { name: { ...name, standin: "" } } } }), /no option "standin"/);
+});
+
+void test("a node erases a person, and tells the projection", async () => {
+  const user = { subject: "user", by: "user" };
+  const born = { ...user, standIn: new Date(0) };
+  const cards = card({ Signed: { 1: { who: user }, 2: { name: user, born, "notes.*": user } } });
+  const names = projection("names", {
+    create: "CREATE TABLE names (seq INT, name TEXT)",
+    onError: "park",
+    changed: ({ seqs, subjects }, { sql }) => sql`UPDATE names SET name = ${subjects[0]} WHERE seq = ${seqs[0]}`,
+  }).on(cards, {
+    Signed({ name }, { seq, sql }) {
+      if (seq > 2) throw new Error("a third signature cannot be shown");
+      return sql`INSERT INTO names VALUES (${seq}, ${name})`;
+    },
+  });
+  const db = new Database(":memory:");
+  const node = await startNode([cards, names.into(sqlite(db))], { timeoutMs: 120_000 });
+  try {
+    for (const user of [1, 2, 2, 1])
+      await node.client.send(cards, "c", "Sign", { user, name: `Name ${user}`, born: new Date(1e11), notes: { a: `Note ${user}` } });
+    await node.idle();
+    await commandLine(node.url)("erase", "user/1", "--why", "she asked");
+    assert.deepEqual(db.prepare("SELECT name FROM names").all(), [{ name: "user/1" }, { name: "Name 2" }]);
+    assert.match(JSON.stringify(db.prepare("SELECT event FROM troupe_parked").all()), /^(?!.*Name 1).*Name 2/);
+    const events = await commandLine(node.url)("events", "card/c");
+    assert.deepEqual(events.match(/N[a-z]+ \d|19\d\d-/g)?.join(), "1970-,Name 2,1973-,Note 2,Name 2,1973-,Note 2,1970-");
+    assert.match((await node.client.state(cards, "c")).state.name, /^erased-/);
   } finally {
     await node.stop();
   }
