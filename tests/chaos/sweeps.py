@@ -3,8 +3,8 @@
 
     sweeps.py [-k killed|power|full|stalls|flat]       SWEEP_STEP=N tries every N-th moment (default: 9)
 
-One of three nodes is killed, loses its power or finds its disk full at a later and later file operation of a sweep,
-until a sweep has no more of them. The power cuts need what powercut.py needs.
+One of three nodes is killed, loses its power or finds its disk full at a later and later file operation of a sweep
+that deletes and erases, until a sweep has no more of them. The power cuts need what powercut.py needs.
 """
 import itertools
 import os
@@ -41,13 +41,14 @@ class Faults(cluster.ClusterTest):
         victim.env.update(LD_PRELOAD=rig.shim(), FS_FAULT=f"{fault}:{moment}", FS_TRIGGER=trigger)
         victim.start()
         self.wait_even(3)
-        for name in "gone", "kept":
+        for name in "gone", "erased", "kept":
             self.send(f"account/{name}-{moment}", "Open")
             for _ in range(3):
                 self.send(f"account/{name}-{moment}", "Deposit", {"amount": 1, "ref": f"secret-{name}-{moment}-"})
         self.call("delete", f"account/gone-{moment}", "--why", "a test")
         open(trigger, "w").close()
-        was_hit = run_troupe("sweep", "--now", "--timeout", "1", url=self.url).code != DONE or not victim.running()
+        erase = "erase", f"account/erased-{moment}", "--why", "a test"
+        was_hit = run_troupe(*erase, "--timeout", "1", url=self.url).code != DONE or not victim.running()
         os.remove(trigger)
         victim.kill9()
         after_death()
@@ -55,12 +56,13 @@ class Faults(cluster.ClusterTest):
         del victim.env["LD_PRELOAD"]
         victim.start()
         self.wait_even(3)
-        self.call("sweep", "--now")
+        self.call(*erase)
         self.check()
-        marks = [f"secret-{name}-{moment}-" for name in ("gone", "kept")]
-        self.assertEqual(list(unpacked.found(marks, victim.data)), marks[1:], f"{fault} at {moment}")
-        read = self.call("query", f"account/kept-{moment}", "Balance", "--stale", url=victim.url).answer
-        self.assertEqual((read["node"], read["reply"]), (3, {"balance": 3}))
+        marks = [f"secret-{name}-{moment}-" for name in ("gone", "erased", "kept")]
+        self.assertEqual(list(unpacked.found(marks, victim.data)), marks[2:], f"{fault} at {moment}")
+        for name in "erased", "kept":
+            read = self.call("query", f"account/{name}-{moment}", "Balance", "--stale", url=victim.url).answer
+            self.assertEqual((read["node"], read["reply"]), (3, {"balance": 3}))
         return was_hit
 
     def at_every_moment(self, fault, step=STEP, after_death=lambda: None, directory=None):

@@ -85,6 +85,8 @@ def sanitized(driver: Driver, variant: str) -> int:
              "tests/integration/consumers.py": ["Projections", "Tokens"],
              "tests/integration/removing.py": ["InACluster.test_a_view_in_the_node_forgets",
                                                "OnAFastClock.test_old_events_go_and_the_state_stays"],
+             "tests/integration/erasing.py": ["OnOneNode.test_only_the_persons_fields_change_and_the_entity_goes_on",
+                                              "InACluster.test_c_in_the_node"],
              "tests/integration/releases.py": ["Admission", "Dropping"]}
     env = {**SCRIPT_ENV, **SANITIZERS, "TROUPED": "build/%s/cmd/trouped/trouped" % variant}
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
@@ -128,7 +130,8 @@ SMOKE = ["tests/integration/%s.py" % name for name in """
     cluster_commands https tables find health abuse user_input upgrade terms modules driver calls openapi
     streams""".split()] + ["tests/client/test_codec.py"]
 # Scripts that take a minute start first, so that none of them runs alone at the end.
-LONG = r"manuals|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consumers|rehearsal|removing|pages|routing"
+LONG = (r"manuals|cluster|projections|bank|test_rig|load|notes|calc\.|sdk_|consumers|rehearsal|removing|erasing|pages|"
+        r"routing")
 
 
 def stage_smoke(driver):

@@ -25,6 +25,8 @@ if __name__ == "__main__":
     with tarfile.open(HERE + "/stores/backups.tar.gz") as tar:
         tar.extractall(".")
     check_restore("plain")
+    with kit.Node("plain", *stores.WRITE_AND_VIEW) as node:
+        kit.each([stores.check_sweep], node)
     data = stores.unpack("zoned")
     stores.verify(data)
     with kit.Node(data, *stores.WRITE_AND_VIEW, *ZONE) as node:

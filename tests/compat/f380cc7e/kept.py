@@ -43,9 +43,11 @@ def backup() -> None:
     done("restore", "data/folder", "--data", "whole")
     with kit.Node("whole", *stores.WRITE_AND_VIEW) as node:
         kit.each([stores.check_events, stores.check_answers], "traced", node)
+        kit.each([stores.check_sweep], node)
     done("restore", "data/one.backup", "--backup", "1", "--data", "first")
     with kit.Node("first") as node:
         kit.same("as at the first run", stores.ask(node, BALANCE % "alice"), [{"seq": 2, "reply": {"balance": 500}}])
+        kit.each([stores.check_sweep], node)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,545 @@
+#!/usr/bin/env python3
+"""Erasure and redaction, as an operator and an application use them (docs/removing.md)."""
+import asyncio
+import contextlib
+import hashlib
+import json
+import os
+import random
+import re
+import sqlite3
+import subprocess
+import sys
+import tempfile
+import threading
+import unittest
+from dataclasses import dataclass
+from datetime import date
+from typing import Annotated
+
+sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+import cluster  # noqa: E402
+import customers  # noqa: E402
+import unpacked  # noqa: E402
+import work_module  # noqa: E402
+from cli import DONE, REFUSED, UNAVAILABLE, USAGE, run_troupe, troupe  # noqa: E402
+from customers import Course, Line, Member, Order, Student  # noqa: E402
+from node import Node, trouped, until  # noqa: E402
+from receiver import Receiver  # noqa: E402
+from removing import places_in, rows  # noqa: E402
+from safe import SafeNode  # noqa: E402
+from troupe import Aggregate, Changed, Client, Error, Gone, Personal, Worker, command, event, process  # noqa: E402
+from troupe.testing import TestNode, given, project  # noqa: E402
+
+STAND_IN = r"^erased-\d+-\d+$"
+PLACES = ["event", "nested", "reply", "tag", "metadata", "echo", "fired", "timer", "effect", "snapshot", "parked"]
+
+
+def start_worker(test, url, *views):
+    worker = subprocess.Popen([sys.executable, customers.__file__, *views], env={**os.environ, "TROUPE_URL": url},
+                              stderr=subprocess.DEVNULL)
+    test.addCleanup(worker.wait)
+    test.addCleanup(worker.kill)
+    until(test, lambda: "member" in run_troupe("types", url=url).out)
+    return worker
+
+
+def tearDownModule():
+    work_module.tearDownModule()
+
+
+def aggregate_of(made):
+    class Thing(Aggregate):
+        @command
+        def make(self) -> None:
+            pass
+
+        def evolve(self, event: made) -> None:
+            pass
+    return Thing
+
+
+class InTheKit(unittest.TestCase):
+    def rejects(self, why, made):
+        self.assertRaisesRegex(TypeError, why, given, aggregate_of(made))
+
+    def test_marks_that_would_miss_data_are_rejected(self):
+        @dataclass
+        class Bare:
+            name: Annotated[str, Personal]
+
+        @dataclass
+        class Keyed:
+            phones: dict[Annotated[str, Personal("user")], int]
+
+        @dataclass
+        class Misfit:
+            born: Annotated[date, Personal("user", stand_in="long ago")]
+
+        @event(version=2, upcast={1: dict})
+        @dataclass
+        class Renamed:
+            name: Annotated[str, Personal("user")]
+
+        self.rejects("say whose data it is", Bare)
+        self.rejects("keys of a dict", Keyed)
+        self.rejects("born: stand_in replaces the whole field", Misfit)
+        self.rejects("which fields of version 1", Renamed)
+        self.assertRaisesRegex(TypeError, "kind of person", Personal, "Customer")
+
+    def test_a_projection_is_told(self):
+        placed = customers.Placed("42", "Elm Street", [])
+        db = project(customers.parcels(":memory:"), sqlite3.connect(":memory:"),
+                     {"a": [placed, Changed([1], ["Placed.address"], ["customer/42"])], "b": [placed]})
+        self.assertEqual(db.execute("SELECT address FROM parcels").fetchall(), [("customer/42",), ("Elm Street",)])
+
+
+class OnOneNode(unittest.TestCase):
+    def start(self, *parts, types=(Order, Course, Member)):
+        os.environ["TROUPED"] = os.path.abspath(trouped())
+        self.directory = self.enterContext(tempfile.TemporaryDirectory(prefix="troupe-test-"))
+        self.node = self.enterContext(TestNode(*types, *[part() for part in parts]))
+        self.client = self.node.client
+
+    def call(self, *words, code=DONE, **options):
+        result = run_troupe(*words, url=self.node.url, **options)
+        self.assertEqual(result.code, code, result.out + result.err)
+        return result
+
+    def erase(self, *words, code=DONE, **options):
+        return self.call("erase", *words, "--why", "ticket 7", code=code, **options)
+
+    def place(self, id, customer, address="Elm Street 1", **options):
+        return self.client.send(id, Order.place(customer, address, [Line("cup", "for Zoë \"Z\""), Line("hat")],
+                                                date(1980, 5, 6), reply="to " + address), **options)
+
+    @contextlib.contextmanager
+    def worker(self, aggregate):
+        with contextlib.ExitStack() as stack:
+            self.node._start_worker(Worker(aggregate, nodes=self.node.url), stack)
+            yield
+
+    def data(self, type, id):
+        return [one.data for one in self.client.events(type, id)]
+
+    def test_only_the_persons_fields_change_and_the_entity_goes_on(self):
+        self.start()
+        self.client.send("a", Order.visit("a guest's address"))
+        self.place("a", "42", command_id="place", metadata={"ip": "192.0.2.7"})
+        self.client.send("a", Order.ship())
+        counted = self.client.send("a", Order.count(), command_id="count", metadata={"clerk": "bob"})
+        self.place("b", "420")
+        before = self.data(Order, "a"), self.data(Order, "b")
+        self.assertEqual(self.call("erase", "customer/42", "--dry-run", "--json").answer["changed_events"], 3)
+        self.assertEqual(self.data(Order, "a"), before[0])
+
+        self.assertIn("The erasure is complete on every node", self.erase("customer/42").out)
+        visited, placed, shipped, _ = self.data(Order, "a")
+        for text in visited.address, placed.address, placed.lines[0].engraving:
+            self.assertRegex(text, STAND_IN)
+        self.assertEqual(placed, customers.Placed("42", shipped.address, [Line("cup", placed.lines[0].engraving),
+                                                                          Line("hat")], date(1900, 1, 1)))
+        self.assertEqual(len({visited.address, placed.address, placed.lines[0].engraving}), 3)
+        self.assertEqual([(one.tags, one.metadata) for one in self.client.events(Order, "a")][1::2],
+                         [(("orders",), {}), ((), {"clerk": "bob"})])
+        self.assertEqual([one.id for one in self.client.feed(Order, tag="to:Elm Street 1", follow=False)], ["b"])
+        self.assertEqual(self.data(Order, "b"), before[1])
+        self.assertEqual(self.client.query("a", Order.destination()), placed.address)
+        self.assertEqual(self.client.state(Order, "a", at=2).address, placed.address)
+        self.assertRaisesRegex(Gone, "has taken effect", self.place, "a", "42", command_id="place")
+        self.assertEqual(self.client.send("a", Order.count(), command_id="count").position, counted.position)
+        self.assertEqual(self.client.send("a", Order.ship()).seq, 5)
+        self.assertEqual(self.erase("customer/42", "--json").answer["changed_events"], 0)
+
+        self.place("a", "42", "Oak Street 2")  # A customer who comes back is not erased again by sweeps.
+        self.node.advance(days=40)
+        self.call("sweep", "--now")
+        self.assertEqual([one.address for one in self.data(Order, "a")[4:]], [placed.address, "Oak Street 2"])
+
+    def test_one_person_leaves_an_entity_that_many_share(self):
+        self.start()
+        self.client.send("math", Course.enrol([Student(1, "Ann", ["555 1", "555 2"]), Student(2, "Bob", ["555 3"]),
+                                               Student(3, "Cy")]))
+        self.client.send("math", Course.drop("Ann"))
+        self.erase("student/1")
+        self.erase("student/3")
+        (ann, bob, cy), dropped = self.data(Course, "math")[0].students, self.data(Course, "math")[1].student
+        self.assertEqual((bob, dropped.name), (Student(2, "Bob", ["555 3"]), ann.name))
+        for text in ann.name, *ann.phones, cy.name:
+            self.assertRegex(text, STAND_IN)
+        self.assertEqual(self.client.state(Course, "math").roster, {"Bob": 2, cy.name: 3})
+
+    def test_a_stand_in_that_the_aggregate_cannot_bear_changes_nothing(self):
+        self.start()
+        self.client.send("ann", Member.register("ann@example.com"))
+        said = self.erase("member/ann", code=REFUSED).err
+        self.assertIn("member/ann: it is not changed: its history would no longer replay", said)
+        self.assertIn("the erasure is not complete", said)
+        self.assertEqual(self.data(Member, "ann"), [customers.Registered("ann@example.com")])
+        self.assertEqual(self.client.send("ann", Member.register("ann@example.org")).seq, 2)
+
+    def test_commands_go_on_during_an_erasure_and_copy_nothing_past_it(self):
+        self.start()
+        self.place("a", "42")
+        stop, failed = threading.Event(), []
+
+        def ship():
+            with Client(self.node.url) as client:
+                while not stop.is_set():
+                    try:
+                        client.send("a", Order.ship())
+                    except Error as error:
+                        failed.append(error)
+        senders = [threading.Thread(target=ship) for _ in range(3)]
+        for sender in senders:
+            sender.start()
+        try:
+            until(self, lambda: len(self.data(Order, "a")) > 20)
+            self.erase("customer/42")
+        finally:
+            stop.set()
+            for sender in senders:
+                sender.join()
+        self.assertEqual(failed, [])
+        address, = {one.address for one in self.data(Order, "a")}
+        self.assertRegex(address, STAND_IN)
+
+    def test_a_history_that_is_too_long_for_one_patch_is_erased_whole(self):
+        self.start()
+        self.place("a", "42")
+        for _ in range(25):
+            self.client.send("a", Order.visit("Elm Street 1", 1000))
+        self.assertEqual(self.erase("customer/42", "--json").answer["changed_events"], 25001)
+        addresses = {one.address for one in self.data(Order, "a")}
+        self.assertGreater(len(addresses), 1)
+        for address in addresses:
+            self.assertRegex(address, STAND_IN)
+
+    def test_a_tombstone_is_erased_too(self):
+        self.start()
+        self.place("a", "42")
+        self.client.send("a", Order.cancel())
+        self.erase("customer/42")
+        shipped, = self.client.feed(Order, follow=False)
+        self.assertRegex(shipped.data.address, STAND_IN)
+
+    def test_a_pending_timer_is_named_until_it_has_ended(self):
+        self.start()
+        self.place("a", "42")
+        self.client.send("a", Order.remind("Elm Street 1", 3600))
+        self.assertIn("such as remind of order/a", self.erase("customer/42", code=REFUSED).err)
+        self.node.advance(hours=2)
+        self.assertEqual(self.erase("customer/42", "--json").answer["timers"], 1)
+
+    def test_a_process_manager_that_is_behind_gets_the_real_values(self):
+        seen = []
+
+        def courier():
+            @process(Order, name="courier")
+            async def deliver(event, send):
+                seen.append(event.data.address)
+            return deliver
+
+        self.start(courier)
+        self.call("process", "pause", "courier")
+        self.place("a", "42")
+        self.assertIn("process manager courier has not handled event 1", self.erase("customer/42", code=REFUSED).err)
+        self.call("process", "resume", "courier")
+        until(self, lambda: run_troupe("erase", "customer/42", "--why", "x", url=self.node.url).code == DONE)
+        self.assertEqual(seen, ["Elm Street 1"])
+
+    def test_projections_are_told_or_listed_until_they_are_rebuilt(self):
+        view = lambda name: os.path.join(self.directory, name)  # noqa: E731
+        listed = lambda: [one["name"] for one in  # noqa: E731
+                          self.call("sweep", "status", "--json").answer["projections"]]
+        self.start(lambda: customers.parcels(view("a")), lambda: customers.parcels(view("b"), is_told=False))
+        self.place("a", "42")
+        self.place("b", "43")
+        self.node.wait_until_idle()
+        self.assertEqual(listed(), [])
+        said = self.erase("customer/42", code=REFUSED).err
+        self.assertIn("projection hoard may still have erased or redacted values of the type order", said)
+        self.assertNotIn("parcels", said)
+        self.assertEqual(rows(view("a"), "SELECT address FROM parcels ORDER BY id"),
+                         [("customer/42",), ("Elm Street 1",)])
+        self.assertEqual(listed(), ["hoard"])
+        self.call("projection", "rebuild", "hoard", "--wait")
+        self.assertRegex(rows(view("b"), "SELECT address FROM parcels WHERE id = 'a'")[0][0], STAND_IN)
+        until(self, lambda: listed() == [])
+        self.erase("customer/42")
+        self.call("projection", "pause", "parcels")
+        self.assertIn("parcels has not come to the change yet", self.erase("customer/43", code=REFUSED).err)
+        self.call("projection", "resume", "parcels")
+        self.call("projection", "rebuild", "hoard", "--wait")
+        self.call("delete", "order/b", "--why", "x", "--now")
+        self.assertEqual(sorted(listed()), ["hoard", "parcels"])
+
+    def test_marks_count_for_events_and_versions_that_were_stored_before(self):
+        def release(made):
+            class Card(Aggregate):
+                @command
+                def sign(self, text: str) -> made:
+                    return made(text)
+
+                def evolve(self, event: made) -> None:
+                    pass
+            return Card
+
+        @event("Signed")
+        @dataclass
+        class First:
+            who: str
+
+        @event("Signed", version=2, upcast={1: lambda old: {"name": old["who"]}},
+               personal={1: {"who": Personal("user")}})
+        @dataclass
+        class Second:
+            name: Annotated[str, Personal("user")]
+
+        self.start(types=[Order])
+        for made in First, Second:
+            card = release(made)
+            with self.worker(card):
+                self.client.send("ann", card.sign("Ann"))
+                self.erase("user/ann", code=USAGE if made is First else DONE)
+        self.assertNotIn("Ann", self.call("events", "card/ann").out)
+
+    def test_the_node_rejects_marks_that_do_not_fit(self):
+        @dataclass
+        class Misspelt:
+            user: str
+            name: Annotated[str, Personal("user", by="usr")]
+
+        @dataclass
+        class Number:
+            age: Annotated[int, Personal("user")]
+
+        self.start()
+        for made, why in (Misspelt, '`by` is "usr"'), (Number, "needs a stand-in"):
+            self.assertRaisesRegex(Error, why, asyncio.run, Worker(aggregate_of(made), nodes=self.node.url).serve())
+
+    def test_erase_checks_what_it_is_given(self):
+        self.start()
+        self.place("a", "42")
+        self.place("b", "zoë")
+        self.assertIn("--why", self.call("erase", "customer/42", code=USAGE).err)
+        self.assertIn("expected KIND/ID", self.erase("42", code=USAGE).err)
+        self.assertRegex(self.erase("custmer/42", code=USAGE).err, 'of a "custmer", only of: .*customer')
+        self.assertIn("no event names customer/4", self.erase("customer/4", code=REFUSED).err)
+        self.assertIn("line 2: expected KIND/ID", self.erase("-", code=USAGE, stdin="customer/1\r\n42\r\n").err)
+        self.assertIn("names nobody", self.erase("-", code=USAGE, stdin="\n").err)
+        self.assertIn("split the list", self.erase("-", code=USAGE, stdin="".join(
+            "customer/%d\n" % i for i in range(4001))).err)
+        self.assertIn("on standard input", self.erase(*["customer/1"] * 30, code=USAGE).err)
+        lines = 'customer/42 \r\n\r\n"customer/zoë"\r\ncustomer/42'
+        for saved in *map(lines.encode, ["utf-8", "utf-8-sig", "utf-16"]), lines.replace("\n", "").encode():
+            said = subprocess.check_output([troupe(), "erase", "-", "--dry-run", "--json", "--url", self.node.url],
+                                           input=saved, stderr=subprocess.DEVNULL)
+            self.assertEqual(json.loads(said)["changed"], 2)
+        self.assertEqual(self.data(Order, "a")[0].address, "Elm Street 1")
+
+    def test_redact_replaces_values_of_one_event(self):
+        redact = lambda *words, code=DONE: self.call("redact", *words, "--why", "a password", code=code)  # noqa: E731
+        self.start()
+        self.place("a", "42", "hunter2", metadata={"clerk": "bob"})
+        self.client.send("a", Order.ship())
+        self.assertIn("has no event 3", redact("order/a", "3", "--set", "address=x", code=REFUSED).err)
+        self.assertIn('no value at "adress"', redact("order/a", "1", "--set", "adress=x", code=REFUSED).err)
+        self.assertIn("no longer replay", redact("order/a", "1", "--set", "lines=7", code=REFUSED).err)
+        self.assertIn("is not JSON", redact("order/a", "1", "--set", "lines=[", code=USAGE).err)
+        self.assertIn("has no events", redact("order/b", "1", "--set", "address=x", code=REFUSED).err)
+        self.assertIn("no aggregate type", redact("ordr/a", "1", "--set", "address=x", code=USAGE).err)
+        self.assertIn("--set", redact("order/a", "1", code=USAGE).err)
+        redact("order/a", "1", "--set", "address=x", "--dry-run")
+        self.assertEqual(self.data(Order, "a")[0].address, "hunter2")
+        redact("order/a", "1", "--set", "address=not \"this\"", "--set", 'lines.1.sku="cap"', "--set", "born=null")
+        self.assertEqual(self.data(Order, "a"), [
+            customers.Placed("42", 'not "this"', [Line("cup", 'for Zoë "Z"'), Line("cap")]),
+            customers.Shipped("hunter2")])
+        self.assertEqual(next(iter(self.client.events(Order, "a"))).metadata, {"clerk": "bob"})
+        self.assertEqual(self.client.query("a", Order.destination()), 'not "this"')
+
+
+class InACluster(cluster.ClusterTest):
+    def plant(self, client, receiver, seed):
+        """Makes a customer with a mark in each place that data can be in. The timer is then cleared."""
+        dice = random.Random(seed)
+        marks = {place: "%024x" % dice.getrandbits(96) for place in PLACES}
+        id, customer = f"o{seed}", str(seed)
+        client.send(id, Order.place(customer, "poison " + marks["parked"], []))
+        client.send(id, Order.place(customer, marks["tag"], [Line("cup", marks["nested"]),
+                                                             Line("hat", marks["snapshot"][::-1])],
+                                    reply=marks["reply"]), metadata={"m": marks["metadata"]})
+        client.send(id, Order.echo(marks["echo"]), command_id="echo")
+        client.send(id, Order.mail(receiver.url("/mail"), marks["effect"]))
+        client.send(id, Order.remind(marks["timer"], 86400))
+        client.send(id, Order.remind(marks["fired"], 0))
+        for _ in range(12):
+            client.send(id, Order.visit(marks["event"]))
+        return marks
+
+    def test_no_file_of_three_nodes_a_view_or_a_new_backup_has_an_erased_person(self):
+        receiver = self.enterContext(Receiver())
+        nodes = self.start(3, "--snapshot-every", "5", "--effects-allow", receiver.destination, "--journal", "1M")
+        views, backup = (os.path.join(self.directory, name) for name in ("views", "backup"))
+        view = os.path.join(views, "parcels.db")
+        os.mkdir(views)
+        start_worker(self, self.url, view)
+        client = self.enterContext(Client(self.url))
+        marks, *neighbours = [self.plant(client, receiver, seed) for seed in range(4)]
+        receiver.wait(4)
+        until(self, lambda: rows(view, "SELECT count(*) FROM troupe_parked WHERE shard >= 0") == [(4,)], 120)
+        until(self, lambda: not self.call("effects", "list").lines and not self.call("timers").lines)
+        for node in nodes:  # A clean stop moves the records and snapshots into table and blob files.
+            node.terminate()
+            node.start()
+            self.wait_even(3)
+        client.send("o0", Order.visit(marks["event"]))  # and this one is in the journal
+        self.call("backup", backup + "/")
+        for directory in *(node.data for node in nodes), backup:
+            self.assertEqual(places_in(marks, directory) | {"snapshot"}, set(PLACES), directory)
+        self.assertIn(".blob", str(unpacked.found([marks["snapshot"]], self.directory)))
+        self.assertGreaterEqual(places_in(marks, views), {"tag", "parked"})
+
+        until(self, lambda: " running " in run_troupe("projection", "list", url=self.url).out)
+        self.assertIn("complete on every node", self.call("erase", "customer/0", "--why", "ticket 7").out)
+        self.call("backup", backup + "/", "--keep", "latest")
+        left = unpacked.found([*marks.values(), marks["snapshot"][::-1]], self.directory)
+        self.assertEqual([(mark, path) for mark, paths in left.items() for path in paths
+                          if mark not in (marks["tag"], marks["parked"]) or "MANIFEST" not in path], [])
+        for one in neighbours:
+            self.assertEqual(places_in(one, self.directory) | {"timer", "effect"}, set(PLACES))
+        self.check()
+        for node in nodes:
+            node.terminate()
+            verified = run_troupe("verify", node.data)
+            self.assertEqual(verified.code, DONE, verified.out + verified.err)
+            node.start()  # RocksDB writes its MANIFEST anew.
+            self.assertEqual(places_in(marks, node.data), set())
+
+    def secrets(self, count):
+        for i in range(count):
+            self.send(f"account/a-{i}", "Open")
+            self.send(f"account/a-{i}", "Deposit", {"amount": 5, "ref": f"secret-{i}-"})
+
+    def redact(self, i, *flags, code=DONE):
+        return self.call("redact", f"account/a-{i}", "2", "--set", "ref=gone", "--why", "x", *flags, code=code)
+
+    def test_a_node_that_was_away_and_a_new_node_bring_nothing_back(self):
+        nodes = self.start(3)
+        self.secrets(6)
+        nodes[2].kill9()
+        for i in range(4):
+            self.assertIn("keeps the data", self.redact(i, "--timeout", "2", code=UNAVAILABLE).err)
+        nodes[2].start()
+        self.add("n4")
+        self.wait_even(4)
+        self.call("sweep")
+        self.check()
+        self.assertEqual(set(unpacked.found([f"secret-{i}-" for i in range(6)], self.directory)),
+                         {"secret-4-", "secret-5-"})
+
+    def restored(self, backup, *flags):
+        """Returns the secrets in the restored files before any node has run, and what the restore said."""
+        data = tempfile.mkdtemp(dir=self.directory)
+        result = run_troupe("restore", backup, "--data", data, "--json", *flags)
+        self.assertEqual(result.code, DONE, result.err)
+        found = set(unpacked.found([f"secret-{i}-" for i in range(3)], data))
+        self.assertEqual(run_troupe("verify", data).code, DONE)
+        with Node(data=data) as node:
+            self.assertEqual(run_troupe("query", "account/a-0", "Balance", url=node.url).answer["reply"],
+                             {"balance": 5})
+            again = run_troupe("redact", "account/a-0", "2", "--set", "ref=again", "--why", "x", url=node.url)
+            self.assertEqual(again.code, DONE, again.err)
+            self.assertIn('"again"', run_troupe("events", "account/a-0", url=node.url).out)
+        return found, result
+
+    def test_a_restore_from_an_older_backup_erases_again(self):
+        self.start(1)
+        backup = os.path.join(self.directory, "backup/")
+        self.secrets(3)
+        before = str(self.call("backup", backup, "--json").answer["timeMs"])
+        self.redact(0)
+        self.call("delete", "account/a-2", "--why", "closed")
+        self.call("backup", backup)
+        self.assertEqual(self.restored(backup)[0], {"secret-1-", "secret-2-"})
+        found, said = self.restored(backup, "--at", before)
+        self.assertEqual((found, said.answer["erased"], said.answer["deletedLater"]),
+                         ({"secret-1-", "secret-2-"}, 1, ["account/a-2"]))
+        self.call("backup", backup, "--full")
+        self.assertEqual(self.restored(backup, "--at", before)[0], {"secret-1-", "secret-2-"})
+        self.assertEqual(self.restored(backup, "--backup", "1")[0], {"secret-1-", "secret-2-"})
+        self.assertIn("secret-0-", self.restored(backup, "--backup", "1", "--undo-erasures")[0])
+        self.call("restore", backup, "--backup", "1", "--only", "account/a-0", "--as", "account/copy")
+        self.assertEqual(self.call("events", "account/copy").lines[1]["data"]["ref"], "gone")
+        os.truncate(os.path.join(backup, max(name for name in os.listdir(backup) if name.endswith(".backup"))), 600)
+        self.assertIn("may be undone", self.restored(backup, "--backup", "1")[1].err)
+
+    def check_meter(self, node):
+        owner = {"owner": -7, "name": "Ann", "phones": ["1", "2"], "born": 1980,
+                 "homes": [{"street": "Elm " * 40, "zip": 5}, {"street": "Oak", "zip": 6}]}
+        self.send("meter/m", "Assign", owner)
+        self.send("meter/m", "Assign", {**owner, "owner": 7})
+        self.call("erase", "owner/-7", "--why", "x")
+        node.kill9()
+        node.start()
+        erased, other = (one["data"] for one in self.call("events", "meter/m").lines)
+        self.assertEqual(other, {**owner, "owner": 7})
+        self.assertEqual(json.loads(re.sub(r"erased-\d+-\d+", "E", json.dumps(erased))), {
+            "owner": -7, "name": "E", "phones": ["E", "E"], "born": 0,
+            "homes": [{"street": "E", "zip": 5}, {"street": "E", "zip": 6}]})
+        self.assertEqual(self.send("meter/m", "Tick")["seq"], 3)
+        self.call("redact", "meter/m", "2", "--set", "homes.1.zip=9", "--set", 'phones=["3"]', "--why", "x")
+        self.assertEqual(self.call("events", "meter/m").lines[1]["data"], {
+            **other, "phones": ["3"], "homes": [owner["homes"][0], {"street": "Oak", "zip": 9}]})
+        self.assertIn("event 2 (Assigned): field born: expected an unsigned",
+                      self.call("redact", "meter/m", "2", "--set", "born=soon", "--why", "x", code=REFUSED).err)
+
+    def test_c_in_the_node(self):
+        self.check_meter(*self.start(1, "--module", work_module.module("tests/fixtures/meter")))
+
+    def test_c_in_a_worker(self):
+        node, = self.start(1)
+        work_module.Worker(self, node.url, folder="tests/fixtures/meter")
+        self.check_meter(node)
+
+    def test_a_view_in_the_node_is_listed_until_it_is_rebuilt(self):
+        node, = self.start(1, "--projection", "account_ledger")
+        self.secrets(1)
+        holders = lambda: unpacked.found(["secret-0-"], node.data)  # noqa: E731
+        until(self, lambda: "account_ledger" in str(holders()))
+        self.assertIn("`troupe projection rebuild account_ledger`", self.redact(0, code=REFUSED).err)
+        self.call("projection", "rebuild", "account_ledger", "--wait")
+        until(self, lambda: "drop-old account_ledger" in self.call("sweep", "status").out)
+        self.call("projection", "drop-old", "account_ledger")
+        until(self, lambda: "account_ledger" not in self.call("sweep", "status").out)
+        self.redact(0)
+        self.assertFalse(holders())
+
+    def test_a_read_model_in_memory_is_listed_only_for_its_types_and_until_a_restart(self):
+        node, = self.start(1, "--roles", "write,view")
+        self.secrets(1)
+        self.assertNotIn("schedule", self.redact(0, code=REFUSED).err)
+        self.send("airport/AMS", "SetAirportMinimalGroundTime", {"minutes": 30})
+        self.call("delete", "airport/AMS", "--why", "x", "--now")
+        self.assertIn("schedule may still have deleted entities of the type airport in memory; restart",
+                      self.call("sweep", "status").out)
+        node.terminate()
+        node.start()
+        self.wait_even(1)
+        said = self.call("sweep", "status").out
+        self.assertEqual(("event_browser" in said, "schedule" in said), (True, False))
+
+    def test_the_audit_log_has_the_reason_but_not_the_person(self):
+        with SafeNode(args=["--module", work_module.module("tests/fixtures/meter")]) as node:
+            audit = lambda: run_troupe("audit", "--data", node.data).out  # noqa: E731
+            run_troupe("send", "meter/m", "Assign", '{"owner":987654321,"name":"Ann"}', "--data", node.data)
+            self.assertEqual(run_troupe("erase", "owner/987654321", "--why", "ticket 4711", "--data", node.data).code,
+                             DONE)
+            until(self, lambda: "Rewrite" in audit())
+            self.assertRegex(audit(), "ticket 4711.* " + hashlib.sha256(b"owner/987654321").hexdigest()[:16])
+            self.assertNotIn("987654321", audit())
+
+
+if __name__ == "__main__":
+    unittest.main()
