@@ -338,7 +338,8 @@ class Files(Case):
         self.run_it("backup", "verify", self.place, code=REFUSED, says=named + "(?s:.*)--backup 2")
         self.run_it("restore", self.place, "--data", self.folder + "/new", code=REFUSED, says=named)
         self.assertEqual(os.listdir(self.folder + "/new"), [])
-        self.restore("--backup", "2")
+        self.run_it("restore", self.place, "--data", self.folder + "/new", "--backup", "2",
+                    says="erasures and redactions may be undone by this restore.*" + named)
         self.run_it("backup", "list", made[1]["file"], code=USAGE, says="only what was new in backup 2")
         os.remove(made[1]["file"])
         self.run_it("backup", self.place, code=REFUSED, says="000002.backup is missing")
