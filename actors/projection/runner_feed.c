@@ -116,7 +116,8 @@ static void runner_feed_take_page(struct ac_projection_runner *runner, enum ac_p
 	if (runner->status.feed_waits) {
 		ac_projection_runner_recovered(runner, false);
 	}
-	page->again = runner->feed.peeked;
+	page->again =
+		runner->feed.peeked || lane == AC_PROJECTION_PEEK; /* Either may come first. */
 	runner->feed.peeked = lane == AC_PROJECTION_PEEK;
 	if (lane == AC_PROJECTION_POLL) {
 		/* The next page comes while this one is applied and committed. */
