@@ -28,6 +28,9 @@ MODELS = {
     "members": (["-DCHANGES=2"], ["-DCHANGES=3"], [["-DNO_OWN_TERM"], ["-DTWO_AT_ONCE", "-DCHANGES=3"]]),
     "handoff": (["-DTERMS=2"], ["-DTERMS=3", "-DLONG"],
                 [["-DNO_LEASE_END"], ["-DLEASE_AGAIN"], ["-DNO_VOTE_HOLD"], ["-DNO_MARGIN"], ["-DNO_OWN_TERM"]]),
+    "together": ([], [], [["-D" + fault] for fault in (
+        "UNSORTED", "SEND_EARLY", "ANSWER_EARLY", "NO_REFUSAL_ROW", "NO_VERDICT_ROW", "FORGET_EARLY", "NO_CHECK",
+        "GIVE_UP", "LOCKS_LOST", "NO_QUERY_WAIT")]),
 }
 
 
