@@ -77,5 +77,9 @@ void cmd_event_add(struct pr_buffer *line, const struct pr_event *event)
 		pr_json_bytes(line, "traceparent", event->traceparent);
 	}
 	event_json_add_metadata(line, event->metadata);
+	if (event->together.size > 0) {
+		pr_json_bytes(line, "together", event->together);
+		pr_json_uint(line, "togetherEvents", event->together_events);
+	}
 	pr_buffer_printf(line, ",\"shard\":%u,\"offset\":%" PRIu64, event->shard, event->offset);
 }

@@ -28,6 +28,7 @@ enum {
 	REC_NEEDS_SWEEP,
 	REC_PATCHES,
 	REC_STRIPPED,
+	REC_TOGETHER,
 };
 _Static_assert(REC_FIRST_SEQ == (int)PS_FIELD_FIRST_SEQ && REC_DEPENDS == (int)PS_FIELD_DEPENDS &&
 		       REC_TIMERS == (int)PS_FIELD_TIMERS && REC_STRIPPED == (int)PS_FIELD_STRIPPED,
@@ -181,6 +182,9 @@ static bool record_rare_field(struct ps_record *record, const struct field *f)
 		*(f->number == REC_PATCHES ? &record->patches : &record->stripped) =
 			(uint32_t)f->number_value;
 		return f->wire == PR_WIRE_VARINT && f->number_value <= UINT32_MAX;
+	case REC_TOGETHER:
+		record->together = f->bytes;
+		return f->wire == PR_WIRE_BYTES;
 	default:
 		return true;
 	}
@@ -332,12 +336,11 @@ rt_err ps_record_peek(struct rt_bytes bytes, struct ps_record *out)
 	return RT_OK;
 }
 
-/* Finds depends_on, by, traceparent and metadata, which follow the events. The events are skipped without
- * being parsed. */
+/* Finds the fields after the events that a feed shows. The events are skipped without being parsed. */
 static void record_find_causes(struct ps_record *record, const uint8_t *at, const uint8_t *end)
 {
 	struct field f;
-	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_METADATA) {
+	while (at < end && record_take_field(&at, end, &f) && f.number <= REC_TOGETHER) {
 		if (f.number == REC_DEPENDS && record_is_text(&f, PS_DEPENDS_MAX)) {
 			record->depends_on = f.bytes;
 		} else if (f.number == REC_BY && record_is_text(&f, PS_BY_MAX)) {
@@ -346,6 +349,8 @@ static void record_find_causes(struct ps_record *record, const uint8_t *at, cons
 			record->traceparent = f.bytes;
 		} else if (f.number == REC_METADATA && record_is_text(&f, PR_METADATA_MAX)) {
 			record->metadata = f.bytes;
+		} else if (f.number == REC_TOGETHER && f.wire == PR_WIRE_BYTES) {
+			record->together = f.bytes;
 		}
 	}
 }
@@ -427,7 +432,8 @@ size_t ps_record_size(const struct ps_record *head, const struct ps_event_out *e
 		      pr_bytes_size(head->timers) +
 		      (head->permissions == 0 ? 0 : 2 + SENDER_BYTES) +
 		      pr_wide_bytes_size(head->metadata) + pr_wide_number_size(head->catalog_mark) +
-		      pr_wide_number_size(head->boundary) + pr_wide_number_size(head->needs_sweep);
+		      pr_wide_number_size(head->boundary) + pr_wide_number_size(head->needs_sweep) +
+		      pr_wide_bytes_size(head->together);
 	for (uint32_t i = 0; i < head->event_count; i++) {
 		size_t body = event_size(&events[i]);
 		size += 1 + pr_varint_size(body) + body;
@@ -484,6 +490,7 @@ uint8_t *ps_record_encode(
 	at = pr_wide_number_put(at, REC_CATALOG_MARK, head->catalog_mark);
 	at = pr_wide_number_put(at, REC_BOUNDARY, head->boundary);
 	at = pr_wide_number_put(at, REC_NEEDS_SWEEP, head->needs_sweep);
+	at = pr_wide_bytes_put(at, REC_TOGETHER, head->together);
 	RT_DASSERT((size_t)(at - start) == ps_record_size(head, events));
 	return at;
 }

@@ -23,6 +23,8 @@ enum {
 	EV_BY,
 	EV_TRACEPARENT,
 	EV_METADATA,
+	EV_TOGETHER,
+	EV_TOGETHER_EVENTS,
 };
 enum {
 	PAGE_EVENT = 1,
@@ -80,6 +82,10 @@ static bool event_page_field(
 		return pr_field_text(field, &out->traceparent);
 	case EV_METADATA:
 		return pr_field_text(field, &out->metadata);
+	case EV_TOGETHER:
+		return pr_field_text(field, &out->together);
+	case EV_TOGETHER_EVENTS:
+		return pr_field_u32(field, &out->together_events);
 	default:
 		return true;
 	}
@@ -199,7 +205,8 @@ size_t pr_event_body_size(const struct pr_event *event)
 	       pr_bytes_size(event->command_id) + event->tags.size +
 	       pr_bytes_size(event->depends_on) + pr_number_size(event->index) +
 	       pr_bytes_size(event->by) + pr_bytes_size(event->traceparent) +
-	       pr_wide_bytes_size(event->metadata);
+	       pr_wide_bytes_size(event->metadata) + pr_wide_bytes_size(event->together) +
+	       pr_wide_number_size(event->together_events);
 }
 
 uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_size)
@@ -220,7 +227,9 @@ uint8_t *pr_event_put(uint8_t *at, const struct pr_event *event, size_t body_siz
 	at = pr_number_put(at, EV_INDEX, event->index);
 	at = pr_bytes_put(at, EV_BY, event->by);
 	at = pr_bytes_put(at, EV_TRACEPARENT, event->traceparent);
-	return pr_wide_bytes_put(at, EV_METADATA, event->metadata);
+	at = pr_wide_bytes_put(at, EV_METADATA, event->metadata);
+	at = pr_wide_bytes_put(at, EV_TOGETHER, event->together);
+	return pr_wide_number_put(at, EV_TOGETHER_EVENTS, event->together_events);
 }
 
 size_t pr_page_rest_size(const struct pr_page *page)

@@ -20,7 +20,8 @@
 
 struct pr_event {
 	struct rt_bytes type, id, manifest, payload, command_id, depends_on, by, traceparent;
-	struct rt_bytes metadata;
+	struct rt_bytes metadata, together;
+	uint32_t together_events;
 	struct rt_bytes tags; /* the encoded tags; iterate with pr_event_next_tag */
 	uint64_t seq, offset, time_ms;
 	uint32_t shard, version, index;

@@ -53,6 +53,8 @@ struct pr_status_fields {
 	char led, underReplicated, unreadable, commits, elections, handOvers, handOversFailed,
 		lagRecords, voterLagRecords, behindShards, entity, reason, fired, lateMs, inMemory,
 		parked, unsent, orders, behindMs, triesAgain, halted, haltedAt;
+	/* A thread's together */
+	char together, committed, locked, stalled, verdicts, lockedMs, locks, shard, waitsForShard;
 	/* projections, and the detailed status of one projection */
 	char lagEvents, lagMs, caughtUp, forgets, changes, createdMs, applied, heldShards,
 		rebuilding, waits, oldBytes, rebuildBytes, otherBytes, slot, otherCluster,

@@ -21,6 +21,7 @@
 #define AC_ANSWER_INLINE 48u
 
 struct ac_call;
+struct ac_part;
 /* A FIFO list of calls, linked by `next`. A zeroed struct is an empty list. */
 struct ac_calls {
 	struct ac_call *first, *last;
@@ -65,6 +66,7 @@ struct ac_call {
 	struct rt_message mailbox_link; /* links the call into its entity's mailbox */
 	uint64_t hash;
 	struct ac_firing *firing; /* the timer that sent the command; NULL if no timer did */
+	struct ac_part *part;     /* NULL unless the command is a part of a transaction */
 	/* The call waits for a leader until this time; 0 if it has not waited yet. */
 	uint64_t held_until_ms;
 	bool forwarded; /* true if another node forwarded the call; it is not forwarded again */

@@ -1,4 +1,5 @@
 /* declared_check.c - validates a worker's declaration: names, counts, fields and event versions. */
+#include "actors/contract/alone.h"
 #include "actors/contract/declared_core.h"
 #include "actors/contract/personal.h"
 #include "runtime/base/printable.h"
@@ -302,5 +303,6 @@ rt_err ac_declared_check(Troupe__Work__Type *type, struct rt_errinfo *info)
 	}
 	RT_TRY(ac_personal_check(type, info));
 	RT_TRY(declared_check_signatures(type, "command", type->commands, type->n_commands, info));
+	RT_TRY(ac_never_alone_check(type, info));
 	return declared_check_signatures(type, "query", type->queries, type->n_queries, info);
 }

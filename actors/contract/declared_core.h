@@ -28,6 +28,8 @@ struct ac_type {
 	Troupe__Work__Personal **personal;
 	size_t personal_count;
 	const struct troupe_personal *personal_from;
+	char **never_alone; /* likewise (alone.c); the names are borrowed */
+	size_t never_alone_count, never_alone_cap;
 };
 
 struct ac_registry {

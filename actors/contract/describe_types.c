@@ -1,5 +1,6 @@
 /* describe_types.c - responds to calls of kind TYPES with the commands, queries and events of
  * aggregate types. */
+#include "actors/contract/alone.h"
 #include "actors/contract/call.h"
 #include "actors/contract/catalog.h"
 #include "actors/contract/module_declaration.h"
@@ -205,6 +206,7 @@ static void describe_declaration(const struct ac_type *type, struct pr_buffer *t
 	shown.catalog = NULL;
 	shown.personal = ac_type_personal(type).marks;
 	shown.n_personal = ac_type_personal(type).count;
+	ac_type_declare_never_alone(type, &shown);
 	pr_json_print_message(&shown.base, text);
 	rt_arena_done(&arena);
 }

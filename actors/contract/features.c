@@ -16,6 +16,7 @@ static const struct {
 	[AC_FEATURE_DROPPED_TYPES] = {"dropped-types-are-free", 1, "0.8.0"},
 	[AC_FEATURE_METADATA] = {"metadata", 2, "0.10.0"},
 	[AC_FEATURE_SWEEPS] = {"sweeps", 3, "0.12.0"},
+	[AC_FEATURE_TOGETHER] = {"together", 4, "0.13.0"},
 };
 
 uint32_t ac_features_level(const struct ac_registry *registry)

@@ -21,7 +21,7 @@
 #include "actors/contract/registry.h"
 
 /* The highest feature level that this build supports. Versions up to 0.7.0 have level 0. */
-#define AC_FEATURE_LEVEL 3u
+#define AC_FEATURE_LEVEL 4u
 
 enum ac_feature {
 	/* Every member reports its version, and refuses nodes and stores with an incompatible
@@ -36,6 +36,9 @@ enum ac_feature {
 	/* Entities may be deleted, and logs swept. This is gated because an older node would serve a
 	 * deleted entity, and keep what the others remove. */
 	AC_FEATURE_SWEEPS,
+	/* Commands may be sent together. This is gated because an older leader would ignore a lock, and
+	 * an older node would not check the permissions of the parts. */
+	AC_FEATURE_TOGETHER,
 	AC_FEATURES
 };
 

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/contract/alone.h"
 #include "actors/contract/codec.h"
 #include "proto/field.h"
 #include "proto/json_value.h"
@@ -67,6 +68,10 @@ static rt_err plans_check_command(const struct reading *reading, struct ps_timer
 		return rt_errinfo_set(reading->info, RT_E_INVAL, "%s has no command \"%.*s\"",
 			ac_type_aggregate(type)->name, plans_shown(timer->command),
 			(const char *)timer->command.data);
+	}
+	if (ac_type_is_never_alone(type, timer->command)) {
+		return rt_errinfo_set(reading->info, RT_E_INVAL,
+			"the command %.*s must not be sent alone", RT_BYTES_ARG(timer->command));
 	}
 	if (timer->payload.size > AC_TIMER_BYTES) {
 		return rt_errinfo_set(reading->info, RT_E_TOOLARGE,

@@ -52,6 +52,7 @@ void ac_registry_free(struct ac_registry *registry)
 	}
 	for (uint32_t i = 0; i < registry->count; i++) {
 		free(registry->types[i].personal);
+		free(registry->types[i].never_alone);
 	}
 	for (uint32_t i = 0; i < registry->module_count; i++) {
 		dlclose(registry->modules[i]);

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "actors/contract/alone.h"
 #include "actors/contract/declared_core.h"
 #include "actors/contract/module_code.h"
 #include "actors/contract/personal.h"
@@ -120,6 +121,9 @@ static rt_err module_load(struct ac_registry *registry, const char *file, struct
 		RT_TRY(check_abi("application", application->abi, TROUPE_APPLICATION_ABI, info));
 		RT_TRY(ac_registry_add_application(registry, application, info));
 	}
+	const struct troupe_never_alone *never_alone = dlsym(handle, "troupe_never_alone");
+	RT_TRY(never_alone != NULL ? ac_registry_add_never_alone(registry, never_alone, info)
+				   : RT_OK);
 	const struct troupe_personal *personal = dlsym(handle, "troupe_personal");
 	return personal != NULL ? ac_registry_add_personal(registry, personal, info) : RT_OK;
 }

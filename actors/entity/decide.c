@@ -2,12 +2,14 @@
  * aggregate's decide and evolve functions, and appends the record to the shard's log. */
 #include <inttypes.h>
 
+#include "actors/contract/alone.h"
 #include "actors/contract/content_hash.h"
 #include "actors/contract/copy_command.h"
 #include "actors/contract/crash_blame.h"
 #include "actors/contract/plans.h"
 #include "actors/contract/sweep_calls.h"
 #include "actors/contract/timer_calls.h"
+#include "actors/contract/together_calls.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
@@ -194,19 +196,33 @@ const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 	if (ps_record_size(&head, decision->events) > PS_RECORD_MAX) {
 		return "the record of one command is over 1 MiB";
 	}
-	uint64_t offset = ac_shard_append(shard, &head, decision->events);
+	return call->part != NULL ? call->part->write(entity, call, &head, decision)
+				  : ac_decision_append(entity, call, key, &head, decision);
+}
+
+void ac_decision_note(
+	struct ac_entity *entity, uint64_t offset, const struct ps_record *head, size_t size)
+{
+	entity->last_offset = offset;
+	entity->seq += head->event_count;
+	entity->snapshots.events += head->event_count;
+	entity->snapshots.bytes += size;
+	if (head->boundary == PS_BOUNDARY_ENDS) {
+		ac_deletion_note(entity, &(struct ac_deleted){head->time_ms, entity->seq, offset});
+	}
+}
+
+const char *ac_decision_append(struct ac_entity *entity, struct ac_call *call,
+	const struct ac_key *key, const struct ps_record *head, const struct ac_decision *decision)
+{
+	struct ac_shard *shard = entity->shard;
+	uint64_t offset = ac_shard_append(shard, head, decision->events);
 	if (offset == 0) {
 		return "no memory for the record";
 	}
 	ac_dedupe_add(&shard->dedupe, key, offset);
-	entity->last_offset = offset;
-	entity->seq += decision->event_count;
-	entity->snapshots.events += decision->event_count;
-	entity->snapshots.bytes += decision->size;
-	if (head.boundary == PS_BOUNDARY_ENDS) {
-		ac_deletion_note(entity, &(struct ac_deleted){head.time_ms, entity->seq, offset});
-	}
-	ac_count(&host->count.events, decision->event_count);
+	ac_decision_note(entity, offset, head, decision->size);
+	ac_count(&shard->host->count.events, decision->event_count);
 	call->out.code = TROUPE__CODE__CODE_OK;
 	call->out.offset = offset;
 	call->out.seq = entity->seq;
@@ -234,6 +250,16 @@ bool ac_decision_is_expected(struct ac_call *call, uint64_t seq)
 		return false;
 	}
 	return true;
+}
+
+bool ac_decision_has_company(const struct ac_type *type, struct ac_call *call)
+{
+	if (call->part != NULL || !ac_type_is_never_alone(type, call->in.name)) {
+		return true;
+	}
+	ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST, AC_NEVER_ALONE,
+		RT_BYTES_ARG(call->in.name), RT_BYTES_ARG(call->in.type));
+	return false;
 }
 
 /* A caller who sends the same id to the same entity, with another token or command, learns nothing
@@ -355,6 +381,7 @@ static void decision_make(struct ac_entity *entity, struct ac_call *call, const 
 	const struct troupe_command_type *type = &entity->aggregate->commands[index];
 	ProtobufCMessage *message = ac_payload_read(&host->codec, call, type->message);
 	if (message == NULL || !ac_payload_is_whole(call, message) ||
+		!ac_decision_has_company(entity->type, call) ||
 		ac_blame_refuses_decision(call, entity->seq)) {
 		ac_answer(host, call);
 		return;
@@ -382,7 +409,9 @@ static bool decision_take_repeat(
 {
 	struct ac_shard *shard = entity->shard;
 	uint64_t offset = 0;
-	bool looked = call->out.repeated; /* No record with this id is the call's. */
+	/* No record with this id is the call's. */
+	bool looked =
+		call->out.repeated || (call->part != NULL && call->part->lookup == AC_PART_NEVER);
 	call->out.repeated = false;
 	enum ac_seen seen = looked ? AC_SEEN_NEVER : ac_dedupe_find(&shard->dedupe, key, &offset);
 	if (seen != AC_SEEN_NEVER) {
@@ -390,6 +419,16 @@ static bool decision_take_repeat(
 		ac_repeat_lookup(entity, call, offset);
 	}
 	return seen != AC_SEEN_NEVER;
+}
+
+/* Returns true, with the call failed, if it only asks for a stored response. */
+static bool decision_is_only_lookup(struct ac_call *call)
+{
+	if (call->part == NULL || call->part->lookup != AC_PART_ONLY_LOOKUP) {
+		return false;
+	}
+	ac_call_fail(call, TROUPE__CODE__CODE_GONE, "the response is no longer stored");
+	return true;
 }
 
 static void decision_query(struct ac_entity *entity, struct ac_call *call)
@@ -428,7 +467,7 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 		if (call->firing == NULL && decision_take_repeat(entity, call, &key)) {
 			/* The call was taken. A timer's command is new as long as the timer is
 			 * set. */
-		} else if (ac_decision_is_outdated(call)) {
+		} else if (ac_decision_is_outdated(call) || decision_is_only_lookup(call)) {
 			ac_answer(host, call);
 		} else if (host->read_only &&
 			   !ac_reserve_take(&host->reserve, ac_reserve_use_of(&call->in),

@@ -30,7 +30,7 @@ static void wait_for_state(struct ac_entity *entity, struct ac_call *call)
 
 static bool entity_is_open(const struct ac_entity *entity)
 {
-	return entity->status == AC_READY && !entity->reload &&
+	return entity->status == AC_READY && !entity->reload && !entity->locked &&
 	       (entity->proxy == NULL || ac_proxy_is_open(entity->proxy));
 }
 

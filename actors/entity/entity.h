@@ -53,6 +53,7 @@ struct ac_entity {
 	enum ac_entity_state status;
 	bool reload;  /* the state differs from the log, and must be reloaded once `pending` is 0 */
 	bool leaving; /* the shard was dropped, so the entity hands its calls back */
+	bool locked;  /* the state has prepared events, and calls wait for their release (lock.h) */
 	uint32_t queued; /* number of calls in the mailbox that are not handled yet */
 	/* Number of things that keep the entity in memory: responses that wait for a commit, disk
 	 * lookups, and running code. */
@@ -119,6 +120,9 @@ void ac_snapshot_at_passivation(struct ac_entity *entity);
 uint64_t ac_snapshot_due_at(const struct ac_entity *entity);
 /* Keeps a copy of `state`, the entity's serialized current state, as the snapshot to store next. */
 void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t version);
+/* A snapshot that is taken under a lock waits for the release. This gives it the sequence number and
+ * offset of the release, or discards it if `seq` is 0. */
+void ac_snapshot_unlock(struct ac_entity *entity, uint64_t seq, uint64_t offset);
 /* Stores the snapshot that was taken, provided that its events are committed. */
 void ac_snapshot_store(struct ac_entity *entity);
 
@@ -155,6 +159,15 @@ bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *d
  * committed. Returns NULL on success, or the reason why nothing was written. */
 const char *ac_decision_write(struct ac_entity *entity, struct ac_call *call,
 	const struct ac_key *key, const struct ac_decision *decision);
+/* The second half of ac_decision_write, for a record that is complete. */
+const char *ac_decision_append(struct ac_entity *entity, struct ac_call *call,
+	const struct ac_key *key, const struct ps_record *head, const struct ac_decision *decision);
+/* Counts a record that was appended, whose events have `size` bytes, toward the entity. */
+void ac_decision_note(
+	struct ac_entity *entity, uint64_t offset, const struct ps_record *head, size_t size);
+/* Returns false, with the call failed as BAD_REQUEST, if this is a command that the type allows only
+ * together with others, and it was sent alone. */
+bool ac_decision_has_company(const struct ac_type *type, struct ac_call *call);
 /* Sends a response that depends on the entity's state: at once if all the entity's records are
  * committed, and otherwise when they are. */
 void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);

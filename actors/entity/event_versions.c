@@ -8,6 +8,7 @@
 #include "actors/contract/declared.h"
 #include "actors/contract/sweep_calls.h"
 #include "persistence/key.h"
+#include "persistence/together.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/log.h"
@@ -104,6 +105,13 @@ static struct rt_bytes versions_type_of(struct rt_bytes pid)
 	return type;
 }
 
+/* Prepared events count from their lock on, because no node can reject them afterwards. */
+static struct rt_bytes versions_events_of(const struct ps_record *record)
+{
+	struct ps_record prepared;
+	return ps_together_prepared(record, &prepared) ? prepared.events : record->events;
+}
+
 static rt_err versions_readable(
 	const struct ac_registry *registry, const struct event_name *name, struct rt_errinfo *info)
 {
@@ -151,7 +159,7 @@ rt_err ac_versions_add(struct ac_versions *versions, struct ps_round *round, str
 rt_err ac_versions_record(struct ac_versions *versions, struct ps_round *round,
 	const struct ac_registry *registry, const struct ps_record *record, struct rt_errinfo *info)
 {
-	struct rt_bytes rest = record->events;
+	struct rt_bytes rest = versions_events_of(record);
 	struct ps_event event;
 	rt_err found = RT_OK;
 	while (ps_record_next_event(&rest, &event)) {
@@ -170,7 +178,7 @@ rt_err ac_versions_record(struct ac_versions *versions, struct ps_round *round,
 rt_err ac_versions_store(struct ac_versions *versions, struct ps_store *store,
 	const struct ps_record *record, struct rt_errinfo *info)
 {
-	struct rt_bytes rest = record->events;
+	struct rt_bytes rest = versions_events_of(record);
 	struct ps_event event;
 	while (ps_record_next_event(&rest, &event) && !ac_event_is_deleted(event.manifest)) {
 		uint8_t bytes[AC_VERSIONS_KEY_BYTES];

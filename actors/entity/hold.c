@@ -1,7 +1,7 @@
 /* hold.c - queues the calls of a held entity, and passivates it. */
 #include "actors/entity/hold.h"
 
-#include "actors/entity/entity.h"
+#include "actors/entity/lock.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 
@@ -36,7 +36,8 @@ bool ac_hold_is_quiet(struct ac_shard *shard, struct rt_bytes pid)
 	} else if (entity != NULL && !ac_entity_passivate(entity)) {
 		return false;
 	}
-	return !ac_stream_is_reading(shard, pid);
+	return !ac_stream_is_reading(shard, pid) &&
+	       ac_lock_find(shard, shard->hold.hash, pid) == NULL;
 }
 
 void ac_hold_end(struct ac_shard *shard, uint64_t offset)

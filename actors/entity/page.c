@@ -6,6 +6,7 @@
 
 #include "actors/contract/sweep_calls.h"
 #include "persistence/patch.h"
+#include "persistence/together.h"
 #include "proto/event_page.h"
 #include "runtime/base/array.h"
 
@@ -63,8 +64,9 @@ static void put_json(struct ac_page *page, struct ac_codec *codec, struct pr_eve
 }
 
 /* What all events of a record have in common. */
-static struct pr_event page_common(const struct ac_page_row *row)
+static struct pr_event page_common(const struct ac_page_row *row, char id[2 * PR_TOGETHER_ID])
 {
+	struct ps_together together;
 	struct pr_event event = {.shard = row->shard,
 		.offset = row->offset,
 		.seq = row->record->first_seq,
@@ -75,6 +77,12 @@ static struct pr_event page_common(const struct ac_page_row *row)
 		.traceparent = row->record->traceparent,
 		.metadata = row->record->metadata};
 	ac_pid_split(row->record->pid, &event.type, &event.id);
+	if (row->record->together.size > 0 &&
+		ps_together_unpack(row->record->together, &together)) {
+		rt_put_hex(id, rt_bytes_of(together.id, PR_TOGETHER_ID));
+		event.together = rt_bytes_of(id, 2 * PR_TOGETHER_ID);
+		event.together_events = together.events;
+	}
 	return event;
 }
 
@@ -82,7 +90,8 @@ rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec, const struct ac
 	uint64_t *from_seq)
 {
 	struct rt_bytes cursor = row->record->events;
-	struct pr_event event = page_common(row);
+	char together[2 * PR_TOGETHER_ID];
+	struct pr_event event = page_common(row, together);
 	struct ps_event stored;
 	size_t size = page->size;
 	uint32_t count = page->count;
@@ -121,7 +130,8 @@ rt_err ac_page_add(struct ac_page *page, struct ac_codec *codec, const struct ac
 
 void ac_page_add_patch(struct ac_page *page, const struct ac_page_row *row)
 {
-	struct pr_event event = page_common(row);
+	char together[2 * PR_TOGETHER_ID];
+	struct pr_event event = page_common(row, together);
 	event.manifest = rt_bytes_str(PS_CHANGED_EVENT);
 	event.version = 1;
 	event.payload = ps_patch_notice(row->record);

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/contract/together_calls.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/proxy.h"
 #include "actors/entity/reply.h"
@@ -144,6 +145,10 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 	if (!ac_payload_check(&proxy->shard->host->codec, call, signature.message, out)) {
 		return false;
 	}
+	if (call->in.kind == TROUPE__KIND__KIND_COMMAND &&
+		!ac_decision_has_company(proxy->assignment.type, call)) {
+		return false;
+	}
 	if (signature.message != NULL && ac_call_is_of_process(call)) {
 		const ProtobufCMessage *message =
 			ac_payload_read(&proxy->shard->host->codec, call, signature.message);
@@ -165,6 +170,13 @@ static bool turn_check_payload(struct ac_proxy *proxy, struct ac_call *call,
 	return true;
 }
 
+/* A part that takes a lock ends its turn, because later calls would be decided on its events. */
+static bool turn_has_ended(const struct ac_proxy *proxy)
+{
+	const struct ac_part *part = proxy->asked.count > 0 ? proxy->asked.last->part : NULL;
+	return part != NULL && !part->is_last;
+}
+
 /* The first calls, up to one that the node has to look at when the others are decided. */
 static void turn_put_asks(struct ac_proxy *proxy, struct pr_buffer *text)
 {
@@ -175,7 +187,7 @@ static void turn_put_asks(struct ac_proxy *proxy, struct pr_buffer *text)
 	bool moving = false;
 	uint64_t now_ms = rt_thread_now_ms(proxy->shard->host->thread);
 	while (proxy->calls.count > 0 && proxy->asked.count < most && text->size < end &&
-		turn_may_have(proxy, proxy->calls.first, moving) &&
+		!turn_has_ended(proxy) && turn_may_have(proxy, proxy->calls.first, moving) &&
 		ac_sessions_fatal_ms(proxy->shard->host->proxies.sessions, proxy->assignment.type,
 			proxy->calls.first, now_ms) == 0 &&
 		ac_proxy_reads(proxy->assignment.type, proxy->calls.first, &codec->arena, &fit)) {

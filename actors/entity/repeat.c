@@ -10,6 +10,7 @@
 #include "actors/contract/declared.h"
 #include "actors/contract/sweep_calls.h"
 #include "actors/contract/timer_calls.h"
+#include "actors/contract/together_calls.h"
 #include "actors/entity/entity.h"
 #include "actors/entity/reply.h"
 #include "proto/troupe.pb-c.h"
@@ -84,6 +85,27 @@ static void answer_from(struct repeat *repeat, const struct troupe_command_type 
 	ac_count(&repeat->entity->shard->host->count.repeated, 1);
 }
 
+/* The command id belongs to the first part of a transaction. The record of a later part has it too, but
+ * only that transaction finds the record. `stored` is NULL for the record of a single command. */
+static enum ac_sender_match repeat_compare(const struct ac_call *call,
+	const struct ps_record *record, const struct ps_together *stored)
+{
+	const struct ac_part *part = call->part;
+	if (part != NULL && part->lookup != AC_PART_BY_COMMAND_ID) {
+		return stored != NULL && memcmp(stored->id, part->together.id, PR_TOGETHER_ID) == 0
+			       ? AC_SENDER_REPEAT
+			       : AC_SENDER_OTHER;
+	}
+	if (stored != NULL && stored->position > 0) {
+		return AC_SENDER_OTHER;
+	}
+	const enum ac_sender_match match = ac_sender_compare(&call->in, call->content, record);
+	const uint32_t parts = part != NULL ? part->together.parts : 0;
+	return match == AC_SENDER_REPEAT && parts != (stored != NULL ? stored->parts : 0)
+		       ? AC_SENDER_REUSED
+		       : match;
+}
+
 /* Returns true if the call has its response. False: the record is another sender's. */
 static bool repeat_match(struct repeat *repeat, const struct ps_record *record)
 {
@@ -99,7 +121,12 @@ static bool repeat_match(struct repeat *repeat, const struct ps_record *record)
 	if (record->content != 0 && !repeat_compute_content(entity, call, command)) {
 		return true;
 	}
-	enum ac_sender_match match = ac_sender_compare(&call->in, call->content, record);
+	struct ps_together stored;
+	enum ac_sender_match match = repeat_compare(
+		call, record, ps_together_unpack(record->together, &stored) ? &stored : NULL);
+	if (match == AC_SENDER_REPEAT && call->part != NULL) {
+		call->part->together = stored;
+	}
 	if (match == AC_SENDER_REPEAT) {
 		answer_from(repeat, command, record);
 	} else if (match == AC_SENDER_REUSED) {

@@ -7,6 +7,7 @@
 #include "actors/contract/crash_blame.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/hold.h"
+#include "actors/entity/lock.h"
 #include "actors/entity/proxy.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
@@ -138,12 +139,14 @@ void ac_shard_done(struct ac_shard *shard)
 	}
 	forget_passivated(shard);
 	free(shard->table);
+	free(shard->locks);
 	free(shard->pending);
 	ac_dedupe_done(&shard->dedupe);
 	ac_unindexed_clear(&shard->unindexed);
 	ac_unindexed_clear(&shard->patches);
 	shard->host = NULL;
 	shard->table = NULL;
+	shard->locks = NULL;
 	shard->pending = NULL;
 	shard->entry_count = 0;
 	shard->leading = false;
@@ -181,10 +184,17 @@ void ac_hand_back(struct ac_host *host, struct ac_call *call)
 	host->moved(host, call);
 }
 
-static bool is_stream_call(const struct ac_call *call)
+bool ac_call_reads_store(const struct ac_call *call)
 {
 	return call->in.kind == TROUPE__KIND__KIND_EVENTS ||
 	       call->in.kind == TROUPE__KIND__KIND_STATE;
+}
+
+void ac_shard_read_store(struct ac_shard *shard, struct ac_call *call)
+{
+	const struct ac_type *type = ac_registry_known(shard->host->codec.registry, call->in.type);
+	RT_ASSERT(type != NULL); /* sh_calls_check */
+	ac_stream_call(shard, type, call);
 }
 
 static void not_served(struct ac_shard *shard, struct ac_call *call)
@@ -212,12 +222,15 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 	if (shard->hold.is_on && ac_hold_take(shard, call)) {
 		return;
 	}
-	const struct ac_type *type = ac_registry_known(host->codec.registry, call->in.type);
-	RT_ASSERT(type != NULL); /* sh_calls_check */
-	if (is_stream_call(call)) {
-		ac_stream_call(shard, type, call);
+	if (shard->lock_count > 0 && ac_lock_take(shard, call)) {
 		return;
 	}
+	if (ac_call_reads_store(call)) {
+		ac_shard_read_store(shard, call);
+		return;
+	}
+	const struct ac_type *type = ac_registry_known(host->codec.registry, call->in.type);
+	RT_ASSERT(type != NULL); /* sh_calls_check */
 	uint8_t at[PS_PID_MAX];
 	struct rt_bytes pid = ac_call_pid(call, at);
 	struct ac_entity *entity = ac_entity_find(shard, call->hash, pid);
@@ -242,14 +255,12 @@ void ac_shard_read(struct ac_shard *shard, struct ac_call *call)
 	call->out.shard = shard->index;
 	if (host->failed) {
 		not_served(shard, call);
-	} else if (!is_stream_call(call) && call->in.kind != TROUPE__KIND__KIND_QUERY) {
+	} else if (!ac_call_reads_store(call) && call->in.kind != TROUPE__KIND__KIND_QUERY) {
 		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
 			"field stale: is allowed only for reads");
 		ac_answer(host, call);
 	} else if (!ac_offset_wait_begin(shard, call, true)) {
-		const struct ac_type *type = ac_registry_known(host->codec.registry, call->in.type);
-		RT_ASSERT(type != NULL); /* sh_calls_check */
-		ac_stream_call(shard, type, call);
+		ac_shard_read_store(shard, call);
 	}
 }
 
@@ -266,6 +277,10 @@ uint64_t ac_shard_append(
 			    events[i].version) != RT_OK) {
 			return 0;
 		}
+	}
+	if (head->together.size > 0 && head->event_count == 0 &&
+		ac_versions_record(&host->versions, round, NULL, head, NULL) != RT_OK) {
+		return 0;
 	}
 	if (ac_catalog_mark_note(shard, round, head) != RT_OK) {
 		return 0;
@@ -341,9 +356,10 @@ static void note_committed(struct ac_shard *shard)
 		if (item->offset > shard->committed) {
 			return;
 		}
-		if (item->kind == AC_PENDING_RECORD && item->entity != NULL &&
-			item->offset > shard->noted) {
-			ac_unindexed_add(&shard->unindexed, item->offset, item->entity->hash);
+		if (item->kind == AC_PENDING_RECORD && item->offset > shard->noted &&
+			(item->entity != NULL || item->call->part != NULL)) {
+			ac_unindexed_add(&shard->unindexed, item->offset,
+				item->entity != NULL ? item->entity->hash : item->call->hash);
 			shard->noted = item->offset;
 		}
 	}

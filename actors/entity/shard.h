@@ -40,6 +40,7 @@ TAILQ_HEAD(ac_offset_waits, ac_offset_wait);
 TAILQ_HEAD(ac_uses, ac_entity);
 LIST_HEAD(ac_entities, ac_entity);
 LIST_HEAD(ac_waiters, ac_waiter);
+LIST_HEAD(ac_locks, ac_lock);
 
 /* Statistics of one shard thread. Only that thread writes them; any thread may read them with
  * relaxed atomics. */
@@ -190,6 +191,8 @@ struct ac_shard {
 	struct ac_unindexed unindexed;
 	struct ac_unindexed patches; /* like `unindexed`, for the records of patches */
 	struct ac_hold hold;
+	struct ac_locks *locks; /* hash table of locks, by persistence id (lock.h) */
+	uint32_t lock_count;
 	struct ac_passivated passivated; /* its bytes count toward host->memory */
 	/* Reads and long polls of single entities that are in progress. */
 	struct ac_waiters waiters;
@@ -238,6 +241,10 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call);
  * ac_shard_call, where a call with in.stale skips host->confirm. The call always gets a
  * response. */
 void ac_shard_read(struct ac_shard *shard, struct ac_call *call);
+/* Serves a query, or a read of state or events, from the records that are committed here. */
+void ac_shard_read_store(struct ac_shard *shard, struct ac_call *call);
+/* Returns true for a read of state or events, which never goes to an entity in memory. */
+bool ac_call_reads_store(const struct ac_call *call);
 #define AC_OFFSET_WAIT_MS 5000u
 /* Adds a record, of an entity or of the shard itself, to the open round. Returns its offset, or 0
  * if memory is short. */

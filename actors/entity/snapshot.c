@@ -19,6 +19,8 @@
  * another compressed block. */
 #define EVENT_COST_BYTES  4096u
 
+#define AWAITS_RELEASE UINT64_MAX /* as the offset of a snapshot */
+
 /* False: this state cannot be saved. */
 static bool snapshot_encode(struct ac_entity *entity)
 {
@@ -59,9 +61,21 @@ void ac_snapshot_keep(struct ac_entity *entity, struct rt_bytes state, uint32_t 
 	rt_bytes_put(copy, state);
 	rt_bytes_free(entity->snapshots.taken.state);
 	entity->snapshots.taken = (struct ps_snapshot){.seq = entity->seq,
-		.offset = entity->last_offset,
+		.offset = entity->locked ? AWAITS_RELEASE : entity->last_offset,
 		.version = version,
 		.state = rt_bytes_of(copy, state.size)};
+}
+
+void ac_snapshot_unlock(struct ac_entity *entity, uint64_t seq, uint64_t offset)
+{
+	struct ps_snapshot *taken = &entity->snapshots.taken;
+	if (taken->offset == AWAITS_RELEASE && seq == 0) {
+		rt_bytes_free(taken->state);
+		*taken = (struct ps_snapshot){0};
+	} else if (taken->offset == AWAITS_RELEASE) {
+		taken->seq = seq;
+		taken->offset = offset;
+	}
 }
 
 static void snapshot_take(struct ac_entity *entity)

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "proto/field.h"
+#include "proto/together.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/hash.h"
 #include "runtime/base/text.h"
@@ -144,6 +145,34 @@ static bool fields_read_protobuf(struct fields *fields, struct rt_bytes rest)
 	return got == 0;
 }
 
+/* Adds the values of each part under the name "partN", and one value for all their targets. Returns
+ * false if there are too many. */
+static bool fields_read_parts(struct fields *fields, const struct pr_parts *parts)
+{
+	uint64_t targets = 0;
+	bool good = true;
+	for (const struct pr_part *part = parts->at; good && part < parts->at + parts->count;
+		part++) {
+		const struct rt_bytes names[] = {part->type, part->id, part->name};
+		json_t *value = part->json ? json_loadb((const char *)part->payload.data,
+						     part->payload.size, JSON_ALLOW_NUL, NULL)
+					   : NULL;
+		char path[16];
+		for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+			targets = rt_hash_mix(targets + rt_hash(names[i].data, names[i].size));
+		}
+		snprintf(path, sizeof(path), "part%u", (unsigned)(part - parts->at));
+		if (value == NULL) {
+			good = fields_add(
+				fields, path, rt_hash(part->payload.data, part->payload.size));
+		} else if (json_object_size(value) > 0) {
+			good = fields_add_json(fields, path, value, 1);
+		}
+		json_decref(value);
+	}
+	return good && fields_add(fields, "parts", targets);
+}
+
 /* ---- entries ---- */
 static ProtobufCBinaryData entry_copy(struct rt_bytes bytes, size_t most)
 {
@@ -156,16 +185,22 @@ Troupe__Journal__Entry *ac_entry_new(const struct pr_call *command)
 {
 	struct rt_bytes payload = command->payload;
 	struct fields fields;
+	struct pr_parts parts;
+	struct rt_errinfo info;
+	const bool is_together =
+		pr_together_is_call(command) && pr_parts_read(payload, 1, &parts, &info) == RT_OK;
 	fields.count = 0;
-	if (payload.size > 0 &&
-		!(command->json ? fields_read_json : fields_read_protobuf)(&fields, payload)) {
+	if (is_together ? !fields_read_parts(&fields, &parts)
+			: payload.size > 0 &&
+				  !(command->json ? fields_read_json : fields_read_protobuf)(
+					  &fields, payload)) {
 		fields.count = 0;
 		(void)fields_add(&fields, "", rt_hash(payload.data, payload.size));
 	}
 	Troupe__Journal__Entry *entry = RT_MUST(malloc(sizeof(*entry)));
 	troupe__journal__entry__init(entry);
-	entry->type = entry_copy(command->type, PR_TYPE_MAX + 1);
-	entry->id = entry_copy(command->id, PR_ID_MAX + 1);
+	entry->type = entry_copy(is_together ? parts.at[0].type : command->type, PR_TYPE_MAX + 1);
+	entry->id = entry_copy(is_together ? parts.at[0].id : command->id, PR_ID_MAX + 1);
 	entry->name = entry_copy(command->name, PR_ID_MAX);
 	entry->json = command->json;
 	entry->fields = RT_MUST(calloc(fields.count + 1, sizeof(Troupe__Journal__Field *)));

@@ -2,6 +2,7 @@
  * dispatches calls, and handles changes of leadership. */
 #include "actors/entity/reply.h"
 #include "actors/timers/timers_core.h"
+#include "persistence/together.h"
 #include "proto/utf8.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock_skip.h"
@@ -173,6 +174,9 @@ void ac_timers_note(struct ac_shard *shard, uint64_t offset, const struct ps_rec
 	for (uint32_t i = 0;
 		timers != NULL && timers->leading && ps_timers_next(&rest, &row.packed, &row.timer);
 		i++) {
+		if (rt_bytes_is(row.timer.pid, PS_TOGETHER_PID)) {
+			continue;
+		}
 		row.ticket = ps_ticket(offset, i);
 		row.timer.pid = row.timer.pid.size > 0 ? row.timer.pid : record->pid;
 		ac_timer_cache_put(&timers->cache, ac_timer_new(&row));

@@ -121,6 +121,8 @@ static void add_thread(
 	sh_region_quarantined(region, text);
 	pr_json_key(text, PR_FIELD(timers));
 	sh_region_timers(region, text);
+	pr_json_key(text, PR_FIELD(together));
+	sh_region_together(region, text);
 	pr_json_key(text, PR_FIELD(processes));
 	ac_processes_status(processes, text);
 	pr_buffer_str(text, "}");

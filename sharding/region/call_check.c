@@ -30,7 +30,8 @@ static bool check_is_cluster(const struct ac_call *call)
 static bool check_names_shard(const struct ac_call *call)
 {
 	return sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
-	       ac_timers_is_call(&call->in) || ac_sweeps_is_call(&call->in);
+	       ac_timers_is_call(&call->in) || ac_sweeps_is_call(&call->in) ||
+	       ac_locks_is_call(&call->in);
 }
 
 void sh_region_address(struct ac_call *call, uint32_t shard_count)
@@ -61,6 +62,15 @@ static const char *check_depends(const struct ac_call *call, uint32_t shard_coun
 	return pr_shard_offsets_parse(call->in.depends_on, shard_count, &places);
 }
 
+/* A process manager or schedule would take BAD_REQUEST as final. It has to retry instead, since this
+ * node may only be late in learning of the upgrade. */
+static uint32_t check_code_while_off(const struct ac_call *call)
+{
+	return call->in.settled && call->in.content == AC_CONTENT_GIVEN
+		       ? TROUPE__CODE__CODE_UNAVAILABLE
+		       : TROUPE__CODE__CODE_BAD_REQUEST;
+}
+
 /* Returns false if the call has failed. An object without keys becomes no metadata. */
 static bool check_metadata(const struct ac_registry *registry, struct ac_call *call)
 {
@@ -84,20 +94,73 @@ static bool check_metadata(const struct ac_registry *registry, struct ac_call *c
 	if (call->forwarded || ac_feature_is_on(registry, AC_FEATURE_METADATA)) {
 		return true;
 	}
-	/* A process manager or schedule would take BAD_REQUEST as final. It has to retry instead,
-	 * since this node may only be late in learning of the upgrade. */
-	bool automatic = call->in.settled && call->in.content == AC_CONTENT_GIVEN;
-	ac_call_fail(call,
-		automatic ? TROUPE__CODE__CODE_UNAVAILABLE : TROUPE__CODE__CODE_BAD_REQUEST,
+	ac_call_fail(call, check_code_while_off(call),
 		PR_METADATA_ERROR
 		"the feature is still off; run `troupe cluster upgrade` once every "
 		"node has version 0.10.0 or later");
 	return false;
 }
 
+static rt_err check_part(const struct pr_part *part, struct rt_errinfo *info)
+{
+	const struct ac_call probe = {.in = pr_part_call(part)};
+	if (!ac_type_name_is_good(part->type) || check_is_cluster(&probe)) {
+		return rt_errinfo_set(info, RT_E_INVAL,
+			"part %u: field type: needs the name of an application's aggregate",
+			part->index);
+	}
+	if (!ac_id_is_good(part->id)) {
+		return rt_errinfo_set(
+			info, RT_E_INVAL, "part %u: " AC_ID_NEEDS, part->index, PR_ID_MAX);
+	}
+	return part->name.size > 0 && part->name.size <= PR_NAME_MAX && part->name.data[0] != '$'
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_INVAL,
+				 "part %u: field name: needs one of the aggregate's own commands",
+				 part->index);
+}
+
+/* Addresses a "$Together" to its first part. Returns false if the call has failed. */
+static bool check_together(const struct ac_registry *registry, struct ac_call *call)
+{
+	struct pr_call *in = &call->in;
+	struct pr_parts parts;
+	struct rt_errinfo info;
+	rt_err err =
+		in->json ? rt_errinfo_set(&info, RT_E_INVAL,
+				   "the payload of " PR_TOGETHER_COMMAND
+				   " must be a Batch in protobuf; over HTTP use POST /v1/together")
+			 : pr_parts_read(in->payload, PR_PARTS_MIN, &parts, &info);
+	for (uint32_t i = 0; err == RT_OK && i < parts.count; i++) {
+		err = check_part(&parts.at[i], &info);
+	}
+	if (err == RT_OK && in->expected != 0) {
+		err = rt_errinfo_set(&info, RT_E_INVAL, "field expected: give it for each part");
+	}
+	if (err != RT_OK) {
+		ac_call_fail(call,
+			err == RT_E_TOOLARGE ? TROUPE__CODE__CODE_TOO_LARGE
+					     : TROUPE__CODE__CODE_BAD_REQUEST,
+			"%s", info.text);
+		return false;
+	}
+	const bool is_addressed = rt_bytes_equal(in->type, parts.at[0].type) &&
+				  rt_bytes_equal(in->id, parts.at[0].id);
+	if (call->forwarded ? !is_addressed : !ac_feature_is_on(registry, AC_FEATURE_TOGETHER)) {
+		ac_call_fail(call, check_code_while_off(call), AC_TOGETHER_IS_OFF);
+		return false;
+	}
+	in->type = parts.at[0].type;
+	in->id = parts.at[0].id;
+	return true;
+}
+
 bool sh_calls_check(const struct ac_registry *registry, uint32_t shard_count, struct ac_call *call)
 {
 	const char *wrong = check_depends(call, shard_count);
+	if (pr_together_is_call(&call->in) && !check_together(registry, call)) {
+		return false;
+	}
 	if (!ac_type_name_is_good(call->in.type) && !check_names_shard(call) &&
 		!ac_consumers_is_call(&call->in) &&
 		ac_registry_find(registry, call->in.type) == NULL) {

@@ -158,6 +158,30 @@ static void calls_sweeps(struct sh_group *group, struct ac_call *call)
 	}
 }
 
+/* An older node forwards the call without checking its parts, so the leader checks the gate too. */
+static void calls_together(struct sh_group *group, struct ac_call *call)
+{
+	struct sh_region *region = group->region;
+	const bool is_new = pr_together_is_call(&call->in);
+	if (is_new &&
+		(region->host.proxies.closing ||
+			!ac_feature_is_on(region->host.codec.registry, AC_FEATURE_TOGETHER))) {
+		ac_call_fail(call, TROUPE__CODE__CODE_UNAVAILABLE, "%s",
+			region->host.proxies.closing ? "the node is shutting down"
+						     : AC_TOGETHER_IS_OFF);
+		sh_calls_answer(region, call);
+	} else {
+		ac_together_call(region->together, &group->shard, call);
+	}
+}
+
+static bool calls_pass_transfer(const struct sh_group *group, const struct ac_call *call)
+{
+	return group->transfer.to == 0 ||
+	       ((ac_part_is_call(&call->in) || ac_locks_is_call(&call->in)) &&
+		       sh_transfer_awaits_callers(group));
+}
+
 static void calls_serve(struct sh_group *group, struct ac_call *call)
 {
 	if (call->in.kind == TROUPE__KIND__KIND_CLUSTER) {
@@ -168,6 +192,8 @@ static void calls_serve(struct sh_group *group, struct ac_call *call)
 		calls_timers(group, call);
 	} else if (ac_sweeps_is_call(&call->in)) {
 		calls_sweeps(group, call);
+	} else if (ac_together_is_call(&call->in)) {
+		calls_together(group, call);
 	} else if (ac_consumers_is_call(&call->in) && group->region->options.consumers != NULL) {
 		ac_consumers_call(group->region->options.consumers, call);
 	} else {
@@ -225,9 +251,10 @@ void sh_calls_route(struct sh_region *region, struct ac_call *call)
 	} else if (call->in.stale && sh_calls_is_read(call) && sh_group_is_member(group) &&
 		   group->serve.unreadable_why[0] == '\0' && !sh_find_is_call(&call->in) &&
 		   !ac_timers_is_call(&call->in) && !ac_consumers_is_call(&call->in) &&
-		   !ac_sweeps_is_call(&call->in) && sh_serve_is_consistent(group)) {
+		   !ac_sweeps_is_call(&call->in) && !ac_locks_is_call(&call->in) &&
+		   sh_serve_is_consistent(group)) {
 		ac_shard_read(&group->shard, call);
-	} else if (group->serve.state == SH_SERVING && group->transfer.to == 0) {
+	} else if (group->serve.state == SH_SERVING && calls_pass_transfer(group, call)) {
 		calls_serve(group, call);
 	} else if (calls_are_stuck(group)) {
 		calls_stuck(group, call);
@@ -247,6 +274,7 @@ void sh_region_call(struct sh_region *region, struct ac_call *call)
 {
 	call->forwarded = false;
 	call->firing = NULL;
+	call->part = NULL;
 	call->held_until_ms = 0;
 	sh_unknown_types_admit(region, call);
 }

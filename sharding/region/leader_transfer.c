@@ -144,12 +144,20 @@ static void transfer_give_up(struct sh_group *group, uint64_t now_ms)
 	sh_calls_wake(group);
 }
 
+bool sh_transfer_awaits_callers(const struct sh_group *group)
+{
+	const struct sh_transfer *transfer = &group->transfer;
+	const uint64_t half_ms = sh_replica_raft(group->replica)->settings.election_ms / 2;
+	return !transfer->asked && sh_region_now_ms(group->region) + half_ms < transfer->until_ms &&
+	       ac_together_has_callers(group->region->together, &group->shard);
+}
+
 static void transfer_advance(struct sh_group *group, uint64_t now_ms)
 {
 	const struct sh_raft *raft = sh_replica_raft(group->replica);
 	struct sh_transfer *transfer = &group->transfer;
 	bool quiet = group->shard.pending_count == 0 && group->shard.entry_count == 0 &&
-		     raft->commit == raft->last;
+		     raft->commit == raft->last && !sh_transfer_awaits_callers(group);
 	if (!transfer->asked && quiet) {
 		transfer->asked = true;
 		ac_shard_snapshot_hot(&group->shard);

@@ -6,8 +6,10 @@
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/entity.h"
 #include "runtime/base/assert.h"
+#include "runtime/base/container.h"
 #include "runtime/base/hash.h"
 #include "sharding/region/region_core.h"
+#include "sharding/shard.h"
 
 void sh_region_fail(struct sh_region *region, rt_err err)
 {
@@ -124,6 +126,11 @@ static rt_err region_open_groups(struct sh_region *region, struct rt_errinfo *in
 	return RT_OK;
 }
 
+static void region_locks_loaded(struct ac_shard *shard)
+{
+	sh_serve_prepare(RT_CONTAINER(shard, struct sh_group, shard));
+}
+
 rt_err sh_region_open(
 	const struct sh_region_options *options, struct sh_region **out, struct rt_errinfo *info)
 {
@@ -142,6 +149,9 @@ rt_err sh_region_open(
 	ac_host_init(&region->host);
 	region->sweeps = ac_sweeps_new(&(struct ac_sweeps_options){&region->host,
 		options->shard_count, sh_time_port.is_open, options->submit, options->arg});
+	region->together = ac_together_new(
+		&(struct ac_together_options){&region->host, options->shard_count, sh_shard_of_hash,
+			sh_time_port.is_open, region_locks_loaded, options->submit, options->arg});
 	rt_err err = region_open_groups(region, info);
 	if (err == RT_OK) {
 		err = sh_coord_open(region);
@@ -167,6 +177,7 @@ void sh_region_free(struct sh_region *region)
 		ac_timers_free(region->groups[i].shard.timers);
 	}
 	ac_sweeps_free(region->sweeps);
+	ac_together_free(region->together);
 	sh_rounds_done(&region->rounds);
 	sh_outgoing_done(&region->outgoing);
 	sh_forwards_done(&region->forwards);
@@ -271,6 +282,7 @@ void sh_region_stop(struct sh_region *region)
 	rt_timer_stop(region->host.thread, &region->calls.sweep);
 	rt_timer_stop(region->host.thread, &region->coord.timer);
 	sh_fetches_stop(region);
+	ac_together_stop(region->together);
 	for (uint32_t i = 0; i < region->count; i++) {
 		ac_sweeps_leave(region->sweeps, &region->groups[i].shard);
 		ac_shard_done(&region->groups[i].shard);
@@ -279,6 +291,11 @@ void sh_region_stop(struct sh_region *region)
 		sh_rounds_discard(region);
 	}
 	ps_stage_flush(region->host.stage);
+}
+
+void sh_region_together(const struct sh_region *region, struct pr_buffer *out)
+{
+	ac_together_add_status(region->together, out);
 }
 
 struct ac_host *sh_region_host(struct sh_region *region)

@@ -170,6 +170,8 @@ struct ac_host *sh_region_host(struct sh_region *region);
 void sh_region_quarantined(struct sh_region *region, struct pr_buffer *out);
 /* Appends the timer statistics of the shards that the region leads to out, as a JSON object. */
 void sh_region_timers(const struct sh_region *region, struct pr_buffer *out);
+/* Appends a JSON object about the transactions of the shards that the region leads. */
+void sh_region_together(const struct sh_region *region, struct pr_buffer *out);
 /* Returns the shard's replica, or NULL if another thread owns the shard. For the status and the
  * simulator's checks. */
 const struct sh_replica *sh_region_replica(const struct sh_region *region, uint32_t shard);

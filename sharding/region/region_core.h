@@ -15,6 +15,7 @@
 #include "actors/entity/shard.h"
 #include "actors/sweep/sweeps.h"
 #include "actors/timers/timers.h"
+#include "actors/together/together.h"
 #include "persistence/catchup.h"
 #include "persistence/reader.h"
 #include "persistence/sweep.h"
@@ -309,6 +310,9 @@ void sh_transfer_prefer(struct sh_group *group, const Troupe__Cluster__Placement
 	bool stays, uint64_t now_ms);
 /* Postpones transfers of a group that has just begun to serve here. */
 void sh_transfer_hold_off(struct sh_group *group);
+/* Returns true while a transfer waits for the transactions that began in the group. Until then the
+ * group goes on serving the steps of transactions. */
+bool sh_transfer_awaits_callers(const struct sh_group *group);
 /* Ends the group's transfer, because the group is no longer served here. */
 void sh_transfer_end(struct sh_group *group);
 /* Advances or abandons the transfers in progress, at the end of each turn. */
@@ -518,6 +522,7 @@ struct sh_region {
 	struct sh_space space;
 	struct sh_coord coord;
 	struct ac_sweeps *sweeps;
+	struct ac_together *together;
 	size_t snapshot_bytes; /* snapshots.c: of all groups */
 };
 

@@ -34,13 +34,18 @@ static void host_moved(struct ac_host *host, struct ac_call *call)
 		call->done(call);
 		return;
 	}
+	if (call->part != NULL) {
+		call->part->is_handed_back = true;
+		call->done(call);
+		return;
+	}
 	sh_calls_again((struct sh_region *)(void *)host, call);
 }
 
 static void host_answered(struct ac_host *host, struct ac_call *call)
 {
 	struct sh_region *region = (struct sh_region *)(void *)host;
-	if (call->firing != NULL) {
+	if (call->firing != NULL || call->part != NULL) {
 		call->done(call);
 		return;
 	}

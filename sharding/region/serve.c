@@ -189,6 +189,7 @@ static void serve_begin(struct sh_group *group)
 	if (sh_region_is_meta(region, group->shard.index)) {
 		sh_coord_lead(group);
 	} else {
+		ac_together_lead(region->together, &group->shard);
 		ac_timers_lead(group->shard.timers);
 	}
 	if (serve_processes(group) != NULL) {
@@ -213,7 +214,9 @@ void sh_serve_prepare(struct sh_group *group)
 	if (serve->state == SH_PREPARING && !serve->catching && !sh_region_is_dropped(region) &&
 		raft->lead.transferee == 0 && serve->staged >= raft->last &&
 		serve->unreadable_why[0] == '\0' && !ps_sweep_blocks_leader(serve_sweeps(group)) &&
-		sh_secret_is_ready(group)) {
+		sh_secret_is_ready(group) &&
+		(sh_region_is_meta(region, group->shard.index) ||
+			ac_together_is_ready(region->together, &group->shard, serve->staged))) {
 		serve_begin(group);
 	}
 }
@@ -237,6 +240,7 @@ static void serve_drop_shard(struct sh_group *group, const char *why, uint64_t k
 	ac_sweeps_leave(group->region->sweeps, shard);
 	if (shard->timers != NULL) {
 		ac_timers_leave(shard->timers);
+		ac_together_leave(group->region->together, shard);
 	}
 	ac_shard_drop(shard, why, kept_upto);
 }

@@ -9,12 +9,43 @@
 
 static void unknown_types_ask(struct sh_region *region);
 
+/* Returns the call's type or, for a "$Together", that of its first part whose type is not known. */
+static struct rt_bytes unknown_types_of(const struct sh_region *region, const struct ac_call *call)
+{
+	struct pr_parts parts;
+	struct rt_errinfo info;
+	if (pr_together_is_call(&call->in) &&
+		pr_parts_read(call->in.payload, 0, &parts, &info) == RT_OK) {
+		for (uint32_t i = 0; i < parts.count; i++) {
+			if (ac_registry_known(region->host.codec.registry, parts.at[i].type) ==
+				NULL) {
+				return parts.at[i].type;
+			}
+		}
+	}
+	return call->in.type;
+}
+
 static bool unknown_types_is_known(const struct sh_region *region, const struct ac_call *call)
 {
-	return ac_registry_known(region->host.codec.registry, call->in.type) != NULL ||
+	return ac_registry_known(region->host.codec.registry, unknown_types_of(region, call)) !=
+		       NULL ||
 	       sh_log_is_call(&call->in) || sh_find_is_call(&call->in) ||
 	       ac_timers_is_call(&call->in) || ac_consumers_is_call(&call->in) ||
-	       ac_sweeps_is_call(&call->in);
+	       ac_sweeps_is_call(&call->in) || ac_locks_is_call(&call->in);
+}
+
+/* A step goes on even if its type is not known, because only its shard can give a verdict. */
+static void unknown_types_give_up(struct sh_region *region, struct ac_call *call, bool sure)
+{
+	if (ac_part_is_call(&call->in) ||
+		(pr_together_is_call(&call->in) && unknown_types_is_known(region, call))) {
+		sh_calls_route(region, call);
+		return;
+	}
+	call->in.type = unknown_types_of(region, call);
+	ac_call_no_type(call, sure);
+	sh_calls_answer(region, call);
 }
 
 /* Those whose type was published meanwhile go on, in their order. */
@@ -28,7 +59,8 @@ static void unknown_types_release(struct sh_region *region)
 		for (uint32_t left = lists[i]->count; left > 0; left--) {
 			struct ac_call *call = ac_calls_take(lists[i]);
 			/* Not one that is published during this walk: its first calls are passed. */
-			if (ac_registry_published_index(registry, call->in.type) < published) {
+			if (ac_registry_published_index(registry, call->in.type) < published &&
+				!pr_together_is_call(&call->in)) {
 				sh_calls_route(region, call);
 			} else {
 				ac_calls_add(lists[i], call);
@@ -46,8 +78,7 @@ static void unknown_types_decide(struct rt_thread *thread, struct rt_post *post)
 	(void)thread;
 	unknown_types_release(region);
 	while ((call = ac_calls_take(&unknown_types->asked)) != NULL) {
-		ac_call_no_type(call, unknown_types->sure);
-		sh_calls_answer(region, call);
+		unknown_types_give_up(region, call, unknown_types->sure);
 	}
 	unknown_types->asking = false;
 	unknown_types_ask(region);
@@ -82,8 +113,7 @@ void sh_unknown_types_admit(struct sh_region *region, struct ac_call *call)
 		}
 		sh_calls_route(region, call);
 	} else if (region->options.catalog == NULL || region->life >= SH_CLOSING) {
-		ac_call_no_type(call, region->options.catalog == NULL);
-		sh_calls_answer(region, call);
+		unknown_types_give_up(region, call, region->options.catalog == NULL);
 	} else {
 		ac_calls_add(&unknown_types->next, call);
 		unknown_types_ask(region);

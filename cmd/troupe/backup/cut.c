@@ -1,6 +1,7 @@
 /* cut.c - extends a restore point until it includes the causes of all its records. */
 #include "cmd/troupe/backup/cut.h"
 
+#include "persistence/together.h"
 #include "proto/shard_offsets.h"
 #include "runtime/base/assert.h"
 
@@ -51,23 +52,35 @@ static void walk_want(struct walk *walk, uint32_t shard, uint64_t offset)
 
 /* ---- causes that records name ---- */
 
-/* Extends the cut to the records in depends_on. Nodes do not validate that field, so an offset that
- * did not exist yet is ignored. */
-static void walk_want_causes(struct walk *walk, const struct tr_stored *stored)
+/* Nodes do not validate depends_on, so an offset that did not exist yet is ignored. */
+static void walk_want_cause(
+	struct walk *walk, const struct tr_stored *stored, struct pr_shard_offset cause)
 {
 	const struct tr_cut *cut = walk->cut;
 	const struct ps_backup_part *part = &cut->backup->parts[walk->part];
-	struct pr_shard_offsets places;
-	if (stored->record.depends_on.size == 0 || pr_shard_offsets_parse(stored->record.depends_on,
-							   cut_shards(cut), &places) != NULL) {
-		return;
-	}
 	part += stored->offset > part->ends[stored->shard].second_asked &&
 		walk->part < cut_last_part(cut);
-	for (const struct pr_shard_offset *at = places.at; at < places.at + places.count; at++) {
-		if (at->offset <= part->ends[at->shard].offset) {
-			walk_want(walk, at->shard, at->offset);
-		}
+	if (cause.shard < cut_shards(cut) && cause.offset <= part->ends[cause.shard].offset) {
+		walk_want(walk, cause.shard, cause.offset);
+	}
+}
+
+/* Extends the cut to the records in depends_on, and to the previous record of a transaction. */
+static void walk_want_causes(struct walk *walk, const struct tr_stored *stored)
+{
+	const struct ps_record *record = &stored->record;
+	struct pr_shard_offsets places;
+	struct ps_together together;
+	if (ps_together_unpack(record->together, &together)) {
+		walk_want_cause(walk, stored,
+			(struct pr_shard_offset){together.cause_shard, together.cause_offset});
+	}
+	if (record->depends_on.size == 0 ||
+		pr_shard_offsets_parse(record->depends_on, cut_shards(walk->cut), &places) != NULL) {
+		return;
+	}
+	for (uint32_t i = 0; i < places.count; i++) {
+		walk_want_cause(walk, stored, places.at[i]);
 	}
 }
 

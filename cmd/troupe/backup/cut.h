@@ -3,7 +3,7 @@
  * that they depend on.
  *
  * A cut is a prefix of each shard's log. With each record it includes the records named in its
- * depends_on. With each command of a process manager it includes the earlier commands for the same
+ * depends_on and in its field `together`. With each command of a process manager it includes the earlier commands for the same
  * event, since the process manager may have seen their outcomes. These rules only ever extend the
  * cut, so a wrong depends_on adds records and loses none.
  *

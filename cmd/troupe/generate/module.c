@@ -77,7 +77,7 @@ static void module_prune(json_t *value)
 {
 	static const char unused[] =
 		" snapshot_version oldest older evolve_code upcast_code number "
-		"numbers oneof catalog personal ";
+		"numbers oneof catalog personal neverAlone ";
 	for (size_t i = 0; i < json_array_size(value); i++) {
 		module_prune(json_array_get(value, i));
 	}

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "actors/contract/alone.h"
 #include "actors/contract/declared.h"
 #include "actors/contract/module_code.h"
 #include "actors/contract/module_declaration.h"
@@ -48,6 +49,7 @@ void tr_hello_add(struct tr_buffer *hello, const struct ac_type *from, const cha
 	type->code = code;
 	type->personal = ac_type_personal(from).marks;
 	type->n_personal = ac_type_personal(from).count;
+	ac_type_declare_never_alone(from, type);
 	type->label = cmd_text_field(label);
 	/* Machine code cannot be attributed to events, so each gets the module's digest. */
 	for (size_t i = 0; i < type->n_events; i++) {
@@ -73,7 +75,8 @@ char *tr_hello_print_type(const struct tr_buffer *hello, const char *name)
 	}
 	troupe__work__hello__free_unpacked(all, NULL);
 	json_t *type = cmd_json_take(&text);
-	(void)json_object_del(type, "personal"); /* A node before 0.12.0 would reject the member. */
+	(void)json_object_del(type, "personal"); /* An older node would reject these members. */
+	(void)json_object_del(type, "neverAlone");
 	char *json = json_dumps(type, JSON_COMPACT);
 	json_decref(type);
 	return json;

@@ -12,6 +12,7 @@
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/content_hash.h"
 #include "actors/contract/timer_calls.h"
+#include "actors/contract/together_calls.h"
 #include "actors/process/positional.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "proto/call_kinds.h"
@@ -360,6 +361,9 @@ struct ac_call *td_auth_admit(
 		/* It has its response. */
 	} else if (!td_auth_may(auth, caller, in)) {
 		td_auth_deny(auth, caller, call);
+	} else if (ac_part_is_call(in)) {
+		ac_call_fail(call, TROUPE__CODE__CODE_BAD_REQUEST,
+			"only nodes may send " AC_PART_COMMAND);
 	} else if (admit_asks_who_calls(in)) {
 		struct pr_buffer text = {0};
 		td_auth_describe(auth, caller, &text);

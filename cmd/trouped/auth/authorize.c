@@ -11,6 +11,7 @@
 #include "actors/contract/registry.h"
 #include "actors/contract/sweep_calls.h"
 #include "actors/contract/timer_calls.h"
+#include "actors/contract/together_calls.h"
 #include "actors/process/positional.h"
 #include "cmd/trouped/auth/auth_core.h"
 #include "persistence/key.h"
@@ -219,7 +220,7 @@ static bool authorize_application_entity(const struct check *check, const struct
 {
 	const struct rt_bytes parts[] = {in->type, in->id, in->name};
 	enum ac_verb verb = authorize_verb_of(in);
-	if (ac_copy_is_command(in->name)) {
+	if (ac_copy_is_command(in->name) || pr_together_is_call(in) || ac_part_is_call(in)) {
 		return authorize_admin(check);
 	}
 	if (verb == AC_MAY_COMMAND && ac_delete_is_command(in->name)) {
@@ -441,9 +442,30 @@ static bool authorize_own_entity(const struct check *check)
 						      : authorize_admin(check);
 }
 
+/* Each part needs its own permission. The node rejects parts that cannot be read here. */
+static bool authorize_together(const struct check *check)
+{
+	const struct pr_call *in = check->in;
+	struct pr_parts parts;
+	struct rt_errinfo info;
+	if (pr_parts_read(in->payload, 1, &parts, &info) != RT_OK) {
+		return authorize_verb(check, AC_MAY_COMMAND);
+	}
+	bool met = !ac_positional_is_process_command(in) || authorize_process_id(check, in);
+	for (uint32_t i = 0; met && i < parts.count; i++) {
+		const struct pr_call part = pr_part_call(&parts.at[i]);
+		met = authorize_is_own_type(part.type) ? authorize_admin(check)
+						       : authorize_application_entity(check, &part);
+	}
+	return met;
+}
+
 static bool authorize_entity(const struct check *check)
 {
 	const struct pr_call *in = check->in;
+	if (pr_together_is_call(in)) {
+		return authorize_together(check);
+	}
 	if (!authorize_is_own_type(in->type)) {
 		return authorize_application_entity(check, in);
 	}

@@ -228,6 +228,13 @@ struct troupe_personal {
 	uint32_t version;     /* of the event as it is stored; 0 means the current one */
 };
 
+/* A command that the node accepts only together with others (docs/together.md). A module exports
+ * these as `const struct troupe_never_alone troupe_never_alone[]`, which ends with an entry whose type
+ * is NULL. */
+struct troupe_never_alone {
+	const char *type, *command;
+};
+
 /* The list of aggregates in a shared library that is loaded with --module FILE.so. The library
  * exports it as `const struct troupe_module troupe_module`. */
 struct troupe_module {

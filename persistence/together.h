@@ -1,0 +1,35 @@
+/*
+ * together.h - what a log holds of a transaction: troupe.Together of persistence/record.proto, and the
+ * rows of locks and verdicts, which are stored as timers.
+ *
+ * Memory: decoded values borrow the bytes that they were decoded from.
+ */
+#ifndef PERSISTENCE_TOGETHER_H
+#define PERSISTENCE_TOGETHER_H
+
+#include "persistence/record.h"
+#include "proto/together.h"
+
+#define PS_TOGETHER_BYTES 64u /* the most that ps_together_pack writes */
+/* The owner and the queue of the rows. A lock has the part's prepared record in `what`, and the
+ * message for the next part in `payload`. A verdict has a Together in `what`, and no payload. */
+#define PS_TOGETHER_PID   "$together|all"
+#define PS_TOGETHER_QUEUE "$together"
+
+struct ps_together { /* record.proto explains the fields */
+	uint8_t id[PR_TOGETHER_ID];
+	uint32_t parts, position, events;
+	uint32_t code, failed;
+	uint32_t cause_shard;
+	uint64_t cause_offset;
+};
+
+struct rt_bytes ps_together_pack(
+	const struct ps_together *together, uint8_t out[PS_TOGETHER_BYTES]);
+/* Returns false if the bytes are empty or malformed. */
+bool ps_together_unpack(struct rt_bytes packed, struct ps_together *out);
+
+/* Returns true if the record takes a lock. *out is then the record that the release will write. */
+bool ps_together_prepared(const struct ps_record *record, struct ps_record *out);
+
+#endif
