@@ -117,6 +117,7 @@ static void chain_answered(void *owner, const struct ac_call *call)
 	}
 	const struct rt_bytes error = rt_text_truncate(call->out.error, sizeof(txn->error) - 1);
 	*rt_bytes_put(txn->error, error) = '\0';
+	txn->error[strcspn(txn->error, ";")] = '\0'; /* What follows is advice for a client. */
 	txn->retry_ms = ac_together_now_ms(txn->home) +
 			rt_backoff_ms(txn->attempts++, RETRY_MS, RETRY_MAX_MS);
 }

@@ -2,12 +2,16 @@
 #include "cmd/troupe/commands.h"
 
 const struct tr_command tr_commands[] = {
-	{"send", "TYPE/ID COMMAND [JSON]", "send a command to an entity",
+	{"send", "TYPE/ID COMMAND [JSON] [+ ...]", "send a command, or several together",
 		"JSON holds the command's fields (default: {}); - reads it from standard input.\n"
 		"Prints {\"ok\":true,\"seq\":...}. With exit code 1 it prints\n"
 		"{\"refused\":\"why\"} or {\"conflict\":true,\"seq\":CURRENT}.\n"
-		"  troupe send account/alice Deposit '{\"amount\": 1000000}'\n",
-		2, 3, TR_FLAG_CLIENT | TR_FLAG_SEND, tr_send},
+		"  troupe send account/alice Deposit '{\"amount\": 1000000}'\n"
+		"Up to 8 commands that are joined by + take effect all or none. Each may end\n"
+		"with expect=SEQ.\n"
+		"  troupe send account/alice Withdraw '{\"amount\": 5}' + \\\n"
+		"    account/bob Deposit '{\"amount\": 5}'\n",
+		2, TR_WORDS_MAX, TR_FLAG_CLIENT | TR_FLAG_SEND, tr_send},
 	{"query", "TYPE/ID QUERY [JSON]", "send a read-only query to an entity",
 		"A query sees only committed events, and writes nothing.\n"
 		"  troupe query account/alice Balance\n",

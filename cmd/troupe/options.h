@@ -14,7 +14,7 @@
 
 #include "runtime/base/err.h"
 
-#define TR_WORDS_MAX 20u
+#define TR_WORDS_MAX 40u
 
 /* The exit codes of the process. */
 enum tr_exit {

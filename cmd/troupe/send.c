@@ -1,14 +1,15 @@
-/* send.c - troupe send and troupe query: one call to one entity. */
+/* send.c - troupe send and troupe query: one call to one entity, or several commands together. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 
 #include "cmd/event_json.h"
+#include "cmd/text.h"
 #include "cmd/troupe/client.h"
 #include "cmd/troupe/commands.h"
 #include "cmd/troupe/terminal.h"
-#include "proto/wire.h"
+#include "proto/together.h"
 #include "runtime/base/assert.h"
 
 #define MADE_ID_BYTES 33u
@@ -53,7 +54,9 @@ static void send_finish_line(struct pr_buffer *line, const struct troupe_answer 
 	tr_print_line(line);
 }
 
-static void send_print(const struct troupe_call *call, const struct troupe_answer *answer)
+/* `entity` is NULL unless the command is one of several. */
+static void send_print(
+	const struct troupe_call *call, const struct troupe_answer *answer, const char *entity)
 {
 	struct pr_buffer line = {0};
 	if (answer->code == TROUPE_OK) {
@@ -69,12 +72,49 @@ static void send_print(const struct troupe_call *call, const struct troupe_answe
 		tr_add_json_string(&line, "{\"refused\":", answer->error);
 		pr_buffer_printf(&line, ",\"seq\":%" PRIu64, answer->seq);
 	}
+	if (entity != NULL) {
+		pr_json_text(&line, "entity", entity);
+	}
 	pr_buffer_str(&line, ",\"commandId\":");
 	cmd_command_id_add(&line, call->command_id, call->command_id_size);
 	if (answer->repeated) {
 		pr_buffer_str(&line, ",\"repeated\":true");
 	}
 	send_finish_line(&line, answer);
+}
+
+/* Prints a line for each part, or only for the one that has failed. */
+static void send_print_parts(const struct troupe_call *call, const struct troupe_answer *answer)
+{
+	struct rt_bytes rest = tr_payload(answer);
+	for (struct pr_answer got; pr_answers_next(&rest, &got) == 1;) {
+		struct rt_bytes batch = rt_bytes_of(call->payload, call->payload_size);
+		struct troupe_call sent = *call;
+		struct pr_call part = {0};
+		char entity[2 * PR_TYPE_MAX + PR_ID_MAX + 2];
+		for (uint64_t i = 0; i <= got.call_id && pr_batch_next(&batch, &part) == 1;) {
+			i++;
+		}
+		snprintf(entity, sizeof(entity), "%.*s/%.*s", RT_BYTES_ARG(part.type),
+			RT_BYTES_ARG(part.id));
+		sent.expected = (int64_t)part.expected - 1;
+		if (tr_exit_of(answer->code) > TR_REFUSED) {
+			tr_terminal_error("the command that failed is %.*s of %s",
+				RT_BYTES_ARG(part.name), entity);
+			continue;
+		}
+		send_print(&sent,
+			&(struct troupe_answer){.code = answer->code,
+				.error = answer->error,
+				.payload = got.payload.data,
+				.payload_size = got.payload.size,
+				.shard = got.shard,
+				.offset = got.offset,
+				.seq = got.seq,
+				.events = got.events,
+				.repeated = got.repeated},
+			entity);
+	}
 }
 
 static enum tr_exit send_command(const struct tr_options *options, struct troupe_call call)
@@ -88,8 +128,10 @@ static enum tr_exit send_command(const struct tr_options *options, struct troupe
 	call.depends_on = options->depends_on;
 	struct troupe_answer answer;
 	enum tr_exit code = tr_client_call_once(options, &call, &answer);
-	if (code == TR_DONE || code == TR_REFUSED) {
-		send_print(&call, &answer);
+	if (!call.json && answer.payload_size > 0) {
+		send_print_parts(&call, &answer);
+	} else if (code == TR_DONE || code == TR_REFUSED) {
+		send_print(&call, &answer, NULL);
 	} else if (answer.code == TROUPE_UNKNOWN || answer.code == TROUPE_TIMEOUT ||
 		   answer.code == TROUPE_E_CLOSED || answer.code == TROUPE_E_PROTOCOL) {
 		tr_terminal_error("the command may or may not have been applied; to retry safely, "
@@ -152,8 +194,79 @@ static enum tr_exit send_words(const struct tr_options *options, enum troupe_kin
 	return code;
 }
 
+/* Appends a part, whose words are TYPE/ID NAME [JSON] [expect=SEQ], to the batch. Prints an error and
+ * returns false if they are malformed. */
+static bool send_add_part(const char *const *words, size_t count, struct pr_buffer *batch)
+{
+	static const char expect[] = "expect=";
+	struct tr_entity entity;
+	uint64_t seq = 0;
+	const bool expects = count > 2 && strncmp(words[count - 1], expect, strlen(expect)) == 0;
+	if (expects && !cmd_text_number(words[--count] + strlen(expect), &seq)) {
+		return TR_FAIL(
+			false, "send: expected a sequence number in \"%.60s\"", words[count]);
+	}
+	if (count < 2 || count > 3) {
+		return TR_FAIL(
+			false, "send: each command needs TYPE/ID COMMAND [JSON] [expect=SEQ]");
+	}
+	if (!tr_entity_of(words[0], &entity)) {
+		return false;
+	}
+	const struct pr_call part = {.type = rt_bytes_str(entity.type),
+		.id = rt_bytes_str(entity.id),
+		.name = rt_bytes_str(words[1]),
+		.payload = tr_read_json(count == 3 ? words[2] : NULL),
+		.expected = expects ? seq + 1 : 0,
+		.json = true};
+	uint8_t *packed = RT_MUST(malloc(pr_call_size(&part)));
+	pr_buffer_add(batch, (const char *)packed, (size_t)(pr_call_put(packed, &part) - packed));
+	free(packed);
+	const bool good = part.payload.data != NULL;
+	rt_bytes_free(part.payload);
+	return good;
+}
+
+static enum tr_exit send_together(const struct tr_options *options)
+{
+	struct pr_buffer batch = {0};
+	struct tr_entity first;
+	size_t from_input = 0;
+	for (size_t i = 0; i < options->word_count; i++) {
+		from_input += strcmp(options->words[i], "-") == 0;
+	}
+	if (options->expect >= 0 || from_input > 1) {
+		return TR_FAIL(TR_USAGE, "send: %s",
+			from_input > 1 ? "only one command can read standard input"
+				       : "with several commands, write expect=SEQ after each");
+	}
+	bool good = tr_entity_of(options->words[0], &first);
+	for (size_t from = 0, to; good && from <= options->word_count; from = to + 1) {
+		for (to = from; to < options->word_count && strcmp(options->words[to], "+") != 0;) {
+			to++;
+		}
+		good = send_add_part(options->words + from, to - from, &batch);
+	}
+	struct troupe_call call = tr_json_call(TROUPE_COMMAND, first.type, good ? first.id : "",
+		PR_TOGETHER_COMMAND, rt_bytes_of(batch.data, batch.size));
+	call.json = false;
+	const enum tr_exit code = good ? send_command(options, call) : TR_USAGE;
+	pr_buffer_clear(&batch);
+	return code;
+}
+
 enum tr_exit tr_send(const struct tr_options *options)
 {
+	for (size_t i = 0; i < options->word_count; i++) {
+		if (strcmp(options->words[i], "+") == 0) {
+			return send_together(options);
+		}
+	}
+	if (options->word_count > 3) {
+		return TR_FAIL(TR_USAGE,
+			"send: unexpected argument \"%.60s\"; join several commands with +",
+			options->words[3]);
+	}
 	return send_words(options, TROUPE_COMMAND);
 }
 

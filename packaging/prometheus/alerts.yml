@@ -129,6 +129,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has quarantined an entity."
           runbook: docs/operate.md#troupequarantined
+      - alert: TroupeEntitiesLocked
+        expr: max by (job) (troupe_trouble{kind="entities_locked"}) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Entities of {{ $labels.job }} are locked, and serve no calls."
+          runbook: docs/operate.md#troupeentitieslocked
       - alert: TroupeTimersStuck
         expr: max by (job) (troupe_trouble{kind="timers_stuck"}) == 1
         for: 2m

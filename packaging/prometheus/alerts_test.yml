@@ -403,6 +403,21 @@ tests:
               summary: "The catalog of troupe is near a limit, at which new releases of workers are refused."
               runbook: docs/operate.md#troupecatalogfilling
 
+  - name: entities stay locked
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="entities_locked"}
+        values: 0x5 1x30
+    alert_rule_test:
+      - {alertname: TroupeEntitiesLocked, eval_time: 6m}
+      - alertname: TroupeEntitiesLocked
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "Entities of troupe are locked, and serve no calls."
+              runbook: docs/operate.md#troupeentitieslocked
+
   - name: a sweep is stuck
     interval: 1m
     input_series:

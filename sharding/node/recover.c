@@ -99,6 +99,7 @@ static rt_err look_at_all(
 		*group = (struct group){.store = recovery->store, .number = i};
 		RT_TRY(recover_look(group, old.node, info));
 		if (i < out->shard_count) {
+			recovery->last[i] = group->last;
 			out->records += group->last;
 			if (!group->whole) {
 				out->missing[out->missing_count++] = i;
@@ -145,6 +146,17 @@ static rt_err recover_check_features(struct recovery *recovery, struct rt_errinf
 		RT_TRY(sh_meta_log_read(recovery->store, recover_find_upgrade, mismatch, info));
 	}
 	return mismatch[0] == '\0' ? RT_OK : rt_errinfo_set(info, RT_E_VERSION, "%s", mismatch);
+}
+
+/* A sole voter lacks nothing. */
+static rt_err recover_find_torn(
+	const struct recovery *recovery, struct sh_torn *out, struct rt_errinfo *info)
+{
+	bool may_lag = false;
+	for (uint32_t i = 0; i + 1 < recovery->group_count; i++) {
+		may_lag = may_lag || !recovery->groups[i].alone;
+	}
+	return may_lag ? sh_torn_find(recovery->store, recovery->last, out, info) : RT_OK;
 }
 
 /* ---- what is to be ---- */
@@ -209,7 +221,6 @@ static rt_err keep_positions(struct recovery *recovery, struct rt_errinfo *info)
 	/* The other half is for the commands that come before the repeats. */
 	*positions = (struct sh_positions){.last = recovery->last, .window = PS_DEDUPE_WINDOW / 2};
 	for (uint32_t i = 0; i < shards; i++) {
-		recovery->last[i] = recovery->groups[i].last;
 		positions->replicated = positions->replicated || !recovery->groups[i].alone;
 	}
 	RT_TRY(sh_positions_read(recovery->store, positions, info));
@@ -279,6 +290,7 @@ rt_err sh_recover(struct ps_store *store, bool accept_missing, struct sh_recover
 			"this node's data lacks the cluster's own log: tokens are lost, and "
 			"process managers restart at the first event");
 	}
+	err = err == RT_OK ? recover_find_torn(&recovery, &out->torn, info) : err;
 	if (err == RT_OK) {
 		sh_self_random(recovery.self.cluster);
 		sh_self_random(recovery.self.key);

@@ -17,6 +17,7 @@
 #ifndef SHARDING_NODE_RECOVER_H
 #define SHARDING_NODE_RECOVER_H
 
+#include "sharding/node/recover_together.h"
 #include "sharding/node/self.h"
 
 struct sh_recovered {
@@ -26,6 +27,7 @@ struct sh_recovered {
 	/* Malloc'd list of the shards of which this node has no complete replica. */
 	uint32_t *missing;
 	uint32_t missing_count;
+	struct sh_torn torn; /* the caller clears its buffer */
 };
 
 /* Recovers the store in one synced batch, so that either everything changes or nothing does. If

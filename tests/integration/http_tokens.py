@@ -165,6 +165,10 @@ class Table(unittest.TestCase):
             new = b'{"name":"x","rule":"every 1d","entity":"account/bob","command":"Open"}'
             return Door(method, path + asks, row, ("timers", "command account/bob Open")[:len(row.rights)],
                         new if path.endswith("add") else None)
+        if path == "/v1/together":
+            parts = [{"type": "account", "id": id, "command": "Deposit", "payload": {"amount": 1}}
+                     for id in ("ann", "bob")]
+            return Door(method, path, row, ("command account/* Deposit",), json.dumps({"parts": parts}).encode())
         name = "account_list" if "{type}" not in path else "Deposit" if method == "POST" else "Balance"
         words = {"type": "account", "id": load if "/loads" in path else "ann", "name": name, "view": "account_list",
                  "query": "accounts"}

@@ -75,8 +75,8 @@ static void walk_want_causes(struct walk *walk, const struct tr_stored *stored)
 		walk_want_cause(walk, stored,
 			(struct pr_shard_offset){together.cause_shard, together.cause_offset});
 	}
-	if (record->depends_on.size == 0 ||
-		pr_shard_offsets_parse(record->depends_on, cut_shards(walk->cut), &places) != NULL) {
+	if (record->depends_on.size == 0 || pr_shard_offsets_parse(record->depends_on,
+						    cut_shards(walk->cut), &places) != NULL) {
 		return;
 	}
 	for (uint32_t i = 0; i < places.count; i++) {

@@ -23,6 +23,13 @@ static void cli_recover_print(const struct sh_recovered *done)
 	for (uint32_t i = 0; i < done->missing_count; i++) {
 		printf("%s%" PRIu32, i == 0 ? "" : ",", done->missing[i]);
 	}
+	if (done->torn.count > 0) {
+		printf("],\"torn\":[%.*s", (int)done->torn.listed.size, done->torn.listed.data);
+		tr_terminal_error("%" PRIu64
+				  " commands that were sent together have lost another part; "
+				  "check the entities under \"torn\"",
+			done->torn.count);
+	}
 	printf("]}\n");
 }
 
@@ -49,5 +56,6 @@ enum tr_exit tr_cluster_recover(const struct tr_options *options)
 		cli_recover_print(&done);
 	}
 	free(done.missing);
+	pr_buffer_clear(&done.torn.listed);
 	return err == RT_OK ? TR_DONE : missing ? TR_REFUSED : tr_exit_of_store(err);
 }

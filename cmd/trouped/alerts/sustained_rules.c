@@ -27,6 +27,7 @@
 #define IDLE_CHECKS       30u
 #define CALM_CHECKS       3u
 
+#define LOCKED_MS    5000u /* longer than an election takes */
 #define SLOW_SYNC_MS 500u
 #define SILENT_MS    4000u
 #define LATE_MS      60000u
@@ -217,6 +218,36 @@ static void sustained_view(struct td_view_streaks *streaks, const json_t *view, 
 	}
 }
 
+/* ---- transactions ---- */
+
+static void sustained_locks(
+	const json_t *threads, const struct td_alert_subject *subject, struct td_alert_list *out)
+{
+	const json_t *oldest = NULL;
+	unsigned long long count = 0;
+	for (size_t i = 0; i < json_array_size(threads); i++) {
+		const json_t *together =
+			json_object_get(json_array_get(threads, i), PR_FIELD(together));
+		const json_t *lock = json_array_get(json_object_get(together, PR_FIELD(locks)), 0);
+		count += td_count_of(together, PR_FIELD(stalled));
+		if (td_count_of(lock, PR_FIELD(lockedMs)) >
+			td_count_of(oldest, PR_FIELD(lockedMs))) {
+			oldest = lock;
+		}
+	}
+	if (td_count_of(oldest, PR_FIELD(lockedMs)) >= LOCKED_MS) {
+		td_alert_list_add(out, TD_ENTITIES_LOCKED,
+			"%sEntities are locked by transactions, %llu of them; %s waits for shard "
+			"%llu "
+			"(%s); the locks end by themselves when that shard serves again; to see "
+			"its "
+			"nodes: troupe cluster status --shards",
+			subject->on, count, cmd_text_of(oldest, PR_FIELD(entity)),
+			td_count_of(oldest, PR_FIELD(waitsForShard)),
+			cmd_text_of(oldest, PR_FIELD(error)));
+	}
+}
+
 /* ---- timers and effects ---- */
 
 static struct td_timer_totals sustained_timer_totals(const json_t *threads)
@@ -304,6 +335,7 @@ void td_sustained_rules_check(struct td_sustained_rules *rules, const json_t *st
 	if (json_object_get(status, PR_FIELD(threads)) != NULL) {
 		rules->timers = sustained_timer_totals(json_object_get(status, PR_FIELD(threads)));
 	}
+	sustained_locks(json_object_get(status, PR_FIELD(threads)), subject, out);
 	sustained_timers(rules, subject, out);
 	sustained_effects(&rules->timers, out);
 	sustained_effect_capacity(rules, json_object_get(status, PR_FIELD(effects)), subject, out);

@@ -18,6 +18,7 @@
 #include "cmd/trouped/http/preconditions.h"
 #include "cmd/trouped/http/sse.h"
 #include "cmd/trouped/http/token_limits.h"
+#include "proto/together.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 
@@ -348,6 +349,12 @@ void td_request_answered(struct td_request *request)
 		request->state = TD_ANSWERED;
 	} else if (request_retry_if_match(request)) {
 		return;
+	} else if (request->match.route->builtin != NULL &&
+		   pr_together_is_call(&request->call.in) &&
+		   request->match.route->builtin->handle == td_v1_together) {
+		ac_exchange_begin(&request->http);
+		td_v1_together_answered(request);
+		request->state = TD_ANSWERED;
 	} else if (ac_exchange_begin(&request->http), td_answer_failed(request)) {
 		request->state = TD_ANSWERED;
 	} else if (request->positions.seeks_end) {
@@ -590,7 +597,7 @@ static bool request_is_light(const struct td_request *request)
 		return false;
 	}
 	return route->builtin == NULL || route->builtin->handle == td_v1_command ||
-	       route->builtin->handle == td_v1_query;
+	       route->builtin->handle == td_v1_query || route->builtin->handle == td_v1_together;
 }
 
 /* Admits a light request on any thread. Any other request first has to be on the accept loop; a

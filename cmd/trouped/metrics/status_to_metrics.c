@@ -50,6 +50,7 @@ static const struct place followers = {
 	{PR_FIELD(threads), PR_FIELD(followers)}, "peer", PR_FIELD(node)};
 static const struct place processes = {
 	{PR_FIELD(threads), PR_FIELD(processes)}, "process", PR_FIELD(name)};
+static const struct place together = {{PR_FIELD(threads), PR_FIELD(together)}, NULL, NULL};
 static const struct place timers = {{PR_FIELD(threads), PR_FIELD(timers)}, NULL, NULL};
 static const struct place projections = {{PR_FIELD(projections)}, "projection", PR_FIELD(name)};
 static const struct place types = {{PR_FIELD(workerTypes)}, "type", PR_FIELD(name)};
@@ -199,6 +200,15 @@ static const struct family families[] = {
 		"Memory of the effects that this node holds.")},
 	{FAMILY("effects_memory_full", effects, memoryFull,
 		"1 while effects wait because the memory for them is used up.")},
+
+	{FAMILY("transactions_committed_total", together, committed,
+		"Transactions that began here, and took effect.")},
+	{FAMILY("transactions_failed_total", together, failed,
+		"Transactions that began here, of which a part failed.")},
+	{FAMILY("entities_locked", together, locked, "Entities that transactions have locked.")},
+	{FAMILY("entities_locked_seconds", together, lockedMs,
+		 "The age of the oldest lock, if that is a second or more."),
+		.most = true},
 
 	{FAMILY("timers_fired_total", timers, fired, "Timers that have fired here.")},
 	{FAMILY("timers_failing", timers, failing, "Timers whose commands keep failing.")},

@@ -147,6 +147,8 @@ const struct td_builtin_route td_builtin_routes[] = {
 	{ROUTE("DELETE", TD_LOGIN_PATH, "Signs out."), .handle = td_login_end, SESSION},
 	{ROUTE("POST", "/v1/{type}/{id}/{name}", "Sends a command, with its fields in the body."),
 		.handle = td_v1_command, V1, .gives = "Accepted", .takes_fields = true},
+	{ROUTE("POST", "/v1/together", "Sends 2 to 8 commands, which take effect all or none."),
+		.handle = td_v1_together, V1, .gives = "AllAccepted", .takes = "Together"},
 	{ROUTE("GET", "/v1/{type}/{id}/{name}", "Runs a query, with its fields as parameters."),
 		.handle = td_v1_query, V1, .any_parameters = true},
 	{ROUTE("GET", "/v1/{type}/{id}/events", "Lists an entity's events."),

@@ -55,6 +55,11 @@ void td_v1_cluster(struct td_request *request);
 void td_v1_usage(struct td_request *request);
 void td_v1_status(struct td_request *request);
 
+/* ---- together.c ---- */
+void td_v1_together(struct td_request *request);
+/* Turns the response to that handler's call into the HTTP response, whatever its code. */
+void td_v1_together_answered(struct td_request *request);
+
 /* ---- entity_state_and_search.c ---- */
 void td_v1_state(struct td_request *request);
 void td_v1_entities(struct td_request *request);

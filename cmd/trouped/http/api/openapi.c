@@ -64,6 +64,13 @@ static const char builtin_schemas[] =
 	"\"Accepted\":{\"type\":\"object\",\"required\":[\"sequenceNr\",\"events\",\"reply\"],"
 		"\"properties\":{\"sequenceNr\":" REF("Integer64") ",\"events\":{" INT64 "},"
 		"\"reply\":" OBJECT "}},\n"
+	"\"Together\":{\"type\":\"object\",\"required\":[\"parts\"],\"properties\":{\"parts\":{"
+		"\"type\":\"array\",\"minItems\":2,\"maxItems\":8,\"items\":{\"type\":\"object\","
+		"\"required\":[\"type\",\"id\",\"command\"],\"properties\":{\"type\":" STRING ","
+		"\"id\":" STRING ",\"command\":" STRING ",\"payload\":" OBJECT ","
+		"\"expected\":{" INT64 "}}}}}},\n"
+	"\"AllAccepted\":{\"type\":\"object\",\"required\":[\"parts\"],\"properties\":{"
+		"\"parts\":{\"type\":\"array\",\"items\":" REF("Accepted") "}}},\n"
 	"\"Events\":{\"type\":\"object\",\"required\":[\"events\",\"more\"],"
 		"\"properties\":{\"events\":" OBJECTS ",\"more\":{\"type\":\"boolean\"},"
 		"\"next\":" REF("Integer64") ",\"position\":" STRING "}},\n"
@@ -136,7 +143,8 @@ static void add_parameters(struct pr_buffer *out, const struct td_route *at, con
 			"{\"name\":\"fields\",\"in\":\"query\",\"style\":\"form\",\"explode\":true,"
 			"\"schema\":{\"type\":\"object\",\"additionalProperties\":" STRING "}},");
 	}
-	bool orders = at->builtin != NULL && !openapi_reads(route) && !at->builtin->takes_fields;
+	bool orders = at->builtin != NULL && !openapi_reads(route) && !at->builtin->takes_fields &&
+		      at->builtin->handle != td_v1_together;
 	if (orders) { /* An operator's action takes no Idempotency-Key. */
 		out->size -= out->data[out->size - 1] == ',' ? 1 : 0;
 		pr_buffer_str(out, "]");

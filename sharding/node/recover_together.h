@@ -1,0 +1,24 @@
+/*
+ * recover_together.h - finds the transactions that a recovery has torn.
+ *
+ * The replicas of one node may lag by different amounts. A record of a transaction can therefore
+ * survive while its cause, in another shard, is lost.
+ */
+#ifndef SHARDING_NODE_RECOVER_TOGETHER_H
+#define SHARDING_NODE_RECOVER_TOGETHER_H
+
+#include "persistence/store.h"
+#include "proto/json.h"
+
+#define SH_TORN_LISTED 1000u
+
+struct sh_torn {
+	uint64_t count;
+	struct pr_buffer listed; /* the first of them, as the items of a JSON list */
+};
+
+/* Reads all shards' logs. `last` has the offset at which each of them ends. */
+RT_NODISCARD rt_err sh_torn_find(
+	struct ps_store *store, const uint64_t *last, struct sh_torn *out, struct rt_errinfo *info);
+
+#endif
