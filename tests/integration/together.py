@@ -261,8 +261,8 @@ class AShardThatIsAway(cluster.ClusterTest):
     def setUp(self):
         """Each shard has one replica. `near` and `other` are with the coordinator, and `far` is not."""
         super().setUp()
-        self.add("n1", args=["--replication", "1", "--threads", "1"])
-        self.add("n2", args=["--threads", "1"])
+        self.add("n1", args=["--replication", "1"])
+        self.add("n3")  # with one shard thread
         leaders = [group["leader"] for group in self.wait_even(2, copies=1)["groups"]]
         self.stays, self.goes = self.nodes[::1 if leaders[-1] == 1 else -1]
         self.client = self.enterContext(wire.RetryingClient(self.stays.url))
