@@ -18,7 +18,7 @@ bench/view_SRCS := bench/view.c
 
 # A node's callers.
 BENCHES += bench/rpc
-bench/rpc_SRCS := bench/rpc.c bench/rpc_transport.c
+bench/rpc_SRCS := bench/rpc.c bench/rpc_transfer.c bench/rpc_transport.c
 
 # What it costs to check a token.
 BENCHES += bench/auth
@@ -50,7 +50,7 @@ bench:
 	$(Q)$(PYTHON) bench/run.py
 
 # BENCH=rpc.many: a row or probe of the tables, as a flame graph in build/profile. Rows of nodes need few programs.
-profiled = $(if $(filter rpc.% cluster.%,$(BENCH)),build/release/bench/rpc,\
+profiled = $(if $(filter rpc.% together.% cluster.%,$(BENCH)),build/release/bench/rpc,\
 	typescript $(BENCHES:%=build/release/%) build/release/bench/account.so)
 .PHONY: profile
 profile:

@@ -100,7 +100,10 @@ class Probes:
                 raise Absent(f"PostgreSQL: not installed, apt-get install {postgres_missing()}")
             return Postgres(self.folder)
 
-        return self._server("postgres", make).run(int(rest.lstrip("many")), max(2, round(self.seconds)))
+        server, seconds = self._server("postgres", make), max(2, round(self.seconds))
+        if rest.startswith("transfers"):
+            return server.transfer(int(rest.removeprefix("transfers")), seconds)
+        return server.run(int(rest.lstrip("many")), seconds)
 
     def _node_of(self, name, *extra):
         return self._server(name, lambda: Node(os.path.join(self.folder, name), *extra, build=self.build))
@@ -112,6 +115,13 @@ class Probes:
         return self._call(node.url, [node.process.pid], "--callers", callers, "--server", node.process.pid,
                           "--entities", 1 if rest.startswith("hot") else 10000,
                           *(["--foreign"] if rest.startswith("foreign") else []))
+
+    def _together(self, rest: str) -> dict[str, float]:
+        node = self._node_of("together")
+        callers, accounts = {"many256": (256, 10000), "hot256": (256, 10), "one": (1, 10000)}[rest]
+        result = self._call(node.url, [node.process.pid], "--transfers", "--callers", callers, "--entities", accounts,
+                            "--server", node.process.pid)
+        return {**result, "unit": "transfers/s"}
 
     def _call(self, urls, pids, *options):
         result = call(urls, pids, *options, "--seconds", self.seconds, timeout=120 + self.seconds, build=self.build)

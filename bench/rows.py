@@ -74,6 +74,25 @@ def _commands():
     ]
 
 
+def _together() -> list[Row]:
+    """A transfer is a withdrawal and a deposit that are sent together."""
+    many, hot = "together.many256", "together.hot256"
+    return [
+        *(Row("together.many", "256 callers, 10,000 accounts", (many, "value"), (peer, "value"), least=least,
+              unit="txn/s", peer_name=name)
+          for peer, name, least in (("rpc.many256", "rpc.many", 0.2),
+                                    ("postgres.transfers64", "postgresql, 64 conn.", 3),
+                                    ("postgres.transfers256", "postgresql, 256 conn.", 3))),
+        Row("together.many.refused", "of these, refused", (many, "refused")),
+        Row("together.cpu", "server CPU per transfer", (many, "server_us"), unit="us"),
+        Row("together.hot", "256 callers, 10 accounts", (hot, "value"), (many, "value"), unit="txn/s",
+            peer_name="10,000 accounts"),
+        Row("together.hot.refused", "of these, refused", (hot, "refused")),
+        Row("together.one", "one caller, p50", ("together.one", "p50_us"), ("rpc.one", "p50_us"), most=3.5, unit="us",
+            peer_name="rpc.one"),
+    ]
+
+
 def _http() -> list[Row]:
     """Beside those that are called over HTTP, with the same client and the same requests."""
     return [Row(f"http.{name}", text, (f"http.{callers}", field), (f"{peer}.{callers}", field), unit=unit,
@@ -258,8 +277,8 @@ def _workers() -> list[Row]:
         Row("workers.wake", "100,000 events, first command", ("workers.wake", "value"), most=50, unit="ms")]
 
 
-ROWS = _idle() + _commands() + _http() + _workers() + _size() + _storage() + _replication() + _clusters() + \
-    _scale() + _membership() + _safety() + _schedules()
+ROWS = _idle() + _commands() + _together() + _http() + _workers() + _size() + _storage() + _replication() + \
+    _clusters() + _scale() + _membership() + _safety() + _schedules()
 
 
 def chosen(words, before=False):

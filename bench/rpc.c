@@ -3,6 +3,9 @@
  *
  * Callers deposit 128 bytes into accounts that this run has opened. Responses are counted for each
  * account, and its sequence numbers must have no gap, so lost or duplicated commands fail the run.
+ * With --transfers, each deposit is sent together with a withdrawal from another account. The
+ * accounts are funded first, and their balances must add up afterwards.
+ *
  * The last JSON line has commands a second, latency, and the CPU time of server and client for each
  * command. Earlier lines mark the start and end of the measurement, for programs that watch the
  * nodes meanwhile, and count the responses of each interval.
@@ -34,7 +37,9 @@
 
 enum phase {
 	PHASE_OPEN,
+	PHASE_FUND,
 	PHASE_DEPOSIT,
+	PHASE_AUDIT,
 };
 
 struct account {
@@ -55,7 +60,8 @@ static struct rpc_caller *callers;
 static enum phase phase;
 static size_t payload_size; /* of a deposit */
 static uint8_t *texts;
-static _Atomic uint32_t next_open;
+static _Atomic uint32_t next_entity; /* of a phase that calls each account once */
+static _Atomic uint64_t refused, balance_sum;
 static _Atomic uint64_t measure_from_ns, measure_to_ns;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t idle = PTHREAD_COND_INITIALIZER;
@@ -83,20 +89,24 @@ static void stop_caller(void)
 /* False: the phase has nothing more for this caller. */
 static bool prepare(struct rpc_caller *caller)
 {
-	if (phase == PHASE_OPEN) {
-		caller->entity = atomic_fetch_add_explicit(&next_open, 1, memory_order_relaxed);
+	if (phase != PHASE_DEPOSIT) {
+		caller->entity = atomic_fetch_add_explicit(&next_entity, 1, memory_order_relaxed);
 		if (caller->entity >= options.entities) {
 			return false;
 		}
-		caller->command = "Open";
-		caller->payload_size = 0;
+		caller->is_query = phase == PHASE_AUDIT;
+		caller->command = phase == PHASE_OPEN   ? "Open"
+				  : phase == PHASE_FUND ? "Deposit"
+							: "Balance";
+		caller->sent = phase == PHASE_FUND ? rpc_transfer_funds(caller)
+						   : (struct rt_bytes){caller->payload, 0};
 	} else {
 		if (caller->sent_ns >= atomic_load_explicit(&measure_to_ns, memory_order_relaxed)) {
 			return false;
 		}
 		caller->entity = rt_random_below(&caller->random, options.entities);
 		caller->command = "Deposit";
-		caller->payload_size = payload_size;
+		caller->sent = (struct rt_bytes){caller->payload, payload_size};
 		if (options.fresh) {
 			memcpy(caller->payload + PAYLOAD_MIN - 1,
 				texts + rt_random_below(
@@ -105,6 +115,11 @@ static bool prepare(struct rpc_caller *caller)
 		}
 	}
 	caller->id = accounts[caller->entity].id;
+	if (phase == PHASE_DEPOSIT && options.transfers) {
+		uint32_t distance = 1 + rt_random_below(&caller->random, options.entities - 1);
+		caller->payer = (caller->entity + distance) % options.entities;
+		rpc_transfer_prepare(caller, accounts[caller->payer].id);
+	}
 	return true;
 }
 
@@ -164,16 +179,32 @@ static void stop_pacing(void)
 	}
 }
 
-void rpc_answered(struct rpc_caller *caller, int code, uint64_t seq, const char *error)
+static void count_event(uint32_t entity, uint64_t seq)
+{
+	atomic_fetch_add_explicit(&accounts[entity].answers, 1, memory_order_relaxed);
+	atomic_fetch_add_explicit(&accounts[entity].seq_sum, seq, memory_order_relaxed);
+}
+
+void rpc_answered(
+	struct rpc_caller *caller, int code, uint64_t seq, struct rt_bytes reply, const char *error)
 {
 	uint64_t now = rt_clock_now_ns();
-	if (code != TROUPE_OK) {
+	bool is_transfer = phase == PHASE_DEPOSIT && options.transfers;
+	if (is_transfer && code == TROUPE_REFUSED) {
+		refused++;
+	} else if (code != TROUPE_OK) {
 		rpc_fail(troupe_code_name(code), error);
+	} else if (is_transfer) {
+		uint64_t seqs[2];
+		rpc_transfer_seqs(reply, seqs);
+		count_event(caller->payer, seqs[0]);
+		count_event(caller->entity, seqs[1]);
+	} else if (phase == PHASE_AUDIT) {
+		balance_sum += rpc_transfer_balance(reply);
+	} else {
+		count_event(caller->entity, seq);
 	}
-	struct account *account = &accounts[caller->entity];
-	atomic_fetch_add_explicit(&account->answers, 1, memory_order_relaxed);
-	atomic_fetch_add_explicit(&account->seq_sum, seq, memory_order_relaxed);
-	if (phase == PHASE_DEPOSIT &&
+	if (phase == PHASE_DEPOSIT && code == TROUPE_OK &&
 		now >= atomic_load_explicit(&measure_from_ns, memory_order_relaxed) &&
 		now < atomic_load_explicit(&measure_to_ns, memory_order_relaxed)) {
 		pthread_mutex_lock(&lock);
@@ -189,6 +220,7 @@ void rpc_answered(struct rpc_caller *caller, int code, uint64_t seq, const char 
 static void start_phase(enum phase next)
 {
 	phase = next;
+	next_entity = 0;
 	running = options.callers;
 	for (uint32_t i = 0; i < options.callers; i++) {
 		next_call(&callers[i], rt_clock_now_ns());
@@ -270,6 +302,15 @@ static void check_accounts(void)
 	}
 }
 
+static void check_balances(void)
+{
+	start_phase(PHASE_AUDIT);
+	await_phase();
+	if (balance_sum != (uint64_t)options.entities * RPC_FUNDS) {
+		rpc_fail("transfers", "the balances do not add up to the funds");
+	}
+}
+
 static double cpu_seconds(clockid_t clock)
 {
 	struct timespec spent = {0};
@@ -346,20 +387,23 @@ static void measure(void)
 	stop_pacing();
 	await_phase();
 	check_accounts();
+	if (options.transfers) {
+		check_balances();
+	}
 	if (hist.count == 0) {
 		rpc_fail("measure", "no answers");
 	}
 	double count = (double)hist.count;
 	printf("{\"bench\":\"rpc\",\"mode\":\"%s\",\"callers\":%u,\"entities\":%u,\"value\":%.1f,"
 	       "\"unit\":\"commands/s\",\"count\":%llu,\"p50_us\":%.1f,\"p99_us\":%.1f,"
-	       "\"p999_us\":%.1f,\"server_us\":%.3f,\"client_us\":%.3f}\n",
+	       "\"p999_us\":%.1f,\"server_us\":%.3f,\"client_us\":%.3f,\"refused\":%llu}\n",
 		options.foreign ? "foreign" : "library", options.callers, options.entities,
 		count / options.seconds, (unsigned long long)hist.count,
 		(double)rt_hist_percentile(&hist, 50.0) / 1e3,
 		(double)rt_hist_percentile(&hist, 99.0) / 1e3,
 		(double)rt_hist_percentile(&hist, 99.9) / 1e3,
 		(server_after - server_before) * 1e6 / count,
-		(client_after - client_before) * 1e6 / count);
+		(client_after - client_before) * 1e6 / count, (unsigned long long)refused);
 }
 
 static _Noreturn void usage(int status)
@@ -367,7 +411,8 @@ static _Noreturn void usage(int status)
 	fprintf(status == 0 ? stdout : stderr,
 		"usage: rpc --url URL[,URL] [--callers N] [--entities N] [--payload BYTES]\n"
 		"           [--seconds S] [--warm S] [--every S] [--rate N] [--in-flight N]\n"
-		"           [--batch N] [--foreign] [--json | --fresh] [--server PID]\n");
+		"           [--batch N] [--foreign] [--json | --fresh] [--server PID]\n"
+		"           [--transfers, not with --foreign or --json]\n");
 	exit(status);
 }
 
@@ -387,6 +432,7 @@ static void read_options(int argc, char **argv)
 		{"foreign", no_argument, NULL, 'f'},
 		{"json", no_argument, NULL, 'j'},
 		{"fresh", no_argument, NULL, 'n'},
+		{"transfers", no_argument, NULL, 'x'},
 		{"server", required_argument, NULL, 'p'},
 		{"help", no_argument, NULL, 'h'},
 		{0},
@@ -416,6 +462,8 @@ static void read_options(int argc, char **argv)
 			options.json = true;
 		} else if (name == 'n') {
 			options.fresh = true;
+		} else if (name == 'x') {
+			options.transfers = true;
 		} else if (name == 'p') {
 			options.server = atoi(optarg);
 		} else if (name < 128 && numbers[name] != NULL) {
@@ -426,7 +474,8 @@ static void read_options(int argc, char **argv)
 	}
 	if (options.url == NULL || options.callers == 0 || options.entities == 0 ||
 		options.payload < PAYLOAD_MIN || options.payload > RPC_PAYLOAD_MAX ||
-		options.seconds <= 0 || (options.json && options.fresh) || optind != argc) {
+		options.seconds <= 0 || (options.json && options.fresh) || optind != argc ||
+		(options.transfers && (options.foreign || options.json || options.entities < 2))) {
 		usage(2);
 	}
 }
@@ -440,6 +489,10 @@ int main(int argc, char **argv)
 	transport->open(&options);
 	start_phase(PHASE_OPEN);
 	await_phase();
+	if (options.transfers) {
+		start_phase(PHASE_FUND);
+		await_phase();
+	}
 	measure();
 	transport->close();
 	return 0;

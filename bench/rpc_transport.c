@@ -30,18 +30,19 @@ static void library_open(const struct rpc_options *options)
 
 static void library_done(void *arg, const struct troupe_answer *answer)
 {
-	rpc_answered(arg, answer->code, answer->seq, answer->error);
+	rpc_answered(arg, answer->code, answer->seq,
+		(struct rt_bytes){answer->payload, answer->payload_size}, answer->error);
 }
 
 static void library_send(struct rpc_caller *caller)
 {
 	struct troupe_call call = {
-		.kind = TROUPE_COMMAND,
+		.kind = caller->is_query ? TROUPE_QUERY : TROUPE_COMMAND,
 		.type = RPC_TYPE,
 		.id = caller->id,
 		.name = caller->command,
-		.payload = caller->payload,
-		.payload_size = caller->payload_size,
+		.payload = caller->sent.data,
+		.payload_size = caller->sent.size,
 		.json = caller->payload[0] == '{',
 		.expected = -1,
 	};
@@ -92,7 +93,7 @@ static void foreign_answer(struct foreign *foreign, nng_msg *msg)
 		memcpy(error, answer.error.data, size);
 	}
 	nng_msg_free(msg);
-	rpc_answered(foreign->caller, (int)answer.code, answer.seq, error);
+	rpc_answered(foreign->caller, (int)answer.code, answer.seq, (struct rt_bytes){0}, error);
 }
 
 static void foreign_step(void *arg)
@@ -134,7 +135,7 @@ static void foreign_send(struct rpc_caller *caller)
 		.type = {(const uint8_t *)RPC_TYPE, strlen(RPC_TYPE)},
 		.id = {(const uint8_t *)caller->id, strlen(caller->id)},
 		.name = {(const uint8_t *)caller->command, strlen(caller->command)},
-		.payload = {caller->payload, caller->payload_size},
+		.payload = caller->sent,
 		.json = caller->payload[0] == '{',
 		.command_id = {(const uint8_t *)command_id, sizeof(command_id)},
 	};

@@ -191,7 +191,8 @@ def plan(rows):
     """Probes in the order of the rows, each once; the disk's own speed before the commands."""
     order = []
     for row in rows:
-        floor = ["floor.sync"] if row.name.startswith(("rpc.", "http.", "cluster.", "workers.", "safe.")) else []
+        durable = row.name.startswith(("rpc.", "together.", "http.", "cluster.", "workers.", "safe."))
+        floor = ["floor.sync"] if durable else []
         for probe in floor + row.probes():
             if probe not in order:
                 order.append(probe)

@@ -1,4 +1,4 @@
-"""PostgreSQL as a durable event store: a private cluster, the command is one function call."""
+"""PostgreSQL as a durable event store: a private cluster, a command or a transfer is one function call."""
 
 import glob
 import os
@@ -8,6 +8,7 @@ import shutil
 import signal
 import subprocess
 import time
+from typing import Any
 
 from peers.redis import free_port
 
@@ -37,8 +38,36 @@ CHECKPOINT;
 SCRIPT = """\\set id random(1, {entities})
 SELECT cmd(:id, '{body}'::bytea);
 """
+FUNDS = 1_000_000
+# An UPDATE locks its row, and the smaller id goes first, so there are no deadlocks. The CHECK refuses an overdraft.
+# The events are as large as those of bench/rpc: the deposit has the payload, and the withdrawal a few bytes.
+TRANSFER_SCHEMA = f"""
+CREATE TABLE account (id int PRIMARY KEY, seq bigint NOT NULL, balance bigint NOT NULL CHECK (balance >= 0))
+    WITH (fillfactor = 50);
+CREATE TABLE entry (account int NOT NULL, seq bigint NOT NULL, body bytea NOT NULL, PRIMARY KEY (account, seq))
+    WITH (autovacuum_enabled = false);
+INSERT INTO account SELECT generate_series(1, {ENTITIES}), 0, {FUNDS};
+CREATE FUNCTION transfer(payer int, payee int, deposit bytea) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE paid bigint; received bigint;
+BEGIN
+    IF payer < payee THEN
+        UPDATE account SET seq = seq + 1, balance = balance - 1 WHERE id = payer RETURNING seq INTO paid;
+        UPDATE account SET seq = seq + 1, balance = balance + 1 WHERE id = payee RETURNING seq INTO received;
+    ELSE
+        UPDATE account SET seq = seq + 1, balance = balance + 1 WHERE id = payee RETURNING seq INTO received;
+        UPDATE account SET seq = seq + 1, balance = balance - 1 WHERE id = payer RETURNING seq INTO paid;
+    END IF;
+    INSERT INTO entry VALUES (payer, paid, '123456'), (payee, received, deposit);
+END $$;
+VACUUM ANALYZE account;
+CHECKPOINT;
+"""
+TRANSFER_SCRIPT = f"""\\set payer random(1, {ENTITIES})
+\\set payee 1 + (:payer + random(0, {ENTITIES - 2})) % {ENTITIES}
+SELECT transfer(:payer, :payee, '{"e" * 128}'::bytea);
+"""
 SETTINGS = {
-    "listen_addresses": "127.0.0.1", "unix_socket_directories": "", "max_connections": "100",
+    "listen_addresses": "127.0.0.1", "unix_socket_directories": "", "max_connections": "300",
     "fsync": "on", "synchronous_commit": "on", "full_page_writes": "on",
     "shared_buffers": "1GB", "max_wal_size": "8GB", "checkpoint_timeout": "1h",
     "wal_level": "minimal", "max_wal_senders": "0", "maintenance_work_mem": "1GB",
@@ -69,6 +98,7 @@ class Postgres:
         self.data = os.path.join(folder, "postgres")
         os.makedirs(self.data, mode=0o700, exist_ok=True)
         self.user = {}
+        self.transfer_script = os.path.join(folder, "transfer.sql")
         if os.geteuid() == 0:  # The server refuses to run as root.
             owner = pwd.getpwnam("postgres")
             os.chown(self.data, owner.pw_uid, owner.pw_gid)
@@ -112,14 +142,29 @@ class Postgres:
         return done.stdout.strip()
 
     def run(self, connections, seconds):
-        before = int(self.sql("SELECT sum(seq) FROM head"))
+        return self._bench(self.script, "SELECT sum(seq) FROM head", 1, connections, seconds)
+
+    def transfer(self, connections: int, seconds: int) -> dict[str, Any]:
+        """Moves one cent at a time between random accounts, each in one round trip and one transaction."""
+        if self.sql("SELECT to_regclass('account') IS NULL") == "t":
+            self.sql(TRANSFER_SCHEMA)
+            with open(self.transfer_script, "w", encoding="ascii") as file:
+                file.write(TRANSFER_SCRIPT)
+        result = self._bench(self.transfer_script, "SELECT count(*) FROM entry", 2, connections, seconds)
+        if int(self.sql("SELECT sum(balance) FROM account")) != ENTITIES * FUNDS:
+            raise RuntimeError("the balances in postgres do not add up to the funds")
+        return {**result, "unit": "transfers/s"}
+
+    def _bench(self, script: str, count_events: str, events_each: int, connections: int,
+               seconds: int) -> dict[str, Any]:
+        before = int(self.sql(count_events))
         out = subprocess.run(
             [f"{self.bin}/pgbench", *self._client(), "-n", "-M", "prepared", "-j", "2",
-             "-c", str(connections), "-T", str(seconds), "-f", self.script, "postgres"],
+             "-c", str(connections), "-T", str(seconds), "-f", script, "postgres"],
             check=True, capture_output=True, text=True, timeout=60 + seconds).stdout
         count = int(re.search(r"actually processed: (\d+)", out).group(1))
-        after = int(self.sql("SELECT sum(seq) FROM head"))
-        if after - before != count:
+        after = int(self.sql(count_events))
+        if after - before != count * events_each:
             raise RuntimeError(f"postgres stored {after - before} events of {count} commands")
         return {"value": float(re.search(r"tps = ([\d.]+)", out).group(1)), "unit": "commands/s",
                 "count": count,
