@@ -34,6 +34,8 @@ async def calls(client: Client, other: AsyncClient) -> None:
     print((await other.query("a", Account.balance_())).balanse)  # type: ignore[attr-defined]
     print(client.state(Order, "o").statos)  # type: ignore[attr-defined]
     print(given(Order).when(Order.confirm()).state.statos)  # type: ignore[attr-defined]
+    client.together(("o", Order.confirm()), ("a", Account.balance_()))  # type: ignore[arg-type]
+    client.together(("o", Order.confirm()), Account.deposit(1))  # type: ignore[arg-type]
 
 
 def plans(order: Order) -> None:

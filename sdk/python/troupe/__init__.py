@@ -19,13 +19,15 @@ from ._projection import Projection, projection
 from ._results import Entity, EntityPage, Page, Position, Rows, Sent, Stored
 from ._schedules import Schedule
 from ._timers import Timer
+from ._together import Part
+from ._unique import Unique, unique
 from ._worker import Worker, run
 
 __all__ = [
     "Aggregate", "AsyncClient", "BadRequest", "Busy", "Changed", "Client", "Command", "Conflict", "Context", "Delete",
     "Effect", "Entity", "EntityExists", "EntityNotFound", "EntityPage", "Error", "Forbidden", "Gone", "Internal",
-    "Invalid", "NamedRefusal", "NotFound", "Page", "Personal", "Position", "Process", "Projection", "Quarantined",
-    "Query", "Refused", "Reply", "Rows", "Schedule", "Send", "Sent", "Step", "Stored", "Timeout", "Timer", "TooLarge",
-    "Unauthenticated", "Unavailable", "Unknown", "Unreadable", "Worker", "command", "event", "process", "projection",
-    "query", "register_type", "require", "run",
+    "Invalid", "NamedRefusal", "NotFound", "Page", "Part", "Personal", "Position", "Process", "Projection",
+    "Quarantined", "Query", "Refused", "Reply", "Rows", "Schedule", "Send", "Sent", "Step", "Stored", "Timeout",
+    "Timer", "TooLarge", "Unauthenticated", "Unavailable", "Unique", "Unknown", "Unreadable", "Worker", "command",
+    "event", "process", "projection", "query", "register_type", "require", "run", "unique",
 ]

@@ -217,9 +217,10 @@ class _Marked:
 
     troupe_handler = True
 
-    def __init__(self, kind: int, function: Any, exists: bool | None = None) -> None:
+    def __init__(self, kind: int, function: Any, exists: bool | None = None, alone: bool = True) -> None:
         self.troupe_kind = kind
         self.exists = exists
+        self.alone = alone
         self.function = function
 
     def __get__(self, instance: object, owner: type) -> Any:
@@ -277,11 +278,11 @@ def command(method: Callable[Concatenate[A, P], T]) -> Method[P, Command[object]
 
 
 @overload
-def command(*, must_exist: bool = False, must_be_new: bool = False) -> CommandDecorator:
+def command(*, must_exist: bool = False, must_be_new: bool = False, alone: bool = True) -> CommandDecorator:
     ...
 
 
-def command(method: Any = None, *, must_exist: bool = False, must_be_new: bool = False) -> Any:
+def command(method: Any = None, *, must_exist: bool = False, must_be_new: bool = False, alone: bool = True) -> Any:
     """Marks a method as a command. `add_line` is named `AddLine` on the wire, and its parameters are the fields.
 
     The method must not change the state. It returns an event, several events (in a list, or by `yield`), None or a
@@ -290,15 +291,19 @@ def command(method: Any = None, *, must_exist: bool = False, must_be_new: bool =
 
     With `must_exist`, an entity without events refuses the command with `EntityNotFound`. With `must_be_new`, an entity
     that has events refuses it with `EntityExists`.
+
+    With `alone=False`, the command is accepted only as a part of `together`. Sent alone, it fails with `BadRequest`.
     """
+    if type(alone) is not bool:
+        raise TypeError(f"@command: alone: expected True or False, found {alone!r:.80}")
     if type(must_exist) is not bool or type(must_be_new) is not bool or must_exist and must_be_new:
         raise TypeError("@command: expected either must_exist=True or must_be_new=True")
     if isinstance(method, (str, bool)):
         raise TypeError(f"@command: expected must_exist=True or must_be_new=True, found {method!r:.80}")
     exists = must_exist if must_exist or must_be_new else None
     if method is None:
-        return functools.partial(_Marked, wire.COMMAND, exists=exists)
-    return _Marked(wire.COMMAND, method, exists)
+        return functools.partial(_Marked, wire.COMMAND, exists=exists, alone=alone)
+    return _Marked(wire.COMMAND, method, exists, alone)
 
 
 def query(method: Callable[Concatenate[A, P], T]) -> Method[P, Query[T], T]:

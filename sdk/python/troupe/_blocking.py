@@ -20,6 +20,7 @@ from ._process import Process
 from ._results import Entity, EntityPage, Page, Position, Positions, Rows, Sent, Stored
 from ._schedules import Schedule
 from ._sessions import SERVING
+from ._together import Part
 
 T = TypeVar("T")
 A = TypeVar("A", bound=Aggregate)
@@ -88,6 +89,21 @@ class Client:
         return self._wait(lambda client: client.send(id, command, command_id=command_id, expected=expected,
                                                      depends_on=depends_on, settled=settled, timeout=timeout,
                                                      traceparent=traceparent, metadata=metadata))
+
+    def together(self, *parts: Part, command_id: Id | bytes | None = None, depends_on: Positions = "",
+                 settled: bool = False, timeout: float | None = None, traceparent: str | None = None,
+                 metadata: Mapping[str, str] | None = None) -> list[Sent[Any]]:
+        """Sends up to 8 commands to different entities as one transaction: all take effect, or none.
+
+            together(("math", Course.admit("ann")), ("ann", Student.join("math")))
+
+        A part is (id, command), or (id, command, expected) with the sequence number that the entity must have. Returns
+        a `Sent` for each part, in the same order. If a part fails, the call raises what `send` would raise for it, and
+        the error's `failed_part` and `failed_entity` name the part. The options are those of `send`, for all parts.
+        """
+        return self._wait(lambda client: client.together(*parts, command_id=command_id, depends_on=depends_on,
+                                                         settled=settled, timeout=timeout, traceparent=traceparent,
+                                                         metadata=metadata))
 
     def query(self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
               timeout: float | None = None, traceparent: str | None = None) -> T:

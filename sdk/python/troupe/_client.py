@@ -26,6 +26,7 @@ from ._model import model_of
 from ._results import Entity, EntityPage, Page, Position, Positions, Rows, Sent, Stored, offsets_of, text_of
 from ._scalars import dumps, loads
 from ._schedules import Schedule
+from ._together import TOGETHER, Part, Transaction
 
 if TYPE_CHECKING:
     from ._process import Process
@@ -49,14 +50,18 @@ def refusal_of(message: Command[Any] | Query[Any] | None, text: str, payload: by
     return refusal
 
 
-def _checked(answer: wire.Answer, message: Command[Any] | Query[Any] | None = None, id: bytes = b"") -> wire.Answer:
-    if not answer.code:
-        return answer
+def _error_of(answer: wire.Answer, message: Command[Any] | Query[Any] | None, id: bytes) -> Error:
     why = answer.why or f"error code {answer.code} at sequence number {answer.seq}"
     error = (refusal_of(message, why, answer.payload) if answer.code == Refused.code
              else BY_CODE.get(answer.code, Error)(why))
     vars(error).update(seq=answer.seq, command_id=id)
-    raise error
+    return error
+
+
+def _checked(answer: wire.Answer, message: Command[Any] | Query[Any] | None = None, id: bytes = b"") -> wire.Answer:
+    if answer.code:
+        raise _error_of(answer, message, id)
+    return answer
 
 
 def _type_first(type: Source, id: object) -> None:
@@ -80,6 +85,27 @@ def _traced(traceparent: str | None) -> bytes:
 
 def _with_metadata(metadata: Mapping[str, str] | None) -> bytes:
     return b"" if metadata is None else wire.text(22, _metadata.encode(metadata).decode())
+
+
+def _sending(command_id: Id | bytes | None, depends_on: Positions, settled: bool, traceparent: str | None,
+             metadata: Mapping[str, str] | None) -> tuple[bytes, bytes]:
+    """Returns the command id, which is random unless it is given, and the other options as fields of a Call."""
+    if command_id is not None and not isinstance(command_id, (bytes, bytearray)):
+        command_id = checked_id(command_id, "command_id").encode()
+    if command_id is not None and not command_id:
+        raise ValueError("command_id: expected 1 to 64 bytes, found none")
+    return command_id or os.urandom(16), (wire.text(13, text_of(depends_on)) + wire.number(15, settled)
+                                          + wire.number(17, command_id is None) + _traced(traceparent)
+                                          + _with_metadata(metadata))
+
+
+def _expecting(expected: int | None) -> bytes:
+    return b"" if expected is None else wire.number(7, expected + 1)
+
+
+def _sent(command: Command[T], answer: wire.Answer, command_id: bytes) -> Sent[T]:
+    return Sent(reply_to(command, answer.payload), answer.seq, answer.events, Position(answer.shard, answer.offset),
+                command_id, bool(answer.repeated))
 
 
 def _reading(stale: bool, after: Position | str) -> bytes:
@@ -157,16 +183,28 @@ class AsyncClient:
         - `metadata`: your own texts by key, such as the acting user. The events keep it, and so do the commands that
           they cause.
         """
-        if command_id is not None and not isinstance(command_id, (bytes, bytearray)):
-            command_id = checked_id(command_id, "command_id").encode()
-        if command_id is not None and not command_id:
-            raise ValueError("command_id: expected 1 to 64 bytes, found none")
+        used_id, options = _sending(command_id, depends_on, settled, traceparent, metadata)
         if expected is not None and expected < 0:
             raise ValueError(f"`expected` must be a sequence number of 0 or more, found {expected}")
-        options = (wire.number(7, 0 if expected is None else expected + 1) + wire.text(13, text_of(depends_on))
-                   + wire.number(15, settled) + wire.number(17, command_id is None) + _traced(traceparent)
-                   + _with_metadata(metadata))
-        return await self._send(id, command, command_id or os.urandom(16), options, timeout)
+        return await self._send(id, command, used_id, _expecting(expected) + options, timeout)
+
+    async def together(self, *parts: Part, command_id: Id | bytes | None = None, depends_on: Positions = "",
+                       settled: bool = False, timeout: float | None = None, traceparent: str | None = None,
+                       metadata: Mapping[str, str] | None = None) -> list[Sent[Any]]:
+        """Sends up to 8 commands to different entities as one transaction: all take effect, or none.
+
+            together(("math", Course.admit("ann")), ("ann", Student.join("math")))
+
+        A part is (id, command), or (id, command, expected) with the sequence number that the entity must have. Returns
+        a `Sent` for each part, in the same order. If a part fails, the call raises what `send` would raise for it, and
+        the error's `failed_part` and `failed_entity` name the part. The options are those of `send`, for all parts.
+        """
+        used_id, options = _sending(command_id, depends_on, settled, traceparent, metadata)
+        transaction = Transaction(parts)
+        if len(parts) == 1:
+            id, command, expected = transaction.first
+            return await transaction.alone(self._send(id, command, used_id, _expecting(expected) + options, timeout))
+        return await self._together(transaction, used_id, options, timeout)
 
     async def query(self, id: Id, query: Query[T], *, stale: bool = False, after: Position | str = "",
                     timeout: float | None = None, traceparent: str | None = None) -> T:
@@ -363,9 +401,20 @@ class AsyncClient:
             raise TypeError(f"expected a command such as Order.pay(500), found {command!r:.80}")
         body = _call(command.type, id, command.name, command.payload) + wire.blob(6, command_id) + options
         answer = await self._ask(wire.COMMAND, body, timeout, entity=_entity(command.type, id))
-        _checked(answer, command, command_id)
-        return Sent(reply_to(command, answer.payload), answer.seq, answer.events,
-                    Position(answer.shard, answer.offset), command_id, bool(answer.repeated))
+        return _sent(command, _checked(answer, command, command_id), command_id)
+
+    async def _together(self, transaction: Transaction, command_id: bytes, options: bytes,
+                        timeout: float | None = None) -> list[Sent[Any]]:
+        type, id = transaction.first.command.type, transaction.first.id
+        body = _call(type, id, TOGETHER, transaction.payload) + wire.blob(6, command_id) + options
+        answer = await self._calls.call(wire.COMMAND, body, self._timeout if timeout is None else _seconds(timeout),
+                                        json=False, entity=_entity(type, id))
+        answers = transaction.answers(answer)
+        if answer.code and answers:
+            index, own = answers[0].call_id, answer._replace(payload=answers[0].payload)
+            raise transaction.blame(_error_of(own, transaction.parts[index].command, command_id), index)
+        _checked(answer, None, command_id)
+        return [_sent(part.command, one, command_id) for part, one in zip(transaction.parts, answers)]
 
     async def _query(self, id: Id, query: Query[Any], stale: bool = False, after: Position | str = "",
                      timeout: float | None = None, traceparent: str | None = None) -> wire.Answer:

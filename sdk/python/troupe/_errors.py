@@ -12,6 +12,10 @@ class Error(Exception):
     """The entity's sequence number, or 0 if the node did not report it."""
     command_id: bytes = b""
     """The id that the command was sent with."""
+    failed_part: int | None = None
+    """After `together`, the index of the part that failed, from 0. None if the call failed as a whole."""
+    failed_entity: str = ""
+    """After `together`, the entity of the part that failed, as TYPE/ID."""
 
 
 class Refused(Error):
@@ -23,7 +27,7 @@ class Refused(Error):
     """
 
     code = 1
-    _OWN = ("reason", "reply", "seq", "command_id")
+    _OWN = ("reason", "reply", "seq", "command_id", "failed_part", "failed_entity")
     _foreign: tuple[str, dict[str, Any]] = "", {}  # the kind and fields of a class that this program lacks
 
     def __init__(self, reason: str = "", reply: Any = None) -> None:

@@ -17,7 +17,7 @@ from ._model import Model, model_of
 from ._results import Page, Position, Stored
 
 Source = Union[type[Aggregate], str]
-_STORED = [b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0, b"", b"", b""]
+_STORED = [b"", b"", 0, 0, 0, b"", 1, b"", 0, b"", wire.MANY, b"", 0, b"", b"", b"", b"", 0]
 
 
 def name_of(source: Source) -> str:
@@ -30,10 +30,11 @@ def read_page(payload: bytes) -> Page:
     events = []
     for one in packed:
         (type, id, seq, shard, offset, name, version, data, time, command, tags, causes, index,
-         by, trace, metadata) = wire.parse(one, _STORED)
+         by, trace, metadata, together, together_events) = wire.parse(one, _STORED)
         events.append(Stored(data, type.decode(), id.decode(), seq, name.decode(), version, time,
                              Position(shard, offset), index, command, tuple(map(bytes.decode, tags)), causes.decode(),
-                             "", by.decode(), trace.decode(), _metadata.decode(metadata)))
+                             "", by.decode(), trace.decode(), _metadata.decode(metadata),
+                             together.decode(), together_events))
     return Page(events, position.decode(), bool(more))
 
 

@@ -46,6 +46,7 @@ class Handler:
     may_return_none: bool
     needs_reply: bool
     exists: bool | None = None  # True: the entity must have events; False: it must have none
+    alone: bool = True  # False: it may only be a part of `together`
     # The rest is set by the review.
     watched: tuple[str, ...] = ()  # fields of the state that it might change in place
     copied_defaults: dict[str, Any] = dataclasses.field(default_factory=dict)  # mutable ones, of parameters
@@ -178,6 +179,7 @@ class Model:
             if hasattr(member, "troupe_kind"):
                 self._add_handler(name, member.troupe_kind, member.function)
                 self.by_function[member.function].exists = member.exists
+                self.by_function[member.function].alone = member.alone
         if inspect.iscoroutinefunction(cls.evolve):
             raise TypeError(f"{cls.__name__}.evolve cannot be async")
         for name in list(inspect.signature(cls.evolve).parameters)[1:]:
@@ -339,10 +341,13 @@ class Model:
             event["upcast_code"] = _short(digest(*one.upcast.values())) if one.upcast else 0
         if personal := [mark for one in self.events.values() for mark in one.personal]:  # Older nodes reject the field.
             declared["personal"] = personal
+        if never_alone := [one.name for one in self.handlers[wire.COMMAND].values() if not one.alone]:  # Likewise.
+            declared["never_alone"] = never_alone
         return {
             **declared, "snapshot_version": self.snapshot_version, "commands": commands, "queries": queries,
             "code": digest(self.cls, *self.classes, inspect.getattr_static(self.cls, "evolve"), *self.by_function,
                            *[(one.name, one.exists) for one in self.by_function.values() if one.exists is not None],
+                           *never_alone,
                            *[(one.upcast, one.tags) for one in self.events.values()]).hex()[:16],
             "label": os.environ.get("TROUPE_RELEASE", "").strip().encode(errors="replace")[:64].decode(errors="ignore"),
             # It tells a class that was renamed, so it is left out where the name is not that of the class.

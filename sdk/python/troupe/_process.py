@@ -23,6 +23,7 @@ from ._link import cancel
 from ._model import checked_name
 from ._results import Sent, Stored
 from ._scalars import dumps, loads
+from ._together import Transaction
 
 T = TypeVar("T")
 log = logging.getLogger("troupe")
@@ -106,6 +107,9 @@ class Port(Protocol):
     async def send(self, number: int, id: str, command: Command[Any], metadata: bytes) -> Sent[Any]:
         ...
 
+    async def together(self, number: int, transaction: Transaction, metadata: bytes) -> list[Sent[Any]]:
+        ...
+
     async def record(self, number: int, step: StepFunction) -> bytes:
         ...
 
@@ -172,17 +176,38 @@ class Send:
         The command takes effect only once. Several commands may be in flight (`asyncio.gather`); their results are
         delivered in the order of the calls. The command gets the event's metadata, unless `metadata` replaces it.
         """
-        number = self._count
-
-        def send() -> Awaitable[Sent[Any]]:
+        def send(number: int) -> Awaitable[Sent[Any]]:
             entity = checked_id(id)
             if not isinstance(command, Command):
                 raise TypeError(f"expected a command such as Order.pay(500), found {command!r:.80}")
-            passed = _metadata.encode(self._run.metadata if metadata is None else metadata)
-            return self._run.port.send(number, entity, command, passed)
+            return self._run.port.send(number, entity, command, self._encoded(metadata))
 
-        self._last, self._count = self._run.start(number, send, self._last), number + 1
-        return self._last
+        return self._start(send)
+
+    def together(self, *parts: tuple[Id, Command[Any]],
+                 metadata: Mapping[str, str] | None = None) -> Awaitable[list[Sent[Any]]]:
+        """Sends up to 8 (id, command) pairs as one transaction, and retries until all are accepted or one is refused.
+
+        Returns a `Sent` for each part. After `Refused`, whose `failed_part` and `failed_entity` name the part, no part
+        has taken effect. The call counts as one command of the process manager.
+        """
+        def send(number: int) -> Awaitable[list[Sent[Any]]]:
+            transaction = Transaction(parts)
+            if any(part.expected is not None for part in transaction.parts):
+                raise TypeError("send.together: a part cannot have an expected sequence number, because a conflict "
+                                "would be retried forever; let the command refuse instead")
+            return self._run.port.together(number, transaction, self._encoded(metadata))
+
+        return self._start(send)
+
+    def _encoded(self, metadata: Mapping[str, str] | None) -> bytes:
+        return _metadata.encode(self._run.metadata if metadata is None else metadata)
+
+    def _start(self, send: Callable[[int], Awaitable[T]]) -> Awaitable[T]:
+        number = self._count
+        task = self._run.start(number, lambda: send(number), self._last)
+        self._last, self._count = task, number + 1
+        return task
 
 
 class Step:

@@ -2,11 +2,14 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import inspect
 import itertools
 import logging
+import re
+from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from . import _wire as wire
 from ._aggregate import Command
@@ -17,7 +20,9 @@ from ._feed import label
 from ._link import pause
 from ._process import Process, StepFunction
 from ._results import Sent, Stored
+from ._together import TOGETHER, Transaction
 
+T = TypeVar("T")
 log = logging.getLogger("troupe")
 _SEND_SECONDS = 7  # The node says after 5 s why no worker takes a command.
 _LOGGED_MAX = 1000
@@ -31,6 +36,11 @@ class _Ended(Exception):
     """The node has taken the delivery back."""
 
 
+def _step(number: int, type: str, id: str, name: str, payload: bytes) -> bytes:
+    return (wire.number(3, number) + wire.text(4, type) + wire.text(5, id.replace("\0", " ")) + wire.text(6, name)
+            + wire.blob(7, payload))
+
+
 class _NodePort:
     """Carries out the run for one delivery."""
 
@@ -39,16 +49,35 @@ class _NodePort:
         self._head = wire.number(1, consumer.session) + wire.number(2, delivery.ticket)
 
     async def send(self, number: int, id: str, command: Command[Any], metadata: bytes) -> Sent[Any]:
-        step = (wire.number(3, number) + wire.text(4, command.type) + wire.text(5, id.replace("\0", " "))
-                + wire.text(6, command.name) + wire.blob(7, command.payload) + wire.number(8, 1))
+        step = _step(number, command.type, id, command.name, command.payload) + wire.number(8, 1)
+        return await self._retry(f"{command.name} to {command.type}/{id}", step, metadata,
+                                 functools.partial(self._consumer.client._send, id, command))
+
+    async def together(self, number: int, transaction: Transaction, metadata: bytes) -> list[Sent[Any]]:
+        async def attempt(command_id: bytes, options: bytes, timeout: float) -> list[Sent[Any]]:
+            try:
+                return await self._consumer.client._together(transaction, command_id, options, timeout)
+            except BadRequest as error:
+                if found := re.fullmatch(r"part (\d): (field id: needs 1 to .*)", str(error)):  # No entity can have it.
+                    raise transaction.blame(Refused(found[2]), int(found[1])) from None
+                raise
+
+        first = transaction.first
+        if len(transaction.parts) == 1:
+            return await transaction.alone(self.send(number, first.id, first.command, metadata))
+        step = _step(number, first.command.type, first.id, TOGETHER, transaction.payload)
+        return await self._retry(str(transaction), step, metadata, attempt)
+
+    async def _retry(self, what: str, step: bytes, metadata: bytes,
+                     attempt: Callable[[bytes, bytes, float], Awaitable[T]]) -> T:
+        """Journals `step`, and calls `attempt` with the command id, options and timeout until there is a decision."""
         # Settled, and with a fixed content: an upgrade may fill the command in another way.
         options = wire.text(13, str(self._event.position)) + wire.number(15, 1) + wire.number(16, 1)
         options += wire.text(19, self._event.traceparent) + wire.text(22, metadata.decode())
-        what = f"{command.name} to {command.type}/{id}"
         for failures in itertools.count():
             command_id, _, _ = await self._ask("Step", step)  # Each time, so that a skip ends the retries.
             try:
-                return await self._consumer.client._send(id, command, command_id, options, _SEND_SECONDS)
+                return await attempt(command_id, options, _SEND_SECONDS)
             except Refused:
                 raise
             except (BadRequest, TooLarge) as error:

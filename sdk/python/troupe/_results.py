@@ -70,6 +70,10 @@ class Stored(Generic[T]):
     """The W3C traceparent of the event's command, or "" if the command was not traced."""
     metadata: dict[str, str] = field(default_factory=dict)
     """The metadata that the event's command was sent with."""
+    together: str = ""
+    """The id that all events of one `together` call share, or "" if the event's command was sent alone."""
+    together_events: int = 0
+    """The number of events that the `together` call wrote, in all its entities."""
 
     @property
     def time(self) -> datetime:

@@ -51,14 +51,16 @@ def _parked_text(event: Stored[bytes], error: str, attempts: int) -> str:
         "attempts": attempts, "parkedMs": int(time.time() * 1000), "error": error,
         "payload": event.data.decode(errors="replace"),
         "envelope": {"commandId": event.command_id.hex(), "tags": event.tags, "dependsOn": event.depends_on,
-                     "by": event.by, "traceparent": event.traceparent, "metadata": event.metadata}})
+                     "by": event.by, "traceparent": event.traceparent, "metadata": event.metadata,
+                     "together": event.together, "togetherEvents": event.together_events}})
 
 
 def _parked_event(one: Json) -> Stored[bytes]:
     more = one["envelope"]
     return Stored(one["payload"].encode(), one["type"], one["id"], one["seq"], one["event"], one["version"],
                   one["timeMs"], Position(one["shard"], one["offset"]), one["index"], bytes.fromhex(more["commandId"]),
-                  tuple(more["tags"]), more["dependsOn"], "", more["by"], more["traceparent"], more.get("metadata", {}))
+                  tuple(more["tags"]), more["dependsOn"], "", more["by"], more["traceparent"], more.get("metadata", {}),
+                  more.get("together", ""), more.get("togetherEvents", 0))
 
 
 class Tables(Generations):

@@ -55,7 +55,10 @@ def handler_in(model: Model, command: Command[Any], what: str) -> Handler:
     if command.name.encode() not in commands:
         known = ", ".join(one.name for one in commands.values()) or "none"
         raise TypeError(f"{what}: {model.name} has no command {command.name}; there are {known}")
-    return commands[command.name.encode()]
+    handler = commands[command.name.encode()]
+    if not handler.alone:
+        raise TypeError(f"{what}: {command.name} is declared with alone=False, but the node would send it alone")
+    return handler
 
 
 def meaning(command: Command[Any]) -> tuple[str, object]:

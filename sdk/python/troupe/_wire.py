@@ -152,9 +152,13 @@ def batch(calls: list[bytes]) -> bytes:
     return b"".join([blob(1, b"\x08" + varint(n) + call) for n, call in enumerate(calls, 1)])
 
 
+def unpack_answers(body: bytes) -> list[Answer]:
+    return [Answer._make(_parse_answer(one)) for one in parse(body, [MANY])[0]]
+
+
 def answers(body: bytes, count: int) -> list[Answer]:
     """One for each call; what the node says of the whole message holds for each."""
-    found = [Answer._make(_parse_answer(one)) for one in parse(body, [MANY])[0]]
+    found = unpack_answers(body)
     if len(found) == 1 and found[0].code and not found[0].call_id:
         return found * count
     if len(found) != count:

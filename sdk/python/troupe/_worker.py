@@ -42,7 +42,7 @@ def _patience(given: float | None) -> float:
 
 def _defined(base: type[Aggregate]) -> set[str]:
     """The names of all aggregates of this program, served or not."""
-    return {name for cls in base.__subclasses__() for name in (cls._troupe_name, *_defined(cls))}
+    return {name for cls in base.__subclasses__() for name in (cls._troupe_name, *_defined(cls)) if name}
 
 
 class Worker:

@@ -36,9 +36,10 @@ from ._projection import Projection
 from ._results import Position, Sent, Stored
 from ._scalars import dumps
 from ._timers import Timer, meaning, milliseconds, unix_ms
+from ._together import Transaction
 from ._turns import check_evolved, check_shared, decide, pack_plans, parse_event, read_arguments, record, reply_of
 
-__all__ = ["Raw", "Scenario", "StartNode", "TestNode", "given", "project", "react"]
+__all__ = ["Raw", "Scenario", "StartNode", "TestNode", "Together", "given", "project", "react", "together"]
 __unittest = __tracebackhide__ = True  # unittest and pytest show the line of the test.
 A = TypeVar("A", bound=Aggregate)
 C = TypeVar("C")
@@ -67,6 +68,12 @@ class _Outcome(NamedTuple):
 def _same(found: object, expected: object, what: str) -> None:
     if found != expected:
         raise AssertionError(f"{what}\n  expected: {expected!r}\n     found: {found!r}")
+
+
+def _check_alone(message: Command[Any], handler: object, advice: str) -> None:
+    if not getattr(handler, "alone", True):
+        raise AssertionError(f"the command {message.name} of {message.type} must not be sent alone: a node responds "
+                             f"with BadRequest; use {advice} with the commands that belong to it")
 
 
 def _split(returned: Iterable[object]) -> tuple[list[object], list[Timer | Effect]]:
@@ -124,16 +131,9 @@ class Scenario(Generic[A]):
 
         The command is sent with `metadata`, which its timers and effects inherit.
         """
-        self._metadata = _metadata.encode(metadata)
-        self._reject_unseen_refusal()
-        _same(message.type, self._model.name, "the message is for another aggregate")
-        if self._deleted:
-            raise AssertionError("the entity is deleted: a node responds with NotFound")
-        if isinstance(message, Query) and not self.state.context.seq:
-            raise AssertionError("cannot query an entity without events: a node responds with NotFound")
-        if time:
-            self.state.context.time_ms = epoch_ms(time)
-        self._begin()
+        self._receive(message, time, metadata)
+        if isinstance(message, Command):
+            self._check_alone(message)
         self._outcome = self._run(message)
         return self
 
@@ -262,12 +262,32 @@ class Scenario(Generic[A]):
         if self._unseen:
             self._accepted()
 
+    def _receive(self, message: Command[Any] | Query[Any], time: datetime | None,
+                 metadata: Mapping[str, str] | None) -> None:
+        self._metadata = _metadata.encode(metadata)
+        self._reject_unseen_refusal()
+        _same(message.type, self._model.name, "the message is for another aggregate")
+        if self._deleted:
+            raise AssertionError("the entity is deleted: a node responds with NotFound")
+        if isinstance(message, Query) and not self.state.context.seq:
+            raise AssertionError("cannot query an entity without events: a node responds with NotFound")
+        if time:
+            self.state.context.time_ms = epoch_ms(time)
+        self._begin()
+
+    def _check_alone(self, command: Command[Any]) -> None:
+        _check_alone(command, self._model.handlers[wire.COMMAND].get(command.name.encode()), "together")
+
     def _begin(self) -> None:
         self._reject_unseen_refusal()
         self._outcome, self._unseen, self._fired = _Outcome([], None, None), True, []
         self._refused = None
 
     def _run(self, message: Command[Any] | Query[Any]) -> _Outcome:
+        return self._commit(self._prepare(message))
+
+    def _prepare(self, message: Command[Any] | Query[Any]) -> _Outcome:
+        """Decides, and leaves the entity as it is."""
         if isinstance(message, EffectCommand):
             outcome = _Outcome([], None, None, [message.effect])
         else:
@@ -278,6 +298,9 @@ class Scenario(Generic[A]):
             _same(self._decide(self._restored(), message), outcome,
                   f"{message.name} decides differently after a snapshot")
         pack_plans(self._model, outcome.plans)
+        return outcome
+
+    def _commit(self, outcome: _Outcome) -> _Outcome:
         self._apply(outcome.events)
         self._plan(outcome.plans)
         if self._deleted:
@@ -375,6 +398,58 @@ def given(aggregate: type[A], *events: object, id: Id = "test", time: datetime =
     return Scenario(aggregate, events, id, time)
 
 
+class Together:
+    """The result of `together`. Each of its scenarios has the assertions for its own part too."""
+
+    def __init__(self, scenarios: Sequence[Scenario[Any]]) -> None:
+        self._scenarios = scenarios
+
+    def then(self, *events: object) -> Together:
+        """Asserts that all parts were accepted, and produced exactly these events, in the order of the parts."""
+        _same([event for one in self._scenarios for event in one.events], list(events),
+              "the commands emitted other events than expected")
+        return self
+
+    def then_refused(self, reason: str | type[Refused] = "", **fields: object) -> Together:
+        """Asserts that a part was refused, as `Scenario.then_refused` does. `fields` may include `failed_part`."""
+        for scenario in self._scenarios:
+            scenario.then_refused(reason, **fields)
+        return self
+
+
+def together(*parts: tuple[Scenario[Any], Command[Any]], time: datetime | None = None,
+             metadata: Mapping[str, str] | None = None) -> Together:
+    """Runs up to 8 commands, each in its own scenario, as one transaction: if one is refused, no scenario changes.
+
+        course, student = given(Course, id="math"), given(Student, id="ann")
+        together((course, Course.admit("ann")), (student, Student.join("math"))).then(Admitted("ann"), Joined("math"))
+
+    If several parts would be refused, the refusal is the one that a node reports: the first by type and id.
+    """
+    for index, part in enumerate(parts):
+        if not isinstance(part, tuple) or len(part) != 2 or not isinstance(part[0], Scenario):
+            raise TypeError(f"together: part {index}: expected (given(...), command), found {part!r:.80}")
+    scenarios = [scenario for scenario, _ in parts]
+    transaction = Transaction([(scenario.state.context.id, command) for scenario, command in parts])
+    if len(parts) == 1:
+        scenarios[0]._check_alone(parts[0][1])
+    steps = max(scenario._steps for scenario in scenarios)
+    for scenario, command in parts:
+        scenario._receive(command, time, metadata)
+        scenario._steps = steps  # All parts see the same command id.
+    outcomes = {}
+    for index in sorted(range(len(parts)), key=lambda at: transaction.parts[at].order):
+        outcomes[index] = scenarios[index]._prepare(parts[index][1])
+        if (refusal := scenarios[index]._refused) is not None:
+            transaction.blame(refusal, index)
+            for scenario in scenarios:
+                scenario._outcome, scenario._refused = outcomes[index], refusal
+            return Together(scenarios)
+    for index, scenario in enumerate(scenarios):
+        scenario._outcome = scenario._commit(outcomes[index])
+    return Together(scenarios)
+
+
 def _stored(interest: Interest, events: Iterable[tuple[Id, object]],
             metadata: Mapping[str, str] | None) -> list[Stored[bytes]]:
     """Those that the feed would bring."""
@@ -408,15 +483,30 @@ class _Outcomes:
 
     def __init__(self, outcomes: Sequence[object], steps: Mapping[str, object]) -> None:
         self._outcomes, self._steps = outcomes, steps
-        self.sent: list[tuple[str, Command[Any]]] = []
+        self.sent: list[Any] = []
         self.recorded: dict[str, bytes] = {}
 
     async def send(self, number: int, id: str, command: Command[Any], metadata: bytes) -> Sent[Any]:
+        _check_alone(command, command._handler, "send.together")
         self.sent.append((id, command))
         outcome = self._outcomes[number] if number < len(self._outcomes) else None
         if isinstance(outcome, Refused):
             raise outcome
         return Sent(outcome, 1, 1, Position(1, number + 1), b"command-%d" % number, False)
+
+    async def together(self, number: int, transaction: Transaction, metadata: bytes) -> list[Sent[Any]]:
+        if len(transaction.parts) == 1:
+            _check_alone(transaction.first.command, transaction.first.command._handler, "send.together")
+        self.sent.append([(part.id, part.command) for part in transaction.parts])
+        outcome, count = self._outcomes[number] if number < len(self._outcomes) else None, len(transaction.parts)
+        replies = [outcome] * count if outcome is None or isinstance(outcome, Refused) else outcome
+        if not isinstance(replies, list) or len(replies) != count:
+            raise AssertionError(f"outcome {number} is for {transaction}: expected None, a Refused, or a list of "
+                                 f"{count} outcomes, found {outcome!r:.80}")
+        for index, reply in enumerate(replies):
+            if isinstance(reply, Refused):
+                raise transaction.blame(copy.copy(reply), index)
+        return [Sent(reply, 1, 1, Position(1, number + 1), b"command-%d" % number, False) for reply in replies]
 
     async def record(self, number: int, step: StepFunction) -> bytes:
         if step.name not in self.recorded:
@@ -426,17 +516,20 @@ class _Outcomes:
 
 
 def react(process: Process, id: Id, event: object, *outcomes: object, steps: Mapping[str, object] | None = None,
-          metadata: Mapping[str, str] | None = None) -> list[tuple[str, Command[Any]]]:
+          metadata: Mapping[str, str] | None = None) -> list[Any]:
     """Runs a process manager on one event of the entity `id`, and returns the (id, command) pairs that it sends.
 
     `outcomes` are the results of its first commands, each a reply, None or a `Refused`. Later commands are accepted.
     The returned ids are text. `steps` maps the names of recorded steps to a result or a `Refused`. The function of
     any other step is called, once. The process manager runs twice, and the test fails unless both runs send the same
     commands. `metadata` is that of the event.
+
+    A `send.together` counts as one command, and appears in the result as a list of pairs. Its outcome is None, a list
+    with an outcome for each part, or a `Refused`, which is then that of its first part.
     """
     port = _Outcomes(outcomes, steps or {})
 
-    async def run() -> list[tuple[str, Command[Any]]]:
+    async def run() -> list[Any]:
         port.sent = []
         for stored in _stored(process._interest, [(id, event)], metadata):
             await process._react(stored, port)

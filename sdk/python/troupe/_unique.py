@@ -1,0 +1,122 @@
+"""`unique`, a ready-made aggregate that gives each value, such as a user name, at most one owner.
+
+The TypeScript package has the same aggregate. Both must derive the same ids, and store the same events.
+"""
+from __future__ import annotations
+
+import hashlib
+import hmac
+import types
+import unicodedata
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, ClassVar, Optional, Union
+
+from ._aggregate import Aggregate, Command, Id, checked_id, command, query, require
+from ._model import checked_name
+
+
+@dataclass
+class Claimed:
+    owner: str
+
+
+@dataclass
+class Released:
+    pass
+
+
+def _checked_owner(owner: Id) -> str:
+    if not (text := checked_id(owner, "the owner")):
+        raise ValueError("the owner is empty")
+    return text
+
+
+# For the hints within Unique, whose attributes hide the classes.
+_Claimed = Claimed
+_Released = Released
+
+
+class Unique(Aggregate):
+    """The base class of the aggregates that `unique` returns. Each value is an entity."""
+
+    Claimed: ClassVar[type[_Claimed]] = _Claimed
+    Released: ClassVar[type[_Released]] = _Released
+    _troupe_hash: ClassVar[Callable[[str], str]]
+    owner: Optional[str] = None
+
+    @classmethod
+    def id(cls, value: str) -> str:
+        """Returns the id of the value's entity. Raises `ValueError` if the value is empty once it is folded."""
+        return cls._troupe_hash(value)
+
+    @classmethod
+    def claim(cls, value: str, owner: Id) -> tuple[str, Command[Any]]:
+        """Returns the part that gives `value` to `owner`. It is refused if the value has another owner."""
+        return cls.id(value), cls.claim_(_checked_owner(owner))
+
+    @classmethod
+    def release(cls, value: str, owner: Id) -> tuple[str, Command[Any]]:
+        """Returns the part that frees `value`. It is refused unless `owner` has the value."""
+        return cls.id(value), cls.release_(_checked_owner(owner))
+
+    @classmethod
+    def rename(cls, old: str, new: str, owner: Id) -> list[tuple[str, Command[Any]]]:
+        """Returns the parts that release `old` and claim `new`, or only the claim if both are the same once folded."""
+        claim = cls.claim(new, owner)
+        return [claim] if cls.id(old) == claim[0] else [cls.release(old, owner), claim]
+
+    @command
+    def claim_(self, owner: str) -> Optional[_Claimed]:
+        require(self.owner in (None, owner), f"the {self._troupe_name} is taken")
+        return Claimed(owner) if self.owner is None else None
+
+    @command
+    def release_(self, owner: str) -> _Released:
+        require(self.owner == owner, f"the {self._troupe_name} does not belong to this owner")
+        return Released()
+
+    @query
+    def owner_(self) -> Optional[str]:
+        """The owner, or None after a release. A value that was never claimed has no entity: that is `NotFound`."""
+        return self.owner
+
+    def evolve(self, event: Union[_Claimed, _Released]) -> None:
+        self.owner = event.owner if isinstance(event, Claimed) else None
+
+
+Unique._troupe_name = ""  # It is no type of the user's program.
+
+
+def _fold(value: str) -> str:
+    return unicodedata.normalize("NFKC", value).strip().lower()
+
+
+def unique(name: str, *, key: str | bytes = b"", fold: Callable[[str], str] = _fold) -> type[Unique]:
+    """Returns an aggregate of the type `name` that gives each value at most one owner. Pass it to `run` like any other.
+
+        Username = unique("username")
+        client.together(Username.claim("Ann", "u1"), ("u1", User.register("Ann")))
+
+    The value is never stored: an entity's id is a hash of it. Changing `key` or `fold` later loses the existing claims.
+
+    - `key`: a secret for that hash. Without one, whoever can read the ids can test guesses of the values.
+    - `fold`: maps values that count as the same to one text (default: NFKC, strip whitespace, lower case).
+    """
+    if not isinstance(name, str) or not isinstance(key, (str, bytes)) or not callable(fold):
+        raise TypeError('unique: expected a name such as "username", a str or bytes as key, and a function as fold')
+    checked_name(name, r"[a-z][a-z0-9_-]{0,31}", "an aggregate")
+    secret = key.encode() if isinstance(key, str) else key
+
+    def hashed(value: str) -> str:
+        if not isinstance(value, str):
+            raise TypeError(f"{name}: expected the value as a str, found {type(value).__name__}")
+        if not isinstance(folded := fold(value), str):
+            raise TypeError(f"{name}: fold must return a str, found {type(folded).__name__}")
+        if not folded:
+            raise ValueError(f"the {name} is empty")
+        return hmac.new(secret, folded.encode(), hashlib.sha256).hexdigest()[:32]
+
+    members = {"__module__": __name__, "_troupe_hash": staticmethod(hashed)}
+    return types.new_class(name.title().replace("_", "").replace("-", ""), (Unique,), {"name": name},
+                           lambda namespace: namespace.update(members))
