@@ -63,7 +63,7 @@ class Text(unittest.TestCase):
 
     def test_the_shops_are_short(self) -> None:
         """Without its tests, each has ten lines at most more than it would have without the reminder and shipping."""
-        for folder, tests, without in (("python", "test_*", 92), ("typescript", "*.test.ts", 90)):
+        for folder, tests, without in (("python", "test_*", 94), ("typescript", "*.test.ts", 90)):
             self.assertLessEqual(count(folder)[0] - count(folder, tests)[0], without + 10)
             self.assertLessEqual(count(folder, "order.*")[0], 45 + 10)
 

@@ -7,15 +7,17 @@ from troupe import Refused, Send, Stored, process, projection, run
 
 @process(Order)
 async def fulfilment(event: Stored[Placed], send: Send) -> None:
-    reserved = []
+    wanted: dict[str, int] = {}
+    for line in event.data.lines:
+        wanted[line.sku] = wanted.get(line.sku, 0) + line.quantity
+    parts = [(sku, Stock.reserve(quantity)) for sku, quantity in wanted.items()]
     try:
-        for line in event.data.lines:
-            await send(line.sku, Stock.reserve(line.quantity))
-            reserved.append(line)
-        await send(event.id, Order.confirm())
+        for at in range(0, len(parts), 7):  # A call has at most 8 parts, and the last call confirms the order too.
+            confirm = [(event.id, Order.confirm())] if at + 7 >= len(parts) else []
+            await send.together(*parts[at:at + 7], *confirm)
     except Refused as refusal:
-        for line in reserved:
-            await send(line.sku, Stock.add(line.quantity))
+        for sku in list(wanted)[:at]:  # Only an order of more than 7 articles has any to give back.
+            await send(sku, Stock.add(wanted[sku]))
         await send(event.id, Order.cancel(refusal.reason))
 
 

@@ -29,9 +29,17 @@ class Shop(unittest.TestCase):
     def test_stock_is_not_oversold(self) -> None:
         given(Stock, Added(1)).when(Stock.reserve(2)).then_refused("only 1 left")
 
-    def test_what_was_reserved_is_given_back(self) -> None:
-        sent = react(fulfilment, "o1", PLACED, None, Refused("only 0 left"))
-        self.assertEqual(sent[2:], [("tea", Stock.add(2)), ("o1", Order.cancel("only 0 left"))])
+    def test_an_order_gets_all_its_stock_or_none(self) -> None:
+        parts = [("tea", Stock.reserve(2)), ("pot", Stock.reserve(1)), ("o1", Order.confirm())]
+        self.assertEqual(react(fulfilment, "o1", PLACED), [parts])
+        sent = react(fulfilment, "o1", PLACED, Refused("sold out"))
+        self.assertEqual(sent, [parts, ("o1", Order.cancel("sold out"))])
+
+    def test_a_large_order_gives_back_what_earlier_calls_reserved(self) -> None:
+        large = Placed("ann", [Line(sku, 1, 1) for sku in "abcdefghh"], 9)
+        sent = react(fulfilment, "o1", large, None, Refused("sold out"))
+        self.assertEqual(sent[1], [("h", Stock.reserve(2)), ("o1", Order.confirm())])
+        self.assertEqual(sent[2:], [*((sku, Stock.add(1)) for sku in "abcdefg"), ("o1", Order.cancel("sold out"))])
 
     def test_the_view_follows(self) -> None:
         db = project(orders, sqlite3.connect(":memory:"), {"o1": [PLACED, Confirmed()]})
