@@ -44,6 +44,7 @@ FULL = (
 	("cluster under faults", ["cluster.py"], CLUSTER_SECONDS + 900),
 	("backups under faults, restored into other sizes", ["backups.py"], 3600),
 	("nodes and workers under faults, 100 rounds", ["workers.py"], 3600),
+	("commands together under faults, and restores", ["together.py"], 5400),
 	("a simulated day", [CLUSTERSIM, "day", "1440", "-n", "1"], 3600),
 )
 # The tests of these runs themselves stand beside the other scripts there (tests/run.py).
@@ -71,6 +72,8 @@ SHORT = (
 	("a backup under faults, restored into another size",
 	 ["backups.py", "--short", "--seconds", "3", "--rate", "600", "--nodes", "3", "--into", "1",
 	  "--faults", "kill,move,one_way", "--no-alarms"], 600),
+	("commands together under faults, and a restore",
+	 ["together.py", "--seconds", "3", "--restores", "1", "--rate", "300", "--faults", "kill,move"], 600),
 	("a simulated hour and a half", [CLUSTERSIM, "day", "96", "-n", "1"], 600),
 )
 
