@@ -246,6 +246,8 @@ class Workers(Case):
                                            ("c", Meter.count(0)))
             await self.client.together(*((id, Meter.count(99)) for id in "abc"))
         await worker.aclose()
+        self.node.terminate()  # A running node writes its snapshots a little later.
+        self.node.start()
         await self.work(Meter)
         with self.assertLogs("evolve") as log:
             logging.getLogger("evolve").info("no event need be replayed")
