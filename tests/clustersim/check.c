@@ -53,6 +53,9 @@ static void add_truth(struct cs_node *node, uint32_t group, struct rt_bytes byte
 		truth->count, head.term, (int)head.pid.size, (const char *)head.pid.data);
 	cs_timed_record(cs, truth->count, &head);
 	cs_sweeps_record(node, group, &head);
+	if (cs->transacts) {
+		cs_together_record(node, group, &head);
+	}
 }
 
 static struct rt_bytes record_of(const struct cs_node *node, uint32_t group, uint64_t offset)

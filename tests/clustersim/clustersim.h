@@ -97,7 +97,11 @@
 	X(deleted)      \
 	X(freed)        \
 	X(patches)      \
-	X(managed)
+	X(managed)      \
+	X(transactions) \
+	X(discarded)    \
+	X(inherited)    \
+	X(cut_locks)
 struct cs_stats {
 #define X(name) uint64_t name;
 	CS_STATS(X)
@@ -274,7 +278,8 @@ struct cs_reader {
 	bool failed;     /* its node has not answered, or not well */
 	char position[PR_POSITION_MAX(CS_SHARDS)];
 	uint64_t seen[CS_SHARDS];  /* offset of the last event */
-	uint64_t taken[CS_SHARDS]; /* events */
+	uint64_t taken[CS_SHARDS]; /* records with events */
+	uint64_t last_seq;         /* of the last event */
 };
 struct cs_admin { /* One operator, one command at a time: client 0. */
 	const char *name;
@@ -360,13 +365,14 @@ struct cs {
 	uint32_t leaning; /* of every seed, from 1; 0: as the seed says */
 	uint64_t now;
 	uint64_t lasts; /* a day or a night, beyond the seconds of any world */
-	bool night, swept;
+	bool night, swept, transacts;
 	struct rt_random random;
 	struct cs_shape shape;
 	struct cs_day day;
 	struct cs_wall wall;
 	struct cs_timed *timed;
-	struct cs_sweeps *sweeps; /* NULL unless `swept` */
+	struct cs_sweeps *sweeps;     /* NULL unless `swept` */
+	struct cs_together *together; /* NULL unless `transacts` */
 	struct ac_registry *registry;
 	bool faults, healed, quiet;
 	bool stores_failed;                       /* of any node, ever */
@@ -468,6 +474,14 @@ void cs_sweeps_shown(struct cs *cs, uint32_t reader, uint32_t shard, uint64_t of
 /* Drives the last sweeps of a converged cluster. Returns what is missing, or NULL. */
 const char *cs_sweeps_finish(struct cs *cs);
 void cs_sweeps_end(struct cs *cs);
+
+/* ---- together.c (together.h) ---- */
+void cs_together_start(struct cs *cs); /* changes the shape, and may set `swept` */
+/* The record has become the last of the shard's truth. */
+void cs_together_record(struct cs_node *node, uint32_t shard, const struct ps_record *record);
+/* Returns what has not ended yet in a converged cluster, or NULL. */
+const char *cs_together_finish(struct cs *cs);
+void cs_together_end(struct cs *cs);
 
 /* ---- node.c ---- */
 void cs_node_make(struct cs *cs, uint32_t id, const char *key);

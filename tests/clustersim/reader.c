@@ -141,7 +141,7 @@ static bool has_events(const struct cs_reader *reader, const struct cs_record *s
 {
 	struct ps_record record;
 	rt_err err = ps_record_decode(rt_bytes_of(stored->bytes, stored->size), &record);
-	RT_ASSERT(err == RT_OK && record.event_count <= 1);
+	RT_ASSERT(err == RT_OK);
 	return record.kind == PS_KIND_PATCH || record.boundary == PS_BOUNDARY_ENDS
 		       ? reader->id > 0
 		       : record.event_count > 0;
@@ -182,6 +182,11 @@ static void take(struct cs *cs, struct cs_reader *reader, const Troupe__StoredEv
 		event->shard);
 	const struct cs_truth *truth = &cs->truth[event->shard];
 	uint64_t *seen = &reader->seen[event->shard];
+	const bool continues = event->offset == *seen && event->seq == reader->last_seq + 1;
+	reader->last_seq = event->seq;
+	if (continues) { /* The record's first event has been counted. */
+		return;
+	}
 	uint64_t next = next_events(cs, reader, event->shard, event->offset);
 	CS_CHECK(cs,
 		event->offset == next ||

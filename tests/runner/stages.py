@@ -157,6 +157,7 @@ def stage_compat(driver):
 # What: program, new seeds, seconds that they may take.
 SIMULATORS = {"groups": ("tests/sim/sim", 1000, 600), "clusters": ("tests/clustersim/clustersim", 500, 1200)}
 SWEPT_SEEDS = 300
+TOGETHER_SEEDS = 300
 NIGHTS = 10  # rows of the table in tests/clustersim/nights.c
 
 
@@ -182,6 +183,9 @@ def simulate(driver, what, program, seeds, seconds):
         runs["sim of clusters: %d seeds with sweeps" % SWEPT_SEEDS] = driver.execute(sweeps, log + "sweeps", 600)
         failed_once = [binary, "sweeps", "-f", "tests/clustersim/sweep_seeds.txt"]
         runs["sim of clusters: seeds with sweeps that failed once"] = driver.execute(failed_once, log + "swept", 120)
+        together = [binary, "together", jobs, "-s", str(driver.args.first_seed), "-n", str(TOGETHER_SEEDS)]
+        name = "sim of clusters: %d seeds with transactions" % TOGETHER_SEEDS
+        runs[name] = driver.execute(together, log + "together", 600)
     driver.result.add("sim of %s: two runs of a seed are one" % what, same, driver.stage)
     if not same:
         driver.say("  FAILED sim of %s: two runs of 20 seeds differ: %sdigest-1.log, -2.log" % (what, log))
