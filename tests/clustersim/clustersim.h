@@ -479,6 +479,8 @@ void cs_sweeps_end(struct cs *cs);
 void cs_together_start(struct cs *cs); /* changes the shape, and may set `swept` */
 /* The record has become the last of the shard's truth. */
 void cs_together_record(struct cs_node *node, uint32_t shard, const struct ps_record *record);
+/* Sees each call that a node submits, and may deliver a late copy of it if it is a step. */
+void cs_together_echo(struct cs *cs, const struct pr_call *in);
 /* Returns what has not ended yet in a converged cluster, or NULL. */
 const char *cs_together_finish(struct cs *cs);
 void cs_together_end(struct cs *cs);

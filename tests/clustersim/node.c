@@ -249,6 +249,9 @@ static void submit(void *arg, struct ac_call *call)
 		call->in.command_id = rt_bytes_of(call->made_id, sizeof(call->made_id));
 		call->in.made = true;
 	}
+	if (node->cs->transacts) {
+		cs_together_echo(node->cs, &call->in);
+	}
 	cs_node_call(node, call);
 }
 

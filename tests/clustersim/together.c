@@ -4,6 +4,7 @@
 
 #include "actors/apps/account/account.pb-c.h"
 #include "actors/contract/features.h"
+#include "actors/contract/together_calls.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/array.h"
 
@@ -133,6 +134,49 @@ uint32_t cs_together_choose(struct cs *cs)
 	return count;
 }
 
+/* ---- late copies of steps ---- */
+
+/* A node that has given up on an attempt cannot take it back. Other faults seldom delay it for long. */
+struct echo {
+	struct ac_call call; /* must be first */
+	uint8_t packed[];
+};
+
+static void together_echo_done(struct ac_call *call)
+{
+	ac_call_clear(call);
+	free(call);
+}
+
+static void together_echo_arrive(struct cs *cs, struct cs_event *event)
+{
+	struct cs_node *node = cs_any_node(cs);
+	struct echo *echo = event->data;
+	if (node != NULL) {
+		CS_TRACE(cs, "a late step for %.*s|%.*s reaches n%u",
+			RT_BYTES_ARG(echo->call.in.type), RT_BYTES_ARG(echo->call.in.id), node->id);
+		event->data = NULL;
+		cs_node_call(node, &echo->call);
+	}
+}
+
+void cs_together_echo(struct cs *cs, const struct pr_call *in)
+{
+	if (!ac_part_is_call(in) || cs->healed || cs->shape.calm ||
+		!cs_chance(cs, cs->together->echoes)) {
+		return;
+	}
+	struct rt_bytes batch = {.size = pr_call_size(in)};
+	struct echo *echo = RT_MUST(calloc(1, sizeof(*echo) + batch.size));
+	batch.data = echo->packed;
+	pr_call_put(echo->packed, in);
+	const int got = pr_batch_next(&batch, &echo->call.in);
+	RT_ASSERT(got == 1);
+	echo->call.done = together_echo_done;
+	cs_at(cs, cs->now + cs_below(cs, CS_MS(4u << cs_below(cs, 11))),
+		(struct cs_event){.run = together_echo_arrive, .data = echo});
+}
+
 /* ---- the truth ---- */
 
 static void together_take_events(struct cs *cs, uint32_t index, const struct ps_record *record)
@@ -216,6 +260,7 @@ void cs_together_start(struct cs *cs)
 	together->rest_max = together->caller_count * (uint32_t)CS_MS(100u << cs_below(cs, 3));
 	together->settles = 30 * cs_below(cs, 3);
 	together->arms = 10 * cs_below(cs, 2);
+	together->echoes = cs_chance(cs, 50) ? 0 : 5u << cs_below(cs, 4);
 	together->crash_ppm = cs->shape.calm || cs_chance(cs, 50) ? 0 : 3000u << cs_below(cs, 4);
 	RT_ARRAY_GROW(together->requests, together->request_cap, 1);
 	together->requests[together->request_count++] = (struct cs_request){0};

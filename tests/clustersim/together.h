@@ -75,7 +75,7 @@ struct cs_response {
 
 struct cs_together {
 	uint32_t ids[CS_LEDGER_TYPES]; /* number of ledgers */
-	uint32_t think_max, rest_max, settles, arms, crash_ppm;
+	uint32_t think_max, rest_max, settles, arms, echoes, crash_ppm;
 	struct cs_caller {
 		uint32_t request; /* in flight, or 0 */
 		uint32_t wait;    /* number of the only timer that counts */

@@ -7,7 +7,7 @@
 
 #define NO_VERSION INT64_MIN /* as the value between two events of one record */
 
-	struct effect { /* of one request */
+struct effect { /* of one request */
 	struct cs_result parts[PR_PARTS_MAX];
 	uint32_t count, moment;
 	struct ps_together together;
