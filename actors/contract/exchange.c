@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/contract/parts.h"
 #include "proto/metadata.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/crash.h"
@@ -53,6 +54,7 @@ static void exchange_call(struct troupe_http *http, enum ac_exchange_want want, 
 		http->id = exchange_copy_of(http, id);
 		http->name = exchange_copy_of(http, name);
 		http->payload = (struct rt_bytes){0};
+		http->has_parts = false;
 	}
 }
 
@@ -85,6 +87,33 @@ void troupe_http_command(struct troupe_http *http, const char *type, const char 
 	const char *name, const ProtobufCMessage *command)
 {
 	call_entity(http, AC_EXCHANGE_COMMAND, type, id, name, command);
+}
+
+void troupe_http_together(struct troupe_http *http, const struct troupe_part *parts, size_t count)
+{
+	const char *defect = ac_parts_defect(parts, count);
+	if (defect != NULL) {
+		exchange_set_defect(http, defect);
+		return;
+	}
+	const struct rt_bytes packed = ac_parts_pack(parts, count);
+	const struct pr_call first = ac_parts_first(packed);
+	const char *type = rt_arena_copy(http->arena, first.type.data, first.type.size);
+	const char *id = rt_arena_copy(http->arena, first.id.data, first.id.size);
+	const char *payload = rt_arena_copy(http->arena, packed.data, packed.size);
+	if (type == NULL || id == NULL || payload == NULL) {
+		exchange_set_defect(http, "sends a message that is too large");
+	} else {
+		exchange_call(http, AC_EXCHANGE_COMMAND, type, id, PR_TOGETHER_COMMAND);
+		http->payload = rt_bytes_of(payload, packed.size);
+		http->has_parts = true;
+	}
+	rt_bytes_free(packed);
+}
+
+bool troupe_http_together_is_on(struct troupe_http *http)
+{
+	return http->together_is_on;
 }
 
 void troupe_http_query(struct troupe_http *http, const char *type, const char *id, const char *name,

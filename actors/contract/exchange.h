@@ -44,6 +44,7 @@ struct troupe_http {
 	const char *(*header)(void *arg, const char *name);
 	void *arg;
 	const char *caller; /* name of the caller's token; NULL if the caller has none */
+	bool together_is_on;
 
 	enum ac_exchange_want want;
 
@@ -51,6 +52,8 @@ struct troupe_http {
 	 * message. If it is VIEW, `type` names the view and `payload` is JSON. */
 	const char *type, *id, *name;
 	struct rt_bytes payload;
+	/* True if the COMMAND is a "$Together" that troupe_http_together has built. */
+	bool has_parts;
 	/* The metadata of the commands, from troupe_http_metadata; `data` is NULL until then. */
 	struct rt_bytes metadata;
 	bool latest; /* for VIEW: the view must include all events that are committed by now */

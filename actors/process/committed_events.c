@@ -6,6 +6,7 @@
 
 #include "actors/contract/call.h"
 #include "actors/contract/sweep_calls.h"
+#include "persistence/together.h"
 #include "runtime/base/assert.h"
 
 static bool is_of_type(const struct troupe_process *process, struct rt_bytes pid)
@@ -27,6 +28,18 @@ static bool is_of_type(const struct troupe_process *process, struct rt_bytes pid
 static const char *committed_ended(struct ac_committed *committed, struct rt_bytes text)
 {
 	return RT_MUST(rt_arena_copy(&committed->texts, text.data, text.size));
+}
+
+static void committed_show_together(struct ac_committed *committed)
+{
+	const struct rt_bytes packed = committed->record->together;
+	struct ps_together together;
+	char id[2 * PR_TOGETHER_ID];
+	if (packed.size > 0 && ps_together_unpack(packed, &together)) {
+		rt_put_hex(id, rt_bytes_of(together.id, PR_TOGETHER_ID));
+		committed->event.together = committed_ended(committed, rt_bytes_of(id, sizeof(id)));
+		committed->event.together_events = together.events;
+	}
 }
 
 static void committed_show(struct ac_committed *committed, const struct ps_event *stored)
@@ -54,6 +67,7 @@ static void committed_show(struct ac_committed *committed, const struct ps_event
 		record->traceparent.size > 0 ? committed_ended(committed, record->traceparent) : "";
 	event->metadata =
 		record->metadata.size > 0 ? committed_ended(committed, record->metadata) : "";
+	committed_show_together(committed);
 	event->version = stored->version;
 	event->payload = stored->payload;
 	event->command_id = record->command_id;

@@ -9,6 +9,7 @@
 #include "actors/contract/content_hash.h"
 #include "actors/contract/copy_command.h"
 #include "actors/contract/crash_blame.h"
+#include "actors/contract/parts.h"
 #include "actors/contract/plans.h"
 #include "actors/contract/progress.h"
 #include "actors/contract/timer_calls.h"
@@ -56,9 +57,10 @@ struct ac_job *ac_job_new(const struct ac_projection_event *event)
 	size_t tags = event->tag_count * sizeof(char *);
 	const char *by = event->by != NULL ? event->by : "";
 	const char *metadata = event->metadata != NULL ? event->metadata : "";
-	size_t size = tags + text_size(by) + text_size(metadata) + text_size(event->type) +
-		      text_size(event->id) + text_size(event->manifest) + event->payload.size +
-		      event->command_id.size;
+	const char *together = event->together != NULL ? event->together : "";
+	size_t size = tags + text_size(by) + text_size(together) + text_size(metadata) +
+		      text_size(event->type) + text_size(event->id) + text_size(event->manifest) +
+		      event->payload.size + event->command_id.size;
 	for (size_t i = 0; i < event->tag_count; i++) {
 		size += text_size(event->tags[i]);
 	}
@@ -71,6 +73,7 @@ struct ac_job *ac_job_new(const struct ac_projection_event *event)
 	job->event.depends_on = "";
 	job->event.by = put_text(&at, by);
 	job->event.metadata = put_text(&at, metadata);
+	job->event.together = put_text(&at, together);
 	job->event.traceparent = "";
 	job->trace.maker = PR_TRACE_PROCESS;
 	if (event->traceparent != NULL && event->traceparent[0] != '\0') {
@@ -120,10 +123,19 @@ uint32_t ac_job_command_number(struct rt_bytes command_id)
 	return command_id.data[14] | (command_id.data[15] & 3u) << 8;
 }
 
+/* Returns true if no release accepts the entities that the command names. */
+static bool job_has_bad_target(const struct pr_call *cmd)
+{
+	struct pr_parts parts;
+	struct rt_errinfo info = {0};
+	return pr_together_is_call(cmd) ? ac_parts_check(cmd->payload, &parts, &info) != RT_OK
+					: !ac_id_is_good(cmd->id);
+}
+
 bool ac_job_command_is_decided(const struct pr_call *cmd, uint32_t code)
 {
 	return code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_REFUSED ||
-	       (code == TROUPE__CODE__CODE_BAD_REQUEST && !ac_id_is_good(cmd->id));
+	       (code == TROUPE__CODE__CODE_BAD_REQUEST && job_has_bad_target(cmd));
 }
 
 static void job_make_id(const struct ac_jobs *jobs, const struct ac_job *job, uint8_t *out)
@@ -211,6 +223,27 @@ void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, 
 	}
 	size_t size = protobuf_c_message_get_packed_size(message);
 	protobuf_c_message_pack(message, job_add_command(orders, tag, type, id, command, size));
+}
+
+void troupe_order_together(
+	struct troupe_orders *orders, uint32_t tag, const struct troupe_part *parts, size_t count)
+{
+	const char *wrong = ac_parts_defect(parts, count) != NULL
+				    ? "troupe_order_together needs 2 to 8 parts, each with a type, "
+				      "id and command"
+				    : job_check(orders, "", "", PR_TOGETHER_COMMAND, parts);
+	if (wrong != NULL) {
+		orders->defect = wrong;
+		return;
+	}
+	const struct rt_bytes packed = ac_parts_pack(parts, count);
+	const struct pr_call first = ac_parts_first(packed);
+	char type[PR_TYPE_MAX + 2], id[PR_ID_MAX + 2]; /* What is too long stays so. */
+	snprintf(type, sizeof(type), "%.*s", RT_BYTES_ARG(first.type));
+	snprintf(id, sizeof(id), "%.*s", RT_BYTES_ARG(first.id));
+	rt_bytes_put(
+		job_add_command(orders, tag, type, id, PR_TOGETHER_COMMAND, packed.size), packed);
+	rt_bytes_free(packed);
 }
 
 void troupe_order_effect(struct troupe_orders *orders, uint32_t tag, const char *type,
@@ -303,18 +336,40 @@ rt_err ac_job_react(struct ac_jobs *jobs, const struct ac_projection_event *even
 }
 
 /* The reply as a message in the codec's arena. NULL: there is none, or it cannot be read here. */
-static const ProtobufCMessage *job_reply_of(struct ac_jobs *jobs, const struct ac_call *call)
+static const ProtobufCMessage *job_reply_of(
+	struct ac_jobs *jobs, const struct pr_call *in, const struct pr_answer *out)
 {
-	const struct ac_type *type = ac_registry_find(jobs->codec.registry, call->in.type);
-	int index = type == NULL ? -1 : ac_type_command(type, call->in.name);
-	const ProtobufCMessageDescriptor *reply =
-		index < 0 ? NULL : ac_type_aggregate(type)->commands[index].reply;
-	struct rt_bytes payload = call->out.payload;
+	const ProtobufCMessageDescriptor *reply = ac_parts_reply_of(jobs->codec.registry, in);
 	/* A refusal without bytes has no reply; that of an accepted command may be all zeroes. */
-	if (reply == NULL || (payload.size == 0 && call->out.code != TROUPE__CODE__CODE_OK)) {
+	if (reply == NULL || (out->payload.size == 0 && out->code != TROUPE__CODE__CODE_OK)) {
 		return NULL;
 	}
-	return pr_validate_unpack_large(reply, &jobs->codec.allocator, payload);
+	return pr_validate_unpack_large(reply, &jobs->codec.allocator, out->payload);
+}
+
+/* Completes the outcome of a "$Together", which then points to `parts`. */
+static void job_read_parts(struct ac_jobs *jobs, const struct ac_call *call,
+	struct troupe_outcome *outcome, struct troupe_outcome parts[PR_PARTS_MAX])
+{
+	struct pr_call calls[PR_PARTS_MAX];
+	const size_t count = ac_parts_unpack(call->in.payload, calls);
+	struct rt_bytes rest = call->out.payload;
+	struct pr_answer answer;
+	for (size_t i = 0; i < count; i++) {
+		parts[i] = (struct troupe_outcome){.tag = outcome->tag, .error = ""};
+	}
+	outcome->parts = outcome->refused ? NULL : parts;
+	outcome->refused_part = outcome->refused ? -1 : 0;
+	while (pr_answers_next(&rest, &answer) == 1 && answer.call_id < count) {
+		struct troupe_outcome *part = &parts[answer.call_id];
+		part->reply = job_reply_of(jobs, &calls[answer.call_id], &answer);
+		part->seq = answer.seq;
+		if (outcome->refused || answer.call_id == 0) {
+			outcome->refused_part = (int)answer.call_id;
+			outcome->reply = part->reply;
+			outcome->seq = part->seq;
+		}
+	}
 }
 
 static rt_err tell_one(struct ac_jobs *jobs, struct ac_job *job, const struct ac_job_command *cmd,
@@ -330,11 +385,15 @@ static rt_err tell_one(struct ac_jobs *jobs, struct ac_job *job, const struct ac
 	}
 	RT_TRY(view_of(jobs, &job->event, job->told + 1, &view, info));
 	snprintf(why, sizeof(why), "%.*s", RT_BYTES_ARG(call->out.error));
-	const struct troupe_outcome outcome = {.tag = cmd->tag,
+	struct troupe_outcome parts[PR_PARTS_MAX];
+	struct troupe_outcome outcome = {.tag = cmd->tag,
 		.refused = call->out.code != TROUPE__CODE__CODE_OK,
 		.error = why,
-		.reply = job_reply_of(jobs, call),
+		.reply = job_reply_of(jobs, &call->in, &call->out),
 		.seq = call->out.seq};
+	if (pr_together_is_call(&call->in)) {
+		job_read_parts(jobs, call, &outcome, parts);
+	}
 	RT_TRY(job_blame(jobs, "outcome", &view, info));
 	jobs->process->outcome(&view, &outcome, &orders);
 	rt_crash_leave();

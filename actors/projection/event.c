@@ -77,6 +77,8 @@ rt_err ac_projection_event_read(struct ac_codec *codec, const struct ac_projecti
 		.tags = event->tags,
 		.tag_count = event->tag_count,
 		.by = event->by != NULL ? event->by : "",
-		.metadata = event->metadata != NULL ? event->metadata : ""};
+		.metadata = event->metadata != NULL ? event->metadata : "",
+		.together = event->together != NULL ? event->together : "",
+		.together_events = event->together_events};
 	return err;
 }

@@ -50,6 +50,8 @@ static rt_err projection_page_add(struct ac_projection_page *page, const struct 
 			.by = projection_page_ended(view->by),
 			.traceparent = projection_page_ended(view->traceparent),
 			.metadata = projection_page_ended(view->metadata),
+			.together = projection_page_ended(view->together),
+			.together_events = view->together_events,
 			.tag_count = page->tag_count - first_tag,
 			.payload = view->payload,
 			.command_id = view->command_id,

@@ -23,6 +23,9 @@ struct ac_projection_event {
 	const char *traceparent;
 	/* The metadata of the command as JSON; "" or NULL if there was none. */
 	const char *metadata;
+	/* The id of the command's transaction in hex; "" or NULL if the command was sent alone. */
+	const char *together;
+	uint32_t together_events;
 	const char *const *tags;
 	size_t tag_count;
 	struct rt_bytes payload, command_id;

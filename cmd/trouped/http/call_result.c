@@ -8,6 +8,7 @@
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/request.h"
+#include "cmd/trouped/http/route_parts.h"
 #include "proto/metadata.h"
 #include "proto/troupe.pb-c.h"
 
@@ -205,5 +206,6 @@ void td_answer_decode(struct td_request *request)
 		td_position_write(
 			&request->written, request->call.in.type, request->call.in.id, out->seq);
 	}
+	td_route_parts_decode(request);
 	ac_call_clear(&request->call);
 }

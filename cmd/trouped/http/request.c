@@ -9,6 +9,7 @@
 #include "actors/contract/consumer_table.h"
 #include "actors/contract/content_hash.h"
 #include "actors/contract/declared.h"
+#include "actors/contract/features.h"
 #include "actors/contract/sweep_calls.h"
 #include "actors/contract/timer_calls.h"
 #include "cmd/trouped/http/api/builtin_routes.h"
@@ -16,6 +17,7 @@
 #include "cmd/trouped/http/http_core.h"
 #include "cmd/trouped/http/pages.h"
 #include "cmd/trouped/http/preconditions.h"
+#include "cmd/trouped/http/route_parts.h"
 #include "cmd/trouped/http/sse.h"
 #include "cmd/trouped/http/token_limits.h"
 #include "proto/together.h"
@@ -200,6 +202,7 @@ static void request_call(struct td_request *request, uint32_t kind)
 		in->made = !request->preconditions.keyed;
 		in->depends_on = request->positions.depends_on;
 		in->metadata = request_metadata(request);
+		td_route_parts_expect(request);
 	} else if (kind == TROUPE__KIND__KIND_QUERY && request->match.route->builtin != NULL) {
 		/* The node rejects it. An application's route may query before it sends a command. */
 		in->metadata = request_metadata(request);
@@ -249,6 +252,8 @@ static void request_run_step(struct td_request *request)
 		ac_exchange_begin(http);
 		route->builtin->handle(request);
 	} else {
+		http->together_is_on =
+			ac_feature_is_on(request->server->options.registry, AC_FEATURE_TOGETHER);
 		ac_exchange_step(http, &request->in);
 		request_forbid_system_calls(http);
 	}
@@ -304,13 +309,15 @@ static bool request_retry_if_match(struct td_request *request)
 {
 	struct ac_call *made = &request->call;
 	uint64_t expected;
-	if (made->in.kind != TROUPE__KIND__KIND_COMMAND || made->in.expected == 0 ||
+	if (made->in.kind != TROUPE__KIND__KIND_COMMAND ||
+		(made->in.expected == 0 && !request->http.has_parts) ||
 		made->out.code != TROUPE__CODE__CODE_CONFLICT ||
 		!td_preconditions_allow(&request->preconditions, made->out.seq, &expected)) {
 		return false;
 	}
 	ac_call_clear(made);
 	made->in.expected = expected;
+	td_route_parts_expect(request);
 	td_request_call(request, TD_DEADLINE_MS);
 	return true;
 }

@@ -151,6 +151,8 @@ static void sse_show(struct td_request *request, const struct pr_event *event)
 		.command_id_size = event->command_id.size,
 		.by = sse_word(codec, event->by),
 		.metadata = sse_word(codec, event->metadata),
+		.together = sse_word(codec, event->together),
+		.together_events = event->together_events,
 		.tags = tags,
 		.tag_count = tag_count};
 	if (ac_blame_event("show", request->http.route->path, &view, NULL) == RT_OK) {

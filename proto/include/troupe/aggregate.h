@@ -228,6 +228,14 @@ struct troupe_personal {
 	uint32_t version;     /* of the event as it is stored; 0 means the current one */
 };
 
+/* One of 2 to 8 commands that a route, a process manager or a test sends together, so that all take
+ * effect or none (docs/together.md). Each part is for another entity. A NULL message has default
+ * values. */
+struct troupe_part {
+	const char *type, *id, *command;
+	const ProtobufCMessage *message;
+};
+
 /* A command that the node accepts only together with others (docs/together.md). A module exports
  * these as `const struct troupe_never_alone troupe_never_alone[]`, which ends with an entry whose type
  * is NULL. */

@@ -31,12 +31,17 @@ extern "C" {
 
 struct troupe_view_event; /* defined in projection.h */
 struct troupe_effect;     /* defined in aggregate.h */
+struct troupe_part;       /* defined in aggregate.h */
 struct troupe_orders;
 
 /* Sends a command to the entity with this type and id. One event may cause at most 1,000 orders,
  * including those that `outcome` sends. `tag` is passed back to `outcome` to identify the order. */
 void troupe_order(struct troupe_orders *orders, uint32_t tag, const char *type, const char *id,
 	const char *command, const ProtobufCMessage *message);
+
+/* Sends 2 to 8 commands as one order, which takes effect for all of them or none. */
+void troupe_order_together(
+	struct troupe_orders *orders, uint32_t tag, const struct troupe_part *parts, size_t count);
 
 /* Sends an order that gives the target entity an effect (an outgoing HTTP request), as if the
  * entity's decide had requested it. `outcome` is called when the effect is stored. The result of
@@ -52,6 +57,12 @@ struct troupe_outcome {
 	const char *error;
 	const ProtobufCMessage *reply; /* the command's reply, or NULL if it has none */
 	uint64_t seq;                  /* sequence number of the entity that got the order */
+	/* If an order of troupe_order_together was accepted: the result of each part, in the order
+	 * given; `reply` and `seq` are those of the first. Otherwise NULL. */
+	const struct troupe_outcome *parts;
+	/* If it was refused: the index of the part that `error`, `reply` and `seq` belong to, or -1 if
+	 * the order is impossible as a whole, such as with two parts for one entity. Otherwise 0. */
+	int refused_part;
 };
 
 struct troupe_process {

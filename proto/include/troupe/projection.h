@@ -151,6 +151,10 @@ struct troupe_view_event {
 	/* The command's metadata as a JSON object; "" if it had none. Read its values with
 	 * troupe_metadata of <troupe/metadata.h>. */
 	const char *metadata;
+	/* If the command was sent together with others: 32 hex digits that all events of that call
+	 * share, and how many events the call wrote in all its entities. Otherwise "" and 0. */
+	const char *together;
+	uint32_t together_events;
 };
 
 /* A parameter of a view query. The query's SQL is a single statement that runs on a snapshot. Its

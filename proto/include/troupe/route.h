@@ -2,8 +2,8 @@
  * route.h - the interface for writing HTTP routes. Routes are declared as data, and each has a pure
  * function that turns a request into calls, and their results into an HTTP response.
  *
- * `handle` first runs with step 0. It makes one call (troupe_http_command, _query or _view) and
- * returns. It then runs again with step 1 and the result of that call, and so on until it responds.
+ * `handle` first runs with step 0. It makes one call (troupe_http_command, _together, _query or
+ * _view) and returns. It then runs again with step 1 and the result of that call, and so on until it responds.
  * State that must last between steps goes into `keep`.
  *
  * `handle` sees business results only: the node's HTTP server itself turns BUSY, UNAVAILABLE,
@@ -63,9 +63,17 @@ struct troupe_http_request {
 	/* Scratch memory that lasts between steps: TROUPE_HTTP_KEEP aligned bytes, initially
 	 * zero. */
 	void *keep;
+	/* After troupe_http_together was accepted: the result of each part, in the order given.
+	 * Otherwise NULL. `answer` is then the first part's result, with the events of all parts
+	 * counted. */
+	const struct troupe_http_answer *parts;
+	/* After troupe_http_together was refused: the index of the part whose refusal `answer` is.
+	 * Otherwise 0. */
+	size_t refused_part;
 };
 
 struct troupe_http;
+struct troupe_part; /* defined in aggregate.h */
 
 /* Returns a URL-decoded query string parameter, or NULL if the request does not have it. Only
  * parameters that the route declares can be read. */
@@ -94,6 +102,12 @@ void troupe_http_metadata(struct troupe_http *http, const char *const *metadata)
 /* ---- calls: each step makes at most one ---- */
 void troupe_http_command(struct troupe_http *http, const char *type, const char *id,
 	const char *name, const ProtobufCMessage *command);
+/* Sends 2 to 8 commands, which take effect all or none. If they are the request's first commands,
+ * If-Match and If-None-Match apply to parts[0]. */
+void troupe_http_together(struct troupe_http *http, const struct troupe_part *parts, size_t count);
+/* Returns false if the store is from before version 0.13.0, and `troupe cluster upgrade` has not been
+ * run since. troupe_http_together then ends the request with 400. This is not a call. */
+bool troupe_http_together_is_on(struct troupe_http *http);
 void troupe_http_query(struct troupe_http *http, const char *type, const char *id, const char *name,
 	const ProtobufCMessage *query);
 /* Calls a query of a projection or read model. parameters is a JSON object or NULL. */
