@@ -7,7 +7,7 @@ LIB_BASE    := proto/client/url.c proto/token.c runtime/base/assert.c runtime/ba
 	runtime/tls/fingerprint.c
 LIB_SRCS    := proto/client/attach.c proto/client/blocking.c proto/client/client.c proto/client/credentials.c \
 	proto/client/requests.c proto/client/nodes.c proto/client/pending.c proto/event_page.c proto/metadata.c \
-	proto/buffer.c proto/client/routes.c proto/client/schedules.c \
+	proto/buffer.c proto/client/routes.c proto/client/schedules.c proto/client/together_call.c proto/together.c \
 	proto/queue/copy.c proto/queue/delivery.c proto/queue/fetch.c proto/queue/loss_counter.c proto/queue/receiver.c \
 	proto/queue/sequence.c proto/trace.c proto/utf8.c proto/wire.c runtime/base/arena.c $(LIB_BASE)
 # What needs OpenSSL is a member of its own in libtroupe.a, which troupe.pc asks for by the name of its

@@ -2,6 +2,8 @@
  * blocking.c - the parts of the client API that need no client internals: blocking calls, and the
  * names of result codes.
  */
+#include "proto/client/blocking.h"
+
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,7 +39,7 @@ struct waiter {
 
 /* One block holds all that the answer points to; it starts with the text, so that text is what
  * troupe_answer_free frees. */
-static void blocking_keep(struct troupe_answer *out, const struct troupe_answer *answer)
+void pr_blocking_keep(struct troupe_answer *out, const struct troupe_answer *answer)
 {
 	size_t text = strlen(answer->error) + 1;
 	*out = *answer;
@@ -62,7 +64,7 @@ static void blocking_wake(void *arg, const struct troupe_answer *answer)
 {
 	struct waiter *waiter = arg;
 	pthread_mutex_lock(&waiter->lock);
-	blocking_keep(waiter->out, answer);
+	pr_blocking_keep(waiter->out, answer);
 	waiter->done = true;
 	pthread_cond_signal(&waiter->wake);
 	pthread_mutex_unlock(&waiter->lock);
@@ -87,7 +89,7 @@ static void blocking_refuse(const struct troupe_call *call, const struct troupe_
 		snprintf(text, sizeof(text),
 			"the call's type, id, name, command id or position is too long");
 	}
-	blocking_keep(out, &(struct troupe_answer){.code = code, .error = text});
+	pr_blocking_keep(out, &(struct troupe_answer){.code = code, .error = text});
 }
 
 int troupe_client_call(

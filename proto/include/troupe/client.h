@@ -230,6 +230,34 @@ int troupe_client_submit_with(struct troupe_client *client, const struct troupe_
 int troupe_client_call_with(struct troupe_client *client, const struct troupe_call *call,
 	const struct troupe_context *context, struct troupe_answer *out);
 
+/* ---- commands that take effect all or none (docs/together.md) ---- */
+struct troupe_together {
+	/* 2 to 8 commands, each for another entity, with 128 KiB in all. A part sets only type, id,
+	 * name, payload, json and expected, which is -1 for no check. */
+	const struct troupe_call *parts;
+	size_t count;
+	/* These apply to the whole call, and mean the same as in struct troupe_call. */
+	const void *command_id;
+	size_t command_id_size;
+	uint32_t timeout_ms;
+	const char *depends_on;
+	struct troupe_context context;
+};
+/* Like troupe_client_submit and troupe_client_call. With TROUPE_OK all parts have taken effect, and
+ * `events` is their total. If a part fails, none takes effect, and the response has that part's code,
+ * error and seq. Read replies with troupe_answer_part, not from the response's own payload. */
+int troupe_client_submit_together(struct troupe_client *client,
+	const struct troupe_together *together, troupe_answer_fn *done, void *arg);
+int troupe_client_call_together(struct troupe_client *client,
+	const struct troupe_together *together, struct troupe_answer *out);
+/* Reads the response of the part with this index from the response to such a call. *out points into
+ * `answer`, and must not be freed. Returns false if there is none: after a failure, only the part that
+ * failed has a response. */
+bool troupe_answer_part(
+	const struct troupe_answer *answer, size_t index, struct troupe_answer *out);
+/* Returns the index of the part that failed, or -1 if the call succeeded or failed as a whole. */
+int troupe_answer_failed_part(const struct troupe_answer *answer);
+
 /* ---- schedules (docs/timers.md) ----
  * These functions block and return like troupe_client_call. The response's payload is a Listing of
  * timers.proto as JSON: {"items":[{"name":"nightly","state":"waiting",...}],...}. */
