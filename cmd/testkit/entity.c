@@ -1,7 +1,8 @@
 /* entity.c - the entities of a test: applies their events, and runs their commands and queries. */
 #include <inttypes.h>
 
-#include "actors/contract/call.h"
+#include "actors/contract/alone.h"
+#include "actors/contract/together_calls.h"
 #include "cmd/testkit/test.h"
 #include "proto/validate.h"
 #include "runtime/base/array.h"
@@ -36,7 +37,7 @@ struct tk_entity *tk_entity_of(struct troupe_test *test, const char *type, const
 void troupe_test_entity(struct troupe_test *test, const char *type, const char *id)
 {
 	test->entity = tk_entity_of(test, type, id);
-	if (test->time_has_passed) {
+	if (test->is_per_entity) {
 		test->answer = test->entity->answer;
 	}
 }
@@ -351,6 +352,26 @@ static struct entity_ask entity_ask_of(struct troupe_test *test, const struct tk
 	return ask;
 }
 
+/* Lets the decision in the test's `out` take effect. */
+static void entity_apply(const struct entity_ask *ask)
+{
+	struct tk_entity *entity = ask->entity;
+	const struct troupe_out *made = &entity->test->out;
+	for (uint32_t i = 0; i < made->event_count; i++) {
+		struct ac_projection_event event = entity_emitted(entity, i);
+		event.command_id = ask->command_id;
+		event.together = ask->call->together;
+		event.together_events = ask->call->together_events;
+		entity_add_event(entity, event, false);
+	}
+	tk_plans_keep(entity, entity_ask_plans(ask));
+	if (made->deletes) {
+		entity->is_deleted = true;
+		tk_timers_end(entity);
+	}
+	entity->test->records += made->event_count > 0 || made->plans_size > 0;
+}
+
 rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 	struct troupe_http_answer *out, struct rt_errinfo *info)
 {
@@ -360,6 +381,10 @@ rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 	const struct entity_ask ask = entity_ask_of(test, call);
 	const struct troupe_out *made = &test->out;
 	struct tk_entity *entity = ask.entity;
+	const struct rt_bytes name = rt_bytes_str(call->name), type = rt_bytes_str(call->type);
+	if (!call->is_query && !call->may_be_alone && ac_type_is_never_alone(entity->type, name)) {
+		tk_fail(AC_NEVER_ALONE, RT_BYTES_ARG(name), RT_BYTES_ARG(type));
+	}
 	RT_TRY(pr_validate(ask.takes, call->payload, info));
 	if (entity->is_deleted) {
 		tk_fail("%s/%s is deleted, so a node responds to %s with NOT_FOUND", call->type,
@@ -375,17 +400,9 @@ rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 	} else {
 		entity_ask_once(&ask, entity->state);
 	}
-	for (uint32_t i = 0; i < made->event_count; i++) {
-		struct ac_projection_event event = entity_emitted(entity, i);
-		event.command_id = ask.command_id;
-		entity_add_event(entity, event, false);
+	if (!call->is_trial) {
+		entity_apply(&ask);
 	}
-	tk_plans_keep(entity, entity_ask_plans(&ask));
-	if (made->deletes) {
-		entity->is_deleted = true;
-		tk_timers_end(entity);
-	}
-	test->records += made->event_count > 0 || made->plans_size > 0;
 	*out = (struct troupe_http_answer){.refused = made->refused,
 		.found = true,
 		.error = tk_copy(test, rt_bytes_str(made->refusal)),
@@ -403,8 +420,10 @@ void troupe_when_named(struct troupe_test *test, const char *name, const Protobu
 {
 	const struct troupe_aggregate *aggregate = tk_entity_chosen(test)->aggregate;
 	struct rt_errinfo info = {0};
-	struct tk_call call = {
-		.type = aggregate->name, .id = test->entity->id, .payload = tk_pack(test, message)};
+	struct tk_call call = {.type = aggregate->name,
+		.id = test->entity->id,
+		.payload = tk_pack(test, message),
+		.may_be_alone = test->is_one_aggregate};
 	uint32_t count = 0;
 	for (const struct troupe_command_type *at = aggregate->commands; at->name != NULL; at++) {
 		if (at->message == message->descriptor &&

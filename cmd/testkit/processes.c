@@ -67,15 +67,9 @@ static const char *order_show_effect(struct troupe_test *test, const struct ac_c
 }
 
 /* Its message is shown as the aggregate would read it, if the test has that. */
-static const char *order_show(
+static const char *order_show_command(
 	struct troupe_test *test, const struct ac_call *order, const ProtobufCMessage *expected)
 {
-	if (order == NULL) {
-		return "no command";
-	}
-	if (ac_effect_is_command(order->in.name)) {
-		return order_show_effect(test, order);
-	}
 	const struct tk_call call = order_as_call(test, order);
 	const struct ac_type *type = ac_registry_find(test->registry, order->in.type);
 	const ProtobufCMessageDescriptor *descriptor =
@@ -96,6 +90,31 @@ static const char *order_show(
 	return tk_format(test, "%s/%s %s: %s", call.type, call.id, call.name,
 		descriptor == NULL ? tk_take(test, &bytes)
 				   : tk_show(test, tk_unpack(test, descriptor, call.payload)));
+}
+
+/* The first `known` of the parts that the test expects give message types, as `expected` does above. */
+static const char *order_show_parts(struct troupe_test *test, struct rt_bytes payload,
+	const struct troupe_part *expected, size_t known)
+{
+	struct pr_call calls[PR_PARTS_MAX];
+	struct pr_buffer text = {0};
+	const size_t count = ac_parts_unpack(payload, calls);
+	for (size_t i = 0; i < count; i++) {
+		pr_buffer_str(&text, i == 0 ? "together " : " and ");
+		pr_buffer_str(&text, order_show_command(test, &(struct ac_call){.in = calls[i]},
+					     i < known ? expected[i].message : NULL));
+	}
+	return tk_take(test, &text);
+}
+
+static const char *order_show(
+	struct troupe_test *test, const struct ac_call *order, const ProtobufCMessage *expected)
+{
+	return order == NULL                          ? "no command"
+	       : ac_effect_is_command(order->in.name) ? order_show_effect(test, order)
+	       : pr_together_is_call(&order->in)
+		       ? order_show_parts(test, order->in.payload, NULL, 0)
+		       : order_show_command(test, order, expected);
 }
 
 static void orders_compare_runs(struct troupe_test *test)
@@ -154,6 +173,41 @@ static const struct ac_call *orders_first(struct troupe_test *test)
 	return &all->job[0]->orders->call;
 }
 
+static struct rt_bytes order_pack_reply(
+	struct troupe_test *test, const struct troupe_outcome *outcome)
+{
+	return outcome->reply == NULL ? rt_bytes_str("") : tk_pack(test, outcome->reply);
+}
+
+/* Returns the payload of the response that a node gives to a "$Together" with this outcome. */
+static struct rt_bytes order_pack_parts(
+	struct troupe_test *test, const struct pr_call *order, const struct troupe_outcome *outcome)
+{
+	struct pr_call calls[PR_PARTS_MAX];
+	struct pr_buffer all = {0};
+	const int count = (int)ac_parts_unpack(order->payload, calls);
+	const bool has_parts = !outcome->refused && outcome->parts != NULL;
+	if (outcome->refused && outcome->refused_part >= count) {
+		tk_fail("refused_part is %d, but the order has %d parts", outcome->refused_part,
+			count);
+	}
+	for (int i = 0; i < count; i++) {
+		const struct troupe_outcome *part = has_parts ? &outcome->parts[i] : outcome;
+		if (has_parts || i == (outcome->refused ? outcome->refused_part : 0)) {
+			const struct pr_answer answer = {.call_id = (uint64_t)i,
+				.code = outcome->refused ? TROUPE__CODE__CODE_REFUSED
+							 : TROUPE__CODE__CODE_OK,
+				.payload = order_pack_reply(test, part),
+				.seq = part->seq};
+			uint8_t *packed = tk_alloc(test, pr_answer_size(&answer));
+			pr_buffer_add(&all, (const char *)packed,
+				(size_t)(pr_answer_put(packed, &answer) - packed));
+		}
+	}
+	const size_t size = all.size;
+	return rt_bytes_of(tk_take(test, &all), size);
+}
+
 static void orders_end_first(struct troupe_test *test, const struct troupe_outcome *outcome)
 {
 	struct tk_processes *all = test->processes;
@@ -161,13 +215,14 @@ static void orders_end_first(struct troupe_test *test, const struct troupe_outco
 	for (int run = 0; run < RUNS; run++) {
 		struct ac_job_command *order = all->job[run]->orders;
 		order->over = true;
-		order->call.out =
-			(struct pr_answer){.code = outcome->refused ? TROUPE__CODE__CODE_REFUSED
-								    : TROUPE__CODE__CODE_OK,
-				.error = rt_bytes_str(outcome->error == NULL ? "" : outcome->error),
-				.payload = outcome->reply == NULL ? rt_bytes_str("")
-								  : tk_pack(test, outcome->reply),
-				.seq = outcome->seq};
+		order->call.out = (struct pr_answer){.code = outcome->refused
+								     ? TROUPE__CODE__CODE_REFUSED
+								     : TROUPE__CODE__CODE_OK,
+			.error = rt_bytes_str(outcome->error == NULL ? "" : outcome->error),
+			.payload = pr_together_is_call(&order->call.in)
+					   ? order_pack_parts(test, &order->call.in, outcome)
+					   : order_pack_reply(test, outcome),
+			.seq = outcome->seq};
 		tk_must(ac_job_deliver_outcomes(&all->jobs[run], all->job[run], &info), &info);
 	}
 	orders_compare_runs(test);
@@ -195,6 +250,17 @@ void troupe_then_ordered_effect(struct troupe_test *test, const char *type, cons
 	const struct tk_call call = order_as_call(test, order);
 	tk_effect_expect(test, &expected, tk_format(test, "%s/%s effect ", call.type, call.id),
 		order_as_effect(test, order).what);
+}
+
+void troupe_then_ordered_together(
+	struct troupe_test *test, const struct troupe_part *parts, size_t count)
+{
+	const struct ac_call *order = orders_first(test);
+	tk_expect("the commands of the process manager differ",
+		order_show_parts(test, tk_together_pack(test, parts, count), parts, count),
+		order != NULL && pr_together_is_call(&order->in)
+			? order_show_parts(test, order->in.payload, parts, count)
+			: order_show(test, order, NULL));
 }
 
 void troupe_then_no_orders(struct troupe_test *test)
@@ -237,29 +303,53 @@ static rt_err order_deliver_effect(struct troupe_test *test, const struct tk_cal
 	return RT_OK;
 }
 
+static struct troupe_outcome order_outcome_of(const struct troupe_http_answer *answer)
+{
+	return (struct troupe_outcome){.refused = answer->refused,
+		.error = answer->error,
+		.reply = answer->message,
+		.seq = answer->seq};
+}
+
+static void order_deliver(struct troupe_test *test, const struct ac_call *order)
+{
+	const struct tk_call call = order_as_call(test, order);
+	struct rt_errinfo info = {0};
+	struct tk_together result = {0};
+	struct troupe_outcome parts[PR_PARTS_MAX];
+	struct pr_call calls[PR_PARTS_MAX];
+	const rt_err err = pr_together_is_call(&order->in)
+				   ? tk_together_call(test, &call, &result, &info)
+			   : ac_effect_is_command(order->in.name)
+				   ? order_deliver_effect(test, &call, &result.answer, &info)
+				   : tk_entity_call(test, &call, &result.answer, &info);
+	struct troupe_outcome outcome = order_outcome_of(&result.answer);
+	outcome.refused_part = (int)result.refused_part;
+	if (err != RT_OK) {
+		outcome = (struct troupe_outcome){
+			.refused = true, .error = info.text, .refused_part = -1};
+	} else if (result.parts != NULL) {
+		for (size_t i = ac_parts_unpack(call.payload, calls); i-- > 0;) {
+			parts[i] = order_outcome_of(&result.parts[i]);
+		}
+		outcome.parts = parts;
+	}
+	orders_end_first(test, &outcome);
+}
+
 void troupe_when_delivered(struct troupe_test *test)
 {
 	const struct ac_call *order;
 	const char *metadata = test->metadata;
 	tk_begin_when(test);
 	for (uint32_t count = 0; (order = orders_first(test)) != NULL; count++) {
-		const struct tk_call call = order_as_call(test, order);
-		struct rt_errinfo info = {0};
-		struct troupe_http_answer answer = {0};
 		if (count == DELIVERED_MAX) {
 			tk_fail("process managers are still sending after %u commands, probably in "
 				"a loop; the next is %s",
 				count, order_show(test, order, NULL));
 		}
 		test->metadata = tk_copy(test, order->in.metadata);
-		if ((ac_effect_is_command(order->in.name) ? order_deliver_effect : tk_entity_call)(
-			    test, &call, &answer, &info) != RT_OK) {
-			answer = (struct troupe_http_answer){.refused = true, .error = info.text};
-		}
-		orders_end_first(test, &(struct troupe_outcome){.refused = answer.refused,
-					       .error = answer.error,
-					       .reply = answer.message,
-					       .seq = answer.seq});
+		order_deliver(test, order);
 	}
 	test->metadata = metadata;
 }

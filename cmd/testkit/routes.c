@@ -177,6 +177,7 @@ static void request_step(struct troupe_test *test, struct troupe_http_request *r
 {
 	struct troupe_http *http = &test->routes->http;
 	struct rt_errinfo info = {0};
+	struct tk_together result = {0};
 	rt_err err = RT_OK;
 	ac_exchange_step(http, request);
 	const struct tk_call call = {.type = http->type,
@@ -190,13 +191,17 @@ static void request_step(struct troupe_test *test, struct troupe_http_request *r
 		if (http->metadata.data != NULL) {
 			test->metadata = request_check_metadata(test, http->metadata);
 		}
-		err = tk_entity_call(test, &call, &request->answer, &info);
+		err = http->has_parts ? tk_together_call(test, &call, &result, &info)
+				      : tk_entity_call(test, &call, &result.answer, &info);
+		request->answer = result.answer;
 		test->metadata = given;
 	} else if (http->want == AC_EXCHANGE_VIEW) {
 		err = request_ask_view(test, &call, &request->answer, &info);
 	} else if (http->want == AC_EXCHANGE_EVENTS) {
 		request_show_events(test, http);
 	}
+	request->parts = result.parts;
+	request->refused_part = result.refused_part;
 	if (err != RT_OK) {
 		request_invalid(test, info.text);
 	}
@@ -247,6 +252,7 @@ void troupe_when_request(
 		.header = request_header,
 		.arg = routes,
 		.caller = test->caller,
+		.together_is_on = true,
 		.status = 200};
 	routes->headers = routes->next_headers;
 	routes->next_headers = routes->parameters = NULL;

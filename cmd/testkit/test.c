@@ -170,6 +170,7 @@ struct troupe_test *troupe_test_application(const struct troupe_application *app
 	rt_arena_init(&test->arena, 0, 0);
 	ac_codec_init(&test->codec, test->registry);
 	tk_must(ac_registry_add_application(test->registry, &test->application, &info), &info);
+	tk_never_alone_load(test);
 	return test;
 }
 
@@ -178,6 +179,8 @@ struct troupe_test *troupe_test_aggregate(const struct troupe_aggregate *aggrega
 	struct rt_errinfo info = {0};
 	struct troupe_test *test = troupe_test_application(&(struct troupe_application){0});
 	tk_must(ac_registry_add(test->registry, aggregate, &info), &info);
+	tk_never_alone_load(test);
+	test->is_one_aggregate = true;
 	const struct ac_type *type =
 		ac_registry_at(test->registry, ac_registry_count(test->registry) - 1);
 	troupe_test_entity(test, ac_type_aggregate(type)->name, id);
@@ -205,7 +208,8 @@ void troupe_test_free(struct troupe_test *test)
 void tk_begin_when(struct troupe_test *test)
 {
 	test->has_run = true;
-	test->time_has_passed = false;
+	test->is_per_entity = false;
+	test->refused_part = -1;
 	test->before = test->log_count;
 	test->answer = (struct troupe_http_answer){.found = true, .error = ""};
 }

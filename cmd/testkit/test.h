@@ -15,6 +15,7 @@
 #include <troupe/given.h>
 
 #include "actors/contract/exchange.h"
+#include "actors/contract/parts.h"
 #include "actors/projection/event.h"
 #include "persistence/timer.h"
 
@@ -41,7 +42,7 @@ struct tk_entity {
 	size_t first, end;          /* the range of the test's log that holds the entity's events */
 	size_t steps, credit_bytes; /* the budget for checks, kept by tk_state_is_due */
 	struct tk_plans timers, effects; /* pending, oldest first */
-	/* The outcome of the entity's timers when the test last advanced the time. */
+	/* The outcome of the entity's timers or part, in the last step that had one for each entity. */
 	struct troupe_http_answer answer;
 };
 
@@ -60,11 +61,24 @@ struct tk_call {
 	/* If true, a reply that is declared but not given is returned as a message of default
 	 * values. */
 	bool wants_defaults;
+	/* True for a part, and for other commands that troupe_never_alone does not apply to. */
+	bool may_be_alone;
+	bool is_trial;        /* the command is decided, but does not take effect */
+	const char *together; /* as in struct ac_projection_event */
+	uint32_t together_events;
+};
+
+/* The result of commands that were sent together, as in struct troupe_http_request. */
+struct tk_together {
+	struct troupe_http_answer answer;
+	const struct troupe_http_answer *parts;
+	size_t refused_part;
 };
 
 struct troupe_test {
 	struct troupe_application application;
 	struct ac_registry *registry;
+	bool is_one_aggregate; /* the test was started by troupe_test_aggregate */
 	struct ac_codec codec;
 	struct rt_arena arena;
 	struct troupe_out out;
@@ -73,7 +87,7 @@ struct troupe_test {
 	size_t log_count, log_cap;
 	struct tk_plans timers; /* pending timers of all entities, earliest first */
 
-	uint64_t time_ms, random, commands, records, effects;
+	uint64_t time_ms, random, commands, records, effects, transactions;
 	struct rt_bytes command_id; /* empty to generate ids from a counter */
 
 	const char *caller;   /* name of the calling token, or NULL */
@@ -81,9 +95,10 @@ struct troupe_test {
 
 	/* The following fields describe the last `when` step. */
 	bool has_run;
-	/* True if the step advanced the time, so that each entity has an outcome of its own. */
-	bool time_has_passed;
-	size_t before; /* log_count before the step */
+	/* True if each entity has an outcome of its own: the step advanced the time, or had parts. */
+	bool is_per_entity;
+	int refused_part; /* the part that refused troupe_when_together, or -1 */
+	size_t before;    /* log_count before the step */
 	struct troupe_http_answer answer;
 
 	struct tk_processes *processes; /* NULL until first used */
@@ -144,6 +159,16 @@ struct troupe_event tk_event_read(
 /* Runs a command or query. Returns an error where a node would respond with BAD_REQUEST. */
 RT_NODISCARD rt_err tk_entity_call(struct troupe_test *test, const struct tk_call *call,
 	struct troupe_http_answer *out, struct rt_errinfo *info);
+
+/* together.c. call->payload is that of a "$Together". */
+/* Applies the program's troupe_never_alone, if it has one, to the aggregates of the test. */
+void tk_never_alone_load(struct troupe_test *test);
+/* Fails the test if the parts of a step have a defect. Returns them packed, in the test's arena. */
+struct rt_bytes tk_together_pack(
+	struct troupe_test *test, const struct troupe_part *parts, size_t count);
+/* Runs all parts or none. Returns errors as tk_entity_call does. */
+RT_NODISCARD rt_err tk_together_call(struct troupe_test *test, const struct tk_call *call,
+	struct tk_together *out, struct rt_errinfo *info);
 
 /* plans.c. "Plans" are timers and effects, packed as in a log record. */
 /* Converts the timers and effects of a packed Outcome to plans, with the node's own checks. If they

@@ -125,7 +125,7 @@ void troupe_when_time_passes(struct troupe_test *test, uint64_t ms)
 	}
 	const uint64_t end_ms = test->time_ms + ms;
 	tk_begin_when(test);
-	test->time_has_passed = true;
+	test->is_per_entity = true;
 	for (struct tk_entity *entity = test->entities; entity != NULL; entity = entity->next) {
 		entity->answer = test->answer;
 	}

@@ -106,6 +106,16 @@ const ProtobufCMessage *troupe_test_event(struct troupe_test *test, size_t index
 /* Returns how many bytes the entity's state has allocated with troupe_alloc. */
 size_t troupe_test_memory(struct troupe_test *test);
 
+/* ---- commands that take effect all or none ----
+ * If the test program is linked with a module's table `troupe_never_alone`, the kit rejects those
+ * commands when they are sent alone, except by troupe_when in a test of a single aggregate. */
+
+/* Sends 2 to 8 commands together. Afterwards the `then` steps see the events and the reply of the
+ * selected entity's part. If a part refuses, there are no events, and all entities show its refusal. */
+void troupe_when_together(struct troupe_test *test, const struct troupe_part *parts, size_t count);
+/* Asserts that the part with this index refused the last troupe_when_together. */
+void troupe_then_part_refused(struct troupe_test *test, size_t index, const char *text);
+
 /* ---- timers and effects ----
  * Timers and effects belong to the selected entity, and stay pending until a step fires or ends
  * them. in_ms counts from the test's current time. A NULL message has default values. */
@@ -162,9 +172,13 @@ void troupe_then_ordered(struct troupe_test *test, const char *type, const char 
  * compared as in troupe_then_effect. */
 void troupe_then_ordered_effect(struct troupe_test *test, const char *type, const char *id,
 	const char *method, const char *url, const char *body);
+/* Like troupe_then_ordered, for an order made with troupe_order_together. */
+void troupe_then_ordered_together(
+	struct troupe_test *test, const struct troupe_part *parts, size_t count);
 void troupe_then_no_orders(struct troupe_test *test);
 /* Completes the oldest pending order with this outcome, without delivering it to its entity. The
- * kit fills in the outcome's tag. A NULL outcome means that the order was accepted. */
+ * kit fills in the outcome's tag. A NULL outcome means that the order was accepted. For an order of
+ * troupe_order_together, set `refused_part`, or `parts` if the process manager reads their replies. */
 void troupe_when_outcome(struct troupe_test *test, const struct troupe_outcome *outcome);
 /* Delivers pending orders to the application's aggregates until none is left, up to 10,000. An
  * ordered effect becomes a pending effect of its target entity. */
@@ -207,52 +221,55 @@ void troupe_then_header(struct troupe_test *test, const char *name, const char *
 /* ---- macros that record each step's file and line, for failure messages ---- */
 void troupe_test_at(const char *file, int line);
 #ifndef TROUPE_GIVEN_NO_PLACES
-#define TROUPE_AT(call)                 (troupe_test_at(__FILE__, __LINE__), call)
-#define troupe_test_aggregate(...)      TROUPE_AT(troupe_test_aggregate(__VA_ARGS__))
-#define troupe_test_application(...)    TROUPE_AT(troupe_test_application(__VA_ARGS__))
-#define troupe_test_entity(...)         TROUPE_AT(troupe_test_entity(__VA_ARGS__))
-#define troupe_test_free(...)           TROUPE_AT(troupe_test_free(__VA_ARGS__))
-#define troupe_test_json(...)           TROUPE_AT(troupe_test_json(__VA_ARGS__))
-#define troupe_given(...)               TROUPE_AT(troupe_given(__VA_ARGS__))
-#define troupe_given_version(...)       TROUPE_AT(troupe_given_version(__VA_ARGS__))
-#define troupe_given_state(...)         TROUPE_AT(troupe_given_state(__VA_ARGS__))
-#define troupe_when(...)                TROUPE_AT(troupe_when(__VA_ARGS__))
-#define troupe_when_named(...)          TROUPE_AT(troupe_when_named(__VA_ARGS__))
-#define troupe_when_version(...)        TROUPE_AT(troupe_when_version(__VA_ARGS__))
-#define troupe_when_replayed(...)       TROUPE_AT(troupe_when_replayed(__VA_ARGS__))
-#define troupe_when_restored(...)       TROUPE_AT(troupe_when_restored(__VA_ARGS__))
-#define troupe_then_events(...)         TROUPE_AT(troupe_then_events(__VA_ARGS__))
-#define troupe_then_accepted(...)       TROUPE_AT(troupe_then_accepted(__VA_ARGS__))
-#define troupe_then_refused(...)        TROUPE_AT(troupe_then_refused(__VA_ARGS__))
-#define troupe_then_reply(...)          TROUPE_AT(troupe_then_reply(__VA_ARGS__))
-#define troupe_then_state(...)          TROUPE_AT(troupe_then_state(__VA_ARGS__))
-#define troupe_then_tags(...)           TROUPE_AT(troupe_then_tags(__VA_ARGS__))
-#define troupe_then_contradicts(...)    TROUPE_AT(troupe_then_contradicts(__VA_ARGS__))
-#define troupe_test_refusal(...)        TROUPE_AT(troupe_test_refusal(__VA_ARGS__))
-#define troupe_test_event(...)          TROUPE_AT(troupe_test_event(__VA_ARGS__))
-#define troupe_test_memory(...)         TROUPE_AT(troupe_test_memory(__VA_ARGS__))
-#define troupe_given_timer(...)         TROUPE_AT(troupe_given_timer(__VA_ARGS__))
-#define troupe_when_time_passes(...)    TROUPE_AT(troupe_when_time_passes(__VA_ARGS__))
-#define troupe_then_timer(...)          TROUPE_AT(troupe_then_timer(__VA_ARGS__))
-#define troupe_then_no_timer(...)       TROUPE_AT(troupe_then_no_timer(__VA_ARGS__))
-#define troupe_then_effect(...)         TROUPE_AT(troupe_then_effect(__VA_ARGS__))
-#define troupe_then_no_effects(...)     TROUPE_AT(troupe_then_no_effects(__VA_ARGS__))
-#define troupe_when_effect_ends(...)    TROUPE_AT(troupe_when_effect_ends(__VA_ARGS__))
-#define troupe_test_effect(...)         TROUPE_AT(troupe_test_effect(__VA_ARGS__))
-#define troupe_when_event(...)          TROUPE_AT(troupe_when_event(__VA_ARGS__))
-#define troupe_then_ordered(...)        TROUPE_AT(troupe_then_ordered(__VA_ARGS__))
-#define troupe_then_ordered_effect(...) TROUPE_AT(troupe_then_ordered_effect(__VA_ARGS__))
-#define troupe_then_no_orders(...)      TROUPE_AT(troupe_then_no_orders(__VA_ARGS__))
-#define troupe_when_outcome(...)        TROUPE_AT(troupe_when_outcome(__VA_ARGS__))
-#define troupe_when_delivered(...)      TROUPE_AT(troupe_when_delivered(__VA_ARGS__))
-#define troupe_then_view(...)           TROUPE_AT(troupe_then_view(__VA_ARGS__))
-#define troupe_then_rows(...)           TROUPE_AT(troupe_then_rows(__VA_ARGS__))
-#define troupe_given_header(...)        TROUPE_AT(troupe_given_header(__VA_ARGS__))
-#define troupe_given_metadata(...)      TROUPE_AT(troupe_given_metadata(__VA_ARGS__))
-#define troupe_given_caller(...)        TROUPE_AT(troupe_given_caller(__VA_ARGS__))
-#define troupe_when_request(...)        TROUPE_AT(troupe_when_request(__VA_ARGS__))
-#define troupe_then_response(...)       TROUPE_AT(troupe_then_response(__VA_ARGS__))
-#define troupe_then_header(...)         TROUPE_AT(troupe_then_header(__VA_ARGS__))
+#define TROUPE_AT(call)                   (troupe_test_at(__FILE__, __LINE__), call)
+#define troupe_test_aggregate(...)        TROUPE_AT(troupe_test_aggregate(__VA_ARGS__))
+#define troupe_test_application(...)      TROUPE_AT(troupe_test_application(__VA_ARGS__))
+#define troupe_test_entity(...)           TROUPE_AT(troupe_test_entity(__VA_ARGS__))
+#define troupe_test_free(...)             TROUPE_AT(troupe_test_free(__VA_ARGS__))
+#define troupe_test_json(...)             TROUPE_AT(troupe_test_json(__VA_ARGS__))
+#define troupe_given(...)                 TROUPE_AT(troupe_given(__VA_ARGS__))
+#define troupe_given_version(...)         TROUPE_AT(troupe_given_version(__VA_ARGS__))
+#define troupe_given_state(...)           TROUPE_AT(troupe_given_state(__VA_ARGS__))
+#define troupe_when(...)                  TROUPE_AT(troupe_when(__VA_ARGS__))
+#define troupe_when_named(...)            TROUPE_AT(troupe_when_named(__VA_ARGS__))
+#define troupe_when_version(...)          TROUPE_AT(troupe_when_version(__VA_ARGS__))
+#define troupe_when_replayed(...)         TROUPE_AT(troupe_when_replayed(__VA_ARGS__))
+#define troupe_when_restored(...)         TROUPE_AT(troupe_when_restored(__VA_ARGS__))
+#define troupe_then_events(...)           TROUPE_AT(troupe_then_events(__VA_ARGS__))
+#define troupe_then_accepted(...)         TROUPE_AT(troupe_then_accepted(__VA_ARGS__))
+#define troupe_then_refused(...)          TROUPE_AT(troupe_then_refused(__VA_ARGS__))
+#define troupe_then_reply(...)            TROUPE_AT(troupe_then_reply(__VA_ARGS__))
+#define troupe_then_state(...)            TROUPE_AT(troupe_then_state(__VA_ARGS__))
+#define troupe_then_tags(...)             TROUPE_AT(troupe_then_tags(__VA_ARGS__))
+#define troupe_then_contradicts(...)      TROUPE_AT(troupe_then_contradicts(__VA_ARGS__))
+#define troupe_test_refusal(...)          TROUPE_AT(troupe_test_refusal(__VA_ARGS__))
+#define troupe_test_event(...)            TROUPE_AT(troupe_test_event(__VA_ARGS__))
+#define troupe_test_memory(...)           TROUPE_AT(troupe_test_memory(__VA_ARGS__))
+#define troupe_when_together(...)         TROUPE_AT(troupe_when_together(__VA_ARGS__))
+#define troupe_then_part_refused(...)     TROUPE_AT(troupe_then_part_refused(__VA_ARGS__))
+#define troupe_then_ordered_together(...) TROUPE_AT(troupe_then_ordered_together(__VA_ARGS__))
+#define troupe_given_timer(...)           TROUPE_AT(troupe_given_timer(__VA_ARGS__))
+#define troupe_when_time_passes(...)      TROUPE_AT(troupe_when_time_passes(__VA_ARGS__))
+#define troupe_then_timer(...)            TROUPE_AT(troupe_then_timer(__VA_ARGS__))
+#define troupe_then_no_timer(...)         TROUPE_AT(troupe_then_no_timer(__VA_ARGS__))
+#define troupe_then_effect(...)           TROUPE_AT(troupe_then_effect(__VA_ARGS__))
+#define troupe_then_no_effects(...)       TROUPE_AT(troupe_then_no_effects(__VA_ARGS__))
+#define troupe_when_effect_ends(...)      TROUPE_AT(troupe_when_effect_ends(__VA_ARGS__))
+#define troupe_test_effect(...)           TROUPE_AT(troupe_test_effect(__VA_ARGS__))
+#define troupe_when_event(...)            TROUPE_AT(troupe_when_event(__VA_ARGS__))
+#define troupe_then_ordered(...)          TROUPE_AT(troupe_then_ordered(__VA_ARGS__))
+#define troupe_then_ordered_effect(...)   TROUPE_AT(troupe_then_ordered_effect(__VA_ARGS__))
+#define troupe_then_no_orders(...)        TROUPE_AT(troupe_then_no_orders(__VA_ARGS__))
+#define troupe_when_outcome(...)          TROUPE_AT(troupe_when_outcome(__VA_ARGS__))
+#define troupe_when_delivered(...)        TROUPE_AT(troupe_when_delivered(__VA_ARGS__))
+#define troupe_then_view(...)             TROUPE_AT(troupe_then_view(__VA_ARGS__))
+#define troupe_then_rows(...)             TROUPE_AT(troupe_then_rows(__VA_ARGS__))
+#define troupe_given_header(...)          TROUPE_AT(troupe_given_header(__VA_ARGS__))
+#define troupe_given_metadata(...)        TROUPE_AT(troupe_given_metadata(__VA_ARGS__))
+#define troupe_given_caller(...)          TROUPE_AT(troupe_given_caller(__VA_ARGS__))
+#define troupe_when_request(...)          TROUPE_AT(troupe_when_request(__VA_ARGS__))
+#define troupe_then_response(...)         TROUPE_AT(troupe_then_response(__VA_ARGS__))
+#define troupe_then_header(...)           TROUPE_AT(troupe_then_header(__VA_ARGS__))
 #endif
 
 #ifdef __cplusplus
