@@ -5,7 +5,6 @@
                                             notes.jsonl.gz, else one is made
 """
 import collections
-import functools
 import gzip
 import hashlib
 import itertools
@@ -22,6 +21,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 FIXTURE = os.path.join(os.path.dirname(HERE), "fixtures", "notes")
 sys.path[:0] = [HERE, os.path.join(os.path.dirname(HERE), "client")]
 
+from cli import run_troupe  # noqa: E402
 from node import Node  # noqa: E402
 from troupe_client import TroupeClient  # noqa: E402
 from web import Web, answered, eventually, in_parallel  # noqa: E402
@@ -198,8 +198,7 @@ class DayOne(unittest.TestCase):
                     self.assertEqual((again.status, again["field"]), (422, "Idempotency-Key"))
                 shown = web.get(note, X_Position=changed.headers["X-Position"])
                 self.assertEqual(shown["subject"], "milk")
-                # Whatever was begun for it is undone.
-                eventually(functools.partial(web.post, form, {"subject": "tea"}), lambda answer: answer.status == 201)
+                self.assertEqual(web.post(form, {"subject": "tea"}).status, 201)
 
 
 class Workload(unittest.TestCase):
@@ -309,6 +308,21 @@ class Races(unittest.TestCase):
                 self.assertEqual(len({note["subject"] for note in notes}), self.TIMES)
                 self.assertEqual(len(notes), self.TIMES)
 
+    def test_a_deletion_among_updates_frees_the_last_subject(self):
+        with Node(args=ARGS) as node, Web(node) as web:
+            notes = ["/sharded/notes/" + web.post("/sharded/notes", {"subject": "%d 0" % n})["noteId"] for n in range(30)]
+
+            def run(own, job):
+                number, turn = job
+                if turn == 2:
+                    self.assertEqual(own.delete(notes[number]).status, 204)
+                else:
+                    self.assertIn(own.put(notes[number], {"subject": "%d %d" % job}).status, (200, 404, 409))
+
+            in_parallel(node, 4, list(itertools.product(range(len(notes)), range(1, 5))), run)
+            for job in itertools.product(range(len(notes)), range(5)):
+                self.assertEqual(web.post("/sharded/notes", {"subject": "%d %d" % job}).status, 201, job)
+
 
 class Views(unittest.TestCase):
     def test_stands_still_goes_on_and_is_built_anew(self):
@@ -345,6 +359,61 @@ class Upgrade(unittest.TestCase):
         self.data = os.path.join(directory.name, "data")
         with open(os.path.join(FIXTURE, "told.json")) as f:
             self.told = [dict(note, noteId=note.pop("note_id"), colour="white") for note in json.load(f)]
+
+    def sharded_events(self, node):
+        lines = run_troupe("feed", url=node.url).out.splitlines()
+        return [event for event in map(json.loads, lines) if event["type"] in ("note", "subject")]
+
+    def upgrade(self, node):
+        eventually(lambda: run_troupe("cluster", "upgrade", url=node.url), lambda done: done.code == 0)
+        nothing = {"parts": [{"type": "subject", "id": id_, "command": "Release"} for id_ in "ab"]}
+        with Web(node) as web:  # The node learns of the upgrade a moment later.
+            eventually(lambda: web.post("/v1/together", nothing), lambda answer: answer.status == 200)
+
+    def test_sharded_notes_work_before_and_after_the_cluster_is_upgraded(self):
+        form = "/sharded/notes"
+        with Node(data=self.data, args=ARGS) as node, Web(node) as web:
+            DayOne.walk(self, web, form)
+            made = web.post(form, {"subject": "a"}, Idempotency_Key="one")
+            gone = "%s/%s" % (form, web.post(form, {"subject": "gone"})["noteId"])
+            self.assertEqual(web.delete(gone, Idempotency_Key="two").status, 204)
+            self.assertEqual({"together" in event for event in self.sharded_events(node)}, {False})
+            self.upgrade(node)
+            self.assertEqual(web.post(form, {"subject": "a"}).status, 409)
+            note = "%s/%s" % (form, made["noteId"])
+            self.assertEqual(web.put(note, {"subject": "b"}).status, 200)
+            self.assertEqual(web.post(form, {"subject": "a"}, Idempotency_Key="one").body, made.body)
+            self.assertEqual(web.delete(gone, Idempotency_Key="two").status, 204)
+            self.assertEqual(web.delete(note, If_Match="1").status, 409)
+            self.assertEqual(web.delete(note, If_Match="2").status, 204)
+            counts = [event["togetherEvents"] for event in self.sharded_events(node) if "together" in event]
+            self.assertEqual(sorted(counts), [2, 2, 3, 3, 3])
+
+    def test_a_change_that_was_left_half_done_blocks_no_subject(self):
+        form = "/sharded/notes"
+        with Node(data=self.data, args=ARGS) as node, Web(node) as web:
+            def reserve(subject, note, based_on):
+                """The first step of a change, as versions before 0.13.0 take it."""
+                draft = {"note_id": note, "subject": subject, "body": "kept", "token": subject, "based_on": based_on}
+                self.assertEqual(web.post("/v1/subject/%s/Reserve" % entities[subject], {"draft": draft}).status, 200)
+
+            subjects = ["%s %s" % pair for pair in itertools.product(("new", "late", "freed"), ("off", "on"))]
+            for subject in subjects:  # to learn their entities
+                web.delete("%s/%s" % (form, web.post(form, {"subject": subject})["noteId"]))
+            entities = {event["data"]["subject"]: event["id"] for event in self.sharded_events(node)
+                        if event["event"] == "SubjectReleased"}
+            for feature in ("off", "on"):
+                note = web.post(form, {"subject": "freed " + feature})["noteId"]
+                self.assertEqual(web.post("/v1/note/%s/Delete" % note, {}).status, 200)
+                reserve("late " + feature, note, 1)
+                reserve("new " + feature, feature, 0)
+            for feature in ("off", "on"):
+                if feature == "on":
+                    self.upgrade(node)
+                self.assertEqual(web.post(form, {"subject": "freed " + feature}).status, 201)
+                self.assertEqual(web.post(form, {"subject": "late " + feature}).status, 201)
+                self.assertEqual(web.post(form, {"subject": "new " + feature}).status, 409)
+                self.assertEqual(web.get("%s/%s" % (form, feature))["body"], "kept")
 
     def test_notes_of_before_are_white(self):
         with Node(data=self.data, args=ARGS) as node, TroupeClient(node.host, node.port) as client:

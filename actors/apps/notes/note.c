@@ -108,7 +108,7 @@ static bool decide_write(
 	}
 	if (exists && strcmp(note->held.token, draft->token) == 0 &&
 		strcmp(note->held.subject, draft->subject) == 0) {
-		/* The route and the finisher both write a draft: this is the second. */
+		/* The draft has been written before. */
 		reply_freed(out, as_message(&note->freed, &freed));
 		return true;
 	}
@@ -119,13 +119,17 @@ static bool decide_write(
 	return true;
 }
 
-static bool note_decide_delete(const struct note *note, struct troupe_out *out)
+static bool note_decide_delete(
+	const struct note *note, const Notes__Sharded__Delete *command, struct troupe_out *out)
 {
 	Notes__Sharded__NoteDeleted event = NOTES__SHARDED__NOTE_DELETED__INIT;
 	Notes__Sharded__Release freed;
 	event.freed = as_message(&note->held, &freed);
 	if (event.freed == NULL) {
 		return troupe_refuse(out, NOTES_MISSING);
+	}
+	if (command->based_on != 0 && command->based_on != note->seq) {
+		return troupe_refuse(out, NOTES_CHANGED);
 	}
 	troupe_emit(out, &event.base);
 	reply_freed(out, event.freed);
@@ -152,7 +156,7 @@ static bool note_decide(
 	case WRITE:
 		return decide_write(state, write_it->draft, out);
 	case DELETE:
-		return note_decide_delete(state, out);
+		return note_decide_delete(state, (const void *)command->message, out);
 	default:
 		return reply_read(state, out);
 	}

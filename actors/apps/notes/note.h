@@ -1,6 +1,6 @@
 /*
- * note.h - the aggregate "note", with one entity for each note. A subject must be reserved (see
- * subject.h) before a note is written with it.
+ * note.h - the aggregate "note", with one entity for each note. A note that takes a subject must
+ * be written together with its reservation (subject.h), or after it.
  */
 #ifndef ACTORS_APPS_NOTES_NOTE_H
 #define ACTORS_APPS_NOTES_NOTE_H

@@ -153,8 +153,8 @@ const struct troupe_route notes_routes[] = {
 	{"PUT", "/sharded/notes/{id}",
 		"Replaces a note: without a body it is empty, without a colour it keeps its own.",
 		&notes__http__note__descriptor, &notes__http__changed__descriptor, NULL,
-		notes_sharded_update},
+		notes_sharded_change},
 	{"DELETE", "/sharded/notes/{id}", "Deletes a note; its subject is free again.", NULL, NULL,
-		NULL, notes_sharded_delete},
+		NULL, notes_sharded_change},
 	{0},
 };

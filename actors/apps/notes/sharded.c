@@ -1,152 +1,213 @@
-/*
- * sharded.c - the multi-step HTTP handlers that change a sharded note: reserve the new subject,
- * write the note, release the old subject. request->keep holds the progress between steps.
- */
+/* sharded.c - the HTTP handlers that change a sharded note. request->keep holds their progress. */
 #include "actors/apps/notes/sharded.h"
 
 #include <string.h>
 
 #include "actors/apps/notes/answers.h"
+#include "actors/apps/notes/note.h"
 #include "actors/apps/notes/sharded.pb-c.h"
 #include "actors/apps/notes/subject.h"
+
+#define STEPS_MAX  100u /* of a deletion that updates keep overtaking */
+#define TEXT(text) ((char *)(uintptr_t)(text))
 
 /* What the last call was for. */
 enum stage {
 	READING,
-	RESERVING,
 	WRITING,
-	RELEASING
+	RESERVING, /* the new subject, alone */
+	RELEASING, /* the old subject, alone */
+	FINISHING, /* the interrupted change that holds the new subject */
+	UNDOING    /* that change's reservation */
 };
 
-/* Kept between the steps. */
 struct change {
 	enum stage stage;
-	bool moves;         /* to another subject, which is reserved under the request's uuid */
-	uint64_t base, seq; /* of the note, before and after */
+	bool creates, moves; /* moves: to another subject, whose token is the request's uuid */
+	uint64_t base, seq;  /* of the note, before and after */
+	char holder[128];    /* the token of the interrupted change, once one was found */
 };
 _Static_assert(sizeof(struct change) <= TROUPE_HTTP_KEEP, "it has to fit");
 
-/* What the note is to become, with the subject as it is kept. False: the body is no note. */
-static bool sharded_note_draft_of(const struct troupe_http_request *request,
-	struct troupe_http *http, char subject[NOTES_SUBJECT_SIZE], Notes__Sharded__Draft *out)
+static void sharded_call(
+	struct troupe_http *http, struct change *change, enum stage stage, struct troupe_part part)
 {
-	const struct change *change = request->keep;
-	const Notes__Http__Note *note = (const void *)request->body;
-	notes__sharded__draft__init(out);
-	out->note_id = (char *)(uintptr_t)(change->base > 0 ? request->path[0] : request->uuid);
-	out->subject = subject;
-	out->body = note->body;
-	out->colour = note->colour;
-	out->based_on = change->base;
-	return notes_take_body(request, http, subject);
+	change->stage = stage;
+	troupe_http_command(http, part.type, part.id, part.command, part.message);
 }
 
-/* Reserves the subject if it is another one, and writes the note then. */
-static void sharded_note_go_on(const struct troupe_http_request *request, struct troupe_http *http,
-	Notes__Sharded__Draft *draft)
-{
-	struct change *change = request->keep;
-	if (change->moves) {
-		draft->token = (char *)(uintptr_t)request->uuid;
-	}
-	if (change->moves && change->stage == READING) {
-		Notes__Sharded__Reserve command = NOTES__SHARDED__RESERVE__INIT;
-		char id[NOTES_SUBJECT_ID_SIZE];
-		notes_subject_id(draft->subject, id);
-		command.draft = draft;
-		change->stage = RESERVING;
-		troupe_http_command(http, "subject", id, "Reserve", &command.base);
-	} else {
-		Notes__Sharded__Write command = NOTES__SHARDED__WRITE__INIT;
-		command.draft = draft;
-		change->stage = WRITING;
-		troupe_http_command(http, "note", draft->note_id, "Write", &command.base);
-	}
-}
-
-static void sharded_note_release(
-	struct troupe_http *http, struct change *change, const Notes__Sharded__Release *freed)
+static void sharded_release(struct troupe_http *http, struct change *change, enum stage stage,
+	char *subject, char *token)
 {
 	char id[NOTES_SUBJECT_ID_SIZE];
-	notes_subject_id(freed->subject, id);
-	change->stage = RELEASING;
-	troupe_http_command(http, "subject", id, "Release", &freed->base);
+	notes_subject_id(subject, id);
+	sharded_call(http, change, stage,
+		(struct troupe_part){"subject", id, "Release",
+			TROUPE_MESSAGE(
+				notes__sharded__release, .subject = subject, .token = token)});
+}
+
+/* Sends the change. `old` is the note as it was just read, or NULL. */
+static void sharded_send(const struct troupe_http_request *request, struct troupe_http *http,
+	char *subject, const Notes__Sharded__ReadReply *old)
+{
+	struct change *change = request->keep;
+	const Notes__Http__Note *body = (const void *)request->body;
+	const char *id = change->creates ? request->uuid : request->path[0];
+	char new_id[NOTES_SUBJECT_ID_SIZE] = "", old_id[NOTES_SUBJECT_ID_SIZE] = "";
+	Notes__Sharded__Draft draft = NOTES__SHARDED__DRAFT__INIT, claim = draft;
+	Notes__Sharded__Release release = NOTES__SHARDED__RELEASE__INIT;
+	struct troupe_part parts[3];
+	size_t count = 0;
+	if (body != NULL) {
+		draft.note_id = TEXT(id);
+		draft.subject = claim.subject = subject;
+		draft.token = claim.token = TEXT(change->moves ? request->uuid : "");
+		draft.body = body->body;
+		draft.colour = body->colour;
+		draft.based_on = change->base;
+		notes_subject_id(subject, new_id);
+	}
+	if (old != NULL) {
+		release.subject = old->subject;
+		release.token = old->token;
+		notes_subject_id(old->subject, old_id);
+	}
+	const bool reserves = change->moves && change->stage != RESERVING;
+	const bool releases = old != NULL && (change->moves || body == NULL);
+	/* Two subjects with one hash are one entity, which can be only one of the parts. */
+	const bool together = (reserves || releases) && troupe_http_together_is_on(http) &&
+			      strcmp(new_id, old_id) != 0;
+	const ProtobufCMessage *reserve =
+		TROUPE_MESSAGE(notes__sharded__reserve, .draft = together ? &claim : &draft);
+	if (reserves) {
+		parts[count++] = (struct troupe_part){"subject", new_id, "Reserve", reserve};
+	}
+	parts[count++] = (struct troupe_part){"note", id, body != NULL ? "Write" : "Delete",
+		body != NULL ? TROUPE_MESSAGE(notes__sharded__write, .draft = &draft)
+			     : TROUPE_MESSAGE(notes__sharded__delete, .based_on = change->base)};
+	if (releases) {
+		parts[count++] = (struct troupe_part){"subject", old_id, "Release", &release.base};
+	}
+	if (together) {
+		change->stage = WRITING;
+		troupe_http_together(http, parts, count);
+	} else {
+		sharded_call(http, change, reserves ? RESERVING : WRITING, parts[0]);
+	}
+}
+
+/* A deletion in single commands needs no read: its reply names the subject. */
+static void sharded_start(
+	const struct troupe_http_request *request, struct troupe_http *http, char *subject)
+{
+	struct change *change = request->keep;
+	change->stage = READING;
+	if (change->creates || (request->body == NULL && !troupe_http_together_is_on(http))) {
+		sharded_send(request, http, subject, NULL);
+	} else {
+		troupe_http_command(http, "note", request->path[0], "Begin", NULL);
+	}
+}
+
+static void sharded_respond(const struct troupe_http_request *request, struct troupe_http *http)
+{
+	const struct change *change = request->keep;
+	if (change->creates) {
+		notes_respond_created(http, "/sharded/notes/", request->uuid);
+	} else if (request->body != NULL) {
+		notes_respond_changed(http, request->path[0], change->seq);
+	} else {
+		troupe_http_respond(http, 204, NULL);
+	}
+}
+
+/* Returns true if the request applies only to the version of the note that it first read. */
+static bool sharded_is_pinned(struct troupe_http *http)
+{
+	const char *match = troupe_http_request_header(http, "If-Match");
+	return match != NULL && strcmp(match, "*") != 0;
+}
+
+static void sharded_read(
+	const struct troupe_http_request *request, struct troupe_http *http, char *subject)
+{
+	struct change *change = request->keep;
+	const Notes__Sharded__ReadReply *note = (const void *)request->answer.message;
+	change->seq = request->answer.seq;
+	if (request->answer.events > 0 || strcmp(note->token, request->uuid) == 0) {
+		sharded_respond(request, http); /* An earlier attempt did it in other steps. */
+		return;
+	}
+	change->base = request->step > 1 && sharded_is_pinned(http) ? change->base : change->seq;
+	change->moves = request->body != NULL && strcmp(subject, note->subject) != 0;
+	sharded_send(request, http, subject, note);
+}
+
+static void sharded_refused(
+	const struct troupe_http_request *request, struct troupe_http *http, char *subject)
+{
+	struct change *change = request->keep;
+	const struct troupe_http_answer *answer = &request->answer;
+	const Notes__Sharded__Draft *holder = TROUPE_AS(notes__sharded__draft, answer->message);
+	if (change->stage == FINISHING) {
+		/* A note that refuses a draft has changed since, and will always refuse it. */
+		sharded_release(http, change, UNDOING, subject, change->holder);
+	} else if (holder != NULL && holder->note_id[0] != '\0' && change->holder[0] == '\0') {
+		memcpy(change->holder, holder->token,
+			strnlen(holder->token, sizeof(change->holder) - 1));
+		sharded_call(http, change, FINISHING,
+			(struct troupe_part){"note", holder->note_id, "Write",
+				TROUPE_MESSAGE(notes__sharded__write,
+					.draft = (void *)(uintptr_t)holder)});
+	} else if (change->creates && holder == NULL) {
+		sharded_respond(
+			request, http); /* Only an earlier attempt can have made the note. */
+	} else if (request->body == NULL && strcmp(answer->error, NOTES_CHANGED) == 0 &&
+		   !sharded_is_pinned(http) && request->step < STEPS_MAX) {
+		sharded_start(request, http, subject);
+	} else {
+		notes_respond_refused(http, answer->error);
+	}
+}
+
+void notes_sharded_change(const struct troupe_http_request *request, struct troupe_http *http)
+{
+	struct change *change = request->keep;
+	const struct troupe_http_answer *answer = &request->answer;
+	const Notes__Sharded__Written *written =
+		TROUPE_AS(notes__sharded__written, answer->message);
+	char subject[NOTES_SUBJECT_SIZE] = "";
+	if (request->body != NULL && !notes_take_body(request, http, subject)) {
+		return;
+	}
+	if (answer->refused) {
+		sharded_refused(request, http, subject);
+	} else if (request->step == 0 || change->stage == FINISHING || change->stage == UNDOING) {
+		sharded_start(request, http, subject);
+	} else if (change->stage == READING) {
+		sharded_read(request, http, subject);
+	} else if (change->stage == RESERVING) {
+		sharded_send(request, http, subject, NULL);
+	} else if (request->parts != NULL) {
+		change->seq = request->parts[change->moves ? 1 : 0].seq;
+		sharded_respond(request, http);
+	} else if (written != NULL && written->freed != NULL) {
+		change->seq = answer->seq;
+		sharded_release(
+			http, change, RELEASING, written->freed->subject, written->freed->token);
+	} else if (request->body == NULL && change->stage == WRITING) {
+		sharded_start(request, http,
+			subject); /* The reply is that of an earlier attempt's Begin. */
+	} else {
+		change->seq = change->stage == WRITING ? answer->seq : change->seq;
+		sharded_respond(request, http);
+	}
 }
 
 void notes_sharded_create(const struct troupe_http_request *request, struct troupe_http *http)
 {
 	struct change *change = request->keep;
-	char subject[NOTES_SUBJECT_SIZE];
-	Notes__Sharded__Draft draft;
-	change->moves = true;
-	if (request->answer.refused) {
-		notes_respond_refused(http, request->answer.error);
-	} else if (change->stage == WRITING) {
-		notes_respond_created(http, "/sharded/notes/", request->uuid);
-	} else if (sharded_note_draft_of(request, http, subject, &draft)) {
-		sharded_note_go_on(request, http, &draft);
-	}
-}
-
-/* With the answer of Begin. */
-static void begin_update(const struct troupe_http_request *request, struct troupe_http *http)
-{
-	struct change *change = request->keep;
-	const Notes__Sharded__ReadReply *note = (const void *)request->answer.message;
-	char subject[NOTES_SUBJECT_SIZE];
-	Notes__Sharded__Draft draft;
-	change->base = request->answer.seq;
-	if (strcmp(note->token, request->uuid) == 0) {
-		/* Done by an earlier version, which did not begin like this. */
-		notes_respond_changed(http, request->path[0], request->answer.seq);
-	} else if (sharded_note_draft_of(request, http, subject, &draft)) {
-		change->moves = strcmp(subject, note->subject) != 0;
-		sharded_note_go_on(request, http, &draft);
-	}
-}
-
-void notes_sharded_update(const struct troupe_http_request *request, struct troupe_http *http)
-{
-	struct change *change = request->keep;
-	const struct troupe_http_answer *answer = &request->answer;
-	char subject[NOTES_SUBJECT_SIZE];
-	Notes__Sharded__Draft draft;
-	if (request->step == 0) {
-		Notes__Sharded__Begin command = NOTES__SHARDED__BEGIN__INIT;
-		if (notes_take_body(request, http, subject)) {
-			troupe_http_command(http, "note", request->path[0], "Begin", &command.base);
-		}
-	} else if (answer->refused) {
-		notes_respond_refused(http, answer->error);
-	} else if (change->stage == READING) {
-		begin_update(request, http);
-	} else if (change->stage == RESERVING) {
-		if (sharded_note_draft_of(request, http, subject, &draft)) {
-			sharded_note_go_on(request, http, &draft);
-		}
-	} else {
-		const Notes__Sharded__Written *written = (const void *)answer->message;
-		bool wrote = change->stage == WRITING;
-		change->seq = wrote ? answer->seq : change->seq;
-		if (wrote && written->freed != NULL) {
-			sharded_note_release(http, change, written->freed);
-		} else {
-			notes_respond_changed(http, request->path[0], change->seq);
-		}
-	}
-}
-
-void notes_sharded_delete(const struct troupe_http_request *request, struct troupe_http *http)
-{
-	const Notes__Sharded__Written *written = (const void *)request->answer.message;
-	if (request->step == 0) {
-		Notes__Sharded__Delete command = NOTES__SHARDED__DELETE__INIT;
-		troupe_http_command(http, "note", request->path[0], "Delete", &command.base);
-	} else if (request->step == 1 && request->answer.refused) {
-		notes_respond_refused(http, request->answer.error);
-	} else if (request->step == 1) {
-		sharded_note_release(http, request->keep, written->freed);
-	} else {
-		troupe_http_respond(http, 204, NULL);
-	}
+	change->creates = change->moves = true;
+	notes_sharded_change(request, http);
 }

@@ -2,8 +2,10 @@
  * sharded.h - the HTTP handlers that create, update and delete sharded notes, where each note is
  * its own entity.
  *
- * A handler runs every step of a change before it responds, so the response is final. If a crash
- * interrupts the handler, the process manager in finisher.h runs the remaining steps.
+ * A change is one transaction: it reserves the new subject, writes the note and releases the old
+ * subject. Until the feature "together" is on, it is these commands one after the other, as it was
+ * before version 0.13.0. If a crash interrupts those, the next request that wants the subject completes
+ * the change, or releases the subject.
  */
 #ifndef ACTORS_APPS_NOTES_SHARDED_H
 #define ACTORS_APPS_NOTES_SHARDED_H
@@ -11,7 +13,7 @@
 #include <troupe/route.h>
 
 void notes_sharded_create(const struct troupe_http_request *request, struct troupe_http *http);
-void notes_sharded_update(const struct troupe_http_request *request, struct troupe_http *http);
-void notes_sharded_delete(const struct troupe_http_request *request, struct troupe_http *http);
+/* Updates the note, or deletes it if the route has no body. */
+void notes_sharded_change(const struct troupe_http_request *request, struct troupe_http *http);
 
 #endif

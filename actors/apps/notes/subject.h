@@ -2,19 +2,18 @@
  * subject.h - the aggregate "subject", which keeps subjects unique when each note is its own
  * entity.
  *
- * A subject is reserved before a note takes it, and released after the note has given it up. The
- * reservation's event contains the whole note, so that the process manager (finisher.h) can
- * complete an interrupted change. One entity holds all subjects that have the same hash, and
- * compares them as text.
+ * One entity holds all subjects that have the same hash, and compares them as text. A reservation that
+ * was not made together with its note keeps the whole note, so that an interrupted change can be
+ * completed (sharded.h).
  */
 #ifndef ACTORS_APPS_NOTES_SUBJECT_H
 #define ACTORS_APPS_NOTES_SUBJECT_H
 
-#include <troupe/aggregate.h>
+#include <troupe/rules.h>
 
 #define NOTES_SUBJECT_ID_SIZE 17u
 
-extern const struct troupe_aggregate notes_subject_aggregate;
+extern const struct troupe_rules notes_subject;
 
 /* Writes the id of the entity that holds the subject's reservation: the subject's hash, as 16 hex
  * digits. */

@@ -1,8 +1,6 @@
-/* Notes that are an entity each, their subjects, and who finishes what a crash left in the
- * middle. */
+/* Notes that are an entity each, their subjects, and the routes that change both together. */
 /* Threads: one. */
 #include <stdio.h>
-#include <troupe/projection.h>
 
 #include "actors/apps/notes/application.h"
 #include "actors/apps/notes/note.h"
@@ -47,13 +45,13 @@ static void release(const char *subject, const char *token)
 static void reserves_a_subject_once(void **unused)
 {
 	(void)unused;
-	t = troupe_test_aggregate(&notes_subject_aggregate, "0");
+	t = troupe_test_aggregate(&notes_subject.aggregate, "0");
 	reserve("milk", "t1");
 	troupe_then_accepted(t, 1);
 	reserve("milk", "t2");
 	troupe_then_refused(t, "subject taken");
 	reserve("milk", "t1");
-	troupe_then_refused(t, "subject taken");
+	troupe_then_accepted(t, 0);
 	/* Of the same hash, let us say. */
 	reserve("eggs", "t3");
 	troupe_then_accepted(t, 1);
@@ -67,7 +65,7 @@ static void reserves_a_subject_once(void **unused)
 static void releases_only_what_the_token_reserved(void **unused)
 {
 	(void)unused;
-	t = troupe_test_aggregate(&notes_subject_aggregate, "0");
+	t = troupe_test_aggregate(&notes_subject.aggregate, "0");
 	reserve("milk", "t1");
 	release("milk", "t1");
 	troupe_then_accepted(t, 1);
@@ -146,6 +144,8 @@ static void stays_deleted(void **unused)
 	(void)unused;
 	Notes__Sharded__Delete delete = NOTES__SHARDED__DELETE__INIT;
 	given_note();
+	troupe_when(t, TROUPE_MESSAGE(notes__sharded__delete, .based_on = 2));
+	troupe_then_refused(t, "the note has changed meanwhile");
 	troupe_when(t, &delete.base);
 	troupe_then_accepted(t, 1);
 	then_freed("milk", "t1");
@@ -158,52 +158,65 @@ static void stays_deleted(void **unused)
 	troupe_test_free(t);
 }
 
-/* ---- the finisher ---- */
-static void then_released(const char *subject, const char *token)
+/* ---- the routes ---- */
+#define FIRST "00000000-0000-4000-8000-000000000001"
+
+static void choose_subject(const char *subject)
 {
 	char id[NOTES_SUBJECT_ID_SIZE];
 	notes_subject_id(subject, id);
-	troupe_then_ordered(t, "subject", id, "Release",
-		TROUPE_MESSAGE(
-			notes__sharded__release, .subject = text(subject), .token = text(token)));
-	troupe_when_outcome(t, NULL);
-	troupe_then_no_orders(t);
+	troupe_test_entity(t, "subject", id);
 }
 
-static void writes_what_was_reserved_or_releases_it(void **unused)
+static void then_subjects(const char *rows)
 {
-	(void)unused;
-	Notes__Sharded__Draft draft = draft_of("milk", "t1", 0);
-	for (int refused = 0; refused < 2; refused++) {
-		t = troupe_test_application(&notes_application);
-		troupe_test_entity(t, "subject", "0");
-		troupe_when_event(
-			t, TROUPE_MESSAGE(notes__sharded__subject_reserved, .draft = &draft));
-		troupe_then_ordered(t, "note", "n1", "Write",
-			TROUPE_MESSAGE(notes__sharded__write, .draft = &draft));
-		troupe_when_outcome(t, &(struct troupe_outcome){.refused = refused});
-		if (refused) {
-			then_released("milk", "t1");
-		}
-		troupe_then_no_orders(t);
-		troupe_test_free(t);
-	}
+	troupe_then_rows(t, "sharded_notes", "SELECT subject FROM notes ORDER BY subject", rows);
 }
 
-static void releases_what_a_note_freed(void **unused)
+static void changes_a_note_and_its_subjects_all_or_none(void **unused)
 {
 	(void)unused;
-	Notes__Sharded__Release freed = NOTES__SHARDED__RELEASE__INIT;
-	freed.subject = text("milk");
-	freed.token = text("t1");
 	t = troupe_test_application(&notes_application);
+	troupe_when_request(t, "POST", "/sharded/notes", TROUPE_QUOTE({"subject" : "milk"}));
+	troupe_when_request(t, "POST", "/sharded/notes", TROUPE_QUOTE({"subject" : "eggs"}));
+	troupe_when_request(t, "PUT", "/sharded/notes/" FIRST, TROUPE_QUOTE({"subject" : "eggs"}));
+	troupe_then_response(t, 409, TROUPE_QUOTE({"error" : "subject taken"}));
+	choose_subject("milk");
+	troupe_then_accepted(t, 0);
+	troupe_when_request(t, "PUT", "/sharded/notes/" FIRST, TROUPE_QUOTE({"subject" : "tea"}));
+	troupe_then_accepted(t, 1);
+	then_subjects(TROUPE_QUOTE([ {"subject" : "eggs"}, {"subject" : "tea"} ]));
+	troupe_when_request(t, "DELETE", "/sharded/notes/" FIRST, NULL);
+	choose_subject("tea");
+	troupe_then_accepted(t, 1);
+	troupe_test_free(t);
+}
+
+static void finishes_an_interrupted_change_that_holds_the_subject(void **unused)
+{
+	(void)unused;
+	t = troupe_test_application(&notes_application);
+	choose_subject("milk");
+	reserve("milk", "t1");
+	troupe_when_request(t, "POST", "/sharded/notes", TROUPE_QUOTE({"subject" : "milk"}));
+	troupe_then_response(t, 409, TROUPE_QUOTE({"error" : "subject taken"}));
 	troupe_test_entity(t, "note", "n1");
-	troupe_when_event(t, TROUPE_MESSAGE(notes__sharded__note_written));
-	troupe_then_no_orders(t);
-	troupe_when_event(t, TROUPE_MESSAGE(notes__sharded__note_written, .freed = &freed));
-	then_released("milk", "t1");
-	troupe_when_event(t, TROUPE_MESSAGE(notes__sharded__note_deleted, .freed = &freed));
-	then_released("milk", "t1");
+	troupe_then_accepted(t, 1);
+	troupe_test_free(t);
+}
+
+static void releases_a_subject_that_its_note_has_given_up(void **unused)
+{
+	(void)unused;
+	t = troupe_test_application(&notes_application);
+	choose_subject("milk");
+	reserve("milk", "t1");
+	troupe_test_entity(t, "note", "n1");
+	write("milk", "t1", 0);
+	write("eggs", "t2", 1);
+	troupe_when_request(t, "POST", "/sharded/notes", TROUPE_QUOTE({"subject" : "milk"}));
+	troupe_then_response(t, 201, NULL);
+	then_subjects(TROUPE_QUOTE([ {"subject" : "eggs"}, {"subject" : "milk"} ]));
 	troupe_test_free(t);
 }
 
@@ -215,8 +228,9 @@ int main(void)
 		cmocka_unit_test(takes_a_change_once_whoever_brings_it),
 		cmocka_unit_test(refuses_a_change_of_what_has_changed),
 		cmocka_unit_test(stays_deleted),
-		cmocka_unit_test(writes_what_was_reserved_or_releases_it),
-		cmocka_unit_test(releases_what_a_note_freed),
+		cmocka_unit_test(changes_a_note_and_its_subjects_all_or_none),
+		cmocka_unit_test(finishes_an_interrupted_change_that_holds_the_subject),
+		cmocka_unit_test(releases_a_subject_that_its_note_has_given_up),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
