@@ -79,22 +79,23 @@ bool ac_lock_take(struct ac_shard *shard, struct ac_call *call)
 	return true;
 }
 
-static void lock_take_expired(struct ac_calls *calls, uint64_t time_ms, struct ac_calls *expired)
+static void lock_take_expired(
+	struct ac_calls *calls, uint64_t time_ms, bool is_long, struct ac_calls *expired)
 {
 	for (uint32_t left = calls->count; left > 0; left--) {
 		struct ac_call *call = ac_calls_take(calls);
-		const bool is_over = call->firing != NULL || time_ms == UINT64_MAX ||
+		const bool is_over = (is_long && call->firing != NULL) || time_ms == UINT64_MAX ||
 				     (call->deadline_ms != 0 && call->deadline_ms < time_ms);
 		ac_calls_add(is_over ? expired : calls, call);
 	}
 }
 
-void ac_lock_expire(struct ac_lock *lock, uint64_t time_ms, const char *why)
+void ac_lock_expire(struct ac_lock *lock, uint64_t time_ms, bool is_long, const char *why)
 {
 	struct ac_calls expired = {0};
-	lock_take_expired(&lock->calls, time_ms, &expired);
+	lock_take_expired(&lock->calls, time_ms, is_long, &expired);
 	if (lock->entity != NULL) {
-		lock_take_expired(&lock->entity->waiting, time_ms, &expired);
+		lock_take_expired(&lock->entity->waiting, time_ms, is_long, &expired);
 	}
 	for (struct ac_call *call; (call = ac_calls_take(&expired)) != NULL;) {
 		ac_call_rewind(call);

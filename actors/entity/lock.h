@@ -45,7 +45,8 @@ struct ac_lock *ac_lock_find(const struct ac_shard *shard, uint64_t hash, struct
 /* Returns true if the call must wait for a lock before it may go to its entity. It then waits, or has
  * failed with BUSY. */
 bool ac_lock_take(struct ac_shard *shard, struct ac_call *call);
-/* Fails the waiting calls whose deadline is before that time with UNAVAILABLE, and those of timers. */
-void ac_lock_expire(struct ac_lock *lock, uint64_t time_ms, const char *why);
+/* Fails the waiting calls whose deadline is before that time with UNAVAILABLE. If the lock `is_long`,
+ * those of timers fail too: they are retried anyway, and would keep the shard's other timers waiting. */
+void ac_lock_expire(struct ac_lock *lock, uint64_t time_ms, bool is_long, const char *why);
 
 #endif

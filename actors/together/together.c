@@ -131,7 +131,7 @@ static void txn_tick_locked(struct ac_txn *txn, uint64_t now_ms)
 					     : "it %s",
 			why + start);
 	}
-	ac_lock_expire(&txn->lock, time_ms, why);
+	ac_lock_expire(&txn->lock, time_ms, now_ms >= txn->locked_ms + LONG_MS, why);
 }
 
 /* Failing the calls that wait for a lock may free their transactions, but never the one that has it. */
