@@ -47,7 +47,8 @@ class TypeScript(cluster.ClusterTest):
         """These mostly wait, so they do it side by side."""
         pool = cls.enterClassContext(ThreadPoolExecutor())
         cls.runs = {name: pool.submit(run_with_node, f"{BUILT}/test/{name}.test.js")
-                    for name in ("client", "worker", "running", "process", "projection", "timers", "application")}
+                    for name in ("client", "worker", "running", "process", "projection", "timers", "application",
+                                 "together")}
 
     def test_codecs(self) -> None:
         run_file(f"{BUILT}/test/codecs.test.js")
@@ -76,6 +77,9 @@ class TypeScript(cluster.ClusterTest):
     def test_kit_with_timers_and_effects(self) -> None:
         run_file(f"{BUILT}/test/time-kit.test.js")
 
+    def test_kit_with_transactions(self) -> None:
+        run_file(f"{BUILT}/test/together-kit.test.js")
+
     def test_headers_of_effects(self) -> None:
         run_file(f"{BUILT}/test/headers.test.js", HEADER_CASES=f"{ROOT}/tests/fixtures/effect_headers.json")
 
@@ -102,6 +106,9 @@ class TypeScript(cluster.ClusterTest):
 
     def test_metadata_refusals_lists_schedules_and_the_browser_client(self) -> None:
         self.runs["application"].result()
+
+    def test_transactions_and_unique_values(self) -> None:
+        self.runs["together"].result()
 
     def test_tokens_and_tls(self) -> None:
         with SafeNode(args=["--shards", "4"]) as node, Node(args=["--shards", "4"]) as plain:

@@ -16,6 +16,7 @@ declare const Buffer: {
   alloc(size: number): Buffer;
   allocUnsafe(size: number): Buffer;
   byteLength(text: string): number;
+  compare(one: Uint8Array, other: Uint8Array): number;
   concat(parts: Uint8Array[]): Buffer;
   from(data: string | number[] | Uint8Array, encoding?: "hex" | "base64" | "utf16le"): Buffer;
 };
@@ -112,6 +113,7 @@ declare module "node:crypto" {
     digest(encoding: "hex"): string;
   }
   export function createHash(kind: "sha256"): Hash;
+  export function createHmac(kind: "sha256", key: string | Uint8Array): Hash;
   export function randomBytes(size: number): Buffer;
 }
 declare module "node:events" {

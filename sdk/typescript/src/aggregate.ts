@@ -138,6 +138,8 @@ export interface Definition<S, C, E, Q, R> {
   mustExist?: readonly Name<C>[];
   /** The commands that are refused with `EntityExists` if the entity has events. */
   mustBeNew?: readonly Name<C>[];
+  /** `{ Withdraw: false }` declares that a command is never sent alone, but only as a part of `together`. */
+  alone?: { [K in Name<C>]?: boolean };
   /** A handler for each command. It gets a copy of the state, calls `emit` or `refuse`, and returns the reply. */
   decide: {
     [K in Name<C>]: (

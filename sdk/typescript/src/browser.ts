@@ -25,10 +25,13 @@ export type {
   Sent,
   StateOptions,
   StoredEvent,
+  TogetherOptions,
 } from "./http-client.js";
 export type { Fetch, Token } from "./http.js";
 export type { Json } from "./json.js";
 export type { Metadata } from "./metadata.js";
+export { part } from "./parts.js";
+export type { CommandPart, PartOptions } from "./parts.js";
 export { EntityExists, EntityNotFound, refusal } from "./refusals.js";
 export type { RefusalClass } from "./refusals.js";
 export { Mismatch, t } from "./schema.js";

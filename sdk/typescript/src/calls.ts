@@ -38,6 +38,9 @@ export interface SendOptions extends CallOptions {
   metadata?: Metadata | undefined;
 }
 
+/** The options of `Client.together`, which apply to all parts. */
+export type TogetherOptions = Omit<SendOptions, "expected">;
+
 /** The consistency options of calls that read one entity. */
 export interface ReadOptions extends CallOptions {
   /** If true, the node may answer from its own replica, which can lag. */

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { type Args, type Name, type Target, type Types, nameOf } from "./aggregate.js";
 import { CALL, checkCallOptions, checkFilters, payloadOf, rulesOf } from "./calls.js";
 import type { CallOptions, EventsOptions, FeedEvent, FeedOptions, ReadOptions } from "./calls.js";
-import type { SendOptions, Sent, StateOptions, ViewOptions } from "./calls.js";
+import type { SendOptions, Sent, StateOptions, TogetherOptions, ViewOptions } from "./calls.js";
 import { type CredentialOptions, Credentials } from "./credentials.js";
 import type { EntitiesOptions, EntityPage, EntityPageOptions, ListedEntity } from "./entities.js";
 import { allEntities, pageRequest } from "./entities.js";
@@ -16,10 +16,12 @@ import { startOf } from "./lifecycle.js";
 import { textOf } from "./log.js";
 import { type WithMetadata, printMetadata } from "./metadata.js";
 import { type Address, INT32_MAX, addressesOf, timeoutOf, whole } from "./options.js";
+import { type CommandPart, blame, blameNamed, checkingPart, encodeParts } from "./parts.js";
 import { type Position, printPosition } from "./position.js";
 import { Writer } from "./protobuf.js";
 import { Schedules } from "./schedules.js";
 import { type Schema, t } from "./schema.js";
+import { answersOf, callOf, transactionOf } from "./together.js";
 import { atMost, pause } from "./wait.js";
 import { type Answer, type Call, Code, Kind } from "./wire.js";
 
@@ -40,6 +42,7 @@ const READ = [...CALL, "stale", "after"];
 const OPTIONS = {
   "new Client": ["nodes", "timeoutMs", "token", "ca"],
   send: [...CALL, "commandId", "expected", "dependsOn", "settled", "metadata"],
+  together: [...CALL, "commandId", "dependsOn", "settled", "metadata"],
   query: READ,
   state: [...READ, "atSeq", "atTime"],
   events: [...READ, "from", "follow"],
@@ -64,6 +67,7 @@ const LIMITS = [
 
 /** Before it joins a batch, where it would harm the others. */
 function checkCall(call: Call): void {
+  call.parts?.forEach((one, index) => checkingPart(index, one, () => checkCall(callOf(one))));
   for (const [field, limit] of LIMITS) {
     const value: unknown = call[field];
     if (value === undefined) continue;
@@ -84,6 +88,21 @@ const check = (method: keyof typeof OPTIONS, options: unknown): void =>
 /** A newer worker may reply with fields that this program does not know. */
 function replyOf({ payload }: Answer, schema: Schema = t.json): unknown {
   return payload.length > 0 ? schema.read(parseJson(payload.toString()), "lenient") : undefined;
+}
+
+function sentOf(answer: Answer, commandId: string, reply?: Schema): Sent {
+  const { seq, events, shard, offset, repeated } = answer;
+  return { reply: replyOf(answer, reply), seq, events, shard, offset, commandId, repeated };
+}
+
+/** The error for a response that is not OK. `reply` is the schema of a refusal's reply. */
+function errorOf(call: Call, answer: Answer, reply?: Schema): TroupeError {
+  const error = answer.toError();
+  const failed = call.parts ? answersOf(call, answer).at(0) : answer;
+  if (!failed) return blameNamed(error, call.parts);
+  const part = call.parts?.at(failed.callId);
+  if (error instanceof Refused) error.reply = replyOf(failed, part?.reply ?? reply);
+  return part ? blame(error, failed.callId, part) : error;
 }
 
 function readOf(kind: number, target: Target, id: string, { stale, after }: ReadOptions): Call {
@@ -158,6 +177,26 @@ export class Client {
       metadata: printMetadata(options.metadata),
     };
     return this.command(call, commandId, options, signature?.reply);
+  }
+
+  /**
+   * Sends up to eight commands to different entities as a transaction: all take effect, or none. Resolves with a result
+   * for each part. If a part fails, rejects with the error that `send` would give, whose `part` names that part.
+   *
+   * @example await client.together([part(account, "a", "Withdraw", { amount }), part(account, "b", "Deposit", { amount })])
+   */
+  together<P extends readonly CommandPart[]>(
+    parts: readonly [...P],
+    options?: TogetherOptions,
+  ): Promise<{ -readonly [I in keyof P]: Sent<P[I]["reply"]> }>;
+  async together(parts: readonly CommandPart[], options: TogetherOptions = {}): Promise<Sent[]> {
+    const call = transactionOf(encodeParts(parts));
+    checkCallOptions("together", options, OPTIONS.together, ["expected"]);
+    const { commandId = this.#newId(), settled } = options;
+    if (!commandId) throw new BadRequest("commandId: must not be empty");
+    const made = options.commandId === undefined;
+    const [dependsOn, metadata] = [printPosition(options.dependsOn), printMetadata(options.metadata)];
+    return this.transaction({ ...call, commandId, made, dependsOn, settled, metadata }, commandId, options);
   }
 
   #newId(): string {
@@ -374,10 +413,11 @@ export class Client {
     checkCall(call);
     // The node ignores one that is not valid; what could fail a whole batch is not sent.
     if (traceparent && /^[\t -~]{1,512}$/.test(traceparent)) call = { ...call, traceparent };
-    const start = call.type ? startOf(call.type) : undefined;
+    const starts = call.parts?.flatMap(({ type }) => startOf(type) ?? []);
+    const start = starts?.length ? Promise.all(starts) : call.type ? startOf(call.type) : undefined;
     const end = call.kind === Kind.command ? this.#findingEnd : undefined;
     if (start ?? end) {
-      const holds = [Promise.resolve(start), Promise.resolve(end)];
+      const holds = [Promise.resolve<unknown>(start), Promise.resolve(end)];
       const begun = performance.now();
       await atMost(Promise.all(holds), Math.min(HOLD_MS, timeoutOf(timeoutMs) / 2), signal);
       timeoutMs = Math.max(1, Math.ceil(timeoutMs - (performance.now() - begun)));
@@ -387,17 +427,24 @@ export class Client {
     const lane = isSlow ? (this.#apart.find(({ isFull }) => !isFull) ?? this.#apart[0]) : this.#batched;
     const answer = await lane.call(call, timeoutOf(timeoutMs), waitMs, signal);
     if (answer.code === Code.ok) return answer;
-    const error = answer.toError();
-    if (error instanceof Refused) error.reply = replyOf(answer, reply);
-    throw error;
+    throw errorOf(call, answer, reply);
   }
 
   /** @internal */
   async command(call: Call, commandId: string, options: CallOptions, reply?: Schema): Promise<Sent> {
     try {
-      const answer = await this.call(call, options, 0, reply);
-      const { seq, events, shard, offset, repeated } = answer;
-      return { reply: replyOf(answer, reply), seq, events, shard, offset, commandId, repeated };
+      return sentOf(await this.call(call, options, 0, reply), commandId, reply);
+    } catch (error) {
+      if (error instanceof TroupeError) error.commandId = commandId;
+      throw error;
+    }
+  }
+
+  /** @internal Sends a call that has `parts`. */
+  async transaction(call: Call, commandId: string, options: CallOptions): Promise<Sent[]> {
+    try {
+      const answers = answersOf(call, await this.call(call, options));
+      return answers.map((answer, index) => sentOf(answer, commandId, call.parts?.[index].reply));
     } catch (error) {
       if (error instanceof TroupeError) error.commandId = commandId;
       throw error;

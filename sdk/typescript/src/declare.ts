@@ -127,6 +127,7 @@ export function declare(rules: Rules, release?: { label: string; code: ReturnTyp
     message: shapes.typeOf(schema.form, name),
     reply: reply?.form.kind === "object" ? shapes.typeOf(reply.form, `${name}Reply`) : "",
   });
+  const neverAlone = [...rules.commands.values()].filter(({ alone }) => alone === false).map(({ name }) => name);
   return {
     name: rules.name,
     snapshot_version: hash32(JSON.stringify([rules.snapshotVersion, rules.state.form])) || 1,
@@ -136,6 +137,7 @@ export function declare(rules: Rules, release?: { label: string; code: ReturnTyp
     messages: shapes.messages,
     enums: shapes.enums,
     personal: rules.personal.length > 0 ? rules.personal : undefined, // Older nodes reject the field.
+    never_alone: neverAlone.length > 0 ? neverAlone : undefined, // Likewise.
     code: release?.code.all,
     label: release?.label,
   };

@@ -173,6 +173,8 @@ export function answered(rules: Rules, { command, payload }: Asked, answer: Effe
 function readOutcome(rules: Rules | undefined, command: string, data: unknown = {}): string {
   const given = Object.keys(data ?? {}).find((name) => Object.hasOwn(DONE, name));
   if (given) wrong(`outcome ${command}: the node fills in ${given}, so leave it out`);
+  if (rules?.commands.find(command).alone === false)
+    wrong(`outcome ${command}: that command must not be sent alone, so it cannot be an outcome`);
   const fields = rules && Object.entries(rules.commands.find(command).fields);
   try {
     if (!fields) return t.record(t.json).stringify(data as never);

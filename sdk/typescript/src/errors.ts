@@ -1,6 +1,15 @@
 // The errors that a failed call rejects with: one class for each error code of the protocol.
 import { brand } from "./brand.js";
 
+/** The part of a `together` call that has caused an error. */
+export interface FailedPart {
+  /** The part's place in the caller's list, from 0. */
+  readonly index: number;
+  /** The name of the aggregate. */
+  readonly type: string;
+  readonly id: string;
+}
+
 /** The base class of the errors that a failed call rejects with. Each error code has a subclass. */
 export abstract class TroupeError extends Error {
   /** The error code, as the protocol and the `troupe` command name it. */
@@ -10,6 +19,8 @@ export abstract class TroupeError extends Error {
   commandId: string | undefined;
   /** The entity's sequence number, or 0 if the node did not report it. */
   seq = 0;
+  /** After `together`, the part that failed. It is absent if the call failed as a whole. */
+  declare part?: FailedPart;
 
   /** @internal Returns the error for a code of the protocol other than OK. */
   static ofCode(code: number, message: string): TroupeError {

@@ -27,6 +27,10 @@ export interface Envelope extends Context {
   readonly traceparent?: string;
   /** The metadata of the event's command. It is empty if the command had none. */
   readonly metadata?: Metadata;
+  /** If the command was sent with `together`: an id that all events of that call share. */
+  readonly together?: string;
+  /** If the command was sent with `together`: the number of events that all parts of that call wrote. */
+  readonly togetherEvents?: number;
 }
 
 /** Any stored event of an aggregate. Checking `name` narrows the type of `data`. */
@@ -86,7 +90,7 @@ export function blankEnvelope() {
 }
 
 function readEvent(from: Reader): RawEvent {
-  const envelope: ReturnType<typeof blankEnvelope> & { by?: string; traceparent?: string } = blankEnvelope();
+  const envelope: ReturnType<typeof blankEnvelope> & { -readonly [K in keyof Envelope]: Envelope[K] } = blankEnvelope();
   let payload = "{}";
   while (from.next()) {
     if (from.field === 1) envelope.type = from.text();
@@ -105,6 +109,8 @@ function readEvent(from: Reader): RawEvent {
     else if (from.field === 14) envelope.by = from.text();
     else if (from.field === 15) envelope.traceparent = from.text();
     else if (from.field === 16) envelope.metadata = parseMetadata(from.text());
+    else if (from.field === 17) envelope.together = from.text();
+    else if (from.field === 18) envelope.togetherEvents = from.number;
   }
   return { envelope, payload };
 }

@@ -11,6 +11,7 @@ import { type Fetch, type Request, type Response, type Token, Transport } from "
 import type { Json } from "./json.js";
 import { type WithMetadata, NO_METADATA, printMetadata } from "./metadata.js";
 import { timeoutOf, whole } from "./options.js";
+import { type CommandPart, type EncodedPart, blame, encodeParts } from "./parts.js";
 import { randomHex } from "./random.js";
 import { type Schema, show, t } from "./schema.js";
 import { atMost } from "./wait.js";
@@ -28,6 +29,8 @@ export interface ClientOptions {
 
 /** The options of `Client.send`. */
 export type SendOptions = Pick<rpc.SendOptions, keyof CallOptions | "commandId" | "expected" | "metadata">;
+/** The options of `Client.together`, which apply to all parts. */
+export type TogetherOptions = Omit<SendOptions, "expected">;
 /** The options of `Client.state`. */
 export type StateOptions = Pick<rpc.StateOptions, keyof CallOptions | "atSeq" | "atTime">;
 /** The options of `Client.events`. */
@@ -48,6 +51,13 @@ interface Page {
   next: number;
   position: string;
   more: boolean;
+}
+
+/** The response to a command, or to one part of a transaction. */
+interface Result {
+  sequenceNr: number;
+  events: number;
+  reply: Json;
 }
 
 /** Below the idle timeouts that proxies usually have. */
@@ -97,6 +107,15 @@ function parametersOf(payload: string, textFields: string[] | undefined): Record
 /** A node writes `{}` where a handler gave no reply. */
 const isEmpty = (reply: unknown): boolean => reply === undefined || t.json.stringify(reply) === "{}";
 
+function resultOf({ sequenceNr: seq, events, reply }: Result, schema: Schema | undefined) {
+  return { reply: schema ? schema.read(reply, "lenient") : isEmpty(reply) ? undefined : reply, seq, events };
+}
+
+/** The payload is inserted as text, so that large integers keep their digits. */
+function printPart({ type, id, name, payload, expected }: EncodedPart): string {
+  return `${JSON.stringify({ type, id, command: name, expected }).slice(0, -1)},"payload":${payload}}`;
+}
+
 function eventOf(target: Target, { event: name, data, ...envelope }: Page["events"][number]): unknown {
   const rules = rulesOf(target);
   const upcast = rules ? rules.upcast(name, envelope.version, t.json.stringify(data)) : data;
@@ -136,10 +155,53 @@ export class Client {
   ): Promise<Sent<T["replies"][K]>>;
   async send(target: Target, id: string, name: string, data?: unknown, options: SendOptions = {}): Promise<Sent> {
     checkCallOptions("send", options, [...CALL, "commandId", "expected", "metadata"], ["settled", "dependsOn"]);
-    const { commandId = randomHex(), expected } = options;
+    const signature = rulesOf(target)?.commands.find(name);
+    const payload = payloadOf(signature?.schema, data);
+    const expected = options.expected === undefined ? undefined : whole("expected", options.expected);
+    return this.#send({ type: nameOf(target), id, name, payload, expected, reply: signature?.reply }, options);
+  }
+
+  /**
+   * Sends up to eight commands to different entities as a transaction: all take effect, or none. Resolves with a result
+   * for each part. If a part fails, rejects with the error that `send` would give, whose `part` names that part.
+   *
+   * @example await client.together([part(account, "a", "Withdraw", { amount }), part(account, "b", "Deposit", { amount })])
+   */
+  together<P extends readonly CommandPart[]>(
+    parts: readonly [...P],
+    options?: TogetherOptions,
+  ): Promise<{ -readonly [I in keyof P]: Sent<P[I]["reply"]> }>;
+  async together(given: readonly CommandPart[], options: TogetherOptions = {}): Promise<Sent[]> {
+    const parts = encodeParts(given);
+    checkCallOptions("together", options, [...CALL, "commandId", "metadata"], ["expected", "settled", "dependsOn"]);
+    // A node takes no transaction of one part.
+    if (parts.length === 1) {
+      try {
+        return [await this.#send(parts[0], options)];
+      } catch (error) {
+        throw blame(error, 0, parts[0]);
+      }
+    }
+    const request = { path: ["together"], body: `{"parts":[${parts.map(printPart).join()}]}`, parts };
+    const { json, ...common } = await this.#post(request, options, "parts");
+    return (json as unknown as { parts: Result[] }).parts.map((one, i) => ({
+      ...resultOf(one, parts[i].reply),
+      ...common,
+    }));
+  }
+
+  async #send({ type, id, name, payload, expected, reply }: EncodedPart, options: TogetherOptions): Promise<Sent> {
+    const headers: Record<string, string> = expected === undefined ? {} : { "If-Match": `"${expected}"` };
+    const request = { path: [type, id, name], headers, body: payload };
+    const { json, ...common } = await this.#post(request, options, "sequenceNr", reply);
+    return { ...resultOf(json as unknown as Result, reply), ...common };
+  }
+
+  /** Sends a command or a transaction, with its idempotency key and metadata. */
+  async #post(request: Request, options: TogetherOptions, member: string, reply?: Schema) {
+    const { commandId = randomHex() } = options;
     if (typeof commandId !== "string" || !commandId || /\p{Cs}/u.test(commandId))
       throw new BadRequest(`commandId: expected text that is not empty, found ${show(commandId)}`);
-    const signature = rulesOf(target)?.commands.find(name);
     // A header is ASCII, so other characters are written as JSON escapes.
     const metadata = printMetadata(options.metadata).replace(
       /[^ -~]/g,
@@ -148,16 +210,13 @@ export class Client {
     const headers = {
       "Content-Type": "application/json",
       "Idempotency-Key": encodeURIComponent(commandId),
-      ...(expected !== undefined && { "If-Match": `"${whole("expected", expected)}"` }),
+      ...request.headers,
       ...(metadata && { "Troupe-Metadata": metadata }),
     };
-    const request = { path: [nameOf(target), id, name], headers, body: payloadOf(signature?.schema, data) };
     if (this.#findingEnd.size > 0) await atMost(Promise.all(this.#findingEnd), HOLD_MS, options.signal);
     try {
-      const response = await this.#call(request, options, "sequenceNr", signature?.reply);
-      const { sequenceNr: seq, events, reply } = response.json as { sequenceNr: number; events: number; reply: Json };
-      const read = signature?.reply ? signature.reply.read(reply, "lenient") : isEmpty(reply) ? undefined : reply;
-      return { reply: read, seq, events, commandId, repeated: response.header("Idempotent-Replayed") === "true" };
+      const response = await this.#call({ ...request, headers }, options, member, reply);
+      return { json: response.json, commandId, repeated: response.header("Idempotent-Replayed") === "true" };
     } catch (error) {
       if (error instanceof TroupeError) error.commandId = commandId;
       throw error;
@@ -297,7 +356,10 @@ export class Client {
         throw new BadRequest(`the response to /v1/${request.path.join("/")} has no "${expected}": it is another route`);
       return response;
     } catch (error) {
-      if (error instanceof Refused) error.reply = isEmpty(error.reply) ? undefined : reply.read(error.reply, "lenient");
+      if (error instanceof Refused) {
+        const schema = (error.part && request.parts?.[error.part.index].reply) ?? reply;
+        error.reply = isEmpty(error.reply) ? undefined : schema.read(error.reply, "lenient");
+      }
       throw error;
     }
   }

@@ -4,6 +4,7 @@ import * as errors from "./errors.js";
 import type { Json } from "./json.js";
 import { textOf } from "./log.js";
 import { INT32_MAX } from "./options.js";
+import { type EncodedPart, blame, blameNamed } from "./parts.js";
 import { parseRefusal } from "./refusals.js";
 import { show, t } from "./schema.js";
 import { backoffMs, onAbort, pause } from "./wait.js";
@@ -32,6 +33,8 @@ export interface Request {
   headers?: Record<string, string>;
   /** Only a command has a body. */
   body?: string;
+  /** What the body says, if it is a transaction. */
+  parts?: readonly EncodedPart[];
   /** How long the node may rightly hold the request. */
   waitMs?: number;
 }
@@ -121,6 +124,9 @@ export class Transport {
       const isResponse = !(response instanceof errors.TroupeError);
       if (isResponse && response.status === 200 && response.json !== undefined) return response;
       const error = isResponse ? errorOf(response, url) : response;
+      const index = isResponse ? (response.json as { part?: number } | null | undefined)?.part : undefined;
+      if (index !== undefined && request.parts?.[index]) blame(error, index, request.parts[index]);
+      else blameNamed(error, request.parts);
       if (!["UNKNOWN", "BUSY", "UNAVAILABLE"].includes(error.code)) {
         // HTTP cannot ask the node to remember a refusal, so an earlier attempt could still be accepted after it.
         if (isUnsure && request.body && ["REFUSED", "UNAUTHENTICATED", "FORBIDDEN"].includes(error.code)) {

@@ -21,6 +21,7 @@ export type {
   SendOptions,
   Sent,
   StateOptions,
+  TogetherOptions,
   ViewOptions,
 } from "./calls.js";
 export { Client } from "./client.js";
@@ -35,9 +36,11 @@ export type { Changed, Envelope, StoredEvent } from "./events.js";
 export type { Json } from "./json.js";
 export type { Logger } from "./log.js";
 export type { Metadata } from "./metadata.js";
+export { part } from "./parts.js";
+export type { CommandPart, PartOptions } from "./parts.js";
 export type { Position } from "./position.js";
 export { processManager } from "./process.js";
-export type { ProcessManager, ProcessOptions, ProcessTools, Recorded } from "./process.js";
+export type { ProcessManager, ProcessOptions, ProcessTools, Recorded, TogetherTool } from "./process.js";
 export { projection } from "./projection.js";
 export type { Projection, ProjectionOptions, ProjectionTools } from "./projection.js";
 export { EntityExists, EntityNotFound, refusal } from "./refusals.js";
@@ -48,6 +51,8 @@ export type { Fields, Infer, Input, Message, Schema, StandardSchema } from "./sc
 export { shaped } from "./standard-shape.js";
 export type { Handlers } from "./subscriber.js";
 export type { Duration } from "./timers.js";
+export { unique } from "./unique.js";
+export type { Unique, UniqueOptions } from "./unique.js";
 export { versions } from "./versions.js";
 export type { Versions } from "./versions.js";
 export type { View } from "./view.js";

@@ -1,18 +1,22 @@
 // Runs a process manager on the events that the node delivers. The node stores its progress and its journal.
+import type { CallOptions } from "./calls.js";
 import type { Client } from "./client.js";
 import { Consumer, type Delivery, type Member, type Session, Status, writeStart } from "./consumer.js";
 import { BadRequest, Busy, NotFound, Refused, TooLarge, TroupeError } from "./errors.js";
 import { type Envelope, showEvent } from "./events.js";
 import { textOf, traceOf } from "./log.js";
-import type { Order, Port, ProcessManager, StepFunction } from "./process.js";
+import type { Order, Orders, Port, ProcessManager, StepFunction } from "./process.js";
 import { Reader, Writer } from "./protobuf.js";
+import { transactionOf } from "./together.js";
 import { backoffMs, pause } from "./wait.js";
-import { EMPTY, Kind, isDenial } from "./wire.js";
+import { type Call, EMPTY, Kind, isDenial } from "./wire.js";
 
 /** The node says after 5 s why no worker takes a command. */
 const SEND_MS = 7000;
 const STEP_RETRY_MAX_MS = 30_000;
 const LOGGED_MAX = 1000;
+/** The errors for an id that no entity can have. A process manager gets them as refusals. */
+const IMPOSSIBLE_ID = /^(part \d: )?(field id: needs 1 to|id: \d+ bytes|id: contains a lone)/;
 
 /** The run differs from an earlier one. */
 class Differs extends Error {}
@@ -31,23 +35,44 @@ class NodePort implements Port {
   ) {}
 
   async send({ number, reply, type, id, name, payload, metadata }: Order): Promise<unknown> {
-    const step = this.#fields(number).bytes(4, type).bytes(5, id.replaceAll("\0", " ")).bytes(6, name);
-    step.bytes(7, payload).number(8, true);
+    const command = { kind: Kind.command, type, id, name, payload, metadata };
+    const sent = await this.#journaled(number, command, `${name} to ${type}/${id}`, (call, commandId, options) =>
+      this.client.command(call, commandId, options, reply),
+    );
+    return sent.reply;
+  }
+
+  async together({ number, parts, metadata }: Orders): Promise<unknown[]> {
+    const what = parts.map(({ type, id, name }) => `${name} to ${type}/${id}`).join(" with ");
+    const sent = await this.#journaled(
+      number,
+      { ...transactionOf(parts), metadata },
+      what,
+      (call, commandId, options) => this.client.transaction(call, commandId, options),
+    );
+    return sent.map(({ reply }) => reply);
+  }
+
+  /** Enters a command into the journal, and sends it until it is accepted or refused. */
+  async #journaled<T>(
+    number: number,
+    command: Call,
+    what: string,
+    send: (call: Call, commandId: string, options: CallOptions) => Promise<T>,
+  ): Promise<T> {
+    const step = this.#fields(number).bytes(4, command.type).bytes(5, command.id?.replaceAll("\0", " "));
+    step.bytes(6, command.name).bytes(7, command.payload).number(8, !command.binary);
     const dependsOn = `${this.cause.shard}:${this.cause.offset}`;
     const options = { signal: this.session.signal, traceparent: this.cause.traceparent, timeoutMs: SEND_MS };
-    const what = `${name} to ${type}/${id}`;
     for (let failures = 0; ; failures++) {
       const { commandId } = await this.#ask("Step", step); // Each time, so that a skip ends the retries.
       // With `content` a repeat is known even if a newer program words it otherwise.
-      const call = { kind: Kind.command, type, id, name, payload, commandId, dependsOn, settled: true, content: 1 };
+      const call = { ...command, commandId, dependsOn, settled: true, content: 1 };
       try {
-        return (await this.client.command({ ...call, metadata }, commandId.toString("hex"), options, reply)).reply;
+        return await send(call, commandId.toString("hex"), options);
       } catch (error) {
-        if (
-          error instanceof BadRequest &&
-          /^(field id: needs 1 to|id: \d+ bytes|id: contains a lone)/.test(error.message)
-        )
-          throw new Refused(error.message, { cause: error }); // No entity can have that id.
+        if (error instanceof BadRequest && IMPOSSIBLE_ID.test(error.message))
+          throw Object.assign(new Refused(error.message, { cause: error }), error.part && { part: error.part });
         if (error instanceof BadRequest || error instanceof TooLarge)
           throw new Error(`${what} is malformed: ${error.message}`, { cause: error });
         if (error instanceof Refused || !(error instanceof TroupeError)) throw error;

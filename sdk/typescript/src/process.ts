@@ -9,6 +9,7 @@ import type { RawEvent } from "./events.js";
 import { textOf } from "./log.js";
 import { type Metadata, printMetadata } from "./metadata.js";
 import { checkName, whole } from "./options.js";
+import { type CommandPart, type EncodedPart, checkAlone, encodeParts } from "./parts.js";
 import { Writer } from "./protobuf.js";
 import { parseRefusal, printRefusal } from "./refusals.js";
 import { about } from "./rules.js";
@@ -61,6 +62,22 @@ export interface ProcessTools {
   readonly step: <R>(name: string, run: (key: string) => R) => Promise<Recorded<Awaited<R>>>;
 }
 
+/** What a process manager's handlers receive beside `ProcessTools`. Their `together` is that of the event. */
+export interface TogetherTool {
+  readonly send: {
+    /**
+     * Sends up to eight commands to different entities, of which all take effect or none. Resolves with the reply of
+     * each part. A refusal rejects with `Refused`, whose `part` names the part. A part cannot have `expected`.
+     *
+     * @example await send.together([part(stock, sku, "Reserve", { quantity }), part(order, id, "Confirm")]);
+     */
+    readonly together: <P extends readonly CommandPart[]>(
+      parts: readonly [...P],
+      options?: { metadata?: Metadata | undefined },
+    ) => Promise<{ -readonly [I in keyof P]: P[I]["reply"] }>;
+  };
+}
+
 /** @internal A command of a process manager. */
 export interface Order {
   /** Among those for its event, from 0. */
@@ -74,6 +91,11 @@ export interface Order {
   metadata: string;
   /** What the payload says, if it is one. */
   effect?: Asked;
+}
+
+/** @internal A transaction of a process manager. It is numbered like one command. */
+export interface Orders extends Pick<Order, "number" | "metadata"> {
+  parts: readonly EncodedPart[];
 }
 
 /** @internal */
@@ -131,6 +153,7 @@ export class StepFunction {
 /** @internal What carries a run out: the node, or the test kit. Commands and recorded steps are numbered apart. */
 export interface Port {
   send(order: Order): Promise<unknown>;
+  together(orders: Orders): Promise<unknown[]>;
   record(number: number, step: StepFunction): Promise<string>;
 }
 
@@ -149,7 +172,7 @@ class Run {
     private readonly metadata: Metadata,
   ) {}
 
-  tools(): ProcessTools {
+  tools(): ProcessTools & TogetherTool {
     const send = (
       target: Target,
       id: string,
@@ -160,8 +183,23 @@ class Run {
       this.#order(target, id, () => {
         checkOptions("send", options, ["metadata"]);
         const metadata = printMetadata(options?.metadata ?? this.metadata);
+        checkAlone(target, name);
         const signature = rulesOf(target)?.commands.find(name);
         return { name, payload: payloadOf(signature?.schema, data), reply: signature?.reply, metadata };
+      });
+    const together = (given: readonly CommandPart[], options?: { metadata?: Metadata }): Promise<unknown> =>
+      this.#tell(() => {
+        const parts = encodeParts(given);
+        checkOptions("together", options, ["metadata"], ["expected"]);
+        if (parts.length === 1) checkAlone(given[0].aggregate, given[0].command);
+        // The node does not remember a conflict, so a later run could get another outcome.
+        const index = parts.findIndex(({ expected }) => expected !== undefined);
+        if (index >= 0)
+          throw new TypeError(
+            `part ${index}: a process manager cannot use "expected"; let the command check the state`,
+          );
+        const metadata = printMetadata(options?.metadata ?? this.metadata);
+        return this.port.together({ parts, metadata, number: this.#commands++ });
       });
     const effect = (target: Target, id: string, request: unknown): Promise<unknown> =>
       this.#order(target, id, () => {
@@ -170,7 +208,7 @@ class Run {
         return { name: EFFECT, payload: printEffect(asked), reply: undefined, metadata, effect: asked };
       });
     const step = (name: string, run: (key: string) => unknown): Promise<unknown> => this.#step(name, run);
-    return { send, effect, step } as ProcessTools;
+    return { send: Object.assign(send, { together }), effect, step } as ProcessTools & TogetherTool;
   }
 
   /** Waits for what the function did not wait for. Rejects after a defect, even one that the function caught. */
@@ -199,14 +237,16 @@ class Run {
     }
   }
 
+  #order(target: Target, id: string, word: () => Wording): Promise<unknown> {
+    return this.#tell(() => this.port.send({ ...word(), number: this.#commands++, type: nameOf(target), id }));
+  }
+
   /**
    * Outcomes are told in the order of the commands, each in a turn of the event loop of its own:
    * so concurrent branches number their commands the same on every run.
    */
-  #order(target: Target, id: string, word: () => Wording): Promise<unknown> {
-    const outcome = this.#begin(this.#commands, () =>
-      this.port.send({ ...word(), number: this.#commands++, type: nameOf(target), id }),
-    );
+  #tell(send: () => Promise<unknown>): Promise<unknown> {
+    const outcome = this.#begin(this.#commands, send);
     const telling = Promise.allSettled([this.#told, outcome])
       .then(() => setImmediate())
       .then(() => outcome);
@@ -227,7 +267,7 @@ class Run {
 }
 
 /** A process manager (saga), which reacts to events by sending commands. Create one with `processManager`. */
-export class ProcessManager extends Subscriber<ProcessTools> {
+export class ProcessManager extends Subscriber<ProcessTools & TogetherTool> {
   constructor(
     readonly name: string,
     readonly options: Readonly<ProcessOptions>,

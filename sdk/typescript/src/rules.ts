@@ -30,6 +30,7 @@ interface Definition {
   personal?: unknown;
   mustExist?: readonly string[];
   mustBeNew?: readonly string[];
+  alone?: unknown;
 }
 
 /** A command or a query. */
@@ -47,6 +48,8 @@ export interface Signature {
   clones?: boolean;
   /** What a command requires of its entity. */
   precondition?: "mustExist" | "mustBeNew";
+  /** False if the command may only be a part of a transaction. */
+  alone?: boolean;
 }
 
 export interface EventType {
@@ -129,6 +132,7 @@ const PARTS = [
   "snapshotVersion",
   "personal",
   ...PRECONDITIONS,
+  "alone",
 ];
 const EMIT_OPTIONS = ["tags"];
 const TAGS = t.array(t.string);
@@ -260,7 +264,9 @@ export class Rules {
       return { name, versions: fields instanceof Versions ? fields : versions(fields), handler, evolver };
     });
     this.snapshotVersion = definition.snapshotVersion ?? 1;
-    this.personal = about(`aggregate "${name}": personal`, () => marksOf(definition.personal ?? {}, (event) => this.events.find(event)));
+    this.personal = about(`aggregate "${name}": personal`, () =>
+      marksOf(definition.personal ?? {}, (event) => this.events.find(event)),
+    );
     for (const [field, { form }] of Object.entries(this.state.fields ?? {})) {
       if (!form.optional)
         this.#wrong(`field ${field} of the state needs .default(...) or .optional(); a default must be a constant`);
@@ -271,6 +277,17 @@ export class Rules {
     }
     this.#readCommands();
     this.#readPreconditions(definition);
+    this.#readAlone(definition);
+  }
+
+  #readAlone({ alone = {} }: Definition): void {
+    if (Object(alone) !== alone || Array.isArray(alone))
+      this.#wrong(`alone: expected commands, as in alone: { Withdraw: false }, found ${show(alone)}`);
+    for (const [name, value] of Object.entries(alone as Record<string, unknown>)) {
+      const command = about(`aggregate "${this.name}": alone`, () => this.commands.find(name));
+      if (typeof value !== "boolean") this.#wrong(`alone: ${name}: expected false or true, found ${show(value)}`);
+      command.alone = value;
+    }
   }
 
   #readPreconditions(definition: Definition): void {
@@ -351,9 +368,11 @@ export class Rules {
   }
 
   timer(name: string, when: Date | Duration, command: string, data: unknown = {}): Timer {
-    return about(`timer ${show(name)}`, () =>
-      timerOf(name, when, command, this.commands.find(command).schema.stringify(data)),
-    );
+    return about(`timer ${show(name)}`, () => {
+      const { schema, alone } = this.commands.find(command);
+      if (alone === false) throw new TypeError(`${command} must not be sent alone, so a timer cannot send it`);
+      return timerOf(name, when, command, schema.stringify(data));
+    });
   }
 
   effect(effect: unknown): Asked {
@@ -416,7 +435,8 @@ export class Rules {
       const result = synchronous(handler(state, data, context ?? { id, seq, timeMs }), name);
       const text = printReply(reply, result === context ? undefined : result, name);
       const deletes = context?.deletes === true;
-      if (omission && events.length === 0 && !context?.plans && !deletes) this.#slip(`${name} did nothing: ${omission}`);
+      if (omission && events.length === 0 && !context?.plans && !deletes)
+        this.#slip(`${name} did nothing: ${omission}`);
       return { events, plans: context?.plans, deletes, reply: text, refusal: undefined };
     } catch (error) {
       if (!(error instanceof Refused)) throw error;

@@ -55,6 +55,7 @@ const SYNONYMS: Record<string, string> = {
   log: "logger",
   evolve: "apply reduce reducer reducers on",
   decide: "handle handlers execute",
+  alone: "neveralone notalone",
   state: "initial initialstate",
 };
 

@@ -5,24 +5,29 @@ import { type Args, type Name, type Target, type Types, nameOf } from "./aggrega
 import { payloadOf, rulesOf } from "./calls.js";
 import type { Database } from "./database.js";
 import { inspectCode } from "./declare.js";
-import { type Asked, EFFECT, type Effect, answered } from "./effects.js";
+import { type Asked, type Effect, answered } from "./effects.js";
 import { BadRequest, NotFound, Refused } from "./errors.js";
 import { DELETED, type RawEvent, blankEnvelope } from "./events.js";
 import { textOf } from "./log.js";
 import { plain, resolved, same } from "./matching.js";
 import { type Metadata, NO_METADATA, parseMetadata, printMetadata } from "./metadata.js";
+import { checkAlone } from "./parts.js";
 import { Pending } from "./pending.js";
-import { type Order, type ProcessManager, type StepFunction, effectFor } from "./process.js";
 import type { Projection } from "./projection.js";
 import { parseRefusal, printRefusal } from "./refusals.js";
 import type { Entity, Plans, Rules } from "./rules.js";
 import { t } from "./schema.js";
 import { checkOptions, strictly } from "./slips.js";
+import { type Requested, requested } from "./testing-effects.js";
+import type { ScenarioPart, Stamp } from "./testing-together.js";
 import { type Duration, type Timer, isDate, millisecondsOf } from "./timers.js";
 import { uuidOf } from "./uuid.js";
 import type { View } from "./view.js";
 
 export { type TestNode, type TestNodeOptions, startNode } from "./ephemeral.js";
+export type { Requested } from "./testing-effects.js";
+export { type Expected, reacts, requests, sends, sendsTogether } from "./testing-process.js";
+export { type ScenarioPart, TogetherOutcome, together } from "./testing-together.js";
 
 /** An event's data, keyed by the event's name: `{ Paid: { amount: 5 } }`. */
 export type Event<T extends Types> = { [K in Name<T["emitted"]>]?: T["emitted"][K] };
@@ -40,24 +45,6 @@ export interface SetTimer {
   name: string;
   at: Date;
   command: string;
-  data: unknown;
-}
-
-/** A pending effect in its stored form. A limit of 0 means that the default applies. */
-export interface Requested {
-  method: string;
-  url: string;
-  /** The request headers, keyed by lower-case name. */
-  headers: Record<string, string>;
-  /** The request body: the parsed value if it is JSON, a string if it is other UTF-8, and otherwise bytes. */
-  body: unknown;
-  done: number[];
-  /** The effect's `handled` statuses. Absent if there are none. */
-  handled?: number[];
-  tries: number;
-  withinMs: number;
-  timeoutMs: number;
-  outcome: string | undefined;
   data: unknown;
 }
 
@@ -87,7 +74,7 @@ export interface Setting {
   metadata?: Metadata;
 }
 
-interface Stored {
+interface Stored extends Stamp {
   name: string;
   version: number;
   text: string;
@@ -135,31 +122,6 @@ function store(target: Target, events: object[], setting: Setting): Stored[] {
         ...stampOf(setting),
       };
     });
-}
-
-function bodyOf(body: Buffer, type: string | undefined): unknown {
-  const text = body.toString();
-  if (!Buffer.from(text).equals(body)) return Uint8Array.from(body);
-  try {
-    return type === "application/json" ? t.json.parse(text) : text;
-  } catch {
-    return text;
-  }
-}
-
-function requested({ headers: lines, body, done, handled, command, payload, ...rest }: Asked): Requested {
-  const headers = Object.fromEntries(
-    lines.map((line) => [line.slice(0, line.indexOf(":")).toLowerCase(), line.slice(line.indexOf(":") + 2)]),
-  );
-  return {
-    ...rest,
-    headers,
-    body: bodyOf(body, headers["content-type"]),
-    done: [...done].sort(),
-    ...(handled.length > 0 && { handled: [...handled].sort() }),
-    outcome: command || undefined,
-    data: command ? t.json.parse(payload) : undefined,
-  };
 }
 
 /** Where `replay` begins. */
@@ -281,7 +243,39 @@ export class Scenario<T extends Types> {
 
   /** Runs a command. The test fails if the command changes the state, or decides differently on a second run. */
   when<K extends Name<T["commands"]>>(command: K, ...[data]: Args<T["commands"][K]>): Outcome<T, T["replies"][K]> {
+    checkAlone(this.target, command);
     return this.#run(false, command, data);
+  }
+
+  /** Describes a command for the test kit's `together`, which runs it with the same checks as `when`. */
+  part<K extends Name<T["commands"]>>(
+    command: K,
+    ...[data]: Args<T["commands"][K]>
+  ): ScenarioPart<Outcome<T, T["replies"][K]>> {
+    this.goOn();
+    const { id, commandId, metadata = NO_METADATA } = this.#setting;
+    const decide = (isAlone: boolean) => {
+      if (isAlone) checkAlone(this.target, command);
+      const { result, pending } = this.#decide(
+        false,
+        command,
+        payloadOf(this.rules.commands.find(command).schema, data),
+      );
+      const outcome = (stamp: Stamp): Outcome<T, T["replies"][K]> => {
+        const history = [...this.#history, ...result.events.map((event) => ({ ...event, ...stamp }))];
+        return this.#outcome({ result, history, pending });
+      };
+      return { refusal: result.refusal, events: result.events.length, outcome };
+    };
+    return {
+      type: nameOf(this.target),
+      id,
+      outcome: undefined as never,
+      seq: this.#history.length,
+      caller: { commandId, metadata },
+      decide,
+      skip: () => this.#outcome({ result: NOTHING, history: this.#history, pending: this.#pending }),
+    };
   }
 
   /** Runs a query, with the same checks as `when`. */
@@ -427,7 +421,11 @@ export class Scenario<T extends Types> {
       `${name} decides differently the second time; take timeMs and random from the context`,
     );
     const pending = this.#pending.with(result, timeMs, metadata);
-    return { result, history: [...this.#history, ...result.events], pending: result.deletes ? pending.deleted() : pending };
+    return {
+      result,
+      history: [...this.#history, ...result.events],
+      pending: result.deletes ? pending.deleted() : pending,
+    };
   }
 
   #outcome<Reply>({ result, history, pending }: Step, timeMs = this.#setting.timeMs): Outcome<T, Reply> {
@@ -443,7 +441,14 @@ export class Scenario<T extends Types> {
   /** @internal The notice that a projection gets of its deletion, if there is one. */
   notices(): RawEvent[] {
     const seq = this.#history.length + 1;
-    const envelope = { ...blankEnvelope(), type: nameOf(this.target), id: this.#setting.id, name: DELETED, seq, offset: seq };
+    const envelope = {
+      ...blankEnvelope(),
+      type: nameOf(this.target),
+      id: this.#setting.id,
+      name: DELETED,
+      seq,
+      offset: seq,
+    };
     return this.#pending.isDeleted ? [{ envelope, payload: "{}" }] : [];
   }
 
@@ -576,87 +581,6 @@ export interface History {
   notices(): RawEvent[];
 }
 
-/** A command that a process manager is expected to send. */
-export interface Expected {
-  readonly command: { type: string; id: string; name: string; data: unknown };
-  readonly refused?: string | Refused | undefined;
-  /** The metadata that the command must carry. If omitted, the metadata is not checked. */
-  readonly metadata?: Metadata | undefined;
-  readonly reply?: unknown;
-}
-
-/** Describes a command that `reacts` should expect, and its response (default: accepted, without a reply). */
-export function sends<T extends Types, K extends Name<T["commands"]>>(
-  aggregate: Target<T>,
-  id: string,
-  name: K,
-  ...[data, answer]: Args<
-    T["commands"][K],
-    { refused?: string | Refused; reply?: T["replies"][K]; metadata?: Metadata }
-  >
-): Expected {
-  const payload = payloadOf(rulesOf(aggregate)?.commands.find(name).schema, data);
-  return { command: { type: nameOf(aggregate), id, name, data: t.json.parse(payload) }, ...answer };
-}
-
-/** Describes an effect that `reacts` should expect for the entity `id`, and whether it is refused. */
-export function requests<T extends Types>(
-  aggregate: Target<T>,
-  id: string,
-  effect: Effect<T["commands"]>,
-  answer: { refused?: string } = {},
-): Expected {
-  const data = requested(effectFor(aggregate, effect));
-  return { command: { type: nameOf(aggregate), id, name: EFFECT, data }, ...answer };
-}
-
-/**
- * Asserts that a process manager sends exactly the `expected` commands for a scenario's events, and sends the same
- * commands when the events are redelivered. Rejects if the process manager does not catch a refusal. `steps` maps the
- * names of recorded steps to a result or a `Refused`. The function of any other step is called, once.
- *
- * @example await reacts(billing, given(order, { Paid }), [sends(ledger, "sales", "Book", { amount: 5 })])
- */
-export async function reacts(
-  manager: ProcessManager,
-  scenario: History,
-  expected: readonly Expected[],
-  options: { steps?: Record<string, unknown> } = {},
-): Promise<void> {
-  strictly(() => checkOptions("reacts", options, ["steps"]));
-  const { steps = {} } = options;
-  const unused = new Set(Object.keys(steps));
-  const recorded = new Map<string, string>();
-  for (const problem of ["different commands than expected", "different commands the second time"]) {
-    const sent: Expected["command"][] = [];
-    const send = ({ type, id, name, payload, effect, metadata }: Order): Promise<unknown> => {
-      const { refused, reply, metadata: wanted }: Partial<Expected> = expected.at(sent.length) ?? {};
-      if (wanted)
-        same(parseMetadata(metadata), parseMetadata(printMetadata(wanted)), `the metadata of ${name} differs`);
-      sent.push({ type, id, name, data: effect ? requested(effect) : t.json.parse(payload) });
-      return refused === undefined
-        ? Promise.resolve(reply)
-        : Promise.reject(Object.assign(typeof refused === "string" ? new Refused(refused) : refused, { reply }));
-    };
-    for (const [i, event] of scenario.feed(manager.tag).entries()) {
-      const record = async (_: number, step: StepFunction): Promise<string> => {
-        const key = `key-${i}-${step.name}`;
-        unused.delete(step.name);
-        if (!recorded.has(key))
-          recorded.set(key, step.encode(Object.hasOwn(steps, step.name) ? steps[step.name] : await step.call(key)));
-        return recorded.get(key) as string;
-      };
-      await manager.react(event, { send, record });
-    }
-    if (unused.size > 0) assert.fail(`${manager.name} has no step ${[...unused].join(", ")}`);
-    same(
-      sent,
-      expected.map(({ command }) => command),
-      `${manager.name} sends ${problem}`,
-    );
-  }
-}
-
 /**
  * Creates a projection's tables in a test database, and applies the events of the scenarios.
  *
@@ -664,7 +588,11 @@ export async function reacts(
  */
 export async function project(projection: Projection, database: Database, ...scenarios: History[]): Promise<View> {
   const view = projection.into(database);
-  if (!(await view.fill(scenarios.flatMap((scenario) => [...scenario.feed(projection.options.tag), ...scenario.notices()]))))
+  if (
+    !(await view.fill(
+      scenarios.flatMap((scenario) => [...scenario.feed(projection.options.tag), ...scenario.notices()]),
+    ))
+  )
     assert.fail(`a worker has run ${view.name} in this database; give the test a database of its own`);
   return view;
 }

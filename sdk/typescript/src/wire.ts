@@ -1,5 +1,6 @@
 // Encodes the calls and decodes the responses of troupe.proto.
 import { Forbidden, TroupeError, Unauthenticated } from "./errors.js";
+import type { EncodedPart } from "./parts.js";
 import { Reader, Writer } from "./protobuf.js";
 import { parseRefusal } from "./refusals.js";
 
@@ -56,6 +57,8 @@ export interface Call {
   traceparent?: string | undefined;
   /** JSON text; empty for none. */
   metadata?: string;
+  /** @internal What the payload says, if the call was made by `together`. */
+  parts?: readonly EncodedPart[];
 }
 
 export function writeCall(batch: Writer, callId: number, call: Call, timeoutMs = 0): Writer {

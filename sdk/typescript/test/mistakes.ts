@@ -1,6 +1,7 @@
 // Never run. The compiler fails if a line that is marked has no error.
-import { type Client, aggregate, processManager, projection, t, versions, work } from "troupe";
-import { given, sends } from "troupe/testing";
+import { type Client, aggregate, part, processManager, projection, t, unique, versions, work } from "troupe";
+import type * as web from "troupe/browser";
+import { given, sends, sendsTogether, together } from "troupe/testing";
 import { order } from "../shop/order.js";
 import { orders, stock } from "../shop/shop.js";
 
@@ -112,4 +113,47 @@ export async function calls(client: Client, use: (value: number) => void): Promi
   }
   // @ts-expect-error: a projection without a database
   await work([orders]);
+}
+
+// @ts-expect-error: a command that is never alone
+aggregate("b", { state: {}, commands: { Do: {} }, events: {}, alone: { Od: false }, decide: { Do() {} }, evolve: {} });
+// @ts-expect-error: the command of a part
+part(stock, "", "Resreve", { quantity: 1 });
+// @ts-expect-error: a field of a part
+part(stock, "", "Reserve", { quantiyt: 1 });
+// @ts-expect-error: an option of the whole call on a part
+part(stock, "", "Reserve", { quantity: 1 }, { commandId: "" });
+// @ts-expect-error: a field of a part in the test kit
+given(stock).part("Reserve", { quantiyt: 1 });
+// @ts-expect-error: an event of the other part
+together([given(stock).part("Add", { quantity: 1 }), given(list).part("Clear")]).parts[0].emits({ Cleared: {} });
+// @ts-expect-error: the replies of expected parts in the wrong order
+sendsTogether([part(list, "", "Add", { item: "" }), part(order, "", "Ship")], { replies: [undefined, { size: 1 }] });
+// @ts-expect-error: a refusal without its part
+sendsTogether([part(list, "", "Clear"), part(order, "", "Ship")], { refused: "no" });
+
+export async function transactions(client: Client, page: web.Client, use: (value: number) => void): Promise<void> {
+  const [add, ship, name] = [part(list, "", "Add", { item: "" }), part(order, "", "Ship"), unique("name")];
+  for (const sent of [await client.together([add, ship]), await page.together([add, ship])]) {
+    use(sent[0].reply.size);
+    // @ts-expect-error: the reply of another part
+    use(sent[1].reply.size);
+    // @ts-expect-error: a result beyond the parts
+    use(sent[2].seq);
+  }
+  use((await client.together([add, ...name.rename("a", "b", "u")]))[0].reply.size);
+  // @ts-expect-error: an option of a part on the whole call
+  await client.together([add, ship], { expected: 1 });
+  // @ts-expect-error: a command that has been sent
+  await client.together([add, client.send(order, "", "Ship")]);
+  // @ts-expect-error: a value may be free
+  use((await client.query(name, name.id("a"), "Owner")).length);
+  processManager("p").on(order, {
+    async Paid(_, { send }) {
+      const [added, shipped] = await send.together([add, ship]);
+      use(added.size);
+      // @ts-expect-error: the reply of another part in a process manager
+      use(shipped.size);
+    },
+  });
 }

@@ -1,0 +1,107 @@
+// `unique`, a ready-made aggregate that gives each value at most one owner (docs/together.md). Its messages and entity
+// ids are the same as those of the Python package.
+import { createHmac } from "node:crypto";
+import { type Aggregate, aggregate, refuse } from "./aggregate.js";
+import { BadRequest } from "./errors.js";
+import { type CommandPart, part } from "./parts.js";
+import { show, t } from "./schema.js";
+import { checkOptions } from "./slips.js";
+
+/** The options of `unique`. Both determine the entity ids, so neither may change once a value has been claimed. */
+export interface UniqueOptions {
+  /** A secret. Without one, whoever can read the entity ids can test whether a guessed value is among them. */
+  key?: string | Uint8Array;
+  /** Maps all spellings of a value to one. Default: NFKC, without surrounding whitespace, in lower case. */
+  fold?: (value: string) => string;
+}
+
+/** The aggregate that `unique` makes, with the functions that make parts for `together`. */
+export interface Unique<N extends string = string> extends Aggregate<{
+  name: N;
+  state: { owner: string | null };
+  commands: { Claim: { owner: string }; Release: { owner: string } };
+  queries: { Owner: Record<string, never> };
+  replies: { Claim: undefined; Release: undefined; Owner: string | null };
+  events: { Claimed: { owner: string }; Released: Record<string, never> };
+  emitted: { Claimed: { owner: string }; Released: Record<string, never> };
+}> {
+  /** Returns the id of the value's entity: a keyed hash, so that the value itself is never stored. */
+  readonly id: (value: string) => string;
+  /** Returns a part that is refused if another owner has the value. */
+  readonly claim: (value: string, owner: string) => CommandPart<undefined>;
+  /** Returns a part that frees the value, and is refused unless `owner` has it. */
+  readonly release: (value: string, owner: string) => CommandPart<undefined>;
+  /** Returns the release of `from` and the claim of `to`, or only the claim if both are spellings of one value. */
+  readonly rename: (from: string, to: string, owner: string) => CommandPart<undefined>[];
+}
+
+/** What Python's `strip` removes. `trim` would keep U+001C to U+001F and U+0085, and remove U+FEFF. */
+const isSpace = (one: string): boolean => /\p{White_Space}/u.test(one) || (one >= "\x1c" && one <= "\x1f");
+
+function defaultFold(value: string): string {
+  const text = value.normalize("NFKC");
+  let [start, end] = [0, text.length];
+  while (start < end && isSpace(text[start])) start++;
+  while (start < end && isSpace(text[end - 1])) end--;
+  return text.slice(start, end).toLowerCase();
+}
+
+function ownership<N extends string>(name: N) {
+  return aggregate(name, {
+    state: { owner: t.string.nullable().default(null) },
+    commands: { Claim: { owner: t.string }, Release: { owner: t.string } },
+    events: { Claimed: { owner: t.string }, Released: {} },
+    queries: { Owner: {} },
+    decide: {
+      Claim(state, { owner }, { emit }) {
+        if (state.owner === null) emit("Claimed", { owner });
+        else if (state.owner !== owner) refuse(`the ${name} is taken`);
+      },
+      Release(state, { owner }, { emit }) {
+        if (state.owner !== owner) refuse(`the ${name} does not belong to this owner`);
+        emit("Released");
+      },
+    },
+    evolve: { Claimed: (_, { owner }) => ({ owner }), Released: () => ({ owner: null }) },
+    answer: { Owner: ({ owner }) => owner },
+  });
+}
+
+/**
+ * Defines an aggregate whose entities are unique values, such as user names. Serve it with `work` like any other.
+ *
+ * @example
+ * const username = unique("username");
+ * await client.together([username.claim("Ann", "u1"), part(user, "u1", "Register", { name: "Ann" })]);
+ */
+export function unique<N extends string>(name: N, options: UniqueOptions = {}): Unique<N> {
+  const values = ownership(name);
+  const wrong = (problem: string): never => {
+    throw new TypeError(`unique "${name}": ${problem}`);
+  };
+  checkOptions(`unique "${name}"`, options, ["key", "fold"], ["secret", "salt", "normalize"]);
+  // An unset environment variable would give every value a second id, and so a second owner.
+  if ("key" in options && typeof options.key !== "string" && !ArrayBuffer.isView(options.key))
+    wrong(`key: expected text or bytes, found ${typeof options.key}; leave the option out to use no key`);
+  const { key = "", fold = defaultFold } = options;
+  if (typeof fold !== "function") wrong(`fold: expected a function, found ${show(fold)}`);
+
+  // No message quotes the value, which may be personal data.
+  const id = (value: string): string => {
+    if (typeof value !== "string") throw new BadRequest(`the ${name} must be text, found ${typeof value}`);
+    const folded = fold(value);
+    if (typeof folded !== "string") wrong(`fold: expected it to return text, found ${typeof folded}`);
+    if (!folded) throw new BadRequest(`the ${name} is empty`);
+    if (/\p{Cs}/u.test(folded)) throw new BadRequest(`the ${name} contains a lone UTF-16 surrogate`);
+    return createHmac("sha256", key).update(folded).digest("hex").slice(0, 32);
+  };
+  const partOf = (command: "Claim" | "Release") => (value: string, owner: string) => {
+    if (typeof owner !== "string" || !owner)
+      throw new BadRequest(`the owner of the ${name}: expected text that is not empty, found ${show(owner)}`);
+    return part(values, id(value), command, { owner });
+  };
+  const [claim, release] = [partOf("Claim"), partOf("Release")];
+  const rename: Unique["rename"] = (from, to, owner) =>
+    id(from) === id(to) ? [claim(to, owner)] : [release(from, owner), claim(to, owner)];
+  return { ...(values as Aggregate as Unique<N>), id, claim, release, rename };
+}
