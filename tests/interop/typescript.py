@@ -90,7 +90,7 @@ class Installed(unittest.TestCase):
         shop = self.home / "docs/shop/typescript"
         do(shop, *INSTALL, "--ignore-scripts")
         compile_driver(shop)
-        self.assertIn("pass 4", do(shop, "npm", "test"))
+        self.assertIn("pass 5", do(shop, "npm", "test"))
         self.assertEqual(do(self.home, "git", "status", "--short"), "")
 
 

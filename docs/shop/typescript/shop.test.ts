@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import Database from "better-sqlite3";
-import { sqlite } from "troupe";
-import { given, project, reacts, sends } from "troupe/testing";
+import { part, sqlite } from "troupe";
+import { given, project, reacts, sends, sendsTogether } from "troupe/testing";
 import { order } from "./order.js";
 import { fulfilment, orders, stock } from "./shop.js";
 
@@ -24,12 +24,23 @@ test("only an unpaid order is reminded, and shipping is mailed", () => {
   paid.when("Ship").emits({ Shipped: {} }).requests(mail("shipped"));
 });
 
-test("what was reserved goes back when a line is short", async () => {
-  await reacts(fulfilment, placed, [
-    sends(stock, "tea", "Reserve", { quantity: 2 }),
-    sends(stock, "cup", "Reserve", { quantity: 2 }, { refused: "only 1 left" }),
-    sends(stock, "tea", "Add", { quantity: 2 }),
-    sends(order, "o1", "Cancel", { reason: "only 1 left" }),
+const reserve = (sku: string, quantity: number) => part(stock, sku, "Reserve", { quantity });
+const [confirm, cancel] = [part(order, "o1", "Confirm"), sends(order, "o1", "Cancel", { reason: "sold out" })];
+
+test("an order gets all its stock or none", async () => {
+  const parts = [reserve("tea", 2), reserve("cup", 2), confirm];
+  await reacts(fulfilment, placed, [sendsTogether(parts)]);
+  await reacts(fulfilment, placed, [sendsTogether(parts, { part: 1, refused: "sold out" }), cancel]);
+});
+
+test("a large order gives back what earlier calls reserved", async () => {
+  const first = [..."abcdefg"];
+  const lines = [...first, "h", "h"].map((sku) => ({ sku, quantity: 1, price: 1 }));
+  await reacts(fulfilment, given(order).with({ id: "o1" }).when("Place", { customer: "ann", lines }), [
+    sendsTogether(first.map((sku) => reserve(sku, 1))),
+    sendsTogether([reserve("h", 2), confirm], { part: 0, refused: "sold out" }),
+    ...first.map((sku) => sends(stock, sku, "Add", { quantity: 1 })),
+    cancel,
   ]);
 });
 

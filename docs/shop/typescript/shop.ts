@@ -1,4 +1,4 @@
-import { aggregate, processManager, projection, refuse, Refused, t } from "troupe";
+import { aggregate, part, processManager, projection, refuse, Refused, t } from "troupe";
 import { order } from "./order.js";
 
 export const stock = aggregate("stock", {
@@ -24,16 +24,17 @@ export const stock = aggregate("stock", {
 
 export const fulfilment = processManager("fulfilment").on(order, {
   async Placed({ lines }, { id, send }) {
-    const reserved = [];
+    const wanted = new Map<string, number>();
+    for (const { sku, quantity } of lines) wanted.set(sku, (wanted.get(sku) ?? 0) + quantity);
+    const parts = [...wanted].map(([sku, quantity]) => part(stock, sku, "Reserve", { quantity }));
+    let at = 0; // Only an order of more than 7 articles takes several calls, and may have stock to give back.
     try {
-      for (const line of lines) {
-        await send(stock, line.sku, "Reserve", { quantity: line.quantity });
-        reserved.push(line);
-      }
-      await send(order, id, "Confirm");
+      // A call has at most 8 parts, and the last call confirms the order too.
+      for (; at + 7 < parts.length; at += 7) await send.together(parts.slice(at, at + 7));
+      await send.together([...parts.slice(at), part(order, id, "Confirm")]);
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
-      for (const { sku, quantity } of reserved) await send(stock, sku, "Add", { quantity });
+      for (const [sku, quantity] of [...wanted].slice(0, at)) await send(stock, sku, "Add", { quantity });
       await send(order, id, "Cancel", { reason: error.message });
     }
   },
