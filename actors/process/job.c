@@ -123,19 +123,18 @@ uint32_t ac_job_command_number(struct rt_bytes command_id)
 	return command_id.data[14] | (command_id.data[15] & 3u) << 8;
 }
 
-/* Returns true if no release accepts the entities that the command names. */
-static bool job_has_bad_target(const struct pr_call *cmd)
+bool ac_job_command_has_bad_target(const struct pr_call *cmd)
 {
 	struct pr_parts parts;
 	struct rt_errinfo info = {0};
-	return pr_together_is_call(cmd) ? ac_parts_check(cmd->payload, &parts, &info) != RT_OK
+	return pr_together_is_call(cmd) ? ac_parts_check(cmd->payload, &parts, &info) == RT_E_INVAL
 					: !ac_id_is_good(cmd->id);
 }
 
 bool ac_job_command_is_decided(const struct pr_call *cmd, uint32_t code)
 {
 	return code == TROUPE__CODE__CODE_OK || code == TROUPE__CODE__CODE_REFUSED ||
-	       (code == TROUPE__CODE__CODE_BAD_REQUEST && job_has_bad_target(cmd));
+	       (code == TROUPE__CODE__CODE_BAD_REQUEST && ac_job_command_has_bad_target(cmd));
 }
 
 static void job_make_id(const struct ac_jobs *jobs, const struct ac_job *job, uint8_t *out)

@@ -102,6 +102,9 @@ bool ac_job_command_parse_id(
 	struct rt_bytes command_id, struct rt_bytes depends_on, struct ac_process_step *out);
 /* Returns the command's number within its job. */
 uint32_t ac_job_command_number(struct rt_bytes command_id);
+/* Returns true if no release accepts the entities that the command names: an id is invalid, or the
+ * parts of a "$Together" are not 2 to 8 different entities. */
+bool ac_job_command_has_bad_target(const struct pr_call *cmd);
 /* Returns true if a response with this code is final: a retry would get the same code from any
  * release. */
 bool ac_job_command_is_decided(const struct pr_call *cmd, uint32_t code);

@@ -10,7 +10,6 @@
 #include "actors/contract/journal_type.h"
 #include "actors/process/journal.h"
 #include "actors/process/runner_core.h"
-#include "proto/together.h"
 #include "proto/troupe.pb-c.h"
 #include "runtime/base/assert.h"
 #include "runtime/base/clock.h"
@@ -147,25 +146,12 @@ bool ac_positional_is_process_command(const struct pr_call *in)
 	       ac_job_command_parse_id(in->command_id, in->depends_on, &event);
 }
 
-/* Returns true if the command, or one of its parts, has an id that no entity can have. */
-static bool positional_has_bad_id(const struct pr_call *in)
-{
-	struct pr_parts parts;
-	struct rt_errinfo info = {0};
-	bool is_bad = !ac_id_is_good(in->id);
-	if (pr_together_is_call(in) && pr_parts_read(in->payload, 1, &parts, &info) == RT_OK) {
-		for (uint32_t i = 0; i < parts.count; i++) {
-			is_bad = is_bad || !ac_id_is_good(parts.at[i].id);
-		}
-	}
-	return is_bad;
-}
-
 void ac_positional_review(struct ac_positional *positional, struct ac_call *call)
 {
 	if ((call->out.code != TROUPE__CODE__CODE_BAD_REQUEST &&
 		    call->out.code != TROUPE__CODE__CODE_TOO_LARGE) ||
-		!ac_positional_is_process_command(&call->in) || positional_has_bad_id(&call->in)) {
+		!ac_positional_is_process_command(&call->in) ||
+		ac_job_command_has_bad_target(&call->in)) {
 		return;
 	}
 	char command[AC_ENTRY_TEXT];

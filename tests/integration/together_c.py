@@ -48,7 +48,7 @@ class Purses(unittest.TestCase):
             self.assertEqual(self.send(how, "", 7),
                              ["refused failed=0 events=0 repeated=0 too little", '0 seq=2 {"coins":6}'])
         self.assertRegex(self.send("call", "", 1, expected=1)[0], "^conflict failed=0 ")
-        self.assertRegex(self.send("call", "", 1, to="z")[0], "^bad_request failed=-1 .* parts 0 and 1 are for the same")
+        self.assertRegex(self.send("call", "", 1, to="z")[0], "^bad_request failed=-1 .* for the same entity")
         self.assertEqual((self.changes("z"), self.changes("a")), ([10, -4], [4]))
         self.assertEqual(self.lines("events", "purse/a")[0]["metadata"], {"user": "ann"})
 
