@@ -37,14 +37,14 @@ static void sharded_call(
 }
 
 static void sharded_release(struct troupe_http *http, struct change *change, enum stage stage,
-	char *subject, char *token)
+	const char *subject, const char *token)
 {
 	char id[NOTES_SUBJECT_ID_SIZE];
 	notes_subject_id(subject, id);
 	sharded_call(http, change, stage,
 		(struct troupe_part){"subject", id, "Release",
-			TROUPE_MESSAGE(
-				notes__sharded__release, .subject = subject, .token = token)});
+			TROUPE_MESSAGE(notes__sharded__release, .subject = TEXT(subject),
+				.token = TEXT(token))});
 }
 
 /* Sends the change. `old` is the note as it was just read, or NULL. */
@@ -181,9 +181,13 @@ void notes_sharded_change(const struct troupe_http_request *request, struct trou
 	if (request->body != NULL && !notes_take_body(request, http, subject)) {
 		return;
 	}
+	/* An earlier attempt may have used the id of a single Delete for its Begin. */
+	const bool is_not_deleted =
+		request->body == NULL && change->stage == WRITING && answer->events == 0;
 	if (answer->refused) {
 		sharded_refused(request, http, subject);
-	} else if (request->step == 0 || change->stage == FINISHING || change->stage == UNDOING) {
+	} else if (request->step == 0 || change->stage == FINISHING || change->stage == UNDOING ||
+		   is_not_deleted) {
 		sharded_start(request, http, subject);
 	} else if (change->stage == READING) {
 		sharded_read(request, http, subject);
@@ -196,9 +200,6 @@ void notes_sharded_change(const struct troupe_http_request *request, struct trou
 		change->seq = answer->seq;
 		sharded_release(
 			http, change, RELEASING, written->freed->subject, written->freed->token);
-	} else if (request->body == NULL && change->stage == WRITING) {
-		sharded_start(request, http,
-			subject); /* The reply is that of an earlier attempt's Begin. */
 	} else {
 		change->seq = change->stage == WRITING ? answer->seq : change->seq;
 		sharded_respond(request, http);
