@@ -1,18 +1,35 @@
+#include <string.h>
+
 #include "shop.h"
 
 static const char *const of_orders[] = {"order", NULL};
 
 /* The process manager. The tag of a command is how many lines were reserved before it, or UNDO. */
-#define UNDO UINT32_MAX
+#define UNDO  UINT32_MAX
+#define LINES 7u /* A call has at most 8 parts, and the last call confirms the order too. */
 
-static void reserve(const struct troupe_view_event *event, uint32_t i, struct troupe_orders *out)
+static void reserve(const struct troupe_view_event *event, uint32_t from, struct troupe_orders *out)
 {
 	const Shop__Placed *placed = TROUPE_AS(shop__placed, event->message);
-	if (i < placed->n_lines)
-		troupe_order(out, i, "stock", placed->lines[i]->sku, "Reserve",
-			TROUPE_MESSAGE(shop__reserve, .quantity = placed->lines[i]->quantity));
+	Shop__Reserve wanted[LINES];
+	struct troupe_part parts[LINES + 1];
+	size_t count = 0;
+	for (size_t i = from, at; i < from + LINES && i < placed->n_lines; i++) {
+		for (at = 0; at < count && strcmp(parts[at].id, placed->lines[i]->sku) != 0;)
+			at++;
+		if (at == count) {
+			shop__reserve__init(&wanted[count++]);
+			parts[at] = (struct troupe_part){"stock", placed->lines[i]->sku, "Reserve", &wanted[at].base};
+		}
+		if (__builtin_add_overflow(wanted[at].quantity, placed->lines[i]->quantity, &wanted[at].quantity))
+			wanted[at].quantity = INT64_MAX;
+	}
+	if (from + LINES >= placed->n_lines)
+		parts[count++] = (struct troupe_part){"order", event->id, "Confirm", NULL};
+	if (count == 1)
+		troupe_order(out, from, parts[0].type, parts[0].id, parts[0].command, parts[0].message);
 	else
-		troupe_order(out, i, "order", event->id, "Confirm", TROUPE_MESSAGE(shop__confirm));
+		troupe_order_together(out, from, parts, count);
 }
 
 static void react(const struct troupe_view_event *event, struct troupe_orders *out)
@@ -25,10 +42,13 @@ static void outcome(const struct troupe_view_event *event, const struct troupe_o
 	struct troupe_orders *out)
 {
 	const Shop__Placed *placed = TROUPE_AS(shop__placed, event->message);
-	if (!result->refused && result->tag < placed->n_lines)
-		reserve(event, result->tag + 1, out);
-	if (!result->refused || result->tag == UNDO)
+	if (result->tag == UNDO)
 		return;
+	if (!result->refused) {
+		if (result->tag + LINES < placed->n_lines)
+			reserve(event, result->tag + LINES, out);
+		return;
+	}
 	for (uint32_t i = 0; i < result->tag; i++)
 		troupe_order(out, UNDO, "stock", placed->lines[i]->sku, "Add",
 			TROUPE_MESSAGE(shop__add, .quantity = placed->lines[i]->quantity));

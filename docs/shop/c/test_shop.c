@@ -31,7 +31,7 @@ static void an_unpaid_order_is_reminded_and_a_shipped_one_mailed(void)
 	troupe_test_free(t);
 }
 
-static void a_cancelled_order_gives_its_stock_back(void)
+static void a_cancelled_order_takes_no_stock(void)
 {
 	struct troupe_test *t = troupe_test_application(&troupe_application);
 	troupe_test_entity(t, "stock", "tea");
@@ -52,5 +52,5 @@ int main(void)
 {
 	an_order_is_paid_in_full();
 	an_unpaid_order_is_reminded_and_a_shipped_one_mailed();
-	a_cancelled_order_gives_its_stock_back();
+	a_cancelled_order_takes_no_stock();
 }
