@@ -50,6 +50,8 @@ struct ps_shard {
 	/* Under `indexing`: a crash may have left index rows above the watermark, up to this
 	 * offset. */
 	uint64_t chunk_end;
+	/* Under `indexing`: no timer of a later record has ever been written to the rows. */
+	uint64_t timers_upto;
 	/* Under `indexing`: a watermark that is not stored yet; 0 if there is none. */
 	uint64_t unsaved;
 	/* A sequence lock, which is odd while records are being removed from the log. */

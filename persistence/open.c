@@ -376,6 +376,9 @@ static rt_err open_existing(
 		RT_TRY(ps_timers_find(store, info));
 		RT_TRY(write_format(store, FORMAT_TIMERS, store->shard_count, info));
 	}
+	for (uint32_t i = 0; i < store->log_count; i++) {
+		store->shards[i].timers_upto = store->shards[i].last;
+	}
 	/* Release: pairs with the compaction filter of dedupe. */
 	atomic_store_explicit(&store->loaded, true, memory_order_release);
 	return options->leave_tail || options->read_only ? RT_OK : opening_reindex(store, info);

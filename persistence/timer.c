@@ -25,7 +25,8 @@ enum {
 	TIMER_SKIPS,
 	TIMER_CONFLICT_RETRIES,
 	TIMER_CARRIED,
-	TIMER_METADATA
+	TIMER_METADATA,
+	TIMER_IS_NEW
 };
 
 static bool timer_text(const struct pr_field *field, size_t most, struct rt_bytes *out)
@@ -73,6 +74,8 @@ static bool timer_field(struct ps_timer *timer, const struct pr_field *field)
 		return pr_field_bool(field, &timer->carried);
 	case TIMER_METADATA:
 		return timer_text(field, PR_METADATA_MAX, &timer->metadata);
+	case TIMER_IS_NEW:
+		return pr_field_bool(field, &timer->is_new);
 	default:
 		return true;
 	}
@@ -125,7 +128,7 @@ static size_t timer_body_size(const struct ps_timer *timer)
 	       pr_bytes_size(timer->error) + pr_number_size(timer->since_ms) +
 	       pr_bytes_size(timer->traceparent) + pr_number_size(timer->skips) +
 	       pr_wide_number_size(timer->conflict_retries) + pr_wide_number_size(timer->carried) +
-	       pr_wide_bytes_size(timer->metadata);
+	       pr_wide_bytes_size(timer->metadata) + pr_wide_number_size(timer->is_new);
 }
 
 size_t ps_timer_size(const struct ps_timer *timer)
@@ -154,5 +157,6 @@ uint8_t *ps_timer_put(uint8_t *at, const struct ps_timer *timer)
 	at = pr_number_put(at, TIMER_SKIPS, timer->skips);
 	at = pr_wide_number_put(at, TIMER_CONFLICT_RETRIES, timer->conflict_retries);
 	at = pr_wide_number_put(at, TIMER_CARRIED, timer->carried);
-	return pr_wide_bytes_put(at, TIMER_METADATA, timer->metadata);
+	at = pr_wide_bytes_put(at, TIMER_METADATA, timer->metadata);
+	return pr_wide_number_put(at, TIMER_IS_NEW, timer->is_new);
 }

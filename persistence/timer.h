@@ -24,7 +24,7 @@ struct ps_timer {
 	uint64_t due_ms; /* due time in Unix milliseconds; 0 clears the timer with this name */
 	uint64_t since_ms;
 	uint32_t tries, conflict_retries;
-	bool json, skips, carried;
+	bool json, skips, carried, is_new;
 };
 
 /* Returns a timer's ticket, from its record's offset and its index in that record. Tickets are

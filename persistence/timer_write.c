@@ -12,6 +12,7 @@ struct change {
 	struct rt_bytes pid, name, packed;
 	uint64_t ticket;
 	uint32_t shard;
+	bool has_no_row; /* none of this name exists, unless an earlier change of the batch is for it */
 };
 
 struct changes {
@@ -32,7 +33,8 @@ static void changes_add(struct changes *changes, uint32_t shard, uint64_t offset
 		RT_ARRAY_GROW(changes->all, changes->cap, changes->count + 1);
 		changes->all[changes->count++] =
 			(struct change){timer.pid.size > 0 ? timer.pid : pid, timer.name, packed,
-				ps_ticket(offset, i), shard};
+				ps_ticket(offset, i), shard,
+				timer.is_new && offset > changes->store->shards[shard].timers_upto};
 	}
 }
 
@@ -52,7 +54,7 @@ static int change_compare(const void *left, const void *right)
 }
 
 static rt_err change_write(struct ps_store *store, rocksdb_writebatch_t *batch,
-	const struct change *change, struct rt_errinfo *info)
+	const struct change *change, bool has_no_row, struct rt_errinfo *info)
 {
 	rocksdb_column_family_handle_t *family = store->rocks.family[PS_TIMERS];
 	uint8_t named_bytes[PS_KEY_TIMER], due_bytes[PS_KEY_TIMER];
@@ -60,8 +62,9 @@ static rt_err change_write(struct ps_store *store, rocksdb_writebatch_t *batch,
 		ps_key_timer_named(named_bytes, change->shard, change->pid, change->name);
 	char *message = NULL;
 	size_t size = 0;
-	char *before = rocksdb_get_cf(store->rocks.db, store->rocks.point, family,
-		(const char *)named.data, named.size, &size, &message);
+	char *before = has_no_row ? NULL
+				  : rocksdb_get_cf(store->rocks.db, store->rocks.point, family,
+					    (const char *)named.data, named.size, &size, &message);
 	if (message != NULL) {
 		return ps_db_fail(store, message, info, "read timer");
 	}
@@ -96,11 +99,13 @@ static rt_err changes_write(struct changes *changes)
 	rt_err err = RT_OK;
 	rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
 	qsort(changes->all, changes->count, sizeof(*changes->all), change_compare);
-	for (size_t i = 0; err == RT_OK && i < changes->count; i++) {
+	for (size_t i = 0, first = 0; err == RT_OK && i < changes->count; i++) {
 		const struct change *change = &changes->all[i];
 		bool last = i + 1 == changes->count;
 		if (last || change_compare_names(change, change + 1) != 0) {
-			err = change_write(changes->store, batch, change, changes->info);
+			err = change_write(changes->store, batch, change,
+				changes->all[first].has_no_row, changes->info);
+			first = i + 1;
 		}
 		if (err == RT_OK &&
 			(last || rocksdb_writebatch_count(batch) >= (int)PS_ROWS_PER_BATCH)) {
@@ -124,6 +129,11 @@ rt_err ps_timers_write(struct ps_store *store, const struct ps_staged *const *re
 				rt_bytes_of(record->bytes + record->pid_size + record->tags_size,
 					record->timers_size));
 		}
+	}
+	for (size_t i = 0; i < changes.count; i++) {
+		uint64_t *upto = &store->shards[changes.all[i].shard].timers_upto;
+		const uint64_t offset = ps_ticket_offset(changes.all[i].ticket);
+		*upto = offset > *upto ? offset : *upto;
 	}
 	rt_err err = changes_write(&changes);
 	free(changes.all);

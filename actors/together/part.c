@@ -26,7 +26,8 @@ void ac_part_conclude(struct ac_txn *txn, struct ps_record *record,
 	pr_buffer_add(timers, (const char *)record->timers.data, record->timers.size);
 	if (!ac_txn_is_first(txn)) {
 		ac_row_put(together,
-			(struct ps_timer){.what = ps_together_pack(&txn->part.together, verdict)},
+			(struct ps_timer){.what = ps_together_pack(&txn->part.together, verdict),
+				.is_new = txn->lock.shard == NULL},
 			timers);
 	} else if (txn->lock.shard != NULL) {
 		ac_row_put(together, (struct ps_timer){0}, timers);
@@ -67,7 +68,8 @@ static const char *part_prepare(struct ac_txn *txn, struct ac_entity *entity,
 	ps_record_encode(prepared, head, decision->events);
 	const struct ps_timer row = {.to = head->pid,
 		.what = rt_bytes_of(prepared, size),
-		.payload = part_pack_next(txn)};
+		.payload = part_pack_next(txn),
+		.is_new = true};
 	timers->size = 0;
 	ac_row_put(&txn->part.together, row, timers);
 	lock.timers = rt_bytes_of(timers->data, timers->size);

@@ -58,7 +58,7 @@ struct ac_verdict {
 	struct ps_together together;
 	uint64_t offset; /* of the record that has the verdict */
 	uint32_t round;  /* the source's last query when this joined its list */
-	bool is_listed, is_locked;
+	bool is_listed, is_locked, is_released;
 };
 
 enum ac_txn_state {
@@ -112,6 +112,7 @@ struct ac_source {
 	/* No verdict for a later lock than at this offset has been forgotten. UINT64_MAX if that is not
 	 * known. */
 	uint64_t floor;
+	uint64_t offset;      /* the committed offset in the last list */
 	bool is_due;          /* a part is in doubt since the last query was sent */
 	uint32_t unreachable; /* number of locks whose last attempt did not reach the shard */
 };
@@ -135,6 +136,7 @@ struct ac_together {
 	uint32_t mask, verdict_count;
 	struct rt_timer tick;
 	bool is_ticking, is_stopped;
+	bool has_released;  /* some verdicts can be forgotten */
 	uint64_t forget_ms; /* when the sources are asked next */
 	uint64_t begun, committed, failed;
 	struct pr_buffer scratch;

@@ -2,18 +2,20 @@
  * verdicts.c - keeps the verdict of each later part until its source, the shard of the part before it,
  * has released its lock.
  *
- * Once a second the thread asks each source for its locks, and forgets the verdicts that no lock waits
- * for. A copy of such a step may still be in flight. So a step that is not newer than the last list of
- * its source is in doubt, and is decided only if a new list still has its lock.
+ * The thread asks each source for its locks, and forgets the verdicts that no lock waits for. A copy of
+ * such a step may still be in flight. So a step is in doubt unless its lock is newer than those of all
+ * forgotten verdicts, and is then decided only if a new list still has its lock.
  */
 #include <stdio.h>
 
 #include "actors/together/together_core.h"
-#include "proto/buffer_fields.h"
+#include "proto/shard_offsets.h"
 #include "runtime/base/array.h"
 
 #define BUCKETS_LEAST 64u
-#define FORGET_MS     1000u
+/* A row that is cleared before the indexer comes to it is never written. */
+#define FORGET_MS     100u
+#define SOURCES_MAX   32u   /* in the causes of one record */
 #define FORGET_MAX    1024u /* verdicts in one record */
 
 /* ---- the table ---- */
@@ -133,29 +135,57 @@ void ac_verdicts_list_locks(
 	ac_shard_answer(shard, call);
 }
 
-/* Clears the rows of one shard's verdicts. The record depends on the source's list, so that no restore
- * has it without the releases. */
-static void verdicts_forget(
-	struct ac_source *source, struct ac_verdict **verdicts, size_t count, uint64_t offset)
+/* Marks the verdicts that are older than the source's list, and that no lock in it waits for. */
+static void verdicts_mark_released(struct ac_source *source, uint64_t offset)
 {
-	struct ac_shard *shard = verdicts[0]->shard;
-	struct pr_buffer *rows = &source->home->scratch;
-	char cause[32];
-	rows->size = 0;
-	for (size_t i = 0; i < count; i++) {
-		ac_row_put(&verdicts[i]->together, (struct ps_timer){0}, rows);
-		ac_verdict_free(source->home, verdicts[i]);
+	struct ac_verdict *verdict;
+	source->offset = offset;
+	if (source->floor == UINT64_MAX && source->round != source->blind_round) {
+		source->floor = offset;
 	}
-	snprintf(cause, sizeof(cause), "%u:%llu", source->shard, (unsigned long long)offset);
+	TAILQ_FOREACH (verdict, &source->verdicts, place) {
+		if (verdict->txn == NULL && verdict->round != source->round &&
+			!verdict->is_locked) {
+			verdict->is_released = source->home->has_released = true;
+		}
+		verdict->is_locked = verdict->is_locked && verdict->txn != NULL;
+	}
+}
+
+/* Clears the rows of the first verdicts, as far as they are of one shard and fit into one record, and
+ * returns their number. The record depends on the sources' lists, so that no restore has it without the
+ * releases. */
+static size_t verdicts_forget(struct ac_together *together, struct ac_verdict **all, size_t count)
+{
+	struct ac_shard *shard = all[0]->shard;
+	struct pr_buffer *rows = &together->scratch;
+	struct pr_shard_offsets causes = {0};
+	char cause[PR_SHARD_OFFSETS_BYTES];
+	size_t done = 0;
+	rows->size = 0;
+	for (; done < count && done < FORGET_MAX && causes.count < SOURCES_MAX &&
+		all[done]->shard == shard;
+		done++) {
+		struct ac_source *source = verdicts_source(together, all[done]);
+		const uint64_t lock = all[done]->together.cause_offset;
+		if (causes.count == 0 || causes.at[causes.count - 1].shard != source->shard) {
+			causes.at[causes.count++] =
+				(struct pr_shard_offset){source->shard, source->offset};
+		}
+		source->floor = lock > source->floor ? lock : source->floor;
+		ac_row_put(&all[done]->together, (struct ps_timer){0}, rows);
+		ac_verdict_free(together, all[done]);
+	}
 	const struct ps_record record = {.term = shard->term,
 		.kind = PS_KIND_COMMAND,
 		.time_ms = ac_host_wall_ms(shard->host),
 		.pid = rt_bytes_str(PS_TOGETHER_PID),
 		.first_seq = 1,
-		.depends_on = rt_bytes_str(cause),
+		.depends_on = rt_bytes_of(cause, pr_shard_offsets_print(&causes, cause)),
 		.timers = rt_bytes_of(rows->data, rows->size)};
 	const uint64_t written = ac_shard_append(shard, &record, NULL);
 	RT_ASSERT(written != 0);
+	return done;
 }
 
 static int verdicts_compare(const void *left, const void *right)
@@ -165,32 +195,30 @@ static int verdicts_compare(const void *left, const void *right)
 	if (a->shard != b->shard) {
 		return a->shard->index < b->shard->index ? -1 : 1;
 	}
+	if (a->together.cause_shard != b->together.cause_shard) {
+		return a->together.cause_shard < b->together.cause_shard ? -1 : 1;
+	}
 	return (a->offset > b->offset) - (a->offset < b->offset);
 }
 
-static void verdicts_forget_all(struct ac_source *source, uint64_t offset)
+static void verdicts_forget_released(struct ac_together *together)
 {
-	const struct ac_together *together = source->home;
 	struct ac_verdict **all = NULL, *verdict;
 	size_t count = 0, cap = 0;
-	TAILQ_FOREACH (verdict, &source->verdicts, place) {
-		if (verdict->txn == NULL && verdict->round != source->round &&
-			!verdict->is_locked && !ac_together_host(together)->read_only &&
-			together->options.is_open(verdict->shard)) {
-			RT_ARRAY_GROW(all, cap, count + 1);
-			all[count++] = verdict;
+	together->has_released = false;
+	for (uint32_t i = 0; i < together->options.shard_count; i++) {
+		TAILQ_FOREACH (verdict, &together->sources[i].verdicts, place) {
+			if (verdict->is_released && together->options.is_open(verdict->shard)) {
+				RT_ARRAY_GROW(all, cap, count + 1);
+				all[count++] = verdict;
+			}
 		}
-		verdict->is_locked = verdict->is_locked && verdict->txn != NULL;
 	}
 	if (count > 0) {
 		qsort(all, count, sizeof(struct ac_verdict *), verdicts_compare);
 	}
-	for (size_t from = 0, to; from < count; from = to) {
-		for (to = from + 1; to < count && to - from < FORGET_MAX &&
-				    all[to]->shard == all[from]->shard;) {
-			to++;
-		}
-		verdicts_forget(source, all + from, to - from, offset);
+	for (size_t from = 0; from < count;) {
+		from += verdicts_forget(together, all + from, count - from);
 	}
 	free(all);
 }
@@ -231,9 +259,7 @@ static void verdicts_answered(void *owner, const struct ac_call *call)
 				verdict->is_locked = true;
 			}
 		}
-		source->floor =
-			source->round != source->blind_round ? call->out.offset : UINT64_MAX;
-		verdicts_forget_all(source, call->out.offset);
+		verdicts_mark_released(source, call->out.offset);
 	}
 	verdicts_end_doubts(source, &call->out);
 	if (source->is_due) {
@@ -298,10 +324,13 @@ void ac_verdicts_leave(struct ac_together *together, const struct ac_shard *shar
 void ac_verdicts_tick(struct ac_together *together)
 {
 	const uint64_t now_ms = ac_together_now_ms(together);
+	if (together->has_released && !ac_together_host(together)->read_only) {
+		verdicts_forget_released(together);
+	}
 	if (now_ms < together->forget_ms) {
 		return;
 	}
-	together->forget_ms = now_ms + FORGET_MS;
+	together->forget_ms = now_ms + FORGET_MS + together->options.shard_count / 2;
 	for (uint32_t i = 0; i < together->options.shard_count; i++) {
 		if (!TAILQ_EMPTY(&together->sources[i].verdicts)) {
 			verdicts_ask(&together->sources[i]);

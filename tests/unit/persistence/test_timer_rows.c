@@ -37,6 +37,7 @@ static void append(struct model *model, uint32_t records)
 		for (uint32_t i = 0, count = 1 + below(model, 4); i < count; i++) {
 			uint32_t pid = below(model, PIDS), name = below(model, NAMES);
 			struct set *set = &model->sets[pid][name];
+			const bool is_new = set->due.ms == 0;
 			*set = (struct set){
 				{below(model, 4), ps_ticket(offset, i)}, below(model, QUEUES)};
 			at = ps_timer_put(
@@ -44,6 +45,7 @@ static void append(struct model *model, uint32_t records)
 					    .pid = rt_bytes_str(pid == own ? "" : pids[pid]),
 					    .queue = rt_bytes_str(queues[set->queue]),
 					    .due_ms = set->due.ms,
+					    .is_new = is_new,
 					    .tries = pid * NAMES + name});
 		}
 		const struct ps_record head = {.kind = PS_KIND_COMMAND,
@@ -136,7 +138,7 @@ static int tear_down(void **state)
 static void rows_are_the_last_word_of_each_name_whatever_a_crash_keeps(void **state)
 {
 	struct model *model = *state;
-	for (uint32_t round = 0; round < 6; round++) {
+	for (uint32_t round = 0; round < 18; round++) {
 		append(model, 1 + below(model, 12));
 		if (round % 3 == 1) {
 			assert_err(ps_db_flush(model->world->store, PS_TIMERS, NULL), RT_OK);
