@@ -22,7 +22,7 @@ static void reserve(const struct troupe_view_event *event, uint32_t from, struct
 			parts[at] = (struct troupe_part){"stock", placed->lines[i]->sku, "Reserve", &wanted[at].base};
 		}
 		if (__builtin_add_overflow(wanted[at].quantity, placed->lines[i]->quantity, &wanted[at].quantity))
-			wanted[at].quantity = INT64_MAX;
+			wanted[at].quantity = INT32_MAX;
 	}
 	if (from + LINES >= placed->n_lines)
 		parts[count++] = (struct troupe_part){"order", event->id, "Confirm", NULL};
