@@ -116,7 +116,7 @@ class Lane:
     def kill(self, objects, directory, jobs, leaning=None, only=None, one=False):
         """only: the name of the one test to run. one: the first program that fails is enough; those named
         after a broken file go first."""
-        words = self.words + (["-l", str(leaning)] if leaning and self.name == "clusters" else [])
+        words = self.words + (["-l", str(leaning)] if leaning and self.name in ("clusters", "together") else [])
         stems = [os.path.basename(path)[:-2] for path in objects]
         rooms = [os.path.dirname(path) for path in objects]
         programs = sorted((p for p in self.programs if not only or only in p.text), key=lambda p: (
@@ -142,6 +142,8 @@ class Lane:
 CLUSTER = r"actors/|sharding/(cluster/coordinator\.c|region/(?!region_frame))"
 # What is between nodes has unit tests of its own, and clusters see it too.
 BETWEEN = r"sharding/\w*/?(outgoing|region_frame)\.c"
+# Rules that only one kind of world exercises.
+OWN_LANES = {"S": "sweeps", "X": "together"}
 NOT_REPLICA = "test_(raft_|node|message|members|transport(?!_intake)|handshake|cluster|coordinator|allocate|reports)"
 
 
@@ -170,6 +172,9 @@ def lanes(args):
         sweeps = Lane("sweeps", [], 600, ["sweeps", "-n", str(7 * args.seeds), "-j", str(args.jobs)])
         sweeps.programs = clusters.programs
         found.append(sweeps)
+        together = Lane("together", [], 600, ["together", "-n", str(7 * args.seeds), "-j", str(args.jobs)])
+        together.programs = clusters.programs
+        found.append(together)
     return [lane for lane in found if lane.programs and lane.name not in args.without.split(",")]
 
 
@@ -233,8 +238,8 @@ def try_mutant(mutant, all_lanes, args):
     named = mutant.get("by") if args.few or not args.all else None
     tries = [(lane, named) for lane in all_lanes if named] + [(lane, None) for lane in all_lanes if not args.few]
     for lane, only in tries:
-        if mutant["rule"] == "S" or lane.name == "sweeps":  # Only those worlds have sweeps.
-            seen = mutant["rule"] == "S" and lane.name == "sweeps"
+        if mutant["rule"] in OWN_LANES or lane.name in OWN_LANES.values():
+            seen = OWN_LANES.get(mutant["rule"]) == lane.name
         else:
             seen = lane.sees(objects) or any(only and only in p.text for p in lane.programs)
         failures = lane.kill(objects, directory, 1, mutant.get("leaning"), only, not args.all) if seen else []
