@@ -172,7 +172,8 @@ def lanes(args):
         sweeps = Lane("sweeps", [], 600, ["sweeps", "-n", str(7 * args.seeds), "-j", str(args.jobs)])
         sweeps.programs = clusters.programs
         found.append(sweeps)
-        together = Lane("together", [], 600, ["together", "-n", str(7 * args.seeds), "-j", str(args.jobs)])
+        together = Lane("together", [], 600, ["together", "-f", "tests/clustersim/together_seeds.txt",
+                                              "-n", str(7 * args.seeds), "-j", str(args.jobs)])
         together.programs = clusters.programs
         found.append(together)
     return [lane for lane in found if lane.programs and lane.name not in args.without.split(",")]

@@ -184,6 +184,7 @@ def simulate(driver, what, program, seeds, seconds):
         failed_once = [binary, "sweeps", "-f", "tests/clustersim/sweep_seeds.txt"]
         runs["sim of clusters: seeds with sweeps that failed once"] = driver.execute(failed_once, log + "swept", 120)
         together = [binary, "together", jobs, "-s", str(driver.args.first_seed), "-n", str(TOGETHER_SEEDS)]
+        together += ["-f", "tests/clustersim/together_seeds.txt"]
         name = "sim of clusters: %d seeds with transactions" % TOGETHER_SEEDS
         runs[name] = driver.execute(together, log + "together", 600)
     driver.result.add("sim of %s: two runs of a seed are one" % what, same, driver.stage)
