@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "actors/contract/crash_blame.h"
-#include "actors/contract/together_calls.h"
 #include "actors/entity/catalog_mark.h"
 #include "actors/entity/hold.h"
 #include "actors/entity/lock.h"
@@ -170,21 +169,11 @@ void ac_answer(struct ac_host *host, struct ac_call *call)
 	host->answered(host, call);
 }
 
-/* The failure of a later part is written to the log, and that commit confirms the leadership. It must
- * not wait for `confirm`, which can end in the middle of a proposal, when no record may be appended. */
-static bool shard_logs_answer(const struct ac_call *call)
-{
-	return call->part != NULL && !call->out.repeated &&
-	       (call->part->lookup == AC_PART_NEVER ||
-		       call->part->lookup == AC_PART_BY_TRANSACTION);
-}
-
 void ac_shard_answer(struct ac_shard *shard, struct ac_call *call)
 {
 	struct ac_host *host = shard->host;
 	bool stale = call->in.stale && call->in.kind != TROUPE__KIND__KIND_COMMAND;
-	if (stale || shard_logs_answer(call) || host->confirm == NULL ||
-		host->confirm(host, shard, call)) {
+	if (stale || host->confirm == NULL || host->confirm(host, shard, call)) {
 		ac_answer(host, call);
 	}
 }

@@ -62,11 +62,15 @@ static void reconcile_change(struct sh_group *group, const struct sh_members *ne
 	if (group->shard.entry_count > 0) {
 		return; /* Their offsets are given already. */
 	}
+	/* The offset is taken first. A smaller quorum may commit records or confirm reads at once, and
+	 * a transaction may then append a record before the proposal returns. */
+	const uint64_t offset = ++group->shard.tail;
 	rt_err err = sh_replica_propose_members(group->replica, next, &index);
 	if (err == RT_OK) {
-		RT_ASSERT(index == group->shard.tail + 1);
-		group->shard.tail = index;
+		RT_ASSERT(index == offset);
 		sh_report_soon(group->region);
+	} else if (index == 0) {
+		group->shard.tail--;
 	}
 	/* RT_E_AGAIN: a change is under way, or the node that is to vote is not ready. */
 	sh_region_check(group, err);
