@@ -1,6 +1,7 @@
 /* together_chains.c - follows each transaction's locks and verdicts in the truth, and checks that every
  * cut of the logs that a restore may choose can be completed to all parts or none. */
 #include "persistence/timer.h"
+#include "proto/shard_offsets.h"
 #include "runtime/base/array.h"
 #include "tests/clustersim/together.h"
 
@@ -106,20 +107,20 @@ static void chains_check_cut(struct cs *cs, const struct chain *chain, const uin
 		RT_BYTES_ARG(chain->id));
 }
 
-/* The records of this world depend on one other record at most. */
-static bool chains_find_cause(const struct ps_record *record, struct cause *out)
+static struct pr_shard_offsets chains_find_causes(
+	const struct cs *cs, const struct ps_record *record)
 {
+	struct pr_shard_offsets causes = {0};
 	struct ps_together together;
-	char text[32], *colon;
 	if (ps_together_unpack(record->together, &together)) {
-		out->of_shard = together.cause_shard;
-		out->of_offset = together.cause_offset;
+		causes.at[causes.count++] =
+			(struct pr_shard_offset){together.cause_shard, together.cause_offset};
 	} else if (rt_bytes_is(record->pid, PS_TOGETHER_PID) && record->depends_on.size > 0) {
-		snprintf(text, sizeof(text), "%.*s", RT_BYTES_ARG(record->depends_on));
-		out->of_shard = (uint32_t)strtoul(text, &colon, 10);
-		out->of_offset = strtoull(colon + 1, NULL, 10);
+		const char *wrong =
+			pr_shard_offsets_parse(record->depends_on, cs->shape.shards, &causes);
+		RT_ASSERT(wrong == NULL);
 	}
-	return out->of_offset != 0;
+	return causes;
 }
 
 /* Shortens the logs until each record that is kept has its cause. */
@@ -145,9 +146,12 @@ void cs_chains_check(struct cs *cs)
 	for (uint32_t shard = 0; shard < cs->shape.shards; shard++) {
 		for (uint64_t offset = 1; offset <= cs->truth[shard].count; offset++) {
 			const struct ps_record record = cs_truth_record(cs, shard, offset);
-			RT_ARRAY_GROW(causes, cap, count + 1);
-			causes[count] = (struct cause){.shard = shard, .offset = offset};
-			count += chains_find_cause(&record, &causes[count]);
+			const struct pr_shard_offsets found = chains_find_causes(cs, &record);
+			for (uint32_t i = 0; i < found.count; i++) {
+				RT_ARRAY_GROW(causes, cap, count + 1);
+				causes[count++] = (struct cause){
+					shard, found.at[i].shard, offset, found.at[i].offset};
+			}
 		}
 	}
 	for (uint32_t i = 0; i < CUTS; i++) {
