@@ -210,6 +210,7 @@ class OneNode(unittest.TestCase):
         self.assertEqual((conflict["entity"], conflict["seq"], conflict["expected"]), (a, 3, 2))
         self.assertIn("Dposit of " + a, send(*words[:5], "Dposit", code=USAGE).err)
         self.assertIn("each command needs", send(*words, "+", code=USAGE).err)
+        self.assertIn('send: unexpected argument "more"', send(*words[:3], "more", code=USAGE).err)
         self.assertIn("join several commands with +", send(*words[:3], *words[4:], code=USAGE).err)
 
     def test_a_restore_to_any_record_has_both_parts_or_neither(self):
