@@ -330,7 +330,7 @@ class OnOneNode(unittest.TestCase):
         self.assertIn("names nobody", self.erase("-", code=USAGE, stdin="\n").err)
         self.assertIn("split the list", self.erase("-", code=USAGE, stdin="".join(
             "customer/%d\n" % i for i in range(4001))).err)
-        self.assertIn("on standard input", self.erase(*["customer/1"] * 30, code=USAGE).err)
+        self.assertIn("on standard input", self.erase(*["customer/1"] * 50, code=USAGE).err)
         lines = 'customer/42 \r\n\r\n"customer/zoë"\r\ncustomer/42'
         for saved in *map(lines.encode, ["utf-8", "utf-8-sig", "utf-16"]), lines.replace("\n", "").encode():
             said = subprocess.check_output([troupe(), "erase", "-", "--dry-run", "--json", "--url", self.node.url],
