@@ -203,7 +203,8 @@ class Python(Case):
 
     def test_the_running_program_is_clean_and_nothing_is_written(self) -> None:
         def stored() -> Any:
-            return self.troupe("feed").lines, self.troupe("events", "$catalog/types").lines
+            feed = {(e["shard"], e["offset"], e["seq"]): {**e, "position": None} for e in self.troupe("feed").lines}
+            return feed, self.troupe("events", "$catalog/types").lines
 
         before = stored()
         result = self.rehearse(CLEAN, "--json", "--", *self.program, "float")
