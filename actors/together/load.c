@@ -144,9 +144,10 @@ static void load_done(struct ps_job *job)
 
 static void load_start(struct ac_load *load)
 {
+	struct ac_host *host = load->shard->host;
 	load->job = (struct ps_job){.work = load_work, .done = load_done};
 	load->retry_ms = 0;
-	const rt_err err = ac_host_read(load->shard->host, &load->job);
+	const rt_err err = ac_host_read(host, &load->job);
 	load->is_running = err == RT_OK;
 	if (err != RT_OK) {
 		load->err = err;

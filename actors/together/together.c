@@ -193,8 +193,7 @@ static void txn_leave(struct ac_txn *txn)
 	} else if (txn->state != AC_TXN_DECIDING) {
 		ac_response_fail(txn, TROUPE__CODE__CODE_UNKNOWN,
 			"this node no longer leads the shard; the outcome is unknown, repeat with "
-			"the "
-			"same command id");
+			"the same command id");
 	}
 	txn->is_left = true;
 	TAILQ_INSERT_TAIL(&txn->home->left, txn, left_place);
@@ -209,6 +208,7 @@ void ac_together_leave(struct ac_together *together, struct ac_shard *shard)
 	}
 	/* Ending a lock hands back the parts that wait for it, which frees their transactions. */
 	while ((txn = TAILQ_FIRST(&txns->all)) != NULL) {
+		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed one has left the list */
 		txn_detach(txn);
 		if (!txn->is_out) {
 			ac_txn_free(txn);
@@ -306,6 +306,7 @@ void ac_together_free(struct ac_together *together)
 		return;
 	}
 	for (struct ac_txn *txn; (txn = TAILQ_FIRST(&together->left)) != NULL;) {
+		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed one has left the list */
 		txn->is_out = false;
 		txn->caller = NULL;
 		ac_txn_free(txn);
