@@ -239,7 +239,8 @@ void ac_part_decide(struct ac_txn *txn)
 	call->in.payload = part->payload;
 	call->in.expected = part->expected;
 	call->in.json = part->json;
-	call->hash = rt_hash(pid, ac_call_pid(call, pid).size);
+	const size_t pid_size = ac_call_pid(call, pid).size;
+	call->hash = rt_hash(pid, pid_size);
 	call->deadline_ms = ac_txn_is_first(txn) ? txn->caller->deadline_ms
 						 : ac_together_now_ms(txn->home) + PART_WAIT_MS;
 	txn->part.write = part_write;

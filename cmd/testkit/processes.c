@@ -101,8 +101,9 @@ static const char *order_show_parts(struct troupe_test *test, struct rt_bytes pa
 	const size_t count = ac_parts_unpack(payload, calls);
 	for (size_t i = 0; i < count; i++) {
 		pr_buffer_str(&text, i == 0 ? "together " : " and ");
-		pr_buffer_str(&text, order_show_command(test, &(struct ac_call){.in = calls[i]},
-					     i < known ? expected[i].message : NULL));
+		pr_buffer_str(
+			&text, order_show_command(test, &(struct ac_call){.in = calls[i]},
+				       expected != NULL && i < known ? expected[i].message : NULL));
 	}
 	return tk_take(test, &text);
 }
