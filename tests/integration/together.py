@@ -246,12 +246,13 @@ class OneNode(unittest.TestCase):
 
 class Permissions(unittest.TestCase):
     def test_each_part_needs_its_own(self):
+        permissions = "command account/a* Deposit", "command account/b WithdrawAtm"
         with SafeNode() as node, node.client(node.token("admin", "admin")) as admin, \
-                node.client(node.token("teller", "command account/a* Deposit", "command account/b WithdrawAtm")) as teller:
+                node.client(node.token("teller", *permissions)) as teller:
             accounts(admin, 10, 10, names=["a", "b"])
             self.assertEqual(together(teller, transfer("b", "a", 1))[0].code, wire.OK)
-            for parts, lacks in ((transfer("a", "b", 1), "account/a WithdrawAtm"),
-                                 ([part("a", "Deposit", amount=1), part("b", "Deposit", amount=1)], "account/b Deposit")):
+            deposits = [part("a", "Deposit", amount=1), part("b", "Deposit", amount=1)]
+            for parts, lacks in ((transfer("a", "b", 1), "account/a WithdrawAtm"), (deposits, "account/b Deposit")):
                 answer, _ = together(teller, parts)
                 self.assertEqual(answer.code, wire.FORBIDDEN)
                 self.assertIn(lacks, answer.error)
