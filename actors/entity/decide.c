@@ -411,8 +411,8 @@ static bool decision_take_repeat(
 	uint64_t offset = 0;
 	/* No record with this id is the call's. */
 	bool looked =
-		call->out.repeated || (call->part != NULL && call->part->lookup == AC_PART_NEVER);
-	call->out.repeated = false;
+		call->id_is_new || (call->part != NULL && call->part->lookup == AC_PART_NEVER);
+	call->id_is_new = false;
 	enum ac_seen seen = looked ? AC_SEEN_NEVER : ac_dedupe_find(&shard->dedupe, key, &offset);
 	if (seen != AC_SEEN_NEVER) {
 		ac_count(&shard->host->count.id_lookups, seen == AC_SEEN_PERHAPS);
@@ -463,7 +463,7 @@ void ac_entity_handle(struct ac_entity *entity, struct ac_call *call)
 	} else {
 		struct ac_key key = ac_key_of(entity->hash, call->in.command_id);
 		/* One that is back from a lookup on disk has been counted. */
-		ac_count(&host->count.commands, !call->out.repeated);
+		ac_count(&host->count.commands, !call->id_is_new);
 		if (call->firing == NULL && decision_take_repeat(entity, call, &key)) {
 			/* The call was taken. A timer's command is new as long as the timer is
 			 * set. */

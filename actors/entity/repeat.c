@@ -164,8 +164,8 @@ static bool repeat_take(struct repeat *repeat)
 	} else if (lookup->err == RT_OK && !lookup->found) {
 		RT_ASSERT(
 			lookup->offset == 0); /* A committed record stays while this node leads. */
-		/* `repeated` tells decide.c that the id is new. The call goes before later ones. */
-		call->out.repeated = true;
+		/* The call goes before later ones. */
+		call->id_is_new = true;
 		ac_calls_add_first(&entity->waiting, call);
 	} else {
 		ac_call_fail(call, TROUPE__CODE__CODE_UNKNOWN,

@@ -208,6 +208,7 @@ void ac_shard_call(struct ac_shard *shard, struct ac_call *call)
 {
 	struct ac_host *host = shard->host;
 	call->out.shard = shard->index;
+	call->id_is_new = false;
 	if (host->failed || !shard->leading) {
 		not_served(shard, call);
 		return;

@@ -239,6 +239,38 @@ static void what_changed_nothing_is_known_again(void **state)
 	bed_end(&c);
 }
 
+static void doubt_all_ids(struct bed *of, void *arg)
+{
+	(void)arg;
+	of->shard.dedupe.complete = false;
+}
+
+static void pass_deadline(struct bed *of, void *call)
+{
+	(void)of;
+	((struct bed_call *)call)->call.deadline_ms = 1;
+}
+
+/* A transaction would take a part that is marked as repeated for one that has taken effect. */
+static void a_new_command_that_fails_after_its_lookup_is_no_repeat(void **state)
+{
+	(void)state;
+	struct bed_call c;
+	bed_do(&bed, doubt_all_ids, NULL);
+	bed_hold_reads(&bed);
+	const uint64_t lookups = bed.host.count.id_lookups;
+	bed_call(&c, COMMAND, first.account, first.name, first.payload);
+	bed_command_id(&c, first.id);
+	bed_do(&bed, bed_submit, &c);
+	bed_write(&bed);
+	bed_do(&bed, pass_deadline, &c);
+	bed_release_reads(&bed);
+	assert_int_equal(bed_wait(&c), TROUPE__CODE__CODE_UNAVAILABLE);
+	assert_int_equal(bed.host.count.id_lookups, lookups + 1);
+	assert_false(c.call.out.repeated);
+	bed_end(&c);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -253,6 +285,7 @@ int main(void)
 		TEST(a_repeat_of_an_earlier_version_s_command_is_answered),
 		TEST(an_id_has_one_effect_on_each_entity),
 		TEST(what_changed_nothing_is_known_again),
+		TEST(a_new_command_that_fails_after_its_lookup_is_no_repeat),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
