@@ -109,7 +109,7 @@ static void refuses_too_few_and_too_many_words(void **state)
 {
 	(void)state;
 	assert_err(READ("send", "a/b"), RT_E_INVAL);
-	assert_says("send needs TYPE/ID COMMAND [JSON]");
+	assert_says("send needs TYPE/ID COMMAND [JSON] [+ ...]");
 	assert_err(READ("query", "a/b", "C", "{}", "more"), RT_E_INVAL);
 	assert_says("query: unexpected argument \"more\"");
 	assert_err(READ("send", "--help"), RT_OK);
