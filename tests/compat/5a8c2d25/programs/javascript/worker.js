@@ -1,0 +1,4 @@
+import { work } from "troupe";
+import { label, stock } from "./shop.js";
+
+await work([stock, label]);
