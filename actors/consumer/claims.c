@@ -36,7 +36,10 @@ static void claims_loaded(void *owner, const struct ac_call *call)
 				rt_bytes_of(value->data, value->len));
 		if (entry != NULL && entry->n_releases > 0 && entry->n_releases <= UINT8_MAX &&
 			ac_id_is_good(rt_bytes_str(entry->name))) {
-			(void)ac_consumer_new(host, entry);
+			struct ac_consumer *consumer = ac_consumer_new(host, entry);
+			if (entry->subscription != NULL) {
+				ac_subscription_resume(consumer);
+			}
 		} else {
 			troupe__consumer__registration__free_unpacked(entry, NULL);
 		}
@@ -70,8 +73,8 @@ static void claims_save(struct ac_consumer *consumer)
 	struct ac_consumers *host = consumer->host;
 	const Troupe__Consumer__Registration *entry = consumer->entry;
 	char key[KEY_MAX];
-	(void)snprintf(key, sizeof(key), "%s %s %u %s", consumer->kind->name, entry->name,
-		entry->generation, entry->database);
+	(void)snprintf(key, sizeof(key), "%s %s %u %s", ac_consumer_kind_name(consumer),
+		entry->name, entry->generation, entry->database);
 	struct rt_bytes value = pr_pack(&entry->base);
 	Troupe__Consumer__Row row = TROUPE__CONSUMER__ROW__INIT;
 	row.key = key;
@@ -406,7 +409,7 @@ struct ac_consumer *ac_claims_admit(struct ac_consumers *host, const char *name,
 	key.by = by;
 	key.created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
 	key.name = (char *)(uintptr_t)name;
-	key.projection = join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION;
+	key.projection = join->kind != TROUPE__CONSUMERS__KIND__KIND_PROCESS;
 	if (key.projection) {
 		key.database = join->database;
 		key.generation = join->generation;
@@ -462,9 +465,14 @@ static bool claims_is_in_use(const struct ac_consumer *consumer)
  * served side by side are each meant to be. */
 static bool claims_replaces(const struct ac_consumer *other, const struct ac_consumer *idle)
 {
-	if (!other->entry->projection || !claims_is_in_use(other) ||
-		strcmp(other->entry->name, idle->entry->name) != 0) {
+	if (!other->entry->projection || !claims_is_in_use(other) || ac_consumer_is_outlet(other) ||
+		ac_consumer_is_outlet(idle) || strcmp(other->entry->name, idle->entry->name) != 0) {
 		return false;
+	}
+	/* The position of a subscription is lost with its entry, so only a higher version ends it. */
+	if (idle->entry->subscription != NULL) {
+		return other->entry->subscription != NULL &&
+		       other->entry->generation > idle->entry->generation;
 	}
 	if (strcmp(other->entry->database, idle->entry->database) == 0) {
 		return idle->entry->rebuilding || !other->entry->rebuilding;

@@ -38,6 +38,7 @@ static const struct ac_consumer_verb verbs[] = {
 	{"Skip", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_skip},
 	{"Continue", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_continue},
 	{"Remove", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_remove},
+	{"Add", COMMAND, &troupe__consumers__ask__descriptor, ac_outlet_add},
 	{"Order", COMMAND, &troupe__consumers__ask__descriptor, ac_consumer_action}};
 
 /* ---- answers and texts ---- */
@@ -107,6 +108,7 @@ void ac_consumer_free(struct ac_consumer *consumer)
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		troupe__consumer__finished__free_unpacked(consumer->shards[i].finished, NULL);
 	}
+	troupe__consumers__outlet__free_unpacked(consumer->subscription.outlet, NULL);
 	free(consumer->stream.gone);
 	free(consumer->error);
 	free(consumer->shards);

@@ -1,6 +1,6 @@
 /*
  * consumers.h - the consumer service, which feeds events to the process managers and projections
- * that run in workers (proto/consumers.proto).
+ * that run in workers, and to outlets (proto/consumers.proto).
  *
  * The service runs on the leader of the meta group. It reads the feed, decides which worker gets
  * which event and when, retries failures, and keeps the consumers' positions. Sessions and queued
@@ -25,7 +25,8 @@ struct ac_consumers_options {
 	const struct ac_registry *registry;
 	struct rt_thread *thread; /* the shard thread that owns the meta group */
 	uint32_t shard_count;
-	uint64_t seed; /* seed for the random session ids */
+	const char *cluster; /* the cluster's id; borrowed */
+	uint64_t seed;       /* seed for the random session ids */
 	/* Submits a chain of calls. The `done` of each runs exactly once, on any thread. */
 	void (*submit)(void *arg, struct ac_call *chain);
 	/* Returns a call that was passed to ac_consumers_call, with its response set. Runs on the

@@ -11,6 +11,8 @@
  *   progress.c        a process manager's checkpoint, the entity process/NAME
  *   finished.c        the events that a process manager has finished after a stuck one
  *   projection.c      delivers transactions to projections
+ *   subscription.c    keeps the position of a projection that has no database
+ *   outlet.c          the call Add, and what a node that runs an outlet is told
  *   rebuild.c         decides when a projection's new tables may replace the live ones
  *   causes.c          holds an event of a projection back until its causes are applied
  *   wait.c            the call Wait
@@ -48,6 +50,10 @@
 /* Bytes of events in one Work message, which one record may exceed. */
 #define AC_CONSUMER_WORK_BYTES     (512u * 1024u)
 #define AC_CONSUMER_LABEL          320u
+#define AC_CONSUMER_EVENTS_MAX     2000u /* events in a projection's delivery, and one record more */
+/* The `database` under which these consumers are registered. */
+#define AC_SUBSCRIPTION_DATABASE   "subscription"
+#define AC_OUTLET_DATABASE         "outlet"
 
 struct ac_consumer;
 struct ac_consumer_session;
@@ -194,6 +200,9 @@ struct ac_consumer_session {
 	bool verify;       /* the worker gets a delivery even if the position does not move */
 	bool retried;      /* the last delivery was the retry of a single failing record */
 	bool told;         /* the worker has been told of caught_up or gone */
+	/* `stored` is ahead of the entry's position, by deliveries that this outlet's node has not
+	 * committed yet. */
+	bool provisional;
 };
 
 /* The operations in which process managers and projections differ. */
@@ -279,6 +288,13 @@ struct ac_consumer {
 		uint32_t rounds;  /* number of goals reached so far */
 		uint64_t cycles_ms, probe_ms; /* used by causes.c */
 	} projection;
+	struct {
+		bool unsaved;   /* the entry's position has moved since it was saved */
+		bool delivered; /* some events were delivered since then */
+		uint64_t saved_ms;
+		bool connected;                    /* the last delivery has succeeded */
+		Troupe__Consumers__Outlet *outlet; /* the entry's outlet, unpacked; or NULL */
+	} subscription;
 };
 
 /* A call that has no response yet. */
@@ -358,6 +374,17 @@ static inline bool ac_consumer_is_listed(const struct ac_consumer *consumer)
 	return consumer->entry->n_releases > 0 && !consumer->removed;
 }
 
+static inline bool ac_consumer_is_outlet(const struct ac_consumer *consumer)
+{
+	return ac_registration_is_outlet(consumer->entry);
+}
+
+/* Returns the kind as the field `kind` of Ask and Consumer has it. */
+static inline const char *ac_consumer_kind_name(const struct ac_consumer *consumer)
+{
+	return ac_consumer_is_outlet(consumer) ? "outlet" : consumer->kind->name;
+}
+
 /* Returns the offset up to which every event of the shard is finished. */
 static inline uint64_t ac_consumer_reached(const struct ac_consumer_shard *shard)
 {
@@ -423,6 +450,8 @@ void ac_claims_forget_replaced(struct ac_consumer *consumer);
 bool ac_consumer_join(struct ac_consumer_waiter *waiter);
 bool ac_consumer_poll(struct ac_consumer_waiter *waiter);
 bool ac_consumer_report(struct ac_consumer_waiter *waiter);
+/* Fills in the defaults. Returns false, with the call failed, if a field is invalid. */
+bool ac_consumer_check_join(Troupe__Consumers__Join *join, struct ac_call *call);
 /* Returns the session with this id. Returns NULL, with the call failed, if it has ended or belongs
  * to another caller. */
 struct ac_consumer_session *ac_consumer_session_find(
@@ -510,8 +539,38 @@ bool ac_finished_has(const struct ac_consumer *consumer, const struct pr_event *
 /* Takes the position at which a worker with this Join has found the projection's tables. */
 void ac_consumer_projection_set_position(
 	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position);
+/* Returns the stored position or, with `to`, the position after the delivery, as malloc'd text. */
+char *ac_consumer_projection_print(const struct ac_consumer *consumer, bool to);
 /* Marks a failing event to be parked (dead-lettered) with its next delivery. */
 void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_event *pending);
+
+/* ---- subscription.c ---- */
+/* Gives the Join of a subscription its database and generation. Returns false, with the call failed,
+ * if the cluster does not support subscriptions yet. */
+bool ac_subscription_check(
+	const struct ac_consumers *host, Troupe__Consumers__Join *join, struct ac_call *call);
+/* Makes a new consumer a subscription. It starts at `position` or, if that is empty, where the Join
+ * says. */
+void ac_subscription_begin(
+	struct ac_consumer *consumer, const Troupe__Consumers__Join *join, const char *position);
+/* Records the first position, which the search for the start has put into each shard's `origin`. */
+void ac_subscription_set_origin(struct ac_consumer *consumer);
+/* Continues from the entry's position, unless that belongs to another cluster. */
+void ac_subscription_resume(struct ac_consumer *consumer);
+/* The next two do nothing for a consumer that is no subscription. */
+/* Copies the `stored` offsets into the entry, which ac_subscription_run saves when that is due. */
+void ac_subscription_note_position(struct ac_consumer *consumer, bool delivered);
+/* Saves the position if that is due or, with `now`, at once. */
+void ac_subscription_run(struct ac_consumer *consumer, bool now);
+/* Executes an operator's Order. Returns false, with the call failed, if the verb does not apply. */
+bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struct ac_call *call);
+
+/* ---- outlet.c ---- */
+bool ac_outlet_add(struct ac_consumer_waiter *waiter);
+/* Returns the outlet with the call's name, or NULL. */
+struct ac_consumer *ac_outlet_find(const struct ac_consumer_waiter *waiter);
+/* Replaces the selection of a Join of KIND_OUTLET by that of the outlet. */
+void ac_outlet_fill_join(const Troupe__Consumers__Outlet *outlet, Troupe__Consumers__Join **join);
 
 /* ---- rebuild.c ---- */
 /* Advances a rebuild toward `caught_up`. Does nothing for live tables. */

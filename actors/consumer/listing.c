@@ -193,7 +193,7 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 	troupe__consumers__consumer__init(out);
 	ac_consumer_update_state(consumer);
 	out->name = consumer->entry->name;
-	out->kind = (char *)(uintptr_t)consumer->kind->name;
+	out->kind = (char *)(uintptr_t)ac_consumer_kind_name(consumer);
 	out->n_types = release->n_types;
 	out->types = release->types;
 	out->tag = release->tag;
@@ -213,6 +213,14 @@ static Troupe__Consumers__Consumer *listing_entry_of(
 	out->generation = consumer->entry->generation;
 	out->rebuilding = consumer->entry->rebuilding;
 	out->shard_count = ac_consumer_shard_count(consumer);
+	const Troupe__Consumers__Outlet *outlet = consumer->subscription.outlet;
+	if (outlet != NULL) {
+		out->url = outlet->url;
+		out->n_events = outlet->n_events;
+		out->events = outlet->events;
+		out->cloudevents = outlet->cloudevents;
+		out->connected = consumer->subscription.connected && consumer->session_count > 0;
+	}
 	listing_add_owners(consumer, out, arena);
 	listing_add_stop(consumer, out, arena);
 	return out;
@@ -226,7 +234,7 @@ bool ac_consumer_is_asked(
 		waiter->call->in.kind == TROUPE__KIND__KIND_QUERY && strcmp(waiter->name, ALL) == 0;
 	return ac_consumer_is_listed(consumer) &&
 	       (all || strcmp(consumer->entry->name, waiter->name) == 0) &&
-	       (ask->kind[0] == '\0' || strcmp(ask->kind, consumer->kind->name) == 0) &&
+	       (ask->kind[0] == '\0' || strcmp(ask->kind, ac_consumer_kind_name(consumer)) == 0) &&
 	       (ask->database[0] == '\0' || strcmp(ask->database, consumer->entry->database) == 0);
 }
 

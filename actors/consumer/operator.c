@@ -19,6 +19,10 @@ static struct ac_consumer *operator_next(
 static bool operator_fail_unknown(const struct ac_consumer_waiter *waiter)
 {
 	const Troupe__Consumers__Ask *ask = waiter->message;
+	if (strcmp(ask->kind, "outlet") == 0) {
+		return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
+			"there is no outlet \"%s\"; see troupe outlet list", waiter->name);
+	}
 	return ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_NOT_FOUND,
 		"no worker has joined as %s \"%s\"%s%s",
 		strcmp(ask->kind, "process") == 0      ? "the process manager"
@@ -67,6 +71,9 @@ bool ac_consumer_remove(struct ac_consumer_waiter *waiter)
 	for (struct ac_consumer *consumer = operator_next(waiter, NULL);
 		waiter->stage == 0 && consumer != NULL;
 		consumer = operator_next(waiter, consumer)) {
+		while (ac_consumer_is_outlet(consumer) && consumer->session_count > 0) {
+			ac_consumer_session_end(TAILQ_FIRST(&consumer->sessions), NULL);
+		}
 		if (consumer->session_count == 0) {
 			ac_claims_remove(consumer);
 			removed = true;
@@ -147,8 +154,9 @@ static bool operator_skip_in_projection(struct ac_consumer_waiter *waiter)
 	}
 	return parked ? ac_consumer_list(waiter)
 		      : ac_consumers_fail(waiter->call, TROUPE__CODE__CODE_REFUSED,
-				"projection %s has no failing event%s%s", waiter->name,
-				named ? " at " : "", ask->position);
+				"%s %s has no failing event%s%s",
+				strcmp(ask->kind, "outlet") == 0 ? "outlet" : "projection",
+				waiter->name, named ? " at " : "", ask->position);
 }
 
 static void operator_skipped(void *owner, const struct ac_call *call)
@@ -258,7 +266,7 @@ static struct ac_consumer_session *operator_choose(const struct ac_consumer_wait
 	bool known = false;
 	for (struct ac_consumer *consumer = operator_next(waiter, NULL); consumer != NULL;
 		consumer = operator_next(waiter, consumer)) {
-		if (!consumer->entry->projection) {
+		if (!consumer->entry->projection || consumer->entry->subscription != NULL) {
 			continue;
 		}
 		known = true;
@@ -287,10 +295,41 @@ static struct ac_consumer_session *operator_choose(const struct ac_consumer_wait
 	return best;
 }
 
+/* Returns true if the call names subscriptions or an outlet, and no projection with a database. */
+static bool operator_names_subscriptions(const struct ac_consumer_waiter *waiter)
+{
+	bool found = false;
+	for (struct ac_consumer *consumer = operator_next(waiter, NULL); consumer != NULL;
+		consumer = operator_next(waiter, consumer)) {
+		if (consumer->entry->projection && consumer->entry->subscription == NULL) {
+			return false;
+		}
+		found = found || consumer->entry->projection;
+	}
+	return found;
+}
+
+static bool operator_order_subscriptions(struct ac_consumer_waiter *waiter)
+{
+	const Troupe__Consumers__Ask *ask = waiter->message;
+	for (struct ac_consumer *consumer = operator_next(waiter, NULL);
+		waiter->stage == 0 && consumer != NULL;
+		consumer = operator_next(waiter, consumer)) {
+		if (consumer->entry->subscription != NULL &&
+			!ac_subscription_order(consumer, ask->verb, waiter->call)) {
+			return true;
+		}
+	}
+	return operator_list_when_saved(waiter);
+}
+
 bool ac_consumer_action(struct ac_consumer_waiter *waiter)
 {
 	if (waiter->session != NULL) {
 		return false;
+	}
+	if (operator_names_subscriptions(waiter)) {
+		return operator_order_subscriptions(waiter);
 	}
 	const Troupe__Consumers__Ask *ask = waiter->message;
 	struct ac_consumer_session *session = operator_choose(waiter);

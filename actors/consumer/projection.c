@@ -4,7 +4,8 @@
  * The projection's database holds its position, and `stored` is what the service believes that
  * position to be. Each worker has one delivery in flight, for the shards that it owns. An event
  * stays queued until its transaction has committed, so a delivery that fails or is lost needs no
- * undoing.
+ * undoing. Subscriptions and outlets get the same deliveries, and subscription.c keeps their
+ * position.
  */
 #include "actors/consumer/consumers_core.h"
 #include "proto/buffer_fields.h"
@@ -15,8 +16,7 @@
 #include "runtime/base/log.h"
 #include "runtime/base/text.h"
 
-#define EVENTS_MAX    2000u /* of a delivery, and one record more */
-#define EMPTY_MS      100u  /* between deliveries that only move the position */
+#define EMPTY_MS      100u /* between deliveries that only move the position */
 #define RETRY_MS      100u
 #define RETRY_MAX_MS  5000u
 #define ATTEMPTS      3u /* before an event is parked */
@@ -42,6 +42,7 @@ static void projection_rewind(struct ac_consumer *consumer)
 		projection_release(session);
 		session->voided = session->ticket != 0;
 		session->verify = true;
+		session->provisional = false;
 	}
 	for (uint32_t i = 0;
 		!consumer->projection.starting && i < ac_consumer_shard_count(consumer); i++) {
@@ -147,6 +148,10 @@ static void projection_run(struct ac_consumer *consumer)
 		consumer->positioned = true;
 		ac_consumer_wake(consumer);
 	}
+	if (start != NULL && consumer->entry->subscription != NULL) {
+		ac_subscription_set_origin(consumer);
+	}
+	ac_subscription_run(consumer, false);
 	for (uint32_t i = 0; consumer->joined && i < count; i++) {
 		struct ac_queued_event *pending = TAILQ_FIRST(&consumer->shards[i].queue);
 		for (; pending != NULL && consumer->failing > 0;
@@ -246,7 +251,8 @@ static bool projection_take_retry(struct ac_consumer_session *session)
 
 static bool projection_has_capacity(const struct ac_consumer_session *session)
 {
-	return session->flight_count < EVENTS_MAX && session->flight_bytes < AC_CONSUMER_WORK_BYTES;
+	return session->flight_count < session->join->max_events &&
+	       session->flight_bytes < AC_CONSUMER_WORK_BYTES;
 }
 
 /* Goes round the shards until none has a record whose causes are met. */
@@ -311,8 +317,7 @@ static bool projection_cut(struct ac_consumer *consumer)
 	return moves;
 }
 
-/* Returns the stored position or, with `to`, the position after the delivery, as malloc'd text. */
-static char *projection_print(const struct ac_consumer *consumer, bool to)
+char *ac_consumer_projection_print(const struct ac_consumer *consumer, bool to)
 {
 	uint32_t count = ac_consumer_shard_count(consumer);
 	struct projection_position position = projection_position_new(count, "");
@@ -337,8 +342,10 @@ static void projection_pack(struct ac_consumer_session *session, struct pr_buffe
 	delivery.park =
 		RT_MUST(malloc(session->flight_count * sizeof(Troupe__Consumers__Park *) + 1));
 	delivery.ticket = session->ticket;
-	delivery.from = projection_print(consumer, false);
-	delivery.to = projection_print(consumer, true);
+	delivery.more = ac_consumer_is_outlet(consumer) && !consumer->entry->paused &&
+			!projection_has_capacity(session);
+	delivery.from = ac_consumer_projection_print(consumer, false);
+	delivery.to = ac_consumer_projection_print(consumer, true);
 	delivery.shards = RT_MUST(calloc(count, sizeof(*delivery.shards)));
 	for (uint32_t i = 0; i < count; i++) {
 		if (consumer->shards[i].building) {
@@ -402,9 +409,10 @@ void ac_consumer_projection_park(struct ac_consumer *consumer, struct ac_queued_
 {
 	char label[AC_CONSUMER_LABEL];
 	ac_queued_event_label(pending, label);
-	rt_log(RT_LOG_WARN, "consumer", "projection %s parks %u:%llu, %s: %s",
-		consumer->entry->name, pending->event.shard,
-		(unsigned long long)pending->event.offset, label, pending->error);
+	rt_log(RT_LOG_WARN, "consumer", "%s %s %s %u:%llu, %s: %s", ac_consumer_kind_name(consumer),
+		consumer->entry->name, consumer->entry->subscription != NULL ? "skips" : "parks",
+		pending->event.shard, (unsigned long long)pending->event.offset, label,
+		pending->error);
 	pending->projection.park = true;
 	consumer->failing--;
 	ac_consumer_wake(consumer);
@@ -422,16 +430,23 @@ static void projection_event_failed(
 		char label[AC_CONSUMER_LABEL];
 		ac_queued_event_label(pending, label);
 		rt_log(RT_LOG_ERROR, "consumer",
-			"projection %s stops at %u:%llu, %s: %s; troupe projection skip %s parks "
-			"that event",
-			consumer->entry->name, pending->event.shard,
-			(unsigned long long)pending->event.offset, label, pending->error,
-			consumer->entry->name);
+			"%s %s stops at %u:%llu, %s: %s; troupe %s skip %s %s that event",
+			ac_consumer_kind_name(consumer), consumer->entry->name,
+			pending->event.shard, (unsigned long long)pending->event.offset, label,
+			pending->error, ac_consumer_kind_name(consumer), consumer->entry->name,
+			consumer->entry->subscription != NULL ? "skips" : "parks");
 	}
 }
 
+/* An outlet's next attempt goes to another node, if there is one. */
 static void projection_back_off(struct ac_consumer_session *session)
 {
+	struct ac_consumer *consumer = session->consumer;
+	if (ac_consumer_is_outlet(consumer)) {
+		TAILQ_REMOVE(&consumer->sessions, session, in_consumer);
+		TAILQ_INSERT_TAIL(&consumer->sessions, session, in_consumer);
+		consumer->subscription.connected = false;
+	}
 	session->retry_ms = ac_consumers_now_ms(session->consumer->host) +
 			    rt_backoff_ms(session->failures++, RETRY_MS, RETRY_MAX_MS);
 	session->verify = true;
@@ -464,13 +479,25 @@ static void projection_stale(struct ac_consumer_session *session, const char *po
 		}
 	}
 	projection_position_free(found);
+	ac_subscription_note_position(consumer, true);
 }
 
-static void projection_committed(struct ac_consumer_session *session, uint64_t parked)
+/* The node that has reached an outlet's destination stays its owner. */
+static void projection_keep_owner(struct ac_consumer_session *session)
 {
 	struct ac_consumer *consumer = session->consumer;
+	TAILQ_REMOVE(&consumer->sessions, session, in_consumer);
+	TAILQ_INSERT_HEAD(&consumer->sessions, session, in_consumer);
+	consumer->subscription.connected = true;
+}
+
+static void projection_committed(
+	struct ac_consumer_session *session, const Troupe__Consumers__Result *result)
+{
+	struct ac_consumer *consumer = session->consumer;
+	const bool delivered = session->flight_count > 0 || session->provisional;
 	consumer->done += session->flight_count;
-	consumer->parked = parked;
+	consumer->parked = result->parked;
 	consumer->projection.starting = false;
 	for (uint32_t i = 0; i < ac_consumer_shard_count(consumer); i++) {
 		const struct ac_consumer_shard *shard = &consumer->shards[i];
@@ -480,6 +507,14 @@ static void projection_committed(struct ac_consumer_session *session, uint64_t p
 	}
 	session->failures = 0;
 	consumer->projection.moved_ms = ac_consumers_now_ms(consumer->host);
+	if (ac_consumer_is_outlet(consumer)) {
+		projection_keep_owner(session);
+		session->provisional = result->provisional;
+		session->verify = session->verify || session->provisional;
+	}
+	if (!session->provisional) {
+		ac_subscription_note_position(consumer, delivered);
+	}
 }
 
 static void projection_result(
@@ -497,7 +532,10 @@ static void projection_result(
 	if (session->voided) {
 		/* Whatever became of it, the next delivery finds out. */
 	} else if (result->status == TROUPE__CONSUMERS__STATUS__STATUS_DONE) {
-		projection_committed(session, result->parked);
+		projection_committed(session, result);
+	} else if (session->provisional) {
+		projection_back_off(session);
+		ac_subscription_resume(session->consumer);
 	} else if (result->status == TROUPE__CONSUMERS__STATUS__STATUS_STALE) {
 		projection_stale(session, result->position);
 	} else if (result->event > 0 && result->event <= session->flight_count &&

@@ -44,8 +44,9 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 {
 	struct ac_consumer *consumer = session->consumer;
 	if (why != NULL) {
-		rt_log(RT_LOG_INFO, "consumer", "%s %s: worker %s %s", consumer->kind->name,
-			consumer->entry->name, session->join->worker, why);
+		rt_log(RT_LOG_INFO, "consumer", "%s %s: worker %s %s",
+			ac_consumer_kind_name(consumer), consumer->entry->name,
+			session->join->worker, why);
 	}
 	if (session->poll != NULL) {
 		(void)session_fail_ended(session->poll);
@@ -55,6 +56,9 @@ void ac_consumer_session_end(struct ac_consumer_session *session, const char *wh
 	TAILQ_REMOVE(&consumer->sessions, session, in_consumer);
 	consumer->session_count--;
 	consumer->kind->release(session);
+	if (session->provisional) {
+		ac_subscription_resume(consumer);
+	}
 	struct ac_consumer_session *other;
 	TAILQ_FOREACH (other, &consumer->sessions, in_consumer) {
 		other->share = 0;
@@ -136,8 +140,7 @@ static bool join_check_types(Troupe__Consumers__Join *join, struct ac_call *call
 	return true;
 }
 
-/* Fills in the defaults. Returns false, with the call failed, if a field is no good. */
-static bool join_check(Troupe__Consumers__Join *join, struct ac_call *call)
+bool ac_consumer_check_join(Troupe__Consumers__Join *join, struct ac_call *call)
 {
 	const uint32_t bad = TROUPE__CODE__CODE_BAD_REQUEST;
 	const struct {
@@ -157,8 +160,10 @@ static bool join_check(Troupe__Consumers__Join *join, struct ac_call *call)
 	join->version = join->version != 0 ? join->version : 1;
 	join->lease_ms = join->lease_ms != 0 ? join->lease_ms : LEASE_MS;
 	join->cause_wait_ms = join->cause_wait_ms != 0 ? join->cause_wait_ms : CAUSE_WAIT_MS;
+	join->max_events = join->max_events != 0 ? join->max_events : AC_CONSUMER_EVENTS_MAX;
 	if (join->kind != TROUPE__CONSUMERS__KIND__KIND_PROCESS &&
-		join->kind != TROUPE__CONSUMERS__KIND__KIND_PROJECTION) {
+		join->kind != TROUPE__CONSUMERS__KIND__KIND_PROJECTION &&
+		join->kind != TROUPE__CONSUMERS__KIND__KIND_OUTLET) {
 		return !ac_consumers_fail(
 			call, bad, "field kind: %d is not known", (int)join->kind);
 	}
@@ -166,6 +171,10 @@ static bool join_check(Troupe__Consumers__Join *join, struct ac_call *call)
 		return !ac_consumers_fail(call, bad,
 			"field lease_ms: is %u, but must be from %u to %u", join->lease_ms,
 			LEASE_MIN_MS, LEASE_MAX_MS);
+	}
+	if (join->max_events > AC_CONSUMER_EVENTS_MAX) {
+		return !ac_consumers_fail(call, bad, "a batch can have at most %u events, not %u",
+			AC_CONSUMER_EVENTS_MAX, join->max_events);
 	}
 	if (join->start_now && join->start_time_ms != 0) {
 		return !ac_consumers_fail(call, bad, "set start_now or start_time_ms, not both");
@@ -177,6 +186,13 @@ static bool join_check(Troupe__Consumers__Join *join, struct ac_call *call)
 			(unsigned long long)join->start_time_ms);
 	}
 	return join_check_types(join, call) && ac_readers_check(join, call);
+}
+
+/* An outlet gets all its events, whatever else the token of its node may read. */
+static struct rt_bytes session_permissions(
+	const struct ac_consumer *consumer, const struct pr_call *in)
+{
+	return ac_consumer_is_outlet(consumer) ? (struct rt_bytes){0} : in->position;
 }
 
 static struct ac_consumer_session *session_new(
@@ -192,7 +208,7 @@ static struct ac_consumer_session *session_new(
 	session->verify = true;
 	session->id = rt_random_next(&consumer->host->random) >> (64 - SESSION_BITS) | 1;
 	session->by = rt_bytes_dup(in->by);
-	ac_selection_init(&session->selection, join, in->position);
+	ac_selection_init(&session->selection, join, session_permissions(consumer, in));
 	ac_readers_init(session);
 	TAILQ_INIT(&session->retries);
 	TAILQ_INSERT_TAIL(&consumer->sessions, session, in_consumer);
@@ -229,6 +245,12 @@ static bool join_is_positioned(struct ac_consumer *consumer, struct ac_consumer_
 	if (!consumer->entry->projection) {
 		return consumer->positioned && !consumer->process.must_save;
 	}
+	if (join->subscription) {
+		if (consumer->entry->subscription == NULL) {
+			ac_subscription_begin(consumer, join, "");
+		}
+		return consumer->start == NULL;
+	}
 	bool unplaced =
 		!consumer->positioned && consumer->start == NULL && consumer->stream.gone == NULL;
 	if ((waiter->stage == 1 || unplaced) && join->problem[0] == '\0' && !join->outdated) {
@@ -247,10 +269,21 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 {
 	struct ac_call *call = waiter->call;
 	Troupe__Consumers__Join *join = waiter->message;
-	if (waiter->stage == 0) {
-		if (!join_check(join, call)) {
-			return true;
+	if (join->kind == TROUPE__CONSUMERS__KIND__KIND_OUTLET) {
+		const struct ac_consumer *outlet = ac_outlet_find(waiter);
+		if (outlet == NULL || !ac_consumer_is_listed(outlet)) {
+			return ac_consumers_fail(call, TROUPE__CODE__CODE_NOT_FOUND,
+				"there is no outlet \"%s\"", waiter->name);
 		}
+		ac_outlet_fill_join(outlet->subscription.outlet, &join);
+		waiter->message = join;
+	}
+	if ((waiter->stage == 0 || join->kind == TROUPE__CONSUMERS__KIND__KIND_OUTLET) &&
+		(!ac_consumer_check_join(join, call) ||
+			!ac_subscription_check(waiter->host, join, call))) {
+		return true;
+	}
+	if (waiter->stage == 0) {
 		struct ac_consumer_session *replaced = session_lookup(waiter, join->replaces);
 		if (replaced != NULL) {
 			ac_consumer_session_end(replaced, NULL);
@@ -279,6 +312,12 @@ bool ac_consumer_join(struct ac_consumer_waiter *waiter)
 	}
 	Troupe__Consumers__Joined joined = TROUPE__CONSUMERS__JOINED__INIT;
 	joined.session = session_new(consumer, waiter, release)->id;
+	joined.subscription = join->subscription;
+	joined.outlet = consumer->subscription.outlet;
+	if (joined.outlet != NULL) {
+		joined.created_ms = consumer->entry->created_ms;
+		joined.cluster = consumer->entry->subscription->cluster;
+	}
 	if (join->problem[0] != '\0') {
 		ac_consumers_keep_text(&consumer->error, rt_bytes_str(join->problem));
 	}
@@ -355,7 +394,8 @@ static void session_open_idle_stream(struct ac_consumer *consumer)
 	ac_selection_done(&selection);
 }
 
-/* A worker whose database fails gets no shards during its backoff, so that the others continue. */
+/* A worker whose database fails gets no shards during its backoff, so that the others continue. An
+ * outlet has one owner: the first session, in an order that projection.c keeps. */
 static void session_share_out(struct ac_consumer *consumer, const struct ac_consumer_session *best)
 {
 	uint64_t now = ac_consumers_now_ms(consumer->host);
@@ -364,7 +404,8 @@ static void session_share_out(struct ac_consumer *consumer, const struct ac_cons
 		if (session->release == best->release &&
 			ac_consumer_session_takes_events(session) &&
 			ac_selection_equal(&session->selection, &best->selection) &&
-			now >= session->retry_ms) {
+			now >= session->retry_ms &&
+			(consumer->owner_count == 0 || !ac_consumer_is_outlet(consumer))) {
 			consumer->owners[consumer->owner_count++] = session;
 			session->share = consumer->owner_count;
 		}
@@ -440,8 +481,9 @@ static void session_serve(struct ac_consumer_session *session)
 	if (session->action != NULL && session->action_ticket == 0) {
 		session_add_action(session, &bytes);
 	}
-	if (consumer->stream.open && consumer->stream.gone == NULL && !consumer->entry->paused &&
-		consumer->draining_ms == 0 && !session->leaving && ac_readers_are_ready(consumer)) {
+	if (consumer->stream.open && consumer->stream.gone == NULL &&
+		(!consumer->entry->paused || session->provisional) && consumer->draining_ms == 0 &&
+		!session->leaving && ac_readers_are_ready(consumer)) {
 		consumer->kind->deliver(session, &bytes);
 	}
 	work.number = bytes.size > 0 ? ++session->number : 0;
@@ -487,7 +529,8 @@ bool ac_consumer_poll(struct ac_consumer_waiter *waiter)
 	if (session == NULL) {
 		return true;
 	}
-	if (!rt_bytes_equal(session->selection.permissions, waiter->call->in.position)) {
+	if (!rt_bytes_equal(session->selection.permissions,
+		    session_permissions(session->consumer, &waiter->call->in))) {
 		return session_fail_ended(waiter->call); /* Another token has the name now. */
 	}
 	if (session->poll != NULL) {
@@ -515,7 +558,8 @@ bool ac_consumer_poll(struct ac_consumer_waiter *waiter)
 static bool report_is_saved(const struct ac_consumer_waiter *waiter)
 {
 	const struct ac_consumer *consumer = ac_consumers_find_process(waiter->host, waiter->name);
-	return consumer == NULL || consumer->process.saved >= waiter->goal ||
+	return ((consumer == NULL || consumer->process.saved >= waiter->goal) &&
+		       ac_claims_are_saved(waiter->host)) ||
 	       ac_consumers_now_ms(waiter->host) >= waiter->began_ms + LEAVE_MS;
 }
 
@@ -544,6 +588,7 @@ bool ac_consumer_report(struct ac_consumer_waiter *waiter)
 		return true;
 	}
 	ac_consumer_session_end(session, NULL);
+	ac_subscription_run(consumer, true);
 	waiter->stage = 1;
 	waiter->goal = consumer->process.finished;
 	return report_is_saved(waiter);

@@ -34,7 +34,7 @@ void ac_selection_init(struct ac_selection *selection, const Troupe__Consumers__
 	filter.types = join->types;
 	filter.n_types = join->n_types;
 	filter.tag = join->tag;
-	filter.notices = join->forgets && join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION;
+	filter.notices = join->forgets && join->kind != TROUPE__CONSUMERS__KIND__KIND_PROCESS;
 	filter.changes = join->changes && join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION;
 	*selection =
 		(struct ac_selection){pr_pack(&filter.base), rt_bytes_dup(permissions), join->json};
@@ -216,8 +216,8 @@ static void stream_answered(void *owner, const struct ac_call *call)
 	}
 	if (gone && stream->gone == NULL) {
 		ac_consumers_keep_text(&stream->gone, call->out.error);
-		rt_log(RT_LOG_ERROR, "consumer", "%s %s cannot continue: %s", consumer->kind->name,
-			consumer->entry->name, stream->gone);
+		rt_log(RT_LOG_ERROR, "consumer", "%s %s cannot continue: %s",
+			ac_consumer_kind_name(consumer), consumer->entry->name, stream->gone);
 	}
 }
 

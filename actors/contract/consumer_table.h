@@ -12,6 +12,7 @@
 
 #include <troupe/aggregate.h>
 
+#include "actors/contract/consumer_table.pb-c.h"
 #include "proto/wire.h"
 
 #define AC_CONSUMERS_TYPE       "$consumers"
@@ -28,6 +29,11 @@
 static inline bool ac_consumers_is_call(const struct pr_call *in)
 {
 	return rt_bytes_is(in->type, AC_CONSUMERS_TYPE);
+}
+
+static inline bool ac_registration_is_outlet(const Troupe__Consumer__Registration *entry)
+{
+	return entry->subscription != NULL && entry->subscription->outlet.len > 0;
 }
 
 extern const struct troupe_aggregate ac_consumer_table_aggregate;

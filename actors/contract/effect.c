@@ -119,8 +119,7 @@ static size_t effect_host_size(const char *host)
 	return size > 0 && host[size + 1] == ']' ? size + 2 : 0;
 }
 
-static rt_err effect_destination(
-	const char *url, char out[PS_QUEUE_MAX + 1], struct rt_errinfo *info)
+rt_err ac_effect_destination(const char *url, char out[PS_QUEUE_MAX + 1], struct rt_errinfo *info)
 {
 	RT_TRY(effect_check_url(url, info));
 	bool secure = url[4] != ':';
@@ -237,7 +236,7 @@ rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena, struct ps_
 		return rt_errinfo_set(
 			info, RT_E_TOOLARGE, "the effect is too large for a log record");
 	}
-	RT_TRY(effect_destination(effect->url, destination, info));
+	RT_TRY(ac_effect_destination(effect->url, destination, info));
 	RT_TRY(effect_check(effect, info));
 	out->queue = rt_bytes_str(destination);
 	out->command = rt_bytes_str(effect->command);

@@ -21,7 +21,7 @@
 #include "actors/contract/registry.h"
 
 /* The highest feature level that this build supports. Versions up to 0.7.0 have level 0. */
-#define AC_FEATURE_LEVEL 4u
+#define AC_FEATURE_LEVEL 5u
 
 enum ac_feature {
 	/* Every member reports its version, and refuses nodes and stores with an incompatible
@@ -39,6 +39,9 @@ enum ac_feature {
 	/* Commands may be sent together. This is gated because an older leader would ignore a lock, and
 	 * an older node would not check the permissions of the parts. */
 	AC_FEATURE_TOGETHER,
+	/* The cluster keeps the positions of subscriptions and outlets. This is gated because an older
+	 * leader would feed a subscription from the beginning, and sweep what an outlet still needs. */
+	AC_FEATURE_SUBSCRIPTIONS,
 	AC_FEATURES
 };
 

@@ -63,6 +63,9 @@ struct rt_bytes ac_effect_pack(const struct troupe_effect *effect, const uint32_
 /* Returns NULL if `line` is a valid "Name: value" header and not one that only the node may set.
  * Otherwise returns a description of the problem that quotes nothing of the line. */
 const char *ac_effect_check_header(const char *line);
+/* Validates an effect's URL, and writes its HOST:PORT in lower case to `out`. */
+RT_NODISCARD rt_err ac_effect_destination(
+	const char *url, char out[PS_QUEUE_MAX + 1], struct rt_errinfo *info);
 /* Validates a packed Effect, and fills in `queue`, `what`, `command` and `payload` of the timer
  * that stores it. Does not validate the payload. */
 RT_NODISCARD rt_err ac_effect_read(struct rt_bytes packed, struct rt_arena *arena,

@@ -38,7 +38,8 @@ static bool process_gets_event(
 {
 	struct rt_bytes rest = record->events;
 	struct ps_event event;
-	while (!ac_copy_is_by(record->by) && ps_record_next_event(&rest, &event)) {
+	while ((process->outlet || !ac_copy_is_by(record->by)) &&
+		ps_record_next_event(&rest, &event)) {
 		if (!ac_event_is_deleted(event.manifest) &&
 			(process->tag[0] == '\0' ||
 				ps_event_has_tag(&event, rt_bytes_str(process->tag)))) {
@@ -54,7 +55,7 @@ static bool process_may_repeat(
 	const Troupe__Sweeps__Process *process, const struct ps_record *record)
 {
 	struct pr_shard_offsets causes;
-	if (record->depends_on.size == 0 || record->command_id.size < 4 ||
+	if (process->outlet || record->depends_on.size == 0 || record->command_id.size < 4 ||
 		ps_get_u32(record->command_id.data) != ac_process_key(process->name) ||
 		pr_shard_offsets_parse(record->depends_on, UINT32_MAX, &causes) != NULL) {
 		return false;
@@ -82,8 +83,9 @@ const char *ac_plan_find_reader(
 	const struct ac_plan *plan, uint64_t offset, const struct ps_record *record)
 {
 	for (size_t i = 0; i < plan->request->n_processes; i++) {
-		if (process_awaits(plan->request->processes[i], plan->shard, offset, record)) {
-			return plan->request->processes[i]->name;
+		const Troupe__Sweeps__Process *process = plan->request->processes[i];
+		if (!process->outlet && process_awaits(process, plan->shard, offset, record)) {
+			return process->name;
 		}
 	}
 	return NULL;
@@ -113,14 +115,15 @@ static void survey_note_stops(struct ac_plan *plan, uint64_t offset, const struc
 	}
 }
 
-/* Returns the name of a process manager that may need the entity's records so far, or NULL. */
-static const char *survey_find_holder(const struct ac_plan *plan, struct rt_bytes type)
+/* Returns a process manager or an outlet that may need the entity's records so far, or NULL. */
+static const Troupe__Sweeps__Process *survey_find_holder(
+	const struct ac_plan *plan, struct rt_bytes type)
 {
 	for (size_t i = 0; i < plan->request->n_processes; i++) {
 		const Troupe__Sweeps__Process *process = plan->request->processes[i];
 		if (plan->stops[i].command != 0 ||
 			(plan->stops[i].event != 0 && process_follows(process, type))) {
-			return process->name;
+			return process;
 		}
 	}
 	return NULL;
@@ -192,12 +195,12 @@ static void survey_note_events(
 	struct ac_plan_entity *entity = ps_pid_table_put(&plan->entities, record->pid);
 	entity->rule = rule;
 	const uint64_t cut = survey_cut_at(plan, entity, offset, record);
-	const char *holder = cut != 0 ? survey_find_holder(plan, type) : NULL;
+	const Troupe__Sweeps__Process *holder = cut != 0 ? survey_find_holder(plan, type) : NULL;
 	if (holder != NULL) {
 		ac_plan_spare(plan, record->pid,
-			"process manager %s has not handled all earlier events; see `troupe "
-			"process list`",
-			holder);
+			"%s %s has not handled all earlier events; see `troupe %s list`",
+			holder->outlet ? "outlet" : "process manager", holder->name,
+			holder->outlet ? "outlet" : "process");
 	} else if (cut != 0) {
 		entity->cut = cut;
 		entity->cut_seq = record->boundary == PS_BOUNDARY_BEGINS ? record->first_seq : 0;

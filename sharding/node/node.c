@@ -310,6 +310,7 @@ static void open_consumer_service(struct sh_node *node)
 	const struct ac_consumers_options options = {.registry = node->registry,
 		.thread = rt_system_thread(node->system, node->shard_count % node->thread_count),
 		.shard_count = node->shard_count,
+		.cluster = node->self.cluster,
 		.meta_offset = consumers_meta_offset,
 		.seed = sh_node_random(),
 		.submit = node_submit,

@@ -21,6 +21,7 @@
 #include "actors/process/request.h"
 #include "actors/sweep/requests.h"
 #include "proto/pack.h"
+#include "proto/position.h"
 #include "proto/sweeps.pb-c.h"
 #include "proto/troupe.pb-c.h"
 #include "proto/validate.h"
@@ -214,8 +215,8 @@ static void sweep_job_ask_shards(struct sweep_job *job)
 
 /* ---- process managers ---- */
 
-static void sweep_job_add_process(struct sweep_job *job, const char *name, char *const *types,
-	size_t type_count, const char *tag)
+static Troupe__Sweeps__Process *sweep_job_add_process(struct sweep_job *job, const char *name,
+	char *const *types, size_t type_count, const char *tag)
 {
 	Troupe__Sweeps__Process *process = sweep_job_alloc(job, sizeof(*process));
 	troupe__sweeps__process__init(process);
@@ -226,6 +227,7 @@ static void sweep_job_add_process(struct sweep_job *job, const char *name, char 
 	/* NOLINTNEXTLINE(bugprone-sizeof-expression): an array of pointers */
 	RT_ARRAY_GROW(job->start.processes, job->process_cap, job->start.n_processes + 1);
 	job->start.processes[job->start.n_processes++] = process;
+	return process;
 }
 
 static void sweep_job_add_own_processes(struct sweep_job *job)
@@ -239,7 +241,7 @@ static void sweep_job_add_own_processes(struct sweep_job *job)
 			while ((*process)->types[count] != NULL) {
 				count++;
 			}
-			sweep_job_add_process(job, (*process)->name,
+			(void)sweep_job_add_process(job, (*process)->name,
 				(char *const *)(uintptr_t)(*process)->types, count,
 				(*process)->tag);
 		}
@@ -263,6 +265,10 @@ static void sweep_job_take_checkpoint(void *owner, const struct ac_call *call)
 
 static void sweep_job_read_checkpoint(struct sweep_job *job)
 {
+	while (job->checkpoints < job->start.n_processes &&
+		job->start.processes[job->checkpoints]->outlet) {
+		job->checkpoints++;
+	}
 	if (job->checkpoints == job->start.n_processes) {
 		sweep_job_ask_shards(job);
 	} else {
@@ -287,8 +293,17 @@ static void sweep_job_add_registered(
 			same = strcmp(other->types[k], first->types[k]) == 0;
 		}
 	}
-	sweep_job_add_process(job, entry->name, first->types, same ? first->n_types : 0,
-		same ? first->tag : NULL);
+	Troupe__Sweeps__Process *process = sweep_job_add_process(job, entry->name, first->types,
+		same ? first->n_types : 0, same ? first->tag : NULL);
+	if (entry->projection) {
+		const uint32_t count = job->sweeps->node->shard_count;
+		process->outlet = true;
+		process->offsets = sweep_job_alloc(job, count * sizeof(*process->offsets));
+		process->n_offsets =
+			pr_position_parse(entry->subscription->position, process->offsets, count)
+				? count
+				: 0;
+	}
 }
 
 static void sweep_job_take_registry(void *owner, const struct ac_call *call)
@@ -304,7 +319,8 @@ static void sweep_job_take_registry(void *owner, const struct ac_call *call)
 		const Troupe__Consumer__Registration *entry =
 			sweep_job_unpack(job, &troupe__consumer__registration__descriptor,
 				rt_bytes_of(value->data, value->len));
-		if (entry != NULL && !entry->projection && entry->n_releases > 0) {
+		if (entry != NULL && (!entry->projection || ac_registration_is_outlet(entry)) &&
+			entry->n_releases > 0) {
 			sweep_job_add_registered(job, entry);
 		}
 	}

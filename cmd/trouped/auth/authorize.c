@@ -325,6 +325,10 @@ static bool authorize_join(const struct check *check)
 {
 	Troupe__Consumers__Join *join =
 		authorize_parse(check->in, &troupe__consumers__join__descriptor);
+	if (join != NULL && join->kind == TROUPE__CONSUMERS__KIND__KIND_OUTLET) {
+		troupe__consumers__join__free_unpacked(join, NULL);
+		return authorize_verb(check, AC_MAY_EFFECTS);
+	}
 	bool met = join == NULL || join->kind == TROUPE__CONSUMERS__KIND__KIND_PROJECTION ||
 		   authorize_process(check, true);
 	for (size_t i = 0; met && join != NULL && i < join->n_types; i++) {
@@ -343,7 +347,7 @@ static bool authorize_consumer_command(const struct check *check)
 	if (rt_bytes_is(in->name, "Order") || rt_bytes_is(in->name, "Continue")) {
 		kind = rt_bytes_is(in->name, "Order") ? "projection" : "process";
 	}
-	bool met = (strcmp(kind, "projection") == 0 ||
+	bool met = (strcmp(kind, "projection") == 0 || strcmp(kind, "outlet") == 0 ||
 			   authorize_permission(check, AC_MAY_PROCESS, &in->id, 1)) &&
 		   (strcmp(kind, "process") == 0 ||
 			   authorize_permission(check, AC_MAY_PROJECTION, &in->id, 1));
@@ -357,7 +361,9 @@ static bool authorize_consumers(const struct check *check)
 	uint32_t some = check->principal->some;
 	struct rt_bytes name = in->name;
 	if (in->kind == TROUPE__KIND__KIND_COMMAND) {
-		return authorize_consumer_command(check);
+		/* An outlet reads any event, and sends it with the secrets of its destination. */
+		return rt_bytes_is(name, "Add") ? authorize_admin(check)
+						: authorize_consumer_command(check);
 	}
 	if (rt_bytes_is(name, "Join")) {
 		return authorize_join(check);
@@ -365,7 +371,7 @@ static bool authorize_consumers(const struct check *check)
 	/* These reach only a session that the same token has opened. */
 	if (rt_bytes_is(name, "Poll") || rt_bytes_is(name, "Report") || rt_bytes_is(name, "Step") ||
 		rt_bytes_is(name, "Record")) {
-		return authorize_verb(check, AC_MAY_FEED);
+		return td_principal_has(some, AC_MAY_EFFECTS) || authorize_verb(check, AC_MAY_FEED);
 	}
 	if (rt_bytes_is(name, "Wait")) {
 		return td_principal_has(some, AC_MAY_COMMAND) || authorize_process(check, false);
