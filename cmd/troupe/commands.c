@@ -57,6 +57,32 @@ const struct tr_command tr_commands[] = {
 		"--state file overrides it.\n"
 		"  troupe queue --push tcp://127.0.0.1:7490 --type account --from begin\n",
 		0, 0, TR_FLAG_CLIENT | TR_FLAG_FROM | TR_FLAG_FILTER | TR_FLAG_QUEUE, tr_queue},
+	{"outlet add", "NAME", "publish events to Kafka or to a webhook",
+		"Each entity's events arrive in order, and none is skipped. The nodes with the\n"
+		"role effects do the sending, so their --effects-allow must list the webhook's\n"
+		"host, or all brokers. Deleted entities pass --event and --tag too.\n"
+		"  troupe outlet add orders --to kafka://broker:9092/orders --type order\n"
+		"  troupe outlet add crm --to https://crm.example/events --event Placed,Paid\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_OUTLET | TR_FLAG_JSON, tr_outlet_add},
+	{"outlet list", "", "list the outlets with their state and lag",
+		"DONE counts the events since the coordinator last moved. WAITING counts only\n"
+		"the events that have been read ahead.\n",
+		0, 0, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+	{"outlet status", "NAME", "show an outlet's settings, nodes and position", "", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+	{"outlet pause", "NAME", "stop publishing until the outlet is resumed", "", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+	{"outlet resume", "NAME", "resume a paused outlet", "", 1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON,
+		tr_outlet},
+	{"outlet skip", "NAME", "leave out the event at which an outlet has stopped",
+		"The event is never published. It stays in the event log.\n", 1, 1,
+		TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+	{"outlet take-over", "NAME", "continue an outlet after a restore that lost no events",
+		"If the receiver has events that this cluster lacks, remove the outlet and add it\n"
+		"again instead.\n",
+		1, 1, TR_FLAG_CLIENT | TR_FLAG_JSON, tr_outlet},
+	{"outlet remove", "NAME", "stop an outlet and forget its position", "", 1, 1,
+		TR_FLAG_CLIENT, tr_outlet},
 	{"init", "python|typescript", "write a small project with tests",
 		"Writes into the current directory. It overwrites no file, and only adds to an\n"
 		"existing package.json.\n"

@@ -15,7 +15,7 @@ static const struct help_section {
 } help_sections[] = {
 	{"Development", {"init", "dev", "generate"}},
 	{"Entities", {"send", "query", "events", "state", "entities", "types", "describe"}},
-	{"Event feeds", {"feed", "queue"}},
+	{"Event feeds", {"feed", "queue", "outlet"}},
 	{"Projections and their views", {"view", "projection"}},
 	{"Process managers (sagas)", {"process"}},
 	{"Timers, schedules and effects (outbox)", {"timers", "schedule", "effects"}},

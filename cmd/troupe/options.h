@@ -115,6 +115,12 @@ struct tr_options {
 		bool insecure;
 	} queue;
 	struct {
+		struct tr_texts types, events;
+		const char *start;
+		uint64_t batch;
+		bool cloudevents;
+	} outlet;
+	struct {
 		bool shards, cancel, accept_loss;
 		uint64_t replication, moves_max, wait_ms, dead_after_s;
 	} cluster;
@@ -207,6 +213,7 @@ struct tr_command {
 #define TR_FLAG_TIMES     UINT64_C(0x80000000)  /* --limit */
 #define TR_FLAG_EFFECTS   UINT64_C(0x100000000) /* --parked --to --limit */
 #define TR_FLAG_PARKED    UINT64_C(0x200000000) /* --to --all */
+#define TR_FLAG_OUTLET    UINT64_C(0x400000000) /* --to --type --event --tag and others */
 #define TR_FLAG_DATABASE  UINT64_C(0x8000000000)
 #define TR_FLAG_REHEARSE  UINT64_C(0x10000000000)    /* its options, and arguments after "--" */
 #define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)     /* --wait DURATION */

@@ -404,6 +404,7 @@ static rt_err make_effects(struct server *server, struct rt_errinfo *info)
 		.secrets = config->secrets,
 		.authorities = config->authorities,
 		.limit = (uint32_t)config->limit,
+		.instance = server->instance,
 		.submit = server->config.writes ? submit_for_effects : NULL,
 		.arg = server,
 		.elsewhere = server->feed};

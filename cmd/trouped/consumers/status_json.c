@@ -1,10 +1,10 @@
 /* status_json.c - converts the consumers of workers and of the node to one JSON form, for the
  * status and for `troupe projection`. */
-#include <ctype.h>
 #include <string.h>
 #include <troupe/application.h>
 
 #include "actors/projection/event.h"
+#include "cmd/json_names.h"
 #include "cmd/text.h"
 #include "cmd/trouped/consumers/consumers_core.h"
 #include "proto/status_fields.h"
@@ -36,37 +36,10 @@ static json_t *listing_consumer_new(const char *name, const char *kind, const ch
 
 /* ---- of workers ---- */
 
-/* Sets the members of `from` under their names in lowerCamelCase, as the rest of STATUS has
- * them. */
-static json_t *listing_set_camel(json_t *to, json_t *from)
-{
-	const char *key;
-	json_t *value;
-	json_object_foreach(from, key, value)
-	{
-		char name[64];
-		size_t size = 0;
-		for (const char *at = key; *at != '\0' && size + 1 < sizeof(name); at++) {
-			bool joins = at[0] == '_' && at[1] != '\0';
-			at += joins;
-			name[size++] = (char)(joins ? toupper((unsigned char)*at) : *at);
-		}
-		name[size] = '\0';
-		(void)json_object_set(to, name, value);
-	}
-	return to;
-}
-
 static json_t *listing_of_worker(json_t *given, uint64_t fed_by, bool stale)
 {
-	json_t *one = listing_set_camel(listing_consumer_new("", "", "worker"), given);
-	json_t *owners = RT_MUST(json_array()), *owner;
-	size_t i;
-	json_array_foreach(json_object_get(given, PR_FIELD(owners)), i, owner)
-	{
-		(void)json_array_append_new(owners, listing_set_camel(json_object(), owner));
-	}
-	listing_set(one, PR_FIELD(owners), owners);
+	json_t *one = listing_consumer_new("", "", "worker");
+	(void)json_object_update_new(one, cmd_json_camel_case(given));
 	const char *event = cmd_text_of(one, PR_FIELD(stoppedEvent)),
 		   *error = cmd_text_of(one, PR_FIELD(error));
 	size_t size = strlen(event);

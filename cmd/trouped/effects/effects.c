@@ -7,6 +7,7 @@
 #include <sys/prctl.h>
 
 #include "cmd/trouped/effects/lease_poll.h"
+#include "cmd/trouped/effects/outlets/outlets.h"
 #include "runtime/base/assert.h"
 #include "runtime/tls/system_ca.h"
 
@@ -19,6 +20,7 @@ struct td_effects {
 	struct td_attempts tries;
 	struct td_effect_stats stats;
 	struct td_lease_poll poller;
+	struct td_outlets outlets;
 	uint32_t shard_count;
 
 	uv_thread_t thread;
@@ -43,7 +45,7 @@ static void effects_close(struct td_effects *effects)
 static void effects_on_ending(uv_timer_t *timer)
 {
 	struct td_effects *effects = timer->data;
-	if (!td_lease_poll_is_idle(&effects->poller) &&
+	if (!(td_lease_poll_is_idle(&effects->poller) && td_outlets_are_idle(&effects->outlets)) &&
 		uv_now(&effects->loop) < effects->deadline_ms) {
 		return;
 	}
@@ -53,6 +55,7 @@ static void effects_on_ending(uv_timer_t *timer)
 		return;
 	}
 	td_lease_poll_close(&effects->poller);
+	td_outlets_close(&effects->outlets);
 	effects_close(effects);
 }
 
@@ -60,6 +63,7 @@ static void effects_on_stop(uv_async_t *wakeup)
 {
 	struct td_effects *effects = wakeup->data;
 	td_lease_poll_stop(&effects->poller);
+	td_outlets_stop(&effects->outlets);
 	effects->deadline_ms = uv_now(&effects->loop) + FINISH_MS;
 	(void)uv_timer_start(&effects->ending, effects_on_ending, 0, POLL_MS);
 }
@@ -70,7 +74,10 @@ static void effects_run(void *arg)
 	(void)prctl(PR_SET_NAME, "effects");
 	uv_update_time(&effects->loop);
 	td_lease_poll_open(&effects->poller, effects->shard_count);
+	effects->outlets.transport = effects->poller.transport;
+	td_outlets_open(&effects->outlets);
 	(void)uv_run(&effects->loop, UV_RUN_DEFAULT);
+	td_outlets_done(&effects->outlets);
 }
 
 /* ---- life ---- */
@@ -121,6 +128,8 @@ static rt_err effects_configure(struct td_effects *effects,
 		.tries = &effects->tries,
 		.stats = &effects->stats,
 		.limit = options->limit};
+	effects->outlets = (struct td_outlets){
+		.loop = &effects->loop, .attempts = &effects->tries, .instance = options->instance};
 	if (options->submit == NULL) {
 		return td_transport_remote(
 			&effects->loop, options->elsewhere, &effects->poller.transport, info);

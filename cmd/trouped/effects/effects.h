@@ -3,13 +3,14 @@
  *
  * It leases due effects from the leaders of the shards, sends their HTTP requests, and reports the
  * results. It stores nothing: if the node dies, its leases expire and the leaders hand the effects
- * out again. A leased effect is called a task.
+ * out again. A leased effect is called a task. The same thread runs the outlets
+ * (cmd/trouped/effects/outlets/outlets.h).
  *
  * Threads:  the module has its own thread. Call new, start, stop and free from one thread, and
  *           td_effects_status from any.
  * Order:    stop while the node still serves calls; free after the node is closed.
  * Blocking: td_effects_stop waits up to 2 s for requests in flight, and half a second for the
- *           leaders to take back the other leases.
+ *           leaders to take back the other leases. A Kafka broker that hangs adds up to 6 s.
  */
 #ifndef CMD_TROUPED_EFFECTS_EFFECTS_H
 #define CMD_TROUPED_EFFECTS_EFFECTS_H
@@ -28,7 +29,8 @@ struct td_effects_options {
 	/* Paths of the secrets file (NULL for no secrets) and of the CA file (NULL for the system's
 	 * CAs). */
 	const char *secrets, *authorities;
-	uint32_t limit; /* maximum requests in flight to one destination */
+	uint32_t limit;       /* maximum requests in flight to one destination */
+	const char *instance; /* this node's name in the status of outlets */
 	/* Submits a call to the node in this process; the call may complete on any thread. NULL if
 	 * this process has no node. */
 	void (*submit)(void *arg, struct ac_call *call);

@@ -78,11 +78,60 @@ static const char *secrets_read_header(const struct cmd_config_line *line, struc
 	return NULL;
 }
 
+/* Any other property could break an outlet's guarantees, or lead it past the allowlist. */
+static bool secrets_is_kafka_property(struct rt_bytes name)
+{
+	static const char *const others[] = {"batch.size", "client.id", "compression.codec",
+		"compression.type", "linger.ms", "message.max.bytes"};
+	bool known = rt_bytes_has_prefix(name, "sasl.") || rt_bytes_has_prefix(name, "ssl.");
+	for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++) {
+		known = known || rt_bytes_is(name, others[i]);
+	}
+	return known;
+}
+
+static const char *secrets_read_kafka(
+	struct td_secrets *secrets, const struct cmd_config_line *line)
+{
+	const char *equals = strchr(line->value, '=');
+	if (secrets == NULL || secrets->to.port == TD_PORT_WEB) {
+		return "a line \"to = HOST:PORT\", with the broker's port, must come before "
+		       "Kafka's properties";
+	}
+	if (equals == NULL || secrets->kafka_count == ITEMS_MAX) {
+		return equals == NULL ? "expected kafka = PROPERTY=VALUE"
+				      : "a broker can have at most 16 properties";
+	}
+	const struct rt_bytes name =
+		rt_text_trim(rt_bytes_of(line->value, (size_t)(equals - line->value)));
+	const struct rt_bytes value = rt_text_trim(rt_bytes_str(equals + 1));
+	if (!secrets_is_kafka_property(name) || rt_bytes_is(name, "sasl.jaas.config")) {
+		return "the property must be librdkafka's sasl.* (such as sasl.mechanism, "
+		       "sasl.username and "
+		       "sasl.password), ssl.*, batch.size, client.id, compression.type, linger.ms "
+		       "or "
+		       "message.max.bytes; for TLS, begin the outlet's URL with kafka+ssl://";
+	}
+	if (strstr(equals, "${") != NULL && !line->quoted) {
+		return "variables are not expanded; if the value is meant as written, quote the "
+		       "whole property";
+	}
+	char *text = rt_text_format("%.*s=%.*s", RT_BYTES_ARG(name), RT_BYTES_ARG(value));
+	text[name.size] = '\0';
+	RT_ARRAY_GROW(secrets->kafka, secrets->kafka_cap, secrets->kafka_count + 1);
+	secrets->kafka[secrets->kafka_count++] =
+		(struct td_kafka_property){text, text + name.size + 1, line->number};
+	return NULL;
+}
+
 static const char *secrets_read_item(struct td_secrets *secrets, const struct cmd_config_line *line)
 {
+	if (strcasecmp(line->name, "kafka") == 0) {
+		return secrets_read_kafka(secrets, line);
+	}
 	bool key = strcasecmp(line->name, "key") == 0;
 	if (!key && strcasecmp(line->name, "header") != 0) {
-		return "a line must begin with \"to =\", \"header =\" or \"key =\"";
+		return "a line must begin with \"to =\", \"header =\", \"key =\" or \"kafka =\"";
 	}
 	if (secrets == NULL || secrets->count == ITEMS_MAX) {
 		return secrets == NULL
@@ -150,7 +199,7 @@ static rt_err secrets_read_line(struct cmd_config_file *lines, struct cmd_config
 	if (line->name == NULL) {
 		return RT_OK;
 	}
-	if (strcasecmp(line->name, "header") != 0) {
+	if (strcasecmp(line->name, "header") != 0 && strcasecmp(line->name, "kafka") != 0) {
 		(void)cmd_config_file_cut_semicolon(lines, line);
 	}
 	if (strcasecmp(line->name, "to") == 0) {
@@ -173,7 +222,7 @@ static rt_err secrets_read(const char *path, struct td_secrets **first, struct r
 	}
 	cmd_config_file_done(&lines);
 	for (const struct td_secrets *at = *first; err == RT_OK && at != NULL; at = at->next) {
-		if (at->count == 0) {
+		if (at->count + at->kafka_count == 0) {
 			err = rt_errinfo_set(info, RT_E_INVAL,
 				"%s:%u: no header or key follows this \"to\" line; each "
 				"destination needs its own",
@@ -355,6 +404,10 @@ void td_secrets_release(struct td_secrets *secrets)
 	for (uint32_t i = 0; i < secrets->count; i++) {
 		free(secrets->items[i].text);
 	}
+	for (uint32_t i = 0; i < secrets->kafka_count; i++) {
+		free(secrets->kafka[i].name);
+	}
+	free(secrets->kafka);
 	free(secrets->items);
 	free(secrets);
 }

@@ -6,6 +6,9 @@
  *   header = Authorization: Bearer ...
  *   key = whsec_...
  *
+ *   to = broker.example:9093
+ *   kafka = sasl.password=...
+ *
  * Threads:  one.
  * Memory:   secrets are reference-counted, so a request keeps its secrets while the file is
  *           reloaded.
@@ -29,7 +32,14 @@ struct td_secret {
 	const char *warning; /* why the header may contain a mistake; NULL if it looks right */
 };
 
-/* The secrets of one destination. */
+/* A property of librdkafka, for the outlets that publish to a broker. */
+struct td_kafka_property {
+	char *name;
+	const char *value; /* in the same allocation as the name */
+	unsigned line;
+};
+
+/* The secrets of one destination. They do not change, so any thread may read them. */
 struct td_secrets {
 	struct td_secrets *next;
 	uint32_t users;
@@ -38,6 +48,8 @@ struct td_secrets {
 	bool warned; /* a warning was logged that the host was called on another port */
 	struct td_secret *items;
 	uint32_t count, cap;
+	struct td_kafka_property *kafka;
+	uint32_t kafka_count, kafka_cap;
 };
 
 /* The loaded secrets file. A zeroed struct means that no file is configured. */

@@ -1,0 +1,312 @@
+/* outlet.c - troupe outlet: adds, lists and controls the outlets that publish events to Kafka and to
+ * webhooks. */
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+#include "actors/contract/consumer_table.h"
+#include "cmd/json_names.h"
+#include "cmd/text.h"
+#include "cmd/troupe/access/escape.h"
+#include "cmd/troupe/client.h"
+#include "cmd/troupe/commands.h"
+#include "cmd/troupe/format.h"
+#include "cmd/troupe/terminal.h"
+#include "proto/consumers.pb-c.h"
+#include "proto/pack.h"
+#include "proto/troupe.pb-c.h"
+#include "proto/validate.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/text.h"
+
+#define LINE       "%-20s %-15s %14s %10s %10s  %s"
+#define LOOK_MS    50u
+#define NO_NODE_MS 3000u /* nodes look for new outlets every second */
+
+/* Calls the consumer service about outlets. The caller frees *out, which is NULL after a failure. */
+static enum tr_exit outlet_call(const struct tr_options *options, const char *name,
+	const char *command, Troupe__Consumers__Ask *ask, Troupe__Consumers__Listing **out)
+{
+	ask->kind = cmd_text_field("outlet");
+	const struct rt_bytes payload = pr_pack(&ask->base);
+	struct troupe_call call =
+		tr_json_call(strcmp(command, "List") == 0 ? TROUPE_QUERY : TROUPE_COMMAND,
+			AC_CONSUMERS_TYPE, name, command, payload);
+	struct troupe_answer answer;
+	call.json = false;
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
+	*out = code == TR_DONE ? pr_validate_unpack_large(&troupe__consumers__listing__descriptor,
+					 NULL, tr_payload(&answer))
+			       : NULL;
+	if (code == TR_REFUSED) {
+		tr_terminal_error("refused: %s", answer.error);
+	}
+	troupe_answer_free(&answer);
+	rt_bytes_free(payload);
+	return code == TR_DONE && *out == NULL ? tr_client_malformed() : code;
+}
+
+/* ---- printing ---- */
+
+static void outlet_add_detail(struct pr_buffer *out, const char *label, const char *text)
+{
+	if (text[0] != '\0') {
+		tr_escape_printf(out, "  %-11s %s", label, text);
+		pr_buffer_str(out, "\n");
+	}
+}
+
+static void outlet_add_names(struct pr_buffer *out, const char *label, char **names, size_t count)
+{
+	struct pr_buffer list = {0};
+	for (size_t i = 0; i < count; i++) {
+		pr_buffer_printf(&list, "%s%s", i > 0 ? ", " : "", names[i]);
+	}
+	pr_buffer_add(&list, "", 1);
+	outlet_add_detail(out, label, list.data);
+	pr_buffer_clear(&list);
+}
+
+static void outlet_add_text(
+	struct pr_buffer *out, const Troupe__Consumers__Consumer *outlet, bool details)
+{
+	const bool is_well = strcmp(outlet->state, "running") == 0 && outlet->connected;
+	tr_escape_printf(out, LINE, outlet->name,
+		strcmp(outlet->state, "no worker") == 0 ? "no node" : outlet->state,
+		tr_format_integer(outlet->done).text, tr_format_integer(outlet->lag_events).text,
+		outlet->lag_events > 0 ? tr_format_time((double)outlet->lag_ms * 1000).text : "-",
+		outlet->url);
+	pr_buffer_str(out, "\n");
+	outlet_add_detail(out, "at", outlet->stopped_event);
+	outlet_add_detail(
+		out, is_well ? "last error" : "error", details || !is_well ? outlet->error : "");
+	if (details) {
+		outlet_add_names(out, "types", outlet->types, outlet->n_types);
+		outlet_add_names(out, "events", outlet->events, outlet->n_events);
+		outlet_add_detail(out, "tag", outlet->tag);
+		outlet_add_detail(out, "format", outlet->cloudevents ? "CloudEvents" : "");
+		for (size_t i = 0; i < outlet->n_owners; i++) {
+			outlet_add_detail(out,
+				outlet->owners[i]->shards > 0 ? "runs on" : "standby",
+				outlet->owners[i]->worker);
+		}
+		outlet_add_detail(out, "position", outlet->position);
+	}
+}
+
+/* The members are named in lowerCamelCase, as in the "consumers" of a node's status. */
+static void outlet_add_json(struct pr_buffer *out, const Troupe__Consumers__Consumer *outlet)
+{
+	struct pr_buffer text = {0};
+	pr_json_print_message(&outlet->base, &text);
+	json_t *given = cmd_json_take(&text), *named = cmd_json_camel_case(given);
+	char *line = json_dumps(named, JSON_COMPACT);
+	pr_buffer_printf(out, "%s\n", cmd_text_field(line));
+	free(line);
+	json_decref(named);
+	json_decref(given);
+}
+
+static void outlet_print(
+	const struct tr_options *options, const Troupe__Consumers__Listing *listing, bool details)
+{
+	struct pr_buffer out = {0};
+	if (!options->json) {
+		pr_buffer_printf(
+			&out, LINE "\n", "OUTLET", "STATE", "DONE", "WAITING", "OLDEST", "TO");
+	}
+	for (size_t i = 0; i < listing->n_consumers; i++) {
+		if (options->json) {
+			outlet_add_json(&out, listing->consumers[i]);
+		} else {
+			outlet_add_text(&out, listing->consumers[i], details);
+		}
+	}
+	(void)tr_print_text(&out);
+}
+
+/* ---- add ---- */
+
+/* Appends the comma-separated names of an option that may be repeated. */
+static void outlet_split(const struct tr_texts *texts, char ***names, size_t *count)
+{
+	for (uint32_t i = 0; i < texts->count; i++) {
+		const char *list = texts->at[i];
+		for (struct rt_bytes item; rt_text_next_item(&list, &item);) {
+			item = rt_text_trim(item);
+			*names = RT_MUST(realloc(*names, (*count + 1) * sizeof(**names)));
+			(*names)[(*count)++] = RT_MUST(strndup(rt_bytes_chars(item), item.size));
+		}
+	}
+}
+
+static void outlet_free_names(char **names, size_t count)
+{
+	for (size_t i = 0; i < count; i++) {
+		free(names[i]);
+	}
+	free(names);
+}
+
+static bool outlet_lists(char *const *names, size_t count, const char *name)
+{
+	while (count > 0 && strcmp(names[count - 1], name) != 0) {
+		count--;
+	}
+	return count > 0;
+}
+
+/* Returns true if one of the outlet's types has the event or, without `event`, is `type`. */
+static bool outlet_is_declared(const Troupe__Consumers__Outlet *outlet,
+	const Troupe__TypeList *declared, const char *type, const char *event)
+{
+	bool found = false;
+	for (size_t i = 0; !found && i < declared->n_types; i++) {
+		const Troupe__AggregateType *one = declared->types[i];
+		const bool followed = outlet->n_types == 0 ||
+				      outlet_lists(outlet->types, outlet->n_types, one->name);
+		found = event == NULL && strcmp(one->name, type) == 0;
+		for (size_t k = 0; event != NULL && followed && k < one->n_events; k++) {
+			found = found || strcmp(one->events[k]->name, event) == 0;
+		}
+	}
+	return found;
+}
+
+/* A misspelled filter would publish nothing, and raise no alert. */
+static enum tr_exit outlet_check_filter(
+	const struct tr_options *options, const Troupe__Consumers__Outlet *outlet)
+{
+	const struct troupe_call call = {.kind = TROUPE_TYPES, .expected = -1};
+	struct troupe_answer answer;
+	enum tr_exit code = tr_client_call_once(options, &call, &answer);
+	Troupe__TypeList *declared =
+		code == TR_DONE ? pr_validate_unpack_large(
+					  &troupe__type_list__descriptor, NULL, tr_payload(&answer))
+				: NULL;
+	troupe_answer_free(&answer);
+	if (declared == NULL) {
+		return code == TR_DONE ? tr_client_malformed() : code;
+	}
+	for (size_t i = 0; code == TR_DONE && i < outlet->n_types; i++) {
+		if (!outlet_is_declared(outlet, declared, outlet->types[i], NULL)) {
+			code = TR_FAIL(TR_USAGE,
+				"there is no type \"%s\"; see troupe types, or add --force if it "
+				"will be "
+				"deployed later",
+				outlet->types[i]);
+		}
+	}
+	for (size_t i = 0; code == TR_DONE && i < outlet->n_events; i++) {
+		if (!outlet_is_declared(outlet, declared, NULL, outlet->events[i])) {
+			code = TR_FAIL(TR_USAGE,
+				"none of the outlet's types has an event \"%s\"; see troupe "
+				"describe TYPE, "
+				"or add --force if it will be deployed later",
+				outlet->events[i]);
+		}
+	}
+	troupe__type_list__free_unpacked(declared, NULL);
+	return code;
+}
+
+/* Waits until a node has tried the new outlet's destination, and says so if that has failed. */
+static void outlet_await_connection(
+	const struct tr_options *options, Troupe__Consumers__Listing **listing)
+{
+	const uint64_t since_ms = rt_clock_now_ms();
+	Troupe__Consumers__Ask ask = TROUPE__CONSUMERS__ASK__INIT;
+	while ((*listing)->n_consumers > 0) {
+		const Troupe__Consumers__Consumer *outlet = (*listing)->consumers[0];
+		const uint64_t waited_ms = rt_clock_now_ms() - since_ms;
+		Troupe__Consumers__Listing *next = NULL;
+		if (outlet->connected || strcmp(outlet->state, "paused") == 0) {
+			return;
+		}
+		if (outlet->error[0] != '\0' ||
+			waited_ms >= (outlet->n_owners == 0 ? NO_NODE_MS : options->timeout_ms)) {
+			tr_terminal_error("the outlet is added, but does not publish yet: %s",
+				outlet->error[0] != '\0' ? outlet->error
+				: outlet->n_owners == 0 ? "no node has the role effects; start one "
+							  "with --effects-allow"
+							: "its destination has not responded");
+			return;
+		}
+		uv_sleep(LOOK_MS);
+		if (outlet_call(options, options->words[0], "List", &ask, &next) != TR_DONE) {
+			return;
+		}
+		troupe__consumers__listing__free_unpacked(*listing, NULL);
+		*listing = next;
+	}
+}
+
+enum tr_exit tr_outlet_add(const struct tr_options *options)
+{
+	Troupe__Consumers__Outlet outlet = TROUPE__CONSUMERS__OUTLET__INIT;
+	Troupe__Consumers__Ask ask = TROUPE__CONSUMERS__ASK__INIT;
+	Troupe__Consumers__Listing *listing = NULL;
+	const char *start = cmd_text_field(options->outlet.start);
+	if (options->to == NULL) {
+		return TR_FAIL(TR_USAGE,
+			"outlet add needs --to, such as --to kafka://broker:9092/events "
+			"or --to https://hooks.example/events");
+	}
+	outlet.url = cmd_text_field(options->to);
+	outlet.tag = cmd_text_field(options->tag);
+	outlet.start = cmd_text_field(strcmp(start, "beginning") == 0 ? "" : start);
+	outlet.cloudevents = options->outlet.cloudevents;
+	outlet.batch =
+		options->outlet.batch < UINT32_MAX ? (uint32_t)options->outlet.batch : UINT32_MAX;
+	outlet_split(&options->outlet.types, &outlet.types, &outlet.n_types);
+	outlet_split(&options->outlet.events, &outlet.events, &outlet.n_events);
+	ask.outlet = &outlet;
+	enum tr_exit code = options->force || outlet.n_types + outlet.n_events == 0
+				    ? TR_DONE
+				    : outlet_check_filter(options, &outlet);
+	code = code == TR_DONE ? outlet_call(options, options->words[0], "Add", &ask, &listing)
+			       : code;
+	if (listing != NULL) {
+		outlet_await_connection(options, &listing);
+		outlet_print(options, listing, false);
+	}
+	troupe__consumers__listing__free_unpacked(listing, NULL);
+	outlet_free_names(outlet.types, outlet.n_types);
+	outlet_free_names(outlet.events, outlet.n_events);
+	return code;
+}
+
+/* ---- the other subcommands ---- */
+
+enum tr_exit tr_outlet(const struct tr_options *options)
+{
+	static const struct {
+		const char *verb, *command;
+	} commands[] = {{"list", "List"}, {"status", "List"}, {"pause", "Pause"},
+		{"resume", "Resume"}, {"skip", "Skip"}, {"take-over", "Order"},
+		{"remove", "Remove"}};
+	const char *verb = strchr(options->command->name, ' ') + 1;
+	const char *name = options->word_count > 0 ? options->words[0] : "all";
+	const bool details = strcmp(verb, "status") == 0;
+	Troupe__Consumers__Ask ask = TROUPE__CONSUMERS__ASK__INIT;
+	Troupe__Consumers__Listing *listing = NULL;
+	size_t i = 0;
+	while (i + 1 < sizeof(commands) / sizeof(commands[0]) &&
+		strcmp(commands[i].verb, verb) != 0) {
+		i++;
+	}
+	ask.verb = cmd_text_field(strcmp(commands[i].command, "Order") == 0 ? verb : "");
+	enum tr_exit code = outlet_call(options, name, commands[i].command, &ask, &listing);
+	if (listing != NULL && strcmp(verb, "remove") == 0) {
+		struct pr_buffer line = {0};
+		tr_add_json_string(&line, "{\"removed\":", name);
+		pr_buffer_str(&line, "}");
+		(void)tr_print_line(&line);
+	} else if (listing != NULL && details && listing->n_consumers == 0) {
+		code = TR_FAIL(TR_USAGE, "there is no outlet \"%s\"; see troupe outlet list", name);
+	} else if (listing != NULL) {
+		outlet_print(options, listing, details);
+	}
+	troupe__consumers__listing__free_unpacked(listing, NULL);
+	return code;
+}

@@ -1,0 +1,110 @@
+/* kafka.c - the sink for Kafka: hands each job to a thread of its own, because librdkafka's calls
+ * for transactions block. */
+#include <stdlib.h>
+#include <sys/prctl.h>
+
+#include "cmd/trouped/effects/outlets/kafka_producer.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/container.h"
+
+struct kafka_sink {
+	struct td_sink sink;
+	struct td_secrets_file *secrets_file;
+	struct td_kafka_producer producer; /* belongs to the thread */
+	uv_thread_t thread;
+	uv_sem_t started; /* posted for each job, and for the close */
+	uv_async_t finished;
+	/* These two are handed over by `started` and `is_finished`. No job means that the thread ends. */
+	struct td_sink_job *job;
+	struct td_secrets *secrets;
+	_Atomic bool is_finished;
+};
+
+static void kafka_sink_run(void *arg)
+{
+	struct kafka_sink *kafka = arg;
+	(void)prctl(PR_SET_NAME, "outlet");
+	for (bool ends = false; !ends;) {
+		uv_sem_wait(&kafka->started);
+		ends = kafka->job == NULL;
+		if (ends) {
+			td_kafka_producer_done(&kafka->producer);
+		} else {
+			td_kafka_producer_run(&kafka->producer, kafka->job, kafka->secrets);
+		}
+		kafka->is_finished = true;
+		(void)uv_async_send(&kafka->finished);
+	}
+}
+
+static void kafka_sink_on_finished(uv_async_t *handle)
+{
+	struct kafka_sink *kafka = handle->data;
+	struct td_sink_job *job = kafka->job;
+	if (!atomic_exchange(&kafka->is_finished, false)) {
+		return;
+	}
+	if (job == NULL) {
+		uv_thread_join(&kafka->thread);
+		uv_sem_destroy(&kafka->started);
+		td_handle_close_and_free(handle);
+		return;
+	}
+	td_secrets_release(kafka->secrets);
+	kafka->secrets = NULL;
+	kafka->job = NULL;
+	job->done(job);
+}
+
+/* The secrets may be filed under any of the URL's brokers. */
+static void kafka_sink_start(struct td_sink *sink, struct td_sink_job *job)
+{
+	struct kafka_sink *kafka = RT_CONTAINER(sink, struct kafka_sink, sink);
+	const struct ac_outlet_url *url = &kafka->producer.access.url;
+	td_secrets_file_refresh(kafka->secrets_file);
+	for (uint32_t i = 0; kafka->secrets == NULL && i < url->host_count; i++) {
+		struct td_target target;
+		if (td_target_read(rt_bytes_str(url->hosts[i]), &target) == NULL) {
+			kafka->secrets = td_secrets_acquire(kafka->secrets_file, &target);
+		}
+	}
+	kafka->job = job;
+	kafka->producer.cancelled = false;
+	uv_sem_post(&kafka->started);
+}
+
+static void kafka_sink_describe(struct td_sink *sink, char out[TD_SINK_ERROR_BYTES])
+{
+	td_kafka_last_error(&RT_CONTAINER(sink, struct kafka_sink, sink)->producer.access, out);
+}
+
+static void kafka_sink_cancel(struct td_sink *sink)
+{
+	RT_CONTAINER(sink, struct kafka_sink, sink)->producer.cancelled = true;
+}
+
+static void kafka_sink_close(struct td_sink *sink)
+{
+	uv_sem_post(&RT_CONTAINER(sink, struct kafka_sink, sink)->started);
+}
+
+struct td_sink *td_kafka_open(const struct td_sink_options *options)
+{
+	struct kafka_sink *kafka = RT_MUST(calloc(1, sizeof(*kafka)));
+	kafka->sink = (struct td_sink){
+		kafka_sink_start, kafka_sink_describe, kafka_sink_cancel, kafka_sink_close};
+	kafka->secrets_file = &options->outlets->attempts->secrets;
+	td_kafka_producer_init(&kafka->producer, options);
+	bool made = uv_sem_init(&kafka->started, 0) == 0 &&
+		    uv_async_init(
+			    options->outlets->loop, &kafka->finished, kafka_sink_on_finished) == 0;
+	RT_ASSERT(made);
+	kafka->finished.data = kafka;
+	if (uv_thread_create(&kafka->thread, kafka_sink_run, kafka) != 0) {
+		td_kafka_producer_done(&kafka->producer);
+		uv_sem_destroy(&kafka->started);
+		td_handle_close_and_free(&kafka->finished);
+		return NULL;
+	}
+	return &kafka->sink;
+}

@@ -1,0 +1,243 @@
+/* kafka_client.c - librdkafka's configuration, and the callbacks that check and watch its
+ * connections. */
+#include "cmd/trouped/effects/outlets/kafka_client.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <syslog.h>
+
+#include "runtime/base/assert.h"
+#include "runtime/base/descriptors.h"
+#include "runtime/base/log.h"
+#include "runtime/base/text.h"
+
+struct kafka_setting {
+	const char *name, *value;
+};
+
+/* The secrets file may override only some of these; secrets.c has that list. */
+static const struct kafka_setting producer_settings[] = {
+	/* Bounds how long readers wait for the transaction of an outlet that has no node left. */
+	{"transaction.timeout.ms", "30000"},
+	/* The partitioner of Java's producer, so that topics with the same keys can be joined. */
+	{"partitioner", "murmur2_random"}, {"delivery.report.only.error", "true"},
+	{"queue.buffering.max.kbytes", "32768"},
+	/* A transaction that begins right after a commit must usually be retried once. */
+	{"retry.backoff.ms", "5"}, {NULL, NULL}};
+static const struct kafka_setting consumer_settings[] = {{"enable.auto.commit", "false"},
+	/* Makes the broker finish a pending transaction before it returns the group's offset. */
+	{"isolation.level", "read_committed"}, {NULL, NULL}};
+static const struct kafka_setting shared_settings[] = {{"client.id", "troupe"},
+	{"allow.auto.create.topics", "false"}, {"socket.nagle.disable", "true"},
+	{"socket.keepalive.enable", "true"}, {"reconnect.backoff.max.ms", "1000"},
+	{"ssl.endpoint.identification.algorithm", "https"}, {NULL, NULL}};
+
+/* ---- callbacks, on librdkafka's threads ---- */
+
+/* librdkafka reports a connection that the allowlist has barred too, but only as "Permission
+ * denied". */
+static void kafka_note_error(struct td_kafka_access *access, const char *text, bool barred)
+{
+	pthread_mutex_lock(&access->lock);
+	if (barred || !access->barred) {
+		snprintf(access->error, sizeof(access->error), "%s", text);
+		access->barred = barred;
+	}
+	pthread_mutex_unlock(&access->lock);
+}
+
+static void kafka_on_log(
+	const rd_kafka_t *client, int level, const char *facility, const char *text)
+{
+	struct td_kafka_access *access = td_kafka.opaque(client);
+	const char *after_thread = strncmp(text, "[thrd:", 6) == 0 ? strstr(text, "]: ") : NULL;
+	text = after_thread != NULL ? after_thread + 3 : text;
+	rt_log(RT_LOG_DEBUG, "outlet", "%s: %s: %s", access->id, facility, text);
+	if (level <= LOG_ERR && strcmp(facility, "FAIL") == 0) {
+		kafka_note_error(access, text, false);
+	}
+}
+
+static int kafka_on_socket(int family, int type, int protocol, void *arg)
+{
+	(void)arg;
+	return rt_descriptors_socket(family, type, protocol);
+}
+
+/* Returns NULL if the broker may be called at this address, and otherwise why not. */
+static const char *kafka_check_broker(
+	const struct td_kafka_access *access, const char *broker, const struct sockaddr *address)
+{
+	struct td_target target;
+	struct td_ip ip;
+	char bracketed[TD_TARGET_TEXT];
+	const char *port = strrchr(broker, ':');
+	if (port != NULL && strchr(broker, ':') != port && broker[0] != '[') {
+		snprintf(bracketed, sizeof(bracketed), "[%.*s]%s", (int)(port - broker), broker,
+			port);
+		broker = bracketed;
+	}
+	if (td_target_read(rt_bytes_str(broker), &target) != NULL ||
+		!td_target_is_one_host(&target) || !td_allowlist_has(access->allow, &target)) {
+		return "is not in --effects-allow";
+	}
+	if (address == NULL) {
+		return NULL;
+	}
+	if (!td_ip_of_socket(address, &ip) ||
+		!td_allowlist_has_address(access->allow, &target, &ip)) {
+		return "has an address that is not public, and that is not in --effects-allow";
+	}
+	return access->sends_plain_password && td_ip_is_public(&ip)
+		       ? "has a public address, so SASL needs kafka+ssl://"
+		       : NULL;
+}
+
+/* `broker` is HOST:PORT, also of the brokers that the first one has named. */
+static int kafka_on_connect(
+	int fd, const struct sockaddr *address, int size, const char *broker, void *arg)
+{
+	const char *wrong = kafka_check_broker(arg, broker, address);
+	if (wrong != NULL) {
+		char text[TD_SINK_ERROR_BYTES];
+		snprintf(text, sizeof(text), "the broker %s %s", broker, wrong);
+		kafka_note_error(arg, text, true);
+		return EACCES;
+	}
+	return connect(fd, address, (socklen_t)size) == 0 || errno == EINPROGRESS ? 0 : errno;
+}
+
+/* ---- settings ---- */
+
+static rt_err kafka_set(
+	rd_kafka_conf_t *conf, const char *name, const char *value, struct rt_errinfo *info)
+{
+	char why[256];
+	return td_kafka.conf_set(conf, name, value, why, sizeof(why)) == RD_KAFKA_CONF_OK
+		       ? RT_OK
+		       : rt_errinfo_set(info, RT_E_INVAL, "librdkafka rejects %s: %s", name, why);
+}
+
+static rt_err kafka_set_all(
+	rd_kafka_conf_t *conf, const struct kafka_setting *settings, struct rt_errinfo *info)
+{
+	for (; settings->name != NULL; settings++) {
+		RT_TRY(kafka_set(conf, settings->name, settings->value, info));
+	}
+	return RT_OK;
+}
+
+static rt_err kafka_set_brokers(
+	rd_kafka_conf_t *conf, const struct td_kafka_access *access, struct rt_errinfo *info)
+{
+	char list[AC_OUTLET_BROKERS_MAX * (PS_QUEUE_MAX + 1) + 1];
+	size_t size = 0;
+	for (uint32_t i = 0; i < access->url.host_count; i++) {
+		const char *broker = access->url.hosts[i];
+		const char *wrong = kafka_check_broker(access, broker, NULL);
+		if (wrong != NULL) {
+			return rt_errinfo_set(info, RT_E_INVAL, "the broker %s %s", broker, wrong);
+		}
+		size += (size_t)snprintf(
+			list + size, sizeof(list) - size, "%s%s", i > 0 ? "," : "", broker);
+	}
+	return kafka_set(conf, "bootstrap.servers", list, info);
+}
+
+/* librdkafka's own error would quote the value. */
+static rt_err kafka_set_secrets(rd_kafka_conf_t *conf, struct td_kafka_access *access,
+	const struct td_secrets *secrets, struct rt_errinfo *info)
+{
+	static const char *const protocols[2][2] = {
+		{"plaintext", "sasl_plaintext"}, {"ssl", "sasl_ssl"}};
+	bool sasl = false;
+	for (uint32_t i = 0; secrets != NULL && i < secrets->kafka_count; i++) {
+		const struct td_kafka_property *property = &secrets->kafka[i];
+		sasl = sasl || strncmp(property->name, "sasl.", strlen("sasl.")) == 0;
+		if (kafka_set(conf, property->name, property->value, NULL) != RT_OK) {
+			return rt_errinfo_set(info, RT_E_INVAL,
+				"--effects-secrets, line %u: librdkafka does not know this "
+				"property, or "
+				"rejects its value",
+				property->line);
+		}
+	}
+	access->sends_plain_password = sasl && !access->url.tls;
+	return kafka_set(conf, "security.protocol", protocols[access->url.tls][sasl], info);
+}
+
+static rt_err kafka_configure(rd_kafka_conf_t *conf, struct td_kafka_access *access,
+	const struct td_secrets *secrets, bool produces, struct rt_errinfo *info)
+{
+	td_kafka.conf_set_opaque(conf, access);
+	td_kafka.conf_set_log_cb(conf, kafka_on_log);
+	td_kafka.conf_set_socket_cb(conf, kafka_on_socket);
+	td_kafka.conf_set_connect_cb(conf, kafka_on_connect);
+	RT_TRY(kafka_set_brokers(conf, access, info));
+	RT_TRY(kafka_set_all(conf, shared_settings, info));
+	RT_TRY(kafka_set_all(conf, produces ? producer_settings : consumer_settings, info));
+	RT_TRY(kafka_set(conf, produces ? "transactional.id" : "group.id", access->id, info));
+	if (access->url.tls && access->authorities != NULL) {
+		RT_TRY(kafka_set(conf, "ssl.ca.location", access->authorities, info));
+	}
+	return kafka_set_secrets(conf, access, secrets, info);
+}
+
+rt_err td_kafka_client_new(struct td_kafka_access *access, const struct td_secrets *secrets,
+	void (*on_failed_record)(rd_kafka_t *, const rd_kafka_message_t *, void *),
+	rd_kafka_t **out, struct rt_errinfo *info)
+{
+	const bool produces = on_failed_record != NULL;
+	char why[256];
+	RT_TRY(td_kafka_load(info));
+	rd_kafka_conf_t *conf = RT_MUST(td_kafka.conf_new());
+	if (produces) {
+		td_kafka.conf_set_dr_msg_cb(conf, on_failed_record);
+	}
+	rt_err err = kafka_configure(conf, access, secrets, produces, info);
+	if (err == RT_OK) {
+		*out = td_kafka.new(
+			produces ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, conf, why, sizeof(why));
+		err = *out != NULL ? RT_OK
+				   : rt_errinfo_set(
+					     info, RT_E_INVAL, "cannot create the client: %s", why);
+	}
+	if (err != RT_OK) {
+		td_kafka.conf_destroy(conf);
+	}
+	return err;
+}
+
+/* ---- life ---- */
+
+void td_kafka_access_init(struct td_kafka_access *access, const struct td_sink_options *options)
+{
+	const struct td_attempts *attempts = options->outlets->attempts;
+	*access = (struct td_kafka_access){.url = *options->url,
+		.allow = &attempts->allow,
+		.authorities = attempts->authorities};
+	snprintf(access->id, sizeof(access->id), "troupe.%s.%" PRIu64, options->name,
+		options->joined->created_ms);
+	pthread_mutex_init(&access->lock, NULL);
+}
+
+void td_kafka_access_done(struct td_kafka_access *access)
+{
+	pthread_mutex_destroy(&access->lock);
+}
+
+void td_kafka_last_error(struct td_kafka_access *access, char out[TD_SINK_ERROR_BYTES])
+{
+	pthread_mutex_lock(&access->lock);
+	memcpy(out, access->error, sizeof(access->error));
+	pthread_mutex_unlock(&access->lock);
+}
+
+void td_kafka_clear_error(struct td_kafka_access *access)
+{
+	pthread_mutex_lock(&access->lock);
+	access->error[0] = '\0';
+	access->barred = false;
+	pthread_mutex_unlock(&access->lock);
+}

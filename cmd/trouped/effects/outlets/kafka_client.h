@@ -1,0 +1,46 @@
+/*
+ * kafka_client.h - creates librdkafka's clients for one outlet: with its brokers, TLS and SASL, and
+ * with the allowlist of effects checked at every connection.
+ *
+ * Threads:  the outlet's thread creates the clients. librdkafka's threads call back into this
+ *           module, and any thread may call td_kafka_last_error.
+ */
+#ifndef CMD_TROUPED_EFFECTS_OUTLETS_KAFKA_CLIENT_H
+#define CMD_TROUPED_EFFECTS_OUTLETS_KAFKA_CLIENT_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "cmd/trouped/effects/outlets/kafka_library.h"
+#include "cmd/trouped/effects/outlets/sink.h"
+
+/* What the clients of one outlet share. It must outlive them. */
+struct td_kafka_access {
+	struct ac_outlet_url url;
+	char id[96]; /* the transactional.id, and the name of the consumer group */
+	const struct td_allowlist *allow;
+	const char *authorities;
+	_Atomic bool sends_plain_password; /* SASL without TLS */
+
+	pthread_mutex_t lock;
+	char error[TD_SINK_ERROR_BYTES]; /* the last error of a connection; guarded by the lock */
+	bool barred; /* that error came from the allowlist; guarded by the lock */
+};
+
+void td_kafka_access_init(struct td_kafka_access *access, const struct td_sink_options *options);
+void td_kafka_access_done(struct td_kafka_access *access);
+
+/* Creates the transactional producer or, if `on_failed_record` is NULL, a consumer of the outlet's
+ * group. `on_failed_record` is librdkafka's dr_msg_cb, and gets `access` as its last argument.
+ * `secrets` may be NULL. Returns RT_E_INVAL if a broker is not allowed, or a setting is invalid. */
+RT_NODISCARD rt_err td_kafka_client_new(struct td_kafka_access *access,
+	const struct td_secrets *secrets,
+	void (*on_failed_record)(rd_kafka_t *, const rd_kafka_message_t *, void *),
+	rd_kafka_t **out, struct rt_errinfo *info);
+
+/* Copies the last error of a connection, or "". librdkafka's own calls mostly report a timeout, and
+ * this is its cause. */
+void td_kafka_last_error(struct td_kafka_access *access, char out[TD_SINK_ERROR_BYTES]);
+void td_kafka_clear_error(struct td_kafka_access *access);
+
+#endif

@@ -1,0 +1,370 @@
+/* kafka_producer.c - connects to Kafka, finds the outlet's position there, and turns deliveries
+ * into transactions. */
+#include "cmd/trouped/effects/outlets/kafka_producer.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/contract/sweep_calls.h"
+#include "cmd/text.h"
+#include "proto/position.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/container.h"
+
+#define SLICE_MS       100    /* between looks at `cancelled`, in the calls that can be resumed */
+#define WAIT_MS        15000u /* for all slices of such a call */
+#define CALL_MS        5000   /* for the other calls */
+#define ABORT_MS       1000
+#define TRANSACTION_MS 250u /* while catching up, a transaction takes deliveries for so long */
+#define CAREFUL_MS     30000u
+#define FIXED_FIELDS   6u /* of a record, beside the headers of its attributes */
+
+/* ---- errors ---- */
+
+static rt_err producer_fail(struct td_kafka_producer *producer, const char *step, const char *why,
+	struct rt_errinfo *info)
+{
+	char cause[TD_SINK_ERROR_BYTES];
+	td_kafka_last_error(&producer->access, cause);
+	return rt_errinfo_set(info, RT_E_IO, "cannot %s: %s", step, cause[0] != '\0' ? cause : why);
+}
+
+static rt_err producer_check_code(struct td_kafka_producer *producer, const char *step,
+	rd_kafka_resp_err_t code, struct rt_errinfo *info)
+{
+	return code == RD_KAFKA_RESP_ERR_NO_ERROR
+		       ? RT_OK
+		       : producer_fail(producer, step, td_kafka.err2str(code), info);
+}
+
+/* Frees `error`, which is NULL after a success. */
+static rt_err producer_check(struct td_kafka_producer *producer, const char *step,
+	rd_kafka_error_t *error, struct rt_errinfo *info)
+{
+	if (error == NULL) {
+		return RT_OK;
+	}
+	rt_err err = producer_fail(producer, step, td_kafka.error_string(error), info);
+	td_kafka.error_destroy(error);
+	return err;
+}
+
+static bool producer_may_wait(const struct td_kafka_producer *producer, uint64_t since_ms)
+{
+	return !producer->cancelled && rt_clock_now_ms() - since_ms < WAIT_MS;
+}
+
+static void producer_note_rejection(
+	struct td_kafka_producer *producer, rd_kafka_resp_err_t err, uint32_t number, size_t size)
+{
+	if ((err == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE ||
+		    err == RD_KAFKA_RESP_ERR_RECORD_LIST_TOO_LARGE ||
+		    err == RD_KAFKA_RESP_ERR_INVALID_RECORD) &&
+		(producer->rejected.number == 0 || size > producer->rejected.size)) {
+		producer->rejected.err = err;
+		producer->rejected.number = number;
+		producer->rejected.size = size;
+	}
+}
+
+/* A broker rejects a whole batch of records. Its largest one is then retried alone. */
+static void producer_on_failed_record(
+	rd_kafka_t *client, const rd_kafka_message_t *record, void *arg)
+{
+	(void)client;
+	producer_note_rejection(RT_CONTAINER(arg, struct td_kafka_producer, access), record->err,
+		(uint32_t)(uintptr_t)record->_private, record->len);
+}
+
+/* ---- connecting ---- */
+
+static void producer_disconnect(struct td_kafka_producer *producer)
+{
+	if (producer->began_ms != 0) {
+		/* Otherwise readers wait until the next producer or the broker's timeout aborts it. */
+		(void)producer_check(
+			producer, "", td_kafka.abort_transaction(producer->client, ABORT_MS), NULL);
+	}
+	if (producer->group != NULL) {
+		td_kafka.consumer_group_metadata_destroy(producer->group);
+	}
+	if (producer->client != NULL) {
+		(void)td_kafka.purge(
+			producer->client, RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT);
+		(void)td_kafka.poll(producer->client, 0);
+		if (producer->topic != NULL) {
+			td_kafka.topic_destroy(producer->topic);
+		}
+		td_kafka.destroy_flags(producer->client, 0);
+	}
+	free(producer->position);
+	producer->client = NULL;
+	producer->topic = NULL;
+	producer->group = NULL;
+	producer->position = NULL;
+	producer->began_ms = 0;
+}
+
+/* Fences the earlier producers, and waits until their last transaction has ended. */
+static rt_err producer_fence(struct td_kafka_producer *producer, struct rt_errinfo *info)
+{
+	const uint64_t since_ms = rt_clock_now_ms();
+	rd_kafka_error_t *error;
+	while ((error = td_kafka.init_transactions(producer->client, SLICE_MS)) != NULL &&
+		td_kafka.error_code(error) == RD_KAFKA_RESP_ERR__TIMED_OUT &&
+		producer_may_wait(producer, since_ms)) {
+		td_kafka.error_destroy(error);
+	}
+	return producer_check(producer, "start transactions", error, info);
+}
+
+static rt_err producer_find_topic(struct td_kafka_producer *producer, struct rt_errinfo *info)
+{
+	const char *name = producer->access.url.topic;
+	const struct rd_kafka_metadata *metadata = NULL;
+	producer->topic = RT_MUST(td_kafka.topic_new(producer->client, name, NULL));
+	RT_TRY(producer_check_code(producer, "look up the topic",
+		td_kafka.metadata(producer->client, 0, producer->topic, &metadata, CALL_MS), info));
+	const rd_kafka_resp_err_t code = metadata->topic_cnt == 1
+						 ? metadata->topics[0].err
+						 : RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART;
+	td_kafka.metadata_destroy(metadata);
+	if (code == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) {
+		return rt_errinfo_set(
+			info, RT_E_NOTFOUND, "the topic %s does not exist; create it", name);
+	}
+	return producer_check_code(producer, "use the topic", code, info);
+}
+
+/* Returns the one offset that carries the position: that of the topic's partition 0. */
+static rd_kafka_topic_partition_list_t *producer_offsets_new(
+	const struct td_kafka_producer *producer)
+{
+	rd_kafka_topic_partition_list_t *list = RT_MUST(td_kafka.topic_partition_list_new(1));
+	(void)td_kafka.topic_partition_list_add(list, producer->access.url.topic, 0);
+	return list;
+}
+
+/* Sets producer->position to the last committed position, or to "" if Kafka has none. */
+static rt_err producer_read_position(struct td_kafka_producer *producer,
+	const struct td_secrets *secrets, struct rt_errinfo *info)
+{
+	rd_kafka_t *consumer = NULL;
+	RT_TRY(td_kafka_client_new(&producer->access, secrets, NULL, &consumer, info));
+	rd_kafka_topic_partition_list_t *list = producer_offsets_new(producer);
+	const rd_kafka_topic_partition_t *found = &list->elems[0];
+	rd_kafka_resp_err_t code = td_kafka.committed(consumer, list, CALL_MS);
+	code = code != RD_KAFKA_RESP_ERR_NO_ERROR ? code : found->err;
+	if (code == RD_KAFKA_RESP_ERR_NO_ERROR) {
+		producer->position =
+			RT_MUST(strndup(cmd_text_field(found->metadata), found->metadata_size));
+		producer->group = RT_MUST(td_kafka.consumer_group_metadata(consumer));
+	}
+	td_kafka.topic_partition_list_destroy(list);
+	td_kafka.destroy_flags(consumer, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE);
+	return producer_check_code(producer, "read the outlet's position", code, info);
+}
+
+/* The cluster's position is ahead of Kafka's where it has passed events that were not to be
+ * published, or if Kafka has expired the offset. Kafka's is ahead if the cluster has not saved the
+ * last transactions. So each shard continues from the later of the two. */
+static rt_err producer_merge_position(
+	struct td_kafka_producer *producer, struct td_sink_job *job, struct rt_errinfo *info)
+{
+	const uint32_t count = (uint32_t)job->delivery->n_shards;
+	uint64_t *offsets = RT_MUST(calloc(2 * (size_t)count + 1, sizeof(*offsets)));
+	uint32_t *marks = RT_MUST(calloc(2 * (size_t)count + 1, sizeof(*marks)));
+	bool valid =
+		pr_position_parse_marked(job->delivery->from, offsets, marks, count) &&
+		(producer->position[0] == '\0' || pr_position_parse_marked(producer->position,
+							  offsets + count, marks + count, count));
+	for (uint32_t i = 0; valid && i < count; i++) {
+		if (offsets[count + i] > offsets[i]) {
+			offsets[i] = offsets[count + i];
+			marks[i] = marks[count + i];
+			job->status = TROUPE__CONSUMERS__STATUS__STATUS_STALE;
+		}
+	}
+	free(producer->position);
+	producer->position = RT_MUST(malloc(PR_POSITION_MAX(count)));
+	pr_position_print_marked(offsets, marks, count, producer->position);
+	free(marks);
+	free(offsets);
+	return valid ? RT_OK
+		     : rt_errinfo_set(info, RT_E_PROTO,
+			       "the offset of the consumer group %s was changed by another "
+			       "program; "
+			       "delete that group",
+			       producer->access.id);
+}
+
+static rt_err producer_connect(struct td_kafka_producer *producer, struct td_sink_job *job,
+	const struct td_secrets *secrets, struct rt_errinfo *info)
+{
+	producer_disconnect(producer);
+	td_kafka_clear_error(&producer->access);
+	RT_TRY(td_kafka_client_new(
+		&producer->access, secrets, producer_on_failed_record, &producer->client, info));
+	RT_TRY(producer_fence(producer, info));
+	td_kafka_clear_error(&producer->access);
+	RT_TRY(producer_find_topic(producer, info));
+	RT_TRY(producer_read_position(producer, secrets, info));
+	return producer_merge_position(producer, job, info);
+}
+
+/* ---- transactions ---- */
+
+static rd_kafka_vu_t producer_header(const char *name, struct rt_bytes value)
+{
+	return (rd_kafka_vu_t){
+		RD_KAFKA_VTYPE_HEADER, .u.header = {name, value.data, (ssize_t)value.size}};
+}
+
+static rd_kafka_vu_t producer_bytes(rd_kafka_vtype_t field, struct rt_bytes bytes)
+{
+	return (rd_kafka_vu_t){field, .u.mem = {(void *)(uintptr_t)bytes.data, bytes.size}};
+}
+
+/* The record's timestamp stays the time of publishing. With the event's own time, Kafka's retention
+ * would remove an old history as soon as it arrives. */
+static rt_err producer_send(struct td_kafka_producer *producer, const struct td_sink_event *item,
+	struct rt_errinfo *info)
+{
+	const struct pr_event *event = &item->event;
+	const struct rt_bytes value = ac_event_is_deleted(event->manifest) ? (struct rt_bytes){0}
+				      : event->payload.size > 0            ? event->payload
+									   : rt_bytes_str("{}");
+	struct td_attributes attributes;
+	rd_kafka_vu_t fields[FIXED_FIELDS + TD_ATTRIBUTES_MAX];
+	size_t count = 0;
+	td_attributes_of(event, producer->source, &attributes);
+	fields[count++] = (rd_kafka_vu_t){RD_KAFKA_VTYPE_RKT, .u.rkt = producer->topic};
+	fields[count++] = (rd_kafka_vu_t){RD_KAFKA_VTYPE_MSGFLAGS, .u.i = RD_KAFKA_MSG_F_COPY};
+	/* NOLINTNEXTLINE(performance-no-int-to-ptr): the pointer only carries the number */
+	fields[count++] =
+		(rd_kafka_vu_t){RD_KAFKA_VTYPE_OPAQUE, .u.ptr = (void *)(uintptr_t)item->number};
+	fields[count++] = producer_bytes(RD_KAFKA_VTYPE_KEY, attributes.entity);
+	fields[count++] = producer_bytes(RD_KAFKA_VTYPE_VALUE, value);
+	if (producer->source[0] != '\0' && value.size > 0) {
+		fields[count++] = producer_header("content-type", rt_bytes_str("application/json"));
+	}
+	for (uint32_t i = 0; i < attributes.count; i++) {
+		fields[count++] = producer_header(attributes.at[i].name, attributes.at[i].value);
+	}
+	rd_kafka_error_t *error;
+	for (uint64_t since_ms = 0;
+		(error = td_kafka.produceva(producer->client, fields, count)) != NULL;) {
+		since_ms = since_ms != 0 ? since_ms : rt_clock_now_ms();
+		producer_note_rejection(
+			producer, td_kafka.error_code(error), item->number, value.size);
+		if (td_kafka.error_code(error) != RD_KAFKA_RESP_ERR__QUEUE_FULL ||
+			!producer_may_wait(producer, since_ms)) {
+			break;
+		}
+		td_kafka.error_destroy(error);
+		(void)td_kafka.poll(producer->client, 1);
+	}
+	return producer_check(producer, "send a record", error, info);
+}
+
+static rt_err producer_commit(
+	struct td_kafka_producer *producer, const char *position, struct rt_errinfo *info)
+{
+	rd_kafka_topic_partition_list_t *list = producer_offsets_new(producer);
+	rd_kafka_topic_partition_t *offset = &list->elems[0];
+	offset->offset = 0;
+	offset->metadata = (void *)(uintptr_t)position;
+	offset->metadata_size = strlen(position);
+	rd_kafka_error_t *error = td_kafka.send_offsets_to_transaction(
+		producer->client, list, producer->group, CALL_MS);
+	offset->metadata = NULL; /* The list would free it. */
+	td_kafka.topic_partition_list_destroy(list);
+	RT_TRY(producer_check(producer, "store the outlet's position", error, info));
+	const uint64_t since_ms = rt_clock_now_ms();
+	rd_kafka_resp_err_t code;
+	do {
+		code = td_kafka.flush(producer->client, SLICE_MS);
+	} while (code == RD_KAFKA_RESP_ERR__TIMED_OUT && producer_may_wait(producer, since_ms));
+	RT_TRY(producer_check_code(producer, "deliver the records", code, info));
+	RT_TRY(producer_check(producer, "commit the transaction",
+		td_kafka.commit_transaction(producer->client, CALL_MS), info));
+	producer->began_ms = 0;
+	td_kafka_clear_error(&producer->access);
+	return RT_OK;
+}
+
+static rt_err producer_publish(
+	struct td_kafka_producer *producer, struct td_sink_job *job, struct rt_errinfo *info)
+{
+	if (producer->began_ms == 0 && job->count > 0) {
+		RT_TRY(producer_check(producer, "begin a transaction",
+			td_kafka.begin_transaction(producer->client), info));
+		producer->began_ms = rt_clock_now_ms();
+	}
+	for (uint32_t i = 0; i < job->count; i++) {
+		RT_TRY(producer_send(producer, &job->events[i], info));
+	}
+	const uint64_t now_ms = rt_clock_now_ms();
+	job->provisional = producer->began_ms != 0 && job->delivery->more &&
+			   now_ms < producer->began_ms + TRANSACTION_MS &&
+			   now_ms >= producer->careful_until_ms;
+	if (producer->began_ms != 0 && !job->provisional) {
+		RT_TRY(producer_commit(producer, job->delivery->to, info));
+	}
+	free(producer->position);
+	producer->position = RT_MUST(strdup(job->delivery->to));
+	return RT_OK;
+}
+
+static void producer_report_failure(
+	struct td_kafka_producer *producer, struct td_sink_job *job, const char *error)
+{
+	producer_disconnect(producer); /* This collects the last failed records. */
+	job->status = TROUPE__CONSUMERS__STATUS__STATUS_FAILED;
+	job->failed_event = producer->rejected.number;
+	if (job->failed_event == 0) {
+		snprintf(job->error, sizeof(job->error), "%s", error);
+		return;
+	}
+	producer->careful_until_ms = rt_clock_now_ms() + CAREFUL_MS;
+	snprintf(job->error, sizeof(job->error),
+		"Kafka rejects the record, whose data has %zu bytes, or its batch (%s); the "
+		"topic's max.message.bytes must be at least the outlet's message.max.bytes and "
+		"batch.size",
+		producer->rejected.size, td_kafka.err2str(producer->rejected.err));
+}
+
+void td_kafka_producer_run(struct td_kafka_producer *producer, struct td_sink_job *job,
+	const struct td_secrets *secrets)
+{
+	struct rt_errinfo info = {0};
+	rt_err err = RT_OK;
+	/* If the delivery does not follow the last one, another node has run the outlet meanwhile, or
+	 * the cluster has gone back to its saved position. */
+	if (producer->client == NULL || strcmp(producer->position, job->delivery->from) != 0) {
+		err = producer_connect(producer, job, secrets, &info);
+	}
+	producer->rejected.number = 0;
+	if (err == RT_OK && job->status == TROUPE__CONSUMERS__STATUS__STATUS_STALE) {
+		job->position = RT_MUST(strdup(producer->position));
+	} else if (err != RT_OK || producer_publish(producer, job, &info) != RT_OK) {
+		producer_report_failure(producer, job, info.text);
+	}
+}
+
+void td_kafka_producer_init(
+	struct td_kafka_producer *producer, const struct td_sink_options *options)
+{
+	*producer = (struct td_kafka_producer){0};
+	td_kafka_access_init(&producer->access, options);
+	if (options->joined->outlet->cloudevents) {
+		td_attributes_source(options->joined->cluster, producer->source);
+	}
+}
+
+void td_kafka_producer_done(struct td_kafka_producer *producer)
+{
+	producer_disconnect(producer);
+	td_kafka_access_done(&producer->access);
+}

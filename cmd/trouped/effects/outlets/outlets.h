@@ -1,0 +1,41 @@
+/*
+ * outlets.h - runs the cluster's outlets, which publish events to Kafka and to webhooks
+ * (docs/outlets.md).
+ *
+ * Every node with the effects role joins every outlet as a consumer (proto/consumers.proto). The
+ * leader of the meta group gives an outlet's deliveries to one of these nodes, one at a time, and
+ * the node passes them to the outlet's sink (sink.h).
+ *
+ * Threads:  the effects thread.
+ * Order:    open; stop, then wait until idle; close. The loop ends when all sinks have closed, and
+ *           td_outlets_done follows that.
+ */
+#ifndef CMD_TROUPED_EFFECTS_OUTLETS_OUTLETS_H
+#define CMD_TROUPED_EFFECTS_OUTLETS_OUTLETS_H
+
+#include "cmd/trouped/effects/http_attempt.h"
+#include "cmd/trouped/effects/leader_transport.h"
+
+struct td_outlets {
+	/* Set by the owner before td_outlets_open, and borrowed. */
+	uv_loop_t *loop;
+	struct td_transport *transport;
+	struct td_attempts *attempts; /* the allowlist, the secrets and the CAs of effects */
+	const char *instance;         /* this node's name in an outlet's status */
+
+	LIST_HEAD(, td_outlet) all;
+	uv_timer_t timer;
+	uint64_t list_ms; /* when the list of outlets is read again */
+	bool listing, stopping;
+};
+
+void td_outlets_open(struct td_outlets *outlets);
+/* Takes no further deliveries, and leaves each session when its delivery has finished. */
+void td_outlets_stop(struct td_outlets *outlets);
+/* Returns true once all sessions have been left after td_outlets_stop. */
+bool td_outlets_are_idle(const struct td_outlets *outlets);
+/* Cancels the deliveries in flight. Call it before the transport and the attempts are closed. */
+void td_outlets_close(struct td_outlets *outlets);
+void td_outlets_done(struct td_outlets *outlets);
+
+#endif

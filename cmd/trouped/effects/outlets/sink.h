@@ -1,0 +1,60 @@
+/*
+ * sink.h - the destination of an outlet, as its session sees it: a webhook or a Kafka topic.
+ *
+ * Threads:  the effects thread. While a job runs, only the sink touches it, on any thread.
+ */
+#ifndef CMD_TROUPED_EFFECTS_OUTLETS_SINK_H
+#define CMD_TROUPED_EFFECTS_OUTLETS_SINK_H
+
+#include "actors/contract/outlet_url.h"
+#include "cmd/trouped/effects/outlets/outlets.h"
+#include "proto/consumers.pb-c.h"
+#include "proto/event_page.h"
+
+#define TD_SINK_ERROR_BYTES 600u
+
+struct td_sink_event {
+	struct pr_event event; /* its payload is JSON */
+	uint32_t number;       /* its place in the delivery, from 1 */
+};
+
+/* One delivery. The sink sets the fields of the result; left as they are, they mean success. */
+struct td_sink_job {
+	const Troupe__Consumers__Delivery *delivery;
+	/* The events to publish: those that pass the filter, and that no operator has skipped. */
+	const struct td_sink_event *events;
+	uint32_t count;
+	void (*done)(struct td_sink_job *job);
+
+	/* The result, as in the message Result. */
+	Troupe__Consumers__Status status;
+	uint32_t failed_event;
+	bool provisional;
+	char *position; /* malloc'd, or NULL */
+	char error[TD_SINK_ERROR_BYTES];
+};
+
+struct td_sink {
+	/* Starts a job, whose `done` runs once and later. A sink has one job at a time. */
+	void (*start)(struct td_sink *sink, struct td_sink_job *job);
+	/* Writes what the running job waits for, or "" if that is not known. */
+	void (*describe)(struct td_sink *sink, char out[TD_SINK_ERROR_BYTES]);
+	/* Makes a running job end soon. Its `done` may run before this returns. */
+	void (*cancel)(struct td_sink *sink);
+	/* Frees the sink, possibly later. No job may be running. */
+	void (*close)(struct td_sink *sink);
+};
+
+/* What a sink is made from. The sink copies what it needs, apart from `outlets`. */
+struct td_sink_options {
+	struct td_outlets *outlets;
+	const char *name;
+	const Troupe__Consumers__Joined *joined;
+	const struct ac_outlet_url *url;
+};
+
+struct td_sink *td_webhook_open(const struct td_sink_options *options);
+/* Returns NULL if no thread can be started. */
+struct td_sink *td_kafka_open(const struct td_sink_options *options);
+
+#endif
