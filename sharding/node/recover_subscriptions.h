@@ -1,0 +1,18 @@
+/*
+ * recover_subscriptions.h - carries outlets and subscriptions over into a recovered cluster.
+ *
+ * The registry of consumers is in the meta group's log, which a recovery starts afresh. Workers
+ * register other consumers again, but the settings of outlets and the positions of subscriptions exist
+ * nowhere else. The entries keep the old cluster's id, so they deliver nothing until an operator has
+ * decided how they go on (actors/consumer/subscription.c).
+ */
+#ifndef SHARDING_NODE_RECOVER_SUBSCRIPTIONS_H
+#define SHARDING_NODE_RECOVER_SUBSCRIPTIONS_H
+
+#include "sharding/node/meta_log.h"
+
+/* Appends a record for each outlet and subscription to the meta group's new log. */
+RT_NODISCARD rt_err sh_subscriptions_records(
+	struct ps_store *store, struct sh_meta_log *log, struct rt_errinfo *info);
+
+#endif
