@@ -10,6 +10,7 @@ MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 # old_glibc.c defines what the libraries need beyond this minor version of glibc 2.
 GLIBC_FLOOR = 34
 OLD_GLIBC_SYMBOLS = {"arc4random", "_dl_find_object"}
+LOADED_LATER = {"trouped": ["librdkafka.so.1"]}  # with dlopen
 
 
 def output(*command: str | Path) -> str:
@@ -108,7 +109,7 @@ class Bundle:
         for path in files:
             output(sysroot.triplet + "-strip", "-o", path, f"build/dist-{sysroot.arch}/cmd/{path.name}/{path.name}")
         for path in files:  # The list grows as libraries are found.
-            for soname in needed_libraries(path):
+            for soname in needed_libraries(path) + LOADED_LATER.get(path.name, []):
                 source, package = sysroot.library(soname)
                 target = directory / "lib" / soname
                 if package != "libc6" and target not in files:
