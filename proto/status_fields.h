@@ -64,7 +64,7 @@ struct pr_status_fields {
 	char runsIn, tag, stateMs, owners, worker, inFlight, stoppedAt, stoppedEvent, differs,
 		database, fedBy;
 	/* Added by cmd/trouped/metrics/metrics.c to its own copy of the status */
-	char late, allProcesses, workerProcesses, fedProcesses, workerProjections;
+	char late, allProcesses, workerProcesses, fedProcesses, workerProjections, outlets;
 };
 
 /* The field's name as a string literal, usable in static initializers. */

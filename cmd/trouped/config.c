@@ -175,7 +175,7 @@ static const struct setting settings[] = {
 		"write role also leases effects there (default: this node)"},
 
 	{"effects-allow", LIST, ANYWHERE, AT(effects.allow), 0, 0, "HOST[:PORT],...",
-		"hosts that effects may send HTTP requests to: names, *.DOMAIN, IP addresses or "
+		"hosts that effects and outlets may connect to: names, *.DOMAIN, IP addresses or "
 		"networks; ports 80 and 443 unless a port is given (default: none)"},
 	{"effects-secrets", TEXT, ANYWHERE, AT(effects.secrets), 0, 0, "FILE",
 		"file with secret headers and signing keys for each destination"},

@@ -121,6 +121,14 @@ groups:
         annotations:
           summary: "A view of {{ $labels.job }} is stalled or has parked events."
           runbook: docs/operate.md#troupeprojectionstuck
+      - alert: TroupeOutletStuck
+        expr: max by (job) (troupe_trouble{kind="outlet_stuck"}) == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "An outlet of {{ $labels.job }} does not publish its events."
+          runbook: docs/operate.md#troupeoutletstuck
       - alert: TroupeQuarantined
         expr: max by (job) (troupe_trouble{kind="quarantined"}) == 1
         for: 1m

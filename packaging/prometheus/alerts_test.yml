@@ -418,6 +418,21 @@ tests:
               summary: "Entities of troupe are locked, and serve no calls."
               runbook: docs/operate.md#troupeentitieslocked
 
+  - name: an outlet is stuck
+    interval: 1m
+    input_series:
+      - series: troupe_trouble{job="troupe",instance="a",kind="outlet_stuck"}
+        values: 0x5 1x30
+    alert_rule_test:
+      - {alertname: TroupeOutletStuck, eval_time: 7m}
+      - alertname: TroupeOutletStuck
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {job: troupe, severity: critical}
+            exp_annotations:
+              summary: "An outlet of troupe does not publish its events."
+              runbook: docs/operate.md#troupeoutletstuck
+
   - name: a sweep is stuck
     interval: 1m
     input_series:

@@ -299,6 +299,7 @@ class Cluster(cluster.ClusterTest):
     def test_every_name_that_is_used_exists_and_is_explained(self) -> None:
         self.add("n1", args=["--roles", "write,view,effects", "--effects-allow", "localhost"])
         self.add("n2", args=["--roles", "write"])
+        self.call("outlet", "add", "hook", "--to", "http://localhost/", "--tag", "unused")
         self.enterContext(application(self.directory, self.url))
         with SafeNode(args=["--roles", "write", "--shards", "1"]) as safe, Web(safe) as web:
             web.get("/v1/status")

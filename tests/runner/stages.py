@@ -83,6 +83,7 @@ def sanitized(driver: Driver, variant: str) -> int:
     driver.make("V=" + variant, "trouped", log="build-daemon-" + variant)
     cases = {"tests/integration/workers.py": ["Calls", "Turns"], "tests/integration/tokens.py": ["OneNode", "Guessing"],
              "tests/integration/consumers.py": ["Projections", "Tokens"],
+             "tests/integration/outlets.py": ["Protocol", "OneNode.test_filters_start_and_cloudevents"],
              "tests/integration/removing.py": ["InACluster.test_a_view_in_the_node_forgets",
                                                "OnAFastClock.test_old_events_go_and_the_state_stays"],
              "tests/integration/erasing.py": ["OnOneNode.test_only_the_persons_fields_change_and_the_entity_goes_on",

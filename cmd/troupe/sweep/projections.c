@@ -1,10 +1,12 @@
 /*
- * projections.c - finds the projections that still have data which a sweep has removed or changed.
+ * projections.c - finds the projections and outlets whose stores still have data which a sweep has
+ * removed or changed.
  *
  * A node knows its own projections and those in workers, but not those of other view nodes.
  */
 #include <uv.h>
 
+#include "actors/contract/consumer_table.h"
 #include "cmd/text.h"
 #include "cmd/troupe/sweep/sweep.h"
 #include "cmd/troupe/terminal.h"
@@ -170,4 +172,18 @@ json_t *tr_projections_with_data(const struct tr_options *options, const struct 
 			"the projections could not be listed, which needs the permission `status`");
 	}
 	return found;
+}
+
+void tr_outlets_name_unreached(const struct tr_options *options)
+{
+	const struct troupe_call call = tr_json_call(TROUPE_QUERY, AC_CONSUMERS_TYPE, "all", "List",
+		rt_bytes_str("{\"kind\":\"outlet\"}"));
+	json_t *listing = tr_client_try(options, &call);
+	const json_t *outlets = json_object_get(listing, "consumers");
+	for (size_t i = 0; i < json_array_size(outlets); i++) {
+		tr_terminal_error("outlet %s may have published the old values, which you must "
+				  "remove at its destination",
+			cmd_text_of(json_array_get(outlets, i), "name"));
+	}
+	json_decref(listing);
 }

@@ -301,6 +301,7 @@ static enum tr_exit sweeping_await(struct sweeping *sweeping, const Troupe__Swee
 	}
 	if (rewrites && !start->dry_run && sweeping->counts.found > 0) {
 		sweeping_check_projections(sweeping);
+		tr_outlets_name_unreached(sweeping->options);
 	}
 	const bool is_complete = code == TR_DONE && (!rewrites || sweeping->code == TR_DONE);
 	if (is_complete && !start->dry_run && !sweeping->options->json) {

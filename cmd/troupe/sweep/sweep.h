@@ -48,5 +48,8 @@ struct tr_patched {
  * the projections that are told of them. */
 json_t *tr_projections_with_data(
 	const struct tr_options *options, const struct tr_patched *patched);
+/* Says on standard error which outlets there are, because an erasure does not reach what they have
+ * published. */
+void tr_outlets_name_unreached(const struct tr_options *options);
 
 #endif

@@ -14,9 +14,9 @@
 
 const char *const td_alert_kinds[TD_ALERT_KINDS] = {"majority_lost", "disk_full", "node_down",
 	"node_slow", "overloaded", "worker_missing", "calls_unserved", "process_stopped",
-	"projection_stuck", "quarantined", "entities_locked", "timers_stuck", "effects_unsent",
-	"effects_parked", "sweep_stuck", "certificate_ending", "token_expiring", "clock_off",
-	"versions_differ", "catalog_filling"};
+	"projection_stuck", "outlet_stuck", "quarantined", "entities_locked", "timers_stuck",
+	"effects_unsent", "effects_parked", "sweep_stuck", "certificate_ending", "token_expiring",
+	"clock_off", "versions_differ", "catalog_filling"};
 
 #define ALIKE_WITHIN 256u /* so that a long list costs no more than its length */
 

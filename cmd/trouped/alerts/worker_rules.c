@@ -1,5 +1,5 @@
 /* worker_rules.c - raises alerts for types without a suitable worker, and for workers' consumers
- * that have stopped, stall or have no worker. */
+ * and outlets that have stopped, stall or have no worker. */
 #include "cmd/trouped/alerts/worker_rules.h"
 
 #include <stdio.h>
@@ -102,7 +102,8 @@ void td_worker_rules_check_types(
 /* What the sentences about one consumer are made of. */
 struct wording {
 	enum td_alert_kind kind;
-	const char *verb; /* "process" or "projection", as in the commands */
+	const char *verb; /* "process", "projection" or "outlet", as in the commands */
+	bool has_tables;
 	char who[900], at[EXCERPT_BYTES + 16];
 	struct td_shell_word name;
 	struct excerpt error;
@@ -140,13 +141,18 @@ static void worker_rules_add_database(const json_t *list, const json_t *one, str
 static void worker_rules_word(const json_t *one, struct wording *out)
 {
 	bool process = cmd_text_is(one, PR_FIELD(kind), "process");
-	out->kind = process ? TD_PROCESS_STOPPED : TD_PROJECTION_STUCK;
-	out->verb = process ? "process" : "projection";
+	bool outlet = cmd_text_is(one, PR_FIELD(kind), "outlet");
+	out->kind = process ? TD_PROCESS_STOPPED : outlet ? TD_OUTLET_STUCK : TD_PROJECTION_STUCK;
+	out->verb = process ? "process" : outlet ? "outlet" : "projection";
+	out->has_tables =
+		!process && !outlet && !cmd_text_is(one, PR_FIELD(database), "subscription");
 	td_shell_quote(cmd_text_of(one, PR_FIELD(name)), &out->name);
 	snprintf(out->who, sizeof(out->who), "The %s %.300s",
 		process                                  ? "process manager"
 		: cmd_flag_of(one, PR_FIELD(rebuilding)) ? "rebuild of the projection"
-							 : "projection",
+		: out->has_tables                        ? "projection"
+		: outlet                                 ? "outlet"
+							 : "subscription",
 		out->name.text);
 	snprintf(out->at, sizeof(out->at), "%s%s",
 		cmd_text_is(one, PR_FIELD(stoppedEvent), "") ? "" : " at ",
@@ -173,6 +179,12 @@ static void worker_rules_say_stopped(
 			"%s has stopped%s (%s); it resumes when a worker can handle that event; or "
 			"skip the event: troupe process skip %s %s",
 			w->who, w->at, w->error.text, w->name.text, place);
+	} else if (!w->has_tables) {
+		td_alert_list_add(out, w->kind,
+			"%s has stopped%s (%s); it resumes when that event is accepted; or leave "
+			"the "
+			"event out for good: troupe %s skip %s",
+			w->who, w->at, w->error.text, w->verb, w->name.text);
 	} else {
 		td_alert_list_add(out, w->kind,
 			"%s has stopped%s, and its tables fall behind (%s); it resumes when a "
@@ -187,7 +199,16 @@ static void worker_rules_say_stalled(
 	const char *place = cmd_text_of(one, PR_FIELD(stoppedAt));
 	const struct excerpt why =
 		worker_rules_excerpt(one, PR_FIELD(error), "its function has not returned");
-	if (w->kind == TD_PROCESS_STOPPED && place[0] != '\0') {
+	if (w->kind == TD_OUTLET_STUCK) {
+		td_alert_list_add(out, w->kind,
+			"%s cannot publish (%s); its events wait, and it retries by itself; for "
+			"details: troupe outlet status %s",
+			w->who,
+			worker_rules_excerpt(
+				one, PR_FIELD(error), "its destination does not respond")
+				.text,
+			w->name.text);
+	} else if (w->kind == TD_PROCESS_STOPPED && place[0] != '\0') {
 		td_alert_list_add(out, w->kind,
 			"%s is stalled%s (%s); it resumes when the call that it waits for returns; "
 			"otherwise restart its worker, or skip the event: troupe process skip %s "
@@ -229,15 +250,27 @@ static bool worker_rules_say_unwritten(
 	bool lasts = td_count_of(one, PR_FIELD(stateMs)) >= UNOWNED_MS;
 	if (cmd_text_is(one, PR_FIELD(state), "no worker") && lasts) {
 		td_alert_list_add(out, w->kind,
-			"%s has no worker, so its events wait; start a worker, or if it is no "
-			"longer used: troupe %s remove %s",
-			w->who, w->verb, w->name.text);
+			"%s has no %s, or if it is no longer used: troupe %s remove %s", w->who,
+			w->kind == TD_OUTLET_STUCK
+				? "node, so its events wait; start a node with --effects-allow"
+				: "worker, so its events wait; start a worker",
+			w->verb, w->name.text);
 	} else if (cmd_text_is(one, PR_FIELD(state), "outdated") && lasts) {
 		td_alert_list_add(out, w->kind,
 			"%s is not updated, because its tables were built by a higher version than "
 			"its workers have; start a worker of that version, or rebuild the tables "
 			"with the current workers: troupe projection rebuild %s",
 			w->who, w->name.text);
+	} else if (cmd_text_is(one, PR_FIELD(state), "another history") && !w->has_tables &&
+		   w->kind != TD_PROCESS_STOPPED) {
+		td_alert_list_add(out, w->kind,
+			"%s has delivered events of another history (%s); in a trial restore, "
+			"leave it; if "
+			"events were lost, %s; otherwise continue it: troupe %s take-over %s",
+			w->who, w->error.text,
+			w->kind == TD_OUTLET_STUCK ? "remove it and add it again"
+						   : "empty its store and rebuild it",
+			w->verb, w->name.text);
 	} else if (cmd_text_is(one, PR_FIELD(state), "another history")) {
 		td_alert_list_add(out, w->kind,
 			"%s has rows of another history than the cluster's, as after a restore, "

@@ -74,6 +74,7 @@ static const struct {
 	{"process_stopped", "A process manager has stopped or is stalled", AC_MAY_PROCESS},
 	{"projection_stuck", "A projection has stopped, is stalled or lacks events",
 		AC_MAY_PROJECTION},
+	{"outlet_stuck", "An outlet has stopped, is stalled or has no node", AC_MAY_PROJECTION},
 	{"quarantined", "An entity is quarantined", AC_MAY_EVENTS},
 	{"entities_locked", "Entities are locked by transactions that wait for another shard",
 		AC_MAY_EVENTS},

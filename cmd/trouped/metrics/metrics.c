@@ -96,6 +96,7 @@ static void metrics_add_consumers(json_t *status)
 {
 	json_t *known = RT_MUST(json_array()), *processes = RT_MUST(json_array());
 	json_t *of_workers = RT_MUST(json_array()), *fed = RT_MUST(json_array()), *one;
+	json_t *outlets = RT_MUST(json_array());
 	const json_t *node = json_object_get(status, PR_FIELD(node));
 	size_t i;
 	json_array_foreach(json_object_get(status, PR_FIELD(consumers)), i, one)
@@ -104,7 +105,8 @@ static void metrics_add_consumers(json_t *status)
 		if (cmd_text_is(one, PR_FIELD(state), "unknown")) {
 			continue;
 		}
-		(void)json_array_append(known, one);
+		(void)json_array_append(
+			cmd_text_is(one, PR_FIELD(kind), "outlet") ? outlets : known, one);
 		if (!cmd_text_is(one, PR_FIELD(kind), "process")) {
 			continue;
 		}
@@ -120,6 +122,7 @@ static void metrics_add_consumers(json_t *status)
 	(void)json_object_set_new(status, PR_FIELD(allProcesses), processes);
 	(void)json_object_set_new(status, PR_FIELD(workerProcesses), of_workers);
 	(void)json_object_set_new(status, PR_FIELD(fedProcesses), fed);
+	(void)json_object_set_new(status, PR_FIELD(outlets), outlets);
 	(void)json_object_set_new(
 		status, PR_FIELD(workerProjections), td_consumers_projections(known, NULL));
 	json_decref(known);

@@ -61,6 +61,7 @@ static const struct place worker_processes = {
 static const struct place fed_processes = {{PR_FIELD(fedProcesses)}, "process", PR_FIELD(name)};
 static const struct place worker_projections = {
 	{PR_FIELD(workerProjections)}, "projection", PR_FIELD(name)};
+static const struct place outlets = {{PR_FIELD(outlets)}, "outlet", PR_FIELD(name)};
 static const struct place effects = {{PR_FIELD(effects)}, NULL, NULL};
 static const struct place tries = {
 	{PR_FIELD(effects), PR_FIELD(tries)}, "verdict", PR_FIELD(verdict)};
@@ -161,6 +162,17 @@ static const struct family families[] = {
 	{FAMILY("projection_other_size_bytes", projections, otherBytes,
 		"Size of other clusters' copies of the view in the same database.")},
 	{FAMILY("projection_workers", worker_projections, owners, "Workers that run it.")},
+
+	{FAMILY("outlet_running", outlets, state, "1 if the outlet is publishing events."),
+		.is = "running"},
+	{FAMILY("outlet_paused", outlets, state, "1 if an operator has paused it."),
+		.is = "paused"},
+	{FAMILY("outlet_lag_events", outlets, lagEvents,
+		"Events known to be waiting for the outlet.")},
+	{FAMILY("outlet_lag_seconds", outlets, lagMs,
+		"Age of the oldest event that the outlet has not published.")},
+	{FAMILY("outlet_events_total", outlets, done,
+		"Events that the outlet has handled since the coordinator last moved.")},
 
 	{FAMILY("process_manager_running", all_processes, state,
 		 "1 if the process manager is processing events."),

@@ -35,9 +35,10 @@ const title = (one) => cardTitle(
 
 const standing = (one) => [
 	el("div", {class: "when"}, [
-		one.kind === "process" ? "process manager" : one.rebuilding && inWorkers(one) ? "rebuild of a projection" : "projection",
+		one.kind === "process" ? "process manager" : one.kind === "outlet" ? `outlet to ${one.url || "another system"}`
+			: one.database === "subscription" ? "subscription" : one.rebuilding && inWorkers(one) ? "rebuild of a projection" : "projection",
 		one.types.length > 0 && `of ${one.types.join(", ")}`, one.tag && `tagged ${one.tag}`,
-		inWorkers(one) ? `· version ${one.version}` : "· in the node"].filter(Boolean).join(" ")),
+		one.kind === "outlet" ? "" : inWorkers(one) ? `· version ${one.version}` : "· in the node"].filter(Boolean).join(" ")),
 	facts([["Behind", one.lagEvents !== null && plural(one.lagEvents, "event")], ["Oldest", one.lagMs > 0 && lasting(one.lagMs)],
 		["Done", count(one.done)], ["Parked", one.parked > 0 && count(one.parked), true]])];
 
@@ -49,6 +50,7 @@ const ACTIONS = [
 	{verb: "skip", label: "Skip…", done: "is told to skip the event", atEvent: true,
 		when: (one) => one.stoppedAt && (one.state === "stopped" || (one.kind === "process" && one.state === "stalled")),
 		asks: (one) => one.kind === "process" ? "The commands not yet sent for this event are never sent."
+			: one.database === "subscription" ? "The event is never delivered."
 			: "The event is parked, and is missing in the tables until you apply it from the list of parked events."},
 	{verb: "pause", label: "Pause", when: (one) => !["paused", "no worker"].includes(one.state), done: "is paused"},
 	{verb: "remove", label: "Remove…", when: (one) => one.owners.length === 0, done: "is removed",
@@ -72,7 +74,8 @@ export function showConsumers(list, consumers, said) {
 	showList(list, all.map(keyOf), () => el("li", {class: "card"}, el("div"), el("div"), el("div"), el("div"), el("div", {class: "buttons"})));
 	all.forEach((one, i) => {
 		const card = list.children[i];
-		const allowed = inWorkers(one) && !one.rebuilding && may(`${one.kind} ${one.name}`);
+		// Outlets have no routes, and are operated with troupe outlet.
+		const allowed = inWorkers(one) && !one.rebuilding && one.kind !== "outlet" && may(`${one.kind} ${one.name}`);
 		card.consumer = one;
 		// Each part is drawn by itself, so that a link keeps the focus while the numbers change.
 		[[title(one)], standing(one), [stoppedAt(one)], details(one)].forEach((parts, k) => redraw(card.children[k], ...parts));
