@@ -42,6 +42,9 @@ enum ac_feature {
 	/* The cluster keeps the positions of subscriptions and outlets. This is gated because an older
 	 * leader would feed a subscription from the beginning, and sweep what an outlet still needs. */
 	AC_FEATURE_SUBSCRIPTIONS,
+	/* Histories may be imported. This is gated because an older node would not require the permission
+	 * `admin` for it, and would misread when an imported record was written. */
+	AC_FEATURE_IMPORT,
 	AC_FEATURES
 };
 

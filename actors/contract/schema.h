@@ -64,6 +64,9 @@ struct ac_misread {
 	const char *renamed;
 	/* For AC_MISREAD_VALUE: the enum value as the writer declares it, or NULL. */
 	const char *value;
+	/* For AC_MISREAD_UNKNOWN, if `path` ends with "?": the name that the payload has there. This
+	 * member alone is users' text. */
+	char undeclared[64];
 };
 
 /* Returns the index of the named message in the type's table for that kind, or -1. */

@@ -312,7 +312,9 @@ bool ac_walk_json(struct ac_walk *walk, const Troupe__Work__Shape *reader,
 			(void)json_object_del(object, written->name);
 			walk->changed = true;
 		} else {
-			return walk_lacks_field(walk, reader, writer, written);
+			(void)walk_lacks_field(walk, reader, writer, written);
+			snprintf(walk->why->undeclared, sizeof(walk->why->undeclared), "%s", name);
+			return false;
 		}
 	}
 	return walk_absent_fields(walk, reader, writer, object);

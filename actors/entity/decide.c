@@ -38,13 +38,38 @@ static void decision_defect(struct ac_entity *entity, struct ac_call *call, cons
 	ac_answer(entity->shard->host, call);
 }
 
+const char *ac_decision_tag(const struct ac_entity *entity, const struct ac_call *call,
+	const struct troupe_event *event, struct rt_arena *arena, struct ps_event_out *out)
+{
+	const struct troupe_aggregate *aggregate = entity->aggregate;
+	struct troupe_out *tags = &entity->shard->host->codec.scratch;
+	if (aggregate->tags == NULL) {
+		return NULL;
+	}
+	ac_out_begin(tags, aggregate);
+	ac_blame_call("tags", aggregate, &call->in, entity->seq);
+	aggregate->tags(event, tags);
+	rt_crash_leave();
+	if (tags->defect[0] != '\0') {
+		return "the aggregate's tags function added an invalid tag, or too many tags";
+	}
+	struct rt_bytes *list = rt_arena_alloc(arena, sizeof(*list) * (tags->tag_count + 1));
+	for (uint32_t t = 0; t < tags->tag_count; t++) {
+		struct rt_bytes tag = ac_out_piece(tags, &tags->tags[t]);
+		list[t] = rt_bytes_of(rt_arena_copy(arena, tag.data, tag.size), tag.size);
+	}
+	out->tags = list;
+	out->tag_count = tags->tag_count;
+	return NULL;
+}
+
 /* Applies the emitted events to the state and fills `events` for the record, tags included. */
 static const char *evolve_all(struct ac_entity *entity, const struct ac_call *call,
 	uint64_t time_ms, struct ps_event_out *events)
 {
 	struct ac_host *host = entity->shard->host;
 	const struct troupe_aggregate *aggregate = entity->aggregate;
-	struct troupe_out *out = &host->out, *tags = &host->codec.scratch;
+	struct troupe_out *out = &host->out;
 	for (uint32_t i = 0; i < out->event_count; i++) {
 		const struct ac_piece *piece = &out->events[i];
 		const struct troupe_event_type *type = &aggregate->events[piece->index];
@@ -65,26 +90,11 @@ static const char *evolve_all(struct ac_entity *entity, const struct ac_call *ca
 		if (!good) {
 			return "evolve contradicts an event that decide emitted";
 		}
-		if (aggregate->tags == NULL) {
-			continue;
+		const char *wrong =
+			ac_decision_tag(entity, call, &event, &host->codec.arena, &events[i]);
+		if (wrong != NULL) {
+			return wrong;
 		}
-		ac_out_begin(tags, aggregate);
-		ac_blame_call("tags", aggregate, &call->in, entity->seq);
-		aggregate->tags(&event, tags);
-		rt_crash_leave();
-		if (tags->defect[0] != '\0') {
-			return "the aggregate's tags function added an invalid tag, or too many "
-			       "tags";
-		}
-		struct rt_bytes *list =
-			rt_arena_alloc(&host->codec.arena, sizeof(*list) * (AC_TAGS_MAX + 1));
-		for (uint32_t t = 0; t < tags->tag_count; t++) {
-			struct rt_bytes tag = ac_out_piece(tags, &tags->tags[t]);
-			list[t] = rt_bytes_of(
-				rt_arena_copy(&host->codec.arena, tag.data, tag.size), tag.size);
-		}
-		events[i].tags = list;
-		events[i].tag_count = tags->tag_count;
 	}
 	return NULL;
 }
@@ -351,7 +361,9 @@ bool ac_entity_is_builtin_command(const struct ac_call *call)
 
 void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call)
 {
-	if (ac_copy_is_command(call->in.name)) {
+	if (ac_import_is_command(call->in.name)) {
+		ac_import_command_handle(entity, call);
+	} else if (ac_copy_is_command(call->in.name)) {
 		ac_copy_command_handle(entity, call);
 	} else if (ac_effect_is_command(call->in.name)) {
 		ac_effect_command_handle(entity, call);

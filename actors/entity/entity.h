@@ -153,6 +153,10 @@ bool ac_decision_is_outdated(struct ac_call *call);
  * expects a sequence number other than `seq`. */
 bool ac_decision_is_expected(struct ac_call *call, uint64_t seq);
 uint64_t ac_decision_random(const struct ac_shard *shard, const struct ac_call *call);
+/* Sets the tags of `out` to those that the aggregate in the node gives the event, allocated in the
+ * arena. Returns NULL, or the aggregate's defect. */
+const char *ac_decision_tag(const struct ac_entity *entity, const struct ac_call *call,
+	const struct troupe_event *event, struct rt_arena *arena, struct ps_event_out *out);
 /* Returns true if the decision must be written to the log as a record. */
 bool ac_decision_is_kept(const struct ac_call *call, const struct ac_decision *decision);
 /* Appends the decision's record to the shard's log, and holds the response until the record is
@@ -172,13 +176,15 @@ bool ac_decision_has_company(const struct ac_type *type, struct ac_call *call);
  * committed, and otherwise when they are. */
 void ac_decision_answer(struct ac_entity *entity, struct ac_call *call);
 
-/* Built-in commands ($Copy, $Effect and $Delete) are accepted by every entity, and the node handles them
- * without the aggregate. These functions recognize and handle such a command. */
+/* Built-in commands ($Copy, $Import, $Effect and $Delete) are accepted by every entity, and the node
+ * handles them without the aggregate. These functions recognize and handle such a command. */
 bool ac_entity_is_builtin_command(const struct ac_call *call);
 void ac_entity_handle_builtin(struct ac_entity *entity, struct ac_call *call);
 /* Handles AC_COPY_COMMAND (copy_command.c): writes the copied events, or responds with an error.
  * The caller has checked that the command id is new and that the expected version matches. */
 void ac_copy_command_handle(struct ac_entity *entity, struct ac_call *call);
+/* Handles AC_IMPORT_COMMAND and AC_IMPORT_AND_REACT_COMMAND (import_command.c) likewise. */
+void ac_import_command_handle(struct ac_entity *entity, struct ac_call *call);
 /* Handles AC_EFFECT_COMMAND (effect_command.c): writes the effect, or responds with an error. The
  * caller has checked the command id and the expected version. */
 void ac_effect_command_handle(struct ac_entity *entity, struct ac_call *call);

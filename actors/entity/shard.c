@@ -383,7 +383,9 @@ void ac_shard_commit(struct ac_shard *shard, uint64_t upto)
 			if (!LIST_EMPTY(&shard->waiters)) {
 				ac_stream_wake(shard, entity);
 			}
-			ac_answer(shard->host, item.call);
+			if (item.call != NULL) {
+				ac_answer(shard->host, item.call);
+			}
 			break;
 		case AC_PENDING_HELD:
 			ac_shard_answer(shard, item.call);
@@ -406,13 +408,18 @@ void ac_shard_commit(struct ac_shard *shard, uint64_t upto)
 static void drop_pending(struct ac_shard *shard, struct ac_calls *dropped, uint64_t kept_upto,
 	struct ac_calls *unknown)
 {
+	bool may_commit = false;
 	while (shard->pending_count > 0) {
 		struct ac_pending item = take_pending(shard);
 		if (item.entity != NULL) {
 			item.entity->pending--;
 		}
-		bool may_commit = item.kind == AC_PENDING_RECORD && item.offset <= kept_upto;
-		ac_calls_add(may_commit ? unknown : dropped, item.call);
+		may_commit |= item.kind == AC_PENDING_RECORD && item.offset <= kept_upto;
+		/* Of the records of an import, only the last has the call. */
+		if (item.call != NULL) {
+			ac_calls_add(may_commit ? unknown : dropped, item.call);
+			may_commit = false;
+		}
 	}
 }
 

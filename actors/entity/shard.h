@@ -291,6 +291,8 @@ void ac_shard_committed(struct ac_shard *shard, uint64_t upto);
  * filled from the store again; the result of a fill that began earlier must be discarded. */
 void ac_shard_reset(struct ac_shard *shard);
 
+/* Holds a call until `offset` is committed. `call` is NULL for a record of an entity if the next record
+ * that is held has the call of both. */
 void ac_shard_hold(struct ac_shard *shard, enum ac_pending_kind kind, uint64_t offset,
 	struct ac_entity *entity, struct ac_call *call);
 /* Delivers the call's response through host->answered. Use it also to complete a call that

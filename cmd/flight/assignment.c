@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "actors/apps/flight/flight.h"
-#include "cmd/flight/cells.h"
+#include "cmd/cells.h"
 #include "runtime/base/date.h"
 
 enum {
@@ -43,7 +43,7 @@ static bool is_letters(const char *code)
 
 static bool row_read_airport(const char *cell, char out[4])
 {
-	return ld_cell_code(cell, 3, 3, out) && is_letters(out);
+	return cmd_cell_code(cell, 3, 3, out) && is_letters(out);
 }
 
 bool ld_row_read(
@@ -57,14 +57,14 @@ bool ld_row_read(
 		[ROTATION] = label > 0 && label <= FLIGHT_LABEL_MAX,
 		[AIRPLANE] =
 			cells[AIRPLANE][0] == '\0' || flight_registration_valid(cells[AIRPLANE]),
-		[CARRIER] = ld_cell_code(cells[CARRIER], 2, 3, leg->carrier),
-		[FLIGHT] = ld_cell_whole(cells[FLIGHT], &number) && number >= 1 && number <= 9999,
+		[CARRIER] = cmd_cell_code(cells[CARRIER], 2, 3, leg->carrier),
+		[FLIGHT] = cmd_cell_whole(cells[FLIGHT], &number) && number >= 1 && number <= 9999,
 		[SUFFIX] =
-			ld_cell_code(cells[SUFFIX], 0, 1, leg->suffix) && is_letters(leg->suffix),
+			cmd_cell_code(cells[SUFFIX], 0, 1, leg->suffix) && is_letters(leg->suffix),
 		[DEPARTURE] = row_read_airport(cells[DEPARTURE], leg->departure_airport),
-		[DAY] = ld_cell_day(cells[DAY], &leg->day),
+		[DAY] = cmd_cell_day(cells[DAY], &leg->day),
 		[ARRIVAL] = row_read_airport(cells[ARRIVAL], leg->arrival_airport),
-		[STD] = ld_cell_time(cells[STD], &leg->std),
+		[STD] = cmd_cell_time(cells[STD], &leg->std),
 	};
 	leg->number = (uint16_t)number;
 	for (uint32_t i = 0; i < COLUMNS; i++) {

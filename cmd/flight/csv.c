@@ -22,7 +22,7 @@ struct cell {
 };
 
 struct ld_csv {
-	struct ld_text_file *source;
+	struct cmd_text_file *source;
 	const char *const *names;
 	uint32_t wanted;
 	uint32_t column[LD_COLUMNS_MAX]; /* where each one stands */
@@ -52,7 +52,7 @@ static int next_char(struct ld_csv *table)
 	for (;;) {
 		if (table->at == table->end) {
 			table->at = 0;
-			table->end = ld_text_file_read(
+			table->end = cmd_text_file_read(
 				table->source, table->piece, sizeof(table->piece));
 			if (table->end == 0) {
 				return -1;
@@ -364,7 +364,7 @@ static rt_err find_header(
 			}
 		}
 	}
-	RT_TRY(ld_text_file_check(table->source, info));
+	RT_TRY(cmd_text_file_check(table->source, info));
 	return rt_errinfo_set(info, RT_E_INVAL, "line %u, column %s: expected %s", out_fault->line,
 		out_fault->name, out_fault->expected);
 }
@@ -380,7 +380,7 @@ rt_err ld_csv_open(const char *path, const char *const *names, struct ld_csv **o
 	while (names[table->wanted] != NULL) {
 		table->wanted++;
 	}
-	rt_err err = ld_text_file_open(path, false, &table->source, info);
+	rt_err err = cmd_text_file_open(path, false, &table->source, info);
 	if (err == RT_OK) {
 		err = find_header(table, out_fault, info);
 	}
@@ -478,13 +478,13 @@ enum ld_got ld_csv_next(struct ld_csv *table, const char *cells[LD_COLUMNS_MAX],
 
 rt_err ld_csv_check(const struct ld_csv *table, struct rt_errinfo *info)
 {
-	return ld_text_file_check(table->source, info);
+	return cmd_text_file_check(table->source, info);
 }
 
 void ld_csv_close(struct ld_csv *table)
 {
 	if (table != NULL) {
-		ld_text_file_close(table->source);
+		cmd_text_file_close(table->source);
 	}
 	free(table);
 }

@@ -8,7 +8,7 @@
 #include "actors/apps/flight/flight.h"
 #include "actors/apps/flight/flight.pb-c.h"
 #include "actors/apps/flight/leg.h"
-#include "cmd/flight/cells.h"
+#include "cmd/cells.h"
 #include "cmd/flight/csv.h"
 #include "cmd/flight/diagnostics.h"
 #include "cmd/flight/search.h"
@@ -72,7 +72,7 @@ static rt_err minima_take_row(struct ld_minima *minima, struct ld_names *names,
 		ld_fault_set(fault, column, name_rules[minima->of].expected, cells[0]);
 		return RT_E_INVAL;
 	}
-	if (!ld_cell_whole(cells[1], &minutes) || minutes > FLIGHT_MINUTES_MAX) {
+	if (!cmd_cell_whole(cells[1], &minutes) || minutes > FLIGHT_MINUTES_MAX) {
 		ld_fault_set(fault, "min_ground_minutes", "whole minutes up to 525600", cells[1]);
 		return RT_E_INVAL;
 	}

@@ -57,15 +57,15 @@ static void on_diagnostic(void *arg, const struct flight_diagnostic *diagnostic)
 }
 
 static rt_err read_pieces(
-	struct ld_text_file *source, struct flight_ssim *ssim, struct rt_errinfo *info)
+	struct cmd_text_file *source, struct flight_ssim *ssim, struct rt_errinfo *info)
 {
 	char piece[PIECE_BYTES];
 	size_t size;
 	bool more = true;
-	while (more && (size = ld_text_file_read(source, piece, sizeof(piece))) > 0) {
+	while (more && (size = cmd_text_file_read(source, piece, sizeof(piece))) > 0) {
 		more = flight_ssim_read(ssim, piece, size);
 	}
-	rt_err err = ld_text_file_check(source, info);
+	rt_err err = cmd_text_file_check(source, info);
 	if (err == RT_E_TOOLARGE || (more && err != RT_OK)) {
 		return err;
 	}
@@ -77,14 +77,14 @@ static rt_err read_schedule(
 	struct making *making, const struct ld_files *files, struct rt_errinfo *info)
 {
 	const struct flight_sink sink = {.arg = making, .leg = on_leg, .diagnostic = on_diagnostic};
-	struct ld_text_file *source = NULL;
-	RT_TRY(ld_text_file_open(files->schedule, true, &source, info));
+	struct cmd_text_file *source = NULL;
+	RT_TRY(cmd_text_file_open(files->schedule, true, &source, info));
 	struct flight_ssim *ssim = RT_MUST(calloc(1, sizeof(*ssim)));
 	flight_ssim_init(ssim, &sink, files->horizon);
 	rt_err err = read_pieces(source, ssim, info);
 	making->plan->leg_records = ssim->leg_records;
 	free(ssim);
-	ld_text_file_close(source);
+	cmd_text_file_close(source);
 	return err;
 }
 

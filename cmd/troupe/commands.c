@@ -442,6 +442,14 @@ const struct tr_command tr_commands[] = {
 		"  troupe restore /backup/shop --only order/17 --as order/17-copy\n",
 		1, 1, TR_FLAG_CLIENT | TR_FLAG_RESTORE | TR_FLAG_DECRYPT | TR_FLAG_JSON,
 		tr_restore},
+	{"import", "[FILE]", "import a history of events from JSON lines or CSV",
+		"Reads what `troupe feed` prints, or the same columns as CSV: type, id, seq,\n"
+		"event, version, data, timeMs or time, tags, metadata, traceparent. Without\n"
+		"FILE, reads standard input. Writes nothing unless every line is valid, and\n"
+		"skips the events that the cluster already has, so you can run it again.\n"
+		"  troupe import events.csv --dry-run\n"
+		"  troupe feed --url tcp://old:7470 | troupe import\n",
+		0, 1, TR_FLAG_CLIENT | TR_FLAG_IMPORT | TR_FLAG_JSON, tr_import},
 	{"verify", "DIR", "check the store of a stopped node",
 		"Verifies all checksums, and checks the index against the log. Exits with 1 if\n"
 		"the store is damaged, and gives the details on standard error.\n"

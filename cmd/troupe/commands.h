@@ -66,6 +66,9 @@ enum tr_exit tr_cluster_up(const struct tr_options *options);
 enum tr_exit tr_init(const struct tr_options *options);
 enum tr_exit tr_dev(const struct tr_options *options);
 
+/* ---- import/ ---- */
+enum tr_exit tr_import(const struct tr_options *options);
+
 /* ---- sweep/ ---- */
 enum tr_exit tr_delete(const struct tr_options *options);
 enum tr_exit tr_erase(const struct tr_options *options);

@@ -21,7 +21,7 @@ static const struct help_section {
 	{"Timers, schedules and effects (outbox)", {"timers", "schedule", "effects"}},
 	{"Workers and releases", {"work", "rehearse", "release"}},
 	{"Nodes and clusters", {"status", "usage", "cluster", "verify"}},
-	{"Backup and restore", {"backup", "restore"}},
+	{"Backup, restore and import", {"backup", "restore", "import"}},
 	{"Removing data", {"delete", "erase", "redact", "keep", "sweep"}},
 	{"Access control", {"token", "whoami", "audit"}},
 	{"Other commands", {"bench", "load", "version", "help"}},

@@ -168,6 +168,10 @@ struct tr_options {
 		struct tr_texts set;
 		bool now;
 	} sweep;
+	struct {
+		const char *time_zone;
+		bool react, renumber;
+	} import;
 };
 
 struct tr_command {
@@ -215,17 +219,18 @@ struct tr_command {
 #define TR_FLAG_PARKED    UINT64_C(0x200000000) /* --to --all */
 #define TR_FLAG_OUTLET    UINT64_C(0x400000000) /* --to --type --event --tag and others */
 #define TR_FLAG_DATABASE  UINT64_C(0x8000000000)
-#define TR_FLAG_REHEARSE  UINT64_C(0x10000000000)    /* its options, and arguments after "--" */
-#define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)     /* --wait DURATION */
-#define TR_FLAG_DEV       UINT64_C(0x10000000000000) /* arguments after "--" */
-#define TR_FLAG_ENTITIES  UINT64_C(0x1000000000000)  /* --prefix --after --limit */
-#define TR_FLAG_GENERATE  UINT64_C(0x2000000000000)  /* --out --check --bigint */
-#define TR_FLAG_DECRYPT   UINT64_C(0x40000000000)    /* --keys */
-#define TR_FLAG_DELETE    UINT64_C(0x80000000000)    /* --why --now --dry-run */
-#define TR_FLAG_KEEP      UINT64_C(0x100000000000)   /* --carry --idle --dry-run */
-#define TR_FLAG_SWEEP     UINT64_C(0x200000000000)   /* --now --dry-run */
-#define TR_FLAG_ERASE     UINT64_C(0x400000000000)   /* --why --dry-run */
-#define TR_FLAG_REDACT    UINT64_C(0x800000000000)   /* --set */
+#define TR_FLAG_REHEARSE  UINT64_C(0x10000000000)      /* its options, and arguments after "--" */
+#define TR_FLAG_CAN_STOP  UINT64_C(0x1000000000)       /* --wait DURATION */
+#define TR_FLAG_DEV       UINT64_C(0x10000000000000)   /* arguments after "--" */
+#define TR_FLAG_ENTITIES  UINT64_C(0x1000000000000)    /* --prefix --after --limit */
+#define TR_FLAG_GENERATE  UINT64_C(0x2000000000000)    /* --out --check --bigint */
+#define TR_FLAG_IMPORT    UINT64_C(0x1000000000000000) /* --react --renumber and others */
+#define TR_FLAG_DECRYPT   UINT64_C(0x40000000000)      /* --keys */
+#define TR_FLAG_DELETE    UINT64_C(0x80000000000)      /* --why --now --dry-run */
+#define TR_FLAG_KEEP      UINT64_C(0x100000000000)     /* --carry --idle --dry-run */
+#define TR_FLAG_SWEEP     UINT64_C(0x200000000000)     /* --now --dry-run */
+#define TR_FLAG_ERASE     UINT64_C(0x400000000000)     /* --why --dry-run */
+#define TR_FLAG_REDACT    UINT64_C(0x800000000000)     /* --set */
 #define TR_FLAG_FORCE     UINT64_C(0x20000000000)
 
 /* The table of subcommands. The last entry has a NULL name. */

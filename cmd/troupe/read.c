@@ -23,16 +23,61 @@ struct reading {
 	uint64_t next_seq;
 	char *position;   /* feed; malloc'd */
 	tr_event_fn *add; /* NULL: JSON */
+	json_t *types;    /* the list of types, once it was needed */
 	bool feed, stop;
 	bool gone; /* the position belongs to a different history of the cluster */
 };
 
+/* Returns {TYPE: {EVENT: NEWEST_VERSION}} for the aggregates that run in the node. */
+static json_t *read_upcast_types(const json_t *types)
+{
+	json_t *all = json_object();
+	for (size_t i = 0; i < json_array_size(types); i++) {
+		const json_t *type = json_array_get(types, i),
+			     *events = json_object_get(type, "events");
+		json_t *versions = json_object();
+		for (size_t k = 0; !cmd_flag_of(type, "workers") && k < json_array_size(events);
+			k++) {
+			const json_t *event = json_array_get(events, k);
+			json_object_set(versions, cmd_text_of(event, "name"),
+				json_object_get(event, "version"));
+		}
+		json_object_set_new(all, cmd_text_of(type, "name"), versions);
+	}
+	return all;
+}
+
+/* Returns the version of an event's JSON. The node upcasts the events of its own aggregates, but names
+ * their stored version. */
+static uint64_t read_data_version(struct reading *reading, const struct pr_event *event)
+{
+	if (reading->types == NULL) {
+		const struct troupe_call call =
+			tr_json_call(TROUPE_TYPES, NULL, NULL, NULL, (struct rt_bytes){0});
+		struct troupe_answer answer;
+		(void)troupe_client_call(reading->client, &call, &answer);
+		json_t *list = cmd_json_parse(answer.payload, answer.payload_size);
+		reading->types = read_upcast_types(json_object_get(list, "types"));
+		json_decref(list);
+		troupe_answer_free(&answer);
+	}
+	const json_t *events =
+		json_object_getn(reading->types, rt_bytes_chars(event->type), event->type.size);
+	const json_t *newest =
+		json_object_getn(events, rt_bytes_chars(event->manifest), event->manifest.size);
+	return newest != NULL ? (uint64_t)json_integer_value(newest) : event->version;
+}
+
 /* Appends an event as JSON. `ends` is its page if the event is the last of a feed's page: the line
  * then carries the position, from which a reader can resume without a gap. */
-static void cli_read_add_json(
-	const struct pr_event *event, const struct pr_page *ends, struct pr_buffer *line)
+static void cli_read_add_json(struct reading *reading, const struct pr_event *event,
+	const struct pr_page *ends, struct pr_buffer *line)
 {
+	const uint64_t data_version = read_data_version(reading, event);
 	cmd_event_add(line, event);
+	if (data_version > event->version) {
+		pr_json_uint(line, "dataVersion", data_version);
+	}
 	if (ends != NULL) {
 		pr_json_bytes(line, "position", ends->position);
 	}
@@ -53,7 +98,7 @@ static bool print_page(struct reading *reading, struct rt_bytes body, const stru
 		if (reading->add != NULL) {
 			reading->add(reading->options, &event, &line);
 		} else {
-			cli_read_add_json(&event,
+			cli_read_add_json(reading, &event,
 				reading->feed && i + 1 == page->events ? page : NULL, &line);
 		}
 		reading->stop = !tr_print_line(&line);
@@ -80,6 +125,7 @@ static void read_call(struct reading *reading, struct troupe_answer *answer)
 	feed.n_shards = options->only.count;
 	feed.part = options->part.index;
 	feed.parts = options->part.of;
+	feed.notices = options->tag == NULL; /* Without them, an import would undo deletions. */
 	feed.marked = true; /* Users keep positions, so a position must identify its history. */
 	const struct rt_bytes request = pr_pack(reading->feed ? &feed.base : &events.base);
 	struct troupe_call call = reading->call;
@@ -174,6 +220,7 @@ static enum tr_exit read_all(struct reading *reading)
 		reading->gone = answer.code == TROUPE_GONE;
 		troupe_answer_free(&answer);
 	}
+	json_decref(reading->types);
 	troupe_client_close(reading->client);
 	return code;
 }

@@ -16,7 +16,7 @@ static bool ages_visit(void *arg, uint64_t offset, struct rt_bytes bytes)
 	struct ps_record record;
 	if (ps_record_decode(bytes, &record) != RT_OK) {
 		window->damaged = offset;
-	} else if (record.kind == PS_KIND_COMMAND && !ac_copy_is_by(record.by) &&
+	} else if (record.kind == PS_KIND_COMMAND && !ac_copy_is_record(&record) &&
 		   record.time_ms != 0) {
 		window->time_ms = record.time_ms;
 	}

@@ -96,6 +96,7 @@ CASES = [
     Case(call(wire.QUERY, "$log", "meta", "Read", number(1, 1) + number(2, 1), json=False), "backup"),
     Case(call(wire.QUERY, "$log", "1024", "End", json=False), "backup", code=wire.BAD_REQUEST),
     Case(call(wire.COMMAND, "account", "ann", "$Copy", json=False), "admin", code=wire.BAD_REQUEST),
+    *(Case(call(wire.COMMAND, "account", "ann", name, json=False), "admin") for name in ("$Import", "$ImportAndReact")),
     Case(call(wire.QUERY, *TIMERS, "Timers", {"entity": "account/ann"}), "events account/ann", ("timers",)),
     *(Case(call(wire.QUERY, *TIMERS, name, {}), "timers") for name in ("Timers", "Schedules", "Effects")),
     Case(call(wire.COMMAND, *TIMERS, "Add", b"\xff", json=False), "timers", code=wire.BAD_REQUEST),

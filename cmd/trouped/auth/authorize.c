@@ -613,6 +613,13 @@ bool td_authorize_is_public(const struct pr_call *in)
 	       (in->kind == TROUPE__KIND__KIND_CLUSTER && rt_bytes_is(in->name, "presence"));
 }
 
+/* An import begins with an empty call for each type. Its other calls would flood the audit log. */
+static bool authorize_begins_copy(const struct pr_call *in)
+{
+	return ac_import_is_command(in->name) ? in->payload.size == 0 && in->expected == 0
+					      : ac_copy_is_command(in->name) && in->expected <= 1;
+}
+
 bool td_authorize_is_audited(const struct pr_call *in)
 {
 	switch (in->kind) {
@@ -621,7 +628,7 @@ bool td_authorize_is_audited(const struct pr_call *in)
 		       rt_bytes_is(in->type, AC_CATALOG_TYPE) || ac_consumers_is_call(in) ||
 		       (ac_timers_is_call(in) && !rt_bytes_is(in->name, "Report")) ||
 		       ac_sweeps_is_call(in) || ac_delete_is_command(in->name) ||
-		       (ac_copy_is_command(in->name) && in->expected <= 1) ||
+		       authorize_begins_copy(in) ||
 		       (rt_bytes_is(in->type, AC_PROGRESS_TYPE) && rt_bytes_is(in->name, "Skip")) ||
 		       (rt_bytes_is(in->type, AC_TOKENS_TYPE) && !rt_bytes_is(in->name, "Use"));
 	case TROUPE__KIND__KIND_QUERY: /* a backup begins with it */

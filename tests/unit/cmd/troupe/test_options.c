@@ -323,7 +323,7 @@ static void the_help_lists_every_command_once_under_a_heading(void **state)
 {
 	(void)state;
 	char *text = help_of(NULL);
-	assert_non_null(strstr(text, "\nBackup and restore:\n  backup "));
+	assert_non_null(strstr(text, "\nBackup, restore and import:\n  backup "));
 	for (const struct tr_command *c = tr_commands; c->name != NULL; c++) {
 		char start[80];
 		snprintf(start, sizeof(start), "\n  %s %s", c->name,

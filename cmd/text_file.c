@@ -1,5 +1,5 @@
 /* text_file.c - decompresses a text file and converts its encoding. */
-#include "cmd/flight/text_file.h"
+#include "cmd/text_file.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -12,17 +12,22 @@
 #define PIECE_BYTES 16384u
 #define DOS_END     0x1a
 
-struct ld_text_file {
+struct cmd_text_file {
 	gzFile file;
-	bool letters, ended;
+	bool letters, ended, limited;
 	enum rt_text_encoding order;
 	uint32_t held;        /* bytes 0x1A that may be the last ones */
 	struct rt_bytes rest; /* of the piece */
 	uint8_t piece[PIECE_BYTES];
 };
 
+static bool text_file_is_too_large(const struct cmd_text_file *source)
+{
+	return source->limited && gztell(source->file) > CMD_TEXT_FILE_MAX;
+}
+
 /* A character may lie across two pieces. False: nothing is left. */
-static bool load_source_fill(struct ld_text_file *source)
+static bool text_file_fill(struct cmd_text_file *source)
 {
 	size_t left = source->rest.size;
 	if (left < 4 && !source->ended) {
@@ -30,12 +35,12 @@ static bool load_source_fill(struct ld_text_file *source)
 		int got =
 			gzread(source->file, source->piece + left, (unsigned)(PIECE_BYTES - left));
 		source->rest = rt_bytes_of(source->piece, left + (got > 0 ? (size_t)got : 0));
-		source->ended = got <= 0 || gztell(source->file) > LD_BYTES_MAX;
+		source->ended = got <= 0 || text_file_is_too_large(source);
 	}
 	return source->rest.size > 0;
 }
 
-static void load_source_skip(struct ld_text_file *source, size_t bytes)
+static void text_file_skip(struct cmd_text_file *source, size_t bytes)
 {
 	source->rest = rt_bytes_of(source->rest.data + bytes, source->rest.size - bytes);
 }
@@ -52,7 +57,7 @@ static char one_byte(const char *letter, size_t size)
 
 /* The next character; its bytes are not skipped yet. How many it has in the file; 0: half of
  * one. */
-static size_t load_source_take(const struct ld_text_file *source, char letter[4], size_t *out_size)
+static size_t text_file_take(const struct cmd_text_file *source, char letter[4], size_t *out_size)
 {
 	struct rt_bytes text = source->rest;
 	if (source->order != RT_TEXT_NOT_UTF16) {
@@ -66,7 +71,7 @@ static size_t load_source_take(const struct ld_text_file *source, char letter[4]
 }
 
 /* Most of it is plain. */
-static size_t copy_plain(struct ld_text_file *source, char *out, size_t capacity)
+static size_t copy_plain(struct cmd_text_file *source, char *out, size_t capacity)
 {
 	size_t most = source->rest.size < capacity ? source->rest.size : capacity;
 	const uint8_t *from = source->rest.data;
@@ -75,14 +80,14 @@ static size_t copy_plain(struct ld_text_file *source, char *out, size_t capacity
 		out[size] = (char)from[size];
 		size++;
 	}
-	load_source_skip(source, size);
+	text_file_skip(source, size);
 	return size;
 }
 
-size_t ld_text_file_read(struct ld_text_file *source, char *out, size_t capacity)
+size_t cmd_text_file_read(struct cmd_text_file *source, char *out, size_t capacity)
 {
 	size_t size = 0;
-	while (capacity - size >= 4 && load_source_fill(source)) {
+	while (capacity - size >= 4 && text_file_fill(source)) {
 		if (source->order == RT_TEXT_NOT_UTF16 && source->held == 0) {
 			size += copy_plain(source, out + size, capacity - size);
 			if (capacity - size < 4 || (source->rest.size < 4 && !source->ended) ||
@@ -92,7 +97,7 @@ size_t ld_text_file_read(struct ld_text_file *source, char *out, size_t capacity
 		}
 		char letter[4];
 		size_t bytes = 0;
-		size_t taken = load_source_take(source, letter, &bytes);
+		size_t taken = text_file_take(source, letter, &bytes);
 		if (taken == 0) {
 			break;
 		}
@@ -108,18 +113,18 @@ size_t ld_text_file_read(struct ld_text_file *source, char *out, size_t capacity
 			memcpy(out + size, letter, bytes);
 			size += bytes;
 		}
-		load_source_skip(source, taken);
+		text_file_skip(source, taken);
 	}
 	return size;
 }
 
 /* Marks at the beginning, and files that are something else. */
-static rt_err load_source_begin(struct ld_text_file *source, struct rt_errinfo *info)
+static rt_err text_file_begin(struct cmd_text_file *source, struct rt_errinfo *info)
 {
 	static const char mark[] = "\xef\xbb\xbf";
 	static const char archive[] = "PK\x03\x04";
 	static const char workbook[] = "\xd0\xcf\x11\xe0";
-	(void)load_source_fill(source);
+	(void)text_file_fill(source);
 	struct rt_bytes rest = source->rest;
 	if (rt_bytes_has_prefix(rest, archive) || rt_bytes_has_prefix(rest, workbook)) {
 		return rt_errinfo_set(info, RT_E_INVAL,
@@ -127,34 +132,51 @@ static rt_err load_source_begin(struct ld_text_file *source, struct rt_errinfo *
 			"or unpack the file");
 	}
 	source->order = rt_text_encoding(rest);
-	load_source_skip(source, source->order != RT_TEXT_NOT_UTF16 ? 2
-				 : rt_bytes_has_prefix(rest, mark)  ? 3
-								    : 0);
+	text_file_skip(source, source->order != RT_TEXT_NOT_UTF16 ? 2
+			       : rt_bytes_has_prefix(rest, mark)  ? 3
+								  : 0);
 	return RT_OK;
 }
 
-rt_err ld_text_file_open(
-	const char *path, bool letters, struct ld_text_file **out, struct rt_errinfo *info)
+/* `file` is NULL if it could not be opened, and errno then says why. */
+static rt_err text_file_new(
+	gzFile file, bool letters, struct cmd_text_file **out, struct rt_errinfo *info)
 {
-	struct ld_text_file *source = RT_MUST(calloc(1, sizeof(*source)));
+	if (file == NULL) {
+		return rt_errinfo_set(info, RT_E_IO, "%m");
+	}
+	struct cmd_text_file *source = RT_MUST(calloc(1, sizeof(*source)));
 	source->letters = letters;
 	source->rest = rt_bytes_of(source->piece, 0);
-	source->file = gzopen(path, "rb");
-	rt_err err = source->file != NULL ? load_source_begin(source, info)
-					  : rt_errinfo_set(info, RT_E_IO, "%m");
+	source->file = file;
+	rt_err err = text_file_begin(source, info);
 	if (err != RT_OK) {
-		ld_text_file_close(source);
+		cmd_text_file_close(source);
 		return err;
 	}
 	*out = source;
 	return RT_OK;
 }
 
-rt_err ld_text_file_check(const struct ld_text_file *source, struct rt_errinfo *info)
+rt_err cmd_text_file_open(
+	const char *path, bool letters, struct cmd_text_file **out, struct rt_errinfo *info)
+{
+	RT_TRY(text_file_new(gzopen(path, "rb"), letters, out, info));
+	(*out)->limited = true;
+	return RT_OK;
+}
+
+rt_err cmd_text_file_open_stream(
+	int descriptor, struct cmd_text_file **out, struct rt_errinfo *info)
+{
+	return text_file_new(RT_MUST(gzdopen(descriptor, "rb")), false, out, info);
+}
+
+rt_err cmd_text_file_check(const struct cmd_text_file *source, struct rt_errinfo *info)
 {
 	int code = Z_OK;
 	const char *text = gzerror(source->file, &code);
-	if (gztell(source->file) > LD_BYTES_MAX) {
+	if (text_file_is_too_large(source)) {
 		return rt_errinfo_set(info, RT_E_TOOLARGE, "the file is larger than 1 GiB");
 	}
 	return code == Z_OK || code == Z_STREAM_END
@@ -162,9 +184,9 @@ rt_err ld_text_file_check(const struct ld_text_file *source, struct rt_errinfo *
 		       : rt_errinfo_set(info, RT_E_CORRUPT, "%s", text);
 }
 
-void ld_text_file_close(struct ld_text_file *source)
+void cmd_text_file_close(struct cmd_text_file *source)
 {
-	if (source != NULL && source->file != NULL) {
+	if (source != NULL) {
 		gzclose(source->file);
 	}
 	free(source);

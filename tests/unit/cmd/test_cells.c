@@ -1,14 +1,14 @@
 /* Threads: one. */
 #include <string.h>
 
-#include "cmd/flight/cells.h"
+#include "cmd/cells.h"
 #include "runtime/base/date.h"
 #include "tests/support/test.h"
 
 static void then_time(const char *text, int minutes)
 {
 	uint16_t found = 0;
-	bool good = ld_cell_time(text, &found);
+	bool good = cmd_cell_time(text, &found);
 	if (good != (minutes >= 0) || (good && found != minutes)) {
 		fail_msg("%s: %d, %u", text, good, found);
 	}
@@ -37,7 +37,7 @@ static void then_day(const char *text, const char *expected)
 {
 	int32_t days = 0;
 	char found[RT_DATE_CHARS] = "none";
-	if (ld_cell_day(text, &days)) {
+	if (cmd_cell_day(text, &days)) {
 		rt_date_print(days, found);
 	}
 	if (strcmp(found, expected) != 0) {
@@ -73,15 +73,15 @@ static void numbers_may_have_a_point_but_no_fraction(void **state)
 {
 	(void)state;
 	uint32_t found = 0;
-	assert_true(ld_cell_whole("0101", &found) && found == 101);
-	assert_true(ld_cell_whole("101.0", &found) && found == 101);
-	assert_true(ld_cell_whole("0", &found) && found == 0);
-	assert_true(ld_cell_whole("1.01E+02", &found) && found == 101);
-	assert_true(ld_cell_whole("3.000000e+01", &found) && found == 30);
+	assert_true(cmd_cell_whole("0101", &found) && found == 101);
+	assert_true(cmd_cell_whole("101.0", &found) && found == 101);
+	assert_true(cmd_cell_whole("0", &found) && found == 0);
+	assert_true(cmd_cell_whole("1.01E+02", &found) && found == 101);
+	assert_true(cmd_cell_whole("3.000000e+01", &found) && found == 30);
 	static const char *const none[] = {"", "1.5", "1.000", "1,000", "-1", "+1", "1e3", "x",
 		"1.015E+02", "1E+10", "E+1", "1E+1E+1", "1 0", "1234567890", "\xef\xbc\x91"};
 	for (size_t i = 0; i < sizeof(none) / sizeof(none[0]); i++) {
-		assert_false(ld_cell_whole(none[i], &found));
+		assert_false(cmd_cell_whole(none[i], &found));
 	}
 }
 
@@ -89,12 +89,12 @@ static void codes_become_capitals(void **state)
 {
 	(void)state;
 	char code[4] = "";
-	assert_true(ld_cell_code("fra", 3, 3, code));
+	assert_true(cmd_cell_code("fra", 3, 3, code));
 	assert_string_equal(code, "FRA");
-	assert_false(ld_cell_code("fr", 3, 3, code));
-	assert_false(ld_cell_code("fran", 3, 3, code));
-	assert_false(ld_cell_code("f a", 3, 3, code));
-	assert_false(ld_cell_code("f\xc3\xa4", 3, 3, code));
+	assert_false(cmd_cell_code("fr", 3, 3, code));
+	assert_false(cmd_cell_code("fran", 3, 3, code));
+	assert_false(cmd_cell_code("f a", 3, 3, code));
+	assert_false(cmd_cell_code("f\xc3\xa4", 3, 3, code));
 }
 
 int main(void)

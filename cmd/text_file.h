@@ -4,11 +4,12 @@
  *
  * Invalid UTF-8 is passed through for the caller to check. Line endings are not changed.
  *
- * Limits:  LD_BYTES_MAX after decompression.
+ * Limits:  a file that is opened by its path has at most CMD_TEXT_FILE_MAX bytes after
+ *          decompression.
  * Threads: one.
  */
-#ifndef CMD_FLIGHT_TEXT_FILE_H
-#define CMD_FLIGHT_TEXT_FILE_H
+#ifndef CMD_TEXT_FILE_H
+#define CMD_TEXT_FILE_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -16,22 +17,27 @@
 
 #include "runtime/base/err.h"
 
-#define LD_BYTES_MAX (INT64_C(1) << 30)
+#define CMD_TEXT_FILE_MAX (INT64_C(1) << 30)
 
-struct ld_text_file;
+struct cmd_text_file;
 
 /* Opens the file. If `letters` is true, each character is returned as one byte, for formats with
  * fixed columns; a non-ASCII character becomes a byte above 0x7F. Returns RT_E_INVAL for another
  * kind of file, such as a workbook, or RT_E_IO; info has the details. */
-RT_NODISCARD rt_err ld_text_file_open(
-	const char *path, bool letters, struct ld_text_file **out, struct rt_errinfo *info);
+RT_NODISCARD rt_err cmd_text_file_open(
+	const char *path, bool letters, struct cmd_text_file **out, struct rt_errinfo *info);
+/* Like cmd_text_file_open, for a file or pipe of any size. Takes over the descriptor, also if it
+ * fails. */
+RT_NODISCARD rt_err cmd_text_file_open_stream(
+	int descriptor, struct cmd_text_file **out, struct rt_errinfo *info);
 /* Reads up to `capacity` bytes, which must be at least 4, and returns their number. Returns 0 at
- * the end of the file or after an error; ld_text_file_check tells which. */
-size_t ld_text_file_read(struct ld_text_file *source, char *out, size_t capacity);
+ * the end of the file or after an error; cmd_text_file_check tells which. */
+size_t cmd_text_file_read(struct cmd_text_file *source, char *out, size_t capacity);
 /* Call after a read has returned 0. Returns RT_OK if the whole file was read, otherwise
  * RT_E_CORRUPT or RT_E_TOOLARGE. */
-RT_NODISCARD rt_err ld_text_file_check(const struct ld_text_file *source, struct rt_errinfo *info);
+RT_NODISCARD rt_err cmd_text_file_check(
+	const struct cmd_text_file *source, struct rt_errinfo *info);
 /* Closes the file. Does nothing for NULL. */
-void ld_text_file_close(struct ld_text_file *source);
+void cmd_text_file_close(struct cmd_text_file *source);
 
 #endif

@@ -1,5 +1,5 @@
 /* cells.c - parses numbers, times, dates and codes in CSV cells. */
-#include "cmd/flight/cells.h"
+#include "cmd/cells.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -44,7 +44,7 @@ static bool read_exponent(const char *text, uint32_t *out)
 	return *end == '\0' && (double)*out == number;
 }
 
-bool ld_cell_whole(const char *text, uint32_t *out)
+bool cmd_cell_whole(const char *text, uint32_t *out)
 {
 	if (read_exponent(text, out)) {
 		return true;
@@ -55,7 +55,7 @@ bool ld_cell_whole(const char *text, uint32_t *out)
 	return number >= 0 && ends_whole(text);
 }
 
-bool ld_cell_time(const char *text, uint16_t *out)
+bool cmd_cell_time(const char *text, uint16_t *out)
 {
 	size_t count = 0;
 	int hours = read_digits(&text, 4, &count);
@@ -103,7 +103,7 @@ static bool skip_mark(const char **at, char mark)
 	return there || mark == '\0';
 }
 
-bool ld_cell_day(const char *text, int32_t *out)
+bool cmd_cell_day(const char *text, int32_t *out)
 {
 	size_t first_digits = 0;
 	size_t last_digits = 0;
@@ -130,7 +130,7 @@ bool ld_cell_day(const char *text, int32_t *out)
 
 /* ---- codes --------------------------------------------------------------------------------- */
 
-bool ld_cell_code(const char *text, size_t least, size_t most, char *out)
+bool cmd_cell_code(const char *text, size_t least, size_t most, char *out)
 {
 	size_t size = 0;
 	for (; size < most && text[size] != '\0'; size++) {

@@ -1,0 +1,323 @@
+/* command.c - troupe import: reads and checks the whole input, and only then writes its events. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "actors/contract/call.h"
+#include "actors/contract/sweep_calls.h"
+#include "cmd/troupe/commands.h"
+#include "cmd/troupe/format.h"
+#include "cmd/troupe/import/history.h"
+#include "cmd/troupe/import/rows.h"
+#include "cmd/troupe/import/transfer.h"
+#include "cmd/troupe/import/values.h"
+#include "cmd/troupe/terminal.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/hash.h"
+#include "runtime/base/instant.h"
+
+#define PROGRESS_EVENTS 4096u
+#define FUTURE_MS       (10u * 60u * 1000u) /* that the source's clock may be ahead */
+
+struct import_run {
+	const struct tr_options *options;
+	struct tr_diagnostics report;
+	struct troupe_client *client;
+	struct tr_types *types;
+	struct tr_history *history;
+	struct rt_zone zone;
+	uint64_t events;    /* in the input */
+	uint64_t latest_ms; /* the latest time that an event was allowed so far */
+	struct rt_errinfo info;
+	/* Of the current event. */
+	struct pr_buffer tags, metadata;
+	uint8_t trace[PR_TRACE_CHARS];
+	uint64_t command;
+	struct tr_lines lines;
+};
+
+/* ---- rows ---- */
+
+static rt_err import_in_column(struct import_run *run, const char *column, rt_err err)
+{
+	return err == RT_OK ? RT_OK : rt_errinfo_wrap(&run->info, RT_E_INVAL, "%s", column);
+}
+
+static rt_err import_take_numbers(
+	struct import_run *run, const struct tr_row *row, struct pr_event *out)
+{
+	const struct rt_bytes seq = row->cells[TR_COLUMN_SEQ];
+	const struct rt_bytes version =
+		row->cells[row->cells[TR_COLUMN_DATA_VERSION].size > 0 ? TR_COLUMN_DATA_VERSION
+								       : TR_COLUMN_VERSION];
+	uint64_t number = 0;
+	out->seq = TR_HISTORY_NO_SEQ;
+	if (seq.size > 0) {
+		RT_TRY(import_in_column(run, "seq", tr_value_number(seq, &out->seq, &run->info)));
+	}
+	if (out->seq == 0 && !run->options->import.renumber) {
+		return rt_errinfo_set(&run->info, RT_E_INVAL,
+			"seq: is 0, but an entity's events count from 1; use --renumber");
+	}
+	if (version.size > 0) {
+		RT_TRY(import_in_column(
+			run, "version", tr_value_number(version, &number, &run->info)));
+	}
+	if (version.size > 0 && (number == 0 || number > UINT32_MAX)) {
+		return rt_errinfo_set(&run->info, RT_E_INVAL,
+			"version: expected the version of the event's type, from 1, found %s",
+			tr_found_of(version).text);
+	}
+	out->version = (uint32_t)number;
+	return RT_OK;
+}
+
+static rt_err import_take_time(struct import_run *run, struct rt_bytes cell, uint64_t *out_ms)
+{
+	char time[RT_INSTANT_CHARS];
+	RT_TRY(tr_value_time(cell, run->options->import.time_zone != NULL ? &run->zone : NULL,
+		out_ms, &run->info));
+	if (*out_ms > run->latest_ms) {
+		run->latest_ms = rt_clock_wall_ms() + FUTURE_MS;
+	}
+	if (*out_ms <= run->latest_ms) {
+		return RT_OK;
+	}
+	rt_instant_print(*out_ms, time);
+	return rt_errinfo_set(&run->info, RT_E_INVAL, "%s is in the future", time);
+}
+
+/* Takes what the events of one command have in common. */
+static rt_err import_take_context(
+	struct import_run *run, const struct tr_row *row, struct pr_event *out)
+{
+	const struct rt_bytes *cells = row->cells;
+	struct pr_trace trace = {0};
+	RT_TRY(import_in_column(
+		run, "time", import_take_time(run, cells[TR_COLUMN_TIME], &out->time_ms)));
+	RT_TRY(import_in_column(run, "metadata",
+		tr_value_metadata(cells[TR_COLUMN_METADATA], &run->metadata, &run->info)));
+	out->metadata = rt_bytes_of(run->metadata.data, run->metadata.size);
+	if (cells[TR_COLUMN_TRACEPARENT].size > 0 &&
+		!pr_trace_read(cells[TR_COLUMN_TRACEPARENT], &trace)) {
+		return rt_errinfo_set(&run->info, RT_E_INVAL,
+			"traceparent: expected 00-TRACE-PARENT-FLAGS of W3C Trace Context, found "
+			"%s",
+			tr_found_of(cells[TR_COLUMN_TRACEPARENT]).text);
+	}
+	out->traceparent = pr_trace_print(&trace, run->trace);
+	if (cells[TR_COLUMN_COMMAND_ID].size > 0) {
+		run->command =
+			rt_hash(cells[TR_COLUMN_COMMAND_ID].data, cells[TR_COLUMN_COMMAND_ID].size);
+		out->command_id = rt_bytes_of(&run->command, sizeof(run->command));
+	}
+	/* A carry that was imported before has a prefix. */
+	if (rt_bytes_has_suffix(cells[TR_COLUMN_BY], AC_RETENTION_BY)) {
+		out->by = rt_bytes_str(AC_RETENTION_BY);
+	}
+	return RT_OK;
+}
+
+/* Returns RT_E_INVAL if the row is not a valid event. */
+static rt_err import_take_row(struct import_run *run, const struct tr_row *row)
+{
+	struct pr_event event = {.type = row->cells[TR_COLUMN_TYPE],
+		.id = row->cells[TR_COLUMN_ID],
+		.manifest = row->cells[TR_COLUMN_EVENT],
+		.payload = row->cells[TR_COLUMN_DATA],
+		.offset = row->line};
+	if (!ac_id_is_good(event.id)) {
+		return rt_errinfo_set(&run->info, RT_E_INVAL,
+			"id: expected 1 to %u bytes without whitespace, control characters or '|', "
+			"found %s",
+			PR_ID_MAX, tr_found_of(event.id).text);
+	}
+	RT_TRY(import_take_numbers(run, row, &event));
+	RT_TRY(import_take_context(run, row, &event));
+	RT_TRY(import_in_column(
+		run, "tags", tr_value_tags(row->cells[TR_COLUMN_TAGS], &run->tags, &run->info)));
+	event.tags = rt_bytes_of(run->tags.data, run->tags.size);
+	RT_TRY(tr_types_encode(run->types, &event, &run->info));
+	return run->report.problems == 0 ? tr_history_add(run->history, &event, &run->info) : RT_OK;
+}
+
+/* ---- phases ---- */
+
+static enum tr_exit import_fail(struct import_run *run)
+{
+	tr_diagnostics_clear_progress(&run->report);
+	return TR_FAIL(TR_USAGE, "%s: %s", run->report.source, run->info.text);
+}
+
+static enum tr_exit import_end_phase(struct import_run *run)
+{
+	const uint64_t problems = run->report.problems;
+	if (problems == 0) {
+		return TR_DONE;
+	}
+	tr_diagnostics_clear_progress(&run->report);
+	return TR_FAIL(TR_USAGE, "nothing was imported, because of %s problem%s%s",
+		tr_format_integer(problems).text, problems == 1 ? "" : "s",
+		problems > TR_PROBLEMS_SHOWN ? "; the first ones are above" : "");
+}
+
+static enum tr_exit import_read(struct import_run *run)
+{
+	struct tr_rows *rows = tr_rows_new(&run->lines, &run->report);
+	struct tr_row row;
+	rt_err err = RT_OK;
+	while (err == RT_OK && tr_rows_next(rows, &row)) {
+		err = import_take_row(run, &row);
+		if (err == RT_E_INVAL) {
+			tr_diagnostics_problem(&run->report, row.line, "%s", run->info.text);
+			err = RT_OK;
+		}
+		if (run->events++ % PROGRESS_EVENTS == 0) {
+			tr_diagnostics_progress(
+				&run->report, "reading", run->events, tr_lines_share(&run->lines));
+		}
+	}
+	tr_rows_free(rows);
+	if (err == RT_E_UNAVAILABLE) {
+		return tr_types_exit(run->types);
+	}
+	return err == RT_OK && tr_lines_check(&run->lines, &run->info) == RT_OK
+		       ? import_end_phase(run)
+		       : import_fail(run);
+}
+
+/* Makes one pass over the sorted events. Without a transfer, it only checks their sequence. */
+static enum tr_exit import_pass(struct import_run *run, struct tr_transfer *transfer)
+{
+	const char *phase = transfer == NULL        ? "checking"
+			    : run->options->dry_run ? "comparing"
+						    : "writing";
+	struct pr_event event;
+	enum tr_exit code = TR_DONE;
+	rt_err err = tr_history_rewind(run->history, &run->info);
+	for (uint64_t done = 0; err == RT_OK && code == TR_DONE; done++) {
+		if (done % PROGRESS_EVENTS == 0 && run->events > 0) {
+			tr_diagnostics_progress(
+				&run->report, phase, done, (double)done / (double)run->events);
+		}
+		err = tr_history_next(run->history, &event, &run->info);
+		code = err == RT_OK && transfer != NULL ? tr_transfer_add(transfer, &event)
+							: TR_DONE;
+	}
+	if (code != TR_DONE || err != RT_E_NOTFOUND) {
+		return code != TR_DONE ? code : import_fail(run);
+	}
+	return transfer != NULL ? tr_transfer_flush(transfer) : import_end_phase(run);
+}
+
+static void import_print(const struct import_run *run, const struct tr_transfer_counts *counts)
+{
+	const bool dry_run = run->options->dry_run;
+	const struct {
+		const char *name, *words;
+		uint64_t count;
+	} rest[] = {{"present", "already there", counts->present},
+		{"removed", "left out as deleted or expired", counts->removed},
+		{"refused", "refused", counts->refused}};
+	struct pr_buffer line = {0};
+	if (run->options->json) {
+		pr_buffer_str(&line, "{");
+		pr_json_bool(&line, "ok", counts->refused == 0);
+		pr_json_bool(&line, "dryRun", dry_run);
+		pr_json_uint(&line, "entities", counts->entities);
+		pr_json_uint(&line, "imported", counts->written);
+	} else {
+		pr_buffer_printf(&line, "%s entit%s: %s event%s %s",
+			tr_format_integer(counts->entities).text,
+			counts->entities == 1 ? "y" : "ies",
+			tr_format_integer(counts->written).text, counts->written == 1 ? "" : "s",
+			dry_run ? "would be imported" : "imported");
+	}
+	for (size_t i = 0; i < sizeof(rest) / sizeof(rest[0]); i++) {
+		if (run->options->json) {
+			pr_json_uint(&line, rest[i].name, rest[i].count);
+		} else if (rest[i].count > 0) {
+			pr_buffer_printf(&line, ", %s %s", tr_format_integer(rest[i].count).text,
+				rest[i].words);
+		}
+	}
+	pr_buffer_str(&line, run->options->json ? "}" : "");
+	(void)tr_print_line(&line);
+}
+
+static enum tr_exit import_write_all(struct import_run *run)
+{
+	struct tr_transfer *transfer =
+		tr_transfer_new(run->options, run->client, run->types, &run->report);
+	const struct tr_transfer_counts *counts = tr_transfer_counts(transfer);
+	enum tr_exit code = import_pass(run, transfer);
+	tr_diagnostics_clear_progress(&run->report);
+	if (code == TR_DONE) {
+		import_print(run, counts);
+	} else if (!run->options->dry_run) {
+		tr_terminal_error("stopped after %s events; run the same import again to go on",
+			tr_format_integer(counts->written).text);
+	}
+	if (run->report.problems > TR_PROBLEMS_SHOWN) {
+		tr_terminal_error("%s entities were refused; the first ones are above",
+			tr_format_integer(run->report.problems).text);
+	}
+	tr_transfer_free(transfer);
+	return code == TR_DONE && run->report.problems > 0 ? TR_REFUSED : code;
+}
+
+static enum tr_exit import_run_phases(struct import_run *run)
+{
+	run->client = tr_client_open(run->options);
+	if (run->client == NULL) {
+		return TR_USAGE;
+	}
+	run->types = tr_types_new(run->options, run->client, &run->report);
+	run->history = tr_history_new(run->options->import.renumber, run->types, &run->report);
+	enum tr_exit code = import_read(run);
+	code = code == TR_DONE ? import_pass(run, NULL) : code;
+	code = code == TR_DONE ? import_write_all(run) : code;
+	tr_history_free(run->history);
+	tr_types_free(run->types);
+	troupe_client_close(run->client);
+	return code;
+}
+
+static enum tr_exit import_open(struct import_run *run)
+{
+	const struct tr_options *options = run->options;
+	const char *path = options->word_count > 0 && strcmp(options->words[0], "-") != 0
+				   ? options->words[0]
+				   : NULL;
+	run->report = (struct tr_diagnostics){.source = path != NULL ? path : "standard input",
+		.is_terminal = isatty(STDERR_FILENO)};
+	if (options->word_count == 0 && isatty(STDIN_FILENO)) {
+		return TR_FAIL(TR_USAGE, "name the file to import, or pipe the events in");
+	}
+	if (options->import.time_zone != NULL &&
+		rt_zone_init(&run->zone, options->import.time_zone, &run->info) != RT_OK) {
+		return TR_FAIL(TR_USAGE, "--time-zone: %s", run->info.text);
+	}
+	const int descriptor = path != NULL ? open(path, O_RDONLY | O_CLOEXEC)
+					    : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0);
+	const rt_err err = descriptor < 0 ? rt_errinfo_set(&run->info, RT_E_IO, "%m")
+					  : tr_lines_open(&run->lines, descriptor, &run->info);
+	return err == RT_OK ? TR_DONE : import_fail(run);
+}
+
+enum tr_exit tr_import(const struct tr_options *options)
+{
+	struct import_run *run = RT_MUST(calloc(1, sizeof(*run)));
+	run->options = options;
+	enum tr_exit code = import_open(run);
+	code = code == TR_DONE ? import_run_phases(run) : code;
+	tr_lines_close(&run->lines);
+	rt_zone_done(&run->zone);
+	pr_buffer_clear(&run->tags);
+	pr_buffer_clear(&run->metadata);
+	free(run);
+	return code;
+}

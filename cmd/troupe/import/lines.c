@@ -1,0 +1,119 @@
+/* lines.c - splits decoded text into lines, and tells whether their file is still being written. */
+#include "cmd/troupe/import/lines.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "runtime/base/assert.h"
+
+#define RECENT_S 10
+
+rt_err tr_lines_open(struct tr_lines *lines, int descriptor, struct rt_errinfo *info)
+{
+	memset(lines, 0, offsetof(struct tr_lines, piece));
+	RT_TRY(cmd_text_file_open_stream(descriptor, &lines->file, info));
+	lines->descriptor = descriptor;
+	lines->text = RT_MUST(malloc(TR_LINES_TEXT_MAX + 1));
+	return RT_OK;
+}
+
+void tr_lines_close(struct tr_lines *lines)
+{
+	cmd_text_file_close(lines->file);
+	free(lines->text);
+}
+
+/* Returns false at the end. Skips the line feed that follows a carriage return. */
+static bool lines_fill(struct tr_lines *lines)
+{
+	for (;;) {
+		if (lines->at == lines->end) {
+			lines->at = 0;
+			lines->end =
+				cmd_text_file_read(lines->file, lines->piece, sizeof(lines->piece));
+			if (lines->end == 0) {
+				return false;
+			}
+		}
+		const bool skips = lines->after_return && lines->piece[lines->at] == '\n';
+		lines->after_return = false;
+		if (!skips) {
+			return true;
+		}
+		lines->at++;
+	}
+}
+
+static void lines_put(struct tr_lines *lines, const char *from, size_t size)
+{
+	if (size > TR_LINES_TEXT_MAX - lines->size) {
+		size = TR_LINES_TEXT_MAX - lines->size;
+		lines->is_too_long = true;
+	}
+	memcpy(lines->text + lines->size, from, size);
+	lines->size += size;
+	lines->text[lines->size] = '\0';
+}
+
+bool tr_lines_append(struct tr_lines *lines)
+{
+	if (!lines_fill(lines)) {
+		return false;
+	}
+	lines->number++;
+	lines->is_too_long = false;
+	lines_put(lines, "\n", lines->size > 0);
+	do {
+		const char *from = lines->piece + lines->at;
+		/* The search is short, or else each line of a file without line feeds would cost a
+		 * whole piece. */
+		const size_t most = lines->end - lines->at < 512 ? lines->end - lines->at : 512;
+		const char *feed = memchr(from, '\n', most);
+		const char *back = memchr(from, '\r', feed != NULL ? (size_t)(feed - from) : most);
+		const char *stop = back != NULL ? back : feed;
+		const size_t size = stop != NULL ? (size_t)(stop - from) : most;
+		lines_put(lines, from, size);
+		lines->at += size + (stop != NULL);
+		if (stop != NULL) {
+			lines->after_return = back != NULL;
+			return true;
+		}
+	} while (lines_fill(lines));
+	lines->is_unended = true;
+	return true;
+}
+
+rt_err tr_lines_check(const struct tr_lines *lines, struct rt_errinfo *info)
+{
+	return cmd_text_file_check(lines->file, info);
+}
+
+double tr_lines_share(const struct tr_lines *lines)
+{
+	struct stat status;
+	return fstat(lines->descriptor, &status) == 0 && S_ISREG(status.st_mode) &&
+			       status.st_size > 0
+		       ? (double)lseek(lines->descriptor, 0, SEEK_CUR) / (double)status.st_size
+		       : -1;
+}
+
+/* Linux refuses a read lease while any process has the file open for writing. Only the file's owner may
+ * ask for one, and not on every file system; the time of the last change must do otherwise. */
+bool tr_lines_may_grow(const struct tr_lines *lines)
+{
+	struct stat status;
+	signal(SIGIO, SIG_IGN); /* It is sent if a writer opens the file during the lease. */
+	const int refusal = fcntl(lines->descriptor, F_SETLEASE, F_RDLCK) == 0 ? 0 : errno;
+	(void)fcntl(lines->descriptor, F_SETLEASE, F_UNLCK);
+	if (fstat(lines->descriptor, &status) != 0 || !S_ISREG(status.st_mode)) {
+		return false;
+	}
+	return refusal == EAGAIN || status.st_size > lseek(lines->descriptor, 0, SEEK_CUR) ||
+	       (refusal != 0 && status.st_mtime + RECENT_S > time(NULL));
+}

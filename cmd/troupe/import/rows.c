@@ -1,0 +1,432 @@
+/* rows.c - finds the format and the header of an input, and maps cells and members to columns. */
+#include "cmd/troupe/import/rows.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "cmd/suggest.h"
+#include "cmd/troupe/import/split.h"
+#include "proto/utf8.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/hash.h"
+#include "runtime/base/text.h"
+
+#define TITLE_LINES  50u /* above the header */
+#define NOTICES_MAX  16u /* of ignored columns */
+#define COLUMN_OTHER TR_COLUMNS
+
+/* The names of enum tr_column, another name of the time, and what else `troupe feed` prints. */
+static const char *const column_names[] = {"type", "id", "event", "data", "timeMs", "seq",
+	"version", "dataVersion", "tags", "metadata", "traceparent", "commandId", "by", "time",
+	"shard", "offset", "position", "dependsOn", "together", "togetherEvents", NULL};
+
+struct tr_rows {
+	struct tr_lines *lines;
+	struct tr_diagnostics *report;
+	enum {
+		ROWS_UNKNOWN,
+		ROWS_JSON,
+		ROWS_CSV,
+		ROWS_ENDED
+	} format;
+	uint64_t line; /* where the current row begins */
+	char separator;
+	uint32_t header_count;
+	uint8_t columns[TR_SPLIT_MAX]; /* of each cell of the header */
+	uint32_t notice_count;
+	uint64_t noticed[NOTICES_MAX]; /* hashes of names */
+	struct tr_split split;
+};
+
+struct tr_rows *tr_rows_new(struct tr_lines *lines, struct tr_diagnostics *report)
+{
+	struct tr_rows *rows = RT_MUST(calloc(1, sizeof(*rows)));
+	rows->lines = lines;
+	rows->report = report;
+	return rows;
+}
+
+void tr_rows_free(struct tr_rows *rows)
+{
+	free(rows);
+}
+
+/* ---- columns ---- */
+
+/* Compares without regard to letter case and to what separates words: time_ms is timeMs. */
+static bool rows_is_name(struct rt_bytes given, const char *name)
+{
+	for (size_t i = 0; i < given.size; i++) {
+		const uint8_t c = given.data[i];
+		if (c != '_' && c != '-' && c != ' ' &&
+			(*name == '\0' || (c | 0x20) != (*name++ | 0x20))) {
+			return false;
+		}
+	}
+	return *name == '\0';
+}
+
+static void rows_notice_column(struct tr_rows *rows, struct rt_bytes name)
+{
+	const uint64_t hash = rt_hash(name.data, name.size);
+	for (uint32_t i = 0; i < rows->notice_count; i++) {
+		if (rows->noticed[i] == hash) {
+			return;
+		}
+	}
+	if (name.size > 0 && rows->notice_count < NOTICES_MAX) {
+		char word[64];
+		snprintf(word, sizeof(word), "%.*s", RT_BYTES_ARG(name));
+		rows->noticed[rows->notice_count++] = hash;
+		tr_diagnostics_notice(rows->report, rows->line, "ignoring the column %s%s",
+			tr_found_of(name).text, cmd_suggest_hint(word, column_names, "").text);
+	}
+}
+
+static enum tr_column rows_column_of(struct tr_rows *rows, struct rt_bytes name, bool notices)
+{
+	for (size_t i = 0; column_names[i] != NULL; i++) {
+		if (rows_is_name(name, column_names[i])) {
+			return i < TR_COLUMNS    ? (enum tr_column)i
+			       : i == TR_COLUMNS ? TR_COLUMN_TIME
+						 : COLUMN_OTHER;
+		}
+	}
+	if (notices) {
+		rows_notice_column(rows, name);
+	}
+	return COLUMN_OTHER;
+}
+
+/* Fills rows->columns. Returns false, and reports it, if a column is missing or repeated. */
+static bool rows_map(struct tr_rows *rows, const struct rt_bytes *names)
+{
+	uint32_t seen = 0;
+	for (uint32_t i = 0; i < rows->split.count; i++) {
+		const enum tr_column column = rows_column_of(rows, names[i], true);
+		if (column != COLUMN_OTHER && (seen & 1u << column) != 0) {
+			tr_diagnostics_problem(rows->report, rows->line, "%s: is given twice",
+				column_names[column]);
+			return false;
+		}
+		seen |= 1u << column;
+		rows->columns[i] = (uint8_t)column;
+	}
+	for (uint32_t column = 0; column <= TR_COLUMN_TIME; column++) {
+		if ((seen & 1u << column) == 0) {
+			tr_diagnostics_problem(rows->report, rows->line,
+				"%s: is missing; an event needs type, id, event, data, and timeMs "
+				"or time",
+				column_names[column]);
+			return false;
+		}
+	}
+	return true;
+}
+
+/* ---- lines ---- */
+
+/* Returns false, and reports it, unless the row is text of an acceptable size. */
+static bool rows_is_text(struct tr_rows *rows)
+{
+	const struct tr_lines *lines = rows->lines;
+	const char *wrong = NULL;
+	if (lines->is_too_long) {
+		wrong = rows->line == lines->number ? "is longer than 1 MiB"
+						    : "expected a closing quote within 1 MiB";
+	} else if (memchr(lines->text, 0, lines->size) != NULL) {
+		wrong = "has a NUL byte, as binary files and UTF-16 without a byte order mark do; "
+			"save "
+			"the file as UTF-8";
+	} else if (!pr_utf8_valid(rt_bytes_of(lines->text, lines->size))) {
+		wrong = "is not UTF-8; save the file as UTF-8 (\"CSV UTF-8\" in Excel)";
+	}
+	if (wrong != NULL) {
+		tr_diagnostics_problem(rows->report, rows->line, "%s", wrong);
+	}
+	return wrong == NULL;
+}
+
+/* Returns true if the input ends in the middle of a UTF-8 character. */
+static bool rows_ends_in_character(const struct tr_lines *lines)
+{
+	const uint8_t *text = (const uint8_t *)lines->text;
+	size_t at = lines->size;
+	while (at > 0 && lines->size - at < 2 && (text[at - 1] & 0xc0) == 0x80) {
+		at--;
+	}
+	return lines->is_unended && at > 0 && text[at - 1] >= 0xc2 &&
+	       pr_utf8_length(rt_bytes_of(text + at - 1, lines->size - at + 1)) == 0;
+}
+
+static bool rows_leave_out(struct tr_rows *rows)
+{
+	tr_diagnostics_notice(rows->report, rows->line,
+		"left out the last line, which is incomplete; import again when the file is "
+		"complete");
+	return false;
+}
+
+/* Reads the next line that is not blank. Files that were concatenated have byte order marks inside. */
+static bool rows_begin(struct tr_rows *rows)
+{
+	struct tr_lines *lines = rows->lines;
+	do {
+		lines->size = 0;
+		if (!tr_lines_append(lines)) {
+			return false;
+		}
+	} while (rt_text_trim(rt_bytes_of(lines->text, lines->size)).size == 0);
+	if (strncmp(lines->text, "\xef\xbb\xbf", 3) == 0) {
+		lines->size -= 3;
+		memmove(lines->text, lines->text + 3, lines->size + 1);
+	}
+	rows->line = lines->number;
+	return true;
+}
+
+static void rows_fill(const struct tr_rows *rows, struct tr_row *out)
+{
+	*out = (struct tr_row){.line = rows->line};
+	for (uint32_t i = 0; i < TR_COLUMNS; i++) {
+		out->cells[i] = rt_bytes_str("");
+	}
+	for (uint32_t i = 0; i < rows->split.count; i++) {
+		if (rows->columns[i] != COLUMN_OTHER) {
+			out->cells[rows->columns[i]] = rows->split.values[i];
+		}
+	}
+}
+
+/* ---- JSON ---- */
+
+static bool rows_take_json(struct tr_rows *rows, struct tr_row *out)
+{
+	const struct tr_split *split = &rows->split;
+	if (rows_ends_in_character(rows->lines)) {
+		return rows_leave_out(rows);
+	}
+	if (!rows_is_text(rows)) {
+		return false;
+	}
+	const char *expected = tr_split_json(rows->lines->text, &rows->split);
+	if (expected != NULL && split->is_cut && rows->lines->is_unended) {
+		return rows_leave_out(rows);
+	}
+	if (expected != NULL) {
+		tr_diagnostics_problem(rows->report, rows->line, "not JSON: expected %s%s%s%s",
+			expected, split->count > 0 ? ", after " : "",
+			split->count > 0 ? tr_found_of(split->names[split->count - 1]).text : "",
+			split->is_cut ? "; each event must be on one line, as `jq -c` prints it"
+				      : "");
+		return false;
+	}
+	if (!rows_map(rows, split->names)) {
+		return false;
+	}
+	for (uint32_t i = 0; i < split->count; i++) {
+		if (rows->columns[i] == TR_COLUMN_ID && !split->quoted[i] &&
+			strspn(rt_bytes_chars(split->values[i]), "-0123456789") <
+				split->values[i].size) {
+			tr_diagnostics_problem(rows->report, rows->line,
+				"id: expected a string or a whole number, found %s",
+				tr_found_of(split->values[i]).text);
+			return false;
+		}
+	}
+	rows_fill(rows, out);
+	return true;
+}
+
+/* ---- CSV ---- */
+
+/* Returns how many of the split cells name a required column. */
+static uint32_t rows_count_required(struct tr_rows *rows)
+{
+	uint32_t count = 0;
+	for (uint32_t i = 0; i < rows->split.count; i++) {
+		count += rows_column_of(rows, rows->split.values[i], false) <= TR_COLUMN_TIME;
+	}
+	return count;
+}
+
+/* Skips rows without values, the header of a concatenated file, and the "(3 rows)" of psql. */
+static bool rows_is_filler(struct tr_rows *rows)
+{
+	const struct tr_split *split = &rows->split;
+	uint32_t filled = 0;
+	for (uint32_t i = 0; i < split->count; i++) {
+		filled += strspn(rt_bytes_chars(split->values[i]), ",;") < split->values[i].size;
+		if (i < rows->header_count && rows->columns[i] == TR_COLUMN_DATA &&
+			rows_is_name(split->values[i], "data")) {
+			return rows_count_required(rows) > TR_COLUMN_TIME;
+		}
+	}
+	const struct rt_bytes first = split->values[0];
+	return filled == 0 ||
+	       (split->count == 1 &&
+		       (first.data[0] == '#' ||
+			       (first.data[0] == '(' &&
+				       (rt_bytes_has_suffix(first, " rows)") ||
+					       rt_bytes_has_suffix(first, " row)")))));
+}
+
+/* Returns false, and reports it, if a tool has changed a cell in a way that would go unnoticed. Makes the
+ * cells empty that databases write for null. */
+static bool rows_check_cells(struct tr_rows *rows)
+{
+	struct tr_split *split = &rows->split;
+	for (uint32_t i = 0; i < split->count; i++) {
+		const char *text = rt_bytes_chars(split->values[i]);
+		const uint32_t column = rows->columns[i];
+		const char *wrong = NULL;
+		if (column == COLUMN_OTHER) {
+			continue;
+		}
+		if (strcmp(text, "\\N") == 0 || ((column != TR_COLUMN_ID || !split->quoted[i]) &&
+							strcasecmp(text, "null") == 0)) {
+			split->values[i] = rt_bytes_str("");
+		} else if (rows->separator == '\t' && !split->quoted[i] &&
+			   strstr(text, "\\\\") != NULL) {
+			wrong = "may have its backslashes doubled, as in the text format of COPY; "
+				"export "
+				"as CSV";
+		} else if (column == TR_COLUMN_ID && isdigit((unsigned char)text[0]) &&
+			   strncmp(text + strspn(text, "0123456789.,"), "E+", 2) == 0) {
+			wrong = "was rounded by a spreadsheet; format the column as text";
+		} else if (column == TR_COLUMN_ID && !split->quoted[i] &&
+			   (text[0] == '\'' || strncmp(text, "=\"", 2) == 0 ||
+				   strncmp(text, "\u201c", 3) == 0)) {
+			wrong = "begins with a quote that CSV does not have; remove it, or put the "
+				"cell "
+				"in double quotes";
+		}
+		if (wrong != NULL) {
+			tr_diagnostics_problem(rows->report, rows->line, "%s: %s %s",
+				column_names[column], tr_found_of(split->values[i]).text, wrong);
+			return false;
+		}
+	}
+	return true;
+}
+
+static bool rows_take_csv(struct tr_rows *rows, struct tr_row *out)
+{
+	struct tr_lines *lines = rows->lines;
+	struct tr_split *split = &rows->split;
+	size_t from = 0;
+	while (tr_split_is_open(lines->text + from, rows->separator, from > 0) &&
+		!lines->is_too_long) {
+		from = lines->size;
+		if (!tr_lines_append(lines)) {
+			break;
+		}
+	}
+	/* A row that is cut off may look complete. */
+	if (lines->is_unended && tr_lines_may_grow(lines)) {
+		return rows_leave_out(rows);
+	}
+	/* An opening quote far above would make all later rows look like one incomplete row. */
+	const bool may_be_cut = lines->is_unended && lines->number == rows->line;
+	if (may_be_cut && rows_ends_in_character(lines) &&
+		tr_split_is_open(lines->text, rows->separator, false)) {
+		return rows_leave_out(rows);
+	}
+	if (!rows_is_text(rows)) {
+		return false;
+	}
+	const char *expected = tr_split_csv(lines->text, rows->separator, split);
+	if (expected == NULL && rows_is_filler(rows)) {
+		return false;
+	}
+	while (expected == NULL && split->count > rows->header_count &&
+		split->values[split->count - 1].size == 0) {
+		split->count--;
+	}
+	if (may_be_cut && (expected != NULL ? split->is_cut : split->count < rows->header_count)) {
+		return rows_leave_out(rows);
+	}
+	if (expected != NULL) {
+		tr_diagnostics_problem(rows->report, rows->line, "cell %u: expected %s",
+			split->count + 1, expected);
+		return false;
+	}
+	if (split->count > rows->header_count) {
+		tr_diagnostics_problem(rows->report, rows->line,
+			"has %u cells, but the header has %u; put double quotes around a cell with "
+			"'%c'",
+			split->count, rows->header_count, rows->separator);
+		return false;
+	}
+	const bool good = rows_check_cells(rows);
+	rows_fill(rows, out);
+	return good;
+}
+
+/* ---- the format ---- */
+
+/* Returns true if the line is meant as a header. The format is ROWS_ENDED if it is a wrong one. */
+static bool rows_take_header(struct tr_rows *rows)
+{
+	bool found = false;
+	for (const char *at = ",;\t|"; !found && *at != '\0'; at++) {
+		char *copy = RT_MUST(strdup(rows->lines->text));
+		found = tr_split_csv(copy, *at, &rows->split) == NULL &&
+			rows_count_required(rows) >= 3;
+		if (found) {
+			rows->separator = *at;
+			rows->header_count = rows->split.count;
+			rows->format = rows_map(rows, rows->split.values) ? ROWS_CSV : ROWS_ENDED;
+		}
+		free(copy);
+	}
+	return found;
+}
+
+/* Reads up to the header of CSV, or up to the first line of JSON. */
+static void rows_find_format(struct tr_rows *rows)
+{
+	struct tr_found first = {""};
+	uint64_t first_line = 0;
+	rows->format = ROWS_ENDED;
+	for (uint32_t i = 0; i < TITLE_LINES && rows_begin(rows); i++) {
+		const struct rt_bytes text =
+			rt_text_trim(rt_bytes_of(rows->lines->text, rows->lines->size));
+		if (i == 0 && text.data[0] == '{') {
+			rows->format = ROWS_JSON;
+			return;
+		}
+		if ((memchr(text.data, 0, text.size) != NULL && !rows_is_text(rows)) ||
+			rows_take_header(rows)) {
+			return;
+		}
+		first = i == 0 ? tr_found_of(text) : first;
+		first_line = i == 0 ? rows->line : first_line;
+	}
+	if (first_line != 0) {
+		tr_diagnostics_problem(rows->report, first_line,
+			"expected a JSON object on each line, or a CSV header with type, id, "
+			"event, data, "
+			"and timeMs or time; found %s%s",
+			first.text,
+			first.text[1] == '[' ? "; convert a list with `jq -c '.[]'`" : "");
+	}
+}
+
+bool tr_rows_next(struct tr_rows *rows, struct tr_row *out)
+{
+	if (rows->format == ROWS_UNKNOWN) {
+		rows_find_format(rows);
+		if (rows->format == ROWS_JSON && rows_take_json(rows, out)) {
+			return true;
+		}
+	}
+	while (rows->format != ROWS_ENDED && rows_begin(rows)) {
+		if ((rows->format == ROWS_JSON ? rows_take_json : rows_take_csv)(rows, out)) {
+			return true;
+		}
+	}
+	return false;
+}

@@ -1,0 +1,337 @@
+/* transfer.c - cuts the sorted events into pieces, and sends the pieces of many entities at once. */
+#include "cmd/troupe/import/transfer.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "actors/contract/copy_command.h"
+#include "actors/contract/sweep_calls.h"
+#include "cmd/troupe/backup/call_group.h"
+#include "proto/field.h"
+#include "proto/troupe.pb-c.h"
+#include "runtime/base/assert.h"
+
+#define ROUND_PIECES 4096u
+#define ROUND_BYTES  (4u * 1024u * 1024u)
+
+/* The consecutive events of one entity that fit into one call. A round has one piece of an entity at
+ * most: the expected sequence number of a second one could match events that differ from the first. */
+struct transfer_piece {
+	char type[PR_TYPE_MAX + 1], id[PR_ID_MAX + 1];
+	struct rt_bytes rest; /* the events that are not dealt with yet, as an EventPage */
+	uint32_t count;       /* how many they are */
+	uint64_t next_seq;    /* of the first of them */
+	uint64_t stored_seq;  /* the entity has at least this many events */
+	bool ends_deleted;
+	bool skips;   /* the entity has no events, and begins at next_seq */
+	bool refused; /* the entity's further events are refused too */
+	bool is_new;  /* in a dry run: the cluster has none of the entity's further events */
+};
+
+struct tr_transfer {
+	const struct tr_options *options;
+	struct troupe_client *client;
+	const struct tr_types *types;
+	struct tr_diagnostics *report;
+	struct tr_transfer_counts counts;
+	struct transfer_piece pieces[ROUND_PIECES];
+	uint32_t piece_count;
+	struct transfer_piece last; /* the last piece of the round before */
+	size_t size;
+	uint8_t bytes[ROUND_BYTES];
+
+	/* Of the calls in flight. */
+	bool progressed;
+	uint32_t failed; /* the index of a piece whose call has failed */
+	int code;        /* how it has failed */
+	char error[RT_ERRINFO_TEXT];
+};
+
+struct tr_transfer *tr_transfer_new(const struct tr_options *options, struct troupe_client *client,
+	const struct tr_types *types, struct tr_diagnostics *report)
+{
+	struct tr_transfer *transfer = RT_MUST(calloc(1, sizeof(*transfer)));
+	transfer->options = options;
+	transfer->client = client;
+	transfer->types = types;
+	transfer->report = report;
+	return transfer;
+}
+
+void tr_transfer_free(struct tr_transfer *transfer)
+{
+	free(transfer);
+}
+
+const struct tr_transfer_counts *tr_transfer_counts(const struct tr_transfer *transfer)
+{
+	return &transfer->counts;
+}
+
+/* ---- pieces ---- */
+
+/* Returns the piece's event with this sequence number, or else its next one. */
+static struct pr_event transfer_event_at(const struct transfer_piece *piece, uint64_t seq)
+{
+	struct rt_bytes rest = piece->rest;
+	struct pr_event event;
+	seq = seq >= piece->next_seq && seq < piece->next_seq + piece->count ? seq
+									     : piece->next_seq;
+	while (pr_page_next(&rest, &event) == 1 && event.seq < seq) {
+	}
+	event.type = rt_bytes_str(piece->type);
+	return event;
+}
+
+/* Counts the piece's next events as dealt with. */
+static void transfer_pass(struct transfer_piece *piece, uint64_t count, uint64_t *counter)
+{
+	struct rt_bytes item;
+	count = count < piece->count ? count : piece->count;
+	piece->count -= (uint32_t)count;
+	piece->next_seq += count;
+	*counter += count;
+	for (uint64_t i = 0; piece->count > 0 && i < count; i++) {
+		(void)pr_item_next(&piece->rest, 1, &item);
+	}
+}
+
+static void transfer_refuse(
+	struct tr_transfer *transfer, struct transfer_piece *piece, uint64_t seq, const char *why)
+{
+	tr_diagnostics_problem(transfer->report, transfer_event_at(piece, seq).offset, "%s/%s: %s",
+		piece->type, piece->id, why);
+	piece->refused = true;
+	transfer_pass(piece, piece->count, &transfer->counts.refused);
+}
+
+static bool transfer_is_reading(const struct transfer_piece *piece)
+{
+	return piece->next_seq <= piece->stored_seq;
+}
+
+/* ---- responses ---- */
+
+/* Returns false if the page is malformed or empty. */
+static bool transfer_compare(
+	struct tr_transfer *transfer, struct transfer_piece *piece, struct rt_bytes page)
+{
+	const uint32_t before = piece->count;
+	struct pr_event stored;
+	char why[RT_ERRINFO_TEXT];
+	while (piece->count > 0 && pr_page_next(&page, &stored) == 1 &&
+		stored.seq >= piece->next_seq) {
+		transfer_pass(piece, stored.seq - piece->next_seq, &transfer->counts.removed);
+		if (piece->count == 0) {
+			break;
+		}
+		const struct pr_event given = transfer_event_at(piece, piece->next_seq);
+		const char *column = tr_types_compare(transfer->types, &given, &stored);
+		if (column == NULL) {
+			transfer_pass(piece, 1, &transfer->counts.present);
+			continue;
+		}
+		snprintf(why, sizeof(why),
+			"the cluster has another event %" PRIu64
+			", which differs in %s; see `troupe events "
+			"%s/%s --from %" PRIu64 "`",
+			stored.seq, column, piece->type, piece->id, stored.seq);
+		transfer_refuse(transfer, piece, stored.seq, why);
+	}
+	return piece->count < before;
+}
+
+/* A source that has removed the beginning of a history starts with a carry, or ends with a tombstone. */
+static void transfer_take_conflict(
+	struct tr_transfer *transfer, struct transfer_piece *piece, uint64_t stored_seq)
+{
+	char why[RT_ERRINFO_TEXT];
+	piece->stored_seq = stored_seq;
+	piece->skips = false;
+	if (stored_seq + 1 >= piece->next_seq) {
+		return;
+	}
+	if (stored_seq == 0 && rt_bytes_is(transfer_event_at(piece, 0).by, AC_RETENTION_BY)) {
+		piece->skips = true;
+	} else if (stored_seq == 0 && piece->ends_deleted) {
+		transfer_pass(piece, piece->count - 1, &transfer->counts.removed);
+		piece->skips = true;
+	} else {
+		snprintf(why, sizeof(why),
+			"event %" PRIu64 " is missing: the cluster has %" PRIu64
+			" events, and the input goes on with event %" PRIu64 "%s",
+			stored_seq + 1, stored_seq, piece->next_seq,
+			piece->ends_deleted
+				? "; the source has deleted the entity, so use `troupe delete`"
+				: "");
+		transfer_refuse(transfer, piece, 0, why);
+	}
+}
+
+/* The events of a deleted entity cannot be read, and so not be compared. */
+static void transfer_take_deleted(struct tr_transfer *transfer, struct transfer_piece *piece,
+	const struct troupe_answer *answer)
+{
+	if (piece->ends_deleted) {
+		transfer_pass(piece, piece->count, &transfer->counts.present);
+	} else if (piece->next_seq + piece->count <= answer->seq) {
+		transfer_pass(piece, piece->count, &transfer->counts.removed);
+	} else {
+		transfer_refuse(transfer, piece, answer->seq, answer->error);
+	}
+}
+
+/* Returns false if the response tells nothing about the piece. */
+static bool transfer_take(struct tr_transfer *transfer, struct transfer_piece *piece,
+	const struct troupe_answer *answer)
+{
+	if (answer->code == TROUPE_OK && transfer_is_reading(piece)) {
+		return transfer_compare(transfer, piece, tr_payload(answer));
+	}
+	if (answer->code == TROUPE_OK) {
+		piece->is_new = transfer->options->dry_run;
+		transfer_pass(piece, piece->count, &transfer->counts.written);
+	} else if (answer->code == TROUPE_CONFLICT) {
+		transfer_take_conflict(transfer, piece, answer->seq);
+	} else if (answer->code == TROUPE_NOT_FOUND && answer->seq > 0) {
+		transfer_take_deleted(transfer, piece, answer);
+	} else if (answer->code == TROUPE_BAD_REQUEST || answer->code == TROUPE_QUARANTINED) {
+		transfer_refuse(transfer, piece, answer->seq, answer->error);
+	} else {
+		return false;
+	}
+	return true;
+}
+
+static void transfer_hear(void *arg, uint32_t index, const struct troupe_answer *answer)
+{
+	struct tr_transfer *transfer = arg;
+	if (transfer_take(transfer, &transfer->pieces[index], answer)) {
+		transfer->progressed = true;
+		return;
+	}
+	transfer->failed = index;
+	transfer->code = answer->code;
+	snprintf(transfer->error, sizeof(transfer->error), "%s", answer->error);
+}
+
+/* ---- rounds ---- */
+
+/* A dry run sends imports without events, which are answered like those with events. */
+static struct troupe_call transfer_call(
+	const struct tr_transfer *transfer, const struct transfer_piece *piece, uint8_t request[32])
+{
+	const struct tr_options *options = transfer->options;
+	struct troupe_call call = {.type = piece->type, .id = piece->id};
+	if (transfer_is_reading(piece)) {
+		Troupe__ReadEvents read = TROUPE__READ_EVENTS__INIT;
+		read.from_seq = piece->next_seq;
+		read.limit = piece->count;
+		call.kind = TROUPE_EVENTS;
+		call.payload = request;
+		call.payload_size = troupe__read_events__pack(&read, request);
+		call.expected = -1;
+		return call;
+	}
+	call.name = options->import.react ? AC_IMPORT_AND_REACT_COMMAND : AC_IMPORT_COMMAND;
+	call.payload = piece->rest.data;
+	call.payload_size = options->dry_run ? 0 : piece->rest.size;
+	call.expected = piece->skips ? 0 : (int64_t)piece->next_seq - 1;
+	return call;
+}
+
+/* Makes the next call of each piece that is not done. Returns false if there is none. */
+static bool transfer_step(struct tr_transfer *transfer)
+{
+	struct tr_call_group group;
+	uint8_t request[32];
+	bool any = false;
+	transfer->progressed = false;
+	transfer->code = TROUPE_OK;
+	tr_call_group_begin(&group, transfer_hear, transfer);
+	for (uint32_t i = 0; i < transfer->piece_count; i++) {
+		if (transfer->pieces[i].count > 0) {
+			const struct troupe_call call =
+				transfer_call(transfer, &transfer->pieces[i], request);
+			tr_call_group_send(&group, transfer->client, &call, i);
+			any = true;
+		}
+	}
+	tr_call_group_end(&group);
+	return any;
+}
+
+/* Calls that have timed out are made again as long as others succeed: a slow cluster is no failure. */
+enum tr_exit tr_transfer_flush(struct tr_transfer *transfer)
+{
+	while (transfer_step(transfer)) {
+		if (transfer->progressed) {
+			continue;
+		}
+		uint8_t request[32];
+		const struct troupe_call call =
+			transfer_call(transfer, &transfer->pieces[transfer->failed], request);
+		const struct troupe_answer answer = {
+			.code = transfer->code, .error = transfer->error};
+		tr_diagnostics_clear_progress(transfer->report);
+		return answer.code == TROUPE_OK ? tr_client_malformed()
+						: tr_client_report(transfer->options,
+							  transfer->client, &call, &answer);
+	}
+	if (transfer->piece_count > 0) {
+		transfer->last = transfer->pieces[transfer->piece_count - 1];
+	}
+	transfer->piece_count = 0;
+	transfer->size = 0;
+	return TR_DONE;
+}
+
+static void transfer_begin_piece(
+	struct tr_transfer *transfer, const struct pr_event *event, bool goes_on)
+{
+	struct transfer_piece *piece = &transfer->pieces[transfer->piece_count++];
+	*piece = (struct transfer_piece){.rest = rt_bytes_of(transfer->bytes + transfer->size, 0),
+		.next_seq = event->seq,
+		.stored_seq = goes_on ? transfer->last.stored_seq : 0};
+	rt_bytes_put(piece->type, event->type);
+	rt_bytes_put(piece->id, event->id);
+	transfer->counts.entities += !goes_on;
+}
+
+enum tr_exit tr_transfer_add(struct tr_transfer *transfer, const struct pr_event *event)
+{
+	struct pr_event item = *event;
+	item.type = item.id = (struct rt_bytes){0};
+	const size_t size = pr_event_body_size(&item);
+	const struct transfer_piece *open = transfer->piece_count > 0
+						    ? &transfer->pieces[transfer->piece_count - 1]
+						    : &transfer->last;
+	const bool goes_on =
+		rt_bytes_is(event->id, open->id) && rt_bytes_is(event->type, open->type);
+	if (transfer->piece_count > 0 &&
+		(goes_on ? open->count == AC_IMPORT_EVENTS_MAX ||
+					open->rest.size + size + PR_EVENT_HEAD > PR_PAYLOAD_MAX
+			 : transfer->piece_count == ROUND_PIECES ||
+					transfer->size + PR_PAYLOAD_MAX > ROUND_BYTES)) {
+		const enum tr_exit code = tr_transfer_flush(transfer);
+		if (code != TR_DONE) {
+			return code;
+		}
+	}
+	if (goes_on && transfer->piece_count == 0 &&
+		(transfer->last.refused || transfer->last.is_new)) {
+		++*(transfer->last.refused ? &transfer->counts.refused : &transfer->counts.written);
+		return TR_DONE;
+	}
+	if (!goes_on || transfer->piece_count == 0) {
+		transfer_begin_piece(transfer, event, goes_on);
+	}
+	struct transfer_piece *piece = &transfer->pieces[transfer->piece_count - 1];
+	const uint8_t *end = pr_event_put(transfer->bytes + transfer->size, &item, size);
+	transfer->size = (size_t)(end - transfer->bytes);
+	piece->rest.size = (size_t)(end - piece->rest.data);
+	piece->count++;
+	piece->ends_deleted = ac_event_is_deleted(event->manifest);
+	return TR_DONE;
+}

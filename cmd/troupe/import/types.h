@@ -1,0 +1,38 @@
+/*
+ * types.h - checks the events of an import against the types that the cluster declares, and encodes
+ * them as they are stored.
+ *
+ * Threads:  one at a time.
+ * Blocking: the first event of a type fetches its declaration, and checks that the cluster would take
+ *           an import.
+ */
+#ifndef CMD_TROUPE_IMPORT_TYPES_H
+#define CMD_TROUPE_IMPORT_TYPES_H
+
+#include "cmd/troupe/client.h"
+#include "cmd/troupe/import/diagnostics.h"
+
+/* The size limit of an event's encoded data, which leaves space in a call for the rest of the event. */
+#define TR_IMPORT_DATA_MAX (250u * 1024u)
+
+struct tr_types;
+
+/* The arguments must outlive the result. */
+struct tr_types *tr_types_new(const struct tr_options *options, struct troupe_client *client,
+	struct tr_diagnostics *report);
+void tr_types_free(struct tr_types *types);
+
+/* Checks an event whose payload is JSON, and replaces that by the stored form, which is valid until the
+ * next call. A version of 0 becomes the event's only version. Returns RT_E_INVAL if the event does not
+ * fit; `info` then begins with the field. Returns RT_E_UNAVAILABLE if a call to the cluster has failed,
+ * which has been reported; tr_types_exit then has the exit code. */
+RT_NODISCARD rt_err tr_types_encode(
+	struct tr_types *types, struct pr_event *event, struct rt_errinfo *info);
+enum tr_exit tr_types_exit(const struct tr_types *types);
+
+/* Compares an event that tr_types_encode has accepted with another of the same entity, by value. Returns
+ * the first column in which they differ, or NULL. Tags count only if `given` has some. */
+const char *tr_types_compare(
+	const struct tr_types *types, const struct pr_event *given, const struct pr_event *other);
+
+#endif

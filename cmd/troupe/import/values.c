@@ -1,0 +1,304 @@
+/* values.c - parses numbers, times, tags and metadata. */
+#include "cmd/troupe/import/values.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "actors/contract/out.h"
+#include "cmd/cells.h"
+#include "cmd/troupe/import/diagnostics.h"
+#include "cmd/troupe/options.h"
+#include "proto/buffer_fields.h"
+#include "proto/json_load.h"
+#include "proto/metadata.h"
+#include "runtime/base/assert.h"
+#include "runtime/base/text.h"
+
+#define DIGITS       "0123456789"
+#define DAY_S        INT64_C(86400)
+#define FIELD_TAG    11u /* of StoredEvent */
+#define YEAR_9999_MS UINT64_C(253402300800000)
+
+static rt_err value_fail(
+	struct rt_bytes cell, const char *expected, const char *advice, struct rt_errinfo *info)
+{
+	return rt_errinfo_set(info, RT_E_INVAL, "expected %s, found %s%s%s", expected,
+		tr_found_of(cell).text, advice[0] != '\0' ? "; " : "", advice);
+}
+
+/* ".000" could be thousands. */
+rt_err tr_value_number(struct rt_bytes cell, uint64_t *out, struct rt_errinfo *info)
+{
+	const char *text = rt_bytes_chars(cell), *at = text;
+	for (*out = 0; isdigit((unsigned char)*at) && at - text < 18; at++) {
+		*out = *out * 10 + (uint64_t)(*at - '0');
+	}
+	if (at > text &&
+		(*at == '\0' || ((*at == '.' || *at == ',') &&
+					(strcmp(at + 1, "0") == 0 || strcmp(at + 1, "00") == 0)))) {
+		return RT_OK;
+	}
+	return value_fail(cell, "a whole number of digits only",
+		strcasestr(text, "E+") != NULL
+			? "a spreadsheet has rounded it, so format the column as text"
+			: "",
+		info);
+}
+
+/* ---- times ---- */
+
+static bool value_skip(const char **at, const char *word)
+{
+	const size_t size = strlen(word);
+	const bool found = strncasecmp(*at, word, size) == 0;
+	*at += found ? size : 0;
+	return found;
+}
+
+/* Reads `least` to 2 digits. Returns -1 unless they are a number up to `most`. */
+static int value_take_part(const char **at, int least, int most)
+{
+	int number = 0, count = 0;
+	for (; count < 2 && isdigit((unsigned char)**at); count++) {
+		number = number * 10 + *(*at)++ - '0';
+	}
+	return count >= least && number <= most ? number : -1;
+}
+
+/* Reads 9:30, 09:30:00.123456 or 9:30:00 PM as milliseconds since midnight. Returns -1 otherwise. */
+static int64_t value_take_clock(const char **at)
+{
+	int hours = value_take_part(at, 1, 23);
+	const int minutes = value_skip(at, ":") ? value_take_part(at, 2, 59) : -1;
+	const bool has_seconds = value_skip(at, ":");
+	const int seconds = has_seconds ? value_take_part(at, 2, 59) : 0;
+	int ms = 0;
+	if (has_seconds && (**at == '.' || **at == ',') && isdigit((unsigned char)(*at)[1])) {
+		(*at)++;
+		for (int unit = 100; isdigit((unsigned char)**at); unit /= 10) {
+			ms += unit * (*(*at)++ - '0');
+		}
+	}
+	(void)(value_skip(at, " ") || value_skip(at, "\u202f"));
+	const bool is_morning = value_skip(at, "AM");
+	if (is_morning || value_skip(at, "PM")) {
+		hours = hours < 1 || hours > 12 ? -1 : hours % 12 + (is_morning ? 0 : 12);
+	}
+	return hours < 0 || minutes < 0 || seconds < 0
+		       ? -1
+		       : ((int64_t)hours * 3600 + minutes * 60 + seconds) * 1000 + ms;
+}
+
+/* Parses Z, UTC, +01, +0100 or +01:00, which must end the text. */
+static bool value_take_offset(const char *at, int64_t *out_s)
+{
+	const bool is_named =
+		value_skip(&at, "Z") || value_skip(&at, "UTC") || value_skip(&at, "GMT");
+	*out_s = 0;
+	if (*at != '+' && *at != '-') {
+		return is_named && *at == '\0';
+	}
+	const int sign = *at++ == '-' ? -1 : 1;
+	const int hours = value_take_part(&at, 2, 23);
+	const int minutes = value_skip(&at, ":") || *at != '\0' ? value_take_part(&at, 2, 59) : 0;
+	*out_s = (int64_t)sign * (hours * 3600 + minutes * 60);
+	return hours >= 0 && minutes >= 0 && *at == '\0';
+}
+
+/* Returns how many offsets the zone has at a local time: 0 or 2 when its clocks are changed. */
+static int value_zone_offsets(const struct rt_zone *zone, int64_t local_s, int64_t *out_s)
+{
+	int count = 0;
+	for (int64_t at_s = local_s - RT_OFFSET_MAX_S; at_s <= local_s + RT_OFFSET_MAX_S;) {
+		const struct rt_period period = rt_tzif_at(&zone->tzif, at_s);
+		if (local_s - period.offset_s >= period.begin_s &&
+			local_s - period.offset_s < period.end_s) {
+			*out_s = period.offset_s;
+			count++;
+		}
+		at_s = period.end_s;
+	}
+	return count;
+}
+
+/* Parses the date before the time of day, and returns where that begins. Returns NULL otherwise. */
+static const char *value_take_day(const char *text, int32_t *out_day)
+{
+	char date[32];
+	const char *clock = strchrnul(text, ':');
+	const bool has_clock = *clock == ':';
+	while (has_clock && clock > text && isdigit((unsigned char)clock[-1])) {
+		clock--;
+	}
+	size_t size = (size_t)(clock - text);
+	while (has_clock && size > 0 && strchr("Tt ,", text[size - 1]) != NULL) {
+		size--;
+	}
+	if (size >= sizeof(date)) {
+		return NULL;
+	}
+	*rt_bytes_put(date, rt_bytes_of(text, size)) = '\0';
+	return cmd_cell_day(date, out_day) ? clock : NULL;
+}
+
+static rt_err value_date_and_time(
+	struct rt_bytes cell, const struct rt_zone *zone, uint64_t *out_ms, struct rt_errinfo *info)
+{
+	static const char expected[] = "a time such as 2026-11-29T12:00:00Z, or Unix milliseconds";
+	int32_t day = 0;
+	int64_t offset_s = 0;
+	const char *at = value_take_day(rt_bytes_chars(cell), &day);
+	if (at == NULL) {
+		return value_fail(cell, expected,
+			memchr(cell.data, '/', cell.size < 3 ? cell.size : 3) != NULL
+				? "day and month could be either way round, so put the year first"
+				: "",
+			info);
+	}
+	const int64_t clock_ms = *at != '\0' ? value_take_clock(&at) : 0;
+	(void)value_skip(&at, " ");
+	if (clock_ms < 0 || (*at != '\0' && !value_take_offset(at, &offset_s))) {
+		return value_fail(cell, expected, "", info);
+	}
+	if (*at == '\0' && zone == NULL) {
+		return value_fail(cell, "a time with a zone, such as Z or +01:00",
+			"name the zone with --time-zone", info);
+	}
+	if (*at == '\0' &&
+		value_zone_offsets(zone, day * DAY_S + clock_ms / 1000, &offset_s) != 1) {
+		return value_fail(cell, "a time that the zone has exactly once",
+			"its clocks were changed then, so add the offset", info);
+	}
+	const int64_t ms = (day * DAY_S - offset_s) * 1000 + clock_ms;
+	*out_ms = (uint64_t)ms;
+	return ms > 0 ? RT_OK : value_fail(cell, "a time after the start of 1970", "", info);
+}
+
+rt_err tr_value_time(
+	struct rt_bytes cell, const struct rt_zone *zone, uint64_t *out_ms, struct rt_errinfo *info)
+{
+	const char *text = rt_bytes_chars(cell);
+	int32_t day;
+	if (cell.size == 0 || strspn(text, DIGITS ".,Ee+") < cell.size ||
+		(cell.size <= 10 && cmd_cell_day(text, &day))) {
+		return value_date_and_time(cell, zone, out_ms, info);
+	}
+	RT_TRY(tr_value_number(cell, out_ms, info));
+	return *out_ms >= TR_TIMES_FROM_MS && *out_ms < YEAR_9999_MS
+		       ? RT_OK
+		       : value_fail(cell, "Unix milliseconds",
+				 *out_ms < TR_TIMES_FROM_MS ? "it looks like seconds or days"
+							    : "it looks like microseconds or ticks",
+				 info);
+}
+
+/* ---- tags ---- */
+
+static bool value_add_tag(struct pr_buffer *out, struct rt_bytes tag, uint32_t *count)
+{
+	pr_buffer_bytes(out, FIELD_TAG, tag);
+	return ++*count <= AC_TAGS_MAX && tag.size > 0 && tag.size <= AC_TAG_MAX &&
+	       pr_utf8_valid(tag);
+}
+
+static bool value_json_tags(struct rt_bytes cell, struct pr_buffer *out)
+{
+	json_t *list = NULL;
+	struct rt_errinfo info;
+	uint32_t count = 0;
+	bool good = pr_json_load(cell, &list, &info) == RT_OK;
+	for (size_t i = 0; good && i < json_array_size(list); i++) {
+		const json_t *tag = json_array_get(list, i);
+		good = value_add_tag(
+			out, rt_bytes_of(json_string_value(tag), json_string_length(tag)), &count);
+	}
+	json_decref(list);
+	return good;
+}
+
+/* Reads a, "b c", where a backslash in quotes escapes the next character. */
+static bool value_listed_tags(struct rt_bytes list, struct pr_buffer *out)
+{
+	uint32_t count = 0;
+	for (size_t at = 0; at < list.size; at++) {
+		uint8_t tag[2 * AC_TAG_MAX];
+		size_t size = 0;
+		bool quoted = false;
+		for (; at < list.size && size < sizeof(tag) && (quoted || list.data[at] != ',');
+			at++) {
+			if (list.data[at] == '"') {
+				quoted = !quoted;
+				continue;
+			}
+			at += quoted && list.data[at] == '\\' && at + 1 < list.size;
+			tag[size++] = list.data[at];
+		}
+		if (quoted || size == sizeof(tag) ||
+			!value_add_tag(out, rt_text_trim(rt_bytes_of(tag, size)), &count)) {
+			return false;
+		}
+	}
+	return true;
+}
+
+rt_err tr_value_tags(struct rt_bytes cell, struct pr_buffer *out, struct rt_errinfo *info)
+{
+	const bool is_array = rt_bytes_has_prefix(cell, "{") && rt_bytes_has_suffix(cell, "}");
+	out->size = 0;
+	if (rt_bytes_has_prefix(cell, "[")
+			? value_json_tags(cell, out)
+			: value_listed_tags(
+				  is_array ? rt_bytes_of(cell.data + 1, cell.size - 2) : cell,
+				  out)) {
+		return RT_OK;
+	}
+	return value_fail(cell, "a list of at most 16 texts of 1 to 64 bytes", "", info);
+}
+
+/* ---- metadata ---- */
+
+static void value_add_member(struct pr_buffer *out, const char *key, const json_t *value)
+{
+	pr_buffer_str(out, out->size > 1 ? "," : "");
+	pr_buffer_json_string(out, rt_bytes_str(key));
+	pr_buffer_str(out, ":");
+	char *printed = json_is_string(value)
+				? NULL
+				: RT_MUST(json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY |
+								    JSON_REAL_PRECISION(15)));
+	pr_buffer_json_string(out,
+		printed != NULL ? rt_bytes_str(printed)
+				: rt_bytes_of(json_string_value(value), json_string_length(value)));
+	free(printed);
+}
+
+rt_err tr_value_metadata(struct rt_bytes cell, struct pr_buffer *out, struct rt_errinfo *info)
+{
+	struct pr_metadata metadata;
+	json_t *object = NULL;
+	out->size = 0;
+	if (pr_metadata_parse(cell, &metadata, NULL) == RT_OK) {
+		pr_buffer_add(out, rt_bytes_chars(cell), metadata.count > 0 ? cell.size : 0);
+		return RT_OK;
+	}
+	RT_TRY(pr_json_load(cell, &object, info));
+	const bool is_object = json_is_object(object);
+	pr_buffer_str(out, "{");
+	for (void *at = json_object_iter(object); at != NULL;
+		at = json_object_iter_next(object, at)) {
+		if (!json_is_null(json_object_iter_value(at))) {
+			value_add_member(out, json_object_iter_key(at), json_object_iter_value(at));
+		}
+	}
+	pr_buffer_str(out, "}");
+	json_decref(object);
+	if (!is_object) {
+		return value_fail(cell, "a JSON object", "", info);
+	}
+	out->size = out->size > 2 ? out->size : 0;
+	return pr_metadata_parse(rt_bytes_of(out->data, out->size), &metadata, info) == RT_OK
+		       ? RT_OK
+		       : RT_E_INVAL;
+}
