@@ -73,7 +73,7 @@ class Gate(cluster.ClusterTest):
         self.assertIn("troupe cluster upgrade", self.call(*with_metadata, code=USAGE).err)
         self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.10.0", "feature_level": 2}})
         self.send("cluster/cluster", "Upgrade", {"feature_level": 2})
-        self.wait_for(lambda features: features["off"] == ["sweeps", "together"], lambda: self.features(first))
+        self.wait_for(lambda features: features["level"] == 2, lambda: self.features(first))
         self.call(*with_metadata)
 
         # A member of 0.10.0 would keep serving what the others delete.
@@ -82,7 +82,7 @@ class Gate(cluster.ClusterTest):
             self.assertIn("troupe cluster upgrade", self.call(*words, code=USAGE).err)
         self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.12.0", "feature_level": 3}})
         self.send("cluster/cluster", "Upgrade", {"feature_level": 3})
-        self.wait_for(lambda features: features["off"] == ["together"], lambda: self.features(first))
+        self.wait_for(lambda features: features["level"] == 3, lambda: self.features(first))
         self.call(*removing[0])
 
         # A leader of 0.12.0 would ignore a lock.
@@ -90,8 +90,17 @@ class Gate(cluster.ClusterTest):
         self.assertIn("troupe cluster upgrade", self.call(*both, code=USAGE).err)
         self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.13.0", "feature_level": 4}})
         self.send("cluster/cluster", "Upgrade", {"feature_level": 4})
-        self.wait_for(lambda features: features["off"] == [], lambda: self.features(first))
+        self.wait_for(lambda features: features["level"] == 4, lambda: self.features(first))
         self.call(*both)
+
+        # A leader of 0.13.0 would feed a subscription from the beginning.
+        subscribe = ("query", "$consumers/cache", "Join", '{"kind": "KIND_PROJECTION", "subscription": true}')
+        for words in subscribe, ("outlet", "add", "hook", "--to", "http://nowhere.test/"):
+            self.assertIn("troupe cluster upgrade", self.call(*words, code=USAGE).err)
+        self.send("cluster/cluster", "Announce", {"node": 2, "build": {"version": "0.14.0", "feature_level": 5}})
+        self.send("cluster/cluster", "Upgrade", {"feature_level": 5})
+        self.wait_for(lambda features: features["off"] == [], lambda: self.features(first))
+        self.call(*subscribe)
 
     def test_a_new_cluster_has_all_features_and_shows_the_version_of_each_member(self) -> None:
         first, second = self.add("n1"), self.add("n2")
@@ -99,7 +108,7 @@ class Gate(cluster.ClusterTest):
         printed = run_troupe("--version").out
         for member in self.wait_status(lambda status: len(status["nodes"]) == 2, "two members")["nodes"]:
             self.assertIn("%(version)s (commit %(commit)s, store format %(storeFormat)d)" % member, printed)
-        self.assertIn(MISMATCH.replace("0.8.0", "0.13.0"),
+        self.assertIn(MISMATCH.replace("0.8.0", "0.14.0"),
                       str(self.send("cluster/cluster", "Join", {"key": "old"}, code=REFUSED)))
         self.call("cluster", "upgrade")
 
