@@ -7,6 +7,8 @@
  */
 #include "actors/consumer/consumers_core.h"
 #include "actors/contract/features.h"
+#include "runtime/base/clock.h"
+#include "runtime/base/clock_skip.h"
 #include "runtime/base/text.h"
 
 #define SAVE_MS   5000u  /* between saves while events are delivered */
@@ -150,6 +152,8 @@ bool ac_subscription_order(struct ac_consumer *consumer, const char *verb, struc
 	if (rebuilds) {
 		ac_stream_close(consumer);
 		subscription_set_text(&kept->position, kept->origin);
+		/* From now on it counts as free of what was erased or deleted earlier. */
+		consumer->entry->created_ms = rt_clock_wall_ms() + rt_clock_skipped_ms();
 	}
 	subscription_set_text(&kept->cluster, consumer->host->options.cluster);
 	free(consumer->error);
