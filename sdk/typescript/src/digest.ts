@@ -29,7 +29,9 @@ const isData = (value: unknown): value is object =>
     value !== globalThis &&
     !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype));
 const textOf = (value: object): string => Function.prototype.toString.call(value);
-const packageOf = (url: string): string => /^node:|^.*node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/.exec(url)?.[0] ?? "";
+/** Debian installs libraries in /usr/share/nodejs. */
+const packageOf = (url: string): string =>
+  /^node:|^.*(?:node_modules|\/usr\/share\/nodejs)[\\/](?:@[^\\/]+[\\/])?[^\\/]+/.exec(url)?.[0] ?? "";
 
 /** Where a use leads. `owner` has `key`; the owner of a variable is a text that stands for its scope. */
 interface Reference {
